@@ -172,7 +172,7 @@ func openSegment(fsys vfs.FS, name string, created bool, size int64) (vfs.File, 
 		}
 		return f, err
 	}
-	f, err := fsys.OpenWrite(name)
+	f, err := openUnshared(fsys, name)
 	if err != nil {
 		return nil, err
 	}

@@ -52,6 +52,8 @@ func (c *Contents) inspectEntry(fsys vfs.FS, e vfs.DirEntry) error {
 		c.Kafka = e.Name
 	case RestoreMarker:
 		return fmt.Errorf("%s is incomplete: run `jocko backup restore` again", c.Path)
+	case ImportMarker:
+		return fmt.Errorf("%s is incomplete: run `jocko import kafka` again", c.Path)
 	case metaPropertiesFile:
 		return c.read(fsys, e.Name, c.parseMeta)
 	case recoveryPointFile, highWatermarkFile, logStartFile, cleanerFile:

@@ -23,6 +23,9 @@ const (
 // RestoreMarker is a file that exists in a log directory while a backup is restored into it.
 const RestoreMarker = "jocko-restore-incomplete"
 
+// ImportMarker is a file that exists in a log directory while one of Apache Kafka's is imported into it.
+const ImportMarker = "jocko-import-incomplete"
+
 // LockDir takes the lock that a running broker holds on a log directory. It returns vfs.ErrLocked if it is held.
 func LockDir(fsys vfs.FS, path string) (vfs.Lock, error) {
 	return fsys.Lock(filepath.Join(path, lockFile))

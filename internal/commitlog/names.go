@@ -93,6 +93,13 @@ func parsePartitionDir(name string) (tp TP, kind dirKind, ok bool) {
 	return tp, dirLog, ok
 }
 
+// ParsePartitionDir parses the name of a partition directory. suffix is "", "-delete", "-future" or "-stray". ok is
+// false for any other name.
+func ParsePartitionDir(name string) (tp TP, suffix string, ok bool) {
+	tp, kind, ok := parsePartitionDir(name)
+	return tp, dirSuffixes[kind], ok
+}
+
 func isHex32(s string) bool {
 	_, err := hex.DecodeString(s)
 	return err == nil && len(s) == 32

@@ -365,12 +365,12 @@ func (r *recovery) quarantineName(s *segment, pos int64) string {
 }
 
 func (r *recovery) copyToQuarantine(h *handle, s *segment, from, to int64) error {
-	return r.log.env.copyRange(r.quarantineName(s, from), h.file, from, to)
+	return copyRange(r.log.env.fs, r.quarantineName(s, from), h.file, from, to)
 }
 
 // copyRange copies the bytes [from, to) of src to a new file and syncs it.
-func (e *env) copyRange(name string, src vfs.File, from, to int64) error {
-	f, err := e.fs.CreateNew(name)
+func copyRange(fsys vfs.FS, name string, src vfs.File, from, to int64) error {
+	f, err := fsys.CreateNew(name)
 	if err != nil {
 		return err
 	}

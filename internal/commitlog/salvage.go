@@ -215,7 +215,7 @@ func (s *salvager) quarantineCopy(seg *salvagedSegment, file vfs.File) error {
 		s.report.Quarantined = path
 		l.env.markReplaceable(path, l.TopicID())
 	}
-	return l.env.copyRange(filepath.Join(s.report.Quarantined, offsetFile(seg.base, logSuffix)), file, 0, seg.fileSize)
+	return copyRange(l.env.fs, filepath.Join(s.report.Quarantined, offsetFile(seg.base, logSuffix)), file, 0, seg.fileSize)
 }
 
 // readAborted returns the aborted transactions whose markers were in a segment or in missing segments after it. If

@@ -111,6 +111,9 @@ func (t *truncation) truncateWithin(to record.Offset) error {
 	if err != nil {
 		return l.readError(err)
 	}
+	if err := t.unshareSealed(c); err != nil {
+		return l.logDir().ioError("copy hard-linked segment of "+l.tp.String(), err)
+	}
 	point := c.retainedEnd
 	if c.pos > 0 {
 		point-- // make recovery scan the truncated segment even if another follows it

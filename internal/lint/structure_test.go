@@ -46,6 +46,10 @@ var mayImport = map[string][]string{
 
 	"internal/doctor": {"internal/balance", "internal/client", "internal/config", "internal/protocol", "internal/retention/forecast"},
 	"internal/backup": {"internal/commitlog", "internal/raft", "internal/vfs"},
+	"internal/kafkaimport": {
+		"internal/commitlog", "internal/config", "internal/controller", "internal/metadata", "internal/protocol",
+		"internal/quota", "internal/raft", "internal/record", "internal/vfs",
+	},
 
 	"internal/retention":          {"internal/config"},
 	"internal/retention/forecast": {"internal/retention"},

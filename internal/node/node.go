@@ -60,6 +60,7 @@ type Node struct {
 	controller       *controller.Controller
 	controllerClient *controller.Client // sends requests to the active controller
 	peers            *peers             // nil on a standalone node
+	imported         imported
 	transport        transport
 	images           *deferredPublisher // feeds metadata images to replicas
 	previousEpoch    int64              // broker epoch of the last clean shutdown, or -1
@@ -272,7 +273,7 @@ func (n *Node) metadataDir() string {
 }
 
 // raftDirName is the name of the metadata log's directory.
-const raftDirName = "__raft"
+const raftDirName = raft.DirName
 
 func (n *Node) raftDir() string { return filepath.Join(n.metadataDir(), raftDirName) }
 

@@ -29,6 +29,12 @@ func (n *Node) checkOwnership() (raft.Inspection, error) {
 	if found.Corruption != nil {
 		return found, fmt.Errorf("%w. %s", metadataCorruptionError(found.Corruption, n.raftDir(), n.peers == nil), unchangedHint)
 	}
+	if n.imported.seed, err = raft.ReadSeed(n.env.FS, n.raftDir()); err != nil {
+		return found, fmt.Errorf("%s: %w. %s", n.raftDir(), err, unchangedHint)
+	}
+	if n.imported.pending = n.imported.seed != nil && !found.Initialized; n.imported.pending {
+		return found, n.checkImported(dirs)
+	}
 	if !found.Initialized && n.peers != nil {
 		n.peers.noStoredID = !slices.ContainsFunc(dirs, func(d commitlog.Contents) bool { return d.NodeID >= 0 })
 		return found, n.checkJoiningDirs(dirs)
@@ -171,8 +177,8 @@ func (n *Node) hasMetadataLog(raftDir string) bool {
 }
 
 func kafkaDirError(d commitlog.Contents) error {
-	return fmt.Errorf("%s is an Apache Kafka directory (it contains %s), which this version cannot open. Use a "+
-		"different log.dirs and migrate the topics as described in docs/getting-started/migrating.md. %s", d.Path, d.Kafka, unchangedHint)
+	return fmt.Errorf("%s is an Apache Kafka directory (it contains %s), which cannot be opened in place. Convert it "+
+		"with `jocko import kafka`, as described in docs/getting-started/migrating.md. %s", d.Path, d.Kafka, unchangedHint)
 }
 
 // checkOwned checks a directory against an existing metadata log. It rejects directories of another cluster or node,

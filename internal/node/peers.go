@@ -185,6 +185,9 @@ func (p *peers) join(ctx context.Context, comps *components) error {
 	if err := p.member.CheckNotCloned(ctx, p.n.store.Self()); err != nil {
 		return fmt.Errorf("joining the cluster: %w", err)
 	}
+	if err := p.n.bootstrapImported(ctx); err != nil {
+		return err
+	}
 	if err := p.n.raft.Start(); err != nil {
 		return fmt.Errorf("starting the metadata log: %w", err)
 	}
@@ -217,6 +220,7 @@ func (p *peers) startMembership(comps *components) error {
 			// A restarted member must be recognizable as one even while its cluster has no quorum.
 			Cluster: cmp.Or(p.n.store.Image().ClusterID(), p.formerClusterID),
 			Rack:    config.BrokerRack.In(p.n.static), Address: p.self.Address, Expect: p.conf.Expect,
+			Import: p.n.imported.position(),
 		},
 		OnChange:  func() { p.member.Wake() },
 		OnFailure: func(node serf.Node) { p.suspect(metadata.BrokerID(node.ID)) },

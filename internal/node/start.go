@@ -65,6 +65,9 @@ func (n *Node) start(ctx context.Context, comps *components) error {
 	if err := n.catchUp(ctx, comps); err != nil {
 		return err
 	}
+	if err := n.finishImport(); err != nil {
+		return err
+	}
 	n.setNotReady("broker is starting: registering")
 	if err := n.peers.retryStartupStep(ctx, n.register); err != nil {
 		return err
@@ -238,6 +241,9 @@ func (n *Node) build(comps *components) {
 func (n *Node) catchUp(ctx context.Context, comps *components) error {
 	if n.peers != nil {
 		return n.peers.join(ctx, comps)
+	}
+	if err := n.bootstrapImported(ctx); err != nil {
+		return err
 	}
 	if err := n.raft.Start(); err != nil {
 		return fmt.Errorf("starting the metadata log: %w", err)

@@ -37,14 +37,19 @@ func DecodeRecord(d *Decoder) (Record, error) {
 		return nil, fmt.Errorf("metadata record of type %d, version %d: %w", typ, version,
 			ErrUnsupportedVersion)
 	}
-	d.strict = true
-	err := r.Decode(d, int16(version))
-	d.strict = false
-	if err != nil {
+	if err := DecodeStrict(d, r, int16(version)); err != nil {
 		return nil, fmt.Errorf("metadata record of type %d (%s), version %d: %w", typ,
 			recordName(r), version, err)
 	}
 	return r, nil
+}
+
+// DecodeStrict decodes a record's body. Unlike r.Decode, it returns ErrUnsupportedVersion for an unknown tagged field.
+func DecodeStrict(d *Decoder, r interface{ Decode(*Decoder, int16) error }, version int16) error {
+	d.strict = true
+	err := r.Decode(d, version)
+	d.strict = false
+	return err
 }
 
 const maxRecordType = 1<<15 - 1

@@ -16,6 +16,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
+// DirName is the name of the Raft directory within a node's metadata directory.
+const DirName = "__raft"
+
 // File names in the Raft directory, besides segments (*.wal) and snapshots (*.snapshot).
 const (
 	lockFile     = "lock"

@@ -18,6 +18,8 @@ type Node struct {
 	Address   string // host:port of its cluster listener
 	// Expect is the node count it requires to bootstrap a cluster, or 0 if it will not bootstrap.
 	Expect int
+	// Import is the position of the metadata that it imported from Apache Kafka, until it has joined the cluster.
+	Import string
 	Alive  bool // according to gossip
 }
 
@@ -28,6 +30,7 @@ const (
 	tagRack    = "rack"
 	tagAddress = "addr"
 	tagExpect  = "expect"
+	tagImport  = "import"
 )
 
 // maxRack truncates the rack so that it fits in the tags. The tag is informational; the broker registration is
@@ -35,17 +38,21 @@ const (
 const maxRack = 128
 
 func (n Node) tags() map[string]string {
-	return map[string]string{
+	tags := map[string]string{
 		tagID: strconv.Itoa(int(n.ID)), tagCluster: n.Cluster,
 		tagRack:    n.Rack[:min(len(n.Rack), maxRack)],
 		tagAddress: n.Address, tagExpect: strconv.Itoa(n.Expect),
 	}
+	if n.Import != "" {
+		tags[tagImport] = n.Import
+	}
+	return tags
 }
 
 func nodeOf(m hserf.Member) (Node, error) {
 	n := Node{
 		Cluster: m.Tags[tagCluster], Rack: m.Tags[tagRack], Address: m.Tags[tagAddress],
-		Alive: m.Status == hserf.StatusAlive,
+		Import: m.Tags[tagImport], Alive: m.Status == hserf.StatusAlive,
 	}
 	var err error
 	if n.Directory, err = protocol.ParseUUID(m.Name); err != nil {

@@ -80,3 +80,14 @@ func onDescriptor(f *os.File, op string, fn func(fd int) error) error {
 }
 
 func isPlatformNoSpace(err error) bool { return errors.Is(err, unix.EDQUOT) }
+
+// IsHardLinked reports whether a file has more than one name. It is false for in-memory files.
+func IsHardLinked(f File) (bool, error) {
+	fd, ok := f.Fd()
+	if !ok {
+		return false, nil
+	}
+	var st unix.Stat_t
+	err := unix.Fstat(int(fd), &st)
+	return st.Nlink > 1, pathError("stat", f.Name(), err)
+}

@@ -68,3 +68,14 @@ func device(dir string) (id uint64, err error) {
 func isPlatformNoSpace(err error) bool {
 	return errors.Is(err, windows.ERROR_DISK_FULL) || errors.Is(err, windows.ERROR_HANDLE_DISK_FULL)
 }
+
+// IsHardLinked reports whether a file has more than one name. It is false for in-memory files.
+func IsHardLinked(f File) (bool, error) {
+	fd, ok := f.Fd()
+	if !ok {
+		return false, nil
+	}
+	var info windows.ByHandleFileInformation
+	err := windows.GetFileInformationByHandle(windows.Handle(fd), &info)
+	return info.NumberOfLinks > 1, pathError("stat", f.Name(), err)
+}

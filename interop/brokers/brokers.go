@@ -45,6 +45,10 @@ type Options struct {
 	Java   []string          // additional flags for Kafka's JVM
 	Env    []string          // additional environment variables
 	TLS    bool              // add a listener named SSL, with a certificate from a generated CA
+	Jars   Jars              // Kafka's version; default ServerJars
+
+	Properties string                 // an existing server.properties for Jocko, used instead of Config
+	PerNode    func(node int, o *Options) // StartCluster calls it last for each node, numbered from 1
 
 	// StartCluster sets these, so that the brokers can connect to each other's TLS listeners.
 	ca      *certs.Authority

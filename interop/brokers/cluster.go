@@ -35,10 +35,21 @@ func StartCluster(ctx context.Context, kind Kind, n int, opt Options) ([]*Broker
 	if err := configure(opts); err != nil {
 		return nil, err
 	}
+	for i := range opts {
+		if maps.Copy(opts[i].Config, opt.Config); opt.PerNode != nil {
+			opt.PerNode(i+1, &opts[i])
+		}
+	}
+	return StartAll(ctx, kind, opts)
+}
+
+// StartAll starts the brokers of one cluster concurrently, and waits until all are serving. If one fails to start, it
+// kills the others.
+func StartAll(ctx context.Context, kind Kind, opts []Options) ([]*Broker, error) {
+	n := len(opts)
 	all, errs := make([]*Broker, n), make([]error, n)
 	done := make(chan struct{})
 	for i, brokerOpt := range opts {
-		maps.Copy(brokerOpt.Config, opt.Config)
 		go func() { // Kafka brokers listen only once a quorum is up
 			all[i], errs[i] = Start(ctx, kind, brokerOpt)
 			done <- struct{}{}

@@ -22,9 +22,11 @@ const (
 	// Apache Kafka 4.3.1: command-line tools, Connect, MirrorMaker 2
 	ToolsJars   Jars = "tools"
 	StreamsJars Jars = "streams" // Apache Kafka 4.4.0: Streams and its tools
+	// Apache Kafka 3.9.1: the oldest broker whose directories Jocko imports
+	Server39Jars Jars = "server39"
 )
 
-//go:embed server.pom.xml streams.pom.xml tools.pom.xml
+//go:embed server.pom.xml server39.pom.xml streams.pom.xml tools.pom.xml
 var poms embed.FS
 
 var fetching sync.Mutex

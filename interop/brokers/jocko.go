@@ -27,6 +27,9 @@ func (b *Broker) jockoArgs(ctx context.Context) ([]string, error) {
 			return nil, err
 		}
 	}
+	if b.opt.Properties != "" {
+		return []string{binary, "server", b.opt.Properties}, nil
+	}
 	props, err := b.writeProperties([][2]string{
 		{"listeners", "PLAINTEXT://" + b.Addr},
 		{"log.dirs", b.DataDir},

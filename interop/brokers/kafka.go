@@ -1,6 +1,7 @@
 package brokers
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -14,7 +15,7 @@ const clusterID = "AAAAAAAAAAAAAAAAAAAAAQ"
 // kafkaArgs writes Kafka's configuration, formats its storage on first use, and returns the command line of a
 // combined broker and controller, with the JVM flags of Kafka's start script.
 func (b *Broker) kafkaArgs(ctx context.Context) ([]string, error) {
-	classPath, err := ServerJars.ClassPath(ctx)
+	classPath, err := cmp.Or(b.opt.Jars, ServerJars).ClassPath(ctx)
 	if err != nil {
 		return nil, err
 	}

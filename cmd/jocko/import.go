@@ -1,0 +1,119 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"sync/atomic"
+
+	"github.com/spf13/cobra"
+
+	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/kafkaimport"
+)
+
+func newImport() *cobra.Command {
+	return commandGroup("import", "Convert another broker's data directories", newImportKafka())
+}
+
+// importResult is the JSON output of import kafka.
+type importResult struct {
+	kafkaimport.Summary
+	DryRun bool `json:"dry_run"`
+}
+
+func newImportKafka() *cobra.Command {
+	var opt kafkaimport.Options
+	var overrides []string
+	var format outputFormat
+	var dryRun bool
+	cmd := &cobra.Command{
+		Use:   "kafka --from DIR --to DIR",
+		Short: "Convert a stopped Apache Kafka node",
+		Long: `Convert the log directories of a cleanly stopped Apache Kafka broker (3.9 to 4.4, in KRaft mode) to
+new Jocko directories, and write a server.properties into the first. All IDs, records, offsets,
+configs, groups, transactions, ACLs, SCRAM users and quotas are kept. Anything that would be lost or
+not enforced is rejected before the first write.
+
+Kafka's directories are not modified, so you can go back. Within one file system, closed segments
+are hard-linked instead of copied. If the command is interrupted, the node does not start until it
+is run again.
+
+For a cluster, stop all nodes, run the command on each broker, and then start all of them. Run it as
+the user that will run Jocko.`,
+		Example: `  jocko import kafka --from /var/lib/kafka --to /var/lib/jocko --dry-run
+  jocko import kafka --from /disk1/kafka,/disk2/kafka --to /disk1/jocko,/disk2/jocko \
+    --config /etc/kafka/server.properties --secret-file /etc/jocko/cluster.secret`,
+		Args: maxArgs(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if len(opt.From) == 0 || len(opt.To) == 0 {
+				return usagef("--from and --to are required")
+			}
+			opt.Overrides = make(config.Map)
+			for _, o := range overrides {
+				key, value, ok := strings.Cut(o, "=")
+				if !ok || key == "" {
+					return usagef("--override %s: want key=value", o)
+				}
+				opt.Overrides[key] = value
+			}
+			plan, err := runImport(cmd, opt, dryRun)
+			if err != nil {
+				return err
+			}
+			if format.json() {
+				return writeJSON(cmd.OutOrStdout(), importResult{plan.Summary, dryRun})
+			}
+			printImport(cmd.OutOrStdout(), &plan.Summary, dryRun)
+			return nil
+		},
+	}
+	flags := cmd.Flags()
+	flags.StringSliceVar(&opt.From, "from", nil, "Kafka's log directories, `DIR,...`")
+	flags.StringSliceVar(&opt.To, "to", nil, "a new directory for each of them, `DIR,...`")
+	flags.StringVar(&opt.Config, "config", "", "Kafka's properties `file` (default: searched for near --from and in the usual locations)")
+	flags.StringSliceVar(&opt.Metadata, "metadata", nil, "copies of the separate controllers' metadata directories, `DIR,...`")
+	flags.StringVar(&opt.SecretFile, "secret-file", "", "`file` with the cluster secret, the same on all nodes")
+	flags.StringArrayVar(&overrides, "override", nil, "set `key=value` in the new server.properties; repeatable")
+	flags.BoolVar(&opt.Copy, "copy", false, "copy all files instead of creating hard links")
+	flags.BoolVar(&dryRun, "dry-run", false, "check and report without writing anything")
+	format.addFlag(cmd)
+	return cmd
+}
+
+func runImport(cmd *cobra.Command, opt kafkaimport.Options, dryRun bool) (*kafkaimport.Plan, error) {
+	stop := showElapsed(cmd.ErrOrStderr(), "checking Kafka's directories")
+	plan, err := kafkaimport.NewPlan(cmd.Context(), opt)
+	if stop(); err != nil || dryRun {
+		return plan, err
+	}
+	var done atomic.Int64
+	total := plan.LinkedBytes + plan.CopiedBytes
+	defer showByteProgress(cmd.ErrOrStderr(), &done, func() int64 { return total })()
+	return plan, plan.Run(cmd.Context(), &done)
+}
+
+func printImport(w io.Writer, s *kafkaimport.Summary, dryRun bool) {
+	for _, note := range s.Notes {
+		fmt.Fprintln(w, "Note:", oneLine(note))
+	}
+	verb := "Imported and verified"
+	if dryRun {
+		verb = "Would import"
+	}
+	fmt.Fprintf(w, "%s node %d of cluster %s:\n", verb, s.Node, s.Cluster)
+	fmt.Fprintf(w, "  Metadata  %s, up to offset %d\n", s.MetadataFrom, s.MetadataOffset)
+	fmt.Fprintf(w, "  Cluster   topics: %d, ACLs: %d, SCRAM credentials: %d, quotas: %d\n", s.Topics, s.ACLs, s.Credentials, s.Quotas)
+	fmt.Fprintf(w, "  Node      replicas: %d, hard-linked: %s, copied: %s\n", s.Replicas, config.HumanBytes(s.LinkedBytes),
+		config.HumanBytes(s.CopiedBytes))
+	fmt.Fprintf(w, "  Config    %s, from %s\n", s.Config, s.KafkaConfig)
+	switch {
+	case dryRun:
+		fmt.Fprintln(w, "Nothing was written.")
+	case len(s.Brokers) > 1:
+		fmt.Fprintf(w, "Import all brokers (%s), and then start each of them. On this one:\n  jocko server %s\n", client.JoinIDs(s.Brokers), s.Config)
+	default:
+		fmt.Fprintf(w, "Start it with:\n  jocko server %s\n", s.Config)
+	}
+}

@@ -1,0 +1,351 @@
+package kafkaimport
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/quota"
+	"github.com/travisjeffery/jocko/internal/record"
+)
+
+// metadataLogName is the directory of a KRaft node's metadata log and snapshots.
+const metadataLogName = "__cluster_metadata-0"
+
+// kraftLog is the state at the end of one node's KRaft metadata log.
+type kraftLog struct {
+	image  *metadata.Image // without the records of an open metadata transaction
+	epoch  int32           // of the last record
+	end    int64           // offset after the last record
+	voters []int32         // nil for a static quorum, whose voters are in controller.quorum.voters
+	zk     int8            // see protocol.KRaftZkMigrationStateRecord
+}
+
+// position returns the value of raft.Seed.Position. Like Raft, it orders logs by epoch and then by offset.
+func (l *kraftLog) position() string { return fmt.Sprintf("%010d-%020d", l.epoch, l.end) }
+
+// kraftReader replays KRaft records. Uncommitted ones count, as they would if their node won the next election.
+type kraftReader struct {
+	kraftLog
+	pending   []metadata.Record // not yet applied to image
+	beforeTxn *metadata.Image   // nil outside a metadata transaction (KIP-868)
+	hasFooter bool              // a snapshot footer was read
+}
+
+// readKRaftLog reads the newest snapshot in dir, and then the rest of the log.
+func readKRaftLog(dir string) (*kraftLog, error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	var snapshot string
+	var segments []string
+	for _, e := range entries { // in offset order
+		switch filepath.Ext(e.Name()) {
+		case ".checkpoint":
+			snapshot = e.Name()
+		case ".log":
+			segments = append(segments, e.Name())
+		}
+	}
+	r := &kraftReader{kraftLog: kraftLog{image: metadata.Empty()}}
+	if snapshot != "" {
+		if err := r.readSnapshot(filepath.Join(dir, snapshot)); err != nil {
+			return nil, fmt.Errorf("%s: %w", filepath.Join(dir, snapshot), err)
+		}
+	}
+	for len(segments) > 1 && segments[1] <= fmt.Sprintf("%020d.log", r.end) {
+		segments = segments[1:]
+	}
+	for _, name := range segments {
+		if err := readBatches(filepath.Join(dir, name), r.replayLogBatch); err != nil {
+			return nil, fmt.Errorf("%s: %w", filepath.Join(dir, name), err)
+		}
+	}
+	r.image = cmp.Or(r.beforeTxn, r.image)
+	return &r.kraftLog, nil
+}
+
+// readSnapshot reads a file named <end offset>-<epoch>.checkpoint (KIP-630).
+func (r *kraftReader) readSnapshot(name string) error {
+	if _, err := fmt.Sscanf(filepath.Base(name), "%d-%d.checkpoint", &r.end, &r.epoch); err != nil {
+		return fmt.Errorf("invalid snapshot name: %w", err)
+	}
+	if err := readBatches(name, r.replayBatch); err != nil {
+		return err
+	}
+	if !r.hasFooter {
+		return errors.New("corrupt snapshot: the footer is missing")
+	}
+	if r.end == 0 { // written by the format step; the first controller copies its records to the log
+		r.image = metadata.Empty()
+	}
+	return nil
+}
+
+// readBatches calls fn for each batch of a file, after checking its CRC.
+func readBatches(name string, fn func(record.Batch) error) error {
+	f, err := os.Open(name)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	in := bufio.NewReader(f)
+	var buf bytes.Buffer
+	for pos := int64(0); ; pos += int64(buf.Len()) {
+		buf.Reset()
+		if _, err := in.Peek(1); errors.Is(err, io.EOF) {
+			return nil
+		}
+		b, err := readBatch(in, &buf)
+		if err != nil {
+			return fmt.Errorf("corrupt batch at position %d: %w", pos, err)
+		}
+		if err := fn(b); err != nil {
+			return fmt.Errorf("offset %d: %w", b.BaseOffset(), err)
+		}
+	}
+}
+
+// readBatch reads one batch into buf, which grows only by the bytes that exist.
+func readBatch(in io.Reader, buf *bytes.Buffer) (record.Batch, error) {
+	if _, err := io.CopyN(buf, in, record.HeaderSize); err != nil {
+		return nil, err
+	}
+	size, err := record.PeekSize(buf.Bytes())
+	if err == nil {
+		_, err = io.CopyN(buf, in, size-record.HeaderSize)
+	}
+	if err != nil {
+		return nil, err
+	}
+	b, _, err := record.Next(buf.Bytes())
+	if err != nil {
+		return nil, err
+	}
+	return b, b.CheckCRC()
+}
+
+func (r *kraftReader) replayLogBatch(b record.Batch) error {
+	switch {
+	case int64(b.NextOffset()) <= r.end: // covered by the snapshot
+		return nil
+	case int64(b.BaseOffset()) != r.end:
+		return fmt.Errorf("corrupt metadata log: expected offset %d", r.end)
+	}
+	r.epoch, r.end = int32(b.LeaderEpoch()), int64(b.NextOffset())
+	return r.replayBatch(b)
+}
+
+func (r *kraftReader) replayBatch(b record.Batch) error {
+	records := record.Read(b, record.NoLimits)
+	defer records.Close()
+	for records.Next() {
+		rec := records.Record()
+		var err error
+		if b.IsControl() {
+			err = r.replayControl(rec)
+		} else {
+			err = r.replay(bytes.Clone(rec.Value))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return errors.Join(records.Err(), r.flush())
+}
+
+// Types of KRaft's control records. The others carry nothing that an import needs.
+const (
+	snapshotFooterType = 4
+	votersType         = 6
+)
+
+func (r *kraftReader) replayControl(rec *record.Record) error {
+	if len(rec.Key) < 4 {
+		return errors.New("corrupt control record")
+	}
+	switch binary.BigEndian.Uint16(rec.Key[2:]) {
+	case snapshotFooterType:
+		r.hasFooter = true
+	case votersType:
+		var v protocol.KRaftVotersRecord
+		if err := v.Decode(protocol.NewDecoder(rec.Value), 0); err != nil {
+			return fmt.Errorf("corrupt voters record: %w", err)
+		}
+		r.voters = nil
+		for _, voter := range v.Voters {
+			r.voters = append(r.voters, voter.VoterId)
+		}
+	}
+	return nil
+}
+
+// flush applies the pending records.
+func (r *kraftReader) flush() error {
+	if len(r.pending) == 0 {
+		return nil
+	}
+	next, _, err := r.image.Apply(r.pending)
+	if err != nil {
+		return fmt.Errorf("corrupt metadata: %w", err)
+	}
+	r.image, r.pending = next, nil
+	return nil
+}
+
+// The KRaft record types that Jocko's metadata log does not have in the same form.
+const (
+	registerBrokerType       = 0
+	partitionType            = 3
+	partitionChangeType      = 5
+	fenceBrokerType          = 7
+	unfenceBrokerType        = 8
+	brokerChangeType         = 17
+	noOpType                 = 20
+	zkMigrationStateType     = 21
+	beginTransactionType     = 23
+	endTransactionType       = 24
+	abortTransactionType     = 25
+	registerControllerType   = 27
+	unregisterControllerType = 29
+	lastKRaftType            = unregisterControllerType
+)
+
+// recordBody is a KRaft record, or a metadata.Record with the same layout.
+type recordBody interface {
+	Versions() (lo, hi int16)
+	Decode(d *protocol.Decoder, version int16) error
+}
+
+// replay replays one record: frame version, type and version as unsigned varints, and then the body.
+func (r *kraftReader) replay(value []byte) error {
+	d := protocol.NewDecoder(value)
+	frame, typ, version := d.UVarint(), d.UVarint(), d.UVarint()
+	unknown := fmt.Errorf("unknown metadata record of type %d, version %d: Kafka versions after 4.4 are not supported", typ, version)
+	if d.Err() != nil || frame != 1 || typ > lastKRaftType {
+		return unknown
+	}
+	var body recordBody
+	switch typ {
+	case fenceBrokerType, unfenceBrokerType, noOpType, registerControllerType, unregisterControllerType:
+		return nil // all brokers start fenced, and the KRaft quorum is not imported
+	case beginTransactionType, endTransactionType, abortTransactionType:
+		return r.replayTransaction(typ)
+	case registerBrokerType:
+		body = protocol.NewKRaftRegisterBrokerRecord()
+	case partitionType:
+		body = protocol.NewKRaftPartitionRecord()
+	case partitionChangeType:
+		body = protocol.NewKRaftPartitionChangeRecord()
+	case brokerChangeType:
+		body = protocol.NewKRaftBrokerRegistrationChangeRecord()
+	case zkMigrationStateType:
+		body = protocol.NewKRaftZkMigrationStateRecord()
+	default:
+		body = protocol.NewMetadataRecord(int16(typ))
+	}
+	if body == nil {
+		return unknown
+	}
+	if _, highest := body.Versions(); version > uint32(highest) {
+		return unknown
+	}
+	switch err := errors.Join(protocol.DecodeStrict(d, body, int16(version)), d.Finish()); {
+	case errors.Is(err, protocol.ErrUnsupportedVersion):
+		return unknown
+	case err != nil:
+		return fmt.Errorf("corrupt metadata record of type %d: %w", typ, err)
+	}
+	return r.convert(body)
+}
+
+func (r *kraftReader) replayTransaction(typ uint32) error {
+	if err := r.flush(); err != nil {
+		return err
+	}
+	if (typ == beginTransactionType) != (r.beforeTxn == nil) {
+		return errors.New("corrupt metadata: unmatched transaction marker")
+	}
+	switch typ {
+	case beginTransactionType:
+		r.beforeTxn = r.image
+	case abortTransactionType:
+		r.image, r.beforeTxn = r.beforeTxn, nil
+	default:
+		r.beforeTxn = nil
+	}
+	return nil
+}
+
+// convert queues Jocko's equivalent of a KRaft record.
+func (r *kraftReader) convert(body recordBody) error {
+	switch k := body.(type) {
+	case *protocol.KRaftZkMigrationStateRecord:
+		r.zk = k.ZkMigrationState
+		return nil
+	case *protocol.ClearElrRecord:
+		return r.clearELR(k.TopicName)
+	case *protocol.KRaftRegisterBrokerRecord:
+		body = convertBroker(k)
+	case *protocol.KRaftBrokerRegistrationChangeRecord:
+		change := &protocol.BrokerRegistrationChangeRecord{
+			BrokerId: k.BrokerId, BrokerEpoch: k.BrokerEpoch, CordonedLogDirs: k.CordonedLogDirs,
+		}
+		if len(k.LogDirs) > 0 {
+			change.LogDirs = k.LogDirs
+		}
+		body = change
+	case *protocol.KRaftPartitionRecord:
+		body = (*protocol.PartitionRecord)(k)
+	case *protocol.KRaftPartitionChangeRecord:
+		body = (*protocol.PartitionChangeRecord)(k)
+	case *protocol.ClientQuotaRecord:
+		slices.SortFunc(k.Entity, func(a, b protocol.ClientQuotaRecordEntityData) int {
+			return strings.Compare(a.EntityType, b.EntityType)
+		})
+		if entity, err := quota.Normalize(k.Entity); err == nil { // checkSecurity reports the error
+			k.Entity = entity
+		}
+	}
+	r.pending = append(r.pending, body.(metadata.Record))
+	return nil
+}
+
+// convertBroker returns the registration of a stopped broker. It omits the supported features, which are Kafka's.
+func convertBroker(k *protocol.KRaftRegisterBrokerRecord) *protocol.RegisterBrokerRecord {
+	b := &protocol.RegisterBrokerRecord{
+		BrokerId: k.BrokerId, IncarnationId: k.IncarnationId, BrokerEpoch: k.BrokerEpoch, Rack: k.Rack, Fenced: true,
+		LogDirs: k.LogDirs, CordonedLogDirs: k.CordonedLogDirs,
+	}
+	for _, e := range k.EndPoints {
+		b.EndPoints = append(b.EndPoints, protocol.RegisterBrokerRecordBrokerEndpoint(e))
+	}
+	return b
+}
+
+// clearELR clears the eligible leader replicas of a topic or, if the name is empty, of all topics.
+func (r *kraftReader) clearELR(topic string) error {
+	err := r.flush()
+	for t := range r.image.Topics() {
+		for _, p := range t.Partitions {
+			if (topic == "" || topic == t.Name) && len(p.ELR)+len(p.LastKnownELR) > 0 {
+				cleared := p.Record(t.ID)
+				cleared.EligibleLeaderReplicas, cleared.LastKnownElr = nil, nil
+				cleared.PartitionEpoch++
+				r.pending = append(r.pending, cleared)
+			}
+		}
+	}
+	return err
+}

@@ -1,0 +1,181 @@
+// Package kafkaimport converts the directories of a stopped Apache Kafka node in KRaft mode to those of a Jocko node.
+//
+// The main type is Plan. NewPlan only reads, and rejects everything that would be lost or not enforced. Plan.Run
+// writes the new directories. Partitions need no conversion, so closed segments are hard-linked and the rest is
+// copied. The metadata becomes a raft.Seed, from which the cluster initializes its metadata log (decision 0045).
+//
+// Invariants: the source is never modified, and a node cannot start from the target until the import is complete.
+package kafkaimport
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/raft"
+)
+
+// Options describes the import of one node.
+type Options struct {
+	From []string // all of the Kafka broker's log directories
+	To   []string // a missing or empty directory for each; the first also gets the metadata and server.properties
+	// Config is Kafka's server.properties. If empty, it is searched for next to From and in the usual locations.
+	Config string
+	// Metadata lists further directories with a meta.properties and a metadata log: the broker's metadata.log.dir,
+	// or copies of separate controllers' directories.
+	Metadata   []string
+	SecretFile string     // cluster.secret.file; required for a cluster that is not bound to loopback
+	Overrides  config.Map // configs to set in the new server.properties
+	Copy       bool       // never create hard links
+}
+
+// Summary describes what an import converts. The counts of topics, ACLs, credentials and quotas are cluster-wide.
+type Summary struct {
+	Cluster        string   `json:"cluster_id"`
+	Node           int32    `json:"node"`
+	Brokers        []int32  `json:"brokers"`      // all registered brokers, including this one
+	KafkaConfig    string   `json:"kafka_config"` // path of the configuration read
+	Config         string   `json:"config"`       // path of the configuration written
+	MetadataFrom   string   `json:"metadata_from"`
+	MetadataOffset int64    `json:"metadata_offset"` // end offset of the KRaft log in MetadataFrom
+	Topics         int      `json:"topics"`
+	Replicas       int      `json:"replicas"` // on this node
+	ACLs           int      `json:"acls"`
+	Credentials    int      `json:"scram_credentials"`
+	Quotas         int      `json:"quotas"`
+	LinkedBytes    int64    `json:"linked_bytes"`
+	CopiedBytes    int64    `json:"copied_bytes"`
+	Notes          []string `json:"notes"` // files and configs that are skipped or have no effect
+}
+
+// Plan is a checked import.
+type Plan struct {
+	Summary
+	opt     Options // with absolute paths
+	dirs    []*logDir
+	skipped []commitlog.TP // directories of deleted topics
+	seed    raft.Seed
+	static  config.Map
+}
+
+// configFile is the name of the generated configuration.
+const configFile = "server.properties"
+
+// NewPlan examines the source and the target without changing either. If the metadata is readable, the error lists
+// all reasons for rejecting the import, one per line.
+func NewPlan(ctx context.Context, opt Options) (*Plan, error) {
+	if len(opt.From) == 0 || len(opt.From) != len(opt.To) {
+		return nil, fmt.Errorf("each log directory needs its own target: got %d with --from and %d with --to", len(opt.From), len(opt.To))
+	}
+	opt.From, opt.To = absolutePaths(opt.From), absolutePaths(opt.To)
+	if opt.SecretFile != "" {
+		opt.SecretFile = absolutePaths([]string{opt.SecretFile})[0]
+	}
+	p := &Plan{opt: opt, Summary: Summary{Config: filepath.Join(opt.To[0], configFile), Notes: []string{}}}
+	if err := p.identify(); err != nil {
+		return nil, err
+	}
+	kafka, err := p.readKafkaConfig()
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range p.dirs {
+		if d.stopped, err = checkStopped(d.from); err != nil {
+			return nil, err
+		}
+	}
+	if err := p.checkTargets(); err != nil {
+		return nil, err
+	}
+	log, err := p.readMetadata(kafka)
+	if err != nil {
+		return nil, err
+	}
+	img, err := p.convertImage(log.image)
+	if err != nil {
+		return nil, err
+	}
+	p.seed = raft.Seed{Position: log.position(), Image: img}
+	p.static, err = p.convertConfig(kafka, img)
+	if err := errors.Join(slices.Concat([]error{err}, checkImage(img, p.static), p.scanDirs(ctx, img))...); err != nil {
+		return nil, err
+	}
+	p.summarize()
+	return p, p.checkFreeSpace()
+}
+
+// identify reads the cluster, node and directory IDs.
+func (p *Plan) identify() error {
+	for i, from := range p.opt.From {
+		m, err := readMeta(from)
+		switch {
+		case err != nil:
+			return err
+		case exists(filepath.Join(from, raft.DirName)):
+			return fmt.Errorf("%s is already a Jocko directory", from)
+		case i == 0:
+			p.Cluster, p.Node = m.cluster, m.node
+		case m.cluster != p.Cluster || m.node != p.Node:
+			return fmt.Errorf("%s and %s belong to different nodes: import each node separately", p.opt.From[0], from)
+		}
+		p.dirs = append(p.dirs, &logDir{from: from, to: p.opt.To[i], id: m.directory})
+	}
+	return nil
+}
+
+func (p *Plan) summarize() {
+	img := p.seed.Image
+	p.Topics, p.ACLs, p.Credentials = img.TopicCount(), img.ACLCount(), img.SCRAMCredentialCount()
+	for range img.Quotas() {
+		p.Quotas++
+	}
+	for b := range img.Brokers() {
+		p.Brokers = append(p.Brokers, int32(b.ID))
+	}
+	for _, d := range p.dirs {
+		linked, copied := d.sizes()
+		p.Replicas, p.LinkedBytes, p.CopiedBytes = p.Replicas+len(d.replicas), p.LinkedBytes+linked, p.CopiedBytes+copied
+	}
+}
+
+// sizes returns the bytes of the partitions' files.
+func (d *logDir) sizes() (linked, copied int64) {
+	for _, r := range d.replicas {
+		for _, f := range r.files {
+			if f.link {
+				linked += f.size
+			} else {
+				copied += f.size
+			}
+		}
+	}
+	return linked, copied
+}
+
+func (p *Plan) notef(format string, args ...any) {
+	p.Notes = append(p.Notes, fmt.Sprintf(format, args...))
+}
+
+func absolutePaths(paths []string) (abs []string) {
+	for _, path := range paths {
+		path, _ = filepath.Abs(path) // on error, later operations fail too
+		abs = append(abs, path)
+	}
+	return abs
+}
+
+// resolve returns an absolute path without symlinks in the part that exists.
+func resolve(path string) string {
+	path = absolutePaths([]string{path})[0]
+	if real, err := filepath.EvalSymlinks(path); err == nil {
+		return real
+	}
+	if parent := filepath.Dir(path); parent != path {
+		return filepath.Join(resolve(parent), filepath.Base(path))
+	}
+	return path
+}

@@ -1,0 +1,214 @@
+package kafkaimport
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
+)
+
+// readKafkaConfig reads the node's server.properties. The import needs it, because the metadata has no static
+// configs such as the retention time or the authorizer.
+func (p *Plan) readKafkaConfig() (config.Map, error) {
+	if p.KafkaConfig = p.opt.Config; p.KafkaConfig == "" {
+		p.KafkaConfig = findKafkaConfig(p.opt.From[0], p.Node)
+	}
+	if p.KafkaConfig == "" {
+		return nil, fmt.Errorf("no Kafka configuration with node.id=%d and log directory %s was found: give it with --config", p.Node, p.opt.From[0])
+	}
+	kafka, err := readProperties(p.KafkaConfig)
+	if err != nil {
+		return nil, err
+	}
+	switch id := kafkaNodeID(kafka); {
+	case id != strconv.Itoa(int(p.Node)):
+		return nil, fmt.Errorf("%s has node.id %q, but %s belongs to node %d", p.KafkaConfig, id, p.opt.From[0], p.Node)
+	case !strings.Contains(kafka["process.roles"], "broker"):
+		return nil, fmt.Errorf("node %d is not a broker, and Jocko has no separate controllers: import the brokers, and "+
+			"pass this directory to each with --metadata", p.Node)
+	case len(config.Dirs(kafka)) != len(p.opt.From):
+		return nil, fmt.Errorf("%s lists the log directories %v: give each with --from", p.KafkaConfig, config.Dirs(kafka))
+	}
+	return kafka, nil
+}
+
+func kafkaNodeID(kafka config.Map) string {
+	if id, ok := kafka[config.NodeID.Name]; ok {
+		return strings.TrimSpace(id)
+	}
+	return strings.TrimSpace(kafka[config.BrokerID.Name])
+}
+
+// findKafkaConfig returns the configuration of a node in its usual locations, or "".
+func findKafkaConfig(logDir string, node int32) string {
+	parent := filepath.Dir(logDir)
+	for _, home := range []string{parent, filepath.Dir(parent), "/etc/kafka", "/opt/kafka", "/opt/bitnami/kafka"} {
+		for _, pattern := range []string{"*.properties", "kraft/*.properties", "config/*.properties", "config/kraft/*.properties"} {
+			names, _ := filepath.Glob(filepath.Join(home, pattern)) // on error, --config is required
+			names = slices.DeleteFunc(names, func(name string) bool {
+				kafka, err := readProperties(name)
+				return err != nil || kafka["process.roles"] == "" || kafkaNodeID(kafka) != strconv.Itoa(int(node)) ||
+					!slices.ContainsFunc(config.Dirs(kafka), func(dir string) bool { return resolve(dir) == resolve(logDir) })
+			})
+			if len(names) > 1 {
+				return "" // ambiguous
+			} else if len(names) == 1 {
+				return names[0]
+			}
+		}
+	}
+	return ""
+}
+
+func readProperties(name string) (config.Map, error) {
+	b, err := os.ReadFile(name)
+	if err != nil {
+		return nil, err
+	}
+	m, err := config.ParseProperties(b)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return m, nil
+}
+
+// convertConfig returns Jocko's static configuration. It is returned even with an error.
+func (p *Plan) convertConfig(kafka config.Map, img *metadata.Image) (config.Map, error) {
+	static := maps.Clone(kafka)
+	controllerPort := removeKRaftKeys(static)
+	static[config.LogDirs.Name] = strings.Join(p.opt.To, ",")
+	if cordoned := config.CordonedLogDirs.In(kafka); len(cordoned) > 0 {
+		for i, dir := range cordoned {
+			if at := slices.IndexFunc(p.opt.From, func(from string) bool { return resolve(from) == resolve(dir) }); at >= 0 {
+				cordoned[i] = p.opt.To[at]
+			}
+		}
+		static[config.CordonedLogDirs.Name] = strings.Join(cordoned, ",")
+	}
+	// Keep Kafka's behavior where Jocko's default differs.
+	clusterDefaults := img.Config(metadata.Resource{Type: metadata.BrokerResource})
+	for key, value := range map[string]string{
+		config.LogRetentionDiskUsagePercent.Name: "100", config.AutoBalanceEnable.Name: "false",
+		config.DefaultReplicationFactor.Name: "1", config.MinInsyncReplicas.Name: "1",
+	} {
+		if static[key] == "" && clusterDefaults[key] == "" {
+			static[key] = value
+		}
+	}
+	for topic, key := range map[string]config.Int{
+		"__consumer_offsets": config.OffsetsTopicNumPartitions, "__transaction_state": config.TransactionStateLogNumPartitions,
+		"__share_group_state": config.ShareCoordinatorStateTopicNumPartitions,
+	} {
+		if t := img.Topic(topic); t != nil {
+			static[key.Name] = strconv.Itoa(len(t.Partitions))
+		}
+	}
+	maps.Copy(static, p.opt.Overrides)
+	endpoints, err := config.ParseEndpoints(static)
+	if err == nil && img.BrokerCount() > 1 {
+		err = p.addClusterKeys(static, endpoints, img, controllerPort)
+	}
+	if err != nil {
+		return static, err
+	}
+	return static, p.checkConfig(static, endpoints)
+}
+
+// removeKRaftKeys removes the KRaft quorum and its listeners. It returns the port of such a listener, or "".
+func removeKRaftKeys(static config.Map) (controllerPort string) {
+	controllers := strings.Split(strings.ToLower(strings.ReplaceAll(static["controller.listener.names"], " ", "")), ",")
+	for _, key := range []config.List{config.AdvertisedListeners, config.Listeners} {
+		if !key.IsSet(static) {
+			continue
+		}
+		kept := slices.DeleteFunc(key.In(static), func(listener string) bool {
+			name, address, _ := strings.Cut(listener, "://")
+			if !slices.Contains(controllers, strings.ToLower(name)) {
+				return false
+			}
+			_, controllerPort, _ = net.SplitHostPort(address)
+			return true
+		})
+		if static[key.Name] = strings.Join(kept, ","); len(kept) == 0 {
+			delete(static, key.Name)
+		}
+	}
+	maps.DeleteFunc(static, func(key, _ string) bool {
+		return strings.HasPrefix(key, "controller.quorum.") || slices.Contains([]string{
+			"process.roles", "controller.listener.names", "sasl.mechanism.controller.protocol", "early.start.listeners",
+			config.MetadataLogDir.Name, config.LogDir.Name,
+		}, key) || slices.ContainsFunc(controllers, func(name string) bool { return strings.HasPrefix(key, "listener.name."+name+".") })
+	})
+	return controllerPort
+}
+
+// gossipPort returns the Serf port of a broker that advertises port on its inter-broker listener. Every node must
+// derive the same one, and brokers that share a host need different ones. For 9092 it is Serf's default.
+func gossipPort(port int32) string {
+	const offset = 9092 - 7946
+	if port < 1024+offset {
+		return strconv.Itoa(int(port + offset))
+	}
+	return strconv.Itoa(int(port - offset))
+}
+
+// addClusterKeys configures discovery from the brokers' registered inter-broker listeners. Overrides take precedence.
+func (p *Plan) addClusterKeys(static config.Map, endpoints *config.Endpoints, img *metadata.Image, controllerPort string) error {
+	listener := endpoints.Listen[endpoints.InterBrokerIndex()]
+	var self metadata.Listener
+	var join []string
+	hosts := make(map[string]bool)
+	for b := range img.Brokers() {
+		l, ok := b.Listener(listener.Name)
+		if !ok {
+			return fmt.Errorf("broker %d has no listener %s, which is this node's inter-broker listener", b.ID, listener.Name)
+		}
+		if int32(b.ID) == p.Node {
+			self = l
+		}
+		join, hosts[l.Host] = append(join, net.JoinHostPort(l.Host, gossipPort(l.Port))), true
+	}
+	static[config.ClusterJoin.Name] = strings.Join(join, ",")
+	static[config.ClusterBootstrapExpect.Name] = strconv.Itoa(len(join))
+	static[config.ClusterAdvertisedHost.Name] = self.Host
+	static[config.SerfListener.Name] = net.JoinHostPort(listener.Host, gossipPort(self.Port))
+	switch {
+	case controllerPort != "": // firewalls already allow it
+		static[config.ClusterListener.Name] = net.JoinHostPort(listener.Host, controllerPort)
+	case len(hosts) < len(join): // the default, the next port, may be another broker's
+		static[config.ClusterListener.Name] = net.JoinHostPort(listener.Host, strconv.Itoa(int(self.Port)+1000))
+	}
+	if p.opt.SecretFile != "" {
+		if _, err := os.Stat(p.opt.SecretFile); err != nil {
+			return fmt.Errorf("cluster secret: %w", err)
+		}
+		static[config.ClusterSecretFile.Name] = p.opt.SecretFile
+	}
+	maps.Copy(static, p.opt.Overrides)
+	if !config.IsLoopback(listener.Host) && !config.ClusterSecretFile.IsSet(static) && !config.ClusterSecret.IsSet(static) {
+		return errors.New("a cluster needs a secret: put the same long random string in a file on every node " +
+			"(openssl rand -base64 32), and give it with --secret-file")
+	}
+	return nil
+}
+
+// checkConfig validates the configuration like a starting node, and notes the keys that have no effect.
+func (p *Plan) checkConfig(static config.Map, endpoints *config.Endpoints) error {
+	_, notices, err := config.Load(config.Input{File: config.FormatProperties(static), FileName: p.KafkaConfig})
+	if err != nil {
+		return err
+	}
+	for _, n := range notices {
+		p.notef("%s has no effect. %s", n.Key, n.Text)
+	}
+	_, err = config.ParseCluster(static, endpoints)
+	return errors.Join(err, config.CheckAuthorizer(static))
+}

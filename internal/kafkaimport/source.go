@@ -1,0 +1,281 @@
+package kafkaimport
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/vfs"
+)
+
+// Files in a Kafka log directory.
+const (
+	metaFile          = "meta.properties"
+	cleanShutdownFile = ".kafka_cleanshutdown"
+	recoveryPointFile = "recovery-point-offset-checkpoint"
+)
+
+// rootFiles are copied from each log directory, unless they are empty.
+var rootFiles = []string{
+	metaFile, cleanShutdownFile, recoveryPointFile, "replication-offset-checkpoint", "log-start-offset-checkpoint",
+	"cleaner-offset-checkpoint",
+}
+
+// kraftFiles are replaced by the imported metadata, or hold no data.
+var kraftFiles = []string{metadataLogName, "bootstrap.checkpoint", ".lock", "lost+found"}
+
+// meta is the contents of a meta.properties.
+type meta struct {
+	cluster   string
+	node      int32
+	directory protocol.UUID // zero if there is none
+}
+
+func readMeta(dir string) (meta, error) {
+	properties, err := readProperties(filepath.Join(dir, metaFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return meta{}, fmt.Errorf("%s is not a Kafka directory: it has no %s", dir, metaFile)
+	}
+	if err != nil {
+		return meta{}, err
+	}
+	if properties["version"] == "0" {
+		return meta{}, fmt.Errorf("%s belongs to a broker in ZooKeeper mode: migrate the cluster to KRaft first, or use MirrorMaker 2", dir)
+	}
+	node, err := strconv.ParseInt(properties["node.id"], 10, 32)
+	m := meta{cluster: properties["cluster.id"], node: int32(node)}
+	if id := properties["directory.id"]; err == nil && id != "" {
+		m.directory, err = protocol.ParseUUID(id)
+	}
+	if err != nil || properties["version"] != "1" || m.cluster == "" {
+		return m, fmt.Errorf("%s is corrupt or has an unknown version", filepath.Join(dir, metaFile))
+	}
+	return m, nil
+}
+
+func metadataLogPath(dir string) string { return filepath.Join(dir, metadataLogName) }
+
+func hasMetadataLog(dir string) bool { return exists(metadataLogPath(dir)) }
+
+func exists(name string) bool {
+	_, err := os.Stat(name)
+	return err == nil
+}
+
+// checkStopped returns the time of a log directory's clean shutdown, or an error if there was none.
+func checkStopped(dir string) (time.Time, error) {
+	if exists(filepath.Join(dir, ".lock")) { // otherwise locking would create it
+		lock, err := commitlog.LockDir(vfs.OS(), dir)
+		if errors.Is(err, vfs.ErrLocked) {
+			return time.Time{}, fmt.Errorf("%s is in use by a running broker: stop it first", dir)
+		}
+		if err == nil { // a read-only directory cannot be locked, but a running broker has no marker either
+			_ = lock.Close()
+		}
+	}
+	info, err := os.Stat(filepath.Join(dir, cleanShutdownFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return time.Time{}, fmt.Errorf("%s has no %s: the broker is running or had an unclean shutdown. Start Kafka "+
+			"if necessary, and stop it cleanly", dir, cleanShutdownFile)
+	}
+	if err != nil {
+		return time.Time{}, err
+	}
+	return info.ModTime(), nil
+}
+
+// logDir is a source log directory and its target.
+type logDir struct {
+	from, to string
+	id       protocol.UUID
+	stopped  time.Time
+	canLink  bool
+	files    []file // in the directory itself
+	replicas []*replica
+}
+
+// replica is a partition directory.
+type replica struct {
+	tp    commitlog.TP
+	mode  fs.FileMode
+	files []file
+}
+
+// file is a file to import.
+type file struct {
+	name     string
+	size     int64
+	mode     fs.FileMode
+	modified time.Time
+	link     bool // a closed segment that can be hard-linked
+}
+
+func statFile(dir, name string) (file, error) {
+	info, err := os.Stat(filepath.Join(dir, name))
+	if err != nil {
+		return file{}, err
+	}
+	return file{name: name, size: info.Size(), mode: info.Mode().Perm(), modified: info.ModTime()}, nil
+}
+
+// scanDirs lists the files to import, and returns an error for each problem.
+func (p *Plan) scanDirs(ctx context.Context, img *metadata.Image) (errs []error) {
+	found := make(map[commitlog.TP]bool)
+	for _, d := range p.dirs {
+		entries, err := os.ReadDir(d.from)
+		errs = append(errs, err)
+		for _, e := range entries {
+			if err := ctx.Err(); err != nil {
+				return []error{err}
+			}
+			errs = append(errs, p.scanEntry(d, e.Name(), img, found))
+		}
+	}
+	self := metadata.BrokerID(p.Node)
+	for _, id := range img.Broker(self).Dirs {
+		if !slices.ContainsFunc(p.dirs, func(d *logDir) bool { return d.id == id }) {
+			errs = append(errs, fmt.Errorf("the broker's log directory with directory.id %s is missing: add it with --from", id))
+		}
+	}
+	// A replica may have no directory because its topic was created during the shutdown. It then has no checkpoint.
+	var checkpoints []byte
+	for _, d := range p.dirs {
+		b, _ := os.ReadFile(filepath.Join(d.from, recoveryPointFile)) // absent if there are no logs
+		checkpoints = append(checkpoints, b...)
+	}
+	for t := range img.Topics() {
+		for _, partition := range t.Partitions {
+			tp := commitlog.TP{Topic: t.Name, Partition: partition.ID}
+			if partition.HasReplica(self) && !found[tp] && !slices.Contains(p.skipped, tp) &&
+				bytes.Contains(checkpoints, fmt.Appendf(nil, "\n%s %d ", t.Name, partition.ID)) {
+				errs = append(errs, fmt.Errorf("the directory of partition %s is missing", tp))
+			}
+		}
+	}
+	return errs
+}
+
+// scanEntry examines one entry of a log directory.
+func (p *Plan) scanEntry(d *logDir, name string, img *metadata.Image, found map[commitlog.TP]bool) error {
+	path := filepath.Join(d.from, name)
+	tp, suffix, isPartition := commitlog.ParsePartitionDir(name)
+	switch {
+	case slices.Contains(kraftFiles, name):
+		return nil
+	case slices.Contains(rootFiles, name):
+		f, err := statFile(d.from, name)
+		if f.size > 0 || name == cleanShutdownFile {
+			d.files = append(d.files, f)
+		}
+		return err
+	case suffix == "-future":
+		return fmt.Errorf("partition %s is moving between log directories: let Kafka complete the move first", tp)
+	case !isPartition || suffix != "":
+		p.notef("skipping %s, which is not a current partition", path)
+		return nil
+	}
+	t := img.Topic(tp.Topic)
+	owner, err := os.ReadFile(filepath.Join(path, "partition.metadata"))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	_, id, _ := strings.Cut(string(owner), "topic_id: ")
+	topicID, err := protocol.ParseUUID(strings.TrimSpace(id))
+	switch {
+	case len(owner) > 0 && err != nil:
+		return fmt.Errorf("%s is corrupt", filepath.Join(path, "partition.metadata"))
+	case t == nil || len(owner) > 0 && topicID != t.ID:
+		p.skipped = append(p.skipped, tp)
+		p.notef("skipping %s, whose topic was deleted", path)
+		return nil
+	case int(tp.Partition) >= len(t.Partitions) || !t.Partitions[tp.Partition].HasReplica(metadata.BrokerID(p.Node)):
+		p.notef("skipping %s, which is not assigned to this broker", path)
+		return nil
+	case found[tp]:
+		return fmt.Errorf("partition %s is in two log directories", tp)
+	}
+	found[tp] = true
+	return p.scanReplica(d, tp)
+}
+
+var (
+	replicaFile  = regexp.MustCompile(`^(\d{20}\.(log|index|timeindex|txnindex|snapshot)|leader-epoch-checkpoint|partition\.metadata)$`)
+	obsoleteFile = regexp.MustCompile(`\.(deleted|cleaned|tmp)$`) // Kafka removes these at startup
+)
+
+func (p *Plan) scanReplica(d *logDir, tp commitlog.TP) error {
+	path := filepath.Join(d.from, tp.String())
+	dir, err := statFile(d.from, tp.String())
+	if err != nil {
+		return err
+	}
+	entries, err := os.ReadDir(path)
+	if err != nil {
+		return err
+	}
+	r, active := &replica{tp: tp, mode: dir.mode}, true
+	for _, e := range slices.Backward(entries) {
+		name := e.Name()
+		switch {
+		case strings.HasSuffix(name, ".swap"):
+			return fmt.Errorf("partition %s has an interrupted compaction (%s): start Kafka and stop it cleanly", tp, name)
+		case obsoleteFile.MatchString(name):
+			continue
+		case !replicaFile.MatchString(name):
+			p.notef("skipping unknown file %s", filepath.Join(path, name))
+			continue
+		}
+		f, err := statFile(path, name)
+		if err != nil {
+			return err
+		}
+		if strings.HasSuffix(name, ".log") {
+			if err := checkFormat(filepath.Join(path, name)); err != nil {
+				return fmt.Errorf("partition %s: %w", tp, err)
+			}
+			// Kafka appends to the active segment if it is started again.
+			f.link, active = d.canLink && !active && f.size > 0 && e.Type().IsRegular(), false
+		}
+		if f.size > 0 || name[0] == '0' { // an empty checkpoint would be reported as corrupt
+			r.files = append(r.files, f)
+		}
+	}
+	d.replicas = append(d.replicas, r)
+	return nil
+}
+
+// checkFormat rejects a segment with an old message format. The first batch is the oldest, and formats only increase.
+func checkFormat(name string) error {
+	f, err := os.Open(name)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	var header [17]byte // the last byte is the magic, in all formats
+	n, err := io.ReadFull(f, header[:])
+	switch magic := header[16]; {
+	case n == 0 && errors.Is(err, io.EOF):
+		return nil
+	case err != nil:
+		return fmt.Errorf("%s is corrupt: %w", name, err)
+	case magic < record.Magic:
+		return fmt.Errorf("%s has the old message format v%d: copy the topic with MirrorMaker 2, or delete those records", name, magic)
+	case magic > record.Magic:
+		return fmt.Errorf("%s is corrupt: unknown message format v%d", name, magic)
+	}
+	return nil
+}

@@ -1,0 +1,77 @@
+package node
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/raft"
+	"github.com/travisjeffery/jocko/internal/serf"
+)
+
+// imported is the state of a node that `jocko import kafka` created, until it is a member of its cluster.
+type imported struct {
+	seed    *raft.Seed // nil for any other node
+	pending bool       // the metadata log is not initialized
+}
+
+// position returns the value of serf.Node.Import.
+func (i imported) position() string {
+	if !i.pending {
+		return ""
+	}
+	return i.seed.Position
+}
+
+// checkImported checks the directories of an imported node before its first start.
+func (n *Node) checkImported(dirs []commitlog.Contents) error {
+	img := n.imported.seed.Image
+	if n.peers == nil && len(img.BrokersWithReplicas()) > 1 {
+		return fmt.Errorf("%s was imported from a cluster of %d brokers, but this node is configured as standalone: start it "+
+			"with the server.properties that the import wrote. %s", n.metadataDir(), img.BrokerCount(), unchangedHint)
+	}
+	if n.peers != nil {
+		n.peers.formerClusterID = img.ClusterID()
+	}
+	for _, d := range dirs {
+		if err := n.checkOwned(d, img.ClusterID()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// bootstrapImported initializes the metadata log with the imported metadata, unless another node's is more recent.
+func (n *Node) bootstrapImported(ctx context.Context) error {
+	if !n.imported.pending {
+		return nil
+	}
+	seed, address := n.imported.seed, ""
+	if p := n.peers; p != nil {
+		if won, err := p.member.ElectImported(ctx, n.store.Self(), seed.Position); err != nil || !won {
+			return err
+		}
+		address = voter(p.self).Address
+	}
+	if err := n.raft.BootstrapFrom(seed, address); err != nil {
+		return fmt.Errorf("loading the imported metadata: %w", err)
+	}
+	n.env.Logger.Info("initialized metadata log from Apache Kafka's metadata", "position", seed.Position,
+		"topics", seed.Image.TopicCount())
+	return nil
+}
+
+// finishImport discards the imported metadata once the node has caught up with its cluster. Otherwise a node that
+// later loses its metadata log could revert to it.
+func (n *Node) finishImport() error {
+	seed := n.imported.seed
+	if seed == nil {
+		return nil
+	}
+	n.imported = imported{}
+	if n.peers != nil {
+		// If the broadcast times out, the next state exchange delivers the change.
+		_ = n.peers.serf.Update(func(self *serf.Node) { self.Import = "" })
+	}
+	return raft.RemoveSeed(n.env.FS, n.raftDir(), seed)
+}

@@ -1,0 +1,102 @@
+package raft
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strings"
+
+	hraft "github.com/hashicorp/raft"
+
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/vfs"
+)
+
+// Seed is metadata imported from Apache Kafka, from which a new log can be initialized. It is stored in the Raft
+// directory as <position>.seed, an encoded image.
+type Seed struct {
+	// Position identifies the end of the KRaft log that the image was built from. The more up to date of two logs
+	// has the higher position in string order.
+	Position string
+	Image    *metadata.Image
+}
+
+const (
+	seedSuffix = ".seed"
+	// seedIndex is the index and term of the snapshot that a seed becomes. A server without a log is at index 0.
+	seedIndex = 1
+)
+
+// WriteSeed durably stores a seed in the Raft directory dir, which it creates.
+func WriteSeed(fsys vfs.FS, dir string, seed *Seed) error {
+	s := storage{fs: vfs.Private(fsys), dir: dir}
+	var b bytes.Buffer
+	if err := errors.Join(s.makeDir(), writeImage(&b, seed.Image, seedIndex)); err != nil {
+		return err
+	}
+	return vfs.WriteAtomic(s.fs, s.path(seed.Position+seedSuffix), b.Bytes())
+}
+
+// ReadSeed returns the seed in the Raft directory dir, or nil if there is none.
+func ReadSeed(fsys vfs.FS, dir string) (*Seed, error) {
+	entries, err := fsys.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	for _, e := range entries {
+		position, ok := strings.CutSuffix(e.Name, seedSuffix)
+		if !ok {
+			continue
+		}
+		b, err := vfs.ReadFile(fsys, filepath.Join(dir, e.Name))
+		if err != nil {
+			return nil, err
+		}
+		image, _, err := readImage(bytes.NewReader(b))
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", e.Name, err)
+		}
+		return &Seed{position, image}, nil
+	}
+	return nil, err
+}
+
+// RemoveSeed durably removes a seed from the Raft directory dir.
+func RemoveSeed(fsys vfs.FS, dir string, seed *Seed) error {
+	if err := fsys.Remove(filepath.Join(dir, seed.Position+seedSuffix)); err != nil {
+		return err
+	}
+	return fsys.SyncDir(dir)
+}
+
+// BootstrapFrom atomically initializes a new log with a seed's image and with this server as the only voter. address
+// is its Voter.Address, or "" for a standalone node. It must be called before Start.
+func (n *Node) BootstrapFrom(seed *Seed, address string) error {
+	n.mu.Lock()
+	s := n.storage
+	n.mu.Unlock()
+	if isNew, err := s.isNew(); err != nil || !isNew {
+		return errors.Join(errors.New("metadata log is already initialized"), err)
+	}
+	if address == "" {
+		address = string(n.id)
+	}
+	// A log in term 1 without entries is still new.
+	if err := s.votes.SetUint64([]byte(termKey), seedIndex); err != nil {
+		return err
+	}
+	servers := hraft.Configuration{Servers: []hraft.Server{{ID: n.id, Address: hraft.ServerAddress(address)}}}
+	sink, err := s.snaps.Create(hraft.SnapshotVersionMax, seedIndex, seedIndex, servers, seedIndex, nil)
+	if err != nil {
+		return err
+	}
+	if err := writeImage(sink, seed.Image, seedIndex); err != nil {
+		return errors.Join(err, sink.Cancel())
+	}
+	if err := sink.Close(); err != nil {
+		return err
+	}
+	return s.load(n.fsm)
+}
