@@ -171,19 +171,9 @@ func restart(kill bool, shapes ...shape) func(context.Context, *env) (values, er
 		if err := b.Restart(ctx); err != nil {
 			return nil, err
 		}
-		var bytes int64
-		for _, l := range want {
-			ends, err := wire.EndOffsets(ctx, b.Addr, l.topic, int32(l.parts))
-			if err != nil {
-				return nil, err
-			}
-			for p, end := range ends {
-				if end != l.end {
-					return nil, fmt.Errorf("VOID: %s/%d ends at %d after the restart, want %d",
-						l.topic, p, end, l.end)
-				}
-			}
-			bytes += l.bytes
+		bytes, err := checkEndOffsets(ctx, b.Addr, want)
+		if err != nil {
+			return nil, err
 		}
 		took := time.Since(b.Started)
 		if err := produceRecords(ctx, b.Addr, want[0].topic, 1); err != nil {
@@ -194,6 +184,23 @@ func restart(kill bool, shapes ...shape) func(context.Context, *env) (values, er
 			"s/GB": took.Seconds() / (float64(bytes) / gb),
 		}, nil
 	}
+}
+
+// checkEndOffsets fails unless every partition ends where it did before a restart. It returns their total size.
+func checkEndOffsets(ctx context.Context, addr string, want []loadedTopic) (bytes int64, err error) {
+	for _, l := range want {
+		ends, err := wire.EndOffsets(ctx, addr, l.topic, int32(l.parts))
+		if err != nil {
+			return 0, err
+		}
+		for p, end := range ends {
+			if end != l.end {
+				return 0, fmt.Errorf("VOID: %s/%d ends at %d after the restart, want %d", l.topic, p, end, l.end)
+			}
+		}
+		bytes += l.bytes
+	}
+	return bytes, nil
 }
 
 // loadedTopic describes the data written to a topic.

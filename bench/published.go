@@ -72,6 +72,7 @@ var published = []publication{
 		values: []string{"MB/s", "CPU s/GB"},
 	},
 	{workload: "startup-standalone", title: "Startup to first acknowledgement", pairs: 3},
+	{workload: "import-kafka", title: "Import from Kafka, 1,000 partitions", pairs: 1, variants: jockoOnly},
 	{workload: "idle-memory", title: "Idle broker, 10 topics", pairs: 3, seconds: 4 * time.Second, values: []string{"PSS MiB"}},
 	{workload: "scale-connections", title: "10,000 connections", pairs: 1, variants: jockoOnly},
 	{workload: "scale-brokers-3", title: "3 brokers", pairs: 1, variants: jockoOnly},

@@ -219,6 +219,11 @@ var workloads = []*workload{
 			shape{topics: 1, parts: 5, bytes: 1_000_000_000}),
 		goals: []goal{lower("restart s", 0.5, 0.15).atMost(2)},
 	},
+	{
+		name: "import-kafka", title: "import of 10 GB in closed 1 MiB segments of 1,000 partitions (Jocko only)", placement: free,
+		ownBrokers: true, long: true, run: importKafka(shape{topics: 10, parts: 100, bytes: 11_000_000}),
+		goals: []goal{lower("import s", 0, 0).atMost(30), lower("peak RSS MiB", 0, 0).atMost(200)},
+	},
 	scalePartitionsRow(1000),
 	scalePartitionsRow(10_000, lower("create s", 0.5, 0.2).atMost(5), lower("RSS MiB", 0.5, 0).atMost(150),
 		lower("idle CPU %", 0.5, 0).atMost(2), lower("FDs", 0, 0).atMost(4200)),

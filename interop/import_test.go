@@ -108,8 +108,8 @@ func startMigration(t *testing.T, jars brokers.Jars, n int) *migration {
 		Dir: t.TempDir(), Jars: jars, Heap: "384m", Java: []string{"-XX:TieredStopAtLevel=1"},
 		Config: map[string]string{
 			"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS",
-			"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,CLIENT:SASL_PLAINTEXT",
-			"sasl.enabled.mechanisms":        "SCRAM-SHA-256",
+			"listener.security.protocol.map":                      "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,CLIENT:SASL_PLAINTEXT",
+			"sasl.enabled.mechanisms":                             "SCRAM-SHA-256",
 			"listener.name.client.scram-sha-256.sasl.jaas.config": "org.apache.kafka.common.security.scram.ScramLoginModule required;",
 
 			"default.replication.factor": factor, "transaction.state.log.min.isr": "1", "share.coordinator.state.topic.min.isr": "1",

@@ -100,7 +100,7 @@ func NewPlan(ctx context.Context, opt Options) (*Plan, error) {
 		return nil, err
 	}
 	p.seed = raft.Seed{Position: log.position(), Image: img}
-	p.static, err = p.convertConfig(kafka, img)
+	p.static, err = p.convertConfig(ctx, kafka, img)
 	if err := errors.Join(slices.Concat([]error{err}, checkImage(img, p.static), p.scanDirs(ctx, img))...); err != nil {
 		return nil, err
 	}

@@ -1,8 +1,10 @@
 package kafkaimport
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net"
 	"os"
@@ -10,7 +12,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
+	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 )
@@ -81,7 +85,7 @@ func readProperties(name string) (config.Map, error) {
 }
 
 // convertConfig returns Jocko's static configuration. It is returned even with an error.
-func (p *Plan) convertConfig(kafka config.Map, img *metadata.Image) (config.Map, error) {
+func (p *Plan) convertConfig(ctx context.Context, kafka config.Map, img *metadata.Image) (config.Map, error) {
 	static := maps.Clone(kafka)
 	controllerPort := removeKRaftKeys(static)
 	static[config.LogDirs.Name] = strings.Join(p.opt.To, ",")
@@ -119,7 +123,7 @@ func (p *Plan) convertConfig(kafka config.Map, img *metadata.Image) (config.Map,
 	if err != nil {
 		return static, err
 	}
-	return static, p.checkConfig(static, endpoints)
+	return static, p.checkConfig(ctx, static, endpoints)
 }
 
 // removeKRaftKeys removes the KRaft quorum and its listeners. It returns the port of such a listener, or "".
@@ -201,7 +205,7 @@ func (p *Plan) addClusterKeys(static config.Map, endpoints *config.Endpoints, im
 }
 
 // checkConfig validates the configuration like a starting node, and notes the keys that have no effect.
-func (p *Plan) checkConfig(static config.Map, endpoints *config.Endpoints) error {
+func (p *Plan) checkConfig(ctx context.Context, static config.Map, endpoints *config.Endpoints) error {
 	_, notices, err := config.Load(config.Input{File: config.FormatProperties(static), FileName: p.KafkaConfig})
 	if err != nil {
 		return err
@@ -210,5 +214,21 @@ func (p *Plan) checkConfig(static config.Map, endpoints *config.Endpoints) error
 		p.notef("%s has no effect. %s", n.Key, n.Text)
 	}
 	_, err = config.ParseCluster(static, endpoints)
-	return errors.Join(err, config.CheckAuthorizer(static))
+	return errors.Join(err, config.CheckAuthorizer(static), checkSASL(ctx, static, endpoints))
+}
+
+// checkSASL rejects SASL listeners that Jocko cannot serve, such as those with Kerberos. It skips listeners that
+// would download OAuth keys.
+func checkSASL(ctx context.Context, static config.Map, endpoints *config.Endpoints) error {
+	for _, e := range endpoints.Listen {
+		mechanisms := config.SASLEnabledMechanisms.In(config.ForListener(static, e.Name))
+		if !e.Protocol.UsesSASL() || slices.Contains(mechanisms, sasl.OAuthBearer) && !slices.Contains(mechanisms, "GSSAPI") {
+			continue
+		}
+		opt := sasl.Options{Now: time.Now, ReadFile: os.ReadFile, Logger: slog.New(slog.DiscardHandler)}
+		if _, err := sasl.NewServer(ctx, static, e.Name, opt); err != nil {
+			return fmt.Errorf("listener %s: %w", e.Name, err)
+		}
+	}
+	return nil
 }

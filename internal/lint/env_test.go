@@ -43,7 +43,7 @@ var envBypassAllowed = map[string][]string{
 }
 
 // outsideNode lists the packages that only tools use.
-var outsideNode = []string{"internal/client", "internal/doctor", "internal/backup"}
+var outsideNode = []string{"internal/client", "internal/doctor", "internal/backup", "internal/kafkaimport"}
 
 // A node's behavior must depend only on its configuration, its Env and its requests, not on the rest of the process.
 func TestNothingBypassesEnv(t *testing.T) {

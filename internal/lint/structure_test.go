@@ -47,7 +47,7 @@ var mayImport = map[string][]string{
 	"internal/doctor": {"internal/balance", "internal/client", "internal/config", "internal/protocol", "internal/retention/forecast"},
 	"internal/backup": {"internal/commitlog", "internal/raft", "internal/vfs"},
 	"internal/kafkaimport": {
-		"internal/commitlog", "internal/config", "internal/controller", "internal/metadata", "internal/protocol",
+		"internal/auth/sasl", "internal/commitlog", "internal/config", "internal/controller", "internal/metadata", "internal/protocol",
 		"internal/quota", "internal/raft", "internal/record", "internal/vfs",
 	},
 

@@ -68,6 +68,11 @@ func (n *Node) finishImport() error {
 	if seed == nil {
 		return nil
 	}
+	self := n.store.Self()
+	if own, latest := seed.Image.Broker(self), n.store.Image().Broker(self); own != nil && latest != nil && latest.Epoch > own.Epoch {
+		return fmt.Errorf("broker %d ran again after it was imported to %s, so the logs there are outdated: run `jocko import "+
+			"kafka` again with new directories", self, n.metadataDir())
+	}
 	n.imported = imported{}
 	if n.peers != nil {
 		// If the broadcast times out, the next state exchange delivers the change.

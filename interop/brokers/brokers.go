@@ -47,7 +47,7 @@ type Options struct {
 	TLS    bool              // add a listener named SSL, with a certificate from a generated CA
 	Jars   Jars              // Kafka's version; default ServerJars
 
-	Properties string                 // an existing server.properties for Jocko, used instead of Config
+	Properties string                     // an existing server.properties for Jocko, used instead of Config
 	PerNode    func(node int, o *Options) // StartCluster calls it last for each node, numbered from 1
 
 	// StartCluster sets these, so that the brokers can connect to each other's TLS listeners.

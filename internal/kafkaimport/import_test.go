@@ -1,0 +1,486 @@
+package kafkaimport
+
+import (
+	"archive/tar"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/vfs"
+)
+
+// fixture is a copy of the stopped Kafka cluster that testdata/generate.sh describes.
+type fixture struct {
+	*testing.T
+	root string
+	opt  Options // imports broker 1
+}
+
+func newFixture(t *testing.T) *fixture {
+	t.Parallel()
+	f := &fixture{T: t, root: t.TempDir()}
+	archive, err := os.Open("testdata/kafka.tar.gz")
+	f.ok(err)
+	defer archive.Close()
+	plain, err := gzip.NewReader(archive)
+	f.ok(err)
+	for r := tar.NewReader(plain); ; {
+		h, err := r.Next()
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if f.ok(err); h.Typeflag == tar.TypeReg {
+			data, err := io.ReadAll(r)
+			f.ok(err)
+			f.write(h.Name, string(data))
+		}
+	}
+	for _, id := range []string{"1", "2", "9"} {
+		f.append(id+"/server.properties", "log.dirs="+filepath.ToSlash(f.path(id+"/data"))+"\n")
+	}
+	f.opt = f.options("1")
+	return f
+}
+
+func (f *fixture) options(id string) Options {
+	return Options{From: []string{f.path(id + "/data")}, To: []string{f.path("jocko-" + id)}, Metadata: []string{f.path("9/data")}}
+}
+
+func (f *fixture) ok(err error) {
+	f.Helper()
+	if err != nil {
+		f.Fatal(err)
+	}
+}
+
+func (f *fixture) path(name string) string { return filepath.Join(f.root, name) }
+
+func (f *fixture) read(name string) string {
+	data, err := os.ReadFile(f.path(name))
+	f.ok(err)
+	return string(data)
+}
+
+func (f *fixture) write(name, data string) {
+	f.ok(os.MkdirAll(filepath.Dir(f.path(name)), 0o755))
+	f.ok(os.WriteFile(f.path(name), []byte(data), 0o644))
+}
+
+func (f *fixture) append(name, data string) { f.write(name, f.read(name)+data) }
+
+func (f *fixture) flip(name string, at int, mask byte) {
+	data := []byte(f.read(name))
+	data[(at+len(data))%len(data)] ^= mask
+	f.write(name, string(data))
+}
+
+// last returns the last file that matches a pattern.
+func (f *fixture) last(pattern string) string {
+	names, err := fs.Glob(os.DirFS(f.root), pattern)
+	if f.ok(err); len(names) == 0 {
+		f.Fatalf("no file matches %s", pattern)
+	}
+	return names[len(names)-1]
+}
+
+// contents returns everything below a directory.
+func (f *fixture) contents(dir string) map[string]string {
+	all := make(map[string]string)
+	f.ok(fs.WalkDir(os.DirFS(f.root), dir, func(name string, e fs.DirEntry, err error) error {
+		if all[name] = ""; err == nil && !e.IsDir() {
+			all[name] = f.read(name)
+		}
+		return err
+	}))
+	return all
+}
+
+const controllerLog = "9/data/" + metadataLogName
+
+// kraftRecord encodes a KRaft record of version 0. A nil body has no fields.
+func kraftRecord(typ byte, body interface {
+	Encode(*protocol.Encoder, int16)
+},
+) []byte {
+	if body == nil {
+		return []byte{1, typ, 0, 0}
+	}
+	e := protocol.GetEncoder()
+	defer e.Put()
+	body.Encode(e, 0)
+	return append([]byte{1, typ, 0}, e.Bytes()...)
+}
+
+func topicConfig(key, value string) []byte {
+	return kraftRecord(4, &protocol.ConfigRecord{ResourceType: metadata.TopicResource, ResourceName: "orders", Name: key, Value: &value})
+}
+
+// addMetadata appends a batch for each value to the controller's metadata log.
+func (f *fixture) addMetadata(values ...[]byte) {
+	l, err := readKRaftLog(f.path(controllerLog))
+	f.ok(err)
+	for i, value := range values {
+		b := record.NewBuilder(record.None, 0)
+		b.SetBaseOffset(record.Offset(l.end) + record.Offset(i))
+		b.SetLeaderEpoch(record.LeaderEpoch(l.epoch))
+		b.Append(0, nil, value)
+		f.append(f.last(controllerLog+"/*.log"), string(b.Build()))
+	}
+}
+
+func (f *fixture) plan(opt Options) *Plan {
+	f.Helper()
+	p, err := NewPlan(f.Context(), opt)
+	f.ok(err)
+	return p
+}
+
+func (f *fixture) run(opt Options) *Plan {
+	f.Helper()
+	p := f.plan(opt)
+	f.ok(p.Run(f.Context(), new(atomic.Int64)))
+	return p
+}
+
+const firstSegment = "1/data/orders-0/00000000000000000000.log"
+
+func TestRejections(t *testing.T) {
+	configure := func(lines string) func(*fixture) {
+		return func(f *fixture) { f.append("1/server.properties", lines+"\n") }
+	}
+	add := func(value []byte) func(*fixture) { return func(f *fixture) { f.addMetadata(value) } }
+	for want, prepare := range map[string]func(f *fixture){
+		"topic orders uses tiered storage":     add(topicConfig("remote.storage.enable", "true")),
+		"Unknown topic config name: x":         add(topicConfig("x", "y")),
+		"unknown metadata record of type 30":   add(kraftRecord(30, nil)),
+		"unknown metadata record of type 13":   add(kraftRecord(13, nil)),
+		"version 3: Kafka versions after":      add([]byte{1, 3, 3, 0}),
+		"unknown metadata record of type 28":   add([]byte{1, 28, 0, 1, 1, 7, 1, 0}), // tagged field 7
+		"corrupt metadata record of type 2":    add([]byte{1, 2, 0, 9}),
+		"unmatched transaction marker":         add(kraftRecord(endTransactionType, nil)),
+		"migration from ZooKeeper":             add(kraftRecord(zkMigrationStateType, &protocol.KRaftZkMigrationStateRecord{ZkMigrationState: 1})),
+		"feature metadata.version at level 99": add(kraftRecord(12, &protocol.FeatureLevelRecord{Name: "metadata.version", FeatureLevel: 99})),
+		"orders-0 is being reassigned": func(f *fixture) {
+			change := protocol.NewKRaftPartitionChangeRecord()
+			change.TopicId, change.RemovingReplicas = f.plan(f.opt).seed.Image.Topic("orders").ID, []int32{2}
+			change.PartitionId = 0
+			f.addMetadata(kraftRecord(partitionChangeType, change))
+		},
+		"corrupt batch at position": func(f *fixture) { f.flip(f.last(controllerLog+"/*.log"), -1, 1) },
+		"the footer is missing":     func(f *fixture) { f.write(f.last(controllerLog+"/*.checkpoint"), "") },
+		"separate controllers [9]":  func(f *fixture) { f.opt.Metadata = nil },
+		"belongs to cluster other":  func(f *fixture) { f.append("9/data/meta.properties", "cluster.id=other\n") },
+		"node 9 is not a broker":    func(f *fixture) { f.opt.From = f.opt.Metadata },
+
+		"ZooKeeper mode":           func(f *fixture) { f.write("1/data/meta.properties", "version=0\nbroker.id=1\n") },
+		"not a Kafka directory":    func(f *fixture) { f.opt.From[0] = f.path("1") },
+		"had an unclean shutdown":  func(f *fixture) { f.ok(os.Remove(f.path("1/data/" + cleanShutdownFile))) },
+		"old message format v1":    func(f *fixture) { f.flip(firstSegment, 16, 3) },
+		"interrupted compaction":   func(f *fixture) { f.write(firstSegment+".swap", "") },
+		"orders-1 is missing":      func(f *fixture) { f.ok(os.RemoveAll(f.path("1/data/orders-1"))) },
+		"add it with --from":       func(f *fixture) { f.append("1/data/meta.properties", "directory.id=ZUDE4yzYTTGfyvVMYrCnNg\n") },
+		"moving between log direc": func(f *fixture) { f.write("1/data/orders-0."+strings.Repeat("0", 32)+"-future/x", "") },
+		"in use by a running broker": func(f *fixture) {
+			lock, err := commitlog.LockDir(vfs.OS(), f.opt.From[0])
+			f.ok(err)
+			f.Cleanup(func() { lock.Close() })
+		},
+
+		"com.example.Authorizer":  configure("authorizer.class.name=com.example.Authorizer"),
+		"create.topic.policy":     configure("create.topic.policy.class.name=com.example.Policy"),
+		"Kerberos":                configure("listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT"),
+		"give it with --config":   configure("node.id=7"),
+		"a cluster needs a secre": configure("listeners=PLAINTEXT://:29091"),
+		"1 ACLs would not be enforced": func(f *fixture) {
+			f.write("1/server.properties", strings.NewReplacer("authorizer.class", "#", "super.", "#").Replace(f.read("1/server.properties")))
+		},
+
+		"is not empty": func(f *fixture) { f.write("jocko-1/x", "") },
+		"overlap":      func(f *fixture) { f.opt.To[0] = f.path("1/data/jocko") },
+	} {
+		t.Run(want, func(t *testing.T) {
+			f := newFixture(t)
+			prepare(f)
+			before := f.contents(".")
+			_, err := NewPlan(t.Context(), f.opt)
+			if err == nil || !strings.Contains(strings.ReplaceAll(err.Error(), f.root, ""), want) {
+				t.Errorf("got error %v", err)
+			}
+			if !maps.Equal(f.contents("."), before) {
+				t.Error("files changed")
+			}
+		})
+	}
+}
+
+func TestMetadataTransactions(t *testing.T) {
+	f := newFixture(t)
+	begin := kraftRecord(beginTransactionType, nil)
+	f.addMetadata(
+		begin, topicConfig("retention.ms", "1000"), kraftRecord(endTransactionType, nil),
+		begin, topicConfig("retention.bytes", "1"), kraftRecord(abortTransactionType, nil),
+		topicConfig("message.format.version", "3.0"),
+		begin, topicConfig("retention.ms", "2000"),
+	)
+	p := f.plan(f.opt)
+	got := p.seed.Image.Config(metadata.Resource{Type: metadata.TopicResource, Name: "orders"})
+	if want := (map[string]string{"segment.ms": "1", "retention.ms": "1000"}); !maps.Equal(got, want) {
+		t.Errorf("got configs %v, want %v", got, want)
+	}
+	if notes := strings.Join(p.Notes, "\n"); !strings.Contains(notes, "dropping message.format.version") {
+		t.Errorf("got notes:\n%s", notes)
+	}
+}
+
+// The snapshot and the log after it must give the same result as the whole log.
+func TestSnapshotMatchesLog(t *testing.T) {
+	f := newFixture(t)
+	want := f.plan(f.opt).seed
+	for name := f.last(controllerLog + "/*.checkpoint"); !strings.Contains(name, strings.Repeat("0", 20)); name = f.last(controllerLog + "/*.checkpoint") {
+		f.ok(os.Remove(f.path(name)))
+	}
+	got := f.plan(f.opt).seed
+	encode := func(img *metadata.Image) string {
+		e := protocol.GetEncoder()
+		defer e.Put()
+		for r := range img.Records() {
+			protocol.EncodeRecord(e, r)
+		}
+		return string(e.Bytes())
+	}
+	if got.Position != want.Position || encode(got.Image) != encode(want.Image) {
+		t.Errorf("images at %s and %s differ", got.Position, want.Position)
+	}
+}
+
+func TestStopPartition(t *testing.T) {
+	ids := func(ids ...metadata.BrokerID) []metadata.BrokerID { return ids }
+	dir := protocol.UUID{1}
+	p := metadata.Partition{
+		Replicas: ids(1, 2, 3), ISR: ids(3, 2), Leader: 3, LeaderEpoch: 7, Dirs: []protocol.UUID{{15: 1}, {15: 2}, dir},
+	}
+	r := stopPartition(dir, &p)
+	if got := fmt.Sprint(r.Leader, r.LeaderEpoch, r.Isr, r.EligibleLeaderReplicas, r.LastKnownElr); got != "-1 8 [] [3] [2 3]" {
+		t.Errorf("with a leader: got %s", got)
+	}
+	if !slices.Equal(r.Directories, []protocol.UUID{{}, metadata.LostDir, dir}) {
+		t.Errorf("got directories %v for unassigned, lost and assigned", r.Directories)
+	}
+	p.Leader, p.ISR, p.ELR, p.Dirs = metadata.NoLeader, ids(2), ids(1), nil
+	if r = stopPartition(dir, &p); !slices.Equal(r.EligibleLeaderReplicas, []int32{2, 1}) || len(r.Directories) != 3 {
+		t.Errorf("without a leader: got %+v", r)
+	}
+}
+
+func TestOnlyClosedSegmentsAreLinked(t *testing.T) {
+	f := newFixture(t)
+	isLinked := func(name, target string) bool {
+		from, err1 := os.Stat(f.path(name))
+		to, err2 := os.Stat(f.path(strings.Replace(name, "1/data", target, 1)))
+		return err1 == nil && err2 == nil && os.SameFile(from, to)
+	}
+	f.run(f.opt)
+	f.opt.Copy, f.opt.To = true, []string{f.path("copy")}
+	f.run(f.opt)
+	for name := range f.contents("1/data/orders-0") {
+		want := strings.HasSuffix(name, ".log") && name != f.last("1/data/orders-0/*.log")
+		if isLinked(name, "jocko-1") != want || isLinked(name, "copy") {
+			t.Errorf("%s: want linked=%v, and never with Copy", name, want)
+		}
+	}
+}
+
+func TestVerificationFindsLostRecords(t *testing.T) {
+	f := newFixture(t)
+	active := f.last("1/data/orders-0/*.log")
+	f.write(active, f.read(active)[:40])
+	err := f.plan(f.opt).Run(t.Context(), new(atomic.Int64))
+	if err == nil || !strings.Contains(err.Error(), "verification of partition orders-0 failed") || !exists(markerPath(f.opt.To[0])) {
+		t.Errorf("got error %v", err)
+	}
+}
+
+// canceledLate is a context that reports its cancellation only to direct callers, not to derived contexts.
+type canceledLate struct{ context.Context }
+
+func (canceledLate) Err() error { return context.Canceled }
+
+func TestInterruptedImport(t *testing.T) {
+	f := newFixture(t)
+	source := f.contents("1")
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	// The first run stops while copying, and the second after it has written everything.
+	for _, ctx := range []context.Context{canceled, canceledLate{context.Background()}} {
+		p := f.plan(f.opt)
+		if err := p.Run(ctx, new(atomic.Int64)); !errors.Is(err, context.Canceled) || exists(p.Config) == (ctx == canceled) {
+			t.Fatalf("got error %v, server.properties exists: %v", err, exists(p.Config))
+		}
+		n := f.start(config.Map{"log.dirs": f.opt.To[0], "listeners": "PLAINTEXT://127.0.0.1:0", "admin.listener": ""})
+		if err := n.wait(); err == nil || !strings.Contains(err.Error(), "run `jocko import kafka` again") {
+			t.Fatalf("start of a partial import: got %v", err)
+		}
+	}
+	f.run(f.opt)
+	if _, err := NewPlan(t.Context(), f.opt); err == nil {
+		t.Error("a complete import can be overwritten")
+	}
+	if !maps.Equal(f.contents("1"), source) {
+		t.Error("the source changed")
+	}
+}
+
+type runningNode struct {
+	*node.Node
+	ended chan error
+	stop  func()
+}
+
+func (f *fixture) start(static config.Map) *runningNode {
+	n, err := node.New(static, node.Env{Logger: slog.New(slog.NewTextHandler(f.Output(), nil))})
+	f.ok(err)
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	r := &runningNode{n, make(chan error, 1), func() { cancel(); running.Wait() }}
+	running.Go(func() { r.ended <- n.Run(ctx) })
+	f.Cleanup(r.stop)
+	return r
+}
+
+const testTimeout = 2 * time.Minute
+
+// wait returns nil when the node is ready.
+func (n *runningNode) wait() error {
+	select {
+	case <-n.Ready():
+		return nil
+	case err := <-n.ended:
+		return err
+	case <-time.After(testTimeout):
+		return errors.New("node did not become ready")
+	}
+}
+
+// importCluster imports both brokers, calling after for each, and returns their configurations.
+func (f *fixture) importCluster(after func(id string, p *Plan)) (configs []config.Map) {
+	var gossip []string
+	for range 2 {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		f.ok(err)
+		defer l.Close()
+		gossip = append(gossip, l.Addr().String())
+	}
+	for i, id := range []string{"1", "2"} {
+		opt := f.options(id)
+		opt.Overrides = config.Map{
+			"listeners": "PLAINTEXT://127.0.0.1:0", "admin.listener": "", "cluster.listener": "127.0.0.1:0",
+			"serf.listener": gossip[i], "cluster.join": strings.Join(gossip, ","),
+		}
+		p := f.run(opt)
+		after(id, p)
+		static, err := readProperties(p.Config)
+		f.ok(err)
+		configs = append(configs, static)
+	}
+	return configs
+}
+
+// Kafka is started again between the imports of two brokers, which makes the first one's logs outdated.
+func TestOutdatedImportDoesNotStart(t *testing.T) {
+	f := newFixture(t)
+	configs := f.importCluster(func(string, *Plan) {
+		f.addMetadata(kraftRecord(registerBrokerType, &protocol.KRaftRegisterBrokerRecord{
+			BrokerId: 1, BrokerEpoch: 1000,
+			EndPoints: []protocol.KRaftRegisterBrokerRecordBrokerEndpoint{{Name: "PLAINTEXT", Host: "127.0.0.1", Port: 29091}},
+		}))
+	})
+	outdated, current := f.start(configs[0]), f.start(configs[1])
+	if err := outdated.wait(); err == nil || !strings.Contains(err.Error(), "broker 1 ran again after it was imported") {
+		t.Errorf("got error %v", err)
+	}
+	f.ok(current.wait())
+}
+
+// The broker with older metadata starts first and has the lower ID, but must get the other's.
+func TestClusterUsesNewestMetadata(t *testing.T) {
+	f := newFixture(t)
+	f.ok(os.RemoveAll(f.path(controllerLog)))
+	f.ok(os.CopyFS(f.path(controllerLog), os.DirFS(f.path("1/data/"+metadataLogName))))
+	configs := f.importCluster(func(id string, p *Plan) {
+		if knows := p.seed.Image.Topic("late") != nil; knows != (id == "2") {
+			t.Fatalf("node %s knows the last topic: %v", id, knows)
+		}
+	})
+	standalone := f.start(config.Map{"log.dirs": f.path("jocko-1"), "listeners": "PLAINTEXT://127.0.0.1:0", "admin.listener": ""})
+	if err := standalone.wait(); err == nil || !strings.Contains(err.Error(), "imported from a cluster of 2 brokers") {
+		t.Fatalf("standalone start: got %v", err)
+	}
+	for range 2 { // the second time from the metadata log
+		nodes := []*runningNode{f.start(configs[0]), f.start(configs[1])}
+		f.ok(errors.Join(nodes[0].wait(), nodes[1].wait()))
+		if img := nodes[0].Image(); img.Topic("late") == nil || img.ClusterID() != "MkU3OEVBNTcwNTJENDM2Qg" || img.ACLCount() != 1 {
+			t.Fatalf("node 1 has %d topics and %d ACLs in cluster %s", img.TopicCount(), img.ACLCount(), img.ClusterID())
+		}
+		f.consumeOrders(nodes[0].Addr(), 11)
+		nodes[0].stop()
+		nodes[1].stop()
+	}
+	if seeds, _ := filepath.Glob(f.path("jocko-*/__raft/*.seed")); len(seeds) > 0 {
+		t.Errorf("seeds were kept: %v", seeds)
+	}
+}
+
+func (f *fixture) consumeOrders(addr string, n int) {
+	cl, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.ConsumeTopics("orders"), kgo.MetadataMinAge(50*time.Millisecond))
+	f.ok(err)
+	defer cl.Close()
+	ctx, cancel := context.WithTimeout(f.Context(), testTimeout)
+	defer cancel()
+	for n > 0 {
+		fetches := cl.PollFetches(ctx)
+		f.ok(fetches.Err())
+		n -= fetches.NumRecords()
+	}
+}
+
+func TestGeneratedConfig(t *testing.T) {
+	f := newFixture(t)
+	f.write("secret", "s")
+	f.append("1/server.properties", "listeners=PLAINTEXT://:29091,CONTROLLER://:9093\nlistener.name.controller.ssl.client.auth=required\n")
+	f.opt.SecretFile = f.path("secret")
+	got, err := readProperties(f.run(f.opt).Config)
+	f.ok(err)
+	for key, want := range map[string]string{
+		"listeners": "PLAINTEXT://:29091", "log.dirs": f.opt.To[0], "log.retention.ms": "-1", "node.id": "1",
+		"log.retention.disk.usage.percent": "100", "auto.balance.enable": "false",
+		"cluster.join": "127.0.0.1:27945,127.0.0.1:27946", "cluster.bootstrap.expect": "2", "cluster.secret.file": f.path("secret"),
+		"serf.listener": ":27945", "cluster.listener": ":9093", "cluster.advertised.host": "127.0.0.1",
+		"process.roles": "", "controller.quorum.bootstrap.servers": "", "listener.name.controller.ssl.client.auth": "",
+	} {
+		if got[key] != want {
+			t.Errorf("%s is %q, want %q", key, got[key], want)
+		}
+	}
+}
