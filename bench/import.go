@@ -65,7 +65,7 @@ func measureImport(ctx context.Context, from, to string) (values, error) {
 		return nil, err
 	}
 	var out, errOut bytes.Buffer
-	cmd := exec.CommandContext(ctx, binary, "import", "kafka", "--from", from, "--to", to, "--override", "admin.listener=", "-o", "json")
+	cmd := exec.CommandContext(ctx, binary, "import", "kafka", "--from", from, "--to", to, "--override", "admin.listener=", "--format", "json")
 	cmd.Stdout, cmd.Stderr = &out, &errOut
 	syscall.Sync()
 	began := time.Now()

@@ -34,21 +34,14 @@ func TestImportCluster(t *testing.T) {
 	t.Parallel()
 	m := startMigration(t, brokers.ServerJars, 3)
 	m.fill()
-	m.createTopic("words", 2)
-	m.createTopic("counts", 2)
-	words := newWordCount(t, strings.Join(m.addrs, ","), "words", "counts")
-	count := func() {
-		app := words.start("word-count", "session.timeout.ms=10000", "heartbeat.interval.ms=500", "transaction.timeout.ms=60000")
-		words.write(100)
-		words.read(words.words)
-		words.checkCounts()
-		m.must(app.Stop())
-	}
+	count := m.newWordCounts()
 	count()
 	m.createTopic("jobs", 1)
 	m.setGroupConfig("workers", "share.auto.offset.reset", "earliest")
 	m.consumeShared(0)
-	m.topics = append(m.topics, "words", "counts", "jobs")
+	m.topics = append(m.topics, "jobs")
+	member := m.client(kgo.ConsumerGroup("live"), kgo.ConsumeTopics("jobs"), kgo.ServerSideBalancer(), kgo.Balancers(kgo.StickyBalancer()))
+	m.pollJobs(member, 0)
 	records := m.readRecords()
 	m.diverge()
 	m.createTopicOn("created-last", 3) // node 2 has no record of it
@@ -60,6 +53,8 @@ func TestImportCluster(t *testing.T) {
 	m.resume()
 	count()
 	m.consumeShared(shareRecords)
+	m.pollJobs(member, shareRecords)
+	member.Close()
 	m.awaitISR("diverged", 1, 2)
 	m.checkTruncatedCopy()
 
@@ -115,6 +110,7 @@ func startMigration(t *testing.T, jars brokers.Jars, n int) *migration {
 			"default.replication.factor": factor, "transaction.state.log.min.isr": "1", "share.coordinator.state.topic.min.isr": "1",
 			"offsets.topic.num.partitions": "3", "transaction.state.log.num.partitions": "3",
 			"share.coordinator.state.topic.num.partitions": "3", "group.initial.rebalance.delay.ms": "0",
+			"group.streams.min.session.timeout.ms": "10000", "group.streams.session.timeout.ms": "10000",
 			"log.cleaner.backoff.ms": "200", "log.cleaner.dedupe.buffer.size": "4194304", "log.segment.delete.delay.ms": "100",
 			"metadata.log.max.record.bytes.between.snapshots": "4096", // so that the import reads a snapshot and a log
 		},
@@ -374,6 +370,47 @@ func (m *migration) consumeShared(from int) {
 	out := output(m.t, brokers.Java(m.ctx, javaClassPath(m.t), "ShareWorker", strings.Join(m.addrs, ","), "workers", "jobs", fmt.Sprint(len(want))), "")
 	if slices.Sort(want); !slices.Equal(slices.Sorted(strings.Lines(out)), want) {
 		m.t.Errorf("share consumer from offset %d printed:\n%s", from, out)
+	}
+}
+
+// pollJobs checks that a group member, which keeps running during the import, gets the next records exactly once.
+func (m *migration) pollJobs(member *kgo.Client, from int64) {
+	m.t.Helper()
+	for next := from; next < from+shareRecords; {
+		m.must(m.ctx.Err())
+		for _, r := range member.PollFetches(m.ctx).Records() { // it also reports the outage as errors
+			if r.Offset != next {
+				m.t.Fatalf("group member got offset %d, want %d", r.Offset, next)
+			}
+			next++
+		}
+	}
+	retryFor(m.t, migrationTimeout, func() error { return member.CommitUncommittedOffsets(m.ctx) })
+}
+
+// newWordCounts creates a Streams application for each group protocol. Each call of the result starts them, counts
+// more words and stops them.
+func (m *migration) newWordCounts() func() {
+	settings := map[string][]string{"classic": {"session.timeout.ms=10000", "heartbeat.interval.ms=500"}, "streams": nil}
+	apps := map[string]*wordCount{}
+	for protocol := range settings {
+		in, out := "words-"+protocol, "counts-"+protocol
+		m.createTopic(in, 2)
+		m.createTopic(out, 2)
+		m.topics = append(m.topics, in, out)
+		apps[protocol] = newWordCount(m.t, strings.Join(m.addrs, ","), in, out)
+	}
+	return func() {
+		running := map[string]*daemon{}
+		for protocol, w := range apps {
+			running[protocol] = w.start(protocol, append(settings[protocol], "group.protocol="+protocol, "transaction.timeout.ms=60000")...)
+			w.write(100)
+		}
+		for protocol, w := range apps {
+			w.read(w.words)
+			w.checkCounts()
+			m.must(running[protocol].Stop())
+		}
 	}
 }
 

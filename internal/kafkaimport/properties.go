@@ -126,7 +126,8 @@ func (p *Plan) convertConfig(ctx context.Context, kafka config.Map, img *metadat
 	return static, p.checkConfig(ctx, static, endpoints)
 }
 
-// removeKRaftKeys removes the KRaft quorum and its listeners. It returns the port of such a listener, or "".
+// removeKRaftKeys removes the KRaft quorum, its listeners and the leftovers of a migration from ZooKeeper. It returns
+// the port of such a listener, or "".
 func removeKRaftKeys(static config.Map) (controllerPort string) {
 	controllers := strings.Split(strings.ToLower(strings.ReplaceAll(static["controller.listener.names"], " ", "")), ",")
 	for _, key := range []config.List{config.AdvertisedListeners, config.Listeners} {
@@ -146,7 +147,7 @@ func removeKRaftKeys(static config.Map) (controllerPort string) {
 		}
 	}
 	maps.DeleteFunc(static, func(key, _ string) bool {
-		return strings.HasPrefix(key, "controller.quorum.") || slices.Contains([]string{
+		return strings.HasPrefix(key, "controller.quorum.") || strings.HasPrefix(key, "zookeeper.") || slices.Contains([]string{
 			"process.roles", "controller.listener.names", "sasl.mechanism.controller.protocol", "early.start.listeners",
 			config.MetadataLogDir.Name, config.LogDir.Name,
 		}, key) || slices.ContainsFunc(controllers, func(name string) bool { return strings.HasPrefix(key, "listener.name."+name+".") })

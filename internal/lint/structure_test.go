@@ -182,7 +182,7 @@ var mayImport = map[string][]string{
 	},
 	"cmd/jocko": {
 		"internal/auth", "internal/auth/acl", "internal/auth/certs", "internal/auth/sasl", "internal/quota",
-		"internal/backup", "internal/doctor",
+		"internal/backup", "internal/doctor", "internal/kafkaimport",
 		"internal/client", "internal/commitlog", "internal/config", "internal/metadata",
 		"internal/node", "internal/protocol",
 		"internal/protocol/recordjson", "internal/raft", "internal/record", "internal/retention/forecast",

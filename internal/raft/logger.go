@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/hashicorp/go-hclog"
+	hraft "github.com/hashicorp/raft"
 )
 
 // logger adapts the Raft libraries' logging to slog. Info and lower levels are demoted by one: they are useful only
@@ -68,7 +69,9 @@ func slogLevel(level hclog.Level) slog.Level {
 
 func (l *logger) Log(level hclog.Level, msg string, args ...any) {
 	at := slogLevel(level)
-	if at >= slog.LevelWarn && isRoutine(msg) {
+	// A follower that needs an entry from before the snapshot is sent the snapshot instead.
+	needsSnapshot := msg == "failed to get log" && len(args) > 0 && args[len(args)-1] == hraft.ErrLogNotFound
+	if at >= slog.LevelWarn && (isRoutine(msg) || needsSnapshot) {
 		at = slog.LevelDebug
 	}
 	if !l.to.Enabled(context.Background(), at) {
