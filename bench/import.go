@@ -28,7 +28,11 @@ func importKafka(s shape) func(context.Context, *env) (values, error) {
 			return nil, err
 		}
 		defer source.Kill()
-		want, err := loadShapes(ctx, e, source.Addr, []shape{s})
+		scaled := s
+		if e.short { // fewer partitions instead of smaller ones, which would have no closed segments
+			scaled.topics, scaled.bytes = e.scaled(s.topics), 10*s.bytes
+		}
+		want, err := loadShapes(ctx, e, source.Addr, []shape{scaled})
 		if err != nil {
 			return nil, err
 		}
