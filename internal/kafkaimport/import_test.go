@@ -484,3 +484,22 @@ func TestGeneratedConfig(t *testing.T) {
 		}
 	}
 }
+
+// A broker with a metadata.log.dir and two log directories is interrupted between the removals of its two markers.
+func TestSeveralDirectories(t *testing.T) {
+	f := newFixture(t)
+	meta := f.read("1/data/meta.properties")
+	f.write("1/metadata/meta.properties", meta)
+	f.write("1/data2/meta.properties", meta+"directory.id=ZUDE4yzYTTGfyvVMYrCnNg\n")
+	f.write("1/data2/"+cleanShutdownFile, f.read("1/data/"+cleanShutdownFile))
+	f.ok(os.Rename(f.path("1/data/"+metadataLogName), f.path("1/metadata/"+metadataLogName)))
+	f.opt.From, f.opt.To = append(f.opt.From, f.path("1/data2")), append(f.opt.To, f.path("jocko-1b"))
+	f.append("1/server.properties", string(config.FormatProperties(config.Map{
+		"log.dirs": strings.Join(f.opt.From, ","), "metadata.log.dir": f.path("1/metadata"),
+	})))
+	f.write("jocko-1/"+commitlog.ImportMarker, f.run(f.opt).markerText())
+	static, err := readProperties(f.run(f.opt).Config)
+	if f.ok(err); static["log.dirs"] != strings.Join(f.opt.To, ",") || static["metadata.log.dir"] != "" {
+		t.Errorf("got config %v", static)
+	}
+}
