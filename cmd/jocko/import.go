@@ -43,8 +43,8 @@ is run again.
 For a cluster, stop all nodes, run the command on each broker, and then start all of them. Run it as
 the user that will run Jocko.`,
 		Example: `  jocko import kafka --from /var/lib/kafka --to /var/lib/jocko --dry-run
-  jocko import kafka --from /disk1/kafka,/disk2/kafka --to /disk1/jocko,/disk2/jocko \
-    --config /etc/kafka/server.properties --secret-file /etc/jocko/cluster.secret`,
+  jocko import kafka --from /a/kafka,/b/kafka --to /a/jocko,/b/jocko --config server.properties
+  jocko import kafka --from /var/lib/kafka --to /var/lib/jocko --secret-file cluster.secret`,
 		Args: maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(opt.From) == 0 || len(opt.To) == 0 {
