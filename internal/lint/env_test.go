@@ -43,7 +43,10 @@ var envBypassAllowed = map[string][]string{
 }
 
 // outsideNode lists the packages that only tools and the console use.
-var outsideNode = []string{"internal/console", "internal/client", "internal/doctor", "internal/backup", "internal/schemaregistry"}
+var outsideNode = []string{
+	"internal/backup", "internal/client", "internal/console", "internal/doctor", "internal/kafkaimport",
+	"internal/schemaregistry",
+}
 
 // A node's behavior must depend only on its configuration, its Env and its requests, not on the rest of the process.
 func TestNothingBypassesEnv(t *testing.T) {

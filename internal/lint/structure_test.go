@@ -56,6 +56,10 @@ var mayImport = map[string][]string{
 
 	"internal/doctor": {"internal/balance", "internal/client", "internal/config", "internal/protocol", "internal/retention/forecast"},
 	"internal/backup": {"internal/commitlog", "internal/raft", "internal/vfs"},
+	"internal/kafkaimport": {
+		"internal/auth/sasl", "internal/commitlog", "internal/config", "internal/controller", "internal/metadata", "internal/protocol",
+		"internal/quota", "internal/raft", "internal/record", "internal/vfs",
+	},
 
 	"internal/retention":          {"internal/config"},
 	"internal/retention/forecast": {"internal/retention"},
@@ -188,7 +192,7 @@ var mayImport = map[string][]string{
 	},
 	"cmd/jocko": {
 		"internal/auth", "internal/auth/acl", "internal/auth/certs", "internal/auth/sasl", "internal/quota",
-		"internal/backup", "internal/doctor",
+		"internal/backup", "internal/doctor", "internal/kafkaimport",
 		"internal/client", "internal/commitlog", "internal/config", "internal/metadata",
 		"internal/node", "internal/protocol", "internal/console", "internal/explain", "internal/ops",
 		"internal/protocol/recordjson", "internal/raft", "internal/record",

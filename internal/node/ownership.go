@@ -29,6 +29,12 @@ func (n *Node) checkOwnership() (raft.Inspection, error) {
 	if found.Corruption != nil {
 		return found, fmt.Errorf("%w. %s", metadataCorruptionError(found.Corruption, n.raftDir(), n.peers == nil), unchangedHint)
 	}
+	if n.imported.seed, err = raft.ReadSeed(n.env.FS, n.raftDir()); err != nil {
+		return found, fmt.Errorf("%s: %w. %s", n.raftDir(), err, unchangedHint)
+	}
+	if n.imported.pending = n.imported.seed != nil && !found.Initialized; n.imported.pending {
+		return found, n.checkImported(dirs)
+	}
 	if !found.Initialized && n.peers != nil {
 		n.peers.noStoredID = !slices.ContainsFunc(dirs, func(d commitlog.Contents) bool { return d.NodeID >= 0 })
 		return found, n.checkJoiningDirs(dirs)
