@@ -74,7 +74,7 @@ func newExplainTopic() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			all := explain.ForecastTopics(found.Cluster)
+			all, _ := explain.Forecast(found.Cluster)
 			var topics []explain.Topic
 			for _, name := range names {
 				at := found.Find(name)
@@ -102,7 +102,8 @@ func newExplainDisk() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return c.print(cmd.OutOrStdout(), []explain.Topic{}, explain.ForecastDisks(found.Cluster))
+			_, disks := explain.Forecast(found.Cluster)
+			return c.print(cmd.OutOrStdout(), []explain.Topic{}, disks)
 		},
 	}
 	c.addFlags(cmd)
@@ -130,7 +131,7 @@ func newExplainBroker() *cobra.Command {
 				return fmt.Errorf("broker %d does not exist or has no usable disk: see `jocko cluster describe` and "+
 					"`jocko log-dirs`", id)
 			}
-			topics, disks := explain.ForecastTopics(brokerView), explain.ForecastDisks(brokerView)
+			topics, disks := explain.Forecast(brokerView)
 			if c.format.json() {
 				return c.print(cmd.OutOrStdout(), topics, disks)
 			}

@@ -39,10 +39,11 @@ func describeDisks(ctx context.Context, c *call) (any, error) {
 	}
 	disks, topics := []diskView{}, []retentionView{}
 	usage := usageByDisk(model)
-	for i, d := range explain.ForecastDisks(model.Cluster) {
+	topicForecasts, diskForecasts := explain.Forecast(model.Cluster)
+	for i, d := range diskForecasts {
 		disks = append(disks, diskView{d, model.Disks[i].Reserve, usage[i], d.Describe()})
 	}
-	for _, t := range explain.ForecastTopics(model.Cluster) {
+	for _, t := range topicForecasts {
 		topics = append(topics, retentionView{t, t.IsGrowing(), t.Describe()})
 	}
 	return map[string]any{"disks": disks, "topics": topics}, nil

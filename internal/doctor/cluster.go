@@ -18,6 +18,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/balance"
 	"github.com/travisjeffery/jocko/internal/client"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/retention/forecast"
 )
 
 // cluster is the state that several checks read. They do not modify it.
@@ -38,6 +39,7 @@ type cluster struct {
 	reassignments func() map[protocol.TopicPartition][]int32 // the replicas being added
 	balancer      func() *balance.Status                     // empty if it is unavailable
 	model         func() (*client.ClusterModel, error)
+	forecast      func() forecast.Result // of the model; valid only if that has no error
 }
 
 type broker struct {
@@ -117,6 +119,10 @@ func (c *cluster) load(ctx context.Context, seed *kgo.Broker) error {
 // shareRequests sets up the requests whose responses several checks need.
 func (c *cluster) shareRequests(ctx context.Context) {
 	c.model = sync.OnceValues(func() (*client.ClusterModel, error) { return client.Survey(ctx, c.adm) })
+	c.forecast = sync.OnceValue(func() forecast.Result {
+		model, _ := c.model()
+		return model.Forecast()
+	})
 	c.balancer = sync.OnceValue(func() (status *balance.Status) {
 		if c.controller >= 0 {
 			status, _ = client.SendOperation(ctx, c.adm, balance.Operation{Kind: balance.All, Action: balance.Describe})

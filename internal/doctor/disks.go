@@ -41,7 +41,7 @@ func checkDisks(ctx context.Context, c *cluster, r *result) error {
 	if err != nil {
 		return err
 	}
-	for i, f := range model.Forecast().Disks {
+	for i, f := range c.forecast().Disks {
 		reportDisk(r, &model.Disks[i], f)
 	}
 	return nil

@@ -88,7 +88,7 @@ func reportExpiring(ctx context.Context, c *cluster, r *result, positions []posi
 		return err
 	}
 	topics, forecasts := make(map[string]*forecast.Topic), make(map[string]forecast.TopicForecast)
-	for i, f := range model.Forecast().Topics {
+	for i, f := range c.forecast().Topics {
 		topics[model.Topics[i].Name], forecasts[model.Topics[i].Name] = &model.Topics[i], f
 	}
 	positions = slices.DeleteFunc(positions, func(p position) bool {

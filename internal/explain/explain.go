@@ -1,6 +1,6 @@
 // Package explain turns retention forecasts into the reports of `jocko explain`, `jocko simulate` and the console.
 //
-// ForecastTopics and ForecastDisks describe a cluster as it is, and Simulate describes it after a Scenario. The
+// Forecast describes a cluster as it is, and Simulate describes it after a Scenario. The
 // package does no I/O: client.Survey collects its input.
 package explain
 
@@ -39,10 +39,14 @@ type Topic struct {
 	pressure []string
 }
 
-// ForecastTopics returns a forecast for each of c.Topics, in the same order.
-func ForecastTopics(c *forecast.Cluster) []Topic {
-	all := []Topic{}
+// Forecast returns a forecast for each of c.Topics and c.Disks, in the same order. Neither result is nil.
+func Forecast(c *forecast.Cluster) ([]Topic, []Disk) {
 	predicted := c.Forecast()
+	return describeTopics(c, predicted), describeDisks(c, predicted)
+}
+
+func describeTopics(c *forecast.Cluster, predicted forecast.Result) []Topic {
+	all := []Topic{}
 	for i := range c.Topics {
 		t, h := &c.Topics[i], predicted.Topics[i]
 		out := Topic{
@@ -159,10 +163,8 @@ type Disk struct {
 	fill   forecast.DiskForecast
 }
 
-// ForecastDisks returns a forecast for each of c.Disks, in the same order.
-func ForecastDisks(c *forecast.Cluster) []Disk {
+func describeDisks(c *forecast.Cluster, predicted forecast.Result) []Disk {
 	all := []Disk{}
-	predicted := c.Forecast()
 	for i := range c.Disks {
 		d, f := &c.Disks[i], predicted.Disks[i]
 		out := Disk{

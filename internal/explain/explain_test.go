@@ -31,7 +31,7 @@ func TestExplainRetentionLimit(t *testing.T) {
 		changed := topic
 		change(&changed)
 		c := forecast.Cluster{Disks: []forecast.Disk{disk}, Topics: []forecast.Topic{changed}}
-		if got := ForecastTopics(&c)[0].Describe(); !strings.Contains(got, want) {
+		if got := describeTopics(&c, c.Forecast())[0].Describe(); !strings.Contains(got, want) {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}
@@ -59,7 +59,7 @@ func TestExplainDiskForecast(t *testing.T) {
 			Disks:  []forecast.Disk{{Broker: 1, Disk: retention.Disk{Total: 100e9, Ceiling: test.ceiling}}},
 			Topics: []forecast.Topic{topic},
 		}
-		if got := ForecastDisks(&c)[0].Describe(); !strings.Contains(got, test.want) {
+		if got := describeDisks(&c, c.Forecast())[0].Describe(); !strings.Contains(got, test.want) {
 			t.Errorf("got  %s\nwant %s", got, test.want)
 		}
 	}
@@ -88,7 +88,7 @@ Add space, move the replica, or accept shorter retention with the broker config 
 Deleted early: 1.0 GB of topic t, because of disk pressure on broker 3, between 2030-01-02T03:04:05Z and 2030-01-02T03:04:05Z.
   Offsets 10-49 of partition 0.
   Group "g" had not read 7 of these records.`
-	disk, topic := ForecastDisks(&c)[0].Describe(), ForecastTopics(&c)[0].Describe()
+	disk, topic := describeDisks(&c, c.Forecast())[0].Describe(), describeTopics(&c, c.Forecast())[0].Describe()
 	if !strings.HasSuffix(disk, want) || !strings.HasSuffix(topic, want) || !strings.Contains(disk, "96% full, with 4.0 GB free") {
 		t.Errorf("got\n%s\n\n%s", disk, topic)
 	}

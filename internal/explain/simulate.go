@@ -85,9 +85,10 @@ func Simulate(now *client.ClusterModel, s *Scenario) (*Simulation, error) {
 	if err := s.changeBrokers(then); err != nil {
 		return nil, err
 	}
-	before, after := ForecastTopics(now.Cluster), ForecastTopics(then.Cluster)
+	before, _ := Forecast(now.Cluster)
+	after, disks := Forecast(then.Cluster)
 	lostBefore, lostAfter := now.EarlyDeletions(), then.EarlyDeletions()
-	result := &Simulation{Disks: ForecastDisks(then.Cluster), Topics: []Comparison{}}
+	result := &Simulation{Disks: disks, Topics: []Comparison{}}
 	for i := range after {
 		t := Comparison{Topic: after[i].Topic, Then: &after[i], Lost: lostAfter[i]}
 		if i < len(before) {
