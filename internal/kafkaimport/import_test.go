@@ -407,14 +407,82 @@ func (f *fixture) importCluster(after func(id string, p *Plan)) (configs []confi
 	return configs
 }
 
+// registerBroker1 adds the record that a restart of Kafka's broker 1 writes.
+func (f *fixture) registerBroker1() {
+	f.addMetadata(kraftRecord(registerBrokerType, &protocol.KRaftRegisterBrokerRecord{
+		BrokerId: 1, BrokerEpoch: 1000,
+		EndPoints: []protocol.KRaftRegisterBrokerRecordBrokerEndpoint{{Name: "PLAINTEXT", Host: "127.0.0.1", Port: 29091}},
+	}))
+}
+
+func (f *fixture) wantStartError(static config.Map, want string) {
+	f.Helper()
+	n := f.start(static)
+	defer n.stop()
+	if err := n.wait(); err == nil || !strings.Contains(err.Error(), want) {
+		f.Fatalf("got error %v, want %q", err, want)
+	}
+}
+
+// startCluster waits until all nodes are ready, and then stops them.
+func (f *fixture) startCluster(configs []config.Map) {
+	var nodes []*runningNode
+	for _, static := range configs {
+		nodes = append(nodes, f.start(static))
+	}
+	for _, n := range nodes {
+		f.ok(n.wait())
+		defer n.stop()
+	}
+}
+
+// The packaged configuration has the log directory that the guide uses, but Kafka's retention and authorizer are
+// only in the imported one.
+func TestOtherConfigDoesNotStart(t *testing.T) {
+	f := newFixture(t)
+	configs := f.importCluster(func(string, *Plan) {})
+	packaged := config.Map{"log.dirs": f.path("jocko-1"), "listeners": "PLAINTEXT://127.0.0.1:0", "admin.listener": ""}
+	const want = "lacks authorizer.class.name, log.index.size.max.bytes, log.retention.disk.usage.percent, log.retention.ms,"
+	f.wantStartError(packaged, want)
+	configs[0]["log.retention.ms"] = "1000000000000" // a different value is deliberate
+	f.startCluster(configs)
+	f.wantStartError(packaged, want)
+	f.ok(os.Remove(f.path("jocko-1/server.properties")))
+	delete(configs[0], "log.index.size.max.bytes")
+	f.startCluster(configs)
+}
+
+// Kafka is started again after all brokers were imported, so no node has evidence of it in its metadata.
+func TestKafkaRestartAfterImport(t *testing.T) {
+	f := newFixture(t)
+	configs := f.importCluster(func(string, *Plan) {})
+	f.ok(os.Remove(f.path("1/data/" + cleanShutdownFile)))
+	f.wantStartError(configs[0], "was used by Apache Kafka after the import")
+	f.write("1/data/"+cleanShutdownFile, `{"version":0,"brokerEpoch":1000}`)
+	f.wantStartError(configs[0], "was used by Apache Kafka after the import")
+	f.ok(os.Remove(f.path("jocko-1/__raft/seed-source.json")))
+	f.ok(os.RemoveAll(f.path("2/data"))) // the source is not required
+	f.startCluster(configs)
+}
+
+// Broker 1 is imported a second time, while the cluster from the first attempt is running.
+func TestImportDoesNotJoinEarlierImport(t *testing.T) {
+	f := newFixture(t)
+	configs := f.importCluster(func(string, *Plan) {})
+	configs[1]["cluster.bootstrap.expect"] = "1" // as the guide describes for a single remaining broker
+	delete(configs[1], "cluster.join")
+	f.ok(f.start(configs[1]).wait())
+	f.registerBroker1()
+	f.ok(os.RemoveAll(f.path("jocko-1")))
+	f.run(f.opt)
+	f.wantStartError(configs[0], "their metadata is outdated")
+}
+
 // Kafka is started again between the imports of two brokers, which makes the first one's logs outdated.
 func TestOutdatedImportDoesNotStart(t *testing.T) {
 	f := newFixture(t)
 	configs := f.importCluster(func(string, *Plan) {
-		f.addMetadata(kraftRecord(registerBrokerType, &protocol.KRaftRegisterBrokerRecord{
-			BrokerId: 1, BrokerEpoch: 1000,
-			EndPoints: []protocol.KRaftRegisterBrokerRecordBrokerEndpoint{{Name: "PLAINTEXT", Host: "127.0.0.1", Port: 29091}},
-		}))
+		f.registerBroker1()
 	})
 	outdated, current := f.start(configs[0]), f.start(configs[1])
 	if err := outdated.wait(); err == nil || !strings.Contains(err.Error(), "broker 1 ran again after it was imported") {
@@ -433,8 +501,9 @@ func TestClusterUsesNewestMetadata(t *testing.T) {
 			t.Fatalf("node %s knows the last topic: %v", id, knows)
 		}
 	})
-	standalone := f.start(config.Map{"log.dirs": f.path("jocko-1"), "listeners": "PLAINTEXT://127.0.0.1:0", "admin.listener": ""})
-	if err := standalone.wait(); err == nil || !strings.Contains(err.Error(), "imported from a cluster of 2 brokers") {
+	standalone := maps.Clone(configs[0])
+	maps.DeleteFunc(standalone, func(key, _ string) bool { return strings.HasPrefix(key, "cluster.") || key == "serf.listener" })
+	if err := f.start(standalone).wait(); err == nil || !strings.Contains(err.Error(), "imported from a cluster of 2 brokers") {
 		t.Fatalf("standalone start: got %v", err)
 	}
 	for range 2 { // the second time from the metadata log
@@ -447,7 +516,7 @@ func TestClusterUsesNewestMetadata(t *testing.T) {
 		nodes[0].stop()
 		nodes[1].stop()
 	}
-	if seeds, _ := filepath.Glob(f.path("jocko-*/__raft/*.seed")); len(seeds) > 0 {
+	if seeds, _ := filepath.Glob(f.path("jocko-*/__raft/*seed*")); len(seeds) > 0 {
 		t.Errorf("seeds were kept: %v", seeds)
 	}
 }

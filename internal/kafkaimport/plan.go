@@ -11,6 +11,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -62,9 +63,6 @@ type Plan struct {
 	static  config.Map
 }
 
-// configFile is the name of the generated configuration.
-const configFile = "server.properties"
-
 // NewPlan examines the source and the target without changing either. If the metadata is readable, the error lists
 // all reasons for rejecting the import, one per line.
 func NewPlan(ctx context.Context, opt Options) (*Plan, error) {
@@ -75,7 +73,7 @@ func NewPlan(ctx context.Context, opt Options) (*Plan, error) {
 	if opt.SecretFile != "" {
 		opt.SecretFile = absolutePaths([]string{opt.SecretFile})[0]
 	}
-	p := &Plan{opt: opt, Summary: Summary{Config: filepath.Join(opt.To[0], configFile), Notes: []string{}}}
+	p := &Plan{opt: opt, Summary: Summary{Config: filepath.Join(opt.To[0], config.ImportedFile), Notes: []string{}}}
 	if err := p.identify(); err != nil {
 		return nil, err
 	}
@@ -99,7 +97,11 @@ func NewPlan(ctx context.Context, opt Options) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.seed = raft.Seed{Position: log.position(), Image: img}
+	marker, err := os.ReadFile(filepath.Join(opt.From[0], cleanShutdownFile))
+	if err != nil {
+		return nil, err
+	}
+	p.seed = raft.Seed{Position: log.position(), Image: img, Source: raft.SeedSource{Dir: opt.From[0], Marker: string(marker)}}
 	p.static, err = p.convertConfig(ctx, kafka, img)
 	if err := errors.Join(slices.Concat([]error{err}, checkImage(img, p.static), p.scanDirs(ctx, img))...); err != nil {
 		return nil, err

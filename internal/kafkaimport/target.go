@@ -197,10 +197,10 @@ func (p *Plan) write(ctx context.Context, locks []vfs.Lock, done *atomic.Int64) 
 			return err
 		}
 	}
-	header := fmt.Appendf(nil, "# Node %d of cluster %s, converted from Apache Kafka by `jocko import kafka`.\n", p.Node, p.Cluster)
+	properties := append([]byte(config.ImportedHeader), config.FormatProperties(p.static)...)
 	return errors.Join(
 		raft.WriteSeed(vfs.OS(), filepath.Join(p.opt.To[0], raft.DirName), &p.seed),
-		vfs.WriteAtomic(vfs.Private(vfs.OS()), p.Config, append(header, config.FormatProperties(p.static)...)), // it may hold passwords
+		vfs.WriteAtomic(vfs.Private(vfs.OS()), p.Config, properties), // it may hold passwords
 	)
 }
 

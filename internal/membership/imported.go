@@ -15,7 +15,8 @@ import (
 // lowest ID among equals. The others join it (decision 0045).
 //
 // It returns false as soon as it discovers a better candidate or a member of the cluster, and true once it has
-// discovered Expect nodes, including this one, without either. Positions never change, so at most one node wins.
+// discovered Expect nodes, including this one, without either. A node that only joins (Expect is 0) never wins.
+// Positions never change, so at most one node wins.
 func (m *Membership) ElectImported(ctx context.Context, id metadata.BrokerID, position string) (bool, error) {
 	start, warnAfter := time.Now(), firstWarningDelay
 	for m.Expect > 0 {
@@ -26,7 +27,7 @@ func (m *Membership) ElectImported(ctx context.Context, id metadata.BrokerID, po
 		if time.Since(start) > warnAfter {
 			warnAfter *= 10
 			m.Logger.Warn("waiting to join cluster", "reason", fmt.Sprintf(
-				"the first start after an import requires all %d nodes (cluster.bootstrap.expect), found %d", m.Expect, found))
+				"the first start after an import requires %d imported nodes (cluster.bootstrap.expect), found %d", m.Expect, found))
 		}
 		if err := m.wait(ctx, maxBackoff); err != nil {
 			return false, err

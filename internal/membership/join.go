@@ -335,7 +335,7 @@ func (m *Membership) waitReason() string {
 		return fmt.Sprintf("waiting for bootstrap node %s to return. If it is permanently lost, give the "+
 			"waiting nodes new log directories", p.address(p.bootstrapNode))
 	case slices.ContainsFunc(m.Gossip.Nodes(), func(n serf.Node) bool { return n.Import != "" }):
-		return "the first start after an import requires all imported nodes"
+		return "the first start after an import requires all imported nodes. If one is lost, see docs/getting-started/migrating.md"
 	case m.clusterID() != "":
 		return "no node of cluster " + m.clusterID() + " is reachable"
 	case slices.ContainsFunc(m.Gossip.Nodes(), isMember):

@@ -2,28 +2,34 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strings"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/raft"
 	"github.com/travisjeffery/jocko/internal/serf"
+	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// imported is the state of a node that `jocko import kafka` created, until it is a member of its cluster.
-type imported struct {
+// importState is the state of a node that `jocko import kafka` created, until it is a member of its cluster.
+type importState struct {
 	seed    *raft.Seed // nil for any other node
 	pending bool       // the metadata log is not initialized
 }
 
 // position returns the value of serf.Node.Import.
-func (i imported) position() string {
+func (i importState) position() string {
 	if !i.pending {
 		return ""
 	}
 	return i.seed.Position
 }
 
-// checkImported checks the directories of an imported node before its first start.
+// checkImported checks the directories of an imported node, and their source, before its first start.
 func (n *Node) checkImported(dirs []commitlog.Contents) error {
 	img := n.imported.seed.Image
 	if n.peers == nil && len(img.BrokersWithReplicas()) > 1 {
@@ -38,7 +44,35 @@ func (n *Node) checkImported(dirs []commitlog.Contents) error {
 			return err
 		}
 	}
+	if source := n.imported.seed.Source; source.Restarted(n.env.FS) {
+		return fmt.Errorf("%s was used by Apache Kafka after the import, so %s may lack records: stop Kafka, and run `jocko "+
+			"import kafka` again with new directories. To start anyway, delete %s. %s", source.Dir, n.metadataDir(),
+			filepath.Join(n.raftDir(), raft.SeedSourceFile), unchangedHint)
+	}
 	return nil
+}
+
+// checkImportedConfig rejects a start on imported directories with an unrelated configuration, such as the one that a
+// package installs.
+func (n *Node) checkImportedConfig() error {
+	path := filepath.Join(n.metadataDir(), config.ImportedFile)
+	file, err := vfs.ReadFile(n.env.FS, path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	var missing []string
+	if err == nil {
+		missing, err = config.MissingImportedKeys(file, n.static)
+	}
+	if err != nil {
+		return fmt.Errorf("reading the imported configuration %s: %w", path, err)
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	return fmt.Errorf("the configuration lacks %s, which the import from Apache Kafka set in %s, so records could be deleted "+
+		"or ACLs not enforced: start the node with that file, or remove the file if it is obsolete. %s",
+		strings.Join(missing, ", "), path, unchangedHint)
 }
 
 // bootstrapImported initializes the metadata log with the imported metadata, unless another node's is more recent.
@@ -69,11 +103,16 @@ func (n *Node) finishImport() error {
 		return nil
 	}
 	self := n.store.Self()
-	if own, latest := seed.Image.Broker(self), n.store.Image().Broker(self); own != nil && latest != nil && latest.Epoch > own.Epoch {
+	switch own, latest := seed.Image.Broker(self), n.store.Image().Broker(self); {
+	case own == nil || latest == nil:
+	case latest.Epoch > own.Epoch:
 		return fmt.Errorf("broker %d ran again after it was imported to %s, so the logs there are outdated: run `jocko import "+
 			"kafka` again with new directories", self, n.metadataDir())
+	case latest.Epoch < own.Epoch:
+		return fmt.Errorf("the other nodes were imported before broker %d last ran in Apache Kafka, so their metadata is "+
+			"outdated: run `jocko import kafka` again on all nodes, with new directories", self)
 	}
-	n.imported = imported{}
+	n.imported = importState{}
 	if n.peers != nil {
 		// If the broadcast times out, the next state exchange delivers the change.
 		_ = n.peers.serf.Update(func(self *serf.Node) { self.Import = "" })

@@ -60,7 +60,7 @@ type Node struct {
 	controller       *controller.Controller
 	controllerClient *controller.Client // sends requests to the active controller
 	peers            *peers             // nil on a standalone node
-	imported         imported
+	imported         importState
 	transport        transport
 	images           *deferredPublisher // feeds metadata images to replicas
 	previousEpoch    int64              // broker epoch of the last clean shutdown, or -1

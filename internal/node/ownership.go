@@ -29,6 +29,9 @@ func (n *Node) checkOwnership() (raft.Inspection, error) {
 	if found.Corruption != nil {
 		return found, fmt.Errorf("%w. %s", metadataCorruptionError(found.Corruption, n.raftDir(), n.peers == nil), unchangedHint)
 	}
+	if err := n.checkImportedConfig(); err != nil {
+		return found, err
+	}
 	if n.imported.seed, err = raft.ReadSeed(n.env.FS, n.raftDir()); err != nil {
 		return found, fmt.Errorf("%s: %w. %s", n.raftDir(), err, unchangedHint)
 	}

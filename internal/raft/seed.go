@@ -2,6 +2,7 @@ package raft
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -21,6 +22,25 @@ type Seed struct {
 	// has the higher position in string order.
 	Position string
 	Image    *metadata.Image
+	Source   SeedSource // zero if SeedSourceFile was deleted
+}
+
+// SeedSource identifies the shutdown of the Kafka broker that a seed was imported from.
+type SeedSource struct {
+	Dir    string `json:"dir"`    // one of its log directories
+	Marker string `json:"marker"` // contents of the clean shutdown marker in Dir, which has the broker epoch
+}
+
+// SeedSourceFile is the file in the Raft directory that holds a SeedSource as JSON.
+const SeedSourceFile = "seed-source.json"
+
+// Restarted reports whether the Kafka broker has started since the import. It is false if Dir is gone or unreadable.
+func (s SeedSource) Restarted(fsys vfs.FS) bool {
+	if _, err := fsys.Stat(filepath.Join(s.Dir, "meta.properties")); err != nil || s.Dir == "" {
+		return false
+	}
+	marker, err := vfs.ReadFile(fsys, filepath.Join(s.Dir, ".kafka_cleanshutdown"))
+	return errors.Is(err, fs.ErrNotExist) || err == nil && string(marker) != s.Marker
 }
 
 const (
@@ -33,7 +53,11 @@ const (
 func WriteSeed(fsys vfs.FS, dir string, seed *Seed) error {
 	s := storage{fs: vfs.Private(fsys), dir: dir}
 	var b bytes.Buffer
-	if err := errors.Join(s.makeDir(), writeImage(&b, seed.Image, seedIndex)); err != nil {
+	source, err := json.Marshal(seed.Source)
+	if err := errors.Join(err, s.makeDir(), writeImage(&b, seed.Image, seedIndex)); err != nil {
+		return err
+	}
+	if err := vfs.WriteAtomic(s.fs, s.path(SeedSourceFile), source); err != nil {
 		return err
 	}
 	return vfs.WriteAtomic(s.fs, s.path(seed.Position+seedSuffix), b.Bytes())
@@ -58,13 +82,23 @@ func ReadSeed(fsys vfs.FS, dir string) (*Seed, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", e.Name, err)
 		}
-		return &Seed{position, image}, nil
+		seed := &Seed{Position: position, Image: image}
+		if b, err = vfs.ReadFile(fsys, filepath.Join(dir, SeedSourceFile)); err == nil {
+			err = json.Unmarshal(b, &seed.Source)
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, fmt.Errorf("%s: %w", SeedSourceFile, err)
+		}
+		return seed, nil
 	}
 	return nil, err
 }
 
 // RemoveSeed durably removes a seed from the Raft directory dir.
 func RemoveSeed(fsys vfs.FS, dir string, seed *Seed) error {
+	if err := fsys.Remove(filepath.Join(dir, SeedSourceFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
 	if err := fsys.Remove(filepath.Join(dir, seed.Position+seedSuffix)); err != nil {
 		return err
 	}
