@@ -21,6 +21,7 @@ type GroupChange struct {
 func DeleteGroups(ctx context.Context, adm Client, names []string,
 	ifExists bool,
 ) (changes []GroupChange, failed, err error) {
+	adm.awaitCoordinators(ctx, adm.FindGroupCoordinators, names)
 	responses, err := adm.DeleteGroups(ctx, names...)
 	changes = []GroupChange{}
 	var errs []error

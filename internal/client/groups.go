@@ -48,6 +48,7 @@ func LookupGroups(ctx context.Context, adm Client,
 	if len(names) == 0 {
 		return nil, nil, nil
 	}
+	adm.awaitCoordinators(ctx, adm.FindGroupCoordinators, names)
 	consumer, err := adm.DescribeConsumerGroups(ctx, names...)
 	if err != nil && !IsUnsupported(err) {
 		return nil, nil, err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -73,7 +72,9 @@ func (g *GroupOptions) preferredProtocol(
 	if !consumerSupported {
 		return GroupClassic, nil
 	}
-	groups, err := kadm.NewClient(client).DescribeGroups(ctx, g.ID)
+	adm := Wrap(client)
+	adm.awaitCoordinators(ctx, adm.FindGroupCoordinators, []string{g.ID})
+	groups, err := adm.DescribeGroups(ctx, g.ID)
 	if err != nil {
 		return "", err
 	}

@@ -89,6 +89,7 @@ type Transaction struct {
 func DescribeTransactions(ctx context.Context, adm Client,
 	ids []string,
 ) (found []Transaction, failed, err error) {
+	adm.awaitCoordinators(ctx, adm.FindTxnCoordinators, ids)
 	described, err := adm.DescribeTransactions(ctx, ids...)
 	if err != nil {
 		return nil, nil, err
