@@ -99,7 +99,9 @@ func (i *Image) CanJoinISR(p *Partition, id BrokerID, epoch int64) bool {
 	return b.HasDir(dir)
 }
 
-// LostDir is the directory ID of a replica whose log is missing or cannot be opened. It is Kafka's DirectoryId.LOST.
+// LostDir is the directory ID of a replica whose log is missing or cannot be opened. It has the role of
+// Kafka's DirectoryId.LOST, but not its value: in Kafka, 1 is UNASSIGNED and 2 is LOST. The value is part of the
+// metadata log's format.
 var LostDir = protocol.UUID{15: 1}
 
 // ReservedDir reports whether id is one of Kafka's reserved directory IDs, 0 to 100. 1 is LostDir; the others denote
