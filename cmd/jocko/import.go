@@ -40,8 +40,8 @@ Kafka's directories are not modified, so you can go back. Within one file system
 are hard-linked instead of copied. If the command is interrupted, the node does not start until it
 is run again.
 
-For a cluster, stop all nodes, run the command on each broker, and then start all of them. Run it as
-the user that will run Jocko.`,
+Run it as the user that ran Kafka. As root, it copies the segments of other users instead of linking
+them. For a cluster, stop all nodes, run the command on each broker, and then start all of them.`,
 		Example: `  jocko import kafka --from /var/lib/kafka --to /var/lib/jocko --dry-run
   jocko import kafka --from /a/kafka,/b/kafka --to /a/jocko,/b/jocko --config server.properties
   jocko import kafka --from /var/lib/kafka --to /var/lib/jocko --secret-file cluster.secret`,

@@ -226,17 +226,23 @@ func checkOne(name, value string) (notice string, err error) {
 	if err := checkValue(name, value); err != nil {
 		return "", err
 	}
-	k := BrokerKey(name)
-	if k == nil {
+	if BrokerKey(name) == nil {
 		if meant := misspelledSecurityKey(name); meant != "" {
 			return "", fmt.Errorf("%s is not a known key, and ignoring it could leave the broker unprotected. Did you mean %s?", name, meant)
 		}
-		return unknownKeyText(name) + didYouMean(name), nil
 	}
-	if k.Status == Unsupported || k.Status == NotNeeded {
-		return k.Reason, nil
+	return NoEffectReason(name), nil
+}
+
+// NoEffectReason returns why a broker key has no effect, or "" if it has one.
+func NoEffectReason(name string) string {
+	switch k := BrokerKey(name); {
+	case k == nil:
+		return unknownKeyText(name) + didYouMean(name)
+	case k.Status == Unsupported || k.Status == NotNeeded:
+		return k.Reason
 	}
-	return "", nil
+	return ""
 }
 
 // JockoOnlyKeys returns the sorted names of the keys set in m that Apache Kafka does not have.

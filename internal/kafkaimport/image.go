@@ -36,6 +36,9 @@ func (p *Plan) readMetadata(kafka config.Map) (*kraftLog, error) {
 		if meta.cluster != p.Cluster {
 			return nil, fmt.Errorf("%s belongs to cluster %s, not %s", dir, meta.cluster, p.Cluster)
 		}
+		if isLocked(dir) {
+			return nil, fmt.Errorf("%s is in use by a running controller: stop it first", dir)
+		}
 		l, err := readKRaftLog(metadataLogPath(dir))
 		if err != nil {
 			return nil, err
@@ -47,7 +50,7 @@ func (p *Plan) readMetadata(kafka config.Map) (*kraftLog, error) {
 	switch {
 	case !slices.Contains(nodes, p.Node):
 		return nil, fmt.Errorf("node %d's %s was not found: add its metadata.log.dir with --metadata", p.Node, metadataLogName)
-	case best.zk != 0 && best.zk != 3:
+	case best.zkMigration != zkMigrationNone && best.zkMigration != zkPostMigration:
 		return nil, errors.New("the migration from ZooKeeper is not finalized: finalize it with Kafka first")
 	case best.image.Broker(metadata.BrokerID(p.Node)) == nil:
 		return nil, fmt.Errorf("node %d is not a registered broker", p.Node)
@@ -90,7 +93,7 @@ func (p *Plan) convertImage(kafka *metadata.Image) (*metadata.Image, error) {
 	}
 	for t := range kafka.Topics() {
 		for _, partition := range t.Partitions {
-			records = append(records, stopPartition(t.ID, partition))
+			records = append(records, fencedPartition(t.ID, partition))
 		}
 		for _, key := range obsoleteTopicKeys {
 			if value, ok := kafka.Config(metadata.Resource{Type: metadata.TopicResource, Name: t.Name})[key]; ok {
@@ -105,13 +108,14 @@ func (p *Plan) convertImage(kafka *metadata.Image) (*metadata.Image, error) {
 
 var obsoleteTopicKeys = []string{"message.downconversion.enable", "message.format.version", "message.timestamp.difference.max.ms"}
 
-// kafkaLostDir is Kafka's DirectoryId.LOST. Its other reserved IDs mean that no directory is assigned.
+// kafkaLostDir is Kafka's DirectoryId.LOST, which differs from metadata.LostDir. Its other reserved IDs mean that no
+// directory is assigned.
 var kafkaLostDir = protocol.UUID{15: 2}
 
-// stopPartition returns a partition's state while all of its brokers are fenced: it has no leader or ISR, and a new
+// fencedPartition returns a partition's state while all of its brokers are fenced: it has no leader or ISR, and a new
 // leader epoch. If it still had a leader, that broker leads again, because only its log is certain to have every
 // record written with acks=1. The other in-sync replicas remain candidates in case it does not return.
-func stopPartition(topic metadata.TopicID, before *metadata.Partition) *protocol.PartitionRecord {
+func fencedPartition(topic metadata.TopicID, before *metadata.Partition) *protocol.PartitionRecord {
 	p := *before
 	p.ELR = slices.Concat(p.ISR, p.ELR)
 	if p.Leader != metadata.NoLeader {
@@ -133,8 +137,8 @@ func stopPartition(topic metadata.TopicID, before *metadata.Partition) *protocol
 	return p.Record(topic)
 }
 
-// checkImage returns an error for everything in img that a node with the given config would lose or not enforce.
-func checkImage(img *metadata.Image, static config.Map) (errs []error) {
+// checkImage returns an error for everything in img that the node would lose or not enforce.
+func (p *Plan) checkImage(img *metadata.Image) (errs []error) {
 	for name, level := range img.Features() {
 		if !slices.ContainsFunc(controller.Features, func(f controller.Feature) bool {
 			return f.Name == name && f.Min <= level && level <= f.Max
@@ -143,17 +147,43 @@ func checkImage(img *metadata.Image, static config.Map) (errs []error) {
 		}
 	}
 	for t := range img.Topics() {
-		for _, p := range t.Partitions {
-			if len(p.Adding)+len(p.Removing) > 0 {
-				errs = append(errs, fmt.Errorf("partition %s-%d is being reassigned: complete or cancel that with Kafka first", t.Name, p.ID))
+		for _, partition := range t.Partitions {
+			if len(partition.Adding)+len(partition.Removing) > 0 {
+				errs = append(errs, fmt.Errorf("partition %s-%d is being reassigned: complete or cancel that with Kafka first",
+					t.Name, partition.ID))
 			}
 		}
 	}
-	broker := config.NewBroker(static).WithDynamic(nil, img.Config(metadata.Resource{Type: metadata.BrokerResource}))
+	var configErrs []error
+	broker := config.NewBroker(p.static).WithDynamic(nil, img.Config(metadata.Resource{Type: metadata.BrokerResource}))
 	for resource, values := range img.Configs() {
-		errs = append(errs, checkConfigs(resource, values, broker))
+		configErrs = append(configErrs, checkConfigs(resource, values, broker))
 	}
-	return append(errs, checkSecurity(img, static)...)
+	if errors.Join(configErrs...) == nil { // otherwise the same values would be reported twice
+		configErrs = p.checkDynamicConfigs(img)
+	}
+	return slices.Concat(errs, configErrs, checkSecurity(img, p.static))
+}
+
+// deleteConfigHint is the advice for an unusable dynamic config, which --override cannot change.
+const deleteConfigHint = "Start Kafka, and delete it with kafka-configs.sh"
+
+// checkDynamicConfigs returns an error for each dynamic config that this broker would ignore because it conflicts
+// with the new static configuration. It notes those that have no effect.
+func (p *Plan) checkDynamicConfigs(img *metadata.Image) (errs []error) {
+	own := img.Config(metadata.Resource{Type: metadata.BrokerResource, Name: strconv.Itoa(int(p.Node))})
+	cluster := img.Config(metadata.Resource{Type: metadata.BrokerResource})
+	for _, v := range config.NewBroker(p.static).Resolve(own, cluster).Ignored() {
+		errs = append(errs, fmt.Errorf("dynamic broker config %s would be ignored: %s. %s", v.Key, v.Reason, deleteConfigHint))
+	}
+	for _, values := range []map[string]string{own, cluster} {
+		for _, name := range slices.Sorted(maps.Keys(values)) {
+			if reason := config.NoEffectReason(name); reason != "" {
+				p.notef("dynamic broker config %s has no effect. %s", name, reason)
+			}
+		}
+	}
+	return errs
 }
 
 func checkConfigs(r metadata.Resource, values map[string]string, broker config.Lookup) error {
@@ -175,7 +205,7 @@ func checkConfigs(r metadata.Resource, values map[string]string, broker config.L
 		kind, err = "resource", fmt.Errorf("unknown resource type %d with keys %v", r.Type, slices.Sorted(maps.Keys(values)))
 	}
 	if err != nil {
-		return fmt.Errorf("configs of %s %q: %w", kind, r.Name, err)
+		return fmt.Errorf("dynamic config of %s %q: %w. %s", kind, r.Name, err, deleteConfigHint)
 	}
 	return nil
 }

@@ -137,6 +137,10 @@ func topicConfig(key, value string) []byte {
 	return kraftRecord(4, &protocol.ConfigRecord{ResourceType: metadata.TopicResource, ResourceName: "orders", Name: key, Value: &value})
 }
 
+func brokerConfig(broker, key, value string) []byte {
+	return kraftRecord(4, &protocol.ConfigRecord{ResourceType: metadata.BrokerResource, ResourceName: broker, Name: key, Value: &value})
+}
+
 // addMetadata appends a batch for each value to the controller's metadata log.
 func (f *fixture) addMetadata(values ...[]byte) {
 	l, err := readKRaftLog(f.path(controllerLog))
@@ -217,6 +221,16 @@ func TestRejections(t *testing.T) {
 			f.write("1/server.properties", strings.NewReplacer("authorizer.class", "#", "super.", "#").Replace(f.read("1/server.properties")))
 		},
 
+		"cordoned.log.dirs would be ignored": func(f *fixture) { f.addMetadata(brokerConfig("1", "cordoned.log.dirs", f.opt.From[0])) },
+		"delete it with kafka-configs.sh":    add(brokerConfig("1", "listeners", "PLAINTEXT://:1")),
+		"cannot set log.dirs":                func(f *fixture) { f.opt.Overrides = config.Map{"log.dirs": f.opt.From[0]} },
+		"Did you mean log.retention.hours":   func(f *fixture) { f.opt.Overrides = config.Map{"log.retention.hour": "1"} },
+		"in use by a running controller": func(f *fixture) {
+			lock, err := commitlog.LockDir(vfs.OS(), f.opt.Metadata[0])
+			f.ok(err)
+			f.Cleanup(func() { lock.Close() })
+		},
+
 		"is not empty": func(f *fixture) { f.write("jocko-1/x", "") },
 		"overlap":      func(f *fixture) { f.opt.To[0] = f.path("1/data/jocko") },
 	} {
@@ -275,13 +289,13 @@ func TestSnapshotMatchesLog(t *testing.T) {
 	}
 }
 
-func TestStopPartition(t *testing.T) {
+func TestFencedPartition(t *testing.T) {
 	ids := func(ids ...metadata.BrokerID) []metadata.BrokerID { return ids }
 	dir := protocol.UUID{1}
 	p := metadata.Partition{
 		Replicas: ids(1, 2, 3), ISR: ids(3, 2), Leader: 3, LeaderEpoch: 7, Dirs: []protocol.UUID{{15: 1}, {15: 2}, dir},
 	}
-	r := stopPartition(dir, &p)
+	r := fencedPartition(dir, &p)
 	if got := fmt.Sprint(r.Leader, r.LeaderEpoch, r.Isr, r.EligibleLeaderReplicas, r.LastKnownElr); got != "-1 8 [] [3] [2 3]" {
 		t.Errorf("with a leader: got %s", got)
 	}
@@ -289,7 +303,7 @@ func TestStopPartition(t *testing.T) {
 		t.Errorf("got directories %v for unassigned, lost and assigned", r.Directories)
 	}
 	p.Leader, p.ISR, p.ELR, p.Dirs = metadata.NoLeader, ids(2), ids(1), nil
-	if r = stopPartition(dir, &p); !slices.Equal(r.EligibleLeaderReplicas, []int32{2, 1}) || len(r.Directories) != 3 {
+	if r = fencedPartition(dir, &p); !slices.Equal(r.EligibleLeaderReplicas, []int32{2, 1}) || len(r.Directories) != 3 {
 		t.Errorf("without a leader: got %+v", r)
 	}
 }
@@ -309,6 +323,39 @@ func TestOnlyClosedSegmentsAreLinked(t *testing.T) {
 		if isLinked(name, "jocko-1") != want || isLinked(name, "copy") {
 			t.Errorf("%s: want linked=%v, and never with Copy", name, want)
 		}
+	}
+}
+
+func TestSegmentOfAnotherUserIsCopied(t *testing.T) {
+	f := newFixture(t)
+	if err := os.Chown(f.path(firstSegment), os.Geteuid()+1, -1); err != nil {
+		t.Skip("changing a file's owner requires root:", err)
+	}
+	p := f.run(f.opt)
+	from, fromErr := os.Stat(f.path(firstSegment))
+	to, toErr := os.Stat(f.path(strings.Replace(firstSegment, "1/data", "jocko-1", 1)))
+	if f.ok(errors.Join(fromErr, toErr)); os.SameFile(from, to) || !strings.Contains(strings.Join(p.Notes, "\n"), "another user") {
+		t.Errorf("linked: %v, notes: %q", os.SameFile(from, to), p.Notes)
+	}
+}
+
+func TestDynamicConfigWithoutEffectIsReported(t *testing.T) {
+	f := newFixture(t)
+	f.addMetadata(brokerConfig("", "max.connections.per.ip.overrides", "10.0.0.1:1"), brokerConfig("", "log.retention.ms", "1000"))
+	notes := strings.Join(f.plan(f.opt).Notes, "\n")
+	if !strings.Contains(notes, "max.connections.per.ip.overrides has no effect") || strings.Contains(notes, "log.retention.ms") {
+		t.Errorf("got notes:\n%s", notes)
+	}
+}
+
+// Without listeners, Kafka listens on all interfaces and Jocko on loopback.
+func TestDefaultListener(t *testing.T) {
+	f := newFixture(t)
+	f.write("secret", "s")
+	f.opt.SecretFile = f.path("secret")
+	f.write("1/server.properties", strings.Replace(f.read("1/server.properties"), "\nlisteners=", "\n#", 1))
+	if got := f.plan(f.opt).static["listeners"]; got != "PLAINTEXT://:9092" {
+		t.Errorf("got listeners %q", got)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -28,8 +29,15 @@ type kraftLog struct {
 	epoch  int32           // of the last record
 	end    int64           // offset after the last record
 	voters []int32         // nil for a static quorum, whose voters are in controller.quorum.voters
-	zk     int8            // see protocol.KRaftZkMigrationStateRecord
+	// zkMigration is the state of a migration from ZooKeeper (KIP-866).
+	zkMigration int8
 }
+
+// The values of Kafka's ZkMigrationState in which ZooKeeper is not used.
+const (
+	zkMigrationNone = 0
+	zkPostMigration = 3
+)
 
 // position returns the value of raft.Seed.Position. Like Raft, it orders logs by epoch and then by offset.
 func (l *kraftLog) position() string { return fmt.Sprintf("%010d-%020d", l.epoch, l.end) }
@@ -61,7 +69,7 @@ func readKRaftLog(dir string) (*kraftLog, error) {
 	r := &kraftReader{kraftLog: kraftLog{image: metadata.Empty()}}
 	if snapshot != "" {
 		if err := r.readSnapshot(filepath.Join(dir, snapshot)); err != nil {
-			return nil, fmt.Errorf("%s: %w", filepath.Join(dir, snapshot), err)
+			return nil, withPath(filepath.Join(dir, snapshot), err)
 		}
 	}
 	for len(segments) > 1 && segments[1] <= fmt.Sprintf("%020d.log", r.end) {
@@ -69,11 +77,19 @@ func readKRaftLog(dir string) (*kraftLog, error) {
 	}
 	for _, name := range segments {
 		if err := readBatches(filepath.Join(dir, name), r.replayLogBatch); err != nil {
-			return nil, fmt.Errorf("%s: %w", filepath.Join(dir, name), err)
+			return nil, withPath(filepath.Join(dir, name), err)
 		}
 	}
 	r.image = cmp.Or(r.beforeTxn, r.image)
 	return &r.kraftLog, nil
+}
+
+// withPath adds a file's path to an error from reading it.
+func withPath(path string, err error) error {
+	if errors.Is(err, fs.ErrPermission) { // Kafka creates its snapshots with mode 0600
+		return fmt.Errorf("%s is not readable: run the import as the user that ran Kafka, or as root", path)
+	}
+	return fmt.Errorf("%s: %w", path, err)
 }
 
 // readSnapshot reads a file named <end offset>-<epoch>.checkpoint (KIP-630).
@@ -292,7 +308,7 @@ func (r *kraftReader) replayTransaction(typ uint32) error {
 func (r *kraftReader) convert(body recordBody) error {
 	switch k := body.(type) {
 	case *protocol.KRaftZkMigrationStateRecord:
-		r.zk = k.ZkMigrationState
+		r.zkMigration = k.ZkMigrationState
 		return nil
 	case *protocol.ClearElrRecord:
 		return r.clearELR(k.TopicName)

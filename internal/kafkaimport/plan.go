@@ -53,12 +53,12 @@ type Summary struct {
 	Notes          []string `json:"notes"` // files and configs that are skipped or have no effect
 }
 
-// Plan is a checked import.
+// Plan is an import that has passed all checks and has not written anything.
 type Plan struct {
 	Summary
 	opt     Options // with absolute paths
 	dirs    []*logDir
-	skipped []commitlog.TP // directories of deleted topics
+	deleted []commitlog.TP // skipped directories of deleted topics
 	seed    raft.Seed
 	static  config.Map
 }
@@ -73,8 +73,15 @@ func NewPlan(ctx context.Context, opt Options) (*Plan, error) {
 	if opt.SecretFile != "" {
 		opt.SecretFile = absolutePaths([]string{opt.SecretFile})[0]
 	}
+	for _, key := range []string{
+		config.LogDirs.Name, config.LogDir.Name, config.MetadataLogDir.Name, config.NodeID.Name, config.BrokerID.Name,
+	} {
+		if _, ok := opt.Overrides[key]; ok {
+			return nil, fmt.Errorf("--override cannot set %s: the directories are those of --to, and the node ID is Kafka's", key)
+		}
+	}
 	p := &Plan{opt: opt, Summary: Summary{Config: filepath.Join(opt.To[0], config.ImportedFile), Notes: []string{}}}
-	if err := p.identify(); err != nil {
+	if err := p.readIDs(); err != nil {
 		return nil, err
 	}
 	kafka, err := p.readKafkaConfig()
@@ -82,7 +89,7 @@ func NewPlan(ctx context.Context, opt Options) (*Plan, error) {
 		return nil, err
 	}
 	for _, d := range p.dirs {
-		if d.stopped, err = checkStopped(d.from); err != nil {
+		if d.stopped, err = checkCleanShutdown(d.from); err != nil {
 			return nil, err
 		}
 	}
@@ -103,15 +110,15 @@ func NewPlan(ctx context.Context, opt Options) (*Plan, error) {
 	}
 	p.seed = raft.Seed{Position: log.position(), Image: img, Source: raft.SeedSource{Dir: opt.From[0], Marker: string(marker)}}
 	p.static, err = p.convertConfig(ctx, kafka, img)
-	if err := errors.Join(slices.Concat([]error{err}, checkImage(img, p.static), p.scanDirs(ctx, img))...); err != nil {
+	if err := errors.Join(slices.Concat([]error{err}, p.checkImage(img), p.scanDirs(ctx, img))...); err != nil {
 		return nil, err
 	}
 	p.summarize()
 	return p, p.checkFreeSpace()
 }
 
-// identify reads the cluster, node and directory IDs.
-func (p *Plan) identify() error {
+// readIDs reads the cluster, node and directory IDs.
+func (p *Plan) readIDs() error {
 	for i, from := range p.opt.From {
 		m, err := readMeta(from)
 		switch {

@@ -101,7 +101,7 @@ func (p *Plan) convertConfig(ctx context.Context, kafka config.Map, img *metadat
 	clusterDefaults := img.Config(metadata.Resource{Type: metadata.BrokerResource})
 	for key, value := range map[string]string{
 		config.LogRetentionDiskUsagePercent.Name: "100", config.AutoBalanceEnable.Name: "false",
-		config.DefaultReplicationFactor.Name: "1", config.MinInsyncReplicas.Name: "1",
+		config.DefaultReplicationFactor.Name: "1", config.MinInsyncReplicas.Name: "1", config.Listeners.Name: "PLAINTEXT://:9092",
 	} {
 		if static[key] == "" && clusterDefaults[key] == "" {
 			static[key] = value
@@ -119,11 +119,13 @@ func (p *Plan) convertConfig(ctx context.Context, kafka config.Map, img *metadat
 	endpoints, err := config.ParseEndpoints(static)
 	if err == nil && img.BrokerCount() > 1 {
 		err = p.addClusterKeys(static, endpoints, img, controllerPort)
+	} else if p.opt.SecretFile != "" {
+		p.notef("--secret-file has no effect, because the cluster has only one broker")
 	}
 	if err != nil {
 		return static, err
 	}
-	return static, p.checkConfig(ctx, static, endpoints)
+	return static, p.checkStaticConfig(ctx, static, endpoints)
 }
 
 // removeKRaftKeys removes the KRaft quorum, its listeners and the leftovers of a migration from ZooKeeper. It returns
@@ -155,9 +157,9 @@ func removeKRaftKeys(static config.Map) (controllerPort string) {
 	return controllerPort
 }
 
-// gossipPort returns the Serf port of a broker that advertises port on its inter-broker listener. Every node must
+// serfPort returns the Serf port of a broker that advertises port on its inter-broker listener. Every node must
 // derive the same one, and brokers that share a host need different ones. For 9092 it is Serf's default.
-func gossipPort(port int32) string {
+func serfPort(port int32) string {
 	const offset = 9092 - 7946
 	if port < 1024+offset {
 		return strconv.Itoa(int(port + offset))
@@ -179,12 +181,12 @@ func (p *Plan) addClusterKeys(static config.Map, endpoints *config.Endpoints, im
 		if int32(b.ID) == p.Node {
 			self = l
 		}
-		join, hosts[l.Host] = append(join, net.JoinHostPort(l.Host, gossipPort(l.Port))), true
+		join, hosts[l.Host] = append(join, net.JoinHostPort(l.Host, serfPort(l.Port))), true
 	}
 	static[config.ClusterJoin.Name] = strings.Join(join, ",")
 	static[config.ClusterBootstrapExpect.Name] = strconv.Itoa(len(join))
 	static[config.ClusterAdvertisedHost.Name] = self.Host
-	static[config.SerfListener.Name] = net.JoinHostPort(listener.Host, gossipPort(self.Port))
+	static[config.SerfListener.Name] = net.JoinHostPort(listener.Host, serfPort(self.Port))
 	switch {
 	case controllerPort != "": // firewalls already allow it
 		static[config.ClusterListener.Name] = net.JoinHostPort(listener.Host, controllerPort)
@@ -205,9 +207,13 @@ func (p *Plan) addClusterKeys(static config.Map, endpoints *config.Endpoints, im
 	return nil
 }
 
-// checkConfig validates the configuration like a starting node, and notes the keys that have no effect.
-func (p *Plan) checkConfig(ctx context.Context, static config.Map, endpoints *config.Endpoints) error {
-	_, notices, err := config.Load(config.Input{File: config.FormatProperties(static), FileName: p.KafkaConfig})
+// checkStaticConfig validates the configuration like a starting node, and notes the keys that have no effect.
+func (p *Plan) checkStaticConfig(ctx context.Context, static config.Map, endpoints *config.Endpoints) error {
+	in := config.Input{File: config.FormatProperties(static), FileName: p.KafkaConfig}
+	for key, value := range p.opt.Overrides { // Load rejects an unknown key only as an override
+		in.Overrides = append(in.Overrides, key+"="+value)
+	}
+	_, notices, err := config.Load(in)
 	if err != nil {
 		return err
 	}

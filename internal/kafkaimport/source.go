@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
@@ -76,16 +77,22 @@ func exists(name string) bool {
 	return err == nil
 }
 
-// checkStopped returns the time of a log directory's clean shutdown, or an error if there was none.
-func checkStopped(dir string) (time.Time, error) {
-	if exists(filepath.Join(dir, ".lock")) { // otherwise locking would create it
-		lock, err := commitlog.LockDir(vfs.OS(), dir)
-		if errors.Is(err, vfs.ErrLocked) {
-			return time.Time{}, fmt.Errorf("%s is in use by a running broker: stop it first", dir)
-		}
-		if err == nil { // a read-only directory cannot be locked, but a running broker has no marker either
-			_ = lock.Close()
-		}
+// isLocked reports whether a Kafka process holds the lock of a directory. It is false if the directory is read-only.
+func isLocked(dir string) bool {
+	if !exists(filepath.Join(dir, ".lock")) { // locking would create it
+		return false
+	}
+	lock, err := commitlog.LockDir(vfs.OS(), dir)
+	if err == nil {
+		_ = lock.Close() // nothing was written
+	}
+	return errors.Is(err, vfs.ErrLocked)
+}
+
+// checkCleanShutdown returns the time of a log directory's clean shutdown, or an error if there was none.
+func checkCleanShutdown(dir string) (time.Time, error) {
+	if isLocked(dir) {
+		return time.Time{}, fmt.Errorf("%s is in use by a running broker: stop it first", dir)
 	}
 	info, err := os.Stat(filepath.Join(dir, cleanShutdownFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -102,10 +109,12 @@ func checkStopped(dir string) (time.Time, error) {
 type logDir struct {
 	from, to string
 	id       protocol.UUID
-	stopped  time.Time
+	stopped  time.Time // of the clean shutdown
 	canLink  bool
 	files    []file // in the directory itself
 	replicas []*replica
+	// foreignBytes is the size of the closed segments that are copied only because they belong to another user.
+	foreignBytes int64
 }
 
 // replica is a partition directory.
@@ -121,6 +130,7 @@ type file struct {
 	size     int64
 	mode     fs.FileMode
 	modified time.Time
+	own      bool // belongs to the importing user
 	link     bool // a closed segment that can be hard-linked
 }
 
@@ -129,7 +139,7 @@ func statFile(dir, name string) (file, error) {
 	if err != nil {
 		return file{}, err
 	}
-	return file{name: name, size: info.Size(), mode: info.Mode().Perm(), modified: info.ModTime()}, nil
+	return file{name: name, size: info.Size(), mode: info.Mode().Perm(), modified: info.ModTime(), own: vfs.IsOwnFile(info)}, nil
 }
 
 // scanDirs lists the files to import, and returns an error for each problem.
@@ -143,6 +153,10 @@ func (p *Plan) scanDirs(ctx context.Context, img *metadata.Image) (errs []error)
 				return []error{err}
 			}
 			errs = append(errs, p.scanEntry(d, e.Name(), img, found))
+		}
+		if d.foreignBytes > 0 {
+			p.notef("copying %s of closed segments in %s, which belong to another user. To hard-link them, run the import and "+
+				"Jocko as that user", config.HumanBytes(d.foreignBytes), d.from)
 		}
 	}
 	self := metadata.BrokerID(p.Node)
@@ -160,7 +174,7 @@ func (p *Plan) scanDirs(ctx context.Context, img *metadata.Image) (errs []error)
 	for t := range img.Topics() {
 		for _, partition := range t.Partitions {
 			tp := commitlog.TP{Topic: t.Name, Partition: partition.ID}
-			if partition.HasReplica(self) && !found[tp] && !slices.Contains(p.skipped, tp) &&
+			if partition.HasReplica(self) && !found[tp] && !slices.Contains(p.deleted, tp) &&
 				bytes.Contains(checkpoints, fmt.Appendf(nil, "\n%s %d ", t.Name, partition.ID)) {
 				errs = append(errs, fmt.Errorf("the directory of partition %s is missing", tp))
 			}
@@ -184,22 +198,28 @@ func (p *Plan) scanEntry(d *logDir, name string, img *metadata.Image, found map[
 		return err
 	case suffix == "-future":
 		return fmt.Errorf("partition %s is moving between log directories: let Kafka complete the move first", tp)
-	case !isPartition || suffix != "":
-		p.notef("skipping %s, which is not a current partition", path)
+	case suffix == "-delete":
+		p.notef("skipping %s, which Kafka marked for deletion", path)
+		return nil
+	case suffix == "-stray":
+		p.notef("skipping %s, which Kafka marked as a stray replica", path)
+		return nil
+	case !isPartition:
+		p.notef("skipping unknown file %s", path)
 		return nil
 	}
 	t := img.Topic(tp.Topic)
-	owner, err := os.ReadFile(filepath.Join(path, "partition.metadata"))
+	partitionMetadata, err := os.ReadFile(filepath.Join(path, "partition.metadata"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	_, id, _ := strings.Cut(string(owner), "topic_id: ")
+	_, id, _ := strings.Cut(string(partitionMetadata), "topic_id: ")
 	topicID, err := protocol.ParseUUID(strings.TrimSpace(id))
 	switch {
-	case len(owner) > 0 && err != nil:
+	case len(partitionMetadata) > 0 && err != nil:
 		return fmt.Errorf("%s is corrupt", filepath.Join(path, "partition.metadata"))
-	case t == nil || len(owner) > 0 && topicID != t.ID:
-		p.skipped = append(p.skipped, tp)
+	case t == nil || len(partitionMetadata) > 0 && topicID != t.ID:
+		p.deleted = append(p.deleted, tp)
 		p.notef("skipping %s, whose topic was deleted", path)
 		return nil
 	case int(tp.Partition) >= len(t.Partitions) || !t.Partitions[tp.Partition].HasReplica(metadata.BrokerID(p.Node)):
@@ -247,8 +267,12 @@ func (p *Plan) scanReplica(d *logDir, tp commitlog.TP) error {
 			if err := checkFormat(filepath.Join(path, name)); err != nil {
 				return fmt.Errorf("partition %s: %w", tp, err)
 			}
-			// Kafka appends to the active segment if it is started again.
-			f.link, active = d.canLink && !active && f.size > 0 && e.Type().IsRegular(), false
+			// Kafka appends to the active segment if it is started again. Another user's file is copied too, because a
+			// later chown of the target would also apply to Kafka's file.
+			linkable := d.canLink && !active && f.size > 0 && e.Type().IsRegular()
+			if f.link, active = linkable && f.own, false; linkable && !f.own {
+				d.foreignBytes += f.size
+			}
 		}
 		if f.size > 0 || name[0] == '0' { // an empty checkpoint would be reported as corrupt
 			r.files = append(r.files, f)

@@ -102,7 +102,7 @@ func (p *Plan) checkFreeSpace() error {
 // the Summary if a link fails and the file is copied instead. After an error or a crash, it can be repeated with a
 // new Plan.
 func (p *Plan) Run(ctx context.Context, done *atomic.Int64) error {
-	locks, err := p.begin()
+	locks, err := p.prepareTargets()
 	unlock := func() {
 		for _, lock := range locks {
 			_ = lock.Close() // process exit releases the lock anyway
@@ -114,7 +114,9 @@ func (p *Plan) Run(ctx context.Context, done *atomic.Int64) error {
 	if err == nil {
 		err = errors.Join(p.verify(), ctx.Err())
 	}
-	if unlock(); err != nil {
+	if unlock(); vfs.IsNoSpace(err) {
+		return fmt.Errorf("%w. The partial output in %s can be deleted", err, strings.Join(p.opt.To, ", "))
+	} else if err != nil {
 		return err
 	}
 	if err := vfs.WriteAtomic(vfs.OS(), markerPath(p.opt.To[0]), []byte(p.markerText())); err != nil {
@@ -128,8 +130,8 @@ func (p *Plan) Run(ctx context.Context, done *atomic.Int64) error {
 	return nil
 }
 
-// begin marks and empties the targets. It returns the locks on their markers, even with an error.
-func (p *Plan) begin() (locks []vfs.Lock, err error) {
+// prepareTargets marks and empties the targets. It returns the locks on their markers, even with an error.
+func (p *Plan) prepareTargets() (locks []vfs.Lock, err error) {
 	if err := p.checkTargets(); err != nil { // they may have changed since NewPlan
 		return nil, err
 	}
@@ -208,7 +210,7 @@ func (p *Plan) write(ctx context.Context, locks []vfs.Lock, done *atomic.Int64) 
 func importFiles(ctx context.Context, toDir, fromDir string, files []file, done *atomic.Int64) error {
 	for i, f := range files {
 		to, from := filepath.Join(toDir, f.name), filepath.Join(fromDir, f.name)
-		// A link fails across mounts of one file system, or for another user's file.
+		// A link fails across two mounts of one file system.
 		if files[i].link = f.link && os.Link(from, to) == nil; files[i].link {
 			done.Add(f.size)
 		} else if err := copyFile(ctx, to, from, f, done); err != nil {
@@ -292,7 +294,7 @@ func (p *Plan) verify() error {
 				errs = append(errs, fmt.Errorf("verification of partition %s failed: %w", r.tp, err))
 			}
 		}
-		if stopped, err := checkStopped(d.from); err != nil || !stopped.Equal(d.stopped) {
+		if stopped, err := checkCleanShutdown(d.from); err != nil || !stopped.Equal(d.stopped) {
 			errs = append(errs, fmt.Errorf("%s was used by Kafka during the import", d.from))
 		}
 	}

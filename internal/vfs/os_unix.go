@@ -5,6 +5,7 @@ package vfs
 import (
 	"errors"
 	"os"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
@@ -90,4 +91,10 @@ func IsHardLinked(f File) (bool, error) {
 	var st unix.Stat_t
 	err := unix.Fstat(int(fd), &st)
 	return st.Nlink > 1, pathError("stat", f.Name(), err)
+}
+
+// IsOwnFile reports whether a file belongs to the process's effective user.
+func IsOwnFile(info os.FileInfo) bool {
+	st, ok := info.Sys().(*syscall.Stat_t)
+	return ok && int(st.Uid) == os.Geteuid()
 }

@@ -79,3 +79,6 @@ func IsHardLinked(f File) (bool, error) {
 	err := windows.GetFileInformationByHandle(windows.Handle(fd), &info)
 	return info.NumberOfLinks > 1, pathError("stat", f.Name(), err)
 }
+
+// IsOwnFile reports whether a file belongs to the process's effective user. It is always true on Windows.
+func IsOwnFile(os.FileInfo) bool { return true }
