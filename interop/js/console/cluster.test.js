@@ -22,7 +22,7 @@ test("login and logout", async (t) => {
 
 test("overview", async (t) => {
   const tab = await Tab.open(t, url, "admin");
-  await tab.see("Healthy", "3 of 3", /Passed: .*certificates/, "leader", "No replicas are moving");
+  await tab.see("Healthy", "3 of 3", "TLS certificates expire within 14 days", "leader", "No replicas are moving");
   await tab.page.locator(".ranking").getByRole("link", { name: "clicks" }).waitFor();
   await tab.page.locator(".ranking").getByRole("link", { name: "billing" }).waitFor();
   if (process.env.CONSOLE_SCREENSHOTS) await tab.page.waitForTimeout(45_000); // fill the charts
