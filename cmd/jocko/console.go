@@ -63,6 +63,12 @@ other than loopback requires --login or --no-login.`,
 }
 
 func (c *consoleCommand) run(cmd *cobra.Command, _ []string) error {
+	if _, _, err := net.SplitHostPort(c.listen); err != nil {
+		return usagef("--listen %s: want host:port, such as 127.0.0.1:8090", c.listen)
+	}
+	if c.key != "" && c.cert == "" {
+		return usagef("--listen-key requires --listen-cert")
+	}
 	if !console.IsLoopback(c.listen) && !c.login && !c.noLogin {
 		return usagef("--listen %s is reachable from other hosts: add --login, or --no-login to give them this "+
 			"command's access", c.listen)
@@ -77,7 +83,7 @@ func (c *consoleCommand) run(cmd *cobra.Command, _ []string) error {
 		Addr: c.listen, AddrName: "--listen", Listen: net.Listen, Ready: func() error { return nil }, Log: opt.Log,
 		Mount: mountConsole(handler),
 	}
-	if c.cert+c.key != "" {
+	if c.cert != "" {
 		pair, err := tls.LoadX509KeyPair(c.cert, cmp.Or(c.key, c.cert))
 		if err != nil {
 			return fmt.Errorf("--listen-cert: %w", err)

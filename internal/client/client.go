@@ -7,6 +7,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -21,6 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // Options configures the connection to a cluster.
@@ -81,10 +84,20 @@ func Open(ctx context.Context, o Options, extra ...kgo.Opt) (Client, error) {
 // Wrap returns a Client that uses an existing franz-go client.
 func Wrap(wire *kgo.Client) Client { return Client{kadm.NewClient(wire), wire} }
 
-// ListBrokers returns the live brokers. Unlike kadm's method, it does not request the metadata of every topic.
-func (c Client) ListBrokers(ctx context.Context) (kadm.BrokerDetails, error) {
-	meta, err := c.BrokerMetadata(ctx)
-	return meta.Brokers, err
+// ListBrokers returns the live brokers, sorted by ID. It replaces kadm's method, which requests the metadata of every
+// topic. kadm's BrokerMetadata would only return a cached list.
+func (c Client) ListBrokers(ctx context.Context) (brokers kadm.BrokerDetails, err error) {
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics = []kmsg.MetadataRequestTopic{} // nil would mean all
+	resp, err := req.RequestWith(ctx, c.Wire)
+	if err != nil {
+		return nil, err
+	}
+	for _, b := range resp.Brokers {
+		brokers = append(brokers, kadm.BrokerDetail{NodeID: b.NodeID, Host: b.Host, Port: b.Port, Rack: b.Rack})
+	}
+	slices.SortFunc(brokers, func(a, b kadm.BrokerDetail) int { return cmp.Compare(a.NodeID, b.NodeID) })
+	return brokers, nil
 }
 
 // TimeoutMillis returns the value for the timeout field of requests.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -61,9 +62,20 @@ func (r *Record) clone() *Record {
 	return &c
 }
 
-// MaxJSONSize returns an upper bound on the number of bytes that AppendJSON appends for the record.
-func (r *Record) MaxJSONSize() int {
-	return 6*(len(r.topic)+len(r.Key)+len(r.Value)+len(r.rawHeaders)) + 40*r.headerCount + 256
+// EstimateJSONSize returns roughly how many bytes AppendJSON appends for the record, at most.
+func (r *Record) EstimateJSONSize() int {
+	size := 256 + len(r.topic) + 40*r.headerCount
+	for _, data := range [][]byte{r.Key, r.Value, r.rawHeaders} {
+		size += len(data) * 4 / 3 // as base64
+		if utf8.Valid(data) || r.headerCount > 0 {
+			for _, c := range data {
+				if c < ' ' || c == '"' || c == '\\' {
+					size += len(`\u0000`)
+				}
+			}
+		}
+	}
+	return size
 }
 
 // Partition returns the partition that the record was read from.

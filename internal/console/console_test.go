@@ -19,6 +19,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/travisjeffery/jocko/jockotest"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 func newConsole(t *testing.T, addr string, opt Options) *Console {
@@ -162,6 +163,26 @@ func TestLoginWithoutSASLFails(t *testing.T) {
 	w := send(c, "POST /api/login", `{"mechanism":"PLAIN","user":"a","password":"b"}`)
 	if w.Code == http.StatusOK || w.Header().Get("Set-Cookie") != "" {
 		t.Errorf("got %d, %v", w.Code, w.Header())
+	}
+}
+
+// Once the cluster has fenced a broker that hangs, the console stops sending it requests, even if it is a seed.
+func TestHangingSeedIsDropped(t *testing.T) {
+	tier.Integration(t)
+	cluster := jockotest.StartCluster(t, 3)
+	c := New(Options{Seeds: cluster.Addrs, Log: slog.New(slog.DiscardHandler)})
+	defer c.Close()
+	expect(t, send(c, "GET /api/topics", ""), 200, "")
+	cluster.Brokers[2].Pause()
+	defer cluster.Brokers[2].Resume()
+	for deadline, fast := time.Now().Add(2*time.Minute), 0; fast < 30; {
+		began := time.Now()
+		if fast++; send(c, "GET /api/quotas", "").Code != 200 || time.Since(began) >= brokerTimeout {
+			fast = 0
+		}
+		if time.Now().After(deadline) {
+			t.Fatal("requests still time out")
+		}
 	}
 }
 

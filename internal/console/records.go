@@ -127,9 +127,9 @@ func decode(ctx context.Context, registry *schemaregistry.Decoder, data []byte) 
 	return registry.Decode(ctx, data)
 }
 
-// isText reports whether data is UTF-8 without control characters other than white space.
+// isText reports whether data is UTF-8 without control characters other than white space and ANSI escapes.
 func isText(data []byte) bool {
-	return utf8.Valid(data) && !bytes.ContainsFunc(data, func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) })
+	return utf8.Valid(data) && !bytes.ContainsFunc(data, func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) && r != '\x1b' })
 }
 
 func (c *Console) newRecordView(ctx context.Context, r *client.Record, detailed bool) (recordView, error) {
@@ -257,6 +257,8 @@ func (c *Console) readRecords(ctx context.Context, call *call) (any, error) {
 	return out, nil
 }
 
+var errTooLargeForJSON = invalidf("the record is too large for JSON: download its key and value, or use `jocko consume`")
+
 // exportRecords returns records in the lossless format of `jocko consume --format json`.
 func (c *Console) exportRecords(ctx context.Context, call *call) (any, error) {
 	q, err := c.decodeQuery(ctx, call, maxExported)
@@ -270,7 +272,9 @@ func (c *Console) exportRecords(ctx context.Context, call *call) (any, error) {
 	file := attachment{name: q.Topic + ".jsonl", incomplete: len(page.Remaining)+len(page.Warnings) > 0}
 	size := 0
 	for i, r := range page.Records {
-		if size += r.MaxJSONSize(); size > maxFileBytes {
+		if size += r.EstimateJSONSize(); size > maxFileBytes && i == 0 {
+			return nil, errTooLargeForJSON
+		} else if size > maxFileBytes {
 			page.Records, file.incomplete = page.Records[:i], true
 			break
 		}
@@ -330,8 +334,8 @@ func (c *Console) downloadRecord(ctx context.Context, call *call) (any, error) {
 	case "value":
 		return attachment{name: name + "-value.bin", data: r.Value}, nil
 	}
-	if r.MaxJSONSize() > maxFileBytes {
-		return nil, invalidf("the record is too large for JSON: download its key and value, or use `jocko consume`")
+	if r.EstimateJSONSize() > maxFileBytes {
+		return nil, errTooLargeForJSON
 	}
 	data, err := client.AppendJSON(nil, r)
 	return attachment{name: name + ".json", data: data}, err

@@ -41,6 +41,7 @@ type session struct {
 	owner     string            // the user or the token's subject, for maxUserSessions
 	mechanism kgosasl.Mechanism // nil without login
 	started   time.Time
+	seeds     seedUpdater
 	expiry    *time.Timer // guarded by sessions.mu
 
 	mu     sync.Mutex
@@ -64,6 +65,13 @@ func (s *session) connect(ctx context.Context, extra ...kgo.Opt) (client.Client,
 // acquire returns the session's client, connecting if necessary. Unless it fails, the caller must call release.
 func (s *session) acquire(ctx context.Context) (client.Client, error) {
 	if adm, ok := s.retain(client.Client{}); ok {
+		if s.seeds.isDue() {
+			s.retain(adm)
+			go func() {
+				defer s.release()
+				s.seeds.refresh(adm, s.opt.Seeds)
+			}()
+		}
 		return adm, nil
 	}
 	opened, err := s.connect(ctx, kgo.MaxDecompressBatchBytes(maxBatchBytes))
@@ -285,6 +293,8 @@ func (c *Console) authenticate(w http.ResponseWriter, r *http.Request) (*session
 		log.Info("console login failed", "error", err)
 		if errors.Is(err, kerr.SaslAuthenticationFailed) {
 			err = statusErrorf(http.StatusUnauthorized, "the cluster rejected these credentials")
+		} else if errors.Is(err, kerr.IllegalSaslState) {
+			err = invalidf("the cluster's listener does not use SASL, so it cannot verify a login")
 		}
 		return nil, err
 	}

@@ -263,7 +263,7 @@ for (const via of ["console", "command"]) {
 
 test("restricted user", async (t) => {
   const tab = await Tab.open(t, url, "reader"); // may only read the topic numbers
-  await tab.see("You do not have access to this");
+  await tab.see("Cluster health needs DESCRIBE", "Not checked for lack of permissions");
   await tab.check("restricted");
   await tab.go("topics");
   await tab.seeRows("Topics", [0], [["numbers"]]);

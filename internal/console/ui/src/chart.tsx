@@ -32,7 +32,12 @@ export function Chart({ label, points }: { label: string; points: Point[] }) {
     const chart = new uPlot({
       width: element.clientWidth, height, cursor: { drag: { x: false }, y: false },
       scales: {
-        x: { range: (_, min, max) => (max == null ? [Date.now() / 1000 - 60, Date.now() / 1000] : [Math.min(min, max - 60), max]) },
+        x: {
+          range: ({ data: [times] }) => {
+            const last = times[times.length - 1] ?? Date.now() / 1000;
+            return [Math.min(times[0] ?? last, last - 60), last];
+          },
+        },
         y: { range: (_, __, max) => [0, Math.max(max * 1.15, 4)] },
       },
       axes: [

@@ -11,7 +11,7 @@ export type Children = { children?: ComponentChildren };
 
 /** Shows a name that a client chose. */
 export function Name({ text }: { text: string }) {
-  return text === "" ? <i class="muted">empty</i> : <bdi class="name">{escapeText(text)}</bdi>;
+  return text.trim() === "" ? <code>{JSON.stringify(text)}</code> : <bdi class="name">{escapeText(text)}</bdi>;
 }
 
 export function TopicLink({ topic }: { topic: string }) {
@@ -87,20 +87,23 @@ export function describeError(error: Error): string {
   return escapeText(error.message.replace(/^(cannot|the|you|your) /, (word) => word[0].toUpperCase() + word.slice(1)), true);
 }
 
-function Failure({ error, retry }: { error: ApiError; retry(): void }) {
+function Failure({ error, retry, needs }: { error: ApiError; retry(): void; needs?: string }) {
   if (error.code === "SECURITY_DISABLED") {
     return <Empty title="Authorization is not enabled">Set authorizer.class.name on the brokers to use ACLs.</Empty>;
   }
-  if (error.status === 403) return <Empty title="You do not have access to this">{describeError(error)}</Empty>;
-  if (error.status === 404) return <Empty title="Not found">{describeError(error)}</Empty>;
+  if (error.status === 403) return <Empty title="You do not have access to this">{needs ?? describeError(error)}</Empty>;
+  if (error.status === 404) return <Empty title="Not found">{describeError(error).replace(/^topic (\S+): UNKNOWN_TOPIC.*/, "The topic $1 does not exist.")}</Empty>;
   return <Notice tone="critical"><span>{describeError(error)}</span><button onClick={retry}>Retry</button></Notice>;
 }
 
-/** Shows a resource, or that it is loading or has failed. After a failed refresh, it shows the last data and a warning. */
-export function Load<T>({ resource, children }: { resource: Resource<T>; children(data: T): ComponentChildren }) {
+/**
+ * Shows a resource, or that it is loading or has failed. After a failed refresh, it shows the last data and a warning.
+ * needs replaces the broker's message if the user is not authorized.
+ */
+export function Load<T>({ resource, needs, children }: { resource: Resource<T>; needs?: string; children(data: T): ComponentChildren }) {
   const { data, error, reload } = resource;
   if (data === undefined) {
-    return error ? <Failure error={error} retry={reload} /> : <div class="loading" role="status">Loading…</div>;
+    return error ? <Failure error={error} retry={reload} needs={needs} /> : <div class="loading" role="status">Loading…</div>;
   }
   return <>{error && <Notice tone="warning">Showing earlier data. {describeError(error)}</Notice>}{children(data)}</>;
 }

@@ -19,6 +19,7 @@ interface Health {
 interface Cluster {
   cluster: {
     cluster_id: string;
+    controller: number;
     protocol: string;
     brokers: { id: number; host: string; port: number; rack: string; fenced: boolean }[];
   };
@@ -57,15 +58,16 @@ function HealthSummary() {
   const health = useApi<Health>("health", 3000);
   return (
     <Card>
-      <Load resource={health}>{(h) => (
+      <Load resource={health} needs="Cluster health needs DESCRIBE on the cluster, and DESCRIBE and DESCRIBE_CONFIGS on all topics.">{(h) => (
         <>
           <Stats items={[
             ["Health", health.error ? <Badge>Unknown</Badge> : h.healthy ? <Badge tone="good">Healthy</Badge> : <Badge tone="critical">Unhealthy</Badge>],
-            ["Brokers up", `${h.brokers.length} of ${h.brokers.length + h.brokers_down.length}`],
+            // Without a controller, no broker is fenced and no leader changes, so the metadata may be outdated.
+            ["Brokers up", h.controller < 0 ? "unknown" : `${h.brokers.length} of ${h.brokers.length + h.brokers_down.length}`],
             ["Controller", h.controller < 0 ? "none" : h.controller],
             ["Partitions", formatCount(h.partitions)],
-            ["Under-replicated", formatCount(h.under_replicated_partitions)],
-            ["Offline", formatCount(h.offline_partitions)],
+            ["Under-replicated", h.controller < 0 ? "unknown" : formatCount(h.under_replicated_partitions)],
+            ["Offline", h.controller < 0 ? "unknown" : formatCount(h.offline_partitions)],
           ]} />
           {h.problems.length > 0 && <Notice tone="critical"><ul>{h.problems.map((p) => <li>{p}</li>)}</ul></Notice>}
         </>
@@ -118,6 +120,7 @@ function Lag() {
 
 function Findings() {
   const diagnosis = useApi<Diagnosis>("doctor", 30_000);
+  const isDenied = (skipped: { reason: string }) => skipped.reason === "unauthorized";
   return (
     <Card title="Doctor" actions={<button class="small" onClick={diagnosis.reload}>Check again</button>}>
       <Load resource={diagnosis}>{(d) => (
@@ -134,7 +137,8 @@ function Findings() {
             </details>
           ))}
           {d.passed.length > 0 && <p class="muted">Passed: {d.passed.join(", ")}.</p>}
-          {d.skipped.map((s) => <p class="muted">Not checked: {s.check} ({escapeText(s.detail)}).</p>)}
+          {d.skipped.some(isDenied) && <p class="muted">Not checked for lack of permissions: {[...new Set(d.skipped.filter(isDenied).map((s) => s.check))].join(", ")}.</p>}
+          {d.skipped.filter((s) => !isDenied(s)).map((s) => <p class="muted">Not checked: {s.check} ({escapeText(s.detail)}).</p>)}
         </>
       )}</Load>
       <Command name="doctor" />
@@ -152,7 +156,7 @@ function Brokers() {
           <>
             <Table label="Brokers" rows={rows} columns={[
               { title: "Node", cell: (r) => r.id },
-              { title: "Status", cell: (r) => r.broker?.fenced ? <Badge tone="critical">Fenced</Badge> : r.node?.down ? <Badge tone="warning">Lagging</Badge> : <Badge tone="good">Up</Badge> },
+              { title: "Status", cell: (r) => r.broker?.fenced ? <Badge tone="critical">Fenced</Badge> : cluster.controller < 0 ? <Badge>Unknown</Badge> : r.node?.down ? <Badge tone="warning">Lagging</Badge> : <Badge tone="good">Up</Badge> },
               { title: "Address", cell: (r) => (r.broker ? `${r.broker.host}:${r.broker.port}` : "controller only") },
               { title: "Rack", cell: (r) => r.broker?.rack || "–" },
               { title: "Quorum role", cell: (r) => r.node?.role ?? "–" },

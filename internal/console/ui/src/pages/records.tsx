@@ -113,7 +113,7 @@ function Pages({ query }: { query: Query }) {
         {p.limit_reached && <Notice>The scan reached its limit after {plural(p.scanned, "record")}. Up to {plural(p.unread, "record")} remain for the next pages.</Notice>}
         <RecordTable records={p.records} empty={query.search ? <Empty title="No record matches">{plural(p.scanned, "record")} searched.</Empty> : <Empty title="No records here" />} />
         {exporting.error}
-        {!complete && <Notice>The file does not hold all of the selected records. Use the command below to get them.</Notice>}
+        {!complete && <Notice>The file is incomplete: a download holds at most 10,000 records or about 32 MiB. To export a whole topic, use jocko consume with --exit --json.</Notice>}
         {(p.records.length > 0 || p.next || pages.length > 1) && (
           <div class="pager">
             <button aria-busy={exporting.busy} onClick={exporting.start}>Download</button>
