@@ -109,7 +109,7 @@ func createContainers(t *testing.T, dir string, f *composeFile) {
 		}
 		for _, ports := range c.Ports {
 			parts := strings.Split(ports, ":")
-			publishPort(t, parts[len(parts)-2], ip+":"+parts[len(parts)-1])
+			forwardPort(t, ":"+parts[len(parts)-2], ip+":"+parts[len(parts)-1])
 		}
 	}
 	for _, c := range f.Services {
@@ -127,8 +127,9 @@ func (c *container) mount(source, path string) {
 	})
 }
 
-func publishPort(t *testing.T, port, target string) {
-	l, err := net.Listen("tcp", ":"+port)
+// forwardPort listens on addr and forwards each connection to target, until the test ends.
+func forwardPort(t *testing.T, addr, target string) {
+	l, err := net.Listen("tcp", addr)
 	must(t, err)
 	t.Cleanup(func() { l.Close() })
 	go func() {

@@ -7,12 +7,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -315,20 +313,11 @@ func (n *namespace) createPod(p *pod) {
 	if p.Spec.EnableServiceLinks {
 		t.Error("service links would be read as configs")
 	}
-	p.env = imageEnv(t)
+	p.env = instruction(t, "ENV")
 	for _, v := range c.Env {
 		fields := map[string]string{"metadata.name": p.Metadata.Name}
 		p.env = append(p.env, v.Name+"="+cmp.Or(v.Value, fields[v.ValueFrom.FieldRef.FieldPath]))
 	}
-}
-
-// imageEnv returns the environment that the Dockerfile sets.
-func imageEnv(t *testing.T) (env []string) {
-	text := strings.ReplaceAll(readFile(t, "Dockerfile"), "\\\n", " ")
-	for _, m := range regexp.MustCompile(`(?m)^ENV (.*)`).FindAllStringSubmatch(text, -1) {
-		env = append(env, strings.Fields(m[1])...)
-	}
-	return env
 }
 
 // command returns a command that runs in the pod's container. It expands $(NAME) as Kubernetes does.
@@ -383,26 +372,8 @@ func (n *namespace) forwardNodePorts() {
 				continue
 			}
 			// This fails if the Service selects a second pod.
-			l, err := net.Listen("tcp", net.JoinHostPort(hostIP, strconv.Itoa(s.Spec.Ports[0].NodePort)))
-			must(n.t, err)
-			n.t.Cleanup(func() { l.Close() })
-			go forward(l, net.JoinHostPort(p.ip, strconv.Itoa(s.Spec.Ports[0].TargetPort)))
+			port := s.Spec.Ports[0]
+			forwardPort(n.t, fmt.Sprint(hostIP, ":", port.NodePort), fmt.Sprint(p.ip, ":", port.TargetPort))
 		}
-	}
-}
-
-func forward(l net.Listener, addr string) {
-	for {
-		in, err := l.Accept()
-		if err != nil {
-			return
-		}
-		out, err := net.Dial("tcp", addr)
-		if err != nil {
-			in.Close()
-			continue
-		}
-		go func() { io.Copy(in, out); in.Close() }()
-		go func() { io.Copy(out, in); out.Close() }()
 	}
 }
