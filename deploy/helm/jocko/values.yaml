@@ -69,7 +69,7 @@ external:
 
 # Broker configs, such as "log.retention.hours: 72". They are stored in a ConfigMap, so pass passwords in extraEnv.
 config: {}
-# Additional environment variables. JOCKO_* variables set broker configs.
+# Additional environment variables. JOCKO_* and KAFKA_* variables override broker configs.
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
@@ -96,6 +96,7 @@ podAnnotations:
   prometheus.io/scrape: "true"
   prometheus.io/port: "8080"
 podLabels: {}
+# The image runs as any user. fsGroup gives it access to the volume and the Secrets.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532

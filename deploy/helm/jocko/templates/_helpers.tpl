@@ -51,6 +51,8 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- define "jocko.properties" -}}
 {{- $protocol := include "jocko.protocol" . -}}
 {{- $own := dict
+  "log.dirs" "/var/lib/jocko"
+  "listeners" (ternary "INTERNAL://:9092,EXTERNAL://:9094" "INTERNAL://:9092" .Values.external.enabled)
   "listener.security.protocol.map" (printf "INTERNAL:%s,EXTERNAL:%s" $protocol $protocol)
   "inter.broker.listener.name" "INTERNAL"
   "cluster.listener" ":9093"
@@ -81,8 +83,8 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
   {{- $_ := set $own "authorizer.class.name" "org.apache.kafka.metadata.authorizer.StandardAuthorizer" -}}
   {{- $_ = set $own "super.users" (join ";" $superUsers) -}}
 {{- end -}}
-{{- $reserved := concat (keys $own) (list "node.id" "broker.id" "listeners" "advertised.listeners" "admin.listener"
-  "log.dir" "log.dirs" "cluster.advertised.host" "cluster.join" "cluster.bootstrap.expect" "cluster.secret") -}}
+{{- $reserved := concat (keys $own) (list "node.id" "broker.id" "advertised.listeners" "admin.listener"
+  "log.dir" "cluster.advertised.host" "cluster.join" "cluster.bootstrap.expect" "cluster.secret") -}}
 {{- range $key, $value := .Values.config -}}
   {{- if has $key $reserved }}{{ fail (printf "config: the chart sets %s; remove it" $key) }}{{ end -}}
   {{- $_ := set $own $key $value -}}

@@ -55,9 +55,7 @@ spec:
           args: [server, /etc/jocko/config/$(POD_NAME).properties]
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-            # As variables, because the image's own variables would override the properties file.
-            - {name: JOCKO_LOG_DIRS, value: /var/lib/jocko}
-            - {name: JOCKO_LISTENERS, value: "INTERNAL://:9092{{ if .Values.external.enabled }},EXTERNAL://:9094{{ end }}"}
+            # The image sets this variable, which would override the properties file.
             - {name: JOCKO_ADMIN_LISTENER, value: ":8080"}
             {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:
