@@ -178,6 +178,12 @@ func checkPackage(t *testing.T, format packageFormat, file string) {
 		printf '#!/bin/sh\necho "$@" >>/run/systemctl.log\n' >/usr/bin/systemctl; chmod +x /usr/bin/systemctl`)
 	controlsService := func() bool { return strings.Contains(readFile(t, root+"/run/systemctl.log"), "jocko") }
 
+	// id reports a user that is not in /etc/passwd, as it does while a unit with DynamicUser= runs.
+	shell(`mv /usr/bin/id /usr/bin/id.real; printf '#!/bin/sh\necho 61184\n' >/usr/bin/id; chmod +x /usr/bin/id`)
+	_, err := output(exec.Command("chroot", root, "sh", "-c", format.install+" "+inside))
+	wantError(t, err, "jocko is a dynamic user")
+	shell("mv /usr/bin/id.real /usr/bin/id")
+
 	shell(format.install + " " + inside)
 	shell(`cd /usr/share; for f in man/man1/jocko.1.gz bash-completion/completions/jocko zsh/*/_jocko \
 		jocko/config/large.properties doc/jocko/THIRD_PARTY_NOTICES.txt; do test -s $f || { echo no $f; exit 1; }; done`)
