@@ -10,11 +10,6 @@ const (
 // Kafka's broker keys that have no equivalent in Jocko. Setting them has no visible effect.
 var _ = []*Key{
 	declare(Brokers, Key{
-		Name: "controller.listener.names", Type: TypeList, Null: true, Importance: High,
-		Status: NotNeeded, Reason: noKRaft,
-		Doc: "Listeners of a KRaft controller. They do not serve clients. See controller.quorum.voters.",
-	}),
-	declare(Brokers, Key{
 		Name: "controller.performance.always.log.threshold.ms", Type: TypeLong, Default: "2000",
 		Rule: atLeast(0), Importance: Medium, Internal: true,
 		Status: NotNeeded, Reason: noKRaft,

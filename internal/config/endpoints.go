@@ -70,7 +70,7 @@ func ParseEndpoints(l Lookup) (*Endpoints, error) {
 
 // parseEndpointList parses a list of endpoints, omitting KRaft controller listeners.
 func parseEndpointList(l Lookup, key List) ([]Endpoint, error) {
-	controllers := splitList(strings.ToUpper(Brokers.Get("controller.listener.names").raw(l)))
+	controllers := splitList(strings.ToUpper(ControllerListenerNames.raw(l)))
 	var out []Endpoint
 	for _, s := range key.In(l) {
 		m := endpointPattern.FindStringSubmatch(s)

@@ -261,7 +261,8 @@ func rejectionReason(name string) string {
 	case isUnknownSecurityKey(name):
 		return "There is no such TLS or SASL config, and ignoring it could leave the listener unprotected."
 	case name == "zookeeper.connect":
-		return "Jocko cannot join an Apache Kafka cluster. See the guide to migrating from Apache Kafka."
+		return "Jocko does not use ZooKeeper and cannot join an Apache Kafka cluster. To start a new cluster, remove it. " +
+			"To keep the data, see the guide to migrating from Apache Kafka."
 	}
 	return ""
 }

@@ -39,9 +39,8 @@ listener.name.plaintext.max.connections=5
 		t.Fatal(err)
 	}
 	want := map[string]string{
-		"process.roles":             "embeds Raft",
-		"controller.listener.names": "embeds Raft",
-		"retention.ms":              "log.retention.ms", "flush.me": "Unknown key",
+		"process.roles": "embeds Raft",
+		"retention.ms":  "log.retention.ms", "flush.me": "Unknown key",
 		"transaction.two.phase.commit.enable":     "Two-phase commit",
 		"listener.name.plaintext.max.connections": "Per-listener configs",
 	}

@@ -19,6 +19,10 @@ var (
 		Name: "controller.quorum.bootstrap.servers", Type: TypeList, Importance: High,
 		Doc: "Like controller.quorum.voters, as host:port without IDs. It is used if that key is not set.",
 	})}
+	ControllerListenerNames = List{declare(Brokers, Key{
+		Name: "controller.listener.names", Type: TypeList, Null: true, Importance: High,
+		Doc: "Names of the listeners that do not serve clients. In a cluster that controller.quorum.voters describes, the first one's address carries inter-node RPC.",
+	})}
 )
 
 // serfPortOffset is the default distance from the port of cluster.listener to that of serf.listener: 9093 to 7946.
@@ -151,7 +155,7 @@ func (w withDefaults) Lookup(k *Key) (string, bool) {
 
 // findControllerEndpoint returns the entry of key for the first of controller.listener.names.
 func findControllerEndpoint(l Lookup, key List) (_ Endpoint, ok bool) {
-	names := List{Brokers.Get("controller.listener.names")}.In(l)
+	names := ControllerListenerNames.In(l)
 	for _, e := range key.In(l) {
 		if m := endpointPattern.FindStringSubmatch(e); m != nil && len(names) > 0 && strings.EqualFold(names[0], m[1]) {
 			port, err := strconv.Atoi(m[3])

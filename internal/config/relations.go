@@ -219,7 +219,7 @@ func checkCordoned(l Lookup) error {
 }
 
 func checkEarlyListeners(l Lookup) error {
-	known := List{Brokers.Get("controller.listener.names")}.In(l)
+	known := ControllerListenerNames.In(l)
 	for _, e := range Listeners.In(l) {
 		name, _, _ := strings.Cut(e, "://")
 		known = append(known, name)
