@@ -29,7 +29,7 @@ const (
 // Host is the machine or container that the broker runs on.
 type Host struct {
 	Root    string                 // prefix of the images' fixed paths; "" except in tests
-	IsLocal func(name string) bool // reports whether a host name resolves to this host
+	IsLocal func(name string) bool // reports whether a host name resolves only to this host
 }
 
 // Result is a loaded configuration.
@@ -58,7 +58,7 @@ func Load(in config.Input, host Host) (Result, error) {
 		}
 		in.Settings, in.Complete = l.settings, l.complete
 	} else {
-		l.reportUnused()
+		l.reportUnapplied()
 	}
 	static, notices, err := config.Load(in)
 	l.Static, l.Notices = static, append(l.Notices, notices...)
@@ -79,7 +79,7 @@ type loader struct {
 
 func (l *loader) names() []string { return slices.Sorted(maps.Keys(l.vars)) }
 
-// brokerKeys are the keys that no client has, and one of which nearly every broker's environment sets.
+// brokerKeys identify a broker's environment: no client has them, and nearly every broker sets at least one.
 var brokerKeys = []string{
 	"node.id", "process.roles", "listeners", "advertised.listeners", "log.dirs", "controller.quorum.voters",
 	"controller.quorum.bootstrap.servers", "authorizer.class.name",
@@ -96,8 +96,8 @@ func (l *loader) definesBroker() bool {
 	return false
 }
 
-// reportUnused adds a notice for each variable that names a broker config, unless clients have that config too.
-func (l *loader) reportUnused() {
+// reportUnapplied adds a notice for each variable that names a broker config, unless clients have that config too.
+func (l *loader) reportUnapplied() {
 	for _, name := range l.names() {
 		key := keyOf(name)
 		shared := key != config.SASLEnabledMechanisms.Name && key != "ssl.client.auth" &&
@@ -105,7 +105,7 @@ func (l *loader) reportUnused() {
 		if strings.HasPrefix(name, prefix) && l.vars[name] != "" && config.BrokerKey(key) != nil && !shared {
 			l.Notices = append(l.Notices, config.Notice{
 				Key: key, From: name, Text: "Outside the container image, KAFKA_ variables " +
-					"apply only together with one that defines a broker, such as KAFKA_NODE_ID. Or use the prefix JOCKO_.",
+					"apply only if one of them defines a broker, such as KAFKA_NODE_ID. Set that, or use the JOCKO_ prefix.",
 			})
 		}
 	}
@@ -169,7 +169,8 @@ func (l *loader) translate() error {
 			l.bitnami = true
 		case isIgnored(name, value):
 			l.Ignored = append(l.Ignored, name)
-		case value == "" && (key == config.ClusterID.Name || slices.Contains(brokerKeys, key)): // as if unset
+		case value == "" && (key == config.ClusterID.Name || key == "zookeeper.connect" || slices.Contains(brokerKeys, key)):
+			// An empty value means unset.
 		case strings.HasSuffix(name, "_COMMAND"):
 			errs = append(errs, fmt.Errorf("%s is not supported: set the value itself", name))
 		case config.BrokerKey(key) == nil && securityKey.MatchString(key) && !clientKey.MatchString(key):
@@ -177,7 +178,7 @@ func (l *loader) translate() error {
 				"unprotected. In a variable's name, write __ for an underscore and ___ for a hyphen", name, key))
 		case strings.HasPrefix(name, bitnamiPrefix):
 			// Files for the other images often have a stray KAFKA_CFG_ variable, but not for these keys.
-			l.bitnami = l.bitnami || slices.Contains(brokerKeys, key) || key == "controller.listener.names"
+			l.bitnami = l.bitnami || slices.Contains(brokerKeys, key) || key == config.ControllerListenerNames.Name
 			l.settings = append(l.settings, config.Setting{Key: key, Value: unescapeValue(value), From: name})
 		default:
 			plain = append(plain, config.Setting{Key: key, Value: unescapeValue(value), From: name})
@@ -240,7 +241,7 @@ func (l *loader) complete(values config.Map) ([]config.Setting, error) {
 		l.setDefault("process.roles", "broker,controller", "the image's default")
 	}
 	if server := l.values["controller.quorum.bootstrap.servers"]; !strings.Contains(server, ",") {
-		// A single node often names itself by a host name that none of its listeners has.
+		// A single node often lists its own host name here, while its listeners bind to all interfaces.
 		if host, port, ok := strings.Cut(server, ":"); ok && l.IsLocal(host) {
 			l.derived = append(l.derived, config.Setting{Key: "controller.quorum.bootstrap.servers", Value: "localhost:" + port})
 		}
@@ -283,6 +284,6 @@ func (l *loader) deriveListeners() {
 	if len(l.settings) > 0 && slices.ContainsFunc(config.Listeners.In(l.values), func(e string) bool {
 		return strings.HasPrefix(e, "CONTROLLER://")
 	}) {
-		l.setDefault("controller.listener.names", "CONTROLLER", "the image's default")
+		l.setDefault(config.ControllerListenerNames.Name, "CONTROLLER", "the image's default")
 	}
 }

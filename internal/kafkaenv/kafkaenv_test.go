@@ -127,6 +127,7 @@ func TestLoad(t *testing.T) {
 		{"command", image + "KAFKA_NODE_ID_COMMAND=hostname", nil, "error: KAFKA_NODE_ID_COMMAND is not supported"},
 		{"separate controller", "KAFKA_PROCESS_ROLES=controller", nil, "error: both broker and controller"},
 		{"ZooKeeper", image + "KAFKA_ZOOKEEPER_CONNECT=z:2181", nil, "error: zookeeper.connect"},
+		{"empty ZooKeeper variable", "KAFKA_NODE_ID=1 KAFKA_ZOOKEEPER_CONNECT=", nil, "node.id=1"},
 		{
 			"mounted file", image + "KAFKA_NODE_ID=2",
 			files{"mnt/shared/config/server.properties": "node.id=1\nlog.dirs=/a"},
@@ -210,7 +211,22 @@ func TestLoad(t *testing.T) {
 		{
 			"data before volume", image,
 			files{"proc/self/mountinfo": mounts("/bitnami"), "var/lib/jocko/meta.properties": jockoMeta},
+			"log.dirs=/var/lib/jocko\nnotice: /bitnami/kafka/data",
+		},
+		{
+			"unreadable data before volume", image,
+			files{"proc/self/mountinfo": mounts("/bitnami"), "var/lib/jocko/meta.properties/a": ""},
 			"log.dirs=/var/lib/jocko",
+		},
+		{
+			"data outside log.dirs", image + "KAFKA_LOG_DIRS=ROOT/new",
+			files{"var/lib/jocko/meta.properties": jockoMeta},
+			"error: log.dirs is /new, but this node's data is in /var/lib/jocko",
+		},
+		{
+			"log.dirs named like a partition", image + "KAFKA_LOG_DIRS=ROOT/var/lib/jocko/node-1",
+			files{"var/lib/jocko/node-1/lost+found/a": ""},
+			"log.dirs=/var/lib/jocko/node-1",
 		},
 		{
 			"two data directories", image,

@@ -17,39 +17,60 @@ const jockoDataDir = "/var/lib/jocko"
 var kafkaDataDirs = []string{"/var/lib/kafka/data", "/bitnami/kafka/data", "/tmp/kraft-combined-logs", "/tmp/kafka-logs"}
 
 // selectLogDir sets log.dirs, unless it is configured: to the well-known directory that has this node's data, else to
-// one that is on a volume. It rejects starting without data while a volume holds Apache Kafka's.
+// one that is on a volume. It rejects starting without data while another directory holds Jocko's or Apache Kafka's.
 func (l *loader) selectLogDir() error {
-	var own, mounted []string
-	var kafka error
+	var own, formatted, mounted []string
+	var kafkaErr error
 	for _, dir := range append(slices.Clone(kafkaDataDirs), jockoDataDir) {
 		c, err := commitlog.InspectDir(vfs.OS(), l.Root+dir)
 		switch {
 		case c.Kafka != "":
-			kafka = fmt.Errorf("%s is an Apache Kafka directory (it contains %s), which cannot be opened in place. Convert it "+
-				"with `jocko import kafka`, or mount an empty volume. Nothing was changed. See docs/getting-started/containers.md",
-				c.Path, c.Kafka)
-		case c.Meta || c.Partitions > 0 || err != nil: // The node reports what is wrong with it.
+			kafkaErr = fmt.Errorf("%s is an Apache Kafka directory (it contains %s), which cannot be opened in place. Convert it "+
+				"with `jocko import kafka`, or mount an empty volume. %s", c.Path, c.Kafka, unchangedHint)
+		case c.Meta:
+			own, formatted = append(own, c.Path), append(formatted, c.Path)
+		case c.Partitions > 0 || c.Err != nil || err != nil: // The node reports what is wrong with it.
 			own = append(own, c.Path)
 		case l.isOnVolume(dir):
 			mounted = append(mounted, c.Path)
 		}
 	}
 	if config.LogDirs.IsSet(l.values) || config.LogDir.IsSet(l.values) {
-		for _, dir := range config.Dirs(l.values) {
-			if c, _ := commitlog.InspectDir(vfs.OS(), dir); c.Meta && c.Kafka == "" {
-				return nil
-			}
-		}
-		return kafka
+		return l.checkLogDirs(formatted, kafkaErr)
 	}
 	switch {
 	case len(own) > 1:
 		return fmt.Errorf("there is data in %s: set KAFKA_LOG_DIRS to the directories to use", strings.Join(own, " and "))
-	case len(own) == 0 && kafka != nil:
-		return kafka
+	case len(own) == 0 && kafkaErr != nil:
+		return kafkaErr
 	}
-	l.setDefault(config.LogDirs.Name, slices.Concat(own, mounted, []string{l.Root + jockoDataDir})[0], "the image's default")
+	selected := slices.Concat(own, mounted, []string{l.Root + jockoDataDir})[0]
+	for _, dir := range mounted {
+		// Every container has a volume at jockoDataDir. If that one is anonymous, it is removed with the container.
+		if dir != selected && dir != l.Root+jockoDataDir {
+			l.Notices = append(l.Notices, config.Notice{Key: "volume", From: dir, Text: "The data is in " + selected + "."})
+		}
+	}
+	l.setDefault(config.LogDirs.Name, selected, "the image's default")
 	return nil
+}
+
+const unchangedHint = "Nothing was changed. See docs/getting-started/containers.md"
+
+// checkLogDirs returns an error if the configured directories are new and the node would abandon other data: Jocko's in
+// the formatted directories, or Kafka's as kafkaErr describes.
+func (l *loader) checkLogDirs(formatted []string, kafkaErr error) error {
+	dirs := config.Dirs(l.values)
+	for _, dir := range append(slices.Clone(dirs), config.MetadataLogDir.In(l.values)) {
+		if c, _ := commitlog.InspectDir(vfs.OS(), dir); c.Meta && c.Kafka == "" {
+			return nil
+		}
+	}
+	if len(formatted) > 0 {
+		return fmt.Errorf("log.dirs is %s, but this node's data is in %s. Change log.dirs, move the data, or remove that "+
+			"volume to discard it. %s", strings.Join(dirs, ","), strings.Join(formatted, " and "), unchangedHint)
+	}
+	return kafkaErr
 }
 
 // isOnVolume reports whether dir, or a parent other than / and /tmp, is a mount point.
