@@ -50,6 +50,17 @@ func TestImage(t *testing.T) {
 		_, err := output(c.command("kafka-topics", "--delete", "--topic", "orders"))
 		wantError(t, err, "--delete is not supported")
 	})
+	t.Run("one bootstrap address", func(t *testing.T) { checkBootstrapAddress(t, dir) })
+	t.Run("volume of another user", func(t *testing.T) {
+		c := &container{User: "65532:65532"}
+		createContainers(t, dir, &composeFile{Services: map[string]*container{"a": c}})
+		run(t, "chown", c.User, filepath.Join(dir, "volumes/a-anonymous"))
+		c.up()
+		c.awaitHealthy()
+		c.process.stop(t)
+		c.User = ""
+		c.wantFailure("The broker runs as user 1000")
+	})
 	t.Run("Kafka's volume", func(t *testing.T) { checkKafkaVolume(t, dir) })
 	t.Run("Testcontainers", func(t *testing.T) { checkTestcontainers(t, dir) })
 }
@@ -198,6 +209,21 @@ func checkJoiningClusterID(t *testing.T, dir string) {
 	added.Environment["CLUSTER_ID"] = "local-cluster"
 	added.up()
 	added.awaitHealthy()
+}
+
+// checkBootstrapAddress checks that a node runs standalone only if its bootstrap address resolves to no other host.
+// Otherwise each node behind that name would bootstrap its own cluster.
+func checkBootstrapAddress(t *testing.T, dir string) {
+	c := &container{Environment: variables{
+		"KAFKA_LISTENERS": "PLAINTEXT://:9092,CONTROLLER://:9093", "KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS": "nodes:9093",
+	}}
+	createContainers(t, dir, &composeFile{Services: map[string]*container{"a": c}})
+	const hosts = "127.0.0.1 localhost\n10.1.0.2 a nodes\n"
+	writeFile(t, c.root+"/etc/hosts", hosts+"10.1.0.3 nodes\n", 0o644)
+	c.wantFailure("list every node, or use cluster.join")
+	writeFile(t, c.root+"/etc/hosts", hosts, 0o644)
+	c.up()
+	c.awaitHealthy()
 }
 
 // checkKafkaVolume checks that a volume with Kafka's data stops startup and is not modified, with and without log.dirs.

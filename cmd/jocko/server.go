@@ -85,16 +85,22 @@ func (f *serverFlags) load(args []string) (kafkaenv.Result, error) {
 	return loaded, err
 }
 
-// isLocalHost reports whether a host name resolves to an address of this host.
+// isLocalHost reports whether a host name resolves only to addresses of this host.
 func isLocalHost(name string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	ips, _ := net.DefaultResolver.LookupIP(ctx, "ip", name)
 	local, _ := net.InterfaceAddrs()
-	return slices.ContainsFunc(ips, net.IP.IsLoopback) || slices.ContainsFunc(local, func(a net.Addr) bool {
-		network, ok := a.(*net.IPNet)
-		return ok && slices.ContainsFunc(ips, network.IP.Equal)
-	})
+	for _, ip := range ips {
+		// A name that also resolves to other hosts, such as that of a headless Service, does not describe a single node.
+		if !ip.IsLoopback() && !slices.ContainsFunc(local, func(a net.Addr) bool {
+			network, ok := a.(*net.IPNet)
+			return ok && network.IP.Equal(ip)
+		}) {
+			return false
+		}
+	}
+	return len(ips) > 0
 }
 
 // serverEnviron returns the environment without the bootstrap and registry variables of the client commands and their tests,

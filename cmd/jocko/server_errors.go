@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
+	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -21,6 +22,9 @@ func explainStartError(err error) error {
 		return &startError{lockedText(lock.Path), err}
 	case errors.As(err, &listen) && listen.Op == "listen" && listen.Addr != nil:
 		return &startError{listenText(err, listen), err}
+	case errors.Is(err, fs.ErrPermission) && os.Getuid() > 0:
+		return &startError{fmt.Sprintf("%v. The broker runs as user %d and group %d: change the owner of the files, or run "+
+			"it as their owner", errorText(err), os.Getuid(), os.Getgid()), err}
 	}
 	return err
 }
