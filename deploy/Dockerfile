@@ -23,7 +23,8 @@ COPY --from=build /out/jocko /usr/bin/jocko
 USER 1000:0
 ENV JOCKO_CONTAINER=true \
     JOCKO_ADMIN_LISTENER=:8080
-# 9092: Kafka clients. 8080: metrics and health checks. Neither is authenticated; expose 8080 only to monitoring.
+# 9092: Kafka clients. 8080: metrics and health checks. By default, neither is authenticated. 8080 also serves the web
+# console if there is a SASL listener or JOCKO_CONSOLE_ENABLE is true.
 EXPOSE 9092 8080
 VOLUME /var/lib/jocko
 # Log recovery at startup can take minutes, during which the broker is live but not ready.
