@@ -168,7 +168,10 @@ func checkPackage(t *testing.T, format packageFormat, file string) {
 		must(t, syscall.Mount(dir, root+dir, "", syscall.MS_BIND|syscall.MS_REC, ""))
 	}
 	must(t, syscall.Mount("tmpfs", root+"/run", "tmpfs", 0, ""))
-	must(t, os.RemoveAll(root+"/etc/dpkg/dpkg.cfg.d")) // container images exclude manual pages here
+	// Hide this machine's own Jocko files, and the dpkg settings with which container images exclude manual pages.
+	for _, dir := range []string{"/var/lib/jocko", "/etc/jocko", "/etc/dpkg/dpkg.cfg.d"} {
+		must(t, os.RemoveAll(root+dir))
+	}
 	shell := func(script string) string { t.Helper(); return run(t, "chroot", root, "sh", "-ec", script) }
 	inside := "/run/jocko." + format.extension
 	run(t, "cp", file, root+inside)
