@@ -325,7 +325,7 @@ config: {log.retention.disk.usage.percent: 100}`)
 	writeFile(t, files+"/wrong", "wrong password", 0o600)
 	external := func(flags string) cli {
 		return func(args ...string) *exec.Cmd {
-			return inDir(files, n.dir+"/jocko", append(args, strings.Fields(flags+" --bootstrap="+hostIP+":31092")...)...)
+			return inDir(files, n.dir+"/jocko", append(args, strings.Fields(flags+" --bootstrap="+hostIP+":30012")...)...)
 		}
 	}
 	admin := external("--tls-ca=ca.crt --sasl-user=admin --sasl-password-file=password")

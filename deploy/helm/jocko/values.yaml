@@ -60,8 +60,9 @@ external:
   hosts: []
   # LoadBalancer: the port of each load balancer.
   port: 9094
-  # NodePort: the port of broker 0. Broker N uses firstNodePort + N.
-  firstNodePort: 31090
+  # NodePort: the port of broker 0. Broker N uses firstNodePort + N. Kubernetes assigns the ports up to 30085 to other
+  # Services only when it has no others left.
+  firstNodePort: 30010
   annotations: {}
   loadBalancerSourceRanges: []
   # Allow external access without SASL or required client certificates.
