@@ -168,7 +168,10 @@ func checkPackage(t *testing.T, format packageFormat, file string) {
 		must(t, syscall.Mount(dir, root+dir, "", syscall.MS_BIND|syscall.MS_REC, ""))
 	}
 	must(t, syscall.Mount("tmpfs", root+"/run", "tmpfs", 0, ""))
-	must(t, os.RemoveAll(root+"/etc/dpkg/dpkg.cfg.d")) // container images exclude manual pages here
+	// Hide this machine's own Jocko files, and the dpkg settings with which container images exclude manual pages.
+	for _, dir := range []string{"/var/lib/jocko", "/etc/jocko", "/etc/dpkg/dpkg.cfg.d"} {
+		must(t, os.RemoveAll(root+dir))
+	}
 	shell := func(script string) string { t.Helper(); return run(t, "chroot", root, "sh", "-ec", script) }
 	inside := "/run/jocko." + format.extension
 	run(t, "cp", file, root+inside)
@@ -177,6 +180,12 @@ func checkPackage(t *testing.T, format packageFormat, file string) {
 	shell(`mkdir -p /run/systemd/system; rm -f /usr/bin/systemctl; : >/run/systemctl.log
 		printf '#!/bin/sh\necho "$@" >>/run/systemctl.log\n' >/usr/bin/systemctl; chmod +x /usr/bin/systemctl`)
 	controlsService := func() bool { return strings.Contains(readFile(t, root+"/run/systemctl.log"), "jocko") }
+
+	// id reports a user that is not in /etc/passwd, as it does while a unit with DynamicUser= runs.
+	shell(`mv /usr/bin/id /usr/bin/id.real; printf '#!/bin/sh\necho 61184\n' >/usr/bin/id; chmod +x /usr/bin/id`)
+	_, err := output(exec.Command("chroot", root, "sh", "-c", format.install+" "+inside))
+	wantError(t, err, "jocko is a dynamic user")
+	shell("mv /usr/bin/id.real /usr/bin/id")
 
 	shell(format.install + " " + inside)
 	shell(`cd /usr/share; for f in man/man1/jocko.1.gz bash-completion/completions/jocko zsh/*/_jocko \

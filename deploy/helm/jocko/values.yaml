@@ -60,8 +60,9 @@ external:
   hosts: []
   # LoadBalancer: the port of each load balancer.
   port: 9094
-  # NodePort: the port of broker 0. Broker N uses firstNodePort + N.
-  firstNodePort: 31090
+  # NodePort: the port of broker 0. Broker N uses firstNodePort + N. Kubernetes assigns the ports up to 30085 to other
+  # Services only when it has no others left.
+  firstNodePort: 30010
   annotations: {}
   loadBalancerSourceRanges: []
   # Allow external access without SASL or required client certificates.
@@ -69,7 +70,7 @@ external:
 
 # Broker configs, such as "log.retention.hours: 72". They are stored in a ConfigMap, so pass passwords in extraEnv.
 config: {}
-# Additional environment variables. JOCKO_* variables set broker configs.
+# Additional environment variables. JOCKO_* and KAFKA_* variables override broker configs.
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
@@ -96,6 +97,7 @@ podAnnotations:
   prometheus.io/scrape: "true"
   prometheus.io/port: "8080"
 podLabels: {}
+# The image runs as any user. fsGroup gives it access to the volume and the Secrets.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532
