@@ -168,7 +168,7 @@ func CheckCanMatch(a acl.ACL) error {
 	case a.Type == auth.Topic && strings.Contains(a.Name, ","):
 		return fmt.Errorf("--topic %s: repeat the flag for several topics", a.Name)
 	case strings.HasPrefix(a.Principal, "user:"):
-		return fmt.Errorf("%s: the principal type is case-sensitive; use User:", a.Principal)
+		return fmt.Errorf("%s: the principal type is case-sensitive; use %s", a.Principal, "User:")
 	case strings.Contains(a.Principal, ",") && !strings.Contains(a.Principal, "="): // not a distinguished name
 		return fmt.Errorf("%s: repeat the flag for several principals", a.Principal)
 	}
