@@ -609,6 +609,7 @@ func TestSnapshotInstallOnRunningServer(t *testing.T) {
 			t.Fatalf("log starts at %d and the follower is at %d, so no snapshot is needed; error %v",
 				first, last, err)
 		}
+		synctest.Wait() // drop any request that the leader prepared before it compacted its log
 		q.net.setDrop(nil)
 		q.propose(leader, "end", q.members...)
 		if got := q.history[away.id]; !slices.Contains(got, "v49") || slices.Contains(got, "v10") ||

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	hraft "github.com/hashicorp/raft"
 
@@ -37,6 +38,8 @@ const (
 // snapshotStore is Raft's snapshot store. It retains the last two snapshots.
 type snapshotStore struct {
 	s *storage
+	// sinks numbers the temporary files. A follower can take a snapshot while it installs the leader's with the same ID.
+	sinks atomic.Uint64
 
 	mu    sync.Mutex
 	metas []*hraft.SnapshotMeta // valid snapshots, newest first
@@ -110,11 +113,12 @@ func (st *snapshotStore) Create(version hraft.SnapshotVersion, index, term uint6
 		return nil, err
 	}
 	id := fmt.Sprintf("%020d-%020d", term, index)
-	f, err := st.s.fs.Create(st.s.path(id + snapshotTmp))
+	tmp := st.s.path(fmt.Sprintf("%s-%d%s", id, st.sinks.Add(1), snapshotTmp))
+	f, err := st.s.fs.Create(tmp)
 	if err != nil {
 		return nil, st.failed(err)
 	}
-	k := &snapshotSink{st: st, f: f, sum: crc32.New(castagnoli), meta: hraft.SnapshotMeta{
+	k := &snapshotSink{st: st, f: f, tmp: tmp, sum: crc32.New(castagnoli), meta: hraft.SnapshotMeta{
 		Version: version, ID: id,
 		Index: index, Term: term, Configuration: servers, ConfigurationIndex: serversIndex,
 	}}
@@ -136,7 +140,8 @@ func (st *snapshotStore) add(meta *hraft.SnapshotMeta) error {
 	st.metas = slices.DeleteFunc(st.metas, func(m *hraft.SnapshotMeta) bool {
 		return m.ID == meta.ID
 	})
-	st.metas = slices.Insert(st.metas, 0, meta)
+	st.metas = append(st.metas, meta)
+	slices.SortFunc(st.metas, compareSnapshots) // concurrent snapshots may finish in any order
 	for len(st.metas) > retainSnapshots {
 		last := st.metas[len(st.metas)-1]
 		if err := st.s.fs.Remove(st.s.path(last.ID + snapshotSuffix)); err != nil {
@@ -151,6 +156,7 @@ func (st *snapshotStore) add(meta *hraft.SnapshotMeta) error {
 type snapshotSink struct {
 	st   *snapshotStore
 	f    vfs.File
+	tmp  string // path of f
 	w    *bufio.Writer
 	sum  hash.Hash32
 	meta hraft.SnapshotMeta
@@ -207,7 +213,7 @@ func (k *snapshotSink) finish() error {
 		return err
 	}
 	fsys, path := k.st.s.fs, k.st.s.path
-	if err := fsys.Rename(path(k.meta.ID+snapshotTmp), path(k.meta.ID+snapshotSuffix)); err != nil {
+	if err := fsys.Rename(k.tmp, path(k.meta.ID+snapshotSuffix)); err != nil {
 		return err
 	}
 	if err := fsys.SyncDir(k.st.s.dir); err != nil {
@@ -227,7 +233,7 @@ func (k *snapshotSink) Cancel() error {
 	if err := k.st.s.fatalErr(); err != nil {
 		return err
 	}
-	return k.st.s.fs.Remove(k.st.s.path(k.meta.ID + snapshotTmp))
+	return k.st.s.fs.Remove(k.tmp)
 }
 
 // fileWriter writes a file from its beginning.
