@@ -54,7 +54,9 @@ var versionExceptions = map[string]string{
 // TestSchemas compares every message of our schema files with Kafka's own definitions: names,
 // order, types, versions, nullability, defaults and tags of all fields.
 func TestSchemas(t *testing.T) {
-	theirs := definitions(t)
+	theirs := definitions(t, "kafka-clients-", "kafka-group-coordinator-", "kafka-transaction-coordinator-",
+		"kafka-share-coordinator-")
+	kraft := definitions(t, "kafka-clients-", "kafka-metadata-")
 	ours, err := schema.Load()
 	if err != nil {
 		t.Fatal(err)
@@ -66,6 +68,10 @@ func TestSchemas(t *testing.T) {
 		}
 		have[m.Name] = true
 		d, ok := theirs[m.Name]
+		if name, isKRaft := strings.CutPrefix(m.Name, "KRaft"); isKRaft && !ok { // the import reads these
+			d, ok = kraft[name]
+			d.Key = nil // the record type is not part of their schema
+		}
 		if !ok {
 			t.Errorf("%s: no definition in the jars", m.Name)
 			continue
@@ -95,13 +101,10 @@ func isRequired(all map[string]definition, name string) bool {
 	return false
 }
 
-func definitions(t *testing.T) map[string]definition {
+func definitions(t *testing.T, jarPrefixes ...string) map[string]definition {
 	t.Helper()
 	all := map[string]definition{}
-	for _, prefix := range []string{
-		"kafka-clients-", "kafka-group-coordinator-", "kafka-transaction-coordinator-",
-		"kafka-share-coordinator-",
-	} {
+	for _, prefix := range jarPrefixes {
 		jar, err := brokers.ServerJars.Jar(context.Background(), prefix)
 		if err != nil {
 			t.Fatal(err)
@@ -112,7 +115,7 @@ func definitions(t *testing.T) map[string]definition {
 		}
 		defer z.Close()
 		for _, f := range z.File {
-			if path.Ext(f.Name) != ".json" || !strings.HasPrefix(f.Name, "common/message/") {
+			if path.Ext(f.Name) != ".json" || !strings.HasPrefix(f.Name, "common/") {
 				continue
 			}
 			d := readDefinition(t, f)
