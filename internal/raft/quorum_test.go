@@ -596,6 +596,7 @@ func TestSnapshotInstallOnRunningServer(t *testing.T) {
 		away.node.Propose(ctx, []metadata.Record{setting("k", "lost")})
 		cancel()
 		leader := q.leader(away)
+		synctest.Wait() // its first request to away is retried until the partition heals, so it must precede the entries
 		for i := range 50 {
 			q.propose(leader, fmt.Sprint("v", i))
 		}
@@ -609,7 +610,6 @@ func TestSnapshotInstallOnRunningServer(t *testing.T) {
 			t.Fatalf("log starts at %d and the follower is at %d, so no snapshot is needed; error %v",
 				first, last, err)
 		}
-		synctest.Wait() // drop any request that the leader prepared before it compacted its log
 		q.net.setDrop(nil)
 		q.propose(leader, "end", q.members...)
 		if got := q.history[away.id]; !slices.Contains(got, "v49") || slices.Contains(got, "v10") ||
