@@ -70,7 +70,7 @@ func TestSchemas(t *testing.T) {
 		d, ok := theirs[m.Name]
 		if name, isKRaft := strings.CutPrefix(m.Name, "KRaft"); isKRaft && !ok { // the import reads these
 			d, ok = kraft[name]
-			d.Key = nil // the record type is not part of their schema
+			normalizeKRaft(&d)
 		}
 		if !ok {
 			t.Errorf("%s: no definition in the jars", m.Name)
@@ -84,6 +84,17 @@ func TestSchemas(t *testing.T) {
 		}
 	}
 	t.Logf("%d messages compared, of %d definitions", len(have), len(theirs))
+}
+
+// normalizeKRaft removes the differences from our schemas that do not affect the encoding of a KRaft record.
+func normalizeKRaft(d *definition) {
+	d.Key = nil // the record type
+	switch d.Name {
+	case "PartitionChangeRecord": // ours lists the tagged fields, which follow the first two, by tag
+		slices.SortFunc(d.Fields[2:], func(a, b definitionField) int { return *a.Tag - *b.Tag })
+	case "VotersRecord": // ours gives a struct another name
+		d.Fields[1].Fields[3].Type = "VersionRange"
+	}
 }
 
 // isRequired reports whether Jocko must define the message. That applies to broker listener APIs and coordinator

@@ -314,9 +314,9 @@ type KRaftPartitionChangeRecord struct {
 	RemovingReplicas       []int32 // v0+, nullable, tag 3
 	AddingReplicas         []int32 // v0+, nullable, tag 4
 	LeaderRecoveryState    int8    // v0+, tag 5, default -1
-	Directories            []UUID  // v1+, nullable, tag 8
 	EligibleLeaderReplicas []int32 // v2+, nullable, tag 6
 	LastKnownElr           []int32 // v2+, nullable, tag 7
+	Directories            []UUID  // v1+, nullable, tag 8
 }
 
 // Default sets every field to Kafka's default.
@@ -441,9 +441,9 @@ func (m *KRaftPartitionChangeRecord) decode(d *Decoder, version int16) {
 	m.RemovingReplicas = nil
 	m.AddingReplicas = nil
 	m.LeaderRecoveryState = -1
-	m.Directories = nil
 	m.EligibleLeaderReplicas = nil
 	m.LastKnownElr = nil
+	m.Directories = nil
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
@@ -671,10 +671,10 @@ func (m *KRaftVotersRecord) decode(d *Decoder, version int16) {
 
 // KRaftVotersRecordVoter is part of KRaftVotersRecord.
 type KRaftVotersRecordVoter struct {
-	VoterId             int32                                // v0+
-	VoterDirectoryId    UUID                                 // v0+
-	Endpoints           []KRaftVotersRecordEndpoint          // v0+
-	KRaftVersionFeature KRaftVotersRecordKRaftVersionFeature // v0+
+	VoterId             int32                         // v0+
+	VoterDirectoryId    UUID                          // v0+
+	Endpoints           []KRaftVotersRecordEndpoint   // v0+
+	KRaftVersionFeature KRaftVotersRecordVersionRange // v0+
 }
 
 // Default sets every field to Kafka's default.
@@ -727,24 +727,24 @@ func (m *KRaftVotersRecordEndpoint) decode(d *Decoder, _ int16) {
 	d.skipTags()
 }
 
-// KRaftVotersRecordKRaftVersionFeature is part of KRaftVotersRecord.
-type KRaftVotersRecordKRaftVersionFeature struct {
+// KRaftVotersRecordVersionRange is part of KRaftVotersRecord.
+type KRaftVotersRecordVersionRange struct {
 	MinSupportedVersion int16 // v0+
 	MaxSupportedVersion int16 // v0+
 }
 
 // Default sets every field to Kafka's default.
-func (m *KRaftVotersRecordKRaftVersionFeature) Default() {
-	*m = KRaftVotersRecordKRaftVersionFeature{}
+func (m *KRaftVotersRecordVersionRange) Default() {
+	*m = KRaftVotersRecordVersionRange{}
 }
 
-func (m *KRaftVotersRecordKRaftVersionFeature) encode(e *Encoder, _ int16) {
+func (m *KRaftVotersRecordVersionRange) encode(e *Encoder, _ int16) {
 	e.Int16(m.MinSupportedVersion)
 	e.Int16(m.MaxSupportedVersion)
 	e.UVarint(0)
 }
 
-func (m *KRaftVotersRecordKRaftVersionFeature) decode(d *Decoder, _ int16) {
+func (m *KRaftVotersRecordVersionRange) decode(d *Decoder, _ int16) {
 	m.MinSupportedVersion = d.Int16()
 	m.MaxSupportedVersion = d.Int16()
 	d.skipTags()
