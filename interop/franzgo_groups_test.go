@@ -98,7 +98,7 @@ func (c *franzGroups) leave(member string) error {
 type franzTransactions struct{ addr string }
 
 func (c franzTransactions) producer(id string, opts ...kgo.Opt) (*kgo.Client, error) {
-	return kgo.NewClient(append(opts, kgo.SeedBrokers(strings.Split(c.addr, ",")...), kgo.TransactionalID(id),
+	return kgo.NewClient(append(opts, kgo.SeedBrokers(strings.Split(c.addr, ",")...), retryEOF, kgo.TransactionalID(id),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 }
 

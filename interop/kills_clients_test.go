@@ -18,7 +18,7 @@ import (
 type franzContinuous struct{}
 
 func (franzContinuous) write(ctx context.Context, l *ledger) error {
-	cl, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(l.addrs, ",")...), kgo.DefaultProduceTopic(l.topic))
+	cl, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(l.addrs, ",")...), retryEOF, kgo.DefaultProduceTopic(l.topic))
 	if err != nil {
 		return err
 	}
@@ -38,7 +38,7 @@ func (franzContinuous) write(ctx context.Context, l *ledger) error {
 }
 
 func (franzContinuous) read(ctx context.Context, l *ledger) error {
-	cl, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(l.addrs, ",")...), kgo.ConsumerGroup(l.group),
+	cl, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(l.addrs, ",")...), retryEOF, kgo.ConsumerGroup(l.group),
 		kgo.ConsumeTopics(l.topic), kgo.FetchIsolationLevel(l.level))
 	if err != nil {
 		return err
@@ -53,6 +53,10 @@ func (franzContinuous) read(ctx context.Context, l *ledger) error {
 		f.EachRecord(func(r *kgo.Record) { l.recordRead(r.Partition, r.Offset, string(r.Value)) })
 	}
 }
+
+// retryEOF is for clients of a broker that may be killed. By default, franz-go takes a connection that closes before
+// its first response for a missing SASL configuration, and does not retry.
+var retryEOF = kgo.AlwaysRetryEOF()
 
 // saramaContinuous is Sarama, whose producer by default is not idempotent and uses acks=1.
 type saramaContinuous struct{ idempotent bool }

@@ -106,7 +106,7 @@ func newWordCount(t *testing.T, addr, in, out string) *wordCount {
 		t.Fatal(err)
 	}
 	output(t, exec.Command("javac", "-cp", w.jars, "-d", w.classes, "java/WordCount.java"), "")
-	w.cl, err = kgo.NewClient(kgo.SeedBrokers(strings.Split(addr, ",")...), kgo.ConsumeTopics(w.output),
+	w.cl, err = kgo.NewClient(kgo.SeedBrokers(strings.Split(addr, ",")...), retryEOF, kgo.ConsumeTopics(w.output),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	if err != nil {
