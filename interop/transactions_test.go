@@ -1,11 +1,13 @@
 package interop
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -130,10 +132,11 @@ func groupOffsets(t *testing.T, group, topic string) int64 {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	offsets, err := kadm.NewClient(cl).FetchOffsets(t.Context(), group)
-	if err != nil {
-		t.Fatal(err)
-	}
+	var offsets kadm.OffsetResponses
+	retryFor(t, time.Minute, func() (err error) { // markers are written after EndTxn has returned
+		offsets, err = kadm.NewClient(cl).FetchOffsets(kadm.RequireStable(t.Context()), group)
+		return cmp.Or(err, offsets.Error())
+	})
 	var n int64
 	offsets.Each(func(r kadm.OffsetResponse) {
 		if r.Err != nil {
