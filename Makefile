@@ -31,7 +31,7 @@ gen: ## regenerate the protocol codec and reference pages
 	go generate ./...
 
 console: ## rebuild the web console's embedded assets (needs Node.js)
-	cd internal/console/ui && npm ci --no-audit --no-fund && npm run build
+	cd internal/tool/console/ui && npm ci --no-audit --no-fund && npm run build
 
 rewrite: ## update the golden files and script expectations; review the diff
 	TEST_INTEGRATION=1 go test $$(grep -rlE --include='*_test.go' 'internal/script"|flag.Bool\("rewrite"' . | grep -v '^./\(interop\|bench\)/' | xargs -r -n1 dirname | sort -u) -rewrite

@@ -142,7 +142,7 @@ func checkArchive(t *testing.T, clone, dist string) {
 		}
 	}
 	for what, text := range map[string]string{
-		"the console's licenses":   readFile(t, "../internal/console/assets/THIRD_PARTY_LICENSES.txt"),
+		"the console's licenses":   readFile(t, "../internal/tool/console/assets/THIRD_PARTY_LICENSES.txt"),
 		"the standard library":     "The Go standard library",
 		"the text of the MPL":      "Mozilla Public License, version 2.0",
 		"a NOTICE file":            "github.com/prometheus/common/NOTICE",

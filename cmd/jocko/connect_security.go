@@ -16,8 +16,8 @@ import (
 	"golang.org/x/term"
 
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
-	"github.com/travisjeffery/jocko/internal/client"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/travisjeffery/jocko/internal/client"
-	"github.com/travisjeffery/jocko/internal/schemaregistry"
+	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )
 
 // maxDecodeWarnings is the number of decoding failures that are printed individually.

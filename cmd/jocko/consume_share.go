@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 // shareFetchRecords is the most records that one fetch acquires, as with the Java consumer's max.poll.records.

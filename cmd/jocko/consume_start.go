@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 const startHelp = "beginning, end, an offset N, -N (the last N records), or a TIME (the first record at or after it; " +

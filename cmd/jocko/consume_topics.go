@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 var topicName = regexp.MustCompile(`^[a-zA-Z0-9._-]+$`)

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 // TestLogDirs prints a directory with a future log, and an offline directory.

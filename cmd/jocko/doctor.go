@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/travisjeffery/jocko/internal/client"
-	"github.com/travisjeffery/jocko/internal/doctor"
+	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/doctor"
 )
 
 func newDoctor() *cobra.Command {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 // errorText formats err for the user.

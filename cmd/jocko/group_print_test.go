@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 func TestParseTopicScopes(t *testing.T) {

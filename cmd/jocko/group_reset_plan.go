@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 // readResetPlan reads a file written by --export. Three-column lines apply to the single group named.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/client"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 // progress returns the progress line of a running pipeline.

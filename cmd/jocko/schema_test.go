@@ -5,8 +5,8 @@ import (
 	"os"
 	"testing"
 
-	"github.com/travisjeffery/jocko/internal/client"
-	"github.com/travisjeffery/jocko/internal/doctor"
+	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/doctor"
 )
 
 const schemasFile = "testdata/schemas.golden"

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/explain"
+	"github.com/travisjeffery/jocko/internal/tool/explain"
 )
 
 type simulate struct {

@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 func TestPartitionState(t *testing.T) {

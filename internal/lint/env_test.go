@@ -44,8 +44,8 @@ var envBypassAllowed = map[string][]string{
 
 // outsideNode lists the packages that only tools and the console use.
 var outsideNode = []string{
-	"internal/backup", "internal/client", "internal/console", "internal/doctor", "internal/kafkaimport",
-	"internal/schemaregistry",
+	"internal/tool/backup", "internal/tool/client", "internal/tool/console", "internal/tool/doctor", "internal/tool/kafkaimport",
+	"internal/tool/schemaregistry",
 }
 
 // A node's behavior must depend only on its configuration, its Env and its requests, not on the rest of the process.

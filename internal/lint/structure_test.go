@@ -38,25 +38,25 @@ var mayImport = map[string][]string{
 	"internal/timing":              {},
 
 	"internal/metrics/gen": {"internal/metrics"},
-	"internal/client": {
+	"internal/tool/client": {
 		"internal/auth", "internal/auth/acl", "internal/auth/certs", "internal/auth/sasl",
 		"internal/config", "internal/pool", "internal/protocol", "internal/record", "internal/retention",
 		"internal/retention/forecast", "internal/balance", "internal/quota",
 	},
-	"internal/explain": {
-		"internal/client", "internal/config", "internal/metadata", "internal/retention", "internal/retention/forecast",
+	"internal/tool/explain": {
+		"internal/tool/client", "internal/config", "internal/metadata", "internal/retention", "internal/retention/forecast",
 	},
-	"internal/console": {
-		"internal/auth", "internal/auth/acl", "internal/auth/sasl", "internal/balance", "internal/client", "internal/doctor",
-		"internal/explain", "internal/schemaregistry", "internal/throttle",
+	"internal/tool/console": {
+		"internal/auth", "internal/auth/acl", "internal/auth/sasl", "internal/balance", "internal/tool/client", "internal/tool/doctor",
+		"internal/tool/explain", "internal/tool/schemaregistry", "internal/throttle",
 	},
 
-	"internal/schemaregistry": {},
-	"internal/kafkaenv":       {"internal/auth/sasl", "internal/commitlog", "internal/config", "internal/vfs"},
+	"internal/tool/schemaregistry": {},
+	"internal/kafkaenv":            {"internal/auth/sasl", "internal/commitlog", "internal/config", "internal/vfs"},
 
-	"internal/doctor": {"internal/balance", "internal/client", "internal/config", "internal/protocol", "internal/retention/forecast"},
-	"internal/backup": {"internal/commitlog", "internal/raft", "internal/vfs"},
-	"internal/kafkaimport": {
+	"internal/tool/doctor": {"internal/balance", "internal/tool/client", "internal/config", "internal/protocol", "internal/retention/forecast"},
+	"internal/tool/backup": {"internal/commitlog", "internal/raft", "internal/vfs"},
+	"internal/tool/kafkaimport": {
 		"internal/auth/sasl", "internal/commitlog", "internal/config", "internal/controller", "internal/metadata", "internal/protocol",
 		"internal/quota", "internal/raft", "internal/record", "internal/vfs",
 	},
@@ -192,12 +192,12 @@ var mayImport = map[string][]string{
 	},
 	"cmd/jocko": {
 		"internal/auth", "internal/auth/acl", "internal/auth/certs", "internal/auth/sasl", "internal/quota",
-		"internal/backup", "internal/doctor", "internal/kafkaimport",
-		"internal/client", "internal/commitlog", "internal/config", "internal/metadata",
-		"internal/node", "internal/protocol", "internal/console", "internal/explain", "internal/ops",
+		"internal/tool/backup", "internal/tool/doctor", "internal/tool/kafkaimport",
+		"internal/tool/client", "internal/commitlog", "internal/config", "internal/metadata",
+		"internal/node", "internal/protocol", "internal/tool/console", "internal/tool/explain", "internal/ops",
 		"internal/protocol/recordjson", "internal/raft", "internal/record",
 		"internal/vfs", "internal/balance",
-		"internal/schemaregistry", "internal/kafkaenv",
+		"internal/tool/schemaregistry", "internal/kafkaenv",
 	},
 }
 

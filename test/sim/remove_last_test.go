@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 // TestRemovingTheLastEligibleReplica: both replicas of a partition stop. Removing the last one with all records needs force.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/auth/acl"
-	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 func listUsers(ctx context.Context, c *call) (any, error) { return client.ListUsers(ctx, c.adm) }

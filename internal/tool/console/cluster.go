@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/travisjeffery/jocko/internal/balance"
-	"github.com/travisjeffery/jocko/internal/client"
-	"github.com/travisjeffery/jocko/internal/doctor"
+	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/doctor"
 )
 
 func describeCluster(ctx context.Context, c *call) (any, error) {

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 // checkBrokers reports brokers that are registered or have replicas, but do not serve.

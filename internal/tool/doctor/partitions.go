@@ -6,8 +6,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/travisjeffery/jocko/internal/client"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 // checkPartitions reports partitions without a leader or with replicas outside the ISR.

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 // maxTransactions bounds the transactional IDs that one call describes.

@@ -11,10 +11,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/travisjeffery/jocko/internal/client"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/retention"
 	"github.com/travisjeffery/jocko/internal/retention/forecast"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 // Topic is a topic's retention forecast. It is also the JSON output.

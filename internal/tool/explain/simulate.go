@@ -3,8 +3,8 @@ package explain
 import (
 	"fmt"
 
-	"github.com/travisjeffery/jocko/internal/client"
 	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 // Scenario is a hypothetical change to a cluster. Its fields are the flags of `jocko simulate`, and errors name those

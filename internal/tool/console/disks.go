@@ -5,8 +5,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/travisjeffery/jocko/internal/client"
-	"github.com/travisjeffery/jocko/internal/explain"
+	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/explain"
 )
 
 // maxDiskTopics is the number of topics that a disk's usage chart names.

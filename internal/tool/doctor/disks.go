@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/client"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/retention/forecast"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 const (

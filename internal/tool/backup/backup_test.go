@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/backup"
 	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/tool/backup"
 	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/jockotest"
 )

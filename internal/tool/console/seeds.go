@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 const (
