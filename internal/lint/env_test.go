@@ -28,24 +28,6 @@ var envBypassAllowed = map[string][]string{
 	"net/http.Post":          {},
 	"net/http.PostForm":      {},
 	"net/http.Head":          {},
-	// Durations and deadlines do not depend on the wall clock, and time is virtual in tests.
-	"time.Now": {
-		"internal/broker", "internal/rpc", "internal/commitlog", "internal/controller",
-		"internal/coordinator",
-		"internal/coordinator/group", "internal/coordinator/txn", "internal/node/env.go",
-		"internal/membership", "internal/node/gc.go", "internal/node/node.go", "internal/timing", "internal/replica/followers.go",
-		"internal/replica/lead.go", "internal/replica/lease.go", "internal/replica/queue.go",
-		"internal/replication", "internal/sharepartition", "internal/throttle",
-		"internal/raft", "internal/diskmonitor", "internal/serf", "internal/server",
-		"internal/vfs", "internal/audit", "internal/auth/sasl/jwks.go",
-		"internal/auth/certs", // crypto/tls checks certificates against the system clock
-	},
-}
-
-// outsideNode lists the packages that only tools and the console use.
-var outsideNode = []string{
-	"internal/tool/backup", "internal/tool/client", "internal/tool/console", "internal/tool/doctor", "internal/tool/kafkaimport",
-	"internal/tool/schemaregistry",
 }
 
 // A node's behavior must depend only on its configuration, its Env and its requests, not on the rest of the process.
@@ -53,13 +35,13 @@ func TestNothingBypassesEnv(t *testing.T) {
 	used := make(map[string]bool)
 	eachFile(t, parser.SkipObjectResolution, func(path string, f *ast.File) {
 		path = filepath.ToSlash(path)
-		if !strings.HasPrefix(path, "internal/") || isTestOnly(filepath.ToSlash(filepath.Dir(path))) ||
-			slices.Contains(outsideNode, filepath.ToSlash(filepath.Dir(path))) {
+		dir := filepath.ToSlash(filepath.Dir(path))
+		if !isBrokerPackage(dir) {
 			return
 		}
 		for _, name := range envBypasses(t, f) {
-			dir := filepath.ToSlash(filepath.Dir(path))
-			used[name+" "+path], used[name+" "+dir] = true, true
+			used[name+" "+path] = true
+			used[name+" "+dir] = true
 			if !slices.Contains(envBypassAllowed[name], path) && !slices.Contains(envBypassAllowed[name], dir) {
 				t.Errorf("%s uses %s, which must come from node.Env", path, name)
 			}
