@@ -95,7 +95,7 @@ func (c *consoleCommand) run(cmd *cobra.Command, _ []string) error {
 		return errors.New(err.Error()) // unwrapped, it would be described as a failed connection to a broker
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "The console for %s is at %s\n", strings.Join(opt.Seeds(), ", "),
-		consoleURL(scheme, server.Addr().String()))
+		console.URL(scheme, server.Addr().String()))
 	return server.Run(cmd.Context())
 }
 
@@ -150,12 +150,4 @@ func mountConsole(h http.Handler) map[string]http.Handler {
 		mount[pattern] = h
 	}
 	return mount
-}
-
-// consoleURL returns the URL that a browser on this host can open.
-func consoleURL(scheme, bound string) string {
-	if host, port, _ := net.SplitHostPort(bound); net.ParseIP(host).IsUnspecified() {
-		bound = net.JoinHostPort("localhost", port)
-	}
-	return scheme + "://" + bound + "/"
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/records"
 )
 
 const consumeLong = `Consume records from topics and print them, either from given partitions and
@@ -45,7 +46,7 @@ warning, and the exit status is 1. --schema-registry "" overrides a profile's re
 --format json prints one object per line and is lossless: data that is not UTF-8 is base64-encoded,
 for example in key_base64 instead of key. Other formats do not escape bytes, so a record may itself
 contain a delimiter, a comma or the null text. Any other --format value is a template:
-` + client.FormatHelp
+` + records.FormatHelp
 
 // printBytes is the size of the output buffer.
 const printBytes = 256 << 10
@@ -132,33 +133,33 @@ func newConsume() *cobra.Command {
 }
 
 // formatter returns the record formatter selected by the flags.
-func (c *consume) formatter() (client.Formatter, error) {
+func (c *consume) formatter() (records.Formatter, error) {
 	null := []byte(c.null)
 	switch {
 	case c.format == "json":
-		return client.AppendJSON, nil
+		return records.AppendJSON, nil
 	case c.format != "":
 		if !strings.ContainsAny(c.format, `%\`) {
 			return nil, fmt.Errorf("--format %s: want json or a template: %s", c.format,
-				client.FormatHelp)
+				records.FormatHelp)
 		}
-		f, err := client.NewTemplate(c.format, null)
+		f, err := records.NewTemplate(c.format, null)
 		if err != nil {
 			return nil, fmt.Errorf("--format: %w", err)
 		}
 		return f, nil
 	case c.raw:
-		return client.NewDelimited("", "", null), nil
+		return records.NewDelimited("", "", null), nil
 	}
-	delimiter, err := client.Unescape(c.delimiter)
+	delimiter, err := records.Unescape(c.delimiter)
 	if err != nil {
 		return nil, fmt.Errorf("--delimiter: %w", err)
 	}
-	keyDelimiter, err := client.Unescape(c.keyDelimiter)
+	keyDelimiter, err := records.Unescape(c.keyDelimiter)
 	if err != nil {
 		return nil, fmt.Errorf("--key-delimiter: %w", err)
 	}
-	return client.NewDelimited(keyDelimiter, delimiter, null), nil
+	return records.NewDelimited(keyDelimiter, delimiter, null), nil
 }
 
 func (c *consume) run(cmd *cobra.Command, args []string) error {
@@ -183,7 +184,7 @@ func (c *consume) run(cmd *cobra.Command, args []string) error {
 	return f.err()
 }
 
-func (c *consume) runConsumer(cmd *cobra.Command, args []string, format client.Formatter) error {
+func (c *consume) runConsumer(cmd *cobra.Command, args []string, format records.Formatter) error {
 	start, end, err := c.parseRange(time.Now())
 	if err != nil {
 		return err
@@ -222,7 +223,7 @@ func (c *consume) runConsumer(cmd *cobra.Command, args []string, format client.F
 }
 
 // parseRange parses the start and end positions from the flags.
-func (c *consume) parseRange(now time.Time) (start client.Start, end client.End, err error) {
+func (c *consume) parseRange(now time.Time) (start records.Start, end records.End, err error) {
 	if start, err = parseStart(c.offset, now); err != nil {
 		return start, end, usagef("--offset: %w", err)
 	}
@@ -238,21 +239,21 @@ func (c *consume) parseRange(now time.Time) (start client.Start, end client.End,
 	return start, end, nil
 }
 
-func (c *consume) newFetcher(ctx context.Context, cl *kgo.Client, wanted client.TopicSelector,
-	start client.Start, end client.End,
-) (*client.Fetcher, error) {
+func (c *consume) newFetcher(ctx context.Context, cl *kgo.Client, wanted records.TopicSelector,
+	start records.Start, end records.End,
+) (*records.Fetcher, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.conn.timeout)
 	defer cancel()
 	topics, err := wanted.Find(ctx, client.Wrap(cl), c.partitions)
 	if err != nil {
 		return nil, err
 	}
-	return client.NewFetcher(ctx, cl, topics, start, end,
+	return records.NewFetcher(ctx, cl, topics, start, end,
 		c.fetchOptions())
 }
 
-func (c *consume) fetchOptions() client.FetchOptions {
-	return client.FetchOptions{
+func (c *consume) fetchOptions() records.FetchOptions {
+	return records.FetchOptions{
 		Committed: c.committed, MaxWait: c.maxWait, Timeout: c.conn.timeout,
 		OnNoResponse: c.conn.warnConnectionLost,
 	}
@@ -262,22 +263,22 @@ func (c *consume) fetchOptions() client.FetchOptions {
 func (c *consume) print(
 	ctx context.Context,
 	w io.Writer,
-	f *client.Fetcher,
-	format client.Formatter,
+	f *records.Fetcher,
+	format records.Formatter,
 ) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	failed := make(chan error, 1)
 	go func() { failed <- f.Run(ctx) }()
 
-	p := printer{w: w, format: format, remaining: c.count, decoder: client.Decoder{
+	p := printer{w: w, format: format, remaining: c.count, decoder: records.Decoder{
 		Committed: c.committed, Decompressor: kgo.DefaultDecompressor(),
 	}}
 	for in := range f.Out {
 		if err := p.print(in, len(f.Out) == 0); err != nil {
 			cancel()
 			<-failed
-			if errors.Is(err, client.ErrStop) {
+			if errors.Is(err, records.ErrStop) {
 				return nil
 			}
 			return err
@@ -289,14 +290,14 @@ func (c *consume) print(
 // printer decodes batches and writes formatted records.
 type printer struct {
 	w         io.Writer
-	format    client.Formatter
-	decoder   client.Decoder
+	format    records.Formatter
+	decoder   records.Decoder
 	remaining int64 // records left to print; 0 means no limit
 	text      []byte
 }
 
-// print prints a partition's batches up to their end offset. It returns client.ErrStop when --count is reached.
-func (p *printer) print(in client.Batches, flush bool) error {
+// print prints a partition's batches up to their end offset. It returns records.ErrStop when --count is reached.
+func (p *printer) print(in records.Batches, flush bool) error {
 	err := p.decoder.Decode(in, p.printRecord)
 	if err != nil || flush {
 		if flushErr := p.flush(); flushErr != nil {
@@ -306,8 +307,8 @@ func (p *printer) print(in client.Batches, flush bool) error {
 	return err
 }
 
-// printRecord buffers one formatted record. It returns client.ErrStop when --count is reached.
-func (p *printer) printRecord(r *client.Record) (err error) {
+// printRecord buffers one formatted record. It returns records.ErrStop when --count is reached.
+func (p *printer) printRecord(r *records.Record) (err error) {
 	if p.text, err = p.format(p.text, r); err != nil {
 		return err
 	}
@@ -318,7 +319,7 @@ func (p *printer) printRecord(r *client.Record) (err error) {
 	}
 	if p.remaining > 0 {
 		if p.remaining--; p.remaining == 0 {
-			return client.ErrStop
+			return records.ErrStop
 		}
 	}
 	return nil

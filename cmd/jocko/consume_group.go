@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/records"
 )
 
 // groupProtocols are the valid values of --group-protocol.
@@ -48,7 +49,7 @@ func (g *groupFlags) addFlags(cmd *cobra.Command, conn *connection) {
 	}
 }
 
-func (g *groupFlags) check(start client.Start) error {
+func (g *groupFlags) check(start records.Start) error {
 	switch {
 	case g.ID == "":
 		return fmt.Errorf("--group: want a name")
@@ -64,17 +65,17 @@ func (g *groupFlags) check(start client.Start) error {
 // control over the records printed and the offsets committed.
 func (c *consume) runMember(
 	cmd *cobra.Command,
-	wanted client.TopicSelector,
-	start client.Start,
-	end client.End,
-	format client.Formatter,
+	wanted records.TopicSelector,
+	start records.Start,
+	end records.End,
+	format records.Formatter,
 ) error {
 	cl, err := c.conn.open(cmd.Context(), kgo.BrokerMaxReadBytes(1<<30))
 	if err != nil {
 		return err
 	}
 	defer cl.Close()
-	p := &printer{w: cmd.OutOrStdout(), format: format, remaining: c.count, decoder: client.Decoder{
+	p := &printer{w: cmd.OutOrStdout(), format: format, remaining: c.count, decoder: records.Decoder{
 		Committed: c.committed, Decompressor: kgo.DefaultDecompressor(),
 	}}
 	m, err := c.prepareMember(cmd.Context(), cl, wanted, start, end, p)
@@ -91,9 +92,9 @@ func (c *consume) runMember(
 }
 
 // prepareMember does all lookups before joining the group, so that a failure does not cause a needless rebalance.
-func (c *consume) prepareMember(ctx context.Context, cl *kgo.Client, wanted client.TopicSelector,
-	start client.Start, end client.End, p *printer,
-) (*client.Member, error) {
+func (c *consume) prepareMember(ctx context.Context, cl *kgo.Client, wanted records.TopicSelector,
+	start records.Start, end records.End, p *printer,
+) (*records.Member, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.conn.timeout)
 	defer cancel()
 	group := c.group.GroupOptions
@@ -104,8 +105,8 @@ func (c *consume) prepareMember(ctx context.Context, cl *kgo.Client, wanted clie
 	if err != nil {
 		return nil, err
 	}
-	m := client.NewMember(cl, group, topics, start.At, c.fetchOptions(),
-		client.MemberSink{Write: p.printBatches, Flush: p.flush})
+	m := records.NewMember(cl, group, topics, start.At, c.fetchOptions(),
+		records.MemberSink{Write: p.printBatches, Flush: p.flush})
 	if end.Now || end.Until != nil {
 		err = m.StopAt(ctx, topics, end)
 	}
@@ -113,10 +114,10 @@ func (c *consume) prepareMember(ctx context.Context, cl *kgo.Client, wanted clie
 }
 
 // printBatches prints batches and returns the offset after the last record printed.
-func (p *printer) printBatches(in client.Batches, last bool) (next int64, err error) {
+func (p *printer) printBatches(in records.Batches, last bool) (next int64, err error) {
 	err = p.print(in, last)
 	switch {
-	case errors.Is(err, client.ErrStop):
+	case errors.Is(err, records.ErrStop):
 		return p.decoder.Record.Offset + 1, err
 	case in.End >= 0:
 		return min(in.Next, in.End), err

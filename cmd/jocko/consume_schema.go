@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/records"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )
 
@@ -16,32 +16,32 @@ const maxDecodeWarnings = 10
 // schemaFormatter decodes keys and values before it formats a record. Data that it cannot decode is left unchanged.
 type schemaFormatter struct {
 	decoder       *schemaregistry.Decoder
-	next          client.Formatter
+	next          records.Formatter
 	stderr        io.Writer
 	failures      int
 	warnedUnknown bool
 }
 
-func (f *schemaFormatter) format(dst []byte, r *client.Record) ([]byte, error) {
+func (f *schemaFormatter) format(dst []byte, r *records.Record) ([]byte, error) {
 	decoded := *r
 	decoded.Key, decoded.KeySchema = f.decode(r, "key", r.Key)
 	decoded.Value, decoded.ValueSchema = f.decode(r, "value", r.Value)
 	return f.next(dst, &decoded)
 }
 
-func (f *schemaFormatter) decode(r *client.Record, part string, data []byte) ([]byte, client.SchemaResult) {
+func (f *schemaFormatter) decode(r *records.Record, part string, data []byte) ([]byte, records.SchemaResult) {
 	// An interrupt must not turn the records in flight into failures. The decoder has its own timeout.
 	v, err := f.decoder.Decode(context.Background(), data)
 	switch {
 	case err == nil:
-		return v.JSON, client.SchemaResult{Format: v.Format, ID: v.SchemaID}
+		return v.JSON, records.SchemaResult{Format: v.Format, ID: v.SchemaID}
 	case errors.Is(err, schemaregistry.ErrUnknownSchema):
 		if !f.warnedUnknown {
 			fmt.Fprintf(f.stderr, "warning: %s: %s: %v; such data is printed unchanged\n", r.Position(), part, err)
 		}
 		f.warnedUnknown = true
 	case errors.Is(err, schemaregistry.ErrNotEncoded):
-		return data, client.SchemaResult{}
+		return data, records.SchemaResult{}
 	default:
 		if f.failures++; f.failures <= maxDecodeWarnings {
 			fmt.Fprintf(f.stderr, "warning: %s: %s printed undecoded: %v\n", r.Position(), part, err)
@@ -49,7 +49,7 @@ func (f *schemaFormatter) decode(r *client.Record, part string, data []byte) ([]
 			fmt.Fprintln(f.stderr, "warning: further decoding failures are only counted; --format json shows each one")
 		}
 	}
-	return data, client.SchemaResult{Err: err}
+	return data, records.SchemaResult{Err: err}
 }
 
 // err returns an error if any key or value failed to decode.

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/records"
 )
 
 // shareFetchRecords is the most records that one fetch acquires, as with the Java consumer's max.poll.records.
@@ -26,7 +27,7 @@ func (c *consume) addShareGroupFlag(cmd *cobra.Command) {
 }
 
 // runShareMember consumes as a member of a share group until it is interrupted or has printed --count records.
-func (c *consume) runShareMember(cmd *cobra.Command, wanted client.TopicSelector, format client.Formatter) error {
+func (c *consume) runShareMember(cmd *cobra.Command, wanted records.TopicSelector, format records.Formatter) error {
 	if c.shareGroup == "" {
 		return usagef("--share-group: want a name")
 	}
@@ -65,13 +66,13 @@ func (c *consume) runShareMember(cmd *cobra.Command, wanted client.TopicSelector
 			fmt.Fprintf(cmd.ErrOrStderr(), "warning: printed records may be delivered again: %v\n", *failed)
 		}
 	}
-	if errors.Is(err, client.ErrStop) || errors.Is(err, context.Canceled) {
+	if errors.Is(err, records.ErrStop) || errors.Is(err, context.Canceled) {
 		return nil
 	}
 	return err
 }
 
-func (c *consume) findTopicNames(ctx context.Context, wanted client.TopicSelector) (names []string, err error) {
+func (c *consume) findTopicNames(ctx context.Context, wanted records.TopicSelector) (names []string, err error) {
 	cl, err := c.conn.open(ctx)
 	if err != nil {
 		return nil, err
@@ -89,18 +90,18 @@ func (c *consume) findTopicNames(ctx context.Context, wanted client.TopicSelecto
 // printAcquired prints records. It accepts them once they are written, and releases the others.
 func (p *printer) printAcquired(cl *kgo.Client, fetches kgo.Fetches) (err error) {
 	defer cl.MarkAcks(kgo.AckRelease) // those not accepted below
-	records, printed := fetches.Records(), 0
-	for ; printed < len(records) && err == nil; printed++ {
-		p.decoder.Record.Set(records[printed])
+	acquired, printed := fetches.Records(), 0
+	for ; printed < len(acquired) && err == nil; printed++ {
+		p.decoder.Record.Set(acquired[printed])
 		err = p.printRecord(&p.decoder.Record)
 	}
-	if err != nil && !errors.Is(err, client.ErrStop) {
+	if err != nil && !errors.Is(err, records.ErrStop) {
 		return err
 	}
 	if err := p.flush(); err != nil {
 		return err
 	}
-	for _, r := range records[:printed] {
+	for _, r := range acquired[:printed] {
 		r.Ack(kgo.AckAccept)
 	}
 	for _, e := range fetches.Errors() {

@@ -7,29 +7,30 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/records"
 )
 
 const startHelp = "beginning, end, an offset N, -N (the last N records), or a TIME (the first record at or after it; " +
 	"prefix milliseconds with @; see jocko help times)"
 
 // parseStart parses --offset.
-func parseStart(s string, now time.Time) (client.Start, error) {
+func parseStart(s string, now time.Time) (records.Start, error) {
 	if n, err := strconv.ParseInt(s, 10, 64); err == nil {
 		if strings.HasPrefix(s, "-") {
-			return client.Start{At: client.AtLatest, Back: -n}, nil
+			return records.Start{At: client.AtLatest, Back: -n}, nil
 		}
-		return client.Start{At: n, Absolute: true}, nil
+		return records.Start{At: n, Absolute: true}, nil
 	}
 	at, err := parseTime(s, now)
 	if err != nil {
-		return client.Start{}, fmt.Errorf("%q: want %s", s, startHelp)
+		return records.Start{}, fmt.Errorf("%q: want %s", s, startHelp)
 	}
-	return client.Start{At: at}, nil
+	return records.Start{At: at}, nil
 }
 
 // parseUntil parses --until, which has the same syntax as --offset. It rejects future times, because the first
 // record at or after them is not yet known.
-func parseUntil(s string, now time.Time) (*client.Start, error) {
+func parseUntil(s string, now time.Time) (*records.Start, error) {
 	p, err := parseStart(s, now)
 	if err != nil {
 		return nil, err

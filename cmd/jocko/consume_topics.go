@@ -6,15 +6,15 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/records"
 )
 
 var topicName = regexp.MustCompile(`^[a-zA-Z0-9._-]+$`)
 
 // parseTopics parses topic names and /EXPRESSIONS/. If regex is set, every argument is an expression. Expressions
 // must match the whole name.
-func parseTopics(args []string, regex bool) (client.TopicSelector, error) {
-	var c client.TopicSelector
+func parseTopics(args []string, regex bool) (records.TopicSelector, error) {
+	var c records.TopicSelector
 	for _, w := range args {
 		bare := w
 		if len(w) > 1 && strings.HasPrefix(w, "/") && strings.HasSuffix(w, "/") {

@@ -1,17 +1,13 @@
 package main
 
 import (
-	"context"
-	"errors"
-	"fmt"
-	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/perf"
+	"github.com/travisjeffery/jocko/internal/tool/records"
 )
 
 const perfConsumeLong = `Consume a topic, validate and decode every record, and print the throughput.
@@ -66,64 +62,18 @@ func (c *perfConsume) run(cmd *cobra.Command, args []string) error {
 	defer cl.Close()
 	source := consume{conn: c.conn, partitions: c.partitions, exit: c.records == 0 &&
 		c.duration == 0, maxWait: 500 * time.Millisecond}
-	f, err := source.newFetcher(cmd.Context(), cl, client.TopicSelector{Names: args}, start,
-		client.End{Now: source.exit})
+	f, err := source.newFetcher(cmd.Context(), cl, records.TopicSelector{Names: args}, start,
+		records.End{Now: source.exit})
 	if err != nil {
 		return err
 	}
-	var records, bytes atomic.Int64
+	consumer := &perf.Consumer{Topic: args[0], Records: c.records, Duration: c.duration}
 	began := time.Now()
-	stop := showProgress(cmd.ErrOrStderr(), func() string {
-		return fmt.Sprintf("%s, %s (%s)", client.Plural(records.Load(), "record"),
-			config.HumanBytes(bytes.Load()), formatRate(records.Load(), bytes.Load(), time.Since(began)))
-	})
-	err = c.count(cmd.Context(), f, &records, &bytes)
-	took := time.Since(began)
+	stop := showProgress(cmd.ErrOrStderr(), func() string { return formatThroughput(consumer.Progress(), began) })
+	result, err := consumer.Run(cmd.Context(), f)
 	stop()
-	if err != nil && cmd.Context().Err() == nil {
+	if err != nil {
 		return err
 	}
-	return newPerfResult("consume", args[0], records.Load(), bytes.Load(),
-		took).print(cmd.OutOrStdout(), c.format)
-}
-
-// count consumes and counts records until the end offsets, --records or --duration is reached.
-func (c *perfConsume) count(
-	ctx context.Context,
-	f *client.Fetcher,
-	records, bytes *atomic.Int64,
-) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	if c.duration > 0 {
-		defer time.AfterFunc(c.duration, func() { cancel(client.ErrStop) }).Stop()
-	}
-	failed := make(chan error, 1)
-	go func() { failed <- f.Run(ctx) }()
-	d := client.Decoder{Decompressor: kgo.DefaultDecompressor()}
-	for in := range f.Out {
-		var n, size int64
-		err := d.Decode(in, func(r *client.Record) error {
-			n, size = n+1, size+int64(len(r.Key)+len(r.Value))
-			if c.records > 0 && records.Load()+n >= c.records {
-				return client.ErrStop
-			}
-			return nil
-		})
-		records.Add(n)
-		bytes.Add(size)
-		if err != nil {
-			cancel(err)
-			<-failed
-			return ignoreStop(err)
-		}
-	}
-	return ignoreStop(<-failed)
-}
-
-func ignoreStop(err error) error {
-	if errors.Is(err, client.ErrStop) {
-		return nil
-	}
-	return err
+	return printPerfResult(cmd.OutOrStdout(), c.format, result)
 }

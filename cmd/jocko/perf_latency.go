@@ -1,18 +1,17 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"encoding/binary"
-	"errors"
 	"fmt"
-	"math/rand/v2"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/perf"
+	"github.com/travisjeffery/jocko/internal/tool/records"
 )
 
 const perfLatencyLong = `Produce at a fixed rate, consume the same records, and print the end-to-end
@@ -21,12 +20,6 @@ latency.
 Latency is measured from a record's scheduled send time, even if the client could not accept it
 then, until it is consumed. "late" is the delay between the scheduled time and the client
 accepting the record.`
-
-// stampBytes is the size of the value prefix that holds the run ID and the record's due time.
-const stampBytes = 16
-
-// arrivalTimeout is how long to wait for acknowledged records to be consumed.
-const arrivalTimeout = 5 * time.Second
 
 func newPerfLatency() *cobra.Command {
 	load := perfLoad{rate: 1000}
@@ -39,7 +32,7 @@ func newPerfLatency() *cobra.Command {
 		Args:              cobra.MatchAll(requireArgs("TOPIC"), maxArgs(1)),
 		ValidArgsFunction: completeTopics(&load.conn, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := load.check(stampBytes); err != nil {
+			if err := load.check(perf.StampBytes); err != nil {
 				return &usageError{err}
 			}
 			if load.rate == 0 {
@@ -72,117 +65,21 @@ func measureLatency(cmd *cobra.Command, load *perfLoad, topic string, opts []kgo
 	source := consume{conn: load.conn, maxWait: 500 * time.Millisecond}
 	createCtx, cancel := context.WithTimeout(ctx, load.conn.timeout)
 	defer cancel()
-	if _, err := client.AwaitTopic(createCtx, cl, topic); err != nil {
+	if _, err := records.AwaitTopic(createCtx, cl, topic); err != nil {
 		return err
 	}
-	f, err := source.newFetcher(ctx, reader, client.TopicSelector{Names: []string{topic}},
-		client.Start{At: client.AtLatest}, client.End{})
+	f, err := source.newFetcher(ctx, reader, records.TopicSelector{Names: []string{topic}},
+		records.Start{At: client.AtLatest}, records.End{})
 	if err != nil {
 		return err
 	}
-	a := &arrivals{run: rand.Uint64(), epoch: time.Now(), changed: make(chan struct{}, 1)}
-	// Keep consuming the records already sent, even after an interrupt.
-	readCtx, stopReading := context.WithCancel(context.WithoutCancel(ctx))
-	defer stopReading()
-	failed := make(chan error, 1)
-	go func() { failed <- a.read(readCtx, f) }()
-
-	pool := newValuePool(load.size)
-	run := &loadRun{load: load, client: cl, value: func(i int64, due time.Time) []byte {
-		return a.stamp(pool.at(i), due)
-	}}
-	stop := showProgress(cmd.ErrOrStderr(), a.progress)
-	took := run.run(ctx)
-	err = a.await(run.acked, failed)
+	test := perf.NewLatencyTest(cl, f, load.load(topic))
+	stop := showProgress(cmd.ErrOrStderr(), func() string {
+		p := test.Progress()
+		return fmt.Sprintf("%s read, p50 %.2f ms, p99 %.2f ms", client.Plural(p.Records, "record"),
+			float64(p.P50)/1e6, float64(p.P99)/1e6)
+	})
+	result, err := test.Run(ctx)
 	stop()
-	stopReading()
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	result := newPerfResult("latency", topic, a.count, a.count*int64(load.size), took)
-	result.Failed = run.failed
-	result.Latency, result.Late = newLatencyResult(&a.latency), newLatencyResult(&run.late)
-	if printErr := result.print(cmd.OutOrStdout(), load.format); printErr != nil {
-		return printErr
-	}
-	if run.failure != nil {
-		return fmt.Errorf("%s not acknowledged: %w", client.Plural(run.failed, "record"),
-			run.failure)
-	}
-	return err
-}
-
-// arrivals records the end-to-end latency of a run's records as they are consumed.
-type arrivals struct {
-	run     uint64    // distinguishes this run's records from others in the topic
-	epoch   time.Time // origin of the stamped times
-	changed chan struct{}
-
-	mu      sync.Mutex
-	latency histogram
-	count   int64
-}
-
-// stamp returns a copy of value that starts with the run ID and the due time.
-func (a *arrivals) stamp(value []byte, due time.Time) []byte {
-	v := append([]byte(nil), value...)
-	binary.BigEndian.PutUint64(v, a.run)
-	binary.BigEndian.PutUint64(v[8:], uint64(due.Sub(a.epoch)))
-	return v
-}
-
-// read consumes records until ctx is done.
-func (a *arrivals) read(ctx context.Context, f *client.Fetcher) error {
-	fetchErr := make(chan error, 1)
-	go func() { fetchErr <- f.Run(ctx) }()
-	d := client.Decoder{Decompressor: kgo.DefaultDecompressor()}
-	var failure error
-	for in := range f.Out {
-		now := time.Since(a.epoch)
-		if failure != nil {
-			continue
-		}
-		a.mu.Lock()
-		failure = d.Decode(in, func(r *client.Record) error {
-			if len(r.Value) >= stampBytes && binary.BigEndian.Uint64(r.Value) == a.run {
-				a.latency.record(now - time.Duration(binary.BigEndian.Uint64(r.Value[8:])))
-				a.count++
-			}
-			return nil
-		})
-		a.mu.Unlock()
-		select {
-		case a.changed <- struct{}{}:
-		default:
-		}
-	}
-	return errors.Join(failure, <-fetchErr)
-}
-
-// await waits until count records have arrived.
-func (a *arrivals) await(count int64, failed <-chan error) error {
-	timeout := time.NewTimer(arrivalTimeout)
-	defer timeout.Stop()
-	for {
-		a.mu.Lock()
-		have := a.count
-		a.mu.Unlock()
-		if have >= count {
-			return nil
-		}
-		select {
-		case <-a.changed:
-		case err := <-failed:
-			return err
-		case <-timeout.C:
-			return fmt.Errorf("%s acknowledged but not read back within %v",
-				client.Plural(count-have, "record"), arrivalTimeout)
-		}
-	}
-}
-
-func (a *arrivals) progress() string {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return fmt.Sprintf("%s read, p50 %.2f ms, p99 %.2f ms", client.Plural(a.count, "record"),
-		float64(a.latency.quantile(0.5))/1e6, float64(a.latency.quantile(0.99))/1e6)
+	return cmp.Or(printPerfResult(cmd.OutOrStdout(), load.format, result), err)
 }

@@ -1,19 +1,14 @@
 package main
 
 import (
-	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/perf"
 )
 
 // idempotentInFlight is the number of in-flight requests per broker of an idempotent kgo producer. It cannot be
@@ -126,101 +121,10 @@ func (l *perfLoad) options(cmd *cobra.Command, topic string) ([]kgo.Opt, error) 
 	return opts, nil
 }
 
-// valuePool provides random, incompressible record values as slices of one buffer, to avoid an allocation per
-// record.
-type valuePool struct {
-	pool []byte
-	size int
-}
-
-// distinctValues is the number of different values in a valuePool.
-const distinctValues = 4096
-
-func newValuePool(size int) *valuePool {
-	pool := make([]byte, size+8*distinctValues)
-	random := rand.NewPCG(1, 2)
-	for i := 0; i+8 <= len(pool); i += 8 {
-		binary.LittleEndian.PutUint64(pool[i:], random.Uint64())
-	}
-	return &valuePool{pool, size}
-}
-
-func (v *valuePool) at(i int64) []byte {
-	from := int(i%distinctValues) * 8
-	return v.pool[from : from+v.size : from+v.size]
-}
-
-// loadRun produces records on schedule and collects the results.
-type loadRun struct {
-	load   *perfLoad
-	client *kgo.Client
-	value  func(i int64, due time.Time) []byte
-
-	mu      sync.Mutex
-	latency histogram // from a record's due time to its acknowledgement
-	late    histogram
-	acked   int64
-	failed  int64
-	failure error // first error
-	last    time.Time
-}
-
-// run sends all records, waits for their acknowledgements and returns the elapsed time. If ctx is canceled, it stops
-// sending, and fails the records that are not acknowledged within the request timeout.
-func (r *loadRun) run(ctx context.Context) time.Duration {
-	sleep, done := preciseSleeper()
-	defer done()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(r.load.conn.timeout, r.client.Close) })()
-	p := pacer{start: time.Now(), rate: r.load.rate, sleep: sleep}
-	for i := int64(0); r.load.records == 0 || i < r.load.records; i++ {
-		due, err := p.wait(ctx, i)
-		if err != nil || r.load.records == 0 && due.Sub(p.start) >= r.load.duration {
-			break
-		}
-		r.mu.Lock()
-		r.late.record(time.Since(due))
-		failed := r.failure != nil
-		r.mu.Unlock()
-		if failed {
-			break
-		}
-		rec := &kgo.Record{Value: r.value(i, due), Partition: r.load.partition}
-		r.client.Produce(context.WithoutCancel(ctx), rec, func(_ *kgo.Record, err error) {
-			r.done(due, err)
-		})
-	}
-	_ = r.client.Flush(context.WithoutCancel(ctx))
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.last.IsZero() {
-		return time.Since(p.start)
-	}
-	return r.last.Sub(p.start)
-}
-
-func (r *loadRun) done(due time.Time, err error) {
-	now := time.Now()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if err != nil {
-		r.failed++
-		if r.failure == nil {
-			r.failure = err
-		}
-		return
-	}
-	r.acked++
-	r.last = now
-	r.latency.record(now.Sub(due))
-}
-
-func (r *loadRun) progress(started time.Time) func() string {
-	return func() string {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		bytes := r.acked * int64(r.load.size)
-		return fmt.Sprintf("%s, %s (%s), p99 %.2f ms", client.Plural(r.acked, "record"),
-			config.HumanBytes(bytes), formatRate(r.acked, bytes, time.Since(started)),
-			float64(r.latency.quantile(0.99))/1e6)
+// load returns the load that the flags describe.
+func (l *perfLoad) load(topic string) perf.Load {
+	return perf.Load{
+		Topic: topic, Partition: l.partition, Records: l.records, Duration: l.duration, Rate: l.rate, Size: l.size,
+		Timeout: l.conn.timeout,
 	}
 }

@@ -1,12 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/perf"
 )
 
 const perfProduceLong = `Produce random records and print the throughput and acknowledgement latency.
@@ -40,27 +41,15 @@ func newPerfProduce() *cobra.Command {
 				return err
 			}
 			defer cl.Close()
-			pool := newValuePool(load.size)
-			run := &loadRun{load: &load, client: cl, value: func(i int64, _ time.Time) []byte {
-				return pool.at(i)
-			}}
-			stop := showProgress(cmd.ErrOrStderr(), run.progress(time.Now()))
-			took := run.run(cmd.Context())
+			producer := perf.NewProducer(cl, load.load(args[0]))
+			began := time.Now()
+			stop := showProgress(cmd.ErrOrStderr(), func() string {
+				p := producer.Progress()
+				return fmt.Sprintf("%s, p99 %.2f ms", formatThroughput(p, began), float64(p.P99)/1e6)
+			})
+			result, err := producer.Run(cmd.Context())
 			stop()
-			result := newPerfResult("produce", args[0], run.acked, run.acked*int64(load.size), took)
-			result.Failed = run.failed
-			result.Latency = newLatencyResult(&run.latency)
-			if load.rate > 0 {
-				result.Late = newLatencyResult(&run.late)
-			}
-			if err := result.print(cmd.OutOrStdout(), load.format); err != nil {
-				return err
-			}
-			if run.failure != nil {
-				return fmt.Errorf("%s not acknowledged: %w", client.Plural(run.failed, "record"),
-					run.failure)
-			}
-			return nil
+			return cmp.Or(printPerfResult(cmd.OutOrStdout(), load.format, result), err)
 		},
 	}
 	load.addFlags(cmd, 5*time.Millisecond)

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/records"
 )
 
 const produceLong = `Produce records from files or standard input.
@@ -131,8 +131,8 @@ func (c *produce) complete(cmd *cobra.Command, args []string,
 	return completeTopics(&c.conn, 1)(cmd, args, prefix)
 }
 
-func (c *produce) plan(cmd *cobra.Command) (*client.Plan, error) {
-	p := &client.Plan{Parser: client.LineParser{Partition: c.partition, JSON: c.format == "json"}}
+func (c *produce) plan(cmd *cobra.Command) (*records.Plan, error) {
+	p := &records.Plan{Parser: records.LineParser{Partition: c.partition, JSON: c.format == "json"}}
 	if c.format != "json" && c.format != "lines" {
 		return nil, fmt.Errorf("--format %s: want lines or json", c.format)
 	}
@@ -140,7 +140,7 @@ func (c *produce) plan(cmd *cobra.Command) (*client.Plan, error) {
 		return nil, errors.New(
 			"--format json cannot be combined with --raw, --whole, --key-delimiter or --null")
 	}
-	delimiter, err := client.Unescape(c.delimiter)
+	delimiter, err := records.Unescape(c.delimiter)
 	if err != nil {
 		return nil, fmt.Errorf("--delimiter: %w", err)
 	}
@@ -149,7 +149,7 @@ func (c *produce) plan(cmd *cobra.Command) (*client.Plan, error) {
 			"--delimiter is empty: use --raw to split by size, or --whole not to split")
 	}
 	p.Delimiter = []byte(delimiter)
-	keyDelimiter, err := client.Unescape(c.keyDelimiter)
+	keyDelimiter, err := records.Unescape(c.keyDelimiter)
 	if err != nil {
 		return nil, fmt.Errorf("--key-delimiter: %w", err)
 	}
@@ -160,10 +160,10 @@ func (c *produce) plan(cmd *cobra.Command) (*client.Plan, error) {
 	if cmd.Flags().Changed("null") {
 		p.Parser.Null = []byte(c.null)
 	}
-	if p.Parser.Headers, err = client.ParseHeaders(c.headers); err != nil {
+	if p.Parser.Headers, err = records.ParseHeaders(c.headers); err != nil {
 		return nil, fmt.Errorf("--header: %w", err)
 	}
-	if p.Compressor, err = client.NewCompressor(c.codec, c.level); err != nil {
+	if p.Compressor, err = records.NewCompressor(c.codec, c.level); err != nil {
 		return nil, fmt.Errorf("--codec: %w", err)
 	}
 	if p.Acks, err = parseAcks(c.acks); err != nil {
@@ -230,7 +230,7 @@ func (c *produce) run(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	defer closeInputs()
-	opts := []kgo.Opt{kgo.BrokerMaxWriteBytes(2 * client.MaxBatchBytes)}
+	opts := []kgo.Opt{kgo.BrokerMaxWriteBytes(2 * records.MaxBatchBytes)}
 	if plan.Acks == 0 {
 		opts = append(opts, kgo.RequiredAcks(kgo.NoAck()), kgo.DisableIdempotentWrite())
 	}
@@ -246,7 +246,7 @@ func (c *produce) run(cmd *cobra.Command, args []string) error {
 	if !c.quiet && len(args) == 1 && isTerminal(cmd.InOrStdin()) {
 		fmt.Fprintln(cmd.ErrOrStderr(), "enter one record per line; Ctrl-D to finish")
 	}
-	pipeline := &client.Pipeline{
+	pipeline := &records.Pipeline{
 		Plan: plan, Client: cl, Target: target, Names: inputNames(args[1:]),
 	}
 	started := time.Now()
@@ -264,14 +264,14 @@ func (c *produce) run(cmd *cobra.Command, args []string) error {
 
 func (c *produce) findTarget(ctx context.Context, cl *kgo.Client,
 	topic string,
-) (*client.Target, error) {
+) (*records.Target, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.conn.timeout)
 	defer cancel()
-	return client.FindTarget(
+	return records.FindTarget(
 		ctx,
 		cl,
 		topic,
-		client.TargetOptions{
+		records.TargetOptions{
 			Partition:  c.partition,
 			BatchBytes: c.batchBytes,
 			Idempotent: c.idempotent,

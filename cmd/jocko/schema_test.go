@@ -7,6 +7,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/doctor"
+	"github.com/travisjeffery/jocko/internal/tool/perf"
 )
 
 const schemasFile = "testdata/schemas.golden"
@@ -16,10 +17,7 @@ const schemasFile = "testdata/schemas.golden"
 func TestSchemas(t *testing.T) {
 	value, offset, epoch, partition := "v", int64(7), int32(3), int32(0)
 	assigned := []client.TopicPartitions{{Topic: "t", Partitions: []int32{0, 1}}}
-	var h histogram
-	h.record(1e6)
-	perf := newPerfResult("latency", "t", 1, 2, 1e9)
-	perf.Failed, perf.Latency, perf.Late = 3, newLatencyResult(&h), newLatencyResult(&h)
+	latency := &perf.Percentiles{Mean: 1, P50: 1, P90: 1, P99: 1, P999: 1, P9999: 1, Max: 1}
 	entry := client.ConfigEntry{
 		Key: "k", Value: &value, Type: "LONG", Source: "DEFAULT_CONFIG",
 		Synonyms: []client.ConfigSynonym{
@@ -174,7 +172,10 @@ func TestSchemas(t *testing.T) {
 			}},
 			Features: []client.Feature{{Name: "f", Min: 1, Max: 2, Level: nil}},
 		}},
-		{"perf", perf},
+		{"perf", perf.Result{
+			Test: "latency", Topic: "t", Records: 1, Bytes: 2, Seconds: 1, RecordsPerSecond: 1, BytesPerSecond: 2,
+			Failed: 3, Latency: latency, Late: latency,
+		}},
 		{"version", versionInfo{"v1", "c", "d", true, "4.4", "go1", "linux", "amd64"}},
 	} {
 		b.WriteString("# " + schema.command + "\n")

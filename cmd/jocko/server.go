@@ -16,6 +16,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/kafkaenv"
 	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/internal/tool/console"
 )
 
 // newServer returns the command that runs a broker.
@@ -120,7 +121,7 @@ type serverRun struct {
 	logger  *slog.Logger
 	out     io.Writer // banner output; discarded if the log format is JSON
 	started time.Time
-	console *serverConsole
+	console *console.Embedded
 }
 
 func newServerRun(static config.Map, out, log io.Writer) *serverRun {
@@ -151,10 +152,13 @@ func (s *serverRun) run(ctx context.Context, loaded kafkaenv.Result) error {
 	}
 	node.TuneRuntime()
 	var err error
-	if s.console, err = newServerConsole(config.NewBroker(s.static), s.logger); err != nil {
+	s.console, err = console.NewEmbedded(config.NewBroker(s.static), console.EmbeddedOptions{
+		Version: buildVersion().Version, Log: s.logger, NewRegistry: newSchemaDecoder,
+	})
+	if err != nil {
 		return err
 	}
-	defer s.console.close()
+	defer s.console.Close()
 	n, err := node.New(s.static, node.Env{Logger: s.logger, Level: s.level, FirstUsers: loaded.Users, Mount: mountConsole(s.console)})
 	if err != nil {
 		return err

@@ -15,7 +15,7 @@ import (
 // reportReady logs that the broker is ready and prints the startup banner.
 func (s *serverRun) reportReady(n *node.Node) {
 	r, took := n.Report(), time.Since(s.started)
-	s.console.start(n, r)
+	s.console.Start(n, r)
 	s.logger.Info("broker ready", "seconds", inSeconds(took), "listeners", advertisedAddrs(r.Listeners),
 		"admin", n.AdminAddr(), "dirs", strings.Join(r.Dirs, ","), "partitions", r.Partitions,
 		"bytes", r.Bytes, "clean_shutdown", r.Clean, "disk_usage_percent", r.Ceiling, "cluster", n.ClusterID(), "node", r.Node, "nodes", r.Nodes)
@@ -41,7 +41,7 @@ func (s *serverRun) reportReady(n *node.Node) {
 		if r.AdminTLS {
 			scheme = "https"
 		}
-		fmt.Fprintf(&b, "  console  %s\n", s.console.describe(scheme, admin))
+		fmt.Fprintf(&b, "  console  %s\n", s.console.Describe(scheme, admin))
 		fmt.Fprintf(&b, "  admin    %s://%s/metrics\n", scheme, admin)
 	}
 	fmt.Fprintf(&b, "  cluster  %s\n", n.ClusterID())

@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/records"
 )
 
 func TestSummaryOfPipeline(t *testing.T) {
-	p := client.Pipeline{Target: &client.Target{Topic: "t"}}
+	p := records.Pipeline{Target: &records.Target{Topic: "t"}}
 	p.Sent.Store(1)
 	p.Bytes.Store(2000)
 	if got := summary(&p, time.Now().Add(-time.Second)); !strings.HasPrefix(got,

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/records"
 )
 
 func TestUnescape(t *testing.T) {
@@ -13,12 +14,12 @@ func TestUnescape(t *testing.T) {
 		``: "", `a`: "a", `\n`: "\n", `a\tb\r\n`: "a\tb\r\n", `\0`: "\x00", `\x00\xFf`: "\x00\xff",
 		`\\n`: `\n`, `é\e`: "é\x1b",
 	} {
-		if got, err := client.Unescape(in); got != want || err != nil {
+		if got, err := records.Unescape(in); got != want || err != nil {
 			t.Errorf("unescape(%q) = %q, %v; want %q", in, got, err, want)
 		}
 	}
 	for _, in := range []string{`\`, `a\`, `\q`, `\x`, `\x1`, `\xgg`} {
-		if got, err := client.Unescape(in); err == nil {
+		if got, err := records.Unescape(in); err == nil {
 			t.Errorf("unescape(%q) = %q; want an error", in, got)
 		}
 	}
@@ -110,7 +111,7 @@ func TestParseDuration(t *testing.T) {
 
 func TestParseStart(t *testing.T) {
 	now := time.UnixMilli(1_000_000_000)
-	for in, want := range map[string]client.Start{
+	for in, want := range map[string]records.Start{
 		"beginning": {At: client.AtEarliest}, "earliest": {At: client.AtEarliest},
 		"end":    {At: client.AtLatest},
 		"latest": {At: client.AtLatest}, "0": {Absolute: true}, "42": {At: 42, Absolute: true},

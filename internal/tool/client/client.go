@@ -1,5 +1,5 @@
-// Package client is a Kafka client for Jocko and any other Kafka cluster. It holds the protocol logic of the command
-// line and of other external tools.
+// Package client connects to Jocko or any other Kafka cluster, and holds the admin operations of the command line
+// and of other external tools. Package records produces and consumes.
 //
 // The main type is Client, a connection to a cluster that has responded at least once. The functions of this package
 // do not print, read flags or cache cluster state between calls. A returned error means that the whole call failed;
@@ -107,7 +107,7 @@ func (o *Options) TimeoutMillis() int32 { return int32(min(o.Timeout.Millisecond
 func (o *Options) awaitBroker(ctx context.Context, wire *kgo.Client) error {
 	attemptCtx, cancel := context.WithTimeout(ctx, o.Timeout)
 	defer cancel()
-	defer o.watchNoResponse()()
+	defer o.WatchNoResponse()()
 	last := error(context.DeadlineExceeded)
 	for {
 		err := wire.Ping(attemptCtx)
@@ -131,9 +131,9 @@ func (o *Options) awaitBroker(ctx context.Context, wire *kgo.Client) error {
 	}
 }
 
-// watchNoResponse calls OnNoResponse after NoResponseDelay unless stop is called first. stop waits for a running
+// WatchNoResponse calls OnNoResponse after NoResponseDelay unless stop is called first. stop waits for a running
 // callback to return.
-func (o *Options) watchNoResponse() (stop func()) {
+func (o *Options) WatchNoResponse() (stop func()) {
 	if o.OnNoResponse == nil || o.Timeout <= NoResponseDelay {
 		return func() {}
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -97,7 +96,7 @@ func connect(t *testing.T, config ...string) Client {
 	c, err := Open(t.Context(), Options{
 		Seeds:   []string{jockotest.Start(t, opts...).Addr()},
 		Timeout: 10 * time.Second, Name: "test", Version: "1",
-	})
+	}, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,25 +107,15 @@ func connect(t *testing.T, config ...string) Client {
 // fillTopic creates a topic and writes records to one of its partitions.
 func fillTopic(t *testing.T, c Client, topic string, partitions, partition int32, records int) {
 	t.Helper()
-	_, err := c.CreateTopic(t.Context(), partitions, 1, nil, topic)
-	if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
+	if _, err := c.CreateTopic(t.Context(), partitions, 1, nil, topic); err != nil {
 		t.Fatal(err)
 	}
-	plan := &Plan{
-		Parser: LineParser{Partition: partition}, Delimiter: []byte("\n"), Acks: -1, InFlight: 5,
-		Linger: time.Millisecond, Deadline: time.Second, Timeout: time.Second,
+	list := make([]*kgo.Record, records)
+	for i := range list {
+		list[i] = &kgo.Record{Topic: topic, Partition: partition, Value: []byte("x")}
 	}
-	target, err := FindTarget(t.Context(), c.Wire, topic,
-		TargetOptions{Partition: partition, Idempotent: true})
-	if err != nil {
+	if err := c.Wire.ProduceSync(t.Context(), list...).FirstErr(); err != nil {
 		t.Fatal(err)
-	}
-	p := &Pipeline{Plan: plan, Client: c.Wire, Target: target, Names: []string{"test"}}
-	if err := p.Run(t.Context(), inputs(strings.Repeat("x\n", records))); err != nil {
-		t.Fatal(err)
-	}
-	if p.Sent.Load() != int64(records) {
-		t.Fatalf("sent %d records, want all of them", p.Sent.Load())
 	}
 }
 
@@ -198,44 +187,6 @@ func TestTrim(t *testing.T) {
 	}
 }
 
-// TestReadRange checks that a Fetcher returns the requested range from several topics.
-func TestReadRange(t *testing.T) {
-	c, ctx := connect(t), t.Context()
-	fillTopic(t, c, "a", 1, 0, 10)
-	fillTopic(t, c, "b", 1, 0, 6)
-	choice := TopicSelector{Names: []string{"a", "b"}}
-	topics, err := choice.Find(ctx, c, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	f, err := NewFetcher(ctx, c.Wire, topics, Start{At: 2, Absolute: true},
-		End{Until: &Start{At: AtLatest, Back: 1}}, FetchOptions{
-			MaxWait: time.Second, Timeout: time.Second,
-		})
-	if err != nil {
-		t.Fatal(err)
-	}
-	done := make(chan error, 1)
-	go func() { done <- f.Run(ctx) }()
-	d := Decoder{Decompressor: kgo.DefaultDecompressor()}
-	found := map[string][]int64{}
-	for in := range f.Out {
-		if err := d.Decode(in, func(r *Record) error {
-			found[r.topic] = append(found[r.topic], r.Offset)
-			return nil
-		}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := <-done; err != nil {
-		t.Fatal(err)
-	}
-	if a, b := found["a"], found["b"]; len(a) != 7 || a[0] != 2 || a[6] != 8 || len(b) != 3 ||
-		b[0] != 2 || b[2] != 4 {
-		t.Errorf("read %v", found)
-	}
-}
-
 // TestKnownTransactionIsNotHanging checks that an open transaction known to its coordinator is not reported.
 func TestKnownTransactionIsNotHanging(t *testing.T) {
 	c, ctx := connect(t), t.Context()
@@ -265,13 +216,4 @@ func TestKnownTransactionIsNotHanging(t *testing.T) {
 	if open, err := openTransactions(responses, later); err != nil || len(open) != 1 {
 		t.Errorf("open: %+v, %v", open, err)
 	}
-}
-
-// inputs returns a reader for each text.
-func inputs(texts ...string) []io.Reader {
-	var list []io.Reader
-	for _, text := range texts {
-		list = append(list, strings.NewReader(text))
-	}
-	return list
 }

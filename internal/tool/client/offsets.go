@@ -88,8 +88,8 @@ func ListOffsets(ctx context.Context, client *kgo.Client, topic string, partitio
 	return list, nil
 }
 
-// offsetsOf returns the offsets by partition, and the joined per-partition errors.
-func offsetsOf(listed []PartitionOffset) (map[int32]int64, error) {
+// OffsetsByPartition returns the offsets by partition, and the joined per-partition errors.
+func OffsetsByPartition(listed []PartitionOffset) (map[int32]int64, error) {
 	found := make(map[int32]int64, len(listed))
 	var errs []error
 	for _, o := range listed {

@@ -4,7 +4,8 @@
 // the cluster's ACLs, quotas and audit log apply, and it works with any Kafka cluster. It starts no goroutine and
 // opens no connection until a browser calls the API, and closes its connections when they are idle.
 //
-// The main type is Console, an http.Handler. The application's source is in the directory ui, and `make console`
+// The main type is Console, an http.Handler. Embedded serves one on a broker's admin endpoint where that is safe.
+// The application's source is in the directory ui, and `make console`
 // builds it into assets.
 package console
 

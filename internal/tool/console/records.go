@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/records"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )
 
@@ -132,7 +133,7 @@ func isText(data []byte) bool {
 	return utf8.Valid(data) && !bytes.ContainsFunc(data, func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) && r != '\x1b' })
 }
 
-func (c *Console) newRecordView(ctx context.Context, r *client.Record, detailed bool) (recordView, error) {
+func (c *Console) newRecordView(ctx context.Context, r *records.Record, detailed bool) (recordView, error) {
 	limit := previewBytes
 	if detailed {
 		limit = detailBytes
@@ -152,14 +153,14 @@ func (c *Console) newRecordView(ctx context.Context, r *client.Record, detailed 
 
 // newMatcher returns a filter for the records that contain text in their key, their value or a header, as stored or
 // as decoded.
-func (c *Console) newMatcher(ctx context.Context, text string) func(*client.Record) bool {
+func (c *Console) newMatcher(ctx context.Context, text string) func(*records.Record) bool {
 	lower := bytes.ToLower([]byte(text))
 	contains := func(data []byte) bool { return bytes.Contains(bytes.ToLower(data), lower) }
 	containsDecoded := func(data []byte) bool {
 		decoded, err := decode(ctx, c.opt.Registry, data)
 		return err == nil && contains(decoded.JSON)
 	}
-	return func(r *client.Record) bool {
+	return func(r *records.Record) bool {
 		found := contains(r.Key) || contains(r.Value) || containsDecoded(r.Key) || containsDecoded(r.Value)
 		_ = r.EachHeader(func(key, value []byte) { found = found || contains(key) || contains(value) }) // reported if shown
 		return found
@@ -167,12 +168,12 @@ func (c *Console) newMatcher(ctx context.Context, text string) func(*client.Reco
 }
 
 // decodeQuery converts the body of a call.
-func (c *Console) decodeQuery(ctx context.Context, call *call, limit int) (q client.PageQuery, err error) {
+func (c *Console) decodeQuery(ctx context.Context, call *call, limit int) (q records.PageQuery, err error) {
 	var in recordQuery
 	if err := call.decode(&in); err != nil {
 		return q, err
 	}
-	start, ok := map[string]client.Start{
+	start, ok := map[string]records.Start{
 		"newest": {At: client.AtLatest}, "oldest": {At: client.AtEarliest},
 		"offset": {At: in.At, Absolute: true}, "time": {At: in.At},
 	}[in.From]
@@ -184,7 +185,7 @@ func (c *Console) decodeQuery(ctx context.Context, call *call, limit int) (q cli
 	case len(in.Search) > maxSearchSize:
 		return q, invalidf("the search text is longer than %d bytes", maxSearchSize)
 	}
-	q = client.PageQuery{Topic: in.Topic, Start: start, Committed: in.Committed, Limit: limit}
+	q = records.PageQuery{Topic: in.Topic, Start: start, Committed: in.Committed, Limit: limit}
 	if in.Partition != nil {
 		q.Partitions = []int32{*in.Partition}
 	}
@@ -208,7 +209,7 @@ func decodeCursor(text string, v any) error {
 }
 
 // readPage reads records within the limits of one call. All calls together are limited to scanBytesPerSec.
-func (c *Console) readPage(ctx context.Context, call *call, q client.PageQuery) (*client.Page, error) {
+func (c *Console) readPage(ctx context.Context, call *call, q records.PageQuery) (*records.Page, error) {
 	for delay := c.scanRate.Delay(); delay > 0; delay = c.scanRate.Delay() {
 		select {
 		case <-time.After(delay):
@@ -217,7 +218,7 @@ func (c *Console) readPage(ctx context.Context, call *call, q client.PageQuery) 
 		}
 	}
 	q.MaxBytes, q.MaxTime = maxScanBytes, maxScanTime
-	page, err := client.ReadPage(ctx, call.adm, q)
+	page, err := records.ReadPage(ctx, call.adm, q)
 	if err == nil {
 		c.scanRate.Record(int(page.Bytes))
 	}
@@ -279,11 +280,11 @@ func (c *Console) exportRecords(ctx context.Context, call *call) (any, error) {
 			break
 		}
 	}
-	if q.Start == (client.Start{At: client.AtLatest}) {
+	if q.Start == (records.Start{At: client.AtLatest}) {
 		slices.Reverse(page.Records) // so that producing the file keeps the order
 	}
 	for _, r := range page.Records {
-		if file.data, err = client.AppendJSON(file.data, r); err != nil {
+		if file.data, err = records.AppendJSON(file.data, r); err != nil {
 			return nil, err
 		}
 	}
@@ -291,16 +292,16 @@ func (c *Console) exportRecords(ctx context.Context, call *call) (any, error) {
 }
 
 // readRecord returns the record that the parameters topic, partition and offset name.
-func (c *Console) readRecord(ctx context.Context, call *call) (*client.Record, error) {
+func (c *Console) readRecord(ctx context.Context, call *call) (*records.Record, error) {
 	partition, err1 := strconv.ParseInt(call.param("partition"), 10, 32)
 	offset, err2 := strconv.ParseInt(call.param("offset"), 10, 64)
 	if err1 != nil || err2 != nil {
 		return nil, invalidf("the partition and the offset must be numbers")
 	}
 	id := int32(partition)
-	page, err := c.readPage(ctx, call, client.PageQuery{
+	page, err := c.readPage(ctx, call, records.PageQuery{
 		Topic: call.param("topic"), Partitions: []int32{id}, Limit: 1,
-		Remaining: map[int32]client.OffsetRange{id: {From: offset, To: offset + 1}},
+		Remaining: map[int32]records.OffsetRange{id: {From: offset, To: offset + 1}},
 	})
 	switch {
 	case err != nil:
@@ -337,7 +338,7 @@ func (c *Console) downloadRecord(ctx context.Context, call *call) (any, error) {
 	if r.EstimateJSONSize() > maxFileBytes {
 		return nil, errTooLargeForJSON
 	}
-	data, err := client.AppendJSON(nil, r)
+	data, err := records.AppendJSON(nil, r)
 	return attachment{name: name + ".json", data: data}, err
 }
 
@@ -354,7 +355,7 @@ func produceRecord(ctx context.Context, c *call) (any, error) {
 	if err := checkNotInternal(in.Topic); err != nil {
 		return nil, err
 	}
-	r, err := client.ParseRecord(in.Record)
+	r, err := records.ParseRecord(in.Record)
 	if err != nil {
 		return nil, invalidf("%v", err)
 	}

@@ -1,0 +1,181 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// Trim is the deletion of records from one partition.
+type Trim struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	// Before is the offset below which records are deleted, or -1 for the high watermark.
+	Before int64  `json:"before"`
+	Start  int64  `json:"start"`  // log start offset; updated after a successful trim
+	Result string `json:"result"` // planned, trimmed, failed
+	Error  string `json:"error,omitempty"`
+}
+
+// TrimPoint is the position before which to trim: an offset or a ListOffsets timestamp.
+type TrimPoint struct {
+	At       int64
+	Absolute bool // At is an offset
+}
+
+// PlanTrims resolves before to an offset in each partition and returns the sorted plan. A time after the last record
+// means the end of the log.
+func PlanTrims(ctx context.Context, adm Client, partitions map[string][]int32,
+	before TrimPoint,
+) ([]Trim, error) {
+	var plan []Trim
+	for topic, ids := range partitions {
+		starts, err := offsetsAt(ctx, adm, topic, ids, AtEarliest)
+		if err != nil {
+			return nil, err
+		}
+		var found map[int32]int64
+		if !before.Absolute {
+			if found, err = offsetsAt(ctx, adm, topic, ids, before.At); err != nil {
+				return nil, err
+			}
+		}
+		for _, id := range ids {
+			line := Trim{Topic: topic, Partition: id, Before: before.At, Start: starts[id]}
+			if !before.Absolute {
+				line.Before = found[id]
+			}
+			plan = append(plan, line)
+		}
+	}
+	return sortTrims(plan), nil
+}
+
+// AddStartOffsets fills in the log start offsets of a plan that was read from a file.
+func AddStartOffsets(ctx context.Context, adm Client, plan []Trim) error {
+	byTopic := map[string][]int32{}
+	for _, line := range plan {
+		byTopic[line.Topic] = append(byTopic[line.Topic], line.Partition)
+	}
+	for topic, ids := range byTopic {
+		if _, _, err := LookupTopic(ctx, adm, topic, ids); err != nil {
+			return err
+		}
+		starts, err := offsetsAt(ctx, adm, topic, ids, AtEarliest)
+		if err != nil {
+			return err
+		}
+		for i := range plan {
+			if plan[i].Topic == topic {
+				plan[i].Start = starts[plan[i].Partition]
+			}
+		}
+	}
+	return nil
+}
+
+func sortTrims(plan []Trim) []Trim {
+	slices.SortFunc(plan, func(a, b Trim) int {
+		return compareTopicPartitions(a.Topic, a.Partition, b.Topic, b.Partition)
+	})
+	for i := range plan {
+		plan[i].Result = "planned"
+	}
+	return plan
+}
+
+// offsetsAt returns each partition's offset for a timestamp, which may be a special one.
+func offsetsAt(ctx context.Context, adm Client, topic string, partitions []int32,
+	at int64,
+) (map[int32]int64, error) {
+	listed, err := ListOffsets(ctx, adm.Wire, topic, partitions, at, 0)
+	if err != nil {
+		return nil, err
+	}
+	return OffsetsByPartition(listed)
+}
+
+// ExecuteTrims deletes the records and stores each entry's result in plan. failed joins the per-partition errors.
+func ExecuteTrims(ctx context.Context, adm Client, plan []Trim) (failed, err error) {
+	offsets := kadm.Offsets{}
+	for _, line := range plan {
+		offsets.AddOffset(line.Topic, line.Partition, line.Before, -1)
+	}
+	responses, err := adm.DeleteRecords(ctx, offsets)
+	if err != nil && len(responses) == 0 {
+		return nil, err
+	}
+	var errs []error
+	for i := range plan {
+		line := &plan[i]
+		r, ok := responses.Lookup(line.Topic, line.Partition)
+		if !ok {
+			r.Err = kerr.UnknownServerError
+		}
+		if line.Result = "trimmed"; r.Err == nil {
+			line.Start = r.LowWatermark
+			continue
+		}
+		if errors.Is(r.Err, kerr.PolicyViolation) {
+			r.Err = WithMessage(r.Err, "the topic's cleanup.policy doesn't include delete")
+		}
+		line.Result, line.Error = "failed", r.Err.Error()
+		errs = append(errs, fmt.Errorf("%s/%d: %w", line.Topic, line.Partition, r.Err))
+	}
+	return errors.Join(errs...), nil
+}
+
+// ParseTrims parses the JSON format of kafka-delete-records: an object with version 1 and a list of partitions, each
+// with topic, partition and offset.
+func ParseTrims(in io.Reader) ([]Trim, error) {
+	var file struct {
+		Partitions []struct {
+			Topic     *string `json:"topic"`
+			Partition *int32  `json:"partition"`
+			Offset    *int64  `json:"offset"`
+		} `json:"partitions"`
+		Version *int `json:"version"`
+	}
+	d := json.NewDecoder(in)
+	d.DisallowUnknownFields()
+	err := d.Decode(&file)
+	if errors.Is(err, io.EOF) {
+		return nil, errors.New("the file is empty")
+	}
+	if err != nil {
+		return nil, err
+	}
+	if d.More() {
+		return nil, errors.New("unexpected data after the JSON object")
+	}
+	if file.Version != nil && *file.Version != 1 {
+		return nil, fmt.Errorf("unsupported version %d: want 1", *file.Version)
+	}
+	if len(file.Partitions) == 0 {
+		return nil, errors.New("the file lists no partitions")
+	}
+	var plan []Trim
+	for i, p := range file.Partitions {
+		if p.Topic == nil || p.Partition == nil || p.Offset == nil {
+			return nil, fmt.Errorf("partition %d of the list: want topic, partition and offset",
+				i+1)
+		}
+		if *p.Partition < 0 || *p.Offset < -1 {
+			return nil, fmt.Errorf("partition %d of the list: negative partition or offset", i+1)
+		}
+		duplicate := slices.ContainsFunc(plan, func(t Trim) bool {
+			return t.Topic == *p.Topic && t.Partition == *p.Partition
+		})
+		if duplicate {
+			return nil, fmt.Errorf("%s/%d is listed twice", *p.Topic, *p.Partition)
+		}
+		plan = append(plan, Trim{Topic: *p.Topic, Partition: *p.Partition, Before: *p.Offset})
+	}
+	return sortTrims(plan), nil
+}

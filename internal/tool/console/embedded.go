@@ -1,0 +1,207 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/internal/auth/certs"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
+)
+
+// Embedded is the console of a broker's admin endpoint. It is mounted before the broker starts, and serves once
+// the broker's addresses are known.
+type Embedded struct {
+	opt      Options
+	listener config.Endpoint
+	tls      *tls.Config // from console.client.config
+	exposed  bool        // the admin endpoint is reachable from other hosts
+	// disabled is the reason why there is no console, or nil.
+	disabled atomic.Pointer[string]
+	running  atomic.Pointer[Console]
+}
+
+// dialTimeout bounds a connection attempt of an embedded console.
+const dialTimeout = 5 * time.Second
+
+// EmbeddedOptions holds what an embedded console needs besides the broker's configs.
+type EmbeddedOptions struct {
+	Version string // of Jocko
+	Log     *slog.Logger
+	// NewRegistry returns a decoder for schema.registry.* client properties, or nil if they have no URL.
+	NewRegistry func(properties config.Map) (*schemaregistry.Decoder, error)
+}
+
+// NewEmbedded decides from a broker's configs whether to serve the console, and to whom. The caller must close the
+// result. It fails if the listeners or the console's configs are invalid, or if console.client.config is unreadable.
+func NewEmbedded(cfg *config.Broker, o EmbeddedOptions) (*Embedded, error) {
+	listener, err := selectListener(cfg)
+	if err != nil {
+		return nil, err
+	}
+	admin := config.AdminListener.In(cfg)
+	s := &Embedded{listener: listener, exposed: !IsLoopback(admin), opt: Options{
+		ReadOnly: config.ConsoleReadOnly.In(cfg), Hosts: append(config.ConsoleAllowedHosts.In(cfg), admin),
+		HostsSetting: "the broker config " + config.ConsoleAllowedHosts.Name, Version: o.Version, Log: o.Log,
+	}}
+	switch enable := config.ConsoleEnable.In(cfg); {
+	case enable == "false" || admin == "":
+		s.disabled.Store(new("console.enable is false"))
+		return s, nil
+	case enable == "auto" && s.exposed && !listener.Protocol.UsesSASL():
+		s.disabled.Store(new("admin.listener is not on loopback and there is no SASL listener to log in with; " +
+			"console.enable=true serves it without login"))
+		return s, nil
+	case enable == "auto" && s.exposed && IsLoopback(listener.Addr()):
+		s.disabled.Store(new("admin.listener is not on loopback, but listener " + listener.Name + " is; " +
+			"console.enable=true lets other hosts log in to it"))
+		return s, nil
+	case enable == "auto" && !listener.Protocol.UsesSASL(): // a proxy may already publish the port for its metrics
+		s.opt.RejectProxied = "The console has no login, so it rejects requests from a proxy unless console.enable is true."
+	}
+	if err := s.loadClientConfig(cfg, o); err != nil {
+		return nil, fmt.Errorf("%s: %v", config.ConsoleClientConfig.Name, client.ErrorText(err))
+	}
+	return s, nil
+}
+
+// loadClientConfig sets the console's TLS settings and schema registry.
+func (s *Embedded) loadClientConfig(cfg *config.Broker, o EmbeddedOptions) (err error) {
+	p := make(config.Map)
+	if path := config.ConsoleClientConfig.In(cfg); path != "" {
+		if p, err = client.ReadProperties(path); err != nil {
+			return err
+		}
+		if p[client.SASLJAASConfig] != "" {
+			return fmt.Errorf("%s has SASL credentials, but users log in with their own", path)
+		}
+	}
+	if s.tls, err = certs.ClientConfig(p); err != nil {
+		return err
+	}
+	const registryURL = client.SchemaRegistryPrefix + "url"
+	p[registryURL] = cmp.Or(config.ConsoleSchemaRegistryURL.In(cfg), p[registryURL])
+	s.opt.Registry, err = o.NewRegistry(p)
+	return err
+}
+
+// selectListener prefers a listener that authenticates users. Otherwise it selects the inter-broker listener,
+// whose advertised addresses are meant to be reachable from a broker.
+func selectListener(cfg *config.Broker) (config.Endpoint, error) {
+	endpoints, err := config.ParseEndpoints(cfg)
+	if err != nil {
+		return config.Endpoint{}, err
+	}
+	name := config.ConsoleListenerName.In(cfg)
+	for _, e := range endpoints.Listen {
+		if strings.EqualFold(e.Name, name) || name == "" && e.Protocol.UsesSASL() {
+			return e, nil
+		}
+	}
+	if name != "" {
+		return config.Endpoint{}, fmt.Errorf("%s: there is no listener %s", config.ConsoleListenerName.Name, name)
+	}
+	return endpoints.Listen[endpoints.InterBrokerIndex()], nil
+}
+
+// Start begins to serve the console of a broker that is ready.
+func (s *Embedded) Start(n *node.Node, r node.Report) {
+	if s.disabled.Load() != nil {
+		return
+	}
+	own := r.Listeners[slices.IndexFunc(r.Listeners, func(l node.ListenerReport) bool { return l.Name == s.listener.Name })]
+	if own.TLS != nil && own.TLS.RequiresClientCertificate() && len(s.tls.Certificates) == 0 {
+		s.disabled.Store(new("listener " + own.Name + " requires a client certificate; set console.client.config"))
+		return
+	}
+	if s.exposed && len(own.Mechanisms) == 0 {
+		s.opt.Log.Warn("console is exposed without login", "admin", n.AdminAddr())
+	} else if s.exposed && !r.AdminTLS {
+		s.opt.Log.Warn("console is exposed without TLS; passwords and records are not encrypted", "admin", n.AdminAddr())
+	}
+	for _, l := range r.Listeners {
+		s.opt.Hosts = append(s.opt.Hosts, l.Advertised)
+	}
+	s.opt.Mechanisms, s.opt.Client = own.Mechanisms, []kgo.Opt{kgo.Dialer(s.newDialer(own))}
+	s.opt.Seeds = func() []string { // the others can describe the cluster while this broker is fenced
+		seeds := []string{own.Advertised}
+		for b := range n.Image().Brokers() {
+			if l, ok := b.Listener(own.Name); ok && int(b.ID) != r.Node && !b.Fenced {
+				seeds = append(seeds, net.JoinHostPort(l.Host, strconv.Itoa(int(l.Port))))
+			}
+		}
+		return seeds
+	}
+	s.running.Store(New(s.opt))
+}
+
+// newDialer returns a dialer that reaches this broker at its bound address, because in a container the advertised one
+// is often valid only outside.
+func (s *Embedded) newDialer(own node.ListenerReport) func(ctx context.Context, network, addr string) (net.Conn, error) {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+		defer cancel()
+		host, _, _ := net.SplitHostPort(addr)
+		if addr == own.Advertised {
+			addr = own.Addr
+		}
+		if own.TLS == nil {
+			return new(net.Dialer).DialContext(ctx, network, addr)
+		}
+		dialer := tls.Dialer{Config: s.tls.Clone()}
+		if s.tls.RootCAs == nil {
+			dialer.Config.RootCAs = own.TLS.PeerRoots()
+		}
+		dialer.Config.ServerName = host
+		return dialer.DialContext(ctx, network, addr)
+	}
+}
+
+// ServeHTTP implements http.Handler.
+func (s *Embedded) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if c := s.running.Load(); c != nil {
+		c.ServeHTTP(w, r)
+	} else if reason := s.disabled.Load(); reason != nil {
+		http.Error(w, "The console is disabled: "+*reason+".", http.StatusNotFound)
+	} else {
+		w.Header().Set("Refresh", "2")
+		http.Error(w, "The broker is starting. /readyz shows what it is waiting for.", http.StatusServiceUnavailable)
+	}
+}
+
+// Describe returns the console's URL for the startup banner, or the reason why it has none.
+func (s *Embedded) Describe(scheme, admin string) string {
+	if reason := s.disabled.Load(); reason != nil {
+		return "disabled: " + *reason
+	}
+	return URL(scheme, admin)
+}
+
+// Close ends all sessions and closes their connections.
+func (s *Embedded) Close() {
+	if c := s.running.Load(); c != nil {
+		c.Close()
+	}
+}
+
+// URL returns the URL that a browser on this host can open.
+func URL(scheme, bound string) string {
+	if host, port, _ := net.SplitHostPort(bound); net.ParseIP(host).IsUnspecified() {
+		bound = net.JoinHostPort("localhost", port)
+	}
+	return scheme + "://" + bound + "/"
+}

@@ -1,0 +1,51 @@
+package console
+
+import (
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
+)
+
+// An upgrade must not expose records on an admin port that other hosts can reach.
+func TestEmbeddedIsEnabledOnlyWhereSafe(t *testing.T) {
+	const withSASL = "listeners=PLAINTEXT://:9092,SASL_PLAINTEXT://:9093 "
+	for settings, want := range map[string]string{
+		"":                              "PLAINTEXT",
+		"admin.listener=localhost:8080": "PLAINTEXT",
+		"admin.listener=[::1]:8080":     "PLAINTEXT",
+		"console.enable=false":          "disabled",
+		"admin.listener=:8080":          "disabled",
+		"admin.listener=0.0.0.0:8080":   "disabled",
+		"admin.listener=kafka-1:8080":   "disabled",
+		"admin.listener=:8080 admin.credentials.file=scrapers":            "disabled",
+		"admin.listener=:8080 listeners=SSL://:9093":                      "disabled",
+		"admin.listener=:8080 console.enable=true":                        "PLAINTEXT",
+		withSASL + "admin.listener=:8080":                                 "SASL_PLAINTEXT",
+		withSASL + "admin.listener=:8080 console.listener.name=plaintext": "disabled",
+		"admin.listener=:8080 listeners=SASL_PLAINTEXT://127.0.0.1:9093":  "disabled",
+		"console.listener.name=other":                                     "error",
+		"console.client.config=/missing":                                  "error",
+	} {
+		static := make(config.Map)
+		for setting := range strings.FieldsSeq(settings) {
+			key, value, _ := strings.Cut(setting, "=")
+			static[key] = value
+		}
+		got := "error"
+		s, err := NewEmbedded(config.NewBroker(static), EmbeddedOptions{
+			Log:         slog.New(slog.DiscardHandler),
+			NewRegistry: func(config.Map) (*schemaregistry.Decoder, error) { return nil, nil },
+		})
+		if err == nil && s.disabled.Load() != nil {
+			got = "disabled"
+		} else if err == nil {
+			got = s.listener.Name
+		}
+		if got != want {
+			t.Errorf("%q: got %s (%v), want %s", settings, got, err, want)
+		}
+	}
+}

@@ -1,0 +1,247 @@
+package records
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/record"
+)
+
+// Record is a decoded record. Its slices are valid until the next record is decoded.
+type Record struct {
+	topic       string
+	partition   int32
+	Offset      int64
+	timestamp   int64 // Unix milliseconds
+	appendTime  bool  // the timestamp type is LogAppendTime
+	Key, Value  []byte
+	headerCount int
+	rawHeaders  []byte // encoded; see EachHeader
+
+	// KeySchema and ValueSchema are set by callers that decode Key and Value with a schema registry.
+	KeySchema, ValueSchema SchemaResult
+}
+
+// SchemaResult is the result of decoding a key or value with a schema registry. It is zero for data without a schema.
+type SchemaResult struct {
+	Format string // if not empty, the data was replaced with one compact JSON value
+	ID     int
+	Err    error // why the data was not replaced
+}
+
+// Position returns the record's topic, partition and offset, for messages.
+func (r *Record) Position() string {
+	return fmt.Sprintf("%s/%d, offset %d", r.topic, r.partition, r.Offset)
+}
+
+// Set replaces the record with one that franz-go decoded.
+func (r *Record) Set(from *kgo.Record) {
+	*r = Record{
+		topic: from.Topic, partition: from.Partition, Offset: from.Offset, Key: from.Key, Value: from.Value,
+		timestamp: from.Timestamp.UnixMilli(), appendTime: from.Attrs.TimestampType() == 1, headerCount: len(from.Headers),
+	}
+	for _, h := range from.Headers {
+		r.rawHeaders = append(record.AppendVarint(r.rawHeaders, int64(len(h.Key))), h.Key...)
+		if h.Value == nil {
+			r.rawHeaders = record.AppendVarint(r.rawHeaders, -1)
+		} else {
+			r.rawHeaders = append(record.AppendVarint(r.rawHeaders, int64(len(h.Value))), h.Value...)
+		}
+	}
+}
+
+// clone returns a copy that does not alias the fetch response. Null keys and values stay nil.
+func (r *Record) clone() *Record {
+	c := *r
+	c.Key, c.Value, c.rawHeaders = bytes.Clone(r.Key), bytes.Clone(r.Value), bytes.Clone(r.rawHeaders)
+	return &c
+}
+
+// EstimateJSONSize returns roughly how many bytes AppendJSON appends for the record, at most.
+func (r *Record) EstimateJSONSize() int {
+	size := 256 + len(r.topic) + 40*r.headerCount
+	for _, data := range [][]byte{r.Key, r.Value, r.rawHeaders} {
+		size += len(data) * 4 / 3 // as base64
+		if utf8.Valid(data) || r.headerCount > 0 {
+			for _, c := range data {
+				if c < ' ' || c == '"' || c == '\\' {
+					size += len(`\u0000`)
+				}
+			}
+		}
+	}
+	return size
+}
+
+// Partition returns the partition that the record was read from.
+func (r *Record) Partition() int32 { return r.partition }
+
+// Timestamp returns the record's timestamp in Unix milliseconds, and whether its type is LogAppendTime.
+func (r *Record) Timestamp() (millis int64, appendTime bool) { return r.timestamp, r.appendTime }
+
+var errMalformed = errors.New("malformed record in batch")
+
+// ErrStop stops decoding early. It does not indicate a failure.
+var ErrStop = errors.New("stop requested")
+
+// Decoder verifies the checksums of fetched batches and decodes their records.
+type Decoder struct {
+	Committed    bool // skip aborted transactions
+	Decompressor kgo.Decompressor
+	Record       Record
+	// OnError, if not nil, receives each error in a batch, including f's, with the offset after that batch. If it
+	// returns nil, decoding continues there.
+	OnError func(err error, next int64) error
+}
+
+// Decode calls f for each record in the offset range [in.from, in.End).
+func (d *Decoder) Decode(in Batches, f func(*Record) error) error {
+	transactions := abortedTransactions{list: in.aborted, open: map[int64]bool{}}
+	for rest := in.records; len(rest) > 0; {
+		b, after, err := record.Next(rest)
+		if err != nil {
+			return fmt.Errorf("%s/%d: %w", in.topic, in.partition, err)
+		}
+		if rest = after; in.End >= 0 && int64(b.BaseOffset()) >= in.End {
+			break
+		}
+		switch err = b.CheckCRC(); {
+		case err != nil:
+		case b.IsControl():
+			transactions.control(b)
+		case !d.Committed || !transactions.aborted(b):
+			err = d.batch(b, in, f)
+		}
+		if err == nil {
+			continue
+		}
+		if err = fmt.Errorf("%s/%d: %w", in.topic, in.partition, err); d.OnError != nil {
+			err = d.OnError(err, int64(b.NextOffset()))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d *Decoder) batch(b record.Batch, in Batches, f func(*Record) error) error {
+	payload := b.Payload()
+	if codec := b.Codec(); codec != record.None {
+		var err error
+		if payload, err = d.Decompressor.Decompress(payload,
+			kgo.CompressionCodecType(codec)); err != nil {
+			return fmt.Errorf("batch at offset %d: %w", b.BaseOffset(), err)
+		}
+	}
+	r := &d.Record
+	*r = Record{
+		topic: in.topic, partition: in.partition,
+		appendTime: b.TimestampType() == record.LogAppendTime,
+	}
+	base, timestamp := int64(b.BaseOffset()), b.BaseTimestamp()
+	if r.appendTime {
+		timestamp = b.MaxTimestamp()
+	}
+	for range b.Count() {
+		rest, err := d.next(payload, base, timestamp)
+		if err != nil {
+			return fmt.Errorf("batch at offset %d: %w", base, err)
+		}
+		payload = rest
+		if r.Offset < in.from {
+			continue
+		}
+		if in.End >= 0 && r.Offset >= in.End {
+			break
+		}
+		if err := f(r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// next decodes the first record of b into d.Record and returns the remaining bytes.
+func (d *Decoder) next(b []byte, base, timestamp int64) ([]byte, error) {
+	size, b, ok := record.CutVarint(b)
+	if !ok || size < 1 || size > int64(len(b)) {
+		return nil, errMalformed
+	}
+	body, rest := b[1:size], b[size:] // without the attributes
+	r := &d.Record
+	timeDelta, body, ok1 := record.CutVarint(body)
+	offsetDelta, body, ok2 := record.CutVarint(body)
+	key, body, ok3 := cutBytes(body)
+	value, body, ok4 := cutBytes(body)
+	headers, body, ok5 := record.CutVarint(body)
+	if !(ok1 && ok2 && ok3 && ok4 && ok5) || headers < 0 || headers > int64(len(body)) {
+		return nil, errMalformed
+	}
+	r.Offset, r.timestamp = base+offsetDelta, timestamp
+	if !r.appendTime {
+		r.timestamp += timeDelta
+	}
+	r.Key, r.Value, r.headerCount, r.rawHeaders = key, value, int(headers), body
+	return rest, nil
+}
+
+// EachHeader calls f with the record's headers, in order. A nil value is null.
+func (r *Record) EachHeader(f func(key, value []byte)) error {
+	b := r.rawHeaders
+	for range r.headerCount {
+		key, after, ok := cutBytes(b)
+		value, after, ok2 := cutBytes(after)
+		if !ok || !ok2 {
+			return fmt.Errorf("%s: %w", r.Position(), errMalformed)
+		}
+		f(key, value)
+		b = after
+	}
+	return nil
+}
+
+// cutBytes decodes a length-prefixed byte string. It returns nil for null and an empty slice for length 0.
+func cutBytes(b []byte) (v, rest []byte, ok bool) {
+	n, b, ok := record.CutVarint(b)
+	switch {
+	case !ok || n < -1 || n > int64(len(b)):
+		return nil, nil, false
+	case n == -1:
+		return nil, b, true
+	}
+	return b[:n:n], b[n:], true
+}
+
+// abortedTransactions identifies the batches of aborted transactions in a read_committed fetch. The response lists
+// each by producer ID and first offset, and a control batch later in the log ends it.
+type abortedTransactions struct {
+	list []kmsg.FetchResponseTopicPartitionAbortedTransaction
+	open map[int64]bool // by producer id
+}
+
+func (t *abortedTransactions) aborted(b record.Batch) bool {
+	if !b.IsTransactional() {
+		return false
+	}
+	id := int64(b.ProducerID())
+	for i, a := range t.list {
+		if a.ProducerID == id && a.FirstOffset <= int64(b.LastOffset()) {
+			t.open[id] = true
+			t.list = append(t.list[:i:i], t.list[i+1:]...)
+			break
+		}
+	}
+	return t.open[id]
+}
+
+// control ends the producer's transaction. A fetch may start at the marker, so the transaction may still be listed.
+func (t *abortedTransactions) control(b record.Batch) {
+	t.aborted(b)
+	delete(t.open, int64(b.ProducerID()))
+}

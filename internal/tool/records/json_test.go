@@ -1,0 +1,107 @@
+package records
+
+import (
+	"bytes"
+	"encoding/json"
+	"math/rand/v2"
+	"strings"
+	"testing"
+)
+
+// TestJSONInput parses random records encoded by encoding/json, with escapes and optional whitespace.
+func TestJSONInput(t *testing.T) {
+	rnd := rand.New(rand.NewPCG(5, 6))
+	texts := []string{"", "a", `q"\`, "\n\t\x01", "é", "日本\U0001f600", "<&>", " x ", ",]}:"}
+	for range 3000 {
+		fields := map[string]any{"value": texts[rnd.IntN(len(texts))]}
+		var key, header any
+		if rnd.IntN(3) > 0 {
+			key = texts[rnd.IntN(len(texts))]
+			fields["key"] = key
+		}
+		if rnd.IntN(3) > 0 {
+			header = texts[rnd.IntN(len(texts))]
+			fields["headers"] = []any{map[string]any{"key": header, "value": nil}}
+		}
+		if rnd.IntN(3) > 0 {
+			fields["timestamp"], fields["partition"], fields["topic"] = rnd.Int64(), 3, nil
+		}
+		line, err := json.Marshal(fields)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if rnd.IntN(2) == 0 {
+			var spaced bytes.Buffer
+			if err := json.Indent(&spaced, line, " ", "\t"); err != nil {
+				t.Fatal(err)
+			}
+			line = append(spaced.Bytes(), " \r"...)
+		}
+		p := LineParser{JSON: true, Partition: -1}
+		var m Message
+		if err := p.parse(line, &m); err != nil {
+			t.Fatalf("%s: %v", line, err)
+		}
+		same := string(m.value) == fields["value"] && (m.key == nil) == (key == nil) &&
+			(key == nil || string(m.key) == key) && (len(m.headers) == 1) == (header != nil) &&
+			(header == nil || m.headers[0].key == header && m.headers[0].value == nil)
+		if at, ok := fields["timestamp"]; !same || ok && m.timestamp != at {
+			t.Fatalf("%s parsed incorrectly as %+v", line, m)
+		}
+	}
+}
+
+// TestJSONInputErrors checks the error for each kind of invalid input.
+func TestJSONInputErrors(t *testing.T) {
+	for line, want := range map[string]string{
+		``:                                "empty line, want a JSON object",
+		` `:                               "empty line, want a JSON object",
+		`x`:                               "invalid JSON at character 1",
+		`{"value":"a"} {}`:                "invalid JSON at character 15",
+		`{"value"`:                        "input is truncated",
+		`[]`:                              "want an object, not an array",
+		`"x"`:                             "want an object, not a string",
+		`null`:                            "want an object, not null",
+		`{}`:                              "neither key nor value",
+		`{"headers":[]}`:                  "neither key nor value",
+		`{"Value":"a"}`:                   `unknown field "Value": want topic, `,
+		`{"value":"a","":1}`:              `unknown field "": want`,
+		`{"value":1}`:                     "value: want a string or null, not a number",
+		`{"value":{}}`:                    "value: want a string or null, not an object",
+		`{"key":true}`:                    "key: want a string or null, not true or false",
+		`{"key":"a","key":"b"}`:           "key: duplicate field",
+		`{"key":"a","key_base64":"Yg=="}`: "key and key_base64 are mutually exclusive",
+		`{"value_base64":"?"}`:            "value_base64: invalid base64",
+		"{\"value\":\"\xff\"}":            "value: invalid UTF-8",
+		`{"value":"a","timestamp":1.5}`:   "timestamp: 1.5 is not a 64-bit integer",
+		`{"value":"a","timestamp":1e30}`:  "timestamp: 1e30 is not a 64-bit integer",
+		`{"value":"a","timestamp":"now"}`: "timestamp: want an integer or null, not a string",
+		`{"value":"a","topic":1}`:         "topic: want a string or null, not a number",
+		`{"value":"a","headers":{}}`:      "headers: want an array, not an object",
+		`{"value":"a","headers":[1]}`:     "header 1: want an object, not a number",
+		`{"value":"a","headers":[{}]}`:    "header 1: missing key",
+		`{"value":"a","headers":[{"key":"k","x":1}]}`: `header 1: unknown field "x"`,
+	} {
+		p := LineParser{JSON: true, Partition: -1}
+		var m Message
+		if err := p.parse([]byte(line), &m); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v; want %q", line, err, want)
+		}
+	}
+}
+
+// BenchmarkJSONInput measures parsing one input line.
+func BenchmarkJSONInput(b *testing.B) {
+	line := []byte(`{"topic":"t","partition":0,"offset":7,"timestamp":1,` +
+		`"timestamp_type":"create","key":"k","value":"` + strings.Repeat("x",
+		100) + `","headers":[]}`)
+	p := LineParser{JSON: true, Partition: -1}
+	var m Message
+	b.SetBytes(int64(len(line)))
+	b.ReportAllocs()
+	for b.Loop() {
+		if err := p.parse(line, &m); err != nil {
+			b.Fatal(err)
+		}
+	}
+}

@@ -1,0 +1,149 @@
+package records
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/internal/tool/client"
+)
+
+// Start is the start position in each partition.
+type Start struct {
+	At       int64 // a timestamp, a special timestamp or an offset
+	Absolute bool  // At is an offset
+	Back     int64 // records before the end; only with AtLatest
+}
+
+// End is the stop position in each partition.
+type End struct {
+	Now   bool // stop at the end offsets at the time of resolution
+	Until *Start
+}
+
+// TopicRef identifies a topic in requests: by ID if the cluster has topic IDs, otherwise by name.
+type TopicRef struct {
+	Name string
+	id   [16]byte
+}
+
+// Position is the read position in a partition.
+type Position struct {
+	topic     *TopicRef
+	partition int32
+	offset    int64 // of the next record to read
+	end       int64 // stop offset; -1 if unbounded
+}
+
+func (p *Position) done() bool { return p.end >= 0 && p.offset >= p.end }
+
+// String returns topic/partition.
+func (p *Position) String() string { return fmt.Sprintf("%s/%d", p.topic.Name, p.partition) }
+
+// offsetLister lists offsets for some partitions of one topic.
+type offsetLister struct {
+	client     *kgo.Client
+	topic      string
+	partitions []int32
+	isolation  int8
+}
+
+func (l *offsetLister) at(ctx context.Context, at int64) (map[int32]int64, error) {
+	offsets, err := client.ListOffsets(ctx, l.client, l.topic, l.partitions, at, l.isolation)
+	if err != nil {
+		return nil, err
+	}
+	return client.OffsetsByPartition(offsets)
+}
+
+// bounds returns the partitions' start and end offsets.
+func (l *offsetLister) bounds(ctx context.Context) (starts, ends map[int32]int64, err error) {
+	if starts, err = l.at(ctx, client.AtEarliest); err == nil {
+		ends, err = l.at(ctx, client.AtLatest)
+	}
+	return starts, ends, err
+}
+
+// resolve converts p to an offset in each partition, given their start and end offsets. A time after the last record
+// resolves to the end offset.
+func (l *offsetLister) resolve(ctx context.Context, p Start,
+	starts, ends map[int32]int64,
+) (map[int32]int64, error) {
+	var found map[int32]int64
+	if !p.Absolute && p.At != client.AtLatest {
+		var err error
+		if found, err = l.at(ctx, p.At); err != nil {
+			return nil, err
+		}
+	}
+	offsets := make(map[int32]int64, len(l.partitions))
+	for _, id := range l.partitions {
+		switch {
+		case p.Absolute:
+			offsets[id] = p.At
+		case p.Back > 0:
+			offsets[id] = max(ends[id]-p.Back, starts[id])
+		case p.At == client.AtLatest || found[id] < 0:
+			offsets[id] = ends[id]
+		default:
+			offsets[id] = found[id]
+		}
+	}
+	return offsets, nil
+}
+
+// resolveEnd returns the stop offset of each partition, or nil if unbounded.
+func (l *offsetLister) resolveEnd(ctx context.Context, e End,
+	starts, ends map[int32]int64,
+) (map[int32]int64, error) {
+	switch {
+	case e.Until == nil && e.Now:
+		return ends, nil
+	case e.Until == nil:
+		return nil, nil
+	}
+	stops, err := l.resolve(ctx, *e.Until, starts, ends)
+	for id := range stops {
+		if e.Now {
+			stops[id] = min(stops[id], ends[id])
+		}
+	}
+	return stops, err
+}
+
+// startPositions resolves start and end to a Position for each partition of a topic.
+func startPositions(ctx context.Context, topic *TopicRef, l offsetLister, start Start,
+	end End,
+) ([]*Position, error) {
+	// A leader without a controller may serve records but no end offset, so that is requested only if it is needed.
+	var starts, ends map[int32]int64
+	if start != (Start{At: client.AtEarliest}) || end.Now || end.Until != nil {
+		var err error
+		if starts, ends, err = l.bounds(ctx); err != nil {
+			return nil, err
+		}
+	}
+	from, err := l.resolve(ctx, start, starts, ends)
+	if err != nil {
+		return nil, err
+	}
+	stops, err := l.resolveEnd(ctx, end, starts, ends)
+	if err != nil {
+		return nil, err
+	}
+	positions := make([]*Position, len(l.partitions))
+	for i, id := range l.partitions {
+		p := &Position{topic: topic, partition: id, offset: from[id], end: -1}
+		if start.Absolute && (start.At < starts[id] || start.At > ends[id]) {
+			return nil, fmt.Errorf("%s holds offsets %d to %d, not %d: %w",
+				p, starts[id], ends[id], start.At, kerr.OffsetOutOfRange)
+		}
+		if stop, ok := stops[id]; ok {
+			p.end = stop
+		}
+		positions[i] = p
+	}
+	return positions, nil
+}

@@ -1,0 +1,68 @@
+package records
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/travisjeffery/jocko/internal/tool/client"
+)
+
+// TopicSelector selects topics by name and by pattern.
+type TopicSelector struct {
+	Names    []string
+	Patterns []*regexp.Regexp
+}
+
+// ReadTopic is a topic and the partitions to read from it.
+type ReadTopic struct {
+	TopicRef
+	Partitions []int32
+}
+
+// Find resolves the selected topics. A non-nil only restricts the partitions and requires a single topic.
+func (c *TopicSelector) Find(ctx context.Context, adm client.Client, only []int32) ([]ReadTopic, error) {
+	names, err := c.match(ctx, adm)
+	if err != nil {
+		return nil, err
+	}
+	if only != nil && len(names) > 1 {
+		return nil, errors.New("--partition requires a single topic")
+	}
+	topics := make([]ReadTopic, len(names))
+	for i, name := range names {
+		id, partitions, err := client.LookupTopic(ctx, adm, name, only)
+		if err != nil {
+			return nil, err
+		}
+		topics[i] = ReadTopic{TopicRef{name, id}, partitions}
+	}
+	return topics, nil
+}
+
+// match returns the explicit names, followed by the sorted names that match a pattern.
+func (c *TopicSelector) match(ctx context.Context, adm client.Client) ([]string, error) {
+	names := slices.Clone(c.Names)
+	if len(c.Patterns) == 0 {
+		return names, nil
+	}
+	all, err := adm.ListTopics(ctx) // excludes internal topics
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range all.Names() {
+		hit := slices.ContainsFunc(c.Patterns,
+			func(re *regexp.Regexp) bool { return re.MatchString(name) })
+		if hit && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	if len(names) == 0 {
+		return nil, fmt.Errorf("no topic matches: %w", kerr.UnknownTopicOrPartition)
+	}
+	return names, nil
+}
