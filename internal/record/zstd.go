@@ -10,6 +10,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/travisjeffery/jocko/internal/pool"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 var (
@@ -39,6 +40,9 @@ type zstdDecoder struct {
 	windows []zstdWindow // window descriptors to be replaced, by position
 	next    int          // in windows
 	largest uint64       // window
+	// bubbled is set if the decoder was created in a synctest bubble. It then contains a channel of that bubble, whose
+	// use in another bubble is a fatal error, so it must not be pooled.
+	bubbled bool
 }
 
 // zstdWindow replaces the byte at pos.
@@ -53,7 +57,7 @@ var zstdDecoders = pool.NewPool(func() *zstdDecoder {
 	if err != nil {
 		panic("BUG: zstd options: " + err.Error())
 	}
-	return &zstdDecoder{Decoder: d}
+	return &zstdDecoder{Decoder: d, bubbled: timing.IsVirtual()}
 }, noPoison)
 
 func (d *zstdDecoder) reset(src []byte, maxSize int64) error {
@@ -187,7 +191,7 @@ func (s zstdSource) Read(p []byte) (int, error) {
 
 func (d *zstdDecoder) release() {
 	d.src = nil
-	if d.largest > zstdMaxPooledWindow {
+	if d.largest > zstdMaxPooledWindow || d.bubbled {
 		d.Close()
 		return
 	}
