@@ -8,10 +8,16 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
+	"github.com/travisjeffery/jocko/internal/timing"
 	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/internal/virtualnet"
 )
+
+// gossipDrainTime exceeds the timeouts of memberlist's probes and state exchanges, for which its shutdown does not
+// wait. A synctest bubble fails if they are still running when its test ends.
+const gossipDrainTime = time.Minute
 
 // A Cluster is a set of brokers that form one Kafka cluster.
 type Cluster struct {
@@ -22,20 +28,26 @@ type Cluster struct {
 }
 
 // StartCluster starts a cluster of n brokers and stops it when the test ends. The options apply to every broker;
-// with Dir, each gets a subdirectory. Clients connect to the brokers on 127.0.0.1. The brokers connect to each other
-// over an in-memory network, which Isolate and Pause can partition.
+// with Dir, each gets a subdirectory. Clients connect to the brokers on 127.0.0.1, as with Start. The brokers connect
+// to each other over a separate in-memory network, which Isolate and Pause can partition.
 //
 // Topics and groups can be changed only while a majority of the brokers is running.
 func StartCluster(tb testing.TB, n int, opts ...Option) *Cluster {
 	tb.Helper()
+	o := newOptions(tb, opts)
 	c := &Cluster{tb: tb}
-	network := virtualnet.New()
+	network := &clusterNetwork{links: virtualnet.New()}
+	var loopback *virtualnet.Host
+	if o.inMemoryNetwork {
+		loopback = newLoopback()
+	}
 	var join []string
 	for id := 1; id <= n; id++ {
-		s := &brokerHost{network: network, address: fmt.Sprintf("10.0.%d.%d", id/250, id%250+1)}
-		s.host = network.Host(s.address)
+		s := network.addHost(fmt.Sprintf("10.0.%d.%d", id/250, id%250+1))
 		join = append(join, s.address)
-		b := newBroker(tb, opts)
+		b := newBroker(tb, o)
+		b.loopback = loopback
+		b.cluster = c
 		b.host = s
 		for key, value := range map[string]string{
 			"node.id":                  strconv.Itoa(id),
@@ -54,6 +66,9 @@ func StartCluster(tb testing.TB, n int, opts ...Option) *Cluster {
 	for _, b := range c.Brokers {
 		b.config["cluster.join"] = strings.Join(join, ",")
 	}
+	if timing.IsVirtual() {
+		tb.Cleanup(func() { time.Sleep(gossipDrainTime) }) // cleanups run in reverse order
+	}
 	tb.Cleanup(c.Stop)
 	c.Start()
 	return c
@@ -70,8 +85,7 @@ func (c *Cluster) Start() {
 // Stop stops all brokers cleanly. It may be called more than once.
 func (c *Cluster) Stop() {
 	c.tb.Helper()
-	err := c.forEachBroker(func(b *Broker) error { return b.stopAndWait(func(*killSwitch) {}) })
-	if err != nil {
+	if err := c.forEachBroker((*Broker).stopAndWait); err != nil {
 		c.tb.Errorf("jockotest: broker exited with error: %v", err)
 	}
 }
@@ -100,17 +114,6 @@ func (c *Cluster) Addrs() []string {
 	return out
 }
 
-// startIfStopped starts the broker unless it is running.
-func (b *Broker) startIfStopped() error {
-	b.mu.Lock()
-	running := b.stop != nil
-	b.mu.Unlock()
-	if running {
-		return nil
-	}
-	return b.start()
-}
-
 // Isolate partitions a broker from the rest of its cluster until Rejoin. Clients can still reach it.
 func (b *Broker) Isolate() {
 	b.tb.Helper()
@@ -125,28 +128,27 @@ func (b *Broker) Rejoin() {
 }
 
 // Pause freezes a cluster broker until Resume. Its connections stay open, but it sends nothing to clients or other
-// brokers and its disk I/O blocks. Unlike in a suspended process, its timers keep running.
+// brokers and its disk I/O blocks. Unlike in a suspended process, its timers keep running. In a synctest bubble its
+// disk keeps working too.
 func (b *Broker) Pause() {
 	b.tb.Helper()
-	b.clusterHost().pause()
+	b.clusterHost().pause(true)
 }
 
 // Resume undoes Pause.
 func (b *Broker) Resume() {
 	b.tb.Helper()
-	b.clusterHost().resume()
+	b.clusterHost().pause(false)
 }
 
 // LoseDisk replaces a stopped in-memory broker's disk with an empty one. A cluster broker restarts with the same ID
 // and copies its replicas from the other brokers.
 func (b *Broker) LoseDisk() {
 	b.tb.Helper()
-	_ = b.awaitExit() // a killed run exits with a disk error
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.stop != nil || b.memory == nil {
+	if b.runningNode() != nil || b.memory == nil {
 		b.tb.Fatal("jockotest: LoseDisk requires a stopped in-memory broker")
 	}
+	_ = b.awaitExit() // a killed run exits with a disk error
 	b.memory = vfs.NewVolatile()
 }
 

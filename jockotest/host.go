@@ -7,47 +7,72 @@ import (
 	"github.com/travisjeffery/jocko/internal/virtualnet"
 )
 
+// clusterNetwork connects the brokers of a cluster to each other.
+type clusterNetwork struct {
+	links *virtualnet.Network
+
+	mu    sync.Mutex // guards the state of the hosts
+	hosts []*brokerHost
+}
+
 // brokerHost is a broker's host in the cluster's network. It persists across the broker's runs.
 type brokerHost struct {
-	network   *virtualnet.Network
+	network   *clusterNetwork
 	address   string // an IP address in network
 	host      *virtualnet.Host
 	pauseGate gate
-
-	mu       sync.Mutex
-	isolated bool
-	paused   bool
+	isolated  bool
+	paused    bool
 }
 
-func (s *brokerHost) isolate(isolated bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.isolated = isolated
-	s.updateNetworkLocked()
+func (n *clusterNetwork) addHost(address string) *brokerHost {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	h := &brokerHost{network: n, address: address, host: n.links.Host(address)}
+	n.hosts = append(n.hosts, h)
+	return h
 }
 
-func (s *brokerHost) pause() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.paused = true
-	s.pauseGate.close()
-	s.updateNetworkLocked()
+func (h *brokerHost) isolate(isolated bool) {
+	h.network.mu.Lock()
+	defer h.network.mu.Unlock()
+	h.isolated = isolated
+	h.updateLinksLocked()
 }
 
-func (s *brokerHost) resume() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.paused = false
-	s.pauseGate.open()
-	s.updateNetworkLocked()
-}
-
-// updateNetworkLocked isolates or reconnects the host according to its state.
-func (s *brokerHost) updateNetworkLocked() {
-	if s.isolated || s.paused {
-		s.network.Isolate(s.address)
+func (h *brokerHost) pause(paused bool) {
+	h.network.mu.Lock()
+	defer h.network.mu.Unlock()
+	h.paused = paused
+	if paused {
+		h.pauseGate.close()
 	} else {
-		s.network.Rejoin(s.address)
+		h.pauseGate.open()
+	}
+	h.updateLinksLocked()
+}
+
+// reachable reports whether the host is neither isolated nor paused.
+func (h *brokerHost) reachable() bool {
+	h.network.mu.Lock()
+	defer h.network.mu.Unlock()
+	return h.reachableLocked()
+}
+
+func (h *brokerHost) reachableLocked() bool { return !h.isolated && !h.paused }
+
+// updateLinksLocked cuts or heals the host's links. A link works only if both of its ends are reachable.
+func (h *brokerHost) updateLinksLocked() {
+	for _, other := range h.network.hosts {
+		if other == h {
+			continue
+		}
+		update := h.network.links.Cut
+		if h.reachableLocked() && other.reachableLocked() {
+			update = h.network.links.Heal
+		}
+		update(h.address, other.address)
+		update(other.address, h.address)
 	}
 }
 

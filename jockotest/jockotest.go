@@ -16,6 +16,24 @@
 //	...
 //	cluster.Brokers[1].Start()
 //
+// # Virtual time
+//
+// Inside a [testing/synctest] bubble, brokers use the bubble's clock and an in-memory network. Clients connect with
+// Dial, and timeouts and retention periods pass without real waiting:
+//
+//	synctest.Test(t, func(t *testing.T) {
+//		broker := jockotest.Start(t)
+//		broker.CreateTopic("orders", 1, jockotest.TopicConfig("retention.ms", "3600000"))
+//		client, err := kgo.NewClient(kgo.SeedBrokers(broker.Addr()), kgo.Dialer(broker.Dial))
+//		...
+//		time.Sleep(2 * time.Hour) // the records expire
+//	})
+//
+// The clock stops while a goroutine waits for a sync.Mutex, so a client that holds one across a request can hang the
+// test. For franz-go, run the tests with -tags synctests.
+//
+// # Setup
+//
 // This version is not published. Add these lines to your go.mod, with the path of your checkout:
 //
 //	require github.com/travisjeffery/jocko v0.0.0
@@ -24,9 +42,9 @@ package jockotest
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -34,7 +52,9 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/internal/timing"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/internal/virtualnet"
 )
 
 // A Broker is a running broker.
@@ -44,34 +64,52 @@ type Broker struct {
 	logger    *slog.Logger
 	users     map[string]string // passwords by name
 	memory    vfs.FS            // nil if the data is in a directory
+	loopback  *virtualnet.Host  // the network of the client listeners; nil for the operating system's
+	cluster   *Cluster          // nil for a standalone broker
 	host      *brokerHost       // nil for a standalone broker
 	authority *authority        // nil without TLS
 
 	mu         sync.Mutex
-	addr       string // set by the first start
-	node       *node.Node
-	killSwitch *killSwitch        // of the current run
-	stop       context.CancelFunc // nil if not running
-	done       chan error         // nil once the last run's exit was awaited
+	addr       string        // set by the first start
+	run        *node.Running // the current or last run; nil before the first start
+	killSwitch *killSwitch   // of run; nil if it cannot be killed
+	running    bool          // run has not been stopped or killed
 }
 
 // An Option configures a broker.
 type Option func(*options)
 
 type options struct {
-	overrides []string
+	overrides config.Map
 	dir       string
 	logger    *slog.Logger
 	users     map[string]string // passwords by name
 	authority *authority        // nil without TLS
+
+	inMemoryNetwork bool
+}
+
+// newOptions applies opts to the defaults. It fails the test if a config key is unknown.
+func newOptions(tb testing.TB, opts []Option) options {
+	tb.Helper()
+	o := options{logger: slog.New(slog.DiscardHandler), overrides: config.Map{}, inMemoryNetwork: timing.IsVirtual()}
+	for _, opt := range opts {
+		opt(&o)
+	}
+	for _, key := range slices.Sorted(maps.Keys(o.overrides)) {
+		if config.BrokerKey(key) == nil {
+			tb.Fatalf("jockotest: config %s: %s", key, config.NoEffectReason(key))
+		}
+	}
+	return o
 }
 
 // Dir stores the data in a directory, which outlives the broker, instead of in memory.
 func Dir(dir string) Option { return func(o *options) { o.dir = dir } }
 
-// Config sets a key of server.properties.
+// Config sets a key of server.properties. An unknown key fails the test when the broker starts.
 func Config(key, value string) Option {
-	return func(o *options) { o.overrides = append(o.overrides, key+"="+value) }
+	return func(o *options) { o.overrides[key] = value }
 }
 
 // Authorizer enables authorization with ACLs. Everything is denied until an ACL allows it, except to the super users,
@@ -94,18 +132,19 @@ const startTimeout = 30 * time.Second
 // does not wait for more members.
 func Start(tb testing.TB, opts ...Option) *Broker {
 	tb.Helper()
-	b := newBroker(tb, opts)
+	o := newOptions(tb, opts)
+	b := newBroker(tb, o)
+	if o.inMemoryNetwork {
+		b.loopback = newLoopback()
+	}
 	b.Start()
 	tb.Cleanup(b.Stop)
 	return b
 }
 
 // newBroker creates a broker without starting it.
-func newBroker(tb testing.TB, opts []Option) *Broker {
-	o := options{logger: slog.New(slog.DiscardHandler)}
-	for _, opt := range opts {
-		opt(&o)
-	}
+func newBroker(tb testing.TB, o options) *Broker {
+	tb.Helper()
 	b := &Broker{tb: tb, logger: o.logger, users: o.users}
 	dir := o.dir
 	if dir == "" {
@@ -126,31 +165,36 @@ func newBroker(tb testing.TB, opts []Option) *Broker {
 	if o.authority != nil {
 		b.enableTLS(o.authority)
 	}
-	for _, kv := range o.overrides {
-		key, value, _ := strings.Cut(kv, "=")
-		b.config[key] = value
-	}
+	maps.Copy(b.config, o.overrides)
 	return b
 }
 
-// Start restarts a stopped or killed broker with the same data and address.
+// Start restarts a stopped or killed broker with the same data and address. It does nothing if the broker is running.
 func (b *Broker) Start() {
 	b.tb.Helper()
-	if err := b.start(); err != nil {
+	if err := b.startIfStopped(); err != nil {
 		b.tb.Fatalf("jockotest: %v", err)
 	}
 }
 
 // env returns the environment for one run, and its kill switch if it has one.
 func (b *Broker) env() (node.Env, *killSwitch) {
-	if b.memory == nil && b.host == nil {
-		return node.Env{Logger: b.logger}, nil // unwrapped OS files allow sendfile
+	env := node.Env{Logger: b.logger, FirstUsers: b.users}
+	if b.memory == nil && b.host == nil && b.loopback == nil {
+		return env, nil // unwrapped OS files allow sendfile
 	}
-	p := new(killSwitch)
-	env := node.Env{Logger: b.logger, Listen: p.listen, Bind: p.bind, SkipBootstrapDelay: true}
-	if b.host != nil {
-		p.host, p.pauseGate = b.host.host, &b.host.pauseGate
-		env.Dial, env.Gossip = p.dial, b.host.host.Gossip
+	p := &killSwitch{loopback: b.loopback}
+	env.Listen = p.listen
+	env.Bind = p.bind
+	env.SkipBootstrapDelay = true
+	switch {
+	case b.host != nil:
+		p.host = b.host.host
+		p.pauseGate = &b.host.pauseGate
+		env.Dial = p.dial
+		env.Gossip = b.host.host.Gossip
+	case b.loopback != nil:
+		env.Dial = b.loopback.Dial
 	}
 	if b.memory != nil {
 		env.FS = p.disk(b.memory)
@@ -158,39 +202,47 @@ func (b *Broker) env() (node.Env, *killSwitch) {
 	return env, p
 }
 
-func (b *Broker) start() error {
+// runningNode returns the node of the current run, or nil if the broker is stopped.
+func (b *Broker) runningNode() *node.Node {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.running {
+		return nil
+	}
+	return b.run.Node
+}
+
+// startIfStopped starts the broker unless it is running, and waits until it is ready.
+func (b *Broker) startIfStopped() error {
+	if b.runningNode() != nil {
+		return nil
+	}
 	_ = b.awaitExit() // a killed run exits with a disk error
-	ctx, stop := context.WithCancel(context.Background())
 	env, ks := b.env()
-	env.FirstUsers = b.users
 	n, err := node.New(maps.Clone(b.config), env) // b.config is modified while the node runs
 	if err != nil {
-		stop()
 		return err
 	}
-	done := make(chan error, 1)
-	go func() { done <- n.Run(ctx) }()
-	timeout := time.NewTimer(startTimeout)
-	defer timeout.Stop()
-	select {
-	case <-n.Ready():
-	case err := <-done:
-		stop()
-		return fmt.Errorf("broker exited during startup: %w", err)
-	case <-timeout.C:
-		stop()
-		return fmt.Errorf("broker not ready within %v", startTimeout)
+	run := n.Launch()
+	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
+	defer cancel()
+	if err := run.AwaitReady(ctx); err != nil {
+		_ = run.Stop() // err describes the failure
+		return err
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.node, b.killSwitch, b.stop, b.done, b.addr = n, ks, stop, done, n.Addr()
+	b.run = run
+	b.killSwitch = ks
+	b.running = true
+	b.addr = n.Addr()
 	first, others, _ := strings.Cut(b.config["listeners"], ",")
 	name, _, _ := strings.Cut(first, "://")
 	b.config["listeners"] = strings.TrimSuffix(name+"://"+b.addr+","+others, ",")
 	return nil
 }
 
-// Addr returns the broker's client host:port.
+// Addr returns the broker's client host:port. On an in-memory network, only Dial can connect to it.
 func (b *Broker) Addr() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -200,7 +252,7 @@ func (b *Broker) Addr() string {
 // Stop shuts the broker down cleanly, resuming it first if it is paused. It may be called more than once.
 func (b *Broker) Stop() {
 	b.tb.Helper()
-	if err := b.stopAndWait(func(*killSwitch) {}); err != nil {
+	if err := b.stopAndWait(); err != nil {
 		b.tb.Errorf("jockotest: broker exited with error: %v", err)
 	}
 }
@@ -216,8 +268,8 @@ func (b *Broker) Kill() {
 }
 
 // stopAndWait stops the current run, if any, and waits for it to exit.
-func (b *Broker) stopAndWait(beforeStop func(*killSwitch)) error {
-	if b.signalStop(beforeStop) {
+func (b *Broker) stopAndWait() error {
+	if b.signalStop(func(*killSwitch) {}) {
 		return b.awaitExit()
 	}
 	_ = b.awaitExit() // a killed run exits with a disk error
@@ -227,30 +279,29 @@ func (b *Broker) stopAndWait(beforeStop func(*killSwitch)) error {
 // signalStop cancels the current run and reports whether there was one.
 func (b *Broker) signalStop(beforeStop func(*killSwitch)) bool {
 	b.mu.Lock()
-	stop, ks := b.stop, b.killSwitch
-	b.stop = nil
+	run, ks, running := b.run, b.killSwitch, b.running
+	b.running = false
 	b.mu.Unlock()
-	if stop == nil {
+	if !running {
 		return false
 	}
 	beforeStop(ks)
 	if b.host != nil {
-		b.host.resume()
+		b.host.pause(false)
 	}
-	stop()
+	run.Cancel()
 	return true
 }
 
 // awaitExit waits for the last run to exit and returns its error.
 func (b *Broker) awaitExit() error {
 	b.mu.Lock()
-	done := b.done
-	b.done = nil
+	run := b.run
 	b.mu.Unlock()
-	if done == nil {
+	if run == nil {
 		return nil
 	}
-	return <-done
+	return run.Wait()
 }
 
 // Restart stops the broker and starts it again on the same data and address.

@@ -11,10 +11,11 @@ import (
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
-func client(t testing.TB, addr string, opts ...kgo.Opt) *kgo.Client {
+func client(t testing.TB, b *jockotest.Broker, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
-	cl, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(addr), kgo.AllowAutoTopicCreation()},
-		opts...)...)
+	cl, err := kgo.NewClient(append([]kgo.Opt{
+		kgo.SeedBrokers(b.Addr()), kgo.Dialer(b.Dial), kgo.AllowAutoTopicCreation(),
+	}, opts...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -25,7 +26,7 @@ func client(t testing.TB, addr string, opts ...kgo.Opt) *kgo.Client {
 func produceConsume(t *testing.T, b *jockotest.Broker, n int) {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	cl := client(t, b.Addr())
+	cl := client(t, b)
 	for i := range n {
 		cl.Produce(ctx, &kgo.Record{Topic: "t", Value: fmt.Append(nil, "v", i)}, func(_ *kgo.Record,
 			err error,
@@ -44,7 +45,7 @@ func produceConsume(t *testing.T, b *jockotest.Broker, n int) {
 func consume(t *testing.T, b *jockotest.Broker, n int) {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	cl := client(t, b.Addr(),
+	cl := client(t, b,
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"t": {0: kgo.NewOffset().AtStart()}}))
 	for got := 0; got < n; {
 		fs := cl.PollFetches(ctx)

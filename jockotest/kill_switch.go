@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"github.com/travisjeffery/jocko/internal/server"
+	"github.com/travisjeffery/jocko/internal/timing"
 	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/internal/virtualnet"
 )
@@ -19,7 +20,8 @@ import (
 // of the run cannot affect the disk or clients.
 type killSwitch struct {
 	killed    atomic.Bool
-	host      *virtualnet.Host // in-memory network host; nil for a standalone broker
+	loopback  *virtualnet.Host // the network of the client listeners; nil for the operating system's
+	host      *virtualnet.Host // the host in the cluster's network; nil for a standalone broker
 	pauseGate *gate            // nil if the broker cannot be paused
 
 	mu        sync.Mutex
@@ -32,8 +34,13 @@ var errKilled = errors.New("broker was killed")
 
 // disk wraps fsys so that it fails after kill. Written data is kept.
 func (p *killSwitch) disk(fsys vfs.FS) vfs.FS {
+	pauseGate := p.pauseGate
+	if timing.IsVirtual() {
+		// A blocked write holds its partition's mutex, and a goroutine that waits for a mutex stops virtual time.
+		pauseGate = nil
+	}
 	return vfs.NewFault(fsys, func(op vfs.Op) error {
-		p.pauseGate.wait()
+		pauseGate.wait()
 		if p.killed.Load() && op.Kind != vfs.OpClose {
 			return errKilled
 		}
@@ -44,7 +51,11 @@ func (p *killSwitch) disk(fsys vfs.FS) vfs.FS {
 // listen opens a listener whose connections are closed by kill.
 func (p *killSwitch) listen(network, addr string) (net.Listener, error) {
 	if p.host == nil || strings.HasPrefix(addr, "127.") {
-		return p.track(func() (net.Listener, error) { return net.Listen(network, addr) })
+		listen := net.Listen
+		if p.loopback != nil {
+			listen = p.loopback.Listen
+		}
+		return p.track(func() (net.Listener, error) { return listen(network, addr) })
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -54,7 +65,7 @@ func (p *killSwitch) listen(network, addr string) (net.Listener, error) {
 	return p.host.Listen(network, addr)
 }
 
-// track opens an operating system listener that is closed by kill.
+// track opens a loopback listener that is closed by kill.
 func (p *killSwitch) track(listen func() (net.Listener, error)) (net.Listener, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -71,7 +82,7 @@ func (p *killSwitch) track(listen func() (net.Listener, error)) (net.Listener, e
 
 // bind reserves the address of a client listener whose connections are closed by kill.
 func (p *killSwitch) bind(addr string) (server.Socket, error) {
-	if p.host != nil && !strings.HasPrefix(addr, "127.") {
+	if p.loopback != nil || p.host != nil && !strings.HasPrefix(addr, "127.") {
 		return server.Probe(p.listen, addr)
 	}
 	s, err := server.Bind(addr)
@@ -131,7 +142,11 @@ func (p *killSwitch) add(c net.Conn) error {
 }
 
 func isClosed(c net.Conn) bool {
-	raw, err := c.(syscall.Conn).SyscallConn()
+	socket, ok := c.(syscall.Conn)
+	if !ok {
+		return virtualnet.IsClosed(c)
+	}
+	raw, err := socket.SyscallConn()
 	return err != nil || raw.Control(func(uintptr) {}) != nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -29,16 +30,16 @@ func TestFiftyInParallel(t *testing.T) {
 	const brokers = 50
 	var started, done sync.WaitGroup
 	started.Add(brokers)
-	addrs := make([]string, brokers)
+	all := make([]*jockotest.Broker, brokers)
 	for i := range brokers {
 		done.Go(func() {
 			b := jockotest.Start(t)
-			addrs[i] = b.Addr()
+			all[i] = b
 			started.Done()
 			started.Wait() // produce only when all brokers are running
 			ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 			defer cancel()
-			cl := client(t, b.Addr())
+			cl := client(t, b)
 			value := fmt.Sprint("of ", i)
 			if err := cl.ProduceSync(ctx, record(value), record(value)).FirstErr(); err != nil {
 				t.Errorf("broker %d: %v", i, err)
@@ -46,9 +47,9 @@ func TestFiftyInParallel(t *testing.T) {
 		})
 	}
 	done.Wait()
-	for i, addr := range addrs {
+	for i, b := range all {
 		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-		cl := client(t, addr, kgo.ConsumePartitions(
+		cl := client(t, b, kgo.ConsumePartitions(
 			map[string]map[int32]kgo.Offset{"t": {0: kgo.NewOffset().AtStart()}}))
 		got := 0
 		for got < 2 && ctx.Err() == nil {
@@ -92,27 +93,31 @@ func TestDirKeepsTheData(t *testing.T) {
 
 // A config passed to Start takes effect.
 func TestConfigReachesTheBroker(t *testing.T) {
-	b := jockotest.Start(t, jockotest.Config("auto.create.topics.enable", "false"))
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-	defer cancel()
-	cl := client(t, b.Addr(), kgo.UnknownTopicRetries(0))
-	if err := cl.ProduceSync(ctx, &kgo.Record{
-		Topic: "t",
-		Value: []byte("v"),
-	}).FirstErr(); err == nil {
-		t.Error("the topic was auto-created")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := jockotest.Start(t, jockotest.Config("auto.create.topics.enable", "false"))
+		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+		defer cancel()
+		cl := client(t, b, kgo.UnknownTopicRetries(0))
+		if err := cl.ProduceSync(ctx, &kgo.Record{
+			Topic: "t",
+			Value: []byte("v"),
+		}).FirstErr(); err == nil {
+			t.Error("the topic was auto-created")
+		}
+	})
 }
 
 func TestRestartInMemoryKeepsTheData(t *testing.T) {
-	b := jockotest.Start(t)
-	produceConsume(t, b, 100)
-	addr := b.Addr()
-	b.Restart()
-	if b.Addr() != addr {
-		t.Errorf("address changed from %s to %s", addr, b.Addr())
-	}
-	consume(t, b, 100)
+	synctest.Test(t, func(t *testing.T) {
+		b := jockotest.Start(t)
+		produceConsume(t, b, 100)
+		addr := b.Addr()
+		b.Restart()
+		if b.Addr() != addr {
+			t.Errorf("address changed from %s to %s", addr, b.Addr())
+		}
+		consume(t, b, 100)
+	})
 }
 
 func record(value string) *kgo.Record { return &kgo.Record{Topic: "t", Value: []byte(value)} }

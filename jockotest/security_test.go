@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -17,20 +17,22 @@ import (
 
 // TestQuotasApplyOnlyAfterLogin gives unauthenticated clients a quota that a single request exceeds for minutes.
 func TestQuotasApplyOnlyAfterLogin(t *testing.T) {
-	b := jockotest.Start(t, jockotest.User("alice", "secret"))
-	login := kgo.SASL(mechanisms("alice", "secret")[0])
-	altered, err := kadm.NewClient(client(t, b.Addr(), login)).AlterClientQuotas(testContext(t), []kadm.AlterClientQuotaEntry{{
-		Entity: kadm.ClientQuotaEntity{{Type: "user", Name: new("ANONYMOUS")}},
-		Ops:    []kadm.AlterClientQuotaOp{{Key: "request_percentage", Value: 1e-7}},
-	}})
-	if err != nil || altered[0].Err != nil {
-		t.Fatal(err, altered)
-	}
-	for range 3 {
-		if err := client(t, b.Addr(), login).Ping(testContext(t)); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		b := jockotest.Start(t, jockotest.User("alice", "secret"))
+		login := kgo.SASL(mechanisms("alice", "secret")[0])
+		altered, err := kadm.NewClient(client(t, b, login)).AlterClientQuotas(testContext(t), []kadm.AlterClientQuotaEntry{{
+			Entity: kadm.ClientQuotaEntity{{Type: "user", Name: new("ANONYMOUS")}},
+			Ops:    []kadm.AlterClientQuotaOp{{Key: "request_percentage", Value: 1e-7}},
+		}})
+		if err != nil || altered[0].Err != nil {
+			t.Fatal(err, altered)
 		}
-	}
+		for range 3 {
+			if err := client(t, b, login).Ping(testContext(t)); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
 }
 
 type lockedBuffer struct {
@@ -52,20 +54,22 @@ func (b *lockedBuffer) String() string {
 
 // TestTimedOutChangeIsAudited deletes a topic with a timeout of 0, which usually expires before the change commits.
 func TestTimedOutChangeIsAudited(t *testing.T) {
-	var log lockedBuffer
-	b := jockotest.Start(t, jockotest.User("alice", "secret"), jockotest.Logger(slog.New(slog.NewTextHandler(&log, nil))))
-	cl, ctx := client(t, b.Addr(), kgo.SASL(mechanisms("alice", "secret")[0])), testContext(t)
-	if _, err := kadm.NewClient(cl).CreateTopic(ctx, 1, 1, nil, "payroll"); err != nil {
-		t.Fatal(err)
-	}
-	req := kmsg.NewPtrDeleteTopicsRequest()
-	req.Topics, req.TimeoutMillis = []kmsg.DeleteTopicsRequestTopic{{Topic: new("payroll")}}, 0
-	if _, err := req.RequestWith(ctx, cl); err != nil {
-		t.Fatal(err)
-	}
-	for !strings.Contains(log.String(), "api=DeleteTopics resource=payroll") && !strings.Contains(log.String(), `msg="topic deleted"`) {
-		if time.Sleep(10 * time.Millisecond); ctx.Err() != nil {
-			t.Fatalf("the request is not in the audit log:\n%s", log.String())
+	synctest.Test(t, func(t *testing.T) {
+		var log lockedBuffer
+		b := jockotest.Start(t, jockotest.User("alice", "secret"), jockotest.Logger(slog.New(slog.NewTextHandler(&log, nil))))
+		cl, ctx := client(t, b, kgo.SASL(mechanisms("alice", "secret")[0])), testContext(t)
+		if _, err := kadm.NewClient(cl).CreateTopic(ctx, 1, 1, nil, "payroll"); err != nil {
+			t.Fatal(err)
 		}
-	}
+		req := kmsg.NewPtrDeleteTopicsRequest()
+		req.Topics, req.TimeoutMillis = []kmsg.DeleteTopicsRequestTopic{{Topic: new("payroll")}}, 0
+		if _, err := req.RequestWith(ctx, cl); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		text := log.String()
+		if !strings.Contains(text, "api=DeleteTopics resource=payroll") && !strings.Contains(text, `msg="topic deleted"`) {
+			t.Fatalf("the request is not in the audit log:\n%s", text)
+		}
+	})
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
-// certificateValidity is longer than any test.
-const certificateValidity = 30 * 24 * time.Hour
+// certificateValidity is longer than any test, even in virtual time.
+const certificateValidity = 100 * 365 * 24 * time.Hour
 
 // authority generates a CA on first use. The brokers of a cluster share one.
 type authority struct {
@@ -24,7 +24,8 @@ type authority struct {
 //	broker := jockotest.Start(t, jockotest.TLS())
 //	client, err := kgo.NewClient(kgo.SeedBrokers(broker.Addr()), kgo.DialTLSConfig(broker.TLSConfig()))
 //
-// For mutual TLS, add Config("ssl.client.auth", "required") and connect with MutualTLSConfig.
+// On an in-memory network, connect with TLSDialer. For mutual TLS, add Config("ssl.client.auth", "required") and
+// connect with MutualTLSConfig.
 func TLS() Option {
 	a := &authority{get: sync.OnceValues(func() (*certs.Authority, error) {
 		return certs.NewAuthority("jockotest CA", certificateValidity)

@@ -43,7 +43,7 @@ func TestTLSWithUser(t *testing.T) {
 	b := jockotest.Start(t, jockotest.TLS(), jockotest.User("alice", "secret"))
 	opts := []kgo.Opt{kgo.SeedBrokers(b.Addr()), kgo.DialTLSConfig(b.TLSConfig())}
 	produceAndConsume(t, "orders", append(opts, kgo.SASL(mechanisms("alice", "secret")[1]))...)
-	if ping(t, b.Addr(), opts...) == nil {
+	if ping(t, b, opts...) == nil {
 		t.Error("the TLS handshake alone authenticated a client")
 	}
 }

@@ -21,9 +21,9 @@ func mechanisms(user, password string) []sasl.Mechanism {
 	}
 }
 
-func ping(t *testing.T, addr string, opts ...kgo.Opt) error {
+func ping(t *testing.T, b *jockotest.Broker, opts ...kgo.Opt) error {
 	t.Helper()
-	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(addr))...)
+	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(b.Addr()))...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,15 +38,15 @@ func TestUser(t *testing.T) {
 	c := jockotest.StartCluster(t, 3, jockotest.User("alice", "secret"), jockotest.User(name, password), jockotest.TLS(),
 		jockotest.Config("connection.failed.authentication.delay.ms", "0"))
 	c.Brokers[2].Restart()
-	for _, addr := range c.Addrs() {
+	for _, b := range c.Brokers {
 		for _, m := range append(mechanisms("alice", "secret"), mechanisms(name, password)...) {
-			if err := ping(t, addr, kgo.SASL(m), kgo.DialTLSConfig(c.TLSConfig())); err != nil {
+			if err := ping(t, b, kgo.SASL(m), kgo.DialTLSConfig(c.TLSConfig())); err != nil {
 				t.Errorf("%s: %v", m.Name(), err)
 			}
 		}
 	}
 	for _, m := range mechanisms("alice", password) {
-		if err := ping(t, c.Addrs()[0], kgo.SASL(m), kgo.DialTLSConfig(c.TLSConfig())); !errors.Is(err, kerr.SaslAuthenticationFailed) {
+		if err := ping(t, c.Brokers[0], kgo.SASL(m), kgo.DialTLSConfig(c.TLSConfig())); !errors.Is(err, kerr.SaslAuthenticationFailed) {
 			t.Errorf("%s with a wrong password: %v", m.Name(), err)
 		}
 	}
@@ -59,13 +59,13 @@ func TestUserWithClientCertificate(t *testing.T) {
 	for key, required := range map[string]bool{"ssl.client.auth": false, "listener.name.sasl_ssl.ssl.client.auth": true} {
 		b := jockotest.Start(t, jockotest.TLS(), jockotest.User("alice", "secret"), jockotest.Config(key, "required"))
 		certificate := kgo.DialTLSConfig(b.MutualTLSConfig("bob"))
-		if err := ping(t, b.Addr(), login, certificate); err != nil {
+		if err := ping(t, b, login, certificate); err != nil {
 			t.Errorf("%s: with a login and a certificate: %v", key, err)
 		}
-		if err := ping(t, b.Addr(), login, kgo.DialTLSConfig(b.TLSConfig())); (err != nil) != required {
+		if err := ping(t, b, login, kgo.DialTLSConfig(b.TLSConfig())); (err != nil) != required {
 			t.Errorf("%s: without a certificate: %v", key, err)
 		}
-		if ping(t, b.Addr(), certificate) == nil {
+		if ping(t, b, certificate) == nil {
 			t.Errorf("%s: served without a login", key)
 		}
 	}

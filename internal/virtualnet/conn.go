@@ -219,6 +219,14 @@ func (c *conn) closeLocked(end error) {
 	c.out.notifyLocked()
 }
 
+// IsClosed reports whether this end of c was closed or its host was killed. c must come from this package.
+func IsClosed(c net.Conn) bool {
+	end := c.(*conn)
+	end.net.mu.Lock()
+	defer end.net.mu.Unlock()
+	return end.closed
+}
+
 func (c *conn) opError(op string, err error) error {
 	return &net.OpError{Op: op, Net: "tcp", Source: c.local, Addr: c.remote, Err: err}
 }

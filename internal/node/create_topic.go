@@ -1,0 +1,54 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// TopicSpec describes a topic to create. A count of -1 selects the broker's default.
+type TopicSpec struct {
+	Name              string
+	Partitions        int32
+	ReplicationFactor int16
+	Configs           map[string]string
+}
+
+// CreateTopic creates a topic on behalf of the embedding process, without authentication, ACLs or quotas. It returns
+// when the topic is in the metadata of this node and of others, and their replicas are open. The nodes must be ready.
+//
+// If the controller rejects the topic or does not respond, the error wraps a protocol.Error. If ctx ends after the
+// topic was created, the error wraps that of ctx.
+func (n *Node) CreateTopic(ctx context.Context, spec TopicSpec, others ...*Node) error {
+	topic := protocol.CreateTopicsRequestCreatableTopic{
+		Name: spec.Name, NumPartitions: spec.Partitions, ReplicationFactor: spec.ReplicationFactor,
+	}
+	for _, key := range slices.Sorted(maps.Keys(spec.Configs)) {
+		topic.Configs = append(topic.Configs,
+			protocol.CreateTopicsRequestCreatableTopicConfig{Name: key, Value: new(spec.Configs[key])})
+	}
+	request := protocol.NewCreateTopicsRequest()
+	request.Topics = append(request.Topics, topic)
+	result := n.controllerClient.CreateTopics(ctx, request).Topics[0]
+	if code := protocol.Error(result.ErrorCode); code != 0 {
+		if result.ErrorMessage == nil {
+			return code
+		}
+		return protocol.Reject(code, *result.ErrorMessage)
+	}
+	created := n.store.Image().Index()
+	for _, m := range append([]*Node{n}, others...) {
+		if err := m.store.WaitApplied(ctx, created); err != nil {
+			return fmt.Errorf("waiting for the metadata of broker %d: %w", m.store.Self(), err)
+		}
+		m.replicas.Wait(ctx, result.TopicId, time.Duration(request.TimeoutMs)*time.Millisecond)
+		if err := ctx.Err(); err != nil {
+			return fmt.Errorf("waiting for the replicas of broker %d: %w", m.store.Self(), err)
+		}
+	}
+	return nil
+}
