@@ -6,6 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 // TestCompareAPIs covers API keys that only one side supports.
@@ -57,24 +59,23 @@ func TestParseTrims(t *testing.T) {
 
 // TestNewLogDir converts the responses for a directory with a future log and for an offline one.
 func TestNewLogDir(t *testing.T) {
-	online := kmsg.NewDescribeLogDirsResponseDir()
-	online.Dir, online.TotalBytes, online.UsableBytes = "/a", 5, 1
-	topic := kmsg.NewDescribeLogDirsResponseDirTopic()
-	topic.Topic = "t"
-	for i, future := range []bool{true, false} {
-		p := kmsg.NewDescribeLogDirsResponseDirTopicPartition()
-		p.Partition, p.Size, p.OffsetLag, p.IsFuture = int32(1-i), 700, int64(9*(1-i)), future
-		topic.Partitions = append(topic.Partitions, p)
+	online := protocol.DescribeLogDirsResponseDescribeLogDirsResult{
+		LogDir: "/a", TotalBytes: 5, UsableBytes: 1,
+		Topics: []protocol.DescribeLogDirsResponseDescribeLogDirsTopic{{
+			Name: "t",
+			Partitions: []protocol.DescribeLogDirsResponseDescribeLogDirsPartition{
+				{PartitionIndex: 1, PartitionSize: 700, OffsetLag: 9, IsFutureKey: true},
+				{PartitionIndex: 0, PartitionSize: 700},
+			},
+		}},
 	}
-	online.Topics = append(online.Topics, topic)
 	d := newLogDir(2, &online)
 	if d.Broker != 2 || d.Dir != "/a" || *d.Total != 5 || *d.Usable != 1 || d.Size() != 1400 ||
 		d.Partitions[0] != (DirPartition{"t", 0, 700, 0, false}) ||
 		d.Partitions[1] != (DirPartition{"t", 1, 700, 9, true}) || d.Error != "" {
 		t.Errorf("got %+v", d)
 	}
-	offline := kmsg.NewDescribeLogDirsResponseDir()
-	offline.Dir, offline.ErrorCode = "/b", kerr.KafkaStorageError.Code
+	offline := protocol.DescribeLogDirsResponseDescribeLogDirsResult{LogDir: "/b", ErrorCode: kerr.KafkaStorageError.Code}
 	if d := newLogDir(2, &offline); d.Total != nil || !strings.Contains(d.Error, "STORAGE_ERROR") {
 		t.Errorf("got %+v", d)
 	}

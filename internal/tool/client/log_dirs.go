@@ -3,13 +3,12 @@ package client
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"encoding/json"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/retention"
 )
 
@@ -21,35 +20,20 @@ type LogDir struct {
 	Usable     *int64         `json:"usable"` // free bytes; null if not reported
 	Partitions []DirPartition `json:"partitions"`
 	Error      string         `json:"error,omitempty"` // why it is offline
-	disk       diskTags
+	disk       diskInfo
 	cordoned   bool
 }
 
-// diskTags holds the disk information that Jocko brokers add to DescribeLogDirs as tagged fields.
-type diskTags struct {
+// diskInfo holds the disk information that Jocko brokers add to DescribeLogDirs as tagged fields.
+type diskInfo struct {
 	number, ceiling   int32
 	capacity, reserve int64
 	status            *retention.DiskStatus // set for one directory of each disk
 }
 
-func newDiskTags(tags *kmsg.Tags) diskTags {
-	d := diskTags{number: -1, ceiling: 100, capacity: -1, reserve: -1}
-	tags.Each(func(tag uint32, value []byte) {
-		switch {
-		case tag == 1000 && len(value) == 4:
-			d.number = int32(binary.BigEndian.Uint32(value))
-		case tag == 1001 && len(value) == 8:
-			d.capacity = int64(binary.BigEndian.Uint64(value))
-		case tag == 1002 && len(value) == 8:
-			d.reserve = int64(binary.BigEndian.Uint64(value))
-		case tag == 1003 && len(value) == 4:
-			d.ceiling = int32(binary.BigEndian.Uint32(value))
-		case tag == 1004:
-			if _, n := binary.Uvarint(value); n > 0 { // skips the length of the compact bytes
-				_ = json.Unmarshal(value[n:], &d.status) // another implementation may use the tag differently
-			}
-		}
-	})
+func newDiskInfo(r *protocol.DescribeLogDirsResponseDescribeLogDirsResult) diskInfo {
+	d := diskInfo{number: r.Disk, ceiling: r.CeilingPercent, capacity: r.CapacityBytes, reserve: r.ReserveBytes}
+	_ = json.Unmarshal(r.DiskStatus, &d.status) // it may be absent, and the other fields are useful without it
 	return d
 }
 
@@ -77,12 +61,10 @@ func (d *LogDir) Size() (sum int64) {
 func DescribeLogDirs(ctx context.Context, adm Client, brokers []int32,
 	topics map[string][]int32,
 ) ([]LogDir, error) {
-	req := kmsg.NewPtrDescribeLogDirsRequest()
-	req.UnknownTags.Set(1000, []byte{1}) // IncludeDiskStatus
+	req := &protocol.DescribeLogDirsRequest{IncludeDiskStatus: true}
 	for topic, partitions := range topics {
-		t := kmsg.NewDescribeLogDirsRequestTopic()
-		t.Topic, t.Partitions = topic, partitions
-		req.Topics = append(req.Topics, t)
+		req.Topics = append(req.Topics,
+			protocol.DescribeLogDirsRequestDescribableLogDirTopic{Topic: topic, Partitions: partitions})
 	}
 	if brokers == nil {
 		live, err := adm.ListBrokers(ctx)
@@ -96,15 +78,16 @@ func DescribeLogDirs(ctx context.Context, adm Client, brokers []int32,
 		if err := checkBroker(ctx, adm, id); err != nil {
 			return nil, err
 		}
-		resp, err := req.RequestWith(ctx, adm.Wire.Broker(int(id)))
+		var resp protocol.DescribeLogDirsResponse
+		err := sendExtended(ctx, adm.Wire.Broker(int(id)), req, &resp)
 		if err == nil {
 			err = kerr.ErrorForCode(resp.ErrorCode)
 		}
 		if err != nil {
 			return nil, wrapBrokerError(id, err)
 		}
-		for i := range resp.Dirs {
-			dirs = append(dirs, newLogDir(id, &resp.Dirs[i]))
+		for i := range resp.Results {
+			dirs = append(dirs, newLogDir(id, &resp.Results[i]))
 		}
 	}
 	slices.SortFunc(dirs, func(a, b LogDir) int {
@@ -113,8 +96,8 @@ func DescribeLogDirs(ctx context.Context, adm Client, brokers []int32,
 	return dirs, nil
 }
 
-func newLogDir(broker int32, r *kmsg.DescribeLogDirsResponseDir) LogDir {
-	d := LogDir{Broker: broker, Dir: r.Dir, Partitions: []DirPartition{}, disk: newDiskTags(&r.UnknownTags), cordoned: r.IsCordoned}
+func newLogDir(broker int32, r *protocol.DescribeLogDirsResponseDescribeLogDirsResult) LogDir {
+	d := LogDir{Broker: broker, Dir: r.LogDir, Partitions: []DirPartition{}, disk: newDiskInfo(r), cordoned: r.IsCordoned}
 	if err := kerr.ErrorForCode(r.ErrorCode); err != nil {
 		d.Error = err.Error()
 	}
@@ -124,7 +107,7 @@ func newLogDir(broker int32, r *kmsg.DescribeLogDirsResponseDir) LogDir {
 	for _, t := range r.Topics {
 		for _, p := range t.Partitions {
 			d.Partitions = append(d.Partitions,
-				DirPartition{t.Topic, p.Partition, p.Size, p.OffsetLag, p.IsFuture})
+				DirPartition{t.Name, p.PartitionIndex, p.PartitionSize, p.OffsetLag, p.IsFutureKey})
 		}
 	}
 	slices.SortFunc(d.Partitions, func(a, b DirPartition) int {

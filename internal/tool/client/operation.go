@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,73 +11,67 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/balance"
+	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 // ErrNoBalancer means that the cluster ignored an operation.
 var ErrNoBalancer = errors.New("the cluster has no balancer: it is Apache Kafka, or has nodes of an older Jocko version")
 
-// operationTag is the tagged field that holds a balance.Operation in a request, and its balance.Status in the response.
-const operationTag = 1000
-
 // SendOperation sends an operation to the controller. Without a balancer it returns ErrNoBalancer, except for an assignment,
 // which it then performs with Kafka's requests.
 func SendOperation(ctx context.Context, adm Client, op balance.Operation) (*balance.Status, error) {
-	tags, err := requestOperation(ctx, adm, &op)
+	encoded, err := requestOperation(ctx, adm, &op)
 	if err != nil {
 		return nil, err
 	}
-	var status *balance.Status
-	tags.Each(func(tag uint32, value []byte) {
-		if _, n := binary.Uvarint(value); tag == operationTag && n > 0 {
-			err = json.Unmarshal(value[n:], &status)
+	if len(encoded) == 0 {
+		if op.Kind == balance.Assignment {
+			return assignWithoutBalancer(ctx, adm, &op)
 		}
-	})
-	switch {
-	case err != nil:
-		return nil, fmt.Errorf("malformed status: %w", err)
-	case status != nil:
-		return status, nil
-	case op.Kind == balance.Assignment:
-		return assignWithoutBalancer(ctx, adm, &op)
+		return nil, ErrNoBalancer
 	}
-	return nil, ErrNoBalancer
+	status := new(balance.Status)
+	if err := json.Unmarshal(encoded, status); err != nil {
+		return nil, fmt.Errorf("malformed status: %w", err)
+	}
+	return status, nil
 }
 
-// requestOperation returns the tagged fields of the response. The request lists no topics, so it has no effect on a broker
-// that ignores the operation.
-func requestOperation(ctx context.Context, adm Client, op *balance.Operation) (*kmsg.Tags, error) {
+// requestOperation returns the operation's balance.Status as JSON, or nothing if the cluster ignored the operation.
+// The request lists no topics, so it then has no effect.
+func requestOperation(ctx context.Context, adm Client, op *balance.Operation) (status []byte, err error) {
 	body, err := json.Marshal(op)
 	if err != nil {
 		return nil, err
 	}
-	field, timeoutMs := append(binary.AppendUvarint(nil, uint64(len(body)+1)), body...), int32(30_000)
+	timeoutMs := int32(30_000)
 	if deadline, ok := ctx.Deadline(); ok {
 		timeoutMs = int32(min(time.Until(deadline).Milliseconds(), math.MaxInt32))
 	}
 	if op.IsChange() {
-		req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
-		req.TimeoutMillis = timeoutMs
-		req.UnknownTags.Set(operationTag, field)
-		resp, err := req.RequestWith(ctx, adm.Wire)
-		if err != nil {
+		req := &protocol.AlterPartitionReassignmentsRequest{
+			TimeoutMs: timeoutMs, AllowReplicationFactorChange: true, Operation: body,
+		}
+		var resp protocol.AlterPartitionReassignmentsResponse
+		if err := sendExtended(ctx, adm.Wire, req, &resp); err != nil {
 			return nil, err
 		}
-		return &resp.UnknownTags, CodeError(resp.ErrorCode, resp.ErrorMessage)
+		return resp.Status, CodeError(resp.ErrorCode, resp.ErrorMessage)
 	}
-	req := kmsg.NewPtrListPartitionReassignmentsRequest()
-	req.TimeoutMillis, req.Topics = timeoutMs, []kmsg.ListPartitionReassignmentsRequestTopic{}
-	req.UnknownTags.Set(operationTag, field)
-	resp, err := req.RequestWith(ctx, adm.Wire)
-	if err != nil {
+	req := &protocol.ListPartitionReassignmentsRequest{
+		TimeoutMs: timeoutMs, Operation: body,
+		Topics: []protocol.ListPartitionReassignmentsRequestListPartitionReassignmentsTopics{}, // nil would mean all
+	}
+	var resp protocol.ListPartitionReassignmentsResponse
+	if err := sendExtended(ctx, adm.Wire, req, &resp); err != nil {
 		return nil, err
 	}
 	if resp.ErrorCode == kerr.UnsupportedVersion.Code && resp.ErrorMessage == nil {
-		return &resp.UnknownTags, nil // the controller is older than the broker
+		return nil, nil // the controller is older than the broker
 	}
-	return &resp.UnknownTags, CodeError(resp.ErrorCode, resp.ErrorMessage)
+	return resp.Status, CodeError(resp.ErrorCode, resp.ErrorMessage)
 }
 
 // assignWithoutBalancer performs an assignment with KIP-455 alone. Disk space is not checked, and sizes are unknown.

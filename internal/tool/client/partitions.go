@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 // PartitionState is one partition of `partition list --format json`.
@@ -79,7 +80,7 @@ func listPartitions(ctx context.Context, adm Client, names []string, requireAll 
 	for _, t := range meta.Topics {
 		for _, p := range t.Partitions {
 			s := PartitionState{Topic: *t.Topic, Partition: p.Partition, Leader: p.Leader, Replicas: orEmpty(p.Replicas), ISR: orEmpty(p.ISR)}
-			move := moves[s.Topic][s.Partition]
+			move := moves[protocol.TopicPartition{Topic: s.Topic, Partition: s.Partition}]
 			s.Adding, s.Removing = orEmpty(move.AddingReplicas), orEmpty(move.RemovingReplicas)
 			s.MinISR = config.MinISR(minISRs[s.Topic], len(without(s.Replicas, s.Adding)))
 			all = append(all, s)
@@ -108,22 +109,22 @@ func DescribeMinISRs(ctx context.Context, adm Client, topics []string) (map[stri
 	return values, nil
 }
 
-// listReassignments returns the reassignments in progress by topic and partition. It sends the request to the given broker,
-// because kgo would wait for a controller.
-func listReassignments(ctx context.Context, adm Client, broker int32, requireAll bool) (map[string]map[int32]kmsg.ListPartitionReassignmentsResponseTopicPartition, error) {
-	req := kmsg.NewPtrListPartitionReassignmentsRequest()
-	if requireAll {
-		req.UnknownTags.Set(1001, []byte{1}) // RequireAllTopics
-	}
-	resp, err := req.RequestWith(ctx, adm.Wire.Broker(int(broker)))
-	if err != nil {
+type reassignment = protocol.ListPartitionReassignmentsResponseOngoingPartitionReassignment
+
+// listReassignments returns the reassignments in progress. It sends the request to the given broker, because kgo would
+// wait for a controller.
+func listReassignments(ctx context.Context, adm Client, broker int32, requireAll bool,
+) (map[protocol.TopicPartition]reassignment, error) {
+	req := protocol.NewListPartitionReassignmentsRequest()
+	req.RequireAllTopics = requireAll
+	var resp protocol.ListPartitionReassignmentsResponse
+	if err := sendExtended(ctx, adm.Wire.Broker(int(broker)), req, &resp); err != nil {
 		return nil, err
 	}
-	moves := make(map[string]map[int32]kmsg.ListPartitionReassignmentsResponseTopicPartition)
+	moves := make(map[protocol.TopicPartition]reassignment)
 	for _, t := range resp.Topics {
-		moves[t.Topic] = make(map[int32]kmsg.ListPartitionReassignmentsResponseTopicPartition)
 		for _, p := range t.Partitions {
-			moves[t.Topic][p.Partition] = p
+			moves[protocol.TopicPartition{Topic: t.Name, Partition: p.PartitionIndex}] = p
 		}
 	}
 	return moves, CodeError(resp.ErrorCode, resp.ErrorMessage)

@@ -3,11 +3,8 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
-	"math"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -43,7 +40,7 @@ func DescribeRepairs(ctx context.Context, adm Client, broker int32) (corrupt []C
 		Topics: []protocol.DescribeLogDirsRequestDescribableLogDirTopic{}, IncludeRepairStatus: true,
 	}
 	var resp protocol.DescribeLogDirsResponse
-	if err = sendExtended(ctx, adm, broker, req, &resp); err == nil {
+	if err = sendExtended(ctx, withoutTimeout{adm.Wire.Broker(int(broker))}, req, &resp); err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
 	if err == nil && !resp.HasRepairStatus {
@@ -137,7 +134,7 @@ func sendRepair(ctx context.Context, adm Client, broker int32, r protocol.AlterR
 ) (*protocol.AlterReplicaLogDirsResponseRepairResult, error) {
 	var resp protocol.AlterReplicaLogDirsResponse
 	req := &protocol.AlterReplicaLogDirsRequest{Repairs: []protocol.AlterReplicaLogDirsRequestRepair{r}}
-	err := sendExtended(ctx, adm, broker, req, &resp)
+	err := sendExtended(ctx, withoutTimeout{adm.Wire.Broker(int(broker))}, req, &resp)
 	if err == nil && len(resp.RepairResults) != 1 {
 		err = ErrRepairUnsupported
 	}
@@ -146,44 +143,4 @@ func sendRepair(ctx context.Context, adm Client, broker int32, r protocol.AlterR
 	}
 	result := &resp.RepairResults[0]
 	return result, CodeError(result.ErrorCode, result.ErrorMessage)
-}
-
-// sendExtended sends a Kafka request that has Jocko's tagged fields, which kmsg does not know, to one broker. Only
-// ctx limits the wait for the response.
-func sendExtended(ctx context.Context, adm Client, broker int32, req, resp protocol.Message) error {
-	r := &extendedRequest{Request: kmsg.RequestForKey(int16(req.Key())), req: req, resp: resp}
-	_, err := adm.Wire.Broker(int(broker)).Request(ctx, r)
-	return err
-}
-
-// extendedRequest adapts a protocol.Message to kmsg.Request.
-type extendedRequest struct {
-	kmsg.Request
-	req, resp protocol.Message
-}
-
-func (r *extendedRequest) MaxVersion() int16 { return r.req.Key().MaxVersion() }
-func (r *extendedRequest) Timeout() int32    { return math.MaxInt32 }
-func (r *extendedRequest) SetTimeout(int32)  {}
-
-func (r *extendedRequest) AppendTo(dst []byte) []byte {
-	e := protocol.NewEncoder()
-	r.req.Encode(e, r.GetVersion())
-	return append(dst, e.Bytes()...)
-}
-
-func (r *extendedRequest) ResponseKind() kmsg.Response {
-	return &extendedResponse{r.Request.ResponseKind(), r.resp}
-}
-
-type extendedResponse struct {
-	kmsg.Response
-	message protocol.Message
-}
-
-func (r *extendedResponse) ReadFrom(b []byte) error {
-	if err := r.message.Decode(protocol.NewDecoder(b), r.GetVersion()); err != nil {
-		return fmt.Errorf("%v response: %w", r.message.Key(), err)
-	}
-	return nil
 }
