@@ -82,7 +82,7 @@ func (b *Broker) versions() []protocol.ApiVersionsResponseApiVersion {
 		a := &b.apis[i]
 		keys = append(keys, protocol.ApiVersionsResponseApiVersion{
 			ApiKey:     int16(a.key),
-			MinVersion: a.min, MaxVersion: a.max,
+			MinVersion: a.minAdvertised, MaxVersion: a.max,
 		})
 	}
 	return keys
@@ -95,7 +95,7 @@ func unsupportedAPIVersions(b *Broker) *protocol.ApiVersionsResponse {
 		ErrorCode: int16(protocol.ErrUnsupportedVersion),
 		ApiKeys: []protocol.ApiVersionsResponseApiVersion{{
 			ApiKey:     int16(a.key),
-			MinVersion: a.min, MaxVersion: a.max,
+			MinVersion: a.minAdvertised, MaxVersion: a.max,
 		}},
 	}
 }

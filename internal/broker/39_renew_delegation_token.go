@@ -39,9 +39,12 @@ func (b *Broker) setTokenExpiry(ctx context.Context, rq *Request, operation int8
 			result = b.Controller.AlterDelegationToken(ctx, &request)
 		}
 	}
-	if result.ErrorCode == 0 {
+	switch protocol.Error(result.ErrorCode) {
+	case 0:
 		b.changeLogger(rq).Info("delegation token expiry changed", "token", request.TokenId,
 			"expiry_ms", result.ExpiryTimestampMs)
+	case protocol.ErrRequestTimedOut:
+		b.logTimedOutChange(rq, request.TokenId)
 	}
 	return result.ErrorCode, result.ExpiryTimestampMs
 }

@@ -101,7 +101,7 @@ func (b *Broker) createStreamsTopics(ctx context.Context, rq *Request,
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(m.TimeoutMs)*time.Millisecond)
 	defer cancel()
 	resp := b.createPermittedTopics(ctx, rq, m, true)
-	b.logCreated(rq, resp)
+	b.logTopicsCreated(rq, m, resp)
 	var denied, failed []string
 	for _, t := range resp.Topics {
 		switch code := protocol.Error(t.ErrorCode); {

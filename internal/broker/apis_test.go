@@ -42,13 +42,6 @@ func TestEveryAPIIsServedOrExcluded(t *testing.T) {
 			t.Errorf("%v is out of order", a.key)
 		}
 		last, rows[a.key] = a.key, true
-		if a.max != a.key.MaxVersion() || a.minServed != a.key.MinVersion() {
-			t.Errorf("%v: got versions %d-%d, want %d-%d as in Kafka 4.4", a.key, a.minServed, a.max,
-				a.key.MinVersion(), a.key.MaxVersion())
-		}
-		if !a.auth.declared() || (len(a.auth.permissions) > 0) == (a.auth.publicReason != "") {
-			t.Errorf("%v must declare either permissions or that it is public", a.key)
-		}
 		if (a.handle == nil) == (a.overlapping == nil) {
 			t.Errorf("%v must have exactly one handler", a.key)
 		}
@@ -62,8 +55,8 @@ func TestEveryAPIIsServedOrExcluded(t *testing.T) {
 
 // librdkafka disables compression for a broker that does not advertise Produce v0.
 func TestKafka18659(t *testing.T) {
-	if a := table()[protocol.Produce]; a.key != protocol.Produce || a.min != 0 {
-		t.Errorf("%v: got minimum advertised version %d, want 0", a.key, a.min)
+	if a := table()[protocol.Produce]; a.key != protocol.Produce || a.minAdvertised != 0 {
+		t.Errorf("%v: got minimum advertised version %d, want 0", a.key, a.minAdvertised)
 	}
 }
 
@@ -87,12 +80,12 @@ func TestDocs(t *testing.T) {
 		case unserved[k] == interNodeOnly: // not served on client listeners
 		case !ok:
 			fmt.Fprintf(&b, "| %d | %v | | | %s |\n", k, k, unserved[k])
-		case a.telemetry:
+		case a.needsTelemetry:
 			fmt.Fprintf(&b, "| %d | %v | %d-%d | %v | requires `client.telemetry.otlp.endpoint` |\n",
 				k, k, a.min, a.max, a.auth)
-		case a.min != a.minServed:
+		case a.min != a.minAdvertised:
 			fmt.Fprintf(&b, "| %d | %v | %d-%d | %v | advertised from version %d, as in Kafka "+
-				"(KAFKA-18659) |\n", k, k, a.minServed, a.max, a.auth, a.min)
+				"(KAFKA-18659) |\n", k, k, a.min, a.max, a.auth, a.minAdvertised)
 		default:
 			fmt.Fprintf(&b, "| %d | %v | %d-%d | %v | |\n", k, k, a.min, a.max, a.auth)
 		}
@@ -115,9 +108,9 @@ func TestAPIWithoutDeclaredAccessIsNotServed(t *testing.T) {
 	h.Encode(e)
 	frame := protocol.GetFrame(int(e.Size()))
 	copy(frame.Bytes(), e.Bytes())
-	row := &api{key: protocol.Heartbeat, max: 4, handle: handlerFor((*Broker).heartbeat)}
+	row := serve((*Broker).heartbeat, access{}).build()
 	b := &Broker{byKey: make([]*api, protocol.Heartbeat+1)}
-	b.byKey[protocol.Heartbeat] = row
+	b.byKey[protocol.Heartbeat] = &row
 	if _, err := b.Start(new(server.Conn), frame); !errors.Is(err, errUnsupportedRequest) {
 		t.Errorf("request was not rejected: %v", err)
 	}

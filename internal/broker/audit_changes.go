@@ -12,73 +12,22 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// logAuditedChange logs the changes that are recorded only if the audit log is enabled.
-func (b *Broker) logAuditedChange(rq *Request, request, response protocol.Message) {
-	switch m := request.(type) {
-	case *protocol.CreateAclsRequest:
-		for i, r := range response.(*protocol.CreateAclsResponse).Results {
-			if r.ErrorCode == 0 {
-				b.changeLogger(rq).Info("ACL created", "acl", controller.ACLFromCreation(&m.Creations[i]).String())
-			}
-		}
-	case *protocol.DeleteAclsRequest:
-		b.logACLsDeleted(rq, response.(*protocol.DeleteAclsResponse))
-	case *protocol.DeleteRecordsRequest:
-		b.logRecordsDeleted(rq, response.(*protocol.DeleteRecordsResponse))
-	case *protocol.DeleteGroupsRequest:
-		for _, r := range response.(*protocol.DeleteGroupsResponse).Results {
-			if r.ErrorCode == 0 {
-				b.changeLogger(rq).Info("group deleted", "group", r.GroupId)
-			}
-		}
-	case *protocol.OffsetDeleteRequest:
-		b.logOffsetsDeleted(rq, m.GroupId, response.(*protocol.OffsetDeleteResponse))
-	case *protocol.AlterReplicaLogDirsRequest:
-		b.logReplicaMoves(rq, m, response.(*protocol.AlterReplicaLogDirsResponse))
-	case *protocol.ElectLeadersRequest:
-		b.logElections(rq, m, response.(*protocol.ElectLeadersResponse))
-	case *protocol.WriteTxnMarkersRequest:
-		b.logMarkers(rq, m, response.(*protocol.WriteTxnMarkersResponse))
-	case *protocol.UpdateFeaturesRequest:
-		if !m.ValidateOnly && response.(*protocol.UpdateFeaturesResponse).ErrorCode == 0 {
-			for _, f := range m.FeatureUpdates {
-				b.changeLogger(rq).Info("feature updated", "feature", f.Feature, "feature_level", f.MaxVersionLevel)
-			}
-		}
-	case *protocol.AlterClientQuotasRequest:
-		if !m.ValidateOnly {
-			b.logQuotas(rq, m, response.(*protocol.AlterClientQuotasResponse))
-		}
-	case *protocol.AlterUserScramCredentialsRequest:
-		b.logCredentials(rq, m, response.(*protocol.AlterUserScramCredentialsResponse))
-	case *protocol.CreateDelegationTokenRequest:
-		if r := response.(*protocol.CreateDelegationTokenResponse); r.ErrorCode == 0 {
-			b.changeLogger(rq).Info("delegation token created", "token", r.TokenId,
-				"owner", r.PrincipalType+":"+r.PrincipalName, "expiry_ms", r.ExpiryTimestampMs)
-		}
-	}
-}
+// This file logs the changes that are recorded only if the audit log is enabled.
 
-// changingAPIs are the APIs whose changes the audit log records.
-var changingAPIs = []protocol.Key{
-	protocol.CreateTopics, protocol.DeleteTopics, protocol.CreatePartitions, protocol.DeleteRecords,
-	protocol.AlterConfigs, protocol.IncrementalAlterConfigs, protocol.CreateAcls, protocol.DeleteAcls,
-	protocol.AlterClientQuotas, protocol.AlterUserScramCredentials, protocol.CreateDelegationToken,
-	protocol.RenewDelegationToken, protocol.ExpireDelegationToken, protocol.DeleteGroups, protocol.OffsetDelete,
-	protocol.AlterPartitionReassignments, protocol.AlterReplicaLogDirs, protocol.ElectLeaders, protocol.UpdateFeatures,
-	protocol.UnregisterBroker, protocol.AddRaftVoter, protocol.RemoveRaftVoter, protocol.UnregisterController,
-	protocol.WriteTxnMarkers,
+// logTimedOutChanges logs each resource that has the error REQUEST_TIMED_OUT in a response.
+func (b *Broker) logTimedOutChanges(rq *Request, response protocol.Message) {
+	v := reflect.ValueOf(response).Elem()
+	for _, name := range slices.Compact(errorFieldsOf(v.Type()).appendTimedOut(nil, v, "")) {
+		b.logTimedOutChange(rq, name)
+	}
 }
 
 // logTimedOutChange logs a change whose outcome is unknown. Clients choose their timeouts, and could otherwise make
 // changes that leave no record.
-func (b *Broker) logTimedOutChange(rq *Request, response protocol.Message) {
-	if !slices.Contains(changingAPIs, rq.Header.Key) {
-		return
-	}
-	v := reflect.ValueOf(response).Elem()
-	for _, name := range slices.Compact(errorFieldsOf(v.Type()).appendTimedOut(nil, v, "")) {
-		b.changeLogger(rq).Info("change timed out and may still take effect", "api", rq.Header.Key.String(), "resource", name)
+func (b *Broker) logTimedOutChange(rq *Request, resource string) {
+	if b.AuditChanges != nil {
+		b.changeLogger(rq).Info("change timed out and may still take effect", "api", rq.Header.Key.String(),
+			"resource", resource)
 	}
 }
 
@@ -103,7 +52,15 @@ func (e *errorFields) appendTimedOut(names []string, v reflect.Value, name strin
 	return names
 }
 
-func (b *Broker) logACLsDeleted(rq *Request, resp *protocol.DeleteAclsResponse) {
+func (b *Broker) logACLsCreated(rq *Request, m *protocol.CreateAclsRequest, resp *protocol.CreateAclsResponse) {
+	for i, r := range resp.Results {
+		if r.ErrorCode == 0 {
+			b.changeLogger(rq).Info("ACL created", "acl", controller.ACLFromCreation(&m.Creations[i]).String())
+		}
+	}
+}
+
+func (b *Broker) logACLsDeleted(rq *Request, _ *protocol.DeleteAclsRequest, resp *protocol.DeleteAclsResponse) {
 	logged := make(map[acl.ACL]bool)
 	for _, result := range resp.FilterResults {
 		for _, m := range result.MatchingAcls {
@@ -120,7 +77,9 @@ func (b *Broker) logACLsDeleted(rq *Request, resp *protocol.DeleteAclsResponse) 
 	}
 }
 
-func (b *Broker) logRecordsDeleted(rq *Request, resp *protocol.DeleteRecordsResponse) {
+func (b *Broker) logRecordsDeleted(rq *Request, _ *protocol.DeleteRecordsRequest,
+	resp *protocol.DeleteRecordsResponse,
+) {
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			if p.ErrorCode == 0 {
@@ -131,11 +90,19 @@ func (b *Broker) logRecordsDeleted(rq *Request, resp *protocol.DeleteRecordsResp
 	}
 }
 
-func (b *Broker) logOffsetsDeleted(rq *Request, group string, resp *protocol.OffsetDeleteResponse) {
+func (b *Broker) logGroupsDeleted(rq *Request, _ *protocol.DeleteGroupsRequest, resp *protocol.DeleteGroupsResponse) {
+	for _, r := range resp.Results {
+		if r.ErrorCode == 0 {
+			b.changeLogger(rq).Info("group deleted", "group", r.GroupId)
+		}
+	}
+}
+
+func (b *Broker) logOffsetsDeleted(rq *Request, m *protocol.OffsetDeleteRequest, resp *protocol.OffsetDeleteResponse) {
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			if resp.ErrorCode == 0 && p.ErrorCode == 0 {
-				b.changeLogger(rq).Info("committed offset deleted", "group", group, "topic", t.Name,
+				b.changeLogger(rq).Info("committed offset deleted", "group", m.GroupId, "topic", t.Name,
 					"partition", p.PartitionIndex)
 			}
 		}
@@ -214,7 +181,30 @@ func (b *Broker) logMarkers(rq *Request, m *protocol.WriteTxnMarkersRequest, res
 	}
 }
 
-func (b *Broker) logQuotas(rq *Request, m *protocol.AlterClientQuotasRequest, resp *protocol.AlterClientQuotasResponse) {
+func (b *Broker) logFeatures(rq *Request, m *protocol.UpdateFeaturesRequest, resp *protocol.UpdateFeaturesResponse) {
+	if m.ValidateOnly || resp.ErrorCode != 0 {
+		return
+	}
+	for _, f := range m.FeatureUpdates {
+		b.changeLogger(rq).Info("feature updated", "feature", f.Feature, "feature_level", f.MaxVersionLevel)
+	}
+}
+
+func (b *Broker) logTokenCreated(rq *Request, _ *protocol.CreateDelegationTokenRequest,
+	resp *protocol.CreateDelegationTokenResponse,
+) {
+	if resp.ErrorCode == 0 {
+		b.changeLogger(rq).Info("delegation token created", "token", resp.TokenId,
+			"owner", resp.PrincipalType+":"+resp.PrincipalName, "expiry_ms", resp.ExpiryTimestampMs)
+	}
+}
+
+func (b *Broker) logQuotas(rq *Request, m *protocol.AlterClientQuotasRequest,
+	resp *protocol.AlterClientQuotasResponse,
+) {
+	if m.ValidateOnly {
+		return
+	}
 	for i, e := range m.Entries {
 		if resp.Entries[i].ErrorCode != 0 { // the results are in request order
 			continue

@@ -118,7 +118,7 @@ func New(o Options) *Broker {
 		}
 	}
 	b.apis = slices.DeleteFunc(table(), func(a api) bool {
-		return a.telemetry && o.Telemetry == nil
+		return a.needsTelemetry && o.Telemetry == nil
 	})
 	for i := range b.apis {
 		a := &b.apis[i]

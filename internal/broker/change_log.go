@@ -12,60 +12,16 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// logChange logs each metadata change that a request made, with the client that sent it.
-func (b *Broker) logChange(rq *Request, request, response protocol.Message) {
-	if b.AuditChanges != nil {
-		b.logTimedOutChange(rq, response)
-	}
-	switch m := request.(type) {
-	case *protocol.CreateTopicsRequest:
-		if !m.ValidateOnly {
-			b.logCreated(rq, response.(*protocol.CreateTopicsResponse))
-		}
-	case *protocol.DeleteTopicsRequest:
-		b.logDeleted(rq, response.(*protocol.DeleteTopicsResponse))
-	case *protocol.CreatePartitionsRequest:
-		if !m.ValidateOnly {
-			b.logPartitionsAdded(rq, m, response.(*protocol.CreatePartitionsResponse))
-		}
-	case *protocol.AlterConfigsRequest:
-		if !m.ValidateOnly {
-			b.logReplacedConfigs(rq, m, response.(*protocol.AlterConfigsResponse))
-		}
-	case *protocol.IncrementalAlterConfigsRequest:
-		if !m.ValidateOnly {
-			b.logAlteredConfigs(rq, m, response.(*protocol.IncrementalAlterConfigsResponse))
-		}
-	case *protocol.UnregisterBrokerRequest:
-		if response.(*protocol.UnregisterBrokerResponse).ErrorCode == 0 {
-			b.changeLogger(rq).Warn("broker unregistered; it will lead no partitions until it restarts",
-				"broker", m.BrokerId)
-		}
-	case *protocol.AddRaftVoterRequest:
-		if response.(*protocol.AddRaftVoterResponse).ErrorCode == 0 {
-			b.changeLogger(rq).Warn("metadata quorum voter added", "node", m.VoterId, "directory",
-				m.VoterDirectoryId)
-		}
-	case *protocol.RemoveRaftVoterRequest:
-		if response.(*protocol.RemoveRaftVoterResponse).ErrorCode == 0 {
-			b.changeLogger(rq).Warn("metadata quorum voter removed", "node", m.VoterId, "directory",
-				m.VoterDirectoryId)
-		}
-	case *protocol.UnregisterControllerRequest:
-		if response.(*protocol.UnregisterControllerResponse).ErrorCode == 0 {
-			b.changeLogger(rq).Warn("node removed from cluster", "node", m.ControllerId)
-		}
-	case *protocol.AlterPartitionReassignmentsRequest:
-		resp := response.(*protocol.AlterPartitionReassignmentsResponse)
-		if len(resp.Status) > 0 {
-			b.logOperation(rq, m.Operation)
-		} else if b.AuditChanges != nil {
-			b.logReassignments(rq, m, resp)
-		}
-	default:
-		if b.AuditChanges != nil {
-			b.logAuditedChange(rq, request, response)
-		}
+// recordChanges logs the changes that a request made, as its row in the API table declares.
+func (b *Broker) recordChanges(rq *Request, request, response protocol.Message) {
+	a := &rq.api.auditing
+	switch {
+	case a.logChanges == nil:
+	case b.AuditChanges != nil:
+		b.logTimedOutChanges(rq, response)
+		a.logChanges(b, rq, request, response)
+	case a.withoutAuditLog:
+		a.logChanges(b, rq, request, response)
 	}
 }
 
@@ -76,6 +32,48 @@ func (b *Broker) changeLogger(rq *Request) *slog.Logger {
 		logger = b.AuditChanges.With("principal", rq.connection().principal.String())
 	}
 	return logger.With("client", rq.ClientID(), "address", rq.Conn.RemoteAddr().String())
+}
+
+func (b *Broker) logBrokerUnregistered(rq *Request, m *protocol.UnregisterBrokerRequest,
+	resp *protocol.UnregisterBrokerResponse,
+) {
+	if resp.ErrorCode == 0 {
+		b.changeLogger(rq).Warn("broker unregistered; it will lead no partitions until it restarts", "broker", m.BrokerId)
+	}
+}
+
+func (b *Broker) logVoterAdded(rq *Request, m *protocol.AddRaftVoterRequest, resp *protocol.AddRaftVoterResponse) {
+	if resp.ErrorCode == 0 {
+		b.changeLogger(rq).Warn("metadata quorum voter added", "node", m.VoterId, "directory", m.VoterDirectoryId)
+	}
+}
+
+func (b *Broker) logVoterRemoved(rq *Request, m *protocol.RemoveRaftVoterRequest,
+	resp *protocol.RemoveRaftVoterResponse,
+) {
+	if resp.ErrorCode == 0 {
+		b.changeLogger(rq).Warn("metadata quorum voter removed", "node", m.VoterId, "directory", m.VoterDirectoryId)
+	}
+}
+
+func (b *Broker) logNodeRemoved(rq *Request, m *protocol.UnregisterControllerRequest,
+	resp *protocol.UnregisterControllerResponse,
+) {
+	if resp.ErrorCode == 0 {
+		b.changeLogger(rq).Warn("node removed from cluster", "node", m.ControllerId)
+	}
+}
+
+// logOperationOrReassignments logs an operation, which is one line. Plain reassignments take a line per partition, so
+// only the audit log receives them.
+func (b *Broker) logOperationOrReassignments(rq *Request, m *protocol.AlterPartitionReassignmentsRequest,
+	resp *protocol.AlterPartitionReassignmentsResponse,
+) {
+	if len(resp.Status) > 0 {
+		b.logOperation(rq, m.Operation)
+	} else if b.AuditChanges != nil {
+		b.logReassignments(rq, m, resp)
+	}
 }
 
 // logOperation logs a balance.Operation that the controller accepted.
@@ -96,7 +94,10 @@ func (b *Broker) logOperation(rq *Request, request []byte) {
 	b.changeLogger(rq).Info("cluster operation requested", fields...)
 }
 
-func (b *Broker) logCreated(rq *Request, resp *protocol.CreateTopicsResponse) {
+func (b *Broker) logTopicsCreated(rq *Request, m *protocol.CreateTopicsRequest, resp *protocol.CreateTopicsResponse) {
+	if m.ValidateOnly {
+		return
+	}
 	for i := range resp.Topics {
 		t := &resp.Topics[i]
 		if t.ErrorCode != 0 {
@@ -117,7 +118,7 @@ func (b *Broker) logAutoCreated(rq *Request, t *metadata.Topic) {
 		"partitions", len(t.Partitions))
 }
 
-func (b *Broker) logDeleted(rq *Request, resp *protocol.DeleteTopicsResponse) {
+func (b *Broker) logTopicsDeleted(rq *Request, _ *protocol.DeleteTopicsRequest, resp *protocol.DeleteTopicsResponse) {
 	for i := range resp.Responses {
 		if t := &resp.Responses[i]; t.ErrorCode == 0 && t.Name != nil {
 			b.changeLogger(rq).Info("topic deleted", "topic", *t.Name, "id", t.TopicId)
@@ -128,6 +129,9 @@ func (b *Broker) logDeleted(rq *Request, resp *protocol.DeleteTopicsResponse) {
 func (b *Broker) logPartitionsAdded(rq *Request, m *protocol.CreatePartitionsRequest,
 	resp *protocol.CreatePartitionsResponse,
 ) {
+	if m.ValidateOnly {
+		return
+	}
 	counts := make(map[string]int32)
 	for i := range m.Topics {
 		counts[m.Topics[i].Name] = m.Topics[i].Count
@@ -139,9 +143,10 @@ func (b *Broker) logPartitionsAdded(rq *Request, m *protocol.CreatePartitionsReq
 	}
 }
 
-func (b *Broker) logReplacedConfigs(rq *Request, m *protocol.AlterConfigsRequest,
-	resp *protocol.AlterConfigsResponse,
-) {
+func (b *Broker) logReplacedConfigs(rq *Request, m *protocol.AlterConfigsRequest, resp *protocol.AlterConfigsResponse) {
+	if m.ValidateOnly {
+		return
+	}
 	changes := make(map[metadata.Resource][]string)
 	for i := range m.Resources {
 		r := &m.Resources[i]
@@ -163,6 +168,9 @@ func (b *Broker) logReplacedConfigs(rq *Request, m *protocol.AlterConfigsRequest
 func (b *Broker) logAlteredConfigs(rq *Request, m *protocol.IncrementalAlterConfigsRequest,
 	resp *protocol.IncrementalAlterConfigsResponse,
 ) {
+	if m.ValidateOnly {
+		return
+	}
 	changes := make(map[metadata.Resource][]string)
 	for i := range m.Resources {
 		r := &m.Resources[i]

@@ -15,46 +15,60 @@ import (
 // a few bytes can have a result of megabytes, so unlimited duplicates would exhaust the memory.
 const maxDuplicates = 100
 
-// limitDuplicates removes the duplicate entries of a describe request beyond maxDuplicates. Every
-// resource in the request still gets a result.
-func limitDuplicates(request protocol.Message) {
-	switch m := request.(type) {
-	case *protocol.DescribeGroupsRequest:
-		m.Groups = slices.DeleteFunc(m.Groups, newRepeatFilter[string]())
-	case *protocol.ConsumerGroupDescribeRequest:
-		m.GroupIds = slices.DeleteFunc(m.GroupIds, newRepeatFilter[string]())
-	case *protocol.ShareGroupDescribeRequest:
-		m.GroupIds = slices.DeleteFunc(m.GroupIds, newRepeatFilter[string]())
-	case *protocol.StreamsGroupDescribeRequest:
-		m.GroupIds = slices.DeleteFunc(m.GroupIds, newRepeatFilter[string]())
-	case *protocol.DescribeShareGroupOffsetsRequest:
-		excess := newRepeatFilter[string]()
-		m.Groups = slices.DeleteFunc(m.Groups, func(g protocol.DescribeShareGroupOffsetsRequestGroup) bool {
-			return g.Topics == nil && excess(g.GroupId)
-		})
-	case *protocol.DescribeTransactionsRequest:
-		m.TransactionalIds = slices.DeleteFunc(m.TransactionalIds, newRepeatFilter[string]())
-	case *protocol.OffsetFetchRequest:
-		excess := newRepeatFilter[string]()
-		m.Groups = slices.DeleteFunc(m.Groups, func(g protocol.OffsetFetchRequestGroup) bool {
-			return g.Topics == nil && excess(g.GroupId)
-		})
-	case *protocol.DescribeConfigsRequest:
-		excess := newRepeatFilter[metadata.Resource]()
-		m.Resources = slices.DeleteFunc(m.Resources, func(r protocol.DescribeConfigsRequestDescribeConfigsResource) bool {
-			if r.ResourceType == metadata.BrokerResource && r.ResourceName != "" {
-				r.ResourceName = "0" + strings.TrimLeft(r.ResourceName, "+-0") // "1" and "01" are the same broker
-			}
-			return excess(metadata.Resource{Type: r.ResourceType, Name: r.ResourceName})
-		})
-	case *protocol.DescribeProducersRequest:
-		excess := newRepeatFilter[commitlog.TP]()
-		for i := range m.Topics {
-			t := &m.Topics[i]
-			t.PartitionIndexes = slices.DeleteFunc(t.PartitionIndexes, func(index int32) bool {
-				return excess(commitlog.TP{Topic: t.Name, Partition: index})
-			})
+// The trim functions remove the duplicate entries of a describe request beyond maxDuplicates. Every resource in the
+// request still gets a result.
+
+func trimDescribeGroups(m *protocol.DescribeGroupsRequest) {
+	m.Groups = slices.DeleteFunc(m.Groups, newRepeatFilter[string]())
+}
+
+func trimConsumerGroupDescribe(m *protocol.ConsumerGroupDescribeRequest) {
+	m.GroupIds = slices.DeleteFunc(m.GroupIds, newRepeatFilter[string]())
+}
+
+func trimShareGroupDescribe(m *protocol.ShareGroupDescribeRequest) {
+	m.GroupIds = slices.DeleteFunc(m.GroupIds, newRepeatFilter[string]())
+}
+
+func trimStreamsGroupDescribe(m *protocol.StreamsGroupDescribeRequest) {
+	m.GroupIds = slices.DeleteFunc(m.GroupIds, newRepeatFilter[string]())
+}
+
+func trimDescribeShareGroupOffsets(m *protocol.DescribeShareGroupOffsetsRequest) {
+	excess := newRepeatFilter[string]()
+	m.Groups = slices.DeleteFunc(m.Groups, func(g protocol.DescribeShareGroupOffsetsRequestGroup) bool {
+		return g.Topics == nil && excess(g.GroupId)
+	})
+}
+
+func trimDescribeTransactions(m *protocol.DescribeTransactionsRequest) {
+	m.TransactionalIds = slices.DeleteFunc(m.TransactionalIds, newRepeatFilter[string]())
+}
+
+func trimOffsetFetch(m *protocol.OffsetFetchRequest) {
+	excess := newRepeatFilter[string]()
+	m.Groups = slices.DeleteFunc(m.Groups, func(g protocol.OffsetFetchRequestGroup) bool {
+		return g.Topics == nil && excess(g.GroupId)
+	})
+}
+
+func trimDescribeConfigs(m *protocol.DescribeConfigsRequest) {
+	excess := newRepeatFilter[metadata.Resource]()
+	m.Resources = slices.DeleteFunc(m.Resources, func(r protocol.DescribeConfigsRequestDescribeConfigsResource) bool {
+		if r.ResourceType == metadata.BrokerResource && r.ResourceName != "" {
+			r.ResourceName = "0" + strings.TrimLeft(r.ResourceName, "+-0") // "1" and "01" are the same broker
 		}
+		return excess(metadata.Resource{Type: r.ResourceType, Name: r.ResourceName})
+	})
+}
+
+func trimDescribeProducers(m *protocol.DescribeProducersRequest) {
+	excess := newRepeatFilter[commitlog.TP]()
+	for i := range m.Topics {
+		t := &m.Topics[i]
+		t.PartitionIndexes = slices.DeleteFunc(t.PartitionIndexes, func(index int32) bool {
+			return excess(commitlog.TP{Topic: t.Name, Partition: index})
+		})
 	}
 }
 

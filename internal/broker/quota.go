@@ -29,16 +29,12 @@ func (b *Broker) findQuotas(rq *Request) {
 	if s := rq.connection().sasl; s != nil && !s.established {
 		return
 	}
+	if rq.api.quotaExempt {
+		return
+	}
 	q, user := &rq.quotas, rq.connection().principal.Name
-	switch rq.Header.Key {
-	case protocol.SaslHandshake, protocol.SaslAuthenticate, protocol.WriteTxnMarkers:
-		return // exempt, as in Kafka
-	case protocol.Produce:
-		q.usage, q.kind = b.Quotas.Find(quota.Produce, user, rq.ClientID()), quota.Produce
-	case protocol.Fetch, protocol.ShareFetch:
-		q.usage, q.kind = b.Quotas.Find(quota.Fetch, user, rq.ClientID()), quota.Fetch
-	case protocol.CreateTopics, protocol.CreatePartitions, protocol.DeleteTopics:
-		q.usage, q.kind = b.Quotas.Find(quota.Mutation, user, rq.ClientID()), quota.Mutation
+	if kind := rq.api.usageQuota; kind != nil {
+		q.usage, q.kind = b.Quotas.Find(*kind, user, rq.ClientID()), *kind
 	}
 	q.time = b.Quotas.Find(quota.Request, user, rq.ClientID())
 }
@@ -55,15 +51,7 @@ func (rq *Request) chargeTime(start time.Time) {
 	if rq.quotas.time == nil {
 		return
 	}
-	limit := maxWaitingCharge
-	switch rq.Header.Key {
-	case protocol.Produce, protocol.Fetch, protocol.ListOffsets, protocol.Metadata, protocol.DescribeAcls,
-		protocol.DescribeConfigs, protocol.DescribeLogDirs, protocol.DescribeProducers,
-		protocol.DescribeTopicPartitions, protocol.DescribeDelegationToken, protocol.RenewDelegationToken,
-		protocol.ExpireDelegationToken, protocol.ShareFetch:
-		limit = maxLocalCharge
-	}
-	rq.quotas.time.Charge(int(min(time.Since(start), limit)))
+	rq.quotas.time.Charge(int(min(time.Since(start), rq.api.maxCharge)))
 }
 
 // exceeded reports whether the client is over one of the quotas.

@@ -88,7 +88,7 @@ func (b *Broker) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error)
 	if a == nil {
 		return nil, fmt.Errorf("%w: key %d", errUnsupportedRequest, rq.Header.Key)
 	}
-	if v := rq.Header.Version; v < a.minServed || v > a.max {
+	if v := rq.Header.Version; v < a.min || v > a.max {
 		if rq.Header.Key != protocol.ApiVersions {
 			return nil, fmt.Errorf("%w: %v v%d", errUnsupportedRequest, rq.Header.Key, v)
 		}
@@ -110,7 +110,7 @@ func (b *Broker) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error)
 	if err := c.WaitIdle(c.Context()); err != nil {
 		return nil, err
 	}
-	if (a.key == protocol.Metadata || a.key == protocol.FindCoordinator) && b.Outdated != nil && b.Outdated() {
+	if a.needsCurrentMetadata && b.Outdated != nil && b.Outdated() {
 		return nil, errOutdated
 	}
 	m, err := a.handle(c.Context(), b, rq)

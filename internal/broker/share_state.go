@@ -8,14 +8,13 @@ import (
 	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
-// shareStateHandler adapts the handler of a share coordinator API to api.handle. If denied is set, h fails every
-// partition with it.
-func shareStateHandler[T any, M message[T], R protocol.Message](
-	h func(b *Broker, ctx context.Context, denied error, m M) R,
-) func(context.Context, *Broker, *Request) (protocol.Message, error) {
-	return handlerFor(func(b *Broker, ctx context.Context, rq *Request, m M) R {
+// checkClusterAction adapts the handler of a share coordinator API to client listeners. If denied is set, h fails
+// every partition with it.
+func checkClusterAction[M, R protocol.Message](h func(b *Broker, ctx context.Context, denied error, m M) R,
+) func(*Broker, context.Context, *Request, M) R {
+	return func(b *Broker, ctx context.Context, rq *Request, m M) R {
 		return h(b, ctx, rq.check(toClusterAction, ""), m)
-	})
+	}
 }
 
 // handleShareState registers the handler of a share coordinator API for inter-node requests.

@@ -44,7 +44,7 @@ func send[R protocol.Message](ctx context.Context, c *Client, m protocol.Message
 	timeoutMs int32,
 ) (R, error) {
 	var zero R
-	if err := checkRequestSize(m); err != nil {
+	if err := CheckRequestSize(m); err != nil {
 		return zero, err
 	}
 	ctx, cancel := withTimeoutMs(ctx, timeoutMs)

@@ -37,9 +37,10 @@ func CheckLimit(n, limit int, unit string) error {
 		"Unable to perform excessively large batch operation. The limit is %d %s.", limit, unit))
 }
 
-// checkRequestSize rejects an oversized admin request before it is forwarded or queued. Requests of
+// CheckRequestSize returns POLICY_VIOLATION for an oversized admin request, before it is forwarded or queued. Its
+// cases are the APIs that the broker's table declares as limitedByController, which a test checks. Requests of
 // constant size, and those that brokers send about their own replicas, always pass.
-func checkRequestSize(request protocol.Message) error {
+func CheckRequestSize(request protocol.Message) error {
 	var err error
 	n := 0
 	switch m := request.(type) {

@@ -36,7 +36,7 @@ func (c *Controller) handleListReassignments(ctx context.Context, _ metadata.Bro
 // handleAlterReassignments handles an AlterPartitionReassignments request, which may carry a balance.Operation.
 func (c *Controller) handleAlterReassignments(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
 	m := request.(*protocol.AlterPartitionReassignmentsRequest)
-	if err := checkRequestSize(m); err != nil { // an older broker forwards it unchecked
+	if err := CheckRequestSize(m); err != nil { // an older broker forwards it unchecked
 		return nil, err
 	}
 	if len(m.Operation) == 0 {
