@@ -275,6 +275,7 @@ func (b *Broker) autoCreate(ctx context.Context, rq *Request, name string,
 	switch code := protocol.Error(resp.Topics[0].ErrorCode); code {
 	case 0, protocol.ErrTopicAlreadyExists:
 	case protocol.ErrRequestTimedOut:
+		b.logTimedOutChange(rq, name)
 		return nil, protocol.ErrUnknownTopicOrPartition
 	default:
 		return nil, code

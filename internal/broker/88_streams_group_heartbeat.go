@@ -107,7 +107,9 @@ func (b *Broker) createStreamsTopics(ctx context.Context, rq *Request,
 		switch code := protocol.Error(t.ErrorCode); {
 		case code == protocol.ErrTopicAuthorizationFailed:
 			denied = append(denied, t.Name)
-		case code == 0, code == protocol.ErrTopicAlreadyExists, code == protocol.ErrRequestTimedOut:
+		case code == protocol.ErrRequestTimedOut:
+			b.logTimedOutChange(rq, t.Name)
+		case code == 0, code == protocol.ErrTopicAlreadyExists:
 		case len(failed) == maxCreationFailures:
 		case t.ErrorMessage != nil:
 			failed = append(failed, fmt.Sprintf("%s (%.1000s)", t.Name, *t.ErrorMessage))

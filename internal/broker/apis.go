@@ -242,16 +242,16 @@ func table() []api {
 			auditOrLog((*Broker).logVoterRemoved),
 		serve(checkClusterAction((*Broker).initializeShareGroupState), requires(toClusterAction)).
 			unlimited(smallResults).
-			unaudited("not implemented"),
+			audit((*Broker).logShareStateInitialized),
 		serve(checkClusterAction((*Broker).readShareGroupState), requires(toClusterAction)).
 			unlimited(privileged).
-			unaudited("not implemented"),
+			audit((*Broker).logShareStateFenced),
 		serve(checkClusterAction((*Broker).writeShareGroupState), requires(toClusterAction)).
 			unlimited(smallResults).
-			unaudited("not implemented"),
+			audit((*Broker).logShareStateWritten),
 		serve(checkClusterAction((*Broker).deleteShareGroupState), requires(toClusterAction)).
 			unlimited(smallResults).
-			unaudited("not implemented"),
+			audit((*Broker).logShareStateDeleted),
 		serve(checkClusterAction((*Broker).readShareGroupStateSummary), requires(toClusterAction)).
 			unlimited(smallResults).
 			unaudited(readOnly),
@@ -267,10 +267,10 @@ func table() []api {
 			unaudited(readOnly),
 		serve((*Broker).alterShareGroupOffsets, requires(toReadGroup, toReadTopic)).
 			unlimited(smallResults).
-			unaudited("not implemented"),
+			audit((*Broker).logShareOffsetsAltered),
 		serve((*Broker).deleteShareGroupOffsets, requires(toDeleteGroup, toReadTopic)).
 			unlimited(smallResults).
-			unaudited("not implemented"),
+			audit((*Broker).logShareOffsetsDeleted),
 		serve((*Broker).streamsGroupTopologyDescriptionUpdate, requires(toReadGroup)).
 			unlimited(alwaysRejected).
 			unaudited(alwaysRejected),

@@ -68,27 +68,33 @@ func TestDocs(t *testing.T) {
 		"that Jocko supports. To query a running Jocko or Kafka broker, run:\n\n    jocko api-versions\n\n" +
 		"The Permissions column lists the ACL operations and resource types that each API checks. " +
 		"Without an [authorizer](../operations/authorization.md), every request is allowed.\n\n" +
+		"The Audited column marks the APIs whose changes or logins the [audit log](../operations/authorization.md#audit-log) " +
+		"records. It records the denials of every API.\n\n" +
 		"The table is generated from `internal/broker/apis.go`.\n\n" +
-		"| Key | API | Versions | Permissions | Notes |\n|---|---|---|---|---|\n")
+		"| Key | API | Versions | Permissions | Audited | Notes |\n|---|---|---|---|---|---|\n")
 	served := make(map[protocol.Key]api)
 	for _, a := range table() {
 		served[a.key] = a
 	}
 	for _, k := range protocol.Keys() {
 		a, ok := served[k]
-		switch {
-		case unserved[k] == interNodeOnly: // not served on client listeners
-		case !ok:
-			fmt.Fprintf(&b, "| %d | %v | | | %s |\n", k, k, unserved[k])
-		case a.needsTelemetry:
-			fmt.Fprintf(&b, "| %d | %v | %d-%d | %v | requires `client.telemetry.otlp.endpoint` |\n",
-				k, k, a.min, a.max, a.auth)
-		case a.min != a.minAdvertised:
-			fmt.Fprintf(&b, "| %d | %v | %d-%d | %v | advertised from version %d, as in Kafka "+
-				"(KAFKA-18659) |\n", k, k, a.min, a.max, a.auth, a.minAdvertised)
-		default:
-			fmt.Fprintf(&b, "| %d | %v | %d-%d | %v | |\n", k, k, a.min, a.max, a.auth)
+		if !ok {
+			if unserved[k] != interNodeOnly {
+				fmt.Fprintf(&b, "| %d | %v | | | | %s |\n", k, k, unserved[k])
+			}
+			continue
 		}
+		var audited, note string
+		if a.auditing.unauditedReason == "" {
+			audited = "yes "
+		}
+		switch {
+		case a.needsTelemetry:
+			note = "requires `client.telemetry.otlp.endpoint` "
+		case a.min != a.minAdvertised:
+			note = fmt.Sprintf("advertised from version %d, as in Kafka (KAFKA-18659) ", a.minAdvertised)
+		}
+		fmt.Fprintf(&b, "| %d | %v | %d-%d | %v | %s| %s|\n", k, k, a.min, a.max, a.auth, audited, note)
 	}
 	if *rewriteDocs {
 		if err := os.WriteFile(path, b.Bytes(), 0o644); err != nil {

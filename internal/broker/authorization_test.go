@@ -330,20 +330,8 @@ func TestAuditLog(t *testing.T) {
 	admin.sendJSON(protocol.DeleteGroups, 2, `{"GroupsNames": ["g", "none"]}`)
 	b.Stop()
 
-	text, err := os.ReadFile(path)
-	admin.check(err)
-	got := make(map[string]int)
-	for line := range bytes.Lines(text) {
-		var fields map[string]any
-		admin.check(json.Unmarshal(line, &fields))
-		count, _ := fields["count"].(float64)
-		for _, key := range []string{"time", "level", "address", "client", "id", "count"} {
-			delete(fields, key)
-		}
-		got[fmt.Sprint(fields)] += max(int(count), 1)
-	}
 	const denied, rule = " msg:authorization denied operation:", "DENY User:alice ALL on TOPIC:PREFIXED:secret from *"
-	for want, count := range map[string]int{
+	wantAuditEvents(t, path, map[string]int{
 		"listener:SASL_PLAINTEXT mechanism:PLAIN msg:authentication succeeded principal:User:admin": 1,
 		"listener:SASL_PLAINTEXT mechanism:PLAIN msg:authentication succeeded principal:User:alice": 1,
 
@@ -360,8 +348,75 @@ func TestAuditLog(t *testing.T) {
 		"msg:reassignment requested partition:0 principal:User:admin replicas:[1] topic:t":                  1,
 		"feature:transaction.version feature_level:1 msg:feature updated principal:User:admin":              1,
 		"group:g msg:group deleted principal:User:admin":                                                    1,
+	})
+}
+
+// Each API that changes a share group's offsets or state is recorded, unless it fails.
+func TestShareGroupChangesAreAudited(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "audit.log")
+	b := startSecured(t, jockotest.Config("audit.log.file", path))
+	admin := login(t, b, "admin")
+	id, err := json.Marshal(admin.createTopic("t"))
+	admin.check(err)
+	admin.sendJSON(protocol.FindCoordinator, 6, `{"CoordinatorKeys": ["g"]}`)
+	poll(t, "the coordinators are loaded", func() bool {
+		return !strings.Contains(authz.Summarize(admin.sendJSON(protocol.AlterShareGroupOffsets, 0,
+			`{"GroupId": "g", "Topics": [{"TopicName": "t", "Partitions": [{"StartOffset": 5}]}]}`)), "ErrorCode")
+	})
+	admin.sendJSON(protocol.AlterShareGroupOffsets, 0,
+		`{"GroupId": "g", "Topics": [{"TopicName": "t", "Partitions": [{"PartitionIndex": 9}, {"StartOffset": 7}]}]}`)
+	for _, key := range []protocol.Key{
+		protocol.InitializeShareGroupState, protocol.ReadShareGroupState, protocol.WriteShareGroupState,
+		protocol.ReadShareGroupStateSummary, protocol.DeleteShareGroupState,
 	} {
-		if want = "map[" + want + "]"; got[want] != count {
+		admin.sendJSON(key, 0, `{"GroupId": "g", "Topics": [{"TopicId": %s,
+			"Partitions": [{"StateEpoch": 100, "StartOffset": 8}, {"Partition": -1}]}]}`, id)
+	}
+	admin.sendJSON(protocol.DeleteShareGroupOffsets, 0, `{"GroupId": "none", "Topics": [{"TopicName": "t"}]}`)
+	admin.sendJSON(protocol.DeleteShareGroupOffsets, 0,
+		`{"GroupId": "g", "Topics": [{"TopicName": "t"}, {"TopicName": "none"}]}`)
+	b.Stop()
+
+	const onRequest = " on request partition:0 principal:User:admin topic:t"
+	wantAuditEvents(t, path, map[string]int{
+		"listener:SASL_PLAINTEXT mechanism:PLAIN msg:authentication succeeded principal:User:admin": 1,
+		"msg:topic created partitions:1 principal:User:admin replication_factor:1 topic:t":          1,
+
+		"group:g msg:share group offset altered partition:0 principal:User:admin start_offset:5 topic:t": 1,
+		"group:g msg:share group offset altered partition:0 principal:User:admin start_offset:7 topic:t": 1,
+		"group:g msg:share group offsets deleted principal:User:admin topic:t":                           1,
+
+		"group:g msg:share state initialized" + onRequest:     1,
+		"group:g msg:share state read and fenced" + onRequest: 1,
+		"group:g msg:share state written" + onRequest:         1,
+		"group:g msg:share state deleted" + onRequest:         1,
+	})
+}
+
+// wantAuditEvents checks how often each event is in an audit log, and that it has no others. An event is its fields in
+// key order, without those that vary between runs.
+func wantAuditEvents(t *testing.T, path string, events map[string]int) {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := make(map[string]int)
+	for line := range bytes.Lines(text) {
+		var fields map[string]any
+		if err := json.Unmarshal(line, &fields); err != nil {
+			t.Fatal(err)
+		}
+		count, _ := fields["count"].(float64)
+		for _, key := range []string{"time", "level", "address", "client", "id", "count"} {
+			delete(fields, key)
+		}
+		got[fmt.Sprint(fields)] += max(int(count), 1)
+	}
+	for event, count := range events {
+		want := "map[" + event + "]"
+		if got[want] != count {
 			t.Errorf("%d events, want %d: %s", got[want], count, want)
 		}
 		delete(got, want)
