@@ -118,7 +118,8 @@ func (o *Options) awaitBroker(ctx context.Context, wire *kgo.Client) error {
 			return ctx.Err()
 		case isRejected(err):
 			return err
-		case attemptCtx.Err() == nil:
+		case attemptCtx.Err() == nil && !isTimeout(err):
+			// A dial that starts near the deadline may time out before the context reports that it has expired.
 			last = err // Keep the underlying cause rather than the deadline error.
 		}
 		if attemptCtx.Err() != nil || closedByPeer(err) || isNotKafka(err) {
@@ -176,7 +177,7 @@ func (e *UnreachableError) Error() string {
 		return noResponse + ": is it running, and has it finished starting?"
 	case errors.As(e.Err, &dns):
 		return fmt.Sprintf("%s: cannot resolve host name %s", noResponse, dns.Name)
-	case errors.Is(e.Err, context.DeadlineExceeded), errors.Is(e.Err, os.ErrDeadlineExceeded):
+	case isTimeout(e.Err):
 		return noResponse + ": is it a Kafka port?"
 	case isNotKafka(e.Err):
 		return at + " did not send a Kafka response: " + CheckProtocol
@@ -192,6 +193,11 @@ const CheckProtocol = "check that it is a Kafka listener, and whether it require
 // ProtocolMismatch reports whether the peer accepted the connection but did not respond as a Kafka listener with the
 // client's security protocol.
 func (e *UnreachableError) ProtocolMismatch() bool { return closedByPeer(e.Err) || isNotKafka(e.Err) }
+
+// isTimeout reports whether a deadline of a context or of a connection has expired.
+func isTimeout(err error) bool {
+	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
+}
 
 // isRejected reports whether the TLS handshake or the SASL login failed. Retrying does not help.
 func isRejected(err error) bool {

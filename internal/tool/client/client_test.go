@@ -5,6 +5,9 @@ import (
 	"errors"
 	"io"
 	"net"
+	"os"
+	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -51,6 +54,24 @@ func TestOpenRetries(t *testing.T) {
 		}))
 		if !errors.Is(err, errDial) || attempts < 5 {
 			t.Errorf("after %d attempts: %v", attempts, err)
+		}
+	})
+}
+
+// TestOpenKeepsCauseAtDeadline checks that a last attempt that times out does not hide why the others failed. The
+// dialer behaves like net.Dialer, which may see that the deadline has passed before the context does.
+func TestOpenKeepsCauseAtDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, err := Open(t.Context(), Options{
+			Seeds: []string{"broker:9092"}, Timeout: time.Second, Name: "test", Version: "1",
+		}, kgo.Dialer(func(ctx context.Context, _, _ string) (net.Conn, error) {
+			if deadline, _ := ctx.Deadline(); time.Until(deadline) <= retryBackoff {
+				return nil, &net.OpError{Op: "dial", Err: os.ErrDeadlineExceeded}
+			}
+			return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
+		}))
+		if !errors.Is(err, syscall.ECONNREFUSED) || !strings.Contains(err.Error(), "is it running") {
+			t.Errorf("got %v, want the refused connection", err)
 		}
 	})
 }
