@@ -18,9 +18,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// raftDirectory is the subdirectory of a log directory that holds the Raft log.
-const raftDirectory = "__raft"
-
 // dumpedRecord is one line of text output, or one JSON object.
 type dumpedRecord struct {
 	Index, Term uint64
@@ -61,8 +58,8 @@ func metadataDir(fs vfs.FS, args []string) string {
 	if len(args) > 0 {
 		dir = args[0]
 	}
-	if _, err := fs.Stat(filepath.Join(dir, raftDirectory)); err == nil {
-		return filepath.Join(dir, raftDirectory)
+	if _, err := fs.Stat(filepath.Join(dir, raft.DirName)); err == nil {
+		return filepath.Join(dir, raft.DirName)
 	}
 	return dir
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
+	"github.com/travisjeffery/jocko/internal/raft"
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
@@ -23,7 +24,7 @@ func TestDumpMetadata(t *testing.T) {
 	if stderr, err := wait(); err != nil {
 		t.Fatal(err, stderr)
 	}
-	for _, from := range []string{dir, dir + "/" + raftDirectory} {
+	for _, from := range []string{dir, dir + "/" + raft.DirName} {
 		var out bytes.Buffer
 		_, wait = startCommand(t, nil, &out, "dump-metadata", from)
 		if _, err := wait(); err != nil {

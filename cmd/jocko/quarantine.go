@@ -13,6 +13,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/internal/raft"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
@@ -204,7 +205,7 @@ log. Delete it yourself once the node has rejoined.
 			if err != nil {
 				return err
 			}
-			r := metadataQuarantine{Directory: filepath.Join(layout.Dirs[layout.Metadata], raftDirectory)}
+			r := metadataQuarantine{Directory: filepath.Join(layout.Dirs[layout.Metadata], raft.DirName)}
 			_, err = node.QuarantineMetadata(vfs.OS(), layout.Dirs[0], r.Directory, force, false)
 			text := r.Directory + " would be quarantined"
 			if err == nil && !consent.dryRun {

@@ -11,6 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/raft"
 )
 
 // This file has the Jocko extensions of DescribeLogDirs and AlterReplicaLogDirs that report and repair corruption.
@@ -20,9 +21,6 @@ type (
 	repairResult   = protocol.AlterReplicaLogDirsResponseRepairResult
 	quarantinedDir = protocol.DescribeLogDirsResponseQuarantinedDir
 )
-
-// metadataLogDir is the name of the metadata log's directory; see commitlog.QuarantinePath.
-const metadataLogDir = "__raft"
 
 // corruptLogs lists the corrupt replicas among the logs of one directory.
 func (b *Broker) corruptLogs(dir *commitlog.Dir, logs []*commitlog.Log) (found []protocol.DescribeLogDirsResponseCorruptLog) {
@@ -73,7 +71,7 @@ func (b *Broker) quarantinedDirs(img *metadata.Image, path string, logs []*commi
 func (b *Broker) keepReason(img *metadata.Image, path string, q commitlog.QuarantinedDir) string {
 	tp := q.TP
 	t := img.Topic(tp.Topic)
-	if t == nil && tp.Topic == metadataLogDir {
+	if t == nil && tp.Topic == raft.DirName { // see commitlog.QuarantinePath
 		if len(slices.Collect(img.Nodes())) < 2 {
 			return "no other node can have replaced this metadata log"
 		}

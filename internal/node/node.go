@@ -272,10 +272,7 @@ func (n *Node) metadataDir() string {
 	return filepath.Clean(dir)
 }
 
-// raftDirName is the name of the metadata log's directory.
-const raftDirName = raft.DirName
-
-func (n *Node) raftDir() string { return filepath.Join(n.metadataDir(), raftDirName) }
+func (n *Node) raftDir() string { return filepath.Join(n.metadataDir(), raft.DirName) }
 
 // zeroIfUnlimited converts Kafka's "no limit", the largest INT, to 0.
 func zeroIfUnlimited(limit int) int {

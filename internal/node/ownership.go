@@ -163,7 +163,7 @@ func (n *Node) checkUnowned(dirs []commitlog.Contents) error {
 		if d.Kafka != "" {
 			return kafkaDirError(d)
 		}
-		if other := filepath.Join(d.Path, raftDirName); other != n.raftDir() && n.hasMetadataLog(other) {
+		if other := filepath.Join(d.Path, raft.DirName); other != n.raftDir() && n.hasMetadataLog(other) {
 			return fmt.Errorf("there is no metadata log in %s, but there is one in %s: set metadata.log.dir=%s, or put that directory first "+
 				"in log.dirs. %s", n.raftDir(), other, d.Path, unchangedHint)
 		}

@@ -43,7 +43,7 @@ func TestMetadataRestoredFromAnOlderCopy(t *testing.T) {
 	later := s.awaitPartition(0, "t", 0, "in sync", inSync)
 	for i := range s.nodes {
 		s.kill(i, vfs.Written, 0)
-		replaceTree(t, s.disks[i], copies[i], "/data/"+raftDirName)
+		replaceTree(t, s.disks[i], copies[i], "/data/"+raft.DirName)
 	}
 	for i := range s.nodes {
 		s.start(i)

@@ -19,6 +19,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/raft"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -214,7 +215,7 @@ func TestMetadataLogIsPrivate(t *testing.T) {
 	dir := t.TempDir()
 	walk := func(visit func(path string, mode fs.FileMode) error) {
 		t.Helper()
-		err := filepath.Walk(filepath.Join(dir, raftDirName), func(path string, info fs.FileInfo, err error) error {
+		err := filepath.Walk(filepath.Join(dir, raft.DirName), func(path string, info fs.FileInfo, err error) error {
 			if err != nil {
 				return err
 			}

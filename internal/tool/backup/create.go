@@ -81,7 +81,7 @@ func (m *Manifest) identify() error {
 
 // readBrokerEpochs reads the metadata log. It also rejects a layout that lacks one of the broker's log directories.
 func (m *Manifest) readBrokerEpochs() error {
-	dir := filepath.Join(m.Dirs[m.Metadata], "__raft")
+	dir := filepath.Join(m.Dirs[m.Metadata], raft.DirName)
 	found, err := raft.Inspect(vfs.OS(), dir)
 	if err = errors.Join(err, found.Corruption); err != nil {
 		return err
