@@ -2,11 +2,20 @@
 // requests: the API table of package broker declares the permissions that each one needs.
 package auth
 
+import "strings"
+
 // Principal is the identity of a connection.
 type Principal struct{ Type, Name string }
 
 // Anonymous is the principal of an unauthenticated connection.
 var Anonymous = Principal{Type: "User", Name: "ANONYMOUS"}
+
+// ParsePrincipal parses ACL notation, TYPE:NAME. As in Kafka, the type ends at the first colon, so the name may contain
+// colons. It does not validate: a string without a colon becomes a type with an empty name.
+func ParsePrincipal(s string) Principal {
+	kind, name, _ := strings.Cut(s, ":")
+	return Principal{Type: kind, Name: name}
+}
 
 // String returns the principal in ACL notation.
 func (p Principal) String() string { return p.Type + ":" + p.Name }

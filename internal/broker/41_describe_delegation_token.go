@@ -3,8 +3,8 @@ package broker
 import (
 	"context"
 	"slices"
-	"strings"
 
+	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -48,15 +48,19 @@ func (b *Broker) describeDelegationToken(_ context.Context, rq *Request,
 }
 
 func describeToken(t *protocol.DelegationTokenRecord, secret []byte) describedToken {
+	owner := auth.ParsePrincipal(t.Owner)
+	requester := auth.ParsePrincipal(t.Requester)
 	d := describedToken{
+		PrincipalType: owner.Type, PrincipalName: owner.Name,
+		TokenRequesterPrincipalType: requester.Type, TokenRequesterPrincipalName: requester.Name,
 		TokenId: t.TokenId, Hmac: secret,
 		IssueTimestamp: t.IssueTimestamp, ExpiryTimestamp: t.ExpirationTimestamp, MaxTimestamp: t.MaxTimestamp,
 		Renewers: make([]protocol.DescribeDelegationTokenResponseDescribedDelegationTokenRenewer, len(t.Renewers)),
 	}
-	d.PrincipalType, d.PrincipalName, _ = strings.Cut(t.Owner, ":")
-	d.TokenRequesterPrincipalType, d.TokenRequesterPrincipalName, _ = strings.Cut(t.Requester, ":")
 	for i, r := range t.Renewers {
-		d.Renewers[i].PrincipalType, d.Renewers[i].PrincipalName, _ = strings.Cut(r, ":")
+		renewer := auth.ParsePrincipal(r)
+		d.Renewers[i].PrincipalType = renewer.Type
+		d.Renewers[i].PrincipalName = renewer.Name
 	}
 	return d
 }

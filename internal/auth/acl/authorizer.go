@@ -2,7 +2,6 @@ package acl
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/travisjeffery/jocko/internal/auth"
 )
@@ -19,8 +18,7 @@ type Authorizer struct {
 func NewAuthorizer(superUsers []string, allowIfNoACL bool) *Authorizer {
 	a := &Authorizer{AllowIfNoACL: allowIfNoACL}
 	for _, principal := range superUsers {
-		kind, name, _ := strings.Cut(principal, ":")
-		a.SuperUsers = append(a.SuperUsers, auth.Principal{Type: kind, Name: name})
+		a.SuperUsers = append(a.SuperUsers, auth.ParsePrincipal(principal))
 	}
 	return a
 }

@@ -3,7 +3,6 @@ package acl
 import (
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/travisjeffery/jocko/internal/auth"
 )
@@ -60,8 +59,8 @@ func (x *Index) Contains(a ACL) bool {
 	if a.Pattern == Prefixed {
 		patterns = x.of(a.Type).prefixed
 	}
-	kind, name, _ := strings.Cut(a.Principal, ":")
-	list := patterns.get(a.Name).get(kind).get(name).get(hostKey(a.Host))
+	p := auth.ParsePrincipal(a.Principal)
+	list := patterns.get(a.Name).get(p.Type).get(p.Name).get(hostKey(a.Host))
 	return list != nil && slices.Contains(*list, a)
 }
 
@@ -112,8 +111,8 @@ func (x *Index) update(a ACL, change func(entries) entries) *Index {
 }
 
 func updatePrincipal[V any](t *byPrincipal[V], principal string, change func(*V) *V) *byPrincipal[V] {
-	kind, name, _ := strings.Cut(principal, ":")
-	return t.update(kind, func(names *tree[V]) *tree[V] { return names.update(name, change) })
+	p := auth.ParsePrincipal(principal)
+	return t.update(p.Type, func(names *tree[V]) *tree[V] { return names.update(p.Name, change) })
 }
 
 // hostKey returns the key of an ACL's host. The hosts that match a client are those whose key is a prefix of the key

@@ -212,9 +212,7 @@ func (x *scramExchange) verifyToken(t *protocol.DelegationTokenRecord, proven bo
 	case TokenExpired(t, x.now()):
 		return reject(id, "expired delegation token", "")
 	}
-	var owner auth.Principal
-	owner.Type, owner.Name, _ = strings.Cut(t.Owner, ":")
 	return Step{Challenge: []byte(signature), Identity: &Identity{
-		Principal: owner, TokenID: id, Expires: time.UnixMilli(t.ExpirationTimestamp),
+		Principal: auth.ParsePrincipal(t.Owner), TokenID: id, Expires: time.UnixMilli(t.ExpirationTimestamp),
 	}}
 }

@@ -133,8 +133,8 @@ func DescribeAuthorizer(ctx context.Context, c Client) (a acl.Authorizer, known 
 
 // ParsePrincipal parses TYPE:NAME, or the name of a user. A name that contains a colon needs its type.
 func ParsePrincipal(s string) auth.Principal {
-	if kind, name, ok := strings.Cut(s, ":"); ok {
-		return auth.Principal{Type: kind, Name: name}
+	if strings.Contains(s, ":") {
+		return auth.ParsePrincipal(s)
 	}
 	return auth.Principal{Type: "User", Name: s}
 }
