@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -108,7 +107,7 @@ func formatQuotaEntity(entity kadm.ClientQuotaEntity) string {
 	for _, kind := range quotaEntityTypes {
 		for _, c := range entity {
 			if c.Type == kind {
-				parts = append(parts, kind+"="+oneLine(*cmp.Or(c.Name, new("<default>"))))
+				parts = append(parts, quota.FormatComponent(kind, c.Name, oneLine))
 			}
 		}
 	}

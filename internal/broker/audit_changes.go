@@ -10,6 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/quota"
 )
 
 // This file logs the changes that are recorded only if the audit log is enabled.
@@ -211,7 +212,7 @@ func (b *Broker) logQuotas(rq *Request, m *protocol.AlterClientQuotasRequest,
 		}
 		var entity, changes []string
 		for _, part := range e.Entity {
-			entity = append(entity, formatQuotaEntity(part.EntityType, part.EntityName))
+			entity = append(entity, quota.FormatComponent(part.EntityType, part.EntityName, nil))
 		}
 		for _, op := range e.Ops {
 			if op.Remove {
@@ -222,13 +223,6 @@ func (b *Broker) logQuotas(rq *Request, m *protocol.AlterClientQuotasRequest,
 		}
 		b.changeLogger(rq).Info("quotas altered", "entity", joinSorted(entity), "changes", joinSorted(changes))
 	}
-}
-
-func formatQuotaEntity(kind string, name *string) string {
-	if name == nil {
-		return kind + "=<default>"
-	}
-	return kind + "=" + *name
 }
 
 // scramMechanismNames maps the mechanism codes of the SCRAM APIs to their names (KIP-554).

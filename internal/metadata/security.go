@@ -2,16 +2,17 @@ package metadata
 
 import (
 	"bytes"
-	"fmt"
 	"iter"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/benbjohnson/immutable"
 
 	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/quota"
 )
 
 // security holds the ACLs, SCRAM credentials, delegation tokens and client quotas of an image, each as the record
@@ -90,9 +91,8 @@ func quotaKey(entity []protocol.ClientQuotaRecordEntityData, key string) string 
 func QuotaEntityName(entity []protocol.ClientQuotaRecordEntityData) string {
 	parts := make([]string, len(entity))
 	for i, e := range entity {
-		if parts[i] = e.EntityType + "=<default>"; e.EntityName != nil {
-			parts[i] = fmt.Sprintf("%s=%q", e.EntityType, *e.EntityName)
-		}
+		// Quoting distinguishes the default from a user named "<default>".
+		parts[i] = quota.FormatComponent(e.EntityType, e.EntityName, strconv.Quote)
 	}
 	return strings.Join(parts, ",")
 }

@@ -39,6 +39,18 @@ const (
 // for its type.
 type Entity = []protocol.ClientQuotaRecordEntityData
 
+// FormatComponent returns one component of an entity as type=name, or as type=<default> if name is nil. If escape is
+// not nil, it is applied to the name.
+func FormatComponent(entityType string, name *string, escape func(string) string) string {
+	switch {
+	case name == nil:
+		return entityType + "=<default>"
+	case escape == nil:
+		return entityType + "=" + *name
+	}
+	return entityType + "=" + escape(*name)
+}
+
 func invalid(text string) error { return protocol.Reject(protocol.ErrInvalidRequest, text) }
 
 // Normalize validates an entity and returns it with its components sorted by type and its address in canonical form.
