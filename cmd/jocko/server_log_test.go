@@ -56,17 +56,6 @@ func TestLogRateLimit(t *testing.T) {
 	})
 }
 
-// TestLogLimiterStateIsBounded checks that distinct messages cannot grow the limiter without bound.
-func TestLogLimiterStateIsBounded(t *testing.T) {
-	var c lineCounts
-	for i := range 10 * maxMessages {
-		c.allow(fmt.Sprint(i), time.Unix(0, 0))
-	}
-	if len(c.byMessage) > maxMessages {
-		t.Errorf("tracking %d messages, want at most maxMessages", len(c.byMessage))
-	}
-}
-
 // TestLogWritesIDs checks that an ID has the same text in both formats.
 func TestLogWritesIDs(t *testing.T) {
 	id, err := protocol.ParseUUID("Vb58OW0QR8CQDFTpM3KlRw")

@@ -5,27 +5,23 @@ import (
 	"context"
 	"log/slog"
 	"strings"
-	"sync"
 	"time"
+
+	"github.com/travisjeffery/jocko/internal/throttle"
 )
 
 // logWriter forwards the gossip libraries' log lines, such as "[WARN] memberlist: Refuting a suspect message", to
 // slog. Levels are lowered because gossip is only advisory. Repeats within an hour are dropped, so that invalid
 // traffic cannot flood the log.
 type logWriter struct {
-	to *slog.Logger
-
-	mu         sync.Mutex
-	lastLogged map[string]time.Time
+	to      *slog.Logger
+	repeats *throttle.LogLimiter
 }
 
-const (
-	repeatInterval  = time.Hour
-	maxTrackedLines = 1000 // distinct lines tracked for repeats
-)
+const repeatInterval = time.Hour
 
 func newLogWriter(to *slog.Logger) *logWriter {
-	return &logWriter{to: to, lastLogged: make(map[string]time.Time)}
+	return &logWriter{to: to, repeats: throttle.NewLogLimiter(1, repeatInterval)}
 }
 
 func (w *logWriter) Write(p []byte) (int, error) {
@@ -86,15 +82,6 @@ func (w *logWriter) isRepeat(text string) bool {
 		host, _, _ := strings.Cut(text[i:], ":")
 		text = strings.Map(withoutDigits, text[:i]) + host
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	now := time.Now()
-	if last, ok := w.lastLogged[text]; ok && now.Sub(last) < repeatInterval {
-		return true
-	}
-	if len(w.lastLogged) >= maxTrackedLines {
-		clear(w.lastLogged)
-	}
-	w.lastLogged[text] = now
-	return false
+	_, ok := w.repeats.Allow(text, time.Now())
+	return !ok
 }

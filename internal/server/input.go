@@ -109,7 +109,7 @@ func (in *input) admit(size int32) error {
 	if size>>16 != helloPrefix || c.tls != nil || in.prealloc > 0 {
 		return bounds
 	}
-	if suppressed, ok := l.protocolLog.allow(); ok {
+	if suppressed, ok := l.allowLog(protocolLog); ok {
 		c.srv.opt.Log.Warn("TLS handshake on a plaintext listener; set the client's security.protocol to PLAINTEXT or SASL_PLAINTEXT",
 			"listener", l.Name, "address", c.nc.RemoteAddr(), "suppressed", suppressed)
 	}

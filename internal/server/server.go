@@ -31,6 +31,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/throttle"
 )
 
 // Handler handles requests.
@@ -175,7 +176,7 @@ type listener struct {
 
 	unauthenticated list.List // of *Conn, oldest first; guarded by Server.mu
 
-	protocolLog, handshakeLog, evictionLog logLimiter
+	logLimiter *throttle.LogLimiter
 }
 
 // Listen binds all listeners, so that their ports are known before anything is served. Open starts
@@ -196,7 +197,9 @@ func Listen(opt Options) (*Server, error) {
 	s.base, s.stopAll = context.WithCancel(context.Background())
 	for _, l := range opt.Listeners {
 		orDefault(&l.MaxUnauthenticatedBytes, 512<<10)
-		bound := &listener{Listener: l, stats: opt.Metrics.Listener(l.Name)}
+		bound := &listener{
+			Listener: l, stats: opt.Metrics.Listener(l.Name), logLimiter: throttle.NewLogLimiter(1, logInterval),
+		}
 		if err := bound.bind(&opt); err != nil {
 			s.Close()
 			return nil, fmt.Errorf("listener %s at %s: %w", l.Name, l.Addr, err)

@@ -120,13 +120,13 @@ func (t *tlsSession) handshakeFailed(err error) metrics.CloseReason {
 		return reason // includes port probes, which send nothing
 	}
 	if header, ok := errors.AsType[tls.RecordHeaderError](err); ok && header.Conn != nil {
-		if suppressed, ok := l.protocolLog.allow(); ok {
+		if suppressed, ok := l.allowLog(protocolLog); ok {
 			c.srv.opt.Log.Warn("plaintext request on a TLS listener; set the client's security.protocol to SSL or SASL_SSL",
 				"listener", l.Name, "address", c.nc.RemoteAddr(), "suppressed", suppressed)
 		}
 		return metrics.ClosedWrongProtocol
 	}
-	if suppressed, ok := l.handshakeLog.allow(); ok {
+	if suppressed, ok := l.allowLog(handshakeLog); ok {
 		c.srv.opt.Log.Warn("TLS handshake failed", "listener", l.Name, "address", c.nc.RemoteAddr(),
 			"error", fmt.Sprintf("%.500s", err), "suppressed", suppressed) // the error can quote the client
 	}

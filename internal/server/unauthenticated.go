@@ -1,7 +1,6 @@
 package server
 
 import (
-	"sync"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/metrics"
@@ -50,7 +49,7 @@ func (s *Server) takeOldestLocked(listeners ...*listener) *Conn {
 
 // evict closes an unauthenticated connection in favor of a new one.
 func (c *Conn) evict() {
-	if suppressed, ok := c.listener.evictionLog.allow(); ok {
+	if suppressed, ok := c.listener.allowLog(evictionLog); ok {
 		c.srv.opt.Log.Warn("connection limit reached; closing the oldest unauthenticated connection",
 			"listener", c.listener.Name, "address", c.nc.RemoteAddr(), "suppressed", suppressed)
 	}
@@ -60,22 +59,14 @@ func (c *Conn) evict() {
 // logInterval is the minimum time between two log lines of a kind that any client can cause.
 const logInterval = 10 * time.Second
 
-// logLimiter allows one log line per logInterval.
-type logLimiter struct {
-	mu         sync.Mutex
-	next       time.Time
-	suppressed int
-}
+// The kinds of log line that any client can cause.
+const (
+	protocolLog  = "protocol"
+	handshakeLog = "handshake"
+	evictionLog  = "eviction"
+)
 
-// allow reports whether to log now and, if so, how many lines were suppressed since the last one.
-func (l *logLimiter) allow() (suppressed int, ok bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	now := time.Now()
-	if now.Before(l.next) {
-		l.suppressed++
-		return 0, false
-	}
-	suppressed, l.suppressed, l.next = l.suppressed, 0, now.Add(logInterval)
-	return suppressed, true
+// allowLog reports whether to log a line of the given kind now and, if so, how many were suppressed since the last one.
+func (l *listener) allowLog(kind string) (suppressed int, ok bool) {
+	return l.logLimiter.Allow(kind, time.Now())
 }
