@@ -17,6 +17,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 const (
@@ -62,7 +63,9 @@ func loadKeySet(ctx context.Context, cfg config.Scoped, tlsConfig *tls.Config, o
 			},
 		},
 	}
-	backoff, remaining := max(config.OAuthJWKSRetryBackoffMs.In(cfg), time.Millisecond), config.OAuthJWKSRetryBackoffMaxMs.In(cfg)
+	remaining := config.OAuthJWKSRetryBackoffMaxMs.In(cfg)
+	backoff := timing.Backoff{Min: max(config.OAuthJWKSRetryBackoffMs.In(cfg), time.Millisecond), Max: remaining}
+	var delay time.Duration
 	for {
 		if err = s.refresh(ctx); err == nil {
 			return s, nil
@@ -70,9 +73,10 @@ func loadKeySet(ctx context.Context, cfg config.Scoped, tlsConfig *tls.Config, o
 		if remaining <= 0 || u.Scheme == "file" {
 			return nil, err
 		}
+		delay = backoff.Next(delay)
 		select {
-		case <-time.After(min(backoff, remaining)):
-			remaining, backoff = remaining-backoff, 2*backoff
+		case <-time.After(min(delay, remaining)):
+			remaining -= delay
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
