@@ -12,33 +12,15 @@ func (m *StateMachine) replayConsumer(key, value protocol.Record) {
 	into := func(id string, apply func(*consumerGroup)) { replayInto(m, id, value, newConsumerGroup, apply) }
 	switch k := key.(type) {
 	case *protocol.ConsumerGroupMetadataKey:
-		into(k.GroupId, func(g *consumerGroup) {
-			if v, ok := value.(*protocol.ConsumerGroupMetadataValue); ok {
-				m.replayGroupEpoch(&g.groupEpochs, v.Epoch, v.MetadataHash)
-			} else {
-				m.replayGroupTombstone(g)
-			}
-		})
+		into(k.GroupId, func(g *consumerGroup) { m.replayGroupEpoch(g, value) })
 	case *protocol.ConsumerGroupPartitionMetadataKey:
 		into(k.GroupId, func(g *consumerGroup) { g.oldMetadata = value != nil })
 	case *protocol.ConsumerGroupMemberMetadataKey:
 		into(k.GroupId, func(g *consumerGroup) { g.replayMember(m, k.MemberId, value) })
 	case *protocol.ConsumerGroupTargetAssignmentMetadataKey:
-		into(k.GroupId, func(g *consumerGroup) {
-			if v, ok := value.(*protocol.ConsumerGroupTargetAssignmentMetadataValue); ok {
-				g.assignmentEpoch, g.assignedAt = v.AssignmentEpoch, v.AssignmentTimestamp
-			} else {
-				g.replayAssignmentEpochTombstone()
-			}
-		})
+		into(k.GroupId, func(g *consumerGroup) { g.replayAssignmentEpoch(value) })
 	case *protocol.ConsumerGroupTargetAssignmentMemberKey:
-		into(k.GroupId, func(g *consumerGroup) {
-			if v, ok := value.(*protocol.ConsumerGroupTargetAssignmentMemberValue); ok {
-				g.target[k.MemberId] = decodeAssignment(v.TopicPartitions)
-			} else {
-				delete(g.target, k.MemberId)
-			}
-		})
+		into(k.GroupId, func(g *consumerGroup) { g.replayTarget(k.MemberId, value, decodeConsumerTarget) })
 	case *protocol.ConsumerGroupCurrentMemberAssignmentKey:
 		into(k.GroupId, func(g *consumerGroup) { g.replayCurrent(k.MemberId, value) })
 	case *protocol.ConsumerGroupRegularExpressionKey:
@@ -46,33 +28,31 @@ func (m *StateMachine) replayConsumer(key, value protocol.Record) {
 	}
 }
 
-func (g *consumerGroup) replayMember(m *StateMachine, id string, value protocol.Record) {
-	v, ok := value.(*protocol.ConsumerGroupMemberMetadataValue)
-	if !ok {
-		g.replayMemberTombstone(m, id)
-		return
-	}
-	next := g.copyOf(id)
-	next.instance, next.rack = orEmpty(v.InstanceId), orEmpty(v.RackId)
-	next.clientID, next.clientHost = v.ClientId, v.ClientHost
-	next.rebalanceTimeoutMs, next.assignor = v.RebalanceTimeoutMs, orEmpty(v.ServerAssignor)
-	next.topics, next.regex = sortedNames(v.SubscribedTopicNames), orEmpty(v.SubscribedTopicRegex)
-	next.classic = v.ClassicMemberMetadata
-	g.put(next)
+func decodeConsumerTarget(value protocol.Record) assignment {
+	return decodeAssignment(value.(*protocol.ConsumerGroupTargetAssignmentMemberValue).TopicPartitions)
 }
 
-func (g *consumerGroup) replayCurrent(id string, value protocol.Record) {
-	v, ok := value.(*protocol.ConsumerGroupCurrentMemberAssignmentValue)
-	if !ok {
-		g.replayCurrentTombstone(id, func(m *consumerMember) { m.assigned, m.revoking = nil, nil })
-		return
-	}
-	next := g.copyOf(id)
-	next.epoch, next.previous, next.state = v.MemberEpoch, v.PreviousMemberEpoch, memberState(v.State)
-	next.assigned = ownedOf(v.AssignedPartitions, v.MemberEpoch)
-	next.revoking = ownedOf(v.PartitionsPendingRevocation, v.MemberEpoch)
-	g.put(next)
+func (m *consumerMember) decodeMetadata(value protocol.Record) {
+	v := value.(*protocol.ConsumerGroupMemberMetadataValue)
+	m.instance = orEmpty(v.InstanceId)
+	m.rack = orEmpty(v.RackId)
+	m.clientID = v.ClientId
+	m.clientHost = v.ClientHost
+	m.rebalanceTimeoutMs = v.RebalanceTimeoutMs
+	m.assignor = orEmpty(v.ServerAssignor)
+	m.topics = sortedNames(v.SubscribedTopicNames)
+	m.regex = orEmpty(v.SubscribedTopicRegex)
+	m.classic = v.ClassicMemberMetadata
 }
+
+func (m *consumerMember) decodeCurrent(value protocol.Record) {
+	v := value.(*protocol.ConsumerGroupCurrentMemberAssignmentValue)
+	m.setProgress(v.MemberEpoch, v.PreviousMemberEpoch, memberState(v.State))
+	m.assigned = ownedOf(v.AssignedPartitions, v.MemberEpoch)
+	m.revoking = ownedOf(v.PartitionsPendingRevocation, v.MemberEpoch)
+}
+
+func (m *consumerMember) clearAssignment() { m.assigned, m.revoking = nil, nil }
 
 func (g *consumerGroup) replayRegex(expr string, value protocol.Record) {
 	if r := g.resolved[expr]; r != nil {

@@ -84,6 +84,12 @@ func (g *groupEpochs) onCommit(string) {}
 type memberPointer[V any] interface {
 	*V
 	base() *baseMember
+	// decodeMetadata and decodeCurrent set fields from the member's metadata and current assignment records. The value
+	// is of the member's kind, and is not a tombstone.
+	decodeMetadata(value protocol.Record)
+	decodeCurrent(value protocol.Record)
+	// clearAssignment drops the member's partitions or tasks, including those pending revocation.
+	clearAssignment()
 }
 
 // membership holds the epochs, members and target assignment of an epochGroup. T is one member's target assignment.

@@ -39,39 +39,90 @@ func replayInto[G epochGroup](m *StateMachine, id string, value protocol.Record,
 	}
 }
 
-// replayGroupEpoch applies a group's epoch record.
-func (m *StateMachine) replayGroupEpoch(g *groupEpochs, epoch int32, metadataHash int64) {
+// replayGroupEpoch applies a group's epoch record. Its tombstone, the last record of a deleted group, removes the group.
+func (m *StateMachine) replayGroupEpoch(g epochGroup, value protocol.Record) {
+	switch v := value.(type) {
+	case *protocol.ConsumerGroupMetadataValue:
+		m.setGroupEpoch(g.epochs(), v.Epoch, v.MetadataHash)
+	case *protocol.ShareGroupMetadataValue:
+		m.setGroupEpoch(g.epochs(), v.Epoch, v.MetadataHash)
+	case *protocol.StreamsGroupMetadataValue:
+		m.setGroupEpoch(g.epochs(), v.Epoch, v.MetadataHash)
+	case nil:
+		for mb := range g.baseMembers() {
+			m.endSession(g.id(), mb.id)
+		}
+		delete(m.groups, g.id())
+	}
+}
+
+func (m *StateMachine) setGroupEpoch(g *groupEpochs, epoch int32, metadataHash int64) {
 	if m.loaded && epoch > g.epoch {
 		m.countRebalance(g.typ.kind)
 	}
-	g.epoch, g.metadataHash = epoch, metadataHash
+	g.epoch = epoch
+	g.metadataHash = metadataHash
 }
 
-// replayGroupTombstone removes a group.
-func (m *StateMachine) replayGroupTombstone(g epochGroup) {
-	for mb := range g.baseMembers() {
-		m.endSession(g.id(), mb.id)
+// replayAssignmentEpoch applies the record that completes a target assignment, or its tombstone.
+func (g *groupEpochs) replayAssignmentEpoch(value protocol.Record) {
+	switch v := value.(type) {
+	case *protocol.ConsumerGroupTargetAssignmentMetadataValue:
+		g.setAssignmentEpoch(v.AssignmentEpoch, v.AssignmentTimestamp)
+	case *protocol.ShareGroupTargetAssignmentMetadataValue:
+		g.setAssignmentEpoch(v.AssignmentEpoch, v.AssignmentTimestamp)
+	case *protocol.StreamsGroupTargetAssignmentMetadataValue:
+		g.setAssignmentEpoch(v.AssignmentEpoch, v.AssignmentTimestamp)
+	case nil:
+		g.setAssignmentEpoch(firstEpoch, 0)
 	}
-	delete(m.groups, g.id())
 }
 
-func (g *groupEpochs) replayAssignmentEpochTombstone() {
-	g.assignmentEpoch, g.assignedAt = firstEpoch, 0
+func (g *groupEpochs) setAssignmentEpoch(epoch int32, atMs int64) {
+	g.assignmentEpoch = epoch
+	g.assignedAt = atMs
 }
 
-func (g *membership[V, M, T]) replayMemberTombstone(m *StateMachine, id string) {
-	g.remove(id)
-	m.endSession(g.groupID, id)
-}
-
-// replayCurrentTombstone resets a member's epochs and calls clear to drop its current assignment.
-func (g *membership[V, M, T]) replayCurrentTombstone(id string, clear func(M)) {
-	if g.members[id] == nil {
+// replayMember applies a member's metadata record. Its tombstone removes the member.
+func (g *membership[V, M, T]) replayMember(m *StateMachine, id string, value protocol.Record) {
+	if value == nil {
+		g.remove(id)
+		m.endSession(g.groupID, id)
 		return
 	}
 	next := g.copyOf(id)
-	b := next.base()
-	b.epoch, b.previous, b.state = leaveEpoch, leaveEpoch, stable
-	clear(next)
+	next.decodeMetadata(value)
 	g.put(next)
+}
+
+// replayTarget applies a member's target assignment record, or its tombstone.
+func (g *membership[V, M, T]) replayTarget(id string, value protocol.Record, decode func(protocol.Record) T) {
+	if value == nil {
+		delete(g.target, id)
+		return
+	}
+	g.target[id] = decode(value)
+}
+
+// replayCurrent applies a member's current assignment record. Its tombstone resets the member's epochs and assignment,
+// but does not create a member whose other records compaction has removed.
+func (g *membership[V, M, T]) replayCurrent(id string, value protocol.Record) {
+	if value == nil && g.members[id] == nil {
+		return
+	}
+	next := g.copyOf(id)
+	if value == nil {
+		next.base().setProgress(leaveEpoch, leaveEpoch, stable)
+		next.clearAssignment()
+	} else {
+		next.decodeCurrent(value)
+	}
+	g.put(next)
+}
+
+// setProgress sets the fields that the current assignment records of all three kinds have in common.
+func (m *baseMember) setProgress(epoch, previous int32, state memberState) {
+	m.epoch = epoch
+	m.previous = previous
+	m.state = state
 }

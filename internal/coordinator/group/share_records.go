@@ -73,31 +73,13 @@ func (m *StateMachine) replayShare(key, value protocol.Record) {
 	into := func(id string, apply func(*shareGroup)) { replayInto(m, id, value, newShareGroup, apply) }
 	switch k := key.(type) {
 	case *protocol.ShareGroupMetadataKey:
-		into(k.GroupId, func(g *shareGroup) {
-			if v, ok := value.(*protocol.ShareGroupMetadataValue); ok {
-				m.replayGroupEpoch(&g.groupEpochs, v.Epoch, v.MetadataHash)
-			} else {
-				m.replayGroupTombstone(g)
-			}
-		})
+		into(k.GroupId, func(g *shareGroup) { m.replayGroupEpoch(g, value) })
 	case *protocol.ShareGroupMemberMetadataKey:
 		into(k.GroupId, func(g *shareGroup) { g.replayMember(m, k.MemberId, value) })
 	case *protocol.ShareGroupTargetAssignmentMetadataKey:
-		into(k.GroupId, func(g *shareGroup) {
-			if v, ok := value.(*protocol.ShareGroupTargetAssignmentMetadataValue); ok {
-				g.assignmentEpoch, g.assignedAt = v.AssignmentEpoch, v.AssignmentTimestamp
-			} else {
-				g.replayAssignmentEpochTombstone()
-			}
-		})
+		into(k.GroupId, func(g *shareGroup) { g.replayAssignmentEpoch(value) })
 	case *protocol.ShareGroupTargetAssignmentMemberKey:
-		into(k.GroupId, func(g *shareGroup) {
-			if v, ok := value.(*protocol.ShareGroupTargetAssignmentMemberValue); ok {
-				g.target[k.MemberId] = decodeAssignment(v.TopicPartitions)
-			} else {
-				delete(g.target, k.MemberId)
-			}
-		})
+		into(k.GroupId, func(g *shareGroup) { g.replayTarget(k.MemberId, value, decodeShareTarget) })
 	case *protocol.ShareGroupCurrentMemberAssignmentKey:
 		into(k.GroupId, func(g *shareGroup) { g.replayCurrent(k.MemberId, value) })
 	case *protocol.ShareGroupStatePartitionMetadataKey:
@@ -109,26 +91,22 @@ func (m *StateMachine) replayShare(key, value protocol.Record) {
 	}
 }
 
-func (g *shareGroup) replayMember(m *StateMachine, id string, value protocol.Record) {
-	v, ok := value.(*protocol.ShareGroupMemberMetadataValue)
-	if !ok {
-		g.replayMemberTombstone(m, id)
-		return
-	}
-	next := g.copyOf(id)
-	next.rack, next.clientID, next.clientHost = orEmpty(v.RackId), v.ClientId, v.ClientHost
-	next.topics = sortedNames(v.SubscribedTopicNames)
-	g.put(next)
+func decodeShareTarget(value protocol.Record) assignment {
+	return decodeAssignment(value.(*protocol.ShareGroupTargetAssignmentMemberValue).TopicPartitions)
 }
 
-func (g *shareGroup) replayCurrent(id string, value protocol.Record) {
-	v, ok := value.(*protocol.ShareGroupCurrentMemberAssignmentValue)
-	if !ok {
-		g.replayCurrentTombstone(id, func(m *shareMember) { m.assigned = nil })
-		return
-	}
-	next := g.copyOf(id)
-	next.epoch, next.previous, next.state = v.MemberEpoch, v.PreviousMemberEpoch, memberState(v.State)
-	next.assigned = decodeAssignment(v.AssignedPartitions)
-	g.put(next)
+func (m *shareMember) decodeMetadata(value protocol.Record) {
+	v := value.(*protocol.ShareGroupMemberMetadataValue)
+	m.rack = orEmpty(v.RackId)
+	m.clientID = v.ClientId
+	m.clientHost = v.ClientHost
+	m.topics = sortedNames(v.SubscribedTopicNames)
 }
+
+func (m *shareMember) decodeCurrent(value protocol.Record) {
+	v := value.(*protocol.ShareGroupCurrentMemberAssignmentValue)
+	m.setProgress(v.MemberEpoch, v.PreviousMemberEpoch, memberState(v.State))
+	m.assigned = decodeAssignment(v.AssignedPartitions)
+}
+
+func (m *shareMember) clearAssignment() { m.assigned = nil }

@@ -121,12 +121,11 @@ func (m *StateMachine) replayStreams(key, value protocol.Record) {
 	case *protocol.StreamsGroupMetadataKey:
 		into(k.GroupId, func(g *streamsGroup) {
 			if v, ok := value.(*protocol.StreamsGroupMetadataValue); ok {
-				m.replayGroupEpoch(&g.groupEpochs, v.Epoch, v.MetadataHash)
 				g.metadata = *v
 			} else {
 				m.sh.Cancel(initialDelayTimer(k.GroupId))
-				m.replayGroupTombstone(g)
 			}
+			m.replayGroupEpoch(g, value)
 		})
 	case *protocol.StreamsGroupTopologyKey:
 		into(k.GroupId, func(g *streamsGroup) {
@@ -136,56 +135,54 @@ func (m *StateMachine) replayStreams(key, value protocol.Record) {
 			}
 		})
 	case *protocol.StreamsGroupMemberMetadataKey:
-		into(k.GroupId, func(g *streamsGroup) { g.replayMember(m, k.MemberId, value) })
+		into(k.GroupId, func(g *streamsGroup) {
+			g.replayMember(m, k.MemberId, value)
+			if value == nil {
+				g.dropSoftState(k.MemberId)
+			}
+		})
 	case *protocol.StreamsGroupTargetAssignmentMetadataKey:
-		into(k.GroupId, func(g *streamsGroup) {
-			if v, ok := value.(*protocol.StreamsGroupTargetAssignmentMetadataValue); ok {
-				g.assignmentEpoch, g.assignedAt = v.AssignmentEpoch, v.AssignmentTimestamp
-			} else {
-				g.replayAssignmentEpochTombstone()
-			}
-		})
+		into(k.GroupId, func(g *streamsGroup) { g.replayAssignmentEpoch(value) })
 	case *protocol.StreamsGroupTargetAssignmentMemberKey:
-		into(k.GroupId, func(g *streamsGroup) {
-			if v, ok := value.(*protocol.StreamsGroupTargetAssignmentMemberValue); ok {
-				g.target[k.MemberId] = decodeTasks(v.ActiveTasks, v.StandbyTasks, v.WarmupTasks)
-			} else {
-				delete(g.target, k.MemberId)
-			}
-		})
+		into(k.GroupId, func(g *streamsGroup) { g.replayTarget(k.MemberId, value, decodeStreamsTarget) })
 	case *protocol.StreamsGroupCurrentMemberAssignmentKey:
 		into(k.GroupId, func(g *streamsGroup) { g.replayCurrent(k.MemberId, value) })
 	}
 }
 
-func (g *streamsGroup) replayMember(m *StateMachine, id string, value protocol.Record) {
-	v, ok := value.(*protocol.StreamsGroupMemberMetadataValue)
-	if !ok {
-		g.replayMemberTombstone(m, id)
-		delete(g.taskOffsets, id)
-		if g.empty() {
-			g.shutdownBy = ""
-		}
-		return
+// dropSoftState discards the state outside the log that ends when a member is removed. A shutdown request stays in
+// effect until the last member has left.
+func (g *streamsGroup) dropSoftState(member string) {
+	delete(g.taskOffsets, member)
+	if g.empty() {
+		g.shutdownBy = ""
 	}
-	next := g.copyOf(id)
-	next.instance, next.rack = orEmpty(v.InstanceId), orEmpty(v.RackId)
-	next.clientID, next.clientHost, next.rebalanceTimeoutMs = v.ClientId, v.ClientHost, v.RebalanceTimeoutMs
-	next.topologyEpoch, next.process, next.endpoint = v.TopologyEpoch, v.ProcessId, v.UserEndpoint
-	next.tags = sortedTags(v.ClientTags)
-	g.put(next)
 }
 
-func (g *streamsGroup) replayCurrent(id string, value protocol.Record) {
-	v, ok := value.(*protocol.StreamsGroupCurrentMemberAssignmentValue)
-	if !ok {
-		g.replayCurrentTombstone(id, func(m *streamsMember) { m.assigned, m.revoking = nil, nil })
-		return
-	}
-	next := g.copyOf(id)
-	next.epoch, next.previous, next.state = v.MemberEpoch, v.PreviousMemberEpoch, memberState(v.State-streamsStateOffset)
-	next.assigned = decodeAssignedTasks(v.MemberEpoch, v.ActiveTasks, v.StandbyTasks, v.WarmupTasks)
-	next.revoking = decodeAssignedTasks(v.MemberEpoch, v.ActiveTasksPendingRevocation, v.StandbyTasksPendingRevocation,
-		v.WarmupTasksPendingRevocation)
-	g.put(next)
+func decodeStreamsTarget(value protocol.Record) tasks {
+	v := value.(*protocol.StreamsGroupTargetAssignmentMemberValue)
+	return decodeTasks(v.ActiveTasks, v.StandbyTasks, v.WarmupTasks)
 }
+
+func (m *streamsMember) decodeMetadata(value protocol.Record) {
+	v := value.(*protocol.StreamsGroupMemberMetadataValue)
+	m.instance = orEmpty(v.InstanceId)
+	m.rack = orEmpty(v.RackId)
+	m.clientID = v.ClientId
+	m.clientHost = v.ClientHost
+	m.rebalanceTimeoutMs = v.RebalanceTimeoutMs
+	m.topologyEpoch = v.TopologyEpoch
+	m.process = v.ProcessId
+	m.endpoint = v.UserEndpoint
+	m.tags = sortedTags(v.ClientTags)
+}
+
+func (m *streamsMember) decodeCurrent(value protocol.Record) {
+	v := value.(*protocol.StreamsGroupCurrentMemberAssignmentValue)
+	m.setProgress(v.MemberEpoch, v.PreviousMemberEpoch, memberState(v.State-streamsStateOffset))
+	m.assigned = decodeAssignedTasks(v.MemberEpoch, v.ActiveTasks, v.StandbyTasks, v.WarmupTasks)
+	m.revoking = decodeAssignedTasks(v.MemberEpoch, v.ActiveTasksPendingRevocation, v.StandbyTasksPendingRevocation,
+		v.WarmupTasksPendingRevocation)
+}
+
+func (m *streamsMember) clearAssignment() { m.assigned, m.revoking = nil, nil }
