@@ -54,7 +54,8 @@ func TestStartupValidationMatchesKafka(t *testing.T) {
 			continue
 		}
 		key, _, _ := strings.Cut(in, "=")
-		if differs[key] = true; startupExceptions[key] == "" {
+		differs[key] = true
+		if startupExceptions[key] == "" {
 			t.Errorf("%s: Kafka's result is %s, ours is %v", strings.ReplaceAll(in, "\t", " "), verdict,
 				err)
 		}

@@ -62,7 +62,8 @@ func TestKafka20634(t *testing.T) {
 		if err := <-lost; !errors.Is(err, protocol.ErrNotCoordinator) {
 			t.Errorf("truncated record got response %v when the shard stopped", err)
 		}
-		if synctest.Wait(); effects > 0 {
+		synctest.Wait()
+		if effects > 0 {
 			t.Error("effect of a truncated operation ran")
 		}
 	})

@@ -191,15 +191,16 @@ func (l *link) quorumConfirmedAt(term uint64, servers []hraft.Server, self hraft
 	defer l.mu.Unlock()
 	var times []time.Time
 	for _, s := range servers {
+		if s.Suffrage != hraft.Voter {
+			continue
+		}
 		var at time.Time
-		if p := l.peers[s.ID]; s.ID == self {
+		if s.ID == self {
 			at = now
-		} else if p != nil && p.term == term {
+		} else if p := l.peers[s.ID]; p != nil && p.term == term {
 			at = p.confirmed
 		}
-		if s.Suffrage == hraft.Voter {
-			times = append(times, at)
-		}
+		times = append(times, at)
 	}
 	if len(times) == 0 {
 		return time.Time{}

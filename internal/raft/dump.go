@@ -143,8 +143,9 @@ func eachEntry(fsys vfs.FS, dir string, info *types.SegmentInfo,
 				return fmt.Errorf("%s, append at %d: %w", name, at, err)
 			}
 		}
-		if at = next.end; next.index != 0 {
+		if next.index != 0 {
 			return nil
 		}
+		at = next.end
 	}
 }

@@ -44,7 +44,8 @@ func decodeTerm(l *hraft.Log) (term uint64, d *protocol.Decoder, err error) {
 		return 0, nil, unsupportedFormat(entryName(l), fmt.Errorf("format is %d, expected %d", format,
 			entryFormat))
 	}
-	if term = uint64(d.Int64()); d.Err() != nil {
+	term = uint64(d.Int64())
+	if d.Err() != nil {
 		return 0, nil, unsupportedFormat(entryName(l), d.Err())
 	}
 	return term, d, nil

@@ -51,7 +51,8 @@ func TestPartitionedLeaderIsReplacedByUpToDateVoter(t *testing.T) {
 			q.propose(first, fmt.Sprint("one has ", n), first, upToDate)
 			q.net.isolate(first.addr)
 			began := time.Now()
-			if q.leader(first); time.Since(began) > 1500*time.Millisecond {
+			q.leader(first)
+			if time.Since(began) > 1500*time.Millisecond {
 				t.Errorf("leader loss %d: failover took %v, want at most 1.5s", n, time.Since(began))
 			}
 			q.net.setDrop(nil)
@@ -139,7 +140,8 @@ func TestVerifyIgnoresStaleResponses(t *testing.T) {
 		// A recent confirmation is reused without a new request.
 		began := time.Now()
 		_, err := leader.node.Verify(t.Context(), began.Add(-time.Second))
-		if ok(t, err); time.Since(began) != 0 {
+		ok(t, err)
+		if time.Since(began) != 0 {
 			t.Errorf("confirmation was repeated and took %v", time.Since(began))
 		}
 		q.net.isolate(leader.addr)
@@ -285,7 +287,8 @@ func TestRestartedLeaderCampaignsImmediately(t *testing.T) {
 			first.stop()
 			began := time.Now()
 			first.start()
-			if q.leader(); time.Since(began) > 50*time.Millisecond {
+			q.leader()
+			if time.Since(began) > 50*time.Millisecond {
 				t.Errorf("restart %d: no leader for %v", n, time.Since(began))
 			}
 		}
@@ -303,7 +306,8 @@ func TestLeaderWithoutResponsesTransfersLeadership(t *testing.T) {
 			time.Sleep(3*time.Second + time.Duration(n)*37*time.Millisecond)
 			q.net.setDrop(func(_, to hraft.ServerAddress) bool { return to == first.addr })
 			began := time.Now()
-			if q.leader(first); time.Since(began) > first.node.opt.Timing.Lease+50*time.Millisecond {
+			q.leader(first)
+			if time.Since(began) > first.node.opt.Timing.Lease+50*time.Millisecond {
 				t.Errorf("leader loss %d: failover took %v, want at most the lease plus 50ms", n, time.Since(began))
 			}
 			q.net.setDrop(nil)

@@ -98,8 +98,10 @@ func stripTrailer(l *hraft.Log) (trailer, error) {
 		binary.BigEndian.Uint64(l.Extensions[n:]),
 		binary.BigEndian.Uint64(l.Extensions[n+8:]),
 	}
-	if l.Extensions = l.Extensions[:n:n]; n == 0 {
+	if n == 0 {
 		l.Extensions = nil
+	} else {
+		l.Extensions = l.Extensions[:n:n]
 	}
 	return t, nil
 }

@@ -170,7 +170,8 @@ func (l *link) refreshCommitIndex(args *hraft.AppendEntriesRequest) {
 	if r == nil {
 		return
 	}
-	if committed := r.CommitIndex(); r.CurrentTerm() == args.Term {
+	committed := r.CommitIndex()
+	if r.CurrentTerm() == args.Term {
 		args.LeaderCommitIndex = committed
 	}
 }
@@ -235,7 +236,8 @@ func (l *link) recordResponse(id hraft.ServerID, to hraft.ServerAddress, args *h
 	if !resp.Success {
 		return
 	}
-	if p.term = args.Term; sent.After(p.confirmed) {
+	p.term = args.Term
+	if sent.After(p.confirmed) {
 		p.confirmed = sent
 	}
 	match := args.PrevLogEntry + uint64(len(args.Entries))
@@ -246,12 +248,14 @@ func (l *link) recordResponse(id hraft.ServerID, to hraft.ServerAddress, args *h
 		l.sendCommitLocked(id, p)
 		return
 	}
-	p.to, p.last = to, *args
+	p.to = to
+	p.last = *args
 	p.last.Entries = nil
 	if n := len(args.Entries); n > 0 {
 		p.last.PrevLogEntry, p.last.PrevLogTerm = match, args.Entries[n-1].Term
 	}
-	if p.match = match; err == nil && match >= last {
+	p.match = match
+	if err == nil && match >= last {
 		p.caughtUp = now
 	}
 	l.sendCommitLocked(id, p)

@@ -537,7 +537,8 @@ func TestUncommittedSuffixIsTruncated(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 			_, err := first.node.Propose(ctx,
 				[]metadata.Record{setting("k", fmt.Sprint("lost", i, strings.Repeat("x", 400)))})
-			if cancel(); !errors.Is(err, ErrOutcomeUnknown) && !errors.Is(err, ErrNotLeader) {
+			cancel()
+			if !errors.Is(err, ErrOutcomeUnknown) && !errors.Is(err, ErrNotLeader) {
 				t.Fatalf("proposal on a partitioned leader: %v", err)
 			}
 		}
@@ -549,7 +550,8 @@ func TestUncommittedSuffixIsTruncated(t *testing.T) {
 		q.net.setDrop(nil)
 		q.propose(second, "end", q.members...)
 		first.stop()
-		disk, states := first.disk, 0
+		disk := first.disk
+		states := 0
 		end := disk.Ops()
 		for op := begin; op <= end; op++ {
 			for _, p := range vfs.Policies() {

@@ -109,13 +109,15 @@ func (d *Dialer) dialAny(ctx context.Context, network string, ips []string, port
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var attempts sync.WaitGroup
-	winner, errs := make(chan net.Conn, 1), make([]error, len(ips))
+	winner := make(chan net.Conn, 1)
+	errs := make([]error, len(ips))
 	for i := 0; i < len(ips) && len(winner) == 0; i++ {
 		done := make(chan struct{})
 		attempts.Go(func() {
 			defer close(done)
 			conn, err := d.DialIP(ctx, network, net.JoinHostPort(ips[i], port))
-			if errs[i] = err; err != nil {
+			if err != nil {
+				errs[i] = err
 				return
 			}
 			select {

@@ -243,7 +243,8 @@ func TestUnencryptedFetchIsAuthenticated(t *testing.T) {
 			t.Error("fetch as another node succeeded")
 		}
 		_, err := one.CallOnFetchConnection(t.Context(), 2, heartbeat(1))
-		if synctest.Wait(); err == nil || two.log.count("request on an unencrypted connection") != 1 {
+		synctest.Wait()
+		if err == nil || two.log.count("request on an unencrypted connection") != 1 {
 			t.Errorf("another request on the unencrypted connection: %v", err)
 		}
 	})

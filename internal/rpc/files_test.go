@@ -196,8 +196,10 @@ func TestInvalidCredentialFiles(t *testing.T) {
 	d := newTestCA(t, "company").disk(x509.ExtKeyUsageServerAuth, time.Hour)
 	for path, whole := range d.files {
 		for _, b := range [][]byte{nil, whole[:len(whole)/2], {}} {
-			if d.files[path] = b; b == nil {
+			if b == nil {
 				delete(d.files, path)
+			} else {
+				d.files[path] = b
 			}
 			if _, err := rpc.FromFiles(paths, d.read, time.Now, slog.Default()); err == nil {
 				t.Errorf("%s with %d bytes was accepted, want an error", path, len(b))

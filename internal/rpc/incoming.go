@@ -108,7 +108,8 @@ func (in *incoming) read(requests *sync.WaitGroup) error {
 		}
 		if r.Key == protocol.Fetch && in.transport.handleFetch != nil {
 			err = in.serveFetch(r)
-			if in.release(r); err != nil {
+			in.release(r)
+			if err != nil {
 				return err
 			}
 			continue

@@ -211,7 +211,8 @@ func (o *outgoing) sendOrQueue(c *call) {
 		case o.writeLock <- struct{}{}:
 			c.state.Store(sent)
 			err := o.conn.send(o.transport.base, c.out)
-			if <-o.writeLock; err != nil {
+			<-o.writeLock
+			if err != nil {
 				o.closeWithError(err)
 			}
 			return

@@ -59,7 +59,8 @@ func (c *progressConn) Write(b []byte) (written int, err error) {
 	for written < len(b) {
 		start := time.Now()
 		n, err := c.Conn.Write(b[written:min(len(b), written+maxRecord)])
-		if written += n; err != nil {
+		written += n
+		if err != nil {
 			return written, err
 		}
 		if n == maxRecord {

@@ -285,7 +285,8 @@ type failingConn struct {
 
 func (f *failingConn) Write(b []byte) (int, error) {
 	n, err := f.Conn.Write(b[:min(len(b), f.left)])
-	if f.left -= n; err == nil && n < len(b) {
+	f.left -= n
+	if err == nil && n < len(b) {
 		err = errors.New("network failure")
 	}
 	return n, err

@@ -153,7 +153,8 @@ func (w monitoredWriter) Write(p []byte) (written int, err error) {
 	for written < len(p) {
 		w.c.writes.wait(w.c.srv.clock.now())
 		n, err := w.c.nc.Write(p[written:min(len(p), written+maxWrite)])
-		if written += n; err != nil {
+		written += n
+		if err != nil {
 			return written, err
 		}
 		w.c.writes.progress(w.c.srv.clock.now(), n)

@@ -365,13 +365,15 @@ func FuzzUnauthenticatedFraming(f *testing.F) {
 	secure.Name = "SSL"
 	listeners := []server.Listener{{Name: plaintext, Addr: secure.Addr}, secure}
 	for i := range listeners {
-		listeners[i].RequireAuth, listeners[i].MaxUnauthenticatedBytes = true, before
+		listeners[i].RequireAuth = true
+		listeners[i].MaxUnauthenticatedBytes = before
 	}
 	var got [][]byte
 	s := run(f, server.Options{
 		Listeners: listeners, Limits: server.Limits{MaxRequestBytes: after, AuthTimeout: time.Hour},
 		Handler: handler(func(c *server.Conn, f *protocol.Frame) (server.Finish, error) {
-			if got = append(got, bytes.Clone(f.Bytes())); bytes.Equal(f.Bytes(), login) {
+			got = append(got, bytes.Clone(f.Bytes()))
+			if bytes.Equal(f.Bytes(), login) {
 				c.SetAuthenticated()
 			}
 			return nil, nil
@@ -395,7 +397,8 @@ func FuzzUnauthenticatedFraming(f *testing.F) {
 			clientEnd.Close()
 			wg.Wait()
 		}
-		if play("SSL", false); len(got) > 0 {
+		play("SSL", false)
+		if len(got) > 0 {
 			t.Fatal("a request started without a handshake")
 		}
 		if useTLS {
@@ -409,7 +412,8 @@ func FuzzUnauthenticatedFraming(f *testing.F) {
 			if n < 0 || n > before || n > len(rest)-4 {
 				break
 			}
-			want, rest = append(want, rest[4:4+n]), rest[4+n:]
+			want = append(want, rest[4:4+n])
+			rest = rest[4+n:]
 			if bytes.Equal(want[len(want)-1], login) {
 				want = append(want, frames(rest, after)...)
 				break

@@ -69,7 +69,8 @@ func (s *Session) Fetch(ctx context.Context, params FetchParams) []Fetched {
 		if last {
 			f.MinBytes = 0
 		}
-		if f.poll(ctx, watches); f.done || last {
+		f.poll(ctx, watches)
+		if f.done || last {
 			break
 		}
 		if timeout == nil {
@@ -125,7 +126,8 @@ func (s *Session) endFetch(results []Fetched) {
 	defer s.mu.Unlock()
 	for i := range results {
 		r := &results[i]
-		if p := r.partition; s.closed && len(r.Acquired) > 0 {
+		if s.closed && len(r.Acquired) > 0 {
+			p := r.partition
 			p.mu.Lock()
 			p.releaseLocked(s.key.member)
 			p.mu.Unlock()
@@ -197,7 +199,8 @@ func (r *Fetched) dequeue() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	i := slices.Index(p.queue, r.watch)
-	if p.queue = slices.Delete(p.queue, i, i+1); i == 0 {
+	p.queue = slices.Delete(p.queue, i, i+1)
+	if i == 0 {
 		p.wakeLocked()
 	}
 }

@@ -347,7 +347,8 @@ func (p *partition) armExpiryLocked(at time.Time) {
 	if at.IsZero() || !p.expiryAt.IsZero() && !at.Before(p.expiryAt) {
 		return
 	}
-	if p.expiryAt = at; p.expiry == nil {
+	p.expiryAt = at
+	if p.expiry == nil {
 		p.expiry = time.AfterFunc(time.Until(at), p.expireLocks)
 	} else {
 		p.expiry.Reset(time.Until(at))

@@ -60,7 +60,8 @@ func TestWindowMatchesModel(t *testing.T) {
 			default:
 				m.reload()
 			}
-			if m.compare(); t.Failed() {
+			m.compare()
+			if t.Failed() {
 				t.Fatalf("seed %d: window is %+v", seed, m.window)
 			}
 		}
@@ -96,7 +97,8 @@ func (m *model) archiveIf(from, to int64, states ...int8) {
 func (m *model) end(o *modelOffset, rejected bool) {
 	*o = modelOffset{state: share.Available, count: o.count}
 	if rejected || o.count >= m.config.deliveryLimit {
-		if o.state = share.Archived; m.config.deadLetterTopic != "" {
+		o.state = share.Archived
+		if m.config.deadLetterTopic != "" {
 			o.state = share.Archiving
 		}
 	}

@@ -87,10 +87,12 @@ func (a *Authorizer) AllowsAny(x *Index, s Subject, op auth.Operation, t auth.Re
 	index := x.of(t)
 	isEffective := func(hosts *byHost) bool {
 		grant := matcher{subject: s, op: op, exact: true}
-		if grant.scanHosts(hosts); grant.allow == nil {
+		grant.scanHosts(hosts)
+		if grant.allow == nil {
 			return false
 		}
-		m, name := matcher{subject: s, op: op}, grant.allow.Name
+		m := matcher{subject: s, op: op}
+		name := grant.allow.Name
 		switch {
 		case grant.allow.Pattern == Prefixed:
 			m.scanPatterns(index, name)

@@ -114,7 +114,8 @@ func TestTruststoreFormats(t *testing.T) {
 		for _, c := range trusted {
 			names = append(names, c.Subject.CommonName)
 		}
-		if slices.Sort(names); err != nil || strings.Join(names, " ") != tc.want {
+		slices.Sort(names)
+		if err != nil || strings.Join(names, " ") != tc.want {
 			t.Errorf("%s: got %v, %v; want %s", tc.file, names, err, tc.want)
 		}
 	}

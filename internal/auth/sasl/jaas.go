@@ -31,10 +31,14 @@ type JAAS struct {
 func ParseJAAS(text string) (JAAS, error) {
 	s := jaasScanner{text: text}
 	j, err := s.scanModule()
-	if s.skipSpace(); err == nil && s.pos < len(text) {
+	if err != nil {
+		return j, err
+	}
+	s.skipSpace()
+	if s.pos < len(text) {
 		return JAAS{}, errors.New("invalid JAAS config: text follows the semicolon, but only one login module is allowed")
 	}
-	return j, err
+	return j, nil
 }
 
 // ParseJAASFile parses a file for Java's java.security.auth.login.config, which has entries of the form

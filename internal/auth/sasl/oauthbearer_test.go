@@ -110,17 +110,21 @@ func (p *provider) start(t *testing.T, overrides config.Map) func([]byte) Step {
 
 func TestOAuthBearer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, now := newProvider(t), time.Now().Unix()
+		p := newProvider(t)
+		now := time.Now().Unix()
 		send := p.start(t, nil)
 		with := func(name string, value any) string {
 			c := validClaims()
-			if c[name] = value; value == nil {
+			if value == nil {
 				delete(c, name)
+			} else {
+				c[name] = value
 			}
 			return p.sign(t, c)
 		}
 		withHMAC := func(keyID string, key []byte) string {
-			input, mac := signingInput(t, "HS256", keyID, validClaims()), hmac.New(sha256.New, key)
+			input := signingInput(t, "HS256", keyID, validClaims())
+			mac := hmac.New(sha256.New, key)
 			mac.Write([]byte(input))
 			return input + "." + encode(mac.Sum(nil))
 		}

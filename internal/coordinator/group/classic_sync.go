@@ -47,7 +47,8 @@ func (m *StateMachine) sync(rq *protocol.SyncGroupRequest, a *syncResponse) ([]c
 	if err != nil {
 		return nil, err
 	}
-	if g.markSynced(mb); g.syncing == 0 {
+	g.markSynced(mb)
+	if g.syncing == 0 {
 		g.m.sh.Cancel(g.timer(syncTimer))
 	}
 	if g.status == classicStable {

@@ -51,7 +51,8 @@ func TestRandomHistoriesAfterCompaction(t *testing.T) {
 	}
 	for seed := range uint64(30) {
 		synctest.Test(t, func(t *testing.T) {
-			r, rnd := newRig(t), rand.New(rand.NewPCG(seed, 4))
+			r := newRig(t)
+			rnd := rand.New(rand.NewPCG(seed, 4))
 			defer func() { r.stop() }()
 			history := []string{"config group.streams.num.standby.replicas=1", "topic x 2", "topic y 2"}
 			for phase := range 5 {
@@ -66,7 +67,8 @@ func TestRandomHistoriesAfterCompaction(t *testing.T) {
 			for _, line := range history {
 				r.run(line)
 			}
-			if r.checkCompaction(rnd); t.Failed() {
+			r.checkCompaction(rnd)
+			if t.Failed() {
 				t.Fatalf("seed %d:\n%s", seed, strings.Join(history, "\n"))
 			}
 		})

@@ -260,7 +260,8 @@ func (g *groupModel) check(log bool) {
 		if cg, ok := m.groups["g"].(*consumerGroup); ok {
 			failure = cmp.Or(failure, g.findDoubleOwner(cg))
 			for id, mb := range cg.members {
-				if minEpochs[id] = mb.epoch; mb.epoch >= 0 && mb.epoch < g.minEpochs[id] {
+				minEpochs[id] = mb.epoch
+				if mb.epoch >= 0 && mb.epoch < g.minEpochs[id] {
 					failure = fmt.Sprintf("the epoch of %s fell from %d to %d", id, g.minEpochs[id],
 						mb.epoch)
 				}

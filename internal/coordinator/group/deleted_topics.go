@@ -107,7 +107,8 @@ func (m *StateMachine) purgeGroup(deleted deletedTopics, id string,
 	found := make(map[protocol.TopicPartition]struct{})
 	scan := func(offsets groupOffsets) {
 		for p, o := range offsets {
-			if scanned++; len(found) < limit && deleted.matches(p, &o) {
+			scanned++
+			if len(found) < limit && deleted.matches(p, &o) {
 				found[p] = struct{}{}
 			}
 		}

@@ -69,7 +69,8 @@ func newStickyAssignor(members []taskAssignorMember) *stickyAssignor {
 		w.host.members++
 		a.members = append(a.members, w)
 		for task, r := range m.previous {
-			if a.copies[task] = append(a.copies[task], w); r == active {
+			a.copies[task] = append(a.copies[task], w)
+			if r == active {
 				a.owner[task] = w
 			}
 		}

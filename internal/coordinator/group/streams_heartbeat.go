@@ -130,7 +130,8 @@ func (h *streamsHeartbeat) selectTopology() error {
 		return protocol.Reject(protocol.ErrTopicAuthorizationFailed,
 			"The group's topology uses topics that the client is not authorized to describe.")
 	}
-	if h.topology = stored; h.updated.topologyEpoch < stored.Epoch {
+	h.topology = stored
+	if h.updated.topologyEpoch < stored.Epoch {
 		h.addStatus(statusStaleTopology, "The member's topology epoch %d is behind the group's topology epoch %d.",
 			h.updated.topologyEpoch, stored.Epoch)
 	}

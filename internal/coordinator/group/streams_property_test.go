@@ -100,9 +100,12 @@ func (m *streamsModel) heartbeat(c *streamsClient, lost bool) {
 		line += " topology=x;y,+c rebalance=1h process=" + c.process
 	}
 	rq := newStreamsRequest(script.ParseCommand(line))
-	if encode := encodeTasks[protocol.StreamsGroupHeartbeatRequestTaskIds]; !c.reported {
+	if !c.reported {
 		c.apply() // a client does not take on a task after it has reported not having it
-		rq.ActiveTasks, rq.StandbyTasks, rq.WarmupTasks = encode(c.owned, active), encode(c.owned, standby), encode(c.owned, warmup)
+		encode := encodeTasks[protocol.StreamsGroupHeartbeatRequestTaskIds]
+		rq.ActiveTasks = encode(c.owned, active)
+		rq.StandbyTasks = encode(c.owned, standby)
+		rq.WarmupTasks = encode(c.owned, warmup)
 	}
 	result, err := m.r.c.StreamsGroupHeartbeat(m.t.Context(), Client{ID: "client"}, rq)
 	c.reported = !lost
@@ -113,8 +116,10 @@ func (m *streamsModel) heartbeat(c *streamsClient, lost bool) {
 	case err != nil:
 		m.t.Fatalf("seed %d: %s: %v", m.seed, line, err)
 	default:
-		if c.epoch = resp.MemberEpoch; resp.ActiveTasks != nil {
-			c.told, c.pending = decodeTasks(resp.ActiveTasks, resp.StandbyTasks, resp.WarmupTasks), true
+		c.epoch = resp.MemberEpoch
+		if resp.ActiveTasks != nil {
+			c.told = decodeTasks(resp.ActiveTasks, resp.StandbyTasks, resp.WarmupTasks)
+			c.pending = true
 		}
 	}
 }

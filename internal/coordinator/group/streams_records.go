@@ -102,10 +102,12 @@ func decodeAssignedTasks(epoch int32, actives, standbys, warmups []assignedTaskL
 		for _, l := range lists {
 			for j, p := range l.Partitions {
 				held := assignedTask{role: active + role(i)}
-				if held.role == active {
-					if held.epoch = epoch; len(l.AssignmentEpochs) == len(l.Partitions) {
-						held.epoch = l.AssignmentEpochs[j]
-					}
+				switch {
+				case held.role != active: // only active tasks have an epoch
+				case len(l.AssignmentEpochs) == len(l.Partitions):
+					held.epoch = l.AssignmentEpochs[j]
+				default:
+					held.epoch = epoch
 				}
 				out[taskID{l.SubtopologyId, p}] = held
 			}

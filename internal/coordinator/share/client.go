@@ -95,14 +95,17 @@ func (c *Client) send(ctx context.Context, r route, entries []*Entry, api codec)
 	var results []Entry
 	resp, err := c.nodes.Call(ctx, r.coordinator, api.encode(r.group, entries))
 	if err == nil {
-		if results = api.decode(resp.Message); len(results) != len(entries) {
+		results = api.decode(resp.Message)
+		if len(results) != len(entries) {
 			err = protocol.ErrUnknownServerError
 		}
 	}
 	for i, e := range entries {
-		if e.Err = err; err == nil {
-			e.Err = results[i].Err
+		if err != nil {
+			e.Err = err
+			continue
 		}
+		e.Err = results[i].Err
 		if e.Err == nil && api.reads {
 			e.State = results[i].State
 		}

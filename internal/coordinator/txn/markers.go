@@ -71,7 +71,8 @@ func (m *StateMachine) writeMarkers(markers Markers) bool {
 				remaining = append(remaining, p)
 			}
 		}
-		if markers.Partitions = remaining; len(remaining) > 0 {
+		markers.Partitions = remaining
+		if len(remaining) > 0 {
 			sleep(m.ctx, backoff)
 			backoff = markerBackoff.Next(backoff)
 		}

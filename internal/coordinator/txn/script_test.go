@@ -142,7 +142,8 @@ func (s *scriptRig) list(c script.Command) string {
 		f.ProducerIDs = []int64{c.Int("pid", 0)}
 	}
 	ids, unknown, err := s.c.List(context.Background(), f)
-	if s.err = err; err != nil {
+	s.err = err
+	if err != nil {
 		return errName(err)
 	}
 	var out []string

@@ -96,7 +96,8 @@ func (p *printer) field(f *schema.Field) []byte {
 		if i > 0 {
 			dst = append(dst, ',')
 		}
-		if dst = p.value(dst, f, false); p.err != nil {
+		dst = p.value(dst, f, false)
+		if p.err != nil {
 			break
 		}
 	}
@@ -165,7 +166,8 @@ func (p *printer) bytes(dst []byte, f *schema.Field) []byte {
 		r := &reader{b: b}
 		version := min(int16(r.uint(2)), inner.Versions.Max) // newer ones only add fields
 		q := printer{reader: r, m: inner, version: version}
-		if text := q.fields(nil, inner.Fields); r.err == nil {
+		text := q.fields(nil, inner.Fields)
+		if r.err == nil {
 			return append(dst, text...)
 		}
 	}

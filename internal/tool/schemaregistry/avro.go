@@ -288,7 +288,8 @@ func (t *avroTranscoder) writeBytes(n *avro.SchemaNode, b []byte) {
 		digits := unscaled.Abs(unscaled).String()
 		digits = strings.Repeat("0", max(0, n.Scale+1-len(digits))) + digits
 		point := len(digits) - n.Scale
-		if t.out = append(t.out, digits[:point]...); n.Scale > 0 {
+		t.out = append(t.out, digits[:point]...)
+		if n.Scale > 0 {
 			t.out = append(append(t.out, '.'), digits[point:]...)
 		}
 	case n.LogicalType == "uuid" && n.Type == "fixed" && len(b) == 16:

@@ -348,7 +348,8 @@ func TestConcurrentCallersShareOneRequest(t *testing.T) {
 				}
 			})
 		}
-		if wg.Wait(); requests.Load() != 1 {
+		wg.Wait()
+		if requests.Load() != 1 {
 			t.Errorf("%d requests", requests.Load())
 		}
 	})

@@ -125,7 +125,8 @@ func (r *references) load(ctx context.Context, s sr.Schema) error {
 		if r.seen[ref] {
 			continue
 		}
-		if r.seen[ref] = true; len(r.seen) > maxReferences {
+		r.seen[ref] = true
+		if len(r.seen) > maxReferences {
 			return fmt.Errorf("more than %d references", maxReferences)
 		}
 		// Records outlive the soft deletion of their schemas.
