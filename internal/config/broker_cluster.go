@@ -85,6 +85,9 @@ type Cluster struct {
 
 // ParseCluster parses the cluster keys. It returns nil for a standalone node, which sets none of them and lists no
 // other node in a KRaft quorum.
+//
+// A malformed address is an *Error. It also fails if a KRaft quorum cannot be converted, if the secret and certificate
+// keys contradict each other, or if other hosts could connect and there is no secret.
 func ParseCluster(l Lookup, clients *Endpoints) (*Cluster, error) {
 	derived, err := deriveDiscovery(l)
 	if err != nil {

@@ -129,8 +129,9 @@ func CheckBrokerChange(before, after *Broker, source Source, set map[string]stri
 	return nil
 }
 
-// CheckClusterDefaults validates a change of the cluster-wide defaults for a broker that has b's
-// static config and no dynamic values of its own, which could mask an invalid default.
+// CheckClusterDefaults validates a change of the cluster-wide defaults for a broker that has b's static config and no
+// dynamic values of its own, which could mask an invalid default. It fails with an *Error if the change sets an invalid
+// value or invalidates a stored one.
 func CheckClusterDefaults(b *Broker, before, after, set map[string]string) error {
 	return checkIgnored(b.Resolve(nil, before), b.Resolve(nil, after), SourceDynamicDefaultBroker, set)
 }

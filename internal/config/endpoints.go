@@ -38,8 +38,9 @@ func (e *Endpoints) InterBrokerIndex() int {
 
 var endpointPattern = regexp.MustCompile(`^([^/]*)://\[?([0-9a-zA-Z\-%._:]*)\]?:(-?[0-9]+)$`)
 
-// ParseEndpoints parses listeners, advertised.listeners, listener.security.protocol.map and
-// inter.broker.listener.name by Kafka's rules. It omits KRaft controller listeners (controller.listener.names).
+// ParseEndpoints parses listeners, advertised.listeners, listener.security.protocol.map and inter.broker.listener.name
+// by Kafka's rules. It omits KRaft controller listeners (controller.listener.names). It fails with an *Error that names
+// the key if a value is malformed or the keys are inconsistent.
 func ParseEndpoints(l Lookup) (*Endpoints, error) {
 	listen, err := parseEndpointList(l, Listeners)
 	if err != nil {

@@ -13,9 +13,9 @@ const (
 	ImportedHeader = "# Converted from Apache Kafka by `jocko import kafka`.\n"
 )
 
-// MissingImportedKeys returns the sorted keys for logs, offset retention and the authorizer that an
-// ImportedFile sets and static does not. Their defaults could delete records or disable ACLs. The result is nil for
-// a file that the import did not write.
+// MissingImportedKeys returns the sorted keys for logs, offset retention and the authorizer that an ImportedFile sets
+// and static does not. Their defaults could delete records or disable ACLs. The result is nil for a file that the
+// import did not write. It fails like ParseProperties.
 func MissingImportedKeys(file []byte, static Lookup) (missing []string, err error) {
 	if !strings.HasPrefix(string(file), ImportedHeader) {
 		return nil, nil

@@ -41,6 +41,8 @@ type Flag struct {
 type CommandLineError struct{ err error }
 
 func (e *CommandLineError) Error() string { return e.err.Error() }
+
+// Unwrap returns the underlying error.
 func (e *CommandLineError) Unwrap() error { return e.err }
 
 func commandLinef(format string, args ...any) error {

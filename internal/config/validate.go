@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// CheckTopic validates a topic's overrides against a broker's configuration.
+// CheckTopic validates a topic's overrides against a broker's configuration. It fails with an *Error for the first
+// unknown key or invalid value, for compaction lags that contradict each other, or if tiered storage is enabled.
 func CheckTopic(overrides map[string]string, broker Lookup) error {
 	if err := checkAll(Topics, overrides, "topic"); err != nil {
 		return err
@@ -54,7 +55,8 @@ var perListener = []string{
 }
 
 // CheckBroker validates dynamic values for one broker, or for the cluster-wide default if perBroker is false. As in
-// Kafka, unknown keys are accepted and their values are hidden.
+// Kafka, unknown keys are accepted and their values are hidden. It fails with an *Error, with Request set, if a value
+// is invalid or a key cannot be set dynamically at this level.
 func CheckBroker(values map[string]string, perBroker bool) error {
 	var readOnly, security, brokers []string
 	for _, name := range slices.Sorted(maps.Keys(values)) {
@@ -92,7 +94,8 @@ func requestError(text string, names []string) error {
 	return &Error{Key: names[0], Text: text + "[" + strings.Join(names, ", ") + "]", Request: true}
 }
 
-// CheckClientMetrics validates the configs of a client metrics subscription.
+// CheckClientMetrics validates the configs of a client metrics subscription. It fails with an *Error for the first
+// unknown key or invalid value.
 func CheckClientMetrics(overrides map[string]string) error {
 	for _, name := range slices.Sorted(maps.Keys(overrides)) {
 		k := Clients.Get(name)
@@ -122,7 +125,8 @@ var clientAttributes = []string{
 	"client_source_address", "client_source_port",
 }
 
-// ClientPatterns compiles a subscription's match patterns, keyed by attribute. Each must match a whole value.
+// ClientPatterns compiles a subscription's match patterns, keyed by attribute. Each must match a whole value. It fails
+// with an *Error if an entry is not attribute=pattern, with a known attribute and a valid regular expression.
 func ClientPatterns(overrides map[string]string) (map[string]*Pattern, error) {
 	patterns := make(map[string]*Pattern)
 	for _, pair := range ClientMatch.In(Map(overrides)) {

@@ -6,7 +6,9 @@ import (
 	"strings"
 )
 
-// CheckGroup validates a group's overrides against a broker's configuration, which bounds many of them.
+// CheckGroup validates a group's overrides against a broker's configuration, which bounds many of them. It fails with
+// an *Error for the first unknown key, invalid value or value out of bounds, or if a session timeout does not exceed
+// its heartbeat interval.
 func CheckGroup(overrides map[string]string, broker Lookup) error {
 	if err := checkAll(Groups, overrides, "group"); err != nil {
 		return err

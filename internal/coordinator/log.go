@@ -15,7 +15,8 @@ type Log interface {
 	Writable(epoch record.LeaderEpoch) (end record.Offset, err error)
 	// CheckLeadership starts confirming that no other broker leads in a later epoch.
 	CheckLeadership(epoch record.LeaderEpoch) replica.LeadershipCheck
-	// AppendInternal appends one batch. If the error is a rejection (see isRejection), the log is unchanged.
+	// AppendInternal appends one batch. If the error is a rejection (see isRejection), the log is unchanged. After any
+	// other error, the batch may have been appended.
 	AppendInternal(b record.Batch, epoch record.LeaderEpoch,
 		opt replica.InternalAppend) (replica.Appended, error)
 	// ReadInternal reads whole batches into buf, starting at from and up to the log end offset. It returns at least
@@ -24,7 +25,9 @@ type Log interface {
 	// BoundsAsLeader returns the log start and end offsets while this broker leads in epoch. Before and after that
 	// it fails with UNKNOWN_LEADER_EPOCH or NOT_LEADER_OR_FOLLOWER.
 	BoundsAsLeader(epoch record.LeaderEpoch) (start, end record.Offset, err error)
-	// HighWatermarkIn returns the high watermark in epoch, or its final value if the epoch has ended.
+	// HighWatermarkIn returns the high watermark in epoch, or its final value if the epoch has ended. It fails with
+	// UNKNOWN_LEADER_EPOCH if the epoch has not begun on this broker, and with NOT_LEADER_OR_FOLLOWER if this replica
+	// did not lead it or no longer remembers it.
 	HighWatermarkIn(epoch record.LeaderEpoch) (record.Offset, error)
 	// MaxBatchBytes returns the maximum batch size.
 	MaxBatchBytes() int

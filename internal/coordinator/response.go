@@ -68,6 +68,9 @@ func Do[T any](ctx context.Context, s *Shard, decide func(*Response[T]) ([]Recor
 
 // DoTxn is like Do for records that belong to a producer's open transaction. txn specifies how the log verifies the
 // transaction.
+//
+// It fails like Do. If the log rejects the producer, it returns the error of Txn.Verified or of the log, such as
+// INVALID_PRODUCER_EPOCH, and the state machine is unchanged.
 func DoTxn[T any](ctx context.Context, s *Shard, txn Txn, decide func(*Response[T]) ([]Record,
 	error),
 ) (T, error) {
@@ -77,7 +80,8 @@ func DoTxn[T any](ctx context.Context, s *Shard, txn Txn, decide func(*Response[
 	}})
 }
 
-// Read runs view on the state machine and returns once the state it observed is committed.
+// Read runs view on the state machine and returns once the state it observed is committed. It fails only with the
+// errors that the runtime itself returns; see Do.
 func Read[T any](ctx context.Context, s *Shard, view func() T) (T, error) {
 	return Do(ctx, s, func(a *Response[T]) ([]Record, error) {
 		a.Set(view())
@@ -85,7 +89,10 @@ func Read[T any](ctx context.Context, s *Shard, view func() T) (T, error) {
 	})
 }
 
-// EndTxn appends a transaction marker and applies it to the state machine.
+// EndTxn appends a transaction marker and applies it to the state machine. It returns once the marker is committed.
+//
+// If the log rejects the marker, for example with INVALID_PRODUCER_EPOCH or TRANSACTION_COORDINATOR_FENCED, the state
+// machine is unchanged. Otherwise it fails like Do.
 func EndTxn(ctx context.Context, s *Shard, m record.Marker, transactionVersion int16) error {
 	a := newResponse[struct{}](s)
 	_, err := await(ctx, a, &op{promise: &a.promise, marker: &m, version: transactionVersion})

@@ -56,7 +56,8 @@ func NewRuntime(o Options) *Runtime {
 	}
 }
 
-// Run serves the partitions this broker leads until ctx ends. It returns after all shards have stopped.
+// Run serves the partitions this broker leads until ctx ends. It returns nil after all shards have stopped. A shard
+// that fails to load is retried, and does not end Run.
 func (r *Runtime) Run(ctx context.Context) error {
 	r.mu.Lock()
 	r.running = true

@@ -17,6 +17,8 @@ import (
 // It returns false as soon as it discovers a better candidate or a member of the cluster, and true once it has
 // discovered Expect nodes, including this one, without either. A node that only joins (Expect is 0) never wins.
 // Positions never change, so at most one node wins.
+//
+// It fails only if ctx is done, with the context's cause.
 func (m *Membership) ElectImported(ctx context.Context, id metadata.BrokerID, position string) (bool, error) {
 	start, warnAfter := time.Now(), firstWarningDelay
 	for m.Expect > 0 {

@@ -113,7 +113,8 @@ type Membership struct {
 	stopping atomic.Bool // set by AddSuccessor
 }
 
-// New returns a Membership and loads any bootstrap promise from an earlier run.
+// New returns a Membership and loads any bootstrap promise from an earlier run. It fails if the promise's file cannot
+// be read or parsed, or if this node's own promise cannot be removed.
 func New(o Options) (*Membership, error) {
 	m := &Membership{Options: o, changed: make(chan struct{}, 1), converged: make(chan metadata.Quorum)}
 	if err := m.promises.load(o.FS, o.Dir, o.Self.Directory); err != nil {

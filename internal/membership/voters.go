@@ -36,7 +36,7 @@ const (
 func targetVoters(n int) int { return min(n-1+n%2, maxVoters) }
 
 // Run reconciles the quorum's servers with the cluster's members, one change at a time, while this node is the
-// leader. It returns when ctx is done.
+// leader. It returns nil when ctx is done. A failed change is logged and retried.
 func (m *Membership) Run(ctx context.Context) error {
 	var gossip sync.WaitGroup
 	defer gossip.Wait()

@@ -55,7 +55,8 @@ type Server struct {
 	http     *http.Server
 }
 
-// Listen binds the address without serving, so that Addr is available early.
+// Listen binds the address without serving, so that Addr is available early. The error names the config key and wraps
+// that of Options.Listen.
 func Listen(opt Options) (*Server, error) {
 	l, err := opt.Listen("tcp", opt.Addr)
 	if err != nil {
@@ -83,7 +84,8 @@ func Listen(opt Options) (*Server, error) {
 // Addr returns the bound address.
 func (s *Server) Addr() net.Addr { return s.listener.Addr() }
 
-// Run serves until ctx ends, then gives in-flight requests shutdownTimeout to finish.
+// Run serves until ctx ends, then gives in-flight requests shutdownTimeout to finish. It returns nil after that, or
+// earlier with the error of a listener that stops accepting connections.
 func (s *Server) Run(ctx context.Context) error {
 	served := make(chan error, 1)
 	go func() { served <- s.http.Serve(s.listener) }()
@@ -103,7 +105,8 @@ func (s *Server) Run(ctx context.Context) error {
 	return nil
 }
 
-// Close releases the port of a Server that was never run.
+// Close releases the port of a Server that was never run. The error is the listener's, such as net.ErrClosed on a
+// second call.
 func (s *Server) Close() error { return s.listener.Close() }
 
 func handler(opt Options) http.Handler {

@@ -20,6 +20,9 @@ import (
 // in chunks, with the snapshot's index and term, and then each later log entry. Raft's internal entries and entries
 // discarded for a stale term are passed without records. The directory does not show whether the last entries are
 // committed.
+//
+// It stops at the first error of fn or of the file system, or at data that is corrupt (ErrCorrupt) or cannot be decoded
+// (ErrUnsupportedFormat). fn may have received earlier records by then.
 func Dump(fsys vfs.FS, dir string, fn func(index, term uint64,
 	recs []metadata.Record) error,
 ) error {

@@ -10,8 +10,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// Bootstrap initializes a new cluster with the given voters, all of which must be waiting (Options.AwaitBootstrap).
-// It fails on a server that has ever been a member of a cluster.
+// Bootstrap initializes a new cluster with the given voters, all of which must be waiting (Options.AwaitBootstrap). On
+// a server that has ever been a member of a cluster, the error wraps hashicorp/raft's ErrCantBootstrap. Otherwise it
+// fails like AddVoter.
 func (n *Node) Bootstrap(ctx context.Context, voters []Voter) error {
 	return n.onInstance(ctx, func(r *hraft.Raft) error {
 		var c hraft.Configuration
@@ -30,25 +31,31 @@ func (n *Node) Bootstrap(ctx context.Context, voters []Voter) error {
 
 // AddVoter makes a server a voter or updates its address. Like the other membership changes, it succeeds only on the
 // leader, waits for the previous change, and returns once the change is committed.
+//
+// ErrNotLeader, ErrClosed, ErrNoSpace and ErrStorage leave the configuration unchanged, unless the error also wraps
+// ErrOutcomeUnknown. It does so whenever the change may have started, in particular if ctx is done or leadership is
+// lost first. The change may then still be committed.
 func (n *Node) AddVoter(ctx context.Context, v Voter) error {
 	return n.onInstance(ctx, func(r *hraft.Raft) error {
 		return r.AddVoter(hraft.ServerID(v.ID), hraft.ServerAddress(v.Address), 0, 0).Error()
 	})
 }
 
-// AddNonvoter adds a server that replicates the log without voting. An existing voter remains a voter.
+// AddNonvoter adds a server that replicates the log without voting. An existing voter remains a voter. It fails like
+// AddVoter.
 func (n *Node) AddNonvoter(ctx context.Context, v Voter) error {
 	return n.onInstance(ctx, func(r *hraft.Raft) error {
 		return r.AddNonvoter(hraft.ServerID(v.ID), hraft.ServerAddress(v.Address), 0, 0).Error()
 	})
 }
 
-// DemoteVoter turns a voter into a non-voter.
+// DemoteVoter turns a voter into a non-voter. It fails like AddVoter, or if no server has the directory ID.
 func (n *Node) DemoteVoter(ctx context.Context, directory protocol.UUID) error {
 	return n.changeServer(ctx, directory, (*hraft.Raft).DemoteVoter)
 }
 
-// RemoveServer removes a server. A leader that removes itself keeps leading until the change is committed.
+// RemoveServer removes a server. A leader that removes itself keeps leading until the change is committed. It fails
+// like AddVoter, or if no server has the directory ID.
 func (n *Node) RemoveServer(ctx context.Context, directory protocol.UUID) error {
 	return n.changeServer(ctx, directory, (*hraft.Raft).RemoveServer)
 }
@@ -68,7 +75,8 @@ func (n *Node) changeServer(ctx context.Context, directory protocol.UUID,
 }
 
 // TransferLeadership transfers leadership to the voter with the longest log. Proposals fail during the transfer. It
-// does nothing if this node is not the leader or is the only voter.
+// does nothing if this node is not the leader or is the only voter. It fails like AddVoter; after ErrOutcomeUnknown
+// this node may or may not still lead.
 func (n *Node) TransferLeadership(ctx context.Context) error {
 	n.mu.Lock()
 	inst, leader := n.instance, n.leader

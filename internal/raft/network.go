@@ -38,6 +38,8 @@ type Identity struct {
 // A server accepts only connections addressed to its own directory ID. The address may now belong to another server,
 // such as a node that lost its disk, whose vote on behalf of the old one could elect a leader that lacks committed
 // entries. Connections between different clusters are also rejected.
+//
+// The returned function never fails.
 func Network(open func() Streams, address func(directory protocol.UUID) string, self Identity,
 	log *slog.Logger,
 ) func() (Transport, error) {

@@ -139,6 +139,9 @@ type Node struct {
 
 // Open opens the storage and loads the image as of the last entry known to be committed. Nothing
 // runs before Start.
+//
+// It fails if another process has locked the directory, on an I/O error, and with an error that wraps ErrCorrupt or
+// ErrUnsupportedFormat if the data cannot be used. The directory is then unlocked, and Close need not be called.
 func Open(o Options) (*Node, error) {
 	o = o.withDefaults()
 	n := &Node{
@@ -186,6 +189,9 @@ func (n *Node) Done() <-chan error { return n.done }
 
 // Start starts Raft. A new directory is bootstrapped, and a sole voter elects itself immediately. It must not be
 // called concurrently with Close.
+//
+// It fails if the transport cannot be created, if the log cannot be read or bootstrapped, or if a standalone node has
+// the log of a cluster. The storage is then closed, and the node cannot be started again.
 func (n *Node) Start() error {
 	n.mu.Lock()
 	s, closed := n.storage, n.closed
@@ -205,7 +211,8 @@ func (n *Node) Start() error {
 	return nil
 }
 
-// Close stops the node and releases its directory.
+// Close stops the node and releases its directory. It may be called repeatedly. It fails only if the node was never
+// started and its storage cannot be closed; the error that stops a running node is reported by Done.
 func (n *Node) Close() error {
 	n.mu.Lock()
 	if n.closed {

@@ -22,8 +22,9 @@ func (n *Node) recordLeaderCommit(term, commit uint64) {
 	n.changed.wake()
 }
 
-// WaitReady waits until the image includes everything committed before the call. The leader uses a barrier; a
-// follower waits for the next commit index from the leader.
+// WaitReady waits until the image includes everything committed before the call. The leader uses a barrier; a follower
+// waits for the next commit index from the leader. It keeps waiting through elections, and fails only if ctx is done
+// or, with ErrClosed, if the node stops.
 func (n *Node) WaitReady(ctx context.Context) error {
 	n.mu.Lock()
 	startSeq := n.leaderCommit.seq

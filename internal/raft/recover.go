@@ -34,6 +34,9 @@ var errNoLog = errors.New("no metadata log")
 // so this server rejects their messages until it has made them voters again.
 //
 // The records returned by decide are appended to the log. If decide is nil, Recover only reports what it found.
+//
+// It fails without changing the configuration if dir has no log, if the log is corrupt (ErrCorrupt), undecodable
+// (ErrUnsupportedFormat) or locked by a running server, or with the error of decide.
 func Recover(fsys vfs.FS, dir string, log *slog.Logger, decide RecoveryFunc) (Survivor, error) {
 	if _, err := fsys.Stat(filepath.Join(dir, segmentsFile)); errors.Is(err, fs.ErrNotExist) {
 		return Survivor{}, fmt.Errorf("%w in %s", errNoLog, dir)

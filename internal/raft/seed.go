@@ -49,7 +49,8 @@ const (
 	seedIndex = 1
 )
 
-// WriteSeed durably stores a seed in the Raft directory dir, which it creates.
+// WriteSeed durably stores a seed in the Raft directory dir, which it creates. It fails on an I/O error. The seed's
+// file is written last and atomically, so ReadSeed never finds part of a seed.
 func WriteSeed(fsys vfs.FS, dir string, seed *Seed) error {
 	s := storage{fs: vfs.Private(fsys), dir: dir}
 	var b bytes.Buffer
@@ -63,7 +64,8 @@ func WriteSeed(fsys vfs.FS, dir string, seed *Seed) error {
 	return vfs.WriteAtomic(s.fs, s.path(seed.Position+seedSuffix), b.Bytes())
 }
 
-// ReadSeed returns the seed in the Raft directory dir, or nil if there is none.
+// ReadSeed returns the seed in the Raft directory dir, or nil if there is none. It fails on an I/O error, or if the
+// image or SeedSourceFile cannot be decoded. A missing SeedSourceFile leaves Source empty.
 func ReadSeed(fsys vfs.FS, dir string) (*Seed, error) {
 	entries, err := fsys.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -94,7 +96,8 @@ func ReadSeed(fsys vfs.FS, dir string) (*Seed, error) {
 	return nil, err
 }
 
-// RemoveSeed durably removes a seed from the Raft directory dir.
+// RemoveSeed durably removes a seed from the Raft directory dir. It fails on an I/O error, which may leave the seed
+// without its Source, or with fs.ErrNotExist if the seed is already gone.
 func RemoveSeed(fsys vfs.FS, dir string, seed *Seed) error {
 	if err := fsys.Remove(filepath.Join(dir, SeedSourceFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -107,6 +110,9 @@ func RemoveSeed(fsys vfs.FS, dir string, seed *Seed) error {
 
 // BootstrapFrom atomically initializes a new log with a seed's image and with this server as the only voter. address
 // is its Voter.Address, or "" for a standalone node. It must be called before Start.
+//
+// It fails if the log is already initialized, or on an I/O error. The log is then either still new or completely
+// initialized.
 func (n *Node) BootstrapFrom(seed *Seed, address string) error {
 	n.mu.Lock()
 	s := n.storage

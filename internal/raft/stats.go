@@ -15,7 +15,8 @@ type DiskStats struct {
 	SnapshotTime  time.Time // when it was written
 }
 
-// DiskStats scans the metadata log directory. It blocks on file system I/O.
+// DiskStats scans the metadata log directory. It blocks on file system I/O. It fails if the directory or its newest
+// snapshot cannot be read, which includes a snapshot that is replaced during the scan.
 func (n *Node) DiskStats() (DiskStats, error) {
 	var s DiskStats
 	newest := ""

@@ -14,6 +14,9 @@ import (
 //
 // Raft's VerifyLeader is not used because it counts any response that arrives after the call. A process that was
 // paused may read responses sent before another leader was elected. It also counts non-voters.
+//
+// It fails with ErrNotLeader, ErrClosed, ErrNoSpace or ErrStorage unless this node is a working leader. If ctx is done
+// first, the error wraps ErrOutcomeUnknown.
 func (n *Node) Verify(ctx context.Context, since time.Time) (term uint64, err error) {
 	for requested := false; ; requested = true {
 		changed := n.changed.wait()

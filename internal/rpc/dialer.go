@@ -41,6 +41,10 @@ type lookup struct {
 }
 
 // Dial connects to a host:port address. It implements Options.Dial.
+//
+// It fails if addr is malformed, if ctx ends during the lookup, or if the lookup fails and no address is cached. If no
+// address accepts the connection, it returns DialIP's error for the first one. That error cannot be matched if the
+// addresses came from the cache.
 func (d *Dialer) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {

@@ -48,6 +48,9 @@ type files struct {
 
 // FromFiles returns credentials backed by PEM files. Handshakes reload the files at most once per second.
 // Inconsistent files, such as those being rewritten, are ignored. now is the wall clock.
+//
+// It fails if a file cannot be read, if the key does not match the certificate, or if there is no CA certificate. Later
+// failures are logged, and the previous files stay in use.
 func FromFiles(paths Files, read func(path string) ([]byte, error), now func() time.Time,
 	log *slog.Logger,
 ) (Credentials, error) {

@@ -72,7 +72,8 @@ func (l *Local) Handle(key protocol.Key, h Handler) {
 	l.handlers[key] = h
 }
 
-// Call calls this node's handler. Every other node is unreachable.
+// Call implements Caller by calling this node's handler, whose error it returns. It fails with ErrUnreachable for every
+// other node, and with UNSUPPORTED_VERSION if the API has no handler.
 func (l *Local) Call(ctx context.Context, to metadata.BrokerID,
 	request protocol.Message,
 ) (Response, error) {

@@ -92,6 +92,8 @@ type Secrets struct {
 //
 // node is the name in this node's certificates. now is the wall clock: certificates are valid for a day and tolerate
 // an hour of clock skew.
+//
+// It fails only if a key cannot be derived or generated, for example from a short secret in FIPS 140-only mode.
 func FromSecret(clusterSecret []byte, node string, now func() time.Time) (*Secrets, error) {
 	s := &Secrets{node: node, now: now}
 	err := s.Set(string(clusterSecret))
@@ -109,7 +111,8 @@ func FromSecret(clusterSecret []byte, node string, now func() time.Time) (*Secre
 }
 
 // Set replaces the secrets, of which there must be at least one. This node presents a certificate derived from the
-// first and accepts peers with any of them. Open connections are not affected; see Transport.CloseUntrusted.
+// first and accepts peers with any of them. Open connections are not affected; see Transport.CloseUntrusted. If a key
+// cannot be derived, as in FromSecret, it fails and the previous secrets stay in use.
 func (s *Secrets) Set(secrets ...string) error {
 	accepted := make([]authority, len(secrets))
 	for i, secret := range secrets {

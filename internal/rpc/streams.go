@@ -62,7 +62,7 @@ func (s *Streams) add(conn *tls.Conn) *stream {
 	return c
 }
 
-// Accept implements net.Listener.
+// Accept implements net.Listener. It fails only with net.ErrClosed, once the Streams or the Transport is closed.
 func (s *Streams) Accept() (net.Conn, error) {
 	select {
 	case c := <-s.accepted:
@@ -76,7 +76,7 @@ func (s *Streams) Accept() (net.Conn, error) {
 // Addr implements net.Listener.
 func (s *Streams) Addr() net.Addr { return s.transport.Addr() }
 
-// Close implements net.Listener. It closes all connections too, accepted and dialled.
+// Close implements net.Listener. It closes all connections too, accepted and dialled. It always returns nil.
 func (s *Streams) Close() error {
 	s.once.Do(func() {
 		s.mu.Lock()
@@ -91,7 +91,8 @@ func (s *Streams) Close() error {
 	return nil
 }
 
-// Dial opens a stream to the node at an address.
+// Dial opens a stream to the node at an address. It fails with the error of Options.Dial or of the TLS handshake, which
+// must both complete within timeout, or with net.ErrClosed once the Streams or the Transport is closed.
 func (s *Streams) Dial(addr string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(s.transport.base, timeout)
 	defer cancel()

@@ -178,7 +178,8 @@ func (p *Transport) closeConn(nc net.Conn) {
 	_ = nc.Close()
 }
 
-// Call implements Caller. Requests to this node go directly to its handlers.
+// Call implements Caller. Requests to this node go directly to its handlers. It fails as described at Caller.Call. A
+// remote call is also limited by Limits.CallTimeout.
 func (p *Transport) Call(ctx context.Context, to metadata.BrokerID,
 	request protocol.Message,
 ) (Response, error) {
@@ -208,7 +209,8 @@ func (p *Transport) linkToNode(to metadata.BrokerID, fetch bool) (*link, error) 
 	return p.linkTo(to, route{addr, fetch}), nil
 }
 
-// CallAddress is like Call but sends to whichever node is at addr, for use before node IDs are known.
+// CallAddress is like Call but sends to whichever node is at addr, for use before node IDs are known. It fails as
+// described at Caller.Call.
 func (p *Transport) CallAddress(ctx context.Context, addr string,
 	request protocol.Message,
 ) (Response, error) {

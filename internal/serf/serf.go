@@ -63,7 +63,8 @@ type Serf struct {
 	requested chan struct{} // closed after the next join round; nil unless ContactSeeds is pending
 }
 
-// Listen binds the UDP and TCP ports of gossip. An empty host is every interface.
+// Listen binds the UDP and TCP ports of gossip. An empty host is every interface. It fails if addr is not host:port, if
+// the host cannot be resolved, or if either port cannot be bound.
 func Listen(addr string, l *slog.Logger) (memberlist.Transport, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -89,7 +90,9 @@ func Listen(addr string, l *slog.Logger) (memberlist.Transport, error) {
 	return t, nil
 }
 
-// Start starts responding to gossip. Seeds are not contacted until Run.
+// Start starts responding to gossip. Seeds are not contacted until Run. It fails if a key is not a valid AES key or the
+// gossip library rejects the configuration, for example because there is no address to advertise. It then shuts down
+// Options.Transport.
 func Start(o Options) (*Serf, error) {
 	s := &Serf{opt: o, self: o.Self, events: make(chan hserf.Event, 256), wake: make(chan struct{}, 1)}
 	c := hserf.DefaultConfig()
@@ -147,7 +150,8 @@ const (
 	streamTimeout = 3 * time.Second
 )
 
-// Run joins the seeds and processes events until ctx is done, and then leaves gracefully.
+// Run joins the seeds and processes events until ctx is done, and then leaves gracefully. A failure to join is retried,
+// and a failure to leave is only logged. The error is that of shutting down the gossip library.
 func (s *Serf) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	wg.Go(func() { s.join(ctx) })
@@ -161,10 +165,11 @@ func (s *Serf) Run(ctx context.Context) error {
 	return err
 }
 
-// Close shuts down a Serf whose Run was never called.
+// Close shuts down a Serf whose Run was never called. The error is that of shutting down the gossip library.
 func (s *Serf) Close() error { return s.serf.Shutdown() }
 
-// SetKeys replaces Options.Keys, which must not have been empty. It is not safe for concurrent use.
+// SetKeys replaces Options.Keys, which must not have been empty. It is not safe for concurrent use. It fails if a key
+// is not 16, 24 or 32 bytes long. The previous keys then stay in use, together with the new ones that precede it.
 func (s *Serf) SetKeys(keys [][]byte) error {
 	for _, key := range keys {
 		if err := s.keyring.AddKey(key); err != nil {
@@ -204,7 +209,8 @@ func Key(secret []byte) []byte {
 // Addr returns the advertised gossip address, as host:port.
 func (s *Serf) Addr() string { return s.addr }
 
-// Update changes the state published for this node.
+// Update changes the state published for this node. It fails if the state exceeds the size limit of Serf's tags, or if
+// its broadcast times out. The change is not rolled back, so repeating it does nothing.
 func (s *Serf) Update(change func(*Node)) error {
 	s.mu.Lock()
 	before := s.self
@@ -280,7 +286,8 @@ func (s *Serf) handleEvent(e hserf.Event) {
 	s.opt.OnChange()
 }
 
-// NotifyMerge implements serf.MergeDelegate. It rejects nodes of other clusters.
+// NotifyMerge implements serf.MergeDelegate. It returns an error, which cancels the merge, if a member is not a Jocko
+// node or belongs to another cluster.
 func (s *Serf) NotifyMerge(members []*hserf.Member) error {
 	s.mu.Lock()
 	cluster := s.self.Cluster

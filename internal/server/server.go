@@ -179,8 +179,9 @@ type listener struct {
 	logLimiter *throttle.LogLimiter
 }
 
-// Listen binds all listeners, so that their ports are known before anything is served. Open starts
-// accepting connections, and Run serves them.
+// Listen binds all listeners, so that their ports are known before anything is served. Open starts accepting
+// connections, and Run serves them. If a listener cannot be bound, it releases the others and returns an error that
+// names the listener and wraps the cause, such as syscall.EADDRINUSE.
 func Listen(opt Options) (*Server, error) {
 	s := &Server{
 		opt:      opt,
@@ -346,7 +347,8 @@ func (s *Server) forEachConn(f func(*Conn)) {
 var errStopped = errors.New("server is shutting down")
 
 // ServeConn serves an existing connection, such as an in-process one, until it closes. name must be the name of a
-// listener. Connection limits do not apply.
+// listener. Connection limits do not apply. It fails, and closes nc, only if the server is shutting down. Errors on the
+// connection itself are not returned.
 func (s *Server) ServeConn(name string, nc net.Conn) error {
 	for _, l := range s.listeners {
 		if l.Name == name {

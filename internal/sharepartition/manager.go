@@ -63,7 +63,8 @@ func NewManager(o Options) *Manager {
 	return m
 }
 
-// Run returns after ctx has ended and all background work has stopped.
+// Run returns nil after ctx has ended and all background work has stopped. It discards the share partitions, so changes
+// that are not yet being written are lost, and those records are delivered again.
 func (m *Manager) Run(ctx context.Context) error {
 	<-ctx.Done()
 	m.mu.Lock()

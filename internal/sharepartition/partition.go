@@ -50,8 +50,11 @@ type Commit struct {
 	err  error
 }
 
-// Wait blocks until the write is committed or has failed, or until abort is closed. After an error, the outcome is
-// unknown. A nil Commit has nothing to write.
+// Wait blocks until the write is committed or has failed, or until abort is closed. A nil Commit has nothing to write.
+//
+// It fails with REQUEST_TIMED_OUT if abort is closed, NOT_LEADER_OR_FOLLOWER if this leader was fenced or has stopped,
+// COORDINATOR_NOT_AVAILABLE, UNKNOWN_TOPIC_OR_PARTITION or UNKNOWN_SERVER_ERROR. After any of them, the outcome of the
+// write is unknown.
 func (c *Commit) Wait(abort <-chan struct{}) error {
 	if c == nil {
 		return nil

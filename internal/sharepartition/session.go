@@ -140,7 +140,7 @@ func (s *Session) closeLocked() {
 const maxUnknownPartitions = 1000
 
 // Update adds and then removes partitions to fetch from. If there are too many, it closes the session and fails with
-// SHARE_SESSION_LIMIT_REACHED.
+// SHARE_SESSION_LIMIT_REACHED. It fails with SHARE_SESSION_NOT_FOUND if the session is closed.
 func (s *Session) Update(add, remove []protocol.TopicIDPartition) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -192,8 +192,15 @@ func (s *Session) LockDuration() time.Duration {
 }
 
 // Acknowledge applies acknowledgements that have passed CheckAcknowledgements, and returns the write that makes them
-// durable. On error it changes nothing. It fails with INVALID_RECORD_STATE if the member does not hold a lock, with
-// INVALID_REQUEST for offsets that were never acquired, or because this broker does not lead the partition.
+// durable.
+//
+// On error it applies none of them. It fails with:
+//   - INVALID_RECORD_STATE, if the member does not hold a lock or may not renew it
+//   - INVALID_REQUEST, for offsets that were never acquired
+//   - UNKNOWN_TOPIC_OR_PARTITION, if the share partition is not loaded
+//   - SHARE_SESSION_NOT_FOUND, if the session is closed
+//   - NOT_LEADER_OR_FOLLOWER, or another error of replica.Replicas.ByID, if this broker does not lead the partition
+//   - the error that discarded the share partition, as for Commit.Wait
 func (s *Session) Acknowledge(tp protocol.TopicIDPartition, acks []Acknowledgement) (*Commit, error) {
 	p, err := s.partition(tp, false)
 	if err != nil {

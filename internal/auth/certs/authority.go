@@ -29,14 +29,16 @@ type Authority struct {
 	key         *ecdsa.PrivateKey
 }
 
-// NewAuthority generates a self-signed CA with a P-256 key and the subject CN=name.
+// NewAuthority generates a self-signed CA with a P-256 key and the subject CN=name. It fails only if package x509
+// cannot create the certificate, for example because name is not valid UTF-8.
 func NewAuthority(name string, validity time.Duration) (*Authority, error) {
 	template := newTemplate(name, validity)
 	template.IsCA, template.MaxPathLenZero, template.KeyUsage = true, true, x509.KeyUsageCertSign|x509.KeyUsageCRLSign
 	return generate(template, nil)
 }
 
-// ParseAuthority returns the CA with the certificate and key of an earlier NewAuthority.
+// ParseAuthority returns the CA with the certificate and key of an earlier NewAuthority. It fails unless p holds a PEM
+// certificate of a CA and its ECDSA key.
 func ParseAuthority(p KeyPair) (*Authority, error) {
 	pair, err := tls.X509KeyPair(p.Certificate, p.Key)
 	if err != nil {
@@ -50,7 +52,8 @@ func ParseAuthority(p KeyPair) (*Authority, error) {
 }
 
 // Issue generates a P-256 key and a certificate with the subject CN=name. It is valid for clients and, if there are
-// hosts (DNS names or IP addresses), for servers.
+// hosts (DNS names or IP addresses), for servers. It fails only if package x509 cannot create the certificate, for
+// example because a DNS name is not ASCII.
 func (a *Authority) Issue(name string, validity time.Duration, hosts ...string) (KeyPair, error) {
 	template := newTemplate(name, validity)
 	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}

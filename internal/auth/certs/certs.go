@@ -238,6 +238,8 @@ func (s *source) baseConfig() (c *tls.Config, warnings []string, err error) {
 //
 // ServerName is empty. tls.Dial and tls.Dialer derive it from the address; a caller of tls.Client must set it on a
 // clone.
+//
+// It fails if a property is invalid, or if a keystore or truststore cannot be read, decrypted or parsed.
 func ClientConfig(properties config.Lookup) (*tls.Config, error) {
 	s, err := readSource(properties)
 	if err != nil {

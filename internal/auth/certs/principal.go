@@ -28,8 +28,9 @@ type attributeSET []struct {
 	Value asn1.RawValue
 }
 
-// DistinguishedName formats a DER-encoded name, such as x509.Certificate.RawSubject, as Java 17's
-// X500Principal.getName does, which is how Kafka's ACLs name it. pkix.Name.String differs in order and escaping.
+// DistinguishedName formats a DER-encoded name, such as x509.Certificate.RawSubject, as Java 17's X500Principal.getName
+// does, which is how Kafka's ACLs name it. pkix.Name.String differs in order and escaping. It fails if der is not an
+// ASN.1 sequence of attribute sets.
 func DistinguishedName(der []byte) (string, error) {
 	var names []attributeSET
 	if _, err := asn1.Unmarshal(der, &names); err != nil {

@@ -64,7 +64,7 @@ type Expiry struct {
 	Truststore time.Time
 }
 
-// NewServer loads the listener's configuration from the broker's configs.
+// NewServer loads the listener's configuration from the broker's configs. It fails like Load.
 func NewServer(opt ServerOptions, broker config.Lookup) (*Server, error) {
 	s := &Server{opt: opt}
 	if err := s.Load(broker); err != nil {
@@ -109,8 +109,11 @@ func (s *Server) Expiry() Expiry { return s.current.Load().expiry }
 // ReloadFailing reports whether the configs or files are invalid, so that an earlier state is still in use.
 func (s *Server) ReloadFailing() bool { return s.failing.Load() }
 
-// Load reads the files that the broker's configs name and uses them if they or the configs changed. After an error
-// the previous state remains in use.
+// Load reads the files that the broker's configs name and uses them if they or the configs changed.
+//
+// It fails if a config is invalid, if a keystore or truststore cannot be read, decrypted or parsed, if there is no
+// certificate, or if client authentication has no truststore. It also fails rather than replace a valid certificate
+// with one that is expired or not yet valid. After an error the previous state remains in use.
 func (s *Server) Load(broker config.Lookup) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -171,6 +174,9 @@ func (s *Server) setTicketKeyLocked(c *tls.Config) {
 
 // Check validates a dynamic config change (KIP-226) without applying it. It reads the files named in the new configuration, so the
 // caller must have authorized the request. A change that leaves this listener's configs as they are always passes.
+//
+// It fails like Load, or if the certificate would change its distinguished name or lose a subject alternative name,
+// unless the configs allow that.
 func (s *Server) Check(before, after config.Lookup) error {
 	if !s.affectedBy(before, after) {
 		return nil

@@ -62,7 +62,8 @@ func NewCredential(u *Upsertion) *protocol.UserScramCredentialRecord {
 	}
 }
 
-// SaltPassword salts a password with a random salt and MinIterations. Like Kafka, it does not apply SASLprep.
+// SaltPassword salts a password with a random salt and MinIterations. Like Kafka, it does not apply SASLprep. It fails
+// only if package pbkdf2 rejects the parameters, which requires FIPS 140-only mode.
 func SaltPassword(user, password string, mechanism int8) (Upsertion, error) {
 	salt := make([]byte, saltBytes)
 	_, _ = rand.Read(salt) // never fails

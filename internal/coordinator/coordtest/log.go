@@ -145,7 +145,7 @@ func (l *Log) Batches() []record.Batch {
 	return append([]record.Batch(nil), l.batches...)
 }
 
-// Writable implements coordinator.Log.
+// Writable implements coordinator.Log. It fails like BoundsAsLeader, or with the error that the test has injected.
 func (l *Log) Writable(epoch record.LeaderEpoch) (record.Offset, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -160,7 +160,8 @@ func (l *Log) CheckLeadership(record.LeaderEpoch) replica.LeadershipCheck {
 	return replica.LeadershipCheck{}
 }
 
-// AppendInternal implements coordinator.Log. A producer's epoch isn't checked.
+// AppendInternal implements coordinator.Log. A producer's epoch isn't checked. It fails like BoundsAsLeader, or with
+// the error of Fail or opt.Verified, and then appends nothing. The error of FailAfter is returned after the append.
 func (l *Log) AppendInternal(b record.Batch, epoch record.LeaderEpoch, opt replica.InternalAppend) (
 	replica.Appended, error,
 ) {
@@ -192,7 +193,7 @@ func (l *Log) AppendInternal(b record.Batch, epoch record.LeaderEpoch, opt repli
 	return a, nil
 }
 
-// ReadInternal implements coordinator.Log.
+// ReadInternal implements coordinator.Log. It fails with OFFSET_OUT_OF_RANGE from the log end offset on.
 func (l *Log) ReadInternal(buf []byte, from record.Offset) ([]byte, record.Offset, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -223,14 +224,15 @@ func (l *Log) addLocked(b record.Batch, epoch record.LeaderEpoch) replica.Append
 	return a
 }
 
-// BoundsAsLeader implements coordinator.Log.
+// BoundsAsLeader implements coordinator.Log. After Lead or Follow, it fails with UNKNOWN_LEADER_EPOCH for a later
+// epoch, NOT_LEADER_OR_FOLLOWER while the log is not the leader, and FENCED_LEADER_EPOCH for an earlier epoch.
 func (l *Log) BoundsAsLeader(epoch record.LeaderEpoch) (start, end record.Offset, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return 0, l.end, l.checkLocked(epoch)
 }
 
-// HighWatermarkIn implements coordinator.Log.
+// HighWatermarkIn implements coordinator.Log. Unless the epoch has ended, it fails like BoundsAsLeader.
 func (l *Log) HighWatermarkIn(epoch record.LeaderEpoch) (record.Offset, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -8,8 +8,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// Heartbeat renews a member's session. REBALANCE_IN_PROGRESS means the member must rejoin. While the shard is
-// loading no session expires, and Heartbeat returns nil.
+// Heartbeat renews a member's session. While the shard is loading no session expires, and Heartbeat returns nil.
+//
+// REBALANCE_IN_PROGRESS means that the session was renewed, but the member must rejoin. Otherwise it fails with
+// INVALID_GROUP_ID, UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID, ILLEGAL_GENERATION, or an error from coordinator.Do.
 func (c *Coordinator) Heartbeat(ctx context.Context, rq *protocol.HeartbeatRequest) error {
 	if rq.GroupId == "" {
 		return protocol.ErrInvalidGroupId

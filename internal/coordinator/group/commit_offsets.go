@@ -33,8 +33,12 @@ type CommitRequest struct {
 	Txn *coordinator.Txn
 }
 
-// CommitOffsets commits offsets and returns one error per offset. The second result is an error that rejects the
-// whole request.
+// CommitOffsets commits offsets and returns one error per offset: OFFSET_METADATA_TOO_LARGE, or a stale epoch for a
+// partition that the member has not owned since that epoch (KIP-1251). The other offsets are committed.
+//
+// The second result rejects the whole request. It is GROUP_ID_NOT_FOUND, UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID,
+// ILLEGAL_GENERATION, STALE_MEMBER_EPOCH, REBALANCE_IN_PROGRESS or UNSUPPORTED_VERSION if the sender may not commit, or
+// an error from coordinator.Do or coordinator.DoTxn.
 func (c *Coordinator) CommitOffsets(ctx context.Context, client Client,
 	r *CommitRequest,
 ) ([]error, error) {

@@ -86,7 +86,7 @@ func New(o Options) *Coordinator {
 	return c
 }
 
-// Run serves the groups until ctx ends. It returns after all shards and their background tasks have stopped.
+// Run serves the groups until ctx ends. It returns nil after all shards and their background tasks have stopped.
 func (c *Coordinator) Run(ctx context.Context) error {
 	c.ctx = ctx
 	defer c.background.Wait()

@@ -7,8 +7,11 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// DeleteOffsets deletes a group's committed offsets and returns one error per partition: GROUP_SUBSCRIBED_TO_TOPIC
-// if a member may be consuming it. The second result is an error that rejects the whole request.
+// DeleteOffsets deletes a group's committed offsets and returns one error per partition: GROUP_SUBSCRIBED_TO_TOPIC if a
+// member may be consuming it.
+//
+// The second result rejects the whole request. It is GROUP_ID_NOT_FOUND for a missing group or a share group,
+// NON_EMPTY_GROUP for a classic group whose members are not consumers, or an error from coordinator.Do.
 func (c *Coordinator) DeleteOffsets(ctx context.Context, group string,
 	partitions []FetchPartition,
 ) ([]error, error) {
@@ -44,6 +47,10 @@ func (m *StateMachine) deleteOffsets(a *coordinator.Response[[]error], id string
 }
 
 // DeleteGroup deletes an empty group and its offsets or, for a share group, its state.
+//
+// It fails with GROUP_ID_NOT_FOUND, NON_EMPTY_GROUP, or an error from coordinator.Do. A share group can also fail with
+// an error of the share coordinator. It then remains, with part of its state deleted, and a retry continues the
+// deletion.
 func (c *Coordinator) DeleteGroup(ctx context.Context, id string) error {
 	isShare, err := execute(ctx, c, id,
 		func(m *StateMachine, a *coordinator.Response[bool]) ([]coordinator.Record, error) {

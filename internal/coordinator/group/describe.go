@@ -10,8 +10,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// DescribeGroup describes a classic group. A missing group, or one of another kind, is reported as Dead, with
-// GROUP_ID_NOT_FOUND for clients that support it (KIP-1043).
+// DescribeGroup describes a classic group. For a missing group, or one of another kind, it returns GROUP_ID_NOT_FOUND
+// together with a description in state Dead, for the clients that do not support that error (KIP-1043). Any other error
+// is from coordinator.Do.
 func (c *Coordinator) DescribeGroup(ctx context.Context,
 	id string,
 ) (protocol.DescribeGroupsResponseDescribedGroup, error) {
@@ -68,7 +69,8 @@ type Listing struct {
 }
 
 // List returns the groups of all shards that match one of states and one of kinds, ignoring case. An empty filter
-// matches everything. It fails with COORDINATOR_LOAD_IN_PROGRESS if any shard is still loading.
+// matches everything. It fails with COORDINATOR_LOAD_IN_PROGRESS if any shard is still loading. It omits the shards
+// that have moved to another broker, and returns any other error from coordinator.Read.
 func (c *Coordinator) List(ctx context.Context, states, kinds []string) ([]Listing, error) {
 	in := func(list []string, s string) bool {
 		return len(list) == 0 || slices.ContainsFunc(list, func(l string) bool {

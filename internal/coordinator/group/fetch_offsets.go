@@ -40,6 +40,10 @@ type FetchedOffset struct {
 
 // FetchOffsets returns committed offsets in request order or, if all were requested, sorted by topic and partition.
 // An unknown group has no offsets.
+//
+// If the request names a member of a consumer or streams group, it can fail with UNKNOWN_MEMBER_ID, or with
+// STALE_MEMBER_EPOCH (ILLEGAL_GENERATION for a member that uses the classic protocol). Any other error is from
+// coordinator.Do.
 func (c *Coordinator) FetchOffsets(ctx context.Context, r *FetchRequest) ([]FetchedOffset, error) {
 	return view(ctx, c, r.Group, func(m *StateMachine) ([]FetchedOffset, error) {
 		return m.fetchOffsets(r)

@@ -70,7 +70,8 @@ func (g *shareGroup) fence(m *StateMachine, member string) ([]coordinator.Record
 	return records, m.sh.Check(records)
 }
 
-// ShareGroupDescribe describes a share group.
+// ShareGroupDescribe describes a share group. It fails with GROUP_ID_NOT_FOUND if the group is missing or of another
+// kind, or with an error from coordinator.Do.
 func (c *Coordinator) ShareGroupDescribe(ctx context.Context,
 	id string,
 ) (protocol.ShareGroupDescribeResponseDescribedGroup, error) {

@@ -15,6 +15,10 @@ type shareResponse = coordinator.Response[*protocol.ShareGroupHeartbeatResponse]
 // ShareGroupHeartbeat lets a member of a share group join, report its subscription, receive its assignment, and
 // leave (KIP-932). A partition is assigned only after the share coordinator has initialized its state, so the first
 // response of a new group has an empty assignment.
+//
+// It rejects a heartbeat, without changing the group, with INVALID_REQUEST, GROUP_ID_NOT_FOUND, GROUP_MAX_SIZE_REACHED,
+// UNKNOWN_MEMBER_ID or FENCED_MEMBER_EPOCH. After the last two, the member must rejoin with epoch 0. Any other error is
+// from coordinator.Do.
 func (c *Coordinator) ShareGroupHeartbeat(ctx context.Context, cl Client,
 	req *protocol.ShareGroupHeartbeatRequest,
 ) (*protocol.ShareGroupHeartbeatResponse, error) {

@@ -10,8 +10,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// SharePartitions returns the initialized partitions of a share group by topic ID, in ascending order. The caller
-// must not modify the result. An unknown group, or one of another kind, has none.
+// SharePartitions returns the initialized partitions of a share group by topic ID, in ascending order. The caller must
+// not modify the result. An unknown group, or one of another kind, has none. It fails only with an error from
+// coordinator.Do.
 func (c *Coordinator) SharePartitions(ctx context.Context, id string) (map[protocol.UUID][]int32, error) {
 	return view(ctx, c, id, func(m *StateMachine) (map[protocol.UUID][]int32, error) {
 		if g, ok := m.groups[id].(*shareGroup); ok {
@@ -30,7 +31,10 @@ type ShareOffset struct {
 }
 
 // AlterShareOffsets sets start offsets of an empty share group, which it creates if necessary, and discards the
-// delivery state of these partitions. It sets each offset's Err. The result is an error that fails the whole request.
+// delivery state of these partitions. It sets each offset's Err to the result of share.Client.Initialize.
+//
+// The result fails the whole request. NON_EMPTY_GROUP, and GROUP_ID_NOT_FOUND for a group of another kind, leave all
+// offsets unchanged. After an error from coordinator.Do, some of them may have been set.
 func (c *Coordinator) AlterShareOffsets(ctx context.Context, id string, offsets []*ShareOffset) error {
 	if err := c.shareLocks.lock(ctx, id); err != nil {
 		return err
@@ -68,8 +72,12 @@ func (c *Coordinator) AlterShareOffsets(ctx context.Context, id string, offsets 
 	return c.completeInitialization(ctx, id, entries)
 }
 
-// DeleteShareOffsets deletes an empty share group's state for the given topics and returns the errors by topic. The
-// second result is an error that fails the whole request.
+// DeleteShareOffsets deletes an empty share group's state for the given topics. The first result has an entry for each
+// topic: nil, UNKNOWN_TOPIC_OR_PARTITION if the group has no state for it, or an error of share.Client.Delete. A topic
+// that failed stays marked as deleting, so a retry continues its deletion.
+//
+// The second result fails the whole request. It is GROUP_ID_NOT_FOUND, NON_EMPTY_GROUP, or an error from
+// coordinator.Do, after which some of the state may have been deleted.
 func (c *Coordinator) DeleteShareOffsets(ctx context.Context, id string,
 	topics []protocol.UUID,
 ) (map[protocol.UUID]error, error) {

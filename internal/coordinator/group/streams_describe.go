@@ -10,7 +10,8 @@ import (
 )
 
 // StreamsGroupDescribe describes a streams group. Internal topics have their derived partition counts once all topics
-// are ready.
+// are ready. It fails with GROUP_ID_NOT_FOUND if the group is missing or of another kind, or with an error from
+// coordinator.Do.
 func (c *Coordinator) StreamsGroupDescribe(ctx context.Context,
 	id string,
 ) (protocol.StreamsGroupDescribeResponseDescribedGroup, error) {

@@ -21,6 +21,15 @@ type streamsResponse = coordinator.Response[StreamsHeartbeatResult]
 
 // StreamsGroupHeartbeat lets a member of a streams group join with its topology, report the tasks it owns, receive
 // its assignment, and leave (KIP-1071). Problems with the topology's topics are statuses in the response, not errors.
+//
+// It rejects a heartbeat, without changing the group, with:
+//   - INVALID_REQUEST or STREAMS_INVALID_TOPOLOGY, if the request is malformed or tries to change the topology
+//   - GROUP_ID_NOT_FOUND or GROUP_MAX_SIZE_REACHED
+//   - UNKNOWN_MEMBER_ID or FENCED_MEMBER_EPOCH, after which the member must rejoin with epoch 0
+//   - UNRELEASED_INSTANCE_ID or FENCED_INSTANCE_ID, if another member has the instance ID
+//   - TOPIC_AUTHORIZATION_FAILED, if a member with an older topology may not describe the topics of the group's
+//
+// Any other error is from coordinator.Do.
 func (c *Coordinator) StreamsGroupHeartbeat(ctx context.Context, cl Client,
 	req *protocol.StreamsGroupHeartbeatRequest,
 ) (_ StreamsHeartbeatResult, err error) {

@@ -59,7 +59,8 @@ func rootCause(errs []error) error {
 	return first
 }
 
-// Verify is the remote form of Coordinator.Verify. The second result applies to all partitions.
+// Verify is the remote form of Coordinator.Verify. The second result applies to all partitions. It is an error of
+// Coordinator.Verify or rpc.Caller.Call, or NOT_COORDINATOR if the coordinator's partition has no leader.
 func (c *Client) Verify(ctx context.Context, id string, p Producer,
 	partitions []Partition,
 ) ([]error, error) {

@@ -64,7 +64,7 @@ func New(o Options) *Coordinator {
 	return c
 }
 
-// Run serves until ctx ends and returns after all its goroutines have exited.
+// Run serves until ctx ends and returns nil after all its goroutines have exited.
 func (c *Coordinator) Run(ctx context.Context) error {
 	err := c.Runtime.Run(ctx)
 	c.running.Wait()

@@ -20,7 +20,8 @@ type Description struct {
 	Partitions []Partition
 }
 
-// Describe returns the state of a transactional ID, or TRANSACTIONAL_ID_NOT_FOUND.
+// Describe returns the state of a transactional ID. It fails with TRANSACTIONAL_ID_NOT_FOUND or an error from
+// coordinator.Do.
 func (c *Coordinator) Describe(ctx context.Context, transactionalID string) (Description, error) {
 	return run(ctx, c, transactionalID, func(m *StateMachine, _ record.ProducerID) (step[Description],
 		error,

@@ -16,7 +16,8 @@ type ErrorCode struct {
 	Message   string
 }
 
-// LoadErrors parses errors.txt: a line is code, name, "retriable" or "fatal", and the message.
+// LoadErrors parses errors.txt: a line is code, name, "retriable" or "fatal", and the message. It fails at the first
+// malformed line, which the error names.
 func LoadErrors() ([]ErrorCode, error) {
 	text, err := files.ReadFile(errorsFile)
 	if err != nil {

@@ -131,7 +131,8 @@ func (m *Message) Struct(name string) *Struct {
 	panic("BUG: " + m.Name + " has no struct " + name)
 }
 
-// Load parses every schema file and returns the messages by file name, then by position.
+// Load parses every schema file and returns the messages by file name, then by position. The files are embedded, so it
+// fails only after an invalid edit, with the error of Parse.
 func Load() ([]*Message, error) {
 	names, err := fs.Glob(files, "*.txt")
 	if err != nil {
