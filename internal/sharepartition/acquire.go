@@ -30,12 +30,14 @@ func (w *window) acquire(a *acquisition, first, last int64, cfg *groupConfig) (a
 			break
 		}
 		s := span{first: at, last: last}
-		if at < w.end {
+		switch {
+		case at < w.end: // a redelivery, which does not grow the window
 			available := w.from(at)[0]
-			s.last, s.count = min(last, available.last), available.count
-		} else if a.strict {
+			s.last = min(last, available.last)
+			s.count = available.count
+		case a.strict:
 			s.last = min(last, at+w.room(cfg)-1)
-		} else {
+		default:
 			s.last = min(last, at+w.room(cfg)+maxLockOvershoot-1)
 		}
 		if a.strict {
@@ -48,7 +50,8 @@ func (w *window) acquire(a *acquisition, first, last int64, cfg *groupConfig) (a
 		}
 		s.last = min(s.last, at+limit-1)
 		w.acquireSpan(a, s, !acquired)
-		acquired, next = true, s.last+1
+		acquired = true
+		next = s.last + 1
 		if suspect {
 			a.remaining = 0
 			break

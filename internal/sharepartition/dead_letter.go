@@ -58,7 +58,8 @@ type deadLetterWriter struct {
 // while the queue or the original records are unavailable, and fails only if the partition is closed.
 func (w *deadLetterWriter) write(spans []span) error {
 	p := w.partition
-	w.config, w.builder = p.manager.configOf(p.key.Group, nil), record.NewBuilder(record.None, 0)
+	w.config = p.manager.configOf(p.key.Group, nil)
+	w.builder = record.NewBuilder(record.None, 0)
 	w.maxBytes = int(config.MaxMessageBytes.In(w.topicConfig()))
 	source := sourceReader{readLog: p.log.ReadInternal}
 	defer source.close()
@@ -79,12 +80,16 @@ func (w *deadLetterWriter) write(spans []span) error {
 // readOriginal returns the key and value for a dead letter. It retries a failed read until the partition is closed or
 // the group no longer copies records.
 func (w *deadLetterWriter) readOriginal(source *sourceReader, offset record.Offset) (key, value []byte, err error) {
-	p, m, logged := w.partition, w.partition.manager, false
+	p := w.partition
+	m := p.manager
+	logged := false
 	err = rpc.Retry(m.ctx, func() (retry bool, err error) {
-		if w.config = m.configOf(p.key.Group, w.config); !config.GroupErrorsDeadletterqueueCopyRecordEnable.In(w.config.lookup) {
+		w.config = m.configOf(p.key.Group, w.config)
+		if !config.GroupErrorsDeadletterqueueCopyRecordEnable.In(w.config.lookup) {
 			return false, nil
 		}
-		if key, value, err = source.read(offset); err == nil || p.isClosed() {
+		key, value, err = source.read(offset)
+		if err == nil || p.isClosed() {
 			return false, err
 		}
 		if !logged {
@@ -106,7 +111,8 @@ func (w *deadLetterWriter) topicConfig() config.Lookup {
 
 // headers returns the headers that identify a record, with the names and values that Kafka uses.
 func (w *deadLetterWriter) headers(offset int64, s span) (headers []record.Header) {
-	p, cause := w.partition, "Offset delivery count exceeded the threshold."
+	p := w.partition
+	cause := "Offset delivery count exceeded the threshold."
 	if s.rejected {
 		cause = "Offset rejected by client."
 	}
@@ -143,15 +149,17 @@ func (w *deadLetterWriter) flush() error {
 	if count == 0 {
 		return nil
 	}
-	p, m, batch := w.partition, w.partition.manager, w.builder.Build()
+	p := w.partition
+	m := p.manager
+	batch := w.builder.Build()
 	w.builder.Reset()
 	for !p.isClosed() && m.ctx.Err() == nil {
 		ctx, cancel := context.WithTimeout(m.ctx, deadLetterTimeout)
 		var err error
-		timedOut := rpc.Retry(ctx, func() (bool, error) {
+		retryErr := rpc.Retry(ctx, func() (bool, error) {
 			err = w.produce(ctx, batch)
 			return isTransient(err) && !p.isClosed(), nil
-		}) != nil
+		})
 		cancel()
 		switch {
 		case err == nil:
@@ -162,7 +170,7 @@ func (w *deadLetterWriter) flush() error {
 			m.options.Logger.Error("cannot write to dead-letter queue; archiving records without it", "group", p.key.Group,
 				"topic", p.log.Topic, "partition", p.key.Partition, "records", count, "error", err)
 			return nil
-		case timedOut && m.ctx.Err() == nil:
+		case retryErr != nil && m.ctx.Err() == nil: // deadLetterTimeout has passed
 			m.options.Logger.Warn("dead-letter queue is unavailable; retrying", "group", p.key.Group,
 				"topic", p.log.Topic, "partition", p.key.Partition, "error", err)
 		}
@@ -202,7 +210,8 @@ func (w *deadLetterWriter) produce(ctx context.Context, batch record.Batch) erro
 // findTopic returns the group's dead-letter queue, or starts creating it. The broker writes with no principal's
 // rights, so the prefix and the topic's opt-in are all that keeps a group config from granting writes to any topic.
 func (w *deadLetterWriter) findTopic(ctx context.Context) (*metadata.Topic, error) {
-	name, prefix := w.config.deadLetterTopic, config.ErrorsDeadletterqueueTopicNamePrefix.In(w.config.broker)
+	name := w.config.deadLetterTopic
+	prefix := config.ErrorsDeadletterqueueTopicNamePrefix.In(w.config.broker)
 	topic := w.config.image.Topic(name)
 	switch {
 	case name == "":
@@ -256,7 +265,8 @@ func (r *sourceReader) read(offset record.Offset) (key, value []byte, err error)
 		if err != nil || b.IsControl() {
 			return nil, nil, err
 		}
-		r.records, r.end = record.Read(b, record.NoLimits), b.NextOffset()
+		r.records = record.Read(b, record.NoLimits)
+		r.end = b.NextOffset()
 	}
 	for r.current == nil || r.current.Offset < offset {
 		if !r.records.Next() {
@@ -276,5 +286,7 @@ func (r *sourceReader) close() {
 	if r.records != nil {
 		r.records.Close()
 	}
-	r.records, r.current, r.end = nil, nil, 0
+	r.records = nil
+	r.current = nil
+	r.end = 0
 }

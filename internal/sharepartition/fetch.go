@@ -65,7 +65,8 @@ func (s *Session) Fetch(ctx context.Context, params FetchParams) []Fetched {
 	}
 	defer s.endFetch(results)
 	var timeout <-chan time.Time
-	for last := !time.Now().Before(f.Deadline); ctx.Err() == nil; {
+	last := !time.Now().Before(f.Deadline) // the next poll is the last one
+	for ctx.Err() == nil {
 		if last {
 			f.MinBytes = 0
 		}
@@ -132,7 +133,8 @@ func (s *Session) endFetch(results []Fetched) {
 			p.releaseLocked(s.key.member)
 			p.mu.Unlock()
 			r.Records.Unpin()
-			r.Records, r.Acquired = nil, nil
+			r.Records = nil
+			r.Acquired = nil
 		}
 		r.detach()
 	}
@@ -146,11 +148,13 @@ func (f *fetch) poll(ctx context.Context, watches []*replica.Watch) {
 			return
 		}
 		r := w.Tag.(*Fetched)
-		if r.Err = f.Authorize(r.TopicID); r.Err == nil {
+		r.Err = f.Authorize(r.TopicID)
+		if r.Err == nil {
 			r.Err = f.pollPartition(ctx, r)
 		}
 		if len(r.Acquired) > 0 {
-			r.Err, f.MinBytes = nil, 0 // a persistent error is reported by the next fetch
+			r.Err = nil    // a persistent error is reported by the next fetch
+			f.MinBytes = 0 // the fetch responds now, so the other partitions need not wait
 		}
 		f.done = f.done || r.Err != nil || len(r.Acquired) > 0
 	}
@@ -166,9 +170,10 @@ func (f *fetch) pollPartition(ctx context.Context, r *Fetched) (err error) {
 		return nil
 	}
 	r.enqueue()
-	switch err = r.partition.acquire(ctx, f, r); {
+	err = r.partition.acquire(ctx, f, r)
+	switch {
 	case len(r.Acquired) > 0:
-	case errors.Is(err, errReload):
+	case errors.Is(err, errReload): // the next poll opens its replacement
 		r.detach()
 		r.watch.Mark()
 		return nil
@@ -211,5 +216,6 @@ func (r *Fetched) detach() {
 		r.partition.log.Unwatch(r.watch)
 	}
 	r.dequeue()
-	r.partition, r.watching = nil, false
+	r.partition = nil
+	r.watching = false
 }

@@ -116,7 +116,8 @@ type groupConfig struct {
 
 // configOf returns a group's current configuration, which is cached if that is not nil and still current.
 func (m *Manager) configOf(group string, cached *groupConfig) *groupConfig {
-	img, broker := m.options.Store.Image(), m.options.Config()
+	img := m.options.Store.Image()
+	broker := m.options.Config()
 	if cached != nil && cached.image == img && cached.broker == broker {
 		return cached
 	}

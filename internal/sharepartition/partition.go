@@ -119,7 +119,8 @@ func (p *partition) closeLocked(err error) {
 		p.expiry.Stop()
 	}
 	if c := p.pending; c != nil {
-		p.pending, c.err = nil, err
+		p.pending = nil
+		c.err = err
 		close(c.done)
 	}
 	for _, w := range p.queue {
@@ -184,7 +185,8 @@ func (p *partition) load() {
 		// Unlike Kafka, store the initial offset before delivering anything. Otherwise the next leader would choose a
 		// later one and skip records.
 		if e.StartOffset, err = p.initialOffset(); err == nil {
-			e.LeaderEpoch, e.DeliveryCompleteCount = int32(p.epoch), 0
+			e.LeaderEpoch = int32(p.epoch)
+			e.DeliveryCompleteCount = 0
 			m.options.State.Write(m.ctx, entries)
 		}
 	}
@@ -197,7 +199,8 @@ func (p *partition) load() {
 		p.closeLocked(err)
 	}
 	if p.checkLocked() == nil {
-		p.window, p.stateEpoch = newWindow(e.StartOffset, e.Batches, p.config.deliveryLimit), e.StateEpoch
+		p.window = newWindow(e.StartOffset, e.Batches, p.config.deliveryLimit)
+		p.stateEpoch = e.StateEpoch
 		p.handleStateChangeLocked()
 	}
 }
@@ -215,7 +218,8 @@ func (p *partition) initialOffset() (int64, error) {
 	}
 	var at replica.OffsetAt
 	err := rpc.Retry(m.ctx, func() (retry bool, err error) {
-		if at, err = p.log.ListOffset(timestamp, p.epoch, false); err == nil && !at.Found {
+		at, err = p.log.ListOffset(timestamp, p.epoch, false)
+		if err == nil && !at.Found { // every record is older
 			at, err = p.log.ListOffset(latest, p.epoch, false)
 		}
 		return errors.Is(err, protocol.ErrOffsetNotAvailable), err
@@ -287,9 +291,11 @@ func (p *partition) writeChanges() {
 	defer p.mu.Unlock()
 	for p.pending != nil {
 		c := p.pending
-		p.writing, p.pending = c, nil
+		p.writing = c
+		p.pending = nil
 		entries := []share.Entry{{Key: p.key, State: p.window.takeChanges()}}
-		entries[0].StateEpoch, entries[0].LeaderEpoch = p.stateEpoch, int32(p.epoch)
+		entries[0].StateEpoch = p.stateEpoch
+		entries[0].LeaderEpoch = int32(p.epoch)
 		p.mu.Unlock()
 		p.manager.options.State.Write(p.manager.ctx, entries)
 		if err := entries[0].Err; err != nil {
@@ -365,7 +371,8 @@ func (p *partition) expireLocks() {
 		return
 	}
 	now := time.Now()
-	p.manager.stats.expired.Add(p.window.releaseIf(p.config, func(s *span) bool { return !s.deadline.After(now) }))
+	expired := p.window.releaseIf(p.config, func(s *span) bool { return !s.deadline.After(now) })
+	p.manager.stats.expired.Add(expired)
 	p.expiryAt = time.Time{}
 	p.armExpiryLocked(p.window.nextExpiry())
 	p.handleStateChangeLocked()

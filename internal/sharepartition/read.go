@@ -64,7 +64,11 @@ func (p *partition) acquire(ctx context.Context, f *fetch, result *Fetched) erro
 	}
 	r := readers.Get()
 	defer readers.Put(r)
-	r.partition, r.fetch, r.result, r.cursor, r.growth = p, f, result, 0, 1
+	r.partition = p
+	r.fetch = f
+	r.result = result
+	r.cursor = 0
+	r.growth = 1
 	r.acquisition = acquisition{
 		member: f.session.key.member, strict: f.Strict, batchSize: f.BatchSize, remaining: f.MaxRecords - f.records,
 	}
@@ -85,7 +89,7 @@ func (p *partition) acquire(ctx context.Context, f *fetch, result *Fetched) erro
 		p.log.Traffic.BytesOut.Add(int(result.Records.Size()))
 	}
 	result.Acquired = r.ranges
-	r.partition, r.fetch, r.result, r.ranges = nil, nil, nil, nil
+	r.partition, r.fetch, r.result, r.ranges = nil, nil, nil, nil // the pool must not retain them
 	return err
 }
 
@@ -99,7 +103,8 @@ func (r *reader) planRead() (params replica.ReadParams, ok bool, err error) {
 		return params, false, err
 	}
 	if int64(logStart) > p.window.start {
-		p.manager.stats.lost.Add(p.window.advanceToLogStart(int64(logStart)))
+		lost := p.window.advanceToLogStart(int64(logStart))
+		p.manager.stats.lost.Add(lost)
 		p.commitLocked()
 	}
 	from, ok := p.window.nextAvailable(r.cursor, p.config)
@@ -109,8 +114,10 @@ func (r *reader) planRead() (params replica.ReadParams, ok bool, err error) {
 	}
 	estimate := min(r.remaining, p.config.maxLocks)*p.bytesPerOffset + p.batchBytes
 	size := min(max(estimate, minReadBytes)*r.growth, maxReadBytes)
+	size = max(size, f.MinBytes) // a smaller read could never satisfy the fetch
+	size = min(size, f.MaxBytes-f.bytes)
 	return replica.ReadParams{
-		Offset: record.Offset(from), MaxBytes: int(max(min(max(size, f.MinBytes), f.MaxBytes-f.bytes), 0)),
+		Offset: record.Offset(from), MaxBytes: int(max(size, 0)),
 		MinOne: f.bytes == 0, ReadCommitted: p.config.readCommitted, CurrentEpoch: p.epoch, LastFetchedEpoch: -1,
 	}, ok, nil
 }
@@ -141,7 +148,8 @@ func (r *reader) readNext() (more bool, err error) {
 	}
 	if res.Bytes == 0 && (res.More || params.Offset >= end) {
 		r.growth *= 4 // the next batch may be larger than estimated
-		return res.More && !params.MinOne && int64(params.MaxBytes) < min(r.fetch.MaxBytes-r.fetch.bytes, maxReadBytes), nil
+		canGrow := int64(params.MaxBytes) < min(r.fetch.MaxBytes-r.fetch.bytes, maxReadBytes)
+		return res.More && !params.MinOne && canGrow, nil
 	}
 	r.growth = min(2*r.growth, maxReadBytes/minReadBytes)
 	acquired, err := r.acquireBatches(int64(params.Offset), int64(end))
@@ -152,11 +160,13 @@ func (r *reader) readNext() (more bool, err error) {
 // awaitsMinBytes reports whether the fetch should wait for more data before it acquires any.
 func (r *reader) awaitsMinBytes(res *replica.ReadResult) bool {
 	f := r.fetch
-	f.available, r.result.available = f.available-r.result.available, 0
+	f.available -= r.result.available // this read replaces the previous one of the partition
+	r.result.available = 0
 	if res.Bytes == 0 || res.More || len(r.ranges) > 0 || f.available+res.Bytes >= f.MinBytes {
 		return false
 	}
-	f.available, r.result.available = f.available+res.Bytes, res.Bytes
+	f.available += res.Bytes
+	r.result.available = res.Bytes
 	return true
 }
 
@@ -165,21 +175,26 @@ func (r *reader) scan(res *replica.ReadResult) error {
 	r.batches = r.batches[:0]
 	for i := range res.Records {
 		rg := &res.Records[i]
-		buffered, bufferedAt, size := rg.Bytes, int64(0), r.partition.batchBytes // only the first in the queue uses it
+		buffered := rg.Bytes
+		bufferedAt := int64(0) // position of buffered in the range
+		// batchBytes needs no lock, because only the first fetch in the queue uses it.
+		size := r.partition.batchBytes
 		for at := int64(0); at < rg.Size(); at += size {
 			if rg.File != nil && at+record.HeaderSize > bufferedAt+int64(len(buffered)) {
 				n := int64(len(r.buffer))
 				if size > n/8 { // too few headers per buffer to pay for the copy
 					n = record.HeaderSize
 				}
-				buffered, bufferedAt = r.buffer[:min(n, rg.Len-at)], at
+				buffered = r.buffer[:min(n, rg.Len-at)]
+				bufferedAt = at
 				if n, err := rg.File.ReadAt(buffered, rg.Pos+at); n < len(buffered) {
 					return fmt.Errorf("%w: read batch header: %w", protocol.ErrKafkaStorageError, err)
 				}
 			}
 			header := record.Batch(buffered[at-bufferedAt:])
 			var err error
-			if size, err = record.PeekSize(header); err != nil || len(header) < record.HeaderSize || at+size > rg.Size() {
+			size, err = record.PeekSize(header)
+			if err != nil || len(header) < record.HeaderSize || at+size > rg.Size() {
 				return fmt.Errorf("%w: invalid batch header", protocol.ErrCorruptMessage)
 			}
 			r.batches = append(r.batches, batch{
@@ -231,8 +246,10 @@ func (r *reader) acquireBatches(from, end int64) (run []batch, err error) {
 			}
 			run = r.batches[first : i+1]
 		}
-		from, r.cursor = b.last+1, b.last+1
-		p.bytesPerOffset, p.batchBytes = b.size/(b.last-b.first+1)+1, b.size
+		from = b.last + 1
+		r.cursor = b.last + 1
+		p.bytesPerOffset = b.size/(b.last-b.first+1) + 1
+		p.batchBytes = b.size
 	}
 	if len(run) > 0 {
 		p.armExpiryLocked(r.deadline)
@@ -248,8 +265,9 @@ func (r *reader) appendRecords(ranges protocol.Records, run []batch) {
 			n++
 		}
 		rg := ranges[run[0].index]
-		ranges[run[0].index].Pin = nil
-		from, to := run[0].position, run[n-1].position+run[n-1].size
+		ranges[run[0].index].Pin = nil // the result now owns the pin
+		from := run[0].position
+		to := run[n-1].position + run[n-1].size
 		if rg.File != nil {
 			rg.Pos, rg.Len = rg.Pos+from, to-from
 		} else {

@@ -75,7 +75,9 @@ func (s *Session) restart(connection context.Context) bool {
 		s.stop()
 	}
 	s.generation++
-	s.epoch, s.fetched, s.unverified = 1, nil, make(map[protocol.TopicIDPartition]bool)
+	s.epoch = 1
+	s.fetched = nil
+	s.unverified = make(map[protocol.TopicIDPartition]bool)
 	generation := s.generation
 	s.stop = context.AfterFunc(connection, func() {
 		s.mu.Lock()
@@ -108,7 +110,7 @@ func (m *Manager) ContinueSession(group, member string, epoch int32) (*Session, 
 	case epoch != s.epoch:
 		return nil, protocol.ErrInvalidShareSessionEpoch
 	default:
-		s.epoch = s.epoch%math.MaxInt32 + 1
+		s.epoch = s.epoch%math.MaxInt32 + 1 // wraps to 1, because 0 opens a session
 	}
 	return s, nil
 }
@@ -150,7 +152,8 @@ func (s *Session) Update(add, remove []protocol.TopicIDPartition) error {
 	limit := s.manager.options.Store.Image().PartitionCount() + maxUnknownPartitions
 	for _, tp := range add {
 		if _, found := s.unverified[tp]; !found {
-			s.unverified[tp], s.fetched = true, append(s.fetched, tp)
+			s.unverified[tp] = true
+			s.fetched = append(s.fetched, tp)
 		}
 		// Removals do not free memory, so bound the peak too. One request may replace every partition.
 		if len(s.fetched) > 2*limit {

@@ -137,7 +137,8 @@ func (w *window) takeChanges() share.State {
 		}
 	}
 	changes := slices.DeleteFunc(w.changes, func(b share.Batch) bool { return b.LastOffset < w.start })
-	w.changes, w.dirty = nil, false
+	w.changes = nil
+	w.dirty = false
 	return share.State{
 		StartOffset: w.start, DeliveryCompleteCount: int32(min(complete, math.MaxInt32)), Batches: changes,
 	}

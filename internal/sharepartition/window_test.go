@@ -80,7 +80,8 @@ func newModel(t *testing.T, seed uint64) *model {
 			next += r.Int64N(10)
 		}
 		size := 1 + r.Int64N(8)
-		m.batches, next = append(m.batches, [2]int64{next, next + size - 1}), next+size
+		m.batches = append(m.batches, [2]int64{next, next + size - 1})
+		next += size
 	}
 	m.offsets, m.durable = make([]modelOffset, next), make([]modelOffset, next)
 	return m

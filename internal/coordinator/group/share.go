@@ -80,7 +80,9 @@ func (c *Coordinator) ShareGroupDescribe(ctx context.Context,
 		if err != nil {
 			return d, err
 		}
-		d.GroupState, d.GroupEpoch, d.AssignmentEpoch = g.state(), g.epoch, g.assignmentEpoch
+		d.GroupState = g.state()
+		d.GroupEpoch = g.epoch
+		d.AssignmentEpoch = g.assignmentEpoch
 		d.AssignorName = config.ShareAssignor(m.options.Config())
 		for _, id := range g.memberIDs() {
 			mb := g.members[id]

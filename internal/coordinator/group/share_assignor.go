@@ -43,7 +43,8 @@ func assignShared(members []assignorMember, assignable assignment) []assignorTar
 		homogeneous = homogeneous && sameTopics(m.Topics, members[0].Topics)
 		for _, topic := range m.Topics {
 			if len(assignable[topic]) > 0 {
-				subscribed[topic], subscribers[topic] = assignable[topic], append(subscribers[topic], all[i])
+				subscribed[topic] = assignable[topic]
+				subscribers[topic] = append(subscribers[topic], all[i])
 			}
 		}
 	}
@@ -84,7 +85,7 @@ type partitionPool struct {
 // It reorders members.
 func assignPartitions(members []*shareMemberAssignment, partitions assignment) {
 	order := slices.Collect(partitions.all())
-	sharing := (len(members) + len(order) - 1) / len(order)
+	sharing := (len(members) + len(order) - 1) / len(order) // members per partition, rounded up
 	slots := sharing * len(order)
 	p := partitionPool{
 		members: members, topics: sortedTopics(partitions), open: make(map[topicPartition]int, len(order)),

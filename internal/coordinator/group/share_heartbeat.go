@@ -99,7 +99,8 @@ func (h *shareHeartbeat) run(cl Client) (err error) {
 // update applies the request to the member. It bumps the group epoch if the subscription, the subscribed topics'
 // metadata or the initialized partitions changed.
 func (h *shareHeartbeat) update(cl Client) {
-	g, next := h.g, *h.member
+	g := h.g
+	next := *h.member
 	next.update(cl, nil, h.req.RackId, -1)
 	if h.req.SubscribedTopicNames != nil {
 		next.topics = sortedNames(h.req.SubscribedTopicNames)
@@ -113,7 +114,8 @@ func (h *shareHeartbeat) update(cl Client) {
 		return
 	}
 	hash := h.m.topicHashes.hash(g.topicsWith(h.member.topics, next.topics), h.img)
-	if bump || hash != g.metadataHash || g.assignmentEpoch >= g.epoch && g.hasUnassignedPartitions(h.img) {
+	assignmentPending := g.assignmentEpoch < g.epoch // it will include all initialized partitions
+	if bump || hash != g.metadataHash || !assignmentPending && g.hasUnassignedPartitions(h.img) {
 		h.epoch++
 		h.records = append(h.records, shareGroupRecord(g.groupID, h.epoch, hash))
 	}

@@ -103,10 +103,11 @@ func (c *Coordinator) DeleteShareOffsets(ctx context.Context, id string,
 	}
 	out := make(map[protocol.UUID]error)
 	for _, topic := range topics {
-		var found bool
-		if out[topic], found = errs[topic]; !found {
-			out[topic] = protocol.Reject(protocol.ErrUnknownTopicOrPartition, "There is no offset information to delete.")
+		err, found := errs[topic]
+		if !found {
+			err = protocol.Reject(protocol.ErrUnknownTopicOrPartition, "There is no offset information to delete.")
 		}
+		out[topic] = err
 	}
 	return out, nil
 }

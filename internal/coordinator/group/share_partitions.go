@@ -33,7 +33,8 @@ func decodeSharePartitions(v *protocol.ShareGroupStatePartitionMetadataValue) sh
 		s.names[t.TopicId] = t.TopicName
 	}
 	for _, t := range v.DeletingTopics {
-		s.deleting[t.TopicId], s.names[t.TopicId] = true, t.TopicName
+		s.deleting[t.TopicId] = true
+		s.names[t.TopicId] = t.TopicName
 	}
 	return s
 }

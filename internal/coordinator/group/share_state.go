@@ -72,7 +72,8 @@ func (c *Coordinator) changeSharePartitions(ctx context.Context, id string, crea
 		if err != nil {
 			return nil, err
 		}
-		next, img := g.partitions.clone(), m.options.Store.Image()
+		next := g.partitions.clone()
+		img := m.options.Store.Image()
 		for topic := range next.names {
 			if img.TopicByID(topic) == nil {
 				next.drop(topic)
@@ -165,8 +166,9 @@ func (c *Coordinator) initializeSubscribed(ctx context.Context, id string) error
 	var failure error
 	errs := topicErrors(entries)
 	for i := range entries {
-		if entries[i].Err = errs[entries[i].TopicID]; entries[i].Err != nil {
-			failure = entries[i].Err
+		if err := errs[entries[i].TopicID]; err != nil {
+			entries[i].Err = err
+			failure = err
 		}
 	}
 	return errors.Join(failure, c.completeInitialization(ctx, id, entries))

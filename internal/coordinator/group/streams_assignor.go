@@ -92,7 +92,8 @@ func newStickyAssignor(members []taskAssignorMember) *stickyAssignor {
 }
 
 func (a *stickyAssignor) give(w *memberAssignment, task taskID, r role) {
-	w.next[task], w.host.tasks[task] = r, true
+	w.next[task] = r
+	w.host.tasks[task] = true
 	a.assigned++
 }
 

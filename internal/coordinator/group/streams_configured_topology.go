@@ -77,7 +77,8 @@ func (t *topology) configureTopics(existing func(topic string) int32) (*configur
 			counts[topic.Name] = tasks[s.SubtopologyId]
 		}
 	}
-	if c.missing, c.notReadyStatus = c.checkInternalTopics(t, existing); c.notReadyStatus == nil {
+	c.missing, c.notReadyStatus = c.checkInternalTopics(t, existing)
+	if c.notReadyStatus == nil {
 		c.tasks = tasks
 	}
 	return c, nil
@@ -130,7 +131,8 @@ func (c *configuredTopology) checkInternalTopics(t *topology, existing func(stri
 			topic.Partitions = c.partitions[topic.Name]
 			switch found := existing(topic.Name); {
 			case found == 0 && !seen[topic.Name]:
-				missing, seen[topic.Name] = append(missing, topic), true
+				missing = append(missing, topic)
+				seen[topic.Name] = true
 			case found != 0 && found != topic.Partitions:
 				return nil, newStatus(statusIncorrectlyPartitioned,
 					"Existing topic %s has different number of partitions: expected %d, found %d", topic.Name,

@@ -20,7 +20,9 @@ func (c *Coordinator) StreamsGroupDescribe(ctx context.Context,
 		if err != nil {
 			return d, err
 		}
-		d.GroupState, d.GroupEpoch, d.AssignmentEpoch = g.state(), g.epoch, g.assignmentEpoch
+		d.GroupState = g.state()
+		d.GroupEpoch = g.epoch
+		d.AssignmentEpoch = g.assignmentEpoch
 		d.AssignorName = orNil(config.StreamsAssignor(m.options.groupConfig(id)))
 		if g.topology != nil {
 			l := g.configuredTopology

@@ -35,7 +35,8 @@ type streamsHeartbeat struct {
 // reconciles the member with its target.
 func (h *streamsHeartbeat) run() (err error) {
 	req := h.req
-	if h.g, h.records, err = groupToJoin(h.m, req.GroupId, streamsKind, req.MemberEpoch == 0, newStreamsGroup); err != nil {
+	h.g, h.records, err = groupToJoin(h.m, req.GroupId, streamsKind, req.MemberEpoch == 0, newStreamsGroup)
+	if err != nil {
 		return err
 	}
 	h.config = h.m.options.groupConfig(req.GroupId)
@@ -44,7 +45,8 @@ func (h *streamsHeartbeat) run() (err error) {
 			return err
 		}
 	}
-	if err := h.g.admit(&h.memberChange, sender{req.MemberId, req.InstanceId, req.MemberEpoch}, h.ownsSubset); err != nil {
+	from := sender{req.MemberId, req.InstanceId, req.MemberEpoch}
+	if err := h.g.admit(&h.memberChange, from, h.ownsSubset); err != nil {
 		return err
 	}
 	reassign := h.updateMember()
@@ -77,7 +79,9 @@ func (h *streamsHeartbeat) ownsSubset(m *streamsMember) bool {
 // updateMember applies the request to the member and reports whether the change calls for a new assignment. A static
 // member may restart with another client ID or endpoint without causing one.
 func (h *streamsHeartbeat) updateMember() (reassign bool) {
-	req, old, next := h.req, h.member, *h.member
+	req := h.req
+	old := h.member
+	next := *h.member
 	next.update(h.client, req.InstanceId, req.RackId, req.RebalanceTimeoutMs)
 	setIfPresent(&next.process, req.ProcessId)
 	if req.Topology != nil {
@@ -90,7 +94,8 @@ func (h *streamsHeartbeat) updateMember() (reassign bool) {
 		next.tags = sortedTags(req.ClientTags)
 	}
 	h.updated = &next
-	reassign = h.g.members[h.g.storedID(&h.memberChange)] == nil || next.topologyEpoch != old.topologyEpoch ||
+	isNew := h.g.members[h.g.storedID(&h.memberChange)] == nil
+	reassign = isNew || next.topologyEpoch != old.topologyEpoch ||
 		next.rack != old.rack || next.process != old.process || !slices.Equal(next.tags, old.tags)
 	if !reassign && next.sameClient(&old.baseMember) && next.sameEndpoint(old) {
 		return false
@@ -149,7 +154,8 @@ func (h *streamsHeartbeat) addStatus(code int8, format string, args ...any) {
 
 // configureTopics reuses the group's configured topology unless the topology's topics have changed.
 func (h *streamsHeartbeat) configureTopics() (err error) {
-	h.configuredTopology, h.hash = h.g.configuredTopology, h.g.metadataHash
+	h.configuredTopology = h.g.configuredTopology
+	h.hash = h.g.metadataHash
 	if h.g.checkedImage != h.img {
 		h.hash = h.m.topicHashes.hash(h.topology.required, h.img)
 	}
@@ -205,13 +211,18 @@ func (h *streamsHeartbeat) updateTaskOffsets() error {
 		}
 		return nil
 	}
-	return cmp.Or(decode(&h.taskOffsets.current, h.req.TaskOffsets), decode(&h.taskOffsets.end, h.req.TaskEndOffsets))
+	if err := decode(&h.taskOffsets.current, h.req.TaskOffsets); err != nil {
+		return err
+	}
+	return decode(&h.taskOffsets.end, h.req.TaskEndOffsets)
 }
 
 // maybeBumpEpoch increments the group epoch if reassign is set, or if the topics or the assignment configs changed.
 func (h *streamsHeartbeat) maybeBumpEpoch(reassign bool) {
-	last, next := &h.g.metadata, h.g.metadata
-	next.MetadataHash, next.ValidatedTopologyEpoch = h.hash, -1
+	last := &h.g.metadata
+	next := h.g.metadata
+	next.MetadataHash = h.hash
+	next.ValidatedTopologyEpoch = -1
 	if h.configuredTopology.notReadyStatus == nil {
 		next.ValidatedTopologyEpoch = h.topology.Epoch
 	}
@@ -248,10 +259,14 @@ func (h *streamsHeartbeat) reconcile() (err error) {
 	if h.startsInitialDelay() || h.m.sh.Armed(initialDelayTimer(h.g.groupID)) {
 		r.epoch = h.g.assignmentEpoch
 		h.addStatus(statusAssignmentDelayed, "Assignment delayed due to the configured initial rebalance delay.")
-	} else if r.epoch, r.target, err = h.g.resolveTarget(h.m, &h.memberChange, h.assign); err != nil {
-		return err
-	} else if r.epoch < h.epoch {
-		h.addStatus(statusAssignmentDelayed, "Assignment delayed due to the configured assignment interval.")
+	} else {
+		r.epoch, r.target, err = h.g.resolveTarget(h.m, &h.memberChange, h.assign)
+		if err != nil {
+			return err
+		}
+		if r.epoch < h.epoch {
+			h.addStatus(statusAssignmentDelayed, "Assignment delayed due to the configured assignment interval.")
+		}
 	}
 	next, err := r.next()
 	if err == nil && !next.sameState(h.updated) {
@@ -287,7 +302,9 @@ func (h *streamsHeartbeat) assign(members []*streamsMember, previous []tasks) ([
 // member prior to reconciliation.
 func (h *streamsHeartbeat) updateSoftState(before *streamsMember) {
 	g, m := h.g, h.m
-	g.checkedImage, g.configuredTopology, g.taskOffsets[h.updated.id] = h.img, h.configuredTopology, h.taskOffsets
+	g.checkedImage = h.img
+	g.configuredTopology = h.configuredTopology
+	g.taskOffsets[h.updated.id] = h.taskOffsets
 	g.noteShutdownRequest(h.req)
 	if !h.updated.sameEndpoint(h.member) || h.updated.endpoint != nil && h.tasksChanged() {
 		g.endpointEpoch++
@@ -314,7 +331,10 @@ func (m *StateMachine) assignAfterInitialDelay(id string) ([]coordinator.Record,
 		return nil, err
 	}
 	member := g.members[g.memberIDs()[0]] // any member, unchanged
-	h.member, h.updated, h.epoch, h.taskOffsets = member, member, g.epoch, g.taskOffsets[member.id]
+	h.member = member
+	h.updated = member
+	h.epoch = g.epoch
+	h.taskOffsets = g.taskOffsets[member.id]
 	_, _, err := g.resolveTarget(m, &h.memberChange, h.assign)
 	return h.records, err
 }

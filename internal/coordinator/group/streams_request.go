@@ -146,7 +146,9 @@ func (m *StateMachine) leaveStreams(req *protocol.StreamsGroupHeartbeatRequest,
 	}
 	if req.MemberEpoch == leaveStaticEpoch {
 		next := *member
-		next.epoch, next.assigned, next.revoking = leaveStaticEpoch, make(assignedTasks, len(member.assigned)), nil
+		next.epoch = leaveStaticEpoch
+		next.assigned = make(assignedTasks, len(member.assigned))
+		next.revoking = nil
 		for task, held := range member.assigned {
 			next.assigned[task] = assignedTask{role: held.role}
 		}

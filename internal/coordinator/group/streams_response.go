@@ -23,8 +23,10 @@ func (h *streamsHeartbeat) response() *protocol.StreamsGroupHeartbeatResponse {
 		Status:                h.statuses(),
 	}
 	if h.req.MemberEpoch == 0 || h.tasksChanged() || h.owned != nil && !maps.Equal(h.owned, h.updated.assigned.roles()) {
-		assigned, encode := h.updated.assigned.roles(), encodeTasks[protocol.StreamsGroupHeartbeatResponseTaskIds]
-		resp.ActiveTasks, resp.StandbyTasks = encode(assigned, active), encode(assigned, standby)
+		assigned := h.updated.assigned.roles()
+		encode := encodeTasks[protocol.StreamsGroupHeartbeatResponseTaskIds]
+		resp.ActiveTasks = encode(assigned, active)
+		resp.StandbyTasks = encode(assigned, standby)
 		resp.WarmupTasks = encode(assigned, warmup)
 	}
 	if h.g.endpointEpoch != h.req.EndpointInformationEpoch {

@@ -77,7 +77,8 @@ func parseTopology(in *protocol.StreamsGroupHeartbeatRequestTopology) (*topology
 		return nil, invalidTopology("The topology has %d subtopologies, but at most %d are allowed.",
 			len(in.Subtopologies), maxSubtopologies)
 	}
-	v, entries := protocol.StreamsGroupTopologyValue{Epoch: in.Epoch}, 0
+	v := protocol.StreamsGroupTopologyValue{Epoch: in.Epoch}
+	entries := 0
 	for _, s := range in.Subtopologies {
 		entries += len(s.SourceTopics) + len(s.RepartitionSinkTopics) + len(s.RepartitionSourceTopics) +
 			len(s.StateChangelogTopics)

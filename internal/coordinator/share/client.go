@@ -61,16 +61,19 @@ func (c *Client) call(ctx context.Context, entries []Entry, api codec) {
 
 // attempt sends each entry once and returns those to retry.
 func (c *Client) attempt(ctx context.Context, entries []*Entry, api codec) (retry []*Entry) {
-	if len(entries) > 0 && c.store.Image().Topic(Topic) == nil && c.createTopic(ctx) != nil {
-		return entries
+	if len(entries) > 0 && c.store.Image().Topic(Topic) == nil {
+		if err := c.createTopic(ctx); err != nil {
+			return entries
+		}
 	}
 	topic := c.store.Image().Topic(Topic)
-	if topic == nil {
+	if topic == nil { // created, but not yet in this node's image
 		return entries
 	}
 	routes := make(map[route][]*Entry)
 	for _, e := range entries {
-		r := route{e.Group, topic.Partitions[coordinator.PartitionFor(e.Key.String(), len(topic.Partitions))].Leader}
+		index := coordinator.PartitionFor(e.Key.String(), len(topic.Partitions))
+		r := route{e.Group, topic.Partitions[index].Leader}
 		routes[r] = append(routes[r], e)
 	}
 	var wg sync.WaitGroup

@@ -100,7 +100,8 @@ func (c *Coordinator) run(ctx context.Context, e *Entry, op operation) {
 	key, args := e.Key, e.State // the operation may outlive ctx
 	sh, err := c.Shard(key.String())
 	if err != nil {
-		e.State, e.Err = State{DeliveryCompleteCount: -1}, err
+		e.State = State{DeliveryCompleteCount: -1}
+		e.Err = err
 		return
 	}
 	e.State, e.Err = coordinator.Do(ctx, sh, func(r *coordinator.Response[State]) ([]coordinator.Record, error) {

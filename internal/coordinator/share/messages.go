@@ -74,7 +74,8 @@ func encodeWrite(group string, entries []*Entry) protocol.Message {
 		m.Topics = append(m.Topics, protocol.WriteShareGroupStateRequestWriteStateData{
 			TopicId: e.TopicID,
 			Partitions: []protocol.WriteShareGroupStateRequestPartitionData{{
-				Partition: e.Partition, StateEpoch: e.StateEpoch, LeaderEpoch: e.LeaderEpoch, StartOffset: e.StartOffset, DeliveryCompleteCount: e.DeliveryCompleteCount,
+				Partition: e.Partition, StateEpoch: e.StateEpoch, LeaderEpoch: e.LeaderEpoch,
+				StartOffset: e.StartOffset, DeliveryCompleteCount: e.DeliveryCompleteCount,
 				StateBatches: ConvertBatches[protocol.WriteShareGroupStateRequestStateBatch](e.Batches),
 			}},
 		})
@@ -140,7 +141,8 @@ func decodeReadSummary(response protocol.Message) (results []Entry) {
 	for _, t := range response.(*protocol.ReadShareGroupStateSummaryResponse).Results {
 		for _, p := range t.Partitions {
 			results = append(results, Entry{Err: errorOf(p.ErrorCode, p.ErrorMessage), State: State{
-				StateEpoch: p.StateEpoch, LeaderEpoch: p.LeaderEpoch, StartOffset: p.StartOffset, DeliveryCompleteCount: p.DeliveryCompleteCount,
+				StateEpoch: p.StateEpoch, LeaderEpoch: p.LeaderEpoch, StartOffset: p.StartOffset,
+				DeliveryCompleteCount: p.DeliveryCompleteCount,
 			}})
 		}
 	}

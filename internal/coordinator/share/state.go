@@ -98,7 +98,9 @@ func mergeBatches(batches, updates []Batch, start int64) []Batch {
 	for i := 1; i < len(updates); i++ {
 		if updates[i].FirstOffset <= updates[i-1].LastOffset { // merge sort
 			half := len(updates) / 2
-			updates = mergeBatches(mergeBatches(nil, updates[:half], start), mergeBatches(nil, updates[half:], start), start)
+			left := mergeBatches(nil, updates[:half], start)
+			right := mergeBatches(nil, updates[half:], start)
+			updates = mergeBatches(left, right, start)
 			break
 		}
 	}
@@ -125,7 +127,8 @@ func mergeSorted(a, b []Batch, next int64) []Batch {
 				part.LastOffset = min(part.LastOffset, b[0].LastOffset)
 			}
 		}
-		out, next = AppendBatch(out, part), part.LastOffset+1
+		out = AppendBatch(out, part)
+		next = part.LastOffset + 1
 	}
 }
 

@@ -66,7 +66,8 @@ func (m *stateMachine) Replay(at coordinator.Position, key, value protocol.Recor
 		if s == nil || !ok { // its snapshot was pruned, so a later snapshot or a tombstone follows
 			return
 		}
-		s.StartOffset, s.LeaderEpoch = max(s.StartOffset, v.StartOffset), max(s.LeaderEpoch, v.LeaderEpoch)
+		s.StartOffset = max(s.StartOffset, v.StartOffset)
+		s.LeaderEpoch = max(s.LeaderEpoch, v.LeaderEpoch)
 		s.DeliveryCompleteCount = v.DeliveryCompleteCount
 		s.Batches = mergeBatches(s.Batches, ConvertBatches[Batch](v.StateBatches), s.StartOffset)
 		s.updates++
@@ -128,7 +129,8 @@ func (m *stateMachine) read(key Key, args State) (State, []coordinator.Record, e
 		return s.State, nil, nil
 	}
 	fence := s.State
-	fence.LeaderEpoch, fence.Batches = args.LeaderEpoch, nil
+	fence.LeaderEpoch = args.LeaderEpoch
+	fence.Batches = nil
 	return s.State, m.newUpdate(key, s, fence), nil
 }
 
@@ -152,7 +154,8 @@ func (m *stateMachine) write(key Key, args State) (State, []coordinator.Record, 
 	}
 	switch { // writes may arrive out of order
 	case args.StartOffset < s.StartOffset:
-		args.StartOffset, args.DeliveryCompleteCount = s.StartOffset, s.DeliveryCompleteCount
+		args.StartOffset = s.StartOffset
+		args.DeliveryCompleteCount = s.DeliveryCompleteCount
 	case args.StartOffset == s.StartOffset:
 		args.DeliveryCompleteCount = max(args.DeliveryCompleteCount, s.DeliveryCompleteCount)
 	}
