@@ -53,15 +53,19 @@ var (
 func (w *window) acknowledge(member string, acks []Acknowledgement, now time.Time,
 	cfg *groupConfig,
 ) (counts [Renew + 1]int64, err error) {
+	// Check everything first: the acknowledgements of one partition succeed or fail together.
 	for i, a := range acks {
 		if err := w.checkOwner(member, a, cfg); err != nil {
 			return counts, err
 		}
+		// CheckAcknowledgements lets two ranges share an offset, as Kafka does. The first range may end its lock, so
+		// the second one fails.
 		if i > 0 && a.FirstOffset == acks[i-1].LastOffset && a.FirstOffset >= w.start {
 			return counts, errNotAcquired
 		}
 	}
 	for _, a := range acks {
+		// Apply each run of equal types as one range, so that a batch is not split into one span per record.
 		first := a.FirstOffset
 		for i, t := range a.AcknowledgeTypes {
 			last := a.LastOffset
@@ -109,6 +113,8 @@ func (w *window) checkOwner(member string, a Acknowledgement, cfg *groupConfig) 
 	return nil
 }
 
+// apply makes the transition of one acknowledgement type. s must be acquired. A renewal is not durable, like the lock
+// itself.
 func (w *window) apply(s *span, ackType int8, now time.Time, cfg *groupConfig) {
 	switch ackType {
 	case Gap:

@@ -24,6 +24,7 @@ type acquisition struct {
 // acquire acquires available records of the log batch that has the offsets from first to last, and reports whether
 // there were any. first must not be above the window's end.
 func (w *window) acquire(a *acquisition, first, last int64, cfg *groupConfig) (acquired bool) {
+	// Unless the limit is strict, a batch that was begun is finished: the response contains all of it anyway.
 	for next := first; next <= last && (a.remaining > 0 || acquired && !a.strict); {
 		at, ok := w.nextAvailable(next, cfg)
 		if !ok || at > last {
@@ -44,6 +45,7 @@ func (w *window) acquire(a *acquisition, first, last int64, cfg *groupConfig) (a
 			s.last = min(s.last, at+a.remaining-1)
 		}
 		limit, suspect := redeliveryLimit(s.count, last-first+1, cfg)
+		// Suspect records are never delivered together with others, so they wait for the next fetch.
 		if suspect && len(a.ranges) > 0 {
 			a.remaining = 0
 			break
@@ -74,7 +76,8 @@ func redeliveryLimit(count int16, batchSize int64, cfg *groupConfig) (limit int6
 	return max(1, batchSize>>(count-threshold+1)), true
 }
 
-// acquireSpan acquires the available offsets of s. newBatch reports that they are the first of their log batch.
+// acquireSpan acquires the available offsets of s. newBatch reports that they are the first of their log batch. The
+// acquisition is not durable. If the leader fails, the records are available again and this delivery is not counted.
 func (w *window) acquireSpan(a *acquisition, s span, newBatch bool) {
 	d := delivery{state: share.Acquired, count: s.count + 1, member: a.member, deadline: a.deadline}
 	if s.first == w.end {

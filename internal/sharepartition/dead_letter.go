@@ -29,6 +29,8 @@ func (p *partition) writeDeadLetters() {
 		if len(spans) == 0 {
 			break
 		}
+		// Wait until Archiving is durable. Otherwise the next leader could deliver a record that is already in the
+		// queue.
 		commit := p.commitLocked()
 		p.mu.Unlock()
 		err := commit.Wait(p.manager.ctx.Done())
@@ -144,6 +146,9 @@ func (w *deadLetterWriter) add(key, value []byte, headers []record.Header) error
 	return nil
 }
 
+// flush sends the batch. It retries transient errors for as long as the partition is open, and fails with errReload
+// after that. A permanent error drops the batch, because records in state Archiving hold back the window's start and
+// would eventually stop all delivery.
 func (w *deadLetterWriter) flush() error {
 	count := int64(w.builder.Count())
 	if count == 0 {
@@ -178,12 +183,14 @@ func (w *deadLetterWriter) flush() error {
 	return errReload
 }
 
+// isTransient reports whether err has a retriable Kafka error code. The configuration errors of findTopic have no code.
 func isTransient(err error) bool {
 	var code protocol.Error
 	return errors.As(err, &code) && code.Retriable()
 }
 
-// produce appends a batch to the queue's partition that corresponds to the source partition.
+// produce appends a batch to the queue's partition that corresponds to the source partition. It is not idempotent, so a
+// retry can duplicate dead letters.
 func (w *deadLetterWriter) produce(ctx context.Context, batch record.Batch) error {
 	p := w.partition
 	w.config = p.manager.configOf(p.key.Group, w.config)

@@ -101,6 +101,8 @@ func (s *Session) Fetch(ctx context.Context, params FetchParams) []Fetched {
 	return results
 }
 
+// markAvailable makes the next poll include the partitions whose data was left unacquired while the fetch waited for
+// MinBytes.
 func markAvailable(results []Fetched) {
 	for i := range results {
 		if results[i].available > 0 {
@@ -132,6 +134,7 @@ func (s *Session) endFetch(results []Fetched) {
 			p.mu.Lock()
 			p.releaseLocked(s.key.member)
 			p.mu.Unlock()
+			// The response carries no records whose locks were released.
 			r.Records.Unpin()
 			r.Records = nil
 			r.Acquired = nil
@@ -160,6 +163,8 @@ func (f *fetch) poll(ctx context.Context, watches []*replica.Watch) {
 	}
 }
 
+// pollPartition opens the partition if necessary and tries to acquire from it. The fetch keeps its place in the queue
+// between polls, so that later fetches cannot overtake it.
 func (f *fetch) pollPartition(ctx context.Context, r *Fetched) (err error) {
 	if r.partition == nil {
 		if r.partition, err = f.session.partition(r.TopicIDPartition, true); err != nil {

@@ -43,6 +43,7 @@ type Manager struct {
 	running sync.WaitGroup
 	stats   stats
 
+	// mu guards the maps. It also orders the start of each task before cancel, so that Run waits for all of them.
 	mu         sync.Mutex
 	sessions   map[sessionKey]*Session
 	partitions map[share.Key]*partition
@@ -165,6 +166,8 @@ func (m *Manager) open(key share.Key, load bool) (*partition, error) {
 			return p, nil
 		}
 		m.mu.Unlock()
+		// partition.mu must not be acquired under Manager.mu, so p may have closed meanwhile. It has then left the map,
+		// and the next iteration replaces it.
 		if p.addReference() {
 			return p, nil
 		}

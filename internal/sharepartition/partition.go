@@ -21,27 +21,27 @@ type partition struct {
 	log     *replica.Partition
 	epoch   record.LeaderEpoch
 
-	mu         sync.Mutex // never held during I/O
-	closed     error      // why the partition was discarded, or nil
-	references int        // sessions
-	tasks      int        // background goroutines
-	window     *window    // nil until loaded
-	stateEpoch int32
-	config     *groupConfig
-	verifying  int // running checks of the state epoch; nothing is acquired meanwhile
+	mu         sync.Mutex   // never held during I/O
+	closed     error        // why the partition was discarded, or nil
+	references int          // sessions
+	tasks      int          // background goroutines
+	window     *window      // nil until loaded
+	stateEpoch int32        // of the loaded state; the share coordinator rejects writes with any other
+	config     *groupConfig // refreshed by checkLocked
+	verifying  int          // running checks of the state epoch; nothing is acquired meanwhile
 
 	// queue holds the fetches that want records, in arrival order. Only the first reads the log and acquires.
 	queue []*replica.Watch
 	// bytesPerOffset and batchBytes describe the last batch read, to size the next read.
 	bytesPerOffset, batchBytes int64
 
-	expiry   *time.Timer
-	expiryAt time.Time // zero unless expiry is armed
+	expiry   *time.Timer // one timer for all locks, armed for the earliest deadline
+	expiryAt time.Time   // zero unless expiry is armed
 
 	writing       *Commit // the write in flight, or nil
 	pending       *Commit // the write that follows it, or nil
-	writerRunning bool
-	deadLettering bool // writeDeadLetters is running
+	writerRunning bool    // writeChanges is running
+	deadLettering bool    // writeDeadLetters is running
 }
 
 // A Commit is a write to the share coordinator.
@@ -95,6 +95,7 @@ func (p *partition) startLocked(task func()) {
 	}
 }
 
+// run runs a task that was counted in p.tasks.
 func (p *partition) run(task func()) {
 	task()
 	p.mu.Lock()
@@ -103,6 +104,8 @@ func (p *partition) run(task func()) {
 	p.closeIfUnusedLocked()
 }
 
+// closeIfUnusedLocked unloads a partition that no session uses. Tasks keep it loaded, so the locks that a closing
+// session released are written first.
 func (p *partition) closeIfUnusedLocked() {
 	if p.references == 0 && p.tasks == 0 {
 		p.closeLocked(errReload)
@@ -167,6 +170,7 @@ func (p *partition) releaseReference(member string) {
 	p.closeIfUnusedLocked()
 }
 
+// releaseLocked releases all of a member's record locks. That counts as a failed delivery, like an expiry.
 func (p *partition) releaseLocked(member string) {
 	if p.checkLocked() == nil && p.window != nil {
 		p.window.releaseIf(p.config, func(s *span) bool { return s.member == member })
@@ -205,7 +209,8 @@ func (p *partition) load() {
 	}
 }
 
-// initialOffset applies share.auto.offset.reset.
+// initialOffset applies share.auto.offset.reset. It retries while a new leader cannot list offsets yet, because its
+// high watermark may still be behind (KIP-207).
 func (p *partition) initialOffset() (int64, error) {
 	const latest, earliest = -1, -2 // as in ListOffsets
 	m := p.manager
@@ -270,7 +275,8 @@ func (p *partition) wakeLocked() {
 	}
 }
 
-// commitLocked schedules a write of the window's changes and returns the write after which all are durable.
+// commitLocked schedules a write of the window's changes and returns the write after which all are durable. The result
+// is nil if they already are.
 func (p *partition) commitLocked() *Commit {
 	if !p.window.dirty {
 		return p.writing
@@ -316,6 +322,8 @@ func (p *partition) writeChanges() {
 	p.writerRunning = false
 }
 
+// logWriteFailure logs a failed write, unless a shutdown or a change of leader explains it. The caller must not hold
+// p.mu.
 func (p *partition) logWriteFailure(err error) {
 	if p.manager.ctx.Err() == nil && !p.isClosed() {
 		p.manager.options.Logger.Warn("failed to write share partition state; reloading it",
@@ -364,6 +372,8 @@ func (p *partition) armExpiryLocked(at time.Time) {
 	}
 }
 
+// expireLocks releases the records whose lock has expired. It may find none, because acknowledgements and renewals do
+// not postpone the timer.
 func (p *partition) expireLocks() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

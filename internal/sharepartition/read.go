@@ -37,11 +37,11 @@ var readers = pool.NewPool(nil, func(r *reader) { pool.PoisonBytes(r.buffer[:]) 
 
 // batch locates a log batch in the result of a read.
 type batch struct {
-	first, last int64
-	aborted     bool
+	first, last int64 // offsets, inclusive
+	aborted     bool  // part of an aborted transaction; only with read_committed
 	index       int   // of its range
 	position    int64 // in that range
-	size        int64
+	size        int64 // bytes
 }
 
 // acquire acquires records for f, if it is first in the queue. Otherwise, or if there are none, f's watch is marked
@@ -58,6 +58,7 @@ func (p *partition) acquire(ctx context.Context, f *fetch, result *Fetched) erro
 	if err := p.log.CheckLeadership(p.epoch).Await(ctx); err != nil {
 		return err
 	}
+	// Watch before reading, so that an append after the read is not missed.
 	if !result.watching {
 		p.log.Watch(result.watch)
 		result.watching = true
@@ -76,6 +77,7 @@ func (p *partition) acquire(ctx context.Context, f *fetch, result *Fetched) erro
 	for i := 0; more && err == nil && r.remaining > 0 && i < maxReads; i++ {
 		more, err = r.readNext()
 	}
+	// maxReads was reached. Poll again, after the other partitions have had their turn.
 	if more && len(r.ranges) == 0 {
 		result.watch.Mark()
 	}
@@ -93,7 +95,8 @@ func (p *partition) acquire(ctx context.Context, f *fetch, result *Fetched) erro
 	return err
 }
 
-// planRead returns the next read. ok is false if nothing can be acquired.
+// planRead returns the next read. ok is false if nothing can be acquired. It first archives the offsets that retention
+// has deleted, because they can no longer be read.
 func (r *reader) planRead() (params replica.ReadParams, ok bool, err error) {
 	p, f := r.partition, r.fetch
 	logStart, _ := p.log.Bounds()
@@ -112,6 +115,8 @@ func (r *reader) planRead() (params replica.ReadParams, ok bool, err error) {
 		r.result.limited = true
 		p.manager.stats.lockLimitWaits.Add(1)
 	}
+	// The limit is in records, but the log is read in bytes. Estimate from the previous batch, and add one batch
+	// because the first offset may be inside one.
 	estimate := min(r.remaining, p.config.maxLocks)*p.bytesPerOffset + p.batchBytes
 	size := min(max(estimate, minReadBytes)*r.growth, maxReadBytes)
 	size = max(size, f.MinBytes) // a smaller read could never satisfy the fetch
@@ -146,6 +151,8 @@ func (r *reader) readNext() (more bool, err error) {
 	if params.ReadCommitted {
 		end = res.LastStable
 	}
+	// Either the next batch did not fit, or the log has nothing new. Any other empty read means that compaction removed
+	// the offsets up to end.
 	if res.Bytes == 0 && (res.More || params.Offset >= end) {
 		r.growth *= 4 // the next batch may be larger than estimated
 		canGrow := int64(params.MaxBytes) < min(r.fetch.MaxBytes-r.fetch.bytes, maxReadBytes)
@@ -170,7 +177,8 @@ func (r *reader) awaitsMinBytes(res *replica.ReadResult) bool {
 	return true
 }
 
-// scan lists the batches of a read.
+// scan lists the batches of a read. It reads only their headers, so that record data in files can be sent without a
+// copy. It fails with KAFKA_STORAGE_ERROR or CORRUPT_MESSAGE.
 func (r *reader) scan(res *replica.ReadResult) error {
 	r.batches = r.batches[:0]
 	for i := range res.Records {
@@ -216,7 +224,8 @@ func isAborted(b record.Batch, aborted []commitlog.AbortedTxn) bool {
 
 // acquireBatches acquires from the batches that were read at offset from, and returns the shortest run of them that
 // contains all acquired records. Offsets without a batch, up to end if there is no batch at all, were removed by
-// compaction and are archived.
+// compaction and are archived. The window may have changed during the read, which holds no lock, so it decides again
+// what is available.
 func (r *reader) acquireBatches(from, end int64) (run []batch, err error) {
 	p := r.partition
 	p.mu.Lock()
@@ -232,6 +241,8 @@ func (r *reader) acquireBatches(from, end int64) (run []batch, err error) {
 	r.deadline = time.Now().Add(p.config.lockDuration)
 	first := -1
 	for i, b := range r.batches {
+		// The window has no holes. If the limit on record locks stopped it within an earlier batch, later ones must
+		// wait.
 		if r.remaining <= 0 || from > p.window.end {
 			break
 		}

@@ -26,7 +26,7 @@ type Session struct {
 	manager *Manager
 	key     sessionKey
 
-	mu         sync.Mutex
+	mu         sync.Mutex // acquired before partition.mu; not held while a fetch waits
 	closed     bool
 	epoch      int32       // expected in the next request
 	generation int         // incremented when the member opens the session again
@@ -58,6 +58,8 @@ func (m *Manager) OpenSession(connection context.Context, group, member string) 
 		if s == nil {
 			return nil, protocol.ErrShareSessionLimitReached
 		}
+		// Session.mu must not be acquired under Manager.mu, so s may have closed meanwhile. It has then left the map,
+		// and the next iteration replaces it.
 		if s.restart(connection) {
 			return s, nil
 		}
@@ -82,6 +84,7 @@ func (s *Session) restart(connection context.Context) bool {
 	s.stop = context.AfterFunc(connection, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
+		// The old connection may end just as the member reopens the session on a new one.
 		if s.generation == generation {
 			s.closeLocked()
 		}
@@ -104,7 +107,7 @@ func (m *Manager) ContinueSession(group, member string, epoch int32) (*Session, 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case s.closed || s.generation == 0:
+	case s.closed || s.generation == 0: // generation 0: OpenSession has not finished
 		return nil, protocol.ErrShareSessionNotFound
 	case epoch == FinalEpoch:
 	case epoch != s.epoch:
@@ -171,6 +174,8 @@ func (s *Session) Update(add, remove []protocol.TopicIDPartition) error {
 	return nil
 }
 
+// removeLocked stops fetching from partitions. They stay open, so that the member can still acknowledge their records.
+// Closed ones are dropped, or a long session would accumulate those of deleted topics.
 func (s *Session) removeLocked(remove []protocol.TopicIDPartition) {
 	for _, tp := range remove {
 		delete(s.unverified, tp)
@@ -212,7 +217,8 @@ func (s *Session) Acknowledge(tp protocol.TopicIDPartition, acks []Acknowledgeme
 	return p.acknowledge(s.key.member, acks)
 }
 
-// partition returns an open share partition. Only a fetch loads one.
+// partition returns an open share partition, replacing one that was closed. Only a fetch loads one: locks are not
+// durable, so a partition that is not loaded has nothing to acknowledge.
 func (s *Session) partition(tp protocol.TopicIDPartition, fetch bool) (*partition, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

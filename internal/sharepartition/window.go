@@ -33,8 +33,9 @@ type span struct {
 	delivery
 }
 
+// delivery is the state of one offset. It is comparable, and adjacent spans with equal values are merged.
 type delivery struct {
-	state    int8
+	state    int8      // share.Available, share.Acquired, ...
 	count    int16     // number of acquisitions
 	rejected bool      // in state Archiving: the cause is a rejection, not the delivery limit
 	member   string    // in state Acquired: the lock's owner
@@ -44,7 +45,8 @@ type delivery struct {
 func (s *span) size() int64    { return s.last - s.first + 1 }
 func (s *span) complete() bool { return s.state == share.Acknowledged || s.state == share.Archived }
 
-// newWindow restores a window from durable state.
+// newWindow restores a window from durable state. Offsets between the batches were never written, so they are
+// available. No lock survives a reload.
 func newWindow(start int64, batches []share.Batch, deliveryLimit int16) *window {
 	w := &window{start: start, end: start}
 	for _, b := range batches {
@@ -119,7 +121,8 @@ func (w *window) normalize() {
 	w.spans = merged
 }
 
-// set makes a durable transition.
+// set makes a durable transition. It keeps the delivery count and drops the lock. The caller must call normalize
+// afterwards.
 func (w *window) set(s *span, state int8) {
 	s.delivery = delivery{state: state, count: s.count}
 	w.changes = share.AppendBatch(w.changes, share.Batch{
@@ -128,7 +131,8 @@ func (w *window) set(s *span, state int8) {
 	w.dirty = true
 }
 
-// takeChanges returns the changes since the last call, without epochs.
+// takeChanges returns the changes since the last call, without epochs. Changes below the start offset are omitted,
+// because that offset implies them.
 func (w *window) takeChanges() share.State {
 	var complete int64
 	for i := range w.spans {
@@ -144,7 +148,8 @@ func (w *window) takeChanges() share.State {
 	}
 }
 
-// room returns how many more offsets the window may cover.
+// room returns how many more offsets the window may cover, which is negative after an overshoot. As in Kafka, complete
+// offsets behind an incomplete one count too, so one slow record eventually stops new deliveries.
 func (w *window) room(cfg *groupConfig) int64 { return cfg.maxLocks - (w.end - w.start) }
 
 // nextAvailable returns the first offset from offset on that could be acquired. ok is false if the limit on record

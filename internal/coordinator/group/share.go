@@ -41,6 +41,8 @@ func newShareGroup(id string) *shareGroup {
 	return g
 }
 
+// state implements group. As in Kafka, a share group is never Assigning or Reconciling, because no member waits for
+// another.
 func (g *shareGroup) state() string {
 	if g.empty() {
 		return stateEmpty
@@ -57,12 +59,16 @@ func (g *shareGroup) noOffsetsError() error {
 	return protocol.Reject(protocol.ErrGroupIdNotFound, fmt.Sprintf("Group %s is not a consumer group.", g.groupID))
 }
 
+// tombstones implements group. The share coordinator's state must be deleted first, because nothing else records where
+// it is; see Coordinator.deleteShareGroup.
 func (g *shareGroup) tombstones() []coordinator.Record {
 	return append(g.membershipTombstones(g.memberIDs()),
 		coordinator.Tombstone(&protocol.ShareGroupStatePartitionMetadataKey{GroupId: g.groupID}),
 		coordinator.Tombstone(&protocol.ShareGroupMetadataKey{GroupId: g.groupID}))
 }
 
+// fence implements epochGroup. It does not release the member's record locks. The partition leaders do that when its
+// share sessions close or the locks expire.
 func (g *shareGroup) fence(m *StateMachine, member string) ([]coordinator.Record, error) {
 	leaving := g.members[member]
 	hash := m.topicHashes.hash(g.topicsWith(leaving.topics, nil), m.options.Store.Image())

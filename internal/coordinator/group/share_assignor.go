@@ -97,7 +97,10 @@ func assignPartitions(members []*shareMemberAssignment, partitions assignment) {
 	for _, m := range members {
 		m.inPool = 0
 	}
+	// The least loaded members come first, so that they get the extra partitions of this pool.
 	slices.SortStableFunc(members, func(a, b *shareMemberAssignment) int { return cmp.Compare(a.load, b.load) })
+	// Keep previous partitions before handing out others. In each phase, every member gets its chance to reach the
+	// quota before any exceeds it.
 	p.keepPrevious(p.quota)
 	p.keepPrevious(p.quota + 1)
 	p.fill(order, p.quota)

@@ -50,6 +50,7 @@ func (c *Coordinator) ShareGroupHeartbeat(ctx context.Context, cl Client,
 	})
 }
 
+// leaveShare removes a member that sent epoch -1. Share groups have no static members, so it never leaves temporarily.
 func (m *StateMachine) leaveShare(req *protocol.ShareGroupHeartbeatRequest,
 	a *shareResponse,
 ) ([]coordinator.Record, error) {
@@ -73,6 +74,8 @@ type shareHeartbeat struct {
 	memberChange[*shareMember]
 }
 
+// run admits and updates the member and gives it its target assignment. It collects the records in h.records, and
+// changes soft state only after they have passed Shard.Check, so a rejected heartbeat has no effect.
 func (h *shareHeartbeat) run(cl Client) (err error) {
 	if h.g, _, err = groupToJoin(h.m, h.req.GroupId, shareKind, h.req.MemberEpoch == 0, newShareGroup); err != nil {
 		return err
@@ -81,6 +84,7 @@ func (h *shareHeartbeat) run(cl Client) (err error) {
 		return err
 	}
 	from := sender{id: h.req.MemberId, epoch: h.req.MemberEpoch}
+	// A member owns no partition exclusively, so its previous epoch is always acceptable.
 	if err := h.g.admit(&h.memberChange, from, func(*shareMember) bool { return true }); err != nil {
 		return err
 	}
@@ -110,6 +114,7 @@ func (h *shareHeartbeat) update(cl Client) {
 	if bump || !next.sameClient(&h.member.baseMember) {
 		h.records = append(h.records, shareMemberRecord(g.groupID, h.updated))
 	}
+	// The common case. Replaying a change of the initialized partitions resets checkedImage.
 	if !bump && g.checkedImage == h.img {
 		return
 	}
@@ -149,7 +154,9 @@ func (g *shareGroup) hasUnassignedPartitions(img *metadata.Image) bool {
 	return false
 }
 
-// reconcile gives the member its target assignment, without the topics that it no longer subscribes to.
+// reconcile gives the member its target assignment, without the topics that it no longer subscribes to. Unlike in a
+// consumer group, this takes one step: record locks, not the assignment, keep two members from processing the same
+// record.
 func (h *shareHeartbeat) reconcile() error {
 	epoch, target, err := h.g.resolveTarget(h.m, &h.memberChange, h.assign)
 	if err != nil || epoch == h.updated.epoch && !h.subscriptionChanged() {
@@ -182,6 +189,7 @@ func (h *shareHeartbeat) topicIDs(m *shareMember) (ids []protocol.UUID) {
 	return ids
 }
 
+// assign computes the target assignment from the initialized partitions only. A leader cannot deliver from any other.
 func (h *shareHeartbeat) assign(members []*shareMember, previous []assignment) ([]assignorTarget, error) {
 	in := make([]assignorMember, len(members))
 	for i, m := range members {

@@ -19,6 +19,7 @@ type sharePartitions struct {
 	names        map[protocol.UUID]string // of the topics above
 }
 
+// decodeSharePartitions decodes a record. A tombstone, for which v is nil, yields no partitions.
 func decodeSharePartitions(v *protocol.ShareGroupStatePartitionMetadataValue) sharePartitions {
 	s := sharePartitions{}.clone()
 	if v == nil {
@@ -39,6 +40,7 @@ func decodeSharePartitions(v *protocol.ShareGroupStatePartitionMetadataValue) sh
 	return s
 }
 
+// record returns the record that replaces all of the group's partitions with s.
 func (s sharePartitions) record(group string) coordinator.Record {
 	encode := func(a assignment) (out []protocol.ShareGroupStatePartitionMetadataValueTopicPartitionsInfo) {
 		for _, id := range sortedTopics(a) {
@@ -58,6 +60,7 @@ func (s sharePartitions) record(group string) coordinator.Record {
 	return coordinator.New(&protocol.ShareGroupStatePartitionMetadataKey{GroupId: group}, v)
 }
 
+// clone copies the maps. The slices in them are shared, because they are replaced and never modified.
 func (s sharePartitions) clone() sharePartitions {
 	next := sharePartitions{
 		make(assignment), make(assignment), make(map[protocol.UUID]bool), make(map[protocol.UUID]string),
@@ -81,6 +84,8 @@ func (s sharePartitions) mayHaveState(topic protocol.UUID, partition int32) bool
 	return initialized || initializing || s.deleting[topic]
 }
 
+// beginInitialization records the intent to create state. It supersedes an unfinished deletion of the topic. A
+// partition that is being reset is both initializing and initialized.
 func (s sharePartitions) beginInitialization(t *metadata.Topic, partitions []int32) {
 	s.initializing.add(t.ID, partitions)
 	s.names[t.ID] = t.Name
@@ -98,12 +103,14 @@ func (s sharePartitions) completeInitialization(topic protocol.UUID, partitions 
 	s.initializing.add(topic, rest)
 }
 
+// beginDeletion records the intent to delete a topic's state. Its partitions can no longer be assigned.
 func (s sharePartitions) beginDeletion(topic protocol.UUID) {
 	delete(s.initializing, topic)
 	delete(s.initialized, topic)
 	s.deleting[topic] = true
 }
 
+// drop removes a topic whose state is gone, or will be deleted by the share coordinator because the topic is.
 func (s sharePartitions) drop(topic protocol.UUID) {
 	delete(s.initializing, topic)
 	delete(s.initialized, topic)
@@ -150,6 +157,7 @@ func (g *shareGroup) purge(deleted deletedTopics) []coordinator.Record {
 	return []coordinator.Record{next.record(g.groupID)}
 }
 
+// equal ignores names, which follow from the topic IDs.
 func (s sharePartitions) equal(o sharePartitions) bool {
 	return sameAssignment(s.initializing, o.initializing) && sameAssignment(s.initialized, o.initialized) &&
 		maps.Equal(s.deleting, o.deleting)

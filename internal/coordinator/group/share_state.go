@@ -20,6 +20,8 @@ type ShareState interface {
 
 // groupLocks serializes the changes to each share group's state. A change records its intent, calls the share
 // coordinator and records the result, so it spans several operations of the shard. The zero value is ready to use.
+//
+// A shard's goroutine may only call tryLock, because the holder of a lock waits for that goroutine.
 type groupLocks struct {
 	mu   sync.Mutex
 	held map[string]chan struct{} // closed on unlock
@@ -85,6 +87,7 @@ func (c *Coordinator) changeSharePartitions(ctx context.Context, id string, crea
 		}
 		a.Set(entries)
 		var records []coordinator.Record
+		// The group is empty, so there is nothing to assign and the assignment epoch advances too.
 		if len(entries) > 0 && entries[0].StateEpoch > g.epoch {
 			epoch := entries[0].StateEpoch
 			records = append(records, shareGroupRecord(id, epoch, g.metadataHash), shareAssignmentEpochRecord(id, epoch, 0))

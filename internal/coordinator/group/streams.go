@@ -80,6 +80,8 @@ func (g *streamsGroup) indexTasks(m *streamsMember, delta int) {
 	}
 }
 
+// state implements group. A group with members is NotReady until a heartbeat has found all topics of its topology
+// usable.
 func (g *streamsGroup) state() string {
 	if !g.empty() && (g.topology == nil || g.topology.Epoch != g.metadata.ValidatedTopologyEpoch) {
 		return stateNotReady
@@ -87,6 +89,7 @@ func (g *streamsGroup) state() string {
 	return g.membership.state()
 }
 
+// subscribed implements group. Changelog topics do not count, because they have no committed offsets.
 func (g *streamsGroup) subscribed(topic string) bool {
 	return !g.empty() && g.topology != nil && g.topology.readers[topic] != nil
 }
@@ -129,6 +132,8 @@ func (g *streamsGroup) tombstones() []coordinator.Record {
 		coordinator.Tombstone(&protocol.StreamsGroupMetadataKey{GroupId: g.groupID}))
 }
 
+// fence implements epochGroup. The topics belong to the topology and not to a member, so the metadata hash is
+// unchanged.
 func (g *streamsGroup) fence(m *StateMachine, member string) ([]coordinator.Record, error) {
 	next := g.metadata
 	next.Epoch = g.epoch + 1

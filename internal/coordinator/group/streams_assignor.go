@@ -14,8 +14,8 @@ type taskAssignorInput struct {
 }
 
 type taskAssignorMember struct {
-	process  string
-	previous tasks
+	process  string           // ID of the application instance
+	previous tasks            // the last target assignment
 	offsets  map[taskID]int64 // of the state that the member has on disk
 }
 
@@ -27,6 +27,7 @@ type taskAssignorMember struct {
 // there are too few processes.
 func assignSticky(in *taskAssignorInput) []memberTarget[tasks] {
 	a := newStickyAssignor(in.members)
+	// Stateful tasks go first, so that they are balanced on their own and have the first choice of members.
 	a.assignActive(in.stateful)
 	a.assignActive(in.stateless)
 	a.assignStandbys(in.stateful, min(in.standbys, a.processes-1))
@@ -91,6 +92,7 @@ func newStickyAssignor(members []taskAssignorMember) *stickyAssignor {
 	return a
 }
 
+// give assigns a task to a member, and thereby to its process.
 func (a *stickyAssignor) give(w *memberAssignment, task taskID, r role) {
 	w.next[task] = r
 	w.host.tasks[task] = true
@@ -110,6 +112,8 @@ func (a *stickyAssignor) assignActive(all []taskID) {
 	hasRoom := func(w *memberAssignment) bool { return belowQuota(w) || len(w.next) == quota && extra > 0 }
 	owner := func(task taskID) []*memberAssignment { return []*memberAssignment{a.owner[task]} }
 	remaining := slices.Clone(all)
+	// Each rule is applied to all remaining tasks before the next one, so a task that must move cannot displace one
+	// that could stay. The last rule always finds a member.
 	for _, choose := range []func(taskID) *memberAssignment{
 		func(task taskID) *memberAssignment { return firstEligible(owner(task), belowQuota) },
 		func(task taskID) *memberAssignment { return firstEligible(owner(task), hasRoom) },
@@ -155,6 +159,8 @@ func (a *stickyAssignor) assignStandbys(all []taskID, n int) {
 	}
 }
 
+// firstEligible returns the first eligible member, or nil. It skips nil elements, which stand for a task without a
+// previous owner.
 func firstEligible(members []*memberAssignment, eligible func(*memberAssignment) bool) *memberAssignment {
 	for _, w := range members {
 		if w != nil && eligible(w) {
@@ -168,6 +174,7 @@ func firstEligible(members []*memberAssignment, eligible func(*memberAssignment)
 func (a *stickyAssignor) leastLoaded(eligible func(*memberAssignment) bool) (best *memberAssignment) {
 	for _, w := range a.members {
 		if eligible(w) && (best == nil || cmp.Or(
+			// Tasks per member, cross-multiplied to avoid a division.
 			cmp.Compare(len(w.host.tasks)*best.host.members, len(best.host.tasks)*w.host.members),
 			cmp.Compare(len(w.next), len(best.next))) < 0) {
 			best = w

@@ -41,8 +41,12 @@ func (c *configuredTopology) has(t taskID) bool {
 	return t.partition >= 0 && t.partition < c.tasks[t.subtopology]
 }
 
-// configureTopics derives the partition counts of the internal topics and the number of tasks. existing returns a topic's
-// partition count, or 0 if it does not exist.
+// configureTopics derives the partition counts of the internal topics and the number of tasks. existing returns a
+// topic's partition count, or 0 if it does not exist.
+//
+// Missing or mismatched topics are not errors, because they can be fixed while the members wait; they set
+// notReadyStatus. The steps follow Kafka's InternalTopicManager: source topics, repartition topics, copartitioning, and
+// then changelogs, which have one partition per task.
 func (t *topology) configureTopics(existing func(topic string) int32) (*configuredTopology, error) {
 	var missing []string
 	for _, s := range t.Subtopologies {
@@ -85,7 +89,8 @@ func (t *topology) configureTopics(existing func(topic string) int32) (*configur
 }
 
 // copartition gives the repartition topics of a copartition group the count of its source topics. Without source
-// topics, the count is the one that the topology fixes, or else the largest.
+// topics, the count is the one that the topology fixes, or else the largest. Topics that are joined must have the same
+// count, or equal keys would reach different tasks.
 func (c *configuredTopology) copartition(s *subtopology, g protocol.StreamsGroupTopologyValueCopartitionGroup,
 	count func(string) int32,
 ) *streamsStatus {
@@ -122,7 +127,8 @@ func (c *configuredTopology) copartition(s *subtopology, g protocol.StreamsGroup
 	return nil
 }
 
-// checkInternalTopics compares the internal topics with the existing ones.
+// checkInternalTopics compares the internal topics with the existing ones. It returns those to create, and a status
+// unless all exist with the derived counts.
 func (c *configuredTopology) checkInternalTopics(t *topology, existing func(string) int32,
 ) (missing []internalTopic, _ *streamsStatus) {
 	seen := make(map[string]bool)

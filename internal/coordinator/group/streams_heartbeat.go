@@ -67,6 +67,8 @@ func (h *streamsHeartbeat) run() (err error) {
 	return nil
 }
 
+// ownsSubset reports whether the client listed its tasks and has only ones that are assigned to m. Its previous epoch
+// is then acceptable, because it has merely missed a response (KIP-848).
 func (h *streamsHeartbeat) ownsSubset(m *streamsMember) bool {
 	for task, r := range h.owned {
 		if m.assigned[task].role != r {
@@ -87,6 +89,7 @@ func (h *streamsHeartbeat) updateMember() (reassign bool) {
 	if req.Topology != nil {
 		next.topologyEpoch = req.Topology.Epoch
 	}
+	// A null field means unchanged, except in a join, where it means that there is no endpoint.
 	if req.UserEndpoint != nil || req.MemberEpoch == 0 {
 		next.endpoint = (*protocol.StreamsGroupMemberMetadataValueEndpoint)(req.UserEndpoint)
 	}
@@ -110,6 +113,7 @@ func (m *streamsMember) sameEndpoint(o *streamsMember) bool {
 
 type clientTag = protocol.StreamsGroupMemberMetadataValueKeyValue
 
+// sortedTags converts client tags and sorts them by key, so that a different order does not count as a change.
 func sortedTags[T ~struct{ Key, Value string }](in []T) []clientTag {
 	out := make([]clientTag, len(in))
 	for i, tag := range in {
@@ -165,6 +169,7 @@ func (h *streamsHeartbeat) configureTopics() (err error) {
 	return err
 }
 
+// partitionCounts returns a function that gives a topic's partition count in img, or 0 if it does not exist.
 func partitionCounts(img *metadata.Image) func(topic string) int32 {
 	return func(name string) int32 {
 		if t := img.Topic(name); t != nil {
@@ -174,6 +179,8 @@ func partitionCounts(img *metadata.Image) func(topic string) int32 {
 	}
 }
 
+// checkOwnedTasks rejects a heartbeat that reports a task outside the topology. While the topics are not ready, the
+// number of tasks is unknown and any task passes.
 func (h *streamsHeartbeat) checkOwnedTasks() error {
 	if h.configuredTopology.notReadyStatus != nil {
 		return nil
@@ -195,10 +202,10 @@ func (h *streamsHeartbeat) checkOwnedTasks() error {
 func (h *streamsHeartbeat) updateTaskOffsets() error {
 	h.taskOffsets = h.g.taskOffsets[h.updated.id]
 	decode := func(into *map[taskID]int64, reported []protocol.StreamsGroupHeartbeatRequestTaskOffset) error {
-		if reported == nil {
+		if reported == nil { // unchanged since the last heartbeat
 			return nil
 		}
-		*into = make(map[taskID]int64)
+		*into = make(map[taskID]int64) // the group keeps the old map if the heartbeat is rejected
 		for _, o := range reported {
 			task := taskID{o.SubtopologyId, o.Partition}
 			if _, repeated := (*into)[task]; repeated {
@@ -247,6 +254,8 @@ func initialDelayTimer(group string) coordinator.TimerKey {
 	return coordinator.TimerKey{Kind: "streams initial delay", ID: group}
 }
 
+// startsInitialDelay reports whether this is the first member of an empty group. The delay lets the application's other
+// threads join, so that tasks are not assigned and immediately moved.
 func (h *streamsHeartbeat) startsInitialDelay() bool {
 	return h.g.empty() && config.GroupStreamsInitialRebalanceDelayMs.In(h.config) > 0
 }
@@ -281,7 +290,7 @@ func (h *streamsHeartbeat) assign(members []*streamsMember, previous []tasks) ([
 	in := taskAssignorInput{standbys: config.GroupStreamsNumStandbyReplicas.In(h.config)}
 	for i, m := range members {
 		offsets := h.g.taskOffsets[m.id]
-		if m == h.updated {
+		if m == h.updated { // its offsets are not stored yet
 			offsets = h.taskOffsets
 		}
 		in.members = append(in.members, taskAssignorMember{m.process, previous[i], offsets.current})

@@ -23,17 +23,21 @@ type taskReconciliation struct {
 func (r *taskReconciliation) next() (*streamsMember, error) {
 	switch m := r.member; {
 	case m.reconciledTo(r.epoch), m.state == unrevokedPartitions && r.owns(m.revoking):
+		// There is nothing to do, or the client has yet to confirm a revocation.
 		return m, nil
 	case m.state == unrevokedPartitions:
+		// The revocation is confirmed. If a newer target requires another, that one gets its own epoch.
 		return r.compute(m.epoch + 1), nil
 	case m.state == stable, m.state == unreleasedPartition, r.owned != nil && len(r.owned) == 0:
+		// A state that this version does not know is safe to leave only once the client has no tasks.
 		return r.compute(m.epoch), nil
 	}
 	return nil, protocol.Reject(protocol.ErrFencedMemberEpoch,
 		"The streams group member is in a unknown state. The member must abandon all its tasks and rejoin.")
 }
 
-// owns reports whether the client may still have any of the given tasks in the given role.
+// owns reports whether the client may still have any of the given tasks in the given role. A client that sent no list
+// is assumed to have them all.
 func (r *taskReconciliation) owns(revoking assignedTasks) bool {
 	for task, held := range revoking {
 		if r.owned == nil || r.owned[task] == held.role {

@@ -115,6 +115,8 @@ func checkReportedTaskCount(req *protocol.StreamsGroupHeartbeatRequest) error {
 	return nil
 }
 
+// checkStreamsJoin validates a heartbeat with epoch 0. Its task lists must be empty and not null, which would mean
+// unchanged: a member that rejoins must have given up its tasks.
 func checkStreamsJoin(req *protocol.StreamsGroupHeartbeatRequest) error {
 	switch {
 	case req.RebalanceTimeoutMs == -1:
@@ -149,6 +151,7 @@ func (m *StateMachine) leaveStreams(req *protocol.StreamsGroupHeartbeatRequest,
 		next.epoch = leaveStaticEpoch
 		next.assigned = make(assignedTasks, len(member.assigned))
 		next.revoking = nil
+		// Reset the assignment epochs, because the member that replaces this one starts again at epoch 0.
 		for task, held := range member.assigned {
 			next.assigned[task] = assignedTask{role: held.role}
 		}

@@ -87,6 +87,8 @@ func (h *streamsHeartbeat) partitionsOf(assigned tasks, r role) (out []protocol.
 	count := partitionCounts(h.img)
 	for _, l := range encodeTasks[taskList](assigned, r) {
 		for _, topic := range h.topology.inputs[l.SubtopologyId] {
+			// A subtopology has as many tasks as its largest input has partitions, so a smaller input lacks the last
+			// ones.
 			if n, _ := slices.BinarySearch(l.Partitions, count(topic)); n > 0 {
 				out = append(out, protocol.StreamsGroupHeartbeatResponseTopicPartition{Topic: topic, Partitions: l.Partitions[:n]})
 			}

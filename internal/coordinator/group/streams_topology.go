@@ -31,6 +31,8 @@ type topology struct {
 	required                           []string                // source, repartition and changelog topics, sorted
 }
 
+// newTopology indexes a topology, without validating it. Subtopology IDs are decimal numbers in practice, so sorting by
+// length and then by text puts them in numerical order.
 func newTopology(v protocol.StreamsGroupTopologyValue) *topology {
 	v.Subtopologies = slices.SortedStableFunc(slices.Values(v.Subtopologies), func(a, b subtopology) int {
 		return cmp.Or(cmp.Compare(len(a.SubtopologyId), len(b.SubtopologyId)), cmp.Compare(a.SubtopologyId, b.SubtopologyId))
@@ -56,6 +58,7 @@ func topicNames(topics []internalTopic) []string {
 	return names
 }
 
+// equal compares the encoded records, so that no field is overlooked.
 func (t *topology) equal(o *topology) bool {
 	a, b := protocol.NewEncoder(), protocol.NewEncoder()
 	t.Encode(a, 0)
@@ -113,6 +116,8 @@ func convertInternalTopics(in []protocol.StreamsGroupHeartbeatRequestTopicInfo) 
 	return out
 }
 
+// validate returns STREAMS_INVALID_TOPOLOGY for a defect that no source topics could fix. Whether the partition counts
+// can be derived does not depend on their values, so it assumes one partition per source topic.
 func (t *topology) validate() error {
 	for i := range t.Subtopologies {
 		s := &t.Subtopologies[i]
@@ -172,6 +177,7 @@ func (t *topology) repartitionCounts(sourceCount func(topic string) int32) (map[
 			counts[topic.Name] = topic.Partitions
 		}
 	}
+	// Propagate the counts until a pass resolves no further subtopology.
 	for before := 0; before != len(pending); {
 		before = len(pending)
 		pending = slices.DeleteFunc(pending, func(s *subtopology) bool { return deriveSinkCounts(s, counts, sourceCount) })

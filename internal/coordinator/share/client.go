@@ -43,6 +43,8 @@ type route struct {
 	coordinator metadata.BrokerID
 }
 
+// call sends the entries until each has a final result. An attempt that timed out may have been executed, so every
+// operation must tolerate being repeated; see mergeBatches.
 func (c *Client) call(ctx context.Context, entries []Entry, api codec) {
 	ctx, cancel := context.WithTimeout(ctx, retryTimeout)
 	defer cancel()
@@ -115,6 +117,7 @@ func (c *Client) send(ctx context.Context, r route, entries []*Entry, api codec)
 	}
 }
 
+// isRetriable reports whether a failed entry may succeed later, at the same coordinator or at its successor.
 func (c *Client) isRetriable(e *Entry) bool {
 	if errors.Is(e.Err, protocol.ErrUnknownTopicOrPartition) { // the coordinator's metadata may be behind
 		return partitionExists(c.store.Image(), e.Key)
@@ -127,6 +130,7 @@ func partitionExists(img *metadata.Image, key Key) bool {
 	return t != nil && key.Partition >= 0 && int(key.Partition) < len(t.Partitions)
 }
 
+// errorOf converts a result's error code and optional message to an error, which is nil for code 0.
 func errorOf(code int16, message *string) error {
 	switch {
 	case code == 0:

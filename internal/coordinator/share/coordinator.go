@@ -96,6 +96,8 @@ func (c *Coordinator) runAll(ctx context.Context, entries []Entry, op operation)
 	wg.Wait()
 }
 
+// run runs one entry on its shard and stores the result in it. After an error, DeliveryCompleteCount is -1, which means
+// unknown.
 func (c *Coordinator) run(ctx context.Context, e *Entry, op operation) {
 	key, args := e.Key, e.State // the operation may outlive ctx
 	sh, err := c.Shard(key.String())

@@ -17,6 +17,8 @@ func (m *stateMachine) repeat(kind string, interval config.Millis, task func() [
 // snapshotIdleKeys rewrites old snapshots, which would otherwise prevent pruning, and deletes the state of deleted
 // topics. If nothing has changed since all snapshots were rewritten, it rewrites none.
 func (m *stateMachine) snapshotIdleKeys() (records []coordinator.Record) {
+	// A key has changed if it has updates or if its snapshot is not a rewrite. Without this check, an idle shard would
+	// write snapshots forever.
 	changed := false
 	for _, s := range m.states {
 		changed = changed || s.updates > 0 || s.createdMs == s.writtenMs

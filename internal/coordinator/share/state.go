@@ -112,6 +112,7 @@ func mergeSorted(a, b []Batch, next int64) []Batch {
 	var out []Batch
 	for {
 		a, b = skipBelow(a, next), skipBelow(b, next)
+		// Make a the list whose first batch supplies the next offsets.
 		if len(a) == 0 || len(b) > 0 && takesPrecedence(b[0], a[0], next) {
 			a, b = b, a
 		}
@@ -120,6 +121,7 @@ func mergeSorted(a, b []Batch, next int64) []Batch {
 		}
 		part := a[0]
 		part.FirstOffset = max(part.FirstOffset, next)
+		// End the part at the next boundary in b, where the precedence may change.
 		if len(b) > 0 {
 			if b[0].FirstOffset > part.FirstOffset {
 				part.LastOffset = min(part.LastOffset, b[0].FirstOffset-1)
@@ -139,8 +141,9 @@ func skipBelow(batches []Batch, offset int64) []Batch {
 	return batches
 }
 
-// takesPrecedence reports whether a starts before b, counting from offset next, or starts with it and is more
-// advanced.
+// takesPrecedence reports whether a starts before b, counting from offset next, or starts with it and is more advanced.
+// A delivery that has ended (Acknowledged, Archiving or Archived) is more advanced than one that has not, whatever
+// their counts. After that, the higher delivery count wins, and then the higher state.
 func takesPrecedence(a, b Batch, next int64) bool {
 	return cmp.Or(
 		cmp.Compare(max(b.FirstOffset, next), max(a.FirstOffset, next)),

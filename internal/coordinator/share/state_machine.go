@@ -16,18 +16,18 @@ type stateMachine struct {
 	options *Options
 	states  map[Key]*storedState
 	end     record.Offset // after the last replayed record
-	pruned  record.Offset
+	pruned  record.Offset // the log start offset that prune last set; 0 after a load
 }
 
 // storedState is a key's latest snapshot with the later updates applied. Batches is replaced, never modified, so
 // responses may share it.
 type storedState struct {
 	State
-	snapshotEpoch  int32
-	snapshotOffset record.Offset
-	createdMs      int64 // when the snapshot's contents were created
-	writtenMs      int64 // when the snapshot was written; later than createdMs if it was rewritten for pruning
-	updates        int   // since the snapshot
+	snapshotEpoch  int32         // incremented with each snapshot of the key
+	snapshotOffset record.Offset // the log must be kept from here on
+	createdMs      int64         // when the snapshot's contents were created
+	writtenMs      int64         // when the snapshot was written; later than createdMs if it was rewritten for pruning
+	updates        int           // since the snapshot
 }
 
 // RecordFor implements coordinator.StateMachine.
@@ -97,6 +97,8 @@ var (
 		"Write operation on uninitialized share partition not allowed.")
 )
 
+// initialize implements Coordinator.Initialize. It accepts the stored state epoch again, so that the group coordinator
+// can retry. The snapshot resets the leader epoch to 0.
 func (m *stateMachine) initialize(key Key, args State) (State, []coordinator.Record, error) {
 	old := m.states[key]
 	switch {
@@ -114,6 +116,9 @@ func (m *stateMachine) initialize(key Key, args State) (State, []coordinator.Rec
 	return State{}, []coordinator.Record{m.newSnapshot(key, state, m.shard.Now().UnixMilli())}, nil
 }
 
+// read implements Coordinator.Read. A new leader epoch is written to the log, so the fence survives a coordinator
+// failover. The response waits for that record, and therefore includes every write that was accepted from an earlier
+// leader.
 func (m *stateMachine) read(key Key, args State) (State, []coordinator.Record, error) {
 	s := m.states[key]
 	switch {
@@ -130,10 +135,12 @@ func (m *stateMachine) read(key Key, args State) (State, []coordinator.Record, e
 	}
 	fence := s.State
 	fence.LeaderEpoch = args.LeaderEpoch
-	fence.Batches = nil
+	fence.Batches = nil // an update lists only the batches that change
 	return s.State, m.newUpdate(key, s, fence), nil
 }
 
+// write implements Coordinator.Write. Writes commute: the start offset never decreases, and mergeBatches keeps the more
+// advanced state of each offset.
 func (m *stateMachine) write(key Key, args State) (State, []coordinator.Record, error) {
 	s := m.states[key]
 	switch {
@@ -163,11 +170,13 @@ func (m *stateMachine) write(key Key, args State) (State, []coordinator.Record, 
 	return State{}, m.newUpdate(key, s, args), nil
 }
 
+// isInvalid reports whether b cannot be stored. The largest offset is excluded because merging computes LastOffset+1.
 func isInvalid(b Batch) bool {
 	return b.FirstOffset < 0 || b.FirstOffset > b.LastOffset || b.LastOffset == math.MaxInt64 ||
 		b.DeliveryState < Available || b.DeliveryState > Archived
 }
 
+// delete implements Coordinator.Delete. One tombstone suffices, because Replay ignores updates without a snapshot.
 func (m *stateMachine) delete(key Key, _ State) (State, []coordinator.Record, error) {
 	switch {
 	case !m.exists(key):
@@ -178,6 +187,7 @@ func (m *stateMachine) delete(key Key, _ State) (State, []coordinator.Record, er
 	return State{}, []coordinator.Record{coordinator.Tombstone(snapshotKey(key))}, nil
 }
 
+// readSummary implements Coordinator.ReadSummary. Unlike read, it fences no leader, so admin requests can use it.
 func (m *stateMachine) readSummary(key Key, _ State) (State, []coordinator.Record, error) {
 	s := m.states[key]
 	switch {
@@ -191,6 +201,7 @@ func (m *stateMachine) readSummary(key Key, _ State) (State, []coordinator.Recor
 	return summary, nil, nil
 }
 
+// exists reports whether the key's topic partition is in this node's metadata image.
 func (m *stateMachine) exists(key Key) bool { return partitionExists(m.options.Store.Image(), key) }
 
 func snapshotKey(key Key) *protocol.ShareSnapshotKey {
@@ -211,7 +222,8 @@ func (m *stateMachine) newSnapshot(key Key, s State, createdMs int64) coordinato
 	return coordinator.New(snapshotKey(key), v)
 }
 
-// newUpdate returns the record that applies change to s: an update, or a snapshot if one is due.
+// newUpdate returns the record that applies change to s: an update, or a snapshot if one is due. Snapshots bound the
+// records that a load replays, and let prune delete the earlier ones.
 func (m *stateMachine) newUpdate(key Key, s *storedState, change State) []coordinator.Record {
 	if s.updates >= config.ShareCoordinatorSnapshotUpdateRecordsPerSnapshot.In(m.options.Config()) {
 		change.Batches = mergeBatches(s.Batches, change.Batches, change.StartOffset)
