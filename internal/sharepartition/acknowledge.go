@@ -78,7 +78,7 @@ func (w *window) acknowledge(member string, acks []Acknowledgement, now time.Tim
 			spans := w.splitRange(first, last)
 			for j := range spans {
 				counts[t] += spans[j].size()
-				w.apply(&spans[j], t, now, cfg)
+				w.applyAcknowledgement(&spans[j], t, now, cfg)
 			}
 			first = last + 1
 		}
@@ -97,7 +97,7 @@ func (w *window) checkOwner(member string, a Acknowledgement, cfg *groupConfig) 
 	case a.LastOffset >= w.end:
 		return errBeyondAcquired
 	}
-	for _, s := range w.from(a.FirstOffset) {
+	for _, s := range w.spansFrom(a.FirstOffset) {
 		if s.first > a.LastOffset {
 			break
 		}
@@ -113,14 +113,14 @@ func (w *window) checkOwner(member string, a Acknowledgement, cfg *groupConfig) 
 	return nil
 }
 
-// apply makes the transition of one acknowledgement type. s must be acquired. A renewal is not durable, like the lock
-// itself.
-func (w *window) apply(s *span, ackType int8, now time.Time, cfg *groupConfig) {
+// applyAcknowledgement makes the transition of one acknowledgement type. s must be acquired. A renewal is not durable,
+// like the lock itself.
+func (w *window) applyAcknowledgement(s *span, ackType int8, now time.Time, cfg *groupConfig) {
 	switch ackType {
 	case Gap:
-		w.set(s, share.Archived)
+		w.setState(s, share.Archived)
 	case Accept:
-		w.set(s, share.Acknowledged)
+		w.setState(s, share.Acknowledged)
 	case Release:
 		w.release(s, cfg)
 	case Reject:

@@ -33,13 +33,13 @@ func (w *window) acquire(a *acquisition, first, last int64, cfg *groupConfig) (a
 		s := span{first: at, last: last}
 		switch {
 		case at < w.end: // a redelivery, which does not grow the window
-			available := w.from(at)[0]
+			available := w.spansFrom(at)[0]
 			s.last = min(last, available.last)
 			s.count = available.count
 		case a.strict:
-			s.last = min(last, at+w.room(cfg)-1)
+			s.last = min(last, at+w.remainingLocks(cfg)-1)
 		default:
-			s.last = min(last, at+w.room(cfg)+maxLockOvershoot-1)
+			s.last = min(last, at+w.remainingLocks(cfg)+maxLockOvershoot-1)
 		}
 		if a.strict {
 			s.last = min(s.last, at+a.remaining-1)

@@ -41,7 +41,7 @@ func (p *partition) writeDeadLetters() {
 		if err != nil {
 			p.closeLocked(errReload)
 		} else if p.closed == nil {
-			p.window.archive(spans)
+			p.window.archiveSpans(spans)
 			p.handleStateChangeLocked()
 		}
 	}
@@ -71,12 +71,12 @@ func (w *deadLetterWriter) write(spans []span) error {
 			if err != nil {
 				return err
 			}
-			if err := w.add(key, value, w.headers(offset, s)); err != nil {
+			if err := w.addRecord(key, value, w.buildHeaders(offset, s)); err != nil {
 				return err
 			}
 		}
 	}
-	return w.flush()
+	return w.flushBatch()
 }
 
 // readOriginal returns the key and value for a dead letter. It retries a failed read until the partition is closed or
@@ -111,8 +111,8 @@ func (w *deadLetterWriter) topicConfig() config.Lookup {
 	}
 }
 
-// headers returns the headers that identify a record, with the names and values that Kafka uses.
-func (w *deadLetterWriter) headers(offset int64, s span) (headers []record.Header) {
+// buildHeaders returns the headers that identify a record, with the names and values that Kafka uses.
+func (w *deadLetterWriter) buildHeaders(offset int64, s span) (headers []record.Header) {
 	p := w.partition
 	cause := "Offset delivery count exceeded the threshold."
 	if s.rejected {
@@ -131,11 +131,11 @@ func (w *deadLetterWriter) headers(offset int64, s span) (headers []record.Heade
 	return headers
 }
 
-// add adds a record to the batch, after sending that if it is full. A record that is too large for the queue keeps
-// only its headers.
-func (w *deadLetterWriter) add(key, value []byte, headers []record.Header) error {
+// addRecord adds a record to the batch, after sending that if it is full. A record that is too large for the queue
+// keeps only its headers.
+func (w *deadLetterWriter) addRecord(key, value []byte, headers []record.Header) error {
 	if w.builder.SizeWith(key, value, headers...) > w.maxBytes {
-		if err := w.flush(); err != nil {
+		if err := w.flushBatch(); err != nil {
 			return err
 		}
 	}
@@ -146,10 +146,10 @@ func (w *deadLetterWriter) add(key, value []byte, headers []record.Header) error
 	return nil
 }
 
-// flush sends the batch. It retries transient errors for as long as the partition is open, and fails with errReload
-// after that. A permanent error drops the batch, because records in state Archiving hold back the window's start and
-// would eventually stop all delivery.
-func (w *deadLetterWriter) flush() error {
+// flushBatch sends the batch. It retries transient errors for as long as the partition is open, and fails with
+// errReload after that. A permanent error drops the batch, because records in state Archiving hold back the window's
+// start and would eventually stop all delivery.
+func (w *deadLetterWriter) flushBatch() error {
 	count := int64(w.builder.Count())
 	if count == 0 {
 		return nil

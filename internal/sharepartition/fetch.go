@@ -167,7 +167,7 @@ func (f *fetch) poll(ctx context.Context, watches []*replica.Watch) {
 // between polls, so that later fetches cannot overtake it.
 func (f *fetch) pollPartition(ctx context.Context, r *Fetched) (err error) {
 	if r.partition == nil {
-		if r.partition, err = f.session.partition(r.TopicIDPartition, true); err != nil {
+		if r.partition, err = f.session.openPartition(r.TopicIDPartition, true); err != nil {
 			return err
 		}
 	}

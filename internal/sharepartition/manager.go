@@ -139,10 +139,10 @@ func (m *Manager) configOf(group string, cached *groupConfig) *groupConfig {
 	return cfg
 }
 
-// open returns the share partition for key, with a reference that the caller must release. It fails unless this broker
-// leads the partition. If the share partition is not loaded, open starts loading it, or, unless load is set, fails
-// with UNKNOWN_TOPIC_OR_PARTITION, as in Kafka.
-func (m *Manager) open(key share.Key, load bool) (*partition, error) {
+// openPartition returns the share partition for key, with a reference that the caller must release. It fails unless
+// this broker leads the partition. If the share partition is not loaded, it starts loading it, or, unless load is set,
+// fails with UNKNOWN_TOPIC_OR_PARTITION, as in Kafka.
+func (m *Manager) openPartition(key share.Key, load bool) (*partition, error) {
 	log, err := m.options.Replicas.ByID(key.TopicID, key.Partition)
 	if err != nil {
 		return nil, err
@@ -161,7 +161,7 @@ func (m *Manager) open(key share.Key, load bool) (*partition, error) {
 		case p == nil:
 			p = &partition{manager: m, key: key, log: log, epoch: epoch, references: 1, tasks: 1}
 			m.partitions[key] = p
-			m.running.Go(func() { p.run(p.load) })
+			m.running.Go(func() { p.runTask(p.loadState) })
 			m.mu.Unlock()
 			return p, nil
 		}

@@ -91,12 +91,12 @@ func (p *partition) startLocked(task func()) {
 	defer m.mu.Unlock()
 	if m.ctx.Err() == nil {
 		p.tasks++
-		m.running.Go(func() { p.run(task) })
+		m.running.Go(func() { p.runTask(task) })
 	}
 }
 
-// run runs a task that was counted in p.tasks.
-func (p *partition) run(task func()) {
+// runTask runs a task that was counted in p.tasks.
+func (p *partition) runTask(task func()) {
 	task()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -178,8 +178,8 @@ func (p *partition) releaseLocked(member string) {
 	}
 }
 
-// load reads the state, which fences earlier leaders.
-func (p *partition) load() {
+// loadState reads the state, which fences earlier leaders.
+func (p *partition) loadState() {
 	m := p.manager
 	entries := []share.Entry{{Key: p.key, State: share.State{LeaderEpoch: int32(p.epoch)}}}
 	m.options.State.Read(m.ctx, entries)

@@ -48,7 +48,7 @@ func TestWriteThatOutlastsReloadFails(t *testing.T) {
 		}}
 	})
 	p.mu.Lock()
-	p.window.skip(0, 0)
+	p.window.archiveAvailable(0, 0)
 	commit := p.commitLocked()
 	p.mu.Unlock()
 	if err := commit.Wait(nil); !errors.Is(err, errReload) {

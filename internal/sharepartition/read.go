@@ -144,7 +144,7 @@ func (r *reader) readNext() (more bool, err error) {
 	if r.awaitsMinBytes(&res) {
 		return false, nil
 	}
-	if err := r.scan(&res); err != nil {
+	if err := r.scanBatches(&res); err != nil {
 		return false, err
 	}
 	end := res.HighWatermark
@@ -177,9 +177,9 @@ func (r *reader) awaitsMinBytes(res *replica.ReadResult) bool {
 	return true
 }
 
-// scan lists the batches of a read. It reads only their headers, so that record data in files can be sent without a
-// copy. It fails with KAFKA_STORAGE_ERROR or CORRUPT_MESSAGE.
-func (r *reader) scan(res *replica.ReadResult) error {
+// scanBatches lists the batches of a read. It reads only their headers, so that record data in files can be sent
+// without a copy. It fails with KAFKA_STORAGE_ERROR or CORRUPT_MESSAGE.
+func (r *reader) scanBatches(res *replica.ReadResult) error {
 	r.batches = r.batches[:0]
 	for i := range res.Records {
 		rg := &res.Records[i]
@@ -235,7 +235,7 @@ func (r *reader) acquireBatches(from, end int64) (run []batch, err error) {
 	}
 	defer p.commitLocked()
 	if len(r.batches) == 0 {
-		p.window.skip(from, end-1)
+		p.window.archiveAvailable(from, end-1)
 		return nil, nil
 	}
 	r.deadline = time.Now().Add(p.config.lockDuration)
@@ -247,10 +247,10 @@ func (r *reader) acquireBatches(from, end int64) (run []batch, err error) {
 			break
 		}
 		if from < b.first {
-			p.window.skip(from, b.first-1)
+			p.window.archiveAvailable(from, b.first-1)
 		}
 		if b.aborted {
-			p.window.skip(b.first, b.last)
+			p.window.archiveAvailable(b.first, b.last)
 		} else if p.window.acquire(&r.acquisition, b.first, b.last, p.config) {
 			if first < 0 {
 				first = i

@@ -210,16 +210,16 @@ func (s *Session) LockDuration() time.Duration {
 //   - NOT_LEADER_OR_FOLLOWER, or another error of replica.Replicas.ByID, if this broker does not lead the partition
 //   - the error that discarded the share partition, as for Commit.Wait
 func (s *Session) Acknowledge(tp protocol.TopicIDPartition, acks []Acknowledgement) (*Commit, error) {
-	p, err := s.partition(tp, false)
+	p, err := s.openPartition(tp, false)
 	if err != nil {
 		return nil, err
 	}
 	return p.acknowledge(s.key.member, acks)
 }
 
-// partition returns an open share partition, replacing one that was closed. Only a fetch loads one: locks are not
+// openPartition returns an open share partition, replacing one that was closed. Only a fetch loads one: locks are not
 // durable, so a partition that is not loaded has nothing to acknowledge.
-func (s *Session) partition(tp protocol.TopicIDPartition, fetch bool) (*partition, error) {
+func (s *Session) openPartition(tp protocol.TopicIDPartition, fetch bool) (*partition, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -229,7 +229,7 @@ func (s *Session) partition(tp protocol.TopicIDPartition, fetch bool) (*partitio
 	if p == nil || p.isClosed() {
 		delete(s.partitions, tp)
 		var err error
-		p, err = s.manager.open(share.Key{Group: s.key.group, TopicID: tp.TopicID, Partition: tp.Partition}, fetch)
+		p, err = s.manager.openPartition(share.Key{Group: s.key.group, TopicID: tp.TopicID, Partition: tp.Partition}, fetch)
 		if err != nil {
 			return nil, err
 		}

@@ -80,14 +80,14 @@ func (w *window) extend(end int64, d delivery) {
 	w.end = end
 }
 
-// from returns the spans that end at or after offset.
-func (w *window) from(offset int64) []span {
+// spansFrom returns the spans that end at or after offset.
+func (w *window) spansFrom(offset int64) []span {
 	return w.spans[sort.Search(len(w.spans), func(i int) bool { return w.spans[i].last >= offset }):]
 }
 
-// split makes offset the start of a span, if it is inside the window, and returns the number of spans before it.
-func (w *window) split(offset int64) int {
-	i := len(w.spans) - len(w.from(offset))
+// splitAt makes offset the start of a span, if it is inside the window, and returns the number of spans before it.
+func (w *window) splitAt(offset int64) int {
+	i := len(w.spans) - len(w.spansFrom(offset))
 	if i == len(w.spans) || w.spans[i].first >= offset {
 		return i
 	}
@@ -99,8 +99,8 @@ func (w *window) split(offset int64) int {
 // splitRange returns spans that cover exactly the window's offsets from first to last. They are valid until the next
 // split.
 func (w *window) splitRange(first, last int64) []span {
-	i := w.split(first)
-	j := w.split(last + 1)
+	i := w.splitAt(first)
+	j := w.splitAt(last + 1)
 	return w.spans[i:j]
 }
 
@@ -121,9 +121,9 @@ func (w *window) normalize() {
 	w.spans = merged
 }
 
-// set makes a durable transition. It keeps the delivery count and drops the lock. The caller must call normalize
+// setState makes a durable transition. It keeps the delivery count and drops the lock. The caller must call normalize
 // afterwards.
-func (w *window) set(s *span, state int8) {
+func (w *window) setState(s *span, state int8) {
 	s.delivery = delivery{state: state, count: s.count}
 	w.changes = share.AppendBatch(w.changes, share.Batch{
 		FirstOffset: s.first, LastOffset: s.last, DeliveryState: state, DeliveryCount: s.count,
@@ -148,29 +148,29 @@ func (w *window) takeChanges() share.State {
 	}
 }
 
-// room returns how many more offsets the window may cover, which is negative after an overshoot. As in Kafka, complete
-// offsets behind an incomplete one count too, so one slow record eventually stops new deliveries.
-func (w *window) room(cfg *groupConfig) int64 { return cfg.maxLocks - (w.end - w.start) }
+// remainingLocks returns how many more offsets the window may cover, which is negative after an overshoot. As in Kafka,
+// complete offsets behind an incomplete one count too, so one slow record eventually stops new deliveries.
+func (w *window) remainingLocks(cfg *groupConfig) int64 { return cfg.maxLocks - (w.end - w.start) }
 
 // nextAvailable returns the first offset from offset on that could be acquired. ok is false if the limit on record
 // locks prevents any acquisition.
 func (w *window) nextAvailable(offset int64, cfg *groupConfig) (next int64, ok bool) {
-	for _, s := range w.from(offset) {
+	for _, s := range w.spansFrom(offset) {
 		if s.state == share.Available {
 			return max(s.first, offset), true
 		}
 	}
-	return w.end, offset <= w.end && w.room(cfg) > 0
+	return w.end, offset <= w.end && w.remainingLocks(cfg) > 0
 }
 
-// skip archives the available offsets from first to last, which have no record to deliver. first must not be above
-// the window's end.
-func (w *window) skip(first, last int64) {
+// archiveAvailable archives the available offsets from first to last, which have no record to deliver. first must not
+// be above the window's end.
+func (w *window) archiveAvailable(first, last int64) {
 	w.extend(last+1, delivery{state: share.Available})
 	spans := w.splitRange(first, last)
 	for i := range spans {
 		if spans[i].state == share.Available {
-			w.set(&spans[i], share.Archived)
+			w.setState(&spans[i], share.Archived)
 		}
 	}
 	w.normalize()
@@ -190,7 +190,7 @@ func (w *window) advanceToLogStart(logStart int64) (lost int64) {
 			lost += s.size()
 			fallthrough
 		case share.Acquired:
-			w.set(s, share.Archived)
+			w.setState(s, share.Archived)
 		}
 	}
 	w.normalize()
@@ -200,7 +200,7 @@ func (w *window) advanceToLogStart(logStart int64) (lost int64) {
 // release ends an unsuccessful delivery. The records become available again unless they have reached the limit.
 func (w *window) release(s *span, cfg *groupConfig) {
 	if s.count < cfg.deliveryLimit {
-		w.set(s, share.Available)
+		w.setState(s, share.Available)
 		return
 	}
 	w.archiveOrDeadLetter(s, cfg, false)
@@ -209,10 +209,10 @@ func (w *window) release(s *span, cfg *groupConfig) {
 // archiveOrDeadLetter ends the delivery of records that could not be processed.
 func (w *window) archiveOrDeadLetter(s *span, cfg *groupConfig, rejected bool) {
 	if cfg.deadLetterTopic == "" {
-		w.set(s, share.Archived)
+		w.setState(s, share.Archived)
 		return
 	}
-	w.set(s, share.Archiving)
+	w.setState(s, share.Archiving)
 	s.rejected = rejected
 }
 
@@ -248,12 +248,12 @@ func (w *window) listArchivingSpans() (spans []span) {
 	return spans
 }
 
-// archive completes spans that listArchivingSpans returned.
-func (w *window) archive(done []span) {
+// archiveSpans completes spans that listArchivingSpans returned.
+func (w *window) archiveSpans(done []span) {
 	for _, d := range done {
 		spans := w.splitRange(d.first, d.last)
 		for i := range spans {
-			w.set(&spans[i], share.Archived)
+			w.setState(&spans[i], share.Archived)
 		}
 	}
 	w.normalize()

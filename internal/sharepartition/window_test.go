@@ -51,7 +51,7 @@ func TestWindowMatchesModel(t *testing.T) {
 				m.window.releaseIf(&m.config, func(s *span) bool { return s.member == member })
 				m.releaseIf(func(o modelOffset) bool { return o.member == member })
 			case n < 96:
-				m.window.archive(m.window.listArchivingSpans())
+				m.window.archiveSpans(m.window.listArchivingSpans())
 				m.archiveIf(0, int64(len(m.offsets)), share.Archiving)
 			case n < 97:
 				logStart := min(m.window.start+m.rand.Int64N(30), int64(len(m.offsets)))
@@ -126,7 +126,7 @@ func (m *model) acquire(member string) {
 			break
 		}
 		if from < b[0] {
-			w.skip(from, b[0]-1)
+			w.archiveAvailable(from, b[0]-1)
 			m.archiveIf(from, b[0], share.Available)
 		}
 		w.acquire(&a, b[0], b[1], &m.config)

@@ -103,8 +103,8 @@ func assignPartitions(members []*shareMemberAssignment, partitions assignment) {
 	// quota before any exceeds it.
 	p.keepPrevious(p.quota)
 	p.keepPrevious(p.quota + 1)
-	p.fill(order, p.quota)
-	p.fill(order, p.quota+1)
+	p.assignOpen(order, p.quota)
+	p.assignOpen(order, p.quota+1)
 }
 
 // keepPrevious lets each member keep previous partitions until it has limit.
@@ -112,25 +112,25 @@ func (p *partitionPool) keepPrevious(limit int) {
 	for _, m := range p.members {
 		for _, topic := range p.topics {
 			for _, index := range m.previous[topic] {
-				p.offer(m, topicPartition{topic, index}, limit)
+				p.offerPartition(m, topicPartition{topic, index}, limit)
 			}
 		}
 	}
 }
 
-// fill gives open partitions to members that have fewer than limit.
-func (p *partitionPool) fill(order []topicPartition, limit int) {
+// assignOpen gives open partitions to members that have fewer than limit.
+func (p *partitionPool) assignOpen(order []topicPartition, limit int) {
 	next := 0 // round-robin, which spreads each topic over the members
 	for _, tp := range order {
 		for tried := 0; tried < len(p.members) && p.open[tp] > 0; tried++ {
-			p.offer(p.members[next], tp, limit)
+			p.offerPartition(p.members[next], tp, limit)
 			next = (next + 1) % len(p.members)
 		}
 	}
 }
 
-// offer assigns tp to m if the partition is open and the member has fewer than limit.
-func (p *partitionPool) offer(m *shareMemberAssignment, tp topicPartition, limit int) {
+// offerPartition assigns tp to m if the partition is open and the member has fewer than limit.
+func (p *partitionPool) offerPartition(m *shareMemberAssignment, tp topicPartition, limit int) {
 	exceeds := m.inPool >= p.quota
 	if m.inPool >= limit || exceeds && p.extra == 0 || p.open[tp] == 0 || slices.Contains(m.next[tp.topic], tp.index) {
 		return

@@ -88,7 +88,7 @@ func (h *shareHeartbeat) run(cl Client) (err error) {
 	if err := h.g.admit(&h.memberChange, from, func(*shareMember) bool { return true }); err != nil {
 		return err
 	}
-	h.update(cl)
+	h.updateMember(cl)
 	if err := h.reconcile(); err != nil {
 		return err
 	}
@@ -100,9 +100,9 @@ func (h *shareHeartbeat) run(cl Client) (err error) {
 	return nil
 }
 
-// update applies the request to the member. It bumps the group epoch if the subscription, the subscribed topics'
+// updateMember applies the request to the member. It bumps the group epoch if the subscription, the subscribed topics'
 // metadata or the initialized partitions changed.
-func (h *shareHeartbeat) update(cl Client) {
+func (h *shareHeartbeat) updateMember(cl Client) {
 	g := h.g
 	next := *h.member
 	next.update(cl, nil, h.req.RackId, -1)

@@ -93,7 +93,7 @@ func (c *Coordinator) DeleteShareOffsets(ctx context.Context, id string,
 		func(_ *shareGroup, next sharePartitions, _ *metadata.Image) ([]share.Entry, error) {
 			for topic, err := range errs {
 				if err == nil {
-					next.drop(topic)
+					next.dropTopic(topic)
 				}
 			}
 			return nil, nil

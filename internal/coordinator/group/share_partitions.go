@@ -110,8 +110,8 @@ func (s sharePartitions) beginDeletion(topic protocol.UUID) {
 	s.deleting[topic] = true
 }
 
-// drop removes a topic whose state is gone, or will be deleted by the share coordinator because the topic is.
-func (s sharePartitions) drop(topic protocol.UUID) {
+// dropTopic removes a topic whose state is gone, or will be deleted by the share coordinator because the topic is.
+func (s sharePartitions) dropTopic(topic protocol.UUID) {
 	delete(s.initializing, topic)
 	delete(s.initialized, topic)
 	delete(s.deleting, topic)
@@ -149,7 +149,7 @@ func allPartitions(t *metadata.Topic) []int32 {
 func (g *shareGroup) purge(deleted deletedTopics) []coordinator.Record {
 	next := g.partitions.clone()
 	for id := range deleted {
-		next.drop(id)
+		next.dropTopic(id)
 	}
 	if len(next.names) == len(g.partitions.names) {
 		return nil

@@ -78,7 +78,7 @@ func (c *Coordinator) changeSharePartitions(ctx context.Context, id string, crea
 		img := m.options.Store.Image()
 		for topic := range next.names {
 			if img.TopicByID(topic) == nil {
-				next.drop(topic)
+				next.dropTopic(topic)
 			}
 		}
 		entries, err := change(g, next, img)

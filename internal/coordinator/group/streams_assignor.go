@@ -92,8 +92,8 @@ func newStickyAssignor(members []taskAssignorMember) *stickyAssignor {
 	return a
 }
 
-// give assigns a task to a member, and thereby to its process.
-func (a *stickyAssignor) give(w *memberAssignment, task taskID, r role) {
+// assignTask assigns a task to a member, and thereby to its process.
+func (a *stickyAssignor) assignTask(w *memberAssignment, task taskID, r role) {
 	w.next[task] = r
 	w.host.tasks[task] = true
 	a.assigned++
@@ -128,7 +128,7 @@ func (a *stickyAssignor) assignActive(all []taskID) {
 			if !belowQuota(w) {
 				extra--
 			}
-			a.give(w, task, active)
+			a.assignTask(w, task, active)
 			return true
 		})
 	}
@@ -145,7 +145,7 @@ func (a *stickyAssignor) assignStandbys(all []taskID, n int) {
 			if w == nil {
 				remaining = append(remaining, task)
 			} else {
-				a.give(w, task, standby)
+				a.assignTask(w, task, standby)
 			}
 		}
 	}
@@ -155,7 +155,7 @@ func (a *stickyAssignor) assignStandbys(all []taskID, n int) {
 		// Moving a copy of the state is worthwhile only if it improves the balance.
 		w := firstEligible(a.copies[task],
 			func(w *memberAssignment) bool { return eligible(w) && len(w.next) <= len(least.next) })
-		a.give(cmp.Or(w, least), task, standby)
+		a.assignTask(cmp.Or(w, least), task, standby)
 	}
 }
 

@@ -55,7 +55,7 @@ func (t *topology) configureTopics(existing func(topic string) int32) (*configur
 		})...)
 	}
 	if len(missing) > 0 {
-		status := newStatus(statusMissingSourceTopics, "Source topics %s are missing.", summarize(missing))
+		status := newStatus(statusMissingSourceTopics, "Source topics %s are missing.", summarizeTopics(missing))
 		return &configuredTopology{notReadyStatus: status}, nil
 	}
 	counts, err := t.repartitionCounts(existing)
@@ -149,11 +149,12 @@ func (c *configuredTopology) checkInternalTopics(t *topology, existing func(stri
 	if len(missing) == 0 {
 		return nil, nil
 	}
-	return missing, newStatus(StatusMissingInternalTopics, "Internal topics are missing: %s", summarize(topicNames(missing)))
+	return missing, newStatus(StatusMissingInternalTopics, "Internal topics are missing: %s",
+		summarizeTopics(topicNames(missing)))
 }
 
-// summarize lists the first three of the sorted names.
-func summarize(names []string) string {
+// summarizeTopics lists the first three of the sorted names.
+func summarizeTopics(names []string) string {
 	names = sortedNames(names)
 	if len(names) <= 3 {
 		return strings.Join(names, ", ")

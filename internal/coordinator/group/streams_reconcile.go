@@ -22,23 +22,23 @@ type taskReconciliation struct {
 // next returns the member's next state, which may be its current one.
 func (r *taskReconciliation) next() (*streamsMember, error) {
 	switch m := r.member; {
-	case m.reconciledTo(r.epoch), m.state == unrevokedPartitions && r.owns(m.revoking):
+	case m.reconciledTo(r.epoch), m.state == unrevokedPartitions && r.ownsAny(m.revoking):
 		// There is nothing to do, or the client has yet to confirm a revocation.
 		return m, nil
 	case m.state == unrevokedPartitions:
 		// The revocation is confirmed. If a newer target requires another, that one gets its own epoch.
-		return r.compute(m.epoch + 1), nil
+		return r.computeNext(m.epoch + 1), nil
 	case m.state == stable, m.state == unreleasedPartition, r.owned != nil && len(r.owned) == 0:
 		// A state that this version does not know is safe to leave only once the client has no tasks.
-		return r.compute(m.epoch), nil
+		return r.computeNext(m.epoch), nil
 	}
 	return nil, protocol.Reject(protocol.ErrFencedMemberEpoch,
 		"The streams group member is in a unknown state. The member must abandon all its tasks and rejoin.")
 }
 
-// owns reports whether the client may still have any of the given tasks in the given role. A client that sent no list
-// is assumed to have them all.
-func (r *taskReconciliation) owns(revoking assignedTasks) bool {
+// ownsAny reports whether the client may still have any of the given tasks in the given role. A client that sent no
+// list is assumed to have them all.
+func (r *taskReconciliation) ownsAny(revoking assignedTasks) bool {
 	for task, held := range revoking {
 		if r.owned == nil || r.owned[task] == held.role {
 			return true
@@ -47,19 +47,19 @@ func (r *taskReconciliation) owns(revoking assignedTasks) bool {
 	return false
 }
 
-// available reports whether no other member prevents this one from having a task in a role.
-func (r *taskReconciliation) available(task taskID, want role) bool {
+// isAvailable reports whether no other member prevents this one from having a task in a role.
+func (r *taskReconciliation) isAvailable(task taskID, want role) bool {
 	return !slices.ContainsFunc(r.taskOwners[task], func(h taskOwner) bool {
 		return h.member.id != r.storedID && (want == active && h.role == active || h.member.process == r.member.process)
 	})
 }
 
-// compute derives the member's next state from its current and target assignments. The member moves to the target's
+// computeNext derives the member's next state from its current and target assignments. The member moves to the target's
 // epoch, or to revocationEpoch if it must revoke tasks first.
-func (r *taskReconciliation) compute(revocationEpoch int32) *streamsMember {
+func (r *taskReconciliation) computeNext(revocationEpoch int32) *streamsMember {
 	next := *r.member
-	next.assigned, next.revoking = r.release()
-	if r.owns(next.revoking) {
+	next.assigned, next.revoking = r.splitTasks()
+	if r.ownsAny(next.revoking) {
 		next.advance(revocationEpoch, unrevokedPartitions)
 		return &next
 	}
@@ -67,7 +67,7 @@ func (r *taskReconciliation) compute(revocationEpoch int32) *streamsMember {
 	for task, want := range r.target {
 		switch {
 		case next.assigned[task].role == want:
-		case !r.available(task, want):
+		case !r.isAvailable(task, want):
 			state = unreleasedPartition
 		case want == active:
 			next.assigned[task] = assignedTask{active, r.epoch}
@@ -80,15 +80,15 @@ func (r *taskReconciliation) compute(revocationEpoch int32) *streamsMember {
 	return &next
 }
 
-// release splits the member's tasks into those it keeps and those it revokes. A task that only changes its role stays
-// with the member, which would otherwise discard the task's in-memory state.
-func (r *taskReconciliation) release() (kept, revoking assignedTasks) {
+// splitTasks splits the member's tasks into those it keeps and those it revokes. A task that only changes its role
+// stays with the member, which would otherwise discard the task's in-memory state.
+func (r *taskReconciliation) splitTasks() (kept, revoking assignedTasks) {
 	kept, revoking = make(assignedTasks, len(r.target)), make(assignedTasks)
 	for task, held := range r.member.assigned {
 		switch want := r.target[task]; {
 		case want == held.role, want == active: // a replica remains one until it can be promoted
 			kept[task] = held
-		case want != 0 && r.available(task, want):
+		case want != 0 && r.isAvailable(task, want):
 			kept[task] = assignedTask{role: want}
 			if held.role == active {
 				revoking[task] = held

@@ -53,7 +53,7 @@ func (c *Client) call(ctx context.Context, entries []Entry, api codec) {
 		pending[i] = &entries[i]
 	}
 	_ = rpc.Retry(ctx, func() (bool, error) { // a timeout leaves entries pending
-		pending = c.attempt(ctx, pending, api)
+		pending = c.sendOnce(ctx, pending, api)
 		return len(pending) > 0, nil
 	})
 	for _, e := range pending {
@@ -61,8 +61,8 @@ func (c *Client) call(ctx context.Context, entries []Entry, api codec) {
 	}
 }
 
-// attempt sends each entry once and returns those to retry.
-func (c *Client) attempt(ctx context.Context, entries []*Entry, api codec) (retry []*Entry) {
+// sendOnce sends each entry once and returns those to retry.
+func (c *Client) sendOnce(ctx context.Context, entries []*Entry, api codec) (retry []*Entry) {
 	if len(entries) > 0 && c.store.Image().Topic(Topic) == nil {
 		if err := c.createTopic(ctx); err != nil {
 			return entries
@@ -81,9 +81,9 @@ func (c *Client) attempt(ctx context.Context, entries []*Entry, api codec) (retr
 	var wg sync.WaitGroup
 	for r, batch := range routes {
 		if len(routes) == 1 {
-			c.send(ctx, r, batch, api)
+			c.sendRequest(ctx, r, batch, api)
 		} else {
-			wg.Go(func() { c.send(ctx, r, batch, api) })
+			wg.Go(func() { c.sendRequest(ctx, r, batch, api) })
 		}
 	}
 	wg.Wait()
@@ -95,8 +95,8 @@ func (c *Client) attempt(ctx context.Context, entries []*Entry, api codec) (retr
 	return retry
 }
 
-// send sends one request. An entry that fails keeps its arguments.
-func (c *Client) send(ctx context.Context, r route, entries []*Entry, api codec) {
+// sendRequest sends one request. An entry that fails keeps its arguments.
+func (c *Client) sendRequest(ctx context.Context, r route, entries []*Entry, api codec) {
 	var results []Entry
 	resp, err := c.nodes.Call(ctx, r.coordinator, api.encode(r.group, entries))
 	if err == nil {

@@ -82,23 +82,23 @@ const maxConcurrentOperations = 256
 // runAll runs the entries concurrently, so that they share appends and wait for replication together.
 func (c *Coordinator) runAll(ctx context.Context, entries []Entry, op operation) {
 	if len(entries) == 1 {
-		c.run(ctx, &entries[0], op)
+		c.runEntry(ctx, &entries[0], op)
 		return
 	}
 	var wg sync.WaitGroup
 	for first := range min(len(entries), maxConcurrentOperations) {
 		wg.Go(func() {
 			for i := first; i < len(entries); i += maxConcurrentOperations {
-				c.run(ctx, &entries[i], op)
+				c.runEntry(ctx, &entries[i], op)
 			}
 		})
 	}
 	wg.Wait()
 }
 
-// run runs one entry on its shard and stores the result in it. After an error, DeliveryCompleteCount is -1, which means
-// unknown.
-func (c *Coordinator) run(ctx context.Context, e *Entry, op operation) {
+// runEntry runs one entry on its shard and stores the result in it. After an error, DeliveryCompleteCount is -1, which
+// means unknown.
+func (c *Coordinator) runEntry(ctx context.Context, e *Entry, op operation) {
 	key, args := e.Key, e.State // the operation may outlive ctx
 	sh, err := c.Shard(key.String())
 	if err != nil {

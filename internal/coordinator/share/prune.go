@@ -5,11 +5,11 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator"
 )
 
-// repeat runs task on the shard at the configured interval.
-func (m *stateMachine) repeat(kind string, interval config.Millis, task func() []coordinator.Record) {
+// repeatTask runs task on the shard at the configured interval.
+func (m *stateMachine) repeatTask(kind string, interval config.Millis, task func() []coordinator.Record) {
 	m.shard.After(coordinator.TimerKey{Kind: kind}, interval.In(m.options.Config()),
 		func() ([]coordinator.Record, error) {
-			m.repeat(kind, interval, task)
+			m.repeatTask(kind, interval, task)
 			return task(), nil
 		})
 }

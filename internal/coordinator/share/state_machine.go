@@ -79,8 +79,8 @@ func (m *stateMachine) EndTxn(coordinator.Position, bool) {}
 
 // Loaded implements coordinator.StateMachine.
 func (m *stateMachine) Loaded() {
-	m.repeat("snapshot", config.ShareCoordinatorColdPartitionSnapshotIntervalMs, m.snapshotIdleKeys)
-	m.repeat("prune", config.ShareCoordinatorStateTopicPruneIntervalMs, m.prune)
+	m.repeatTask("snapshot", config.ShareCoordinatorColdPartitionSnapshotIntervalMs, m.snapshotIdleKeys)
+	m.repeatTask("prune", config.ShareCoordinatorStateTopicPruneIntervalMs, m.prune)
 }
 
 // Unloaded implements coordinator.StateMachine.
