@@ -9,11 +9,7 @@ import (
 	"github.com/travisjeffery/jocko/test/tier"
 )
 
-// TestMain runs the tests in the repository root, to which all paths are relative.
 func TestMain(m *testing.M) {
-	if err := os.Chdir("../.."); err != nil {
-		log.Fatal(err)
-	}
 	// The go test subprocesses must not skip the integration tests that mutants name.
 	if err := os.Setenv(tier.IntegrationEnv, "1"); err != nil {
 		log.Fatal(err)

@@ -48,6 +48,9 @@ var (
 // TestMutants checks that each mutant still applies to the code. With -mutants it also runs the mutants one at a
 // time.
 func TestMutants(t *testing.T) {
+	// All paths are relative to the repository root. go test does not see a change of directory in TestMain: it would
+	// track the wrong files, and keep a cached result after the code has changed.
+	t.Chdir("../..")
 	lists, err := filepath.Glob("test/mutation/testdata/*.txt")
 	if err != nil || len(lists) == 0 {
 		t.Fatalf("no mutants: %v", err)
