@@ -25,45 +25,34 @@ const (
 	maxBodyBytes  = 2 << 20
 )
 
-// addRoutes registers the API. Names are passed in the query or the body, never in the path, where a group ID such as
-// ".." would be misread.
+// addRoutes registers the API.
 func (c *Console) addRoutes() {
 	c.mux.HandleFunc("GET /api/session", c.describeSession)
 	c.mux.HandleFunc("POST /api/login", c.logIn)
 	c.mux.HandleFunc("POST /api/logout", c.logOut)
-	for pattern, handle := range map[string]handler{
-		"GET /api/cluster": describeCluster, "GET /api/health": checkHealth, "GET /api/doctor": runDoctor,
-		"GET /api/reassignments": listReassignments, "GET /api/offsets": sumEndOffsets,
-		"GET /api/disks": describeDisks, "POST /api/disks/simulate": simulate,
-		"GET /api/topics": listTopics, "GET /api/topics/partitions": describePartitions,
-		"GET /api/topics/configs": describeTopicConfigs,
-		"GET /api/groups":         listGroups, "GET /api/groups/describe": describeGroup, "POST /api/groups/plan-reset": planReset,
-		"GET /api/transactions": listTransactions,
-		"GET /api/users":        listUsers, "GET /api/acls": listACLs, "GET /api/quotas": listQuotas,
-	} {
-		c.mux.Handle(pattern, c.serve(c.reads, c.admin.delay(handle)))
-	}
-	c.mux.Handle("POST /api/records/read", c.serve(c.scans, c.admin.delay(c.readRecords)))
-	c.mux.Handle("GET /api/records/describe", c.serve(c.scans, c.describeRecord))
-	c.mux.Handle("POST /api/records/export", c.downloads.limit(c.serve(c.scans, c.admin.delay(c.exportRecords))))
-	c.mux.Handle("GET /api/records/download", c.downloads.limit(c.serve(c.scans, c.downloadRecord)))
-	for path, handle := range changes {
-		if c.opt.ReadOnly {
-			handle = rejectChange
-		}
-		c.mux.Handle("POST "+path, c.serve(c.writes, handle))
+	for _, r := range c.routes() {
+		c.mux.Handle(r.method+" /api/"+r.path, c.limitRoute(r))
 	}
 }
 
-// changes are the API calls that change the cluster, by path.
-var changes = map[string]handler{
-	"/api/topics/create": createTopic, "/api/topics/alter": alterTopic, "/api/topics/delete": deleteTopic,
-	"/api/records/produce": produceRecord,
-	"/api/groups/reset":    resetOffsets, "/api/groups/delete": deleteGroup,
-	"/api/transactions/terminate": terminateTransaction,
-	"/api/users/set":              setUser, "/api/users/delete": deleteUser,
-	"/api/acls/create": createACLs, "/api/acls/delete": deleteACL,
-	"/api/quotas/alter": alterQuotas,
+// limitRoute returns the handler of a route, behind the limits of its class.
+func (c *Console) limitRoute(r route) http.Handler {
+	switch r.class {
+	case adminRead:
+		return c.serve(c.reads, c.admin.delay(r.handle))
+	case pageScan:
+		return c.serve(c.scans, c.admin.delay(r.handle))
+	case recordScan:
+		return c.serve(c.scans, r.handle)
+	case pageDownload:
+		return c.downloads.limit(c.serve(c.scans, c.admin.delay(r.handle)))
+	case recordDownload:
+		return c.downloads.limit(c.serve(c.scans, r.handle))
+	}
+	if c.opt.ReadOnly {
+		return c.serve(c.writes, rejectChange)
+	}
+	return c.serve(c.writes, r.handle)
 }
 
 func rejectChange(context.Context, *call) (any, error) {
@@ -84,9 +73,6 @@ type call struct {
 // param returns a query parameter.
 func (c *call) param(name string) string { return c.request.URL.Query().Get(name) }
 
-// decode parses the request's body into v.
-func (c *call) decode(v any) error { return decodeJSON(c.body, v) }
-
 // attachment is a result that the browser saves as a file.
 type attachment struct {
 	name       string
@@ -106,7 +92,7 @@ func (c *Console) serve(slots semaphore, handle handler) http.Handler {
 		if errors.Is(err, kerr.SaslAuthenticationFailed) && c.sessions.remove(r) {
 			err = statusErrorf(http.StatusUnauthorized, "your credentials are no longer valid")
 		}
-		switch file, isFile := result.(attachment); {
+		switch file, isFile := result.(*attachment); {
 		case err != nil:
 			writeError(w, err)
 		case isFile:
@@ -224,47 +210,17 @@ func statusOf(code *kerr.Error) int {
 }
 
 func writeJSON(w http.ResponseWriter, status int, v any) {
-	body, err := json.Marshal(v)
+	body, err := encodeJSON(v)
 	if err != nil {
 		writeError(w, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	writeBody(w, status, quoteLargeIntegers(body))
+	writeBody(w, status, body)
 }
 
 func writeBody(w http.ResponseWriter, status int, body []byte) {
 	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
 	w.WriteHeader(status)
 	_, _ = w.Write(body) // fails only if the browser has disconnected
-}
-
-// maxExactDigits is the number of digits up to which JavaScript's numbers hold every integer exactly.
-const maxExactDigits = 15
-
-// quoteLargeIntegers turns the integers in valid JSON that JavaScript might round into strings.
-func quoteLargeIntegers(in []byte) []byte {
-	var out []byte
-	copied := 0
-	for i := 0; i < len(in); i++ {
-		switch c := in[i]; {
-		case c == '"':
-			for i++; in[i] != '"'; i++ {
-				if in[i] == '\\' {
-					i++
-				}
-			}
-		case c == '-' || '0' <= c && c <= '9':
-			number := in[i : len(in)-len(bytes.TrimLeft(in[i:], "0123456789+-.eE"))]
-			if len(bytes.TrimPrefix(number, []byte("-"))) > maxExactDigits && !bytes.ContainsAny(number, ".eE") {
-				out = fmt.Appendf(append(out, in[copied:i]...), `"%s"`, number)
-				copied = i + len(number)
-			}
-			i += len(number) - 1
-		}
-	}
-	if out == nil {
-		return in
-	}
-	return append(out, in[copied:]...)
 }

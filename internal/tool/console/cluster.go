@@ -10,16 +10,23 @@ import (
 	"github.com/travisjeffery/jocko/internal/tool/doctor"
 )
 
-func describeCluster(ctx context.Context, c *call) (any, error) {
+// clusterView describes the brokers and the metadata quorum.
+type clusterView struct {
+	Cluster client.Cluster `json:"cluster"`
+	Nodes   []nodeView     `json:"nodes"` // empty if the quorum is unknown
+}
+
+type nodeView struct {
+	client.QuorumNode
+	Down bool `json:"down"`
+}
+
+func describeCluster(ctx context.Context, c *call) (*clusterView, error) {
 	cluster, err := client.DescribeCluster(ctx, c.adm)
 	if err != nil {
 		return nil, err
 	}
-	type node struct {
-		client.QuorumNode
-		Down bool `json:"down"`
-	}
-	nodes := []node{}
+	var nodes []nodeView
 	if cluster.Quorum != nil { // otherwise there is no controller, or the user may not describe it
 		quorum, err := client.DescribeVoters(ctx, c.adm)
 		if err != nil {
@@ -27,20 +34,22 @@ func describeCluster(ctx context.Context, c *call) (any, error) {
 		}
 		for _, n := range quorum {
 			fenced := slices.ContainsFunc(cluster.Brokers, func(b client.Broker) bool { return b.ID == n.Node && b.Fenced })
-			nodes = append(nodes, node{n, n.IsDown(quorum, fenced)})
+			nodes = append(nodes, nodeView{n, n.IsDown(quorum, fenced)})
 		}
 	}
-	return map[string]any{"cluster": cluster, "nodes": nodes}, nil
+	return &clusterView{Cluster: *cluster, Nodes: nodes}, nil
 }
 
-func checkHealth(ctx context.Context, c *call) (any, error) { return client.CheckHealth(ctx, c.adm) }
+func checkHealth(ctx context.Context, c *call) (*client.Health, error) {
+	return client.CheckHealth(ctx, c.adm)
+}
 
-func runDoctor(ctx context.Context, c *call) (any, error) {
+func runDoctor(ctx context.Context, c *call) (*doctor.Report, error) {
 	return doctor.Run(ctx, c.adm, doctor.Options{Timeout: 3 * brokerTimeout})
 }
 
 // listReassignments returns the balancer's moves or, for Apache Kafka, the reassignments in the same form.
-func listReassignments(ctx context.Context, c *call) (any, error) {
+func listReassignments(ctx context.Context, c *call) (*balance.Status, error) {
 	status, err := client.SendOperation(ctx, c.adm, balance.Operation{Kind: balance.All, Action: balance.Describe})
 	if !errors.Is(err, client.ErrNoBalancer) {
 		return status, err
@@ -63,19 +72,20 @@ func exclude(ids, excluded []int32) []int32 {
 	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return slices.Contains(excluded, id) })
 }
 
+type endOffsetSum struct {
+	Topic string `json:"topic"`
+	End   int64  `json:"end"`
+}
+
 // sumEndOffsets returns the sum of each topic's end offsets, from which the application derives throughput. It omits
 // internal topics and those with an unavailable partition.
-func sumEndOffsets(ctx context.Context, c *call) (any, error) {
+func sumEndOffsets(ctx context.Context, c *call) ([]endOffsetSum, error) {
 	ends, err := c.adm.ListEndOffsets(ctx)
 	if err != nil && len(ends) == 0 {
 		return nil, err
 	}
 	topics, err := c.adm.ListTopics(ctx) // a failed broker's partitions are missing from ends
-	type sum struct {
-		Topic string `json:"topic"`
-		End   int64  `json:"end"`
-	}
-	sums := []sum{}
+	var sums []endOffsetSum
 	for name, t := range topics {
 		total, known := int64(0), 0
 		for _, o := range ends[name] {
@@ -84,7 +94,7 @@ func sumEndOffsets(ctx context.Context, c *call) (any, error) {
 			}
 		}
 		if known == len(t.Partitions) {
-			sums = append(sums, sum{name, total})
+			sums = append(sums, endOffsetSum{name, total})
 		}
 	}
 	return sums, err

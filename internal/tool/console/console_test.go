@@ -118,8 +118,10 @@ func TestBadRequests(t *testing.T) {
 
 func TestReadOnly(t *testing.T) {
 	c := newConsole(t, jockotest.Start(t).Addr(), Options{ReadOnly: true})
-	for path := range changes {
-		expect(t, send(c, "POST "+path, `{}`), 403, "read-only")
+	for _, r := range c.routes() {
+		if r.class == change {
+			expect(t, send(c, "POST /api/"+r.path, `{}`), 403, "read-only")
+		}
 	}
 	expect(t, send(c, "POST /api/disks/simulate", `{"add_brokers":1}`), 200, "disks")
 }

@@ -32,12 +32,18 @@ type retentionView struct {
 	Text    string `json:"text"`
 }
 
-func describeDisks(ctx context.Context, c *call) (any, error) {
+type disksView struct {
+	Disks  []diskView      `json:"disks"`
+	Topics []retentionView `json:"topics"`
+}
+
+func describeDisks(ctx context.Context, c *call) (*disksView, error) {
 	model, err := client.Survey(ctx, c.adm)
 	if err != nil {
 		return nil, err
 	}
-	disks, topics := []diskView{}, []retentionView{}
+	var disks []diskView
+	var topics []retentionView
 	usage := usageByDisk(model)
 	topicForecasts, diskForecasts := explain.Forecast(model.Cluster)
 	for i, d := range diskForecasts {
@@ -46,7 +52,7 @@ func describeDisks(ctx context.Context, c *call) (any, error) {
 	for _, t := range topicForecasts {
 		topics = append(topics, retentionView{t, t.IsGrowing(), t.Describe()})
 	}
-	return map[string]any{"disks": disks, "topics": topics}, nil
+	return &disksView{Disks: disks, Topics: topics}, nil
 }
 
 // usageByDisk returns the largest topics on each of the model's disks.
@@ -67,16 +73,12 @@ func usageByDisk(model *client.ClusterModel) [][]topicUsage {
 	}
 	for disk, topics := range usage {
 		slices.SortStableFunc(topics, func(a, b topicUsage) int { return cmp.Compare(b.Bytes, a.Bytes) })
-		usage[disk] = append([]topicUsage{}, topics[:min(len(topics), maxDiskTopics)]...)
+		usage[disk] = topics[:min(len(topics), maxDiskTopics)]
 	}
 	return usage
 }
 
-func simulate(ctx context.Context, c *call) (any, error) {
-	var scenario explain.Scenario
-	if err := c.decode(&scenario); err != nil {
-		return nil, err
-	}
+func simulate(ctx context.Context, c *call, scenario explain.Scenario) (*explain.Simulation, error) {
 	model, err := client.Survey(ctx, c.adm)
 	if err != nil {
 		return nil, err

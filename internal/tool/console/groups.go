@@ -21,7 +21,7 @@ type groupView struct {
 	Unavailable bool `json:"unavailable,omitempty"`
 }
 
-func listGroups(ctx context.Context, c *call) (any, error) {
+func listGroups(ctx context.Context, c *call) ([]groupView, error) {
 	listed, err := client.ListGroups(ctx, c.adm, nil, nil)
 	if err != nil {
 		return nil, err
@@ -38,7 +38,7 @@ func listGroups(ctx context.Context, c *call) (any, error) {
 	views := make([]groupView, len(listed))
 	for i := range listed {
 		v := &views[i]
-		v.GroupSummary, v.Topics = listed[i], []string{}
+		v.GroupSummary = listed[i]
 		if err := cmp.Or(failed[v.Group], offsetsErr); err != nil {
 			v.Error, v.Unavailable = client.ErrorText(err), !errors.Is(err, kerr.GroupAuthorizationFailed)
 		}
@@ -62,13 +62,13 @@ func lookupGroup(ctx context.Context, adm client.Client, name string) ([]client.
 	return found, cmp.Or(err, failed[name])
 }
 
-func describeGroup(ctx context.Context, c *call) (any, error) {
+func describeGroup(ctx context.Context, c *call) (*client.Group, error) {
 	found, err := lookupGroup(ctx, c.adm, c.param("group"))
 	if err != nil {
 		return nil, err
 	}
 	err = client.AddGroupOffsets(ctx, c.adm, found)
-	return found[0], err
+	return &found[0], err
 }
 
 var resetTargets = map[string]client.ResetTarget{
@@ -76,16 +76,16 @@ var resetTargets = map[string]client.ResetTarget{
 	"offset": {Kind: client.ResetToOffset}, "shift": {Kind: client.ResetShiftBy}, "time": {Kind: client.ResetToTime},
 }
 
+// resetQuery selects the offsets that a reset would commit.
+type resetQuery struct {
+	Group string `json:"group"`
+	To    string `json:"to"`           // a key of resetTargets
+	Topic string `json:"topic"`        // empty selects every partition with a committed offset
+	Value int64  `json:"value,string"` // an offset, a shift or Unix milliseconds
+}
+
 // planReset previews a reset.
-func planReset(ctx context.Context, c *call) (any, error) {
-	var in struct {
-		Group, To string
-		Topic     string // empty selects every partition with a committed offset
-		Value     int64  `json:",string"` // an offset, a shift or Unix milliseconds
-	}
-	if err := c.decode(&in); err != nil {
-		return nil, err
-	}
+func planReset(ctx context.Context, c *call, in resetQuery) ([]client.OffsetReset, error) {
 	target, ok := resetTargets[in.To]
 	if !ok {
 		return nil, invalidf("unknown reset target %q", in.To)
@@ -98,19 +98,20 @@ func planReset(ctx context.Context, c *call) (any, error) {
 	return runReset(ctx, &r, false)
 }
 
+// groupOffsets are the offsets that a reset commits.
+type groupOffsets struct {
+	Group   string            `json:"group"`
+	Offsets []partitionOffset `json:"offsets"`
+}
+
+type partitionOffset struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Offset    int64  `json:"offset,string"`
+}
+
 // resetOffsets commits the offsets of a preview, so that the user gets what they confirmed.
-func resetOffsets(ctx context.Context, c *call) (any, error) {
-	var in struct {
-		Group   string
-		Offsets []struct {
-			Topic     string
-			Partition int32
-			Offset    int64 `json:",string"`
-		}
-	}
-	if err := c.decode(&in); err != nil {
-		return nil, err
-	}
+func resetOffsets(ctx context.Context, c *call, in groupOffsets) ([]client.OffsetReset, error) {
 	r := client.Resetter{
 		Adm: c.adm, Group: in.Group, Target: client.ResetTarget{Kind: client.ResetFromFile}, File: map[string]map[int32]int64{},
 	}
@@ -128,15 +129,14 @@ func runReset(ctx context.Context, r *client.Resetter, execute bool) ([]client.O
 	if err != nil {
 		return nil, err
 	}
-	plan, err := r.Run(ctx, &found[0], nil, execute)
-	return append([]client.OffsetReset{}, plan...), err
+	return r.Run(ctx, &found[0], nil, execute)
 }
 
-func deleteGroup(ctx context.Context, c *call) (any, error) {
-	var in struct{ Group string }
-	if err := c.decode(&in); err != nil {
-		return nil, err
-	}
+type groupName struct {
+	Group string `json:"group"`
+}
+
+func deleteGroup(ctx context.Context, c *call, in groupName) (*changeResult, error) {
 	_, failed, err := client.DeleteGroups(ctx, c.adm, []string{in.Group}, false)
-	return changeResult{}, errors.Join(err, failed)
+	return &changeResult{}, errors.Join(err, failed)
 }

@@ -40,14 +40,14 @@ const (
 
 // recordQuery is the body of the calls that read or export records.
 type recordQuery struct {
-	Topic     string
-	Partition *int32 // null selects all
-	From      string // newest, oldest, offset or time
-	At        int64  `json:",string"` // the offset, or Unix milliseconds
-	Search    string // text that the key, the value or a header contains, in any case
-	Committed bool
-	Next      string // recordPage.Next of the previous page
-	After     string // recordPage.End of the previous poll of a live tail
+	Topic     string `json:"topic"`
+	Partition *int32 `json:"partition"` // null selects all
+	From      string `json:"from"`      // newest, oldest, offset or time
+	At        int64  `json:"at,string"` // the offset, or Unix milliseconds
+	Search    string `json:"search"`    // text that the key, the value or a header contains, in any case
+	Committed bool   `json:"committed"`
+	Next      string `json:"next"`  // recordPage.Next of the previous page
+	After     string `json:"after"` // recordPage.End of the previous poll of a live tail
 }
 
 // recordPage is one page of records.
@@ -167,12 +167,8 @@ func (c *Console) newMatcher(ctx context.Context, text string) func(*records.Rec
 	}
 }
 
-// decodeQuery converts the body of a call.
-func (c *Console) decodeQuery(ctx context.Context, call *call, limit int) (q records.PageQuery, err error) {
-	var in recordQuery
-	if err := call.decode(&in); err != nil {
-		return q, err
-	}
+// parseQuery validates and converts the body of a call.
+func (c *Console) parseQuery(ctx context.Context, in recordQuery, limit int) (q records.PageQuery, err error) {
 	start, ok := map[string]records.Start{
 		"newest": {At: client.AtLatest}, "oldest": {At: client.AtEarliest},
 		"offset": {At: in.At, Absolute: true}, "time": {At: in.At},
@@ -225,8 +221,8 @@ func (c *Console) readPage(ctx context.Context, call *call, q records.PageQuery)
 	return page, err
 }
 
-func (c *Console) readRecords(ctx context.Context, call *call) (any, error) {
-	q, err := c.decodeQuery(ctx, call, pageRecords)
+func (c *Console) readRecords(ctx context.Context, call *call, in recordQuery) (*recordPage, error) {
+	q, err := c.parseQuery(ctx, in, pageRecords)
 	if err != nil {
 		return nil, err
 	}
@@ -234,7 +230,7 @@ func (c *Console) readRecords(ctx context.Context, call *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := recordPage{Records: []recordView{}, Scanned: page.Scanned, LimitReached: page.LimitReached, Warnings: page.Warnings}
+	out := &recordPage{Scanned: page.Scanned, LimitReached: page.LimitReached, Warnings: page.Warnings}
 	for partition, end := range q.After {
 		if _, known := page.Ends[partition]; !known { // offline for now
 			page.Ends[partition] = end
@@ -261,8 +257,8 @@ func (c *Console) readRecords(ctx context.Context, call *call) (any, error) {
 var errTooLargeForJSON = invalidf("the record is too large for JSON: download its key and value, or use `jocko consume`")
 
 // exportRecords returns records in the lossless format of `jocko consume --format json`.
-func (c *Console) exportRecords(ctx context.Context, call *call) (any, error) {
-	q, err := c.decodeQuery(ctx, call, maxExported)
+func (c *Console) exportRecords(ctx context.Context, call *call, in recordQuery) (*attachment, error) {
+	q, err := c.parseQuery(ctx, in, maxExported)
 	if err != nil {
 		return nil, err
 	}
@@ -270,7 +266,7 @@ func (c *Console) exportRecords(ctx context.Context, call *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	file := attachment{name: q.Topic + ".jsonl", incomplete: len(page.Remaining)+len(page.Warnings) > 0}
+	file := &attachment{name: q.Topic + ".jsonl", incomplete: len(page.Remaining)+len(page.Warnings) > 0}
 	size := 0
 	for i, r := range page.Records {
 		if size += r.EstimateJSONSize(); size > maxFileBytes && i == 0 {
@@ -314,16 +310,17 @@ func (c *Console) readRecord(ctx context.Context, call *call) (*records.Record, 
 	return page.Records[0], nil
 }
 
-func (c *Console) describeRecord(ctx context.Context, call *call) (any, error) {
+func (c *Console) describeRecord(ctx context.Context, call *call) (*recordView, error) {
 	r, err := c.readRecord(ctx, call)
 	if err != nil {
 		return nil, err
 	}
-	return c.newRecordView(ctx, r, true)
+	view, err := c.newRecordView(ctx, r, true)
+	return &view, err
 }
 
 // downloadRecord returns a record's whole key or value, as the parameter part selects, or else the record as JSON.
-func (c *Console) downloadRecord(ctx context.Context, call *call) (any, error) {
+func (c *Console) downloadRecord(ctx context.Context, call *call) (*attachment, error) {
 	r, err := c.readRecord(ctx, call)
 	if err != nil {
 		return nil, err
@@ -331,27 +328,30 @@ func (c *Console) downloadRecord(ctx context.Context, call *call) (any, error) {
 	name := fmt.Sprintf("%s-%d-%d", call.param("topic"), r.Partition(), r.Offset)
 	switch call.param("part") {
 	case "key":
-		return attachment{name: name + "-key.bin", data: r.Key}, nil
+		return &attachment{name: name + "-key.bin", data: r.Key}, nil
 	case "value":
-		return attachment{name: name + "-value.bin", data: r.Value}, nil
+		return &attachment{name: name + "-value.bin", data: r.Value}, nil
 	}
 	if r.EstimateJSONSize() > maxFileBytes {
 		return nil, errTooLargeForJSON
 	}
 	data, err := records.AppendJSON(nil, r)
-	return attachment{name: name + ".json", data: data}, err
+	return &attachment{name: name + ".json", data: data}, err
+}
+
+type newRecord struct {
+	Topic     string          `json:"topic"`
+	Partition *int32          `json:"partition"` // null selects one by key, as Kafka's producer does
+	Record    json.RawMessage `json:"record"`    // as for `jocko produce --format json`
+}
+
+type recordPosition struct {
+	Partition int32 `json:"partition"`
+	Offset    int64 `json:"offset"`
 }
 
 // produceRecord sends one record. It uses a client of its own, so that no record is still being retried afterwards.
-func produceRecord(ctx context.Context, c *call) (any, error) {
-	var in struct {
-		Topic     string
-		Partition *int32          // null selects one by key, as Kafka's producer does
-		Record    json.RawMessage // as for `jocko produce --format json`
-	}
-	if err := c.decode(&in); err != nil {
-		return nil, err
-	}
+func produceRecord(ctx context.Context, c *call, in newRecord) (*recordPosition, error) {
 	if err := checkNotInternal(in.Topic); err != nil {
 		return nil, err
 	}
@@ -378,5 +378,5 @@ func produceRecord(ctx context.Context, c *call) (any, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	return map[string]int64{"partition": int64(r.Partition), "offset": r.Offset}, nil
+	return &recordPosition{Partition: r.Partition, Offset: r.Offset}, nil
 }

@@ -14,17 +14,22 @@ import (
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
-func listUsers(ctx context.Context, c *call) (any, error) { return client.ListUsers(ctx, c.adm) }
+func listUsers(ctx context.Context, c *call) ([]client.User, error) {
+	return client.ListUsers(ctx, c.adm)
+}
+
+type userChange struct {
+	User     string `json:"user"`
+	Password string `json:"password"`
+	Create   bool   `json:"create"` // the user must not exist yet; otherwise it must
+}
+
+type generatedPassword struct {
+	Password string `json:"password"` // empty if the request had one
+}
 
 // setUser creates a user or changes its password. Without a password, it generates one and returns it.
-func setUser(ctx context.Context, c *call) (any, error) {
-	var in struct {
-		User, Password string
-		Create         bool
-	}
-	if err := c.decode(&in); err != nil {
-		return nil, err
-	}
+func setUser(ctx context.Context, c *call, in userChange) (*generatedPassword, error) {
 	if err := client.CheckUser(ctx, c.adm, in.User, !in.Create); err != nil {
 		return nil, err
 	}
@@ -33,18 +38,18 @@ func setUser(ctx context.Context, c *call) (any, error) {
 		generated = rand.Text()
 	}
 	_, err := client.SetUserPassword(ctx, c.adm, in.User, in.Password+generated)
-	return map[string]string{"password": generated}, err
+	return &generatedPassword{generated}, err
 }
 
-func deleteUser(ctx context.Context, c *call) (any, error) {
-	var in struct{ User string }
-	if err := c.decode(&in); err != nil {
-		return nil, err
-	}
-	return changeResult{}, client.DeleteUser(ctx, c.adm, in.User)
+type userName struct {
+	User string `json:"user"`
 }
 
-func listACLs(ctx context.Context, c *call) (any, error) {
+func deleteUser(ctx context.Context, c *call, in userName) (*changeResult, error) {
+	return &changeResult{}, client.DeleteUser(ctx, c.adm, in.User)
+}
+
+func listACLs(ctx context.Context, c *call) ([]client.ACLEntry, error) {
 	acls, err := client.DescribeACLs(ctx, c.adm, acl.Filter{Type: acl.Any, Pattern: acl.Any, Operation: acl.Any, Permission: acl.Any})
 	entries := make([]client.ACLEntry, len(acls))
 	for i, a := range acls {
@@ -73,11 +78,7 @@ func parseACL(e client.ACLEntry) (acl.ACL, error) {
 	return a, nil
 }
 
-func createACLs(ctx context.Context, c *call) (any, error) {
-	var entries []client.ACLEntry
-	if err := c.decode(&entries); err != nil {
-		return nil, err
-	}
+func createACLs(ctx context.Context, c *call, entries []client.ACLEntry) (*changeResult, error) {
 	if len(entries) == 0 {
 		return nil, invalidf("select at least one operation")
 	}
@@ -92,14 +93,10 @@ func createACLs(ctx context.Context, c *call) (any, error) {
 		}
 	}
 	_, err := client.CreateACLs(ctx, c.adm, acls)
-	return changeResult{}, err
+	return &changeResult{}, err
 }
 
-func deleteACL(ctx context.Context, c *call) (any, error) {
-	var entry client.ACLEntry
-	if err := c.decode(&entry); err != nil {
-		return nil, err
-	}
+func deleteACL(ctx context.Context, c *call, entry client.ACLEntry) (*changeResult, error) {
 	a, err := parseACL(entry)
 	if err != nil {
 		return nil, err
@@ -111,23 +108,21 @@ func deleteACL(ctx context.Context, c *call) (any, error) {
 	if err == nil && len(deleted) == 0 {
 		err = statusErrorf(http.StatusNotFound, "the ACL does not exist")
 	}
-	return changeResult{}, err
+	return &changeResult{}, err
 }
 
-func listQuotas(ctx context.Context, c *call) (any, error) {
+func listQuotas(ctx context.Context, c *call) ([]client.Quotas, error) {
 	described, err := c.adm.DescribeClientQuotas(ctx, false, nil)
 	return client.SummarizeQuotas(described), err
 }
 
-func alterQuotas(ctx context.Context, c *call) (any, error) {
-	var in struct {
-		Entity map[string]*string // names by entity type; null is the default
-		Set    []string           // key=value
-		Unset  []string
-	}
-	if err := c.decode(&in); err != nil {
-		return nil, err
-	}
+type quotaChange struct {
+	Entity map[string]*string `json:"entity"` // names by entity type; null is the default
+	Set    []string           `json:"set"`    // key=value
+	Unset  []string           `json:"unset"`
+}
+
+func alterQuotas(ctx context.Context, c *call, in quotaChange) (*changeResult, error) {
 	var entry kadm.AlterClientQuotaEntry
 	for kind, name := range in.Entity {
 		entry.Entity = append(entry.Entity, kadm.ClientQuotaEntityComponent{Type: kind, Name: name})
@@ -145,5 +140,5 @@ func alterQuotas(ctx context.Context, c *call) (any, error) {
 	if err := client.CheckQuotaChange(entry); err != nil {
 		return nil, invalidf("%v", err)
 	}
-	return changeResult{}, client.AlterQuotas(ctx, c.adm, entry)
+	return &changeResult{}, client.AlterQuotas(ctx, c.adm, entry)
 }

@@ -249,6 +249,13 @@ func (c *Console) describeSession(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, state)
 }
 
+// credentials are the body of a login.
+type credentials struct {
+	Mechanism string `json:"mechanism"`
+	User      string `json:"user"`
+	Password  string `json:"password"` // for OAUTHBEARER, the access token
+}
+
 // logIn starts a session if the cluster accepts the credentials.
 func (c *Console) logIn(w http.ResponseWriter, r *http.Request) {
 	s, err := c.authenticate(w, r)
@@ -262,7 +269,7 @@ func (c *Console) logIn(w http.ResponseWriter, r *http.Request) {
 }
 
 func (c *Console) authenticate(w http.ResponseWriter, r *http.Request) (*session, error) {
-	var in struct{ Mechanism, User, Password string } // for OAUTHBEARER, Password is the access token
+	var in credentials
 	body, err := readBody(w, r)
 	if err == nil {
 		err = decodeJSON(body, &in)

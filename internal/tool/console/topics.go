@@ -17,7 +17,7 @@ type topicView struct {
 	Bytes           *int64 `json:"bytes"`            // across all replicas; null if the log directories are unavailable
 }
 
-func listTopics(ctx context.Context, c *call) (any, error) {
+func listTopics(ctx context.Context, c *call) ([]topicView, error) {
 	details, err := c.adm.ListTopicsWithInternal(ctx)
 	if err != nil {
 		return nil, err
@@ -30,7 +30,7 @@ func listTopics(ctx context.Context, c *call) (any, error) {
 			sizes[p.Topic] += p.Size
 		}
 	}
-	topics := []topicView{}
+	var topics []topicView
 	for _, t := range details.Sorted() {
 		view := topicView{TopicSummary: client.SummarizeTopic(t)}
 		for _, p := range t.Partitions {
@@ -48,15 +48,15 @@ func listTopics(ctx context.Context, c *call) (any, error) {
 	return topics, nil
 }
 
-func describePartitions(ctx context.Context, c *call) (any, error) {
+func describePartitions(ctx context.Context, c *call) (*client.Topic, error) {
 	found, failed, err := client.DescribeTopicPartitions(ctx, c.adm, []string{c.param("topic")})
 	if err = cmp.Or(err, failed); err != nil {
 		return nil, err
 	}
-	return found[0], nil
+	return &found[0], nil
 }
 
-func describeTopicConfigs(ctx context.Context, c *call) (any, error) {
+func describeTopicConfigs(ctx context.Context, c *call) ([]client.ConfigEntry, error) {
 	resource := client.ConfigResource{Kind: kmsg.ConfigResourceTypeTopic, Name: c.param("topic")}
 	found, err := client.DescribeConfigs(ctx, c.adm, []client.ConfigResource{resource}, nil, true)
 	if err != nil {
@@ -68,22 +68,20 @@ func describeTopicConfigs(ctx context.Context, c *call) (any, error) {
 // topicChange is the body of the calls that create, alter or delete a topic. Zero counts select the default, or no
 // change.
 type topicChange struct {
-	Topic      string
-	Partitions int32
-	Replicas   int16
-	Configs    []string // key=value
-	Unset      []string
+	Topic      string   `json:"topic"`
+	Partitions int32    `json:"partitions"`
+	Replicas   int16    `json:"replicas"`
+	Configs    []string `json:"configs"` // key=value
+	Unset      []string `json:"unset"`
 }
 
-// decodeTopicChange returns the request and its configs.
-func decodeTopicChange(c *call) (in topicChange, configs map[string]string, err error) {
-	if err := c.decode(&in); err != nil {
-		return in, nil, err
+// parseTopicChange validates the request and returns its configs.
+func parseTopicChange(in topicChange) (map[string]string, error) {
+	configs, err := client.ParseSettings(in.Configs)
+	if err != nil {
+		return nil, invalidf("%v", err)
 	}
-	if configs, err = client.ParseSettings(in.Configs); err != nil {
-		return in, nil, invalidf("%v", err)
-	}
-	return in, configs, checkNotInternal(in.Topic)
+	return configs, checkNotInternal(in.Topic)
 }
 
 func checkNotInternal(topic string) error {
@@ -98,8 +96,8 @@ type changeResult struct {
 	Warning string `json:"warning,omitempty"`
 }
 
-func createTopic(ctx context.Context, c *call) (any, error) {
-	in, settings, err := decodeTopicChange(c)
+func createTopic(ctx context.Context, c *call, in topicChange) (*changeResult, error) {
+	settings, err := parseTopicChange(in)
 	if err != nil {
 		return nil, err
 	}
@@ -108,11 +106,11 @@ func createTopic(ctx context.Context, c *call) (any, error) {
 		configs[key] = &value
 	}
 	created, err := c.adm.CreateTopic(ctx, cmp.Or(in.Partitions, -1), cmp.Or(in.Replicas, -1), configs, in.Topic)
-	return changeResult{created.ErrMessage}, client.WithMessage(err, created.ErrMessage)
+	return &changeResult{created.ErrMessage}, client.WithMessage(err, created.ErrMessage)
 }
 
-func alterTopic(ctx context.Context, c *call) (any, error) {
-	in, configs, err := decodeTopicChange(c)
+func alterTopic(ctx context.Context, c *call, in topicChange) (*changeResult, error) {
+	configs, err := parseTopicChange(in)
 	if err != nil {
 		return nil, err
 	}
@@ -123,18 +121,17 @@ func alterTopic(ctx context.Context, c *call) (any, error) {
 		}
 	}
 	if in.Partitions == 0 {
-		return changeResult{}, nil
+		return &changeResult{}, nil
 	}
 	updated, err := c.adm.UpdatePartitions(ctx, int(in.Partitions), in.Topic)
 	r := updated[in.Topic]
-	return changeResult{r.ErrMessage}, cmp.Or(err, client.WithMessage(r.Err, r.ErrMessage))
+	return &changeResult{r.ErrMessage}, cmp.Or(err, client.WithMessage(r.Err, r.ErrMessage))
 }
 
-func deleteTopic(ctx context.Context, c *call) (any, error) {
-	in, _, err := decodeTopicChange(c)
-	if err != nil {
+func deleteTopic(ctx context.Context, c *call, in topicChange) (*changeResult, error) {
+	if _, err := parseTopicChange(in); err != nil {
 		return nil, err
 	}
 	deleted, err := c.adm.DeleteTopic(ctx, in.Topic)
-	return changeResult{}, client.WithMessage(err, deleted.ErrMessage)
+	return &changeResult{}, client.WithMessage(err, deleted.ErrMessage)
 }

@@ -12,8 +12,13 @@ import (
 // maxTransactions bounds the transactional IDs that one call describes.
 const maxTransactions = 1000
 
+type transactionList struct {
+	Transactions []client.Transaction `json:"transactions"` // at most maxTransactions
+	Total        int                  `json:"total"`        // of all matching transactional IDs
+}
+
 // listTransactions describes the transactional IDs that contain the parameter search, unfinished transactions first.
-func listTransactions(ctx context.Context, c *call) (any, error) {
+func listTransactions(ctx context.Context, c *call) (*transactionList, error) {
 	listed, err := client.ListTransactions(ctx, c.adm, client.TransactionFilter{LongerThan: -1})
 	if err != nil {
 		return nil, err
@@ -36,18 +41,17 @@ func listTransactions(ctx context.Context, c *call) (any, error) {
 			err = cmp.Or(err, failed)
 		}
 	}
-	return map[string]any{"transactions": found, "total": len(ids)}, err
+	return &transactionList{Transactions: found, Total: len(ids)}, err
+}
+
+// transactionStart identifies one transaction of a transactional ID.
+type transactionStart struct {
+	ID      string `json:"id"`
+	Started int64  `json:"started,string"` // Unix milliseconds
 }
 
 // terminateTransaction aborts a transaction, unless it is no longer the one that the user saw.
-func terminateTransaction(ctx context.Context, c *call) (any, error) {
-	var in struct {
-		ID      string
-		Started int64 `json:",string"` // Unix milliseconds
-	}
-	if err := c.decode(&in); err != nil {
-		return nil, err
-	}
+func terminateTransaction(ctx context.Context, c *call, in transactionStart) (*changeResult, error) {
 	found, failed, err := client.DescribeTransactions(ctx, c.adm, []string{in.ID})
 	if err = cmp.Or(err, failed); err != nil {
 		return nil, err
@@ -56,5 +60,5 @@ func terminateTransaction(ctx context.Context, c *call) (any, error) {
 		return nil, statusErrorf(http.StatusConflict, "the transaction has already ended")
 	}
 	t := client.Terminated{TransactionalID: in.ID}
-	return changeResult{}, t.Terminate(ctx, c.adm)
+	return &changeResult{}, t.Terminate(ctx, c.adm)
 }

@@ -1,8 +1,11 @@
 // Calls to the JSON API of package console. Paths are relative, so the console works behind a proxy's prefix.
 import { useEffect, useState } from "preact/hooks";
+import type { ErrorResponse, GetRoutes, PostRoutes } from "./types";
 
-/** A 64-bit integer. The API sends it as a string if a number might round it. */
-export type Int64 = number | string;
+type Params = Record<string, string>;
+
+/** The body of a POST request. The server gives omitted fields their zero values. */
+export type Body<P extends keyof PostRoutes> = Partial<PostRoutes[P]["request"]>;
 
 export class ApiError extends Error {
   constructor(
@@ -14,15 +17,6 @@ export class ApiError extends Error {
   ) {
     super(message);
   }
-}
-
-export interface Session {
-  mechanisms: string[];
-  active: boolean;
-  user: string;
-  read_only: boolean;
-  bootstrap: string;
-  version: string;
 }
 
 /** Dispatches "expired" when the server no longer accepts the session. */
@@ -40,28 +34,40 @@ async function request(path: string, body?: unknown, signal?: AbortSignal): Prom
   }
   if (response.ok) return response;
   const isJSON = response.headers.get("Content-Type") === "application/json";
-  const failure = isJSON ? await response.json() : { error: (await response.text()).slice(0, 300) || response.statusText };
+  const failure: ErrorResponse = isJSON ? await response.json() : { error: (await response.text()).slice(0, 300) || response.statusText };
   if (response.status === 401 && isJSON && path !== "login") sessionEvents.dispatchEvent(new Event("expired"));
   throw new ApiError(failure.error, response.status, failure.code);
 }
 
-export async function call<T>(path: string, body?: unknown, signal?: AbortSignal): Promise<T> {
+function withParams(path: string, params?: Params): string {
+  return params ? path + "?" + new URLSearchParams(params) : path;
+}
+
+/** Sends a GET request. Like every call, it rejects with an ApiError. */
+export async function get<P extends keyof GetRoutes>(path: P, params?: Params, signal?: AbortSignal): Promise<GetRoutes[P]> {
+  return (await request(withParams(path, params), undefined, signal)).json();
+}
+
+export async function post<P extends keyof PostRoutes>(path: P, body: Body<P>, signal?: AbortSignal): Promise<PostRoutes[P]["response"]> {
   return (await request(path, body, signal)).json();
 }
 
+export async function downloadRecord(params: Params): Promise<boolean> {
+  return save(await request(withParams("records/download" satisfies keyof GetRoutes, params)));
+}
+
+export async function exportRecords(query: Body<"records/export">): Promise<boolean> {
+  return save(await request("records/export", query));
+}
+
 /** Saves a response as a file, and reports whether it holds everything that was requested. */
-export async function download(path: string, body?: unknown): Promise<boolean> {
-  const response = await request(path, body);
+async function save(response: Response): Promise<boolean> {
   const link = document.createElement("a");
   link.download = /filename="?([^"]+)/.exec(response.headers.get("Content-Disposition") ?? "")?.[1] ?? "download";
   link.href = URL.createObjectURL(await response.blob());
   link.click();
   setTimeout(() => URL.revokeObjectURL(link.href), 60_000);
   return response.headers.get("Jocko-Incomplete") !== "true";
-}
-
-export function withParams(path: string, params: Record<string, string>): string {
-  return path + "?" + new URLSearchParams(params);
 }
 
 /** The latest result of a call. After a failed refresh, it has both the earlier data and the error. */
@@ -109,6 +115,7 @@ export function usePoll<T>(key: string, intervalMs: number, load: (signal: Abort
   return { ...(state.key === key ? state : {}), reload: () => setReloads((n) => n + 1) };
 }
 
-export function useApi<T>(path: string, intervalMs = 0): Resource<T> {
-  return usePoll(path, intervalMs, (signal) => call<T>(path, undefined, signal));
+/** Polls a GET request, as usePoll does. */
+export function useApi<P extends keyof GetRoutes>(path: P, intervalMs = 0, params?: Params): Resource<GetRoutes[P]> {
+  return usePoll(withParams(path, params), intervalMs, (signal) => get(path, params, signal));
 }

@@ -1,11 +1,12 @@
 // The building blocks of every page.
 import { createContext, type ComponentChildren } from "preact";
 import { useContext, useEffect, useState } from "preact/hooks";
-import type { ApiError, Resource, Session } from "./api";
+import type { ApiError, Resource } from "./api";
 import { escapeText, formatCount, shellQuote } from "./format";
 import { href, useParam } from "./route";
+import type { SessionState } from "./types";
 
-export const SessionContext = createContext<Session>(null!);
+export const SessionContext = createContext<SessionState>(null!);
 
 export type Children = { children?: ComponentChildren };
 
@@ -197,7 +198,7 @@ export interface CommandLine {
   input?: string;
 }
 
-function formatCommand({ name, args = [], flags, input }: CommandLine, session: Session): string {
+function formatCommand({ name, args = [], flags, input }: CommandLine, session: SessionState): string {
   const connection: CommandLine["flags"] = { bootstrap: session.bootstrap !== "127.0.0.1:9092" && session.bootstrap, "sasl-user": session.user };
   const options = Object.entries({ ...flags, ...connection }).flatMap(([flag, value]) => {
     if (!value) return [];

@@ -1,4 +1,4 @@
-import type { Int64 } from "./api";
+import type { Int64 } from "./types";
 
 const none = "–";
 

@@ -1,7 +1,8 @@
 // The application's frame: login, navigation and theme.
 import { render } from "preact";
 import { useEffect, useErrorBoundary, useRef, useState } from "preact/hooks";
-import { call, sessionEvents, useApi, type Session } from "./api";
+import { post, sessionEvents, useApi } from "./api";
+import type { SessionState } from "./types";
 import { Badge, Card, Empty, Load, Name, Notice, Page, SessionContext } from "./components";
 import { Field, useAction, useForm } from "./forms";
 import { Disks } from "./pages/disks";
@@ -55,7 +56,7 @@ function Brand() {
   return <span class="brand"><img src="assets/icon.svg" alt="" width={26} height={26} />Jocko</span>;
 }
 
-function Frame({ session, reload }: { session: Session; reload(): void }) {
+function Frame({ session, reload }: { session: SessionState; reload(): void }) {
   const { path } = useRoute();
   const main = useRef<HTMLElement>(null);
   const view = JSON.stringify(path[0] === "security" ? path.slice(0, 1) : path.slice(0, 2));
@@ -84,7 +85,7 @@ function Frame({ session, reload }: { session: Session; reload(): void }) {
             {session.mechanisms.length > 0 && (
               <div class="actions">
                 {session.user && <Name text={session.user} />}
-                <button class="small" onClick={() => call("logout", {}).finally(reload)}>Log out</button>
+                <button class="small" onClick={() => post("logout", {}).finally(reload)}>Log out</button>
               </div>
             )}
             <ThemeSelect />
@@ -100,7 +101,7 @@ function Frame({ session, reload }: { session: Session; reload(): void }) {
 
 function Login({ mechanisms, done }: { mechanisms: string[]; done(): void }) {
   const [form, bind] = useForm({ mechanism: mechanisms[0], user: "", password: "" });
-  const action = useAction(() => call("login", form).then(done));
+  const action = useAction(() => post("login", form).then(done));
   const isToken = form.mechanism === "OAUTHBEARER";
   useEffect(() => {
     document.title = "Log in · Jocko";
@@ -124,7 +125,7 @@ function Login({ mechanisms, done }: { mechanisms: string[]; done(): void }) {
 }
 
 function App() {
-  const session = useApi<Session>("session");
+  const session = useApi("session");
   useEffect(() => sessionEvents.addEventListener("expired", session.reload), []);
   if (!session.data) return <main class="login"><Load resource={session}>{() => null}</Load></main>;
   if (!session.data.active) return <Login mechanisms={session.data.mechanisms} done={session.reload} />;

@@ -1,65 +1,20 @@
 import { useState } from "preact/hooks";
-import { call, useApi, type Int64 } from "../api";
+import { post, useApi } from "../api";
+import type { DiskView, ExplainSimulation, ExplainTopic, RetentionTopicDeletions, RetentionView } from "../types";
 import { Badge, Card, Command, Empty, GroupLink, Load, Page, Table, TopicLink, useSearch } from "../components";
 import { escapeText, formatBytes, formatCount, formatDuration, formatTime, splitLines } from "../format";
 import { Field, useAction, useForm } from "../forms";
 
-interface Deletion {
-  broker: number;
-  topic: string;
-  reason: string;
-  bytes: Int64;
-  last: string;
-  unread_by_group?: Record<string, Int64>;
-}
+const limits: Record<string, string> = { none: "–", time: "retention.ms", size: "retention.bytes", share: "disk share", disk: "disk space" };
 
-interface DiskForecast {
-  broker: number;
-  dirs: string[];
-  total: Int64;
-  used: Int64;
-  ceiling: Int64;
-  missing: Int64;
-  full_in_seconds: number | null;
-}
-
-interface Disk extends DiskForecast {
-  others: Int64;
-  reserve: Int64;
-  used_percent: number;
-  throttle: number;
-  rejecting: boolean;
-  cause?: string;
-  early_deletions?: Deletion[];
-  topics: { topic: string; bytes: Int64 }[];
-  text: string;
-}
-
-interface TopicForecast {
-  topic: string;
-  bytes: Int64;
-  bytes_per_day: Int64;
-  lasts_seconds: number | null;
-  limited_by: "none" | "time" | "size" | "share" | "disk";
-}
-
-type Retention = TopicForecast & { growing: boolean; text: string };
-
-interface Simulation {
-  disks: DiskForecast[];
-  topics: { topic: string; now: TopicForecast | null; then: TopicForecast; deleted_soon: Int64 }[];
-}
-
-const limits = { none: "–", time: "retention.ms", size: "retention.bytes", share: "disk share", disk: "disk space" };
-
-function formatRetention(t: TopicForecast | null): string {
+function formatRetention(t: ExplainTopic | null): string {
   return !t ? "–" : t.lasts_seconds === null ? "forever" : formatDuration(t.lasts_seconds);
 }
 
 export function Disks() {
   return (
     <Page title="Disks">
-      <Load resource={useApi<{ disks: Disk[]; topics: Retention[] }>("disks", 10_000)}>{({ disks, topics }) => {
+      <Load resource={useApi("disks", 10_000)}>{({ disks, topics }) => {
         const largest = topics.toSorted((a, b) => Number(b.bytes) - Number(a.bytes));
         const colored = largest.slice(0, 7).map((t) => t.topic);
         return (
@@ -80,7 +35,7 @@ export function Disks() {
 }
 
 /** colored lists the topics that have the same color on every disk. */
-function DiskUsage({ disk: d, colored }: { disk: Disk; colored: string[] }) {
+function DiskUsage({ disk: d, colored }: { disk: DiskView; colored: string[] }) {
   const total = Number(d.total);
   const logs = Math.max(Number(d.used) - Number(d.others), 0);
   const unused = colored.map((_, i) => i).filter((i) => !d.topics.some((t) => t.topic === colored[i]));
@@ -125,7 +80,7 @@ function DiskUsage({ disk: d, colored }: { disk: Disk; colored: string[] }) {
   );
 }
 
-function RetentionTable({ topics }: { topics: Retention[] }) {
+function RetentionTable({ topics }: { topics: RetentionView[] }) {
   const [search, matches] = useSearch("Search topics");
   const rows = topics.filter((t) => matches(t.topic));
   return (
@@ -142,7 +97,7 @@ function RetentionTable({ topics }: { topics: Retention[] }) {
   );
 }
 
-function Deletions({ deletions }: { deletions: Deletion[] }) {
+function Deletions({ deletions }: { deletions: RetentionTopicDeletions[] }) {
   return (
     <Card title="Recent early deletions">
       <Table label="Early deletions" pageRows={10} rows={deletions.toSorted((a, b) => Date.parse(b.last) - Date.parse(a.last))}
@@ -161,14 +116,14 @@ function Deletions({ deletions }: { deletions: Deletion[] }) {
 
 function WhatIf() {
   const [form, bind] = useForm({ topic: "", partitions: "", replicas: "", rate: "", configs: "", add: "", remove: "" });
-  const [result, setResult] = useState<Simulation>();
+  const [result, setResult] = useState<ExplainSimulation>();
   const { topic, partitions, replicas, rate } = form;
   const configs = splitLines(form.configs.replaceAll(" ", "\n"));
   const remove = form.remove.match(/\d+/g) ?? [];
   const action = useAction(async () => {
     setResult(undefined);
     const scenario = { topic, rate, configs, partitions: +partitions, replicas: +replicas, add_brokers: +form.add, remove_brokers: remove.map(Number) };
-    setResult(await call<Simulation>("disks/simulate", scenario));
+    setResult(await post("disks/simulate", scenario));
   });
   return (
     <Card title="What if?">
@@ -191,8 +146,8 @@ function WhatIf() {
           <Table label="Simulated retention" rows={result.topics} columns={[
             { title: "Topic", sort: (t) => t.topic, cell: (t) => t.topic },
             { title: "Current retention", cell: (t) => formatRetention(t.now) },
-            { title: "Simulated retention", sort: (t) => t.then.lasts_seconds ?? Infinity, cell: (t) => <strong>{formatRetention(t.then)}</strong> },
-            { title: "Limited by", cell: (t) => limits[t.then.limited_by] },
+            { title: "Simulated retention", sort: (t) => t.then?.lasts_seconds ?? Infinity, cell: (t) => <strong>{formatRetention(t.then)}</strong> },
+            { title: "Limited by", cell: (t) => t.then && limits[t.then.limited_by] },
             { title: "Deleted soon", kind: "number", sort: (t) => Number(t.deleted_soon), cell: (t) => formatBytes(t.deleted_soon) },
           ]} />
           <Table label="Simulated disks" rows={result.disks} columns={[

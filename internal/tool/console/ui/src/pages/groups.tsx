@@ -1,67 +1,27 @@
-import { call, useApi, usePoll, withParams, type Int64 } from "../api";
+import { post, useApi, usePoll } from "../api";
+import type { Group, GroupView, TopicPartitions } from "../types";
 import { Chart, useHistory } from "../chart";
 import { Badge, Card, Command, Empty, GroupLink, Load, Name, Notice, Page, Stats, Table, TopicLink, useSearch } from "../components";
 import { escapeText, formatCount, formatIDs, parseTime } from "../format";
 import { ChangeButton, ChangeForm, Field, useForm, type ChangeProps } from "../forms";
 import { href } from "../route";
 
-export interface GroupSummary {
-  group: string;
-  type: string;
-  state: string;
-  protocol_type: string;
-  members: number;
-  topics: string[];
-  lag: Int64 | null;
-  error?: string;
-  unavailable?: boolean;
-}
-
-export interface TopicPartitions {
-  topic: string;
-  partitions: number[];
-}
-
-interface GroupDetail {
-  type: string;
-  state: string;
-  coordinator: number;
-  assignor: string;
-  members: {
-    member: string;
-    instance: string | null;
-    client: string;
-    host: string;
-    assignment: TopicPartitions[] | null;
-    streams?: { active: string[] | null; standby: string[] | null };
-  }[];
-  partitions: { topic: string; partition: number; current: Int64 | null; end: Int64 | null; lag: Int64 | null; member: string; error?: string }[];
-}
-
-interface OffsetReset {
-  topic: string;
-  partition: number;
-  current: Int64 | null;
-  offset: Int64;
-  note?: string;
-}
-
 function GroupState({ state }: { state: string }) {
   return <Badge tone={state === "Stable" ? "good" : state === "Empty" || state === "Dead" ? undefined : "warning"}>{state}</Badge>;
 }
 
-export function PartitionList({ list }: { list: TopicPartitions[] | null }) {
-  return <>{list?.length ? list.map((t) => <div class="name"><TopicLink topic={t.topic} /> {formatIDs(t.partitions)}</div>) : "–"}</>;
+export function PartitionList({ list }: { list: TopicPartitions[] }) {
+  return <>{list.length ? list.map((t) => <div class="name"><TopicLink topic={t.topic} /> {formatIDs(t.partitions)}</div>) : "–"}</>;
 }
 
 export function Groups() {
   const [search, matches, text] = useSearch("Search groups and their topics");
-  const describeType = (g: GroupSummary) => (g.type === "classic" && g.protocol_type && g.protocol_type !== "consumer" ? `classic (${escapeText(g.protocol_type)})` : g.type);
+  const describeType = (g: GroupView) => (g.type === "classic" && g.protocol_type && g.protocol_type !== "consumer" ? `classic (${escapeText(g.protocol_type)})` : g.type);
   return (
     <Page title="Groups">
       <Card>
         <div class="actions">{search}</div>
-        <Load resource={useApi<GroupSummary[]>("groups", 5000)}>{(all) => (
+        <Load resource={useApi("groups", 5000)}>{(all) => (
           <Table label="Groups" rows={all.filter((g) => matches(g.group, ...g.topics))} id={(g) => g.group}
             empty={text ? <Empty title="No group matches" /> : <Empty title="No groups yet">A group appears when a consumer joins it or commits an offset.</Empty>}
             columns={[
@@ -82,7 +42,7 @@ export function Groups() {
 }
 
 export function Group({ group }: { group: string }) {
-  const detail = useApi<GroupDetail>(withParams("groups/describe", { group }), 2000);
+  const detail = useApi("groups/describe", 2000, { group });
   const known = detail.data?.partitions.filter((p) => p.lag !== null) ?? [];
   const lag = known.length > 0 ? String(known.reduce((sum, p) => sum + BigInt(p.lag!), 0n)) : null;
   const points = useHistory(detail.error ?? detail.data, lag === null || detail.error ? null : Number(lag));
@@ -91,7 +51,7 @@ export function Group({ group }: { group: string }) {
       <ChangeButton label="Reset offsets" done={detail.reload}>{(close) => <ResetOffsets group={group} detail={detail.data!} close={close} />}</ChangeButton>
       <ChangeButton label="Delete">{(close) => (
         <ChangeForm title="Delete group" close={close} destructive command={{ name: "group delete", args: [group] }}
-          apply={() => call("groups/delete", { group }).then(() => location.assign(href(["groups"])))}>
+          apply={() => post("groups/delete", { group }).then(() => location.assign(href(["groups"])))}>
           <p>This permanently deletes <strong><Name text={group} /></strong> and its offsets. It must have no members.</p>
         </ChangeForm>
       )}</ChangeButton>
@@ -139,15 +99,15 @@ export function Group({ group }: { group: string }) {
   );
 }
 
-function ResetOffsets({ group, detail, close }: { group: string; detail: GroupDetail } & ChangeProps) {
+function ResetOffsets({ group, detail, close }: { group: string; detail: Group } & ChangeProps) {
   const [form, bind] = useForm({ topic: "", to: "earliest", offset: "", shift: "", time: "" });
   const value = { offset: form.offset, shift: form.shift, time: parseTime(form.time) }[form.to] ?? "0";
   const request = { group, topic: form.topic, to: form.to, value };
-  const plan = usePoll(JSON.stringify([request, detail.state]), 0, async (signal) => (/^-?\d+$/.test(value) ? call<OffsetReset[]>("groups/plan-reset", request, signal) : []));
+  const plan = usePoll(JSON.stringify([request, detail.state]), 0, async (signal) => (/^-?\d+$/.test(value) ? post("groups/plan-reset", request, signal) : []));
   const target = { offset: { "to-offset": form.offset }, shift: { "shift-by": form.shift }, time: { "to-datetime": form.time + "Z" } }[form.to] ?? { ["to-" + form.to]: true };
   const topics = [...new Set(detail.partitions.map((p) => p.topic))];
   async function apply() {
-    await call("groups/reset", { group, offsets: plan.data!.map(({ topic, partition, offset }) => ({ topic, partition, offset: String(offset) })) });
+    await post("groups/reset", { group, offsets: plan.data!.map(({ topic, partition, offset }) => ({ topic, partition, offset: String(offset) })) });
   }
   return (
     <ChangeForm title="Reset offsets" close={close} destructive disabled={!plan.data?.length} apply={apply}

@@ -1,46 +1,8 @@
 import { useRef } from "preact/hooks";
-import { call, useApi, usePoll, type Int64 } from "../api";
+import { get, useApi, usePoll } from "../api";
 import { Chart, useHistory } from "../chart";
 import { Badge, Card, Command, Empty, GroupLink, Load, Notice, Page, Snippet, Stats, Table, TopicLink, type Tone } from "../components";
 import { escapeText, formatBytes, formatCount, formatDuration, formatIDs, plural } from "../format";
-import type { GroupSummary } from "./groups";
-
-interface Health {
-  healthy: boolean;
-  problems: string[];
-  controller: number;
-  brokers: number[];
-  brokers_down: number[];
-  partitions: number;
-  offline_partitions: number;
-  under_replicated_partitions: number;
-}
-
-interface Cluster {
-  cluster: {
-    cluster_id: string;
-    controller: number;
-    protocol: string;
-    brokers: { id: number; host: string; port: number; rack: string; fenced: boolean }[];
-  };
-  nodes: { node: number; role: string; lag: Int64; down: boolean }[];
-}
-
-interface Diagnosis {
-  findings: { id: string; severity: Tone; summary: string; evidence: string[] | null; fix: string; commands: string[] | null }[];
-  passed: string[];
-  skipped: { check: string; reason: string; detail: string }[];
-}
-
-interface Reassignments {
-  paused?: string;
-  running_moves: number;
-  pending_moves: number;
-  blocked_moves: number;
-  remaining_bytes: Int64;
-  estimate_ms: Int64;
-  moves: { topic: string; partition: number; from: number[]; to: number[]; reason: string; bytes: Int64; running: boolean; problem?: string }[] | null;
-}
 
 export function Overview() {
   return (
@@ -55,7 +17,7 @@ export function Overview() {
 }
 
 function HealthSummary() {
-  const health = useApi<Health>("health", 3000);
+  const health = useApi("health", 3000);
   return (
     <Card>
       <Load resource={health} needs="Cluster health needs DESCRIBE on the cluster, and DESCRIBE and DESCRIBE_CONFIGS on all topics.">{(h) => (
@@ -79,7 +41,7 @@ function HealthSummary() {
 function Throughput() {
   const previous = useRef<{ time: number; ends: Map<string, bigint> } | null>(null);
   const rates = usePoll("offsets", 2000, async (signal) => {
-    const sums = await call<{ topic: string; end: Int64 }[]>("offsets", undefined, signal);
+    const sums = await get("offsets", undefined, signal);
     const before = previous.current;
     const now = (previous.current = { time: performance.now(), ends: new Map(sums.map((s) => [s.topic, BigInt(s.end)])) });
     if (!before) return { total: null, busiest: [] };
@@ -102,7 +64,7 @@ function Throughput() {
 }
 
 function Lag() {
-  const groups = useApi<GroupSummary[]>("groups", 3000);
+  const groups = useApi("groups", 3000);
   const lagging = (groups.data ?? []).filter((g) => Number(g.lag) > 0).sort((a, b) => Number(b.lag) - Number(a.lag));
   const total = groups.data && !groups.error && !groups.data.some((g) => g.unavailable) ? lagging.reduce((sum, g) => sum + Number(g.lag), 0) : null;
   const points = useHistory(groups.error ?? groups.data, total);
@@ -119,7 +81,7 @@ function Lag() {
 }
 
 function Findings() {
-  const diagnosis = useApi<Diagnosis>("doctor", 30_000);
+  const diagnosis = useApi("doctor", 30_000);
   const isDenied = (skipped: { reason: string }) => skipped.reason === "unauthorized";
   return (
     <Card title="Doctor" actions={<button class="small" onClick={diagnosis.reload}>Check again</button>}>
@@ -128,11 +90,11 @@ function Findings() {
           {d.findings.length === 0 && d.skipped.every((s) => s.reason === "inapplicable") && <p><Badge tone="good">No problems found</Badge></p>}
           {d.findings.map((f, i) => (
             <details class="finding" key={f.id + i}>
-              <summary><Badge tone={f.severity}>{f.severity}</Badge> {escapeText(f.summary)}</summary>
+              <summary><Badge tone={f.severity as Tone}>{f.severity}</Badge> {escapeText(f.summary)}</summary>
               <div class="stack">
-                <ul>{f.evidence?.map((line) => <li>{escapeText(line)}</li>)}</ul>
+                <ul>{f.evidence.map((line) => <li>{escapeText(line)}</li>)}</ul>
                 <p>{f.fix}</p>
-                {f.commands?.map((text) => <Snippet text={text} />)}
+                {f.commands.map((text) => <Snippet text={text} />)}
               </div>
             </details>
           ))}
@@ -149,7 +111,7 @@ function Findings() {
 function Brokers() {
   return (
     <Card title="Brokers and quorum">
-      <Load resource={useApi<Cluster>("cluster", 3000)}>{({ cluster, nodes }) => {
+      <Load resource={useApi("cluster", 3000)}>{({ cluster, nodes }) => {
         const ids = [...new Set([...cluster.brokers.map((b) => b.id), ...nodes.map((n) => n.node)])].sort((a, b) => a - b);
         const rows = ids.map((id) => ({ id, broker: cluster.brokers.find((b) => b.id === id), node: nodes.find((n) => n.node === id) }));
         return (
@@ -174,7 +136,7 @@ function Brokers() {
 function Moves() {
   return (
     <Card title="Reassignments">
-      <Load resource={useApi<Reassignments>("reassignments", 3000)}>{(r) => (
+      <Load resource={useApi("reassignments", 3000)}>{(r) => (
         <>
           {r.running_moves + r.pending_moves + r.blocked_moves > 0 && (
             <p>
@@ -183,7 +145,7 @@ function Moves() {
               {r.paused && ` Paused: ${r.paused}.`}
             </p>
           )}
-          <Table label="Reassignments" pageRows={10} rows={r.moves ?? []} empty={<Empty title="No replicas are moving" />} columns={[
+          <Table label="Reassignments" pageRows={10} rows={r.moves} empty={<Empty title="No replicas are moving" />} columns={[
             { title: "Topic", cell: (m) => <TopicLink topic={m.topic} /> },
             { title: "Partition", kind: "number", cell: (m) => m.partition },
             { title: "Replicas", cell: (m) => `${formatIDs(m.from)} → ${formatIDs(m.to)}` },

@@ -1,42 +1,12 @@
 import { useEffect, useRef, useState } from "preact/hooks";
-import { call, download, useApi, usePoll, withParams, type Int64 } from "../api";
+import { downloadRecord, exportRecords, post, useApi, usePoll } from "../api";
+import type { Payload, RecordView } from "../types";
 import { Badge, Card, Command, Empty, Load, Notice, Stats, Table, type CommandLine } from "../components";
 import { escapeText, formatBytes, formatCount, formatHex, formatHexDump, formatTime, indentJSON, parseTime, plural, splitLines } from "../format";
 import { ChangeForm, Checkbox, Dialog, Field, useAction, useForm, type ChangeProps } from "../forms";
 import { href, hrefWith, useRoute } from "../route";
 
 /** A key or a value. It is null if the record's is. */
-type Payload = {
-  size: number;
-  format: "text" | "json" | "binary" | "avro" | "protobuf" | "json-schema";
-  schema_id?: number;
-  text: string;
-  raw: string;
-  truncated: boolean;
-  error?: string;
-} | null;
-
-interface KafkaRecord {
-  partition: number;
-  offset: Int64;
-  timestamp: Int64;
-  append_time: boolean;
-  key: Payload;
-  value: Payload;
-  header_count: number;
-  headers?: { key: Payload; value: Payload }[];
-}
-
-interface RecordPage {
-  records: KafkaRecord[];
-  next: string;
-  end: string;
-  unread: Int64;
-  scanned: number;
-  limit_reached: boolean;
-  warnings: string[];
-}
-
 /** The selection of records, as it appears in the URL. An empty from is the newest records. */
 type Selection = Record<"from" | "at" | "partition" | "search" | "committed", string>;
 
@@ -103,9 +73,9 @@ function Pages({ query }: { query: Query }) {
   // The cursor of each page up to the current one, with the warnings of the first page, which affect them all.
   const [pages, setPages] = useState([{ next: "", warnings: [] as string[] }]);
   const { next, warnings } = pages.at(-1)!;
-  const page = usePoll(pages.length + next, 0, (signal) => call<RecordPage>("records/read", { ...query, next }, signal));
+  const page = usePoll(pages.length + next, 0, (signal) => post("records/read", { ...query, next }, signal));
   const [complete, setComplete] = useState(true);
-  const exporting = useAction(() => download("records/export", { ...query, next }).then(setComplete));
+  const exporting = useAction(() => exportRecords({ ...query, next }).then(setComplete));
   return (
     <Load resource={page}>{(p) => (
       <>
@@ -129,11 +99,11 @@ function Pages({ query }: { query: Query }) {
 
 function Tail({ query }: { query: Query }) {
   const [paused, setPaused] = useState(false);
-  const state = useRef({ records: [] as KafkaRecord[], end: "", skipped: 0, warnings: [] as string[] });
+  const state = useRef({ records: [] as RecordView[], end: "", skipped: 0, warnings: [] as string[] });
   const tail = usePoll("", paused ? 0 : 1000, async (signal) => {
     const old = state.current;
     if (paused) return old;
-    const page = await call<RecordPage>("records/read", { ...query, after: old.end }, signal);
+    const page = await post("records/read", { ...query, after: old.end }, signal);
     return (state.current = {
       records: [...page.records, ...old.records].slice(0, 50), end: page.end, warnings: page.warnings,
       skipped: old.end ? old.skipped + Number(page.unread) : 0,
@@ -154,7 +124,7 @@ function Tail({ query }: { query: Query }) {
   );
 }
 
-function Preview({ payload: p }: { payload: Payload }) {
+function Preview({ payload: p }: { payload: Payload | null }) {
   if (p === null) return <Badge>null</Badge>;
   if (p.size === 0) return <Badge>empty</Badge>;
   return (
@@ -165,8 +135,8 @@ function Preview({ payload: p }: { payload: Payload }) {
   );
 }
 
-function RecordTable({ records, empty }: { records: KafkaRecord[]; empty: preact.ComponentChildren }) {
-  const id = (r: KafkaRecord) => `${r.partition}:${r.offset}`;
+function RecordTable({ records, empty }: { records: RecordView[]; empty: preact.ComponentChildren }) {
+  const id = (r: RecordView) => `${r.partition}:${r.offset}`;
   return (
     <div class="records">
       <Table label="Records" rows={records} id={id} empty={empty} columns={[
@@ -182,17 +152,17 @@ function RecordTable({ records, empty }: { records: KafkaRecord[]; empty: preact
 }
 
 function RecordDialog({ topic, partition, offset }: { topic: string; partition: string; offset: string }) {
-  const record = useApi<KafkaRecord>(withParams("records/describe", { topic, partition, offset }));
-  const path = (part: string) => withParams("records/download", { topic, partition, offset, part });
-  const saving = useAction(() => download(path("record")));
+  const record = useApi("records/describe", 0, { topic, partition, offset });
+  const download = (part: string) => downloadRecord({ topic, partition, offset, part });
+  const saving = useAction(() => download("record"));
   return (
     <Dialog title="Record" wide close={() => location.replace(hrefWith({ record: "" }))}>
       <div class="stack">
         <Load resource={record}>{(r) => (
           <>
             <Stats items={[["Partition", r.partition], ["Offset", r.offset], [r.append_time ? "Append time (UTC)" : "Create time (UTC)", formatTime(r.timestamp)]]} />
-            <PayloadView title="Key" payload={r.key} path={path("key")} />
-            <PayloadView title="Value" payload={r.value} path={path("value")} />
+            <PayloadView title="Key" payload={r.key} download={() => download("key")} />
+            <PayloadView title="Value" payload={r.value} download={() => download("value")} />
             <h3>Headers</h3>
             <Table label="Headers" rows={r.headers ?? []} empty={<p class="muted">None</p>} columns={[
               { title: "Key", cell: (h) => <Preview payload={h.key} /> },
@@ -209,10 +179,10 @@ function RecordDialog({ topic, partition, offset }: { topic: string; partition: 
   );
 }
 
-function PayloadView({ title, payload: p, path }: { title: string; payload: Payload; path: string }) {
+function PayloadView({ title, payload: p, download }: { title: string; payload: Payload | null; download: () => Promise<unknown> }) {
   const views = p?.format === "binary" ? ["Hex"] : p?.format === "text" ? ["Text", "Hex"] : ["JSON", "Text", "Hex"];
   const [view, setView] = useState(views[0]);
-  const saving = useAction(() => download(path));
+  const saving = useAction(download);
   if (!p?.size) return <div class="actions"><h3>{title}</h3><Preview payload={p} /></div>;
   return (
     <section class="stack payload" aria-label={title}>
@@ -249,7 +219,7 @@ export function Produce({ topic, close }: { topic: string } & ChangeProps) {
   const encodings: [string, string][] = [["text", "Text"], ["base64", "Base64"], ["null", "Null"]];
   const setKey = (key: string) => (bind("key").set(key), form.keyAs === "null" && bind("keyAs").set("text"));
   async function apply() {
-    const sent = await call<{ partition: number; offset: Int64 }>("records/produce", { topic, record, partition: form.partition === "" ? null : +form.partition });
+    const sent = await post("records/produce", { topic, record, partition: form.partition === "" ? null : +form.partition });
     return `Written to partition ${sent.partition} at offset ${sent.offset}.`;
   }
   return (

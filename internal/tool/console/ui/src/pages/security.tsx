@@ -1,21 +1,9 @@
-import { call, useApi, type Int64 } from "../api";
+import { post, useApi } from "../api";
+import type { ACLEntry, Quotas, User } from "../types";
 import { Badge, Card, Command, Empty, Load, Name, Page, Table, Tabs, useSearch } from "../components";
 import { formatBytes } from "../format";
 import { ChangeButton, ChangeForm, Checkbox, Field, useForm, type ChangeProps } from "../forms";
 import { href } from "../route";
-
-interface User {
-  user: string;
-  mechanisms: string[];
-}
-
-type ACL = Record<"principal" | "permission" | "operation" | "resource_type" | "resource_name" | "pattern_type" | "host", string>;
-
-interface Quota {
-  /** Names by entity type; null is the default. */
-  entity: Record<string, string | null>;
-  quotas: Record<string, Int64>;
-}
 
 export function Security({ tab = "users" }: { tab?: string }) {
   return (
@@ -27,13 +15,13 @@ export function Security({ tab = "users" }: { tab?: string }) {
 }
 
 function Users() {
-  const users = useApi<User[]>("users", 5000);
+  const users = useApi("users", 5000);
   const [search, matches] = useSearch("Search users");
   const actions = ({ user }: User) => (
     <>
       <ChangeButton label="Set password" subject={user} class="small">{(close) => <SetUser existing={user} close={close} />}</ChangeButton>
       <ChangeButton label="Delete" subject={user} class="small" done={users.reload}>{(close) => (
-        <ChangeForm title="Delete user" close={close} destructive command={{ name: "user delete", args: [user] }} apply={async () => void (await call("users/delete", { user }))}>
+        <ChangeForm title="Delete user" close={close} destructive command={{ name: "user delete", args: [user] }} apply={async () => void (await post("users/delete", { user }))}>
           <p>This deletes the credentials of <strong><Name text={user} /></strong>. Its ACLs, quotas, tokens and open connections remain.</p>
         </ChangeForm>
       )}</ChangeButton>
@@ -61,7 +49,7 @@ function SetUser({ existing, close }: { existing?: string } & ChangeProps) {
   const [form, bind] = useForm({ user: existing ?? "", password: "" });
   const create = existing === undefined;
   async function apply() {
-    const { password } = await call<{ password: string }>("users/set", { ...form, create });
+    const { password } = await post("users/set", { ...form, create });
     return password && <span>The password is <code class="secret">{password}</code>. It is not shown again.</span>;
   }
   return (
@@ -88,12 +76,12 @@ function resourceFlag(type: string, name: string) {
 }
 
 function ACLs() {
-  const acls = useApi<ACL[]>("acls", 5000);
+  const acls = useApi("acls", 5000);
   const [search, matches] = useSearch("Search principals and resources");
-  const describe = (a: ACL) => `${a.permission} ${a.principal} ${a.operation} on ${a.resource_type} ${a.resource_name}`;
-  const remove = (a: ACL) => (
+  const describe = (a: ACLEntry) => `${a.permission} ${a.principal} ${a.operation} on ${a.resource_type} ${a.resource_name}`;
+  const remove = (a: ACLEntry) => (
     <ChangeButton label="Delete" subject={describe(a)} class="small" done={acls.reload}>{(close) => (
-      <ChangeForm title="Delete ACL" close={close} destructive apply={async () => void (await call("acls/delete", a))} command={{
+      <ChangeForm title="Delete ACL" close={close} destructive apply={async () => void (await post("acls/delete", a))} command={{
         name: "acl delete",
         flags: {
           principal: a.principal, ...resourceFlag(a.resource_type, a.resource_name), operation: a.operation.toLowerCase(),
@@ -132,7 +120,7 @@ function CreateACL({ close }: ChangeProps) {
   const operations = offered.filter((op) => form.operations.includes(op));
   const isCluster = form.type === "CLUSTER";
   const prefixed = form.prefixed && !isCluster;
-  const acls = operations.map((operation): ACL => ({
+  const acls = operations.map((operation): ACLEntry => ({
     principal: form.principal, permission: form.permission, operation, host: form.host, resource_type: form.type,
     resource_name: isCluster ? "kafka-cluster" : form.name, pattern_type: prefixed ? "PREFIXED" : "LITERAL",
   }));
@@ -142,7 +130,7 @@ function CreateACL({ close }: ChangeProps) {
   };
   const select = (op: string, on: boolean) => bind("operations").set(on ? [...operations, op] : operations.filter((o) => o !== op));
   return (
-    <ChangeForm title="Create ACL" close={close} command={{ name: "acl create", flags }} disabled={acls.length === 0} apply={async () => void (await call("acls/create", acls))}>
+    <ChangeForm title="Create ACL" close={close} command={{ name: "acl create", flags }} disabled={acls.length === 0} apply={async () => void (await post("acls/create", acls))}>
       <div class="fields">
         <Field label="Principal" placeholder="alice, or User:*" required {...bind("principal")} />
         <Field label="Permission" options={[["ALLOW", "Allow"], ["DENY", "Deny"]]} {...bind("permission")} />
@@ -169,16 +157,16 @@ const quotaKeys: Record<string, string> = {
 
 const entityTypes: Record<string, string> = { user: "User", "client-id": "Client ID", ip: "IP address" };
 
-function entityFlags(entity: Quota["entity"]) {
+function entityFlags(entity: Quotas["entity"]) {
   return Object.fromEntries(Object.entries(entity).map(([type, name]) => (name === null ? ["default-" + type, true] : [type, [name]])));
 }
 
-function Entity({ entity }: Pick<Quota, "entity">) {
+function Entity({ entity }: Pick<Quotas, "entity">) {
   return <span class="list">{Object.entries(entity).map(([type, name]) => <span><span class="muted">{entityTypes[type]}</span> {name === null ? <Badge>default</Badge> : <Name text={name} />}</span>)}</span>;
 }
 
 function Quotas() {
-  const quotas = useApi<Quota[]>("quotas", 5000);
+  const quotas = useApi("quotas", 5000);
   const [search, matches] = useSearch("Search quotas");
   const rows = (quotas.data ?? [])
     .flatMap(({ entity, quotas }) => Object.entries(quotas).map(([key, value]) => ({ entity, key, value, id: JSON.stringify([entity, key]) })))
@@ -187,7 +175,7 @@ function Quotas() {
   const remove = ({ entity, key }: (typeof rows)[0]) => (
     <ChangeButton label="Remove" subject={key} class="small" done={quotas.reload}>{(close) => (
       <ChangeForm title="Remove quota" close={close} destructive command={{ name: "quota unset", args: [key], flags: entityFlags(entity) }}
-        apply={async () => void (await call("quotas/alter", { entity, unset: [key] }))}>
+        apply={async () => void (await post("quotas/alter", { entity, unset: [key] }))}>
         <p>This removes {key} from <Entity entity={entity} />.</p>
       </ChangeForm>
     )}</ChangeButton>
@@ -219,7 +207,7 @@ function SetQuota({ close }: ChangeProps) {
   const entity = Object.fromEntries(types.map((type) => [type, form.names[type] || null]));
   const set = [`${key}=${form.value}`];
   return (
-    <ChangeForm title="Set quota" close={close} command={{ name: "quota set", args: set, flags: entityFlags(entity) }} apply={async () => void (await call("quotas/alter", { entity, set }))}>
+    <ChangeForm title="Set quota" close={close} command={{ name: "quota set", args: set, flags: entityFlags(entity) }} apply={async () => void (await post("quotas/alter", { entity, set }))}>
       <Field label="Applies to" options={[...Object.entries(entityTypes), ["user,client-id", "User and client ID"]]} {...bind("types")} />
       {types.map((type) => (
         <Field key={type} label={entityTypes[type]} hint="Leave it empty to set the default." value={form.names[type] ?? ""} set={(name) => bind("names").set({ ...form.names, [type]: name })} />

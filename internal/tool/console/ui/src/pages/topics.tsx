@@ -1,47 +1,15 @@
 import { useContext } from "preact/hooks";
-import { call, useApi, withParams, type Int64, type Resource } from "../api";
+import { post, useApi, type Resource } from "../api";
+import type { ConfigEntry, Partition, Topic, TopicChange } from "../types";
 import { Badge, Card, Command, Empty, Load, Page, SessionContext, Stats, Table, Tabs, TopicLink, useSearch } from "../components";
 import { escapeText, formatBytes, formatCount, formatIDs, splitLines } from "../format";
 import { ChangeButton, ChangeForm, Checkbox, Field, useForm, type ChangeProps } from "../forms";
 import { href, useParam } from "../route";
 import { Produce, Records } from "./records";
 
-interface TopicSummary {
-  topic: string;
-  partitions: number;
-  replicas: number;
-  internal: boolean;
-  offline: number;
-  under_replicated: number;
-  bytes: Int64 | null;
-}
-
-interface Partition {
-  partition: number;
-  leader: number;
-  replicas: number[];
-  isr: number[];
-  start: Int64 | null;
-  end: Int64 | null;
-}
-
-interface TopicDetail {
-  id: string;
-  internal: boolean;
-  partitions: Partition[];
-}
-
-interface Config {
-  key: string;
-  value: string | null;
-  source: string;
-  sensitive: boolean;
-  doc?: string;
-}
-
 /** Sends a topic change and returns the broker's warning, if any. */
-async function changeTopic(action: string, change: object) {
-  return (await call<{ warning?: string }>("topics/" + action, change)).warning;
+async function changeTopic(action: "create" | "alter" | "delete", change: Partial<TopicChange>) {
+  return (await post(`topics/${action}`, change)).warning;
 }
 
 function ReplicationStatus({ offline, underReplicated }: { offline: number; underReplicated: number }) {
@@ -50,7 +18,7 @@ function ReplicationStatus({ offline, underReplicated }: { offline: number; unde
 }
 
 export function Topics() {
-  const topics = useApi<TopicSummary[]>("topics", 5000);
+  const topics = useApi("topics", 5000);
   const [search, matches, text] = useSearch("Search topics");
   const [internal, setInternal] = useParam("internal");
   const create = <ChangeButton label="Create topic" class="primary" done={topics.reload}>{(close) => <CreateTopic close={close} />}</ChangeButton>;
@@ -92,7 +60,7 @@ function CreateTopic({ close }: ChangeProps) {
 }
 
 export function Topic({ topic, tab = "records" }: { topic: string; tab?: string }) {
-  const detail = useApi<TopicDetail>(withParams("topics/partitions", { topic }), 3000);
+  const detail = useApi("topics/partitions", 3000, { topic });
   const [produced, bind] = useForm({ count: 0 });
   const partitions = detail.data?.partitions.length ?? 0;
   const actions = detail.data && !detail.data.internal && (
@@ -136,7 +104,7 @@ function TopicStats({ partitions }: { partitions: Partition[] }) {
   );
 }
 
-function Partitions({ topic, detail }: { topic: string; detail: Resource<TopicDetail> }) {
+function Partitions({ topic, detail }: { topic: string; detail: Resource<Topic> }) {
   const describeISR = (p: Partition) => {
     const behind = p.replicas.filter((id) => !p.isr.includes(id));
     return <>{formatIDs(p.isr)} {behind.length > 0 && <Badge tone="warning">{formatIDs(behind)} out of sync</Badge>}</>;
@@ -156,10 +124,10 @@ function Partitions({ topic, detail }: { topic: string; detail: Resource<TopicDe
   );
 }
 
-const isOverride = (c: Config) => c.source === "DYNAMIC_TOPIC_CONFIG";
+const isOverride = (c: ConfigEntry) => c.source === "DYNAMIC_TOPIC_CONFIG";
 
 function Configs({ topic, editable }: { topic: string; editable: boolean }) {
-  const configs = useApi<Config[]>(withParams("topics/configs", { topic }), 5000);
+  const configs = useApi("topics/configs", 5000, { topic });
   const [search, matches] = useSearch("Search configs");
   const readOnly = useContext(SessionContext).read_only;
   return (
@@ -182,7 +150,7 @@ function Configs({ topic, editable }: { topic: string; editable: boolean }) {
   );
 }
 
-function EditConfig({ topic, config, close }: { topic: string; config: Config } & ChangeProps) {
+function EditConfig({ topic, config, close }: { topic: string; config: ConfigEntry } & ChangeProps) {
   const [form, bind] = useForm({ value: config.value ?? "", reset: false });
   const [configs, unset] = form.reset ? [[], [config.key]] : [[`${config.key}=${form.value}`], []];
   const deletes = /retention|cleanup\.policy/.test(config.key);

@@ -1,27 +1,17 @@
-import { call, useApi, withParams, type Int64 } from "../api";
+import { post, useApi } from "../api";
+import type { Transaction } from "../types";
 import { Badge, Card, Command, Empty, Load, Name, Notice, Page, Table, useSearch } from "../components";
 import { formatCount, formatDuration, formatTime } from "../format";
 import { ChangeButton, ChangeForm } from "../forms";
-import { PartitionList, type TopicPartitions } from "./groups";
-
-interface Transaction {
-  transactional_id: string;
-  coordinator: number;
-  producer_id: Int64;
-  producer_epoch: number;
-  state: string;
-  timeout_ms: number;
-  started: Int64;
-  partitions: TopicPartitions[] | null;
-}
+import { PartitionList } from "./groups";
 
 export function Transactions() {
   const [field, , search] = useSearch("Search transactional IDs");
-  const list = useApi<{ transactions: Transaction[]; total: number }>(withParams("transactions", { search }), 5000);
+  const list = useApi("transactions", 5000, { search });
   const terminate = ({ transactional_id: id, started }: Transaction) => (
     <ChangeButton key={started} label="Terminate" subject={id} class="small" done={list.reload}>{(close) => (
       <ChangeForm title="Terminate transaction" close={close} destructive command={{ name: "txn force-terminate", args: [id] }}
-        apply={async () => void (await call("transactions/terminate", { id, started: String(started) }))}>
+        apply={async () => void (await post("transactions/terminate", { id, started: String(started) }))}>
         <p>This aborts the open transaction of <strong><Name text={id} /></strong> and fences its producer.</p>
       </ChangeForm>
     )}</ChangeButton>

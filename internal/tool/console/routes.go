@@ -1,0 +1,104 @@
+package console
+
+import (
+	"context"
+	"net/http"
+	"reflect"
+)
+
+//go:generate go test -run TestTypeScriptTypes -rewrite
+
+// routes returns the API calls that need a session. The application's types in ui/src/types.ts are generated from the
+// handlers' signatures.
+//
+// Names are passed in the query or the body, never in the path, where a group ID such as ".." would be misread.
+func (c *Console) routes() []route {
+	return []route{
+		get("cluster", adminRead, describeCluster),
+		get("health", adminRead, checkHealth),
+		get("doctor", adminRead, runDoctor),
+		get("reassignments", adminRead, listReassignments),
+		get("offsets", adminRead, sumEndOffsets),
+
+		get("disks", adminRead, describeDisks),
+		post("disks/simulate", adminRead, simulate),
+
+		get("topics", adminRead, listTopics),
+		get("topics/partitions", adminRead, describePartitions),
+		get("topics/configs", adminRead, describeTopicConfigs),
+		post("topics/create", change, createTopic),
+		post("topics/alter", change, alterTopic),
+		post("topics/delete", change, deleteTopic),
+
+		post("records/read", pageScan, c.readRecords),
+		post("records/export", pageDownload, c.exportRecords),
+		get("records/describe", recordScan, c.describeRecord),
+		get("records/download", recordDownload, c.downloadRecord),
+		post("records/produce", change, produceRecord),
+
+		get("groups", adminRead, listGroups),
+		get("groups/describe", adminRead, describeGroup),
+		post("groups/plan-reset", adminRead, planReset),
+		post("groups/reset", change, resetOffsets),
+		post("groups/delete", change, deleteGroup),
+
+		get("transactions", adminRead, listTransactions),
+		post("transactions/terminate", change, terminateTransaction),
+
+		get("users", adminRead, listUsers),
+		post("users/set", change, setUser),
+		post("users/delete", change, deleteUser),
+		get("acls", adminRead, listACLs),
+		post("acls/create", change, createACLs),
+		post("acls/delete", change, deleteACL),
+		get("quotas", adminRead, listQuotas),
+		post("quotas/alter", change, alterQuotas),
+	}
+}
+
+// A route is one call of the API.
+type route struct {
+	method   string
+	path     string // relative to /api/
+	class    routeClass
+	request  reflect.Type // of the JSON body; nil for GET
+	response reflect.Type
+	handle   handler
+}
+
+// A routeClass selects the limits of a call. The calls for a single record send few admin requests, so they do not
+// wait for the limit on admin traffic.
+type routeClass int
+
+const (
+	change         routeClass = iota // changes the cluster, so a read-only console rejects it
+	adminRead                        // sends admin requests that change nothing
+	pageScan                         // reads a page of records
+	recordScan                       // reads one record
+	pageDownload                     // like pageScan, with a large response
+	recordDownload                   // like recordScan, with a large response
+)
+
+// get returns the route of a call without a body.
+func get[Out any](path string, class routeClass, handle func(context.Context, *call) (Out, error)) route {
+	return route{
+		method: http.MethodGet, path: path, class: class, response: reflect.TypeFor[Out](),
+		handle: func(ctx context.Context, c *call) (any, error) { return handle(ctx, c) },
+	}
+}
+
+// post returns the route of a call whose body is an In. A malformed body or an unknown field fails the call with
+// status 400 before handle runs.
+func post[In, Out any](path string, class routeClass, handle func(context.Context, *call, In) (Out, error)) route {
+	return route{
+		method: http.MethodPost, path: path, class: class,
+		request: reflect.TypeFor[In](), response: reflect.TypeFor[Out](),
+		handle: func(ctx context.Context, c *call) (any, error) {
+			var in In
+			if err := decodeJSON(c.body, &in); err != nil {
+				return nil, err
+			}
+			return handle(ctx, c, in)
+		},
+	}
+}
