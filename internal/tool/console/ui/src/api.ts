@@ -25,7 +25,9 @@ export const sessionEvents = new EventTarget();
 /** Sends a GET request or, with a body, a POST request. */
 async function request(path: string, body?: unknown, signal?: AbortSignal): Promise<Response> {
   const options: RequestInit =
-    body === undefined ? {} : { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body) };
+    body === undefined
+      ? {}
+      : { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body) };
   let response: Response;
   try {
     response = await fetch("api/" + path, { ...options, signal });
@@ -34,7 +36,9 @@ async function request(path: string, body?: unknown, signal?: AbortSignal): Prom
   }
   if (response.ok) return response;
   const isJSON = response.headers.get("Content-Type") === "application/json";
-  const failure: ErrorResponse = isJSON ? await response.json() : { error: (await response.text()).slice(0, 300) || response.statusText };
+  const failure: ErrorResponse = isJSON
+    ? await response.json()
+    : { error: (await response.text()).slice(0, 300) || response.statusText };
   if (response.status === 401 && isJSON && path !== "login") sessionEvents.dispatchEvent(new Event("expired"));
   throw new ApiError(failure.error, response.status, failure.code);
 }
@@ -44,11 +48,19 @@ function withParams(path: string, params?: Params): string {
 }
 
 /** Sends a GET request. Like every call, it rejects with an ApiError. */
-export async function get<P extends keyof GetRoutes>(path: P, params?: Params, signal?: AbortSignal): Promise<GetRoutes[P]> {
+export async function get<P extends keyof GetRoutes>(
+  path: P,
+  params?: Params,
+  signal?: AbortSignal,
+): Promise<GetRoutes[P]> {
   return (await request(withParams(path, params), undefined, signal)).json();
 }
 
-export async function post<P extends keyof PostRoutes>(path: P, body: Body<P>, signal?: AbortSignal): Promise<PostRoutes[P]["response"]> {
+export async function post<P extends keyof PostRoutes>(
+  path: P,
+  body: Body<P>,
+  signal?: AbortSignal,
+): Promise<PostRoutes[P]["response"]> {
   return (await request(path, body, signal)).json();
 }
 
@@ -97,13 +109,18 @@ export function usePoll<T>(key: string, intervalMs: number, load: (signal: Abort
         const error = thrown as ApiError;
         denied = error.status === 403; // each retry would add to the audit log
         const isFinal = denied || error.status === 404;
-        if (!abort.signal.aborted) setState((old) => ({ key, error, data: old.key === key && !isFinal ? old.data : undefined }));
+        if (!abort.signal.aborted)
+          setState((old) => ({ key, error, data: old.key === key && !isFinal ? old.data : undefined }));
       }
       if (intervalMs === 0 || denied || abort.signal.aborted) return;
-      timer = setTimeout(pollWhenVisible, Math.max(intervalMs, Math.min(4 * (performance.now() - started), 3 * intervalMs)));
+      timer = setTimeout(
+        pollWhenVisible,
+        Math.max(intervalMs, Math.min(4 * (performance.now() - started), 3 * intervalMs)),
+      );
     }
     function pollWhenVisible() {
-      if (document.hidden) document.addEventListener("visibilitychange", pollWhenVisible, { once: true, signal: abort.signal });
+      if (document.hidden)
+        document.addEventListener("visibilitychange", pollWhenVisible, { once: true, signal: abort.signal });
       else poll();
     }
     poll();

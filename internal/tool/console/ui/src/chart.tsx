@@ -27,31 +27,44 @@ export function Chart({ label, points }: { label: string; points: Point[] }) {
     const element = ref.current!;
     // A canvas cannot use CSS variables. The style sheet maps them to these properties, and each redraw reads them.
     const color = (property: string) => () => getComputedStyle(element).getPropertyValue(property);
-    const axis: uPlot.Axis = { stroke: color("color"), grid: { stroke: color("border-top-color"), width: 1 }, ticks: { show: false } };
+    const axis: uPlot.Axis = {
+      stroke: color("color"),
+      grid: { stroke: color("border-top-color"), width: 1 },
+      ticks: { show: false },
+    };
     const formatClock = (time: number) => new Date(time * 1000).toISOString().slice(11, 19);
-    const chart = new uPlot({
-      width: element.clientWidth, height, cursor: { drag: { x: false }, y: false },
-      scales: {
-        x: {
-          range: ({ data: [times] }) => {
-            const last = times[times.length - 1] ?? Date.now() / 1000;
-            return [Math.min(times[0] ?? last, last - 60), last];
+    const chart = new uPlot(
+      {
+        width: element.clientWidth,
+        height,
+        cursor: { drag: { x: false }, y: false },
+        scales: {
+          x: {
+            range: ({ data: [times] }) => {
+              const last = times[times.length - 1] ?? Date.now() / 1000;
+              return [Math.min(times[0] ?? last, last - 60), last];
+            },
           },
+          y: { range: (_, __, max) => [0, Math.max(max * 1.15, 4)] },
         },
-        y: { range: (_, __, max) => [0, Math.max(max * 1.15, 4)] },
+        axes: [
+          { ...axis, size: 28, space: 90, grid: { show: false }, values: (_, ticks) => ticks.map(formatClock) },
+          { ...axis, size: 46, values: (_, ticks) => ticks.map(formatCompact) },
+        ],
+        series: [
+          { label: "UTC", value: (_, time) => (time == null ? "–" : formatClock(time)) },
+          {
+            label,
+            stroke: color("caret-color"),
+            fill: color("outline-color"),
+            width: 2,
+            value: (_, value) => (value == null ? "–" : Math.round(value).toLocaleString("en-US")),
+          },
+        ],
       },
-      axes: [
-        { ...axis, size: 28, space: 90, grid: { show: false }, values: (_, ticks) => ticks.map(formatClock) },
-        { ...axis, size: 46, values: (_, ticks) => ticks.map(formatCompact) },
-      ],
-      series: [
-        { label: "UTC", value: (_, time) => (time == null ? "–" : formatClock(time)) },
-        {
-          label, stroke: color("caret-color"), fill: color("outline-color"), width: 2,
-          value: (_, value) => (value == null ? "–" : Math.round(value).toLocaleString("en-US")),
-        },
-      ],
-    }, [[], []], element);
+      [[], []],
+      element,
+    );
     const resize = new ResizeObserver(() => chart.setSize({ width: element.clientWidth, height }));
     resize.observe(element);
     plot.current = chart;

@@ -16,11 +16,19 @@ export function Name({ text }: { text: string }) {
 }
 
 export function TopicLink({ topic }: { topic: string }) {
-  return <a href={href(["topics", topic])}><Name text={topic} /></a>;
+  return (
+    <a href={href(["topics", topic])}>
+      <Name text={topic} />
+    </a>
+  );
 }
 
 export function GroupLink({ group }: { group: string }) {
-  return <a href={href(["groups", group])}><Name text={group} /></a>;
+  return (
+    <a href={href(["groups", group])}>
+      <Name text={group} />
+    </a>
+  );
 }
 
 export type Tone = "good" | "warning" | "critical" | "info";
@@ -30,10 +38,16 @@ export function Badge({ tone, children }: { tone?: Tone } & Children) {
 }
 
 export function Notice({ tone = "info", children }: { tone?: Tone } & Children) {
-  return <div class={"notice " + tone} role={tone === "critical" ? "alert" : "status"}>{children}</div>;
+  return (
+    <div class={"notice " + tone} role={tone === "critical" ? "alert" : "status"}>
+      {children}
+    </div>
+  );
 }
 
-export function Page(props: { title: string; parent?: [name: string, path: string]; actions?: ComponentChildren } & Children) {
+export function Page(
+  props: { title: string; parent?: [name: string, path: string]; actions?: ComponentChildren } & Children,
+) {
   useEffect(() => {
     document.title = escapeText(props.title) + " · Jocko";
   }, [props.title]);
@@ -41,8 +55,14 @@ export function Page(props: { title: string; parent?: [name: string, path: strin
     <>
       <div class="page-header">
         <div>
-          {props.parent && <a class="parent" href={href([props.parent[1]])}>← {props.parent[0]}</a>}
-          <h1><Name text={props.title} /></h1>
+          {props.parent && (
+            <a class="parent" href={href([props.parent[1]])}>
+              ← {props.parent[0]}
+            </a>
+          )}
+          <h1>
+            <Name text={props.title} />
+          </h1>
         </div>
         <div class="actions">{props.actions}</div>
       </div>
@@ -67,50 +87,101 @@ export function Card({ title, actions, children }: { title?: string; actions?: C
 
 /** Shows labeled figures in a row. */
 export function Stats({ items }: { items: [label: string, value: ComponentChildren][] }) {
-  return <dl class="stats">{items.map(([label, value]) => <div><dt>{label}</dt><dd>{value}</dd></div>)}</dl>;
+  return (
+    <dl class="stats">
+      {items.map(([label, value]) => (
+        <div>
+          <dt>{label}</dt>
+          <dd>{value}</dd>
+        </div>
+      ))}
+    </dl>
+  );
 }
 
 export function Tabs({ tabs, current, base }: { tabs: Record<string, string>; current: string; base: string[] }) {
   return (
     <nav class="tabs" aria-label="Sections">
       {Object.entries(tabs).map(([id, title]) => (
-        <a href={href([...base, id])} aria-current={id === current ? "page" : undefined}>{title}</a>
+        <a href={href([...base, id])} aria-current={id === current ? "page" : undefined}>
+          {title}
+        </a>
       ))}
     </nav>
   );
 }
 
 export function Empty({ title, children }: { title: string } & Children) {
-  return <div class="empty"><strong>{title}</strong>{children && <p>{children}</p>}</div>;
+  return (
+    <div class="empty">
+      <strong>{title}</strong>
+      {children && <p>{children}</p>}
+    </div>
+  );
 }
 
 export function describeError(error: Error): string {
-  return escapeText(error.message.replace(/^(cannot|the|you|your) /, (word) => word[0].toUpperCase() + word.slice(1)), true);
+  return escapeText(
+    error.message.replace(/^(cannot|the|you|your) /, (word) => word[0].toUpperCase() + word.slice(1)),
+    true,
+  );
 }
 
 function Failure({ error, retry, needs }: { error: ApiError; retry(): void; needs?: string }) {
   if (error.code === "SECURITY_DISABLED") {
     return <Empty title="Authorization is not enabled">Set authorizer.class.name on the brokers to use ACLs.</Empty>;
   }
-  if (error.status === 403) return <Empty title="You do not have access to this">{needs ?? describeError(error)}</Empty>;
-  if (error.status === 404) return <Empty title="Not found">{describeError(error).replace(/^topic (\S+): UNKNOWN_TOPIC.*/, "The topic $1 does not exist.")}</Empty>;
-  return <Notice tone="critical"><span>{describeError(error)}</span><button onClick={retry}>Retry</button></Notice>;
+  if (error.status === 403)
+    return <Empty title="You do not have access to this">{needs ?? describeError(error)}</Empty>;
+  if (error.status === 404)
+    return (
+      <Empty title="Not found">
+        {describeError(error).replace(/^topic (\S+): UNKNOWN_TOPIC.*/, "The topic $1 does not exist.")}
+      </Empty>
+    );
+  return (
+    <Notice tone="critical">
+      <span>{describeError(error)}</span>
+      <button onClick={retry}>Retry</button>
+    </Notice>
+  );
 }
 
 /**
  * Shows a resource, or that it is loading or has failed. After a failed refresh, it shows the last data and a warning.
  * needs replaces the broker's message if the user is not authorized.
  */
-export function Load<T>({ resource, needs, children }: { resource: Resource<T>; needs?: string; children(data: T): ComponentChildren }) {
+export function Load<T>({
+  resource,
+  needs,
+  children,
+}: {
+  resource: Resource<T>;
+  needs?: string;
+  children(data: T): ComponentChildren;
+}) {
   const { data, error, reload } = resource;
   if (data === undefined) {
-    return error ? <Failure error={error} retry={reload} needs={needs} /> : <div class="loading" role="status">Loading…</div>;
+    return error ? (
+      <Failure error={error} retry={reload} needs={needs} />
+    ) : (
+      <div class="loading" role="status">
+        Loading…
+      </div>
+    );
   }
-  return <>{error && <Notice tone="warning">Showing earlier data. {describeError(error)}</Notice>}{children(data)}</>;
+  return (
+    <>
+      {error && <Notice tone="warning">Showing earlier data. {describeError(error)}</Notice>}
+      {children(data)}
+    </>
+  );
 }
 
 /** Returns a search field, whose text is kept in the URL, and a filter for it. */
-export function useSearch(label: string): [field: ComponentChildren, matches: (...texts: string[]) => boolean, text: string] {
+export function useSearch(
+  label: string,
+): [field: ComponentChildren, matches: (...texts: string[]) => boolean, text: string] {
   const [param, setParam] = useParam("q");
   const [text, setText] = useState(param);
   useEffect(() => setText(param), [param]);
@@ -119,7 +190,14 @@ export function useSearch(label: string): [field: ComponentChildren, matches: (.
     return () => clearTimeout(timer);
   }, [text]);
   const field = (
-    <input type="search" class="search" placeholder={label} aria-label={label} value={text} onInput={(e) => setText(e.currentTarget.value)} />
+    <input
+      type="search"
+      class="search"
+      placeholder={label}
+      aria-label={label}
+      value={text}
+      onInput={(e) => setText(e.currentTarget.value)}
+    />
   );
   return [field, (...texts) => texts.some((t) => t.toLowerCase().includes(text.trim().toLowerCase())), param];
 }
@@ -151,7 +229,9 @@ export function Table<T>({ pageRows = 50, ...props }: TableProps<T>) {
   if (props.rows.length === 0) return <>{props.empty}</>;
   const columns = props.columns.filter((c) => c !== false);
   const key = columns.find((c) => c.title === order.title)?.sort;
-  const rows = key ? props.rows.toSorted((a, b) => order.sign * (key(a) < key(b) ? -1 : key(a) > key(b) ? 1 : 0)) : props.rows;
+  const rows = key
+    ? props.rows.toSorted((a, b) => order.sign * (key(a) < key(b) ? -1 : key(a) > key(b) ? 1 : 0))
+    : props.rows;
   const last = Math.ceil(rows.length / pageRows) - 1;
   const page = Math.min(wanted, last);
   const sortBy = (c: Column<T>) => {
@@ -165,24 +245,43 @@ export function Table<T>({ pageRows = 50, ...props }: TableProps<T>) {
           <thead>
             <tr>
               {columns.map((c) => (
-                <th scope="col" class={c.kind && "is-" + c.kind} aria-sort={c.title === order.title ? (order.sign > 0 ? "ascending" : "descending") : undefined}>
-                  {c.sort ? <button onClick={() => sortBy(c)}>{c.title}</button> : <span class={c.kind === "actions" ? "hidden" : ""}>{c.title}</span>}
+                <th
+                  scope="col"
+                  class={c.kind && "is-" + c.kind}
+                  aria-sort={c.title === order.title ? (order.sign > 0 ? "ascending" : "descending") : undefined}
+                >
+                  {c.sort ? (
+                    <button onClick={() => sortBy(c)}>{c.title}</button>
+                  ) : (
+                    <span class={c.kind === "actions" ? "hidden" : ""}>{c.title}</span>
+                  )}
                 </th>
               ))}
             </tr>
           </thead>
           <tbody>
             {rows.slice(page * pageRows, (page + 1) * pageRows).map((row) => (
-              <tr key={props.id?.(row)}>{columns.map((c) => <td class={c.kind && "is-" + c.kind}>{c.cell(row)}</td>)}</tr>
+              <tr key={props.id?.(row)}>
+                {columns.map((c) => (
+                  <td class={c.kind && "is-" + c.kind}>{c.cell(row)}</td>
+                ))}
+              </tr>
             ))}
           </tbody>
         </table>
       </div>
       {last > 0 && (
         <div class="pager">
-          <span>{formatCount(page * pageRows + 1)}–{formatCount(Math.min((page + 1) * pageRows, rows.length))} of {formatCount(rows.length)}</span>
-          <button disabled={page === 0} onClick={() => setPage(page - 1)}>Previous</button>
-          <button disabled={page === last} onClick={() => setPage(page + 1)}>Next</button>
+          <span>
+            {formatCount(page * pageRows + 1)}–{formatCount(Math.min((page + 1) * pageRows, rows.length))} of{" "}
+            {formatCount(rows.length)}
+          </span>
+          <button disabled={page === 0} onClick={() => setPage(page - 1)}>
+            Previous
+          </button>
+          <button disabled={page === last} onClick={() => setPage(page + 1)}>
+            Next
+          </button>
         </div>
       )}
     </>
@@ -199,7 +298,10 @@ export interface CommandLine {
 }
 
 function formatCommand({ name, args = [], flags, input }: CommandLine, session: SessionState): string {
-  const connection: CommandLine["flags"] = { bootstrap: session.bootstrap !== "127.0.0.1:9092" && session.bootstrap, "sasl-user": session.user };
+  const connection: CommandLine["flags"] = {
+    bootstrap: session.bootstrap !== "127.0.0.1:9092" && session.bootstrap,
+    "sasl-user": session.user,
+  };
   const options = Object.entries({ ...flags, ...connection }).flatMap(([flag, value]) => {
     if (!value) return [];
     return value === true ? ["--" + flag] : [value].flat().map((v) => `--${flag} ${shellQuote(v)}`);
@@ -221,7 +323,11 @@ export function Snippet({ text }: { text: string }) {
     <div class="command">
       <code>{escapeText(text)}</code>
       {navigator.clipboard && ( // only in secure contexts
-        <button type="button" class="small" onClick={() => navigator.clipboard.writeText(escapeText(text)).then(() => setCopied(text))}>
+        <button
+          type="button"
+          class="small"
+          onClick={() => navigator.clipboard.writeText(escapeText(text)).then(() => setCopied(text))}
+        >
           {copied === text ? "Copied" : "Copy"}
         </button>
       )}

@@ -26,7 +26,12 @@ export function formatBytes(bytes: Int64 | null): string {
 
 /** Formats a duration rounded to its largest suitable unit, as the command line does. */
 export function formatDuration(seconds: number): string {
-  const units = [[365 * 86400, "years"], [86400, "days"], [3600, "hours"], [60, "minutes"]] as const;
+  const units = [
+    [365 * 86400, "years"],
+    [86400, "days"],
+    [3600, "hours"],
+    [60, "minutes"],
+  ] as const;
   const [size, name] = units.find(([size]) => seconds >= 2 * size) ?? [1, "seconds"];
   return `${Math.round(seconds / size)} ${name}`;
 }
@@ -49,7 +54,10 @@ export function formatIDs(ids: number[] | null): string {
 
 /** Returns the non-empty lines of a text area. */
 export function splitLines(text: string): string[] {
-  return text.split("\n").map((line) => line.trim()).filter(Boolean);
+  return text
+    .split("\n")
+    .map((line) => line.trim())
+    .filter(Boolean);
 }
 
 // Control characters, and those that are invisible or reorder the text around them.
@@ -99,8 +107,8 @@ export function indentJSON(json: string): Token[] {
   let depth = 0;
   const newline = () => "\n" + "  ".repeat(Math.min(Math.max(depth, 0), 16));
   return source.map((text, i): Token => {
-    if (text === "{" || text === "[") return depth++, { text: text + newline() };
-    if (text === "}" || text === "]") return depth--, { text: newline() + text };
+    if (text === "{" || text === "[") return (depth++, { text: text + newline() });
+    if (text === "}" || text === "]") return (depth--, { text: newline() + text });
     if (text === ",") return { text: text + newline() };
     if (text === ":") return { text: ": " };
     if (text[0] === '"') return { kind: source[i + 1] === ":" ? "key" : "string", text: escapeText(text) };

@@ -31,21 +31,48 @@ interface FieldProps extends Binding<string> {
 export function Field({ label, hint, type = "text", options, value, set, ...rest }: FieldProps) {
   const id = useId();
   const shared: object = {
-    autocomplete: "off", spellcheck: false, ...rest, id, value, "aria-describedby": hint && id + "-hint",
+    autocomplete: "off",
+    spellcheck: false,
+    ...rest,
+    id,
+    value,
+    "aria-describedby": hint && id + "-hint",
     onInput: (e: Event) => set((e.currentTarget as HTMLInputElement).value),
   };
-  let control = <input {...{ type, step: 1, ...shared } as object} />;
-  if (options) control = <select {...shared}>{options.map(([value, title]) => <option value={value}>{title}</option>)}</select>;
+  let control = <input {...({ type, step: 1, ...shared } as object)} />;
+  if (options)
+    control = (
+      <select {...shared}>
+        {options.map(([value, title]) => (
+          <option value={value}>{title}</option>
+        ))}
+      </select>
+    );
   if (type === "textarea") control = <textarea rows={3} {...shared} />;
-  return <div class="field"><label for={id}>{label}</label>{control}{hint && <small id={id + "-hint"}>{hint}</small>}</div>;
+  return (
+    <div class="field">
+      <label for={id}>{label}</label>
+      {control}
+      {hint && <small id={id + "-hint"}>{hint}</small>}
+    </div>
+  );
 }
 
 export function Checkbox({ label, value, set }: { label: string } & Binding<boolean>) {
-  return <label class="checkbox"><input type="checkbox" checked={value} onInput={(e) => set(e.currentTarget.checked)} />{label}</label>;
+  return (
+    <label class="checkbox">
+      <input type="checkbox" checked={value} onInput={(e) => set(e.currentTarget.checked)} />
+      {label}
+    </label>
+  );
 }
 
 /** Returns the state of an asynchronous action, and an event handler that starts it. */
-export function useAction(run: () => Promise<unknown>): { busy: boolean; error: ComponentChildren; start(e: Event): void } {
+export function useAction(run: () => Promise<unknown>): {
+  busy: boolean;
+  error: ComponentChildren;
+  start(e: Event): void;
+} {
   const [state, setState] = useState<{ busy?: boolean; error?: Error }>({});
   return {
     busy: !!state.busy,
@@ -54,13 +81,22 @@ export function useAction(run: () => Promise<unknown>): { busy: boolean; error: 
       e.preventDefault();
       if (state.busy) return;
       setState({ busy: true });
-      run().then(() => setState({}), (error) => setState({ error }));
+      run().then(
+        () => setState({}),
+        (error) => setState({ error }),
+      );
     },
   };
 }
 
 /** A modal dialog. The browser traps the focus and closes it on Escape unless it is busy. */
-export function Dialog({ title, wide, busy, close, children }: { title: string; wide?: boolean; busy?: boolean; close(): void } & Children) {
+export function Dialog({
+  title,
+  wide,
+  busy,
+  close,
+  children,
+}: { title: string; wide?: boolean; busy?: boolean; close(): void } & Children) {
   const ref = useRef<HTMLDialogElement>(null);
   const id = useId();
   useLayoutEffect(() => {
@@ -71,10 +107,18 @@ export function Dialog({ title, wide, busy, close, children }: { title: string; 
     return () => void setTimeout(() => opener.isConnected && opener.focus());
   }, []);
   return (
-    <dialog ref={ref} class={wide ? "wide" : ""} aria-labelledby={id} onClose={close} onCancel={(e) => busy && e.preventDefault()}>
+    <dialog
+      ref={ref}
+      class={wide ? "wide" : ""}
+      aria-labelledby={id}
+      onClose={close}
+      onCancel={(e) => busy && e.preventDefault()}
+    >
       <div class="card-header">
         <h2 id={id}>{title}</h2>
-        <button type="button" class="small" disabled={busy} onClick={close}>Close</button>
+        <button type="button" class="small" disabled={busy} onClick={close}>
+          Close
+        </button>
       </div>
       {children}
     </dialog>
@@ -109,14 +153,20 @@ export function ChangeForm(props: ChangeFormProps) {
   const blocked = props.disabled || (props.confirm !== undefined && typed !== props.confirm);
   return (
     <Dialog title={props.title} busy={action.busy} close={props.close}>
-      {message ? <Notice>{message}</Notice> : (
+      {message ? (
+        <Notice>{message}</Notice>
+      ) : (
         <form class="stack" onSubmit={action.start}>
           {props.children}
-          {props.confirm !== undefined && <Field label={`Type ${props.confirm} to confirm`} value={typed} set={setTyped} />}
+          {props.confirm !== undefined && (
+            <Field label={`Type ${props.confirm} to confirm`} value={typed} set={setTyped} />
+          )}
           <Command {...props.command} />
           {action.error}
           <div class="actions end">
-            <button class={props.destructive ? "danger" : "primary"} disabled={blocked} aria-busy={action.busy}>{props.title}</button>
+            <button class={props.destructive ? "danger" : "primary"} disabled={blocked} aria-busy={action.busy}>
+              {props.title}
+            </button>
           </div>
         </form>
       )}
@@ -125,7 +175,13 @@ export function ChangeForm(props: ChangeFormProps) {
 }
 
 /** A button that opens a dialog for a change. It is hidden in a read-only console. done is called when the dialog closes. */
-export function ChangeButton(props: { label: string; subject?: string; class?: string; done?(): void; children(close: () => void): JSX.Element }) {
+export function ChangeButton(props: {
+  label: string;
+  subject?: string;
+  class?: string;
+  done?(): void;
+  children(close: () => void): JSX.Element;
+}) {
   const [open, setOpen] = useState(false);
   if (useContext(SessionContext).read_only) return null;
   const close = () => {
@@ -136,7 +192,12 @@ export function ChangeButton(props: { label: string; subject?: string; class?: s
     <>
       <button type="button" class={props.class} onClick={() => setOpen(true)}>
         {props.label}
-        {props.subject !== undefined && <span class="hidden"> <Name text={props.subject} /></span>}
+        {props.subject !== undefined && (
+          <span class="hidden">
+            {" "}
+            <Name text={props.subject} />
+          </span>
+        )}
       </button>
       {open && props.children(close)}
     </>

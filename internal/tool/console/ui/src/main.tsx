@@ -17,7 +17,11 @@ import "./style.css";
 const sections: [path: string, title: string, icon: string][] = [
   ["", "Overview", "M3 12h4l3-8 4 16 3-8h4"],
   ["topics", "Topics", "M4 6h16M4 12h16M4 18h10"],
-  ["groups", "Groups", "M9 11a3.5 3.5 0 1 0 0-7 3.5 3.5 0 0 0 0 7M3 20a6 6 0 0 1 12 0M16 4.5a3.5 3.5 0 0 1 0 6M18 14.5a6 6 0 0 1 3 5.5"],
+  [
+    "groups",
+    "Groups",
+    "M9 11a3.5 3.5 0 1 0 0-7 3.5 3.5 0 0 0 0 7M3 20a6 6 0 0 1 12 0M16 4.5a3.5 3.5 0 0 1 0 6M18 14.5a6 6 0 0 1 3 5.5",
+  ],
   ["transactions", "Transactions", "M4 8h15l-4-4M20 16H5l4 4"],
   ["disks", "Disks", "M4 6c0-4 16-4 16 0v12c0 4-16 4-16 0zM4 6c0 4 16 4 16 0M4 12c0 4 16 4 16 0"],
   ["security", "Security", "M12 3l8 3v6c0 5-4 8-8 9-4-1-8-4-8-9V6z"],
@@ -25,16 +29,35 @@ const sections: [path: string, title: string, icon: string][] = [
 
 function CurrentPage({ path: [section, name, tab] }: { path: string[] }) {
   const [error] = useErrorBoundary();
-  if (error) return <Page title="Error"><Notice tone="critical">This page failed: {String(error)}</Notice></Page>;
+  if (error)
+    return (
+      <Page title="Error">
+        <Notice tone="critical">This page failed: {String(error)}</Notice>
+      </Page>
+    );
   switch (section) {
-    case "": return <Overview />;
-    case "topics": return name ? <Topic topic={name} tab={tab} /> : <Topics />;
-    case "groups": return name !== undefined ? <Group group={name} /> : <Groups />;
-    case "transactions": return <Transactions />;
-    case "disks": return <Disks />;
-    case "security": return <Security tab={name} />;
+    case "":
+      return <Overview />;
+    case "topics":
+      return name ? <Topic topic={name} tab={tab} /> : <Topics />;
+    case "groups":
+      return name !== undefined ? <Group group={name} /> : <Groups />;
+    case "transactions":
+      return <Transactions />;
+    case "disks":
+      return <Disks />;
+    case "security":
+      return <Security tab={name} />;
   }
-  return <Page title="Not found"><Card><Empty title="There is no such page"><a href={href([""])}>Go to the overview</a></Empty></Card></Page>;
+  return (
+    <Page title="Not found">
+      <Card>
+        <Empty title="There is no such page">
+          <a href={href([""])}>Go to the overview</a>
+        </Empty>
+      </Card>
+    </Page>
+  );
 }
 
 function ThemeSelect() {
@@ -53,7 +76,12 @@ function ThemeSelect() {
 }
 
 function Brand() {
-  return <span class="brand"><img src="assets/icon.svg" alt="" width={26} height={26} />Jocko</span>;
+  return (
+    <span class="brand">
+      <img src="assets/icon.svg" alt="" width={26} height={26} />
+      Jocko
+    </span>
+  );
 }
 
 function Frame({ session, reload }: { session: SessionState; reload(): void }) {
@@ -71,12 +99,17 @@ function Frame({ session, reload }: { session: SessionState; reload(): void }) {
     <SessionContext.Provider value={session}>
       <div class="frame">
         <header class="sidebar">
-          <button class="skip" onClick={() => main.current!.focus()}>Skip to content</button>
+          <button class="skip" onClick={() => main.current!.focus()}>
+            Skip to content
+          </button>
           <Brand />
           <nav aria-label="Main">
             {sections.map(([id, title, icon]) => (
               <a href={href([id])} aria-current={id === path[0] ? "page" : undefined}>
-                <svg viewBox="0 0 24 24" aria-hidden="true"><path d={icon} /></svg>{title}
+                <svg viewBox="0 0 24 24" aria-hidden="true">
+                  <path d={icon} />
+                </svg>
+                {title}
               </a>
             ))}
           </nav>
@@ -85,7 +118,9 @@ function Frame({ session, reload }: { session: SessionState; reload(): void }) {
             {session.mechanisms.length > 0 && (
               <div class="actions">
                 {session.user && <Name text={session.user} />}
-                <button class="small" onClick={() => post("logout", {}).finally(reload)}>Log out</button>
+                <button class="small" onClick={() => post("logout", {}).finally(reload)}>
+                  Log out
+                </button>
               </div>
             )}
             <ThemeSelect />
@@ -93,7 +128,9 @@ function Frame({ session, reload }: { session: SessionState; reload(): void }) {
             <small>Jocko {session.version}</small>
           </div>
         </header>
-        <main ref={main} tabIndex={-1}><CurrentPage key={view} path={path} /></main>
+        <main ref={main} tabIndex={-1}>
+          <CurrentPage key={view} path={path} />
+        </main>
       </div>
     </SessionContext.Provider>
   );
@@ -112,12 +149,26 @@ function Login({ mechanisms, done }: { mechanisms: string[]; done(): void }) {
       <form class="card stack" onSubmit={action.start}>
         <h1>Log in</h1>
         <p class="muted">Use your Kafka credentials. The cluster's ACLs decide what you can see and change.</p>
-        {!isSecureContext && <Notice tone="warning">This connection is not encrypted. Others on the network can read your password.</Notice>}
+        {!isSecureContext && (
+          <Notice tone="warning">
+            This connection is not encrypted. Others on the network can read your password.
+          </Notice>
+        )}
         {!isToken && <Field label="User" autocomplete="username" required {...bind("user")} />}
-        <Field label={isToken ? "Access token" : "Password"} type="password" autocomplete="current-password" required {...bind("password")} />
-        {mechanisms.length > 1 && <Field label="Mechanism" options={mechanisms.map((m) => [m, m])} {...bind("mechanism")} />}
+        <Field
+          label={isToken ? "Access token" : "Password"}
+          type="password"
+          autocomplete="current-password"
+          required
+          {...bind("password")}
+        />
+        {mechanisms.length > 1 && (
+          <Field label="Mechanism" options={mechanisms.map((m) => [m, m])} {...bind("mechanism")} />
+        )}
         {action.error}
-        <button class="primary" aria-busy={action.busy}>Log in</button>
+        <button class="primary" aria-busy={action.busy}>
+          Log in
+        </button>
       </form>
       <ThemeSelect />
     </main>
@@ -127,7 +178,12 @@ function Login({ mechanisms, done }: { mechanisms: string[]; done(): void }) {
 function App() {
   const session = useApi("session");
   useEffect(() => sessionEvents.addEventListener("expired", session.reload), []);
-  if (!session.data) return <main class="login"><Load resource={session}>{() => null}</Load></main>;
+  if (!session.data)
+    return (
+      <main class="login">
+        <Load resource={session}>{() => null}</Load>
+      </main>
+    );
   if (!session.data.active) return <Login mechanisms={session.data.mechanisms} done={session.reload} />;
   return <Frame session={session.data} reload={session.reload} />;
 }

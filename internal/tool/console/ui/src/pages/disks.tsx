@@ -5,7 +5,13 @@ import { Badge, Card, Command, Empty, GroupLink, Load, Page, Table, TopicLink, u
 import { escapeText, formatBytes, formatCount, formatDuration, formatTime, splitLines } from "../format";
 import { Field, useAction, useForm } from "../forms";
 
-const limits: Record<string, string> = { none: "–", time: "retention.ms", size: "retention.bytes", share: "disk share", disk: "disk space" };
+const limits: Record<string, string> = {
+  none: "–",
+  time: "retention.ms",
+  size: "retention.bytes",
+  share: "disk share",
+  disk: "disk space",
+};
 
 function formatRetention(t: ExplainTopic | null): string {
   return !t ? "–" : t.lasts_seconds === null ? "forever" : formatDuration(t.lasts_seconds);
@@ -14,22 +20,30 @@ function formatRetention(t: ExplainTopic | null): string {
 export function Disks() {
   return (
     <Page title="Disks">
-      <Load resource={useApi("disks", 10_000)}>{({ disks, topics }) => {
-        const largest = topics.toSorted((a, b) => Number(b.bytes) - Number(a.bytes));
-        const colored = largest.slice(0, 7).map((t) => t.topic);
-        return (
-          <>
-            <Card title="Usage">
-              {disks.length === 0 && <Empty title="No disks are visible">Viewing disks needs the DESCRIBE permission on the cluster.</Empty>}
-              {disks.map((d) => <DiskUsage disk={d} colored={colored} />)}
-              <Command name="explain disk" />
-            </Card>
-            <RetentionTable topics={largest} />
-            <Deletions deletions={disks.flatMap((d) => d.early_deletions ?? [])} />
-            <WhatIf />
-          </>
-        );
-      }}</Load>
+      <Load resource={useApi("disks", 10_000)}>
+        {({ disks, topics }) => {
+          const largest = topics.toSorted((a, b) => Number(b.bytes) - Number(a.bytes));
+          const colored = largest.slice(0, 7).map((t) => t.topic);
+          return (
+            <>
+              <Card title="Usage">
+                {disks.length === 0 && (
+                  <Empty title="No disks are visible">
+                    Viewing disks needs the DESCRIBE permission on the cluster.
+                  </Empty>
+                )}
+                {disks.map((d) => (
+                  <DiskUsage disk={d} colored={colored} />
+                ))}
+                <Command name="explain disk" />
+              </Card>
+              <RetentionTable topics={largest} />
+              <Deletions deletions={disks.flatMap((d) => d.early_deletions ?? [])} />
+              <WhatIf />
+            </>
+          );
+        }}
+      </Load>
     </Page>
   );
 }
@@ -40,9 +54,15 @@ function DiskUsage({ disk: d, colored }: { disk: DiskView; colored: string[] }) 
   const logs = Math.max(Number(d.used) - Number(d.others), 0);
   const unused = colored.map((_, i) => i).filter((i) => !d.topics.some((t) => t.topic === colored[i]));
   const topics = d.topics.map((t) => ({
-    label: <TopicLink topic={t.topic} />, bytes: Number(t.bytes), color: "color-" + (colored.includes(t.topic) ? colored.indexOf(t.topic) : unused.pop()),
+    label: <TopicLink topic={t.topic} />,
+    bytes: Number(t.bytes),
+    color: "color-" + (colored.includes(t.topic) ? colored.indexOf(t.topic) : unused.pop()),
   }));
-  const rest = { label: "Other topics and indexes", bytes: logs - topics.reduce((sum, t) => sum + t.bytes, 0), color: "color-rest" };
+  const rest = {
+    label: "Other topics and indexes",
+    bytes: logs - topics.reduce((sum, t) => sum + t.bytes, 0),
+    color: "color-rest",
+  };
   const logParts = [...topics, rest].filter((p) => p.bytes > 0);
   const parts = [...logParts, { label: "Other files", bytes: Number(d.others), color: "color-files" }];
   const percent = (bytes: number, of: number) => (100 * bytes) / Math.max(of, 1) + "%";
@@ -52,28 +72,61 @@ function DiskUsage({ disk: d, colored }: { disk: DiskView; colored: string[] }) 
       <div class="actions">
         <h3>Broker {d.broker}</h3>
         <code class="name muted">{d.dirs.join(", ")}</code>
-        {d.rejecting ? <Badge tone="critical">Rejecting writes</Badge> : d.throttle > 0 ? <Badge tone="warning">Throttling</Badge> : d.cause && <Badge tone="warning">Above ceiling</Badge>}
-        <span class="push">{formatBytes(d.used)} of {formatBytes(d.total)} ({d.used_percent}%)</span>
+        {d.rejecting ? (
+          <Badge tone="critical">Rejecting writes</Badge>
+        ) : d.throttle > 0 ? (
+          <Badge tone="warning">Throttling</Badge>
+        ) : (
+          d.cause && <Badge tone="warning">Above ceiling</Badge>
+        )}
+        <span class="push">
+          {formatBytes(d.used)} of {formatBytes(d.total)} ({d.used_percent}%)
+        </span>
       </div>
       <div class="bars">
         <span>Disk</span>
         <div class="bar" role="img" aria-label={`The disk is ${d.used_percent}% full`}>
-          {parts.map((p) => <span class={p.color} style={{ width: percent(p.bytes, total) }} />)}
+          {parts.map((p) => (
+            <span class={p.color} style={{ width: percent(p.bytes, total) }} />
+          ))}
           {hasCeiling && <i class="ceiling" style={{ left: percent(Number(d.ceiling), total) }} />}
           <i class="reserve" style={{ width: percent(Number(d.reserve), total) }} />
         </div>
         <span>Logs</span>
         <div class="bar thin" role="img" aria-label="Share of each topic in the logs">
-          {logParts.map((p) => <span class={p.color} style={{ width: percent(p.bytes, logs) }} />)}
+          {logParts.map((p) => (
+            <span class={p.color} style={{ width: percent(p.bytes, logs) }} />
+          ))}
         </div>
       </div>
       <ul class="legend">
-        {parts.map((p) => <li><span class={"swatch " + p.color} />{p.label} <span class="muted">{formatBytes(p.bytes)}</span></li>)}
-        {hasCeiling && <li><span class="swatch ceiling" />Ceiling: early deletion <span class="muted">above {formatBytes(d.ceiling)}</span></li>}
-        {Number(d.reserve) > 0 && <li><span class="swatch reserve" />Reserve: writes rejected <span class="muted">last {formatBytes(d.reserve)}</span></li>}
+        {parts.map((p) => (
+          <li>
+            <span class={"swatch " + p.color} />
+            {p.label} <span class="muted">{formatBytes(p.bytes)}</span>
+          </li>
+        ))}
+        {hasCeiling && (
+          <li>
+            <span class="swatch ceiling" />
+            Ceiling: early deletion <span class="muted">above {formatBytes(d.ceiling)}</span>
+          </li>
+        )}
+        {Number(d.reserve) > 0 && (
+          <li>
+            <span class="swatch reserve" />
+            Reserve: writes rejected <span class="muted">last {formatBytes(d.reserve)}</span>
+          </li>
+        )}
       </ul>
       <details>
-        <summary>{d.full_in_seconds === null ? "Will not reach its ceiling" : d.full_in_seconds > 0 ? `Reaches its ceiling in about ${formatDuration(d.full_in_seconds)}` : "At its ceiling"}</summary>
+        <summary>
+          {d.full_in_seconds === null
+            ? "Will not reach its ceiling"
+            : d.full_in_seconds > 0
+              ? `Reaches its ceiling in about ${formatDuration(d.full_in_seconds)}`
+              : "At its ceiling"}
+        </summary>
         <p class="lines">{escapeText(d.text, true)}</p>
       </details>
     </div>
@@ -85,13 +138,32 @@ function RetentionTable({ topics }: { topics: RetentionView[] }) {
   const rows = topics.filter((t) => matches(t.topic));
   return (
     <Card title="Effective retention" actions={search}>
-      <Table label="Retention" pageRows={10} rows={rows} empty={<Empty title="No topics to show" />} columns={[
-        { title: "Topic", sort: (t) => t.topic, cell: (t) => <TopicLink topic={t.topic} /> },
-        { title: "Size", kind: "number", sort: (t) => Number(t.bytes), cell: (t) => formatBytes(t.bytes) },
-        { title: "Per day", kind: "number", sort: (t) => Number(t.bytes_per_day), cell: (t) => formatBytes(t.bytes_per_day) },
-        { title: "Retention", sort: (t) => (t.growing && t.lasts_seconds) || Infinity, cell: (t) => (t.growing ? <strong>{formatRetention(t)}</strong> : "–") },
-        { title: "Why", kind: "fill", cell: (t) => <span class="lines">{escapeText(t.text.slice(t.text.indexOf("\n") + 1), true)}</span> },
-      ]} />
+      <Table
+        label="Retention"
+        pageRows={10}
+        rows={rows}
+        empty={<Empty title="No topics to show" />}
+        columns={[
+          { title: "Topic", sort: (t) => t.topic, cell: (t) => <TopicLink topic={t.topic} /> },
+          { title: "Size", kind: "number", sort: (t) => Number(t.bytes), cell: (t) => formatBytes(t.bytes) },
+          {
+            title: "Per day",
+            kind: "number",
+            sort: (t) => Number(t.bytes_per_day),
+            cell: (t) => formatBytes(t.bytes_per_day),
+          },
+          {
+            title: "Retention",
+            sort: (t) => (t.growing && t.lasts_seconds) || Infinity,
+            cell: (t) => (t.growing ? <strong>{formatRetention(t)}</strong> : "–"),
+          },
+          {
+            title: "Why",
+            kind: "fill",
+            cell: (t) => <span class="lines">{escapeText(t.text.slice(t.text.indexOf("\n") + 1), true)}</span>,
+          },
+        ]}
+      />
       {rows.length > 0 && <Command name="explain topic" args={[rows[0].topic]} />}
     </Card>
   );
@@ -100,7 +172,10 @@ function RetentionTable({ topics }: { topics: RetentionView[] }) {
 function Deletions({ deletions }: { deletions: RetentionTopicDeletions[] }) {
   return (
     <Card title="Recent early deletions">
-      <Table label="Early deletions" pageRows={10} rows={deletions.toSorted((a, b) => Date.parse(b.last) - Date.parse(a.last))}
+      <Table
+        label="Early deletions"
+        pageRows={10}
+        rows={deletions.toSorted((a, b) => Date.parse(b.last) - Date.parse(a.last))}
         empty={<Empty title="No records were deleted before their retention time" />}
         columns={[
           { title: "Last (UTC)", cell: (d) => formatTime(Date.parse(d.last)) },
@@ -108,8 +183,17 @@ function Deletions({ deletions }: { deletions: RetentionTopicDeletions[] }) {
           { title: "Broker", kind: "number", cell: (d) => d.broker },
           { title: "Deleted", kind: "number", cell: (d) => formatBytes(d.bytes) },
           { title: "Reason", cell: (d) => (d.reason === "share" ? "disk share" : "disk pressure") },
-          { title: "Unread by", cell: (d) => Object.entries(d.unread_by_group ?? {}).map(([group, n]) => <div><GroupLink group={group} /> {formatCount(n)}</div>) },
-        ]} />
+          {
+            title: "Unread by",
+            cell: (d) =>
+              Object.entries(d.unread_by_group ?? {}).map(([group, n]) => (
+                <div>
+                  <GroupLink group={group} /> {formatCount(n)}
+                </div>
+              )),
+          },
+        ]}
+      />
     </Card>
   );
 }
@@ -122,7 +206,15 @@ function WhatIf() {
   const remove = form.remove.match(/\d+/g) ?? [];
   const action = useAction(async () => {
     setResult(undefined);
-    const scenario = { topic, rate, configs, partitions: +partitions, replicas: +replicas, add_brokers: +form.add, remove_brokers: remove.map(Number) };
+    const scenario = {
+      topic,
+      rate,
+      configs,
+      partitions: +partitions,
+      replicas: +replicas,
+      add_brokers: +form.add,
+      remove_brokers: remove.map(Number),
+    };
     setResult(await post("disks/simulate", scenario));
   });
   return (
@@ -138,28 +230,63 @@ function WhatIf() {
           <Field label="Brokers to add" type="number" min={1} {...bind("add")} />
           <Field label="Broker IDs to remove" placeholder="2, 3" pattern="[\d, ]*" {...bind("remove")} />
         </div>
-        <div class="actions"><button class="primary" disabled={!topic && !form.add && remove.length === 0} aria-busy={action.busy}>Simulate</button></div>
+        <div class="actions">
+          <button class="primary" disabled={!topic && !form.add && remove.length === 0} aria-busy={action.busy}>
+            Simulate
+          </button>
+        </div>
         {action.error}
       </form>
       {result && (
         <>
-          <Table label="Simulated retention" rows={result.topics} columns={[
-            { title: "Topic", sort: (t) => t.topic, cell: (t) => t.topic },
-            { title: "Current retention", cell: (t) => formatRetention(t.now) },
-            { title: "Simulated retention", sort: (t) => t.then?.lasts_seconds ?? Infinity, cell: (t) => <strong>{formatRetention(t.then)}</strong> },
-            { title: "Limited by", cell: (t) => t.then && limits[t.then.limited_by] },
-            { title: "Deleted soon", kind: "number", sort: (t) => Number(t.deleted_soon), cell: (t) => formatBytes(t.deleted_soon) },
-          ]} />
-          <Table label="Simulated disks" rows={result.disks} columns={[
-            { title: "Broker", cell: (d) => d.broker },
-            { title: "Used", kind: "number", cell: (d) => formatBytes(d.used) },
-            { title: "Ceiling", kind: "number", cell: (d) => formatBytes(d.ceiling) },
-            { title: "Reached in", cell: (d) => (d.full_in_seconds === null ? "never" : formatDuration(d.full_in_seconds)) },
-            { title: "Shortfall", kind: "number", cell: (d) => formatBytes(d.missing) },
-          ]} />
+          <Table
+            label="Simulated retention"
+            rows={result.topics}
+            columns={[
+              { title: "Topic", sort: (t) => t.topic, cell: (t) => t.topic },
+              { title: "Current retention", cell: (t) => formatRetention(t.now) },
+              {
+                title: "Simulated retention",
+                sort: (t) => t.then?.lasts_seconds ?? Infinity,
+                cell: (t) => <strong>{formatRetention(t.then)}</strong>,
+              },
+              { title: "Limited by", cell: (t) => t.then && limits[t.then.limited_by] },
+              {
+                title: "Deleted soon",
+                kind: "number",
+                sort: (t) => Number(t.deleted_soon),
+                cell: (t) => formatBytes(t.deleted_soon),
+              },
+            ]}
+          />
+          <Table
+            label="Simulated disks"
+            rows={result.disks}
+            columns={[
+              { title: "Broker", cell: (d) => d.broker },
+              { title: "Used", kind: "number", cell: (d) => formatBytes(d.used) },
+              { title: "Ceiling", kind: "number", cell: (d) => formatBytes(d.ceiling) },
+              {
+                title: "Reached in",
+                cell: (d) => (d.full_in_seconds === null ? "never" : formatDuration(d.full_in_seconds)),
+              },
+              { title: "Shortfall", kind: "number", cell: (d) => formatBytes(d.missing) },
+            ]}
+          />
         </>
       )}
-      <Command name="simulate" flags={{ topic, rate, partitions, replicas, config: configs, "add-brokers": form.add, "remove-brokers": remove.join(",") }} />
+      <Command
+        name="simulate"
+        flags={{
+          topic,
+          rate,
+          partitions,
+          replicas,
+          config: configs,
+          "add-brokers": form.add,
+          "remove-brokers": remove.join(","),
+        }}
+      />
     </Card>
   );
 }

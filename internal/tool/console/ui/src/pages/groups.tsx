@@ -1,40 +1,94 @@
 import { post, useApi, usePoll } from "../api";
 import type { Group, GroupView, TopicPartitions } from "../types";
 import { Chart, useHistory } from "../chart";
-import { Badge, Card, Command, Empty, GroupLink, Load, Name, Notice, Page, Stats, Table, TopicLink, useSearch } from "../components";
+import {
+  Badge,
+  Card,
+  Command,
+  Empty,
+  GroupLink,
+  Load,
+  Name,
+  Notice,
+  Page,
+  Stats,
+  Table,
+  TopicLink,
+  useSearch,
+} from "../components";
 import { escapeText, formatCount, formatIDs, parseTime } from "../format";
 import { ChangeButton, ChangeForm, Field, useForm, type ChangeProps } from "../forms";
 import { href } from "../route";
 
 function GroupState({ state }: { state: string }) {
-  return <Badge tone={state === "Stable" ? "good" : state === "Empty" || state === "Dead" ? undefined : "warning"}>{state}</Badge>;
+  return (
+    <Badge tone={state === "Stable" ? "good" : state === "Empty" || state === "Dead" ? undefined : "warning"}>
+      {state}
+    </Badge>
+  );
 }
 
 export function PartitionList({ list }: { list: TopicPartitions[] }) {
-  return <>{list.length ? list.map((t) => <div class="name"><TopicLink topic={t.topic} /> {formatIDs(t.partitions)}</div>) : "–"}</>;
+  return (
+    <>
+      {list.length
+        ? list.map((t) => (
+            <div class="name">
+              <TopicLink topic={t.topic} /> {formatIDs(t.partitions)}
+            </div>
+          ))
+        : "–"}
+    </>
+  );
 }
 
 export function Groups() {
   const [search, matches, text] = useSearch("Search groups and their topics");
-  const describeType = (g: GroupView) => (g.type === "classic" && g.protocol_type && g.protocol_type !== "consumer" ? `classic (${escapeText(g.protocol_type)})` : g.type);
+  const describeType = (g: GroupView) =>
+    g.type === "classic" && g.protocol_type && g.protocol_type !== "consumer"
+      ? `classic (${escapeText(g.protocol_type)})`
+      : g.type;
   return (
     <Page title="Groups">
       <Card>
         <div class="actions">{search}</div>
-        <Load resource={useApi("groups", 5000)}>{(all) => (
-          <Table label="Groups" rows={all.filter((g) => matches(g.group, ...g.topics))} id={(g) => g.group}
-            empty={text ? <Empty title="No group matches" /> : <Empty title="No groups yet">A group appears when a consumer joins it or commits an offset.</Empty>}
-            columns={[
-              { title: "Group", sort: (g) => g.group, cell: (g) => <GroupLink group={g.group} /> },
-              { title: "Type", sort: (g) => g.type, cell: describeType },
-              { title: "State", sort: (g) => g.state, cell: (g) => <GroupState state={g.state} /> },
-              { title: "Topics", cell: (g) => g.error ? <span class="muted name">{escapeText(g.error)}</span> : (
-                <span class="list">{g.topics.slice(0, 3).map((t) => <TopicLink topic={t} />)}{g.topics.length > 3 && `+${g.topics.length - 3}`}</span>
-              ) },
-              { title: "Members", kind: "number", sort: (g) => g.members, cell: (g) => formatCount(g.members) },
-              { title: "Lag", kind: "number", sort: (g) => Number(g.lag), cell: (g) => formatCount(g.lag) },
-            ]} />
-        )}</Load>
+        <Load resource={useApi("groups", 5000)}>
+          {(all) => (
+            <Table
+              label="Groups"
+              rows={all.filter((g) => matches(g.group, ...g.topics))}
+              id={(g) => g.group}
+              empty={
+                text ? (
+                  <Empty title="No group matches" />
+                ) : (
+                  <Empty title="No groups yet">A group appears when a consumer joins it or commits an offset.</Empty>
+                )
+              }
+              columns={[
+                { title: "Group", sort: (g) => g.group, cell: (g) => <GroupLink group={g.group} /> },
+                { title: "Type", sort: (g) => g.type, cell: describeType },
+                { title: "State", sort: (g) => g.state, cell: (g) => <GroupState state={g.state} /> },
+                {
+                  title: "Topics",
+                  cell: (g) =>
+                    g.error ? (
+                      <span class="muted name">{escapeText(g.error)}</span>
+                    ) : (
+                      <span class="list">
+                        {g.topics.slice(0, 3).map((t) => (
+                          <TopicLink topic={t} />
+                        ))}
+                        {g.topics.length > 3 && `+${g.topics.length - 3}`}
+                      </span>
+                    ),
+                },
+                { title: "Members", kind: "number", sort: (g) => g.members, cell: (g) => formatCount(g.members) },
+                { title: "Lag", kind: "number", sort: (g) => Number(g.lag), cell: (g) => formatCount(g.lag) },
+              ]}
+            />
+          )}
+        </Load>
         <Command name="group list" />
       </Card>
     </Page>
@@ -48,53 +102,120 @@ export function Group({ group }: { group: string }) {
   const points = useHistory(detail.error ?? detail.data, lag === null || detail.error ? null : Number(lag));
   const actions = detail.data && (
     <>
-      <ChangeButton label="Reset offsets" done={detail.reload}>{(close) => <ResetOffsets group={group} detail={detail.data!} close={close} />}</ChangeButton>
-      <ChangeButton label="Delete">{(close) => (
-        <ChangeForm title="Delete group" close={close} destructive command={{ name: "group delete", args: [group] }}
-          apply={() => post("groups/delete", { group }).then(() => location.assign(href(["groups"])))}>
-          <p>This permanently deletes <strong><Name text={group} /></strong> and its offsets. It must have no members.</p>
-        </ChangeForm>
-      )}</ChangeButton>
+      <ChangeButton label="Reset offsets" done={detail.reload}>
+        {(close) => <ResetOffsets group={group} detail={detail.data!} close={close} />}
+      </ChangeButton>
+      <ChangeButton label="Delete">
+        {(close) => (
+          <ChangeForm
+            title="Delete group"
+            close={close}
+            destructive
+            command={{ name: "group delete", args: [group] }}
+            apply={() => post("groups/delete", { group }).then(() => location.assign(href(["groups"])))}
+          >
+            <p>
+              This permanently deletes{" "}
+              <strong>
+                <Name text={group} />
+              </strong>{" "}
+              and its offsets. It must have no members.
+            </p>
+          </ChangeForm>
+        )}
+      </ChangeButton>
     </>
   );
   return (
     <Page title={group} parent={["Groups", "groups"]} actions={actions}>
-      <Load resource={detail}>{(g) => (
-        <>
-          <Card>
-            <Stats items={[
-              ["State", <GroupState state={g.state} />], ["Type", g.type], ["Members", formatCount(g.members.length)], ["Lag", formatCount(lag)],
-              ["Assignor", g.assignor ? <Badge><Name text={g.assignor} /></Badge> : "–"], ["Coordinator", g.coordinator],
-            ]} />
-            <Chart label="lag" points={points} />
-          </Card>
-          <Card title="Offsets">
-            <Table label="Offsets" rows={g.partitions} empty={<Empty title="No offsets are committed" />} columns={[
-              { title: "Topic", sort: (p) => p.topic, cell: (p) => <TopicLink topic={p.topic} /> },
-              { title: "Partition", kind: "number", cell: (p) => p.partition },
-              { title: g.type === "share" ? "Start offset" : "Committed", kind: "number", cell: (p) => p.error ?? (p.current === null ? "–" : (
-                <a href={href(["topics", p.topic, "records"], { partition: p.partition, from: "offset", at: p.current })}>{formatCount(p.current)}</a>
-              )) },
-              { title: "End offset", kind: "number", cell: (p) => formatCount(p.end) },
-              { title: "Lag", kind: "number", sort: (p) => Number(p.lag), cell: (p) => formatCount(p.lag) },
-              { title: "Member", cell: (p) => (p.member ? <Name text={p.member} /> : "–") },
-            ]} />
-            <Command name="group lag" args={[group]} />
-          </Card>
-          <Card title="Members">
-            <Table label="Members" rows={g.members} empty={<Empty title="No members" />} columns={[
-              { title: "Member", cell: (m) => <Name text={m.member} /> },
-              { title: "Client ID", sort: (m) => m.client, cell: (m) => <Name text={m.client} /> },
-              g.members.some((m) => m.instance) && { title: "Instance ID", cell: (m) => (m.instance ? <Name text={m.instance} /> : "–") },
-              { title: "Host", sort: (m) => m.host, cell: (m) => m.host },
-              { title: "Assignment", cell: (m) => <PartitionList list={m.assignment} /> },
-              g.type === "streams" && { title: "Active tasks", cell: (m) => <Name text={m.streams?.active?.join(", ") || "–"} /> },
-              g.type === "streams" && { title: "Standby tasks", cell: (m) => <Name text={m.streams?.standby?.join(", ") || "–"} /> },
-            ]} />
-            <Command name="group describe" args={[group]} />
-          </Card>
-        </>
-      )}</Load>
+      <Load resource={detail}>
+        {(g) => (
+          <>
+            <Card>
+              <Stats
+                items={[
+                  ["State", <GroupState state={g.state} />],
+                  ["Type", g.type],
+                  ["Members", formatCount(g.members.length)],
+                  ["Lag", formatCount(lag)],
+                  [
+                    "Assignor",
+                    g.assignor ? (
+                      <Badge>
+                        <Name text={g.assignor} />
+                      </Badge>
+                    ) : (
+                      "–"
+                    ),
+                  ],
+                  ["Coordinator", g.coordinator],
+                ]}
+              />
+              <Chart label="lag" points={points} />
+            </Card>
+            <Card title="Offsets">
+              <Table
+                label="Offsets"
+                rows={g.partitions}
+                empty={<Empty title="No offsets are committed" />}
+                columns={[
+                  { title: "Topic", sort: (p) => p.topic, cell: (p) => <TopicLink topic={p.topic} /> },
+                  { title: "Partition", kind: "number", cell: (p) => p.partition },
+                  {
+                    title: g.type === "share" ? "Start offset" : "Committed",
+                    kind: "number",
+                    cell: (p) =>
+                      p.error ??
+                      (p.current === null ? (
+                        "–"
+                      ) : (
+                        <a
+                          href={href(["topics", p.topic, "records"], {
+                            partition: p.partition,
+                            from: "offset",
+                            at: p.current,
+                          })}
+                        >
+                          {formatCount(p.current)}
+                        </a>
+                      )),
+                  },
+                  { title: "End offset", kind: "number", cell: (p) => formatCount(p.end) },
+                  { title: "Lag", kind: "number", sort: (p) => Number(p.lag), cell: (p) => formatCount(p.lag) },
+                  { title: "Member", cell: (p) => (p.member ? <Name text={p.member} /> : "–") },
+                ]}
+              />
+              <Command name="group lag" args={[group]} />
+            </Card>
+            <Card title="Members">
+              <Table
+                label="Members"
+                rows={g.members}
+                empty={<Empty title="No members" />}
+                columns={[
+                  { title: "Member", cell: (m) => <Name text={m.member} /> },
+                  { title: "Client ID", sort: (m) => m.client, cell: (m) => <Name text={m.client} /> },
+                  g.members.some((m) => m.instance) && {
+                    title: "Instance ID",
+                    cell: (m) => (m.instance ? <Name text={m.instance} /> : "–"),
+                  },
+                  { title: "Host", sort: (m) => m.host, cell: (m) => m.host },
+                  { title: "Assignment", cell: (m) => <PartitionList list={m.assignment} /> },
+                  g.type === "streams" && {
+                    title: "Active tasks",
+                    cell: (m) => <Name text={m.streams?.active?.join(", ") || "–"} />,
+                  },
+                  g.type === "streams" && {
+                    title: "Standby tasks",
+                    cell: (m) => <Name text={m.streams?.standby?.join(", ") || "–"} />,
+                  },
+                ]}
+              />
+              <Command name="group describe" args={[group]} />
+            </Card>
+          </>
+        )}
+      </Load>
     </Page>
   );
 }
@@ -103,31 +224,82 @@ function ResetOffsets({ group, detail, close }: { group: string; detail: Group }
   const [form, bind] = useForm({ topic: "", to: "earliest", offset: "", shift: "", time: "" });
   const value = { offset: form.offset, shift: form.shift, time: parseTime(form.time) }[form.to] ?? "0";
   const request = { group, topic: form.topic, to: form.to, value };
-  const plan = usePoll(JSON.stringify([request, detail.state]), 0, async (signal) => (/^-?\d+$/.test(value) ? post("groups/plan-reset", request, signal) : []));
-  const target = { offset: { "to-offset": form.offset }, shift: { "shift-by": form.shift }, time: { "to-datetime": form.time + "Z" } }[form.to] ?? { ["to-" + form.to]: true };
+  const plan = usePoll(JSON.stringify([request, detail.state]), 0, async (signal) =>
+    /^-?\d+$/.test(value) ? post("groups/plan-reset", request, signal) : [],
+  );
+  const target = {
+    offset: { "to-offset": form.offset },
+    shift: { "shift-by": form.shift },
+    time: { "to-datetime": form.time + "Z" },
+  }[form.to] ?? { ["to-" + form.to]: true };
   const topics = [...new Set(detail.partitions.map((p) => p.topic))];
   async function apply() {
-    await post("groups/reset", { group, offsets: plan.data!.map(({ topic, partition, offset }) => ({ topic, partition, offset: String(offset) })) });
+    await post("groups/reset", {
+      group,
+      offsets: plan.data!.map(({ topic, partition, offset }) => ({ topic, partition, offset: String(offset) })),
+    });
   }
   return (
-    <ChangeForm title="Reset offsets" close={close} destructive disabled={!plan.data?.length} apply={apply}
-      command={{ name: "group reset-offsets", args: [group], flags: { topic: form.topic, "all-topics": !form.topic, ...target, execute: true } }}>
+    <ChangeForm
+      title="Reset offsets"
+      close={close}
+      destructive
+      disabled={!plan.data?.length}
+      apply={apply}
+      command={{
+        name: "group reset-offsets",
+        args: [group],
+        flags: { topic: form.topic, "all-topics": !form.topic, ...target, execute: true },
+      }}
+    >
       <div class="fields">
-        <Field label="Topic" options={[["", "All topics"], ...topics.map((t): [string, string] => [t, t])]} {...bind("topic")} />
-        <Field label="Reset to" options={[["earliest", "Earliest"], ["latest", "Latest"], ["offset", "Offset"], ["time", "Time"], ["shift", "Shift by"]]} {...bind("to")} />
+        <Field
+          label="Topic"
+          options={[["", "All topics"], ...topics.map((t): [string, string] => [t, t])]}
+          {...bind("topic")}
+        />
+        <Field
+          label="Reset to"
+          options={[
+            ["earliest", "Earliest"],
+            ["latest", "Latest"],
+            ["offset", "Offset"],
+            ["time", "Time"],
+            ["shift", "Shift by"],
+          ]}
+          {...bind("to")}
+        />
       </div>
       {form.to === "offset" && <Field label="Offset" pattern="\d+" required {...bind("offset")} />}
-      {form.to === "shift" && <Field label="Offsets to shift by" hint="A negative number shifts backward." pattern="-?\d+" required {...bind("shift")} />}
+      {form.to === "shift" && (
+        <Field
+          label="Offsets to shift by"
+          hint="A negative number shifts backward."
+          pattern="-?\d+"
+          required
+          {...bind("shift")}
+        />
+      )}
       {form.to === "time" && <Field label="Time (UTC)" type="datetime-local" required {...bind("time")} />}
-      {plan.error?.code === "NON_EMPTY_GROUP" ? <Notice tone="warning">The group has active members. Stop them first.</Notice> : (
-        <Load resource={plan}>{(rows) => (
-          <Table label="Preview" pageRows={10} rows={rows} empty={<p class="muted">There is nothing to preview yet.</p>} columns={[
-            { title: "Partition", cell: (r) => <Name text={`${r.topic}-${r.partition}`} /> },
-            { title: "Current", kind: "number", cell: (r) => formatCount(r.current) },
-            { title: "New", kind: "number", cell: (r) => <strong>{formatCount(r.offset)}</strong> },
-            rows.some((r) => r.note) && { title: "Note", cell: (r) => <span class="name">{r.note}</span> },
-          ]} />
-        )}</Load>
+      {plan.error?.code === "NON_EMPTY_GROUP" ? (
+        <Notice tone="warning">The group has active members. Stop them first.</Notice>
+      ) : (
+        <Load resource={plan}>
+          {(rows) => (
+            <Table
+              label="Preview"
+              pageRows={10}
+              rows={rows}
+              empty={<p class="muted">There is nothing to preview yet.</p>}
+              columns={[
+                { title: "Partition", cell: (r) => <Name text={`${r.topic}-${r.partition}`} /> },
+                { title: "Current", kind: "number", cell: (r) => formatCount(r.current) },
+                { title: "New", kind: "number", cell: (r) => <strong>{formatCount(r.offset)}</strong> },
+                rows.some((r) => r.note) && { title: "Note", cell: (r) => <span class="name">{r.note}</span> },
+              ]}
+            />
+          )}
+        </Load>
       )}
       <p>Consumers will skip records or process them again.</p>
     </ChangeForm>

@@ -1,14 +1,31 @@
 import { useRef } from "preact/hooks";
 import { get, useApi, usePoll } from "../api";
 import { Chart, useHistory } from "../chart";
-import { Badge, Card, Command, Empty, GroupLink, Load, Notice, Page, Snippet, Stats, Table, TopicLink, type Tone } from "../components";
+import {
+  Badge,
+  Card,
+  Command,
+  Empty,
+  GroupLink,
+  Load,
+  Notice,
+  Page,
+  Snippet,
+  Stats,
+  Table,
+  TopicLink,
+  type Tone,
+} from "../components";
 import { escapeText, formatBytes, formatCount, formatDuration, formatIDs, plural } from "../format";
 
 export function Overview() {
   return (
     <Page title="Overview">
       <HealthSummary />
-      <div class="columns"><Throughput /><Lag /></div>
+      <div class="columns">
+        <Throughput />
+        <Lag />
+      </div>
       <Findings />
       <Brokers />
       <Moves />
@@ -20,20 +37,47 @@ function HealthSummary() {
   const health = useApi("health", 3000);
   return (
     <Card>
-      <Load resource={health} needs="Cluster health needs DESCRIBE on the cluster, and DESCRIBE and DESCRIBE_CONFIGS on all topics.">{(h) => (
-        <>
-          <Stats items={[
-            ["Health", health.error ? <Badge>Unknown</Badge> : h.healthy ? <Badge tone="good">Healthy</Badge> : <Badge tone="critical">Unhealthy</Badge>],
-            // Without a controller, no broker is fenced and no leader changes, so the metadata may be outdated.
-            ["Brokers up", h.controller < 0 ? "unknown" : `${h.brokers.length} of ${h.brokers.length + h.brokers_down.length}`],
-            ["Controller", h.controller < 0 ? "none" : h.controller],
-            ["Partitions", formatCount(h.partitions)],
-            ["Under-replicated", h.controller < 0 ? "unknown" : formatCount(h.under_replicated_partitions)],
-            ["Offline", h.controller < 0 ? "unknown" : formatCount(h.offline_partitions)],
-          ]} />
-          {h.problems.length > 0 && <Notice tone="critical"><ul>{h.problems.map((p) => <li>{p}</li>)}</ul></Notice>}
-        </>
-      )}</Load>
+      <Load
+        resource={health}
+        needs="Cluster health needs DESCRIBE on the cluster, and DESCRIBE and DESCRIBE_CONFIGS on all topics."
+      >
+        {(h) => (
+          <>
+            <Stats
+              items={[
+                [
+                  "Health",
+                  health.error ? (
+                    <Badge>Unknown</Badge>
+                  ) : h.healthy ? (
+                    <Badge tone="good">Healthy</Badge>
+                  ) : (
+                    <Badge tone="critical">Unhealthy</Badge>
+                  ),
+                ],
+                // Without a controller, no broker is fenced and no leader changes, so the metadata may be outdated.
+                [
+                  "Brokers up",
+                  h.controller < 0 ? "unknown" : `${h.brokers.length} of ${h.brokers.length + h.brokers_down.length}`,
+                ],
+                ["Controller", h.controller < 0 ? "none" : h.controller],
+                ["Partitions", formatCount(h.partitions)],
+                ["Under-replicated", h.controller < 0 ? "unknown" : formatCount(h.under_replicated_partitions)],
+                ["Offline", h.controller < 0 ? "unknown" : formatCount(h.offline_partitions)],
+              ]}
+            />
+            {h.problems.length > 0 && (
+              <Notice tone="critical">
+                <ul>
+                  {h.problems.map((p) => (
+                    <li>{p}</li>
+                  ))}
+                </ul>
+              </Notice>
+            )}
+          </>
+        )}
+      </Load>
     </Card>
   );
 }
@@ -43,22 +87,46 @@ function Throughput() {
   const rates = usePoll("offsets", 2000, async (signal) => {
     const sums = await get("offsets", undefined, signal);
     const before = previous.current;
-    const now = (previous.current = { time: performance.now(), ends: new Map(sums.map((s) => [s.topic, BigInt(s.end)])) });
+    const now = (previous.current = {
+      time: performance.now(),
+      ends: new Map(sums.map((s) => [s.topic, BigInt(s.end)])),
+    });
     if (!before) return { total: null, busiest: [] };
-    const all = [...now.ends].map(([topic, end]) => ({ topic, rate: (1000 * Number(end - (before.ends.get(topic) ?? end))) / (now.time - before.time) }));
+    const all = [...now.ends].map(([topic, end]) => ({
+      topic,
+      rate: (1000 * Number(end - (before.ends.get(topic) ?? end))) / (now.time - before.time),
+    }));
     const active = all.filter((t) => t.rate > 0).sort((a, b) => b.rate - a.rate);
     return { total: active.reduce((sum, t) => sum + t.rate, 0), busiest: active.slice(0, 3) };
   });
   const total = rates.error ? null : (rates.data?.total ?? null);
   const points = useHistory(rates.error ?? rates.data, total);
   return (
-    <Card title="Throughput" actions={total !== null && <span class="figure">{formatCount(Math.round(total))} <small>records/s</small></span>}>
-      <Load resource={rates}>{({ busiest }) => (
-        <>
-          <Chart label="records/s" points={points} />
-          <ul class="ranking">{busiest.map((t) => <li><TopicLink topic={t.topic} /><span>{formatCount(Math.ceil(t.rate))}/s</span></li>)}</ul>
-        </>
-      )}</Load>
+    <Card
+      title="Throughput"
+      actions={
+        total !== null && (
+          <span class="figure">
+            {formatCount(Math.round(total))} <small>records/s</small>
+          </span>
+        )
+      }
+    >
+      <Load resource={rates}>
+        {({ busiest }) => (
+          <>
+            <Chart label="records/s" points={points} />
+            <ul class="ranking">
+              {busiest.map((t) => (
+                <li>
+                  <TopicLink topic={t.topic} />
+                  <span>{formatCount(Math.ceil(t.rate))}/s</span>
+                </li>
+              ))}
+            </ul>
+          </>
+        )}
+      </Load>
     </Card>
   );
 }
@@ -66,16 +134,37 @@ function Throughput() {
 function Lag() {
   const groups = useApi("groups", 3000);
   const lagging = (groups.data ?? []).filter((g) => Number(g.lag) > 0).sort((a, b) => Number(b.lag) - Number(a.lag));
-  const total = groups.data && !groups.error && !groups.data.some((g) => g.unavailable) ? lagging.reduce((sum, g) => sum + Number(g.lag), 0) : null;
+  const total =
+    groups.data && !groups.error && !groups.data.some((g) => g.unavailable)
+      ? lagging.reduce((sum, g) => sum + Number(g.lag), 0)
+      : null;
   const points = useHistory(groups.error ?? groups.data, total);
   return (
-    <Card title="Consumer lag" actions={total !== null && <span class="figure">{formatCount(total)} <small>records</small></span>}>
-      <Load resource={groups}>{() => (
-        <>
-          <Chart label="lag" points={points} />
-          <ul class="ranking">{lagging.slice(0, 3).map((g) => <li><GroupLink group={g.group} /><span>{formatCount(g.lag)}</span></li>)}</ul>
-        </>
-      )}</Load>
+    <Card
+      title="Consumer lag"
+      actions={
+        total !== null && (
+          <span class="figure">
+            {formatCount(total)} <small>records</small>
+          </span>
+        )
+      }
+    >
+      <Load resource={groups}>
+        {() => (
+          <>
+            <Chart label="lag" points={points} />
+            <ul class="ranking">
+              {lagging.slice(0, 3).map((g) => (
+                <li>
+                  <GroupLink group={g.group} />
+                  <span>{formatCount(g.lag)}</span>
+                </li>
+              ))}
+            </ul>
+          </>
+        )}
+      </Load>
     </Card>
   );
 }
@@ -84,25 +173,57 @@ function Findings() {
   const diagnosis = useApi("doctor", 30_000);
   const isDenied = (skipped: { reason: string }) => skipped.reason === "unauthorized";
   return (
-    <Card title="Doctor" actions={<button class="small" onClick={diagnosis.reload}>Check again</button>}>
-      <Load resource={diagnosis}>{(d) => (
-        <>
-          {d.findings.length === 0 && d.skipped.every((s) => s.reason === "inapplicable") && <p><Badge tone="good">No problems found</Badge></p>}
-          {d.findings.map((f, i) => (
-            <details class="finding" key={f.id + i}>
-              <summary><Badge tone={f.severity as Tone}>{f.severity}</Badge> {escapeText(f.summary)}</summary>
-              <div class="stack">
-                <ul>{f.evidence.map((line) => <li>{escapeText(line)}</li>)}</ul>
-                <p>{f.fix}</p>
-                {f.commands.map((text) => <Snippet text={text} />)}
-              </div>
-            </details>
-          ))}
-          {d.passed.length > 0 && <p class="muted">Passed: {d.passed.join(", ")}.</p>}
-          {d.skipped.some(isDenied) && <p class="muted">Not checked for lack of permissions: {[...new Set(d.skipped.filter(isDenied).map((s) => s.check))].join(", ")}.</p>}
-          {d.skipped.filter((s) => !isDenied(s)).map((s) => <p class="muted">Not checked: {s.check} ({escapeText(s.detail)}).</p>)}
-        </>
-      )}</Load>
+    <Card
+      title="Doctor"
+      actions={
+        <button class="small" onClick={diagnosis.reload}>
+          Check again
+        </button>
+      }
+    >
+      <Load resource={diagnosis}>
+        {(d) => (
+          <>
+            {d.findings.length === 0 && d.skipped.every((s) => s.reason === "inapplicable") && (
+              <p>
+                <Badge tone="good">No problems found</Badge>
+              </p>
+            )}
+            {d.findings.map((f, i) => (
+              <details class="finding" key={f.id + i}>
+                <summary>
+                  <Badge tone={f.severity as Tone}>{f.severity}</Badge> {escapeText(f.summary)}
+                </summary>
+                <div class="stack">
+                  <ul>
+                    {f.evidence.map((line) => (
+                      <li>{escapeText(line)}</li>
+                    ))}
+                  </ul>
+                  <p>{f.fix}</p>
+                  {f.commands.map((text) => (
+                    <Snippet text={text} />
+                  ))}
+                </div>
+              </details>
+            ))}
+            {d.passed.length > 0 && <p class="muted">Passed: {d.passed.join(", ")}.</p>}
+            {d.skipped.some(isDenied) && (
+              <p class="muted">
+                Not checked for lack of permissions:{" "}
+                {[...new Set(d.skipped.filter(isDenied).map((s) => s.check))].join(", ")}.
+              </p>
+            )}
+            {d.skipped
+              .filter((s) => !isDenied(s))
+              .map((s) => (
+                <p class="muted">
+                  Not checked: {s.check} ({escapeText(s.detail)}).
+                </p>
+              ))}
+          </>
+        )}
+      </Load>
       <Command name="doctor" />
     </Card>
   );
@@ -111,23 +232,52 @@ function Findings() {
 function Brokers() {
   return (
     <Card title="Brokers and quorum">
-      <Load resource={useApi("cluster", 3000)}>{({ cluster, nodes }) => {
-        const ids = [...new Set([...cluster.brokers.map((b) => b.id), ...nodes.map((n) => n.node)])].sort((a, b) => a - b);
-        const rows = ids.map((id) => ({ id, broker: cluster.brokers.find((b) => b.id === id), node: nodes.find((n) => n.node === id) }));
-        return (
-          <>
-            <Table label="Brokers" rows={rows} columns={[
-              { title: "Node", cell: (r) => r.id },
-              { title: "Status", cell: (r) => r.broker?.fenced ? <Badge tone="critical">Fenced</Badge> : cluster.controller < 0 ? <Badge>Unknown</Badge> : r.node?.down ? <Badge tone="warning">Lagging</Badge> : <Badge tone="good">Up</Badge> },
-              { title: "Address", cell: (r) => (r.broker ? `${r.broker.host}:${r.broker.port}` : "controller only") },
-              { title: "Rack", cell: (r) => r.broker?.rack || "–" },
-              { title: "Quorum role", cell: (r) => r.node?.role ?? "–" },
-              { title: "Metadata lag", kind: "number", cell: (r) => formatCount(r.node?.lag) },
-            ]} />
-            <p class="muted">Cluster {cluster.cluster_id}, Kafka protocol {cluster.protocol}.</p>
-          </>
-        );
-      }}</Load>
+      <Load resource={useApi("cluster", 3000)}>
+        {({ cluster, nodes }) => {
+          const ids = [...new Set([...cluster.brokers.map((b) => b.id), ...nodes.map((n) => n.node)])].sort(
+            (a, b) => a - b,
+          );
+          const rows = ids.map((id) => ({
+            id,
+            broker: cluster.brokers.find((b) => b.id === id),
+            node: nodes.find((n) => n.node === id),
+          }));
+          return (
+            <>
+              <Table
+                label="Brokers"
+                rows={rows}
+                columns={[
+                  { title: "Node", cell: (r) => r.id },
+                  {
+                    title: "Status",
+                    cell: (r) =>
+                      r.broker?.fenced ? (
+                        <Badge tone="critical">Fenced</Badge>
+                      ) : cluster.controller < 0 ? (
+                        <Badge>Unknown</Badge>
+                      ) : r.node?.down ? (
+                        <Badge tone="warning">Lagging</Badge>
+                      ) : (
+                        <Badge tone="good">Up</Badge>
+                      ),
+                  },
+                  {
+                    title: "Address",
+                    cell: (r) => (r.broker ? `${r.broker.host}:${r.broker.port}` : "controller only"),
+                  },
+                  { title: "Rack", cell: (r) => r.broker?.rack || "–" },
+                  { title: "Quorum role", cell: (r) => r.node?.role ?? "–" },
+                  { title: "Metadata lag", kind: "number", cell: (r) => formatCount(r.node?.lag) },
+                ]}
+              />
+              <p class="muted">
+                Cluster {cluster.cluster_id}, Kafka protocol {cluster.protocol}.
+              </p>
+            </>
+          );
+        }}
+      </Load>
       <Command name="cluster describe" />
     </Card>
   );
@@ -136,25 +286,41 @@ function Brokers() {
 function Moves() {
   return (
     <Card title="Reassignments">
-      <Load resource={useApi("reassignments", 3000)}>{(r) => (
-        <>
-          {r.running_moves + r.pending_moves + r.blocked_moves > 0 && (
-            <p>
-              {plural(r.running_moves, "move")} running, {r.pending_moves} pending and {r.blocked_moves} blocked.
-              {Number(r.remaining_bytes) > 0 && ` ${formatBytes(r.remaining_bytes)} remain, which takes about ${formatDuration(Number(r.estimate_ms) / 1000)}.`}
-              {r.paused && ` Paused: ${r.paused}.`}
-            </p>
-          )}
-          <Table label="Reassignments" pageRows={10} rows={r.moves} empty={<Empty title="No replicas are moving" />} columns={[
-            { title: "Topic", cell: (m) => <TopicLink topic={m.topic} /> },
-            { title: "Partition", kind: "number", cell: (m) => m.partition },
-            { title: "Replicas", cell: (m) => `${formatIDs(m.from)} → ${formatIDs(m.to)}` },
-            { title: "State", cell: (m) => <>{m.running ? <Badge tone="info">Running</Badge> : <Badge>Pending</Badge>} {m.problem}</> },
-            { title: "Reason", cell: (m) => m.reason || "–" },
-            { title: "Remaining", kind: "number", cell: (m) => formatBytes(m.reason ? m.bytes : null) },
-          ]} />
-        </>
-      )}</Load>
+      <Load resource={useApi("reassignments", 3000)}>
+        {(r) => (
+          <>
+            {r.running_moves + r.pending_moves + r.blocked_moves > 0 && (
+              <p>
+                {plural(r.running_moves, "move")} running, {r.pending_moves} pending and {r.blocked_moves} blocked.
+                {Number(r.remaining_bytes) > 0 &&
+                  ` ${formatBytes(r.remaining_bytes)} remain, which takes about ${formatDuration(Number(r.estimate_ms) / 1000)}.`}
+                {r.paused && ` Paused: ${r.paused}.`}
+              </p>
+            )}
+            <Table
+              label="Reassignments"
+              pageRows={10}
+              rows={r.moves}
+              empty={<Empty title="No replicas are moving" />}
+              columns={[
+                { title: "Topic", cell: (m) => <TopicLink topic={m.topic} /> },
+                { title: "Partition", kind: "number", cell: (m) => m.partition },
+                { title: "Replicas", cell: (m) => `${formatIDs(m.from)} → ${formatIDs(m.to)}` },
+                {
+                  title: "State",
+                  cell: (m) => (
+                    <>
+                      {m.running ? <Badge tone="info">Running</Badge> : <Badge>Pending</Badge>} {m.problem}
+                    </>
+                  ),
+                },
+                { title: "Reason", cell: (m) => m.reason || "–" },
+                { title: "Remaining", kind: "number", cell: (m) => formatBytes(m.reason ? m.bytes : null) },
+              ]}
+            />
+          </>
+        )}
+      </Load>
       <Command name="cluster moves" />
     </Card>
   );
