@@ -11,8 +11,6 @@ import (
 	"github.com/spf13/pflag"
 )
 
-//go:generate go run . man ../../deploy/man
-
 // newMan returns the command that writes manual pages for packagers.
 func newMan() *cobra.Command {
 	return &cobra.Command{

@@ -1,47 +1,49 @@
 package main
 
 import (
-	"bytes"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"testing"
 
-	"github.com/spf13/cobra"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
-const manDir = "../../deploy/man"
+// writeManPages writes the manual pages into dir and returns their paths.
+func writeManPages(t *testing.T, dir string) []string {
+	t.Helper()
+	if err := writeMan(newRoot(), dir); err != nil {
+		t.Fatal(err)
+	}
+	files, err := filepath.Glob(filepath.Join(dir, "*"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return files
+}
 
-// TestManPages checks that the pages are up to date, and validates them with groff if it is installed.
 func TestManPages(t *testing.T) {
-	want := make(map[string]bool)
-	err := walkManCommands(newRoot(), func(cmd *cobra.Command) error {
-		name := manName(cmd) + ".1"
-		want[name] = true
-		have, err := os.ReadFile(filepath.Join(manDir, name))
-		if err != nil || !bytes.Equal(have, manPage(cmd)) {
-			t.Errorf("%s is out of date (%v): run go generate ./cmd/jocko", name, err)
-		}
-		return nil
-	})
-	if err != nil {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "jocko-removed.1"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	files, err := filepath.Glob(filepath.Join(manDir, "*"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, file := range files {
-		if !want[filepath.Base(file)] {
-			t.Errorf("%s does not belong to any command", file)
+	files := writeManPages(t, dir)
+	for name, want := range map[string]bool{
+		"jocko.1": true, "jocko-topic-create.1": true, "jocko-units.1": true,
+		"jocko-man.1": false, "jocko-help.1": false, "jocko-removed.1": false,
+	} {
+		if got := slices.Contains(files, filepath.Join(dir, name)); got != want {
+			t.Errorf("%s exists: %v, want %v", name, got, want)
 		}
 	}
-	groff, err := exec.LookPath("groff")
-	if err != nil {
-		return
-	}
-	out, err := exec.Command(groff, append([]string{"-man", "-ww", "-z", "-K", "utf8"}, files...)...).
-		CombinedOutput()
+}
+
+func TestManPagesAreValidRoff(t *testing.T) {
+	tier.Integration(t)
+	tier.RequirePrograms(t, "groff")
+	args := append([]string{"-man", "-ww", "-z", "-K", "utf8"}, writeManPages(t, t.TempDir())...)
+	out, err := exec.Command("groff", args...).CombinedOutput()
 	if err != nil || len(out) > 0 {
 		t.Errorf("groff: %v\n%s", err, out)
 	}

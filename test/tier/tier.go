@@ -1,12 +1,13 @@
 // Package tier assigns tests to tiers.
 //
 // The unit tier is what go test ./... runs by default. It needs only Go, starts no broker subprocesses and takes
-// about two minutes on two cores. The integration tier adds the tests that call Integration. Long-running campaigns
+// under two minutes on two cores. The integration tier adds the tests that call Integration. Long-running campaigns
 // are listed in .ci/campaign.
 package tier
 
 import (
 	"os"
+	"os/exec"
 	"testing"
 )
 
@@ -20,5 +21,25 @@ func Integration(t testing.TB) {
 	t.Helper()
 	if os.Getenv(IntegrationEnv) != "1" {
 		t.Skipf("integration test: set %s=1 or run make integration", IntegrationEnv)
+	}
+}
+
+// Missing ends a test that lacks a program, a privilege or a kernel feature. It skips the test or, under CI=true, fails
+// it: a skip there would hide that a check no longer runs.
+func Missing(t testing.TB, format string, args ...any) {
+	t.Helper()
+	if os.Getenv("CI") == "true" {
+		t.Fatalf("missing dependency under CI=true: "+format, args...)
+	}
+	t.Skipf(format, args...)
+}
+
+// RequirePrograms calls Missing unless all the programs are on PATH.
+func RequirePrograms(t testing.TB, names ...string) {
+	t.Helper()
+	for _, name := range names {
+		if _, err := exec.LookPath(name); err != nil {
+			Missing(t, "%s is not installed", name)
+		}
 	}
 }
