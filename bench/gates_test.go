@@ -13,6 +13,7 @@ import (
 
 	"github.com/travisjeffery/jocko/interop/brokers"
 	"github.com/travisjeffery/jocko/interop/wire"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // costs holds the brokers' counters since startup, or the limits per request.
@@ -175,7 +176,7 @@ func countBrokerCosts(t *testing.T, b *brokers.Broker) costs {
 	t.Helper()
 	io, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", b.PID()))
 	if err != nil {
-		t.Skip("system call counts are unavailable on this kernel:", err)
+		tier.Missing(t, "system call counts are unavailable on this kernel: %v", err)
 	}
 	resp, err := http.Get("http://" + b.AdminAddr + "/metrics")
 	if err != nil {

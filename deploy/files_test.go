@@ -81,23 +81,20 @@ func TestYAML(t *testing.T) {
 	}
 }
 
-// TestSystemdUnit verifies the unit file with systemd-analyze, if it is installed.
+// TestSystemdUnit verifies the unit file with systemd-analyze.
 func TestSystemdUnit(t *testing.T) {
 	unit, err := os.ReadFile("systemd/jocko.service")
 	if err != nil {
 		t.Fatal(err)
 	}
-	analyze, err := exec.LookPath("systemd-analyze")
-	if err != nil {
-		t.Skip("systemd-analyze is not installed")
-	}
+	requirePrograms(t, "systemd-analyze")
 	text := strings.Replace(string(unit), "ExecStart=/usr/bin/jocko", "ExecStart=/bin/true", 1)
 	text = regexp.MustCompile(`man:\S+ ?`).ReplaceAllString(text, "") // not installed here
 	file := filepath.Join(t.TempDir(), "jocko.service")
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	out, err := exec.Command(analyze, "verify", file).CombinedOutput()
+	out, err := exec.Command("systemd-analyze", "verify", file).CombinedOutput()
 	if err != nil || len(bytes.TrimSpace(out)) > 0 {
 		t.Errorf("%v: %s", err, out)
 	}

@@ -13,26 +13,6 @@ import (
 	"time"
 )
 
-// skip skips a test that cannot run on this machine. With TEST_NO_SKIP=1, which .ci/run sets when it can install
-// everything, the test fails instead.
-func skip(t *testing.T, format string, args ...any) {
-	t.Helper()
-	if os.Getenv("TEST_NO_SKIP") == "1" {
-		t.Fatalf(format, args...)
-	}
-	t.Skipf(format, args...)
-}
-
-// requirePrograms skips the test unless the programs are on PATH.
-func requirePrograms(t *testing.T, names ...string) {
-	t.Helper()
-	for _, name := range names {
-		if _, err := exec.LookPath(name); err != nil {
-			skip(t, "%s is not installed; see deploy/README.md", name)
-		}
-	}
-}
-
 // sandboxEnv passes a directory to a test that was rerun by inNamespaces.
 const sandboxEnv = "TEST_SANDBOX_DIR"
 
@@ -49,7 +29,7 @@ func inNamespaces(t *testing.T, prepare func(dir string)) (string, bool) {
 	requirePrograms(t, "unshare", "chroot", "ip")
 	unshare := []string{"--net", "--mount", "--pid", "--mount-proc", "--kill-child"}
 	if _, err := output(exec.Command("unshare", append(unshare, "true")...)); err != nil {
-		skip(t, "creating namespaces requires root: %v", err)
+		reportMissing(t, "creating namespaces requires root: %v", err)
 	}
 	dir := t.TempDir()
 	prepare(dir)
@@ -57,7 +37,7 @@ func inNamespaces(t *testing.T, prepare func(dir string)) (string, bool) {
 	must(t, err)
 	pattern := "^" + strings.ReplaceAll(t.Name(), "/", "$/^") + "$"
 	cmd := exec.Command("unshare", append(unshare, self, "-test.run="+pattern, "-test.v")...)
-	cmd.Env = append(os.Environ(), sandboxEnv+"="+dir, "TEST_NO_SKIP=1")
+	cmd.Env = append(os.Environ(), sandboxEnv+"="+dir, "CI=true") // a skip in the rerun would go unnoticed
 	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
 	// Pdeathsig fires when the thread that started the process exits.
 	runtime.LockOSThread()

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/interop/brokers"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // hostileText attempts script injection, shell injection and a reversal of the text direction.
@@ -100,7 +101,7 @@ type consoleFixture struct {
 func newConsoleFixture(t *testing.T) *consoleFixture {
 	chromium, err := exec.LookPath("chromium")
 	if err != nil {
-		t.Skip("chromium is not installed")
+		tier.Missing(t, "chromium is not installed")
 	}
 	f := &consoleFixture{t: t}
 	if f.binary, err = brokers.BuildJocko(t.Context()); err != nil {

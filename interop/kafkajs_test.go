@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
+
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 func TestKafkaJS(t *testing.T) {
@@ -36,9 +38,7 @@ func installNPM(t *testing.T, source, cache string) string {
 	t.Helper()
 	npm.Lock()
 	defer npm.Unlock()
-	if _, err := exec.LookPath("npm"); err != nil {
-		t.Skip("npm is not installed")
-	}
+	tier.RequirePrograms(t, "npm")
 	dir := cacheDir(t, cache)
 	installOnce(t, dir, filepath.Join(source, "package-lock.json"), func() {
 		for _, name := range []string{"package.json", "package-lock.json"} {

@@ -8,15 +8,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // kcat is Debian's kcat, which uses the distribution's librdkafka. It has no admin operations.
 type kcat struct{ addr string }
 
 func TestKcat(t *testing.T) {
-	if _, err := exec.LookPath("kcat"); err != nil {
-		t.Skip("kcat is not installed: apt-get install kcat")
-	}
+	tier.RequirePrograms(t, "kcat")
 	c := kcat{target(t).Addr}
 	testClient(t, c, capabilities{codecs: codecs, idempotence: true, consumes: true})
 	t.Run("list", func(t *testing.T) {

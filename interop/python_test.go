@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
+
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 func TestKafkaPython(t *testing.T) {
@@ -26,9 +28,7 @@ func python(t *testing.T) string {
 	t.Helper()
 	venv.Lock()
 	defer venv.Unlock()
-	if _, err := exec.LookPath("python3"); err != nil {
-		t.Skip("python3 is not installed")
-	}
+	tier.RequirePrograms(t, "python3")
 	dir := cacheDir(t, "python")
 	interpreter := filepath.Join(dir, "bin", "python")
 	installOnce(t, dir, "python/requirements.txt", func() {

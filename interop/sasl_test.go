@@ -34,6 +34,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/interop/brokers"
 	"github.com/travisjeffery/jocko/interop/wire"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // login is a mechanism with its credential. For OAUTHBEARER, user is the OAuth client and password its token.
@@ -357,9 +358,7 @@ func (b *securedBroker) roundTripKafkaJS(t *testing.T, l login, topic string) st
 
 // roundTripKcat uses the distribution's librdkafka, which may be too old for SCRAM.
 func (b *securedBroker) roundTripKcat(t *testing.T, l login, topic string) string {
-	if _, err := exec.LookPath("kcat"); err != nil {
-		t.Skip("kcat is not installed: apt-get install kcat")
-	}
+	tier.RequirePrograms(t, "kcat")
 	ctx, cancel := context.WithTimeout(t.Context(), commandTimeout)
 	defer cancel()
 	args := []string{

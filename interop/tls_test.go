@@ -14,6 +14,7 @@ import (
 
 	"github.com/travisjeffery/jocko/interop/brokers"
 	"github.com/travisjeffery/jocko/interop/wire"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // Java and OpenSSL clients connect with certificates, and kafka-configs replaces the listener's keystore.
@@ -40,9 +41,7 @@ func TestMutualTLS(t *testing.T) {
 	keystore := write("alice.pem", alice.Keystore(), err)
 
 	t.Run("kcat", func(t *testing.T) {
-		if _, err := exec.LookPath("kcat"); err != nil {
-			t.Skip("kcat is not installed: apt-get install kcat")
-		}
+		tier.RequirePrograms(t, "kcat")
 		kcat := func(args ...string) *exec.Cmd {
 			return exec.Command("kcat", append(args, "-b", b.TLSAddr, "-t", "secure", "-X", "security.protocol=SSL",
 				"-X", "ssl.ca.location="+b.Truststore(), "-X", "ssl.certificate.location="+keystore,

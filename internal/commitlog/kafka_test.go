@@ -14,6 +14,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // kafkaData is the environment variable that names a cleanly closed Apache Kafka log directory, written with
@@ -168,7 +169,7 @@ func lastEntries(b []byte) []byte {
 func TestKafkaDump(t *testing.T) {
 	want, err := os.ReadFile(filepath.Join(kafkaDirectory(), "dump"))
 	if err != nil {
-		t.Skip(err)
+		tier.Missing(t, "the output of kafka-dump-log: %v", err)
 	}
 	for section := range strings.SplitSeq(string(want), "Dumping ") {
 		path, _, _ := strings.Cut(section, "\n")

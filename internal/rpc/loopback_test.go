@@ -3,6 +3,8 @@ package rpc_test
 import (
 	"net"
 	"testing"
+
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestThousandsOfHalfOpenSockets checks over real sockets that a node still connects on its first attempt.
@@ -16,7 +18,7 @@ func TestThousandsOfHalfOpenSockets(t *testing.T) {
 	for i := range untrustedPeers {
 		nc, err := net.Dial("tcp", addr)
 		if err != nil {
-			t.Skipf("could open only %d connections: %v", i, err)
+			tier.Missing(t, "could open only %d connections: %v", i, err)
 		}
 		defer nc.Close()
 		if i%500 == 499 {

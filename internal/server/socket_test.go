@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/travisjeffery/jocko/internal/server"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 func TestSocketRefusesUntilListen(t *testing.T) {
@@ -22,7 +23,7 @@ func TestSocketRefusesUntilListen(t *testing.T) {
 	} {
 		t.Run(c.bind+" from "+c.dial, func(t *testing.T) {
 			if l, err := net.Listen("tcp", net.JoinHostPort(c.dial, "0")); err != nil {
-				t.Skip("address family is not available:", err)
+				tier.Missing(t, "address family is not available: %v", err)
 			} else {
 				l.Close()
 			}

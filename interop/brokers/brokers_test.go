@@ -4,6 +4,8 @@ import (
 	"context"
 	"os"
 	"testing"
+
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 func TestKafkaStartsAndStops(t *testing.T) {
@@ -34,7 +36,7 @@ func TestKafkaStartsAndStops(t *testing.T) {
 func TestReadUsageOfThisProcess(t *testing.T) {
 	u, err := ReadUsage(os.Getpid())
 	if err != nil {
-		t.Skip("/proc is not available:", err)
+		tier.Missing(t, "/proc is not available: %v", err)
 	}
 	if u.RSS == 0 || u.Peak < u.RSS/2 || u.Maps == 0 {
 		t.Errorf("implausible resource usage for this process: %+v", u)

@@ -3,22 +3,18 @@ package main
 import (
 	"bytes"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/travisjeffery/jocko/interop/brokers"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestCampaign runs the whole campaign with 2 MB per run.
 func TestCampaign(t *testing.T) {
-	for _, program := range []string{"kcat", "java", "javac"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skip("not installed:", program)
-		}
-	}
+	tier.RequirePrograms(t, "kcat", "java", "javac")
 	t.Setenv("JDK_JAVA_OPTIONS", "-XX:TieredStopAtLevel=1") // JVM startup dominates the run time
 	sources, err := defaultSources()
 	if err != nil {

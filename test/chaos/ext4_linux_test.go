@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 var ext4Flag = flag.Bool("faults.ext4", false, "run the tests on loop-mounted ext4 file systems")
@@ -92,7 +93,7 @@ func mountExt4(t *testing.T, dir string, size int64) {
 	Must(t, errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(image, nil, 0o600), os.Truncate(image, size)))
 	for _, args := range [][]string{{"mkfs.ext4", "-q", "-b", "4096", image}, {"mount", "-o", "loop", image, dir}} {
 		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
-			t.Skipf("%s: %v: %s", args[0], err, out)
+			tier.Missing(t, "%s: %v: %s", args[0], err, out)
 		}
 	}
 	t.Cleanup(func() { Must(t, syscall.Unmount(dir, 0)) })

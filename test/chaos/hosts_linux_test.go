@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // hostsVariable is set in the environment of a test that runs in namespaces of its own.
@@ -34,7 +35,7 @@ func inNamespaces(t *testing.T) bool {
 	}
 	probe := append(unshare[:len(unshare):len(unshare)], "ip", "link", "add", "probe", "type", "bridge")
 	if out, err := exec.Command("unshare", probe...).CombinedOutput(); err != nil {
-		t.Skipf("network namespaces are unavailable: %v: %s", err, out)
+		tier.Missing(t, "network namespaces are unavailable: %v: %s", err, out)
 	}
 	self, err := os.Executable()
 	Must(t, err)

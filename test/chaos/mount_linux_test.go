@@ -20,7 +20,7 @@ func TestFullFileSystem(t *testing.T) {
 	const size = 64 << 20
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=64m"); err != nil {
-		t.Skipf("mounting a tmpfs: %v", err)
+		tier.Missing(t, "mounting a tmpfs: %v", err)
 	}
 	t.Cleanup(func() {
 		if err := syscall.Unmount(dir, 0); err != nil {

@@ -103,7 +103,7 @@ func (d *diskCluster) logStateOnFailure() {
 func mountTmpfs(t *testing.T, dir string, size int64) {
 	Must(t, os.Mkdir(dir, 0o700))
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprint("size=", size)); err != nil {
-		t.Skipf("mounting a tmpfs: %v", err)
+		tier.Missing(t, "mounting a tmpfs: %v", err)
 	}
 	t.Cleanup(func() {
 		if err := syscall.Unmount(dir, 0); err != nil {

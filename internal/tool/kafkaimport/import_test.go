@@ -29,6 +29,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // fixture is a copy of the stopped Kafka cluster that testdata/generate.sh describes.
@@ -327,9 +328,10 @@ func TestOnlyClosedSegmentsAreLinked(t *testing.T) {
 }
 
 func TestSegmentOfAnotherUserIsCopied(t *testing.T) {
+	tier.Integration(t)
 	f := newFixture(t)
 	if err := os.Chown(f.path(firstSegment), os.Geteuid()+1, -1); err != nil {
-		t.Skip("changing a file's owner requires root:", err)
+		tier.Missing(t, "changing a file's owner requires root: %v", err)
 	}
 	p := f.run(f.opt)
 	from, fromErr := os.Stat(f.path(firstSegment))
