@@ -2,6 +2,8 @@ module github.com/travisjeffery/jocko
 
 go 1.26.0
 
+toolchain go1.26.12
+
 require (
 	github.com/DeRuina/timberjack v1.4.10
 	github.com/benbjohnson/immutable v0.4.3

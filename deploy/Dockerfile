@@ -6,10 +6,11 @@
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
-RUN go mod download
+# The image sets GOTOOLCHAIN=local. With auto, Go switches to the patch release that go.mod pins if it is newer.
+RUN GOTOOLCHAIN=auto go mod download
 COPY . .
 ARG VERSION=
-RUN CGO_ENABLED=0 go build -trimpath \
+RUN GOTOOLCHAIN=auto CGO_ENABLED=0 go build -trimpath \
       -ldflags "-s -w ${VERSION:+-X github.com/travisjeffery/jocko/internal/node.Version=$VERSION}" \
       -o /out/jocko ./cmd/jocko
 
