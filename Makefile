@@ -1,8 +1,6 @@
 # make help prints the ## comment of each target.
 
-GOBIN := $(CURDIR)/bin
-
-.PHONY: help build test integration race fuzz lint gen console rewrite docs interop bench benchmarks campaign release upgrade-fixture ci
+.PHONY: help build test integration race fuzz lint gen console rewrite docs interop bench benchmarks campaign dist release upgrade-fixture ci full
 
 help:
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -10,28 +8,26 @@ help:
 build: ## build bin/jocko
 	CGO_ENABLED=0 go build -trimpath -o bin/jocko ./cmd/jocko
 
-test: ## run the unit tests (about two minutes; needs only Go)
+test: ## run the unit tests (under two minutes; needs only Go)
 	go test ./...
 
 integration: ## run the unit and integration tests (broker subprocesses, fault injection)
 	TEST_INTEGRATION=1 go test -timeout 20m ./...
 
-race: ## run the unit tests with the race detector
-	go test -race ./...
+race: ## run the unit tests with the race detector and poisoned pools
+	go test -race -tags poison ./...
 
 fuzz: ## fuzz all targets for one minute in total
 	bash .ci/fuzz 60
 
 lint: ## run gofumpt, go vet and staticcheck
-	cd tools && GOBIN=$(GOBIN) go install tool
-	bin/gofumpt -l .
-	go vet ./... && bin/staticcheck ./...
+	bash .ci/run format vet lint
 
-gen: ## regenerate the protocol codec and reference pages
+gen: ## regenerate the protocol codec, the reference pages and the console's API types
 	go generate ./...
 
-console: ## rebuild the web console's embedded assets (needs Node.js)
-	cd internal/tool/console/ui && npm ci --no-audit --no-fund && npm run build
+console: ## format the web console and rebuild its embedded assets (needs Node.js)
+	cd internal/tool/console/ui && npm ci --no-audit --no-fund && npm run format && npm run build
 
 rewrite: ## update the golden files and script expectations; review the diff
 	TEST_INTEGRATION=1 go test $$(grep -rlE --include='*_test.go' 'internal/script"|flag.Bool\("rewrite"' . | grep -v '^./\(interop\|bench\)/' | xargs -r -n1 dirname | sort -u) -rewrite
@@ -56,11 +52,18 @@ campaign: ## run the long-running test NAME=...; without NAME, list them
 	@bash .ci/campaign $(NAME)
 
 # See docs/internals/releasing.md.
-release: ## build archives, packages and checksums in dist/; SNAPSHOT=1 allows an untagged commit
-	goreleaser release --clean $(if $(SNAPSHOT),--snapshot)
+dist: ## build archives, packages and checksums in dist/; SNAPSHOT=1 allows an untagged commit
+	GOTOOLCHAIN=$$(sed -n 's/^toolchain //p' go.mod) goreleaser release --clean $(if $(SNAPSHOT),--snapshot)
+
+release: ## run every check, and then build dist/ (takes hours)
+	CI=true bash .ci/full
+	$(MAKE) dist
 
 upgrade-fixture: ## save a data directory of this version for the upgrade test; needs VERSION=0.3.0
 	go test -count=1 ./test/upgrade -run TestFixtures -add='$(or $(VERSION),$(error set VERSION))'
 
 ci: ## run everything that a change must pass
 	bash .ci/run
+
+full: ## run every check (takes hours); STEPS selects some of bash .ci/full --list
+	bash .ci/full $(STEPS)

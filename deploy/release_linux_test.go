@@ -98,7 +98,7 @@ func commitAndTag(t *testing.T, dir string) {
 	}
 }
 
-// releaseCommand returns the command of make release, restricted to this machine's platform.
+// releaseCommand returns the command of make dist, restricted to this machine's platform.
 func releaseCommand(t *testing.T, clone, umask string) *exec.Cmd {
 	config := documents(t, "../.goreleaser.yaml")[0]
 	at(t, config, "builds", 0).(map[string]any)["targets"] = []string{"linux_" + runtime.GOARCH}

@@ -8,9 +8,9 @@ permissions:
   contents: read
 
 jobs:
-  all:
+  run:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
@@ -23,7 +23,7 @@ jobs:
           java-version: "17"
       - name: Install kcat
         run: sudo apt-get update -q && sudo apt-get install -q -y kcat
-      - name: Run all checks
+      - name: Run the checks for a change
         run: bash .ci/run
 
   govulncheck:

@@ -216,7 +216,7 @@ func (m *mutant) findTests() error {
 func (m *mutant) run(t *testing.T, files map[string]string) {
 	overlay := m.overlay(t, files)
 	args := []string{
-		"test", "-count=1", "-timeout=3m", "-overlay=" + overlay, "-run=" + m.patterns,
+		"test", "-vet=off", "-count=1", "-failfast", "-timeout=3m", "-overlay=" + overlay, "-run=" + m.patterns,
 		m.pkg,
 	}
 	if *raceFlag {

@@ -1,0 +1,52 @@
+# Runs each step of .ci/full as its own job: every night, on demand, and for a release tag.
+name: full
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+  push:
+    tags: ["v*"]
+
+permissions:
+  contents: read
+
+jobs:
+  list:
+    runs-on: ubuntu-latest
+    outputs:
+      steps: ${{ steps.list.outputs.steps }}
+    steps:
+      - uses: actions/checkout@v5
+      - id: list
+        run: echo "steps=$(bash .ci/full --list | jq -R . | jq -sc .)" >>"$GITHUB_OUTPUT"
+
+  step:
+    needs: list
+    runs-on: ubuntu-latest
+    timeout-minutes: 240
+    strategy:
+      fail-fast: false
+      matrix:
+        step: ${{ fromJSON(needs.list.outputs.steps) }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the stress step and the upgrade campaign read the history
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod
+          cache: false # the step runs as root, with its own caches
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: "17"
+      - uses: mamba-org/setup-micromamba@v2
+        if: matrix.step == 'deploy'
+        with:
+          init-shell: none
+      - name: Run the step as root
+        env:
+          STEP: ${{ matrix.step }}
+        run: |
+          sudo git config --system --add safe.directory "$PWD"
+          sudo env "PATH=$PATH" CI=true bash .ci/full "$STEP"
