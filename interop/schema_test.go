@@ -200,7 +200,7 @@ type comparison struct {
 }
 
 // firstJockoTag is the lowest tag of Jocko's own fields. Other implementations skip unknown tags.
-const firstJockoTag = 1000
+const firstJockoTag = schema.FirstExtensionTag
 
 // fields compares the fields that exist in some version of within, in order.
 func (c comparison) fields(where string, ours []schema.Field, theirs []definitionField,

@@ -5,7 +5,6 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -47,7 +46,7 @@ func (b *Broker) createDelegationToken(ctx context.Context, rq *Request,
 	}
 	cfg := b.config(rq)
 	request := &protocol.AlterDelegationTokenRequest{
-		Operation: controller.CreateToken, TokenId: b.NewID().String(), Requester: requester.String(),
+		Operation: protocol.TokenCreate, TokenId: b.NewID().String(), Requester: requester.String(),
 		Owner: owner.String(), PeriodMs: config.TokenExpiryTimeMs.In(cfg),
 		MaxLifetimeMs: capPeriod(m.MaxLifetimeMs, config.TokenMaxLifetimeMs.In(cfg)),
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -16,7 +15,7 @@ func (b *Broker) renewDelegationToken(ctx context.Context, rq *Request,
 	m *protocol.RenewDelegationTokenRequest,
 ) *protocol.RenewDelegationTokenResponse {
 	period := capPeriod(m.RenewPeriodMs, config.TokenExpiryTimeMs.In(b.config(rq)))
-	code, expiry := b.setTokenExpiry(ctx, rq, controller.RenewToken, m.Hmac, period)
+	code, expiry := b.setTokenExpiry(ctx, rq, protocol.TokenRenew, m.Hmac, period)
 	return &protocol.RenewDelegationTokenResponse{ErrorCode: code, ExpiryTimestampMs: expiry}
 }
 

@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 
-	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -14,6 +13,6 @@ import (
 func (b *Broker) expireDelegationToken(ctx context.Context, rq *Request,
 	m *protocol.ExpireDelegationTokenRequest,
 ) *protocol.ExpireDelegationTokenResponse {
-	code, expiry := b.setTokenExpiry(ctx, rq, controller.ExpireToken, m.Hmac, m.ExpiryTimePeriodMs)
+	code, expiry := b.setTokenExpiry(ctx, rq, protocol.TokenExpire, m.Hmac, m.ExpiryTimePeriodMs)
 	return &protocol.ExpireDelegationTokenResponse{ErrorCode: code, ExpiryTimestampMs: expiry}
 }

@@ -11,13 +11,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// The operations of AlterDelegationToken.
-const (
-	CreateToken int8 = iota
-	RenewToken
-	ExpireToken
-)
-
 // Any authenticated client may create tokens, so the metadata that they occupy is limited.
 const (
 	maxTokens             = 10_000
@@ -62,7 +55,7 @@ func alterToken(img *metadata.Image, m *protocol.AlterDelegationTokenRequest, at
 	}
 	now, t := at.UnixMilli(), img.DelegationToken(m.TokenId)
 	after := func(ms int64) int64 { return now + min(ms, math.MaxInt64-now) }
-	if m.Operation == CreateToken {
+	if m.Operation == protocol.TokenCreate {
 		if img.DelegationTokenCount() >= maxTokens || countTokens(img, m.Requester) >= maxTokensPerRequester {
 			return nil, tokenError(protocol.ErrPolicyViolation)
 		}
@@ -74,7 +67,7 @@ func alterToken(img *metadata.Image, m *protocol.AlterDelegationTokenRequest, at
 		switch {
 		case t == nil:
 			return nil, tokenError(protocol.ErrDelegationTokenNotFound)
-		case m.Operation == RenewToken && sasl.TokenExpired(t, at): // Kafka's order of checks differs by operation
+		case m.Operation == protocol.TokenRenew && sasl.TokenExpired(t, at): // Kafka's order of checks differs by operation
 			return nil, tokenError(protocol.ErrDelegationTokenExpired)
 		case t.Owner != m.Requester && !slices.Contains(t.Renewers, m.Requester):
 			return nil, tokenError(protocol.ErrDelegationTokenOwnerMismatch)

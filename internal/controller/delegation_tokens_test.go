@@ -14,7 +14,7 @@ func TestTokenLimitIsPerRequester(t *testing.T) {
 	img := metadata.Empty()
 	create := func(requester string) protocol.Error {
 		records, resp := alterToken(img, &protocol.AlterDelegationTokenRequest{
-			Operation: CreateToken, TokenId: strconv.Itoa(img.DelegationTokenCount()), Owner: requester, Requester: requester,
+			Operation: protocol.TokenCreate, TokenId: strconv.Itoa(img.DelegationTokenCount()), Owner: requester, Requester: requester,
 		}, time.Now())
 		var err error
 		if img, _, err = img.Apply(records); err != nil {

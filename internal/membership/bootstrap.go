@@ -19,14 +19,6 @@ import (
 // A node that has promised joins nothing else, even across restarts, until it is a member or learns that the attempt
 // was aborted. An abort is final, so it does not matter when or how often a node learns of it.
 
-// Operations of a BootstrapCluster request.
-const (
-	opPromise int8 = iota
-	opAbort
-	opCheckAborted
-	opIdentify
-)
-
 // candidates returns the nodes that could bootstrap a cluster with this one, including itself: live nodes without a
 // cluster that expect the same node count.
 func (m *Membership) candidates() []Member {
@@ -70,9 +62,9 @@ func (m *Membership) bootstrap(ctx context.Context) error {
 	if err := m.promises.store(p); err != nil {
 		return err
 	}
-	if err := m.sendToMembers(ctx, p, opPromise); err != nil {
+	if err := m.sendToMembers(ctx, p, protocol.BootstrapPromise); err != nil {
 		// A node that misses the abort polls for it.
-		return errors.Join(err, m.promises.release(p.attempt), m.sendToMembers(ctx, p, opAbort))
+		return errors.Join(err, m.promises.release(p.attempt), m.sendToMembers(ctx, p, protocol.BootstrapAbort))
 	}
 	if err := m.Quorum.Bootstrap(ctx, p.members[:targetVoters(len(p.members))]); err != nil {
 		return fmt.Errorf("bootstrap metadata log: %w", err)
@@ -138,7 +130,7 @@ func (m *Membership) checkPromisedAttempt(ctx context.Context) error {
 		return nil
 	}
 	_, err := m.sendBootstrapRequest(ctx, p.address(p.bootstrapNode), &protocol.BootstrapClusterRequest{
-		Operation: opCheckAborted, BootstrapNode: p.bootstrapNode, Attempt: p.attempt,
+		Operation: protocol.BootstrapCheckAborted, BootstrapNode: p.bootstrapNode, Attempt: p.attempt,
 	})
 	if err != nil {
 		return nil // still in progress, or the bootstrap node is unreachable
@@ -154,11 +146,11 @@ func (m *Membership) handleBootstrap(_ context.Context, _ metadata.BrokerID,
 	resp := &protocol.BootstrapClusterResponse{DirectoryId: m.Self.Directory}
 	var err error
 	switch r.Operation {
-	case opPromise:
+	case protocol.BootstrapPromise:
 		err = m.grantPromise(r)
-	case opAbort:
+	case protocol.BootstrapAbort:
 		err = m.promises.release(r.Attempt)
-	case opCheckAborted:
+	case protocol.BootstrapCheckAborted:
 		err = m.checkAborted(r)
 	}
 	if err != nil {

@@ -128,13 +128,13 @@ func TestReorderedBootstrapMessages(t *testing.T) {
 			}
 			return nil
 		}
-		if err := errors.Join(send(opAbort, first), send(opPromise, second)); err != nil {
+		if err := errors.Join(send(protocol.BootstrapAbort, first), send(protocol.BootstrapPromise, second)); err != nil {
 			t.Fatal(err)
 		}
-		if send(opPromise, first) == nil {
+		if send(protocol.BootstrapPromise, first) == nil {
 			t.Error("a late request replaced the promise")
 		}
-		if err := send(opAbort, first); err != nil || m.node.promises.current() == nil {
+		if err := send(protocol.BootstrapAbort, first); err != nil || m.node.promises.current() == nil {
 			t.Error("aborting one attempt released the promise to another")
 		}
 		bootstrapNode.start() // it confirms that the attempt was aborted

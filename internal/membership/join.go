@@ -309,7 +309,7 @@ func (m *Membership) checkHolder(ctx context.Context, r *protocol.JoinClusterReq
 	ctx, cancel := context.WithTimeout(ctx, holderTimeout)
 	defer cancel()
 	responder, err := m.sendBootstrapRequest(ctx, holder.Address,
-		&protocol.BootstrapClusterRequest{Operation: opIdentify})
+		&protocol.BootstrapClusterRequest{Operation: protocol.BootstrapIdentify})
 	if err != nil || responder != holder.Directory {
 		return nil // the holder has moved or is dead
 	}

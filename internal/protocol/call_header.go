@@ -1,19 +1,7 @@
 package protocol
 
-// Tags of the fields that Jocko adds to Kafka's headers. They are far above the range that Kafka uses, and Kafka's
-// decoders skip them.
-const (
-	tagTo        = 10_000 // request: CallHeader.To
-	tagTimeout   = 10_001 // request: CallHeader.TimeoutMs
-	tagCluster   = 10_002 // request: CallHeader.Cluster
-	tagApplied   = 10_000 // response: CallResponseHeader.Applied
-	tagErrorCode = 10_001 // response: CallResponseHeader.ErrorCode
-	tagErrorText = 10_002 // response: CallResponseHeader.ErrorText
-	tagWrongNode = 10_003 // response, no value: CallResponseHeader.WrongNode
-)
-
 // CallHeader is the header of an inter-node request. For every API it is Kafka's request header v2 with Jocko's
-// tagged fields.
+// tagged fields, whose tags schema/call_headers.txt declares.
 type CallHeader struct {
 	Key           Key
 	Version       int16
@@ -32,7 +20,7 @@ func (h *CallHeader) Encode(e *Encoder) {
 	e.string(false, h.From)
 	e.UVarint(3)
 	e.int32Tag(tagTo, h.To)
-	e.int32Tag(tagTimeout, h.TimeoutMs)
+	e.int32Tag(tagTimeoutMs, h.TimeoutMs)
 	at := e.beginTag(tagCluster)
 	e.string(true, h.Cluster)
 	e.endTag(at)
@@ -49,7 +37,7 @@ func (h *CallHeader) Decode(d *Decoder) error {
 		switch tag {
 		case tagTo:
 			h.To = d.Int32()
-		case tagTimeout:
+		case tagTimeoutMs:
 			h.TimeoutMs = d.Int32()
 		case tagCluster:
 			h.Cluster = d.string(true, expected)

@@ -44,9 +44,6 @@ func Keys() []Key {
 // Valid reports whether the key has a schema. Methods that need the schema panic on invalid keys.
 func (k Key) Valid() bool { return k.info() != nil }
 
-// firstInternalKey is the first Jocko-specific key, far above Kafka's range.
-const firstInternalKey = 200
-
 // IsInternal reports whether the API is specific to Jocko and used only between nodes.
 func (k Key) IsInternal() bool { return k >= firstInternalKey }
 

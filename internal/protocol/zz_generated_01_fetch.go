@@ -228,9 +228,10 @@ type FetchRequestFetchPartition struct {
 	PartitionMaxBytes  int32 // v0+
 	ReplicaDirectoryId UUID  // v17+, tag 0
 	HighWatermark      int64 // v18+, tag 1, default 9223372036854775807
-	// Jocko extension, used between brokers: the follower's compaction state, if it extends beyond FetchOffset.
-	CompactedTo    int64 // v18+, tag 10000
-	CompactedEpoch int32 // v18+, tag 10001
+	// Between brokers: the end of the follower's compacted range, if it extends beyond FetchOffset.
+	CompactedTo int64 // v18+, tag 10000, Jocko extension
+	// The leader epoch of the last offset before CompactedTo.
+	CompactedEpoch int32 // v18+, tag 10001, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -537,12 +538,14 @@ type FetchResponsePartitionData struct {
 	AbortedTransactions  []FetchResponseAbortedTransaction // v4+, nullable
 	PreferredReadReplica int32                             // v11+, default -1
 	Records              Records                           // v0+, nullable
-	// Jocko extension, used between brokers: the leader's compaction state, if it extends beyond FetchOffset.
-	CompactedTo    int64 // v18+, tag 10000
-	CompactedEpoch int32 // v18+, tag 10001
-	PurgedTo       int64 // v18+, tag 10002
-	// Jocko extension: the size of the leader's log, sent only to followers outside the ISR.
-	LeaderLogBytes int64 // v18+, tag 10003
+	// Between brokers: the end of the leader's compacted range, if it extends beyond FetchOffset.
+	CompactedTo int64 // v18+, tag 10000, Jocko extension
+	// The leader epoch of the last offset before CompactedTo.
+	CompactedEpoch int32 // v18+, tag 10001, Jocko extension
+	// Sent with CompactedTo: the offset below which expired tombstones and markers may have been removed.
+	PurgedTo int64 // v18+, tag 10002, Jocko extension
+	// Between brokers: the size of the leader's log, sent only to followers outside the ISR.
+	LeaderLogBytes int64 // v18+, tag 10003, Jocko extension
 }
 
 // Default sets every field to Kafka's default.

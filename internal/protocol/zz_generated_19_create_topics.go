@@ -69,9 +69,9 @@ type CreateTopicsRequestCreatableTopic struct {
 	ReplicationFactor int16                                           // v0+
 	Assignments       []CreateTopicsRequestCreatableReplicaAssignment // v0+
 	Configs           []CreateTopicsRequestCreatableTopicConfig       // v0+
-	// Jocko extension, used between nodes: the ID of the new topic. The requesting node chooses it, so that a retry
-	// is idempotent. If it is zero, the controller chooses.
-	TopicId UUID // v7+, tag 10000
+	// Between brokers: the ID of the new topic. The requesting node chooses it, so that a retry is idempotent. If it
+	// is zero, the controller chooses.
+	TopicId UUID // v7+, tag 10000, Jocko extension
 }
 
 // Default sets every field to Kafka's default.

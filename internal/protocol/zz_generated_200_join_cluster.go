@@ -3,6 +3,8 @@
 package protocol
 
 // JoinClusterRequest is the request of API key 200, versions 0, flexible 0+.
+// A node requests membership from any node of the cluster. Only the active controller handles it; other nodes return
+// the controller's address.
 type JoinClusterRequest struct {
 	// The cluster ID in the node's directories, or empty if they have none.
 	ClusterId string // v0+

@@ -3,10 +3,10 @@
 package protocol
 
 // BootstrapClusterRequest is the request of API key 201, versions 0, flexible 0+.
+// Nodes promise to bootstrap a new cluster with each other and with no other nodes. The bootstrap node coordinates the
+// attempt.
 type BootstrapClusterRequest struct {
-	// 0: the bootstrap node requests a promise. 1: the bootstrap node aborts an attempt, which did not bootstrap the
-	// cluster and never will. 2: a node that has promised queries whether the attempt was aborted. 3: a node requests
-	// the identity of the node at an address.
+	// One of the Bootstrap codes.
 	Operation int8 // v0+
 	// The directory ID of the bootstrap node.
 	BootstrapNode UUID // v0+
@@ -15,6 +15,18 @@ type BootstrapClusterRequest struct {
 	// For a promise, all members by directory ID, including the bootstrap node.
 	Members []BootstrapClusterRequestMember // v0+
 }
+
+// The values of BootstrapClusterRequest.Operation.
+const (
+	// The bootstrap node requests a promise.
+	BootstrapPromise int8 = 0
+	// The bootstrap node aborts an attempt, which did not bootstrap the cluster and never will.
+	BootstrapAbort int8 = 1
+	// A node that has promised queries whether the attempt was aborted.
+	BootstrapCheckAborted int8 = 2
+	// A node requests the identity of the node at an address.
+	BootstrapIdentify int8 = 3
+)
 
 // Default sets every field to Kafka's default.
 func (m *BootstrapClusterRequest) Default() {

@@ -3,6 +3,7 @@
 package protocol
 
 // GetReplicaLogInfoRequest is the request of API key 202, versions 0, flexible 0+.
+// The active controller requests the log end offsets of replicas before it elects a leader from outside the ISR.
 type GetReplicaLogInfoRequest struct {
 	TopicPartitions []GetReplicaLogInfoRequestTopicPartitions // v0+
 }

@@ -3,6 +3,8 @@
 package protocol
 
 // CountUnreadOffsetsRequest is the request of API key 203, versions 0, flexible 0+.
+// After an early deletion, a broker queries every group coordinator for the groups that had not committed the deleted
+// offsets.
 type CountUnreadOffsetsRequest struct {
 	Ranges []CountUnreadOffsetsRequestDeletedRange // v0+
 }

@@ -3,6 +3,7 @@
 package protocol
 
 // CreateFirstUsersRequest is the request of API key 204, versions 0, flexible 0+.
+// A starting broker requests that the active controller store SCRAM credentials if the cluster has none.
 type CreateFirstUsersRequest struct {
 	Credentials []CreateFirstUsersRequestCredential // v0+
 }

@@ -3,20 +3,32 @@
 package protocol
 
 // AlterDelegationTokenRequest is the request of API key 205, versions 0, flexible 0+.
+// A broker forwards a client's request to create, renew or expire a delegation token, together with the client's
+// principal. The token's secret stays on the broker.
 type AlterDelegationTokenRequest struct {
-	// 0 creates, 1 renews, 2 expires.
+	// One of the Token codes.
 	Operation int8 // v0+
 	// The broker chooses the ID of a new token, so that a retry creates no second one.
 	TokenId string // v0+
 	// Principals have the form Type:name.
 	Requester string // v0+
-	// Time from now until the token expires. With operation 2, a negative value removes the token.
+	// Time from now until the token expires. With TokenExpire, a negative value removes the token.
 	PeriodMs int64 // v0+
 	// The remaining fields apply to a new token.
 	Owner         string   // v0+
 	Renewers      []string // v0+
 	MaxLifetimeMs int64    // v0+
 }
+
+// The values of AlterDelegationTokenRequest.Operation.
+const (
+	// Creates a token.
+	TokenCreate int8 = 0
+	// Renews a token that has not expired.
+	TokenRenew int8 = 1
+	// Sets a token's expiry, or removes it.
+	TokenExpire int8 = 2
+)
 
 // Default sets every field to Kafka's default.
 func (m *AlterDelegationTokenRequest) Default() {

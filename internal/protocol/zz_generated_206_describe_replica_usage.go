@@ -3,6 +3,8 @@
 package protocol
 
 // DescribeReplicaUsageRequest is the request of API key 206, versions 0, flexible 0+.
+// The active controller requests the disk capacity and the replica sizes of a broker before it plans reassignments.
+// Sizes are in bytes.
 type DescribeReplicaUsageRequest struct {
 }
 

@@ -63,12 +63,14 @@ func (m *DeleteRecordsRequest) decode(d *Decoder, version int16) {
 type DeleteRecordsRequestDeleteRecordsTopic struct {
 	Name       string                                       // v0+
 	Partitions []DeleteRecordsRequestDeleteRecordsPartition // v0+
-	TopicId    UUID                                         // v2+, tag 1000
-	// True for disk pressure, false for the topic's share.
-	ForPressure bool // v2+, tag 1001
-	// The minimums that the requester observed.
-	RetentionMinMs    int64 // v2+, tag 1002
-	RetentionMinBytes int64 // v2+, tag 1003
+	// For early deletion, between brokers: the ID of the topic.
+	TopicId UUID // v2+, tag 1000, Jocko extension
+	// For early deletion, between brokers: true for disk pressure, false for the topic's share.
+	ForPressure bool // v2+, tag 1001, Jocko extension
+	// For early deletion, between brokers: the minimum retention time that the requester observed.
+	RetentionMinMs int64 // v2+, tag 1002, Jocko extension
+	// For early deletion, between brokers: the minimum retention size that the requester observed.
+	RetentionMinBytes int64 // v2+, tag 1003, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -153,9 +155,8 @@ func (m *DeleteRecordsRequestDeleteRecordsTopic) decode(d *Decoder, version int1
 type DeleteRecordsRequestDeleteRecordsPartition struct {
 	PartitionIndex int32 // v0+
 	Offset         int64 // v0+
-	// The tagged fields are Jocko extensions for early deletion, used between brokers.
-	// The leader epoch of the record before Offset in the requester's log.
-	LastEpoch int32 // v2+, tag 1000
+	// For early deletion, between brokers: the leader epoch of the record before Offset in the requester's log.
+	LastEpoch int32 // v2+, tag 1000, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -294,8 +295,8 @@ type DeleteRecordsResponseDeleteRecordsPartitionResult struct {
 	PartitionIndex int32 // v0+
 	LowWatermark   int64 // v0+
 	ErrorCode      int16 // v0+
-	// Jocko extension, used between brokers: the leader's log start offset before the request.
-	PreviousStartOffset int64 // v2+, tag 1000
+	// For early deletion, between brokers: the leader's log start offset before the request.
+	PreviousStartOffset int64 // v2+, tag 1000, Jocko extension
 }
 
 // Default sets every field to Kafka's default.

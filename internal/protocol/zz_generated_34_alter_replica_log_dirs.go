@@ -5,8 +5,8 @@ package protocol
 // AlterReplicaLogDirsRequest is the request of API key 34, versions 1-2, flexible 2+.
 type AlterReplicaLogDirsRequest struct {
 	Dirs []AlterReplicaLogDirsRequestAlterReplicaLogDir // v0+
-	// Jocko extension: repairs, which run in order. Other brokers ignore them and return no RepairResults.
-	Repairs []AlterReplicaLogDirsRequestRepair // v2+, tag 1020
+	// Repairs, which run in order. A broker without this extension returns no RepairResults.
+	Repairs []AlterReplicaLogDirsRequestRepair // v2+, tag 1020, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -144,7 +144,7 @@ func (m *AlterReplicaLogDirsRequestAlterReplicaLogDirTopic) decode(d *Decoder, v
 
 // AlterReplicaLogDirsRequestRepair is part of AlterReplicaLogDirsRequest.
 type AlterReplicaLogDirsRequestRepair struct {
-	// 1 removes a quarantined directory, 2 salvages a replica.
+	// One of the Repair codes.
 	Action       int8 // v2+
 	ValidateOnly bool // v2+
 	// For removal: the log directory and the name in it. Force removes it despite a KeepReason.
@@ -156,6 +156,14 @@ type AlterReplicaLogDirsRequestRepair struct {
 	Partition      int32  // v2+
 	MaxLostOffsets int64  // v2+
 }
+
+// The values of AlterReplicaLogDirsRequestRepair.Action.
+const (
+	// Removes a quarantined directory.
+	RepairRemoveQuarantined int8 = 1
+	// Salvages the valid records of a corrupt replica.
+	RepairSalvage int8 = 2
+)
 
 // Default sets every field to Kafka's default.
 func (m *AlterReplicaLogDirsRequestRepair) Default() {
@@ -190,8 +198,8 @@ func (m *AlterReplicaLogDirsRequestRepair) decode(d *Decoder, _ int16) {
 type AlterReplicaLogDirsResponse struct {
 	ThrottleTimeMs int32                                                      // v0+
 	Results        []AlterReplicaLogDirsResponseAlterReplicaLogDirTopicResult // v0+
-	// Jocko extension: one result for each of Repairs.
-	RepairResults []AlterReplicaLogDirsResponseRepairResult // v2+, tag 1020
+	// One result for each of Repairs.
+	RepairResults []AlterReplicaLogDirsResponseRepairResult // v2+, tag 1020, Jocko extension
 }
 
 // Default sets every field to Kafka's default.

@@ -5,10 +5,10 @@ package protocol
 // DescribeLogDirsRequest is the request of API key 35, versions 1-5, flexible 2+.
 type DescribeLogDirsRequest struct {
 	Topics []DescribeLogDirsRequestDescribableLogDirTopic // v0+, nullable
-	// Jocko extension: requests DiskStatus.
-	IncludeDiskStatus bool // v2+, tag 1000
-	// Jocko extension: requests CorruptLogs and QuarantinedDirs.
-	IncludeRepairStatus bool // v2+, tag 1020
+	// Requests DiskStatus.
+	IncludeDiskStatus bool // v2+, tag 1000, Jocko extension
+	// Requests CorruptLogs and QuarantinedDirs.
+	IncludeRepairStatus bool // v2+, tag 1020, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -125,8 +125,8 @@ type DescribeLogDirsResponse struct {
 	ThrottleTimeMs int32                                          // v0+
 	ErrorCode      int16                                          // v3+
 	Results        []DescribeLogDirsResponseDescribeLogDirsResult // v0+
-	// Jocko extension: confirms that IncludeRepairStatus was understood.
-	HasRepairStatus bool // v2+, tag 1020
+	// Confirms that IncludeRepairStatus was understood.
+	HasRepairStatus bool // v2+, tag 1020, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -215,20 +215,20 @@ type DescribeLogDirsResponseDescribeLogDirsResult struct {
 	TotalBytes  int64                                         // v4+, default -1
 	UsableBytes int64                                         // v4+, default -1
 	IsCordoned  bool                                          // v5+
-	// The remaining fields are Jocko extensions that describe the disk for `jocko explain`. Directories with the
-	// same number share a disk.
-	Disk int32 // v2+, tag 1000, default -1
-	// The bytes that the disk's log directories may hold, and the part of them that is reserved from producers.
-	CapacityBytes int64 // v2+, tag 1001, default -1
-	ReserveBytes  int64 // v2+, tag 1002, default -1
+	// The number of the disk, or -1 if it is unknown. Directories with the same number share a disk.
+	Disk int32 // v2+, tag 1000, Jocko extension, default -1
+	// The bytes that the disk's log directories may hold, or -1.
+	CapacityBytes int64 // v2+, tag 1001, Jocko extension, default -1
+	// The part of CapacityBytes that is reserved from producers, or -1.
+	ReserveBytes int64 // v2+, tag 1002, Jocko extension, default -1
 	// The effective log.retention.disk.usage.percent.
-	CeilingPercent int32 // v2+, tag 1003, default 100
-	// retention.DiskStatus as JSON, for the first directory of each disk.
-	DiskStatus []byte // v2+, tag 1004
+	CeilingPercent int32 // v2+, tag 1003, Jocko extension, default 100
+	// The state of early deletion, for the first directory of each disk.
+	DiskStatus []byte // v2+, tag 1004, Jocko extension, retention.DiskStatus as JSON
 	// The replicas in which corruption was found.
-	CorruptLogs []DescribeLogDirsResponseCorruptLog // v2+, tag 1020
+	CorruptLogs []DescribeLogDirsResponseCorruptLog // v2+, tag 1020, Jocko extension
 	// The partition directories that the broker does not serve.
-	QuarantinedDirs []DescribeLogDirsResponseQuarantinedDir // v2+, tag 1021
+	QuarantinedDirs []DescribeLogDirsResponseQuarantinedDir // v2+, tag 1021, Jocko extension
 }
 
 // Default sets every field to Kafka's default.

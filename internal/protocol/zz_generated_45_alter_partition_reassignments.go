@@ -7,8 +7,8 @@ type AlterPartitionReassignmentsRequest struct {
 	TimeoutMs                    int32                                                 // v0+, default 60000
 	AllowReplicationFactorChange bool                                                  // v1+, default true
 	Topics                       []AlterPartitionReassignmentsRequestReassignableTopic // v0+
-	// Jocko extension: a balance.Operation that changes something, as JSON. Topics must then be empty.
-	Operation []byte // v0+, tag 1000
+	// An operation of the balancer that changes something. Topics must then be empty.
+	Operation []byte // v0+, tag 1000, Jocko extension, balance.Operation as JSON
 }
 
 // Default sets every field to Kafka's default.
@@ -140,8 +140,8 @@ type AlterPartitionReassignmentsResponse struct {
 	ErrorCode                    int16                                                          // v0+
 	ErrorMessage                 *string                                                        // v0+, nullable
 	Responses                    []AlterPartitionReassignmentsResponseReassignableTopicResponse // v0+
-	// Jocko extension: the balance.Status of Operation, as JSON.
-	Status []byte // v0+, tag 1000
+	// The plan or the progress of Operation.
+	Status []byte // v0+, tag 1000, Jocko extension, balance.Status as JSON
 }
 
 // Default sets every field to Kafka's default.

@@ -6,10 +6,10 @@ package protocol
 type ListPartitionReassignmentsRequest struct {
 	TimeoutMs int32                                                               // v0+, default 60000
 	Topics    []ListPartitionReassignmentsRequestListPartitionReassignmentsTopics // v0+, nullable
-	// Jocko extension: a balance.Operation that changes nothing, as JSON. Topics is then ignored.
-	Operation []byte // v0+, tag 1000
-	// Jocko extension: fail with TOPIC_AUTHORIZATION_FAILED unless the client may describe every topic.
-	RequireAllTopics bool // v0+, tag 1001
+	// A query or a dry run of an operation of the balancer. Topics is then ignored.
+	Operation []byte // v0+, tag 1000, Jocko extension, balance.Operation as JSON
+	// Fail with TOPIC_AUTHORIZATION_FAILED unless the client may describe every topic.
+	RequireAllTopics bool // v0+, tag 1001, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -117,8 +117,8 @@ type ListPartitionReassignmentsResponse struct {
 	ErrorCode      int16                                                        // v0+
 	ErrorMessage   *string                                                      // v0+, nullable
 	Topics         []ListPartitionReassignmentsResponseOngoingTopicReassignment // v0+
-	// Jocko extension: the balance.Status of Operation, as JSON.
-	Status []byte // v0+, tag 1000
+	// The plan or the progress of Operation.
+	Status []byte // v0+, tag 1000, Jocko extension, balance.Status as JSON
 }
 
 // Default sets every field to Kafka's default.

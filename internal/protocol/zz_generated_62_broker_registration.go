@@ -15,11 +15,11 @@ type BrokerRegistrationRequest struct {
 	LogDirs             []UUID                              // v2+
 	// -1 unless the broker had a clean shutdown.
 	PreviousBrokerEpoch int64 // v3+, default -1
-	// Jocko extension: the largest producer ID in the broker's logs.
-	LastProducerId int64 // v3+, tag 10001, default -1
-	// Jocko extension: partitions whose logs have later leader epochs than the metadata, which indicates that the
-	// metadata was restored from a backup.
-	LaterEpochs []BrokerRegistrationRequestLaterEpoch // v3+, tag 10000
+	// The largest producer ID in the broker's logs.
+	LastProducerId int64 // v3+, tag 10001, Jocko extension, default -1
+	// Partitions whose logs have later leader epochs than the metadata, which indicates that the metadata was restored
+	// from a backup.
+	LaterEpochs []BrokerRegistrationRequestLaterEpoch // v3+, tag 10000, Jocko extension
 }
 
 // Default sets every field to Kafka's default.

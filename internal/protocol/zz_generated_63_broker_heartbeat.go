@@ -12,15 +12,14 @@ type BrokerHeartbeatRequest struct {
 	WantShutDown          bool   // v0+
 	OfflineLogDirs        []UUID // v1+, tag 0
 	CordonedLogDirs       []UUID // v2+, nullable, tag 1
-	// The next four fields are Jocko extensions, with tags far above Kafka's. The log capacity of the broker's disks
-	// in bytes, excluding reserves, or -1 if unknown.
-	LogBytes int64 // v0+, tag 1000, default -1
+	// The log capacity of the broker's disks in bytes, excluding reserves, or -1 if unknown.
+	LogBytes int64 // v0+, tag 1000, Jocko extension, default -1
 	// Log dirs that reject writes, or soon will because other files fill their disk.
-	FullLogDirs []UUID // v0+, tag 1001
+	FullLogDirs []UUID // v0+, tag 1001, Jocko extension
 	// Identifies the disk that holds all log dirs; 0 if there are several or it is unknown.
-	DiskId int64 // v0+, tag 1002
+	DiskId int64 // v0+, tag 1002, Jocko extension
 	// Log dirs whose I/O has stalled. They are also in FullLogDirs, so that older controllers move leadership.
-	StalledLogDirs []UUID // v0+, tag 1003
+	StalledLogDirs []UUID // v0+, tag 1003, Jocko extension
 }
 
 // Default sets every field to Kafka's default.

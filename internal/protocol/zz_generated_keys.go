@@ -97,6 +97,9 @@ const (
 	UnregisterController                  Key = 94
 )
 
+// firstInternalKey is the first Jocko-specific key.
+const firstInternalKey = 200
+
 var keys = [...]keyInfo{
 	Produce: {"Produce", 3, 13, 9,
 		func() Message { return NewProduceRequest() }, func() Message { return NewProduceResponse() }},

@@ -1,5 +1,6 @@
 // Command gen generates the code of internal/protocol from the schemas in internal/protocol/schema: one file per
-// schema file, the API key table and the error codes. Run it with go generate in internal/protocol.
+// schema file, the API key table and the error codes. It also writes the reference page of Jocko's protocol
+// extensions. Run it with go generate in internal/protocol.
 //
 // The output is deterministic, so a test can check that the committed files match the schemas.
 package main

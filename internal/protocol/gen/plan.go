@@ -195,6 +195,7 @@ func (b *block) minElement(f schema.Field) int {
 func (p *plan) write(w io.Writer) {
 	for _, b := range p.structs {
 		b.writeType(w)
+		b.writeCodes(w)
 		b.writeDefault(w)
 		if b.name == p.Name {
 			p.writeMethods(w)

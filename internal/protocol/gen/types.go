@@ -70,6 +70,23 @@ func (b *block) writeType(w io.Writer) {
 	fmt.Fprintf(w, "}\n\n")
 }
 
+// writeCodes writes a constant for each named value of the block's fields.
+func (b *block) writeCodes(w io.Writer) {
+	for _, f := range b.fields {
+		if len(f.Codes) == 0 {
+			continue
+		}
+		fmt.Fprintf(w, "// The values of %s.%s.\nconst (\n", b.name, b.goName(f))
+		for _, c := range f.Codes {
+			for _, line := range c.Doc {
+				fmt.Fprintf(w, "\t// %s\n", line)
+			}
+			fmt.Fprintf(w, "\t%s %s = %d\n", c.Name, f.Type, c.Value)
+		}
+		fmt.Fprintf(w, ")\n\n")
+	}
+}
+
 func (b *block) describe() []string {
 	p := b.plan
 	if b.name != p.Name {
@@ -105,6 +122,12 @@ func (b *block) note(f schema.Field) string {
 	}
 	if f.Tag >= 0 {
 		s += fmt.Sprintf(", tag %d", f.Tag)
+	}
+	if f.IsExtension() {
+		s += ", Jocko extension"
+	}
+	if f.JSON != "" {
+		s += ", " + f.JSON + " as JSON"
 	}
 	if f.HasDefault && f.Default != "null" && f.Default != "0" && f.Default != "" &&
 		f.Default != "false" {

@@ -32,6 +32,7 @@ type parser struct {
 	messages []*Message
 	open     []int // per depth: index into the message's Structs, -1 for the message itself
 	doc      []string
+	last     *Field // the latest field of the current message, which codes belong to
 }
 
 func (p *parser) add(line string) error {
@@ -53,6 +54,9 @@ func (p *parser) add(line string) error {
 	words := strings.Fields(text)
 	if indent == 0 {
 		return p.message(words, doc)
+	}
+	if words[0] == "code" {
+		return p.addCode(words, doc)
 	}
 	if len(p.messages) == 0 || indent/2 > len(p.open) {
 		return fmt.Errorf("indented line has no parent")
@@ -92,6 +96,7 @@ func (p *parser) message(words, doc []string) error {
 	}
 	p.messages = append(p.messages, m)
 	p.open = []int{-1}
+	p.last = nil
 	return nil
 }
 
@@ -139,12 +144,32 @@ func (p *parser) field(words, doc []string) error {
 		fallthrough
 	case owner >= 0:
 		m.Structs[owner].Fields = append(m.Structs[owner].Fields, f)
+		p.last = &m.Structs[owner].Fields[len(m.Structs[owner].Fields)-1]
 	default:
 		m.Fields = append(m.Fields, f)
+		p.last = &m.Fields[len(m.Fields)-1]
 	}
 	if f.Struct {
 		p.open = append(p.open, -2)
 	}
+	return nil
+}
+
+func (p *parser) addCode(words, doc []string) error {
+	if len(words) != 3 {
+		return fmt.Errorf("expected: code name value")
+	}
+	if p.last == nil || p.last.Array || !strings.HasPrefix(p.last.Type, "int") {
+		return fmt.Errorf("code %s does not follow an integer field", words[1])
+	}
+	value, err := parseInt16(words[2])
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(p.last.Codes, func(c Code) bool { return c.Value == value }) {
+		return fmt.Errorf("code %d of %s is defined twice", value, p.last.Name)
+	}
+	p.last.Codes = append(p.last.Codes, Code{Name: words[1], Value: value, Doc: doc})
 	return nil
 }
 
@@ -196,6 +221,9 @@ func (f *Field) attributes(words []string) (err error) {
 				f.Tagged, err = parseVersions(words[2])
 			}
 			words = words[3:]
+		case words[0] == "json" && len(words) >= 2 && f.Type == "bytes":
+			f.JSON = words[1]
+			words = words[2:]
 		default:
 			err = fmt.Errorf("unknown attribute %q", words[0])
 		}

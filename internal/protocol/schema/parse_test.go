@@ -75,6 +75,10 @@ func TestParseErrors(t *testing.T) {
 		{head + "  A B 0+", "not defined"},
 		{head + "  A B 0+\n    C B 0+", "contains itself"},
 		{head + "  A B 0+\n    X int8 0+\n  C B 0+\n    X int8 0+", "twice"},
+		{head + "  A string 0+ json a.B", "unknown attribute"},
+		{head + "  A int8 0+\n    code B", "expected: code name value"},
+		{head + "  A string 0+\n    code B 1", "does not follow an integer field"},
+		{head + "  A int8 0+\n    code B 1\n    code C 1", "twice"},
 		{head + "  struct B", "expected: struct name range"},
 	} {
 		_, err := Parse("x", c.text)

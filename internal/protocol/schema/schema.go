@@ -11,10 +11,14 @@
 //	    Field int32 0+
 //
 // A field line has a name, a type and a version range, followed by these optional clauses in
-// order: "nullable" with versions, "default" with a value, "tag" with a number and versions. A
-// struct's fields follow the first field of its type, or a "struct" line at the end of the message
-// when several fields share it. Lines that begin with "#" document the message or field below them;
-// blank lines separate messages.
+// order: "nullable" with versions, "default" with a value, "tag" with a number and versions, "json"
+// with the Go type whose JSON a bytes field holds. A struct's fields follow the first field of its
+// type, or a "struct" line at the end of the message when several fields share it. Lines of the form
+// "code Name 1" below a field name its values, and become constants.
+//
+// Lines that begin with "#" document the message, field or code below them; blank lines separate
+// messages. Jocko's extensions are recognized by their numbers: see Message.IsExtension and
+// Field.IsExtension.
 //
 // The main type is Message. A parsed Message is complete: every struct it names is in Structs.
 // An open-ended field range such as "3+" is implicitly limited to the message's own versions.
@@ -119,7 +123,33 @@ type Field struct {
 
 	HasDefault bool
 	Doc        []string
+
+	JSON  string // the Go type, as package.Name, whose JSON the field holds; empty for other fields
+	Codes []Code // the field's named values
 }
+
+// Code is a named value of a field that selects an operation.
+type Code struct {
+	Name  string // of the generated constant
+	Value int16
+	Doc   []string
+}
+
+// Jocko's extensions use numbers far above Kafka's, which leaves Kafka room to grow.
+const (
+	FirstExtensionKey    = 200
+	FirstExtensionRecord = 100
+	FirstExtensionTag    = 1000
+)
+
+// IsExtension reports whether the message is an API or a metadata record that Kafka does not have.
+func (m *Message) IsExtension() bool {
+	isAPI := m.Kind == Request || m.Kind == Response
+	return isAPI && m.Key >= FirstExtensionKey || m.Kind == Metadata && m.Key >= FirstExtensionRecord
+}
+
+// IsExtension reports whether the field is a tagged field that Kafka does not have.
+func (f *Field) IsExtension() bool { return f.Tag >= FirstExtensionTag }
 
 // Struct returns the struct with the given name. It panics if there is none, which Parse rules out for field types.
 func (m *Message) Struct(name string) *Struct {
@@ -131,6 +161,20 @@ func (m *Message) Struct(name string) *Struct {
 	panic("BUG: " + m.Name + " has no struct " + name)
 }
 
+const callHeadersFile = "call_headers.txt"
+
+// LoadCallHeaders returns the tagged fields of the inter-node request and response headers, as two messages. It fails
+// like Parse.
+func LoadCallHeaders() ([]*Message, error) { return loadFile(callHeadersFile) }
+
+func loadFile(name string) ([]*Message, error) {
+	text, err := files.ReadFile(name)
+	if err != nil {
+		return nil, err
+	}
+	return Parse(strings.TrimSuffix(name, ".txt"), string(text))
+}
+
 // Load parses every schema file and returns the messages by file name, then by position. The files are embedded, so it
 // fails only after an invalid edit, with the error of Parse.
 func Load() ([]*Message, error) {
@@ -140,14 +184,10 @@ func Load() ([]*Message, error) {
 	}
 	var out []*Message
 	for _, name := range names {
-		if name == errorsFile {
+		if name == errorsFile || name == callHeadersFile {
 			continue
 		}
-		text, err := files.ReadFile(name)
-		if err != nil {
-			return nil, err
-		}
-		ms, err := Parse(strings.TrimSuffix(name, ".txt"), string(text))
+		ms, err := loadFile(name)
 		if err != nil {
 			return nil, err
 		}
