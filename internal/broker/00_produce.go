@@ -294,7 +294,8 @@ func (p *produce) respond(ctx context.Context, out *protocol.Encoder) server.Aft
 	}
 	// The response may already have a throttle time because of disk pressure. It is not enforced after an error.
 	pause := p.b.throttleMs(p.rq)
-	if p.response.ThrottleTimeMs = max(p.response.ThrottleTimeMs, pause); !p.failed {
+	p.response.ThrottleTimeMs = max(p.response.ThrottleTimeMs, pause)
+	if !p.failed {
 		pause = p.response.ThrottleTimeMs
 	}
 	after := pauseFor(pause)

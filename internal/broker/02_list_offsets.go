@@ -116,7 +116,8 @@ func (b *Broker) listOffset(rq *Request, m *protocol.ListOffsetsRequest, topic s
 		return err
 	}
 	var found replica.OffsetAt
-	if epoch := record.LeaderEpoch(p.CurrentLeaderEpoch); m.ReplicaId == debuggingReplica {
+	epoch := record.LeaderEpoch(p.CurrentLeaderEpoch)
+	if m.ReplicaId == debuggingReplica {
 		found, err = part.ListOffsetUncommitted(p.Timestamp, epoch)
 	} else {
 		found, err = part.ListOffset(p.Timestamp, epoch, m.IsolationLevel == 1)

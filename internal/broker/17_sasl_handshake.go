@@ -39,7 +39,8 @@ func (b *Broker) saslHandshake(_ context.Context, rq *Request,
 		resp.ErrorCode = int16(protocol.ErrUnsupportedSaslMechanism)
 		return resp
 	}
-	if s.state = awaitingMessage; rq.Version() == 0 {
+	s.state = awaitingMessage
+	if rq.Version() == 0 {
 		s.state = awaitingRawToken
 	}
 	if s.established && mechanism != s.mechanism {

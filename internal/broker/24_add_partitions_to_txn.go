@@ -90,8 +90,9 @@ func (a *addPartitionsOp) handleTxn(ctx context.Context,
 	case id == "":
 		errs = fillErrors(errs, protocol.ErrInvalidRequest)
 	case t.VerifyOnly:
-		each, err := a.b.Transactions.Verify(ctx, id, p, partitions)
-		if errs = each; err != nil {
+		var err error
+		errs, err = a.b.Transactions.Verify(ctx, id, p, partitions)
+		if err != nil {
 			errs = fillErrors(make([]error, len(partitions)), err)
 		}
 	default:

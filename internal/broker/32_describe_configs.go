@@ -38,8 +38,8 @@ func (b *Broker) describeConfigs(_ context.Context, rq *Request,
 			entries, err = b.configEntries(rq, r)
 		}
 		slices.Sort(r.ConfigurationKeys)
-		if none := ""; err == nil { // Kafka sends an empty message on success
-			out.ErrorMessage = &none
+		if err == nil {
+			out.ErrorMessage = new("") // Kafka sends an empty message on success
 		} else {
 			out.ErrorCode, out.ErrorMessage = protocol.CodeAndText(err)
 		}

@@ -52,7 +52,8 @@ func (b *Broker) alterReplicaLogDirs(ctx context.Context, rq *Request,
 		}
 	}
 	for i := range m.Repairs {
-		result, err := repairResult{}, authErr
+		var result repairResult
+		err := authErr
 		if err == nil {
 			result, err = b.repair(ctx, rq, &m.Repairs[i])
 		}

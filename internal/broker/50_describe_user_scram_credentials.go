@@ -34,7 +34,8 @@ func (b *Broker) describeUserScramCredentials(_ context.Context, rq *Request,
 	if len(m.Users) == 0 {
 		for c := range rq.Image.SCRAMCredentials() {
 			if counts[c.Name] == 0 {
-				users, counts[c.Name] = append(users, c.Name), 1
+				users = append(users, c.Name)
+				counts[c.Name] = 1
 			}
 		}
 	}

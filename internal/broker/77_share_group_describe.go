@@ -22,7 +22,8 @@ func (b *Broker) shareGroupDescribe(ctx context.Context, rq *Request,
 			d = protocol.ShareGroupDescribeResponseDescribedGroup{}
 			d.ErrorCode, d.ErrorMessage = b.codeAndDetail(err)
 		}
-		d.GroupId, d.AuthorizedOperations = id, noOperations
+		d.GroupId = id
+		d.AuthorizedOperations = noOperations
 		if m.IncludeAuthorizedOperations && err == nil {
 			d.AuthorizedOperations = rq.operations(groupOperations, auth.Group, id)
 		}

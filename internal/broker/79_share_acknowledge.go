@@ -53,7 +53,8 @@ func (b *Broker) shareAcknowledge(ctx context.Context, rq *Request,
 			p.CurrentLeader = protocol.ShareAcknowledgeResponseLeaderIdAndEpoch(endpoints.addLeader(b, rq, r.TopicIDPartition, err))
 			topic.Partitions = append(topic.Partitions, p)
 		}
-		if results = results[len(t.Partitions):]; len(topic.Partitions) > 0 {
+		results = results[len(t.Partitions):]
+		if len(topic.Partitions) > 0 {
 			resp.Responses = append(resp.Responses, topic)
 		}
 	}

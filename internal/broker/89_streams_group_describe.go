@@ -25,7 +25,8 @@ func (b *Broker) streamsGroupDescribe(ctx context.Context, rq *Request,
 			d = protocol.StreamsGroupDescribeResponseDescribedGroup{}
 			d.ErrorCode, d.ErrorMessage = b.codeAndDetail(err)
 		}
-		d.GroupId, d.AuthorizedOperations = id, noOperations
+		d.GroupId = id
+		d.AuthorizedOperations = noOperations
 		if m.IncludeAuthorizedOperations && err == nil {
 			d.AuthorizedOperations = rq.operations(groupOperations, auth.Group, id)
 		}

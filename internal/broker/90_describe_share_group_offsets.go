@@ -66,7 +66,8 @@ func (b *Broker) shareOffsets(ctx context.Context, rq *Request, group string,
 	var results []*sharePartitionOffsets // by entry
 	for i, t := range topics {
 		out[i] = shareTopicOffsets{TopicName: t.TopicName, Partitions: make([]sharePartitionOffsets, len(t.Partitions))}
-		denied, topic := rq.check(toDescribeTopic, t.TopicName), rq.Image.Topic(t.TopicName)
+		denied := rq.check(toDescribeTopic, t.TopicName)
+		topic := rq.Image.Topic(t.TopicName)
 		if denied == nil && topic != nil {
 			out[i].TopicId = topic.ID
 		}

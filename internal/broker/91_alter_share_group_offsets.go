@@ -36,17 +36,20 @@ func (b *Broker) alterShareOffsets(ctx context.Context, rq *Request,
 	for i, t := range m.Topics {
 		out[i].TopicName = t.TopicName
 		out[i].Partitions = make([]protocol.AlterShareGroupOffsetsResponsePartition, len(t.Partitions))
-		denied, topic := rq.check(toReadTopic, t.TopicName), rq.Image.Topic(t.TopicName)
+		denied := rq.check(toReadTopic, t.TopicName)
+		topic := rq.Image.Topic(t.TopicName)
 		if denied == nil && topic != nil {
 			out[i].TopicId = topic.ID
 		}
 		for j, p := range t.Partitions {
-			result, err := &out[i].Partitions[j], denied
+			result := &out[i].Partitions[j]
+			err := denied
 			if err == nil && (topic == nil || p.PartitionIndex < 0 || int(p.PartitionIndex) >= len(topic.Partitions)) {
 				err = protocol.ErrUnknownTopicOrPartition
 			}
 			result.PartitionIndex = p.PartitionIndex
-			if result.ErrorCode, result.ErrorMessage = protocol.CodeAndText(err); err == nil {
+			result.ErrorCode, result.ErrorMessage = protocol.CodeAndText(err)
+			if err == nil {
 				offsets = append(offsets, &group.ShareOffset{TopicID: topic.ID, Partition: p.PartitionIndex, Offset: p.StartOffset})
 				results = append(results, result)
 			}

@@ -136,7 +136,8 @@ func (b *Broker) establishSession(rq *Request, s *saslSession, id *sasl.Identity
 			lifetime = left
 		}
 	}
-	if s.expires = (time.Time{}); lifetime > 0 {
+	s.expires = time.Time{}
+	if lifetime > 0 {
 		s.expires = time.Now().Add(lifetime)
 	}
 	rq.connection().principal = id.Principal

@@ -133,7 +133,8 @@ func TestSessionRotatesPartitions(t *testing.T) {
 func TestSessionRepeatsErrors(t *testing.T) {
 	c := newSessionClient(t, 1<<20, 1<<20, 2)
 	for n := range 3 {
-		if c.fetch(); c.errors[0] != n+1 || c.errors[1] != n+1 {
+		c.fetch()
+		if c.errors[0] != n+1 || c.errors[1] != n+1 {
 			t.Fatalf("after %d fetches: got error counts %v, want one per fetch", n+1, c.errors[:2])
 		}
 	}

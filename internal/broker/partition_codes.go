@@ -48,7 +48,8 @@ func (c *partitionCodes) put(partitions []txn.Partition, codes []int16) {
 		at, known := c.topic[p.Topic]
 		if !known {
 			at = len(c.topics)
-			c.topics, c.topic[p.Topic] = append(c.topics, topicCodes{topic: p.Topic}), at
+			c.topics = append(c.topics, topicCodes{topic: p.Topic})
+			c.topic[p.Topic] = at
 		}
 		c.byPartition[p] = &partitionCode{p.Index, codes[i]}
 		c.topics[at].partitions = append(c.topics[at].partitions, c.byPartition[p])

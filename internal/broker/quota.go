@@ -32,9 +32,11 @@ func (b *Broker) findQuotas(rq *Request) {
 	if rq.api.quotaExempt {
 		return
 	}
-	q, user := &rq.quotas, rq.connection().principal.Name
+	q := &rq.quotas
+	user := rq.connection().principal.Name
 	if kind := rq.api.usageQuota; kind != nil {
-		q.usage, q.kind = b.Quotas.Find(*kind, user, rq.ClientID()), *kind
+		q.kind = *kind
+		q.usage = b.Quotas.Find(*kind, user, rq.ClientID())
 	}
 	q.time = b.Quotas.Find(quota.Request, user, rq.ClientID())
 }

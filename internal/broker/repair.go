@@ -56,7 +56,8 @@ func (b *Broker) quarantinedDirs(img *metadata.Image, path string, logs []*commi
 		})
 	}
 	for _, l := range logs {
-		if tp := l.TP(); b.isUnclaimed(l) && filepath.Clean(l.Dir()) == filepath.Clean(path) {
+		if b.isUnclaimed(l) && filepath.Clean(l.Dir()) == filepath.Clean(path) {
+			tp := l.TP()
 			found = append(found, quarantinedDir{
 				Name: tp.String(), Topic: tp.Topic, Partition: tp.Partition, Bytes: l.Size(), Unclaimed: true,
 				KeepReason: "the metadata does not know this replica, and may be older than it",
@@ -80,7 +81,9 @@ func (b *Broker) keepReason(img *metadata.Image, path string, q commitlog.Quaran
 	if t == nil || int(tp.Partition) >= len(t.Partitions) {
 		return "the partition does not exist"
 	}
-	switch p, log := t.Partitions[tp.Partition], b.Dirs.Get(tp); {
+	p := t.Partitions[tp.Partition]
+	log := b.Dirs.Get(tp)
+	switch {
 	case p.Leader == metadata.NoLeader:
 		return "the partition has no leader"
 	case len(p.ISR) < p.EstablishedReplicas():

@@ -393,8 +393,8 @@ func renderValue(b *bytes.Buffer, name string, f reflect.Value, indent string) {
 	}
 	switch f.Kind() {
 	case reflect.Int16:
-		if code := protocol.Error(f.Int()); name == "ErrorCode" {
-			b.WriteString(code.Name())
+		if name == "ErrorCode" {
+			b.WriteString(protocol.Error(f.Int()).Name())
 			return
 		}
 		fmt.Fprint(b, f.Interface())
