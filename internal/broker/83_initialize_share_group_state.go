@@ -14,33 +14,23 @@ import (
 func (b *Broker) initializeShareGroupState(ctx context.Context, denied error,
 	m *protocol.InitializeShareGroupStateRequest,
 ) *protocol.InitializeShareGroupStateResponse {
-	resp := new(protocol.InitializeShareGroupStateResponse)
-	var entries []share.Entry
+	r := shareStateRequest{group: m.GroupId}
 	for _, t := range m.Topics {
-		if len(t.Partitions) == 0 && denied == nil {
-			return resp
-		}
+		r.addTopic(t.TopicId)
 		for _, p := range t.Partitions {
-			entries = append(entries, share.Entry{
-				Key: share.Key{Group: m.GroupId, TopicID: t.TopicId, Partition: p.Partition},
-				State: share.State{
-					StateEpoch: p.StateEpoch, StartOffset: p.StartOffset,
-				},
-			})
+			r.addPartition(p.Partition, share.State{StateEpoch: p.StateEpoch, StartOffset: p.StartOffset})
 		}
 	}
-	if !runShareOperation(ctx, denied, entries, b.ShareCoordinator.Initialize) {
-		return resp
-	}
-	for _, t := range m.Topics {
-		topic := protocol.InitializeShareGroupStateResponseInitializeStateResult{TopicId: t.TopicId}
-		for _, e := range entries[:len(t.Partitions)] {
+	resp := new(protocol.InitializeShareGroupStateResponse)
+	for _, t := range r.run(ctx, denied, b.ShareCoordinator.Initialize) {
+		topic := protocol.InitializeShareGroupStateResponseInitializeStateResult{TopicId: t.id}
+		for _, e := range t.entries {
 			code, text := protocol.CodeAndText(e.Err)
 			topic.Partitions = append(topic.Partitions, protocol.InitializeShareGroupStateResponsePartitionResult{
 				Partition: e.Partition, ErrorCode: code, ErrorMessage: text,
 			})
 		}
-		resp.Results, entries = append(resp.Results, topic), entries[len(t.Partitions):]
+		resp.Results = append(resp.Results, topic)
 	}
 	return resp
 }

@@ -14,27 +14,17 @@ import (
 func (b *Broker) readShareGroupState(ctx context.Context, denied error,
 	m *protocol.ReadShareGroupStateRequest,
 ) *protocol.ReadShareGroupStateResponse {
-	resp := new(protocol.ReadShareGroupStateResponse)
-	var entries []share.Entry
+	r := shareStateRequest{group: m.GroupId}
 	for _, t := range m.Topics {
-		if len(t.Partitions) == 0 && denied == nil {
-			return resp
-		}
+		r.addTopic(t.TopicId)
 		for _, p := range t.Partitions {
-			entries = append(entries, share.Entry{
-				Key: share.Key{Group: m.GroupId, TopicID: t.TopicId, Partition: p.Partition},
-				State: share.State{
-					LeaderEpoch: p.LeaderEpoch,
-				},
-			})
+			r.addPartition(p.Partition, share.State{LeaderEpoch: p.LeaderEpoch})
 		}
 	}
-	if !runShareOperation(ctx, denied, entries, b.ShareCoordinator.Read) {
-		return resp
-	}
-	for _, t := range m.Topics {
-		topic := protocol.ReadShareGroupStateResponseReadStateResult{TopicId: t.TopicId}
-		for _, e := range entries[:len(t.Partitions)] {
+	resp := new(protocol.ReadShareGroupStateResponse)
+	for _, t := range r.run(ctx, denied, b.ShareCoordinator.Read) {
+		topic := protocol.ReadShareGroupStateResponseReadStateResult{TopicId: t.id}
+		for _, e := range t.entries {
 			code, text := protocol.CodeAndText(e.Err)
 			topic.Partitions = append(topic.Partitions, protocol.ReadShareGroupStateResponsePartitionResult{
 				Partition: e.Partition, ErrorCode: code, ErrorMessage: text,
@@ -42,7 +32,7 @@ func (b *Broker) readShareGroupState(ctx context.Context, denied error,
 				StateBatches: share.ConvertBatches[protocol.ReadShareGroupStateResponseStateBatch](e.Batches),
 			})
 		}
-		resp.Results, entries = append(resp.Results, topic), entries[len(t.Partitions):]
+		resp.Results = append(resp.Results, topic)
 	}
 	return resp
 }

@@ -16,34 +16,26 @@ import (
 func (b *Broker) writeShareGroupState(ctx context.Context, denied error,
 	m *protocol.WriteShareGroupStateRequest,
 ) *protocol.WriteShareGroupStateResponse {
-	resp := new(protocol.WriteShareGroupStateResponse)
-	var entries []share.Entry
+	r := shareStateRequest{group: m.GroupId}
 	for _, t := range m.Topics {
-		if len(t.Partitions) == 0 && denied == nil {
-			return resp
-		}
+		r.addTopic(t.TopicId)
 		for _, p := range t.Partitions {
-			entries = append(entries, share.Entry{
-				Key: share.Key{Group: m.GroupId, TopicID: t.TopicId, Partition: p.Partition},
-				State: share.State{
-					StateEpoch: p.StateEpoch, LeaderEpoch: p.LeaderEpoch, StartOffset: p.StartOffset, DeliveryCompleteCount: p.DeliveryCompleteCount,
-					Batches: share.ConvertBatches[share.Batch](p.StateBatches),
-				},
+			r.addPartition(p.Partition, share.State{
+				StateEpoch: p.StateEpoch, LeaderEpoch: p.LeaderEpoch, StartOffset: p.StartOffset,
+				DeliveryCompleteCount: p.DeliveryCompleteCount, Batches: share.ConvertBatches[share.Batch](p.StateBatches),
 			})
 		}
 	}
-	if !runShareOperation(ctx, denied, entries, b.ShareCoordinator.Write) {
-		return resp
-	}
-	for _, t := range m.Topics {
-		topic := protocol.WriteShareGroupStateResponseWriteStateResult{TopicId: t.TopicId}
-		for _, e := range entries[:len(t.Partitions)] {
+	resp := new(protocol.WriteShareGroupStateResponse)
+	for _, t := range r.run(ctx, denied, b.ShareCoordinator.Write) {
+		topic := protocol.WriteShareGroupStateResponseWriteStateResult{TopicId: t.id}
+		for _, e := range t.entries {
 			code, text := protocol.CodeAndText(e.Err)
 			topic.Partitions = append(topic.Partitions, protocol.WriteShareGroupStateResponsePartitionResult{
 				Partition: e.Partition, ErrorCode: code, ErrorMessage: text,
 			})
 		}
-		resp.Results, entries = append(resp.Results, topic), entries[len(t.Partitions):]
+		resp.Results = append(resp.Results, topic)
 	}
 	return resp
 }

@@ -14,30 +14,23 @@ import (
 func (b *Broker) deleteShareGroupState(ctx context.Context, denied error,
 	m *protocol.DeleteShareGroupStateRequest,
 ) *protocol.DeleteShareGroupStateResponse {
-	resp := new(protocol.DeleteShareGroupStateResponse)
-	var entries []share.Entry
+	r := shareStateRequest{group: m.GroupId}
 	for _, t := range m.Topics {
-		if len(t.Partitions) == 0 && denied == nil {
-			return resp
-		}
+		r.addTopic(t.TopicId)
 		for _, p := range t.Partitions {
-			entries = append(entries, share.Entry{
-				Key: share.Key{Group: m.GroupId, TopicID: t.TopicId, Partition: p.Partition},
-			})
+			r.addPartition(p.Partition, share.State{})
 		}
 	}
-	if !runShareOperation(ctx, denied, entries, b.ShareCoordinator.Delete) {
-		return resp
-	}
-	for _, t := range m.Topics {
-		topic := protocol.DeleteShareGroupStateResponseDeleteStateResult{TopicId: t.TopicId}
-		for _, e := range entries[:len(t.Partitions)] {
+	resp := new(protocol.DeleteShareGroupStateResponse)
+	for _, t := range r.run(ctx, denied, b.ShareCoordinator.Delete) {
+		topic := protocol.DeleteShareGroupStateResponseDeleteStateResult{TopicId: t.id}
+		for _, e := range t.entries {
 			code, text := protocol.CodeAndText(e.Err)
 			topic.Partitions = append(topic.Partitions, protocol.DeleteShareGroupStateResponsePartitionResult{
 				Partition: e.Partition, ErrorCode: code, ErrorMessage: text,
 			})
 		}
-		resp.Results, entries = append(resp.Results, topic), entries[len(t.Partitions):]
+		resp.Results = append(resp.Results, topic)
 	}
 	return resp
 }

@@ -16,34 +16,25 @@ import (
 func (b *Broker) readShareGroupStateSummary(ctx context.Context, denied error,
 	m *protocol.ReadShareGroupStateSummaryRequest,
 ) *protocol.ReadShareGroupStateSummaryResponse {
-	resp := new(protocol.ReadShareGroupStateSummaryResponse)
-	var entries []share.Entry
+	r := shareStateRequest{group: m.GroupId}
 	for _, t := range m.Topics {
-		if len(t.Partitions) == 0 && denied == nil {
-			return resp
-		}
+		r.addTopic(t.TopicId)
 		for _, p := range t.Partitions {
-			entries = append(entries, share.Entry{
-				Key: share.Key{Group: m.GroupId, TopicID: t.TopicId, Partition: p.Partition},
-				State: share.State{
-					LeaderEpoch: p.LeaderEpoch,
-				},
-			})
+			r.addPartition(p.Partition, share.State{LeaderEpoch: p.LeaderEpoch})
 		}
 	}
-	if !runShareOperation(ctx, denied, entries, b.ShareCoordinator.ReadSummary) {
-		return resp
-	}
-	for _, t := range m.Topics {
-		topic := protocol.ReadShareGroupStateSummaryResponseReadStateSummaryResult{TopicId: t.TopicId}
-		for _, e := range entries[:len(t.Partitions)] {
+	resp := new(protocol.ReadShareGroupStateSummaryResponse)
+	for _, t := range r.run(ctx, denied, b.ShareCoordinator.ReadSummary) {
+		topic := protocol.ReadShareGroupStateSummaryResponseReadStateSummaryResult{TopicId: t.id}
+		for _, e := range t.entries {
 			code, text := protocol.CodeAndText(e.Err)
 			topic.Partitions = append(topic.Partitions, protocol.ReadShareGroupStateSummaryResponsePartitionResult{
 				Partition: e.Partition, ErrorCode: code, ErrorMessage: text,
-				StateEpoch: e.StateEpoch, LeaderEpoch: e.LeaderEpoch, StartOffset: e.StartOffset, DeliveryCompleteCount: e.DeliveryCompleteCount,
+				StateEpoch: e.StateEpoch, LeaderEpoch: e.LeaderEpoch, StartOffset: e.StartOffset,
+				DeliveryCompleteCount: e.DeliveryCompleteCount,
 			})
 		}
-		resp.Results, entries = append(resp.Results, topic), entries[len(t.Partitions):]
+		resp.Results = append(resp.Results, topic)
 	}
 	return resp
 }

@@ -22,22 +22,60 @@ func handleShareState[M, R protocol.Message](h rpc.Handlers, f func(ctx context.
 	handle(h, func(ctx context.Context, m M) R { return f(ctx, nil, m) })
 }
 
-// runShareOperation runs op on the entries, or fails them if denied is set. It reports whether the response has
-// results: as in Kafka, a request without a group ID gets none.
-func runShareOperation(ctx context.Context, denied error, entries []share.Entry,
+// A shareStateRequest is a request to one of the five share coordinator APIs. They have the same structure and rules,
+// but unrelated generated types, so each handler only converts from and to its own.
+type shareStateRequest struct {
+	group  string
+	topics []shareStateEntries
+}
+
+// shareStateEntries holds the partitions of one topic in a request.
+type shareStateEntries struct {
+	id      protocol.UUID
+	entries []share.Entry
+}
+
+func (r *shareStateRequest) addTopic(id protocol.UUID) {
+	r.topics = append(r.topics, shareStateEntries{id: id})
+}
+
+// addPartition adds a partition to the topic that was added last.
+func (r *shareStateRequest) addPartition(index int32, state share.State) {
+	t := &r.topics[len(r.topics)-1]
+	key := share.Key{Group: r.group, TopicID: t.id, Partition: index}
+	t.entries = append(t.entries, share.Entry{Key: key, State: state})
+}
+
+// run runs op on all partitions, or fails them if denied is set, and returns the results in request order. As in
+// Kafka, an authorized request gets no results at all if it lacks a group ID or has a topic without partitions.
+func (r *shareStateRequest) run(ctx context.Context, denied error,
 	op func(context.Context, []share.Entry),
-) bool {
-	switch {
-	case denied != nil:
-		for i := range entries {
-			entries[i].State, entries[i].Err = share.State{DeliveryCompleteCount: -1}, denied
+) []shareStateEntries {
+	if denied != nil {
+		for _, t := range r.topics {
+			for i := range t.entries {
+				t.entries[i].State = share.State{DeliveryCompleteCount: -1}
+				t.entries[i].Err = denied
+			}
 		}
-	case len(entries) == 0 || entries[0].Group == "":
-		return false
-	default:
-		op(ctx, entries)
+		return r.topics
 	}
-	return true
+	var all []share.Entry
+	for _, t := range r.topics {
+		if len(t.entries) == 0 {
+			return nil
+		}
+		all = append(all, t.entries...)
+	}
+	if r.group == "" || len(all) == 0 {
+		return nil
+	}
+	op(ctx, all) // one call, so that the topics share appends and the wait for replication
+	for _, t := range r.topics {
+		n := copy(t.entries, all)
+		all = all[n:]
+	}
+	return r.topics
 }
 
 // CreateShareStateTopic creates the share coordinator's topic and waits until it is in the local image.
