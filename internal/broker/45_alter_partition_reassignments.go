@@ -26,5 +26,7 @@ func (b *Broker) alterPartitionReassignments(ctx context.Context, rq *Request,
 		}
 		return resp
 	}
+	// The request may carry a balance.Operation that changes something. It travels in this API so that it needs the
+	// same permission as the reassignments that it causes (decision 0035).
 	return b.Controller.AlterPartitionReassignments(ctx, m)
 }

@@ -34,6 +34,8 @@ func (b *Broker) listPartitionReassignments(ctx context.Context, rq *Request,
 			}
 		}
 	}
+	// Only the active controller has the balancer's plans. It rejects an operation that changes something, because this
+	// API needs only DESCRIBE. Plain reassignments are in the metadata, so they can be listed without a controller.
 	if len(m.Operation) > 0 {
 		return b.Controller.DescribeOperation(ctx, m)
 	}

@@ -22,6 +22,7 @@ func (b *Broker) shareGroupHeartbeat(ctx context.Context, rq *Request,
 		err = protocol.ErrInvalidRequest
 	}
 	if err == nil {
+		// The assignment would reveal the topics' IDs and partition counts. READ is checked later, by each fetch.
 		err = rq.checkAll(toDescribeTopic, m.SubscribedTopicNames)
 	}
 	if err == nil {
@@ -34,7 +35,8 @@ func (b *Broker) shareGroupHeartbeat(ctx context.Context, rq *Request,
 	return resp
 }
 
-// maxShareMemberID is the length of a UUID in text form.
+// maxShareMemberID is the length of a UUID in text form. Members generate their own IDs (KIP-932), which brokers store,
+// so the length must be bounded.
 const maxShareMemberID = 36
 
 // checkShareGroup returns an error unless share groups are enabled and the client has a permission on the group.

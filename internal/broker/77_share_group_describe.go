@@ -32,6 +32,8 @@ func (b *Broker) shareGroupDescribe(ctx context.Context, rq *Request,
 	return resp
 }
 
+// describeShareGroup describes one group. If the client may not describe an assigned topic, the whole group fails, as
+// for a consumer group: an assignment with topics left out would look like a real one.
 func (b *Broker) describeShareGroup(ctx context.Context, rq *Request,
 	id string,
 ) (d protocol.ShareGroupDescribeResponseDescribedGroup, err error) {

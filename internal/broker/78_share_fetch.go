@@ -54,6 +54,8 @@ func (b *Broker) shareFetch(rq *Request) (server.Finish, error) {
 		}
 		return b.respond(rq, &f.response), nil
 	}
+	// Acknowledgements are applied now, in request order, so that the records that they finish make space in the window
+	// before this request acquires more. Only the wait for their commit is deferred to respond.
 	for _, t := range f.request.Topics {
 		for _, p := range t.Partitions {
 			if len(p.AcknowledgementBatches) == 0 {
@@ -67,6 +69,7 @@ func (b *Broker) shareFetch(rq *Request) (server.Finish, error) {
 			f.acks = append(f.acks, rq.acknowledge(f.session, tp, acks, f.request.IsRenewAck))
 		}
 	}
+	// Closing releases the member's remaining records, so it must follow the acknowledgements.
 	if f.request.ShareSessionEpoch == sharepartition.FinalEpoch {
 		f.session.Close()
 	}
@@ -140,6 +143,8 @@ func (f *shareFetch) respond(ctx context.Context, out *protocol.Encoder) server.
 			f.partition(tp)
 		}
 	}
+	// A throttled client would hold the locks of acquired records during its pause, while other members could process
+	// them. A renewal comes from a client that is still busy with its records (KIP-1222).
 	if f.request.ShareSessionEpoch != sharepartition.FinalEpoch && !f.request.IsRenewAck && !f.rq.quotas.exceeded() {
 		f.fetch(ctx)
 	}

@@ -29,6 +29,7 @@ func (b *Broker) shareAcknowledge(ctx context.Context, rq *Request,
 		resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(err)
 		return resp
 	}
+	// Apply all partitions before waiting for any, so that their commits overlap.
 	var results []acknowledgeResult
 	for _, t := range m.Topics {
 		for _, p := range t.Partitions {
@@ -37,6 +38,7 @@ func (b *Broker) shareAcknowledge(ctx context.Context, rq *Request,
 		}
 	}
 	resp.AcquisitionLockTimeoutMs = int32(session.LockDuration().Milliseconds())
+	// Closing releases the member's remaining records, so it must follow the acknowledgements.
 	if m.ShareSessionEpoch == sharepartition.FinalEpoch {
 		session.Close()
 	}
@@ -100,6 +102,7 @@ func (rq *Request) acknowledge(s *sharepartition.Session, tp protocol.TopicIDPar
 ) acknowledgeResult {
 	a := acknowledgeResult{TopicIDPartition: tp}
 	topic := rq.Image.TopicByID(tp.TopicID)
+	// A topic ID that the image lacks cannot be authorized, although the replica may already exist; see checkTopicID.
 	if topic == nil {
 		a.err = protocol.ErrUnknownTopicId
 		return a

@@ -41,6 +41,8 @@ func (b *Broker) streamsGroupHeartbeat(ctx context.Context, rq *Request,
 		resp.ErrorCode, resp.ErrorMessage = b.codeAndDetail(err)
 		return resp
 	}
+	// The topics are created here and not by the coordinator, because their creation needs the client's permissions and
+	// quota, and must not block the coordinator's goroutine.
 	resp := result.Response
 	for i := range resp.Status {
 		if s := &resp.Status[i]; s.StatusCode == group.StatusMissingInternalTopics && len(result.MissingTopics) > 0 {
@@ -59,7 +61,9 @@ func (b *Broker) checkStreamsGroup(rq *Request, a permission, group string) erro
 	return rq.check(a, group)
 }
 
-// checkTopologyTopics checks the names of a topology's topics and that the client may describe them.
+// checkTopologyTopics checks the names of a topology's topics and that the client may describe them. The response's
+// statuses reveal whether these topics exist and their partition counts. The checks run here because the coordinator
+// knows nothing of ACLs.
 func checkTopologyTopics(rq *Request, t *protocol.StreamsGroupHeartbeatRequestTopology) error {
 	var names, internal, invalid []string
 	for _, s := range t.Subtopologies {
@@ -109,7 +113,7 @@ func (b *Broker) createStreamsTopics(ctx context.Context, rq *Request,
 			denied = append(denied, t.Name)
 		case code == protocol.ErrRequestTimedOut:
 			b.logTimedOutChange(rq, t.Name)
-		case code == 0, code == protocol.ErrTopicAlreadyExists:
+		case code == 0, code == protocol.ErrTopicAlreadyExists: // another member's heartbeat may have created it
 		case len(failed) == maxCreationFailures:
 		case t.ErrorMessage != nil:
 			failed = append(failed, fmt.Sprintf("%s (%.1000s)", t.Name, *t.ErrorMessage))

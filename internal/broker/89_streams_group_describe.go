@@ -38,8 +38,12 @@ func (b *Broker) streamsGroupDescribe(ctx context.Context, rq *Request,
 	return resp
 }
 
+// topologyDescriptionNotStored is the status NOT_STORED (KIP-1331). Jocko has no plugin to store descriptions; see
+// streamsGroupTopologyDescriptionUpdate.
 const topologyDescriptionNotStored = 1
 
+// describeStreamsGroup describes one group. The topology names its topics, so the whole group fails unless the client
+// may describe all of them.
 func (b *Broker) describeStreamsGroup(ctx context.Context, rq *Request,
 	id string,
 ) (d protocol.StreamsGroupDescribeResponseDescribedGroup, err error) {

@@ -82,6 +82,8 @@ func (b *Broker) shareOffsets(ctx context.Context, rq *Request, group string,
 		}
 	}
 	b.ShareState.ReadSummary(ctx, entries)
+	// The start offsets are with the share coordinators and the high watermarks with the partition leaders, so the lag
+	// takes a second round of requests.
 	var started []protocol.TopicPartition
 	for i, e := range entries {
 		if e.Err != nil && protocol.CodeOf(e.Err) != int16(protocol.ErrUnknownTopicOrPartition) {
@@ -102,12 +104,15 @@ func (b *Broker) shareOffsets(ctx context.Context, rq *Request, group string,
 		case end.err != nil:
 			results[i].ErrorCode, results[i].ErrorMessage = protocol.CodeAndText(end.err)
 		default:
+			// The two offsets were read at different times, so the difference can be negative.
 			results[i].Lag = max(0, end.offset-e.StartOffset-int64(e.DeliveryCompleteCount))
 		}
 	}
 	return out, nil
 }
 
+// hasLag reports whether a partition's lag can be computed. Its start offset and count are -1 until they are first
+// written.
 func hasLag(e *share.Entry) bool {
 	return e.Err == nil && e.StartOffset >= 0 && e.DeliveryCompleteCount >= 0
 }

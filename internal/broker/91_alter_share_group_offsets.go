@@ -27,6 +27,9 @@ func (b *Broker) alterShareGroupOffsets(ctx context.Context, rq *Request,
 	return resp
 }
 
+// alterShareOffsets returns one result for each partition of the request, in request order, which the audit log relies
+// on. Denied and unknown partitions fail individually. The others go to the group coordinator, because only it knows
+// whether the group is empty.
 func (b *Broker) alterShareOffsets(ctx context.Context, rq *Request,
 	m *protocol.AlterShareGroupOffsetsRequest,
 ) ([]protocol.AlterShareGroupOffsetsResponseTopic, error) {
@@ -38,6 +41,7 @@ func (b *Broker) alterShareOffsets(ctx context.Context, rq *Request,
 		out[i].Partitions = make([]protocol.AlterShareGroupOffsetsResponsePartition, len(t.Partitions))
 		denied := rq.check(toReadTopic, t.TopicName)
 		topic := rq.Image.Topic(t.TopicName)
+		// Without permission, the ID would reveal that the topic exists.
 		if denied == nil && topic != nil {
 			out[i].TopicId = topic.ID
 		}

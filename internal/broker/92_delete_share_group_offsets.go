@@ -26,6 +26,8 @@ func (b *Broker) deleteShareGroupOffsets(ctx context.Context, rq *Request,
 	return resp
 }
 
+// deleteShareOffsets returns one result for each topic of the request, in request order. A denial takes precedence over
+// an unknown topic, so that the error does not reveal whether the topic exists.
 func (b *Broker) deleteShareOffsets(ctx context.Context, rq *Request,
 	m *protocol.DeleteShareGroupOffsetsRequest,
 ) ([]protocol.DeleteShareGroupOffsetsResponseTopic, error) {

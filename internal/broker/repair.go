@@ -14,7 +14,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/raft"
 )
 
-// This file has the Jocko extensions of DescribeLogDirs and AlterReplicaLogDirs that report and repair corruption.
+// This file has the Jocko extensions of DescribeLogDirs and AlterReplicaLogDirs that report and repair corruption. They
+// are fields of these APIs so that they need the same permissions and add no API that Kafka lacks (decision 0041).
 
 type (
 	repair         = protocol.AlterReplicaLogDirsRequestRepair
@@ -108,6 +109,8 @@ func (b *Broker) repair(ctx context.Context, rq *Request, m *repair) (result rep
 	return result, protocol.Reject(protocol.ErrInvalidRequest, fmt.Sprintf("unknown repair action %d", m.Action))
 }
 
+// removeQuarantined deletes a directory that quarantinedDirs lists. The client's name is only looked up in that list,
+// so it cannot address any other path, and the KeepReason is that of the current state and not of the client's listing.
 func (b *Broker) removeQuarantined(rq *Request, m *repair) (err error) {
 	dirs := b.quarantinedDirs(rq.Image, m.LogDir, b.Dirs.Logs())
 	i := slices.IndexFunc(dirs, func(q quarantinedDir) bool { return q.Name == m.Name })
@@ -121,6 +124,7 @@ func (b *Broker) removeQuarantined(rq *Request, m *repair) (err error) {
 	case !dirs[i].Unclaimed:
 		err = b.Dirs.RemoveQuarantined(m.LogDir, m.Name)
 	default:
+		// An unclaimed log is still open, and a replica may have claimed it since the listing.
 		if l := b.Dirs.Get(commitlog.TP{Topic: dirs[i].Topic, Partition: dirs[i].Partition}); l != nil && b.isUnclaimed(l) {
 			err = b.Dirs.Delete(l)
 		}
@@ -132,8 +136,11 @@ func (b *Broker) removeQuarantined(rq *Request, m *repair) (err error) {
 	return err
 }
 
+// salvage plans or performs the salvage of this broker's replica. The client sends the loss that it accepted from the
+// plan as MaxLostOffsets, because more data may have become corrupt since.
 func (b *Broker) salvage(ctx context.Context, rq *Request, m *repair) (result repairResult, err error) {
 	p, err := b.Replicas.ByName(m.Topic, m.Partition)
+	// Clients retry NOT_LEADER_OR_FOLLOWER on the leader, but a salvage concerns the replica of this broker.
 	if errors.Is(err, protocol.ErrNotLeaderOrFollower) {
 		err = protocol.Reject(protocol.ErrReplicaNotAvailable, "this broker has no replica of the partition")
 	}
@@ -145,9 +152,11 @@ func (b *Broker) salvage(ctx context.Context, rq *Request, m *repair) (result re
 		report, err = b.Replicas.PlanSalvage(ctx, p, m.Force)
 	} else {
 		report, err = b.Replicas.Salvage(ctx, p, m.MaxLostOffsets, m.Force)
+		// A failure is logged too, because it may come after some segments were replaced.
 		b.changeLogger(rq).Info("salvage requested", "topic", m.Topic, "partition", m.Partition,
 			"lost_offsets", report.LostOffsets(), "error", err)
 	}
+	// The operator needs the cause, which the error code alone does not give.
 	if _, hasText := protocol.TextOf(err); err != nil && !hasText {
 		err = protocol.Reject(protocol.Error(protocol.CodeOf(err)), errorDetail(err))
 	}

@@ -64,7 +64,10 @@ func (rq *Request) decode(m protocol.Message) error {
 // errUnsupportedRequest closes the connection without a response, as Kafka does for an unknown API or version.
 var errUnsupportedRequest = errors.New("unknown API or unsupported version")
 
-// Start decodes a request's header and dispatches it to its API. It implements server.Handler.
+// Start decodes a request's header and dispatches it to its API. It implements server.Handler. An error closes the
+// connection without a response: the request is malformed, has an unsupported API or version, is not allowed in the
+// connection's SASL state, or needs current metadata that this broker lacks, or the connection closed while it waited.
+// All other failures are error codes in the response.
 func (b *Broker) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error) {
 	rq := requests.Get()
 	rq.Conn, rq.Frame, rq.Started = c, f, time.Now()

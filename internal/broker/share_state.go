@@ -78,7 +78,8 @@ func (r *shareStateRequest) run(ctx context.Context, denied error,
 	return r.topics
 }
 
-// CreateShareStateTopic creates the share coordinator's topic and waits until it is in the local image.
+// CreateShareStateTopic creates the share coordinator's topic, unless it exists, and waits until it is in the local
+// image. Every failure is COORDINATOR_NOT_AVAILABLE, and can be retried.
 func (b *Broker) CreateShareStateTopic(ctx context.Context) error {
 	rq := &Request{Image: b.image()}
 	_, err := b.createInternal(ctx, rq, shareStateTopic(b.config(rq)))

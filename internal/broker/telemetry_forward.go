@@ -63,7 +63,8 @@ func (f *Forwarder) forward(_, gzipped bool, metrics []byte) error {
 	}
 }
 
-// Run sends queued pushes until ctx ends. It logs only the first of consecutive failures.
+// Run sends queued pushes until ctx ends. It logs only the first of consecutive failures. It always returns nil: a push
+// that fails is dropped.
 func (f *Forwarder) Run(ctx context.Context) error {
 	defer f.client.CloseIdleConnections()
 	failing := false

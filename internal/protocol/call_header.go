@@ -26,7 +26,8 @@ func (h *CallHeader) Encode(e *Encoder) {
 	e.endTag(at)
 }
 
-// Decode reads a header. It accepts keys without a schema, which a newer node may send.
+// Decode reads a header. It accepts keys without a schema, which a newer node may send. It returns a Malformed error
+// for truncated or invalid input.
 func (h *CallHeader) Decode(d *Decoder) error {
 	expected := h.Cluster // reused if it is the same, which saves an allocation
 	*h = CallHeader{
@@ -89,7 +90,7 @@ func (h *CallResponseHeader) Encode(e *Encoder) {
 	}
 }
 
-// Decode reads a header.
+// Decode reads a header. It returns a Malformed error for truncated or invalid input.
 func (h *CallResponseHeader) Decode(d *Decoder) error {
 	*h = CallResponseHeader{CorrelationID: d.Int32()}
 	d.tags(func(tag uint32) {

@@ -48,7 +48,8 @@ func NewDecoder(b []byte) *Decoder { return &Decoder{b: b} }
 // Reset restarts decoding at b. It keeps Charge and Copy.
 func (d *Decoder) Reset(b []byte) { d.b, d.err = b, nil }
 
-// Err returns the first error.
+// Err returns the first error: Malformed for invalid input, ErrUnsupportedVersion for something that only a newer
+// release knows, or the error of Charge.
 func (d *Decoder) Err() error { return d.err }
 
 // Remaining returns the number of unread bytes.
@@ -175,8 +176,8 @@ func (d *Decoder) longUVarint() uint32 {
 	return 0
 }
 
-// Finish returns the first error, or an error if unread bytes remain. Servers must not call it on requests, because
-// Kafka ignores bytes after a request body.
+// Finish returns the first error, or a Malformed error if unread bytes remain. Servers must not call it on requests,
+// because Kafka ignores bytes after a request body.
 func (d *Decoder) Finish() error {
 	if d.err == nil && len(d.b) > 0 {
 		d.fail(errTrailing)

@@ -9,8 +9,8 @@ type RequestHeader struct {
 }
 
 // Decode reads a v1 header, or v2 if the request's version is flexible. It accepts any version, because ApiVersions
-// must respond to all of them. An unknown key returns ErrUnsupportedVersion; Kafka closes the connection in that
-// case.
+// must respond to all of them. An unknown key returns ErrUnsupportedVersion; Kafka closes the connection in that case.
+// Truncated or invalid input returns a Malformed error.
 func (h *RequestHeader) Decode(d *Decoder) error {
 	h.Key, h.Version, h.CorrelationID = Key(d.Int16()), d.Int16(), d.Int32()
 	if d.Err() == nil && !h.Key.Valid() {
@@ -45,7 +45,8 @@ func EncodeResponseHeader(e *Encoder, key Key, version int16, correlationID int3
 	}
 }
 
-// DecodeResponseHeader reads what EncodeResponseHeader wrote and returns the correlation id.
+// DecodeResponseHeader reads what EncodeResponseHeader wrote and returns the correlation id. It returns a Malformed
+// error for truncated or invalid input.
 func DecodeResponseHeader(d *Decoder, key Key, version int16) (correlationID int32, err error) {
 	correlationID = d.Int32()
 	if key != ApiVersions && version >= key.FlexibleFrom() {

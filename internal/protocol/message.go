@@ -11,7 +11,8 @@ type Message interface {
 	// Encode appends the body. It truncates strings to 32,767 bytes, and writes null as empty in versions that do
 	// not allow null.
 	Encode(e *Encoder, version int16)
-	// Decode overwrites the message with the one read from d, reusing the memory of its slices and strings.
+	// Decode overwrites the message with the one read from d, reusing the memory of its slices and strings. It
+	// returns ErrUnsupportedVersion for a version outside the schema, and otherwise d.Err().
 	Decode(d *Decoder, version int16) error
 }
 
@@ -23,6 +24,7 @@ type Record interface {
 	// Versions returns the lowest and the highest version.
 	Versions() (lo, hi int16)
 	Encode(e *Encoder, version int16)
+	// Decode fails like Message.Decode.
 	Decode(d *Decoder, version int16) error
 }
 
@@ -32,7 +34,7 @@ type UUID [16]byte
 // String returns URL-safe base64 without padding, as Kafka prints it.
 func (u UUID) String() string { return base64.RawURLEncoding.EncodeToString(u[:]) }
 
-// ParseUUID parses the format that String returns.
+// ParseUUID parses the format that String returns. Anything else returns a Malformed error.
 func ParseUUID(s string) (UUID, error) {
 	var u UUID
 	if len(s) != base64.RawURLEncoding.EncodedLen(len(u)) {

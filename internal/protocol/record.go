@@ -20,9 +20,9 @@ func EncodeRecord(e *Encoder, r Record) {
 	r.Encode(e, version)
 }
 
-// DecodeRecord decodes the output of EncodeRecord. It never ignores part of a record, because that part would be
-// lost: an unknown type, version or tagged field returns ErrUnsupportedVersion. Errors include the type and version.
-// Byte fields of the record alias the input.
+// DecodeRecord decodes the output of EncodeRecord. It never ignores part of a record, because that part would be lost:
+// an unknown type, version or tagged field returns ErrUnsupportedVersion. Errors include the type and version. Byte
+// fields of the record alias the input. It returns a Malformed error for truncated or invalid input.
 func DecodeRecord(d *Decoder) (Record, error) {
 	typ, version := d.UVarint(), d.UVarint()
 	if err := d.Err(); err != nil {
@@ -44,7 +44,8 @@ func DecodeRecord(d *Decoder) (Record, error) {
 	return r, nil
 }
 
-// DecodeStrict decodes a record's body. Unlike r.Decode, it returns ErrUnsupportedVersion for an unknown tagged field.
+// DecodeStrict decodes a record's body. It fails like r.Decode, and also returns ErrUnsupportedVersion for an unknown
+// tagged field.
 func DecodeStrict(d *Decoder, r interface{ Decode(*Decoder, int16) error }, version int16) error {
 	d.strict = true
 	err := r.Decode(d, version)

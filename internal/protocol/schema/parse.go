@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// Parse reads the messages of one schema file. The error names the file and the line.
+// Parse reads the messages of one schema file. It fails on invalid syntax, naming the file and the line, and on an
+// inconsistent message, such as one with an undefined struct, naming the message.
 func Parse(file, text string) ([]*Message, error) {
 	p := parser{file: file}
 	for i, line := range strings.Split(text, "\n") {
