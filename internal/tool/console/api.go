@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
@@ -45,9 +46,9 @@ func (c *Console) limitRoute(r route) http.Handler {
 	case recordScan:
 		return c.serve(c.scans, r.handle)
 	case pageDownload:
-		return c.downloads.limit(c.serve(c.scans, c.admin.delay(r.handle)))
+		return c.limitDownload(c.serve(c.scans, c.admin.delay(r.handle)))
 	case recordDownload:
-		return c.downloads.limit(c.serve(c.scans, r.handle))
+		return c.limitDownload(c.serve(c.scans, r.handle))
 	}
 	if c.opt.ReadOnly {
 		return c.serve(c.writes, rejectChange)
@@ -81,7 +82,7 @@ type attachment struct {
 }
 
 // serve returns an http.Handler that authenticates a request and executes it.
-func (c *Console) serve(slots semaphore, handle handler) http.Handler {
+func (c *Console) serve(slots *semaphore.Weighted, handle handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s := c.sessions.find(r)
 		if s == nil {
@@ -108,15 +109,17 @@ func (c *Console) serve(slots semaphore, handle handler) http.Handler {
 
 // execute runs handle. It holds its slot neither while it reads the request nor while the response is
 // written, so a slow browser delays no other.
-func execute(slots semaphore, s *session, handle handler, w http.ResponseWriter, r *http.Request) (any, error) {
+func execute(slots *semaphore.Weighted, s *session, handle handler, w http.ResponseWriter,
+	r *http.Request,
+) (any, error) {
 	body, err := readBody(w, r)
 	if err != nil {
 		return nil, err
 	}
-	if err := slots.acquire(r.Context()); err != nil {
+	if err := acquireSlot(r.Context(), slots); err != nil {
 		return nil, err
 	}
-	defer slots.release()
+	defer slots.Release(1)
 	// A browser that navigates away must not interrupt a change. Canceling would also close the connection that the
 	// session's other requests use.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), callTimeout)

@@ -20,6 +20,7 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/travisjeffery/jocko/internal/throttle"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
@@ -63,17 +64,24 @@ type Console struct {
 	mux      *http.ServeMux
 	sessions *sessions
 	// requests bounds the requests in flight, including those that wait for another semaphore.
-	requests, reads, writes, scans, downloads, logins semaphore
-	admin                                             *adminThrottle
-	scanRate                                          throttle.Rate
+	requests *semaphore.Weighted
+	// Each kind of call has its own slots, so that slow calls do not delay the other kinds.
+	reads, writes, scans, downloads, logins *semaphore.Weighted
+	admin                                   *adminThrottle
+	scanRate                                throttle.Rate
 }
 
 // New returns a console. The caller must close it.
 func New(opt Options) *Console {
 	c := &Console{
-		opt: opt, mux: http.NewServeMux(), requests: make(semaphore, maxRequests),
-		reads: make(semaphore, maxReads), writes: make(semaphore, maxWrites), scans: make(semaphore, maxScans),
-		downloads: make(semaphore, maxDownloads), logins: make(semaphore, maxLogins),
+		opt:       opt,
+		mux:       http.NewServeMux(),
+		requests:  semaphore.NewWeighted(maxRequests),
+		reads:     semaphore.NewWeighted(maxReads),
+		writes:    semaphore.NewWeighted(maxWrites),
+		scans:     semaphore.NewWeighted(maxScans),
+		downloads: semaphore.NewWeighted(maxDownloads),
+		logins:    semaphore.NewWeighted(maxLogins),
 	}
 	c.admin = newAdminThrottle()
 	c.opt.Client = append(slices.Clone(opt.Client), kgo.WithHooks(c.admin))
@@ -112,14 +120,13 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		writeError(w, statusErrorf(http.StatusForbidden, "cross-origin requests are not allowed"))
 		return
 	}
-	select {
-	case c.requests <- struct{}{}:
-		defer func() { <-c.requests }()
-		c.mux.ServeHTTP(w, r)
-	default:
+	if !c.requests.TryAcquire(1) {
 		h.Set("Connection", "close")
 		writeError(w, errBusy)
+		return
 	}
+	defer c.requests.Release(1)
+	c.mux.ServeHTTP(w, r)
 }
 
 // allowsHost reports whether a Host header is acceptable. The check prevents DNS rebinding, which needs a name that

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/travisjeffery/jocko/internal/throttle"
 )
@@ -64,31 +65,27 @@ func (t *adminThrottle) delay(handle handler) handler {
 	}
 }
 
-// A semaphore bounds the number of concurrent calls of one kind, so that slow calls do not delay the other kinds.
-type semaphore chan struct{}
-
-// acquire waits for a slot. It returns errBusy after queueTimeout.
-func (s semaphore) acquire(ctx context.Context) error {
-	select {
-	case s <- struct{}{}:
-		return nil
-	case <-time.After(queueTimeout):
+// acquireSlot waits for one slot of a semaphore, which the caller must release. It fails with errBusy after
+// queueTimeout, or with the error of ctx.
+func acquireSlot(ctx context.Context, slots *semaphore.Weighted) error {
+	waiting, cancel := context.WithTimeout(ctx, queueTimeout)
+	defer cancel()
+	err := slots.Acquire(waiting, 1)
+	if err != nil && ctx.Err() == nil {
 		return errBusy
-	case <-ctx.Done():
-		return ctx.Err()
 	}
+	return err
 }
 
-func (s semaphore) release() { <-s }
-
-// limit returns a handler that holds a slot until its response is written.
-func (s semaphore) limit(next http.Handler) http.Handler {
+// limitDownload returns a handler that holds a download slot until its response is written. That bounds the files in
+// memory while slow browsers receive them.
+func (c *Console) limitDownload(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if err := s.acquire(r.Context()); err != nil {
+		if err := acquireSlot(r.Context(), c.downloads); err != nil {
 			writeError(w, err)
 			return
 		}
-		defer s.release()
+		defer c.downloads.Release(1)
 		next.ServeHTTP(w, r)
 	})
 }

@@ -290,10 +290,10 @@ func (c *Console) authenticate(w http.ResponseWriter, r *http.Request) (*session
 			return nil, invalidf("enter a user name and a password")
 		}
 	}
-	if err := c.logins.acquire(r.Context()); err != nil {
+	if err := acquireSlot(r.Context(), c.logins); err != nil {
 		return nil, err
 	}
-	defer c.logins.release()
+	defer c.logins.Release(1)
 	// The broker sees only the console's address, so the browser's is logged here.
 	log := c.opt.Log.With("user", s.owner, "mechanism", in.Mechanism, "remote", r.RemoteAddr)
 	if _, err := s.acquire(r.Context()); err != nil {
