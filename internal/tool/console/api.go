@@ -90,8 +90,11 @@ func (c *Console) serve(slots *semaphore.Weighted, handle handler) http.Handler 
 			return
 		}
 		result, err := execute(slots, s, handle, w, r)
-		if errors.Is(err, kerr.SaslAuthenticationFailed) && c.sessions.remove(r) {
-			err = statusErrorf(http.StatusUnauthorized, "your credentials are no longer valid")
+		if errors.Is(err, kerr.SaslAuthenticationFailed) {
+			hadLogin := c.sessions.remove(r)
+			if hadLogin {
+				err = statusErrorf(http.StatusUnauthorized, "your credentials are no longer valid")
+			}
 		}
 		switch file, isFile := result.(*attachment); {
 		case err != nil:
@@ -142,9 +145,11 @@ func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 		return nil, statusErrorf(http.StatusUnsupportedMediaType, "the content type must be application/json")
 	}
 	var body bytes.Buffer
-	if _, err := body.ReadFrom(http.MaxBytesReader(w, r.Body, maxBodyBytes)); errors.As(err, new(*http.MaxBytesError)) {
+	_, err := body.ReadFrom(http.MaxBytesReader(w, r.Body, maxBodyBytes))
+	if errors.As(err, new(*http.MaxBytesError)) {
 		return nil, statusErrorf(http.StatusRequestEntityTooLarge, "the request is larger than %d MiB", maxBodyBytes>>20)
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, invalidf("reading the request: %v", err)
 	}
 	return body.Bytes(), nil
@@ -187,11 +192,13 @@ type errorResponse struct {
 }
 
 func writeError(w http.ResponseWriter, err error) {
-	status, response := http.StatusBadGateway, errorResponse{Error: client.ErrorText(err)}
+	status := http.StatusBadGateway
+	response := errorResponse{Error: client.ErrorText(err)}
 	if own, ok := errors.AsType[*statusError](err); ok {
 		status = own.status
 	} else if code, ok := errors.AsType[*kerr.Error](err); ok {
-		status, response.Code = statusOf(code), code.Message
+		status = statusOf(code)
+		response.Code = code.Message
 	} else if errors.As(err, new(*tls.CertificateVerificationError)) {
 		response.Error += ". The console needs a truststore with the CA of the brokers' certificates"
 	}

@@ -87,10 +87,12 @@ func sumEndOffsets(ctx context.Context, c *call) ([]endOffsetSum, error) {
 	topics, err := c.adm.ListTopics(ctx) // a failed broker's partitions are missing from ends
 	var sums []endOffsetSum
 	for name, t := range topics {
-		total, known := int64(0), 0
+		total := int64(0)
+		known := 0
 		for _, o := range ends[name] {
 			if o.Err == nil && o.Offset >= 0 {
-				total, known = total+o.Offset, known+1
+				total += o.Offset
+				known++
 			}
 		}
 		if known == len(t.Partitions) {

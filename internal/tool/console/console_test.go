@@ -35,7 +35,8 @@ func send(c *Console, request, body string, headers ...string) *httptest.Respons
 	r := httptest.NewRequest(method, "http://localhost:8080"+path, strings.NewReader(body))
 	r.Header.Set("Content-Type", "application/json")
 	for i := 0; i < len(headers); i += 2 {
-		if r.Header.Set(headers[i], headers[i+1]); headers[i] == "Host" {
+		r.Header.Set(headers[i], headers[i+1])
+		if headers[i] == "Host" {
 			r.Host = headers[i+1]
 		}
 	}
@@ -82,7 +83,8 @@ func TestCrossOriginRequestsChangeNothing(t *testing.T) {
 	expect(t, send(c, "GET /api/topics", "", "Sec-Fetch-Site", "cross-site"), 403, "cross-origin")
 	expect(t, send(c, "GET /api/topics", ""), 200, "[]")
 	page := send(c, "GET /", "", "Sec-Fetch-Site", "cross-site") // a link to the console
-	if expect(t, page, 200, "console.js"); !strings.HasPrefix(page.Header().Get("Content-Security-Policy"), "default-src 'none'") {
+	expect(t, page, 200, "console.js")
+	if !strings.HasPrefix(page.Header().Get("Content-Security-Policy"), "default-src 'none'") {
 		t.Errorf("headers: %v", page.Header())
 	}
 }
@@ -177,9 +179,11 @@ func TestHangingSeedIsDropped(t *testing.T) {
 	expect(t, send(c, "GET /api/topics", ""), 200, "")
 	cluster.Brokers[2].Pause()
 	defer cluster.Brokers[2].Resume()
-	for deadline, fast := time.Now().Add(2*time.Minute), 0; fast < 30; {
+	deadline := time.Now().Add(2 * time.Minute)
+	for fast := 0; fast < 30; {
 		began := time.Now()
-		if fast++; send(c, "GET /api/quotas", "").Code != 200 || time.Since(began) >= brokerTimeout {
+		fast++
+		if send(c, "GET /api/quotas", "").Code != 200 || time.Since(began) >= brokerTimeout {
 			fast = 0
 		}
 		if time.Now().After(deadline) {
@@ -196,10 +200,12 @@ func TestUnusedConsoleHasNoGoroutines(t *testing.T) {
 		return err != nil && strings.Contains(err.Error(), "franz-go/pkg/kgo.")
 	}
 	c := newConsole(t, addr, Options{})
-	if expect(t, send(c, "GET /", ""), 200, ""); hasClient() {
+	expect(t, send(c, "GET /", ""), 200, "")
+	if hasClient() {
 		t.Error("a client runs before the first call")
 	}
-	if expect(t, send(c, "GET /api/topics", ""), 200, ""); !hasClient() {
+	expect(t, send(c, "GET /api/topics", ""), 200, "")
+	if !hasClient() {
 		t.Fatal("the test cannot detect a client")
 	}
 	c.sessions.shared.idle.Reset(0)

@@ -57,7 +57,8 @@ func describeDisks(ctx context.Context, c *call) (*disksView, error) {
 
 // usageByDisk returns the largest topics on each of the model's disks.
 func usageByDisk(model *client.ClusterModel) [][]topicUsage {
-	usage, sizes := make([][]topicUsage, len(model.Disks)), make([]int64, len(model.Disks))
+	usage := make([][]topicUsage, len(model.Disks))
+	sizes := make([]int64, len(model.Disks))
 	for _, t := range model.Topics {
 		clear(sizes)
 		for _, p := range t.Partitions {

@@ -136,7 +136,8 @@ func (s *Embedded) Start(n *node.Node, r node.Report) {
 	for _, l := range r.Listeners {
 		s.opt.Hosts = append(s.opt.Hosts, l.Advertised)
 	}
-	s.opt.Mechanisms, s.opt.Client = own.Mechanisms, []kgo.Opt{kgo.Dialer(s.newDialer(own))}
+	s.opt.Mechanisms = own.Mechanisms
+	s.opt.Client = []kgo.Opt{kgo.Dialer(s.newDialer(own))}
 	s.opt.Seeds = func() []string { // the others can describe the cluster while this broker is fenced
 		seeds := []string{own.Advertised}
 		for b := range n.Image().Brokers() {

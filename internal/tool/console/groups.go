@@ -40,7 +40,8 @@ func listGroups(ctx context.Context, c *call) ([]groupView, error) {
 		v := &views[i]
 		v.GroupSummary = listed[i]
 		if err := cmp.Or(failed[v.Group], offsetsErr); err != nil {
-			v.Error, v.Unavailable = client.ErrorText(err), !errors.Is(err, kerr.GroupAuthorizationFailed)
+			v.Error = client.ErrorText(err)
+			v.Unavailable = !errors.Is(err, kerr.GroupAuthorizationFailed)
 		}
 		if failed[v.Group] != nil {
 			continue

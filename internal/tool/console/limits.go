@@ -52,11 +52,14 @@ func (t *adminThrottle) OnBrokerE2E(_ kgo.BrokerMetadata, key int16, e2e kgo.Bro
 // delay returns a handler that first waits until the traffic is within its limit.
 func (t *adminThrottle) delay(handle handler) handler {
 	return func(ctx context.Context, c *call) (any, error) {
-		if debt := t.rate.Reserve(0, adminBurst); debt > queueTimeout {
+		debt := t.rate.Reserve(0, adminBurst)
+		if debt > queueTimeout {
 			return nil, errBusy
-		} else if debt > 0 {
+		}
+		if debt > 0 {
+			wait := t.rate.Reserve(adminAdvanceBytes, adminBurst)
 			select {
-			case <-time.After(t.rate.Reserve(adminAdvanceBytes, adminBurst)):
+			case <-time.After(wait):
 			case <-c.request.Context().Done():
 				return nil, c.request.Context().Err()
 			}

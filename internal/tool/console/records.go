@@ -99,7 +99,9 @@ func newPayload(ctx context.Context, registry *schemaregistry.Decoder, data []by
 	text := data
 	switch decoded, err := decode(ctx, registry, data); {
 	case err == nil:
-		p.Format, p.SchemaID, text = decoded.Format, decoded.SchemaID, decoded.JSON
+		p.Format = decoded.Format
+		p.SchemaID = decoded.SchemaID
+		text = decoded.JSON
 		if p.Format == "json" {
 			p.Format = "json-schema"
 		}
@@ -130,7 +132,8 @@ func decode(ctx context.Context, registry *schemaregistry.Decoder, data []byte) 
 
 // isText reports whether data is UTF-8 without control characters other than white space and ANSI escapes.
 func isText(data []byte) bool {
-	return utf8.Valid(data) && !bytes.ContainsFunc(data, func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) && r != '\x1b' })
+	isBinary := func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) && r != '\x1b' }
+	return utf8.Valid(data) && !bytes.ContainsFunc(data, isBinary)
 }
 
 func (c *Console) newRecordView(ctx context.Context, r *records.Record, detailed bool) (recordView, error) {
@@ -144,8 +147,11 @@ func (c *Console) newRecordView(ctx context.Context, r *records.Record, detailed
 	}
 	v.Timestamp, v.AppendTime = r.Timestamp()
 	err := r.EachHeader(func(key, value []byte) {
-		if v.HeaderCount++; detailed && v.HeaderCount <= maxHeaders {
-			v.Headers = append(v.Headers, headerView{newPayload(ctx, nil, key, headerBytes), newPayload(ctx, nil, value, headerBytes)})
+		v.HeaderCount++
+		if detailed && v.HeaderCount <= maxHeaders {
+			v.Headers = append(v.Headers, headerView{
+				Key: newPayload(ctx, nil, key, headerBytes), Value: newPayload(ctx, nil, value, headerBytes),
+			})
 		}
 	})
 	return v, err
@@ -213,7 +219,8 @@ func (c *Console) readPage(ctx context.Context, call *call, q records.PageQuery)
 			return nil, errBusy
 		}
 	}
-	q.MaxBytes, q.MaxTime = maxScanBytes, maxScanTime
+	q.MaxBytes = maxScanBytes
+	q.MaxTime = maxScanTime
 	page, err := records.ReadPage(ctx, call.adm, q)
 	if err == nil {
 		c.scanRate.Record(int(page.Bytes))
@@ -247,7 +254,8 @@ func (c *Console) readRecords(ctx context.Context, call *call, in recordQuery) (
 	defer cancel()
 	for _, r := range page.Records {
 		view, err := c.newRecordView(ctx, r, false)
-		if out.Records = append(out.Records, view); err != nil {
+		out.Records = append(out.Records, view)
+		if err != nil {
 			out.Warnings = append(out.Warnings, err.Error())
 		}
 	}
@@ -269,12 +277,16 @@ func (c *Console) exportRecords(ctx context.Context, call *call, in recordQuery)
 	file := &attachment{name: q.Topic + ".jsonl", incomplete: len(page.Remaining)+len(page.Warnings) > 0}
 	size := 0
 	for i, r := range page.Records {
-		if size += r.EstimateJSONSize(); size > maxFileBytes && i == 0 {
-			return nil, errTooLargeForJSON
-		} else if size > maxFileBytes {
-			page.Records, file.incomplete = page.Records[:i], true
-			break
+		size += r.EstimateJSONSize()
+		if size <= maxFileBytes {
+			continue
 		}
+		if i == 0 {
+			return nil, errTooLargeForJSON
+		}
+		page.Records = page.Records[:i]
+		file.incomplete = true
+		break
 	}
 	if q.Start == (records.Start{At: client.AtLatest}) {
 		slices.Reverse(page.Records) // so that producing the file keeps the order
@@ -360,9 +372,12 @@ func produceRecord(ctx context.Context, c *call, in newRecord) (*recordPosition,
 		return nil, invalidf("%v", err)
 	}
 	r.Topic = in.Topic
-	partitioner, only := kgo.StickyKeyPartitioner(nil), []int32(nil)
+	partitioner := kgo.StickyKeyPartitioner(nil)
+	var only []int32 // the partition that must exist, if one is selected
 	if in.Partition != nil {
-		r.Partition, partitioner, only = *in.Partition, kgo.ManualPartitioner(), []int32{*in.Partition}
+		r.Partition = *in.Partition
+		partitioner = kgo.ManualPartitioner()
+		only = []int32{*in.Partition}
 	}
 	if _, _, err := client.LookupTopic(ctx, c.adm, in.Topic, only); err != nil {
 		return nil, err
@@ -373,9 +388,10 @@ func produceRecord(ctx context.Context, c *call, in newRecord) (*recordPosition,
 		return nil, err
 	}
 	defer producer.Close()
-	if err := producer.Wire.ProduceSync(ctx, r).FirstErr(); err != nil && ctx.Err() != nil {
-		return nil, fmt.Errorf("the record may or may not have been written: %w", err)
-	} else if err != nil {
+	if err := producer.Wire.ProduceSync(ctx, r).FirstErr(); err != nil {
+		if ctx.Err() != nil {
+			return nil, fmt.Errorf("the record may or may not have been written: %w", err)
+		}
 		return nil, err
 	}
 	return &recordPosition{Partition: r.Partition, Offset: r.Offset}, nil

@@ -53,7 +53,8 @@ func (u *seedUpdater) refresh(adm client.Client, configured func() []string) {
 		seeds = configured()
 	}
 	if len(seeds) > 0 && (adm != u.client || !slices.Equal(seeds, u.current)) {
-		u.client, u.current = adm, seeds
+		u.client = adm
+		u.current = seeds
 		_ = adm.Wire.UpdateSeedBrokers(seeds...) // fails only for an invalid address, and then changes nothing
 	}
 }

@@ -115,7 +115,8 @@ func (s *session) release() {
 // disconnect closes the client unless a call is using it.
 func (s *session) disconnect() {
 	s.mu.Lock()
-	adm, unused := s.adm, s.calls == 0 && s.adm.Wire != nil
+	adm := s.adm
+	unused := s.calls == 0 && s.adm.Wire != nil
 	if unused {
 		s.adm = client.Client{}
 		s.idle.Stop()
@@ -184,7 +185,8 @@ func (all *sessions) add(s *session) string {
 	all.mu.Lock()
 	var keys, own []sessionKey
 	for k, other := range all.byKey {
-		if keys = append(keys, k); other.owner == s.owner {
+		keys = append(keys, k)
+		if other.owner == s.owner {
 			own = append(own, k)
 		}
 	}
@@ -195,7 +197,8 @@ func (all *sessions) add(s *session) string {
 	} else if len(keys) >= maxSessions {
 		evicted = slices.MinFunc(keys, byAge)
 	}
-	all.byKey[key], s.expiry = s, time.AfterFunc(sessionLifetime, func() { all.end(key) })
+	all.byKey[key] = s
+	s.expiry = time.AfterFunc(sessionLifetime, func() { all.end(key) })
 	all.mu.Unlock()
 	all.end(evicted)
 	return value
@@ -244,7 +247,10 @@ type sessionState struct {
 func (c *Console) describeSession(w http.ResponseWriter, r *http.Request) {
 	state := sessionState{Mechanisms: append([]string{}, c.opt.Mechanisms...), ReadOnly: c.opt.ReadOnly}
 	if s := c.sessions.find(r); s != nil {
-		state.Active, state.User, state.Bootstrap, state.Version = true, s.user, c.opt.Seeds()[0], c.opt.Version
+		state.Active = true
+		state.User = s.user
+		state.Bootstrap = c.opt.Seeds()[0]
+		state.Version = c.opt.Version
 	}
 	writeJSON(w, http.StatusOK, state)
 }
@@ -264,7 +270,8 @@ func (c *Console) logIn(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	c.sessions.remove(r)
-	setCookie(w, r, c.sessions.add(s))
+	value := c.sessions.add(s)
+	setCookie(w, r, value)
 	writeJSON(w, http.StatusOK, struct{}{})
 }
 
@@ -283,7 +290,8 @@ func (c *Console) authenticate(w http.ResponseWriter, r *http.Request) (*session
 	case len(in.User) > 1<<10 || len(in.Password) > 64<<10:
 		return nil, invalidf("the credentials are too long")
 	case in.Mechanism == sasl.OAuthBearer:
-		s.mechanism, s.owner = oauth.Auth{Token: in.Password}.AsMechanism(), tokenSubject(in.Password)
+		s.mechanism = oauth.Auth{Token: in.Password}.AsMechanism()
+		s.owner = tokenSubject(in.Password)
 	default:
 		s.user, s.owner = in.User, in.User
 		if s.mechanism, err = client.NewPasswordMechanism(in.Mechanism, in.User, in.Password, false); err != nil {

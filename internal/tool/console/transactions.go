@@ -34,10 +34,12 @@ func listTransactions(ctx context.Context, c *call) (*transactionList, error) {
 			finished = append(finished, t.TransactionalID)
 		}
 	}
-	ids, found := append(open, finished...), []client.Transaction{}
+	ids := append(open, finished...)
+	found := []client.Transaction{}
 	if len(ids) > 0 {
 		var failed error // an ID may have expired since it was listed
-		if found, failed, err = client.DescribeTransactions(ctx, c.adm, ids[:min(len(ids), maxTransactions)]); len(found) == 0 {
+		found, failed, err = client.DescribeTransactions(ctx, c.adm, ids[:min(len(ids), maxTransactions)])
+		if len(found) == 0 {
 			err = cmp.Or(err, failed)
 		}
 	}
