@@ -22,8 +22,9 @@ const (
 	// brokerTimeout bounds one Kafka request with its retries, and callTimeout all the work of an API call.
 	brokerTimeout = 5 * time.Second
 	callTimeout   = 30 * time.Second
-	queueTimeout  = 10 * time.Second
-	maxBodyBytes  = 2 << 20
+	// queueTimeout bounds the wait for a slot; after it, the call fails with errBusy.
+	queueTimeout = 10 * time.Second
+	maxBodyBytes = 2 << 20 // of a request
 )
 
 // addRoutes registers the API.
@@ -90,6 +91,8 @@ func (c *Console) serve(slots *semaphore.Weighted, handle handler) http.Handler 
 			return
 		}
 		result, err := execute(slots, s, handle, w, r)
+		// The password was changed or the token has expired, so the user must log in again. Without a login, the
+		// console's own credentials are wrong, and the broker's error is shown.
 		if errors.Is(err, kerr.SaslAuthenticationFailed) {
 			hadLogin := c.sessions.remove(r)
 			if hadLogin {
@@ -155,6 +158,8 @@ func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	return body.Bytes(), nil
 }
 
+// decodeJSON parses a request into v. It rejects unknown fields, so that a misspelled one cannot turn into a default.
+// The error has status 400.
 func decodeJSON(body []byte, v any) error {
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
@@ -191,6 +196,8 @@ type errorResponse struct {
 	Code  string `json:"code,omitempty"` // Kafka's name of the error, if a broker returned it
 }
 
+// writeError sends err as an errorResponse. An error with neither a status nor a Kafka error code is a failure to reach
+// the cluster, so its status is 502.
 func writeError(w http.ResponseWriter, err error) {
 	status := http.StatusBadGateway
 	response := errorResponse{Error: client.ErrorText(err)}
@@ -205,6 +212,8 @@ func writeError(w http.ResponseWriter, err error) {
 	writeJSON(w, status, response)
 }
 
+// statusOf returns the HTTP status for a broker's error. It never returns 401, which tells the application that its
+// session has ended.
 func statusOf(code *kerr.Error) int {
 	switch code {
 	case kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed,

@@ -44,6 +44,8 @@ func checkHealth(ctx context.Context, c *call) (*client.Health, error) {
 	return client.CheckHealth(ctx, c.adm)
 }
 
+// runDoctor runs the checks of `jocko doctor`. The timeout applies to the initial metadata request and then to the
+// checks, so both together fit into callTimeout.
 func runDoctor(ctx context.Context, c *call) (*doctor.Report, error) {
 	return doctor.Run(ctx, c.adm, doctor.Options{Timeout: 3 * brokerTimeout})
 }

@@ -99,7 +99,9 @@ func New(opt Options) *Console {
 // Close ends all sessions and closes their connections.
 func (c *Console) Close() { c.sessions.close() }
 
-// ServeHTTP implements http.Handler.
+// ServeHTTP implements http.Handler. It sets the security headers first, so that rejections have them too. Above
+// maxRequests it responds with status 503 at once and closes the connection, which leaves the admin endpoint's
+// connections to health checks and metrics.
 func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("Content-Security-Policy", contentSecurityPolicy)

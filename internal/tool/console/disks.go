@@ -79,6 +79,7 @@ func usageByDisk(model *client.ClusterModel) [][]topicUsage {
 	return usage
 }
 
+// simulate forecasts retention under a scenario, and changes nothing. It omits the topics that would not grow.
 func simulate(ctx context.Context, c *call, scenario explain.Scenario) (*explain.Simulation, error) {
 	model, err := client.Survey(ctx, c.adm)
 	if err != nil {

@@ -21,6 +21,8 @@ type groupView struct {
 	Unavailable bool `json:"unavailable,omitempty"`
 }
 
+// listGroups returns the groups with their lag. A group that cannot be described keeps its row, with the reason, so
+// that one failed coordinator or missing ACL does not hide the others.
 func listGroups(ctx context.Context, c *call) ([]groupView, error) {
 	listed, err := client.ListGroups(ctx, c.adm, nil, nil)
 	if err != nil {
@@ -58,6 +60,7 @@ func listGroups(ctx context.Context, c *call) ([]groupView, error) {
 	return views, nil
 }
 
+// lookupGroup describes one group. Unless it fails, the result has exactly one element.
 func lookupGroup(ctx context.Context, adm client.Client, name string) ([]client.Group, error) {
 	found, failed, err := client.LookupGroups(ctx, adm, []string{name})
 	return found, cmp.Or(err, failed[name])
@@ -125,6 +128,7 @@ func resetOffsets(ctx context.Context, c *call, in groupOffsets) ([]client.Offse
 	return runReset(ctx, &r, true)
 }
 
+// runReset returns the offsets that r selects, and commits them if execute is set.
 func runReset(ctx context.Context, r *client.Resetter, execute bool) ([]client.OffsetReset, error) {
 	found, err := lookupGroup(ctx, r.Adm, r.Group)
 	if err != nil {

@@ -102,7 +102,7 @@ func newPayload(ctx context.Context, registry *schemaregistry.Decoder, data []by
 		p.Format = decoded.Format
 		p.SchemaID = decoded.SchemaID
 		text = decoded.JSON
-		if p.Format == "json" {
+		if p.Format == "json" { // which here means JSON without a schema
 			p.Format = "json-schema"
 		}
 	case !errors.Is(err, schemaregistry.ErrNotEncoded):
@@ -120,6 +120,8 @@ func newPayload(ctx context.Context, registry *schemaregistry.Decoder, data []by
 	return p
 }
 
+// decode decodes data with its schema. It returns schemaregistry.ErrNotEncoded if there is no registry, or if data does
+// not start with the magic byte 0 of Confluent's wire format.
 func decode(ctx context.Context, registry *schemaregistry.Decoder, data []byte) (schemaregistry.Value, error) {
 	if registry == nil || len(data) == 0 || data[0] != 0 {
 		return schemaregistry.Value{}, schemaregistry.ErrNotEncoded
@@ -136,6 +138,8 @@ func isText(data []byte) bool {
 	return utf8.Valid(data) && !bytes.ContainsFunc(data, isBinary)
 }
 
+// newRecordView converts a record for a list or, if detailed is set, for its own page. If the headers are malformed, it
+// returns an error together with the rest of the view.
 func (c *Console) newRecordView(ctx context.Context, r *records.Record, detailed bool) (recordView, error) {
 	limit := previewBytes
 	if detailed {
@@ -198,11 +202,14 @@ func (c *Console) parseQuery(ctx context.Context, in recordQuery, limit int) (q 
 	return q, err
 }
 
+// encodeCursor encodes the position of a scan. The browser keeps it, so the console has no state per scan. It need not
+// be signed, because it only selects offsets that are read with the user's own permissions.
 func encodeCursor(v any) string {
 	text, _ := json.Marshal(v) // maps of integers
 	return string(text)
 }
 
+// decodeCursor is the inverse of encodeCursor. An empty cursor leaves v unchanged.
 func decodeCursor(text string, v any) error {
 	if text == "" {
 		return nil
@@ -228,6 +235,7 @@ func (c *Console) readPage(ctx context.Context, call *call, q records.PageQuery)
 	return page, err
 }
 
+// readRecords returns one page of a topic's records, or the new records of a live tail.
 func (c *Console) readRecords(ctx context.Context, call *call, in recordQuery) (*recordPage, error) {
 	q, err := c.parseQuery(ctx, in, pageRecords)
 	if err != nil {
@@ -238,8 +246,9 @@ func (c *Console) readRecords(ctx context.Context, call *call, in recordQuery) (
 		return nil, err
 	}
 	out := &recordPage{Scanned: page.Scanned, LimitReached: page.LimitReached, Warnings: page.Warnings}
+	// Keep the position of a partition that is offline, so that a live tail resumes there.
 	for partition, end := range q.After {
-		if _, known := page.Ends[partition]; !known { // offline for now
+		if _, known := page.Ends[partition]; !known {
 			page.Ends[partition] = end
 		}
 	}
@@ -250,6 +259,7 @@ func (c *Console) readRecords(ctx context.Context, call *call, in recordQuery) (
 	if out.Unread > 0 {
 		out.Next = encodeCursor(page.Remaining)
 	}
+	// Decoding has its own time limit. After it, the remaining records are shown undecoded.
 	ctx, cancel := context.WithTimeout(ctx, maxScanTime)
 	defer cancel()
 	for _, r := range page.Records {

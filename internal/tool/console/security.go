@@ -96,6 +96,8 @@ func createACLs(ctx context.Context, c *call, entries []client.ACLEntry) (*chang
 	return &changeResult{}, err
 }
 
+// deleteACL deletes exactly one ACL. DeleteAcls takes a filter, so every field is set, and parseACL has rejected the
+// codes that match several.
 func deleteACL(ctx context.Context, c *call, entry client.ACLEntry) (*changeResult, error) {
 	a, err := parseACL(entry)
 	if err != nil {

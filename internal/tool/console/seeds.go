@@ -37,6 +37,8 @@ func (u *seedUpdater) isDue() bool {
 	return true
 }
 
+// refresh sets the client's seeds to the brokers that the cluster lists. If that has failed for seedFallbackDelay, all
+// of those may be gone, so it restores the configured seeds.
 func (u *seedUpdater) refresh(adm client.Client, configured func() []string) {
 	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()

@@ -25,9 +25,9 @@ import (
 )
 
 const (
-	sessionLifetime = 12 * time.Hour
+	sessionLifetime = 12 * time.Hour // from the login; requests do not extend it
 	maxSessions     = 256
-	maxUserSessions = 16
+	maxUserSessions = 16 // so that one user's logins do not evict everyone else
 	// clientIdleTimeout is how long a session's connections stay open without a request.
 	clientIdleTimeout = 30 * time.Second
 	// maxBatchBytes bounds a decompressed batch, which the producer chose.
@@ -44,11 +44,11 @@ type session struct {
 	seeds     seedUpdater
 	expiry    *time.Timer // guarded by sessions.mu
 
-	mu     sync.Mutex
+	mu     sync.Mutex    // guards the fields below; never held while connecting or closing
 	adm    client.Client // zero if closed
 	calls  int           // that use adm
-	idle   *time.Timer
-	closed bool
+	idle   *time.Timer   // closes adm after clientIdleTimeout; nil before the first release
+	closed bool          // the session has ended, so the last call closes adm
 }
 
 // connect returns a new client with the session's credentials. The caller must close it.
@@ -66,7 +66,7 @@ func (s *session) connect(ctx context.Context, extra ...kgo.Opt) (client.Client,
 func (s *session) acquire(ctx context.Context) (client.Client, error) {
 	if adm, ok := s.retain(client.Client{}); ok {
 		if s.seeds.isDue() {
-			s.retain(adm)
+			s.retain(adm) // for the refresh, which may outlast this call
 			go func() {
 				defer s.release()
 				s.seeds.refresh(adm, s.opt.Seeds)
@@ -98,6 +98,7 @@ func (s *session) retain(candidate client.Client) (client.Client, bool) {
 	return s.adm, s.adm.Wire != nil
 }
 
+// release ends a call that acquire or retain counted, and restarts the idle timeout.
 func (s *session) release() {
 	s.mu.Lock()
 	s.calls--
@@ -160,6 +161,7 @@ func cookieName(r *http.Request) string {
 	return "jocko-session" + port
 }
 
+// keyOf returns the key of the request's cookie. Without a cookie it returns the zero key, which has no session.
 func keyOf(r *http.Request) (key sessionKey) {
 	if cookie, err := r.Cookie(cookieName(r)); err == nil {
 		key = sha256.Sum256([]byte(cookie.Value))
@@ -200,13 +202,15 @@ func (all *sessions) add(s *session) string {
 	all.byKey[key] = s
 	s.expiry = time.AfterFunc(sessionLifetime, func() { all.end(key) })
 	all.mu.Unlock()
-	all.end(evicted)
+	all.end(evicted) // the zero key has no session
 	return value
 }
 
 // remove ends the request's session and reports whether it had one.
 func (all *sessions) remove(r *http.Request) bool { return all.end(keyOf(r)) }
 
+// end ends a session and reports whether it existed. Its calls in progress still complete. The client is closed without
+// all.mu, because that may block.
 func (all *sessions) end(key sessionKey) bool {
 	all.mu.Lock()
 	s := all.byKey[key]
@@ -244,6 +248,7 @@ type sessionState struct {
 	Version   string `json:"version"`
 }
 
+// describeSession needs no session, because the application calls it to find out whether to show the login form.
 func (c *Console) describeSession(w http.ResponseWriter, r *http.Request) {
 	state := sessionState{Mechanisms: append([]string{}, c.opt.Mechanisms...), ReadOnly: c.opt.ReadOnly}
 	if s := c.sessions.find(r); s != nil {
@@ -269,12 +274,15 @@ func (c *Console) logIn(w http.ResponseWriter, r *http.Request) {
 		writeError(w, err)
 		return
 	}
-	c.sessions.remove(r)
+	c.sessions.remove(r) // a login always gets a new cookie, which prevents session fixation
 	value := c.sessions.add(s)
 	setCookie(w, r, value)
 	writeJSON(w, http.StatusOK, struct{}{})
 }
 
+// authenticate returns a session, not yet registered, for the credentials in the request. The console has no user
+// database: it verifies them by connecting to the cluster. Logins have their own slots, so password guessing cannot
+// delay the users who are logged in.
 func (c *Console) authenticate(w http.ResponseWriter, r *http.Request) (*session, error) {
 	var in credentials
 	body, err := readBody(w, r)
@@ -328,6 +336,7 @@ func tokenSubject(token string) string {
 	return claims.Sub
 }
 
+// logOut ends the request's session. It ignores the body, but requires its content type like every other POST.
 func (c *Console) logOut(w http.ResponseWriter, r *http.Request) {
 	if _, err := readBody(w, r); err != nil {
 		writeError(w, err)

@@ -84,6 +84,8 @@ func parseTopicChange(in topicChange) (map[string]string, error) {
 	return configs, checkNotInternal(in.Topic)
 }
 
+// checkNotInternal rejects changes to internal topics. One can destroy the state of every group or transaction, and the
+// console has no equivalent of --force.
 func checkNotInternal(topic string) error {
 	if client.IsInternalTopic(topic) {
 		return invalidf("%s is an internal topic: changing it requires the command line and --force", topic)
@@ -109,6 +111,8 @@ func createTopic(ctx context.Context, c *call, in topicChange) (*changeResult, e
 	return &changeResult{created.ErrMessage}, client.WithMessage(err, created.ErrMessage)
 }
 
+// alterTopic changes the configs and then adds partitions. The two requests are not atomic, so the one that cannot be
+// undone comes last.
 func alterTopic(ctx context.Context, c *call, in topicChange) (*changeResult, error) {
 	configs, err := parseTopicChange(in)
 	if err != nil {

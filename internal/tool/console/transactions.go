@@ -52,7 +52,8 @@ type transactionStart struct {
 	Started int64  `json:"started,string"` // Unix milliseconds
 }
 
-// terminateTransaction aborts a transaction, unless it is no longer the one that the user saw.
+// terminateTransaction aborts a transaction, unless it is no longer the one that the user saw. The check is not atomic:
+// a transaction that starts right after it is aborted instead.
 func terminateTransaction(ctx context.Context, c *call, in transactionStart) (*changeResult, error) {
 	found, failed, err := client.DescribeTransactions(ctx, c.adm, []string{in.ID})
 	if err = cmp.Or(err, failed); err != nil {
