@@ -41,13 +41,13 @@ func (c *Console) addRoutes() {
 func (c *Console) limitRoute(r route) http.Handler {
 	switch r.class {
 	case adminRead:
-		return c.serve(c.reads, c.admin.delay(r.handle))
+		return c.serve(c.reads, c.admin.delayCalls(r.handle))
 	case pageScan:
-		return c.serve(c.scans, c.admin.delay(r.handle))
+		return c.serve(c.scans, c.admin.delayCalls(r.handle))
 	case recordScan:
 		return c.serve(c.scans, r.handle)
 	case pageDownload:
-		return c.limitDownload(c.serve(c.scans, c.admin.delay(r.handle)))
+		return c.limitDownload(c.serve(c.scans, c.admin.delayCalls(r.handle)))
 	case recordDownload:
 		return c.limitDownload(c.serve(c.scans, r.handle))
 	}
@@ -90,7 +90,7 @@ func (c *Console) serve(slots *semaphore.Weighted, handle handler) http.Handler 
 			writeError(w, errNotLoggedIn)
 			return
 		}
-		result, err := execute(slots, s, handle, w, r)
+		result, err := executeCall(slots, s, handle, w, r)
 		// The password was changed or the token has expired, so the user must log in again. Without a login, the
 		// console's own credentials are wrong, and the broker's error is shown.
 		if errors.Is(err, kerr.SaslAuthenticationFailed) {
@@ -113,9 +113,9 @@ func (c *Console) serve(slots *semaphore.Weighted, handle handler) http.Handler 
 	})
 }
 
-// execute runs handle. It holds its slot neither while it reads the request nor while the response is
+// executeCall runs handle. It holds its slot neither while it reads the request nor while the response is
 // written, so a slow browser delays no other.
-func execute(slots *semaphore.Weighted, s *session, handle handler, w http.ResponseWriter,
+func executeCall(slots *semaphore.Weighted, s *session, handle handler, w http.ResponseWriter,
 	r *http.Request,
 ) (any, error) {
 	body, err := readBody(w, r)

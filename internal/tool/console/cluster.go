@@ -61,7 +61,8 @@ func listReassignments(ctx context.Context, c *call) (*balance.Status, error) {
 	for _, p := range partitions {
 		if p.IsReassigning() {
 			status.Moves = append(status.Moves, balance.Move{
-				Topic: p.Topic, Partition: p.Partition, From: exclude(p.Replicas, p.Adding), To: exclude(p.Replicas, p.Removing),
+				Topic: p.Topic, Partition: p.Partition,
+				From: excludeBrokers(p.Replicas, p.Adding), To: excludeBrokers(p.Replicas, p.Removing),
 				Running: true,
 			})
 		}
@@ -70,7 +71,7 @@ func listReassignments(ctx context.Context, c *call) (*balance.Status, error) {
 	return status, err
 }
 
-func exclude(ids, excluded []int32) []int32 {
+func excludeBrokers(ids, excluded []int32) []int32 {
 	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return slices.Contains(excluded, id) })
 }
 

@@ -252,7 +252,7 @@ func TestRequestsAreBounded(t *testing.T) {
 func TestAdminThrottle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		admin, perSecond := newAdminThrottle(), adminBytesPerCoreSec*runtime.GOMAXPROCS(0)
-		handle := admin.delay(func(context.Context, *call) (any, error) {
+		handle := admin.delayCalls(func(context.Context, *call) (any, error) {
 			admin.OnBrokerE2E(kgo.BrokerMetadata{}, int16(kmsg.Metadata), kgo.BrokerE2E{BytesRead: perSecond})
 			admin.OnBrokerE2E(kgo.BrokerMetadata{}, int16(kmsg.Fetch), kgo.BrokerE2E{BytesRead: 100 * perSecond})
 			return nil, nil

@@ -49,9 +49,9 @@ func (t *adminThrottle) OnBrokerE2E(_ kgo.BrokerMetadata, key int16, e2e kgo.Bro
 	}
 }
 
-// delay returns a handler that first waits until the traffic is within its limit. A call that would wait for longer
-// than queueTimeout fails with errBusy.
-func (t *adminThrottle) delay(handle handler) handler {
+// delayCalls returns a handler that first waits until the traffic is within its limit. A call that would wait for
+// longer than queueTimeout fails with errBusy.
+func (t *adminThrottle) delayCalls(handle handler) handler {
 	return func(ctx context.Context, c *call) (any, error) {
 		debt := t.rate.Reserve(0, adminBurst)
 		if debt > queueTimeout {

@@ -97,7 +97,7 @@ func newPayload(ctx context.Context, registry *schemaregistry.Decoder, data []by
 	}
 	p := &payload{Size: len(data), Format: "binary", Raw: data[:min(len(data), limit)], Truncated: len(data) > limit}
 	text := data
-	switch decoded, err := decode(ctx, registry, data); {
+	switch decoded, err := decodeWithSchema(ctx, registry, data); {
 	case err == nil:
 		p.Format = decoded.Format
 		p.SchemaID = decoded.SchemaID
@@ -120,9 +120,9 @@ func newPayload(ctx context.Context, registry *schemaregistry.Decoder, data []by
 	return p
 }
 
-// decode decodes data with its schema. It returns schemaregistry.ErrNotEncoded if there is no registry, or if data does
-// not start with the magic byte 0 of Confluent's wire format.
-func decode(ctx context.Context, registry *schemaregistry.Decoder, data []byte) (schemaregistry.Value, error) {
+// decodeWithSchema decodes data with its schema. It returns schemaregistry.ErrNotEncoded if there is no registry, or if
+// data does not start with the magic byte 0 of Confluent's wire format.
+func decodeWithSchema(ctx context.Context, registry *schemaregistry.Decoder, data []byte) (schemaregistry.Value, error) {
 	if registry == nil || len(data) == 0 || data[0] != 0 {
 		return schemaregistry.Value{}, schemaregistry.ErrNotEncoded
 	}
@@ -167,7 +167,7 @@ func (c *Console) newMatcher(ctx context.Context, text string) func(*records.Rec
 	lower := bytes.ToLower([]byte(text))
 	contains := func(data []byte) bool { return bytes.Contains(bytes.ToLower(data), lower) }
 	containsDecoded := func(data []byte) bool {
-		decoded, err := decode(ctx, c.opt.Registry, data)
+		decoded, err := decodeWithSchema(ctx, c.opt.Registry, data)
 		return err == nil && contains(decoded.JSON)
 	}
 	return func(r *records.Record) bool {

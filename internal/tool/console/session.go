@@ -64,9 +64,9 @@ func (s *session) connect(ctx context.Context, extra ...kgo.Opt) (client.Client,
 
 // acquire returns the session's client, connecting if necessary. Unless it fails, the caller must call release.
 func (s *session) acquire(ctx context.Context) (client.Client, error) {
-	if adm, ok := s.retain(client.Client{}); ok {
+	if adm, ok := s.retainClient(client.Client{}); ok {
 		if s.seeds.isDue() {
-			s.retain(adm) // for the refresh, which may outlast this call
+			s.retainClient(adm) // for the refresh, which may outlast this call
 			go func() {
 				defer s.release()
 				s.seeds.refresh(adm, s.opt.Seeds)
@@ -78,15 +78,15 @@ func (s *session) acquire(ctx context.Context) (client.Client, error) {
 	if err != nil {
 		return opened, err
 	}
-	adm, _ := s.retain(opened)
+	adm, _ := s.retainClient(opened)
 	if adm != opened { // a concurrent call connected first
 		opened.Close()
 	}
 	return adm, nil
 }
 
-// retain counts a call if the session has a client or candidate is one, and returns the client to use.
-func (s *session) retain(candidate client.Client) (client.Client, bool) {
+// retainClient counts a call if the session has a client or candidate is one, and returns the client to use.
+func (s *session) retainClient(candidate client.Client) (client.Client, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.adm.Wire == nil {
@@ -98,7 +98,7 @@ func (s *session) retain(candidate client.Client) (client.Client, bool) {
 	return s.adm, s.adm.Wire != nil
 }
 
-// release ends a call that acquire or retain counted, and restarts the idle timeout.
+// release ends a call that acquire or retainClient counted, and restarts the idle timeout.
 func (s *session) release() {
 	s.mu.Lock()
 	s.calls--
