@@ -74,7 +74,8 @@ func (co *committer) closedLoop(ctx context.Context, h *histogram) error {
 func (co *committer) verify() error {
 	n := 0
 	err := fetchCommitted(co.c, co.req.Group, func(topic string, p int32, offset int64) error {
-		if n++; offset != co.last {
+		n++
+		if offset != co.last {
 			return fmt.Errorf("VOID: %s has offset %d of %s/%d, want %d", co.req.Group, offset,
 				topic, p, co.last)
 		}

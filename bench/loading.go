@@ -76,7 +76,8 @@ func (l *offsetsLog) verify(ctx context.Context, addr, group string) error {
 	return retryWhileLoading(ctx, func() error {
 		n := 0
 		err := fetchCommitted(c, group, func(topic string, p int32, offset int64) error {
-			if n++; offset != wantOffset(lastRound, p) {
+			n++
+			if offset != wantOffset(lastRound, p) {
 				return fmt.Errorf("VOID: %s has offset %d of %s/%d, want %d", group, offset, topic,
 					p, wantOffset(lastRound, p))
 			}

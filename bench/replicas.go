@@ -216,7 +216,8 @@ func measureAcksDuring(ctx context.Context, addr, topic string, do func() error)
 	h, err := f.run(func(i int, s *singleProducer, h *histogram) error {
 		for due := start.Add(time.Duration(i) * interval); ; due = due.Add(connections * interval) {
 			// Overdue records are still sent after the end, because they have the highest latency.
-			if sleepUntil(running, due); running.Err() != nil && due.After(end) {
+			sleepUntil(running, due)
+			if running.Err() != nil && due.After(end) {
 				return nil
 			}
 			if err := errors.Join(s.send(), s.ack()); err != nil {

@@ -85,7 +85,8 @@ func (s *singleProducer) openLoop(ctx context.Context, start, end time.Time, int
 	h *histogram,
 ) error {
 	for due := start; due.Before(end) && ctx.Err() == nil; due = due.Add(interval) {
-		if sleepUntil(ctx, due); ctx.Err() != nil {
+		sleepUntil(ctx, due)
+		if ctx.Err() != nil {
 			break
 		}
 		if err := s.send(); err != nil {

@@ -130,11 +130,15 @@ func start(t *testing.T, cmd *exec.Cmd) *process {
 	cmd.Stdout, cmd.Stderr = log, log
 	must(t, cmd.Start())
 	p := &process{cmd: cmd, log: log.Name(), done: make(chan struct{})}
-	go func() { p.err = cmd.Wait(); close(p.done) }()
+	go func() {
+		p.err = cmd.Wait()
+		close(p.done)
+	}()
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		<-p.done
-		if text := readFile(t, p.log); t.Failed() {
+		if t.Failed() {
+			text := readFile(t, p.log)
 			t.Logf("%s:\n%s", cmd, text[max(0, len(text)-3000):])
 		}
 	})

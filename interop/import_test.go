@@ -160,7 +160,8 @@ func (m *migration) setNodes(nodes []*brokers.Broker, err error) {
 	m.nodes = nodes
 	m.t.Cleanup(func() {
 		for _, b := range nodes {
-			if b.Kill(); m.t.Failed() {
+			b.Kill()
+			if m.t.Failed() {
 				m.t.Logf("%s:\n%s", b.LogFile(), (&daemon{log: b.LogFile()}).tail())
 			}
 		}
@@ -363,12 +364,14 @@ func (m *migration) consumeShared(from int) {
 	m.write(m.cl, "jobs", 0, from, shareRecords)
 	var want []string
 	for i := from; i < from+shareRecords; i++ {
-		if want = append(want, key(i)+" 1\n"); i%10 == 3 { // see TestShareConsumers
+		want = append(want, key(i)+" 1\n")
+		if i%10 == 3 { // see TestShareConsumers
 			want = append(want, key(i)+" 2\n")
 		}
 	}
 	out := output(m.t, brokers.Java(m.ctx, javaClassPath(m.t), "ShareWorker", strings.Join(m.addrs, ","), "workers", "jobs", fmt.Sprint(len(want))), "")
-	if slices.Sort(want); !slices.Equal(slices.Sorted(strings.Lines(out)), want) {
+	slices.Sort(want)
+	if !slices.Equal(slices.Sorted(strings.Lines(out)), want) {
 		m.t.Errorf("share consumer from offset %d printed:\n%s", from, out)
 	}
 }
@@ -436,7 +439,8 @@ func (m *migration) readTopic(topic string, level kgo.IsolationLevel) (records [
 			return nil, fmt.Errorf("%s: %w", topic, err)
 		}
 		for _, r := range fetches.Records() {
-			if records = append(records, r); r.Offset+1 >= left[r.Partition].Offset {
+			records = append(records, r)
+			if r.Offset+1 >= left[r.Partition].Offset {
 				delete(left, r.Partition)
 			}
 		}
@@ -575,7 +579,8 @@ func (m *migration) switchToJocko(running ...*brokers.Broker) {
 	var options []brokers.Options
 	for _, o := range m.options {
 		out := output(m.t, command(o), "")
-		if m.t.Log(out); strings.Contains(out, "hard-linked: 0 B") {
+		m.t.Log(out)
+		if strings.Contains(out, "hard-linked: 0 B") {
 			m.t.Error("no segment was hard-linked")
 		}
 		options = append(options, brokers.Options{

@@ -103,7 +103,8 @@ func (saramaContinuous) read(ctx context.Context, l *ledger) error {
 		return err
 	}
 	for ctx.Err() == nil { // Consume returns on every rebalance and when its coordinator fails
-		if err := g.Consume(ctx, []string{l.topic}, saramaReader{l}); ctx.Err() == nil {
+		err := g.Consume(ctx, []string{l.topic}, saramaReader{l})
+		if ctx.Err() == nil {
 			l.recordError("a consumer's session", err)
 		}
 	}

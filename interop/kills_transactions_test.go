@@ -86,7 +86,8 @@ func countWordsWithStreamsProtocol(ctx context.Context, t *testing.T, addrs stri
 		w.write(10)
 		w.read(w.words / 2)
 		started()
-		if i := killed % 2; w.records > 500+2000*killed {
+		if w.records > 500+2000*killed {
+			i := killed % 2
 			instances[i].Kill()
 			instances[i] = w.startInStreamsGroup(i)
 			killed++

@@ -44,14 +44,16 @@ func testShareConsumer(t *testing.T, worker func(context.Context, ...string) *ex
 		"errors.deadletterqueue.copy.record.enable=true")
 	var want []string
 	for i := range shareRecords {
-		if want = append(want, key(i)+" 1\n"); i%10 == 3 {
+		want = append(want, key(i)+" 1\n")
+		if i%10 == 3 {
 			want = append(want, key(i)+" 2\n")
 		}
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	out := output(t, worker(ctx, target(t).Addr, group, topic, fmt.Sprint(len(want))), "")
-	if slices.Sort(want); !slices.Equal(slices.Sorted(strings.Lines(out)), want) {
+	slices.Sort(want)
+	if !slices.Equal(slices.Sorted(strings.Lines(out)), want) {
 		t.Errorf("printed:\n%s", out)
 	}
 	for i, r := range readAll(t, queue, 0, shareRecords/10) {

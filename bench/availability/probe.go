@@ -129,7 +129,8 @@ func longestGap(probes []*probe, topic string, write bool) (text string) {
 			continue
 		}
 		worst = max(longest, current)
-		if text = fmt.Sprintf("%.1f s", worst.Seconds()); current > longest {
+		text = fmt.Sprintf("%.1f s", worst.Seconds())
+		if current > longest {
 			text = "> " + text
 		}
 	}

@@ -77,13 +77,15 @@ func (p *planner) pick(c *candidates, valid, accept func(*partition) bool, sprea
 			c.list, visited = c.list[1:], -1 // that entry may not have been visited
 			continue
 		}
-		if c.next++; !accept(q) {
+		c.next++
+		if !accept(q) {
 			continue
 		}
 		if q.topic.counts == nil {
 			return q
 		}
-		if samples++; spread(q.topic) > bestSpread {
+		samples++
+		if spread(q.topic) > bestSpread {
 			best, bestSpread = q, spread(q.topic)
 		}
 	}

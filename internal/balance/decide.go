@@ -304,7 +304,8 @@ func (p *planner) listMoves() (moves []Move) {
 		}
 		m := Move{Topic: q.topic.Name, Partition: q.id, From: q.Replicas, Reason: q.reason, Urgent: q.urgent}
 		for _, b := range q.replicas {
-			if m.To = append(m.To, b.ID); !slices.Contains(m.From, b.ID) {
+			m.To = append(m.To, b.ID)
+			if !slices.Contains(m.From, b.ID) {
 				m.Bytes += q.Bytes
 			}
 		}

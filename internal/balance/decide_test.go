@@ -136,7 +136,9 @@ func TestGrowth(t *testing.T) {
 	c.Topics[0].DefaultReplicationFactor, c.Topics[1].DefaultReplicationFactor = 3, 3
 	for _, up := range []int{2, 3, 5} {
 		for i := range c.Brokers {
-			if c.Brokers[i].State = Available; i >= up {
+			if i < up {
+				c.Brokers[i].State = Available
+			} else {
 				c.Brokers[i].State = Unavailable
 			}
 		}
@@ -208,7 +210,8 @@ func randomCluster(r *rand.Rand) *Cluster {
 		t.DefaultReplicationFactor, t.ReplicationFactor = 3*r.IntN(2), max(r.IntN(12)-7, 0)
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
-			if p.Pinned, p.Moving = r.IntN(6) == 0, r.IntN(20) == 0; r.IntN(30) == 0 {
+			p.Pinned, p.Moving = r.IntN(6) == 0, r.IntN(20) == 0
+			if r.IntN(30) == 0 {
 				p.Leader, p.ISR = -1, nil
 			}
 		}
@@ -440,7 +443,8 @@ func TestForecastMatchesSimulation(t *testing.T) {
 		for i := range 4 {
 			topic := c.addTopic(fmt.Sprint(i), 4, 2, 4)
 			topic.fill(int64(1+r.IntN(1000))*gb/1000, time.Hour)
-			if topic.Policy.Limit = retention.Unlimited; r.IntN(4) == 0 {
+			topic.Policy.Limit = retention.Unlimited
+			if r.IntN(4) == 0 {
 				topic.Rules.Percent = 10
 			}
 			out := forecast.Topic{Name: topic.Name, Topic: topic.Policy, Rules: topic.Rules, Age: week, Bytes: -1, Segment: gb / 10}
@@ -478,7 +482,8 @@ func BenchmarkDecide(b *testing.B) {
 			c := newCluster(make([]string, 100)...)
 			c.setDisks(6000 * gb)
 			for i := range c.Brokers {
-				if c.Brokers[i].Rack = fmt.Sprint(i % 3); i < test.decommission {
+				c.Brokers[i].Rack = fmt.Sprint(i % 3)
+				if i < test.decommission {
 					c.Brokers[i].State = Decommissioning
 				}
 			}

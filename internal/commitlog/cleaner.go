@@ -221,7 +221,8 @@ func (c *cleaner) scan() {
 	var dirtiest float64
 	for _, l := range logs {
 		ratio, due := c.checkDue(l)
-		if dirtiest = max(dirtiest, ratio); due {
+		dirtiest = max(dirtiest, ratio)
+		if due {
 			found = append(found, cleanCandidate{l, ratio})
 		}
 	}

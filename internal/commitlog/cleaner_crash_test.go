@@ -61,8 +61,10 @@ func committedState(t *testing.T, l *Log) (state map[string]string, all map[reco
 		all[r.offset] = r.key + "=" + r.value
 	}
 	for _, r := range committed {
-		if state[r.key] = r.value; r.value == "" {
+		if r.value == "" {
 			delete(state, r.key)
+		} else {
+			state[r.key] = r.value
 		}
 	}
 	return state, all

@@ -148,8 +148,10 @@ func (m *cleanModel) state(until record.Offset) map[string]string {
 		if r.offset >= until || m.aborted[r.offset] {
 			continue
 		}
-		if out[r.key] = r.value; r.value == "" {
+		if r.value == "" {
 			delete(out, r.key)
+		} else {
+			out[r.key] = r.value
 		}
 	}
 	return out
@@ -238,9 +240,11 @@ func (m *cleanModel) checkState(t *testing.T, committed []keptRecord, cleaned re
 		if r.offset >= stable {
 			continue
 		}
-		if got[r.key] = r.value; r.value == "" {
+		if r.value == "" {
 			delete(got, r.key)
 			tombstones[r.offset] = true
+		} else {
+			got[r.key] = r.value
 		}
 		if r.offset < cleaned {
 			if times[r.key]++; times[r.key] > 1 {

@@ -512,7 +512,8 @@ func (m *model) checkPrefix(l *Log, got []modelBatch) error {
 		}
 	}
 	// or within a compaction gap after the last batch
-	if n := i + len(got); len(got) > 0 {
+	if len(got) > 0 {
+		n := i + len(got)
 		gap := m.end
 		if n < len(m.batches) {
 			gap = m.batches[n].base

@@ -2,6 +2,7 @@ package commitlog
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -31,10 +32,7 @@ func Dump(w io.Writer, fsys vfs.FS, path string, opt DumpOptions) error {
 	out := bufio.NewWriterSize(w, 64<<10)
 	fmt.Fprintf(out, "Dumping %s\n", path)
 	err := dumpFile(out, fsys, path, &opt)
-	if ferr := out.Flush(); err == nil {
-		err = ferr
-	}
-	return err
+	return cmp.Or(err, out.Flush())
 }
 
 var textFiles = []string{

@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -18,13 +19,11 @@ func (e *env) writeFile(name string, data []byte, sync bool) error {
 	if err != nil {
 		return err
 	}
-	if _, err = f.WriteAt(data, 0); err == nil && sync {
+	_, err = f.WriteAt(data, 0)
+	if err == nil && sync {
 		err = f.Sync()
 	}
-	if cerr := f.Close(); err == nil {
-		err = cerr
-	}
-	return err
+	return cmp.Or(err, f.Close())
 }
 
 // replaceFile atomically replaces a file without syncing it. The contents must be rebuildable.
@@ -55,10 +54,7 @@ func (e *env) writeTail(name string, at int64, tail []byte, trim, sync bool) err
 	if err == nil && sync && (len(tail) > 0 || trim) {
 		err = f.Datasync()
 	}
-	if cerr := f.Close(); err == nil {
-		err = cerr
-	}
-	return err
+	return cmp.Or(err, f.Close())
 }
 
 // truncateFileLocked truncates a segment's .log file at pos. Log.mu must be held to exclude appends.

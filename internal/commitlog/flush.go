@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -292,10 +293,7 @@ func syncFile(fsys vfs.FS, name string) error {
 		return err
 	}
 	err = f.Sync()
-	if cerr := f.Close(); err == nil {
-		err = cerr
-	}
-	return err
+	return cmp.Or(err, f.Close())
 }
 
 // segmentFlush is a segment's pending state, captured under Log.mu.
@@ -451,10 +449,7 @@ func (s *flushOp) releaseExcess(p *segmentFlush) error {
 		return err
 	}
 	err = f.Truncate(p.size)
-	if cerr := f.Close(); err == nil {
-		err = cerr
-	}
-	return err
+	return cmp.Or(err, f.Close())
 }
 
 // writeIndexTail calls env.writeTail for one of a segment's indexes.

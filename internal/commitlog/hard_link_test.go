@@ -37,13 +37,15 @@ func TestHardLinkedSegmentsAreNotModified(t *testing.T) {
 			want := readAll(t, l)[:int(c.truncate)*len(one)]
 			ok(d.Close())
 			names, err := filepath.Glob(filepath.Join(dir, "t-0", "*.log"))
-			if ok(err); len(names) != records/4 {
+			ok(err)
+			if len(names) != records/4 {
 				t.Fatalf("got segments %v", names)
 			}
 			linked := make(map[string][]byte)
 			for i, name := range names {
 				data, err := os.ReadFile(name)
-				if ok(err); c.tornTail && i == len(names)-1 {
+				ok(err)
+				if c.tornTail && i == len(names)-1 {
 					data = append(data, one[:50]...)
 					ok(os.WriteFile(name, data, 0o644))
 				}

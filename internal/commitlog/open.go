@@ -214,7 +214,8 @@ func (o *logLoader) loadEpochs() error {
 		return err
 	}
 	entries, err := decodeEpochs(b)
-	if l.epochs.Load(entries, err == nil); err != nil {
+	l.epochs.Load(entries, err == nil)
+	if err != nil {
 		l.env.opt.Logger.Warn("corrupt leader epoch checkpoint; rebuilding",
 			"topic", l.tp.Topic, "partition", l.tp.Partition, "error", err)
 	}

@@ -179,7 +179,8 @@ func (r *readOp) readSegment(f *Fetched, v *view, from, until record.Offset) (fo
 	if err != nil {
 		v.recordCorruption(err)
 	} else if at.to > at.from {
-		if err = v.checkRange(h, &at); at.to > at.from {
+		err = v.checkRange(h, &at) // shrinks at to end before any corruption
+		if at.to > at.from {
 			err = nil // return the valid prefix; the next read fails at the corruption
 		}
 	}
@@ -344,12 +345,14 @@ func (v *view) checkRange(h *handle, r *fileRange) error {
 func (v *view) verifyBatches(file vfs.File, r *fileRange) error {
 	sc := newCheckedScan(file, v.size)
 	defer sc.close()
-	end, last := r.to, fileRange{to: r.from, next: v.seg.base} // last excludes the most recent batch
+	end := r.to
+	last := fileRange{to: r.from, next: v.seg.base} // excludes the most recent batch
 	valid := last
 	for valid.to < v.size {
 		b, size, err := sc.header(valid.to)
 		if err == nil && b.BaseOffset() < valid.next {
-			if err = errTorn; b.BaseOffset() >= last.next {
+			err = errTorn
+			if b.BaseOffset() >= last.next {
 				valid = last // this batch fits without the previous one, so that one has the bad offset
 			}
 		}

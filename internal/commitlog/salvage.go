@@ -233,7 +233,8 @@ func (s *salvager) readAborted(seg *salvagedSegment) (aborted []AbortedTxn, corr
 			return nil, nil, err
 		}
 		txns, intact := decodeTxnEntries(b, base, seg.limit)
-		if aborted = append(aborted, txns...); !intact {
+		aborted = append(aborted, txns...)
+		if !intact {
 			corrupt = b
 		}
 	}
@@ -298,7 +299,8 @@ func copyBatches(w *segmentWriter, sc *scan, from, to int64) error {
 			}
 			buf, from = append(buf, part...), from+int64(len(part))
 		}
-		if next = b.NextOffset(); len(buf) >= checkBufferSize || from >= to {
+		next = b.NextOffset()
+		if len(buf) >= checkBufferSize || from >= to {
 			if err := w.append(buf); err != nil {
 				return err
 			}

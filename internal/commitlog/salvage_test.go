@@ -121,7 +121,8 @@ func (f *repairFixture) check(t *testing.T, l *Log, lost []record.Batch) {
 		if want := record.LeaderEpoch(b.LastOffset() / 18); b.LeaderEpoch() != want || l.EpochFor(next) != want {
 			t.Fatalf("batch at offset %d has leader epoch %d, want %d", next, b.LeaderEpoch(), want)
 		}
-		if next = b.NextOffset(); b.Count() > 0 {
+		next = b.NextOffset()
+		if b.Count() > 0 {
 			got[b.BaseOffset()] = b
 		}
 	}

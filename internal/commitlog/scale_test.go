@@ -184,8 +184,10 @@ func TestSortedLogsFollowsMap(t *testing.T) {
 		kept := slices.Clone(before)
 		for range random.IntN(6) {
 			tp := TP{Topic: fmt.Sprint("t", random.IntN(3)), Partition: random.Int32N(12)}
-			if m[tp] = (&Log{tp: tp}); random.IntN(2) == 0 {
+			if random.IntN(2) == 0 {
 				delete(m, tp)
+			} else {
+				m[tp] = &Log{tp: tp}
 			}
 			sorted.markChanged(tp)
 		}

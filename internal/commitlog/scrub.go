@@ -144,7 +144,8 @@ func (s *scrubber) runPass(ctx context.Context) error {
 			s.state.Log, s.state.Offset = l.tp, 0
 		}
 		err := s.scrubLog(ctx, l, s.state.Offset, func(next record.Offset) {
-			if s.state.Offset = next; time.Since(s.saved) >= scrubSaveInterval {
+			s.state.Offset = next
+			if time.Since(s.saved) >= scrubSaveInterval {
 				s.save()
 			}
 		})
@@ -163,9 +164,10 @@ func (s *scrubber) runPass(ctx context.Context) error {
 // load reads the saved state. Without one, a pass is due.
 func (s *scrubber) load() {
 	b, err := readIndexFile(s.dir.env.fs, filepath.Join(s.dir.path, scrubFile))
-	if s.saved = time.Now(); err != nil || json.Unmarshal(b, &s.state) != nil {
+	if err != nil || json.Unmarshal(b, &s.state) != nil {
 		s.state = scrubState{}
 	}
+	s.saved = time.Now()
 }
 
 // save writes the state. A failure only repeats work after a restart.
@@ -201,8 +203,10 @@ func (s *scrubber) scrubLog(ctx context.Context, l *Log, from record.Offset, pro
 		if err != nil && !s.handleError(&v, err) {
 			continue
 		}
-		if from = max(v.next, from+1); v.last {
+		if v.last {
 			from = end
+		} else {
+			from = max(v.next, from+1)
 		}
 		progress(from)
 	}

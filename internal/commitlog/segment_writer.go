@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/travisjeffery/jocko/internal/record"
@@ -67,9 +68,7 @@ func (w *segmentWriter) finish() error {
 	s := w.seg
 	s.addTime()
 	err := w.file.Sync()
-	if cerr := w.file.Close(); err == nil {
-		err = cerr
-	}
+	err = cmp.Or(err, w.file.Close())
 	w.file = nil
 	e := w.log.env
 	if err == nil {

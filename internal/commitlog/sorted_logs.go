@@ -30,10 +30,13 @@ func (s *sortedLogs) list(m map[TP]*Log) (logs []*Log, version int) {
 		return s.logs, s.version
 	}
 	slices.SortFunc(s.changed, TP.Compare)
-	logs, rest := make([]*Log, 0, len(m)), s.logs
+	logs = make([]*Log, 0, len(m))
+	rest := s.logs
 	for _, tp := range slices.Compact(s.changed) {
 		i, found := slices.BinarySearchFunc(rest, tp, func(l *Log, tp TP) int { return l.tp.Compare(tp) })
-		if logs, rest = append(logs, rest[:i]...), rest[i:]; found {
+		logs = append(logs, rest[:i]...)
+		rest = rest[i:]
+		if found {
 			rest = rest[1:]
 		}
 		if l := m[tp]; l != nil {

@@ -210,7 +210,8 @@ func (t *activeController) pollOperation(n, bytes int) *operation {
 
 // finish completes the operation with err, which may be nil, and wakes its submitter.
 func (d *operation) finish(err error) {
-	if d.err = err; err == nil && d.committed != nil {
+	d.err = err
+	if err == nil && d.committed != nil {
 		d.committed()
 	}
 	close(d.done)

@@ -76,7 +76,8 @@ func (c *Controller) MoveStats() MoveStats {
 func countMoves(plan *balance.Plan, running []balance.Move) *MoveStats {
 	s := &MoveStats{Pending: len(plan.Moves), Blocked: len(plan.Blocked)}
 	for _, m := range slices.Concat(running, plan.Moves) {
-		if s.Bytes += m.Bytes; m.Problem != "" {
+		s.Bytes += m.Bytes
+		if m.Problem != "" {
 			s.Stalled++
 		}
 	}
@@ -434,9 +435,12 @@ func (b *balancer) describeMove(img *metadata.Image, t *metadata.Topic, p *metad
 	for _, id := range minus(targetOf(p), p.ISR) {
 		usage := b.usage.lookupReplica(t, p, id)
 		m.Bytes += max(bytes-usage.Bytes, 0)
-		if m.Waiting = m.Waiting || !alive(img, id) || usage.Paused; !alive(img, id) {
+		switch {
+		case !alive(img, id):
+			m.Waiting = true
 			m.Problem = fmt.Sprintf("broker %d is down", id)
-		} else if usage.Paused {
+		case usage.Paused:
+			m.Waiting = true
 			m.Problem = fmt.Sprintf("the replica does not fit on broker %d without shortening retention", id)
 		}
 	}

@@ -115,7 +115,8 @@ func propose(s *scriptState, body []byte) ([]metadata.Record, any, error) {
 	}
 	id := protocol.UUID{15: byte(args.Topic)}
 	if t := s.image.TopicByID(id); t != nil && int(args.Partition) < len(t.Partitions) {
-		if p := t.Partitions[args.Partition]; args.LeaderEpoch < 0 {
+		if args.LeaderEpoch < 0 {
+			p := t.Partitions[args.Partition]
 			q.LeaderEpoch, q.PartitionEpoch = int32(p.LeaderEpoch), p.PartitionEpoch
 		}
 	}

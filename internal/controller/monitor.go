@@ -151,7 +151,8 @@ func (t *activeController) fenceIfFailed(img *metadata.Image, b *metadata.Broker
 			return nil
 		}
 		t.c.Logger.Warn("broker fenced", "broker", b.ID, "reason", reason)
-		if last := t.sessions.lastHeartbeat(b.ID); t.c.OnFailover != nil {
+		if t.c.OnFailover != nil {
+			last := t.sessions.lastHeartbeat(b.ID)
 			d.committed = func() { t.c.OnFailover(time.Since(last)) }
 		}
 		return fenceBroker(img, current)

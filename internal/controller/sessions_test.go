@@ -61,12 +61,14 @@ func TestInFlightHeartbeatDoesNotClearSuspicion(t *testing.T) {
 	if reason := s.fenceReason(img, b, now); reason != "" {
 		t.Errorf("fenced despite a later heartbeat: %s", reason)
 	}
-	if now = now.Add(minCheckInterval); probes() != 1 {
+	now = now.Add(minCheckInterval)
+	if probes() != 1 {
 		t.Error("no new probe after a heartbeat contradicted the last one")
 	}
 	s.recordProbe(b, false)
 	s.recordHeartbeat(img, b, 1, now)
-	if now = now.Add(time.Minute); probes() != 0 {
+	now = now.Add(time.Minute)
+	if probes() != 0 {
 		t.Error("live broker is still suspected")
 	}
 	other := &metadata.Broker{ID: 1, Epoch: 9}

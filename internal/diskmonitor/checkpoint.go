@@ -47,7 +47,8 @@ func (m *Monitor) restore(disks []commitlog.Disk) {
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		if d.saved = data; err == nil {
+		d.saved = data
+		if err == nil {
 			err = json.Unmarshal(data, &c)
 		}
 		if err != nil {

@@ -47,7 +47,8 @@ func (m *Monitor) applyDeletions(ctx context.Context, s *snapshot, plan *retenti
 		epoch, ok := callDir(m, l.Health(), func() record.LeaderEpoch {
 			return l.EpochFor(record.Offset(planned.NewStart - 1))
 		})
-		if all[i].lastEpoch = epoch; !ok {
+		all[i].lastEpoch = epoch
+		if !ok {
 			all[i].err = errDiskBlocked
 			continue
 		}
@@ -99,11 +100,15 @@ func (m *Monitor) advanceLogStarts(ctx context.Context, leader metadata.BrokerID
 	ctx, cancel := context.WithTimeout(ctx, deleteTimeout)
 	defer cancel()
 	reply, err := m.Nodes.Call(ctx, leader, req)
-	for i, d := range deletions {
-		if d.err = err; err != nil {
-			continue
+	if err != nil {
+		for _, d := range deletions {
+			d.err = err
 		}
-		switch results := reply.Message.(*protocol.DeleteRecordsResponse).Topics; {
+		return
+	}
+	results := reply.Message.(*protocol.DeleteRecordsResponse).Topics
+	for i, d := range deletions {
+		switch {
 		case i >= len(results) || len(results[i].Partitions) != 1:
 			d.err = errors.New("incomplete DeleteRecords response")
 		case results[i].Partitions[0].ErrorCode != 0:

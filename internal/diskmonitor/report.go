@@ -152,7 +152,8 @@ func (m *Monitor) logCause(d *diskState, status *retention.DiskStatus) {
 	if status.Cause == d.loggedCause || time.Since(d.causeLoggedAt) < logInterval {
 		return
 	}
-	if d.loggedCause = status.Cause; status.Cause != "" {
+	d.loggedCause = status.Cause
+	if status.Cause != "" {
 		d.causeLoggedAt = time.Now()
 		m.Logger.Warn("disk usage above the ceiling; early deletion cannot reduce it", "dir", d.Dirs[0],
 			"cause", string(status.Cause), "topic", status.CauseTopic, "bytes", status.CauseBytes, "free_bytes", d.Free)

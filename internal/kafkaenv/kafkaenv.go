@@ -47,7 +47,8 @@ func Load(in config.Input, host Host) (Result, error) {
 	var others []string
 	for _, v := range in.Environ {
 		name, value, _ := strings.Cut(v, "=")
-		if l.vars[name] = value; name != ImageVariable {
+		l.vars[name] = value
+		if name != ImageVariable {
 			others = append(others, v)
 		}
 	}

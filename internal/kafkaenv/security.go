@@ -55,7 +55,8 @@ func (l *loader) readFileVariables() (err error) {
 			continue
 		}
 		path := l.vars[name]
-		if delete(l.vars, name); path != "" && err == nil {
+		delete(l.vars, name)
+		if path != "" && err == nil {
 			l.vars[m[1]], err = readSecret(name, path)
 		}
 	}
@@ -251,8 +252,10 @@ func (l *loader) deriveBitnamiUsers(listeners []config.Endpoint, hasJAASFile boo
 	for _, e := range listeners {
 		mechanisms := config.SASLEnabledMechanisms.In(config.ForListener(l.values, e.Name))
 		if slices.Contains(mechanisms, sasl.SCRAMSHA256) || slices.Contains(mechanisms, sasl.SCRAMSHA512) {
-			if l.Users = clients; strings.HasPrefix(l.values["sasl.mechanism.inter.broker.protocol"], "SCRAM") {
+			if strings.HasPrefix(l.values["sasl.mechanism.inter.broker.protocol"], "SCRAM") {
 				l.Users = all
+			} else {
+				l.Users = clients
 			}
 		}
 		if hasJAASFile || !slices.Contains(mechanisms, sasl.Plain) {

@@ -69,12 +69,16 @@ func (m *model) apply(r Record) {
 		delete(m.nodes, r.NodeId)
 	case *protocol.ConfigRecord:
 		key := fmt.Sprintf("%d/%s/%s", r.ResourceType, r.ResourceName, r.Name)
-		if delete(m.configs, key); r.Value != nil {
+		if r.Value == nil {
+			delete(m.configs, key)
+		} else {
 			m.configs[key] = *r.Value
 		}
 	case *protocol.FeatureLevelRecord:
 		m.featureWrites++
-		if delete(m.features, r.Name); r.FeatureLevel != 0 {
+		if r.FeatureLevel == 0 {
+			delete(m.features, r.Name)
+		} else {
 			m.features[r.Name] = r.FeatureLevel
 		}
 	case *protocol.ProducerIdsRecord:

@@ -36,7 +36,8 @@ func (i *Image) yieldFeatures(yield func(Record) bool) bool {
 	n := int64(-1)
 	for name, level := range i.Features() {
 		last = &protocol.FeatureLevelRecord{Name: name, FeatureLevel: level}
-		if n++; !yield(last) {
+		n++
+		if !yield(last) {
 			return false
 		}
 	}

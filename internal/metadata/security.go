@@ -133,7 +133,8 @@ func (b *builder) applySecurity(r Record) error {
 	case *protocol.ClientQuotaRecord:
 		c := *r
 		c.Entity = slices.Clone(r.Entity)
-		if key := quotaKey(c.Entity, c.Key); c.Remove {
+		key := quotaKey(c.Entity, c.Key)
+		if c.Remove {
 			s.quotas = s.quotas.Delete(key)
 		} else {
 			s.quotas = s.quotas.Set(key, &c)

@@ -69,7 +69,8 @@ func TestIndexIsAppliedAfterPublishersReturn(t *testing.T) {
 		}
 		close(hold)
 		got := []uint64{<-applied, <-applied}
-		if slices.Sort(got); !slices.Equal(got, []uint64{5, 6}) {
+		slices.Sort(got)
+		if !slices.Equal(got, []uint64{5, 6}) {
 			t.Errorf("entry 6 is published: %v are applied, want 5 and 6", got)
 		}
 		if err := s.WaitApplied(t.Context(), 6); err != nil {
@@ -105,7 +106,8 @@ func TestSelfIsUnknownUntilSet(t *testing.T) {
 	if s.Self() != Unknown {
 		t.Errorf("Self of a new store is %d", s.Self())
 	}
-	if s.SetSelf(3); s.Self() != 3 {
+	s.SetSelf(3)
+	if s.Self() != 3 {
 		t.Errorf("Self is %d, want 3", s.Self())
 	}
 }

@@ -290,7 +290,8 @@ func TestDirFailureAffectsOnlyItsPartitions(t *testing.T) {
 	if !bad.Offline() || good.Offline() {
 		t.Error("want only the failed disk's partition offline")
 	}
-	if f.replicas.ring.check(t, &bad.tail, &good.tail); len(bad.tail.batches) != 0 {
+	f.replicas.ring.check(t, &bad.tail, &good.tail)
+	if len(bad.tail.batches) != 0 {
 		t.Error("tail ring still holds batches of the failed disk")
 	}
 	if a := f.mustAppend(good, 1, 10); a.First != 1 || !a.Committed {

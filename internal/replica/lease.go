@@ -68,7 +68,8 @@ func (p *Partition) checkLeadershipLocked(l *leader) *wait {
 	if p.hasValidLease() {
 		return nil
 	}
-	if p.startRoundLocked(l); l.confirmed == l.Round {
+	p.startRoundLocked(l)
+	if l.confirmed == l.Round {
 		return nil
 	}
 	w := l.addWaitLocked(0)

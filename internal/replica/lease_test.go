@@ -82,7 +82,8 @@ func TestLeadershipCheckNeedsLaterFetches(t *testing.T) {
 		go func() { result <- check.Await(t.Context()) }()
 		fetchAsFollower(t, p, 2, 1)
 		fetchAsFollower(t, p, 3, 0) // sent before the round started
-		if synctest.Wait(); len(result) > 0 {
+		synctest.Wait()
+		if len(result) > 0 {
 			t.Fatalf("check completed without follower 3: %v", <-result)
 		}
 		fetchAsFollower(t, p, 3, 1)

@@ -408,7 +408,8 @@ func TestNewLogAvoidsFullDisk(t *testing.T) {
 		p := f.partition("u", 0)
 		for range 3 {
 			_, err := f.append(p, 1, 10, false)
-			if f.awaitReconciled(); !errors.Is(err, protocol.ErrKafkaStorageError) {
+			f.awaitReconciled()
+			if !errors.Is(err, protocol.ErrKafkaStorageError) {
 				t.Fatalf("append without a log: got %v, want ErrKafkaStorageError", err)
 			}
 		}

@@ -59,7 +59,8 @@ func TestReadCommittedDuringCompaction(t *testing.T) {
 		if armed.Load() {
 			t.Fatal("read accessed no file")
 		}
-		if <-done; p.log.Generation() == 0 {
+		<-done
+		if p.log.Generation() == 0 {
 			t.Error("no compaction ran during the test")
 		}
 	}
@@ -219,7 +220,8 @@ func TestConcurrentReadsAndCompaction(t *testing.T) {
 				}
 				seen += len(got)
 				// rewind to the range being compacted
-				if at = next; len(got) == 0 || rand.IntN(4) == 0 {
+				at = next
+				if len(got) == 0 || rand.IntN(4) == 0 {
 					at = record.Offset(rand.Int64N(int64(p.HighWatermark()) + 1))
 				}
 			}

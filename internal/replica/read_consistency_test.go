@@ -145,7 +145,8 @@ func (w *workload) run(n int) {
 		if steps[step].do(w) {
 			w.reads.did[steps[step].name]++
 		}
-		if w.verify(); w.Failed() {
+		w.verify()
+		if w.Failed() {
 			w.Fatalf("step %d: %s", i, steps[step].name)
 		}
 	}

@@ -67,7 +67,8 @@ func (s *salvageRequest) run(p *Partition, t *target) {
 		return
 	}
 	old, err := salvageableLog(p, t.partition, s.force)
-	if s.err = err; err != nil {
+	s.err = err
+	if err != nil {
 		return
 	}
 	p.lockAfterTruncation()

@@ -149,7 +149,8 @@ func TestRingExpires(t *testing.T) {
 			push(r, &slow, i, 1000).Release()
 			time.Sleep(900 * time.Millisecond)
 			cached, _, ok := r.read(nil, &slow, slow.generation, i, i+1, 1<<20, true)
-			if cached.Unpin(); !ok {
+			cached.Unpin()
+			if !ok {
 				t.Errorf("batch %d expired within the interval", i)
 			}
 		}
@@ -302,7 +303,8 @@ func TestRingStaysWithinBudget(t *testing.T) {
 				if rnd.IntN(2) == 0 {
 					n = min(n, 1+rnd.IntN(300))
 				}
-				if i := rnd.IntN(len(tails)); rnd.IntN(3) > 0 {
+				i := rnd.IntN(len(tails))
+				if rnd.IntN(3) > 0 {
 					for at := range rest[:n] {
 						rest[at] = byte(next[i])
 					}

@@ -29,8 +29,11 @@ func (c *catchUpLimit) recordResponse(now time.Time, bytes, uncommitted int) {
 	if uncommitted > 0 {
 		c.lastUncommittedSend, c.uncommittedBytes = now, uncommitted
 	}
-	if c.largeResponses++; bytes <= 2*minCatchUpBytes {
-		c.smallResponseSent, c.largeResponses = now, 0
+	if bytes <= 2*minCatchUpBytes {
+		c.smallResponseSent = now
+		c.largeResponses = 0
+	} else {
+		c.largeResponses++
 	}
 }
 

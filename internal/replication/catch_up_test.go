@@ -35,7 +35,8 @@ func (f *scriptedFollower) fetchFrom(offset, highWatermark record.Offset) *proto
 	m := fetch(f.replica().TopicID, 1000, f.epoch, f.store.Image().Broker(2).Epoch, leaderEpoch, 500)
 	p := &m.Topics[0].Partitions[0]
 	p.FetchOffset, p.HighWatermark, p.LogStartOffset = int64(offset), int64(highWatermark), 0
-	if f.epoch++; offset > 0 {
+	f.epoch++
+	if offset > 0 {
 		p.LastFetchedEpoch = int32(f.replica().Log().EpochFor(offset - 1))
 	}
 	resp, err := f.handlers[protocol.Fetch](f.Context(), 2, m)
@@ -107,7 +108,8 @@ func TestCatchUpLimitIgnoresTransferTime(t *testing.T) {
 			t.Fatalf("got a limit of %d bytes, want %d", limit, minCatchUpBytes)
 		}
 	}
-	if c.recordResponse(now, 3<<20, 3<<20); c.computeLimit(now, 10<<20) != 3<<20 {
+	c.recordResponse(now, 3<<20, 3<<20)
+	if c.computeLimit(now, 10<<20) != 3<<20 {
 		t.Errorf("got a limit of %d bytes beside 3 MiB of new records, want as much", c.computeLimit(now, 10<<20))
 	}
 }
@@ -127,7 +129,8 @@ func TestCatchUpWithLargeBatches(t *testing.T) {
 		}
 		for _, sp := range s.partitions {
 			var p protocol.FetchResponsePartitionData
-			if b.read(sp, &p, false); p.Records.Size() <= minCatchUpBytes || p.Records.Size() > 3*minCatchUpBytes {
+			b.read(sp, &p, false)
+			if p.Records.Size() <= minCatchUpBytes || p.Records.Size() > 3*minCatchUpBytes {
 				t.Errorf("got %d bytes, want one batch", p.Records.Size())
 			}
 			p.Records.Unpin()

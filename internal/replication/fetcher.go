@@ -353,8 +353,10 @@ func (f *fetcher) handleResponse(response *protocol.FetchResponse, frame *protoc
 		f.failing = false
 		f.log.Info("fetch from leader recovered")
 	}
-	if f.idleResponses = min(f.idleResponses+1, maxIdleDoublings); len(response.Responses) > 0 {
+	if len(response.Responses) > 0 {
 		f.idleResponses = 0
+	} else {
+		f.idleResponses = min(f.idleResponses+1, maxIdleDoublings)
 	}
 	for i := range response.Responses {
 		t := &response.Responses[i]

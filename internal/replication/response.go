@@ -62,7 +62,8 @@ func (a *responseBuilder) collect() {
 // flushOffsetUpdates adds the partitions whose only change is the high watermark or log start offset.
 func (a *responseBuilder) flushOffsetUpdates() {
 	for _, sp := range a.offsetUpdates {
-		if sp.offsetUpdateQueued = false; sp.awaitingResponse {
+		sp.offsetUpdateQueued = false
+		if sp.awaitingResponse {
 			a.collectPartition(sp, true)
 		}
 	}
@@ -190,7 +191,9 @@ type readResult struct {
 // readForFollower reads the records that a follower lacks. It may block on the leader's disk.
 func readForFollower(r readRequest) (res readResult) {
 	kind, enforced := r.partition.ReplicationThrottle(r.report.Follower)
-	if res.throttle, res.enforced = r.throttles.sent(kind), enforced; enforced {
+	res.throttle = r.throttles.sent(kind)
+	res.enforced = enforced
+	if enforced {
 		if res.throttleDelay = res.throttle.Delay(); res.throttleDelay > 0 {
 			r.minOne, r.maxBytes = false, 0
 		} else if kind == replica.ReassignmentThrottle {

@@ -371,7 +371,8 @@ func (s *session) serveAndUnlock() {
 	default:
 		s.sessions.remove(s)
 	}
-	if <-s.owner; resp != nil {
+	<-s.owner
+	if resp != nil {
 		poll.respond(resp)
 	}
 }

@@ -77,7 +77,8 @@ func apply(s *State, p *Plan, reasons ...Reason) *State {
 	next := *s
 	next.Logs = slices.Clone(s.Logs)
 	for _, d := range p.Deletions {
-		if l := &next.Logs[d.Log]; slices.Contains(reasons, d.Reason) {
+		if slices.Contains(reasons, d.Reason) {
+			l := &next.Logs[d.Log]
 			for _, seg := range l.Closed[:d.Segments] {
 				l.Bytes -= seg.Bytes
 			}
@@ -208,9 +209,12 @@ func TestRandomHistories(t *testing.T) {
 			if crowded {
 				d.Others = min(d.Others+r.Int64N(mb), d.Total-size)
 			}
-			if d.Demand = r.IntN(4) > 0; size > d.Thresholds().Reject && !crowded {
+			d.Demand = r.IntN(4) > 0
+			if size > d.Thresholds().Reject && !crowded {
 				t.Fatalf("seed %d: writes are rejected at step %d", seed, s.Now)
-			} else if i := 1 + r.IntN(len(s.Logs)-1); d.Demand && size <= d.Thresholds().Reject {
+			}
+			i := 1 + r.IntN(len(s.Logs)-1)
+			if d.Demand && size <= d.Thresholds().Reject {
 				l, n := &s.Logs[i], r.Int64N(d.LogLimit()/200+1)
 				if active[i]+n > d.SegmentBytes(0, len(s.Logs), l.Bytes) {
 					l.Closed, active[i] = append(l.Closed, Segment{Bytes: active[i], Newest: s.Now}), 0

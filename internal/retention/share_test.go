@@ -73,7 +73,8 @@ func TestThrottle(t *testing.T) {
 			t.Errorf("%d of 1000 bytes used: %v, want %v", used, got, want)
 		}
 	}
-	if d.Ceiling = 100; d.Thresholds().throttle(999) != 0 {
+	d.Ceiling = 100
+	if d.Thresholds().throttle(999) != 0 {
 		t.Error("producers are throttled although the ceiling is disabled")
 	}
 }

@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 )
@@ -261,8 +262,5 @@ func (f *faultFile) sync(kind OpKind, sync func() error) error {
 
 func (f *faultFile) Close() error {
 	err := f.inject(OpClose, 0, 0)
-	if closeErr := f.f.Close(); err == nil {
-		err = closeErr
-	}
-	return err
+	return cmp.Or(err, f.f.Close()) // the file is closed even if a fault is injected
 }

@@ -36,7 +36,8 @@ func StartCluster(ctx context.Context, kind Kind, n int, opt Options) ([]*Broker
 		return nil, err
 	}
 	for i := range opts {
-		if maps.Copy(opts[i].Config, opt.Config); opt.PerNode != nil {
+		maps.Copy(opts[i].Config, opt.Config)
+		if opt.PerNode != nil {
 			opt.PerNode(i+1, &opts[i])
 		}
 	}

@@ -47,7 +47,8 @@ func (t *failureCounter) add(err error) {
 	}
 	t.Lock()
 	defer t.Unlock()
-	if t.failed++; t.firstErr == "" {
+	t.failed++
+	if t.firstErr == "" {
 		t.firstErr = err.Error()
 		if ke := (*kerr.Error)(nil); errors.As(err, &ke) {
 			t.firstErr = ke.Message

@@ -114,7 +114,8 @@ func (c *campaign) runOne(ctx context.Context, r run) *result {
 			topic))
 	}()
 	c.logf(r, "%d MB", r.size/1_000_000)
-	if res.err = c.writeAndInspect(ctx, topic, res); res.sent == nil {
+	res.err = c.writeAndInspect(ctx, topic, res)
+	if res.sent == nil {
 		return res
 	}
 	chosen := chooseReaders(r.writer, c.pool, readersPerRun, r.readerRotation)

@@ -49,7 +49,8 @@ func TestFollowerLag(t *testing.T) {
 		}, 10, 100, true},
 	} {
 		p := NewProgress(2, at(0))
-		if c.happens(p); p.isLagging(c.end, at(c.now), maxLag) != c.lags {
+		c.happens(p)
+		if p.isLagging(c.end, at(c.now), maxLag) != c.lags {
 			t.Errorf("%s: lags is %t", name, !c.lags)
 		}
 	}

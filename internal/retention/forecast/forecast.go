@@ -153,7 +153,8 @@ func (c *Cluster) ForBroker(id int32) *Cluster {
 				}
 			}
 		}
-		if t.Partitions = partitions; hasReplica {
+		t.Partitions = partitions
+		if hasReplica {
 			sub.Topics = append(sub.Topics, t)
 		}
 	}

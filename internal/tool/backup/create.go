@@ -95,7 +95,8 @@ func (m *Manifest) readBrokerEpochs() error {
 		logDirs-- // it holds only the metadata log
 	}
 	for b := range found.Image.Brokers() {
-		if m.BrokerEpochs[int32(b.ID)] = b.Epoch; int32(b.ID) == m.Node && len(b.Dirs) > logDirs {
+		m.BrokerEpochs[int32(b.ID)] = b.Epoch
+		if int32(b.ID) == m.Node && len(b.Dirs) > logDirs {
 			return fmt.Errorf("node %d has %d log directories, but only %d were given: use the node's own configuration",
 				m.Node, len(b.Dirs), logDirs)
 		}

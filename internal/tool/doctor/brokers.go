@@ -95,7 +95,8 @@ func checkQuorum(ctx context.Context, c *cluster, r *result) error {
 			}
 			continue
 		}
-		if voters = append(voters, n.Node); !healthy {
+		voters = append(voters, n.Node)
+		if !healthy {
 			unhealthy = append(unhealthy, fmt.Sprintf("voter %d is down or lagging, %d log entries behind", n.Node, n.Lag))
 		}
 	}

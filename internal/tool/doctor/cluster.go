@@ -64,7 +64,8 @@ func loadCluster(ctx context.Context, adm client.Client, opt Options) (c *cluste
 		attempt, cancel := context.WithTimeout(ctx, opt.Timeout/time.Duration(len(seeds)))
 		c = &cluster{adm: adm, opt: opt, now: time.Now()}
 		err = c.load(attempt, seed)
-		if cancel(); err == nil {
+		cancel()
+		if err == nil {
 			return c, nil
 		}
 	}

@@ -125,7 +125,8 @@ func Run(ctx context.Context, adm client.Client, opt Options) (*Report, error) {
 	var wg sync.WaitGroup
 	for i, ch := range checks {
 		r := &results[i]
-		if r.check = ch.name; slices.Contains(opt.Skip, ch.name) {
+		r.check = ch.name
+		if slices.Contains(opt.Skip, ch.name) {
 			r.skipped = []Skipped{{ch.name, Excluded, "excluded on request"}}
 			continue
 		}

@@ -146,10 +146,12 @@ func listOffsets(ctx context.Context, c *cluster, positions []position, timestam
 		if _, found := topics[p.Topic]; !found {
 			topics[p.Topic], req.Topics = len(req.Topics), append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: p.Topic})
 		}
-		if t := &req.Topics[topics[p.Topic]]; !requested[p.TopicPartition] {
+		if !requested[p.TopicPartition] {
 			rp := kmsg.NewListOffsetsRequestTopicPartition()
 			rp.Partition, rp.Timestamp = p.Partition, timestamp(p.Topic)
-			t.Partitions, requested[p.TopicPartition] = append(t.Partitions, rp), true
+			t := &req.Topics[topics[p.Topic]]
+			t.Partitions = append(t.Partitions, rp)
+			requested[p.TopicPartition] = true
 		}
 	}
 	if len(requested) == 0 {

@@ -129,7 +129,8 @@ func (s *Scenario) changeBrokers(then *client.ClusterModel) error {
 		if len(then.ForBroker(id).Disks) == 0 {
 			return invalidf("--remove-brokers: broker %d does not exist", id)
 		}
-		if then.RemoveBroker(id); len(then.Disks) == 0 {
+		then.RemoveBroker(id)
+		if len(then.Disks) == 0 {
 			return invalidf("--remove-brokers: at least one broker must remain")
 		}
 	}

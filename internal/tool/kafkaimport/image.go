@@ -43,7 +43,8 @@ func (p *Plan) readMetadata(kafka config.Map) (*kraftLog, error) {
 		if err != nil {
 			return nil, err
 		}
-		if nodes = append(nodes, meta.node); best == nil || l.position() > best.position() {
+		nodes = append(nodes, meta.node)
+		if best == nil || l.position() > best.position() {
 			best, p.MetadataFrom = l, dir
 		}
 	}

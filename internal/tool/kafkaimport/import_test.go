@@ -52,7 +52,8 @@ func newFixture(t *testing.T) *fixture {
 		if errors.Is(err, io.EOF) {
 			break
 		}
-		if f.ok(err); h.Typeflag == tar.TypeReg {
+		f.ok(err)
+		if h.Typeflag == tar.TypeReg {
 			data, err := io.ReadAll(r)
 			f.ok(err)
 			f.write(h.Name, string(data))
@@ -100,7 +101,8 @@ func (f *fixture) flip(name string, at int, mask byte) {
 // last returns the last file that matches a pattern.
 func (f *fixture) last(pattern string) string {
 	names, err := fs.Glob(os.DirFS(f.root), pattern)
-	if f.ok(err); len(names) == 0 {
+	f.ok(err)
+	if len(names) == 0 {
 		f.Fatalf("no file matches %s", pattern)
 	}
 	return names[len(names)-1]
@@ -110,7 +112,8 @@ func (f *fixture) last(pattern string) string {
 func (f *fixture) contents(dir string) map[string]string {
 	all := make(map[string]string)
 	f.ok(fs.WalkDir(os.DirFS(f.root), dir, func(name string, e fs.DirEntry, err error) error {
-		if all[name] = ""; err == nil && !e.IsDir() {
+		all[name] = ""
+		if err == nil && !e.IsDir() {
 			all[name] = f.read(name)
 		}
 		return err
@@ -336,7 +339,8 @@ func TestSegmentOfAnotherUserIsCopied(t *testing.T) {
 	p := f.run(f.opt)
 	from, fromErr := os.Stat(f.path(firstSegment))
 	to, toErr := os.Stat(f.path(strings.Replace(firstSegment, "1/data", "jocko-1", 1)))
-	if f.ok(errors.Join(fromErr, toErr)); os.SameFile(from, to) || !strings.Contains(strings.Join(p.Notes, "\n"), "another user") {
+	f.ok(errors.Join(fromErr, toErr))
+	if os.SameFile(from, to) || !strings.Contains(strings.Join(p.Notes, "\n"), "another user") {
 		t.Errorf("linked: %v, notes: %q", os.SameFile(from, to), p.Notes)
 	}
 }
@@ -617,7 +621,8 @@ func TestSeveralDirectories(t *testing.T) {
 	})))
 	f.write("jocko-1/"+commitlog.ImportMarker, f.run(f.opt).markerText())
 	static, err := readProperties(f.run(f.opt).Config)
-	if f.ok(err); static["log.dirs"] != strings.Join(f.opt.To, ",") || static["metadata.log.dir"] != "" {
+	f.ok(err)
+	if static["log.dirs"] != strings.Join(f.opt.To, ",") || static["metadata.log.dir"] != "" {
 		t.Errorf("got config %v", static)
 	}
 }

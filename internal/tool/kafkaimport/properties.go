@@ -144,8 +144,10 @@ func removeKRaftKeys(static config.Map) (controllerPort string) {
 			_, controllerPort, _ = net.SplitHostPort(address)
 			return true
 		})
-		if static[key.Name] = strings.Join(kept, ","); len(kept) == 0 {
+		if len(kept) == 0 {
 			delete(static, key.Name)
+		} else {
+			static[key.Name] = strings.Join(kept, ",")
 		}
 	}
 	maps.DeleteFunc(static, func(key, _ string) bool {

@@ -270,9 +270,11 @@ func (p *Plan) scanReplica(d *logDir, tp commitlog.TP) error {
 			// Kafka appends to the active segment if it is started again. Another user's file is copied too, because a
 			// later chown of the target would also apply to Kafka's file.
 			linkable := d.canLink && !active && f.size > 0 && e.Type().IsRegular()
-			if f.link, active = linkable && f.own, false; linkable && !f.own {
+			f.link = linkable && f.own
+			if linkable && !f.own {
 				d.foreignBytes += f.size
 			}
+			active = false
 		}
 		if f.size > 0 || name[0] == '0' { // an empty checkpoint would be reported as corrupt
 			r.files = append(r.files, f)

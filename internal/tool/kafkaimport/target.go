@@ -114,9 +114,11 @@ func (p *Plan) Run(ctx context.Context, done *atomic.Int64) error {
 	if err == nil {
 		err = errors.Join(p.verify(), ctx.Err())
 	}
-	if unlock(); vfs.IsNoSpace(err) {
+	unlock()
+	if vfs.IsNoSpace(err) {
 		return fmt.Errorf("%w. The partial output in %s can be deleted", err, strings.Join(p.opt.To, ", "))
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	if err := vfs.WriteAtomic(vfs.OS(), markerPath(p.opt.To[0]), []byte(p.markerText())); err != nil {
