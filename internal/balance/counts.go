@@ -68,13 +68,16 @@ func (c *candidates) add(q *partition) { c.list = append(c.list, q) }
 // pick returns a partition that is valid and accepted, or nil. It takes the first one whose topic's count on the source
 // exceeds that on the destination by at least 2, as reported by spread, or else the best of a sample.
 func (p *planner) pick(c *candidates, valid, accept func(*partition) bool, spread func(*topic) int32) (best *partition) {
-	samples, maxSamples, bestSpread := 0, max(sampleBudget/len(p.partitions), 4), int32(math.MinInt32)
+	samples := 0
+	maxSamples := max(sampleBudget/len(p.partitions), 4)
+	bestSpread := int32(math.MinInt32)
 	for visited := 0; visited < len(c.list) && samples < maxSamples && bestSpread < 2; visited++ {
 		c.next %= len(c.list)
 		q := c.list[c.next]
 		if !valid(q) {
-			c.list[c.next] = c.list[0]       // the entries after it keep their order
-			c.list, visited = c.list[1:], -1 // that entry may not have been visited
+			c.list[c.next] = c.list[0] // the entries after it keep their order
+			c.list = c.list[1:]
+			visited = -1 // that entry may not have been visited
 			continue
 		}
 		c.next++
@@ -159,7 +162,8 @@ func (p *planner) balanceDiskUsage() {
 func (p *planner) shiftReplicas(reason Reason, level func(*broker) float64, differ func(from, to *broker) bool,
 	keepsDisksBalanced func(q *partition, from, to *broker) bool,
 ) {
-	order, n := slices.Clone(p.available), len(p.brokers)
+	order := slices.Clone(p.available)
+	n := len(p.brokers)
 	exhausted := make([]bool, n*n)
 	nextPair := func() (from, to *broker) {
 		for i := 1; i < len(order); i++ { // an insertion sort, because a move requiresEarlyDeletion only two brokers
@@ -203,7 +207,8 @@ func (p *planner) shiftReplicas(reason Reason, level func(*broker) float64, diff
 				exhausted[from.index*n+b.index] = true
 			}
 			if exhausted[from.index*n+b.index] && b.Rack == to.Rack && differ(from, b) {
-				from.obstacles, b.obstacles = from.obstacles|obstacles, b.obstacles|obstacles
+				from.obstacles |= obstacles
+				b.obstacles |= obstacles
 			}
 		}
 	}

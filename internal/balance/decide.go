@@ -41,7 +41,8 @@ func Decide(c *Cluster) Plan {
 		}
 		plan := Plan{Moves: p.listMoves(), Blocked: p.blocked}
 		if slices.ContainsFunc(p.brokers, func(b *broker) bool { return b.overflows }) {
-			plan.Losses, plan.DeletedBytes = p.findLosses(initial, final, 0), p.sumExcess()
+			plan.Losses = p.findLosses(initial, final, 0)
+			plan.DeletedBytes = p.sumExcess()
 		} else {
 			plan.Losses = p.findLosses(initial, final, lossTolerance)
 		}
@@ -134,7 +135,8 @@ func newPlanner(c *Cluster, s scope) *planner {
 
 func (p *planner) addBroker(in Broker) *broker {
 	b := &broker{Broker: in, index: len(p.brokers)}
-	p.brokers, p.byID[b.ID] = append(p.brokers, b), b
+	p.brokers = append(p.brokers, b)
+	p.byID[b.ID] = b
 	if b.State == Available {
 		p.available = append(p.available, b)
 	}
@@ -251,7 +253,8 @@ func (p *planner) meetRequestedGoals() {
 func (p *planner) meetAutomaticGoals() {
 	blocked := len(p.blocked)
 	for round, before := 0, -1; p.changes != before && round < maxRounds && p.scope != noDataMoves; round++ {
-		before, p.blocked = p.changes, p.blocked[:blocked]
+		before = p.changes
+		p.blocked = p.blocked[:blocked]
 		p.restoreRedundancy()
 		if p.Rebalance {
 			p.balanceReplicas()

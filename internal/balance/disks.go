@@ -124,7 +124,9 @@ func (p *planner) forecast() []lifetime {
 					*list = append(*list, usage{topic: i})
 				}
 				u := &(*list)[len(*list)-1]
-				u.replicas, u.demand, u.rate = u.replicas+1, u.demand+float64(q.demand), u.rate+q.Rate
+				u.replicas++
+				u.demand += float64(q.demand)
+				u.rate += q.Rate
 			}
 		}
 	}
@@ -148,9 +150,11 @@ func (p *planner) forecast() []lifetime {
 // applyLimits sets the allowed size of each topic on b, and returns the size to which disk pressure reduces the
 // unprotected ones, or +Inf.
 func (p *planner) applyLimits(b *broker, usages []usage) float64 {
-	free, sizes := float64(b.Capacity), make([]float64, 0, len(usages))
+	free := float64(b.Capacity)
+	sizes := make([]float64, 0, len(usages))
 	for i := range usages {
-		u, t := &usages[i], p.topics[usages[i].topic]
+		u := &usages[i]
+		t := p.topics[usages[i].topic]
 		u.allowed = u.demand
 		if share := t.Rules.Share(b.Budget, u.replicas, len(t.partitions)); share >= 0 && !t.Policy.Kept {
 			u.allowed = min(u.allowed, float64(share))

@@ -65,12 +65,14 @@ func (g *leaderGraph) connected(from, to *broker) bool {
 // least two fewer.
 func (g *leaderGraph) findPath(from *broker) (path []*broker) {
 	fewest := slices.MinFunc(g.brokers, func(a, b *broker) int { return cmp.Compare(a.leaders, b.leaders) }).leaders
-	previous, best := make([]*broker, g.size), from
+	previous := make([]*broker, g.size)
+	best := from
 	previous[from.index] = from
 	for queue := []*broker{from}; len(queue) > 0 && best.leaders > fewest; queue = queue[1:] {
 		for _, b := range g.brokers {
 			if previous[b.index] == nil && g.connected(queue[0], b) {
-				previous[b.index], queue = queue[0], append(queue, b)
+				previous[b.index] = queue[0]
+				queue = append(queue, b)
 				if b.leaders < best.leaders {
 					best = b
 				}

@@ -89,7 +89,8 @@ func (p *planner) spreadOverRacks(q *partition, racks int) {
 		})
 		to, cause := p.chooseBroker(q, from, p.ShortenRetention)
 		if to != nil && q.countInRack(to.Rack, nil) > 0 {
-			to, cause = nil, "no broker in another rack has "+config.HumanBytes(q.Bytes)+" available"
+			to = nil
+			cause = "no broker in another rack has " + config.HumanBytes(q.Bytes) + " available"
 		}
 		if to == nil {
 			p.block(q, from, ReasonRacks, cause)
@@ -113,10 +114,12 @@ func (p *planner) chooseBroker(q *partition, leaving *broker, shorten bool) (bes
 	if best != nil {
 		return best, ""
 	}
-	others, most := 0, int64(0)
+	others := 0
+	most := int64(0)
 	for _, b := range p.available {
 		if !q.isOn(b) {
-			others, most = others+1, max(most, b.available(shorten))
+			others++
+			most = max(most, b.available(shorten))
 		}
 	}
 	if others == 0 {

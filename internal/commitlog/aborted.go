@@ -19,7 +19,8 @@ func (l *Log) AbortedTxns(from, to record.Offset) ([]AbortedTxn, error) {
 
 func (l *Log) findAbortedTxns(from, to record.Offset) ([]AbortedTxn, error) {
 	l.mu.Lock()
-	segments, logPath := l.segments, l.path
+	segments := l.segments
+	logPath := l.path
 	l.mu.Unlock()
 	var out []AbortedTxn
 	for _, s := range segments[max(segments.floor(from), 0):] {

@@ -100,7 +100,8 @@ func (p *appender) parse(buf []byte) error {
 		if err != nil {
 			return err
 		}
-		p.batches, buf = append(p.batches, parsedBatch{b, m}), rest
+		p.batches = append(p.batches, parsedBatch{b, m})
+		buf = rest
 	}
 	return nil
 }
@@ -228,7 +229,8 @@ func runLength(buf []byte, a Appended, rollBytes int64) (n int) {
 		if err != nil || b.LastOffset()-first > math.MaxInt32 || n > 0 && int64(n+len(b)) > limit {
 			break
 		}
-		rest, n = tail, n+len(b)
+		rest = tail
+		n += len(b)
 	}
 	return n
 }
@@ -254,7 +256,8 @@ func checkReplicated(buf []byte) (Appended, error) {
 		if a.First == noOffset {
 			a.First = b.BaseOffset()
 		}
-		a.Last, a.MaxTimestamp = b.LastOffset(), max(a.MaxTimestamp, b.MaxTimestamp())
+		a.Last = b.LastOffset()
+		a.MaxTimestamp = max(a.MaxTimestamp, b.MaxTimestamp())
 		a.LeaderEpoch = b.LeaderEpoch()
 		rest = tail
 	}

@@ -212,7 +212,8 @@ func (c *checkpointer) writeFileLocked(f checkpointFile, logs []*Log, version in
 	if f.kind == logStarts { // a future log's entry must be durable before it replaces the log
 		futures = c.appendFutures(nil)
 	}
-	last, hasFutures := c.written[f.kind], len(futures) > 0
+	last := c.written[f.kind]
+	hasFutures := len(futures) > 0
 	if !hasFutures && last.offsets != nil && last.version == version && slices.Equal(last.offsets, c.offsets) {
 		return nil
 	}

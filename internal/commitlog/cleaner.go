@@ -293,7 +293,8 @@ func (c *cleaner) release(l *Log) {
 
 // clean compacts a log that the caller has acquired, and handles any error.
 func (c *cleaner) clean(ctx context.Context, l *Log) (err error) {
-	begin, changes := time.Now(), l.generation.Load()
+	begin := time.Now()
+	changes := l.generation.Load()
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("panic: %v", p)

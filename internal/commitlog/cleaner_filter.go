@@ -68,13 +68,16 @@ func (s *cleanFilter) apply(b record.Batch) (filterResult, error) {
 	case drop:
 		f.Keep = func(*record.Record) bool { return false }
 	case !control:
-		s.count, s.decisions, s.replayed = int(b.Count()), s.decisions[:0], 0
+		s.count = int(b.Count())
+		s.decisions = s.decisions[:0]
+		s.replayed = 0
 		f.Keep = s.keepRecord
 	}
 	res, err := f.Apply(b, record.NoLimits)
 	s.c.counters.RecordsRead.Add(int64(res.Read))
 	s.c.counters.RecordsKept.Add(int64(res.Kept))
-	out.batch, out.changed = res.Batch, res.Changed
+	out.batch = res.Batch
+	out.changed = res.Changed
 	return out, err
 }
 

@@ -248,7 +248,8 @@ func (j *cleanJob) throttleIO(n int64) error {
 	if j.unthrottled += n; j.unthrottled < throttleStep {
 		return nil
 	}
-	n, j.unthrottled = j.unthrottled, 0
+	n = j.unthrottled
+	j.unthrottled = 0
 	return j.c.awaitThrottle(j.ctx, n)
 }
 

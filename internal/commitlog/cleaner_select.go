@@ -153,7 +153,8 @@ func (l *Log) firstDirtyTimestamp(sources []cleanSource) (int64, error) {
 
 func (l *Log) firstTimestampOf(s cleanSource) (int64, error) {
 	l.mu.Lock()
-	known, logPath := s.seg.firstTimestamp, l.path
+	known := s.seg.firstTimestamp
+	logPath := l.path
 	l.mu.Unlock()
 	if known != timestampUnknown || s.size == 0 {
 		return known, nil

@@ -54,7 +54,8 @@ func (d *logDir) flushAll() (ok bool) {
 func (s *flushOp) isOnDevice(device uint64) bool {
 	l := s.log
 	l.mu.Lock()
-	logPath, hasLinks := l.path, l.hasLinks || l.unsynced.promote
+	logPath := l.path
+	hasLinks := l.hasLinks || l.unsynced.promote
 	l.mu.Unlock()
 	actual, err := l.env.fs.Device(logPath)
 	return err == nil && actual == device && !hasLinks

@@ -46,7 +46,8 @@ func UpdateCompaction(l *Log, update func(CompactionState) CompactionState) erro
 
 func saveCompactionFlushLocked(l *Log, s CompactionState) error {
 	l.mu.Lock()
-	dir, err := l.path, l.checkLocked()
+	dir := l.path
+	err := l.checkLocked()
 	l.mu.Unlock()
 	if err != nil || s == Compaction(l) {
 		return err
@@ -85,12 +86,14 @@ func (o *logLoader) loadCompaction() error {
 // isBeingCopied reports whether another replica or log directory is catching up with the log. Purging a
 // tombstone or marker that it has not reached would invalidate its copy.
 func (j *cleanJob) isBeingCopied() bool {
-	l, d := j.log, j.c.dirs
+	l := j.log
+	d := j.c.dirs
 	d.mu.RLock()
 	m := d.moves[l.tp]
 	d.mu.RUnlock()
 	l.mu.Lock()
-	moving, catchingUp := m != nil && m.to != l.dir, l.watch.owner.CatchingUp
+	moving := m != nil && m.to != l.dir
+	catchingUp := l.watch.owner.CatchingUp
 	l.mu.Unlock()
 	return moving || catchingUp != nil && catchingUp()
 }

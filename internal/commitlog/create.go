@@ -208,7 +208,9 @@ func (l *Log) renameDirFlushLocked(kind dirKind) error {
 func (l *Log) retireFlushLocked() (dir *logDir, logPath string) {
 	l.mu.Lock()
 	l.err = errDeleted
-	segments, dir, logPath := l.segments, l.dir, l.path
+	segments := l.segments
+	dir = l.dir
+	logPath = l.path
 	l.watch.wake()
 	l.mu.Unlock()
 	for _, s := range segments {
@@ -221,7 +223,8 @@ func (l *Log) retireFlushLocked() (dir *logDir, logPath string) {
 // retireMoveSourceFlushLocked renames the old directory of a moved log to the given kind.
 func (l *Log) retireMoveSourceFlushLocked(kind dirKind) {
 	l.mu.Lock()
-	source, delay := l.moveSource, l.cfg.FileDeleteDelay
+	source := l.moveSource
+	delay := l.cfg.FileDeleteDelay
 	l.moveSource = nil
 	l.mu.Unlock()
 	if source == nil {

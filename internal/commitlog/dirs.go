@@ -145,7 +145,8 @@ func OpenDirs(fsys vfs.FS, opt DirsOptions) (*Dirs, error) {
 	health, activity := make(map[string]*DirHealth), make(map[string]*vfs.Activity)
 	for _, path := range opt.Paths {
 		h := &DirHealth{hasOtherDirs: len(opt.Paths) > 1}
-		health[path], activity[path] = h, &h.activity
+		health[path] = h
+		activity[path] = &h.activity
 	}
 	fsys = vfs.NewTracked(fsys, activity)
 	d.env = &env{
@@ -387,7 +388,8 @@ func (d *Dirs) Failed() (ids []protocol.UUID) {
 // CleanShutdown reports whether the previous run shut down cleanly in all directories, and returns its broker epoch,
 // or -1 if unknown.
 func (d *Dirs) CleanShutdown() (brokerEpoch int64, ok bool) {
-	brokerEpoch, ok = -1, true
+	brokerEpoch = -1
+	ok = true
 	for i, dir := range d.dirs {
 		ok = ok && dir.clean && dir.Err() == nil
 		if i == 0 {

@@ -20,7 +20,8 @@ import (
 // unless it was truncated after the move, and a move blocks truncations.
 func (d *Dirs) ResolveDuplicates(tp TP, assigned protocol.UUID) (*Log, error) {
 	d.mu.RLock()
-	l, unique := d.logs[tp], len(d.duplicates[tp]) == 0
+	l := d.logs[tp]
+	unique := len(d.duplicates[tp]) == 0
 	d.mu.RUnlock()
 	if l == nil || unique {
 		return l, nil

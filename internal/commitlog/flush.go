@@ -116,7 +116,8 @@ func (s *flushOp) commit() (after func()) {
 func (s *flushOp) dataFlushLocked() (after func(), err error) {
 	l := s.log
 	l.mu.Lock()
-	s.end, s.logPath = l.End(), l.path
+	s.end = l.End()
+	s.logPath = l.path
 	from := max(l.segments.floor(l.FlushedOffset()), 0)
 	segments := l.segments[from:]
 	// A sealed segment must be fully flushed before later records count as flushed.
@@ -184,7 +185,8 @@ func (s *flushOp) handleError(err error) error {
 func (s *flushOp) syncLogFile(seg *segment) error {
 	l := s.log
 	l.mu.Lock()
-	size, unsyncedFile := seg.size, seg.onDisk && !seg.synced
+	size := seg.size
+	unsyncedFile := seg.onDisk && !seg.synced
 	hasNewData := seg.size != seg.syncedSize
 	l.mu.Unlock()
 	if !unsyncedFile || !hasNewData {
@@ -273,10 +275,12 @@ func (s *flushOp) trySyncEntries(n unsyncedEntries) error {
 func (s *flushOp) promoteFutureDir() error {
 	l := s.log
 	l.mu.Lock()
-	dir, logPath := l.dir, filepath.Join(l.dir.path, l.tp.String())
+	dir := l.dir
+	logPath := filepath.Join(l.dir.path, l.tp.String())
 	err := l.env.fs.Rename(l.path, logPath)
 	if err == nil {
-		l.path, s.logPath = logPath, logPath
+		l.path = logPath
+		s.logPath = logPath
 		l.generation.Add(1) // concurrent readers have the old path
 	}
 	l.mu.Unlock()
@@ -332,7 +336,8 @@ func (s *flushOp) collectLocked() {
 	if s.closing {
 		l.segments.active().addTime()
 	}
-	s.end, s.logPath = l.End(), l.path
+	s.end = l.End()
+	s.logPath = l.path
 	first := len(l.segments) - 1
 	for first > 0 && !l.segments[first-1].synced {
 		first--
@@ -393,7 +398,8 @@ func (s *flushOp) replace(file string, data []byte) error {
 	tmp := name + tmpSuffix
 	err := s.log.env.writeFile(tmp, data, !s.deferSync)
 	if err == nil && s.deferSync {
-		s.written, s.replaced = append(s.written, tmp), append(s.replaced, file)
+		s.written = append(s.written, tmp)
+		s.replaced = append(s.replaced, file)
 		return nil
 	}
 	if err == nil {
@@ -500,8 +506,10 @@ func (s *flushOp) markSavedLocked() {
 	for i := range s.pending {
 		p := &s.pending[i]
 		seg := p.seg
-		seg.index.saved, seg.index.stale = p.offsetsAt+len(p.offsets), false
-		seg.times.saved, seg.times.stale = p.timesAt+len(p.times), false
+		seg.index.saved = p.offsetsAt + len(p.offsets)
+		seg.index.stale = false
+		seg.times.saved = p.timesAt + len(p.times)
+		seg.times.stale = false
 		seg.txns.saved = p.txnsAt + len(p.txns)
 		seg.txns.onDisk = seg.txns.onDisk || seg.txns.saved > 0
 		seg.indexed = seg.indexed || p.logExists

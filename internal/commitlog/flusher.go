@@ -88,7 +88,8 @@ func (f *flusher) next() (*Log, flushKind) {
 	f.queue[0] = nil
 	f.queue = f.queue[1:]
 	kind := l.queued
-	l.queued, l.flushing = 0, true
+	l.queued = 0
+	l.flushing = true
 	if len(f.queue) > 0 {
 		signal(f.wake)
 	}

@@ -57,7 +57,8 @@ func unshare(fsys vfs.FS, name string, f vfs.File) (replaced bool, err error) {
 func (t *truncation) unshareSealed(c truncationPoint) error {
 	l := t.log
 	l.mu.Lock()
-	s, logPath := l.segments[c.i], l.path
+	s := l.segments[c.i]
+	logPath := l.path
 	sealed := s != l.segments.active()
 	l.mu.Unlock()
 	if !sealed || c.pos == 0 {

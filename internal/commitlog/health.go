@@ -78,7 +78,8 @@ type stallDetector struct {
 // update records a check and reports whether the operations count as stalled.
 func (s *stallDetector) update(progress bool, limit int) bool {
 	if progress {
-		s.waited, s.recovering = 0, max(s.recovering-1, 0)
+		s.waited = 0
+		s.recovering = max(s.recovering-1, 0)
 	} else if s.waited++; s.waited >= limit {
 		s.recovering = recoveryChecks
 	}
@@ -90,7 +91,8 @@ func (s *stallDetector) update(progress bool, limit int) bool {
 // An fsync of a segment may take arbitrarily long on a working disk. Fsyncs therefore count as
 // stalled only if the probe, which syncs a single block, is pending and no other fsync completes.
 func (d *logDir) watchStalls(ctx context.Context) {
-	h, timeout := d.health, d.env.opt.StallTimeout
+	h := d.health
+	timeout := d.env.opt.StallTimeout
 	interval := stallCheckInterval(timeout)
 	limit := int(timeout / interval)
 	var detectors [3]stallDetector
@@ -127,7 +129,8 @@ func (d *logDir) watchStalls(ctx context.Context) {
 // runProbe writes to the directory periodically until ctx ends, so that a stall is detected while
 // the logs are idle. A failed probe is only logged, because the file holds no data.
 func (d *logDir) runProbe(ctx context.Context) {
-	block, failing := make([]byte, 4096), false
+	block := make([]byte, 4096)
+	failing := false
 	every(ctx, 2*stallCheckInterval(d.env.opt.StallTimeout), func(context.Context) {
 		if d.Err() != nil {
 			return

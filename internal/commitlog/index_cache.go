@@ -257,14 +257,16 @@ func (v *view) adoptRebuilt(rebuilt *segment) bool {
 		}
 	}
 	times := newTimeIndex()
-	times.entries, times.last = slices.Clone(rebuilt.times.entries), rebuilt.times.last
+	times.entries = slices.Clone(rebuilt.times.entries)
+	times.last = rebuilt.times.last
 	for _, t := range s.times.entries {
 		if s.base+record.Offset(t.rel) >= rebuilt.next {
 			times.add(t.timestamp, t.rel)
 		}
 	}
 	times.stale = true
-	s.index, s.times = offsetIndex{entries: offsets, stale: true}, times
+	s.index = offsetIndex{entries: offsets, stale: true}
+	s.times = times
 	if s.size == rebuilt.size {
 		s.maxTimestamp, s.maxTimestampAt = rebuilt.maxTimestamp, rebuilt.maxTimestampAt
 	}
@@ -300,7 +302,8 @@ func (v *view) validateTimeIndex(times []timeEntry) (bool, error) {
 // timeIndexCovers reports whether the last time index entry matches its batch, and no later batch that starts at or
 // below position until has a larger timestamp.
 func (v *view) timeIndexCovers(sc *scan, times []timeEntry, until int64) (bool, error) {
-	largest, pos := int64(record.NoTimestamp), int64(0)
+	largest := int64(record.NoTimestamp)
+	pos := int64(0)
 	if n := len(times); n > 0 {
 		largest = times[n-1].timestamp
 		b, size, at, err := v.find(sc, v.seg.base+record.Offset(times[n-1].rel))

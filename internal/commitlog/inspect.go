@@ -94,7 +94,9 @@ func (c *Contents) parseMeta(b []byte) error {
 	if err != nil {
 		return err
 	}
-	c.Meta, c.ClusterID, c.NodeID = true, m.clusterID, m.nodeID
+	c.Meta = true
+	c.ClusterID = m.clusterID
+	c.NodeID = m.nodeID
 	if bytes.Contains(b, []byte("broker.id=")) || bytes.Contains(b, []byte("version=0")) {
 		c.Kafka = metaPropertiesFile + " of version 0"
 	}
@@ -125,7 +127,8 @@ func EnsureID(fsys vfs.FS, path string, node int32, now time.Time,
 	if random == nil {
 		random = newRuntimeRand()
 	}
-	m.directoryID, m.nodeID = protocol.RandomUUID(random), node
+	m.directoryID = protocol.RandomUUID(random)
+	m.nodeID = node
 	return m.directoryID, vfs.WriteAtomic(fsys, filepath.Join(path, metaPropertiesFile),
 		m.encode(now))
 }

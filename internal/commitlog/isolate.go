@@ -97,7 +97,8 @@ func (in *Isolator) addWaiterIfBlocked(dir *DirHealth, w Waiter) bool {
 
 func (b *blockedDir) add(w Waiter) {
 	if w != nil && !b.waiting[w] {
-		b.waiters, b.waiting[w] = append(b.waiters, w), true
+		b.waiters = append(b.waiters, w)
+		b.waiting[w] = true
 	}
 }
 

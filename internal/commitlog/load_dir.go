@@ -156,7 +156,8 @@ func (d *Dirs) loadLogs(dir *logDir, partitions []foundLog, points *checkpoints)
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	var first error
-	workers, recoveries := d.opt.RecoveryThreads, make(chan struct{}, d.opt.RecoveryThreads)
+	workers := d.opt.RecoveryThreads
+	recoveries := make(chan struct{}, d.opt.RecoveryThreads)
 	if len(partitions) >= manyLogs {
 		workers = max(workers, loadWorkers)
 	}

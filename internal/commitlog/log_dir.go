@@ -69,9 +69,11 @@ func newLogDir(e *env, path string) *logDir {
 		env: e, path: path, health: e.health[path], logs: make(map[TP]*Log), future: make(map[TP]*Log),
 		staleEntries: make(map[TP]bool), brokerEpoch: -1, missing: make(map[TP]bool),
 	}
-	d.flusher, d.checkpointer = newFlusher(d), newCheckpointer(d)
+	d.flusher = newFlusher(d)
+	d.checkpointer = newCheckpointer(d)
 	d.space.copyBudget.Store(math.MaxInt64)
-	d.trash.wake, d.trash.groups = make(chan struct{}, 1), make(map[string]*trashGroup)
+	d.trash.wake = make(chan struct{}, 1)
+	d.trash.groups = make(map[string]*trashGroup)
 	return d
 }
 
@@ -146,7 +148,8 @@ func (d *logDir) markEntryChanged() {
 // syncRoot makes the log directory's entries durable. One fsync covers all earlier changes.
 func (d *logDir) syncRoot() error {
 	d.mu.Lock()
-	n, old := d.entryChanges, d.syncedChanges
+	n := d.entryChanges
+	old := d.syncedChanges
 	d.mu.Unlock()
 	if n == old {
 		return nil

@@ -78,7 +78,8 @@ func (s *LogSpace) Measure() LogUsage {
 		if i+1 < len(l.segments) && l.segments[i+1].base <= l.Start() {
 			u.Expired += seg.size + overhead
 		} else {
-			u.Bytes, u.Overhead = u.Bytes+seg.size, u.Overhead+overhead
+			u.Bytes += seg.size
+			u.Overhead += overhead
 		}
 	}
 	if s.leaderBytes > 0 {
@@ -115,7 +116,8 @@ func (s *LogSpace) ListDeletable() (closed []retention.Segment, txnBytes int64) 
 	firstUnstable, open := l.producers.firstUnstable()
 	live := s.liveSegmentsLocked()
 	for i, seg := range live[:len(live)-1] {
-		next, newest := live[i+1].base, min(seg.modified, seg.largestTimestamp())
+		next := live[i+1].base
+		newest := min(seg.modified, seg.largestTimestamp())
 		switch {
 		case next > l.HighWatermark():
 			return closed, txnBytes
@@ -136,7 +138,8 @@ func (s *LogSpace) AdmitFetch(n, leaderBytes int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	dir := l.dir
-	s.writeAttempted, s.leaderBytes = true, 0
+	s.writeAttempted = true
+	s.leaderBytes = 0
 	if leaderBytes > 0 {
 		size := s.liveBytesLocked()
 		s.leaderBytes = max(leaderBytes, size+n)

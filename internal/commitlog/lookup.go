@@ -163,7 +163,9 @@ func (l *Log) searchSegment(s *segment, timestamp int64) (
 ) {
 	l.mu.Lock()
 	v := l.timeIndexViewLocked(s)
-	inMemory, dropped, loaded := s.times.entries, s.times.dropped, s.loaded
+	inMemory := s.times.entries
+	dropped := s.times.dropped
+	loaded := s.loaded
 	l.mu.Unlock()
 	times, err := v.loadTimeIndex(inMemory, dropped, loaded)
 	if err != nil {

@@ -349,7 +349,8 @@ var errMoveCanceled = errors.New("move canceled")
 
 // resetIfStale restarts the copy if the log was truncated or no longer contains the future log's end offset.
 func (m *move) resetIfStale() error {
-	truncations, start := m.log.truncations.Load(), m.log.Start()
+	truncations := m.log.truncations.Load()
+	start := m.log.Start()
 	if end := m.future.End(); m.truncations == truncations && end >= start && end <= m.log.End() {
 		return nil
 	}
@@ -359,7 +360,8 @@ func (m *move) resetIfStale() error {
 
 // lagBytes estimates the bytes left to copy, counting partly copied sealed segments in full.
 func (m *move) lagBytes() int64 {
-	l, o := m.log, m.future.End()
+	l := m.log
+	o := m.future.End()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if o >= l.End() {
@@ -410,7 +412,9 @@ func (m *move) flushFuture() error {
 // swapFlushLocked copies the remaining records and gives the log the future log's files. The log's flushMu must be
 // held.
 func (m *move) swapFlushLocked() (done bool, err error) {
-	l, f, from := m.log, m.future, m.log.logDir()
+	l := m.log
+	f := m.future
+	from := m.log.logDir()
 	f.flushMu.Lock()
 	defer f.flushMu.Unlock()
 	if err := saveCompactionFlushLocked(f, Compaction(l)); err != nil {
@@ -483,9 +487,14 @@ func (m *move) copySegmentTail(v *view) error {
 
 // swapLocked switches the log to the future log's files. Log.mu of both logs must be held.
 func (m *move) swapLocked() {
-	l, f, from, oldSegments := m.log, m.future, m.log.dir, m.log.segments
+	l := m.log
+	f := m.future
+	from := m.log.dir
+	oldSegments := m.log.segments
 	l.moveSource = &sourceDir{from, l.path}
-	l.dir, l.path, l.snapshots = m.to, f.path, f.snapshots
+	l.dir = m.to
+	l.path = f.path
+	l.snapshots = f.snapshots
 	l.currentDir.Store(m.to)
 	l.setSegmentsLocked(f.segments)
 	l.dirty = f.dirty

@@ -87,7 +87,8 @@ func decodeOffsetEntries(b []byte, limit int64) (entries []offsetEntry, ok bool)
 		if e == 0 { // the first batch of a segment never has an entry
 			break
 		}
-		entries, prev = append(entries, e), int64(e.pos())
+		entries = append(entries, e)
+		prev = int64(e.pos())
 		b = b[offsetEntrySize:]
 	}
 	return entries, allZero(b)

@@ -101,7 +101,8 @@ func (o *logLoader) setBounds() {
 func (o *logLoader) finish(limit record.Offset) error {
 	l, p := o.log, &o.points
 	kept, stale := l.snapshots.split(l.End() + 1)
-	l.snapshots, l.unsynced.contents = kept, true
+	l.snapshots = kept
+	l.unsynced.contents = true
 	if err := l.env.removeSnapshots(l.path, stale); err != nil {
 		return err
 	}
@@ -153,7 +154,10 @@ func (o *logLoader) findSegments(files map[string]bool) error {
 			}
 			s := newSegment(base, info.ModTime.UnixMilli())
 			s.jitter = l.env.jitter(l.cfg.SegmentJitter)
-			s.size, s.onDisk, s.loaded, s.syncedSize = info.Size, true, false, -1
+			s.size = info.Size
+			s.onDisk = true
+			s.loaded = false
+			s.syncedSize = -1
 			s.txns.onDisk = files[offsetFile(base, txnIndexSuffix)]
 			l.segments = append(l.segments, s)
 		case snapshotSuffix:
@@ -252,7 +256,9 @@ func (o *logLoader) loadSegments() (scanned bool, err error) {
 	l, p := o.log, &o.points
 	active := l.segments.active()
 	for i, s := range l.segments[:len(l.segments)-1] {
-		s.sealed, s.synced, s.next = true, true, l.segments[i+1].base
+		s.sealed = true
+		s.synced = true
+		s.next = l.segments[i+1].base
 	}
 	if p.clean {
 		size := active.size

@@ -63,7 +63,9 @@ func (l *Log) SetTopicID(id protocol.UUID) error {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
 	l.mu.Lock()
-	old, logPath, err := l.topicID, l.path, l.err
+	old := l.topicID
+	logPath := l.path
+	err := l.err
 	l.mu.Unlock()
 	switch {
 	case old == id:

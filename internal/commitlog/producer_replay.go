@@ -62,7 +62,9 @@ func (l *Log) segmentsSnapshot() segmentList {
 func (p *producerLoader) loadSnapshot(limit record.Offset) (record.Offset, error) {
 	l := p.log
 	l.mu.Lock()
-	snapshots, start, logPath := l.snapshots, l.segments[0].base, l.path
+	snapshots := l.snapshots
+	start := l.segments[0].base
+	logPath := l.path
 	l.mu.Unlock()
 	expired := l.env.nowMs() - l.env.producerExpiryMs.Load()
 	for i := len(snapshots) - 1; i >= 0 && snapshots[i] >= start; i-- {

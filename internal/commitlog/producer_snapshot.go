@@ -62,7 +62,8 @@ func (s *producerState) encodeSnapshot() []byte {
 
 func (p *producer) appendSnapshot(b []byte) []byte {
 	for i := range max(p.count, 1) {
-		batch, txnStart := producerBatch{lastSequence: record.NoSequence, lastOffset: noOffset}, noOffset
+		batch := producerBatch{lastSequence: record.NoSequence, lastOffset: noOffset}
+		txnStart := noOffset
 		if i < p.count {
 			batch = p.batches[i]
 		}
@@ -92,7 +93,8 @@ func decodeSnapshotEntry(b []byte) producer {
 	}
 	p.lastTimestamp = last.timestamp
 	if last.lastOffset >= 0 {
-		p.batches[0], p.count = last, 1
+		p.batches[0] = last
+		p.count = 1
 	}
 	p.coordinatorEpoch = int32(binary.BigEndian.Uint32(b[34:]))
 	p.txnStart = record.Offset(binary.BigEndian.Uint64(b[38:]))

@@ -80,7 +80,8 @@ func (p *producer) findDuplicate(b record.Batch) *producerBatch {
 // setEpoch sets the producer epoch. A new epoch resets the sequence.
 func (p *producer) setEpoch(e record.ProducerEpoch) {
 	if p.epoch != e {
-		p.epoch, p.count = e, 0
+		p.epoch = e
+		p.count = 0
 	}
 }
 
@@ -189,7 +190,9 @@ func (p *producer) apply(b record.Batch, m marker) (done completedTxn, completed
 	done = completedTxn{p.id, p.txnStart, b.BaseOffset(), m.aborted}
 	completed = p.txnStart != noOffset
 	p.setEpoch(b.ProducerEpoch())
-	p.coordinatorEpoch, p.lastTimestamp, p.txnStart = m.coordinatorEpoch, m.timestamp, noOffset
+	p.coordinatorEpoch = m.coordinatorEpoch
+	p.lastTimestamp = m.timestamp
+	p.txnStart = noOffset
 	return done, completed
 }
 

@@ -63,7 +63,8 @@ func sumFileSizes(fsys vfs.FS, dir string) (bytes int64, err error) {
 	entries, err := fsys.ReadDir(dir)
 	for _, e := range entries {
 		info, statErr := fsys.Stat(filepath.Join(dir, e.Name))
-		bytes, err = bytes+info.Size, errors.Join(err, statErr)
+		bytes += info.Size
+		err = errors.Join(err, statErr)
 	}
 	return bytes, err
 }
@@ -72,7 +73,8 @@ func sumFileSizes(fsys vfs.FS, dir string) (bytes int64, err error) {
 // the same topic replaces it.
 func (d *Dirs) MarkReplaceable(l *Log) {
 	l.mu.Lock()
-	path, topicID := l.path, l.topicID
+	path := l.path
+	topicID := l.topicID
 	l.mu.Unlock()
 	d.env.markReplaceable(path, topicID)
 }

@@ -45,7 +45,8 @@ const maxCopiedRange = 32 << 10
 
 // retry runs the read, repeating it if it fails during a concurrent change of the log.
 func (r *readOp) retry(dst protocol.Records) (Fetched, error) {
-	l, from := r.log, r.from
+	l := r.log
+	from := r.from
 	for {
 		generation := l.generation.Load()
 		f, err := r.run(dst)
@@ -127,7 +128,8 @@ func (r *readOp) run(dst protocol.Records) (Fetched, error) {
 		return Fetched{}, err
 	}
 	f := Fetched{Records: dst, Next: r.from}
-	from, until := r.from, min(r.until, l.End())
+	from := r.from
+	until := min(r.until, l.End())
 	// After a truncation, the lowest offsets may precede the first segment.
 	i := max(l.segments.floor(from), 0)
 	for from < until && i < len(l.segments) {
@@ -137,7 +139,8 @@ func (r *readOp) run(dst protocol.Records) (Fetched, error) {
 		if found || err != nil || v.last {
 			return f, err
 		}
-		from, f.Next = v.next, v.next // skip a gap left by compaction
+		from = v.next // skip a gap left by compaction
+		f.Next = v.next
 		l.mu.Lock()
 		i = max(l.segments.floor(from), 0)
 	}

@@ -38,7 +38,8 @@ func (r *recovery) run() error {
 			return err
 		}
 		if !intact && s.next == limit {
-			intact, err = true, r.finishTruncation(s)
+			intact = true
+			err = r.finishTruncation(s)
 			if err != nil {
 				return err
 			}
@@ -163,7 +164,9 @@ func (r *recovery) prepareScan(s *segment) (int64, error) {
 	for n < len(s.index.entries) && s.index.entries[n].rel() < rel {
 		n++
 	}
-	s.next, s.maxTimestamp, s.maxTimestampAt = s.base, record.NoTimestamp, s.base
+	s.next = s.base
+	s.maxTimestamp = record.NoTimestamp
+	s.maxTimestampAt = s.base
 	if n == 0 || r.point <= s.base || !r.isValidEntry(s, s.index.entries[n-1], size) ||
 		!r.timeIndexValidTo(s, n, size) {
 		s.resetIndexes()
@@ -171,12 +174,16 @@ func (r *recovery) prepareScan(s *segment) (int64, error) {
 	}
 	e := s.index.entries[n-1]
 	// The entry's batch is scanned again. With sinceIndexed at 0, it gets no second entry.
-	s.index.entries, s.index.saved, s.index.stale = s.index.entries[:n:n], n, true
+	s.index.entries = s.index.entries[:n:n]
+	s.index.saved = n
+	s.index.stale = true
 	t := 0
 	for t < len(s.times.entries) && s.times.entries[t].rel <= e.rel() {
 		t++
 	}
-	s.times.entries, s.times.saved, s.times.stale = s.times.entries[:t:t], t, true
+	s.times.entries = s.times.entries[:t:t]
+	s.times.saved = t
+	s.times.stale = true
 	s.times.last = timeEntry{timestamp: -1}
 	if t > 0 {
 		s.times.last = s.times.entries[t-1]

@@ -144,7 +144,8 @@ func (r *replacement) install() {
 func (r *replacement) renameFiles() error {
 	l := r.log
 	l.mu.Lock()
-	trash, delay := &l.dir.trash, l.cfg.FileDeleteDelay
+	trash := &l.dir.trash
+	delay := l.cfg.FileDeleteDelay
 	l.mu.Unlock()
 	for _, s := range r.old {
 		suffixes := segmentSuffixes

@@ -95,7 +95,8 @@ func (l *Log) EnforceRetention() (int, error) {
 func (l *Log) mayHaveDeletableSegments() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s, c := l.segments[0], l.cfg
+	s := l.segments[0]
+	c := l.cfg
 	switch {
 	case l.checkLocked() != nil: // the pass returns the error
 		return true
@@ -263,7 +264,9 @@ func (l *Log) dropSegments(n int) error {
 		l.recoveryPoint.Store(int64(first))
 	}
 	l.unsynced.contents = true
-	logPath, delay, trash := l.path, l.cfg.FileDeleteDelay, &l.dir.trash
+	logPath := l.path
+	delay := l.cfg.FileDeleteDelay
+	trash := &l.dir.trash
 	l.mu.Unlock()
 	l.env.counters.DeletedSegments.Add(int64(n))
 	for _, s := range removed {

@@ -103,7 +103,8 @@ func (d *Dirs) acquireForSalvage(ctx context.Context, l *Log) error {
 // rewrite quarantines copies of the segments that have corrupt ranges, and writes their replacements. After an error, the
 // log directory is as before.
 func (s *salvager) rewrite() (writers []*segmentWriter, err error) {
-	l, dir := s.log, s.log.logDir()
+	l := s.log
+	dir := s.log.logDir()
 	defer func() {
 		if err == nil {
 			return
@@ -251,7 +252,8 @@ func (s *salvager) buildPlaceholderBatches(loss Loss, previous record.LeaderEpoc
 	next := loss.From
 	add := func(b record.Batch) {
 		b.SetLeaderEpoch(max(s.epochs.At(next), previous))
-		batches, next = append(batches, b...), b.NextOffset()
+		batches = append(batches, b...)
+		next = b.NextOffset()
 	}
 	skipTo := func(end record.Offset) {
 		for _, e := range s.epochs.Entries {
@@ -297,7 +299,8 @@ func copyBatches(w *segmentWriter, sc *scan, from, to int64) error {
 			if err != nil {
 				return err
 			}
-			buf, from = append(buf, part...), from+int64(len(part))
+			buf = append(buf, part...)
+			from += int64(len(part))
 		}
 		next = b.NextOffset()
 		if len(buf) >= checkBufferSize || from >= to {
@@ -362,7 +365,9 @@ func (s *salvager) finishSwap() error {
 // log is offline if that fails.
 func (d *Dirs) reload(old *Log) *Log {
 	old.mu.Lock()
-	dir, path, cfg := old.dir, old.path, *old.cfg
+	dir := old.dir
+	path := old.path
+	cfg := *old.cfg
 	old.mu.Unlock()
 	l := newLog(d.env, dir, old.tp, path, cfg)
 	l.claimed.Store(true)

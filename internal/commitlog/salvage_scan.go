@@ -79,12 +79,14 @@ type corruptRange struct {
 
 // scan finds the losses of the log without modifying it.
 func (s *salvager) scan() error {
-	s.timestamp, s.producers = record.NoTimestamp, make(map[record.ProducerID]record.ProducerEpoch)
+	s.timestamp = record.NoTimestamp
+	s.producers = make(map[record.ProducerID]record.ProducerEpoch)
 	s.openTxns = make(map[record.ProducerID]record.Offset)
 	if err := s.listFiles(); err != nil {
 		return err
 	}
-	start, first := s.report.Start, s.sources[0].base
+	start := s.report.Start
+	first := s.sources[0].base
 	s.report.Start = max(start, first)
 	if len(s.orphans) > 0 { // the first segments may be missing
 		if base, _, _ := parseOffsetFile(s.orphans[0]); max(base, start) < first {
@@ -109,8 +111,10 @@ func (s *salvager) listFiles() error {
 	l := s.log
 	l.mu.Lock()
 	online := l.err == nil
-	s.logPath, s.compacted = l.path, l.cfg.Compact
-	s.report.Start, s.report.End = l.Start(), max(l.End(), l.RecoveryPoint(), l.HighWatermark(), l.Start())
+	s.logPath = l.path
+	s.compacted = l.cfg.Compact
+	s.report.Start = l.Start()
+	s.report.End = max(l.End(), l.RecoveryPoint(), l.HighWatermark(), l.Start())
 	for _, seg := range l.segments {
 		if online {
 			s.sources = append(s.sources, &salvagedSegment{base: seg.base, fileSize: seg.size})
@@ -199,7 +203,8 @@ func (s *salvager) scanSegment(seg *salvagedSegment) error {
 		pos += size
 		at = segment{base: seg.base, next: b.NextOffset(), size: pos}
 	}
-	end, last := seg.limit, seg == s.sources[len(s.sources)-1]
+	end := seg.limit
+	last := seg == s.sources[len(s.sources)-1]
 	if last {
 		s.report.End = max(s.report.End, at.next)
 		end = s.report.End
@@ -216,7 +221,8 @@ func (s *salvager) observe(b record.Batch) {
 	for i := len(s.report.Losses) - 1; i >= 0 && s.report.Losses[i].Next < 0; i-- {
 		s.report.Losses[i].Next = b.MaxTimestamp()
 	}
-	s.timestamp, s.epoch = b.MaxTimestamp(), b.LeaderEpoch()
+	s.timestamp = b.MaxTimestamp()
+	s.epoch = b.LeaderEpoch()
 	if b.IsTransactional() {
 		s.producers[b.ProducerID()] = b.ProducerEpoch()
 	}

@@ -61,14 +61,16 @@ func (s *salvager) planCommitMarkers() {
 	if len(s.gaps) == 0 {
 		return
 	}
-	aborted, taken := make(map[record.ProducerID][]AbortedTxn), make(map[record.Offset]bool)
+	aborted := make(map[record.ProducerID][]AbortedTxn)
+	taken := make(map[record.Offset]bool)
 	for _, seg := range s.sources {
 		txns, corrupt, err := s.readAborted(seg)
 		if err != nil || corrupt != nil {
 			return
 		}
 		for _, t := range txns {
-			aborted[t.ProducerID], taken[t.LastOffset] = append(aborted[t.ProducerID], t), true
+			aborted[t.ProducerID] = append(aborted[t.ProducerID], t)
+			taken[t.LastOffset] = true
 		}
 	}
 	open, known := s.readOpenTxns()
@@ -90,7 +92,8 @@ func (s *salvager) planCommitMarkers() {
 	s.commits = make(map[record.Offset]record.Marker)
 	for _, g := range committed {
 		if at, ok := s.findLostOffset(g.last, g.next, taken); ok {
-			s.commits[at], taken[at] = record.Marker{Type: record.Commit, ProducerID: g.id, ProducerEpoch: g.epoch}, true
+			s.commits[at] = record.Marker{Type: record.Commit, ProducerID: g.id, ProducerEpoch: g.epoch}
+			taken[at] = true
 		}
 	}
 }
@@ -112,7 +115,9 @@ func (s *salvager) findLostOffset(from, to record.Offset, taken map[record.Offse
 func (s *salvager) readOpenTxns() (open map[record.ProducerID]record.Offset, at record.Offset) {
 	l := s.log
 	l.mu.Lock()
-	online, producers, at := l.err == nil, l.producers.list(), l.End()
+	online := l.err == nil
+	producers := l.producers.list()
+	at = l.End()
 	l.mu.Unlock()
 	if !online {
 		producers, at = s.readNewestSnapshot()

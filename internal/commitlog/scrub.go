@@ -153,7 +153,8 @@ func (s *scrubber) runPass(ctx context.Context) error {
 			return err
 		}
 	}
-	s.state, s.buffer = scrubState{Started: s.state.Started, Finished: true}, vfs.DirectBuffer{}
+	s.state = scrubState{Started: s.state.Started, Finished: true}
+	s.buffer = vfs.DirectBuffer{}
 	if len(logs) > 0 {
 		s.save()
 	}
@@ -172,7 +173,8 @@ func (s *scrubber) load() {
 
 // save writes the state. A failure only repeats work after a restart.
 func (s *scrubber) save() {
-	s.saved, s.state.Corrupt = time.Now(), nil
+	s.saved = time.Now()
+	s.state.Corrupt = nil
 	for _, l := range s.dir.list() {
 		if l.Corruption() != nil {
 			s.state.Corrupt = append(s.state.Corrupt, l.tp)
@@ -192,7 +194,8 @@ func (s *scrubber) scrubLog(ctx context.Context, l *Log, from record.Offset, pro
 		s.resumed = time.Now()
 		v, file, err := openForScrub(l, from)
 		if v.seg != previous {
-			previous, valid = v.seg, 0
+			previous = v.seg
+			valid = 0
 		}
 		if err == nil {
 			valid, err = s.scrubSegment(ctx, &v, file, min(valid, v.size))
@@ -253,7 +256,8 @@ func (s *scrubber) handleError(v *view, err error) (done bool) {
 	l := v.log
 	corrupt := errors.Is(err, protocol.ErrCorruptMessage)
 	if errors.Is(err, syscall.EIO) || errors.Is(err, fs.ErrNotExist) {
-		corrupt, err = true, fmt.Errorf("%w: %w", protocol.ErrCorruptMessage, err)
+		corrupt = true
+		err = fmt.Errorf("%w: %w", protocol.ErrCorruptMessage, err)
 	}
 	l.mu.Lock()
 	changed := v.generation != l.generation.Load() || l.checkLocked() != nil
@@ -291,7 +295,8 @@ type throttledFile struct {
 }
 
 func (f *throttledFile) ReadAt(p []byte, off int64) (int, error) {
-	s, begin := f.scrubber, time.Now()
+	s := f.scrubber
+	begin := time.Now()
 	n, err := f.File.ReadAt(p, off)
 	took := time.Since(begin)
 	s.resumed = s.resumed.Add(took)

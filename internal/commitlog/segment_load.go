@@ -47,12 +47,14 @@ func (s *segment) restoreDropped(offsets, times []byte) {
 	n := min(len(entries), s.index.dropped)
 	s.index.saved -= s.index.dropped - n
 	s.index.entries = append(entries[:n:n], s.index.entries...)
-	s.index.dropped, s.index.stale = 0, true
+	s.index.dropped = 0
+	s.index.stale = true
 	timed, _ := decodeTimeEntries(times)
 	n = min(len(timed), s.times.dropped)
 	s.times.saved -= s.times.dropped - n
 	s.times.entries = append(timed[:n:n], s.times.entries...)
-	s.times.dropped, s.times.stale = 0, true
+	s.times.dropped = 0
+	s.times.stale = true
 }
 
 // loadActive restores the state of the active segment, whose file has size bytes, by scanning from its last index
@@ -61,7 +63,9 @@ func (o *logLoader) loadActive(s *segment, size int64) error {
 	l := o.log
 	s.size = size
 	if size == 0 {
-		s.loaded, s.index.stale, s.times.stale = true, s.onDisk, s.onDisk
+		s.loaded = true
+		s.index.stale = s.onDisk
+		s.times.stale = s.onDisk
 		return nil
 	}
 	if err := l.env.loadIndexesLocked(s, l.path); err != nil {
@@ -141,9 +145,12 @@ func (o *logLoader) reindex(s *segment, size int64) error {
 
 // resetIndexes resets the segment's in-memory state to that of an empty segment.
 func (s *segment) resetIndexes() {
-	s.index, s.times = offsetIndex{stale: true}, newTimeIndex()
+	s.index = offsetIndex{stale: true}
+	s.times = newTimeIndex()
 	s.times.stale = true
-	s.size, s.sinceIndexed, s.next = 0, 0, s.base
+	s.size = 0
+	s.sinceIndexed = 0
+	s.next = s.base
 	s.maxTimestamp, s.maxTimestampAt = record.NoTimestamp, s.base
 }
 
@@ -182,7 +189,8 @@ func (o *logLoader) rescan(s *segment, from, size int64) error {
 		next = b.NextOffset()
 		pos += n
 	}
-	s.next, s.sinceIndexed = next, size-from
+	s.next = next
+	s.sinceIndexed = size - from
 	if timed := s.base + record.Offset(s.times.last.rel); s.times.len() > 0 &&
 		timed >= max(next, s.base+1) {
 		return errTorn // the time index refers to missing records
@@ -221,6 +229,8 @@ func (e *env) unloadLocked(s *segment) {
 	}
 	s.loaded = false
 	s.index = offsetIndex{dropped: s.index.len(), saved: s.index.saved}
-	s.times.dropped, s.times.entries = s.times.len(), nil
-	s.txns.entries, s.txns.saved = nil, 0
+	s.times.dropped = s.times.len()
+	s.times.entries = nil
+	s.txns.entries = nil
+	s.txns.saved = 0
 }

@@ -30,7 +30,8 @@ func newSegmentWriter(l *Log, base record.Offset) (*segmentWriter, error) {
 	if w.file, err = l.env.fs.Create(w.name(logSuffix)); err != nil {
 		return nil, err
 	}
-	w.seg.onDisk, w.seg.sealed = true, true
+	w.seg.onDisk = true
+	w.seg.sealed = true
 	return w, nil
 }
 
@@ -82,8 +83,9 @@ func (w *segmentWriter) finish() error {
 	if err == nil && len(s.txns.entries) > 0 {
 		err = e.writeTail(w.name(txnIndexSuffix), 0, encodeTxnEntries(nil, s.txns.entries), true, true)
 	}
-	s.index.saved, s.times.saved, s.txns.saved = len(s.index.entries), len(s.times.entries),
-		len(s.txns.entries)
+	s.index.saved = len(s.index.entries)
+	s.times.saved = len(s.times.entries)
+	s.txns.saved = len(s.txns.entries)
 	s.txns.onDisk = s.txns.saved > 0
 	s.checked = checkedRanges{from: 0, to: s.size}
 	return err

@@ -43,7 +43,8 @@ func (s *sortedLogs) list(m map[TP]*Log) (logs []*Log, version int) {
 			logs = append(logs, l)
 		}
 	}
-	s.logs, s.changed = append(logs, rest...), nil
+	s.logs = append(logs, rest...)
+	s.changed = nil
 	s.version++
 	return s.logs, s.version
 }

@@ -39,7 +39,8 @@ func (d *Dirs) Disks() []Disk {
 		}
 		i, known := index[device]
 		if !known {
-			i, index[device] = len(disks), len(disks)
+			i = len(disks)
+			index[device] = len(disks)
 			disks = append(disks, Disk{
 				Device: device, Total: total, Free: free, Capacity: total, NoInodes: dir.lacksInodes(),
 			})
@@ -100,7 +101,8 @@ func (d *Dirs) SetPolicy(path string, p DirPolicy) (atReserve, full bool) {
 			dir.pollSpace()
 			headroom := dir.space.headroom.Load()
 			dir.space.waitBelow.Store(max(min(p.Margin, headroom/2), 0))
-			atReserve, full = headroom < 0, dir.full.Load()
+			atReserve = headroom < 0
+			full = dir.full.Load()
 		}
 	}
 	if p.CompactUrgently {
@@ -234,9 +236,11 @@ func (d *logDir) measureSpace() {
 		return // a failing disk shows in the next write
 	}
 	if limit := d.env.opt.Capacity; limit > 0 && limit < total {
-		total, free = limit, min(free, limit-s.logBytes.Load())
+		total = limit
+		free = min(free, limit-s.logBytes.Load())
 	}
-	reserve, noInodes := d.env.opt.Reserve(total), d.lacksInodes()
+	reserve := d.env.opt.Reserve(total)
+	noInodes := d.lacksInodes()
 	s.copyBudget.Add(-s.unmeasured.Swap(0))
 	s.interval.Store(max(min(total/50, (free-reserve)/8), 64<<10))
 	s.headroom.Store(free - reserve)

@@ -26,7 +26,8 @@ func (l *Log) writeFileLocked(s *segment, buf []byte) error {
 	}
 	defer h.Unpin()
 	if !s.onDisk {
-		s.onDisk, l.unsynced.contents = true, true
+		s.onDisk = true
+		l.unsynced.contents = true
 	}
 	l.preallocateLocked(s, h.file, int64(len(buf)))
 	if _, err := h.file.WriteAt(buf, s.size); err != nil {
@@ -69,7 +70,8 @@ func (l *Log) createFileLocked(s *segment) error {
 		return err
 	}
 	h.Unpin()
-	s.onDisk, l.unsynced.contents = true, true
+	s.onDisk = true
+	l.unsynced.contents = true
 	return nil
 }
 
@@ -80,7 +82,8 @@ func (l *Log) rollLocked(base record.Offset) *segment {
 		return l.replaceEmptyLocked(old, base)
 	}
 	old.addTime()
-	old.sealed, old.modified = true, l.env.nowMs()
+	old.sealed = true
+	old.modified = l.env.nowMs()
 	s := l.addSegmentLocked(base)
 	s.snapshot = l.producers.encodeSnapshot()
 	l.dir.flusher.request(l, flushAll)
@@ -118,7 +121,8 @@ func (l *Log) preallocateLocked(s *segment, f vfs.File, n int64) {
 		return
 	}
 	// The measurement interval is at most an eighth of the space above the reserve.
-	logs, budget := max(l.dir.logCount.Load(), 1), l.dir.space.interval.Load()
+	logs := max(l.dir.logCount.Load(), 1)
+	budget := l.dir.space.interval.Load()
 	step := min(s.size, preallocationStep, min(budget, preallocationBudget)/logs)
 	if l.cfg.Preallocate {
 		step = min(l.cfg.SegmentBytes-s.size-n, budget/logs)

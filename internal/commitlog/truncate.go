@@ -324,8 +324,12 @@ func (t *truncation) reloadSegmentLocked(s *segment, pos int64, next record.Offs
 	if err := l.env.loadIndexesLocked(s, l.path); err != nil {
 		return err
 	}
-	s.size, s.next, s.sealed, s.synced, s.preallocated, s.syncedSize = pos, next, false, false, 0,
-		-1
+	s.size = pos
+	s.next = next
+	s.sealed = false
+	s.synced = false
+	s.preallocated = 0
+	s.syncedSize = -1
 	s.checked.truncate(pos)
 	n, _ := slices.BinarySearchFunc(s.index.entries, pos, func(e offsetEntry, p int64) int {
 		return int(int64(e.pos()) - p)
@@ -350,7 +354,8 @@ func (t *truncation) reloadSegmentLocked(s *segment, pos int64, next record.Offs
 	for n > 0 && s.txns.entries[n-1].LastOffset >= next {
 		n--
 	}
-	s.txns.entries, s.txns.saved = slices.Clone(s.txns.entries[:n]), min(s.txns.saved, n)
+	s.txns.entries = slices.Clone(s.txns.entries[:n])
+	s.txns.saved = min(s.txns.saved, n)
 	s.sinceIndexed = pos
 	if n := len(s.index.entries); n > 0 {
 		s.sinceIndexed -= int64(s.index.entries[n-1].pos())
@@ -401,7 +406,8 @@ func (t *truncation) truncateFully(at record.Offset) error {
 	}
 	l.mu.Lock()
 	l.truncating = true
-	segments, logPath := l.segments, l.path
+	segments := l.segments
+	logPath := l.path
 	keep := 0
 	if segments[0].base == at {
 		keep = 1
@@ -445,7 +451,8 @@ func (t *truncation) flush() error {
 func (t *truncation) rewindProducers(to record.Offset) error {
 	l := t.log
 	l.mu.Lock()
-	logPath, upToDate := l.path, l.producers.end <= to && len(l.producers.byID) == 0
+	logPath := l.path
+	upToDate := l.producers.end <= to && len(l.producers.byID) == 0
 	l.mu.Unlock()
 	if err := t.removeSnapshots(logPath, to+1); err != nil {
 		return err

@@ -60,7 +60,8 @@ func (c *Controller) decideCreateACLs(img *metadata.Image,
 		if err := checkNewACL(img, a); err != nil {
 			resp.Results[i].ErrorCode, resp.Results[i].ErrorMessage = protocol.CodeAndText(err)
 		} else if !created[a] && !img.ACLIndex().Contains(a) {
-			r.Id, created[a] = c.NewID(), true
+			r.Id = c.NewID()
+			created[a] = true
 			records = append(records, r)
 		}
 	}
@@ -135,13 +136,15 @@ func decideDeleteACLs(img *metadata.Image, m *protocol.DeleteAclsRequest) ([]met
 	var records []metadata.Record
 	comparisons, matches, bytes := 0, 0, 0
 	for r := range img.ACLs() {
-		a, before := metadata.ACLOf(r), matches
+		a := metadata.ACLOf(r)
+		before := matches
 		for _, candidates := range [][]int{byName[a.Name], anyName} {
 			comparisons += len(candidates)
 			for _, i := range candidates {
 				if filters[i].Matches(a) {
 					resp.FilterResults[i].MatchingAcls = append(resp.FilterResults[i].MatchingAcls, matchingACL(r))
-					matches, bytes = matches+1, bytes+len(a.Name)+len(a.Principal)+len(a.Host)
+					matches++
+					bytes += len(a.Name) + len(a.Principal) + len(a.Host)
 				}
 			}
 		}

@@ -158,7 +158,9 @@ func (t *activeController) processBatch(ctx context.Context, first *operation) b
 			continue
 		}
 		unclean = append(unclean, findUncleanElections(image, rs)...)
-		image, records, ops = next, append(records, rs...), append(ops, d)
+		image = next
+		records = append(records, rs...)
+		ops = append(ops, d)
 		bytes += encodedSize(rs)
 	}
 	err := t.commit(ctx, records)

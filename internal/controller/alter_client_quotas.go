@@ -38,7 +38,8 @@ func alterClientQuotas(img *metadata.Image, m *protocol.AlterClientQuotasRequest
 	if err := requireSecurityRecords(img); err != nil {
 		return nil, RejectClientQuotas(m, err)
 	}
-	entities, errs := make([]quota.Entity, len(m.Entries)), make([]error, len(m.Entries))
+	entities := make([]quota.Entity, len(m.Entries))
+	errs := make([]error, len(m.Entries))
 	counts := make(map[string]int)
 	for i := range m.Entries {
 		var e quota.Entity

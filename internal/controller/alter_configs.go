@@ -117,7 +117,8 @@ func alterConfigs(img *metadata.Image, changes []resourceChange,
 		}
 		if err == nil {
 			rs := configRecords(ch.resource, img.Config(ch.resource), after)
-			records, bytes = append(records, rs...), bytes+encodedSize(rs)
+			records = append(records, rs...)
+			bytes += encodedSize(rs)
 		}
 		if err := checkRecords(len(records), bytes); err != nil {
 			return nil, rejectChanges(changes, err)

@@ -129,7 +129,8 @@ func assignReplica(img *metadata.Image, b *metadata.Broker, topic metadata.Topic
 	if election := electIfSoleCandidate(p, b.ID); election != nil && p.Leader == metadata.NoLeader && alive(img, b.ID) {
 		change = election
 	}
-	change.TopicId, change.Directories = topic, dirsWith(p, b.ID, dir)
+	change.TopicId = topic
+	change.Directories = dirsWith(p, b.ID, dir)
 	return change, nil
 }
 

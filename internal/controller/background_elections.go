@@ -140,7 +140,8 @@ func (u *backgroundElections) check(ctx context.Context, t *activeController, im
 		}
 	}
 	if s := t.disks.Load(); u.checkedIndex != img.Index() || u.checkedDisks != s || !u.waitingSince.IsZero() {
-		broker, waitExpired := t.c.Broker(img), !u.waitingSince.IsZero() && now.Sub(u.waitingSince) >= missingDirTimeout
+		broker := t.c.Broker(img)
+		waitExpired := !u.waitingSince.IsZero() && now.Sub(u.waitingSince) >= missingDirTimeout
 		due := electForOfflinePartitions(img, broker, nil, waitExpired)
 		if !due.awaitingDirs {
 			u.waitingSince = time.Time{}
@@ -165,7 +166,9 @@ func (u *backgroundElections) check(ctx context.Context, t *activeController, im
 			u.enqueue(t, func(img *metadata.Image) []metadata.Record { return moveLeadersOffMaintenance(img, t.disks.Load()) })
 			return
 		}
-		u.checkedIndex, u.checkedDisks, u.rebalanceInterval = img.Index(), s, balanceInterval(broker)
+		u.checkedIndex = img.Index()
+		u.checkedDisks = s
+		u.rebalanceInterval = balanceInterval(broker)
 	}
 	if u.lastRebalance.IsZero() {
 		u.lastRebalance = now
@@ -205,7 +208,8 @@ func (u *backgroundElections) enqueueUnclean(ctx context.Context, t *activeContr
 	d := &operation{done: make(chan struct{})}
 	u.pending = d
 	u.queries.Go(func() {
-		logs, queriedEpoch := t.c.queryLogEnds(ctx, img), img.LastBrokerEpoch()
+		logs := t.c.queryLogEnds(ctx, img)
+		queriedEpoch := img.LastBrokerEpoch()
 		d.decide = func(img *metadata.Image) []metadata.Record {
 			if img.LastBrokerEpoch() != queriedEpoch {
 				return nil // a broker may have crashed since it responded; the next check queries again

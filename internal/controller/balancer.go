@@ -123,7 +123,8 @@ func (b *balancer) run(ctx context.Context) {
 	var lastRound time.Time
 	var lastImage *metadata.Image
 	for b.acquire(ctx, b.lock) == nil {
-		img, start := b.t.c.Log.Image(), time.Now()
+		img := b.t.c.Log.Image()
+		start := time.Now()
 		cfg := b.t.c.Broker(img)
 		b.observe(img, start)
 		var due time.Time // of the next round; zero if there is none
@@ -139,7 +140,9 @@ func (b *balancer) run(ctx context.Context) {
 		}
 		if !due.IsZero() && !start.Before(due) {
 			b.performRound(ctx, img, cfg)
-			lastRound, lastImage, due = start, img, time.Now().Add(activeInterval)
+			lastRound = start
+			lastImage = img
+			due = time.Now().Add(activeInterval)
 		}
 		minimum := max(minCheckInterval, planningShare*b.timePlanning(start))
 		<-b.lock
@@ -291,8 +294,10 @@ func (b *balancer) buildInput(img *metadata.Image, cfg config.Lookup, rebalance 
 			}
 		}
 	}
-	c, requested := describeCluster(img, cfg, b.t.c.diskStates(img), &b.usage, dead), img.Rebalance()
-	c.Rebalance, c.ShortenRetention = rebalance, requested.ShortenRetention
+	c := describeCluster(img, cfg, b.t.c.diskStates(img), &b.usage, dead)
+	requested := img.Rebalance()
+	c.Rebalance = rebalance
+	c.ShortenRetention = requested.ShortenRetention
 	c.BalanceLeaders = rebalance && (requested.Running || config.AutoLeaderRebalanceEnable.In(cfg))
 	return c
 }
@@ -393,7 +398,8 @@ func startMoves(img *metadata.Image, cfg config.Lookup, moves []balance.Move) (r
 			continue
 		}
 		if r, err := startReassignment(img, t, p, metadata.BrokerIDs(m.To), cfg); r != nil && err == nil {
-			records, started = append(records, r), append(started, m)
+			records = append(records, r)
+			started = append(started, m)
 		}
 	}
 	return records, started
@@ -407,10 +413,12 @@ func (b *balancer) trackMoves(img *metadata.Image) (moves []balance.Move) {
 			if !isReassigning(p) {
 				continue
 			}
-			key, m := protocol.TopicIDPartition{TopicID: t.ID, Partition: p.ID}, b.describeMove(img, t, p)
+			key := protocol.TopicIDPartition{TopicID: t.ID, Partition: p.ID}
+			m := b.describeMove(img, t, p)
 			last, known := b.progress[key]
 			if !known || m.Bytes < last.remaining || m.Problem != "" {
-				last.remaining, last.at = m.Bytes, time.Now()
+				last.remaining = m.Bytes
+				last.at = time.Now()
 			} else if time.Since(last.at) >= stallWindow {
 				m.Problem = "the new replica is not catching up; the rate limit may be below the partition's write rate"
 			}
@@ -418,7 +426,8 @@ func (b *balancer) trackMoves(img *metadata.Image) (moves []balance.Move) {
 				last.logged = true
 				b.t.c.Logger.Warn("reassignment is not progressing", "topic", t.Name, "partition", p.ID, "reason", m.Problem)
 			}
-			progress[key], moves = last, append(moves, m)
+			progress[key] = last
+			moves = append(moves, m)
 		}
 	}
 	b.progress = progress

@@ -97,7 +97,10 @@ func describeCluster(img *metadata.Image, cfg config.Lookup, s *diskStates, u *d
 			out.State = balance.Unavailable
 		}
 		if m := u.brokers[id]; m != nil {
-			out.Capacity, out.CopyLimit, out.Budget, out.DeletesEarly = m.CapacityBytes, m.CopyLimitBytes, m.BudgetBytes, m.DeletesEarly
+			out.Capacity = m.CapacityBytes
+			out.CopyLimit = m.CopyLimitBytes
+			out.Budget = m.BudgetBytes
+			out.DeletesEarly = m.DeletesEarly
 		}
 		if out.Full = out.State == balance.Available && s.isFull(img.Broker(id)); out.Full && u.brokers[id] != nil {
 			used := int64(0)
@@ -126,12 +129,14 @@ func knownBrokers(img *metadata.Image) []metadata.BrokerID {
 
 // isInService reports whether a broker takes part in balancing.
 func isInService(img *metadata.Image, id metadata.BrokerID) bool {
-	b, intent := img.Broker(id), img.BrokerIntent(id)
+	b := img.Broker(id)
+	intent := img.BrokerIntent(id)
 	return alive(img, id) && !isCordoned(b) && !intent.Decommission && !intent.Maintenance
 }
 
 func describeTopic(img *metadata.Image, t *metadata.Topic, cfg config.Lookup, u *diskUsage) balance.Topic {
-	intent, internal := img.TopicIntent(t.ID), metadata.IsInternal(t.Name)
+	intent := img.TopicIntent(t.ID)
+	internal := metadata.IsInternal(t.Name)
 	configs := config.Inherited{Overrides: img.Config(metadata.Resource{Type: metadata.TopicResource, Name: t.Name}), Broker: cfg}
 	out := balance.Topic{
 		Name: t.Name, Internal: internal, ShortenRetention: intent.ShortenRetention, DefaultReplicationFactor: defaultFactor(img, t, cfg),

@@ -130,13 +130,15 @@ func brokerHeartbeat(img *metadata.Image, m *protocol.BrokerHeartbeatRequest,
 		})
 		partitions = removeFromISRsInDirs(img, b, m.OfflineLogDirs)
 		if len(change.LogDirs) == 0 { // no usable log directory is left
-			change.Fenced, resp.IsFenced = 1, true
+			change.Fenced = 1
+			resp.IsFenced = true
 			partitions = removeFromAllISRs(img, b.ID, diskFailure)
 		}
 	case actionCordon:
 		change.CordonedLogDirs = m.CordonedLogDirs
 	case actionUnfence:
-		change.Fenced, resp.IsFenced = -1, false
+		change.Fenced = -1
+		resp.IsFenced = false
 		partitions = electReturningBroker(img, b.ID, inOnlineDirOf(b))
 	case actionFence:
 		return fenceBroker(img, b), &protocol.BrokerHeartbeatResponse{

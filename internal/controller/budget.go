@@ -82,7 +82,8 @@ func hasSizeLimits(own map[string]string) bool {
 // requestedBytes returns how many bytes a topic requests on a broker with the given log capacity. It is 0 for a
 // compact-only topic.
 func requestedBytes(own map[string]string, space int64, s distribution, id metadata.BrokerID) float64 {
-	l, replicas := config.Inherited{Overrides: own}, s.replicasByBroker[id]
+	l := config.Inherited{Overrides: own}
+	replicas := s.replicasByBroker[id]
 	if replicas == 0 || !slices.Contains(config.CleanupPolicy.In(l), "delete") {
 		return 0
 	}
@@ -133,7 +134,8 @@ func (b *diskBudget) admit(name string, records []metadata.Record) (text string,
 	}
 	b.sumReserved()
 	before := distributionOf(b.img.Topic(name))
-	after, worst := before.with(records), 0.0
+	after := before.with(records)
+	worst := 0.0
 	growth := make(map[metadata.BrokerID]float64)
 	for _, id := range after.brokers() {
 		space := b.spaces.logBytes(id)
@@ -176,7 +178,9 @@ func HideCapacity(topic string, message *string) *string {
 func (b *diskBudget) shrinkWarning(name string, records []metadata.Record) (text string) {
 	own := config.Inherited{Overrides: b.img.Config(metadata.Resource{Type: metadata.TopicResource, Name: name})}
 	before := distributionOf(b.img.Topic(name))
-	after, maxLoss, others := before.with(records), int64(0), -1
+	after := before.with(records)
+	maxLoss := int64(0)
+	others := -1
 	for _, id := range before.brokers() {
 		rules := retention.RulesOf(own)
 		if b.spaces.logBytes(id) < 0 {

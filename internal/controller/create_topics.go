@@ -85,7 +85,8 @@ func createTopics(img *metadata.Image, m *protocol.CreateTopicsRequest, broker *
 	for i := range m.Topics {
 		counts[m.Topics[i].Name]++
 	}
-	collisions, budget := &collisions{image: img}, newDiskBudget(img, broker, place.spaces)
+	collisions := &collisions{image: img}
+	budget := newDiskBudget(img, broker, place.spaces)
 	for i := range m.Topics {
 		t := &m.Topics[i]
 		switch counts[t.Name] {

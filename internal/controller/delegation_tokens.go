@@ -53,7 +53,8 @@ func alterToken(img *metadata.Image, m *protocol.AlterDelegationTokenRequest, at
 	if err := requireSecurityRecords(img); err != nil {
 		return nil, tokenError(err)
 	}
-	now, t := at.UnixMilli(), img.DelegationToken(m.TokenId)
+	now := at.UnixMilli()
+	t := img.DelegationToken(m.TokenId)
 	after := func(ms int64) int64 { return now + min(ms, math.MaxInt64-now) }
 	if m.Operation == protocol.TokenCreate {
 		if img.DelegationTokenCount() >= maxTokens || countTokens(img, m.Requester) >= maxTokensPerRequester {

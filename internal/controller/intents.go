@@ -45,7 +45,8 @@ func startOperation(img *metadata.Image, cfg config.Lookup, op *balance.Operatio
 	records := []metadata.Record{&protocol.RebalanceRecord{Running: true, ShortenRetention: op.ShortenRetention}}
 	for t := range img.Topics() {
 		if intent := img.TopicIntent(t.ID); op.Unpin && (!intent.Managed || len(intent.PinnedPartitions) > 0) {
-			intent.Managed, intent.PinnedPartitions = true, nil
+			intent.Managed = true
+			intent.PinnedPartitions = nil
 			records = append(records, &intent)
 		}
 	}
@@ -66,7 +67,9 @@ func startBrokerOperation(img *metadata.Image, op *balance.Operation) ([]metadat
 		return nil, protocol.Reject(protocol.ErrInvalidRequest, fmt.Sprintf("Broker %d is the last broker of the cluster.", id))
 	}
 	// Maintenance ends, because it would pause the moves.
-	intent.Decommission, intent.Maintenance, intent.ShortenRetention = true, false, op.ShortenRetention
+	intent.Decommission = true
+	intent.Maintenance = false
+	intent.ShortenRetention = op.ShortenRetention
 	if node := img.Node(id); node != nil {
 		intent.DirectoryId = node.Directory
 	}
@@ -90,7 +93,8 @@ func startFactorChange(img *metadata.Image, cfg config.Lookup, op *balance.Opera
 			"A replication factor of %d is below the topic's min.insync.replicas of %d. Lower that config first.", factor, minISR))
 	}
 	intent := img.TopicIntent(t.ID)
-	intent.ReplicationFactor, intent.ChangingReplicationFactor = op.ReplicationFactor, !hasFactor(t, factor)
+	intent.ReplicationFactor = op.ReplicationFactor
+	intent.ChangingReplicationFactor = !hasFactor(t, factor)
 	intent.ShortenRetention = op.ShortenRetention && intent.ChangingReplicationFactor
 	return []metadata.Record{&intent}, nil
 }
@@ -120,7 +124,8 @@ func startAssignment(img *metadata.Image, cfg config.Lookup, op *balance.Operati
 	}
 	intent := img.TopicIntent(t.ID)
 	if pinned := pinPartitions(img, t.ID, []int32{op.Partition}); pinned != nil {
-		intent, records = *pinned[0].(*protocol.TopicIntentRecord), pinned
+		intent = *pinned[0].(*protocol.TopicIntentRecord)
+		records = pinned
 	}
 	if op.ShortenRetention && !slices.Contains(intent.ShortenRetentionPartitions, op.Partition) {
 		intent.ShortenRetentionPartitions = append(slices.Clone(intent.ShortenRetentionPartitions), op.Partition)
@@ -149,7 +154,9 @@ func cancelOperation(img *metadata.Image, cfg config.Lookup, op *balance.Operati
 		records = append(records, &protocol.RebalanceRecord{Canceled: true})
 	case op.Kind == balance.ReplicationFactor && isChangingFactor(img, cfg, img.Topic(op.Topic)):
 		intent := img.TopicIntent(img.Topic(op.Topic).ID)
-		intent.ReplicationFactor, intent.ChangingReplicationFactor, intent.ShortenRetention = 0, false, false
+		intent.ReplicationFactor = 0
+		intent.ChangingReplicationFactor = false
+		intent.ShortenRetention = false
 		records = append(records, &intent)
 	case op.Kind != balance.Rebalance && op.Kind != balance.Assignment:
 		return nil, nil // it is not active, so the running moves belong to something else
@@ -175,7 +182,8 @@ func (b *balancer) updateIntents(img *metadata.Image, cfg config.Lookup, rebalan
 		if !hasRequestedMoves(r) {
 			continue
 		}
-		t, next := img.TopicByID(r.TopicId), *r
+		t := img.TopicByID(r.TopicId)
+		next := *r
 		next.ChangingReplicationFactor = isChangingFactor(img, cfg, t)
 		next.ShortenRetention = r.ShortenRetention && next.ChangingReplicationFactor
 		next.ShortenRetentionPartitions = slices.DeleteFunc(slices.Clone(r.ShortenRetentionPartitions), func(id int32) bool {
@@ -201,7 +209,8 @@ func hasRequestedMoves(r *protocol.TopicIntentRecord) bool {
 func (b *balancer) retireBroker(img *metadata.Image, intent *protocol.BrokerIntentRecord) (records []metadata.Record) {
 	id := metadata.BrokerID(intent.BrokerId)
 	node := img.Node(id)
-	drained, isOtherNode := img.Load(id).Replicas == 0, node != nil && node.Directory != intent.DirectoryId
+	drained := img.Load(id).Replicas == 0
+	isOtherNode := node != nil && node.Directory != intent.DirectoryId
 	switch since, isDown := b.downSince[id]; {
 	case !intent.Decommission:
 		return nil

@@ -74,14 +74,16 @@ func admitNode(img *metadata.Image, m *protocol.JoinClusterRequest, local bool) 
 			return nil, protocol.Reject(protocol.ErrInvalidRegistration,
 				fmt.Sprintf("the log directories belong to node %d, but node.id is %d", known.ID, node.ID))
 		}
-		node.ID, node.NoVote = known.ID, known.NoVote
+		node.ID = known.ID
+		node.NoVote = known.NoVote
 		return node, nil
 	}
 	var err error
 	if node.ID, err = assignID(img, node.ID, m.Address); err != nil {
 		return nil, err
 	}
-	broker, other := img.Broker(node.ID), img.Node(node.ID)
+	broker := img.Broker(node.ID)
+	other := img.Node(node.ID)
 	if local && other == nil || broker == nil || broker.Fenced ||
 		slices.Contains(broker.Dirs, m.DirectoryId) {
 		return node, nil

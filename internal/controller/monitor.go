@@ -81,7 +81,8 @@ func (t *activeController) initSessions(ctx context.Context) bool {
 		case <-time.After(minCheckInterval):
 		}
 	}
-	img, ready := t.c.Log.Image(), time.Now()
+	img := t.c.Log.Image()
+	ready := time.Now()
 	for b := range img.Brokers() {
 		t.sessions.suspect(img, b, ready)
 	}

@@ -70,7 +70,8 @@ func (c *Controller) serveOperation(ctx context.Context, request []byte, mayChan
 	if err != nil {
 		return nil, nil, err
 	}
-	b, spent := t.balancer, time.Duration(0)
+	b := t.balancer
+	spent := time.Duration(0)
 	if !mayChange { // each query plans the whole cluster, so they may use only half of the time
 		if err := b.acquire(ctx, b.queryLock); err != nil {
 			return nil, nil, err
@@ -226,7 +227,8 @@ func (b *balancer) preview(img *metadata.Image, cfg config.Lookup, op *balance.O
 	c := b.buildInput(next, cfg, op.Kind == balance.Rebalance)
 	if op.Kind == balance.Assignment {
 		t := slices.IndexFunc(c.Topics, func(t balance.Topic) bool { return t.Name == op.Topic })
-		c.Topics[t].Partitions[op.Partition].Requested, c.Topics[t].ShortenRetention = op.Replicas, true
+		c.Topics[t].Partitions[op.Partition].Requested = op.Replicas
+		c.Topics[t].ShortenRetention = true
 	}
 	plan := balance.Decide(c)
 	if len(plan.Losses) > 0 { // omit those of the operations that are already active
@@ -278,7 +280,8 @@ func (b *balancer) describe(img *metadata.Image, cfg config.Lookup, op *balance.
 	}
 	switch active, done := b.checkProgress(img, cfg, op, status); {
 	case done:
-		status.State, status.Paused = balance.StateDone, ""
+		status.State = balance.StateDone
+		status.Paused = ""
 	case !active:
 		status.State = balance.StateCanceled
 	case status.RunningMoves > 0:
@@ -330,7 +333,8 @@ func (b *balancer) summarize(img *metadata.Image, cfg config.Lookup, op *balance
 		Maintenance:     listBrokers(img, func(r *protocol.BrokerIntentRecord) bool { return r.Maintenance }),
 	}
 	if op.Kind == balance.Maintenance {
-		plan, s.Losses = planMaintenance(img, b.t.c.diskStates(img), metadata.BrokerID(op.Broker)), truncate[balance.Loss](nil)
+		plan = planMaintenance(img, b.t.c.diskStates(img), metadata.BrokerID(op.Broker))
+		s.Losses = truncate[balance.Loss](nil)
 	}
 	if op.Kind == balance.Maintenance || op.Kind == balance.Assignment {
 		s.Paused = "" // these start at once
@@ -352,7 +356,8 @@ func (b *balancer) summarize(img *metadata.Image, cfg config.Lookup, op *balance
 		} else {
 			s.PendingMoves++
 		}
-		s.Moves, s.Bytes = append(s.Moves, m), s.Bytes+m.Bytes
+		s.Moves = append(s.Moves, m)
+		s.Bytes += m.Bytes
 		copied[^int32(img.Topic(m.Topic).Partitions[m.Partition].Leader)] += m.Bytes
 		for _, id := range m.NewReplicas() {
 			copied[id] += m.Bytes / int64(len(m.NewReplicas()))
@@ -362,7 +367,9 @@ func (b *balancer) summarize(img *metadata.Image, cfg config.Lookup, op *balance
 		s.EstimateMs = max(s.EstimateMs, int64(float64(bytes)/float64(s.Rate)*1000))
 	}
 	blocked := slices.DeleteFunc(plan.Blocked, func(m balance.Blocked) bool { return !includesBlocked(op, &m) })
-	s.Moves, s.Blocked, s.BlockedMoves = truncate(s.Moves), truncate(blocked), len(blocked)
+	s.Moves = truncate(s.Moves)
+	s.Blocked = truncate(blocked)
+	s.BlockedMoves = len(blocked)
 	return s
 }
 

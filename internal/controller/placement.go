@@ -52,7 +52,8 @@ func newPlacer(img *metadata.Image, r *rand.Rand, s *diskStates) *placer {
 		}
 	}
 	if len(p.brokers) == 0 {
-		p.brokers, full = full, nil
+		p.brokers = full
+		full = nil
 	}
 	p.usable = len(p.brokers)
 	p.brokers = slices.Concat(alternateRacks(p.brokers), full, fenced)
@@ -199,7 +200,8 @@ func assign(img *metadata.Image, t *protocol.CreateTopicsRequestCreatableTopic,
 // loadTopic initializes the per-topic load from a topic's existing partitions.
 func (p *placer) loadTopic(partitions []*metadata.Partition) {
 	for _, b := range p.brokers {
-		b.topic, b.successors = metadata.Load{}, make(map[*candidate]int)
+		b.topic = metadata.Load{}
+		b.successors = make(map[*candidate]int)
 		for _, q := range partitions {
 			if at := slices.Index(q.Replicas, b.id); at >= 0 {
 				b.topic = b.topic.With(at)

@@ -221,7 +221,8 @@ func setReplicas(img *metadata.Image, p *metadata.Partition,
 	if len(isr) == 0 && (len(p.ISR) > 0 || len(elr) == 0) {
 		return nil
 	}
-	change.Isr, change.Leader = metadata.WireIDs(isr), int32(p.Leader)
+	change.Isr = metadata.WireIDs(isr)
+	change.Leader = int32(p.Leader)
 	if len(elr) < len(p.ELR) {
 		change.EligibleLeaderReplicas = metadata.WireIDs(elr)
 	}

@@ -171,7 +171,9 @@ func repeatRegistration(img *metadata.Image, last *metadata.Broker,
 	m *protocol.BrokerRegistrationRequest,
 ) ([]metadata.Record, *protocol.BrokerRegistrationResponse) {
 	r := registrationRecord(img, m)
-	r.BrokerEpoch, r.Fenced, r.InControlledShutdown = last.Epoch, last.Fenced, last.InControlledShutdown
+	r.BrokerEpoch = last.Epoch
+	r.Fenced = last.Fenced
+	r.InControlledShutdown = last.InControlledShutdown
 	r.CordonedLogDirs = last.Cordoned
 	return []metadata.Record{r}, &protocol.BrokerRegistrationResponse{BrokerEpoch: r.BrokerEpoch}
 }

@@ -16,7 +16,8 @@ func (c *Client) AlterUserScramCredentials(ctx context.Context, m *protocol.Alte
 ) *protocol.AlterUserScramCredentialsResponse {
 	for i := range m.Upsertions { // the operation can outlive the request's frame
 		u := &m.Upsertions[i]
-		u.Salt, u.SaltedPassword = bytes.Clone(u.Salt), bytes.Clone(u.SaltedPassword)
+		u.Salt = bytes.Clone(u.Salt)
+		u.SaltedPassword = bytes.Clone(u.SaltedPassword)
 	}
 	resp, err := send[*protocol.AlterUserScramCredentialsResponse](ctx, c, m, defaultTimeoutMs)
 	if err != nil {
@@ -79,7 +80,8 @@ func (c *credentialChanges) add(user string, record metadata.Record, err error) 
 	}
 	switch earlier, found := c.byUser[user]; {
 	case !found:
-		c.users, c.byUser[user] = append(c.users, user), credentialChange{record, err}
+		c.users = append(c.users, user)
+		c.byUser[user] = credentialChange{record, err}
 	case earlier.err == nil:
 		c.byUser[user] = credentialChange{err: protocol.Reject(protocol.ErrDuplicateResource,
 			"A user credential cannot be altered twice in the same request")}
@@ -152,7 +154,8 @@ func createFirstUsers(img *metadata.Image, m *protocol.CreateFirstUsersRequest,
 	err := requireSecurityRecords(img)
 	for i := 0; i < len(m.Credentials) && err == nil; i++ {
 		u := sasl.Upsertion(m.Credentials[i])
-		records, err = append(records, sasl.NewCredential(&u)), checkUpsertion(&u)
+		records = append(records, sasl.NewCredential(&u))
+		err = checkUpsertion(&u)
 	}
 	if err != nil {
 		resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(err)

@@ -134,9 +134,11 @@ func (s *Session) Run(ctx context.Context) error {
 		}
 		sent := time.Now()
 		if s.doHeartbeat(ctx, sent) {
-			backoff, next = minHeartbeatBackoff, timing.UntilNextTick(s.Interval)
+			backoff = minHeartbeatBackoff
+			next = timing.UntilNextTick(s.Interval)
 		} else {
-			next, backoff = backoff, timing.Backoff{Min: minHeartbeatBackoff, Max: maxHeartbeatBackoff}.Next(backoff)
+			next = backoff
+			backoff = timing.Backoff{Min: minHeartbeatBackoff, Max: maxHeartbeatBackoff}.Next(backoff)
 		}
 		s.logLeaseChange()
 	}
@@ -176,7 +178,8 @@ func (s *Session) doHeartbeat(ctx context.Context, sent time.Time) bool {
 }
 
 func (s *Session) heartbeatRequest() *protocol.BrokerHeartbeatRequest {
-	c, space := s.Client, s.Space()
+	c := s.Client
+	space := s.Space()
 	return &protocol.BrokerHeartbeatRequest{
 		BrokerId: int32(c.store.Self()), BrokerEpoch: c.epoch.Load(),
 		CurrentMetadataOffset: int64(c.store.Applied()),

@@ -109,7 +109,8 @@ func (s *sessions) recordHeartbeat(img *metadata.Image, b *metadata.Broker, appl
 	case applied > sess.applied || sess.stalledSince.IsZero():
 		sess.stalledSince = now
 	}
-	sess.applied, sess.hasHeartbeat = applied, true
+	sess.applied = applied
+	sess.hasHeartbeat = true
 	if now.After(sess.lastContact) {
 		sess.lastContact = now
 	}
@@ -191,7 +192,9 @@ func (s *sessions) suspect(img *metadata.Image, b *metadata.Broker, now time.Tim
 	defer s.mu.Unlock()
 	sess := s.getLocked(img, b, now)
 	if !sess.suspected {
-		sess.suspected, sess.probed, sess.probeBackoff = true, false, probeBackoff.Min
+		sess.suspected = true
+		sess.probed = false
+		sess.probeBackoff = probeBackoff.Min
 	}
 }
 
@@ -223,7 +226,8 @@ func (s *sessions) check(img *metadata.Image, now time.Time) (probe []*metadata.
 			continue
 		}
 		if !sess.probing && !now.Before(sess.nextProbe) {
-			sess.probing, sess.nextProbe = true, now.Add(sess.probeBackoff)
+			sess.probing = true
+			sess.nextProbe = now.Add(sess.probeBackoff)
 			sess.probeBackoff = probeBackoff.Next(sess.probeBackoff)
 			probe = append(probe, b)
 		}
@@ -248,7 +252,9 @@ func (s *sessions) recordProbe(b *metadata.Broker, dead bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if sess := s.brokers[b.ID]; sess != nil && sess.epoch == b.Epoch {
-		sess.probing, sess.probed, sess.dead = false, true, dead
+		sess.probing = false
+		sess.probed = true
+		sess.dead = dead
 	}
 }
 

@@ -72,7 +72,8 @@ func excludeStalledReplicas(img *metadata.Image, broker config.Lookup, s *diskSt
 			return nil
 		}
 	}
-	isr, minSize := p.ISR, minISR(img, t, p, broker)
+	isr := p.ISR
+	minSize := minISR(img, t, p, broker)
 	for _, id := range p.ISR {
 		if stalled(id) && len(isr) > minSize {
 			isr = without(isr, id)

@@ -41,7 +41,8 @@ func encodeJSON(v any) []byte {
 func (m *Monitor) restore(disks []commitlog.Disk) {
 	newReplicas := make(map[string]bool)
 	for _, disk := range disks {
-		d, dir := m.trackDisk(disk), disk.Dirs[0]
+		d := m.trackDisk(disk)
+		dir := disk.Dirs[0]
 		var c checkpoint
 		data, err := vfs.ReadFile(m.FS, filepath.Join(dir, checkpointFile))
 		if errors.Is(err, fs.ErrNotExist) {
@@ -55,7 +56,9 @@ func (m *Monitor) restore(disks []commitlog.Disk) {
 			m.Logger.Warn("ignoring unreadable disk state", "dir", dir, "file", checkpointFile, "error", err)
 			continue
 		}
-		d.settings, d.model.Baseline, d.limitAtLastDeletion = c.Settings, c.Baseline, c.LimitAtLastDeletion
+		d.settings = c.Settings
+		d.model.Baseline = c.Baseline
+		d.limitAtLastDeletion = c.LimitAtLastDeletion
 		d.overdraft = c.Overdraft
 		maps.Copy(d.growth, c.Growth)
 		for _, name := range c.NewReplicas {
@@ -82,7 +85,9 @@ func (m *Monitor) saveCheckpoints() {
 		c := checkpoint{Settings: d.settings, LimitAtLastDeletion: d.limitAtLastDeletion, Deletions: m.listDeletions(dir)}
 		// Well below the ceiling these change constantly and have no effect.
 		if d.size+d.size/20 > d.model.Thresholds().Ceiling {
-			c.Baseline, c.Overdraft, c.Growth = d.model.Baseline, d.overdraft, d.growth
+			c.Baseline = d.model.Baseline
+			c.Overdraft = d.overdraft
+			c.Growth = d.growth
 		}
 		for _, l := range m.logs {
 			if !l.isNew || !slices.Contains(d.Dirs, l.dir) {

@@ -40,7 +40,8 @@ func (m *Monitor) applyDeletions(ctx context.Context, s *snapshot, plan *retenti
 	if len(plan.Deletions) == 0 {
 		return
 	}
-	all, byLeader := make([]deletion, len(plan.Deletions)), make(map[metadata.BrokerID][]*deletion)
+	all := make([]deletion, len(plan.Deletions))
+	byLeader := make(map[metadata.BrokerID][]*deletion)
 	for i, planned := range plan.Deletions {
 		l := s.logs[planned.Log]
 		all[i] = deletion{Deletion: planned, log: l, oldStart: int64(l.Start())}
@@ -62,7 +63,8 @@ func (m *Monitor) applyDeletions(ctx context.Context, s *snapshot, plan *retenti
 	wg.Wait()
 	var logs []*commitlog.Log
 	for i := range all {
-		del, disk := &all[i], s.state.Logs[all[i].Log].Disk
+		del := &all[i]
+		disk := s.state.Logs[all[i].Log].Disk
 		if del.err != nil {
 			del.log.retryAt = time.Now().Add(deleteBackoff)
 			m.history.logFailure(del)
@@ -115,7 +117,8 @@ func (m *Monitor) advanceLogStarts(ctx context.Context, leader metadata.BrokerID
 			d.err = protocol.Error(results[i].Partitions[0].ErrorCode)
 		default:
 			d.oldStart = max(d.oldStart, results[i].Partitions[0].PreviousStartOffset)
-			log, start := d.log.Log, record.Offset(d.NewStart)
+			log := d.log.Log
+			start := record.Offset(d.NewStart)
 			var ok bool
 			if d.err, ok = callDir(m, log.Health(), func() error { return log.SetStart(start) }); !ok {
 				d.err = errDiskBlocked
@@ -153,13 +156,15 @@ func (m *Monitor) emptyTrash(ctx context.Context, d *diskState) {
 func (m *Monitor) handleDeleteRecords(_ context.Context, from metadata.BrokerID, msg protocol.Message) (
 	protocol.Message, error,
 ) {
-	img, resp := m.Store.Image(), &protocol.DeleteRecordsResponse{}
+	img := m.Store.Image()
+	resp := &protocol.DeleteRecordsResponse{}
 	broker := m.Broker(img)
 	for _, t := range msg.(*protocol.DeleteRecordsRequest).Topics {
 		topic, topicErr := checkDeletion(img, broker, &t)
 		result := protocol.DeleteRecordsResponseDeleteRecordsTopicResult{Name: t.Name}
 		for _, p := range t.Partitions {
-			previous, err := record.Offset(0), topicErr
+			previous := record.Offset(0)
+			err := topicErr
 			if err == nil {
 				previous, err = m.deleteAsLeader(from, topic, &p)
 			}
@@ -203,11 +208,13 @@ func (m *Monitor) deleteAsLeader(from metadata.BrokerID, t *metadata.Topic,
 	if err != nil {
 		return 0, err
 	}
-	log, offset := p.Log(), record.Offset(req.Offset)
+	log := p.Log()
+	offset := record.Offset(req.Offset)
 	if log == nil || int(p.Index) >= len(t.Partitions) || !t.Partitions[p.Index].HasReplica(from) {
 		return 0, protocol.ErrNotLeaderOrFollower
 	}
-	epoch, previous := log.EpochFor(offset-1), log.Start()
+	epoch := log.EpochFor(offset - 1)
+	previous := log.Start()
 	if offset > previous && int32(epoch) != req.LastEpoch {
 		return 0, protocol.ErrFencedLeaderEpoch
 	}

@@ -99,14 +99,16 @@ func (t *logTotals) add(l *logState, role retention.Role) {
 
 // update recomputes the disk's model from the latest measurements.
 func (d *diskState) update(logs *logTotals, current settings) {
-	previous, previousUsed := d.model, d.model.Others+d.size
+	previous := d.model
+	previousUsed := d.model.Others + d.size
 	// If the capacity is below the file system's size, other files first use the difference.
 	nonRecordBytes := max(d.Capacity-d.Free-logs.bytes-logs.expired, 0)
 	overhead := min(logs.overhead, nonRecordBytes)
 	d.model = retention.Disk{
 		Total: d.Capacity, Reserve: d.Reserve, Ceiling: current.Ceiling, Others: nonRecordBytes - overhead, Overhead: overhead,
 	}
-	d.size, d.expired = logs.bytes+overhead, logs.expired
+	d.size = logs.bytes + overhead
+	d.expired = logs.expired
 	if d.measured.IsZero() && previous.Baseline == 0 {
 		previous.Baseline = d.size
 	}
@@ -116,7 +118,8 @@ func (d *diskState) update(logs *logTotals, current settings) {
 	}
 	if d.settings = cmp.Or(d.settings, current); current != d.settings {
 		d.model.ResizeBaseline(d.settings.Ceiling)
-		d.settings, d.lastDemand = current, time.Now()
+		d.settings = current
+		d.lastDemand = time.Now()
 	}
 	d.updateGrowth(logs)
 	d.updateFillRate(d.model.Others + d.size - previousUsed)
@@ -131,7 +134,8 @@ const repaymentRatio = 10
 func (d *diskState) updateBaseline(previous retention.Disk, logs *logTotals) {
 	if logs.copied == 0 {
 		repaid := min(d.overdraft, logs.written/repaymentRatio)
-		previous.Baseline, d.overdraft = previous.Baseline-repaid, d.overdraft-repaid
+		previous.Baseline -= repaid
+		d.overdraft -= repaid
 	}
 	d.model.UpdateBaseline(&previous, d.size, logs.copied)
 	ceiling := d.model.Thresholds().Ceiling

@@ -65,7 +65,8 @@ func (h *history) add(self metadata.BrokerID, dir string, d *deletion, now time.
 	}
 	e.Last = now
 	e.Bytes += d.Bytes
-	e.Partitions, e.unchecked = extendRange(e.Partitions, d), extendRange(e.unchecked, d)
+	e.Partitions = extendRange(e.Partitions, d)
+	e.unchecked = extendRange(e.unchecked, d)
 	e.unloggedBytes += d.Bytes
 	e.unloggedOffsets += d.NewStart - d.oldStart
 	h.bytes[d.Reason] += d.Bytes
@@ -80,7 +81,8 @@ func extendRange(ranges map[int32]retention.OffsetRange, d *deletion) map[int32]
 	if ranges == nil {
 		ranges = make(map[int32]retention.OffsetRange)
 	}
-	partition, from := d.log.TP().Partition, d.oldStart
+	partition := d.log.TP().Partition
+	from := d.oldStart
 	if r, found := ranges[partition]; found {
 		from = min(from, r.From)
 	}
@@ -96,7 +98,9 @@ func (h *history) logPending(interval time.Duration) {
 		if e.unloggedOffsets > 0 && time.Since(e.lastLogged) >= interval {
 			h.logger.Warn("records deleted early, before their retention limit", "topic", e.Topic, "reason", e.Reason,
 				"broker", e.Broker, "dir", key.dir, "bytes", e.unloggedBytes, "offsets", e.unloggedOffsets)
-			e.lastLogged, e.unloggedBytes, e.unloggedOffsets = time.Now(), 0, 0
+			e.lastLogged = time.Now()
+			e.unloggedBytes = 0
+			e.unloggedOffsets = 0
 		}
 	}
 }
@@ -115,7 +119,8 @@ func (h *history) logFailure(d *deletion) {
 // listDeletions returns a copy of the history of the disk whose first log directory is dir, ordered
 // by topic. It drops entries that are too old or whose topic was deleted.
 func (m *Monitor) listDeletions(dir string) (list []retention.TopicDeletions) {
-	h, img := m.history, m.Store.Image()
+	h := m.history
+	img := m.Store.Image()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for key, e := range h.entries {
@@ -125,7 +130,8 @@ func (m *Monitor) listDeletions(dir string) (list []retention.TopicDeletions) {
 			delete(h.entries, key)
 		case !obsolete && key.dir == dir:
 			d := e.TopicDeletions
-			d.Partitions, d.Unread = maps.Clone(d.Partitions), maps.Clone(d.Unread)
+			d.Partitions = maps.Clone(d.Partitions)
+			d.Unread = maps.Clone(d.Unread)
 			list = append(list, d)
 		}
 	}

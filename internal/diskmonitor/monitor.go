@@ -66,7 +66,8 @@ func New(o Options) *Monitor {
 		Options: o, history: newHistory(o.Logger), disks: make(map[string]*diskState),
 		logs: make(map[*commitlog.Log]*logState), ramps: make(map[metadata.TopicID]*retention.Ramp),
 	}
-	m.isolator.Timeout, m.usage.isolator.Timeout = diskTimeout, diskTimeout/4
+	m.isolator.Timeout = diskTimeout
+	m.usage.isolator.Timeout = diskTimeout / 4
 	m.usage.logs = make(map[*commitlog.Log]logUsage)
 	disks := o.Dirs.Disks()
 	m.restore(disks)
@@ -206,7 +207,8 @@ func (m *Monitor) applyLogPolicies(s *snapshot, plan *retention.Plan) {
 		}
 		dir := l.Health()
 		if policy != l.policy || l.policyPending {
-			l.policy, l.policyPending = policy, !m.runOnDir(dir, func() { l.Space().SetPolicy(policy) })
+			l.policy = policy
+			l.policyPending = !m.runOnDir(dir, func() { l.Space().SetPolicy(policy) })
 		}
 		if outcome.Excess > 0 && l.usage.Active >= max(log.Bytes/10, minForcedRoll) {
 			m.runOnDir(dir, func() { m.rollIfCompacted(l.Log) })
@@ -240,7 +242,8 @@ func (m *Monitor) applyDirPolicy(s *snapshot, d *diskState, outcome *retention.O
 		policy.CopyBudget = math.MaxInt64
 	}
 	fullSince := cmp.Or(d.fullSince, time.Now())
-	d.rejecting, d.fullSince = false, time.Time{}
+	d.rejecting = false
+	d.fullSince = time.Time{}
 	for _, dir := range d.Dirs {
 		type space struct{ atReserve, full bool }
 		now, _ := callDir(m, m.healthOf(dir), func() (s space) {

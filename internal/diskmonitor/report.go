@@ -110,7 +110,8 @@ func (m *Monitor) publishReport(s *snapshot, plan *retention.Plan) {
 		m.logCause(d, &r.Disks[i].Status)
 	}
 	for _, p := range plan.Paused {
-		log, tp := &s.state.Logs[p.Log], s.logs[p.Log].TP()
+		log := &s.state.Logs[p.Log]
+		tp := s.logs[p.Log].TP()
 		status := &r.Disks[log.Disk].Status
 		status.Paused = append(status.Paused, retention.PausedReplica{
 			Broker: int32(m.Store.Self()), Topic: tp.Topic, Partition: tp.Partition, Needed: log.Lag, Available: p.Available,
@@ -139,7 +140,8 @@ func (s *snapshot) describeDisk(d *diskState, outcome *retention.Outcome) Disk {
 	}
 	if cause.Kind != "" && cause.Topic >= 0 {
 		t := s.topics[cause.Topic]
-		out.Status.CauseTopic, out.Status.Protection = t.Name, t.policy.Protection
+		out.Status.CauseTopic = t.Name
+		out.Status.Protection = t.policy.Protection
 	}
 	if d.fillRate > 0 {
 		out.FullIn = float64(max(d.model.Thresholds().Ceiling-outcome.Size, 0)) / d.fillRate

@@ -52,7 +52,8 @@ func newTopicPolicy(img *metadata.Image, broker *config.Broker, t *metadata.Topi
 // findPolicy returns the policy of a log's topic, or nil if the image lacks the log's partition.
 func (m *Monitor) findPolicy(img *metadata.Image, broker *config.Broker, l *logState) *topicPolicy {
 	if m.image != img {
-		m.image, m.policies = img, make(map[string]*topicPolicy)
+		m.image = img
+		m.policies = make(map[string]*topicPolicy)
 		maps.DeleteFunc(m.ramps, func(id metadata.TopicID, _ *retention.Ramp) bool { return img.TopicByID(id) == nil })
 	}
 	tp := l.TP()
@@ -102,8 +103,10 @@ func (m *Monitor) takeSnapshot() *snapshot {
 	s := &snapshot{image: img, logCount: len(all), shortenForCatchUp: config.LogRetentionDiskShortenForCatchup.In(broker)}
 	s.state.Now = m.Now().UnixMilli()
 	m.plannerLogs = slices.Grow(m.plannerLogs[:0], len(logs))
-	s.logs, s.state.Logs = logs[:0], m.plannerLogs // s.logs filters logs in place
-	disks, diskOfDir := m.Dirs.Disks(), make(map[string]int)
+	s.logs = logs[:0] // filters logs in place
+	s.state.Logs = m.plannerLogs
+	disks := m.Dirs.Disks()
+	diskOfDir := make(map[string]int)
 	for i, d := range disks {
 		s.disks = append(s.disks, m.trackDisk(d))
 		for _, dir := range d.Dirs {
@@ -151,9 +154,12 @@ func (m *Monitor) measureLogs(all []*commitlog.Log, img *metadata.Image, broker 
 		if l.topic = m.findPolicy(img, broker, l); l.topic == nil {
 			continue
 		}
-		usage, dir := now.usage, log.Dir()
-		l.growth, l.moved = usage.Bytes-l.usage.Bytes, dir != l.dir
-		l.usage, l.dir = usage, dir
+		usage := now.usage
+		dir := log.Dir()
+		l.growth = usage.Bytes - l.usage.Bytes
+		l.moved = dir != l.dir
+		l.usage = usage
+		l.dir = dir
 		logs = append(logs, l)
 	}
 	if len(m.logs) > len(all) {
@@ -165,13 +171,15 @@ func (m *Monitor) measureLogs(all []*commitlog.Log, img *metadata.Image, broker 
 // addLog adds a log to the snapshot and returns its role. Logs of one topic must be consecutive.
 func (s *snapshot) addLog(l *logState, disk int, self metadata.BrokerID) retention.Role {
 	if n := len(s.topics); n == 0 || s.topics[n-1] != l.topic {
-		s.topics, s.state.Topics = append(s.topics, l.topic), append(s.state.Topics, l.topic.policy)
+		s.topics = append(s.topics, l.topic)
+		s.state.Topics = append(s.state.Topics, l.topic.policy)
 	}
 	log := retention.Log{Topic: len(s.topics) - 1, Disk: disk, Bytes: l.usage.Bytes, Lag: l.usage.Lag}
 	p := l.partition()
 	l.inISR = slices.Contains(p.ISR, self)
 	if l.inISR {
-		l.isNew, log.Lag = false, 0
+		l.isNew = false
+		log.Lag = 0
 	}
 	switch {
 	case s.shortenForCatchUp, slices.Contains(p.Adding, self) && s.image.MayShortenRetention(l.topicID, p):
@@ -180,7 +188,8 @@ func (s *snapshot) addLog(l *logState, disk int, self metadata.BrokerID) retenti
 	case !l.inISR && !s.disks[disk].boundsRetention():
 		log.Role = retention.Lagging
 	}
-	s.logs, s.state.Logs = append(s.logs, l), append(s.state.Logs, log)
+	s.logs = append(s.logs, l)
+	s.state.Logs = append(s.state.Logs, log)
 	return log.Role
 }
 
@@ -212,7 +221,8 @@ func (m *Monitor) listSegments(s *snapshot) {
 				log.Closed, log.TxnBytes = l.Space().ListDeletable()
 				return log
 			})
-			s.state.Logs[i].Closed, s.state.Logs[i].TxnBytes = found.Closed, found.TxnBytes
+			s.state.Logs[i].Closed = found.Closed
+			s.state.Logs[i].TxnBytes = found.TxnBytes
 		}
 	}
 }

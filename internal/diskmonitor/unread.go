@@ -91,7 +91,8 @@ func (m *Monitor) countUnreadOffsets(ctx context.Context, broker metadata.Broker
 func (m *Monitor) handleCountUnreadOffsets(ctx context.Context, _ metadata.BrokerID, msg protocol.Message) (
 	protocol.Message, error,
 ) {
-	ranges, byPartition := msg.(*protocol.CountUnreadOffsetsRequest).Ranges, make(map[commitlog.TP][]int32)
+	ranges := msg.(*protocol.CountUnreadOffsetsRequest).Ranges
+	byPartition := make(map[commitlog.TP][]int32)
 	for i, r := range ranges {
 		tp := commitlog.TP{Topic: r.Topic, Partition: r.Partition}
 		byPartition[tp] = append(byPartition[tp], int32(i))

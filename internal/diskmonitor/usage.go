@@ -50,7 +50,8 @@ func (m *Monitor) handleDescribeReplicaUsage(ctx context.Context, _ metadata.Bro
 	if len(m.Report().Disks) == 0 {
 		m.Pass(ctx) // the first one may not have run yet
 	}
-	img, report := m.Store.Image(), m.Report()
+	img := m.Store.Image()
+	report := m.Report()
 	resp := &protocol.DescribeReplicaUsageResponse{
 		BudgetBytes: max(report.Budget, 0), DeletesEarly: config.DiskUsagePercent(m.Broker(img)) < 100,
 	}
@@ -70,10 +71,12 @@ func (m *Monitor) handleDescribeReplicaUsage(ctx context.Context, _ metadata.Bro
 		if ctx.Err() != nil {
 			return nil, protocol.ErrRequestTimedOut // a retry finds the timestamps read so far
 		}
-		tp, u := l.TP(), c.logs[l]
+		tp := l.TP()
+		u := c.logs[l]
 		measure := func(previous logUsage) logUsage { return measureUsage(l, previous) }
 		if now, _, ok := commitlog.Isolate(&c.isolator, l.Health(), nil, measure, u); ok {
-			u, c.logs[l] = now, now
+			u = now
+			c.logs[l] = now
 		}
 		r := protocol.DescribeReplicaUsageResponseReplicaUsage{
 			TopicId: u.topicID, Partition: tp.Partition, Bytes: u.bytes, Paused: paused[tp],

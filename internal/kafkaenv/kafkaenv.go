@@ -52,17 +52,20 @@ func Load(in config.Input, host Host) (Result, error) {
 			others = append(others, v)
 		}
 	}
-	in.Environ, l.inImage = others, l.vars[ImageVariable] == "true"
+	in.Environ = others
+	l.inImage = l.vars[ImageVariable] == "true"
 	if l.inImage || l.definesBroker() {
 		if err := errors.Join(l.readMountedFile(&in), l.translate()); err != nil {
 			return Result{}, err
 		}
-		in.Settings, in.Complete = l.settings, l.complete
+		in.Settings = l.settings
+		in.Complete = l.complete
 	} else {
 		l.reportUnapplied()
 	}
 	static, notices, err := config.Load(in)
-	l.Static, l.Notices = static, append(l.Notices, notices...)
+	l.Static = static
+	l.Notices = append(l.Notices, notices...)
 	return l.Result, err
 }
 
@@ -163,7 +166,8 @@ func (l *loader) translate() error {
 	errs := []error{l.readFileVariables(), l.checkJavaOptions()}
 	var plain []config.Setting
 	for _, name := range l.names() {
-		value, key := l.vars[name], keyOf(name)
+		value := l.vars[name]
+		key := keyOf(name)
 		switch {
 		case !strings.HasPrefix(name, prefix) && aliases[name] == "", secretVariable.MatchString(name):
 		case bitnamiVariable.MatchString(name):

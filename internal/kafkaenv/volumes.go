@@ -28,7 +28,8 @@ func (l *loader) selectLogDir() error {
 			kafkaErr = fmt.Errorf("%s is an Apache Kafka directory (it contains %s), which cannot be opened in place. Convert it "+
 				"with `jocko import kafka`, or mount an empty volume. %s", c.Path, c.Kafka, unchangedHint)
 		case c.Meta:
-			own, formatted = append(own, c.Path), append(formatted, c.Path)
+			own = append(own, c.Path)
+			formatted = append(formatted, c.Path)
 		case c.Partitions > 0 || c.Err != nil || err != nil: // The node reports what is wrong with it.
 			own = append(own, c.Path)
 		case l.isOnVolume(dir):

@@ -20,11 +20,13 @@ func ACLOf(r *protocol.AccessControlEntryRecord) acl.ACL {
 
 func (s *security) addACL(r *protocol.AccessControlEntryRecord) {
 	s.removeACL(r.Id)
-	s.acls, s.aclIndex = s.acls.Set(r.Id, r), s.aclIndex.With(ACLOf(r))
+	s.acls = s.acls.Set(r.Id, r)
+	s.aclIndex = s.aclIndex.With(ACLOf(r))
 }
 
 func (s *security) removeACL(id protocol.UUID) {
 	if r, ok := s.acls.Get(id); ok {
-		s.acls, s.aclIndex = s.acls.Delete(id), s.aclIndex.Without(ACLOf(r))
+		s.acls = s.acls.Delete(id)
+		s.aclIndex = s.aclIndex.Without(ACLOf(r))
 	}
 }

@@ -110,7 +110,8 @@ func IsSecurityRecord(r Record) bool {
 
 // applySecurity applies a security record. It stores a copy, because the record may alias a pooled buffer.
 func (b *builder) applySecurity(r Record) error {
-	s, changed := &b.image.security, &b.touched.security
+	s := &b.image.security
+	changed := &b.touched.security
 	switch r := r.(type) {
 	case *protocol.AccessControlEntryRecord:
 		s.addACL(new(*r))
@@ -121,15 +122,19 @@ func (b *builder) applySecurity(r Record) error {
 	case *protocol.UserScramCredentialRecord:
 		c := *r
 		c.Salt, c.StoredKey, c.ServerKey = bytes.Clone(r.Salt), bytes.Clone(r.StoredKey), bytes.Clone(r.ServerKey)
-		s.credentials, changed.Credentials = s.credentials.Set(credentialKey(r.Name, r.Mechanism), &c), true
+		s.credentials = s.credentials.Set(credentialKey(r.Name, r.Mechanism), &c)
+		changed.Credentials = true
 	case *protocol.RemoveUserScramCredentialRecord:
-		s.credentials, changed.Credentials = s.credentials.Delete(credentialKey(r.Name, r.Mechanism)), true
+		s.credentials = s.credentials.Delete(credentialKey(r.Name, r.Mechanism))
+		changed.Credentials = true
 	case *protocol.DelegationTokenRecord:
 		c := *r
 		c.Renewers = append([]string{}, r.Renewers...)
-		s.tokens, changed.Tokens = s.tokens.Set(r.TokenId, &c), true
+		s.tokens = s.tokens.Set(r.TokenId, &c)
+		changed.Tokens = true
 	case *protocol.RemoveDelegationTokenRecord:
-		s.tokens, changed.Tokens = s.tokens.Delete(r.TokenId), true
+		s.tokens = s.tokens.Delete(r.TokenId)
+		changed.Tokens = true
 	case *protocol.ClientQuotaRecord:
 		c := *r
 		c.Entity = slices.Clone(r.Entity)

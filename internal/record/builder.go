@@ -36,7 +36,11 @@ func (b *Builder) Reset() {
 	h[posMagic] = Magic
 	h.SetLeaderEpoch(NoLeaderEpoch)
 	b.SetProducer(NoProducerID, NoProducerEpoch, NoSequence, false)
-	b.count, b.last, b.max, b.base, b.baseFixed = 0, -1, NoTimestamp, 0, false
+	b.count = 0
+	b.last = -1
+	b.max = NoTimestamp
+	b.base = 0
+	b.baseFixed = false
 }
 
 func (b *Builder) header() Batch { return Batch(b.b) }

@@ -112,7 +112,8 @@ func (f *Filter) empty(b Batch, res Filtered) Filtered {
 		res.Batch = b
 		return res
 	}
-	res.Batch, res.Changed = headerOnly(b), true
+	res.Batch = headerOnly(b)
+	res.Changed = true
 	return res
 }
 
@@ -152,5 +153,6 @@ func (b *Builder) copyHeader(from Batch) {
 // setHorizon sets the delete horizon, which also becomes the base timestamp.
 func (b *Builder) setHorizon(ms int64) {
 	b.attribute(attrDeleteHorizon, true)
-	b.base, b.baseFixed = ms, true
+	b.base = ms
+	b.baseFixed = true
 }

@@ -258,7 +258,9 @@ const (
 
 func newLZ4Encoder(level int, out *sink) *lz4Encoder {
 	e := lz4Encoders.Get()
-	e.out, e.plain, e.level = out, e.plain[:0], level
+	e.out = out
+	e.plain = e.plain[:0]
+	e.level = level
 	if level > 0 && level != lz4DefaultLevel {
 		if e.high == nil {
 			e.high = new(lz4.CompressorHC)
@@ -272,7 +274,8 @@ func (e *lz4Encoder) Write(p []byte) (int, error) {
 	n := len(p)
 	for len(p) > 0 {
 		k := copy(e.plain[len(e.plain):cap(e.plain)], p)
-		e.plain, p = e.plain[:len(e.plain)+k], p[k:]
+		e.plain = e.plain[:len(e.plain)+k]
+		p = p[k:]
 		if len(e.plain) == cap(e.plain) {
 			if err := e.flush(); err != nil {
 				return 0, err

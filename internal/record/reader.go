@@ -29,7 +29,8 @@ type Header struct {
 // Headers yields the record's headers in their order.
 func (r *Record) Headers() iter.Seq[Header] {
 	return func(yield func(Header) bool) {
-		b, i := r.headers, 0
+		b := r.headers
+		i := 0
 		for range r.HeaderCount {
 			var h Header
 			h.Key, i = field(b, i)
@@ -121,8 +122,10 @@ func (r *Reader) Next() bool {
 func (r *Record) set(body []byte, l *layout) {
 	// Assign field by field: a struct literal is built on the stack and copied, which costs a third of the time to
 	// read a record.
-	r.Attributes, r.HeaderCount, r.headers, r.tail = l.attributes, int(l.headers),
-		body[l.headersPos:], body[l.keyLenPos:]
+	r.Attributes = l.attributes
+	r.HeaderCount = int(l.headers)
+	r.headers = body[l.headersPos:]
+	r.tail = body[l.keyLenPos:]
 	r.Key, r.Value = nil, nil
 	if l.keySize >= 0 {
 		end := l.keyPos + int(l.keySize)

@@ -34,7 +34,8 @@ type snappyDecoder struct {
 var snappyDecoders = pool.NewPool(nil, func(d *snappyDecoder) { *d = snappyDecoder{} })
 
 func (d *snappyDecoder) reset(src []byte, maxSize int64) error {
-	d.src, d.maxSize = src, maxSize
+	d.src = src
+	d.maxSize = maxSize
 	d.xerial = len(src) >= len(xerialMagic) && [8]byte(src) == xerialMagic
 	if !d.xerial && len(src) > 0 {
 		return nil
@@ -155,7 +156,8 @@ var snappyEncoders = pool.NewPool(func() *snappyEncoder {
 
 func newSnappyEncoder(out *sink) *snappyEncoder {
 	e := snappyEncoders.Get()
-	e.out, e.plain = out, e.plain[:0]
+	e.out = out
+	e.plain = e.plain[:0]
 	return e
 }
 
@@ -163,7 +165,8 @@ func (e *snappyEncoder) Write(p []byte) (int, error) {
 	n := len(p)
 	for len(p) > 0 {
 		k := copy(e.plain[len(e.plain):cap(e.plain)], p)
-		e.plain, p = e.plain[:len(e.plain)+k], p[k:]
+		e.plain = e.plain[:len(e.plain)+k]
+		p = p[k:]
 		if len(e.plain) == cap(e.plain) {
 			if err := e.flush(); err != nil {
 				return 0, err

@@ -82,7 +82,9 @@ func newStream() *stream { return streams.Get() }
 func (s *stream) open(b Batch, l Limits) error {
 	*s = stream{codec: b.Codec(), buf: s.buf}
 	if s.codec == None {
-		s.window, s.w, s.err = b.Payload(), len(b)-HeaderSize, io.EOF
+		s.window = b.Payload()
+		s.w = len(b) - HeaderSize
+		s.err = io.EOF
 		return nil
 	}
 	if !s.codec.Valid() {
@@ -147,7 +149,8 @@ func (s *stream) reserve(n int) []byte {
 		size := max(s.w+n, len(s.window)+len(s.window)/2)
 		grown := make([]byte, (size+windowSize-1)/windowSize*windowSize)
 		copy(grown, s.window[:s.w])
-		s.window, s.buf = grown, grown
+		s.window = grown
+		s.buf = grown
 	}
 	return s.window[s.w:]
 }

@@ -61,7 +61,11 @@ var zstdDecoders = pool.NewPool(func() *zstdDecoder {
 }, noPoison)
 
 func (d *zstdDecoder) reset(src []byte, maxSize int64) error {
-	d.src, d.pos, d.windows, d.next, d.largest = src, 0, d.windows[:0], 0, 0
+	d.src = src
+	d.pos = 0
+	d.windows = d.windows[:0]
+	d.next = 0
+	d.largest = 0
 	for rest := src; len(rest) > 0; {
 		n, err := d.scanFrame(rest, len(src)-len(rest), maxSize)
 		if err != nil {

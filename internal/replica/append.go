@@ -113,7 +113,8 @@ func (p *Partition) trackCommitLocked(l *leader, a *Appended, await bool) {
 	if await && p.state.NextElectionIsUnclean(p.config.Load().unclean) {
 		// The leader commits on its own, so the commit does not show that it is still the leader.
 		if a.wait = p.checkLeadershipLocked(l); a.wait != nil {
-			a.wait.offset, a.Committed = a.Last+1, false
+			a.wait.offset = a.Last + 1
+			a.Committed = false
 			return
 		}
 	}

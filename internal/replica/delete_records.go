@@ -97,7 +97,8 @@ func (p *Partition) lowWatermark() (record.Offset, error) {
 	if err != nil {
 		return -1, err
 	}
-	low, img := p.log.Start(), p.replicas.store.Image()
+	low := p.log.Start()
+	img := p.replicas.store.Image()
 	for _, id := range p.state.Replicas {
 		if b := img.Broker(id); id != p.state.Leader && b != nil && !b.Fenced {
 			low = min(low, l.LogStart(id))

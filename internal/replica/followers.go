@@ -61,7 +61,8 @@ func (p *Partition) ReadForFollower(out protocol.Records, r isr.FollowerFetch, m
 		p.mu.Unlock()
 		return ReadResult{}, err
 	}
-	log, end := p.log, p.log.End()
+	log := p.log
+	end := p.log.End()
 	catchingUp := !p.state.ISRState.InMaximalISR(r.Follower)
 	l.RecordResponse(r.Follower, end, time.Now())
 	res := ReadResult{
@@ -79,7 +80,8 @@ func (p *Partition) ReadForFollower(out protocol.Records, r isr.FollowerFetch, m
 		res.LogBytes = log.Space().LiveBytes()
 	}
 	// The state is loaded after the read, so it covers everything that the records lack.
-	s, committed := commitlog.Compaction(log), max(l.Start, log.HighWatermark())
+	s := commitlog.Compaction(log)
+	committed := max(l.Start, log.HighWatermark())
 	if catchingUp && min(s.CompactedTo, committed) > r.Position.Offset {
 		res.Compaction = limitCompaction(log, s, committed)
 	}
@@ -146,7 +148,8 @@ func isrRules(p *Partition) isr.Rules {
 
 // isISREligible reports whether the controller would allow a broker to join the ISR.
 func isISREligible(p *Partition, id metadata.BrokerID, epoch int64) bool {
-	img, mp := p.replicas.store.Image(), &metadata.Partition{} // mp stays empty if the topic was deleted
+	img := p.replicas.store.Image()
+	mp := &metadata.Partition{} // mp stays empty if the topic was deleted
 	if t := img.TopicByID(p.TopicID); t != nil && int(p.Index) < len(t.Partitions) {
 		mp = t.Partitions[p.Index]
 	}

@@ -23,7 +23,8 @@ func (r *Replicas) reconcile(p *Partition, t *target, dir protocol.UUID) (protoc
 		return dir, false
 	}
 	if r.quarantineIfStale(p, t.partition) { // the log is not in a missing directory, so a new one may be created
-		t, p.hadLog = &target{partition: t.partition, config: t.config}, false
+		t = &target{partition: t.partition, config: t.config}
+		p.hadLog = false
 	}
 	log := p.Log()
 	_, epoch := p.Leader()

@@ -158,7 +158,8 @@ func (q *queue) enqueueLocked(p *Partition) {
 // placeLocked counts the partition against the directory in which its log will be created.
 func (q *queue) placeLocked(p *Partition, dir protocol.UUID) {
 	q.unplaceLocked(p)
-	p.job.placed, p.job.dir = true, dir
+	p.job.placed = true
+	p.job.dir = dir
 	q.poolLocked(dir).placed++
 }
 
@@ -208,7 +209,8 @@ func (q *queue) dequeue(w *workerPool) (p *Partition, t *target, dir protocol.UU
 	p = w.waiting[0]
 	w.waiting[0] = nil
 	w.waiting = w.waiting[1:]
-	t, p.job.pending = p.job.pending, nil
+	t = p.job.pending
+	p.job.pending = nil
 	return p, t, p.job.dir
 }
 
@@ -272,7 +274,8 @@ func (q *queue) releaseSuccessorLocked(p *Partition) {
 // It returns false if ctx is done first.
 func (q *queue) awaitOpen(ctx context.Context, p *Partition, timeout time.Duration) (ok bool) {
 	q.mu.Lock()
-	opened, createdAt := p.job.opened, p.job.createdAt
+	opened := p.job.opened
+	createdAt := p.job.createdAt
 	q.mu.Unlock()
 	if opened == nil {
 		return true

@@ -124,7 +124,8 @@ func (p *Partition) readRecords(res *ReadResult, log *commitlog.Log, r ReadParam
 	maxOffset record.Offset,
 ) error {
 	for {
-		generation, prevLen := log.Generation(), len(res.Records)
+		generation := log.Generation()
+		prevLen := len(res.Records)
 		err := p.readBatches(res, log, generation, r, maxOffset)
 		if err != nil || !r.ReadCommitted || res.Bytes == 0 {
 			return err
@@ -134,7 +135,8 @@ func (p *Partition) readRecords(res *ReadResult, log *commitlog.Log, r ReadParam
 			return nil
 		}
 		res.Records[prevLen:].Unpin()
-		res.Records, res.Bytes = res.Records[:prevLen], 0
+		res.Records = res.Records[:prevLen]
+		res.Bytes = 0
 		if err != nil {
 			return err
 		}
@@ -152,9 +154,12 @@ func (p *Partition) readBatches(res *ReadResult, log *commitlog.Log, generation 
 		if err != nil {
 			return err
 		}
-		records, next = f.Records, f.Next
+		records = f.Records
+		next = f.Next
 	}
-	res.Records, res.next, res.More = records, next, next < maxOffset
+	res.Records = records
+	res.next = next
+	res.More = next < maxOffset
 	res.Bytes = records[prevLen:].Size()
 	return nil
 }
@@ -188,7 +193,8 @@ func (p *Partition) ListOffset(timestamp int64, current record.LeaderEpoch, read
 		p.mu.Unlock()
 		return OffsetAt{}, err
 	}
-	log, v := p.log, visibleRange{end: p.log.HighWatermark(), epoch: l.Epoch}
+	log := p.log
+	v := visibleRange{end: p.log.HighWatermark(), epoch: l.Epoch}
 	v.highWatermarkLags = v.end < l.Start
 	if readCommitted {
 		v.end = p.lastStableLocked()
@@ -202,7 +208,8 @@ func (p *Partition) ListOffset(timestamp int64, current record.LeaderEpoch, read
 func (p *Partition) ListOffsetUncommitted(timestamp int64, current record.LeaderEpoch) (OffsetAt, error) {
 	p.mu.Lock()
 	_, err := p.readableLocked(ReadParams{CurrentEpoch: current, AllowFollower: true})
-	log, epoch := p.log, p.state.Epoch
+	log := p.log
+	epoch := p.state.Epoch
 	p.mu.Unlock()
 	if err != nil {
 		return OffsetAt{}, err

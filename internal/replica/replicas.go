@@ -252,7 +252,8 @@ func (r *Replicas) end(p *Partition, action removalAction) {
 func (r *Replicas) update(img *metadata.Image, mt *metadata.Topic, dirMissing bool) {
 	t := r.cloneTopic(img, mt)
 	for i, mp := range mt.Partitions {
-		p, assigned := t.partitions[i], mp.HasReplica(r.store.Self())
+		p := t.partitions[i]
+		assigned := mp.HasReplica(r.store.Self())
 		desired := &target{partition: mp, config: t.config, dirMissing: dirMissing}
 		switch {
 		case p == nil && assigned:
@@ -285,7 +286,8 @@ func (r *Replicas) cloneTopic(img *metadata.Image, mt *metadata.Topic) *topic {
 		t.config = newTopicConfig(r.topicLookup(img, mt.Name))
 		return t
 	}
-	t.traffic, t.config = old.traffic, old.config
+	t.traffic = old.traffic
+	t.config = old.config
 	copy(t.partitions, old.partitions)
 	copy(t.metadataPartitions, old.metadataPartitions)
 	return t
@@ -294,7 +296,8 @@ func (r *Replicas) cloneTopic(img *metadata.Image, mt *metadata.Topic) *topic {
 func (r *Replicas) put(t *topic) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.byName[t.name], r.byID[t.id] = t, t
+	r.byName[t.name] = t
+	r.byID[t.id] = t
 }
 
 // add creates a partition and queues it to be opened.

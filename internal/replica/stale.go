@@ -197,7 +197,8 @@ func (r *Replicas) releaseQuarantined(p *Partition, mp *metadata.Partition) {
 // queue, so a partition that is assigned here again waits for it.
 func (r *Replicas) quarantineUnassigned(img *metadata.Image) {
 	for _, log := range r.dirs.Logs() {
-		tp, t := log.TP(), img.TopicByID(log.TopicID())
+		tp := log.TP()
+		t := img.TopicByID(log.TopicID())
 		if t == nil || t.Name != tp.Topic || int(tp.Partition) >= len(t.Partitions) ||
 			t.Partitions[tp.Partition].HasReplica(r.store.Self()) {
 			continue

@@ -31,14 +31,16 @@ func (p *Partition) Stats() Stats {
 	}
 	switch r := p.role.(type) {
 	case *leader:
-		s.Leading, s.Waiting = true, len(r.waits)
+		s.Leading = true
+		s.Waiting = len(r.waits)
 	case *follower:
 		s.Lag = int64(max(r.leaderHighWatermark-p.log.End(), 0))
 	case *offline:
 		s.Offline = true
 	}
 	if p.log == nil || p.log.Err() != nil {
-		s.Leading, s.Offline = false, true
+		s.Leading = false
+		s.Offline = true
 	}
 	return s
 }

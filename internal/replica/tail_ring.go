@@ -165,7 +165,8 @@ func (r *tailRing) copyLocked(b *tailBatch) bool {
 	to := r.chunk.Bytes()[r.filled : r.filled+n : r.filled+n]
 	copy(to, b.bytes)
 	r.filled += n
-	b.bytes, b.frame = to, r.chunk
+	b.bytes = to
+	b.frame = r.chunk
 	return true
 }
 
@@ -182,7 +183,8 @@ func (r *tailRing) reserveChunkLocked(n int) bool {
 	if r.chunk != nil && r.chunk.Uncache() {
 		r.used -= int64(r.chunk.Cap())
 	}
-	r.chunk, r.filled = protocol.GetFrame(int(size)), 0
+	r.chunk = protocol.GetFrame(int(size))
+	r.filled = 0
 	r.chunk.Cache()
 	r.chunk.Release()
 	r.used += int64(r.chunk.Cap())
@@ -310,7 +312,8 @@ func (r *tailRing) read(out protocol.Records, t *tail, generation int64, from, m
 		if b.last >= maxOffset || (size+len(b.bytes) > maxBytes && !(minOne && size == 0)) {
 			break
 		}
-		size, next = size+len(b.bytes), b.last+1
+		size += len(b.bytes)
+		next = b.last + 1
 		rg := protocol.Range{Bytes: b.bytes}
 		if b.frame != nil {
 			b.frame.Retain()

@@ -49,7 +49,8 @@ const (
 // ReplicationThrottle returns this broker's throttle for the bytes replicated to a broker, and whether it is enforced. It
 // is never enforced for ISR members. to is either this broker, as follower, or one of its followers.
 func (p *Partition) ReplicationThrottle(to metadata.BrokerID) (throttle Throttle, enforced bool) {
-	self, config := p.replicas.store.Self(), p.config.Load()
+	self := p.replicas.store.Self()
+	config := p.config.Load()
 	throttled := &config.leaderThrottled
 	if to == self {
 		throttled = &config.followerThrottled

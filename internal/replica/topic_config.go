@@ -38,7 +38,8 @@ func newTopicConfig(l config.Lookup) *topicConfig {
 		c.rules.TimestampType = record.LogAppendTime
 	}
 	c.rules.Codec, c.rules.Level = codec(l)
-	c.minInSync, c.unclean = config.ConfiguredMinISR(l), config.UncleanLeaderElectionEnable.In(l)
+	c.minInSync = config.ConfiguredMinISR(l)
+	c.unclean = config.UncleanLeaderElectionEnable.In(l)
 	c.leaderThrottled = parseThrottled(config.LeaderReplicationThrottledReplicas.In(l))
 	c.followerThrottled = parseThrottled(config.FollowerReplicationThrottledReplicas.In(l))
 	return c

@@ -105,7 +105,8 @@ func (p *Partition) Watch(wt *Watch) {
 	if wt.partition != nil {
 		panic("BUG: watch added to a second partition")
 	}
-	wt.partition, wt.index = p, len(p.watches)
+	wt.partition = p
+	wt.index = len(p.watches)
 	p.watches = append(p.watches, wt)
 	if wt.OnAppend {
 		p.followerWatches.Add(1)
@@ -121,7 +122,8 @@ func (p *Partition) Unwatch(wt *Watch) {
 	}
 	last := len(p.watches) - 1
 	moved := p.watches[last]
-	p.watches[wt.index], moved.index = moved, wt.index
+	p.watches[wt.index] = moved
+	moved.index = wt.index
 	p.watches[last] = nil
 	p.watches = p.watches[:last]
 	wt.partition = nil

@@ -71,7 +71,8 @@ func (s *isrScan) advance(applied uint64) bool {
 // record notes a scan of n replicas. Scans are at most a tenth of maxLag apart (half in Kafka), unless that is
 // less than isrCheckInterval.
 func (s *isrScan) record(applied uint64, n int, maxLag time.Duration) {
-	s.applied, s.skips = applied, min(n/replicasPerSkippedScan, int(maxLag/10/isrCheckInterval)-1)
+	s.applied = applied
+	s.skips = min(n/replicasPerSkippedScan, int(maxLag/10/isrCheckInterval)-1)
 }
 
 // runProposer sends ISR changes to the controller until ctx is done.

@@ -80,7 +80,8 @@ func (a *responseBuilder) chargeRead(sp *sessionPartition, res *readResult) {
 	}
 	a.catchUpBytes -= int(max(res.Bytes-sp.extraBytes, 0))
 	if res.Bytes > 0 {
-		sp.extraBytes, a.sentCatchUp = max(sp.extraBytes-res.Bytes, 0), true
+		sp.extraBytes = max(sp.extraBytes-res.Bytes, 0)
+		a.sentCatchUp = true
 	} else if res.More && res.throttleDelay == 0 && !sp.Paused && len(a.topics) > 0 {
 		a.catchUpBytes = 0 // the next batch did not fit; do not try thousands of other partitions
 	}

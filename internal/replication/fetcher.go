@@ -172,7 +172,9 @@ func (f *fetcher) applyAssignments() {
 			a.partition.Watch(fs.watch)
 		}
 		if fs.epoch != a.epoch { // a position reported in an older epoch is void
-			fs.epoch, fs.reported, fs.backoff = a.epoch, false, 0
+			fs.epoch = a.epoch
+			fs.reported = false
+			fs.backoff = 0
 		}
 		f.markDirty(fs)
 	}
@@ -212,7 +214,8 @@ func (f *fetcher) buildRequest(longPoll bool) *protocol.FetchRequest {
 	m.MaxBytes = clampResponseBytes(f.Limits.Bytes)
 	f.addDirtyPartitions(m)
 	if longPoll {
-		m.MinBytes, m.MaxWaitMs = 1, int32(f.Limits.Wait<<f.idleResponses/time.Millisecond)
+		m.MinBytes = 1
+		m.MaxWaitMs = int32(f.Limits.Wait << f.idleResponses / time.Millisecond)
 	} else if len(m.Topics) == 0 {
 		return nil
 	}
@@ -470,7 +473,8 @@ type appendResult struct {
 
 // appendFetched writes fetched records if there is space. It may block on the replica's disk.
 func appendFetched(r appendRequest) appendResult {
-	p, size := r.partition, len(r.fetched.Records)
+	p := r.partition
+	size := len(r.fetched.Records)
 	if r.frame != nil {
 		defer r.frame.Release()
 	}

@@ -40,7 +40,9 @@ func (a *responseBuilder) collect() {
 		}
 		pos.Round = sp.sentRound
 		sp.dropLateCalls()
-		sp.report, sp.awaitingResponse, sp.positionRecorded = pos, true, false
+		sp.report = pos
+		sp.awaitingResponse = true
+		sp.positionRecorded = false
 		sp.watch.Mark()
 	}
 	s.marked = s.watcher.Drain(s.marked[:0])
@@ -76,7 +78,8 @@ func (a *responseBuilder) flushOffsetUpdates() {
 func (a *responseBuilder) collectPartition(sp *sessionPartition, offsetsOnly bool) {
 	p := protocol.FetchResponsePartitionData{}
 	p.Default()
-	p.PartitionIndex, p.CurrentLeader.LeaderEpoch = sp.key.Partition, int32(sp.Epoch)
+	p.PartitionIndex = sp.key.Partition
+	p.CurrentLeader.LeaderEpoch = int32(sp.Epoch)
 	err := a.recordPosition(sp, &p)
 	switch {
 	case errors.Is(err, errDiskBlocked):
@@ -132,7 +135,8 @@ func (a *responseBuilder) recordPosition(sp *sessionPartition, p *protocol.Fetch
 		p.DivergingEpoch.EndOffset = int64(diverging.End)
 		return nil
 	}
-	sp.positionRecorded, sp.catchingUp = true, res.catchingUp
+	sp.positionRecorded = true
+	sp.catchingUp = res.catchingUp
 	if pr := a.proposers[dir]; res.changesISR && pr != nil {
 		pr.enqueue(sp.partition)
 	}
@@ -168,7 +172,8 @@ func (a *responseBuilder) updateIsolated(sp *sessionPartition, dir *commitlog.Di
 		res, sp.lateUpdate, ok = commitlog.Isolate(a.disks, dir, sp.watch, updateFollower,
 			followerPosition{sp.partition, sp.FollowerFetch})
 	} else if ok = sp.lateUpdate.Done(); ok {
-		res, sp.lateUpdate = sp.lateUpdate.Wait(), nil
+		res = sp.lateUpdate.Wait()
+		sp.lateUpdate = nil
 	}
 	return res, ok
 }
@@ -259,7 +264,8 @@ func (a *responseBuilder) read(sp *sessionPartition, p *protocol.FetchResponsePa
 		p.ErrorCode = protocol.CodeOf(err)
 		return true
 	}
-	p.Records, p.HighWatermark = res.Records, int64(res.HighWatermark)
+	p.Records = res.Records
+	p.HighWatermark = int64(res.HighWatermark)
 	p.LogStartOffset, p.LastStableOffset = int64(res.LogStart), int64(res.LastStable)
 	p.CompactedTo, p.PurgedTo = int64(res.Compaction.CompactedTo), int64(res.Compaction.PurgedTo)
 	p.CompactedEpoch = int32(res.Compaction.Epoch)

@@ -45,7 +45,8 @@ type sessions struct {
 func (s *sessions) open(replicas *replica.Replicas) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.replicas, s.byFollower = replicas, make(map[metadata.BrokerID]*session)
+	s.replicas = replicas
+	s.byFollower = make(map[metadata.BrokerID]*session)
 }
 
 // close ends all sessions.
@@ -94,9 +95,11 @@ func (r *Replication) findSession(from metadata.BrokerID, m *protocol.FetchReque
 		partitions: make(map[protocol.TopicIDPartition]*sessionPartition),
 	}
 	if old == nil {
-		next.owner, next.disks = make(chan struct{}, 1), &commitlog.Isolator{Timeout: diskTimeout}
+		next.owner = make(chan struct{}, 1)
+		next.disks = &commitlog.Isolator{Timeout: diskTimeout}
 	} else {
-		next.owner, next.disks = old.owner, old.disks
+		next.owner = old.owner
+		next.disks = old.disks
 		old.close()
 	}
 	s.byFollower[from] = next
@@ -339,7 +342,8 @@ func (s *session) run() {
 // cleanUp fails the waiting long poll of a closed session and removes its watches.
 func (s *session) cleanUp() {
 	s.mu.Lock()
-	poll, served := s.poll, s.served
+	poll := s.poll
+	served := s.served
 	s.poll, s.pending = nil, nil
 	s.mu.Unlock()
 	if poll != nil {
@@ -361,7 +365,8 @@ func (s *session) cleanUp() {
 // serveAndUnlock processes the session, releases owner, and then sends the response if there is one.
 func (s *session) serveAndUnlock() {
 	s.watcher.Mute()
-	poll, now := s.takePoll(), time.Now()
+	poll := s.takePoll()
+	now := time.Now()
 	var resp *protocol.FetchResponse
 	switch expiry := s.lastResponse.Add(sessionIdleTimeout); {
 	case poll != nil:
@@ -432,7 +437,8 @@ func (s *session) takePoll() *longPoll {
 	if poll == nil || s.isClosed() {
 		return nil
 	}
-	s.poll, s.served = nil, true
+	s.poll = nil
+	s.served = true
 	return poll
 }
 

@@ -19,11 +19,13 @@ func (p *planner) admitReplicas(outcomes []Outcome) (paused []Pause) {
 		a, b := &p.s.Logs[i], &p.s.Logs[j]
 		return cmp.Or(cmp.Compare(a.Role, b.Role), cmp.Compare(a.Lag, b.Lag))
 	})
-	diskSizes, topicSizes := slices.Clone(p.sizes), p.s.TopicSizes()
+	diskSizes := slices.Clone(p.sizes)
+	topicSizes := p.s.TopicSizes()
 	counts, _ := p.s.LogCounts()
 	for _, i := range waiting {
 		l := &p.s.Logs[i]
-		t, limits := &p.s.Topics[l.Topic], p.s.Disks[l.Disk].Thresholds()
+		t := &p.s.Topics[l.Topic]
+		limits := p.s.Disks[l.Disk].Thresholds()
 		available := limits.Reject - diskSizes[l.Disk]
 		if l.Role == New {
 			available = limits.NewReplica - diskSizes[l.Disk]

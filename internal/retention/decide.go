@@ -126,7 +126,8 @@ func (p *planner) deleteOldest(q *segmentQueue, r Reason) int64 {
 // enforceShares reduces each topic to its share. The topic's logs form a pool, so a busier
 // partition retains more, but each retains at least half of an equal part.
 func (p *planner) enforceShares() {
-	sizes, logs := make([]int64, len(p.s.Topics)), make([][]int, len(p.s.Topics))
+	sizes := make([]int64, len(p.s.Topics))
+	logs := make([][]int, len(p.s.Topics))
 	for i := range p.s.Logs {
 		if l := &p.s.Logs[i]; p.s.Topics[l.Topic].Limit >= 0 && l.Role != New {
 			sizes[l.Topic] += l.Bytes

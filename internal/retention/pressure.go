@@ -27,7 +27,8 @@ func largestFirst(a, b *topicUsage) int {
 }
 
 func (p *planner) measureDisk(disk int) *diskUsage {
-	u, byTopic := &diskUsage{}, make([]*topicUsage, len(p.s.Topics))
+	u := &diskUsage{}
+	byTopic := make([]*topicUsage, len(p.s.Topics))
 	for i := range p.s.Logs {
 		l := &p.s.Logs[i]
 		if l.Disk != disk {
@@ -41,7 +42,8 @@ func (p *planner) measureDisk(disk int) *diskUsage {
 		t := byTopic[l.Topic]
 		if t == nil {
 			t = &topicUsage{topic: l.Topic}
-			byTopic[l.Topic], u.topics = t, append(u.topics, t)
+			byTopic[l.Topic] = t
+			u.topics = append(u.topics, t)
 		}
 		t.logs = append(t.logs, i)
 		t.size += p.logs[i].remaining
@@ -62,7 +64,8 @@ func (p *planner) planDisk(disk int) Outcome {
 	out := Outcome{Size: p.sizes[disk], Throttle: limits.throttle(p.sizes[disk])}
 	_, out.isHeavyWriter = d.heavyWriters()
 	if out.Size > limits.NewReplica || limits.Reject == 0 {
-		out.Excess, out.Cause = out.Size-limits.Ceiling, p.findCause(disk)
+		out.Excess = out.Size - limits.Ceiling
+		out.Cause = p.findCause(disk)
 	}
 	return out
 }
@@ -70,7 +73,8 @@ func (p *planner) planDisk(disk int) Outcome {
 // deleteForPressure deletes the segments by which the logs exceed their limit, always from the
 // topic that is currently the largest. It deletes nothing if writes would still be rejected.
 func (p *planner) deleteForPressure(disk int) {
-	d, usage := &p.s.Disks[disk], p.measureDisk(disk)
+	d := &p.s.Disks[disk]
+	usage := p.measureDisk(disk)
 	limits := d.Thresholds()
 	target := max(limits.Ceiling+usage.newReplicas, d.Baseline)
 	topics := p.queueTopics(d, usage)
@@ -82,7 +86,8 @@ func (p *planner) deleteForPressure(disk int) {
 		}
 		// A segment is deleted once new records have replaced all of it. If it was written when
 		// there was more space, or no ceiling, writes could be rejected before that.
-		size, excess := t.segments.items[0].Bytes, p.sizes[disk]-target
+		size := t.segments.items[0].Bytes
+		excess := p.sizes[disk] - target
 		urgent := p.sizes[disk] > limits.Throttle
 		if size > excess && (!urgent || excess < min(size/4, d.Total/50)) {
 			break
@@ -152,7 +157,9 @@ const (
 
 // findCause returns the largest obstacle to deletion on a disk that is above its ceiling.
 func (p *planner) findCause(disk int) Cause {
-	d, usage, size := &p.s.Disks[disk], p.measureDisk(disk), p.sizes[disk]
+	d := &p.s.Disks[disk]
+	usage := p.measureDisk(disk)
+	size := p.sizes[disk]
 	ceiling := d.Thresholds().Ceiling
 	switch displaced := min(d.Baseline, size) - ceiling; {
 	case displaced > max((size-ceiling)/2, size/50), d.Others > 9*size:

@@ -58,7 +58,8 @@ func (r *Ramp) At(now, limit, size int64, grace time.Duration) int64 {
 }
 
 func (r *Ramp) value(now int64, grace time.Duration) int64 {
-	elapsed, graceMs := now-r.startedAt, grace.Milliseconds()
+	elapsed := now - r.startedAt
+	graceMs := grace.Milliseconds()
 	if r.to < 0 || elapsed >= graceMs {
 		return r.to
 	}

@@ -118,7 +118,8 @@ type history struct {
 
 func (h *history) upTo(op int) *disk {
 	if h.disk == nil || h.done > op {
-		h.disk, h.done = h.base.copy(), 0
+		h.disk = h.base.copy()
+		h.done = 0
 	}
 	for ; h.done < op; h.done++ {
 		h.disk.record(h.entries[h.done])
@@ -233,7 +234,8 @@ func tear(sector int64, rnd *rand.Rand) func(entry) []entry {
 			from = to
 		}
 		if rnd.IntN(2) == 0 {
-			e.off, e.data = end, nil // only the size change
+			e.off = end
+			e.data = nil // only the size change
 			kept = append(kept, e)
 		}
 		return kept
@@ -246,7 +248,8 @@ func zeroTail(pending []entry, rnd *rand.Rand) []entry {
 	kept := append([]entry(nil), pending[:from]...)
 	for _, e := range pending[from:] {
 		if e.kind == opWrite {
-			e.off, e.data = e.off+int64(len(e.data)), nil
+			e.off += int64(len(e.data))
+			e.data = nil
 		}
 		kept = append(kept, e)
 	}

@@ -162,7 +162,8 @@ func (d *disk) fill(m *Mem, dir *node) {
 			continue
 		}
 		f := d.file(id)
-		n.data, n.mod = *f.data.copy(), f.mod
+		n.data = *f.data.copy()
+		n.mod = f.mod
 		m.used.Add(n.data.allocated() * pageSize)
 	}
 }

@@ -174,7 +174,8 @@ func (m *Mem) addLocked(dir *node, base string, children map[string]*node) (*nod
 	}
 	m.lastID++
 	n := &node{id: m.lastID, children: children, mod: time.Now()}
-	dir.children[base], dir.mod = n, n.mod
+	dir.children[base] = n
+	dir.mod = n.mod
 	m.logLocked(entry{
 		kind: opLink, dir: dir.id, name: base, id: n.id, isDir: children != nil,
 		at: n.mod,

@@ -64,7 +64,8 @@ func (osFS) ReadDir(name string) ([]DirEntry, error) {
 		out[i] = DirEntry{Name: e.Name(), IsDir: e.IsDir()}
 		if e.Type()&fs.ModeSymlink != 0 {
 			st, err := os.Stat(filepath.Join(name, e.Name()))
-			out[i].Link, out[i].IsDir = true, err == nil && st.IsDir()
+			out[i].Link = true
+			out[i].IsDir = err == nil && st.IsDir()
 		}
 	}
 	return out, nil

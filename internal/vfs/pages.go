@@ -39,7 +39,8 @@ func (p *pages) readAt(b []byte, off int64) (int, error) {
 	}
 	var short error
 	if int64(len(b)) > p.size-off {
-		b, short = b[:p.size-off], io.EOF
+		b = b[:p.size-off]
+		short = io.EOF
 	}
 	for n := 0; n < len(b); {
 		i, in := int((off+int64(n))/pageSize), int((off+int64(n))%pageSize)
@@ -127,7 +128,8 @@ func (p *pages) writable(i int) *page {
 		if p.list[i] != nil {
 			*own = *p.list[i]
 		}
-		p.list[i], p.owned[i] = own, true
+		p.list[i] = own
+		p.owned[i] = true
 	}
 	return p.list[i]
 }

@@ -27,7 +27,9 @@ type Cache struct {
 
 // Load initializes the cache from the checkpoint file's entries. ok is false if the file was unreadable.
 func (c *Cache) Load(entries []Entry, ok bool) {
-	c.Entries, c.saved, c.dirty = entries, entries, !ok
+	c.Entries = entries
+	c.saved = entries
+	c.dirty = !ok
 }
 
 // MarkDirty forces the next Save to rewrite the checkpoint file.
@@ -40,7 +42,8 @@ func (c *Cache) Save(end record.Offset) (entries []Entry, needed bool) {
 	if !c.dirty && slices.Equal(entries, c.saved) {
 		return nil, false
 	}
-	c.saved, c.dirty = entries, false
+	c.saved = entries
+	c.dirty = false
 	return entries, true
 }
 

@@ -72,8 +72,11 @@ func (s *State) ApplyMetadata(p *metadata.Partition) (current, roleChanged bool)
 		s.ISRState = ISRState{ISR: p.ISR, ELR: p.ELR}
 	}
 	roleChanged = p.LeaderEpoch > s.Epoch || p.Leader != s.Leader
-	s.Leader, s.Epoch, s.PartitionEpoch = p.Leader, p.LeaderEpoch, p.PartitionEpoch
-	s.Replicas, s.Settled = p.Replicas, p.EstablishedReplicas()
+	s.Leader = p.Leader
+	s.Epoch = p.LeaderEpoch
+	s.PartitionEpoch = p.PartitionEpoch
+	s.Replicas = p.Replicas
+	s.Settled = p.EstablishedReplicas()
 	return true, roleChanged
 }
 

@@ -119,7 +119,9 @@ func (l *Leader) UpdateFollowerState(log Log, r FollowerFetch, now time.Time) (*
 	if r.Paused && progress.End < end {
 		progress.LastCaughtUp = time.Time{} // it will not catch up, so the ISR need not wait for it
 	}
-	progress.LogStart, progress.LastFetch, progress.Round = r.Position.LogStart, now, max(progress.Round, r.Round)
+	progress.LogStart = r.Position.LogStart
+	progress.LastFetch = now
+	progress.Round = max(progress.Round, r.Round)
 	return progress, nil, nil
 }
 
@@ -178,7 +180,9 @@ func (l *Leader) Propose(s *State, log Log, rules *Rules) (p Proposal, needed bo
 	}
 	current := s.ISRState.ISR
 	next := make([]metadata.BrokerID, 0, len(current)+1)
-	now, end, hw := rules.Now(), log.End(), log.HighWatermark()
+	now := rules.Now()
+	end := log.End()
+	hw := log.HighWatermark()
 	for _, id := range current {
 		if r := findProgress(l.Followers, id); id == s.Leader || r == nil || !r.isLagging(end, now, rules.MaxLag) {
 			next = append(next, id)

@@ -57,7 +57,8 @@ func (t *Topic) SetRate(rate float64) {
 
 // AddBroker adds a broker with empty disks of the same size as the smallest broker's, and rebalances all replicas.
 func (c *Cluster) AddBroker() {
-	total, maxID := make(map[int32]int64), int32(0)
+	total := make(map[int32]int64)
+	maxID := int32(0)
 	for i := range c.Disks {
 		total[c.Disks[i].Broker] += c.Disks[i].Total
 		maxID = max(maxID, c.Disks[i].Broker)
@@ -70,7 +71,11 @@ func (c *Cluster) AddBroker() {
 	}
 	for _, d := range slices.Clone(c.Disks) {
 		if d.Broker == smallest {
-			d.Broker, d.Others, d.Overhead, d.Baseline, d.Status = maxID+1, 0, 0, 0, retention.DiskStatus{}
+			d.Broker = maxID + 1
+			d.Others = 0
+			d.Overhead = 0
+			d.Baseline = 0
+			d.Status = retention.DiskStatus{}
 			c.Disks = append(c.Disks, d)
 		}
 	}

@@ -100,7 +100,8 @@ func (c *Cluster) Forecast() Result {
 	w := c.buildModel(true, func(t *Topic, p *Partition, r *Replica) int64 {
 		return t.projectSize(p, r, horizon(t, r.Disk))
 	})
-	growth, full := make([]float64, len(c.Disks)), make([]bool, len(c.Disks))
+	growth := make([]float64, len(c.Disks))
+	full := make([]bool, len(c.Disks))
 	for _, h := range w.decide(out.Disks) {
 		growth[h.replica.Disk] += h.growth
 		full[h.replica.Disk] = full[h.replica.Disk] || h.limit == Full
@@ -135,7 +136,8 @@ func (c *Cluster) EarlyDeletions() []int64 {
 
 // ForBroker returns the part of the cluster on one broker: its disks, and the topics with replicas on them.
 func (c *Cluster) ForBroker(id int32) *Cluster {
-	sub, diskIndex := &Cluster{}, make(map[int]int)
+	sub := &Cluster{}
+	diskIndex := make(map[int]int)
 	for i := range c.Disks {
 		if c.Disks[i].Broker == id {
 			diskIndex[i] = len(sub.Disks)
@@ -172,7 +174,8 @@ func (c *Cluster) horizons() func(t *Topic, disk int) float64 {
 		topic *Topic
 		disk  int
 	}
-	rates, sizes := make(map[key]float64), make([]int64, len(c.Disks))
+	rates := make(map[key]float64)
+	sizes := make([]int64, len(c.Disks))
 	c.forEachReplica(func(t *Topic, p *Partition, r *Replica) { rates[key{t, r.Disk}] += p.Rate })
 	horizon := func(t *Topic, disk int) float64 {
 		size := sizes[disk]
@@ -199,7 +202,8 @@ func (c *Cluster) horizons() func(t *Topic, disk int) float64 {
 
 // projectTopic returns a topic's size on a disk after the given number of seconds, up to its share of the broker.
 func (c *Cluster) projectTopic(t *Topic, disk int, seconds float64) (size int64) {
-	broker, replicas := c.Disks[disk].Broker, 0
+	broker := c.Disks[disk].Broker
+	replicas := 0
 	for i := range t.Partitions {
 		p := &t.Partitions[i]
 		for j, r := range p.Replicas {

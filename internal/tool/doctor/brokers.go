@@ -116,9 +116,11 @@ func reportQuorum(r *result, nodes int, voters []int32, unhealthy, promotions []
 		f.Fix = "Start or replace the unhealthy voters, and do not stop another node until then."
 		f.Commands = append([]string{"jocko cluster voters"}, promotions...)
 	case len(voters) < 3 && nodes >= 3:
-		f.Fix, f.Commands = "Use three voters.", append(promotions, "jocko cluster voters")
+		f.Fix = "Use three voters."
+		f.Commands = append(promotions, "jocko cluster voters")
 	case nodes == 2:
-		f.Fix, f.Commands = "Add a third node.", []string{"jocko server --join HOST"}
+		f.Fix = "Add a third node."
+		f.Commands = []string{"jocko server --join HOST"}
 	default:
 		return
 	}

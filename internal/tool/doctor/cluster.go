@@ -98,7 +98,8 @@ func (c *cluster) load(ctx context.Context, seed *kgo.Broker) error {
 	}
 	slices.SortFunc(c.partitions, func(a, b partition) int { return a.Compare(b.TopicPartition) })
 	req := kmsg.NewPtrDescribeClusterRequest()
-	req.IncludeFencedBrokers, req.IncludeClusterAuthorizedOperations = true, true
+	req.IncludeFencedBrokers = true
+	req.IncludeClusterAuthorizedOperations = true
 	described, err := req.RequestWith(ctx, seed)
 	if err != nil && client.IsUnsupported(err) {
 		return nil

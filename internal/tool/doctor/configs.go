@@ -51,7 +51,8 @@ func checkConfigs(ctx context.Context, c *cluster, r *result) error {
 	}
 	for _, key := range slices.Sorted(maps.Keys(byKey)) {
 		if line, commands := describeDrift(key, byKey[key]); line != "" {
-			f.Evidence, f.Commands = append(f.Evidence, line), append(f.Commands, commands...)
+			f.Evidence = append(f.Evidence, line)
+			f.Commands = append(f.Commands, commands...)
 		}
 	}
 	r.add(f)

@@ -64,7 +64,9 @@ func reportDisk(r *result, d *forecast.Disk, f forecast.DiskForecast) {
 	}
 	switch {
 	case d.Status.Rejecting || f.Used >= d.Total:
-		out.ID, out.Severity, out.Summary = "disk-full", Critical, name+" is full and rejects writes"
+		out.ID = "disk-full"
+		out.Severity = Critical
+		out.Summary = name + " is full and rejects writes"
 	case f.FullIn == 0:
 		out.Summary = name + " is at its limit, so new records displace old ones or are throttled"
 	case f.FullIn < diskNotice:
@@ -92,7 +94,8 @@ func checkCorruption(ctx context.Context, c *cluster, r *result) error {
 	r.skipAll(errs)
 	var all status
 	for _, s := range statuses {
-		all.corrupt, all.quarantined = append(all.corrupt, s.corrupt...), append(all.quarantined, s.quarantined...)
+		all.corrupt = append(all.corrupt, s.corrupt...)
+		all.quarantined = append(all.quarantined, s.quarantined...)
 	}
 	reportCorruption(c, r, all.corrupt)
 	f := Finding{

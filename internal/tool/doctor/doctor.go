@@ -111,7 +111,8 @@ func Checks() (names []string) {
 
 // Run runs the checks concurrently. It returns an error only if the cluster's metadata is unavailable or ctx ends.
 func Run(ctx context.Context, adm client.Client, opt Options) (*Report, error) {
-	opt.Timeout, opt.TransactionAge = cmp.Or(opt.Timeout, 30*time.Second), cmp.Or(opt.TransactionAge, 15*time.Minute)
+	opt.Timeout = cmp.Or(opt.Timeout, 30*time.Second)
+	opt.TransactionAge = cmp.Or(opt.TransactionAge, 15*time.Minute)
 	loading, cancel := context.WithTimeout(ctx, opt.Timeout)
 	defer cancel()
 	c, err := loadCluster(loading, adm, opt)
@@ -139,7 +140,8 @@ func Run(ctx context.Context, adm client.Client, opt Options) (*Report, error) {
 func newReport(results []result) *Report {
 	report := &Report{Healthy: true, Findings: []Finding{}, Passed: []string{}, Skipped: []Skipped{}}
 	for _, r := range results {
-		report.Findings, report.Skipped = append(report.Findings, r.findings...), append(report.Skipped, r.skipped...)
+		report.Findings = append(report.Findings, r.findings...)
+		report.Skipped = append(report.Skipped, r.skipped...)
 		switch {
 		case slices.ContainsFunc(r.findings, func(f Finding) bool { return f.Severity != Info }),
 			slices.ContainsFunc(r.skipped, func(s Skipped) bool { return s.Reason == Failed }):
@@ -174,7 +176,8 @@ func (r *result) add(f Finding) {
 		f.Evidence = append(f.Evidence[:maxItems:maxItems], fmt.Sprintf("and %d more", n-maxItems))
 	}
 	f.Commands = slices.Compact(f.Commands)
-	f.Check, f.Commands = r.check, f.Commands[:min(len(f.Commands), maxItems)]
+	f.Check = r.check
+	f.Commands = f.Commands[:min(len(f.Commands), maxItems)]
 	r.findings = append(r.findings, f)
 }
 

@@ -61,7 +61,8 @@ func laggingPositions(ctx context.Context, c *cluster, r *result) (positions []p
 	if err != nil || len(names) == 0 {
 		return nil, err
 	}
-	committed, online := c.adm.FetchManyOffsets(ctx, names...), c.online()
+	committed := c.adm.FetchManyOffsets(ctx, names...)
+	online := c.online()
 	for _, name := range names {
 		if err := committed[name].Err; err != nil {
 			r.skip(fmt.Errorf("group %q: %w", name, err))
@@ -87,9 +88,11 @@ func reportExpiring(ctx context.Context, c *cluster, r *result, positions []posi
 	if err != nil {
 		return err
 	}
-	topics, forecasts := make(map[string]*forecast.Topic), make(map[string]forecast.TopicForecast)
+	topics := make(map[string]*forecast.Topic)
+	forecasts := make(map[string]forecast.TopicForecast)
 	for i, f := range c.forecast().Topics {
-		topics[model.Topics[i].Name], forecasts[model.Topics[i].Name] = &model.Topics[i], f
+		topics[model.Topics[i].Name] = &model.Topics[i]
+		forecasts[model.Topics[i].Name] = f
 	}
 	positions = slices.DeleteFunc(positions, func(p position) bool {
 		t := topics[p.Topic]
@@ -103,7 +106,8 @@ func reportExpiring(ctx context.Context, c *cluster, r *result, positions []posi
 		Fix: "Raise the retention until the groups have caught up, and start or add consumers. Delete groups that are no longer used.",
 	}
 	for _, p := range positions {
-		t, predicted := topics[p.Topic], forecasts[p.Topic]
+		t := topics[p.Topic]
+		predicted := forecasts[p.Topic]
 		part := &t.Partitions[p.Partition]
 		unread := float64(largestReplica(part)) * float64(p.end-p.committed) / float64(p.end-starts[p.TopicPartition])
 		firstRecent, known := recent[p.TopicPartition] // -1 if no record is recent
@@ -140,15 +144,18 @@ func largestReplica(p *forecast.Partition) (bytes int64) {
 // those that are known.
 func listOffsets(ctx context.Context, c *cluster, positions []position, timestamp func(topic string) int64,
 ) (offsets map[protocol.TopicPartition]int64, err error) {
-	req, topics := kmsg.NewPtrListOffsetsRequest(), make(map[string]int)
+	req := kmsg.NewPtrListOffsetsRequest()
+	topics := make(map[string]int)
 	requested := make(map[protocol.TopicPartition]bool)
 	for _, p := range positions {
 		if _, found := topics[p.Topic]; !found {
-			topics[p.Topic], req.Topics = len(req.Topics), append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: p.Topic})
+			topics[p.Topic] = len(req.Topics)
+			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: p.Topic})
 		}
 		if !requested[p.TopicPartition] {
 			rp := kmsg.NewListOffsetsRequestTopicPartition()
-			rp.Partition, rp.Timestamp = p.Partition, timestamp(p.Topic)
+			rp.Partition = p.Partition
+			rp.Timestamp = timestamp(p.Topic)
 			t := &req.Topics[topics[p.Topic]]
 			t.Partitions = append(t.Partitions, rp)
 			requested[p.TopicPartition] = true

@@ -19,7 +19,8 @@ func checkPartitions(ctx context.Context, c *cluster, r *result) error {
 		case p.leader < 0:
 			offline = append(offline, fmt.Sprintf("%s has its replicas on %s", p, client.JoinIDs(p.replicas)))
 		case len(c.missingFromISR(p)) > 0:
-			degraded, topics = append(degraded, p), append(topics, p.Topic)
+			degraded = append(degraded, p)
+			topics = append(topics, p.Topic)
 		}
 	}
 	minISR, err := client.DescribeMinISRs(ctx, c.adm, slices.Compact(topics))
@@ -81,7 +82,8 @@ func checkReplicationFactor(_ context.Context, c *cluster, r *result) error {
 		f.Commands = append(f.Commands, formatCommand("topic alter", fmt.Sprint("--replication-factor ", min(brokers, 3)), t))
 	}
 	if brokers == 1 {
-		f.Severity, f.Fix = Info, "With one broker, a disk failure loses all data. Take backups, or add brokers."
+		f.Severity = Info
+		f.Fix = "With one broker, a disk failure loses all data. Take backups, or add brokers."
 		f.Commands = []string{"jocko backup create --help"}
 	}
 	r.add(f)

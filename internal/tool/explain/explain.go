@@ -48,7 +48,8 @@ func Forecast(c *forecast.Cluster) ([]Topic, []Disk) {
 func describeTopics(c *forecast.Cluster, predicted forecast.Result) []Topic {
 	all := []Topic{}
 	for i := range c.Topics {
-		t, h := &c.Topics[i], predicted.Topics[i]
+		t := &c.Topics[i]
+		h := predicted.Topics[i]
 		out := Topic{
 			Topic: t.Name, Partitions: len(t.Partitions), LimitedBy: h.Limit.String(), source: t, history: h,
 			Protection: t.Protection,
@@ -166,7 +167,8 @@ type Disk struct {
 func describeDisks(c *forecast.Cluster, predicted forecast.Result) []Disk {
 	all := []Disk{}
 	for i := range c.Disks {
-		d, f := &c.Disks[i], predicted.Disks[i]
+		d := &c.Disks[i]
+		f := predicted.Disks[i]
 		out := Disk{
 			Broker: d.Broker, Dirs: d.Dirs, Total: d.Total, Used: f.Used, Others: d.Others,
 			Ceiling: d.Limit(), Holds: f.FinalSize, Missing: f.Shortfall, source: d, fill: f,

@@ -92,7 +92,8 @@ func Simulate(now *client.ClusterModel, s *Scenario) (*Simulation, error) {
 	for i := range after {
 		t := Comparison{Topic: after[i].Topic, Then: &after[i], Lost: lostAfter[i]}
 		if i < len(before) {
-			t.Now, t.Lost = &before[i], max(lostAfter[i]-lostBefore[i], 0)
+			t.Now = &before[i]
+			t.Lost = max(lostAfter[i]-lostBefore[i], 0)
 		}
 		result.Topics = append(result.Topics, t)
 	}

@@ -123,7 +123,9 @@ func fencedPartition(topic metadata.TopicID, before *metadata.Partition) *protoc
 		p.LastKnownELR = slices.Compact(slices.Sorted(slices.Values(slices.Concat(p.ELR, p.LastKnownELR))))
 		p.ELR = []metadata.BrokerID{p.Leader}
 	}
-	p.Leader, p.ISR, p.Recovering = metadata.NoLeader, nil, false
+	p.Leader = metadata.NoLeader
+	p.ISR = nil
+	p.Recovering = false
 	p.LeaderEpoch++
 	p.PartitionEpoch++
 	p.Dirs = make([]protocol.UUID, len(p.Replicas))

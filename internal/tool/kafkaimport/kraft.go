@@ -216,7 +216,8 @@ func (r *kraftReader) flush() error {
 	if err != nil {
 		return fmt.Errorf("corrupt metadata: %w", err)
 	}
-	r.image, r.pending = next, nil
+	r.image = next
+	r.pending = nil
 	return nil
 }
 
@@ -297,7 +298,8 @@ func (r *kraftReader) replayTransaction(typ uint32) error {
 	case beginTransactionType:
 		r.beforeTxn = r.image
 	case abortTransactionType:
-		r.image, r.beforeTxn = r.beforeTxn, nil
+		r.image = r.beforeTxn
+		r.beforeTxn = nil
 	default:
 		r.beforeTxn = nil
 	}

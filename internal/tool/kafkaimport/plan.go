@@ -138,7 +138,9 @@ func (p *Plan) readIDs() error {
 
 func (p *Plan) summarize() {
 	img := p.seed.Image
-	p.Topics, p.ACLs, p.Credentials = img.TopicCount(), img.ACLCount(), img.SCRAMCredentialCount()
+	p.Topics = img.TopicCount()
+	p.ACLs = img.ACLCount()
+	p.Credentials = img.SCRAMCredentialCount()
 	for range img.Quotas() {
 		p.Quotas++
 	}
@@ -147,7 +149,9 @@ func (p *Plan) summarize() {
 	}
 	for _, d := range p.dirs {
 		linked, copied := d.sizes()
-		p.Replicas, p.LinkedBytes, p.CopiedBytes = p.Replicas+len(d.replicas), p.LinkedBytes+linked, p.CopiedBytes+copied
+		p.Replicas += len(d.replicas)
+		p.LinkedBytes += linked
+		p.CopiedBytes += copied
 	}
 }
 

@@ -183,7 +183,8 @@ func (p *Plan) addClusterKeys(static config.Map, endpoints *config.Endpoints, im
 		if int32(b.ID) == p.Node {
 			self = l
 		}
-		join, hosts[l.Host] = append(join, net.JoinHostPort(l.Host, serfPort(l.Port))), true
+		join = append(join, net.JoinHostPort(l.Host, serfPort(l.Port)))
+		hosts[l.Host] = true
 	}
 	static[config.ClusterJoin.Name] = strings.Join(join, ",")
 	static[config.ClusterBootstrapExpect.Name] = strconv.Itoa(len(join))

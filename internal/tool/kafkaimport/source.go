@@ -247,7 +247,8 @@ func (p *Plan) scanReplica(d *logDir, tp commitlog.TP) error {
 	if err != nil {
 		return err
 	}
-	r, active := &replica{tp: tp, mode: dir.mode}, true
+	r := &replica{tp: tp, mode: dir.mode}
+	active := true
 	for _, e := range slices.Backward(entries) {
 		name := e.Name()
 		switch {

@@ -192,7 +192,8 @@ func (p *Plan) write(ctx context.Context, locks []vfs.Lock, done *atomic.Int64) 
 	p.LinkedBytes, p.CopiedBytes = 0, 0
 	for i, d := range p.dirs {
 		linked, copied := d.sizes()
-		p.LinkedBytes, p.CopiedBytes = p.LinkedBytes+linked, p.CopiedBytes+copied
+		p.LinkedBytes += linked
+		p.CopiedBytes += copied
 		err := locks[i].SyncAll()
 		if errors.Is(err, errors.ErrUnsupported) {
 			err = d.syncFiles()
@@ -211,7 +212,8 @@ func (p *Plan) write(ctx context.Context, locks []vfs.Lock, done *atomic.Int64) 
 // importFiles links or copies files between two directories. It clears the link flag of those it could not link.
 func importFiles(ctx context.Context, toDir, fromDir string, files []file, done *atomic.Int64) error {
 	for i, f := range files {
-		to, from := filepath.Join(toDir, f.name), filepath.Join(fromDir, f.name)
+		to := filepath.Join(toDir, f.name)
+		from := filepath.Join(fromDir, f.name)
 		// A link fails across two mounts of one file system.
 		if files[i].link = f.link && os.Link(from, to) == nil; files[i].link {
 			done.Add(f.size)
