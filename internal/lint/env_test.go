@@ -32,6 +32,7 @@ var envBypassAllowed = map[string][]string{
 
 // A node's behavior must depend only on its configuration, its Env and its requests, not on the rest of the process.
 func TestNothingBypassesEnv(t *testing.T) {
+	enterRoot(t)
 	used := make(map[string]bool)
 	eachFile(t, parser.SkipObjectResolution, func(path string, f *ast.File) {
 		path = filepath.ToSlash(path)

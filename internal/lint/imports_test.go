@@ -31,6 +31,7 @@ var (
 )
 
 func TestImports(t *testing.T) {
+	enterRoot(t)
 	for _, problem := range checkImports(packages(t), readLayers(t)) {
 		t.Error(problem)
 	}

@@ -21,6 +21,7 @@ var (
 
 // Log messages are constant, and field keys are consistent: an error is always "error".
 func TestLogLines(t *testing.T) {
+	enterRoot(t)
 	eachFile(t, parser.SkipObjectResolution, func(path string, f *ast.File) {
 		ast.Inspect(f, func(n ast.Node) bool {
 			call, ok := n.(*ast.CallExpr)

@@ -33,6 +33,7 @@ func isTestOnly(dir string) bool {
 func isWithin(dir, root string) bool { return dir == root || strings.HasPrefix(dir, root+"/") }
 
 func TestEveryPackageHasAComment(t *testing.T) {
+	enterRoot(t)
 	for dir := range packages(t) {
 		if !hasPackageComment(t, dir) {
 			t.Errorf("package %s has no package comment", dir)
@@ -41,6 +42,7 @@ func TestEveryPackageHasAComment(t *testing.T) {
 }
 
 func TestNoVagueNames(t *testing.T) {
+	enterRoot(t)
 	for dir := range packages(t) {
 		if slices.Contains(vagueNames, filepath.Base(dir)) {
 			t.Errorf("package %s: name is too vague", dir)
@@ -52,6 +54,7 @@ func TestNoVagueNames(t *testing.T) {
 // inside the gzip and zstd libraries are inaccessible, so their pools in internal/record poison nothing and are
 // marked noPoison.
 func TestPoolsArePoisoned(t *testing.T) {
+	enterRoot(t)
 	eachFile(t, parser.SkipObjectResolution, func(path string, f *ast.File) {
 		dir := filepath.ToSlash(filepath.Dir(path))
 		if dir == "internal/pool" || isTestOnly(dir) {

@@ -30,6 +30,7 @@ var exemptPaths = []string{"internal/lint/vocabulary_test.go", "bench/results", 
 
 // Code and documentation use the terms that a Kafka engineer would search for.
 func TestStandardVocabulary(t *testing.T) {
+	enterRoot(t)
 	words := regexp.MustCompile(`[A-Z]?[a-z]+`) // also splits camelCase
 	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
 		exempt := slices.Contains(exemptPaths, filepath.ToSlash(path))

@@ -30,6 +30,7 @@ func loadConfig(t *testing.T, in config.Input) config.Map {
 
 // TestServerFiles starts a broker on each file, on free ports and in memory.
 func TestServerFiles(t *testing.T) {
+	enterRoot(t)
 	files, err := filepath.Glob("deploy/config/*.properties")
 	if err != nil || len(files) != 4 {
 		t.Fatalf("%d files, %v", len(files), err)
@@ -75,6 +76,7 @@ func startBroker(t *testing.T, static config.Map) {
 // TestDeployedVariables checks that the variables set by the image, Compose and systemd files are
 // effective configs.
 func TestDeployedVariables(t *testing.T) {
+	enterRoot(t)
 	image := variables(t, "deploy/Dockerfile", `JOCKO_([A-Z_]+)=(\S+)`)
 	if len(image) != 2 || image[0] != kafkaenv.ImageVariable+"=true" {
 		t.Fatalf("image sets variables %q, want %s and one config", image, kafkaenv.ImageVariable)

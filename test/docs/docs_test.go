@@ -31,6 +31,7 @@ var docPorts = []string{"9092", "9192", "9292", "9094", "9194", "9294", "8080", 
 //
 // With -rewrite, it updates the pages with the actual output.
 func TestDocs(t *testing.T) {
+	enterRoot(t)
 	if !*runDocs {
 		t.Skip("use -docs to run the commands in the documentation")
 	}

@@ -19,6 +19,7 @@ var (
 
 // TestLinks checks that the files and headings that the pages link to exist.
 func TestLinks(t *testing.T) {
+	enterRoot(t)
 	checked := 0
 	for _, path := range pages(t) {
 		for _, link := range docLink.FindAllStringSubmatch(withoutCode(t, path), -1) {

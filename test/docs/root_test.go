@@ -1,0 +1,8 @@
+// Package docs_test runs the commands in the documentation, and checks its links and the files in deploy.
+package docs_test
+
+import "testing"
+
+// enterRoot runs the test in the repository root, to which all paths are relative. Doing that in TestMain would hide
+// the directory from Go's test cache, which would then miss changes to the files that the test reads.
+func enterRoot(t *testing.T) { t.Chdir("../..") }
