@@ -5,7 +5,9 @@ import "github.com/travisjeffery/jocko/internal/record"
 // Transaction index lookups hold Log.mu to inspect a segment but not to read its file, so Log.AbortedTxns retries
 // if the segments change.
 
-// AbortedTxns returns the aborted transactions that overlap [from, to), in marker order.
+// AbortedTxns returns the aborted transactions that overlap [from, to), in marker order. It may have to read or rebuild
+// a transaction index. It returns a storage error if that fails, or CORRUPT_MESSAGE if the rebuild finds an invalid
+// batch.
 func (l *Log) AbortedTxns(from, to record.Offset) ([]AbortedTxn, error) {
 	for {
 		changes := l.generation.Load()

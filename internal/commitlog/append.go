@@ -171,9 +171,9 @@ func (p *appender) prepareLocked(l *Log, buf []byte, epoch record.LeaderEpoch,
 // batch of an empty log may start below the log end offset, because DeleteRecords can move the leader's log start
 // offset into the middle of a batch.
 //
-// A rejected append leaves the log unchanged. During a truncation the error is NOT_LEADER_OR_FOLLOWER. Batches may
-// exceed segment.bytes or be more than 2^31 offsets apart. If they span several segments, a failed write keeps the
-// batches written before it.
+// A rejected append leaves the log unchanged: the error is CORRUPT_MESSAGE for an invalid batch or offset, and
+// NOT_LEADER_OR_FOLLOWER during a truncation. Batches may exceed segment.bytes or be more than 2^31 offsets apart. If
+// they span several segments, a failed write keeps the batches written before it. It returns a storage error.
 func (l *Log) AppendFollower(buf []byte) (Appended, error) {
 	a, err := checkReplicated(buf)
 	if err != nil {
@@ -318,7 +318,8 @@ func (p *appender) updateStateLocked(l *Log, s *segment) {
 	s.checked.to = s.size
 }
 
-// Roll seals the active segment and starts a new one. It does nothing if the active segment is empty.
+// Roll seals the active segment and starts a new one. It does nothing if the active segment is empty. It returns
+// NOT_LEADER_OR_FOLLOWER during a truncation, and a storage error if the new segment's file cannot be created.
 func (l *Log) Roll() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -129,8 +129,10 @@ func (d *Dirs) SetCleaner(opt CleanerOptions) {
 // CleanerCounters returns the cleaner's statistics since startup.
 func (d *Dirs) CleanerCounters() *CleanerCounters { return &d.cleaner.counters }
 
-// CleanNow compacts l regardless of its dirty ratio and blocks until done. It returns an error if truncation or
-// retention changes the log concurrently.
+// CleanNow compacts l regardless of its dirty ratio and blocks until done. It returns OPERATION_NOT_ATTEMPTED if l is
+// already being compacted or salvaged. It also fails if ctx ends, or if truncation or retention changes the log
+// concurrently; it can then be repeated. Corruption disables compaction of l (see Uncleanable), and a failed file
+// operation returns a storage error.
 func (d *Dirs) CleanNow(ctx context.Context, l *Log) error {
 	c := d.cleaner
 	if !c.tryAcquire(l) {

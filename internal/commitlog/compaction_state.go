@@ -36,8 +36,9 @@ func Compaction(l *Log) CompactionState {
 	return CompactionState{}
 }
 
-// UpdateCompaction replaces the compaction state of l with the result of update, and returns when that is
-// durable. The cleaner cannot change the state in between. After an error the state is unchanged.
+// UpdateCompaction replaces the compaction state of l with the result of update, and returns when that is durable. The
+// cleaner cannot change the state in between. If the state cannot be written, it returns a storage error, and
+// Compaction still returns the old state.
 func UpdateCompaction(l *Log, update func(CompactionState) CompactionState) error {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()

@@ -15,6 +15,9 @@ import (
 // Create creates a partition's log in the online directory with the fewest logs, preferring directories that are not
 // full. If a disk turns out to be full or failed, it tries the next directory. The log's directory entries become
 // durable with its first flush.
+//
+// It returns TOPIC_ALREADY_EXISTS if the partition has a log or one is being created, and a storage error if no
+// directory can hold it.
 func (d *Dirs) Create(tp TP, topicID protocol.UUID, cfg LogConfig) (*Log, error) {
 	err := fmt.Errorf("%w: no log directory is online", protocol.ErrKafkaStorageError)
 	for _, dir := range d.placementOrder() {
@@ -58,7 +61,8 @@ func (d *Dirs) placementOrder() []*logDir {
 	return out
 }
 
-// CreateIn is like Create, but uses the log directory with the given ID.
+// CreateIn is like Create, but uses only the log directory with the given ID. It returns LOG_DIR_NOT_FOUND if there is
+// no such directory, and a storage error if that one is full or offline.
 func (d *Dirs) CreateIn(id protocol.UUID, tp TP, topicID protocol.UUID,
 	cfg LogConfig,
 ) (*Log, error) {
@@ -127,6 +131,9 @@ func (l *Log) createDir(topicID protocol.UUID) error {
 
 // Delete takes a log out of service and removes its files after file.delete.delay.ms. Ranges that are being sent
 // remain valid.
+//
+// It returns a storage error if the partition's directory cannot be renamed, and nil without renaming it if the log
+// directory is offline. In both cases l is out of service, but the next startup loads its files again.
 func (d *Dirs) Delete(l *Log) error {
 	d.unregister(l)
 	l.flushMu.Lock()
@@ -135,7 +142,7 @@ func (d *Dirs) Delete(l *Log) error {
 }
 
 // Quarantine takes a log that the metadata does not claim out of service and renames its directory with the -stray
-// suffix.
+// suffix. It fails like Delete.
 func (d *Dirs) Quarantine(l *Log) error {
 	d.unregister(l)
 	l.flushMu.Lock()

@@ -286,7 +286,9 @@ func (d *Dirs) Identity() (clusterID string, nodeID int32) {
 	return d.opt.ClusterID, d.opt.NodeID
 }
 
-// SetIdentity writes the cluster and node IDs to the directories that lack them. Calls are serialized.
+// SetIdentity writes the cluster and node IDs to the directories that lack them. Calls are serialized. It skips offline
+// directories, and stops at the first one that belongs to another cluster or node, or whose meta.properties cannot be
+// written (a storage error). The directories before that one keep the new IDs.
 func (d *Dirs) SetIdentity(clusterID string, nodeID int32) error {
 	d.metaMu.Lock()
 	defer d.metaMu.Unlock()
@@ -411,7 +413,7 @@ func (d *Dirs) SetBrokerEpoch(epoch int64) {
 }
 
 // Run flushes, writes checkpoints, enforces retention, compacts, scrubs, removes deleted files and moves
-// logs between directories until ctx ends.
+// logs between directories until ctx ends. It always returns nil: a failure affects only its log or log directory.
 func (d *Dirs) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	for _, dir := range d.dirs {
@@ -483,6 +485,10 @@ func (d *logDir) expireProducers(context.Context) {
 
 // Close performs a clean shutdown: it flushes all logs, writes the checkpoints and the clean shutdown marker, and
 // releases the directory locks. Run must have returned, and no further appends are allowed.
+//
+// It returns the joined errors of the directories whose checkpoints or marker could not be written, and releases all
+// locks anyway. A directory that is offline, or has a log that was not flushed, gets no marker either, even if the
+// result is nil. The next startup recovers each directory without a marker. Later calls return nil.
 func (d *Dirs) Close() error {
 	d.mu.Lock()
 	if d.closed {

@@ -9,6 +9,11 @@
 // including indexes, so recovery after an unclean shutdown scans only the rest. Every file is validated before use.
 // An invalid file is rebuilt from the batches if possible.
 //
+// Errors. A storage error wraps KAFKA_STORAGE_ERROR. It means that the log was deleted, that its log directory is
+// offline, or that a file operation failed. A failed file operation takes the whole log directory offline, because its
+// state on disk is then unknown. The exceptions are a full disk, a lack of file descriptors, and a file that a read
+// finds missing. An offline log returns the error that took it offline; see Log.Err.
+//
 // Log holds the state and the public methods. Operations with state or locks of their own are separate types:
 //   - flushOp, truncation, replacement, cleanJob and move modify its files
 //   - logLoader and recovery load it

@@ -28,6 +28,9 @@ type DumpOptions struct {
 
 // Dump prints a log file in the format of kafka-dump-log. The file name determines its type, ignoring a .deleted,
 // .cleaned or .swap suffix. Text files such as checkpoints are printed verbatim.
+//
+// It fails if the name is not that of a log file, or if reading the file or writing to w fails; the output up to that
+// point is still written. Invalid bytes at the end of a .log file are reported in the output instead.
 func Dump(w io.Writer, fsys vfs.FS, path string, opt DumpOptions) error {
 	out := bufio.NewWriterSize(w, 64<<10)
 	fmt.Fprintf(out, "Dumping %s\n", path)

@@ -18,6 +18,9 @@ import (
 // It keeps the longest log instead if assigned is a reserved ID (including zero), if that directory has none of the
 // logs, or if DirsOptions.Assign is nil, in which case the assignment may be outdated. The longest log is complete
 // unless it was truncated after the move, and a move blocks truncations.
+//
+// If a duplicate cannot be quarantined durably, it returns the kept log together with a storage error, and leaves the
+// remaining duplicates on disk.
 func (d *Dirs) ResolveDuplicates(tp TP, assigned protocol.UUID) (*Log, error) {
 	d.mu.RLock()
 	l := d.logs[tp]

@@ -13,8 +13,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// Flush makes the log durable, including indexes, leader epochs and producer state, and advances the recovery point
-// to the log end offset at the time of the call. A failed fsync takes the log directory offline.
+// Flush makes the log durable, including indexes, leader epochs and producer state, and advances the recovery point to
+// the log end offset at the time of the call. A failed write or fsync returns a storage error and takes the log
+// directory offline, unless the disk was only too full for files that can be rebuilt. The next flush retries those.
 func (l *Log) Flush() error {
 	s := flushOp{log: l}
 	return s.run(s.allFlushLocked)

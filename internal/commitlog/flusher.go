@@ -202,7 +202,8 @@ type flushWaiter struct {
 	done   chan struct{} // closed when offset is flushed or the log fails
 }
 
-// WaitFlushed requests a flush and blocks until all records below o are durable.
+// WaitFlushed requests a flush and blocks until all records below o are durable. It returns ctx.Err() if ctx ends
+// first, which does not cancel the flush, and the error of Log.Err if the log is or goes offline.
 func (l *Log) WaitFlushed(ctx context.Context, o record.Offset) error {
 	for {
 		l.mu.Lock()

@@ -113,7 +113,9 @@ func checkCheckpointVersion(b []byte) error {
 	return nil
 }
 
-// EnsureID returns the ID of a directory that is not a log directory, assigning one if necessary. random may be nil.
+// EnsureID returns the ID of a directory that is not a log directory, assigning one if necessary. random may be nil. It
+// creates the directory if it is missing. It fails if meta.properties is invalid, which is then left unchanged, or with
+// the error of a file operation. After an error the returned ID may not be durable and must not be used.
 func EnsureID(fsys vfs.FS, path string, node int32, now time.Time,
 	random *rand.Rand,
 ) (protocol.UUID, error) {

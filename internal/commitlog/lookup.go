@@ -20,7 +20,8 @@ type TimestampOffset struct {
 }
 
 // OffsetForTimestamp returns the first record, in offset order, whose timestamp is at or after the given one. ok is
-// false if there is none.
+// false if there is none. It returns CORRUPT_MESSAGE if the search reaches an invalid batch, and a storage error if a
+// file cannot be read.
 func (l *Log) OffsetForTimestamp(timestamp int64) (found TimestampOffset, ok bool, err error) {
 	for {
 		changes := l.generation.Load()
@@ -47,7 +48,8 @@ func (l *Log) findTimestamp(timestamp int64) (found TimestampOffset, ok bool, er
 	return found, false, nil
 }
 
-// MaxTimestamp returns the first record with the largest timestamp at or above the log start offset.
+// MaxTimestamp returns the first record with the largest timestamp at or above the log start offset. It fails like
+// OffsetForTimestamp.
 func (l *Log) MaxTimestamp() (found TimestampOffset, ok bool, err error) {
 	for {
 		changes := l.generation.Load()

@@ -62,6 +62,11 @@ const (
 
 // Move schedules a move of l to the log directory at path and returns immediately; Dirs.Run does the copying. Moving
 // a log to its current directory cancels a move in progress.
+//
+// It returns LOG_DIR_NOT_FOUND if path is not a log directory, and the error of Log.Err if l is offline. It returns a
+// storage error if the destination is offline or already has a directory of the partition, if an earlier move is still
+// being flushed, or if the future log cannot be created. The log then stays where it is, but an earlier move to another
+// directory may have been canceled. Failures of the copying are not reported to the caller.
 func (d *Dirs) Move(l *Log, path string) error {
 	i := slices.IndexFunc(d.dirs, func(dir *logDir) bool {
 		return filepath.Clean(dir.path) == filepath.Clean(path)

@@ -105,7 +105,8 @@ func replaceableMarker(path string, topicID protocol.UUID) (marker string, ok bo
 }
 
 // RemoveQuarantined deletes a directory that Quarantined lists, which needs no free space. It returns
-// RESOURCE_NOT_FOUND for any other name.
+// RESOURCE_NOT_FOUND for any other name, so a client cannot use it to delete a log. If the removal fails, it returns
+// KAFKA_STORAGE_ERROR, the log directory stays online, and the remaining files are still listed.
 func (d *Dirs) RemoveQuarantined(path, name string) error {
 	dir := d.dirByPath(path)
 	if dir == nil || !slices.ContainsFunc(dir.listQuarantined(), func(q QuarantinedDir) bool { return q.Name == name }) {
@@ -125,7 +126,8 @@ func (d *Dirs) RemoveQuarantined(path, name string) error {
 }
 
 // QuarantinePath renames a directory that is not a log, so that a broker ignores it and lists it as partition 0 of
-// a quarantined topic with the directory's name. It returns the new path.
+// a quarantined topic with the directory's name. It returns the new path. It returns the file system's error: with ""
+// if the rename failed, and with the new path if the rename may not be durable.
 func QuarantinePath(fsys vfs.FS, path string) (string, error) {
 	parent := filepath.Dir(path)
 	renamed := filepath.Join(parent, partitionDirName(TP{Topic: filepath.Base(path)}, dirStray, newRuntimeRand()))

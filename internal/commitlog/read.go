@@ -21,8 +21,10 @@ type Fetched struct {
 
 // Read appends to dst a file range of complete batches from one segment. The range starts with the batch that
 // contains from, ends below until, and has at most maxBytes. If minOne is set, the first batch may exceed maxBytes.
-// The caller must unpin the range. Read returns OFFSET_OUT_OF_RANGE if from is outside the log. It verifies
-// checksums the first time a range is read after the log is opened.
+// The caller must unpin the range. Read verifies checksums the first time a range is read after the log is opened.
+//
+// It returns OFFSET_OUT_OF_RANGE if from is outside the log, CORRUPT_MESSAGE if the first batch is corrupt, and a
+// storage error if the segment cannot be read. A range ends before a later corrupt batch. An error pins nothing.
 //
 // While every cached descriptor is pinned, a read without minOne pins no further file: it returns a copy of at most
 // maxCopiedRange bytes, or nothing if the first batch is larger than that.
@@ -411,7 +413,8 @@ func markCorruptLocked(l *Log, text string, err error) {
 	}
 }
 
-// ReadBytes is like Read, but appends the bytes to dst and returns the next offset.
+// ReadBytes is like Read, but appends the bytes to dst and returns the next offset. It fails like Read, and then
+// appends nothing.
 func (l *Log) ReadBytes(dst []byte, from record.Offset, maxBytes int, until record.Offset,
 	minOne bool,
 ) ([]byte, record.Offset, error) {

@@ -38,7 +38,9 @@ func (l *Log) SetStart(o record.Offset) error {
 }
 
 // FlushStart blocks until the log start offset set by SetStart is durable. One checkpoint write covers all logs in
-// the directory.
+// the directory. It returns a storage error if the checkpoint cannot be written, even after freeing the deleted
+// segments on a full disk, or while a move of the log is not yet durable. The offset then stays in effect, but may be
+// lost in a crash.
 func (l *Log) FlushStart() error {
 	if l.pendingMoveSource() != nil {
 		l.flushMu.Lock() // wait until the move is durable
@@ -76,6 +78,9 @@ func (l *Log) FlushedStart() record.Offset {
 // EnforceRetention removes the segments below the log start offset and then, with cleanup.policy=delete, the oldest
 // segments that exceed retention.bytes or retention.ms. It removes only entire segments below the high watermark,
 // and none from an unclaimed log. It returns the number removed.
+//
+// It stops at a segment whose timestamps cannot be read or that cannot be removed, and returns CORRUPT_MESSAGE or a
+// storage error. Segments removed before that stay removed. A log that was deleted is not an error.
 func (l *Log) EnforceRetention() (int, error) {
 	if !l.claimed.Load() {
 		return 0, nil

@@ -22,6 +22,10 @@ import (
 // or new (decision 0041).
 
 // PlanSalvage reads all of l and reports what Salvage would lose. It changes nothing, and l may be in use.
+//
+// It returns INVALID_REQUEST while l is being moved, and ctx.Err() if ctx ends while it waits for a compaction. It
+// returns KAFKA_STORAGE_ERROR if the log directory is offline, a file cannot be read or ctx ends during the scan. An
+// unreadable block (EIO) is a loss, not an error.
 func (d *Dirs) PlanSalvage(ctx context.Context, l *Log) (SalvageReport, error) {
 	if err := d.acquireForSalvage(ctx, l); err != nil {
 		return SalvageReport{}, err
@@ -32,10 +36,12 @@ func (d *Dirs) PlanSalvage(ctx context.Context, l *Log) (SalvageReport, error) {
 	return s.report, salvageError(err)
 }
 
-// Salvage rewrites the corrupt segments of l and loads the log again. Nothing may append to l meanwhile. It returns
-// INVALID_REQUEST without changing anything if more than maxLost offsets would be lost.
+// Salvage rewrites the corrupt segments of l and loads the log again. Nothing may append to l meanwhile.
 //
-// It returns the log to use from now on, even with an error. That is l if nothing was changed.
+// It returns the log to use from now on, even with an error. That is l if nothing was changed: after the errors of
+// PlanSalvage, INVALID_REQUEST if more than maxLost offsets would be lost, and KAFKA_STORAGE_ERROR if the replacements
+// do not fit or cannot be written. If swapping them in fails, l is out of service and its log directory is offline. If
+// the result cannot be loaded, the new log is offline.
 func (d *Dirs) Salvage(ctx context.Context, l *Log, maxLost int64) (*Log, SalvageReport, error) {
 	if err := d.acquireForSalvage(ctx, l); err != nil {
 		return l, SalvageReport{}, err

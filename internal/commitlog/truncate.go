@@ -14,6 +14,10 @@ import (
 // calls it when its log diverges from the leader's. The log then ends at to or, if to was inside a batch, at the
 // start of that batch. An offset at or above the log end offset affects only the leader epochs. When Truncate
 // returns, the removed records cannot reappear after a crash. It does not flush the remaining ones.
+//
+// It returns a storage error if a move of the log is not yet durable or a file operation fails, and CORRUPT_MESSAGE if
+// corruption hides the batch that contains to. A failure while files are being removed or shortened takes the log
+// offline, because only recovery can determine its state. An earlier one leaves the records unchanged.
 func (l *Log) Truncate(to record.Offset) error {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
@@ -24,7 +28,8 @@ func (l *Log) Truncate(to record.Offset) error {
 	return t.to(to)
 }
 
-// TruncateFully removes all records and restarts the log at the given offset.
+// TruncateFully removes all records and restarts the log at the given offset. It returns a storage error in the same
+// cases as Truncate, and with the same effect.
 func (l *Log) TruncateFully(at record.Offset) error {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()

@@ -44,8 +44,8 @@ func (c *Client) DescribeQuorum(ctx context.Context, m *protocol.DescribeQuorumR
 	return send[*protocol.DescribeQuorumResponse](ctx, c, m, describeTimeoutMs)
 }
 
-// SetVoterEligibility records whether the node with the given directory ID may be a voter. It fails if this node is
-// not the active controller or no such node exists.
+// SetVoterEligibility records whether the node with the given directory ID may be a voter. It returns VOTER_NOT_FOUND
+// if no such node exists. After NOT_CONTROLLER or REQUEST_TIMED_OUT, the change may still be committed.
 func (c *Controller) SetVoterEligibility(ctx context.Context, directory protocol.UUID, eligible bool) error {
 	unknown, err := submit(ctx, c, func(img *metadata.Image) ([]metadata.Record, bool) {
 		node := img.NodeOf(directory)

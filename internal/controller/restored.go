@@ -75,7 +75,8 @@ func bumpAllEpochs(img *metadata.Image, known func(*metadata.Topic, *metadata.Pa
 
 // QuorumLossRecords returns the records that let one surviving node continue after the other nodes, and possibly the
 // tail of the metadata log, were lost. All other brokers are fenced. Leader epochs and producer IDs jump ahead,
-// because a lost disk may return with records that use the values that would be assigned next.
+// because a lost disk may return with records that use the values that would be assigned next. It fails only if
+// metadata.Image.Apply rejects its own records, which is a bug. It commits nothing.
 func QuorumLossRecords(img *metadata.Image, survivor metadata.BrokerID) (records []metadata.Record, err error) {
 	defaults := config.NewBroker(nil)
 	for b := range img.Brokers() {

@@ -89,7 +89,8 @@ func (s *Session) Outdated() bool {
 // Serving reports whether the broker holds the lease.
 func (s *Session) Serving() bool { return s.Lease() > 0 }
 
-// WaitUnfenced waits until the broker is first unfenced or ctx is done.
+// WaitUnfenced waits until the broker is first unfenced. If ctx is done first, the error wraps its cause, and the
+// heartbeats continue.
 func (s *Session) WaitUnfenced(ctx context.Context) error {
 	select {
 	case <-s.unfenced:
@@ -101,7 +102,8 @@ func (s *Session) WaitUnfenced(ctx context.Context) error {
 
 // ControlledShutdown requests that the controller move this broker's leaderships to other ISR members. It waits
 // until the controller approves the shutdown or ctx is done; the shutdown proceeds either way. Meanwhile Run
-// continues, and the broker serves the partitions that no other broker can lead.
+// continues, and the broker serves the partitions that no other broker can lead. If ctx is done first, the error wraps
+// its cause, and the broker may still lead partitions that could have moved.
 func (s *Session) ControlledShutdown(ctx context.Context) error {
 	s.shuttingDown.Store(true)
 	select {
@@ -118,7 +120,7 @@ func (s *Session) ControlledShutdown(ctx context.Context) error {
 
 // Run sends heartbeats, one at a time, until ctx is done, and then drops the lease. It must be called only once.
 // After a controlled shutdown it sends a final heartbeat that requests fencing, so that the controller need not
-// detect the exit.
+// detect the exit. It always returns nil: failed heartbeats are retried.
 func (s *Session) Run(ctx context.Context) error {
 	backoff := minHeartbeatBackoff
 	for next := time.Duration(0); ; {
@@ -189,7 +191,9 @@ func (s *Session) heartbeatRequest() *protocol.BrokerHeartbeatRequest {
 }
 
 // Cordon reports which log directories must not get new replicas. It replaces SessionOptions.Cordoned on a
-// standalone node, which sends no periodic heartbeats.
+// standalone node, which sends no periodic heartbeats. It returns REQUEST_TIMED_OUT if the change was not applied in
+// time, in which case it may still take effect, or the controller's error, such as STALE_BROKER_EPOCH. It can be
+// repeated.
 func (c *Client) Cordon(ctx context.Context, dirs []protocol.UUID) error {
 	resp, err := send[*protocol.BrokerHeartbeatResponse](ctx, c, &protocol.BrokerHeartbeatRequest{
 		BrokerId: int32(c.store.Self()), BrokerEpoch: c.epoch.Load(), CordonedLogDirs: dirs, LogBytes: -1,

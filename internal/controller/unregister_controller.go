@@ -23,6 +23,9 @@ func (c *Client) UnregisterController(ctx context.Context,
 }
 
 // RetireNode bars a node from voting because it is about to be removed. It returns the node's directory.
+//
+// It returns CONTROLLER_ID_NOT_REGISTERED for an unknown node, and INVALID_REQUEST while the node's broker is unfenced.
+// After NOT_CONTROLLER or REQUEST_TIMED_OUT, the change may still be committed.
 func (c *Controller) RetireNode(ctx context.Context, id metadata.BrokerID) (protocol.UUID, error) {
 	type result struct {
 		directory protocol.UUID
@@ -39,7 +42,7 @@ func (c *Controller) RetireNode(ctx context.Context, id metadata.BrokerID) (prot
 	return r.directory, cmp.Or(err, r.rejection)
 }
 
-// RemoveNode removes a node's membership record.
+// RemoveNode removes a node's membership record. It fails like RetireNode.
 func (c *Controller) RemoveNode(ctx context.Context, id metadata.BrokerID) error {
 	rejection, err := submit(ctx, c, func(img *metadata.Image) ([]metadata.Record, error) { return removeNode(img, id) })
 	return cmp.Or(err, rejection)

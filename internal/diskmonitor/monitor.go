@@ -91,7 +91,8 @@ const (
 	maxThrottle = time.Second
 )
 
-// Run performs a pass periodically and whenever the logs have grown significantly, until ctx ends.
+// Run performs a pass periodically and whenever the logs have grown significantly, until ctx ends. It then saves the
+// checkpoints. It always returns nil: a later pass retries what fails.
 func (m *Monitor) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()

@@ -93,7 +93,7 @@ func (s *Store) Advance(index uint64) {
 	s.waiters = remaining
 }
 
-// WaitApplied waits until the entry at index is applied or ctx is done.
+// WaitApplied waits until the entry at index is applied. It returns context.Cause(ctx) if ctx is done first.
 func (s *Store) WaitApplied(ctx context.Context, index uint64) error {
 	w, pending := s.addWaiter(index)
 	if !pending {

@@ -10,7 +10,8 @@ import (
 const maxTopicName = 249
 
 // CheckTopicName validates a topic name. The name becomes part of a directory name, so this check also prevents path
-// traversal.
+// traversal. It rejects "", "." and "..", more than 249 bytes, and characters other than ASCII letters, digits, '.',
+// '_' and '-'. The error has a message for the client, but no error code.
 func CheckTopicName(name string) error {
 	switch {
 	case name == "":

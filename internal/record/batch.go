@@ -146,7 +146,8 @@ func Next(b []byte) (batch Batch, rest []byte, err error) {
 }
 
 // PeekSize returns the size of a batch from its first 12 bytes, so file readers know how much to read. It only
-// checks that the size is plausible.
+// checks that the size is plausible. The error's kind is Incomplete if b is shorter than that, and Corrupt if the size
+// is below HeaderSize.
 func PeekSize(b []byte) (int64, error) {
 	if len(b) < LengthOverhead {
 		return 0, errIncomplete

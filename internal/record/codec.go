@@ -31,7 +31,8 @@ func (c Codec) String() string {
 // Valid reports whether c is None or a known codec.
 func (c Codec) Valid() bool { return c >= None && c <= Zstd }
 
-// ParseCodec parses a compression.type value: a codec name, "none", "uncompressed" or "producer".
+// ParseCodec parses a compression.type value: a codec name, "none", "uncompressed" or "producer". Any other value
+// yields an *Error of kind UnsupportedCompression.
 func ParseCodec(name string) (Codec, error) {
 	switch name {
 	case "producer":

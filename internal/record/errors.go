@@ -71,6 +71,7 @@ func (e *Error) Error() string {
 	return e.Message
 }
 
+// Unwrap returns the underlying error, or nil.
 func (e *Error) Unwrap() error { return e.Err }
 
 func errorf(k Kind, format string, args ...any) *Error {

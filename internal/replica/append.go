@@ -51,6 +51,11 @@ type AppendOptions struct {
 //
 // Validation runs before the partition lock is acquired. The leadership, ISR size and producer sequence checks,
 // offset assignment and a single write run under the lock.
+//
+// Invalid records yield a *record.Error. The other errors are those of a replica that does not lead (see Partition),
+// NOT_ENOUGH_REPLICAS for acks=all while the ISR is below min.insync.replicas, and those of commitlog.Log.AppendLeader.
+// Nothing was appended after an error, unless the log directory stalled during the write: the records may then survive,
+// and only an idempotent producer's retry avoids a duplicate.
 func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOptions) (Appended,
 	error,
 ) {
@@ -124,7 +129,7 @@ func (p *Partition) trackCommitLocked(l *leader, a *Appended, await bool) {
 }
 
 // TxnOngoing reports whether the producer has an open transaction on this partition, in which case its batches need
-// no verification.
+// no verification. It fails only if this replica does not lead; see Partition.
 func (p *Partition) TxnOngoing(id record.ProducerID, epoch record.ProducerEpoch) (bool, error) {
 	log, err := p.leaderLog(-1)
 	if err != nil {
@@ -134,7 +139,7 @@ func (p *Partition) TxnOngoing(id record.ProducerID, epoch record.ProducerEpoch)
 }
 
 // BeginVerification must be called before a producer's batch is verified with the transaction coordinator. See
-// commitlog.Log.BeginVerification.
+// commitlog.Log.BeginVerification. It fails only if this replica does not lead; see Partition.
 func (p *Partition) BeginVerification(id record.ProducerID, epoch record.ProducerEpoch,
 	sequence int32, supportsEpochBump bool,
 ) (commitlog.Verified, error) {

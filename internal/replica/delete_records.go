@@ -11,6 +11,9 @@ import (
 
 // DeleteRecords advances the log start offset to offset, or to the high watermark if offset is -1 (KIP-107), and
 // returns the resolved offset. The new start is durable after FlushStart and replicated after AwaitDeleted.
+//
+// It returns POLICY_VIOLATION unless cleanup.policy includes delete, OFFSET_OUT_OF_RANGE for an offset below -1 or
+// above the high watermark, and the errors of a replica that does not lead (see Partition). An error changes nothing.
 func (p *Partition) DeleteRecords(offset record.Offset) (record.Offset, error) {
 	if err := p.checkStall(^commitlog.Stall(0)); err != nil {
 		return -1, err
@@ -38,7 +41,7 @@ func (p *Partition) DeleteRecords(offset record.Offset) (record.Offset, error) {
 }
 
 // FlushStart persists the log start offset, so that records whose deletion was acknowledged do not reappear after a
-// restart.
+// restart. It returns KAFKA_STORAGE_ERROR if the replica has no log, and otherwise fails like commitlog.Log.FlushStart.
 func (p *Partition) FlushStart() error {
 	log := p.Log()
 	if log == nil {

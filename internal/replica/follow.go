@@ -51,7 +51,7 @@ func (p *Partition) followerLocked(epoch record.LeaderEpoch) (*follower, error) 
 
 // NextFetch returns the follower's next fetch position in the given epoch. In durable mode, ready is false until the
 // fetched records are flushed, because a fetch acknowledges everything below its offset. The partition's watches are
-// marked when the flush completes.
+// marked when the flush completes. It fails only if the replica cannot follow in that epoch; see Partition.
 func (p *Partition) NextFetch(epoch record.LeaderEpoch) (at isr.FetchPosition, ready bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -87,6 +87,10 @@ var ErrLogDiverged = errors.New("log diverges below the leader's log start offse
 // AppendAsFollower applies the leader's response to a fetch sent in the given epoch. It appends the records, then
 // advances the high watermark (capped at the log end offset), and finally the log start offset (capped at the high
 // watermark). A rejected response changes nothing.
+//
+// It fails if the replica cannot follow in that epoch (see Partition), and with the errors of
+// commitlog.Log.AppendFollower. After ErrCompactionChanged the caller must call InheritCompaction, and after
+// ErrLogDiverged TruncateFullyAndStartAt, before the records can be appended.
 func (p *Partition) AppendAsFollower(epoch record.LeaderEpoch, data FetchedData) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -127,6 +131,9 @@ func (p *Partition) AppendAsFollower(epoch record.LeaderEpoch, data FetchedData)
 // TruncateDiverging truncates the log according to the diverging epoch in the leader's fetch response, and blocks
 // until the truncation is durable. The next fetch may diverge again if an epoch is known to only one side (KIP-279).
 // A replica that diverges within its compacted range is scheduled for a rebuild instead.
+//
+// It fails without a change if the replica cannot follow in that epoch (see Partition), and otherwise like
+// commitlog.Log.Truncate.
 func (p *Partition) TruncateDiverging(epoch record.LeaderEpoch, diverging isr.EpochEnd) error {
 	if markIfCompactionDiverged(p, epoch, diverging) {
 		return nil
@@ -137,7 +144,7 @@ func (p *Partition) TruncateDiverging(epoch record.LeaderEpoch, diverging isr.Ep
 }
 
 // TruncateFullyAndStartAt deletes all records and restarts the log at the given offset, the leader's log start
-// offset. It blocks until the change is durable.
+// offset. It blocks until the change is durable. It fails like TruncateDiverging.
 func (p *Partition) TruncateFullyAndStartAt(epoch record.LeaderEpoch, at record.Offset) error {
 	return p.truncate(epoch, func(log *commitlog.Log) error { return log.TruncateFully(at) })
 }

@@ -54,6 +54,9 @@ func (p *Partition) leaderForFollowerLocked(r isr.FollowerFetch) (*leader, error
 
 // ReadForFollower reads from the follower's fetch offset up to the log end offset and appends the ranges to out. It
 // returns at most maxBytes, but at least one batch if minOne is set.
+//
+// It fails if this replica does not lead in the follower's epoch (see Partition), with NOT_LEADER_OR_FOLLOWER if the
+// follower is not an assigned replica, and with the errors of commitlog.Log.Read.
 func (p *Partition) ReadForFollower(out protocol.Records, r isr.FollowerFetch, maxBytes int, minOne bool) (ReadResult, error) {
 	p.mu.Lock()
 	l, err := p.leaderForFollowerLocked(r)

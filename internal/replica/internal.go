@@ -41,6 +41,9 @@ func (p *Partition) Writable(epoch record.LeaderEpoch) (record.Offset, error) {
 // the current one). It retains b. It does not check the ISR size: Writable did so before the coordinator changed its
 // state, and a rejection now would force the coordinator to discard that state. The batch is committed once the ISR
 // is large enough again.
+//
+// It fails, and appends nothing, if this replica does not lead in that epoch (see Partition), and with the errors of
+// commitlog.Log.AppendLeader.
 func (p *Partition) AppendInternal(b record.Batch, epoch record.LeaderEpoch, opt InternalAppend,
 ) (Appended, error) {
 	p.mu.Lock()
@@ -92,7 +95,8 @@ func (p *Partition) BoundsAsLeader(epoch record.LeaderEpoch) (start, end record.
 }
 
 // ReadInternal reads whole batches into buf, starting at from and including uncommitted records. If the first batch
-// does not fit, it allocates a larger buffer. next is the offset after the returned batches.
+// does not fit, it allocates a larger buffer. next is the offset after the returned batches. It fails if this replica
+// does not lead (see Partition), and with the errors of commitlog.Log.Read.
 func (p *Partition) ReadInternal(buf []byte,
 	from record.Offset,
 ) (batches []byte, next record.Offset, err error) {

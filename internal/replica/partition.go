@@ -16,6 +16,14 @@ import (
 //
 // mu guards the fields below it. It is held during the partition's own log write and during no other blocking
 // operation. Lock order: Partition.mu, then Log.mu.
+//
+// A method that needs the leader returns NOT_LEADER_OR_FOLLOWER if the replica follows, is opening or has stopped,
+// UNKNOWN_TOPIC_OR_PARTITION if it was deleted, and KAFKA_STORAGE_ERROR if its log is unavailable or its disk has
+// stalled. If the method takes the caller's leader epoch, it returns FENCED_LEADER_EPOCH for an older one than the
+// replica's, and UNKNOWN_LEADER_EPOCH for a newer one (KIP-320).
+//
+// A method for a follower checks the epoch in the same way, and returns NOT_LEADER_OR_FOLLOWER if the replica leads, is
+// being truncated or is stale.
 type Partition struct {
 	Topic   string
 	TopicID metadata.TopicID

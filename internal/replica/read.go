@@ -204,7 +204,9 @@ func (p *Partition) ListOffset(timestamp int64, current record.LeaderEpoch, read
 }
 
 // ListOffsetUncommitted is like ListOffset, but also works on followers and includes uncommitted records. It serves
-// tools that compare replicas.
+// tools that compare replicas. It returns NOT_LEADER_OR_FOLLOWER on a follower without a lease, and never
+// OFFSET_NOT_AVAILABLE. It also fails if the replica is offline or in another epoch than current (see Partition), and
+// with the errors of commitlog.Log.OffsetForTimestamp.
 func (p *Partition) ListOffsetUncommitted(timestamp int64, current record.LeaderEpoch) (OffsetAt, error) {
 	p.mu.Lock()
 	_, err := p.readableLocked(ReadParams{CurrentEpoch: current, AllowFollower: true})
@@ -264,7 +266,9 @@ func (v visibleRange) ifVisible(at commitlog.TimestampOffset, ok bool, err error
 	return OffsetAt{}, nil
 }
 
-// EpochEnd returns the end offset of a leader epoch in this leader's log.
+// EpochEnd returns the end offset of a leader epoch in this leader's log. It fails if this replica does not lead in the
+// epoch current (see Partition). Without a lease, it also returns NOT_LEADER_OR_FOLLOWER for an epoch that is newer
+// than its log.
 func (p *Partition) EpochEnd(current, epoch record.LeaderEpoch) (isr.EpochEnd, error) {
 	log, err := p.leaderLog(current)
 	if err != nil {
@@ -277,7 +281,8 @@ func (p *Partition) EpochEnd(current, epoch record.LeaderEpoch) (isr.EpochEnd, e
 	return isr.EpochEnd{Epoch: e, End: end}, nil
 }
 
-// Producers returns the producer state of this replica, whether leader or follower.
+// Producers returns the producer state of this replica, whether leader or follower. It fails if the replica is neither,
+// with the errors listed at Partition.
 func (p *Partition) Producers() ([]commitlog.ProducerState, error) {
 	p.mu.Lock()
 	_, follows := p.role.(*follower)

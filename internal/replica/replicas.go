@@ -96,7 +96,8 @@ func New(o Options) *Replicas {
 // must be called before the first Apply.
 func (r *Replicas) SetDeletedTopics(ids map[metadata.TopicID]bool) { r.deleted = ids }
 
-// AwaitReconciled blocks until every partition reflects the metadata applied so far, or ctx is done.
+// AwaitReconciled blocks until every partition reflects the metadata applied so far. It returns ctx.Err() if ctx is
+// done first, and reconciliation continues. A partition that fails to open is not an error.
 func (r *Replicas) AwaitReconciled(ctx context.Context) error { return r.queue.wait(ctx) }
 
 // FinishStartup ends the startup phase that the first Apply began. Partitions added afterwards are new and have no
@@ -104,6 +105,8 @@ func (r *Replicas) AwaitReconciled(ctx context.Context) error { return r.queue.w
 //
 // It deletes the directories of deleted topics (see SetDeletedTopics). Other orphaned directories are only logged,
 // because the metadata may have lost the topic or partition.
+//
+// It returns ctx.Err() if ctx is done first. The startup phase has then not ended, and nothing was deleted.
 func (r *Replicas) FinishStartup(ctx context.Context) error {
 	if err := r.AwaitReconciled(ctx); err != nil {
 		return err
@@ -129,7 +132,7 @@ func (r *Replicas) FinishStartup(ctx context.Context) error {
 }
 
 // Close stops all partitions and waits for them, so nothing is appended after it returns. The logs are kept, and
-// later metadata changes are ignored.
+// later metadata changes are ignored. It always returns nil.
 func (r *Replicas) Close() error {
 	r.queue.close()
 	r.All(func(p *Partition) bool {
@@ -139,7 +142,8 @@ func (r *Replicas) Close() error {
 	return r.AwaitReconciled(context.Background())
 }
 
-// ByName finds a partition by its topic's name.
+// ByName finds a partition by its topic's name. It returns UNKNOWN_TOPIC_OR_PARTITION if the partition does not exist,
+// and NOT_LEADER_OR_FOLLOWER if this broker has no replica of it.
 func (r *Replicas) ByName(name string, index int32) (*Partition, error) {
 	r.mu.RLock()
 	t := r.byName[name]
@@ -147,7 +151,8 @@ func (r *Replicas) ByName(name string, index int32) (*Partition, error) {
 	return t.partition(index, protocol.ErrUnknownTopicOrPartition)
 }
 
-// ByID finds a partition by its topic's id.
+// ByID finds a partition by its topic's ID. It fails like ByName, but returns UNKNOWN_TOPIC_ID if the topic does not
+// exist.
 func (r *Replicas) ByID(id metadata.TopicID, index int32) (*Partition, error) {
 	r.mu.RLock()
 	t := r.byID[id]

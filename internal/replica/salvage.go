@@ -23,7 +23,10 @@ type salvageRequest struct {
 	err    error
 }
 
-// PlanSalvage reports what Salvage would lose, while the partition keeps serving. It fails in the same cases.
+// PlanSalvage reports what Salvage would lose, while the partition keeps serving. It returns UNKNOWN_TOPIC_OR_PARTITION
+// if the partition was deleted, KAFKA_STORAGE_ERROR if this broker has no log of it, and the errors of
+// commitlog.Dirs.PlanSalvage. It returns INVALID_REQUEST if another replica has all committed records, because the log
+// is then rebuilt without a loss. With force, replicas in the ELR do not count.
 func (r *Replicas) PlanSalvage(ctx context.Context, p *Partition, force bool) (commitlog.SalvageReport, error) {
 	t := r.store.Image().TopicByID(p.TopicID)
 	if t == nil || int(p.Index) >= len(t.Partitions) {
@@ -36,9 +39,9 @@ func (r *Replicas) PlanSalvage(ctx context.Context, p *Partition, force bool) (c
 	return r.dirs.PlanSalvage(ctx, log)
 }
 
-// Salvage takes a partition offline, removes the corrupt parts of its log and brings it back; see
-// commitlog.Dirs.Salvage. It returns INVALID_REQUEST if another replica has all committed records, because the log
-// is then rebuilt without a loss. With force, replicas in the ELR do not count.
+// Salvage takes a partition offline, removes the corrupt parts of its log and brings it back. It fails like PlanSalvage
+// and commitlog.Dirs.Salvage, and with INVALID_REQUEST if another salvage of the replica is already queued. If ctx ends
+// before the partition's turn, it returns ctx.Err() and nothing changes. After that it waits for the result.
 func (r *Replicas) Salvage(ctx context.Context, p *Partition, maxLost int64, force bool) (commitlog.SalvageReport, error) {
 	s := &salvageRequest{ctx: ctx, maxLost: maxLost, force: force, done: make(chan struct{})}
 	if !p.salvage.CompareAndSwap(nil, s) {

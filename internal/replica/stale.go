@@ -63,7 +63,8 @@ func mergeCompaction(log *commitlog.Log, own, leader commitlog.CompactionState) 
 }
 
 // InheritCompaction durably records that p, a follower in the given epoch, is about to append records that its
-// leader has compacted. It blocks on disk I/O.
+// leader has compacted. It blocks on disk I/O. It fails if the replica cannot follow in that epoch (see Partition), or
+// like commitlog.UpdateCompaction. The records must then not be appended.
 func InheritCompaction(p *Partition, epoch record.LeaderEpoch, leader commitlog.CompactionState) error {
 	return p.truncate(epoch, func(log *commitlog.Log) error {
 		return commitlog.UpdateCompaction(log, func(own commitlog.CompactionState) commitlog.CompactionState {

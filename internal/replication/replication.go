@@ -95,7 +95,8 @@ func (r *Replication) Register(h Handlers) {
 	h.Handle(protocol.GetReplicaLogInfo, r.handleGetReplicaLogInfo)
 }
 
-// Run replicates until ctx ends.
+// Run replicates until ctx ends, and then waits for its goroutines. It always returns nil: failed fetches and ISR
+// proposals are retried.
 func (r *Replication) Run(ctx context.Context, replicas *replica.Replicas) error {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()

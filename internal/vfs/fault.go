@@ -62,6 +62,8 @@ type Partial struct {
 }
 
 func (p *Partial) Error() string { return p.Err.Error() }
+
+// Unwrap returns Err, so that errors.Is sees the cause of the short write.
 func (p *Partial) Unwrap() error { return p.Err }
 
 // NewFault wraps fsys for fault injection. It calls check, possibly concurrently, before every operation. If check

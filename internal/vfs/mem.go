@@ -116,8 +116,10 @@ func (m *Mem) parentLocked(name string) (dir *node, base string, err error) {
 	return dir, name[at+1:], err
 }
 
+// Create implements FS.Create.
 func (m *Mem) Create(name string) (File, error) { return m.open("create", name, true, true) }
 
+// CreateNew implements FS.CreateNew.
 func (m *Mem) CreateNew(name string) (File, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -127,8 +129,10 @@ func (m *Mem) CreateNew(name string) (File, error) {
 	return m.openLocked("create", name, true, true)
 }
 
+// Open implements FS.Open.
 func (m *Mem) Open(name string) (File, error) { return m.open("open", name, false, false) }
 
+// OpenWrite implements FS.OpenWrite.
 func (m *Mem) OpenWrite(name string) (File, error) { return m.open("open", name, true, false) }
 
 func (m *Mem) open(op, name string, write, empty bool) (File, error) {
@@ -183,6 +187,7 @@ func (m *Mem) addLocked(dir *node, base string, children map[string]*node) (*nod
 	return n, nil
 }
 
+// MkdirAll implements FS.MkdirAll.
 func (m *Mem) MkdirAll(name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -206,6 +211,7 @@ func (m *Mem) MkdirAll(name string) error {
 	return nil
 }
 
+// Mkdir implements FS.Mkdir.
 func (m *Mem) Mkdir(name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -219,7 +225,7 @@ func (m *Mem) Mkdir(name string) error {
 	return pathError("mkdir", name, err)
 }
 
-// Resolve returns the cleaned name, because Mem has no symlinks.
+// Resolve implements FS.Resolve. It only cleans the name, because Mem has no symlinks.
 func (m *Mem) Resolve(name string) (string, error) {
 	if _, err := m.Stat(name); err != nil {
 		return "", err
@@ -227,6 +233,7 @@ func (m *Mem) Resolve(name string) (string, error) {
 	return clean(name), nil
 }
 
+// Remove implements FS.Remove.
 func (m *Mem) Remove(name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -244,6 +251,7 @@ func (m *Mem) Remove(name string) error {
 	return nil
 }
 
+// RemoveAll implements FS.RemoveAll.
 func (m *Mem) RemoveAll(name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -285,6 +293,7 @@ func (m *Mem) dropLocked(n *node) {
 	}
 }
 
+// Rename implements FS.Rename.
 func (m *Mem) Rename(oldName, newName string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -325,6 +334,7 @@ func (m *Mem) renameLocked(oldName, newName string) error {
 	return nil
 }
 
+// ReadDir implements FS.ReadDir.
 func (m *Mem) ReadDir(name string) ([]DirEntry, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -340,6 +350,7 @@ func (m *Mem) ReadDir(name string) ([]DirEntry, error) {
 	return out, nil
 }
 
+// Stat implements FS.Stat.
 func (m *Mem) Stat(name string) (Info, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -352,6 +363,7 @@ func (m *Mem) Stat(name string) (Info, error) {
 	return Info{Size: n.data.size, ModTime: n.mod, IsDir: n.isDir()}, nil
 }
 
+// SyncDir implements FS.SyncDir.
 func (m *Mem) SyncDir(name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -363,7 +375,7 @@ func (m *Mem) SyncDir(name string) error {
 	return nil
 }
 
-// Lock locks a name within this Mem. Copies made by Crash do not inherit locks.
+// Lock implements FS.Lock within this Mem. Copies made by Crash do not inherit locks.
 func (m *Mem) Lock(name string) (Lock, error) {
 	f, err := m.OpenWrite(name)
 	if err != nil {
@@ -404,6 +416,7 @@ func (l *memLock) Close() error {
 	return l.f.Close()
 }
 
+// Usage implements FS.Usage. It returns fs.ErrNotExist if dir does not exist.
 func (m *Mem) Usage(dir string) (total, free int64, err error) {
 	if _, err := m.Stat(dir); err != nil {
 		return 0, 0, err
@@ -415,8 +428,10 @@ func (m *Mem) Usage(dir string) (total, free int64, err error) {
 	return total, max(0, total-m.used.Load()), nil
 }
 
+// Inodes implements FS.Inodes. Mem has no inode limit, so it never fails.
 func (m *Mem) Inodes(string) (total, free int64, err error) { return 0, 0, nil }
 
+// Device implements FS.Device. The ID is always 0. It returns fs.ErrNotExist if dir does not exist.
 func (m *Mem) Device(dir string) (id uint64, err error) {
 	_, err = m.Stat(dir)
 	return 0, err
@@ -431,5 +446,5 @@ func sortedNames(children map[string]*node) []string {
 	return names
 }
 
-// Restrict does nothing: Mem has no permissions.
+// Restrict implements FS.Restrict. Mem has no permissions, so it does nothing and never fails.
 func (m *Mem) Restrict(string) error { return nil }

@@ -82,7 +82,8 @@ func onDescriptor(f *os.File, op string, fn func(fd int) error) error {
 
 func isPlatformNoSpace(err error) bool { return errors.Is(err, unix.EDQUOT) }
 
-// IsHardLinked reports whether a file has more than one name. It is false for in-memory files.
+// IsHardLinked reports whether a file has more than one name. It is false for in-memory files. It returns an
+// *fs.PathError if the file's link count cannot be read.
 func IsHardLinked(f File) (bool, error) {
 	fd, ok := f.Fd()
 	if !ok {

@@ -69,7 +69,8 @@ func isPlatformNoSpace(err error) bool {
 	return errors.Is(err, windows.ERROR_DISK_FULL) || errors.Is(err, windows.ERROR_HANDLE_DISK_FULL)
 }
 
-// IsHardLinked reports whether a file has more than one name. It is false for in-memory files.
+// IsHardLinked reports whether a file has more than one name. It is false for in-memory files. It returns an
+// *fs.PathError if the file's link count cannot be read.
 func IsHardLinked(f File) (bool, error) {
 	fd, ok := f.Fd()
 	if !ok {

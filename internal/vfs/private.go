@@ -6,7 +6,8 @@ import (
 	"path/filepath"
 )
 
-// RestrictTree calls Restrict on a directory and everything in it, without following links inside it.
+// RestrictTree calls Restrict on a directory and everything in it, without following links inside it. It continues
+// after a failure, and returns all errors joined. An entry that is removed meanwhile is not an error.
 func RestrictTree(fsys FS, dir string) error {
 	failure := fsys.Restrict(dir)
 	entries, err := fsys.ReadDir(dir)

@@ -17,37 +17,43 @@ import (
 )
 
 // FS is a file system. Names are paths in the form of package path/filepath. Errors wrap those of
-// package io/fs (errors.Is(err, fs.ErrNotExist)). All methods may be called concurrently.
+// package io/fs (errors.Is(err, fs.ErrNotExist)). A call that needs space returns an error that satisfies IsNoSpace
+// if the disk is full. All methods may be called concurrently.
 type FS interface {
-	// Create opens a file for reading and writing. An existing file is truncated to length 0.
+	// Create opens a file for reading and writing. An existing file is truncated to length 0. It returns
+	// fs.ErrNotExist if the parent directory is missing.
 	Create(name string) (File, error)
 	// CreateNew is like Create, but returns an error wrapping fs.ErrExist if the name exists, even as a symlink.
 	CreateNew(name string) (File, error)
-	// Open opens an existing file for reading only.
+	// Open opens an existing file for reading only. It returns fs.ErrNotExist if there is none.
 	Open(name string) (File, error)
 	// OpenWrite opens a file for reading and writing. An existing file keeps its contents, a
-	// missing one is created.
+	// missing one is created. It fails like Create.
 	OpenWrite(name string) (File, error)
-	// Remove removes a file or an empty directory.
+	// Remove removes a file or an empty directory. It returns fs.ErrNotExist if name does not exist.
 	Remove(name string) error
-	// RemoveAll removes a file or a directory tree. It returns nil if name does not exist.
+	// RemoveAll removes a file or a directory tree. It returns nil if name does not exist. After an error, any part
+	// of the tree may remain.
 	RemoveAll(name string) error
 	// Rename atomically renames a file, replacing any file named newName. A directory can be renamed only to an
-	// unused name.
+	// unused name. It returns fs.ErrNotExist if oldName or the parent of newName is missing.
 	Rename(oldName, newName string) error
-	// MkdirAll creates a directory and any missing parents. It returns nil if the directory exists.
+	// MkdirAll creates a directory and any missing parents. It returns nil if the directory exists, and fails if a
+	// file has its name or that of a parent. Parents created before an error remain.
 	MkdirAll(name string) error
 	// Mkdir creates a directory in an existing parent. It returns an error wrapping fs.ErrExist if the name exists.
 	Mkdir(name string) error
-	// Restrict removes all permissions of group and others from a file or directory.
+	// Restrict removes all permissions of group and others from a file or directory. It fails if this process may
+	// not change them.
 	Restrict(name string) error
-	// ReadDir lists a directory, sorted by name.
+	// ReadDir lists a directory, sorted by name. It returns fs.ErrNotExist if name does not exist.
 	ReadDir(name string) ([]DirEntry, error)
-	// Stat describes a file or directory.
+	// Stat describes a file or directory. It returns fs.ErrNotExist if name does not exist.
 	Stat(name string) (Info, error)
-	// Resolve returns name with all symlinks evaluated.
+	// Resolve returns name with all symlinks evaluated. It returns fs.ErrNotExist if the result does not exist.
 	Resolve(name string) (string, error)
-	// SyncDir makes the entries of a directory durable: files created, renamed or removed in it.
+	// SyncDir makes the entries of a directory durable: files created, renamed or removed in it. After an error, any
+	// of those changes may be lost in a crash.
 	SyncDir(name string) error
 	// Lock takes an exclusive lock on a file, creating it if necessary, until the Lock is closed or the process
 	// exits. It returns ErrLocked immediately if the lock is already held, by this process or another.
@@ -118,7 +124,7 @@ func IsNoSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || isPlatformNoSpace(err)
 }
 
-// ReadFile returns the contents of a file.
+// ReadFile returns the contents of a file. It returns the error of FS.Open, such as fs.ErrNotExist, or of the read.
 func ReadFile(fsys FS, name string) ([]byte, error) {
 	f, err := fsys.Open(name)
 	if err != nil {
@@ -140,6 +146,9 @@ func ReadFile(fsys FS, name string) ([]byte, error) {
 // WriteAtomic replaces the contents of a file durably: after a crash the file holds the old bytes
 // or the new ones. It writes name+".tmp", syncs it, renames it and syncs the directory; a leftover
 // ".tmp" is overwritten.
+//
+// It returns the error of the step that failed, and the file keeps its old contents. The exception is a failed sync of
+// the directory: the new contents are then visible, but may not survive a crash.
 func WriteAtomic(fsys FS, name string, data []byte) error {
 	tmp := name + ".tmp"
 	if err := writeSynced(fsys, tmp, data); err != nil {

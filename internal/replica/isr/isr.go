@@ -92,7 +92,8 @@ func (s *State) CheckEpoch(epoch record.LeaderEpoch) error {
 	return nil
 }
 
-// ValidateFollower returns an error unless the fetch comes from an assigned replica in the current leader epoch.
+// ValidateFollower checks that the fetch comes from an assigned replica in the current leader epoch. It returns the
+// errors of CheckEpoch, and NOT_LEADER_OR_FOLLOWER for any other broker.
 func (s *State) ValidateFollower(r FollowerFetch) error {
 	if err := s.CheckEpoch(r.Epoch); err != nil {
 		return err

@@ -22,12 +22,17 @@ const settleTime = 3 * time.Second
 
 // Create backs up a stopped node to dest, which must be missing, empty or an incomplete backup of the same node. It
 // copies only the files that have changed since Prepare or an interrupted call. The node cannot start meanwhile.
+//
+// It fails before it copies anything if the node is running, if its directories are not all of one node's, if its
+// metadata log is corrupt, or if dest overlaps them, is in use or holds anything else. If the copy fails or ctx ends,
+// dest is left as an incomplete backup, which Read rejects and another call continues.
 func Create(ctx context.Context, node Layout, dest string, p *Progress) (*Manifest, error) {
 	return create(ctx, node, dest, true, p)
 }
 
 // Prepare copies the files of a running node to dest, so that Create has little left to do. The result is not a
-// usable backup.
+// usable backup. It fails like Create, but neither locks the node's directories nor reads its metadata log, and skips
+// files that vanish.
 func Prepare(ctx context.Context, node Layout, dest string, p *Progress) (*Manifest, error) {
 	return create(ctx, node, dest, false, p)
 }

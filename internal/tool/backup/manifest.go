@@ -96,7 +96,8 @@ func readManifest(dir string) (*Manifest, error) {
 	return m, nil
 }
 
-// Read returns the manifest of a complete backup.
+// Read returns the manifest of a complete backup. It fails if dir has no manifest, or if that is incomplete, corrupt or
+// from a newer version. It does not check the files; see Verify.
 func Read(dir string) (*Manifest, error) {
 	m, err := readManifest(dir)
 	switch {

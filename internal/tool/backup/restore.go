@@ -16,7 +16,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// Verify reads all files of the backup in dir and compares them with its manifest.
+// Verify reads all files of the backup in dir and compares them with its manifest. It returns the first failure: a file
+// that is missing (fs.ErrNotExist) or unreadable, a different size or checksum, or the cause of ctx. Files that the
+// manifest does not list are ignored.
 func (m *Manifest) Verify(ctx context.Context, dir string, p *Progress) error {
 	return eachFile(ctx, m.Files, func(ctx context.Context, path string, f File) error {
 		name := filepath.Join(dir, filepath.FromSlash(path))
@@ -101,6 +103,9 @@ func (l *Layout) listDataExcludingNested(dir string) ([]string, error) {
 
 // Restore copies the backup in dir to a node's directories and verifies each file. A node does not start from them
 // until it has succeeded.
+//
+// It fails before it copies a file if CheckTarget does or the node is running. If a file is corrupt, the copy fails or
+// ctx ends, the directories keep their restore markers, and the call can be repeated.
 func (m *Manifest) Restore(ctx context.Context, dir string, node Layout, p *Progress) error {
 	if err := m.CheckTarget(dir, node); err != nil {
 		return err

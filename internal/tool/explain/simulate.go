@@ -71,7 +71,9 @@ type Comparison struct {
 	Lost  int64  `json:"deleted_soon"` // bytes across all replicas, after retention.resize.grace.ms
 }
 
-// Simulate forecasts the cluster after the scenario. It does not modify now.
+// Simulate forecasts the cluster after the scenario. It does not modify now. It returns a ScenarioError if s is invalid
+// or does not fit the cluster, such as by removing an unknown broker, and the error of config.CheckTopic for invalid
+// configs.
 func Simulate(now *client.ClusterModel, s *Scenario) (*Simulation, error) {
 	if err := s.Validate(s.isSet); err != nil {
 		return nil, err
