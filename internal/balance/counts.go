@@ -24,14 +24,16 @@ const (
 type obstacle uint8
 
 const (
-	pinned obstacle = 1 << iota
-	offline
-	racks
-	noSpace
-	diskPressure
-	moving
+	pinned       obstacle = 1 << iota // assigned explicitly
+	offline                           // no leader to copy from
+	racks                             // the move would concentrate the replicas in a rack
+	noSpace                           // the replica does not fit at its current size
+	diskPressure                      // it fits now, but its growth would shorten retention
+	moving                            // a reassignment is in progress
 )
 
+// String completes the sentence "the partitions that could move ...". The texts are in the order of the bits. moving
+// has none, because it is temporary and never reported.
 func (o obstacle) String() string {
 	var causes []string
 	for i, text := range []string{
@@ -57,7 +59,9 @@ func (q *partition) findObstacle() obstacle {
 	return 0
 }
 
-// candidates is a list of partitions that is searched round-robin. Entries are dropped once they are found stale.
+// candidates is a list of partitions that is searched round-robin, so that a search does not start with the entries
+// that the last one rejected. A move only adds entries. Stale ones are dropped when a search finds them, which saves a
+// scan per move.
 type candidates struct {
 	list []*partition
 	next int
@@ -67,6 +71,9 @@ func (c *candidates) add(q *partition) { c.list = append(c.list, q) }
 
 // pick returns a partition that is valid and accepted, or nil. It takes the first one whose topic's count on the source
 // exceeds that on the destination by at least 2, as reported by spread, or else the best of a sample.
+//
+// A difference of 2 is the smallest at which the move also spreads the topic more evenly. valid reports whether an
+// entry still belongs in c, and accept whether it suits this search.
 func (p *planner) pick(c *candidates, valid, accept func(*partition) bool, spread func(*topic) int32) (best *partition) {
 	samples := 0
 	maxSamples := max(sampleBudget/len(p.partitions), 4)
@@ -84,12 +91,12 @@ func (p *planner) pick(c *candidates, valid, accept func(*partition) bool, sprea
 		if !accept(q) {
 			continue
 		}
-		if q.topic.counts == nil {
+		if q.topic.counts == nil { // one partition cannot be spread, so its move never skews a topic
 			return q
 		}
 		samples++
-		if spread(q.topic) > bestSpread {
-			best, bestSpread = q, spread(q.topic)
+		if s := spread(q.topic); s > bestSpread {
+			best, bestSpread = q, s
 		}
 	}
 	return best
@@ -117,6 +124,7 @@ func (p *planner) findSkewed(count func(*broker) int32, fraction float64) []*bro
 }
 
 // reportSkew records the brokers whose count stays more than 10 % from the mean, unless moves in progress explain it.
+// That is twice the threshold for balancing, so counts just above that are not reported as blocked.
 func (p *planner) reportSkew(reason Reason, noun string, count func(*broker) int32) {
 	for _, b := range p.findSkewed(count, 2*skewThreshold) {
 		if b.obstacles&moving != 0 {
@@ -133,7 +141,8 @@ func (p *planner) reportSkew(reason Reason, noun string, count func(*broker) int
 	}
 }
 
-// balanceReplicas moves replicas until the counts differ by at most one, as far as that raises no disk pressure.
+// balanceReplicas moves replicas until the counts differ by at most one, as far as that raises no disk pressure. The
+// condition keeps it from undoing the moves of balanceDiskUsage.
 func (p *planner) balanceReplicas() {
 	if len(p.findSkewed(replicaCount, skewThreshold)) == 0 {
 		return
@@ -145,7 +154,8 @@ func (p *planner) balanceReplicas() {
 		})
 }
 
-// balanceDiskUsage moves replicas off brokers that cannot keep their topics' configured retention.
+// balanceDiskUsage moves replicas off brokers that cannot keep their topics' configured retention. A move must leave
+// the destination under no more pressure than the source, so that it does not call for the reverse move.
 func (p *planner) balanceDiskUsage() {
 	p.shiftReplicas(ReasonDiskUsage, func(b *broker) float64 { return b.pressure(0) },
 		func(from, to *broker) bool {
@@ -159,14 +169,16 @@ func (p *planner) balanceDiskUsage() {
 
 // shiftReplicas repeatedly moves a replica from the broker with the highest level to the one with the lowest, among the
 // pairs that differ enough and have a replica whose move keeps the disks balanced.
+//
+// It terminates because each step either narrows the gap between two brokers or marks a pair as exhausted.
 func (p *planner) shiftReplicas(reason Reason, level func(*broker) float64, differ func(from, to *broker) bool,
 	keepsDisksBalanced func(q *partition, from, to *broker) bool,
 ) {
 	order := slices.Clone(p.available)
 	n := len(p.brokers)
-	exhausted := make([]bool, n*n)
+	exhausted := make([]bool, n*n) // by from*n + to: the pair has no replica that can move
 	nextPair := func() (from, to *broker) {
-		for i := 1; i < len(order); i++ { // an insertion sort, because a move requiresEarlyDeletion only two brokers
+		for i := 1; i < len(order); i++ { // an insertion sort, because a move changes the level of only two brokers
 			for j := i; j > 0 && level(order[j]) < level(order[j-1]); j-- {
 				order[j], order[j-1] = order[j-1], order[j]
 			}
@@ -183,7 +195,9 @@ func (p *planner) shiftReplicas(reason Reason, level func(*broker) float64, diff
 	for from, to := nextPair(); from != nil; from, to = nextPair() {
 		var obstacles obstacle
 		otherBrokerMayFit := false // in the same rack
-		q := p.pick(&from.hosted, func(q *partition) bool { return q.isOn(from) }, func(q *partition) bool {
+		isHosted := func(q *partition) bool { return q.isOn(from) }
+		spread := func(t *topic) int32 { return t.countsOn(from).replicas - t.countsOn(to).replicas }
+		canMove := func(q *partition) bool {
 			o := q.checkMove(from, to.Rack)
 			otherBrokerMayFit = otherBrokerMayFit || o == 0
 			switch {
@@ -197,11 +211,12 @@ func (p *planner) shiftReplicas(reason Reason, level func(*broker) float64, diff
 			}
 			obstacles |= o
 			return o == 0
-		}, func(t *topic) int32 { return t.countsOn(from).replicas - t.countsOn(to).replicas })
-		if q != nil {
+		}
+		if q := p.pick(&from.hosted, isHosted, canMove, spread); q != nil {
 			p.replace(q, from, to, reason)
 			continue
 		}
+		// If no partition can go to this rack at all, searching again for each of its brokers would be wasted.
 		for _, b := range order {
 			if b == to || !otherBrokerMayFit && b.Rack == to.Rack {
 				exhausted[from.index*n+b.index] = true
@@ -214,10 +229,14 @@ func (p *planner) shiftReplicas(reason Reason, level func(*broker) float64, diff
 	}
 }
 
-// checkMove returns what prevents moving q's replica from a broker to any broker in a rack, or 0.
+// checkMove returns what prevents moving q's replica from a broker to any broker in a rack, or 0. The destination rack
+// must not have more of q's other replicas than the source rack, or the move would undo spreadOverRacks.
 func (q *partition) checkMove(from *broker, rack string) obstacle {
-	if o := q.findObstacle(); o != 0 || from.Rack == rack || q.countInRack(rack, from) <= q.countInRack(from.Rack, from) {
+	if o := q.findObstacle(); o != 0 {
 		return o
 	}
-	return racks
+	if from.Rack != rack && q.countInRack(rack, from) > q.countInRack(from.Rack, from) {
+		return racks
+	}
+	return 0
 }

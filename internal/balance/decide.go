@@ -26,6 +26,8 @@ const (
 // shorten retention without consent, it plans the part that does not and reports the rest as blocked.
 func Decide(c *Cluster) Plan {
 	var shortened []Loss
+	// Each attempt starts from scratch with a narrower scope. Counting up tries noShiftedLoad, noNewLoad, both, and
+	// finally noDataMoves.
 	for s := allMoves; ; s++ {
 		p := newPlanner(c, s)
 		initial := p.forecast()
@@ -33,6 +35,8 @@ func Decide(c *Cluster) Plan {
 		requested := p.forecast()
 		p.meetAutomaticGoals()
 		final := p.forecast()
+		// Only the automatic goals are judged here. The controller obtains consent for a requested one before it
+		// starts.
 		if losses := p.findLosses(requested, final, lossTolerance); len(losses) > 0 && !c.ShortenRetention {
 			if s == allMoves {
 				shortened = losses
@@ -40,6 +44,7 @@ func Decide(c *Cluster) Plan {
 			continue // noDataMoves has no losses
 		}
 		plan := Plan{Moves: p.listMoves(), Blocked: p.blocked}
+		// A replica that does not fit deletes records at once, so even a loss within the tolerance is reported.
 		if slices.ContainsFunc(p.brokers, func(b *broker) bool { return b.overflows }) {
 			plan.Losses = p.findLosses(initial, final, 0)
 			plan.DeletedBytes = p.sumExcess()
@@ -69,6 +74,7 @@ type planner struct {
 	changes    int // number of changes to replica lists
 }
 
+// broker is a Broker with the totals of the replicas that the plan leaves on it. Sizes are in bytes.
 type broker struct {
 	Broker
 	index int // in planner.brokers
@@ -90,15 +96,16 @@ type topic struct {
 	counts     []counts // by broker index; nil for a topic with one partition
 }
 
+// partition is a Partition with its planned state. The embedded Partition keeps the current one.
 type partition struct {
 	*Partition
 	topic    *topic
 	id       int32
-	replicas []*broker
-	demand   int64 // steady-state size of a replica without disk pressure
-	load     int64 // demand, or 0 if that is negligible
-	reason   Reason
-	urgent   bool
+	replicas []*broker // planned, in preference order
+	demand   int64     // steady-state size of a replica without disk pressure
+	load     int64     // demand, or 0 if that is negligible
+	reason   Reason    // "" until the plan changes replicas
+	urgent   bool      // see Move.Urgent
 }
 
 func newPlanner(c *Cluster, s scope) *planner {
@@ -118,6 +125,7 @@ func newPlanner(c *Cluster, s scope) *planner {
 			p.partitions = append(p.partitions, &t.partitions[i])
 		}
 	}
+	// Loads depend on all partitions, and the counts are sized by the brokers, which addTopic may have added to.
 	p.assignLoads()
 	for _, t := range p.topics {
 		if len(t.partitions) > 1 {
@@ -147,8 +155,10 @@ func (p *planner) addTopic(in *Topic) {
 	t := &topic{Topic: in, partitions: make([]partition, len(in.Partitions))}
 	for i := range in.Partitions {
 		q := &in.Partitions[i]
-		t.partitions[i] = partition{Partition: q, topic: t, id: int32(i), replicas: p.lookup(q.Replicas), demand: in.demand(q)}
-		p.lookup(q.Requested)
+		t.partitions[i] = partition{
+			Partition: q, topic: t, id: int32(i), replicas: p.lookup(q.Replicas), demand: in.demand(q),
+		}
+		p.lookup(q.Requested) // adds unknown brokers before the counts are sized
 	}
 	p.topics = append(p.topics, t)
 }
@@ -164,7 +174,7 @@ func (p *planner) lookup(ids []int32) []*broker {
 	return out
 }
 
-// addToTotals adds the partition n times to the totals of its brokers.
+// addToTotals adds the partition n times to the totals of its brokers. n is -1 to subtract it.
 func (q *partition) addToTotals(n int32) {
 	for i, b := range q.replicas {
 		b.counts.add(i, n)
@@ -194,7 +204,8 @@ func (t *topic) countsOn(b *broker) counts {
 	return t.counts[b.index]
 }
 
-// setReplicas plans a new replica list for q.
+// setReplicas plans a new replica list for q. Every change goes through it, so the brokers' totals always match the
+// plan. It keeps replicas and does not modify the old list, which a caller may be iterating over.
 func (p *planner) setReplicas(q *partition, replicas []*broker, reason Reason) {
 	for _, b := range replicas {
 		if !q.isOn(b) {
@@ -229,6 +240,8 @@ func (p *planner) block(q *partition, b *broker, reason Reason, cause string) {
 	p.blocked = append(p.blocked, blocked)
 }
 
+// meetRequestedGoals plans the moves that operators requested, and the replication of internal topics. Explicit
+// assignments come first, because they have no choice of brokers and the other goals could use up their space.
 func (p *planner) meetRequestedGoals() {
 	for _, q := range p.partitions {
 		if q.Requested != nil {
@@ -250,11 +263,13 @@ func (p *planner) meetRequestedGoals() {
 	}
 }
 
+// meetAutomaticGoals repeats the goals that move data until they change nothing, so that the next plan is empty.
+// Leaders are balanced last, because their counts depend on where the replicas are.
 func (p *planner) meetAutomaticGoals() {
 	blocked := len(p.blocked)
 	for round, before := 0, -1; p.changes != before && round < maxRounds && p.scope != noDataMoves; round++ {
 		before = p.changes
-		p.blocked = p.blocked[:blocked]
+		p.blocked = p.blocked[:blocked] // this round may unblock a goal, and reports the others again
 		p.restoreRedundancy()
 		if p.Rebalance {
 			p.balanceReplicas()
@@ -299,7 +314,8 @@ var reasons = []Reason{
 
 func priority(r Reason) int { return slices.Index(reasons, r) }
 
-// listMoves returns the net changes.
+// listMoves returns the net changes in order of priority. A replica that the plan moved several times is copied only
+// once.
 func (p *planner) listMoves() (moves []Move) {
 	for _, q := range p.partitions {
 		if q.reason == "" {
@@ -315,8 +331,9 @@ func (p *planner) listMoves() (moves []Move) {
 		if slices.Equal(m.From, m.To) {
 			continue
 		}
-		m.FewerRacks = countRacks(q.replicas) < min(countRacks(p.lookup(m.From)), len(m.To)) &&
-			!slices.ContainsFunc(p.lookup(m.From), func(b *broker) bool { return b.Rack == "" })
+		current := p.lookup(m.From)
+		racksKnown := !slices.ContainsFunc(current, func(b *broker) bool { return b.Rack == "" })
+		m.FewerRacks = racksKnown && countRacks(q.replicas) < min(countRacks(current), len(m.To))
 		moves = append(moves, m)
 	}
 	slices.SortFunc(moves, func(a, b Move) int {

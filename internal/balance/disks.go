@@ -19,6 +19,7 @@ const (
 	maxDemand = 1 << 45
 )
 
+// isProtected reports whether the topic is exempt from early deletion.
 func (t *Topic) isProtected() bool { return t.Policy.Protection != "" }
 
 // demand returns the steady-state size of a replica of q if no disk is full. A log that grows without limit counts
@@ -61,7 +62,7 @@ func (b *broker) available(shorten bool) int64 {
 	switch {
 	case b.Full:
 		return 0
-	case b.CopyLimit == 0:
+	case b.CopyLimit == 0: // unknown
 		return math.MaxInt64
 	case shorten && b.DeletesEarly:
 		return max(b.CopyLimit-b.protected, 0)
@@ -74,7 +75,15 @@ func (b *broker) fits(q *partition) bool { return !b.Full && q.Bytes <= b.availa
 
 // canHost reports whether b can receive a replica of q. With shorten, b may delete records for it, including q's own.
 func (b *broker) canHost(q *partition, shorten bool) bool {
-	return b.fits(q) || shorten && b.DeletesEarly && b.available(true) > 0 && (!q.topic.isProtected() || q.Bytes <= b.available(true))
+	if b.fits(q) {
+		return true
+	}
+	if !shorten || !b.DeletesEarly {
+		return false
+	}
+	// Early deletion can shrink an unprotected replica to any size, but a protected one must fit as it is.
+	space := b.available(true)
+	return space > 0 && (!q.topic.isProtected() || q.Bytes <= space)
 }
 
 // pressure returns b's load, changed by delta, as a fraction of its capacity. Above 1, b cannot keep the configured
@@ -86,7 +95,8 @@ func (b *broker) pressure(delta int64) float64 {
 	return float64(b.load+delta) / float64(b.Capacity)
 }
 
-// overload is a cost whose sum over the brokers is lowest when their pressures above 1 are equal.
+// overload is a cost whose sum over the brokers is lowest when their pressures above 1 are equal. It is 0 for a broker
+// that keeps the configured retention, so moves between such brokers are free.
 func (b *broker) overload(delta int64) float64 {
 	excess := max(b.pressure(delta)-1, 0)
 	return float64(b.Capacity) * excess * excess
@@ -101,10 +111,10 @@ type lifetime struct {
 
 // usage is the part of a topic on one broker.
 type usage struct {
-	topic    int
+	topic    int // index in planner.topics
 	replicas int
-	demand   float64
-	rate     float64
+	demand   float64 // bytes, summed over the replicas
+	rate     float64 // bytes per second, summed over the replicas
 	allowed  float64 // demand, capped at the topic's share
 }
 
@@ -168,6 +178,8 @@ func (p *planner) applyLimits(b *broker, usages []usage) float64 {
 	if !b.DeletesEarly {
 		return math.Inf(1)
 	}
+	// Max-min fairness: a topic below an equal share of the remaining space keeps its size, and the larger ones divide
+	// the rest.
 	slices.Sort(sizes)
 	for i, size := range sizes {
 		if level := max(free, 0) / float64(len(sizes)-i); size > level {
@@ -181,6 +193,7 @@ func (p *planner) applyLimits(b *broker, usages []usage) float64 {
 // findLosses returns the topics whose lifetime shrinks by more than the given fraction, the largest reduction first.
 func (p *planner) findLosses(before, after []lifetime, tolerance float64) (losses []Loss) {
 	for i, l := range after {
+		// A topic that no disk limited before had its configured retention.
 		if old := min(before[i].limited, l.configured); l.limited < old*(1-tolerance) {
 			losses = append(losses, Loss{p.topics[i].Name, l.broker, toMillis(old), toMillis(l.limited)})
 		}

@@ -8,8 +8,8 @@ import (
 // leaderGraph has an edge from one broker to another for each partition that prefers the first as its leader and has
 // a replica on the second.
 type leaderGraph struct {
-	brokers []*broker
-	size    int
+	brokers []*broker    // the available ones
+	size    int          // number of all brokers
 	edges   []candidates // indexed by from*size + to
 }
 
@@ -20,6 +20,7 @@ func (p *planner) balanceLeaders() {
 		return
 	}
 	g := &leaderGraph{brokers: p.available, size: len(p.brokers), edges: make([]candidates, len(p.brokers)*len(p.brokers))}
+	// The obstacles so far concern replica moves, and have been reported.
 	for _, b := range p.brokers {
 		b.obstacles = 0
 	}
@@ -32,6 +33,8 @@ func (p *planner) balanceLeaders() {
 			g.add(q)
 		}
 	}
+	// Each path lowers its first broker's count, raises its last one's and leaves the others unchanged. The two differ
+	// by at least 2, so the counts converge.
 	for sources := slices.Clone(p.available); len(sources) > 0; {
 		from := slices.MaxFunc(sources, func(a, b *broker) int { return cmp.Compare(a.leaders, b.leaders) })
 		path := g.findPath(from)
@@ -44,6 +47,7 @@ func (p *planner) balanceLeaders() {
 	}
 }
 
+// add adds the edges from q's preferred leader. Those from its previous one become stale, and searches drop them.
 func (g *leaderGraph) add(q *partition) {
 	for _, b := range q.replicas[1:] {
 		g.edge(q.replicas[0], b).add(q)
@@ -62,7 +66,7 @@ func (g *leaderGraph) connected(from, to *broker) bool {
 }
 
 // findPath returns a path from a broker to the reachable broker with the fewest leaders, or nil unless that has at
-// least two fewer.
+// least two fewer. The search is breadth-first, so the path changes as few leaders as possible.
 func (g *leaderGraph) findPath(from *broker) (path []*broker) {
 	fewest := slices.MinFunc(g.brokers, func(a, b *broker) int { return cmp.Compare(a.leaders, b.leaders) }).leaders
 	previous := make([]*broker, g.size)

@@ -25,6 +25,9 @@ func (p *planner) assign(q *partition) {
 
 // drain replaces q's replicas on the brokers in the given state. It also redirects a move in progress, which would
 // never finish on a dead broker.
+//
+// Replacing a replica outside the ISR is urgent: the partition already lacks redundancy, and the cluster stays degraded
+// until that replica is gone.
 func (p *planner) drain(q *partition, state BrokerState) {
 	for _, from := range q.replicas {
 		if from.State != state {
@@ -130,7 +133,9 @@ func (p *planner) chooseBroker(q *partition, leaving *broker, shorten bool) (bes
 		config.HumanBytes(q.Bytes), config.HumanBytes(most))
 }
 
-// isBetterOn reports whether a is a better broker than b for a new replica of q.
+// isBetterOn reports whether a is a better broker than b for a new replica of q. The criteria are, in this order: fewer
+// replicas of q in its rack (KIP-36), space without early deletion, lower disk pressure, fewer replicas of the topic,
+// and fewer replicas overall. Pressures below 1 count as equal, because they cost no retention.
 func (q *partition) isBetterOn(a, b, leaving *broker) bool {
 	if a.Rack != b.Rack {
 		if x, y := q.countInRack(a.Rack, leaving), q.countInRack(b.Rack, leaving); x != y {

@@ -53,7 +53,7 @@ type balancer struct {
 	progress   map[protocol.TopicIDPartition]moveProgress
 	// electionDue means that the preferred leaders must be elected once the moves have finished.
 	electionDue bool
-	loggedPause string
+	loggedPause string // the reason for the current pause, or ""; only the start of a pause is logged
 }
 
 // MoveStats summarizes the balancer's work.
@@ -73,6 +73,7 @@ func (c *Controller) MoveStats() MoveStats {
 	return MoveStats{}
 }
 
+// countMoves summarizes a round for the metrics.
 func countMoves(plan *balance.Plan, running []balance.Move) *MoveStats {
 	s := &MoveStats{Pending: len(plan.Moves), Blocked: len(plan.Blocked)}
 	for _, m := range slices.Concat(running, plan.Moves) {
@@ -88,7 +89,7 @@ func countMoves(plan *balance.Plan, running []balance.Move) *MoveStats {
 type moveProgress struct {
 	remaining int64
 	at        time.Time
-	logged    bool
+	logged    bool // a problem is logged once per move
 }
 
 func newBalancer(t *activeController) *balancer {
@@ -98,7 +99,8 @@ func newBalancer(t *activeController) *balancer {
 	}
 }
 
-// acquire takes one of the locks, unless ctx is done or leadership is lost first.
+// acquire takes one of the locks. It returns NOT_CONTROLLER if leadership is lost first, and REQUEST_TIMED_OUT if ctx
+// is done. The locks are channels so that a wait can be canceled.
 func (b *balancer) acquire(ctx context.Context, lock chan<- struct{}) error {
 	select {
 	case lock <- struct{}{}:
@@ -129,14 +131,15 @@ func (b *balancer) run(ctx context.Context) {
 		b.observe(img, start)
 		var due time.Time // of the next round; zero if there is none
 		switch {
-		case b.hasWork(img, cfg):
+		case b.hasWork(img, cfg): // requested operations proceed even with automation off
 			due = start
 		case !config.AutoBalance(cfg) || img.Feature(JockoVersion) < intentLevel || len(b.epochs) < 2:
 			b.stats.Store(nil)
 		case img != lastImage || len(b.downSince) > 0 || lastRound.Before(b.settleTime(cfg)):
+			// The plan may differ from the last one: the metadata has changed, or a timer may have expired.
 			due = lastRound.Add(idleInterval)
 		default:
-			due = lastRound.Add(diskCheckInterval)
+			due = lastRound.Add(diskCheckInterval) // disk usage changes without a change of the metadata
 		}
 		if !due.IsZero() && !start.Before(due) {
 			b.performRound(ctx, img, cfg)
@@ -180,7 +183,8 @@ func later(a, b time.Time) time.Time {
 	return a
 }
 
-// observe updates what the balancer remembers about broker outages.
+// observe updates what the balancer remembers about broker outages. None of it is persistent, so its timers restart
+// with each controller.
 func (b *balancer) observe(img *metadata.Image, now time.Time) {
 	epochs := make(map[metadata.BrokerID]int64)
 	for _, id := range knownBrokers(img) {
@@ -197,14 +201,18 @@ func (b *balancer) observe(img *metadata.Image, now time.Time) {
 			b.downSince[id] = now
 		}
 		previous, known := b.epochs[id]
-		if img.Load(id).Replicas > 0 && (isDown || wasDown || known && previous != epochs[id] || inMaintenance(img, id)) {
+		restarted := known && previous != epochs[id] // detects an outage that fell between two observations
+		if img.Load(id).Replicas > 0 && (isDown || wasDown || restarted || inMaintenance(img, id)) {
 			b.lastOutage, b.lastChange = now, now
 		}
 		if !known || wasDown && !isDown {
 			b.lastChange = now
 		}
 	}
-	maps.DeleteFunc(b.downSince, func(id metadata.BrokerID, _ time.Time) bool { _, known := epochs[id]; return !known })
+	maps.DeleteFunc(b.downSince, func(id metadata.BrokerID, _ time.Time) bool {
+		_, known := epochs[id]
+		return !known
+	})
 	b.epochs = epochs
 }
 
@@ -303,6 +311,10 @@ func (b *balancer) buildInput(img *metadata.Image, cfg config.Lookup, rebalance 
 }
 
 // performRound plans, starts the next batch of moves, and updates the intents that are fulfilled.
+//
+// Planning runs outside the controller's goroutine, so that it does not delay elections. The image may therefore be
+// outdated when the batch is submitted, and each move is checked against the current one. A move that is dropped needs
+// no retry, because the next round plans from scratch.
 func (b *balancer) performRound(ctx context.Context, img *metadata.Image, cfg config.Lookup) {
 	b.refreshUsage(ctx, img)
 	pause := b.findPauseReason(img, cfg)
@@ -311,6 +323,8 @@ func (b *balancer) performRound(ctx context.Context, img *metadata.Image, cfg co
 	running := b.trackMoves(img)
 	b.stats.Store(countMoves(&plan, running))
 	b.logPause(pause, len(plan.Moves) > 0 || img.Rebalance().Running)
+	// A rebalance ends when nothing is left to move. An explicit assignment that waits for a broker or for space may
+	// wait indefinitely, so it does not count.
 	idle := pause == "" && len(plan.Moves) == 0 && !slices.ContainsFunc(running, func(m balance.Move) bool {
 		return !m.Waiting || m.Reason != balance.ReasonAssignment
 	})
@@ -318,6 +332,7 @@ func (b *balancer) performRound(ctx context.Context, img *metadata.Image, cfg co
 	batch := selectBatch(plan.Moves, running, pause != "", config.ReassignmentThrottledRate.In(cfg))
 	var started []balance.Move
 	electionDue := b.electionDue
+	// A reassignment keeps the current leader if it can. Electing after the last move changes each leader only once.
 	elect := electionDue && len(batch)+len(running) == 0
 	decide := func(now *metadata.Image) (records []metadata.Record) {
 		if now.LastBrokerEpoch() != img.LastBrokerEpoch() {
@@ -326,7 +341,7 @@ func (b *balancer) performRound(ctx context.Context, img *metadata.Image, cfg co
 		records, started = startMoves(now, cfg, batch)
 		if elect {
 			records = electPreferredLeaders(now, b.t.disks.Load())
-			electionDue = len(records) == maxLeaderMoves
+			electionDue = len(records) == maxLeaderMoves // a full batch may have left some
 		}
 		return append(records, b.updateIntents(now, cfg, idle && !electionDue)...)
 	}
@@ -338,7 +353,10 @@ func (b *balancer) performRound(ctx context.Context, img *metadata.Image, cfg co
 	}
 	b.electionDue = electionDue
 	for _, m := range started {
-		b.electionDue = b.electionDue || m.From[0] != m.To[0] && (img.Rebalance().Running || config.AutoLeaderRebalanceEnable.In(cfg))
+		changesPreferredLeader := m.From[0] != m.To[0]
+		if changesPreferredLeader && (img.Rebalance().Running || config.AutoLeaderRebalanceEnable.In(cfg)) {
+			b.electionDue = true
+		}
 		b.t.c.Logger.Info("reassignment started", "topic", m.Topic, "partition", m.Partition, "from", m.From, "to", m.To,
 			"reason", string(m.Reason), "bytes", m.Bytes)
 	}
@@ -356,6 +374,9 @@ func (b *balancer) logPause(pause string, hasWork bool) {
 }
 
 // selectBatch returns the planned moves that can start now. rate is the rate limit in bytes per second.
+//
+// The limits apply to the receiving brokers. A move whose broker is busy is skipped, so that it does not hold up the
+// moves to other brokers.
 func selectBatch(planned, running []balance.Move, paused bool, rate int64) (batch []balance.Move) {
 	moves, bytes := make(map[int32]int), make(map[int32]int64)
 	reserve := func(m *balance.Move) {
@@ -365,7 +386,8 @@ func selectBatch(planned, running []balance.Move, paused bool, rate int64) (batc
 		}
 	}
 	isBusy := func(id int32) bool {
-		return moves[id] >= maxMovesPerBroker || moves[id] >= minMovesPerBroker && float64(bytes[id]) >= float64(rate)*batchDuration.Seconds()
+		hasFullBatch := float64(bytes[id]) >= float64(rate)*batchDuration.Seconds()
+		return moves[id] >= maxMovesPerBroker || moves[id] >= minMovesPerBroker && hasFullBatch
 	}
 	for i := range running {
 		reserve(&running[i])
@@ -416,6 +438,7 @@ func (b *balancer) trackMoves(img *metadata.Image) (moves []balance.Move) {
 			key := protocol.TopicIDPartition{TopicID: t.ID, Partition: p.ID}
 			m := b.describeMove(img, t, p)
 			last, known := b.progress[key]
+			// Time with a known problem does not count toward a stall.
 			if !known || m.Bytes < last.remaining || m.Problem != "" {
 				last.remaining = m.Bytes
 				last.at = time.Now()
@@ -434,7 +457,8 @@ func (b *balancer) trackMoves(img *metadata.Image) (moves []balance.Move) {
 	return moves
 }
 
-// describeMove describes the reassignment of p, which is in progress.
+// describeMove describes the reassignment of p, which is in progress. Meanwhile p.Replicas holds both the old and the
+// new replicas (KIP-455). A target replica has caught up once it is in the ISR.
 func (b *balancer) describeMove(img *metadata.Image, t *metadata.Topic, p *metadata.Partition) balance.Move {
 	m := balance.Move{
 		Topic: t.Name, Partition: p.ID, From: metadata.WireIDs(minus(p.Replicas, p.Adding)), To: metadata.WireIDs(targetOf(p)),
@@ -459,13 +483,15 @@ func (b *balancer) describeMove(img *metadata.Image, t *metadata.Topic, p *metad
 	return m
 }
 
-// inferReason returns the reason for a reassignment in progress, which the metadata does not record.
+// inferReason returns the reason for a reassignment in progress, which the metadata does not record. The controller
+// stores intents instead of plans (decision 0035). The cases are in order of precedence.
 func inferReason(img *metadata.Image, t *metadata.Topic, p *metadata.Partition) balance.Reason {
 	intent := img.TopicIntent(t.ID)
 	switch {
 	case slices.ContainsFunc(p.Removing, func(id metadata.BrokerID) bool { return img.BrokerIntent(id).Decommission }):
 		return balance.ReasonDecommission
-	case len(p.Adding) != len(p.Removing) && (intent.ChangingReplicationFactor || metadata.IsInternal(t.Name) || !metadata.IsPinned(&intent, p.ID)):
+	case len(p.Adding) != len(p.Removing) &&
+		(intent.ChangingReplicationFactor || metadata.IsInternal(t.Name) || !metadata.IsPinned(&intent, p.ID)):
 		return balance.ReasonReplicationFactor
 	case metadata.IsPinned(&intent, p.ID):
 		return balance.ReasonAssignment

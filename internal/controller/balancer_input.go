@@ -24,7 +24,8 @@ type diskUsage struct {
 	missing  []metadata.BrokerID // live brokers that did not respond, in ascending order
 }
 
-// queryUsage requests the disk usage of all live brokers.
+// queryUsage requests the disk usage of all live brokers. It lists those that fail as missing, which pauses the moves
+// that are not urgent: the planner treats an unknown disk as unlimited.
 func (c *Controller) queryUsage(ctx context.Context, img *metadata.Image) diskUsage {
 	u := diskUsage{
 		brokers:  make(map[metadata.BrokerID]*protocol.DescribeReplicaUsageResponse),
@@ -102,7 +103,8 @@ func describeCluster(img *metadata.Image, cfg config.Lookup, s *diskStates, u *d
 			out.Budget = m.BudgetBytes
 			out.DeletesEarly = m.DeletesEarly
 		}
-		if out.Full = out.State == balance.Available && s.isFull(img.Broker(id)); out.Full && u.brokers[id] != nil {
+		out.Full = out.State == balance.Available && s.isFull(img.Broker(id))
+		if out.Full && u.brokers[id] != nil {
 			used := int64(0)
 			for _, r := range u.brokers[id].Replicas {
 				used += r.Bytes
@@ -134,6 +136,8 @@ func isInService(img *metadata.Image, id metadata.BrokerID) bool {
 	return alive(img, id) && !isCordoned(b) && !intent.Decommission && !intent.Maintenance
 }
 
+// describeTopic returns the planner's input for a topic. A partition that is being reassigned appears at its target, so
+// the planner does not plan the same move again.
 func describeTopic(img *metadata.Image, t *metadata.Topic, cfg config.Lookup, u *diskUsage) balance.Topic {
 	intent := img.TopicIntent(t.ID)
 	internal := metadata.IsInternal(t.Name)

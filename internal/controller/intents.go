@@ -11,13 +11,19 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
+// An intent is a goal in the metadata log, such as "decommission broker 4" (decision 0035). An intent record replaces
+// the previous one for its broker or topic, so the functions here copy the current intent and change the copy. They
+// must clone a slice before they modify it, because images are immutable.
+
 // newTopicIntent returns the record that lets the balancer manage a new topic. It returns nil for an explicit
 // assignment, and in a cluster that an older version may still have to read.
 func newTopicIntent(img *metadata.Image, id metadata.TopicID, t *protocol.CreateTopicsRequestCreatableTopic) []metadata.Record {
 	if len(t.Assignments) > 0 || img.Feature(JockoVersion) < intentLevel {
 		return nil
 	}
-	return []metadata.Record{&protocol.TopicIntentRecord{TopicId: id, Managed: true, ReplicationFactor: min(t.ReplicationFactor, 0)}}
+	// Only -1 is stored: a topic that was created with the default replication factor grows with the cluster.
+	factor := min(t.ReplicationFactor, 0)
+	return []metadata.Record{&protocol.TopicIntentRecord{TopicId: id, Managed: true, ReplicationFactor: factor}}
 }
 
 // pinPartitions returns the record that excludes explicitly assigned partitions from balancing, or nil if they already are.
@@ -44,7 +50,9 @@ func startOperation(img *metadata.Image, cfg config.Lookup, op *balance.Operatio
 	}
 	records := []metadata.Record{&protocol.RebalanceRecord{Running: true, ShortenRetention: op.ShortenRetention}}
 	for t := range img.Topics() {
-		if intent := img.TopicIntent(t.ID); op.Unpin && (!intent.Managed || len(intent.PinnedPartitions) > 0) {
+		intent := img.TopicIntent(t.ID)
+		hasPinned := !intent.Managed || len(intent.PinnedPartitions) > 0
+		if op.Unpin && hasPinned {
 			intent.Managed = true
 			intent.PinnedPartitions = nil
 			records = append(records, &intent)
@@ -53,6 +61,7 @@ func startOperation(img *metadata.Image, cfg config.Lookup, op *balance.Operatio
 	return records, nil
 }
 
+// startBrokerOperation returns the intent that starts a Decommission or Maintenance.
 func startBrokerOperation(img *metadata.Image, op *balance.Operation) ([]metadata.Record, error) {
 	id := metadata.BrokerID(op.Broker)
 	intent := img.BrokerIntent(id)
@@ -71,11 +80,13 @@ func startBrokerOperation(img *metadata.Image, op *balance.Operation) ([]metadat
 	intent.Maintenance = false
 	intent.ShortenRetention = op.ShortenRetention
 	if node := img.Node(id); node != nil {
-		intent.DirectoryId = node.Directory
+		intent.DirectoryId = node.Directory // distinguishes this node from a later one with the same ID
 	}
 	return []metadata.Record{&intent}, nil
 }
 
+// startFactorChange returns the intent that changes a topic's replication factor. It rejects lowering it below
+// min.insync.replicas, because acks=all would then silently wait for fewer replicas than configured.
 func startFactorChange(img *metadata.Image, cfg config.Lookup, op *balance.Operation) ([]metadata.Record, error) {
 	t := img.Topic(op.Topic)
 	if op.ReplicationFactor < 1 && op.ReplicationFactor != -1 {
@@ -110,6 +121,8 @@ func isChangingFactor(img *metadata.Image, cfg config.Lookup, t *metadata.Topic)
 	return intent.ChangingReplicationFactor && !hasFactor(t, resolveFactor(img, t, cfg, intent.ReplicationFactor))
 }
 
+// startAssignment returns the records that pin a partition and start its reassignment. Without the pin, the automatic
+// goals could move it back.
 func startAssignment(img *metadata.Image, cfg config.Lookup, op *balance.Operation) (records []metadata.Record, err error) {
 	t := img.Topic(op.Topic)
 	if n := defaultFactor(img, t, cfg); metadata.IsInternal(t.Name) && len(op.Replicas) < n {
@@ -117,7 +130,7 @@ func startAssignment(img *metadata.Image, cfg config.Lookup, op *balance.Operati
 			"The partition would grow back to %d replicas. Lower the replication factor of %s first.", n, t.Name))
 	}
 	change, err := reassign(img, t.Name, &protocol.AlterPartitionReassignmentsRequestReassignablePartition{
-		PartitionIndex: op.Partition, Replicas: append([]int32{}, op.Replicas...),
+		PartitionIndex: op.Partition, Replicas: append([]int32{}, op.Replicas...), // nil would cancel (KIP-455)
 	}, true, cfg)
 	if err != nil {
 		return nil, err
@@ -129,7 +142,7 @@ func startAssignment(img *metadata.Image, cfg config.Lookup, op *balance.Operati
 	}
 	if op.ShortenRetention && !slices.Contains(intent.ShortenRetentionPartitions, op.Partition) {
 		intent.ShortenRetentionPartitions = append(slices.Clone(intent.ShortenRetentionPartitions), op.Partition)
-		records = []metadata.Record{&intent}
+		records = []metadata.Record{&intent} // it includes the pin
 	}
 	if change != nil {
 		records = append(records, change)
@@ -143,7 +156,7 @@ func cancelOperation(img *metadata.Image, cfg config.Lookup, op *balance.Operati
 	switch intent := img.BrokerIntent(id); {
 	case op.Kind == balance.Decommission && intent.Decommission:
 		records = append(records, &protocol.BrokerIntentRecord{BrokerId: op.Broker})
-		if node := img.Node(id); node != nil && node.NoVote && img.Load(id).Replicas == 0 {
+		if node := img.Node(id); node != nil && node.NoVote && img.Load(id).Replicas == 0 { // retireBroker took its vote
 			eligible := *node
 			eligible.NoVote = false
 			records = append(records, eligible.Record())
@@ -162,7 +175,9 @@ func cancelOperation(img *metadata.Image, cfg config.Lookup, op *balance.Operati
 		return nil, nil // it is not active, so the running moves belong to something else
 	}
 	for _, m := range running {
-		r, err := reassign(img, m.Topic, &protocol.AlterPartitionReassignmentsRequestReassignablePartition{PartitionIndex: m.Partition}, true, cfg)
+		// A request without replicas cancels the reassignment (KIP-455).
+		cancel := &protocol.AlterPartitionReassignmentsRequestReassignablePartition{PartitionIndex: m.Partition}
+		r, err := reassign(img, m.Topic, cancel, true, cfg)
 		if err != nil && op.Kind == balance.Assignment {
 			return nil, err
 		}
@@ -173,7 +188,8 @@ func cancelOperation(img *metadata.Image, cfg config.Lookup, op *balance.Operati
 	return records, nil
 }
 
-// updateIntents returns the records that follow from finished moves. rebalanced means that no move is left.
+// updateIntents returns the records that follow from finished moves. rebalanced means that no move is left. Consent to
+// shorten retention ends with the moves that it was given for, so that later moves need their own.
 func (b *balancer) updateIntents(img *metadata.Image, cfg config.Lookup, rebalanced bool) (records []metadata.Record) {
 	if rebalanced && img.Rebalance().Running {
 		records = append(records, &protocol.RebalanceRecord{})
@@ -189,7 +205,8 @@ func (b *balancer) updateIntents(img *metadata.Image, cfg config.Lookup, rebalan
 		next.ShortenRetentionPartitions = slices.DeleteFunc(slices.Clone(r.ShortenRetentionPartitions), func(id int32) bool {
 			return !isReassigning(t.Partitions[id])
 		})
-		if next.ChangingReplicationFactor != r.ChangingReplicationFactor || len(next.ShortenRetentionPartitions) < len(r.ShortenRetentionPartitions) {
+		if next.ChangingReplicationFactor != r.ChangingReplicationFactor ||
+			len(next.ShortenRetentionPartitions) < len(r.ShortenRetentionPartitions) {
 			records = append(records, &next)
 		}
 	}
@@ -206,15 +223,20 @@ func hasRequestedMoves(r *protocol.TopicIntentRecord) bool {
 
 // retireBroker returns the next step for a decommissioned broker that has no replicas left: it loses its vote, and is
 // removed once it has stopped. The intent stays, so that the node receives no replicas if a supervisor restarts it.
+//
+// Each step follows from the image, so a new controller continues where the last one stopped. The vote goes before the
+// membership, so a removed node is never a voter.
 func (b *balancer) retireBroker(img *metadata.Image, intent *protocol.BrokerIntentRecord) (records []metadata.Record) {
 	id := metadata.BrokerID(intent.BrokerId)
 	node := img.Node(id)
 	drained := img.Load(id).Replicas == 0
 	isOtherNode := node != nil && node.Directory != intent.DirectoryId
-	switch since, isDown := b.downSince[id]; {
+	since, isDown := b.downSince[id]
+	switch {
 	case !intent.Decommission:
 		return nil
 	case isOtherNode && drained:
+		// A new node has taken the ID, and may receive replicas.
 		return []metadata.Record{&protocol.BrokerIntentRecord{BrokerId: intent.BrokerId}}
 	case isOtherNode: // its disk was replaced in the meantime
 		replaced := *intent

@@ -13,7 +13,12 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// DescribeOperation forwards a ListPartitionReassignments request that carries a balance.Operation.
+// This file serves the operations of package balance. A Start is planned and checked first, and then commits only an
+// intent, from which the balancer's rounds derive the moves. An operation therefore survives the client and the
+// controller, and repeating a request is harmless. Only an Assignment starts its move directly.
+
+// DescribeOperation forwards a ListPartitionReassignments request that carries a balance.Operation. A failure to reach
+// the controller is reported in the response's error code.
 func (c *Client) DescribeOperation(ctx context.Context,
 	m *protocol.ListPartitionReassignmentsRequest,
 ) *protocol.ListPartitionReassignmentsResponse {
@@ -60,19 +65,22 @@ func (c *Controller) serveOperation(ctx context.Context, request []byte, mayChan
 	if err := json.Unmarshal(request, &op); err != nil {
 		return nil, protocol.Reject(protocol.ErrInvalidRequest, "Malformed operation."), nil
 	}
+	// The broker authorized only the API that carried the operation, so a query must not be able to change anything.
 	if op.IsChange() != mayChange {
 		return nil, protocol.Reject(protocol.ErrInvalidRequest, "Send changes with AlterPartitionReassignments, and queries with ListPartitionReassignments."), nil
 	}
 	t, err := c.requireActive(ctx)
-	if err == nil {
-		_, err = submitTo(ctx, t, t.queue, func(*metadata.Image) ([]metadata.Record, bool) { return nil, true }) // a barrier
+	if err != nil {
+		return nil, nil, err
 	}
+	// An empty operation is a barrier: afterwards the image includes every change that was submitted before it.
+	_, err = submitTo(ctx, t, t.queue, func(*metadata.Image) ([]metadata.Record, bool) { return nil, true })
 	if err != nil {
 		return nil, nil, err
 	}
 	b := t.balancer
-	spent := time.Duration(0)
-	if !mayChange { // each query plans the whole cluster, so they may use only half of the time
+	var spent time.Duration // on planning; the next query waits for as long again
+	if !mayChange {         // each query plans the whole cluster, so they may use only half of the time
 		if err := b.acquire(ctx, b.queryLock); err != nil {
 			return nil, nil, err
 		}
@@ -105,7 +113,7 @@ func (b *balancer) perform(ctx context.Context, op *balance.Operation) (status *
 		inheritConsent(img, op)
 	}
 	if op.IsChange() {
-		b.usage.measured = time.Time{}
+		b.usage.measured = time.Time{} // a change is checked against a new measurement
 	}
 	b.refreshUsage(ctx, img)
 	var change func(*metadata.Image) ([]metadata.Record, error)
@@ -124,7 +132,7 @@ func (b *balancer) perform(ctx context.Context, op *balance.Operation) (status *
 		return status, rejection, nil
 	}
 	rejection, err = submitTo(ctx, b.t, b.t.queue, func(img *metadata.Image) ([]metadata.Record, error) {
-		if err := checkOperation(img, op); err != nil {
+		if err := checkOperation(img, op); err != nil { // its subject may have been removed since the plan
 			return nil, err
 		}
 		records, err := change(img)
@@ -160,7 +168,8 @@ func inheritConsent(img *metadata.Image, op *balance.Operation) {
 	}
 }
 
-// finishChange updates the balancer and the status after an operation was started or canceled.
+// finishChange updates the balancer and the status after an operation was started or canceled. For a Cancel, status
+// describes the operation as it was before the cancellation.
 func (b *balancer) finishChange(op *balance.Operation, status *balance.Status) {
 	if op.Action == balance.Start {
 		status.State = balance.StateRunning
@@ -173,8 +182,9 @@ func (b *balancer) finishChange(op *balance.Operation, status *balance.Status) {
 	case status.State != balance.StateDone, op.Kind == balance.Decommission, op.Kind == balance.Maintenance:
 		status.State = balance.StateCanceled
 	}
-	b.electionDue = b.electionDue || op.Kind == balance.Maintenance
-	b.lastChange = time.Now() // the automatic goals wait, so that there is time to turn them off
+	b.electionDue = b.electionDue || op.Kind == balance.Maintenance // the broker gets its leaderships back
+	// The automatic goals wait, so that there is time to turn them off.
+	b.lastChange = time.Now()
 }
 
 // checkOperation checks that an operation is known and that its subject exists.
@@ -185,7 +195,9 @@ func checkOperation(img *metadata.Image, op *balance.Operation) error {
 	switch id := metadata.BrokerID(op.Broker); {
 	case op.Kind == balance.Rebalance, op.Kind == balance.All && op.Action == balance.Describe:
 	case op.Kind == balance.Decommission, op.Kind == balance.Maintenance:
-		if intent := img.BrokerIntent(id); !slices.Contains(knownBrokers(img), id) && !intent.Decommission && !intent.Maintenance {
+		// The intent outlives a removed broker, so that its decommissioning can still be described or canceled.
+		intent := img.BrokerIntent(id)
+		if !slices.Contains(knownBrokers(img), id) && !intent.Decommission && !intent.Maintenance {
 			return protocol.Reject(protocol.ErrBrokerIdNotRegistered, fmt.Sprintf("The cluster has no broker %d.", id))
 		}
 	case op.Kind == balance.ReplicationFactor, op.Kind == balance.Assignment:
@@ -212,15 +224,15 @@ func (b *balancer) preview(img *metadata.Image, cfg config.Lookup, op *balance.O
 	if err == nil && op.Kind != balance.Assignment {
 		err = requireIntentRecords(img)
 	}
-	if err == nil && len(b.usage.missing) > 0 && op.Kind != balance.Maintenance && op.Kind != balance.Rebalance &&
-		(op.Kind != balance.Decommission || !slices.Equal(b.usage.missing, []metadata.BrokerID{metadata.BrokerID(op.Broker)})) {
-		err = protocol.Reject(protocol.ErrPolicyViolation, fmt.Sprintf("The moves cannot be checked because broker %d does not "+
-			"report its disk usage. It may be stopping, overloaded or of an older version.", b.usage.missing[0]))
+	if err == nil {
+		err = checkUsageKnown(op, b.usage.missing)
 	}
 	if err != nil {
 		return nil, err
 	}
-	next, _, err := img.Apply(slices.DeleteFunc(records, func(r metadata.Record) bool { return !metadata.IsIntentRecord(r) }))
+	// Only the intents are applied. The planner counts a reassignment in progress as finished, and would not check it.
+	intents := slices.DeleteFunc(records, func(r metadata.Record) bool { return !metadata.IsIntentRecord(r) })
+	next, _, err := img.Apply(intents)
 	if err != nil {
 		return nil, err
 	}
@@ -249,7 +261,22 @@ func (b *balancer) preview(img *metadata.Image, cfg config.Lookup, op *balance.O
 	return status, checkPlan(op, status)
 }
 
-// checkPlan returns an error if an operation has a blocked move, or shortens retention without consent.
+// checkUsageKnown returns POLICY_VIOLATION if an operation's moves could go to one of the missing brokers, whose disk
+// usage is unknown. Maintenance copies nothing, and a rebalance pauses until every broker reports.
+func checkUsageKnown(op *balance.Operation, missing []metadata.BrokerID) error {
+	switch {
+	case len(missing) == 0, op.Kind == balance.Maintenance, op.Kind == balance.Rebalance:
+		return nil
+	case op.Kind == balance.Decommission && slices.Equal(missing, []metadata.BrokerID{metadata.BrokerID(op.Broker)}):
+		return nil // that broker only loses replicas
+	}
+	return protocol.Reject(protocol.ErrPolicyViolation, fmt.Sprintf(
+		"The moves cannot be checked because broker %d does not report its disk usage. "+
+			"It may be stopping, overloaded or of an older version.", missing[0]))
+}
+
+// checkPlan returns INVALID_REPLICA_ASSIGNMENT if an operation has a blocked move, and POLICY_VIOLATION if it shortens
+// retention without consent. The operation is rejected as a whole, so that it does not stop halfway.
 func checkPlan(op *balance.Operation, status *balance.Status) error {
 	if status.BlockedMoves > 0 {
 		first := status.Blocked[0]
@@ -265,7 +292,7 @@ func checkPlan(op *balance.Operation, status *balance.Status) error {
 	return nil
 }
 
-// describe returns the progress of an operation.
+// describe returns the progress of an operation. No plan is stored, so it plans again to find the remaining moves.
 func (b *balancer) describe(img *metadata.Image, cfg config.Lookup, op *balance.Operation) *balance.Status {
 	requested := img.Rebalance().Running
 	rebalance := requested || config.AutoBalance(cfg) && op.Kind == balance.All
@@ -274,11 +301,14 @@ func (b *balancer) describe(img *metadata.Image, cfg config.Lookup, op *balance.
 		plan = balance.Plan{Blocked: balance.Decide(b.buildInput(img, cfg, true)).Blocked}
 	}
 	status := b.summarize(img, cfg, op, plan)
-	if op.Kind == balance.All && !requested && status.Paused == "" && status.PendingMoves > 0 && time.Now().Before(b.settleTime(cfg)) &&
-		!slices.ContainsFunc(plan.Moves, func(m balance.Move) bool { return m.Reason == balance.ReasonDecommission }) {
+	// The automatic goals wait for the cluster to settle. A requested rebalance and a decommissioning do not.
+	settling := !requested && time.Now().Before(b.settleTime(cfg)) &&
+		!slices.ContainsFunc(plan.Moves, func(m balance.Move) bool { return m.Reason == balance.ReasonDecommission })
+	if op.Kind == balance.All && status.Paused == "" && status.PendingMoves > 0 && settling {
 		status.Paused = "the cluster changed recently; waiting for auto.balance.delay.ms"
 	}
-	switch active, done := b.checkProgress(img, cfg, op, status); {
+	active, done := b.checkProgress(img, cfg, op, status)
+	switch {
 	case done:
 		status.State = balance.StateDone
 		status.Paused = ""
@@ -301,6 +331,7 @@ func (b *balancer) checkProgress(img *metadata.Image, cfg config.Lookup, op *bal
 	id := metadata.BrokerID(op.Broker)
 	switch op.Kind {
 	case balance.Decommission:
+		// Done means safe to stop: the broker holds no data, and the quorum no longer counts on it.
 		active = img.BrokerIntent(id).Decommission
 		return active, active && img.Load(id).Replicas == 0 && !b.t.c.isVoter(id)
 	case balance.Maintenance:
@@ -314,7 +345,8 @@ func (b *balancer) checkProgress(img *metadata.Image, cfg config.Lookup, op *bal
 		if op.Action == balance.Cancel {
 			return isChangingFactor(img, cfg, t), !isChangingFactor(img, cfg, t)
 		}
-		return intent.ChangingReplicationFactor && intent.ReplicationFactor == op.ReplicationFactor, hasFactor(t, resolveFactor(img, t, cfg, op.ReplicationFactor))
+		active = intent.ChangingReplicationFactor && intent.ReplicationFactor == op.ReplicationFactor
+		return active, hasFactor(t, resolveFactor(img, t, cfg, op.ReplicationFactor))
 	case balance.Assignment:
 		p := img.Topic(op.Topic).Partitions[op.Partition]
 		matches := len(op.Replicas) == 0 || slices.Equal(metadata.WireIDs(targetOf(p)), op.Replicas)
@@ -363,6 +395,7 @@ func (b *balancer) summarize(img *metadata.Image, cfg config.Lookup, op *balance
 			copied[id] += m.Bytes / int64(len(m.NewReplicas()))
 		}
 	}
+	// The rate limit applies to each broker and direction separately, so the busiest one determines the duration.
 	for _, bytes := range copied {
 		s.EstimateMs = max(s.EstimateMs, int64(float64(bytes)/float64(s.Rate)*1000))
 	}
@@ -378,6 +411,8 @@ func truncate[T any](items []T) []T {
 	return append([]T{}, items[:min(len(items), balance.MaxListed)]...)
 }
 
+// includesMove reports whether a move belongs to an operation. A rebalance waits for every move, but canceling it stops
+// only those of the automatic goals.
 func includesMove(op *balance.Operation, m *balance.Move) bool {
 	switch op.Kind {
 	case balance.Decommission:
@@ -394,6 +429,7 @@ func includesMove(op *balance.Operation, m *balance.Move) bool {
 	return true
 }
 
+// includesBlocked reports whether a blocked goal belongs to an operation.
 func includesBlocked(op *balance.Operation, m *balance.Blocked) bool {
 	switch op.Kind {
 	case balance.Decommission:
@@ -406,6 +442,8 @@ func includesBlocked(op *balance.Operation, m *balance.Blocked) bool {
 	return true
 }
 
+// countPinned counts the partitions that the automatic goals do not move. A topic that is not managed has only such
+// partitions.
 func countPinned(img *metadata.Image) (n int) {
 	for t := range img.Topics() {
 		if intent := img.TopicIntent(t.ID); intent.Managed {
