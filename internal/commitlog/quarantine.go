@@ -12,7 +12,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// QuarantinedDir is a directory with the suffix -stray.
+// QuarantinedDir is a directory with the suffix -stray, which Kafka also uses for replicas that it does not load.
+// Retention does not apply to it, because it may hold the only copy of its records.
 type QuarantinedDir struct {
 	Name  string // in its log directory
 	TP    TP     // a very long topic name is truncated
@@ -27,6 +28,7 @@ func (d *Dirs) Quarantined(path string) []QuarantinedDir {
 	return nil
 }
 
+// dirByPath returns the log directory with the given path, or nil.
 func (d *Dirs) dirByPath(path string) *logDir {
 	for _, dir := range d.dirs {
 		if filepath.Clean(dir.path) == filepath.Clean(path) {
@@ -45,7 +47,7 @@ func (d *logDir) listQuarantined() (found []QuarantinedDir) {
 			d.quarantined.Delete(path)
 			return true
 		}
-		if size == nil {
+		if size == nil { // not measured yet; after an error, the next call tries again
 			var err error
 			if size, err = sumFileSizes(d.env.failFastFS, path); err == nil {
 				d.quarantined.Store(path, size)
@@ -59,6 +61,7 @@ func (d *logDir) listQuarantined() (found []QuarantinedDir) {
 	return found
 }
 
+// sumFileSizes returns the size of the files in dir. With an error, it returns the size of those that it could measure.
 func sumFileSizes(fsys vfs.FS, dir string) (bytes int64, err error) {
 	entries, err := fsys.ReadDir(dir)
 	for _, e := range entries {

@@ -55,10 +55,14 @@ func (d *Dirs) Salvage(ctx context.Context, l *Log, maxLost int64) (*Log, Salvag
 			return l, s.report, err
 		}
 	}
+	// flushMu excludes flushes, truncations and retention, so the files that were scanned are the ones replaced.
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
-	if err := s.scan(); err != nil || len(s.report.Losses) == 0 && s.report.Corruption == nil {
+	if err := s.scan(); err != nil {
 		return l, s.report, salvageError(err)
+	}
+	if len(s.report.Losses) == 0 && s.report.Corruption == nil { // without a loss, only a reload clears Corruption
+		return l, s.report, nil
 	}
 	if lost := s.report.LostOffsets(); lost > maxLost {
 		return l, s.report, protocol.Reject(protocol.ErrInvalidRequest,
@@ -68,6 +72,8 @@ func (d *Dirs) Salvage(ctx context.Context, l *Log, maxLost int64) (*Log, Salvag
 	if err != nil {
 		return l, s.report, salvageError(err)
 	}
+	// There is no way back from here: the in-memory state of l will not match the files. The new generation makes reads
+	// in progress start over, so that they return the log's error instead of reporting corruption.
 	dir, _ := l.retireFlushLocked()
 	l.generation.Add(1)
 	if err := s.swap(writers); err != nil { // the next startup completes or discards the swap
@@ -145,6 +151,7 @@ func (s *salvager) rewrite() (writers []*segmentWriter, err error) {
 		}
 	}
 	if s.report.Quarantined != "" {
+		// The copies must be durable before the swap destroys the originals.
 		dir.markEntryChanged()
 		if err := errors.Join(l.env.fs.SyncDir(s.report.Quarantined), dir.syncRoot()); err != nil {
 			return writers, err
@@ -159,14 +166,18 @@ func (s *salvager) checkSpace() error {
 	var needed int64
 	for _, seg := range s.sources {
 		if len(seg.corruptRanges) > 0 {
-			needed += 2 * seg.fileSize
+			needed += 2 * seg.fileSize // the quarantined copy and the replacement
 		}
 	}
 	total, free, err := s.log.env.fs.Usage(s.logPath)
-	if free -= s.log.env.opt.Reserve(total); err == nil && needed > max(free, 0) {
-		err = fmt.Errorf("the salvage needs %d bytes of free space, but the disk has %d", needed, max(free, 0))
+	if err != nil {
+		return err
 	}
-	return err
+	free = max(free-s.log.env.opt.Reserve(total), 0)
+	if needed > free {
+		return fmt.Errorf("the salvage needs %d bytes of free space, but the disk has %d", needed, free)
+	}
+	return nil
 }
 
 // rewriteSegment quarantines a copy of a segment, and writes its valid batches and its placeholder batches to w.
@@ -262,7 +273,7 @@ func (s *salvager) buildPlaceholderBatches(loss Loss, previous record.LeaderEpoc
 		next = b.NextOffset()
 	}
 	skipTo := func(end record.Offset) {
-		for _, e := range s.epochs.Entries {
+		for _, e := range s.epochs.Entries { // a batch has one leader epoch, so each epoch needs its own
 			if next < e.Start && e.Start < end {
 				add(record.EmptyBatch(next, e.Start-1))
 			}
@@ -271,6 +282,7 @@ func (s *salvager) buildPlaceholderBatches(loss Loss, previous record.LeaderEpoc
 			add(record.EmptyBatch(next, end-1))
 		}
 	}
+	// An abort from the index is a fact and a commit is an inference, so the abort takes precedence.
 	markers := make(map[record.Offset]record.Marker)
 	maps.Copy(markers, s.commits)
 	for _, t := range aborted {
@@ -379,7 +391,8 @@ func (d *Dirs) reload(old *Log) *Log {
 	l.claimed.Store(true)
 	l.cleanedTo.Store(old.cleanedTo.Load())
 	dir.trash.dropUnder(path) // loading removes the files that await deletion
-	o := logLoader{log: l, points: openPoints{recovery: old.RecoveryPoint(), high: old.HighWatermark(), start: old.Start()}}
+	points := openPoints{recovery: old.RecoveryPoint(), high: old.HighWatermark(), start: old.Start()}
+	o := logLoader{log: l, points: points}
 	if err := o.run(); err != nil {
 		o.markOffline(dir.ioError("load "+l.tp.String(), err))
 	}

@@ -46,10 +46,10 @@ type salvager struct {
 	logPath string
 	buffer  vfs.DirectBuffer
 
-	sources   []*salvagedSegment
-	orphans   []string     // indexes without a .log file
-	compacted bool         // gaps between offsets are normal
-	epochs    epochs.Cache // from the checkpoint
+	sources   []*salvagedSegment // in offset order; at least one after listFiles
+	orphans   []string           // indexes without a .log file
+	compacted bool               // gaps between offsets are normal
+	epochs    epochs.Cache       // from the checkpoint
 	report    SalvageReport
 
 	// The state after the last valid batch.
@@ -58,7 +58,7 @@ type salvager struct {
 	producers map[record.ProducerID]record.ProducerEpoch
 	openTxns  map[record.ProducerID]record.Offset // the last batch of each transaction without a marker
 
-	gaps    []txnGap
+	gaps    []txnGap                        // see salvage_txn.go
 	commits map[record.Offset]record.Marker // the commit markers to recreate
 }
 
@@ -72,9 +72,9 @@ type salvagedSegment struct {
 
 // A corruptRange is a loss and its place in a segment.
 type corruptRange struct {
-	loss  int   // index in SalvageReport.Losses
-	pos   int64 // of the first corrupt byte
-	epoch record.LeaderEpoch
+	loss  int                // index in SalvageReport.Losses
+	pos   int64              // of the first corrupt byte
+	epoch record.LeaderEpoch // of the last valid batch before it
 }
 
 // scan finds the losses of the log without modifying it.
@@ -114,9 +114,10 @@ func (s *salvager) listFiles() error {
 	s.logPath = l.path
 	s.compacted = l.cfg.Compact
 	s.report.Start = l.Start()
+	// An offline log may not know its end. Every offset below these was in use, and must not be assigned again.
 	s.report.End = max(l.End(), l.RecoveryPoint(), l.HighWatermark(), l.Start())
-	for _, seg := range l.segments {
-		if online {
+	if online {
+		for _, seg := range l.segments {
 			s.sources = append(s.sources, &salvagedSegment{base: seg.base, fileSize: seg.size})
 		}
 	}
@@ -129,7 +130,7 @@ func (s *salvager) listFiles() error {
 	for _, e := range entries {
 		files[e.Name] = true
 	}
-	s.compacted = s.compacted || files[compactionFile]
+	s.compacted = s.compacted || files[compactionFile] // cleanup.policy may have changed since
 	for _, e := range entries {
 		base, suffix, ok := parseOffsetFile(e.Name)
 		switch {
@@ -142,7 +143,7 @@ func (s *salvager) listFiles() error {
 	if len(s.sources) == 0 {
 		s.sources = []*salvagedSegment{{base: s.report.Start}}
 	}
-	limit := s.sources[len(s.sources)-1].base + math.MaxInt32
+	limit := s.sources[len(s.sources)-1].base + math.MaxInt32 // an index stores offsets in 31 bits
 	if online {
 		limit = s.report.End
 	}
@@ -209,8 +210,12 @@ func (s *salvager) scanSegment(seg *salvagedSegment) error {
 		s.report.End = max(s.report.End, at.next)
 		end = s.report.End
 	}
-	if seg.limit > s.log.Start() && // otherwise retention removed the file during a dry run
-		(at.size < seg.fileSize || at.next < end && (last || !s.compacted || s.isIndexed(seg.base, at.next, end))) {
+	if seg.limit <= s.log.Start() { // retention removed the file during a dry run
+		return nil
+	}
+	// Compaction leaves gaps at the end of sealed segments, so there only an index shows that records are missing.
+	hasCorruptTail := at.size < seg.fileSize
+	if hasCorruptTail || at.next < end && (last || !s.compacted || s.isIndexed(seg.base, at.next, end)) {
 		s.addCorruptRange(seg, &at, seg.fileSize, min(end, seg.base+math.MaxInt32))
 	}
 	return nil
@@ -240,8 +245,8 @@ func (s *salvager) addCorruptRange(seg *salvagedSegment, at *segment, pos int64,
 // of the segment with the given base offset.
 func (s *salvager) isIndexed(base, from, to record.Offset) bool {
 	b, _ := readIndexFile(s.log.env.fs, filepath.Join(s.logPath, offsetFile(base, indexSuffix)))
-	if entries, _ := decodeOffsetEntries(b, math.MaxInt32); len(entries) > 0 &&
-		base+record.Offset(entries[len(entries)-1].rel()) >= from {
+	entries, _ := decodeOffsetEntries(b, math.MaxInt32)
+	if len(entries) > 0 && base+record.Offset(entries[len(entries)-1].rel()) >= from {
 		return true
 	}
 	return slices.ContainsFunc(s.orphans, func(name string) bool {
@@ -260,10 +265,12 @@ func readValidBatch(sc *scan, pos int64, next, limit record.Offset) (record.Batc
 	if err != nil {
 		return nil, 0, err
 	}
-	b := slices.Clone(h)
-	if ok, err := sc.check(pos, size, b.CRC()); err != nil {
+	b := slices.Clone(h) // h is in the scan's buffer, which the check overwrites
+	ok, err := sc.check(pos, size, b.CRC())
+	if err != nil {
 		return nil, 0, err
-	} else if !ok {
+	}
+	if !ok {
 		return nil, 0, errTorn
 	}
 	// The checksum does not cover the base offset. If the next batch fits only without this one, it is corrupt.

@@ -83,11 +83,14 @@ func (s *salvager) planCommitMarkers() {
 		if i := slices.IndexFunc(aborted[g.id], func(t AbortedTxn) bool { return t.LastOffset > g.last }); i >= 0 {
 			bound = min(bound, aborted[g.id][i].FirstOffset)
 		}
+		// bound > g.last shows that the transaction at g.last was committed. Its marker is needed if an aborted or open
+		// transaction, or the end of the log, follows. Otherwise the producer's next commit marker ends it.
 		if bound > g.last && (g.unfinished || bound <= g.next) {
 			g.next = min(g.next, bound)
 			committed = append(committed, g)
 		}
 	}
+	// The markers with the tightest bounds choose first, so that another does not take their only lost offset.
 	slices.SortStableFunc(committed, func(a, b txnGap) int { return cmp.Compare(a.next, b.next) })
 	s.commits = make(map[record.Offset]record.Marker)
 	for _, g := range committed {

@@ -42,6 +42,7 @@ func (d *Dirs) SetScrub(opt ScrubOptions) {
 	}
 }
 
+// options returns the current options, and a channel that is closed when they change.
 func (c *scrubControl) options() (ScrubOptions, <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -87,7 +88,8 @@ type scrubber struct {
 	resumed time.Time // the end of the last sleep or read; the time since then is CPU time
 }
 
-// run scrubs until ctx ends. Between passes it waits on a single timer.
+// run scrubs until ctx ends. Between passes it waits on a single timer. A change of the options restarts the work
+// instead of updating it, so s.opt needs no lock. The pass then resumes at its current segment.
 func (s *scrubber) run(ctx context.Context) {
 	started := time.Now()
 	for ctx.Err() == nil {
@@ -112,6 +114,7 @@ func (s *scrubber) work(ctx context.Context, earliest time.Time) {
 	if s.saved.IsZero() {
 		s.load()
 	}
+	// These do not wait for earliest, so that a restart hides known corruption only briefly.
 	for _, tp := range s.state.Corrupt {
 		if l := s.dirs.Get(tp); l != nil && s.scrubLog(ctx, l, 0, func(record.Offset) {}) != nil {
 			return
@@ -136,6 +139,7 @@ func (s *scrubber) runPass(ctx context.Context) error {
 		s.state = scrubState{Started: s.dir.env.nowMs()}
 	}
 	logs := s.dir.list()
+	// The logs are sorted, so a partition name and an offset identify the position even if logs come and go.
 	for _, l := range logs {
 		switch order := l.tp.Compare(s.state.Log); {
 		case order < 0:
@@ -154,7 +158,7 @@ func (s *scrubber) runPass(ctx context.Context) error {
 		}
 	}
 	s.state = scrubState{Started: s.state.Started, Finished: true}
-	s.buffer = vfs.DirectBuffer{}
+	s.buffer = vfs.DirectBuffer{} // not needed until the next pass
 	if len(logs) > 0 {
 		s.save()
 	}
@@ -198,7 +202,7 @@ func (s *scrubber) scrubLog(ctx context.Context, l *Log, from record.Offset, pro
 			valid = 0
 		}
 		if err == nil {
-			valid, err = s.scrubSegment(ctx, &v, file, min(valid, v.size))
+			valid, err = s.scrubSegment(ctx, &v, file, min(valid, v.size)) // a retry skips the verified prefix
 		}
 		if s.throttle(ctx, scrubFileCost, 0) != nil {
 			return ctx.Err()
@@ -206,10 +210,11 @@ func (s *scrubber) scrubLog(ctx context.Context, l *Log, from record.Offset, pro
 		if err != nil && !s.handleError(&v, err) {
 			continue
 		}
+		// Records appended since the start are left to the next pass, or a busy log would never be finished.
 		if v.last {
 			from = end
 		} else {
-			from = max(v.next, from+1)
+			from = max(v.next, from+1) // always advances, even past an empty segment
 		}
 		progress(from)
 	}
@@ -260,6 +265,7 @@ func (s *scrubber) handleError(v *view, err error) (done bool) {
 		err = fmt.Errorf("%w: %w", protocol.ErrCorruptMessage, err)
 	}
 	l.mu.Lock()
+	// The read held no lock. If segments were truncated, replaced or removed meanwhile, its error proves nothing.
 	changed := v.generation != l.generation.Load() || l.checkLocked() != nil
 	if corrupt && !changed {
 		v.seg.checked = checkedRanges{from: v.seg.size, to: v.seg.size} // reads must verify the segment again
@@ -278,7 +284,8 @@ func (s *scrubber) handleError(v *view, err error) (done bool) {
 	return !changed
 }
 
-// throttle sleeps long enough to pay for the given bytes, and for readCPU and the CPU time since s.resumed.
+// throttle sleeps long enough to pay for the given bytes, and for readCPU and the CPU time since s.resumed. The CPU
+// limit is for the whole broker, so it is divided among the log directories.
 func (s *scrubber) throttle(ctx context.Context, bytes int, readCPU time.Duration) error {
 	cpu := min(time.Since(s.resumed)+readCPU, time.Second) // more than that was a wait for a lock or the disk
 	err := sleep(ctx, max(cpu*scrubIdleFactor*time.Duration(len(s.dirs.dirs)),
@@ -299,7 +306,7 @@ func (f *throttledFile) ReadAt(p []byte, off int64) (int, error) {
 	begin := time.Now()
 	n, err := f.File.ReadAt(p, off)
 	took := time.Since(begin)
-	s.resumed = s.resumed.Add(took)
+	s.resumed = s.resumed.Add(took) // the read is charged separately, and only in part
 	s.dir.env.counters.ScrubbedBytes.Add(int64(n))
 	if err := s.throttle(f.ctx, n, min(took, time.Duration(n>>10)*maxReadCPUPerKiB)); err != nil {
 		return 0, err

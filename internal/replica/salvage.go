@@ -48,6 +48,8 @@ func (r *Replicas) Salvage(ctx context.Context, p *Partition, maxLost int64, for
 		return commitlog.SalvageReport{}, protocol.Reject(protocol.ErrInvalidRequest, "the replica is already being salvaged")
 	}
 	r.queue.requeue(p)
+	// A removed partition may get no further turn. The queue takes the request with an atomic swap, so it is either
+	// withdrawn here or run to completion, never both.
 	if p.Removed() && p.salvage.CompareAndSwap(s, nil) {
 		return commitlog.SalvageReport{}, protocol.ErrUnknownTopicOrPartition
 	}
@@ -69,17 +71,20 @@ func (s *salvageRequest) run(p *Partition, t *target) {
 		s.err = protocol.ErrUnknownTopicOrPartition
 		return
 	}
+	// The ISR is checked only now, in the queue, because it may have changed while the request waited.
 	old, err := salvageableLog(p, t.partition, s.force)
 	s.err = err
 	if err != nil {
 		return
 	}
+	// Without a role, the partition appends nothing, as the salvage requires. Clients get a retriable error.
 	p.lockAfterTruncation()
 	p.setRoleLocked(p.state.Epoch, &offline{reason: opening})
 	p.mu.Unlock()
 	r := p.replicas
 	var log *commitlog.Log
-	if log, s.report, s.err = r.dirs.Salvage(s.ctx, old, s.maxLost); log == old {
+	log, s.report, s.err = r.dirs.Salvage(s.ctx, old, s.maxLost)
+	if log == old { // otherwise old is out of service, and must be replaced even after an error
 		return
 	}
 	r.prepareRecoveredLog(p, log, t.config)
