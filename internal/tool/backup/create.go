@@ -37,6 +37,7 @@ func Prepare(ctx context.Context, node Layout, dest string, p *Progress) (*Manif
 	return create(ctx, node, dest, false, p)
 }
 
+// create implements Create and Prepare. stopped selects Create.
 func create(ctx context.Context, node Layout, dest string, stopped bool, p *Progress) (*Manifest, error) {
 	if err := node.checkOutside(dest); err != nil {
 		return nil, err
@@ -61,6 +62,7 @@ func create(ctx context.Context, node Layout, dest string, stopped bool, p *Prog
 		return nil, err
 	}
 	defer lock.Close()
+	// The manifest is written after a failure too, so that the next call need not copy the finished files again.
 	err = c.run(ctx)
 	m.Complete = stopped && err == nil
 	return m, errors.Join(err, m.write(dest))
@@ -70,7 +72,8 @@ func create(ctx context.Context, node Layout, dest string, stopped bool, p *Prog
 func (m *Manifest) identify() error {
 	for i, dir := range m.Dirs {
 		c, err := commitlog.InspectDir(vfs.OS(), dir)
-		switch err = errors.Join(err, c.Err); {
+		err = errors.Join(err, c.Err)
+		switch {
 		case err != nil:
 			return err
 		case !c.Meta || c.Kafka != "":
@@ -121,7 +124,8 @@ type copier struct {
 // openDest creates or locks the backup's directory, and reads what it already holds.
 func (c *copier) openDest() (vfs.Lock, error) {
 	old, err := readManifest(c.dest)
-	switch names, _ := listData(c.dest); {
+	names, _ := listData(c.dest) // it may not exist yet
+	switch {
 	case errors.Is(err, fs.ErrNotExist) && len(names) > 0:
 		return nil, fmt.Errorf("%s is not empty", c.dest)
 	case errors.Is(err, fs.ErrNotExist):
@@ -144,6 +148,8 @@ func (c *copier) openDest() (vfs.Lock, error) {
 	return lock, nil
 }
 
+// run copies the files that have changed. The order makes a crash harmless: the manifest first stops listing them, then
+// they are copied and synced, and only afterwards does the caller list them again.
 func (c *copier) run(ctx context.Context) error {
 	changed := make(map[string]File)
 	for i, dir := range c.m.Dirs {
@@ -161,7 +167,7 @@ func (c *copier) run(ctx context.Context) error {
 	var mu sync.Mutex
 	err := eachFile(ctx, changed, func(ctx context.Context, path string, f File) error {
 		from, _ := c.m.locate(path)
-		f.Settled = time.Since(f.Modified) > settleTime
+		f.Settled = time.Since(f.Modified) > settleTime // before the copy, which a write may overlap
 		f, err := copyFile(ctx, c.pathOf(path), from, f, c.progress)
 		if err != nil {
 			return c.ignoreVanished(err)
@@ -177,6 +183,8 @@ func (c *copier) run(ctx context.Context) error {
 
 func (c *copier) pathOf(path string) string { return filepath.Join(c.dest, filepath.FromSlash(path)) }
 
+// ignoreVanished returns nil for a file that a running node has deleted, such as by retention or compaction. For a
+// stopped node, a missing file is an error.
 func (c *copier) ignoreVanished(err error) error {
 	if c.running && errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -194,7 +202,9 @@ func (c *copier) list(path, name string, changed map[string]File) error {
 	case info.Mode().IsRegular():
 		old := c.previous[path]
 		copied, err := os.Stat(c.pathOf(path))
-		if old.Settled && old.Size == info.Size() && old.Modified.Equal(info.ModTime()) && err == nil && copied.Size() == old.Size {
+		// Size and time show that a file is unchanged only if it had settled: a write just after the copy could keep both.
+		unchanged := old.Settled && old.Size == info.Size() && old.Modified.Equal(info.ModTime())
+		if unchanged && err == nil && copied.Size() == old.Size {
 			c.m.Files[path] = old
 		} else {
 			changed[path] = File{Mode: info.Mode(), Modified: info.ModTime().UTC()}

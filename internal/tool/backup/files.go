@@ -21,7 +21,8 @@ const workers = 8
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// eachFile calls f concurrently for the paths that are not directories, until it fails or ctx ends.
+// eachFile calls f concurrently for the paths that are not directories, until it fails or ctx ends. It returns the
+// first error, or the cause of ctx.
 func eachFile(ctx context.Context, files map[string]File, f func(ctx context.Context, path string, file File) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -65,7 +66,7 @@ func readFile(ctx context.Context, w io.Writer, name string, p *Progress) (size 
 		return 0, 0, err
 	}
 	defer f.Close()
-	const chunk = 4 << 20
+	const chunk = 4 << 20 // bytes between two checks of ctx and updates of p
 	sum := crc32.New(castagnoli)
 	for err == nil {
 		var n int64

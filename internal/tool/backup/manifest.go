@@ -24,7 +24,7 @@ const manifestFile = "backup.json"
 
 // Manifest describes the backup of one node.
 type Manifest struct {
-	Version  int       `json:"version"`
+	Version  int       `json:"version"`  // of the format; only 0 exists
 	Complete bool      `json:"complete"` // false while the backup is being written, and after Prepare
 	Created  time.Time `json:"created"`
 	Cluster  string    `json:"cluster_id"`
@@ -64,6 +64,7 @@ func (m *Manifest) Size() (bytes int64) {
 // Progress counts the bytes of an operation. It may be read while the operation runs.
 type Progress struct{ Done, Total atomic.Int64 }
 
+// write replaces the manifest atomically and durably.
 func (m *Manifest) write(dir string) error {
 	b, err := json.Marshal(m)
 	if err != nil {
@@ -72,6 +73,8 @@ func (m *Manifest) write(dir string) error {
 	return vfs.WriteAtomic(vfs.OS(), filepath.Join(dir, manifestFile), b)
 }
 
+// readManifest reads and validates the manifest of a complete or incomplete backup. It returns fs.ErrNotExist if there
+// is none.
 func readManifest(dir string) (*Manifest, error) {
 	name := filepath.Join(dir, manifestFile)
 	b, err := os.ReadFile(name)
@@ -109,7 +112,8 @@ func Read(dir string) (*Manifest, error) {
 	return m, err
 }
 
-// locate returns the place among the node's directories of a path in the backup.
+// locate returns the place among the node's directories of a path in the backup. It rejects a path that leads outside
+// them, so a forged manifest cannot make a restore write elsewhere.
 func (l *Layout) locate(path string) (string, error) {
 	for i, dir := range l.Dirs {
 		if rel, err := filepath.Rel(strconv.Itoa(i), filepath.FromSlash(path)); err == nil && filepath.IsLocal(rel) {

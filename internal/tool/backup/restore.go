@@ -32,6 +32,9 @@ func (m *Manifest) Verify(ctx context.Context, dir string, p *Progress) error {
 
 // CheckSet returns an error unless the backups are of different nodes of one cluster, and none of these nodes ran
 // again between its own backup and another's. It returns the registered brokers that have no backup.
+//
+// A broker's epoch increases with each registration. A backup that knows a later epoch of a node than that node's own
+// backup therefore shows a restart in between, without relying on clocks.
 func CheckSet(set []*Manifest) (missing []int32, err error) {
 	nodes, registered := make(map[int32]bool), make(map[int32]bool)
 	for _, m := range set {
@@ -82,7 +85,8 @@ func (m *Manifest) copiedText(node Layout) string {
 	return fmt.Sprintf("copied %s %d %d %q\n", m.Cluster, m.Node, m.Created.UnixNano(), node.Dirs)
 }
 
-// isCopied reports whether a restore of this backup was interrupted while it removed its markers.
+// isCopied reports whether a restore of this backup was interrupted while it removed its markers. Each directory must
+// then have either a marker that names this backup, or data and no marker.
 func (m *Manifest) isCopied(node Layout) (copied bool) {
 	for _, target := range node.Dirs {
 		text, err := os.ReadFile(filepath.Join(target, commitlog.RestoreMarker))
@@ -159,7 +163,8 @@ func (m *Manifest) restoreFiles(ctx context.Context, dir string, node Layout, p 
 	return nil
 }
 
-// beginRestore marks a directory as incomplete and removes what an interrupted restore left in it.
+// beginRestore marks a directory as incomplete and removes what an interrupted restore left in it. The marker is
+// durable before any file changes, so a node never starts from partial data.
 func (l *Layout) beginRestore(dir string) error {
 	if err := errors.Join(os.WriteFile(filepath.Join(dir, commitlog.RestoreMarker), nil, 0o644), vfs.OS().SyncDir(dir)); err != nil {
 		return err
@@ -173,6 +178,8 @@ func (l *Layout) beginRestore(dir string) error {
 	return err
 }
 
+// copyTo copies all files to a node's directories and makes them durable. It checks the bytes as it copies them, so the
+// backup is read only once.
 func (m *Manifest) copyTo(ctx context.Context, dir string, node Layout, p *Progress) error {
 	target := func(path string) string {
 		name, _ := node.locate(path) // readManifest has validated the paths

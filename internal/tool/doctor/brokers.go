@@ -21,14 +21,15 @@ func checkBrokers(_ context.Context, c *cluster, r *result) error {
 	down := slices.Clone(c.fenced)
 	for i := range c.partitions {
 		for _, id := range c.partitions[i].replicas {
-			if replicas[id]++; replicas[id] == 1 && !c.isLive(id) {
+			replicas[id]++
+			if replicas[id] == 1 && !c.isLive(id) { // an unregistered broker appears only in replica lists
 				down = append(down, id)
 			}
 		}
 	}
 	slices.Sort(down)
 	for _, id := range slices.Compact(down) {
-		if replicas[id] == 0 && slices.Contains(c.balancer().Decommissioning, id) {
+		if replicas[id] == 0 && slices.Contains(c.balancer().Decommissioning, id) { // it is meant to be stopped
 			continue
 		}
 		r.add(Finding{
@@ -54,6 +55,7 @@ func checkListeners(ctx context.Context, c *cluster, r *result) error {
 		if errs[i] != nil {
 			evidence = append(evidence, fmt.Sprintf("a request to %s failed: %v", b.address, errs[i]))
 		}
+		// A successful request does not show which broker responded, so a shared address is a finding too.
 		for _, other := range c.brokers {
 			if other.address == b.address && other.id != b.id {
 				evidence = append(evidence, fmt.Sprintf("broker %d also advertises %s", other.id, b.address))
@@ -104,8 +106,11 @@ func checkQuorum(ctx context.Context, c *cluster, r *result) error {
 	return nil
 }
 
+// reportQuorum reports unhealthy voters, or fewer voters than the cluster needs to survive a failure. A single node is
+// not reported. promotions holds the commands that would make the healthy observers voters.
 func reportQuorum(r *result, nodes int, voters []int32, unhealthy, promotions []string) {
-	spare := int64(len(voters) - len(unhealthy) - (len(voters)/2 + 1))
+	majority := len(voters)/2 + 1
+	spare := int64(len(voters) - len(unhealthy) - majority)
 	f := Finding{
 		ID: "quorum-fragile", Severity: Warning,
 		Summary:  "the metadata quorum tolerates " + client.Plural(max(spare, 0), "more failure"),

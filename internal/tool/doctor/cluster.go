@@ -57,7 +57,7 @@ type partition struct {
 func (p *partition) String() string { return fmt.Sprintf("%s:%d", p.Topic, p.Partition) }
 
 // loadCluster reads the metadata from the first seed broker that responds, because the advertised addresses may be
-// wrong.
+// wrong. Each seed gets an equal part of the timeout, so one that hangs does not use up the time of the others.
 func loadCluster(ctx context.Context, adm client.Client, opt Options) (c *cluster, err error) {
 	seeds := adm.Wire.SeedBrokers()
 	for _, seed := range seeds {
@@ -75,6 +75,8 @@ func loadCluster(ctx context.Context, adm client.Client, opt Options) (c *cluste
 // describeBit is the DESCRIBE operation in a set of authorized operations (KIP-430).
 const describeBit = 1 << kmsg.ACLOperationDescribe
 
+// load reads the brokers and partitions, and what the user may describe. A cluster without DescribeCluster leaves
+// fenced and limited unset.
 func (c *cluster) load(ctx context.Context, seed *kgo.Broker) error {
 	meta, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, seed)
 	if err != nil {
@@ -89,7 +91,7 @@ func (c *cluster) load(ctx context.Context, seed *kgo.Broker) error {
 	slices.SortFunc(c.brokers, func(a, b broker) int { return cmp.Compare(a.id, b.id) })
 	for _, t := range meta.Topics {
 		for _, p := range t.Partitions {
-			if slices.Contains(p.OfflineReplicas, p.Leader) {
+			if slices.Contains(p.OfflineReplicas, p.Leader) { // named as leader, but unable to serve
 				p.Leader = -1
 			}
 			tp := protocol.TopicPartition{Topic: *cmp.Or(t.Topic, new("")), Partition: p.Partition}
@@ -98,7 +100,7 @@ func (c *cluster) load(ctx context.Context, seed *kgo.Broker) error {
 	}
 	slices.SortFunc(c.partitions, func(a, b partition) int { return a.Compare(b.TopicPartition) })
 	req := kmsg.NewPtrDescribeClusterRequest()
-	req.IncludeFencedBrokers = true
+	req.IncludeFencedBrokers = true // Metadata omits them (KIP-1073)
 	req.IncludeClusterAuthorizedOperations = true
 	described, err := req.RequestWith(ctx, seed)
 	if err != nil && client.IsUnsupported(err) {
@@ -149,6 +151,7 @@ func (c *cluster) shareRequests(ctx context.Context) {
 	})
 }
 
+// isLive reports whether a broker is registered and unfenced.
 func (c *cluster) isLive(id int32) bool {
 	_, found := slices.BinarySearchFunc(c.brokers, id, func(b broker, id int32) int { return cmp.Compare(b.id, id) })
 	return found

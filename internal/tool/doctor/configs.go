@@ -37,9 +37,13 @@ func checkConfigs(ctx context.Context, c *cluster, r *result) error {
 		return client.DescribeConfigs(ctx, c.adm, []client.ConfigResource{resource}, nil, false)
 	})
 	r.skipAll(errs)
+	// Brokers do not return sensitive values, so those cannot be compared.
 	byKey := make(map[string][]brokerValue)
 	for i, found := range described {
-		for j := 0; errs[i] == nil && j < len(found[0].Configs); j++ {
+		if errs[i] != nil {
+			continue
+		}
+		for j := range found[0].Configs {
 			if e := &found[0].Configs[j]; !e.Sensitive && !perNodeKeys.MatchString(e.Key) {
 				byKey[e.Key] = append(byKey[e.Key], brokerValue{c.brokers[i].id, e})
 			}

@@ -47,6 +47,7 @@ func checkDisks(ctx context.Context, c *cluster, r *result) error {
 	return nil
 }
 
+// reportDisk reports the most severe problem of a disk, if it has one.
 func reportDisk(r *result, d *forecast.Disk, f forecast.DiskForecast) {
 	name := fmt.Sprintf("the disk of %s on broker %d", strings.Join(d.Dirs, ", "), d.Broker)
 	out := Finding{
@@ -73,7 +74,7 @@ func reportDisk(r *result, d *forecast.Disk, f forecast.DiskForecast) {
 		out.Summary = fmt.Sprintf("%s reaches its limit in about %v at the current produce rate", name, max(f.FullIn.Round(time.Minute), time.Minute))
 	case len(d.Status.Paused) > 0:
 		out.Summary = name + " has no space for replicas that are catching up"
-	case d.Ceiling == 100 && f.Used >= d.Total/100*diskFullPercent:
+	case d.Ceiling == 100 && f.Used >= d.Total/100*diskFullPercent: // a ceiling of 100 % disables early deletion
 		out.Summary = fmt.Sprintf("%s is more than %d%% full", name, diskFullPercent)
 	default:
 		return
@@ -110,6 +111,8 @@ func checkCorruption(ctx context.Context, c *cluster, r *result) error {
 	return nil
 }
 
+// reportCorruption separates the replicas that will be rebuilt from another in-sync replica from those that need an
+// operator. Only the latter get the command for a salvage, which loses records.
 func reportCorruption(c *cluster, r *result, logs []client.CorruptLog) {
 	sole := Finding{
 		ID: "replica-corrupt", Severity: Critical, Summary: "replicas are corrupt, and no other replica is in sync",

@@ -137,6 +137,8 @@ func Run(ctx context.Context, adm client.Client, opt Options) (*Report, error) {
 	return newReport(results), ctx.Err()
 }
 
+// newReport merges the results. Its lists are never nil, so that they are arrays in JSON. A check that was skipped in
+// part has not passed, but makes the cluster unhealthy only if a request failed.
 func newReport(results []result) *Report {
 	report := &Report{Healthy: true, Findings: []Finding{}, Passed: []string{}, Skipped: []Skipped{}}
 	for _, r := range results {
@@ -166,7 +168,7 @@ type result struct {
 // maxItems bounds the evidence and the commands of a finding.
 const maxItems = 10
 
-// add reports f unless it has no evidence.
+// add reports f unless it has no evidence. A check can therefore add its findings unconditionally.
 func (r *result) add(f Finding) {
 	n := len(f.Evidence)
 	if n == 0 {
@@ -186,14 +188,16 @@ type inapplicable string
 
 func (e inapplicable) Error() string { return string(e) }
 
-// skip records that err kept the check from examining something. It ignores nil.
+// skip records that err kept the check from examining something. It ignores nil, and keeps only the first error of each
+// Reason, because one cause usually fails the requests to all brokers.
 func (r *result) skip(err error) {
 	if err == nil {
 		return
 	}
 	reason := Failed
 	var auth *kadm.AuthError
-	switch err = client.FlattenShardErrors(err); {
+	err = client.FlattenShardErrors(err)
+	switch {
 	case errors.As(err, new(inapplicable)):
 		reason = Inapplicable
 	case errors.As(err, &auth), errors.Is(err, kerr.ClusterAuthorizationFailed), errors.Is(err, kerr.TopicAuthorizationFailed),

@@ -21,7 +21,7 @@ const retentionNotice = 0.8
 type position struct {
 	group string
 	protocol.TopicPartition
-	committed, end int64
+	committed, end int64 // the next offset that the group reads, and the high watermark
 }
 
 // checkGroups reports consumer groups whose unread records were deleted or soon will be.
@@ -74,6 +74,8 @@ func laggingPositions(ctx context.Context, c *cluster, r *result) (positions []p
 			}
 		}
 	}
+	// The end offsets are listed after the committed ones, so the lag is never underestimated. An unknown end is 0,
+	// which drops the position.
 	ends, err := listOffsets(ctx, c, positions, func(string) int64 { return client.AtLatest })
 	r.skip(err)
 	for i := range positions {
@@ -82,7 +84,8 @@ func laggingPositions(ctx context.Context, c *cluster, r *result) (positions []p
 	return slices.DeleteFunc(positions, func(p position) bool { return p.end-p.committed <= 1 }), nil
 }
 
-// reportExpiring reports the positions that are close to the end of their topic's effective retention.
+// reportExpiring reports the positions that are close to the end of their topic's effective retention, which is limited
+// by time, by size or by the topic's share of the disk. starts holds the log start offsets.
 func reportExpiring(ctx context.Context, c *cluster, r *result, positions []position, starts map[protocol.TopicPartition]int64) error {
 	model, err := c.model()
 	if err != nil {
@@ -109,10 +112,12 @@ func reportExpiring(ctx context.Context, c *cluster, r *result, positions []posi
 		t := topics[p.Topic]
 		predicted := forecasts[p.Topic]
 		part := &t.Partitions[p.Partition]
+		// The protocol does not map offsets to bytes, so this assumes records of equal size.
 		unread := float64(largestReplica(part)) * float64(p.end-p.committed) / float64(p.end-starts[p.TopicPartition])
 		firstRecent, known := recent[p.TopicPartition] // -1 if no record is recent
 		var limit, command string
-		switch capacity := part.Rate * predicted.Retention.Seconds(); {
+		capacity := part.Rate * predicted.Retention.Seconds() // bytes
+		switch {
 		case t.Age >= 0 && known && (firstRecent < 0 || firstRecent > p.committed+1):
 			limit = fmt.Sprintf("the retention time of %v", t.Age)
 			command = formatCommand("config set topic", "", p.Topic, fmt.Sprint("retention.ms=", 2*t.Age.Milliseconds()))

@@ -27,7 +27,9 @@ func checkPartitions(ctx context.Context, c *cluster, r *result) error {
 	r.skip(err)
 	for _, p := range degraded {
 		line := fmt.Sprintf("%s has ISR %s and lacks %s", p, client.JoinIDs(p.isr), client.JoinIDs(c.missingFromISR(p)))
-		if n := config.MinISR(minISR[p.Topic], len(p.replicas)-len(c.reassignments()[p.TopicPartition])); len(p.isr) < n {
+		// As in Kafka, the effective minimum is at most the replication factor. Replicas being added do not count.
+		factor := len(p.replicas) - len(c.reassignments()[p.TopicPartition])
+		if n := config.MinISR(minISR[p.Topic], factor); len(p.isr) < n {
 			belowMin = append(belowMin, fmt.Sprintf("%s; min.insync.replicas is %d", line, n))
 		} else {
 			lagging = append(lagging, line)
@@ -106,7 +108,7 @@ func checkBalance(_ context.Context, c *cluster, r *result) error {
 	replicas, leaders := make(map[int32]int), make(map[int32]int)
 	for i := range c.partitions {
 		p := &c.partitions[i]
-		if p.leader < 0 || len(p.isr) < len(p.replicas) {
+		if p.leader < 0 || len(p.isr) < len(p.replicas) { // the counts would be temporary
 			return inapplicable("partitions are degraded or moving")
 		}
 		leaders[p.leader]++
@@ -131,6 +133,7 @@ func checkBalance(_ context.Context, c *cluster, r *result) error {
 	return nil
 }
 
+// appendSkew adds a line to evidence if a broker's count deviates too far from the mean of its peers, which include it.
 func appendSkew(evidence []string, noun string, counts map[int32]int, id int32, peers []broker) []string {
 	var sum int
 	for _, b := range peers {
@@ -143,7 +146,8 @@ func appendSkew(evidence []string, noun string, counts map[int32]int, id int32, 
 	return append(evidence, fmt.Sprintf("broker %d has %s; the mean is %.1f", id, client.Plural(int64(counts[id]), noun), mean))
 }
 
-// checkTransactions reports open transactions that no coordinator will complete.
+// checkTransactions reports open transactions that no coordinator will complete. They hold back the last stable offset
+// indefinitely (KIP-664).
 func checkTransactions(ctx context.Context, c *cluster, r *result) error {
 	partitions := make(map[string][]int32)
 	for _, t := range c.online().Sorted() {
