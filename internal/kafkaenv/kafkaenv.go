@@ -40,8 +40,11 @@ type Result struct {
 	Users   map[string]string // passwords of the SCRAM users to create in a cluster that has none
 }
 
-// Load is like config.Load, but also applies the Kafka images' variables in in.Environ. It returns an error for a
-// security setting that would not be enforced, and if a volume holds Apache Kafka's data. It writes nothing.
+// Load is like config.Load, but also applies the Kafka images' variables in in.Environ. It writes nothing.
+//
+// Besides the errors of config.Load, it fails for a security setting that would not be enforced, for a mounted file
+// that cannot be read and, in the image, if the node would start empty while a volume holds Apache Kafka's or its own
+// data.
 func Load(in config.Input, host Host) (Result, error) {
 	l := loader{Host: host, vars: make(map[string]string)}
 	var others []string
@@ -69,18 +72,21 @@ func Load(in config.Input, host Host) (Result, error) {
 	return l.Result, err
 }
 
+// loader translates an environment in two steps (decision 0046). translate converts the variables that name a key.
+// config.Load merges those with the other sources and calls complete, which derives the keys that are still unset.
 type loader struct {
 	Host
 	Result
-	vars     map[string]string
-	inImage  bool
-	bitnami  bool // the environment was written for Bitnami's image
-	settings []config.Setting
+	vars     map[string]string // the environment
+	inImage  bool              // the process runs in Jocko's image
+	bitnami  bool              // the environment was written for Bitnami's image
+	settings []config.Setting  // from translate; a later one overrides an earlier one
 
 	values  config.Map       // from all sources; set by complete
 	derived []config.Setting // for keys that no source sets
 }
 
+// names returns the variables' names in order, which makes settings and errors deterministic.
 func (l *loader) names() []string { return slices.Sorted(maps.Keys(l.vars)) }
 
 // brokerKeys identify a broker's environment: no client has them, and nearly every broker sets at least one.
@@ -157,11 +163,14 @@ var (
 		`ssl\.(ca|certificate)\.location)$`)
 )
 
+// isIgnored reports whether a variable has the prefix but is not meant for the broker. The value distinguishes a
+// Kubernetes Service's port variable, which holds a URL, from a config that ends in ".port".
 func isIgnored(name, value string) bool {
 	return ignored.MatchString(name) || strings.HasSuffix(name, "_PORT") && serviceURL.MatchString(value)
 }
 
-// translate converts the variables that set keys directly to l.settings.
+// translate converts the variables that set keys directly to l.settings. It returns all errors joined. An unknown key
+// is an error only if it concerns security, because the images accept any variable.
 func (l *loader) translate() error {
 	errs := []error{l.readFileVariables(), l.checkJavaOptions()}
 	var plain []config.Setting
@@ -169,14 +178,15 @@ func (l *loader) translate() error {
 		value := l.vars[name]
 		key := keyOf(name)
 		switch {
-		case !strings.HasPrefix(name, prefix) && aliases[name] == "", secretVariable.MatchString(name):
+		case !strings.HasPrefix(name, prefix) && aliases[name] == "": // not Kafka's
+		case secretVariable.MatchString(name): // see deriveTLS
 		case bitnamiVariable.MatchString(name):
 			l.bitnami = true
 		case isIgnored(name, value):
 			l.Ignored = append(l.Ignored, name)
 		case value == "" && (key == config.ClusterID.Name || key == "zookeeper.connect" || slices.Contains(brokerKeys, key)):
 			// An empty value means unset.
-		case strings.HasSuffix(name, "_COMMAND"):
+		case strings.HasSuffix(name, "_COMMAND"): // some images run it to compute the value
 			errs = append(errs, fmt.Errorf("%s is not supported: set the value itself", name))
 		case config.BrokerKey(key) == nil && securityKey.MatchString(key) && !clientKey.MatchString(key):
 			errs = append(errs, fmt.Errorf("%s is set, but %s is not supported, and ignoring it could leave the broker "+
@@ -213,7 +223,8 @@ func (l *loader) bitnamiDirs() []string {
 	return []string{mounted, l.Root + "/opt/bitnami/kafka/config"}
 }
 
-// findFile returns the path of name in the first directory that has it or cannot be searched, or "".
+// findFile returns the path of name in the first directory that has it or cannot be searched, or "". An unsearchable
+// directory counts, so that reading the file fails instead of its settings being dropped silently.
 func findFile(dirs []string, name string) string {
 	for _, dir := range dirs {
 		if _, err := os.Stat(filepath.Join(dir, name)); !errors.Is(err, os.ErrNotExist) {
@@ -231,7 +242,8 @@ func (l *loader) readMountedFile(in *config.Input) (err error) {
 	if dir := l.Root + "/docker-entrypoint-initdb.d"; findFile([]string{dir}, ".") != "" {
 		l.Notices = append(l.Notices, config.Notice{Key: "init scripts", From: dir, Text: "They are not run."})
 	}
-	if in.FileName = findFile(append(l.bitnamiDirs(), l.Root+"/mnt/shared/config"), "server.properties"); in.FileName != "" {
+	in.FileName = findFile(append(l.bitnamiDirs(), l.Root+"/mnt/shared/config"), "server.properties")
+	if in.FileName != "" {
 		in.File, err = os.ReadFile(in.FileName)
 	}
 	return err
@@ -262,7 +274,8 @@ func (l *loader) complete(values config.Map) ([]config.Setting, error) {
 	return l.derived, err
 }
 
-// setDefault sets a key that has no value yet.
+// setDefault sets a key that has no value yet, unless value is empty. The first call for a key therefore wins. from
+// names the source in errors.
 func (l *loader) setDefault(key, value, from string) {
 	if _, ok := l.values[key]; !ok && value != "" {
 		l.values[key] = value
@@ -272,6 +285,9 @@ func (l *loader) setDefault(key, value, from string) {
 
 var listenerHost = regexp.MustCompile(`://[^,]*:`)
 
+// deriveListeners sets the defaults of the listener keys. As in Confluent's image, the listeners default to the
+// advertised ones, bound to all interfaces. Only a standalone node advertises localhost by default, because that
+// address is wrong for the peers and clients of a cluster.
 func (l *loader) deriveListeners() {
 	for _, s := range slices.Backward(l.settings) {
 		if s.Key == config.AdvertisedListeners.Name {

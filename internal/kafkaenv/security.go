@@ -47,7 +47,8 @@ func readSecret(variable, path string) (string, error) {
 	return strings.TrimRight(string(text), "\r\n"), nil
 }
 
-// readFileVariables replaces each variable NAME_FILE with NAME.
+// readFileVariables replaces each variable NAME_FILE with NAME, whose value is the file's text. As in Bitnami's image,
+// that overrides NAME.
 func (l *loader) readFileVariables() (err error) {
 	for _, name := range l.names() {
 		m := fileVariable.FindStringSubmatch(name)
@@ -63,6 +64,7 @@ func (l *loader) readFileVariables() (err error) {
 	return err
 }
 
+// checkJavaOptions rejects the JVM options that restrict security. The other ones are harmless to ignore.
 func (l *loader) checkJavaOptions() error {
 	for _, name := range javaOptionVariables {
 		// Outside the image, only KAFKA_OPTS is meant for the broker.
@@ -122,6 +124,8 @@ func (l *loader) reportIneffective(pattern, reason string) {
 	}
 }
 
+// deriveBitnamiTLS sets the ssl.* keys from the files in Bitnami's certs directory. As in that image, client
+// certificates are required by default; Kafka's own default would admit clients that were rejected before.
 func (l *loader) deriveBitnamiTLS() error {
 	const from = "Bitnami's TLS settings"
 	find := func(name string) string { return findFile(l.bitnamiDirs(), "certs/"+name) }
@@ -164,6 +168,7 @@ func (l *loader) deriveSASL(listeners []config.Endpoint) error {
 	}
 	var path string
 	for _, name := range javaOptionVariables {
+		// Within one variable the last option wins, as in the JVM.
 		if all := jaasOption.FindAllStringSubmatch(l.vars[name], -1); all != nil {
 			path = cmp.Or(path, all[len(all)-1][1])
 		}
@@ -186,6 +191,7 @@ func (l *loader) deriveSASL(listeners []config.Endpoint) error {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	for _, e := range listeners {
+		// As in Kafka, a section with the listener's name takes precedence (KIP-103).
 		modules, ok := entries[strings.ToLower(e.Name)+".KafkaServer"]
 		if !ok {
 			modules = entries["KafkaServer"]
@@ -197,7 +203,8 @@ func (l *loader) deriveSASL(listeners []config.Endpoint) error {
 	return nil
 }
 
-// applyLoginModules sets a listener's sasl.jaas.config for the mechanisms that need one.
+// applyLoginModules sets a listener's sasl.jaas.config for the mechanisms that need one. It rejects a module that Jocko
+// does not implement, because ignoring it would change who can authenticate.
 func (l *loader) applyLoginModules(listener string, modules []sasl.JAAS, from string) error {
 	options := make(map[string]map[string]string) // by module
 	for _, j := range slices.Backward(modules) {  // As in Kafka, the first module that has an option defines it.

@@ -19,7 +19,9 @@ var kafkaDataDirs = []string{"/var/lib/kafka/data", "/bitnami/kafka/data", "/tmp
 // selectLogDir sets log.dirs, unless it is configured: to the well-known directory that has this node's data, else to
 // one that is on a volume. It rejects starting without data while another directory holds Jocko's or Apache Kafka's.
 func (l *loader) selectLogDir() error {
-	var own, formatted, mounted []string
+	var own []string       // hold this node's data, or cannot be read
+	var formatted []string // those of own that have a meta.properties
+	var mounted []string   // hold no data, and are on a volume
 	var kafkaErr error
 	for _, dir := range append(slices.Clone(kafkaDataDirs), jockoDataDir) {
 		c, err := commitlog.InspectDir(vfs.OS(), l.Root+dir)
@@ -78,6 +80,7 @@ func (l *loader) checkLogDirs(formatted []string, kafkaErr error) error {
 func (l *loader) isOnVolume(dir string) bool {
 	table, _ := os.ReadFile(l.Root + "/proc/self/mountinfo") // Without it, there are no containers.
 	for line := range strings.Lines(string(table)) {
+		// The fifth field is the mount point; see proc(5). "/" never matches, because it becomes the prefix "//".
 		if f := strings.Fields(line); len(f) > 4 && f[4] != "/tmp" && strings.HasPrefix(dir+"/", f[4]+"/") {
 			return true
 		}

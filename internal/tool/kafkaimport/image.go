@@ -15,7 +15,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/quota"
 )
 
-// readMetadata reads all available copies of the metadata log and returns the most up to date one.
+// readMetadata reads all available copies of the metadata log and returns the most up to date one. A broker's own copy
+// may lack the last records, because it only follows the quorum. It fails if a committed record could be missed; see
+// checkQuorum.
 func (p *Plan) readMetadata(kafka config.Map) (*kraftLog, error) {
 	dirs := p.opt.Metadata
 	if dir := kafka[config.MetadataLogDir.Name]; dir != "" && hasMetadataLog(dir) {
@@ -63,6 +65,7 @@ func (p *Plan) readMetadata(kafka config.Map) (*kraftLog, error) {
 // checkQuorum returns an error if committed metadata could be missed. A majority of the voters has all of it. The
 // logs of the given nodes have been compared, and those of the brokers will be when the cluster starts.
 func checkQuorum(l *kraftLog, staticVoters string, nodes []int32) error {
+	// A dynamic quorum records its voters in the log (KIP-853). A static one has them only in the configuration.
 	voters := l.voters
 	if len(voters) == 0 {
 		for voter := range strings.SplitSeq(staticVoters, ",") {
@@ -84,7 +87,8 @@ func checkQuorum(l *kraftLog, staticVoters string, nodes []int32) error {
 		"directories to this host, and add each with --metadata (a majority of the %d voters is enough)", missing, len(voters))
 }
 
-// convertImage returns the metadata of a stopped Jocko cluster that is equivalent to Kafka's.
+// convertImage returns the metadata of a stopped Jocko cluster that is equivalent to Kafka's. The result depends only
+// on Kafka's image, so any node's seed can initialize the cluster.
 func (p *Plan) convertImage(kafka *metadata.Image) (*metadata.Image, error) {
 	records := []metadata.Record{&protocol.ClusterRecord{ClusterId: p.Cluster}}
 	for _, f := range controller.Features {
@@ -107,6 +111,8 @@ func (p *Plan) convertImage(kafka *metadata.Image) (*metadata.Image, error) {
 	return img, err
 }
 
+// obsoleteTopicKeys are the topic configs that Kafka 4.0 removed. They are dropped, because checkImage would reject
+// them.
 var obsoleteTopicKeys = []string{"message.downconversion.enable", "message.format.version", "message.timestamp.difference.max.ms"}
 
 // kafkaLostDir is Kafka's DirectoryId.LOST, which differs from metadata.LostDir. Its other reserved IDs mean that no
@@ -118,6 +124,7 @@ var kafkaLostDir = protocol.UUID{15: 2}
 // record written with acks=1. The other in-sync replicas remain candidates in case it does not return.
 func fencedPartition(topic metadata.TopicID, before *metadata.Partition) *protocol.PartitionRecord {
 	p := *before
+	// Like the ISR, the eligible leader replicas have every committed record (KIP-966).
 	p.ELR = slices.Concat(p.ISR, p.ELR)
 	if p.Leader != metadata.NoLeader {
 		p.LastKnownELR = slices.Compact(slices.Sorted(slices.Values(slices.Concat(p.ELR, p.LastKnownELR))))
@@ -131,7 +138,7 @@ func fencedPartition(topic metadata.TopicID, before *metadata.Partition) *protoc
 	p.Dirs = make([]protocol.UUID, len(p.Replicas))
 	for i, id := range p.Replicas {
 		switch dir, _ := before.DirOf(id); {
-		case dir == kafkaLostDir:
+		case dir == kafkaLostDir: // its disk failed (KIP-858)
 			p.Dirs[i] = metadata.LostDir
 		case !metadata.ReservedDir(dir):
 			p.Dirs[i] = dir
@@ -140,7 +147,8 @@ func fencedPartition(topic metadata.TopicID, before *metadata.Partition) *protoc
 	return p.Record(topic)
 }
 
-// checkImage returns an error for everything in img that the node would lose or not enforce.
+// checkImage returns an error for everything in img that the node would lose or not enforce. It continues after an
+// error, so that an operator can fix all of them in one restart of Kafka. The result may contain nils.
 func (p *Plan) checkImage(img *metadata.Image) (errs []error) {
 	for name, level := range img.Features() {
 		if !slices.ContainsFunc(controller.Features, func(f controller.Feature) bool {
@@ -189,6 +197,7 @@ func (p *Plan) checkDynamicConfigs(img *metadata.Image) (errs []error) {
 	return errs
 }
 
+// checkConfigs validates a resource's dynamic configs as if they were being set now.
 func checkConfigs(r metadata.Resource, values map[string]string, broker config.Lookup) error {
 	var kind string
 	var err error
@@ -213,6 +222,8 @@ func checkConfigs(r metadata.Resource, values map[string]string, broker config.L
 	return nil
 }
 
+// checkSecurity returns an error for each ACL or quota that would not be enforced. Dropping one silently could grant
+// access that Kafka denied.
 func checkSecurity(img *metadata.Image, static config.Map) (errs []error) {
 	if _, set := static[config.AuthorizerClassName.Name]; !set && img.ACLCount() > 0 {
 		errs = append(errs, fmt.Errorf("the cluster's %d ACLs would not be enforced, because %s is not set: set it with "+

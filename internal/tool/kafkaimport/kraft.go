@@ -72,6 +72,7 @@ func readKRaftLog(dir string) (*kraftLog, error) {
 			return nil, withPath(filepath.Join(dir, snapshot), err)
 		}
 	}
+	// Skip the segments that the snapshot covers. Offsets in file names are zero-padded, so they compare as strings.
 	for len(segments) > 1 && segments[1] <= fmt.Sprintf("%020d.log", r.end) {
 		segments = segments[1:]
 	}
@@ -80,7 +81,7 @@ func readKRaftLog(dir string) (*kraftLog, error) {
 			return nil, withPath(filepath.Join(dir, name), err)
 		}
 	}
-	r.image = cmp.Or(r.beforeTxn, r.image)
+	r.image = cmp.Or(r.beforeTxn, r.image) // Kafka's next controller would abort an open transaction
 	return &r.kraftLog, nil
 }
 
@@ -92,7 +93,8 @@ func withPath(path string, err error) error {
 	return fmt.Errorf("%s: %w", path, err)
 }
 
-// readSnapshot reads a file named <end offset>-<epoch>.checkpoint (KIP-630).
+// readSnapshot reads a file named <end offset>-<epoch>.checkpoint (KIP-630). Only the footer shows that the file was
+// not truncated between two batches.
 func (r *kraftReader) readSnapshot(name string) error {
 	if _, err := fmt.Sscanf(filepath.Base(name), "%d-%d.checkpoint", &r.end, &r.epoch); err != nil {
 		return fmt.Errorf("invalid snapshot name: %w", err)
@@ -109,7 +111,8 @@ func (r *kraftReader) readSnapshot(name string) error {
 	return nil
 }
 
-// readBatches calls fn for each batch of a file, after checking its CRC.
+// readBatches calls fn for each batch of a file, after checking its CRC. The batch is valid only during the call. A
+// partial batch at the end is an error, because a clean shutdown leaves none.
 func readBatches(name string, fn func(record.Batch) error) error {
 	f, err := os.Open(name)
 	if err != nil {
@@ -133,7 +136,8 @@ func readBatches(name string, fn func(record.Batch) error) error {
 	}
 }
 
-// readBatch reads one batch into buf, which grows only by the bytes that exist.
+// readBatch reads one batch into buf, which grows only by the bytes that exist. A corrupt length therefore cannot cause
+// a large allocation.
 func readBatch(in io.Reader, buf *bytes.Buffer) (record.Batch, error) {
 	if _, err := io.CopyN(buf, in, record.HeaderSize); err != nil {
 		return nil, err
@@ -152,6 +156,8 @@ func readBatch(in io.Reader, buf *bytes.Buffer) (record.Batch, error) {
 	return b, b.CheckCRC()
 }
 
+// replayLogBatch replays a batch of the log. The metadata log is never compacted, so a gap in its offsets means that
+// records are missing.
 func (r *kraftReader) replayLogBatch(b record.Batch) error {
 	switch {
 	case int64(b.NextOffset()) <= r.end: // covered by the snapshot
@@ -163,6 +169,8 @@ func (r *kraftReader) replayLogBatch(b record.Batch) error {
 	return r.replayBatch(b)
 }
 
+// replayBatch replays a batch of the log or of a snapshot. Its records are applied together, which builds one image
+// instead of one per record.
 func (r *kraftReader) replayBatch(b record.Batch) error {
 	records := record.Read(b, record.NoLimits)
 	defer records.Close()
@@ -172,7 +180,7 @@ func (r *kraftReader) replayBatch(b record.Batch) error {
 		if b.IsControl() {
 			err = r.replayControl(rec)
 		} else {
-			err = r.replay(bytes.Clone(rec.Value))
+			err = r.replay(bytes.Clone(rec.Value)) // the decoded record may alias the value, whose buffer is reused
 		}
 		if err != nil {
 			return err
@@ -187,6 +195,7 @@ const (
 	votersType         = 6
 )
 
+// replayControl replays a control record. Its key is a 16-bit version followed by a 16-bit type.
 func (r *kraftReader) replayControl(rec *record.Record) error {
 	if len(rec.Key) < 4 {
 		return errors.New("corrupt control record")
@@ -199,7 +208,7 @@ func (r *kraftReader) replayControl(rec *record.Record) error {
 		if err := v.Decode(protocol.NewDecoder(rec.Value), 0); err != nil {
 			return fmt.Errorf("corrupt voters record: %w", err)
 		}
-		r.voters = nil
+		r.voters = nil // each record lists all voters (KIP-853)
 		for _, voter := range v.Voters {
 			r.voters = append(r.voters, voter.VoterId)
 		}
@@ -246,6 +255,8 @@ type recordBody interface {
 }
 
 // replay replays one record: frame version, type and version as unsigned varints, and then the body.
+//
+// It rejects an unknown type, version or tagged field. Skipping one could lose metadata that a newer Kafka enforces.
 func (r *kraftReader) replay(value []byte) error {
 	d := protocol.NewDecoder(value)
 	frame, typ, version := d.UVarint(), d.UVarint(), d.UVarint()
@@ -278,7 +289,8 @@ func (r *kraftReader) replay(value []byte) error {
 	if _, highest := body.Versions(); version > uint32(highest) {
 		return unknown
 	}
-	switch err := errors.Join(protocol.DecodeStrict(d, body, int16(version)), d.Finish()); {
+	err := errors.Join(protocol.DecodeStrict(d, body, int16(version)), d.Finish())
+	switch {
 	case errors.Is(err, protocol.ErrUnsupportedVersion):
 		return unknown
 	case err != nil:
@@ -287,6 +299,8 @@ func (r *kraftReader) replay(value []byte) error {
 	return r.convert(body)
 }
 
+// replayTransaction begins, ends or aborts a metadata transaction (KIP-868). Transactions do not nest. Images are
+// immutable, so an abort only has to return to the one from before the transaction.
 func (r *kraftReader) replayTransaction(typ uint32) error {
 	if err := r.flush(); err != nil {
 		return err
@@ -317,10 +331,11 @@ func (r *kraftReader) convert(body recordBody) error {
 	case *protocol.KRaftRegisterBrokerRecord:
 		body = convertBroker(k)
 	case *protocol.KRaftBrokerRegistrationChangeRecord:
+		// Fencing and controlled shutdown are dropped, because all brokers start fenced.
 		change := &protocol.BrokerRegistrationChangeRecord{
 			BrokerId: k.BrokerId, BrokerEpoch: k.BrokerEpoch, CordonedLogDirs: k.CordonedLogDirs,
 		}
-		if len(k.LogDirs) > 0 {
+		if len(k.LogDirs) > 0 { // an empty list means no change
 			change.LogDirs = k.LogDirs
 		}
 		body = change
@@ -329,6 +344,7 @@ func (r *kraftReader) convert(body recordBody) error {
 	case *protocol.KRaftPartitionChangeRecord:
 		body = (*protocol.PartitionChangeRecord)(k)
 	case *protocol.ClientQuotaRecord:
+		// The image identifies a quota by its entity, so the same entity must always have the same form.
 		slices.SortFunc(k.Entity, func(a, b protocol.ClientQuotaRecordEntityData) int {
 			return strings.Compare(a.EntityType, b.EntityType)
 		})
@@ -352,7 +368,8 @@ func convertBroker(k *protocol.KRaftRegisterBrokerRecord) *protocol.RegisterBrok
 	return b
 }
 
-// clearELR clears the eligible leader replicas of a topic or, if the name is empty, of all topics.
+// clearELR clears the eligible leader replicas of a topic or, if the name is empty, of all topics. Kafka writes such a
+// record when min.insync.replicas changes (KIP-966). Image.Apply lacks it, so this rewrites the partitions.
 func (r *kraftReader) clearELR(topic string) error {
 	err := r.flush()
 	for t := range r.image.Topics() {

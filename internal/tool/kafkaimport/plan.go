@@ -13,7 +13,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
@@ -60,11 +59,14 @@ type Plan struct {
 	dirs    []*logDir
 	deleted []commitlog.TP // skipped directories of deleted topics
 	seed    raft.Seed
-	static  config.Map
+	static  config.Map // the new server.properties
 }
 
-// NewPlan examines the source and the target without changing either. If the metadata is readable, the error lists
-// all reasons for rejecting the import, one per line.
+// NewPlan examines the source and the target without changing either.
+//
+// It fails if Kafka is running or was not shut down cleanly, if a target overlaps a source, has data or is too small,
+// if committed metadata could be missed, or if anything would be lost or not enforced. If the metadata is readable, the
+// error lists all reasons of the last kind, one per line. The plan must not be used after an error.
 func NewPlan(ctx context.Context, opt Options) (*Plan, error) {
 	if len(opt.From) == 0 || len(opt.From) != len(opt.To) {
 		return nil, fmt.Errorf("each log directory needs its own target: got %d with --from and %d with --to", len(opt.From), len(opt.To))
@@ -104,13 +106,18 @@ func NewPlan(ctx context.Context, opt Options) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The first start compares the marker with the source's, to detect that Kafka ran again after the import.
 	marker, err := os.ReadFile(filepath.Join(opt.From[0], cleanShutdownFile))
 	if err != nil {
 		return nil, err
 	}
-	p.seed = raft.Seed{Position: log.position(), Image: img, Source: raft.SeedSource{Dir: opt.From[0], Marker: string(marker)}}
+	source := raft.SeedSource{Dir: opt.From[0], Marker: string(marker)}
+	p.seed = raft.Seed{Position: log.position(), Image: img, Source: source}
 	p.static, err = p.convertConfig(ctx, kafka, img)
-	if err := errors.Join(slices.Concat([]error{err}, p.checkImage(img), p.scanDirs(ctx, img))...); err != nil {
+	errs := []error{err}
+	errs = append(errs, p.checkImage(img)...) // needs p.static
+	errs = append(errs, p.scanDirs(ctx, img)...)
+	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
 	p.summarize()
@@ -136,6 +143,7 @@ func (p *Plan) readIDs() error {
 	return nil
 }
 
+// summarize fills in the Summary's counts.
 func (p *Plan) summarize() {
 	img := p.seed.Image
 	p.Topics = img.TopicCount()
@@ -169,6 +177,7 @@ func (d *logDir) sizes() (linked, copied int64) {
 	return linked, copied
 }
 
+// notef adds a line to Summary.Notes.
 func (p *Plan) notef(format string, args ...any) {
 	p.Notes = append(p.Notes, fmt.Sprintf(format, args...))
 }

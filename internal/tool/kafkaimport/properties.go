@@ -22,7 +22,8 @@ import (
 // readKafkaConfig reads the node's server.properties. The import needs it, because the metadata has no static
 // configs such as the retention time or the authorizer.
 func (p *Plan) readKafkaConfig() (config.Map, error) {
-	if p.KafkaConfig = p.opt.Config; p.KafkaConfig == "" {
+	p.KafkaConfig = p.opt.Config
+	if p.KafkaConfig == "" {
 		p.KafkaConfig = findKafkaConfig(p.opt.From[0], p.Node)
 	}
 	if p.KafkaConfig == "" {
@@ -44,6 +45,7 @@ func (p *Plan) readKafkaConfig() (config.Map, error) {
 	return kafka, nil
 }
 
+// kafkaNodeID returns node.id, or else its older name broker.id.
 func kafkaNodeID(kafka config.Map) string {
 	if id, ok := kafka[config.NodeID.Name]; ok {
 		return strings.TrimSpace(id)
@@ -51,7 +53,8 @@ func kafkaNodeID(kafka config.Map) string {
 	return strings.TrimSpace(kafka[config.BrokerID.Name])
 }
 
-// findKafkaConfig returns the configuration of a node in its usual locations, or "".
+// findKafkaConfig returns the configuration of a node in its usual locations, or "". A file must name both the node and
+// the log directory, because Kafka's distribution has sample files with plausible IDs.
 func findKafkaConfig(logDir string, node int32) string {
 	parent := filepath.Dir(logDir)
 	for _, home := range []string{parent, filepath.Dir(parent), "/etc/kafka", "/opt/kafka", "/opt/bitnami/kafka"} {
@@ -64,7 +67,8 @@ func findKafkaConfig(logDir string, node int32) string {
 			})
 			if len(names) > 1 {
 				return "" // ambiguous
-			} else if len(names) == 1 {
+			}
+			if len(names) == 1 {
 				return names[0]
 			}
 		}
@@ -107,6 +111,7 @@ func (p *Plan) convertConfig(ctx context.Context, kafka config.Map, img *metadat
 			static[key] = value
 		}
 	}
+	// Make the configs match the existing topics, whose partition counts determine the coordinator of each key.
 	for topic, key := range map[string]config.Int{
 		"__consumer_offsets": config.OffsetsTopicNumPartitions, "__transaction_state": config.TransactionStateLogNumPartitions,
 		"__share_group_state": config.ShareCoordinatorStateTopicNumPartitions,
@@ -163,7 +168,7 @@ func removeKRaftKeys(static config.Map) (controllerPort string) {
 // derive the same one, and brokers that share a host need different ones. For 9092 it is Serf's default.
 func serfPort(port int32) string {
 	const offset = 9092 - 7946
-	if port < 1024+offset {
+	if port < 1024+offset { // subtracting would give a privileged port
 		return strconv.Itoa(int(port + offset))
 	}
 	return strconv.Itoa(int(port - offset))
@@ -187,6 +192,7 @@ func (p *Plan) addClusterKeys(static config.Map, endpoints *config.Endpoints, im
 		hosts[l.Host] = true
 	}
 	static[config.ClusterJoin.Name] = strings.Join(join, ",")
+	// The newest metadata is certain to be chosen only if the first start waits for every broker (decision 0045).
 	static[config.ClusterBootstrapExpect.Name] = strconv.Itoa(len(join))
 	static[config.ClusterAdvertisedHost.Name] = self.Host
 	static[config.SerfListener.Name] = net.JoinHostPort(listener.Host, serfPort(self.Port))
@@ -203,7 +209,8 @@ func (p *Plan) addClusterKeys(static config.Map, endpoints *config.Endpoints, im
 		static[config.ClusterSecretFile.Name] = p.opt.SecretFile
 	}
 	maps.Copy(static, p.opt.Overrides)
-	if !config.IsLoopback(listener.Host) && !config.ClusterSecretFile.IsSet(static) && !config.ClusterSecret.IsSet(static) {
+	hasSecret := config.ClusterSecretFile.IsSet(static) || config.ClusterSecret.IsSet(static)
+	if !hasSecret && !config.IsLoopback(listener.Host) {
 		return errors.New("a cluster needs a secret: put the same long random string in a file on every node " +
 			"(openssl rand -base64 32), and give it with --secret-file")
 	}

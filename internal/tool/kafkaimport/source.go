@@ -46,6 +46,7 @@ type meta struct {
 	directory protocol.UUID // zero if there is none
 }
 
+// readMeta reads a directory's meta.properties. Version 0 is ZooKeeper mode's format, and version 1 is KRaft's.
 func readMeta(dir string) (meta, error) {
 	properties, err := readProperties(filepath.Join(dir, metaFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -89,7 +90,8 @@ func isLocked(dir string) bool {
 	return errors.Is(err, vfs.ErrLocked)
 }
 
-// checkCleanShutdown returns the time of a log directory's clean shutdown, or an error if there was none.
+// checkCleanShutdown returns the time of a log directory's clean shutdown, or an error if there was none. Without one,
+// the logs may end in torn writes, and verify could not require that every byte is valid.
 func checkCleanShutdown(dir string) (time.Time, error) {
 	if isLocked(dir) {
 		return time.Time{}, fmt.Errorf("%s is in use by a running broker: stop it first", dir)
@@ -108,10 +110,10 @@ func checkCleanShutdown(dir string) (time.Time, error) {
 // logDir is a source log directory and its target.
 type logDir struct {
 	from, to string
-	id       protocol.UUID
-	stopped  time.Time // of the clean shutdown
-	canLink  bool
-	files    []file // in the directory itself
+	id       protocol.UUID // directory.id, which the target keeps, so the metadata's assignments stay valid (KIP-858)
+	stopped  time.Time     // of the clean shutdown
+	canLink  bool          // the target is on the same file system, and Options.Copy is not set
+	files    []file        // in the directory itself
 	replicas []*replica
 	// foreignBytes is the size of the closed segments that are copied only because they belong to another user.
 	foreignBytes int64
@@ -142,7 +144,8 @@ func statFile(dir, name string) (file, error) {
 	return file{name: name, size: info.Size(), mode: info.Mode().Perm(), modified: info.ModTime(), own: vfs.IsOwnFile(info)}, nil
 }
 
-// scanDirs lists the files to import, and returns an error for each problem.
+// scanDirs lists the files to import, and returns an error for each problem. The result may contain nils. A missing
+// directory or partition is an error, because the node would otherwise start with an empty replica.
 func (p *Plan) scanDirs(ctx context.Context, img *metadata.Image) (errs []error) {
 	found := make(map[commitlog.TP]bool)
 	for _, d := range p.dirs {
@@ -183,7 +186,8 @@ func (p *Plan) scanDirs(ctx context.Context, img *metadata.Image) (errs []error)
 	return errs
 }
 
-// scanEntry examines one entry of a log directory.
+// scanEntry examines one entry of a log directory, and adds the partitions to import to found. It notes each partition
+// or unknown file that it skips.
 func (p *Plan) scanEntry(d *logDir, name string, img *metadata.Image, found map[commitlog.TP]bool) error {
 	path := filepath.Join(d.from, name)
 	tp, suffix, isPartition := commitlog.ParsePartitionDir(name)
@@ -218,7 +222,7 @@ func (p *Plan) scanEntry(d *logDir, name string, img *metadata.Image, found map[
 	switch {
 	case len(partitionMetadata) > 0 && err != nil:
 		return fmt.Errorf("%s is corrupt", filepath.Join(path, "partition.metadata"))
-	case t == nil || len(partitionMetadata) > 0 && topicID != t.ID:
+	case t == nil || len(partitionMetadata) > 0 && topicID != t.ID: // a new topic may have its name (KIP-516)
 		p.deleted = append(p.deleted, tp)
 		p.notef("skipping %s, whose topic was deleted", path)
 		return nil
@@ -237,6 +241,8 @@ var (
 	obsoleteFile = regexp.MustCompile(`\.(deleted|cleaned|tmp)$`) // Kafka removes these at startup
 )
 
+// scanReplica lists the files of a partition and decides which to hard-link. Only closed .log files qualify: they hold
+// nearly all of the bytes, and neither broker appends to them.
 func (p *Plan) scanReplica(d *logDir, tp commitlog.TP) error {
 	path := filepath.Join(d.from, tp.String())
 	dir, err := statFile(d.from, tp.String())
@@ -248,7 +254,7 @@ func (p *Plan) scanReplica(d *logDir, tp commitlog.TP) error {
 		return err
 	}
 	r := &replica{tp: tp, mode: dir.mode}
-	active := true
+	active := true // the entries are visited in descending order, so the first .log file is the active segment
 	for _, e := range slices.Backward(entries) {
 		name := e.Name()
 		switch {

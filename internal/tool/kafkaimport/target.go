@@ -29,7 +29,7 @@ func (p *Plan) markerText() string { return fmt.Sprintf("%q\n", p.opt.To) }
 func markerPath(dir string) string { return filepath.Join(dir, commitlog.ImportMarker) }
 
 // checkTargets returns an error unless each target is separate from all other directories, and is missing, empty or
-// left by an interrupted import.
+// left by an interrupted import. It also sets canLink.
 func (p *Plan) checkTargets() error {
 	contains := func(parent, child string) bool {
 		rel, err := filepath.Rel(resolve(parent), resolve(child))
@@ -73,6 +73,7 @@ func listOutput(dir string) (names []string, err error) {
 	return names, err
 }
 
+// existingAncestor returns path or its closest parent that exists. A missing target will be on its file system.
 func existingAncestor(path string) string {
 	for !exists(path) && filepath.Dir(path) != path {
 		path = filepath.Dir(path)
@@ -91,16 +92,21 @@ func (p *Plan) checkFreeSpace() error {
 			return err
 		}
 		_, copied := d.sizes()
-		if needed[device] += copied; needed[device] > free && !exists(markerPath(d.to)) {
+		needed[device] += copied
+		if needed[device] > free && !exists(markerPath(d.to)) {
 			return fmt.Errorf("%s needs %s, but only %s are free", d.to, config.HumanBytes(needed[device]), config.HumanBytes(free))
 		}
 	}
 	return nil
 }
 
-// Run performs the import and verifies the result. It adds the bytes that it links or copies to done, and updates
-// the Summary if a link fails and the file is copied instead. After an error or a crash, it can be repeated with a
-// new Plan.
+// Run performs the import and verifies the result. It adds the bytes that it links or copies to done, and updates the
+// Summary if a link fails and the file is copied instead.
+//
+// It fails if a target has gained data or another import is writing to it, if a file operation fails (the error
+// satisfies vfs.IsNoSpace for a full disk), if ctx ends, or if the verification fails, which includes that Kafka ran
+// meanwhile. The source is unchanged. After an error or a crash, the import can be repeated with a new Plan, and no
+// node starts from a target that still has its marker.
 func (p *Plan) Run(ctx context.Context, done *atomic.Int64) error {
 	locks, err := p.prepareTargets()
 	unlock := func() {
@@ -121,6 +127,7 @@ func (p *Plan) Run(ctx context.Context, done *atomic.Int64) error {
 	if err != nil {
 		return err
 	}
+	// Everything is durable and verified, so the markers can go. The first target's goes last; see markerText.
 	if err := vfs.WriteAtomic(vfs.OS(), markerPath(p.opt.To[0]), []byte(p.markerText())); err != nil {
 		return err
 	}
@@ -132,7 +139,8 @@ func (p *Plan) Run(ctx context.Context, done *atomic.Int64) error {
 	return nil
 }
 
-// prepareTargets marks and empties the targets. It returns the locks on their markers, even with an error.
+// prepareTargets marks and empties the targets. It returns the locks on their markers, even with an error. A marker is
+// durable before its target changes, so partial output is always recognizable.
 func (p *Plan) prepareTargets() (locks []vfs.Lock, err error) {
 	if err := p.checkTargets(); err != nil { // they may have changed since NewPlan
 		return nil, err
@@ -170,7 +178,8 @@ func (p *Plan) prepareTargets() (locks []vfs.Lock, err error) {
 // workers is the number of partitions that are imported concurrently.
 const workers = 8
 
-// write creates all files and makes them durable.
+// write creates all files and makes them durable. Where possible it syncs each file system once, because an fsync per
+// file would dominate the downtime of a broker with many partitions. locks is parallel to p.dirs.
 func (p *Plan) write(ctx context.Context, locks []vfs.Lock, done *atomic.Int64) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(workers)
@@ -215,9 +224,12 @@ func importFiles(ctx context.Context, toDir, fromDir string, files []file, done 
 		to := filepath.Join(toDir, f.name)
 		from := filepath.Join(fromDir, f.name)
 		// A link fails across two mounts of one file system.
-		if files[i].link = f.link && os.Link(from, to) == nil; files[i].link {
+		if f.link && os.Link(from, to) == nil {
 			done.Add(f.size)
-		} else if err := copyFile(ctx, to, from, f, done); err != nil {
+			continue
+		}
+		files[i].link = false
+		if err := copyFile(ctx, to, from, f, done); err != nil {
 			return err
 		}
 	}
@@ -231,6 +243,7 @@ func copyFile(ctx context.Context, to, from string, f file, done *atomic.Int64) 
 		return err
 	}
 	defer in.Close()
+	// O_EXCL rules out writing through a hard link to one of Kafka's files.
 	out, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, f.mode|0o600)
 	if err != nil {
 		return err
@@ -249,7 +262,8 @@ func copyFile(ctx context.Context, to, from string, f file, done *atomic.Int64) 
 	return os.Chtimes(to, f.modified, f.modified)
 }
 
-// syncFiles syncs the copies and directories one by one.
+// syncFiles syncs the copies and directories one by one. A linked file needs only its directory entry synced, because
+// Kafka flushed it during its clean shutdown.
 func (d *logDir) syncFiles() error {
 	syncDir := func(dir string, files []file) error {
 		for _, f := range files {
@@ -305,6 +319,7 @@ func (p *Plan) verify() error {
 	return errors.Join(append(errs, dirs.Close())...)
 }
 
+// verify checks that loading the log kept every byte of its segments.
 func (r *replica) verify(log *commitlog.Log) error {
 	if log == nil {
 		return errors.New("log was not loaded")
@@ -315,8 +330,11 @@ func (r *replica) verify(log *commitlog.Log) error {
 			size += f.size
 		}
 	}
-	if err := log.Err(); err != nil || log.Size() == size {
+	if err := log.Err(); err != nil {
 		return err
 	}
-	return fmt.Errorf("only %d of %d bytes are valid", log.Size(), size)
+	if log.Size() != size {
+		return fmt.Errorf("only %d of %d bytes are valid", log.Size(), size)
+	}
+	return nil
 }
