@@ -69,12 +69,13 @@ type candidates struct {
 
 func (c *candidates) add(q *partition) { c.list = append(c.list, q) }
 
-// pick returns a partition that is valid and accepted, or nil. It takes the first one whose topic's count on the source
-// exceeds that on the destination by at least 2, as reported by spread, or else the best of a sample.
+// pickPartition returns a partition that is valid and accepted, or nil. It takes the first one whose topic's count on
+// the source exceeds that on the destination by at least 2, as reported by spread, or else the best of a sample.
 //
 // A difference of 2 is the smallest at which the move also spreads the topic more evenly. valid reports whether an
 // entry still belongs in c, and accept whether it suits this search.
-func (p *planner) pick(c *candidates, valid, accept func(*partition) bool, spread func(*topic) int32) (best *partition) {
+func (p *planner) pickPartition(c *candidates, valid, accept func(*partition) bool, spread func(*topic) int32,
+) (best *partition) {
 	samples := 0
 	maxSamples := max(sampleBudget/len(p.partitions), 4)
 	bestSpread := int32(math.MinInt32)
@@ -105,8 +106,8 @@ func (p *planner) pick(c *candidates, valid, accept func(*partition) bool, sprea
 func replicaCount(b *broker) int32 { return b.replicas }
 func leaderCount(b *broker) int32  { return b.leaders }
 
-// mean returns the mean count of the available brokers.
-func (p *planner) mean(count func(*broker) int32) (mean float64) {
+// meanCount returns the mean count of the available brokers.
+func (p *planner) meanCount(count func(*broker) int32) (mean float64) {
 	for _, b := range p.available {
 		mean += float64(count(b))
 	}
@@ -116,7 +117,7 @@ func (p *planner) mean(count func(*broker) int32) (mean float64) {
 // findSkewed returns the available brokers whose count deviates from the mean by more than the given fraction and by at
 // least one.
 func (p *planner) findSkewed(count func(*broker) int32, fraction float64) []*broker {
-	mean := p.mean(count)
+	mean := p.meanCount(count)
 	return slices.DeleteFunc(slices.Clone(p.available), func(b *broker) bool {
 		deviation := math.Abs(float64(count(b)) - mean)
 		return deviation < 1 || deviation <= fraction*mean
@@ -136,7 +137,7 @@ func (p *planner) reportSkew(reason Reason, noun string, count func(*broker) int
 		}
 		p.blocked = append(p.blocked, Blocked{
 			Partition: -1, Broker: b.ID, Reason: reason, Pinned: b.obstacles&pinned != 0,
-			Cause: fmt.Sprintf("it has %d %s and the mean is %.0f, but %s", count(b), noun, p.mean(count), cause),
+			Cause: fmt.Sprintf("it has %d %s and the mean is %.0f, but %s", count(b), noun, p.meanCount(count), cause),
 		})
 	}
 }
@@ -212,8 +213,8 @@ func (p *planner) shiftReplicas(reason Reason, level func(*broker) float64, diff
 			obstacles |= o
 			return o == 0
 		}
-		if q := p.pick(&from.hosted, isHosted, canMove, spread); q != nil {
-			p.replace(q, from, to, reason)
+		if q := p.pickPartition(&from.hosted, isHosted, canMove, spread); q != nil {
+			p.replaceReplica(q, from, to, reason)
 			continue
 		}
 		// If no partition can go to this rack at all, searching again for each of its brokers would be wasted.

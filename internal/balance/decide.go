@@ -30,11 +30,11 @@ func Decide(c *Cluster) Plan {
 	// finally noDataMoves.
 	for s := allMoves; ; s++ {
 		p := newPlanner(c, s)
-		initial := p.forecast()
+		initial := p.forecastLifetimes()
 		p.meetRequestedGoals()
-		requested := p.forecast()
+		requested := p.forecastLifetimes()
 		p.meetAutomaticGoals()
-		final := p.forecast()
+		final := p.forecastLifetimes()
 		// Only the automatic goals are judged here. The controller obtains consent for a requested one before it
 		// starts.
 		if losses := p.findLosses(requested, final, lossTolerance); len(losses) > 0 && !c.ShortenRetention {
@@ -116,7 +116,8 @@ func newPlanner(c *Cluster, s scope) *planner {
 	for i := range c.Topics {
 		p.addTopic(&c.Topics[i])
 	}
-	// Moves prefer the partitions that come first. Spreading user topics matters most, and one partition cannot be spread.
+	// Moves prefer the partitions that come first. Spreading user topics matters most, and one partition cannot be
+	// spread.
 	slices.SortStableFunc(p.topics, func(a, b *topic) int {
 		return cmp.Or(compareBool(len(a.partitions) == 1, len(b.partitions) == 1), compareBool(a.Internal, b.Internal))
 	})
@@ -156,15 +157,15 @@ func (p *planner) addTopic(in *Topic) {
 	for i := range in.Partitions {
 		q := &in.Partitions[i]
 		t.partitions[i] = partition{
-			Partition: q, topic: t, id: int32(i), replicas: p.lookup(q.Replicas), demand: in.demand(q),
+			Partition: q, topic: t, id: int32(i), replicas: p.lookupBrokers(q.Replicas), demand: in.estimateDemand(q),
 		}
-		p.lookup(q.Requested) // adds unknown brokers before the counts are sized
+		p.lookupBrokers(q.Requested) // adds unknown brokers before the counts are sized
 	}
 	p.topics = append(p.topics, t)
 }
 
-// lookup returns the brokers with the given IDs, and adds the unknown ones.
-func (p *planner) lookup(ids []int32) []*broker {
+// lookupBrokers returns the brokers with the given IDs, and adds the unknown ones.
+func (p *planner) lookupBrokers(ids []int32) []*broker {
 	out := make([]*broker, len(ids))
 	for i, id := range ids {
 		if out[i] = p.byID[id]; out[i] == nil {
@@ -222,8 +223,8 @@ func (p *planner) setReplicas(q *partition, replicas []*broker, reason Reason) {
 	p.changes++
 }
 
-// replace plans to move q's replica from one broker to another.
-func (p *planner) replace(q *partition, from, to *broker, reason Reason) {
+// replaceReplica plans to move q's replica from one broker to another.
+func (p *planner) replaceReplica(q *partition, from, to *broker, reason Reason) {
 	replicas := slices.Clone(q.replicas)
 	replicas[slices.Index(replicas, from)] = to
 	p.setReplicas(q, replicas, reason)
@@ -231,8 +232,8 @@ func (p *planner) replace(q *partition, from, to *broker, reason Reason) {
 
 func (q *partition) isOn(b *broker) bool { return slices.Contains(q.replicas, b) }
 
-// block records that a goal cannot be met for q. b may be nil.
-func (p *planner) block(q *partition, b *broker, reason Reason, cause string) {
+// recordBlocked records that a goal cannot be met for q. b may be nil.
+func (p *planner) recordBlocked(q *partition, b *broker, reason Reason, cause string) {
 	blocked := Blocked{Topic: q.topic.Name, Partition: q.id, Broker: -1, Reason: reason, Cause: cause}
 	if b != nil {
 		blocked.Broker = b.ID
@@ -245,14 +246,14 @@ func (p *planner) block(q *partition, b *broker, reason Reason, cause string) {
 func (p *planner) meetRequestedGoals() {
 	for _, q := range p.partitions {
 		if q.Requested != nil {
-			p.assign(q)
+			p.assignRequested(q)
 		}
 	}
 	for _, q := range p.partitions {
 		if n := q.topic.ReplicationFactor; n > 0 && !q.Moving {
 			p.removeReplicas(q, n) // first, so that no replica is copied only to be removed
 		}
-		p.drain(q, Decommissioning)
+		p.drainReplicas(q, Decommissioning)
 		switch t := q.topic; {
 		case q.Moving:
 		case t.ReplicationFactor > 0:
@@ -291,11 +292,12 @@ func (p *planner) restoreRedundancy() {
 	for _, q := range p.partitions {
 		if p.scope&noNewLoad != 0 && q.load > 0 {
 			if i := slices.IndexFunc(q.replicas, func(b *broker) bool { return b.State == Dead }); i >= 0 {
-				p.block(q, q.replicas[i], ReasonDeadBroker, "it would shorten retention; to accept that, decommission the broker")
+				p.recordBlocked(q, q.replicas[i], ReasonDeadBroker,
+					"it would shorten retention; to accept that, decommission the broker")
 			}
 			continue
 		}
-		p.drain(q, Dead)
+		p.drainReplicas(q, Dead)
 		if !p.Rebalance || q.Pinned || q.Moving {
 			continue
 		}
@@ -331,7 +333,7 @@ func (p *planner) listMoves() (moves []Move) {
 		if slices.Equal(m.From, m.To) {
 			continue
 		}
-		current := p.lookup(m.From)
+		current := p.lookupBrokers(m.From)
 		racksKnown := !slices.ContainsFunc(current, func(b *broker) bool { return b.Rack == "" })
 		m.FewerRacks = racksKnown && countRacks(q.replicas) < min(countRacks(current), len(m.To))
 		moves = append(moves, m)

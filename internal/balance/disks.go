@@ -22,9 +22,9 @@ const (
 // isProtected reports whether the topic is exempt from early deletion.
 func (t *Topic) isProtected() bool { return t.Policy.Protection != "" }
 
-// demand returns the steady-state size of a replica of q if no disk is full. A log that grows without limit counts
-// with its current size.
-func (t *Topic) demand(q *Partition) int64 {
+// estimateDemand returns the steady-state size of a replica of q if no disk is full. A log that grows without limit
+// counts with its current size.
+func (t *Topic) estimateDemand(q *Partition) int64 {
 	if t.Policy.Kept || t.MaxAge < 0 && t.MaxBytes < 0 || q.Rate == 0 {
 		return q.Bytes
 	}
@@ -38,8 +38,8 @@ func (t *Topic) demand(q *Partition) int64 {
 	return max(int64(size), q.Bytes)
 }
 
-// assignLoads sets each partition's load. Partitions below 1 % of the mean demand get none, so that they can balance the
-// replica counts of brokers under disk pressure.
+// assignLoads sets each partition's load. Partitions below 1 % of the mean demand get none, so that they can balance
+// the replica counts of brokers under disk pressure.
 func (p *planner) assignLoads() {
 	sum := 0.0
 	for _, q := range p.partitions {
@@ -56,9 +56,9 @@ func (p *planner) assignLoads() {
 	}
 }
 
-// available returns the bytes that new replicas may use on b. With shorten, that includes the space that early
+// availableBytes returns the bytes that new replicas may use on b. With shorten, that includes the space that early
 // deletion can free.
-func (b *broker) available(shorten bool) int64 {
+func (b *broker) availableBytes(shorten bool) int64 {
 	switch {
 	case b.Full:
 		return 0
@@ -71,7 +71,7 @@ func (b *broker) available(shorten bool) int64 {
 }
 
 // fits reports whether a replica of q fits on b without deleting records.
-func (b *broker) fits(q *partition) bool { return !b.Full && q.Bytes <= b.available(false) }
+func (b *broker) fits(q *partition) bool { return !b.Full && q.Bytes <= b.availableBytes(false) }
 
 // canHost reports whether b can receive a replica of q. With shorten, b may delete records for it, including q's own.
 func (b *broker) canHost(q *partition, shorten bool) bool {
@@ -82,7 +82,7 @@ func (b *broker) canHost(q *partition, shorten bool) bool {
 		return false
 	}
 	// Early deletion can shrink an unprotected replica to any size, but a protected one must fit as it is.
-	space := b.available(true)
+	space := b.availableBytes(true)
 	return space > 0 && (!q.topic.isProtected() || q.Bytes <= space)
 }
 
@@ -118,11 +118,11 @@ type usage struct {
 	allowed  float64 // demand, capped at the topic's share
 }
 
-// forecast returns each topic's lifetime in the steady state.
+// forecastLifetimes returns each topic's lifetime in the steady state.
 //
 // It is the closed form of what package forecast simulates segment by segment, which takes too long for a plan: early
 // deletion shortens the largest unprotected topic first, so these topics converge to one size on each broker.
-func (p *planner) forecast() []lifetime {
+func (p *planner) forecastLifetimes() []lifetime {
 	lifetimes, usages := make([]lifetime, len(p.topics)), make([][]usage, len(p.brokers))
 	for i, t := range p.topics {
 		lifetimes[i].limited = math.Inf(1)

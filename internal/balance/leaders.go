@@ -30,7 +30,7 @@ func (p *planner) balanceLeaders() {
 			b.obstacles |= o
 		}
 		if o == 0 {
-			g.add(q)
+			g.addEdges(q)
 		}
 	}
 	// Each path lowers its first broker's count, raises its last one's and leaves the others unchanged. The two differ
@@ -47,8 +47,8 @@ func (p *planner) balanceLeaders() {
 	}
 }
 
-// add adds the edges from q's preferred leader. Those from its previous one become stale, and searches drop them.
-func (g *leaderGraph) add(q *partition) {
+// addEdges adds the edges from q's preferred leader. Those from its previous one become stale, and searches drop them.
+func (g *leaderGraph) addEdges(q *partition) {
 	for _, b := range q.replicas[1:] {
 		g.edge(q.replicas[0], b).add(q)
 	}
@@ -56,8 +56,8 @@ func (g *leaderGraph) add(q *partition) {
 
 func (g *leaderGraph) edge(from, to *broker) *candidates { return &g.edges[from.index*g.size+to.index] }
 
-// connected reports whether a partition that prefers from has a replica on to.
-func (g *leaderGraph) connected(from, to *broker) bool {
+// isConnected reports whether a partition that prefers from has a replica on to.
+func (g *leaderGraph) isConnected(from, to *broker) bool {
 	c := g.edge(from, to)
 	for len(c.list) > 0 && c.list[len(c.list)-1].replicas[0] != from {
 		c.list = c.list[:len(c.list)-1]
@@ -74,7 +74,7 @@ func (g *leaderGraph) findPath(from *broker) (path []*broker) {
 	previous[from.index] = from
 	for queue := []*broker{from}; len(queue) > 0 && best.leaders > fewest; queue = queue[1:] {
 		for _, b := range g.brokers {
-			if previous[b.index] == nil && g.connected(queue[0], b) {
+			if previous[b.index] == nil && g.isConnected(queue[0], b) {
 				previous[b.index] = queue[0]
 				queue = append(queue, b)
 				if b.leaders < best.leaders {
@@ -96,11 +96,11 @@ func (g *leaderGraph) findPath(from *broker) (path []*broker) {
 
 // transferLeader moves one preferred leadership between two connected brokers.
 func (p *planner) transferLeader(g *leaderGraph, from, to *broker) {
-	q := p.pick(g.edge(from, to),
+	q := p.pickPartition(g.edge(from, to),
 		func(q *partition) bool { return q.replicas[0] == from }, func(*partition) bool { return true },
 		func(t *topic) int32 { return t.countsOn(from).leaders - t.countsOn(to).leaders })
 	replicas := slices.Clone(q.replicas)
 	replicas[0], replicas[slices.Index(q.replicas, to)] = to, from
 	p.setReplicas(q, replicas, ReasonLeaderCount)
-	g.add(q)
+	g.addEdges(q)
 }

@@ -10,25 +10,25 @@ import (
 
 const causeOffline = "the partition has no leader to copy from"
 
-// assign plans the replica list that an operator requested for q, if the new replicas fit.
-func (p *planner) assign(q *partition) {
-	replicas := p.lookup(q.Requested)
+// assignRequested plans the replica list that an operator requested for q, if the new replicas fit.
+func (p *planner) assignRequested(q *partition) {
+	replicas := p.lookupBrokers(q.Requested)
 	for _, b := range replicas {
 		if !q.isOn(b) && !b.canHost(q, q.topic.ShortenRetention) {
-			p.block(q, b, ReasonAssignment, fmt.Sprintf("it needs %s, but broker %d has %s available",
-				config.HumanBytes(q.Bytes), b.ID, config.HumanBytes(b.available(q.topic.ShortenRetention))))
+			p.recordBlocked(q, b, ReasonAssignment, fmt.Sprintf("it needs %s, but broker %d has %s available",
+				config.HumanBytes(q.Bytes), b.ID, config.HumanBytes(b.availableBytes(q.topic.ShortenRetention))))
 			return
 		}
 	}
 	p.setReplicas(q, replicas, ReasonAssignment)
 }
 
-// drain replaces q's replicas on the brokers in the given state. It also redirects a move in progress, which would
-// never finish on a dead broker.
+// drainReplicas replaces q's replicas on the brokers in the given state. It also redirects a move in progress, which
+// would never finish on a dead broker.
 //
 // Replacing a replica outside the ISR is urgent: the partition already lacks redundancy, and the cluster stays degraded
 // until that replica is gone.
-func (p *planner) drain(q *partition, state BrokerState) {
+func (p *planner) drainReplicas(q *partition, state BrokerState) {
 	for _, from := range q.replicas {
 		if from.State != state {
 			continue
@@ -39,10 +39,10 @@ func (p *planner) drain(q *partition, state BrokerState) {
 		}
 		to, cause := p.chooseBroker(q, from, shorten)
 		if to == nil {
-			p.block(q, from, reason, cause)
+			p.recordBlocked(q, from, reason, cause)
 			continue
 		}
-		p.replace(q, from, to, reason)
+		p.replaceReplica(q, from, to, reason)
 		q.urgent = q.urgent || !slices.Contains(q.ISR, from.ID)
 	}
 }
@@ -52,7 +52,7 @@ func (p *planner) addReplicas(q *partition, n int, shorten bool) (grown bool) {
 	for len(q.replicas) < n {
 		to, cause := p.chooseBroker(q, nil, shorten)
 		if to == nil {
-			p.block(q, nil, ReasonReplicationFactor, cause)
+			p.recordBlocked(q, nil, ReasonReplicationFactor, cause)
 			break
 		}
 		p.setReplicas(q, append(slices.Clone(q.replicas), to), ReasonReplicationFactor)
@@ -61,11 +61,11 @@ func (p *planner) addReplicas(q *partition, n int, shorten bool) (grown bool) {
 	return grown
 }
 
-// removeReplicas removes replicas until q has n. It keeps those that are in sync, staying, on different racks and leading, in
-// this order.
+// removeReplicas removes replicas until q has n. It keeps those that are in sync, staying, on different racks and
+// leading, in this order.
 func (p *planner) removeReplicas(q *partition, n int) {
 	if len(q.replicas) > n && q.Leader < 0 {
-		p.block(q, nil, ReasonReplicationFactor, "the partition has no leader")
+		p.recordBlocked(q, nil, ReasonReplicationFactor, "the partition has no leader")
 		return
 	}
 	for len(q.replicas) > n {
@@ -96,15 +96,15 @@ func (p *planner) spreadOverRacks(q *partition, racks int) {
 			cause = "no broker in another rack has " + config.HumanBytes(q.Bytes) + " available"
 		}
 		if to == nil {
-			p.block(q, from, ReasonRacks, cause)
+			p.recordBlocked(q, from, ReasonRacks, cause)
 			return
 		}
-		p.replace(q, from, to, ReasonRacks)
+		p.replaceReplica(q, from, to, ReasonRacks)
 	}
 }
 
-// chooseBroker returns the best broker for a new replica of q, or nil and the cause. leaving, if not nil, is the replica
-// that it replaces. shorten allows brokers that would have to delete records early.
+// chooseBroker returns the best broker for a new replica of q, or nil and the cause. leaving, if not nil, is the
+// replica that it replaces. shorten allows brokers that would have to delete records early.
 func (p *planner) chooseBroker(q *partition, leaving *broker, shorten bool) (best *broker, cause string) {
 	if q.Leader < 0 {
 		return nil, causeOffline
@@ -122,7 +122,7 @@ func (p *planner) chooseBroker(q *partition, leaving *broker, shorten bool) (bes
 	for _, b := range p.available {
 		if !q.isOn(b) {
 			others++
-			most = max(most, b.available(shorten))
+			most = max(most, b.availableBytes(shorten))
 		}
 	}
 	if others == 0 {

@@ -32,7 +32,7 @@ func (d *Dirs) PlanSalvage(ctx context.Context, l *Log) (SalvageReport, error) {
 	}
 	defer d.cleaner.release(l)
 	s := salvager{ctx: ctx, log: l, report: SalvageReport{Corruption: l.Corruption()}}
-	err := s.scan()
+	err := s.findLosses()
 	return s.report, salvageError(err)
 }
 
@@ -58,7 +58,7 @@ func (d *Dirs) Salvage(ctx context.Context, l *Log, maxLost int64) (*Log, Salvag
 	// flushMu excludes flushes, truncations and retention, so the files that were scanned are the ones replaced.
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
-	if err := s.scan(); err != nil {
+	if err := s.findLosses(); err != nil {
 		return l, s.report, salvageError(err)
 	}
 	if len(s.report.Losses) == 0 && s.report.Corruption == nil { // without a loss, only a reload clears Corruption
@@ -68,7 +68,7 @@ func (d *Dirs) Salvage(ctx context.Context, l *Log, maxLost int64) (*Log, Salvag
 		return l, s.report, protocol.Reject(protocol.ErrInvalidRequest,
 			fmt.Sprintf("%d offsets would be lost, but the loss of only %d was accepted", lost, maxLost))
 	}
-	writers, err := s.rewrite()
+	writers, err := s.rewriteSegments()
 	if err != nil {
 		return l, s.report, salvageError(err)
 	}
@@ -76,11 +76,11 @@ func (d *Dirs) Salvage(ctx context.Context, l *Log, maxLost int64) (*Log, Salvag
 	// in progress start over, so that they return the log's error instead of reporting corruption.
 	dir, _ := l.retireFlushLocked()
 	l.generation.Add(1)
-	if err := s.swap(writers); err != nil { // the next startup completes or discards the swap
+	if err := s.swapSegments(writers); err != nil { // the next startup completes or discards the swap
 		dir.markOffline(fmt.Errorf("salvage %s: %w", l.tp, err))
 		return l, s.report, dir.Err()
 	}
-	reloaded := d.reload(l)
+	reloaded := d.reloadLog(l)
 	return reloaded, s.report, reloaded.Err()
 }
 
@@ -112,9 +112,9 @@ func (d *Dirs) acquireForSalvage(ctx context.Context, l *Log) error {
 	return nil
 }
 
-// rewrite quarantines copies of the segments that have corrupt ranges, and writes their replacements. After an error, the
-// log directory is as before.
-func (s *salvager) rewrite() (writers []*segmentWriter, err error) {
+// rewriteSegments quarantines copies of the segments that have corrupt ranges, and writes their replacements. After an
+// error, the log directory is as before.
+func (s *salvager) rewriteSegments() (writers []*segmentWriter, err error) {
 	l := s.log
 	dir := s.log.logDir()
 	defer func() {
@@ -182,7 +182,7 @@ func (s *salvager) checkSpace() error {
 
 // rewriteSegment quarantines a copy of a segment, and writes its valid batches and its placeholder batches to w.
 func (s *salvager) rewriteSegment(seg *salvagedSegment, w *segmentWriter) error {
-	file, err := s.open(seg)
+	file, err := s.openSegment(seg)
 	if err != nil {
 		return err
 	}
@@ -259,13 +259,14 @@ func (s *salvager) readAborted(seg *salvagedSegment) (aborted []AbortedTxn, corr
 	return aborted, corrupt, nil
 }
 
-// buildPlaceholderBatches returns the batches that replace a loss. They are empty, except for the abort markers that the
-// transaction index lists: without one, consumers would also skip the producer's next transaction. They also
+// buildPlaceholderBatches returns the batches that replace a loss. They are empty, except for the abort markers that
+// the transaction index lists: without one, consumers would also skip the producer's next transaction. They also
 // include the commit markers from planCommitMarkers.
 //
 // They keep the leader epochs of the lost batches, so that other replicas do not appear to diverge. previous is the
 // epoch before the loss.
-func (s *salvager) buildPlaceholderBatches(loss Loss, previous record.LeaderEpoch, aborted []AbortedTxn) (batches []byte) {
+func (s *salvager) buildPlaceholderBatches(loss Loss, previous record.LeaderEpoch, aborted []AbortedTxn,
+) (batches []byte) {
 	next := loss.From
 	add := func(b record.Batch) {
 		b.SetLeaderEpoch(max(s.epochs.At(next), previous))
@@ -331,8 +332,8 @@ func copyBatches(w *segmentWriter, sc *scan, from, to int64) error {
 	return nil
 }
 
-// swap replaces the old segments, one at a time, and removes the orphaned indexes.
-func (s *salvager) swap(writers []*segmentWriter) error {
+// swapSegments replaces the old segments, one at a time, and removes the orphaned indexes.
+func (s *salvager) swapSegments(writers []*segmentWriter) error {
 	e := s.log.env
 	e.indexes.rebuild.Lock() // a reader's index rebuild would write to the same file names
 	defer e.indexes.rebuild.Unlock()
@@ -379,9 +380,9 @@ func (s *salvager) finishSwap() error {
 	return t.finishSwaps()
 }
 
-// reload loads the files of a retired log as after an unclean shutdown, and puts the new log in its place. The new
+// reloadLog loads the files of a retired log as after an unclean shutdown, and puts the new log in its place. The new
 // log is offline if that fails.
-func (d *Dirs) reload(old *Log) *Log {
+func (d *Dirs) reloadLog(old *Log) *Log {
 	old.mu.Lock()
 	dir := old.dir
 	path := old.path

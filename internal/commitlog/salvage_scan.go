@@ -77,8 +77,8 @@ type corruptRange struct {
 	epoch record.LeaderEpoch // of the last valid batch before it
 }
 
-// scan finds the losses of the log without modifying it.
-func (s *salvager) scan() error {
+// findLosses finds the losses of the log without modifying it.
+func (s *salvager) findLosses() error {
 	s.timestamp = record.NoTimestamp
 	s.producers = make(map[record.ProducerID]record.ProducerEpoch)
 	s.openTxns = make(map[record.ProducerID]record.Offset)
@@ -153,8 +153,8 @@ func (s *salvager) listFiles() error {
 	return nil
 }
 
-// open opens a segment's file and limits its size to that of the file. It returns nil if the file is missing.
-func (s *salvager) open(seg *salvagedSegment) (vfs.File, error) {
+// openSegment opens a segment's file and limits its size to that of the file. It returns nil if the file is missing.
+func (s *salvager) openSegment(seg *salvagedSegment) (vfs.File, error) {
 	f, err := s.log.env.fs.Open(filepath.Join(s.logPath, offsetFile(seg.base, logSuffix)))
 	if errors.Is(err, fs.ErrNotExist) {
 		seg.fileSize = 0
@@ -173,7 +173,7 @@ func (s *salvager) open(seg *salvagedSegment) (vfs.File, error) {
 
 // scanSegment finds the corrupt ranges of a segment.
 func (s *salvager) scanSegment(seg *salvagedSegment) error {
-	file, err := s.open(seg)
+	file, err := s.openSegment(seg)
 	if err != nil {
 		return err
 	}
@@ -200,7 +200,7 @@ func (s *salvager) scanSegment(seg *salvagedSegment) error {
 		if err := s.observeTxn(&sc, b, pos, size); err != nil {
 			return err
 		}
-		s.observe(b)
+		s.observeBatch(b)
 		pos += size
 		at = segment{base: seg.base, next: b.NextOffset(), size: pos}
 	}
@@ -221,8 +221,8 @@ func (s *salvager) scanSegment(seg *salvagedSegment) error {
 	return nil
 }
 
-// observe records the header of a valid batch.
-func (s *salvager) observe(b record.Batch) {
+// observeBatch records the header of a valid batch.
+func (s *salvager) observeBatch(b record.Batch) {
 	for i := len(s.report.Losses) - 1; i >= 0 && s.report.Losses[i].Next < 0; i-- {
 		s.report.Losses[i].Next = b.MaxTimestamp()
 	}
@@ -255,8 +255,8 @@ func (s *salvager) isIndexed(base, from, to record.Offset) bool {
 	})
 }
 
-// readValidBatch returns a copy of the header, and the size, of the batch at pos. It returns errTorn unless the checksum
-// matches and the offsets are within [next, limit).
+// readValidBatch returns a copy of the header, and the size, of the batch at pos. It returns errTorn unless the
+// checksum matches and the offsets are within [next, limit).
 func readValidBatch(sc *scan, pos int64, next, limit record.Offset) (record.Batch, int64, error) {
 	h, size, err := sc.header(pos)
 	if errors.Is(err, io.EOF) || err == nil && (h.BaseOffset() < next || h.BaseOffset() >= limit || h.LastOffset() >= limit) {

@@ -98,7 +98,7 @@ func (s *scrubber) run(ctx context.Context) {
 		working, stop := context.WithCancel(ctx)
 		var wg sync.WaitGroup
 		if s.opt.Interval > 0 {
-			wg.Go(func() { s.work(working, started.Add(min(scrubStartDelay, s.opt.Interval))) })
+			wg.Go(func() { s.runPasses(working, started.Add(min(scrubStartDelay, s.opt.Interval))) })
 		}
 		select {
 		case <-ctx.Done():
@@ -109,10 +109,10 @@ func (s *scrubber) run(ctx context.Context) {
 	}
 }
 
-// work runs passes, none of which starts before earliest, until ctx ends.
-func (s *scrubber) work(ctx context.Context, earliest time.Time) {
+// runPasses runs passes, none of which starts before earliest, until ctx ends.
+func (s *scrubber) runPasses(ctx context.Context, earliest time.Time) {
 	if s.saved.IsZero() {
-		s.load()
+		s.loadState()
 	}
 	// These do not wait for earliest, so that a restart hides known corruption only briefly.
 	for _, tp := range s.state.Corrupt {
@@ -150,7 +150,7 @@ func (s *scrubber) runPass(ctx context.Context) error {
 		err := s.scrubLog(ctx, l, s.state.Offset, func(next record.Offset) {
 			s.state.Offset = next
 			if time.Since(s.saved) >= scrubSaveInterval {
-				s.save()
+				s.saveState()
 			}
 		})
 		if err != nil {
@@ -160,14 +160,14 @@ func (s *scrubber) runPass(ctx context.Context) error {
 	s.state = scrubState{Started: s.state.Started, Finished: true}
 	s.buffer = vfs.DirectBuffer{} // not needed until the next pass
 	if len(logs) > 0 {
-		s.save()
+		s.saveState()
 	}
 	s.dir.env.counters.ScrubPasses.Add(1)
 	return nil
 }
 
-// load reads the saved state. Without one, a pass is due.
-func (s *scrubber) load() {
+// loadState reads the saved state. Without one, a pass is due.
+func (s *scrubber) loadState() {
 	b, err := readIndexFile(s.dir.env.fs, filepath.Join(s.dir.path, scrubFile))
 	if err != nil || json.Unmarshal(b, &s.state) != nil {
 		s.state = scrubState{}
@@ -175,8 +175,8 @@ func (s *scrubber) load() {
 	s.saved = time.Now()
 }
 
-// save writes the state. A failure only repeats work after a restart.
-func (s *scrubber) save() {
+// saveState writes the state. A failure only repeats work after a restart.
+func (s *scrubber) saveState() {
 	s.saved = time.Now()
 	s.state.Corrupt = nil
 	for _, l := range s.dir.list() {
@@ -276,7 +276,7 @@ func (s *scrubber) handleError(v *view, err error) (done bool) {
 	switch {
 	case changed:
 	case corrupt:
-		s.save()
+		s.saveState()
 	default:
 		l.env.opt.Logger.Warn("failed to scrub segment; skipping it", "topic", l.tp.Topic, "partition", l.tp.Partition,
 			"segment", int64(v.seg.base), "error", err)

@@ -128,7 +128,7 @@ func (b *balancer) run(ctx context.Context) {
 		img := b.t.c.Log.Image()
 		start := time.Now()
 		cfg := b.t.c.Broker(img)
-		b.observe(img, start)
+		b.observeBrokers(img, start)
 		var due time.Time // of the next round; zero if there is none
 		switch {
 		case b.hasWork(img, cfg): // requested operations proceed even with automation off
@@ -183,9 +183,9 @@ func later(a, b time.Time) time.Time {
 	return a
 }
 
-// observe updates what the balancer remembers about broker outages. None of it is persistent, so its timers restart
-// with each controller.
-func (b *balancer) observe(img *metadata.Image, now time.Time) {
+// observeBrokers updates what the balancer remembers about broker outages. None of it is persistent, so its timers
+// restart with each controller.
+func (b *balancer) observeBrokers(img *metadata.Image, now time.Time) {
 	epochs := make(map[metadata.BrokerID]int64)
 	for _, id := range knownBrokers(img) {
 		if broker := img.Broker(id); broker != nil {
@@ -282,8 +282,8 @@ func (b *balancer) findDegradation(img *metadata.Image) string {
 	return ""
 }
 
-// findPauseReason returns why requested moves cannot start now, or "". Between two steps of a rolling restart the cluster
-// appears healthy, so they also wait after an outage.
+// findPauseReason returns why requested moves cannot start now, or "". Between two steps of a rolling restart the
+// cluster appears healthy, so they also wait after an outage.
 func (b *balancer) findPauseReason(img *metadata.Image, cfg config.Lookup) string {
 	reason := b.findDegradation(img)
 	if reason == "" && time.Since(b.lastOutage) < config.AutoBalanceDelayMs.In(cfg) {
@@ -409,7 +409,8 @@ func selectBatch(planned, running []balance.Move, paused bool, rate int64) (batc
 }
 
 // startMoves returns the records that start the moves whose partitions have not changed since they were planned.
-func startMoves(img *metadata.Image, cfg config.Lookup, moves []balance.Move) (records []metadata.Record, started []balance.Move) {
+func startMoves(img *metadata.Image, cfg config.Lookup, moves []balance.Move,
+) (records []metadata.Record, started []balance.Move) {
 	for _, m := range moves {
 		t := img.Topic(m.Topic)
 		if t == nil || int(m.Partition) >= len(t.Partitions) {

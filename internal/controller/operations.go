@@ -31,7 +31,8 @@ func (c *Client) DescribeOperation(ctx context.Context,
 }
 
 // handleListReassignments handles the requests of DescribeOperation.
-func (c *Controller) handleListReassignments(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
+func (c *Controller) handleListReassignments(ctx context.Context, _ metadata.BrokerID, request protocol.Message,
+) (protocol.Message, error) {
 	status, rejection, err := c.serveOperation(ctx, request.(*protocol.ListPartitionReassignmentsRequest).Operation, false)
 	resp := &protocol.ListPartitionReassignmentsResponse{Status: status}
 	resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(rejection)
@@ -39,7 +40,8 @@ func (c *Controller) handleListReassignments(ctx context.Context, _ metadata.Bro
 }
 
 // handleAlterReassignments handles an AlterPartitionReassignments request, which may carry a balance.Operation.
-func (c *Controller) handleAlterReassignments(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
+func (c *Controller) handleAlterReassignments(ctx context.Context, _ metadata.BrokerID, request protocol.Message,
+) (protocol.Message, error) {
 	m := request.(*protocol.AlterPartitionReassignmentsRequest)
 	if err := CheckRequestSize(m); err != nil { // an older broker forwards it unchecked
 		return nil, err
@@ -60,7 +62,8 @@ func (c *Controller) handleAlterReassignments(ctx context.Context, _ metadata.Br
 
 // serveOperation performs a balance.Operation and returns its balance.Status, both as JSON. mayChange means that the
 // client is authorized to alter the cluster. rejection is for the client, and err for the forwarding broker.
-func (c *Controller) serveOperation(ctx context.Context, request []byte, mayChange bool) (status []byte, rejection, err error) {
+func (c *Controller) serveOperation(ctx context.Context, request []byte, mayChange bool,
+) (status []byte, rejection, err error) {
 	var op balance.Operation
 	if err := json.Unmarshal(request, &op); err != nil {
 		return nil, protocol.Reject(protocol.ErrInvalidRequest, "Malformed operation."), nil
@@ -93,7 +96,7 @@ func (c *Controller) serveOperation(ctx context.Context, request []byte, mayChan
 		spent = b.timePlanning(start)
 		<-b.lock
 	}(time.Now())
-	result, rejection, err := b.perform(ctx, &op)
+	result, rejection, err := b.performOperation(ctx, &op)
 	if rejection != nil || err != nil {
 		return nil, rejection, err
 	}
@@ -101,14 +104,16 @@ func (c *Controller) serveOperation(ctx context.Context, request []byte, mayChan
 	return status, nil, err
 }
 
-// perform performs an operation. The caller holds the lock, so that each plan takes all earlier operations into account.
-func (b *balancer) perform(ctx context.Context, op *balance.Operation) (status *balance.Status, rejection, err error) {
+// performOperation performs an operation. The caller holds the lock, so that each plan takes all earlier operations
+// into account.
+func (b *balancer) performOperation(ctx context.Context, op *balance.Operation,
+) (status *balance.Status, rejection, err error) {
 	img := b.t.c.Log.Image()
 	cfg := b.t.c.Broker(img)
 	if err := checkOperation(img, op); err != nil {
 		return nil, err, nil
 	}
-	b.observe(img, time.Now())
+	b.observeBrokers(img, time.Now())
 	if op.Action == balance.Start {
 		inheritConsent(img, op)
 	}
@@ -119,12 +124,12 @@ func (b *balancer) perform(ctx context.Context, op *balance.Operation) (status *
 	var change func(*metadata.Image) ([]metadata.Record, error)
 	switch op.Action {
 	case balance.Describe:
-		return b.describe(img, cfg, op), nil, nil
+		return b.describeProgress(img, cfg, op), nil, nil
 	case balance.Start:
-		status, rejection = b.preview(img, cfg, op)
+		status, rejection = b.previewOperation(img, cfg, op)
 		change = func(img *metadata.Image) ([]metadata.Record, error) { return startOperation(img, cfg, op) }
 	case balance.Cancel:
-		status = b.describe(img, cfg, op)
+		status = b.describeProgress(img, cfg, op)
 		running := slices.DeleteFunc(b.trackMoves(img), func(m balance.Move) bool { return !includesMove(op, &m) })
 		change = func(img *metadata.Image) ([]metadata.Record, error) { return cancelOperation(img, cfg, op, running) }
 	}
@@ -214,9 +219,10 @@ func checkOperation(img *metadata.Image, op *balance.Operation) error {
 	return nil
 }
 
-// preview returns the plan of an operation that has not started. Unless it is a dry run, it is rejected if a move is
-// impossible or needs consent. A rebalance is never rejected: it makes the moves that it can.
-func (b *balancer) preview(img *metadata.Image, cfg config.Lookup, op *balance.Operation) (*balance.Status, error) {
+// previewOperation returns the plan of an operation that has not started. Unless it is a dry run, it is rejected if a
+// move is impossible or needs consent. A rebalance is never rejected: it makes the moves that it can.
+func (b *balancer) previewOperation(img *metadata.Image, cfg config.Lookup, op *balance.Operation,
+) (*balance.Status, error) {
 	// Consent is assumed, in order to find out what it would be needed for.
 	assumed := *op
 	assumed.ShortenRetention = op.ShortenRetention || op.Kind != balance.Rebalance
@@ -253,7 +259,7 @@ func (b *balancer) preview(img *metadata.Image, cfg config.Lookup, op *balance.O
 			return found && l.AfterMs >= afterMs
 		})
 	}
-	status := b.summarize(next, cfg, op, plan)
+	status := b.summarizePlan(next, cfg, op, plan)
 	status.State = balance.StatePlanned
 	if op.DryRun || op.Kind == balance.Rebalance || op.Kind == balance.Maintenance {
 		return status, nil
@@ -292,15 +298,16 @@ func checkPlan(op *balance.Operation, status *balance.Status) error {
 	return nil
 }
 
-// describe returns the progress of an operation. No plan is stored, so it plans again to find the remaining moves.
-func (b *balancer) describe(img *metadata.Image, cfg config.Lookup, op *balance.Operation) *balance.Status {
+// describeProgress returns the progress of an operation. No plan is stored, so it plans again to find the remaining
+// moves.
+func (b *balancer) describeProgress(img *metadata.Image, cfg config.Lookup, op *balance.Operation) *balance.Status {
 	requested := img.Rebalance().Running
 	rebalance := requested || config.AutoBalance(cfg) && op.Kind == balance.All
 	plan := balance.Decide(b.buildInput(img, cfg, rebalance && b.findDegradation(img) == ""))
 	if op.Kind == balance.Rebalance && !requested { // report what the finished rebalance could not do
 		plan = balance.Plan{Blocked: balance.Decide(b.buildInput(img, cfg, true)).Blocked}
 	}
-	status := b.summarize(img, cfg, op, plan)
+	status := b.summarizePlan(img, cfg, op, plan)
 	// The automatic goals wait for the cluster to settle. A requested rebalance and a decommissioning do not.
 	settling := !requested && time.Now().Before(b.settleTime(cfg)) &&
 		!slices.ContainsFunc(plan.Moves, func(m balance.Move) bool { return m.Reason == balance.ReasonDecommission })
@@ -327,7 +334,8 @@ func (b *balancer) describe(img *metadata.Image, cfg config.Lookup, op *balance.
 }
 
 // checkProgress reports whether an operation is in effect, and whether it has reached its goal.
-func (b *balancer) checkProgress(img *metadata.Image, cfg config.Lookup, op *balance.Operation, s *balance.Status) (active, done bool) {
+func (b *balancer) checkProgress(img *metadata.Image, cfg config.Lookup, op *balance.Operation, s *balance.Status,
+) (active, done bool) {
 	id := metadata.BrokerID(op.Broker)
 	switch op.Kind {
 	case balance.Decommission:
@@ -355,18 +363,20 @@ func (b *balancer) checkProgress(img *metadata.Image, cfg config.Lookup, op *bal
 	return true, s.RunningMoves+s.PendingMoves+s.BlockedMoves == 0
 }
 
-// summarize returns the part of a plan and of the running moves that belongs to an operation. It leaves State unset.
-func (b *balancer) summarize(img *metadata.Image, cfg config.Lookup, op *balance.Operation, plan balance.Plan) *balance.Status {
+// summarizePlan returns the part of a plan and of the running moves that belongs to an operation. It leaves State
+// unset.
+func (b *balancer) summarizePlan(img *metadata.Image, cfg config.Lookup, op *balance.Operation, plan balance.Plan,
+) *balance.Status {
 	s := &balance.Status{
-		Paused: b.findPauseReason(img, cfg), Moves: []balance.Move{}, Blocked: []balance.Blocked{}, Losses: truncate(plan.Losses),
-		DeletedBytes: plan.DeletedBytes,
-		Automatic:    config.AutoBalance(cfg), Rate: config.ReassignmentThrottledRate.In(cfg), Pinned: countPinned(img),
+		Paused: b.findPauseReason(img, cfg), Moves: []balance.Move{}, Blocked: []balance.Blocked{},
+		Losses: truncateList(plan.Losses), DeletedBytes: plan.DeletedBytes,
+		Automatic: config.AutoBalance(cfg), Rate: config.ReassignmentThrottledRate.In(cfg), Pinned: countPinned(img),
 		Decommissioning: listBrokers(img, func(r *protocol.BrokerIntentRecord) bool { return r.Decommission }),
 		Maintenance:     listBrokers(img, func(r *protocol.BrokerIntentRecord) bool { return r.Maintenance }),
 	}
 	if op.Kind == balance.Maintenance {
 		plan = planMaintenance(img, b.t.c.diskStates(img), metadata.BrokerID(op.Broker))
-		s.Losses = truncate[balance.Loss](nil)
+		s.Losses = truncateList[balance.Loss](nil)
 	}
 	if op.Kind == balance.Maintenance || op.Kind == balance.Assignment {
 		s.Paused = "" // these start at once
@@ -400,14 +410,14 @@ func (b *balancer) summarize(img *metadata.Image, cfg config.Lookup, op *balance
 		s.EstimateMs = max(s.EstimateMs, int64(float64(bytes)/float64(s.Rate)*1000))
 	}
 	blocked := slices.DeleteFunc(plan.Blocked, func(m balance.Blocked) bool { return !includesBlocked(op, &m) })
-	s.Moves = truncate(s.Moves)
-	s.Blocked = truncate(blocked)
+	s.Moves = truncateList(s.Moves)
+	s.Blocked = truncateList(blocked)
 	s.BlockedMoves = len(blocked)
 	return s
 }
 
-// truncate returns the first balance.MaxListed items. The result is not nil.
-func truncate[T any](items []T) []T {
+// truncateList returns the first balance.MaxListed items. The result is not nil.
+func truncateList[T any](items []T) []T {
 	return append([]T{}, items[:min(len(items), balance.MaxListed)]...)
 }
 

@@ -58,7 +58,7 @@ func Load(in config.Input, host Host) (Result, error) {
 	in.Environ = others
 	l.inImage = l.vars[ImageVariable] == "true"
 	if l.inImage || l.definesBroker() {
-		if err := errors.Join(l.readMountedFile(&in), l.translate()); err != nil {
+		if err := errors.Join(l.readMountedFile(&in), l.translateVariables()); err != nil {
 			return Result{}, err
 		}
 		in.Settings = l.settings
@@ -72,22 +72,22 @@ func Load(in config.Input, host Host) (Result, error) {
 	return l.Result, err
 }
 
-// loader translates an environment in two steps (decision 0046). translate converts the variables that name a key.
-// config.Load merges those with the other sources and calls complete, which derives the keys that are still unset.
+// loader translates an environment in two steps (decision 0046). translateVariables converts the variables that name a
+// key. config.Load merges those with the other sources and calls complete, which derives the keys that are still unset.
 type loader struct {
 	Host
 	Result
 	vars     map[string]string // the environment
 	inImage  bool              // the process runs in Jocko's image
 	bitnami  bool              // the environment was written for Bitnami's image
-	settings []config.Setting  // from translate; a later one overrides an earlier one
+	settings []config.Setting  // from translateVariables; a later one overrides an earlier one
 
 	values  config.Map       // from all sources; set by complete
 	derived []config.Setting // for keys that no source sets
 }
 
-// names returns the variables' names in order, which makes settings and errors deterministic.
-func (l *loader) names() []string { return slices.Sorted(maps.Keys(l.vars)) }
+// sortedNames returns the variables' names in order, which makes settings and errors deterministic.
+func (l *loader) sortedNames() []string { return slices.Sorted(maps.Keys(l.vars)) }
 
 // brokerKeys identify a broker's environment: no client has them, and nearly every broker sets at least one.
 var brokerKeys = []string{
@@ -108,7 +108,7 @@ func (l *loader) definesBroker() bool {
 
 // reportUnapplied adds a notice for each variable that names a broker config, unless clients have that config too.
 func (l *loader) reportUnapplied() {
-	for _, name := range l.names() {
+	for _, name := range l.sortedNames() {
 		key := keyOf(name)
 		shared := key != config.SASLEnabledMechanisms.Name && key != "ssl.client.auth" &&
 			(strings.HasPrefix(key, "ssl.") || strings.HasPrefix(key, "sasl."))
@@ -169,12 +169,12 @@ func isIgnored(name, value string) bool {
 	return ignored.MatchString(name) || strings.HasSuffix(name, "_PORT") && serviceURL.MatchString(value)
 }
 
-// translate converts the variables that set keys directly to l.settings. It returns all errors joined. An unknown key
-// is an error only if it concerns security, because the images accept any variable.
-func (l *loader) translate() error {
+// translateVariables converts the variables that set keys directly to l.settings. It returns all errors joined. An
+// unknown key is an error only if it concerns security, because the images accept any variable.
+func (l *loader) translateVariables() error {
 	errs := []error{l.readFileVariables(), l.checkJavaOptions()}
 	var plain []config.Setting
-	for _, name := range l.names() {
+	for _, name := range l.sortedNames() {
 		value := l.vars[name]
 		key := keyOf(name)
 		switch {

@@ -50,7 +50,7 @@ func readSecret(variable, path string) (string, error) {
 // readFileVariables replaces each variable NAME_FILE with NAME, whose value is the file's text. As in Bitnami's image,
 // that overrides NAME.
 func (l *loader) readFileVariables() (err error) {
-	for _, name := range l.names() {
+	for _, name := range l.sortedNames() {
 		m := fileVariable.FindStringSubmatch(name)
 		if m == nil {
 			continue
@@ -93,7 +93,7 @@ func (l *loader) deriveTLS(listeners []config.Endpoint) error {
 		l.reportIneffective(`^KAFKA_(SSL_.*_(FILENAME|CREDENTIALS)$|TLS_|CERTIFICATE_)`, "No listener uses SSL or SASL_SSL.")
 		return nil
 	}
-	for _, name := range l.names() {
+	for _, name := range l.sortedNames() {
 		if !secretVariable.MatchString(name) || l.vars[name] == "" {
 			continue
 		}
@@ -117,7 +117,7 @@ func (l *loader) deriveTLS(listeners []config.Endpoint) error {
 // reportIneffective adds a notice for each variable that matches pattern and is not a key.
 func (l *loader) reportIneffective(pattern, reason string) {
 	matches := regexp.MustCompile(pattern).MatchString
-	for _, name := range l.names() {
+	for _, name := range l.sortedNames() {
 		if matches(name) && (secretVariable.MatchString(name) || bitnamiVariable.MatchString(name)) {
 			l.Notices = append(l.Notices, config.Notice{Key: keyOf(name), From: name, Text: reason})
 		}

@@ -43,11 +43,11 @@ func create(ctx context.Context, node Layout, dest string, stopped bool, p *Prog
 		return nil, err
 	}
 	m := &Manifest{Created: time.Now().UTC(), Layout: node, Files: make(map[string]File)}
-	if err := m.identify(); err != nil {
+	if err := m.readIDs(); err != nil {
 		return nil, err
 	}
 	if stopped {
-		unlock, err := node.lock()
+		unlock, err := node.lockDirs()
 		if err != nil {
 			return nil, err
 		}
@@ -63,13 +63,13 @@ func create(ctx context.Context, node Layout, dest string, stopped bool, p *Prog
 	}
 	defer lock.Close()
 	// The manifest is written after a failure too, so that the next call need not copy the finished files again.
-	err = c.run(ctx)
+	err = c.copyChanged(ctx)
 	m.Complete = stopped && err == nil
 	return m, errors.Join(err, m.write(dest))
 }
 
-// identify sets the cluster and node IDs. It rejects a directory without them, such as a disk that is not mounted.
-func (m *Manifest) identify() error {
+// readIDs sets the cluster and node IDs. It rejects a directory without them, such as a disk that is not mounted.
+func (m *Manifest) readIDs() error {
 	for i, dir := range m.Dirs {
 		c, err := commitlog.InspectDir(vfs.OS(), dir)
 		err = errors.Join(err, c.Err)
@@ -148,12 +148,12 @@ func (c *copier) openDest() (vfs.Lock, error) {
 	return lock, nil
 }
 
-// run copies the files that have changed. The order makes a crash harmless: the manifest first stops listing them, then
-// they are copied and synced, and only afterwards does the caller list them again.
-func (c *copier) run(ctx context.Context) error {
+// copyChanged copies the files that have changed. The order makes a crash harmless: the manifest first stops listing
+// them, then they are copied and synced, and only afterwards does the caller list them again.
+func (c *copier) copyChanged(ctx context.Context) error {
 	changed := make(map[string]File)
 	for i, dir := range c.m.Dirs {
-		if err := c.list(strconv.Itoa(i), dir, changed); err != nil {
+		if err := c.scanTree(strconv.Itoa(i), dir, changed); err != nil {
 			return err
 		}
 	}
@@ -166,7 +166,7 @@ func (c *copier) run(ctx context.Context) error {
 	}
 	var mu sync.Mutex
 	err := eachFile(ctx, changed, func(ctx context.Context, path string, f File) error {
-		from, _ := c.m.locate(path)
+		from, _ := c.m.locatePath(path)
 		f.Settled = time.Since(f.Modified) > settleTime // before the copy, which a write may overlap
 		f, err := copyFile(ctx, c.pathOf(path), from, f, c.progress)
 		if err != nil {
@@ -192,9 +192,9 @@ func (c *copier) ignoreVanished(err error) error {
 	return err
 }
 
-// list adds the file or tree at name, whose path in the backup is path, to changed, or to the manifest if it needs no
-// copy. It follows symlinks, because a partition may be on another disk.
-func (c *copier) list(path, name string, changed map[string]File) error {
+// scanTree adds the file or tree at name, whose path in the backup is path, to changed, or to the manifest if it needs
+// no copy. It follows symlinks, because a partition may be on another disk.
+func (c *copier) scanTree(path, name string, changed map[string]File) error {
 	info, err := os.Stat(name)
 	switch {
 	case err != nil:
@@ -202,7 +202,8 @@ func (c *copier) list(path, name string, changed map[string]File) error {
 	case info.Mode().IsRegular():
 		old := c.previous[path]
 		copied, err := os.Stat(c.pathOf(path))
-		// Size and time show that a file is unchanged only if it had settled: a write just after the copy could keep both.
+		// Size and time show that a file is unchanged only if it had settled: a write just after the copy could keep
+		// both.
 		unchanged := old.Settled && old.Size == info.Size() && old.Modified.Equal(info.ModTime())
 		if unchanged && err == nil && copied.Size() == old.Size {
 			c.m.Files[path] = old
@@ -218,7 +219,7 @@ func (c *copier) list(path, name string, changed map[string]File) error {
 	names, err := listData(name)
 	for _, child := range names {
 		if name := filepath.Join(name, child); err == nil && !slices.Contains(c.m.Dirs, name) { // copied separately
-			err = c.list(path+"/"+child, name, changed)
+			err = c.scanTree(path+"/"+child, name, changed)
 		}
 	}
 	return c.ignoreVanished(err)

@@ -23,7 +23,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // eachFile calls f concurrently for the paths that are not directories, until it fails or ctx ends. It returns the
 // first error, or the cause of ctx.
-func eachFile(ctx context.Context, files map[string]File, f func(ctx context.Context, path string, file File) error) error {
+func eachFile(ctx context.Context, files map[string]File, f func(ctx context.Context, path string, file File) error,
+) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	paths := make(chan string)
@@ -103,8 +104,9 @@ func (f *File) check(name string, size int64, crc uint32) error {
 	return nil
 }
 
-// lock takes the locks that a running node holds on its directories, so that it cannot start until unlock is called.
-func (l *Layout) lock() (unlock func(), err error) {
+// lockDirs takes the locks that a running node holds on its directories, so that it cannot start until unlock is
+// called.
+func (l *Layout) lockDirs() (unlock func(), err error) {
 	var locks []vfs.Lock
 	unlock = func() {
 		for _, lock := range locks {

@@ -92,7 +92,7 @@ func readManifest(dir string) (*Manifest, error) {
 		return nil, fmt.Errorf("%s is corrupt: it lists no metadata directory", name)
 	}
 	for path := range m.Files {
-		if _, err := m.locate(path); err != nil {
+		if _, err := m.locatePath(path); err != nil {
 			return nil, fmt.Errorf("%s is corrupt: %w", name, err)
 		}
 	}
@@ -112,9 +112,9 @@ func Read(dir string) (*Manifest, error) {
 	return m, err
 }
 
-// locate returns the place among the node's directories of a path in the backup. It rejects a path that leads outside
-// them, so a forged manifest cannot make a restore write elsewhere.
-func (l *Layout) locate(path string) (string, error) {
+// locatePath returns the place among the node's directories of a path in the backup. It rejects a path that leads
+// outside them, so a forged manifest cannot make a restore write elsewhere.
+func (l *Layout) locatePath(path string) (string, error) {
 	for i, dir := range l.Dirs {
 		if rel, err := filepath.Rel(strconv.Itoa(i), filepath.FromSlash(path)); err == nil && filepath.IsLocal(rel) {
 			return filepath.Join(dir, rel), nil

@@ -99,7 +99,8 @@ func (m *Manifest) isCopied(node Layout) (copied bool) {
 	return copied
 }
 
-// listDataExcludingNested lists the data in one of the node's directories, except for others of them that are nested in it.
+// listDataExcludingNested lists the data in one of the node's directories, except for others of them that are nested in
+// it.
 func (l *Layout) listDataExcludingNested(dir string) ([]string, error) {
 	names, err := listData(dir)
 	return slices.DeleteFunc(names, func(name string) bool { return slices.Contains(l.Dirs, filepath.Join(dir, name)) }), err
@@ -120,7 +121,7 @@ func (m *Manifest) Restore(ctx context.Context, dir string, node Layout, p *Prog
 			return err
 		}
 	}
-	unlock, err := node.lock()
+	unlock, err := node.lockDirs()
 	if err != nil {
 		return err
 	}
@@ -182,7 +183,7 @@ func (l *Layout) beginRestore(dir string) error {
 // backup is read only once.
 func (m *Manifest) copyTo(ctx context.Context, dir string, node Layout, p *Progress) error {
 	target := func(path string) string {
-		name, _ := node.locate(path) // readManifest has validated the paths
+		name, _ := node.locatePath(path) // readManifest has validated the paths
 		return name
 	}
 	err := eachDir(m.Files, func(path string, d File) error { return os.MkdirAll(target(path), d.Mode.Perm()|0o700) })

@@ -32,7 +32,7 @@ func checkBrokers(_ context.Context, c *cluster, r *result) error {
 		if replicas[id] == 0 && slices.Contains(c.balancer().Decommissioning, id) { // it is meant to be stopped
 			continue
 		}
-		r.add(Finding{
+		r.addFinding(Finding{
 			ID: "broker-down", Severity: Warning, Summary: fmt.Sprintf("broker %d is down", id),
 			Evidence: []string{fmt.Sprintf("it is fenced or unregistered, and has %s", client.Plural(replicas[id], "replica"))},
 			Fix:      "Start the broker. If it will not return, move its replicas to other brokers.",
@@ -61,7 +61,7 @@ func checkListeners(ctx context.Context, c *cluster, r *result) error {
 				evidence = append(evidence, fmt.Sprintf("broker %d also advertises %s", other.id, b.address))
 			}
 		}
-		r.add(Finding{
+		r.addFinding(Finding{
 			ID: "listener-unreachable", Severity: Critical, Evidence: evidence,
 			Summary: fmt.Sprintf("broker %d cannot be reached at its advertised address", b.id),
 			Fix: "Unless the broker has just stopped, open the port to clients, or restart the broker with an address " +
@@ -75,7 +75,7 @@ func checkListeners(ctx context.Context, c *cluster, r *result) error {
 // checkQuorum reports a metadata quorum that has failed, or tolerates fewer failures than it could.
 func checkQuorum(ctx context.Context, c *cluster, r *result) error {
 	if c.controller < 0 {
-		r.add(Finding{
+		r.addFinding(Finding{
 			ID: "no-controller", Severity: Critical, Summary: "the cluster has no controller",
 			Evidence: []string{"the bootstrap broker knows of none, so leaders are not elected and topics cannot be changed"},
 			Fix:      "Start a majority of the voters. If they are permanently lost, recover the quorum from a surviving node.",
@@ -129,7 +129,7 @@ func reportQuorum(r *result, nodes int, voters []int32, unhealthy, promotions []
 	default:
 		return
 	}
-	r.add(f)
+	r.addFinding(f)
 }
 
 // certificateNotice is how long before a certificate expires it is reported, as by the Prometheus alert.
@@ -172,6 +172,6 @@ func checkCertificates(ctx context.Context, c *cluster, r *result) error {
 			}
 		}
 	}
-	r.add(f)
+	r.addFinding(f)
 	return nil
 }

@@ -63,7 +63,7 @@ func loadCluster(ctx context.Context, adm client.Client, opt Options) (c *cluste
 	for _, seed := range seeds {
 		attempt, cancel := context.WithTimeout(ctx, opt.Timeout/time.Duration(len(seeds)))
 		c = &cluster{adm: adm, opt: opt, now: time.Now()}
-		err = c.load(attempt, seed)
+		err = c.loadMetadata(attempt, seed)
 		cancel()
 		if err == nil {
 			return c, nil
@@ -75,9 +75,9 @@ func loadCluster(ctx context.Context, adm client.Client, opt Options) (c *cluste
 // describeBit is the DESCRIBE operation in a set of authorized operations (KIP-430).
 const describeBit = 1 << kmsg.ACLOperationDescribe
 
-// load reads the brokers and partitions, and what the user may describe. A cluster without DescribeCluster leaves
-// fenced and limited unset.
-func (c *cluster) load(ctx context.Context, seed *kgo.Broker) error {
+// loadMetadata reads the brokers and partitions, and what the user may describe. A cluster without DescribeCluster
+// leaves fenced and limited unset.
+func (c *cluster) loadMetadata(ctx context.Context, seed *kgo.Broker) error {
 	meta, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, seed)
 	if err != nil {
 		return err
@@ -157,8 +157,8 @@ func (c *cluster) isLive(id int32) bool {
 	return found
 }
 
-// online returns the partitions that have a leader, by topic.
-func (c *cluster) online() kadm.TopicsSet {
+// onlinePartitions returns the partitions that have a leader, by topic.
+func (c *cluster) onlinePartitions() kadm.TopicsSet {
 	var set kadm.TopicsSet
 	for i := range c.partitions {
 		if p := &c.partitions[i]; p.leader >= 0 {

@@ -59,7 +59,7 @@ func checkConfigs(ctx context.Context, c *cluster, r *result) error {
 			f.Commands = append(f.Commands, commands...)
 		}
 	}
-	r.add(f)
+	r.addFinding(f)
 	return nil
 }
 

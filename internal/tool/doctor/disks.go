@@ -30,7 +30,7 @@ func checkDisks(ctx context.Context, c *cluster, r *result) error {
 	r.skipAll(errs)
 	for _, d := range slices.Concat(dirs...) {
 		if d.Error != "" {
-			r.add(Finding{
+			r.addFinding(Finding{
 				ID: "log-dir-offline", Severity: Critical, Summary: fmt.Sprintf("%s of broker %d is offline", d.Dir, d.Broker),
 				Evidence: []string{d.Error}, Fix: "Repair the disk, or remove it from log.dirs, and restart the broker.",
 				Commands: []string{fmt.Sprintf("jocko broker safe-to-stop %d", d.Broker)},
@@ -79,7 +79,7 @@ func reportDisk(r *result, d *forecast.Disk, f forecast.DiskForecast) {
 	default:
 		return
 	}
-	r.add(out)
+	r.addFinding(out)
 }
 
 // checkCorruption reports the corrupt replicas and quarantined directories that Jocko brokers know of.
@@ -107,7 +107,7 @@ func checkCorruption(ctx context.Context, c *cluster, r *result) error {
 	for _, q := range all.quarantined {
 		f.Evidence = append(f.Evidence, fmt.Sprintf("broker %d: %s in %s, %s", q.Broker, q.Name, q.Dir, config.HumanBytes(q.Size)))
 	}
-	r.add(f)
+	r.addFinding(f)
 	return nil
 }
 
@@ -136,6 +136,6 @@ func reportCorruption(c *cluster, r *result, logs []client.CorruptLog) {
 		}
 		f.Evidence = append(f.Evidence, fmt.Sprintf("%s:%d in %s on broker %d: %s", l.Topic, l.Partition, l.Dir, l.Broker, l.Reason))
 	}
-	r.add(sole)
-	r.add(rebuilt)
+	r.addFinding(sole)
+	r.addFinding(rebuilt)
 }

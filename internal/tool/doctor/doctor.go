@@ -168,8 +168,8 @@ type result struct {
 // maxItems bounds the evidence and the commands of a finding.
 const maxItems = 10
 
-// add reports f unless it has no evidence. A check can therefore add its findings unconditionally.
-func (r *result) add(f Finding) {
+// addFinding reports f unless it has no evidence. A check can therefore add its findings unconditionally.
+func (r *result) addFinding(f Finding) {
 	n := len(f.Evidence)
 	if n == 0 {
 		return

@@ -47,7 +47,7 @@ func checkGroups(ctx context.Context, c *cluster, r *result) error {
 		}
 		return !known || p.committed < start
 	})
-	r.add(lost)
+	r.addFinding(lost)
 	if len(positions) == 0 {
 		return nil
 	}
@@ -62,7 +62,7 @@ func laggingPositions(ctx context.Context, c *cluster, r *result) (positions []p
 		return nil, err
 	}
 	committed := c.adm.FetchManyOffsets(ctx, names...)
-	online := c.online()
+	online := c.onlinePartitions()
 	for _, name := range names {
 		if err := committed[name].Err; err != nil {
 			r.skip(fmt.Errorf("group %q: %w", name, err))
@@ -134,7 +134,7 @@ func reportExpiring(ctx context.Context, c *cluster, r *result, positions []posi
 			p.group, p.end-p.committed, p.Topic, p.Partition, 100*retentionNotice, limit))
 		f.Commands = append(f.Commands, command)
 	}
-	r.add(f)
+	r.addFinding(f)
 	return err
 }
 

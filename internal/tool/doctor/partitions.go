@@ -35,19 +35,19 @@ func checkPartitions(ctx context.Context, c *cluster, r *result) error {
 			lagging = append(lagging, line)
 		}
 	}
-	r.add(Finding{
+	r.addFinding(Finding{
 		ID: "partitions-offline", Severity: Critical, Summary: count(offline, "partition") + " without a leader", Evidence: offline,
 		Fix: "Start their brokers or repair their disks. If those are permanently lost, an unclean election resumes " +
 			"from another replica, and loses the records that it lacks.",
 		Commands: []string{"jocko partition list --offline", "jocko partition elect --all --unclean --dry-run"},
 	})
 	const restore = "Start the missing brokers, or check their disks and network. Do not stop another broker until then."
-	r.add(Finding{
+	r.addFinding(Finding{
 		ID: "partitions-under-min-isr", Severity: Critical, Evidence: belowMin,
 		Summary: count(belowMin, "partition") + " below min.insync.replicas, rejecting acks=all writes",
 		Fix:     restore, Commands: []string{"jocko partition list --under-replicated"},
 	})
-	r.add(Finding{
+	r.addFinding(Finding{
 		ID: "partitions-under-replicated", Severity: Warning, Summary: count(lagging, "under-replicated partition"),
 		Evidence: lagging, Fix: restore, Commands: []string{"jocko partition list --under-replicated"},
 	})
@@ -88,7 +88,7 @@ func checkReplicationFactor(_ context.Context, c *cluster, r *result) error {
 		f.Fix = "With one broker, a disk failure loses all data. Take backups, or add brokers."
 		f.Commands = []string{"jocko backup create --help"}
 	}
-	r.add(f)
+	r.addFinding(f)
 	return c.limited
 }
 
@@ -125,7 +125,7 @@ func checkBalance(_ context.Context, c *cluster, r *result) error {
 		evidence = appendSkew(evidence, "replica", replicas, b.id, peers)
 		evidence = appendSkew(evidence, "leader", leaders, b.id, active)
 	}
-	r.add(Finding{
+	r.addFinding(Finding{
 		ID: "skew", Severity: Warning, Summary: "replicas or leaders are unevenly distributed", Evidence: evidence,
 		Fix:      "Rebalance the cluster. Add --unpin to also move partitions that were assigned explicitly.",
 		Commands: []string{"jocko cluster rebalance --dry-run", "jocko cluster rebalance"},
@@ -150,7 +150,7 @@ func appendSkew(evidence []string, noun string, counts map[int32]int, id int32, 
 // indefinitely (KIP-664).
 func checkTransactions(ctx context.Context, c *cluster, r *result) error {
 	partitions := make(map[string][]int32)
-	for _, t := range c.online().Sorted() {
+	for _, t := range c.onlinePartitions().Sorted() {
 		partitions[t.Topic] = t.Partitions
 	}
 	if c.limited != nil || len(partitions) == 0 { // a transaction that the user cannot see would appear to hang
@@ -168,6 +168,6 @@ func checkTransactions(ctx context.Context, c *cluster, r *result) error {
 		f.Commands = append(f.Commands,
 			formatCommand("txn abort", fmt.Sprint("--start-offset ", t.StartOffset), t.Topic, fmt.Sprint(t.Partition)))
 	}
-	r.add(f)
+	r.addFinding(f)
 	return err
 }

@@ -180,13 +180,14 @@ func (r *kraftReader) replayBatch(b record.Batch) error {
 		if b.IsControl() {
 			err = r.replayControl(rec)
 		} else {
-			err = r.replay(bytes.Clone(rec.Value)) // the decoded record may alias the value, whose buffer is reused
+			// The decoded record may alias the value, whose buffer is reused.
+			err = r.replayRecord(bytes.Clone(rec.Value))
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return errors.Join(records.Err(), r.flush())
+	return errors.Join(records.Err(), r.applyPending())
 }
 
 // Types of KRaft's control records. The others carry nothing that an import needs.
@@ -216,8 +217,8 @@ func (r *kraftReader) replayControl(rec *record.Record) error {
 	return nil
 }
 
-// flush applies the pending records.
-func (r *kraftReader) flush() error {
+// applyPending applies the pending records.
+func (r *kraftReader) applyPending() error {
 	if len(r.pending) == 0 {
 		return nil
 	}
@@ -254,10 +255,10 @@ type recordBody interface {
 	Decode(d *protocol.Decoder, version int16) error
 }
 
-// replay replays one record: frame version, type and version as unsigned varints, and then the body.
+// replayRecord replays one record: frame version, type and version as unsigned varints, and then the body.
 //
 // It rejects an unknown type, version or tagged field. Skipping one could lose metadata that a newer Kafka enforces.
-func (r *kraftReader) replay(value []byte) error {
+func (r *kraftReader) replayRecord(value []byte) error {
 	d := protocol.NewDecoder(value)
 	frame, typ, version := d.UVarint(), d.UVarint(), d.UVarint()
 	unknown := fmt.Errorf("unknown metadata record of type %d, version %d: Kafka versions after 4.4 are not supported", typ, version)
@@ -296,13 +297,13 @@ func (r *kraftReader) replay(value []byte) error {
 	case err != nil:
 		return fmt.Errorf("corrupt metadata record of type %d: %w", typ, err)
 	}
-	return r.convert(body)
+	return r.convertRecord(body)
 }
 
 // replayTransaction begins, ends or aborts a metadata transaction (KIP-868). Transactions do not nest. Images are
 // immutable, so an abort only has to return to the one from before the transaction.
 func (r *kraftReader) replayTransaction(typ uint32) error {
-	if err := r.flush(); err != nil {
+	if err := r.applyPending(); err != nil {
 		return err
 	}
 	if (typ == beginTransactionType) != (r.beforeTxn == nil) {
@@ -320,8 +321,8 @@ func (r *kraftReader) replayTransaction(typ uint32) error {
 	return nil
 }
 
-// convert queues Jocko's equivalent of a KRaft record.
-func (r *kraftReader) convert(body recordBody) error {
+// convertRecord queues Jocko's equivalent of a KRaft record.
+func (r *kraftReader) convertRecord(body recordBody) error {
 	switch k := body.(type) {
 	case *protocol.KRaftZkMigrationStateRecord:
 		r.zkMigration = k.ZkMigrationState
@@ -371,7 +372,7 @@ func convertBroker(k *protocol.KRaftRegisterBrokerRecord) *protocol.RegisterBrok
 // clearELR clears the eligible leader replicas of a topic or, if the name is empty, of all topics. Kafka writes such a
 // record when min.insync.replicas changes (KIP-966). Image.Apply lacks it, so this rewrites the partitions.
 func (r *kraftReader) clearELR(topic string) error {
-	err := r.flush()
+	err := r.applyPending()
 	for t := range r.image.Topics() {
 		for _, p := range t.Partitions {
 			if (topic == "" || topic == t.Name) && len(p.ELR)+len(p.LastKnownELR) > 0 {

@@ -91,7 +91,7 @@ func isLocked(dir string) bool {
 }
 
 // checkCleanShutdown returns the time of a log directory's clean shutdown, or an error if there was none. Without one,
-// the logs may end in torn writes, and verify could not require that every byte is valid.
+// the logs may end in torn writes, and verifyTargets could not require that every byte is valid.
 func checkCleanShutdown(dir string) (time.Time, error) {
 	if isLocked(dir) {
 		return time.Time{}, fmt.Errorf("%s is in use by a running broker: stop it first", dir)

@@ -115,10 +115,10 @@ func (p *Plan) Run(ctx context.Context, done *atomic.Int64) error {
 		}
 	}
 	if err == nil {
-		err = p.write(ctx, locks, done)
+		err = p.writeTargets(ctx, locks, done)
 	}
 	if err == nil {
-		err = errors.Join(p.verify(), ctx.Err())
+		err = errors.Join(p.verifyTargets(), ctx.Err())
 	}
 	unlock()
 	if vfs.IsNoSpace(err) {
@@ -178,9 +178,9 @@ func (p *Plan) prepareTargets() (locks []vfs.Lock, err error) {
 // workers is the number of partitions that are imported concurrently.
 const workers = 8
 
-// write creates all files and makes them durable. Where possible it syncs each file system once, because an fsync per
-// file would dominate the downtime of a broker with many partitions. locks is parallel to p.dirs.
-func (p *Plan) write(ctx context.Context, locks []vfs.Lock, done *atomic.Int64) error {
+// writeTargets creates all files and makes them durable. Where possible it syncs each file system once, because an
+// fsync per file would dominate the downtime of a broker with many partitions. locks is parallel to p.dirs.
+func (p *Plan) writeTargets(ctx context.Context, locks []vfs.Lock, done *atomic.Int64) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(workers)
 	for _, d := range p.dirs {
@@ -288,9 +288,9 @@ func (d *logDir) syncFiles() error {
 	return syncDir(d.to, d.files)
 }
 
-// verify checks that the metadata can be read back, that every log opens like at startup with the end offset that
-// Kafka checkpointed and all of its bytes, and that Kafka has not run meanwhile.
-func (p *Plan) verify() error {
+// verifyTargets checks that the metadata can be read back, that every log opens like at startup with the end offset
+// that Kafka checkpointed and all of its bytes, and that Kafka has not run meanwhile.
+func (p *Plan) verifyTargets() error {
 	seed, err := raft.ReadSeed(vfs.OS(), filepath.Join(p.opt.To[0], raft.DirName))
 	if err != nil || seed == nil || seed.Image.PartitionCount() != p.seed.Image.PartitionCount() {
 		return errors.Join(errors.New("verification of the imported metadata failed"), err)
