@@ -14,6 +14,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/test/ports"
 )
 
 // Cluster is a cluster of broker subprocesses. Broker i has ID i+1.
@@ -37,12 +38,12 @@ func newCluster(t *testing.T, dir string, n int, configs config.Map) *Cluster {
 	c := &Cluster{t: t}
 	var gossip []string
 	for range n {
-		gossip = append(gossip, fmt.Sprintf("127.0.0.1:%d", freePort(t)))
+		gossip = append(gossip, ports.FreeAddr(t))
 	}
 	for i := range n {
 		own := config.Map{
 			"node.id": fmt.Sprint(i + 1), "cluster.bootstrap.expect": fmt.Sprint(n),
-			"cluster.listener": fmt.Sprintf("127.0.0.1:%d", freePort(t)),
+			"cluster.listener": ports.FreeAddr(t),
 			"serf.listener":    gossip[i], "cluster.join": strings.Join(gossip, ","),
 			"default.replication.factor": "1", // leadership never moves
 		}

@@ -8,19 +8,17 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/test/ports"
 )
 
 // childVariable is the environment variable that holds a child's configuration, one key=value per line.
@@ -91,7 +89,7 @@ type Process struct {
 
 // NewProcess returns a broker that isn't started, with its log dirs in dir and a port of its own.
 func NewProcess(t *testing.T, dir string, configs config.Map) *Process {
-	return newProcess(t, "127.0.0.1:"+strconv.Itoa(freePort(t)), dir, configs)
+	return newProcess(t, ports.FreeAddr(t), dir, configs)
 }
 
 func newProcess(t *testing.T, addr, dir string, configs config.Map) *Process {
@@ -104,25 +102,6 @@ func newProcess(t *testing.T, addr, dir string, configs config.Map) *Process {
 	p.configs["log.dirs"] = dir
 	t.Cleanup(p.Kill)
 	return p
-}
-
-// lastPort is the cursor of freePort. Each test process starts at a random value.
-var lastPort atomic.Uint32
-
-func init() { lastPort.Store(rand.Uint32N(10_000)) }
-
-// freePort returns a port outside the ephemeral range, so it stays free across a restart. Ports are issued
-// round-robin because an unbound one may belong to a stopped broker.
-func freePort(t *testing.T) int {
-	for range 100 {
-		port := 20_000 + int(lastPort.Add(1)%10_000)
-		if l, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(port)); err == nil {
-			l.Close()
-			return port
-		}
-	}
-	t.Fatal("no free port found")
-	return 0
 }
 
 // Start starts the broker and returns how long it took until it served.

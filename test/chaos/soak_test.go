@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/test/ports"
 )
 
 // soakConfig makes all state expire within about a minute and all caches fill during the warm-up, so that the brokers
@@ -90,7 +91,7 @@ func TestSoak(t *testing.T) {
 	}
 	c := newCluster(t, t.TempDir(), 3, soakConfig)
 	for _, p := range c.Brokers {
-		p.configs["admin.listener"] = fmt.Sprint("127.0.0.1:", freePort(t))
+		p.configs["admin.listener"] = ports.FreeAddr(t)
 	}
 	c.StartAll()
 	defer http.DefaultClient.CloseIdleConnections()
