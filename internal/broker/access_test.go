@@ -1,7 +1,6 @@
 package broker_test
 
 import (
-	"context"
 	"log/slog"
 	"maps"
 	"net"
@@ -32,17 +31,12 @@ func TestAuthorizationMatchesKafka(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- n.Run(ctx) }()
-	select {
-	case <-n.Ready():
-	case err := <-done:
+	run := n.Launch()
+	if err := run.AwaitReady(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		cancel()
-		if err := <-done; err != nil {
+		if err := run.Stop(); err != nil {
 			t.Error(err)
 		}
 	})

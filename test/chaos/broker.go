@@ -3,9 +3,8 @@ package chaos
 import (
 	"bytes"
 	"context"
-	"errors"
-	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"sync"
 	"testing"
@@ -47,52 +46,36 @@ func (l *LogBuffer) String() string {
 type Broker struct {
 	host *virtualnet.Host
 	Log  *LogBuffer
-	stop context.CancelFunc
-	done chan error
+	run  *node.Running
 }
 
-// errNotStarted wraps the reason why a broker ended before it served.
-var errNotStarted = errors.New("the broker did not start")
-
-// StartBroker starts a broker and waits until it serves.
+// StartBroker starts a broker and waits until it serves. It fails if the configuration is invalid, or with an error
+// that wraps node.ErrNotStarted if the broker exits first. The result is never nil, so that its Log can be reported.
 func StartBroker(fs vfs.FS, configs config.Map) (*Broker, error) {
 	cfg := config.Map{
 		"listeners": "PLAINTEXT://" + brokerAddress, "admin.listener": "", "log.dirs": DataDir,
 		"auto.create.topics.enable": "false", "log.retention.check.interval.ms": "3600000",
 	}
-	for k, v := range configs {
-		cfg[k] = v
-	}
-	b := &Broker{host: virtualnet.New().Host(brokerHost), Log: new(LogBuffer), done: make(chan error, 1)}
+	maps.Copy(cfg, configs)
+	b := &Broker{host: virtualnet.New().Host(brokerHost), Log: new(LogBuffer)}
 	n, err := node.New(cfg, node.Env{
 		FS: fs, Listen: b.host.Listen,
 		Logger: slog.New(slog.NewTextHandler(b.Log, nil)),
 	})
 	if err != nil {
-		return nil, err
+		return b, err
 	}
-	var ctx context.Context
-	ctx, b.stop = context.WithCancel(context.Background())
-	go func() { b.done <- n.Run(ctx) }()
-	select {
-	case <-n.Ready():
-		return b, nil
-	case err := <-b.done:
-		b.stop()
-		return b, fmt.Errorf("%w: %w", errNotStarted, err)
-	}
+	b.run = n.Launch()
+	return b, b.run.AwaitReady(context.Background())
 }
 
-// Dial opens a connection to the broker.
+// Dial opens a connection to the broker. It is refused if the broker has stopped.
 func (b *Broker) Dial() (net.Conn, error) {
 	return b.host.Dial(context.Background(), "tcp", brokerAddress)
 }
 
-// Stop shuts the broker down cleanly and returns the result of Run.
-func (b *Broker) Stop() error {
-	b.stop()
-	return <-b.done
-}
+// Stop shuts the broker down cleanly and returns the error of node.Node.Run.
+func (b *Broker) Stop() error { return b.run.Stop() }
 
 // MustStartBroker is like StartBroker but fails the test on error.
 func MustStartBroker(t *testing.T, fs vfs.FS, configs config.Map) *Broker {

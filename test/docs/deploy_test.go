@@ -1,7 +1,6 @@
 package docs_test
 
 import (
-	"context"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -58,17 +57,11 @@ func startBroker(t *testing.T, static config.Map) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, stop := context.WithCancel(context.Background())
-	defer stop()
-	done := make(chan error, 1)
-	go func() { done <- n.Run(ctx) }()
-	select {
-	case <-n.Ready():
-	case err := <-done:
+	run := n.Launch()
+	if err := run.AwaitReady(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	stop()
-	if err := <-done; err != nil {
+	if err := run.Stop(); err != nil {
 		t.Error(err)
 	}
 }

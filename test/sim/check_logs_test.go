@@ -131,7 +131,7 @@ func (j *logChecker) checkAll() {
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.processes = slices.DeleteFunc(j.processes, func(p *process) bool { return p.killed.Load() || closed(p.ended) })
+	j.processes = slices.DeleteFunc(j.processes, func(p *process) bool { return p.killed.Load() || closed(p.node.Done()) })
 	for i, state := range topic.Partitions {
 		for _, p := range j.processes {
 			if !closed(p.node.Ready()) {

@@ -70,7 +70,7 @@ func TestInterruptedVoteTransfer(t *testing.T) {
 			other := c.Machines[voter.Number%2]
 			stopping := voter.process
 			stopping.stopping.Store(true)
-			stopping.cancel()
+			stopping.node.Cancel()
 			time.Sleep(time.Duration(n/2) * 8 * time.Millisecond)
 			if n%2 == 0 {
 				voter.Kill()
@@ -79,7 +79,7 @@ func TestInterruptedVoteTransfer(t *testing.T) {
 				voter.Stop()
 				other.Start()
 			}
-			<-stopping.ended
+			<-stopping.node.Done()
 			voter.Start()
 			c.awaitServing(t)
 			c.awaitFullISR()

@@ -22,7 +22,9 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/server"
 	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/internal/virtualnet"
@@ -105,13 +107,10 @@ type Machine struct {
 
 // nodeProcess is one run of a node.
 type nodeProcess struct {
-	node     *node.Node
+	node     *node.Running
 	host     *virtualnet.Host
 	killed   atomic.Bool
 	stopping atomic.Bool
-	cancel   context.CancelFunc
-	ended    chan struct{}
-	err      error // when ended is closed
 }
 
 // errKilled is returned by the I/O of a killed process.
@@ -127,7 +126,7 @@ func (m *Machine) Addr() string { return m.IP + ":9092" }
 func (m *Machine) Start() {
 	m.c.t.Helper()
 	m.starts++
-	r := &nodeProcess{ended: make(chan struct{}), host: m.c.Net.Host(m.IP)}
+	r := &nodeProcess{host: m.c.Net.Host(m.IP)}
 	cfg := maps.Clone(m.c.configs)
 	cfg["listeners"] = "PLAINTEXT://" + m.Addr()
 	maps.Copy(cfg, m.Configs)
@@ -135,17 +134,24 @@ func (m *Machine) Start() {
 	if m.c.configureEnv != nil {
 		m.c.configureEnv(r, &env)
 	}
+	launched := make(chan struct{})
+	defer close(launched)
+	if observe := env.Observe; observe != nil {
+		env.Observe = func(store *metadata.Store, replicas *replica.Replicas) {
+			<-launched // checkers use r.node
+			observe(store, replicas)
+		}
+	}
 	n, err := node.New(cfg, env)
 	if err != nil {
 		m.c.t.Fatal(err)
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	r.node, r.cancel, m.process = n, cancel, r
+	m.process = r
+	r.node = n.Launch()
 	mayFail := m.MayFail
 	m.c.runs.Go(func() {
-		defer close(r.ended)
-		if r.err = n.Run(ctx); r.err != nil && !r.killed.Load() && !mayFail {
-			m.c.t.Errorf("node on machine %d exited: %v", m.Number, r.err)
+		if err := r.node.Wait(); err != nil && !r.killed.Load() && !mayFail {
+			m.c.t.Errorf("node on machine %d exited: %v", m.Number, err)
 		}
 	})
 }
@@ -240,15 +246,14 @@ func (m *Machine) crash(policy vfs.Policy, seed uint64) {
 	m.process.kill()
 	m.diskHook.Store(nil)
 	m.disk = m.disk.Crash(policy, seed)
-	m.process.cancel()
+	m.process.node.Cancel()
 	m.process = nil
 }
 
 // Stop shuts the process down cleanly and waits for it to exit.
 func (m *Machine) Stop() {
 	m.process.stopping.Store(true)
-	m.process.cancel()
-	<-m.process.ended
+	_ = m.process.node.Stop() // Start reports the error
 	m.process = nil
 }
 

@@ -174,7 +174,7 @@ func (m *Machine) startCorrupted(t *testing.T, r *rand.Rand, kind string, corrup
 	m.MayFail = false
 	time.Sleep(10 * time.Second)
 	select {
-	case <-m.process.ended:
+	case <-m.process.node.Done():
 		if corruption.Apply != nil {
 			if err := m.disk.Remove(name); err != nil {
 				t.Fatal(err)

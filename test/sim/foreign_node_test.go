@@ -63,8 +63,8 @@ func TestMisconfiguredNodeIsRejected(t *testing.T) {
 				case <-time.After(30 * time.Second):
 				}
 				select {
-				case <-bad.process.ended:
-					if err := bad.process.err; err == nil || !strings.Contains(err.Error(), test.wantMessage) {
+				case <-bad.process.node.Done():
+					if err := bad.process.node.Wait(); err == nil || !strings.Contains(err.Error(), test.wantMessage) {
 						t.Errorf("node exited with %v, want the expected error message", err)
 					}
 				default:

@@ -144,14 +144,14 @@ func (c *Cluster) corruptMetadataLog(t *testing.T, r *rand.Rand, m *Machine) str
 	select {
 	case <-m.Ready():
 		return kind + " " + how + ": recovered"
-	case <-m.process.ended:
+	case <-m.process.node.Done():
 	case <-time.After(time.Minute):
 		t.Fatalf("timed out waiting for machine %d to start serving or exit", m.Number)
 	}
-	if err := m.process.err; err == nil || !strings.Contains(err.Error(), metadataLog) {
+	if err := m.process.node.Wait(); err == nil || !strings.Contains(err.Error(), metadataLog) {
 		t.Fatalf("machine %d: error does not name the metadata log: %v", m.Number, err)
 	}
-	c.Note("machine %d: %v", m.Number, m.process.err)
+	c.Note("machine %d: %v", m.Number, m.process.node.Wait())
 	m.process = nil
 	if err := m.disk.Rename(metadataLog, metadataLog+"-corrupt"+fmt.Sprint(m.starts)); err != nil {
 		t.Fatal(err)

@@ -10,12 +10,10 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -29,6 +27,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/ports"
 	"github.com/travisjeffery/jocko/test/tier"
 )
 
@@ -392,7 +391,7 @@ func TestInterruptedImport(t *testing.T) {
 			t.Fatalf("got error %v, server.properties exists: %v", err, exists(p.Config))
 		}
 		n := f.start(config.Map{"log.dirs": f.opt.To[0], "listeners": "PLAINTEXT://127.0.0.1:0", "admin.listener": ""})
-		if err := n.wait(); err == nil || !strings.Contains(err.Error(), "run `jocko import kafka` again") {
+		if err := awaitReady(n); err == nil || !strings.Contains(err.Error(), "run `jocko import kafka` again") {
 			t.Fatalf("start of a partial import: got %v", err)
 		}
 	}
@@ -405,46 +404,27 @@ func TestInterruptedImport(t *testing.T) {
 	}
 }
 
-type runningNode struct {
-	*node.Node
-	ended chan error
-	stop  func()
-}
-
-func (f *fixture) start(static config.Map) *runningNode {
+// start starts a node without waiting for it.
+func (f *fixture) start(static config.Map) *node.Running {
 	n, err := node.New(static, node.Env{Logger: slog.New(slog.NewTextHandler(f.Output(), nil))})
 	f.ok(err)
-	ctx, cancel := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	r := &runningNode{n, make(chan error, 1), func() { cancel(); running.Wait() }}
-	running.Go(func() { r.ended <- n.Run(ctx) })
-	f.Cleanup(r.stop)
-	return r
+	run := n.Launch()
+	f.Cleanup(func() { run.Stop() })
+	return run
 }
 
 const testTimeout = 2 * time.Minute
 
-// wait returns nil when the node is ready.
-func (n *runningNode) wait() error {
-	select {
-	case <-n.Ready():
-		return nil
-	case err := <-n.ended:
-		return err
-	case <-time.After(testTimeout):
-		return errors.New("node did not become ready")
-	}
+// awaitReady returns nil when the node is ready.
+func awaitReady(n *node.Running) error {
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
+	defer cancel()
+	return n.AwaitReady(ctx)
 }
 
 // importCluster imports both brokers, calling after for each, and returns their configurations.
 func (f *fixture) importCluster(after func(id string, p *Plan)) (configs []config.Map) {
-	var gossip []string
-	for range 2 {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		f.ok(err)
-		defer l.Close()
-		gossip = append(gossip, l.Addr().String())
-	}
+	gossip := []string{ports.FreeAddr(f), ports.FreeAddr(f)}
 	for i, id := range []string{"1", "2"} {
 		opt := f.options(id)
 		opt.Overrides = config.Map{
@@ -471,21 +451,21 @@ func (f *fixture) registerBroker1() {
 func (f *fixture) wantStartError(static config.Map, want string) {
 	f.Helper()
 	n := f.start(static)
-	defer n.stop()
-	if err := n.wait(); err == nil || !strings.Contains(err.Error(), want) {
+	defer n.Stop()
+	if err := awaitReady(n); err == nil || !strings.Contains(err.Error(), want) {
 		f.Fatalf("got error %v, want %q", err, want)
 	}
 }
 
 // startCluster waits until all nodes are ready, and then stops them.
 func (f *fixture) startCluster(configs []config.Map) {
-	var nodes []*runningNode
+	var nodes []*node.Running
 	for _, static := range configs {
 		nodes = append(nodes, f.start(static))
 	}
 	for _, n := range nodes {
-		f.ok(n.wait())
-		defer n.stop()
+		f.ok(awaitReady(n))
+		defer n.Stop()
 	}
 }
 
@@ -524,7 +504,7 @@ func TestImportDoesNotJoinEarlierImport(t *testing.T) {
 	configs := f.importCluster(func(string, *Plan) {})
 	configs[1]["cluster.bootstrap.expect"] = "1" // as the guide describes for a single remaining broker
 	delete(configs[1], "cluster.join")
-	f.ok(f.start(configs[1]).wait())
+	f.ok(awaitReady(f.start(configs[1])))
 	f.registerBroker1()
 	f.ok(os.RemoveAll(f.path("jocko-1")))
 	f.run(f.opt)
@@ -538,10 +518,10 @@ func TestOutdatedImportDoesNotStart(t *testing.T) {
 		f.registerBroker1()
 	})
 	outdated, current := f.start(configs[0]), f.start(configs[1])
-	if err := outdated.wait(); err == nil || !strings.Contains(err.Error(), "broker 1 ran again after it was imported") {
+	if err := awaitReady(outdated); err == nil || !strings.Contains(err.Error(), "broker 1 ran again after it was imported") {
 		t.Errorf("got error %v", err)
 	}
-	f.ok(current.wait())
+	f.ok(awaitReady(current))
 }
 
 // The broker with older metadata starts first and has the lower ID, but must get the other's.
@@ -556,18 +536,18 @@ func TestClusterUsesNewestMetadata(t *testing.T) {
 	})
 	standalone := maps.Clone(configs[0])
 	maps.DeleteFunc(standalone, func(key, _ string) bool { return strings.HasPrefix(key, "cluster.") || key == "serf.listener" })
-	if err := f.start(standalone).wait(); err == nil || !strings.Contains(err.Error(), "imported from a cluster of 2 brokers") {
+	if err := awaitReady(f.start(standalone)); err == nil || !strings.Contains(err.Error(), "imported from a cluster of 2 brokers") {
 		t.Fatalf("standalone start: got %v", err)
 	}
 	for range 2 { // the second time from the metadata log
-		nodes := []*runningNode{f.start(configs[0]), f.start(configs[1])}
-		f.ok(errors.Join(nodes[0].wait(), nodes[1].wait()))
+		nodes := []*node.Running{f.start(configs[0]), f.start(configs[1])}
+		f.ok(errors.Join(awaitReady(nodes[0]), awaitReady(nodes[1])))
 		if img := nodes[0].Image(); img.Topic("late") == nil || img.ClusterID() != "MkU3OEVBNTcwNTJENDM2Qg" || img.ACLCount() != 1 {
 			t.Fatalf("node 1 has %d topics and %d ACLs in cluster %s", img.TopicCount(), img.ACLCount(), img.ClusterID())
 		}
 		f.consumeOrders(nodes[0].Addr(), 11)
-		nodes[0].stop()
-		nodes[1].stop()
+		nodes[0].Stop()
+		nodes[1].Stop()
 	}
 	if seeds, _ := filepath.Glob(f.path("jocko-*/__raft/*seed*")); len(seeds) > 0 {
 		t.Errorf("seeds were kept: %v", seeds)
