@@ -47,16 +47,12 @@ func TestAdminPortFallback(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			ended, _ := runInBackground(t, n)
-			select {
-			case <-n.Ready():
-				if c.want != "" || n.AdminAddr() == "" {
-					t.Errorf("node started with unexpected admin address %q", n.AdminAddr())
-				}
-			case err := <-ended:
-				if c.want == "" || !strings.Contains(err.Error(), "admin.listener "+c.want) {
-					t.Errorf("node exited with unexpected error %v", err)
-				}
+			err = launchNode(t, n).AwaitReady(testContext(t))
+			switch {
+			case err == nil && (c.want != "" || n.AdminAddr() == ""):
+				t.Errorf("node started with unexpected admin address %q", n.AdminAddr())
+			case err != nil && (c.want == "" || !strings.Contains(err.Error(), "admin.listener "+c.want)):
+				t.Errorf("node exited with unexpected error %v", err)
 			}
 		})
 	}
@@ -66,9 +62,9 @@ func TestAdminPortFallback(t *testing.T) {
 func TestStopWhileWaitingForCluster(t *testing.T) {
 	waiting := make(catchUpWatcher)
 	log := slog.New(slog.NewTextHandler(waiting, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	_, _, stop := launch(t, Env{Logger: log}, config.Map{"cluster.bootstrap.expect": "3"})
+	n := launch(t, Env{Logger: log}, config.Map{"cluster.bootstrap.expect": "3"})
 	<-waiting
-	if err := stop(); err != nil {
+	if err := n.Stop(); err != nil {
 		t.Error(err)
 	}
 }

@@ -152,7 +152,7 @@ func runAllocNode(t testing.TB, extra config.Map) (*runningNode, protocol.UUID) 
 	cfg := config.Map{"log.dirs": t.TempDir(), "log.tail.cache.bytes": "65536"}
 	maps.Copy(cfg, extra)
 	n := run(t, Env{FS: vfs.OS()}, cfg)
-	produce(t, client(t, n.Addr()), "t", 0, 1)
+	produce(t, client(t, n), "t", 0, 1)
 	return n, n.store.Image().Topic("t").ID
 }
 

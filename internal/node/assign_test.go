@@ -1,10 +1,10 @@
 package node
 
 import (
-	"runtime"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -17,54 +17,55 @@ import (
 // On a broker with two log dirs, the metadata has a replica's dir soon after its creation and immediately after a
 // move. Creating the replica takes longer than assignInterval here.
 func TestLogDirAssignmentsReachMetadata(t *testing.T) {
-	var slow sync.Once
-	env := Env{FS: vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
-		if op.Kind == vfs.OpMkdirAll && strings.Contains(op.Path, "t-0") {
-			slow.Do(func() { time.Sleep(2 * assignInterval) })
+	synctest.Test(t, func(t *testing.T) {
+		var slow sync.Once
+		env := Env{FS: vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
+			if op.Kind == vfs.OpMkdirAll && strings.Contains(op.Path, "t-0") {
+				slow.Do(func() { time.Sleep(2 * assignInterval) })
+			}
+			return nil
+		})}
+		cfg := config.Map{"log.dirs": "/a,/b"}
+		n := run(t, env, cfg)
+		createTopic(t, n, "t")
+		assigned := func() protocol.UUID {
+			dir, _ := n.store.Image().Topic("t").Partitions[0].DirOf(1)
+			return dir
 		}
-		return nil
-	})}
-	cfg := config.Map{"log.dirs": "/a,/b"}
-	n := run(t, env, cfg)
-	createTopic(t, n.Addr(), "t")
-	assigned := func() protocol.UUID {
-		dir, _ := n.store.Image().Topic("t").Partitions[0].DirOf(1)
-		return dir
-	}
-	for ctx := testContext(t); assigned() == (protocol.UUID{}); time.Sleep(time.Millisecond) {
-		if ctx.Err() != nil {
+		time.Sleep(2 * assignInterval)
+		if assigned() == (protocol.UUID{}) {
 			t.Fatal("replica was not assigned to a log dir")
 		}
-	}
-	p, err := n.replicas.ByName("t", 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	from := p.Log().DirID()
-	if assigned() != from {
-		t.Errorf("got assigned directory %v, want %v", assigned(), from)
-	}
-	var to string
-	for _, d := range n.dirs.List() {
-		if d.ID != from {
-			to = d.Path
+		p, err := n.replicas.ByName("t", 0)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	adm := kadm.NewClient(client(t, n.Addr()))
-	var moves kadm.AlterReplicaLogDirsReq
-	moves.Add(to, kadm.TopicsSet{"t": {0: {}}})
-	if _, err := adm.AlterAllReplicaLogDirs(t.Context(), moves); err != nil {
-		t.Fatal(err)
-	}
-	for ctx := testContext(t); p.Log().DirID() == from; runtime.Gosched() {
-		if ctx.Err() != nil {
-			t.Fatal("timed out waiting for the replica to move")
+		from := p.Log().DirID()
+		if assigned() != from {
+			t.Errorf("got assigned directory %v, want %v", assigned(), from)
 		}
-	}
-	if dir := p.Log().DirID(); assigned() != dir {
-		t.Errorf("got assigned directory %v after the move, want %v", assigned(), dir)
-	}
-	if err := n.stop(); err != nil {
-		t.Fatal(err)
-	}
+		var to string
+		for _, d := range n.dirs.List() {
+			if d.ID != from {
+				to = d.Path
+			}
+		}
+		adm := kadm.NewClient(client(t, n))
+		var moves kadm.AlterReplicaLogDirsReq
+		moves.Add(to, kadm.TopicsSet{"t": {0: {}}})
+		if _, err := adm.AlterAllReplicaLogDirs(t.Context(), moves); err != nil {
+			t.Fatal(err)
+		}
+		for ctx := testContext(t); p.Log().DirID() == from; time.Sleep(time.Millisecond) {
+			if ctx.Err() != nil {
+				t.Fatal("timed out waiting for the replica to move")
+			}
+		}
+		if dir := p.Log().DirID(); assigned() != dir {
+			t.Errorf("got assigned directory %v after the move, want %v", assigned(), dir)
+		}
+		if err := n.Stop(); err != nil {
+			t.Fatal(err)
+		}
+	})
 }

@@ -12,7 +12,7 @@ import (
 // A standalone node sends no heartbeats, but its controller still checks new topics against the disk space.
 func TestStandaloneNodeChecksDiskBudget(t *testing.T) {
 	n := run(t, Env{}, config.Map{"log.dir.capacity.bytes": "100000000", "disk.reserve.percent": "10"})
-	adm := kadm.NewClient(client(t, n.Addr()))
+	adm := kadm.NewClient(client(t, n))
 	for _, topic := range []string{"fits", "large"} {
 		bytes := map[string]string{"fits": "10000000", "large": "90000001"}[topic]
 		resp, err := adm.CreateTopic(testContext(t), 1, 1, map[string]*string{"retention.bytes": &bytes}, topic)

@@ -10,17 +10,20 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/vfs"
-	"github.com/travisjeffery/jocko/test/tier"
 )
 
 const secretPath = "/secret"
+
+// reloadTime is the time in which a node applies a changed file: it must read the same contents twice.
+const reloadTime = 3 * reloadInterval
 
 func replaceSecretFile(t *testing.T, disk vfs.FS, text string) {
 	t.Helper()
@@ -88,68 +91,78 @@ func (c *logCounter) Write(line []byte) (int, error) {
 
 // The documented procedure, with one node ahead of the others in each step, while a producer waits for all replicas.
 func TestClusterSecretRotatesUnderLoad(t *testing.T) {
-	tier.Integration(t)
-	ports, reloads := freePorts(t, 4), &logCounter{text: "reloaded secret file"}
-	start := func(port int, secret string) (*Node, vfs.FS) {
-		disk := vfs.NewVolatile()
-		replaceSecretFile(t, disk, secret)
-		n, _, _ := launch(t, Env{FS: disk, Logger: slog.New(slog.NewTextHandler(reloads, nil))}, config.Map{
-			"serf.listener": fmt.Sprint("127.0.0.1:", port), "cluster.bootstrap.expect": "3",
-			"cluster.join": fmt.Sprint("127.0.0.1:", ports[0]), "cluster.secret.file": secretPath,
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		reloads := &logCounter{text: "reloaded secret file"}
+		s := newCluster(t, 3, config.Map{"cluster.secret.file": secretPath})
+		s.logger = slog.New(slog.NewTextHandler(reloads, nil))
+		start := func(secret string) int {
+			i := s.add()
+			replaceSecretFile(t, s.disks[i], secret)
+			s.start(i)
+			return i
+		}
+		for range 3 {
+			start("old")
+		}
+		for i, n := range s.nodes {
+			s.ready(i)
+			if err := n.checkReady(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		err := s.nodes[0].CreateTopic(testContext(t), TopicSpec{
+			Name: "t", Partitions: 1, ReplicationFactor: 3, Configs: map[string]string{"min.insync.replicas": "3"},
 		})
-		return n, disk
-	}
-	var nodes [3]*Node
-	var disks [3]vfs.FS
-	for i := range nodes {
-		nodes[i], disks[i] = start(ports[i], "old")
-	}
-	for _, n := range nodes {
-		awaitCondition(t, "the nodes are ready", func() bool { return *n.notReadyReason.Load() == "" && n.checkReady() == nil })
-	}
-	cl := client(t, nodes[0].Addr(), kgo.UnknownTopicRetries(-1), kgo.ProducerLinger(0))
-	awaitCondition(t, "the topic exists", func() bool {
-		_, _ = kadm.NewClient(cl).CreateTopic(testContext(t), 1, 3, map[string]*string{"min.insync.replicas": new("3")}, "t")
-		return nodes[0].Image().Topic("t") != nil
-	})
+		if err != nil {
+			t.Fatal(err)
+		}
+		cl := s.client(kgo.UnknownTopicRetries(-1), kgo.ProducerLinger(0))
 
-	var acked atomic.Int64
-	var stop atomic.Bool
-	var producer sync.WaitGroup
-	stopProducer := func() {
-		stop.Store(true)
-		producer.Wait()
-	}
-	defer stopProducer()
-	producer.Go(func() {
-		for !stop.Load() {
-			record := &kgo.Record{Topic: "t", Value: fmt.Append(nil, "v", acked.Load())}
-			if err := cl.ProduceSync(testContext(t), record).FirstErr(); err != nil {
-				t.Error(err)
-				return
-			}
-			acked.Add(1)
+		var acked atomic.Int64
+		var stop atomic.Bool
+		var producer sync.WaitGroup
+		stopProducer := func() {
+			stop.Store(true)
+			producer.Wait()
 		}
+		defer stopProducer()
+		producer.Go(func() {
+			for !stop.Load() {
+				record := &kgo.Record{Topic: "t", Value: fmt.Append(nil, "v", acked.Load())}
+				if err := cl.ProduceSync(testContext(t), record).FirstErr(); err != nil {
+					t.Error(err)
+					return
+				}
+				acked.Add(1)
+				time.Sleep(produceInterval)
+			}
+		})
+		var want int32
+		for _, secret := range []string{"old\naccept: new", "new\naccept: old", "new"} {
+			for _, group := range [][]*vfs.Mem{s.disks[:1], s.disks[1:]} {
+				for _, disk := range group {
+					replaceSecretFile(t, disk, secret)
+					want++
+				}
+				time.Sleep(reloadTime)
+				if got := reloads.n.Load(); got != want {
+					t.Fatalf("got %d reloads, want %d", got, want)
+				}
+				before := acked.Load()
+				time.Sleep(time.Second)
+				if got := acked.Load() - before; got <= 10 {
+					t.Fatalf("%d records were replicated after the reload, want more than 10", got)
+				}
+			}
+		}
+		stopProducer()
+		consume(t, s.nodes[1], "t", int(acked.Load()))
+		for i, n := range s.nodes {
+			if rejected := n.metrics.RPC.RejectedCount(metrics.RejectedSecret); rejected > 0 {
+				t.Errorf("node %d rejected %d connections", i, rejected)
+			}
+		}
+		s.ready(start("new")) // a node with only the new secret joins
 	})
-	var want int32
-	for _, secret := range []string{"old\naccept: new", "new\naccept: old", "new"} {
-		for _, group := range [][]vfs.FS{disks[:1], disks[1:]} {
-			for _, disk := range group {
-				replaceSecretFile(t, disk, secret)
-				want++
-			}
-			awaitCondition(t, "the secret is reloaded", func() bool { return reloads.n.Load() == want })
-			before := acked.Load()
-			awaitCondition(t, "records are replicated", func() bool { return acked.Load() > before+10 })
-		}
-	}
-	stopProducer()
-	consume(t, nodes[1].Addr(), "t", int(acked.Load()))
-	for i, n := range nodes {
-		if rejected := n.metrics.RPC.RejectedCount(metrics.RejectedSecret); rejected > 0 {
-			t.Errorf("node %d rejected %d connections", i, rejected)
-		}
-	}
-	joined, _ := start(ports[3], "new")
-	awaitCondition(t, "a node with only the new secret joins", func() bool { return *joined.notReadyReason.Load() == "" })
 }

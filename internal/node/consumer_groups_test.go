@@ -23,7 +23,7 @@ var consumerConfig = config.Map{
 func runWithConsumerTopic(t *testing.T, env Env) (*runningNode, *kgo.Client) {
 	t.Helper()
 	n := run(t, env, consumerConfig)
-	cl := client(t, n.Addr())
+	cl := client(t, n)
 	if _, err := kadm.NewClient(cl).CreateTopic(testContext(t), 6, 1, nil, "t"); err != nil {
 		t.Fatal(err)
 	}
@@ -38,10 +38,10 @@ func serverSide(opts ...kgo.Opt) []kgo.Opt {
 func TestConsumerGroups(t *testing.T) {
 	env := Env{FS: vfs.NewVolatile()}
 	n, cl := runWithConsumerTopic(t, env)
-	a := joinGroup(t, n.Addr(), serverSide()...)
+	a := joinGroup(t, n, serverSide()...)
 	a.awaitPartitions(6)
 	expectRecords(t, produceToEachPartition(t, cl, 0), a)
-	b := joinGroup(t, n.Addr(), serverSide()...)
+	b := joinGroup(t, n, serverSide()...)
 	b.awaitPartitions(3)
 	a.awaitPartitions(3)
 	expectRecords(t, produceToEachPartition(t, cl, 1), a, b)
@@ -58,7 +58,7 @@ func TestConsumerGroups(t *testing.T) {
 // The broker resolves a regular expression subscription.
 func TestConsumerRegex(t *testing.T) {
 	n, cl := runWithConsumerTopic(t, Env{})
-	a := joinGroup(t, n.Addr(), serverSide(kgo.ConsumeRegex(), kgo.ConsumeTopics("^(t|nothing.*)$"),
+	a := joinGroup(t, n, serverSide(kgo.ConsumeRegex(), kgo.ConsumeTopics("^(t|nothing.*)$"),
 		kgo.MetadataMinAge(100*time.Millisecond))...)
 	a.awaitPartitions(6)
 	expectRecords(t, produceToEachPartition(t, cl, 0), a)
@@ -74,10 +74,10 @@ func TestGroupMigration(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			n, cl := runWithConsumerTopic(t, Env{})
-			a := joinGroup(t, n.Addr(), kgo.Balancers(balancer))
+			a := joinGroup(t, n, kgo.Balancers(balancer))
 			a.awaitPartitions(6)
 			expectRecords(t, produceToEachPartition(t, cl, 0), a)
-			b := joinGroup(t, n.Addr(), serverSide()...)
+			b := joinGroup(t, n, serverSide()...)
 			b.awaitPartitions(3)
 			a.awaitPartitions(3)
 			expectRecords(t, produceToEachPartition(t, cl, 1), a, b)

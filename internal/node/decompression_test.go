@@ -24,8 +24,8 @@ type compressingProducer struct {
 	cl *kgo.Client
 }
 
-func newCompressingProducer(t *testing.T, addr string, c kgo.CompressionCodec) compressingProducer {
-	return compressingProducer{t, client(t, addr, kgo.RecordRetries(0), kgo.ProducerBatchCompression(c),
+func newCompressingProducer(t *testing.T, n *runningNode, c kgo.CompressionCodec) compressingProducer {
+	return compressingProducer{t, client(t, n, kgo.RecordRetries(0), kgo.ProducerBatchCompression(c),
 		kgo.ProducerBatchMaxBytes(90<<20), kgo.MaxBufferedBytes(200<<20))}
 }
 
@@ -45,12 +45,12 @@ func (p compressingProducer) send(topic string, value []byte, wantAccepted bool,
 // the topic or as the cluster default.
 func TestDecompressionIsCapped(t *testing.T) {
 	n := run(t, Env{}, nil)
-	adm := kadm.NewClient(client(t, n.Addr()))
+	adm := kadm.NewClient(client(t, n))
 	small, large := compressibleText(1<<19), compressibleText(2<<20)
 	for name, codec := range codecs {
 		for _, topicCodec := range []string{"producer", "zstd", "uncompressed"} {
 			topic := name + "-" + topicCodec
-			createTopic(t, n.Addr(), topic)
+			createTopic(t, n, topic)
 			set := func(op kadm.IncrementalOp, key, value string) {
 				t.Helper()
 				checkAltered(t)(adm.AlterTopicConfigs(testContext(t),
@@ -58,7 +58,7 @@ func TestDecompressionIsCapped(t *testing.T) {
 			}
 			set(kadm.SetConfig, "compression.type", topicCodec)
 			set(kadm.SetConfig, "max.message.bytes", "4194304")
-			p := newCompressingProducer(t, n.Addr(), codec)
+			p := newCompressingProducer(t, n, codec)
 			p.send(topic, large, true, topic+" without a cap")
 			set(kadm.SetConfig, "max.decompressed.message.bytes", "1048576")
 			p.send(topic, large, false, topic+" over the topic's cap")
@@ -72,7 +72,7 @@ func TestDecompressionIsCapped(t *testing.T) {
 		Value: kadm.StringPtr("1048576"),
 	}}))
 	for name, codec := range codecs {
-		newCompressingProducer(t, n.Addr(), codec).send(name+"-producer", large, false,
+		newCompressingProducer(t, n, codec).send(name+"-producer", large, false,
 			name+" over the cluster's cap")
 	}
 }
@@ -81,8 +81,8 @@ func TestDecompressionIsCapped(t *testing.T) {
 // higher limit remain searchable.
 func TestDecompressionIsCappedByDefault(t *testing.T) {
 	n := run(t, Env{}, nil)
-	adm := kadm.NewClient(client(t, n.Addr()))
-	createTopic(t, n.Addr(), "t")
+	adm := kadm.NewClient(client(t, n))
+	createTopic(t, n, "t")
 	set := func(key, value string) {
 		checkAltered(t)(adm.AlterTopicConfigs(testContext(t), []kadm.AlterConfig{{
 			Op: kadm.SetConfig, Name: key,
@@ -90,7 +90,7 @@ func TestDecompressionIsCappedByDefault(t *testing.T) {
 		}}, "t"))
 	}
 	set("max.message.bytes", "20000000")
-	p := newCompressingProducer(t, n.Addr(), codecs["zstd"])
+	p := newCompressingProducer(t, n, codecs["zstd"])
 	dense := sparseRandomBytes(70 << 20)
 	p.send("t", dense, false, "over 64 MiB")
 	p.send("t", make([]byte, 20<<20), false, "over 128 times")

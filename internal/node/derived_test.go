@@ -12,7 +12,7 @@ import (
 // Derived sizes are returned only when requested by name.
 func TestDerivedSizes(t *testing.T) {
 	n := run(t, Env{}, config.Map{})
-	cl := client(t, n.Addr())
+	cl := client(t, n)
 	share := map[string]*string{"retention.topic.bytes": kadm.StringPtr("80000000")}
 	if _, err := kadm.NewClient(cl).CreateTopic(testContext(t), 4, 1, share, "t"); err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -76,7 +77,7 @@ func TestDynamicConfigBoundaries(t *testing.T) {
 		t.Fatal(err)
 	}
 	n := run(t, Env{}, nil)
-	cl := client(t, n.Addr())
+	cl := client(t, n)
 	produce(t, cl, "t", 0, 1)
 	covered := make(map[*config.Key]bool)
 	for _, line := range strings.Split(strings.TrimSpace(string(file)), "\n")[1:] {
@@ -107,7 +108,7 @@ func TestDynamicConfigBoundaries(t *testing.T) {
 
 func TestDynamicConfigIsValidatedAcrossLayers(t *testing.T) {
 	n := run(t, Env{}, config.Map{"log.cleaner.dedupe.buffer.size": "2000000"})
-	cl := client(t, n.Addr())
+	cl := client(t, n)
 	for _, c := range []struct {
 		resource, change string
 		ok               bool
@@ -141,7 +142,7 @@ func TestStoredInvalidConfigIsIgnored(t *testing.T) {
 	}}); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.stop(); err != nil {
+	if err := n.Stop(); err != nil {
 		t.Fatal(err)
 	}
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
@@ -154,7 +155,7 @@ func TestStoredInvalidConfigIsIgnored(t *testing.T) {
 	if got := config.LogCleanerThreads.In(n.current.Load()); got != 1 {
 		t.Errorf("%d cleaner threads, want the default", got)
 	}
-	cl := client(t, n.Addr())
+	cl := client(t, n)
 	for _, change := range []string{"log.cleaner.threads=1000", "log.cleaner.dedupe.buffer.size=9000000000"} {
 		if code, _ := alterConfig(t, cl, "cluster", change, false); code != protocol.ErrInvalidRequest {
 			t.Errorf("%s: error %d", change, code)
@@ -186,7 +187,7 @@ func TestCleanerResourcesAreCapped(t *testing.T) {
 
 func TestBrokerRequestLimits(t *testing.T) {
 	n := run(t, Env{}, config.Map{"num.partitions": "5001"})
-	broker := client(t, n.Addr()).SeedBrokers()[0]
+	broker := client(t, n).SeedBrokers()[0]
 	meta, err := (&kmsg.MetadataRequest{
 		AllowAutoTopicCreation: true, Topics: []kmsg.MetadataRequestTopic{{Topic: new("a")}, {Topic: new("b")}},
 	}).RequestWith(testContext(t), broker)
@@ -208,19 +209,20 @@ func TestBrokerRequestLimits(t *testing.T) {
 }
 
 func TestDynamicProducerIDExpiration(t *testing.T) {
-	n := run(t, Env{}, config.Map{"producer.id.expiration.check.interval.ms": "10"})
-	cl := client(t, n.Addr())
-	produce(t, cl, "t", 0, 1)
-	log := n.dirs.Get(commitlog.TP{Topic: "t"})
-	if len(log.Producers()) != 1 {
-		t.Fatalf("producers: %v, want one", log.Producers())
-	}
-	if code, text := alterConfig(t, cl, "cluster", "producer.id.expiration.ms=1", false); code != 0 {
-		t.Fatal(code, text)
-	}
-	for ctx := testContext(t); len(log.Producers()) > 0; time.Sleep(10 * time.Millisecond) {
-		if ctx.Err() != nil {
+	synctest.Test(t, func(t *testing.T) {
+		n := run(t, Env{}, config.Map{"producer.id.expiration.check.interval.ms": "10"})
+		cl := client(t, n)
+		produce(t, cl, "t", 0, 1)
+		log := n.dirs.Get(commitlog.TP{Topic: "t"})
+		if len(log.Producers()) != 1 {
+			t.Fatalf("producers: %v, want one", log.Producers())
+		}
+		if code, text := alterConfig(t, cl, "cluster", "producer.id.expiration.ms=1", false); code != 0 {
+			t.Fatal(code, text)
+		}
+		time.Sleep(time.Second)
+		if len(log.Producers()) > 0 {
 			t.Fatal("the producer did not expire")
 		}
-	}
+	})
 }

@@ -26,7 +26,7 @@ func TestSameSeedGeneratesSameIDs(t *testing.T) {
 		env := Env{Rand: rand.New(rand.NewPCG(seed, seed))}
 		n := run(t, env, config.Map{"log.dirs": "/a,/b", "metadata.log.dir": "/m"})
 		ids := []string{"cluster " + n.ClusterID()}
-		adm := kadm.NewClient(client(t, n.Addr()))
+		adm := kadm.NewClient(client(t, n))
 		for i := range 3 {
 			topic, err := adm.CreateTopic(testContext(t), 1, 1, nil, fmt.Sprint("t", i))
 			if err != nil {
@@ -41,7 +41,7 @@ func TestSameSeedGeneratesSameIDs(t *testing.T) {
 		ids = append(ids, "incarnation "+n.raft.Image().Broker(n.store.Self()).Incarnation.String())
 		session := fetchSession(t, n, "t0")
 		ids = append(ids, fmt.Sprint("session ", session))
-		if err := n.stop(); err != nil {
+		if err := n.Stop(); err != nil {
 			t.Error(err)
 		}
 		return ids
@@ -69,7 +69,7 @@ func fetchSession(t *testing.T, n *runningNode, topic string) int32 {
 	fp.PartitionMaxBytes = 1 << 20
 	ft.Partitions = append(ft.Partitions, fp)
 	rq.Topics = append(rq.Topics, ft)
-	rsp, err := client(t, n.Addr()).Request(testContext(t), rq)
+	rsp, err := client(t, n).Request(testContext(t), rq)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,7 +128,7 @@ func TestClientMetricsAreDialledThroughEnv(t *testing.T) {
 // pushTelemetry subscribes a client and pushes some of its metrics.
 func pushTelemetry(t *testing.T, n *runningNode) {
 	t.Helper()
-	cl := client(t, n.Addr())
+	cl := client(t, n)
 	request := func(rq kmsg.Request) kmsg.Response {
 		rsp, err := cl.Request(testContext(t), rq)
 		if err != nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -33,7 +34,9 @@ type member struct {
 	stop    func() // a static member does not leave the group
 }
 
-func joinGroup(t *testing.T, addr string, opts ...kgo.Opt) *member {
+// joinGroup starts a member. In a synctest bubble, opts must disable autocommit: it waits for a mutex that the client
+// holds during a rebalance, which stops virtual time.
+func joinGroup(t *testing.T, n *runningNode, opts ...kgo.Opt) *member {
 	t.Helper()
 	m := &member{t: t, owned: make(chan int, 100), records: make(chan string, 1000)}
 	have := 0
@@ -49,7 +52,7 @@ func joinGroup(t *testing.T, addr string, opts ...kgo.Opt) *member {
 		}
 	}
 	cl, err := kgo.NewClient(append([]kgo.Opt{
-		kgo.SeedBrokers(addr), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t"),
+		kgo.SeedBrokers(n.Addr()), kgo.Dialer(n.dial), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t"),
 		kgo.HeartbeatInterval(100 * time.Millisecond), kgo.FetchMaxWait(200 * time.Millisecond),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.AutoCommitInterval(100 * time.Millisecond),
@@ -139,7 +142,7 @@ func produceToEachPartition(t *testing.T, cl *kgo.Client, round int) (values []s
 func runWithTopic(t *testing.T, env Env) (*runningNode, *kgo.Client) {
 	t.Helper()
 	n := run(t, env, groupConfig)
-	cl := client(t, n.Addr())
+	cl := client(t, n)
 	if _, err := kadm.NewClient(cl).CreateTopic(testContext(t), 6, 1, nil, "t"); err != nil {
 		t.Fatal(err)
 	}
@@ -154,10 +157,10 @@ func TestGroups(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			n, cl := runWithTopic(t, Env{})
-			a := joinGroup(t, n.Addr(), kgo.Balancers(balancer))
+			a := joinGroup(t, n, kgo.Balancers(balancer))
 			a.awaitPartitions(6)
 			expectRecords(t, produceToEachPartition(t, cl, 0), a)
-			b := joinGroup(t, n.Addr(), kgo.Balancers(balancer))
+			b := joinGroup(t, n, kgo.Balancers(balancer))
 			b.awaitPartitions(3)
 			a.awaitPartitions(3)
 			expectRecords(t, produceToEachPartition(t, cl, 1), a, b)
@@ -175,14 +178,14 @@ func TestStaticMember(t *testing.T) {
 	env := Env{FS: vfs.NewVolatile()}
 	n, cl := runWithTopic(t, env)
 	range2 := kgo.Balancers(kgo.RangeBalancer())
-	a := joinGroup(t, n.Addr(), range2, kgo.InstanceID("a"))
+	a := joinGroup(t, n, range2, kgo.InstanceID("a"))
 	a.awaitPartitions(6)
-	b := joinGroup(t, n.Addr(), range2, kgo.InstanceID("b"))
+	b := joinGroup(t, n, range2, kgo.InstanceID("b"))
 	b.awaitPartitions(3)
 	a.awaitPartitions(3)
 	before := describeGroup(t, cl)
 	b.stop()
-	b = joinGroup(t, n.Addr(), range2, kgo.InstanceID("b"))
+	b = joinGroup(t, n, range2, kgo.InstanceID("b"))
 	b.awaitPartitions(3)
 	expectRecords(t, produceToEachPartition(t, cl, 0), a, b)
 	if len(a.owned) > 0 {
@@ -194,54 +197,54 @@ func TestStaticMember(t *testing.T) {
 	a.stop()
 	b.stop()
 	cl.Close()
-	if err := n.stop(); err != nil {
+	if err := n.Stop(); err != nil {
 		t.Fatal(err)
 	}
 	n = run(t, env, groupConfig)
-	if after := describeGroup(t, client(t, n.Addr())); after != before {
+	if after := describeGroup(t, client(t, n)); after != before {
 		t.Errorf("group changed across a restart from\n%s\nto\n%s", before, after)
 	}
 }
 
 // Stopping the broker fails a pending JoinGroup with NOT_COORDINATOR.
 func TestStopCompletesPendingJoin(t *testing.T) {
-	n := run(t, Env{}, config.Map{
-		"group.initial.rebalance.delay.ms": "600000",
-		"offsets.topic.num.partitions":     "1",
-	})
-	cl := client(t, n.Addr(), kgo.RequestRetries(0))
-	ready := kmsg.NewPtrJoinGroupRequest() // returns immediately
-	ready.Group, ready.SessionTimeoutMillis, ready.ProtocolType = "g", 10_000, "consumer"
-	ready.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range"}}
-	first, err := ready.RequestWith(testContext(t), cl)
-	if err != nil || first.ErrorCode != kerr.MemberIDRequired.Code {
-		t.Fatal(err, first)
-	}
-	pending := *ready
-	pending.MemberID, pending.RebalanceTimeoutMillis = first.MemberID, 600_000
-	result := make(chan int16, 1)
-	go func() {
-		r, err := cl.SeedBrokers()[0].Request(context.Background(), &pending)
-		if err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		n := run(t, Env{}, config.Map{
+			"group.initial.rebalance.delay.ms": "600000",
+			"offsets.topic.num.partitions":     "1",
+		})
+		cl := client(t, n, kgo.RequestRetries(0))
+		ready := kmsg.NewPtrJoinGroupRequest() // returns immediately
+		ready.Group, ready.SessionTimeoutMillis, ready.ProtocolType = "g", 10_000, "consumer"
+		ready.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range"}}
+		first, err := ready.RequestWith(testContext(t), cl)
+		if err != nil || first.ErrorCode != kerr.MemberIDRequired.Code {
+			t.Fatal(err, first)
+		}
+		pending := *ready
+		pending.MemberID, pending.RebalanceTimeoutMillis = first.MemberID, 600_000
+		result := make(chan int16, 1)
+		go func() {
+			r, err := cl.SeedBrokers()[0].Request(context.Background(), &pending)
+			if err != nil {
+				t.Error(err)
+				result <- 0
+				return
+			}
+			result <- r.(*kmsg.JoinGroupResponse).ErrorCode
+		}()
+		synctest.Wait()
+		groups, err := kadm.NewClient(client(t, n)).DescribeGroups(testContext(t), "g")
+		if state := groups["g"].State; err != nil || state != "PreparingRebalance" {
+			t.Fatalf("got group state %q and error %v, want PreparingRebalance", state, err)
+		}
+		if err := n.Stop(); err != nil {
 			t.Error(err)
-			result <- 0
-			return
 		}
-		result <- r.(*kmsg.JoinGroupResponse).ErrorCode
-	}()
-	for state := ""; state != "PreparingRebalance"; {
-		groups, err := kadm.NewClient(client(t, n.Addr())).DescribeGroups(testContext(t), "g")
-		if err != nil {
-			t.Fatal(err)
+		if code := <-result; code != kerr.NotCoordinator.Code {
+			t.Errorf("JoinGroup returned error code %d", code)
 		}
-		state = groups["g"].State
-	}
-	if err := n.stop(); err != nil {
-		t.Error(err)
-	}
-	if code := <-result; code != kerr.NotCoordinator.Code {
-		t.Errorf("JoinGroup returned error code %d", code)
-	}
+	})
 }
 
 // describeGroup formats group "g" without member IDs.

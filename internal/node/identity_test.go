@@ -29,8 +29,8 @@ func TestOpensDirectoryWithLegacyServerID(t *testing.T) {
 		if len(v) != 1 || v[0].NodeID != 1 || v[0].DirectoryID.String() != "9SIYnFKXQ_ClrGuJeRtyyw" {
 			t.Errorf("voters %+v", v)
 		}
-		consume(t, n.Addr(), "t", 5)
-		if err := n.stop(); err != nil {
+		consume(t, n, "t", 5)
+		if err := n.Stop(); err != nil {
 			t.Error(err)
 		}
 	}
@@ -76,8 +76,8 @@ func TestNodeIDIsReadFromDirectories(t *testing.T) {
 	if got := n.store.Self(); got != 7 {
 		t.Errorf("node ID without node.id: got %d, want 7", got)
 	}
-	consume(t, n.Addr(), "t", 5)
-	if err := n.stop(); err != nil {
+	consume(t, n, "t", 5)
+	if err := n.Stop(); err != nil {
 		t.Fatal(err)
 	}
 	b, err := vfs.ReadFile(d.Mem, "/b/meta.properties")

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"maps"
 	"net"
@@ -12,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -24,7 +24,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/timing"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/internal/virtualnet"
 )
 
 // memberlist does not wait for in-flight probes and state exchanges, which end on their own within seconds.
@@ -38,34 +40,59 @@ func TestMain(m *testing.M) {
 // testTimeout bounds every wait in these tests.
 const testTimeout = 30 * time.Second
 
-// runningNode is a node that is ready.
+// dialFunc is the type of net.Dialer.DialContext.
+type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
+
+// runningNode is a launched node and the way to reach it.
 type runningNode struct {
-	*Node
-	stop func() error // stops the node once and returns Run's result
+	*Running
+	dial dialFunc
 }
 
 // run starts a node on a free port and waits until it is ready.
 func run(t testing.TB, env Env, overrides config.Map) *runningNode {
 	t.Helper()
-	n, ended, stop := launch(t, env, overrides)
-	select {
-	case <-n.Ready():
-	case err := <-ended:
-		t.Fatalf("node exited during startup: %v", err)
-	case <-time.After(testTimeout):
-		t.Fatal("node did not become ready")
-	}
-	return &runningNode{n, stop}
+	n := launch(t, env, overrides)
+	n.awaitReady(t)
+	return n
 }
 
-// launch starts a node without waiting for it. ended receives Run's result.
-func launch(t testing.TB, env Env,
-	overrides config.Map,
-) (n *Node, ended <-chan error, stop func() error) {
+// launch starts a node without waiting for it. In a synctest bubble, the node is on an in-memory network of its own,
+// unless env has one.
+func launch(t testing.TB, env Env, overrides config.Map) *runningNode {
 	t.Helper()
-	n = newNode(t, env, overrides)
-	ended, stop = runInBackground(t, n)
-	return n, ended, stop
+	if !timing.IsVirtual() || env.Listen != nil {
+		return launchNode(t, newNode(t, env, overrides))
+	}
+	loopback := virtualnet.New().Host("127.0.0.1")
+	env.Listen = loopback.Listen
+	n := launchNode(t, newNode(t, env, overrides))
+	n.dial = loopback.Dial
+	return n
+}
+
+// launchNode runs a node that listens on real sockets until the test ends.
+func launchNode(t testing.TB, n *Node) *runningNode {
+	run := n.Launch()
+	t.Cleanup(func() { run.Stop() })
+	return &runningNode{run, new(net.Dialer).DialContext}
+}
+
+func (n *runningNode) awaitReady(t testing.TB) {
+	t.Helper()
+	if err := n.AwaitReady(testContext(t)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// awaitStartFailure returns the error with which the node exits during startup, and fails the test if it does not.
+func (n *runningNode) awaitStartFailure(t testing.TB) error {
+	t.Helper()
+	err := n.AwaitReady(testContext(t))
+	if !errors.Is(err, ErrNotStarted) || n.Wait() == nil {
+		t.Fatalf("got %v, want a startup error", err)
+	}
+	return n.Wait()
 }
 
 // newNode creates a node without starting it.
@@ -89,32 +116,10 @@ func newNode(t testing.TB, env Env, overrides config.Map) *Node {
 	return n
 }
 
-// runInBackground runs a node. ended receives Run's result.
-func runInBackground(t testing.TB, n *Node) (ended <-chan error, stop func() error) {
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 2) // one result for ended, one for stop
-	go func() {
-		err := n.Run(ctx)
-		done <- err
-		done <- err
-	}()
-	stop = sync.OnceValue(func() error {
-		cancel()
-		select {
-		case err := <-done:
-			return err
-		case <-time.After(testTimeout):
-			return errors.New("node did not stop")
-		}
-	})
-	t.Cleanup(func() { stop() })
-	return done, stop
-}
-
-func client(t testing.TB, addr string, opts ...kgo.Opt) *kgo.Client {
+func client(t testing.TB, n *runningNode, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	cl, err := kgo.NewClient(append([]kgo.Opt{
-		kgo.SeedBrokers(addr), kgo.AllowAutoTopicCreation(),
+		kgo.SeedBrokers(n.Addr()), kgo.Dialer(n.dial), kgo.AllowAutoTopicCreation(),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 	}, opts...)...)
 	if err != nil {
@@ -142,9 +147,9 @@ func produce(t testing.TB, cl *kgo.Client, topic string, from, to int) {
 }
 
 // consume expects records [0, n).
-func consume(t testing.TB, addr, topic string, n int) {
+func consume(t testing.TB, from *runningNode, topic string, n int) {
 	t.Helper()
-	cl := client(t, addr, kgo.ConsumePartitions(
+	cl := client(t, from, kgo.ConsumePartitions(
 		map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))
 	ctx := testContext(t)
 	for got := 0; got < n; {
@@ -174,7 +179,7 @@ func TestEachListenerAdvertisesItsOwnAddress(t *testing.T) {
 		}
 		return l, err
 	}
-	run(t, Env{Listen: listen}, config.Map{
+	n := run(t, Env{Listen: listen}, config.Map{
 		"listeners":                      "INSIDE://127.0.0.1:0,OUTSIDE://localhost:0,TOLD://127.0.0.1:0",
 		"advertised.listeners":           "INSIDE://127.0.0.1:0,OUTSIDE://localhost:0,TOLD://broker.example:9999",
 		"listener.security.protocol.map": "INSIDE:PLAINTEXT,OUTSIDE:PLAINTEXT,TOLD:PLAINTEXT",
@@ -189,7 +194,7 @@ func TestEachListenerAdvertisesItsOwnAddress(t *testing.T) {
 		bound[1]: "localhost:" + port(bound[1]),
 		bound[2]: "broker.example:9999",
 	} {
-		m, err := kadm.NewClient(client(t, addr)).BrokerMetadata(testContext(t))
+		m, err := kadm.NewClient(client(t, n, kgo.SeedBrokers(addr))).BrokerMetadata(testContext(t))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -215,16 +220,15 @@ func TestStartFailsOnPortInUse(t *testing.T) {
 		t.Run(key, func(t *testing.T) {
 			fs := vfs.NewMem()
 			ops := fs.Ops()
-			_, ended, _ := launch(t, Env{FS: fs}, config.Map{key: value})
-			if err := <-ended; err == nil || !strings.Contains(err.Error(), l.Addr().String()) ||
-				!strings.Contains(err.Error(), "in use") {
+			err := launch(t, Env{FS: fs}, config.Map{key: value}).awaitStartFailure(t)
+			if !strings.Contains(err.Error(), l.Addr().String()) || !strings.Contains(err.Error(), "in use") {
 				t.Errorf("error does not report the address in use: %v", err)
 			}
 			if n := fs.Ops() - ops; n > 0 {
 				t.Errorf("got %d disk operations, want 0", n)
 			}
 			again := run(t, Env{FS: fs}, nil)
-			produce(t, client(t, again.Addr()), "t", 0, 1)
+			produce(t, client(t, again), "t", 0, 1)
 		})
 	}
 }
@@ -233,11 +237,11 @@ func TestStartFailsOnPortInUse(t *testing.T) {
 func TestStopWithRequestsInFlight(t *testing.T) {
 	fs := vfs.NewVolatile()
 	n := run(t, Env{FS: fs}, nil)
-	createTopic(t, n.Addr(), "t")
-	cl := client(t, n.Addr(), kgo.DisableIdempotentWrite(), kgo.RecordRetries(0))
+	createTopic(t, n, "t")
+	cl := client(t, n, kgo.DisableIdempotentWrite(), kgo.RecordRetries(0))
 	produce(t, cl, "t", 0, 10)
 	fetched := make(fetchHook, 1)
-	consumer := client(t, n.Addr(), kgo.FetchMaxWait(time.Minute), kgo.FetchMinBytes(1<<20),
+	consumer := client(t, n, kgo.FetchMaxWait(time.Minute), kgo.FetchMinBytes(1<<20),
 		kgo.WithHooks(fetched),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"t": {0: kgo.NewOffset().AtStart()}}))
 	ctx, cancel := context.WithCancel(context.Background())
@@ -262,7 +266,7 @@ func TestStopWithRequestsInFlight(t *testing.T) {
 		w.Drain(nil)
 	}
 	start := time.Now()
-	if err := n.stop(); err != nil {
+	if err := n.Stop(); err != nil {
 		t.Error(err)
 	}
 	if elapsed := time.Since(start); elapsed > 10*time.Second {
@@ -274,7 +278,7 @@ func TestStopWithRequestsInFlight(t *testing.T) {
 		t.Errorf("no clean shutdown marker: %v", err)
 	}
 	again := run(t, Env{FS: fs}, nil)
-	consume(t, again.Addr(), "t", acked)
+	consume(t, again, "t", acked)
 	if _, err := fs.Stat("/data/.kafka_cleanshutdown"); err == nil {
 		t.Error("clean shutdown marker exists while the node is running")
 	}
@@ -306,183 +310,164 @@ func TestRecoveryAfterKill(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			disk := vfs.NewMem()
 			n := run(t, Env{FS: disk}, test.overrides)
-			produce(t, client(t, n.Addr()), "t", 0, 20)
+			produce(t, client(t, n), "t", 0, 20)
 			crashed := disk.Crash(test.policy, 1)
 			again := run(t, Env{FS: crashed}, test.overrides)
 			if again.ClusterID() != n.ClusterID() {
 				t.Error("cluster ID changed after restart")
 			}
-			consume(t, again.Addr(), "t", 20)
-			produce(t, client(t, again.Addr()), "t", 20, 25)
-			consume(t, again.Addr(), "t", 25)
+			consume(t, again, "t", 20)
+			produce(t, client(t, again), "t", 20, 25)
+			consume(t, again, "t", 25)
 		})
 	}
 }
 
 // The file system panics during one topic's append.
 func TestPanicClosesOnlyOneConnection(t *testing.T) {
-	fs := vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
-		if op.Kind == vfs.OpWriteAt && strings.Contains(op.Path, "/bad-0/") &&
-			strings.HasSuffix(op.Path, ".log") {
-			panic("BUG: made by the test")
+	synctest.Test(t, func(t *testing.T) {
+		fs := vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
+			if op.Kind == vfs.OpWriteAt && strings.Contains(op.Path, "/bad-0/") &&
+				strings.HasSuffix(op.Path, ".log") {
+				panic("BUG: made by the test")
+			}
+			return nil
+		})
+		n := run(t, Env{FS: fs}, config.Map{"admin.listener": "127.0.0.1:0"})
+		good := client(t, n)
+		produce(t, good, "t", 0, 3)
+		createTopic(t, n, "bad")
+		bad := client(t, n, kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck()),
+			kgo.RecordRetries(0))
+		if err := bad.ProduceSync(testContext(t), &kgo.Record{
+			Topic: "bad",
+			Value: []byte("v"),
+		}).FirstErr(); err == nil {
+			t.Error("the append that panicked was acknowledged")
 		}
-		return nil
+		produce(t, good, "t", 3, 6)
+		consume(t, n, "t", 6)
+		synctest.Wait()
+		if m := get(t, n, "/metrics"); !strings.Contains(m, "jocko_handler_panics_total 1") {
+			t.Error("jocko_handler_panics_total is not 1")
+		}
 	})
-	n := run(t, Env{FS: fs}, config.Map{"admin.listener": "127.0.0.1:0"})
-	good := client(t, n.Addr())
-	produce(t, good, "t", 0, 3)
-	createTopic(t, n.Addr(), "bad")
-	bad := client(t, n.Addr(), kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck()),
-		kgo.RecordRetries(0))
-	if err := bad.ProduceSync(testContext(t), &kgo.Record{
-		Topic: "bad",
-		Value: []byte("v"),
-	}).FirstErr(); err == nil {
-		t.Error("the append that panicked was acknowledged")
-	}
-	produce(t, good, "t", 3, 6)
-	consume(t, n.Addr(), "t", 6)
-	if m := get(t, n, "/metrics"); !strings.Contains(m, "jocko_handler_panics_total 1") {
-		t.Error("jocko_handler_panics_total is not 1")
-	}
-}
-
-// awaitCondition polls done until it returns true, and fails the test after testTimeout.
-func awaitCondition(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	for ctx := testContext(t); !done(); time.Sleep(10 * time.Millisecond) {
-		if ctx.Err() != nil {
-			t.Fatalf("timed out waiting until %s", what)
-		}
-	}
 }
 
 // createTopic creates a topic up front, for clients that do not retry.
-func createTopic(t *testing.T, addr, topic string) {
+func createTopic(t *testing.T, n *runningNode, topic string) {
 	t.Helper()
-	if _, err := kadm.NewClient(client(t, addr)).CreateTopic(testContext(t), 1, 1, nil,
-		topic); err != nil {
+	if _, err := kadm.NewClient(client(t, n)).CreateTopic(testContext(t), 1, 1, nil, topic); err != nil {
 		t.Fatal(err)
 	}
 }
 
+// get returns the body of an admin endpoint's page, and fails the test unless the status is 200.
 func get(t *testing.T, n *runningNode, path string) string {
 	t.Helper()
-	rq, err := http.NewRequestWithContext(testContext(t), http.MethodGet, "http://"+n.AdminAddr()+path,
-		nil)
-	if err != nil {
-		t.Fatal(err)
+	code, body := httpGet(t, n, "http://"+n.AdminAddr()+path)
+	if code != http.StatusOK {
+		t.Fatalf("%s: status %d\n%s", path, code, body)
 	}
-	rq.Close = true
-	rsp, err := http.DefaultClient.Do(rq)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer rsp.Body.Close()
-	body, err := io.ReadAll(rsp.Body)
-	if err != nil || rsp.StatusCode != http.StatusOK {
-		t.Fatalf("%s: %s, %v\n%s", path, rsp.Status, err, body)
-	}
-	return string(body)
+	return body
 }
 
 // A broker whose last log dir has failed stays up but is not ready.
 func TestNotReadyWithoutLogDir(t *testing.T) {
-	var mu sync.Mutex
-	var broken bool
-	fs := vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
+	synctest.Test(t, func(t *testing.T) {
+		var mu sync.Mutex
+		var broken bool
+		fs := vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
+			mu.Lock()
+			defer mu.Unlock()
+			if broken && strings.Contains(op.Path, "/t-0/") && op.Kind == vfs.OpWriteAt {
+				return errors.New("input/output error")
+			}
+			return nil
+		})
+		n := run(t, Env{FS: fs}, config.Map{"admin.listener": "127.0.0.1:0"})
+		createTopic(t, n, "t")
+		cl := client(t, n, kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck()),
+			kgo.RecordRetries(0))
+		produce(t, cl, "t", 0, 1)
 		mu.Lock()
-		defer mu.Unlock()
-		if broken && strings.Contains(op.Path, "/t-0/") && op.Kind == vfs.OpWriteAt {
-			return errors.New("input/output error")
+		broken = true
+		mu.Unlock()
+		err := cl.ProduceSync(testContext(t), &kgo.Record{Topic: "t", Value: []byte("v1")}).FirstErr()
+		if !errors.Is(err, kerr.KafkaStorageError) {
+			t.Errorf("produce to a failed disk: got %v, want KafkaStorageError", err)
 		}
-		return nil
+		synctest.Wait()
+		if code, _ := httpGet(t, n, "http://"+n.AdminAddr()+"/readyz"); code != http.StatusServiceUnavailable {
+			t.Errorf("/readyz without a log directory: got %d, want 503", code)
+		}
+		get(t, n, "/healthz")
 	})
-	n := run(t, Env{FS: fs}, config.Map{"admin.listener": "127.0.0.1:0"})
-	createTopic(t, n.Addr(), "t")
-	cl := client(t, n.Addr(), kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck()),
-		kgo.RecordRetries(0))
-	produce(t, cl, "t", 0, 1)
-	mu.Lock()
-	broken = true
-	mu.Unlock()
-	err := cl.ProduceSync(testContext(t), &kgo.Record{Topic: "t", Value: []byte("v1")}).FirstErr()
-	if !errors.Is(err, kerr.KafkaStorageError) {
-		t.Errorf("produce to a failed disk: got %v, want KafkaStorageError", err)
-	}
-	rsp, err := http.Get("http://" + n.AdminAddr() + "/readyz")
-	if err != nil {
-		t.Fatal(err)
-	}
-	http.DefaultClient.CloseIdleConnections()
-	rsp.Body.Close()
-	if rsp.StatusCode != http.StatusServiceUnavailable {
-		t.Errorf("/readyz without a log directory: got %s, want 503", rsp.Status)
-	}
-	get(t, n, "/healthz")
 }
 
 // TestDynamicConfigsTakeEffect changes configs on a running node and checks their effect.
 func TestDynamicConfigsTakeEffect(t *testing.T) {
-	level := new(slog.LevelVar)
-	n := run(t, Env{Level: level}, nil)
-	createTopic(t, n.Addr(), "t")
-	cl := client(t, n.Addr(), kgo.RecordRetries(0),
-		kgo.ProducerBatchCompression(kgo.NoCompression()))
-	produce(t, cl, "t", 0, 3)
-	adm := kadm.NewClient(cl)
-	topic := func(key, value string) {
-		t.Helper()
-		checkAltered(t)(adm.AlterTopicConfigs(testContext(t), []kadm.AlterConfig{{
-			Op: kadm.SetConfig, Name: key,
-			Value: kadm.StringPtr(value),
-		}}, "t"))
-	}
-	log := func() *commitlog.Log { // waits until the acknowledged configs are applied
-		if err := n.replicas.AwaitReconciled(testContext(t)); err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		level := new(slog.LevelVar)
+		n := run(t, Env{Level: level}, nil)
+		createTopic(t, n, "t")
+		cl := client(t, n, kgo.RecordRetries(0),
+			kgo.ProducerBatchCompression(kgo.NoCompression()))
+		produce(t, cl, "t", 0, 3)
+		adm := kadm.NewClient(cl)
+		topic := func(key, value string) {
+			t.Helper()
+			checkAltered(t)(adm.AlterTopicConfigs(testContext(t), []kadm.AlterConfig{{
+				Op: kadm.SetConfig, Name: key,
+				Value: kadm.StringPtr(value),
+			}}, "t"))
+		}
+		log := func() *commitlog.Log { // waits until the acknowledged configs are applied
+			if err := n.replicas.AwaitReconciled(testContext(t)); err != nil {
+				t.Fatal(err)
+			}
+			return n.dirs.Get(commitlog.TP{Topic: "t"})
+		}
+
+		topic("max.message.bytes", "100")
+		if err := cl.ProduceSync(testContext(t), &kgo.Record{
+			Topic: "t",
+			Value: make([]byte, 200),
+		}).FirstErr(); !errors.Is(err, kerr.MessageTooLarge) {
+			t.Errorf("200 bytes with max.message.bytes=100: got %v, want MessageTooLarge", err)
+		}
+		topic("retention.bytes", "1")
+		topic("segment.bytes", "1048576")
+		if err := log().Roll(); err != nil {
 			t.Fatal(err)
 		}
-		return n.dirs.Get(commitlog.TP{Topic: "t"})
-	}
+		produce(t, cl, "t", 3, 4)
+		if removed, err := log().EnforceRetention(); err != nil || removed == 0 {
+			t.Errorf("retention.bytes=1: removed %d segments, error %v; want at least one removed", removed, err)
+		}
+		if c := log().Config(); c.SegmentBytes != 1<<20 {
+			t.Errorf("effective segment.bytes: got %d, want 1 MiB", c.SegmentBytes)
+		}
 
-	topic("max.message.bytes", "100")
-	if err := cl.ProduceSync(testContext(t), &kgo.Record{
-		Topic: "t",
-		Value: make([]byte, 200),
-	}).FirstErr(); !errors.Is(err, kerr.MessageTooLarge) {
-		t.Errorf("200 bytes with max.message.bytes=100: got %v, want MessageTooLarge", err)
-	}
-	topic("retention.bytes", "1")
-	topic("segment.bytes", "1048576")
-	if err := log().Roll(); err != nil {
-		t.Fatal(err)
-	}
-	produce(t, cl, "t", 3, 4)
-	if removed, err := log().EnforceRetention(); err != nil || removed == 0 {
-		t.Errorf("retention.bytes=1: removed %d segments, error %v; want at least one removed", removed, err)
-	}
-	if c := log().Config(); c.SegmentBytes != 1<<20 {
-		t.Errorf("effective segment.bytes: got %d, want 1 MiB", c.SegmentBytes)
-	}
+		// Broker configs are the defaults for topics without an override.
+		checkAltered(t)(adm.AlterBrokerConfigs(testContext(t),
+			[]kadm.AlterConfig{{
+				Op: kadm.SetConfig, Name: "log.retention.ms",
+				Value: kadm.StringPtr("12345"),
+			}}))
+		if c := log().Config(); c.RetentionAge != 12345*time.Millisecond {
+			t.Errorf("retention with cluster-wide log.retention.ms: got %v, want 12.345s", c.RetentionAge)
+		}
+		topic("retention.ms", "777")
+		if c := log().Config(); c.RetentionAge != 777*time.Millisecond {
+			t.Errorf("retention with topic retention.ms: got %v, want 777ms", c.RetentionAge)
+		}
 
-	// Broker configs are the defaults for topics without an override.
-	checkAltered(t)(adm.AlterBrokerConfigs(testContext(t),
-		[]kadm.AlterConfig{{
-			Op: kadm.SetConfig, Name: "log.retention.ms",
-			Value: kadm.StringPtr("12345"),
-		}}))
-	if c := log().Config(); c.RetentionAge != 12345*time.Millisecond {
-		t.Errorf("retention with cluster-wide log.retention.ms: got %v, want 12.345s", c.RetentionAge)
-	}
-	topic("retention.ms", "777")
-	if c := log().Config(); c.RetentionAge != 777*time.Millisecond {
-		t.Errorf("retention with topic retention.ms: got %v, want 777ms", c.RetentionAge)
-	}
-
-	setLogLevel(t, cl, "DEBUG")
-	if level.Level() != slog.LevelDebug {
-		t.Errorf("log level: got %v, want DEBUG", level.Level())
-	}
+		setLogLevel(t, cl, "DEBUG")
+		if level.Level() != slog.LevelDebug {
+			t.Errorf("log level: got %v, want DEBUG", level.Level())
+		}
+	})
 }
 
 // setLogLevel sets the level of the broker's root logger (KIP-412).
@@ -518,8 +503,7 @@ func checkAltered(t *testing.T) func(kadm.AlterConfigsResponses, error) {
 func TestStartFailsOnLockedDirectory(t *testing.T) {
 	fs := vfs.NewVolatile()
 	run(t, Env{FS: fs}, nil)
-	_, ended, _ := launch(t, Env{FS: fs}, nil)
-	if err := <-ended; !errors.Is(err, vfs.ErrLocked) {
+	if err := launch(t, Env{FS: fs}, nil).awaitStartFailure(t); !errors.Is(err, vfs.ErrLocked) {
 		t.Errorf("second node on the same directory: got %v, want ErrLocked", err)
 	}
 }
@@ -530,7 +514,7 @@ func TestProducerIDsAreUnique(t *testing.T) {
 	allocated := make(map[int64]int)
 	for incarnation := range 4 {
 		n := run(t, Env{FS: m}, nil)
-		cl := client(t, n.Addr())
+		cl := client(t, n)
 		for range 1500 {
 			req := kmsg.NewPtrInitProducerIDRequest()
 			resp, err := req.RequestWith(testContext(t), cl)
@@ -545,7 +529,7 @@ func TestProducerIDsAreUnique(t *testing.T) {
 		}
 		cl.Close()
 		killed := m.Crash(vfs.Synced, uint64(incarnation))
-		if err := n.stop(); err != nil {
+		if err := n.Stop(); err != nil {
 			t.Fatal(err)
 		}
 		if incarnation%2 == 0 {

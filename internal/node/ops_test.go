@@ -13,7 +13,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// The broker is blocked while broker is starting: opening logs and again while it closes them. It must stay live throughout, or a
+// The broker is blocked while it opens its logs and again while it closes them. It must stay live throughout, or a
 // supervisor would kill it during a long recovery, and be ready only in between.
 func TestHealthFromStartToStop(t *testing.T) {
 	opening, open := make(chan struct{}), make(chan struct{})
@@ -42,13 +42,13 @@ func TestHealthFromStartToStop(t *testing.T) {
 		}
 		return l, err
 	}
-	n, ended, stop := launch(t, Env{FS: fs, Listen: listen}, config.Map{
+	n := launch(t, Env{FS: fs, Listen: listen}, config.Map{
 		"admin.listener": "127.0.0.1:0",
 	})
 	url := "http://" + (<-bound).String()
 	check := func(path string, wantCode int, want string) {
 		t.Helper()
-		if code, body := httpGet(t, url+path); code != wantCode || !strings.Contains(body, want) {
+		if code, body := httpGet(t, n, url+path); code != wantCode || !strings.Contains(body, want) {
 			t.Errorf("%s: %d %q, want %d %q", path, code, body, wantCode, want)
 		}
 	}
@@ -57,33 +57,27 @@ func TestHealthFromStartToStop(t *testing.T) {
 	check("/readyz", 503, "broker is starting: opening logs")
 	check("/metrics", 200, "jocko_ready 0\n")
 	close(open)
-	select {
-	case <-n.Ready():
-	case err := <-ended:
-		t.Fatal(err)
-	}
+	n.awaitReady(t)
 	check("/readyz", 200, "ok")
 	check("/metrics", 200, "jocko_ready 1\n")
-	stopped := make(chan error, 1)
-	go func() { stopped <- stop() }()
+	n.Cancel()
 	<-closing
 	check("/healthz", 200, "ok")
 	check("/readyz", 503, "broker is stopping")
 	close(shut)
-	if err := <-stopped; err != nil {
+	if err := n.Wait(); err != nil {
 		t.Error(err)
 	}
 }
 
 // httpGet sends one request on a new connection.
-func httpGet(t *testing.T, url string) (int, string) {
+func httpGet(t *testing.T, n *runningNode, url string) (int, string) {
 	t.Helper()
 	rq, err := http.NewRequestWithContext(testContext(t), http.MethodGet, url, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	rq.Close = true
-	rsp, err := http.DefaultClient.Do(rq)
+	rsp, err := (&http.Transport{DialContext: n.dial, DisableKeepAlives: true}).RoundTrip(rq)
 	if err != nil {
 		t.Fatal(err)
 	}

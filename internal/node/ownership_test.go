@@ -30,10 +30,10 @@ func newDisk(t *testing.T) disk { return disk{t, vfs.NewMem()} }
 func (d disk) populate(cfg config.Map) {
 	d.t.Helper()
 	n := run(d.t, Env{FS: d.Mem}, cfg)
-	cl := client(d.t, n.Addr())
+	cl := client(d.t, n)
 	produce(d.t, cl, "t", 0, 5)
 	cl.Close()
-	if err := n.stop(); err != nil {
+	if err := n.Stop(); err != nil {
 		d.t.Fatal(err)
 	}
 }
@@ -42,8 +42,8 @@ func (d disk) populate(cfg config.Map) {
 func (d disk) expectStart(cfg config.Map) {
 	d.t.Helper()
 	n := run(d.t, Env{FS: d.Mem}, cfg)
-	consume(d.t, n.Addr(), "t", 5)
-	if err := n.stop(); err != nil {
+	consume(d.t, n, "t", 5)
+	if err := n.Stop(); err != nil {
 		d.t.Error(err)
 	}
 }
@@ -52,16 +52,11 @@ func (d disk) expectStart(cfg config.Map) {
 func (d disk) expectStartFailure(cfg config.Map, substrings ...string) {
 	d.t.Helper()
 	ops := d.Ops()
-	n, ended, _ := launch(d.t, Env{FS: d.Mem}, cfg)
-	select {
-	case err := <-ended:
-		for _, w := range append(substrings, "docs/") {
-			if err == nil || !strings.Contains(err.Error(), w) {
-				d.t.Errorf("%v: %v, without %q", cfg, err, w)
-			}
+	err := launch(d.t, Env{FS: d.Mem}, cfg).awaitStartFailure(d.t)
+	for _, w := range append(substrings, "docs/") {
+		if !strings.Contains(err.Error(), w) {
+			d.t.Errorf("%v: %v, without %q", cfg, err, w)
 		}
-	case <-n.Ready():
-		d.t.Fatalf("%v: node started, want a startup error", cfg)
 	}
 	if d.Ops() != ops {
 		d.t.Errorf("%v: the failed start wrote to disk", cfg)
@@ -181,7 +176,7 @@ func TestMissingLogDir(t *testing.T) {
 	unmounted := func(cfg config.Map) {
 		t.Helper()
 		n := run(t, Env{FS: d.Mem}, cfg)
-		cl := client(t, n.Addr())
+		cl := client(t, n)
 		defer cl.Close()
 		topics, err := kadm.NewClient(cl).ListTopics(t.Context(), "t")
 		if p := topics["t"].Partitions[0]; err != nil || p.Leader != -1 ||
@@ -200,7 +195,7 @@ func TestMissingLogDir(t *testing.T) {
 		if d.exists(without + "/t-0") {
 			t.Errorf("%v: the partition was recreated", cfg)
 		}
-		if err := n.stop(); err != nil {
+		if err := n.Stop(); err != nil {
 			t.Error(err)
 		}
 	}
@@ -361,7 +356,7 @@ func TestNewerPartitionVersionIsOffline(t *testing.T) {
 		!strings.Contains(log.Err().Error(), "version 1") {
 		t.Error("log did not fail with an error about version 1")
 	}
-	if err := n.stop(); err != nil {
+	if err := n.Stop(); err != nil {
 		t.Error(err)
 	}
 	if b, err := vfs.ReadFile(d.Mem, file); err != nil || string(b) != data {
@@ -388,7 +383,7 @@ func (d disk) proposeRecord(r metadata.Record) {
 		d.t.Fatal(err)
 	}
 	_, _ = n.raft.Propose(ctx, []metadata.Record{r})
-	_ = n.stop()
+	_ = n.Stop()
 }
 
 // A node does not restart on a metadata log with unsupported records.
@@ -415,14 +410,9 @@ func TestNewerMetadataIsRejected(t *testing.T) {
 			d.populate(nil)
 			d.proposeRecord(c.record)
 			ops := d.Ops()
-			n, ended, _ := launch(t, Env{FS: d.Mem}, nil)
-			select {
-			case err := <-ended:
-				if err == nil || !strings.Contains(err.Error(), c.substrings) {
-					t.Error(err)
-				}
-			case <-n.Ready():
-				t.Error("node started, want a startup error")
+			err := launch(t, Env{FS: d.Mem}, nil).awaitStartFailure(t)
+			if !strings.Contains(err.Error(), c.substrings) {
+				t.Error(err)
 			}
 			if d.Ops() != ops {
 				t.Error("the failed start wrote to disk")
@@ -433,8 +423,7 @@ func TestNewerMetadataIsRejected(t *testing.T) {
 
 // A running node stops when it applies an unsupported record.
 func TestRunningNodeStopsAtUnsupportedRecord(t *testing.T) {
-	n, ended, _ := launch(t, Env{}, nil)
-	<-n.Ready()
+	n := run(t, Env{}, nil)
 	ctx := testContext(t)
 	if err := n.raft.Barrier(ctx); err != nil {
 		t.Fatal(err)
@@ -444,8 +433,8 @@ func TestRunningNodeStopsAtUnsupportedRecord(t *testing.T) {
 		t.Error("the record was accepted")
 	}
 	select {
-	case err := <-ended:
-		if err == nil || !strings.Contains(err.Error(), "written by a newer version") {
+	case <-n.Done():
+		if err := n.Wait(); err == nil || !strings.Contains(err.Error(), "written by a newer version") {
 			t.Error(err)
 		}
 	case <-time.After(testTimeout):

@@ -5,13 +5,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -48,68 +48,38 @@ func (h *hangingFS) check(op vfs.Op) error {
 	return nil
 }
 
-// writeHook and readHook receive the API keys of requests written and responses read.
-type (
-	writeHook chan protocol.Key
-	readHook  chan protocol.Key
-)
-
-func (h writeHook) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
-	h <- protocol.Key(key)
-}
-
-func (h readHook) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration,
-	_ error,
-) {
-	h <- protocol.Key(key)
-}
-
 // While a topic is being created on a slow disk, another client looks it up and produces without retries. Any client
 // that sees the topic must be able to use it.
 func TestTopicInMetadataIsWritable(t *testing.T) {
-	h := newHangingFS(t)
-	n := run(t, Env{FS: vfs.NewFault(vfs.NewVolatile(), h.check)},
-		config.Map{"auto.create.topics.enable": "false"})
-	h.hang(func(op vfs.Op) bool {
-		return op.Kind == vfs.OpMkdirAll && strings.HasPrefix(filepath.Base(op.Path), "t-")
+	synctest.Test(t, func(t *testing.T) {
+		h := newHangingFS(t)
+		n := run(t, Env{FS: vfs.NewFault(vfs.NewVolatile(), h.check)},
+			config.Map{"auto.create.topics.enable": "false"})
+		h.hang(func(op vfs.Op) bool {
+			return op.Kind == vfs.OpMkdirAll && strings.HasPrefix(filepath.Base(op.Path), "t-")
+		})
+		created := make(chan error, 1)
+		admin := kadm.NewClient(client(t, n))
+		go func() {
+			_, err := admin.CreateTopic(testContext(t), 3, 1, nil, "t")
+			created <- err
+		}()
+		<-h.hung
+		cl := client(t, n, kgo.RecordRetries(0), kgo.UnknownTopicRetries(0), kgo.DisableIdempotentWrite())
+		produced := make(chan error, 1)
+		go func() {
+			produced <- cl.ProduceSync(testContext(t), &kgo.Record{Topic: "t"}).FirstErr()
+		}()
+		// By then the client has either produced too early, or its Metadata request is correctly blocked.
+		time.Sleep(200 * time.Millisecond)
+		h.release()
+		if err := <-produced; err != nil {
+			t.Errorf("produce to a topic returned by Metadata: %v", err)
+		}
+		if err := <-created; err != nil {
+			t.Error(err)
+		}
 	})
-	created := make(chan error, 1)
-	admin := kadm.NewClient(client(t, n.Addr()))
-	go func() {
-		_, err := admin.CreateTopic(testContext(t), 3, 1, nil, "t")
-		created <- err
-	}()
-	<-h.hung
-	wrote, read := make(writeHook, 1024), make(readHook, 1024)
-	cl := client(t, n.Addr(), kgo.WithHooks(wrote, read), kgo.RecordRetries(0),
-		kgo.UnknownTopicRetries(0), kgo.DisableIdempotentWrite())
-	produced := make(chan error, 1)
-	go func() {
-		produced <- cl.ProduceSync(testContext(t), &kgo.Record{Topic: "t"}).FirstErr()
-	}()
-	for key := range wrote {
-		if key == protocol.Metadata {
-			break
-		}
-	}
-	// Release the disk once the client has produced too early or, if its Metadata request is correctly blocked,
-	// after a short timeout.
-	timeout := time.After(200 * time.Millisecond)
-	for done := false; !done; {
-		select {
-		case key := <-read:
-			done = key == protocol.Produce
-		case <-timeout:
-			done = true
-		}
-	}
-	h.release()
-	if err := <-produced; err != nil {
-		t.Errorf("produce to a topic returned by Metadata: %v", err)
-	}
-	if err := <-created; err != nil {
-		t.Error(err)
-	}
 }
 
 // Appends to one of two log dirs hang. The other still accepts records, and topics can be created, altered and
@@ -118,7 +88,7 @@ func TestHungDiskBlocksOnlyItsPartitions(t *testing.T) {
 	h := newHangingFS(t)
 	n := run(t, Env{FS: vfs.NewFault(vfs.NewVolatile(), h.check)},
 		config.Map{"log.dirs": "/a,/b", "metadata.log.dir": "/a"})
-	admin := kadm.NewClient(client(t, n.Addr()))
+	admin := kadm.NewClient(client(t, n))
 	const partitions = 8
 	if _, err := admin.CreateTopic(testContext(t), partitions, 1, nil, "t"); err != nil {
 		t.Fatal(err)
@@ -142,11 +112,11 @@ func TestHungDiskBlocksOnlyItsPartitions(t *testing.T) {
 		if dirs[i] != "/b" {
 			continue
 		}
-		cl := client(t, n.Addr())
+		cl := client(t, n)
 		stuck.Go(func() { cl.ProduceSync(testContext(t), &kgo.Record{Topic: "t", Partition: i}) })
 		<-h.hung
 	}
-	producer := client(t, n.Addr(), kgo.RecordRetries(0))
+	producer := client(t, n, kgo.RecordRetries(0))
 	for i := range int32(partitions) {
 		if dirs[i] != "/a" {
 			continue

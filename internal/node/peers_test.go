@@ -68,14 +68,14 @@ func TestRestartedNodeIgnoresStaleMetadata(t *testing.T) {
 	transfer := newLogWatcher("starting leadership transfer")
 	n := newNode(t, Env{FS: fs, Logger: slog.New(transfer)}, nil)
 	n.connect = connected
-	_, stop := runInBackground(t, n)
-	<-n.Ready()
-	produce(t, client(t, n.Addr()), "t", 0, 5)
+	running := launchNode(t, n)
+	running.awaitReady(t)
+	produce(t, client(t, running), "t", 0, 5)
 	topic := n.store.Image().Topic("t")
 	first := raft.Voter{ID: raft.ServerID(n.raft.Status().Voters[0].DirectoryID), Address: "one"}
 	others := addVoters(t, network, n, first)
 
-	if err := stop(); err != nil {
+	if err := running.Stop(); err != nil {
 		t.Fatal(err)
 	}
 	select {
@@ -101,11 +101,11 @@ func TestRestartedNodeIgnoresStaleMetadata(t *testing.T) {
 	registers := newLogWatcher("broker is starting: registering")
 	again := newNode(t, Env{FS: fs, Logger: slog.New(registers)}, nil)
 	again.connect = connected
-	ended, stop := runInBackground(t, again)
+	running = launchNode(t, again)
 	select {
 	case <-registers.seen:
-	case err := <-ended:
-		t.Fatalf("node exited unexpectedly: %v", err)
+	case <-running.Done():
+		t.Fatalf("node exited unexpectedly: %v", running.Wait())
 	case <-again.Ready():
 		t.Fatal("the node is ready without being registered")
 	}
@@ -115,7 +115,7 @@ func TestRestartedNodeIgnoresStaleMetadata(t *testing.T) {
 	if p, err := again.replicas.ByName("t", 0); err == nil {
 		t.Errorf("unregistered node has a replica of the partition: %+v", p)
 	}
-	if err := stop(); err == nil {
+	if err := running.Stop(); err == nil {
 		t.Error("node registered, want an error")
 	}
 	if b, err := vfs.ReadFile(fs, epochsFile); err != nil || string(b) != string(epochs) {

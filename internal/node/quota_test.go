@@ -21,7 +21,7 @@ func (h *throttleHook) OnBrokerThrottle(kgo.BrokerMetadata, time.Duration, bool)
 // TestRequestQuota runs in real time, because handling a request takes no virtual time.
 func TestRequestQuota(t *testing.T) {
 	n := runWithMetrics(t, Env{FS: vfs.NewMem()}, nil)
-	altered, err := kadm.NewClient(client(t, n.Addr())).AlterClientQuotas(testContext(t), []kadm.AlterClientQuotaEntry{{
+	altered, err := kadm.NewClient(client(t, n)).AlterClientQuotas(testContext(t), []kadm.AlterClientQuotaEntry{{
 		Entity: kadm.ClientQuotaEntity{{Type: "client-id", Name: new("app")}},
 		Ops:    []kadm.AlterClientQuotaOp{{Key: "request_percentage", Value: 0.1}},
 	}})
@@ -29,7 +29,7 @@ func TestRequestQuota(t *testing.T) {
 		t.Fatal(err, altered)
 	}
 	var hook throttleHook
-	app := kadm.NewClient(client(t, n.Addr(), kgo.ClientID("app"), kgo.WithHooks(&hook)))
+	app := kadm.NewClient(client(t, n, kgo.ClientID("app"), kgo.WithHooks(&hook)))
 	for ctx := testContext(t); !hook.throttled.Load(); {
 		if _, err := app.DescribeBrokerConfigs(ctx, 1); err != nil {
 			t.Fatalf("the client was not throttled: %v", err)

@@ -9,9 +9,8 @@ import (
 
 // BenchmarkReplicated produces records of 1 KiB to a topic of three replicas, with acks=all.
 func BenchmarkReplicated(b *testing.B) {
-	s := runCluster(b, 3, nil)
-	cl := s.client(kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MaxBufferedRecords(50_000),
-		kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
+	cl := client(b, runThreeNodes(b)[0], kgo.ProducerBatchCompression(kgo.NoCompression()),
+		kgo.MaxBufferedRecords(50_000), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 	if _, err := kadm.NewClient(cl).CreateTopic(testContext(b), 6, 3, nil, "t"); err != nil {
 		b.Fatal(err)
 	}

@@ -10,140 +10,58 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"github.com/hashicorp/memberlist"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
-	"github.com/travisjeffery/jocko/internal/serf"
+	"github.com/travisjeffery/jocko/internal/server"
 	"github.com/travisjeffery/jocko/internal/vfs"
-	"github.com/travisjeffery/jocko/test/tier"
+	"github.com/travisjeffery/jocko/internal/virtualnet"
 )
 
-// host is the network of one node. Once it is killed, its listeners and connections are closed, so the node can no
-// longer communicate.
-type host struct {
-	mu     sync.Mutex
-	killed bool
-	conns  []interface{ Close() error } // includes listeners
-}
-
-var errKilled = errors.New("host was killed")
-
-// track registers c to be closed by kill. If the host is already killed, it closes c and returns false.
-func (m *host) track(c interface{ Close() error }) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.killed {
-		_ = c.Close()
-		return false
-	}
-	m.conns = append(m.conns, c)
-	return true
-}
-
-func (m *host) kill() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.killed = true
-	for _, c := range m.conns {
-		_ = c.Close()
-	}
-}
-
-// env returns an Env that uses the host's network.
-func (m *host) env(fs vfs.FS) Env {
-	return Env{
-		FS: fs,
-		Listen: func(network, addr string) (net.Listener, error) {
-			l, err := net.Listen(network, addr)
-			if err == nil && !m.track(l) {
-				err = errKilled
-			}
-			return &listener{l, m}, err
-		},
-		Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
-			var d net.Dialer
-			c, err := d.DialContext(ctx, network, addr)
-			if err == nil && !m.track(c) {
-				return nil, errKilled
-			}
-			return c, err
-		},
-		Gossip: func(addr string) (memberlist.Transport, error) {
-			t, err := serf.Listen(addr, slog.New(slog.DiscardHandler))
-			if err != nil {
-				return nil, err
-			}
-			g := &gossipTransport{t, m}
-			m.track(g)
-			return g, nil
-		},
-	}
-}
-
-// gossipTransport is a gossip transport that is closed with its host.
-type gossipTransport struct {
-	memberlist.Transport
-	host *host
-}
-
-func (g *gossipTransport) Close() error { return g.Shutdown() }
-
-func (g *gossipTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
-	c, err := g.Transport.DialTimeout(addr, timeout)
-	if err == nil && !g.host.track(c) {
-		return nil, errKilled
-	}
-	return c, err
-}
-
-type listener struct {
-	net.Listener
-	host *host
-}
-
-func (l *listener) Accept() (net.Conn, error) {
-	c, err := l.Listener.Accept()
-	if err == nil && !l.host.track(c) {
-		return nil, net.ErrClosed
-	}
-	return c, err
-}
-
-// testCluster is an in-process cluster.
+// testCluster is a cluster on an in-memory network. It must be used inside a synctest bubble.
 type testCluster struct {
 	testing.TB
-	conf  config.Map
-	ports []int
-	disks []*vfs.Mem
-	hosts []*host
-	nodes []*Node
-	stops []func() error
+	network *virtualnet.Network
+	conf    config.Map
+	logger  *slog.Logger // of the nodes that start from now on; nil for the default
+	disks   []*vfs.Mem
+	nodes   []*runningNode
+	killed  []*atomic.Bool // by node; set when its current run is killed
+}
+
+// hostAddress returns the IP address of node i.
+func hostAddress(i int) string { return fmt.Sprint("10.0.0.", i+1) }
+
+var errKilled = errors.New("node was killed")
+
+// newCluster returns a cluster that bootstraps when n nodes have been added and started.
+func newCluster(t testing.TB, n int, overrides config.Map) *testCluster {
+	var join []string
+	for i := range n {
+		join = append(join, hostAddress(i))
+	}
+	conf := config.Map{"cluster.bootstrap.expect": fmt.Sprint(n), "cluster.join": strings.Join(join, ",")}
+	if overrides["cluster.secret.file"] == "" {
+		conf["cluster.secret"] = "of a test"
+	}
+	maps.Copy(conf, overrides)
+	t.Cleanup(func() { time.Sleep(time.Minute) }) // memberlist does not wait for its probes on shutdown
+	return &testCluster{TB: t, network: virtualnet.New(), conf: conf}
 }
 
 // runCluster starts n nodes, each on its own host, and waits until all are ready.
 func runCluster(t testing.TB, n int, overrides config.Map) *testCluster {
 	t.Helper()
-	s := &testCluster{
-		TB: t, ports: freePorts(t, n), disks: make([]*vfs.Mem, n), hosts: make([]*host, n),
-		nodes: make([]*Node, n), stops: make([]func() error, n),
-	}
-	var join []string
-	for _, p := range s.ports {
-		join = append(join, fmt.Sprintf("127.0.0.1:%d", p))
-	}
-	s.conf = config.Map{
-		"cluster.bootstrap.expect": fmt.Sprint(n), "cluster.join": strings.Join(join, ","),
-	}
-	maps.Copy(s.conf, overrides)
-	for i := range n {
-		s.disks[i] = vfs.NewMem()
-		s.start(i)
+	s := newCluster(t, n, overrides)
+	for range n {
+		s.start(s.add())
 	}
 	for i := range n {
 		s.ready(i)
@@ -151,33 +69,50 @@ func runCluster(t testing.TB, n int, overrides config.Map) *testCluster {
 	return s
 }
 
+// add adds a stopped node with an empty disk and returns its index.
+func (s *testCluster) add() int {
+	s.disks = append(s.disks, vfs.NewMem())
+	s.nodes = append(s.nodes, nil)
+	s.killed = append(s.killed, nil)
+	return len(s.nodes) - 1
+}
+
 // start starts a node on its disk.
 func (s *testCluster) start(i int) {
 	s.Helper()
-	s.hosts[i] = &host{}
-	env := s.hosts[i].env(s.disks[i])
-	if testing.Verbose() {
+	host := s.network.Host(hostAddress(i))
+	killed := new(atomic.Bool)
+	env := Env{
+		FS: s.disks[i], Listen: host.Listen, Gossip: host.Gossip, Logger: s.logger,
+		Bind: func(addr string) (server.Socket, error) { return server.Probe(host.Listen, addr) },
+		Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if killed.Load() {
+				return nil, errKilled
+			}
+			return host.Dial(ctx, network, addr)
+		},
+	}
+	if env.Logger == nil && testing.Verbose() {
 		env.Logger = slog.New(slog.NewTextHandler(s.Output(), nil)).With("at", i)
 	}
 	conf := maps.Clone(s.conf)
-	conf["serf.listener"] = fmt.Sprintf("127.0.0.1:%d", s.ports[i])
-	s.nodes[i], _, s.stops[i] = launch(s, env, conf)
+	conf["listeners"] = "PLAINTEXT://" + hostAddress(i) + ":9092"
+	s.killed[i] = killed
+	s.nodes[i] = launch(s, env, conf)
+	s.nodes[i].dial = s.network.Host("10.0.1.1").Dial
 }
 
 func (s *testCluster) ready(i int) {
 	s.Helper()
-	select {
-	case <-s.nodes[i].Ready():
-	case <-time.After(testTimeout):
-		s.Fatalf("timed out waiting for node %d to be ready: %s", i, *s.nodes[i].notReadyReason.Load())
-	}
+	s.nodes[i].awaitReady(s)
 }
 
 // kill kills node i. policy determines what survives on its disk.
 func (s *testCluster) kill(i int, policy vfs.Policy, seed uint64) {
-	s.hosts[i].kill()
+	s.killed[i].Store(true)
+	s.network.Host(hostAddress(i)).Kill()
 	s.disks[i] = s.disks[i].Crash(policy, seed)
-	go s.stops[i]()
+	s.nodes[i].Cancel()
 }
 
 // partition returns a partition's metadata as seen by node at.
@@ -193,7 +128,7 @@ func (s *testCluster) awaitPartition(at int, topic string, partition int32, what
 	cond func(*metadata.Partition) bool,
 ) *metadata.Partition {
 	s.Helper()
-	for end := time.Now().Add(testTimeout); time.Now().Before(end); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(testTimeout); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		if p := s.partition(at, topic, partition); p != nil && cond(p) {
 			return p
 		}
@@ -204,7 +139,7 @@ func (s *testCluster) awaitPartition(at int, topic string, partition int32, what
 
 // indexOf returns the index of the node with the given broker ID.
 func (s *testCluster) indexOf(id metadata.BrokerID) int {
-	return slices.IndexFunc(s.nodes, func(n *Node) bool { return n.store.Self() == id })
+	return slices.IndexFunc(s.nodes, func(n *runningNode) bool { return n.store.Self() == id })
 }
 
 // client returns a client for the running nodes.
@@ -212,11 +147,15 @@ func (s *testCluster) client(opts ...kgo.Opt) *kgo.Client {
 	s.Helper()
 	var seeds []string
 	for i, n := range s.nodes {
-		if !s.hosts[i].killed {
-			seeds = append(seeds, n.Addr())
+		select {
+		case <-n.Done():
+		default:
+			if !s.killed[i].Load() {
+				seeds = append(seeds, n.Addr())
+			}
 		}
 	}
-	return client(s, "", append([]kgo.Opt{
+	return client(s, s.nodes[0], append([]kgo.Opt{
 		kgo.SeedBrokers(seeds...), kgo.MetadataMinAge(10 * time.Millisecond),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 10 * time.Millisecond }),
 	}, opts...)...)
@@ -224,67 +163,75 @@ func (s *testCluster) client(opts ...kgo.Opt) *kgo.Client {
 
 // In each round the leader loses power and its unflushed data. It rejoins as a follower before the next round.
 func TestAcknowledgedRecordsSurviveLeaderCrash(t *testing.T) {
-	tier.Integration(t)
-	s := runCluster(t, 3, nil)
-	cl := s.client()
-	if _, err := kadm.NewClient(cl).CreateTopic(testContext(t), 1, 3, nil, "t"); err != nil {
-		t.Fatal(err)
-	}
-	written := 0
-	write := func(n int) {
-		produce(t, cl, "t", written, written+n)
-		written += n
-	}
-	for round := range 2 {
-		write(100)
-		p := s.awaitPartition(round%3, "t", 0, "in sync", func(p *metadata.Partition) bool {
-			return len(p.ISR) == 3 && p.Leader >= 0
-		})
-		victim := s.indexOf(p.Leader)
-		s.kill(victim, vfs.Reordered, uint64(round))
-		start := time.Now()
-		write(1)
-		t.Logf("round %d: next acknowledgement after %v", round, time.Since(start))
-		write(100)
-		s.start(victim)
-		s.ready(victim)
-	}
-	p := s.awaitPartition(0, "t", 0, "in sync", func(p *metadata.Partition) bool { return len(p.ISR) == 3 })
-	consume(t, s.nodes[s.indexOf(p.Leader)].Addr(), "t", written)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := runCluster(t, 3, nil)
+		cl := s.client()
+		if _, err := kadm.NewClient(cl).CreateTopic(testContext(t), 1, 3, nil, "t"); err != nil {
+			t.Fatal(err)
+		}
+		written := 0
+		write := func(n int) {
+			produce(t, cl, "t", written, written+n)
+			written += n
+		}
+		for round := range 2 {
+			write(100)
+			p := s.awaitPartition(round%3, "t", 0, "in sync", func(p *metadata.Partition) bool {
+				return len(p.ISR) == 3 && p.Leader >= 0
+			})
+			victim := s.indexOf(p.Leader)
+			s.kill(victim, vfs.Reordered, uint64(round))
+			start := time.Now()
+			write(1)
+			t.Logf("round %d: next acknowledgement after %v", round, time.Since(start))
+			write(100)
+			s.start(victim)
+			s.ready(victim)
+		}
+		p := s.awaitPartition(0, "t", 0, "in sync", func(p *metadata.Partition) bool { return len(p.ISR) == 3 })
+		consume(t, s.nodes[s.indexOf(p.Leader)], "t", written)
+	})
 }
+
+// produceInterval paces a background producer. Requests take no virtual time, so the clock would otherwise stand still.
+const produceInterval = 20 * time.Millisecond
 
 // Each node is shut down cleanly and restarted in turn. It transfers its leaderships first, so the producer is
 // barely interrupted.
 func TestRollingRestart(t *testing.T) {
-	tier.Integration(t)
-	s := runCluster(t, 3, nil)
-	cl := s.client()
-	if _, err := kadm.NewClient(cl).CreateTopic(testContext(t), 1, 3, nil, "t"); err != nil {
-		t.Fatal(err)
-	}
-	ctx, stop := context.WithCancel(t.Context())
-	var producer sync.WaitGroup
-	written, gap := 0, time.Duration(0)
-	producer.Go(func() {
-		for last := time.Now(); ctx.Err() == nil; written++ {
-			produce(t, cl, "t", written, written+1)
-			gap, last = max(gap, time.Since(last)), time.Now()
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := runCluster(t, 3, nil)
+		cl := s.client()
+		if _, err := kadm.NewClient(cl).CreateTopic(testContext(t), 1, 3, nil, "t"); err != nil {
+			t.Fatal(err)
 		}
+		ctx, stop := context.WithCancel(t.Context())
+		var producer sync.WaitGroup
+		written, gap := 0, time.Duration(0)
+		producer.Go(func() {
+			for last := time.Now(); ctx.Err() == nil; written++ {
+				produce(t, cl, "t", written, written+1)
+				gap = max(gap, time.Since(last))
+				last = time.Now()
+				time.Sleep(produceInterval)
+			}
+		})
+		for i := range s.nodes {
+			s.awaitPartition(i, "t", 0, "in sync", func(p *metadata.Partition) bool { return len(p.ISR) == 3 })
+			if err := s.nodes[i].Stop(); err != nil {
+				t.Error(err)
+			}
+			s.start(i)
+			s.ready(i)
+		}
+		stop()
+		producer.Wait()
+		t.Logf("wrote %d records, longest gap between acknowledgements: %v", written, gap)
+		p := s.awaitPartition(0, "t", 0, "in sync", func(p *metadata.Partition) bool { return len(p.ISR) == 3 })
+		consume(t, s.nodes[s.indexOf(p.Leader)], "t", written)
 	})
-	for i := range s.nodes {
-		s.awaitPartition(i, "t", 0, "in sync", func(p *metadata.Partition) bool { return len(p.ISR) == 3 })
-		if err := s.stops[i](); err != nil {
-			t.Error(err)
-		}
-		s.hosts[i].kill()
-		s.start(i)
-		s.ready(i)
-	}
-	stop()
-	producer.Wait()
-	t.Logf("wrote %d records, longest gap between acknowledgements: %v", written, gap)
-	p := s.awaitPartition(0, "t", 0, "in sync", func(p *metadata.Partition) bool { return len(p.ISR) == 3 })
-	consume(t, s.nodes[s.indexOf(p.Leader)].Addr(), "t", written)
 }
 
 // retryAdmin retries call until it succeeds. It uses a new client each time, because a client that cannot reach a
@@ -292,7 +239,7 @@ func TestRollingRestart(t *testing.T) {
 func (s *testCluster) retryAdmin(call func(*kadm.Client) error) {
 	s.Helper()
 	err := errKilled
-	for end := time.Now().Add(testTimeout); err != nil && time.Now().Before(end); {
+	for end := time.Now().Add(testTimeout); err != nil && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		adm := kadm.NewClient(s.client())
 		err = call(adm)
 		adm.Close()
@@ -304,34 +251,36 @@ func (s *testCluster) retryAdmin(call func(*kadm.Client) error) {
 
 // A group's committed offsets, including the latest, survive the loss of its coordinator.
 func TestOffsetsSurviveCoordinatorFailover(t *testing.T) {
-	tier.Integration(t)
-	s := runCluster(t, 3, config.Map{"offsets.topic.num.partitions": "1"})
-	if _, err := kadm.NewClient(s.client()).CreateTopic(testContext(t), 1, 3, nil, "t"); err != nil {
-		t.Fatal(err)
-	}
-	commit := func(at int64) {
-		t.Helper()
-		o := make(kadm.Offsets)
-		o.AddOffset("t", 0, at, -1)
-		s.retryAdmin(func(adm *kadm.Client) error {
-			return adm.CommitAllOffsets(testContext(t), "g", o)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := runCluster(t, 3, config.Map{"offsets.topic.num.partitions": "1"})
+		if _, err := kadm.NewClient(s.client()).CreateTopic(testContext(t), 1, 3, nil, "t"); err != nil {
+			t.Fatal(err)
+		}
+		commit := func(at int64) {
+			t.Helper()
+			o := make(kadm.Offsets)
+			o.AddOffset("t", 0, at, -1)
+			s.retryAdmin(func(adm *kadm.Client) error {
+				return adm.CommitAllOffsets(testContext(t), "g", o)
+			})
+		}
+		commit(1)
+		p := s.awaitPartition(0, "__consumer_offsets", 0, "in sync", func(p *metadata.Partition) bool {
+			return len(p.ISR) == 3 && p.Leader >= 0
 		})
-	}
-	commit(1)
-	p := s.awaitPartition(0, "__consumer_offsets", 0, "in sync", func(p *metadata.Partition) bool {
-		return len(p.ISR) == 3 && p.Leader >= 0
+		commit(7)
+		s.kill(s.indexOf(p.Leader), vfs.Synced, 0)
+		start := time.Now()
+		var got kadm.OffsetResponses
+		s.retryAdmin(func(adm *kadm.Client) (err error) {
+			got, err = adm.FetchOffsets(testContext(t), "g")
+			return err
+		})
+		if o, _ := got.Lookup("t", 0); o.At != 7 {
+			t.Fatalf("committed offset: got %d, want 7", o.At)
+		}
+		t.Log("group available again after", time.Since(start))
+		commit(8)
 	})
-	commit(7)
-	s.kill(s.indexOf(p.Leader), vfs.Synced, 0)
-	start := time.Now()
-	var got kadm.OffsetResponses
-	s.retryAdmin(func(adm *kadm.Client) (err error) {
-		got, err = adm.FetchOffsets(testContext(t), "g")
-		return err
-	})
-	if o, _ := got.Lookup("t", 0); o.At != 7 {
-		t.Fatalf("committed offset: got %d, want 7", o.At)
-	}
-	t.Log("group available again after", time.Since(start))
-	commit(8)
 }

@@ -28,7 +28,7 @@ func TestRestartPreservesCoordinatorState(t *testing.T) {
 			defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(procs))
 			env := Env{FS: vfs.NewVolatile()}
 			n := run(t, env, nil)
-			cl := client(t, n.Addr())
+			cl := client(t, n)
 			if _, err := kadm.NewClient(cl).CreateTopic(testContext(t), restartPartitions, 1, nil,
 				"t"); err != nil {
 				t.Fatal(err)
@@ -38,11 +38,11 @@ func TestRestartPreservesCoordinatorState(t *testing.T) {
 			runParallel(restartIDs, func(i int) { ids[i] = beginTransaction(t, cl, i) })
 			runParallel(restartIDs, func(i int) { checkTransaction(t, cl, i, ids[i]) })
 			for range 4 {
-				if err := n.stop(); err != nil {
+				if err := n.Stop(); err != nil {
 					t.Fatal(err)
 				}
 				n = run(t, env, nil)
-				cl := client(t, n.Addr())
+				cl := client(t, n)
 				runParallel(restartGroups, func(g int) { checkCommitted(t, cl, g) })
 				runParallel(restartIDs, func(i int) { checkTransaction(t, cl, i, ids[i]) })
 			}

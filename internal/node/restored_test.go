@@ -6,59 +6,60 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/raft"
 	"github.com/travisjeffery/jocko/internal/vfs"
-	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // Since the backup, other leaders have written in epochs that the restored metadata would assign again. All replicas
 // must follow, no record may be lost, and no epoch may be reused.
 func TestMetadataRestoredFromAnOlderCopy(t *testing.T) {
-	tier.Integration(t)
-	s := runCluster(t, 3, nil)
-	if _, err := kadm.NewClient(s.client()).CreateTopic(testContext(t), 1, 3, nil, "t"); err != nil {
-		t.Fatal(err)
-	}
-	inSync := func(p *metadata.Partition) bool { return len(p.ISR) == 3 && p.Leader >= 0 }
-	produce(t, s.client(), "t", 0, 10)
-	before := s.awaitPartition(0, "t", 0, "in sync", inSync)
-	copies := make([]*vfs.Mem, len(s.disks))
-	for i, d := range s.disks {
-		copies[i] = d.Crash(vfs.Written, 0)
-	}
-	for i := range s.nodes { // new leaders
-		if err := s.stops[i](); err != nil {
-			t.Error(err)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := runCluster(t, 3, nil)
+		if _, err := kadm.NewClient(s.client()).CreateTopic(testContext(t), 1, 3, nil, "t"); err != nil {
+			t.Fatal(err)
 		}
-		s.hosts[i].kill()
-		produce(t, s.client(), "t", 10+i, 11+i)
-		s.start(i)
-		s.ready(i)
-		s.awaitPartition(i, "t", 0, "in sync", inSync)
-	}
-	later := s.awaitPartition(0, "t", 0, "in sync", inSync)
-	for i := range s.nodes {
-		s.kill(i, vfs.Written, 0)
-		replaceTree(t, s.disks[i], copies[i], "/data/"+raft.DirName)
-	}
-	for i := range s.nodes {
-		s.start(i)
-	}
-	for i := range s.nodes {
-		s.ready(i)
-	}
-	produce(t, s.client(), "t", 13, 20)
-	after := s.awaitPartition(0, "t", 0, "in sync", inSync)
-	t.Logf("leader epochs: %d in the backup, %d in the logs, %d after the restore", before.LeaderEpoch, later.LeaderEpoch,
-		after.LeaderEpoch)
-	if after.LeaderEpoch <= later.LeaderEpoch {
-		t.Error("a leader epoch was reused")
-	}
-	consume(t, s.nodes[s.indexOf(after.Leader)].Addr(), "t", 20)
+		inSync := func(p *metadata.Partition) bool { return len(p.ISR) == 3 && p.Leader >= 0 }
+		produce(t, s.client(), "t", 0, 10)
+		before := s.awaitPartition(0, "t", 0, "in sync", inSync)
+		copies := make([]*vfs.Mem, len(s.disks))
+		for i, d := range s.disks {
+			copies[i] = d.Crash(vfs.Written, 0)
+		}
+		for i := range s.nodes { // new leaders
+			if err := s.nodes[i].Stop(); err != nil {
+				t.Error(err)
+			}
+			produce(t, s.client(), "t", 10+i, 11+i)
+			s.start(i)
+			s.ready(i)
+			s.awaitPartition(i, "t", 0, "in sync", inSync)
+		}
+		later := s.awaitPartition(0, "t", 0, "in sync", inSync)
+		for i := range s.nodes {
+			s.kill(i, vfs.Written, 0)
+			replaceTree(t, s.disks[i], copies[i], "/data/"+raft.DirName)
+		}
+		for i := range s.nodes {
+			s.start(i)
+		}
+		for i := range s.nodes {
+			s.ready(i)
+		}
+		produce(t, s.client(), "t", 13, 20)
+		after := s.awaitPartition(0, "t", 0, "in sync", inSync)
+		t.Logf("leader epochs: %d in the backup, %d in the logs, %d after the restore", before.LeaderEpoch, later.LeaderEpoch,
+			after.LeaderEpoch)
+		if after.LeaderEpoch <= later.LeaderEpoch {
+			t.Error("a leader epoch was reused")
+		}
+		consume(t, s.nodes[s.indexOf(after.Leader)], "t", 20)
+	})
 }
 
 // The error names the directory to quarantine if the other nodes can restore it.

@@ -172,7 +172,7 @@ func (n *saslNode) checkOutput(t *testing.T, want ...string) {
 	t.Helper()
 	scrape := httptest.NewRecorder()
 	n.metrics.Handler().ServeHTTP(scrape, httptest.NewRequest("GET", "/", nil))
-	if err := n.stop(); err != nil {
+	if err := n.Stop(); err != nil {
 		t.Fatal(err)
 	}
 	output := scrape.Body.String() + n.log.String()
@@ -340,7 +340,8 @@ func TestOAuthBearerSession(t *testing.T) {
 		if lifetime, err := c.login(oauth.Auth{Token: token}.AsMechanism()); lifetime != time.Minute || !c.served() {
 			t.Fatalf("lifetime %v, error %v", lifetime, err)
 		}
-		if time.Sleep(2 * time.Minute); c.served() {
+		time.Sleep(2 * time.Minute)
+		if c.served() {
 			t.Error("the session outlived its token")
 		}
 		// After the error challenge, the exchange fails whatever the client sends.
@@ -398,7 +399,8 @@ func TestDelegationTokenLifetime(t *testing.T) {
 		if _, err := n.dial(t).login(tokenLogin(token)); err == nil || c.served() || n.Image().DelegationTokenCount() != 1 {
 			t.Error("the token must stop working at its expiry, before it is removed")
 		}
-		if time.Sleep(5 * time.Minute); n.Image().DelegationTokenCount() != 0 {
+		time.Sleep(5 * time.Minute)
+		if n.Image().DelegationTokenCount() != 0 {
 			t.Error("the expired token was not removed")
 		}
 		n.checkOutput(t, "principal=User:alice token="+token.TokenId)

@@ -24,18 +24,18 @@ func TestHeapPerPartition(t *testing.T) {
 	restartCost := func(partitions int32) int64 {
 		env := Env{FS: vfs.NewVolatile()}
 		n := run(t, env, nil)
-		admin := client(t, n.Addr())
+		admin := client(t, n)
 		if _, err := kadm.NewClient(admin).CreateTopic(testContext(t), partitions, 1, nil, "t"); err != nil {
 			t.Fatal(err)
 		}
 		admin.Close()
-		if err := n.stop(); err != nil {
+		if err := n.Stop(); err != nil {
 			t.Fatal(err)
 		}
 		before := liveHeap()
 		restarted := run(t, env, nil)
 		defer runtime.KeepAlive(n)
-		defer restarted.stop()
+		defer restarted.Stop()
 		return liveHeap() - before
 	}
 	fixed := restartCost(1)

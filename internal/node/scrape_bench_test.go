@@ -17,7 +17,7 @@ func BenchmarkScrape(b *testing.B) {
 	for name, limit := range map[string]string{"sums": "1000", "each partition": "100000"} {
 		b.Run(name, func(b *testing.B) {
 			n := run(b, Env{}, config.Map{"metrics.partitions.max": limit})
-			adm := kadm.NewClient(client(b, n.Addr()))
+			adm := kadm.NewClient(client(b, n))
 			for i := range 10 {
 				topic := fmt.Sprint("topic-", i)
 				if _, err := adm.CreateTopic(testContext(b), 1000, 1, nil, topic); err != nil {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -21,18 +22,25 @@ import (
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metrics"
+	"github.com/travisjeffery/jocko/internal/timing"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // samples maps each series of a scrape, written as name and labels, to its value.
 type samples map[string]float64
 
+// scrape returns the node's metrics. In a synctest bubble it first waits until the node is idle, because many metrics
+// are updated after the response is sent.
 func scrape(t *testing.T, n *runningNode) samples {
 	t.Helper()
+	if timing.IsVirtual() {
+		synctest.Wait()
+	}
 	out := make(samples)
 	for line := range strings.Lines(get(t, n, "/metrics")) {
 		series, value, _ := strings.Cut(strings.TrimSpace(line), "} ")
-		if series += "}"; value == "" {
+		series += "}"
+		if value == "" {
 			series, value, _ = strings.Cut(strings.TrimSpace(line), " ")
 		}
 		if strings.HasPrefix(line, "#") {
@@ -86,6 +94,9 @@ func runWithFaultyDir(t *testing.T) (n *runningNode, broken *atomic.Bool) {
 	t.Helper()
 	broken = new(atomic.Bool)
 	fs := vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
+		if op.Kind == vfs.OpDatasync && strings.HasSuffix(op.Path, ".log") {
+			time.Sleep(time.Millisecond) // a flush must take virtual time to have a duration
+		}
 		if broken.Load() && op.Kind == vfs.OpWriteAt && strings.HasPrefix(op.Path, "/data2/") {
 			return errors.New("input/output error")
 		}
@@ -94,7 +105,7 @@ func runWithFaultyDir(t *testing.T) (n *runningNode, broken *atomic.Bool) {
 	n = runWithMetrics(t, Env{FS: fs}, config.Map{
 		"log.dirs": "/data,/data2", "log.flush.interval.messages": "1",
 	})
-	cl := client(t, n.Addr())
+	cl := client(t, n)
 	adm := kadm.NewClient(cl)
 	for _, topic := range []string{"t", "u"} {
 		if _, err := adm.CreateTopic(testContext(t), 2, 1, nil, topic); err != nil {
@@ -112,7 +123,7 @@ func runWithFaultyDir(t *testing.T) (n *runningNode, broken *atomic.Bool) {
 // send produces one record to a partition without retries.
 func send(t *testing.T, n *runningNode, topic string, partition int32) error {
 	t.Helper()
-	cl := client(t, n.Addr(), kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck()),
+	cl := client(t, n, kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck()),
 		kgo.RecordRetries(0), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	r := &kgo.Record{Topic: topic, Partition: partition, Value: []byte("value")}
 	return cl.ProduceSync(testContext(t), r).FirstErr()
@@ -149,42 +160,44 @@ func runWithSASLSSL(t *testing.T) *runningNode {
 
 // After some activity, exactly the declared (and thus documented) metrics are exposed.
 func TestScrapeHasEveryMetric(t *testing.T) {
-	n, broken := runWithFaultyDir(t)
-	cl := client(t, n.Addr())
-	adm := kadm.NewClient(cl)
-	commit(t, cl, "g", "t", 1)
-	good := partitionInDir(t, n, "/data")
-	if code := fetchOnce(t, n, "t", good, 0); code != 0 {
-		t.Errorf("fetch returned error code %d", code)
-	}
-	adm.DeleteTopics(testContext(t), "no-such-topic") // its errors are counted
-	bad := partitionInDir(t, n, "/data2")
-	broken.Store(true)
-	if err := send(t, n, "t", bad); !errors.Is(err, kerr.KafkaStorageError) {
-		t.Errorf("produce to a failed disk: got %v, want KafkaStorageError", err)
-	}
-	fetchOnce(t, n, "t", bad, 0)
-	limits := map[string]*string{"retention.bytes": kadm.StringPtr("1048576"), "retention.topic.bytes": kadm.StringPtr("2097152")}
-	if _, err := adm.CreateTopic(testContext(t), 1, 1, limits, "limited"); err != nil {
-		t.Fatal(err)
-	}
-	n.disks.Pass(t.Context())
-
-	exposed := scrape(t, n).names()
-	maps.Copy(exposed, scrape(t, runWithSASLSSL(t)).names())
-	for _, m := range metrics.All() {
-		if !exposed[m.Name] {
-			t.Errorf("%s is declared but not exposed", m.Name)
+	synctest.Test(t, func(t *testing.T) {
+		n, broken := runWithFaultyDir(t)
+		cl := client(t, n)
+		adm := kadm.NewClient(cl)
+		commit(t, cl, "g", "t", 1)
+		good := partitionInDir(t, n, "/data")
+		if code := fetchOnce(t, n, "t", good, 0); code != 0 {
+			t.Errorf("fetch returned error code %d", code)
 		}
-		delete(exposed, m.Name)
-	}
-	for name := range exposed {
-		t.Errorf("%s is exposed but not declared", name)
-	}
-	if got := get(t, n, "/healthz"); strings.TrimSpace(got) != "ok" {
-		t.Errorf("/healthz: %q", got)
-	}
-	get(t, n, "/readyz")
+		adm.DeleteTopics(testContext(t), "no-such-topic") // its errors are counted
+		bad := partitionInDir(t, n, "/data2")
+		broken.Store(true)
+		if err := send(t, n, "t", bad); !errors.Is(err, kerr.KafkaStorageError) {
+			t.Errorf("produce to a failed disk: got %v, want KafkaStorageError", err)
+		}
+		fetchOnce(t, n, "t", bad, 0)
+		limits := map[string]*string{"retention.bytes": kadm.StringPtr("1048576"), "retention.topic.bytes": kadm.StringPtr("2097152")}
+		if _, err := adm.CreateTopic(testContext(t), 1, 1, limits, "limited"); err != nil {
+			t.Fatal(err)
+		}
+		n.disks.Pass(t.Context())
+
+		exposed := scrape(t, n).names()
+		maps.Copy(exposed, scrape(t, runWithSASLSSL(t)).names())
+		for _, m := range metrics.All() {
+			if !exposed[m.Name] {
+				t.Errorf("%s is declared but not exposed", m.Name)
+			}
+			delete(exposed, m.Name)
+		}
+		for name := range exposed {
+			t.Errorf("%s is exposed but not declared", name)
+		}
+		if got := get(t, n, "/healthz"); strings.TrimSpace(got) != "ok" {
+			t.Errorf("/healthz: %q", got)
+		}
+		get(t, n, "/readyz")
+	})
 }
 
 // commit commits an offset of partition 0 for a group without members.
@@ -209,7 +222,7 @@ func fetchOnce(t *testing.T, n *runningNode, topic string, partition int32, wait
 	fp.Partition, fp.PartitionMaxBytes, fp.CurrentLeaderEpoch = partition, 1<<20, -1
 	ft.Partitions = append(ft.Partitions, fp)
 	rq.Topics = append(rq.Topics, ft)
-	cl := client(t, n.Addr(), kgo.MaxVersions(kversion.V2_7_0()))
+	cl := client(t, n, kgo.MaxVersions(kversion.V2_7_0()))
 	rsp, err := rq.RequestWith(testContext(t), cl)
 	if err != nil {
 		t.Error(err)
@@ -220,116 +233,122 @@ func fetchOnce(t *testing.T, n *runningNode, topic string, partition int32, wait
 
 // One of two log dirs fails.
 func TestScrapeOfFailedDir(t *testing.T) {
-	n, broken := runWithFaultyDir(t)
-	before := scrape(t, n)
-	before.expect(t, samples{
-		"jocko_log_dirs": 2, "jocko_log_dirs_offline": 0, "jocko_partitions_offline": 0,
-		"jocko_replicas_offline": 0, "jocko_replicas": 4, "jocko_leaders": 4,
-		"jocko_topics": 2, "jocko_partitions": 4, "jocko_log_append_failures_total": 0,
-		`jocko_log_dir_offline{dir="/data"}`: 0, `jocko_log_dir_offline{dir="/data2"}`: 0,
-		`jocko_log_dir_logs{dir="/data"}`: 2, `jocko_log_dir_logs{dir="/data2"}`: 2,
-		"jocko_log_segments": 4, "jocko_ready": 1, "jocko_produced_records_total": 4,
-		"jocko_produce_failures_total": 0,
-	})
-	if before["jocko_log_flush_duration_seconds_count"] < 4 ||
-		before["jocko_log_flush_duration_seconds_sum"] <= 0 {
-		t.Error("flush count or duration was not recorded")
-	}
-	if before[`jocko_log_dir_log_bytes{dir="/data2"}`] <= 0 {
-		t.Error("jocko_log_dir_log_bytes is not positive for a directory with records")
-	}
-	bad := partitionInDir(t, n, "/data2")
-	broken.Store(true)
-	if err := send(t, n, "t", bad); !errors.Is(err, kerr.KafkaStorageError) {
-		t.Errorf("produce to a failed disk: got %v, want KafkaStorageError", err)
-	}
-	scrape(t, n).expect(t, samples{
-		"jocko_log_dirs": 2, "jocko_log_dirs_offline": 1, "jocko_partitions_offline": 2,
-		"jocko_replicas_offline": 2, "jocko_replicas": 4, "jocko_leaders": 2,
-		`jocko_log_dir_offline{dir="/data"}`: 0, `jocko_log_dir_offline{dir="/data2"}`: 1,
-		"jocko_log_append_failures_total": 1, "jocko_produce_failures_total": 1, "jocko_ready": 1,
-		`jocko_partition_offline{partition="` + strconv.Itoa(int(bad)) + `",topic="t"}`:   1,
-		`jocko_partition_offline{partition="` + strconv.Itoa(int(1-bad)) + `",topic="t"}`: 0,
+	synctest.Test(t, func(t *testing.T) {
+		n, broken := runWithFaultyDir(t)
+		before := scrape(t, n)
+		before.expect(t, samples{
+			"jocko_log_dirs": 2, "jocko_log_dirs_offline": 0, "jocko_partitions_offline": 0,
+			"jocko_replicas_offline": 0, "jocko_replicas": 4, "jocko_leaders": 4,
+			"jocko_topics": 2, "jocko_partitions": 4, "jocko_log_append_failures_total": 0,
+			`jocko_log_dir_offline{dir="/data"}`: 0, `jocko_log_dir_offline{dir="/data2"}`: 0,
+			`jocko_log_dir_logs{dir="/data"}`: 2, `jocko_log_dir_logs{dir="/data2"}`: 2,
+			"jocko_log_segments": 4, "jocko_ready": 1, "jocko_produced_records_total": 4,
+			"jocko_produce_failures_total": 0,
+		})
+		if before["jocko_log_flush_duration_seconds_count"] < 4 ||
+			before["jocko_log_flush_duration_seconds_sum"] <= 0 {
+			t.Error("flush count or duration was not recorded")
+		}
+		if before[`jocko_log_dir_log_bytes{dir="/data2"}`] <= 0 {
+			t.Error("jocko_log_dir_log_bytes is not positive for a directory with records")
+		}
+		bad := partitionInDir(t, n, "/data2")
+		broken.Store(true)
+		if err := send(t, n, "t", bad); !errors.Is(err, kerr.KafkaStorageError) {
+			t.Errorf("produce to a failed disk: got %v, want KafkaStorageError", err)
+		}
+		scrape(t, n).expect(t, samples{
+			"jocko_log_dirs": 2, "jocko_log_dirs_offline": 1, "jocko_partitions_offline": 2,
+			"jocko_replicas_offline": 2, "jocko_replicas": 4, "jocko_leaders": 2,
+			`jocko_log_dir_offline{dir="/data"}`: 0, `jocko_log_dir_offline{dir="/data2"}`: 1,
+			"jocko_log_append_failures_total": 1, "jocko_produce_failures_total": 1, "jocko_ready": 1,
+			`jocko_partition_offline{partition="` + strconv.Itoa(int(bad)) + `",topic="t"}`:   1,
+			`jocko_partition_offline{partition="` + strconv.Itoa(int(1-bad)) + `",topic="t"}`: 0,
+		})
 	})
 }
 
 // A group commits, lags, and gains a member.
 func TestScrapeOfGroups(t *testing.T) {
-	n := runWithMetrics(t, Env{}, nil)
-	cl := client(t, n.Addr())
-	createTopic(t, n.Addr(), "t")
-	produce(t, cl, "t", 0, 5)
-	commit(t, cl, "g", "t", 2)
-	m := scrape(t, n)
-	m.expect(t, samples{
-		`jocko_group_lag_records{group="g",topic="t"}`:                              3,
-		`jocko_group_lag_max_records{group="g",topic="t"}`:                          3,
-		`jocko_group_partition_lag_records{group="g",partition="0",topic="t"}`:      3,
-		`jocko_group_partition_committed_offset{group="g",partition="0",topic="t"}`: 2,
-		"jocko_offset_commits_total":                                                1,
-		"jocko_group_offsets":                                                       1,
-		`jocko_groups{state="Empty",type="classic"}`:                                1,
-		// Absent states are reported as 0, or alerts on them would never resolve.
-		`jocko_groups{state="Stable",type="classic"}`:  0,
-		`jocko_groups{state="Stable",type="consumer"}`: 0,
-		`jocko_group_members{type="classic"}`:          0, `jocko_group_members{type="consumer"}`: 0,
-		`jocko_coordinator_loaded_bytes{coordinator="group"}`:             0,
-		`jocko_coordinator_loading_partitions{coordinator="group"}`:       0,
-		`jocko_coordinator_loading_partitions{coordinator="transaction"}`: 0,
-	})
-	member := joinGroup(t, n.Addr())
-	member.awaitPartitions(1)
-	scrape(t, n).expect(t, samples{
-		`jocko_groups{state="Empty",type="classic"}`:   0,
-		`jocko_groups{state="Stable",type="classic"}`:  1,
-		`jocko_group_members{type="classic"}`:          1,
-		"jocko_group_rebalance_duration_seconds_count": 1,
-	})
-	for range 3 {
-		<-member.records
-	}
-	member.stop()
-	scrape(t, n).expect(t, samples{
-		`jocko_group_lag_records{group="g",topic="t"}`: 0,
-		`jocko_groups{state="Stable",type="classic"}`:  0,
+	synctest.Test(t, func(t *testing.T) {
+		n := runWithMetrics(t, Env{}, nil)
+		cl := client(t, n)
+		createTopic(t, n, "t")
+		produce(t, cl, "t", 0, 5)
+		commit(t, cl, "g", "t", 2)
+		m := scrape(t, n)
+		m.expect(t, samples{
+			`jocko_group_lag_records{group="g",topic="t"}`:                              3,
+			`jocko_group_lag_max_records{group="g",topic="t"}`:                          3,
+			`jocko_group_partition_lag_records{group="g",partition="0",topic="t"}`:      3,
+			`jocko_group_partition_committed_offset{group="g",partition="0",topic="t"}`: 2,
+			"jocko_offset_commits_total":                                                1,
+			"jocko_group_offsets":                                                       1,
+			`jocko_groups{state="Empty",type="classic"}`:                                1,
+			// Absent states are reported as 0, or alerts on them would never resolve.
+			`jocko_groups{state="Stable",type="classic"}`:  0,
+			`jocko_groups{state="Stable",type="consumer"}`: 0,
+			`jocko_group_members{type="classic"}`:          0, `jocko_group_members{type="consumer"}`: 0,
+			`jocko_coordinator_loaded_bytes{coordinator="group"}`:             0,
+			`jocko_coordinator_loading_partitions{coordinator="group"}`:       0,
+			`jocko_coordinator_loading_partitions{coordinator="transaction"}`: 0,
+		})
+		member := joinGroup(t, n, kgo.DisableAutoCommit())
+		member.awaitPartitions(1)
+		scrape(t, n).expect(t, samples{
+			`jocko_groups{state="Empty",type="classic"}`:   0,
+			`jocko_groups{state="Stable",type="classic"}`:  1,
+			`jocko_group_members{type="classic"}`:          1,
+			"jocko_group_rebalance_duration_seconds_count": 1,
+		})
+		for range 3 {
+			<-member.records
+		}
+		member.stop()
+		scrape(t, n).expect(t, samples{
+			`jocko_group_lag_records{group="g",topic="t"}`: 0,
+			`jocko_groups{state="Stable",type="classic"}`:  0,
+		})
 	})
 }
 
 // A transaction is opened and then completed.
 func TestScrapeOfTransactions(t *testing.T) {
-	n := runWithMetrics(t, Env{}, nil)
-	createTopic(t, n.Addr(), "t")
-	cl := client(t, n.Addr(), kgo.TransactionalID("x"))
-	if err := cl.BeginTransaction(); err != nil {
-		t.Fatal(err)
-	}
-	produce(t, cl, "t", 0, 1)
-	open := scrape(t, n)
-	open.expect(t, samples{
-		"jocko_transactions_open": 1, `jocko_transactional_ids{state="Ongoing"}`: 1,
-		"jocko_producer_ids": 1,
+	synctest.Test(t, func(t *testing.T) {
+		n := runWithMetrics(t, Env{}, nil)
+		createTopic(t, n, "t")
+		cl := client(t, n, kgo.TransactionalID("x"))
+		if err := cl.BeginTransaction(); err != nil {
+			t.Fatal(err)
+		}
+		produce(t, cl, "t", 0, 1)
+		open := scrape(t, n)
+		open.expect(t, samples{
+			"jocko_transactions_open": 1, `jocko_transactional_ids{state="Ongoing"}`: 1,
+			"jocko_producer_ids": 1,
+		})
+		if err := cl.EndTransaction(testContext(t), kgo.TryCommit); err != nil {
+			t.Fatal(err)
+		}
+		// EndTxn responds before the markers are written; the next transaction waits for them.
+		if err := cl.BeginTransaction(); err != nil {
+			t.Fatal(err)
+		}
+		produce(t, cl, "t", 1, 2)
+		if err := cl.EndTransaction(testContext(t), kgo.TryAbort); err != nil {
+			t.Fatal(err)
+		}
+		if later := scrape(t, n); later["jocko_transactions_oldest_seconds"] >
+			open["jocko_transactions_oldest_seconds"]+testTimeout.Seconds() {
+			t.Error("first transaction is still reported as open after it ended")
+		}
 	})
-	if err := cl.EndTransaction(testContext(t), kgo.TryCommit); err != nil {
-		t.Fatal(err)
-	}
-	// EndTxn responds before the markers are written; the next transaction waits for them.
-	if err := cl.BeginTransaction(); err != nil {
-		t.Fatal(err)
-	}
-	produce(t, cl, "t", 1, 2)
-	if err := cl.EndTransaction(testContext(t), kgo.TryAbort); err != nil {
-		t.Fatal(err)
-	}
-	if later := scrape(t, n); later["jocko_transactions_oldest_seconds"] >
-		open["jocko_transactions_oldest_seconds"]+testTimeout.Seconds() {
-		t.Error("first transaction is still reported as open after it ended")
-	}
 }
 
-// TestScrapeOfCompaction compacts a log of one key.
+// TestScrapeOfCompaction compacts a log of one key. It runs in real time, because compaction takes no virtual time.
 func TestScrapeOfCompaction(t *testing.T) {
 	n := runWithMetrics(t, Env{}, config.Map{"log.cleaner.backoff.ms": "1"})
-	cl := client(t, n.Addr(), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	cl := client(t, n, kgo.ProducerBatchCompression(kgo.NoCompression()))
 	policy, bytes := "compact", "1048576"
 	_, err := kadm.NewClient(cl).CreateTopic(testContext(t), 1, 1, map[string]*string{
 		"cleanup.policy": &policy, "segment.bytes": &bytes,
@@ -379,39 +398,42 @@ func TestScrapeOfCompaction(t *testing.T) {
 
 // Creating a topic appends to the metadata log.
 func TestScrapeOfMetadata(t *testing.T) {
-	n := runWithMetrics(t, Env{}, nil)
-	before := scrape(t, n)
-	createTopic(t, n.Addr(), "t")
-	after := scrape(t, n)
-	for _, series := range []string{
-		"jocko_metadata_last_index", "jocko_metadata_committed_index",
-		"jocko_metadata_applied_index",
-		"jocko_metadata_applied_records_total", "jocko_metadata_propose_duration_seconds_count",
-		"jocko_metadata_apply_duration_seconds_count", "jocko_topics", "jocko_partitions",
-	} {
-		if after[series] <= before[series] {
-			t.Errorf("%s went from %v to %v, want an increase", series, before[series], after[series])
+	synctest.Test(t, func(t *testing.T) {
+		n := runWithMetrics(t, Env{}, nil)
+		before := scrape(t, n)
+		createTopic(t, n, "t")
+		after := scrape(t, n)
+		for _, series := range []string{
+			"jocko_metadata_last_index", "jocko_metadata_committed_index",
+			"jocko_metadata_applied_index",
+			"jocko_metadata_applied_records_total", "jocko_metadata_propose_duration_seconds_count",
+			"jocko_metadata_apply_duration_seconds_count", "jocko_topics", "jocko_partitions",
+		} {
+			if after[series] <= before[series] {
+				t.Errorf("%s went from %v to %v, want an increase", series, before[series], after[series])
+			}
 		}
-	}
-	after.expect(t, samples{
-		"jocko_controller_active": 1, "jocko_controller_id": 1, "jocko_brokers": 1,
-		"jocko_brokers_fenced": 0, "jocko_metadata_snapshot_bytes": 0,
-		"jocko_metadata_snapshot_timestamp_seconds":                               0,
-		`jocko_node_info{cluster_id="` + n.ClusterID() + `",node_id="1",rack=""}`: 1,
+		after.expect(t, samples{
+			"jocko_controller_active": 1, "jocko_controller_id": 1, "jocko_brokers": 1,
+			"jocko_brokers_fenced": 0, "jocko_metadata_snapshot_bytes": 0,
+			"jocko_metadata_snapshot_timestamp_seconds":                               0,
+			`jocko_node_info{cluster_id="` + n.ClusterID() + `",node_id="1",rack=""}`: 1,
+		})
+		if after["jocko_metadata_log_bytes"] <= 0 || after["jocko_metadata_term"] <= 0 {
+			t.Error("jocko_metadata_log_bytes or jocko_metadata_term is not positive")
+		}
 	})
-	if after["jocko_metadata_log_bytes"] <= 0 || after["jocko_metadata_term"] <= 0 {
-		t.Error("jocko_metadata_log_bytes or jocko_metadata_term is not positive")
-	}
 }
 
-// The test covers a first start, a start after a kill, and one after a clean shutdown.
+// The test covers a first start, a start after a kill, and one after a clean shutdown. It runs in real time, because
+// recovery takes no virtual time.
 func TestScrapeOfRecovery(t *testing.T) {
 	disk := vfs.NewMem()
 	n := runWithMetrics(t, Env{FS: disk}, nil)
 	scrape(t, n).expect(t, samples{
 		"jocko_recovery_unclean": 0, "jocko_recovery_logs": 0, "jocko_recovery_bytes": 0,
 	})
-	produce(t, client(t, n.Addr()), "t", 0, 20)
+	produce(t, client(t, n), "t", 0, 20)
 	size := float64(n.dirs.Get(commitlog.TP{Topic: "t"}).Size())
 
 	left := disk.Crash(vfs.Written, 1)
@@ -424,7 +446,7 @@ func TestScrapeOfRecovery(t *testing.T) {
 		m["jocko_start_duration_seconds"] < m["jocko_recovery_duration_seconds"] {
 		t.Error("recovery duration is zero or exceeds the startup duration")
 	}
-	if err := n.stop(); err != nil {
+	if err := n.Stop(); err != nil {
 		t.Fatal(err)
 	}
 	scrape(t, runWithMetrics(t, Env{FS: left}, nil)).expect(t, samples{
@@ -434,65 +456,65 @@ func TestScrapeOfRecovery(t *testing.T) {
 
 // A fetch that waits for records is counted in the purgatory.
 func TestScrapeOfWaitingFetches(t *testing.T) {
-	n := runWithMetrics(t, Env{}, nil)
-	createTopic(t, n.Addr(), "t")
-	done := make(chan int16, 1)
-	go func() { done <- fetchOnce(t, n, "t", 0, testTimeout) }()
-	// A client may receive a response before the server counts it as written, so earlier requests may still be pending.
-	var m samples
-	awaitCondition(t, "the waiting fetch is the only pending request", func() bool {
-		m = scrape(t, n)
-		return m[`jocko_purgatory_requests{api="Fetch"}`] == 1 && m["jocko_requests_pending"] == 1
+	synctest.Test(t, func(t *testing.T) {
+		n := runWithMetrics(t, Env{}, nil)
+		createTopic(t, n, "t")
+		done := make(chan int16, 1)
+		go func() { done <- fetchOnce(t, n, "t", 0, testTimeout) }()
+		scrape(t, n).expect(t, samples{
+			`jocko_purgatory_requests{api="Fetch"}`: 1, "jocko_requests_pending": 1, "jocko_responses_queued": 0,
+		})
+		if err := send(t, n, "t", 0); err != nil {
+			t.Fatal(err)
+		}
+		if code := <-done; code != 0 {
+			t.Errorf("fetch returned error code %d", code)
+		}
+		scrape(t, n).expect(t, samples{`jocko_purgatory_requests{api="Fetch"}`: 0, "jocko_requests_pending": 0})
 	})
-	m.expect(t, samples{"jocko_responses_queued": 0})
-	if err := send(t, n, "t", 0); err != nil {
-		t.Fatal(err)
-	}
-	if code := <-done; code != 0 {
-		t.Errorf("fetch returned error code %d", code)
-	}
-	awaitCondition(t, "no request is pending", func() bool { return scrape(t, n)["jocko_requests_pending"] == 0 })
-	scrape(t, n).expect(t, samples{`jocko_purgatory_requests{api="Fetch"}`: 0})
 }
 
 // Above the limits, per-topic, per-group and per-partition series appear only in totals.
 func TestSeriesAreBounded(t *testing.T) {
-	n := runWithMetrics(t, Env{}, config.Map{
-		"metrics.partitions.max": "2", "metrics.topics.max": "1", "metrics.groups.max": "1",
-	})
-	cl := client(t, n.Addr())
-	createTopic(t, n.Addr(), "a")
-	produce(t, cl, "a", 0, 1)
-	scrape(t, n).expect(t, samples{
-		"jocko_metrics_partition_series": 1, "jocko_metrics_topics_without_series": 0,
-		`jocko_partition_log_end_offset{partition="0",topic="a"}`: 1,
-		`jocko_partition_leader{partition="0",topic="a"}`:         1,
-		`jocko_topic_produced_records_total{topic="a"}`:           1,
-	})
-	createTopic(t, n.Addr(), "b")
-	produce(t, cl, "b", 0, 1)
-	commit(t, cl, "g1", "b", 0) // creates __consumer_offsets
-	commit(t, cl, "g2", "a", 1)
-	m := scrape(t, n)
-	m.expect(t, samples{
-		"jocko_metrics_partition_series": 0, "jocko_metrics_topics_without_series": 2,
-		"jocko_metrics_groups_without_series": 1, "jocko_replicas": 3,
-		`jocko_group_lag_records{group="g1",topic="b"}`: 1,
-		`jocko_topic_produced_records_total{topic="a"}`: 1,
-		"jocko_produced_records_total":                  2,
-	})
-	for series := range m {
-		name, _, _ := strings.Cut(series, "{")
-		if strings.HasPrefix(name, "jocko_partition_") ||
-			strings.HasPrefix(name, "jocko_topic_") && strings.Contains(series, `topic="b"`) {
-			t.Errorf("%s is exposed although it exceeds a series limit", series)
+	synctest.Test(t, func(t *testing.T) {
+		n := runWithMetrics(t, Env{}, config.Map{
+			"metrics.partitions.max": "2", "metrics.topics.max": "1", "metrics.groups.max": "1",
+		})
+		cl := client(t, n)
+		createTopic(t, n, "a")
+		produce(t, cl, "a", 0, 1)
+		scrape(t, n).expect(t, samples{
+			"jocko_metrics_partition_series": 1, "jocko_metrics_topics_without_series": 0,
+			`jocko_partition_log_end_offset{partition="0",topic="a"}`: 1,
+			`jocko_partition_leader{partition="0",topic="a"}`:         1,
+			`jocko_topic_produced_records_total{topic="a"}`:           1,
+		})
+		createTopic(t, n, "b")
+		produce(t, cl, "b", 0, 1)
+		commit(t, cl, "g1", "b", 0) // creates __consumer_offsets
+		commit(t, cl, "g2", "a", 1)
+		m := scrape(t, n)
+		m.expect(t, samples{
+			"jocko_metrics_partition_series": 0, "jocko_metrics_topics_without_series": 2,
+			"jocko_metrics_groups_without_series": 1, "jocko_replicas": 3,
+			`jocko_group_lag_records{group="g1",topic="b"}`: 1,
+			`jocko_topic_produced_records_total{topic="a"}`: 1,
+			"jocko_produced_records_total":                  2,
+		})
+		for series := range m {
+			name, _, _ := strings.Cut(series, "{")
+			if strings.HasPrefix(name, "jocko_partition_") ||
+				strings.HasPrefix(name, "jocko_topic_") && strings.Contains(series, `topic="b"`) {
+				t.Errorf("%s is exposed although it exceeds a series limit", series)
+			}
 		}
-	}
-	kadm.NewClient(cl).DeleteTopics(testContext(t), "a")
-	scrape(t, n).expect(t, samples{"jocko_produced_records_total": 2})
+		kadm.NewClient(cl).DeleteTopics(testContext(t), "a")
+		scrape(t, n).expect(t, samples{"jocko_produced_records_total": 2})
+	})
 }
 
-// A hung write delays a scrape for a bounded time, after which it returns the previous values.
+// A hung write delays a scrape for a bounded time, after which it returns the previous values. The test runs in real
+// time, because the collection waits for a mutex.
 func TestScrapeWhileDiskHangs(t *testing.T) {
 	var hang atomic.Bool
 	hung, release := make(chan struct{}), make(chan struct{})
@@ -505,8 +527,8 @@ func TestScrapeWhileDiskHangs(t *testing.T) {
 		return nil
 	})
 	n := runWithMetrics(t, Env{FS: fs}, nil)
-	createTopic(t, n.Addr(), "t")
-	produce(t, client(t, n.Addr()), "t", 0, 3)
+	createTopic(t, n, "t")
+	produce(t, client(t, n), "t", 0, 3)
 	before := scrape(t, n)
 	before.expect(t, samples{"jocko_metrics_stale_sources": 0})
 	hang.Store(true)

@@ -22,7 +22,7 @@ import (
 func TestClusterIDIsCommittedBeforeLogDirs(t *testing.T) {
 	fs := vfs.NewMem()
 	n := run(t, Env{FS: fs}, config.Map{"log.dirs": "/a,/b"})
-	if err := n.stop(); err != nil {
+	if err := n.Stop(); err != nil {
 		t.Fatal(err)
 	}
 	found := 0
@@ -121,7 +121,7 @@ func TestRegistrationReportsPreviousEpoch(t *testing.T) {
 		t.Errorf("previous epoch on first start: got %d, want -1", reported)
 	}
 	first := n.store.Image().Broker(1).Epoch
-	if err := n.stop(); err != nil {
+	if err := n.Stop(); err != nil {
 		t.Fatal(err)
 	}
 	reported, n = previous(fs)
@@ -140,7 +140,7 @@ func TestFailedStartKeepsPreviousEpoch(t *testing.T) {
 	fs := vfs.NewMem()
 	n := run(t, Env{FS: fs}, nil)
 	epoch := n.store.Image().Broker(1).Epoch
-	if err := n.stop(); err != nil {
+	if err := n.Stop(); err != nil {
 		t.Fatal(err)
 	}
 	broken := vfs.NewFault(fs, func(op vfs.Op) error {
@@ -149,10 +149,7 @@ func TestFailedStartKeepsPreviousEpoch(t *testing.T) {
 		}
 		return nil
 	})
-	_, ended, _ := launch(t, Env{FS: broken}, nil)
-	if err := <-ended; err == nil {
-		t.Fatal("it started")
-	}
+	_ = launch(t, Env{FS: broken}, nil).awaitStartFailure(t)
 	again := run(t, Env{FS: fs}, nil)
 	if again.previousEpoch != epoch {
 		t.Errorf("clean shutdown in epoch %d, then a failed start: got previous epoch %d", epoch, again.previousEpoch)

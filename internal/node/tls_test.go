@@ -1,16 +1,19 @@
 package node
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -70,72 +73,82 @@ func (p *testPKI) clientConfig(name string) *tls.Config {
 	return c
 }
 
-// awaitCertificate waits until addr presents a certificate that is valid for about that long.
-func (p *testPKI) awaitCertificate(addr string, validity time.Duration) (expiry time.Time) {
+// expectCertificate checks that after a reload, the node presents a certificate that is valid for about that long.
+func (p *testPKI) expectCertificate(n *runningNode, validity time.Duration) (expiry time.Time) {
 	p.Helper()
-	client := p.clientConfig("probe")
-	awaitCondition(p.T, "the new certificate is served", func() bool {
-		conn, err := tls.Dial("tcp", addr, client)
-		if err != nil {
-			p.Fatal(err)
-		}
-		defer conn.Close()
-		expiry = conn.ConnectionState().PeerCertificates[0].NotAfter
-		return time.Until(expiry).Round(time.Hour) == validity
-	})
+	time.Sleep(reloadTime)
+	conn, err := dialTLS(n, p.clientConfig("probe"))(testContext(p), "tcp", n.Addr())
+	if err != nil {
+		p.Fatal(err)
+	}
+	defer conn.Close()
+	expiry = conn.(*tls.Conn).ConnectionState().PeerCertificates[0].NotAfter
+	if got := time.Until(expiry).Round(time.Hour); got != validity {
+		p.Fatalf("the served certificate is valid for %v, want %v", got, validity)
+	}
 	return expiry
+}
+
+// dialTLS returns a function that connects to the node with TLS.
+func dialTLS(n *runningNode, c *tls.Config) dialFunc {
+	c.ServerName = "127.0.0.1"
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		raw, err := n.dial(ctx, network, addr)
+		if err != nil {
+			return nil, err
+		}
+		conn := tls.Client(raw, c)
+		return conn, conn.HandshakeContext(ctx)
+	}
 }
 
 func TestDynamicKeystore(t *testing.T) {
 	t.Parallel()
-	p := newTestPKI(t)
-	cfg, env := p.brokerConfig(), Env{FS: vfs.NewVolatile()}
-	cfg["authorizer.class.name"], cfg["super.users"] = "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "User:admin"
-	cfg["ssl.principal.mapping.rules"] = "RULE:^CN=(.*)$/$1/L"
-	n := run(t, env, cfg)
-	admin := kadm.NewClient(client(t, n.Addr(), kgo.DialTLSConfig(p.clientConfig("Admin"))))
-	other := kadm.NewClient(client(t, n.Addr(), kgo.DialTLSConfig(p.clientConfig("other"))))
-	missing, second := filepath.Join(p.dir, "missing"), p.keystore("second.pem", "broker", 2*time.Hour)
-	for _, tc := range []struct {
-		as   *kadm.Client
-		path string
-		want error
-	}{
-		// CVE-2026-112375: the response must not reveal whether a file exists.
-		{other, missing, kerr.ClusterAuthorizationFailed},
-		{other, second, kerr.ClusterAuthorizationFailed},
-		{admin, missing, kerr.InvalidRequest},
-		{admin, p.keystore("renamed.pem", "renamed", time.Hour), kerr.InvalidRequest},
-		{admin, second, nil},
-	} {
-		change := []kadm.AlterConfig{{Name: "listener.name.ssl.ssl.keystore.location", Value: &tc.path}}
-		for _, alter := range brokerAlterFuncs(tc.as) {
-			rs, err := alter(testContext(t), change, int32(n.store.Self()))
-			if err != nil || !errors.Is(rs[0].Err, tc.want) {
-				t.Errorf("%s: got %+v, %v; want %v", tc.path, rs, err, tc.want)
+	synctest.Test(t, func(t *testing.T) {
+		p := newTestPKI(t)
+		cfg, env := p.brokerConfig(), Env{FS: vfs.NewVolatile()}
+		cfg["authorizer.class.name"], cfg["super.users"] = "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "User:admin"
+		cfg["ssl.principal.mapping.rules"] = "RULE:^CN=(.*)$/$1/L"
+		n := run(t, env, cfg)
+		admin := kadm.NewClient(client(t, n, kgo.Dialer(dialTLS(n, p.clientConfig("Admin")))))
+		other := kadm.NewClient(client(t, n, kgo.Dialer(dialTLS(n, p.clientConfig("other")))))
+		missing, second := filepath.Join(p.dir, "missing"), p.keystore("second.pem", "broker", 2*time.Hour)
+		for _, tc := range []struct {
+			as   *kadm.Client
+			path string
+			want error
+		}{
+			// CVE-2026-112375: the response must not reveal whether a file exists.
+			{other, missing, kerr.ClusterAuthorizationFailed},
+			{other, second, kerr.ClusterAuthorizationFailed},
+			{admin, missing, kerr.InvalidRequest},
+			{admin, p.keystore("renamed.pem", "renamed", time.Hour), kerr.InvalidRequest},
+			{admin, second, nil},
+		} {
+			change := []kadm.AlterConfig{{Name: "listener.name.ssl.ssl.keystore.location", Value: &tc.path}}
+			for _, alter := range brokerAlterFuncs(tc.as) {
+				rs, err := alter(testContext(t), change, int32(n.store.Self()))
+				if err != nil || !errors.Is(rs[0].Err, tc.want) {
+					t.Errorf("%s: got %+v, %v; want %v", tc.path, rs, err, tc.want)
+				}
 			}
 		}
-	}
-	p.awaitCertificate(n.Addr(), 2*time.Hour)
-	p.keystore("second.pem", "broker", 3*time.Hour)
-	p.awaitCertificate(n.Addr(), 3*time.Hour)
-	if _, err := admin.ListTopics(testContext(t)); err != nil {
-		t.Errorf("after the reloads: %v", err)
-	}
+		p.expectCertificate(n, 2*time.Hour)
+		p.keystore("second.pem", "broker", 3*time.Hour)
+		p.expectCertificate(n, 3*time.Hour)
+		if _, err := admin.ListTopics(testContext(t)); err != nil {
+			t.Errorf("after the reloads: %v", err)
+		}
 
-	// A restarted broker does not fall back to its static keystore.
-	if err := errors.Join(n.stop(), os.Remove(second)); err != nil {
-		t.Fatal(err)
-	}
-	restarted, ended, _ := launch(t, env, cfg)
-	select {
-	case <-restarted.Ready():
-		t.Error("the broker started without its keystore")
-	case err := <-ended:
-		if err == nil || !strings.Contains(err.Error(), "listener.name.ssl.ssl.keystore.location") {
+		// A restarted broker does not fall back to its static keystore.
+		if err := errors.Join(n.Stop(), os.Remove(second)); err != nil {
+			t.Fatal(err)
+		}
+		err := launch(t, env, cfg).awaitStartFailure(t)
+		if !strings.Contains(err.Error(), "listener.name.ssl.ssl.keystore.location") {
 			t.Errorf("startup failed with %v, want the name of the key", err)
 		}
-	}
+	})
 }
 
 func TestBrokenSecurityConfigStopsStartup(t *testing.T) {
@@ -152,63 +165,65 @@ func TestBrokenSecurityConfigStopsStartup(t *testing.T) {
 
 func TestSecuredAdminEndpoint(t *testing.T) {
 	t.Parallel()
-	p, disk := newTestPKI(t), vfs.NewVolatile()
-	replaceSecretFile(t, disk, "# monitoring\ntoken\nprometheus:pass:word\n")
-	cfg := p.brokerConfig()
-	cfg["admin.listener"], cfg["admin.ssl.enable"], cfg["admin.credentials.file"] = "127.0.0.1:0", "true", secretPath
-	cfg["listener.name.admin.ssl.client.auth"], cfg["admin.pprof.enable"] = "required", "true"
-	n := run(t, Env{FS: disk}, cfg)
-	anonymous, known := p.clientConfig(""), p.clientConfig("prometheus")
-	fetch := func(c *tls.Config, path, authorization string) (int, string) {
-		rq, _ := http.NewRequestWithContext(testContext(t), http.MethodGet, "https://"+n.AdminAddr()+path, nil)
-		if user, password, ok := strings.Cut(authorization, ":"); ok {
-			rq.SetBasicAuth(user, password)
-		} else if authorization != "" {
-			rq.Header.Set("Authorization", authorization)
+	synctest.Test(t, func(t *testing.T) {
+		p, disk := newTestPKI(t), vfs.NewVolatile()
+		replaceSecretFile(t, disk, "# monitoring\ntoken\nprometheus:pass:word\n")
+		cfg := p.brokerConfig()
+		cfg["admin.listener"], cfg["admin.ssl.enable"], cfg["admin.credentials.file"] = "127.0.0.1:0", "true", secretPath
+		cfg["listener.name.admin.ssl.client.auth"], cfg["admin.pprof.enable"] = "required", "true"
+		n := run(t, Env{FS: disk}, cfg)
+		anonymous, known := p.clientConfig(""), p.clientConfig("prometheus")
+		fetch := func(c *tls.Config, path, authorization string) (int, string) {
+			rq, _ := http.NewRequestWithContext(testContext(t), http.MethodGet, "https://"+n.AdminAddr()+path, nil)
+			if user, password, ok := strings.Cut(authorization, ":"); ok {
+				rq.SetBasicAuth(user, password)
+			} else if authorization != "" {
+				rq.Header.Set("Authorization", authorization)
+			}
+			rsp, err := (&http.Transport{DialContext: n.dial, TLSClientConfig: c, DisableKeepAlives: true}).RoundTrip(rq)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer rsp.Body.Close()
+			body, _ := io.ReadAll(rsp.Body)
+			return rsp.StatusCode, string(body)
 		}
-		rsp, err := (&http.Transport{TLSClientConfig: c, DisableKeepAlives: true}).RoundTrip(rq)
-		if err != nil {
-			t.Fatal(err)
+		for _, tc := range []struct {
+			client              *tls.Config
+			path, authorization string
+			want                int
+		}{
+			{anonymous, "/healthz", "", 200},
+			{anonymous, "/readyz", "", 200},
+			{anonymous, "/metrics", "Bearer token", 403},
+			{known, "/metrics", "", 401},
+			{known, "/debug/pprof/cmdline", "", 401},
+			{known, "/healthz/../metrics", "", 401},
+			{known, "/metrics", "Bearer toke", 401},
+			{known, "/metrics", "Bearer # monitoring", 401},
+			{known, "/metrics", "prometheus:pass", 401},
+			{known, "/metrics", "bearer token", 200},
+			{known, "/metrics", "prometheus:pass:word", 200},
+		} {
+			if code, _ := fetch(tc.client, tc.path, tc.authorization); code != tc.want {
+				t.Errorf("%s with %q: got %d, want %d", tc.path, tc.authorization, code, tc.want)
+			}
 		}
-		defer rsp.Body.Close()
-		body, _ := io.ReadAll(rsp.Body)
-		return rsp.StatusCode, string(body)
-	}
-	for _, tc := range []struct {
-		client              *tls.Config
-		path, authorization string
-		want                int
-	}{
-		{anonymous, "/healthz", "", 200},
-		{anonymous, "/readyz", "", 200},
-		{anonymous, "/metrics", "Bearer token", 403},
-		{known, "/metrics", "", 401},
-		{known, "/debug/pprof/cmdline", "", 401},
-		{known, "/healthz/../metrics", "", 401},
-		{known, "/metrics", "Bearer toke", 401},
-		{known, "/metrics", "Bearer # monitoring", 401},
-		{known, "/metrics", "prometheus:pass", 401},
-		{known, "/metrics", "bearer token", 200},
-		{known, "/metrics", "prometheus:pass:word", 200},
-	} {
-		if code, _ := fetch(tc.client, tc.path, tc.authorization); code != tc.want {
-			t.Errorf("%s with %q: got %d, want %d", tc.path, tc.authorization, code, tc.want)
+		expiry := float64(p.expectCertificate(n, time.Hour).Unix())
+		want := fmt.Sprintf(`jocko_tls_certificate_expiry_timestamp_seconds{listener="SSL",store="keystore"} %g`, expiry)
+		if _, body := fetch(known, "/metrics", "Bearer token"); !strings.Contains(body, want) {
+			t.Errorf("the metrics lack %s", want)
 		}
-	}
-	expiry := float64(p.awaitCertificate(n.Addr(), time.Hour).Unix())
-	want := fmt.Sprintf(`jocko_tls_certificate_expiry_timestamp_seconds{listener="SSL",store="keystore"} %g`, expiry)
-	if _, body := fetch(known, "/metrics", "Bearer token"); !strings.Contains(body, want) {
-		t.Errorf("the metrics lack %s", want)
-	}
 
-	replaceSecretFile(t, disk, "replacement")
-	awaitCondition(t, "the token is revoked", func() bool {
-		code, _ := fetch(known, "/metrics", "Bearer token")
-		return code == 401
+		replaceSecretFile(t, disk, "replacement")
+		time.Sleep(reloadTime)
+		if code, _ := fetch(known, "/metrics", "Bearer token"); code != 401 {
+			t.Errorf("the revoked token got status %d", code)
+		}
+		if code, _ := fetch(known, "/metrics", "Bearer replacement"); code != 200 {
+			t.Errorf("the new token got status %d", code)
+		}
 	})
-	if code, _ := fetch(known, "/metrics", "Bearer replacement"); code != 200 {
-		t.Errorf("the new token got status %d", code)
-	}
 }
 
 func TestMetadataLogIsPrivate(t *testing.T) {
@@ -227,8 +242,8 @@ func TestMetadataLogIsPrivate(t *testing.T) {
 	}
 	for _, directory := range []string{"new", "existing"} {
 		n := run(t, Env{FS: vfs.OS()}, config.Map{"log.dirs": dir, config.MetadataSnapshotBytes.Name: "1"})
-		createTopic(t, n.Addr(), directory)
-		if err := n.stop(); err != nil {
+		createTopic(t, n, directory)
+		if err := n.Stop(); err != nil {
 			t.Fatal(err)
 		}
 		walk(func(path string, mode fs.FileMode) error {

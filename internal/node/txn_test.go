@@ -5,11 +5,11 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
@@ -25,25 +25,17 @@ type txnCluster struct {
 }
 
 func newTxnCluster(t *testing.T) *txnCluster {
-	t.Parallel()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	t.Cleanup(cancel)
 	b := jockotest.Start(t, jockotest.Config("transaction.state.log.num.partitions", "2"))
-	c := &txnCluster{t, b, ctx}
-	req := kmsg.NewPtrCreateTopicsRequest()
-	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = "t", 1, 1
-	req.Topics = append(req.Topics, topic)
-	if _, err := req.RequestWith(ctx, c.client()); err != nil {
-		t.Fatal(err)
-	}
-	return c
+	b.CreateTopic("t", 1)
+	return &txnCluster{t, b, ctx}
 }
 
 func (c *txnCluster) client(opts ...kgo.Opt) *kgo.Client {
 	c.Helper()
 	cl, err := kgo.NewClient(append([]kgo.Opt{
-		kgo.SeedBrokers(c.broker.Addr()),
+		kgo.SeedBrokers(c.broker.Addr()), kgo.Dialer(c.broker.Dial),
 		kgo.RetryBackoffFn(func(int) time.Duration {
 			return 10 * time.Millisecond
 		}),
@@ -100,93 +92,103 @@ func (c *txnCluster) expect(got []string, want ...string) {
 }
 
 func TestTxnCommitAndAbort(t *testing.T) {
-	c := newTxnCluster(t)
-	p, reader := c.producer("p"), c.consumer()
-	c.must(p.BeginTransaction())
-	c.produce(p, "a", "b")
-	read := make(chan []string)
-	go func() { read <- c.read(reader, 2) }() // waits on the last stable offset
-	select {
-	case got := <-read:
-		t.Fatalf("read %v while the transaction was open", got)
-	case <-time.After(200 * time.Millisecond):
-	}
-	c.must(p.EndTransaction(c.ctx, kgo.TryCommit))
-	c.expect(<-read, "a", "b")
-
-	c.must(p.BeginTransaction())
-	c.produce(p, "x", "y")
-	c.must(p.EndTransaction(c.ctx, kgo.TryAbort))
-	for _, v := range []string{"c", "d", "e"} { // back to back
+	synctest.Test(t, func(t *testing.T) {
+		c := newTxnCluster(t)
+		p, reader := c.producer("p"), c.consumer()
 		c.must(p.BeginTransaction())
-		c.produce(p, v)
+		c.produce(p, "a", "b")
+		read := make(chan []string)
+		go func() { read <- c.read(reader, 2) }() // waits on the last stable offset
+		select {
+		case got := <-read:
+			t.Fatalf("read %v while the transaction was open", got)
+		case <-time.After(200 * time.Millisecond):
+		}
 		c.must(p.EndTransaction(c.ctx, kgo.TryCommit))
-	}
-	c.expect(c.read(reader, 3), "c", "d", "e")
-	c.expect(c.read(c.consumer(), 5), "a", "b", "c", "d", "e")
+		c.expect(<-read, "a", "b")
+
+		c.must(p.BeginTransaction())
+		c.produce(p, "x", "y")
+		c.must(p.EndTransaction(c.ctx, kgo.TryAbort))
+		for _, v := range []string{"c", "d", "e"} { // back to back
+			c.must(p.BeginTransaction())
+			c.produce(p, v)
+			c.must(p.EndTransaction(c.ctx, kgo.TryCommit))
+		}
+		c.expect(c.read(reader, 3), "c", "d", "e")
+		c.expect(c.read(c.consumer(), 5), "a", "b", "c", "d", "e")
+	})
 }
 
 func TestTxnNewIncarnationFencesTheOldOne(t *testing.T) {
-	c := newTxnCluster(t)
-	old := c.producer("p")
-	c.must(old.BeginTransaction())
-	c.produce(old, "old")
-	fresh := c.producer("p")
-	c.must(fresh.BeginTransaction())
-	c.produce(fresh, "new")
-	if err := old.EndTransaction(c.ctx, kgo.TryCommit); !errors.Is(err, kerr.ProducerFenced) &&
-		!errors.Is(err, kerr.InvalidProducerEpoch) {
-		t.Errorf("commit by the fenced producer: got %v, want a fencing error", err)
-	}
-	c.must(fresh.EndTransaction(c.ctx, kgo.TryCommit))
-	c.expect(c.read(c.consumer(), 1), "new")
+	synctest.Test(t, func(t *testing.T) {
+		c := newTxnCluster(t)
+		old := c.producer("p")
+		c.must(old.BeginTransaction())
+		c.produce(old, "old")
+		fresh := c.producer("p")
+		c.must(fresh.BeginTransaction())
+		c.produce(fresh, "new")
+		if err := old.EndTransaction(c.ctx, kgo.TryCommit); !errors.Is(err, kerr.ProducerFenced) &&
+			!errors.Is(err, kerr.InvalidProducerEpoch) {
+			t.Errorf("commit by the fenced producer: got %v, want a fencing error", err)
+		}
+		c.must(fresh.EndTransaction(c.ctx, kgo.TryCommit))
+		c.expect(c.read(c.consumer(), 1), "new")
+	})
 }
 
 func TestTxnTimeoutAborts(t *testing.T) {
-	c := newTxnCluster(t)
-	slow := c.producer("slow", kgo.TransactionTimeout(2*time.Second))
-	c.must(slow.BeginTransaction())
-	c.produce(slow, "late")
-	other := c.producer("other")
-	c.must(other.BeginTransaction())
-	c.produce(other, "in time")
-	c.must(other.EndTransaction(c.ctx, kgo.TryCommit))
-	c.expect(c.read(c.consumer(), 1), "in time") // readable once the slow transaction is aborted
-	if err := slow.EndTransaction(c.ctx, kgo.TryCommit); err == nil {
-		t.Error("an expired transaction was committed")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newTxnCluster(t)
+		slow := c.producer("slow", kgo.TransactionTimeout(2*time.Second))
+		c.must(slow.BeginTransaction())
+		c.produce(slow, "late")
+		other := c.producer("other")
+		c.must(other.BeginTransaction())
+		c.produce(other, "in time")
+		c.must(other.EndTransaction(c.ctx, kgo.TryCommit))
+		c.expect(c.read(c.consumer(), 1), "in time") // readable once the slow transaction is aborted
+		if err := slow.EndTransaction(c.ctx, kgo.TryCommit); err == nil {
+			t.Error("an expired transaction was committed")
+		}
+	})
 }
 
 func TestTxnContinuesAfterRestart(t *testing.T) {
-	c := newTxnCluster(t)
-	p := c.producer("p")
-	c.must(p.BeginTransaction())
-	c.produce(p, "before")
-	c.broker.Restart()
-	c.produce(p, "after")
-	c.must(p.EndTransaction(c.ctx, kgo.TryCommit))
-	c.expect(c.read(c.consumer(), 2), "before", "after")
+	synctest.Test(t, func(t *testing.T) {
+		c := newTxnCluster(t)
+		p := c.producer("p")
+		c.must(p.BeginTransaction())
+		c.produce(p, "before")
+		c.broker.Restart()
+		c.produce(p, "after")
+		c.must(p.EndTransaction(c.ctx, kgo.TryCommit))
+		c.expect(c.read(c.consumer(), 2), "before", "after")
+	})
 }
 
 // The log has a transaction's outcome but no marker was written. The coordinator writes the markers when it loads
 // the log.
 func TestPreparedTxnCompletesAfterRestart(t *testing.T) {
-	c := newTxnCluster(t)
-	p := c.producer("p")
-	c.must(p.BeginTransaction())
-	c.produce(p, "decided")
-	partition := coordinator.PartitionFor("p", 2)
-	key, value := c.readOngoingRecord(partition)
-	value.TransactionStatus = int8(txn.PrepareCommit)
-	value.ProducerEpoch++ // transactions version 2
-	admin := c.client(kgo.ClientID("__admin_client"), kgo.DisableIdempotentWrite(),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	c.must(admin.ProduceSync(c.ctx, &kgo.Record{
-		Topic: txn.Topic, Partition: partition,
-		Key: encode(0, key), Value: encode(1, value),
-	}).FirstErr())
-	c.broker.Restart()
-	c.expect(c.read(c.consumer(), 1), "decided")
+	synctest.Test(t, func(t *testing.T) {
+		c := newTxnCluster(t)
+		p := c.producer("p")
+		c.must(p.BeginTransaction())
+		c.produce(p, "decided")
+		partition := coordinator.PartitionFor("p", 2)
+		key, value := c.readOngoingRecord(partition)
+		value.TransactionStatus = int8(txn.PrepareCommit)
+		value.ProducerEpoch++ // transactions version 2
+		admin := c.client(kgo.ClientID("__admin_client"), kgo.DisableIdempotentWrite(),
+			kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		c.must(admin.ProduceSync(c.ctx, &kgo.Record{
+			Topic: txn.Topic, Partition: partition,
+			Key: encode(0, key), Value: encode(1, value),
+		}).FirstErr())
+		c.broker.Restart()
+		c.expect(c.read(c.consumer(), 1), "decided")
+	})
 }
 
 func encode(version int16, r protocol.Record) []byte {
