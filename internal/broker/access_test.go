@@ -67,7 +67,7 @@ func TestEveryAPIHasAuthorizationCases(t *testing.T) {
 func TestAccess(t *testing.T) {
 	rejected := make(map[protocol.Key]bool)
 	script.Run(t, "testdata/access/*.txt", func(t *testing.T, file *script.Script) {
-		runScript(t, file, func(opts ...jockotest.Option) server {
+		runScript(t, file, func(t *testing.T, opts ...jockotest.Option) server {
 			b := &authorizingBroker{Broker: startSecured(t, opts...), t: t, rejected: rejected}
 			b.deny(nil)
 			return b
@@ -134,7 +134,7 @@ type userConn struct {
 
 func login(t *testing.T, b *jockotest.Broker, user string) userConn {
 	t.Helper()
-	c, err := authz.Dial(b.Addr(), user)
+	c, err := connect(b, user)
 	if err != nil {
 		t.Fatal(err)
 	}

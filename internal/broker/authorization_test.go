@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/auth"
@@ -18,7 +19,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/jockotest"
 	"github.com/travisjeffery/jocko/test/authz"
-	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // sendJSON sends a request whose fields, apart from the defaults, are given as JSON.
@@ -56,10 +56,11 @@ func (c userConn) canDescribe(topic string) bool {
 	return !strings.Contains(authz.Summarize(response), "AUTHORIZATION_FAILED")
 }
 
-// poll calls done until it returns true.
+// poll calls done until it returns true, for up to a minute of virtual time. It is for conditions that only further
+// requests bring about, such as the heartbeats of a joining member.
 func poll(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("timed out waiting until " + what)
 		}
@@ -77,70 +78,70 @@ const fetchTopicT = `"Topics": [{"Topic": "t", "Partitions": [{"PartitionMaxByte
 
 func TestFetchSessionAuthorization(t *testing.T) {
 	t.Parallel()
-	b := startSecured(t)
-	admin, alice, bob := login(t, b, "admin"), login(t, b, "alice"), login(t, b, "bob")
-	admin.createTopic("t")
-	admin.grant(allow("alice", auth.Read, auth.Topic, "t"))
-	id := alice.sendJSON(protocol.Fetch, 12, `{"SessionEpoch": 0, %s}`, fetchTopicT).(*protocol.FetchResponse).SessionId
-	fetch := func(c userConn, epoch int) protocol.Message {
-		return c.sendJSON(protocol.Fetch, 12, `{"SessionId": %d, "SessionEpoch": %d}`, id, epoch)
-	}
-	wantSummary(t, "another user continues the session", fetch(bob, 1), "FETCH_SESSION_ID_NOT_FOUND")
-	fetch(bob, -1)
-	if got := authz.Summarize(fetch(alice, 1)); got != "{}" {
-		t.Errorf("after another user tried to close the session: %s", got)
-	}
-	admin.revoke("alice")
-	wantSummary(t, "an idle partition after revocation", fetch(alice, 2), "TOPIC_AUTHORIZATION_FAILED")
-	admin.produce("t")
-	admin.grant(allow("alice", auth.Read, auth.Topic, "t"))
-	wantSummary(t, "after a new grant", fetch(alice, 3), "{Topic:t Partitions:[{}]}")
+	synctest.Test(t, func(t *testing.T) {
+		b := startSecured(t)
+		admin, alice, bob := login(t, b, "admin"), login(t, b, "alice"), login(t, b, "bob")
+		admin.createTopic("t")
+		admin.grant(allow("alice", auth.Read, auth.Topic, "t"))
+		id := alice.sendJSON(protocol.Fetch, 12, `{"SessionEpoch": 0, %s}`, fetchTopicT).(*protocol.FetchResponse).SessionId
+		fetch := func(c userConn, epoch int) protocol.Message {
+			return c.sendJSON(protocol.Fetch, 12, `{"SessionId": %d, "SessionEpoch": %d}`, id, epoch)
+		}
+		wantSummary(t, "another user continues the session", fetch(bob, 1), "FETCH_SESSION_ID_NOT_FOUND")
+		fetch(bob, -1)
+		if got := authz.Summarize(fetch(alice, 1)); got != "{}" {
+			t.Errorf("after another user tried to close the session: %s", got)
+		}
+		admin.revoke("alice")
+		wantSummary(t, "an idle partition after revocation", fetch(alice, 2), "TOPIC_AUTHORIZATION_FAILED")
+		admin.produce("t")
+		admin.grant(allow("alice", auth.Read, auth.Topic, "t"))
+		wantSummary(t, "after a new grant", fetch(alice, 3), "{Topic:t Partitions:[{}]}")
+	})
 }
 
 func TestWaitingFetchGetsNoRecordsAfterRevocation(t *testing.T) {
 	t.Parallel()
-	b := startSecured(t)
-	admin, alice := login(t, b, "admin"), login(t, b, "alice")
-	admin.createTopic("t")
-	admin.grant(allow("alice", auth.Read, auth.Topic, "t"))
-	request := protocol.NewFetchRequest()
-	alice.check(json.Unmarshal([]byte(`{"SessionEpoch": -1, "MinBytes": 1, "MaxWaitMs": 60000, `+fetchTopicT+`}`), request))
-	alice.check(alice.Send(request, 12))
-	for range 20 { // the test passes whether or not the fetch is waiting yet, but then it usually is
-		admin.canDescribe("t")
-	}
-	admin.revoke("alice")
-	admin.produce("t")
-	response, err := alice.Receive(protocol.Fetch, 12)
-	alice.check(err)
-	wantSummary(t, "fetch", response, "TOPIC_AUTHORIZATION_FAILED")
+	synctest.Test(t, func(t *testing.T) {
+		b := startSecured(t)
+		admin, alice := login(t, b, "admin"), login(t, b, "alice")
+		admin.createTopic("t")
+		admin.grant(allow("alice", auth.Read, auth.Topic, "t"))
+		request := protocol.NewFetchRequest()
+		alice.check(json.Unmarshal([]byte(`{"SessionEpoch": -1, "MinBytes": 1, "MaxWaitMs": 60000, `+fetchTopicT+`}`), request))
+		alice.check(alice.Send(request, 12))
+		synctest.Wait() // the fetch is now waiting for records
+		admin.revoke("alice")
+		admin.produce("t")
+		response, err := alice.Receive(protocol.Fetch, 12)
+		alice.check(err)
+		wantSummary(t, "fetch", response, "TOPIC_AUTHORIZATION_FAILED")
+	})
 }
 
 func TestRegexMatchesOnlyDescribableTopics(t *testing.T) {
 	t.Parallel()
-	b := startSecured(t, jockotest.Config("group.consumer.assignment.interval.ms", "0"))
-	admin, alice := login(t, b, "admin"), login(t, b, "alice")
-	visible := admin.createTopic("t-visible")
-	admin.createTopic("t-hidden")
-	admin.grant(allow("alice", auth.Read, auth.Group, "g"), allow("alice", auth.Describe, auth.Topic, "t-visible"))
-	alice.sendJSON(protocol.FindCoordinator, 6, `{"CoordinatorKeys": ["g"]}`)
-	assigned := func() (topics []protocol.UUID) {
-		response := alice.sendJSON(protocol.ConsumerGroupHeartbeat, 1, `{"GroupId": "g", "MemberId": "m",
+	synctest.Test(t, func(t *testing.T) {
+		b := startSecured(t, jockotest.Config("group.consumer.assignment.interval.ms", "0"))
+		admin, alice := login(t, b, "admin"), login(t, b, "alice")
+		visible := admin.createTopic("t-visible")
+		admin.createTopic("t-hidden")
+		admin.grant(allow("alice", auth.Read, auth.Group, "g"), allow("alice", auth.Describe, auth.Topic, "t-visible"))
+		alice.sendJSON(protocol.FindCoordinator, 6, `{"CoordinatorKeys": ["g"]}`)
+		assigned := func() (topics []protocol.UUID) {
+			response := alice.sendJSON(protocol.ConsumerGroupHeartbeat, 1, `{"GroupId": "g", "MemberId": "m",
 			"RebalanceTimeoutMs": 60000, "SubscribedTopicRegex": "t-.*", "TopicPartitions": []}`)
-		if a := response.(*protocol.ConsumerGroupHeartbeatResponse).Assignment; a != nil {
-			for _, topic := range a.TopicPartitions {
-				topics = append(topics, topic.TopicId)
+			if a := response.(*protocol.ConsumerGroupHeartbeatResponse).Assignment; a != nil {
+				for _, topic := range a.TopicPartitions {
+					topics = append(topics, topic.TopicId)
+				}
 			}
+			return topics
 		}
-		return topics
-	}
-	poll(t, "the member has an assignment", func() bool { return len(assigned()) > 0 })
-	if got := assigned(); !slices.Equal(got, []protocol.UUID{visible}) {
-		t.Errorf("assigned %v, want only %v", got, visible)
-	}
-	t.Run("after a grant", func(t *testing.T) {
-		tier.Integration(t) // resolutions are at least ten seconds apart
-		alice.t, admin.t = t, t
+		poll(t, "the member has an assignment", func() bool { return len(assigned()) > 0 })
+		if got := assigned(); !slices.Equal(got, []protocol.UUID{visible}) {
+			t.Errorf("assigned %v, want only %v", got, visible)
+		}
 		admin.grant(allow("alice", auth.Describe, auth.Topic, "t-hidden"))
 		poll(t, "both topics are assigned", func() bool { return len(assigned()) == 2 })
 	})
@@ -148,45 +149,49 @@ func TestRegexMatchesOnlyDescribableTopics(t *testing.T) {
 
 func TestStreamsTopicsAreCreatedWithTheMembersPermissions(t *testing.T) {
 	t.Parallel()
-	b := startSecured(t)
-	admin, alice := login(t, b, "admin"), login(t, b, "alice")
-	admin.createTopic("in")
-	admin.grant(allow("alice", auth.Read, auth.Group, "g"), allow("alice", auth.Describe, auth.Topic, acl.Wildcard),
-		allow("alice", auth.Create, auth.Topic, "allowed"))
-	alice.sendJSON(protocol.FindCoordinator, 6, `{"CoordinatorKeys": ["g"]}`)
-	hasStatus := func(detail string) bool {
-		response := alice.sendJSON(protocol.StreamsGroupHeartbeat, 1, `{"GroupId": "g", "MemberId": "m",
+	synctest.Test(t, func(t *testing.T) {
+		b := startSecured(t)
+		admin, alice := login(t, b, "admin"), login(t, b, "alice")
+		admin.createTopic("in")
+		admin.grant(allow("alice", auth.Read, auth.Group, "g"), allow("alice", auth.Describe, auth.Topic, acl.Wildcard),
+			allow("alice", auth.Create, auth.Topic, "allowed"))
+		alice.sendJSON(protocol.FindCoordinator, 6, `{"CoordinatorKeys": ["g"]}`)
+		hasStatus := func(detail string) bool {
+			response := alice.sendJSON(protocol.StreamsGroupHeartbeat, 1, `{"GroupId": "g", "MemberId": "m",
 			"RebalanceTimeoutMs": 60000, "ActiveTasks": [], "StandbyTasks": [], "WarmupTasks": [], "Topology": {"Subtopologies":
 			[{"SourceTopics": ["in"], "StateChangelogTopics": [{"Name": "allowed"}, {"Name": "denied"}]}]}}`)
-		return strings.Contains(fmt.Sprint(response.(*protocol.StreamsGroupHeartbeatResponse).Status), detail)
-	}
-	poll(t, "only the permitted topic is created", func() bool {
-		return hasStatus("Internal topics are missing: denied; Unauthorized to CREATE on topics denied.")
+			return strings.Contains(fmt.Sprint(response.(*protocol.StreamsGroupHeartbeatResponse).Status), detail)
+		}
+		poll(t, "only the permitted topic is created", func() bool {
+			return hasStatus("Internal topics are missing: denied; Unauthorized to CREATE on topics denied.")
+		})
+		admin.grant(allow("alice", auth.Create, auth.Cluster, auth.ClusterName))
+		poll(t, "both topics are created", func() bool { return !hasStatus("missing") })
 	})
-	admin.grant(allow("alice", auth.Create, auth.Cluster, auth.ClusterName))
-	poll(t, "both topics are created", func() bool { return !hasStatus("missing") })
 }
 
 func TestStaleStreamsMemberAuthorization(t *testing.T) {
 	t.Parallel()
-	b := startSecured(t)
-	admin, alice, bob := login(t, b, "admin"), login(t, b, "alice"), login(t, b, "bob")
-	admin.createTopic("in")
-	admin.grant(allow("alice", auth.Read, auth.Group, "g"), allow("alice", auth.Describe, auth.Topic, acl.Wildcard),
-		allow("bob", auth.Read, auth.Group, "g"), allow("bob", auth.Describe, auth.Topic, "in"))
-	alice.sendJSON(protocol.FindCoordinator, 6, `{"CoordinatorKeys": ["g"]}`)
-	join := func(c userConn, member string, epoch int, changelogs string) protocol.Message {
-		return c.sendJSON(protocol.StreamsGroupHeartbeat, 1, `{"GroupId": "g", "MemberId": %q, "RebalanceTimeoutMs": 60000,
+	synctest.Test(t, func(t *testing.T) {
+		b := startSecured(t)
+		admin, alice, bob := login(t, b, "admin"), login(t, b, "alice"), login(t, b, "bob")
+		admin.createTopic("in")
+		admin.grant(allow("alice", auth.Read, auth.Group, "g"), allow("alice", auth.Describe, auth.Topic, acl.Wildcard),
+			allow("bob", auth.Read, auth.Group, "g"), allow("bob", auth.Describe, auth.Topic, "in"))
+		alice.sendJSON(protocol.FindCoordinator, 6, `{"CoordinatorKeys": ["g"]}`)
+		join := func(c userConn, member string, epoch int, changelogs string) protocol.Message {
+			return c.sendJSON(protocol.StreamsGroupHeartbeat, 1, `{"GroupId": "g", "MemberId": %q, "RebalanceTimeoutMs": 60000,
 			"ActiveTasks": [], "StandbyTasks": [], "WarmupTasks": [], "Topology": {"Epoch": %d, "Subtopologies":
 			[{"SourceTopics": ["in"], "StateChangelogTopics": [%s]}]}}`, member, epoch, changelogs)
-	}
-	poll(t, "the first member has joined", func() bool {
-		return join(alice, "a", 9, `{"Name": "hidden"}`).(*protocol.StreamsGroupHeartbeatResponse).ErrorCode == 0
+		}
+		poll(t, "the first member has joined", func() bool {
+			return join(alice, "a", 9, `{"Name": "hidden"}`).(*protocol.StreamsGroupHeartbeatResponse).ErrorCode == 0
+		})
+		wantSummary(t, "negative epoch", join(bob, "b", -1, ""), "STREAMS_INVALID_TOPOLOGY")
+		wantSummary(t, "no DESCRIBE on the stored topology", join(bob, "b", 0, ""), "TOPIC_AUTHORIZATION_FAILED")
+		wantSummary(t, "a stale member that may create topics", join(admin, "c", 0, ""), "Status:")
+		admin.createTopic("hidden") // fails if the heartbeat created it
 	})
-	wantSummary(t, "negative epoch", join(bob, "b", -1, ""), "STREAMS_INVALID_TOPOLOGY")
-	wantSummary(t, "no DESCRIBE on the stored topology", join(bob, "b", 0, ""), "TOPIC_AUTHORIZATION_FAILED")
-	wantSummary(t, "a stale member that may create topics", join(admin, "c", 0, ""), "Status:")
-	admin.createTopic("hidden") // fails if the heartbeat created it
 }
 
 // The first entry of each request exhausts the mutation quota. Throttling only the second would leave a valid request.
@@ -216,17 +221,19 @@ func TestDuplicateTopicsWithMutationQuota(t *testing.T) {
 
 func TestDiskCapacityNeedsDescribeOnCluster(t *testing.T) {
 	t.Parallel()
-	b := startSecured(t, jockotest.Config("log.dir.capacity.bytes", "1073741824"))
-	admin, alice := login(t, b, "admin"), login(t, b, "alice")
-	admin.grant(allow("alice", auth.Create, auth.Topic, "t"))
-	for c, want := range map[userConn]string{admin: "log capacity", alice: "more disk space than a broker has left"} {
-		result := c.sendJSON(protocol.CreateTopics, 7, `{"TimeoutMs": 60000, "ValidateOnly": true, "Topics": [{"Name": "t",
+	synctest.Test(t, func(t *testing.T) {
+		b := startSecured(t, jockotest.Config("log.dir.capacity.bytes", "1073741824"))
+		admin, alice := login(t, b, "admin"), login(t, b, "alice")
+		admin.grant(allow("alice", auth.Create, auth.Topic, "t"))
+		for c, want := range map[userConn]string{admin: "log capacity", alice: "more disk space than a broker has left"} {
+			result := c.sendJSON(protocol.CreateTopics, 7, `{"TimeoutMs": 60000, "ValidateOnly": true, "Topics": [{"Name": "t",
 			"NumPartitions": 1, "ReplicationFactor": 1, "Configs": [{"Name": "retention.bytes", "Value": "1000000000000000"}]}]}`,
-		).(*protocol.CreateTopicsResponse).Topics[0]
-		if result.ErrorMessage == nil || !strings.Contains(*result.ErrorMessage, want) {
-			t.Errorf("got %+v, want a message with %q", result, want)
+			).(*protocol.CreateTopicsResponse).Topics[0]
+			if result.ErrorMessage == nil || !strings.Contains(*result.ErrorMessage, want) {
+				t.Errorf("got %+v, want a message with %q", result, want)
+			}
 		}
-	}
+	})
 }
 
 func TestACLRequestLimits(t *testing.T) {
@@ -279,118 +286,124 @@ func TestACLRequestLimits(t *testing.T) {
 // open by default here, so a broker without the ACLs would allow the request.
 func TestACLsAreInForceOnEveryBroker(t *testing.T) {
 	t.Parallel()
-	c := jockotest.StartCluster(t, 3, securedOptions(jockotest.Config("allow.everyone.if.no.acl.found", "true"),
-		jockotest.Config("metadata.log.max.record.bytes.between.snapshots", "1"))...)
-	for i, b := range c.Brokers {
-		topic, alice := fmt.Sprint("t", i), login(t, b, "alice")
-		before := alice.canDescribe(topic)
-		login(t, b, "admin").grant(allow("bob", auth.Read, auth.Topic, topic))
-		if !before || alice.canDescribe(topic) {
-			t.Errorf("broker %d: the ACL did not take effect with the response", i)
+	synctest.Test(t, func(t *testing.T) {
+		c := jockotest.StartCluster(t, 3, securedOptions(jockotest.Config("allow.everyone.if.no.acl.found", "true"),
+			jockotest.Config("metadata.log.max.record.bytes.between.snapshots", "1"))...)
+		for i, b := range c.Brokers {
+			topic, alice := fmt.Sprint("t", i), login(t, b, "alice")
+			before := alice.canDescribe(topic)
+			login(t, b, "admin").grant(allow("bob", auth.Read, auth.Topic, topic))
+			if !before || alice.canDescribe(topic) {
+				t.Errorf("broker %d: the ACL did not take effect with the response", i)
+			}
 		}
-	}
-	b := c.Brokers[2]
-	b.Stop()
-	login(t, c.Brokers[0], "admin").grant(allow("bob", auth.Read, auth.Topic, "missed"))
-	b.Start()
-	if alice := login(t, b, "alice"); alice.canDescribe("t0") || alice.canDescribe("missed") || !alice.canDescribe("open") {
-		t.Error("the restarted broker does not enforce the ACLs")
-	}
+		b := c.Brokers[2]
+		b.Stop()
+		login(t, c.Brokers[0], "admin").grant(allow("bob", auth.Read, auth.Topic, "missed"))
+		b.Start()
+		if alice := login(t, b, "alice"); alice.canDescribe("t0") || alice.canDescribe("missed") || !alice.canDescribe("open") {
+			t.Error("the restarted broker does not enforce the ACLs")
+		}
+	})
 }
 
 func TestAuditLog(t *testing.T) {
 	t.Parallel()
-	path := filepath.Join(t.TempDir(), "audit.log")
-	b := startSecured(t, jockotest.Config("audit.log.file", path))
-	admin, alice := login(t, b, "admin"), login(t, b, "alice")
-	admin.createTopic("t")
-	admin.produce("t")
-	deny := allow("alice", auth.All, auth.Topic, "secret")
-	deny.Pattern, deny.Permission = acl.Prefixed, acl.Deny
-	admin.grant(deny)
-	for range 3 {
-		alice.canDescribe("t")
-	}
-	alice.canDescribe("secrets")
-	alice.sendJSON(protocol.Metadata, 12, `{"Topics": null}`) // filtered, not denied
-	alice.sendJSON(protocol.DeleteRecords, 2, `{"Topics": [{"Name": "t", "Partitions": [{"Offset": 1}]}]}`)
-	admin.revoke("alice")
-	admin.sendJSON(protocol.DeleteRecords, 2, `{"TimeoutMs": 60000, "Topics": [{"Name": "t", "Partitions": [{"Offset": 1}]}]}`)
-	admin.sendJSON(protocol.AlterClientQuotas, 1, `{"Entries": [{"Entity": [{"EntityType": "user"}],
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "audit.log")
+		b := startSecured(t, jockotest.Config("audit.log.file", path))
+		admin, alice := login(t, b, "admin"), login(t, b, "alice")
+		admin.createTopic("t")
+		admin.produce("t")
+		deny := allow("alice", auth.All, auth.Topic, "secret")
+		deny.Pattern, deny.Permission = acl.Prefixed, acl.Deny
+		admin.grant(deny)
+		for range 3 {
+			alice.canDescribe("t")
+		}
+		alice.canDescribe("secrets")
+		alice.sendJSON(protocol.Metadata, 12, `{"Topics": null}`) // filtered, not denied
+		alice.sendJSON(protocol.DeleteRecords, 2, `{"Topics": [{"Name": "t", "Partitions": [{"Offset": 1}]}]}`)
+		admin.revoke("alice")
+		admin.sendJSON(protocol.DeleteRecords, 2, `{"TimeoutMs": 60000, "Topics": [{"Name": "t", "Partitions": [{"Offset": 1}]}]}`)
+		admin.sendJSON(protocol.AlterClientQuotas, 1, `{"Entries": [{"Entity": [{"EntityType": "user"}],
 		"Ops": [{"Key": "producer_byte_rate", "Value": 50000000}]}]}`)
-	admin.sendJSON(protocol.AlterUserScramCredentials, 0, `{"Deletions": [{"Name": "bob", "Mechanism": 1}, {"Name": "none", "Mechanism": 1}]}`)
-	admin.sendJSON(protocol.AlterPartitionReassignments, 0, `{"TimeoutMs": 60000, "Topics": [{"Name": "t", "Partitions": [{"Replicas": [1]}]}]}`)
-	admin.sendJSON(protocol.UpdateFeatures, 2, `{"TimeoutMs": 60000,
+		admin.sendJSON(protocol.AlterUserScramCredentials, 0, `{"Deletions": [{"Name": "bob", "Mechanism": 1}, {"Name": "none", "Mechanism": 1}]}`)
+		admin.sendJSON(protocol.AlterPartitionReassignments, 0, `{"TimeoutMs": 60000, "Topics": [{"Name": "t", "Partitions": [{"Replicas": [1]}]}]}`)
+		admin.sendJSON(protocol.UpdateFeatures, 2, `{"TimeoutMs": 60000,
 		"FeatureUpdates": [{"Feature": "transaction.version", "MaxVersionLevel": 1, "UpgradeType": 2}]}`)
-	admin.sendJSON(protocol.FindCoordinator, 6, `{"CoordinatorKeys": ["g"]}`)
-	poll(t, "the coordinator is loaded", func() bool {
-		return !strings.Contains(authz.Summarize(admin.sendJSON(protocol.OffsetCommit, 9,
-			`{"GroupId": "g", "Topics": [{"Name": "t", "Partitions": [{}]}]}`)), "ErrorCode")
-	})
-	admin.sendJSON(protocol.DeleteGroups, 2, `{"GroupsNames": ["g", "none"]}`)
-	b.Stop()
+		admin.sendJSON(protocol.FindCoordinator, 6, `{"CoordinatorKeys": ["g"]}`)
+		poll(t, "the coordinator is loaded", func() bool {
+			return !strings.Contains(authz.Summarize(admin.sendJSON(protocol.OffsetCommit, 9,
+				`{"GroupId": "g", "Topics": [{"Name": "t", "Partitions": [{}]}]}`)), "ErrorCode")
+		})
+		admin.sendJSON(protocol.DeleteGroups, 2, `{"GroupsNames": ["g", "none"]}`)
+		b.Stop()
 
-	const denied, rule = " msg:authorization denied operation:", "DENY User:alice ALL on TOPIC:PREFIXED:secret from *"
-	wantAuditEvents(t, path, map[string]int{
-		"listener:SASL_PLAINTEXT mechanism:PLAIN msg:authentication succeeded principal:User:admin": 1,
-		"listener:SASL_PLAINTEXT mechanism:PLAIN msg:authentication succeeded principal:User:alice": 1,
+		const denied, rule = " msg:authorization denied operation:", "DENY User:alice ALL on TOPIC:PREFIXED:secret from *"
+		wantAuditEvents(t, path, map[string]int{
+			"listener:SASL_PLAINTEXT mechanism:PLAIN msg:authentication succeeded principal:User:admin": 1,
+			"listener:SASL_PLAINTEXT mechanism:PLAIN msg:authentication succeeded principal:User:alice": 1,
 
-		"api:Metadata missing_acl:ALLOW User:alice DESCRIBE on TOPIC:LITERAL:t from *" + denied + "DESCRIBE principal:User:alice resource:TOPIC:t":  3,
-		"api:DeleteRecords missing_acl:ALLOW User:alice DELETE on TOPIC:LITERAL:t from *" + denied + "DELETE principal:User:alice resource:TOPIC:t": 1,
-		"api:Metadata denied_by:" + rule + denied + "DESCRIBE principal:User:alice resource:TOPIC:secrets":                                          1,
+			"api:Metadata missing_acl:ALLOW User:alice DESCRIBE on TOPIC:LITERAL:t from *" + denied + "DESCRIBE principal:User:alice resource:TOPIC:t":  3,
+			"api:DeleteRecords missing_acl:ALLOW User:alice DELETE on TOPIC:LITERAL:t from *" + denied + "DELETE principal:User:alice resource:TOPIC:t": 1,
+			"api:Metadata denied_by:" + rule + denied + "DESCRIBE principal:User:alice resource:TOPIC:secrets":                                          1,
 
-		"msg:topic created partitions:1 principal:User:admin replication_factor:1 topic:t":                  1,
-		"acl:" + rule + " msg:ACL created principal:User:admin":                                             1,
-		"acl:" + rule + " msg:ACL deleted principal:User:admin":                                             1,
-		"log_start_offset:1 msg:records deleted partition:0 principal:User:admin topic:t":                   1,
-		"changes:producer_byte_rate=50000000 entity:user=<default> msg:quotas altered principal:User:admin": 1,
-		"mechanism:SCRAM-SHA-256 msg:SCRAM credential deleted principal:User:admin user:bob":                1,
-		"msg:reassignment requested partition:0 principal:User:admin replicas:[1] topic:t":                  1,
-		"feature:transaction.version feature_level:1 msg:feature updated principal:User:admin":              1,
-		"group:g msg:group deleted principal:User:admin":                                                    1,
+			"msg:topic created partitions:1 principal:User:admin replication_factor:1 topic:t":                  1,
+			"acl:" + rule + " msg:ACL created principal:User:admin":                                             1,
+			"acl:" + rule + " msg:ACL deleted principal:User:admin":                                             1,
+			"log_start_offset:1 msg:records deleted partition:0 principal:User:admin topic:t":                   1,
+			"changes:producer_byte_rate=50000000 entity:user=<default> msg:quotas altered principal:User:admin": 1,
+			"mechanism:SCRAM-SHA-256 msg:SCRAM credential deleted principal:User:admin user:bob":                1,
+			"msg:reassignment requested partition:0 principal:User:admin replicas:[1] topic:t":                  1,
+			"feature:transaction.version feature_level:1 msg:feature updated principal:User:admin":              1,
+			"group:g msg:group deleted principal:User:admin":                                                    1,
+		})
 	})
 }
 
 // Each API that changes a share group's offsets or state is recorded, unless it fails.
 func TestShareGroupChangesAreAudited(t *testing.T) {
 	t.Parallel()
-	path := filepath.Join(t.TempDir(), "audit.log")
-	b := startSecured(t, jockotest.Config("audit.log.file", path))
-	admin := login(t, b, "admin")
-	id, err := json.Marshal(admin.createTopic("t"))
-	admin.check(err)
-	admin.sendJSON(protocol.FindCoordinator, 6, `{"CoordinatorKeys": ["g"]}`)
-	poll(t, "the coordinators are loaded", func() bool {
-		return !strings.Contains(authz.Summarize(admin.sendJSON(protocol.AlterShareGroupOffsets, 0,
-			`{"GroupId": "g", "Topics": [{"TopicName": "t", "Partitions": [{"StartOffset": 5}]}]}`)), "ErrorCode")
-	})
-	admin.sendJSON(protocol.AlterShareGroupOffsets, 0,
-		`{"GroupId": "g", "Topics": [{"TopicName": "t", "Partitions": [{"PartitionIndex": 9}, {"StartOffset": 7}]}]}`)
-	for _, key := range []protocol.Key{
-		protocol.InitializeShareGroupState, protocol.ReadShareGroupState, protocol.WriteShareGroupState,
-		protocol.ReadShareGroupStateSummary, protocol.DeleteShareGroupState,
-	} {
-		admin.sendJSON(key, 0, `{"GroupId": "g", "Topics": [{"TopicId": %s,
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "audit.log")
+		b := startSecured(t, jockotest.Config("audit.log.file", path))
+		admin := login(t, b, "admin")
+		id, err := json.Marshal(admin.createTopic("t"))
+		admin.check(err)
+		admin.sendJSON(protocol.FindCoordinator, 6, `{"CoordinatorKeys": ["g"]}`)
+		poll(t, "the coordinators are loaded", func() bool {
+			return !strings.Contains(authz.Summarize(admin.sendJSON(protocol.AlterShareGroupOffsets, 0,
+				`{"GroupId": "g", "Topics": [{"TopicName": "t", "Partitions": [{"StartOffset": 5}]}]}`)), "ErrorCode")
+		})
+		admin.sendJSON(protocol.AlterShareGroupOffsets, 0,
+			`{"GroupId": "g", "Topics": [{"TopicName": "t", "Partitions": [{"PartitionIndex": 9}, {"StartOffset": 7}]}]}`)
+		for _, key := range []protocol.Key{
+			protocol.InitializeShareGroupState, protocol.ReadShareGroupState, protocol.WriteShareGroupState,
+			protocol.ReadShareGroupStateSummary, protocol.DeleteShareGroupState,
+		} {
+			admin.sendJSON(key, 0, `{"GroupId": "g", "Topics": [{"TopicId": %s,
 			"Partitions": [{"StateEpoch": 100, "StartOffset": 8}, {"Partition": -1}]}]}`, id)
-	}
-	admin.sendJSON(protocol.DeleteShareGroupOffsets, 0, `{"GroupId": "none", "Topics": [{"TopicName": "t"}]}`)
-	admin.sendJSON(protocol.DeleteShareGroupOffsets, 0,
-		`{"GroupId": "g", "Topics": [{"TopicName": "t"}, {"TopicName": "none"}]}`)
-	b.Stop()
+		}
+		admin.sendJSON(protocol.DeleteShareGroupOffsets, 0, `{"GroupId": "none", "Topics": [{"TopicName": "t"}]}`)
+		admin.sendJSON(protocol.DeleteShareGroupOffsets, 0,
+			`{"GroupId": "g", "Topics": [{"TopicName": "t"}, {"TopicName": "none"}]}`)
+		b.Stop()
 
-	const onRequest = " on request partition:0 principal:User:admin topic:t"
-	wantAuditEvents(t, path, map[string]int{
-		"listener:SASL_PLAINTEXT mechanism:PLAIN msg:authentication succeeded principal:User:admin": 1,
-		"msg:topic created partitions:1 principal:User:admin replication_factor:1 topic:t":          1,
+		const onRequest = " on request partition:0 principal:User:admin topic:t"
+		wantAuditEvents(t, path, map[string]int{
+			"listener:SASL_PLAINTEXT mechanism:PLAIN msg:authentication succeeded principal:User:admin": 1,
+			"msg:topic created partitions:1 principal:User:admin replication_factor:1 topic:t":          1,
 
-		"group:g msg:share group offset altered partition:0 principal:User:admin start_offset:5 topic:t": 1,
-		"group:g msg:share group offset altered partition:0 principal:User:admin start_offset:7 topic:t": 1,
-		"group:g msg:share group offsets deleted principal:User:admin topic:t":                           1,
+			"group:g msg:share group offset altered partition:0 principal:User:admin start_offset:5 topic:t": 1,
+			"group:g msg:share group offset altered partition:0 principal:User:admin start_offset:7 topic:t": 1,
+			"group:g msg:share group offsets deleted principal:User:admin topic:t":                           1,
 
-		"group:g msg:share state initialized" + onRequest:     1,
-		"group:g msg:share state read and fenced" + onRequest: 1,
-		"group:g msg:share state written" + onRequest:         1,
-		"group:g msg:share state deleted" + onRequest:         1,
+			"group:g msg:share state initialized" + onRequest:     1,
+			"group:g msg:share state read and fenced" + onRequest: 1,
+			"group:g msg:share state written" + onRequest:         1,
+			"group:g msg:share state deleted" + onRequest:         1,
+		})
 	})
 }
 
@@ -428,20 +441,22 @@ func wantAuditEvents(t *testing.T, path string, events map[string]int) {
 
 func TestAuditEventsGoToTheMainLog(t *testing.T) {
 	t.Parallel()
-	for _, enabled := range []bool{true, false} {
-		log := new(changeLog)
-		b := startSecured(t, jockotest.Logger(slog.New(slog.NewTextHandler(log, nil))),
-			jockotest.Config("audit.log.enable", fmt.Sprint(enabled)))
-		login(t, b, "admin").createTopic("t")
-		login(t, b, "alice").canDescribe("t")
-		b.Stop()
-		got := log.drain()
-		if !strings.Contains(got, "topic created") ||
-			strings.Contains(got, `"topic created" log=audit principal=User:admin`) != enabled ||
-			strings.Contains(got, `"authorization denied" log=audit principal=User:alice`) != enabled {
-			t.Errorf("with audit.log.enable=%v:\n%s", enabled, got)
+	synctest.Test(t, func(t *testing.T) {
+		for _, enabled := range []bool{true, false} {
+			log := new(changeLog)
+			b := startSecured(t, jockotest.Logger(slog.New(slog.NewTextHandler(log, nil))),
+				jockotest.Config("audit.log.enable", fmt.Sprint(enabled)))
+			login(t, b, "admin").createTopic("t")
+			login(t, b, "alice").canDescribe("t")
+			b.Stop()
+			got := log.drain()
+			if !strings.Contains(got, "topic created") ||
+				strings.Contains(got, `"topic created" log=audit principal=User:admin`) != enabled ||
+				strings.Contains(got, `"authorization denied" log=audit principal=User:alice`) != enabled {
+				t.Errorf("with audit.log.enable=%v:\n%s", enabled, got)
+			}
 		}
-	}
+	})
 }
 
 func TestCertificatePrincipalIsAuditedAndAuthorized(t *testing.T) {

@@ -3,6 +3,7 @@ package broker_test
 import (
 	"bytes"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -112,100 +113,110 @@ func (c *sessionClient) fetch() (got []int32) {
 // A response has room for one batch, and four partitions have one each. Every partition is served once before any is
 // served again.
 func TestSessionRotatesPartitions(t *testing.T) {
-	c := newSessionClient(t, 1, 1<<20, 4)
-	c.create(4)
-	for i := range int32(4) {
-		c.produce(i, 1000)
-	}
-	for range 3 {
-		seen := make(map[int32]bool)
-		for range 4 {
-			got := c.fetch()
-			if len(got) != 1 || seen[got[0]] {
-				t.Fatalf("got partitions %v after %v, want one new partition", got, seen)
-			}
-			seen[got[0]] = true
+	synctest.Test(t, func(t *testing.T) {
+		c := newSessionClient(t, 1, 1<<20, 4)
+		c.create(4)
+		for i := range int32(4) {
+			c.produce(i, 1000)
 		}
-	}
+		for range 3 {
+			seen := make(map[int32]bool)
+			for range 4 {
+				got := c.fetch()
+				if len(got) != 1 || seen[got[0]] {
+					t.Fatalf("got partitions %v after %v, want one new partition", got, seen)
+				}
+				seen[got[0]] = true
+			}
+		}
+	})
 }
 
 // A partition's error is repeated in every response until the partition has records.
 func TestSessionRepeatsErrors(t *testing.T) {
-	c := newSessionClient(t, 1<<20, 1<<20, 2)
-	for n := range 3 {
-		c.fetch()
-		if c.errors[0] != n+1 || c.errors[1] != n+1 {
-			t.Fatalf("after %d fetches: got error counts %v, want one per fetch", n+1, c.errors[:2])
+	synctest.Test(t, func(t *testing.T) {
+		c := newSessionClient(t, 1<<20, 1<<20, 2)
+		for n := range 3 {
+			c.fetch()
+			if c.errors[0] != n+1 || c.errors[1] != n+1 {
+				t.Fatalf("after %d fetches: got error counts %v, want one per fetch", n+1, c.errors[:2])
+			}
 		}
-	}
-	c.create(2)
-	c.produce(1, 10)
-	if got := c.fetch(); len(got) != 1 || got[0] != 1 {
-		t.Errorf("after creating the topic, got records of partitions %v, want 1", got)
-	}
+		c.create(2)
+		c.produce(1, 10)
+		if got := c.fetch(); len(got) != 1 || got[0] != 1 {
+			t.Errorf("after creating the topic, got records of partitions %v, want 1", got)
+		}
+	})
 }
 
 // A response that cannot grow is sent immediately, not after the client's one-minute wait.
 func TestMinBytesCountsAvailableBytes(t *testing.T) {
-	tests := map[string]struct{ minBytes, maxBytes, partition int32 }{
-		"the partition's limit": {100_000, 10_000_000, 100_000},
-		"the response's limit":  {150_000, 70_000, 100_000},
-	}
-	for name, test := range tests {
-		c := newSessionClient(t, test.maxBytes, test.partition, 1)
-		c.create(1)
-		for range 5 {
-			c.produce(0, 30_000)
+	synctest.Test(t, func(t *testing.T) {
+		tests := map[string]struct{ minBytes, maxBytes, partition int32 }{
+			"the partition's limit": {100_000, 10_000_000, 100_000},
+			"the response's limit":  {150_000, 70_000, 100_000},
 		}
-		c.req.MinBytes, c.req.MaxWaitMs = test.minBytes, 60_000
-		if got := c.fetch(); len(got) != 1 {
-			t.Errorf("%s: no records", name)
+		for name, test := range tests {
+			c := newSessionClient(t, test.maxBytes, test.partition, 1)
+			c.create(1)
+			for range 5 {
+				c.produce(0, 30_000)
+			}
+			c.req.MinBytes, c.req.MaxWaitMs = test.minBytes, 60_000
+			if got := c.fetch(); len(got) != 1 {
+				t.Errorf("%s: no records", name)
+			}
 		}
-	}
+	})
 }
 
 // A fetch from before the last segment responds immediately, however little it reads.
 func TestMinBytesIgnoredBeforeLastSegment(t *testing.T) {
-	size := "1048576"
-	c := newSessionClient(t, 10_000_000, 10_000_000, 1)
-	c.create(1, protocol.CreateTopicsRequestCreatableTopicConfig{
-		Name:  "segment.bytes",
-		Value: &size,
-	})
-	for range 2 {
-		c.produce(0, 600_000)
-	}
-	c.req.MinBytes, c.req.MaxWaitMs = 50_000_000, 60_000
-	if got := c.fetch(); len(got) != 1 {
-		t.Error("no records")
-	}
-}
-
-// For read_committed, neither the records of an open transaction nor their segment count toward min.bytes.
-func TestMinBytesCountsToTheLastStableOffset(t *testing.T) {
-	for isolation, wait := range []time.Duration{0, 500 * time.Millisecond} {
-		c := newSessionClient(t, 10_000_000, 100_000, 1,
-			jockotest.Config("transaction.partition.verification.enable", "false"))
-		id, size := "x", "1048576"
+	synctest.Test(t, func(t *testing.T) {
+		size := "1048576"
+		c := newSessionClient(t, 10_000_000, 10_000_000, 1)
 		c.create(1, protocol.CreateTopicsRequestCreatableTopicConfig{
 			Name:  "segment.bytes",
 			Value: &size,
 		})
-		c.produce(0, 10_000)
-		for sequence := range int32(2) { // the second is in a new segment
-			b := record.NewBuilder(record.None, 0)
-			b.SetProducer(1, 0, sequence, true)
-			b.Append(time.Now().UnixMilli(), nil, make([]byte, 600_000))
-			c.produceBatch(0, b, &id)
+		for range 2 {
+			c.produce(0, 600_000)
 		}
-		c.req.MinBytes, c.req.MaxWaitMs, c.req.IsolationLevel = 40_000, 60_000, int8(isolation)
-		if wait > 0 {
-			c.req.MaxWaitMs = int32(wait.Milliseconds())
+		c.req.MinBytes, c.req.MaxWaitMs = 50_000_000, 60_000
+		if got := c.fetch(); len(got) != 1 {
+			t.Error("no records")
 		}
-		start := time.Now()
-		if got := c.fetch(); len(got) != 1 || time.Since(start) < wait {
-			t.Errorf("isolation level %d: got records from %v after %v, want one partition after the full wait", isolation, got,
-				time.Since(start))
+	})
+}
+
+// For read_committed, neither the records of an open transaction nor their segment count toward min.bytes.
+func TestMinBytesCountsToTheLastStableOffset(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for isolation, wait := range []time.Duration{0, 500 * time.Millisecond} {
+			c := newSessionClient(t, 10_000_000, 100_000, 1,
+				jockotest.Config("transaction.partition.verification.enable", "false"))
+			id, size := "x", "1048576"
+			c.create(1, protocol.CreateTopicsRequestCreatableTopicConfig{
+				Name:  "segment.bytes",
+				Value: &size,
+			})
+			c.produce(0, 10_000)
+			for sequence := range int32(2) { // the second is in a new segment
+				b := record.NewBuilder(record.None, 0)
+				b.SetProducer(1, 0, sequence, true)
+				b.Append(time.Now().UnixMilli(), nil, make([]byte, 600_000))
+				c.produceBatch(0, b, &id)
+			}
+			c.req.MinBytes, c.req.MaxWaitMs, c.req.IsolationLevel = 40_000, 60_000, int8(isolation)
+			if wait > 0 {
+				c.req.MaxWaitMs = int32(wait.Milliseconds())
+			}
+			start := time.Now()
+			if got := c.fetch(); len(got) != 1 || time.Since(start) < wait {
+				t.Errorf("isolation level %d: got records from %v after %v, want one partition after the full wait", isolation, got,
+					time.Since(start))
+			}
 		}
-	}
+	})
 }

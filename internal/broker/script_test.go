@@ -3,6 +3,7 @@ package broker_test
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/json"
@@ -14,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -37,7 +39,7 @@ import (
 func TestScripts(t *testing.T) {
 	script.Run(t, "testdata/*.txt", func(t *testing.T, file *script.Script) {
 		t.Parallel()
-		runScript(t, file, func(opts ...jockotest.Option) server {
+		runScript(t, file, func(t *testing.T, opts ...jockotest.Option) server {
 			return jockotest.Start(t, opts...)
 		})
 	})
@@ -46,19 +48,35 @@ func TestScripts(t *testing.T) {
 // server is what a script runs against.
 type server interface {
 	Addr() string
+	Dial(ctx context.Context, network, addr string) (net.Conn, error)
 	Restart()
 }
 
-func runScript(t *testing.T, file *script.Script, start func(...jockotest.Option) server) {
-	s := &scriptState{t: t, start: start, names: make(map[string]string)}
-	defer func() { s.disconnect() }()
-	file.Run(t, func(b script.Block) string { return s.run(strings.Join(b.Lines, "\n")) })
+// connect opens a connection to a broker and, unless user is empty, authenticates it.
+func connect(b server, user string) (authz.Conn, error) {
+	raw, err := b.Dial(context.Background(), "tcp", b.Addr())
+	if err != nil {
+		return authz.Conn{}, err
+	}
+	return authz.Login(raw, user)
+}
+
+// runScript runs a script in virtual time. The broker finishes the background work of one request before the next.
+func runScript(t *testing.T, file *script.Script, start func(*testing.T, ...jockotest.Option) server) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &scriptState{t: t, start: start, names: make(map[string]string)}
+		defer s.disconnect()
+		file.Run(t, func(b script.Block) string {
+			synctest.Wait()
+			return s.run(strings.Join(b.Lines, "\n"))
+		})
+	})
 }
 
 // scriptState is the state of one script: its connection and the names of values that vary between runs.
 type scriptState struct {
 	t      *testing.T
-	start  func(...jockotest.Option) server
+	start  func(*testing.T, ...jockotest.Option) server
 	opts   []jockotest.Option // broker options, collected until it starts
 	broker server
 	conn   net.Conn
@@ -82,7 +100,7 @@ func (s *scriptState) run(input string) string {
 		return ""
 	}
 	if s.broker == nil {
-		s.broker = s.start(s.opts...)
+		s.broker = s.start(s.t, s.opts...)
 	}
 	if first == "restart" {
 		s.disconnect()
@@ -165,7 +183,7 @@ func (s *scriptState) send(key protocol.Key, version int16,
 		if _, secured := s.broker.(*authorizingBroker); secured {
 			user = "alice"
 		}
-		conn, err := authz.Dial(s.broker.Addr(), user)
+		conn, err := connect(s.broker, user)
 		if err != nil {
 			return nil, err
 		}

@@ -20,14 +20,24 @@ const Password = "secret"
 // Conn sends one request at a time.
 type Conn struct{ net.Conn }
 
-// Dial connects to addr and, unless user is empty, authenticates with SASL/PLAIN.
+// Dial connects to addr over TCP and calls Login. It fails if the connection or the login does.
 func Dial(addr, user string) (Conn, error) {
 	raw, err := net.DialTimeout("tcp", addr, timeout)
-	c := Conn{raw}
-	if err != nil || user == "" {
-		return c, err
+	if err != nil {
+		return Conn{}, err
 	}
-	if _, err = c.Do(&protocol.SaslHandshakeRequest{Mechanism: "PLAIN"}, 1); err == nil {
+	return Login(raw, user)
+}
+
+// Login authenticates a connection with SASL/PLAIN, unless user is empty. If a request fails or the broker rejects the
+// user, it closes the connection and returns the error.
+func Login(raw net.Conn, user string) (Conn, error) {
+	c := Conn{raw}
+	if user == "" {
+		return c, nil
+	}
+	_, err := c.Do(&protocol.SaslHandshakeRequest{Mechanism: "PLAIN"}, 1)
+	if err == nil {
 		err = c.MustSucceed(&protocol.SaslAuthenticateRequest{AuthBytes: []byte("\x00" + user + "\x00" + Password)}, 1)
 	}
 	if err != nil {

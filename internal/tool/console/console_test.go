@@ -19,7 +19,6 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/travisjeffery/jocko/jockotest"
-	"github.com/travisjeffery/jocko/test/tier"
 )
 
 func newConsole(t *testing.T, addr string, opt Options) *Console {
@@ -129,36 +128,41 @@ func TestReadOnly(t *testing.T) {
 }
 
 func TestLogin(t *testing.T) {
-	addr := jockotest.Start(t, jockotest.User("alice", "secret"), jockotest.User("bob", "hidden")).Addr()
-	c := newConsole(t, addr, Options{Mechanisms: []string{"SCRAM-SHA-256"}})
-	logIn := func(user, password string) string {
-		body, _ := json.Marshal(map[string]string{"mechanism": "SCRAM-SHA-256", "user": user, "password": password})
-		cookie, _, _ := strings.Cut(send(c, "POST /api/login", string(body)).Header().Get("Set-Cookie"), ";")
-		return cookie
-	}
-	for _, cookie := range []string{"", "jocko-session8080=", "jocko-session8080=guess", logIn("alice", "wrong")} {
-		expect(t, send(c, "GET /api/topics", "", "Cookie", cookie), 401, "not logged in")
-		expect(t, send(c, "GET /api/session", "", "Cookie", cookie), 200, `"bootstrap":""`)
-	}
-	bob, first := logIn("bob", "hidden"), logIn("alice", "secret")
-	expect(t, send(c, "GET /api/users", "", "Cookie", first), 200, "alice")
+	synctest.Test(t, func(t *testing.T) {
+		b := jockotest.Start(t, jockotest.User("alice", "secret"), jockotest.User("bob", "hidden"))
+		c := newConsole(t, b.Addr(), Options{Mechanisms: []string{"SCRAM-SHA-256"}, Client: []kgo.Opt{kgo.Dialer(b.Dial)}})
+		logIn := func(user, password string) string {
+			body, _ := json.Marshal(map[string]string{"mechanism": "SCRAM-SHA-256", "user": user, "password": password})
+			cookie, _, _ := strings.Cut(send(c, "POST /api/login", string(body)).Header().Get("Set-Cookie"), ";")
+			return cookie
+		}
+		for _, cookie := range []string{"", "jocko-session8080=", "jocko-session8080=guess", logIn("alice", "wrong")} {
+			expect(t, send(c, "GET /api/topics", "", "Cookie", cookie), 401, "not logged in")
+			expect(t, send(c, "GET /api/session", "", "Cookie", cookie), 200, `"bootstrap":""`)
+		}
+		bob, first := logIn("bob", "hidden"), logIn("alice", "secret")
+		expect(t, send(c, "GET /api/users", "", "Cookie", first), 200, "alice")
 
-	// A user who logs in too often loses only their own oldest session.
-	var last string
-	for range maxUserSessions {
-		last = logIn("alice", "secret")
-	}
-	expect(t, send(c, "GET /api/topics", "", "Cookie", first), 401, "not logged in")
-	expect(t, send(c, "GET /api/topics", "", "Cookie", bob), 200, "")
+		// A user who logs in too often loses only their own oldest session.
+		time.Sleep(time.Second) // otherwise all sessions have the same age
+		var last string
+		for range maxUserSessions {
+			last = logIn("alice", "secret")
+		}
+		expect(t, send(c, "GET /api/topics", "", "Cookie", first), 401, "not logged in")
+		expect(t, send(c, "GET /api/topics", "", "Cookie", bob), 200, "")
 
-	// A changed password ends a session when it next connects.
-	expect(t, send(c, "POST /api/users/set", `{"user":"bob"}`, "Cookie", last), 200, "password")
-	for _, s := range c.sessions.byKey {
-		s.disconnect()
-	}
-	for deadline := time.Now().Add(time.Minute); logIn("bob", "hidden") != "" && time.Now().Before(deadline); {
-	}
-	expect(t, send(c, "GET /api/topics", "", "Cookie", bob), 401, "no longer valid")
+		// A changed password ends a session when it next connects.
+		expect(t, send(c, "POST /api/users/set", `{"user":"bob"}`, "Cookie", last), 200, "password")
+		for _, s := range c.sessions.byKey {
+			s.disconnect()
+		}
+		synctest.Wait()
+		if logIn("bob", "hidden") != "" {
+			t.Error("the old password still works")
+		}
+		expect(t, send(c, "GET /api/topics", "", "Cookie", bob), 401, "no longer valid")
+	})
 }
 
 // A listener without SASL cannot verify a password, so nobody may log in.
@@ -172,48 +176,50 @@ func TestLoginWithoutSASLFails(t *testing.T) {
 
 // Once the cluster has fenced a broker that hangs, the console stops sending it requests, even if it is a seed.
 func TestHangingSeedIsDropped(t *testing.T) {
-	tier.Integration(t)
-	cluster := jockotest.StartCluster(t, 3)
-	c := New(Options{Seeds: cluster.Addrs, Log: slog.New(slog.DiscardHandler)})
-	defer c.Close()
-	expect(t, send(c, "GET /api/topics", ""), 200, "")
-	cluster.Brokers[2].Pause()
-	defer cluster.Brokers[2].Resume()
-	deadline := time.Now().Add(2 * time.Minute)
-	for fast := 0; fast < 30; {
-		began := time.Now()
-		fast++
-		if send(c, "GET /api/quotas", "").Code != 200 || time.Since(began) >= brokerTimeout {
-			fast = 0
+	synctest.Test(t, func(t *testing.T) {
+		cluster := jockotest.StartCluster(t, 3)
+		c := New(Options{Seeds: cluster.Addrs, Client: []kgo.Opt{kgo.Dialer(cluster.Dial)}, Log: slog.New(slog.DiscardHandler)})
+		defer c.Close()
+		expect(t, send(c, "GET /api/topics", ""), 200, "")
+		cluster.Brokers[2].Pause()
+		defer cluster.Brokers[2].Resume()
+		deadline := time.Now().Add(2 * time.Minute)
+		for fast := 0; fast < 30; {
+			began := time.Now()
+			fast++
+			if send(c, "GET /api/quotas", "").Code != 200 || time.Since(began) >= brokerTimeout {
+				fast = 0
+			}
+			if time.Now().After(deadline) {
+				t.Fatal("requests still time out")
+			}
+			time.Sleep(100 * time.Millisecond)
 		}
-		if time.Now().After(deadline) {
-			t.Fatal("requests still time out")
-		}
-	}
+	})
 }
 
 // A console that is not in use has no goroutine, and therefore uses no CPU.
 func TestUnusedConsoleHasNoGoroutines(t *testing.T) {
-	addr := jockotest.Start(t).Addr()
-	hasClient := func() bool {
-		err := goleak.Find()
-		return err != nil && strings.Contains(err.Error(), "franz-go/pkg/kgo.")
-	}
-	c := newConsole(t, addr, Options{})
-	expect(t, send(c, "GET /", ""), 200, "")
-	if hasClient() {
-		t.Error("a client runs before the first call")
-	}
-	expect(t, send(c, "GET /api/topics", ""), 200, "")
-	if !hasClient() {
-		t.Fatal("the test cannot detect a client")
-	}
-	c.sessions.shared.idle.Reset(0)
-	for deadline := time.Now().Add(time.Minute); hasClient(); {
-		if time.Now().After(deadline) {
+	synctest.Test(t, func(t *testing.T) {
+		b := jockotest.Start(t)
+		hasClient := func() bool {
+			err := goleak.Find()
+			return err != nil && strings.Contains(err.Error(), "franz-go/pkg/kgo.")
+		}
+		c := newConsole(t, b.Addr(), Options{Client: []kgo.Opt{kgo.Dialer(b.Dial)}})
+		expect(t, send(c, "GET /", ""), 200, "")
+		if hasClient() {
+			t.Error("a client runs before the first call")
+		}
+		expect(t, send(c, "GET /api/topics", ""), 200, "")
+		if !hasClient() {
+			t.Fatal("the test cannot detect a client")
+		}
+		time.Sleep(time.Hour)
+		if hasClient() {
 			t.Fatal("the idle client was not closed")
 		}
-	}
+	})
 }
 
 // While the cluster does not respond, the console holds a bounded number of requests and rejects the others at once.

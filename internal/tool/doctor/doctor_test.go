@@ -6,17 +6,16 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
@@ -24,10 +23,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/balance"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/timing"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/doctor"
 	"github.com/travisjeffery/jocko/jockotest"
-	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // patient is a cluster under examination. Each test causes a real condition in it.
@@ -37,8 +36,11 @@ type patient struct {
 	options doctor.Options
 }
 
-func connect(t *testing.T, addr string, opts ...kgo.Opt) *patient {
-	wire, err := kgo.NewClient(append(opts, kgo.SeedBrokers(addr), kgo.MetadataMinAge(10*time.Millisecond),
+func connect(t *testing.T, b *jockotest.Broker, opts ...kgo.Opt) *patient {
+	if timing.IsVirtual() {
+		opts = append(opts, kgo.Dialer(b.Dial))
+	}
+	wire, err := kgo.NewClient(append(opts, kgo.SeedBrokers(b.Addr()), kgo.MetadataMinAge(10*time.Millisecond),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
 	p := &patient{T: t, adm: client.Wrap(wire)}
 	p.must(err)
@@ -47,9 +49,8 @@ func connect(t *testing.T, addr string, opts ...kgo.Opt) *patient {
 }
 
 func standalone(t *testing.T, opts ...jockotest.Option) *patient {
-	t.Parallel()
 	return connect(t, jockotest.Start(t, append(opts, jockotest.Config("offsets.topic.num.partitions", "1"),
-		jockotest.Config("transaction.state.log.num.partitions", "1"))...).Addr())
+		jockotest.Config("transaction.state.log.num.partitions", "1"))...))
 }
 
 func (p *patient) must(err error) {
@@ -91,19 +92,13 @@ func (p *patient) commit(group, topic string, offset int64) {
 	p.Helper()
 	var offsets kadm.Offsets
 	offsets.AddOffset(topic, 0, offset, -1)
-	err := p.adm.CommitAllOffsets(p.Context(), group, offsets)
-	// The coordinator may not have the metadata of a new topic yet.
-	for deadline := time.Now().Add(time.Minute); errors.Is(err, kerr.UnknownTopicOrPartition) && time.Now().Before(deadline); {
-		time.Sleep(10 * time.Millisecond)
-		err = p.adm.CommitAllOffsets(p.Context(), group, offsets)
-	}
-	p.must(err)
+	p.must(p.adm.CommitAllOffsets(p.Context(), group, offsets))
 }
 
-// await runs the doctor until its report satisfies ok.
+// await runs the doctor until its report satisfies ok, for up to a minute.
 func (p *patient) await(want string, ok func(*doctor.Report) bool) *doctor.Report {
 	p.Helper()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(time.Second) {
 		report, err := doctor.Run(p.Context(), p.adm, p.options)
 		if err == nil && ok(report) {
 			return report
@@ -136,29 +131,36 @@ func (p *patient) expect(ids string, parts ...string) *doctor.Report {
 }
 
 func TestHealthyNode(t *testing.T) {
-	p := standalone(t)
-	if r := p.expect(""); len(r.Findings) > 0 || len(r.Passed) != len(doctor.Checks())-1 { // all but certificates
-		t.Fatalf("new node: %+v", r)
-	}
-	p.createTopic("orders", onBroker1)
-	p.produce("orders", 10, 100, 0)
-	p.commit("behind", "orders", 2)
-	p.createTopic("table", onBroker1, "cleanup.policy=compact")
-	for range 3 {
-		old := &kgo.Record{Topic: "table", Key: []byte("k"), Timestamp: time.Now().AddDate(-1, 0, 0)}
-		p.must(p.adm.Wire.ProduceSync(t.Context(), old).FirstErr())
-	}
-	p.commit("behind", "table", 0)
-	p.expect("", "topic orders", "jocko backup create")
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		p := standalone(t)
+		if r := p.expect(""); len(r.Findings) > 0 || len(r.Passed) != len(doctor.Checks())-1 { // all but certificates
+			t.Fatalf("new node: %+v", r)
+		}
+		p.createTopic("orders", onBroker1)
+		p.produce("orders", 10, 100, 0)
+		p.commit("behind", "orders", 2)
+		p.createTopic("table", onBroker1, "cleanup.policy=compact")
+		for range 3 {
+			old := &kgo.Record{Topic: "table", Key: []byte("k"), Timestamp: time.Now().AddDate(-1, 0, 0)}
+			p.must(p.adm.Wire.ProduceSync(t.Context(), old).FirstErr())
+		}
+		p.commit("behind", "table", 0)
+		p.expect("", "topic orders", "jocko backup create")
+	})
 }
 
 func TestUnreachableListener(t *testing.T) {
-	p := standalone(t, jockotest.Config("advertised.listeners", "PLAINTEXT://127.0.0.1:1"))
-	p.options.Timeout = time.Second
-	p.expect("listener-unreachable", "127.0.0.1:1", "advertised.listeners=")
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		p := standalone(t, jockotest.Config("advertised.listeners", "PLAINTEXT://127.0.0.1:1"))
+		p.options.Timeout = time.Second
+		p.expect("listener-unreachable", "127.0.0.1:1", "advertised.listeners=")
+	})
 }
 
 func TestExpiringCertificate(t *testing.T) {
+	t.Parallel()
 	const day = 24 * time.Hour
 	for name, tt := range map[string]struct {
 		ca, leaf      time.Duration
@@ -181,7 +183,7 @@ func TestExpiringCertificate(t *testing.T) {
 				jockotest.Config("ssl.keystore.certificate.chain", string(pair.Certificate)))
 			roots := x509.NewCertPool()
 			roots.AppendCertsFromPEM(ca.Certificate)
-			r := connect(t, b.Addr(), kgo.DialTLSConfig(&tls.Config{RootCAs: roots})).expect(tt.ids, tt.evidence)
+			r := connect(t, b, kgo.DialTLSConfig(&tls.Config{RootCAs: roots})).expect(tt.ids, tt.evidence)
 			if len(r.Skipped) > 0 {
 				t.Errorf("skipped %v", r.Skipped)
 			}
@@ -190,89 +192,102 @@ func TestExpiringCertificate(t *testing.T) {
 }
 
 func TestDiskFillsUp(t *testing.T) {
-	tier.Integration(t)
-	p := standalone(t, jockotest.Config("log.dir.capacity.bytes", "16777216"))
-	p.createTopic("bounded", onBroker1, "retention.bytes=1048576", "segment.bytes=1048576")
-	p.produce("bounded", 1, 500<<10, 0)
-	p.expect("")
-	p.createTopic("growing", onBroker1, "retention.min.ms=86400000")
-	p.produce("growing", 2, 500<<10, 0)
-	p.expect("disk-filling", "reaches its limit in about", "jocko explain broker 1")
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	for range 40 { // the last ones are rejected
-		p.adm.Wire.Produce(ctx, &kgo.Record{Topic: "growing", Value: make([]byte, 500<<10)}, nil)
-	}
-	p.expect("disk-full", "rejects writes")
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		p := standalone(t, jockotest.Config("log.dir.capacity.bytes", "16777216"))
+		p.createTopic("bounded", onBroker1, "retention.bytes=1048576", "segment.bytes=1048576")
+		p.produce("bounded", 1, 500<<10, 0)
+		p.expect("")
+		p.createTopic("growing", onBroker1, "retention.min.ms=86400000")
+		p.produce("growing", 2, 500<<10, 0)
+		p.expect("disk-filling", "reaches its limit in about", "jocko explain broker 1")
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		for range 40 { // the last ones are rejected
+			p.adm.Wire.Produce(ctx, &kgo.Record{Topic: "growing", Value: make([]byte, 500<<10)}, nil)
+		}
+		p.expect("disk-full", "rejects writes")
+	})
 }
 
 func TestOfflineLogDir(t *testing.T) {
-	dir := t.TempDir()
-	broken := filepath.Join(dir, "b")
-	if err := os.WriteFile(broken, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	p := standalone(t, jockotest.Dir(filepath.Join(dir, "a")+","+broken))
-	p.expect("log-dir-offline", broken+" of broker 1 is offline")
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		broken := filepath.Join(dir, "b")
+		if err := os.WriteFile(broken, nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		p := standalone(t, jockotest.Dir(filepath.Join(dir, "a")+","+broken))
+		p.expect("log-dir-offline", broken+" of broker 1 is offline")
+	})
 }
 
 func TestGroupsNearRetention(t *testing.T) {
-	p := standalone(t)
-	p.createTopic("timed", onBroker1, "retention.ms=36000000")
-	p.produce("timed", 5, 10, 9*time.Hour)
-	p.produce("timed", 5, 10, 7*time.Hour)
-	p.createTopic("sized", onBroker1, "retention.bytes=100000")
-	p.produce("sized", 10, 10_000, time.Hour)
-	p.commit("g", "timed", 5)
-	p.commit("g", "sized", 4)
-	p.expect("")
-	p.commit("g", "timed", 1)
-	p.expect("group-near-retention", `group "g" is 9 offsets behind in timed:0`, "jocko config set topic timed retention.ms=72000000")
-	p.commit("g", "timed", 10)
-	p.commit("g", "sized", 1)
-	p.expect("group-near-retention", "80% of the retention size", "jocko config set topic sized retention.bytes=")
-	p.commit("g", "sized", 10)
-	p.createTopic("shared", onBroker1, "retention.topic.bytes=4194304")
-	p.produce("shared", 8, 500_000, time.Hour)
-	p.commit("g", "shared", 6)
-	p.expect("")
-	p.commit("g", "shared", 0)
-	p.expect("group-near-retention", "its share of the disk", "jocko explain topic shared")
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		p := standalone(t)
+		p.createTopic("timed", onBroker1, "retention.ms=36000000")
+		p.produce("timed", 5, 10, 9*time.Hour)
+		p.produce("timed", 5, 10, 7*time.Hour)
+		p.createTopic("sized", onBroker1, "retention.bytes=100000")
+		p.produce("sized", 10, 10_000, time.Hour)
+		p.commit("g", "timed", 5)
+		p.commit("g", "sized", 4)
+		p.expect("")
+		p.commit("g", "timed", 1)
+		p.expect("group-near-retention", `group "g" is 9 offsets behind in timed:0`, "jocko config set topic timed retention.ms=72000000")
+		p.commit("g", "timed", 10)
+		p.commit("g", "sized", 1)
+		p.expect("group-near-retention", "80% of the retention size", "jocko config set topic sized retention.bytes=")
+		p.commit("g", "sized", 10)
+		p.createTopic("shared", onBroker1, "retention.topic.bytes=4194304")
+		p.produce("shared", 8, 500_000, time.Hour)
+		p.commit("g", "shared", 6)
+		p.expect("")
+		p.commit("g", "shared", 0)
+		p.expect("group-near-retention", "its share of the disk", "jocko explain topic shared")
+	})
 }
 
 func TestGroupLostRecords(t *testing.T) {
-	p := standalone(t)
-	p.createTopic("t", onBroker1)
-	p.produce("t", 10, 10, 0)
-	p.commit("a group", "t", 2)
-	var offsets kadm.Offsets
-	offsets.AddOffset("t", 0, 6, -1)
-	_, err := p.adm.DeleteRecords(t.Context(), offsets)
-	p.must(err)
-	p.expect("group-lost-records", "at offset 2 of t:0, which starts at 6", "jocko group reset-offsets 'a group' --topic t:0")
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		p := standalone(t)
+		p.createTopic("t", onBroker1)
+		p.produce("t", 10, 10, 0)
+		p.commit("a group", "t", 2)
+		var offsets kadm.Offsets
+		offsets.AddOffset("t", 0, 6, -1)
+		_, err := p.adm.DeleteRecords(t.Context(), offsets)
+		p.must(err)
+		p.expect("group-lost-records", "at offset 2 of t:0, which starts at 6", "jocko group reset-offsets 'a group' --topic t:0")
+	})
 }
 
 func TestHangingTransaction(t *testing.T) {
 	t.Parallel()
-	addr := jockotest.Start(t, jockotest.Config("transaction.partition.verification.enable", "false"),
-		jockotest.Config("transaction.state.log.num.partitions", "1")).Addr()
-	p := connect(t, addr)
-	p.createTopic("t", onBroker1)
-	open := connect(t, addr, kgo.TransactionalID("open"))
-	p.must(open.adm.Wire.BeginTransaction())
-	open.produce("t", 1, 1, time.Hour)
-	p.expect("") // its coordinator will end it
+	synctest.Test(t, func(t *testing.T) {
+		b := jockotest.Start(t, jockotest.Config("transaction.partition.verification.enable", "false"),
+			jockotest.Config("transaction.state.log.num.partitions", "1"))
+		p := connect(t, b)
+		p.createTopic("t", onBroker1)
+		open := connect(t, b, kgo.TransactionalID("open"))
+		p.must(open.adm.Wire.BeginTransaction())
+		open.produce("t", 1, 1, time.Hour)
+		p.expect("") // its coordinator will end it
 
-	// Before KIP-890, a producer can write to a transaction that it never started.
-	batch := record.NewBuilder(record.None, 0)
-	batch.SetProducer(1<<40, 0, 0, true)
-	batch.Append(time.Now().Add(-time.Hour).UnixMilli(), nil, nil)
-	req := kmsg.NewPtrProduceRequest()
-	req.TransactionID, req.Acks = new("unknown"), -1
-	req.Topics = []kmsg.ProduceRequestTopic{{Topic: "t", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch.Build()}}}}
-	_, err := req.RequestWith(t.Context(), connect(t, addr, kgo.MaxVersions(kversion.V3_7_0())).adm.Wire)
-	p.must(err)
-	p.expect("transaction-hanging", "jocko txn abort t 0 --start-offset 1")
+		// Before KIP-890, a producer can write to a transaction that it never started.
+		batch := record.NewBuilder(record.None, 0)
+		batch.SetProducer(1<<40, 0, 0, true)
+		batch.Append(time.Now().Add(-time.Hour).UnixMilli(), nil, nil)
+		req := kmsg.NewPtrProduceRequest()
+		req.TransactionID, req.Acks = new("unknown"), -1
+		req.Topics = []kmsg.ProduceRequestTopic{{Topic: "t", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch.Build()}}}}
+		_, err := req.RequestWith(t.Context(), connect(t, b, kgo.MaxVersions(kversion.V3_7_0())).adm.Wire)
+		p.must(err)
+		p.expect("transaction-hanging", "jocko txn abort t 0 --start-offset 1")
+	})
 }
 
 // corrupt changes a byte in the first record of t:0 in a log directory.
@@ -287,103 +302,112 @@ func (p *patient) corrupt(dir string) {
 var scrubOften = jockotest.Config("log.scrub.interval.ms", "100")
 
 func TestCorruptSoleReplica(t *testing.T) {
-	dir := t.TempDir()
-	p := standalone(t, jockotest.Dir(dir), scrubOften)
-	p.createTopic("t", onBroker1)
-	p.produce("t", 3, 100, 0)
-	p.corrupt(dir)
-	p.expect("replica-corrupt", "checksum mismatch", "jocko partition recover t:0 --broker 1")
-	plan, err := client.PlanSalvage(t.Context(), p.adm, 1, "t", 0, false)
-	p.must(err)
-	_, err = client.ExecuteSalvage(t.Context(), p.adm, plan)
-	p.must(err)
-	p.expect("quarantined", "-stray", "jocko quarantine remove")
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		p := standalone(t, jockotest.Dir(dir), scrubOften)
+		p.createTopic("t", onBroker1)
+		p.produce("t", 3, 100, 0)
+		p.corrupt(dir)
+		p.expect("replica-corrupt", "checksum mismatch", "jocko partition recover t:0 --broker 1")
+		plan, err := client.PlanSalvage(t.Context(), p.adm, 1, "t", 0, false)
+		p.must(err)
+		_, err = client.ExecuteSalvage(t.Context(), p.adm, plan)
+		p.must(err)
+		p.expect("quarantined", "-stray", "jocko quarantine remove")
+	})
 }
 
 // TestMissingPermissions checks that the report names what it could not examine instead of passing it.
 func TestMissingPermissions(t *testing.T) {
-	r := standalone(t, jockotest.Authorizer("User:admin")).expect("")
-	var denied []string
-	for _, s := range r.Skipped {
-		if s.Reason == doctor.Unauthorized {
-			denied = append(denied, s.Check)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := standalone(t, jockotest.Authorizer("User:admin")).expect("")
+		var denied []string
+		for _, s := range r.Skipped {
+			if s.Reason == doctor.Unauthorized {
+				denied = append(denied, s.Check)
+			}
 		}
-	}
-	if got := strings.Join(denied, " "); got != "quorum partitions replication-factor balance disks corruption groups transactions" {
-		t.Errorf("unauthorized checks: %s", got)
-	}
+		if got := strings.Join(denied, " "); got != "quorum partitions replication-factor balance disks corruption groups transactions" {
+			t.Errorf("unauthorized checks: %s", got)
+		}
+	})
 }
 
 func TestClusterLayout(t *testing.T) {
-	tier.Integration(t)
 	t.Parallel()
-	p := connect(t, jockotest.StartCluster(t, 3).Addrs()[0])
-	_, err := p.adm.CreateTopic(t.Context(), 10, -1, nil, "even")
-	p.must(err)
-	p.commit("g", "even", 0)
-	p.expect("")
-
-	maintenance := balance.Operation{Kind: balance.Maintenance, Action: balance.Start, Broker: 3}
-	_, err = client.SendOperation(t.Context(), p.adm, maintenance)
-	p.must(err)
-	p.await("no leaders on broker 3", func(*doctor.Report) bool {
-		all, err := client.ListPartitions(t.Context(), p.adm)
-		return err == nil && !slices.ContainsFunc(all, func(s client.PartitionState) bool { return s.Leader == 3 })
-	})
-	p.expect("")
-
-	alter := func(op kadm.IncrementalOp) {
-		_, err := p.adm.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Op: op, Name: "message.max.bytes", Value: new("2000000")}}, 2)
+	synctest.Test(t, func(t *testing.T) {
+		p := connect(t, jockotest.StartCluster(t, 3).Brokers[0])
+		_, err := p.adm.CreateTopic(t.Context(), 10, -1, nil, "even")
 		p.must(err)
-	}
-	alter(kadm.SetConfig)
-	p.expect("config-drift", `"2000000" on 2`, "jocko config unset broker 2 message.max.bytes")
-	alter(kadm.DeleteConfig)
+		time.Sleep(time.Second) // the coordinator learns of the topic with the next Raft heartbeat
+		p.commit("g", "even", 0)
+		p.expect("")
 
-	maintenance.Action = balance.Cancel
-	_, err = client.SendOperation(t.Context(), p.adm, maintenance)
-	p.must(err)
-	p.createTopic("single", onBroker1)
-	p.expect("single-replica", "jocko topic alter single --replication-factor 3")
-	p.createTopic("lopsided", slices.Repeat([][]int32{{1, 2}}, 60))
-	p.expect("single-replica skew", "broker 3 has 60 replicas", "jocko cluster rebalance")
+		maintenance := balance.Operation{Kind: balance.Maintenance, Action: balance.Start, Broker: 3}
+		_, err = client.SendOperation(t.Context(), p.adm, maintenance)
+		p.must(err)
+		p.await("no leaders on broker 3", func(*doctor.Report) bool {
+			all, err := client.ListPartitions(t.Context(), p.adm)
+			return err == nil && !slices.ContainsFunc(all, func(s client.PartitionState) bool { return s.Leader == 3 })
+		})
+		p.expect("")
 
-	p.options.Skip = []string{"balance", "replication-factor"}
-	voters, err := client.DescribeVoters(t.Context(), p.adm)
-	p.must(err)
-	follower := voters[slices.IndexFunc(voters, func(n client.QuorumNode) bool { return n.Role == client.RoleVoter })].Node
-	_, err = client.RemoveVoter(t.Context(), p.adm, follower)
-	p.must(err)
-	p.expect("quorum-fragile", fmt.Sprint("jocko cluster voters --add ", follower))
+		alter := func(op kadm.IncrementalOp) {
+			_, err := p.adm.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Op: op, Name: "message.max.bytes", Value: new("2000000")}}, 2)
+			p.must(err)
+		}
+		alter(kadm.SetConfig)
+		p.expect("config-drift", `"2000000" on 2`, "jocko config unset broker 2 message.max.bytes")
+		alter(kadm.DeleteConfig)
+
+		maintenance.Action = balance.Cancel
+		_, err = client.SendOperation(t.Context(), p.adm, maintenance)
+		p.must(err)
+		p.createTopic("single", onBroker1)
+		p.expect("single-replica", "jocko topic alter single --replication-factor 3")
+		p.createTopic("lopsided", slices.Repeat([][]int32{{1, 2}}, 60))
+		p.expect("single-replica skew", "broker 3 has 60 replicas", "jocko cluster rebalance")
+
+		p.options.Skip = []string{"balance", "replication-factor"}
+		voters, err := client.DescribeVoters(t.Context(), p.adm)
+		p.must(err)
+		follower := voters[slices.IndexFunc(voters, func(n client.QuorumNode) bool { return n.Role == client.RoleVoter })].Node
+		_, err = client.RemoveVoter(t.Context(), p.adm, follower)
+		p.must(err)
+		p.expect("quorum-fragile", fmt.Sprint("jocko cluster voters --add ", follower))
+	})
 }
 
 func TestClusterFailures(t *testing.T) {
-	tier.Integration(t)
 	t.Parallel()
-	dir := t.TempDir()
-	c := jockotest.StartCluster(t, 3, jockotest.Dir(dir), scrubOften)
-	p := connect(t, c.Addrs()[0])
-	p.options.Timeout = 5 * time.Second
-	p.createTopic("t", [][]int32{{1, 2, 3}})
-	p.produce("t", 3, 100, 0)
-	p.createTopic("strict", [][]int32{{2, 3}}, "min.insync.replicas=2")
-	p.createTopic("single", [][]int32{{3}})
-	p.expect("single-replica")
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		c := jockotest.StartCluster(t, 3, jockotest.Dir(dir), scrubOften)
+		p := connect(t, c.Brokers[0])
+		p.options.Timeout = 5 * time.Second
+		p.createTopic("t", [][]int32{{1, 2, 3}})
+		p.produce("t", 3, 100, 0)
+		p.createTopic("strict", [][]int32{{2, 3}}, "min.insync.replicas=2")
+		p.createTopic("single", [][]int32{{3}})
+		p.expect("single-replica")
 
-	c.Brokers[2].Stop()
-	const partitions = "broker-down partitions-offline partitions-under-min-isr partitions-under-replicated quorum-fragile "
-	p.expect(partitions+"single-replica", "broker 3 is down", "single:0 has its replicas on 3", "strict:0 has ISR 2 and lacks 3",
-		"t:0 has ISR 1,2 and lacks 3", "tolerates 0 more failures", "voter 3 is down")
-	p.corrupt(filepath.Join(dir, "broker-2"))
-	p.expect(partitions+"replica-rebuilding single-replica", "t:0 in "+dir)
+		c.Brokers[2].Stop()
+		const partitions = "broker-down partitions-offline partitions-under-min-isr partitions-under-replicated quorum-fragile "
+		p.expect(partitions+"single-replica", "broker 3 is down", "single:0 has its replicas on 3", "strict:0 has ISR 2 and lacks 3",
+			"t:0 has ISR 1,2 and lacks 3", "tolerates 0 more failures", "voter 3 is down")
+		p.corrupt(filepath.Join(dir, "broker-2"))
+		p.expect(partitions+"replica-rebuilding single-replica", "t:0 in "+dir)
 
-	c.Brokers[2].Start()
-	p.expect("quarantined single-replica", "broker 2: t-0.")
+		c.Brokers[2].Start()
+		p.expect("quarantined single-replica", "broker 2: t-0.")
 
-	c.Brokers[2].Stop()
-	c.Brokers[1].Stop()
-	p.options.Timeout = time.Second
-	p.await("no-controller", func(r *doctor.Report) bool {
-		return slices.ContainsFunc(r.Findings, func(f doctor.Finding) bool { return f.ID == "no-controller" })
+		c.Brokers[2].Stop()
+		c.Brokers[1].Stop()
+		p.options.Timeout = time.Second
+		p.await("no-controller", func(r *doctor.Report) bool {
+			return slices.ContainsFunc(r.Findings, func(f doctor.Finding) bool { return f.ID == "no-controller" })
+		})
 	})
 }
