@@ -106,7 +106,8 @@ type idleDetector struct {
 
 // shouldRelease records a check and reports whether the process is idle and has grown since the last release.
 func (d *idleDetector) shouldRelease(s heapStats) bool {
-	if d.idle++; s.allocated-d.allocated >= max(idleAllocation, s.scannable/16) { // background work grows with the heap
+	d.idle++
+	if s.allocated-d.allocated >= max(idleAllocation, s.scannable/16) { // background work grows with the heap
 		d.idle = 0
 	}
 	d.allocated, d.floor = s.allocated, min(d.floor, s.retained)

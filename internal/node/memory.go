@@ -15,10 +15,11 @@ import (
 // bufferSize returns the value of k if it is set, and otherwise its default capped at memory/divisor. This lets a
 // broker with Kafka's defaults fit into a small container.
 func bufferSize(memory, divisor int64, k config.Bytes, l config.Lookup) int64 {
-	if size := k.In(l); k.IsSet(l) || memory <= 0 {
+	size := k.In(l)
+	if k.IsSet(l) || memory <= 0 {
 		return size
 	}
-	return min(k.In(l), memory/divisor)
+	return min(size, memory/divisor)
 }
 
 // requestMemory returns the byte budget for in-flight requests.

@@ -98,8 +98,8 @@ func (n *Node) checkJoiningDirs(dirs []commitlog.Contents) error {
 // resolveNodeID returns the configured node ID, else the ID stored in the directories, else the default for a
 // standalone node. It returns metadata.Unknown for a node that has yet to join a cluster.
 func (n *Node) resolveNodeID(dirs []commitlog.Contents, found raft.Inspection) metadata.BrokerID {
-	if id := config.ID(n.static); config.NodeID.IsSet(n.static) || config.BrokerID.IsSet(n.static) {
-		return metadata.BrokerID(id)
+	if config.NodeID.IsSet(n.static) || config.BrokerID.IsSet(n.static) {
+		return metadata.BrokerID(config.ID(n.static))
 	}
 	for _, d := range dirs {
 		if d.NodeID >= 0 {

@@ -34,7 +34,8 @@ func (n *Node) register(ctx context.Context) error {
 			clusterID = n.newClusterID()
 		}
 	}
-	if n.previousEpoch = n.epoch; n.epoch == 0 { // first registration of this run
+	n.previousEpoch = n.epoch
+	if n.epoch == 0 { // first registration of this run
 		n.previousEpoch, _ = n.dirs.CleanShutdown()
 	}
 	last := previousState(n.dirs, n.store)

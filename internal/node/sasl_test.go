@@ -197,7 +197,8 @@ func TestNoAPIIsServedBeforeAuthentication(t *testing.T) {
 					continue
 				}
 				c, m := n.dial(t), key.NewRequest()
-				if m.Default(); selected {
+				m.Default()
+				if selected {
 					c.exchange(encodeRequest(&protocol.SaslHandshakeRequest{Mechanism: "PLAIN"}, 1))
 				}
 				start := time.Now()
@@ -219,7 +220,8 @@ func TestOversizedMessageBeforeAuthentication(t *testing.T) {
 		large := &protocol.SaslAuthenticateRequest{AuthBytes: make([]byte, 1000)}
 		for _, frame := range [][]byte{huge, encodeRequest(large, 1)} {
 			c := n.dial(t)
-			if c.exchange(encodeRequest(&protocol.SaslHandshakeRequest{Mechanism: "PLAIN"}, 1)); c.exchange(frame) != nil {
+			c.exchange(encodeRequest(&protocol.SaslHandshakeRequest{Mechanism: "PLAIN"}, 1))
+			if c.exchange(frame) != nil {
 				t.Errorf("a frame of %d bytes got a response", len(frame))
 			}
 		}
@@ -295,7 +297,8 @@ func TestReauthentication(t *testing.T) {
 			}
 		}
 		c := n.dialAs(t, "alice")
-		if c.exchange(encodeRequest(&protocol.SaslHandshakeRequest{Mechanism: "PLAIN"}, 1)); c.served() {
+		c.exchange(encodeRequest(&protocol.SaslHandshakeRequest{Mechanism: "PLAIN"}, 1))
+		if c.served() {
 			t.Error("a request was served during re-authentication")
 		}
 		n.checkOutput(t, `jocko_sasl_sessions_expired_total{listener="SASL_PLAINTEXT"} 1`,
@@ -518,7 +521,8 @@ listener.name.sasl_plaintext.oauthbearer.sasl.oauthbearer.token.endpoint.url=htt
 			IncludeSynonyms: true,
 		})
 		e := protocol.NewEncoder()
-		if described.Encode(e, 4); bytes.Contains(e.Bytes(), []byte("-secret")) || !bytes.Contains(e.Bytes(), []byte("sasl.jaas.config")) {
+		described.Encode(e, 4)
+		if bytes.Contains(e.Bytes(), []byte("-secret")) || !bytes.Contains(e.Bytes(), []byte("sasl.jaas.config")) {
 			t.Error("DescribeConfigs must list sasl.jaas.config without its passwords (CVE-2019-12399)")
 		}
 		n.checkOutput(t, "the cluster has no SCRAM user")

@@ -40,7 +40,8 @@ func (f *secretFile) reload() {
 	contents, err := vfs.ReadFile(f.fs, f.path)
 	if err == nil {
 		stable := bytes.Equal(contents, f.seen)
-		if f.seen = contents; !stable || bytes.Equal(contents, f.applied) {
+		f.seen = contents
+		if !stable || bytes.Equal(contents, f.applied) {
 			f.lastError = ""
 			return
 		}

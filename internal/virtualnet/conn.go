@@ -151,7 +151,8 @@ func (c *conn) Write(b []byte) (int, error) {
 		default:
 		}
 		m, changed, err := c.tryWrite(b[n:])
-		if n += m; err != nil {
+		n += m
+		if err != nil {
 			return n, c.opError("write", err)
 		}
 		if n == len(b) {

@@ -98,7 +98,8 @@ func TestDelay(t *testing.T) {
 		n.Delay(hostB, hostA, 2*time.Second)
 		n.Delay(hostA, hostB, time.Second)
 		begin := time.Now()
-		if pair(t, n); time.Since(begin) != 3*time.Second {
+		pair(t, n)
+		if time.Since(begin) != 3*time.Second {
 			t.Errorf("connecting took %v", time.Since(begin))
 		}
 	})

@@ -104,7 +104,8 @@ func (r *CommittedReader) recordLocked(rec *kgo.Record) {
 	last := &p.fingerprints[len(p.fingerprints)-1]
 	fmt.Fprint(h, last.sum, rec.Offset)
 	h.Write(rec.Value)
-	if p.records++; p.records%fingerprintEvery == 0 {
+	p.records++
+	if p.records%fingerprintEvery == 0 {
 		p.fingerprints = append(p.fingerprints, *last)
 		last = &p.fingerprints[len(p.fingerprints)-1]
 	}

@@ -141,7 +141,8 @@ func TestFastProducerIsNotRejected(t *testing.T) {
 			total, free, err := f.m.Usage("/")
 			Must(t, err)
 			full := 100 * (total - free) / total
-			if fullest = max(fullest, full); i > 100 {
+			fullest = max(fullest, full)
+			if i > 100 {
 				emptiest = min(emptiest, full)
 			}
 		}

@@ -54,7 +54,8 @@ func TestShippedConfigOnSmallDisks(t *testing.T) {
 	time.Sleep(5 * time.Second) // one pass of each disk monitor
 	before, retained := d.bounds(), int64(0)
 	for tp, b := range before {
-		if retained += (b[1] - b[0]) * textRecordSize; b[0] == b[1] || tp == "small-0" && b[0] != 0 {
+		retained += (b[1] - b[0]) * textRecordSize
+		if b[0] == b[1] || tp == "small-0" && b[0] != 0 {
 			t.Errorf("%s has offsets %v", tp, b)
 		}
 	}

@@ -29,7 +29,8 @@ func (f *FailingCall) Check(op vfs.Op) error {
 	if op.Kind != f.kind {
 		return nil
 	}
-	if f.seen++; f.seen != f.at {
+	f.seen++
+	if f.seen != f.at {
 		return nil
 	}
 	f.hit = &op

@@ -54,7 +54,8 @@ func (m *Mutator) fill(v reflect.Value, depth int) {
 			v.SetBytes(m.records())
 			return
 		}
-		if n := m.rnd.IntN(3); depth < 4 {
+		n := m.rnd.IntN(3)
+		if depth < 4 {
 			v.Set(reflect.MakeSlice(v.Type(), n, n))
 			for i := range n {
 				m.fill(v.Index(i), depth+1)
@@ -166,7 +167,8 @@ func (m *Mutator) attack(ctx context.Context, addr string, sent, responseBytes *
 		_ = nc.(*net.TCPConn).CloseWrite()
 		for {
 			n, err := nc.Read(sink)
-			if responseBytes.Add(int64(n)); err != nil {
+			responseBytes.Add(int64(n))
+			if err != nil {
 				break
 			}
 		}

@@ -206,7 +206,8 @@ func (o *operator) awaitBalanced(n int) {
 		return len(h.Voters) == n && h.Balancer.State == balance.StateDone
 	})
 	var plan balance.Status
-	if o.runJSON(&plan, "cluster", "rebalance", "--dry-run"); len(plan.Moves)+len(plan.Blocked) > 0 {
+	o.runJSON(&plan, "cluster", "rebalance", "--dry-run")
+	if len(plan.Moves)+len(plan.Blocked) > 0 {
 		o.t.Errorf("the second plan is not empty: %+v", plan)
 	}
 }
@@ -280,7 +281,8 @@ func (l *ledger) produce(ctx context.Context, opts []kgo.Opt) {
 			err = cl.EndTransaction(ctx, n%10 != 9)
 		}
 		l.mu.Lock()
-		if l.outcomes[n] = committed; n%10 == 9 {
+		l.outcomes[n] = committed
+		if n%10 == 9 {
 			l.outcomes[n] = aborted
 		} else if err != nil {
 			l.outcomes[n] = unknown
@@ -309,7 +311,8 @@ func (l *ledger) consume(ctx context.Context, opts []kgo.Opt) {
 				l.t.Errorf("partition %d has transaction %d after %d", r.Partition, n, l.last[r.Partition]-1)
 			}
 			l.last[r.Partition] = n + 1
-			if l.seen[n]++; l.seen[n] < ledgerWidth {
+			l.seen[n]++
+			if l.seen[n] < ledgerWidth {
 				return
 			}
 			if l.bounded {

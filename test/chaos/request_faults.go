@@ -102,7 +102,8 @@ func (m *RequestFaults) draw(k protocol.Key) requestFault {
 	f := requestFault{kind: faultNone}
 	n := m.rnd.IntN(10_000)
 	for kind := faultDelay; kind < faultKinds; kind++ {
-		if n -= o[kind]; n < 0 {
+		n -= o[kind]
+		if n < 0 {
 			f.kind = kind
 			break
 		}

@@ -88,7 +88,8 @@ func (c *faultyCaller) Call(ctx context.Context, to metadata.BrokerID, request p
 	fault := c.faults.beforeSend(100, request, func(ctx context.Context, duplicate protocol.Message) {
 		_, _ = c.transport.Call(ctx, to, duplicate)
 	})
-	if time.Sleep(fault.delay); fault.err != nil {
+	time.Sleep(fault.delay)
+	if fault.err != nil {
 		return rpc.Response{}, fault.err
 	}
 	return c.transport.Call(ctx, to, request)
@@ -109,7 +110,8 @@ func (c *faultyFetcher) Fetch(ctx context.Context, to metadata.BrokerID, request
 		})
 	}
 	for fault := drawFault(); request != nil; {
-		if time.Sleep(fault.delay); fault.err != nil {
+		time.Sleep(fault.delay)
+		if fault.err != nil {
 			return fault.err
 		}
 		err := c.transport.Fetch(ctx, to, request, func(r *protocol.FetchResponse, f *protocol.Frame) *protocol.FetchRequest {

@@ -95,7 +95,8 @@ func (b *TransactionHistory) AddEntry(side, partition int, e Entry) {
 	case e != want:
 		b.Report(Changed, "transfer %d in transaction %v is %+v", e.Number, e.Txn, e)
 	}
-	if b.timesSeen[side][e.Number]++; b.timesSeen[side][e.Number] > 1 {
+	b.timesSeen[side][e.Number]++
+	if b.timesSeen[side][e.Number] > 1 {
 		b.Report(Duplicated, "transfer %d on side %d: %d times, last in transaction %v", e.Number,
 			side, b.timesSeen[side][e.Number], e.Txn)
 	}

@@ -126,7 +126,8 @@ func (q controllerRequest) alter(img *metadata.Image, epoch int64) (protocol.Mes
 	p := protocol.AlterPartitionRequestPartitionData{
 		LeaderEpoch: int32(q.proposal.leaderEpoch), PartitionEpoch: int32(q.proposal.partitionEpoch),
 	}
-	if now := img.TopicByID(topicID).Partitions[0]; q.kind == alterAnyEpoch {
+	if q.kind == alterAnyEpoch {
+		now := img.TopicByID(topicID).Partitions[0]
 		p.LeaderEpoch, p.PartitionEpoch = int32(now.LeaderEpoch), now.PartitionEpoch
 	}
 	for id, brokerEpoch := range q.proposal.epochs {

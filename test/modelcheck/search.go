@@ -126,7 +126,8 @@ func (m *model) search(first state, maxStates int, progress func(*result)) resul
 		level, s.next = s.next, level[:0]
 		for i := range level {
 			s.nodes.unpack(&level[i], &at)
-			if s.expand(&at, from); s.violation != "" || s.states >= maxStates {
+			s.expand(&at, from)
+			if s.violation != "" || s.states >= maxStates {
 				return s.result
 			}
 			from++

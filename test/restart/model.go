@@ -263,7 +263,8 @@ func (d *Observation) expectLog(tp chaos.Partition, t *topicModel, l *logModel) 
 		if optional {
 			d.optional[name] = true
 		}
-		if name := name + " committed"; e.control == 0 && !aborted && e.offset < stable {
+		if e.control == 0 && !aborted && e.offset < stable {
+			name := name + " committed"
 			d.lines[name] = "visible"
 			if optional {
 				d.optional[name] = true

@@ -52,8 +52,8 @@ func (o *observer) configs() error {
 				set[c.Name] = *c.Value
 			}
 		}
-		if name := resourceNames[r.ResourceType] + " " + r.ResourceName; len(set) > 0 ||
-			r.ResourceType == kmsg.ConfigResourceTypeTopic {
+		if len(set) > 0 || r.ResourceType == kmsg.ConfigResourceTypeTopic {
+			name := resourceNames[r.ResourceType] + " " + r.ResourceName
 			o.d.lines["config "+name] = formatConfigs(set)
 		}
 	}

@@ -102,7 +102,8 @@ func (w *Workload) step() error {
 	for {
 		n := w.rnd.IntN(sum)
 		for _, o := range ops {
-			if n -= o.weight; n < 0 {
+			n -= o.weight
+			if n < 0 {
 				if err := o.do(); !errors.Is(err, errNotApplicable) {
 					return err
 				}

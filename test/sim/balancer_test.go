@@ -32,7 +32,8 @@ func withBrokers(t *testing.T, n int, configs config.Map, configure func(*Machin
 		c := New(t, 1, n, configs)
 		defer c.Close()
 		for _, m := range c.Machines {
-			if m.Configs = (config.Map{}); configure != nil {
+			m.Configs = config.Map{}
+			if configure != nil {
 				configure(m)
 			}
 		}
@@ -293,11 +294,13 @@ func TestDecommissioningSurvivesFailover(t *testing.T) {
 			t.Errorf("the drained node has replicas or was removed while running: %v", c.assignments())
 		}
 		leaving.Stop()
-		if time.Sleep(30 * time.Second); isMember() {
+		time.Sleep(30 * time.Second)
+		if isMember() {
 			t.Error("the stopped node was not removed")
 		}
 		leaving.Start() // by a supervisor
-		if time.Sleep(time.Minute); hasReplicas() {
+		time.Sleep(time.Minute)
+		if hasReplicas() {
 			t.Errorf("the restarted node has replicas: %v", c.assignments())
 		}
 		leaving.Stop()
@@ -305,7 +308,8 @@ func TestDecommissioningSurvivesFailover(t *testing.T) {
 		leaving.Wipe()
 		leaving.Start()
 		c.setClusterConfig("reassignment.throttled.rate", "50000000")
-		if time.Sleep(time.Minute); !hasReplicas() {
+		time.Sleep(time.Minute)
+		if !hasReplicas() {
 			t.Errorf("a new node with the same ID has no replicas: %v", c.assignments())
 		}
 	})

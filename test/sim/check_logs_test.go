@@ -175,7 +175,8 @@ func (p *process) check(state *metadata.Partition, l *ledger) error {
 	case s.Log.Start() > l.requestedStart:
 		return fmt.Errorf("data loss: log starts at %d, but only records below %d were deleted", s.Log.Start(), l.requestedStart)
 	}
-	if _, epoch := own.Leader(); !mayLead && !s.Leading {
+	if !mayLead && !s.Leading {
+		_, epoch := own.Leader()
 		if _, _, err := own.NextFetch(epoch); err != nil {
 			return nil // on a slow disk a truncation spans several events, and the log is compared after it
 		}

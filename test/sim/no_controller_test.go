@@ -276,7 +276,8 @@ func TestDeposedLeaderCannotConfirmLeadership(t *testing.T) {
 				}
 				clients.Wait()
 				p.heal()
-				if time.Sleep(time.Minute); p.fenced(p.leader) {
+				time.Sleep(time.Minute)
+				if p.fenced(p.leader) {
 					t.Error("broker is still fenced after the fault ended")
 				}
 			})

@@ -21,7 +21,8 @@ func TestMinISRIsClusterWide(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, _ := newPartitionFixture(t, 3, config.Map{}, 0)
 		for i, step := range []struct{ static, want string }{{"", "2"}, {"3", "3"}, {"1", "3"}} {
-			if m := d.c.Machines[i]; step.static != "" {
+			if step.static != "" {
+				m := d.c.Machines[i]
 				m.Stop()
 				m.Configs["min.insync.replicas"] = step.static
 				m.Start()

@@ -221,7 +221,8 @@ func (c *stickyClient) commit(ctx context.Context, committed func()) {
 			}
 			return chaos.CodeError(rs.Topics[0].Partitions[0].ErrorCode)
 		})
-		if unknown[n] = err != nil; err == nil {
+		unknown[n] = err != nil
+		if err == nil {
 			last = n
 			committed()
 		}

@@ -132,7 +132,8 @@ func (m *shareMember) fetch(ackType int8, ranges acquiredRanges) (acquiredRanges
 	if err := m.conn.Call(&m.request, 2, &resp); err != nil {
 		return nil, err
 	}
-	if m.request.ShareSessionEpoch++; resp.ErrorCode != 0 || len(resp.Responses) == 0 {
+	m.request.ShareSessionEpoch++
+	if resp.ErrorCode != 0 || len(resp.Responses) == 0 {
 		return nil, chaos.CodeError(resp.ErrorCode)
 	}
 	got := resp.Responses[0].Partitions[0]

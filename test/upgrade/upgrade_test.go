@@ -193,7 +193,8 @@ func (b *broker) read(topic string, partition int32, level kgo.IsolationLevel) (
 			return nil, err
 		}
 		for r := range fetches.RecordsAll() {
-			if next = r.Offset + 1; !r.Attrs.IsControl() {
+			next = r.Offset + 1
+			if !r.Attrs.IsControl() {
 				records = append(records, r)
 			}
 		}
