@@ -89,7 +89,8 @@ type Node struct {
 	notReadyReason atomic.Pointer[string] // "" once the node is ready
 }
 
-// New parses the configuration and returns a node. It starts nothing and touches no files until Run.
+// New parses the configuration and returns a node. It starts nothing and touches no files until Run. It fails if the
+// listener, authorizer or cluster configs are invalid; the error names the key.
 func New(static config.Map, env Env) (*Node, error) {
 	n := &Node{
 		static: config.NewBroker(static), env: env.withDefaults(),
@@ -132,7 +133,8 @@ func (n *Node) Image() *metadata.Image { return n.store.Image() }
 func (n *Node) ClusterID() string { return n.store.Image().ClusterID() }
 
 // Run runs the broker until ctx ends or a component fails, and returns when all components have stopped. It must be
-// called only once.
+// called only once. It returns nil after a clean shutdown, even during startup. Otherwise the error joins the cause,
+// which is a failed startup step, component or metadata log, with any failures to stop.
 func (n *Node) Run(ctx context.Context) (err error) {
 	start, comps := time.Now(), &components{}
 	defer func() { err = errors.Join(err, comps.stop()) }()

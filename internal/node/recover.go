@@ -13,9 +13,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// QuarantineMetadata renames the metadata log in raftDir, so that the node fetches the metadata from its cluster at
-// the next start, and returns the new path. It rejects a running node, which has locked logDir, and the log of a
-// standalone node. Unless force is set, it also rejects a log that lists no other node. If commit is false, it only runs these checks.
+// QuarantineMetadata renames the metadata log in raftDir, so that the node fetches the metadata from its cluster at the
+// next start, and returns the new path. If commit is false, it only runs the checks and returns "". It fails on an I/O
+// error, if there is no log, if a running node has locked logDir, or if the log belongs to a standalone node. Unless
+// force is set, it also fails if the log lists no other node.
 func QuarantineMetadata(fsys vfs.FS, logDir, raftDir string, force, commit bool) (string, error) {
 	if _, err := fsys.Stat(raftDir); err != nil {
 		return "", fmt.Errorf("no metadata log in %s", raftDir)
@@ -43,7 +44,8 @@ func QuarantineMetadata(fsys vfs.FS, logDir, raftDir string, force, commit bool)
 }
 
 // Recover makes the node whose metadata log is in raftDir the only voter of a cluster that has lost its majority. If
-// commit is false, it only reports what it found. The node must be stopped.
+// commit is false, it only reports what it found. The node must be stopped. It fails like raft.Recover, for example if
+// the log is missing, locked or corrupt.
 func Recover(fsys vfs.FS, raftDir string, commit bool) (raft.Survivor, error) {
 	var decide raft.RecoveryFunc
 	if commit {

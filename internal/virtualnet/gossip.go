@@ -24,7 +24,8 @@ type gossip struct {
 	accepts  sync.WaitGroup
 }
 
-// Gossip opens a port for packets and connections on this host. Packets on a cut link are dropped.
+// Gossip opens a port for packets and connections on this host. Packets on a cut link are dropped. It fails like
+// Listen.
 func (h *Host) Gossip(address string) (memberlist.Transport, error) {
 	l, err := h.Listen("udp", address)
 	if err != nil {

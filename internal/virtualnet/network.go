@@ -173,7 +173,8 @@ type Host struct {
 	gossip    *gossip // nil: no port is open for packets
 }
 
-// Listen is net.Listen on this host. It ignores the host part of address. Port 0 picks a free port.
+// Listen is net.Listen on this host. It ignores the host part of address. Port 0 picks a free port. It fails if address
+// is not host:port with a numeric port, or with a *net.OpError that wraps syscall.EADDRINUSE if the port is taken.
 func (h *Host) Listen(network, address string) (net.Listener, error) {
 	_, text, err := net.SplitHostPort(address)
 	if err != nil {
@@ -197,7 +198,9 @@ func (h *Host) Listen(network, address string) (net.Listener, error) {
 	return l, nil
 }
 
-// Dial is net.Dialer.DialContext on this host.
+// Dial is net.Dialer.DialContext on this host. A loopback address means this host. It waits while the other host is
+// unknown or unreachable. It fails with a *net.OpError that wraps syscall.ECONNREFUSED if nothing listens on the port,
+// the cause of ctx if that ends first, or the error of parsing address.
 func (h *Host) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	fail := func(err error) (net.Conn, error) {
 		return nil, &net.OpError{Op: "dial", Net: network, Addr: addr(address), Err: err}

@@ -46,7 +46,8 @@ func Login(raw net.Conn, user string) (Conn, error) {
 	return c, err
 }
 
-// Do sends a request and returns its response.
+// Do sends a request and returns its response. It fails like Send and Receive. Error codes in the response are not
+// failures.
 func (c Conn) Do(request protocol.Message, version int16) (protocol.Message, error) {
 	if err := c.Send(request, version); err != nil {
 		return nil, err
@@ -54,7 +55,7 @@ func (c Conn) Do(request protocol.Message, version int16) (protocol.Message, err
 	return c.Receive(request.Key(), version)
 }
 
-// Send sends a request.
+// Send sends a request. It fails if the connection breaks or times out.
 func (c Conn) Send(request protocol.Message, version int16) error {
 	e := protocol.NewEncoder()
 	at := e.Reserve(4)
@@ -68,7 +69,7 @@ func (c Conn) Send(request protocol.Message, version int16) error {
 	return err
 }
 
-// Receive reads the next response.
+// Receive reads the next response. It fails if the connection breaks or times out, or if the response is malformed.
 func (c Conn) Receive(key protocol.Key, version int16) (protocol.Message, error) {
 	var size [4]byte
 	if _, err := io.ReadFull(c, size[:]); err != nil {
@@ -87,7 +88,7 @@ func (c Conn) Receive(key protocol.Key, version int16) (protocol.Message, error)
 	return response, response.Decode(&d, version)
 }
 
-// MustSucceed sends a request and returns an error if the response has any error code.
+// MustSucceed sends a request and returns an error if the response has any error code. It also fails like Do.
 func (c Conn) MustSucceed(request protocol.Message, version int16) error {
 	response, err := c.Do(request, version)
 	if err != nil {
@@ -99,7 +100,7 @@ func (c Conn) MustSucceed(request protocol.Message, version int16) error {
 	return nil
 }
 
-// CreateACLs creates ACLs with one request.
+// CreateACLs creates ACLs with one request. It fails like MustSucceed.
 func (c Conn) CreateACLs(acls ...acl.ACL) error {
 	request := new(protocol.CreateAclsRequest)
 	for _, a := range acls {
@@ -111,7 +112,7 @@ func (c Conn) CreateACLs(acls ...acl.ACL) error {
 	return c.MustSucceed(request, 3)
 }
 
-// DeleteACLs deletes the ACLs of a principal.
+// DeleteACLs deletes the ACLs of a principal. It fails like MustSucceed.
 func (c Conn) DeleteACLs(principal string) error {
 	return c.MustSucceed(&protocol.DeleteAclsRequest{Filters: []protocol.DeleteAclsRequestDeleteAclsFilter{{
 		ResourceTypeFilter: acl.Any, PatternTypeFilter: acl.Any, PrincipalFilter: &principal, Operation: acl.Any,

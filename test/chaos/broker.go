@@ -30,6 +30,7 @@ type LogBuffer struct {
 	b  bytes.Buffer
 }
 
+// Write implements io.Writer. It never fails.
 func (l *LogBuffer) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -69,7 +70,7 @@ func StartBroker(fs vfs.FS, configs config.Map) (*Broker, error) {
 	return b, b.run.AwaitReady(context.Background())
 }
 
-// Dial opens a connection to the broker. It is refused if the broker has stopped.
+// Dial opens a connection to the broker. It fails with syscall.ECONNREFUSED if the broker has stopped.
 func (b *Broker) Dial() (net.Conn, error) {
 	return b.host.Dial(context.Background(), "tcp", brokerAddress)
 }

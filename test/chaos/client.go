@@ -30,7 +30,7 @@ type Client struct {
 	Timeout     time.Duration // per request; 0 means CallTimeout
 }
 
-// Connect returns a client with one connection.
+// Connect returns a client with one connection. It fails if dial does.
 func Connect(dial Dialer) (*Client, error) {
 	nc, err := dial()
 	if err != nil {
@@ -60,7 +60,8 @@ func frame(m protocol.Message, version int16, correlation int32) []byte {
 	return append(binary.BigEndian.AppendUint32(nil, uint32(len(b))), b...)
 }
 
-// Call sends request and decodes the reply into response. After an error the connection is unusable.
+// Call sends request and decodes the reply into response. It fails if the connection breaks or times out, or if the
+// reply is malformed; the connection is then unusable. Error codes in the reply are not failures.
 func (c *Client) Call(request protocol.Message, version int16, response protocol.Message) error {
 	c.correlation++
 	if err := c.send(frame(request, version, c.correlation)); err != nil {
@@ -102,7 +103,7 @@ func (c *Client) receive() ([]byte, error) {
 	return body, err
 }
 
-// CodeError makes an error of a response's code.
+// CodeError returns an error code as a protocol.Error, or nil for 0.
 func CodeError(n int16) error {
 	if n == 0 {
 		return nil
@@ -116,7 +117,8 @@ const (
 	fetchVersion   = 12
 )
 
-// Produce sends one batch and returns its base offset. A protocol.Error means that the broker responded.
+// Produce sends one batch and returns its base offset. It fails with a protocol.Error if the broker responded with one.
+// Otherwise it fails like Call, and the batch may have been written.
 func (c *Client) Produce(tp Partition, batch []byte, acks int16) (int64, error) {
 	rq := protocol.ProduceRequest{
 		Acks: acks, TimeoutMs: int32(CallTimeout / time.Millisecond / 2),
@@ -142,12 +144,13 @@ type Fetched struct {
 	Aborted     []protocol.FetchResponseAbortedTransaction
 }
 
-// Fetch reads batches from an offset on, without waiting for more.
+// Fetch reads batches from an offset on, without waiting for more. It fails like Call, or with the response's
+// protocol.Error.
 func (c *Client) Fetch(tp Partition, from int64, maxBytes int32) (Fetched, error) {
 	return c.fetch(tp, from, maxBytes, 0)
 }
 
-// FetchCommitted is Fetch with read_committed.
+// FetchCommitted is Fetch with read_committed. It fails in the same ways.
 func (c *Client) FetchCommitted(tp Partition, from int64, maxBytes int32) (Fetched, error) {
 	return c.fetch(tp, from, maxBytes, 1)
 }
@@ -178,7 +181,8 @@ func (c *Client) fetch(tp Partition, from int64, maxBytes int32, isolation int8)
 	return out, CodeError(p.ErrorCode)
 }
 
-// Offset returns the log start offset (-2) or the high watermark (-1).
+// Offset returns the log start offset (-2) or the high watermark (-1). It fails like Call, or with the response's
+// protocol.Error.
 func (c *Client) Offset(tp Partition, which int64) (int64, error) {
 	rq := protocol.ListOffsetsRequest{
 		ReplicaId: -1,
@@ -194,7 +198,7 @@ func (c *Client) Offset(tp Partition, which int64) (int64, error) {
 	return p.Offset, CodeError(p.ErrorCode)
 }
 
-// ReadPartition reads a whole partition.
+// ReadPartition reads a whole partition. It fails like Offset and Fetch.
 func (c *Client) ReadPartition(tp Partition) (PartitionView, error) {
 	var v PartitionView
 	start, err := c.Offset(tp, -2)
@@ -265,7 +269,7 @@ type TopicInfo struct {
 	offline    int // partitions that have no leader or an error
 }
 
-// Topics returns all topics by name.
+// Topics returns all topics by name. It fails only like Call.
 func (c *Client) Topics() (map[string]TopicInfo, error) {
 	var rs protocol.MetadataResponse
 	if err := c.Call(&protocol.MetadataRequest{}, 12, &rs); err != nil {
@@ -284,7 +288,8 @@ func (c *Client) Topics() (map[string]TopicInfo, error) {
 	return out, nil
 }
 
-// CreateTopic creates a topic with the default replication factor.
+// CreateTopic creates a topic with the default replication factor. It fails like Call, or with the response's
+// protocol.Error.
 func (c *Client) CreateTopic(name string, partitions int32, configs map[string]string) error {
 	t := protocol.CreateTopicsRequestCreatableTopic{
 		Name: name, NumPartitions: partitions,
@@ -307,7 +312,7 @@ func (c *Client) CreateTopic(name string, partitions int32, configs map[string]s
 	return CodeError(rs.Topics[0].ErrorCode)
 }
 
-// DeleteTopic deletes a topic by name.
+// DeleteTopic deletes a topic by name. It fails like Call, or with the response's protocol.Error.
 func (c *Client) DeleteTopic(name string) error {
 	var rs protocol.DeleteTopicsResponse
 	if err := c.Call(&protocol.DeleteTopicsRequest{TopicNames: []string{name}, TimeoutMs: 10_000},
@@ -317,7 +322,8 @@ func (c *Client) DeleteTopic(name string) error {
 	return CodeError(rs.Responses[0].ErrorCode)
 }
 
-// CreatePartitions raises the number of a topic's partitions to count.
+// CreatePartitions raises the number of a topic's partitions to count. It fails like Call, or with the response's
+// protocol.Error.
 func (c *Client) CreatePartitions(name string, count int32) error {
 	var rs protocol.CreatePartitionsResponse
 	rq := protocol.CreatePartitionsRequest{
@@ -335,7 +341,7 @@ func (c *Client) CreatePartitions(name string, count int32) error {
 
 const topicResource = 2
 
-// SetConfig sets one config of a topic.
+// SetConfig sets one config of a topic. It fails like Call, or with the response's protocol.Error.
 func (c *Client) SetConfig(topic, key, value string) error {
 	var rs protocol.IncrementalAlterConfigsResponse
 	rq := protocol.IncrementalAlterConfigsRequest{Resources: []protocol.IncrementalAlterConfigsRequestAlterConfigsResource{{
@@ -351,7 +357,7 @@ func (c *Client) SetConfig(topic, key, value string) error {
 	return CodeError(rs.Responses[0].ErrorCode)
 }
 
-// Config returns the value of a topic config.
+// Config returns the value of a topic config. It fails like Call, or if the response has an error code or no value.
 func (c *Client) Config(topic, key string) (string, error) {
 	var rs protocol.DescribeConfigsResponse
 	rq := protocol.DescribeConfigsRequest{Resources: []protocol.DescribeConfigsRequestDescribeConfigsResource{{
@@ -368,7 +374,8 @@ func (c *Client) Config(topic, key string) (string, error) {
 	return *r.Configs[0].Value, nil
 }
 
-// DeleteRecords deletes the records before an offset and returns the new log start offset.
+// DeleteRecords deletes the records before an offset and returns the new log start offset. It fails like Call, or with
+// the response's protocol.Error.
 func (c *Client) DeleteRecords(tp Partition, before int64) (low int64, err error) {
 	var rs protocol.DeleteRecordsResponse
 	rq := protocol.DeleteRecordsRequest{
@@ -384,7 +391,7 @@ func (c *Client) DeleteRecords(tp Partition, before int64) (low int64, err error
 	return p.LowWatermark, CodeError(p.ErrorCode)
 }
 
-// InitProducerID allocates an ID for an idempotent producer.
+// InitProducerID allocates an ID for an idempotent producer. It fails like Call, or with the response's protocol.Error.
 func (c *Client) InitProducerID() (id int64, epoch int16, err error) {
 	var rs protocol.InitProducerIdResponse
 	if err := c.Call(&protocol.InitProducerIdRequest{ProducerId: -1, ProducerEpoch: -1}, 4,

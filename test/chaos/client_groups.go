@@ -6,7 +6,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// Committed returns a group's committed offsets, or -1 where there is none. It ignores offsets in open transactions.
+// Committed returns a group's committed offsets, or -1 where there is none. It ignores offsets in open transactions. It
+// fails like Call, or if the group or a partition has an error code.
 func (c *Client) Committed(group, topic string, partitions int32) ([]int64, error) {
 	t := protocol.OffsetFetchRequestTopics{Name: topic}
 	for i := range partitions {
@@ -36,7 +37,7 @@ func (c *Client) Committed(group, topic string, partitions int32) ([]int64, erro
 
 const groupResource = 32
 
-// SetGroupConfig sets one config of a group.
+// SetGroupConfig sets one config of a group. It fails like Call, or with the response's protocol.Error.
 func (c *Client) SetGroupConfig(group, key, value string) error {
 	var rs protocol.IncrementalAlterConfigsResponse
 	rq := protocol.IncrementalAlterConfigsRequest{Resources: []protocol.IncrementalAlterConfigsRequestAlterConfigsResource{{
@@ -52,7 +53,8 @@ func (c *Client) SetGroupConfig(group, key, value string) error {
 	return CodeError(rs.Responses[0].ErrorCode)
 }
 
-// DescribeGroup describes a group that uses the given protocol.
+// DescribeGroup describes a group that uses the given protocol. It fails like Call, or with the response's
+// protocol.Error.
 func (c *Client) DescribeGroup(group string, kind ProtocolKind) (GroupView, error) {
 	if kind == ConsumerGroup {
 		return c.DescribeConsumer(group)
@@ -60,7 +62,7 @@ func (c *Client) DescribeGroup(group string, kind ProtocolKind) (GroupView, erro
 	return c.DescribeClassic(group)
 }
 
-// DescribeClassic describes a classic group.
+// DescribeClassic describes a classic group. It fails like Call, or with the response's protocol.Error.
 func (c *Client) DescribeClassic(group string) (GroupView, error) {
 	var rs protocol.DescribeGroupsResponse
 	if err := c.Call(&protocol.DescribeGroupsRequest{Groups: []string{group}}, 5, &rs); err != nil {
@@ -77,7 +79,7 @@ func (c *Client) DescribeClassic(group string) (GroupView, error) {
 	return v, CodeError(g.ErrorCode)
 }
 
-// DescribeConsumer describes a KIP-848 consumer group.
+// DescribeConsumer describes a KIP-848 consumer group. It fails like Call, or with the response's protocol.Error.
 func (c *Client) DescribeConsumer(group string) (GroupView, error) {
 	var rs protocol.ConsumerGroupDescribeResponse
 	if err := c.Call(&protocol.ConsumerGroupDescribeRequest{GroupIds: []string{group}}, 0,

@@ -13,7 +13,8 @@ type OpenTransaction struct {
 	since time.Time
 }
 
-// OpenTransactions returns the coordinator's incomplete transactions.
+// OpenTransactions returns the coordinator's incomplete transactions. It fails like Call, or with the protocol.Error of
+// ListTransactions.
 func (c *Client) OpenTransactions() ([]OpenTransaction, error) {
 	var list protocol.ListTransactionsResponse
 	rq := protocol.ListTransactionsRequest{StateFilters: []string{
@@ -46,7 +47,8 @@ func (c *Client) OpenTransactions() ([]OpenTransaction, error) {
 	return out, nil
 }
 
-// OpenAt returns the open transactions of tps, whose records must be timestamped at append time.
+// OpenAt returns the open transactions of tps, whose records must be timestamped at append time. It fails only like
+// Call.
 func (c *Client) OpenAt(tps []Partition) ([]OpenTransaction, error) {
 	var rq protocol.DescribeProducersRequest
 	for _, tp := range tps {
@@ -74,7 +76,8 @@ func (c *Client) OpenAt(tps []Partition) ([]OpenTransaction, error) {
 	return out, nil
 }
 
-// EndOffset returns the high watermark, or the last stable offset if stable is set.
+// EndOffset returns the high watermark, or the last stable offset if stable is set. It fails like Call, or with the
+// response's protocol.Error.
 func (c *Client) EndOffset(tp Partition, stable bool) (int64, error) {
 	rq := protocol.ListOffsetsRequest{
 		ReplicaId: -1,

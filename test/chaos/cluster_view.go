@@ -25,7 +25,7 @@ type ClusterView struct {
 	Views  map[Partition]PartitionView
 }
 
-// ReadCluster reads everything.
+// ReadCluster reads the state and the records of all topics. It fails with the error of the first request that does.
 func ReadCluster(c *Client) (ClusterView, error) {
 	f := ClusterView{Topics: map[string]TopicState{}, Views: map[Partition]PartitionView{}}
 	topics, err := c.Topics()

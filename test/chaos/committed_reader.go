@@ -115,7 +115,7 @@ func (r *CommittedReader) recordLocked(rec *kgo.Record) {
 	}
 }
 
-// WaitUntil waits up to d for the reader to reach ends. The error describes the missing range.
+// WaitUntil waits up to d for the reader to reach ends. If it does not, the error describes the missing range.
 func (r *CommittedReader) WaitUntil(ends map[Partition]int64, d time.Duration) error {
 	deadline := time.NewTimer(d)
 	defer deadline.Stop()

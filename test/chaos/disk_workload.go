@@ -68,7 +68,7 @@ func (s *DiskWorkload) RecordState(begun int64, topics map[string]TopicState) {
 	s.states = append(s.states, MetadataState{begun, s.Now(), topics})
 }
 
-// Create creates a topic. Names must not be reused.
+// Create creates a topic. Names must not be reused. It fails like Client.CreateTopic.
 func (s *DiskWorkload) Create(name string, partitions int32, configs map[string]string) error {
 	begun := s.Now()
 	s.touched = name
@@ -100,7 +100,7 @@ func (s *DiskWorkload) Create(name string, partitions int32, configs map[string]
 	return nil
 }
 
-// Write sends one batch. On any error the batch counts as sent but unacknowledged.
+// Write sends one batch. It fails like Client.Produce, and the batch then counts as sent but unacknowledged.
 func (s *DiskWorkload) Write(w *WorkloadStream) error {
 	codecs := []record.Codec{
 		record.None, record.None, record.Gzip, record.Snappy, record.LZ4,
@@ -130,7 +130,7 @@ func (s *DiskWorkload) Write(w *WorkloadStream) error {
 	return nil
 }
 
-// CreateTopics creates the initial topics.
+// CreateTopics creates the initial topics. It fails like Create.
 func (s *DiskWorkload) CreateTopics() error {
 	for name, configs := range map[string]map[string]string{
 		"durable": {"flush.messages": "1"}, "rolled": {
@@ -149,7 +149,7 @@ func (s *DiskWorkload) CreateTopics() error {
 	return nil
 }
 
-// Step performs one random operation.
+// Step performs one random operation. It fails if a request of that operation does.
 func (s *DiskWorkload) Step() error {
 	switch n := s.rnd.IntN(100); {
 	case n < 80:
@@ -203,7 +203,7 @@ func (s *DiskWorkload) delete(recreate bool) error {
 	return nil
 }
 
-// Configure sets a config of a topic.
+// Configure sets a config of a topic. It fails like Client.SetConfig.
 func (s *DiskWorkload) Configure() error {
 	name, begun := s.pick(), s.Now()
 	value := fmt.Sprint(1_000_000_000 + s.rnd.IntN(1_000_000))
@@ -239,7 +239,7 @@ func (s *DiskWorkload) addPartition() error {
 	return nil
 }
 
-// DeleteRecords deletes a third of the records of a partition.
+// DeleteRecords deletes a third of the records of a partition. It fails if one of its requests does.
 func (s *DiskWorkload) DeleteRecords() error {
 	name, begun := s.pick(), s.Now()
 	tp := Partition{name, 0}

@@ -22,7 +22,7 @@ func FailCall(kind vfs.OpKind, at int, err error) *FailingCall {
 	return &FailingCall{kind: kind, at: at, err: err}
 }
 
-// Check is the predicate of a vfs.Fault.
+// Check is the predicate of a vfs.Fault. It returns the configured error for the selected call, and nil for all others.
 func (f *FailingCall) Check(op vfs.Op) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -57,7 +57,8 @@ func NewProxy(t *testing.T, brokers []string, m *RequestFaults, observe func(*ex
 // Addr returns the proxy address of the first broker.
 func (p *Proxy) Addr() string { return p.listeners[0].Addr().String() }
 
-// Dial connects through the proxy to the broker with the given address.
+// Dial connects through the proxy to the broker with the given address. It fails if the address is not one of the
+// proxy's brokers, or if the connection to the proxy fails.
 func (p *Proxy) Dial(ctx context.Context, network, broker string) (net.Conn, error) {
 	for i, addr := range p.brokers {
 		if addr == broker {

@@ -56,7 +56,7 @@ func (e Entry) value() []byte {
 	return binary.BigEndian.AppendUint64(b, uint64(e.Amount))
 }
 
-// ReadEntry is the reverse of Entry.value.
+// ReadEntry is the reverse of Entry.value. It fails if b has the wrong length.
 func ReadEntry(b []byte) (Entry, error) {
 	if len(b) != 28 {
 		return Entry{}, fmt.Errorf("an entry of %d bytes", len(b))
@@ -82,7 +82,7 @@ func (r Receipt) value() []byte {
 	return b
 }
 
-// ReadReceipt is the reverse of Receipt.value.
+// ReadReceipt is the reverse of Receipt.value. It fails if b has the wrong length.
 func ReadReceipt(b []byte) (Receipt, error) {
 	if len(b) < 8 || len(b)%4 != 0 {
 		return Receipt{}, fmt.Errorf("a receipt of %d bytes", len(b))

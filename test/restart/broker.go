@@ -52,7 +52,8 @@ type MemoryBroker struct {
 	b       *chaos.Broker
 }
 
-// NewMemoryBroker starts a MemoryBroker. If durable is set, it syncs records before acknowledging them.
+// NewMemoryBroker starts a MemoryBroker. If durable is set, it syncs records before acknowledging them. It fails like
+// chaos.StartBroker.
 func NewMemoryBroker(durable bool) (*MemoryBroker, error) {
 	m := &MemoryBroker{configs: brokerConfig(), fs: vfs.NewMem()}
 	m.configs["log.dirs"] = "/data,/more"
@@ -67,11 +68,13 @@ func (m *MemoryBroker) boot() (err error) {
 	return err
 }
 
+// Dial opens a connection. It fails if the broker is not running.
 func (m *MemoryBroker) Dial() (net.Conn, error) { return m.b.Dial() }
 func (m *MemoryBroker) Log() string             { return m.b.Log.String() }
 func (m *MemoryBroker) Close()                  { _ = m.b.Stop() }
 
-// Restart stops the broker and starts it on the disk state that mode leaves behind.
+// Restart stops the broker and starts it on the disk state that mode leaves behind. It fails if the broker exits with
+// an error or does not start again.
 func (m *MemoryBroker) Restart(mode StopMode, seed uint64) error {
 	after := m.fs
 	switch mode {
@@ -98,11 +101,12 @@ func NewProcessBroker(t *testing.T) *ProcessBroker {
 	return &ProcessBroker{p}
 }
 
+// Dial opens a connection. It fails if the broker is not running.
 func (b *ProcessBroker) Dial() (net.Conn, error) { return chaos.TCP(b.p.Addr)() }
 func (b *ProcessBroker) Log() string             { return b.p.Log.String() }
 func (b *ProcessBroker) Close()                  { b.p.Kill() }
 
-// Restart ends the process and starts it again.
+// Restart ends the process and starts it again. It always returns nil: a broker that does not start fails the test.
 func (b *ProcessBroker) Restart(mode StopMode, _ uint64) error {
 	if mode == stopped {
 		b.p.Stop()

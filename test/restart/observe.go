@@ -34,8 +34,9 @@ type observedLog struct {
 	visible             map[int64]bool // offsets visible under read_committed
 }
 
-// Observe reads all client-visible state. It reports a contradiction between responses only if a second observation
-// is identical, because the cleaner may have removed a record in between.
+// Observe reads all client-visible state. It fails if a request does, or if the responses contradict each other. It
+// reports a contradiction only if a second observation is identical, because the cleaner may have removed a record in
+// between.
 func Observe(s *rawConn) (*Observation, error) {
 	d, err := observeOnce(s)
 	for range 5 {
