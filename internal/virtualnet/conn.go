@@ -16,7 +16,7 @@ const window = 256 << 10
 type conn struct {
 	net           *Network
 	host          string // address of the local host
-	local, remote addr
+	local, remote net.Addr
 	in            *pipe // what the other end sends
 	out           *pipe
 	closed        bool
@@ -27,7 +27,7 @@ type conn struct {
 func (n *Network) pairLocked(from string, fromPort int, to string, toPort int) (a, b *conn) {
 	forward := &pipe{link: link{from, to}, changed: make(chan struct{})}
 	back := &pipe{link: link{to, from}, changed: make(chan struct{})}
-	client, server := addr(join(from, fromPort)), addr(join(to, toPort))
+	client, server := tcpAddr(from, fromPort), tcpAddr(to, toPort)
 	a = &conn{net: n, host: from, local: client, remote: server, in: back, out: forward}
 	b = &conn{net: n, host: to, local: server, remote: client, in: forward, out: back}
 	n.conns[a], n.conns[b] = struct{}{}, struct{}{}

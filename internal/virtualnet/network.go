@@ -10,6 +10,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"slices"
 	"strconv"
@@ -58,7 +59,7 @@ func (n *Network) Host(address string) *Host {
 	defer n.mu.Unlock()
 	h := n.hosts[address]
 	if h == nil {
-		h = &Host{net: n, address: address, port: 40000, listeners: make(map[int]*listener)}
+		h = &Host{net: n, address: address, port: ephemeralBase, listeners: make(map[int]*listener)}
 		n.hosts[address] = h
 	}
 	return h
@@ -173,6 +174,23 @@ type Host struct {
 	gossip    *gossip // nil: no port is open for packets
 }
 
+// ephemeralBase is the port above which free ports are assigned.
+const ephemeralBase = 40000
+
+// nextPortLocked returns a port without a listener. Ports are reused after 65535, because the broker parses client
+// addresses for ACLs and connection limits.
+func (h *Host) nextPortLocked() int {
+	for {
+		h.port++
+		if h.port > math.MaxUint16 {
+			h.port = ephemeralBase + 1
+		}
+		if h.listeners[h.port] == nil {
+			return h.port
+		}
+	}
+}
+
 // Listen is net.Listen on this host. It ignores the host part of address. Port 0 picks a free port. It fails if address
 // is not host:port with a numeric port, or with a *net.OpError that wraps syscall.EADDRINUSE if the port is taken.
 func (h *Host) Listen(network, address string) (net.Listener, error) {
@@ -187,8 +205,7 @@ func (h *Host) Listen(network, address string) (net.Listener, error) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
 	if port == 0 {
-		h.port++
-		port = h.port
+		port = h.nextPortLocked()
 	}
 	if h.listeners[port] != nil {
 		return nil, &net.OpError{Op: "listen", Net: network, Err: syscall.EADDRINUSE}
@@ -254,8 +271,7 @@ func (h *Host) connect(host string, port int) (c *conn, rtt time.Duration, chang
 	if l == nil {
 		return nil, 0, nil, syscall.ECONNREFUSED
 	}
-	h.port++
-	ours, theirs := n.pairLocked(h.address, h.port, host, port)
+	ours, theirs := n.pairLocked(h.address, h.nextPortLocked(), host, port)
 	l.waiting = append(l.waiting, theirs)
 	l.notifyLocked()
 	return ours, n.delay[forward] + n.delay[back], nil, nil
@@ -358,7 +374,15 @@ func (l *listener) closeLocked() {
 }
 
 // Addr implements net.Listener.
-func (l *listener) Addr() net.Addr { return addr(join(l.host.address, l.port)) }
+func (l *listener) Addr() net.Addr { return tcpAddr(l.host.address, l.port) }
+
+// tcpAddr returns a *net.TCPAddr, as the operating system's network does, unless host is a name.
+func tcpAddr(host string, port int) net.Addr {
+	if ip := net.ParseIP(host); ip != nil {
+		return &net.TCPAddr{IP: ip, Port: port}
+	}
+	return addr(join(host, port))
+}
 
 // addr is host:port.
 type addr string

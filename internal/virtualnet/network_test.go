@@ -218,3 +218,24 @@ func TestDeadlines(t *testing.T) {
 		}
 	})
 }
+
+// However many connections a host opens, their addresses have the type and the range of real ones.
+func TestAddressesAreLikeTCP(t *testing.T) {
+	host := virtualnet.New().Host("127.0.0.1")
+	l, err := host.Listen("tcp", ":0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	for range 30_000 {
+		c, err := host.Dial(t.Context(), "tcp", l.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Close()
+		local, ok := c.LocalAddr().(*net.TCPAddr)
+		if !ok || local.Port > 65535 || local.Port == l.Addr().(*net.TCPAddr).Port {
+			t.Fatalf("got local address %#v with a listener on %v", c.LocalAddr(), l.Addr())
+		}
+	}
+}
