@@ -10,12 +10,14 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -27,7 +29,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
-	"github.com/travisjeffery/jocko/test/ports"
+	"github.com/travisjeffery/jocko/internal/virtualnet"
 	"github.com/travisjeffery/jocko/test/tier"
 )
 
@@ -36,11 +38,27 @@ type fixture struct {
 	*testing.T
 	root string
 	opt  Options // imports broker 1
+
+	network *virtualnet.Network // connects the imported nodes
 }
 
+// newFixture returns a fixture for a parallel test in real time.
 func newFixture(t *testing.T) *fixture {
 	t.Parallel()
-	f := &fixture{T: t, root: t.TempDir()}
+	return unpackFixture(t)
+}
+
+// testCluster runs a parallel test in virtual time, in which bootstrap delays and shutdown timeouts pass at once.
+func testCluster(t *testing.T, test func(*fixture)) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Minute) }) // memberlist does not wait for its probes on shutdown
+		test(unpackFixture(t))
+	})
+}
+
+func unpackFixture(t *testing.T) *fixture {
+	f := &fixture{T: t, root: t.TempDir(), network: virtualnet.New()}
 	archive, err := os.Open("testdata/kafka.tar.gz")
 	f.ok(err)
 	defer archive.Close()
@@ -404,9 +422,14 @@ func TestInterruptedImport(t *testing.T) {
 	}
 }
 
-// start starts a node without waiting for it.
+// start starts a node on the host of its listener, without waiting for it.
 func (f *fixture) start(static config.Map) *node.Running {
-	n, err := node.New(static, node.Env{Logger: slog.New(slog.NewTextHandler(f.Output(), nil))})
+	address, _, err := net.SplitHostPort(strings.TrimPrefix(static["listeners"], "PLAINTEXT://"))
+	f.ok(err)
+	host := f.network.Host(address)
+	n, err := node.New(static, node.Env{
+		Listen: host.Listen, Dial: host.Dial, Gossip: host.Gossip, Logger: slog.New(slog.NewTextHandler(f.Output(), nil)),
+	})
 	f.ok(err)
 	run := n.Launch()
 	f.Cleanup(func() { run.Stop() })
@@ -424,12 +447,14 @@ func awaitReady(n *node.Running) error {
 
 // importCluster imports both brokers, calling after for each, and returns their configurations.
 func (f *fixture) importCluster(after func(id string, p *Plan)) (configs []config.Map) {
-	gossip := []string{ports.FreeAddr(f), ports.FreeAddr(f)}
-	for i, id := range []string{"1", "2"} {
+	for _, id := range []string{"1", "2"} {
+		host := "10.0.0." + id
+		listener := "PLAINTEXT://" + host + ":9092"
 		opt := f.options(id)
 		opt.Overrides = config.Map{
-			"listeners": "PLAINTEXT://127.0.0.1:0", "admin.listener": "", "cluster.listener": "127.0.0.1:0",
-			"serf.listener": gossip[i], "cluster.join": strings.Join(gossip, ","),
+			"listeners": listener, "advertised.listeners": listener, "admin.listener": "",
+			"cluster.listener": host + ":9093", "cluster.advertised.host": host, "serf.listener": host + ":7946",
+			"cluster.join": "10.0.0.1:7946,10.0.0.2:7946", "cluster.secret": "of a test",
 		}
 		p := f.run(opt)
 		after(id, p)
@@ -472,90 +497,96 @@ func (f *fixture) startCluster(configs []config.Map) {
 // The packaged configuration has the log directory that the guide uses, but Kafka's retention and authorizer are
 // only in the imported one.
 func TestOtherConfigDoesNotStart(t *testing.T) {
-	f := newFixture(t)
-	configs := f.importCluster(func(string, *Plan) {})
-	packaged := config.Map{"log.dirs": f.path("jocko-1"), "listeners": "PLAINTEXT://127.0.0.1:0", "admin.listener": ""}
-	const want = "lacks authorizer.class.name, log.index.size.max.bytes, log.retention.disk.usage.percent, log.retention.ms,"
-	f.wantStartError(packaged, want)
-	configs[0]["log.retention.ms"] = "1000000000000" // a different value is deliberate
-	f.startCluster(configs)
-	f.wantStartError(packaged, want)
-	f.ok(os.Remove(f.path("jocko-1/server.properties")))
-	delete(configs[0], "log.index.size.max.bytes")
-	f.startCluster(configs)
+	testCluster(t, func(f *fixture) {
+		configs := f.importCluster(func(string, *Plan) {})
+		packaged := config.Map{"log.dirs": f.path("jocko-1"), "listeners": "PLAINTEXT://127.0.0.1:0", "admin.listener": ""}
+		const want = "lacks authorizer.class.name, log.index.size.max.bytes, log.retention.disk.usage.percent, log.retention.ms,"
+		f.wantStartError(packaged, want)
+		configs[0]["log.retention.ms"] = "1000000000000" // a different value is deliberate
+		f.startCluster(configs)
+		f.wantStartError(packaged, want)
+		f.ok(os.Remove(f.path("jocko-1/server.properties")))
+		delete(configs[0], "log.index.size.max.bytes")
+		f.startCluster(configs)
+	})
 }
 
 // Kafka is started again after all brokers were imported, so no node has evidence of it in its metadata.
 func TestKafkaRestartAfterImport(t *testing.T) {
-	f := newFixture(t)
-	configs := f.importCluster(func(string, *Plan) {})
-	f.ok(os.Remove(f.path("1/data/" + cleanShutdownFile)))
-	f.wantStartError(configs[0], "was used by Apache Kafka after the import")
-	f.write("1/data/"+cleanShutdownFile, `{"version":0,"brokerEpoch":1000}`)
-	f.wantStartError(configs[0], "was used by Apache Kafka after the import")
-	f.ok(os.Remove(f.path("jocko-1/__raft/seed-source.json")))
-	f.ok(os.RemoveAll(f.path("2/data"))) // the source is not required
-	f.startCluster(configs)
+	testCluster(t, func(f *fixture) {
+		configs := f.importCluster(func(string, *Plan) {})
+		f.ok(os.Remove(f.path("1/data/" + cleanShutdownFile)))
+		f.wantStartError(configs[0], "was used by Apache Kafka after the import")
+		f.write("1/data/"+cleanShutdownFile, `{"version":0,"brokerEpoch":1000}`)
+		f.wantStartError(configs[0], "was used by Apache Kafka after the import")
+		f.ok(os.Remove(f.path("jocko-1/__raft/seed-source.json")))
+		f.ok(os.RemoveAll(f.path("2/data"))) // the source is not required
+		f.startCluster(configs)
+	})
 }
 
 // Broker 1 is imported a second time, while the cluster from the first attempt is running.
 func TestImportDoesNotJoinEarlierImport(t *testing.T) {
-	f := newFixture(t)
-	configs := f.importCluster(func(string, *Plan) {})
-	configs[1]["cluster.bootstrap.expect"] = "1" // as the guide describes for a single remaining broker
-	delete(configs[1], "cluster.join")
-	f.ok(awaitReady(f.start(configs[1])))
-	f.registerBroker1()
-	f.ok(os.RemoveAll(f.path("jocko-1")))
-	f.run(f.opt)
-	f.wantStartError(configs[0], "their metadata is outdated")
+	testCluster(t, func(f *fixture) {
+		configs := f.importCluster(func(string, *Plan) {})
+		configs[1]["cluster.bootstrap.expect"] = "1" // as the guide describes for a single remaining broker
+		delete(configs[1], "cluster.join")
+		f.ok(awaitReady(f.start(configs[1])))
+		f.registerBroker1()
+		f.ok(os.RemoveAll(f.path("jocko-1")))
+		f.run(f.opt)
+		f.wantStartError(configs[0], "their metadata is outdated")
+	})
 }
 
 // Kafka is started again between the imports of two brokers, which makes the first one's logs outdated.
 func TestOutdatedImportDoesNotStart(t *testing.T) {
-	f := newFixture(t)
-	configs := f.importCluster(func(string, *Plan) {
-		f.registerBroker1()
+	testCluster(t, func(f *fixture) {
+		configs := f.importCluster(func(string, *Plan) {
+			f.registerBroker1()
+		})
+		outdated, current := f.start(configs[0]), f.start(configs[1])
+		if err := awaitReady(outdated); err == nil || !strings.Contains(err.Error(), "broker 1 ran again after it was imported") {
+			f.Errorf("got error %v", err)
+		}
+		f.ok(awaitReady(current))
 	})
-	outdated, current := f.start(configs[0]), f.start(configs[1])
-	if err := awaitReady(outdated); err == nil || !strings.Contains(err.Error(), "broker 1 ran again after it was imported") {
-		t.Errorf("got error %v", err)
-	}
-	f.ok(awaitReady(current))
 }
 
 // The broker with older metadata starts first and has the lower ID, but must get the other's.
 func TestClusterUsesNewestMetadata(t *testing.T) {
-	f := newFixture(t)
-	f.ok(os.RemoveAll(f.path(controllerLog)))
-	f.ok(os.CopyFS(f.path(controllerLog), os.DirFS(f.path("1/data/"+metadataLogName))))
-	configs := f.importCluster(func(id string, p *Plan) {
-		if knows := p.seed.Image.Topic("late") != nil; knows != (id == "2") {
-			t.Fatalf("node %s knows the last topic: %v", id, knows)
+	testCluster(t, func(f *fixture) {
+		f.ok(os.RemoveAll(f.path(controllerLog)))
+		f.ok(os.CopyFS(f.path(controllerLog), os.DirFS(f.path("1/data/"+metadataLogName))))
+		configs := f.importCluster(func(id string, p *Plan) {
+			if knows := p.seed.Image.Topic("late") != nil; knows != (id == "2") {
+				f.Fatalf("node %s knows the last topic: %v", id, knows)
+			}
+		})
+		standalone := maps.Clone(configs[0])
+		maps.DeleteFunc(standalone, func(key, _ string) bool { return strings.HasPrefix(key, "cluster.") || key == "serf.listener" })
+		if err := awaitReady(f.start(standalone)); err == nil || !strings.Contains(err.Error(), "imported from a cluster of 2 brokers") {
+			f.Fatalf("standalone start: got %v", err)
+		}
+		for range 2 { // the second time from the metadata log
+			nodes := []*node.Running{f.start(configs[0]), f.start(configs[1])}
+			f.ok(errors.Join(awaitReady(nodes[0]), awaitReady(nodes[1])))
+			if img := nodes[0].Image(); img.Topic("late") == nil || img.ClusterID() != "MkU3OEVBNTcwNTJENDM2Qg" || img.ACLCount() != 1 {
+				f.Fatalf("node 1 has %d topics and %d ACLs in cluster %s", img.TopicCount(), img.ACLCount(), img.ClusterID())
+			}
+			f.consumeOrders(nodes[0].Addr(), 11)
+			nodes[0].Stop()
+			nodes[1].Stop()
+		}
+		if seeds, _ := filepath.Glob(f.path("jocko-*/__raft/*seed*")); len(seeds) > 0 {
+			f.Errorf("seeds were kept: %v", seeds)
 		}
 	})
-	standalone := maps.Clone(configs[0])
-	maps.DeleteFunc(standalone, func(key, _ string) bool { return strings.HasPrefix(key, "cluster.") || key == "serf.listener" })
-	if err := awaitReady(f.start(standalone)); err == nil || !strings.Contains(err.Error(), "imported from a cluster of 2 brokers") {
-		t.Fatalf("standalone start: got %v", err)
-	}
-	for range 2 { // the second time from the metadata log
-		nodes := []*node.Running{f.start(configs[0]), f.start(configs[1])}
-		f.ok(errors.Join(awaitReady(nodes[0]), awaitReady(nodes[1])))
-		if img := nodes[0].Image(); img.Topic("late") == nil || img.ClusterID() != "MkU3OEVBNTcwNTJENDM2Qg" || img.ACLCount() != 1 {
-			t.Fatalf("node 1 has %d topics and %d ACLs in cluster %s", img.TopicCount(), img.ACLCount(), img.ClusterID())
-		}
-		f.consumeOrders(nodes[0].Addr(), 11)
-		nodes[0].Stop()
-		nodes[1].Stop()
-	}
-	if seeds, _ := filepath.Glob(f.path("jocko-*/__raft/*seed*")); len(seeds) > 0 {
-		t.Errorf("seeds were kept: %v", seeds)
-	}
 }
 
 func (f *fixture) consumeOrders(addr string, n int) {
-	cl, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.ConsumeTopics("orders"), kgo.MetadataMinAge(50*time.Millisecond))
+	cl, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.Dialer(f.network.Host("10.0.1.1").Dial),
+		kgo.ConsumeTopics("orders"), kgo.MetadataMinAge(50*time.Millisecond))
 	f.ok(err)
 	defer cl.Close()
 	ctx, cancel := context.WithTimeout(f.Context(), testTimeout)
