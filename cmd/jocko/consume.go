@@ -1,17 +1,13 @@
 package main
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/records"
 )
 
@@ -50,6 +46,9 @@ contain a delimiter, a comma or the null text. Any other --format value is a tem
 
 // printBytes is the size of the output buffer.
 const printBytes = 256 << 10
+
+// defaultMaxWait is the default of fetch.max.wait.ms in Kafka's consumer.
+const defaultMaxWait = 500 * time.Millisecond
 
 type consume struct {
 	conn         connection
@@ -111,7 +110,7 @@ func newConsume() *cobra.Command {
 	f.BoolVar(&c.raw, "raw", false, "print values without delimiters")
 	f.BoolVar(&c.committed, "committed", false,
 		"skip records of open and aborted transactions (read_committed)")
-	f.DurationVar(&c.maxWait, "max-wait", 500*time.Millisecond,
+	f.DurationVar(&c.maxWait, "max-wait", defaultMaxWait,
 		"maximum time a broker waits for records before responding to a fetch")
 	addJSONFlag(cmd, &c.format)
 	for _, format := range []string{"format", "json"} {
@@ -193,33 +192,37 @@ func (c *consume) runConsumer(cmd *cobra.Command, args []string, format records.
 	if err != nil {
 		return &usageError{err}
 	}
+	p := &printer{w: cmd.OutOrStdout(), format: format, remaining: c.count}
 	if cmd.Flags().Changed("share-group") {
-		return c.runShareMember(cmd, wanted, format)
+		return c.runShareMember(cmd, wanted, p)
 	}
-	if c.group.ID != "" || cmd.Flags().Changed("group") {
+	o := c.conn.consumeOptions(wanted)
+	o.Partitions = c.partitions
+	o.Start, o.End = start, end
+	o.Committed = c.committed
+	o.MaxWait = c.maxWait
+	if cmd.Flags().Changed("group") {
 		if err := c.group.check(start); err != nil {
 			return &usageError{err}
 		}
-		return c.runMember(cmd, wanted, start, end, format)
-	}
-	if c.group.Instance != "" {
+		o.Group = &c.group.GroupOptions
+	} else if c.group.Instance != "" {
 		return usagef("--group-instance-id requires --group")
 	}
-	cl, err := c.conn.open(cmd.Context(), kgo.BrokerMaxReadBytes(1<<30))
+	consumer, err := records.OpenConsumer(cmd.Context(), c.conn.open, o)
 	if err != nil {
 		return err
 	}
-	defer cl.Close()
-	f, err := c.newFetcher(cmd.Context(), cl, wanted, start, end)
-	if err != nil {
-		return err
-	}
+	defer consumer.Close()
 	growPipe(cmd.OutOrStdout())
-	err = c.print(cmd.Context(), cmd.OutOrStdout(), f, format)
-	if errors.Is(err, context.Canceled) && cmd.Context().Err() != nil {
-		return nil // An interrupt is the normal way to stop following.
+	return consumer.Run(cmd.Context(), p)
+}
+
+// consumeOptions returns the default options for consuming topics.
+func (c *connection) consumeOptions(topics records.TopicSelector) records.ConsumeOptions {
+	return records.ConsumeOptions{
+		Topics: topics, MaxWait: defaultMaxWait, Timeout: c.timeout, OnNoResponse: c.warnConnectionLost,
 	}
-	return err
 }
 
 // parseRange parses the start and end positions from the flags.
@@ -239,93 +242,34 @@ func (c *consume) parseRange(now time.Time) (start records.Start, end records.En
 	return start, end, nil
 }
 
-func (c *consume) newFetcher(ctx context.Context, cl *kgo.Client, wanted records.TopicSelector,
-	start records.Start, end records.End,
-) (*records.Fetcher, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.conn.timeout)
-	defer cancel()
-	topics, err := wanted.Find(ctx, client.Wrap(cl), c.partitions)
-	if err != nil {
-		return nil, err
-	}
-	return records.NewFetcher(ctx, cl, topics, start, end,
-		c.fetchOptions())
-}
-
-func (c *consume) fetchOptions() records.FetchOptions {
-	return records.FetchOptions{
-		Committed: c.committed, MaxWait: c.maxWait, Timeout: c.conn.timeout,
-		OnNoResponse: c.conn.warnConnectionLost,
-	}
-}
-
-// print runs the fetcher and writes the fetched records to w.
-func (c *consume) print(
-	ctx context.Context,
-	w io.Writer,
-	f *records.Fetcher,
-	format records.Formatter,
-) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	failed := make(chan error, 1)
-	go func() { failed <- f.Run(ctx) }()
-
-	p := printer{w: w, format: format, remaining: c.count, decoder: records.Decoder{
-		Committed: c.committed, Decompressor: kgo.DefaultDecompressor(),
-	}}
-	for in := range f.Out {
-		if err := p.print(in, len(f.Out) == 0); err != nil {
-			cancel()
-			<-failed
-			if errors.Is(err, records.ErrStop) {
-				return nil
-			}
-			return err
-		}
-	}
-	return <-failed
-}
-
-// printer decodes batches and writes formatted records.
+// printer is a records.Sink that writes formatted records.
 type printer struct {
 	w         io.Writer
 	format    records.Formatter
-	decoder   records.Decoder
 	remaining int64 // records left to print; 0 means no limit
 	text      []byte
 }
 
-// print prints a partition's batches up to their end offset. It returns records.ErrStop when --count is reached.
-func (p *printer) print(in records.Batches, flush bool) error {
-	err := p.decoder.Decode(in, p.printRecord)
-	if err != nil || flush {
-		if flushErr := p.flush(); flushErr != nil {
-			return flushErr
-		}
-	}
-	return err
-}
-
-// printRecord buffers one formatted record. It returns records.ErrStop when --count is reached.
-func (p *printer) printRecord(r *records.Record) (err error) {
+// Write buffers one formatted record. It returns records.ErrStop when --count is reached, and fails if the record is
+// malformed or the output cannot be written.
+func (p *printer) Write(r *records.Record) (err error) {
 	if p.text, err = p.format(p.text, r); err != nil {
 		return err
 	}
 	if len(p.text) >= printBytes {
-		if err := p.flush(); err != nil {
+		if err := p.Flush(); err != nil {
 			return err
 		}
 	}
-	if p.remaining > 0 {
-		if p.remaining--; p.remaining == 0 {
-			return records.ErrStop
-		}
+	if p.remaining == 1 {
+		return records.ErrStop
 	}
+	p.remaining = max(p.remaining-1, 0)
 	return nil
 }
 
-func (p *printer) flush() error {
+// Flush writes the buffered records, and returns the output's error.
+func (p *printer) Flush() error {
 	if len(p.text) == 0 {
 		return nil // Even an empty write to a pipe may block.
 	}

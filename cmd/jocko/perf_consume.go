@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/tool/perf"
 	"github.com/travisjeffery/jocko/internal/tool/records"
@@ -55,22 +54,19 @@ func (c *perfConsume) run(cmd *cobra.Command, args []string) error {
 	if c.records < 0 || c.duration < 0 {
 		return usagef("--records and --duration can't be negative")
 	}
-	cl, err := c.conn.open(cmd.Context(), kgo.BrokerMaxReadBytes(1<<30))
+	o := c.conn.consumeOptions(records.TopicSelector{Names: args})
+	o.Partitions = c.partitions
+	o.Start = start
+	o.End.Now = c.records == 0 && c.duration == 0
+	source, err := records.OpenConsumer(cmd.Context(), c.conn.open, o)
 	if err != nil {
 		return err
 	}
-	defer cl.Close()
-	source := consume{conn: c.conn, partitions: c.partitions, exit: c.records == 0 &&
-		c.duration == 0, maxWait: 500 * time.Millisecond}
-	f, err := source.newFetcher(cmd.Context(), cl, records.TopicSelector{Names: args}, start,
-		records.End{Now: source.exit})
-	if err != nil {
-		return err
-	}
+	defer source.Close()
 	consumer := &perf.Consumer{Topic: args[0], Records: c.records, Duration: c.duration}
 	began := time.Now()
 	stop := showProgress(cmd.ErrOrStderr(), func() string { return formatThroughput(consumer.Progress(), began) })
-	result, err := consumer.Run(cmd.Context(), f)
+	result, err := consumer.Run(cmd.Context(), source)
 	stop()
 	if err != nil {
 		return err

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -56,24 +55,19 @@ func measureLatency(cmd *cobra.Command, load *perfLoad, topic string, opts []kgo
 		return err
 	}
 	defer cl.Close()
-	// Use a separate connection so that a waiting fetch does not block produce requests.
-	reader, err := load.conn.open(ctx)
-	if err != nil {
-		return err
-	}
-	defer reader.Close()
-	source := consume{conn: load.conn, maxWait: 500 * time.Millisecond}
 	createCtx, cancel := context.WithTimeout(ctx, load.conn.timeout)
 	defer cancel()
 	if _, err := records.AwaitTopic(createCtx, cl, topic); err != nil {
 		return err
 	}
-	f, err := source.newFetcher(ctx, reader, records.TopicSelector{Names: []string{topic}},
-		records.Start{At: client.AtLatest}, records.End{})
+	o := load.conn.consumeOptions(records.TopicSelector{Names: []string{topic}})
+	o.Start.At = client.AtLatest
+	source, err := records.OpenConsumer(ctx, load.conn.open, o)
 	if err != nil {
 		return err
 	}
-	test := perf.NewLatencyTest(cl, f, load.load(topic))
+	defer source.Close()
+	test := perf.NewLatencyTest(cl, source, load.load(topic))
 	stop := showProgress(cmd.ErrOrStderr(), func() string {
 		p := test.Progress()
 		return fmt.Sprintf("%s read, p50 %.2f ms, p99 %.2f ms", client.Plural(p.Records, "record"),

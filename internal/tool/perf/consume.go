@@ -2,11 +2,8 @@ package perf
 
 import (
 	"context"
-	"errors"
 	"sync/atomic"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/tool/records"
 )
@@ -21,10 +18,14 @@ type Consumer struct {
 }
 
 // Run consumes until the source ends, a limit is reached or ctx is canceled. It fails if the source does.
-func (c *Consumer) Run(ctx context.Context, source *records.Fetcher) (*Result, error) {
+func (c *Consumer) Run(ctx context.Context, source *records.Consumer) (*Result, error) {
 	began := time.Now()
-	err := c.countRecords(ctx, source)
-	if err != nil && ctx.Err() == nil {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if c.Duration > 0 {
+		defer time.AfterFunc(c.Duration, cancel).Stop()
+	}
+	if err := source.Run(ctx, &counter{consumer: c}); err != nil {
 		return nil, err
 	}
 	return newResult("consume", c.Topic, c.count.Load(), c.bytes.Load(), time.Since(began)), nil
@@ -35,38 +36,25 @@ func (c *Consumer) Progress() Progress {
 	return Progress{Records: c.count.Load(), Bytes: c.bytes.Load()}
 }
 
-func (c *Consumer) countRecords(ctx context.Context, f *records.Fetcher) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	if c.Duration > 0 {
-		defer time.AfterFunc(c.Duration, func() { cancel(records.ErrStop) }).Stop()
-	}
-	failed := make(chan error, 1)
-	go func() { failed <- f.Run(ctx) }()
-	d := records.Decoder{Decompressor: kgo.DefaultDecompressor()}
-	for in := range f.Out {
-		var n, size int64
-		err := d.Decode(in, func(r *records.Record) error {
-			n, size = n+1, size+int64(len(r.Key)+len(r.Value))
-			if c.Records > 0 && c.count.Load()+n >= c.Records {
-				return records.ErrStop
-			}
-			return nil
-		})
-		c.count.Add(n)
-		c.bytes.Add(size)
-		if err != nil {
-			cancel(err)
-			<-failed
-			return ignoreStop(err)
-		}
-	}
-	return ignoreStop(<-failed)
+// counter is a records.Sink that counts records, and publishes its totals once per poll.
+type counter struct {
+	consumer     *Consumer
+	count, bytes int64
 }
 
-func ignoreStop(err error) error {
-	if errors.Is(err, records.ErrStop) {
-		return nil
+// Write counts a record. It returns records.ErrStop at the consumer's limit.
+func (c *counter) Write(r *records.Record) error {
+	c.count++
+	c.bytes += int64(len(r.Key) + len(r.Value))
+	if c.count == c.consumer.Records {
+		return records.ErrStop
 	}
-	return err
+	return nil
+}
+
+// Flush publishes the totals. It never fails.
+func (c *counter) Flush() error {
+	c.consumer.count.Store(c.count)
+	c.consumer.bytes.Store(c.bytes)
+	return nil
 }

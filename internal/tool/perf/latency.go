@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -25,13 +24,13 @@ const arrivalTimeout = 5 * time.Second
 // LatencyTest produces at a fixed rate, consumes the same records and measures their end-to-end latency.
 type LatencyTest struct {
 	producer *Producer
-	source   *records.Fetcher
+	source   *records.Consumer
 	arrivals *arrivals
 }
 
 // NewLatencyTest returns a test that produces with wire, as NewProducer does. source must start at the end of the
 // topic, and load.Size must be at least StampBytes.
-func NewLatencyTest(wire *kgo.Client, source *records.Fetcher, load Load) *LatencyTest {
+func NewLatencyTest(wire *kgo.Client, source *records.Consumer, load Load) *LatencyTest {
 	a := &arrivals{run: rand.Uint64(), epoch: time.Now(), changed: make(chan struct{}, 1)}
 	values := newValuePool(load.Size)
 	stamp := func(i int64, due time.Time) []byte { return a.stamp(values.at(i), due) }
@@ -46,13 +45,13 @@ func (t *LatencyTest) Run(ctx context.Context) (*Result, error) {
 	readCtx, stopReading := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopReading()
 	failed := make(chan error, 1)
-	go func() { failed <- a.read(readCtx, t.source) }()
+	var reading sync.WaitGroup
+	reading.Go(func() { failed <- t.source.Run(readCtx, a) })
 
 	took := producer.produce(ctx)
 	err := a.await(producer.acked, failed)
 	stopReading()
-	a.mu.Lock()
-	defer a.mu.Unlock()
+	reading.Wait()
 	result := newResult("latency", producer.load.Topic, a.count, a.count*int64(producer.load.Size), took)
 	result.Failed = producer.failed
 	result.Latency = newPercentiles(&a.latency)
@@ -71,11 +70,12 @@ func (t *LatencyTest) Progress() Progress {
 	}
 }
 
-// arrivals records the end-to-end latency of a run's records as they are consumed.
+// arrivals is a records.Sink that records the end-to-end latency of a run's records as they are consumed.
 type arrivals struct {
 	run     uint64    // distinguishes this run's records from others in the topic
 	epoch   time.Time // origin of the stamped times
 	changed chan struct{}
+	polled  time.Duration // when the records being written were polled, since epoch; 0 between polls
 
 	mu      sync.Mutex
 	latency histogram
@@ -90,32 +90,29 @@ func (a *arrivals) stamp(value []byte, due time.Time) []byte {
 	return v
 }
 
-// read consumes records until ctx is done.
-func (a *arrivals) read(ctx context.Context, f *records.Fetcher) error {
-	fetchErr := make(chan error, 1)
-	go func() { fetchErr <- f.Run(ctx) }()
-	d := records.Decoder{Decompressor: kgo.DefaultDecompressor()}
-	var failure error
-	for in := range f.Out {
-		now := time.Since(a.epoch)
-		if failure != nil {
-			continue
-		}
-		a.mu.Lock()
-		failure = d.Decode(in, func(r *records.Record) error {
-			if len(r.Value) >= StampBytes && binary.BigEndian.Uint64(r.Value) == a.run {
-				a.latency.record(now - time.Duration(binary.BigEndian.Uint64(r.Value[8:])))
-				a.count++
-			}
-			return nil
-		})
-		a.mu.Unlock()
-		select {
-		case a.changed <- struct{}{}:
-		default:
-		}
+// Write measures a record's latency if it belongs to this run. It never fails.
+func (a *arrivals) Write(r *records.Record) error {
+	if a.polled == 0 {
+		a.polled = time.Since(a.epoch)
 	}
-	return errors.Join(failure, <-fetchErr)
+	if len(r.Value) < StampBytes || binary.BigEndian.Uint64(r.Value) != a.run {
+		return nil
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.latency.record(a.polled - time.Duration(binary.BigEndian.Uint64(r.Value[8:])))
+	a.count++
+	return nil
+}
+
+// Flush wakes await at the end of a poll. It never fails.
+func (a *arrivals) Flush() error {
+	a.polled = 0
+	select {
+	case a.changed <- struct{}{}:
+	default:
+	}
+	return nil
 }
 
 // await waits until count records have arrived.

@@ -51,7 +51,7 @@ func newBatch(list []Message) *batch {
 
 func sameBytes(a, b []byte) bool { return (a == nil) == (b == nil) && bytes.Equal(a, b) }
 
-// TestBatchDecodes encodes random records with each codec. The Decoder and the broker's validation must accept all
+// TestBatchDecodes encodes random records with each codec. The decoder and the broker's validation must accept all
 // batches, and kmsg the uncompressed ones.
 func TestBatchDecodes(t *testing.T) {
 	for _, codec := range []string{"none", "gzip", "snappy", "lz4", "zstd"} {
@@ -107,10 +107,10 @@ func checkHeader(t *testing.T, b *batch, codec string, list []Message) {
 
 func checkConsumer(t *testing.T, b *batch, list []Message) {
 	t.Helper()
-	d := Decoder{Decompressor: kgo.DefaultDecompressor()}
+	d := decoder{decompressor: kgo.DefaultDecompressor()}
 	i := 0
-	err := d.Decode(
-		Batches{topic: "t", partition: 3, End: -1, records: b.buf},
+	err := d.decode(
+		batches{topic: "t", partition: 3, end: -1, records: b.buf},
 		func(r *Record) error {
 			m := list[i]
 			var headers []Header

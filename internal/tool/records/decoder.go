@@ -39,11 +39,12 @@ func (r *Record) Position() string {
 	return fmt.Sprintf("%s/%d, offset %d", r.topic, r.partition, r.Offset)
 }
 
-// Set replaces the record with one that franz-go decoded.
-func (r *Record) Set(from *kgo.Record) {
+// set replaces the record with one that franz-go decoded.
+func (r *Record) set(from *kgo.Record) {
 	*r = Record{
 		topic: from.Topic, partition: from.Partition, Offset: from.Offset, Key: from.Key, Value: from.Value,
 		timestamp: from.Timestamp.UnixMilli(), appendTime: from.Attrs.TimestampType() == 1, headerCount: len(from.Headers),
+		rawHeaders: r.rawHeaders[:0],
 	}
 	for _, h := range from.Headers {
 		r.rawHeaders = append(record.AppendVarint(r.rawHeaders, int64(len(h.Key))), h.Key...)
@@ -86,42 +87,42 @@ func (r *Record) Timestamp() (millis int64, appendTime bool) { return r.timestam
 
 var errMalformed = errors.New("malformed record in batch")
 
-// ErrStop stops decoding early. It does not indicate a failure.
+// ErrStop stops consuming or decoding early. It does not indicate a failure.
 var ErrStop = errors.New("stop requested")
 
-// Decoder verifies the checksums of fetched batches and decodes their records.
-type Decoder struct {
-	Committed    bool // skip aborted transactions
-	Decompressor kgo.Decompressor
-	Record       Record
-	// OnError, if not nil, receives each error in a batch, including f's, with the offset after that batch. If it
+// decoder verifies the checksums of fetched batches and decodes their records.
+type decoder struct {
+	committed    bool // skip aborted transactions
+	decompressor kgo.Decompressor
+	record       Record
+	// onError, if not nil, receives each error in a batch, including f's, with the offset after that batch. If it
 	// returns nil, decoding continues there.
-	OnError func(err error, next int64) error
+	onError func(err error, next int64) error
 }
 
-// Decode calls f for each record in the offset range [in.from, in.End).
-func (d *Decoder) Decode(in Batches, f func(*Record) error) error {
+// decode calls f for each record in the offset range [in.from, in.end).
+func (d *decoder) decode(in batches, f func(*Record) error) error {
 	transactions := abortedTransactions{list: in.aborted, open: map[int64]bool{}}
 	for rest := in.records; len(rest) > 0; {
 		b, after, err := record.Next(rest)
 		if err != nil {
 			return fmt.Errorf("%s/%d: %w", in.topic, in.partition, err)
 		}
-		if rest = after; in.End >= 0 && int64(b.BaseOffset()) >= in.End {
+		if rest = after; in.end >= 0 && int64(b.BaseOffset()) >= in.end {
 			break
 		}
 		switch err = b.CheckCRC(); {
 		case err != nil:
 		case b.IsControl():
 			transactions.control(b)
-		case !d.Committed || !transactions.aborted(b):
+		case !d.committed || !transactions.aborted(b):
 			err = d.batch(b, in, f)
 		}
 		if err == nil {
 			continue
 		}
-		if err = fmt.Errorf("%s/%d: %w", in.topic, in.partition, err); d.OnError != nil {
-			err = d.OnError(err, int64(b.NextOffset()))
+		if err = fmt.Errorf("%s/%d: %w", in.topic, in.partition, err); d.onError != nil {
+			err = d.onError(err, int64(b.NextOffset()))
 		}
 		if err != nil {
 			return err
@@ -130,16 +131,16 @@ func (d *Decoder) Decode(in Batches, f func(*Record) error) error {
 	return nil
 }
 
-func (d *Decoder) batch(b record.Batch, in Batches, f func(*Record) error) error {
+func (d *decoder) batch(b record.Batch, in batches, f func(*Record) error) error {
 	payload := b.Payload()
 	if codec := b.Codec(); codec != record.None {
 		var err error
-		if payload, err = d.Decompressor.Decompress(payload,
+		if payload, err = d.decompressor.Decompress(payload,
 			kgo.CompressionCodecType(codec)); err != nil {
 			return fmt.Errorf("batch at offset %d: %w", b.BaseOffset(), err)
 		}
 	}
-	r := &d.Record
+	r := &d.record
 	*r = Record{
 		topic: in.topic, partition: in.partition,
 		appendTime: b.TimestampType() == record.LogAppendTime,
@@ -157,7 +158,7 @@ func (d *Decoder) batch(b record.Batch, in Batches, f func(*Record) error) error
 		if r.Offset < in.from {
 			continue
 		}
-		if in.End >= 0 && r.Offset >= in.End {
+		if in.end >= 0 && r.Offset >= in.end {
 			break
 		}
 		if err := f(r); err != nil {
@@ -167,14 +168,14 @@ func (d *Decoder) batch(b record.Batch, in Batches, f func(*Record) error) error
 	return nil
 }
 
-// next decodes the first record of b into d.Record and returns the remaining bytes.
-func (d *Decoder) next(b []byte, base, timestamp int64) ([]byte, error) {
+// next decodes the first record of b into d.record and returns the remaining bytes.
+func (d *decoder) next(b []byte, base, timestamp int64) ([]byte, error) {
 	size, b, ok := record.CutVarint(b)
 	if !ok || size < 1 || size > int64(len(b)) {
 		return nil, errMalformed
 	}
 	body, rest := b[1:size], b[size:] // without the attributes
-	r := &d.Record
+	r := &d.record
 	timeDelta, body, ok1 := record.CutVarint(body)
 	offsetDelta, body, ok2 := record.CutVarint(body)
 	key, body, ok3 := cutBytes(body)

@@ -18,84 +18,76 @@ import (
 )
 
 const (
-	fetchMaxBytes          = 16 << 20
-	fetchPartitionMaxBytes = 4 << 20
-	fetchRetryTimeout      = 30 * time.Second // how long fetches may fail without progress
-	fetchBackoff           = 100 * time.Millisecond
-	fetchQueueBatches      = 4 // capacity of Fetcher.Out
+	fetchMaxBytes     = 16 << 20
+	fetchRetryTimeout = 30 * time.Second // how long fetches may fail without progress
+	retryBackoff      = 100 * time.Millisecond
+	fetchQueueBatches = 4 // capacity of fetcher.out
 )
 
-// Batches holds the complete batches of one partition from one fetch response, in order. The first may start before
-// from, and the last may extend past End.
-type Batches struct {
+// batches holds the complete batches of one partition from one fetch response, in order. The first may start before
+// from, and the last may extend past end.
+type batches struct {
 	topic     string
 	partition int32
-	End       int64 // exclusive; -1 if unbounded
+	end       int64 // exclusive; -1 if unbounded
 	from      int64
-	Next      int64 // offset after the last batch
+	next      int64 // offset after the last batch
 	records   []byte
 	aborted   []kmsg.FetchResponseTopicPartitionAbortedTransaction
 }
 
-// Fetcher reads partitions from their leaders. A position advances only when its batches are sent to Out, so
-// fetching resumes correctly after a leader change or a connection failure.
-type Fetcher struct {
-	client    *kgo.Client
-	isolation int8
-	maxWait   time.Duration
-	timeout   time.Duration
-	positions []*Position
-	Out       chan Batches
-
+// fetcher reads raw batches from the leaders of partitions. Unlike kgo's consumer, it lets the caller bound the bytes
+// that are fetched and decoded, as pages and probes require.
+type fetcher struct {
+	wire              *kgo.Client
+	isolation         int8
+	maxWait           time.Duration
+	timeout           time.Duration // for metadata requests
 	partitionMaxBytes int32
+
+	// positions and out are the input and the output of run. A position advances only when its batches are sent to out,
+	// so fetching resumes correctly after a leader change or a connection failure.
+	positions []*position
+	out       chan batches
 
 	onNoResponse func()
 	unresponsive bool // onNoResponse was called and no broker has responded since
 }
 
-// FetchOptions configures a Fetcher.
-type FetchOptions struct {
-	Committed bool          // skip records of open and aborted transactions
-	MaxWait   time.Duration // how long a broker waits for records
-	Timeout   time.Duration // for metadata requests
-	// OnNoResponse, if not nil, is called when no broker has responded for NoResponseDelay. It is not called again
-	// until a broker has responded.
-	OnNoResponse func()
+func newFetcher(wire *kgo.Client, committed bool, timeout time.Duration) *fetcher {
+	return &fetcher{wire: wire, isolation: isolationLevel(committed), timeout: timeout}
 }
 
-// NewFetcher resolves start and end to offsets and returns a Fetcher for that range.
-func NewFetcher(ctx context.Context, wire *kgo.Client, topics []ReadTopic, start Start, end End,
-	o FetchOptions,
-) (*Fetcher, error) {
-	f := newFetcher(wire, o)
-	for _, t := range topics {
-		l := offsetLister{wire, t.Name, t.Partitions, f.isolation}
-		positions, err := startPositions(ctx, &t.TopicRef, l, start, end)
-		if err != nil {
-			return nil, err
-		}
-		f.positions = append(f.positions, positions...)
-	}
-	return f, nil
-}
-
-func newFetcher(wire *kgo.Client, o FetchOptions) *Fetcher {
-	return &Fetcher{
-		client: wire, isolation: o.isolation(), maxWait: o.MaxWait, timeout: o.Timeout,
-		Out: make(chan Batches, fetchQueueBatches), onNoResponse: o.OnNoResponse, partitionMaxBytes: fetchPartitionMaxBytes,
-	}
-}
-
-func (o *FetchOptions) isolation() int8 {
-	if o.Committed {
+func isolationLevel(committed bool) int8 {
+	if committed {
 		return client.ReadCommitted
 	}
 	return 0
 }
 
-// Run fetches until every position has reached its end, then closes Out.
-func (f *Fetcher) Run(ctx context.Context) error {
-	defer close(f.Out)
+// peek fetches once at each position, without waiting for records and without advancing. The result omits the
+// positions that have no batches.
+func (f *fetcher) peek(ctx context.Context, positions []*position) (map[*position]batches, error) {
+	byLeader, err := f.groupByLeader(ctx, positions)
+	if err != nil {
+		return nil, err
+	}
+	found := map[*position]batches{}
+	for leader, positions := range byLeader {
+		err := f.fetchOnce(ctx, leader, positions, func(p *position, in batches) error {
+			found[p] = in
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return found, nil
+}
+
+// run fetches until every position has reached its end, then closes out.
+func (f *fetcher) run(ctx context.Context) error {
+	defer close(f.out)
 	lastProgress := time.Now()
 	for {
 		todo := pending(f.positions)
@@ -110,7 +102,7 @@ func (f *Fetcher) Run(ctx context.Context) error {
 			continue
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case !retriable(err) && !errors.Is(err, context.Canceled):
+		case !isRetriable(err) && !errors.Is(err, context.Canceled):
 			// Canceling a request closes its connection and fails the other requests on it. This fetcher's context
 			// is still live, so context.Canceled came from another request and is retriable.
 			return err
@@ -123,15 +115,15 @@ func (f *Fetcher) Run(ctx context.Context) error {
 			return fmt.Errorf("gave up after %v: %w", fetchRetryTimeout, err)
 		}
 		select {
-		case <-time.After(fetchBackoff):
+		case <-time.After(retryBackoff):
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
 }
 
-func pending(positions []*Position) []*Position {
-	var list []*Position
+func pending(positions []*position) []*position {
+	var list []*position
 	for _, p := range positions {
 		if !p.done() {
 			list = append(list, p)
@@ -140,7 +132,7 @@ func pending(positions []*Position) []*Position {
 	return list
 }
 
-func sumOffsets(positions []*Position) (sum int64) {
+func sumOffsets(positions []*position) (sum int64) {
 	for _, p := range positions {
 		sum += p.offset
 	}
@@ -148,39 +140,48 @@ func sumOffsets(positions []*Position) (sum int64) {
 }
 
 // fetchRound looks up the leaders and fetches from them until all positions are done or an error occurs.
-func (f *Fetcher) fetchRound(ctx context.Context, todo []*Position) error {
-	leaders, err := f.leaders(ctx, todo)
+func (f *fetcher) fetchRound(ctx context.Context, todo []*position) error {
+	byLeader, err := f.groupByLeader(ctx, todo)
 	if err != nil {
 		return err
 	}
-	byLeader := map[int32][]*Position{}
-	for _, p := range todo {
-		leader, ok := leaders[protocol.TopicPartition{Topic: p.topic.Name, Partition: p.partition}]
-		if !ok || leader < 0 {
-			return fmt.Errorf("%s: %w", p, kerr.LeaderNotAvailable)
-		}
-		byLeader[leader] = append(byLeader[leader], p)
-	}
 	g, ctx := errgroup.WithContext(ctx)
 	for leader, positions := range byLeader {
-		g.Go(func() error { return f.fetchFrom(ctx, f.client.Broker(int(leader)), positions) })
+		g.Go(func() error { return f.fetchFrom(ctx, leader, positions) })
 	}
 	return g.Wait()
 }
 
-// leaders returns the leader of each partition of the topics in todo.
-func (f *Fetcher) leaders(ctx context.Context, todo []*Position) (map[protocol.TopicPartition]int32, error) {
+// groupByLeader looks up the leader of each position. It fails if one has none.
+func (f *fetcher) groupByLeader(ctx context.Context, positions []*position) (map[int32][]*position, error) {
+	leaders, err := f.findLeaders(ctx, positions)
+	if err != nil {
+		return nil, err
+	}
+	byLeader := map[int32][]*position{}
+	for _, p := range positions {
+		leader, ok := leaders[p.id()]
+		if !ok || leader < 0 {
+			return nil, fmt.Errorf("%s: %w", p, kerr.LeaderNotAvailable)
+		}
+		byLeader[leader] = append(byLeader[leader], p)
+	}
+	return byLeader, nil
+}
+
+// findLeaders returns the leader of each partition of the topics in todo.
+func (f *fetcher) findLeaders(ctx context.Context, todo []*position) (map[protocol.TopicPartition]int32, error) {
 	ctx, cancel := context.WithTimeout(ctx, f.timeout)
 	defer cancel()
 	var names []string
 	for _, p := range todo {
-		if !slices.Contains(names, p.topic.Name) {
-			names = append(names, p.topic.Name)
+		if !slices.Contains(names, p.topic.name) {
+			names = append(names, p.topic.name)
 		}
 	}
 	waiting := client.Options{Timeout: f.timeout, OnNoResponse: f.notifyNoResponse}
 	stopWatch := waiting.WatchNoResponse()
-	topics, err := requestTopics(ctx, f.client, names, false)
+	topics, err := requestTopics(ctx, f.wire, names, false)
 	stopWatch()
 	if err != nil {
 		return nil, err
@@ -195,7 +196,7 @@ func (f *Fetcher) leaders(ctx context.Context, todo []*Position) (map[protocol.T
 	return leaders, nil
 }
 
-func (f *Fetcher) notifyNoResponse() {
+func (f *fetcher) notifyNoResponse() {
 	if f.onNoResponse != nil && !f.unresponsive {
 		f.unresponsive = true
 		f.onNoResponse()
@@ -203,20 +204,22 @@ func (f *Fetcher) notifyNoResponse() {
 }
 
 // fetchFrom fetches from one broker until all of its positions reach their ends.
-func (f *Fetcher) fetchFrom(ctx context.Context, broker *kgo.Broker, positions []*Position) error {
+func (f *fetcher) fetchFrom(ctx context.Context, leader int32, positions []*position) error {
+	send := func(p *position, in batches) error {
+		select {
+		case f.out <- in:
+			p.offset = in.next
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 	for {
 		positions = pending(positions)
 		if len(positions) == 0 {
 			return nil
 		}
-		resp, err := f.request(positions).RequestWith(ctx, broker)
-		if err != nil {
-			return err
-		}
-		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-			return err
-		}
-		if err := f.handleResponse(ctx, positions, resp); err != nil {
+		if err := f.fetchOnce(ctx, leader, positions, send); err != nil {
 			return err
 		}
 		// Rotate the partitions, because the response size limit favors the first.
@@ -224,14 +227,28 @@ func (f *Fetcher) fetchFrom(ctx context.Context, broker *kgo.Broker, positions [
 	}
 }
 
-func (f *Fetcher) request(positions []*Position) *kmsg.FetchRequest {
+// fetchOnce sends one request, and calls deliver for each position that has batches.
+func (f *fetcher) fetchOnce(ctx context.Context, leader int32, positions []*position,
+	deliver func(*position, batches) error,
+) error {
+	resp, err := f.newRequest(positions).RequestWith(ctx, f.wire.Broker(int(leader)))
+	if err != nil {
+		return err
+	}
+	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
+		return err
+	}
+	return handleResponse(positions, resp, deliver)
+}
+
+func (f *fetcher) newRequest(positions []*position) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
-	at := make(map[*TopicRef]int, 1)
+	at := make(map[*topicRef]int, 1)
 	for _, p := range positions {
 		i, ok := at[p.topic]
 		if !ok {
 			t := kmsg.NewFetchRequestTopic()
-			t.Topic, t.TopicID = p.topic.Name, p.topic.id
+			t.Topic, t.TopicID = p.topic.name, p.topic.id
 			i = len(req.Topics)
 			at[p.topic], req.Topics = i, append(req.Topics, t)
 		}
@@ -240,27 +257,26 @@ func (f *Fetcher) request(positions []*Position) *kmsg.FetchRequest {
 		rp.Partition, rp.FetchOffset, rp.PartitionMaxBytes = p.partition, p.offset, f.partitionMaxBytes
 		t.Partitions = append(t.Partitions, rp)
 	}
-	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(f.maxWait.Milliseconds()), 1,
-		fetchMaxBytes
+	req.MaxWaitMillis = int32(f.maxWait.Milliseconds())
+	req.MinBytes = 1
+	req.MaxBytes = fetchMaxBytes
 	req.IsolationLevel = f.isolation
 	return req
 }
 
 // handleResponse delivers each partition of a fetch response. Topics are matched by ID, or by name before Fetch v13.
-func (f *Fetcher) handleResponse(ctx context.Context, positions []*Position,
-	resp *kmsg.FetchResponse,
-) error {
+func handleResponse(positions []*position, resp *kmsg.FetchResponse, deliver func(*position, batches) error) error {
 	type key struct {
 		id        [16]byte
 		name      string
 		partition int32
 	}
-	waiting := make(map[key]*Position, len(positions))
+	waiting := make(map[key]*position, len(positions))
 	byName := resp.Version < 13
 	for _, p := range positions {
 		k := key{id: p.topic.id, partition: p.partition}
 		if byName {
-			k.id, k.name = [16]byte{}, p.topic.Name
+			k.id, k.name = [16]byte{}, p.topic.name
 		}
 		waiting[k] = p
 	}
@@ -273,7 +289,7 @@ func (f *Fetcher) handleResponse(ctx context.Context, positions []*Position,
 		for j := range t.Partitions {
 			k.partition = t.Partitions[j].Partition
 			if p := waiting[k]; p != nil {
-				if err := f.handlePartition(ctx, p, &t.Partitions[j]); err != nil {
+				if err := handlePartition(p, &t.Partitions[j], deliver); err != nil {
 					return err
 				}
 			}
@@ -282,9 +298,9 @@ func (f *Fetcher) handleResponse(ctx context.Context, positions []*Position,
 	return nil
 }
 
-// handlePartition sends a partition's batches to Out and advances its position past them.
-func (f *Fetcher) handlePartition(ctx context.Context, p *Position,
-	part *kmsg.FetchResponseTopicPartition,
+// handlePartition delivers a partition's complete batches, if there are any.
+func handlePartition(p *position, part *kmsg.FetchResponseTopicPartition,
+	deliver func(*position, batches) error,
 ) error {
 	if err := kerr.ErrorForCode(part.ErrorCode); err != nil {
 		if errors.Is(err, kerr.OffsetOutOfRange) {
@@ -301,15 +317,7 @@ func (f *Fetcher) handlePartition(ctx context.Context, p *Position,
 	if len(complete) == 0 {
 		return nil
 	}
-	select {
-	case f.Out <- Batches{
-		p.topic.Name, p.partition, p.end, p.offset, next, complete, part.AbortedTransactions,
-	}:
-		p.offset = next
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return deliver(p, batches{p.topic.name, p.partition, p.end, p.offset, next, complete, part.AbortedTransactions})
 }
 
 // completeBatches returns the complete batches in b and the offset after them. A broker may truncate the last batch.

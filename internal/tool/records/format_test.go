@@ -13,12 +13,12 @@ func newConsumed(t *testing.T, m Message) *Record {
 	t.Helper()
 	b := newBatch([]Message{m})
 	var found Record
-	var d Decoder
+	var d decoder
 	rest, err := d.next(b.buf[61:], 42, m.timestamp)
 	if err != nil || len(rest) != 0 {
 		t.Fatalf("%d bytes left, %v", len(rest), err)
 	}
-	found = d.Record
+	found = d.record
 	found.topic, found.partition = "orders", 3
 	return &found
 }
@@ -191,13 +191,13 @@ func TestDecodeCorruptRecords(t *testing.T) {
 			b[rnd.IntN(len(b))] = byte(rnd.IntN(256))
 		}
 		b = b[:rnd.IntN(len(b)+1)]
-		var d Decoder
+		var d decoder
 		for len(b) > 0 {
 			rest, err := d.next(b, 0, 0)
 			if err != nil {
 				break
 			}
-			_, _ = AppendJSON(nil, &d.Record)
+			_, _ = AppendJSON(nil, &d.record)
 			b = rest
 		}
 	}

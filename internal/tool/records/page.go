@@ -66,10 +66,9 @@ type Page struct {
 func ReadPage(ctx context.Context, adm client.Client, q PageQuery) (*Page, error) {
 	r := &pageReader{
 		PageQuery: q, wire: adm.Wire, backward: q.Start == Start{At: client.AtLatest},
-		page:    &Page{Remaining: map[int32]OffsetRange{}, Ends: map[int32]int64{}, Warnings: []string{}},
-		options: FetchOptions{Committed: q.Committed, MaxWait: 100 * time.Millisecond, Timeout: q.MaxTime},
+		page: &Page{Remaining: map[int32]OffsetRange{}, Ends: map[int32]int64{}, Warnings: []string{}},
 	}
-	r.decoder = Decoder{Committed: q.Committed, Decompressor: r}
+	r.decoder = decoder{committed: q.Committed, decompressor: r}
 	if err := r.findRanges(ctx); err != nil {
 		return nil, err
 	}
@@ -94,9 +93,8 @@ func ReadPage(ctx context.Context, adm client.Client, q PageQuery) (*Page, error
 type pageReader struct {
 	PageQuery
 	wire       *kgo.Client
-	options    FetchOptions
-	decoder    Decoder
-	topic      TopicRef
+	decoder    decoder
+	topic      topicRef
 	backward   bool
 	maxMatches int // maximum matches of one partition
 	scans      []*partitionScan
@@ -121,13 +119,13 @@ func (r *pageReader) findRanges(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.topic = TopicRef{r.Topic, topics[0].TopicID}
+	r.topic = topicRef{r.Topic, topics[0].TopicID}
 	for _, id := range r.Partitions {
 		if id < 0 || int(id) >= len(topics[0].Partitions) {
 			return fmt.Errorf("topic %s has no partition %d: %w", r.Topic, id, kerr.UnknownTopicOrPartition)
 		}
 	}
-	lister := offsetLister{r.wire, r.Topic, r.onlinePartitions(topics[0].Partitions), r.options.isolation()}
+	lister := offsetLister{r.wire, r.Topic, r.onlinePartitions(topics[0].Partitions), isolationLevel(r.Committed)}
 	if len(lister.partitions) == 0 {
 		return nil
 	}
@@ -186,13 +184,16 @@ func (r *pageReader) isDone(s *partitionScan) bool {
 // readRound reads the next window of each partition that needs one, and reports whether there was any. It returns
 // ErrStop when the byte limit is reached.
 func (r *pageReader) readRound(ctx context.Context) (bool, error) {
-	fetcher, active := newFetcher(r.wire, r.options), make(map[int32]*partitionScan)
+	fetcher := newFetcher(r.wire, r.Committed, r.MaxTime)
+	fetcher.maxWait = 100 * time.Millisecond
+	fetcher.out = make(chan batches, fetchQueueBatches)
+	active := make(map[int32]*partitionScan)
 	for _, s := range r.scans {
 		if r.isDone(s) {
 			continue
 		}
 		size := min(s.window, s.unread.To-s.unread.From)
-		p := &Position{topic: &r.topic, partition: s.partition, offset: s.unread.From, end: s.unread.From + size}
+		p := &position{topic: &r.topic, partition: s.partition, offset: s.unread.From, end: s.unread.From + size}
 		if r.backward {
 			p.offset, p.end = s.unread.To-size, s.unread.To
 		}
@@ -207,8 +208,8 @@ func (r *pageReader) readRound(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	fetched := make(chan error, 1)
-	go func() { fetched <- fetcher.Run(ctx) }()
-	for in := range fetcher.Out {
+	go func() { fetched <- fetcher.run(ctx) }()
+	for in := range fetcher.out {
 		if err := r.decode(ctx, active[in.partition], in, share); err != nil {
 			cancel()
 			<-fetched
@@ -219,7 +220,7 @@ func (r *pageReader) readRound(ctx context.Context) (bool, error) {
 }
 
 // decode examines batches of a window. share is the number of bytes that the next window should not exceed.
-func (r *pageReader) decode(ctx context.Context, s *partitionScan, in Batches, share int64) error {
+func (r *pageReader) decode(ctx context.Context, s *partitionScan, in batches, share int64) error {
 	r.page.Bytes += int64(len(in.records))
 	if r.isDone(s) {
 		return r.checkLimits(ctx)
@@ -228,8 +229,8 @@ func (r *pageReader) decode(ctx context.Context, s *partitionScan, in Batches, s
 	if first, _, _ := record.Next(in.records); r.backward && in.from == s.unread.To-s.window {
 		in.from = max(min(in.from, int64(first.BaseOffset())), s.unread.From)
 		s.window = s.unread.To - in.from
-	} else if !r.backward && in.Next >= in.End {
-		in.End = min(in.Next, s.unread.To)
+	} else if !r.backward && in.next >= in.end {
+		in.end = min(in.next, s.unread.To)
 	}
 	switch err := r.decodeRecords(ctx, s, in); {
 	case errors.Is(err, errEnoughMatches):
@@ -237,9 +238,9 @@ func (r *pageReader) decode(ctx context.Context, s *partitionScan, in Batches, s
 	case err != nil:
 		return err
 	case !r.backward:
-		s.unread.From, r.progressed = min(in.Next, in.End), true
+		s.unread.From, r.progressed = min(in.next, in.end), true
 	}
-	if in.Next >= in.End {
+	if in.next >= in.end {
 		r.completeWindow(s, share)
 	}
 	return r.checkLimits(ctx)
@@ -248,8 +249,8 @@ func (r *pageReader) decode(ctx context.Context, s *partitionScan, in Batches, s
 var errEnoughMatches = errors.New("partition has enough matches")
 
 // decodeRecords examines each record, and skips the batches that cannot be decoded with a warning.
-func (r *pageReader) decodeRecords(ctx context.Context, s *partitionScan, in Batches) error {
-	r.decoder.OnError = func(err error, next int64) error {
+func (r *pageReader) decodeRecords(ctx context.Context, s *partitionScan, in batches) error {
+	r.decoder.onError = func(err error, next int64) error {
 		if errors.Is(err, errEnoughMatches) || errors.Is(err, ErrStop) || ctx.Err() != nil {
 			return err
 		}
@@ -259,7 +260,7 @@ func (r *pageReader) decodeRecords(ctx context.Context, s *partitionScan, in Bat
 		}
 		return r.checkLimits(ctx)
 	}
-	return r.decoder.Decode(in, func(record *Record) error {
+	return r.decoder.decode(in, func(record *Record) error {
 		if r.examine(s, record); len(s.matches) >= r.maxMatches {
 			return errEnoughMatches
 		}

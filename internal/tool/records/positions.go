@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
@@ -23,35 +24,42 @@ type End struct {
 	Until *Start
 }
 
-// TopicRef identifies a topic in requests: by ID if the cluster has topic IDs, otherwise by name.
-type TopicRef struct {
-	Name string
+func (e End) isBounded() bool { return e.Now || e.Until != nil }
+
+// topicRef identifies a topic in requests: by ID if the cluster has topic IDs, otherwise by name.
+type topicRef struct {
+	name string
 	id   [16]byte
 }
 
-// Position is the read position in a partition.
-type Position struct {
-	topic     *TopicRef
+// position is the read position in a partition.
+type position struct {
+	topic     *topicRef
 	partition int32
 	offset    int64 // of the next record to read
 	end       int64 // stop offset; -1 if unbounded
+	committed int64 // last offset committed to the group; -1 if none; unused without a group
 }
 
-func (p *Position) done() bool { return p.end >= 0 && p.offset >= p.end }
+func (p *position) done() bool { return p.end >= 0 && p.offset >= p.end }
+
+func (p *position) id() protocol.TopicPartition {
+	return protocol.TopicPartition{Topic: p.topic.name, Partition: p.partition}
+}
 
 // String returns topic/partition.
-func (p *Position) String() string { return fmt.Sprintf("%s/%d", p.topic.Name, p.partition) }
+func (p *position) String() string { return fmt.Sprintf("%s/%d", p.topic.name, p.partition) }
 
 // offsetLister lists offsets for some partitions of one topic.
 type offsetLister struct {
-	client     *kgo.Client
+	wire       *kgo.Client
 	topic      string
 	partitions []int32
 	isolation  int8
 }
 
 func (l *offsetLister) at(ctx context.Context, at int64) (map[int32]int64, error) {
-	offsets, err := client.ListOffsets(ctx, l.client, l.topic, l.partitions, at, l.isolation)
+	offsets, err := client.ListOffsets(ctx, l.wire, l.topic, l.partitions, at, l.isolation)
 	if err != nil {
 		return nil, err
 	}
@@ -113,13 +121,13 @@ func (l *offsetLister) resolveEnd(ctx context.Context, e End,
 	return stops, err
 }
 
-// startPositions resolves start and end to a Position for each partition of a topic.
-func startPositions(ctx context.Context, topic *TopicRef, l offsetLister, start Start,
+// startPositions resolves start and end to a position for each partition of a topic.
+func startPositions(ctx context.Context, topic *topicRef, l offsetLister, start Start,
 	end End,
-) ([]*Position, error) {
+) ([]*position, error) {
 	// A leader without a controller may serve records but no end offset, so that is requested only if it is needed.
 	var starts, ends map[int32]int64
-	if start != (Start{At: client.AtEarliest}) || end.Now || end.Until != nil {
+	if start != (Start{At: client.AtEarliest}) || end.isBounded() {
 		var err error
 		if starts, ends, err = l.bounds(ctx); err != nil {
 			return nil, err
@@ -133,9 +141,9 @@ func startPositions(ctx context.Context, topic *TopicRef, l offsetLister, start 
 	if err != nil {
 		return nil, err
 	}
-	positions := make([]*Position, len(l.partitions))
+	positions := make([]*position, len(l.partitions))
 	for i, id := range l.partitions {
-		p := &Position{topic: topic, partition: id, offset: from[id], end: -1}
+		p := &position{topic: topic, partition: id, offset: from[id], end: -1}
 		if start.Absolute && (start.At < starts[id] || start.At > ends[id]) {
 			return nil, fmt.Errorf("%s holds offsets %d to %d, not %d: %w",
 				p, starts[id], ends[id], start.At, kerr.OffsetOutOfRange)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/jockotest"
@@ -54,44 +53,6 @@ func fillTopic(t *testing.T, c client.Client, topic string, partitions, partitio
 	}
 	if p.Sent.Load() != int64(records) {
 		t.Fatalf("sent %d records, want all of them", p.Sent.Load())
-	}
-}
-
-// TestReadRange checks that a Fetcher returns the requested range from several topics.
-func TestReadRange(t *testing.T) {
-	c, ctx := connect(t), t.Context()
-	fillTopic(t, c, "a", 1, 0, 10)
-	fillTopic(t, c, "b", 1, 0, 6)
-	choice := TopicSelector{Names: []string{"a", "b"}}
-	topics, err := choice.Find(ctx, c, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	f, err := NewFetcher(ctx, c.Wire, topics, Start{At: 2, Absolute: true},
-		End{Until: &Start{At: client.AtLatest, Back: 1}}, FetchOptions{
-			MaxWait: time.Second, Timeout: time.Second,
-		})
-	if err != nil {
-		t.Fatal(err)
-	}
-	done := make(chan error, 1)
-	go func() { done <- f.Run(ctx) }()
-	d := Decoder{Decompressor: kgo.DefaultDecompressor()}
-	found := map[string][]int64{}
-	for in := range f.Out {
-		if err := d.Decode(in, func(r *Record) error {
-			found[r.topic] = append(found[r.topic], r.Offset)
-			return nil
-		}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := <-done; err != nil {
-		t.Fatal(err)
-	}
-	if a, b := found["a"], found["b"]; len(a) != 7 || a[0] != 2 || a[6] != 8 || len(b) != 3 ||
-		b[0] != 2 || b[2] != 4 {
-		t.Errorf("read %v", found)
 	}
 }
 

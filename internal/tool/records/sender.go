@@ -89,7 +89,7 @@ func (s *batchSender) handleResult(r sendResult) error {
 	}
 	first := r.batch == s.unacked[0]
 	afterGap := errors.Is(r.err, kerr.OutOfOrderSequenceNumber) && (!first || s.failure != nil)
-	if !afterGap && !retriable(r.err) {
+	if !afterGap && !isRetriable(r.err) {
 		return r.err
 	}
 	if s.failure == nil {
@@ -152,9 +152,9 @@ func (s *batchSender) findLeader(ctx context.Context) (int32, error) {
 	return -1, kerr.LeaderNotAvailable
 }
 
-// retriable reports whether a failed request may succeed later. An error without a Kafka error code is treated as a
+// isRetriable reports whether a failed request may succeed later. An error without a Kafka error code is treated as a
 // connection failure.
-func retriable(err error) bool {
+func isRetriable(err error) bool {
 	var code *kerr.Error
 	if errors.As(err, &code) {
 		return code.Retriable

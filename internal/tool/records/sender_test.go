@@ -166,8 +166,8 @@ func (f *flakyBroker) produce(records []byte) (code int16, ok bool) {
 		code = kerr.OutOfOrderSequenceNumber.Code
 	default:
 		f.sequence += b.Count()
-		var d Decoder
-		_ = d.Decode(Batches{End: -1, records: records}, func(r *Record) error {
+		var d decoder
+		_ = d.decode(batches{end: -1, records: records}, func(r *Record) error {
 			f.log = append(f.log, string(r.Value))
 			return nil
 		})

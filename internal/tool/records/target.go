@@ -94,7 +94,7 @@ func AwaitTopic(ctx context.Context, wire *kgo.Client,
 		if ctx.Err() != nil && last != nil {
 			return nil, last
 		}
-		if last = err; !retriable(err) || errors.Is(err, kerr.UnknownTopicOrPartition) &&
+		if last = err; !isRetriable(err) || errors.Is(err, kerr.UnknownTopicOrPartition) &&
 			time.Since(began) > autoCreateTimeout {
 			return nil, err
 		}
@@ -131,7 +131,7 @@ func initProducer(ctx context.Context, wire *kgo.Client) (ProducerIdentity, erro
 		if err == nil {
 			return ProducerIdentity{resp.ProducerID, resp.ProducerEpoch}, nil
 		}
-		if ctx.Err() != nil || !retriable(err) {
+		if ctx.Err() != nil || !isRetriable(err) {
 			return ProducerIdentity{},
 				fmt.Errorf("init producer ID (not needed with --idempotent=false): %w", err)
 		}

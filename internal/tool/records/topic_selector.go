@@ -18,14 +18,14 @@ type TopicSelector struct {
 	Patterns []*regexp.Regexp
 }
 
-// ReadTopic is a topic and the partitions to read from it.
-type ReadTopic struct {
-	TopicRef
-	Partitions []int32
+// readTopic is a topic and the partitions to read from it.
+type readTopic struct {
+	topicRef
+	partitions []int32
 }
 
-// Find resolves the selected topics. A non-nil only restricts the partitions and requires a single topic.
-func (c *TopicSelector) Find(ctx context.Context, adm client.Client, only []int32) ([]ReadTopic, error) {
+// find resolves the selected topics. A non-nil only restricts the partitions and requires a single topic.
+func (c *TopicSelector) find(ctx context.Context, adm client.Client, only []int32) ([]readTopic, error) {
 	names, err := c.match(ctx, adm)
 	if err != nil {
 		return nil, err
@@ -33,13 +33,13 @@ func (c *TopicSelector) Find(ctx context.Context, adm client.Client, only []int3
 	if only != nil && len(names) > 1 {
 		return nil, errors.New("--partition requires a single topic")
 	}
-	topics := make([]ReadTopic, len(names))
+	topics := make([]readTopic, len(names))
 	for i, name := range names {
 		id, partitions, err := client.LookupTopic(ctx, adm, name, only)
 		if err != nil {
 			return nil, err
 		}
-		topics[i] = ReadTopic{TopicRef{name, id}, partitions}
+		topics[i] = readTopic{topicRef{name, id}, partitions}
 	}
 	return topics, nil
 }

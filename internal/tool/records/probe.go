@@ -1,0 +1,88 @@
+package records
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// probePartitionMaxBytes is small, because a probe needs only the first record.
+const probePartitionMaxBytes = 64 << 10
+
+// prober determines why kgo returns no records. kgo retries failures silently and without limit, and does not report
+// its position after batches that hold nothing to return: aborted transactions, and batches emptied by compaction.
+type prober struct {
+	fetcher      *fetcher
+	decoder      decoder
+	retryTimeout time.Duration
+	failingSince time.Time // of the first failed probe since the last success; zero if there is none
+}
+
+func newProber(wire *kgo.Client, o ConsumeOptions) prober {
+	f := newFetcher(wire, o.Committed, o.Timeout)
+	f.partitionMaxBytes = probePartitionMaxBytes
+	f.onNoResponse = o.OnNoResponse
+	return prober{
+		fetcher: f, retryTimeout: fetchRetryTimeout,
+		decoder: decoder{committed: o.Committed, decompressor: kgo.DefaultDecompressor()},
+	}
+}
+
+// probe fetches once at each position, and advances those that have an end to their next record. It returns a
+// retriable error only if probes have failed for retryTimeout.
+func (pr *prober) probe(ctx context.Context, positions []*position) error {
+	for len(positions) > 0 {
+		fetched, err := pr.fetcher.peek(ctx, positions)
+		if err != nil {
+			return pr.checkFailure(ctx, err)
+		}
+		positions = nil
+		for p, in := range fetched {
+			err := pr.decoder.decode(in, func(*Record) error { return ErrStop })
+			switch {
+			case errors.Is(err, ErrStop): // kgo will return this record.
+			case err != nil:
+				return err
+			case p.end >= 0:
+				p.offset = min(in.next, p.end)
+				positions = append(positions, p)
+			}
+		}
+		positions = pending(positions)
+	}
+	pr.failingSince = time.Time{}
+	return nil
+}
+
+// checkFailure returns nil if a failed probe should be repeated later.
+func (pr *prober) checkFailure(ctx context.Context, err error) error {
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case !isRetriable(err):
+		return err
+	case pr.failingSince.IsZero():
+		pr.failingSince = time.Now()
+	case time.Since(pr.failingSince) > pr.retryTimeout:
+		return fmt.Errorf("gave up after %v: %w", pr.retryTimeout, err)
+	}
+	return nil
+}
+
+// faultFlag records that fetches may be failing. It is a hook, because kgo does not return connection errors.
+type faultFlag struct{ raised atomic.Bool }
+
+// OnBrokerConnect implements kgo.HookBrokerConnect.
+func (f *faultFlag) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
+	if err != nil {
+		f.raised.Store(true)
+	}
+}
+
+// OnBrokerDisconnect implements kgo.HookBrokerDisconnect.
+func (f *faultFlag) OnBrokerDisconnect(kgo.BrokerMetadata, net.Conn) { f.raised.Store(true) }
