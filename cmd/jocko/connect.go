@@ -162,6 +162,8 @@ var hints = map[*kerr.Error]string{
 	kerr.InvalidPartitions: "The partition count must be at least 1 and cannot decrease: see `jocko topic describe`.",
 	kerr.MessageTooLarge: "Raise the topic's limit with `jocko config set topic NAME " +
 		"max.message.bytes=BYTES`.",
+	kerr.InvalidRecord:     "A compacted topic accepts only records with a key: see `jocko topic describe`.",
+	kerr.InvalidTimestamp:  "The topic's message.timestamp.before.max.ms and message.timestamp.after.max.ms limit timestamps.",
 	kerr.NotEnoughReplicas: "The ISR is smaller than min.insync.replicas: see `jocko topic describe`.",
 	kerr.LeaderNotAvailable: "A partition has no leader: see `jocko topic describe` and " +
 		"`jocko cluster describe`.",

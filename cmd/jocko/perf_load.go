@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/tool/perf"
+	"github.com/travisjeffery/jocko/internal/tool/records"
 )
 
 // idempotentInFlight is the number of in-flight requests per broker of an idempotent kgo producer. It cannot be
@@ -84,13 +85,8 @@ func (l *perfLoad) options(cmd *cobra.Command, topic string) ([]kgo.Opt, error) 
 	if err != nil {
 		return nil, fmt.Errorf("--acks: %w", err)
 	}
-	codecs := map[string]kgo.CompressionCodec{
-		"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(),
-		"snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(),
-		"zstd": kgo.ZstdCompression(),
-	}
-	codec, ok := codecs[l.codec]
-	if !ok {
+	codec, err := records.ParseCodec(l.codec, 0)
+	if err != nil {
 		return nil, fmt.Errorf("--codec %s: want none, gzip, snappy, lz4 or zstd", l.codec)
 	}
 	opts := []kgo.Opt{

@@ -1,13 +1,11 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/tool/records"
 )
@@ -111,7 +109,7 @@ func (c *produce) addFlags(cmd *cobra.Command) {
 	f.BoolVar(&c.idempotent, "idempotent", true,
 		"preserve order and avoid duplicates on retries; requires --acks all")
 	f.IntVar(&c.inFlight, "in-flight", 0,
-		"maximum in-flight requests per partition (0: 5 if idempotent, otherwise 1 to preserve order)")
+		"maximum in-flight requests per broker (0: 1, to preserve order); an idempotent producer always allows 5")
 	f.IntVar(&c.batchBytes, "batch-bytes", 0,
 		"maximum batch and record size (0: the topic's max.message.bytes)")
 	f.DurationVar(&c.linger, "linger", 5*time.Millisecond,
@@ -131,8 +129,11 @@ func (c *produce) complete(cmd *cobra.Command, args []string,
 	return completeTopics(&c.conn, 1)(cmd, args, prefix)
 }
 
-func (c *produce) plan(cmd *cobra.Command) (*records.Plan, error) {
-	p := &records.Plan{Parser: records.LineParser{Partition: c.partition, JSON: c.format == "json"}}
+func (c *produce) plan(cmd *cobra.Command, topic string) (*records.Plan, error) {
+	p := &records.Plan{
+		Topic: topic, Parser: records.LineParser{Partition: c.partition, JSON: c.format == "json"}, Whole: c.whole,
+		BatchBytes: c.batchBytes, Linger: c.linger, Deadline: c.deadline, Timeout: c.conn.timeout,
+	}
 	if c.format != "json" && c.format != "lines" {
 		return nil, fmt.Errorf("--format %s: want lines or json", c.format)
 	}
@@ -163,7 +164,7 @@ func (c *produce) plan(cmd *cobra.Command) (*records.Plan, error) {
 	if p.Parser.Headers, err = records.ParseHeaders(c.headers); err != nil {
 		return nil, fmt.Errorf("--header: %w", err)
 	}
-	if p.Compressor, err = records.NewCompressor(c.codec, c.level); err != nil {
+	if p.Codec, err = records.ParseCodec(c.codec, c.level); err != nil {
 		return nil, fmt.Errorf("--codec: %w", err)
 	}
 	if p.Acks, err = parseAcks(c.acks); err != nil {
@@ -172,8 +173,8 @@ func (c *produce) plan(cmd *cobra.Command) (*records.Plan, error) {
 	if err := c.resolveFlags(cmd, p.Acks); err != nil {
 		return nil, err
 	}
-	p.InFlight, p.Linger, p.Deadline, p.Timeout = c.inFlight, c.linger, c.deadline, c.conn.timeout
-	p.Whole = c.whole
+	p.Idempotent = c.idempotent
+	p.InFlight = max(c.inFlight, 1)
 	if c.raw {
 		p.Raw = c.rawBytes
 	}
@@ -188,13 +189,8 @@ func (c *produce) resolveFlags(cmd *cobra.Command, acks int16) error {
 		}
 		c.idempotent = false
 	}
-	switch {
-	case c.inFlight < 0 || c.inFlight > 5 && c.idempotent:
+	if c.inFlight < 0 || c.inFlight > idempotentInFlight && c.idempotent {
 		return errors.New("--in-flight: want 1 to 5 for an idempotent producer")
-	case c.inFlight == 0 && c.idempotent:
-		c.inFlight = 5
-	case c.inFlight == 0:
-		c.inFlight = 1
 	}
 	if c.rawBytes < 1 {
 		return errors.New("--raw-bytes: want a number above 0")
@@ -221,7 +217,7 @@ func (c *produce) run(cmd *cobra.Command, args []string) error {
 	if err := c.force.check("produce to", args[0]); err != nil {
 		return err
 	}
-	plan, err := c.plan(cmd)
+	plan, err := c.plan(cmd, args[0])
 	if err != nil {
 		return &usageError{err}
 	}
@@ -230,51 +226,23 @@ func (c *produce) run(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	defer closeInputs()
-	opts := []kgo.Opt{kgo.BrokerMaxWriteBytes(2 * records.MaxBatchBytes)}
-	if plan.Acks == 0 {
-		opts = append(opts, kgo.RequiredAcks(kgo.NoAck()), kgo.DisableIdempotentWrite())
-	}
-	cl, err := c.conn.open(cmd.Context(), opts...)
+	pipeline, err := records.OpenPipeline(cmd.Context(), c.conn.open, plan)
 	if err != nil {
 		return err
 	}
-	defer cl.Close()
-	target, err := c.findTarget(cmd.Context(), cl, args[0])
-	if err != nil {
-		return err
-	}
+	defer pipeline.Close()
 	if !c.quiet && len(args) == 1 && isTerminal(cmd.InOrStdin()) {
 		fmt.Fprintln(cmd.ErrOrStderr(), "enter one record per line; Ctrl-D to finish")
-	}
-	pipeline := &records.Pipeline{
-		Plan: plan, Client: cl, Target: target, Names: inputNames(args[1:]),
 	}
 	started := time.Now()
 	stop := func() {}
 	if !c.quiet && !isTerminal(cmd.InOrStdin()) {
 		stop = showProgress(cmd.ErrOrStderr(), func() string { return progress(pipeline, started) })
 	}
-	err = pipeline.Run(cmd.Context(), inputs)
+	err = pipeline.Run(cmd.Context(), inputs, inputNames(args[1:]))
 	stop()
 	if !c.quiet || err != nil {
 		fmt.Fprintln(cmd.ErrOrStderr(), summary(pipeline, started))
 	}
 	return err
-}
-
-func (c *produce) findTarget(ctx context.Context, cl *kgo.Client,
-	topic string,
-) (*records.Target, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.conn.timeout)
-	defer cancel()
-	return records.FindTarget(
-		ctx,
-		cl,
-		topic,
-		records.TargetOptions{
-			Partition:  c.partition,
-			BatchBytes: c.batchBytes,
-			Idempotent: c.idempotent,
-		},
-	)
 }

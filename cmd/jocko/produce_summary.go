@@ -23,7 +23,7 @@ func summary(p *records.Pipeline, started time.Time) string {
 		"sent %s, %s, to %s in %v (%s)",
 		client.Plural(records, "record"),
 		config.HumanBytes(bytes),
-		p.Target.Topic,
+		p.Plan.Topic,
 		took.Round(time.Millisecond),
 		formatRate(records, bytes, took),
 	)

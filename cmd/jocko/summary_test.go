@@ -10,7 +10,7 @@ import (
 )
 
 func TestSummaryOfPipeline(t *testing.T) {
-	p := records.Pipeline{Target: &records.Target{Topic: "t"}}
+	p := records.Pipeline{Plan: &records.Plan{Topic: "t"}}
 	p.Sent.Store(1)
 	p.Bytes.Store(2000)
 	if got := summary(&p, time.Now().Add(-time.Second)); !strings.HasPrefix(got,

@@ -178,11 +178,13 @@ func (c *Consumer) consume(ctx context.Context, sink Sink) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	idleSince := time.Now()
+	backOff := false
 	for {
 		if err := c.checkProgress(ctx); err != nil {
 			return err
 		}
-		fetches := c.poll(ctx)
+		fetches := c.poll(ctx, backOff)
+		backOff = fetches.Empty() && kerr.IsRetriable(fetches.Err())
 		if err := c.deliver(fetches, sink); err != nil {
 			return err
 		}
@@ -198,8 +200,6 @@ func (c *Consumer) consume(ctx context.Context, sink Sink) error {
 				return err
 			}
 			idleSince = time.Now()
-		case c.faults.raised.Load():
-			sleep(ctx, retryBackoff) // kgo repeats a failed fetch as soon as its error is polled.
 		}
 	}
 }
@@ -221,8 +221,9 @@ func (c *Consumer) pendingPositions() []*position {
 }
 
 // poll waits for fetches for up to idleInterval, without holding mu. The group may rebalance only during this wait, so
-// the fetches belong to partitions that are still assigned.
-func (c *Consumer) poll(ctx context.Context) kgo.Fetches {
+// the fetches belong to partitions that are still assigned. backOff delays it, because kgo repeats a failed fetch as
+// soon as its error is polled.
+func (c *Consumer) poll(ctx context.Context, backOff bool) kgo.Fetches {
 	ctx, cancel := context.WithTimeout(ctx, idleInterval)
 	defer cancel()
 	if c.member != nil {
@@ -232,6 +233,9 @@ func (c *Consumer) poll(ctx context.Context) kgo.Fetches {
 	defer c.mu.Lock()
 	defer c.budget.reset()
 	c.wire.AllowRebalance()
+	if backOff {
+		sleep(ctx, retryBackoff)
+	}
 	return c.wire.PollFetches(ctx)
 }
 

@@ -3,7 +3,10 @@ package records
 import (
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/record"
 )
 
 // TestHandleResponseMatchesTopics checks matching by topic ID, and by name before Fetch v13.
@@ -18,10 +21,8 @@ func TestHandleResponseMatchesTopics(t *testing.T) {
 			if topic.TopicID = p.topic.id; version < 13 {
 				topic.Topic, topic.TopicID = p.topic.name, [16]byte{}
 			}
-			full := newBatch([]Message{{value: []byte(p.topic.name)}})
-			full.seal(nil, nil, 1<<20, ProducerIdentity{-1, -1})
 			part := kmsg.NewFetchResponseTopicPartition()
-			part.RecordBatches = full.buf
+			part.RecordBatches = buildBatch(record.None, kgo.Record{Value: []byte(p.topic.name)})
 			part.RecordBatches[7] = p.topic.id[0] + 4 // the base offset
 			topic.Partitions = append(topic.Partitions, part)
 			resp.Topics = append(resp.Topics, topic)

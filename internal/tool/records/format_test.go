@@ -5,32 +5,30 @@ import (
 	"encoding/json"
 	"math/rand/v2"
 	"testing"
+	"time"
 	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// newConsumed encodes a message and decodes it as a consumer does.
-func newConsumed(t *testing.T, m Message) *Record {
-	t.Helper()
-	b := newBatch([]Message{m})
-	var found Record
-	var d decoder
-	rest, err := d.next(b.buf[61:], 42, m.timestamp)
-	if err != nil || len(rest) != 0 {
-		t.Fatalf("%d bytes left, %v", len(rest), err)
-	}
-	found = d.record
-	found.topic, found.partition = "orders", 3
-	return &found
+// newConsumed converts a record as a consumer does.
+func newConsumed(m kgo.Record) *Record {
+	m.Topic, m.Partition, m.Offset = "orders", 3, 42
+	r := new(Record)
+	r.set(&m)
+	return r
 }
 
 func TestTemplate(t *testing.T) {
-	full := Message{
-		key: []byte("k"), value: []byte("v\xffw"), timestamp: 1700000000123,
-		headers: []Header{{"a", []byte("1")}, {"b", nil}},
+	full := kgo.Record{
+		Key: []byte("k"), Value: []byte("v\xffw"), Timestamp: time.UnixMilli(1700000000123),
+		Headers: []kgo.RecordHeader{{Key: "a", Value: []byte("1")}, {Key: "b", Value: nil}},
 	}
 	for _, test := range []struct {
 		format string
-		m      Message
+		m      kgo.Record
 		want   string
 	}{
 		{`%t/%p/%o %k=%s @%T\n`, full, "orders/3/42 k=v\xffw @1700000000123\n"},
@@ -38,14 +36,14 @@ func TestTemplate(t *testing.T) {
 		{`%R`, full, "\x00\x00\x00\x03"},
 		{`%h`, full, "a=1,b=NULL"},
 		{`100%% \x41\t%s`, full, "100% A\tv\xffw"},
-		{`%k|%s|%K|%S|%R|%h`, Message{}, "NULL|NULL|-1|-1|\xff\xff\xff\xff|"},
-		{`%k|%s|%K|%S`, Message{key: []byte{}, value: []byte{}}, "||0|0"},
+		{`%k|%s|%K|%S|%R|%h`, kgo.Record{}, "NULL|NULL|-1|-1|\xff\xff\xff\xff|"},
+		{`%k|%s|%K|%S`, kgo.Record{Key: []byte{}, Value: []byte{}}, "||0|0"},
 	} {
 		f, err := NewTemplate(test.format, []byte("NULL"))
 		if err != nil {
 			t.Fatalf("%s: %v", test.format, err)
 		}
-		if got, err := f(nil, newConsumed(t, test.m)); string(got) != test.want || err != nil {
+		if got, err := f(nil, newConsumed(test.m)); string(got) != test.want || err != nil {
 			t.Errorf("%s: %q, %v; want %q", test.format, got, err, test.want)
 		}
 	}
@@ -58,19 +56,19 @@ func TestTemplate(t *testing.T) {
 
 func TestDelimited(t *testing.T) {
 	f := NewDelimited(":", "\r\n", []byte("~"))
-	dst, _ := f(nil, newConsumed(t, Message{key: []byte("k"), value: []byte("v")}))
-	dst, _ = f(dst, newConsumed(t, Message{}))
+	dst, _ := f(nil, newConsumed(kgo.Record{Key: []byte("k"), Value: []byte("v")}))
+	dst, _ = f(dst, newConsumed(kgo.Record{}))
 	if want := "k:v\r\n~:~\r\n"; string(dst) != want {
 		t.Errorf("got %q; want %q", dst, want)
 	}
 }
 
 func TestJSONSchema(t *testing.T) {
-	m := Message{
-		key: nil, value: []byte("a\"\\\n\x01é\u2028"), timestamp: 5,
-		headers: []Header{{"h", []byte{0xff}}, {"n", nil}, {"\xff", []byte{}}},
+	m := kgo.Record{
+		Key: nil, Value: []byte("a\"\\\n\x01é\u2028"), Timestamp: time.UnixMilli(5),
+		Headers: []kgo.RecordHeader{{Key: "h", Value: []byte{0xff}}, {Key: "n", Value: nil}, {Key: "\xff", Value: []byte{}}},
 	}
-	got, err := AppendJSON(nil, newConsumed(t, m))
+	got, err := AppendJSON(nil, newConsumed(m))
 	want := `{"topic":"orders","partition":3,"offset":42,"timestamp":5,` +
 		`"timestamp_type":"create","key":null,"value":"a\"\\\n\u0001é` + "\u2028" +
 		`","headers":[{"key":"h","value_base64":"/w=="},{"key":"n","value":null},` +
@@ -87,22 +85,22 @@ func TestJSONRoundTrip(t *testing.T) {
 	nonUTF8 := 0
 	for range 5000 {
 		m := anyMessage(rnd)
-		line, err := AppendJSON(nil, newConsumed(t, m))
+		line, err := AppendJSON(nil, newConsumed(m))
 		if err != nil || !json.Valid(line) || !utf8.Valid(line) ||
 			bytes.IndexByte(line, '\n') != len(line)-1 {
 			t.Fatalf("%q: %v", line, err)
 		}
 		p := LineParser{JSON: true, Partition: -1}
-		var got Message
+		var got kgo.Record
 		if err := p.parse(line, &got); err != nil {
 			t.Fatal(err)
 		}
-		if !sameBytes(got.key, m.key) || !sameBytes(got.value, m.value) ||
-			!sameHeaders(got.headers, m.headers) || got.timestamp != m.timestamp {
+		if !sameBytes(got.Key, m.Key) || !sameBytes(got.Value, m.Value) ||
+			!sameHeaders(got.Headers, m.Headers) || !got.Timestamp.Equal(m.Timestamp) {
 			t.Fatalf("%+v round-tripped to %+v via %s", m, got, line)
 		}
-		for _, h := range m.headers {
-			if !utf8.ValidString(h.key) {
+		for _, h := range m.Headers {
+			if !utf8.ValidString(h.Key) {
 				nonUTF8++
 			}
 		}
@@ -113,7 +111,7 @@ func TestJSONRoundTrip(t *testing.T) {
 }
 
 // anyMessage returns a random record whose fields are null, empty, text or binary with similar probability.
-func anyMessage(rnd *rand.Rand) Message {
+func anyMessage(rnd *rand.Rand) kgo.Record {
 	randomBytes := func() []byte {
 		b := make([]byte, 1+rnd.IntN(12))
 		for i := range b {
@@ -133,22 +131,22 @@ func anyMessage(rnd *rand.Rand) Message {
 		}
 		return randomBytes()
 	}
-	m := Message{
-		key: orNull(), value: orNull(), timestamp: rnd.Int64() - rnd.Int64(),
-		partition: -1,
+	m := kgo.Record{
+		Key: orNull(), Value: orNull(), Timestamp: time.UnixMilli(rnd.Int64() - rnd.Int64()),
+		Partition: -1,
 	}
 	for range rnd.IntN(4) {
-		h := Header{value: orNull()}
+		h := kgo.RecordHeader{Value: orNull()}
 		if rnd.IntN(4) > 0 {
-			h.key = string(randomBytes())
+			h.Key = string(randomBytes())
 		}
-		m.headers = append(m.headers, h)
+		m.Headers = append(m.Headers, h)
 	}
 	return m
 }
 
 func TestLineParser(t *testing.T) {
-	var m Message
+	var m kgo.Record
 	for _, test := range []struct {
 		p          LineParser
 		line       string
@@ -166,9 +164,9 @@ func TestLineParser(t *testing.T) {
 		{LineParser{KeyDelimiter: []byte(":"), Null: []byte("~")}, "k:~", []byte("k"), nil},
 		{LineParser{KeyDelimiter: []byte(":")}, ":", []byte{}, []byte{}},
 	} {
-		if err := test.p.parse([]byte(test.line), &m); err != nil || !sameBytes(m.key, test.key) ||
-			!sameBytes(m.value, test.value) {
-			t.Errorf("%+v: %q is %q %q, %v", test.p, test.line, m.key, m.value, err)
+		if err := test.p.parse([]byte(test.line), &m); err != nil || !sameBytes(m.Key, test.key) ||
+			!sameBytes(m.Value, test.value) {
+			t.Errorf("%+v: %q is %q %q, %v", test.p, test.line, m.Key, m.Value, err)
 		}
 	}
 	p := LineParser{JSON: true}
@@ -186,7 +184,7 @@ func TestLineParser(t *testing.T) {
 func TestDecodeCorruptRecords(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 9))
 	for range 3000 {
-		b := newBatch(randomMessages(rnd, 3)).buf[61:]
+		b := buildBatch(record.None, randomRecords(rnd, 3)...).Payload()
 		for range 1 + rnd.IntN(4) {
 			b[rnd.IntN(len(b))] = byte(rnd.IntN(256))
 		}

@@ -26,23 +26,20 @@ var (
 	jsonPairFields = jsonRecordFields[6:] // fields of a header
 )
 
-// ParseRecord parses one record in the JSON format of `produce`. Its timestamp defaults to the current time.
+// ParseRecord parses one record in the JSON format of `produce`. Its timestamp defaults to the current time. It fails
+// for invalid JSON, for an unknown, duplicate or mistyped field, and if there is neither a key nor a value.
 func ParseRecord(text []byte) (*kgo.Record, error) {
-	var m Message
-	if err := (&LineParser{now: time.Now().UnixMilli()}).parseJSON(text, &m); err != nil {
+	r := new(kgo.Record)
+	if err := (&LineParser{now: time.Now()}).parseJSON(text, r); err != nil {
 		return nil, err
-	}
-	r := &kgo.Record{Key: m.key, Value: m.value, Timestamp: time.UnixMilli(m.timestamp)}
-	for _, h := range m.headers {
-		r.Headers = append(r.Headers, kgo.RecordHeader{Key: h.key, Value: h.value})
 	}
 	return r, nil
 }
 
 // parseJSON reads the key, value, headers and timestamp. It validates but ignores topic, partition, offset and
 // timestamp_type, which describe where the record was consumed.
-func (p *LineParser) parseJSON(record []byte, m *Message) error {
-	*m = Message{partition: p.Partition, headers: p.Headers, timestamp: p.now}
+func (p *LineParser) parseJSON(record []byte, r *kgo.Record) error {
+	*r = kgo.Record{Partition: p.Partition, Headers: p.Headers, Timestamp: p.now}
 	c, err := newJSONCursor(record)
 	if err != nil {
 		return err
@@ -58,11 +55,11 @@ func (p *LineParser) parseJSON(record []byte, m *Message) error {
 		case "timestamp":
 			at, present, err := c.integer()
 			if present {
-				m.timestamp = at
+				r.Timestamp = time.UnixMilli(at)
 			}
 			return err
 		case "headers":
-			return c.headers(m)
+			return c.headers(r)
 		}
 		return pair.readField(c, name)
 	})
@@ -72,29 +69,29 @@ func (p *LineParser) parseJSON(record []byte, m *Message) error {
 	case !pair.hasKey && !pair.hasValue:
 		return errors.New("the record has neither key nor value")
 	}
-	m.key, m.value = pair.key, pair.value
-	if m.key == nil {
-		m.key = p.Key
+	r.Key, r.Value = pair.key, pair.value
+	if r.Key == nil {
+		r.Key = p.Key
 	}
 	return nil
 }
 
-// headers reads a list of headers and appends them to those of m.
-func (c *jsonCursor) headers(m *Message) error {
+// headers reads a list of headers and appends them to those of r.
+func (c *jsonCursor) headers(r *kgo.Record) error {
 	if c.null() {
 		return nil
 	}
-	m.headers = m.headers[:len(m.headers):len(m.headers)]
+	r.Headers = r.Headers[:len(r.Headers):len(r.Headers)]
 	return c.list(func() error {
 		var pair jsonPair
 		err := c.object(jsonPairFields, func(name string) error { return pair.readField(c, name) })
 		if err != nil {
-			return fmt.Errorf("header %d: %w", len(m.headers)+1, err)
+			return fmt.Errorf("header %d: %w", len(r.Headers)+1, err)
 		}
 		if !pair.hasKey {
-			return fmt.Errorf("header %d: missing key", len(m.headers)+1)
+			return fmt.Errorf("header %d: missing key", len(r.Headers)+1)
 		}
-		m.headers = append(m.headers, Header{string(pair.key), pair.value})
+		r.Headers = append(r.Headers, kgo.RecordHeader{Key: string(pair.key), Value: pair.value})
 		return nil
 	})
 }

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // TestJSONInput parses random records encoded by encoding/json, with escapes and optional whitespace.
@@ -38,14 +40,14 @@ func TestJSONInput(t *testing.T) {
 			line = append(spaced.Bytes(), " \r"...)
 		}
 		p := LineParser{JSON: true, Partition: -1}
-		var m Message
+		var m kgo.Record
 		if err := p.parse(line, &m); err != nil {
 			t.Fatalf("%s: %v", line, err)
 		}
-		same := string(m.value) == fields["value"] && (m.key == nil) == (key == nil) &&
-			(key == nil || string(m.key) == key) && (len(m.headers) == 1) == (header != nil) &&
-			(header == nil || m.headers[0].key == header && m.headers[0].value == nil)
-		if at, ok := fields["timestamp"]; !same || ok && m.timestamp != at {
+		same := string(m.Value) == fields["value"] && (m.Key == nil) == (key == nil) &&
+			(key == nil || string(m.Key) == key) && (len(m.Headers) == 1) == (header != nil) &&
+			(header == nil || m.Headers[0].Key == header && m.Headers[0].Value == nil)
+		if at, ok := fields["timestamp"]; !same || ok && m.Timestamp.UnixMilli() != at {
 			t.Fatalf("%s parsed incorrectly as %+v", line, m)
 		}
 	}
@@ -83,7 +85,7 @@ func TestJSONInputErrors(t *testing.T) {
 		`{"value":"a","headers":[{"key":"k","x":1}]}`: `header 1: unknown field "x"`,
 	} {
 		p := LineParser{JSON: true, Partition: -1}
-		var m Message
+		var m kgo.Record
 		if err := p.parse([]byte(line), &m); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v; want %q", line, err, want)
 		}
@@ -96,7 +98,7 @@ func BenchmarkJSONInput(b *testing.B) {
 		`"timestamp_type":"create","key":"k","value":"` + strings.Repeat("x",
 		100) + `","headers":[]}`)
 	p := LineParser{JSON: true, Partition: -1}
-	var m Message
+	var m kgo.Record
 	b.SetBytes(int64(len(line)))
 	b.ReportAllocs()
 	for b.Loop() {

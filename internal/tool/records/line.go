@@ -4,32 +4,34 @@ import (
 	"bytes"
 	"fmt"
 	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// LineParser parses input records into messages. The messages alias the input.
+// LineParser parses pieces of input into records, which alias the input. A nil key or value is null.
 type LineParser struct {
 	KeyDelimiter []byte // if empty, the whole record is the value
 	Key          []byte // default key
 	Null         []byte // a key or value equal to this is null; nil disables this
-	Headers      []Header
+	Headers      []kgo.RecordHeader
 	Partition    int32 // -1: by key, or round-robin
 	JSON         bool
-	now          int64 // default timestamp
+	now          time.Time // default timestamp
 }
 
-func (p *LineParser) parse(record []byte, m *Message) error {
+func (p *LineParser) parse(text []byte, r *kgo.Record) error {
 	if p.JSON {
-		return p.parseJSON(record, m)
+		return p.parseJSON(text, r)
 	}
-	m.key, m.value, m.headers, m.partition, m.timestamp = p.Key, record, p.Headers, p.Partition,
-		p.now
+	*r = kgo.Record{Key: p.Key, Value: text, Headers: p.Headers, Partition: p.Partition, Timestamp: p.now}
 	if len(p.KeyDelimiter) > 0 {
-		if at := bytes.Index(record, p.KeyDelimiter); at >= 0 {
-			m.key, m.value = record[:at], record[at+len(p.KeyDelimiter):]
+		if at := bytes.Index(text, p.KeyDelimiter); at >= 0 {
+			r.Key, r.Value = text[:at], text[at+len(p.KeyDelimiter):]
 		}
 	}
 	if p.Null != nil {
-		m.key, m.value = p.orNull(m.key), p.orNull(m.value)
+		r.Key, r.Value = p.orNull(r.Key), p.orNull(r.Value)
 	}
 	return nil
 }
@@ -41,15 +43,16 @@ func (p *LineParser) orNull(b []byte) []byte {
 	return b
 }
 
-// ParseHeaders parses key=value arguments, preserving order and duplicate keys.
-func ParseHeaders(args []string) ([]Header, error) {
-	var list []Header
+// ParseHeaders parses key=value arguments, preserving order and duplicate keys. It fails if one has no = or an
+// empty key.
+func ParseHeaders(args []string) ([]kgo.RecordHeader, error) {
+	var list []kgo.RecordHeader
 	for _, w := range args {
 		key, value, ok := strings.Cut(w, "=")
 		if !ok || key == "" {
 			return nil, fmt.Errorf("%q is not of the form key=value", w)
 		}
-		list = append(list, Header{key, []byte(value)})
+		list = append(list, kgo.RecordHeader{Key: key, Value: []byte(value)})
 	}
 	return list, nil
 }

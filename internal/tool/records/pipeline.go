@@ -1,6 +1,7 @@
 package records
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -8,119 +9,136 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"golang.org/x/sync/errgroup"
 )
 
 // Plan configures how input is split into records and how they are sent.
 type Plan struct {
-	Parser     LineParser
-	Delimiter  []byte
-	Raw        int  // if not 0, split the input every Raw bytes instead
-	Whole      bool // treat each input as one record instead
-	Acks       int16
-	Compressor kgo.Compressor
-	InFlight   int           // maximum in-flight requests per partition
-	Linger     time.Duration // how long a batch waits for more input
+	Topic     string
+	Parser    LineParser
+	Delimiter []byte
+	Raw       int  // if not 0, split the input every Raw bytes instead
+	Whole     bool // treat each input as one record instead
+
+	Acks       int16 // -1 (all), 0 or 1
+	Idempotent bool  // requires Acks -1
+	Codec      kgo.CompressionCodec
+	BatchBytes int           // maximum batch size; 0 uses the topic's limit
+	InFlight   int           // maximum in-flight requests per broker, unless Idempotent, which always allows 5
+	Linger     time.Duration // how long records wait for more input
 	Deadline   time.Duration // how long to retry without progress
 	Timeout    time.Duration // per request
 }
 
-// Pipeline reads, batches and sends records concurrently.
+// ParseCodec returns the codec for a name, and fails if that is not none, gzip, snappy, lz4 or zstd. Level 0 selects
+// the codec's default.
+func ParseCodec(name string, level int) (kgo.CompressionCodec, error) {
+	codec, ok := map[string]kgo.CompressionCodec{
+		"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(),
+		"lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
+	}[name]
+	if !ok {
+		return codec, fmt.Errorf("unknown codec %q: want none, gzip, snappy, lz4 or zstd", name)
+	}
+	if level != 0 {
+		codec = codec.WithLevel(level)
+	}
+	return codec, nil
+}
+
+// maxRoundAge bounds how long records wait while input keeps arriving, unless the linger is longer.
+const maxRoundAge = 100 * time.Millisecond
+
+// Pipeline splits inputs into records and produces them. Its counters may be read while it runs.
 type Pipeline struct {
-	Plan   *Plan
-	Client *kgo.Client
-	Target *Target
-	Names  []string     // display names of the inputs
-	Sent   atomic.Int64 // records acknowledged (written, with acks 0)
-	Bytes  atomic.Int64 // key and value bytes of those records
+	Plan  *Plan
+	Sent  atomic.Int64 // records acknowledged (written, with acks 0)
+	Bytes atomic.Int64 // key and value bytes of those records
+
+	producer *producer
 }
 
-// Run reads the inputs in order and returns when all valid records are acknowledged or sending fails. Canceling ctx
-// ends the input, but records already read are still sent.
-func (p *Pipeline) Run(ctx context.Context, inputs []io.Reader) error {
-	// Records read before an interrupt are still sent.
-	g, sendCtx := errgroup.WithContext(context.WithoutCancel(ctx))
-	outs := make([]chan<- *batch, len(p.Target.leaders))
-	var b *batcher
-	for i, leader := range p.Target.leaders {
-		ch := make(chan *batch, p.Plan.InFlight)
-		outs[i] = ch
-		s := &batchSender{
-			client: p.Client, topic: p.Target.Topic, topicID: p.Target.id, partition: int32(i),
-			leader: leader, in: ch,
-			acks: p.Plan.Acks, inFlight: p.Plan.InFlight, deadline: p.Plan.Deadline,
-			timeout: p.Plan.Timeout,
-			acked: func(sent *batch) {
-				p.Sent.Add(int64(sent.count))
-				p.Bytes.Add(sent.bytes)
-				b.release(sent)
-			},
-		}
-		g.Go(func() error { return s.run(sendCtx) })
+// OpenPipeline looks up the plan's topic, which may auto-create it, and connects a producer. The caller must close the
+// pipeline. It returns connect's error, or fails if the topic or the plan's partition does not exist, if a partition has
+// no leader within the timeout, or if an idempotent producer gets no producer ID.
+func OpenPipeline(ctx context.Context, connect Connect, plan *Plan) (*Pipeline, error) {
+	t, err := findTarget(ctx, connect, plan)
+	if err != nil {
+		return nil, err
 	}
-	b = newBatcher(p.Target.Topic, outs, p.Target.maxBytes, p.Plan.Compressor, p.Target.identity)
-	readCtx, stopReading := context.WithCancel(ctx)
-	defer stopReading()
-	var inputErr error
-	g.Go(func() error {
-		defer func() {
-			for _, out := range outs {
-				close(out)
-			}
-		}()
-		var err error
-		inputErr, err = p.batch(readCtx, sendCtx, b, inputs)
-		return err
+	p := &Pipeline{Plan: plan}
+	p.producer, err = openProducer(ctx, connect, plan, t, func(r *kgo.Record) {
+		p.Sent.Add(1)
+		p.Bytes.Add(int64(len(r.Key) + len(r.Value)))
 	})
-	if err := g.Wait(); err != nil {
-		return err
+	if err != nil {
+		return nil, err
 	}
-	return inputErr
+	return p, nil
 }
 
-// batch reads the inputs into b. inputErr reports invalid or unreadable input; the records before it are still sent.
-// err reports a send failure.
-func (p *Pipeline) batch(readCtx, sendCtx context.Context, b *batcher,
-	inputs []io.Reader,
-) (inputErr, err error) {
-	r := p.reader()
-	go r.run(readCtx, inputs)
+// Close closes the pipeline's connections.
+func (p *Pipeline) Close() { p.producer.close() }
+
+// Run produces the inputs in order. names are their display names.
+//
+// If an input is unreadable, a record is invalid or too large (kerr.MessageTooLarge), or ctx is canceled, Run still
+// sends the preceding records and then returns that error. If a partition rejects a batch, or retries exceed the plan's
+// deadline, it stops and returns that error instead.
+func (p *Pipeline) Run(ctx context.Context, inputs []io.Reader, names []string) error {
+	inputErr := p.addInputs(ctx, inputs, names)
+	return cmp.Or(p.producer.flushPartial(), inputErr)
+}
+
+// addInputs passes the records of the inputs to the producer, and flushes it when they pause.
+func (p *Pipeline) addInputs(ctx context.Context, inputs []io.Reader, names []string) error {
+	ctx, stopReading := context.WithCancel(ctx)
+	defer stopReading()
+	reader := p.newReader()
+	go reader.run(ctx, inputs)
 	linger := time.NewTimer(p.Plan.Linger)
 	defer linger.Stop()
-	var m Message
-	at := inputPosition{names: p.Names}
+	at := inputPosition{names: names}
+	var roundStart time.Time
 	for {
 		select {
-		case c, ok := <-r.chunks:
+		case c, ok := <-reader.chunks:
 			if !ok {
-				return r.err, b.flush(sendCtx)
+				return reader.err
 			}
-			p.Plan.Parser.now = time.Now().UnixMilli()
-			inputErr = r.split(c, func(record []byte) error {
-				at.next(c.input)
-				if err := p.Plan.Parser.parse(record, &m); err != nil {
-					return fmt.Errorf("%s: %w", at, err)
+			if len(p.producer.round) == 0 {
+				roundStart = time.Now()
+			}
+			// A chunk that was read is sent even after an interrupt.
+			if err := p.addChunk(context.WithoutCancel(ctx), reader, c, &at); err != nil {
+				return err
+			}
+			if time.Since(roundStart) > max(p.Plan.Linger, maxRoundAge) {
+				if err := p.producer.flush(); err != nil {
+					return err
 				}
-				return b.add(sendCtx, &m)
-			})
-			r.release(c)
-			if sendCtx.Err() != nil {
-				return nil, context.Cause(sendCtx)
-			}
-			if inputErr != nil {
-				return inputErr, b.flush(sendCtx)
 			}
 			linger.Reset(p.Plan.Linger)
 		case <-linger.C:
-			if err := b.flush(sendCtx); err != nil {
-				return nil, err
+			if err := p.producer.flushPartial(); err != nil {
+				return err
 			}
-		case <-readCtx.Done():
-			return readCtx.Err(), b.flush(sendCtx)
-		case <-sendCtx.Done():
-			return nil, context.Cause(sendCtx)
+		case <-ctx.Done():
+			return ctx.Err()
 		}
 	}
+}
+
+func (p *Pipeline) addChunk(ctx context.Context, reader *chunkReader, c chunk, at *inputPosition) error {
+	defer reader.release(c)
+	p.Plan.Parser.now = time.Now()
+	var r kgo.Record
+	return reader.split(c, func(text []byte) error {
+		at.next(c.input)
+		if err := p.Plan.Parser.parse(p.producer.retain(text), &r); err != nil {
+			return fmt.Errorf("%s: %w", at, err)
+		}
+		return p.producer.add(ctx, &r)
+	})
 }
 
 // inputPosition locates a record in the inputs.
@@ -132,7 +150,8 @@ type inputPosition struct {
 
 func (p *inputPosition) next(input int) {
 	if input != p.input {
-		p.input, p.line = input, 0
+		p.input = input
+		p.line = 0
 	}
 	p.line++
 }
@@ -141,15 +160,16 @@ func (p inputPosition) String() string {
 	return fmt.Sprintf("%s, line %d", p.names[p.input], p.line)
 }
 
-func (p *Pipeline) reader() *chunkReader {
+func (p *Pipeline) newReader() *chunkReader {
+	maxBytes := p.producer.target.maxBytes
 	switch {
 	case p.Plan.Raw > 0:
 		return newChunkReader(nil, p.Plan.Raw)
 	case p.Plan.Whole:
-		return newWholeReader(p.Target.maxBytes)
+		return newWholeReader(maxBytes)
 	case p.Plan.Parser.JSON:
 		// JSON can be longer than the data it encodes.
-		return newChunkReader([]byte("\n"), 4*p.Target.maxBytes)
+		return newChunkReader([]byte("\n"), 4*maxBytes)
 	}
-	return newChunkReader(p.Plan.Delimiter, p.Target.maxBytes)
+	return newChunkReader(p.Plan.Delimiter, maxBytes)
 }

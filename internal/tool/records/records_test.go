@@ -1,66 +1,116 @@
 package records
 
 import (
-	"errors"
+	"context"
+	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
-// connect starts an in-process broker and returns a client for it.
-func connect(t *testing.T, config ...string) client.Client {
-	t.Helper()
-	var opts []jockotest.Option
-	for i := 0; i < len(config); i += 2 {
-		opts = append(opts, jockotest.Config(config[i], config[i+1]))
-	}
-	c, err := client.Open(t.Context(), client.Options{
-		Seeds:   []string{jockotest.Start(t, opts...).Addr()},
-		Timeout: 10 * time.Second, Name: "test", Version: "1",
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
-	return c
-}
-
-// fillTopic creates a topic and writes records to one of its partitions.
-func fillTopic(t *testing.T, c client.Client, topic string, partitions, partition int32, records int) {
-	t.Helper()
-	_, err := c.CreateTopic(t.Context(), partitions, 1, nil, topic)
-	if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
-		t.Fatal(err)
-	}
-	plan := &Plan{
-		Parser: LineParser{Partition: partition}, Delimiter: []byte("\n"), Acks: -1, InFlight: 5,
-		Linger: time.Millisecond, Deadline: time.Second, Timeout: time.Second,
-	}
-	target, err := FindTarget(t.Context(), c.Wire, topic,
-		TargetOptions{Partition: partition, Idempotent: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := &Pipeline{Plan: plan, Client: c.Wire, Target: target, Names: []string{"test"}}
-	if err := p.Run(t.Context(), inputs(strings.Repeat("x\n", records))); err != nil {
-		t.Fatal(err)
-	}
-	if p.Sent.Load() != int64(records) {
-		t.Fatalf("sent %d records, want all of them", p.Sent.Load())
+// newConnect returns a Connect for a broker.
+func newConnect(addr string, common ...kgo.Opt) Connect {
+	return func(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
+		o := client.Options{Seeds: []string{addr}, Timeout: 10 * time.Second, Name: "test", Version: "1"}
+		c, err := client.Open(ctx, o, slices.Concat(common, opts)...)
+		return c.Wire, err
 	}
 }
 
-// inputs returns a reader for each text.
-func inputs(texts ...string) []io.Reader {
-	var list []io.Reader
-	for _, text := range texts {
-		list = append(list, strings.NewReader(text))
+// startBroker starts a broker with the topic "t".
+func startBroker(t *testing.T, partitions int) (*jockotest.Broker, Connect) {
+	t.Helper()
+	b := jockotest.Start(t, jockotest.InMemoryNetwork())
+	b.CreateTopic("t", partitions)
+	return b, newConnect(b.Addr(), kgo.Dialer(b.Dial))
+}
+
+func mustConnect(t *testing.T, connect Connect, opts ...kgo.Opt) client.Client {
+	t.Helper()
+	wire, err := connect(t.Context(), opts...)
+	if err != nil {
+		t.Fatal(err)
 	}
-	return list
+	t.Cleanup(wire.Close)
+	return client.Wrap(wire)
+}
+
+// newPlan returns the defaults of `jocko produce t`.
+func newPlan() *Plan {
+	return &Plan{
+		Topic: "t", Parser: LineParser{Partition: -1}, Delimiter: []byte("\n"), Acks: -1, Idempotent: true,
+		Codec: kgo.NoCompression(), InFlight: 1, Linger: 5 * time.Millisecond, Deadline: 30 * time.Second,
+		Timeout: 10 * time.Second,
+	}
+}
+
+func runPipeline(t *testing.T, connect Connect, plan *Plan, input string) (acked int, err error) {
+	t.Helper()
+	p, err := OpenPipeline(t.Context(), connect, plan)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Close()
+	err = p.Run(t.Context(), []io.Reader{strings.NewReader(input)}, []string{"test"})
+	return int(p.Sent.Load()), err
+}
+
+// fillTopic produces n records without keys.
+func fillTopic(t *testing.T, connect Connect, topic string, n int) {
+	t.Helper()
+	plan := newPlan()
+	plan.Topic = topic
+	if acked, err := runPipeline(t, connect, plan, strings.Repeat("x\n", n)); err != nil || acked != n {
+		t.Fatalf("%d of %d acknowledged, %v", acked, n, err)
+	}
+}
+
+// newConsumeOptions returns the defaults of `jocko consume t --exit`.
+func newConsumeOptions() ConsumeOptions {
+	return ConsumeOptions{
+		Topics: TopicSelector{Names: []string{"t"}}, Start: Start{At: client.AtEarliest}, End: End{Now: true},
+		MaxWait: 500 * time.Millisecond, Timeout: 10 * time.Second,
+	}
+}
+
+func runConsumer(ctx context.Context, connect Connect, o ConsumeOptions, sink Sink) error {
+	c, err := OpenConsumer(ctx, connect, o)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return c.Run(ctx, sink)
+}
+
+// testSink collects the positions of records as topic/partition@offset.
+type testSink struct {
+	onWrite           func(*Record) error // optional
+	onFlush           func() error        // optional; called only if there are buffered records
+	buffered, flushed []string
+}
+
+func (s *testSink) Write(r *Record) error {
+	s.buffered = append(s.buffered, fmt.Sprintf("%s/%d@%d", r.topic, r.partition, r.Offset))
+	if s.onWrite == nil {
+		return nil
+	}
+	return s.onWrite(r)
+}
+
+func (s *testSink) Flush() error {
+	defer func() { s.buffered = nil }()
+	if s.onFlush != nil && len(s.buffered) > 0 {
+		if err := s.onFlush(); err != nil {
+			return err
+		}
+	}
+	s.flushed = append(s.flushed, s.buffered...)
+	return nil
 }

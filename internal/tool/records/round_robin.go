@@ -1,5 +1,8 @@
 package records
 
+// maxRunLength is more records than a batch holds, and keeps the doubling from overflowing.
+const maxRunLength = 1 << 24
+
 // roundRobinPartitioner assigns records without a key to partitions in growing runs: one per partition, then two,
 // then four, up to a full batch. Small inputs spread over the partitions, as new users expect. Large inputs fill
 // whole batches, as with Kafka's sticky partitioner (KIP-794), which sends a small input to a single partition.
@@ -31,7 +34,7 @@ func (d *roundRobinPartitioner) next(partitions int) int {
 func (d *roundRobinPartitioner) advance(partitions int) {
 	d.current = (d.current + 1) % partitions
 	if d.current == d.first {
-		d.runLength = min(2*d.runLength, maxBatchRecords)
+		d.runLength = min(2*d.runLength, maxRunLength)
 	}
 	d.remaining = d.runLength
 }

@@ -15,64 +15,51 @@ import (
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
-// defaultMaxMessage is used if the cluster does not report a topic's max.message.bytes. MaxBatchBytes caps the
-// reported value.
 const (
-	defaultMaxMessage = 1048588
-	MaxBatchBytes     = 64 << 20
+	defaultMaxMessage = 1048588  // used if the cluster does not report a topic's max.message.bytes
+	maxBatchBytes     = 64 << 20 // caps the reported value
+	// maxRequestBytes limits a Produce request. maxRequestedBatchBytes caps Plan.BatchBytes so that a batch fits one.
+	maxRequestBytes        = 128 << 20
+	maxRequestedBatchBytes = maxRequestBytes - 1<<10
 )
 
-// Target holds the topic metadata and producer identity needed to produce to a topic.
-type Target struct {
-	Topic    string
-	id       [16]byte
-	leaders  []int32 // by partition
-	maxBytes int     // maximum batch size
-	identity ProducerIdentity
+// target describes the topic to produce to.
+type target struct {
+	partitions int
+	maxBytes   int // maximum batch size
 }
 
-// TargetOptions configures FindTarget.
-type TargetOptions struct {
-	Partition  int32 // must exist, unless negative
-	BatchBytes int   // maximum batch size; 0 uses the topic's limit
-	Idempotent bool
-}
-
-// FindTarget returns the Target for a topic. The metadata request may auto-create the topic.
-func FindTarget(ctx context.Context, wire *kgo.Client, topic string,
-	o TargetOptions,
-) (*Target, error) {
-	t, err := AwaitTopic(ctx, wire, topic)
+// findTarget looks up the topic of a plan. The metadata request may auto-create it.
+func findTarget(ctx context.Context, connect Connect, plan *Plan) (target, error) {
+	wire, err := connect(ctx)
 	if err != nil {
-		return nil, err
+		return target{}, err
 	}
-	if len(t.Partitions) == 0 {
-		return nil, fmt.Errorf("topic %s has no partitions", topic)
+	defer wire.Close()
+	ctx, cancel := context.WithTimeout(ctx, plan.Timeout)
+	defer cancel()
+	topic, err := AwaitTopic(ctx, wire, plan.Topic)
+	if err != nil {
+		return target{}, err
 	}
-	if int(o.Partition) >= len(t.Partitions) {
-		return nil, fmt.Errorf("topic %s has %s; partition %d does not exist", topic,
-			client.Plural(int64(len(t.Partitions)), "partition"), o.Partition)
+	t := target{partitions: len(topic.Partitions), maxBytes: min(plan.BatchBytes, maxRequestedBatchBytes)}
+	switch {
+	case t.partitions == 0:
+		return t, fmt.Errorf("topic %s has no partitions", plan.Topic)
+	case int(plan.Parser.Partition) >= t.partitions:
+		return t, fmt.Errorf("topic %s has %s; partition %d does not exist", plan.Topic,
+			client.Plural(int64(t.partitions), "partition"), plan.Parser.Partition)
+	case t.maxBytes == 0:
+		t.maxBytes = maxMessageBytes(ctx, client.Wrap(wire), plan.Topic)
 	}
-	target := &Target{
-		Topic: topic, id: t.TopicID, leaders: make([]int32, len(t.Partitions)),
-		identity: ProducerIdentity{-1, -1},
-	}
-	for _, p := range t.Partitions {
-		target.leaders[p.Partition] = p.Leader
-	}
-	if target.maxBytes = o.BatchBytes; target.maxBytes == 0 {
-		target.maxBytes = maxMessageBytes(ctx, client.Wrap(wire), topic)
-	}
-	if o.Idempotent {
-		target.identity, err = initProducer(ctx, wire)
-	}
-	return target, err
+	return t, nil
 }
 
 // autoCreateTimeout is how long to wait for the cluster to auto-create an unknown topic.
 const autoCreateTimeout = 2 * time.Second
 
 // AwaitTopic returns a topic's metadata once every partition has a leader. The request may auto-create the topic.
+// It returns the last error if that is not retriable, if ctx is done, or if the topic is still unknown after 2 seconds.
 func AwaitTopic(ctx context.Context, wire *kgo.Client,
 	topic string,
 ) (*kmsg.MetadataResponseTopic, error) {
@@ -94,12 +81,13 @@ func AwaitTopic(ctx context.Context, wire *kgo.Client,
 		if ctx.Err() != nil && last != nil {
 			return nil, last
 		}
-		if last = err; !isRetriable(err) || errors.Is(err, kerr.UnknownTopicOrPartition) &&
-			time.Since(began) > autoCreateTimeout {
+		last = err
+		missing := errors.Is(err, kerr.UnknownTopicOrPartition) && time.Since(began) > autoCreateTimeout
+		if missing || !isRetriable(err) {
 			return nil, err
 		}
 		select {
-		case <-time.After(sendBackoff):
+		case <-time.After(retryBackoff):
 		case <-ctx.Done():
 			return nil, last
 		}
@@ -115,29 +103,61 @@ func maxMessageBytes(ctx context.Context, adm client.Client, topic string) int {
 	if err == nil {
 		for _, e := range found[0].Configs {
 			if n, err := strconv.Atoi(e.ValueText()); e.Key == key && err == nil && n > 0 {
-				return min(n, MaxBatchBytes)
+				return min(n, maxBatchBytes)
 			}
 		}
 	}
 	return defaultMaxMessage
 }
 
-func initProducer(ctx context.Context, wire *kgo.Client) (ProducerIdentity, error) {
-	for {
-		resp, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(ctx, wire)
-		if err == nil {
-			err = kerr.ErrorForCode(resp.ErrorCode)
+// isRetriable reports whether a failed request may succeed later. An error without a Kafka error code is treated as a
+// connection failure.
+func isRetriable(err error) bool {
+	var code *kerr.Error
+	if errors.As(err, &code) {
+		return code.Retriable
+	}
+	return !errors.Is(err, context.Canceled)
+}
+
+// requestTopic returns a topic's metadata. If create is set, the cluster may auto-create the topic.
+func requestTopic(ctx context.Context, wire *kgo.Client, topic string,
+	create bool,
+) (*kmsg.MetadataResponseTopic, error) {
+	topics, err := requestTopics(ctx, wire, []string{topic}, create)
+	if err != nil {
+		return nil, err
+	}
+	return &topics[0], nil
+}
+
+// requestTopics returns the metadata of topics in request order. It fails if any topic has an error.
+func requestTopics(ctx context.Context, wire *kgo.Client, names []string,
+	create bool,
+) ([]kmsg.MetadataResponseTopic, error) {
+	req := kmsg.NewPtrMetadataRequest()
+	req.AllowAutoTopicCreation = create
+	for _, name := range names {
+		t := kmsg.NewMetadataRequestTopic()
+		t.Topic = kmsg.StringPtr(name)
+		req.Topics = append(req.Topics, t)
+	}
+	resp, err := req.RequestWith(ctx, wire)
+	if err != nil {
+		return nil, err
+	}
+	topics := make([]kmsg.MetadataResponseTopic, len(names))
+	for i, name := range names {
+		at := slices.IndexFunc(resp.Topics, func(t kmsg.MetadataResponseTopic) bool {
+			return t.Topic != nil && *t.Topic == name
+		})
+		if at < 0 {
+			return nil, errors.New("response does not match the request")
 		}
-		if err == nil {
-			return ProducerIdentity{resp.ProducerID, resp.ProducerEpoch}, nil
-		}
-		if ctx.Err() != nil || !isRetriable(err) {
-			return ProducerIdentity{},
-				fmt.Errorf("init producer ID (not needed with --idempotent=false): %w", err)
-		}
-		select {
-		case <-time.After(sendBackoff):
-		case <-ctx.Done():
+		topics[i] = resp.Topics[at]
+		if err := kerr.ErrorForCode(topics[i].ErrorCode); err != nil {
+			return nil, fmt.Errorf("topic %s: %w", name, err)
 		}
 	}
+	return topics, nil
 }

@@ -1,7 +1,6 @@
 package records
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -10,7 +9,9 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -18,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/jockotest"
 )
 
 // flakyBroker is a minimal TCP broker for producer tests. It stores one partition, checks sequence numbers as Kafka
@@ -39,6 +41,7 @@ const (
 	faultNotLeader        // rejected with a retriable error
 	faultDropBefore       // connection closed before the append
 	faultDropAfter        // connection closed after the append
+	faultInvalid          // rejected with an error that is not retriable
 )
 
 var flakyTopicID = [16]byte{1}
@@ -110,12 +113,14 @@ func (f *flakyBroker) respond(req kmsg.Request) kmsg.Response {
 	resp := req.ResponseKind()
 	switch r := resp.(type) {
 	case *kmsg.ApiVersionsResponse:
-		for _, k := range []struct{ key, maxVersion int16 }{{0, 12}, {3, 12}, {18, 3}} {
+		for _, k := range []struct{ key, maxVersion int16 }{{0, 12}, {3, 12}, {18, 3}, {22, 4}} {
 			r.ApiKeys = append(r.ApiKeys, kmsg.ApiVersionsResponseApiKey{
 				ApiKey:     k.key,
 				MaxVersion: k.maxVersion,
 			})
 		}
+	case *kmsg.InitProducerIDResponse:
+		r.ProducerID = 1
 	case *kmsg.MetadataResponse:
 		host, port, _ := net.SplitHostPort(f.addr)
 		b := kmsg.NewMetadataResponseBroker()
@@ -152,6 +157,8 @@ func (f *flakyBroker) produce(records []byte) (code int16, ok bool) {
 	switch kind {
 	case faultNotLeader:
 		return kerr.NotLeaderForPartition.Code, true
+	case faultInvalid:
+		return kerr.InvalidRecord.Code, true
 	case faultDropBefore:
 		return 0, false
 	}
@@ -160,9 +167,9 @@ func (f *flakyBroker) produce(records []byte) (code int16, ok bool) {
 		return kerr.CorruptMessage.Code, true
 	}
 	switch seq := b.BaseSequence(); {
-	case seq >= 0 && seq < f.sequence:
+	case b.ProducerID() >= 0 && seq < f.sequence:
 		code = kerr.DuplicateSequenceNumber.Code
-	case seq > f.sequence:
+	case b.ProducerID() >= 0 && seq > f.sequence:
 		code = kerr.OutOfOrderSequenceNumber.Code
 	default:
 		f.sequence += b.Count()
@@ -176,39 +183,17 @@ func (f *flakyBroker) produce(records []byte) (code int16, ok bool) {
 }
 
 // sendRecords sends n records, several per batch, to the flaky broker.
-func sendRecords(t *testing.T, f *flakyBroker, n, inFlight int, identity ProducerIdentity,
-	deadline time.Duration,
-) (acked int, err error) {
+func sendRecords(t *testing.T, f *flakyBroker, n int, idempotent bool, deadline time.Duration) (acked int, err error) {
 	t.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(f.addr), kgo.DisableClientMetrics())
-	if err != nil {
-		t.Fatal(err)
+	var input strings.Builder
+	for i := range n {
+		fmt.Fprint(&input, "value-", i, "\n")
 	}
-	defer client.Close()
-	if err := client.Ping(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	ch := make(chan *batch, inFlight)
-	b := newBatcher("t", []chan<- *batch{ch}, 200, nil, identity)
-	s := &batchSender{
-		client: client, topic: "t", topicID: flakyTopicID, leader: 1, in: ch, acks: -1,
-		inFlight: inFlight,
-		deadline: deadline, timeout: 5 * time.Second,
-		acked: func(sent *batch) { acked += int(sent.count); b.release(sent) },
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	go func() {
-		defer close(ch)
-		for i := range n {
-			if b.add(ctx, &Message{value: fmt.Append(nil, "value-", i), partition: -1}) != nil {
-				return
-			}
-		}
-		_ = b.flush(ctx)
-	}()
-	err = s.run(ctx)
-	return acked, err
+	plan := newPlan()
+	plan.BatchBytes = 600
+	plan.Idempotent = idempotent
+	plan.Deadline = deadline
+	return runPipeline(t, newConnect(f.addr), plan, input.String())
 }
 
 // TestSendExactlyOnceInOrder fails one request in four. An idempotent producer must write each record once, in
@@ -224,7 +209,7 @@ func TestSendExactlyOnceInOrder(t *testing.T) {
 		return faultNotLeader + fault(rnd.IntN(3))
 	})
 	const n = 5000
-	acked, err := sendRecords(t, f, n, 5, ProducerIdentity{1, 0}, 30*time.Second)
+	acked, err := sendRecords(t, f, n, true, 30*time.Second)
 	if err != nil || acked != n {
 		t.Fatalf("%d of %d acknowledged, %v", acked, n, err)
 	}
@@ -259,8 +244,7 @@ func TestSendOneInFlight(t *testing.T) {
 		faultsLeft--
 		return faultNotLeader
 	})
-	if acked, err := sendRecords(t, f, 500, 1, ProducerIdentity{-1, -1},
-		30*time.Second); err != nil || acked != 500 {
+	if acked, err := sendRecords(t, f, 500, false, 30*time.Second); err != nil || acked != 500 {
 		t.Fatalf("%d acknowledged, %v", acked, err)
 	}
 	checkLog(t, f, 500)
@@ -268,7 +252,7 @@ func TestSendOneInFlight(t *testing.T) {
 
 func TestSendGivesUp(t *testing.T) {
 	f := startFlakyBroker(t, func() fault { return faultNotLeader })
-	_, err := sendRecords(t, f, 10, 5, ProducerIdentity{1, 0}, 300*time.Millisecond)
+	_, err := sendRecords(t, f, 10, true, 300*time.Millisecond)
 	if !errors.Is(err, kerr.NotLeaderForPartition) ||
 		!strings.Contains(err.Error(), "gave up after 300ms") {
 		t.Errorf("got %v", err)
@@ -279,13 +263,141 @@ func TestSendFatal(t *testing.T) {
 	f := startFlakyBroker(t, func() fault { return faultNone })
 	// Simulate an earlier producer, so that our batches look like duplicates and then like a gap.
 	f.sequence = 100
-	_, err := sendRecords(t, f, 10, 5, ProducerIdentity{1, 0}, time.Second)
+	_, err := sendRecords(t, f, 10, true, time.Second)
 	if err != nil {
 		t.Errorf("duplicates must not fail: %v", err)
 	}
+	f.mu.Lock()
 	f.sequence = -100
-	if _, err = sendRecords(t, f, 10, 5, ProducerIdentity{1, 0}, time.Second); !errors.Is(err,
+	f.mu.Unlock()
+	if _, err = sendRecords(t, f, 10, true, time.Second); !errors.Is(err,
 		kerr.OutOfOrderSequenceNumber) {
 		t.Errorf("sequence gap before the first batch means data loss: got %v, want OUT_OF_ORDER_SEQUENCE_NUMBER", err)
+	}
+}
+
+// TestSendLeavesNoGap checks that the records after a rejected batch are not sent, although the broker would take them.
+func TestSendLeavesNoGap(t *testing.T) {
+	requests := 0
+	f := startFlakyBroker(t, func() fault {
+		requests++
+		if requests == 3 {
+			return faultInvalid
+		}
+		return faultNone
+	})
+	acked, err := sendRecords(t, f, 2*roundMaxRecords, false, time.Minute)
+	if !errors.Is(err, kerr.InvalidRecord) || !strings.HasPrefix(err.Error(), "partition 0: ") || acked == 0 {
+		t.Errorf("%d acknowledged, %v", acked, err)
+	}
+	checkLog(t, f, acked)
+}
+
+func TestSendGivesUpOnStoppedBroker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, connect := startBroker(t, 1)
+		p, err := OpenPipeline(t.Context(), connect, newPlan())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer p.Close()
+		b.Stop()
+		err = p.Run(t.Context(), []io.Reader{strings.NewReader("a")}, []string{"test"})
+		if err == nil || !strings.Contains(err.Error(), "gave up after 30s") || !errors.Is(err, syscall.ECONNREFUSED) {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
+// TestProduceRoundTrip produces random records with each codec, and consumes them.
+func TestProduceRoundTrip(t *testing.T) {
+	for _, codec := range []string{"none", "gzip", "snappy", "lz4", "zstd"} {
+		t.Run(codec, func(t *testing.T) {
+			_, connect := startBroker(t, 1)
+			want := randomRecords(rand.New(rand.NewPCG(1, 2)), 500) // Their old timestamps must not make them expire.
+			var input []byte
+			for _, r := range want {
+				input, _ = AppendJSON(input, newConsumed(r))
+			}
+			plan := newPlan()
+			plan.Parser.JSON = true
+			plan.Codec, _ = ParseCodec(codec, 0)
+			if _, err := runPipeline(t, connect, plan, string(input)); err != nil {
+				t.Fatal(err)
+			}
+			sink := &testSink{onWrite: func(r *Record) error {
+				checkRecord(t, r, want[r.Offset])
+				return nil
+			}}
+			if err := runConsumer(t.Context(), connect, newConsumeOptions(), sink); err != nil || len(sink.flushed) != len(want) {
+				t.Errorf("consumed %d records, %v", len(sink.flushed), err)
+			}
+		})
+	}
+}
+
+// TestProduceAtSizeLimit checks that batches never exceed the topic's limit, and that a record that fills one exactly
+// is accepted, even if it is incompressible.
+func TestProduceAtSizeLimit(t *testing.T) {
+	for _, limit := range []int{150, 512, 2000, 20_000, 2 << 20} {
+		t.Run(fmt.Sprint(limit), func(t *testing.T) {
+			b, connect := startBroker(t, 1)
+			b.CreateTopic("limited", 1, jockotest.TopicConfig("max.message.bytes", fmt.Sprint(limit)))
+			rnd := rand.New(rand.NewPCG(1, 2))
+			largest := make([]byte, limit)
+			for i := range largest {
+				largest[i] = byte('\n' + 1 + rnd.IntN(200))
+			}
+			for len(buildBatch(record.None, kgo.Record{Value: largest})) > limit {
+				largest = largest[1:]
+			}
+			lines := []string{string(largest)}
+			for range min(limit, 5000) {
+				lines = append(lines, strings.Repeat("x", rnd.IntN(60)))
+			}
+			lines = append(lines, string(largest[4:]), string(largest), string(largest)+"x", "not sent")
+			for _, codec := range []string{"none", "lz4"} {
+				plan := newPlan()
+				plan.Topic = "limited"
+				plan.Codec, _ = ParseCodec(codec, 0)
+				acked, err := runPipeline(t, connect, plan, strings.Join(lines, "\n"))
+				want := fmt.Sprintf("record %d is %d bytes, above the limit of %d", len(lines)-1, limit+1, limit)
+				if acked != len(lines)-2 || !errors.Is(err, kerr.MessageTooLarge) || !strings.HasPrefix(err.Error(), want) {
+					t.Errorf("%s: %d of %d acknowledged, %v", codec, acked, len(lines), err)
+				}
+			}
+		})
+	}
+}
+
+func TestProduceRejectsOverflowingTimestamp(t *testing.T) {
+	_, connect := startBroker(t, 1)
+	plan := newPlan()
+	plan.Parser.JSON = true
+	_, err := runPipeline(t, connect, plan, `{"value":"a","timestamp":1700000000000000}`)
+	if err == nil || !strings.Contains(err.Error(), "record 1 has timestamp 1700000000000000") {
+		t.Errorf("got %v", err)
+	}
+}
+
+// TestProducePartitions checks that an explicit partition is used, and that a long input without keys is spread evenly.
+func TestProducePartitions(t *testing.T) {
+	_, connect := startBroker(t, 3)
+	plan := newPlan()
+	plan.BatchBytes = 2000
+	if _, err := runPipeline(t, connect, plan, strings.Repeat("x\n", 30_000)); err != nil {
+		t.Fatal(err)
+	}
+	plan.Parser.Partition = 2
+	if _, err := runPipeline(t, connect, plan, "a\na\na"); err != nil {
+		t.Fatal(err)
+	}
+	counts := map[string]int{}
+	err := runConsumer(t.Context(), connect, newConsumeOptions(), &testSink{onWrite: func(r *Record) error {
+		counts[fmt.Sprint(string(r.Value), r.partition)]++
+		return nil
+	}})
+	if err != nil || counts["a2"] != 3 || min(counts["x0"], counts["x1"], counts["x2"]) < 9500 {
+		t.Errorf("got %v, %v", counts, err)
 	}
 }

@@ -1,0 +1,202 @@
+package records
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/internal/tool/client"
+)
+
+// TestConsumeRange checks that a consumer returns the requested range from several topics.
+func TestConsumeRange(t *testing.T) {
+	b, connect := startBroker(t, 1)
+	b.CreateTopic("u", 1)
+	fillTopic(t, connect, "t", 7)
+	fillTopic(t, connect, "u", 5)
+	o := newConsumeOptions()
+	o.Topics.Names = []string{"t", "u"}
+	o.Start = Start{At: 2, Absolute: true}
+	o.End = End{Until: &Start{At: client.AtLatest, Back: 1}}
+	var sink testSink
+	err := runConsumer(t.Context(), connect, o, &sink)
+	slices.Sort(sink.flushed)
+	if got := strings.Join(sink.flushed, " "); err != nil || got != "t/0@2 t/0@3 t/0@4 t/0@5 u/0@2 u/0@3" {
+		t.Errorf("read %s, %v", got, err)
+	}
+}
+
+// TestConsumeEndsAfterAbortedRecords reads up to a last stable offset that lies between aborted records and their
+// marker, so that kgo returns nothing for the end of the range.
+func TestConsumeEndsAfterAbortedRecords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, connect := startBroker(t, 1)
+		fillTopic(t, connect, "t", 1)
+		begin := func(id string) *kgo.Client {
+			wire := mustConnect(t, connect, kgo.TransactionalID(id), kgo.TransactionTimeout(10*time.Minute)).Wire
+			err := cmp.Or(wire.BeginTransaction(), wire.ProduceSync(t.Context(), &kgo.Record{Topic: "t"}).FirstErr())
+			if err != nil {
+				t.Fatal(err)
+			}
+			return wire
+		}
+		aborted := begin("aborted")
+		begin("open")
+		if err := aborted.EndTransaction(t.Context(), kgo.TryAbort); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second) // for the marker
+		for _, group := range []*client.GroupOptions{nil, {ID: "g", Protocol: client.GroupConsumer}} {
+			o := newConsumeOptions()
+			o.Committed = true
+			o.Group = group
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			var sink testSink
+			err := runConsumer(ctx, connect, o, &sink)
+			if err != nil || ctx.Err() != nil || len(sink.flushed) != 1 {
+				t.Errorf("group %v: read %v, %v, %v", group, sink.flushed, err, ctx.Err())
+			}
+			cancel()
+		}
+		if got := sumCommitted(t, connect); got != 2 {
+			t.Errorf("committed offset %d, want 2", got)
+		}
+	})
+}
+
+// TestConsumeFailures breaks the topic after the consumer has resolved its positions and before it fetches.
+func TestConsumeFailures(t *testing.T) {
+	for name, test := range map[string]struct {
+		breakTopic func(context.Context, client.Client) error
+		want       string
+	}{
+		"deleted records": {func(ctx context.Context, adm client.Client) error {
+			offsets := kadm.Offsets{}
+			offsets.AddOffset("t", 0, 3, -1)
+			_, err := adm.DeleteRecords(ctx, offsets)
+			return err
+		}, "t/0 has no offset 0 (its log starts at"},
+		"deleted topic": {func(ctx context.Context, adm client.Client) error {
+			_, err := adm.DeleteTopic(ctx, "t")
+			return err
+		}, "gave up after 30s: topic t: UNKNOWN_TOPIC_OR_PARTITION"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				_, connect := startBroker(t, 1)
+				fillTopic(t, connect, "t", 5)
+				connections := 0
+				breakAndConnect := func(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
+					connections++
+					if connections == 2 {
+						if err := test.breakTopic(ctx, mustConnect(t, connect)); err != nil {
+							t.Fatal(err)
+						}
+					}
+					return connect(ctx, opts...)
+				}
+				o := newConsumeOptions()
+				o.End = End{}
+				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+				defer cancel()
+				err := runConsumer(ctx, breakAndConnect, o, new(testSink))
+				if err == nil || !strings.HasPrefix(err.Error(), test.want) {
+					t.Errorf("got %v, want %s", err, test.want)
+				}
+			})
+		})
+	}
+}
+
+func TestConsumeGivesUpOnStoppedBroker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, connect := startBroker(t, 1)
+		fillTopic(t, connect, "t", 1)
+		var warnings atomic.Int32
+		o := newConsumeOptions()
+		o.End = End{}
+		o.OnNoResponse = func() { warnings.Add(1) }
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+		defer cancel()
+		err := runConsumer(ctx, connect, o, &testSink{onFlush: func() error {
+			b.Stop()
+			return nil
+		}})
+		if err == nil || !strings.HasPrefix(err.Error(), "gave up after 30s") || warnings.Load() != 1 {
+			t.Errorf("got %v after %d warnings", err, warnings.Load())
+		}
+	})
+}
+
+// corruptingConn changes the text "corrupt" in what it reads.
+type corruptingConn struct{ net.Conn }
+
+func (c corruptingConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if at := bytes.Index(b[:n], []byte("corrupt")); at >= 0 {
+		b[at]++
+	}
+	return n, err
+}
+
+// TestConsumeStopsAtCorruptBatch checks that the records before a corrupt batch are written, and none after it.
+func TestConsumeStopsAtCorruptBatch(t *testing.T) {
+	b, connect := startBroker(t, 1)
+	for _, line := range []string{"a", "corrupt", "b"} {
+		if _, err := runPipeline(t, connect, newPlan(), line); err != nil {
+			t.Fatal(err)
+		}
+	}
+	connect = newConnect(b.Addr(), kgo.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := b.Dial(ctx, network, addr)
+		return corruptingConn{conn}, err
+	}))
+	var sink testSink
+	o := newConsumeOptions()
+	err := runConsumer(t.Context(), connect, o, &sink)
+	if err == nil || err.Error() != "t/0: corrupt record batch: CRC mismatch" || len(sink.flushed) != 1 {
+		t.Errorf("read %v, %v", sink.flushed, err)
+	}
+	o.End.Until = &Start{At: 1, Absolute: true}
+	if err := runConsumer(t.Context(), connect, o, new(testSink)); err != nil {
+		t.Errorf("corruption after the end: got %v", err)
+	}
+}
+
+// TestConsumeBoundsDecompression consumes a response that expands to several times the budget.
+func TestConsumeBoundsDecompression(t *testing.T) {
+	const recordBytes = 1_000_000
+	const count = 3 * maxDecodedBytes / recordBytes
+	_, connect := startBroker(t, 1)
+	producer := mustConnect(t, connect, kgo.ProducerBatchCompression(kgo.ZstdCompression()),
+		kgo.ProducerBatchMaxBytes(1<<20))
+	value := make([]byte, recordBytes)
+	for range count {
+		producer.Wire.Produce(t.Context(), &kgo.Record{Topic: "t", Value: value}, nil)
+	}
+	if err := producer.Wire.Flush(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	var sink testSink
+	sink.onFlush = func() error {
+		// A poll resets the budget, which the next response may have started to use.
+		if polled := len(sink.buffered) * recordBytes; polled > 2*(maxDecodedBytes+recordBytes) {
+			return fmt.Errorf("one poll returned %d bytes", polled)
+		}
+		return nil
+	}
+	if err := runConsumer(t.Context(), connect, newConsumeOptions(), &sink); err != nil || len(sink.flushed) != count {
+		t.Errorf("read %d of %d records, %v", len(sink.flushed), count, err)
+	}
+}
