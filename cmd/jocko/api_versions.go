@@ -22,21 +22,10 @@ func newAPIVersions() *cobra.Command {
   jocko api-versions --broker 2 --format json`,
 		Args: maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			var v *client.Versions
-			err := conn.admin(
-				cmd.Context(),
-				func(ctx context.Context, adm client.Client) (err error) {
-					v, err = client.DescribeVersions(ctx, adm, broker)
-					return err
-				},
-			)
-			if err != nil {
-				return err
+			describe := func(ctx context.Context, adm client.Client) (*client.Versions, error) {
+				return client.DescribeVersions(ctx, adm, broker)
 			}
-			if format.json() {
-				return writeJSON(cmd.OutOrStdout(), v)
-			}
-			return printVersions(cmd.OutOrStdout(), v)
+			return query(cmd, &conn, format, describe, printVersions)
 		},
 	}
 	cmd.Flags().Int32Var(&broker, "broker", -1, "`id` of the broker to query (default any)")

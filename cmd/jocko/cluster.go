@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"strconv"
@@ -27,16 +26,7 @@ func newClusterDescribe() *cobra.Command {
   jocko cluster describe --bootstrap kafka-1:9092 --json`,
 		Args: maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-				d, err := client.DescribeCluster(ctx, adm)
-				if err != nil {
-					return err
-				}
-				if format.json() {
-					return writeJSON(cmd.OutOrStdout(), d)
-				}
-				return printCluster(cmd.OutOrStdout(), d)
-			})
+			return query(cmd, &conn, format, client.DescribeCluster, printCluster)
 		},
 	}
 	conn.addFlags(cmd)

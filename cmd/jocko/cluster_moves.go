@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"io"
 
 	"github.com/spf13/cobra"
 
@@ -23,16 +24,12 @@ All moves share the rate limit reassignment.throttled.rate. A change takes effec
 		Example: `  jocko cluster moves`,
 		Args:    maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-				status, err := client.SendOperation(ctx, adm, balance.Operation{Kind: balance.All, Action: balance.Describe})
-				if err != nil {
-					return err
-				}
-				if format.json() {
-					return writeJSON(cmd.OutOrStdout(), status)
-				}
+			describe := func(ctx context.Context, adm client.Client) (*balance.Status, error) {
+				return client.SendOperation(ctx, adm, balance.Operation{Kind: balance.All, Action: balance.Describe})
+			}
+			return query(cmd, &conn, format, describe, func(out io.Writer, status *balance.Status) error {
 				status.Losses = nil // already accepted
-				return printPlan(cmd.OutOrStdout(), status)
+				return printPlan(out, status)
 			})
 		},
 	}

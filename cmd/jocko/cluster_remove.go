@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 
 	"github.com/spf13/cobra"
 
@@ -29,19 +30,15 @@ under-replicated, and loses any records that exist only on this node.`,
 			if err != nil {
 				return &usageError{err}
 			}
-			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-				done, err := client.RemoveNode(ctx, adm, id, force)
-				if err != nil {
-					return err
-				}
-				if format.json() {
-					return writeJSON(cmd.OutOrStdout(), done)
-				}
+			remove := func(ctx context.Context, adm client.Client) (*client.NodeRemoval, error) {
+				return client.RemoveNode(ctx, adm, id, force)
+			}
+			return query(cmd, &conn, format, remove, func(out io.Writer, done *client.NodeRemoval) error {
 				if done.UnderReplicated+done.Lost > 0 {
 					fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s left under-replicated, %d without a complete copy\n",
 						client.Plural(int64(done.UnderReplicated), "partition"), done.Lost)
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "node %d removed\n", done.Node)
+				_, err := fmt.Fprintf(out, "node %d removed\n", done.Node)
 				return err
 			})
 		},

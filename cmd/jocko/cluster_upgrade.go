@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"strconv"
 	"strings"
 
@@ -38,21 +39,10 @@ Afterwards, the previous version can no longer start. --feature raises only the 
 				}
 				levels[name] = int16(level)
 			}
-			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-				upgrades, err := client.UpgradeFeatures(ctx, adm, levels, dryRun)
-				if err != nil {
-					return err
-				}
-				if len(upgrades) == 0 && !format.json() {
-					_, err = fmt.Fprintln(cmd.OutOrStdout(), "the features are up to date")
-					return err
-				}
-				var rows [][]string
-				for _, u := range upgrades {
-					rows = append(rows, []string{u.Feature, strconv.Itoa(int(u.From)), strconv.Itoa(int(u.To)), u.Result})
-				}
-				return format.print(cmd, upgrades, []string{"FEATURE", "FROM", "TO", "RESULT"}, rows)
-			})
+			upgrade := func(ctx context.Context, adm client.Client) ([]client.FeatureUpgrade, error) {
+				return client.UpgradeFeatures(ctx, adm, levels, dryRun)
+			}
+			return query(cmd, &conn, format, upgrade, printUpgrades)
 		},
 	}
 	cmd.Flags().StringArrayVar(&features, "feature", nil, "feature to raise, as `name=level`; may be repeated")
@@ -60,4 +50,16 @@ Afterwards, the previous version can no longer start. --feature raises only the 
 	conn.addFlags(cmd)
 	format.addFlag(cmd)
 	return cmd
+}
+
+func printUpgrades(out io.Writer, upgrades []client.FeatureUpgrade) error {
+	if len(upgrades) == 0 {
+		_, err := fmt.Fprintln(out, "the features are up to date")
+		return err
+	}
+	var rows [][]string
+	for _, u := range upgrades {
+		rows = append(rows, []string{u.Feature, strconv.Itoa(int(u.From)), strconv.Itoa(int(u.To)), u.Result})
+	}
+	return writeTable(out, []string{"FEATURE", "FROM", "TO", "RESULT"}, rows)
 }

@@ -28,22 +28,17 @@ voter until --add promotes it again. The promotion may be deferred until another
   jocko cluster voters --remove 3`,
 		Args: maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-				if !add.isSet && !remove.isSet {
-					return showVoters(ctx, cmd.OutOrStdout(), adm, format)
-				}
-				change, id := client.AddVoter, add.id
+			if !add.isSet && !remove.isSet {
+				return query(cmd, &conn, format, client.DescribeVoters, printVoters)
+			}
+			change := func(ctx context.Context, adm client.Client) (*client.VoteChange, error) {
 				if remove.isSet {
-					change, id = client.RemoveVoter, remove.id
+					return client.RemoveVoter(ctx, adm, remove.id)
 				}
-				done, err := change(ctx, adm, id)
-				if err != nil {
-					return err
-				}
-				if format.json() {
-					return writeJSON(cmd.OutOrStdout(), done)
-				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "vote of node %d %s\n", done.Node, done.Result)
+				return client.AddVoter(ctx, adm, add.id)
+			}
+			return query(cmd, &conn, format, change, func(out io.Writer, done *client.VoteChange) error {
+				_, err := fmt.Fprintf(out, "vote of node %d %s\n", done.Node, done.Result)
 				return err
 			})
 		},
@@ -56,14 +51,7 @@ voter until --add promotes it again. The promotion may be deferred until another
 	return cmd
 }
 
-func showVoters(ctx context.Context, w io.Writer, adm client.Client, format outputFormat) error {
-	nodes, err := client.DescribeVoters(ctx, adm)
-	if err != nil {
-		return err
-	}
-	if format.json() {
-		return writeJSON(w, nodes)
-	}
+func printVoters(w io.Writer, nodes []client.QuorumNode) error {
 	var rows [][]string
 	for _, n := range nodes {
 		id := strconv.Itoa(int(n.Node))

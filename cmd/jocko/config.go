@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
@@ -103,20 +104,20 @@ func changeConfigs(
 	changes []client.ConfigChange,
 	validate bool,
 ) error {
-	err := conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+	alter := func(ctx context.Context, adm client.Client) (configResult, error) {
 		failed, err := client.AlterConfigs(ctx, adm, []client.ConfigResource{r}, changes, validate)
 		if err != nil {
-			return err
+			return configResult{}, err
 		}
 		for _, err := range failed {
-			return fmt.Errorf("%s: %w", r, err)
+			return configResult{}, fmt.Errorf("%s: %w", r, err)
 		}
-		return nil
-	})
-	if err != nil {
-		return err
+		return newConfigResult(r, changes, validate), nil
 	}
-	return printChanges(cmd, format, r, changes, validate)
+	return query(cmd, conn, format, alter, func(out io.Writer, result configResult) error {
+		_, err := fmt.Fprintf(out, "%s %s\n", r, result.Result)
+		return err
+	})
 }
 
 // configResult is what `config set` and `config unset` print with --format json.
@@ -133,13 +134,7 @@ type configOperation struct {
 	Value string `json:"value,omitempty"`
 }
 
-func printChanges(
-	cmd *cobra.Command,
-	format outputFormat,
-	r client.ConfigResource,
-	changes []client.ConfigChange,
-	validate bool,
-) error {
+func newConfigResult(r client.ConfigResource, changes []client.ConfigChange, validate bool) configResult {
 	result := configResult{Type: r.TypeName(), Name: r.Name, Result: "altered"}
 	if validate {
 		result.Result = "valid"
@@ -150,9 +145,5 @@ func printChanges(
 			c.Key, c.Value,
 		})
 	}
-	if format.json() {
-		return writeJSON(cmd.OutOrStdout(), result)
-	}
-	_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s %s\n", r, result.Result)
-	return err
+	return result
 }

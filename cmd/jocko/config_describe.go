@@ -49,16 +49,16 @@ func (c *configDescribe) run(cmd *cobra.Command, args []string) error {
 	if len(keys) == 0 {
 		keys = nil
 	}
-	return c.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+	describe := func(ctx context.Context, adm client.Client) (d client.Configs, err error) {
 		found, err := client.DescribeConfigs(ctx, adm, []client.ConfigResource{r}, keys, c.docs)
 		if err != nil {
-			return err
+			return d, err
 		}
-		d := found[0]
+		d = found[0]
 		if r.Kind == kmsg.ConfigResourceTypeTopic && keys == nil {
 			derived, err := client.DescribeDerived(ctx, adm, r)
 			if err != nil {
-				return err
+				return d, err
 			}
 			d.Configs = append(d.Configs, derived...)
 		}
@@ -67,14 +67,9 @@ func (c *configDescribe) run(cmd *cobra.Command, args []string) error {
 				return e.IsDefault()
 			})
 		}
-		if err := missingKeys(r, keys, d.Configs); err != nil {
-			return err
-		}
-		if c.format.json() {
-			return writeJSON(cmd.OutOrStdout(), d)
-		}
-		return c.print(cmd.OutOrStdout(), d)
-	})
+		return d, missingKeys(r, keys, d.Configs)
+	}
+	return query(cmd, &c.conn, c.format, describe, c.print)
 }
 
 // missingKeys returns an error listing the keys that the broker does not know for this resource.

@@ -2,8 +2,8 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"io"
 
 	"github.com/spf13/cobra"
 
@@ -23,20 +23,14 @@ func newGroupDelete() *cobra.Command {
 		Args:              choice.args,
 		ValidArgsFunction: completeGroups(&conn, 0),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var changes []client.GroupChange
-			var failed error
-			err := conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+			remove := func(ctx context.Context, adm client.Client) (changes []client.GroupChange, failed, err error) {
 				names, err := choice.names(ctx, adm, args)
 				if err != nil {
-					return err
+					return nil, nil, err
 				}
-				changes, failed, err = client.DeleteGroups(ctx, adm, names, ifExists)
-				return err
-			})
-			if err != nil {
-				return err
+				return client.DeleteGroups(ctx, adm, names, ifExists)
 			}
-			return errors.Join(printGroupChanges(cmd, format, changes), failed)
+			return queryItems(cmd, &conn, format, remove, printGroupChanges)
 		},
 	}
 	choice.addFlag(cmd)
@@ -47,19 +41,12 @@ func newGroupDelete() *cobra.Command {
 	return cmd
 }
 
-func printGroupChanges(
-	cmd *cobra.Command,
-	format outputFormat,
-	changes []client.GroupChange,
-) error {
-	if format.json() {
-		return writeJSON(cmd.OutOrStdout(), changes)
-	}
+func printGroupChanges(out io.Writer, changes []client.GroupChange) error {
 	for _, c := range changes {
 		if c.Error != "" {
 			continue
 		}
-		if _, err := fmt.Fprintf(cmd.OutOrStdout(), "%s %s\n", c.Group, c.Result); err != nil {
+		if _, err := fmt.Fprintf(out, "%s %s\n", c.Group, c.Result); err != nil {
 			return err
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -30,15 +31,16 @@ func newGroupDeleteOffsets() *cobra.Command {
 			if len(scopes) == 0 {
 				return usagef("--topic is required")
 			}
-			var done []client.OffsetDeletion
-			err = conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+			remove := func(ctx context.Context, adm client.Client) (done []client.OffsetDeletion, failed, err error) {
 				done, err = client.DeleteOffsets(ctx, adm, args[0], scopes)
-				return err
-			})
-			if err != nil {
-				return err
+				for _, d := range done {
+					if d.Error != "" {
+						failed = errors.Join(failed, fmt.Errorf("%s/%d: %s", d.Topic, d.Partition, d.Error))
+					}
+				}
+				return done, failed, err
 			}
-			return printDeletions(cmd, format, done)
+			return queryItems(cmd, &conn, format, remove, printDeletions)
 		},
 	}
 	cmd.Flags().StringArrayVar(&topics, "topic", nil, topicScopeHelp)
@@ -48,20 +50,10 @@ func newGroupDeleteOffsets() *cobra.Command {
 	return cmd
 }
 
-func printDeletions(cmd *cobra.Command, format outputFormat, done []client.OffsetDeletion) error {
+func printDeletions(out io.Writer, done []client.OffsetDeletion) error {
 	var rows [][]string
-	var errs []error
 	for _, d := range done {
 		rows = append(rows, []string{d.Topic, strconv.Itoa(int(d.Partition)), d.Result})
-		if d.Error != "" {
-			errs = append(errs, fmt.Errorf("%s/%d: %s", d.Topic, d.Partition, d.Error))
-		}
 	}
-	var err error
-	if format.json() {
-		err = writeJSON(cmd.OutOrStdout(), done)
-	} else {
-		err = writeTable(cmd.OutOrStdout(), []string{"TOPIC", "PARTITION", "RESULT"}, rows)
-	}
-	return errors.Join(append(errs, err)...)
+	return writeTable(out, []string{"TOPIC", "PARTITION", "RESULT"}, rows)
 }

@@ -26,25 +26,10 @@ func newGroupDescribe() *cobra.Command {
 		Args:              choice.args,
 		ValidArgsFunction: completeGroups(&conn, 0),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			found := []client.Group{}
-			var failed error
-			err := conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-				names, err := choice.names(ctx, adm, args)
-				if err != nil {
-					return err
-				}
-				described, errs, err := client.LookupGroups(ctx, adm, names)
-				found = append(found, described...)
-				failed = client.JoinGroupErrors(names, errs)
-				return errors.Join(err, client.AddGroupOffsets(ctx, adm, found))
-			})
-			if err != nil {
-				return err
+			describe := func(ctx context.Context, adm client.Client) (found []client.Group, failed, err error) {
+				return choice.describe(ctx, adm, args)
 			}
-			if err := printGroups(cmd.OutOrStdout(), format, found); err != nil {
-				return err
-			}
-			return failed
+			return queryItems(cmd, &conn, format, describe, printGroups)
 		},
 	}
 	choice.addFlag(cmd)
@@ -53,10 +38,20 @@ func newGroupDescribe() *cobra.Command {
 	return cmd
 }
 
-func printGroups(out io.Writer, format outputFormat, groups []client.Group) error {
-	if format.json() {
-		return writeJSON(out, groups)
+// describe returns the chosen groups with their offsets. found is not nil, so that its JSON is a list.
+func (c *groupSelector) describe(ctx context.Context, adm client.Client,
+	args []string,
+) (found []client.Group, failed, err error) {
+	names, err := c.names(ctx, adm, args)
+	if err != nil {
+		return nil, nil, err
 	}
+	described, errs, err := client.LookupGroups(ctx, adm, names)
+	found = append([]client.Group{}, described...)
+	return found, client.JoinGroupErrors(names, errs), errors.Join(err, client.AddGroupOffsets(ctx, adm, found))
+}
+
+func printGroups(out io.Writer, groups []client.Group) error {
 	for i := range groups {
 		if i > 0 {
 			fmt.Fprintln(out)

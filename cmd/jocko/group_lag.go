@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"io"
 	"slices"
 	"strconv"
@@ -28,23 +27,13 @@ func newGroupLag() *cobra.Command {
 				return usagef("--by %s: want partition, topic or group", by)
 			}
 			choice.all = len(args) == 0
-			var found []client.Group
-			var failed error
-			err := conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-				names, err := choice.names(ctx, adm, args)
-				if err != nil {
-					return err
-				}
-				var errs map[string]error
-				found, errs, err = client.LookupGroups(ctx, adm, names)
-				failed = client.JoinGroupErrors(names, errs)
-				return errors.Join(err, client.AddGroupOffsets(ctx, adm, found))
-			})
-			if err != nil {
-				return err
+			sumLags := func(ctx context.Context, adm client.Client) (lags []client.Lag, failed, err error) {
+				found, failed, err := choice.describe(ctx, adm, args)
+				return client.LagsBy(by, found), failed, err
 			}
-			return errors.Join(printLags(cmd.OutOrStdout(), format, by, client.LagsBy(by, found)),
-				failed)
+			return queryItems(cmd, &conn, format, sumLags, func(out io.Writer, lags []client.Lag) error {
+				return printLags(out, by, lags)
+			})
 		},
 	}
 	cmd.Flags().StringVar(&by, "by", "partition",
@@ -72,10 +61,7 @@ func offsetOrDash(o *int64) string {
 	return strconv.FormatInt(*o, 10)
 }
 
-func printLags(out io.Writer, format outputFormat, by string, lags []client.Lag) error {
-	if format.json() {
-		return writeJSON(out, lags)
-	}
+func printLags(out io.Writer, by string, lags []client.Lag) error {
 	var rows [][]string
 	header := []string{"GROUP", "LAG"}
 	switch by {

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"path"
 	"slices"
 	"strconv"
@@ -71,19 +72,14 @@ func (c *groupList) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return usagef("--type: %w", err)
 	}
-	var groups []client.GroupSummary
-	err = c.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) (err error) {
-		groups, err = client.ListGroups(ctx, adm, types, states)
-		return err
-	})
-	if err != nil {
-		return err
+	list := func(ctx context.Context, adm client.Client) ([]client.GroupSummary, error) {
+		groups, err := client.ListGroups(ctx, adm, types, states)
+		return slices.DeleteFunc(groups, func(g client.GroupSummary) bool {
+			ok, _ := path.Match(pattern, g.Group)
+			return !ok
+		}), err
 	}
-	groups = slices.DeleteFunc(groups, func(g client.GroupSummary) bool {
-		ok, _ := path.Match(pattern, g.Group)
-		return !ok
-	})
-	return c.print(cmd, groups)
+	return query(cmd, &c.conn, c.format, list, c.print)
 }
 
 // canonicalNames matches each given name against known, ignoring case, and returns Kafka's spelling.
@@ -101,11 +97,7 @@ func canonicalNames(given, known []string) ([]string, error) {
 	return names, nil
 }
 
-func (c *groupList) print(cmd *cobra.Command, groups []client.GroupSummary) error {
-	out := cmd.OutOrStdout()
-	if c.format.json() {
-		return writeJSON(out, groups)
-	}
+func (c *groupList) print(out io.Writer, groups []client.GroupSummary) error {
 	var rows [][]string
 	for _, g := range groups {
 		if !c.long {

@@ -49,7 +49,7 @@ func TestPrintLags(t *testing.T) {
 		"group": "GROUP  LAG\ng      9\n",
 	} {
 		var out strings.Builder
-		err := printLags(&out, formatTable, by, client.LagsBy(by, []client.Group{g}))
+		err := printLags(&out, by, client.LagsBy(by, []client.Group{g}))
 		if err != nil || out.String() != want {
 			t.Errorf("by %s, %v:\n%s\nwant:\n%s", by, err, out.String(), want)
 		}

@@ -54,31 +54,23 @@ func (c *logDirs) run(cmd *cobra.Command, _ []string) error {
 	if err != nil {
 		return usagef("--topics: %w", err)
 	}
-	var dirs []client.LogDir
-	err = c.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+	describe := func(ctx context.Context, adm client.Client) (dirs []client.LogDir, failed, err error) {
 		topics, err := client.LookupScopes(ctx, adm, scopes)
-		if err == nil {
-			dirs, err = client.DescribeLogDirs(ctx, adm, c.brokers, topics)
+		if err != nil {
+			return nil, nil, err
 		}
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	var errs []error
-	for _, d := range dirs {
-		if d.Error != "" {
-			errs = append(errs,
-				fmt.Errorf("%s of broker %d is offline: %s", d.Dir, d.Broker, d.Error))
+		dirs, err = client.DescribeLogDirs(ctx, adm, c.brokers, topics)
+		for _, d := range dirs {
+			if d.Error != "" {
+				failed = errors.Join(failed, fmt.Errorf("%s of broker %d is offline: %s", d.Dir, d.Broker, d.Error))
+			}
 		}
+		return dirs, failed, err
 	}
-	return errors.Join(append(errs, c.print(cmd.OutOrStdout(), dirs))...)
+	return queryItems(cmd, &c.conn, c.format, describe, c.print)
 }
 
 func (c *logDirs) print(out io.Writer, dirs []client.LogDir) error {
-	if c.format.json() {
-		return writeJSON(out, dirs)
-	}
 	var rows, logs [][]string
 	for i := range dirs {
 		d := &dirs[i]

@@ -71,11 +71,9 @@ func (o *operation) run(cmd *cobra.Command, subject, done string) error {
 	if err != nil {
 		return err
 	}
-	if o.format.json() {
-		err = writeJSON(cmd.OutOrStdout(), status)
-	} else {
-		err = o.printResult(cmd.OutOrStdout(), status, subject, done)
-	}
+	err = printResult(cmd.OutOrStdout(), *o.format, status, func(out io.Writer, status *balance.Status) error {
+		return o.printResult(out, status, subject, done)
+	})
 	return errors.Join(err, o.checkResult(status, subject))
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strconv"
@@ -66,29 +67,27 @@ func (c *partitionOffsets) run(cmd *cobra.Command, args []string) error {
 	if c.committed {
 		isolation = client.ReadCommitted
 	}
-	var found []client.PartitionOffset
-	err = c.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+	list := func(ctx context.Context, adm client.Client) (found []client.PartitionOffset, failed, err error) {
 		_, partitions, err := client.LookupTopic(ctx, adm, args[0], only)
 		if err != nil {
-			return err
+			return nil, nil, err
 		}
 		for i, at := range c.at {
-			listed, err := client.ListOffsets(ctx, adm.Wire, args[0], partitions, timestamps[i],
-				isolation)
+			listed, err := client.ListOffsets(ctx, adm.Wire, args[0], partitions, timestamps[i], isolation)
 			if err != nil {
-				return err
+				return nil, nil, err
 			}
-			for j := range listed {
-				listed[j].At = at
+			for _, o := range listed {
+				o.At = at
+				found = append(found, o)
+				if o.Error != "" {
+					failed = errors.Join(failed, fmt.Errorf("partition %d: %s", o.Partition, o.Error))
+				}
 			}
-			found = append(found, listed...)
 		}
-		return nil
-	})
-	if err != nil {
-		return err
+		return found, failed, nil
 	}
-	return c.print(cmd, found)
+	return queryItems(cmd, &c.conn, c.format, list, c.print)
 }
 
 // parseAt parses --at.
@@ -113,8 +112,7 @@ func parsePartitions(args []string) ([]int32, error) {
 	return slices.Compact(ids), nil
 }
 
-func (c *partitionOffsets) print(cmd *cobra.Command, found []client.PartitionOffset) error {
-	var errs []error
+func (c *partitionOffsets) print(out io.Writer, found []client.PartitionOffset) error {
 	rows := map[int32][]string{}
 	for _, o := range found {
 		row, ok := rows[o.Partition]
@@ -124,23 +122,16 @@ func (c *partitionOffsets) print(cmd *cobra.Command, found []client.PartitionOff
 		cell := strconv.FormatInt(o.Offset, 10)
 		if o.Error != "" {
 			cell = "?"
-			errs = append(errs, fmt.Errorf("partition %d: %s", o.Partition, o.Error))
 		}
 		rows[o.Partition] = append(row, cell)
 	}
-	var err error
-	if c.format.json() {
-		err = writeJSON(cmd.OutOrStdout(), found)
-	} else {
-		table := make([][]string, 0, len(rows))
-		for _, p := range slices.Sorted(maps.Keys(rows)) {
-			table = append(table, rows[p])
-		}
-		header := []string{"PARTITION"}
-		for _, at := range c.at {
-			header = append(header, strings.ToUpper(at))
-		}
-		err = writeTable(cmd.OutOrStdout(), header, table)
+	table := make([][]string, 0, len(rows))
+	for _, p := range slices.Sorted(maps.Keys(rows)) {
+		table = append(table, rows[p])
 	}
-	return errors.Join(append(errs, err)...)
+	header := []string{"PARTITION"}
+	for _, at := range c.at {
+		header = append(header, strings.ToUpper(at))
+	}
+	return writeTable(out, header, table)
 }

@@ -2,8 +2,8 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -53,45 +53,46 @@ func (c *partitionElect) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return &usageError{err}
 	}
-	var elections []client.Election
-	err = c.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+	elect := func(ctx context.Context, adm client.Client) (elections []client.Election, failed, err error) {
 		partitions, err := client.ListPartitions(ctx, adm, topics...)
 		if err != nil {
-			return err
+			return nil, nil, err
 		}
 		if len(only) > 0 {
 			if last := only[len(only)-1]; int(last) >= len(partitions) {
-				return fmt.Errorf("topic %s has no partition %d", topics[0], last)
+				return nil, nil, fmt.Errorf("topic %s has no partition %d", topics[0], last)
 			}
 			partitions = slices.DeleteFunc(partitions, func(p client.PartitionState) bool { return !slices.Contains(only, p.Partition) })
 		}
 		elections, err = client.ElectLeaders(ctx, adm, partitions, c.unclean, c.dryRun)
-		return err
-	})
-	if err != nil {
-		return err
+		return elections, checkElections(elections), err
 	}
-	return c.print(cmd, elections)
+	return queryItems(cmd, &c.conn, c.format, elect, printElections)
 }
 
-func (c *partitionElect) print(cmd *cobra.Command, elections []client.Election) error {
-	if len(elections) == 0 && !c.format.json() {
-		_, err := fmt.Fprintln(cmd.OutOrStdout(), "no partition needs an election")
-		return err
-	}
-	var rows [][]string
-	failed := int64(0)
+// checkElections returns an error that counts the failed elections, if there are any.
+func checkElections(elections []client.Election) error {
+	var failed int64
 	for _, e := range elections {
 		if e.Error != "" {
 			failed++
 		}
-		rows = append(rows, []string{
-			e.Topic, strconv.Itoa(int(e.Partition)), strconv.Itoa(int(e.Leader)), strings.TrimSuffix(e.Result+": "+e.Error, ": "),
-		})
 	}
-	err := c.format.print(cmd, elections, []string{"TOPIC", "PARTITION", "PREVIOUS LEADER", "RESULT"}, rows)
-	if failed > 0 {
-		return errors.Join(err, fmt.Errorf("%s failed", client.Plural(failed, "election")))
+	if failed == 0 {
+		return nil
 	}
-	return err
+	return fmt.Errorf("%s failed", client.Plural(failed, "election"))
+}
+
+func printElections(out io.Writer, elections []client.Election) error {
+	if len(elections) == 0 {
+		_, err := fmt.Fprintln(out, "no partition needs an election")
+		return err
+	}
+	var rows [][]string
+	for _, e := range elections {
+		result := strings.TrimSuffix(e.Result+": "+e.Error, ": ")
+		rows = append(rows, []string{e.Topic, strconv.Itoa(int(e.Partition)), strconv.Itoa(int(e.Leader)), result})
+	}
+	return writeTable(out, []string{"TOPIC", "PARTITION", "PREVIOUS LEADER", "RESULT"}, rows)
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"io"
 	"slices"
 	"strconv"
 
@@ -36,17 +37,17 @@ func newPartitionList() *cobra.Command {
   jocko partition list orders --broker 3`,
 		ValidArgsFunction: completeTopics(&conn, 0),
 		RunE: func(cmd *cobra.Command, topics []string) error {
-			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+			list := func(ctx context.Context, adm client.Client) ([]client.PartitionState, error) {
 				all, err := client.ListPartitions(ctx, adm, topics...)
-				if err != nil {
-					return err
-				}
 				filtered := slices.ContainsFunc(filters, func(f partitionFilter) bool { return f.set })
 				all = slices.DeleteFunc(all, func(p client.PartitionState) bool {
 					return filtered && !slices.ContainsFunc(filters, func(f partitionFilter) bool { return f.set && f.match(&p) }) ||
 						cmd.Flags().Changed("broker") && !slices.Contains(p.Replicas, broker)
 				})
-				return printPartitions(cmd, format, all, filters)
+				return all, err
+			}
+			return query(cmd, &conn, format, list, func(out io.Writer, partitions []client.PartitionState) error {
+				return printPartitions(out, partitions, filters)
 			})
 		},
 	}
@@ -61,7 +62,7 @@ func newPartitionList() *cobra.Command {
 	return cmd
 }
 
-func printPartitions(cmd *cobra.Command, format outputFormat, partitions []client.PartitionState, states []partitionFilter) error {
+func printPartitions(out io.Writer, partitions []client.PartitionState, states []partitionFilter) error {
 	var rows [][]string
 	for _, p := range partitions {
 		state := "ok"
@@ -73,5 +74,5 @@ func printPartitions(cmd *cobra.Command, format outputFormat, partitions []clien
 			strconv.Itoa(p.MinISR), state,
 		})
 	}
-	return format.print(cmd, partitions, []string{"TOPIC", "PARTITION", "LEADER", "REPLICAS", "ISR", "MIN-ISR", "STATE"}, rows)
+	return writeTable(out, []string{"TOPIC", "PARTITION", "LEADER", "REPLICAS", "ISR", "MIN-ISR", "STATE"}, rows)
 }

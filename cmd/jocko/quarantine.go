@@ -81,16 +81,7 @@ not free their space. The last column shows why one may hold the only copy of so
   jocko quarantine list --broker 2 --json`,
 		Args: maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return f.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-				dirs, err := f.list(ctx, adm)
-				switch {
-				case err != nil:
-					return err
-				case f.format.json():
-					return writeJSON(cmd.OutOrStdout(), dirs)
-				}
-				return printQuarantined(cmd.OutOrStdout(), dirs)
-			})
+			return query(cmd, &f.conn, f.format, f.list, printQuarantined)
 		},
 	}
 	f.add(cmd)

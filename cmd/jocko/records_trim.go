@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -63,19 +62,14 @@ func (c *recordsTrim) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	var lines []client.Trim
-	var failed error
-	err = c.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) (err error) {
+	trim := func(ctx context.Context, adm client.Client) (lines []client.Trim, failed, err error) {
 		if lines, err = plan(ctx, adm); err != nil || c.dryRun {
-			return err
+			return lines, nil, err
 		}
 		failed, err = client.ExecuteTrims(ctx, adm, lines)
-		return err
-	})
-	if err != nil {
-		return err
+		return lines, failed, err
 	}
-	return errors.Join(c.print(cmd.OutOrStdout(), lines), failed)
+	return queryItems(cmd, &c.conn, c.format, trim, c.print)
 }
 
 // planner validates the arguments and returns a function that builds the plan.
@@ -137,9 +131,6 @@ func (c *recordsTrim) fromFile(args []string) (
 }
 
 func (c *recordsTrim) print(out io.Writer, lines []client.Trim) error {
-	if c.format.json() {
-		return writeJSON(out, lines)
-	}
 	var rows [][]string
 	for _, l := range lines {
 		before := strconv.FormatInt(l.Before, 10)

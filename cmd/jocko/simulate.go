@@ -65,10 +65,8 @@ func (c *simulate) run(cmd *cobra.Command, _ []string) error {
 		return &usageError{err}
 	case err != nil:
 		return err
-	case c.format.json():
-		return writeJSON(cmd.OutOrStdout(), result)
 	}
-	return printSimulation(cmd.OutOrStdout(), result)
+	return printResult(cmd.OutOrStdout(), c.format, result, printSimulation)
 }
 
 func printSimulation(w io.Writer, result *explain.Simulation) error {

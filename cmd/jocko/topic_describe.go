@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,21 +24,10 @@ func newTopicDescribe() *cobra.Command {
 		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: completeTopics(&conn, 0),
 		RunE: func(cmd *cobra.Command, names []string) error {
-			var found []client.Topic
-			var failed error
-			err := conn.admin(cmd.Context(), func(ctx context.Context,
-				adm client.Client,
-			) (err error) {
-				found, failed, err = client.DescribeTopics(ctx, adm, names)
-				return err
-			})
-			if err != nil {
-				return err
+			describe := func(ctx context.Context, adm client.Client) (found []client.Topic, failed, err error) {
+				return client.DescribeTopics(ctx, adm, names)
 			}
-			if err := printDescriptions(cmd, format, found); err != nil {
-				return err
-			}
-			return failed
+			return queryItems(cmd, &conn, format, describe, printDescriptions)
 		},
 	}
 	conn.addFlags(cmd)
@@ -45,11 +35,7 @@ func newTopicDescribe() *cobra.Command {
 	return cmd
 }
 
-func printDescriptions(cmd *cobra.Command, format outputFormat, topics []client.Topic) error {
-	out := cmd.OutOrStdout()
-	if format.json() {
-		return writeJSON(out, topics)
-	}
+func printDescriptions(out io.Writer, topics []client.Topic) error {
 	for i, t := range topics {
 		if i > 0 {
 			fmt.Fprintln(out)

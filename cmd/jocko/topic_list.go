@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"path"
 	"strconv"
 
@@ -30,17 +31,12 @@ func newTopicList() *cobra.Command {
 			if _, err := path.Match(pattern, ""); err != nil {
 				return usagef("PATTERN %q: %w", pattern, err)
 			}
-			var topics []client.TopicSummary
-			err := conn.admin(cmd.Context(), func(ctx context.Context,
-				adm client.Client,
-			) (err error) {
-				topics, err = client.ListTopics(ctx, adm, pattern, internal)
-				return err
-			})
-			if err != nil {
-				return err
+			list := func(ctx context.Context, adm client.Client) ([]client.TopicSummary, error) {
+				return client.ListTopics(ctx, adm, pattern, internal)
 			}
-			return printTopics(cmd, format, long, topics)
+			return query(cmd, &conn, format, list, func(out io.Writer, topics []client.TopicSummary) error {
+				return printTopics(out, long, topics)
+			})
 		},
 	}
 	cmd.Flags().BoolVar(&internal, "internal", false, "include internal topics")
@@ -51,16 +47,7 @@ func newTopicList() *cobra.Command {
 	return cmd
 }
 
-func printTopics(
-	cmd *cobra.Command,
-	format outputFormat,
-	long bool,
-	topics []client.TopicSummary,
-) error {
-	out := cmd.OutOrStdout()
-	if format.json() {
-		return writeJSON(out, topics)
-	}
+func printTopics(out io.Writer, long bool, topics []client.TopicSummary) error {
 	var rows [][]string
 	for _, t := range topics {
 		if !long {

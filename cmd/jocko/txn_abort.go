@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 
 	"github.com/spf13/cobra"
 
@@ -64,25 +65,20 @@ func (c *txnAbort) run(cmd *cobra.Command, args []string) error {
 		ProducerEpoch: c.producerEpoch, CoordinatorEpoch: max(c.coordinatorEpoch, 0),
 		Result: "aborted",
 	}
-	err = c.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+	abort := func(ctx context.Context, adm client.Client) (*client.Aborted, error) {
 		if _, _, err := client.LookupTopic(ctx, adm, t.Topic, only); err != nil {
-			return err
+			return nil, err
 		}
 		if cmd.Flags().Changed("start-offset") {
 			if err := t.Find(ctx, adm, c.startOffset); err != nil {
-				return err
+				return nil, err
 			}
 		}
-		return t.Abort(ctx, adm)
-	})
-	if err != nil {
+		return &t, t.Abort(ctx, adm)
+	}
+	return query(cmd, &c.conn, c.format, abort, func(out io.Writer, t *client.Aborted) error {
+		_, err := fmt.Fprintf(out, "%s/%d: aborted the transaction of producer %d, epoch %d\n",
+			t.Topic, t.Partition, t.ProducerID, t.ProducerEpoch)
 		return err
-	}
-	if c.format.json() {
-		return writeJSON(cmd.OutOrStdout(), t)
-	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(),
-		"%s/%d: aborted the transaction of producer %d, epoch %d\n", t.Topic, t.Partition,
-		t.ProducerID, t.ProducerEpoch)
-	return err
+	})
 }

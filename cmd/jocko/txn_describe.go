@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -23,19 +22,12 @@ func newTxnDescribe() *cobra.Command {
 		Args:              requireArgs("TRANSACTIONAL-ID"),
 		ValidArgsFunction: completeTransactions(&conn, 0),
 		RunE: func(cmd *cobra.Command, ids []string) error {
-			var found []client.Transaction
-			var failed error
-			err := conn.admin(cmd.Context(), func(ctx context.Context,
-				adm client.Client,
-			) (err error) {
-				found, failed, err = client.DescribeTransactions(ctx, adm, ids)
-				return err
-			})
-			if err != nil {
-				return err
+			describe := func(ctx context.Context, adm client.Client) (found []client.Transaction, failed, err error) {
+				return client.DescribeTransactions(ctx, adm, ids)
 			}
-			return errors.Join(printTransactions(cmd.OutOrStdout(), format, found, time.Now()),
-				failed)
+			return queryItems(cmd, &conn, format, describe, func(out io.Writer, found []client.Transaction) error {
+				return printTransactions(out, found, time.Now())
+			})
 		},
 	}
 	conn.addFlags(cmd)
@@ -43,12 +35,7 @@ func newTxnDescribe() *cobra.Command {
 	return cmd
 }
 
-func printTransactions(out io.Writer, format outputFormat, found []client.Transaction,
-	now time.Time,
-) error {
-	if format.json() {
-		return writeJSON(out, found)
-	}
+func printTransactions(out io.Writer, found []client.Transaction, now time.Time) error {
 	for i, t := range found {
 		if i > 0 {
 			fmt.Fprintln(out)

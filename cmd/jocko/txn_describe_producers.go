@@ -27,25 +27,20 @@ func newTxnDescribeProducers() *cobra.Command {
 			if err != nil {
 				return &usageError{err}
 			}
-			found := []client.ProducerState{}
-			var failed error
-			err = conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+			describe := func(ctx context.Context, adm client.Client) (found []client.ProducerState, failed, err error) {
 				_, partitions, err := client.LookupTopic(ctx, adm, args[0], only)
 				if err != nil {
-					return err
+					return nil, nil, err
 				}
-				responses, err := client.DescribeProducers(ctx, adm,
-					map[string][]int32{args[0]: partitions}, broker)
+				responses, err := client.DescribeProducers(ctx, adm, map[string][]int32{args[0]: partitions}, broker)
+				found = []client.ProducerState{}
 				for _, a := range responses {
 					found = append(found, a.States()...)
 					failed = errors.Join(failed, a.Failure())
 				}
-				return err
-			})
-			if err != nil {
-				return err
+				return found, failed, err
 			}
-			return errors.Join(printProducers(cmd.OutOrStdout(), format, found), failed)
+			return queryItems(cmd, &conn, format, describe, printProducers)
 		},
 	}
 	cmd.Flags().Int32Var(&broker, "broker", -1,
@@ -55,10 +50,7 @@ func newTxnDescribeProducers() *cobra.Command {
 	return cmd
 }
 
-func printProducers(out io.Writer, format outputFormat, found []client.ProducerState) error {
-	if format.json() {
-		return writeJSON(out, found)
-	}
+func printProducers(out io.Writer, found []client.ProducerState) error {
 	var rows [][]string
 	for _, p := range found {
 		rows = append(rows, []string{

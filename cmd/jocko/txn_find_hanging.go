@@ -58,27 +58,16 @@ func (c *txnFindHanging) run(cmd *cobra.Command, _ []string) error {
 		return usagef("--partition requires --topic and must not be negative")
 	}
 	now := time.Now()
-	var hanging []client.HangingTransaction
 	scope := client.PartitionScope{Topic: c.topic, Partition: c.partition, Broker: c.broker}
-	err := c.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) (err error) {
-		hanging, err = client.FindHanging(ctx, adm, scope, now.Add(-c.maxTimeout).UnixMilli())
-		return err
-	})
-	if err != nil {
-		return err
+	find := func(ctx context.Context, adm client.Client) ([]client.HangingTransaction, error) {
+		return client.FindHanging(ctx, adm, scope, now.Add(-c.maxTimeout).UnixMilli())
 	}
-	return printHanging(cmd.OutOrStdout(), c.format, hanging, now)
+	return query(cmd, &c.conn, c.format, find, func(out io.Writer, hanging []client.HangingTransaction) error {
+		return printHanging(out, hanging, now)
+	})
 }
 
-func printHanging(
-	out io.Writer,
-	format outputFormat,
-	hanging []client.HangingTransaction,
-	now time.Time,
-) error {
-	if format.json() {
-		return writeJSON(out, hanging)
-	}
+func printHanging(out io.Writer, hanging []client.HangingTransaction, now time.Time) error {
 	var rows [][]string
 	for _, t := range hanging {
 		rows = append(rows, []string{

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 
 	"github.com/spf13/cobra"
 
@@ -22,18 +23,14 @@ same effect.`,
 		Args:              cobra.MatchAll(requireArgs("TRANSACTIONAL-ID"), maxArgs(1)),
 		ValidArgsFunction: completeTransactions(&conn, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			t := client.Terminated{TransactionalID: args[0], Result: "terminated"}
-			err := conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-				return t.Terminate(ctx, adm)
-			})
-			if err != nil {
+			terminate := func(ctx context.Context, adm client.Client) (*client.Terminated, error) {
+				t := &client.Terminated{TransactionalID: args[0], Result: "terminated"}
+				return t, t.Terminate(ctx, adm)
+			}
+			return query(cmd, &conn, format, terminate, func(out io.Writer, t *client.Terminated) error {
+				_, err := fmt.Fprintf(out, "%s terminated\n", t.TransactionalID)
 				return err
-			}
-			if format.json() {
-				return writeJSON(cmd.OutOrStdout(), t)
-			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s terminated\n", t.TransactionalID)
-			return err
+			})
 		},
 	}
 	conn.addFlags(cmd)

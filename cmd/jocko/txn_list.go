@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"strconv"
 	"strings"
 	"time"
@@ -52,22 +53,13 @@ func (c *txnList) run(cmd *cobra.Command, _ []string) error {
 		return usagef("--state: %w", err)
 	}
 	c.filter.States = states
-	var found []client.TransactionSummary
-	err = c.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) (err error) {
-		found, err = client.ListTransactions(ctx, adm, c.filter)
-		return err
-	})
-	if err != nil {
-		return err
+	list := func(ctx context.Context, adm client.Client) ([]client.TransactionSummary, error) {
+		return client.ListTransactions(ctx, adm, c.filter)
 	}
-	return c.print(cmd, found)
+	return query(cmd, &c.conn, c.format, list, c.print)
 }
 
-func (c *txnList) print(cmd *cobra.Command, found []client.TransactionSummary) error {
-	out := cmd.OutOrStdout()
-	if c.format.json() {
-		return writeJSON(out, found)
-	}
+func (c *txnList) print(out io.Writer, found []client.TransactionSummary) error {
 	var rows [][]string
 	for _, t := range found {
 		if !c.long {

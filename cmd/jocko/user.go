@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strings"
@@ -142,16 +143,12 @@ func newUserList() *cobra.Command {
 		Example: "  jocko user list",
 		Args:    maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-				list, err := client.ListUsers(ctx, adm)
-				if err != nil {
-					return err
-				}
+			return query(cmd, &conn, format, client.ListUsers, func(out io.Writer, users []client.User) error {
 				var rows [][]string
-				for _, u := range list {
+				for _, u := range users {
 					rows = append(rows, []string{oneLine(u.User), strings.Join(u.Mechanisms, ",")})
 				}
-				return format.print(cmd, list, []string{"USER", "MECHANISMS"}, rows)
+				return writeTable(out, []string{"USER", "MECHANISMS"}, rows)
 			})
 		},
 	}
