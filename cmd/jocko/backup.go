@@ -112,7 +112,8 @@ run then copies only the files that have changed. An interrupted run resumes in 
 			var p backup.Progress
 			stop := showByteProgress(cmd.ErrOrStderr(), &p.Done, p.Total.Load)
 			m, err := create(cmd.Context(), layout, args[0], &p)
-			if stop(); err != nil {
+			stop()
+			if err != nil {
 				return err
 			}
 			return printBackups(cmd, format, args, []*backup.Manifest{m}, result)
@@ -154,7 +155,8 @@ cluster, and that no node restarted between its own backup and another's.`,
 			for i := 0; i < len(set) && err == nil; i++ {
 				err = set[i].Verify(cmd.Context(), args[i], &p)
 			}
-			if stop(); err != nil {
+			stop()
+			if err != nil {
 				return err
 			}
 			return printBackups(cmd, format, args, set, "verified")
@@ -197,7 +199,8 @@ start it with empty directories instead.
 			if err = m.CheckTarget(args[0], layout); err == nil && !dryRun {
 				err, result = m.Restore(cmd.Context(), args[0], layout, &p), "restored"
 			}
-			if stop(); err != nil {
+			stop()
+			if err != nil {
 				return err
 			}
 			return printBackups(cmd, format, args, []*backup.Manifest{m}, result)

@@ -131,7 +131,8 @@ func (c *consoleCommand) removeCredentials() (mechanisms []string, err error) {
 		return nil, err
 	}
 	protocol, err := client.ParseProtocol(p)
-	if p[client.SecurityProtocol] = config.ProtocolPlaintext.String(); protocol.UsesTLS() {
+	p[client.SecurityProtocol] = config.ProtocolPlaintext.String()
+	if protocol.UsesTLS() {
 		p[client.SecurityProtocol] = config.ProtocolSSL.String()
 	}
 	c.conn.properties, mechanisms = p, []string{sasl.SCRAMSHA256, sasl.SCRAMSHA512, sasl.Plain, sasl.OAuthBearer}

@@ -43,7 +43,8 @@ func (f *schemaFormatter) decode(r *records.Record, part string, data []byte) ([
 	case errors.Is(err, schemaregistry.ErrNotEncoded):
 		return data, records.SchemaResult{}
 	default:
-		if f.failures++; f.failures <= maxDecodeWarnings {
+		f.failures++
+		if f.failures <= maxDecodeWarnings {
 			fmt.Fprintf(f.stderr, "warning: %s: %s printed undecoded: %v\n", r.Position(), part, err)
 		} else if f.failures == maxDecodeWarnings+1 {
 			fmt.Fprintln(f.stderr, "warning: further decoding failures are only counted; --format json shows each one")

@@ -142,12 +142,13 @@ func assertFailsReadably(t *testing.T, line ...string) {
 	var out, errOut bytes.Buffer
 	code := run(line, strings.NewReader("x\n"), &out, &errOut)
 	text := errOut.String()
-	if name := strings.Join(line, " "); code == 0 && !strings.HasPrefix(line[0], "dump") {
+	name := strings.Join(line, " ")
+	if code == 0 && !strings.HasPrefix(line[0], "dump") {
 		t.Errorf("jocko %s succeeded: %s%s", name, out.String(), text)
 	}
 	for _, bad := range rawErrorFragments {
 		if strings.Contains(text, bad) {
-			t.Errorf("jocko %s printed %q:\n%s", strings.Join(line, " "), bad, text)
+			t.Errorf("jocko %s printed %q:\n%s", name, bad, text)
 		}
 	}
 }

@@ -85,7 +85,8 @@ them. For a cluster, stop all nodes, run the command on each broker, and then st
 func runImport(cmd *cobra.Command, opt kafkaimport.Options, dryRun bool) (*kafkaimport.Plan, error) {
 	stop := showElapsed(cmd.ErrOrStderr(), "checking Kafka's directories")
 	plan, err := kafkaimport.NewPlan(cmd.Context(), opt)
-	if stop(); err != nil || dryRun {
+	stop()
+	if err != nil || dryRun {
 		return plan, err
 	}
 	var done atomic.Int64

@@ -79,7 +79,8 @@ func (o *operation) run(cmd *cobra.Command, subject, done string) error {
 
 // perform returns the final status of the operation, or the first one if the command does not wait.
 func (o *operation) perform(cmd *cobra.Command) (status *balance.Status, err error) {
-	if o.Action = balance.Start; o.cancel {
+	o.Action = balance.Start
+	if o.cancel {
 		o.Action = balance.Cancel
 	}
 	wire, err := o.conn.open(cmd.Context())
@@ -140,7 +141,8 @@ func awaitOperation(ctx context.Context, w io.Writer, first *balance.Status, pol
 		if note != lastNote && note != "" && ctx.Err() == nil {
 			printAboveProgress(w, note)
 		}
-		if lastNote = note; !isTerminal(w) && time.Since(printed) >= logProgressInterval {
+		lastNote = note
+		if !isTerminal(w) && time.Since(printed) >= logProgressInterval {
 			printed = time.Now()
 			fmt.Fprintln(w, *p.line.Load())
 		}
@@ -264,7 +266,8 @@ func printPlan(w io.Writer, s *balance.Status) error {
 		})
 	}
 	if len(rows) > 0 {
-		if fmt.Fprintln(w); s.DeletedBytes > 0 {
+		fmt.Fprintln(w)
+		if s.DeletedBytes > 0 {
 			fmt.Fprintf(w, "About %s of existing records would be deleted at once.\n", config.HumanBytes(s.DeletedBytes))
 		}
 		fmt.Fprintln(w, "At the current write rates, retention shrinks. This needs --shorten-retention:")

@@ -66,7 +66,8 @@ func (c *partitionRecover) run(cmd *cobra.Command, args []string) error {
 		}
 		stop := showElapsed(cmd.ErrOrStderr(), "reading the log")
 		plan, err := client.PlanSalvage(ctx, adm, broker, topic, partition, c.force)
-		if stop(); err != nil {
+		stop()
+		if err != nil {
 			return err
 		}
 		if c.consent.dryRun || !plan.IsNeeded() {
@@ -82,7 +83,8 @@ func (c *partitionRecover) run(cmd *cobra.Command, args []string) error {
 		}
 		stop = showElapsed(cmd.ErrOrStderr(), "rewriting the log")
 		done, err := client.ExecuteSalvage(ctx, adm, plan)
-		if stop(); err != nil {
+		stop()
+		if err != nil {
 			return err
 		}
 		return c.print(out, done)

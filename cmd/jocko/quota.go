@@ -33,7 +33,8 @@ func addQuotaEntityFlags(cmd *cobra.Command) {
 // quotaEntity returns the entity that the flags select.
 func quotaEntity(cmd *cobra.Command) (entity kadm.ClientQuotaEntity) {
 	for _, kind := range quotaEntityTypes {
-		if name, _ := cmd.Flags().GetString(kind); cmd.Flags().Changed(kind) {
+		if cmd.Flags().Changed(kind) {
+			name, _ := cmd.Flags().GetString(kind)
 			entity = append(entity, kadm.ClientQuotaEntityComponent{Type: kind, Name: &name})
 		} else if isDefault, _ := cmd.Flags().GetBool("default-" + kind); isDefault {
 			entity = append(entity, kadm.ClientQuotaEntityComponent{Type: kind})

@@ -167,7 +167,8 @@ func (s *serverRun) run(ctx context.Context, loaded kafkaenv.Result) error {
 	go func() { watched <- s.watch(ctx, n, ended) }()
 	err = n.Run(ctx)
 	close(ended)
-	if stopping := <-watched; err == nil {
+	stopping := <-watched
+	if err == nil {
 		s.reportStopped(time.Since(stopping))
 	}
 	return err

@@ -170,7 +170,8 @@ func (r *Resetter) commit(ctx context.Context, plan []OffsetReset, share bool) (
 		if !ok {
 			o.Err = errors.New("partition is missing from the response")
 		}
-		if line.Result = "reset"; o.Err != nil {
+		line.Result = "reset"
+		if o.Err != nil {
 			line.Result, line.Error = "failed", o.Err.Error()
 			errs = append(errs, fmt.Errorf("group %s: %s/%d: %w", r.Group, line.Topic,
 				line.Partition, o.Err))

@@ -121,7 +121,8 @@ func CheckHealth(ctx context.Context, adm Client) (*Health, error) {
 	for _, p := range s.partitions {
 		expected = append(expected, without(without(p.Replicas, h.Brokers), expected)...)
 	}
-	if h.BrokersDown = orEmpty(slices.Sorted(slices.Values(expected))); len(expected) > 0 {
+	h.BrokersDown = orEmpty(slices.Sorted(slices.Values(expected)))
+	if len(expected) > 0 {
 		h.Problems = append(h.Problems, "brokers down: "+JoinIDs(h.BrokersDown))
 	}
 	if h.Voters, h.VotersDown = s.listNodes(true); len(h.VotersDown) > 0 {

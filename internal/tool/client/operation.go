@@ -104,7 +104,8 @@ func assignWithoutBalancer(ctx context.Context, adm Client, op *balance.Operatio
 		return s, nil
 	}
 	var req kadm.AlterPartitionAssignmentsReq
-	if s.State = balance.StateRunning; op.Action == balance.Start {
+	s.State = balance.StateRunning
+	if op.Action == balance.Start {
 		req.Assign(op.Topic, op.Partition, op.Replicas)
 	} else {
 		req.CancelAssign(op.Topic, op.Partition)

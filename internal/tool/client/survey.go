@@ -185,7 +185,8 @@ func (s *modelBuilder) addDir(d *LogDir) {
 		disk.Others -= status.Overhead
 	}
 	for _, p := range d.Partitions {
-		if disk.Others -= p.Size; !p.Future {
+		disk.Others -= p.Size
+		if !p.Future {
 			s.replicas[replicaKey{d.Broker, p.Topic, p.Partition}] = forecast.Replica{Disk: i, Size: p.Size}
 		}
 	}

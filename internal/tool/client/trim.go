@@ -118,7 +118,8 @@ func ExecuteTrims(ctx context.Context, adm Client, plan []Trim) (failed, err err
 		if !ok {
 			r.Err = kerr.UnknownServerError
 		}
-		if line.Result = "trimmed"; r.Err == nil {
+		line.Result = "trimmed"
+		if r.Err == nil {
 			line.Start = r.LowWatermark
 			continue
 		}

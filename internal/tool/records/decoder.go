@@ -108,10 +108,12 @@ func (d *decoder) decode(in batches, f func(*Record) error) error {
 		if err != nil {
 			return fmt.Errorf("%s/%d: %w", in.topic, in.partition, err)
 		}
-		if rest = after; in.end >= 0 && int64(b.BaseOffset()) >= in.end {
+		rest = after
+		if in.end >= 0 && int64(b.BaseOffset()) >= in.end {
 			break
 		}
-		switch err = b.CheckCRC(); {
+		err = b.CheckCRC()
+		switch {
 		case err != nil:
 		case b.IsControl():
 			transactions.control(b)
@@ -121,7 +123,8 @@ func (d *decoder) decode(in batches, f func(*Record) error) error {
 		if err == nil {
 			continue
 		}
-		if err = fmt.Errorf("%s/%d: %w", in.topic, in.partition, err); d.onError != nil {
+		err = fmt.Errorf("%s/%d: %w", in.topic, in.partition, err)
+		if d.onError != nil {
 			err = d.onError(err, int64(b.NextOffset()))
 		}
 		if err != nil {

@@ -18,7 +18,8 @@ func TestHandleResponseMatchesTopics(t *testing.T) {
 		resp.Version = version
 		for _, p := range []*position{b, a} {
 			topic := kmsg.NewFetchResponseTopic()
-			if topic.TopicID = p.topic.id; version < 13 {
+			topic.TopicID = p.topic.id
+			if version < 13 {
 				topic.Topic, topic.TopicID = p.topic.name, [16]byte{}
 			}
 			part := kmsg.NewFetchResponseTopicPartition()

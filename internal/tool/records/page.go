@@ -169,7 +169,8 @@ func (r *pageReader) onlinePartitions(all []kmsg.MetadataResponseTopicPartition)
 			}
 		}
 	}
-	if slices.Sort(offline); len(offline) > 0 {
+	slices.Sort(offline)
+	if len(offline) > 0 {
 		r.page.Warnings = append(r.page.Warnings, "partitions without a leader were skipped: "+client.JoinIDs(offline))
 	}
 	slices.Sort(online)
@@ -226,7 +227,8 @@ func (r *pageReader) decode(ctx context.Context, s *partitionScan, in batches, s
 		return r.checkLimits(ctx)
 	}
 	// Whole batches were fetched, so the window is extended to cover them.
-	if first, _, _ := record.Next(in.records); r.backward && in.from == s.unread.To-s.window {
+	if r.backward && in.from == s.unread.To-s.window {
+		first, _, _ := record.Next(in.records)
 		in.from = max(min(in.from, int64(first.BaseOffset())), s.unread.From)
 		s.window = s.unread.To - in.from
 	} else if !r.backward && in.next >= in.end {
@@ -261,7 +263,8 @@ func (r *pageReader) decodeRecords(ctx context.Context, s *partitionScan, in bat
 		return r.checkLimits(ctx)
 	}
 	return r.decoder.decode(in, func(record *Record) error {
-		if r.examine(s, record); len(s.matches) >= r.maxMatches {
+		r.examine(s, record)
+		if len(s.matches) >= r.maxMatches {
 			return errEnoughMatches
 		}
 		return r.checkLimits(ctx)
@@ -312,7 +315,8 @@ func (r *pageReader) completeWindow(s *partitionScan, share int64) {
 // Decompress implements kgo.Decompressor with the client's limit on a batch's size, and counts the result.
 func (r *pageReader) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
 	out, err := r.wire.OptValue(kgo.WithDecompressor).(kgo.Decompressor).Decompress(src, codec)
-	if r.page.Bytes += int64(len(out)); errors.Is(err, kgo.ErrMaxDecompress) {
+	r.page.Bytes += int64(len(out))
+	if errors.Is(err, kgo.ErrMaxDecompress) {
 		r.page.Bytes += int64(r.wire.OptValue(kgo.MaxDecompressBatchBytes).(int))
 	}
 	return out, err

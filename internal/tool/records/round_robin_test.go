@@ -47,7 +47,8 @@ func TestRoundRobinFillsBatches(t *testing.T) {
 			last, runs = at, runs+1
 		}
 		counts[at]++
-		if filled[at]++; filled[at] == batch {
+		filled[at]++
+		if filled[at] == batch {
 			filled[at] = 0
 			d.advance(partitions)
 		}
