@@ -87,6 +87,7 @@ type nodeID struct {
 func (n *nodeID) String() string { return "" }
 func (n *nodeID) Type() string   { return "node" }
 
+// Set implements pflag.Value. It fails if s is not a node ID.
 func (n *nodeID) Set(s string) error {
 	id, err := parseNodeID(s)
 	n.id, n.isSet = id, true

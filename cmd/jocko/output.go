@@ -22,6 +22,7 @@ const (
 func (f *outputFormat) String() string { return string(*f) }
 func (f *outputFormat) Type() string   { return "table|json" }
 
+// Set implements pflag.Value. It fails unless s is table or json.
 func (f *outputFormat) Set(s string) error {
 	switch v := outputFormat(s); v {
 	case formatTable, formatJSON:

@@ -71,6 +71,7 @@ type portFlag struct {
 func (p *portFlag) String() string { return "" } // the default comes from listeners
 func (p *portFlag) Type() string   { return "port" }
 
+// Set implements pflag.Value. It fails unless s is a number from 0 to 65535.
 func (p *portFlag) Set(s string) error {
 	n, err := strconv.ParseUint(s, 10, 16)
 	if err != nil {
@@ -94,6 +95,7 @@ type countFlag struct{ digits string }
 func (c *countFlag) String() string { return c.digits }
 func (c *countFlag) Type() string   { return "count" }
 
+// Set implements pflag.Value. It fails unless s is a number from 1 to 65535.
 func (c *countFlag) Set(s string) error {
 	if n, err := strconv.ParseUint(s, 10, 16); err != nil || n == 0 {
 		return fmt.Errorf("want a number of nodes, 1 or more")
@@ -108,6 +110,7 @@ type dirFlag struct{ path string }
 func (d *dirFlag) String() string { return d.path }
 func (d *dirFlag) Type() string   { return "directory" }
 
+// Set implements pflag.Value. It fails unless s names exactly one directory.
 func (d *dirFlag) Set(s string) error {
 	switch {
 	case strings.TrimSpace(s) == "":
@@ -128,6 +131,7 @@ type enumFlag struct {
 func (c *enumFlag) String() string { return c.value }
 func (c *enumFlag) Type() string   { return strings.Join(c.values, "|") }
 
+// Set implements pflag.Value. It fails unless s is one of the allowed values.
 func (c *enumFlag) Set(s string) error {
 	if !slices.Contains(c.values, s) {
 		last := len(c.values) - 1

@@ -61,6 +61,7 @@ func (h *rateLimitedHandler) WithGroup(name string) slog.Handler {
 	return &rateLimitedHandler{h.next.WithGroup(name), h.lines}
 }
 
+// Handle implements slog.Handler. It returns the error of the next handler; dropping a record is not an error.
 func (h *rateLimitedHandler) Handle(ctx context.Context, r slog.Record) error {
 	suppressed, ok := h.lines.Allow(r.Message, r.Time)
 	if !ok {

@@ -45,7 +45,8 @@ func CreateACLs(ctx context.Context, c Client, acls []acl.ACL) (created []acl.AC
 	return created, err
 }
 
-// DescribeACLs returns the ACLs that match any of the filters, sorted by resource and principal.
+// DescribeACLs returns the ACLs that match any of the filters, sorted by resource and principal. It fails if a filter
+// is rejected: with kerr.SecurityDisabled if the cluster has no authorizer, or with kerr.ClusterAuthorizationFailed.
 func DescribeACLs(ctx context.Context, c Client, filters ...acl.Filter) (acls []acl.ACL, err error) {
 	for _, f := range filters {
 		req := kmsg.NewPtrDescribeACLsRequest()
@@ -110,7 +111,7 @@ func sortACLs(acls []acl.ACL) []acl.ACL {
 }
 
 // DescribeAuthorizer returns a broker's super.users and allow.everyone.if.no.acl.found. known is false if the client
-// may not read them or the broker hides them, as Apache Kafka does.
+// may not read them or the broker hides them, as Apache Kafka does. It fails if a request fails for another reason.
 func DescribeAuthorizer(ctx context.Context, c Client) (a acl.Authorizer, known bool, err error) {
 	brokers, err := c.ListBrokers(ctx)
 	if err != nil || len(brokers) == 0 {

@@ -52,7 +52,8 @@ type Feature struct {
 	Level *int16 `json:"level"` // finalized level; null if none
 }
 
-// DescribeVersions returns the APIs and features of a broker, or of any broker if the ID is negative.
+// DescribeVersions returns the APIs and features of a broker, or of any broker if the ID is negative. It fails if the
+// broker is not live or the request fails.
 func DescribeVersions(ctx context.Context, adm Client, broker int32) (*Versions, error) {
 	v := &Versions{Kafka: KafkaRelease}
 	var from kmsg.Requestor = adm.Wire

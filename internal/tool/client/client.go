@@ -3,7 +3,8 @@
 //
 // The main type is Client, a connection to a cluster that has responded at least once. The functions of this package
 // do not print, read flags or cache cluster state between calls. A returned error means that the whole call failed;
-// per-item errors are reported with each item.
+// per-item errors are reported with each item. A request fails if no broker responds before ctx is done or the client's
+// timeout expires. An error code of a broker is returned as a *kerr.Error, which may be wrapped.
 package client
 
 import (
@@ -85,7 +86,7 @@ func Open(ctx context.Context, o Options, extra ...kgo.Opt) (Client, error) {
 func Wrap(wire *kgo.Client) Client { return Client{kadm.NewClient(wire), wire} }
 
 // ListBrokers returns the live brokers, sorted by ID. It replaces kadm's method, which requests the metadata of every
-// topic. kadm's BrokerMetadata would only return a cached list.
+// topic. kadm's BrokerMetadata would only return a cached list. It fails only if no broker responds.
 func (c Client) ListBrokers(ctx context.Context) (brokers kadm.BrokerDetails, err error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{} // nil would mean all

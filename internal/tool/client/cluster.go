@@ -39,7 +39,8 @@ type Quorum struct {
 	Observers     []int32 `json:"observers"`
 }
 
-// DescribeCluster returns the cluster's brokers, features and metadata quorum.
+// DescribeCluster returns the cluster's brokers, features and metadata quorum. It fails if the brokers cannot be
+// described.
 func DescribeCluster(ctx context.Context, adm Client) (*Cluster, error) {
 	d, err := describeBrokers(ctx, adm)
 	if err == nil {

@@ -80,7 +80,8 @@ func AlterConfigs(ctx context.Context, adm Client, resources []ConfigResource,
 	return failed, nil
 }
 
-// DescribeConfigs returns the configs of each resource, in request order. If keys is nil, it returns all keys.
+// DescribeConfigs returns the configs of each resource, in request order. If keys is nil, it returns all keys. It fails
+// if the request does, or with the joined errors of the resources that could not be described.
 func DescribeConfigs(ctx context.Context, adm Client, resources []ConfigResource,
 	keys []string, docs bool,
 ) ([]Configs, error) {
@@ -118,7 +119,8 @@ var derivedKeys = []string{"effective.retention.bytes", "effective.segment.bytes
 
 const derivedSource = 100
 
-// DescribeDerived returns the sizes derived from a topic's configs. Apache Kafka returns none.
+// DescribeDerived returns the sizes derived from a topic's configs. Apache Kafka returns none. It fails like
+// DescribeConfigs.
 func DescribeDerived(ctx context.Context, adm Client, topic ConfigResource) ([]ConfigEntry, error) {
 	found, err := DescribeConfigs(ctx, adm, []ConfigResource{topic}, derivedKeys, true)
 	if err != nil {

@@ -46,6 +46,7 @@ func sendExtended(ctx context.Context, to kmsg.Requestor, req, resp protocol.Mes
 // no timeout field and take as long as the disk needs.
 type withoutTimeout struct{ broker kmsg.Requestor }
 
+// Request implements kmsg.Requestor. It fails if the connection does, or when ctx is done.
 func (w withoutTimeout) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	return w.broker.Request(ctx, unboundedRequest{req})
 }

@@ -54,7 +54,8 @@ type OffsetDeletion struct {
 }
 
 // DeleteOffsets deletes a group's offsets. For a scope without partitions, it looks them up. Explicit partitions are
-// sent unchecked, so that offsets of deleted partitions can be removed if the broker allows it.
+// sent unchecked, so that offsets of deleted partitions can be removed if the broker allows it. It fails if a lookup
+// fails or the group is rejected as a whole. The error of a partition is in its result.
 func DeleteOffsets(ctx context.Context, adm Client, group string,
 	scopes []TopicScope,
 ) ([]OffsetDeletion, error) {

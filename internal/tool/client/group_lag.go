@@ -31,7 +31,8 @@ type Lag struct {
 	Lag       *int64 `json:"lag"` // null if unknown; sums skip unknown partitions
 }
 
-// AddGroupOffsets fills in each group's offsets and lag for its committed and assigned partitions.
+// AddGroupOffsets fills in each group's offsets and lag for its committed and assigned partitions. It fails if a
+// group's committed offsets or the end offsets cannot be fetched.
 func AddGroupOffsets(ctx context.Context, adm Client, groups []Group) error {
 	if len(groups) == 0 {
 		return nil

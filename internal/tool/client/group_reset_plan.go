@@ -66,7 +66,7 @@ func (p ResetPlan) add(fields []string, groups int) error {
 }
 
 // WriteResetPlan writes a plan in the format read by ParseResetPlan and kafka-consumer-groups. If singleGroup is
-// set, it omits the group column.
+// set, it omits the group column. It returns the error of w.
 func WriteResetPlan(w io.Writer, plan []OffsetReset, singleGroup bool) error {
 	out := csv.NewWriter(w)
 	for _, r := range plan {

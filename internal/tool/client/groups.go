@@ -25,7 +25,7 @@ const (
 const maxGroupRequests = 16
 
 // ConsumerGroups returns the sorted names of the groups that consume topics, including groups without a protocol
-// type, which have only ever committed. It omits others, such as those of Connect workers.
+// type, which have only ever committed. It omits others, such as those of Connect workers. It fails like ListGroups.
 func ConsumerGroups(ctx context.Context, adm Client) ([]string, error) {
 	groups, err := ListGroups(ctx, adm, nil, nil)
 	var names []string
@@ -160,7 +160,7 @@ func LookupScopes(ctx context.Context, adm Client,
 }
 
 // ListGroups returns the groups of the given types and states, sorted by name. A nil filter matches all. On success
-// the result is not nil.
+// the result is not nil. It fails if any broker does, with kerr.UnsupportedVersion if one is too old for a filter.
 func ListGroups(ctx context.Context, adm Client, types,
 	states []string,
 ) ([]GroupSummary, error) {

@@ -62,7 +62,8 @@ func (s *PartitionScope) find(ctx context.Context, adm Client) (map[string][]int
 }
 
 // FindHanging returns the transactions in scope that no coordinator will complete. It considers only those whose
-// last record is older than before, in Unix milliseconds.
+// last record is older than before, in Unix milliseconds. It fails if the scope names a missing topic, partition or
+// broker, and otherwise like FindHangingIn.
 func FindHanging(ctx context.Context, adm Client, scope PartitionScope,
 	before int64,
 ) ([]HangingTransaction, error) {
@@ -74,7 +75,7 @@ func FindHanging(ctx context.Context, adm Client, scope PartitionScope,
 }
 
 // FindHangingIn is like FindHanging for the given partitions. It queries their replicas on broker, or their leaders
-// if broker is negative.
+// if broker is negative. It fails if a partition's producers or a coordinator's transactions cannot be described.
 func FindHangingIn(ctx context.Context, adm Client, partitions map[string][]int32, broker int32, before int64,
 ) ([]HangingTransaction, error) {
 	responses, err := DescribeProducers(ctx, adm, partitions, broker)

@@ -95,7 +95,8 @@ func appendProblem(problems, names []string, state string) []string {
 }
 
 // CheckHealth reports whether the cluster has a controller, all its brokers and voters, and all replicas in sync.
-// Reassignments do not make it unhealthy.
+// Reassignments do not make it unhealthy. It fails only if the state of the cluster or of its balancer cannot be
+// described; problems are in the result.
 func CheckHealth(ctx context.Context, adm Client) (*Health, error) {
 	s, err := describeState(ctx, adm)
 	if err != nil {
@@ -153,7 +154,8 @@ type StopCheck struct {
 }
 
 // CheckStop reports whether all partitions keep accepting acks=all writes, and the metadata quorum keeps its majority,
-// if the given brokers stop together. ignoreUnreplicated skips the partitions that have a single replica.
+// if the given brokers stop together. ignoreUnreplicated skips the partitions that have a single replica. It fails if a
+// broker is unknown or the state of the cluster cannot be described; problems are in the result.
 func CheckStop(ctx context.Context, adm Client, brokers []int32, ignoreUnreplicated bool) (*StopCheck, error) {
 	s, err := describeState(ctx, adm)
 	if err != nil {

@@ -89,7 +89,8 @@ func PlanLogDirMoveCancellations(dirs []LogDir, topics map[string][]int32) []Log
 	return moves
 }
 
-// StartLogDirMoves requests moves of a broker's replicas. They continue without the client.
+// StartLogDirMoves requests moves of a broker's replicas. They continue without the client. It fails if the request
+// does, or with the joined errors of the rejected moves; the others have then started.
 func StartLogDirMoves(ctx context.Context, adm Client, broker int32, moves []LogDirMove) error {
 	var req kadm.AlterReplicaLogDirsReq
 	for _, m := range moves {

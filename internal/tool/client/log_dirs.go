@@ -57,7 +57,8 @@ func (d *LogDir) Size() (sum int64) {
 }
 
 // DescribeLogDirs returns the log directories of brokers and the partitions of topics in them, sorted. Nil brokers
-// means all live brokers, and nil topics means all partitions.
+// means all live brokers, and nil topics means all partitions. It fails if a named broker is not live or any request
+// fails. The error of an offline directory is in its result.
 func DescribeLogDirs(ctx context.Context, adm Client, brokers []int32,
 	topics map[string][]int32,
 ) ([]LogDir, error) {

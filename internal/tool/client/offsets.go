@@ -25,7 +25,8 @@ const (
 const ReadCommitted int8 = 1
 
 // LookupTopic returns a topic's ID and its sorted partitions. If only is not nil, it checks that those partitions
-// exist and returns them instead.
+// exist and returns them instead. It fails with kerr.UnknownTopicOrPartition for a missing topic or partition, or with
+// the error of the request or of the topic.
 func LookupTopic(ctx context.Context, adm Client, topic string,
 	only []int32,
 ) (kadm.TopicID, []int32, error) {
@@ -51,7 +52,7 @@ func LookupTopic(ctx context.Context, adm Client, topic string,
 }
 
 // ListOffsets returns each partition's offset for a timestamp, which may be a special one. The results are sorted by
-// partition and carry per-partition errors.
+// partition and carry per-partition errors. It fails only if the request does.
 func ListOffsets(ctx context.Context, client *kgo.Client, topic string, partitions []int32,
 	timestamp int64, isolation int8,
 ) ([]PartitionOffset, error) {

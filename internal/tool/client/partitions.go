@@ -45,7 +45,8 @@ func (p *PartitionState) IsUnderMinISR() bool { return len(p.ISR) < p.MinISR }
 // IsReassigning reports whether a reassignment is in progress.
 func (p *PartitionState) IsReassigning() bool { return len(p.Adding)+len(p.Removing) > 0 }
 
-// ListPartitions returns the partitions of the named topics, or of all topics, ordered by topic and partition.
+// ListPartitions returns the partitions of the named topics, or of all topics, ordered by topic and partition. It fails
+// if a request does, or with a named topic's error, such as kerr.UnknownTopicOrPartition.
 func ListPartitions(ctx context.Context, adm Client, names ...string) ([]PartitionState, error) {
 	return listPartitions(ctx, adm, names, false)
 }
@@ -92,7 +93,7 @@ func listPartitions(ctx context.Context, adm Client, names []string, requireAll 
 	return all, nil
 }
 
-// DescribeMinISRs returns each topic's min.insync.replicas.
+// DescribeMinISRs returns each topic's min.insync.replicas. It fails like DescribeConfigs.
 func DescribeMinISRs(ctx context.Context, adm Client, topics []string) (map[string]int, error) {
 	values := make(map[string]int, len(topics))
 	for batch := range slices.Chunk(topics, 1000) {
@@ -140,7 +141,8 @@ type Election struct {
 }
 
 // ElectLeaders elects the preferred leader of the partitions that have another one or, with unclean, any replica of
-// those that have none (KIP-460). It returns one result for each such partition.
+// those that have none (KIP-460). It returns one result for each such partition. It fails if the request does. The
+// error of an election is in its result.
 func ElectLeaders(ctx context.Context, adm Client, partitions []PartitionState, unclean, dryRun bool) ([]Election, error) {
 	elections, how := []Election{}, kadm.ElectPreferredReplica
 	if unclean {

@@ -22,7 +22,8 @@ type PartitionProducers struct {
 const describeProducersBatch = 500
 
 // DescribeProducers returns the active producers of partitions from the given broker, or from the leaders if broker
-// is negative. The results are sorted and carry per-partition errors.
+// is negative. The results are sorted and carry per-partition errors. It fails if the broker is not live or a request
+// fails.
 func DescribeProducers(ctx context.Context, adm Client, partitions map[string][]int32,
 	broker int32,
 ) ([]PartitionProducers, error) {

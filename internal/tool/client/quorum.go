@@ -36,7 +36,8 @@ type QuorumNode struct {
 // ErrNoController means that the brokers know of no active controller.
 var ErrNoController = errors.New("the cluster has no controller")
 
-// DescribeVoters returns the voters and observers of the metadata quorum, sorted by ID.
+// DescribeVoters returns the voters and observers of the metadata quorum, sorted by ID. It fails with ErrNoController
+// if the quorum elects no leader in time, or with the request's error.
 func DescribeVoters(ctx context.Context, adm Client) ([]QuorumNode, error) {
 	before, err := adm.BrokerMetadata(ctx)
 	if err != nil {
@@ -106,7 +107,8 @@ type VoteChange struct {
 	Result string `json:"result"` // added or removed
 }
 
-// AddVoter promotes a node to voter. It returns when the change is committed or ctx is done.
+// AddVoter promotes a node to voter. It returns when the change is committed or ctx is done. It fails if the node is
+// unknown or the controller rejects the change. After a timeout, the node may still become a voter.
 func AddVoter(ctx context.Context, adm Client, node int32) (*VoteChange, error) {
 	n, err := metadataDirectoryID(ctx, adm, node)
 	if err != nil {
@@ -122,7 +124,8 @@ func AddVoter(ctx context.Context, adm Client, node int32) (*VoteChange, error) 
 	return &VoteChange{node, "added"}, CodeError(resp.ErrorCode, resp.ErrorMessage)
 }
 
-// RemoveVoter demotes a voter to observer. The node keeps its copy of the log.
+// RemoveVoter demotes a voter to observer. The node keeps its copy of the log. It fails if the node is unknown, the
+// request fails or the controller rejects the change.
 func RemoveVoter(ctx context.Context, adm Client, node int32) (*VoteChange, error) {
 	n, err := metadataDirectoryID(ctx, adm, node)
 	if err != nil {

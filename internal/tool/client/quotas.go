@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/travisjeffery/jocko/internal/quota"
-
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/travisjeffery/jocko/internal/quota"
 )
 
 // Quotas is one entity of `quota list --format json`.
@@ -35,7 +35,8 @@ func SummarizeQuotas(described kadm.DescribedClientQuotas) []Quotas {
 	return list
 }
 
-// ParseQuota parses key=value. A byte rate may have a unit.
+// ParseQuota parses key=value. A byte rate may have a unit. It fails if arg has another form or the value is not a
+// number.
 func ParseQuota(arg string) (op kadm.AlterClientQuotaOp, err error) {
 	key, value, ok := strings.Cut(arg, "=")
 	op.Key = key
@@ -53,6 +54,7 @@ func ParseQuota(arg string) (op kadm.AlterClientQuotaOp, err error) {
 }
 
 // CheckQuotaChange rejects an unknown key, and a user name with a principal type, which brokers accept but never match.
+// The error names the offending key or user.
 func CheckQuotaChange(entry kadm.AlterClientQuotaEntry) error {
 	for _, c := range entry.Entity {
 		if c.Type == quota.UserType && c.Name != nil && strings.HasPrefix(*c.Name, "User:") {
@@ -67,7 +69,8 @@ func CheckQuotaChange(entry kadm.AlterClientQuotaEntry) error {
 	return nil
 }
 
-// AlterQuotas changes the quotas of one entity.
+// AlterQuotas changes the quotas of one entity. It fails if the request does, or with the broker's error for the
+// entity.
 func AlterQuotas(ctx context.Context, adm Client, entry kadm.AlterClientQuotaEntry) error {
 	altered, err := adm.AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{entry})
 	for _, a := range altered {

@@ -34,7 +34,8 @@ type QuarantinedDir struct {
 	KeepReason string `json:"keep_reason"`
 }
 
-// DescribeRepairs returns the corrupt replicas and the quarantined directories of a broker.
+// DescribeRepairs returns the corrupt replicas and the quarantined directories of a broker. It fails with
+// ErrRepairUnsupported if the broker lacks the extension, or with the request's error.
 func DescribeRepairs(ctx context.Context, adm Client, broker int32) (corrupt []CorruptLog, dirs []QuarantinedDir, err error) {
 	req := &protocol.DescribeLogDirsRequest{
 		Topics: []protocol.DescribeLogDirsRequestDescribableLogDirTopic{}, IncludeRepairStatus: true,
@@ -62,7 +63,8 @@ func DescribeRepairs(ctx context.Context, adm Client, broker int32) (corrupt []C
 }
 
 // RemoveQuarantined deletes a quarantined directory. Unless force is set, the broker returns POLICY_VIOLATION if the
-// directory has a KeepReason. With validate, it only runs its checks.
+// directory has a KeepReason. With validate, it only runs its checks. It fails with the error of the request or of the
+// broker's checks.
 func RemoveQuarantined(ctx context.Context, adm Client, q *QuarantinedDir, force, validate bool) error {
 	_, err := sendRepair(ctx, adm, q.Broker, protocol.AlterReplicaLogDirsRequestRepair{
 		Action: protocol.RepairRemoveQuarantined, LogDir: q.Dir, Name: q.Name, Force: force, ValidateOnly: validate,
@@ -100,7 +102,8 @@ type Loss struct {
 func (s *Salvage) IsNeeded() bool { return len(s.Losses) > 0 || s.Corruption != "" }
 
 // PlanSalvage makes a broker read its whole replica of a partition and report what a salvage would lose. With force,
-// the plan and its execution disregard the replicas in the ELR.
+// the plan and its execution disregard the replicas in the ELR. It fails if the request does or the broker rejects the
+// salvage.
 func PlanSalvage(ctx context.Context, adm Client, broker int32, topic string, partition int32, force bool) (*Salvage, error) {
 	return salvage(ctx, adm, &Salvage{Topic: topic, Partition: partition, Broker: broker, force: force}, true)
 }

@@ -53,7 +53,7 @@ var librdkafkaNames = map[string]string{
 }
 
 // ReadProperties reads a file of client properties, as Kafka's tools do for --command-config. It translates
-// librdkafka's names to the Java client's.
+// librdkafka's names to the Java client's. It fails if the file cannot be read or parsed.
 func ReadProperties(path string) (config.Map, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -104,7 +104,8 @@ func IgnoredProperties(p config.Map) []string {
 	})
 }
 
-// ParseProtocol returns the security.protocol of client properties. The default is PLAINTEXT.
+// ParseProtocol returns the security.protocol of client properties. The default is PLAINTEXT. It fails for an unknown
+// protocol.
 func ParseProtocol(p config.Map) (config.SecurityProtocol, error) {
 	protocol, ok := config.ParseSecurityProtocol(cmp.Or(strings.TrimSpace(p[SecurityProtocol]), "PLAINTEXT"))
 	if !ok {
@@ -114,7 +115,7 @@ func ParseProtocol(p config.Map) (config.SecurityProtocol, error) {
 }
 
 // ConnectionOptions returns the client options for Kafka's client properties: TLS, SASL and client.id. Errors name the
-// property and contain no secret.
+// property and contain no secret. It fails for an invalid or incomplete setting, and for a file that it cannot read.
 func ConnectionOptions(p config.Map) (opts []kgo.Opt, err error) {
 	protocol, err := ParseProtocol(p)
 	if err != nil {
@@ -157,7 +158,7 @@ func newMechanism(p config.Map) (kgosasl.Mechanism, error) {
 }
 
 // NewPasswordMechanism returns the PLAIN or SCRAM mechanism with the given name. If token is set, user and password
-// are the ID and HMAC of a delegation token.
+// are the ID and HMAC of a delegation token. It fails for another name, or if the user or the password is empty.
 func NewPasswordMechanism(name, user, password string, token bool) (kgosasl.Mechanism, error) {
 	credentials := scram.Auth{User: user, Pass: password, IsToken: token}
 	var mechanism kgosasl.Mechanism

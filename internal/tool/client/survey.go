@@ -24,7 +24,8 @@ type ClusterModel struct {
 
 // Survey builds a model of the cluster's disk usage, produce rates and retention configs. A partition's rate is its
 // average since its oldest record, based on producer timestamps. Apache Kafka reports less about its disks, so there
-// each directory counts as a disk and disk pressure deletes nothing.
+// each directory counts as a disk and disk pressure deletes nothing. It fails if the metadata, log directories, configs
+// or offsets cannot be fetched.
 func Survey(ctx context.Context, adm Client) (*ClusterModel, error) {
 	meta, err := adm.Metadata(ctx)
 	if err != nil {

@@ -56,7 +56,8 @@ func DescribeTopics(ctx context.Context, adm Client, names []string) (found []To
 	return found, failed, nil
 }
 
-// DescribeTopicPartitions is like DescribeTopics without the configs, and so needs only the DESCRIBE permission.
+// DescribeTopicPartitions is like DescribeTopics without the configs, and so needs only the DESCRIBE permission. failed
+// joins the errors of individual topics; err means that the whole call failed.
 func DescribeTopicPartitions(ctx context.Context, adm Client,
 	names []string,
 ) (found []Topic, failed, err error) {

@@ -50,7 +50,8 @@ type TopicSummary struct {
 	Internal   bool   `json:"internal"`
 }
 
-// ListTopics returns the topics whose names match a shell pattern, sorted by name. On success the result is not nil.
+// ListTopics returns the topics whose names match a shell pattern, sorted by name. On success the result is not nil. It
+// fails if the request does or a matching topic has an error.
 func ListTopics(ctx context.Context, adm Client, pattern string,
 	internal bool,
 ) ([]TopicSummary, error) {

@@ -23,7 +23,7 @@ type Aborted struct {
 }
 
 // Find fills in the producer of the open transaction that starts at startOffset, as reported by the partition
-// leader.
+// leader. It fails if there is no such transaction or the partition's producers cannot be described.
 func (t *Aborted) Find(ctx context.Context, adm Client, startOffset int64) error {
 	responses, err := DescribeProducers(ctx, adm, map[string][]int32{t.Topic: {t.Partition}}, -1)
 	if err != nil {
@@ -45,7 +45,8 @@ func (t *Aborted) Find(ctx context.Context, adm Client, startOffset int64) error
 		startOffset)
 }
 
-// Abort writes an abort marker through the partition leader.
+// Abort writes an abort marker through the partition leader. It fails with the error of the request or of the
+// partition.
 func (t *Aborted) Abort(ctx context.Context, adm Client) error {
 	topics := kadm.TopicsSet{}
 	topics.Add(t.Topic, t.Partition)
@@ -79,7 +80,8 @@ type Terminated struct {
 }
 
 // Terminate bumps the epoch of the transactional ID. It rejects an unknown ID, because InitProducerId would create
-// it.
+// it. It fails with kerr.TransactionalIDNotFound in that case, or with the coordinator's error. It retries while a
+// transaction is completing, until ctx is done.
 func (t *Terminated) Terminate(ctx context.Context, adm Client) error {
 	known, failed, err := DescribeTransactions(ctx, adm, []string{t.TransactionalID})
 	if err = errors.Join(err, failed); err != nil {

@@ -23,7 +23,8 @@ type TransactionFilter struct {
 	Pattern    string // RE2; empty: any (version 2, KIP-1152)
 }
 
-// ListTransactions returns the transactions that match filter, sorted by ID. On success the result is not nil.
+// ListTransactions returns the transactions that match filter, sorted by ID. On success the result is not nil. It fails
+// if any broker does, with kerr.UnsupportedVersion if one is too old for the filter.
 func ListTransactions(ctx context.Context, adm Client,
 	filter TransactionFilter,
 ) ([]TransactionSummary, error) {

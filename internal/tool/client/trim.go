@@ -30,7 +30,7 @@ type TrimPoint struct {
 }
 
 // PlanTrims resolves before to an offset in each partition and returns the sorted plan. A time after the last record
-// means the end of the log.
+// means the end of the log. It fails if an offset of any partition cannot be listed.
 func PlanTrims(ctx context.Context, adm Client, partitions map[string][]int32,
 	before TrimPoint,
 ) ([]Trim, error) {
@@ -57,7 +57,8 @@ func PlanTrims(ctx context.Context, adm Client, partitions map[string][]int32,
 	return sortTrims(plan), nil
 }
 
-// AddStartOffsets fills in the log start offsets of a plan that was read from a file.
+// AddStartOffsets fills in the log start offsets of a plan that was read from a file. It fails like LookupTopic, or if
+// an offset cannot be listed.
 func AddStartOffsets(ctx context.Context, adm Client, plan []Trim) error {
 	byTopic := map[string][]int32{}
 	for _, line := range plan {
@@ -133,7 +134,8 @@ func ExecuteTrims(ctx context.Context, adm Client, plan []Trim) (failed, err err
 }
 
 // ParseTrims parses the JSON format of kafka-delete-records: an object with version 1 and a list of partitions, each
-// with topic, partition and offset.
+// with topic, partition and offset. It fails for invalid JSON, another version, an unknown or missing field, an empty
+// list, or a duplicate or negative partition.
 func ParseTrims(in io.Reader) ([]Trim, error) {
 	var file struct {
 		Partitions []struct {

@@ -52,7 +52,7 @@ func convertUnit(key, value string) (string, error) {
 }
 
 // ParseBytes parses a byte count with an optional decimal (MB) or binary (MiB) unit, rounded to the nearest byte. It
-// returns 0 for an empty string.
+// returns 0 for an empty string. It fails for an invalid number or unit, and for a count that overflows.
 func ParseBytes(s string) (int64, error) {
 	s = strings.TrimSuffix(strings.TrimSpace(s), "/s")
 	if s == "" {
@@ -113,7 +113,8 @@ func secondsToDuration(n float64) (time.Duration, bool) {
 	return time.Duration(n * float64(time.Second)), n <= 1e9 && n >= -1e9
 }
 
-// ParseSettings parses key=value arguments, converts values that have a unit, and rejects duplicate keys.
+// ParseSettings parses key=value arguments, converts values that have a unit, and rejects duplicate keys. It also fails
+// for an argument of another form, or an invalid unit.
 func ParseSettings(args []string) (map[string]string, error) {
 	settings := make(map[string]string, len(args))
 	for _, w := range args {

@@ -19,7 +19,8 @@ type User struct {
 	Mechanisms []string `json:"mechanisms"`
 }
 
-// ListUsers returns the SCRAM users, sorted by name. On success the result is not nil.
+// ListUsers returns the SCRAM users, sorted by name. On success the result is not nil. It fails if the request does,
+// such as with kerr.ClusterAuthorizationFailed.
 func ListUsers(ctx context.Context, adm Client) ([]User, error) {
 	described, err := adm.DescribeUserSCRAMs(ctx)
 	if err != nil {
@@ -50,7 +51,7 @@ func CheckUser(ctx context.Context, adm Client, user string, exists bool) error 
 }
 
 // SetUserPassword creates or replaces a user's SCRAM-SHA-256 and SCRAM-SHA-512 credentials. changed reports whether
-// either was set, which is possible despite an error.
+// either was set, which is possible despite an error. It fails if a request does or the broker rejects a credential.
 func SetUserPassword(ctx context.Context, adm Client, user, password string) (changed bool, err error) {
 	// Kafka accepts only one change per user in a request.
 	for _, mechanism := range []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512} {

@@ -195,7 +195,8 @@ func (d *decoder) next(b []byte, base, timestamp int64) ([]byte, error) {
 	return rest, nil
 }
 
-// EachHeader calls f with the record's headers, in order. A nil value is null.
+// EachHeader calls f with the record's headers, in order. A nil value is null. It fails at a malformed header, after
+// calling f with those before it.
 func (r *Record) EachHeader(f func(key, value []byte)) error {
 	b := r.rawHeaders
 	for range r.headerCount {

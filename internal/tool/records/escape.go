@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// Unescape expands the escapes in a delimiter or format: \n \r \t \0 \\ \a \b \f \v \e and \xHH.
+// Unescape expands the escapes in a delimiter or format: \n \r \t \0 \\ \a \b \f \v \e and \xHH. It fails for any other
+// escape, and for a trailing backslash.
 func Unescape(s string) (string, error) {
 	if !strings.Contains(s, `\`) {
 		return s, nil

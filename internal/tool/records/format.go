@@ -17,7 +17,8 @@ the escapes \n \r \t \0 \\ \xHH. The length of null is -1.`
 // Formatter appends a record's text to dst.
 type Formatter func(dst []byte, r *Record) ([]byte, error)
 
-// NewTemplate compiles a printf-like format. Null keys and values are printed as the null argument.
+// NewTemplate compiles a printf-like format. Null keys and values are printed as the null argument. It fails for an
+// unknown verb or escape, and for a trailing % or backslash.
 func NewTemplate(format string, null []byte) (Formatter, error) {
 	var parts []Formatter
 	var text []byte
@@ -145,7 +146,7 @@ func NewDelimited(keyDelimiter, delimiter string, null []byte) Formatter {
 }
 
 // AppendJSON appends a record as one line of JSON. It is lossless: data that is not UTF-8 is base64-encoded in a
-// field with the suffix _base64, which replaces the plain field.
+// field with the suffix _base64, which replaces the plain field. It fails if a header is malformed.
 func AppendJSON(dst []byte, r *Record) ([]byte, error) {
 	dst = append(dst, `{"topic":`...)
 	dst = appendJSONString(dst, []byte(r.topic))

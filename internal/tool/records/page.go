@@ -62,7 +62,9 @@ type Page struct {
 }
 
 // ReadPage reads a bounded number of records without joining a group. Following Remaining until it is empty returns
-// each matching record exactly once, except for those that Warnings reports as skipped.
+// each matching record exactly once, except for those that Warnings reports as skipped. It fails with
+// kerr.UnknownTopicOrPartition for a missing topic or partition, with any error of a lookup or a fetch that retrying
+// does not fix, and if MaxTime passes without progress.
 func ReadPage(ctx context.Context, adm client.Client, q PageQuery) (*Page, error) {
 	r := &pageReader{
 		PageQuery: q, wire: adm.Wire, backward: q.Start == Start{At: client.AtLatest},
@@ -312,7 +314,8 @@ func (r *pageReader) completeWindow(s *partitionScan, share int64) {
 	}
 }
 
-// Decompress implements kgo.Decompressor with the client's limit on a batch's size, and counts the result.
+// Decompress implements kgo.Decompressor with the client's limit on a batch's size, and counts the result. It fails for
+// corrupt data, and with kgo.ErrMaxDecompress above the limit.
 func (r *pageReader) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
 	out, err := r.wire.OptValue(kgo.WithDecompressor).(kgo.Decompressor).Decompress(src, codec)
 	r.page.Bytes += int64(len(out))
