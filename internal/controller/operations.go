@@ -381,7 +381,12 @@ func (b *balancer) summarizePlan(img *metadata.Image, cfg config.Lookup, op *bal
 	if op.Kind == balance.Maintenance || op.Kind == balance.Assignment {
 		s.Paused = "" // these start at once
 	}
-	copied := make(map[int32]int64) // by receiving broker, and by the complement of the sending one
+	// The rate limit applies to each broker and direction separately, so the busiest flow determines the duration.
+	type flow struct {
+		broker  int32
+		sending bool
+	}
+	copied := make(map[flow]int64)
 	for _, m := range slices.Concat(b.trackMoves(img), plan.Moves) {
 		if !includesMove(op, &m) {
 			continue
@@ -400,12 +405,12 @@ func (b *balancer) summarizePlan(img *metadata.Image, cfg config.Lookup, op *bal
 		}
 		s.Moves = append(s.Moves, m)
 		s.Bytes += m.Bytes
-		copied[^int32(img.Topic(m.Topic).Partitions[m.Partition].Leader)] += m.Bytes
+		leader := img.Topic(m.Topic).Partitions[m.Partition].Leader
+		copied[flow{broker: int32(leader), sending: true}] += m.Bytes
 		for _, id := range m.NewReplicas() {
-			copied[id] += m.Bytes / int64(len(m.NewReplicas()))
+			copied[flow{broker: id}] += m.Bytes / int64(len(m.NewReplicas()))
 		}
 	}
-	// The rate limit applies to each broker and direction separately, so the busiest one determines the duration.
 	for _, bytes := range copied {
 		s.EstimateMs = max(s.EstimateMs, int64(float64(bytes)/float64(s.Rate)*1000))
 	}
