@@ -178,7 +178,7 @@ func (c *copier) copyChanged(ctx context.Context) error {
 		return nil
 	})
 	syncErr := eachDir(c.m.Files, func(path string, _ File) error { return vfs.OS().SyncDir(c.pathOf(path)) })
-	return errors.Join(err, syncErr, vfs.OS().SyncDir(filepath.Dir(resolve(c.dest))))
+	return errors.Join(err, syncErr, vfs.OS().SyncDir(filepath.Dir(vfs.Resolve(c.dest))))
 }
 
 func (c *copier) pathOf(path string) string { return filepath.Join(c.dest, filepath.FromSlash(path)) }

@@ -8,7 +8,6 @@ import (
 	"io"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 
@@ -129,28 +128,12 @@ func (l *Layout) lockDirs() (unlock func(), err error) {
 
 // checkOutside returns an error if a backup's directory and a node's directory contain one another.
 func (l *Layout) checkOutside(backup string) error {
-	contains := func(parent, child string) bool {
-		rel, err := filepath.Rel(resolve(parent), resolve(child))
-		return err == nil && filepath.IsLocal(rel)
-	}
 	for _, dir := range l.Dirs {
-		if contains(dir, backup) || contains(backup, dir) {
+		if vfs.Overlap(dir, backup) {
 			return fmt.Errorf("the backup %s and the node's directory %s overlap", backup, dir)
 		}
 	}
 	return nil
-}
-
-// resolve returns an absolute path without symlinks in the part that exists.
-func resolve(path string) string {
-	path, _ = filepath.Abs(path) // on error, later operations fail too
-	if real, err := filepath.EvalSymlinks(path); err == nil {
-		return real
-	}
-	if parent := filepath.Dir(path); parent != path {
-		return filepath.Join(resolve(parent), filepath.Base(path))
-	}
-	return path
 }
 
 // isIgnored reports whether an entry of a node's directory is not part of its data.

@@ -189,15 +189,3 @@ func absolutePaths(paths []string) (abs []string) {
 	}
 	return abs
 }
-
-// resolve returns an absolute path without symlinks in the part that exists.
-func resolve(path string) string {
-	path = absolutePaths([]string{path})[0]
-	if real, err := filepath.EvalSymlinks(path); err == nil {
-		return real
-	}
-	if parent := filepath.Dir(path); parent != path {
-		return filepath.Join(resolve(parent), filepath.Base(path))
-	}
-	return path
-}

@@ -17,6 +17,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // readKafkaConfig reads the node's server.properties. The import needs it, because the metadata has no static
@@ -63,7 +64,7 @@ func findKafkaConfig(logDir string, node int32) string {
 			names = slices.DeleteFunc(names, func(name string) bool {
 				kafka, err := readProperties(name)
 				return err != nil || kafka["process.roles"] == "" || kafkaNodeID(kafka) != strconv.Itoa(int(node)) ||
-					!slices.ContainsFunc(config.Dirs(kafka), func(dir string) bool { return resolve(dir) == resolve(logDir) })
+					!slices.ContainsFunc(config.Dirs(kafka), func(dir string) bool { return vfs.Resolve(dir) == vfs.Resolve(logDir) })
 			})
 			if len(names) > 1 {
 				return "" // ambiguous
@@ -95,7 +96,7 @@ func (p *Plan) convertConfig(ctx context.Context, kafka config.Map, img *metadat
 	static[config.LogDirs.Name] = strings.Join(p.opt.To, ",")
 	if cordoned := config.CordonedLogDirs.In(kafka); len(cordoned) > 0 {
 		for i, dir := range cordoned {
-			if at := slices.IndexFunc(p.opt.From, func(from string) bool { return resolve(from) == resolve(dir) }); at >= 0 {
+			if at := slices.IndexFunc(p.opt.From, func(from string) bool { return vfs.Resolve(from) == vfs.Resolve(dir) }); at >= 0 {
 				cordoned[i] = p.opt.To[at]
 			}
 		}

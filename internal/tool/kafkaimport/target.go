@@ -31,14 +31,10 @@ func markerPath(dir string) string { return filepath.Join(dir, commitlog.ImportM
 // checkTargets returns an error unless each target is separate from all other directories, and is missing, empty or
 // left by an interrupted import. It also sets canLink.
 func (p *Plan) checkTargets() error {
-	contains := func(parent, child string) bool {
-		rel, err := filepath.Rel(resolve(parent), resolve(child))
-		return err == nil && filepath.IsLocal(rel)
-	}
 	text, _ := os.ReadFile(markerPath(p.opt.To[0])) // absent in the first run
 	for i, d := range p.dirs {
 		for _, other := range slices.Concat(p.opt.From, p.opt.Metadata, p.opt.To[:i]) {
-			if contains(other, d.to) || contains(d.to, other) {
+			if vfs.Overlap(other, d.to) {
 				return fmt.Errorf("the target %s and the directory %s overlap", d.to, other)
 			}
 		}
