@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"net"
 	"slices"
 	"strings"
@@ -17,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/jockotest"
 )
 
 // TestConsumeRange checks that a consumer returns the requested range from several topics.
@@ -199,4 +201,62 @@ func TestConsumeBoundsDecompression(t *testing.T) {
 	if err := runConsumer(t.Context(), connect, newConsumeOptions(), &sink); err != nil || len(sink.flushed) != count {
 		t.Errorf("read %d of %d records, %v", len(sink.flushed), count, err)
 	}
+}
+
+// TestLeaderFailover kills each broker in turn while a producer and a consumer run. Every record must arrive once, and
+// in order within its partition.
+func TestLeaderFailover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := jockotest.StartCluster(t, 3)
+		cluster.CreateTopic("t", 3)
+		connect := newConnect(cluster.Brokers[0].Addr(), kgo.Dialer(cluster.Dial), kgo.SeedBrokers(cluster.Addrs()...))
+		o := newConsumeOptions()
+		o.End = End{}
+		last := map[int32]string{}
+		sink := &testSink{onWrite: func(r *Record) error {
+			if string(r.Value) <= last[r.partition] {
+				return fmt.Errorf("got %s after %s", r.Value, last[r.partition])
+			}
+			last[r.partition] = string(r.Value)
+			return nil
+		}}
+		ctx, stopConsuming := context.WithCancel(t.Context())
+		defer stopConsuming()
+		done := make(chan error, 2)
+		go func() { done <- runConsumer(ctx, connect, o, sink) }()
+
+		pipeline, err := OpenPipeline(ctx, connect, newPlan())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer pipeline.Close()
+		input, feed := io.Pipe()
+		go func() {
+			defer input.Close()
+			done <- pipeline.Run(ctx, []io.Reader{input}, []string{"test"})
+		}()
+		produced := 0
+		produce := func() {
+			for range 20 {
+				fmt.Fprintf(feed, "%04d\n", produced)
+				produced++
+				time.Sleep(time.Second)
+			}
+		}
+		for _, b := range cluster.Brokers {
+			produce()
+			b.Kill()
+			produce()
+			b.Start()
+		}
+		feed.Close()
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+		time.Sleep(10 * time.Second)
+		stopConsuming()
+		if err := <-done; err != nil || len(sink.flushed) != produced {
+			t.Errorf("consumed %d of %d records, %v", len(sink.flushed), produced, err)
+		}
+	})
 }

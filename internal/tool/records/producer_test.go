@@ -351,7 +351,8 @@ func TestProduceAtSizeLimit(t *testing.T) {
 			for len(buildBatch(record.None, kgo.Record{Value: largest})) > limit {
 				largest = largest[1:]
 			}
-			lines := []string{string(largest)}
+			// kgo overestimates batches until it has had a response, so the large record ends a first round.
+			lines := []string{"first", string(largest)}
 			for range min(limit, 5000) {
 				lines = append(lines, strings.Repeat("x", rnd.IntN(60)))
 			}
