@@ -7,6 +7,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -64,50 +65,52 @@ func TestFailedLogDirRejectsImmediately(t *testing.T) {
 func TestDuplicateIsAcknowledgedAfterSync(t *testing.T) {
 	for _, acks := range []int16{1, -1} {
 		t.Run(fmt.Sprint("acks=", acks), func(t *testing.T) {
-			syncing, release := make(chan struct{}), make(chan struct{})
-			var once sync.Once
-			fs := vfs.NewFault(vfs.NewMem(), func(op vfs.Op) error {
-				if op.Kind == vfs.OpDatasync && strings.Contains(op.Path, "t-0") {
-					once.Do(func() { close(syncing) })
-					<-release
+			synctest.Test(t, func(t *testing.T) {
+				syncing, release := make(chan struct{}), make(chan struct{})
+				var once sync.Once
+				fs := vfs.NewFault(vfs.NewMem(), func(op vfs.Op) error {
+					if op.Kind == vfs.OpDatasync && strings.Contains(op.Path, "t-0") {
+						once.Do(func() { close(syncing) })
+						<-release
+					}
+					return nil
+				})
+				b := MustStartBroker(t, fs, nil)
+				first, retry, third := b.Client(t), b.Client(t), b.Client(t)
+				Must(t, first.CreateTopic("t", 1, map[string]string{"flush.messages": "1"}))
+				id, epoch, err := first.InitProducerID()
+				Must(t, err)
+				builder := record.NewBuilder(record.None, 0)
+				builder.SetProducer(record.ProducerID(id), record.ProducerEpoch(epoch), 0, false)
+				builder.Append(0, nil, []byte("x"))
+				batch := builder.Build()
+				results := make(chan error, 2)
+				send := func(c *Client) {
+					offset, err := c.Produce(Partition{"t", 0}, clone(batch), acks)
+					if err == nil && offset != 0 {
+						err = fmt.Errorf("got offset %d", offset)
+					}
+					results <- err
 				}
-				return nil
+				go send(first)
+				<-syncing
+				go send(retry)
+				select {
+				case err := <-results:
+					t.Errorf("response before the sync: %v", err)
+					results <- err
+				case <-time.After(200 * time.Millisecond):
+				}
+				if end, err := third.Offset(Partition{"t", 0}, -1); err != nil || end != 0 {
+					t.Errorf("high watermark before the sync: got %d, %v, want 0", end, err)
+				}
+				close(release)
+				Must(t, errors.Join(<-results, <-results))
+				for _, c := range []*Client{first, retry, third} {
+					c.Close()
+				}
+				Must(t, b.Stop())
 			})
-			b := MustStartBroker(t, fs, nil)
-			first, retry, third := b.Client(t), b.Client(t), b.Client(t)
-			Must(t, first.CreateTopic("t", 1, map[string]string{"flush.messages": "1"}))
-			id, epoch, err := first.InitProducerID()
-			Must(t, err)
-			builder := record.NewBuilder(record.None, 0)
-			builder.SetProducer(record.ProducerID(id), record.ProducerEpoch(epoch), 0, false)
-			builder.Append(0, nil, []byte("x"))
-			batch := builder.Build()
-			results := make(chan error, 2)
-			send := func(c *Client) {
-				offset, err := c.Produce(Partition{"t", 0}, clone(batch), acks)
-				if err == nil && offset != 0 {
-					err = fmt.Errorf("got offset %d", offset)
-				}
-				results <- err
-			}
-			go send(first)
-			<-syncing
-			go send(retry)
-			select {
-			case err := <-results:
-				t.Errorf("response before the sync: %v", err)
-				results <- err
-			case <-time.After(200 * time.Millisecond): // only a bug responds here, however slow the machine
-			}
-			if end, err := third.Offset(Partition{"t", 0}, -1); err != nil || end != 0 {
-				t.Errorf("high watermark before the sync: got %d, %v, want 0", end, err)
-			}
-			close(release)
-			Must(t, errors.Join(<-results, <-results))
-			for _, c := range []*Client{first, retry, third} {
-				c.Close()
-			}
-			Must(t, b.Stop())
 		})
 	}
 }
@@ -115,49 +118,51 @@ func TestDuplicateIsAcknowledgedAfterSync(t *testing.T) {
 // TestMarkersAreAcknowledgedAfterCommit covers KAFKA-17507. The coordinator completes a transaction once its markers
 // are acknowledged, but an uncommitted marker can still be lost.
 func TestMarkersAreAcknowledgedAfterCommit(t *testing.T) {
-	syncing, release := make(chan struct{}), make(chan struct{})
-	var once sync.Once
-	fs := vfs.NewFault(vfs.NewMem(), func(op vfs.Op) error {
-		if op.Kind == vfs.OpDatasync && strings.Contains(op.Path, "t-0") {
-			once.Do(func() { close(syncing) })
-			<-release
-		}
-		return nil
-	})
-	b := MustStartBroker(t, fs, nil)
-	c := b.Client(t)
-	Must(t, c.CreateTopic("t", 1, map[string]string{"flush.messages": "1"}))
-	result := make(chan error, 1)
-	go func() {
-		resp := &protocol.WriteTxnMarkersResponse{}
-		err := c.Call(&protocol.WriteTxnMarkersRequest{
-			Markers: []protocol.WriteTxnMarkersRequestWritableTxnMarker{{
-				ProducerId: 1, TransactionResult: true,
-				Topics: []protocol.WriteTxnMarkersRequestWritableTxnMarkerTopic{{
-					Name: "t", PartitionIndexes: []int32{0},
-				}},
-			}},
-		}, 1, resp)
-		if err == nil {
-			if code := resp.Markers[0].Topics[0].Partitions[0].ErrorCode; code != 0 {
-				err = protocol.Error(code)
+	synctest.Test(t, func(t *testing.T) {
+		syncing, release := make(chan struct{}), make(chan struct{})
+		var once sync.Once
+		fs := vfs.NewFault(vfs.NewMem(), func(op vfs.Op) error {
+			if op.Kind == vfs.OpDatasync && strings.Contains(op.Path, "t-0") {
+				once.Do(func() { close(syncing) })
+				<-release
 			}
+			return nil
+		})
+		b := MustStartBroker(t, fs, nil)
+		c := b.Client(t)
+		Must(t, c.CreateTopic("t", 1, map[string]string{"flush.messages": "1"}))
+		result := make(chan error, 1)
+		go func() {
+			resp := &protocol.WriteTxnMarkersResponse{}
+			err := c.Call(&protocol.WriteTxnMarkersRequest{
+				Markers: []protocol.WriteTxnMarkersRequestWritableTxnMarker{{
+					ProducerId: 1, TransactionResult: true,
+					Topics: []protocol.WriteTxnMarkersRequestWritableTxnMarkerTopic{{
+						Name: "t", PartitionIndexes: []int32{0},
+					}},
+				}},
+			}, 1, resp)
+			if err == nil {
+				if code := resp.Markers[0].Topics[0].Partitions[0].ErrorCode; code != 0 {
+					err = protocol.Error(code)
+				}
+			}
+			result <- err
+		}()
+		select {
+		case <-syncing:
+		case err := <-result:
+			t.Fatalf("response without a sync: %v", err)
 		}
-		result <- err
-	}()
-	select {
-	case <-syncing:
-	case err := <-result:
-		t.Fatalf("response without a sync: %v", err)
-	}
-	select {
-	case err := <-result:
-		t.Errorf("response before the sync: %v", err)
-		result <- err
-	case <-time.After(200 * time.Millisecond): // only a bug responds here, however slow the machine
-	}
-	close(release)
-	Must(t, <-result)
-	c.Close()
-	Must(t, b.Stop())
+		select {
+		case err := <-result:
+			t.Errorf("response before the sync: %v", err)
+			result <- err
+		case <-time.After(200 * time.Millisecond):
+		}
+		close(release)
+		Must(t, <-result)
+		c.Close()
+		Must(t, b.Stop())
+	})
 }
