@@ -53,7 +53,7 @@ type producer struct {
 	roundRobin roundRobinPartitioner
 	batchBytes []int // estimated size of each partition's last batch
 
-	round      []kgo.Record
+	round      []kgo.Record // never reallocated, because kgo writes to the records
 	roundBytes int
 	roundInput []byte // the input that the round's records alias
 	count      int64  // records added so far
@@ -71,7 +71,7 @@ func openProducer(ctx context.Context, connect Connect, plan *Plan, t target,
 		connect: connect, plan: plan, target: t, fullBatch: min(targetBatchBytes, t.maxBytes),
 		byKey:      kgo.StickyKeyPartitioner(nil).ForTopic(plan.Topic),
 		roundRobin: newRoundRobinPartitioner(rand.IntN(t.partitions)), batchBytes: make([]int, t.partitions),
-		roundInput: []byte{},
+		round: make([]kgo.Record, 0, roundMaxRecords), roundInput: []byte{},
 	}
 	p.onResult = func(r *kgo.Record, err error) {
 		if err != nil {
