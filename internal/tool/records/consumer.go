@@ -231,12 +231,13 @@ func (c *Consumer) poll(ctx context.Context, backOff bool) kgo.Fetches {
 	}
 	c.mu.Unlock()
 	defer c.mu.Lock()
-	defer c.budget.reset()
 	c.wire.AllowRebalance()
 	if backOff {
 		sleep(ctx, retryBackoff)
 	}
-	return c.wire.PollFetches(ctx)
+	fetches := c.wire.PollFetches(ctx)
+	c.budget.release(fetches)
+	return fetches
 }
 
 // deliver writes and flushes the fetched records. Positions advance only if that succeeds, because a failed flush
@@ -346,7 +347,7 @@ var errOverBudget = errors.New("too many decoded records are waiting")
 // fails to decompress, kgo returns the records before it and fetches that batch again.
 type decodeBudget struct {
 	inner kgo.Decompressor
-	used  atomic.Int64 // bytes decoded since the last poll
+	used  atomic.Int64 // bytes that were decoded and not yet polled, at least
 }
 
 // Decompress implements kgo.Decompressor. It returns errOverBudget once maxDecodedBytes are used.
@@ -362,4 +363,15 @@ func (b *decodeBudget) OnFetchBatchRead(_ kgo.BrokerMetadata, _ string, _ int32,
 	b.used.Add(int64(m.UncompressedBytes) + int64(m.NumRecords)*decodedRecordBytes)
 }
 
-func (b *decodeBudget) reset() { b.used.Store(0) }
+// release returns the bytes of polled records to the budget. What a poll never returns, such as aborted records,
+// stays counted until the budget is exhausted, which resets it.
+func (b *decodeBudget) release(polled kgo.Fetches) {
+	var bytes int64
+	polled.EachRecord(func(r *kgo.Record) { bytes += int64(len(r.Key) + len(r.Value) + decodedRecordBytes) })
+	exhausted := slices.ContainsFunc(polled.Errors(), func(e kgo.FetchError) bool {
+		return errors.Is(e.Err, errOverBudget)
+	})
+	if b.used.Add(-bytes) < 0 || exhausted {
+		b.used.Store(0)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -176,6 +177,29 @@ func TestConsumeStopsAtCorruptBatch(t *testing.T) {
 	}
 }
 
+// TestDecodeBudget checks that only polled records and exhaustion release the budget. An idle poll must not, because it
+// may end while a response is being decoded.
+func TestDecodeBudget(t *testing.T) {
+	b := decodeBudget{inner: kgo.DefaultDecompressor()}
+	oneRecord := kgo.Fetches{{Topics: []kgo.FetchTopic{{Partitions: []kgo.FetchPartition{{
+		Records: []*kgo.Record{{Value: make([]byte, 100)}},
+	}}}}}}
+	for name, test := range map[string]struct {
+		polled kgo.Fetches
+		want   error
+	}{
+		"idle":      {kgo.NewErrFetch(context.DeadlineExceeded), errOverBudget},
+		"records":   {oneRecord, nil},
+		"exhausted": {kgo.NewErrFetch(errOverBudget), nil},
+	} {
+		b.used.Store(maxDecodedBytes)
+		b.release(test.polled)
+		if _, err := b.Decompress(nil, kgo.CodecNone); !errors.Is(err, test.want) {
+			t.Errorf("%s: got %v, want %v", name, err, test.want)
+		}
+	}
+}
+
 // TestConsumeBoundsDecompression consumes a response that expands to several times the budget.
 func TestConsumeBoundsDecompression(t *testing.T) {
 	const recordBytes = 1_000_000
@@ -192,7 +216,7 @@ func TestConsumeBoundsDecompression(t *testing.T) {
 	}
 	var sink testSink
 	sink.onFlush = func() error {
-		// A poll resets the budget, which the next response may have started to use.
+		// A poll releases the budget, which the next response may have started to use.
 		if polled := len(sink.buffered) * recordBytes; polled > 2*(maxDecodedBytes+recordBytes) {
 			return fmt.Errorf("one poll returned %d bytes", polled)
 		}
