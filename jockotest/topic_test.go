@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -34,7 +35,8 @@ func fatalMessage(t *testing.T, f func(testing.TB)) string {
 	return r.message
 }
 
-// Immediately after CreateTopic, every broker reports the leaders, and each leader serves its partitions.
+// Immediately after CreateTopic, every broker reports the leaders, and each leader serves its partitions. Each
+// broker in turn receives the metadata late.
 func TestCreateTopicIsReady(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -42,10 +44,12 @@ func TestCreateTopicIsReady(t *testing.T) {
 		cl := client(t, c.Brokers[0])
 		for i, b := range c.Brokers {
 			topic := fmt.Sprint("t", i)
-			b.CreateTopic(topic, 6)
+			b.DelayIncoming(100 * time.Millisecond)
+			c.Brokers[(i+1)%3].CreateTopic(topic, 6)
 			for id := 1; id <= 3; id++ {
 				expectServing(t, cl.Broker(id), int32(id), topic)
 			}
+			b.DelayIncoming(0)
 		}
 	})
 }
