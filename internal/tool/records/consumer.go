@@ -67,11 +67,12 @@ type Consumer struct {
 	faults faultFlag
 
 	// mu guards the following fields against the group's callbacks. Run releases it only to poll.
-	mu        sync.Mutex
-	positions map[protocol.TopicPartition]*position // of the assigned partitions
-	member    *member                               // nil without a group
-	prober    prober
-	record    Record // reused for each call of the sink
+	mu         sync.Mutex
+	positions  map[protocol.TopicPartition]*position // of the assigned partitions
+	member     *member                               // nil without a group
+	prober     prober
+	timestamps *timestampReader
+	record     Record // reused for each call of the sink
 }
 
 // OpenConsumer resolves the topics and positions and starts to fetch. The caller must close the consumer.
@@ -87,6 +88,7 @@ func OpenConsumer(ctx context.Context, connect Connect, o ConsumeOptions) (*Cons
 	c := &Consumer{
 		opt: o, lookup: lookup, positions: map[protocol.TopicPartition]*position{},
 		budget: decodeBudget{inner: kgo.DefaultDecompressor()}, prober: newProber(lookup, o),
+		timestamps: newTimestampReader(lookup, o.Timeout),
 	}
 	opts, err := c.resolve(ctx)
 	if err == nil {
@@ -275,7 +277,9 @@ func (c *Consumer) writeRecords(p *position, fetched []*kgo.Record, sink Sink) (
 		if r.Attrs.IsControl() {
 			continue
 		}
-		c.record.set(r)
+		if err := c.timestamps.convert(p.topic, r, &c.record); err != nil {
+			return r.Offset, fmt.Errorf("%s: %w", p, err)
+		}
 		if err := sink.Write(&c.record); err != nil {
 			return next, fmt.Errorf("%s: %w", p, err)
 		}

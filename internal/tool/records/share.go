@@ -3,6 +3,8 @@ package records
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -31,7 +33,7 @@ type ShareOptions struct {
 // ConsumeShared joins a share group (KIP-932) and writes records to sink until it returns ErrStop or ctx is canceled.
 // It fails with the error of connect or of sink, or with a Kafka error that is not retriable.
 func ConsumeShared(ctx context.Context, connect Connect, o ShareOptions, sink Sink) error {
-	topics, err := findTopicNames(ctx, connect, o)
+	topics, err := findSharedTopics(ctx, connect, o)
 	if err != nil {
 		return err
 	}
@@ -40,7 +42,7 @@ func ConsumeShared(ctx context.Context, connect Connect, o ShareOptions, sink Si
 		limit = min(limit, o.Count)
 	}
 	var ackErr atomic.Pointer[error]
-	wire, err := connect(ctx, kgo.ShareGroup(o.Group), kgo.ConsumeTopics(topics...),
+	wire, err := connect(ctx, kgo.ShareGroup(o.Group), kgo.ConsumeTopics(slices.Sorted(maps.Keys(topics))...),
 		kgo.FetchMaxWait(max(o.MaxWait, minFetchWait)), kgo.BrokerMaxReadBytes(maxResponseBytes),
 		kgo.ShareMaxRecords(int32(limit)), kgo.ShareMaxRecordsStrict(),
 		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
@@ -54,8 +56,10 @@ func ConsumeShared(ctx context.Context, connect Connect, o ShareOptions, sink Si
 		return err
 	}
 	defer wire.Close()
+	timestamps := newTimestampReader(wire, o.Timeout)
+	convert := func(from *kgo.Record, to *Record) error { return timestamps.convert(topics[from.Topic], from, to) }
 	for err == nil && ctx.Err() == nil {
-		err = deliverAcquired(wire.PollFetches(ctx), sink)
+		err = deliverAcquired(wire.PollFetches(ctx), convert, sink)
 		wire.MarkAcks(kgo.AckRelease) // those that were not accepted
 		flushCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), o.Timeout)
 		if flushErr := wire.FlushAcks(flushCtx); flushErr != nil {
@@ -72,7 +76,8 @@ func ConsumeShared(ctx context.Context, connect Connect, o ShareOptions, sink Si
 	return err
 }
 
-func findTopicNames(ctx context.Context, connect Connect, o ShareOptions) (names []string, err error) {
+// findSharedTopics returns the selected topics by name.
+func findSharedTopics(ctx context.Context, connect Connect, o ShareOptions) (map[string]*topicRef, error) {
 	wire, err := connect(ctx)
 	if err != nil {
 		return nil, err
@@ -81,19 +86,22 @@ func findTopicNames(ctx context.Context, connect Connect, o ShareOptions) (names
 	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
 	defer cancel()
 	topics, err := o.Topics.find(ctx, client.Wrap(wire), nil)
+	byName := make(map[string]*topicRef)
 	for _, t := range topics {
-		names = append(names, t.name)
+		byName[t.name] = &t.topicRef
 	}
-	return names, err
+	return byName, err
 }
 
 // deliverAcquired writes records to sink, and accepts them once they are flushed.
-func deliverAcquired(fetches kgo.Fetches, sink Sink) (err error) {
+func deliverAcquired(fetches kgo.Fetches, convert func(*kgo.Record, *Record) error, sink Sink) (err error) {
 	acquired := fetches.Records()
 	var record Record
 	written := 0
 	for ; written < len(acquired) && err == nil; written++ {
-		record.set(acquired[written])
+		if err := convert(acquired[written], &record); err != nil {
+			return err
+		}
 		err = sink.Write(&record)
 	}
 	if err != nil && !errors.Is(err, ErrStop) {
