@@ -76,21 +76,39 @@ func createSpreadTopic(t *testing.T, c *jockotest.Cluster) {
 	}
 }
 
+// countLeaders returns the number of partitions that have a leader.
+func countLeaders(ctx context.Context, cl *kgo.Client) (int, error) {
+	topics, err := kadm.NewClient(cl).ListTopics(ctx, "t")
+	count := 0
+	for _, p := range topics["t"].Partitions {
+		if p.Err == nil {
+			count++
+		}
+	}
+	return count, err
+}
+
 // expectLeaders checks that a broker reports want partitions with a leader.
 func expectLeaders(t *testing.T, b *jockotest.Broker, want int) {
 	t.Helper()
-	topics, err := kadm.NewClient(client(t, b)).ListTopics(testContext(t), "t")
-	if err != nil {
-		t.Fatal(err)
+	if got, err := countLeaders(testContext(t), client(t, b)); err != nil || got != want {
+		t.Fatalf("got %d partitions with a leader and error %v, want %d", got, err, want)
 	}
-	got := 0
-	for _, p := range topics["t"].Partitions {
-		if p.Err == nil {
-			got++
+}
+
+// awaitLeaders is expectLeaders for real time. It retries errors, because a fenced broker closes the connection instead
+// of returning outdated metadata, and may still do so just after a fault has ended.
+func awaitLeaders(t *testing.T, b *jockotest.Broker, want int) {
+	t.Helper()
+	cl := client(t, b, kgo.MetadataMinAge(10*time.Millisecond))
+	for ctx := testContext(t); ; time.Sleep(10 * time.Millisecond) {
+		got, err := countLeaders(ctx, cl)
+		if err == nil && got == want {
+			return
 		}
-	}
-	if got != want {
-		t.Fatalf("got %d partitions with a leader, want %d", got, want)
+		if ctx.Err() != nil {
+			t.Fatalf("got %d partitions with a leader and error %v, want %d", got, err, want)
+		}
 	}
 }
 
@@ -136,18 +154,10 @@ func TestClusterFaultsOverSockets(t *testing.T) {
 			c := jockotest.StartCluster(t, 3)
 			createSpreadTopic(t, c)
 			fault.begin(c.Brokers[1])
-			adm := kadm.NewClient(client(t, c.Brokers[0]))
-			for ctx := testContext(t); ; time.Sleep(10 * time.Millisecond) {
-				metadata, err := adm.BrokerMetadata(ctx)
-				if ctx.Err() != nil {
-					t.Fatalf("the broker was not fenced: %v", err)
-				}
-				if len(metadata.Brokers) == 2 {
-					break
-				}
-			}
+			awaitLeaders(t, c.Brokers[0], 4)
 			fault.end(c.Brokers[1])
-			readAll(t, c.Brokers[2], "t", 6, kgo.MetadataMinAge(100*time.Millisecond))
+			awaitLeaders(t, c.Brokers[1], 6)
+			readAll(t, c.Brokers[2], "t", 6)
 		})
 	}
 }
