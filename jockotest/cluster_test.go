@@ -100,7 +100,8 @@ func expectLeaders(t *testing.T, b *jockotest.Broker, want int) {
 // of returning outdated metadata, and may still do so just after a fault has ended.
 func awaitLeaders(t *testing.T, b *jockotest.Broker, want int) {
 	t.Helper()
-	cl := client(t, b, kgo.MetadataMinAge(10*time.Millisecond))
+	// The client may send the request to a paused broker.
+	cl := client(t, b, kgo.MetadataMinAge(10*time.Millisecond), kgo.RequestTimeoutOverhead(time.Second))
 	for ctx := testContext(t); ; time.Sleep(10 * time.Millisecond) {
 		got, err := countLeaders(ctx, cl)
 		if err == nil && got == want {
