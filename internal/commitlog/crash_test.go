@@ -16,9 +16,11 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
-// crashStates is the number of crashes that TestCrash simulates. Set JOCKO_CRASH_STATES for more.
+// crashStates is the number of crashes that TestCrash simulates in the integration tier. Set
+// JOCKO_CRASH_STATES for more.
 const crashStates = 3000
 
 // modelBatch is a batch in the model.
@@ -586,7 +588,7 @@ func (m *model) checkTimeLookup(l *Log) error {
 // TestCrash simulates power failures at random points of random workloads, under every crash policy, and checks the
 // recovered log.
 func TestCrash(t *testing.T) {
-	states := crashStates
+	states := tier.Size(1000, crashStates)
 	if n, err := strconv.Atoi(os.Getenv("JOCKO_CRASH_STATES")); err == nil {
 		states = n
 	}

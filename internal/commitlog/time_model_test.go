@@ -11,6 +11,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // timeModel holds the timestamps of a log's records, by offset.
@@ -125,7 +126,7 @@ func corruptIndex(t *testing.T, fs vfs.FS, dir string, rnd *rand.Rand) string {
 // TestTimestampLookupsMatchModel compares timestamp lookups and retention with a model, across restarts with corrupt
 // indexes. It uses zero, equal, missing and decreasing timestamps.
 func TestTimestampLookupsMatchModel(t *testing.T) {
-	for seed := range uint64(400) {
+	for seed := range tier.Size[uint64](100, 400) {
 		rnd := rand.New(rand.NewPCG(seed, 4))
 		fs, opt, m := vfs.NewVolatile(), testOptions("/a"), &timeModel{}
 		opt.Config.SegmentBytes, opt.Config.IndexInterval, opt.Config.RetentionAge = 2000, 150, -1

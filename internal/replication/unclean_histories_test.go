@@ -12,13 +12,14 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/test/sim/replay"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestUncleanHistories runs histories with unclean elections and record deletions. An unclean election may lose
 // earlier records, but those acknowledged after the last one must stay on all replicas, whatever they had committed
 // or deleted at the same offsets.
 func TestUncleanHistories(t *testing.T) {
-	for seed := *first; seed < *first+uint64(max(*seeds, 200)); seed++ {
+	for seed := *first; seed < *first+uint64(max(*seeds, tier.Size(40, 200))); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			replay.Test(t, seed, func(t *testing.T, _ io.Writer) {
 				h := &uncleanHistory{testCluster: newTestCluster(t, seed), downDisks: map[metadata.BrokerID]*vfs.Mem{}, acknowledged: map[int64]string{}}

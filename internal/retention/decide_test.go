@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 const mb = 1 << 20
@@ -14,7 +16,8 @@ func TestRandomStates(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	var deletions [2]int
 	paused, stillOverCeiling := 0, 0
-	for n := range 100_000 {
+	states := tier.Size(25_000, 100_000)
+	for n := range states {
 		s := randomState(r)
 		p := Decide(s)
 		if !s.OverLimit() && len(p.Deletions) > 0 {
@@ -33,7 +36,7 @@ func TestRandomStates(t *testing.T) {
 			stillOverCeiling++
 		}
 	}
-	if min(deletions[Share], deletions[Pressure], paused, stillOverCeiling) < 10_000 {
+	if min(deletions[Share], deletions[Pressure], paused, stillOverCeiling) < states/10 {
 		t.Errorf("too little coverage: %v deletions, %d pauses, %d unrelieved disks", deletions, paused, stillOverCeiling)
 	}
 }
@@ -192,7 +195,7 @@ func TestThresholdsAreOrdered(t *testing.T) {
 // TestRandomHistories runs producers and a growing foreign file against one disk. Without the file,
 // no write is rejected. With it, the logs never shrink. A small topic stays intact either way.
 func TestRandomHistories(t *testing.T) {
-	for seed := range uint64(200) {
+	for seed := range tier.Size[uint64](50, 200) {
 		r := rand.New(rand.NewPCG(seed, 5))
 		s := &State{
 			Disks:  []Disk{{Total: 1000 * mb, Others: r.Int64N(800 * mb), Reserve: 50 * mb, Ceiling: 85}},

@@ -19,10 +19,20 @@ const IntegrationEnv = "TEST_INTEGRATION"
 // subprocess, needs root, or takes more than a few seconds.
 func Integration(t testing.TB) {
 	t.Helper()
-	if os.Getenv(IntegrationEnv) != "1" {
+	if !isIntegration() {
 		t.Skipf("integration test: set %s=1 or run make integration", IntegrationEnv)
 	}
 }
+
+// Size returns how many cases a randomized test runs: a sample in the unit tier, and all in the integration tier.
+func Size[N ~int | ~uint64](sample, all N) N {
+	if isIntegration() {
+		return all
+	}
+	return sample
+}
+
+func isIntegration() bool { return os.Getenv(IntegrationEnv) == "1" }
 
 // Missing ends a test that lacks a program, a privilege or a kernel feature. It skips the test or, under CI=true, fails
 // it: a skip there would hide that a check no longer runs.

@@ -14,6 +14,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/records"
 	"github.com/travisjeffery/jocko/jockotest"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // written is a record that the test produced.
@@ -79,7 +80,7 @@ func TestReadPageMatchesLedger(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	adm := startTopic(t, partitions, kgo.TransactionalID("writer"), kgo.ProducerBatchCompression(kgo.ZstdCompression()))
 	ledger := writeTransactions(t, adm, random, partitions)
-	for range 60 {
+	for range tier.Size(15, 60) {
 		at, suffix := ledger[random.IntN(len(ledger))], []byte([]string{"", "7 x", "99 x"}[random.IntN(3)])
 		q := records.PageQuery{
 			Topic: "t", Committed: random.IntN(2) == 0, Limit: 7 << random.IntN(5), MaxBytes: 1 << (10 + random.IntN(16)),
