@@ -9,6 +9,7 @@ import (
 
 	"github.com/travisjeffery/jocko/interop/brokers"
 	"github.com/travisjeffery/jocko/test/authz"
+	"github.com/travisjeffery/jocko/test/ports"
 )
 
 var recordAuthorization = flag.Bool("authz.record", false, "write Kafka's responses to test/authz/cases.txt")
@@ -28,24 +29,24 @@ func TestAuthorizationCases(t *testing.T) {
 // startWithSASL starts a broker that has a SASL_PLAINTEXT listener, at saslAddr, beside its PLAINTEXT one.
 func startWithSASL(t *testing.T, kind brokers.Kind, config map[string]string) (_ *brokers.Broker, saslAddr string) {
 	t.Helper()
-	var ports [3]int
-	for i := range ports {
+	var listenerPorts [3]int
+	for i := range listenerPorts {
 		var err error
-		if ports[i], err = brokers.FreePort(); err != nil {
+		if listenerPorts[i], err = ports.Find(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	saslAddr = fmt.Sprint("127.0.0.1:", ports[1])
-	listeners := fmt.Sprintf("PLAINTEXT://127.0.0.1:%d,SASL_PLAINTEXT://%s", ports[0], saslAddr)
+	saslAddr = fmt.Sprint("127.0.0.1:", listenerPorts[1])
+	listeners := fmt.Sprintf("PLAINTEXT://127.0.0.1:%d,SASL_PLAINTEXT://%s", listenerPorts[0], saslAddr)
 	config = maps.Clone(config)
 	config["listeners"], config["advertised.listeners"] = listeners, listeners
 	if kind == brokers.Kafka {
-		config["listeners"] += fmt.Sprint(",CONTROLLER://127.0.0.1:", ports[2])
-		config["controller.quorum.voters"] = fmt.Sprint("1@127.0.0.1:", ports[2])
+		config["listeners"] += fmt.Sprint(",CONTROLLER://127.0.0.1:", listenerPorts[2])
+		config["controller.quorum.voters"] = fmt.Sprint("1@127.0.0.1:", listenerPorts[2])
 		config["listener.security.protocol.map"] = "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT"
 	}
 	b, err := brokers.Start(t.Context(), kind, brokers.Options{
-		Dir: t.TempDir(), Port: ports[0], Heap: "512m", Config: config, Java: []string{"-XX:TieredStopAtLevel=1"},
+		Dir: t.TempDir(), Port: listenerPorts[0], Heap: "512m", Config: config, Java: []string{"-XX:TieredStopAtLevel=1"},
 	})
 	if err != nil {
 		t.Fatal(err)

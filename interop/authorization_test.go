@@ -17,6 +17,7 @@ import (
 	"github.com/travisjeffery/jocko/interop/brokers"
 	"github.com/travisjeffery/jocko/interop/wire"
 	"github.com/travisjeffery/jocko/test/authz"
+	"github.com/travisjeffery/jocko/test/ports"
 )
 
 // TestMinimalACLs runs each kind of application as a user that has only the ACLs in docs/operations/authorization.md.
@@ -156,7 +157,7 @@ func testClientACLs(t *testing.T, addr string) {
 }
 
 func testConnectACLs(t *testing.T, addr string) {
-	restAddr := freeAddr(t)
+	restAddr := ports.FreeAddr(t)
 	config := workerConfig(addr, "workers", restAddr)
 	maps.Copy(config, map[string]string{"group.id": "workers", "session.timeout.ms": "60000"})
 	for _, prefix := range []string{"", "producer.", "consumer.", "admin."} {

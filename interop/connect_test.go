@@ -14,7 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/travisjeffery/jocko/interop/brokers"
+	"github.com/travisjeffery/jocko/test/ports"
 )
 
 // connectTimeout bounds each step of the test. Connect workers start slowly on a busy machine.
@@ -28,7 +28,7 @@ func TestConnect(t *testing.T) {
 	workers := map[string]*daemon{} // by the address of its REST API
 	var restAddr string             // REST address of a running worker
 	for i := range 2 {
-		addr := freeAddr(t)
+		addr := ports.FreeAddr(t)
 		workers[addr] = startTool(t, fmt.Sprintf("worker-%d", i), "connect-distributed",
 			writeProperties(t, workerConfig(target(t).Addr, topic, addr)))
 		restAddr = addr
@@ -82,15 +82,6 @@ func workerConfig(addr, name, restAddr string) map[string]string {
 		"offset.flush.interval.ms":  "500", "scheduled.rebalance.max.delay.ms": "0",
 		"session.timeout.ms": "6000", "heartbeat.interval.ms": "500",
 	}
-}
-
-func freeAddr(t *testing.T) string {
-	t.Helper()
-	port, err := brokers.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return fmt.Sprintf("127.0.0.1:%d", port)
 }
 
 // writeProperties writes a Java properties file and returns its name.

@@ -26,6 +26,7 @@ import (
 
 	"github.com/travisjeffery/jocko/interop/brokers"
 	"github.com/travisjeffery/jocko/interop/wire"
+	"github.com/travisjeffery/jocko/test/ports"
 )
 
 // TestImportCluster imports a three-node Kafka cluster and continues with the same clients. The nodes stop at different
@@ -116,7 +117,7 @@ func startMigration(t *testing.T, jars brokers.Jars, n int) *migration {
 		},
 		PerNode: func(node int, o *brokers.Options) {
 			_, controller, _ := strings.Cut(o.Config["listeners"], ",")
-			sasl, err := brokers.FreePort()
+			sasl, err := ports.Find()
 			m.must(err)
 			o.Port = portWithFreeGossipPort(t)
 			m.addrs, m.sasl = append(m.addrs, fmt.Sprint("127.0.0.1:", o.Port)), append(m.sasl, fmt.Sprint("127.0.0.1:", sasl))
@@ -135,7 +136,7 @@ func startMigration(t *testing.T, jars brokers.Jars, n int) *migration {
 }
 
 // portWithFreeGossipPort returns a port such that it and the Serf port derived from it are free, and outside the range
-// of brokers.FreePort.
+// of ports.Find.
 func portWithFreeGossipPort(t *testing.T) int {
 	isFree := func(port int) bool {
 		l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port))

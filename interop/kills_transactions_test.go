@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/test/ports"
 )
 
 func javaTransactions(t *testing.T, addrs string) transactor {
@@ -101,7 +103,7 @@ func countWordsWithStreamsProtocol(ctx context.Context, t *testing.T, addrs stri
 // connectAndMirror copies lines from a file to a topic, from there to another with MirrorMaker's connector, both
 // exactly once, and from there to a file.
 func connectAndMirror(ctx context.Context, t *testing.T, addrs string, started func()) string {
-	topic, restAddr := newReplicatedTopic(t, addrs, 1), freeAddr(t)
+	topic, restAddr := newReplicatedTopic(t, addrs, 1), ports.FreeAddr(t)
 	startTool(t, "worker", "connect-distributed", writeProperties(t, workerConfig(addrs, topic, restAddr)))
 	in, out := filepath.Join(t.TempDir(), "in"), filepath.Join(t.TempDir(), "out")
 	want := appendLines(t, in, 0, 10)

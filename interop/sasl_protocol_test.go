@@ -25,6 +25,7 @@ import (
 
 	"github.com/travisjeffery/jocko/interop/brokers"
 	"github.com/travisjeffery/jocko/interop/wire"
+	"github.com/travisjeffery/jocko/test/ports"
 )
 
 const kafkaSecurity = "org.apache.kafka.common.security."
@@ -33,8 +34,8 @@ const kafkaSecurity = "org.apache.kafka.common.security."
 // it has a listener CLIENT, whose address is returned, with PLAIN for alice, bob and carol, and with SCRAM.
 func startSASLBroker(t *testing.T, protocol string, overrides map[string]string) (b *brokers.Broker, addr string) {
 	t.Helper()
-	port, controller := freePort(t), freePort(t)
-	addr = fmt.Sprintf("127.0.0.1:%d", freePort(t))
+	port, controller := ports.Free(t), ports.Free(t)
+	addr = ports.FreeAddr(t)
 	const scramModule = kafkaSecurity + "scram.ScramLoginModule required;"
 	config := map[string]string{
 		"process.roles": "broker,controller", "node.id": "1", "controller.listener.names": "CONTROLLER",
@@ -72,15 +73,6 @@ func startSASLBroker(t *testing.T, protocol string, overrides map[string]string)
 
 // allowOAuthURL, followed by a URL, lets Kafka's broker or client use it.
 const allowOAuthURL = "-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls="
-
-func freePort(t *testing.T) int {
-	t.Helper()
-	port, err := brokers.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return port
-}
 
 const (
 	saslResponsesFile    = "testdata/sasl_responses.txt"

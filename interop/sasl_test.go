@@ -34,6 +34,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/interop/brokers"
 	"github.com/travisjeffery/jocko/interop/wire"
+	"github.com/travisjeffery/jocko/test/ports"
 	"github.com/travisjeffery/jocko/test/tier"
 )
 
@@ -123,7 +124,7 @@ func startSecuredBroker(t *testing.T) *securedBroker {
 	if err != nil {
 		t.Fatal(err)
 	}
-	port := fmt.Sprint(freePort(t))
+	port := fmt.Sprint(ports.Free(t))
 	issuer := "http://127.0.0.1:" + port
 	startDaemon(t, "oidc-provider", exec.Command("node", "js/oidc/provider.js", installNPM(t, "js/oidc", "oidc-provider"), port))
 	b := &securedBroker{caFile: writeTemp(t, string(ca.Certificate)), tokenURL: issuer + "/token"}

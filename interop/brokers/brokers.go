@@ -11,17 +11,16 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"math/rand/v2"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/auth/certs"
+	"github.com/travisjeffery/jocko/test/ports"
 )
 
 // Kind selects the broker implementation.
@@ -86,7 +85,7 @@ func Start(ctx context.Context, kind Kind, opt Options) (*Broker, error) {
 	port := opt.Port
 	if port == 0 {
 		var err error
-		if port, err = FreePort(); err != nil {
+		if port, err = ports.Find(); err != nil {
 			return nil, err
 		}
 		opt.Port = port
@@ -96,7 +95,7 @@ func Start(ctx context.Context, kind Kind, opt Options) (*Broker, error) {
 		Addr: net.JoinHostPort("127.0.0.1", strconv.Itoa(port)), opt: opt,
 	}
 	if opt.Admin {
-		port, err := FreePort()
+		port, err := ports.Find()
 		if err != nil {
 			return nil, err
 		}
@@ -190,26 +189,6 @@ func (b *Broker) Kill() { b.child.Kill() }
 
 // Running reports whether the process is still running.
 func (b *Broker) Running() bool { return !b.child.exited() }
-
-// lastPort is FreePort's position in the port range. Each test process starts at a random position.
-var lastPort atomic.Uint32
-
-func init() { lastPort.Store(rand.Uint32N(8000)) }
-
-// FreePort returns a free loopback port below 32768, outside the kernel's ephemeral range. It does not reserve the
-// port, but it cycles through the whole range before returning one again. Start fails if the port has been taken
-// since.
-func FreePort() (int, error) {
-	for range 1000 {
-		port := 12_000 + int(lastPort.Add(1)%8000)
-		l, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
-		if err != nil {
-			continue
-		}
-		return port, l.Close()
-	}
-	return 0, errors.New("brokers: no free port below 32768")
-}
 
 func (b *Broker) command(ctx context.Context) (*exec.Cmd, error) {
 	var argv []string

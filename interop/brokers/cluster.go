@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/interop/wire"
+	"github.com/travisjeffery/jocko/test/ports"
 )
 
 // StartCluster starts a cluster of n combined broker and controller nodes, each in a numbered subdirectory of
@@ -97,11 +98,11 @@ func awaitServing(ctx context.Context, all []*Broker) error {
 }
 
 // configureJockoCluster makes all brokers join the first one. It sets every port explicitly, because the defaults
-// follow the client port and would collide with the next broker's port from FreePort.
+// follow the client port and would collide with the next broker's port from ports.Find.
 func configureJockoCluster(opts []Options) error {
 	for _, o := range opts {
 		for _, key := range []string{"serf.listener", "cluster.listener"} {
-			port, err := FreePort()
+			port, err := ports.Find()
 			if err != nil {
 				return err
 			}
@@ -118,11 +119,11 @@ func configureJockoCluster(opts []Options) error {
 func configureKafkaCluster(opts []Options) error {
 	factor, voters := strconv.Itoa(min(len(opts), 3)), make([]string, len(opts))
 	for i := range opts {
-		controller, err := FreePort()
+		controller, err := ports.Find()
 		if err != nil {
 			return err
 		}
-		if opts[i].Port, err = FreePort(); err != nil {
+		if opts[i].Port, err = ports.Find(); err != nil {
 			return err
 		}
 		voters[i] = fmt.Sprintf("%d@127.0.0.1:%d", i+1, controller)

@@ -7,6 +7,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+
+	"github.com/travisjeffery/jocko/test/ports"
 )
 
 // clusterID is the arbitrary base64 UUID with which every Kafka broker is formatted.
@@ -19,7 +21,7 @@ func (b *Broker) kafkaArgs(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	controller, err := FreePort()
+	controller, err := ports.Find()
 	if err != nil {
 		return nil, err
 	}

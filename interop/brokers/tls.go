@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/auth/certs"
+	"github.com/travisjeffery/jocko/test/ports"
 )
 
 const certificateValidity = 48 * time.Hour
@@ -15,7 +16,7 @@ const certificateValidity = 48 * time.Hour
 // prepareTLS selects the TLS listener's port and generates a CA, unless they are set.
 func (o *Options) prepareTLS() (err error) {
 	if o.tlsPort == 0 {
-		o.tlsPort, err = FreePort()
+		o.tlsPort, err = ports.Find()
 	}
 	if o.ca == nil && err == nil {
 		o.ca, err = certs.NewAuthority("ca", certificateValidity)

@@ -2,6 +2,7 @@
 package ports
 
 import (
+	"errors"
 	"math/rand/v2"
 	"net"
 	"strconv"
@@ -13,7 +14,7 @@ import (
 // while it restarts.
 const (
 	firstPort = 10_000
-	portCount = 20_000
+	portCount = 10_000
 )
 
 // cursor is the offset of the last port that was tried. It starts at a random value because test processes run in
@@ -22,18 +23,35 @@ var cursor atomic.Uint32
 
 func init() { cursor.Store(rand.Uint32N(portCount)) }
 
-// FreeAddr returns a host:port on 127.0.0.1 that is free for TCP and UDP now. It fails the test if it finds none.
-func FreeAddr(t testing.TB) string {
-	t.Helper()
+// Find returns a port of 127.0.0.1 that is free for TCP and UDP now. It does not reserve the port, but tries the whole
+// range before it returns one again. It fails if a thousand consecutive ports are taken.
+func Find() (int, error) {
 	for range 1000 {
-		addr := "127.0.0.1:" + strconv.Itoa(firstPort+int(cursor.Add(1)%portCount))
-		if isFree(addr) {
-			return addr
+		port := firstPort + int(cursor.Add(1)%portCount)
+		if isFree(formatAddr(port)) {
+			return port, nil
 		}
 	}
-	t.Fatal("no free port found")
-	return ""
+	return 0, errors.New("no free port found")
 }
+
+// Free is like Find, but fails the test instead of returning an error.
+func Free(t testing.TB) int {
+	t.Helper()
+	port, err := Find()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return port
+}
+
+// FreeAddr is like Free, but returns a host:port.
+func FreeAddr(t testing.TB) string {
+	t.Helper()
+	return formatAddr(Free(t))
+}
+
+func formatAddr(port int) string { return "127.0.0.1:" + strconv.Itoa(port) }
 
 func isFree(addr string) bool {
 	tcp, err := net.Listen("tcp", addr)
