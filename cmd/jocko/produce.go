@@ -192,6 +192,10 @@ func (c *produce) resolveFlags(cmd *cobra.Command, acks int16) error {
 	if c.inFlight < 0 || c.inFlight > idempotentInFlight && c.idempotent {
 		return errors.New("--in-flight: want 1 to 5 for an idempotent producer")
 	}
+	if c.idempotent && c.inFlight > 0 && c.inFlight < idempotentInFlight {
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: --in-flight %d has no effect without --idempotent=false: "+
+			"an idempotent producer allows %d requests and preserves order\n", c.inFlight, idempotentInFlight)
+	}
 	if c.rawBytes < 1 {
 		return errors.New("--raw-bytes: want a number above 0")
 	}
