@@ -19,16 +19,21 @@ import (
 func TestLogDirAssignmentsReachMetadata(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var slow sync.Once
+		var assigned func() protocol.UUID
+		var assignedAtSwap protocol.UUID
 		env := Env{FS: vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
 			if op.Kind == vfs.OpMkdirAll && strings.Contains(op.Path, "t-0") {
 				slow.Do(func() { time.Sleep(2 * assignInterval) })
+			}
+			if op.Kind == vfs.OpRename && strings.HasSuffix(op.Path, "-future") && strings.HasSuffix(op.To, "/t-0") {
+				assignedAtSwap = assigned()
 			}
 			return nil
 		})}
 		cfg := config.Map{"log.dirs": "/a,/b"}
 		n := run(t, env, cfg)
 		createTopic(t, n, "t")
-		assigned := func() protocol.UUID {
+		assigned = func() protocol.UUID {
 			dir, _ := n.store.Image().Topic("t").Partitions[0].DirOf(1)
 			return dir
 		}
@@ -61,8 +66,9 @@ func TestLogDirAssignmentsReachMetadata(t *testing.T) {
 				t.Fatal("timed out waiting for the replica to move")
 			}
 		}
-		if dir := p.Log().DirID(); assigned() != dir {
-			t.Errorf("got assigned directory %v after the move, want %v", assigned(), dir)
+		if dir := p.Log().DirID(); assignedAtSwap != dir || assigned() != dir {
+			t.Errorf("got assigned directory %v when the logs were swapped and %v afterwards, want %v",
+				assignedAtSwap, assigned(), dir)
 		}
 		if err := n.Stop(); err != nil {
 			t.Fatal(err)
