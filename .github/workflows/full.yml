@@ -49,4 +49,16 @@ jobs:
           STEP: ${{ matrix.step }}
         run: |
           sudo git config --system --add safe.directory "$PWD"
-          sudo env "PATH=$PATH" CI=true bash .ci/full "$STEP"
+          sudo env "PATH=$PATH" CI=true SEED=$((GITHUB_RUN_NUMBER * 100000)) bash .ci/full "$STEP"
+      - name: Make the evidence readable
+        if: failure()
+        run: sudo chown -R "$USER" .
+      # A failing fuzz input and a history of real processes cannot be reproduced from a seed.
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: ${{ matrix.step }}
+          path: |
+            histories
+            **/testdata/fuzz
+          if-no-files-found: ignore
