@@ -61,14 +61,22 @@ func connect(b server, user string) (authz.Conn, error) {
 	return authz.Login(raw, user)
 }
 
-// runScript runs a script in virtual time. The broker finishes the background work of one request before the next.
+// asynchronous matches the commands that leave background work, as they do in Kafka: coordinators load their partitions,
+// a transaction completes after its response, and replicas apply a metadata change after it becomes visible.
+var asynchronous = regexp.MustCompile(`^(restart|FindCoordinator|InitProducerId|EndTxn|UnregisterBroker)\b`)
+
+// runScript runs a script in virtual time. It waits for background work only after an asynchronous command, so the
+// effects of any other must be visible when its response arrives.
 func runScript(t *testing.T, file *script.Script, start func(*testing.T, ...jockotest.Option) server) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &scriptState{t: t, start: start, names: make(map[string]string)}
 		defer s.disconnect()
 		file.Run(t, func(b script.Block) string {
-			synctest.Wait()
-			return s.run(strings.Join(b.Lines, "\n"))
+			output := s.run(strings.Join(b.Lines, "\n"))
+			if asynchronous.MatchString(b.Lines[0]) {
+				synctest.Wait()
+			}
+			return output
 		})
 	})
 }
