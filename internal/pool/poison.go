@@ -10,11 +10,13 @@ const Byte = 0xdb
 
 // PoisonBytes overwrites b up to its capacity. It does nothing without the "poison" build tag.
 func PoisonBytes(b []byte) {
-	if !On {
+	if !On || cap(b) == 0 {
 		return
 	}
+	// The race detector checks a copy as one range, but a loop byte by byte, which is far slower.
 	b = b[:cap(b)]
-	for i := range b {
-		b[i] = Byte
+	b[0] = Byte
+	for filled := 1; filled < len(b); filled *= 2 {
+		copy(b[filled:], b[:filled])
 	}
 }
