@@ -66,6 +66,7 @@ func TestLogDirAssignmentsReachMetadata(t *testing.T) {
 				t.Fatal("timed out waiting for the replica to move")
 			}
 		}
+		synctest.Wait()
 		if dir := p.Log().DirID(); assignedAtSwap != dir || assigned() != dir {
 			t.Errorf("got assigned directory %v when the logs were swapped and %v afterwards, want %v",
 				assignedAtSwap, assigned(), dir)
