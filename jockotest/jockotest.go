@@ -89,7 +89,7 @@ type options struct {
 	inMemoryNetwork bool
 }
 
-// newOptions applies opts to the defaults. It fails the test if a config key is unknown.
+// newOptions applies opts to the defaults. It fails the test if a config key is unknown or its value is invalid.
 func newOptions(tb testing.TB, opts []Option) options {
 	tb.Helper()
 	o := options{logger: slog.New(slog.DiscardHandler), overrides: config.Map{}, inMemoryNetwork: timing.IsVirtual()}
@@ -100,6 +100,9 @@ func newOptions(tb testing.TB, opts []Option) options {
 		if config.BrokerKey(key) == nil {
 			tb.Fatalf("jockotest: config %s: %s", key, config.NoEffectReason(key))
 		}
+		if err := config.CheckValue(key, o.overrides[key]); err != nil {
+			tb.Fatalf("jockotest: config %s: %v", key, err)
+		}
 	}
 	return o
 }
@@ -107,7 +110,7 @@ func newOptions(tb testing.TB, opts []Option) options {
 // Dir stores the data in a directory, which outlives the broker, instead of in memory.
 func Dir(dir string) Option { return func(o *options) { o.dir = dir } }
 
-// Config sets a key of server.properties. An unknown key fails the test when the broker starts.
+// Config sets a key of server.properties. An unknown key or an invalid value fails the test when the broker starts.
 func Config(key, value string) Option {
 	return func(o *options) { o.overrides[key] = value }
 }

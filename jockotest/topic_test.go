@@ -91,6 +91,9 @@ func TestMistakesFailTheTest(t *testing.T) {
 		"config num.partition: Unknown key. Did you mean num.partitions?": func(tb testing.TB) {
 			jockotest.Start(tb, jockotest.Config("num.partition", "3"))
 		},
+		"config num.partitions: Invalid value": func(tb testing.TB) {
+			jockotest.Start(tb, jockotest.Config("num.partitions", "x"))
+		},
 		"config retention.ms: It is a topic config": func(tb testing.TB) {
 			jockotest.StartCluster(tb, 3, jockotest.Config("retention.ms", "1"))
 		},

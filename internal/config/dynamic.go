@@ -85,7 +85,7 @@ func trimPadding(name, value string) string {
 
 // checkDynamicValue validates one dynamic broker config in isolation.
 func checkDynamicValue(name, value string) error {
-	if err := checkValue(name, value); err != nil {
+	if err := CheckValue(name, value); err != nil {
 		return err
 	}
 	if err := checkDynamicSASL(name); err != nil {

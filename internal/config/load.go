@@ -206,8 +206,9 @@ func withSource(err error, source string) error {
 	return err
 }
 
-// checkValue validates one broker config in isolation, static or dynamic. Unknown keys pass.
-func checkValue(name, value string) error {
+// CheckValue validates one broker config in isolation, static or dynamic. It fails if the value is malformed or out of
+// range, or if Jocko rejects the key. Unknown keys pass.
+func CheckValue(name, value string) error {
 	if reason := rejectionReason(name); reason != "" {
 		return fmt.Errorf("%s is set, but is not supported: %s", name, reason)
 	}
@@ -225,7 +226,7 @@ func checkValue(name, value string) error {
 }
 
 func checkOne(name, value string) (notice string, err error) {
-	if err := checkValue(name, value); err != nil {
+	if err := CheckValue(name, value); err != nil {
 		return "", err
 	}
 	if BrokerKey(name) == nil {
