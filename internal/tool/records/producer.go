@@ -28,6 +28,13 @@ const (
 	minLengthPrefix = 1
 	maxLengthPrefix = 4
 	minBatchLimit   = 512
+	maxKgoBytes     = 1 << 30 // the largest limit of a batch or a request that kgo accepts
+
+	// maxDeltaBytes bounds how much larger a record is later in a batch than at its start: its timestamp delta, offset
+	// delta and length are varints.
+	maxDeltaBytes = 9 + 2 + 1
+	// requestOverhead bounds what a Produce request adds to one batch, including the names of the client and the topic.
+	requestOverhead = 64 << 10
 
 	minProduceTimeout = 100 * time.Millisecond // the least that kgo accepts
 
@@ -52,6 +59,10 @@ type producer struct {
 	byKey      kgo.TopicPartitioner // Kafka's default: murmur2 of the key
 	roundRobin roundRobinPartitioner
 	batchBytes []int // estimated size of each partition's last batch
+
+	// pendingBytes bounds the size of each partition's records in the round. It is nil if kgo limits the batches.
+	// Otherwise wire admits the largest record, and a round ends before a partition needs a second batch.
+	pendingBytes []int
 
 	round      []kgo.Record // never reallocated, because kgo writes to the records
 	roundBytes int
@@ -81,7 +92,13 @@ func openProducer(ctx context.Context, connect Connect, plan *Plan, t target,
 		p.retries.reset()
 		onAck(r)
 	}
-	p.wire, err = p.openClient(ctx, p.fullBatch+minLengthPrefix)
+	batchLimit := p.fullBatch + minLengthPrefix
+	// Without acknowledgements, nothing would order the records of two clients.
+	if plan.Acks == 0 || p.fullBatch < minBatchLimit {
+		p.pendingBytes = make([]int, t.partitions)
+		batchLimit = t.maxBytes + maxLengthPrefix
+	}
+	p.wire, err = p.openClient(ctx, batchLimit)
 	return p, err
 }
 
@@ -92,8 +109,9 @@ func (p *producer) openClient(ctx context.Context, batchLimit int) (*kgo.Client,
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ManualFlushing(),
 		kgo.MaxBufferedRecords(roundMaxRecords),
-		kgo.ProducerBatchMaxBytes(int32(max(batchLimit, minBatchLimit))),
-		kgo.BrokerMaxWriteBytes(maxRequestBytes),
+		kgo.ProducerBatchMaxBytes(int32(min(max(batchLimit, minBatchLimit), maxKgoBytes))),
+		// A request holds about one full batch, because socket.request.max.bytes may be far below a round.
+		kgo.BrokerMaxWriteBytes(int32(min(batchLimit+requestOverhead, maxKgoBytes))),
 		kgo.ProducerBatchCompression(p.plan.Codec),
 		kgo.ProduceRequestTimeout(max(p.plan.Timeout, minProduceTimeout)),
 		kgo.StopProducerOnDataLossDetected(),
@@ -164,7 +182,12 @@ func (p *producer) add(ctx context.Context, r *kgo.Record) error {
 	if r.Partition < 0 {
 		r.Partition = int32(p.choosePartition(r, size))
 	}
-	if p.fullBatch < minBatchLimit || batchSize+maxLengthPrefix > p.fullBatch {
+	switch {
+	case p.pendingBytes != nil:
+		if err := p.reserve(r.Partition, size+maxDeltaBytes); err != nil {
+			return err
+		}
+	case batchSize+maxLengthPrefix > p.fullBatch:
 		return p.sendAlone(ctx, *r)
 	}
 	p.round = append(p.round, *r)
@@ -173,6 +196,19 @@ func (p *producer) add(ctx context.Context, r *kgo.Record) error {
 	if len(p.round) == roundMaxRecords || max(p.roundBytes, len(p.roundInput)) >= roundMaxBytes {
 		return p.flush()
 	}
+	return nil
+}
+
+// reserve adds size bytes to a partition's pending batch. If they do not fit, it first sends the buffered records.
+func (p *producer) reserve(partition int32, size int) error {
+	if pending := p.pendingBytes[partition]; pending > 0 && record.HeaderSize+pending+size > p.fullBatch {
+		// The round continues, because the new record may alias its input.
+		if err := p.awaitResults(p.wire); err != nil {
+			return err
+		}
+		clear(p.pendingBytes)
+	}
+	p.pendingBytes[partition] += size
 	return nil
 }
 
@@ -229,6 +265,7 @@ func (p *producer) flush() error {
 	err := p.awaitResults(p.wire)
 	p.round = p.round[:0]
 	p.roundBytes = 0
+	clear(p.pendingBytes)
 	p.roundInput = p.roundInput[:0]
 	return err
 }

@@ -1,14 +1,17 @@
 package records
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -401,4 +404,76 @@ func TestProducePartitions(t *testing.T) {
 	if err != nil || counts["a2"] != 3 || min(counts["x0"], counts["x1"], counts["x2"]) < 9500 {
 		t.Errorf("got %v, %v", counts, err)
 	}
+}
+
+// readValues returns the values of the topic "t".
+func readValues(t *testing.T, connect Connect) (values []string) {
+	t.Helper()
+	err := runConsumer(t.Context(), connect, newConsumeOptions(), &testSink{onWrite: func(r *Record) error {
+		values = append(values, string(r.Value))
+		return nil
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return values
+}
+
+// Records that are larger than a full batch keep their place, although nothing is acknowledged.
+func TestOrderWithoutAcknowledgements(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := jockotest.Start(t)
+		b.CreateTopic("t", 1, jockotest.TopicConfig("max.message.bytes", "5000000"))
+		var produceConnections atomic.Int32
+		connect := newConnect(b.Addr(), kgo.Dialer(b.Dial))
+		var lines []string
+		for i := range 12 {
+			lines = append(lines, fmt.Sprint(i, strings.Repeat("x", []int{5000, 5000, 1_100_000}[i%3])))
+		}
+		plan := newPlan()
+		plan.Acks = 0
+		plan.Idempotent = false
+		counting := newConnect(b.Addr(), kgo.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := b.Dial(ctx, network, addr)
+			return &produceDetector{Conn: conn, count: &produceConnections}, err
+		}))
+		if _, err := runPipeline(t, counting, plan, strings.Join(lines, "\n")); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		if got := readValues(t, connect); !slices.Equal(got, lines) || produceConnections.Load() != 1 {
+			t.Errorf("got %d records from %d connections, want %d in order from one", len(got), produceConnections.Load(), len(lines))
+		}
+	})
+}
+
+// produceDetector adds one to count if a Produce request is written to it.
+type produceDetector struct {
+	net.Conn
+	count *atomic.Int32
+	seen  bool
+}
+
+func (c *produceDetector) Write(request []byte) (int, error) {
+	if !c.seen && kmsg.Key(binary.BigEndian.Uint16(request[4:])) == kmsg.Produce {
+		c.seen = true
+		c.count.Add(1)
+	}
+	return c.Conn.Write(request)
+}
+
+// A round is larger than the broker's limit on a request.
+func TestSmallRequestLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := jockotest.Start(t, jockotest.Config("socket.request.max.bytes", "2000000"))
+		b.CreateTopic("t", 8)
+		const count = 16_000
+		input := strings.Repeat(strings.Repeat("x", 1000)+"\n", count)
+		plan := newPlan()
+		plan.Idempotent = false
+		acked, err := runPipeline(t, newConnect(b.Addr(), kgo.Dialer(b.Dial)), plan, input)
+		if err != nil || acked != count {
+			t.Errorf("%d of %d acknowledged, %v", acked, count, err)
+		}
+	})
 }

@@ -18,9 +18,8 @@ import (
 const (
 	defaultMaxMessage = 1048588  // used if the cluster does not report a topic's max.message.bytes
 	maxBatchBytes     = 64 << 20 // caps the reported value
-	// maxRequestBytes limits a Produce request. maxRequestedBatchBytes caps Plan.BatchBytes so that a batch fits one.
-	maxRequestBytes        = 128 << 20
-	maxRequestedBatchBytes = maxRequestBytes - 1<<10
+	// maxRequestedBatchBytes caps Plan.BatchBytes.
+	maxRequestedBatchBytes = 128<<20 - 1<<10
 )
 
 // target describes the topic to produce to.
