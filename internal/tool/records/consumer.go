@@ -162,7 +162,7 @@ func (c *Consumer) fetchOptions() []kgo.Opt {
 // A member commits and leaves its group before Run returns, even after an error.
 //
 // Run fails with sink's error, for a corrupt batch, with kerr.OffsetOutOfRange if its position was deleted or
-// truncated, with any other Kafka error that is not retriable, and after 30 seconds of failures without a record.
+// truncated, with any other Kafka error that is not retriable, and when a partition has failed for 30 seconds.
 func (c *Consumer) Run(ctx context.Context, sink Sink) error {
 	err := c.consume(ctx, sink)
 	interrupted := errors.Is(err, context.Canceled) && ctx.Err() != nil
@@ -180,6 +180,7 @@ func (c *Consumer) consume(ctx context.Context, sink Sink) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	idleSince := time.Now()
+	lastCheck := time.Now()
 	backOff := false
 	for {
 		if err := c.checkProgress(ctx); err != nil {
@@ -193,15 +194,14 @@ func (c *Consumer) consume(ctx context.Context, sink Sink) error {
 		if err := cmp.Or(ctx.Err(), c.checkErrors(ctx, fetches)); err != nil {
 			return err
 		}
-		switch {
-		case !fetches.Empty():
-			c.prober.failingSince = time.Time{}
+		if !fetches.Empty() {
 			idleSince = time.Now()
-		case time.Since(idleSince) >= idleInterval:
-			if err := c.probeIdle(ctx); err != nil {
+		}
+		if time.Since(lastCheck) >= idleInterval {
+			if err := c.probeIfNeeded(ctx, time.Since(idleSince) >= idleInterval); err != nil {
 				return err
 			}
-			idleSince = time.Now()
+			lastCheck = time.Now()
 		}
 	}
 }
@@ -321,10 +321,12 @@ func (c *Consumer) checkErrors(ctx context.Context, fetches kgo.Fetches) error {
 	return nil
 }
 
-// probeIdle probes the partitions if their silence may mean something other than that no records were produced.
-func (c *Consumer) probeIdle(ctx context.Context) error {
-	faulted := c.faults.raised.Swap(false)
-	if !faulted && c.prober.failingSince.IsZero() && !c.opt.End.isBounded() {
+// probeIfNeeded probes the partitions if the silence of one may mean something other than that no records were
+// produced. After a fault it does so even while other partitions deliver records, which would hide an offline one.
+func (c *Consumer) probeIfNeeded(ctx context.Context, idle bool) error {
+	faulted := c.faults.raised.Swap(false) || !c.prober.failingSince.IsZero()
+	mayHaveEnded := idle && c.opt.End.isBounded()
+	if !faulted && !mayHaveEnded {
 		return nil
 	}
 	return c.prober.probe(ctx, c.pendingPositions())

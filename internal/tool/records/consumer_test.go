@@ -284,3 +284,35 @@ func TestLeaderFailover(t *testing.T) {
 		}
 	})
 }
+
+// Records from one partition do not hide that another is offline.
+func TestConsumeGivesUpOnOfflinePartition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := jockotest.StartCluster(t, 3)
+		cluster.CreateTopic("t", 3, jockotest.ReplicationFactor(1))
+		connect := newConnect(cluster.Brokers[0].Addr(), kgo.Dialer(cluster.Dial))
+		producer := mustConnect(t, connect, kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		topics, err := producer.ListTopics(t.Context(), "t")
+		if err != nil {
+			t.Fatal(err)
+		}
+		partitions := topics["t"].Partitions.Sorted()
+		live := slices.IndexFunc(partitions, func(p kadm.PartitionDetail) bool { return p.Leader == 1 })
+		o := newConsumeOptions()
+		o.End = End{}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		done := make(chan error, 1)
+		go func() { done <- runConsumer(ctx, connect, o, new(testSink)) }()
+		for i := 0; len(done) == 0; i++ {
+			if i == 10 {
+				cluster.Brokers[2].Kill()
+			}
+			producer.Wire.Produce(ctx, &kgo.Record{Topic: "t", Partition: int32(live)}, nil)
+			time.Sleep(100 * time.Millisecond)
+		}
+		if err := <-done; err == nil || !strings.HasPrefix(err.Error(), "gave up after 30s") {
+			t.Errorf("got %v", err)
+		}
+	})
+}

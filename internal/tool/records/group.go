@@ -243,13 +243,14 @@ func (c *Consumer) checkOtherMembers(ctx context.Context) error {
 	return ErrStop
 }
 
-// tryCommit commits all positions. It ignores rebalance errors and timeouts, because a later commit retries.
+// tryCommit commits all positions. It ignores rebalance errors, timeouts and other retriable errors, because a later
+// commit retries. If the coordinator stays unavailable, the session fails.
 func (c *Consumer) tryCommit(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, c.opt.Timeout)
 	defer cancel()
 	err := c.commit(ctx, c.wire, slices.Collect(maps.Keys(c.positions)))
 	c.member.lastCommit = time.Now()
-	if needsRejoin(err) || ctx.Err() != nil {
+	if err == nil || needsRejoin(err) || isRetriable(err) || ctx.Err() != nil {
 		return nil
 	}
 	return err

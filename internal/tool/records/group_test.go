@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -157,6 +158,33 @@ func TestMemberWaitsForGroup(t *testing.T) {
 		idle.Close()
 		if err := <-done; err != nil || len(sink.flushed) != 10 {
 			t.Errorf("read %v, %v", sink.flushed, err)
+		}
+	})
+}
+
+// A commit that fails while the coordinator restarts is repeated later.
+func TestMemberSurvivesCoordinatorRestart(t *testing.T) {
+	forEachProtocol(t, func(t *testing.T, o ConsumeOptions) {
+		b, connect := startBroker(t, 1)
+		fillTopic(t, connect, "t", 3)
+		o.End = End{}
+		o.Timeout = time.Minute // so that the refused connection ends the commit, and not the timeout
+		stopped := make(chan struct{})
+		sink := &testSink{onFlush: sync.OnceValue(func() error {
+			b.Stop()
+			close(stopped)
+			return nil
+		})}
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error, 1)
+		go func() { done <- runConsumer(ctx, connect, o, sink) }()
+		<-stopped
+		time.Sleep(25 * time.Second)
+		b.Start()
+		time.Sleep(time.Minute)
+		cancel()
+		if err := <-done; err != nil || sumCommitted(t, connect) != 3 {
+			t.Errorf("got %v and committed offset %d, want 3", err, sumCommitted(t, connect))
 		}
 	})
 }
