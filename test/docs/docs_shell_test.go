@@ -64,7 +64,7 @@ func docEnvironment(t *testing.T, home, dir string) []string {
 		"HOME=" + home, "PATH=" + path, "USER=you", "LANG=C.UTF-8", "TZ=UTC",
 		"GOTOOLCHAIN=local", "GOPROXY=off",
 	}
-	for _, name := range []string{"GOCACHE", "GOMODCACHE"} {
+	for _, name := range []string{"GOCACHE", "GOMODCACHE", "GOFLAGS"} { // cached packages depend on -trimpath
 		out, err := exec.Command("go", "env", name).Output()
 		if err != nil {
 			t.Fatal(err)

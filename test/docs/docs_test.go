@@ -68,7 +68,7 @@ func rerunIsolated(t *testing.T) (ran bool, err error) {
 	if !isolate(cmd) {
 		return false, nil
 	}
-	cmd.Dir = "test/docs" // TestMain expects to start in the package directory
+	cmd.Dir = "test/docs" // enterRoot expects to start in the package directory
 	cmd.Env = append(os.Environ(), inNamespace+"=1")
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	if err := cmd.Start(); err != nil {
