@@ -33,8 +33,10 @@ const (
 	// maxDeltaBytes bounds how much larger a record is later in a batch than at its start: its timestamp delta, offset
 	// delta and length are varints.
 	maxDeltaBytes = 9 + 2 + 1
+	// batchOverhead bounds a batch's header together with its partition's fields in a Produce request.
+	batchOverhead = record.HeaderSize + 4 + maxLengthPrefix + 1
 	// requestOverhead bounds what a Produce request adds to one batch, including the names of the client and the topic.
-	requestOverhead = 64 << 10
+	requestOverhead = 1 << 10
 
 	minProduceTimeout = 100 * time.Millisecond // the least that kgo accepts
 
@@ -60,9 +62,10 @@ type producer struct {
 	roundRobin roundRobinPartitioner
 	batchBytes []int // estimated size of each partition's last batch
 
-	// pendingBytes bounds the size of each partition's records in the round. It is nil if kgo limits the batches.
-	// Otherwise wire admits the largest record, and a round ends before a partition needs a second batch.
-	pendingBytes []int
+	// pending holds the partitions that have buffered records, and pendingBytes bounds the size of their batches. pending
+	// is nil if kgo limits batches and requests. Otherwise wire admits the largest record, and reserve limits them.
+	pending      map[int32]bool
+	pendingBytes int
 
 	round      []kgo.Record // never reallocated, because kgo writes to the records
 	roundBytes int
@@ -95,7 +98,7 @@ func openProducer(ctx context.Context, connect Connect, plan *Plan, t target,
 	batchLimit := p.fullBatch + minLengthPrefix
 	// Without acknowledgements, nothing would order the records of two clients.
 	if plan.Acks == 0 || p.fullBatch < minBatchLimit {
-		p.pendingBytes = make([]int, t.partitions)
+		p.pending = make(map[int32]bool)
 		batchLimit = t.maxBytes + maxLengthPrefix
 	}
 	p.wire, err = p.openClient(ctx, batchLimit)
@@ -183,7 +186,7 @@ func (p *producer) add(ctx context.Context, r *kgo.Record) error {
 		r.Partition = int32(p.choosePartition(r, size))
 	}
 	switch {
-	case p.pendingBytes != nil:
+	case p.pending != nil:
 		if err := p.reserve(r.Partition, size+maxDeltaBytes); err != nil {
 			return err
 		}
@@ -199,16 +202,20 @@ func (p *producer) add(ctx context.Context, r *kgo.Record) error {
 	return nil
 }
 
-// reserve adds size bytes to a partition's pending batch. If they do not fit, it first sends the buffered records.
+// reserve adds size bytes to a partition's pending batch. If the batches of all partitions, which share a request, would
+// then exceed one full batch, it first sends the buffered records.
 func (p *producer) reserve(partition int32, size int) error {
-	if pending := p.pendingBytes[partition]; pending > 0 && record.HeaderSize+pending+size > p.fullBatch {
+	if p.pendingBytes > 0 && p.pendingBytes+batchOverhead+size > p.fullBatch {
 		// The round continues, because the new record may alias its input.
 		if err := p.awaitResults(p.wire); err != nil {
 			return err
 		}
-		clear(p.pendingBytes)
 	}
-	p.pendingBytes[partition] += size
+	if !p.pending[partition] {
+		p.pending[partition] = true
+		p.pendingBytes += batchOverhead
+	}
+	p.pendingBytes += size
 	return nil
 }
 
@@ -265,7 +272,6 @@ func (p *producer) flush() error {
 	err := p.awaitResults(p.wire)
 	p.round = p.round[:0]
 	p.roundBytes = 0
-	clear(p.pendingBytes)
 	p.roundInput = p.roundInput[:0]
 	return err
 }
@@ -274,6 +280,8 @@ func (p *producer) flush() error {
 // after a failure or at the deadline. kgo's own delivery timeout is of no use here: it counts from a record's
 // timestamp, and does not apply to an idempotent batch that may have been written.
 func (p *producer) awaitResults(wire *kgo.Client) error {
+	clear(p.pending)
+	p.pendingBytes = 0
 	p.retries.reset()
 	for {
 		ctx, cancel := context.WithTimeout(context.Background(), retryBackoff)

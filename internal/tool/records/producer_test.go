@@ -462,18 +462,37 @@ func (c *produceDetector) Write(request []byte) (int, error) {
 	return c.Conn.Write(request)
 }
 
-// A round is larger than the broker's limit on a request.
+// A round is larger than the broker's limit on a request, which a single batch is not.
 func TestSmallRequestLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := jockotest.Start(t, jockotest.Config("socket.request.max.bytes", "2000000"))
-		b.CreateTopic("t", 8)
-		const count = 16_000
-		input := strings.Repeat(strings.Repeat("x", 1000)+"\n", count)
-		plan := newPlan()
-		plan.Idempotent = false
-		acked, err := runPipeline(t, newConnect(b.Addr(), kgo.Dialer(b.Dial)), plan, input)
-		if err != nil || acked != count {
-			t.Errorf("%d of %d acknowledged, %v", acked, count, err)
-		}
-	})
+	for name, test := range map[string]struct {
+		requestLimit, batchLimit string
+		acks                     int16
+	}{
+		"default batches":            {"2000000", "1048588", 1},
+		"limits close together":      {"200000", "190000", 1},
+		"no acks":                    {"200000", "190000", 0},
+		"no acks, large topic limit": {"2000000", "10000000", 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := jockotest.Start(t, jockotest.Config("socket.request.max.bytes", test.requestLimit))
+				b.CreateTopic("t", 30, jockotest.TopicConfig("max.message.bytes", test.batchLimit))
+				const count = 3000
+				var input strings.Builder
+				for i := range count {
+					fmt.Fprintf(&input, "%d:%s\n", i, strings.Repeat("x", 1000))
+				}
+				plan := newPlan()
+				plan.Parser.KeyDelimiter = []byte(":")
+				plan.Acks = test.acks
+				plan.Idempotent = false
+				connect := newConnect(b.Addr(), kgo.Dialer(b.Dial))
+				_, err := runPipeline(t, connect, plan, input.String())
+				synctest.Wait()
+				if stored := len(readValues(t, connect)); err != nil || stored != count {
+					t.Errorf("%d of %d stored, %v", stored, count, err)
+				}
+			})
+		})
+	}
 }
