@@ -97,6 +97,7 @@ func (c *Consumer) onAssigned(_ context.Context, _ *kgo.Client, added map[string
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.member.joined = true
+	c.member.failingSince = time.Time{}
 	for _, id := range flattenPartitions(added) {
 		c.member.starting[id] = true
 	}
@@ -229,8 +230,8 @@ func (c *Consumer) checkOtherMembers(ctx context.Context) error {
 	if err == nil {
 		err = committed.Error()
 	}
-	if errors.Is(err, kerr.UnstableOffsetCommit) {
-		return nil // A transactional commit is pending.
+	if err != nil && isRetriable(err) {
+		return nil // A transactional commit is pending, or the coordinator is unavailable, which the session notices.
 	}
 	if err != nil {
 		return fmt.Errorf("group %s: %w", c.member.ID, err)

@@ -181,6 +181,10 @@ func TestMemberSurvivesCoordinatorRestart(t *testing.T) {
 		<-stopped
 		time.Sleep(25 * time.Second)
 		b.Start()
+		time.Sleep(15 * time.Second)
+		b.Stop() // The time limit starts again.
+		time.Sleep(15 * time.Second)
+		b.Start()
 		time.Sleep(time.Minute)
 		cancel()
 		if err := <-done; err != nil || sumCommitted(t, connect) != 3 {
