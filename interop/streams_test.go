@@ -108,6 +108,9 @@ func newWordCount(t *testing.T, addr, in, out string) *wordCount {
 	output(t, exec.Command("javac", "-cp", w.jars, "-d", w.classes, "java/WordCount.java"), "")
 	w.cl, err = kgo.NewClient(kgo.SeedBrokers(strings.Split(addr, ",")...), retryEOF, kgo.ConsumeTopics(w.output),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		// franz-go validates its position with the leader epoch of the last record that it returned. If it had skipped
+		// the markers of a later epoch, it would report data loss after the next leader change.
+		kgo.KeepControlRecords(),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	if err != nil {
 		t.Fatal(err)
@@ -197,6 +200,9 @@ func (w *wordCount) read(n int) {
 			w.t.Fatalf("%d of %d counts: %v", w.records, n, err)
 		}
 		f.EachRecord(func(r *kgo.Record) {
+			if r.Attrs.IsControl() {
+				return
+			}
 			count, err := strconv.Atoi(string(r.Value))
 			if err != nil {
 				w.t.Error(err)
