@@ -310,6 +310,9 @@ func (c *Consumer) checkErrors(ctx context.Context, fetches kgo.Fetches) error {
 			return e.Err
 		case p == nil:
 			return fmt.Errorf("topic %s: %w", e.Topic, e.Err)
+		case errors.As(e.Err, &loss) && loss.ResetTo >= p.offset:
+			// No record that was written is affected. kgo also reports this after it has skipped aborted records of a
+			// later leader epoch, and it continues at ResetTo.
 		case errors.As(e.Err, &loss):
 			return fmt.Errorf("%s was truncated to offset %d after it was read up to %d: %w",
 				p, loss.ResetTo, loss.ConsumedTo, kerr.OffsetOutOfRange)

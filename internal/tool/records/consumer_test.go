@@ -16,8 +16,10 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/jockotest"
 )
@@ -315,4 +317,16 @@ func TestConsumeGivesUpOnOfflinePartition(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 	})
+}
+
+func TestOnlyTruncationOfWrittenRecordsFails(t *testing.T) {
+	p := &position{topic: &topicRef{name: "t"}, offset: 10, end: -1}
+	c := &Consumer{positions: map[protocol.TopicPartition]*position{p.id(): p}}
+	for resetTo, want := range map[int64]error{9: kerr.OffsetOutOfRange, 10: nil} {
+		loss := &kgo.ErrDataLoss{Topic: "t", ConsumedTo: 12, ResetTo: resetTo}
+		fetches := kgo.Fetches{{Topics: []kgo.FetchTopic{{Topic: "t", Partitions: []kgo.FetchPartition{{Err: loss}}}}}}
+		if err := c.checkErrors(t.Context(), fetches); !errors.Is(err, want) {
+			t.Errorf("reset to %d: got %v, want %v", resetTo, err, want)
+		}
+	}
 }
