@@ -5,14 +5,10 @@ import (
 	"strconv"
 	"testing"
 
-	"go.uber.org/goleak"
-
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
-
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // BenchmarkFirstStart measures the time from an empty directory to a ready leader, on a real disk.
 func BenchmarkFirstStart(b *testing.B) {

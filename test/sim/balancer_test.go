@@ -200,6 +200,7 @@ var (
 )
 
 func TestNewBrokersGetTheirShare(t *testing.T) {
+	t.Parallel()
 	withBrokers(t, 1, nil, nil, func(t *testing.T, c *Cluster) {
 		c.createFilled("default", 12, -1, 3)
 		c.createFilled("single", 12, 1, 3)
@@ -226,6 +227,7 @@ func TestNewBrokersGetTheirShare(t *testing.T) {
 
 // TestExplicitAssignmentsArePinned moves all replicas to one broker with Kafka's request.
 func TestExplicitAssignmentsArePinned(t *testing.T) {
+	t.Parallel()
 	withBrokers(t, 3, nil, nil, func(t *testing.T, c *Cluster) {
 		c.createFilled("t", 6, -1, 1)
 		c.mustCommand(func(ctx context.Context, adm client.Client) error {
@@ -250,6 +252,7 @@ func TestExplicitAssignmentsArePinned(t *testing.T) {
 }
 
 func TestAutomationIsOffForKafkaConfigs(t *testing.T) {
+	t.Parallel()
 	withBrokers(t, 3, config.Map{"process.roles": "broker,controller"}, nil, func(t *testing.T, c *Cluster) {
 		c.createFilled("t", 8, 3, 1)
 		c.addBroker(nil)
@@ -268,6 +271,7 @@ func TestAutomationIsOffForKafkaConfigs(t *testing.T) {
 
 // TestDecommissioningSurvivesFailover drains the controller's broker, and kills the controller in the middle.
 func TestDecommissioningSurvivesFailover(t *testing.T) {
+	t.Parallel()
 	withBrokers(t, 4, config.Map{"reassignment.throttled.rate": "50000"}, nil, func(t *testing.T, c *Cluster) {
 		c.createFilled("t", 8, 3, 100)
 		leaving := c.Controller()
@@ -316,6 +320,7 @@ func TestDecommissioningSurvivesFailover(t *testing.T) {
 }
 
 func TestMovesShareTheRateLimit(t *testing.T) {
+	t.Parallel()
 	withBrokers(t, 2, config.Map{"reassignment.throttled.rate": "200000", "auto.balance.enable": "false"}, nil, func(t *testing.T, c *Cluster) {
 		c.createFilled("t", 8, 1, 200) // each broker sends and receives 8 MB
 		grow := balance.Operation{Kind: balance.ReplicationFactor, Topic: "t", ReplicationFactor: 2, ShortenRetention: true}
@@ -343,6 +348,7 @@ func TestMovesShareTheRateLimit(t *testing.T) {
 }
 
 func TestMoveSlowerThanWritesIsReported(t *testing.T) {
+	t.Parallel()
 	withBrokers(t, 2, config.Map{"reassignment.throttled.rate": "1000", "replica.fetch.max.bytes": "1000"}, nil, func(t *testing.T, c *Cluster) {
 		c.createFilled("t", 1, 1, 10)
 		op := balance.Operation{Kind: balance.Assignment, Topic: "t", Replicas: []int32{3 - c.assignments()[0][0]}, ShortenRetention: true}
@@ -360,6 +366,7 @@ func TestMoveSlowerThanWritesIsReported(t *testing.T) {
 }
 
 func TestMovesPauseDuringRollingRestart(t *testing.T) {
+	t.Parallel()
 	withBrokers(t, 4, nil, nil, func(t *testing.T, c *Cluster) {
 		c.createFilled("t", 8, 3, 1)
 		before, op := c.assignments(), decommission(4)
@@ -384,6 +391,7 @@ func TestMovesPauseDuringRollingRestart(t *testing.T) {
 }
 
 func TestDeadBrokerIsReplacedOnlyOnRequest(t *testing.T) {
+	t.Parallel()
 	withBrokers(t, 5, nil, nil, func(t *testing.T, c *Cluster) {
 		c.createFilled("t", 20, 3, 1)
 		before := c.assignments()
@@ -415,6 +423,7 @@ func TestDeadBrokerIsReplacedOnlyOnRequest(t *testing.T) {
 
 // TestShrinkingAroundDeadBroker follows the documented way from three brokers to two when one is permanently lost.
 func TestShrinkingAroundDeadBroker(t *testing.T) {
+	t.Parallel()
 	withBrokers(t, 3, nil, nil, func(t *testing.T, c *Cluster) {
 		c.createFilled("t", 3, 3, 1)
 		c.Machines[2].Kill()
@@ -433,6 +442,7 @@ func TestShrinkingAroundDeadBroker(t *testing.T) {
 }
 
 func TestDecommissionedSoleVoterTransfersItsVote(t *testing.T) {
+	t.Parallel()
 	withBrokers(t, 2, nil, nil, func(t *testing.T, c *Cluster) {
 		c.createFilled("t", 2, 1, 1)
 		time.Sleep(20 * time.Second)
@@ -446,6 +456,7 @@ func TestDecommissionedSoleVoterTransfersItsVote(t *testing.T) {
 
 // TestFullBrokerLosesReplicas fills a broker that may not delete records, and then adds another.
 func TestFullBrokerLosesReplicas(t *testing.T) {
+	t.Parallel()
 	withBrokers(t, 1, config.Map{"log.retention.disk.usage.percent": "100"}, nil, func(t *testing.T, c *Cluster) {
 		c.createFilled("t", 4, 1, 250)
 		m := c.Machines[0]
@@ -463,6 +474,7 @@ func TestFullBrokerLosesReplicas(t *testing.T) {
 }
 
 func TestImpossibleOperationsAreRejected(t *testing.T) {
+	t.Parallel()
 	racks := func(m *Machine) { m.Configs["broker.rack"] = fmt.Sprint(min(m.Number, 3)) }
 	withBrokers(t, 4, config.Map{"min.insync.replicas": "2", "auto.balance.enable": "false"}, racks, func(t *testing.T, c *Cluster) {
 		c.createFilled("t", 4, 3, 1)
@@ -485,6 +497,7 @@ func TestImpossibleOperationsAreRejected(t *testing.T) {
 
 // TestMoveToSmallDiskNeedsConsent adds a broker whose disk holds half of a topic.
 func TestMoveToSmallDiskNeedsConsent(t *testing.T) {
+	t.Parallel()
 	withBrokers(t, 1, config.Map{"internal.log.segment.bytes": "200000"}, nil, func(t *testing.T, c *Cluster) {
 		c.createFilled("t", 1, -1, 2000)
 		c.addBroker(config.Map{"log.dir.capacity.bytes": "10000000"})
@@ -506,6 +519,7 @@ func TestMoveToSmallDiskNeedsConsent(t *testing.T) {
 }
 
 func TestMaintenance(t *testing.T) {
+	t.Parallel()
 	withBrokers(t, 3, config.Map{"leader.imbalance.check.interval.seconds": "60"}, nil, func(t *testing.T, c *Cluster) {
 		c.createFilled("t", 6, 3, 1)
 		op := balance.Operation{Kind: balance.Maintenance, Broker: 3}

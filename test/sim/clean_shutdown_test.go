@@ -32,6 +32,7 @@ func (c *Cluster) awaitFullISR() {
 }
 
 func TestRollingRestartOfTwoNodes(t *testing.T) {
+	t.Parallel()
 	withCluster(t, 1, 2, func(t *testing.T, c *Cluster) {
 		c.setLatency(time.Millisecond)
 		c.createProgressTopic()
@@ -46,6 +47,7 @@ func TestRollingRestartOfTwoNodes(t *testing.T) {
 }
 
 func TestVoteTransferToSlowDisk(t *testing.T) {
+	t.Parallel()
 	withCluster(t, 1, 2, func(t *testing.T, c *Cluster) {
 		c.setLatency(time.Millisecond)
 		c.createProgressTopic()
@@ -92,6 +94,7 @@ func TestInterruptedVoteTransfer(t *testing.T) {
 
 // TestLastNodeKeepsItsVote checks that the vote does not go to a node that is down.
 func TestLastNodeKeepsItsVote(t *testing.T) {
+	t.Parallel()
 	withCluster(t, 1, 2, func(t *testing.T, c *Cluster) {
 		c.createProgressTopic()
 		voter := c.Controller()
@@ -103,6 +106,7 @@ func TestLastNodeKeepsItsVote(t *testing.T) {
 }
 
 func TestStoppedControllerIsFenced(t *testing.T) {
+	t.Parallel()
 	for _, nodes := range []int{2, 3} {
 		withCluster(t, 1, nodes, func(t *testing.T, c *Cluster) {
 			c.setLatency(time.Millisecond)

@@ -101,6 +101,7 @@ func rebuildCorruptReplica(t *testing.T, otherDown bool, corrupt func(*testing.T
 // mounted, so the metadata assigns its replicas to that directory. Once the original disk is back, Metadata must
 // report the broker as leader again.
 func TestBrokerLeadsAfterOriginalDiskReturns(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		d, first := newPartitionFixture(t, 3, config.Map{}, 3)
 		c := d.c

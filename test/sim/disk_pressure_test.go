@@ -166,6 +166,7 @@ func TestRebuiltReplicaKeepsHistory(t *testing.T) {
 // TestRetentionLimitingBrokerRejoins restarts the broker that bounds retention, while the others retain more.
 // Its history names the groups that had not read the deleted records.
 func TestRetentionLimitingBrokerRejoins(t *testing.T) {
+	t.Parallel()
 	runDiskScenario(t, [3]int64{64, 64, 20}, func(s *diskScenario) {
 		s.create("orders", 1, 2, 3)
 		s.produce("orders", 100)

@@ -14,6 +14,7 @@ import (
 // TestELRDisabled: without eligible leader replicas, a leader commits by its own min.insync.replicas, and
 // the partition still recovers from a crash of all brokers.
 func TestELRDisabled(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		d, leader := newPartitionFixture(t, 3, config.Map{"min.insync.replicas": "3"}, 1)
 		rq := kmsg.NewPtrUpdateFeaturesRequest()

@@ -18,6 +18,7 @@ import (
 // TestFailover kills the active controller and measures the virtual time until its successor creates a topic. This
 // is the protocol's own latency on otherwise idle machines.
 func TestFailover(t *testing.T) {
+	t.Parallel()
 	var took []time.Duration
 	synctest.Test(t, func(t *testing.T) {
 		c := New(t, 1, 3, config.Map{})
@@ -71,6 +72,7 @@ func TestFailover(t *testing.T) {
 // TestFailoverWhenControllerRestartsQuickly restarts a killed controller before its failure is detected. Its port
 // accepts connections again, but its partitions must fail over without waiting for it.
 func TestFailoverWhenControllerRestartsQuickly(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := newFencing(t, 1)
 		defer f.Close()

@@ -14,7 +14,10 @@ import (
 	"github.com/travisjeffery/jocko/test/tier"
 )
 
-func TestMain(m *testing.M) { chaos.Main(m) }
+func TestMain(m *testing.M) {
+	tier.RelaxGC()
+	chaos.Main(m)
+}
 
 // TestClusterCampaign kills, partitions and slows the nodes of three- and five-node clusters while clients create
 // topics and produce. After the faults end, every node must serve, make progress under a slowdown and have

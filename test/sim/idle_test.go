@@ -13,6 +13,7 @@ import (
 // TestIdleClusterWakesRarely limits wakeups, the main cost of an idle node. The metadata leader sends more than
 // three heartbeats per second, and other traffic should coincide with them where possible.
 func TestIdleClusterWakesRarely(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := New(t, 1, 3, config.Map{})
 		defer c.Close()

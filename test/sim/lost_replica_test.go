@@ -35,6 +35,7 @@ var stopModes = []struct {
 // TestLostReplica removes the preferred leader's log while it is down. The other replicas were in sync, so nothing
 // is lost.
 func TestLostReplica(t *testing.T) {
+	t.Parallel()
 	for _, loss := range removals {
 		for _, stopMode := range stopModes {
 			t.Run(loss.name+", "+stopMode.name, func(t *testing.T) {
@@ -57,6 +58,7 @@ func TestLostReplica(t *testing.T) {
 // TestOnlyISRMemberLosesLog removes the log of the only ISR member while it is down. It must not lead with an empty
 // log, which would make the others truncate theirs. An operator can elect one of them instead.
 func TestOnlyISRMemberLosesLog(t *testing.T) {
+	t.Parallel()
 	for _, loss := range removals {
 		for _, stopMode := range stopModes {
 			t.Run(loss.name+", "+stopMode.name, func(t *testing.T) {
@@ -71,6 +73,7 @@ func TestOnlyISRMemberLosesLog(t *testing.T) {
 // TestLogDirFails is like TestOnlyISRMemberLosesLog, but the partition's log directory fails and the broker restarts
 // without it.
 func TestLogDirFails(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		loseOnlyInSync(t, "/more", func(d partitionFixture, m *Machine) {
 			if err := m.disk.RemoveAll(testLogDir); err != nil {
@@ -131,6 +134,7 @@ func loseOnlyInSync(t *testing.T, dirs string, lose func(partitionFixture, *Mach
 // TestAllReplicasAreLost removes the partition's directory on all machines. The partition stays offline until an
 // operator requests an unclean election, and then starts empty.
 func TestAllReplicasAreLost(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		d, _ := newPartitionFixture(t, 3, config.Map{}, 10)
 		c := d.c
@@ -181,6 +185,7 @@ func (d partitionFixture) checkLogsIdentical(machines []*Machine) {
 // TestProducersDoNotWaitForFailedFollowerLogDir fails the log directory of a follower that was caught up and keeps
 // fetching.
 func TestProducersDoNotWaitForFailedFollowerLogDir(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		d, _ := newPartitionFixture(t, 3, config.Map{"log.dirs": "/data,/more", "metadata.log.dir": "/more"}, 10)
 		c := d.c

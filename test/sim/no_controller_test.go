@@ -115,6 +115,7 @@ func readFromStart(tp chaos.Partition) func(*chaos.Client) error {
 // TestDataPathSurvivesQuorumLoss sends each kind of request from before the lease expires until long
 // after. None may fail or wait, including those that follow an idle period.
 func TestDataPathSurvivesQuorumLoss(t *testing.T) {
+	t.Parallel()
 	runPair(t, func(t *testing.T, p *pair) {
 		for _, m := range p.others {
 			m.Kill()
@@ -153,6 +154,7 @@ func TestDataPathSurvivesQuorumLoss(t *testing.T) {
 // TestRequestsDoNotWaitForAnAbsentController covers the requests that clients send on their own, and that
 // block their connection while they wait.
 func TestRequestsDoNotWaitForAnAbsentController(t *testing.T) {
+	t.Parallel()
 	runPair(t, func(t *testing.T, p *pair) {
 		for _, m := range p.others {
 			m.Kill()
@@ -189,6 +191,7 @@ func TestRequestsDoNotWaitForAnAbsentController(t *testing.T) {
 
 // TestIsolatedLeaderRedirectsWaitingClients: requests that were already waiting fail too.
 func TestIsolatedLeaderRedirectsWaitingClients(t *testing.T) {
+	t.Parallel()
 	runPair(t, func(t *testing.T, p *pair) {
 		p.eachOther(p.leader, func(o *Machine) { p.Net.Cut(p.leader.IP, o.IP); p.Net.Cut(o.IP, p.leader.IP) })
 		began := time.Now()

@@ -18,6 +18,7 @@ import (
 // TestMinISRIsClusterWide checks that all brokers use and report the same min.insync.replicas, regardless of their
 // static config.
 func TestMinISRIsClusterWide(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		d, _ := newPartitionFixture(t, 3, config.Map{}, 0)
 		for i, step := range []struct{ static, want string }{{"", "2"}, {"3", "3"}, {"1", "3"}} {
@@ -50,6 +51,7 @@ func TestMinISRIsClusterWide(t *testing.T) {
 // TestFailoverTimeAndLagAreReported checks the controller's failover metric and, once the broker is back, its lag in
 // DescribeLogDirs.
 func TestFailoverTimeAndLagAreReported(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		d, _ := newPartitionFixture(t, 3, config.Map{"admin.listener": "0.0.0.0:8080", "replica.fetch.max.bytes": "1"}, 1)
 		controller := d.c.Controller()
@@ -95,6 +97,7 @@ func (m *Machine) metric(t *testing.T, name string) float64 {
 // TestFirstTopicIsFullyReplicated checks that a topic created before the slowest bootstrap node is ready gets three
 // in-sync replicas.
 func TestFirstTopicIsFullyReplicated(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := New(t, 1, 3, config.Map{})
 		defer c.Close()

@@ -59,6 +59,7 @@ func crashAll(t *testing.T, back []int, delay time.Duration, silent bool) {
 // TestSinglePowerLossLosesNoRecords has two replicas with the latest records, one of which loses them in a power loss. The
 // partition must wait for the other, whatever happens to it and however long it takes.
 func TestSinglePowerLossLosesNoRecords(t *testing.T) {
+	t.Parallel()
 	sleep := func() { time.Sleep(5 * time.Second) }
 	for name, scenario := range map[string]func(leader, follower, behind *Machine){
 		"the follower was stopped": func(leader, follower, _ *Machine) {
@@ -111,6 +112,7 @@ func TestSinglePowerLossLosesNoRecords(t *testing.T) {
 
 // TestStartupSurvivesControllerOutage isolates a broker while it waits to register.
 func TestStartupSurvivesControllerOutage(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		d, _ := newPartitionFixture(t, 3, config.Map{}, 1)
 		m := d.c.Controller()

@@ -62,6 +62,7 @@ func checkRate(t *testing.T, want float64, clients int, step func(ctx context.Co
 }
 
 func TestByteRateQuotas(t *testing.T) {
+	t.Parallel()
 	withCluster(t, 1, 2, func(t *testing.T, c *Cluster) {
 		connect := func(id string, opts ...kgo.Opt) *kgo.Client {
 			return c.quotaClient(append(opts, kgo.ClientID(id), kgo.DefaultProduceTopic("t"),
@@ -112,6 +113,7 @@ func TestByteRateQuotas(t *testing.T) {
 }
 
 func TestMutationQuota(t *testing.T) {
+	t.Parallel()
 	withCluster(t, 1, 2, func(t *testing.T, c *Cluster) {
 		adm := kadm.NewClient(c.quotaClient())
 		setQuota(t, adm, "app", "controller_mutation_rate", 1) // a burst of 11 partitions
@@ -156,6 +158,7 @@ func TestMutationQuota(t *testing.T) {
 }
 
 func TestConnectionCreationRate(t *testing.T) {
+	t.Parallel()
 	withCluster(t, 1, 2, func(t *testing.T, c *Cluster) {
 		adm := kadm.NewClient(c.quotaClient())
 		altered, err := adm.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{

@@ -43,6 +43,7 @@ func (f *fetched) reset() map[int32]int {
 // TestConsumersReadInTheirRack checks that a consumer with a rack fetches from the replica in that rack, and from
 // another one if it dies (KIP-392).
 func TestConsumersReadInTheirRack(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := New(t, 1, 3, config.Map{"replica.selector.class": config.RackAware})
 		defer c.Close()

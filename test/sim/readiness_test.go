@@ -35,6 +35,7 @@ func (m *Machine) awaitReadyz(t *testing.T) {
 }
 
 func TestClientPortRefusesDuringStartup(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		d, m := newPartitionFixture(t, 3, config.Map{}, 1)
 		m.Stop()
@@ -55,6 +56,7 @@ func TestClientPortRefusesDuringStartup(t *testing.T) {
 
 // TestCreateTopicOnceAllPortsAccept starts a cluster the way a script with TCP checks does.
 func TestCreateTopicOnceAllPortsAccept(t *testing.T) {
+	t.Parallel()
 	for _, configs := range []config.Map{{}, {"default.replication.factor": "1"}} {
 		for slow := range 3 {
 			t.Run(fmt.Sprint(configs, slow), func(t *testing.T) {
@@ -91,6 +93,7 @@ func createTopicOnceAllPortsAccept(t *testing.T, configs config.Map, slow int) {
 // TestRollingRestartKeepsMinISR restarts each broker as soon as the previous one is ready, while followers
 // need many seconds to catch up.
 func TestRollingRestartKeepsMinISR(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		d, _ := newPartitionFixture(t, 3, config.Map{"admin.listener": "0.0.0.0:8080", "replica.fetch.max.bytes": "1"}, 1)
 		delay := func(to *Machine, by time.Duration) {
@@ -115,6 +118,7 @@ func TestRollingRestartKeepsMinISR(t *testing.T) {
 // TestColdStartBecomesReady starts the brokers after a power failure. Two of them become ready although a
 // partition has no leader until the third is back.
 func TestColdStartBecomesReady(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		d, _ := newPartitionFixture(t, 3, config.Map{"admin.listener": "0.0.0.0:8080"}, 10)
 		first, last := d.c.Machines[:2], d.c.Machines[2]

@@ -11,6 +11,7 @@ import (
 
 // TestRemovingTheLastEligibleReplica: both replicas of a partition stop. Removing the last one with all records needs force.
 func TestRemovingTheLastEligibleReplica(t *testing.T) {
+	t.Parallel()
 	for _, minISR := range []string{"1", "2"} {
 		withCluster(t, 1, 5, func(t *testing.T, c *Cluster) {
 			var replicas []*Machine

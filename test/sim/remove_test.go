@@ -19,6 +19,7 @@ func (c *Cluster) remove(m *Machine, force bool) error {
 // TestRemovedNodesHaveNoVote removes two of five nodes and immediately kills a third. The remaining two must be a
 // majority.
 func TestRemovedNodesHaveNoVote(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(4) {
 		withCluster(t, seed, 5, func(t *testing.T, c *Cluster) {
 			for range 2 {

@@ -32,6 +32,7 @@ func loseBootstrapNodes(t *testing.T, test func(*testing.T, *Cluster)) {
 
 // TestReplacementsJoinTheSurvivor follows the documented procedure for permanently losing a majority of the voters.
 func TestReplacementsJoinTheSurvivor(t *testing.T) {
+	t.Parallel()
 	loseBootstrapNodes(t, func(t *testing.T, c *Cluster) {
 		survivor, other := c.Machines[3], c.Machines[4]
 		survivor.Kill()
@@ -106,6 +107,7 @@ func (c *Cluster) prepareSurvivors(t *testing.T, state string) {
 
 // TestEmptyNodeTakesOverByAddress replaces every disk in turn, on nodes without node.id.
 func TestEmptyNodeTakesOverByAddress(t *testing.T) {
+	t.Parallel()
 	withCluster(t, 1, 3, func(t *testing.T, c *Cluster) {
 		err := c.command(func(ctx context.Context, adm client.Client) error {
 			if _, err := adm.CreateTopic(ctx, 1, 3, nil, "t"); err != nil {

@@ -9,6 +9,7 @@ import (
 
 // TestSameAdvertisedAddress: a broker warns once if it advertises the address of a living broker.
 func TestSameAdvertisedAddress(t *testing.T) {
+	t.Parallel()
 	withCluster(t, 1, 3, func(t *testing.T, c *Cluster) {
 		m := c.NewMachine(4)
 		c.Machines = append(c.Machines, m)

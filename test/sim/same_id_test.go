@@ -9,6 +9,7 @@ import (
 
 // TestRejectedNodeIDIsNotPersisted checks that an empty node whose ID was rejected can join with another one.
 func TestRejectedNodeIDIsNotPersisted(t *testing.T) {
+	t.Parallel()
 	withCluster(t, 1, 3, func(t *testing.T, c *Cluster) {
 		m := c.NewMachine(4)
 		c.Machines = append(c.Machines, m)

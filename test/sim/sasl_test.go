@@ -17,6 +17,7 @@ import (
 // A running plaintext cluster gets its first user by a rolling restart. A delegation token can then be renewed through
 // a broker whose metadata does not have it yet.
 func TestSASLOnRunningCluster(t *testing.T) {
+	t.Parallel()
 	password := filepath.Join(t.TempDir(), "password")
 	if err := os.WriteFile(password, []byte("secret\n"), 0o600); err != nil {
 		t.Fatal(err)

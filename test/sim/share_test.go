@@ -155,6 +155,7 @@ const ackAccept, ackReject, ackRenew = 1, 3, 4
 // Four consumers compete for locks that suffice for one. A consumer that fetches again immediately must not overtake
 // the others.
 func TestShareFetchesAreServedInArrivalOrder(t *testing.T) {
+	t.Parallel()
 	withShareGroup(t, 1, 1, nil, func(t *testing.T, f shareFixture) {
 		f.configureGroup(config.Map{"share.partition.max.record.locks": "100"})
 		topic := f.createTopic("jobs", 1, 1, nil)
@@ -179,6 +180,7 @@ func TestShareFetchesAreServedInArrivalOrder(t *testing.T) {
 }
 
 func TestShareLocks(t *testing.T) {
+	t.Parallel()
 	withShareGroup(t, 1, 1, config.Map{"group.share.max.size": "3", "group.share.max.share.sessions": "3"}, func(t *testing.T, f shareFixture) {
 		topic, m := f.createTopic("jobs", 1, 1, nil), f.Machines[0]
 		f.initialize(topic, 1, 0)
@@ -213,6 +215,7 @@ func TestShareLocks(t *testing.T) {
 }
 
 func TestShareOffsetReset(t *testing.T) {
+	t.Parallel()
 	withShareGroup(t, 1, 1, nil, func(t *testing.T, f shareFixture) {
 		topic, m := f.createTopic("jobs", 1, 1, nil), f.Machines[0]
 		f.produce("jobs", 2)
@@ -235,6 +238,7 @@ func TestShareOffsetReset(t *testing.T) {
 }
 
 func TestShareFetchQuota(t *testing.T) {
+	t.Parallel()
 	withShareGroup(t, 1, 1, nil, func(t *testing.T, f shareFixture) {
 		f.configureGroup(config.Map{"share.auto.offset.reset": "earliest"})
 		f.createTopic("jobs", 1, 1, nil)
@@ -249,6 +253,7 @@ func TestShareFetchQuota(t *testing.T) {
 
 // The leader dies after a rejection is committed and before the dead-letter queue is reachable.
 func TestNextLeaderFinishesDeadLetters(t *testing.T) {
+	t.Parallel()
 	withShareGroup(t, 1, 3, nil, func(t *testing.T, f shareFixture) {
 		f.configureGroup(config.Map{"errors.deadletterqueue.topic.name": "dlq.jobs"})
 		topic := f.createTopic("jobs", 1, 3, nil)
@@ -280,6 +285,7 @@ func (f shareFixture) expectEnd(topic string, want int64) {
 
 // A group config must not grant writes to a topic that is not meant to be a dead-letter queue.
 func TestDeadLetterQueueNeedsPrefixAndOptIn(t *testing.T) {
+	t.Parallel()
 	configs := config.Map{"errors.deadletterqueue.auto.create.topics.enable": "true"}
 	withShareGroup(t, 1, 1, configs, func(t *testing.T, f shareFixture) {
 		topic := f.createTopic("jobs", 1, 1, nil)
@@ -298,6 +304,7 @@ func TestDeadLetterQueueNeedsPrefixAndOptIn(t *testing.T) {
 
 // A leader that was replaced without knowing it must not deliver what was accepted at its successor.
 func TestDeposedLeaderDeliversNothing(t *testing.T) {
+	t.Parallel()
 	withShareGroup(t, 1, 3, nil, func(t *testing.T, f shareFixture) {
 		topic := f.createTopic("jobs", 1, 3, nil)
 		f.initialize(topic, 1, 0)
@@ -321,6 +328,7 @@ func TestDeposedLeaderDeliversNothing(t *testing.T) {
 
 // While the share coordinator cannot commit, an acceptance fails, and its record is delivered again later.
 func TestAcknowledgementWaitsForCommit(t *testing.T) {
+	t.Parallel()
 	withShareGroup(t, 1, 3, config.Map{"share.coordinator.state.topic.min.isr": "3"}, func(t *testing.T, f shareFixture) {
 		topic := f.createTopic("jobs", 1, 3, nil)
 		f.initialize(topic, 1, 0)
@@ -341,6 +349,7 @@ func TestAcknowledgementWaitsForCommit(t *testing.T) {
 
 // A fetch that wants no records, or more bytes than there are, must not hold up the queue.
 func TestShareFetchThatCannotAcquireBlocksNobody(t *testing.T) {
+	t.Parallel()
 	withShareGroup(t, 1, 1, nil, func(t *testing.T, f shareFixture) {
 		topic, m := f.createTopic("jobs", 1, 1, nil), f.Machines[0]
 		f.initialize(topic, 1, 0)

@@ -229,6 +229,7 @@ func TestFailoverAfterSlowdown(t *testing.T) {
 
 // TestSlowVoters checks that a candidate with a fast disk waits for voters with slow ones.
 func TestSlowVoters(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(3) {
 		withCluster(t, seed, 3, func(t *testing.T, c *Cluster) {
 			c.createProgressTopic()
@@ -244,6 +245,7 @@ func TestSlowVoters(t *testing.T) {
 // TestSlowFollowerKeepsItsSession checks that a broker finds the new controller while its own disk is still
 // persisting the new term.
 func TestSlowFollowerKeepsItsSession(t *testing.T) {
+	t.Parallel()
 	withCluster(t, 1, 5, func(t *testing.T, c *Cluster) {
 		dead := c.Controller()
 		slow := c.Machines[dead.Number%5]
@@ -258,6 +260,7 @@ func TestSlowFollowerKeepsItsSession(t *testing.T) {
 
 // TestSlowDisksKeepTheController checks that slow disks alone cause no election and cost no broker its lease.
 func TestSlowDisksKeepTheController(t *testing.T) {
+	t.Parallel()
 	withCluster(t, 1, 3, func(t *testing.T, c *Cluster) {
 		c.createProgressTopic()
 		before := len(c.Log())
@@ -273,6 +276,7 @@ func TestSlowDisksKeepTheController(t *testing.T) {
 
 // A node that has missed many metadata changes must catch up at once, even if no further change follows.
 func TestPartitionedNodeCatchesUpOnIdleCluster(t *testing.T) {
+	t.Parallel()
 	withCluster(t, 1, 3, func(t *testing.T, c *Cluster) {
 		c.createProgressTopic()
 		controller := c.Controller()

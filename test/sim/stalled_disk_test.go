@@ -154,6 +154,7 @@ func isDataSync(op vfs.Op) bool {
 }
 
 func TestStalledDiskFailsOver(t *testing.T) {
+	t.Parallel()
 	for name, test := range map[string]struct {
 		flushMessages string
 		busy          bool
@@ -197,6 +198,7 @@ func TestStalledDiskFailsOver(t *testing.T) {
 }
 
 func TestSlowDiskKeepsLeadership(t *testing.T) {
+	t.Parallel()
 	for name, delay := range map[string]func(vfs.Op) time.Duration{
 		"every fsync": func(vfs.Op) time.Duration { return 3 * time.Second },
 		"segment fsync": func(op vfs.Op) time.Duration {
@@ -229,6 +231,7 @@ func TestSlowDiskKeepsLeadership(t *testing.T) {
 }
 
 func TestAllDisksStall(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newStallTest(t, config.Map{})
 		s.create("t", 1, 2, 3)
@@ -252,6 +255,7 @@ func TestAllDisksStall(t *testing.T) {
 }
 
 func TestStalledReadDoesNotBlockOtherDisk(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newStallTest(t, config.Map{"log.dirs": "/a,/b", "log.tail.cache.bytes": "0"})
 		s.create("stalled", 3, 1, 2)
@@ -274,6 +278,7 @@ func TestStalledReadDoesNotBlockOtherDisk(t *testing.T) {
 
 // TestSlowReadsAreReplicated makes every read take longer than replication waits for one disk.
 func TestSlowReadsAreReplicated(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newStallTest(t, config.Map{"log.dirs": "/a,/b", "log.tail.cache.bytes": "0"})
 		s.create("t", 3, 1, 2)
@@ -306,8 +311,8 @@ func (s *stallTest) dirOf(topic string, broker int) (found string) {
 }
 
 // newRealTimeStallTest is for stalled writes. They hold a mutex, and waiting for one stops a synctest clock.
+// The test must not be parallel, because its cleanup inspects all goroutines of the process.
 func newRealTimeStallTest(t *testing.T, configs config.Map) *stallTest {
-	t.Parallel()
 	configs["metadata.log.dir"] = "/meta"
 	c := New(t, 1, 3, configs)
 	s := &stallTest{T: t, c: c, written: make(map[string]int)}

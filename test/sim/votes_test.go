@@ -53,6 +53,7 @@ func (c *Cluster) changeVote(m *Machine,
 // TestHealthyNodeBecomesVoterAgain checks that a healthy node can become a voter again immediately, even under a new
 // controller. A node that just started must wait, and the command reports that.
 func TestHealthyNodeBecomesVoterAgain(t *testing.T) {
+	t.Parallel()
 	withCluster(t, 1, 5, func(t *testing.T, c *Cluster) {
 		m := c.Controller()
 		if err := c.changeVote(m, client.RemoveVoter); err != nil {

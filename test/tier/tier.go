@@ -8,6 +8,7 @@ package tier
 import (
 	"os"
 	"os/exec"
+	"runtime/debug"
 	"testing"
 )
 
@@ -30,6 +31,14 @@ func Size[N ~int | ~uint64](sample, all N) N {
 		return all
 	}
 	return sample
+}
+
+// RelaxGC makes the unit tier collect garbage a quarter as often. Call it from TestMain in a package whose tests copy
+// in-memory disks: their live heap is small, and collecting it takes a quarter of their time.
+func RelaxGC() {
+	if !isIntegration() {
+		debug.SetGCPercent(400)
+	}
 }
 
 func isIntegration() bool { return os.Getenv(IntegrationEnv) == "1" }
