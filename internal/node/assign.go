@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -45,15 +44,16 @@ func (n *Node) runDirAssignments(ctx context.Context) error {
 	}
 }
 
-var errStarting = errors.New("the broker is starting")
-
 // assignReplica records in the metadata that a replica is in dir. A log dir move calls it once the future log has
 // caught up, and switches to that log only afterwards.
 func (n *Node) assignReplica(ctx context.Context, tp commitlog.TP,
 	topic, dir protocol.UUID,
 ) error {
-	if n.activeReplicas.Load() == nil {
-		return errStarting
+	// A move that was resumed at startup can catch up before the broker has registered.
+	select {
+	case <-n.registered:
+	case <-ctx.Done():
+		return ctx.Err()
 	}
 	return n.controllerClient.AssignReplicasToDirs(ctx, []controller.Placement{
 		{Topic: topic, Partition: tp.Partition, Dir: dir},

@@ -85,6 +85,7 @@ type Node struct {
 	current        atomic.Pointer[config.Broker]    // effective config under the latest image
 	activeReplicas atomic.Pointer[replica.Replicas] // nil until replicas follow the metadata
 	rejoin         isrRejoin
+	registered     chan struct{} // closed when the broker can send requests to the controller
 	ready          chan struct{}
 	notReadyReason atomic.Pointer[string] // "" once the node is ready
 }
@@ -94,7 +95,7 @@ type Node struct {
 func New(static config.Map, env Env) (*Node, error) {
 	n := &Node{
 		static: config.NewBroker(static), env: env.withDefaults(),
-		ready: make(chan struct{}), store: metadata.NewStore(),
+		registered: make(chan struct{}), ready: make(chan struct{}), store: metadata.NewStore(),
 	}
 	n.random = newRandom(n.env.Rand)
 	n.setNotReady("broker is starting: checking directories")

@@ -259,6 +259,7 @@ func (n *Node) catchUp(ctx context.Context, comps *components) error {
 // clients.
 func (n *Node) serve(ctx context.Context, comps *components) error {
 	n.activeReplicas.Store(n.replicas)
+	close(n.registered)
 	n.images.attach(n.replicas.Apply, n.replicas.SetDeletedTopics)
 	if err := n.replicas.FinishStartup(ctx); err != nil {
 		return fmt.Errorf("opening the partitions: %w", err)

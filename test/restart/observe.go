@@ -58,7 +58,7 @@ func observeOnce(s *rawConn) (*Observation, error) {
 		ids: map[string]bool{},
 	}
 	for _, step := range []func() error{
-		o.awaitTransactions, o.metadata, o.configs, o.logs, o.groups, o.features,
+		o.awaitTransactions, o.awaitMoves, o.metadata, o.configs, o.logs, o.groups, o.features,
 	} {
 		if err := step(); err != nil {
 			return o.d, err

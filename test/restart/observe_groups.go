@@ -92,6 +92,36 @@ func (o *observer) activeProducers() error {
 	return nil
 }
 
+// awaitMoves waits for the moves between log directories that a restart has interrupted, and that the broker resumes.
+// A move that does not end shows up in dirs.
+func (o *observer) awaitMoves() error {
+	rq := kmsg.NewPtrDescribeLogDirsRequest()
+	rq.Version = 4
+	for deadline := time.Now().Add(retryTimeout); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
+		rs, err := callWithRetry[*kmsg.DescribeLogDirsResponse](o.s, rq)
+		if err != nil {
+			return fmt.Errorf("describe log dirs: %w", err)
+		}
+		if !hasFutureLog(rs) {
+			break
+		}
+	}
+	return nil
+}
+
+func hasFutureLog(rs *kmsg.DescribeLogDirsResponse) bool {
+	for _, dir := range rs.Dirs {
+		for _, t := range dir.Topics {
+			for _, p := range t.Partitions {
+				if p.IsFuture {
+					return true
+				}
+			}
+		}
+	}
+	return false
+}
+
 // dirs records the log directory of each replica.
 func (o *observer) dirs() error {
 	rq := kmsg.NewPtrDescribeLogDirsRequest()
