@@ -251,6 +251,9 @@ func (g *GroupHistory) assign(h *groupState, p int32, s *GroupEvent) {
 		return
 	}
 	if old != nil && !g.expired(h, old, s.At) {
+		if s.At-s.Request.At >= g.session-slack {
+			return // the response was delayed for so long that its member may have been evicted since
+		}
 		g.report(h, TwoOwners, "partition %d was given to %s while %s had it: %v", p,
 			shortID(s.Member), shortID(old.member), s)
 	}
@@ -264,8 +267,12 @@ const slack = 50 * time.Millisecond
 // expired reports whether the coordinator may have evicted the owner.
 func (g *GroupHistory) expired(h *groupState, old *owner, at time.Duration) bool {
 	m := h.member(old.member)
-	return m.gone || at-m.lastContact >= g.session-slack || old.revokedAt > 0 &&
-		at-old.revokedAt >= g.rebalance-slack
+	return m.gone || !g.hasSession(m, at) || old.revokedAt > 0 && at-old.revokedAt >= g.rebalance-slack
+}
+
+// hasSession reports whether the member's session cannot have expired.
+func (g *GroupHistory) hasSession(m *memberState, at time.Duration) bool {
+	return at-m.lastContact < g.session-slack
 }
 
 // checkCommit checks that only the owner commits and that offsets do not decrease.
@@ -311,8 +318,8 @@ func (g *GroupHistory) checkDescribed(h *groupState, m *memberState, s *GroupEve
 	}
 }
 
-// checkCallback checks that no client is assigned a partition before the previous owner releases it, unless that
-// owner's session may have expired.
+// checkCallback checks that no client is assigned a partition before the previous owner releases it, unless the
+// session of either may have expired.
 func (g *GroupHistory) checkCallback(h *groupState, s *GroupEvent) {
 	for _, p := range s.Partitions {
 		old := h.clientOwners[p]
@@ -322,7 +329,10 @@ func (g *GroupHistory) checkCallback(h *groupState, s *GroupEvent) {
 				delete(h.clientOwners, p)
 			}
 		case old != nil && old.member != s.Member:
-			if m := h.member(old.member); s.At-m.lastContact < g.session-slack {
+			if !g.hasSession(h.member(s.Member), s.At) {
+				continue // a delayed assignment, which the member gives up at its next heartbeat
+			}
+			if g.hasSession(h.member(old.member), s.At) {
 				g.report(h, TwoOwners, "partition %d is taken by %s, and %s has not given it up", p,
 					shortID(s.Member), shortID(old.member))
 			}

@@ -245,6 +245,19 @@ var groupCases = []struct {
 			&GroupEvent{Code: 110})
 		s.heartbeat("c", 0, 3, partitionList(), partitionList(0, 1))
 	}},
+	{"a member receives its assignment after its session expired", consumerStart, "", func(s *groupScenario) {
+		delayed := s.add(&GroupEvent{Kind: ConsumerGroupHeartbeat, Member: "a", Epoch: 2})
+		s.wait(testSession)
+		s.heartbeat("c", 0, 4, partitionList(), partitionList(0, 1, 2, 3))
+		s.add(&GroupEvent{Kind: Assigned, Member: "c", Epoch: 4, Partitions: partitionList(0, 1, 2, 3)})
+		s.respond(delayed, &GroupEvent{Epoch: 3, HasPartitions: true, Partitions: partitionList(0, 1, 2)})
+		s.add(&GroupEvent{Kind: Assigned, Member: "a", Epoch: 3, Partitions: partitionList(2)})
+		s.commit("c", 4, 2, 21)
+	}},
+	{"two members with sessions take a partition", consumerStart, TwoOwners, func(s *groupScenario) {
+		s.add(&GroupEvent{Kind: Assigned, Member: "b", Epoch: 2, Partitions: partitionList(2)})
+		s.add(&GroupEvent{Kind: Assigned, Member: "a", Epoch: 2, Partitions: partitionList(2)})
+	}},
 	{"a member epoch decreases", consumerStart, EpochRegressed, func(s *groupScenario) {
 		s.heartbeat("a", 2, 1, nil, nil)
 	}},
