@@ -18,7 +18,7 @@ import (
 const (
 	defaultMaxMessage = 1048588  // used if the cluster does not report a topic's max.message.bytes
 	maxBatchBytes     = 64 << 20 // caps the reported value
-	// maxRequestedBatchBytes caps Plan.BatchBytes.
+	// maxRequestedBatchBytes caps Plan.BatchBytes, and with it the input that is buffered for one record.
 	maxRequestedBatchBytes = 128<<20 - 1<<10
 )
 

@@ -41,13 +41,13 @@ func (tr *timestampReader) read(topic *topicRef, r *kgo.Record) (int64, error) {
 	// An interrupt does not cancel the fetch, because the records that were polled are still written.
 	ctx, cancel := context.WithTimeout(context.Background(), tr.fetcher.timeout)
 	defer cancel()
-	fetched, err := tr.fetcher.peek(ctx, []*position{p})
+	fetched, err := tr.fetchWithRetries(ctx, p)
 	if err != nil {
 		return 0, fmt.Errorf("reading the timestamp at offset %d: %w", r.Offset, err)
 	}
 	tr.partition = p.id()
 	tr.millis = make(map[int64]int64)
-	err = tr.decoder.decode(fetched[p], func(raw *Record) error {
+	err = tr.decoder.decode(fetched, func(raw *Record) error {
 		tr.millis[raw.Offset] = raw.timestamp
 		return nil
 	})
@@ -59,6 +59,22 @@ func (tr *timestampReader) read(topic *topicRef, r *kgo.Record) (int64, error) {
 		return 0, fmt.Errorf("reading the timestamp at offset %d: %w", r.Offset, err)
 	}
 	return 0, fmt.Errorf("the record at offset %d was deleted while it was read", r.Offset)
+}
+
+// fetchWithRetries returns the batches at p. It retries until ctx ends, because the leader may have changed since the
+// record was polled.
+func (tr *timestampReader) fetchWithRetries(ctx context.Context, p *position) (batches, error) {
+	for {
+		fetched, err := tr.fetcher.peek(ctx, []*position{p})
+		if err == nil || !isRetriable(err) {
+			return fetched[p], err
+		}
+		select {
+		case <-time.After(retryBackoff):
+		case <-ctx.Done():
+			return batches{}, err
+		}
+	}
 }
 
 // convert replaces the contents of to with the record from, which belongs to topic. It fails as read does.
