@@ -33,6 +33,9 @@ func replaceNilCollections(v reflect.Value) {
 		if v.IsNil() {
 			v.Set(reflect.MakeSlice(v.Type(), 0, 0))
 		}
+		if v.Type().Elem().Kind() == reflect.Uint8 {
+			return // record values can be megabytes long
+		}
 		for i := range v.Len() {
 			replaceNilCollections(v.Index(i))
 		}

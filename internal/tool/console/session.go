@@ -250,7 +250,7 @@ type sessionState struct {
 
 // describeSession needs no session, because the application calls it to find out whether to show the login form.
 func (c *Console) describeSession(w http.ResponseWriter, r *http.Request) {
-	state := sessionState{Mechanisms: append([]string{}, c.opt.Mechanisms...), ReadOnly: c.opt.ReadOnly}
+	state := sessionState{Mechanisms: c.opt.Mechanisms, ReadOnly: c.opt.ReadOnly}
 	if s := c.sessions.find(r); s != nil {
 		state.Active = true
 		state.User = s.user

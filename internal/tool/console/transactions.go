@@ -35,7 +35,7 @@ func listTransactions(ctx context.Context, c *call) (*transactionList, error) {
 		}
 	}
 	ids := append(open, finished...)
-	found := []client.Transaction{}
+	var found []client.Transaction
 	if len(ids) > 0 {
 		var failed error // an ID may have expired since it was listed
 		found, failed, err = client.DescribeTransactions(ctx, c.adm, ids[:min(len(ids), maxTransactions)])
