@@ -199,6 +199,19 @@ func (w *workload) reopen() {
 	w.retries = nil
 }
 
+// losePower continues the workload on what a power failure leaves of the log, and starts a new history.
+func (w *workload) losePower(policy vfs.Policy) {
+	w.fs = w.fs.Crash(policy, w.rnd.Uint64())
+	w.dirs = openDirs(w.t, w.fs, w.opt)
+	w.log = w.dirs.Get(TP{Topic: "crash", Partition: 0})
+	w.ok(w.log.Err())
+	w.m.batches = slices.DeleteFunc(w.m.batches, func(b modelBatch) bool { return b.next > w.log.End() })
+	w.what = "losePower " + policy.String()
+	w.retries = nil
+	w.history = history{}
+	w.saveModel()
+}
+
 // truncateFully restarts the log below its end, or above it like a follower that is behind its leader's log start
 // offset.
 func (w *workload) truncateFully() {
@@ -627,6 +640,28 @@ func TestCrash(t *testing.T) {
 		if t.Failed() {
 			return
 		}
+	}
+}
+
+// TestCrashAfterRecovery keeps working on a recovered log without reopening it, so that the state which recovery leaves
+// in memory is used for appends, rolls and flushes. A second power failure must lose nothing that was flushed.
+func TestCrashAfterRecovery(t *testing.T) {
+	for seed := range tier.Size[uint64](8, 400) {
+		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
+			w := newWorkload(t, seed)
+			w.append()
+			w.ok(w.log.Flush()) // the partition's directory survives
+			for range 3 {
+				for range 20 { // several segments, none of them flushed
+					w.append()
+				}
+				w.losePower(vfs.Policies()[w.rnd.IntN(len(vfs.Policies()))])
+				for range 20 {
+					w.step()
+					w.history.checkCrash(t, w.fs.Crash(vfs.Synced, 0), w.fs.Ops(), w.opt)
+				}
+			}
+		})
 	}
 }
 

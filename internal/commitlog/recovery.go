@@ -271,6 +271,7 @@ func (r *recovery) truncateTail(i int) error {
 		return err
 	}
 	l.segments = l.segments[: i+1 : i+1]
+	s.sealed = false // it is the active segment again, and a flush must not take it for complete
 	l.unsynced.contents = true
 	l.dir.flusher.request(l, flushAll)
 	return l.env.truncateFileLocked(s, l.path, s.size)
