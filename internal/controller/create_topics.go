@@ -1,7 +1,9 @@
 package controller
 
 import (
+	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -178,7 +180,7 @@ func createTopic(img *metadata.Image, t *protocol.CreateTopicsRequestCreatableTo
 		return nil, zero, err
 	}
 	if existing := img.Topic(t.Name); existing != nil {
-		if existing.ID != t.TopicId {
+		if !isDerivedFrom(existing.ID, t.TopicId) {
 			return nil, zero, protocol.Reject(protocol.ErrTopicAlreadyExists,
 				fmt.Sprintf("Topic '%s' already exists.", t.Name))
 		}
@@ -198,8 +200,8 @@ func createTopic(img *metadata.Image, t *protocol.CreateTopicsRequestCreatableTo
 	if err != nil {
 		return nil, zero, err
 	}
-	id := t.TopicId
-	if id == (protocol.UUID{}) { // sent by a node of an earlier version
+	id := deriveTopicID(t.TopicId, img)
+	if t.TopicId == (protocol.UUID{}) { // sent by a node of an earlier version
 		id = newID()
 	}
 	records := []metadata.Record{&protocol.TopicRecord{Name: t.Name, TopicId: id}}
@@ -310,4 +312,20 @@ func onlyDir(img *metadata.Image, id metadata.BrokerID) (dir protocol.UUID) {
 		dir = b.Dirs[0]
 	}
 	return dir
+}
+
+// requestedIDBytes is how much of a topic ID the requesting node chooses.
+const requestedIDBytes = 12
+
+// deriveTopicID returns the ID of a topic that is created after img. It starts like the requested one, which identifies
+// a retry, and ends with the metadata index. A retry that arrives after the topic was deleted thus creates another
+// topic, to which the replicas and the share state of the deleted one do not belong.
+func deriveTopicID(requested protocol.UUID, img *metadata.Image) protocol.UUID {
+	binary.BigEndian.PutUint32(requested[requestedIDBytes:], uint32(img.Index()))
+	return requested
+}
+
+// isDerivedFrom reports whether deriveTopicID may have returned id for requested.
+func isDerivedFrom(id, requested protocol.UUID) bool {
+	return requested != (protocol.UUID{}) && bytes.Equal(id[:requestedIDBytes], requested[:requestedIDBytes])
 }

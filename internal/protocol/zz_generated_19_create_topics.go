@@ -69,8 +69,8 @@ type CreateTopicsRequestCreatableTopic struct {
 	ReplicationFactor int16                                           // v0+
 	Assignments       []CreateTopicsRequestCreatableReplicaAssignment // v0+
 	Configs           []CreateTopicsRequestCreatableTopicConfig       // v0+
-	// Between brokers: the ID of the new topic. The requesting node chooses it, so that a retry is idempotent. If it
-	// is zero, the controller chooses.
+	// Between brokers: the first 12 bytes of the new topic's ID. The requesting node chooses them, so that a retry is
+	// idempotent. If the field is zero, the controller chooses.
 	TopicId UUID // v7+, tag 10000, Jocko extension
 }
 
