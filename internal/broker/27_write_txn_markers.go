@@ -88,13 +88,20 @@ func markersOf(r *protocol.WriteTxnMarkersRequestWritableTxnMarker) txn.Markers 
 		Producer:         producer(r.ProducerId, r.ProducerEpoch),
 		CoordinatorEpoch: record.LeaderEpoch(r.CoordinatorEpoch),
 		Commit:           r.TransactionResult, TransactionVersion: int16(r.TransactionVersion),
+		Sequence: r.Sequence,
 	}
 	for j := range r.Topics {
-		for _, index := range r.Topics[j].PartitionIndexes {
-			m.Partitions = append(m.Partitions, txn.Partition{
-				Topic: r.Topics[j].Name,
-				Index: index,
-			})
+		t := &r.Topics[j]
+		for k, index := range t.PartitionIndexes {
+			p := txn.Partition{Topic: t.Name, Index: index}
+			m.Partitions = append(m.Partitions, p)
+			if k >= len(t.LeaderEpochs) {
+				continue
+			}
+			if m.LeaderEpochs == nil {
+				m.LeaderEpochs = make(map[txn.Partition]record.LeaderEpoch)
+			}
+			m.LeaderEpochs[p] = record.LeaderEpoch(t.LeaderEpochs[k])
 		}
 	}
 	return m
@@ -140,9 +147,12 @@ const markerTimeout = 30 * time.Second
 
 // appendMarkers appends markers and waits until they are committed.
 func (b *Broker) appendMarkers(ctx context.Context, m txn.Markers) []error {
-	marker := record.Marker{
-		Type: record.Abort, CoordinatorEpoch: int32(m.CoordinatorEpoch),
-		ProducerID: m.Producer.ID, ProducerEpoch: m.Producer.Epoch, Timestamp: b.Now().UnixMilli(),
+	marker := coordinator.Marker{
+		Marker: record.Marker{
+			Type: record.Abort, CoordinatorEpoch: int32(m.CoordinatorEpoch),
+			ProducerID: m.Producer.ID, ProducerEpoch: m.Producer.Epoch, Timestamp: b.Now().UnixMilli(),
+		},
+		TransactionVersion: m.TransactionVersion, Sequence: m.Sequence,
 	}
 	if m.Commit {
 		marker.Type = record.Commit
@@ -153,14 +163,14 @@ func (b *Broker) appendMarkers(ctx context.Context, m txn.Markers) []error {
 	waits := make([]pendingAppend, len(m.Partitions))
 	for i, p := range m.Partitions {
 		if p.Topic != group.Topic {
-			waits[i], errs[i] = b.appendMarker(p, marker, m.TransactionVersion)
+			waits[i], errs[i] = b.appendMarker(p, marker, requiredLeaderEpoch(&m, p))
 		}
 	}
 	deadline := time.Now().Add(markerTimeout)
 	for i, p := range m.Partitions {
 		switch w := &waits[i]; {
 		case p.Topic == group.Topic:
-			errs[i] = b.endOffsetsTxn(ctx, p, marker, m.TransactionVersion)
+			errs[i] = b.endOffsetsTxn(ctx, p, marker, requiredLeaderEpoch(&m, p))
 		case errs[i] == nil && !w.appended.Committed:
 			errs[i] = w.partition.AwaitCommitted(ctx, w.appended, deadline)
 		}
@@ -168,13 +178,19 @@ func (b *Broker) appendMarkers(ctx context.Context, m txn.Markers) []error {
 	return errs
 }
 
+// requiredLeaderEpoch returns the leader epoch in which p may accept the markers, or -1 for any.
+func requiredLeaderEpoch(m *txn.Markers, p txn.Partition) record.LeaderEpoch {
+	if epoch, found := m.LeaderEpochs[p]; found {
+		return epoch
+	}
+	return -1
+}
+
 // appendMarker appends a marker if enough replicas are in sync.
-func (b *Broker) appendMarker(p txn.Partition, m record.Marker, version int16) (pendingAppend,
-	error,
-) {
+func (b *Broker) appendMarker(p txn.Partition, m coordinator.Marker, epoch record.LeaderEpoch) (pendingAppend, error) {
 	part, err := b.Replicas.ByName(p.Topic, p.Index)
 	if err == nil {
-		err = checkMarker(p, m, version)
+		err = checkMarker(p, m)
 	}
 	if err == nil {
 		_, err = part.Writable(-1)
@@ -182,20 +198,20 @@ func (b *Broker) appendMarker(p txn.Partition, m record.Marker, version int16) (
 	if err != nil {
 		return pendingAppend{}, err
 	}
-	a, err := part.AppendInternal(m.Batch(), -1,
-		replica.InternalAppend{TransactionVersion: version, Await: true})
+	a, err := part.AppendInternal(m.Batch(), epoch,
+		replica.InternalAppend{TransactionVersion: m.TransactionVersion, MarkerSequence: m.Sequence, Await: true})
 	return pendingAppend{partition: part, appended: a}, err
 }
 
 // checkMarker rejects invalid markers. The transaction state topic is never part of a transaction, and only its
 // coordinator writes to it.
-func checkMarker(p txn.Partition, m record.Marker, version int16) error {
+func checkMarker(p txn.Partition, m coordinator.Marker) error {
 	switch {
 	case p.Topic == txn.Topic:
 		return protocol.ErrInvalidTopicException
 	case m.ProducerID == record.NoProducerID, m.ProducerEpoch == record.NoProducerEpoch:
 		return errMarkerNoProducer
-	case version == -1:
+	case m.TransactionVersion == -1:
 		return errMarkerNoVersion
 	}
 	return nil
@@ -203,21 +219,24 @@ func checkMarker(p txn.Partition, m record.Marker, version int16) error {
 
 // endOffsetsTxn completes a transaction's pending offsets. If the group coordinator is elsewhere or still loading,
 // it returns NOT_LEADER_OR_FOLLOWER.
-func (b *Broker) endOffsetsTxn(ctx context.Context, p txn.Partition, m record.Marker,
-	version int16,
+func (b *Broker) endOffsetsTxn(ctx context.Context, p txn.Partition, m coordinator.Marker,
+	epoch record.LeaderEpoch,
 ) error {
 	if _, err := b.Replicas.ByName(p.Topic, p.Index); err != nil {
 		return err
 	}
-	if err := checkMarker(p, m, version); err != nil {
+	if err := checkMarker(p, m); err != nil {
 		return err
 	}
 	if b.Groups == nil {
 		return protocol.ErrNotLeaderOrFollower
 	}
 	sh, err := b.Groups.ByPartition(p.Index)
+	if err == nil && epoch != -1 && epoch != sh.Epoch {
+		err = protocol.ErrNotCoordinator
+	}
 	if err == nil {
-		err = coordinator.EndTxn(ctx, sh, m, version)
+		err = coordinator.EndTxn(ctx, sh, m)
 	}
 	switch protocol.Error(protocol.CodeOf(err)) {
 	case protocol.ErrCoordinatorNotAvailable, protocol.ErrCoordinatorLoadInProgress,

@@ -16,6 +16,9 @@ type AppendOptions struct {
 	// TransactionVersion is the version of the transaction that a marker ends. In versions 0 and 1, markers have the
 	// same producer epoch as the data.
 	TransactionVersion int16
+	// MarkerSequence orders the markers of one coordinator epoch, or is 0. A marker that does not follow the producer's
+	// last one is rejected with CONCURRENT_TRANSACTIONS. The last sequence is not persistent.
+	MarkerSequence int64
 	// Verified is called with the log locked for a transactional batch whose producer has no open transaction in
 	// this log. An error rejects the append. If nil, no verification is done.
 	Verified func(record.ProducerID, record.ProducerEpoch) error

@@ -39,6 +39,7 @@ type producer struct {
 	id               record.ProducerID
 	epoch            record.ProducerEpoch // -1 until its first batch
 	coordinatorEpoch int32                // epoch of the last marker, or -1
+	markerSequence   int64                // highest AppendOptions.MarkerSequence in coordinatorEpoch, or 0
 	lastTimestamp    int64                // timestamp of the last batch or marker, in ms
 	txnStart         record.Offset        // first offset of its open transaction, or noOffset
 	count            int                  // number of retained batches
@@ -167,6 +168,11 @@ func (p *producer) checkMarker(epoch record.ProducerEpoch, m marker, txnVersion 
 		return fmt.Errorf("%w: marker for producer %d has coordinator epoch %d, older than %d",
 			protocol.ErrTransactionCoordinatorFenced, p.id, m.coordinatorEpoch, p.coordinatorEpoch)
 	}
+	// Before transaction version 2, a delayed marker has the producer epoch of the next transaction, and would end it.
+	if m.coordinatorEpoch == p.coordinatorEpoch && m.sequence > 0 && m.sequence <= p.markerSequence {
+		return fmt.Errorf("%w: marker for producer %d has sequence %d, which does not follow %d",
+			protocol.ErrConcurrentTransactions, p.id, m.sequence, p.markerSequence)
+	}
 	return nil
 }
 
@@ -189,6 +195,9 @@ func (p *producer) apply(b record.Batch, m marker) (done completedTxn, completed
 	}
 	done = completedTxn{p.id, p.txnStart, b.BaseOffset(), m.aborted}
 	completed = p.txnStart != noOffset
+	if m.coordinatorEpoch != p.coordinatorEpoch || m.sequence > 0 {
+		p.markerSequence = m.sequence
+	}
 	p.setEpoch(b.ProducerEpoch())
 	p.coordinatorEpoch = m.coordinatorEpoch
 	p.lastTimestamp = m.timestamp
@@ -204,6 +213,7 @@ type marker struct {
 	// version 2). Only the appending leader knows this.
 	endsEarlierEpoch bool
 	coordinatorEpoch int32
+	sequence         int64 // AppendOptions.MarkerSequence; only the appending leader knows it
 	timestamp        int64
 }
 

@@ -87,6 +87,7 @@ func (s *producerState) checkAppend(b *parsedBatch, opt *AppendOptions) error {
 		}
 	}
 	b.marker.endsEarlierEpoch = opt.TransactionVersion >= 2
+	b.marker.sequence = opt.MarkerSequence
 	return s.prepare(b.Batch, b.marker, opt)
 }
 

@@ -179,7 +179,7 @@ func (s *Shard) endTxn(o *op) error {
 	m := *o.marker
 	at := Position{Offset: s.next, ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch}
 	a, err := s.log.AppendInternal(m.Batch(), s.Epoch,
-		replica.InternalAppend{TransactionVersion: o.version})
+		replica.InternalAppend{TransactionVersion: m.TransactionVersion, MarkerSequence: m.Sequence})
 	if err == nil && a.First != at.Offset {
 		err = fmt.Errorf("BUG: marker expected at offset %d was appended at %d", at.Offset, a.First)
 	}

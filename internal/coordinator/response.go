@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
 )
 
 // A Response is the result that an operation's caller waits for. It is set on the shard's goroutine, by that
@@ -93,9 +92,9 @@ func Read[T any](ctx context.Context, s *Shard, view func() T) (T, error) {
 //
 // If the log rejects the marker, for example with INVALID_PRODUCER_EPOCH or TRANSACTION_COORDINATOR_FENCED, the state
 // machine is unchanged. Otherwise it fails like Do.
-func EndTxn(ctx context.Context, s *Shard, m record.Marker, transactionVersion int16) error {
+func EndTxn(ctx context.Context, s *Shard, m Marker) error {
 	a := newResponse[struct{}](s)
-	_, err := await(ctx, a, &op{promise: &a.promise, marker: &m, version: transactionVersion})
+	_, err := await(ctx, a, &op{promise: &a.promise, marker: &m})
 	return err
 }
 

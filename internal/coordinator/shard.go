@@ -61,9 +61,8 @@ type op struct {
 	promise *promise // nil for internal operations
 	decide  func() ([]Record, error)
 
-	txn     *Txn           // set if the records are transactional
-	marker  *record.Marker // set if the operation ends a transaction
-	version int16          // transaction version for marker
+	txn    *Txn    // set if the records are transactional
+	marker *Marker // set if the operation ends a transaction
 
 	timer *timer // set if the timer with key fired
 	key   TimerKey
@@ -76,6 +75,13 @@ type Txn struct {
 	// Verified is called with the log locked if the producer has no open transaction in it. An error rejects the
 	// records. If Verified is nil, they are accepted.
 	Verified func(record.ProducerID, record.ProducerEpoch) error
+}
+
+// A Marker ends a transaction. Its fields are those of replica.InternalAppend.
+type Marker struct {
+	record.Marker
+	TransactionVersion int16
+	Sequence           int64
 }
 
 // waiting is a response or effect to release once all records below end are committed.

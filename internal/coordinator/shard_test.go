@@ -348,10 +348,9 @@ func TestTransactionalRecordsApplyOnCommit(t *testing.T) {
 	log := &coordtest.Log{}
 	txn := coordinator.Txn{ProducerID: 9, ProducerEpoch: 2}
 	end := func(r *rig, c record.ControlType) {
-		r.must(nil, coordinator.EndTxn(context.Background(), r.shard(), record.Marker{
-			Type:       c,
-			ProducerID: 9, ProducerEpoch: 2,
-		}, 2))
+		r.must(nil, coordinator.EndTxn(context.Background(), r.shard(), coordinator.Marker{
+			Marker: record.Marker{Type: c, ProducerID: 9, ProducerEpoch: 2}, TransactionVersion: 2,
+		}))
 	}
 	put := func(r *rig, v int64) error {
 		_, err := coordinator.DoTxn(context.Background(), r.shard(), txn,

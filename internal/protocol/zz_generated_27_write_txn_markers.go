@@ -58,6 +58,8 @@ type WriteTxnMarkersRequestWritableTxnMarker struct {
 	Topics             []WriteTxnMarkersRequestWritableTxnMarkerTopic // v0+
 	CoordinatorEpoch   int32                                          // v0+
 	TransactionVersion int8                                           // v2+
+	// Between brokers, before transaction version 2: increases with each request in a coordinator epoch.
+	Sequence int64 // v1+, tag 1000, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -77,7 +79,16 @@ func (m *WriteTxnMarkersRequestWritableTxnMarker) encode(e *Encoder, version int
 	if version >= 2 {
 		e.Int8(m.TransactionVersion)
 	}
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.Sequence != 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.Sequence != 0 {
+		at := e.beginTag(1000)
+		e.Int64(m.Sequence)
+		e.endTag(at)
+	}
 }
 
 func (m *WriteTxnMarkersRequestWritableTxnMarker) decode(d *Decoder, version int16) {
@@ -91,13 +102,25 @@ func (m *WriteTxnMarkersRequestWritableTxnMarker) decode(d *Decoder, version int
 	} else {
 		m.TransactionVersion = 0
 	}
-	d.skipTags()
+	m.Sequence = 0
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 1000:
+			m.Sequence = d.Int64()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // WriteTxnMarkersRequestWritableTxnMarkerTopic is part of WriteTxnMarkersRequest.
 type WriteTxnMarkersRequestWritableTxnMarkerTopic struct {
 	Name             string  // v0+
 	PartitionIndexes []int32 // v0+
+	// Between brokers, before transaction version 2: the leader epoch that each partition must have.
+	LeaderEpochs []int32 // v1+, tag 1000, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -109,13 +132,33 @@ func (m *WriteTxnMarkersRequestWritableTxnMarkerTopic) encode(e *Encoder, _ int1
 	e.string(true, m.Name)
 	e.arrayLen(true, len(m.PartitionIndexes), false)
 	e.int32s(m.PartitionIndexes)
-	e.UVarint(0)
+	tags := uint32(0)
+	if len(m.LeaderEpochs) > 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if len(m.LeaderEpochs) > 0 {
+		at := e.beginTag(1000)
+		e.arrayLen(true, len(m.LeaderEpochs), false)
+		e.int32s(m.LeaderEpochs)
+		e.endTag(at)
+	}
 }
 
 func (m *WriteTxnMarkersRequestWritableTxnMarkerTopic) decode(d *Decoder, _ int16) {
 	m.Name = d.string(true, m.Name)
 	m.PartitionIndexes = d.int32s(m.PartitionIndexes, d.arrayLen(true, false, 4))
-	d.skipTags()
+	m.LeaderEpochs = m.LeaderEpochs[:0]
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 1000:
+			m.LeaderEpochs = d.int32s(m.LeaderEpochs, d.arrayLen(true, false, 4))
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // WriteTxnMarkersResponse is the response of API key 27, versions 1-2, flexible 1+.

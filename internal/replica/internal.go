@@ -16,6 +16,8 @@ type InternalAppend struct {
 	Verified func(record.ProducerID, record.ProducerEpoch) error
 	// TransactionVersion is the version of the transaction that a marker ends.
 	TransactionVersion int16
+	// MarkerSequence is commitlog.AppendOptions.MarkerSequence.
+	MarkerSequence int64
 	// Await indicates that the caller will call AwaitCommitted.
 	Await bool
 }
@@ -54,7 +56,7 @@ func (p *Partition) AppendInternal(b record.Batch, epoch record.LeaderEpoch, opt
 	}
 	a, err := p.log.AppendLeader(b, l.Epoch, commitlog.AppendOptions{
 		Origin: commitlog.OriginCoordinator, TransactionVersion: opt.TransactionVersion,
-		Verified: opt.Verified,
+		MarkerSequence: opt.MarkerSequence, Verified: opt.Verified,
 	})
 	if err != nil {
 		p.checkLogFailureLocked()

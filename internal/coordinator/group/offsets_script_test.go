@@ -113,10 +113,9 @@ func (r *rig) topicOf(name string) protocol.UUID {
 }
 
 func (r *rig) endTxn(id record.ProducerID, kind record.ControlType) error {
-	return coordinator.EndTxn(context.Background(), r.shard(), record.Marker{
-		Type:       kind,
-		ProducerID: id,
-	}, 2)
+	return coordinator.EndTxn(context.Background(), r.shard(), coordinator.Marker{
+		Marker: record.Marker{Type: kind, ProducerID: id}, TransactionVersion: 2,
+	})
 }
 
 func (r *rig) offsets(c script.Command) string {

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
@@ -14,6 +16,8 @@ import (
 type MarkerClient struct {
 	store *metadata.Store
 	nodes rpc.Caller
+	// sequence is the last Markers.Sequence. A restart, which resets it, also starts new coordinator epochs.
+	sequence atomic.Int64
 }
 
 // NewMarkerClient returns a MarkerClient. Its Write method serves as Options.WriteMarkers.
@@ -38,6 +42,10 @@ func (c *MarkerClient) Write(ctx context.Context, m Markers) []error {
 			byLeader[leader] = append(byLeader[leader], i)
 		}
 	}
+	if m.TransactionVersion < 2 {
+		m.Sequence = c.sequence.Add(1)
+		m.LeaderEpochs = listLeaderEpochs(img, m.Partitions)
+	}
 	var wg sync.WaitGroup
 	for leader, indexes := range byLeader {
 		wg.Go(func() { c.writeTo(ctx, leader, &m, indexes, errs) })
@@ -60,6 +68,17 @@ func leaderOf(img *metadata.Image, p Partition) (leader metadata.BrokerID, exist
 		return metadata.NoLeader, false
 	}
 	return t.Partitions[p.Index].Leader, true
+}
+
+// listLeaderEpochs returns the leader epochs of the partitions that exist.
+func listLeaderEpochs(img *metadata.Image, partitions []Partition) map[Partition]record.LeaderEpoch {
+	epochs := make(map[Partition]record.LeaderEpoch, len(partitions))
+	for _, p := range partitions {
+		if _, exists := leaderOf(img, p); exists {
+			epochs[p] = img.Topic(p.Topic).Partitions[p.Index].LeaderEpoch
+		}
+	}
+	return epochs
 }
 
 // writeTo sends leader the markers for the partitions at indexes and stores their errors at the same indexes of
@@ -89,7 +108,7 @@ func markersRequest(m *Markers, indexes []int) *protocol.WriteTxnMarkersRequest 
 	marker := protocol.WriteTxnMarkersRequestWritableTxnMarker{
 		ProducerId: int64(m.Producer.ID), ProducerEpoch: int16(m.Producer.Epoch),
 		TransactionResult: m.Commit, CoordinatorEpoch: int32(m.CoordinatorEpoch),
-		TransactionVersion: int8(m.TransactionVersion),
+		TransactionVersion: int8(m.TransactionVersion), Sequence: m.Sequence,
 	}
 	at := make(map[string]int)
 	for _, i := range indexes {
@@ -102,6 +121,9 @@ func markersRequest(m *Markers, indexes []int) *protocol.WriteTxnMarkersRequest 
 				protocol.WriteTxnMarkersRequestWritableTxnMarkerTopic{Name: p.Topic})
 		}
 		marker.Topics[n].PartitionIndexes = append(marker.Topics[n].PartitionIndexes, p.Index)
+		if epoch, found := m.LeaderEpochs[p]; found {
+			marker.Topics[n].LeaderEpochs = append(marker.Topics[n].LeaderEpochs, int32(epoch))
+		}
 	}
 	return &protocol.WriteTxnMarkersRequest{
 		Markers: []protocol.WriteTxnMarkersRequestWritableTxnMarker{marker},

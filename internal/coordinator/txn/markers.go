@@ -19,6 +19,12 @@ type Markers struct {
 	// the transaction's records (KIP-1228).
 	TransactionVersion int16
 	Partitions         []Partition
+
+	// The remaining fields fence a delayed request before transaction version 2, where the producer epoch does not.
+	// MarkerClient sets them in each request. A leader remembers the last Sequence of a producer only in memory, so the
+	// request is valid in one leader epoch.
+	Sequence     int64                            // 0 if there is none
+	LeaderEpochs map[Partition]record.LeaderEpoch // a partition without an entry may be in any epoch
 }
 
 // markerBackoff separates the attempts to write markers.
