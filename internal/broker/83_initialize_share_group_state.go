@@ -18,7 +18,7 @@ func (b *Broker) initializeShareGroupState(ctx context.Context, denied error,
 	for _, t := range m.Topics {
 		r.addTopic(t.TopicId)
 		for _, p := range t.Partitions {
-			r.addPartition(p.Partition, share.State{StateEpoch: p.StateEpoch, StartOffset: p.StartOffset})
+			r.addChange(p.Partition, share.State{StateEpoch: p.StateEpoch, StartOffset: p.StartOffset}, p.CoordinatorEpoch)
 		}
 	}
 	resp := new(protocol.InitializeShareGroupStateResponse)

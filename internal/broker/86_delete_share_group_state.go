@@ -18,7 +18,7 @@ func (b *Broker) deleteShareGroupState(ctx context.Context, denied error,
 	for _, t := range m.Topics {
 		r.addTopic(t.TopicId)
 		for _, p := range t.Partitions {
-			r.addPartition(p.Partition, share.State{})
+			r.addChange(p.Partition, share.State{StateEpoch: p.StateEpoch}, p.CoordinatorEpoch)
 		}
 	}
 	resp := new(protocol.DeleteShareGroupStateResponse)

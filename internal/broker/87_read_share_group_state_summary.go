@@ -9,7 +9,8 @@ import (
 
 // ReadShareGroupStateSummary (key 87)
 //
-//   - Returns the start offsets and epochs of share partitions. It changes nothing.
+//   - Returns the start offsets and epochs of share partitions.
+//   - It changes nothing, unless the group coordinator raises the state epoch to fence an interrupted reset.
 //   - Brokers send it over inter-node RPC. A client needs the CLUSTER_ACTION permission.
 //
 // v1 delivery complete count (KIP-1226).
@@ -20,7 +21,7 @@ func (b *Broker) readShareGroupStateSummary(ctx context.Context, denied error,
 	for _, t := range m.Topics {
 		r.addTopic(t.TopicId)
 		for _, p := range t.Partitions {
-			r.addPartition(p.Partition, share.State{LeaderEpoch: p.LeaderEpoch})
+			r.addPartition(p.Partition, share.State{LeaderEpoch: p.LeaderEpoch, StateEpoch: p.MinStateEpoch})
 		}
 	}
 	resp := new(protocol.ReadShareGroupStateSummaryResponse)

@@ -41,9 +41,14 @@ func (r *shareStateRequest) addTopic(id protocol.UUID) {
 
 // addPartition adds a partition to the topic that was added last.
 func (r *shareStateRequest) addPartition(index int32, state share.State) {
+	r.addChange(index, state, -1)
+}
+
+// addChange is like addPartition for a request of a group coordinator.
+func (r *shareStateRequest) addChange(index int32, state share.State, coordinatorEpoch int32) {
 	t := &r.topics[len(r.topics)-1]
 	key := share.Key{Group: r.group, TopicID: t.id, Partition: index}
-	t.entries = append(t.entries, share.Entry{Key: key, State: state})
+	t.entries = append(t.entries, share.Entry{Key: key, State: state, CoordinatorEpoch: coordinatorEpoch})
 }
 
 // run runs op on all partitions, or fails them if denied is set, and returns the results in request order. As in

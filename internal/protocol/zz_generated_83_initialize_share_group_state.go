@@ -84,25 +84,46 @@ type InitializeShareGroupStateRequestPartitionData struct {
 	Partition   int32 // v0+
 	StateEpoch  int32 // v0+
 	StartOffset int64 // v0+
+	// Between brokers: the leader epoch of the sender's partition of `__consumer_offsets`.
+	CoordinatorEpoch int32 // v0+, tag 1000, Jocko extension, default -1
 }
 
 // Default sets every field to Kafka's default.
 func (m *InitializeShareGroupStateRequestPartitionData) Default() {
-	*m = InitializeShareGroupStateRequestPartitionData{}
+	*m = InitializeShareGroupStateRequestPartitionData{CoordinatorEpoch: -1}
 }
 
 func (m *InitializeShareGroupStateRequestPartitionData) encode(e *Encoder, _ int16) {
 	e.Int32(m.Partition)
 	e.Int32(m.StateEpoch)
 	e.Int64(m.StartOffset)
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.CoordinatorEpoch != -1 {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.CoordinatorEpoch != -1 {
+		at := e.beginTag(1000)
+		e.Int32(m.CoordinatorEpoch)
+		e.endTag(at)
+	}
 }
 
 func (m *InitializeShareGroupStateRequestPartitionData) decode(d *Decoder, _ int16) {
 	m.Partition = d.Int32()
 	m.StateEpoch = d.Int32()
 	m.StartOffset = d.Int64()
-	d.skipTags()
+	m.CoordinatorEpoch = -1
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 1000:
+			m.CoordinatorEpoch = d.Int32()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // InitializeShareGroupStateResponse is the response of API key 83, versions 0, flexible 0+.

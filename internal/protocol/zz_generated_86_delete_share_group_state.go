@@ -82,21 +82,55 @@ func (m *DeleteShareGroupStateRequestDeleteStateData) decode(d *Decoder, version
 // DeleteShareGroupStateRequestPartitionData is part of DeleteShareGroupStateRequest.
 type DeleteShareGroupStateRequestPartitionData struct {
 	Partition int32 // v0+
+	// Between brokers: the leader epoch of the sender's partition of `__consumer_offsets`.
+	CoordinatorEpoch int32 // v0+, tag 1000, Jocko extension, default -1
+	// Between brokers: the highest state epoch to delete. -1 deletes any.
+	StateEpoch int32 // v0+, tag 1001, Jocko extension, default -1
 }
 
 // Default sets every field to Kafka's default.
 func (m *DeleteShareGroupStateRequestPartitionData) Default() {
-	*m = DeleteShareGroupStateRequestPartitionData{}
+	*m = DeleteShareGroupStateRequestPartitionData{CoordinatorEpoch: -1, StateEpoch: -1}
 }
 
 func (m *DeleteShareGroupStateRequestPartitionData) encode(e *Encoder, _ int16) {
 	e.Int32(m.Partition)
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.CoordinatorEpoch != -1 {
+		tags++
+	}
+	if m.StateEpoch != -1 {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.CoordinatorEpoch != -1 {
+		at := e.beginTag(1000)
+		e.Int32(m.CoordinatorEpoch)
+		e.endTag(at)
+	}
+	if m.StateEpoch != -1 {
+		at := e.beginTag(1001)
+		e.Int32(m.StateEpoch)
+		e.endTag(at)
+	}
 }
 
 func (m *DeleteShareGroupStateRequestPartitionData) decode(d *Decoder, _ int16) {
 	m.Partition = d.Int32()
-	d.skipTags()
+	m.CoordinatorEpoch = -1
+	m.StateEpoch = -1
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 1000:
+			m.CoordinatorEpoch = d.Int32()
+		case tag == 1001:
+			m.StateEpoch = d.Int32()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // DeleteShareGroupStateResponse is the response of API key 86, versions 0, flexible 0+.

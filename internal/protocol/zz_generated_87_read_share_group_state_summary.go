@@ -83,6 +83,8 @@ func (m *ReadShareGroupStateSummaryRequestReadStateSummaryData) decode(d *Decode
 type ReadShareGroupStateSummaryRequestPartitionData struct {
 	Partition   int32 // v0+
 	LeaderEpoch int32 // v0+
+	// Between brokers: raises a lower state epoch to this one, which fences a reset that is still in flight.
+	MinStateEpoch int32 // v0+, tag 1000, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -93,13 +95,32 @@ func (m *ReadShareGroupStateSummaryRequestPartitionData) Default() {
 func (m *ReadShareGroupStateSummaryRequestPartitionData) encode(e *Encoder, _ int16) {
 	e.Int32(m.Partition)
 	e.Int32(m.LeaderEpoch)
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.MinStateEpoch != 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.MinStateEpoch != 0 {
+		at := e.beginTag(1000)
+		e.Int32(m.MinStateEpoch)
+		e.endTag(at)
+	}
 }
 
 func (m *ReadShareGroupStateSummaryRequestPartitionData) decode(d *Decoder, _ int16) {
 	m.Partition = d.Int32()
 	m.LeaderEpoch = d.Int32()
-	d.skipTags()
+	m.MinStateEpoch = 0
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 1000:
+			m.MinStateEpoch = d.Int32()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // ReadShareGroupStateSummaryResponse is the response of API key 87, versions 0-1, flexible 0+.

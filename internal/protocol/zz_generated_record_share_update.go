@@ -58,11 +58,13 @@ type ShareUpdateValue struct {
 	StartOffset           int64                        // v0+
 	DeliveryCompleteCount int32                        // v0+, tag 0, default -1
 	StateBatches          []ShareUpdateValueStateBatch // v0+
+	// Set in the record that follows a key's tombstone: the highest state epoch that was deleted.
+	DeletedStateEpoch int32 // v0+, tag 1000, Jocko extension, default -1
 }
 
 // Default sets every field to Kafka's default.
 func (m *ShareUpdateValue) Default() {
-	*m = ShareUpdateValue{DeliveryCompleteCount: -1}
+	*m = ShareUpdateValue{DeliveryCompleteCount: -1, DeletedStateEpoch: -1}
 }
 
 // NewShareUpdateValue returns a ShareUpdateValue with Kafka's defaults.
@@ -102,10 +104,18 @@ func (m *ShareUpdateValue) encode(e *Encoder, version int16) {
 	if m.DeliveryCompleteCount != -1 {
 		tags++
 	}
+	if m.DeletedStateEpoch != -1 {
+		tags++
+	}
 	e.UVarint(tags)
 	if m.DeliveryCompleteCount != -1 {
 		at := e.beginTag(0)
 		e.Int32(m.DeliveryCompleteCount)
+		e.endTag(at)
+	}
+	if m.DeletedStateEpoch != -1 {
+		at := e.beginTag(1000)
+		e.Int32(m.DeletedStateEpoch)
 		e.endTag(at)
 	}
 }
@@ -116,11 +126,14 @@ func (m *ShareUpdateValue) decode(d *Decoder, version int16) {
 	m.StartOffset = d.Int64()
 	m.DeliveryCompleteCount = -1
 	m.StateBatches = decodeStructs(d, m.StateBatches, d.arrayLen(true, false, 20), version)
+	m.DeletedStateEpoch = -1
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
 		case tag == 0:
 			m.DeliveryCompleteCount = d.Int32()
+		case tag == 1000:
+			m.DeletedStateEpoch = d.Int32()
 		default:
 			d.skipRest()
 		}

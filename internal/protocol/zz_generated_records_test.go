@@ -66,6 +66,8 @@ var records = []func() body{
 	func() body { return protocol.NewOffsetCommitValue() },
 	func() body { return protocol.NewShareGroupCurrentMemberAssignmentKey() },
 	func() body { return protocol.NewShareGroupCurrentMemberAssignmentValue() },
+	func() body { return protocol.NewShareGroupLastEpochKey() },
+	func() body { return protocol.NewShareGroupLastEpochValue() },
 	func() body { return protocol.NewShareGroupMemberMetadataKey() },
 	func() body { return protocol.NewShareGroupMemberMetadataValue() },
 	func() body { return protocol.NewShareGroupMetadataKey() },

@@ -135,21 +135,6 @@ func view[T any](ctx context.Context, c *Coordinator, group string, read func(*S
 	})
 }
 
-// update runs an operation whose only result is its error.
-func update(ctx context.Context, c *Coordinator, group string,
-	decide func(*StateMachine) ([]coordinator.Record, error),
-) error {
-	_, err := execute(ctx, c, group,
-		func(m *StateMachine, a *coordinator.Response[struct{}]) ([]coordinator.Record, error) {
-			records, err := decide(m)
-			if err == nil {
-				a.Set(struct{}{})
-			}
-			return records, err
-		})
-	return err
-}
-
 // errorFields returns the error code of a response, and its message if err has one.
 func errorFields(err error) (code int16, message *string) {
 	if text, ok := protocol.TextOf(err); ok {

@@ -43,7 +43,7 @@ func (c *Coordinator) ShareGroupHeartbeat(ctx context.Context, cl Client,
 			return nil, err
 		}
 		if h.needsInitialization() {
-			c.startShareInitialization(req.GroupId)
+			c.startShareInitialization(m.sh, req.GroupId)
 		}
 		a.Set(h.response())
 		return h.records, nil
@@ -77,7 +77,7 @@ type shareHeartbeat struct {
 // run admits and updates the member and gives it its target assignment. It collects the records in h.records, and
 // changes soft state only after they have passed Shard.Check, so a rejected heartbeat has no effect.
 func (h *shareHeartbeat) run(cl Client) (err error) {
-	if h.g, _, err = groupToJoin(h.m, h.req.GroupId, shareKind, h.req.MemberEpoch == 0, newShareGroup); err != nil {
+	if h.g, _, err = groupToJoin(h.m, h.req.GroupId, shareKind, h.req.MemberEpoch == 0, h.m.createShareGroup); err != nil {
 		return err
 	}
 	if err := h.g.checkSize(h.m.options, h.req.MemberId, ""); err != nil {
@@ -138,7 +138,7 @@ func (g *shareGroup) topicsWith(before, after []string) []string {
 	return slices.Sorted(maps.Keys(counts))
 }
 
-// hasUnassignedPartitions reports whether the target assignment lacks an initialized partition of a subscribed topic.
+// hasUnassignedPartitions reports whether the target assignment lacks an assignable partition of a subscribed topic.
 func (g *shareGroup) hasUnassignedPartitions(img *metadata.Image) bool {
 	assigned := make(map[topicPartition]bool)
 	for _, a := range g.target {
@@ -146,7 +146,7 @@ func (g *shareGroup) hasUnassignedPartitions(img *metadata.Image) bool {
 			assigned[p] = true
 		}
 	}
-	for p := range g.partitions.initialized.all() {
+	for p := range g.partitions.assignable().all() {
 		if t := img.TopicByID(p.topic); t != nil && g.subscribed(t.Name) && !assigned[p] {
 			return true
 		}
@@ -189,20 +189,23 @@ func (h *shareHeartbeat) topicIDs(m *shareMember) (ids []protocol.UUID) {
 	return ids
 }
 
-// assign computes the target assignment from the initialized partitions only. A leader cannot deliver from any other.
+// assign computes the target assignment from the assignable partitions only.
 func (h *shareHeartbeat) assign(members []*shareMember, previous []assignment) ([]assignorTarget, error) {
 	in := make([]assignorMember, len(members))
 	for i, m := range members {
 		in[i] = assignorMember{ID: m.id, Topics: h.topicIDs(m), Assigned: previous[i]}
 	}
-	return assignShared(in, h.g.partitions.initialized), nil
+	return assignShared(in, h.g.partitions.assignable()), nil
 }
 
-// needsInitialization reports whether the member subscribes to a partition that has no state yet.
+// needsInitialization reports whether the member subscribes to a partition that is not assignable yet.
 func (h *shareHeartbeat) needsInitialization() bool {
 	return slices.ContainsFunc(h.updated.topics, func(name string) bool {
 		t := h.img.Topic(name)
-		return t != nil && len(h.g.partitions.initialized[t.ID]) < len(t.Partitions)
+		if t == nil {
+			return false
+		}
+		return len(h.g.partitions.initialized[t.ID]) < len(t.Partitions) || len(h.g.partitions.initializing[t.ID]) > 0
 	})
 }
 

@@ -36,40 +36,40 @@ type ShareOffset struct {
 // The result fails the whole request. NON_EMPTY_GROUP, and GROUP_ID_NOT_FOUND for a group of another kind, leave all
 // offsets unchanged. After an error from coordinator.Do, some of them may have been set.
 func (c *Coordinator) AlterShareOffsets(ctx context.Context, id string, offsets []*ShareOffset) error {
-	if err := c.shareLocks.lock(ctx, id); err != nil {
+	change, err := c.beginShareChange(ctx, id)
+	if err != nil {
 		return err
 	}
 	defer c.shareLocks.unlock(id)
-	entries, err := c.changeSharePartitions(ctx, id, true,
-		func(g *shareGroup, next sharePartitions, img *metadata.Image) (entries []share.Entry, _ error) {
-			if err := g.checkDelete(); err != nil {
-				return nil, err
+	entries, err := change.runStep(ctx, true, func(s *shareStep) (entries []share.Entry, _ error) {
+		if err := s.group.checkDelete(); err != nil {
+			return nil, err
+		}
+		if slices.ContainsFunc(offsets, func(o *ShareOffset) bool { return s.partitions.mayHaveState(o.TopicID, o.Partition) }) {
+			s.epoch++ // fences the earlier requests, and a leader that has loaded the previous state
+		}
+		partitions := make(map[*metadata.Topic][]int32)
+		for _, o := range offsets {
+			entries = s.appendEntries(entries, o.TopicID, []int32{o.Partition}, o.Offset)
+			if t := s.image.TopicByID(o.TopicID); t != nil && o.Partition >= 0 && int(o.Partition) < len(t.Partitions) {
+				partitions[t] = append(partitions[t], o.Partition)
 			}
-			partitions := make(map[*metadata.Topic][]int32)
-			for _, o := range offsets {
-				entries = g.appendEntries(entries, o.TopicID, []int32{o.Partition}, o.Offset)
-				if t := img.TopicByID(o.TopicID); t != nil && o.Partition >= 0 && int(o.Partition) < len(t.Partitions) {
-					partitions[t] = append(partitions[t], o.Partition)
-				}
-			}
-			if slices.ContainsFunc(entries, func(e share.Entry) bool { return next.mayHaveState(e.TopicID, e.Partition) }) {
-				for i := range entries {
-					entries[i].StateEpoch++ // fences a leader that has loaded the previous state
-				}
-			}
-			for t, indexes := range partitions {
-				next.beginInitialization(t, indexes)
-			}
-			return entries, nil
-		})
+		}
+		for t, indexes := range partitions {
+			s.partitions.beginInitialization(t, indexes)
+		}
+		return entries, nil
+	})
 	if err != nil || len(entries) == 0 {
 		return err
 	}
-	c.options.ShareState.Initialize(ctx, entries)
+	if err := change.send(ctx, change.state.Initialize, entries); err != nil {
+		return err
+	}
 	for i, o := range offsets {
 		o.Err = entries[i].Err
 	}
-	return c.completeInitialization(ctx, id, entries)
+	return change.completeInitialization(ctx, entries)
 }
 
 // DeleteShareOffsets deletes an empty share group's state for the given topics. The first result has an entry for each
@@ -81,23 +81,23 @@ func (c *Coordinator) AlterShareOffsets(ctx context.Context, id string, offsets 
 func (c *Coordinator) DeleteShareOffsets(ctx context.Context, id string,
 	topics []protocol.UUID,
 ) (map[protocol.UUID]error, error) {
-	if err := c.shareLocks.lock(ctx, id); err != nil {
-		return nil, err
-	}
-	defer c.shareLocks.unlock(id)
-	errs, err := c.deleteShareState(ctx, id, func(sharePartitions) []protocol.UUID { return topics })
+	change, err := c.beginShareChange(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	_, err = c.changeSharePartitions(ctx, id, false,
-		func(_ *shareGroup, next sharePartitions, _ *metadata.Image) ([]share.Entry, error) {
-			for topic, err := range errs {
-				if err == nil {
-					next.dropTopic(topic)
-				}
+	defer c.shareLocks.unlock(id)
+	errs, err := change.deleteState(ctx, func(sharePartitions) []protocol.UUID { return topics })
+	if err != nil {
+		return nil, err
+	}
+	_, err = change.runStep(ctx, false, func(s *shareStep) ([]share.Entry, error) {
+		for topic, err := range errs {
+			if err == nil {
+				s.partitions.dropTopic(topic)
 			}
-			return nil, nil
-		})
+		}
+		return nil, nil
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -112,30 +112,34 @@ func (c *Coordinator) DeleteShareOffsets(ctx context.Context, id string,
 	return out, nil
 }
 
-// deleteShareState marks the selected topics of an empty share group as deleting and deletes their state. The result
-// has an entry, nil on success, for each of them that the group knew. The caller must hold the group's lock.
-func (c *Coordinator) deleteShareState(ctx context.Context, id string,
+// deleteState marks the selected topics of an empty share group as deleting and deletes their state. The result has an
+// entry, nil on success, for each of them that the group knew.
+func (c shareChange) deleteState(ctx context.Context,
 	selectTopics func(sharePartitions) []protocol.UUID,
 ) (map[protocol.UUID]error, error) {
-	entries, err := c.changeSharePartitions(ctx, id, false,
-		func(g *shareGroup, next sharePartitions, img *metadata.Image) (entries []share.Entry, _ error) {
-			if err := g.checkDelete(); err != nil {
-				return nil, err
+	entries, err := c.runStep(ctx, false, func(s *shareStep) (entries []share.Entry, _ error) {
+		if err := s.group.checkDelete(); err != nil {
+			return nil, err
+		}
+		seen := make(map[protocol.UUID]bool)
+		for _, topic := range selectTopics(s.partitions) {
+			if s.partitions.has(topic) && !seen[topic] {
+				seen[topic] = true
+				s.partitions.beginDeletion(topic)
+				entries = s.appendEntries(entries, topic, allPartitions(s.image.TopicByID(topic)), 0)
 			}
-			seen := make(map[protocol.UUID]bool)
-			for _, topic := range selectTopics(next) {
-				if next.has(topic) && !seen[topic] {
-					seen[topic] = true
-					next.beginDeletion(topic)
-					entries = g.appendEntries(entries, topic, allPartitions(img.TopicByID(topic)), 0)
-				}
-			}
-			return entries, nil
-		})
+		}
+		if len(entries) > 0 {
+			s.epoch++ // later state is out of this deletion's reach
+		}
+		return entries, nil
+	})
 	if err != nil || len(entries) == 0 {
 		return nil, err
 	}
-	c.options.ShareState.Delete(ctx, entries)
+	if err := c.send(ctx, c.state.Delete, entries); err != nil {
+		return nil, err
+	}
 	errs := make(map[protocol.UUID]error)
 	for _, e := range entries {
 		if errs[e.TopicID] == nil {
@@ -148,11 +152,12 @@ func (c *Coordinator) deleteShareState(ctx context.Context, id string,
 // deleteShareGroup deletes an empty share group's state and then the group. After a failure the group remains, and a
 // retry continues the deletion.
 func (c *Coordinator) deleteShareGroup(ctx context.Context, id string) error {
-	if err := c.shareLocks.lock(ctx, id); err != nil {
+	change, err := c.beginShareChange(ctx, id)
+	if err != nil {
 		return err
 	}
 	defer c.shareLocks.unlock(id)
-	errs, err := c.deleteShareState(ctx, id, func(s sharePartitions) []protocol.UUID { return sortedTopics(s.names) })
+	errs, err := change.deleteState(ctx, func(s sharePartitions) []protocol.UUID { return sortedTopics(s.names) })
 	if err != nil {
 		return err
 	}
@@ -161,14 +166,18 @@ func (c *Coordinator) deleteShareGroup(ctx context.Context, id string) error {
 			return errs[topic]
 		}
 	}
-	return update(ctx, c, id, func(m *StateMachine) ([]coordinator.Record, error) {
-		g, err := lookUp[*shareGroup](m, id, shareKind)
+	sh := change.shard
+	_, err = coordinator.Do(ctx, sh, func(a *coordinator.Response[struct{}]) ([]coordinator.Record, error) {
+		g, err := lookUp[*shareGroup](sh.StateMachine().(*StateMachine), id, shareKind)
 		if err == nil {
 			err = g.checkDelete()
 		}
 		if err != nil {
 			return nil, err
 		}
-		return g.tombstones(), nil
+		a.Set(struct{}{})
+		last := lastEpochRecord(id, lastEpoch{epoch: g.epoch, deletedMs: sh.Now().UnixMilli()})
+		return append([]coordinator.Record{last}, g.tombstones()...), nil
 	})
+	return err
 }

@@ -14,7 +14,7 @@ import (
 // state. Modify only a clone.
 type sharePartitions struct {
 	initializing assignment
-	initialized  assignment               // these may be assigned
+	initialized  assignment               // these have state
 	deleting     map[protocol.UUID]bool   // topics
 	names        map[protocol.UUID]string // of the topics above
 }
@@ -77,6 +77,21 @@ func (s sharePartitions) has(topic protocol.UUID) bool {
 	return ok
 }
 
+// assignable returns the partitions that have state, except those whose reset may still take effect.
+func (s sharePartitions) assignable() assignment {
+	out := maps.Clone(s.initialized)
+	for topic, partitions := range s.initializing {
+		delete(out, topic)
+		out.add(topic, without(s.initialized[topic], partitions))
+	}
+	return out
+}
+
+// listResetting returns the partitions of a topic whose reset has begun but is not known to be complete.
+func (s sharePartitions) listResetting(topic protocol.UUID) []int32 {
+	return without(s.initializing[topic], without(s.initializing[topic], s.initialized[topic]))
+}
+
 // mayHaveState reports whether the share coordinator may hold state for a partition.
 func (s sharePartitions) mayHaveState(topic protocol.UUID, partition int32) bool {
 	_, initialized := slices.BinarySearch(s.initialized[topic], partition)
@@ -98,7 +113,7 @@ func (s sharePartitions) completeInitialization(topic protocol.UUID, partitions 
 		return
 	}
 	s.initialized.add(topic, partitions)
-	rest := without(s.initializing[topic], s.initialized[topic])
+	rest := without(s.initializing[topic], slices.Sorted(slices.Values(partitions)))
 	delete(s.initializing, topic)
 	s.initializing.add(topic, rest)
 }

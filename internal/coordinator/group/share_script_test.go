@@ -19,6 +19,7 @@ import (
 //	alter-share GROUP TOPIC PARTITION OFFSET
 //	delete-share GROUP TOPIC
 //	share-coordinator [fail=PARTITION] [hang]   make calls fail for one partition index, or block until the next command
+//	share-coordinator stored-epoch=N            fence the calls with a lower state epoch
 func init() {
 	commands["share-hb"] = (*rig).shareHeartbeat
 	commands["describe-share"] = (*rig).describeShare
@@ -42,6 +43,7 @@ func init() {
 	for typ := range int16(6) {
 		printers[firstShareRecord+typ] = printShareRecord
 	}
+	printers[lastEpochRecordType] = printShareRecord
 	states = append(states, showShare)
 	checks = append(checks, checkShareState)
 }
@@ -53,6 +55,8 @@ type shareStore struct {
 	exists  map[share.Key]bool
 	failing *int32
 	hang    chan struct{}
+	// storedEpoch is the state epoch of every key.
+	storedEpoch int32
 }
 
 func (s *shareStore) configure(c script.Command) {
@@ -62,6 +66,7 @@ func (s *shareStore) configure(c script.Command) {
 		close(s.hang)
 	}
 	s.hang, s.failing = nil, nil
+	s.storedEpoch = int32(c.Int("stored-epoch", 0))
 	if c.Has("hang") {
 		s.hang = make(chan struct{})
 	}
@@ -75,6 +80,19 @@ func (s *shareStore) Initialize(ctx context.Context, entries []share.Entry) {
 }
 
 func (s *shareStore) Delete(ctx context.Context, entries []share.Entry) { s.call(ctx, entries, false) }
+
+func (s *shareStore) ReadSummary(_ context.Context, entries []share.Entry) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i := range entries {
+		e := &entries[i]
+		if s.failing != nil && *s.failing == e.Partition {
+			e.Err = protocol.ErrCoordinatorNotAvailable
+		}
+		s.r.printf("state of %s:%d: summary epoch=%d: %s", topicName(e.TopicID), e.Partition, e.StateEpoch, errorName(e.Err))
+		e.StateEpoch = max(e.StateEpoch, s.storedEpoch)
+	}
+}
 
 func (s *shareStore) call(ctx context.Context, entries []share.Entry, exists bool) {
 	s.mu.Lock()
@@ -95,10 +113,12 @@ func (s *shareStore) call(ctx context.Context, entries []share.Entry, exists boo
 		e := &entries[i]
 		if ctx.Err() != nil || s.failing != nil && *s.failing == e.Partition {
 			e.Err = protocol.ErrCoordinatorNotAvailable
+		} else if e.StateEpoch < s.storedEpoch {
+			e.Err = protocol.ErrFencedStateEpoch
 		} else {
 			s.exists[e.Key] = exists
 		}
-		call := "delete"
+		call := fmt.Sprintf("delete epoch=%d", e.StateEpoch)
 		if exists {
 			call = fmt.Sprintf("initialize epoch=%d offset=%d", e.StateEpoch, e.StartOffset)
 		}
@@ -189,6 +209,8 @@ func printShareRecord(key, value protocol.Record) string {
 	out := "none"
 	switch v := value.(type) {
 	case *protocol.ShareGroupMetadataValue:
+		out = fmt.Sprint("epoch ", v.Epoch)
+	case *protocol.ShareGroupLastEpochValue:
 		out = fmt.Sprint("epoch ", v.Epoch)
 	case *protocol.ShareGroupMemberMetadataValue:
 		out = fmt.Sprint(v.SubscribedTopicNames)

@@ -3,6 +3,7 @@ package group
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 
 	"github.com/travisjeffery/jocko/internal/config"
@@ -16,6 +17,7 @@ import (
 type ShareState interface {
 	Initialize(ctx context.Context, entries []share.Entry)
 	Delete(ctx context.Context, entries []share.Entry)
+	ReadSummary(ctx context.Context, entries []share.Entry)
 }
 
 // groupLocks serializes the changes to each share group's state. A change records its intent, calls the share
@@ -60,56 +62,127 @@ func (l *groupLocks) unlock(group string) {
 	delete(l.held, group)
 }
 
-// changeSharePartitions lets change modify a clone of a share group's partitions, writes the result and returns
-// change's entries. If create is set, a missing group is created. Topics that no longer exist are dropped. If the
-// entries have a state epoch above the group's epoch, which requires an empty group, the group advances to it.
-func (c *Coordinator) changeSharePartitions(ctx context.Context, id string, create bool,
-	change func(g *shareGroup, next sharePartitions, img *metadata.Image) ([]share.Entry, error),
+// A shareChange is a change of one share group's state, made under the group's lock. All its steps run on one shard. If
+// this broker loses the group and regains it, another coordinator may have changed the state in between, so the result
+// of an earlier call must not be recorded.
+type shareChange struct {
+	state ShareState
+	shard *coordinator.Shard
+	group string
+}
+
+// beginShareChange locks a group. Unless it fails, the caller must unlock the group.
+func (c *Coordinator) beginShareChange(ctx context.Context, id string) (shareChange, error) {
+	if err := c.shareLocks.lock(ctx, id); err != nil {
+		return shareChange{}, err
+	}
+	sh, err := c.Shard(id)
+	if err != nil {
+		c.shareLocks.unlock(id)
+		return shareChange{}, err
+	}
+	return shareChange{state: c.options.ShareState, shard: sh, group: id}, nil
+}
+
+// A shareStep is one operation of a shareChange. It modifies partitions and epoch, which are then written.
+type shareStep struct {
+	group      *shareGroup // as before the step
+	image      *metadata.Image
+	partitions sharePartitions // without the topics that no longer exist
+	epoch      int32           // the group epoch, which may only increase
+}
+
+// runStep runs step and waits until its changes are committed. If create is set, a missing group is created.
+func (c shareChange) runStep(ctx context.Context, create bool,
+	step func(*shareStep) ([]share.Entry, error),
 ) ([]share.Entry, error) {
-	return execute(ctx, c, id, func(m *StateMachine, a *coordinator.Response[[]share.Entry]) ([]coordinator.Record, error) {
-		g, err := lookUp[*shareGroup](m, id, shareKind)
+	return coordinator.Do(ctx, c.shard, func(a *coordinator.Response[[]share.Entry]) ([]coordinator.Record, error) {
+		m := c.shard.StateMachine().(*StateMachine)
+		g, err := lookUp[*shareGroup](m, c.group, shareKind)
 		if create {
-			g, _, err = groupToJoin(m, id, shareKind, true, newShareGroup)
+			g, _, err = groupToJoin(m, c.group, shareKind, true, m.createShareGroup)
 		}
 		if err != nil {
 			return nil, err
 		}
-		next := g.partitions.clone()
-		img := m.options.Store.Image()
-		for topic := range next.names {
-			if img.TopicByID(topic) == nil {
-				next.dropTopic(topic)
+		s := shareStep{group: g, image: m.options.Store.Image(), partitions: g.partitions.clone(), epoch: g.epoch}
+		for topic := range s.partitions.names {
+			if s.image.TopicByID(topic) == nil {
+				s.partitions.dropTopic(topic)
 			}
 		}
-		entries, err := change(g, next, img)
+		entries, err := step(&s)
 		if err != nil {
 			return nil, err
 		}
 		a.Set(entries)
-		var records []coordinator.Record
-		// The group is empty, so there is nothing to assign and the assignment epoch advances too.
-		if len(entries) > 0 && entries[0].StateEpoch > g.epoch {
-			epoch := entries[0].StateEpoch
-			records = append(records, shareGroupRecord(id, epoch, g.metadataHash), shareAssignmentEpochRecord(id, epoch, 0))
-		}
-		if m.groups[id] == nil || !next.equal(g.partitions) {
-			records = append(records, next.record(id))
-		}
-		return records, nil
+		return s.buildRecords(m.groups[c.group] == nil), nil
 	})
 }
 
-// appendEntries appends an entry with the group's epoch and the given start offset for each partition.
-func (g *shareGroup) appendEntries(entries []share.Entry, topic protocol.UUID, partitions []int32,
+// buildRecords returns the records of the step's changes.
+func (s *shareStep) buildRecords(isNewGroup bool) (records []coordinator.Record) {
+	g := s.group
+	if s.epoch > g.epoch || isNewGroup && s.epoch > firstEpoch {
+		records = append(records, shareGroupRecord(g.groupID, s.epoch, g.metadataHash))
+		if g.empty() { // there is nothing to assign
+			records = append(records, shareAssignmentEpochRecord(g.groupID, s.epoch, 0))
+		}
+	}
+	if isNewGroup || !s.partitions.equal(g.partitions) {
+		records = append(records, s.partitions.record(g.groupID))
+	}
+	return records
+}
+
+// appendEntries appends an entry with the step's epoch and the given start offset for each partition.
+func (s *shareStep) appendEntries(entries []share.Entry, topic protocol.UUID, partitions []int32,
 	startOffset int64,
 ) []share.Entry {
 	for _, p := range partitions {
 		entries = append(entries, share.Entry{
-			Key:   share.Key{Group: g.groupID, TopicID: topic, Partition: p},
-			State: share.State{StateEpoch: g.epoch, StartOffset: startOffset},
+			Key:   share.Key{Group: s.group.groupID, TopicID: topic, Partition: p},
+			State: share.State{StateEpoch: s.epoch, StartOffset: startOffset},
 		})
 	}
 	return entries
+}
+
+// send passes entries to ShareState.Initialize or ShareState.Delete, with this coordinator's epoch. It returns
+// NOT_COORDINATOR if that is fenced, or an error from coordinator.Do.
+func (c shareChange) send(ctx context.Context, call func(context.Context, []share.Entry), entries []share.Entry) error {
+	for i := range entries {
+		entries[i].CoordinatorEpoch = int32(c.shard.Epoch)
+	}
+	call(ctx, entries)
+	var fenced []share.Entry
+	for _, e := range entries {
+		switch {
+		case errors.Is(e.Err, protocol.ErrFencedLeaderEpoch):
+			return protocol.ErrNotCoordinator
+		case errors.Is(e.Err, protocol.ErrFencedStateEpoch):
+			fenced = append(fenced, share.Entry{Key: e.Key})
+		}
+	}
+	if len(fenced) == 0 {
+		return nil
+	}
+	return c.skipStoredEpochs(ctx, fenced)
+}
+
+// skipStoredEpochs advances the group epoch past the state epochs of the entries' keys, so that a retry succeeds. They
+// are ahead of the current coordinator only if the group's records were lost, for example with their only replica.
+func (c shareChange) skipStoredEpochs(ctx context.Context, entries []share.Entry) error {
+	c.state.ReadSummary(ctx, entries)
+	_, err := c.runStep(ctx, false, func(s *shareStep) ([]share.Entry, error) {
+		for _, e := range entries {
+			if e.Err == nil {
+				s.epoch = max(s.epoch, e.StateEpoch+1)
+			}
+		}
+		return nil, nil
+	})
+	return err
 }
 
 // topicErrors returns an error for each topic that has a failed entry.
@@ -126,7 +199,7 @@ func topicErrors(entries []share.Entry) map[protocol.UUID]error {
 // startShareInitialization initializes the state of a group's subscribed partitions in the background, unless
 // another change is in progress. After a failure, the next heartbeat starts it again. It must be called on the
 // shard's goroutine.
-func (c *Coordinator) startShareInitialization(id string) {
+func (c *Coordinator) startShareInitialization(sh *coordinator.Shard, id string) {
 	if c.shareLocks.tryLock(id) != nil {
 		return
 	}
@@ -134,8 +207,9 @@ func (c *Coordinator) startShareInitialization(id string) {
 		defer c.shareLocks.unlock(id)
 		ctx, cancel := context.WithTimeout(c.ctx, config.GroupShareInitializeRetryIntervalMs.In(c.options.Config()))
 		defer cancel()
-		if err := c.initializeSubscribed(ctx, id); err != nil && c.ctx.Err() == nil &&
-			!errors.Is(err, protocol.ErrNotCoordinator) {
+		change := shareChange{state: c.options.ShareState, shard: sh, group: id}
+		err := errors.Join(change.initializeSubscribed(ctx), change.fenceInterruptedResets(ctx))
+		if err != nil && c.ctx.Err() == nil && !errors.Is(err, protocol.ErrNotCoordinator) {
 			c.options.Logger.Warn("failed to initialize share group state", "group", id, "error", err)
 		}
 	})
@@ -144,28 +218,29 @@ func (c *Coordinator) startShareInitialization(id string) {
 // initializeSubscribed initializes the subscribed partitions that have no state. Those of a new topic start at
 // share.auto.offset.reset. Those added to an initialized topic start at offset 0, so that no record is skipped. A
 // topic therefore counts as initialized only if all its partitions succeed.
-func (c *Coordinator) initializeSubscribed(ctx context.Context, id string) error {
-	entries, err := c.changeSharePartitions(ctx, id, false,
-		func(g *shareGroup, next sharePartitions, img *metadata.Image) (entries []share.Entry, _ error) {
-			for _, name := range g.topicsWith(nil, nil) {
-				t := img.Topic(name)
-				if t == nil {
-					continue
-				}
-				startOffset := int64(share.UninitializedOffset)
-				if len(next.initialized[t.ID]) > 0 {
-					startOffset = 0
-				}
-				missing := without(allPartitions(t), next.initialized[t.ID])
-				next.beginInitialization(t, missing)
-				entries = g.appendEntries(entries, t.ID, missing, startOffset)
+func (c shareChange) initializeSubscribed(ctx context.Context) error {
+	entries, err := c.runStep(ctx, false, func(s *shareStep) (entries []share.Entry, _ error) {
+		for _, name := range s.group.topicsWith(nil, nil) {
+			t := s.image.Topic(name)
+			if t == nil {
+				continue
 			}
-			return entries, nil
-		})
+			startOffset := int64(share.UninitializedOffset)
+			if len(s.partitions.initialized[t.ID]) > 0 {
+				startOffset = 0
+			}
+			missing := without(allPartitions(t), s.partitions.initialized[t.ID])
+			s.partitions.beginInitialization(t, missing)
+			entries = s.appendEntries(entries, t.ID, missing, startOffset)
+		}
+		return entries, nil
+	})
 	if err != nil || len(entries) == 0 {
 		return err
 	}
-	c.options.ShareState.Initialize(ctx, entries)
+	if err := c.send(ctx, c.state.Initialize, entries); err != nil {
+		return err
+	}
 	var failure error
 	errs := topicErrors(entries)
 	for i := range entries {
@@ -174,23 +249,46 @@ func (c *Coordinator) initializeSubscribed(ctx context.Context, id string) error
 			failure = err
 		}
 	}
-	return errors.Join(failure, c.completeInitialization(ctx, id, entries))
+	return errors.Join(failure, c.completeInitialization(ctx, entries))
+}
+
+// fenceInterruptedResets makes the partitions assignable again whose reset has an unknown outcome. Its request may still
+// arrive, so it raises their state epoch first. The group epoch is above that of the reset, because a member has joined
+// since.
+func (c shareChange) fenceInterruptedResets(ctx context.Context) error {
+	entries, err := c.runStep(ctx, false, func(s *shareStep) (entries []share.Entry, _ error) {
+		if s.group.empty() {
+			return nil, nil
+		}
+		for _, topic := range sortedTopics(s.partitions.initializing) {
+			entries = s.appendEntries(entries, topic, s.partitions.listResetting(topic), 0)
+		}
+		return entries, nil
+	})
+	if err != nil || len(entries) == 0 {
+		return err
+	}
+	c.state.ReadSummary(ctx, entries)
+	var failure error
+	if i := slices.IndexFunc(entries, func(e share.Entry) bool { return e.Err != nil }); i >= 0 {
+		failure = entries[i].Err
+	}
+	return errors.Join(failure, c.completeInitialization(ctx, entries))
 }
 
 // completeInitialization records that the partitions of the successful entries have state.
-func (c *Coordinator) completeInitialization(ctx context.Context, id string, entries []share.Entry) error {
+func (c shareChange) completeInitialization(ctx context.Context, entries []share.Entry) error {
 	done := make(map[protocol.UUID][]int32)
 	for _, e := range entries {
 		if e.Err == nil {
 			done[e.TopicID] = append(done[e.TopicID], e.Partition)
 		}
 	}
-	_, err := c.changeSharePartitions(ctx, id, false,
-		func(_ *shareGroup, next sharePartitions, _ *metadata.Image) ([]share.Entry, error) {
-			for topic, partitions := range done {
-				next.completeInitialization(topic, partitions)
-			}
-			return nil, nil
-		})
+	_, err := c.runStep(ctx, false, func(s *shareStep) ([]share.Entry, error) {
+		for topic, partitions := range done {
+			s.partitions.completeInitialization(topic, partitions)
+		}
+		return nil, nil
+	})
 	return err
 }

@@ -12,7 +12,9 @@ type StateMachine struct {
 	options *Options
 	groups  map[string]group
 	offsets offsets
-	loaded  bool // loading is done; further records come from its own operations
+	// lastEpochs holds the deleted share groups, by ID.
+	lastEpochs map[string]lastEpoch
+	loaded     bool // loading is done; further records come from its own operations
 
 	// Soft state of consumer, share and streams groups.
 	sessions    map[memberKey]*session
@@ -72,7 +74,7 @@ type committer struct {
 
 func newStateMachine(sh *coordinator.Shard, o *Options) *StateMachine {
 	return &StateMachine{
-		sh: sh, options: o, groups: make(map[string]group), offsets: newOffsets(),
+		sh: sh, options: o, groups: make(map[string]group), offsets: newOffsets(), lastEpochs: make(map[string]lastEpoch),
 		sessions: make(map[memberKey]*session), resolving: make(map[string]bool),
 	}
 }
@@ -104,6 +106,8 @@ func (m *StateMachine) RecordFor(keyType int16) (key, value protocol.Record) {
 	case 16:
 		return new(protocol.ConsumerGroupRegularExpressionKey),
 			new(protocol.ConsumerGroupRegularExpressionValue)
+	case lastEpochRecordType:
+		return new(protocol.ShareGroupLastEpochKey), new(protocol.ShareGroupLastEpochValue)
 	}
 	if keyType >= firstStreamsRecord {
 		return streamsRecordFor(keyType)
@@ -120,6 +124,8 @@ func (m *StateMachine) Replay(at coordinator.Position, key, value protocol.Recor
 	case *protocol.GroupMetadataKey:
 		v, _ := value.(*protocol.GroupMetadataValue)
 		m.replayClassic(k, v)
+	case *protocol.ShareGroupLastEpochKey:
+		m.replayLastEpoch(k, value)
 	default:
 		m.replayEpochGroup(key, value)
 	}
@@ -136,6 +142,7 @@ func (m *StateMachine) Loaded() {
 	m.onClassicLoaded()
 	m.onEpochGroupsLoaded()
 	m.scheduleExpiry()
+	m.scheduleLastEpochExpiry()
 	// Topics may have been deleted during loading, or before the previous state machine was discarded.
 	if len(m.options.deleted.pending(m.sh.Index)) > 0 {
 		m.sh.After(purgeTimer, 0, m.purgeDeletedTopics)

@@ -39,14 +39,17 @@ func New(o Options) *Coordinator {
 		Topic: Topic, Store: o.Store, Log: o.Log, Now: o.Now, Logger: o.Logger,
 		Codec: record.Codec(config.ShareCoordinatorStateTopicCompressionCodec.In(o.Config())),
 		New: func(sh *coordinator.Shard) coordinator.StateMachine {
-			return &stateMachine{shard: sh, options: &o, states: make(map[Key]*storedState)}
+			return &stateMachine{
+				shard: sh, options: &o, states: make(map[Key]*storedState), deletions: make(map[Key]deletion),
+			}
 		},
 		CommitTimeout: func() time.Duration { return config.ShareCoordinatorWriteTimeoutMs.In(o.Config()) },
 	})}
 }
 
-// Initialize replaces the state with one that has only the entry's StateEpoch and StartOffset. It fails with
-// FENCED_STATE_EPOCH if the stored epoch is later.
+// Initialize replaces the state with one that has only the entry's StateEpoch and StartOffset. A repeated request,
+// which has the stored epoch, succeeds and changes nothing. It fails with FENCED_STATE_EPOCH if the stored epoch is
+// later or the entry's was deleted, and with FENCED_LEADER_EPOCH if the sender no longer coordinates the group.
 func (c *Coordinator) Initialize(ctx context.Context, entries []Entry) {
 	c.runAll(ctx, entries, (*stateMachine).initialize)
 }
@@ -62,19 +65,21 @@ func (c *Coordinator) Write(ctx context.Context, entries []Entry) {
 	c.runAll(ctx, entries, (*stateMachine).write)
 }
 
-// Delete deletes the state, if there is any.
+// Delete deletes the state, if there is any, and fences the initializations up to the entry's StateEpoch. It fails like
+// Initialize. A StateEpoch of -1 deletes any state and fences nothing.
 func (c *Coordinator) Delete(ctx context.Context, entries []Entry) {
 	c.runAll(ctx, entries, (*stateMachine).delete)
 }
 
 // ReadSummary returns the state without its batches. If there is none, StartOffset and DeliveryCompleteCount are -1.
+// If the entry's StateEpoch is above the stored one, it first raises that, which fences earlier initializations.
 func (c *Coordinator) ReadSummary(ctx context.Context, entries []Entry) {
 	c.runAll(ctx, entries, (*stateMachine).readSummary)
 }
 
 // An operation runs on the shard's goroutine. It returns the resulting state, if it is a read, and the records to
 // write.
-type operation func(*stateMachine, Key, State) (State, []coordinator.Record, error)
+type operation func(*stateMachine, Key, Entry) (State, []coordinator.Record, error)
 
 // maxConcurrentOperations limits the goroutines of one request.
 const maxConcurrentOperations = 256
@@ -99,7 +104,7 @@ func (c *Coordinator) runAll(ctx context.Context, entries []Entry, op operation)
 // runEntry runs one entry on its shard and stores the result in it. After an error, DeliveryCompleteCount is -1, which
 // means unknown.
 func (c *Coordinator) runEntry(ctx context.Context, e *Entry, op operation) {
-	key, args := e.Key, e.State // the operation may outlive ctx
+	key, args := e.Key, *e // the operation may outlive ctx
 	sh, err := c.Shard(key.String())
 	if err != nil {
 		e.State = State{DeliveryCompleteCount: -1}

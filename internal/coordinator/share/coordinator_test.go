@@ -116,8 +116,10 @@ func TestStateMatchesModel(t *testing.T) {
 				f.expect(f.do(f.Initialize, group, State{StateEpoch: m.stateEpoch, StartOffset: m.start}), nil)
 				models[group] = m
 			case n < 4:
-				f.expect(f.do(f.Delete, group, State{}), nil)
+				f.expect(f.do(f.Delete, group, State{StateEpoch: m.stateEpoch}), nil)
+				time.Sleep(time.Duration(r.IntN(500)) * time.Second)
 				f.restart()
+				f.expect(f.do(f.Initialize, group, State{StateEpoch: m.stateEpoch}), protocol.ErrFencedStateEpoch)
 				f.expect(f.do(f.Write, group, State{StateEpoch: m.stateEpoch, LeaderEpoch: m.leaderEpoch}), protocol.ErrInvalidRequest)
 				delete(models, group)
 			case n < 10:
@@ -128,12 +130,17 @@ func TestStateMatchesModel(t *testing.T) {
 				f.expect(f.do(f.Write, group, State{StateEpoch: m.stateEpoch - 1, LeaderEpoch: m.leaderEpoch}), protocol.ErrFencedStateEpoch)
 				f.expect(f.do(f.Write, group, State{StateEpoch: m.stateEpoch + 1, LeaderEpoch: m.leaderEpoch}), protocol.ErrFencedStateEpoch)
 				f.expect(f.do(f.Initialize, group, State{StateEpoch: m.stateEpoch - 1}), protocol.ErrFencedStateEpoch)
+				f.expect(f.do(f.Delete, group, State{StateEpoch: m.stateEpoch - 1}), protocol.ErrFencedStateEpoch)
+				f.expect(f.do(f.Initialize, group, State{StateEpoch: m.stateEpoch}), nil) // a retry
 			case n < 22:
 				m.leaderEpoch++
 				f.compare(group, m)
 				stale := State{StateEpoch: m.stateEpoch, LeaderEpoch: m.leaderEpoch - 1, StartOffset: 1 << 20}
 				f.expect(f.do(f.Write, group, stale), protocol.ErrFencedLeaderEpoch)
 				f.expect(f.do(f.Read, group, stale), protocol.ErrFencedLeaderEpoch)
+			case n < 24:
+				m.stateEpoch = int32(step + 1)
+				f.expect(f.do(f.ReadSummary, group, State{StateEpoch: m.stateEpoch}), nil)
 			case group != "idle":
 				s := State{StateEpoch: m.stateEpoch, LeaderEpoch: m.leaderEpoch, StartOffset: m.start + r.Int64N(8) - 3}
 				for range r.IntN(5) {
@@ -176,6 +183,23 @@ func (f *fixture) compare(group string, want *modelState) {
 	if e.Err != nil || e.StartOffset != want.start || e.StateEpoch != want.stateEpoch || !maps.Equal(got, want.offsets) {
 		f.t.Fatalf("%s is %+v, want %+v", group, e, want)
 	}
+}
+
+// The metadata fences a former sender before its successor has sent anything.
+func TestFormerSendersAreFenced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.expect(f.do(f.Initialize, "g", State{StateEpoch: 1}), nil)
+		groups := protocol.UUID{3}
+		f.apply(&protocol.TopicRecord{Name: groupTopic, TopicId: groups},
+			&protocol.PartitionRecord{TopicId: groups, Replicas: []int32{1}, Isr: []int32{1}, Leader: 1, LeaderEpoch: 1},
+			&protocol.PartitionRecord{TopicId: jobs, Replicas: []int32{1}, Isr: []int32{1}, Leader: 1, LeaderEpoch: 1})
+		f.expect(f.do(f.Initialize, "g", State{StateEpoch: 2}), protocol.ErrFencedLeaderEpoch)
+		f.expect(f.do(f.Delete, "g", State{StateEpoch: 2}), protocol.ErrFencedLeaderEpoch)
+		f.expect(f.do(f.Read, "g", State{}), protocol.ErrFencedLeaderEpoch)
+		f.expect(f.do(f.Write, "g", State{StateEpoch: 1, StartOffset: 5}), protocol.ErrFencedLeaderEpoch)
+		f.compare("g", &modelState{stateEpoch: 1, leaderEpoch: 1})
+	})
 }
 
 func TestNothingTakesEffectBeforeCommit(t *testing.T) {

@@ -18,6 +18,7 @@ func encodeInitialize(group string, entries []*Entry) protocol.Message {
 			TopicId: e.TopicID,
 			Partitions: []protocol.InitializeShareGroupStateRequestPartitionData{{
 				Partition: e.Partition, StateEpoch: e.StateEpoch, StartOffset: e.StartOffset,
+				CoordinatorEpoch: e.CoordinatorEpoch,
 			}},
 		})
 	}
@@ -103,7 +104,7 @@ func encodeDelete(group string, entries []*Entry) protocol.Message {
 		m.Topics = append(m.Topics, protocol.DeleteShareGroupStateRequestDeleteStateData{
 			TopicId: e.TopicID,
 			Partitions: []protocol.DeleteShareGroupStateRequestPartitionData{{
-				Partition: e.Partition,
+				Partition: e.Partition, StateEpoch: e.StateEpoch, CoordinatorEpoch: e.CoordinatorEpoch,
 			}},
 		})
 	}
@@ -130,7 +131,7 @@ func encodeReadSummary(group string, entries []*Entry) protocol.Message {
 		m.Topics = append(m.Topics, protocol.ReadShareGroupStateSummaryRequestReadStateSummaryData{
 			TopicId: e.TopicID,
 			Partitions: []protocol.ReadShareGroupStateSummaryRequestPartitionData{{
-				Partition: e.Partition, LeaderEpoch: e.LeaderEpoch,
+				Partition: e.Partition, LeaderEpoch: e.LeaderEpoch, MinStateEpoch: e.StateEpoch,
 			}},
 		})
 	}

@@ -1,9 +1,15 @@
 package share
 
 import (
+	"time"
+
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator"
 )
+
+// deletionRetention is far longer than a request of the current group coordinator can be in flight. A former
+// coordinator, which may have been paused for any time, is fenced by its epoch.
+const deletionRetention = 10 * time.Minute
 
 // repeatTask runs task on the shard at the configured interval.
 func (m *stateMachine) repeatTask(kind string, interval config.Millis, task func() []coordinator.Record) {
@@ -35,12 +41,19 @@ func (m *stateMachine) snapshotIdleKeys() (records []coordinator.Record) {
 	return records
 }
 
-// prune deletes the records before the oldest snapshot that is still needed. Topic is not compacted, because that
-// would keep only the last of a key's updates.
+// prune deletes the records before the oldest snapshot or deletion that is still needed. Topic is not compacted,
+// because that would keep only the last of a key's updates.
 func (m *stateMachine) prune() []coordinator.Record {
 	offset := m.end
 	for _, s := range m.states {
 		offset = min(offset, s.snapshotOffset)
+	}
+	for key, d := range m.deletions {
+		if time.Since(d.replayed) >= deletionRetention {
+			delete(m.deletions, key)
+			continue
+		}
+		offset = min(offset, d.offset)
 	}
 	if offset <= m.pruned {
 		return nil

@@ -3,7 +3,8 @@
 //
 // The main types are Coordinator, which serves the keys in the partitions of that topic that this broker leads, and
 // Client, which sends operations to the coordinator of any key. A write is rejected if a later leader of the topic
-// partition has read the state, or if the state was initialized again since it was read.
+// partition exists, or if the state was initialized again since it was read. The state epoch orders the group
+// coordinator's initializations and deletions, so a delayed one changes nothing (decision 0051).
 package share
 
 import (
@@ -15,6 +16,9 @@ import (
 
 // Topic is the internal topic that stores the state.
 const Topic = "__share_group_state"
+
+// groupTopic is the topic of the group coordinators, whose package imports this one.
+const groupTopic = "__consumer_offsets"
 
 // Feature names the feature that enables share groups at level 1 and dead-letter queues at level 2.
 const Feature = "share.version"
@@ -69,7 +73,10 @@ type State struct {
 type Entry struct {
 	Key
 	State
-	Err error
+	// CoordinatorEpoch is the epoch of the group coordinator that sends an Initialize or a Delete, or -1 if the sender
+	// is a client or a broker of an earlier version.
+	CoordinatorEpoch int32
+	Err              error
 }
 
 // wireBatch matches Batch and the StateBatch types.

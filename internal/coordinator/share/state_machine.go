@@ -3,6 +3,7 @@ package share
 import (
 	"math"
 	"slices"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator"
@@ -17,6 +18,15 @@ type stateMachine struct {
 	states  map[Key]*storedState
 	end     record.Offset // after the last replayed record
 	pruned  record.Offset // the log start offset that prune last set; 0 after a load
+
+	deletions map[Key]deletion // of keys that are not in states
+}
+
+// A deletion is remembered for deletionRetention, so that a delayed initialization does not create the state again.
+type deletion struct {
+	stateEpoch int32         // the highest that was deleted
+	offset     record.Offset // of its record
+	replayed   time.Time
 }
 
 // storedState is a key's latest snapshot with the later updates applied. Batches is replaced, never modified, so
@@ -52,6 +62,7 @@ func (m *stateMachine) Replay(at coordinator.Position, key, value protocol.Recor
 			delete(m.states, key)
 			return
 		}
+		delete(m.deletions, key)
 		m.states[key] = &storedState{
 			State: State{
 				StateEpoch: v.StateEpoch, LeaderEpoch: v.LeaderEpoch, StartOffset: v.StartOffset,
@@ -61,8 +72,13 @@ func (m *stateMachine) Replay(at coordinator.Position, key, value protocol.Recor
 			createdMs: v.CreateTimestamp, writtenMs: v.WriteTimestamp,
 		}
 	case *protocol.ShareUpdateKey:
-		s := m.states[Key{k.GroupId, k.TopicId, k.Partition}]
+		key := Key{k.GroupId, k.TopicId, k.Partition}
+		s := m.states[key]
 		v, ok := value.(*protocol.ShareUpdateValue)
+		if ok && v.DeletedStateEpoch >= 0 {
+			m.deletions[key] = deletion{stateEpoch: v.DeletedStateEpoch, offset: at.Offset, replayed: time.Now()}
+			return
+		}
 		if s == nil || !ok { // its snapshot was pruned, so a later snapshot or a tombstone follows
 			return
 		}
@@ -97,17 +113,22 @@ var (
 		"Write operation on uninitialized share partition not allowed.")
 )
 
-// initialize implements Coordinator.Initialize. It accepts the stored state epoch again, so that the group coordinator
-// can retry. The snapshot resets the leader epoch to 0.
-func (m *stateMachine) initialize(key Key, args State) (State, []coordinator.Record, error) {
+// initialize implements Coordinator.Initialize. The snapshot resets the leader epoch to 0.
+func (m *stateMachine) initialize(key Key, args Entry) (State, []coordinator.Record, error) {
 	old := m.states[key]
 	switch {
 	case args.StateEpoch < 0:
 		return State{}, nil, errNegativeStateEpoch
+	case m.isFromFormerCoordinator(&args):
+		return State{}, nil, protocol.ErrFencedLeaderEpoch
 	case old != nil && old.StateEpoch > args.StateEpoch:
+		return State{}, nil, protocol.ErrFencedStateEpoch
+	case args.CoordinatorEpoch >= 0 && m.wasDeleted(key, args.StateEpoch): // other senders reuse deleted epochs
 		return State{}, nil, protocol.ErrFencedStateEpoch
 	case !m.exists(key):
 		return State{}, nil, protocol.ErrUnknownTopicOrPartition
+	case old != nil && old.StateEpoch == args.StateEpoch: // a retry; the group may have consumed since the first attempt
+		return State{}, nil, nil
 	}
 	state := State{StateEpoch: args.StateEpoch, StartOffset: args.StartOffset}
 	if args.StartOffset == UninitializedOffset {
@@ -119,14 +140,14 @@ func (m *stateMachine) initialize(key Key, args State) (State, []coordinator.Rec
 // read implements Coordinator.Read. A new leader epoch is written to the log, so the fence survives a coordinator
 // failover. The response waits for that record, and therefore includes every write that was accepted from an earlier
 // leader.
-func (m *stateMachine) read(key Key, args State) (State, []coordinator.Record, error) {
+func (m *stateMachine) read(key Key, args Entry) (State, []coordinator.Record, error) {
 	s := m.states[key]
 	switch {
 	case args.LeaderEpoch < 0:
 		return State{}, nil, errNegativeLeaderEpoch
 	case s == nil:
 		return State{}, nil, errReadUninitialized
-	case s.LeaderEpoch > args.LeaderEpoch:
+	case s.LeaderEpoch > args.LeaderEpoch, m.isFromFormerLeader(&args):
 		return State{}, nil, protocol.ErrFencedLeaderEpoch
 	case !m.exists(key):
 		return State{}, nil, protocol.ErrUnknownTopicOrPartition
@@ -141,7 +162,7 @@ func (m *stateMachine) read(key Key, args State) (State, []coordinator.Record, e
 
 // write implements Coordinator.Write. Writes commute: the start offset never decreases, and mergeBatches keeps the more
 // advanced state of each offset.
-func (m *stateMachine) write(key Key, args State) (State, []coordinator.Record, error) {
+func (m *stateMachine) write(key Key, args Entry) (State, []coordinator.Record, error) {
 	s := m.states[key]
 	switch {
 	case args.LeaderEpoch < 0:
@@ -150,9 +171,9 @@ func (m *stateMachine) write(key Key, args State) (State, []coordinator.Record, 
 		return State{}, nil, errNegativeStateEpoch
 	case s == nil:
 		return State{}, nil, errWriteUninitialized
-	case s.LeaderEpoch > args.LeaderEpoch:
+	case s.LeaderEpoch > args.LeaderEpoch, m.isFromFormerLeader(&args):
 		return State{}, nil, protocol.ErrFencedLeaderEpoch
-	case s.StateEpoch != args.StateEpoch: // Kafka accepts a higher one, but a recreated group restarts its epoch
+	case s.StateEpoch != args.StateEpoch: // Kafka accepts a higher one, which can only belong to deleted state
 		return State{}, nil, protocol.ErrFencedStateEpoch
 	case !m.exists(key):
 		return State{}, nil, protocol.ErrUnknownTopicOrPartition
@@ -167,7 +188,7 @@ func (m *stateMachine) write(key Key, args State) (State, []coordinator.Record, 
 		args.DeliveryCompleteCount = max(args.DeliveryCompleteCount, s.DeliveryCompleteCount)
 	}
 	args.StateEpoch, args.LeaderEpoch = s.StateEpoch, s.LeaderEpoch // only Initialize and Read change them
-	return State{}, m.newUpdate(key, s, args), nil
+	return State{}, m.newUpdate(key, s, args.State), nil
 }
 
 // isInvalid reports whether b cannot be stored. The largest offset is excluded because merging computes LastOffset+1.
@@ -176,19 +197,32 @@ func isInvalid(b Batch) bool {
 		b.DeliveryState < Available || b.DeliveryState > Archived
 }
 
-// delete implements Coordinator.Delete. One tombstone suffices, because Replay ignores updates without a snapshot.
-func (m *stateMachine) delete(key Key, _ State) (State, []coordinator.Record, error) {
+// delete implements Coordinator.Delete. One tombstone suffices, because Replay ignores updates without a snapshot. So do
+// earlier versions, which is why an update records the deleted epoch.
+func (m *stateMachine) delete(key Key, args Entry) (State, []coordinator.Record, error) {
+	s := m.states[key]
 	switch {
+	case m.isFromFormerCoordinator(&args):
+		return State{}, nil, protocol.ErrFencedLeaderEpoch
+	case s != nil && args.StateEpoch >= 0 && s.StateEpoch > args.StateEpoch:
+		return State{}, nil, protocol.ErrFencedStateEpoch
 	case !m.exists(key):
 		return State{}, nil, protocol.ErrUnknownTopicOrPartition
-	case m.states[key] == nil:
-		return State{}, nil, nil
 	}
-	return State{}, []coordinator.Record{coordinator.Tombstone(snapshotKey(key))}, nil
+	var records []coordinator.Record
+	if s != nil {
+		records = append(records, coordinator.Tombstone(snapshotKey(key)))
+	}
+	if args.StateEpoch >= 0 && !m.wasDeleted(key, args.StateEpoch) {
+		records = append(records, coordinator.New(updateKey(key), &protocol.ShareUpdateValue{
+			StartOffset: UninitializedOffset, DeliveryCompleteCount: -1, DeletedStateEpoch: args.StateEpoch,
+		}))
+	}
+	return State{}, records, nil
 }
 
 // readSummary implements Coordinator.ReadSummary. Unlike read, it fences no leader, so admin requests can use it.
-func (m *stateMachine) readSummary(key Key, _ State) (State, []coordinator.Record, error) {
+func (m *stateMachine) readSummary(key Key, args Entry) (State, []coordinator.Record, error) {
 	s := m.states[key]
 	switch {
 	case !m.exists(key):
@@ -197,8 +231,39 @@ func (m *stateMachine) readSummary(key Key, _ State) (State, []coordinator.Recor
 		return State{StartOffset: UninitializedOffset, DeliveryCompleteCount: -1}, nil, nil
 	}
 	summary := s.State
+	var records []coordinator.Record
+	if args.StateEpoch > s.StateEpoch {
+		summary.StateEpoch = args.StateEpoch
+		records = append(records, m.newSnapshot(key, summary, m.shard.Now().UnixMilli()))
+	}
 	summary.Batches = nil
-	return summary, nil, nil
+	return summary, records, nil
+}
+
+// wasDeleted reports whether a recent deletion of the key covers a state epoch.
+func (m *stateMachine) wasDeleted(key Key, stateEpoch int32) bool {
+	d, found := m.deletions[key]
+	return found && d.stateEpoch >= stateEpoch
+}
+
+// isFromFormerCoordinator reports whether this node's metadata has a later coordinator of the group than the sender.
+// While the metadata is behind, the state epoch still orders the requests.
+func (m *stateMachine) isFromFormerCoordinator(e *Entry) bool {
+	t := m.options.Store.Image().Topic(groupTopic)
+	if t == nil || e.CoordinatorEpoch < 0 {
+		return false
+	}
+	return int32(t.Partitions[coordinator.PartitionFor(e.Group, len(t.Partitions))].LeaderEpoch) > e.CoordinatorEpoch
+}
+
+// isFromFormerLeader reports whether this node's metadata has a later leader of the topic partition than the sender.
+// While the metadata is behind, that leader's first read fences the sender.
+func (m *stateMachine) isFromFormerLeader(e *Entry) bool {
+	img := m.options.Store.Image()
+	if !partitionExists(img, e.Key) {
+		return false
+	}
+	return int32(img.TopicByID(e.TopicID).Partitions[e.Partition].LeaderEpoch) > e.LeaderEpoch
 }
 
 // exists reports whether the key's topic partition is in this node's metadata image.
@@ -206,6 +271,10 @@ func (m *stateMachine) exists(key Key) bool { return partitionExists(m.options.S
 
 func snapshotKey(key Key) *protocol.ShareSnapshotKey {
 	return &protocol.ShareSnapshotKey{GroupId: key.Group, TopicId: key.TopicID, Partition: key.Partition}
+}
+
+func updateKey(key Key) *protocol.ShareUpdateKey {
+	return &protocol.ShareUpdateKey{GroupId: key.Group, TopicId: key.TopicID, Partition: key.Partition}
 }
 
 // newSnapshot returns the key's next snapshot record.
@@ -230,10 +299,10 @@ func (m *stateMachine) newUpdate(key Key, s *storedState, change State) []coordi
 		return []coordinator.Record{m.newSnapshot(key, change, m.shard.Now().UnixMilli())}
 	}
 	return []coordinator.Record{coordinator.New(
-		&protocol.ShareUpdateKey{GroupId: key.Group, TopicId: key.TopicID, Partition: key.Partition},
+		updateKey(key),
 		&protocol.ShareUpdateValue{
 			SnapshotEpoch: s.snapshotEpoch, LeaderEpoch: change.LeaderEpoch, StartOffset: change.StartOffset,
-			DeliveryCompleteCount: change.DeliveryCompleteCount,
+			DeliveryCompleteCount: change.DeliveryCompleteCount, DeletedStateEpoch: -1,
 			StateBatches: ConvertBatches[protocol.ShareUpdateValueStateBatch](
 				mergeBatches(nil, change.Batches, change.StartOffset)),
 		})}
