@@ -29,7 +29,10 @@ type shareFixture struct {
 	admin  *kadm.Client
 }
 
-func withShareGroup(t *testing.T, seed uint64, n int, configs config.Map, test func(*testing.T, shareFixture)) {
+// withShareGroup runs test on n brokers. prepare is called before they start.
+func withShareGroup(t *testing.T, seed uint64, n int, configs config.Map, test func(*testing.T, shareFixture),
+	prepare ...func(*Cluster),
+) {
 	all := config.Map{"offsets.topic.num.partitions": "2", "share.coordinator.state.topic.num.partitions": "3"}
 	maps.Copy(all, configs)
 	if n == 1 {
@@ -37,6 +40,9 @@ func withShareGroup(t *testing.T, seed uint64, n int, configs config.Map, test f
 	}
 	synctest.Test(t, func(t *testing.T) {
 		c := New(t, seed, n, all)
+		for _, f := range prepare {
+			f(c)
+		}
 		defer c.Close()
 		c.startNumbered(t)
 		time.Sleep(5 * time.Second)
