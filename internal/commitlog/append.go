@@ -82,6 +82,9 @@ func (l *Log) AppendLeader(buf []byte, epoch record.LeaderEpoch,
 	return a, p.writeLocked(l, buf, &a)
 }
 
+// AppendedBytes returns the bytes appended since the log was opened, as leader or follower. It does not block.
+func (l *Log) AppendedBytes() int64 { return l.appended.Load() }
+
 // appender holds the parsed batches of the append in progress. A log runs one append at a time and reuses the slice.
 // Log.mu must be held.
 type appender struct{ batches []parsedBatch }
@@ -295,6 +298,7 @@ func (p *appender) writeLocked(l *Log, buf []byte, a *Appended) error {
 	l.setEndLocked(a.Last + 1)
 	a.Generation = l.Generation()
 	l.dir.recordAppend(int64(len(buf)))
+	l.appended.Add(int64(len(buf)))
 	l.dirty += int64(len(buf))
 	l.scheduleFlushesLocked()
 	return nil

@@ -55,6 +55,7 @@ type Log struct {
 	claimed     atomic.Bool  // a topic owns the log
 	compact     atomic.Bool  // equals cfg.Compact
 	salvaging   atomic.Bool  // a salvage holds flushMu, possibly for a long time
+	appended    atomic.Int64 // see AppendedBytes
 	truncations atomic.Int64 // number of truncations
 	cleanedTo   atomic.Int64 // cleaner checkpoint offset, or -1 if never compacted
 	startSaved  atomic.Int64 // the log start offset when its checkpoint was last written

@@ -143,6 +143,7 @@ func (m *Monitor) Pass(ctx context.Context) {
 	}
 	plan := retention.Decide(&s.state)
 	m.applyLogPolicies(s, &plan)
+	m.relocatePaused(s, &plan)
 	m.applyDeletions(ctx, s, &plan)
 	for i, d := range s.disks {
 		m.applyDirPolicy(s, d, &plan.Disks[i])

@@ -29,6 +29,7 @@ type Disk struct {
 	LogLimit, CopyLimit int64
 	Others              int64
 	Excess              int64 // retention.Outcome.Excess
+	CopyBudget          int64 // retention.Outcome.CopyBudget
 	// FullIn is the number of seconds until the ceiling is reached at the last hour's rate, or +Inf.
 	FullIn float64
 	Status retention.DiskStatus // without Deletions
@@ -132,7 +133,7 @@ func (s *snapshot) describeDisk(d *diskState, outcome *retention.Outcome) Disk {
 	}
 	out := Disk{
 		Dirs: d.Dirs, Ceiling: d.model.Limit(), Others: d.model.Others, Excess: outcome.Excess, FullIn: math.Inf(1),
-		LogLimit: d.model.LogLimit(), CopyLimit: d.model.Thresholds().NewReplica,
+		LogLimit: d.model.LogLimit(), CopyLimit: d.model.Thresholds().NewReplica, CopyBudget: outcome.CopyBudget,
 		Status: retention.DiskStatus{
 			Overhead: d.model.Overhead, Baseline: d.model.Baseline, Throttle: outcome.Throttle,
 			Rejecting: d.rejecting, Cause: cause.Kind, CauseBytes: cause.Bytes,

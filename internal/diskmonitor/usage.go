@@ -59,6 +59,11 @@ func (m *Monitor) handleDescribeReplicaUsage(ctx context.Context, _ metadata.Bro
 	for _, d := range report.Disks {
 		resp.CapacityBytes += max(d.LogLimit, 1) // 0 would mean unknown
 		resp.CopyLimitBytes += max(d.CopyLimit, 1)
+		if len(report.Disks) > 1 && findUncordoned(m.Broker(img), d.Dirs) != "" {
+			resp.Disks = append(resp.Disks, protocol.DescribeReplicaUsageResponseDiskUsage{
+				CopyLimitBytes: d.CopyLimit, AvailableBytes: d.CopyBudget,
+			})
+		}
 		for _, p := range d.Status.Paused {
 			paused[commitlog.TP{Topic: p.Topic, Partition: p.Partition}] = true
 		}
@@ -79,12 +84,12 @@ func (m *Monitor) handleDescribeReplicaUsage(ctx context.Context, _ metadata.Bro
 			c.logs[l] = now
 		}
 		r := protocol.DescribeReplicaUsageResponseReplicaUsage{
-			TopicId: u.topicID, Partition: tp.Partition, Bytes: u.bytes, Paused: paused[tp],
+			TopicId: u.topicID, Partition: tp.Partition, Bytes: u.bytes, Paused: paused[tp], AppendedBytes: l.AppendedBytes(),
 		}
 		if u.oldest > 0 {
 			r.BytesPerSecond = int64(retention.WriteRate(u.bytes, m.Now().Sub(time.UnixMilli(u.oldest))))
 		}
-		if r.Bytes > 0 || r.Paused {
+		if r.Bytes > 0 || r.Paused || r.AppendedBytes > 0 {
 			resp.Replicas = append(resp.Replicas, r)
 		}
 	}

@@ -5,8 +5,7 @@ package protocol
 // DescribeReplicaUsageRequest is the request of API key 206, versions 0, flexible 0+.
 // The active controller requests the disk capacity and the replica sizes of a broker before it plans reassignments.
 // Sizes are in bytes.
-type DescribeReplicaUsageRequest struct {
-}
+type DescribeReplicaUsageRequest struct{}
 
 // Default sets every field to Kafka's default.
 func (m *DescribeReplicaUsageRequest) Default() {
@@ -53,8 +52,10 @@ type DescribeReplicaUsageResponse struct {
 	CopyLimitBytes int64 // v0+
 	BudgetBytes    int64 // v0+
 	DeletesEarly   bool  // v0+
-	// Empty replicas are omitted unless they are paused.
+	// Replicas that have always been empty are omitted unless they are paused.
 	Replicas []DescribeReplicaUsageResponseReplicaUsage // v0+
+	// The disks that accept new replicas, if the broker has several; see balance.Disk.
+	Disks []DescribeReplicaUsageResponseDiskUsage // v0+, tag 0
 }
 
 // Default sets every field to Kafka's default.
@@ -96,7 +97,19 @@ func (m *DescribeReplicaUsageResponse) encode(e *Encoder, version int16) {
 	for i := range m.Replicas {
 		m.Replicas[i].encode(e, version)
 	}
-	e.UVarint(0)
+	tags := uint32(0)
+	if len(m.Disks) > 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if len(m.Disks) > 0 {
+		at := e.beginTag(0)
+		e.arrayLen(true, len(m.Disks), false)
+		for i := range m.Disks {
+			m.Disks[i].encode(e, version)
+		}
+		e.endTag(at)
+	}
 }
 
 func (m *DescribeReplicaUsageResponse) decode(d *Decoder, version int16) {
@@ -105,7 +118,17 @@ func (m *DescribeReplicaUsageResponse) decode(d *Decoder, version int16) {
 	m.BudgetBytes = d.Int64()
 	m.DeletesEarly = d.Bool()
 	m.Replicas = decodeStructs(d, m.Replicas, d.arrayLen(true, false, 38), version)
-	d.skipTags()
+	m.Disks = m.Disks[:0]
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.Disks = decodeStructs(d, m.Disks, d.arrayLen(true, false, 17), version)
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // DescribeReplicaUsageResponseReplicaUsage is part of DescribeReplicaUsageResponse.
@@ -117,11 +140,13 @@ type DescribeReplicaUsageResponseReplicaUsage struct {
 	BytesPerSecond int64 // v0+
 	// The replica does not catch up because it does not fit on its disk.
 	Paused bool // v0+
+	// The bytes appended since the log was opened, or -1 if the broker does not count them.
+	AppendedBytes int64 // v0+, tag 0, default -1
 }
 
 // Default sets every field to Kafka's default.
 func (m *DescribeReplicaUsageResponseReplicaUsage) Default() {
-	*m = DescribeReplicaUsageResponseReplicaUsage{}
+	*m = DescribeReplicaUsageResponseReplicaUsage{AppendedBytes: -1}
 }
 
 func (m *DescribeReplicaUsageResponseReplicaUsage) encode(e *Encoder, _ int16) {
@@ -130,7 +155,16 @@ func (m *DescribeReplicaUsageResponseReplicaUsage) encode(e *Encoder, _ int16) {
 	e.Int64(m.Bytes)
 	e.Int64(m.BytesPerSecond)
 	e.Bool(m.Paused)
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.AppendedBytes != -1 {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.AppendedBytes != -1 {
+		at := e.beginTag(0)
+		e.Int64(m.AppendedBytes)
+		e.endTag(at)
+	}
 }
 
 func (m *DescribeReplicaUsageResponseReplicaUsage) decode(d *Decoder, _ int16) {
@@ -139,5 +173,38 @@ func (m *DescribeReplicaUsageResponseReplicaUsage) decode(d *Decoder, _ int16) {
 	m.Bytes = d.Int64()
 	m.BytesPerSecond = d.Int64()
 	m.Paused = d.Bool()
+	m.AppendedBytes = -1
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.AppendedBytes = d.Int64()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
+}
+
+// DescribeReplicaUsageResponseDiskUsage is part of DescribeReplicaUsageResponse.
+type DescribeReplicaUsageResponseDiskUsage struct {
+	CopyLimitBytes int64 // v0+
+	AvailableBytes int64 // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *DescribeReplicaUsageResponseDiskUsage) Default() {
+	*m = DescribeReplicaUsageResponseDiskUsage{}
+}
+
+func (m *DescribeReplicaUsageResponseDiskUsage) encode(e *Encoder, _ int16) {
+	e.Int64(m.CopyLimitBytes)
+	e.Int64(m.AvailableBytes)
+	e.UVarint(0)
+}
+
+func (m *DescribeReplicaUsageResponseDiskUsage) decode(d *Decoder, _ int16) {
+	m.CopyLimitBytes = d.Int64()
+	m.AvailableBytes = d.Int64()
 	d.skipTags()
 }
