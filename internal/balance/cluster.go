@@ -1,5 +1,5 @@
-// Package balance plans partition reassignments. It performs no I/O: [Decide] turns a [Cluster] into a [Plan], which
-// the controller applies in batches.
+// Package balance plans partition reassignments. It performs no I/O: [Decide] turns a [Cluster] into a [Plan], and a
+// [Scheduler] selects the moves of that plan that run at a time.
 //
 // A plan pursues these goals, in order of priority:
 //
@@ -30,6 +30,11 @@ type Cluster struct {
 	BalanceLeaders bool
 	// ShortenRetention lets the automatic goals shorten retention.
 	ShortenRetention bool
+	// RecentlyChanged reports whether a rollout may be under way. The goals for racks and disks then wait if the racks,
+	// or the brokers' numbers of disks, differ.
+	RecentlyChanged bool
+	// Scheduler, if not nil, excludes the destinations on which a partition would stall.
+	Scheduler *Scheduler
 }
 
 // BrokerState determines whether a broker gains, keeps or loses replicas.
@@ -50,6 +55,8 @@ type Broker struct {
 	State BrokerState
 	// Capacity is the size of the logs at the disk ceiling, and CopyLimit the size up to which new replicas are copied.
 	Capacity, CopyLimit int64
+	// Disks lists the disks that accept new replicas if the broker has several. A replica must fit on one of them.
+	Disks []Disk
 	// Budget is the size that retention.percent refers to.
 	Budget int64
 	// Full reports whether the broker rejects writes. Nothing fits on it, but it can lose replicas.
@@ -58,6 +65,12 @@ type Broker struct {
 	DeletesEarly bool
 	// ShortenRetention lets a Decommissioning broker's replicas displace records on their new brokers.
 	ShortenRetention bool
+}
+
+// Disk is one file system of a broker. Sizes are in bytes.
+type Disk struct {
+	CopyLimit int64
+	Available int64 // below CopyLimit, once the running copies have finished
 }
 
 // Topic is a topic with its goals and retention configs.
@@ -71,6 +84,8 @@ type Topic struct {
 	Internal                 bool
 	// ShortenRetention lets the topic's requested moves displace records on their new brokers.
 	ShortenRetention bool
+	// HasOwnThrottle reports whether the topic lists throttled replicas (KIP-73), for which other rate limits apply.
+	HasOwnThrottle bool
 
 	Policy     retention.Topic
 	Rules      retention.Rules
@@ -90,7 +105,8 @@ type Partition struct {
 	// Requested is the replica list that an operator requests now, or nil.
 	Requested []int32
 	Bytes     int64   // size of one replica
-	Rate      float64 // bytes written per second
+	Rate      float64 // bytes written per second, on average since the oldest record
+	WriteRate float64 // bytes written per second now
 }
 
 // Reason is the goal that a move serves.
@@ -135,12 +151,22 @@ type Move struct {
 	Urgent bool `json:"-"`
 	// FewerRacks reports whether To spans fewer racks than From although it is no shorter.
 	FewerRacks bool `json:"-"`
+	// Source is the leader, which sends the copies, or -1. The next two fields are those of Partition and Topic.
+	Source         int32   `json:"-"`
+	WriteRate      float64 `json:"-"`
+	HasOwnThrottle bool    `json:"-"`
 
 	// The controller sets the remaining fields. Problem says why a running move makes no progress, and Waiting reports
 	// whether it waits for a broker or for space, and so uses no bandwidth.
 	Running bool   `json:"running"`
 	Problem string `json:"problem,omitempty"`
 	Waiting bool   `json:"-"`
+	// Copies lists the new replicas of a running move that are not in sync. If Unmeasured is set, their rates and
+	// WriteRate are unknown.
+	Copies     []Copy `json:"-"`
+	Unmeasured bool   `json:"-"`
+	// Explicit reports whether an operator chose the replicas of a running move, which is then never reverted.
+	Explicit bool `json:"-"`
 }
 
 // Blocked is a goal that cannot be met.

@@ -29,6 +29,7 @@ const (
 	racks                             // the move would concentrate the replicas in a rack
 	noSpace                           // the replica does not fit at its current size
 	diskPressure                      // it fits now, but its growth would shorten retention
+	stalled                           // the copy would not catch up
 	moving                            // a reassignment is in progress
 )
 
@@ -38,6 +39,7 @@ func (o obstacle) String() string {
 	var causes []string
 	for i, text := range []string{
 		"are pinned", "have no leader", "would span fewer racks", "do not fit on the disks", "would shorten retention",
+		"are written faster than they can be copied or have stalled before",
 	} {
 		if o&(1<<i) != 0 {
 			causes = append(causes, text)
@@ -157,9 +159,16 @@ func (p *planner) balanceReplicas() {
 
 // balanceDiskUsage moves replicas off brokers that cannot keep their topics' configured retention. A move must leave
 // the destination under no more pressure than the source, so that it does not call for the reverse move.
+//
+// While log directories may be changing, only a broker that rejects writes loses replicas. The others may be next.
 func (p *planner) balanceDiskUsage() {
+	mayGainDisks := p.RecentlyChanged &&
+		slices.ContainsFunc(p.available, func(b *broker) bool { return len(b.Disks) != len(p.available[0].Disks) })
 	p.shiftReplicas(ReasonDiskUsage, func(b *broker) float64 { return b.pressure(0) },
 		func(from, to *broker) bool {
+			if mayGainDisks && !from.Full {
+				return false
+			}
 			return from.pressure(0) > max(1, pressureRatio*to.pressure(0)) &&
 				float64(from.bytes) >= minFill*float64(from.Capacity)
 		},
@@ -207,6 +216,8 @@ func (p *planner) shiftReplicas(reason Reason, level func(*broker) float64, diff
 			case o != 0:
 			case !to.fits(q):
 				o = noSpace
+			case p.findStall(q, to) != "":
+				o = stalled
 			case p.scope&noShiftedLoad != 0 && q.load > 0, !keepsDisksBalanced(q, from, to):
 				o = diskPressure
 			}

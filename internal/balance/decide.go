@@ -77,7 +77,9 @@ type planner struct {
 // broker is a Broker with the totals of the replicas that the plan leaves on it. Sizes are in bytes.
 type broker struct {
 	Broker
-	index int // in planner.brokers
+	index   int     // in planner.brokers
+	hasRack bool    // otherwise Rack may be a placeholder
+	free    []int64 // Disk.Available without the planned replicas
 	counts
 	bytes     int64 // current size of its replicas
 	protected int64 // the part of bytes that is never deleted early
@@ -101,11 +103,12 @@ type partition struct {
 	*Partition
 	topic    *topic
 	id       int32
-	replicas []*broker // planned, in preference order
-	demand   int64     // steady-state size of a replica without disk pressure
-	load     int64     // demand, or 0 if that is negligible
-	reason   Reason    // "" until the plan changes replicas
-	urgent   bool      // see Move.Urgent
+	replicas []*broker       // planned, in preference order
+	demand   int64           // steady-state size of a replica without disk pressure
+	load     int64           // demand, or 0 if that is negligible
+	reason   Reason          // "" until the plan changes replicas
+	urgent   bool            // see Move.Urgent
+	disks    map[*broker]int // index in broker.free of each planned replica that has one
 }
 
 func newPlanner(c *Cluster, s scope) *planner {
@@ -116,6 +119,7 @@ func newPlanner(c *Cluster, s scope) *planner {
 	for i := range c.Topics {
 		p.addTopic(&c.Topics[i])
 	}
+	p.separateUnknownRacks()
 	// Moves prefer the partitions that come first. Spreading user topics matters most, and one partition cannot be
 	// spread.
 	slices.SortStableFunc(p.topics, func(a, b *topic) int {
@@ -143,7 +147,10 @@ func newPlanner(c *Cluster, s scope) *planner {
 }
 
 func (p *planner) addBroker(in Broker) *broker {
-	b := &broker{Broker: in, index: len(p.brokers)}
+	b := &broker{Broker: in, index: len(p.brokers), hasRack: in.Rack != ""}
+	for _, d := range in.Disks {
+		b.free = append(b.free, d.Available)
+	}
 	p.brokers = append(p.brokers, b)
 	p.byID[b.ID] = b
 	if b.State == Available {
@@ -212,6 +219,12 @@ func (p *planner) setReplicas(q *partition, replicas []*broker, reason Reason) {
 		if !q.isOn(b) {
 			b.hosted.add(q)
 			b.overflows = b.overflows || !b.fits(q)
+			b.reserveDisk(q)
+		}
+	}
+	for b := range q.disks {
+		if !slices.Contains(replicas, b) {
+			b.releaseDisk(q)
 		}
 	}
 	q.addToTotals(-1)
@@ -289,6 +302,7 @@ func (p *planner) meetAutomaticGoals() {
 // restoreRedundancy meets the goals for dead brokers, the default replication factor and racks.
 func (p *planner) restoreRedundancy() {
 	racks := countRacks(p.available)
+	spreads := p.Rebalance && p.checkRacks()
 	for _, q := range p.partitions {
 		if p.scope&noNewLoad != 0 && q.load > 0 {
 			if i := slices.IndexFunc(q.replicas, func(b *broker) bool { return b.State == Dead }); i >= 0 {
@@ -304,7 +318,9 @@ func (p *planner) restoreRedundancy() {
 		if t := q.topic; t.ReplicationFactor == 0 && !t.Internal {
 			p.addReplicas(q, min(t.DefaultReplicationFactor, len(p.available)), p.ShortenRetention)
 		}
-		p.spreadOverRacks(q, racks)
+		if spreads {
+			p.spreadOverRacks(q, racks)
+		}
 	}
 }
 
@@ -323,7 +339,10 @@ func (p *planner) listMoves() (moves []Move) {
 		if q.reason == "" {
 			continue
 		}
-		m := Move{Topic: q.topic.Name, Partition: q.id, From: q.Replicas, Reason: q.reason, Urgent: q.urgent}
+		m := Move{
+			Topic: q.topic.Name, Partition: q.id, From: q.Replicas, Reason: q.reason, Urgent: q.urgent,
+			Source: q.Leader, WriteRate: q.WriteRate, HasOwnThrottle: q.topic.HasOwnThrottle,
+		}
 		for _, b := range q.replicas {
 			m.To = append(m.To, b.ID)
 			if !slices.Contains(m.From, b.ID) {
@@ -334,7 +353,7 @@ func (p *planner) listMoves() (moves []Move) {
 			continue
 		}
 		current := p.lookupBrokers(m.From)
-		racksKnown := !slices.ContainsFunc(current, func(b *broker) bool { return b.Rack == "" })
+		racksKnown := !slices.ContainsFunc(current, func(b *broker) bool { return !b.hasRack })
 		m.FewerRacks = racksKnown && countRacks(q.replicas) < min(countRacks(current), len(m.To))
 		moves = append(moves, m)
 	}

@@ -56,7 +56,7 @@ func (p *planner) assignLoads() {
 	}
 }
 
-// availableBytes returns the bytes that new replicas may use on b. With shorten, that includes the space that early
+// availableBytes returns the bytes that one new replica may use on b. With shorten, that includes the space that early
 // deletion can free.
 func (b *broker) availableBytes(shorten bool) int64 {
 	switch {
@@ -65,9 +65,45 @@ func (b *broker) availableBytes(shorten bool) int64 {
 	case b.CopyLimit == 0: // unknown
 		return math.MaxInt64
 	case shorten && b.DeletesEarly:
-		return max(b.CopyLimit-b.protected, 0)
+		available := b.CopyLimit - b.protected
+		if len(b.Disks) > 0 {
+			largest := slices.MaxFunc(b.Disks, func(x, y Disk) int { return cmp.Compare(x.CopyLimit, y.CopyLimit) })
+			available = min(available, largest.CopyLimit)
+		}
+		return max(available, 0)
+	case len(b.free) > 0:
+		return max(min(b.CopyLimit-b.bytes, slices.Max(b.free)), 0)
 	}
 	return max(b.CopyLimit-b.bytes, 0)
+}
+
+// describeAvailable returns availableBytes as text.
+func (b *broker) describeAvailable(shorten bool) string {
+	text := config.HumanBytes(b.availableBytes(shorten)) + " available"
+	if len(b.Disks) > 0 {
+		text += " in one log directory"
+	}
+	return text
+}
+
+// reserveDisk plans a new replica of q on the disk of b with the most space, which is where the broker moves a replica
+// that does not fit elsewhere. The space of an existing replica counts only once that is gone.
+func (b *broker) reserveDisk(q *partition) {
+	if len(b.free) == 0 || slices.Contains(q.Replicas, b.ID) {
+		return
+	}
+	if q.disks == nil {
+		q.disks = make(map[*broker]int)
+	}
+	disk := slices.Index(b.free, slices.Max(b.free))
+	q.disks[b] = disk
+	b.free[disk] -= q.Bytes
+}
+
+// releaseDisk undoes reserveDisk.
+func (b *broker) releaseDisk(q *partition) {
+	b.free[q.disks[b]] += q.Bytes
+	delete(q.disks, b)
 }
 
 // fits reports whether a replica of q fits on b without deleting records.

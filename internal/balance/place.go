@@ -15,8 +15,8 @@ func (p *planner) assignRequested(q *partition) {
 	replicas := p.lookupBrokers(q.Requested)
 	for _, b := range replicas {
 		if !q.isOn(b) && !b.canHost(q, q.topic.ShortenRetention) {
-			p.recordBlocked(q, b, ReasonAssignment, fmt.Sprintf("it needs %s, but broker %d has %s available",
-				config.HumanBytes(q.Bytes), b.ID, config.HumanBytes(b.availableBytes(q.topic.ShortenRetention))))
+			p.recordBlocked(q, b, ReasonAssignment, fmt.Sprintf("it needs %s, but broker %d has %s",
+				config.HumanBytes(q.Bytes), b.ID, b.describeAvailable(q.topic.ShortenRetention)))
 			return
 		}
 	}
@@ -85,7 +85,7 @@ func (p *planner) removeReplicas(q *partition, n int) {
 
 // spreadOverRacks moves replicas out of shared racks until q spans as many of the available racks as it can.
 func (p *planner) spreadOverRacks(q *partition, racks int) {
-	for countRacks(q.replicas) < min(racks, len(q.replicas)) {
+	for q.lacksRacks(racks) {
 		from := slices.MaxFunc(q.replicas, func(a, b *broker) int {
 			return cmp.Or(cmp.Compare(q.countInRack(a.Rack, nil), q.countInRack(b.Rack, nil)),
 				cmp.Compare(a.replicas, b.replicas))
@@ -109,28 +109,42 @@ func (p *planner) chooseBroker(q *partition, leaving *broker, shorten bool) (bes
 	if q.Leader < 0 {
 		return nil, causeOffline
 	}
+	var stalling *broker // the best one among those where the copy would stall
 	for _, b := range p.available {
-		if (best == nil || q.isBetterOn(b, best, leaving)) && !q.isOn(b) && b.canHost(q, shorten) {
+		if best != nil && !q.isBetterOn(b, best, leaving) || q.isOn(b) || !b.canHost(q, shorten) {
+			continue
+		}
+		if p.findStall(q, b) == "" {
 			best = b
+		} else if stalling == nil || q.isBetterOn(b, stalling, leaving) {
+			stalling = b
 		}
 	}
-	if best != nil {
+	switch {
+	case stalling != nil && (best == nil || q.losesRack(best, stalling, leaving)):
+		return nil, p.findStall(q, stalling)
+	case best != nil:
 		return best, ""
 	}
-	others := 0
-	most := int64(0)
+	var largest *broker
 	for _, b := range p.available {
-		if !q.isOn(b) {
-			others++
-			most = max(most, b.availableBytes(shorten))
+		if !q.isOn(b) && (largest == nil || b.availableBytes(shorten) > largest.availableBytes(shorten)) {
+			largest = b
 		}
 	}
-	if others == 0 {
+	if largest == nil {
 		return nil, fmt.Sprintf("too few brokers: all %d that are up and not cordoned, decommissioned or in maintenance "+
 			"already have a replica", len(p.available))
 	}
-	return nil, fmt.Sprintf("no space: it needs %s, but no other broker has more than %s available",
-		config.HumanBytes(q.Bytes), config.HumanBytes(most))
+	return nil, fmt.Sprintf("no space: it needs %s, but no other broker has more than %s",
+		config.HumanBytes(q.Bytes), largest.describeAvailable(shorten))
+}
+
+// losesRack reports whether moving an in-sync replica to substitute instead of preferred concentrates q in a rack. A stall
+// may be temporary, so it is no reason to do that.
+func (q *partition) losesRack(substitute, preferred, leaving *broker) bool {
+	return leaving != nil && slices.Contains(q.ISR, leaving.ID) &&
+		q.countInRack(substitute.Rack, leaving) > q.countInRack(preferred.Rack, leaving)
 }
 
 // isBetterOn reports whether a is a better broker than b for a new replica of q. The criteria are, in this order: fewer
@@ -166,7 +180,7 @@ func (q *partition) countInRack(rack string, except *broker) (n int) {
 	return n
 }
 
-// countRacks counts the distinct racks of brokers. Brokers without a rack count as one.
+// countRacks counts the distinct racks of brokers. If no broker has a rack, they count as one.
 func countRacks(brokers []*broker) (n int) {
 	for i, b := range brokers {
 		if !slices.ContainsFunc(brokers[:i], func(other *broker) bool { return other.Rack == b.Rack }) {

@@ -24,14 +24,6 @@ const (
 	// planningShare limits planning to this fraction of the time, in a cluster so large that it takes long.
 	planningShare = 10
 
-	// A broker copies between minMovesPerBroker and maxMovesPerBroker partitions at a time: as many as take
-	// batchDuration at the rate limit, so that moves finish steadily and a pause takes effect soon.
-	minMovesPerBroker = 2
-	maxMovesPerBroker = 64
-	batchDuration     = 10 * time.Second
-
-	// stallWindow is how long a move may go without reducing its remaining bytes before it is reported.
-	stallWindow = time.Minute
 	// removalDelay is how long a drained broker must be fenced to count as stopped. A starting broker is fenced too.
 	removalDelay = 10 * time.Second
 )
@@ -50,7 +42,15 @@ type balancer struct {
 	downSince  map[metadata.BrokerID]time.Time // for brokers that are not alive
 	lastOutage time.Time                       // when a broker with replicas was last down or in maintenance
 	lastChange time.Time                       // like lastOutage, but also the start of the term or the last join
-	progress   map[protocol.TopicIDPartition]moveProgress
+	// joiningSince holds when each node was first seen, or zero once its broker has been up.
+	joiningSince map[metadata.BrokerID]time.Time
+
+	meter     rateMeter
+	scheduler balance.Scheduler
+	// awaitsRates means that a planned move waits for the next measurement.
+	awaitsRates bool
+	// loggedProblems holds the running moves whose problem has been logged.
+	loggedProblems map[protocol.TopicPartition]bool
 	// electionDue means that the preferred leaders must be elected once the moves have finished.
 	electionDue bool
 	loggedPause string // the reason for the current pause, or ""; only the start of a pause is logged
@@ -83,13 +83,6 @@ func countMoves(plan *balance.Plan, running []balance.Move) *MoveStats {
 		}
 	}
 	return s
-}
-
-// moveProgress is the lowest number of bytes that a running move had left, and when.
-type moveProgress struct {
-	remaining int64
-	at        time.Time
-	logged    bool // a problem is logged once per move
 }
 
 func newBalancer(t *activeController) *balancer {
@@ -140,6 +133,9 @@ func (b *balancer) run(ctx context.Context) {
 			due = lastRound.Add(idleInterval)
 		default:
 			due = lastRound.Add(diskCheckInterval) // disk usage changes without a change of the metadata
+			if end := b.lastChange.Add(rolloutDelay(cfg)); lastRound.Before(end) && end.Before(due) {
+				due = end
+			}
 		}
 		if !due.IsZero() && !start.Before(due) {
 			b.performRound(ctx, img, cfg)
@@ -214,6 +210,7 @@ func (b *balancer) observeBrokers(img *metadata.Image, now time.Time) {
 		return !known
 	})
 	b.epochs = epochs
+	b.observeJoining(img, now)
 }
 
 // settleTime returns when the automatic goals may start moves if the cluster stays as it is.
@@ -223,7 +220,7 @@ func (b *balancer) settleTime(cfg config.Lookup) time.Time {
 
 // hasWork reports whether a move is requested or running, or an intent needs an update.
 func (b *balancer) hasWork(img *metadata.Image, cfg config.Lookup) bool {
-	if b.electionDue || img.Rebalance().Running || internalTopicsNeedReplicas(img, cfg, b.t.disks.Load()) {
+	if b.electionDue || b.awaitsRates || img.Rebalance().Running || internalTopicsNeedReplicas(img, cfg, b.t.disks.Load()) {
 		return true
 	}
 	for r := range img.BrokerIntents() {
@@ -250,6 +247,7 @@ func (b *balancer) hasWork(img *metadata.Image, cfg config.Lookup) bool {
 func (b *balancer) refreshUsage(ctx context.Context, img *metadata.Image) {
 	if time.Since(b.usage.measured) >= activeInterval || !b.usage.measured.After(b.lastChange) {
 		b.usage = b.t.c.queryUsage(ctx, img)
+		b.meter = b.meter.measure(img, &b.usage)
 	}
 }
 
@@ -305,6 +303,8 @@ func (b *balancer) buildInput(img *metadata.Image, cfg config.Lookup, rebalance 
 	c := describeCluster(img, cfg, b.t.c.diskStates(img), &b.usage, dead)
 	requested := img.Rebalance()
 	c.Rebalance = rebalance
+	c.RecentlyChanged = !requested.Running && time.Since(b.lastChange) < rolloutDelay(cfg)
+	c.Scheduler = &b.scheduler
 	c.ShortenRetention = requested.ShortenRetention
 	c.BalanceLeaders = rebalance && (requested.Running || config.AutoLeaderRebalanceEnable.In(cfg))
 	return c
@@ -318,9 +318,9 @@ func (b *balancer) buildInput(img *metadata.Image, cfg config.Lookup, rebalance 
 func (b *balancer) performRound(ctx context.Context, img *metadata.Image, cfg config.Lookup) {
 	b.refreshUsage(ctx, img)
 	pause := b.findPauseReason(img, cfg)
-	automatic := config.AutoBalance(cfg) && !time.Now().Before(b.settleTime(cfg))
+	automatic := config.AutoBalance(cfg) && !time.Now().Before(b.settleTime(cfg)) && b.findUnfinishedChange(img, cfg) == ""
+	running := b.trackMoves(img, cfg)
 	plan := balance.Decide(b.buildInput(img, cfg, pause == "" && (automatic || img.Rebalance().Running)))
-	running := b.trackMoves(img)
 	b.stats.Store(countMoves(&plan, running))
 	b.logPause(pause, len(plan.Moves) > 0 || img.Rebalance().Running)
 	// A rebalance ends when nothing is left to move. An explicit assignment that waits for a broker or for space may
@@ -329,29 +329,37 @@ func (b *balancer) performRound(ctx context.Context, img *metadata.Image, cfg co
 		return !m.Waiting || m.Reason != balance.ReasonAssignment
 	})
 	running = slices.DeleteFunc(running, func(m balance.Move) bool { return m.Waiting }) // these hold nothing up
-	batch := selectBatch(plan.Moves, running, pause != "", config.ReassignmentThrottledRate.In(cfg))
-	var started []balance.Move
+	b.awaitsRates = b.holdUnmeasured(plan.Moves)
+	batch, reverts := b.scheduler.Schedule(plan.Moves, pause != "")
+	var started, reverted []balance.Move
 	electionDue := b.electionDue
 	// A reassignment keeps the current leader if it can. Electing after the last move changes each leader only once.
-	elect := electionDue && len(batch)+len(running) == 0
+	elect := electionDue && len(batch)+len(reverts)+len(running) == 0
 	decide := func(now *metadata.Image) (records []metadata.Record) {
 		if now.LastBrokerEpoch() != img.LastBrokerEpoch() {
 			return nil // a broker restarted since the plan was made
 		}
 		records, started = startMoves(now, cfg, batch)
+		var changes []metadata.Record
+		changes, reverted = revertMoves(now, cfg, reverts)
+		records = append(records, changes...)
 		if elect {
 			records = electPreferredLeaders(now, b.t.disks.Load())
 			electionDue = len(records) == maxLeaderMoves // a full batch may have left some
 		}
 		return append(records, b.updateIntents(now, cfg, idle && !electionDue)...)
 	}
-	if len(batch) == 0 && !elect && len(b.updateIntents(img, cfg, idle)) == 0 {
+	if len(batch)+len(reverts) == 0 && !elect && len(b.updateIntents(img, cfg, idle)) == 0 {
 		return
 	}
 	if b.t.submit(ctx, b.t.queue, decide) != nil {
 		return // the next round retries, if there is one in this term
 	}
 	b.electionDue = electionDue
+	for _, m := range reverted {
+		b.t.c.Logger.Warn("reassignment reverted", "topic", m.Topic, "partition", m.Partition, "from", m.From, "to", m.To,
+			"reason", m.Problem)
+	}
 	for _, m := range started {
 		changesPreferredLeader := m.From[0] != m.To[0]
 		if changesPreferredLeader && (img.Rebalance().Running || config.AutoLeaderRebalanceEnable.In(cfg)) {
@@ -373,39 +381,38 @@ func (b *balancer) logPause(pause string, hasWork bool) {
 	b.loggedPause = pause
 }
 
-// selectBatch returns the planned moves that can start now. rate is the rate limit in bytes per second.
-//
-// The limits apply to the receiving brokers. A move whose broker is busy is skipped, so that it does not hold up the
-// moves to other brokers.
-func selectBatch(planned, running []balance.Move, paused bool, rate int64) (batch []balance.Move) {
-	moves, bytes := make(map[int32]int), make(map[int32]int64)
-	reserve := func(m *balance.Move) {
-		for _, id := range m.NewReplicas() {
-			moves[id]++
-			bytes[id] += m.Bytes / int64(len(m.NewReplicas()))
-		}
-	}
-	isBusy := func(id int32) bool {
-		hasFullBatch := float64(bytes[id]) >= float64(rate)*batchDuration.Seconds()
-		return moves[id] >= maxMovesPerBroker || moves[id] >= minMovesPerBroker && hasFullBatch
-	}
-	for i := range running {
-		reserve(&running[i])
-	}
+// holdUnmeasured sets Waiting in the planned moves whose size, write rate or destination is unknown, and reports whether
+// the next measurement will release any. Internal topics need no space, and their replication must not depend on reports.
+func (b *balancer) holdUnmeasured(planned []balance.Move) (awaitsRates bool) {
+	isMissing := func(id int32) bool { return slices.Contains(b.usage.missing, metadata.BrokerID(id)) }
 	for i := range planned {
 		m := &planned[i]
+		added := m.NewReplicas()
+		source := metadata.BrokerID(m.Source)
 		switch {
-		case len(batch) == maxLeaderMoves:
-			return batch
-		case paused && !m.Urgent, slices.ContainsFunc(m.NewReplicas(), isBusy):
-		case m.Reason == balance.ReasonLeaderCount && (len(running) > 0 || planned[0].Reason != m.Reason):
-			// The leader counts depend on where the replicas end up.
-		default:
-			reserve(m)
-			batch = append(batch, *m)
+		case len(added) == 0, m.Urgent && metadata.IsInternal(m.Topic):
+		case isMissing(m.Source), slices.ContainsFunc(added, isMissing):
+			m.Waiting = true
+		case b.usage.brokers[source] != nil && b.usage.rates[source] == nil:
+			m.Waiting = true
+			awaitsRates = true
 		}
 	}
-	return batch
+	return awaitsRates
+}
+
+// revertMoves returns the records that drop stalled replicas from reassignments, and the changes that they make. It skips
+// a change if such a replica has joined the ISR since, and startReassignment rejects one that would lose committed records.
+func revertMoves(img *metadata.Image, cfg config.Lookup, changes []balance.Move) ([]metadata.Record, []balance.Move) {
+	return startMoves(img, cfg, slices.DeleteFunc(slices.Clone(changes), func(m balance.Move) bool {
+		t := img.Topic(m.Topic)
+		if t == nil || int(m.Partition) >= len(t.Partitions) {
+			return true
+		}
+		p := t.Partitions[m.Partition]
+		dropped := minus(metadata.BrokerIDs(m.From), metadata.BrokerIDs(m.To))
+		return len(minus(dropped, minus(p.Adding, p.ISR))) > 0
+	}))
 }
 
 // startMoves returns the records that start the moves whose partitions have not changed since they were planned.
@@ -428,58 +435,64 @@ func startMoves(img *metadata.Image, cfg config.Lookup, moves []balance.Move,
 	return records, started
 }
 
-// trackMoves returns the reassignments in progress, and logs those that have stopped making progress.
-func (b *balancer) trackMoves(img *metadata.Image) (moves []balance.Move) {
-	progress := make(map[protocol.TopicIDPartition]moveProgress)
+// trackMoves returns the reassignments in progress, passes them to the scheduler, and logs those that make no progress.
+func (b *balancer) trackMoves(img *metadata.Image, cfg config.Lookup) (moves []balance.Move) {
 	for t := range img.Topics() {
 		for _, p := range t.Partitions {
-			if !isReassigning(p) {
-				continue
+			if isReassigning(p) {
+				moves = append(moves, b.describeMove(img, t, p))
 			}
-			key := protocol.TopicIDPartition{TopicID: t.ID, Partition: p.ID}
-			m := b.describeMove(img, t, p)
-			last, known := b.progress[key]
-			// Time with a known problem does not count toward a stall.
-			if !known || m.Bytes < last.remaining || m.Problem != "" {
-				last.remaining = m.Bytes
-				last.at = time.Now()
-			} else if time.Since(last.at) >= stallWindow {
-				m.Problem = "the new replica is not catching up; the rate limit may be below the partition's write rate"
-			}
-			if m.Problem != "" && !last.logged {
-				last.logged = true
-				b.t.c.Logger.Warn("reassignment is not progressing", "topic", t.Name, "partition", p.ID, "reason", m.Problem)
-			}
-			progress[key] = last
-			moves = append(moves, m)
 		}
 	}
-	b.progress = progress
-	return moves
+	b.scheduler.Observe(time.Now(), config.ReassignmentThrottledRate.In(cfg), moves)
+	logged := make(map[protocol.TopicPartition]bool)
+	for _, m := range moves {
+		key := protocol.TopicPartition{Topic: m.Topic, Partition: m.Partition}
+		if m.Problem != "" && !b.loggedProblems[key] {
+			b.t.c.Logger.Warn("reassignment is not progressing", "topic", m.Topic, "partition", m.Partition, "reason", m.Problem)
+		}
+		logged[key] = m.Problem != "" || b.loggedProblems[key]
+	}
+	b.loggedProblems = logged
+	return slices.Clone(moves) // the scheduler keeps its own
 }
 
 // describeMove describes the reassignment of p, which is in progress. Meanwhile p.Replicas holds both the old and the
 // new replicas (KIP-455). A target replica has caught up once it is in the ISR.
 func (b *balancer) describeMove(img *metadata.Image, t *metadata.Topic, p *metadata.Partition) balance.Move {
+	writeRate, known := b.usage.lookupRate(t, p, p.Leader)
 	m := balance.Move{
 		Topic: t.Name, Partition: p.ID, From: metadata.WireIDs(minus(p.Replicas, p.Adding)), To: metadata.WireIDs(targetOf(p)),
 		Reason: inferReason(img, t, p), Running: true,
+		Source: int32(p.Leader), WriteRate: writeRate, Unmeasured: !known, HasOwnThrottle: hasOwnThrottle(img, t),
 	}
+	m.Explicit = m.Reason == balance.ReasonAssignment
 	bytes, _ := b.usage.measurePartition(t, p)
-	for _, id := range minus(targetOf(p), p.ISR) {
+	behind := minus(targetOf(p), p.ISR)
+	for _, id := range behind {
 		usage := b.usage.lookupReplica(t, p, id)
 		m.Bytes += max(bytes-usage.Bytes, 0)
+		rate, known := b.usage.lookupRate(t, p, id)
+		c := balance.Copy{Broker: int32(id), Rate: rate, Down: !alive(img, id), NoSpace: usage.Paused}
+		if slices.Contains(p.Adding, id) {
+			m.Copies = append(m.Copies, c)
+			m.Unmeasured = m.Unmeasured || !known
+		}
 		switch {
-		case !alive(img, id):
+		case c.Down:
 			m.Waiting = true
 			m.Problem = fmt.Sprintf("broker %d is down", id)
-		case usage.Paused:
+		case c.NoSpace:
 			m.Waiting = true
 			m.Problem = fmt.Sprintf("the replica does not fit on broker %d without shortening retention", id)
 		}
 	}
-	if p.Leader == metadata.NoLeader {
+	switch {
+	case p.Leader == metadata.NoLeader:
 		m.Problem = "the partition has no leader"
+	case m.Problem == "" && len(m.Copies) == 0 && len(behind) > 0:
+		m.Waiting = true
+		m.Problem = fmt.Sprintf("the existing replica on broker %d is not in sync", behind[0])
 	}
 	return m
 }

@@ -22,6 +22,8 @@ type diskUsage struct {
 	brokers  map[metadata.BrokerID]*protocol.DescribeReplicaUsageResponse
 	replicas map[replicaLog]*protocol.DescribeReplicaUsageResponseReplicaUsage
 	missing  []metadata.BrokerID // live brokers that did not respond, in ascending order
+	// rates holds the replicas' bytes appended per second. A broker has an entry once it has reported twice.
+	rates map[metadata.BrokerID]map[protocol.TopicIDPartition]float64
 }
 
 // queryUsage requests the disk usage of all live brokers. It lists those that fail as missing, which pauses the moves
@@ -102,6 +104,9 @@ func describeCluster(img *metadata.Image, cfg config.Lookup, s *diskStates, u *d
 			out.CopyLimit = m.CopyLimitBytes
 			out.Budget = m.BudgetBytes
 			out.DeletesEarly = m.DeletesEarly
+			for _, d := range m.Disks {
+				out.Disks = append(out.Disks, balance.Disk{CopyLimit: d.CopyLimitBytes, Available: d.AvailableBytes})
+			}
 		}
 		out.Full = out.State == balance.Available && s.isFull(img.Broker(id))
 		if out.Full && u.brokers[id] != nil {
@@ -146,19 +151,27 @@ func describeTopic(img *metadata.Image, t *metadata.Topic, cfg config.Lookup, u 
 		Name: t.Name, Internal: internal, ShortenRetention: intent.ShortenRetention, DefaultReplicationFactor: defaultFactor(img, t, cfg),
 		Policy: retention.TopicOf(internal, configs, cfg), Rules: retention.RulesOf(configs),
 		MaxAge: config.RetentionMs.In(configs), MaxBytes: config.RetentionBytes.In(configs),
-		Partitions: make([]balance.Partition, len(t.Partitions)),
+		HasOwnThrottle: hasOwnThrottle(img, t), Partitions: make([]balance.Partition, len(t.Partitions)),
 	}
 	if intent.ChangingReplicationFactor {
 		out.ReplicationFactor = resolveFactor(img, t, cfg, intent.ReplicationFactor)
 	}
 	for i, p := range t.Partitions {
 		bytes, rate := u.measurePartition(t, p)
+		writeRate, _ := u.lookupRate(t, p, p.Leader)
 		out.Partitions[i] = balance.Partition{
 			Replicas: metadata.WireIDs(targetOf(p)), ISR: metadata.WireIDs(p.ISR), Leader: int32(p.Leader),
 			Moving: isReassigning(p), Pinned: metadata.IsPinned(&intent, p.ID), Bytes: bytes, Rate: float64(rate),
+			WriteRate: writeRate,
 		}
 	}
 	return out
+}
+
+// hasOwnThrottle reports whether a topic lists throttled replicas.
+func hasOwnThrottle(img *metadata.Image, t *metadata.Topic) bool {
+	own := img.Config(metadata.Resource{Type: metadata.TopicResource, Name: t.Name})
+	return own[config.LeaderReplicationThrottledReplicas.Name] != "" || own[config.FollowerReplicationThrottledReplicas.Name] != ""
 }
 
 // internalFactors maps the internal topics to the keys of their replication factors.

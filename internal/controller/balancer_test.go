@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -107,5 +108,48 @@ func TestIntentsNeedUpgradedNodes(t *testing.T) {
 	records, err := startOperation(img, config.Map{}, &balance.Operation{Kind: balance.Maintenance, Broker: 1})
 	if img = mustApply(t, img, withRequiredLevel(img, records)); err != nil || img.Feature(JockoVersion) != intentLevel {
 		t.Errorf("after the first operation: got level %d and %v, want %d", img.Feature(JockoVersion), err, intentLevel)
+	}
+}
+
+func TestAutomaticGoalsWaitForUnfinishedChanges(t *testing.T) {
+	register := func(id int32, level int16) metadata.Record {
+		return &protocol.RegisterBrokerRecord{BrokerId: id, Features: []protocol.RegisterBrokerRecordBrokerFeature{
+			{Name: JockoVersion, MaxSupportedVersion: level},
+		}}
+	}
+	b := newBalancer(nil)
+	img := metadata.Empty()
+	expect := func(want string, observedAgo time.Duration, records ...metadata.Record) {
+		t.Helper()
+		img = mustApply(t, img, records)
+		b.observeBrokers(img, time.Now().Add(-observedAgo))
+		got := b.findUnfinishedChange(img, config.Map{})
+		if !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	member := func(id byte) metadata.Record {
+		return (&metadata.Node{ID: metadata.BrokerID(id), Directory: protocol.UUID{id}}).Record()
+	}
+	expect("node 2 is a member", 0, member(1), member(2), register(1, intentLevel))
+	expect("broker 2 runs an older version", 0, register(2, securityLevel))
+	expect("", 0, register(2, intentLevel))
+	expect("", time.Hour, member(3)) // it may never come up
+}
+
+// A revert is decided before it is submitted, and must not drop a replica that has caught up in between.
+func TestRevertSkipsReplicaThatCaughtUp(t *testing.T) {
+	id := protocol.UUID{1}
+	revert := []balance.Move{{Topic: "t", From: []int32{2}, To: []int32{1}}}
+	for name, p := range map[string]protocol.PartitionRecord{
+		"stalled":  {Replicas: []int32{2, 1}, AddingReplicas: []int32{2}, RemovingReplicas: []int32{1}, Isr: []int32{1}, Leader: 1},
+		"in sync":  {Replicas: []int32{2, 1}, AddingReplicas: []int32{2}, RemovingReplicas: []int32{1}, Isr: []int32{1, 2}, Leader: 1},
+		"finished": {Replicas: []int32{2}, Isr: []int32{2}, Leader: 2},
+	} {
+		p.TopicId = id
+		img := mustApply(t, imageWithRacks(t, "", ""), []metadata.Record{&protocol.TopicRecord{Name: "t", TopicId: id}, &p})
+		if records, _ := revertMoves(img, config.Map{}, revert); (len(records) == 1) != (name == "stalled") {
+			t.Errorf("%s: got %d records", name, len(records))
+		}
 	}
 }

@@ -117,6 +117,9 @@ func (b *balancer) performOperation(ctx context.Context, op *balance.Operation,
 	if op.Action == balance.Start {
 		inheritConsent(img, op)
 	}
+	if op.Action == balance.Start && !op.DryRun {
+		b.scheduler.Forget() // the operator may have fixed the cause
+	}
 	if op.IsChange() {
 		b.usage.measured = time.Time{} // a change is checked against a new measurement
 	}
@@ -130,7 +133,7 @@ func (b *balancer) performOperation(ctx context.Context, op *balance.Operation,
 		change = func(img *metadata.Image) ([]metadata.Record, error) { return startOperation(img, cfg, op) }
 	case balance.Cancel:
 		status = b.describeProgress(img, cfg, op)
-		running := slices.DeleteFunc(b.trackMoves(img), func(m balance.Move) bool { return !includesMove(op, &m) })
+		running := slices.DeleteFunc(b.trackMoves(img, cfg), func(m balance.Move) bool { return !includesMove(op, &m) })
 		change = func(img *metadata.Image) ([]metadata.Record, error) { return cancelOperation(img, cfg, op, running) }
 	}
 	if op.DryRun || rejection != nil {
@@ -243,6 +246,7 @@ func (b *balancer) previewOperation(img *metadata.Image, cfg config.Lookup, op *
 		return nil, err
 	}
 	c := b.buildInput(next, cfg, op.Kind == balance.Rebalance)
+	c.Scheduler = nil // a Start tries stalled moves again
 	if op.Kind == balance.Assignment {
 		t := slices.IndexFunc(c.Topics, func(t balance.Topic) bool { return t.Name == op.Topic })
 		c.Topics[t].Partitions[op.Partition].Requested = op.Replicas
@@ -304,15 +308,19 @@ func (b *balancer) describeProgress(img *metadata.Image, cfg config.Lookup, op *
 	requested := img.Rebalance().Running
 	rebalance := requested || config.AutoBalance(cfg) && op.Kind == balance.All
 	plan := balance.Decide(b.buildInput(img, cfg, rebalance && b.findDegradation(img) == ""))
+	b.holdUnmeasured(plan.Moves)
 	if op.Kind == balance.Rebalance && !requested { // report what the finished rebalance could not do
 		plan = balance.Plan{Blocked: balance.Decide(b.buildInput(img, cfg, true)).Blocked}
 	}
 	status := b.summarizePlan(img, cfg, op, plan)
 	// The automatic goals wait for the cluster to settle. A requested rebalance and a decommissioning do not.
-	settling := !requested && time.Now().Before(b.settleTime(cfg)) &&
+	isAutomatic := !requested &&
 		!slices.ContainsFunc(plan.Moves, func(m balance.Move) bool { return m.Reason == balance.ReasonDecommission })
-	if op.Kind == balance.All && status.Paused == "" && status.PendingMoves > 0 && settling {
-		status.Paused = "the cluster changed recently; waiting for auto.balance.delay.ms"
+	if op.Kind == balance.All && status.Paused == "" && status.PendingMoves > 0 && isAutomatic {
+		status.Paused = b.findUnfinishedChange(img, cfg)
+		if time.Now().Before(b.settleTime(cfg)) {
+			status.Paused = "the cluster changed recently; waiting for auto.balance.delay.ms"
+		}
 	}
 	active, done := b.checkProgress(img, cfg, op, status)
 	switch {
@@ -323,7 +331,7 @@ func (b *balancer) describeProgress(img *metadata.Image, cfg config.Lookup, op *
 		status.State = balance.StateCanceled
 	case status.RunningMoves > 0:
 		status.State = balance.StateRunning
-	case status.Paused != "" && !slices.ContainsFunc(status.Moves, func(m balance.Move) bool { return m.Urgent }):
+	case status.Paused != "" && !slices.ContainsFunc(status.Moves, func(m balance.Move) bool { return m.Urgent && !m.Waiting }):
 		status.State = balance.StatePaused
 	case status.PendingMoves == 0 && status.BlockedMoves > 0 && op.Kind != balance.Rebalance:
 		status.State = balance.StateBlocked
@@ -387,7 +395,7 @@ func (b *balancer) summarizePlan(img *metadata.Image, cfg config.Lookup, op *bal
 		sending bool
 	}
 	copied := make(map[flow]int64)
-	for _, m := range slices.Concat(b.trackMoves(img), plan.Moves) {
+	for _, m := range slices.Concat(b.trackMoves(img, cfg), plan.Moves) {
 		if !includesMove(op, &m) {
 			continue
 		}
