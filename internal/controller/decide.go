@@ -28,6 +28,8 @@ func Decide(img *metadata.Image, request protocol.Message,
 		records, resp = brokerHeartbeat(img, m, true)
 	case *protocol.ElectLeadersRequest:
 		records, resp = electLeaders(img, m, nil, nil)
+	case *protocol.AssignReplicasToDirsRequest:
+		records, resp = assignReplicasToDirs(img, m, broker(img))
 	default:
 		return nil, nil, protocol.ErrUnsupportedVersion
 	}

@@ -1,7 +1,7 @@
 package main
 
 // A budget holds how many more times each kind of event may occur, at most 7, in four bits per kind.
-type budget uint32
+type budget uint64
 
 // A kind is a type of event that is limited per history. All other steps are unlimited.
 type kind int
@@ -15,11 +15,12 @@ const (
 	elections             // preferred leader elections
 	unknown               // proposals whose response is lost
 	delays                // delayed fetch responses
+	swaps                 // restarts of broker 1 on its other volume, which is empty at first
 	kinds
 )
 
 var kindNames = [kinds]string{
-	"records", "crashes", "stops", "fences", "shrinks", "elections", "unknown", "delays",
+	"records", "crashes", "stops", "fences", "shrinks", "elections", "unknown", "delays", "swaps",
 }
 
 func (b budget) remaining(k kind) int { return int(b >> (4 * k) & 15) }
@@ -38,6 +39,6 @@ func (b *budget) spend(k kind) bool {
 // covers reports whether b has at least as much of each kind as other, so that it allows every history that other
 // allows.
 func (b budget) covers(other budget) bool {
-	const tops = 0x88888888
+	const tops = 0x8888888888888888
 	return ((b|tops)-other)&tops == tops
 }

@@ -104,6 +104,7 @@ func (s *state) renumberRecords() {
 	for id := range s.nodes {
 		visit(&s.nodes[id].log)
 		visit(&s.nodes[id].response.records)
+		visit(&s.nodes[id].volumes.detached.log)
 	}
 	wrote := s.recordEpochs
 	s.recordEpochs = [maxRecords]uint8{}
@@ -134,6 +135,9 @@ func (m *model) collect(s *state, used *epochsInUse) {
 
 func (n *node) collect(used *epochsInUse) {
 	for _, e := range n.epochs {
+		used.leaderEpochs.add(e >> 2)
+	}
+	for _, e := range n.volumes.detached.epochs {
 		used.leaderEpochs.add(e >> 2)
 	}
 	if n.response.epoch != 0 {
@@ -175,6 +179,9 @@ func (m *model) renumberEpochs(s *state, used *epochsInUse) {
 func (n *node) renumberEpochs(used *epochsInUse) {
 	for i, e := range n.epochs {
 		n.epochs[i] = used.leaderEpochs.rank(e>>2)<<2 | e&3
+	}
+	for i, e := range n.volumes.detached.epochs {
+		n.volumes.detached.epochs[i] = used.leaderEpochs.rank(e>>2)<<2 | e&3
 	}
 	n.response.epoch = used.leaderEpochs.rank(n.response.epoch)
 	n.response.divergingEpoch = used.leaderEpochs.rank(n.response.divergingEpoch)

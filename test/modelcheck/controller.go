@@ -1,6 +1,8 @@
 package main
 
 import (
+	"strconv"
+
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/metadata"
@@ -13,6 +15,7 @@ type controllerRequest struct {
 	kind     requestKind
 	from     uint8
 	proposal proposal // for alter
+	volume   uint8    // for register and assign
 }
 
 type requestKind uint8
@@ -29,6 +32,8 @@ const (
 	elect
 	electPreferred
 	electUnclean
+	assign
+	assignAsMove
 )
 
 type reply struct {
@@ -48,7 +53,9 @@ func newCluster() []metadata.Record {
 	return records
 }
 
-func brokerConfig(*metadata.Image) *config.Broker { return config.NewBroker(nil) }
+func (s *versions) brokerConfig(*metadata.Image) *config.Broker {
+	return config.NewBroker(config.Map{config.MinInsyncReplicas.Name: strconv.Itoa(s.minISR)})
+}
 
 // decideCached returns the controller's memoized reply to a request.
 func (s *versions) decideCached(q controllerRequest) reply {
@@ -69,7 +76,7 @@ func (s *versions) decide(q controllerRequest) (reply, error) {
 		return reply{}, err
 	}
 	m, seen := q.request(img)
-	records, response, err := controller.Decide(seen, m, brokerConfig)
+	records, response, err := controller.Decide(seen, m, s.brokerConfig)
 	if err != nil {
 		return reply{}, err
 	}
@@ -82,7 +89,7 @@ func (s *versions) decide(q controllerRequest) (reply, error) {
 		return reply{}, err
 	}
 	v := versionOf(next)
-	r.version, r.violation = s.number(v), v.violatedInvariant(&s.all[q.version].version)
+	r.version, r.violation = s.number(v), v.violatedInvariant(&s.all[q.version].version, s.minISR)
 	return r, nil
 }
 
@@ -92,9 +99,9 @@ func (q controllerRequest) request(img *metadata.Image) (protocol.Message, *meta
 	epoch := img.Broker(brokerID(q.from)).Epoch
 	switch q.kind {
 	case register:
-		return registrationOf(q.from, -1), img
+		return registrationOf(q.from, q.volume, -1), img
 	case registerClean:
-		return registrationOf(q.from, epoch), img
+		return registrationOf(q.from, q.volume, epoch), img
 	case fence, shutDown, unfence:
 		return &protocol.BrokerHeartbeatRequest{
 			BrokerId: int32(q.from) + 1, BrokerEpoch: epoch, WantFence: q.kind == fence,
@@ -104,13 +111,15 @@ func (q controllerRequest) request(img *metadata.Image) (protocol.Message, *meta
 		return nil, img
 	case electPreferred, electUnclean:
 		return &protocol.ElectLeadersRequest{ElectionType: int8(q.kind - electPreferred)}, img
+	case assign, assignAsMove:
+		return q.assign(img, epoch)
 	}
 	return q.alter(img, epoch)
 }
 
-func registrationOf(id uint8, previous int64) *protocol.BrokerRegistrationRequest {
+func registrationOf(id, volume uint8, previous int64) *protocol.BrokerRegistrationRequest {
 	m := &protocol.BrokerRegistrationRequest{
-		BrokerId: int32(id) + 1, ClusterId: "c", LogDirs: dirs[id : id+1],
+		BrokerId: int32(id) + 1, ClusterId: "c", LogDirs: []protocol.UUID{dirOf(id, volume)},
 		IncarnationId: protocol.UUID{0: 2}, PreviousBrokerEpoch: previous, LastProducerId: -1,
 	}
 	for _, f := range controller.Features {
@@ -119,6 +128,24 @@ func registrationOf(id uint8, previous int64) *protocol.BrokerRegistrationReques
 		})
 	}
 	return m
+}
+
+// assign builds the AssignReplicasToDirs request.
+func (q controllerRequest) assign(img *metadata.Image, epoch int64) (protocol.Message, *metadata.Image) {
+	if q.kind == assignAsMove { // the broker seems to have both volumes
+		img, _, _ = img.Apply([]metadata.Record{&protocol.BrokerRegistrationChangeRecord{
+			BrokerId: int32(q.from) + 1, BrokerEpoch: epoch, LogDirs: []protocol.UUID{dirOf(q.from, 0), dirOf(q.from, 1)},
+		}})
+	}
+	return &protocol.AssignReplicasToDirsRequest{
+		BrokerId: int32(q.from) + 1, BrokerEpoch: epoch,
+		Directories: []protocol.AssignReplicasToDirsRequestDirectoryData{{
+			Id: dirOf(q.from, q.volume),
+			Topics: []protocol.AssignReplicasToDirsRequestTopicData{{
+				TopicId: topicID, Partitions: []protocol.AssignReplicasToDirsRequestPartitionData{{}},
+			}},
+		}},
+	}, img
 }
 
 // alter builds the AlterPartition request.

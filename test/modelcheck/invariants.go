@@ -5,7 +5,6 @@ import (
 	"math/bits"
 	"strings"
 
-	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
@@ -34,7 +33,7 @@ func (m *model) checkInvariants(s *state) {
 		if n.process != running {
 			continue
 		}
-		if (newest.isr | newest.elr).has(id) {
+		if (newest.isr | newest.elr).has(id) && newest.assigned[id] == n.volumes.attached {
 			m.checkHasCommitted(s, id)
 		}
 		if m.leads(s, id) && m.versions.all[n.version].leaderEpoch == newest.leaderEpoch {
@@ -125,7 +124,7 @@ func (m *model) checkReplicaCount(r *replica, from record.Offset) {
 				copies++
 			}
 		}
-		if copies < config.MinISR(0, r.state.Settled) {
+		if copies < m.versions.minISR {
 			m.fail("broker %d commits record %d, which no other broker has fetched", r.id+1, r.records[o])
 		}
 	}
@@ -165,6 +164,9 @@ func (m *model) describeNode(s *state, id uint8) string {
 		n.hw)
 	for _, e := range r.epochs.Entries {
 		out += fmt.Sprintf(" %d@%d", e.Epoch, e.Start)
+	}
+	if assigned := m.newest(s).assigned[id]; assigned != 0 || n.volumes.attached != 0 {
+		out += fmt.Sprintf("; on volume %d, assigned to %s", n.volumes.attached, [...]string{"0", "1", "none"}[assigned])
 	}
 	if r.leads {
 		out += fmt.Sprintf("; ISR %v", r.state.ISRState.ISR)

@@ -7,7 +7,7 @@
 //
 // It checks these invariants:
 //   - A committed record keeps its offset on every broker that exposes it.
-//   - Every electable replica has all committed records.
+//   - Every electable replica has all committed records, whichever volume its broker runs on.
 //   - A leader commits a record only once min.insync.replicas replicas have it.
 //   - The latest offset reported to clients never decreases.
 //   - Each leader epoch has one leader, and epochs never decrease.
@@ -50,6 +50,7 @@ func main() {
 			return nil
 		})
 	}
+	minISR := flag.Int("min-isr", 0, "min.insync.replicas; with 1, a crash can lose committed records (default 2)")
 	var disabled rules
 	flag.Func("without", "protocol rule to disable", func(name string) error {
 		i := slices.IndexFunc(allRules, func(r rule) bool { return r.name == name })
@@ -57,11 +58,12 @@ func main() {
 			return errors.New("no such rule")
 		}
 		disabled, limits = allRules[i].disabled, allRules[i].limits
+		*minISR = allRules[i].minISR()
 		return nil
 	})
 	flag.Parse()
 	debug.SetGCPercent(25)
-	m, first, err := newModel(limits, disabled)
+	m, first, err := newModel(limits, disabled, *minISR)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)

@@ -37,9 +37,10 @@ type model struct {
 	tracing   bool   // keep epoch numbers stable while printing a trace
 }
 
-// newModel returns the model and its initial state, in which all brokers are in sync and the first leads.
-func newModel(limits budget, disabled rules) (*model, state, error) {
-	all, err := newVersions()
+// newModel returns the model and its initial state, in which all brokers are in sync and the first leads. minISR
+// is min.insync.replicas, or 0 for the default.
+func newModel(limits budget, disabled rules, minISR int) (*model, state, error) {
+	all, err := newVersions(minISR)
 	if err != nil {
 		return nil, state{}, err
 	}
@@ -93,6 +94,11 @@ func (m *model) addSteps(id uint8) {
 	add("begins a controlled shutdown", beginStop)
 	add("stops", stop)
 	add("starts", start)
+	if id == 0 { // one broker with two volumes keeps the state space small, and it can get into every role
+		add("restarts on its other volume", swapVolume)
+		add("creates an empty log", createLog)
+		add("reports the directory of its log", reportVolume)
+	}
 	add("is fenced while down", fenceDead)
 	add("is fenced while alive", fenceLive)
 	add("is unfenced", unfenceBroker)

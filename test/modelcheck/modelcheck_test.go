@@ -3,6 +3,8 @@ package main
 import (
 	"testing"
 	"time"
+
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestInvariantsHold explores every state reachable with a few faults.
@@ -15,29 +17,45 @@ func TestInvariantsHold(t *testing.T) {
 		"a fence, a shrink and a delay":    budgetOf(records, fences, shrinks, delays),
 		"a fence, an election and a delay": budgetOf(records, records, fences, elections, delays),
 	} {
-		t.Run(name, func(t *testing.T) {
-			m, first, err := newModel(may, rules{})
-			if err != nil {
-				t.Fatal(err)
-			}
-			began := time.Now()
-			res := m.search(first, 1<<20, func(*result) {})
-			if res.violation != "" {
-				t.Fatalf("%s\n%s", res.violation, m.formatTrace(first, res.trace))
-			}
-			if !res.exhausted {
-				t.Errorf("state space not exhausted after %d states", res.states)
-			}
-			t.Logf("%d states in %v", res.states, time.Since(began))
-		})
+		t.Run(name, func(t *testing.T) { checkAllStates(t, may, 0) })
 	}
+}
+
+// TestInvariantsHoldWithReplacedVolumes lets a volume be replaced and return. With min.insync.replicas=1, it can be
+// the only one that has a committed record.
+func TestInvariantsHoldWithReplacedVolumes(t *testing.T) {
+	t.Run("default", func(t *testing.T) { checkAllStates(t, budgetOf(records, swaps), 0) })
+	t.Run("one in sync", func(t *testing.T) {
+		tier.Integration(t)
+		checkAllStates(t, budgetOf(records, fences, fences, swaps, swaps), 1)
+	})
+	t.Run("two in sync", func(t *testing.T) {
+		tier.Integration(t)
+		checkAllStates(t, budgetOf(records, fences, swaps, swaps), 2)
+	})
+}
+
+func checkAllStates(t *testing.T, may budget, minISR int) {
+	m, first, err := newModel(may, rules{}, minISR)
+	if err != nil {
+		t.Fatal(err)
+	}
+	began := time.Now()
+	res := m.search(first, 1<<22, func(*result) {})
+	if res.violation != "" {
+		t.Fatalf("%s\n%s", res.violation, m.formatTrace(first, res.trace))
+	}
+	if !res.exhausted {
+		t.Errorf("state space not exhausted after %d states", res.states)
+	}
+	t.Logf("%d states in %v", res.states, time.Since(began))
 }
 
 // TestEachRuleIsNeeded checks that disabling any rule violates an invariant.
 func TestEachRuleIsNeeded(t *testing.T) {
 	for _, r := range allRules {
 		t.Run(r.name, func(t *testing.T) {
-			m, first, err := newModel(r.limits, r.disabled)
+			m, first, err := newModel(r.limits, r.disabled, r.minISR())
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
@@ -109,6 +108,9 @@ func (r *replica) save() {
 func (r *replica) alive(id metadata.BrokerID, epoch int64) bool {
 	b := r.image.brokers[id-1]
 	disabled := &r.m.disabled
+	if b.volume != r.image.assigned[id-1] {
+		return false
+	}
 	return (int64(b.epoch) == epoch || disabled.brokerEpochs) && (!b.fenced || disabled.fencing) && !b.shuttingDown
 }
 
@@ -146,7 +148,7 @@ func (r *replica) changeRole() {
 
 // advanceHighWatermark advances the leader's high watermark.
 func (r *replica) advanceHighWatermark() {
-	l, minISR := r.leader, config.MinISR(0, r.state.Settled)
+	l, minISR := r.leader, r.m.versions.minISR
 	state := r.state
 	if r.m.disabled.minISR {
 		minISR = 0

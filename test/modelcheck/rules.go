@@ -21,6 +21,7 @@ type rules struct {
 	rounds          bool
 	proposedConfirm bool
 	eligibleConfirm bool
+	directories     bool
 }
 
 // A rule describes one protocol rule that can be disabled.
@@ -28,6 +29,15 @@ type rule struct {
 	name, description string
 	disabled          rules
 	limits            budget // events needed for a counterexample
+}
+
+// minISR returns the min.insync.replicas that a counterexample needs, or 0 for the default. With the default, a broker
+// that restarts on another volume is never the only candidate, so it loses its eligibility as after a crash.
+func (r rule) minISR() int {
+	if r.disabled.directories {
+		return 1
+	}
+	return 0
 }
 
 var allRules = []rule{
@@ -120,6 +130,11 @@ var allRules = []rule{
 		"eligible-confirm", "an eligible leader replica must confirm the leadership",
 		rules{eligibleConfirm: true},
 		budgetOf(records, shrinks, shrinks, fences),
+	},
+	{
+		"directories", "a replica that is assigned to a replacement directory loses its eligibility",
+		rules{directories: true},
+		budgetOf(records, fences, fences, swaps, swaps),
 	},
 }
 

@@ -37,6 +37,7 @@ type node struct {
 	end     uint8
 	hw      uint8
 	epochs  [maxEpochs]uint8 // leader epoch<<2 | start
+	volumes volumes
 
 	// leader state
 	start     uint8
@@ -48,6 +49,22 @@ type node struct {
 	pending, lost proposal
 
 	response fetchResponse // in-flight response to the follower's last fetch
+}
+
+// volumes describes a broker's two volumes, each of which is a log directory. The log of the attached one is in node.
+type volumes struct {
+	attached uint8 // 0 or 1
+	noLog    bool  // the attached volume is new, and the broker has not created a log in it
+	detached detachedLog
+}
+
+// detachedLog is the log on the volume that is not attached.
+type detachedLog struct {
+	exists bool
+	log    [maxRecords]uint8
+	end    uint8
+	hw     uint8
+	epochs [maxEpochs]uint8
 }
 
 // A set of brokers has a bit for each.

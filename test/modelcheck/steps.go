@@ -56,7 +56,7 @@ func fetchDelayed(m *model, s *state, id, _ uint8) bool {
 // the current epoch is in flight.
 func (m *model) fetch(s *state, id uint8) (a fetchResponse, ok bool) {
 	own := m.versions.all[s.nodes[id].version]
-	if s.nodes[id].process != running || own.leader == brokers || own.leader == id ||
+	if s.nodes[id].process != running || s.nodes[id].volumes.noLog || own.leader == brokers || own.leader == id ||
 		!m.leads(s, own.leader) || s.nodes[id].response.epoch == own.leaderEpoch {
 		return fetchResponse{}, false
 	}
@@ -204,7 +204,7 @@ func (m *model) crash(s *state, id, surviving uint8, checkpoints bool) bool {
 	for o := range r.end {
 		r.epochs.Reconcile(record.LeaderEpoch(s.recordEpochs[r.records[o]-1]), o, o)
 	}
-	*n = node{process: crashed}
+	*n = node{process: crashed, volumes: n.volumes}
 	r.disk.save(n)
 	return true
 }
@@ -220,7 +220,7 @@ func stop(m *model, s *state, id, _ uint8) bool {
 		return false
 	}
 	r := m.open(s, id)
-	*n = node{process: stopped}
+	*n = node{process: stopped, volumes: n.volumes}
 	r.disk.save(n)
 	return true
 }
@@ -231,7 +231,7 @@ func start(m *model, s *state, id, _ uint8) bool {
 	if n.process == running {
 		return false
 	}
-	q := controllerRequest{kind: register, from: id}
+	q := controllerRequest{kind: register, from: id, volume: n.volumes.attached}
 	if n.process == stopped || m.disabled.uncleanRestart {
 		q.kind = registerClean
 	}

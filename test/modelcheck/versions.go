@@ -17,11 +17,13 @@ type version struct {
 	isr, elr       set
 	lastELR        set
 	recovering     bool
+	assigned       [brokers]uint8 // the volume of each replica, or lostVolume
 	brokers        [brokers]registration
 }
 
 type registration struct {
 	epoch        uint8
+	volume       uint8
 	fenced       bool
 	shuttingDown bool // in controlled shutdown
 }
@@ -41,16 +43,38 @@ type versions struct {
 	numbers map[version]uint16
 	decided map[controllerRequest]reply
 	base    *metadata.Image // without brokers and topics
+	minISR  int             // effective min.insync.replicas
 }
 
 var (
 	topicID  = protocol.UUID{0: 9}
 	replicas = []int32{1, 2, 3}
-	dirs     = []protocol.UUID{{0: 1}, {0: 2}, {0: 3}}
 )
 
-func newVersions() (*versions, error) {
-	s := &versions{numbers: make(map[version]uint16), decided: make(map[controllerRequest]reply)}
+// lostVolume stands for metadata.LostDir.
+const lostVolume = 2
+
+// dirOf returns the directory ID of a broker's volume.
+func dirOf(id, volume uint8) protocol.UUID {
+	if volume == lostVolume {
+		return metadata.LostDir
+	}
+	return protocol.UUID{0: id + 1, 1: volume}
+}
+
+// volumeOf is the inverse of dirOf.
+func volumeOf(dir protocol.UUID) uint8 {
+	if dir == metadata.LostDir {
+		return lostVolume
+	}
+	return dir[1]
+}
+
+func newVersions(minISR int) (*versions, error) {
+	s := &versions{
+		numbers: make(map[version]uint16), decided: make(map[controllerRequest]reply),
+		minISR: config.MinISR(minISR, brokers),
+	}
 	var err error
 	s.base, _, err = metadata.Empty().Apply(newCluster())
 	s.number(version{}) // version 0 is used by brokers that are down
@@ -67,6 +91,10 @@ func (s *versions) number(v version) uint16 {
 	}
 	n := uint16(len(s.all))
 	s.numbers[v] = n
+	dirs := make([]protocol.UUID, brokers)
+	for id, volume := range v.assigned {
+		dirs[id] = dirOf(uint8(id), volume)
+	}
 	s.all = append(s.all, &image{version: v, partition: &metadata.Partition{
 		Replicas: idsOf(0b111), ISR: idsOf(v.isr), ELR: idsOf(v.elr), LastKnownELR: idsOf(v.lastELR),
 		Dirs: dirs, Leader: leaderID(v.leader), Recovering: v.recovering,
@@ -123,14 +151,15 @@ func (s *versions) imageOf(n uint16) (*metadata.Image, error) {
 	for id, b := range v.brokers {
 		r := &protocol.RegisterBrokerRecord{
 			BrokerId: int32(id) + 1, BrokerEpoch: int64(b.epoch), Fenced: b.fenced,
-			InControlledShutdown: b.shuttingDown, LogDirs: dirs[id : id+1], IncarnationId: protocol.UUID{0: 1},
+			InControlledShutdown: b.shuttingDown, IncarnationId: protocol.UUID{0: 1},
+			LogDirs: []protocol.UUID{dirOf(uint8(id), b.volume)},
 		}
 		records = append(records, r)
 	}
 	p := v.partition
 	r := &protocol.PartitionRecord{
 		TopicId: topicID, Replicas: replicas, Isr: metadata.WireIDs(p.ISR), Leader: int32(p.Leader),
-		LeaderEpoch: int32(p.LeaderEpoch), PartitionEpoch: p.PartitionEpoch, Directories: dirs,
+		LeaderEpoch: int32(p.LeaderEpoch), PartitionEpoch: p.PartitionEpoch, Directories: p.Dirs,
 		EligibleLeaderReplicas: metadata.WireIDs(p.ELR), LastKnownElr: metadata.WireIDs(p.LastKnownELR),
 	}
 	if p.Recovering {
@@ -154,14 +183,14 @@ func versionOf(img *metadata.Image) version {
 	}
 	for id := range v.brokers {
 		b := img.Broker(brokerID(uint8(id)))
-		v.brokers[id] = registration{uint8(b.Epoch), b.Fenced, b.InControlledShutdown}
+		v.brokers[id] = registration{uint8(b.Epoch), volumeOf(b.Dirs[0]), b.Fenced, b.InControlledShutdown}
+		v.assigned[id] = volumeOf(p.Dirs[id])
 	}
 	return v
 }
 
 // violatedInvariant returns the metadata invariant that v violates, or "".
-func (v *version) violatedInvariant(before *version) string {
-	minISR := config.MinISR(0, brokers)
+func (v *version) violatedInvariant(before *version, minISR int) string {
 	switch {
 	case v.leaderEpoch < before.leaderEpoch || v.partitionEpoch < before.partitionEpoch:
 		return "epoch decreased"
@@ -177,6 +206,9 @@ func (v *version) violatedInvariant(before *version) string {
 	for id, b := range v.brokers {
 		if b.fenced && v.isr.has(uint8(id)) {
 			return fmt.Sprintf("broker %d is fenced and in sync", id+1)
+		}
+		if b.volume != v.assigned[id] && v.isr.has(uint8(id)) {
+			return fmt.Sprintf("broker %d is in sync without its assigned directory", id+1)
 		}
 	}
 	return ""
