@@ -42,7 +42,7 @@ func (b *Broker) offlineReplicas(rq *Request, t *metadata.Topic,
 		switch {
 		case br == nil, br.Fenced,
 			id == b.Store.Self() && b.logOffline(t, p.ID),
-			id != b.Store.Self() && i < len(p.Dirs) && !br.HasDir(p.Dirs[i]):
+			(id != b.Store.Self() || p.Leader == metadata.NoLeader) && i < len(p.Dirs) && !br.HasDir(p.Dirs[i]):
 			out = append(out, id)
 		}
 	}

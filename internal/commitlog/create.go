@@ -67,7 +67,7 @@ func (d *Dirs) CreateIn(id protocol.UUID, tp TP, topicID protocol.UUID,
 	cfg LogConfig,
 ) (*Log, error) {
 	for _, dir := range d.dirs {
-		if dir.id == id {
+		if dir.ID() == id {
 			return d.create(dir, tp, topicID, cfg)
 		}
 	}

@@ -17,7 +17,7 @@ func (d *Dirs) Statuses() []DirStatus {
 	out := make([]DirStatus, len(d.dirs))
 	for i, dir := range d.dirs {
 		out[i] = DirStatus{
-			ID: dir.id, Path: dir.path, Err: dir.Err(), Full: dir.full.Load(),
+			ID: dir.ID(), Path: dir.path, Err: dir.Err(), Full: dir.full.Load(),
 			Logs: int(dir.logCount.Load()), Health: dir.health,
 		}
 	}

@@ -247,7 +247,7 @@ func (d *Dirs) openMeta(dir *logDir) error {
 			return err
 		}
 	}
-	dir.id = dir.meta.directoryID
+	dir.id.Store(new(dir.meta.directoryID))
 	return nil
 }
 
@@ -367,7 +367,7 @@ func (d *Dirs) List() []Dir {
 	out := make([]Dir, len(d.dirs))
 	for i, dir := range d.dirs {
 		out[i] = Dir{
-			Path: dir.path, ID: dir.id, Err: dir.Err(), Total: -1, Usable: -1,
+			Path: dir.path, ID: dir.ID(), Err: dir.Err(), Total: -1, Usable: -1,
 			Full: dir.full.Load(), Futures: dir.futures(),
 		}
 		if total, usable, err := d.env.fs.Usage(dir.path); err == nil && out[i].Err == nil {
@@ -380,8 +380,8 @@ func (d *Dirs) List() []Dir {
 // Failed returns the IDs of the offline log directories, omitting unknown IDs. It performs no I/O.
 func (d *Dirs) Failed() (ids []protocol.UUID) {
 	for _, dir := range d.dirs {
-		if dir.Err() != nil && dir.id != (protocol.UUID{}) {
-			ids = append(ids, dir.id)
+		if dir.Err() != nil && dir.ID() != (protocol.UUID{}) {
+			ids = append(ids, dir.ID())
 		}
 	}
 	return ids

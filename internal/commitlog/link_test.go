@@ -226,7 +226,7 @@ func TestForeignFilesAreNotOverwritten(t *testing.T) {
 			return appendOne(l)
 		}},
 		{"create", "/a/u-0/00000000000000000000.log", func(d *Dirs, _ *Log) error {
-			_, err := d.CreateIn(d.dirs[0].id, TP{Topic: "u", Partition: 0}, protocol.UUID{1}, d.opt.Config)
+			_, err := d.CreateIn(d.dirs[0].ID(), TP{Topic: "u", Partition: 0}, protocol.UUID{1}, d.opt.Config)
 			return err
 		}},
 		{"roll", "/a/t-0/00000000000000000001.log", func(_ *Dirs, l *Log) error {

@@ -129,7 +129,7 @@ func (d *Dirs) checkLink(l *Log) error {
 func isTempFile(name string) bool {
 	plain, ok := strings.CutSuffix(name, tmpSuffix)
 	return ok && (plain == metaPropertiesFile || plain == cleanShutdownFile || plain == segmentsFile ||
-		plain == scrubFile || slices.ContainsFunc(checkpointFiles[:], func(f checkpointFile) bool {
+		plain == scrubFile || plain == stampFile || slices.ContainsFunc(checkpointFiles[:], func(f checkpointFile) bool {
 		return f.file == plain
 	}))
 }

@@ -139,7 +139,7 @@ func (l *Log) TopicID() protocol.UUID {
 func (l *Log) Dir() string { return l.logDir().path }
 
 // DirID returns the ID of the log directory that holds the log.
-func (l *Log) DirID() protocol.UUID { return l.logDir().id }
+func (l *Log) DirID() protocol.UUID { return l.logDir().ID() }
 
 func (l *Log) logDir() *logDir { return l.currentDir.Load() }
 

@@ -35,8 +35,8 @@ func LockDir(fsys vfs.FS, path string) (vfs.Lock, error) {
 type logDir struct {
 	env          *env
 	path         string
-	id           protocol.UUID
-	meta         metaProperties // guarded by Dirs.metaMu
+	id           atomic.Pointer[protocol.UUID] // nil if meta.properties is unreadable
+	meta         metaProperties                // guarded by Dirs.metaMu
 	lock         vfs.Lock
 	flusher      *flusher
 	checkpointer *checkpointer
@@ -62,6 +62,14 @@ type logDir struct {
 	err           error
 	entryChanges  int // number of entries created or renamed in the directory
 	syncedChanges int // number of those changes that are durable
+}
+
+// ID returns the directory ID, or zero if it is unknown.
+func (d *logDir) ID() protocol.UUID {
+	if id := d.id.Load(); id != nil {
+		return *id
+	}
+	return protocol.UUID{}
 }
 
 func newLogDir(e *env, path string) *logDir {

@@ -340,7 +340,7 @@ func (m *move) assign(ctx context.Context) error {
 		return errMoveCanceled
 	}
 	if assign := d.opt.Assign; assign != nil {
-		if err := assign(ctx, m.log.tp, m.log.TopicID(), m.to.id); err != nil {
+		if err := assign(ctx, m.log.tp, m.log.TopicID(), m.to.ID()); err != nil {
 			return err
 		}
 	}

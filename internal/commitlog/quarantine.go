@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -126,6 +127,68 @@ func (d *Dirs) RemoveQuarantined(path, name string) error {
 		return protocol.Reject(protocol.ErrKafkaStorageError, err.Error())
 	}
 	return nil
+}
+
+// QuarantineSuffix durably copies the batches that Truncate(from) would remove to a new quarantined directory, and
+// returns its path, or "" if there are none. Nothing may be appended meanwhile. It returns a storage error if the log
+// is offline or unreadable, or the file system's error if the copy fails, as on a full disk. It then leaves no copy.
+func (l *Log) QuarantineSuffix(from record.Offset) (string, error) {
+	l.flushMu.Lock()
+	defer l.flushMu.Unlock()
+	t := truncation{l}
+	if err := t.check(); err != nil {
+		return "", err
+	}
+	from = max(from, l.Start())
+	if from >= l.End() {
+		return "", nil
+	}
+	start, err := t.findPoint(from)
+	if err != nil {
+		return "", l.readError(err)
+	}
+	dir := l.logDir()
+	path, err := dir.newPartitionPath(l.tp, dirStray)
+	if err != nil {
+		return "", err
+	}
+	if err := l.copySuffixFlushLocked(start, path); err != nil {
+		return "", errors.Join(err, l.env.fs.RemoveAll(path))
+	}
+	dir.quarantined.Store(path, nil)
+	return path, nil
+}
+
+// copySuffixFlushLocked copies the .log files from start on to a new directory.
+func (l *Log) copySuffixFlushLocked(start truncationPoint, path string) error {
+	l.mu.Lock()
+	segments := l.segments[start.i:]
+	logPath := l.path
+	l.mu.Unlock()
+	if err := l.env.fs.Mkdir(path); err != nil {
+		return err
+	}
+	for i, s := range segments {
+		base, pos := s.base, int64(0)
+		if i == 0 {
+			base, pos = start.next, start.pos
+		}
+		l.mu.Lock()
+		size := s.size
+		l.mu.Unlock()
+		if pos == size {
+			continue
+		}
+		file, err := l.env.fs.Open(filepath.Join(logPath, offsetFile(s.base, logSuffix)))
+		if err != nil {
+			return err
+		}
+		err = copyRange(l.env.fs, filepath.Join(path, offsetFile(base, logSuffix)), file, pos, size)
+		if err := errors.Join(err, file.Close()); err != nil {
+			return err
+		}
+	}
+	return errors.Join(l.env.fs.SyncDir(path), l.env.fs.SyncDir(filepath.Dir(path)))
 }
 
 // QuarantinePath renames a directory that is not a log, so that a broker ignores it and lists it as partition 0 of

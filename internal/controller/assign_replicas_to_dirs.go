@@ -22,7 +22,8 @@ type Placement struct {
 var CorruptDir = protocol.UUID{15: 99}
 
 // AssignReplicasToDirs records the log directories of this broker's replicas in the metadata (KIP-858). It returns
-// the first per-replica error; the other replicas may still have been assigned.
+// the first per-replica error; the other replicas may still have been assigned. LEADER_NOT_AVAILABLE means that the
+// partition waits for the replica's previous directory (see metadata.Image.AwaitsDir).
 func (c *Client) AssignReplicasToDirs(ctx context.Context, placements []Placement) error {
 	m := &protocol.AssignReplicasToDirsRequest{
 		BrokerId: int32(c.store.Self()), BrokerEpoch: c.epoch.Load(),
@@ -110,6 +111,9 @@ func assignReplica(img *metadata.Image, b *metadata.Broker, topic metadata.Topic
 	if !isReplica {
 		return nil, protocol.ErrNotLeaderOrFollower
 	}
+	if img.AwaitsDir(p, b.ID) {
+		return nil, protocol.ErrLeaderNotAvailable
+	}
 	switch dir {
 	case CorruptDir:
 		return demoteCorruptReplica(img, p, topic, b.ID, minISR(img, t, p, broker))
@@ -125,7 +129,12 @@ func assignReplica(img *metadata.Image, b *metadata.Broker, topic metadata.Topic
 	change := &protocol.PartitionChangeRecord{
 		PartitionId: index, Leader: unchangedLeader, LeaderRecoveryState: -1,
 	}
-	// A partition that only this broker can lead is offline while its log directory is missing.
+	// Unlike a move, the new log is not a copy of the one that made the replica eligible.
+	if !b.HasDir(before) && p.Leader != b.ID && p.Leader != metadata.NoLeader {
+		change.EligibleLeaderReplicas = metadata.WireIDs(without(p.ELR, b.ID))
+		change.LastKnownElr = metadata.WireIDs(without(p.LastKnownELR, b.ID))
+	}
+	// A partition that only this broker can lead is offline while its log is lost.
 	if election := electIfSoleCandidate(p, b.ID); election != nil && p.Leader == metadata.NoLeader && alive(img, b.ID) {
 		change = election
 	}
@@ -195,6 +204,31 @@ func removeLostReplica(img *metadata.Image, p *metadata.Partition, topic metadat
 	}
 	change.TopicId = topic
 	return change
+}
+
+// pinUnassignedReplicas assigns a restarting broker's unassigned replicas to a log directory that it no longer has, if
+// there is one. They may have been in it, and would otherwise count as available on any directory. last is the previous
+// registration, or nil.
+func pinUnassignedReplicas(img *metadata.Image, last *metadata.Broker, dirs []protocol.UUID) []metadata.Record {
+	if last == nil {
+		return nil
+	}
+	missing := slices.IndexFunc(last.Dirs, func(dir protocol.UUID) bool { return !slices.Contains(dirs, dir) })
+	if missing < 0 {
+		return nil
+	}
+	return collectChanges(img, func(p *metadata.Partition) *protocol.PartitionChangeRecord {
+		dir, isReplica := p.DirOf(last.ID)
+		// After an unclean election, a lost replica may have a new log that the broker has not reported yet.
+		elected := p.Recovering && (p.Leader == last.ID || slices.Contains(p.ELR, last.ID))
+		if !isReplica || !metadata.ReservedDir(dir) || dir == metadata.LostDir && !elected {
+			return nil
+		}
+		return &protocol.PartitionChangeRecord{
+			PartitionId: p.ID, Leader: unchangedLeader, LeaderRecoveryState: -1,
+			Directories: dirsWith(p, last.ID, last.Dirs[missing]),
+		}
+	})
 }
 
 // dirsWith returns the log directories of a partition's replicas, with that of broker id set to dir.

@@ -60,7 +60,7 @@ func lastISRStatus(img *metadata.Image, t *metadata.Topic, p *metadata.Partition
 	members := slices.Concat(p.ISR, p.ELR, p.LastKnownELR)
 	online := withOnlineDir(img, p, members)
 	for _, id := range online {
-		if _, ok := logs[replicaLog{t.ID, p.ID, id}]; !alive(img, id) || logs != nil && !ok {
+		if !alive(img, id) || logs != nil && !logs.has(replicaLog{t.ID, p.ID, id}) {
 			return false, false
 		}
 	}

@@ -138,7 +138,7 @@ func electLeader(img *metadata.Image, s *diskStates, topic string, index int32,
 			fmt.Sprintf("No such partition as %s-%d", topic, index))
 	}
 	p := t.Partitions[index]
-	if kind == uncleanElection && allLost(img, p) { // the partition restarts empty
+	if kind == uncleanElection && allLost(img, t, p, logs) { // the partition restarts empty
 		return uncleanLeaderRecord(img, t, p, p.Replicas[0]), nil
 	}
 	if kind == uncleanElection {
@@ -165,14 +165,17 @@ func electLeader(img *metadata.Image, s *diskStates, topic string, index int32,
 }
 
 // electUnclean elects the live replica with the longest log for an offline partition. Records that only other
-// replicas had are lost. Ties and unknown logs are resolved by uncleanOrder.
+// replicas had are lost. Ties and unknown logs are resolved by uncleanOrder. A log outside the replica's
+// assigned directory, as on a volume that returned after it was replaced, is a candidate only if logs has it.
 func electUnclean(img *metadata.Image, t *metadata.Topic, p *metadata.Partition,
 	logs replicaLogs,
 ) (metadata.Record, error) {
 	if p.Leader != metadata.NoLeader {
 		return nil, protocol.ErrElectionNotNeeded
 	}
-	candidates := liveBrokers(img, withOnlineDir(img, p, uncleanOrder(p)))
+	candidates := slices.DeleteFunc(liveBrokers(img, uncleanOrder(p)), func(id metadata.BrokerID) bool {
+		return !inOnlineDirOf(img.Broker(id))(p) && !logs.has(replicaLog{t.ID, p.ID, id})
+	})
 	if len(candidates) == 0 {
 		return nil, protocol.ErrEligibleLeadersNotAvailable
 	}
@@ -189,14 +192,19 @@ func uncleanOrder(p *metadata.Partition) []metadata.BrokerID {
 }
 
 // uncleanLeaderRecord elects next and gives up the records it lacks. Crashed replicas that were compared with it
-// stay in the last known ELR, as in electEligible.
+// stay in the last known ELR, as in electEligible. If next lacks its assigned directory, the partition stops waiting
+// for it, and the broker reports the directory of the log that it has or creates.
 func uncleanLeaderRecord(img *metadata.Image, t *metadata.Topic, p *metadata.Partition, next metadata.BrokerID) metadata.Record {
-	return &protocol.PartitionChangeRecord{
+	change := &protocol.PartitionChangeRecord{
 		TopicId: t.ID, PartitionId: p.ID, Leader: int32(next), Isr: []int32{int32(next)},
 		LeaderRecoveryState:    1,
 		EligibleLeaderReplicas: []int32{},
 		LastKnownElr:           metadata.WireIDs(liveBrokers(img, withOnlineDir(img, p, without(p.LastKnownELR, next)))),
 	}
+	if dir, _ := p.DirOf(next); dir != metadata.LostDir && !img.Broker(next).HasDir(dir) {
+		change.Directories = dirsWith(p, next, metadata.LostDir)
+	}
+	return change
 }
 
 // liveBrokers returns the IDs of those brokers that are alive.
@@ -205,9 +213,9 @@ func liveBrokers(img *metadata.Image, ids []metadata.BrokerID) []metadata.Broker
 }
 
 // allLost reports whether a partition is offline and every replica is alive and has reported its log lost.
-func allLost(img *metadata.Image, p *metadata.Partition) bool {
+func allLost(img *metadata.Image, t *metadata.Topic, p *metadata.Partition, logs replicaLogs) bool {
 	return p.Leader == metadata.NoLeader && !slices.ContainsFunc(p.Replicas, func(b metadata.BrokerID) bool {
 		dir, _ := p.DirOf(b)
-		return !alive(img, b) || dir != metadata.LostDir
+		return !alive(img, b) || dir != metadata.LostDir && !logs[replicaLog{t.ID, p.ID, b}].missing
 	})
 }

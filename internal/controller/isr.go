@@ -119,7 +119,8 @@ func removeFromISR(img *metadata.Image, p *metadata.Partition, id metadata.Broke
 	}
 	if p.Leader == id {
 		change.Leader = int32(firstAlive(img, p, isr))
-		if next := firstAlive(img, p, without(elr, id)); len(isr) == 0 && next != metadata.NoLeader {
+		next := firstAlive(img, p, withOnlineDir(img, p, without(elr, id)))
+		if len(isr) == 0 && next != metadata.NoLeader {
 			change.Leader = int32(next)
 			change.Isr = []int32{int32(next)}
 			elr, last = without(elr, next), minus(last, elr)

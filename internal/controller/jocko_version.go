@@ -15,9 +15,20 @@ const JockoVersion = "jocko.version"
 
 // The levels of JockoVersion.
 const (
-	securityLevel = 1 // adds records for ACLs, SCRAM credentials, delegation tokens and client quotas
-	intentLevel   = 2 // adds the balancer's intents
+	securityLevel   = 1 // adds records for ACLs, SCRAM credentials, delegation tokens and client quotas
+	intentLevel     = 2 // adds the balancer's intents
+	generationLevel = 3 // adds the generations of directories and of the cluster
 )
+
+// StampsDirs reports whether a registration was made by a version that first records it in the log directories (see
+// commitlog.Dirs.Stamp).
+func StampsDirs(b *metadata.Broker) bool { return supportsLevel(b, generationLevel) }
+
+func supportsLevel(b *metadata.Broker, level int16) bool {
+	return slices.ContainsFunc(b.Features, func(f metadata.SupportedFeature) bool {
+		return f.Name == JockoVersion && f.Max >= level
+	})
+}
 
 // requireSecurityRecords returns UNSUPPORTED_VERSION if the cluster has a node that may be unable to apply security
 // records. An operation must call it before generating one.
@@ -50,9 +61,7 @@ func nodeWithoutLevel(img *metadata.Image, level int16) (id metadata.BrokerID, f
 		return id, true
 	}
 	for b := range img.Brokers() {
-		if !slices.ContainsFunc(b.Features, func(f metadata.SupportedFeature) bool {
-			return f.Name == JockoVersion && f.Max >= level
-		}) {
+		if !supportsLevel(b, level) {
 			return b.ID, true
 		}
 	}

@@ -130,6 +130,7 @@ func registerStandalone(img *metadata.Image,
 	r := registrationRecord(img, m)
 	records := append(bootstrapRecords(img, m), r)
 	records = append(records, restoreRecords(img, m)...)
+	records = append(records, pinUnassignedReplicas(img, img.Broker(metadata.BrokerID(m.BrokerId)), m.LogDirs)...)
 	records = append(records, electReturningBroker(img, metadata.BrokerID(m.BrokerId), anyDir)...)
 	return records, &protocol.BrokerRegistrationResponse{BrokerEpoch: r.BrokerEpoch}
 }
@@ -161,6 +162,7 @@ func registerBroker(img *metadata.Image, m *protocol.BrokerRegistrationRequest,
 	}
 	records := append(bootstrapRecords(img, m), r)
 	records = append(records, restoreRecords(img, m)...)
+	records = append(records, pinUnassignedReplicas(img, last, m.LogDirs)...)
 	return append(records, removeFromAllISRs(img, id, state)...),
 		&protocol.BrokerRegistrationResponse{BrokerEpoch: r.BrokerEpoch}
 }

@@ -26,6 +26,8 @@ type replicaLog struct {
 type logEnd struct {
 	epoch int32
 	end   int64
+	// missing means that the broker found no log in any of its directories. epoch and end are then -1.
+	missing bool
 }
 
 // replicaLogs holds the known log ends.
@@ -52,6 +54,12 @@ func (r replicaLogs) longest(topic metadata.TopicID, partition int32, ids []meta
 		a, b := endOf(x), endOf(y)
 		return cmp.Or(cmp.Compare(a.epoch, b.epoch), cmp.Compare(a.end, b.end))
 	})
+}
+
+// has reports whether a replica is known to have a log.
+func (r replicaLogs) has(key replicaLog) bool {
+	end, ok := r[key]
+	return ok && !end.missing
 }
 
 func (r replicaLogs) end(key replicaLog) logEnd {
@@ -117,14 +125,14 @@ func logInfoRequests(img *metadata.Image) map[metadata.BrokerID]*protocol.GetRep
 	return requests
 }
 
-// parseLogInfo returns the log ends in a response, skipping partitions with errors.
+// parseLogInfo returns the log ends in a response, skipping logs that exist but are unavailable.
 func parseLogInfo(m *protocol.GetReplicaLogInfoResponse, broker metadata.BrokerID) replicaLogs {
 	logs := make(replicaLogs)
 	for _, t := range m.TopicPartitionLogInfoList {
 		for _, p := range t.PartitionLogInfo {
-			if p.ErrorCode == 0 {
+			if p.ErrorCode == 0 || p.Missing {
 				logs[replicaLog{t.TopicId, p.Partition, broker}] = logEnd{
-					epoch: p.LastWrittenLeaderEpoch, end: p.LogEndOffset,
+					epoch: p.LastWrittenLeaderEpoch, end: p.LogEndOffset, missing: p.Missing,
 				}
 			}
 		}

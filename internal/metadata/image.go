@@ -99,6 +99,18 @@ func (i *Image) CanJoinISR(p *Partition, id BrokerID, epoch int64) bool {
 	return b.HasDir(dir)
 }
 
+// AwaitsDir reports whether a partition without a leader waits for a log directory that broker id does not have,
+// because the replica in it may hold committed records. That eligibility belongs to the directory, so the replica keeps
+// its assignment even if the broker has another copy of the log (decision 0049).
+func (i *Image) AwaitsDir(p *Partition, id BrokerID) bool {
+	b := i.Broker(id)
+	dir, _ := p.DirOf(id)
+	if p.Leader != NoLeader || b == nil || ReservedDir(dir) || b.HasDir(dir) {
+		return false
+	}
+	return slices.Contains(p.ISR, id) || slices.Contains(p.ELR, id) || slices.Contains(p.LastKnownELR, id)
+}
+
 // LostDir is the directory ID of a replica whose log is missing or cannot be opened. It has the role of
 // Kafka's DirectoryId.LOST, but not its value: in Kafka, 1 is UNASSIGNED and 2 is LOST. The value is part of the
 // metadata log's format.

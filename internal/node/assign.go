@@ -35,7 +35,7 @@ func (n *Node) runDirAssignments(ctx context.Context) error {
 		settled := n.replicas.AwaitReconciled(settling) == nil
 		cancel()
 		err := n.reportDirAssignments(ctx)
-		if err == nil && settled {
+		if err == nil && settled && n.replicas.AllLogsOpen() { // a log may be created once there is space
 			seen = index
 		} else if err != nil && !failed && ctx.Err() == nil {
 			n.env.Logger.Warn("log directory assignment of new replicas failed; retrying", "error", err)
@@ -64,9 +64,6 @@ func (n *Node) assignReplica(ctx context.Context, tp commitlog.TP,
 // broker with several log dirs, replicas that an operator moved, and replicas on a disk that was lost or restored.
 func (n *Node) reportDirAssignments(ctx context.Context) error {
 	image := n.store.Image()
-	b := image.Broker(n.store.Self())
-	// With a single log dir, an unassigned replica needs no assignment.
-	singleDir := len(n.dirs.List()) < 2 && b != nil && len(b.Dirs) < 2
 	var misplaced []controller.Placement
 	n.replicas.All(func(p *replica.Partition) bool {
 		log, t := p.Log(), image.TopicByID(p.TopicID)
@@ -74,7 +71,7 @@ func (n *Node) reportDirAssignments(ctx context.Context) error {
 			return true
 		}
 		assigned, ok := t.Partitions[p.Index].DirOf(n.store.Self())
-		if !ok || assigned == log.DirID() || singleDir && assigned == (protocol.UUID{}) {
+		if !ok || assigned == log.DirID() || image.AwaitsDir(t.Partitions[p.Index], n.store.Self()) {
 			return true
 		}
 		// Nothing here may lock the log. If its disk hangs, the controller needs this report to move the leadership.

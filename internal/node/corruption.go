@@ -65,6 +65,10 @@ func findFaults(store *metadata.Store, replicas *replica.Replicas) (unreported [
 		if t == nil || int(p.Index) >= len(t.Partitions) {
 			return true
 		}
+		if image.AwaitsDir(t.Partitions[p.Index], store.Self()) {
+			faulty = true // it is reported once the partition has a leader
+			return true
+		}
 		dir, changed := faultyDir(t.Partitions[p.Index], store.Self(), p, fault)
 		if changed {
 			unreported = append(unreported, controller.Placement{Topic: p.TopicID, Partition: p.Index, Dir: dir})

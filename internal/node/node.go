@@ -25,6 +25,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/ops"
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/quota"
 	"github.com/travisjeffery/jocko/internal/raft"
 	"github.com/travisjeffery/jocko/internal/replica"
@@ -64,6 +65,7 @@ type Node struct {
 	transport        transport
 	images           *deferredPublisher // feeds metadata images to replicas
 	previousEpoch    int64              // broker epoch of the last clean shutdown, or -1
+	incarnation      protocol.UUID      // identifies this run; zero before stampDirs
 	epoch            int64              // broker epoch of this run; 0 before registration
 	replicas         *replica.Replicas
 	replicating      *replication.Replication // nil on a standalone node

@@ -19,11 +19,14 @@ import (
 // registerTimeout bounds the first write to the metadata log.
 const registerTimeout = 30 * time.Second
 
-// register registers a new incarnation of this broker and waits until the local image has it. The first registration
+// register registers this process as the broker and waits until the local image has it. The first registration
 // also sets the cluster ID, which is written to the log dirs only once the metadata log has it.
 func (n *Node) register(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, registerTimeout)
 	defer cancel()
+	if err := n.stampDirs(); err != nil {
+		return err
+	}
 	b, err := n.registration()
 	if err != nil {
 		return err
@@ -107,7 +110,7 @@ func (p *peers) awaitBootstrapBrokers(ctx context.Context) {
 
 // registration returns this broker's registration record.
 func (n *Node) registration() (b metadata.Broker, err error) {
-	b = metadata.Broker{ID: n.store.Self(), Incarnation: n.newID(), Dirs: n.registeredDirs()}
+	b = metadata.Broker{ID: n.store.Self(), Incarnation: n.incarnation, Dirs: n.registeredDirs()}
 	if rack := config.BrokerRack.In(n.static); rack != "" {
 		b.Rack = &rack
 	}
@@ -134,45 +137,61 @@ func diskSpace(n *Node) controller.Space {
 	return s
 }
 
-// registeredDirs returns the log dir IDs to register. A missing log dir stays registered while any partition lacks
-// its log: that dir may hold the log, which must not be recreated empty.
-func (n *Node) registeredDirs() []protocol.UUID {
-	var ids []protocol.UUID
-	for _, d := range n.dirs.List() {
-		if d.ID != (protocol.UUID{}) { // an unreadable dir has no ID
-			ids = append(ids, d.ID)
+// stampDirs compares the log dirs with the broker's previous registration, and then records this process in them. It
+// does nothing after its first success.
+func (n *Node) stampDirs() error {
+	if n.incarnation != (protocol.UUID{}) {
+		return nil
+	}
+	stamp := commitlog.Stamp{PreviousEpoch: -1, Incarnation: n.newID()}
+	if last := n.store.Image().Broker(n.store.Self()); last != nil {
+		stamp.PreviousEpoch = last.Epoch
+		if err := n.compareDirs(last); err != nil {
+			return err
 		}
 	}
-	image := n.store.Image()
-	b := image.Broker(n.store.Self())
-	if b == nil || n.hasAllLogs(image) {
-		return ids
-	}
-	for _, id := range b.Dirs {
-		if !slices.Contains(ids, id) {
-			ids = append(ids, id)
+	n.dirs.Stamp(stamp)
+	n.incarnation = stamp.Incarnation
+	return nil
+}
+
+// compareDirs logs the log dirs of the last registration that are missing but still have replicas, and gives new IDs to
+// those that were rolled back.
+func (n *Node) compareDirs(last *metadata.Broker) error {
+	present := n.registeredDirs()
+	for _, id := range last.Dirs {
+		if !slices.Contains(present, id) && hasReplicaIn(n.store.Image(), last.ID, id) {
 			n.env.Logger.Error("previously registered log directory is missing", "id", id)
 		}
 	}
-	return ids
+	if !controller.StampsDirs(last) {
+		return nil
+	}
+	return n.dirs.ReplaceRolledBack(commitlog.Registration{
+		Epoch: last.Epoch, Incarnation: last.Incarnation, Dirs: last.Dirs,
+	})
 }
 
-// hasAllLogs reports whether every replica of this broker has a log.
-func (n *Node) hasAllLogs(image *metadata.Image) bool {
+// hasReplicaIn reports whether any replica of a broker is assigned to a log dir.
+func hasReplicaIn(image *metadata.Image, broker metadata.BrokerID, dir protocol.UUID) bool {
 	for t := range image.Topics() {
 		for _, p := range t.Partitions {
-			if p.HasReplica(n.store.Self()) && !n.hasLogOf(t, p.ID) {
-				return false
+			if assigned, _ := p.DirOf(broker); assigned == dir {
+				return true
 			}
 		}
 	}
-	return true
+	return false
 }
 
-// hasLogOf reports whether a partition has a log. A log without a topic ID counts.
-func (n *Node) hasLogOf(t *metadata.Topic, partition int32) bool {
-	log := n.dirs.Get(commitlog.TP{Topic: t.Name, Partition: partition})
-	return log != nil && (log.TopicID() == t.ID || log.TopicID() == metadata.TopicID{})
+// registeredDirs returns the IDs of the online log dirs. The controller elects no replica that is assigned to another.
+func (n *Node) registeredDirs() (ids []protocol.UUID) {
+	for _, d := range n.dirs.Statuses() {
+		if d.Err == nil {
+			ids = append(ids, d.ID)
+		}
+	}
+	return ids
 }
 
 // previousState collects the last producer ID in the logs, and the leader epochs that are ahead of the metadata.

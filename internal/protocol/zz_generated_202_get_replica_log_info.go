@@ -158,6 +158,8 @@ type GetReplicaLogInfoResponsePartitionLogInfo struct {
 	LogEndOffset           int64 // v0+, default -1
 	// Set if the log is unavailable.
 	ErrorCode int16 // v0+
+	// Set together with ErrorCode if none of the broker's online log directories has the log.
+	Missing bool // v0+, tag 0
 }
 
 // Default sets every field to Kafka's default.
@@ -170,7 +172,16 @@ func (m *GetReplicaLogInfoResponsePartitionLogInfo) encode(e *Encoder, _ int16) 
 	e.Int32(m.LastWrittenLeaderEpoch)
 	e.Int64(m.LogEndOffset)
 	e.Int16(m.ErrorCode)
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.Missing {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.Missing {
+		at := e.beginTag(0)
+		e.Bool(m.Missing)
+		e.endTag(at)
+	}
 }
 
 func (m *GetReplicaLogInfoResponsePartitionLogInfo) decode(d *Decoder, _ int16) {
@@ -178,5 +189,15 @@ func (m *GetReplicaLogInfoResponsePartitionLogInfo) decode(d *Decoder, _ int16) 
 	m.LastWrittenLeaderEpoch = d.Int32()
 	m.LogEndOffset = d.Int64()
 	m.ErrorCode = d.Int16()
-	d.skipTags()
+	m.Missing = false
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.Missing = d.Bool()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }

@@ -19,7 +19,7 @@ type Inspection struct {
 	Initialized bool            // a log exists
 	Image       *metadata.Image // includes uncommitted entries
 	Directory   protocol.UUID   // of the only server; zero unless there is exactly one
-	// Server is the DirectoryID stored for this server, or zero if it started standalone.
+	// Server is the DirectoryID stored for this server, or zero if it has only run standalone.
 	Server protocol.UUID
 	// Corruption is non-nil if an initialized log has lost its entries, or its term and vote.
 	Corruption error

@@ -29,7 +29,7 @@ type Options struct {
 	FS  vfs.FS
 	Dir string
 	// DirectoryID identifies Dir and is the server's ID, so a voter that lost its disk returns as a different
-	// server. If Transport is set, a new directory stores it in the votes file (Inspection.Server).
+	// server. If Transport is set, it is stored in the votes file (Inspection.Server).
 	DirectoryID protocol.UUID
 	// NodeOf returns the node that has a directory ID, or -1 if it is unknown. It may be nil.
 	NodeOf func(directory protocol.UUID) metadata.BrokerID

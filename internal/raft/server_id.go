@@ -43,11 +43,15 @@ func (s *storage) serverID(directory protocol.UUID) (hraft.ServerID, error) {
 	return servers[i].ID, nil
 }
 
-// saveDirectoryID persists the directory ID of a new log before its first vote.
+// saveDirectoryID persists the server's directory ID before its first vote in a cluster. A log that began standalone
+// has the ID of its log directory, which may change later.
 func (s *storage) saveDirectoryID(directory protocol.UUID) error {
 	isNew, err := s.isNew()
-	if err != nil || !isNew {
+	if err != nil {
 		return err
+	}
+	if saved, _ := s.votes.Get([]byte(serverKey)); !isNew && len(saved) > 0 { // it is in memory
+		return nil
 	}
 	return s.votes.Set([]byte(serverKey), directory[:])
 }

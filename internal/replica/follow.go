@@ -132,15 +132,44 @@ func (p *Partition) AppendAsFollower(epoch record.LeaderEpoch, data FetchedData)
 // until the truncation is durable. The next fetch may diverge again if an epoch is known to only one side (KIP-279).
 // A replica that diverges within its compacted range is scheduled for a rebuild instead.
 //
+// Committed records diverge only if the leader has lost them, so this log may be their only copy. They are quarantined
+// first. If that fails, as on a full disk, the whole log is scheduled to be quarantined and rebuilt.
+//
 // It fails without a change if the replica cannot follow in that epoch (see Partition), and otherwise like
 // commitlog.Log.Truncate.
 func (p *Partition) TruncateDiverging(epoch record.LeaderEpoch, diverging isr.EpochEnd) error {
 	if markIfCompactionDiverged(p, epoch, diverging) {
 		return nil
 	}
-	return p.truncate(epoch, func(log *commitlog.Log) error {
-		return log.Truncate(isr.TruncationOffset(log, diverging))
+	err := p.truncate(epoch, func(log *commitlog.Log) error {
+		to := isr.TruncationOffset(log, diverging)
+		if err := p.quarantineCommitted(log, to); err != nil {
+			return err
+		}
+		return log.Truncate(to)
 	})
+	if errors.Is(err, errCommittedDiverged) {
+		markStale(p, epoch, err)
+	}
+	return err
+}
+
+// quarantineCommitted copies the records from an offset on if any of them may be committed.
+func (p *Partition) quarantineCommitted(log *commitlog.Log, from record.Offset) error {
+	committed := max(log.HighWatermark(), record.Offset(p.displacedEnd.Load()))
+	if from >= committed {
+		return nil
+	}
+	path, err := log.QuarantineSuffix(from)
+	if err != nil {
+		return fmt.Errorf("%w, and copying them failed: %w", errCommittedDiverged, err)
+	}
+	p.displacedEnd.Store(min(p.displacedEnd.Load(), int64(from)))
+	if path != "" {
+		p.replicas.logger.Error("leader lacks records that may be committed; quarantined them before truncation",
+			"topic", p.Topic, "partition", p.Index, "from", from, "end", log.End(), "dir", path)
+	}
+	return nil
 }
 
 // TruncateFullyAndStartAt deletes all records and restarts the log at the given offset, the leader's log start

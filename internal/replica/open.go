@@ -118,6 +118,11 @@ func (r *Replicas) openLog(p *Partition, t *target, dir protocol.UUID) (log *com
 ) {
 	if log := r.findLog(p, t.partition); log != nil {
 		r.prepareRecoveredLog(p, log, t.config)
+		if r.isAssignedDirAbsent(t.partition) {
+			p.displacedEnd.Store(int64(log.End()))
+			r.logger.Warn("partition log is not in its assigned log directory, which is absent; it may be outdated",
+				"topic", p.Topic, "partition", p.Index, "dir", log.Dir())
+		}
 		return log, dir, false
 	}
 	gone := t.dirMissing || p.hadLog || p.Fault() == FaultLost
@@ -226,7 +231,7 @@ func (r *Replicas) findLog(p *Partition, mp *metadata.Partition) *commitlog.Log 
 			return nil
 		}
 		if log.TopicID() == p.TopicID {
-			kept, err := r.dirs.ResolveDuplicates(p.tp(), assignedDir(mp, r.store.Self()))
+			kept, err := r.dirs.ResolveDuplicates(p.tp(), r.assignedDir(mp))
 			if err != nil {
 				r.logger.Error("failed to quarantine duplicate partition log",
 					"topic", p.Topic, "partition", p.Index, "error", err)
@@ -256,13 +261,13 @@ func (r *Replicas) removeOrphanLog(log *commitlog.Log) {
 }
 
 // assignedDir returns the log directory that decides between two copies of a log, or zero to keep the longer copy.
-// It returns zero for a single-replica partition: that log is never truncated, so the longer copy is current even if
-// a version without directory assignments moved it.
-func assignedDir(mp *metadata.Partition, broker metadata.BrokerID) protocol.UUID {
-	if len(mp.Replicas) < 2 {
+// It returns zero on a standalone broker: its logs are never truncated or replaced, so the longer copy is current even
+// if a version without directory assignments moved it.
+func (r *Replicas) assignedDir(mp *metadata.Partition) protocol.UUID {
+	if len(mp.Replicas) < 2 && r.lease == nil {
 		return protocol.UUID{}
 	}
-	dir, _ := mp.DirOf(broker)
+	dir, _ := mp.DirOf(r.store.Self())
 	return dir
 }
 
@@ -287,38 +292,40 @@ func (r *Replicas) canStartEmpty(p *metadata.Partition) bool {
 		return true
 	}
 	return len(p.ISR) > 0 && !slices.Contains(p.ISR, self) && !slices.Contains(p.ELR, self) && p.Leader != self &&
-		!slices.ContainsFunc(r.dirs.Statuses(), func(d commitlog.DirStatus) bool { return d.Err != nil })
+		!r.hasOfflineDir()
 }
 
 // logVanished reports whether a partition had records on this broker in an earlier run and its directory is gone,
-// because it was removed manually or its log directory is absent. A single-replica partition restarts empty instead,
-// as in Kafka.
+// because it was removed manually or its log directory is absent. In the first case, a single-replica partition
+// restarts empty instead, as in Kafka.
 //
 // A directory with another topic ID may also be this partition's, because no checksum covers partition.metadata.
 func (r *Replicas) logVanished(p *Partition, mp *metadata.Partition) bool {
-	if _, leaving := r.queue.removingDir(p.tp()); leaving || len(mp.Replicas) < 2 {
+	if _, leaving := r.queue.removingDir(p.tp()); leaving {
+		return false
+	}
+	if dir, _ := mp.DirOf(r.store.Self()); dir == metadata.LostDir || r.isAssignedDirAbsent(mp) {
+		return true
+	}
+	if len(mp.Replicas) < 2 {
 		return false
 	}
 	if log := r.dirs.Get(p.tp()); log != nil {
 		id := log.TopicID()
 		return id != p.TopicID && id != metadata.TopicID{} && log.End() > 0
 	}
+	return r.dirs.HadRecords(p.tp())
+}
+
+// isAssignedDirAbsent reports whether the replica is assigned to a log directory that this broker does not have, for
+// example after a failed mount or a configuration change.
+func (r *Replicas) isAssignedDirAbsent(mp *metadata.Partition) bool {
 	dir, _ := mp.DirOf(r.store.Self())
-	return r.dirs.HadRecords(p.tp()) || dir != protocol.UUID{} &&
+	return !metadata.ReservedDir(dir) &&
 		!slices.ContainsFunc(r.dirs.Statuses(), func(d commitlog.DirStatus) bool { return d.ID == dir })
 }
 
-// dirMissing reports whether a log directory is offline, or is absent although the broker registered with it, for
-// example after a failed mount or a configuration change.
-func (r *Replicas) dirMissing(img *metadata.Image) bool {
-	var present []metadata.TopicID
-	for _, d := range r.dirs.Statuses() {
-		if d.Err != nil {
-			return true
-		}
-		present = append(present, d.ID)
-	}
-	b := img.Broker(r.store.Self())
-	return b != nil && slices.ContainsFunc(b.Dirs,
-		func(id metadata.TopicID) bool { return !slices.Contains(present, id) })
+// hasOfflineDir reports whether a log directory is offline. It may hold any log that was not found.
+func (r *Replicas) hasOfflineDir() bool {
+	return slices.ContainsFunc(r.dirs.Statuses(), func(d commitlog.DirStatus) bool { return d.Err != nil })
 }

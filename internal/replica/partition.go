@@ -32,6 +32,9 @@ type Partition struct {
 	Traffic *metrics.Topic // the topic's counters, resolved once
 
 	hadLog bool // a log existed in an earlier run but was not found at startup
+	// displacedEnd is the end of the records that were found outside the assigned log directory and have not been
+	// truncated, or 0. After a crash, committed ones may be above the high watermark.
+	displacedEnd atomic.Int64
 
 	quarantined []quarantinedLog // accessed only by the queue worker
 

@@ -49,7 +49,7 @@ type target struct {
 	config    *topicConfig
 	// end specifies how to remove the replica, or is endNone.
 	end removalAction
-	// dirMissing reports that a log directory from an earlier run is absent and may contain the log.
+	// dirMissing reports that a log directory is offline and may contain the log.
 	dirMissing bool
 	// tried lists the log directories that had no space for the log.
 	tried []protocol.UUID

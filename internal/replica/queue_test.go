@@ -473,7 +473,12 @@ func TestMissingDirKeepsPartitionsOffline(t *testing.T) {
 	f.apply(&protocol.RegisterBrokerRecord{BrokerId: self, LogDirs: ids})
 	f.create("t", 2)
 	for i := range int32(2) {
-		f.mustAppend(f.partition("t", i), 3, 10)
+		p := f.partition("t", i)
+		f.mustAppend(p, 3, 10)
+		f.apply(&protocol.PartitionChangeRecord{
+			TopicId: p.TopicID, PartitionId: i, Leader: -2, LeaderRecoveryState: -1,
+			Directories: []protocol.UUID{p.Log().DirID()},
+		})
 	}
 	f.shutdown()
 	g := newFixture(t, fixtureOptions{fs: fs, paths: []string{"/a"}})

@@ -209,7 +209,7 @@ func (r *Replicas) Apply(prev, next *metadata.Image, delta *metadata.Delta) {
 		r.starting.Store(true)
 		r.quarantineUnassigned(next)
 	}
-	dirMissing := r.starting.Load() && r.dirMissing(next)
+	dirMissing := r.starting.Load() && r.hasOfflineDir()
 	for _, t := range delta.DeletedTopics {
 		r.remove(t, delta.FromSnapshot)
 	}

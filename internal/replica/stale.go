@@ -13,10 +13,11 @@ import (
 )
 
 // A replica is stale if truncating and fetching cannot make it equivalent to the leader's log. These are the
-// two causes; decision 0025 has the design.
+// causes; decision 0025 has the design.
 var (
 	errMissedPurge        = errors.New("leader purged tombstones or transaction markers that this replica never fetched")
 	errCompactionDiverged = errors.New("replica was compacted against records that the leader does not have")
+	errCommittedDiverged  = errors.New("replica has committed records that the leader does not have")
 )
 
 // errStale rejects fetch responses for a follower that is waiting to be rebuilt.
@@ -85,6 +86,15 @@ func markIfCompactionDiverged(p *Partition, epoch record.LeaderEpoch, diverging 
 	}
 	markStaleLocked(p, f, errCompactionDiverged)
 	return true
+}
+
+// markStale calls markStaleLocked if p still follows in the given epoch.
+func markStale(p *Partition, epoch record.LeaderEpoch, cause error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if f, err := p.followerLocked(epoch); err == nil {
+		markStaleLocked(p, f, cause)
+	}
 }
 
 // markStaleLocked stops a follower from fetching and schedules quarantineIfStale. The mark lasts for one
@@ -167,6 +177,7 @@ func (r *Replicas) quarantineIfStale(p *Partition, mp *metadata.Partition) bool 
 		return false
 	}
 	r.Rebuilds.Add(1)
+	p.displacedEnd.Store(0)
 	if errors.Is(f.stale, errMissedPurge) { // a diverged log may hold the only copy of acknowledged records
 		r.dirs.MarkReplaceable(log)
 		p.quarantined = append(p.quarantined, quarantinedLog{log, f.epoch})

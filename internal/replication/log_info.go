@@ -41,6 +41,7 @@ func logInfoOf(p *replica.Partition, index int32,
 		info.ErrorCode = protocol.CodeOf(err)
 	case p.Log() == nil || p.Offline():
 		info.ErrorCode = int16(protocol.ErrKafkaStorageError)
+		info.Missing = p.Log() == nil && p.Fault() == replica.FaultLost
 	default:
 		end := p.Log().End()
 		info.LogEndOffset = int64(end)

@@ -174,6 +174,12 @@ type partitionFixture struct {
 // partition's leader.
 func newPartitionFixture(t *testing.T, n int, configs config.Map, records int) (partitionFixture, *Machine) {
 	t.Helper()
+	return newFixtureWithReplicas(t, n, 3, configs, records)
+}
+
+// newFixtureWithReplicas is newPartitionFixture with any replication factor.
+func newFixtureWithReplicas(t *testing.T, n int, replicas int16, configs config.Map, records int) (partitionFixture, *Machine) {
+	t.Helper()
 	c := New(t, 1, n, configs)
 	t.Cleanup(c.Close)
 	c.startNumbered(t)
@@ -181,7 +187,7 @@ func newPartitionFixture(t *testing.T, n int, configs config.Map, records int) (
 		kgo.ProducerBatchCompression(kgo.NoCompression()))}
 	t.Cleanup(d.client.Close)
 	small := "1048576"
-	resp, err := kadm.NewClient(d.client).CreateTopic(context.Background(), 1, 3,
+	resp, err := kadm.NewClient(d.client).CreateTopic(context.Background(), 1, replicas,
 		map[string]*string{"segment.bytes": &small}, "corrupt")
 	if err != nil || resp.Err != nil {
 		t.Fatal(err, resp.Err)

@@ -37,8 +37,8 @@ func checkPartitions(ctx context.Context, c *cluster, r *result) error {
 	}
 	r.addFinding(Finding{
 		ID: "partitions-offline", Severity: Critical, Summary: count(offline, "partition") + " without a leader", Evidence: offline,
-		Fix: "Start their brokers or repair their disks. If those are permanently lost, an unclean election resumes " +
-			"from another replica, and loses the records that it lacks.",
+		Fix: "Start their brokers, with the volumes that they last used, or repair their disks. If those are " +
+			"permanently lost, an unclean election resumes from another replica, and loses the records that it lacks.",
 		Commands: []string{"jocko partition list --offline", "jocko partition elect --all --unclean --dry-run"},
 	})
 	const restore = "Start the missing brokers, or check their disks and network. Do not stop another broker until then."

@@ -1,0 +1,102 @@
+package commitlog
+
+import (
+	"bytes"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/vfs"
+)
+
+// TestRollbackDetection stamps a directory for process 1, which found broker epoch 5. Only evidence of a later process
+// may cost the directory its ID.
+func TestRollbackDetection(t *testing.T) {
+	stamped, other := protocol.UUID{1}, protocol.UUID{2}
+	for name, c := range map[string]struct {
+		last                            Registration
+		absent, full, corrupt, replaced bool
+	}{
+		"the process registered":           {last: Registration{Epoch: 9, Incarnation: stamped}},
+		"it crashed before it registered":  {last: Registration{Epoch: 5, Incarnation: other}},
+		"the metadata is older":            {last: Registration{Epoch: 4, Incarnation: other}},
+		"a later process registered":       {last: Registration{Epoch: 6, Incarnation: other}, replaced: true},
+		"that one lacked the directory":    {last: Registration{Epoch: 6, Incarnation: other}, absent: true},
+		"that one found the disk full":     {last: Registration{Epoch: 6, Incarnation: other}, full: true},
+		"the stamp has become another one": {last: Registration{Epoch: 5, Incarnation: other}, corrupt: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			mem, full := vfs.NewMem(), false
+			d := openDirs(t, vfs.NewFault(mem, func(op vfs.Op) error {
+				if full && strings.HasSuffix(op.Path, stampFile+tmpSuffix) {
+					return syscall.ENOSPC
+				}
+				return nil
+			}), testOptions("/d"))
+			id := d.Statuses()[0].ID
+			d.Stamp(Stamp{PreviousEpoch: 5, Incarnation: stamped})
+			if c.full {
+				full = true
+				d.Stamp(Stamp{PreviousEpoch: 5, Incarnation: other})
+			}
+			if c.corrupt {
+				b, err := vfs.ReadFile(mem, "/d/"+stampFile)
+				must(t, err)
+				must(t, vfs.WriteAtomic(mem, "/d/"+stampFile, bytes.Replace(b, []byte(" 5 "), []byte(" 4 "), 1)))
+			}
+			if !c.absent {
+				c.last.Dirs = []protocol.UUID{id}
+			}
+			must(t, d.ReplaceRolledBack(c.last))
+			m, _, err := readMetaProperties(mem, "/d")
+			must(t, err)
+			if now := d.Statuses()[0]; now.Err != nil || now.ID != m.directoryID || (now.ID != id) != c.replaced {
+				t.Errorf("ID was %v, is %v and is stored as %v; error %v", id, now.ID, m.directoryID, now.Err)
+			}
+		})
+	}
+}
+
+// TestQuarantineSuffix checks that the copy and the truncated log add up to the original, and that a copy which does not
+// fit leaves nothing behind.
+func TestQuarantineSuffix(t *testing.T) {
+	for from := range record.Offset(12) {
+		mem, full := vfs.NewMem(), true
+		opt := testOptions("/d")
+		d := openDirs(t, vfs.NewFault(mem, func(op vfs.Op) error {
+			if full && op.Kind == vfs.OpWriteAt && strings.Contains(op.Path, "-stray/") {
+				return syscall.ENOSPC
+			}
+			return nil
+		}), opt)
+		cfg := opt.Config
+		cfg.SegmentBytes = 300
+		l := createLog(t, d, "t", cfg)
+		for i := range 12 {
+			b := record.NewBuilder(record.None, 0)
+			b.Append(opt.Now().UnixMilli(), nil, []byte{byte(i)})
+			mustAppend(t, l, b.Build())
+		}
+		original := readAll(t, l)
+		if _, err := l.QuarantineSuffix(from); !vfs.IsNoSpace(err) || d.Online() != 1 {
+			t.Fatalf("full disk: got error %v and %d online directories", err, d.Online())
+		}
+		full = false
+		path, err := l.QuarantineSuffix(from)
+		must(t, err)
+		must(t, l.Truncate(from))
+		joined := readAll(t, l)
+		files, err := mem.ReadDir(path)
+		must(t, err)
+		for _, f := range files {
+			b, err := vfs.ReadFile(mem, path+"/"+f.Name)
+			must(t, err)
+			joined = append(joined, b...)
+		}
+		if !bytes.Equal(joined, original) || len(d.Quarantined("/d")) != 1 {
+			t.Fatalf("from %d: got %d of %d bytes in %v", from, len(joined), len(original), d.Quarantined("/d"))
+		}
+	}
+}
