@@ -178,8 +178,9 @@ func newBackupRestore() *cobra.Command {
 missing or empty. Their paths may differ from the original ones, but not their number. If the
 command is interrupted, the node does not start until it is run again.
 
-In a cluster, restore all nodes before you start any. Do not restore a node into a running cluster:
-start it with empty directories instead.
+In a cluster, restore all nodes before you start any. The restored nodes start a new generation of
+the cluster, which rejects every node that was not restored. A running cluster likewise rejects a
+restored node: start it with empty directories instead.
 
 ` + nodeFlagsHelp,
 		Example: `  jocko backup restore /backups/monday --data /var/lib/jocko

@@ -129,9 +129,10 @@ func (d *Dirs) checkLink(l *Log) error {
 func isTempFile(name string) bool {
 	plain, ok := strings.CutSuffix(name, tmpSuffix)
 	return ok && (plain == metaPropertiesFile || plain == cleanShutdownFile || plain == segmentsFile ||
-		plain == scrubFile || plain == stampFile || slices.ContainsFunc(checkpointFiles[:], func(f checkpointFile) bool {
-		return f.file == plain
-	}))
+		plain == scrubFile || plain == stampFile || plain == GenerationFile ||
+		slices.ContainsFunc(checkpointFiles[:], func(f checkpointFile) bool {
+			return f.file == plain
+		}))
 }
 
 // checkpoints holds the checkpoints written by the previous run.

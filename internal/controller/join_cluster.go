@@ -58,7 +58,7 @@ func joinCluster(img *metadata.Image, m *protocol.JoinClusterRequest, local bool
 	if before := img.Node(node.ID); before == nil || *before != *node {
 		records = append(records, node.Record())
 	}
-	return records, &protocol.JoinClusterResponse{ClusterId: id, NodeId: int32(node.ID)}, nil
+	return records, &protocol.JoinClusterResponse{ClusterId: id, NodeId: int32(node.ID), Generation: img.Generation().ID}, nil
 }
 
 // admitNode returns the member entry for a joining node. A node that lost its metadata log returns with a new

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"context"
 	"math"
 
 	"github.com/travisjeffery/jocko/internal/config"
@@ -71,6 +72,30 @@ func bumpAllEpochs(img *metadata.Image, known func(*metadata.Topic, *metadata.Pa
 		}
 	}
 	return records
+}
+
+// StartGeneration starts the generation that follows a restore from a backup of generation parent, unless that has
+// happened. It returns NOT_CONTROLLER if this node is not the active controller. After that or REQUEST_TIMED_OUT, the
+// change may still be committed.
+func (c *Controller) StartGeneration(ctx context.Context, parent protocol.UUID) error {
+	_, err := submit(ctx, c, func(img *metadata.Image) ([]metadata.Record, struct{}) {
+		return generationRecords(img, parent, c.NewID()), struct{}{}
+	})
+	return err
+}
+
+// generationRecords raises JockoVersion regardless of the registered brokers. Those registrations are from the backup,
+// and a node of an earlier version cannot connect to a restored one.
+func generationRecords(img *metadata.Image, parent, id protocol.UUID) (records []metadata.Record) {
+	if img.Generation().ID != parent {
+		return nil
+	}
+	if img.Feature(JockoVersion) < generationLevel {
+		records = append(records, &protocol.FeatureLevelRecord{Name: JockoVersion, FeatureLevel: generationLevel})
+	}
+	return append(records, &protocol.ClusterRecord{
+		ClusterId: img.ClusterID(), Generation: id, ParentGeneration: parent, BackupBrokerEpoch: img.LastBrokerEpoch(),
+	})
 }
 
 // QuorumLossRecords returns the records that let one surviving node continue after the other nodes, and possibly the

@@ -72,7 +72,7 @@ func TestClonedDiskIsDetectedBeforeRaftStarts(t *testing.T) {
 				}
 				m := &Membership{Options: Options{
 					Self: Member{Directory: self, Address: "here:1"}, Store: store, Transport: &c.transport,
-					Logger: slog.New(slog.NewTextHandler(&log, nil)),
+					Generation: firstGeneration{}, Quorum: noQuorum{}, Logger: slog.New(slog.NewTextHandler(&log, nil)),
 				}}
 				err := m.CheckNotCloned(t.Context(), 1)
 				if errors.Is(err, errRejected) != c.rejected || len(c.transport.calls) != c.calls ||
@@ -83,3 +83,8 @@ func TestClonedDiskIsDetectedBeforeRaftStarts(t *testing.T) {
 		})
 	}
 }
+
+// noQuorum is the quorum of a node whose metadata log has not started.
+type noQuorum struct{ Quorum }
+
+func (noQuorum) Status() metadata.Quorum { return metadata.Quorum{} }

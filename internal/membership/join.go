@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -77,19 +78,26 @@ func (m *Membership) Join(ctx context.Context, id metadata.BrokerID) (JoinResult
 func (m *Membership) tryJoin(ctx context.Context, id metadata.BrokerID, logged map[string]bool) (
 	JoinResult, error,
 ) {
+	if err := m.advanceRestore(ctx); err != nil {
+		return JoinResult{}, err
+	}
 	free := m.promises.startJoin()
 	targets := m.joinTargets(free)
 	m.joinRejection = ""
 	unknown := false // a request may have succeeded without a response
+	var otherGeneration error
 	for _, address := range targets {
 		result, err := m.requestJoin(ctx, address, id)
+		if errors.Is(err, errOtherGeneration) {
+			otherGeneration = err
+		}
 		switch {
 		case err == nil:
 			m.recordJoin(result, address)
 			return result, nil
 		case errors.Is(err, errRejected):
 			return JoinResult{}, err
-		case errors.Is(err, errClusterMismatch) || errors.Is(err, errIDInUse):
+		case errors.Is(err, errClusterMismatch) || errors.Is(err, errIDInUse) || errors.Is(err, errOtherGeneration):
 			m.joinRejection = err.Error()
 			if !logged[err.Error()] {
 				logged[err.Error()] = true
@@ -102,7 +110,7 @@ func (m *Membership) tryJoin(ctx context.Context, id metadata.BrokerID, logged m
 	if free && !unknown {
 		m.promises.abortJoin()
 	}
-	return JoinResult{}, nil
+	return JoinResult{}, m.checkGenerationRejection(otherGeneration)
 }
 
 // recordJoin records that the node is a member and releases its bootstrap promise.
@@ -170,6 +178,7 @@ func (m *Membership) requestJoin(ctx context.Context, address string,
 		ClusterId: m.clusterID(), DirectoryId: m.Self.Directory, NodeId: int32(id),
 		Address: m.Self.Address,
 	}
+	m.describeGeneration(request)
 	for range 2 {
 		resp, applied, err := call[*protocol.JoinClusterResponse](ctx, m.Transport, address, request)
 		if err != nil {
@@ -177,8 +186,16 @@ func (m *Membership) requestJoin(ctx context.Context, address string,
 		}
 		code := protocol.Error(resp.ErrorCode)
 		switch {
+		case code == 0 && !request.EmptyLog && (request.Restored || resp.Generation != request.Generation):
+			return JoinResult{}, fmt.Errorf("%w: the controller at %s runs an earlier version and is not part of this "+
+				"node's restore. See docs/operations/backup.md", errOtherGeneration, address)
 		case code == 0:
-			return JoinResult{metadata.BrokerID(resp.NodeId), resp.ClusterId, applied}, nil
+			return JoinResult{metadata.BrokerID(resp.NodeId), resp.ClusterId, applied}, m.adoptGeneration(resp.Generation)
+		case request.Restored && resp.Generation != protocol.UUID{}:
+			m.Wake() // retry as a node of that generation
+			return JoinResult{}, cmp.Or(m.adoptGeneration(resp.Generation), error(code))
+		case resp.OtherGeneration:
+			return JoinResult{}, fmt.Errorf("%w: %s", errOtherGeneration, stringOrEmpty(resp.ErrorMessage))
 		case code == protocol.ErrNotController && resp.ControllerAddress != "":
 			address = resp.ControllerAddress
 			continue
@@ -264,6 +281,9 @@ func (m *Membership) handleJoin(ctx context.Context, _ metadata.BrokerID,
 	request protocol.Message,
 ) (protocol.Message, error) {
 	r := request.(*protocol.JoinClusterRequest)
+	if resp := m.checkGeneration(r); resp != nil {
+		return resp, nil
+	}
 	local := Member{r.DirectoryId, r.Address} == m.Self
 	before := m.Store.Image()
 	err := m.checkHolder(ctx, r)
@@ -326,9 +346,12 @@ func (m *Membership) checkHolder(ctx context.Context, r *protocol.JoinClusterReq
 // waitReason describes what the node is waiting for before it can join.
 func (m *Membership) waitReason() string {
 	p := m.promises.toOtherNode()
+	_, restored := m.Generation.Current()
 	switch {
 	case m.joinRejection != "":
 		return m.joinRejection
+	case restored:
+		return "this node was restored from a backup: a majority of the backup's voters must be restored and running"
 	case m.Quorum.Status().HasVoters():
 		return "no metadata leader: a majority of the voters must be running to elect one"
 	case p != nil:

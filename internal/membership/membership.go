@@ -62,6 +62,8 @@ type Controller interface {
 	// JoinCluster makes a node a member. local means that it is the active controller's own node.
 	JoinCluster(ctx context.Context, m *protocol.JoinClusterRequest, local bool) (
 		*protocol.JoinClusterResponse, error)
+	// StartGeneration starts the generation that follows a restore from a backup of parent, unless that has happened.
+	StartGeneration(ctx context.Context, parent protocol.UUID) error
 	// SetVoterEligibility records whether a node may be a voter.
 	SetVoterEligibility(ctx context.Context, directory protocol.UUID, eligible bool) error
 	// RetireNode bars a stopped node from voting, and returns its directory.
@@ -91,6 +93,7 @@ type Options struct {
 	Transport  Transport
 	Gossip     Gossip
 	Controller Controller
+	Generation Generation
 	NewID      func() protocol.UUID // random IDs, never zero
 	Logger     *slog.Logger
 }
@@ -104,6 +107,8 @@ type Membership struct {
 	joinRejection  string        // why the last join attempt was rejected; owned by Join
 	bootstrapError string        // why the last bootstrap attempt failed; owned by Join
 	idHeldSince    time.Time     // when a live holder of this node's ID was first reported; owned by Join
+	// otherGenerationSince is when the controller of another generation began to reject this node; owned by Join.
+	otherGenerationSince time.Time
 
 	seedsTried <-chan struct{} // closed once every seed has been tried; nil if Expect is 0
 	advertised time.Time       // of the last advertiseCluster; owned by Join, then by Run

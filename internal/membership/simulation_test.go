@@ -117,7 +117,7 @@ func (m *machine) start() {
 	n, err := New(Options{
 		FS: disk, Dir: "/raft", Self: m.self, Expect: m.expect, ClusterID: m.diskClusterID,
 		Store: metadata.NewStore(), Quorum: m, Transport: m, Gossip: m, Controller: m, NewID: m.newID,
-		Logger: slog.New(slog.NewTextHandler(m, nil)),
+		Generation: firstGeneration{}, Logger: slog.New(slog.NewTextHandler(m, nil)),
 	})
 	if err != nil {
 		m.t.Fatal(err)
@@ -291,6 +291,17 @@ func (m *machine) replicate(q *quorumModel, after time.Duration) {
 		}
 		m.mu.Unlock()
 	}
+}
+
+// firstGeneration is the generation of a cluster that was never restored.
+type firstGeneration struct{}
+
+func (firstGeneration) Current() (protocol.UUID, bool) { return protocol.UUID{}, false }
+func (firstGeneration) Adopt(protocol.UUID) error      { return nil }
+
+// StartGeneration implements Controller. The simulation has no backups.
+func (m *machine) StartGeneration(context.Context, protocol.UUID) error {
+	return protocol.ErrNotController
 }
 
 // SetVoterEligibility implements Controller. The simulation has no operator.

@@ -46,6 +46,7 @@ func (b *builder) apply(r Record) error {
 	switch r := r.(type) {
 	case *protocol.ClusterRecord:
 		b.image.clusterID = r.ClusterId
+		b.image.generation = Generation{r.Generation, r.ParentGeneration, r.BackupBrokerEpoch}
 		return nil
 	case *protocol.TopicRecord:
 		return b.topic(r)

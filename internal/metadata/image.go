@@ -165,6 +165,7 @@ type Resource struct {
 type Image struct {
 	index          uint64
 	clusterID      string
+	generation     Generation
 	topics         *immutable.SortedMap[string, *Topic]
 	byID           *immutable.SortedMap[TopicID, *Topic]
 	brokers        *immutable.SortedMap[int32, *Broker]
@@ -223,6 +224,21 @@ func (i *Image) at(index uint64) *Image {
 
 // ClusterID returns the cluster ID, or "" before bootstrap.
 func (i *Image) ClusterID() string { return i.clusterID }
+
+// Generation identifies one history of a cluster. A restore from a backup starts another, because it discards everything
+// after the backup and reuses its offsets, epochs and log indexes (decision 0050). It is zero until the first restore.
+type Generation struct {
+	ID     protocol.UUID
+	Parent protocol.UUID // the generation that the backup was taken in
+	// BackupBrokerEpoch is the highest broker epoch in the backup. A broker with a higher one has run in this generation.
+	BackupBrokerEpoch int64
+}
+
+// Follows reports whether the generation began with a backup of generation id.
+func (g Generation) Follows(id protocol.UUID) bool { return g.Parent == id && g.ID != id }
+
+// Generation returns the cluster's generation.
+func (i *Image) Generation() Generation { return i.generation }
 
 // Topic returns the named topic, or nil.
 func (i *Image) Topic(name string) *Topic {

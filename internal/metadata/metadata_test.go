@@ -78,8 +78,12 @@ func randomRecord(t *rapid.T, img *Image) Record {
 			NoVote:  rapid.Bool().Draw(t, "no vote"),
 		}
 	case 9:
-		return &protocol.ClusterRecord{ClusterId: rapid.SampledFrom([]string{"c", "d"}).Draw(t,
-			"cluster")}
+		return &protocol.ClusterRecord{
+			ClusterId:         rapid.SampledFrom([]string{"c", "d"}).Draw(t, "cluster"),
+			Generation:        protocol.UUID{rapid.ByteMax(2).Draw(t, "generation")},
+			ParentGeneration:  protocol.UUID{rapid.ByteMax(2).Draw(t, "parent")},
+			BackupBrokerEpoch: rapid.Int64Range(0, 2).Draw(t, "backup epoch"),
+		}
 	case 8:
 		return &protocol.ProducerIdsRecord{
 			BrokerId: rapid.Int32Range(-1, 3).Draw(t, "b"), BrokerEpoch: img.LastBrokerEpoch(),
@@ -160,7 +164,7 @@ func TestDeltaListsOnlyChangedPartition(t *testing.T) {
 // view returns the contents of an image in comparable form.
 func view(i *Image) map[string]any {
 	out := map[string]any{
-		"cluster": i.ClusterID(), "features": maps.Collect(i.Features()),
+		"cluster": i.ClusterID(), "generation": i.Generation(), "features": maps.Collect(i.Features()),
 		"epoch": i.FeaturesEpoch(), "pid": i.NextProducerID(),
 		"configs": maps.Collect(i.Configs()), "partitions": i.PartitionCount(),
 	}

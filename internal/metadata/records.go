@@ -19,7 +19,11 @@ func (i *Image) Records() iter.Seq[Record] {
 }
 
 func (i *Image) yieldCluster(yield func(Record) bool) bool {
-	if i.clusterID != "" && !yield(&protocol.ClusterRecord{ClusterId: i.clusterID}) {
+	cluster := &protocol.ClusterRecord{
+		ClusterId: i.clusterID, Generation: i.generation.ID, ParentGeneration: i.generation.Parent,
+		BackupBrokerEpoch: i.generation.BackupBrokerEpoch,
+	}
+	if i.clusterID != "" && !yield(cluster) {
 		return false
 	}
 	if !i.yieldFeatures(yield) {

@@ -61,6 +61,7 @@ type Node struct {
 	controller       *controller.Controller
 	controllerClient *controller.Client // sends requests to the active controller
 	peers            *peers             // nil on a standalone node
+	generation       generation
 	imported         importState
 	transport        transport
 	images           *deferredPublisher // feeds metadata images to replicas

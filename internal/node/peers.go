@@ -114,7 +114,7 @@ func (p *peers) open(comps *components, directory protocol.UUID) error {
 	p.transport = rpc.New(rpc.Options{
 		Listener: p.listener, Dial: p.n.env.Dial, Credentials: credentials, Store: p.n.store,
 		Address: p.addressOfNode, OnPeerLost: p.suspect, Logger: p.n.env.Logger, Metrics: &p.n.metrics.RPC,
-		UnencryptedFetch: !config.ClusterReplicationEncryption.In(p.n.static),
+		Generation: p.n.generation.Name, UnencryptedFetch: !config.ClusterReplicationEncryption.In(p.n.static),
 	})
 	p.n.transport = struct {
 		rpc.Caller
@@ -165,6 +165,9 @@ func (p *peers) probe(ctx context.Context, id metadata.BrokerID) error {
 func (p *peers) connectRaft(o *raft.Options) {
 	o.AwaitBootstrap = true
 	self := raft.Identity{Directory: p.self.Directory, Cluster: func() string {
+		if name := p.n.generation.Name(); name != "" {
+			return raft.GenerationID(name)
+		}
 		if id := p.n.store.Image().ClusterID(); id != "" {
 			return id
 		}
@@ -237,7 +240,7 @@ func (p *peers) startMembership(comps *components) error {
 		FS: vfs.Private(p.n.env.FS), Dir: p.n.raftDir(), Self: p.self, Expect: p.conf.Expect, ClusterID: p.formerClusterID,
 		Store: p.n.store, Quorum: quorum{p.n}, Transport: p.transport, Gossip: p.serf,
 		Controller: p.n.controller, Session: session, NewID: p.n.newID, Logger: p.n.env.Logger,
-		BootstrapDelay: p.bootstrapDelay(ip),
+		Generation: &p.n.generation, BootstrapDelay: p.bootstrapDelay(ip),
 	})
 	if err != nil {
 		return errors.Join(err, p.serf.Close())

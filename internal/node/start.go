@@ -50,6 +50,9 @@ func (n *Node) start(ctx context.Context, comps *components) error {
 	if err != nil {
 		return err
 	}
+	if err := n.generation.load(n.env.FS, n.raftDir(), found.Image.ClusterID()); err != nil {
+		return err
+	}
 	n.setNotReady("broker is starting: opening logs")
 	if err := n.openLogs(comps); err != nil {
 		return err
@@ -66,6 +69,9 @@ func (n *Node) start(ctx context.Context, comps *components) error {
 		return err
 	}
 	if err := n.finishImport(); err != nil {
+		return err
+	}
+	if err := n.adoptLogDirs(); err != nil {
 		return err
 	}
 	n.setNotReady("broker is starting: registering")
@@ -252,7 +258,7 @@ func (n *Node) catchUp(ctx context.Context, comps *components) error {
 		return fmt.Errorf("waiting for the metadata log: %w", err)
 	}
 	comps.add("controller", n.controller.Run, nil)
-	return nil
+	return n.startStandaloneGeneration(ctx)
 }
 
 // serve assigns the replicas their roles, in the leader epochs that followed registration, and starts serving

@@ -91,7 +91,7 @@ func TestUnknownTagInMetadataRecord(t *testing.T) {
 		"next to a known tag":       "05 00 00000001" + id + "02 01 04 00000002 2a 00",
 		"in a list": "00 00 00000001" + id +
 			"0000000000000007 02 0261 0268 2384 0000 01 00 02 ffff 01 00 00 00 01 01 00",
-		"after a complete record": "64 00 0263 01 00 00",
+		"after a complete record": "64 00 0263 01 09 00",
 	} {
 		b, err := hex.DecodeString(strings.ReplaceAll(in, " ", ""))
 		if err != nil {

@@ -14,6 +14,14 @@ type JoinClusterRequest struct {
 	NodeId int32 // v0+, default -1
 	// host:port of the node's cluster listener.
 	Address string // v0+
+	// The cluster generation of the node's metadata log.
+	Generation UUID // v0+, tag 0
+	// Set if the metadata log is empty, so that the node can join any generation.
+	EmptyLog bool // v0+, tag 1
+	// Set if the metadata log was restored from a backup of Generation, and the node has not joined the next one yet.
+	Restored bool // v0+, tag 2
+	// With Restored, the highest broker epoch in the backup.
+	BackupBrokerEpoch int64 // v0+, tag 3
 }
 
 // Default sets every field to Kafka's default.
@@ -51,7 +59,40 @@ func (m *JoinClusterRequest) encode(e *Encoder, _ int16) {
 	e.UUID(m.DirectoryId)
 	e.Int32(m.NodeId)
 	e.string(true, m.Address)
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.Generation != (UUID{}) {
+		tags++
+	}
+	if m.EmptyLog {
+		tags++
+	}
+	if m.Restored {
+		tags++
+	}
+	if m.BackupBrokerEpoch != 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.Generation != (UUID{}) {
+		at := e.beginTag(0)
+		e.UUID(m.Generation)
+		e.endTag(at)
+	}
+	if m.EmptyLog {
+		at := e.beginTag(1)
+		e.Bool(m.EmptyLog)
+		e.endTag(at)
+	}
+	if m.Restored {
+		at := e.beginTag(2)
+		e.Bool(m.Restored)
+		e.endTag(at)
+	}
+	if m.BackupBrokerEpoch != 0 {
+		at := e.beginTag(3)
+		e.Int64(m.BackupBrokerEpoch)
+		e.endTag(at)
+	}
 }
 
 func (m *JoinClusterRequest) decode(d *Decoder, _ int16) {
@@ -59,7 +100,26 @@ func (m *JoinClusterRequest) decode(d *Decoder, _ int16) {
 	m.DirectoryId = d.UUID()
 	m.NodeId = d.Int32()
 	m.Address = d.string(true, m.Address)
-	d.skipTags()
+	m.Generation = UUID{}
+	m.EmptyLog = false
+	m.Restored = false
+	m.BackupBrokerEpoch = 0
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.Generation = d.UUID()
+		case tag == 1:
+			m.EmptyLog = d.Bool()
+		case tag == 2:
+			m.Restored = d.Bool()
+		case tag == 3:
+			m.BackupBrokerEpoch = d.Int64()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // JoinClusterResponse is the response of API key 200, versions 0, flexible 0+.
@@ -70,6 +130,11 @@ type JoinClusterResponse struct {
 	NodeId       int32   // v0+, default -1
 	// With NOT_CONTROLLER, host:port of the active controller's cluster listener, or empty if unknown.
 	ControllerAddress string // v0+
+	// The generation that the node must record, if it succeeded or is restored and may join that generation. Any node
+	// can tell a restored node, because the controller may need its vote.
+	Generation UUID // v0+, tag 0
+	// Set with INCONSISTENT_CLUSTER_ID if the cluster ID matches, but the generation does not.
+	OtherGeneration bool // v0+, tag 1
 }
 
 // Default sets every field to Kafka's default.
@@ -108,7 +173,24 @@ func (m *JoinClusterResponse) encode(e *Encoder, _ int16) {
 	e.string(true, m.ClusterId)
 	e.Int32(m.NodeId)
 	e.string(true, m.ControllerAddress)
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.Generation != (UUID{}) {
+		tags++
+	}
+	if m.OtherGeneration {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.Generation != (UUID{}) {
+		at := e.beginTag(0)
+		e.UUID(m.Generation)
+		e.endTag(at)
+	}
+	if m.OtherGeneration {
+		at := e.beginTag(1)
+		e.Bool(m.OtherGeneration)
+		e.endTag(at)
+	}
 }
 
 func (m *JoinClusterResponse) decode(d *Decoder, _ int16) {
@@ -117,5 +199,18 @@ func (m *JoinClusterResponse) decode(d *Decoder, _ int16) {
 	m.ClusterId = d.string(true, m.ClusterId)
 	m.NodeId = d.Int32()
 	m.ControllerAddress = d.string(true, m.ControllerAddress)
-	d.skipTags()
+	m.Generation = UUID{}
+	m.OtherGeneration = false
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.Generation = d.UUID()
+		case tag == 1:
+			m.OtherGeneration = d.Bool()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }

@@ -3,10 +3,16 @@
 package protocol
 
 // ClusterRecord is the metadata record of type 100, versions 0, flexible 0+.
-// Written once, by the first controller of a new cluster.
+// Written by the first controller of a new cluster, and again by the first controller after a restore from a backup.
 type ClusterRecord struct {
 	// 22 base64 characters, like Kafka's cluster IDs.
 	ClusterId string // v0+
+	// Random, and zero until the first restore. Needs jocko.version 3.
+	Generation UUID // v0+, tag 0
+	// The generation that the backup was taken in.
+	ParentGeneration UUID // v0+, tag 1
+	// The highest broker epoch in the backup.
+	BackupBrokerEpoch int64 // v0+, tag 2
 }
 
 // Default sets every field to Kafka's default.
@@ -41,12 +47,53 @@ func (m *ClusterRecord) Decode(d *Decoder, version int16) error {
 
 func (m *ClusterRecord) encode(e *Encoder, _ int16) {
 	e.string(true, m.ClusterId)
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.Generation != (UUID{}) {
+		tags++
+	}
+	if m.ParentGeneration != (UUID{}) {
+		tags++
+	}
+	if m.BackupBrokerEpoch != 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.Generation != (UUID{}) {
+		at := e.beginTag(0)
+		e.UUID(m.Generation)
+		e.endTag(at)
+	}
+	if m.ParentGeneration != (UUID{}) {
+		at := e.beginTag(1)
+		e.UUID(m.ParentGeneration)
+		e.endTag(at)
+	}
+	if m.BackupBrokerEpoch != 0 {
+		at := e.beginTag(2)
+		e.Int64(m.BackupBrokerEpoch)
+		e.endTag(at)
+	}
 }
 
 func (m *ClusterRecord) decode(d *Decoder, _ int16) {
 	m.ClusterId = d.string(true, m.ClusterId)
-	d.skipTags()
+	m.Generation = UUID{}
+	m.ParentGeneration = UUID{}
+	m.BackupBrokerEpoch = 0
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.Generation = d.UUID()
+		case tag == 1:
+			m.ParentGeneration = d.UUID()
+		case tag == 2:
+			m.BackupBrokerEpoch = d.Int64()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // NodeRecord is the metadata record of type 101, versions 0, flexible 0+.

@@ -1,6 +1,8 @@
 package raft
 
 import (
+	"crypto/sha256"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
@@ -29,7 +31,18 @@ const connPoolSize = 2
 // Identity identifies a server to its peers.
 type Identity struct {
 	Directory protocol.UUID // Options.DirectoryID
-	Cluster   func() string // returns the cluster ID, or "" if there is none yet
+	Cluster   func() string // returns the cluster ID or a GenerationID, or "" if there is none yet
+}
+
+// generationPrefix starts a GenerationID. No cluster ID has it.
+const generationPrefix = '!'
+
+// GenerationID returns the value of Identity.Cluster for the cluster generation with the given name. It has the length
+// of a cluster ID, so a version without generations takes it for another cluster. Unlike a cluster ID, it is not
+// accepted by a server that has none yet.
+func GenerationID(name string) string {
+	sum := sha256.Sum256([]byte(name))
+	return string(generationPrefix) + base64.RawURLEncoding.EncodeToString(sum[:])[:clusterIDBytes-1]
 }
 
 // Network builds Options.Transport on top of stream connections. open is called once per Transport. address resolves
@@ -164,6 +177,9 @@ func (i Identity) verify(handshake [handshakeBytes]byte) error {
 		return fmt.Errorf("connection is for directory ID %s, but this server is %s", directory, i.Directory)
 	}
 	theirs, ours := string(handshake[len(directory):]), i.Cluster()
+	if theirs != ours && (theirs[0] == generationPrefix || ours != "" && ours[0] == generationPrefix) {
+		return errors.New("connection is from another cluster, or from another generation of this cluster")
+	}
 	if ours != "" && theirs[0] != 0 && theirs != ours {
 		return fmt.Errorf("connection is from cluster %s, but this server is in cluster %s", theirs, ours)
 	}

@@ -138,6 +138,12 @@ func TestHandshakeRejectsWrongServerOrCluster(t *testing.T) {
 		{self, a, "", true},
 		{self, "", "", true},
 		{self, a, b, false},
+		{self, GenerationID(a), GenerationID(a), true},
+		{self, GenerationID(a), GenerationID(b), false},
+		{self, GenerationID(a), a, false},
+		{self, a, GenerationID(a), false},
+		{self, GenerationID(a), "", false},
+		{self, "", GenerationID(a), false},
 		{protocol.UUID{8}, a, a, false},
 		{protocol.UUID{8}, "", "", false},
 	} {

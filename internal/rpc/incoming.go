@@ -171,7 +171,7 @@ func (in *incoming) release(r *request) {
 
 // decodeHeader fills in r from its frame. An error closes the connection.
 func (in *incoming) decodeHeader(r *request, frame []byte) error {
-	clusterID := in.transport.opt.Store.Image().ClusterID()
+	clusterID := in.transport.clusterName()
 	r.body, r.Cluster = protocol.NewDecoder(frame), clusterID
 	if err := r.Decode(r.body); err != nil {
 		return err

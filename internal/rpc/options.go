@@ -16,6 +16,9 @@ type Options struct {
 	Dial        func(ctx context.Context, network, addr string) (net.Conn, error)
 	Credentials Credentials
 	Store       *metadata.Store // provides this node's ID and applied index
+	// Generation, if not nil, returns the name of this node's cluster generation, or "" for the first. A name replaces
+	// the cluster ID in calls, so that generations reject each other. It must not block.
+	Generation func() string
 	// Address returns a node's inter-node host:port, or "" if unknown. It must not block.
 	Address func(metadata.BrokerID) string
 	// OnPeerLost, if not nil, is called when a node may be dead: a connection to it broke or was refused. It is only

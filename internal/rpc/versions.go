@@ -99,12 +99,22 @@ func (p *Transport) header(key protocol.Key, version int16, id int32, to metadat
 	h := &protocol.CallHeader{
 		Key: key, Version: version, CorrelationID: id, To: int32(to),
 		TimeoutMs: int32(min(timeout, time.Hour).Milliseconds()),
-		Cluster:   p.opt.Store.Image().ClusterID(),
+		Cluster:   p.clusterName(),
 	}
 	if self := p.opt.Store.Self(); self >= 0 {
 		h.From = strconv.Itoa(int(self))
 	}
 	return h
+}
+
+// clusterName returns the value that the nodes of one cluster generation share, or "" if it is not known yet.
+func (p *Transport) clusterName() string {
+	if p.opt.Generation != nil {
+		if name := p.opt.Generation(); name != "" {
+			return name
+		}
+	}
+	return p.opt.Store.Image().ClusterID()
 }
 
 // apiVersions returns the ApiVersions response listing this node's handlers.

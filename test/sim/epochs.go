@@ -113,3 +113,11 @@ func (c *Cluster) Controller() *Machine {
 
 // name identifies the machine's current process.
 func (m *Machine) name() string { return fmt.Sprintf("%d.%d", m.Number, m.starts) }
+
+// forget discards the epochs seen so far, which a cluster that is restored from a backup uses again.
+func (e *epochs) forget() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	clear(e.leaders)
+	clear(e.last)
+}

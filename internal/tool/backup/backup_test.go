@@ -97,6 +97,13 @@ func TestPreparedBackup(t *testing.T) {
 	must(t, err)
 	target := t.TempDir()
 	must(t, m.Restore(t.Context(), dest, layoutIn(target), &p))
+	for _, dir := range []string{"a", "b", "meta", "meta/__raft"} {
+		dir = filepath.Join(target, dir)
+		if g, err := commitlog.ReadGeneration(vfs.OS(), dir); err != nil || !g.Restored {
+			t.Errorf("%s: got generation %+v and error %v, want a restored one", dir, g, err)
+		}
+		must(t, os.Remove(filepath.Join(dir, commitlog.GenerationFile)))
+	}
 	if got, want := snapshot(t, target), snapshot(t, root); !maps.Equal(got, want) {
 		t.Errorf("restored %d files that differ from the %d original ones", len(got), len(want))
 	}

@@ -13,6 +13,7 @@ import (
 	"strconv"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/raft"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -107,7 +108,7 @@ func (l *Layout) listDataExcludingNested(dir string) ([]string, error) {
 }
 
 // Restore copies the backup in dir to a node's directories and verifies each file. A node does not start from them
-// until it has succeeded.
+// until it has succeeded. They are marked as restored, so the node joins only a new generation of its cluster.
 //
 // It fails before it copies a file if CheckTarget does or the node is running. If a file is corrupt, the copy fails or
 // ctx ends, the directories keep their restore markers, and the call can be repeated.
@@ -155,6 +156,11 @@ func (m *Manifest) restoreFiles(ctx context.Context, dir string, node Layout, p 
 	}
 	if err := m.copyTo(ctx, dir, node, p); err != nil {
 		return err
+	}
+	for _, target := range append(slices.Clone(node.Dirs), filepath.Join(node.Dirs[node.Metadata], raft.DirName)) {
+		if err := commitlog.MarkRestored(vfs.OS(), target); err != nil {
+			return err
+		}
 	}
 	for _, target := range node.Dirs {
 		if err := vfs.WriteAtomic(vfs.OS(), filepath.Join(target, commitlog.RestoreMarker), []byte(m.copiedText(node))); err != nil {

@@ -1,0 +1,116 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
+	"github.com/travisjeffery/jocko/internal/vfs"
+)
+
+// generation is the cluster generation of this node's metadata log (decision 0050). It is stored beside the log,
+// because a log that is still being replicated passes through earlier generations. It implements
+// membership.Generation.
+type generation struct {
+	fs      vfs.FS
+	dir     string
+	current atomic.Pointer[namedGeneration]
+}
+
+type namedGeneration struct {
+	commitlog.ClusterGeneration
+	name string
+}
+
+// load reads the generation of the metadata log in dir, which belongs to the given cluster.
+func (g *generation) load(fsys vfs.FS, dir, clusterID string) error {
+	g.fs = fsys
+	g.dir = dir
+	stored, err := commitlog.ReadGeneration(fsys, dir)
+	g.set(stored, clusterID)
+	return err
+}
+
+func (g *generation) set(to commitlog.ClusterGeneration, clusterID string) {
+	next := &namedGeneration{ClusterGeneration: to}
+	switch {
+	case to.Restored:
+		next.name = fmt.Sprintf("%s (restored from generation %s)", clusterID, to.ID)
+	case to.ID != protocol.UUID{}:
+		next.name = "generation " + to.ID.String()
+	}
+	g.current.Store(next)
+}
+
+// Name returns the text that nodes must share to communicate, or "" if the cluster was never restored.
+func (g *generation) Name() string { return g.current.Load().name }
+
+func (g *generation) Current() (id protocol.UUID, restored bool) {
+	current := g.current.Load()
+	return current.ID, current.Restored
+}
+
+func (g *generation) Adopt(id protocol.UUID) error {
+	next := commitlog.ClusterGeneration{ID: id}
+	if g.current.Load().ClusterGeneration == next {
+		return nil
+	}
+	if err := commitlog.WriteGeneration(vfs.Private(g.fs), g.dir, next); err != nil {
+		return fmt.Errorf("recording the cluster generation: %w", err)
+	}
+	g.set(next, "")
+	return nil
+}
+
+// startStandaloneGeneration starts a new generation if this standalone node was restored. Nodes may have joined it
+// after the backup.
+func (n *Node) startStandaloneGeneration(ctx context.Context) error {
+	parent, restored := n.generation.Current()
+	if !restored {
+		return nil
+	}
+	err := rpc.Retry(ctx, func() (retry bool, err error) {
+		err = n.controller.StartGeneration(ctx, parent)
+		return rpc.IsRetriable(err), err
+	})
+	if err != nil {
+		return fmt.Errorf("starting a new cluster generation: %w", err)
+	}
+	return n.generation.Adopt(n.store.Image().Generation().ID)
+}
+
+// adoptLogDirs records the cluster's generation in the log dirs. It rejects one with partitions of another generation:
+// they have other records at the same offsets and leader epochs, which replication cannot detect.
+func (n *Node) adoptLogDirs() error {
+	cluster := n.store.Image().Generation()
+	want := commitlog.ClusterGeneration{ID: cluster.ID}
+	for _, dir := range n.dirs.Statuses() {
+		if dir.Err != nil {
+			continue
+		}
+		stored, err := commitlog.ReadGeneration(n.env.FS, dir.Path)
+		if err != nil {
+			return err
+		}
+		if stored == want {
+			continue
+		}
+		contents, err := commitlog.InspectDir(n.env.FS, dir.Path)
+		if err != nil {
+			return err
+		}
+		inherited := stored.ID == cluster.ID || stored.Restored && cluster.Follows(stored.ID)
+		if !inherited && (contents.Partitions > 0 || contents.Err != nil) {
+			return fmt.Errorf("%s belongs to another generation of the cluster: the cluster was restored from a backup, "+
+				"and this directory is not part of that restore. Replace it with an empty directory, and keep the old "+
+				"one while you may need records that only it has. See docs/operations/backup.md", dir.Path)
+		}
+		if err := commitlog.WriteGeneration(n.env.FS, dir.Path, want); err != nil {
+			return fmt.Errorf("recording the cluster generation: %w", err)
+		}
+	}
+	return nil
+}
