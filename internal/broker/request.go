@@ -129,7 +129,7 @@ func (b *Broker) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error)
 
 // errOutdated closes the connection, so that the client looks for leaders on another broker. A response would name
 // this broker, and the client would keep coming back.
-var errOutdated = errors.New("broker is fenced and its metadata is out of date")
+var errOutdated = errors.New("broker is fenced or disconnected, and its metadata is out of date")
 
 // respond returns the Finish of a request whose response is already known.
 func (b *Broker) respond(rq *Request, m protocol.Message) server.Finish {

@@ -33,6 +33,8 @@ type JoinResult struct {
 	// Applied is a metadata log index at which the node was a member. It covers everything committed before the join
 	// request.
 	Applied uint64
+
+	via string // address of the controller
 }
 
 // Join blocks until the node has bootstrapped, joined or rejoined a cluster, retrying as necessary. An error is
@@ -46,8 +48,12 @@ func (m *Membership) Join(ctx context.Context, id metadata.BrokerID) (JoinResult
 	policy := timing.Backoff{Min: minBackoff, Max: maxBackoff}
 	for backoff := policy.Min; ; backoff = policy.Next(backoff) {
 		result, err := m.tryJoin(ctx, id, logged)
-		if err != nil || result.ClusterID != "" {
+		if err != nil {
 			return result, err
+		}
+		if result.ClusterID != "" {
+			m.recordJoin(result)
+			return result, nil
 		}
 		if !m.isNew() && backoff == maxBackoff {
 			m.advertiseCluster()
@@ -93,7 +99,8 @@ func (m *Membership) tryJoin(ctx context.Context, id metadata.BrokerID, logged m
 		}
 		switch {
 		case err == nil:
-			m.recordJoin(result, address)
+			m.idHeldSince = time.Time{}
+			m.otherGenerationSince = time.Time{}
 			return result, nil
 		case errors.Is(err, errRejected):
 			return JoinResult{}, err
@@ -114,10 +121,9 @@ func (m *Membership) tryJoin(ctx context.Context, id metadata.BrokerID, logged m
 }
 
 // recordJoin records that the node is a member and releases its bootstrap promise.
-func (m *Membership) recordJoin(result JoinResult, address string) {
+func (m *Membership) recordJoin(result JoinResult) {
 	m.joined = result
-	m.Logger.Info("joined cluster", "node", result.ID, "cluster", result.ClusterID,
-		"via", address)
+	m.Logger.Info("joined cluster", "node", result.ID, "cluster", result.ClusterID, "via", result.via)
 	if p := m.promises.current(); p != nil {
 		_ = m.promises.release(p.attempt) // a leftover promise is ignored once there is a log
 	}
@@ -181,6 +187,7 @@ func (m *Membership) requestJoin(ctx context.Context, address string,
 	m.describeGeneration(request)
 	for range 2 {
 		resp, applied, err := call[*protocol.JoinClusterResponse](ctx, m.Transport, address, request)
+		m.evidence.record(address, request, resp, applied, err)
 		if err != nil {
 			return JoinResult{}, err
 		}
@@ -190,7 +197,8 @@ func (m *Membership) requestJoin(ctx context.Context, address string,
 			return JoinResult{}, fmt.Errorf("%w: the controller at %s runs an earlier version and is not part of this "+
 				"node's restore. See docs/operations/backup.md", errOtherGeneration, address)
 		case code == 0:
-			return JoinResult{metadata.BrokerID(resp.NodeId), resp.ClusterId, applied}, m.adoptGeneration(resp.Generation)
+			result := JoinResult{metadata.BrokerID(resp.NodeId), resp.ClusterId, applied, address}
+			return result, m.adoptGeneration(resp.Generation)
 		case request.Restored && resp.Generation != protocol.UUID{}:
 			m.Wake() // retry as a node of that generation
 			return JoinResult{}, cmp.Or(m.adoptGeneration(resp.Generation), error(code))
@@ -299,7 +307,7 @@ func (m *Membership) handleJoin(ctx context.Context, _ metadata.BrokerID,
 		m.Wake() // add the new member to the quorum now
 		return resp, nil
 	}
-	resp = &protocol.JoinClusterResponse{NodeId: -1}
+	resp = &protocol.JoinClusterResponse{ClusterId: before.ClusterID(), NodeId: -1}
 	resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(err)
 	if rpc.IsRetriable(err) {
 		resp.ErrorCode = int16(protocol.ErrNotController)

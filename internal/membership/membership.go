@@ -4,7 +4,8 @@
 //
 //	bootstrap  the expected number of nodes discover each other and create a cluster
 //	join       a node that discovers a member sends a join request to the active controller
-//	rejoin     a restarted member sends the same request, which updates its address
+//	rejoin     a restarted member sends the same request, which updates its address; so does a running node that has
+//	           lost contact with the quorum, in case it was removed
 //
 // Invariant: a node durably promises itself to one bootstrap attempt at a time, and a cluster is created only with
 // the promises of all its initial members. Two clusters that bootstrap concurrently therefore share no member,
@@ -101,6 +102,7 @@ type Options struct {
 // Membership manages one node's membership and, on the leader, the set of voters.
 type Membership struct {
 	Options
+	// The fields owned by Join pass to KeepJoined once it has returned.
 	promises       promises
 	changed        chan struct{} // capacity 1: gossip or the metadata changed
 	joined         JoinResult    // set by Join, read by Run
@@ -114,6 +116,10 @@ type Membership struct {
 	advertised time.Time       // of the last advertiseCluster; owned by Join, then by Run
 
 	converged chan metadata.Quorum // unbuffered: Run offers each quorum that needs no change
+
+	evidence      quorumEvidence // owned by Join
+	requiredIndex atomic.Uint64  // metadata that KeepJoined knows to exist, and has allowed time to arrive
+	lockedOut     atomic.Bool    // a majority of the voters has another cluster secret
 
 	stopping atomic.Bool // set by AddSuccessor
 }

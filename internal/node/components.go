@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 )
 
 // components holds a node's running components in start order. They are stopped one at a time in reverse order.
 type components struct {
 	list    []*component
-	failure chan error
+	failure chan struct{}
+	once    sync.Once // closes failure
 }
 
 type component struct {
@@ -33,19 +35,16 @@ func (p *components) add(name string, run func(context.Context) error, closeFn f
 	go func() {
 		err := run(ctx)
 		if err != nil && ctx.Err() == nil {
-			select {
-			case failed <- fmt.Errorf("%s: %w", name, err):
-			default:
-			}
+			p.once.Do(func() { close(failed) })
 		}
 		c.done <- err
 	}()
 }
 
-// failed returns a channel that receives the first error of a component that stopped on its own.
-func (p *components) failed() chan error {
+// failed returns a channel that is closed when a component has stopped on its own. stop returns its error.
+func (p *components) failed() chan struct{} {
 	if p.failure == nil {
-		p.failure = make(chan error, 1)
+		p.failure = make(chan struct{})
 	}
 	return p.failure
 }

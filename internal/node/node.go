@@ -156,7 +156,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	case <-ctx.Done():
 	case err = <-n.raft.Done():
 		err = metadataLogError(err, n.raftDir(), n.peers == nil)
-	case err = <-comps.failed():
+	case <-comps.failed():
 	}
 	n.setNotReady("broker is stopping")
 	return err

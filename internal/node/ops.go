@@ -112,6 +112,9 @@ func (n *Node) checkReady() error {
 		return errors.New("every online log dir is stalled")
 	}
 	if n.peers != nil && n.peers.lease() <= 0 {
+		if n.peers.member.Outdated() {
+			return errors.New("the cluster continues without this node, which does not receive its metadata")
+		}
 		if n.raft.LeaderID() == metadata.NoLeader {
 			return errors.New("cluster has no controller: a majority of the metadata quorum's voters must be up")
 		}

@@ -205,6 +205,7 @@ func (p *peers) join(ctx context.Context, comps *components) error {
 	}
 	p.n.store.SetSelf(joined.ID)
 	comps.add("membership", p.member.Run, nil)
+	comps.add("rejoining the cluster", p.member.KeepJoined, nil)
 	if err := p.n.store.WaitApplied(ctx, joined.Applied); err != nil {
 		return fmt.Errorf("catching up with the cluster: %w", err)
 	}
@@ -304,7 +305,7 @@ func (n *Node) metadataOutdated() bool {
 		return false
 	}
 	s := n.peers.session.Load()
-	return s != nil && s.Outdated()
+	return s != nil && (s.Outdated() || n.peers.member.Outdated())
 }
 
 // lease returns the time left on the controller's lease; 0 or less if the broker has none.

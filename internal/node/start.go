@@ -62,7 +62,7 @@ func (n *Node) start(ctx context.Context, comps *components) error {
 		return err
 	}
 	n.build(comps)
-	ctx, stop := cancelOnRaftFailure(ctx, n.raft)
+	ctx, stop := cancelOnFailure(ctx, n.raft, comps)
 	defer stop()
 	n.setNotReady("broker is starting: catching up with the cluster")
 	if err := n.catchUp(ctx, comps); err != nil {
@@ -87,14 +87,17 @@ func (n *Node) start(ctx context.Context, comps *components) error {
 	return n.serve(ctx, comps)
 }
 
-// cancelOnRaftFailure returns a child of ctx that is canceled if the metadata log fails. Startup may wait for other
-// nodes indefinitely and would otherwise not notice.
-func cancelOnRaftFailure(ctx context.Context, log *raft.Node) (context.Context, context.CancelFunc) {
+// cancelOnFailure returns a child of ctx that is canceled if the metadata log or a component fails. Startup may wait
+// for other nodes indefinitely and would otherwise not notice.
+func cancelOnFailure(ctx context.Context, log *raft.Node, comps *components) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
+	failed := comps.failed()
 	go func() {
 		select {
 		case err := <-log.Done():
 			cancel(fmt.Errorf("metadata log failed: %w", err))
+		case <-failed:
+			cancel(errors.New("a component failed")) // components.stop reports which
 		case <-ctx.Done():
 		}
 	}()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/timing"
 )
@@ -172,6 +173,13 @@ type unreachable struct{ cause error }
 
 func (u unreachable) Error() string { return fmt.Sprintf("node is unreachable: %v", u.cause) }
 func (u unreachable) Unwrap() error { return ErrUnreachable }
+
+// IsSecretMismatch reports whether a call failed because the two nodes do not share a cluster secret.
+func IsSecretMismatch(err error) bool {
+	u, _ := errors.AsType[unreachable](err)
+	r, ok := errors.AsType[rejection](u.cause)
+	return ok && r.reason == metrics.RejectedSecret
+}
 
 // run connects, and serves the connection until it ends.
 func (l *link) run(a *attempt) {
