@@ -25,19 +25,19 @@ func newPartitionRecover() *cobra.Command {
 	var c partitionRecover
 	cmd := &cobra.Command{
 		Use:   "recover TOPIC:PARTITION",
-		Short: "Salvage a corrupt replica that no other replica can replace",
-		Long: `Salvage the only complete replica of a partition, which is corrupt or cannot be opened. The broker
-reads the whole log, and the command shows the offsets that would be lost and prompts for
-confirmation.
+		Short: "Salvage a corrupt replica that no other copy can repair",
+		Long: `Salvage a replica whose corrupt records no other copy has. The broker reads the whole log and
+repairs what it can from other replicas and quarantined directories. The command shows the offsets
+that would still be lost and prompts for confirmation.
 
 The broker then takes the partition offline, reads the log again and rewrites the corrupt segments.
 Every valid record keeps its offset, consumers skip the lost offsets, and none is reused. Copies of
 the original segments are quarantined, with zeros in place of unreadable blocks: image a failing
 disk first. An interrupt before the rewrite ends changes nothing.
 
-The command is rejected if another replica has all committed records, because the broker then
-rebuilds the corrupt one without a loss. If that replica is permanently lost or also corrupt, stop
-its broker and add --force. The command requires Jocko and ALTER on the cluster.`,
+The command is rejected if another copy has some of those offsets, or if the broker of another
+replica is down. --force accepts the loss anyway, unless that replica is in the ISR and may have all
+of them. The command requires Jocko and ALTER on the cluster.`,
 		Example: `  jocko partition recover orders:3 --dry-run
   jocko partition recover orders:3
   jocko partition recover orders:3 --broker 2 --yes --json`,
@@ -46,7 +46,7 @@ its broker and add --force. The command requires Jocko and ALTER on the cluster.
 		RunE:              c.run,
 	}
 	cmd.Flags().Int32Var(&c.broker, "broker", -1, "`id` of the replica's broker; needed only without a leader or a sole replica")
-	cmd.Flags().BoolVar(&c.force, "force", false, "salvage even if a stopped broker has all committed records")
+	cmd.Flags().BoolVar(&c.force, "force", false, "salvage even if a copy outside the ISR may have the lost records")
 	c.consent.addFlags(cmd)
 	c.conn.addFlags(cmd)
 	c.format.addFlag(cmd)

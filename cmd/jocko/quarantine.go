@@ -76,7 +76,8 @@ func newQuarantineList() *cobra.Command {
 		Short: "List the partition directories that brokers keep but do not serve",
 		Long: `List the partition directories that the running brokers keep but do not serve: corrupt, stale or
 reassigned replicas, whose names end in -stray, and directories of unknown topics. Retention does
-not free their space. The last column shows why one may hold the only copy of some records.`,
+not free their space. The last column shows why one cannot be compared with the replicas of its
+partition. "jocko quarantine remove --dry-run" compares the others.`,
 		Example: `  jocko quarantine list
   jocko quarantine list --broker 2 --json`,
 		Args: maxArgs(0),
@@ -99,6 +100,10 @@ type quarantineRemoval struct {
 	client.QuarantinedDir
 	Result string `json:"result"` // removed, would be removed or kept
 	Error  string `json:"error,omitempty"`
+	// Unique holds the offsets that no in-sync replica has. It is set with --force or --dry-run.
+	Unique []client.Loss `json:"unique,omitempty"`
+
+	err error
 }
 
 func newQuarantineRemove() *cobra.Command {
@@ -108,9 +113,9 @@ func newQuarantineRemove() *cobra.Command {
 		Short: "Permanently delete quarantined directories",
 		Long: `Permanently delete quarantined directories, after a prompt. The brokers keep running.
 
-Only corrupt or stale copies of a partition that is now healthy are deleted. Any other directory is
-kept, and the command fails, because it may hold the only copy of some records. --force deletes it
-anyway. The command requires ALTER on the cluster.`,
+The broker reads each directory and compares it with the in-sync replicas of its partition. If it
+holds intact records that they do not have, it is kept and the command fails. --force lists the
+offsets of those records and then deletes it anyway. The command requires ALTER on the cluster.`,
 		Example: `  jocko quarantine remove --all --dry-run
   jocko quarantine remove orders-3.5f1c0d9be2a34477a1b06c1d0e9f8a72-stray
   jocko quarantine remove --all --broker 2 --yes`,
@@ -141,26 +146,50 @@ func (c *quarantineRemove) run(ctx context.Context, cmd *cobra.Command, adm clie
 		}
 	}
 	dirs = slices.DeleteFunc(dirs, func(q client.QuarantinedDir) bool { return !c.all && !slices.Contains(names, q.Name) })
+	results := c.plan(ctx, cmd.ErrOrStderr(), adm, dirs)
 	if len(dirs) > 0 && !c.consent.dryRun && !c.consent.yes {
 		_ = printQuarantined(cmd.ErrOrStderr(), dirs)
 		if err := c.consent.require(cmd, "Permanently delete these directories?"); err != nil {
 			return err
 		}
 	}
-	results, rows := []quarantineRemoval{}, [][]string{}
+	var rows [][]string
 	var errs []error
-	for _, q := range dirs {
-		r := quarantineRemoval{QuarantinedDir: q, Result: "removed"}
-		if err := client.RemoveQuarantined(ctx, adm, &q, c.force, c.consent.dryRun); err != nil {
-			r.Result, r.Error = "kept", err.Error()
-			errs = append(errs, fmt.Errorf("%s: %w", q.Name, err))
-		} else if c.consent.dryRun {
-			r.Result = "would be removed"
+	for i := range results {
+		r := &results[i]
+		if r.err == nil && !c.consent.dryRun {
+			r.Result = "removed"
+			r.err = client.RemoveQuarantined(ctx, adm, &r.QuarantinedDir, c.force, r.Unique)
 		}
-		results = append(results, r)
-		rows = append(rows, []string{strconv.Itoa(int(q.Broker)), oneLine(q.Name), config.HumanBytes(q.Size), r.Result})
+		if r.err != nil {
+			r.Result = "kept"
+			r.Error = r.err.Error()
+			errs = append(errs, fmt.Errorf("%s: %w", r.Name, r.err))
+		}
+		rows = append(rows, []string{strconv.Itoa(int(r.Broker)), oneLine(r.Name), config.HumanBytes(r.Size), r.Result})
 	}
 	return errors.Join(append(errs, c.format.print(cmd, results, []string{"BROKER", "NAME", "SIZE", "RESULT"}, rows))...)
+}
+
+// plan lists the offsets that a forced removal would lose. Without --force or --dry-run it sends no request, because
+// the removal itself compares the records.
+func (c *quarantineRemove) plan(ctx context.Context, out io.Writer, adm client.Client, dirs []client.QuarantinedDir,
+) []quarantineRemoval {
+	results := []quarantineRemoval{}
+	for _, q := range dirs {
+		r := quarantineRemoval{QuarantinedDir: q, Result: "would be removed"}
+		if c.force || c.consent.dryRun {
+			r.Unique, r.err = client.PlanRemoval(ctx, adm, &q, c.force)
+		}
+		if r.err == nil && len(r.Unique) > 0 {
+			fmt.Fprintf(out, "%s on broker %d holds records that no in-sync replica has, at these offsets:\n", oneLine(q.Name), q.Broker)
+			for _, l := range r.Unique {
+				fmt.Fprintf(out, "  %d-%d\n", l.From, l.To-1)
+			}
+		}
+		results = append(results, r)
+	}
+	return results
 }
 
 // metadataQuarantine is the output of `quarantine metadata --format json`.

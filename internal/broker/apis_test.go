@@ -31,7 +31,8 @@ func init() {
 	exclude(interNodeOnly, protocol.BrokerRegistration, protocol.BrokerHeartbeat,
 		protocol.JoinCluster, protocol.BootstrapCluster, protocol.AllocateProducerIds,
 		protocol.AssignReplicasToDirs, protocol.AlterPartition, protocol.GetReplicaLogInfo,
-		protocol.CountUnreadOffsets, protocol.CreateFirstUsers, protocol.AlterDelegationToken, protocol.DescribeReplicaUsage)
+		protocol.CountUnreadOffsets, protocol.CreateFirstUsers, protocol.AlterDelegationToken, protocol.DescribeReplicaUsage,
+		protocol.ReadExtents)
 }
 
 func TestEveryAPIIsServedOrExcluded(t *testing.T) {

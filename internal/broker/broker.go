@@ -28,6 +28,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/quota"
+	"github.com/travisjeffery/jocko/internal/repair"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/sharepartition"
@@ -44,6 +45,7 @@ type Options struct {
 	// ProducerIDs allocates IDs for producers without a transactional ID.
 	ProducerIDs *controller.ProducerIDs
 	Replicas    *replica.Replicas
+	Repairs     *repair.Repairer
 	Groups      *group.Coordinator
 	// Transactions is the local transaction coordinator.
 	Transactions *txn.Coordinator

@@ -12,13 +12,14 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/raft"
+	"github.com/travisjeffery/jocko/internal/repair"
 )
 
 // This file has the Jocko extensions of DescribeLogDirs and AlterReplicaLogDirs that report and repair corruption. They
 // are fields of these APIs so that they need the same permissions and add no API that Kafka lacks (decision 0041).
 
 type (
-	repair         = protocol.AlterReplicaLogDirsRequestRepair
+	repairRequest  = protocol.AlterReplicaLogDirsRequestRepair
 	repairResult   = protocol.AlterReplicaLogDirsResponseRepairResult
 	quarantinedDir = protocol.DescribeLogDirsResponseQuarantinedDir
 )
@@ -30,12 +31,24 @@ func (b *Broker) corruptLogs(dir *commitlog.Dir, logs []*commitlog.Log) (found [
 			continue
 		}
 		if err := l.Corruption(); err != nil {
+			status := b.Repairs.Status(l)
 			found = append(found, protocol.DescribeLogDirsResponseCorruptLog{
 				Topic: l.TP().Topic, Partition: l.TP().Partition, Reason: errorDetail(err),
+				RepairState: repairStateCode(status), RepairDetail: status.Detail,
 			})
 		}
 	}
 	return found
+}
+
+func repairStateCode(s repair.Status) int8 {
+	switch {
+	case s.Lost:
+		return protocol.CorruptionLost
+	case s.Stuck:
+		return protocol.CorruptionStuck
+	}
+	return protocol.CorruptionRepairing
 }
 
 // errorDetail returns the text of err without the generic description of its error code.
@@ -53,7 +66,7 @@ func (b *Broker) isUnclaimed(l *commitlog.Log) bool {
 func (b *Broker) quarantinedDirs(img *metadata.Image, path string, logs []*commitlog.Log) (found []quarantinedDir) {
 	for _, q := range b.Dirs.Quarantined(path) {
 		found = append(found, quarantinedDir{
-			Name: q.Name, Topic: q.TP.Topic, Partition: q.TP.Partition, Bytes: q.Bytes, KeepReason: b.keepReason(img, path, q),
+			Name: q.Name, Topic: q.TP.Topic, Partition: q.TP.Partition, Bytes: q.Bytes, KeepReason: keepReason(img, q.TP),
 		})
 	}
 	for _, l := range logs {
@@ -68,10 +81,9 @@ func (b *Broker) quarantinedDirs(img *metadata.Image, path string, logs []*commi
 	return found
 }
 
-// keepReason explains why a quarantined copy of a partition may still be needed. It is empty for a corrupt or stale
-// copy of a partition that is now healthy, and for a metadata log that the node has fetched again from its cluster.
-func (b *Broker) keepReason(img *metadata.Image, path string, q commitlog.QuarantinedDir) string {
-	tp := q.TP
+// keepReason explains why a quarantined copy of a partition cannot be compared with its replicas. It is empty if it
+// can, and for a metadata log that the node has fetched again from its cluster.
+func keepReason(img *metadata.Image, tp commitlog.TP) string {
 	t := img.Topic(tp.Topic)
 	if t == nil && tp.Topic == raft.DirName { // see commitlog.QuarantinePath
 		if len(slices.Collect(img.Nodes())) < 2 {
@@ -82,27 +94,18 @@ func (b *Broker) keepReason(img *metadata.Image, path string, q commitlog.Quaran
 	if t == nil || int(tp.Partition) >= len(t.Partitions) {
 		return "the partition does not exist"
 	}
-	p := t.Partitions[tp.Partition]
-	log := b.Dirs.Get(tp)
-	switch {
-	case p.Leader == metadata.NoLeader:
+	if t.Partitions[tp.Partition].Leader == metadata.NoLeader {
 		return "the partition has no leader"
-	case len(p.ISR) < p.EstablishedReplicas():
-		return "the partition is under-replicated"
-	case log != nil && log.Corruption() != nil:
-		return "the replica is corrupt"
-	case !b.Dirs.IsReplaceable(path, q.Name, t.ID):
-		return "it is not known to be a corrupt or stale copy of the current topic"
 	}
 	return ""
 }
 
 // repair runs one repair for an authorized client and logs it. Changes are logged here rather than from the response,
 // because they are recorded even without an audit log.
-func (b *Broker) repair(ctx context.Context, rq *Request, m *repair) (result repairResult, err error) {
+func (b *Broker) repair(ctx context.Context, rq *Request, m *repairRequest) (result repairResult, err error) {
 	switch m.Action {
 	case protocol.RepairRemoveQuarantined:
-		return result, b.removeQuarantined(rq, m)
+		return b.removeQuarantined(ctx, rq, m)
 	case protocol.RepairSalvage:
 		return b.salvage(ctx, rq, m)
 	}
@@ -110,35 +113,52 @@ func (b *Broker) repair(ctx context.Context, rq *Request, m *repair) (result rep
 }
 
 // removeQuarantined deletes a directory that quarantinedDirs lists. The client's name is only looked up in that list,
-// so it cannot address any other path, and the KeepReason is that of the current state and not of the client's listing.
-func (b *Broker) removeQuarantined(rq *Request, m *repair) (err error) {
+// so it cannot address any other path. A forced removal must accept the number of unique offsets that a request with
+// ValidateOnly has reported, so no client deletes them without having received them.
+func (b *Broker) removeQuarantined(ctx context.Context, rq *Request, m *repairRequest) (result repairResult, err error) {
 	dirs := b.quarantinedDirs(rq.Image, m.LogDir, b.Dirs.Logs())
 	i := slices.IndexFunc(dirs, func(q quarantinedDir) bool { return q.Name == m.Name })
+	if i < 0 {
+		return result, protocol.Reject(protocol.ErrResourceNotFound, "no such quarantined directory")
+	}
+	dir := dirs[i]
+	tp := commitlog.TP{Topic: dir.Topic, Partition: dir.Partition}
+	unique, err := b.Repairs.FindUniqueOffsets(ctx, m.LogDir, m.Name, tp)
+	if err != nil {
+		return result, err
+	}
+	for _, r := range unique {
+		result.Losses = append(result.Losses, protocol.AlterReplicaLogDirsResponseLoss{
+			FirstOffset: int64(r.From), EndOffset: int64(r.To), PreviousTimestamp: -1, NextTimestamp: -1,
+		})
+	}
+	lost := commitlog.CountOffsets(unique)
 	switch {
-	case i < 0:
-		return protocol.Reject(protocol.ErrResourceNotFound, "no such quarantined directory")
-	case dirs[i].KeepReason != "" && !m.Force:
-		return protocol.Reject(protocol.ErrPolicyViolation, "it may hold the only copy of some records: "+dirs[i].KeepReason)
+	case dir.KeepReason != "" && !m.Force:
+		return result, protocol.Reject(protocol.ErrPolicyViolation, "it may hold the only copy of some records: "+dir.KeepReason)
+	case lost > 0 && (!m.Force || !m.ValidateOnly && lost > m.MaxLostOffsets):
+		return result, protocol.Reject(protocol.ErrPolicyViolation,
+			"it may hold the only copy of some records: no in-sync replica has confirmed offsets "+repair.FormatRanges(unique))
 	case m.ValidateOnly:
-		return nil
-	case !dirs[i].Unclaimed:
+		return result, nil
+	case !dir.Unclaimed:
 		err = b.Dirs.RemoveQuarantined(m.LogDir, m.Name)
 	default:
 		// An unclaimed log is still open, and a replica may have claimed it since the listing.
-		if l := b.Dirs.Get(commitlog.TP{Topic: dirs[i].Topic, Partition: dirs[i].Partition}); l != nil && b.isUnclaimed(l) {
+		if l := b.Dirs.Get(tp); l != nil && b.isUnclaimed(l) {
 			err = b.Dirs.Delete(l)
 		}
 	}
 	if err == nil {
-		b.changeLogger(rq).Info("quarantined directory removed", "dir", m.LogDir, "name", m.Name, "bytes", dirs[i].Bytes,
-			"forced", m.Force)
+		b.changeLogger(rq).Info("quarantined directory removed", "dir", m.LogDir, "name", m.Name, "bytes", dir.Bytes,
+			"forced", m.Force, "lost_offsets", repair.FormatRanges(unique))
 	}
-	return err
+	return result, err
 }
 
 // salvage plans or performs the salvage of this broker's replica. The client sends the loss that it accepted from the
 // plan as MaxLostOffsets, because more data may have become corrupt since.
-func (b *Broker) salvage(ctx context.Context, rq *Request, m *repair) (result repairResult, err error) {
+func (b *Broker) salvage(ctx context.Context, rq *Request, m *repairRequest) (result repairResult, err error) {
 	p, err := b.Replicas.ByName(m.Topic, m.Partition)
 	// Clients retry NOT_LEADER_OR_FOLLOWER on the leader, but a salvage concerns the replica of this broker.
 	if errors.Is(err, protocol.ErrNotLeaderOrFollower) {
@@ -149,9 +169,9 @@ func (b *Broker) salvage(ctx context.Context, rq *Request, m *repair) (result re
 	}
 	var report commitlog.SalvageReport
 	if m.ValidateOnly {
-		report, err = b.Replicas.PlanSalvage(ctx, p, m.Force)
+		report, err = b.Repairs.PlanSalvage(ctx, p, m.Force)
 	} else {
-		report, err = b.Replicas.Salvage(ctx, p, m.MaxLostOffsets, m.Force)
+		report, err = b.Repairs.Salvage(ctx, p, m.MaxLostOffsets, m.Force)
 		// A failure is logged too, because it may come after some segments were replaced.
 		b.changeLogger(rq).Info("salvage requested", "topic", m.Topic, "partition", m.Partition,
 			"lost_offsets", report.LostOffsets(), "error", err)

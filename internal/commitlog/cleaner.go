@@ -95,7 +95,7 @@ type cleanCandidate struct {
 // blockedLog is a log whose compaction failed.
 type blockedLog struct {
 	err   error
-	until time.Time // zero if blocked permanently
+	until time.Time // zero if blocked until a repair
 }
 
 // cleanRetryBackoff is the delay before retrying a compaction that failed with a transient error, such as a full
@@ -287,6 +287,19 @@ func (c *cleaner) tryAcquire(l *Log) bool {
 	return true
 }
 
+// acquireBackoff is the interval at which an operation checks whether another one has released a log.
+const acquireBackoff = 100 * time.Millisecond
+
+// acquire waits until l is not being compacted, and keeps it from being compacted until release.
+func (c *cleaner) acquire(ctx context.Context, l *Log) error {
+	for !c.tryAcquire(l) {
+		if err := sleep(ctx, acquireBackoff); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (c *cleaner) release(l *Log) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -297,6 +310,7 @@ func (c *cleaner) release(l *Log) {
 func (c *cleaner) clean(ctx context.Context, l *Log) (err error) {
 	begin := time.Now()
 	changes := l.generation.Load()
+	repairs := l.repairs.Load()
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("panic: %v", p)
@@ -321,10 +335,14 @@ func (c *cleaner) clean(ctx context.Context, l *Log) (err error) {
 		// The log was truncated, trimmed or deleted, or the compaction was canceled. The next pass starts over.
 		return err
 	}
-	return c.handleError(l, err)
+	err = c.handleError(l, err)
+	if l.repairs.Load() != repairs { // the repair has overtaken this compaction
+		c.unblock(l)
+	}
+	return err
 }
 
-// handleError handles a compaction error. Corruption disables compaction of the log permanently, a full disk
+// handleError handles a compaction error. Corruption disables compaction of the log until its repair, a full disk
 // disables it temporarily, and other file system errors take the directory offline.
 func (c *cleaner) handleError(l *Log, err error) error {
 	c.counters.Failures.Add(1)
@@ -353,7 +371,17 @@ func (c *cleaner) block(l *Log, err error, until time.Time) {
 	c.blocked[l] = blockedLog{err, until}
 }
 
-// Uncleanable returns the error that permanently disabled compaction of l, or nil.
+// unblock lets the cleaner compact a log again after its repair.
+func (c *cleaner) unblock(l *Log) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if b, ok := c.blocked[l]; ok && b.until.IsZero() {
+		c.counters.Uncleanable.Add(-1)
+	}
+	delete(c.blocked, l)
+}
+
+// Uncleanable returns the error that has disabled compaction of l until it is repaired, or nil.
 func (d *Dirs) Uncleanable(l *Log) error {
 	c := d.cleaner
 	c.mu.Lock()

@@ -103,7 +103,7 @@ func (o *cleanOutput) beginWithPrefix(h *handle) error {
 		return err
 	}
 	r := batchReader{
-		seg: src.seg, handle: h, limit: o.prefix,
+		seg: src.seg, handle: h, limit: o.prefix, end: src.next,
 		buf: make([]byte, min(int64(len(o.buf)), max(o.prefix, 1))),
 	}
 	for {

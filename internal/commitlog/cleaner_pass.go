@@ -203,14 +203,14 @@ func (j *cleanJob) eachBatch(s cleanSource, fn func(b record.Batch, pos int64,
 	}
 	l := j.log
 	l.mu.Lock()
-	logPath := l.path
+	v := newViewLocked(l, s.seg)
 	l.mu.Unlock()
-	h, err := l.env.fds.reader(l.env.fs, s.seg, logPath)
+	h, err := l.env.fds.reader(l.env.fs, s.seg, v.logPath)
 	if err != nil {
 		return err
 	}
 	defer h.Unpin()
-	r := batchReader{seg: s.seg, handle: h, limit: s.size, buf: j.buf}
+	r := batchReader{seg: s.seg, handle: h, limit: s.size, end: s.next, buf: j.buf}
 	defer func() {
 		if len(r.buf) <= maxKeptBuffer {
 			j.buf = r.buf
@@ -229,6 +229,7 @@ func (j *cleanJob) eachBatch(s cleanSource, fn func(b record.Batch, pos int64,
 				offsetFile(s.seg.base, logSuffix), pos, err)
 		}
 		if err != nil {
+			v.recordCorruption(err)
 			return err
 		}
 		j.c.counters.BytesRead.Add(int64(len(b)))

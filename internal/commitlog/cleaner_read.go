@@ -14,10 +14,12 @@ import (
 type batchReader struct {
 	seg    *segment
 	handle *handle
-	limit  int64  // size of the segment
-	pos    int64  // position of the next batch
-	buf    []byte // grows to the largest batch
-	at, n  int64  // the buffer holds file bytes [at, at+n)
+	limit  int64         // size of the segment
+	end    record.Offset // exclusive bound of its offsets
+	after  record.Offset // the offset after the previous batch
+	pos    int64         // position of the next batch
+	buf    []byte        // grows to the largest batch
+	at, n  int64         // the buffer holds file bytes [at, at+n)
 }
 
 // next returns the next batch and its position, or io.EOF after the last one. The batch is valid until the next
@@ -34,8 +36,9 @@ func (r *batchReader) next() (record.Batch, int64, error) {
 		}
 		b, _, err = record.Next(r.buffered())
 	}
-	if err == nil && (b.LastOffsetDelta() < 0 || b.BaseOffset() < r.seg.base) {
-		err = errTorn
+	if err == nil && (b.LastOffsetDelta() < 0 || b.BaseOffset() < max(r.seg.base, r.after) ||
+		b.BaseOffset() >= r.end || b.LastOffset() >= r.end) {
+		err = errTorn // the checksum does not cover the base offset
 	}
 	if err == nil {
 		err = b.CheckCRC()
@@ -44,6 +47,7 @@ func (r *batchReader) next() (record.Batch, int64, error) {
 		return nil, pos, r.corruptError(err)
 	}
 	r.pos += int64(len(b))
+	r.after = b.NextOffset()
 	return b, pos, nil
 }
 

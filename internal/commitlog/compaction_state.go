@@ -65,6 +65,11 @@ func (s CompactionState) encode() []byte {
 	return fmt.Appendf(b, "crc32: %08x\n", crc32.ChecksumIEEE(b))
 }
 
+func decodeCompaction(b []byte) (s CompactionState, ok bool) {
+	_, err := fmt.Sscanf(string(b), compactionFormat, &s.CompactedTo, &s.Epoch, &s.PurgedTo)
+	return s, err == nil && bytes.Equal(b, s.encode())
+}
+
 // loadCompaction reads the state file. If it is corrupt, any committed record may have been removed.
 func (o *logLoader) loadCompaction() error {
 	l := o.log
@@ -73,9 +78,8 @@ func (o *logLoader) loadCompaction() error {
 	if err != nil {
 		return err
 	}
-	var s CompactionState
-	_, err = fmt.Sscanf(string(b), compactionFormat, &s.CompactedTo, &s.Epoch, &s.PurgedTo)
-	if err != nil || !bytes.Equal(b, s.encode()) {
+	s, ok := decodeCompaction(b)
+	if !ok {
 		l.env.opt.Logger.Warn("corrupt compaction state; assuming compaction up to the high watermark", "file", path)
 		hw := l.HighWatermark()
 		s = CompactionState{CompactedTo: hw, Epoch: l.EpochFor(hw - 1), PurgedTo: hw}

@@ -153,6 +153,7 @@ func OpenDirs(fsys vfs.FS, opt DirsOptions) (*Dirs, error) {
 		fs: vfs.NewRetrying(fsys, opt.Logger), failFastFS: fsys, now: opt.Now, opt: &d.opt, fds: &fdCache{limit: opt.MaxOpenFiles},
 		indexes: newIndexCache(opt.IndexCacheBytes), spaceChecks: make(chan struct{}, 1), health: health,
 	}
+	d.env.corrupt.found = make(chan struct{}, 1)
 	d.SetProducerExpiry(opt.ProducerExpiry)
 	d.scrub.changed = make(chan struct{})
 	d.cleaner = newCleaner(d, opt.Cleaner)

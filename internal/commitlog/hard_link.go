@@ -9,8 +9,8 @@ import (
 )
 
 // A .log file may be a hard link to a segment of the Apache Kafka directory that it was imported from, which must not
-// change. Only truncations and appends modify a .log file in place, and both open it with openUnshared. Everything
-// else renames or removes it. Indexes are never linked.
+// change. Only truncations, appends and repairs modify a .log file in place. They open it with openUnshared, or leave a
+// hard link to a rewrite. Everything else renames or removes it. Indexes are never linked.
 
 // openUnshared opens a .log file for writing. A hard link is first replaced with a copy.
 func openUnshared(fsys vfs.FS, name string) (vfs.File, error) {

@@ -135,9 +135,8 @@ func (v *view) replacedError() error {
 }
 
 func (v *view) truncatedError() error {
-	return fmt.Errorf("%w: %s: segment truncated at position %d; its index refers to later batches",
-		protocol.ErrCorruptMessage,
-		offsetFile(v.seg.base, logSuffix), v.size)
+	return fmt.Errorf("%w: %s: segment truncated at position %d; %w that its index refers to",
+		protocol.ErrCorruptMessage, offsetFile(v.seg.base, logSuffix), v.size, errMissingBatches)
 }
 
 // checkEmpty returns an error if an empty sealed segment has lost its batches. Compaction can leave empty segments,
@@ -350,7 +349,8 @@ func (v *view) scanSegment() (*segment, error) {
 			return nil, v.corruptError(s.size, err)
 		}
 		copy(header[:], b)
-		if ok, err := sc.check(s.size, size, b.CRC()); err != nil || !ok || !s.accepts(header[:]) {
+		if ok, err := sc.check(s.size, size, b.CRC()); err != nil || !ok || !s.accepts(header[:]) ||
+			record.Batch(header[:]).LastOffset() >= v.next {
 			return nil, errors.Join(err, v.corruptError(s.size, errTorn))
 		}
 		s.addBatch(header[:], interval)

@@ -35,7 +35,6 @@ type Log struct {
 	epochs     epochs.Cache
 	producers  producerState
 	err        error // non-nil if the log is offline or deleted
-	corruption error // first corruption found in a log that is still online
 	truncating bool  // a truncation is in progress, so offsets and files disagree
 	hasLinks   bool  // some of the log's files are symlinks
 	unsynced   unsyncedEntries
@@ -56,6 +55,8 @@ type Log struct {
 	compact     atomic.Bool  // equals cfg.Compact
 	salvaging   atomic.Bool  // a salvage holds flushMu, possibly for a long time
 	appended    atomic.Int64 // see AppendedBytes
+	repairing   atomic.Bool  // Dirs.Repair is running
+	repairs     atomic.Int64 // number of repairs that have changed its files
 	truncations atomic.Int64 // number of truncations
 	cleanedTo   atomic.Int64 // cleaner checkpoint offset, or -1 if never compacted
 	startSaved  atomic.Int64 // the log start offset when its checkpoint was last written
@@ -98,6 +99,7 @@ type env struct {
 	producerExpiryMs atomic.Int64              // see Dirs.SetProducerExpiry
 	lastConfig       atomic.Pointer[LogConfig] // see internConfig
 
+	corrupt     corruptLogs
 	spaceChecks chan struct{}         // see Dirs.SpaceChecks
 	health      map[string]*DirHealth // by path of the log directory
 }
@@ -116,12 +118,13 @@ type Counters struct {
 	// removed bytes.
 	MidLogCorruptions atomic.Int64
 	ReadCorruptions   atomic.Int64 // reads that detected corruption
-	CorruptLogs       atomic.Int64 // logs reported by Log.Corruption, each counted at most twice
+	CorruptLogs       atomic.Int64 // times a log went offline or a segment was marked as corrupt
+	RepairedBytes     atomic.Int64 // bytes of batches that repairs have restored
 	RebuiltIndexes    atomic.Int64
 	DeletedSegments   atomic.Int64
 	Stalls            atomic.Int64 // times a log directory stalled
 	ScrubbedBytes     atomic.Int64 // bytes read by the scrubber
-	ScrubCorruptions  atomic.Int64 // logs in which the scrubber found corruption
+	ScrubCorruptions  atomic.Int64 // segments in which the scrubber found corruption
 	ScrubPasses       atomic.Int64 // completed scrubs of a log directory
 }
 
@@ -184,21 +187,6 @@ func (l *Log) Err() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.checkLocked()
-}
-
-// Corruption returns the error that took the log offline, or else the first corruption found in it. In the latter
-// case the intact parts are still served. It returns nil if the log was deleted or its log directory is offline,
-// which implies nothing about the files.
-func (l *Log) Corruption() error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	switch {
-	case l.dir.Err() != nil, errors.Is(l.err, errDeleted):
-		return nil
-	case l.err != nil:
-		return l.err
-	}
-	return l.corruption
 }
 
 func (l *Log) checkLocked() error {
@@ -377,6 +365,7 @@ func (l *Log) failLocked(err error) {
 		l.err = err
 		l.generation.Add(1)
 		l.env.counters.CorruptLogs.Add(1)
+		l.env.corrupt.add(l)
 		l.env.opt.Logger.Error("partition is offline", "topic", l.tp.Topic, "partition", l.tp.Partition,
 			"dir", l.dir.path, "error", err)
 	}

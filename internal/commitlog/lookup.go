@@ -86,10 +86,11 @@ func (l *Log) findMaxTimestamp() (found TimestampOffset, ok bool, err error) {
 
 // maxTimestampFrom returns the largest timestamp in a segment at or above offset from, or -1 if there is none. It reads
 // only batch headers, except for a batch that straddles from.
-func (l *Log) maxTimestampFrom(s *segment, from record.Offset) (int64, error) {
+func (l *Log) maxTimestampFrom(s *segment, from record.Offset) (_ int64, err error) {
 	l.mu.Lock()
 	v := l.timeIndexViewLocked(s)
 	l.mu.Unlock()
+	defer func() { v.recordCorruption(err) }()
 	largest := int64(record.NoTimestamp)
 	h, err := l.env.fds.reader(l.env.fs, s, v.logPath)
 	if err != nil {
@@ -148,6 +149,7 @@ func (l *Log) maxTimestampOf(s *segment) (int64, error) {
 		return largest, nil
 	}
 	times, err := v.readTimeIndex()
+	v.recordCorruption(err)
 	if err != nil || len(times) == 0 {
 		return record.NoTimestamp, err
 	}
@@ -169,6 +171,7 @@ func (l *Log) searchSegment(s *segment, timestamp int64) (
 	dropped := s.times.dropped
 	loaded := s.loaded
 	l.mu.Unlock()
+	defer func() { v.recordCorruption(err) }()
 	times, err := v.loadTimeIndex(inMemory, dropped, loaded)
 	if err != nil {
 		return found, false, err

@@ -266,6 +266,9 @@ func (o *logLoader) loadSegments() (scanned bool, err error) {
 		if err == nil && active.next < p.recovery {
 			err = errTorn // durable data is missing
 		}
+		if err == nil && size > 0 && p.recovery > 0 && active.next > p.recovery {
+			err = errTorn // the last batch may have corrupt offsets, which only recovery detects
+		}
 		if err == nil {
 			active.syncedSize = size
 			l.dir.trimIndexesLocked(active)
@@ -287,6 +290,6 @@ func (o *logLoader) loadSegments() (scanned bool, err error) {
 		o.recoveries <- struct{}{}
 		defer func() { <-o.recoveries }()
 	}
-	r := recovery{log: l, point: p.recovery}
+	r := recovery{log: l, point: p.recovery, clean: p.clean}
 	return true, r.run()
 }

@@ -151,10 +151,9 @@ func (p *producerLoader) replay(s *segment, from, until record.Offset,
 	if errors.Is(err, io.EOF) {
 		return nil
 	}
-	if err != nil {
-		return v.corruptError(pos, err)
-	}
-	return nil
+	err = v.corruptError(pos, err)
+	v.recordCorruption(err)
+	return err
 }
 
 // maxControlBatch is the size of the largest control batch accepted. A marker has 78 bytes.

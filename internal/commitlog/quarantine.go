@@ -62,6 +62,21 @@ func (d *logDir) listQuarantined() (found []QuarantinedDir) {
 	return found
 }
 
+// findQuarantined returns the paths of a partition's quarantined directories, sorted. It does not access the disk.
+func (d *logDir) findQuarantined(tp TP) (paths []string) {
+	d.quarantined.Range(func(key, _ any) bool {
+		path := key.(string)
+		// A very long topic name is truncated in the directory's name.
+		if found, _, _ := parsePartitionDir(filepath.Base(path)); found.Partition == tp.Partition &&
+			strings.HasPrefix(tp.Topic, found.Topic) {
+			paths = append(paths, path)
+		}
+		return true
+	})
+	slices.Sort(paths)
+	return paths
+}
+
 // sumFileSizes returns the size of the files in dir. With an error, it returns the size of those that it could measure.
 func sumFileSizes(fsys vfs.FS, dir string) (bytes int64, err error) {
 	entries, err := fsys.ReadDir(dir)
@@ -71,41 +86,6 @@ func sumFileSizes(fsys vfs.FS, dir string) (bytes int64, err error) {
 		err = errors.Join(err, statErr)
 	}
 	return bytes, err
-}
-
-// MarkReplaceable records that a log was quarantined because it is corrupt or stale, so that a healthy partition of
-// the same topic replaces it.
-func (d *Dirs) MarkReplaceable(l *Log) {
-	l.mu.Lock()
-	path := l.path
-	topicID := l.topicID
-	l.mu.Unlock()
-	d.env.markReplaceable(path, topicID)
-}
-
-// IsReplaceable reports whether a directory that Quarantined lists holds a corrupt or stale copy of a log of the
-// given topic.
-func (d *Dirs) IsReplaceable(path, name string, topicID protocol.UUID) bool {
-	marker, ok := replaceableMarker(filepath.Join(path, name), topicID)
-	if !ok {
-		return false
-	}
-	_, err := d.env.failFastFS.Stat(marker)
-	return err == nil
-}
-
-func (e *env) markReplaceable(path string, topicID protocol.UUID) {
-	if marker, ok := replaceableMarker(path, topicID); ok {
-		_ = e.writeFile(marker, nil, false) // without it, the directory is only harder to remove
-	}
-}
-
-// replaceableMarker returns the path of the empty file that marks a quarantined directory as replaceable. Its name
-// repeats the random part of the directory's, so it does not apply if the log is restored and quarantined again. ok
-// is false if the directory is not quarantined.
-func replaceableMarker(path string, topicID protocol.UUID) (marker string, ok bool) {
-	_, kind, ok := parsePartitionDir(filepath.Base(path))
-	return filepath.Join(path, "replaceable."+topicID.String()+filepath.Ext(path)), ok && kind == dirStray
 }
 
 // RemoveQuarantined deletes a directory that Quarantined lists, which needs no free space. It returns

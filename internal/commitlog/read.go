@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 
+	"github.com/travisjeffery/jocko/internal/commitlog/epochs"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
@@ -21,7 +23,7 @@ type Fetched struct {
 
 // Read appends to dst a file range of complete batches from one segment. The range starts with the batch that
 // contains from, ends below until, and has at most maxBytes. If minOne is set, the first batch may exceed maxBytes.
-// The caller must unpin the range. Read verifies checksums the first time a range is read after the log is opened.
+// The caller must unpin the range. Read verifies its batches, unless that was done within checkLifetime.
 //
 // It returns OFFSET_OUT_OF_RANGE if from is outside the log, CORRUPT_MESSAGE if the first batch is corrupt, and a
 // storage error if the segment cannot be read. A range ends before a later corrupt batch. An error pins nothing.
@@ -88,13 +90,15 @@ type view struct {
 	last       bool          // no segment follows
 	sealed     bool
 	generation int64 // see Log.Generation
+	epochs     []epochs.Entry
+	suspicion  error // set by verifyBatches for a batch that needs a repair, but may be served
 }
 
 // newViewLocked returns a view without an index. s may have been removed from the log.
 func newViewLocked(l *Log, s *segment) view {
 	return view{
 		log: l, seg: s, logPath: l.path, size: s.size, next: s.next, sealed: s.sealed,
-		generation: l.generation.Load(),
+		generation: l.generation.Load(), epochs: l.epochs.Entries,
 	}
 }
 
@@ -322,17 +326,20 @@ func (v *view) corruptError(pos int64, err error) error {
 		offsetFile(v.seg.base, logSuffix), pos)
 }
 
-// checkRange verifies the checksums in r, unless that was already done since the log was opened. On error it shrinks
+// checkRange verifies the checksums in r, unless that was done recently. On error it shrinks
 // r to end before the corruption.
 func (v *view) checkRange(h *handle, r *fileRange) error {
 	l := v.log
+	now := l.env.nowMs()
 	l.mu.Lock()
+	v.seg.expireChecks(now)
 	covered := v.seg.checked.covers(r.from, r.to)
 	l.mu.Unlock()
 	if covered {
 		return nil
 	}
 	err := v.verifyBatches(h.file, r)
+	v.recordCorruption(v.suspicion)
 	if err != nil && !v.recordCorruption(err) {
 		r.to = r.from // the file may have changed during the read
 	}
@@ -345,14 +352,16 @@ func (v *view) checkRange(h *handle, r *fileRange) error {
 	return err
 }
 
-// verifyBatches verifies the checksums of the batches in r. Checksums do not cover offsets, so it also checks their
-// order, including the batch after r. On error it shrinks r to end before the corruption.
+// verifyBatches verifies the checksums of the batches in r. Checksums do not cover offsets and leader epochs, so it
+// also checks the order of offsets, including the batch after r, and compares the epochs with the log's. On error it
+// shrinks r to end before the corruption.
 func (v *view) verifyBatches(file vfs.File, r *fileRange) error {
 	sc := newCheckedScan(file, v.size)
 	defer sc.close()
 	end := r.to
 	last := fileRange{to: r.from, next: v.seg.base} // excludes the most recent batch
 	valid := last
+	known := epochs.Cache{Entries: v.epochs}
 	for valid.to < v.size {
 		b, size, err := sc.header(valid.to)
 		if err == nil && b.BaseOffset() < valid.next {
@@ -369,7 +378,11 @@ func (v *view) verifyBatches(file vfs.File, r *fileRange) error {
 			return nil
 		}
 		first, next := b.BaseOffset(), b.NextOffset()
+		contradicts := contradictsEpochs(&known, b)
 		ok, err := sc.check(valid.to, size, b.CRC())
+		if err == nil && ok && contradicts {
+			err = v.checkEpoch(&sc, valid.to)
+		}
 		if err == nil && !ok {
 			err = fmt.Errorf("%w: %s: checksum mismatch in batch with offsets %d to %d at position %d",
 				protocol.ErrCorruptMessage, offsetFile(v.seg.base, logSuffix), first, next-1, valid.to)
@@ -387,30 +400,37 @@ func (v *view) verifyBatches(file vfs.File, r *fileRange) error {
 	return nil
 }
 
-// recordCorruption records the log's first corruption for Log.Corruption. It returns false if err is not a
-// corruption error or the view is stale.
-func (v *view) recordCorruption(err error) bool {
-	l := v.log
-	if !errors.Is(err, protocol.ErrCorruptMessage) {
-		return false
+// checkEpoch examines the batch at pos, whose leader epoch contradicts the log's. It returns CORRUPT_MESSAGE if the
+// epoch is out of order. If the checkpoint may be wrong instead, the batch is served and only v.suspicion is set.
+func (v *view) checkEpoch(sc *scan, pos int64) error {
+	var at int64
+	if e, ok := floorPosition(v.entries, pos-1); ok {
+		at = int64(e.pos())
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if v.generation != l.generation.Load() {
-		return false // replaced or truncated concurrently; the read is retried
+	var previous record.Batch
+	for at < pos {
+		b, size, err := sc.header(at)
+		if err != nil {
+			break
+		}
+		previous = append(previous[:0], b...)
+		at += size
 	}
-	l.env.counters.ReadCorruptions.Add(1)
-	markCorruptLocked(l, "corrupt data detected; rejecting reads of the affected range", err)
-	return true
-}
-
-// markCorruptLocked stores and logs the first corruption of a log.
-func markCorruptLocked(l *Log, text string, err error) {
-	if l.corruption == nil {
-		l.corruption = err
-		l.env.counters.CorruptLogs.Add(1)
-		l.env.opt.Logger.Error(text, "topic", l.tp.Topic, "partition", l.tp.Partition, "dir", l.dir.path, "error", err)
+	b, size, err := sc.header(pos)
+	if err != nil {
+		return v.corruptError(pos, err)
 	}
+	b = slices.Clone(b)
+	next, _, _ := sc.header(pos + size)
+	if sharesContradiction(&epochs.Cache{Entries: v.epochs}, b, previous, next) {
+		return nil
+	}
+	err = v.corruptError(pos, errTorn)
+	if previous != nil && b.LeaderEpoch() < previous.LeaderEpoch() || next != nil && b.LeaderEpoch() > next.LeaderEpoch() {
+		return err
+	}
+	v.suspicion = err
+	return nil
 }
 
 // ReadBytes is like Read, but appends the bytes to dst and returns the next offset. It fails like Read, and then

@@ -21,6 +21,7 @@ import (
 type recovery struct {
 	log   *Log
 	point record.Offset // the recovery point; all lower offsets were durable
+	clean bool          // the log ended at point when it was closed
 }
 
 func (r *recovery) run() error {
@@ -123,13 +124,25 @@ func (r *recovery) recoverSegment(s *segment, limit record.Offset) (intact bool,
 		if err != nil {
 			return false, err
 		}
-		if !ok || !s.accepts(b) || b.LastOffset() >= limit {
+		if !ok || !s.accepts(b) || b.LastOffset() >= limit || r.hasRaisedOffset(s, b) {
 			return false, nil
 		}
 		s.addBatch(b, l.cfg.IndexInterval)
 		s.checked.to = s.size
 		l.epochs.Reconcile(b.LeaderEpoch(), b.BaseOffset(), b.LastOffset())
 	}
+}
+
+// hasRaisedOffset reports whether b is the last durable batch and has a corrupt base offset. A truncation leaves the
+// recovery point at a batch's last offset, which is not evidence.
+func (r *recovery) hasRaisedOffset(s *segment, b record.Batch) bool {
+	return belongsBefore(b, s.next, r.point) && (r.clean || b.LastOffset() > r.point)
+}
+
+// belongsBefore reports whether b follows a gap after next, and would end at the recovery point without that gap. No
+// later batch can expose the base offset of a log's last batch.
+func belongsBefore(b record.Batch, next, point record.Offset) bool {
+	return b.BaseOffset() > next && next+record.Offset(b.LastOffsetDelta())+1 == point
 }
 
 // isValidEmpty reports whether an empty sealed segment is legitimate. If its indexes have entries, its batches were

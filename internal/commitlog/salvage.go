@@ -9,7 +9,6 @@ import (
 	"math"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
@@ -21,7 +20,7 @@ import (
 // quarantined directory first. They are swapped in like compacted segments, so a crash leaves each of them old
 // or new (decision 0041).
 
-// PlanSalvage reads all of l and reports what Salvage would lose. It changes nothing, and l may be in use.
+// PlanSalvage reads all of l and reports what Salvage would lose. It changes no file, and l may be in use.
 //
 // It returns INVALID_REQUEST while l is being moved, and ctx.Err() if ctx ends while it waits for a compaction. It
 // returns KAFKA_STORAGE_ERROR if the log directory is offline, a file cannot be read or ctx ends during the scan. An
@@ -31,9 +30,9 @@ func (d *Dirs) PlanSalvage(ctx context.Context, l *Log) (SalvageReport, error) {
 		return SalvageReport{}, err
 	}
 	defer d.cleaner.release(l)
-	s := salvager{ctx: ctx, log: l, report: SalvageReport{Corruption: l.Corruption()}}
-	err := s.findLosses()
-	return s.report, salvageError(err)
+	var s salvager
+	err := s.findLosses(ctx, l)
+	return s.report, storageError(err)
 }
 
 // Salvage rewrites the corrupt segments of l and loads the log again. Nothing may append to l meanwhile.
@@ -47,7 +46,7 @@ func (d *Dirs) Salvage(ctx context.Context, l *Log, maxLost int64) (*Log, Salvag
 		return l, SalvageReport{}, err
 	}
 	defer d.cleaner.release(l)
-	s := salvager{ctx: ctx, log: l, report: SalvageReport{Corruption: l.Corruption()}}
+	var s salvager
 	l.salvaging.Store(true)
 	defer l.salvaging.Store(false)
 	if l.Err() == nil {
@@ -58,8 +57,8 @@ func (d *Dirs) Salvage(ctx context.Context, l *Log, maxLost int64) (*Log, Salvag
 	// flushMu excludes flushes, truncations and retention, so the files that were scanned are the ones replaced.
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
-	if err := s.findLosses(); err != nil {
-		return l, s.report, salvageError(err)
+	if err := s.findLosses(ctx, l); err != nil {
+		return l, s.report, storageError(err)
 	}
 	if len(s.report.Losses) == 0 && s.report.Corruption == nil { // without a loss, only a reload clears Corruption
 		return l, s.report, nil
@@ -70,7 +69,7 @@ func (d *Dirs) Salvage(ctx context.Context, l *Log, maxLost int64) (*Log, Salvag
 	}
 	writers, err := s.rewriteSegments()
 	if err != nil {
-		return l, s.report, salvageError(err)
+		return l, s.report, storageError(err)
 	}
 	// There is no way back from here: the in-memory state of l will not match the files. The new generation makes reads
 	// in progress start over, so that they return the log's error instead of reporting corruption.
@@ -84,15 +83,6 @@ func (d *Dirs) Salvage(ctx context.Context, l *Log, maxLost int64) (*Log, Salvag
 	return reloaded, s.report, reloaded.Err()
 }
 
-// salvageError converts a file system error to KAFKA_STORAGE_ERROR. The log is unchanged, so its directory stays
-// online.
-func salvageError(err error) error {
-	if err == nil {
-		return nil
-	}
-	return protocol.Reject(protocol.ErrKafkaStorageError, err.Error())
-}
-
 // acquireForSalvage waits until the cleaner is not compacting l, and keeps it from doing so until l is released.
 func (d *Dirs) acquireForSalvage(ctx context.Context, l *Log) error {
 	d.mu.RLock()
@@ -104,12 +94,7 @@ func (d *Dirs) acquireForSalvage(ctx context.Context, l *Log) error {
 	if moving {
 		return protocol.Reject(protocol.ErrInvalidRequest, "the replica is being moved to another log directory: cancel the move first")
 	}
-	for !d.cleaner.tryAcquire(l) {
-		if err := sleep(ctx, 100*time.Millisecond); err != nil {
-			return err
-		}
-	}
-	return nil
+	return d.cleaner.acquire(ctx, l)
 }
 
 // rewriteSegments quarantines copies of the segments that have corrupt ranges, and writes their replacements. After an
@@ -132,13 +117,9 @@ func (s *salvager) rewriteSegments() (writers []*segmentWriter, err error) {
 	if err := s.checkSpace(); err != nil {
 		return nil, err
 	}
-	b, _ := readIndexFile(l.env.fs, filepath.Join(s.logPath, epochFile))
-	if entries, err := decodeEpochs(b); err == nil { // otherwise a loss continues the epoch before it
-		s.epochs.Entries = entries
-	}
 	s.planCommitMarkers()
-	for _, seg := range s.sources {
-		if len(seg.corruptRanges) == 0 {
+	for _, seg := range s.files {
+		if len(s.corruptRanges[seg]) == 0 {
 			continue
 		}
 		w, err := newSegmentWriter(l, seg.base)
@@ -158,18 +139,18 @@ func (s *salvager) rewriteSegments() (writers []*segmentWriter, err error) {
 		}
 		dir.quarantined.Store(s.report.Quarantined, nil)
 	}
-	return writers, l.env.fs.SyncDir(s.logPath)
+	return writers, l.env.fs.SyncDir(s.path)
 }
 
 // checkSpace returns an error unless the disk has space for the copies and replacements, beyond its reserve.
 func (s *salvager) checkSpace() error {
 	var needed int64
-	for _, seg := range s.sources {
-		if len(seg.corruptRanges) > 0 {
+	for _, seg := range s.files {
+		if len(s.corruptRanges[seg]) > 0 {
 			needed += 2 * seg.fileSize // the quarantined copy and the replacement
 		}
 	}
-	total, free, err := s.log.env.fs.Usage(s.logPath)
+	total, free, err := s.log.env.fs.Usage(s.path)
 	if err != nil {
 		return err
 	}
@@ -181,14 +162,15 @@ func (s *salvager) checkSpace() error {
 }
 
 // rewriteSegment quarantines a copy of a segment, and writes its valid batches and its placeholder batches to w.
-func (s *salvager) rewriteSegment(seg *salvagedSegment, w *segmentWriter) error {
-	file, err := s.openSegment(seg)
+func (s *salvager) rewriteSegment(seg *segmentFile, w *segmentWriter) error {
+	cur, err := s.open(seg)
 	if err != nil {
 		return err
 	}
-	if file != nil {
-		defer file.Close()
-		if err := s.quarantineCopy(seg, file); err != nil {
+	defer cur.close()
+	sc := &cur.scan
+	if sc.file != nil {
+		if err := s.quarantineCopy(seg, sc.file); err != nil {
 			return err
 		}
 	}
@@ -196,12 +178,10 @@ func (s *salvager) rewriteSegment(seg *salvagedSegment, w *segmentWriter) error 
 	if err != nil {
 		return err
 	}
-	sc := newCheckedScan(file, seg.fileSize)
-	defer sc.close()
 	var pos int64
-	for _, r := range seg.corruptRanges {
+	for _, r := range s.corruptRanges[seg] {
 		loss := s.report.Losses[r.loss]
-		if err := copyBatches(w, &sc, pos, r.pos); err != nil {
+		if err := copyBatches(w, sc, pos, r.pos); err != nil {
 			return err
 		}
 		if err := w.append(s.buildPlaceholderBatches(loss, r.epoch, aborted)); err != nil {
@@ -209,7 +189,7 @@ func (s *salvager) rewriteSegment(seg *salvagedSegment, w *segmentWriter) error 
 		}
 		pos = r.pos + loss.Bytes
 	}
-	if err := copyBatches(w, &sc, pos, seg.fileSize); err != nil {
+	if err := copyBatches(w, sc, pos, seg.fileSize); err != nil {
 		return err
 	}
 	if corruptIndex != nil { // keep it, so that it is rebuilt on first use
@@ -220,7 +200,7 @@ func (s *salvager) rewriteSegment(seg *salvagedSegment, w *segmentWriter) error 
 }
 
 // quarantineCopy copies a segment to the quarantined directory. Unreadable blocks become zeros.
-func (s *salvager) quarantineCopy(seg *salvagedSegment, file vfs.File) error {
+func (s *salvager) quarantineCopy(seg *segmentFile, file vfs.File) error {
 	l := s.log
 	if s.report.Quarantined == "" {
 		path, err := l.logDir().newPartitionPath(l.tp, dirStray)
@@ -231,32 +211,11 @@ func (s *salvager) quarantineCopy(seg *salvagedSegment, file vfs.File) error {
 			return err
 		}
 		s.report.Quarantined = path
-		l.env.markReplaceable(path, l.TopicID())
+		if err := l.env.writeFile(filepath.Join(path, metadataFile), encodePartitionMetadata(s.topicID), true); err != nil {
+			return err
+		}
 	}
 	return copyRange(l.env.fs, filepath.Join(s.report.Quarantined, offsetFile(seg.base, logSuffix)), file, 0, seg.fileSize)
-}
-
-// readAborted returns the aborted transactions whose markers were in a segment or in missing segments after it. If
-// one of the indexes is corrupt, it also returns that file's contents.
-func (s *salvager) readAborted(seg *salvagedSegment) (aborted []AbortedTxn, corrupt []byte, err error) {
-	bases := []record.Offset{seg.base}
-	for _, name := range s.orphans {
-		if base, suffix, _ := parseOffsetFile(name); suffix == txnIndexSuffix && seg.base < base && base < seg.limit {
-			bases = append(bases, base)
-		}
-	}
-	for _, base := range bases {
-		b, err := readIndexFile(s.log.env.fs, filepath.Join(s.logPath, offsetFile(base, txnIndexSuffix)))
-		if err != nil {
-			return nil, nil, err
-		}
-		txns, intact := decodeTxnEntries(b, base, seg.limit)
-		aborted = append(aborted, txns...)
-		if !intact {
-			corrupt = b
-		}
-	}
-	return aborted, corrupt, nil
 }
 
 // buildPlaceholderBatches returns the batches that replace a loss. They are empty, except for the abort markers that
@@ -344,11 +303,11 @@ func (s *salvager) swapSegments(writers []*segmentWriter) error {
 	// segment between two .swap files, so only one exists at a time.
 	for _, w := range writers {
 		for _, suffix := range segmentSuffixes {
-			if err := renameIfExists(e.fs, w.name(suffix), w.seg.file(s.logPath, suffix+swapSuffix)); err != nil {
+			if err := renameIfExists(e.fs, w.name(suffix), w.seg.file(s.path, suffix+swapSuffix)); err != nil {
 				return err
 			}
 		}
-		if err := e.fs.SyncDir(s.logPath); err != nil {
+		if err := e.fs.SyncDir(s.path); err != nil {
 			return err
 		}
 		if err := s.finishSwap(); err != nil {
@@ -360,20 +319,20 @@ func (s *salvager) swapSegments(writers []*segmentWriter) error {
 		if slices.ContainsFunc(writers, func(w *segmentWriter) bool { return w.seg.base == base }) {
 			continue
 		}
-		if err := e.fs.Remove(filepath.Join(s.logPath, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := e.fs.Remove(filepath.Join(s.path, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
-	return e.fs.SyncDir(s.logPath)
+	return e.fs.SyncDir(s.path)
 }
 
 // finishSwap completes the replacement of a segment as startup would, but keeps the other .cleaned files.
 func (s *salvager) finishSwap() error {
-	entries, err := s.log.env.fs.ReadDir(s.logPath)
+	entries, err := s.log.env.fs.ReadDir(s.path)
 	if err != nil {
 		return err
 	}
-	t := dirCleanup{env: s.log.env, logPath: s.logPath, files: make(map[string]bool)}
+	t := dirCleanup{env: s.log.env, logPath: s.path, files: make(map[string]bool)}
 	for _, e := range entries {
 		t.files[e.Name] = true
 	}

@@ -358,21 +358,6 @@ func TestRetentionSkipsSalvage(t *testing.T) {
 	}
 }
 
-func TestReplaceableQuarantinedLog(t *testing.T) {
-	d, id := openDirs(t, vfs.NewMem(), testOptions("/d")), protocol.UUID{1}
-	l, err := d.Create(repairTP, id, DefaultLogConfig())
-	must(t, err)
-	must(t, d.Quarantine(l))
-	name := d.Quarantined("/d")[0].Name
-	if d.IsReplaceable("/d", name, id) {
-		t.Fatal("an unmarked log is replaceable")
-	}
-	d.MarkReplaceable(l)
-	if !d.IsReplaceable("/d", name, id) || d.IsReplaceable("/d", name, protocol.UUID{2}) {
-		t.Fatal("a marked log must be replaceable by its own topic only")
-	}
-}
-
 // A replica deletes its stale log after a rebuild, which an operator may already have removed.
 func TestDeleteOfRemovedQuarantinedLog(t *testing.T) {
 	d := openDirs(t, vfs.NewMem(), testOptions("/d"))

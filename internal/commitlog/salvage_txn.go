@@ -63,7 +63,7 @@ func (s *salvager) planCommitMarkers() {
 	}
 	aborted := make(map[record.ProducerID][]AbortedTxn)
 	taken := make(map[record.Offset]bool)
-	for _, seg := range s.sources {
+	for _, seg := range s.files {
 		txns, corrupt, err := s.readAborted(seg)
 		if err != nil || corrupt != nil {
 			return
@@ -136,11 +136,11 @@ func (s *salvager) readOpenTxns() (open map[record.ProducerID]record.Offset, at 
 
 // readNewestSnapshot returns the newest intact producer snapshot and its offset, or 0 if there is none.
 func (s *salvager) readNewestSnapshot() ([]ProducerState, record.Offset) {
-	entries, _ := s.log.env.fs.ReadDir(s.logPath)
+	entries, _ := s.log.env.fs.ReadDir(s.path)
 	for _, e := range slices.Backward(entries) {
 		if at, suffix, _ := parseOffsetFile(e.Name); suffix == snapshotSuffix && at <= s.report.End {
 			var state producerState
-			if b, err := readIndexFile(s.log.env.fs, filepath.Join(s.logPath, e.Name)); err == nil && state.loadSnapshot(b, at, 0) == nil {
+			if b, err := readIndexFile(s.log.env.fs, filepath.Join(s.path, e.Name)); err == nil && state.loadSnapshot(b, at, 0) == nil {
 				return state.list(), at
 			}
 		}

@@ -16,8 +16,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// ScrubOptions configures the scrubber, which verifies the checksums of all batches in the background. It reports
-// what it finds through Log.Corruption.
+// ScrubOptions configures the scrubber, which verifies the checksums of all batches in the background. It marks
+// corrupt segments as a read does.
 type ScrubOptions struct {
 	Interval       time.Duration // between the starts of two passes; 0 disables the scrubber
 	BytesPerSecond int64         // per log directory; must be positive
@@ -189,12 +189,12 @@ func (s *scrubber) saveState() {
 	}
 }
 
-// scrubLog verifies the segments of l from the one that holds offset from, up to the first corruption or the current
-// log end offset. It calls progress after each segment, and returns an error only if ctx ends.
+// scrubLog verifies the segments of l from the one that holds offset from, up to the current log end offset.
+// It calls progress after each segment, and returns an error only if ctx ends.
 func (s *scrubber) scrubLog(ctx context.Context, l *Log, from record.Offset, progress func(next record.Offset)) error {
 	var previous *segment // the segment of the last attempt, and the bytes of it that are valid
 	var valid int64
-	for end := l.End(); from < end && l.logDir() == s.dir && l.Err() == nil && l.Corruption() == nil; {
+	for end := l.End(); from < end && l.logDir() == s.dir && l.Err() == nil; {
 		s.resumed = time.Now()
 		v, file, err := openForScrub(l, from)
 		if v.seg != previous {
@@ -246,6 +246,7 @@ func (s *scrubber) scrubSegment(ctx context.Context, v *view, file vfs.File, fro
 	defer file.Close()
 	r := fileRange{from: from, to: v.size}
 	err = v.verifyBatches(&throttledFile{s.buffer.Wrap(file), ctx, s}, &r)
+	v.recordCorruption(v.suspicion)
 	if err == nil && v.sealed && v.entries == nil {
 		_, err = v.readOffsetIndex() // it detects a file that lost whole batches, and rebuilds a corrupt index
 	}
@@ -267,10 +268,9 @@ func (s *scrubber) handleError(v *view, err error) (done bool) {
 	l.mu.Lock()
 	// The read held no lock. If segments were truncated, replaced or removed meanwhile, its error proves nothing.
 	changed := v.generation != l.generation.Load() || l.checkLocked() != nil
-	if corrupt && !changed {
-		v.seg.checked = checkedRanges{from: v.seg.size, to: v.seg.size} // reads must verify the segment again
+	if corrupt && !changed && v.seg.corruption == nil {
 		l.env.counters.ScrubCorruptions.Add(1)
-		markCorruptLocked(l, "scrubber found corrupt data", err)
+		markCorruptLocked(l, v.seg, "scrubber found corrupt data", err)
 	}
 	l.mu.Unlock()
 	switch {

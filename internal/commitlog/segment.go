@@ -44,7 +44,11 @@ type segment struct {
 	// snapshot is the producer snapshot at base until it is written, and nil otherwise.
 	snapshot []byte
 
-	checked checkedRanges
+	checked   checkedRanges
+	checkedAt int64 // when checked was last emptied, in Unix ms; see checkLifetime
+
+	corruption error // the first evidence that it is corrupt, until it is repaired
+	incomplete bool  // batches are missing at its end
 
 	handle         atomic.Pointer[handle] // its open file; not guarded
 	timeIndexValid atomic.Bool            // the time index has been validated; not guarded
@@ -69,7 +73,7 @@ const timestampUnknown = math.MinInt64
 func newSegment(base record.Offset, now int64) *segment {
 	return &segment{
 		base: base, next: base, maxTimestamp: record.NoTimestamp, maxTimestampAt: base,
-		firstTimestamp: timestampUnknown, modified: now, times: newTimeIndex(), loaded: true,
+		firstTimestamp: timestampUnknown, modified: now, checkedAt: now, times: newTimeIndex(), loaded: true,
 	}
 }
 
@@ -160,8 +164,23 @@ func (s *segment) file(logPath, suffix string) string {
 // batchSize returns the size of a batch from its header.
 func batchSize(b record.Batch) int { return int(b.Length()) + record.LengthOverhead }
 
-// checkedRanges tracks the byte ranges of a segment that were verified since it was opened, by an append, recovery
-// or an earlier read. Ranges are aligned to batch boundaries.
+// checkLifetime is how long bytes count as verified. Readers of the same recent records share one check, but data
+// that has been at rest is verified again before it is served.
+const checkLifetime = 10 * time.Second
+
+// forgetChecks makes reads verify all existing batches again.
+func (s *segment) forgetChecks() { s.checked = checkedRanges{from: s.size, to: s.size} }
+
+// expireChecks calls forgetChecks once per checkLifetime. now is in Unix ms, and may have been set back.
+func (s *segment) expireChecks(now int64) {
+	if now < s.checkedAt || now-s.checkedAt > checkLifetime.Milliseconds() {
+		s.checkedAt = now
+		s.forgetChecks()
+	}
+}
+
+// checkedRanges tracks the byte ranges of a segment that were verified recently, by an append, recovery or an earlier
+// read. Ranges are aligned to batch boundaries.
 type checkedRanges struct {
 	from, to int64 // the range that grows with appends: [from, to)
 	others   [][2]int64

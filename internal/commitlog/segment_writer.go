@@ -8,8 +8,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// segmentWriter writes a replacement segment for compaction or salvage. Its files have the .cleaned suffix and are
-// ignored until they are swapped in.
+// segmentWriter writes a replacement segment for compaction, repair or salvage. Its files have the .cleaned suffix and
+// are ignored until they are swapped in.
 type segmentWriter struct {
 	log      *Log
 	logPath  string

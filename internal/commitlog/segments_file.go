@@ -6,7 +6,6 @@ import (
 	"hash/crc32"
 	"math"
 	"path/filepath"
-	"slices"
 	"strconv"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -89,8 +88,11 @@ func (o *logLoader) detectMissingSegment() {
 	for len(before) > 0 && missing(before[len(before)-1]) {
 		before = before[:len(before)-1]
 	}
-	if i := slices.IndexFunc(before, missing); i >= 0 {
-		markCorruptLocked(l, "log segment missing; records lost", fmt.Errorf("%w: %s is missing", protocol.ErrKafkaStorageError,
-			offsetFile(before[i], logSuffix)))
+	for _, base := range before {
+		if !missing(base) {
+			continue
+		}
+		markCorruptLocked(l, l.segments[l.segments.floor(base)], "log segment missing", fmt.Errorf("%w: %s is missing: %w",
+			protocol.ErrKafkaStorageError, offsetFile(base, logSuffix), errMissingBatches))
 	}
 }

@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -151,6 +152,12 @@ func (l *Log) readFirstTimestampLocked(s *segment) error {
 	sc := newScan(h.file, s.size)
 	defer sc.close()
 	b, _, err := sc.header(0)
+	if errors.Is(err, errTorn) { // appends continue, and the segment's age is measured by the clock
+		v := view{seg: s}
+		markCorruptLocked(l, s, corruptReadMessage, v.corruptError(0, err))
+		s.firstTimestamp = record.NoTimestamp
+		return nil
+	}
 	if err != nil {
 		return l.dir.ioError("read segment", err)
 	}

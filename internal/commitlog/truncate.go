@@ -239,6 +239,7 @@ func (t *truncation) findPoint(to record.Offset) (truncationPoint, error) {
 	sc := newScan(h.file, v.size)
 	defer sc.close()
 	err = v.withIndex(func() error { return v.findTruncationPoint(&sc, &c, to) })
+	v.recordCorruption(err)
 	return c, err
 }
 

@@ -16,7 +16,7 @@ type Placement struct {
 	Dir       protocol.UUID
 }
 
-// CorruptDir is the directory ID that a broker reports for a partly unreadable replica, so that leadership moves to
+// CorruptDir is the directory ID that a broker reports for a replica that it must rebuild, so that leadership moves to
 // another replica if possible. It is in Kafka's reserved ID range but has no meaning in Kafka. A completely
 // unreadable replica is assigned to metadata.LostDir.
 var CorruptDir = protocol.UUID{15: 99}

@@ -47,8 +47,10 @@ var (
 		"Appends that failed with a file system error.")
 	LogCorruptReads = storage.counter("jocko_log_corrupt_reads_total", "",
 		"Reads that found a corrupt batch (checksum mismatch).")
+	LogRepairedBytes = storage.counter("jocko_log_repaired_bytes_total", "",
+		"Bytes of corrupt or missing batches that were restored.")
 	LogScrubCorruptions = storage.counter("jocko_log_scrub_corruptions_total", "",
-		"Logs in which the scrubber found corruption.")
+		"Segments in which the scrubber found corruption.")
 	LogScrubbedBytes = storage.counter("jocko_log_scrub_bytes_total", "",
 		"Bytes that the scrubber has read.")
 	LogScrubPasses = storage.counter("jocko_log_scrub_passes_total", "",

@@ -20,9 +20,9 @@ const (
 	corruptionRecheckTicks = 5
 )
 
-// reportCorruptReplicas reports corrupt and lost replicas to the controller until ctx ends, so that other replicas
-// take over. Package replica then rebuilds them. A corrupt replica that no other can replace stays and serves its
-// intact records. If such a replica is lost, the partition has no leader.
+// reportCorruptReplicas reports lost replicas, and corrupt ones that need a rebuild, to the controller until ctx ends,
+// so that other replicas take over. Any other corrupt replica stays and serves its intact records during its repair.
+// If the last member of the ISR is lost, the partition has no leader.
 func (n *Node) reportCorruptReplicas(ctx context.Context) error {
 	lastCount := int64(-1) // number of corrupt logs at the last check
 	retry := 0             // ticks until the next full scan; 0 if no replica is faulty

@@ -28,6 +28,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/quota"
 	"github.com/travisjeffery/jocko/internal/raft"
+	"github.com/travisjeffery/jocko/internal/repair"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/replication"
 	"github.com/travisjeffery/jocko/internal/rpc"
@@ -69,6 +70,7 @@ type Node struct {
 	incarnation      protocol.UUID      // identifies this run; zero before stampDirs
 	epoch            int64              // broker epoch of this run; 0 before registration
 	replicas         *replica.Replicas
+	repairs          *repair.Repairer
 	replicating      *replication.Replication // nil on a standalone node
 	groups           *group.Coordinator
 	txns             *txn.Coordinator

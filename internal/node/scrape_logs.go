@@ -29,6 +29,7 @@ func (n *Node) registerLogMetrics(recovery time.Duration) {
 	n.registerCounter(metrics.RecoveryIndexes, &c.RebuiltIndexes)
 	n.registerCounter(metrics.LogAppendFailures, &c.FailedAppends)
 	n.registerCounter(metrics.LogCorruptReads, &c.ReadCorruptions)
+	n.registerCounter(metrics.LogRepairedBytes, &c.RepairedBytes)
 	n.registerCounter(metrics.LogScrubCorruptions, &c.ScrubCorruptions)
 	n.registerCounter(metrics.LogScrubbedBytes, &c.ScrubbedBytes)
 	n.registerCounter(metrics.LogScrubPasses, &c.ScrubPasses)

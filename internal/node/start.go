@@ -13,6 +13,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/quota"
 	"github.com/travisjeffery/jocko/internal/raft"
+	"github.com/travisjeffery/jocko/internal/repair"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/server"
@@ -211,10 +212,14 @@ func (n *Node) build(comps *components) {
 		CreateTopics: n.controllerClient.CreateTopics, Now: n.env.Now, Logger: logger,
 	})
 	n.metrics.Collect(n.sharePartitions.Collect)
+	n.repairs = repair.New(repair.Options{
+		Store: n.store, Dirs: n.dirs, Replicas: n.replicas, Nodes: n.transport, Logger: logger,
+	})
+	n.repairs.Register(n.transport)
 	n.broker = broker.New(broker.Options{
 		Store: n.store, Config: n.brokerConfig, CheckTLS: n.certs.check, Quorum: quorum{n}.Status, Controller: n.controllerClient,
 		ProducerIDs: ids, TxnClient: txn.NewClient(n.store, n.transport),
-		Replicas: n.replicas, Dirs: n.dirs,
+		Replicas: n.replicas, Dirs: n.dirs, Repairs: n.repairs,
 		SASL: n.sasl.servers, Tokens: n.sasl.tokens,
 		Groups: n.groups, Transactions: n.txns, Quotas: n.quotas,
 		ShareCoordinator: n.shares, ShareState: n.shareState, Nodes: n.transport,
@@ -275,6 +280,7 @@ func (n *Node) serve(ctx context.Context, comps *components) error {
 	}
 	n.disks.Pass(ctx) // replicas must not start copying before the space is known
 	comps.add("disks", n.disks.Run, nil)
+	comps.add("repairs", n.repairs.Run, nil)
 	if n.peers != nil {
 		comps.add("replication", func(ctx context.Context) error {
 			return n.replicating.Run(ctx, n.replicas)

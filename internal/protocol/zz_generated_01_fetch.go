@@ -232,6 +232,8 @@ type FetchRequestFetchPartition struct {
 	CompactedTo int64 // v18+, tag 10000, Jocko extension
 	// The leader epoch of the last offset before CompactedTo.
 	CompactedEpoch int32 // v18+, tag 10001, Jocko extension
+	// Between brokers: the follower has rejected the batches at FetchOffset as corrupt, so the leader verifies them.
+	Rejected bool // v18+, tag 10002, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -267,6 +269,9 @@ func (m *FetchRequestFetchPartition) encode(e *Encoder, version int16) {
 		if version >= 18 && m.CompactedEpoch != 0 {
 			tags++
 		}
+		if version >= 18 && m.Rejected {
+			tags++
+		}
 		e.UVarint(tags)
 		if version >= 17 && m.ReplicaDirectoryId != (UUID{}) {
 			at := e.beginTag(0)
@@ -286,6 +291,11 @@ func (m *FetchRequestFetchPartition) encode(e *Encoder, version int16) {
 		if version >= 18 && m.CompactedEpoch != 0 {
 			at := e.beginTag(10001)
 			e.Int32(m.CompactedEpoch)
+			e.endTag(at)
+		}
+		if version >= 18 && m.Rejected {
+			at := e.beginTag(10002)
+			e.Bool(m.Rejected)
 			e.endTag(at)
 		}
 	}
@@ -315,6 +325,7 @@ func (m *FetchRequestFetchPartition) decode(d *Decoder, version int16) {
 	m.HighWatermark = 9223372036854775807
 	m.CompactedTo = 0
 	m.CompactedEpoch = 0
+	m.Rejected = false
 	if flex {
 		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 			tag, rest := d.beginTag()
@@ -327,6 +338,8 @@ func (m *FetchRequestFetchPartition) decode(d *Decoder, version int16) {
 				m.CompactedTo = d.Int64()
 			case tag == 10001 && version >= 18:
 				m.CompactedEpoch = d.Int32()
+			case tag == 10002 && version >= 18:
+				m.Rejected = d.Bool()
 			default:
 				d.skipRest()
 			}

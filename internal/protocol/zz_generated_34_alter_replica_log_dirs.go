@@ -147,14 +147,15 @@ type AlterReplicaLogDirsRequestRepair struct {
 	// One of the Repair codes.
 	Action       int8 // v2+
 	ValidateOnly bool // v2+
-	// For removal: the log directory and the name in it. Force removes it despite a KeepReason.
+	// For removal: the log directory and the name in it. Force removes it despite a KeepReason or unique records.
 	LogDir string // v2+
 	Name   string // v2+
 	Force  bool   // v2+
-	// For salvage: the partition, and the number of offsets that the client agrees to lose.
-	Topic          string // v2+
-	Partition      int32  // v2+
-	MaxLostOffsets int64  // v2+
+	// For salvage: the partition.
+	Topic     string // v2+
+	Partition int32  // v2+
+	// The number of offsets that the client agrees to lose, from the Losses of a request with ValidateOnly.
+	MaxLostOffsets int64 // v2+
 }
 
 // The values of AlterReplicaLogDirsRequestRepair.Action.
@@ -345,8 +346,9 @@ type AlterReplicaLogDirsResponseRepairResult struct {
 	LogStartOffset int64  // v2+
 	LogEndOffset   int64  // v2+
 	// The path of the directory with the original segments, if any were replaced.
-	QuarantinedDir string                            // v2+
-	Losses         []AlterReplicaLogDirsResponseLoss // v2+
+	QuarantinedDir string // v2+
+	// For removal, only the offsets are set: those of the records that no in-sync replica has.
+	Losses []AlterReplicaLogDirsResponseLoss // v2+
 }
 
 // Default sets every field to Kafka's default.

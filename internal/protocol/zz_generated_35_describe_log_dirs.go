@@ -446,7 +446,20 @@ type DescribeLogDirsResponseCorruptLog struct {
 	Topic     string // v2+
 	Partition int32  // v2+
 	Reason    string // v2+
+	// One of the Corruption codes, or 0 if the broker does not repair ranges.
+	RepairState  int8   // v2+, tag 0
+	RepairDetail string // v2+, tag 1
 }
+
+// The values of DescribeLogDirsResponseCorruptLog.RepairState.
+const (
+	// The replica is being repaired or rebuilt.
+	CorruptionRepairing int8 = 1
+	// The repair is waiting for the cause in RepairDetail to be removed.
+	CorruptionStuck int8 = 2
+	// No copy has some of the offsets.
+	CorruptionLost int8 = 3
+)
 
 // Default sets every field to Kafka's default.
 func (m *DescribeLogDirsResponseCorruptLog) Default() {
@@ -457,14 +470,44 @@ func (m *DescribeLogDirsResponseCorruptLog) encode(e *Encoder, _ int16) {
 	e.string(true, m.Topic)
 	e.Int32(m.Partition)
 	e.string(true, m.Reason)
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.RepairState != 0 {
+		tags++
+	}
+	if m.RepairDetail != "" {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.RepairState != 0 {
+		at := e.beginTag(0)
+		e.Int8(m.RepairState)
+		e.endTag(at)
+	}
+	if m.RepairDetail != "" {
+		at := e.beginTag(1)
+		e.string(true, m.RepairDetail)
+		e.endTag(at)
+	}
 }
 
 func (m *DescribeLogDirsResponseCorruptLog) decode(d *Decoder, _ int16) {
 	m.Topic = d.string(true, m.Topic)
 	m.Partition = d.Int32()
 	m.Reason = d.string(true, m.Reason)
-	d.skipTags()
+	m.RepairState = 0
+	m.RepairDetail = ""
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.RepairState = d.Int8()
+		case tag == 1:
+			m.RepairDetail = d.string(true, m.RepairDetail)
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // DescribeLogDirsResponseQuarantinedDir is part of DescribeLogDirsResponse.
@@ -475,7 +518,7 @@ type DescribeLogDirsResponseQuarantinedDir struct {
 	Bytes     int64  // v2+
 	// Set for a directory that belongs to no replica, but was not renamed.
 	Unclaimed bool // v2+
-	// Why the directory may hold the only copy of some records; empty if the partition is healthy.
+	// Why its records cannot be compared with the replicas. If it is empty, a removal compares them.
 	KeepReason string // v2+
 }
 

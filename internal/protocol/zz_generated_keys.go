@@ -27,6 +27,7 @@ const (
 	CreateFirstUsers                      Key = 204
 	AlterDelegationToken                  Key = 205
 	DescribeReplicaUsage                  Key = 206
+	ReadExtents                           Key = 207
 	DeleteTopics                          Key = 20
 	DeleteRecords                         Key = 21
 	InitProducerId                        Key = 22
@@ -147,6 +148,8 @@ var keys = [...]keyInfo{
 		func() Message { return NewAlterDelegationTokenRequest() }, func() Message { return NewAlterDelegationTokenResponse() }},
 	DescribeReplicaUsage: {"DescribeReplicaUsage", 0, 0, 0,
 		func() Message { return NewDescribeReplicaUsageRequest() }, func() Message { return NewDescribeReplicaUsageResponse() }},
+	ReadExtents: {"ReadExtents", 0, 0, 0,
+		func() Message { return NewReadExtentsRequest() }, func() Message { return NewReadExtentsResponse() }},
 	DeleteTopics: {"DeleteTopics", 1, 6, 4,
 		func() Message { return NewDeleteTopicsRequest() }, func() Message { return NewDeleteTopicsResponse() }},
 	DeleteRecords: {"DeleteRecords", 0, 2, 2,

@@ -277,6 +277,12 @@ func (b Batch) Payload() []byte { return b[HeaderSize:] }
 // SetBaseOffset sets the base offset, which the CRC does not cover.
 func (b Batch) SetBaseOffset(o Offset) { b.put64(posBaseOffset, int64(o)) }
 
+// RestoreFraming sets the length and the magic byte of a batch whose size is len(b). The CRC does not cover them.
+func (b Batch) RestoreFraming() {
+	b.put32(posLength, int32(len(b)-LengthOverhead))
+	b[posMagic] = Magic
+}
+
 // SetLeaderEpoch sets the leader epoch, which the CRC does not cover.
 func (b Batch) SetLeaderEpoch(e LeaderEpoch) { b.put32(posLeaderEpoch, int32(e)) }
 

@@ -31,6 +31,9 @@ func (p *Partition) UpdateFollowerState(r isr.FollowerFetch) (isrChangeNeeded bo
 	if lacksCompactedRange(p.log, r) && !p.state.ISRState.InMaximalISR(r.Follower) {
 		return false, &isr.EpochEnd{Epoch: r.Position.LastEpoch, End: r.Position.Offset}, nil
 	}
+	if r.Rejected {
+		p.log.Reverify(r.Position.Offset)
+	}
 	start := l.LogStart(r.Follower)
 	progress, diverging, err := l.UpdateFollowerState(p.log, r, time.Now())
 	if progress == nil {

@@ -45,9 +45,10 @@ func (p *Partition) offlineLocked(reason offlineReason) bool {
 type Fault int8
 
 const (
-	FaultNone    Fault = iota
-	FaultCorrupt       // part of the log is unreadable
-	FaultLost          // the log is missing or cannot be opened
+	FaultNone       Fault = iota
+	FaultRepairable       // part of the log is unreadable, and it stays in service while it is repaired
+	FaultCorrupt          // part of the log is unreadable, and the replica must be rebuilt
+	FaultLost             // the log is missing or cannot be opened
 )
 
 // Fault returns the fault of the local log. An offline log directory does not count as a fault of its logs.
@@ -61,8 +62,10 @@ func (p *Partition) Fault() Fault {
 		return FaultNone
 	case p.log.Err() != nil:
 		return FaultLost
+	case p.repairState(p.log) == RepairByRebuild:
+		return FaultCorrupt
 	}
-	return FaultCorrupt
+	return FaultRepairable
 }
 
 // Offline reports whether the log is unusable because its directory failed or it is corrupt or missing. It does not

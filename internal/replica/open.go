@@ -26,18 +26,15 @@ func (r *Replicas) reconcile(p *Partition, t *target, dir protocol.UUID) (protoc
 		t = &target{partition: t.partition, config: t.config}
 		p.hadLog = false
 	}
+	r.reloadIfRepaired(p, t)
 	log := p.Log()
-	_, epoch := p.Leader()
-	newEpoch := log == nil || t.partition.LeaderEpoch > epoch
 	if log == nil && p.openable() {
 		var retry bool
 		if log, dir, retry = r.openLog(p, t, dir); retry {
 			return dir, true
 		}
 	}
-	// The leader relies on a follower's reported position for the rest of the epoch, so a corrupt log may be dropped
-	// only when the epoch changes.
-	if log != nil && newEpoch && log.Corruption() != nil && r.canStartEmpty(t.partition) && r.quarantineCorruptLog(p, log) {
+	if log != nil && r.mayRebuild(p, log, t) && r.quarantineCorruptLog(p, log) {
 		return r.reconcile(p, t, dir)
 	}
 	if log != nil {
@@ -54,9 +51,9 @@ func (r *Replicas) reconcile(p *Partition, t *target, dir protocol.UUID) (protoc
 	return dir, false
 }
 
-// quarantineCorruptLog takes a corrupt log out of service so that the replica can be rebuilt, and reports whether it
-// succeeded. The log is quarantined rather than deleted because the other replicas have not been verified and may be
-// corrupt elsewhere.
+// quarantineCorruptLog takes a log that cannot be repaired out of service so that the replica can be rebuilt, and
+// reports whether it succeeded. The log is quarantined rather than deleted because the other replicas may be corrupt
+// elsewhere. They are then repaired from it.
 func (r *Replicas) quarantineCorruptLog(p *Partition, log *commitlog.Log) bool {
 	p.lockAfterTruncation()
 	p.setRoleLocked(p.state.Epoch, &offline{reason: opening})
@@ -70,7 +67,6 @@ func (r *Replicas) quarantineCorruptLog(p *Partition, log *commitlog.Log) bool {
 			"error", err)
 		return false
 	}
-	r.dirs.MarkReplaceable(log)
 	return true
 }
 

@@ -38,7 +38,9 @@ type Partition struct {
 
 	quarantined []quarantinedLog // accessed only by the queue worker
 
-	salvage atomic.Pointer[salvageRequest] // waits for the queue worker
+	salvage  atomic.Pointer[salvageRequest] // waits for the queue worker
+	repaired atomic.Pointer[commitlog.Log]  // an offline log that waits for the queue worker to reload it
+	repair   atomic.Pointer[repairVerdict]  // nil until a repair has been attempted
 
 	replicas  *Replicas
 	job       job                                 // guarded by Replicas.queue
@@ -64,6 +66,8 @@ type Partition struct {
 	role role
 	// state is the partition metadata that this replica has applied.
 	state isr.State
+	// unusedEpoch is the lowest leader epoch from which on this replica has neither led nor followed.
+	unusedEpoch record.LeaderEpoch
 	// endedEpochs holds the last maxEndedEpochs epochs that this replica led, oldest first.
 	endedEpochs []endedEpoch
 }

@@ -103,18 +103,11 @@ func (p *Partition) Read(out protocol.Records, r ReadParams) (ReadResult, error)
 		return res, nil
 	}
 	err = p.readRecords(&res, log, r, maxOffset)
-	if errors.Is(err, protocol.ErrCorruptMessage) && p.hasOtherInSyncReplica() {
+	// The Java consumer treats CORRUPT_MESSAGE as fatal, so clients get a retriable error while a repair may succeed.
+	if errors.Is(err, protocol.ErrCorruptMessage) && p.repairState(log) != RepairImpossible {
 		err = fmt.Errorf("%w: %w", protocol.ErrKafkaStorageError, err)
 	}
 	return res, err
-}
-
-// hasOtherInSyncReplica reports whether another replica can take over if this one is corrupt. Clients then get a
-// retriable error, because the Java consumer treats CORRUPT_MESSAGE as fatal.
-func (p *Partition) hasOtherInSyncReplica() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return len(p.state.ISRState.ISR) > 1
 }
 
 // readRecords reads records and, for ReadCommitted, the aborted transactions among them, both of

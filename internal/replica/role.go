@@ -20,6 +20,9 @@ func (p *Partition) setRoleLocked(prevEpoch record.LeaderEpoch, next role) {
 		p.endLeadershipLocked(prevEpoch, l)
 	}
 	p.role = next
+	if _, isOffline := next.(*offline); !isOffline {
+		p.unusedEpoch = p.state.Epoch + 1
+	}
 	p.isOffline.Store(p.offlineLocked(failed) || p.offlineLocked(lost))
 	p.publishStatusLocked()
 	switch r := next.(type) {

@@ -2,11 +2,8 @@ package replica
 
 import (
 	"context"
-	"fmt"
-	"slices"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
-	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 )
@@ -16,34 +13,31 @@ import (
 type salvageRequest struct {
 	ctx     context.Context
 	maxLost int64
-	force   bool
 
 	done   chan struct{} // closed when the result is set
 	report commitlog.SalvageReport
 	err    error
 }
 
-// PlanSalvage reports what Salvage would lose, while the partition keeps serving. It returns UNKNOWN_TOPIC_OR_PARTITION
-// if the partition was deleted, KAFKA_STORAGE_ERROR if this broker has no log of it, and the errors of
-// commitlog.Dirs.PlanSalvage. It returns INVALID_REQUEST if another replica has all committed records, because the log
-// is then rebuilt without a loss. With force, replicas in the ELR do not count.
-func (r *Replicas) PlanSalvage(ctx context.Context, p *Partition, force bool) (commitlog.SalvageReport, error) {
-	t := r.store.Image().TopicByID(p.TopicID)
-	if t == nil || int(p.Index) >= len(t.Partitions) {
-		return commitlog.SalvageReport{}, protocol.ErrUnknownTopicOrPartition
-	}
-	log, err := salvageableLog(p, t.Partitions[p.Index], force)
-	if err != nil {
-		return commitlog.SalvageReport{}, err
+// ErrNoLog means that a replica has no log to salvage.
+var ErrNoLog = protocol.Reject(protocol.ErrKafkaStorageError, "this broker has no log of the partition")
+
+// PlanSalvage reports what Salvage would lose, while the partition keeps serving. It returns ErrNoLog, and the errors of
+// commitlog.Dirs.PlanSalvage. The caller must check that no other copy has the lost records.
+func (r *Replicas) PlanSalvage(ctx context.Context, p *Partition) (commitlog.SalvageReport, error) {
+	log := p.Log()
+	if log == nil {
+		return commitlog.SalvageReport{}, ErrNoLog
 	}
 	return r.dirs.PlanSalvage(ctx, log)
 }
 
 // Salvage takes a partition offline, removes the corrupt parts of its log and brings it back. It fails like PlanSalvage
-// and commitlog.Dirs.Salvage, and with INVALID_REQUEST if another salvage of the replica is already queued. If ctx ends
-// before the partition's turn, it returns ctx.Err() and nothing changes. After that it waits for the result.
-func (r *Replicas) Salvage(ctx context.Context, p *Partition, maxLost int64, force bool) (commitlog.SalvageReport, error) {
-	s := &salvageRequest{ctx: ctx, maxLost: maxLost, force: force, done: make(chan struct{})}
+// and commitlog.Dirs.Salvage, with UNKNOWN_TOPIC_OR_PARTITION if the partition was deleted, and with INVALID_REQUEST if
+// another salvage of the replica is already queued. If ctx ends before the partition's turn, it returns ctx.Err() and
+// nothing changes. After that it waits for the result.
+func (r *Replicas) Salvage(ctx context.Context, p *Partition, maxLost int64) (commitlog.SalvageReport, error) {
+	s := &salvageRequest{ctx: ctx, maxLost: maxLost, done: make(chan struct{})}
 	if !p.salvage.CompareAndSwap(nil, s) {
 		return commitlog.SalvageReport{}, protocol.Reject(protocol.ErrInvalidRequest, "the replica is already being salvaged")
 	}
@@ -71,10 +65,9 @@ func (s *salvageRequest) run(p *Partition, t *target) {
 		s.err = protocol.ErrUnknownTopicOrPartition
 		return
 	}
-	// The ISR is checked only now, in the queue, because it may have changed while the request waited.
-	old, err := salvageableLog(p, t.partition, s.force)
-	s.err = err
-	if err != nil {
+	old := p.Log()
+	if old == nil {
+		s.err = ErrNoLog
 		return
 	}
 	// Without a role, the partition appends nothing, as the salvage requires. Clients get a retriable error.
@@ -94,29 +87,6 @@ func (s *salvageRequest) run(p *Partition, t *target) {
 	p.mu.Unlock()
 	r.logger.Warn("corrupt replica salvaged", "topic", p.Topic, "partition", p.Index, "lost_offsets",
 		s.report.LostOffsets(), "quarantined", s.report.Quarantined, "error", s.err)
-}
-
-// salvageableLog returns the log of p if no other replica is known to have all committed records. force
-// disregards the ELR, whose members may never return. It does not disregard the ISR, whose members must stay identical.
-func salvageableLog(p *Partition, mp *metadata.Partition, force bool) (*commitlog.Log, error) {
-	complete := slices.Clone(mp.ISR)
-	if !force {
-		complete = append(complete, mp.ELR...)
-	}
-	others := slices.DeleteFunc(complete, func(id metadata.BrokerID) bool {
-		return id == p.replicas.store.Self()
-	})
-	log := p.Log()
-	switch {
-	case len(others) > 0:
-		return nil, protocol.Reject(protocol.ErrInvalidRequest, fmt.Sprintf(
-			"broker %d has all committed records, so a corrupt replica is rebuilt from it automatically while it is running; "+
-				"if that broker is permanently lost or also corrupt, make sure that it is stopped and add --force",
-			others[0]))
-	case log == nil:
-		return nil, protocol.Reject(protocol.ErrKafkaStorageError, "this broker has no log of the partition")
-	}
-	return log, nil
 }
 
 // trimSalvagedRange handles a follower whose log ends inside a range that its leader has lost in a salvage. If

@@ -179,7 +179,6 @@ func (r *Replicas) quarantineIfStale(p *Partition, mp *metadata.Partition) bool 
 	r.Rebuilds.Add(1)
 	p.displacedEnd.Store(0)
 	if errors.Is(f.stale, errMissedPurge) { // a diverged log may hold the only copy of acknowledged records
-		r.dirs.MarkReplaceable(log)
 		p.quarantined = append(p.quarantined, quarantinedLog{log, f.epoch})
 	}
 	return true

@@ -79,6 +79,7 @@ type fetchState struct {
 	reported  bool          // the leader has the current position and has not responded yet
 	queued    bool          // in fetcher.dirty
 	noSpace   bool          // paused for lack of disk space; see checkSpace
+	rejected  bool          // the last response had a corrupt batch
 	backoff   time.Duration // backoff after the last error, or 0
 	busy      atomic.Bool   // truncating, backing off or throttled
 }
@@ -244,7 +245,7 @@ func (f *fetcher) addDirtyPartitions(m *protocol.FetchRequest) {
 			FetchOffset: int64(at.Offset), LastFetchedEpoch: int32(at.LastEpoch),
 			LogStartOffset: int64(at.LogStart), PartitionMaxBytes: max(f.Limits.PartitionBytes, 1),
 			HighWatermark: int64(at.HighWatermark),
-			CompactedTo:   int64(at.CompactedTo), CompactedEpoch: int32(at.CompactedEpoch),
+			CompactedTo:   int64(at.CompactedTo), CompactedEpoch: int32(at.CompactedEpoch), Rejected: fs.rejected,
 		}
 		if fs.noSpace {
 			p.PartitionMaxBytes = 0
@@ -403,6 +404,7 @@ func (f *fetcher) restartSession(err error) {
 // handlePartition applies one partition of a fetch response. data aliases frame.
 func (f *fetcher) handlePartition(fs *fetchState, data *protocol.FetchResponsePartitionData, frame *protocol.Frame) {
 	p, epoch := fs.partition, fs.epoch
+	fs.rejected = false
 	code := protocol.Error(data.ErrorCode)
 	switch isr.NextStep(code, record.Offset(data.LogStartOffset),
 		record.Offset(data.DivergingEpoch.EndOffset)) {
@@ -441,6 +443,7 @@ func (f *fetcher) handlePartition(fs *fetchState, data *protocol.FetchResponsePa
 		return
 	}
 	fs.noSpace = res.paused
+	fs.rejected = errors.Is(res.err, protocol.ErrCorruptMessage)
 	switch err := res.err; {
 	case err == nil:
 		fs.backoff = 0

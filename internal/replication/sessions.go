@@ -268,6 +268,7 @@ func reportOf(m *protocol.FetchRequest, topic metadata.TopicID,
 			BrokerEpoch: m.ReplicaState.ReplicaEpoch,
 			Epoch:       record.LeaderEpoch(p.CurrentLeaderEpoch),
 			Paused:      p.PartitionMaxBytes == 0,
+			Rejected:    p.Rejected,
 			Position: isr.FetchPosition{
 				Offset:    record.Offset(p.FetchOffset),
 				LastEpoch: record.LeaderEpoch(p.LastFetchedEpoch),

@@ -22,9 +22,9 @@ import (
 
 const testLogDir = "/data/corrupt-0"
 
-// TestCorruptReplicaIsRebuilt corrupts a replica while its broker is down and then makes it the leader. Consumers
+// TestCorruptReplicaIsRepaired corrupts a replica while its broker is down and then makes it the leader. Consumers
 // must get exactly the records written within a minute, and all replicas must be identical after another minute.
-func TestCorruptReplicaIsRebuilt(t *testing.T) {
+func TestCorruptReplicaIsRepaired(t *testing.T) {
 	tier.Integration(t)
 	for _, tt := range []struct {
 		name    string
@@ -69,13 +69,13 @@ func TestCorruptReplicaIsRebuilt(t *testing.T) {
 	} {
 		for _, otherDown := range []bool{false, true} { // whether another replica is down when the corruption is found
 			t.Run(fmt.Sprintf("%s, away=%v", tt.name, otherDown), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) { rebuildCorruptReplica(t, otherDown, tt.corrupt) })
+				synctest.Test(t, func(t *testing.T) { repairCorruptReplica(t, otherDown, tt.corrupt) })
 			})
 		}
 	}
 }
 
-func rebuildCorruptReplica(t *testing.T, otherDown bool, corrupt func(*testing.T, *vfs.Mem, []string)) {
+func repairCorruptReplica(t *testing.T, otherDown bool, corrupt func(*testing.T, *vfs.Mem, []string)) {
 	d, first := newPartitionFixture(t, 3, config.Map{}, 300)
 	c := d.c
 	first.Stop()
@@ -95,6 +95,7 @@ func rebuildCorruptReplica(t *testing.T, otherDown bool, corrupt func(*testing.T
 		other.Start()
 	}
 	d.checkLogsIdentical(c.Machines)
+	d.checkNothingQuarantined()
 }
 
 // TestBrokerLeadsAfterOriginalDiskReturns runs a broker with an empty directory for a while, as if its disk were not

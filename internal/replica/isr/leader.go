@@ -74,6 +74,8 @@ type FollowerFetch struct {
 	Position    FetchPosition
 	// Paused reports that the follower has no disk space for more records.
 	Paused bool
+	// Rejected reports that the batches of the last response were corrupt.
+	Rejected bool
 	// Round is the leader's round at the time of the last response that the follower received before
 	// this fetch, or 0.
 	Round Round

@@ -19,6 +19,9 @@ type CorruptLog struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	Reason    string `json:"reason"`
+	// RepairState is one of the protocol.Corruption codes, or 0 for a broker that only rebuilds whole replicas.
+	RepairState  int8   `json:"repair_state"`
+	RepairDetail string `json:"repair_detail"` // why the last attempt failed; may be empty
 }
 
 // QuarantinedDir is a partition directory that its broker does not serve. It is one element of
@@ -30,7 +33,7 @@ type QuarantinedDir struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	Size      int64  `json:"size"` // bytes
-	// KeepReason explains why it may hold the only copy of some records. It is empty if the partition is healthy.
+	// KeepReason explains why its records cannot be compared with the replicas. If it is empty, a removal does that.
 	KeepReason string `json:"keep_reason"`
 }
 
@@ -53,7 +56,7 @@ func DescribeRepairs(ctx context.Context, adm Client, broker int32) (corrupt []C
 	for i := range resp.Results {
 		d := &resp.Results[i]
 		for _, l := range d.CorruptLogs {
-			corrupt = append(corrupt, CorruptLog{broker, d.LogDir, l.Topic, l.Partition, l.Reason})
+			corrupt = append(corrupt, CorruptLog{broker, d.LogDir, l.Topic, l.Partition, l.Reason, l.RepairState, l.RepairDetail})
 		}
 		for _, q := range d.QuarantinedDirs {
 			dirs = append(dirs, QuarantinedDir{broker, d.LogDir, q.Name, q.Topic, q.Partition, q.Bytes, q.KeepReason})
@@ -62,14 +65,42 @@ func DescribeRepairs(ctx context.Context, adm Client, broker int32) (corrupt []C
 	return corrupt, dirs, nil
 }
 
-// RemoveQuarantined deletes a quarantined directory. Unless force is set, the broker returns POLICY_VIOLATION if the
-// directory has a KeepReason. With validate, it only runs its checks. It fails with the error of the request or of the
-// broker's checks.
-func RemoveQuarantined(ctx context.Context, adm Client, q *QuarantinedDir, force, validate bool) error {
+// PlanRemoval makes a broker compare a quarantined directory with the in-sync replicas, and returns the offsets that
+// only the directory has. Unless force is set, it returns POLICY_VIOLATION if there are any, or if the directory has a
+// KeepReason. It also fails with the error of the request.
+func PlanRemoval(ctx context.Context, adm Client, q *QuarantinedDir, force bool) ([]Loss, error) {
+	r, err := sendRepair(ctx, adm, q.Broker, protocol.AlterReplicaLogDirsRequestRepair{
+		Action: protocol.RepairRemoveQuarantined, LogDir: q.Dir, Name: q.Name, Force: force, ValidateOnly: true,
+	})
+	if r == nil {
+		return []Loss{}, err
+	}
+	return decodeLosses(r), err
+}
+
+// RemoveQuarantined deletes a quarantined directory. It fails like PlanRemoval, and with POLICY_VIOLATION if more offsets
+// would be lost than the accepted ones, which PlanRemoval has returned.
+func RemoveQuarantined(ctx context.Context, adm Client, q *QuarantinedDir, force bool, accepted []Loss) error {
 	_, err := sendRepair(ctx, adm, q.Broker, protocol.AlterReplicaLogDirsRequestRepair{
-		Action: protocol.RepairRemoveQuarantined, LogDir: q.Dir, Name: q.Name, Force: force, ValidateOnly: validate,
+		Action: protocol.RepairRemoveQuarantined, LogDir: q.Dir, Name: q.Name, Force: force,
+		MaxLostOffsets: countLost(accepted),
 	})
 	return err
+}
+
+func decodeLosses(r *protocol.AlterReplicaLogDirsResponseRepairResult) []Loss {
+	losses := []Loss{}
+	for _, l := range r.Losses {
+		losses = append(losses, Loss{l.FirstOffset, l.EndOffset, l.Bytes, l.PreviousTimestamp, l.NextTimestamp})
+	}
+	return losses
+}
+
+func countLost(losses []Loss) (offsets int64) {
+	for _, l := range losses {
+		offsets += l.To - l.From
+	}
+	return offsets
 }
 
 // Salvage is the output of `partition recover --format json`.
@@ -88,7 +119,7 @@ type Salvage struct {
 	force bool
 }
 
-// Loss is a range of offsets that cannot be salvaged.
+// Loss is a range of offsets that a salvage or a removal loses.
 type Loss struct {
 	From  int64 `json:"from"`
 	To    int64 `json:"to"`    // exclusive
@@ -102,8 +133,8 @@ type Loss struct {
 func (s *Salvage) IsNeeded() bool { return len(s.Losses) > 0 || s.Corruption != "" }
 
 // PlanSalvage makes a broker read its whole replica of a partition and report what a salvage would lose. With force,
-// the plan and its execution disregard the replicas in the ELR. It fails if the request does or the broker rejects the
-// salvage.
+// the plan and its execution disregard the copies outside the ISR. It fails if the request does or the broker rejects
+// the salvage.
 func PlanSalvage(ctx context.Context, adm Client, broker int32, topic string, partition int32, force bool) (*Salvage, error) {
 	return salvage(ctx, adm, &Salvage{Topic: topic, Partition: partition, Broker: broker, force: force}, true)
 }
@@ -123,13 +154,10 @@ func salvage(ctx context.Context, adm Client, plan *Salvage, validate bool) (*Sa
 	}
 	s := &Salvage{
 		Topic: plan.Topic, Partition: plan.Partition, Broker: plan.Broker, Corruption: r.Corruption,
-		Start: r.LogStartOffset, End: r.LogEndOffset, Losses: []Loss{}, Recovered: !validate, Quarantined: r.QuarantinedDir,
+		Start: r.LogStartOffset, End: r.LogEndOffset, Losses: decodeLosses(r), Recovered: !validate, Quarantined: r.QuarantinedDir,
 		force: plan.force,
 	}
-	for _, l := range r.Losses {
-		s.LostOffsets += l.EndOffset - l.FirstOffset
-		s.Losses = append(s.Losses, Loss{l.FirstOffset, l.EndOffset, l.Bytes, l.PreviousTimestamp, l.NextTimestamp})
-	}
+	s.LostOffsets = countLost(s.Losses)
 	return s, nil
 }
 

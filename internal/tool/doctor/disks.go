@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/retention/forecast"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
@@ -101,7 +102,7 @@ func checkCorruption(ctx context.Context, c *cluster, r *result) error {
 	reportCorruption(c, r, all.corrupt)
 	f := Finding{
 		ID: "quarantined", Severity: Warning, Summary: "quarantined directories use space that retention does not free",
-		Fix:      "Remove them once their partitions are healthy and you do not need their records.",
+		Fix:      "Remove them. The command keeps a directory unless in-sync replicas have all of its records.",
 		Commands: []string{"jocko quarantine list", "jocko quarantine remove --all"},
 	}
 	for _, q := range all.quarantined {
@@ -111,31 +112,59 @@ func checkCorruption(ctx context.Context, c *cluster, r *result) error {
 	return nil
 }
 
-// reportCorruption separates the replicas that will be rebuilt from another in-sync replica from those that need an
-// operator. Only the latter get the command for a salvage, which loses records.
+// reportCorruption separates the replicas that brokers are repairing from those that need an operator. Only those with
+// records that no copy has get the command for a salvage, which loses them.
 func reportCorruption(c *cluster, r *result, logs []client.CorruptLog) {
-	sole := Finding{
-		ID: "replica-corrupt", Severity: Critical, Summary: "replicas are corrupt, and no other replica is in sync",
-		Fix: "Check the disk. Start the partition's other brokers if it has any; otherwise salvage the valid records.",
+	lost := Finding{
+		ID: "replica-corrupt", Severity: Critical, Summary: "replicas are corrupt, and no other replica can repair them",
+		Fix: "Check the disk. If you have no backup of the unreadable records, accept their loss and salvage the others.",
 	}
-	rebuilt := Finding{
-		ID: "replica-rebuilding", Severity: Warning, Summary: "corrupt replicas are waiting to be rebuilt",
-		Fix:      "Check the disk. The rebuild starts when enough other replicas are in sync.",
+	stuck := Finding{
+		ID: "replica-repair-stuck", Severity: Critical, Summary: "corrupt replicas cannot be repaired yet",
+		Fix:      "Check the disk. Start the brokers or free the space that the evidence names; the repair then resumes.",
+		Commands: []string{"jocko cluster health", "jocko explain disk"},
+	}
+	repairing := Finding{
+		ID: "replica-repairing", Severity: Warning, Summary: "corrupt replicas are being repaired",
+		Fix:      "Check the disk. The brokers restore the records from other copies.",
 		Commands: []string{"jocko partition list --under-replicated"},
 	}
 	for _, l := range logs {
-		f := &sole
-		if slices.ContainsFunc(c.partitions, func(p partition) bool {
-			return p.Topic == l.Topic && p.Partition == l.Partition &&
-				slices.ContainsFunc(p.isr, func(id int32) bool { return id != l.Broker })
-		}) {
-			f = &rebuilt
-		} else {
+		f := &repairing
+		switch repairStateOf(c, &l) {
+		case protocol.CorruptionStuck:
+			f = &stuck
+		case protocol.CorruptionLost:
+			f = &lost
 			f.Commands = append(f.Commands,
 				formatCommand("partition recover", fmt.Sprint("--broker ", l.Broker), fmt.Sprintf("%s:%d", l.Topic, l.Partition)))
 		}
-		f.Evidence = append(f.Evidence, fmt.Sprintf("%s:%d in %s on broker %d: %s", l.Topic, l.Partition, l.Dir, l.Broker, l.Reason))
+		evidence := fmt.Sprintf("%s:%d in %s on broker %d: %s", l.Topic, l.Partition, l.Dir, l.Broker, l.Reason)
+		if l.RepairDetail != "" {
+			evidence += "; " + l.RepairDetail
+		}
+		f.Evidence = append(f.Evidence, evidence)
 	}
-	r.addFinding(sole)
-	r.addFinding(rebuilt)
+	r.addFinding(lost)
+	r.addFinding(stuck)
+	r.addFinding(repairing)
+}
+
+// repairStateOf returns the RepairState of a log. A broker that reports none rebuilds the replica from an in-sync one.
+func repairStateOf(c *cluster, l *client.CorruptLog) int8 {
+	if l.RepairState != 0 {
+		return l.RepairState
+	}
+	for _, p := range c.partitions {
+		if p.Topic != l.Topic || p.Partition != l.Partition {
+			continue
+		}
+		if slices.ContainsFunc(p.isr, func(id int32) bool { return id != l.Broker }) {
+			return protocol.CorruptionRepairing
+		}
+		if len(p.replicas) > 1 {
+			return protocol.CorruptionStuck
+		}
+	}
+	return protocol.CorruptionLost
 }

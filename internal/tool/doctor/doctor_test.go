@@ -397,11 +397,15 @@ func TestClusterFailures(t *testing.T) {
 		const partitions = "broker-down partitions-offline partitions-under-min-isr partitions-under-replicated quorum-fragile "
 		p.expect(partitions+"single-replica", "broker 3 is down", "single:0 has its replicas on 3", "strict:0 has ISR 2 and lacks 3",
 			"t:0 has ISR 1,2 and lacks 3", "tolerates 0 more failures", "voter 3 is down")
+		p.corrupt(filepath.Join(dir, "broker-1"))
 		p.corrupt(filepath.Join(dir, "broker-2"))
-		p.expect(partitions+"replica-rebuilding single-replica", "t:0 in "+dir)
+		p.expect(partitions+"replica-repair-stuck single-replica", "t:0 in "+dir, "the replica on broker 3 cannot be read")
+		if _, err := client.PlanSalvage(t.Context(), p.adm, 1, "t", 0, false); err == nil {
+			t.Error("a salvage was planned although broker 3 has the records")
+		}
 
 		c.Brokers[2].Start()
-		p.expect("quarantined single-replica", "broker 2: t-0.")
+		p.expect("single-replica")
 
 		c.Brokers[2].Stop()
 		c.Brokers[1].Stop()

@@ -1,0 +1,204 @@
+package sim
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
+	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/test/tier"
+)
+
+// replica returns the machine of the partition's replica i.
+func (d partitionFixture) replica(i int) *Machine { return d.c.Machines[d.partition().Replicas[i]-1] }
+
+func (d partitionFixture) admin() client.Client {
+	return client.Client{Client: kadm.NewClient(d.client), Wire: d.client}
+}
+
+// corruptRecord changes a byte of record n in place.
+func (m *Machine) corruptRecord(t *testing.T, n int) {
+	t.Helper()
+	segments := m.segments(t)
+	for _, name := range slices.Sorted(maps.Keys(segments)) {
+		if at := bytes.Index([]byte(segments[name]), fmt.Appendf(nil, "%06d  ", n)); at >= 0 {
+			f, err := m.disk.OpenWrite(name)
+			if err == nil {
+				_, err = f.WriteAt([]byte{'!'}, int64(at+100))
+			}
+			if err != nil || errors.Join(f.Sync(), f.Close()) != nil {
+				t.Fatal(err)
+			}
+			return
+		}
+	}
+	t.Fatalf("machine %d does not have record %d", m.Number, n)
+}
+
+func (d partitionFixture) checkNothingQuarantined() {
+	d.t.Helper()
+	for _, m := range d.c.Machines {
+		entries, _ := m.disk.ReadDir("/data")
+		for _, e := range entries {
+			if strings.HasSuffix(e.Name, "-stray") {
+				d.t.Errorf("machine %d has quarantined %s\n%s", m.Number, e.Name, d.c.Log())
+			}
+		}
+	}
+}
+
+var scrubOften = config.Map{"log.scrub.interval.ms": "20000"}
+
+// TestReplicasRepairEachOther corrupts all replicas, and each record in all but one of them. One broker is down at
+// first, so the others must wait for it, and reject a salvage meanwhile.
+func TestReplicasRepairEachOther(t *testing.T) {
+	tier.Integration(t)
+	synctest.Test(t, func(t *testing.T) {
+		d, first := newPartitionFixture(t, 3, scrubOften, 120)
+		want := first.log(t)
+		replicas := []*Machine{first, d.replica(1), d.replica(2)}
+		replicas[2].Stop()
+		for i, n := range []int{5, 60, 119} {
+			replicas[i].corruptRecord(t, n)
+			replicas[(i+1)%3].corruptRecord(t, n)
+		}
+		time.Sleep(time.Minute)
+		for _, force := range []bool{false, true} {
+			plan, err := client.PlanSalvage(t.Context(), d.admin(), int32(first.Number), "corrupt", 0, force)
+			if force != (err == nil) || force && plan.LostOffsets != 1 {
+				t.Fatalf("force=%v: got plan %+v and error %v", force, plan, err)
+			}
+		}
+		replicas[2].Start()
+		time.Sleep(time.Minute)
+		for _, m := range replicas {
+			if m.log(t) != want {
+				t.Fatalf("the replica on machine %d was not repaired\n%s", m.Number, d.c.Log())
+			}
+		}
+		d.awaitFullISR()
+		d.consume(120)
+		d.checkNothingQuarantined()
+	})
+}
+
+// withoutRangeRepair makes the other brokers look like a version that cannot serve ranges.
+type withoutRangeRepair struct {
+	rpc.Caller
+	self metadata.BrokerID
+}
+
+func (c withoutRangeRepair) Call(ctx context.Context, to metadata.BrokerID, m protocol.Message) (rpc.Response, error) {
+	if m.Key() == protocol.ReadExtents && to != c.self {
+		return rpc.Response{}, protocol.ErrUnsupportedVersion
+	}
+	return c.Caller.Call(ctx, to, m)
+}
+
+// TestReplicaIsRebuiltFromOlderBrokers corrupts a leader whose peers cannot repair it.
+func TestReplicaIsRebuiltFromOlderBrokers(t *testing.T) {
+	tier.Integration(t)
+	synctest.Test(t, func(t *testing.T) {
+		d, first := newPartitionFixture(t, 3, config.Map{}, 20)
+		d.c.configureEnv = func(_ *nodeProcess, env *node.Env) {
+			env.Calls = func(c rpc.Caller) rpc.Caller { return withoutRangeRepair{c, metadata.BrokerID(first.Number)} }
+		}
+		first.Stop()
+		first.corruptRecord(t, 5)
+		first.Start()
+		d.awaitFullISR()
+		d.elect(kadm.ElectPreferredReplica)
+		d.consume(20)
+		time.Sleep(30 * time.Second)
+		d.awaitFullISR()
+		_, dirs, err := client.DescribeRepairs(t.Context(), d.admin(), int32(first.Number))
+		if err != nil || len(dirs) != 1 {
+			t.Fatalf("got quarantined directories %v and error %v\n%s", dirs, err, d.c.Log())
+		}
+		if err := client.RemoveQuarantined(t.Context(), d.admin(), &dirs[0], false, nil); err != nil {
+			t.Fatal(err)
+		}
+		d.checkLogsIdentical(d.c.Machines)
+	})
+}
+
+// TestSalvageOfAllReplicas loses a record in every replica. The operator accepts that loss, and no other.
+func TestSalvageOfAllReplicas(t *testing.T) {
+	tier.Integration(t)
+	synctest.Test(t, func(t *testing.T) {
+		d, _ := newPartitionFixture(t, 3, scrubOften, 20)
+		for i := range 3 {
+			d.replica(i).corruptRecord(t, 19)
+			d.replica(i).corruptRecord(t, i)
+		}
+		time.Sleep(time.Minute)
+		adm, ctx := d.admin(), t.Context()
+		for _, id := range d.partition().Replicas {
+			corrupt, _, err := client.DescribeRepairs(ctx, adm, id)
+			if err != nil || len(corrupt) != 1 || !strings.Contains(corrupt[0].RepairDetail, "offsets 19 are unreadable, and no other") {
+				t.Fatalf("broker %d: got %+v and error %v\n%s", id, corrupt, err, d.c.Log())
+			}
+			plan, err := client.PlanSalvage(ctx, adm, id, "corrupt", 0, false)
+			if err == nil {
+				plan, err = client.ExecuteSalvage(ctx, adm, plan)
+			}
+			if err != nil || plan.LostOffsets != 1 {
+				t.Fatalf("broker %d: got %+v and error %v", id, plan, err)
+			}
+		}
+		d.consume(19)
+		d.checkLogsIdentical(d.c.Machines)
+	})
+}
+
+// TestQuarantinedCopyIsUsedAndKept leaves the only intact copy of a record in the quarantined directory of a broker
+// that is no longer a replica.
+func TestQuarantinedCopyIsUsedAndKept(t *testing.T) {
+	tier.Integration(t)
+	synctest.Test(t, func(t *testing.T) {
+		d, _ := newPartitionFixture(t, 3, config.Map{}, 20)
+		replicas := d.partition().Replicas
+		former := d.replica(2)
+		former.Stop()
+		time.Sleep(time.Minute) // the client drops its idle connections
+		var move kadm.AlterPartitionAssignmentsReq
+		move.Assign("corrupt", 0, replicas[:2])
+		if _, err := kadm.NewClient(d.client).AlterPartitionAssignments(context.Background(), move); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Second)
+		former.Start()
+		time.Sleep(20 * time.Second)
+		adm, ctx := d.admin(), t.Context()
+		_, dirs, err := client.DescribeRepairs(ctx, adm, int32(former.Number))
+		if err != nil || len(dirs) != 1 {
+			t.Fatalf("got %v and error %v\n%s", dirs, err, d.c.Log())
+		}
+		d.replica(0).corruptRecord(t, 7)
+		d.replica(1).corruptRecord(t, 7)
+		// The comparison finds the corruption, so even a forced removal must not proceed without having listed it.
+		if err := client.RemoveQuarantined(ctx, adm, &dirs[0], true, nil); err == nil || !strings.Contains(err.Error(), "offsets 7") {
+			t.Fatalf("removal of the only copy: %v\n%s", err, d.c.Log())
+		}
+		d.consume(20)
+		time.Sleep(10 * time.Second)
+		if err := client.RemoveQuarantined(ctx, adm, &dirs[0], false, nil); err != nil {
+			t.Fatalf("removal after the repair: %v\n%s", err, d.c.Log())
+		}
+		d.checkNothingQuarantined()
+	})
+}
