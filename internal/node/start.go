@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/travisjeffery/jocko/internal/broker"
+	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
@@ -181,6 +182,7 @@ func (n *Node) build(comps *components) {
 		options.Lease, options.Session = n.peers.lease, session
 		n.replicating = newReplication(n)
 		options.OnRoleChange = n.replicating.OnRoleChange
+		options.OnRetire = func(l *commitlog.Log) { n.repairs.Retire(l) }
 	}
 	n.replicas = replica.New(options)
 	comps.add("replicas", nil, n.replicas.Close)

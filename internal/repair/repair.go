@@ -35,7 +35,11 @@ type Options struct {
 type Repairer struct {
 	Options
 
+	retiredWake chan struct{} // signaled when retired is not empty
+	retiring    chan struct{} // semaphore for comparing a retired log
+
 	mu      sync.Mutex
+	retired []*commitlog.Log // see Retire
 	workers map[*commitlog.Log]*worker
 	slots   map[*commitlog.DirHealth]chan struct{} // limit the concurrent repairs of each log directory
 }
@@ -71,11 +75,12 @@ var retryBackoff = timing.Backoff{Min: 250 * time.Millisecond, Max: 5 * time.Sec
 func New(o Options) *Repairer {
 	return &Repairer{
 		Options: o, workers: make(map[*commitlog.Log]*worker), slots: make(map[*commitlog.DirHealth]chan struct{}),
+		retiredWake: make(chan struct{}, 1), retiring: make(chan struct{}, 1),
 	}
 }
 
-// Run repairs logs as soon as they are found to be corrupt, until ctx ends. It always returns nil: failed repairs are
-// retried.
+// Run repairs logs as soon as they are found to be corrupt, and deletes retired ones, until ctx ends. It always returns
+// nil: failures are retried.
 func (r *Repairer) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
@@ -84,6 +89,10 @@ func (r *Repairer) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-r.Dirs.CorruptionFound():
+		case <-r.retiredWake:
+		}
+		for _, l := range r.takeRetired() {
+			tasks.Go(func() { r.deleteWhenRedundant(ctx, l) })
 		}
 		for _, l := range r.Dirs.TakeCorruptLogs() {
 			if w := r.addWorker(l); w != nil {
@@ -93,15 +102,20 @@ func (r *Repairer) Run(ctx context.Context) error {
 	}
 }
 
+// signal does a non-blocking send on a channel of capacity 1.
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
 // addWorker returns a new worker for l. If there is one already, it wakes that one and returns nil.
 func (r *Repairer) addWorker(l *commitlog.Log) *worker {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if w := r.workers[l]; w != nil {
-		select {
-		case w.wake <- struct{}{}:
-		default:
-		}
+		signal(w.wake)
 		return nil
 	}
 	w := &worker{log: l, wake: make(chan struct{}, 1)}

@@ -98,12 +98,15 @@ func (r *Replicas) endPartition(p *Partition, e removalAction) {
 		defer r.endPartition(p, e) // another log directory may hold a second copy
 	}
 	dispose := r.dirs.Delete
-	if e == endQuarantine {
+	retire := e == endRetire && log.HighWatermark() > log.Start()
+	if e == endQuarantine || retire {
 		dispose = r.dirs.Quarantine
 	}
 	if err := dispose(log); err != nil {
 		r.logger.Error("failed to remove partition log", "topic", p.Topic, "partition", p.Index,
 			"error", err)
+	} else if retire {
+		r.onRetire(log)
 	}
 }
 

@@ -62,6 +62,7 @@ const (
 	endNone       removalAction = iota // the replica keeps running
 	endStop                            // the log stays in place
 	endDelete                          // the log is deleted
+	endRetire                          // the log is quarantined and passed to Options.OnRetire
 	endQuarantine                      // the log is quarantined for operators to inspect
 )
 

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,6 +34,7 @@ type Replicas struct {
 	session      time.Duration
 	maxLag       time.Duration
 	onRoleChange func(*Partition)
+	onRetire     func(*commitlog.Log)
 
 	mu     sync.RWMutex
 	byName map[string]*topic
@@ -74,6 +76,9 @@ type Options struct {
 	// OnRoleChange, if not nil, is called when a partition's role or epoch changes. The partition is locked, so it
 	// must neither block nor call the partition.
 	OnRoleChange func(*Partition)
+	// OnRetire, if not nil, receives the quarantined log of a replica that was removed without a replacement, and must
+	// delete it eventually. It must not block. If it is nil, such a log is deleted immediately.
+	OnRetire func(*commitlog.Log)
 }
 
 // New returns an empty set. The first Apply populates it.
@@ -81,7 +86,7 @@ func New(o Options) *Replicas {
 	r := &Replicas{
 		store: o.Store, dirs: o.Dirs, broker: o.Broker, metrics: o.Metrics, logger: o.Logger,
 		ring: &tailRing{budget: o.TailRing, expiryInterval: tailExpiryInterval}, lease: o.Lease, session: o.Session,
-		onRoleChange: o.OnRoleChange, maxLag: o.MaxLag,
+		onRoleChange: o.OnRoleChange, onRetire: o.OnRetire, maxLag: o.MaxLag,
 		byName: make(map[string]*topic), byID: make(map[metadata.TopicID]*topic),
 	}
 	if r.onRoleChange == nil {
@@ -265,7 +270,7 @@ func (r *Replicas) update(img *metadata.Image, mt *metadata.Topic, dirMissing bo
 			t.partitions[i] = r.add(t, desired)
 		case p != nil && !assigned:
 			t.partitions[i] = nil
-			r.end(p, endDelete)
+			r.end(p, r.chooseRemoval(t.metadataPartitions[i], mp))
 		case p != nil && t.metadataPartitions[i] != mp:
 			r.queue.push(p, desired)
 		}
@@ -275,6 +280,16 @@ func (r *Replicas) update(img *metadata.Image, mt *metadata.Topic, dirMissing bo
 		t.metadataPartitions[i] = mp
 	}
 	r.put(t)
+}
+
+// chooseRemoval returns what to do with the log of a replica that a reassignment has removed. A replica that was added
+// has verified every batch while it copied the log. Without one, this log may have the only intact copy of a record.
+func (r *Replicas) chooseRemoval(before, after *metadata.Partition) removalAction {
+	canceled := slices.Contains(before.Adding, r.store.Self())
+	if r.onRetire == nil || canceled || slices.ContainsFunc(before.Adding, after.HasReplica) {
+		return endDelete
+	}
+	return endRetire
 }
 
 // cloneTopic returns a copy of the topic's current entry, sized for its new partition count.

@@ -30,6 +30,15 @@ func (d partitionFixture) admin() client.Client {
 	return client.Client{Client: kadm.NewClient(d.client), Wire: d.client}
 }
 
+func (d partitionFixture) reassign(replicas ...int32) {
+	d.t.Helper()
+	var move kadm.AlterPartitionAssignmentsReq
+	move.Assign("corrupt", 0, replicas)
+	if _, err := d.admin().AlterPartitionAssignments(context.Background(), move); err != nil {
+		d.t.Fatal(err)
+	}
+}
+
 // corruptRecord changes a byte of record n in place.
 func (m *Machine) corruptRecord(t *testing.T, n int) {
 	t.Helper()
@@ -175,11 +184,7 @@ func TestQuarantinedCopyIsUsedAndKept(t *testing.T) {
 		former := d.replica(2)
 		former.Stop()
 		time.Sleep(time.Minute) // the client drops its idle connections
-		var move kadm.AlterPartitionAssignmentsReq
-		move.Assign("corrupt", 0, replicas[:2])
-		if _, err := kadm.NewClient(d.client).AlterPartitionAssignments(context.Background(), move); err != nil {
-			t.Fatal(err)
-		}
+		d.reassign(replicas[:2]...)
 		time.Sleep(5 * time.Second)
 		former.Start()
 		time.Sleep(20 * time.Second)
@@ -198,6 +203,23 @@ func TestQuarantinedCopyIsUsedAndKept(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		if err := client.RemoveQuarantined(ctx, adm, &dirs[0], false, nil); err != nil {
 			t.Fatalf("removal after the repair: %v\n%s", err, d.c.Log())
+		}
+		d.checkNothingQuarantined()
+	})
+}
+
+// TestRemovedReplicaRepairsTheRest lowers the replication factor to a replica whose corruption is still undetected.
+func TestRemovedReplicaRepairsTheRest(t *testing.T) {
+	tier.Integration(t)
+	synctest.Test(t, func(t *testing.T) {
+		d, first := newPartitionFixture(t, 3, config.Map{"min.insync.replicas": "1"}, 20)
+		want := first.log(t)
+		time.Sleep(time.Minute)
+		first.corruptRecord(t, 7)
+		d.reassign(int32(first.Number))
+		time.Sleep(time.Minute)
+		if first.log(t) != want {
+			t.Fatalf("the remaining replica was not repaired\n%s", d.c.Log())
 		}
 		d.checkNothingQuarantined()
 	})
