@@ -70,6 +70,7 @@ type Node struct {
 	incarnation      protocol.UUID      // identifies this run; zero before stampDirs
 	epoch            int64              // broker epoch of this run; 0 before registration
 	replicas         *replica.Replicas
+	reconfigured     chan struct{} // signaled when the dynamic configs have changed
 	repairs          *repair.Repairer
 	replicating      *replication.Replication // nil on a standalone node
 	groups           *group.Coordinator
@@ -100,7 +101,8 @@ type Node struct {
 func New(static config.Map, env Env) (*Node, error) {
 	n := &Node{
 		static: config.NewBroker(static), env: env.withDefaults(),
-		registered: make(chan struct{}), ready: make(chan struct{}), store: metadata.NewStore(),
+		registered: make(chan struct{}), ready: make(chan struct{}), reconfigured: make(chan struct{}, 1),
+		store: metadata.NewStore(),
 	}
 	n.random = newRandom(n.env.Rand)
 	n.setNotReady("broker is starting: checking directories")
@@ -250,6 +252,10 @@ func (n *Node) configure(_, next *metadata.Image, delta *metadata.Delta) {
 	n.dirs.SetScrub(commitlog.ScrubOptions{
 		Interval: config.LogScrubIntervalMs.In(cfg), BytesPerSecond: config.LogScrubBytesPerSecond.In(cfg),
 	})
+	select {
+	case n.reconfigured <- struct{}{}:
+	default:
+	}
 	n.dirs.SetProducerExpiry(config.ProducerIDExpirationMs.In(cfg))
 	n.server.SetConnectionLimits(maxConnections(n.env.Files, cfg),
 		zeroIfUnlimited(config.MaxConnectionsPerIP.In(cfg)))

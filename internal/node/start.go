@@ -283,6 +283,7 @@ func (n *Node) serve(ctx context.Context, comps *components) error {
 	n.disks.Pass(ctx) // replicas must not start copying before the space is known
 	comps.add("disks", n.disks.Run, nil)
 	comps.add("repairs", n.repairs.Run, nil)
+	comps.add("metadata scrubber", n.scrubMetadata, nil)
 	if n.peers != nil {
 		comps.add("replication", func(ctx context.Context) error {
 			return n.replicating.Run(ctx, n.replicas)

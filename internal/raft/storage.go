@@ -26,8 +26,8 @@ const (
 	segmentsFile = "segments" // which segments make up the log
 )
 
-// ErrCorrupt is returned when the data on disk is not what was written. No repair is attempted, because a sole
-// voter's log has no other copy.
+// ErrCorrupt is returned when the data on disk is not what was written. Only a running node can repair it; see
+// Node.Scrub.
 var ErrCorrupt = errors.New("raft storage is corrupt")
 
 var errStorageClosed = errors.New("raft storage is closed")

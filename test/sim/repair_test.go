@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -222,5 +223,32 @@ func TestRemovedReplicaRepairsTheRest(t *testing.T) {
 			t.Fatalf("the remaining replica was not repaired\n%s", d.c.Log())
 		}
 		d.checkNothingQuarantined()
+	})
+}
+
+// TestMetadataLogIsScrubbed corrupts the metadata log of every running node, all of which must start again.
+func TestMetadataLogIsScrubbed(t *testing.T) {
+	tier.Integration(t)
+	synctest.Test(t, func(t *testing.T) {
+		d, _ := newPartitionFixture(t, 3, scrubOften, 3)
+		for _, m := range d.c.Machines {
+			f, err := m.disk.OpenWrite(m.pickFile(t, rand.New(rand.NewPCG(0, 0)), "__raft/*.wal"))
+			if err == nil {
+				_, err = f.WriteAt([]byte("corrupt"), 1000)
+			}
+			if err != nil || errors.Join(f.Sync(), f.Close()) != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(time.Minute)
+		for _, m := range d.c.Machines {
+			m.Kill()
+		}
+		for _, m := range d.c.Machines {
+			m.Start()
+		}
+		d.c.awaitServing(t)
+		d.produce(3, 5)
+		d.consume(5)
 	})
 }
