@@ -80,7 +80,7 @@ func newMonitor(b *testing.B, topics, partitions int32) (*diskmonitor.Monitor, *
 	}
 	store := metadata.NewStore()
 	store.Publish(img, delta, 1)
-	broker := config.NewBroker(nil)
+	broker := config.NewBroker(config.Map{"log.retention.disk.usage.percent": "85"})
 	return diskmonitor.New(diskmonitor.Options{
 		FS: fs, Store: store, Dirs: dirs, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
 		Broker: func(*metadata.Image) *config.Broker { return broker },

@@ -253,7 +253,7 @@ func testSecrets(t *testing.T, n *namespace) {
 
 // testScaling grows a single broker into a cluster, restarts it and shrinks it.
 func testScaling(t *testing.T, n *namespace) {
-	const config = "config: {auto.balance.delay.ms: 1000, log.retention.disk.usage.percent: 100}"
+	const config = "config: {auto.balance.delay.ms: 1000}"
 	jocko := n.deploy(config, "replicas: 1")
 	mustOutput(t, jocko("topic", "create", "orders", "--timeout=1m"))
 	jocko.produce(t, "orders", "one")
@@ -304,8 +304,7 @@ func testSecurity(t *testing.T, n *namespace) {
 tls: {enabled: true, existingSecret: tls, clientAuth: requested}
 sasl: {enabled: true}
 authorization: {enabled: true}
-external: {enabled: true, type: NodePort, host: ` + hostIP + `}
-config: {log.retention.disk.usage.percent: 100}`)
+external: {enabled: true, type: NodePort, host: ` + hostIP + `}`)
 	n.wantBrokers(jocko, 3)
 	mustOutput(t, jocko("topic", "create", "orders", "--timeout=1m"))
 	jocko.produce(t, "orders", "inside")

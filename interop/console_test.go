@@ -42,6 +42,7 @@ func TestWebConsole(t *testing.T) {
 			"share.coordinator.state.topic.replication.factor": "3", "share.coordinator.state.topic.num.partitions": "3",
 			"group.initial.rebalance.delay.ms": "0", "group.streams.initial.rebalance.delay.ms": "0",
 			"log.dir.capacity.bytes": "2000000000", "log.retention.check.interval.ms": "1000", "log.initial.task.delay.ms": "500",
+			"log.retention.disk.usage.percent": "85",
 		},
 	})
 	if err != nil {

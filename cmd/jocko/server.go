@@ -31,9 +31,12 @@ the web console and metrics on 127.0.0.1:8080, and stores data in ./jocko-data.
 FILE is a Kafka server.properties file. In increasing order of precedence, configs come from FILE,
 environment variables (JOCKO_LOG_DIRS for log.dirs), --override key=value, and these flags: --port
 sets listeners, --data sets log.dirs, --join sets cluster.join, --bootstrap-expect sets
-cluster.bootstrap.expect, --log-format sets logger.format, and --log-level sets logger.level.
-Setting a key with both a flag and --override is an error. The configuration reference lists all
-keys.
+cluster.bootstrap.expect, --retain sets log.retention.disk.usage.percent, --log-format sets
+logger.format, and --log-level sets logger.level. Setting a key with both a flag and --override is
+an error. The configuration reference lists all keys.
+
+A full disk throttles and then rejects writes. With --retain, new records displace the oldest ones
+instead. In a cluster, set it on every node.
 
 The variables of Kafka's container images (KAFKA_*, KAFKA_CFG_* and CLUSTER_ID) override JOCKO_*.
 Outside Jocko's image, they apply only if one of them defines a broker, such as KAFKA_NODE_ID or
@@ -52,6 +55,7 @@ Exit codes: 0 clean shutdown, 1 failure, 2 usage error, 129 clean shutdown after
 143 after a second signal.`,
 		Example: `  jocko server
   jocko server --port 0 --data /tmp/try
+  jocko server --retain 85%
   jocko server server.properties --log-format json
   jocko server --port 9192 --data /tmp/second --join 127.0.0.1 --bootstrap-expect 3`,
 		Args: maxArgs(1),

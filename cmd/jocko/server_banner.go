@@ -60,13 +60,12 @@ func (s *serverRun) reportReady(n *node.Node) {
 	fmt.Fprint(s.out, b.String())
 }
 
-// describeDiskPolicy describes what happens when a disk fills up. Kafka users do not expect records to be deleted to
-// free space.
+// describeDiskPolicy describes what happens when a disk fills up.
 func describeDiskPolicy(ceiling int) string {
 	if ceiling >= 100 {
-		return "early deletion is off (log.retention.disk.usage.percent=100); a full disk rejects writes"
+		return "a full disk rejects writes; --retain 85% deletes the oldest records instead"
 	}
-	return fmt.Sprintf("above %d%% usage, the oldest records of the largest unprotected topic are deleted", ceiling)
+	return fmt.Sprintf("above %d%% usage, the oldest records of unprotected topics are deleted early", ceiling)
 }
 
 // absolutePaths returns the absolute paths of dirs, comma separated.

@@ -19,6 +19,7 @@ type serverFlags struct {
 	data      dirFlag
 	join      []string
 	expect    countFlag
+	retain    percentFlag
 	logFormat enumFlag
 	logLevel  enumFlag
 }
@@ -33,6 +34,8 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 		"join the cluster of the node at `HOST[:PORT]` (default ports: this node's Serf port, 7946); may be repeated")
 	flags.Var(&f.expect, "bootstrap-expect",
 		"bootstrap a new cluster once `N` nodes have discovered each other")
+	flags.Var(&f.retain, "retain",
+		"delete the oldest records before their retention ends once logs use `PERCENT` of a disk, such as 85%")
 	flags.Var(&f.logFormat, "log-format", "log format: `text` or json")
 	flags.Var(&f.logLevel, "log-level", "minimum log `level`: debug, info, warn or error")
 	flags.StringArrayVar(&f.overrides, "override", nil, "set a config as `key=value`; may be repeated")
@@ -56,6 +59,7 @@ func (f *serverFlags) configs() []config.Flag {
 			Name: "--bootstrap-expect", Key: config.ClusterBootstrapExpect.Name,
 			Value: f.expect.digits,
 		},
+		{Name: "--retain", Key: config.LogRetentionDiskUsagePercent.Name, Value: f.retain.digits},
 		{Name: "--log-format", Key: config.LoggerFormat.Name, Value: f.logFormat.value},
 		{Name: "--log-level", Key: config.LoggerLevel.Name, Value: f.logLevel.value},
 	}
@@ -101,6 +105,23 @@ func (c *countFlag) Set(s string) error {
 		return fmt.Errorf("want a number of nodes, 1 or more")
 	}
 	c.digits = s
+	return nil
+}
+
+// percentFlag is a flag value that holds a percentage.
+type percentFlag struct{ digits string }
+
+func (p *percentFlag) String() string { return p.digits }
+func (p *percentFlag) Type() string   { return "percentage" }
+
+// Set implements pflag.Value. It fails unless s is a whole number from 1 to 100 followed by a percent sign, without
+// which it could be mistaken for a time or a size.
+func (p *percentFlag) Set(s string) error {
+	digits, isPercent := strings.CutSuffix(s, "%")
+	if n, err := strconv.ParseUint(digits, 10, 8); !isPercent || err != nil || n == 0 || n > 100 {
+		return fmt.Errorf("want a percentage from 1%% to 100%%, such as 85%%")
+	}
+	p.digits = digits
 	return nil
 }
 

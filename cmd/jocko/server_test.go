@@ -40,7 +40,7 @@ func TestServerBanner(t *testing.T) {
 	tier.Integration(t)
 	dir := filepath.Join(t.TempDir(), "data")
 	const head, tail = "Jocko dev is ready after S s.\n  clients  ADDR\n  data     DIR: ",
-		"\n  disk     above 85% usage, the oldest records of the largest unprotected topic are deleted\n  cluster  ID\nNext: jocko "
+		"\n  disk     a full disk rejects writes; --retain 85% deletes the oldest records instead\n  cluster  ID\nNext: jocko "
 	const create = "topic create greetings --partitions 3 --bootstrap ADDR\n"
 	const list = "topic list --bootstrap ADDR\n"
 	for i, c := range []struct {
@@ -71,8 +71,8 @@ func TestServerBanner(t *testing.T) {
 	}
 }
 
-// TestServerLogsJockoOnlyKeys checks that Jocko-specific keys are logged, and that a Kafka configuration file keeps
-// early deletion off.
+// TestServerLogsJockoOnlyKeys checks that Jocko-specific keys are logged, and that the banner offers early
+// deletion.
 func TestServerLogsJockoOnlyKeys(t *testing.T) {
 	tier.Integration(t)
 	dir := t.TempDir()
@@ -82,10 +82,24 @@ func TestServerLogsJockoOnlyKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := newServerProcess(t, "exec", file)
-	if banner := s.awaitReady(); !strings.Contains(banner, "  disk     early deletion is off") {
+	if banner := s.awaitReady(); !strings.Contains(banner, "  disk     a full disk rejects writes; --retain 85%") {
 		t.Error(banner)
 	}
 	s.awaitLog("disk.reserve.percent")
+}
+
+func TestRetainFlag(t *testing.T) {
+	for arg, want := range map[string]string{"85%": "85", "100%": "100", "85": "", "0%": "", "101%": "", "7d": "", "%": ""} {
+		var f serverFlags
+		err := f.retain.Set(arg)
+		configs := f.configs()
+		switch {
+		case want == "" && err == nil:
+			t.Errorf("--retain %s was accepted", arg)
+		case want != "" && (len(configs) != 1 || configs[0].Key != "log.retention.disk.usage.percent" || configs[0].Value != want):
+			t.Errorf("--retain %s: got %v, %v", arg, configs, err)
+		}
+	}
 }
 
 // TestServerWarnsWhenReachable checks the warning for a listener that is not bound to loopback.

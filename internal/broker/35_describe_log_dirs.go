@@ -29,7 +29,7 @@ func (b *Broker) describeLogDirs(_ context.Context, rq *Request,
 	resp := &protocol.DescribeLogDirsResponse{HasRepairStatus: m.IncludeRepairStatus}
 	logs, disks := b.Dirs.Logs(), b.Dirs.Disks()
 	cfg := b.config(rq)
-	ceiling := int32(config.DiskUsagePercent(cfg))
+	ceiling := int32(config.LogRetentionDiskUsagePercent.In(cfg))
 	for _, dir := range b.Dirs.List() {
 		out := protocol.DescribeLogDirsResponseDescribeLogDirsResult{
 			LogDir:     dir.Path,

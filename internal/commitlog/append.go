@@ -57,8 +57,7 @@ func (l *Log) AppendLeader(buf []byte, epoch record.LeaderEpoch,
 		return Appended{}, err
 	}
 	if opt.Origin == OriginClient { // offset commits and transaction markers may use the reserve
-		l.space.writeAttempted = true
-		if err := l.dir.checkSpace(); err != nil {
+		if err := l.space.admitWriteLocked(); err != nil {
 			return Appended{Throttle: rejectionThrottle}, err
 		}
 	}

@@ -25,7 +25,9 @@ type LogPolicy struct {
 	// RollBytes rolls segments before they reach segment.bytes. It never rejects a batch. 0 disables it.
 	RollBytes int64
 	Throttle  time.Duration // returned to producers
-	CatchUp   CatchUp
+	// Reject fails producers' writes, because early deletion cannot shorten the topic and the space left is for others.
+	Reject  bool
+	CatchUp CatchUp
 }
 
 // CatchUp controls whether a replica outside the ISR may copy records.
@@ -43,6 +45,15 @@ func (s *LogSpace) SetPolicy(p LogPolicy) {
 	s.log.mu.Lock()
 	defer s.log.mu.Unlock()
 	s.policy = p
+}
+
+// admitWriteLocked returns an error that wraps KAFKA_STORAGE_ERROR if there is no space for a producer's write.
+func (s *LogSpace) admitWriteLocked() error {
+	s.writeAttempted = true
+	if s.policy.Reject {
+		return errNoSpaceForExempt
+	}
+	return s.log.dir.checkSpace()
 }
 
 // LogUsage is the disk usage of a log, in bytes.

@@ -70,14 +70,17 @@ type dirSpace struct {
 	headroom atomic.Int64 // free bytes above the reserve; negative inside it
 	critical atomic.Bool  // less than half of the reserve is free
 
-	waitBelow   atomic.Int64 // headroom below which writes wait for the disk monitor
-	reclaimable atomic.Bool  // DirPolicy.Reclaimable
-	compact     atomic.Bool  // DirPolicy.CompactUrgently
-	copyBudget  atomic.Int64 // DirPolicy.CopyBudget, minus what was appended since
+	waitBelow    atomic.Int64 // headroom below which writes wait for the disk monitor
+	reclaimable  atomic.Bool  // DirPolicy.Reclaimable
+	compact      atomic.Bool  // DirPolicy.CompactUrgently
+	deletesEarly atomic.Bool  // DirPolicy.DeletesEarly
+	copyBudget   atomic.Int64 // DirPolicy.CopyBudget, minus what was appended since
 }
 
 // DirPolicy is the disk monitor's decision for a log directory.
 type DirPolicy struct {
+	// DeletesEarly reports whether early deletion is enabled. If not, the error of a rejected write offers it.
+	DeletesEarly bool
 	// Reclaimable reports whether deletion is expected to keep up. If so, writes wait for it
 	// instead of being rejected.
 	Reclaimable bool
@@ -95,6 +98,7 @@ type DirPolicy struct {
 func (d *Dirs) SetPolicy(path string, p DirPolicy) (atReserve, full bool) {
 	for _, dir := range d.dirs {
 		if dir.path == path {
+			dir.space.deletesEarly.Store(p.DeletesEarly)
 			dir.space.reclaimable.Store(p.Reclaimable)
 			dir.space.compact.Store(p.CompactUrgently)
 			dir.space.copyBudget.Store(p.CopyBudget)
@@ -149,7 +153,14 @@ func (d *logDir) emptyTrash(ctx context.Context) {
 
 // Errors for lack of space. All wrap KAFKA_STORAGE_ERROR, which clients retry.
 var (
-	errNoSpace    = fmt.Errorf("%w: the disk is full", protocol.ErrKafkaStorageError)
+	errNoSpace = protocol.Reject(protocol.ErrKafkaStorageError,
+		"The broker's disk is full, and early deletion cannot free space. jocko explain disk shows the cause.")
+	errNoSpaceWithoutDeletion = protocol.Reject(protocol.ErrKafkaStorageError,
+		"The broker's disk is full. Free space, or let new records displace the oldest ones with the broker config "+
+			"log.retention.disk.usage.percent=85.")
+	errNoSpaceForExempt = protocol.Reject(protocol.ErrKafkaStorageError,
+		"The broker's disk is nearly full, and this topic is exempt from early deletion. "+
+			"jocko explain disk shows the cause.")
 	errDoesNotFit = fmt.Errorf("%w: the replica does not fit on the disk without shortening retention",
 		protocol.ErrKafkaStorageError)
 	// ErrReclaiming means that the disk is nearly full, but deletion is about to free space.
@@ -175,10 +186,13 @@ func (d *logDir) checkSpace() error {
 		d.measureSpace()
 		signal(d.env.spaceChecks)
 	}
-	if d.full.Load() {
+	switch {
+	case !d.full.Load():
+		return nil
+	case d.space.deletesEarly.Load():
 		return errNoSpace
 	}
-	return nil
+	return errNoSpaceWithoutDeletion
 }
 
 // markNoSpace records that a write failed with ENOSPC.

@@ -3,14 +3,19 @@ package config
 // Jocko-specific keys for disk-based retention. See package retention.
 var (
 	LogRetentionDiskUsagePercent = Int{declare(Brokers, Key{
-		Name: "log.retention.disk.usage.percent", Type: TypeInt, Null: true, Rule: between(1, 100),
+		Name: "log.retention.disk.usage.percent", Type: TypeInt, Default: "100", Rule: between(1, 100),
 		Importance: High, Mode: ClusterWide, JockoOnly: true,
-		Doc: "Percentage of the space left by other files that logs may use on each disk. Above it, the oldest records of the largest unprotected topic are deleted. 100 disables this early deletion. Defaults to 85, or to 100 if process.roles is set, as it is in Kafka's configuration files.",
+		Doc: "Percentage of the space left by other files that logs may use on each disk. Above it, new records displace the oldest records of unprotected topics before their retention ends, if the brokers of all their replicas set this. 100 disables this early deletion: a full disk throttles and then rejects writes.",
+	})}
+	LogRetentionDiskFairSharePercent = Int{declare(Brokers, Key{
+		Name: "log.retention.disk.fair.share.percent", Type: TypeInt, Default: "50", Rule: between(0, 100),
+		Mode: ClusterWide, JockoOnly: true,
+		Doc: "A topic's fair share under early deletion, as a percentage of the space that logs may use on a disk. Within it, a topic loses records only to its own new records, and none while all topics that can be shortened fit in it together. With 0, any write shortens the largest unprotected topic.",
 	})}
 	LogRetentionDiskShortenForCatchup = Bool{declare(Brokers, Key{
 		Name: "log.retention.disk.shorten.for.catchup", Type: TypeBoolean, Default: "false",
 		Mode: ClusterWide, JockoOnly: true,
-		Doc: "Whether a replica that is being added, rebuilt or caught up on this broker may delete records early, on all replicas, to fit on its disk. If false, a replica that does not fit pauses.",
+		Doc: "Whether a replica that is being added, rebuilt or caught up on this broker may delete records early, on all replicas, to fit on its disk. If false, a replica that does not fit pauses. It has no effect unless log.retention.disk.usage.percent is below 100.",
 	})}
 	DiskBudgetCheck = Text{declare(Brokers, Key{
 		Name: "disk.budget.check", Type: TypeString, Default: "warn", Rule: oneOf("off", "warn", "refuse"),
@@ -66,17 +71,8 @@ var (
 	})}
 )
 
-// DiskUsagePercent returns the effective log.retention.disk.usage.percent. A configuration written for Apache Kafka
-// defaults to 100, which preserves Kafka's behavior of never deleting early.
-func DiskUsagePercent(l Lookup) int {
-	switch {
-	case LogRetentionDiskUsagePercent.IsSet(l):
-		return LogRetentionDiskUsagePercent.In(l)
-	case Brokers.Get("process.roles").IsSet(l):
-		return 100
-	}
-	return 85
-}
+// DeletesEarly reports whether a broker may delete records before their retention ends to free disk space.
+func DeletesEarly(l Lookup) bool { return LogRetentionDiskUsagePercent.In(l) < 100 }
 
 // DiskReserve returns a function that computes a disk's reserve in bytes from its total size, or nil if
 // disk.reserve.percent is not set.

@@ -66,7 +66,7 @@ func (c *Client) RegisterBroker(ctx context.Context, clusterID string,
 	return epoch, nil
 }
 
-// registrationRequest builds a broker's registration with the features of this version.
+// registrationRequest builds a broker's registration with the features of this version and those in b.Features.
 func registrationRequest(clusterID string, b metadata.Broker) *protocol.BrokerRegistrationRequest {
 	m := &protocol.BrokerRegistrationRequest{
 		BrokerId: int32(b.ID), ClusterId: clusterID, IncarnationId: b.Incarnation, Rack: b.Rack,
@@ -78,6 +78,11 @@ func registrationRequest(clusterID string, b metadata.Broker) *protocol.BrokerRe
 		})
 	}
 	for _, f := range Features {
+		m.Features = append(m.Features, protocol.BrokerRegistrationRequestFeature{
+			Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max,
+		})
+	}
+	for _, f := range b.Features {
 		m.Features = append(m.Features, protocol.BrokerRegistrationRequestFeature{
 			Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max,
 		})

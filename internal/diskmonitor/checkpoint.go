@@ -24,6 +24,8 @@ type checkpoint struct {
 	Baseline            int64                      `json:"baseline,omitempty"`
 	Overdraft           int64                      `json:"overdraft,omitempty"`
 	Growth              map[string]int64           `json:"growth,omitempty"`
+	Debts               map[string]int64           `json:"debts,omitempty"`
+	Reduction           int64                      `json:"reduction,omitempty"`
 	LimitAtLastDeletion int64                      `json:"limit_at_last_deletion,omitempty"`
 	NewReplicas         []string                   `json:"new_replicas,omitempty"`
 	Deletions           []retention.TopicDeletions `json:"early_deletions,omitempty"`
@@ -60,7 +62,11 @@ func (m *Monitor) restore(disks []commitlog.Disk) {
 		d.model.Baseline = c.Baseline
 		d.limitAtLastDeletion = c.LimitAtLastDeletion
 		d.overdraft = c.Overdraft
+		d.reduction = c.Reduction
 		maps.Copy(d.growth, c.Growth)
+		for topic, debt := range c.Debts {
+			d.writers[topic] = writer{debt: debt}
+		}
 		for _, name := range c.NewReplicas {
 			newReplicas[name] = true
 		}
@@ -88,6 +94,13 @@ func (m *Monitor) saveCheckpoints() {
 			c.Baseline = d.model.Baseline
 			c.Overdraft = d.overdraft
 			c.Growth = d.growth
+			c.Reduction = d.reduction
+			c.Debts = make(map[string]int64)
+			for topic, w := range d.writers {
+				if w.debt != 0 {
+					c.Debts[topic] = w.debt
+				}
+			}
 		}
 		for _, l := range m.logs {
 			if !l.isNew || !slices.Contains(d.Dirs, l.dir) {

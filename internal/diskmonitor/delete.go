@@ -66,6 +66,7 @@ func (m *Monitor) applyDeletions(ctx context.Context, s *snapshot, plan *retenti
 		del := &all[i]
 		disk := s.state.Logs[all[i].Log].Disk
 		if del.err != nil {
+			s.disks[disk].revertDeletion(del.log.topic.Name, del.Bytes, &s.state.Disks[disk])
 			del.log.retryAt = time.Now().Add(deleteBackoff)
 			m.history.logFailure(del)
 			continue
@@ -159,8 +160,9 @@ func (m *Monitor) handleDeleteRecords(_ context.Context, from metadata.BrokerID,
 	img := m.Store.Image()
 	resp := &protocol.DeleteRecordsResponse{}
 	broker := m.Broker(img)
+	vetoes := listVetoes(img, m.Store.Self(), broker)
 	for _, t := range msg.(*protocol.DeleteRecordsRequest).Topics {
-		topic, topicErr := checkDeletion(img, broker, &t)
+		topic, topicErr := checkDeletion(img, broker, vetoes, &t)
 		result := protocol.DeleteRecordsResponseDeleteRecordsTopicResult{Name: t.Name}
 		for _, p := range t.Partitions {
 			previous := record.Offset(0)
@@ -179,17 +181,22 @@ func (m *Monitor) handleDeleteRecords(_ context.Context, from metadata.BrokerID,
 }
 
 // checkDeletion returns the topic of a deletion request. It returns POLICY_VIOLATION if the leader's
-// configs, which may be newer than the requester's, protect more. Versions that deleted records
-// for other files send no topic ID, and get UNKNOWN_TOPIC_ID.
-func checkDeletion(img *metadata.Image, broker *config.Broker, req *protocol.DeleteRecordsRequestDeleteRecordsTopic) (
-	*metadata.Topic, error,
-) {
+// configs, which may be newer than the requester's, protect more, or if a deletion for pressure would
+// affect one of the brokers in vetoes. Versions that deleted records for other files send no topic ID,
+// and get UNKNOWN_TOPIC_ID.
+func checkDeletion(img *metadata.Image, broker *config.Broker, vetoes []metadata.BrokerID,
+	req *protocol.DeleteRecordsRequestDeleteRecordsTopic,
+) (*metadata.Topic, error) {
 	topic := img.TopicByID(req.TopicId)
 	if topic == nil {
 		return nil, protocol.ErrUnknownTopicId
 	}
 	t := newTopicPolicy(img, broker, topic)
-	allowed := t.policy.Protection == ""
+	isVetoed := func(p protocol.DeleteRecordsRequestDeleteRecordsPartition) bool {
+		i := int(p.PartitionIndex)
+		return i >= 0 && i < len(topic.Partitions) && slices.ContainsFunc(vetoes, topic.Partitions[i].HasReplica)
+	}
+	allowed := t.policy.Protection == "" && !slices.ContainsFunc(req.Partitions, isVetoed)
 	if !req.ForPressure {
 		allowed = !t.policy.Kept && (t.rules.Percent >= 0 || t.rules.TopicBytes >= 0)
 	}

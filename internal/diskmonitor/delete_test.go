@@ -36,8 +36,55 @@ func TestLeaderRejectsStaleDeletion(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := checkDeletion(img, config.NewBroker(nil), &test.req); !errors.Is(err, test.want) {
+		if _, err := checkDeletion(img, config.NewBroker(nil), nil, &test.req); !errors.Is(err, test.want) {
 			t.Errorf("%s=%s, %+v: got %v, want %v", test.key, test.value, test.req, err, test.want)
+		}
+	}
+}
+
+// TestLeaderRejectsDeletionWithoutOptIn requests a deletion for pressure from broker 1, which has enabled early
+// deletion, for a partition whose other replica is on broker 2.
+func TestLeaderRejectsDeletionWithoutOptIn(t *testing.T) {
+	const key = "log.retention.disk.usage.percent"
+	id := protocol.UUID{1}
+	for _, test := range []struct {
+		static             bool // of broker 2
+		perBroker, cluster string
+		want               error
+	}{
+		{want: protocol.ErrPolicyViolation},
+		{static: true},
+		{perBroker: "85"},
+		{cluster: "85"},
+		{static: true, cluster: "100", want: protocol.ErrPolicyViolation},
+		{perBroker: "100", cluster: "85", want: protocol.ErrPolicyViolation},
+	} {
+		follower := &protocol.RegisterBrokerRecord{BrokerId: 2, Fenced: true}
+		if test.static {
+			follower.Features = []protocol.RegisterBrokerRecordBrokerFeature{{Name: metadata.EarlyDeletionFeature}}
+		}
+		records := []metadata.Record{
+			follower,
+			&protocol.RegisterBrokerRecord{BrokerId: 3}, // has no replica
+			&protocol.TopicRecord{Name: "t", TopicId: id},
+			&protocol.PartitionRecord{TopicId: id, Leader: 1, Replicas: []int32{1, 2}, Isr: []int32{1}},
+		}
+		for broker, value := range map[string]string{"2": test.perBroker, "": test.cluster} {
+			if value != "" {
+				records = append(records,
+					&protocol.ConfigRecord{ResourceType: metadata.BrokerResource, ResourceName: broker, Name: key, Value: &value})
+			}
+		}
+		img, _, err := metadata.Empty().Apply(records)
+		if err != nil {
+			t.Fatal(err)
+		}
+		leader := config.NewBroker(config.Map{key: "85"})
+		_, err = checkDeletion(img, leader, listVetoes(img, 1, leader), &protocol.DeleteRecordsRequestDeleteRecordsTopic{
+			TopicId: id, ForPressure: true, Partitions: []protocol.DeleteRecordsRequestDeleteRecordsPartition{{}},
+		})
+		if !errors.Is(err, test.want) {
+			t.Errorf("%+v: got %v", test, err)
 		}
 	}
 }

@@ -18,6 +18,7 @@ type testDisk struct {
 func newTestDisk() *testDisk {
 	d := &testDisk{log: logState{topic: &topicPolicy{Topic: &metadata.Topic{Name: "t"}}}}
 	d.Disk, d.growth = commitlog.Disk{Capacity: 100_000, Reserve: 5000}, make(map[string]int64)
+	d.writers = make(map[string]writer)
 	return d
 }
 

@@ -1,4 +1,4 @@
-// Package diskmonitor keeps a broker's disks from filling up. Each pass measures the disks and
+// Package diskmonitor manages the space on a broker's disks. Each pass measures the disks and
 // logs, calls retention.Decide, and applies the plan: early deletion, segment sizes, producer
 // throttles and replica pauses.
 //
@@ -142,6 +142,9 @@ func (m *Monitor) Pass(ctx context.Context) {
 		m.listSegments(s)
 	}
 	plan := retention.Decide(&s.state)
+	for i, d := range s.disks {
+		d.recordOutcome(s.topics, &plan.Disks[i])
+	}
 	m.applyLogPolicies(s, &plan)
 	m.relocatePaused(s, &plan)
 	m.applyDeletions(ctx, s, &plan)
@@ -190,10 +193,15 @@ func (m *Monitor) applyLogPolicies(s *snapshot, plan *retention.Plan) {
 	_, counts := s.state.LogCounts()
 	for i, l := range s.logs {
 		log := &s.state.Logs[i]
+		disk := &s.state.Disks[log.Disk]
 		outcome := &plan.Disks[log.Disk]
 		policy := commitlog.LogPolicy{
-			RollBytes: s.state.Disks[log.Disk].SegmentBytes(s.shareSegments[log.Topic], counts[log.Disk], log.Bytes),
+			RollBytes: disk.SegmentBytes(s.shareSegments[log.Topic], counts[log.Disk], log.Bytes),
 			Throttle:  time.Duration(outcome.TopicThrottle(log.Topic) * float64(maxThrottle)),
+			Reject:    outcome.RejectsTopic(log.Topic),
+		}
+		if limit := disk.CompactedSegmentBytes(); limit > 0 && l.topic.isCompacted {
+			policy.RollBytes = min(policy.RollBytes, limit)
 		}
 		pause, isPaused := paused[i]
 		switch {
@@ -212,16 +220,13 @@ func (m *Monitor) applyLogPolicies(s *snapshot, plan *retention.Plan) {
 			l.policy = policy
 			l.policyPending = !m.runOnDir(dir, func() { l.Space().SetPolicy(policy) })
 		}
-		if outcome.Excess > 0 && l.usage.Active >= max(log.Bytes/10, minForcedRoll) {
-			m.runOnDir(dir, func() { m.rollIfCompacted(l.Log) })
+		if outcome.Cause.Kind != "" && l.topic.isCompacted && l.usage.Active >= max(log.Bytes/10, minForcedRoll) {
+			m.runOnDir(dir, func() { m.roll(l.Log) })
 		}
 	}
 }
 
-func (m *Monitor) rollIfCompacted(l *commitlog.Log) {
-	if !l.Config().Compact {
-		return
-	}
+func (m *Monitor) roll(l *commitlog.Log) {
 	if err := l.Roll(); err != nil {
 		m.Logger.Warn("segment roll failed", "topic", l.TP().Topic, "partition", l.TP().Partition, "error", err)
 	}
@@ -235,9 +240,10 @@ func (m *Monitor) applyDirPolicy(s *snapshot, d *diskState, outcome *retention.O
 		outcome.Cause.Topic >= 0 && s.state.Topics[outcome.Cause.Topic].Protection == retention.Compacted
 	timedOut := !d.fullSince.IsZero() && time.Since(d.fullSince) >= reclaimTimeout
 	policy := commitlog.DirPolicy{
-		Reclaimable:     d.model.Ceiling < 100 && !timedOut && (transient || outcome.Size < limits.Reject),
+		DeletesEarly:    d.model.DeletesEarly(),
+		Reclaimable:     d.model.DeletesEarly() && !timedOut && (transient || outcome.Size < limits.Reject),
 		Margin:          limits.Reject - limits.Throttle,
-		CompactUrgently: outcome.Excess > 0,
+		CompactUrgently: outcome.Cause.Kind != "",
 		CopyBudget:      outcome.CopyBudget,
 	}
 	if s.shortenForCatchUp {

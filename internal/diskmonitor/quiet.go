@@ -37,7 +37,7 @@ func newQuietPeriod(s *snapshot) quietPeriod {
 	}
 	q := quietPeriod{until: time.Now().Add(length), image: s.image, logs: s.logCount}
 	for _, d := range s.disks {
-		q.minFree = append(q.minFree, d.Free-(d.model.Thresholds().Ceiling-d.size-d.expired)/2)
+		q.minFree = append(q.minFree, d.Free-(d.model.Thresholds().Pressure()-d.size-d.expired)/2)
 	}
 	return q
 }

@@ -27,6 +27,7 @@ type Disk struct {
 	Ceiling int64 // as total usage, other files included
 	// LogLimit and CopyLimit are the sizes of the logs at the ceiling, and up to which new replicas are copied.
 	LogLimit, CopyLimit int64
+	FairShare           int64 // retention.Disk.FairShareBytes, or 0 without early deletion
 	Others              int64
 	Excess              int64 // retention.Outcome.Excess
 	CopyBudget          int64 // retention.Outcome.CopyBudget
@@ -64,11 +65,12 @@ func budgetOf(disks []commitlog.Disk) (bytes int64) {
 // Report returns the result of the last pass. It does not block.
 func (m *Monitor) Report() *Report { return m.report.Load() }
 
-// ThrottledByOtherFiles reports whether other files have pushed a log directory's disk to the throttle threshold.
-// Brokers with more space should then lead its partitions.
-func (r *Report) ThrottledByOtherFiles(dir string) bool {
+// ShouldMoveLeaders reports whether brokers with more space should lead a log directory's partitions, although its disk
+// is not full: it rejects exempt topics, or other files have pushed it to the throttle threshold.
+func (r *Report) ShouldMoveLeaders(dir string) bool {
 	return slices.ContainsFunc(r.Disks, func(d Disk) bool {
-		return d.Status.Cause == retention.OtherFiles && d.Status.Throttle > 0 && slices.Contains(d.Dirs, dir)
+		s := &d.Status
+		return (s.RejectingExempt || s.Cause == retention.OtherFiles && s.Throttle > 0) && slices.Contains(d.Dirs, dir)
 	})
 }
 
@@ -137,7 +139,11 @@ func (s *snapshot) describeDisk(d *diskState, outcome *retention.Outcome) Disk {
 		Status: retention.DiskStatus{
 			Overhead: d.model.Overhead, Baseline: d.model.Baseline, Throttle: outcome.Throttle,
 			Rejecting: d.rejecting, Cause: cause.Kind, CauseBytes: cause.Bytes,
+			RejectingExempt: outcome.RejectsExempt(), FairSharePercent: d.model.FairShare,
 		},
+	}
+	if d.model.DeletesEarly() {
+		out.FairShare = d.model.FairShareBytes()
 	}
 	if cause.Kind != "" && cause.Topic >= 0 {
 		t := s.topics[cause.Topic]
@@ -150,15 +156,21 @@ func (s *snapshot) describeDisk(d *diskState, outcome *retention.Outcome) Disk {
 	return out
 }
 
-// logCause logs why a disk is above its ceiling, at most once per logInterval and cause.
+// logCause logs why a disk is above its ceiling or throttles producers, at most once per logInterval and cause.
 func (m *Monitor) logCause(d *diskState, status *retention.DiskStatus) {
 	if status.Cause == d.loggedCause || time.Since(d.causeLoggedAt) < logInterval {
 		return
 	}
 	d.loggedCause = status.Cause
-	if status.Cause != "" {
-		d.causeLoggedAt = time.Now()
-		m.Logger.Warn("disk usage above the ceiling; early deletion cannot reduce it", "dir", d.Dirs[0],
-			"cause", string(status.Cause), "topic", status.CauseTopic, "bytes", status.CauseBytes, "free_bytes", d.Free)
+	if status.Cause == "" {
+		return
 	}
+	d.causeLoggedAt = time.Now()
+	if !d.model.DeletesEarly() {
+		m.Logger.Warn("disk nearly full; free space or set log.retention.disk.usage.percent", "dir", d.Dirs[0],
+			"cause", string(status.Cause), "bytes", status.CauseBytes, "free_bytes", d.Free)
+		return
+	}
+	m.Logger.Warn("disk usage above the ceiling; early deletion cannot reduce it", "dir", d.Dirs[0],
+		"cause", string(status.Cause), "topic", status.CauseTopic, "bytes", status.CauseBytes, "free_bytes", d.Free)
 }

@@ -22,6 +22,8 @@ type snapshot struct {
 	// shareSegments holds the segment size that each topic's share requires, or 0.
 	shareSegments     []int64
 	shortenForCatchUp bool // log.retention.disk.shorten.for.catchup
+	deletesEarly      bool
+	vetoes            []metadata.BrokerID // see listVetoes
 }
 
 // topicPolicy caches a topic's parsed configs for one metadata image.
@@ -30,6 +32,8 @@ type topicPolicy struct {
 	policy retention.Topic
 	rules  retention.Rules
 	grace  time.Duration
+
+	isCompacted bool
 }
 
 func newTopicPolicy(img *metadata.Image, broker *config.Broker, t *metadata.Topic) *topicPolicy {
@@ -46,6 +50,7 @@ func newTopicPolicy(img *metadata.Image, broker *config.Broker, t *metadata.Topi
 	return &topicPolicy{
 		Topic: t, policy: policy,
 		rules: retention.RulesOf(configs), grace: config.RetentionResizeGraceMs.In(configs),
+		isCompacted: slices.Contains(config.CleanupPolicy.In(configs), "compact"),
 	}
 }
 
@@ -89,6 +94,8 @@ type logState struct {
 	retryAt time.Time
 	// isNew reports whether the log started empty and has not been in the ISR since.
 	isNew bool
+	// mayShorten reports whether the operator has consented that it displaces records to catch up.
+	mayShorten bool
 }
 
 func (l *logState) partition() *metadata.Partition { return l.topic.Partitions[l.TP().Partition] }
@@ -100,7 +107,11 @@ func (m *Monitor) takeSnapshot() *snapshot {
 	broker := m.Broker(img)
 	all := m.Dirs.Logs()
 	logs := m.measureLogs(all, img, broker)
-	s := &snapshot{image: img, logCount: len(all), shortenForCatchUp: config.LogRetentionDiskShortenForCatchup.In(broker)}
+	s := &snapshot{image: img, logCount: len(all), deletesEarly: config.DeletesEarly(broker)}
+	if s.deletesEarly {
+		s.shortenForCatchUp = config.LogRetentionDiskShortenForCatchup.In(broker)
+		s.vetoes = listVetoes(img, m.Store.Self(), broker)
+	}
 	s.state.Now = m.Now().UnixMilli()
 	m.plannerLogs = slices.Grow(m.plannerLogs[:0], len(logs))
 	s.logs = logs[:0] // filters logs in place
@@ -121,11 +132,27 @@ func (m *Monitor) takeSnapshot() *snapshot {
 		}
 	}
 	for i, d := range s.disks {
+		m.logFormerDefault(d, broker)
 		d.update(&totals[i], settingsOf(broker))
-		s.state.Disks = append(s.state.Disks, d.plannerInput(s.topics))
+		d.model.FairShare = config.LogRetentionDiskFairSharePercent.In(broker)
+		disk := d.plannerInput(s.topics)
+		if totals[i].mayShorten { // the consent covers all unprotected topics on the disk
+			disk.FairShare = 0
+		}
+		s.state.Disks = append(s.state.Disks, disk)
 	}
 	m.assignShares(s, max(budgetOf(disks), 0))
 	return s
+}
+
+// logFormerDefault warns once if the previous run deleted early, and this one does not because the config is not set.
+// The operator may have relied on the default of an older version.
+func (m *Monitor) logFormerDefault(d *diskState, broker *config.Broker) {
+	wasEnabled := d.settings.Ceiling > 0 && d.settings.Ceiling < 100
+	if wasEnabled && d.measured.IsZero() && !config.LogRetentionDiskUsagePercent.IsSet(broker) {
+		m.Logger.Warn("early deletion is now off; set log.retention.disk.usage.percent to keep it",
+			"dir", d.Dirs[0], "previous_percent", d.settings.Ceiling)
+	}
 }
 
 type measurement struct {
@@ -181,8 +208,11 @@ func (s *snapshot) addLog(l *logState, disk int, self metadata.BrokerID) retenti
 		l.isNew = false
 		log.Lag = 0
 	}
+	log.Vetoed = slices.ContainsFunc(s.vetoes, p.HasReplica)
+	l.mayShorten = s.shortenForCatchUp ||
+		s.deletesEarly && slices.Contains(p.Adding, self) && s.image.MayShortenRetention(l.topicID, p)
 	switch {
-	case s.shortenForCatchUp, slices.Contains(p.Adding, self) && s.image.MayShortenRetention(l.topicID, p):
+	case l.mayShorten:
 	case l.isNew || slices.Contains(p.Adding, self):
 		log.Role = retention.New
 	case !l.inISR && !s.disks[disk].boundsRetention():

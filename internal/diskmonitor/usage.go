@@ -53,7 +53,7 @@ func (m *Monitor) handleDescribeReplicaUsage(ctx context.Context, _ metadata.Bro
 	img := m.Store.Image()
 	report := m.Report()
 	resp := &protocol.DescribeReplicaUsageResponse{
-		BudgetBytes: max(report.Budget, 0), DeletesEarly: config.DiskUsagePercent(m.Broker(img)) < 100,
+		BudgetBytes: max(report.Budget, 0), DeletesEarly: config.DeletesEarly(m.Broker(img)),
 	}
 	paused := make(map[commitlog.TP]bool)
 	for _, d := range report.Disks {

@@ -254,7 +254,7 @@ func (l *loader) complete(values config.Map) ([]config.Setting, error) {
 	l.values = maps.Clone(values)
 	l.deriveListeners()
 	if len(l.settings) > 0 {
-		// This selects Kafka's behavior where Jocko's defaults differ, such as early deletion.
+		// This selects Kafka's behavior where Jocko's defaults differ, such as automatic balancing.
 		l.setDefault("process.roles", "broker,controller", "the image's default")
 	}
 	if server := l.values["controller.quorum.bootstrap.servers"]; !strings.Contains(server, ",") {

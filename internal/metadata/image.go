@@ -122,6 +122,10 @@ func ReservedDir(id protocol.UUID) bool {
 	return [15]byte(id[:15]) == [15]byte{} && id[15] <= 100
 }
 
+// EarlyDeletionFeature is listed in the registration of a broker whose static configuration enables early deletion. It
+// is never finalized. Unlike a new field, a feature survives registration with a controller of an older version.
+const EarlyDeletionFeature = "jocko.early.deletion"
+
 // SupportedFeature is a feature and the range of levels that a broker supports.
 type SupportedFeature struct {
 	Name     string

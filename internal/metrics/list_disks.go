@@ -70,6 +70,10 @@ var (
 		"Usage of a log directory's file system above which new records displace old ones. If early deletion is off, the usage at which writes are rejected.", "dir")
 	LogDirOver = diskSpace.gauge("jocko_log_dir_over_ceiling_bytes", "",
 		"Bytes above the ceiling that early deletion cannot remove. jocko explain disk names the cause.", "dir")
+	LogDirFairShare = diskSpace.gauge("jocko_log_dir_fair_share_bytes", "",
+		"Size up to which early deletion does not shorten a topic for the records of other topics. 0 if early deletion is off.", "dir")
+	LogDirRejectingExempt = diskSpace.gauge("jocko_log_dir_rejecting_exempt", "",
+		"1 if writes to topics that are exempt from early deletion are rejected, to leave space for the others.", "dir")
 	LogDirOtherFiles = diskSpace.gauge("jocko_log_dir_other_files_bytes", "",
 		"Bytes on a log directory's file system used by files other than this broker's logs.", "dir")
 	PausedReplicas = diskSpace.gauge("jocko_replicas_paused", "",

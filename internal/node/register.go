@@ -114,6 +114,9 @@ func (n *Node) registration() (b metadata.Broker, err error) {
 	if rack := config.BrokerRack.In(n.static); rack != "" {
 		b.Rack = &rack
 	}
+	if config.DeletesEarly(n.static) {
+		b.Features = []metadata.SupportedFeature{{Name: metadata.EarlyDeletionFeature}}
+	}
 	b.Listeners, err = n.advertised()
 	return b, err
 }
@@ -130,7 +133,7 @@ func diskSpace(n *Node) controller.Space {
 		if stalled {
 			s.Stalled = append(s.Stalled, d.ID)
 		}
-		if stalled || d.Full || report.ThrottledByOtherFiles(d.Path) {
+		if stalled || d.Full || report.ShouldMoveLeaders(d.Path) {
 			s.Full = append(s.Full, d.ID)
 		}
 	}

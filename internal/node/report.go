@@ -53,7 +53,7 @@ func (n *Node) Report() Report {
 		r.Bytes += l.Size()
 	}
 	_, r.Clean = n.dirs.CleanShutdown()
-	r.Ceiling = config.DiskUsagePercent(n.current.Load())
+	r.Ceiling = config.LogRetentionDiskUsagePercent.In(n.current.Load())
 	r.Node, r.Nodes = int(n.store.Self()), 1
 	if n.peers != nil {
 		r.Cluster, r.Nodes = n.peers.self.Address, n.peers.nodeCount()

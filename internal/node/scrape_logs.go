@@ -66,6 +66,8 @@ func registerDiskMetrics(m *metrics.Metrics, disks *diskmonitor.Monitor) {
 			for _, dir := range d.Dirs {
 				emit(metrics.LogDirCeiling, float64(d.Ceiling), dir)
 				emit(metrics.LogDirOver, float64(d.Excess), dir)
+				emit(metrics.LogDirFairShare, float64(d.FairShare), dir)
+				emit(metrics.LogDirRejectingExempt, metrics.Bool(d.Status.RejectingExempt), dir)
 				emit(metrics.LogDirOtherFiles, float64(d.Others), dir)
 				emit(metrics.LogDirThrottle, d.Status.Throttle, dir)
 				emit(metrics.LogDirFullIn, d.FullIn, dir)

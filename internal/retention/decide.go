@@ -89,8 +89,7 @@ func (p *planner) nextCandidate(log int, keep int64) (candidate, bool) {
 		return candidate{}, false
 	}
 	seg := l.Closed[lp.next]
-	return candidate{log, seg}, lp.remaining-seg.Bytes >= max(t.MinBytes, keep) &&
-		(t.MinAge <= 0 || seg.Newest <= p.s.Now-t.MinAge)
+	return candidate{log, seg}, lp.remaining-seg.Bytes >= keep && t.allowsDeletion(seg, lp.remaining, p.s.Now)
 }
 
 // segmentQueue yields the deletable segments of a set of logs, oldest first.

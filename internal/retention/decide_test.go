@@ -56,7 +56,7 @@ func randomState(r *rand.Rand) *State {
 	for range r.IntN(12) {
 		l := Log{
 			Topic: r.IntN(len(s.Topics)), Disk: r.IntN(len(s.Disks)), Bytes: sometimes(4 * mb),
-			Role: Role(sometimes(3)), Lag: r.Int64N(10 * mb),
+			Role: Role(sometimes(3)), Lag: r.Int64N(10 * mb), Vetoed: r.IntN(10) == 0,
 		}
 		for range r.IntN(12) { // timestamps need not be in order
 			l.Closed = append(l.Closed, Segment{Bytes: 1 + r.Int64N(4*mb), Newest: r.Int64N(1_000_000)})
@@ -70,6 +70,10 @@ func randomState(r *rand.Rand) *State {
 		s.Disks[i] = Disk{
 			Total: total, Others: others, Reserve: total / 20, Ceiling: 50 + r.IntN(51), Baseline: sometimes(size + 1),
 			Demand: r.IntN(8) > 0, Growth: map[int]int64{r.IntN(len(s.Topics)): 100, r.IntN(len(s.Topics)): 1 + r.Int64N(100)},
+			FairShare: int(sometimes(101)), Reduction: sometimes(size + 1), Writers: make(map[int]Writer),
+		}
+		for topic := range s.Topics {
+			s.Disks[i].Writers[topic] = Writer{Active: r.IntN(3) > 0, Growth: sometimes(mb), Debt: sometimes(10*mb) - mb}
 		}
 	}
 	return s
@@ -101,6 +105,15 @@ func sumLogs(s *State, disk, topic int) (bytes int64) {
 	return bytes
 }
 
+func sumUnprotected(s *State, disk int) (bytes int64) {
+	for topic, t := range s.Topics {
+		if t.Protection == "" {
+			bytes += sumLogs(s, disk, topic)
+		}
+	}
+	return bytes
+}
+
 func checkProtections(s *State, p *Plan) error {
 	after := apply(s, p, Share, Pressure)
 	for _, d := range p.Deletions {
@@ -110,7 +123,7 @@ func checkProtections(s *State, p *Plan) error {
 			return topic.MinAge > 0 && seg.Newest > s.Now-topic.MinAge
 		})
 		if tooYoung || topic.Kept || remaining.Bytes < topic.MinBytes || l.Role != Established ||
-			d.Reason == Pressure && (topic.Protection != "" || remaining.Bytes == 0) {
+			d.Reason == Pressure && (topic.Protection != "" || l.Vetoed || remaining.Bytes == 0) {
 			return fmt.Errorf("%+v removes protected records", d)
 		}
 	}
@@ -153,10 +166,14 @@ func checkPressure(s *State, p *Plan) error {
 		case d.Others+size+d.Reserve > d.Total:
 			return fmt.Errorf("%+v does not relieve the pressure", del)
 		}
-		for flood, growth := range d.Growth {
-			if len(d.Growth) == 1 && growth > 4*d.Growth[l.Topic] && sumLogs(after, l.Disk, l.Topic) < sumLogs(after, l.Disk, flood) {
-				return fmt.Errorf("%+v shortens an idle topic for a larger one", del)
-			}
+		share := d.LogLimit() * int64(d.FairShare) / 100
+		w := d.Writers[l.Topic]
+		switch {
+		case sumLogs(after, l.Disk, l.Topic) >= share:
+		case sumUnprotected(before, l.Disk) <= share:
+			return fmt.Errorf("%+v although all unprotected topics fit in the fair share", del)
+		case d.Reduction == 0 && (!w.Active || w.Debt+w.Growth <= 0):
+			return fmt.Errorf("%+v shortens a topic within its fair share for other topics", del)
 		}
 	}
 	return nil
@@ -184,9 +201,12 @@ func TestThresholdsAreOrdered(t *testing.T) {
 		total := mb + r.Int64N(1<<(21+r.IntN(40)))
 		d := Disk{Total: total, Others: r.Int64N(total), Reserve: r.Int64N(total / 2), Ceiling: 1 + r.IntN(100)}
 		l := d.Thresholds()
-		strict := l.Ceiling < l.Throttle && l.Throttle < l.Reject
-		if !slices.IsSorted([]int64{0, l.Ceiling, l.NewReplica, l.Throttle, l.Reject, max(total-d.Others-d.Reserve, 0)}) ||
-			d.Ceiling < 100 && l.Reject > 1000 && !strict {
+		order := []int64{0, l.Ceiling, l.NewReplica, l.Throttle, l.Reject, max(total-d.Others-d.Reserve, 0)}
+		if d.Ceiling == 100 {
+			order = []int64{0, l.Throttle, l.Reject, l.Ceiling, l.NewReplica, max(total-d.Others-d.Reserve, 0)}
+		}
+		strict := l.Throttle < l.Reject && (d.Ceiling == 100 || l.Ceiling < l.Throttle)
+		if !slices.IsSorted(order) || l.Reject > 1000 && !strict {
 			t.Fatalf("%+v has thresholds %+v", d, l)
 		}
 	}
@@ -250,7 +270,23 @@ func TestPressure(t *testing.T) {
 	}{
 		{name: "below the ceiling", logs: []Log{logOf(0, 80, 5)}, want: []int64{80}},
 		{name: "the largest topic is trimmed", logs: []Log{logOf(0, 30, 1), logOf(1, 60, 1)}, want: []int64{30, 55}},
-		{name: "an idle topic is trimmed only to the size of the active topic", logs: []Log{logOf(0, 45, 1), logOf(1, 46, 1)}, want: []int64{40, 45}},
+		{name: "an idle topic is trimmed only to its fair share", logs: []Log{logOf(0, 41, 1), logOf(1, 44, 1), logOf(2, 5, 1)}, want: []int64{37, 43, 5}},
+		{
+			name: "idle topics within their fair share", logs: []Log{{Bytes: 10 * mb}, logOf(1, 41, 1), logOf(2, 41, 1)},
+			want: []int64{10, 41, 41}, cause: FairShares,
+		},
+		{
+			name: "a lowered ceiling", logs: []Log{{Bytes: 10 * mb}, logOf(1, 41, 1), logOf(2, 41, 1)}, want: []int64{10, 38, 39},
+			change: func(s *State) { s.Disks[0].Reduction = 5 * mb },
+		},
+		{
+			name: "early deletion is off", logs: []Log{logOf(0, 94, 1)}, want: []int64{94}, cause: Disabled,
+			change: func(s *State) { s.Disks[0].Ceiling = 100 },
+		},
+		{
+			name: "a replica without early deletion", logs: []Log{logOf(0, 94, 1)}, want: []int64{94}, cause: DisabledOnReplica,
+			change: func(s *State) { s.Logs[0].Vetoed = true },
+		},
 		{name: "an oversized segment is replaced", logs: []Log{logOf(0, 91, 80)}, want: []int64{11}},
 		{name: "the only segment stays", logs: []Log{logOf(0, 97, 97)}, want: []int64{97}, cause: NewestRecords},
 		{
@@ -258,8 +294,19 @@ func TestPressure(t *testing.T) {
 			change: func(s *State) { s.Topics[0].Protection = InfiniteRetention }, cause: ProtectedTopic,
 		},
 		{
-			name: "a flood beside a protected topic", logs: []Log{logOf(0, 22, 1), logOf(1, 70, 1)}, want: []int64{15, 70},
+			name: "a flood beside a protected topic", logs: []Log{logOf(0, 62, 1), logOf(1, 30, 1)}, want: []int64{55, 30},
 			change: func(s *State) { s.Topics[1].Protection = InfiniteRetention },
+		},
+		{
+			name: "a flood within its fair share", logs: []Log{logOf(0, 22, 1), logOf(1, 70, 1)}, want: []int64{22, 70},
+			change: func(s *State) { s.Topics[1].Protection = InfiniteRetention }, cause: ProtectedTopic,
+		},
+		{
+			name: "no fair share", logs: []Log{logOf(0, 22, 1), logOf(1, 70, 1)}, want: []int64{15, 70},
+			change: func(s *State) {
+				s.Topics[1].Protection = InfiniteRetention
+				s.Disks[0].FairShare = 0
+			},
 		},
 		{
 			name: "an open transaction", logs: []Log{{Bytes: 90 * mb, TxnBytes: 89 * mb}, logOf(1, 4, 1)},
@@ -279,8 +326,11 @@ func TestPressure(t *testing.T) {
 		},
 	} {
 		s := &State{
-			Disks:  []Disk{{Total: 100 * mb, Reserve: 5 * mb, Ceiling: 85, Demand: true, Growth: map[int]int64{0: 1}}},
-			Topics: []Topic{{Limit: Unlimited}, {Limit: Unlimited}}, Logs: test.logs,
+			Disks: []Disk{{
+				Total: 100 * mb, Reserve: 5 * mb, Ceiling: 85, FairShare: 50, Demand: true,
+				Writers: map[int]Writer{0: {Active: true, Debt: 10 * mb}},
+			}},
+			Topics: slices.Repeat([]Topic{{Limit: Unlimited}}, 3), Logs: test.logs,
 		}
 		if test.change != nil {
 			test.change(s)

@@ -7,6 +7,8 @@ type Disk struct {
 	Overhead int64 // used by logs besides their records: indexes, snapshots, preallocation
 	Reserve  int64 // unavailable to producers
 	Ceiling  int   // log.retention.disk.usage.percent; 100 disables deletion for pressure
+	// FairShare is log.retention.disk.fair.share.percent. See [Disk.FairShareBytes].
+	FairShare int
 
 	// Baseline is the size that the logs reached before other files took the space. Deletion for
 	// pressure does not take them below it. See [Disk.UpdateBaseline].
@@ -17,10 +19,32 @@ type Disk struct {
 	// Growth is the recent net growth of each topic on the disk, by index in State.Topics. Only the
 	// ratios matter. Topics that are not growing are absent.
 	Growth map[int]int64
+	// Writers holds the topics that have been written to or have a debt, by index in State.Topics.
+	Writers map[int]Writer
+	// Reduction is the number of bytes that remain to be deleted because the operator lowered the limit. Topics within
+	// their fair share contribute to it, even if they are idle.
+	Reduction int64
 }
 
+// Writer describes the writes to a topic on one disk, which bound what it loses within its fair share.
+type Writer struct {
+	Active bool  // a write was attempted recently
+	Growth int64 // net change of its size since the previous plan, in bytes, without that plan's deletions
+	// Debt is the number of bytes that the topic has added at the limit, and for which nothing has been deleted. It is
+	// negative if the topic has lost more than that. It comes from the previous plan's Outcome.Debts.
+	Debt int64
+}
+
+// DeletesEarly reports whether the operator has enabled deletion for pressure.
+func (d *Disk) DeletesEarly() bool { return d.Ceiling < 100 }
+
+// FairShareBytes returns the size up to which a topic is not shortened for the records of other topics. It is a fixed
+// part of the limit, because the number of topics, their partitions and their configs are under the control of clients.
+func (d *Disk) FairShareBytes() int64 { return percent(d.LogLimit(), d.FairShare) }
+
 // Thresholds are total sizes of the logs on a disk, overhead included, in bytes. They are in
-// ascending order however much of the disk other files use.
+// ascending order however much of the disk other files use. Without early deletion, Ceiling and
+// NewReplica equal Reject instead.
 type Thresholds struct {
 	Ceiling    int64 // above it, new records displace old ones
 	NewReplica int64 // a new replica is copied only if the logs stay below it
@@ -28,10 +52,21 @@ type Thresholds struct {
 	Reject     int64 // above it, only the reserve is free and writes are rejected
 }
 
-// Thresholds returns the disk's thresholds. They are all equal if Ceiling is 100.
+// Pressure returns the size above which the broker starts to delete or to throttle.
+func (t Thresholds) Pressure() int64 { return min(t.Ceiling, t.Throttle) }
+
+// maxThrottledBytes bounds the space in which producers are throttled without early deletion. On a large disk, a
+// percentage would slow them down long before it is full.
+const maxThrottledBytes = 1 << 30
+
+// Thresholds returns the disk's thresholds.
 func (d *Disk) Thresholds() Thresholds {
 	available := max(d.Total-d.Others, 0)
 	reject := max(available-d.Reserve, 0)
+	if !d.DeletesEarly() {
+		throttle := reject - min(reject/20, maxThrottledBytes)
+		return Thresholds{Ceiling: reject, NewReplica: reject, Throttle: throttle, Reject: reject}
+	}
 	// If other files use most of the disk, the reserve is a large part of the available space.
 	// Keep at least two thirds of the configured margin between the ceiling and the reserve.
 	ceiling := min(percent(available, d.Ceiling), reject-percent(reject, 100-d.Ceiling)*2/3)
@@ -91,32 +126,36 @@ func (t Thresholds) throttle(size int64) float64 {
 const minDiskSegment = 64 << 10
 
 // SegmentBytes returns the size at which a log of logBytes rolls on a disk with the given number
-// of logs, or 0 if only segment.bytes applies. share is the size that the topic's share requires,
-// or 0.
+// of logs, unless segment.bytes is smaller. share is the size that the topic's share requires, or 0.
 //
 // Every log has room for four segments, so that deletion leaves each its newest records. A large
-// log gets larger segments, up to 1/64 of the space.
+// log gets larger segments, up to 1/64 of the space. That also holds without early deletion: on a full
+// disk, DeleteRecords and enabling early deletion can free only sealed segments.
 func (d *Disk) SegmentBytes(share int64, logs int, logBytes int64) int64 {
-	if d.Ceiling >= 100 {
-		return share
-	}
-	limit := d.LogLimit()
-	size := max(min(max(limit/int64(4*max(logs, 1)), logBytes/16), limit/64), minDiskSegment)
+	size := min(max(d.LogLimit()/int64(4*max(logs, 1)), logBytes/16, minDiskSegment), d.maxSegmentBytes())
 	if share > 0 {
 		return min(share, size)
 	}
 	return size
 }
 
-// heavyWriters returns the topic that grows fastest on the disk, or -1, and a predicate for the
-// topics that grow at least a quarter as fast. If no topic grows, it holds for all.
-func (d *Disk) heavyWriters() (fastest int, isHeavy func(topic int) bool) {
-	fastest = -1
-	for topic, growth := range d.Growth {
-		if maxGrowth := d.Growth[fastest]; growth > maxGrowth || growth == maxGrowth && topic < fastest {
-			fastest = topic
-		}
+func (d *Disk) maxSegmentBytes() int64 { return max(d.LogLimit()/64, minDiskSegment) }
+
+// CompactedSegmentBytes returns the size at which a compacted log rolls at the latest, or 0 if the disk has no reserve.
+// Compaction on a full disk writes one segment at a time into the reserve, half of which followers may have used.
+func (d *Disk) CompactedSegmentBytes() int64 {
+	if d.Reserve == 0 {
+		return 0
 	}
-	maxGrowth := d.Growth[fastest]
-	return fastest, func(topic int) bool { return 4*d.Growth[topic] >= maxGrowth }
+	return max(d.Reserve/4, minDiskSegment)
+}
+
+// heavyWriters returns a predicate for the topics that grow at least a quarter as fast as the
+// fastest on the disk. If no topic grows, it holds for all.
+func (d *Disk) heavyWriters() func(topic int) bool {
+	var fastest int64
+	for _, growth := range d.Growth {
+		fastest = max(fastest, growth)
+	}
+	return func(topic int) bool { return 4*d.Growth[topic] >= fastest }
 }

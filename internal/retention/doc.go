@@ -5,7 +5,8 @@
 // A plan deletes segments for two reasons:
 //
 //	share     a topic exceeds retention.percent or retention.topic.bytes on this broker
-//	pressure  new records have pushed the logs on a disk above their limit ([Disk.LogLimit])
+//	pressure  new records have pushed the logs on a disk above their limit ([Disk.LogLimit]), and the operator has
+//	          enabled early deletion
 //
 // It also throttles producers and pauses replicas that do not fit. Kafka's own retention is applied by
 // commitlog.Log.EnforceRetention.

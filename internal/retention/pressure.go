@@ -9,32 +9,47 @@ import (
 // diskUsage breaks down the logs on one disk.
 type diskUsage struct {
 	topics      []*topicUsage
-	logs        int
 	newReplicas int64 // bytes
+	sealed      int64 // sum of topicUsage.sealed
+	exemptDebt  int64 // sum of topicUsage.exemptDebt
 }
 
-// topicUsage is the part of a topic that is on one disk, without new replicas.
+// topicUsage is the part of a topic that is on one disk, without new replicas. Sizes are in bytes.
 type topicUsage struct {
-	topic    int
-	logs     []int
-	size     int64 // bytes
-	floor    int64 // bytes that deletion for pressure leaves
-	segments *segmentQueue
+	topic int
+	logs  []int
+	size  int64
+	// sealed is the part of size in sealed segments that nothing exempts from deletion for pressure.
+	sealed int64
+	// exemption is what keeps most of the topic from deletion for pressure, or "".
+	exemption CauseKind
+	debt      int64 // see Writer.Debt
+	segments  *segmentQueue
+}
+
+// exemptDebt returns the bytes that the topic has added above the limit if it is exempt, and otherwise 0.
+func (t *topicUsage) exemptDebt() int64 {
+	if t.exemption == "" {
+		return 0
+	}
+	return max(t.debt, 0)
 }
 
 func largestFirst(a, b *topicUsage) int {
 	return cmp.Or(cmp.Compare(b.size, a.size), cmp.Compare(a.topic, b.topic))
 }
 
+// measureDisk returns a disk's usage after the deletions so far.
 func (p *planner) measureDisk(disk int) *diskUsage {
 	u := &diskUsage{}
 	byTopic := make([]*topicUsage, len(p.s.Topics))
+	logs := 0
 	for i := range p.s.Logs {
 		l := &p.s.Logs[i]
 		if l.Disk != disk {
 			continue
 		}
-		u.logs++
+		logs++
 		if l.Role == New {
 			u.newReplicas += l.Bytes
 			continue
@@ -46,56 +61,132 @@ func (p *planner) measureDisk(disk int) *diskUsage {
 			u.topics = append(u.topics, t)
 		}
 		t.logs = append(t.logs, i)
-		t.size += p.logs[i].remaining
+	}
+	d := &p.s.Disks[disk]
+	keep := d.SegmentBytes(0, logs, 0) / 2
+	for _, t := range u.topics {
+		p.measureTopic(t, d.Writers[t.topic], keep)
+		u.sealed += t.sealed
+		u.exemptDebt += t.exemptDebt()
 	}
 	return u
+}
+
+// measureTopic derives the other fields of t from its logs, each of which retains at least keep bytes.
+func (p *planner) measureTopic(t *topicUsage, w Writer, keep int64) {
+	topic := &p.s.Topics[t.topic]
+	t.debt = w.Debt + w.Growth
+	var deletable []int
+	var txnBytes, vetoedBytes int64
+	for _, i := range t.logs {
+		l := &p.s.Logs[i]
+		remaining := p.logs[i].remaining
+		t.size += remaining
+		t.debt -= l.Bytes - remaining
+		switch {
+		case l.Vetoed:
+			vetoedBytes += remaining
+		case topic.Protection == "":
+			deletable = append(deletable, i)
+			t.sealed += p.sumSealed(i)
+			txnBytes += l.TxnBytes
+		}
+	}
+	t.segments = p.queueSegments(deletable, keep)
+	switch {
+	case topic.Protection != "":
+		t.exemption = ProtectedTopic
+	case vetoedBytes > t.size/2:
+		t.exemption = DisabledOnReplica
+	case txnBytes > t.sealed:
+		t.exemption = OpenTransaction
+	case (topic.MinAge > 0 || topic.MinBytes > 0) && t.sealed <= t.size/2:
+		t.exemption = MinRetention
+	}
+}
+
+// sumSealed returns the size of a log's remaining sealed segments that retention.min.* does not cover.
+func (p *planner) sumSealed(log int) (bytes int64) {
+	l, lp := &p.s.Logs[log], &p.logs[log]
+	for _, seg := range l.Closed[lp.next:] {
+		if !p.s.Topics[l.Topic].allowsDeletion(seg, lp.remaining-bytes, p.s.Now) {
+			break
+		}
+		bytes += seg.Bytes
+	}
+	return bytes
 }
 
 // planDisk plans the deletions for pressure on a disk and returns its resulting state.
 func (p *planner) planDisk(disk int) Outcome {
 	d := &p.s.Disks[disk]
 	limits := d.Thresholds()
-	if p.sizes[disk] <= limits.Ceiling && limits.Reject > 0 {
+	if p.sizes[disk] <= limits.Pressure() && limits.Reject > 0 && len(d.Writers) == 0 {
 		return Outcome{Size: p.sizes[disk]}
 	}
-	if d.Demand && d.Ceiling < 100 {
+	before := p.sizes[disk]
+	if d.Demand && d.DeletesEarly() && before > limits.Ceiling {
 		p.deleteForPressure(disk)
 	}
+	usage := p.measureDisk(disk)
 	out := Outcome{Size: p.sizes[disk], Throttle: limits.throttle(p.sizes[disk])}
-	_, out.isHeavyWriter = d.heavyWriters()
-	if out.Size > limits.NewReplica || limits.Reject == 0 {
-		out.Excess = out.Size - limits.Ceiling
-		out.Cause = p.findCause(disk)
+	excess := out.Size - d.deletionTarget(usage)
+	out.Debts = d.carryDebts(usage, excess)
+	if excess > d.maxSegmentBytes() {
+		out.Reduction = min(max(d.Reduction-(before-out.Size), 0), excess)
 	}
+	if out.Size > min(limits.NewReplica, limits.Throttle) || limits.Reject == 0 {
+		out.Excess = max(out.Size-limits.Ceiling, 0)
+		out.Cause = d.findCause(usage, out.Size)
+	}
+	if out.Cause.Kind.IsExemption() {
+		out.exempt = make(map[int]bool)
+		for _, t := range usage.topics {
+			out.exempt[t.topic] = t.exemption != ""
+		}
+	}
+	out.isHeavyWriter = d.heavyWriters()
 	return out
 }
 
-// deleteForPressure deletes the segments by which the logs exceed their limit, always from the
-// topic that is currently the largest. It deletes nothing if writes would still be rejected.
+// deletionTarget returns the size of the logs at which deletion for pressure stops.
+func (d *Disk) deletionTarget(usage *diskUsage) int64 {
+	return max(d.Thresholds().Ceiling+usage.newReplicas, d.Baseline)
+}
+
+// deletionRule is one reason for which disk pressure may shorten a topic.
+type deletionRule struct {
+	// applies reports whether the topic may lose a segment of the given size.
+	applies func(t *topicUsage, bytes int64) bool
+	// ignoresExempt is set if the rule frees no space for what exempt topics have added above the limit.
+	ignoresExempt bool
+}
+
+// deleteForPressure deletes the segments by which the logs exceed their limit. It deletes nothing if writes would still
+// be rejected.
+//
+// A topic above its fair share is shortened for any new records. No rule depends on the number of topics, and a topic
+// within its share loses records only to its own writes or to a limit that the operator has lowered (decision 0054).
 func (p *planner) deleteForPressure(disk int) {
 	d := &p.s.Disks[disk]
 	usage := p.measureDisk(disk)
-	limits := d.Thresholds()
-	target := max(limits.Ceiling+usage.newReplicas, d.Baseline)
-	topics := p.queueTopics(d, usage)
-	for topics.Len() > 0 && p.sizes[disk] > target {
-		t := topics.items[0]
-		if t.segments.Len() == 0 || t.size-t.segments.items[0].Bytes < t.floor {
-			heap.Pop(topics)
-			continue
-		}
-		// A segment is deleted once new records have replaced all of it. If it was written when
-		// there was more space, or no ceiling, writes could be rejected before that.
-		size := t.segments.items[0].Bytes
-		excess := p.sizes[disk] - target
-		urgent := p.sizes[disk] > limits.Throttle
-		if size > excess && (!urgent || excess < min(size/4, d.Total/50)) {
+	share := d.FairShareBytes()
+	before := p.sizes[disk]
+	// The topics that can be shortened also have a fair share together. Within it, exempt records fill the disk.
+	shareIsExceeded := func(t *topicUsage) bool { return t.size+usage.sealed-t.sealed > share }
+	isWriting := func(t *topicUsage) bool { return d.Writers[t.topic].Active && shareIsExceeded(t) }
+	for _, rule := range []deletionRule{
+		{applies: func(t *topicUsage, bytes int64) bool { return t.size-bytes >= share }},
+		{applies: func(t *topicUsage, _ int64) bool { return before-p.sizes[disk] < d.Reduction && shareIsExceeded(t) }},
+		{applies: func(t *topicUsage, bytes int64) bool { return isWriting(t) && t.debt >= bytes }, ignoresExempt: true},
+		// Many topics that each owe less than a segment could fill the disk together.
+		{applies: func(t *topicUsage, _ int64) bool { return isWriting(t) && t.debt > 0 }, ignoresExempt: true},
+	} {
+		if done := p.applyRule(disk, usage, rule); done {
 			break
 		}
-		t.size -= p.deleteOldest(t.segments, Pressure)
-		heap.Fix(topics, 0)
 	}
-	if p.sizes[disk] <= limits.Reject {
+	if p.sizes[disk] <= d.Thresholds().Reject || p.s.Projected {
 		return
 	}
 	for _, t := range usage.topics {
@@ -107,90 +198,87 @@ func (p *planner) deleteForPressure(disk int) {
 	}
 }
 
-// queueTopics returns the unprotected topics on a disk, largest first, with their floors.
-//
-// No topic is reduced below the log limit / (16 * topic count). A topic that does not cause the
-// pressure is not reduced below the size of the one that does, even if that one is protected.
-func (p *planner) queueTopics(d *Disk, usage *diskUsage) *priorityQueue[*topicUsage] {
-	fastest, isHeavyWriter := d.heavyWriters()
-	var fastestSize int64
-	if i := slices.IndexFunc(usage.topics, func(t *topicUsage) bool { return t.topic == fastest }); i >= 0 {
-		fastestSize = usage.topics[i].size
-	}
-	q := &priorityQueue[*topicUsage]{compare: largestFirst}
-	for _, t := range usage.topics {
-		if p.s.Topics[t.topic].Protection != "" {
+// applyRule deletes segments from the topics to which a rule applies, always from the one that is currently the
+// largest. It reports whether the remaining excess is too small for the next of their segments.
+func (p *planner) applyRule(disk int, usage *diskUsage, rule deletionRule) (done bool) {
+	d := &p.s.Disks[disk]
+	limits := d.Thresholds()
+	target := d.deletionTarget(usage)
+	floor := d.LogLimit() / int64(16*max(len(usage.topics), 1)) // very small topics are never shortened
+	topics := &priorityQueue[*topicUsage]{items: slices.Clone(usage.topics), compare: largestFirst}
+	heap.Init(topics)
+	for topics.Len() > 0 && p.sizes[disk] > target {
+		t := topics.items[0]
+		size := p.sizes[disk]
+		if rule.ignoresExempt {
+			size -= usage.exemptDebt - t.exemptDebt()
+		}
+		if t.segments.Len() == 0 || size <= target {
+			heap.Pop(topics)
 			continue
 		}
-		t.floor = d.LogLimit() / int64(16*len(usage.topics))
-		if !isHeavyWriter(t.topic) {
-			t.floor = max(t.floor, fastestSize)
+		bytes := t.segments.items[0].Bytes
+		if t.size-bytes < floor || !rule.applies(t, bytes) {
+			heap.Pop(topics)
+			continue
 		}
-		t.segments = p.queueSegments(t.logs, d.SegmentBytes(0, usage.logs, 0)/2)
-		q.items = append(q.items, t)
+		// A segment is deleted once new records have replaced all of it. If it was written when
+		// there was more space, writes could be rejected before that.
+		excess := size - target
+		urgent := size > limits.Throttle || p.sizes[disk] > limits.Reject
+		if bytes > excess && (!urgent || excess < min(bytes/4, d.Total/50)) {
+			return true
+		}
+		p.deleteOldest(t.segments, Pressure)
+		usage.exemptDebt -= t.exemptDebt()
+		t.size -= bytes
+		t.sealed -= bytes
+		t.debt -= bytes
+		usage.sealed -= bytes
+		usage.exemptDebt += t.exemptDebt()
+		heap.Fix(topics, 0)
 	}
-	heap.Init(q)
-	return q
+	return false
 }
 
-// Cause is the reason why the logs on a disk cannot be kept at the ceiling.
-type Cause struct {
-	Kind  CauseKind
-	Topic int   // index in State.Topics, or -1 if the cause is not one topic
-	Bytes int64 // occupied by the cause
-}
+// RepaymentRatio is the number of new bytes for which a large topic at the limit may lose one additional byte. That
+// gradually makes space for smaller topics, and returns the logs to the ceiling after a replica has caught up.
+const RepaymentRatio = 10
 
-// CauseKind classifies a [Cause]. The values appear in logs, metrics and JSON output.
-type CauseKind string
-
-// The kinds of cause.
-const (
-	OtherFiles      CauseKind = "other_files"
-	ProtectedTopic  CauseKind = "protected_topic"
-	MinRetention    CauseKind = "min_retention" // retention.min.ms or retention.min.bytes
-	OpenTransaction CauseKind = "open_transaction"
-	NewReplicas     CauseKind = "new_replicas"
-	NewestRecords   CauseKind = "newest_records" // not yet replicated, or in the last segments
-	Disabled        CauseKind = "early_deletion_disabled"
-	Inodes          CauseKind = "inodes"
-)
-
-// findCause returns the largest obstacle to deletion on a disk that is above its ceiling.
-func (p *planner) findCause(disk int) Cause {
-	d := &p.s.Disks[disk]
-	usage := p.measureDisk(disk)
-	size := p.sizes[disk]
-	ceiling := d.Thresholds().Ceiling
-	switch displaced := min(d.Baseline, size) - ceiling; {
-	case displaced > max((size-ceiling)/2, size/50), d.Others > 9*size:
-		return Cause{OtherFiles, -1, d.Others}
-	case d.Ceiling >= 100:
-		return Cause{Disabled, -1, size}
-	case size-usage.newReplicas <= ceiling:
-		return Cause{NewReplicas, -1, usage.newReplicas}
-	}
-	largest := Cause{Kind: NewestRecords, Topic: -1}
+// carryDebts returns the next Writer.Debt of each topic that has one. excess is the number of bytes by which the logs
+// still exceed their limit, and is negative below it.
+func (d *Disk) carryDebts(usage *diskUsage, excess int64) map[int]int64 {
+	debts := make(map[int]int64)
+	segment := d.maxSegmentBytes()
+	mean := d.meanWriterSize(usage)
 	for _, t := range usage.topics {
-		if c := p.findTopicCause(t); c.Bytes > largest.Bytes {
-			largest = c
+		debt := t.debt
+		switch {
+		case t.exemption == "":
+			if t.size >= mean {
+				debt += max(d.Writers[t.topic].Growth, 0) / RepaymentRatio
+			}
+			// What larger topics have made space for is not owed. The slack lets a debt reach a whole segment.
+			debt = min(debt, max(excess+2*segment, 0))
+		case debt > 0 && usage.exemptDebt > excess:
+			debt = int64(float64(debt) * float64(max(excess, 0)) / float64(usage.exemptDebt))
+		}
+		// Other topics may take the space that a topic has released, so it keeps no claim to more than a segment.
+		if debt = max(debt, -segment); debt != 0 {
+			debts[t.topic] = debt
 		}
 	}
-	return largest
+	return debts
 }
 
-func (p *planner) findTopicCause(t *topicUsage) Cause {
-	topic := &p.s.Topics[t.topic]
-	var txnBytes int64
-	for _, log := range t.logs {
-		txnBytes += p.s.Logs[log].TxnBytes
+// meanWriterSize returns the mean size of the topics that are being written to and are not exempt, or 0.
+func (d *Disk) meanWriterSize(usage *diskUsage) int64 {
+	var bytes, count int64
+	for _, t := range usage.topics {
+		if t.exemption == "" && d.Writers[t.topic].Active {
+			bytes += t.size
+			count++
+		}
 	}
-	switch {
-	case topic.Protection != "":
-		return Cause{ProtectedTopic, t.topic, t.size}
-	case txnBytes > t.size/2:
-		return Cause{OpenTransaction, t.topic, txnBytes}
-	case topic.MinAge > 0 || topic.MinBytes > 0:
-		return Cause{MinRetention, t.topic, t.size}
-	}
-	return Cause{NewestRecords, t.topic, t.size}
+	return bytes / max(count, 1)
 }

@@ -65,7 +65,8 @@ func TestRamp(t *testing.T) {
 	}
 }
 
-// TestThrottle checks that throttling starts halfway between the ceiling and the reserve.
+// TestThrottle checks that throttling starts halfway between the ceiling and the reserve, and without
+// early deletion in the last 5% before the reserve.
 func TestThrottle(t *testing.T) {
 	d := Disk{Total: 1000, Reserve: 50, Ceiling: 85}
 	for used, want := range map[int64]float64{0: 0, 850: 0, 900: 0, 925: 0.5, 950: 1, 999: 1} {
@@ -74,8 +75,11 @@ func TestThrottle(t *testing.T) {
 		}
 	}
 	d.Ceiling = 100
-	if d.Thresholds().throttle(999) != 0 {
-		t.Error("producers are throttled although the ceiling is disabled")
+	d.Total = 1050
+	for used, want := range map[int64]float64{0: 0, 950: 0, 975: 0.5, 1000: 1} {
+		if got := d.Thresholds().throttle(used); got != want {
+			t.Errorf("%d of 1050 bytes used without early deletion: %v, want %v", used, got, want)
+		}
 	}
 }
 

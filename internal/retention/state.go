@@ -6,6 +6,9 @@ type State struct {
 	Disks  []Disk
 	Topics []Topic
 	Logs   []Log
+	// Projected is set by a forecast, whose sizes may far exceed the disks. Deletions are then planned even if
+	// writes would be rejected afterwards.
+	Projected bool
 }
 
 // Topic is the policy for all logs of a topic on this broker.
@@ -22,6 +25,11 @@ type Topic struct {
 	MinBytes   int64 // retention.min.bytes: early deletion leaves each log at least this size
 }
 
+// allowsDeletion reports whether retention.min.* lets a log of logBytes lose its oldest segment at the time now.
+func (t *Topic) allowsDeletion(oldest Segment, logBytes, now int64) bool {
+	return logBytes-oldest.Bytes >= t.MinBytes && (t.MinAge <= 0 || oldest.Newest <= now-t.MinAge)
+}
+
 // Unlimited means that no limit applies.
 const Unlimited = -1
 
@@ -36,6 +44,9 @@ type Log struct {
 	Closed []Segment
 	// TxnBytes is the size of the sealed segments that an open transaction keeps out of Closed.
 	TxnBytes int64
+	// Vetoed reports whether the partition has a replica on a broker without early deletion. A deletion affects all
+	// replicas, so disk pressure does not shorten it.
+	Vetoed bool
 }
 
 // Role determines whether a replica may shorten retention.
@@ -103,24 +114,44 @@ type Outcome struct {
 	// Excess is the number of bytes above the ceiling that cannot be deleted. It is 0 if the
 	// overshoot is due only to segment granularity.
 	Excess int64
-	// Cause is the main reason for Excess, and the zero value if there is no excess.
+	// Cause is the main reason for Excess or Throttle, and the zero value if both are 0.
 	Cause Cause
 	// Throttle ranges from 0 at the throttle threshold to 1 at the reserve.
 	Throttle float64
 	// CopyBudget is the number of bytes available for further new replicas.
 	CopyBudget int64
+	// Debts holds the next Writer.Debt by topic, without zeros. Reduction is the next Disk.Reduction.
+	Debts     map[int]int64
+	Reduction int64
 
 	isHeavyWriter func(topic int) bool
+	exempt        map[int]bool // by topic; nil unless exempt topics are the Cause
 }
+
+// exemptLimit is the Outcome.Throttle at which exempt topics are rejected if they cause the pressure. The remaining
+// space is left to the other topics.
+const exemptLimit = 0.5
 
 // TopicThrottle returns the throttle, from 0 to 1, for producers of a topic. Topics that do not
 // cause the pressure are throttled only in the last quarter before the reserve.
 func (o *Outcome) TopicThrottle(topic int) float64 {
-	if o.Throttle == 0 || o.isHeavyWriter(topic) {
+	switch {
+	case o.Throttle == 0:
+		return 0
+	case o.exempt[topic]:
+		return min(o.Throttle/exemptLimit, 1)
+	case o.exempt == nil && o.isHeavyWriter(topic):
 		return o.Throttle
 	}
 	return max(4*o.Throttle-3, 0)
 }
+
+// RejectsExempt reports whether writes to topics that are exempt from deletion for pressure are rejected, although
+// more than the reserve may be free.
+func (o *Outcome) RejectsExempt() bool { return o.exempt != nil && o.Throttle >= exemptLimit }
+
+// RejectsTopic reports whether [Outcome.RejectsExempt] applies to a topic.
+func (o *Outcome) RejectsTopic(topic int) bool { return o.RejectsExempt() && o.exempt[topic] }
 
 // OverLimit reports whether a topic exceeds its share or a disk its ceiling. If not, [Decide] does
 // not read Log.Closed.

@@ -9,8 +9,11 @@ type DiskStatus struct {
 	Baseline  int64   `json:"baseline"`  // Disk.Baseline
 	Throttle  float64 `json:"throttle"`  // Outcome.Throttle
 	Rejecting bool    `json:"rejecting"` // writes fail with KAFKA_STORAGE_ERROR
+	// RejectingExempt is Outcome.RejectsExempt: writes to topics that cannot be shortened fail in the same way.
+	RejectingExempt  bool `json:"rejecting_exempt"`
+	FairSharePercent int  `json:"fair_share_percent"` // Disk.FairShare
 
-	// Cause is why the disk is above its ceiling or rejects writes, and empty if it does neither.
+	// Cause is why the disk is above its ceiling, throttles or rejects writes, and otherwise empty.
 	Cause      CauseKind  `json:"cause,omitempty"`
 	CauseTopic string     `json:"cause_topic,omitempty"`
 	CauseBytes int64      `json:"cause_bytes,omitempty"`

@@ -48,14 +48,14 @@ func (f *flood) diskStatus() (status retention.DiskStatus) {
 func TestOtherFilesNeverShrinkLogs(t *testing.T) {
 	tier.Integration(t)
 	inBubble(t, func(t *testing.T) {
-		f := startFlood(t, 64<<20, config.Map{})
+		f := startFlood(t, 64<<20, earlyDeletion())
 		defer func() { f.stop() }()
 		tp := TP("orders", 0)
 		f.create("orders", 1, map[string]string{})
 		Must(t, f.writeMB(tp, 30))
 		FillDisk(t, f.m, 6<<20) // above the ceiling, below the throttle threshold
 		time.Sleep(time.Minute)
-		f.restart(f.m, config.Map{})
+		f.restart(f.m, earlyDeletion())
 		time.Sleep(time.Minute)
 		if n := f.check(tp); n != 3000 {
 			t.Fatalf("got %d records with no producer running, want 3000", n)
@@ -104,7 +104,7 @@ func TestProtectedFloodSparesOtherTopics(t *testing.T) {
 		"remove protection": func(f *flood) error { return f.c.SetConfig("flood", "retention.ms", "86400000") },
 	} {
 		inBubble(t, func(t *testing.T) {
-			f := startFlood(t, 48<<20, config.Map{})
+			f := startFlood(t, 48<<20, earlyDeletion())
 			defer func() { f.stop() }()
 			f.create("orders", 1, map[string]string{})
 			f.create("flood", 1, map[string]string{"retention.ms": "-1"})
@@ -112,11 +112,16 @@ func TestProtectedFloodSparesOtherTopics(t *testing.T) {
 			if err := f.writeMB(TP("flood", 0), 50); !errors.Is(err, protocol.ErrKafkaStorageError) {
 				t.Fatalf("flood: got %v", err)
 			}
-			f.restart(f.m, config.Map{})
-			err := f.writeMB(TP("orders", 0), 1)
-			if s := f.diskStatus(); err == nil || s.Cause != retention.ProtectedTopic || s.CauseTopic != "flood" {
-				t.Errorf("got %v with status %+v", err, s)
+			f.restart(f.m, earlyDeletion())
+			if s := f.diskStatus(); !s.RejectingExempt || s.Cause != retention.ProtectedTopic || s.CauseTopic != "flood" {
+				t.Errorf("got status %+v", s)
 			}
+			// The other topic uses the remaining space, and is then rejected instead of shortened.
+			err := f.writeMB(TP("orders", 0), 5)
+			if sent := f.sent[TP("orders", 0)]; !errors.Is(err, protocol.ErrKafkaStorageError) || sent == 1000 {
+				t.Errorf("got %v after %d records", err, sent)
+			}
+			time.Sleep(time.Second) // rejected writes trigger a pass only a few times per second
 			Must(t, release(f))
 			_ = f.writeMB(TP("orders", 0), 1) // the first attempt may precede the deletion
 			time.Sleep(time.Second)
@@ -127,19 +132,26 @@ func TestProtectedFloodSparesOtherTopics(t *testing.T) {
 	}
 }
 
-// TestEnablingCeilingFreesFullDisk frees a disk that filled up while early deletion was off. The history of
-// deletions survives a restart.
+// TestEnablingCeilingFreesFullDisk follows the advice in the error of a full disk, whose topics have the default
+// segment size and are each within their fair share. The history of deletions survives a restart, and a restart without
+// the config logs that early deletion is off.
 func TestEnablingCeilingFreesFullDisk(t *testing.T) {
 	tier.Integration(t)
 	inBubble(t, func(t *testing.T) {
-		f := startFlood(t, 48<<20, config.Map{"log.retention.disk.usage.percent": "100"})
+		f := startFlood(t, 48<<20, config.Map{})
 		defer func() { f.stop() }()
-		f.create("t", 1, map[string]string{})
-		if err := f.writeMB(tp0, 50); err == nil || f.diskStatus().Cause != retention.Disabled {
+		for _, topic := range []string{"t", "u", "v", "last"} {
+			Must(t, f.c.CreateTopic(topic, 1, nil))
+		}
+		Must(t, errors.Join(f.writeMB(tp0, 17), f.writeMB(TP("u", 0), 9), f.writeMB(TP("v", 0), 9)))
+		if err := f.writeMB(TP("last", 0), 10); err == nil || f.diskStatus().Cause != retention.Disabled {
 			t.Fatalf("got %v with status %+v", err, f.diskStatus())
 		}
-		f.restart(f.m, config.Map{})
-		Must(t, f.writeMB(tp0, 10))
+		if _, err := f.produceOnce(tp0); err == nil || !strings.Contains(err.Error(), "log.retention.disk.usage.percent=85") {
+			t.Fatalf("got %v, want an error that offers early deletion", err)
+		}
+		f.restart(f.m, earlyDeletion())
+		Must(t, f.writeMB(TP("last", 0), 1))
 		if !strings.Contains(f.b.Log.String(), "records deleted early") {
 			t.Error("the deletion was not logged")
 		}
@@ -148,6 +160,9 @@ func TestEnablingCeilingFreesFullDisk(t *testing.T) {
 		if d := f.diskStatus().Deletions; len(d) != 1 || d[0].Partitions[0] != want {
 			t.Errorf("got history %+v, want offsets %v", d, want)
 		}
+		if !strings.Contains(f.b.Log.String(), "early deletion is now off") {
+			t.Error("the change was not logged")
+		}
 	})
 }
 
@@ -155,7 +170,7 @@ func TestEnablingCeilingFreesFullDisk(t *testing.T) {
 func TestBurstWaitsForDeletion(t *testing.T) {
 	tier.Integration(t)
 	inBubble(t, func(t *testing.T) {
-		f := startFlood(t, 32<<20, config.Map{})
+		f := startFlood(t, 32<<20, earlyDeletion())
 		defer f.stop()
 		Must(t, f.c.CreateTopic("wide", 20, nil))
 		time.Sleep(4 * time.Second)
@@ -175,7 +190,7 @@ func TestBurstWaitsForDeletion(t *testing.T) {
 func TestPressureTriggersCompaction(t *testing.T) {
 	tier.Integration(t)
 	inBubble(t, func(t *testing.T) {
-		f := startFlood(t, 32<<20, config.Map{"log.cleaner.backoff.ms": "3600000"})
+		f := startFlood(t, 32<<20, config.Map{"log.cleaner.backoff.ms": "3600000", "log.retention.disk.usage.percent": "85"})
 		defer f.stop()
 		Must(t, f.c.CreateTopic("state", 20, map[string]string{"cleanup.policy": "compact"}))
 		time.Sleep(4 * time.Second)

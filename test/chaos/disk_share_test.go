@@ -23,6 +23,9 @@ type flood struct {
 	rnd  *rand.Rand
 }
 
+// earlyDeletion returns the configs of a broker that deletes early.
+func earlyDeletion() config.Map { return config.Map{"log.retention.disk.usage.percent": "85"} }
+
 func startFlood(t *testing.T, capacity int64, cfg config.Map) *flood {
 	f := &flood{t: t, m: vfs.NewVolatile(), sent: make(map[Partition]int32), rnd: rand.New(rand.NewPCG(1, 1))}
 	f.m.SetCapacity(capacity)
@@ -77,7 +80,7 @@ func (f *flood) check(tp Partition) int {
 func TestDiskNeverFills(t *testing.T) {
 	tier.Integration(t)
 	inBubble(t, func(t *testing.T) {
-		f := startFlood(t, 48<<20, config.Map{})
+		f := startFlood(t, 48<<20, earlyDeletion())
 		defer f.stop()
 		f.create("loud", 2, map[string]string{})
 		f.create("quiet", 1, map[string]string{})
@@ -129,7 +132,7 @@ func TestDiskNeverFills(t *testing.T) {
 func TestFastProducerIsNotRejected(t *testing.T) {
 	tier.Integration(t)
 	inBubble(t, func(t *testing.T) {
-		f := startFlood(t, 48<<20, config.Map{})
+		f := startFlood(t, 48<<20, earlyDeletion())
 		defer f.stop()
 		Must(t, f.c.CreateTopic("fast", 1, map[string]string{}))
 		fullest, emptiest := int64(0), int64(100)
@@ -167,7 +170,7 @@ func (f *flood) retainedBytes(topic string, partitions int32) (bytes []int) {
 func TestTopicSizeLimitIsSharedByPartitions(t *testing.T) {
 	tier.Integration(t)
 	inBubble(t, func(t *testing.T) {
-		f := startFlood(t, 1<<30, config.Map{"log.retention.disk.usage.percent": "100"})
+		f := startFlood(t, 1<<30, config.Map{})
 		defer f.stop()
 		f.create("sized", 2, map[string]string{"retention.topic.bytes": "20000000", "retention.resize.grace.ms": "60000"})
 		f.create("percent", 1, map[string]string{"retention.percent": "1", "retention.resize.grace.ms": "0"})
@@ -203,8 +206,16 @@ func TestTopicSizeLimitIsSharedByPartitions(t *testing.T) {
 // TestProducersAreThrottledBeforeDiskFills checks that, when nothing may be deleted, producers are throttled as the
 // disk fills and rejected before it is full. They resume without a restart once space is freed.
 func TestProducersAreThrottledBeforeDiskFills(t *testing.T) {
+	for _, percent := range []string{"85", "100"} {
+		throttleUntilRejected(t, percent)
+	}
+}
+
+func throttleUntilRejected(t *testing.T, percent string) {
 	inBubble(t, func(t *testing.T) {
-		f := startFlood(t, 48<<20, config.Map{"log.retention.ms": "-1", "disk.reserve.percent": "4"})
+		f := startFlood(t, 48<<20, config.Map{
+			"log.retention.ms": "-1", "disk.reserve.percent": "4", "log.retention.disk.usage.percent": percent,
+		})
 		defer f.stop()
 		f.create("kept", 1, map[string]string{})
 		waits := int32(0)
@@ -252,5 +263,9 @@ func (f *flood) produceOnce(tp Partition) (waitMs int32, err error) {
 	if err := f.c.Call(&rq, produceVersion, &rs); err != nil {
 		return 0, err
 	}
-	return rs.ThrottleTimeMs, CodeError(rs.Responses[0].PartitionResponses[0].ErrorCode)
+	result := rs.Responses[0].PartitionResponses[0]
+	if result.ErrorMessage != nil {
+		return rs.ThrottleTimeMs, protocol.Reject(protocol.Error(result.ErrorCode), *result.ErrorMessage)
+	}
+	return rs.ThrottleTimeMs, CodeError(result.ErrorCode)
 }

@@ -28,8 +28,7 @@ func TestFullFileSystem(t *testing.T) {
 		}
 	})
 	p := NewProcess(t, filepath.Join(dir, "data"), map[string]string{
-		"log.segment.delete.delay.ms":      "100",
-		"log.retention.disk.usage.percent": "100", // otherwise the disk would never fill
+		"log.segment.delete.delay.ms": "100",
 	})
 	p.Start()
 	c, err := Connect(TCP(p.Addr))

@@ -55,6 +55,7 @@ func smallDisks(t *testing.T, seed uint64, cycles int, smallest int64) {
 	d := &diskCluster{rnd: rand.New(rand.NewPCG(seed, 1)), starts: make(map[string]int64)}
 	d.Cluster = NewCluster(t, dir, 3, config.Map{
 		"default.replication.factor":                    "3",
+		"log.retention.disk.usage.percent":              "85",
 		"log.cleaner.backoff.ms":                        "1000",
 		"replica.high.watermark.checkpoint.interval.ms": "500",
 		"log.flush.offset.checkpoint.interval.ms":       "500",

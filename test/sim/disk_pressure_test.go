@@ -22,13 +22,23 @@ type diskScenario struct {
 	admin client.Client
 }
 
-// runDiskScenario runs f in virtual time on disks of the given sizes in MiB.
+const usagePercent = "log.retention.disk.usage.percent"
+
+// runDiskScenario runs f in virtual time on disks of the given sizes in MiB, with early deletion.
 func runDiskScenario(t *testing.T, sizes [3]int64, f func(*diskScenario)) {
+	runDiskScenarioWith(t, sizes, []int{1, 2, 3}, f)
+}
+
+// runDiskScenarioWith is runDiskScenario with early deletion on only the given brokers.
+func runDiskScenarioWith(t *testing.T, sizes [3]int64, deleting []int, f func(*diskScenario)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := New(t, 1, 3, config.Map{"offsets.topic.num.partitions": "3"})
+		c := New(t, 1, 3, config.Map{"offsets.topic.num.partitions": "3", "transaction.state.log.num.partitions": "3"})
 		defer c.Close()
 		for i, size := range sizes {
 			c.Machines[i].disk.SetCapacity(size << 20)
+		}
+		for _, broker := range deleting {
+			c.Machines[broker-1].Configs = config.Map{usagePercent: "85"}
 		}
 		c.startNumbered(t)
 		wire := c.Client(c.Machines, kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.RecordDeliveryTimeout(15*time.Second))

@@ -17,8 +17,14 @@ import (
 // must lead its partitions from when it has to reject producers until it has free space again.
 func TestFullDiskMovesLeadership(t *testing.T) {
 	tier.Integration(t)
+	for _, percent := range []string{"85", "100"} {
+		moveLeadershipOffFullDisk(t, percent)
+	}
+}
+
+func moveLeadershipOffFullDisk(t *testing.T, percent string) {
 	synctest.Test(t, func(t *testing.T) {
-		c := New(t, 1, 3, config.Map{})
+		c := New(t, 1, 3, config.Map{usagePercent: percent})
 		defer c.Close()
 		c.Machines[2].Configs = config.Map{"log.dir.capacity.bytes": "10000000"}
 		c.startNumbered(t)

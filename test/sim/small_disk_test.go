@@ -19,7 +19,7 @@ import (
 func TestSmallDiskShortensRetention(t *testing.T) {
 	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
-		c := New(t, 1, 3, config.Map{})
+		c := New(t, 1, 3, config.Map{usagePercent: "85"})
 		defer c.Close()
 		c.Machines[2].Configs = config.Map{"log.dir.capacity.bytes": "10000000"}
 		c.startNumbered(t)

@@ -76,10 +76,9 @@ type broker struct {
 
 func startBroker(t *testing.T, dir string, opts ...jockotest.Option) *broker {
 	for key, value := range map[string]string{
-		// Nothing may expire, however old the fixture or full the disk.
-		"log.retention.ms":                                           "-1",
-		"log.retention.disk.usage.percent":                           "100",
-		"offsets.retention.minutes":                                  "2147483647",
+		// Nothing may expire, however old the fixture.
+		"log.retention.ms":          "-1",
+		"offsets.retention.minutes": "2147483647",
 		"transaction.remove.expired.transaction.cleanup.interval.ms": "2147483647",
 		"producer.id.expiration.check.interval.ms":                   "2147483647",
 

@@ -69,6 +69,7 @@ external:
   allowUnauthenticated: false
 
 # Broker configs, such as "log.retention.hours: 72". They are stored in a ConfigMap, so pass passwords in extraEnv.
+# A full volume rejects writes. With "log.retention.disk.usage.percent: 85", new records displace the oldest ones instead.
 config: {}
 # Additional environment variables. JOCKO_* and KAFKA_* variables override broker configs.
 extraEnv: []

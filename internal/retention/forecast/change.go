@@ -75,7 +75,7 @@ func (c *Cluster) AddBroker() {
 			d.Others = 0
 			d.Overhead = 0
 			d.Baseline = 0
-			d.Status = retention.DiskStatus{}
+			d.Status = retention.DiskStatus{FairSharePercent: d.FairShare}
 			c.Disks = append(c.Disks, d)
 		}
 	}

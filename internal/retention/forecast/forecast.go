@@ -7,6 +7,7 @@ package forecast
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/retention"
@@ -42,6 +43,8 @@ type Topic struct {
 type Partition struct {
 	Rate     float64 // bytes written per second
 	Replicas []Replica
+
+	vetoed bool // by a replica that ForBroker has removed
 }
 
 // Replica is a copy of a partition.
@@ -150,7 +153,9 @@ func (c *Cluster) ForBroker(id int32) *Cluster {
 		for j := range t.Partitions {
 			for _, r := range t.Partitions[j].Replicas {
 				if disk, local := diskIndex[r.Disk]; local {
-					partitions[j] = Partition{Rate: t.Partitions[j].Rate, Replicas: []Replica{{disk, r.Size}}}
+					partitions[j] = Partition{
+						Rate: t.Partitions[j].Rate, Replicas: []Replica{{disk, r.Size}}, vetoed: c.IsVetoed(&t.Partitions[j]),
+					}
 					hasReplica = true
 				}
 			}
@@ -163,12 +168,17 @@ func (c *Cluster) ForBroker(id int32) *Cluster {
 	return sub
 }
 
+// IsVetoed reports whether p has a replica on a broker without early deletion, so that disk pressure never shortens it.
+func (c *Cluster) IsVetoed(p *Partition) bool {
+	return p.vetoed || slices.ContainsFunc(p.Replicas, func(r Replica) bool { return !c.Disks[r.Disk].DeletesEarly() })
+}
+
 // maxHorizon is the longest period that a forecast covers.
 const maxHorizon = 100 * 365 * 24 * time.Hour
 
 // horizons returns a function that gives the number of seconds for which to grow a topic on a disk
 // before planning deletions. Since the largest topic is shortened first, unprotected topics converge
-// to the same size. They are grown to a common size at which the disk overflows.
+// to the same size. They are grown to a common size at which they alone overflow the disk.
 func (c *Cluster) horizons() func(t *Topic, disk int) float64 {
 	type key struct {
 		topic *Topic
@@ -190,7 +200,9 @@ func (c *Cluster) horizons() func(t *Topic, disk int) float64 {
 		for sizes[d] = total/int64(len(c.Topics)+1) + 1; sizes[d] < 1<<56; sizes[d] *= 2 {
 			sum := int64(0)
 			for i := range c.Topics {
-				sum += c.projectTopic(&c.Topics[i], d, horizon(&c.Topics[i], d))
+				if t := &c.Topics[i]; t.Protection == "" {
+					sum += c.projectTopic(t, d, horizon(t, d))
+				}
 			}
 			if sum > total+total/4 {
 				break

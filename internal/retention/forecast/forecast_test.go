@@ -15,7 +15,7 @@ const (
 
 // disk returns a 100 GB disk with a ceiling of 80 GB.
 func disk(broker int32) Disk {
-	return Disk{Broker: broker, Disk: retention.Disk{Total: 100 * gb, Reserve: 5 * gb, Ceiling: 80}}
+	return Disk{Broker: broker, Disk: retention.Disk{Total: 100 * gb, Reserve: 5 * gb, Ceiling: 80, FairShare: 50}}
 }
 
 // topic returns a topic with one partition on each of the given disks, each receiving gbs GB per day.
@@ -85,9 +85,24 @@ func TestForecastRetention(t *testing.T) {
 			disks: []Disk{{Broker: 1, Disk: retention.Disk{Total: 100 * gb, Ceiling: 100}}},
 		},
 		{
-			name: "a protected topic leaves the rest to others", disks: []Disk{disk(1)}, wantRetention: 10 * day, limit: Full,
+			name: "a protected topic leaves the rest to others", disks: []Disk{disk(1)}, wantRetention: 59 * day, limit: Full,
+			topic: topic(1, 0),
+			more:  []Topic{with(topic(3, 0), func(t *Topic) { t.Age, t.Protection = 7*day, retention.LongRetention })},
+		},
+		{
+			name: "a protected topic does not take the fair share", disks: []Disk{disk(1)}, wantRetention: 40 * day, limit: Full,
 			topic: topic(1, 0),
 			more:  []Topic{with(topic(10, 0), func(t *Topic) { t.Age, t.Protection = 7*day, retention.LongRetention })},
+		},
+		{
+			name: "a protected topic that grows at the ceiling shrinks nothing", disks: []Disk{disk(1)}, limit: Full,
+			wantRetention: 32 * day, topic: topic(1, 0),
+			more: []Topic{topic(1, 0), with(topic(0.5, 0), func(t *Topic) { t.Protection = retention.InfiniteRetention })},
+		},
+		{
+			name: "a replica without early deletion", wantRetention: Forever, wantDisk: -1,
+			disks: []Disk{disk(1), {Broker: 2, Disk: retention.Disk{Total: 1000 * gb, Ceiling: 100}}},
+			topic: with(topic(1, 0), func(t *Topic) { t.Partitions[0].Replicas = []Replica{{Disk: 0}, {Disk: 1}} }),
 		},
 	} {
 		t.Run(test.name, func(t *testing.T) {

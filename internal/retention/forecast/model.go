@@ -1,6 +1,7 @@
 package forecast
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -25,6 +26,7 @@ type broker struct {
 type replicaModel struct {
 	topic, partition  int
 	replica           *Replica
+	vetoed            bool    // see retention.Log.Vetoed
 	rate              float64 // bytes written per second
 	growth            float64 // current net growth in bytes per second
 	before, remaining int64   // bytes before and after the planned deletions
@@ -47,6 +49,7 @@ func (c *Cluster) buildModel(projected bool, bytes func(*Topic, *Partition, *Rep
 			for k := range p.Replicas {
 				r := &p.Replicas[k]
 				h := &replicaModel{topic: i, partition: j, replica: r, rate: p.Rate, before: bytes(t, p, r)}
+				h.vetoed = c.IsVetoed(p)
 				if r.Size < h.before {
 					h.growth = p.Rate
 				}
@@ -55,7 +58,11 @@ func (c *Cluster) buildModel(projected bool, bytes func(*Topic, *Partition, *Rep
 		}
 	}
 	for _, b := range w.brokers {
+		b.state.Projected = projected
 		b.applyLimits(c, projected)
+		for disk := range b.state.Disks {
+			b.addWriters(disk)
+		}
 	}
 	return w
 }
@@ -84,7 +91,7 @@ func (b *broker) addReplica(t *Topic, h *replicaModel) {
 	}
 	b.replicas = append(b.replicas, h)
 	b.state.Logs = append(b.state.Logs, retention.Log{
-		Topic: b.topics[h.topic], Disk: slices.Index(b.disks, h.replica.Disk), Bytes: h.before,
+		Topic: b.topics[h.topic], Disk: slices.Index(b.disks, h.replica.Disk), Bytes: h.before, Vetoed: h.vetoed,
 	})
 }
 
@@ -115,6 +122,73 @@ func (b *broker) applyLimits(c *Cluster, projected bool) {
 		size := b.state.Disks[l.Disk].SegmentBytes(segment[l.Topic], logsOnDisk[l.Disk], l.Bytes)
 		l.Closed = splitIntoSegments(l.Bytes, max(size, l.Bytes/maxSegments, 1), h.rate)
 	}
+}
+
+// addWriters describes the writes that lead to a disk's modeled sizes. Topics that can be shortened keep writing until
+// they have converged. The debt of the others is their growth after the disk has reached its limit, less the space that
+// topics above their fair share give up.
+func (b *broker) addWriters(disk int) {
+	d := &b.state.Disks[disk]
+	d.Writers = make(map[int]retention.Writer)
+	atLimit := b.sizesAtLimit(disk)
+	final := b.sizesAfter(disk, maxHorizon.Seconds())
+	exempt := make(map[int]bool)
+	for i, h := range b.replicas {
+		l := &b.state.Logs[i]
+		if l.Disk != disk || h.rate <= 0 {
+			continue
+		}
+		t := &b.state.Topics[l.Topic]
+		// The size that the topic's minimum retention covers in the steady state.
+		minimum := max(float64(t.MinBytes), h.rate*float64(t.MinAge)/1000)
+		exempt[l.Topic] = exempt[l.Topic] || t.Protection != "" || l.Vetoed || minimum > float64(h.before)/2
+	}
+	var released int64
+	for topic, size := range atLimit {
+		if b.state.Topics[topic].Protection == "" && !exempt[topic] {
+			released += max(size-d.FairShareBytes(), 0)
+		}
+	}
+	for _, topic := range slices.Sorted(maps.Keys(exempt)) {
+		debt := final[topic]
+		if exempt[topic] {
+			debt -= atLimit[topic]
+			covered := min(debt, released)
+			debt -= covered
+			released -= covered
+		}
+		d.Writers[topic] = retention.Writer{Active: true, Debt: debt}
+	}
+}
+
+// sizesAtLimit returns the size of each topic on a disk at the time when the logs reach their limit.
+func (b *broker) sizesAtLimit(disk int) []int64 {
+	d := &b.state.Disks[disk]
+	early, late := 0.0, maxHorizon.Seconds()
+	for range 40 { // to within a few milliseconds
+		middle := (early + late) / 2
+		free := d.LogLimit() - d.Overhead
+		for _, size := range b.sizesAfter(disk, middle) {
+			free -= size
+		}
+		if free < 0 {
+			late = middle
+		} else {
+			early = middle
+		}
+	}
+	return b.sizesAfter(disk, early)
+}
+
+// sizesAfter returns the size of each topic on a disk after the given number of seconds, up to its modeled size.
+func (b *broker) sizesAfter(disk int, seconds float64) []int64 {
+	sizes := make([]int64, len(b.state.Topics))
+	for i, h := range b.replicas {
+		if l := &b.state.Logs[i]; l.Disk == disk {
+			sizes[l.Topic] += int64(min(float64(h.replica.Size)+h.rate*seconds, float64(h.before)))
+		}
+	}
+	return sizes
 }
 
 // maxBrokerSegments bounds the number of segments modeled per broker. Each log may have minLogSegments regardless of

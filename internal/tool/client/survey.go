@@ -183,6 +183,7 @@ func (s *modelBuilder) addDir(d *LogDir) {
 	disk.Dirs = append(disk.Dirs, d.Dir)
 	if status := d.disk.status; status != nil {
 		disk.Status, disk.Overhead, disk.Baseline = *status, status.Overhead, status.Baseline
+		disk.FairShare = status.FairSharePercent
 		disk.Others -= status.Overhead
 	}
 	for _, p := range d.Partitions {

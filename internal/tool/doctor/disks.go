@@ -9,6 +9,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/retention"
 	"github.com/travisjeffery/jocko/internal/retention/forecast"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
@@ -58,6 +59,7 @@ func reportDisk(r *result, d *forecast.Disk, f forecast.DiskForecast) {
 		Fix:      "Grow the disk, add a broker, or lower the retention of its largest topics, which the first command lists.",
 		Commands: []string{fmt.Sprintf("jocko explain broker %d", d.Broker), "jocko config set topic TOPIC retention.bytes=SIZE"},
 	}
+	offerEarlyDeletion(&out, d)
 	if s := d.Status; s.Cause != "" {
 		out.Evidence = append(out.Evidence, strings.TrimSpace("cause: "+strings.ReplaceAll(string(s.Cause), "_", " ")+" "+s.CauseTopic))
 	}
@@ -69,18 +71,38 @@ func reportDisk(r *result, d *forecast.Disk, f forecast.DiskForecast) {
 		out.ID = "disk-full"
 		out.Severity = Critical
 		out.Summary = name + " is full and rejects writes"
+	case d.Status.RejectingExempt:
+		out.ID = "disk-full"
+		out.Severity = Critical
+		out.Summary = name + " is nearly full and rejects writes to topics that are exempt from early deletion"
+	case !d.DeletesEarly() && (d.Status.Throttle > 0 || f.FullIn == 0):
+		out.Summary = name + " is nearly full, so producers are throttled"
 	case f.FullIn == 0:
 		out.Summary = name + " is at its limit, so new records displace old ones or are throttled"
 	case f.FullIn < diskNotice:
 		out.Summary = fmt.Sprintf("%s reaches its limit in about %v at the current produce rate", name, max(f.FullIn.Round(time.Minute), time.Minute))
 	case len(d.Status.Paused) > 0:
 		out.Summary = name + " has no space for replicas that are catching up"
-	case d.Ceiling == 100 && f.Used >= d.Total/100*diskFullPercent: // a ceiling of 100 % disables early deletion
+	case !d.DeletesEarly() && f.Used >= d.Total/100*diskFullPercent:
 		out.Summary = fmt.Sprintf("%s is more than %d%% full", name, diskFullPercent)
 	default:
 		return
 	}
 	r.addFinding(out)
+}
+
+// offerEarlyDeletion adds the broker config that would let early deletion relieve a disk, if there is one. It does not
+// add a command, because the operator must decide whether records may be lost.
+func offerEarlyDeletion(f *Finding, d *forecast.Disk) {
+	isJocko := d.Status.FairSharePercent > 0 || d.Reserve > 0 // Apache Kafka reports neither
+	switch cause := d.Status.Cause; {
+	case cause == retention.FairShares:
+		f.Fix += " To let topics within their fair share be shortened for others, lower the broker config " +
+			config.LogRetentionDiskFairSharePercent.Name + "."
+	case cause == retention.DisabledOnReplica, isJocko && !d.DeletesEarly():
+		f.Fix += " To let new records displace the oldest ones before their retention ends, set " +
+			config.LogRetentionDiskUsagePercent.Name + "=85 on all brokers."
+	}
 }
 
 // checkCorruption reports the corrupt replicas and quarantined directories that Jocko brokers know of.

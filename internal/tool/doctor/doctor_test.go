@@ -122,7 +122,7 @@ func (p *patient) expect(ids string, parts ...string) *doctor.Report {
 			if f.Fix == "" || len(f.Commands) == 0 {
 				p.Fatalf("finding %s has no fix", f.ID)
 			}
-			text = slices.Concat(text, []string{f.Summary}, f.Evidence, f.Commands)
+			text = slices.Concat(text, []string{f.Summary, f.Fix}, f.Evidence, f.Commands)
 		}
 		slices.Sort(found)
 		return strings.Join(found, " ") == ids && r.Healthy == (ids == "") &&
@@ -206,7 +206,7 @@ func TestDiskFillsUp(t *testing.T) {
 		for range 40 { // the last ones are rejected
 			p.adm.Wire.Produce(ctx, &kgo.Record{Topic: "growing", Value: make([]byte, 500<<10)}, nil)
 		}
-		p.expect("disk-full", "rejects writes")
+		p.expect("disk-full", "rejects writes", "log.retention.disk.usage.percent=85")
 	})
 }
 

@@ -37,6 +37,8 @@ type Topic struct {
 	history forecast.TopicForecast
 	// pressure describes the replicas' disks that throttle or reject writes.
 	pressure []string
+	// vetoed is set if only some brokers of a partition have enabled early deletion.
+	vetoed bool
 }
 
 // Forecast returns a forecast for each of c.Topics and c.Disks, in the same order. Neither result is nil.
@@ -59,6 +61,7 @@ func describeTopics(c *forecast.Cluster, predicted forecast.Result) []Topic {
 			out.BytesPerDay += math.Round(p.Rate * 86400)
 			for _, r := range p.Replicas {
 				out.Bytes += r.Size
+				out.vetoed = out.vetoed || c.Disks[r.Disk].DeletesEarly() && c.IsVetoed(&p)
 			}
 		}
 		if h.Retention != forecast.Forever {
@@ -85,8 +88,11 @@ func (t *Topic) RetentionText() string {
 // Describe explains the forecast in a few lines of text.
 func (t *Topic) Describe() string {
 	lines := []string{t.describeForecast()}
-	if t.Protection != "" {
+	switch {
+	case t.Protection != "":
 		lines = append(lines, fmt.Sprintf("Disk pressure never shortens it (%s).", t.Protection))
+	case t.vetoed:
+		lines = append(lines, "Disk pressure never shortens its partitions that have a replica on a broker without early deletion.")
 	}
 	return strings.Join(slices.Concat(lines, t.pressure, describePaused(t.Paused), describeDeletions(t.Deletions)), "\n")
 }
@@ -118,7 +124,7 @@ func (t *Topic) describeLimit() string {
 	case forecast.Share:
 		return last + fmt.Sprintf("%s limits its size on %s.", t.quotaConfigs(), where) + t.describeTimeRetention()
 	case forecast.Full:
-		return last + fmt.Sprintf("by then the disk of %s with %s reaches its ceiling, and new records displace the oldest records of the largest topics.",
+		return last + fmt.Sprintf("by then the disk of %s with %s reaches its ceiling, and new records displace the oldest ones.",
 			where, strings.Join(t.Dirs, " and ")) + t.describeTimeRetention()
 	}
 	return "Its records are never deleted: `jocko explain disk` shows when the disks will be full."
@@ -199,7 +205,15 @@ func (d *Disk) Describe() string {
 			d.Broker, strings.Join(d.Dirs, " and "), config.HumanBytes(d.Total), config.HumanBytes(d.Used), config.HumanBytes(d.Others)),
 		fmt.Sprintf("It is %.0f%% full, with %s free.", d.UsedPercent, config.HumanBytes(d.Free)),
 		fmt.Sprintf("Logs may fill it up to %s (log.retention.disk.usage.percent=%d).", config.HumanBytes(d.Ceiling), d.source.Ceiling),
-		cmp.Or(describePressure(d.source), d.describeForecast()),
+	}
+	if d.source.DeletesEarly() {
+		lines = append(lines, fmt.Sprintf("A topic's fair share is %s: up to that size, it is not shortened for other topics.",
+			config.HumanBytes(d.source.FairShareBytes())))
+	}
+	lines = append(lines, cmp.Or(describePressure(d.source), d.describeForecast()))
+	if !d.source.DeletesEarly() && d.FullIn != nil || d.Cause == retention.Disabled {
+		lines = append(lines, "To let new records displace the oldest ones instead, set the broker config "+
+			config.LogRetentionDiskUsagePercent.Name+"=85.")
 	}
 	return strings.Join(slices.Concat(lines, describePaused(d.Paused), describeDeletions(d.Deletions)), "\n")
 }
@@ -212,10 +226,10 @@ func (d *Disk) describeForecast() string {
 	switch {
 	case d.FullIn == nil:
 		return fmt.Sprintf("It will not reach that limit: at most %s will be in use.", config.HumanBytes(max(d.Holds, d.Used)))
-	case d.source.Ceiling >= 100:
-		return when + ". Early deletion is off, so further writes are rejected."
+	case !d.source.DeletesEarly():
+		return when + ". Early deletion is off, so producers will be throttled, then rejected."
 	case d.Missing > 0:
-		return when + ". The protected records will not fit: producers will be throttled, then rejected."
+		return when + ". The records that cannot be deleted will not fit: their producers will be throttled, then rejected."
 	}
-	return when + ". From that point, new records displace the oldest records of the largest topics."
+	return when + ". From that point, new records displace the oldest ones."
 }

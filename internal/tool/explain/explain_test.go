@@ -50,7 +50,8 @@ func TestExplainDiskForecast(t *testing.T) {
 		want       string
 	}{
 		{80, -1, "", "It will reach that limit in about 80 days. From that point, new records displace the oldest"},
-		{100, -1, "", "It will reach that limit in about 100 days. Early deletion is off, so further writes are rejected."},
+		{100, -1, "", "It will reach that limit in about 100 days. Early deletion is off, so producers will be throttled, then rejected.\n" +
+			"To let new records displace the oldest ones instead, set the broker config log.retention.disk.usage.percent=85."},
 		{80, 24 * time.Hour, "", "It will not reach that limit: at most 1.0 GB will be in use."},
 		{80, 1000 * 24 * time.Hour, retention.LongRetention, "producers will be throttled, then rejected."},
 	} {
@@ -82,7 +83,7 @@ func TestExplainDiskStatus(t *testing.T) {
 		Topics: []forecast.Topic{{Name: "t", Partitions: []forecast.Partition{{Replicas: []forecast.Replica{{Size: 96e9}}}}}},
 	}
 	const want = `Broker 3 rejects writes: its disk is down to the reserve of 5.0 GB.
-Cause: an open transaction prevents deleting 90.0 GB of topic t.
+Cause: topic t uses 90.0 GB, and an open transaction prevents deleting its records.
 Replica t-1 on broker 3 is paused: it needs 2.0 GB, and 0 B are available.
 Add space, move the replica, or accept shorter retention with the broker config log.retention.disk.shorten.for.catchup=true.
 Deleted early: 1.0 GB of topic t, because of disk pressure on broker 3, between 2030-01-02T03:04:05Z and 2030-01-02T03:04:05Z.

@@ -45,6 +45,8 @@ func describePressure(d *forecast.Disk) string {
 		effect = "rejects writes"
 	case s.Rejecting:
 		effect = fmt.Sprintf("rejects writes: its disk is down to the reserve of %s", config.HumanBytes(d.Reserve))
+	case s.RejectingExempt:
+		effect = "rejects writes to topics that are exempt from early deletion"
 	case s.Throttle > 0:
 		effect = "throttles producers"
 	case s.Cause != "":
@@ -65,7 +67,12 @@ func describeCause(s *retention.DiskStatus) string {
 	case retention.MinRetention:
 		return fmt.Sprintf("topic %s uses %s and is protected by retention.min.ms or retention.min.bytes", s.CauseTopic, size)
 	case retention.OpenTransaction:
-		return fmt.Sprintf("an open transaction prevents deleting %s of topic %s", size, s.CauseTopic)
+		return fmt.Sprintf("topic %s uses %s, and an open transaction prevents deleting its records", s.CauseTopic, size)
+	case retention.DisabledOnReplica:
+		return fmt.Sprintf("topic %s uses %s and has replicas on a broker without early deletion", s.CauseTopic, size)
+	case retention.FairShares:
+		return fmt.Sprintf("topics within their fair share use %s, and are not shortened for other topics (%s=%d)",
+			size, config.LogRetentionDiskFairSharePercent.Name, s.FairSharePercent)
 	case retention.NewReplicas:
 		return fmt.Sprintf("replicas that are being added or rebuilt use %s", size)
 	case retention.NewestRecords:

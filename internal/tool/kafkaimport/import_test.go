@@ -500,7 +500,7 @@ func TestOtherConfigDoesNotStart(t *testing.T) {
 	testCluster(t, func(f *fixture) {
 		configs := f.importCluster(func(string, *Plan) {})
 		packaged := config.Map{"log.dirs": f.path("jocko-1"), "listeners": "PLAINTEXT://127.0.0.1:0", "admin.listener": ""}
-		const want = "lacks authorizer.class.name, log.index.size.max.bytes, log.retention.disk.usage.percent, log.retention.ms,"
+		const want = "lacks authorizer.class.name, log.index.size.max.bytes, log.retention.ms,"
 		f.wantStartError(packaged, want)
 		configs[0]["log.retention.ms"] = "1000000000000" // a different value is deliberate
 		f.startCluster(configs)
@@ -607,7 +607,7 @@ func TestGeneratedConfig(t *testing.T) {
 	f.ok(err)
 	for key, want := range map[string]string{
 		"listeners": "PLAINTEXT://:29091", "log.dirs": f.opt.To[0], "log.retention.ms": "-1", "node.id": "1",
-		"log.retention.disk.usage.percent": "100", "auto.balance.enable": "false",
+		"log.retention.disk.usage.percent": "", "auto.balance.enable": "false",
 		"cluster.join": "127.0.0.1:27945,127.0.0.1:27946", "cluster.bootstrap.expect": "2", "cluster.secret.file": f.path("secret"),
 		"serf.listener": ":27945", "cluster.listener": ":9093", "cluster.advertised.host": "127.0.0.1",
 		"process.roles": "", "controller.quorum.bootstrap.servers": "", "listener.name.controller.ssl.client.auth": "",

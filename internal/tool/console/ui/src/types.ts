@@ -168,6 +168,8 @@ export interface DiskView {
   baseline: Int64;
   throttle: number;
   rejecting: boolean;
+  rejecting_exempt: boolean;
+  fair_share_percent: number;
   cause?: string;
   cause_topic?: string;
   cause_bytes?: Int64;
@@ -240,6 +242,8 @@ export interface ExplainDisk {
   baseline: Int64;
   throttle: number;
   rejecting: boolean;
+  rejecting_exempt: boolean;
+  fair_share_percent: number;
   cause?: string;
   cause_topic?: string;
   cause_bytes?: Int64;
