@@ -81,7 +81,8 @@ func (s *LogSpace) Measure() LogUsage {
 	for i, seg := range l.segments {
 		var overhead int64
 		if seg.indexed && seg.size > 0 {
-			overhead = segmentOverhead
+			// A topic can make its indexes large with index.interval.bytes. They must not count as other files.
+			overhead = segmentOverhead + int64(seg.index.saved)*offsetEntrySize + int64(seg.times.saved)*timeEntrySize
 		}
 		if !seg.synced {
 			overhead += max(seg.preallocated-seg.size, 0)

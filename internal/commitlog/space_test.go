@@ -98,6 +98,26 @@ func TestAppendsDetectFullDisk(t *testing.T) {
 	}
 }
 
+// TestOverheadIncludesDenseIndexes checks that a topic cannot pass off its indexes as other files.
+func TestOverheadIncludesDenseIndexes(t *testing.T) {
+	const batches = 5000
+	opt := testOptions("/data")
+	opt.Config.SegmentBytes = 1 << 30
+	opt.Config.IndexInterval = 0
+	l := createLog(t, openDirs(t, vfs.NewVolatile(), opt), "t", opt.Config)
+	for n := range int64(batches) {
+		if _, err := l.AppendLeader(batch(1, 1, n), 0, AppendOptions{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := errors.Join(l.Roll(), l.Flush()); err != nil {
+		t.Fatal(err)
+	}
+	if got := l.Space().Measure().Overhead; got < batches*(offsetEntrySize+timeEntrySize) {
+		t.Errorf("got an overhead of %d bytes for %d entries in each index", got, batches)
+	}
+}
+
 // fillDisk appends until the disk is full and returns the number of rejections.
 func fillDisk(t *testing.T, d *Dirs, l *Log, want *[]byte, size int) (full int) {
 	t.Helper()
