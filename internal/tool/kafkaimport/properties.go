@@ -105,7 +105,7 @@ func (p *Plan) convertConfig(ctx context.Context, kafka config.Map, img *metadat
 	// Keep Kafka's behavior where Jocko's default differs.
 	clusterDefaults := img.Config(metadata.Resource{Type: metadata.BrokerResource})
 	for key, value := range map[string]string{
-		config.AutoBalanceEnable.Name: "false",
+		config.AutoBalanceEnable.Name:        "false",
 		config.DefaultReplicationFactor.Name: "1", config.MinInsyncReplicas.Name: "1", config.Listeners.Name: "PLAINTEXT://:9092",
 	} {
 		if static[key] == "" && clusterDefaults[key] == "" {
