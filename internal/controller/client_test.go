@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -243,6 +244,30 @@ func TestRegistrationIsRetried(t *testing.T) {
 			t.Errorf("epoch %d, error %v, incarnations %v", epoch, err, incarnations)
 		}
 	})
+}
+
+// A broker exits on DUPLICATE_BROKER_REGISTRATION, and keeps trying after a timeout. It must not take its previous run,
+// whose session a new controller has just renewed, for another process.
+func TestDuplicateRegistrationMustPersist(t *testing.T) {
+	for elected, want := range map[time.Duration]error{
+		0: protocol.ErrDuplicateBrokerRegistration, 27 * time.Second: protocol.ErrRequestTimedOut,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newTwoNodes()
+			n.leader.Store(2)
+			began := time.Now()
+			n.handlers[2] = func(context.Context, metadata.BrokerID, protocol.Message) (protocol.Message, error) {
+				if time.Since(began) < elected {
+					return nil, protocol.ErrNotController
+				}
+				return rejectRegistration(protocol.ErrDuplicateBrokerRegistration), nil
+			}
+			_, err := n.RegisterBroker(t.Context(), "c", metadata.Broker{ID: 1}, PreviousRun{Epoch: -1, LastProducerID: -1})
+			if !errors.Is(err, want) {
+				t.Errorf("with a controller after %v: got %v, want %v", elected, err, want)
+			}
+		})
+	}
 }
 
 // TestAllAPIsTimeOutWithoutController checks that every item of a request gets the error.

@@ -22,14 +22,35 @@ type PreviousRun struct {
 	LaterEpochs []LaterEpoch
 }
 
+// rejectionRun is a series of rejections that no election has interrupted.
+type rejectionRun struct{ first, last time.Time }
+
+// maxRejectionGap exceeds the backoff between attempts. A longer gap means that there was no controller.
+const maxRejectionGap = time.Second
+
+func (r *rejectionRun) extend(now time.Time) {
+	if now.Sub(r.last) >= maxRejectionGap {
+		r.first = now
+	}
+	r.last = now
+}
+
+// length returns how long the run has lasted, or 0 if it has ended.
+func (r *rejectionRun) length(now time.Time) time.Duration {
+	if now.Sub(r.last) >= maxRejectionGap {
+		return 0
+	}
+	return r.last.Sub(r.first)
+}
+
 // RegisterBroker registers this node's broker and returns its new epoch. A standalone broker leads immediately; in a
 // cluster the broker stays fenced until its Session reports that it has caught up. A cluster without an ID is
 // initialized with clusterID.
 //
 // It retries, up to the default request timeout, while another process holds the broker ID or the controller fails
 // before responding. A retry by an already registered process returns the same epoch. The error is
-// DUPLICATE_BROKER_REGISTRATION if the ID is still in use at the timeout. Other errors are INCONSISTENT_CLUSTER_ID,
-// UNSUPPORTED_VERSION, INVALID_REGISTRATION and REQUEST_TIMED_OUT.
+// DUPLICATE_BROKER_REGISTRATION if the ID was in use for the whole second half of that time. Other errors are
+// INCONSISTENT_CLUSTER_ID, UNSUPPORTED_VERSION, INVALID_REGISTRATION and REQUEST_TIMED_OUT.
 func (c *Client) RegisterBroker(ctx context.Context, clusterID string,
 	broker metadata.Broker, prev PreviousRun,
 ) (epoch int64, err error) {
@@ -38,7 +59,7 @@ func (c *Client) RegisterBroker(ctx context.Context, clusterID string,
 	m.LastProducerId, m.LaterEpochs = prev.LastProducerID, prev.LaterEpochs
 	ctx, cancel := withTimeoutMs(ctx, defaultTimeoutMs)
 	defer cancel()
-	var lastDuplicate time.Time // time of the last DUPLICATE_BROKER_REGISTRATION
+	var duplicates rejectionRun
 	err = rpc.Retry(ctx, func() (retry bool, err error) {
 		resp, err := send[*protocol.BrokerRegistrationResponse](ctx, c, m, defaultTimeoutMs)
 		if err != nil {
@@ -47,16 +68,15 @@ func (c *Client) RegisterBroker(ctx context.Context, clusterID string,
 		if resp.ErrorCode != 0 {
 			code := protocol.Error(resp.ErrorCode)
 			if retry = code == protocol.ErrDuplicateBrokerRegistration; retry {
-				lastDuplicate = time.Now()
+				duplicates.extend(time.Now())
 			}
 			return retry, code
 		}
 		epoch = resp.BrokerEpoch
 		return false, nil
 	})
-	// Ignore an older rejection: a period without a controller followed it, and it may have been caused by this
-	// broker's previous run.
-	if time.Since(lastDuplicate) < time.Second && errors.Is(err, protocol.ErrRequestTimedOut) {
+	// Every new controller gives this broker's previous run a new session, so a short run of rejections proves nothing.
+	if duplicates.length(time.Now()) > defaultTimeoutMs*time.Millisecond/2 && errors.Is(err, protocol.ErrRequestTimedOut) {
 		err = protocol.ErrDuplicateBrokerRegistration
 	}
 	if err != nil {
