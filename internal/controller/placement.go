@@ -36,10 +36,14 @@ type candidate struct {
 func newPlacer(img *metadata.Image, r *rand.Rand, s *diskStates) *placer {
 	p := &placer{spaces: s}
 	var full, fenced []*candidate
+	hasRacks := slices.ContainsFunc(slices.Collect(img.Brokers()), func(b *metadata.Broker) bool { return b.Rack != nil })
 	for b := range img.Brokers() {
 		c := &candidate{id: b.ID, all: img.Load(b.ID)}
 		if b.Rack != nil {
 			c.rack = *b.Rack
+		} else if hasRacks {
+			// As one rack, the brokers without one would put a replica of every partition on the first that gets one.
+			c.rack = fmt.Sprint("\x00", b.ID)
 		}
 		switch {
 		case isCordoned(b), img.BrokerIntent(b.ID).Decommission:

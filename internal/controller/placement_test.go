@@ -89,6 +89,19 @@ func TestPlacementSpreadsTopic(t *testing.T) {
 	}
 }
 
+// While racks are being introduced, the first broker that has one must not receive a replica of every new partition.
+func TestFirstRackGetsFairShare(t *testing.T) {
+	replicas := 0
+	for _, ids := range mustPlace(t, imageWithRacks(t, "", "", "", "", "", "a"), 1, 36, 2) {
+		if slices.Contains(ids, 6) {
+			replicas++
+		}
+	}
+	if replicas < 11 || replicas > 13 {
+		t.Errorf("the only broker with a rack has %d of 72 replicas, want about a sixth", replicas)
+	}
+}
+
 // TestNewBrokerGetsFairShare checks that a new broker catches up without getting a whole topic.
 func TestNewBrokerGetsFairShare(t *testing.T) {
 	img := imageWithRacks(t, "", "", "")
