@@ -19,13 +19,16 @@ import (
 // registerTimeout bounds the first write to the metadata log.
 const registerTimeout = 30 * time.Second
 
+// errUpdatingDirs marks a storage error as this node's own. One of the controller's ends with its leadership.
+var errUpdatingDirs = errors.New("updating the log directories")
+
 // register registers this process as the broker and waits until the local image has it. The first registration
 // also sets the cluster ID, which is written to the log dirs only once the metadata log has it.
 func (n *Node) register(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, registerTimeout)
 	defer cancel()
 	if err := n.stampDirs(); err != nil {
-		return err
+		return fmt.Errorf("%w: %w", errUpdatingDirs, err)
 	}
 	b, err := n.registration()
 	if err != nil {
@@ -59,11 +62,14 @@ func (n *Node) register(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("waiting for the broker's registration: %w", err)
 	}
-	return n.dirs.SetIdentity(n.store.Image().ClusterID(), int32(b.ID))
+	if err := n.dirs.SetIdentity(n.store.Image().ClusterID(), int32(b.ID)); err != nil {
+		return fmt.Errorf("%w: %w", errUpdatingDirs, err)
+	}
+	return nil
 }
 
-// retryStartupStep retries step while it fails because there is no controller or the metadata is stale. On a
-// standalone node (p is nil) it tries once.
+// retryStartupStep retries step while it fails because there is no working controller or the metadata is stale.
+// On a standalone node (p is nil) it tries once.
 func (p *peers) retryStartupStep(ctx context.Context, step func(context.Context) error) error {
 	if p == nil {
 		return step(ctx)
@@ -72,7 +78,7 @@ func (p *peers) retryStartupStep(ctx context.Context, step func(context.Context)
 	err := rpc.Retry(ctx, func() (retry bool, err error) {
 		err = step(ctx)
 		code, _ := errors.AsType[protocol.Error](err)
-		retry = code.Retriable() && code != protocol.ErrKafkaStorageError || code == protocol.ErrStaleBrokerEpoch ||
+		retry = code.Retriable() && !errors.Is(err, errUpdatingDirs) || code == protocol.ErrStaleBrokerEpoch ||
 			errors.Is(err, context.DeadlineExceeded)
 		if retry && !logged && ctx.Err() == nil {
 			logged = true

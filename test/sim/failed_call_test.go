@@ -3,6 +3,7 @@ package sim
 import (
 	"math"
 	"math/rand/v2"
+	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -27,6 +28,34 @@ func TestClusterFailedCallCampaign(t *testing.T) {
 		}
 	}
 	t.Logf("%d calls failed", failed)
+}
+
+// TestStartupSurvivesControllerDiskFailure fails the controller's metadata log when a starting broker registers.
+func TestStartupSurvivesControllerDiskFailure(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := New(t, 1, 3, config.Map{})
+		defer c.Close()
+		for _, m := range c.Machines {
+			m.MayFail = true
+		}
+		c.startNumbered(t)
+		time.Sleep(time.Second)
+		controller := c.Controller()
+		starting := c.Machines[controller.Number%3]
+		starting.Stop()
+		time.Sleep(time.Second)
+		controller.setDiskHook(func(op vfs.Op) error {
+			if op.Kind == vfs.OpDatasync && strings.HasSuffix(op.Path, ".wal") {
+				return syscall.EIO
+			}
+			return nil
+		})
+		starting.Start()
+		if err := starting.process.node.AwaitReady(t.Context()); err != nil {
+			t.Errorf("%v\n%s", err, c.Log())
+		}
+	})
 }
 
 func failCallsOfOne(t *testing.T, seed uint64) (failed int) {
