@@ -55,6 +55,9 @@ func checkAllStates(t *testing.T, may budget, minISR int) {
 func TestEachRuleIsNeeded(t *testing.T) {
 	for _, r := range allRules {
 		t.Run(r.name, func(t *testing.T) {
+			if r.limits.remaining(swaps) > 0 { // its counterexample is several times as deep in the search
+				tier.Integration(t)
+			}
 			m, first, err := newModel(r.limits, r.disabled, r.minISR())
 			if err != nil {
 				t.Fatal(err)
