@@ -10,8 +10,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
+	"unicode"
 
 	"pgregory.net/rapid"
 
@@ -360,6 +362,71 @@ func TestRepairOfCompactedLog(t *testing.T) {
 	if repaired < 3*failed {
 		t.Errorf("%d logs were repaired and %d were not, want at least three quarters", repaired, failed)
 	}
+}
+
+// TestRepairRejectsUnsafeCompaction lists the rare states in which the batches of a differently compacted replica would
+// revive a key or change the outcome of a transaction.
+//
+// A step appends a batch to both replicas, or compacts one of them after delete.retention.ms. In a batch, each letter is
+// a key, an upper-case letter is a tombstone, and a leading "*" makes the batch transactional.
+func TestRepairRejectsUnsafeCompaction(t *testing.T) {
+	for name, tt := range map[string]struct {
+		steps   string
+		corrupt record.Offset
+	}{
+		"local log purged a tombstone":      {"ab A c local d local", 1},
+		"source purged a tombstone":         {"a Ab c peer d peer", 1},
+		"local log removed aborted records": {"*x ab abort *y commit a c local", 2},
+		"source purged a marker":            {"*a commit b local a *y commit peer c peer d peer", 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			opt := testOptions("/d")
+			now := opt.Now()
+			opt.Now = func() time.Time { return now }
+			dirs := map[string]*Dirs{"local": openDirs(t, vfs.NewVolatile(), opt), "peer": openDirs(t, vfs.NewVolatile(), opt)}
+			for _, d := range dirs {
+				createLog(t, d, "t", compactConfig())
+			}
+			for step := range strings.FieldsSeq(tt.steps) {
+				if d := dirs[step]; d != nil {
+					l := d.Get(repairTP)
+					now = now.Add(2 * l.Config().DeleteRetention)
+					must(t, errors.Join(l.Roll(), l.Flush(), d.CleanNow(t.Context(), l)))
+					continue
+				}
+				for _, d := range dirs {
+					appendStep(t, d.Get(repairTP), step)
+				}
+			}
+			corruptBatch(t, dirs["local"].Get(repairTP), tt.corrupt)
+			if _, report := scanAndRepair(t, dirs["local"], sourceOf(t, dirs["peer"])); len(report.Missing) == 0 {
+				t.Errorf("the log was repaired: %+v", report)
+			}
+		})
+	}
+}
+
+// appendStep appends and commits a batch in the notation of TestRepairRejectsUnsafeCompaction.
+func appendStep(t *testing.T, l *Log, step string) {
+	defer func() { l.UpdateHighWatermark(l.End()) }()
+	if kind, isMarker := map[string]record.ControlType{"abort": record.Abort, "commit": record.Commit}[step]; isMarker {
+		endTxn(t, l, 7, kind, 0)
+		return
+	}
+	b := record.NewBuilder(record.None, 0)
+	keys, isTransactional := strings.CutPrefix(step, "*")
+	if isTransactional {
+		b.SetProducer(7, 0, 0, true)
+	}
+	for _, key := range keys {
+		var value []byte
+		if unicode.IsLower(key) {
+			value = []byte("value")
+		}
+		b.Append(0, []byte{byte(unicode.ToLower(key))}, value)
+	}
+	_, err := l.AppendLeader(b.Build(), 0, AppendOptions{Origin: OriginCoordinator}) // which needs no sequence numbers
+	must(t, err)
 }
 
 // checkValues compares the last value of each key below the last stable offset with the model.
