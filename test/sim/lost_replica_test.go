@@ -20,7 +20,8 @@ var removals = []struct {
 	lose func(*vfs.Mem, []string) error
 }{
 	{"no directory", func(disk *vfs.Mem, _ []string) error { return disk.RemoveAll(testLogDir) }},
-	{"no first segment", func(disk *vfs.Mem, segments []string) error { return disk.Remove(segments[0]) }},
+	// In loseOnlyInSync, this segment has records that the other replicas lack, so they cannot repair it.
+	{"no last sealed segment", func(disk *vfs.Mem, segments []string) error { return disk.Remove(segments[len(segments)-2]) }},
 	{"another topic's id", func(disk *vfs.Mem, _ []string) error {
 		return vfs.WriteAtomic(disk, testLogDir+"/partition.metadata", []byte("version: 0\ntopic_id: 4EwWRZuyTByTyNtwtwJLoA\n"))
 	}},

@@ -21,6 +21,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/test/tier"
 )
 
@@ -251,4 +252,30 @@ func TestMetadataLogIsScrubbed(t *testing.T) {
 		d.produce(3, 5)
 		d.consume(5)
 	})
+}
+
+// TestOnlyISRMemberIsRepaired removes a segment of the only complete replica, which replicas outside the ISR have.
+func TestOnlyISRMemberIsRepaired(t *testing.T) {
+	tier.Integration(t)
+	for _, stopMode := range stopModes {
+		synctest.Test(t, func(t *testing.T) {
+			d, first := newPartitionFixture(t, 5, config.Map{"min.insync.replicas": "1"}, 100)
+			others := []*Machine{d.replica(1), d.replica(2)}
+			for _, m := range others {
+				m.Kill()
+			}
+			d.produce(100, 110)
+			time.Sleep(10 * time.Second) // checkpoints are written
+			first.lose(t, stopMode.end, func(disk *vfs.Mem, segments []string) error { return disk.Remove(segments[0]) })
+			first.Start()
+			time.Sleep(20 * time.Second)
+			for _, m := range others {
+				m.Start()
+			}
+			d.c.awaitServing(t)
+			d.awaitFullISR()
+			d.consume(110)
+			d.checkNothingQuarantined()
+		})
+	}
 }
