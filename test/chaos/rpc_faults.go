@@ -3,6 +3,7 @@ package chaos
 import (
 	"context"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -38,6 +39,41 @@ func injectRPCFaults(env *node.Env) {
 
 // InjectCallFaults makes a node delay, duplicate or reorder some of its calls and fetches. It takes ownership of r.
 func InjectCallFaults(env *node.Env, r *rand.Rand) { (&rpcFaults{rnd: r}).inject(env) }
+
+// InjectLateCalls makes a node send some of its calls again, up to maxDelay later, as a connection that was stalled
+// delivers a request after its retry. It favors rare APIs: about one in sqrt(n) of an API's calls is repeated after n of
+// them. It skips the calls for which exempt returns true, and takes ownership of r.
+func InjectLateCalls(env *node.Env, r *rand.Rand, maxDelay time.Duration, exempt func(protocol.Message) bool) {
+	calls := &lateCalls{faults: rpcFaults{rnd: r}, maxDelay: maxDelay, exempt: exempt, counts: map[protocol.Key]int{}}
+	env.Calls = func(transport rpc.Caller) rpc.Caller { return lateCaller{transport, calls} }
+}
+
+type lateCalls struct {
+	faults   rpcFaults
+	maxDelay time.Duration
+	exempt   func(protocol.Message) bool
+	counts   map[protocol.Key]int // guarded by faults.mu
+}
+
+type lateCaller struct {
+	transport rpc.Caller
+	*lateCalls
+}
+
+// Call implements rpc.Caller.
+func (c lateCaller) Call(ctx context.Context, to metadata.BrokerID, request protocol.Message) (rpc.Response, error) {
+	c.faults.mu.Lock()
+	c.counts[request.Key()]++
+	n := c.counts[request.Key()]
+	c.faults.mu.Unlock()
+	if !c.exempt(request) && c.faults.draw(1+int(math.Sqrt(float64(n)))) == 0 {
+		delay := time.Duration(c.faults.draw(int(c.maxDelay.Milliseconds()))) * time.Millisecond
+		sendLate(request, delay, func(ctx context.Context, duplicate protocol.Message) {
+			_, _ = c.transport.Call(ctx, to, duplicate) // its sender no longer waits for the response
+		})
+	}
+	return c.transport.Call(ctx, to, request)
+}
 
 func (f *rpcFaults) inject(env *node.Env) {
 	env.Calls = func(transport rpc.Caller) rpc.Caller { return &faultyCaller{transport, f} }

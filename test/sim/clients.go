@@ -15,6 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
+// clientsIP is the host of all clients.
+const clientsIP = "10.0.1.1"
+
 // Client returns a client that bootstraps from the given machines. It runs on its own host, which faults do not
 // affect.
 func (c *Cluster) Client(bootstrap []*Machine, opts ...kgo.Opt) *kgo.Client {
@@ -38,7 +41,7 @@ func (c *Cluster) Client(bootstrap []*Machine, opts ...kgo.Opt) *kgo.Client {
 func (c *Cluster) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	return c.Net.Host("10.0.1.1").Dial(ctx, network, addr)
+	return c.Net.Host(clientsIP).Dial(ctx, network, addr)
 }
 
 // Load is a background client workload that tracks what was acknowledged.

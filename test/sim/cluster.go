@@ -39,6 +39,7 @@ type Cluster struct {
 	configs  config.Map
 	epochs   epochs
 	runs     sync.WaitGroup
+	volumes  uint64 // created so far
 
 	// OnGossip is called with each gossip packet that a machine sends. It must not block. Set it before the first
 	// start.
@@ -97,6 +98,8 @@ type Machine struct {
 	// Configs holds per-machine overrides. ClockSkew is added to the machine's wall clock.
 	Configs   config.Map
 	ClockSkew time.Duration
+	// Volumes are mounted over the disk, by top-level directory. Change the map only while the machine is down.
+	Volumes map[string]*Volume
 	// diskHook, if not nil, is called before each disk operation and may fail it.
 	diskHook atomic.Pointer[func(vfs.Op) error]
 	// syncLatency is the duration of each fsync in nanoseconds. Unlike diskHook, it outlasts the process.
@@ -166,7 +169,7 @@ func (m *Machine) env(r *nodeProcess) node.Env {
 		return host.Listen(network, addr)
 	}
 	return node.Env{
-		FS: vfs.NewFault(m.disk, func(op vfs.Op) error {
+		FS: vfs.NewFault(m.fileSystem(), func(op vfs.Op) error {
 			switch op.Kind {
 			case vfs.OpSync, vfs.OpDatasync, vfs.OpSyncDir, vfs.OpSyncAll:
 				if d := time.Duration(m.syncLatency.Load()); d > 0 && r.alive() == nil {
@@ -246,6 +249,9 @@ func (m *Machine) crash(policy vfs.Policy, seed uint64) {
 	m.process.kill()
 	m.diskHook.Store(nil)
 	m.disk = m.disk.Crash(policy, seed)
+	for _, v := range m.Volumes {
+		v.disk = v.disk.Crash(policy, seed)
+	}
 	m.process.node.Cancel()
 	m.process = nil
 }

@@ -240,7 +240,7 @@ func (f *fencing) dial(m *Machine) *chaos.Client {
 	c, err := chaos.Connect(func() (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
 		defer cancel()
-		return f.Net.Host("10.0.1.1").Dial(ctx, "tcp", m.Addr())
+		return f.Net.Host(clientsIP).Dial(ctx, "tcp", m.Addr())
 	})
 	if err != nil {
 		return nil

@@ -1,0 +1,451 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/tool/backup"
+	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/chaos"
+)
+
+// chooseActions returns the actions of a history, each as often as its weight. A history leaves out a random half of the
+// themes, so that the remaining actions meet each other more often (swarm testing).
+func (h *aged) chooseActions() []func() {
+	actions := []func(){h.restartNode, h.stopNode, h.reviveMembers, h.reviveMembers, h.addShareGroup, h.auditOperations}
+	for _, theme := range [][]func(){
+		{h.disturbNetwork, h.disturbNetwork, h.healNetwork, h.jumpClock},
+		{h.replaceVolumes, h.forgetVolumes, h.snapshotVolumes, h.returnVolumes, h.returnVolumes, h.electUncleanly},
+		{h.corruptBatch, h.corruptBatch, h.corruptBatch, h.corruptBatch, h.salvage, h.removeQuarantined, h.movePartition},
+		{h.grow, h.decommission, h.decommission, h.retire, h.retire, h.rebalance},
+		{h.changeReplicationFactor, h.movePartition, h.cancelOperation, h.toggleMaintenance, h.moveLogDir},
+		{h.addRack, h.addRack},
+		{h.fillVolume, h.fillVolume},
+		{h.backUpOrRestore, h.backUpOrRestore},
+	} {
+		if h.r.IntN(2) == 0 {
+			actions = append(actions, theme...)
+		}
+	}
+	return actions
+}
+
+func (h *aged) pickMember() *Machine { return h.members[h.r.IntN(len(h.members))] }
+
+func (h *aged) restartNode() {
+	m := h.pickMember()
+	if !hasExited(m) {
+		h.stop(m)
+		h.start(m)
+	}
+}
+
+func (h *aged) stopNode() {
+	if m := h.pickMember(); !hasExited(m) {
+		h.stop(m)
+	}
+}
+
+func (h *aged) addShareGroup() {
+	if len(h.clients.shareGroups) < 3 {
+		h.clients.startShareGroup()
+	}
+}
+
+func (h *aged) disturbNetwork() {
+	m, other := h.pickMember(), h.pickMember()
+	switch kind := h.r.IntN(3); {
+	case kind == 0:
+		h.stall(upTo(h.r, 15*time.Second), m)
+	case kind == 1 || m == other:
+		h.Note("machine %d is partitioned", m.Number)
+		h.Net.Isolate(m.IP)
+	default:
+		h.Note("link from machine %d to %d is cut", m.Number, other.Number)
+		h.Net.Cut(m.IP, other.IP)
+	}
+}
+
+func (h *aged) healNetwork() {
+	h.Note("the network is healed")
+	for _, m := range h.pool {
+		h.Net.Rejoin(m.IP)
+	}
+}
+
+func (h *aged) jumpClock() {
+	m, jump := h.pickMember(), upTo(h.r, 2*time.Minute)-time.Minute
+	h.Note("the clock of machine %d is off by %v", m.Number, jump)
+	h.clockJumps[m].Store(int64(jump))
+}
+
+// shelvedVolumes are volumes that were taken off a machine, by mount point.
+type shelvedVolumes struct {
+	machine *Machine
+	volumes map[string]*Volume
+}
+
+// pickDirs returns one log directory or all of them.
+func (h *aged) pickDirs() []string {
+	if h.r.IntN(2) == 0 {
+		return h.dirs
+	}
+	return []string{h.dirs[h.r.IntN(len(h.dirs))]}
+}
+
+// swapVolumes mounts volumes on a machine that is down, and returns those that they replace.
+func (h *aged) swapVolumes(m *Machine, volumes map[string]*Volume) (replaced map[string]*Volume) {
+	replaced = make(map[string]*Volume)
+	h.changeDisks(func() {
+		for _, dir := range slices.Sorted(maps.Keys(volumes)) {
+			replaced[dir] = m.Volumes[dir]
+			replaced[dir].Free()
+			m.Volumes[dir] = volumes[dir]
+			h.recordTampered(replaced[dir], dir)
+			h.Note("machine %d has volume %d instead of %d at %s", m.Number, volumes[dir].device, replaced[dir].device, dir)
+		}
+	})
+	if _, isNewNode := volumes[h.dirs[0]]; isNewNode && h.mayBeDecommissioned(m) {
+		h.decommissioned[m] = false // a node without its metadata log takes over the ID, but not the decommissioning
+	}
+	h.suspect[m] = true
+	h.degraded = true
+	return replaced
+}
+
+func (h *aged) recordTampered(v *Volume, dir string) {
+	for _, topic := range h.topics {
+		for index := range topic.partitions {
+			if _, err := v.disk.Stat(fmt.Sprintf("%s/%s-%d", dir, topic.name, index)); err == nil {
+				h.tampered[chaos.TP(topic.name, index)] = true
+			}
+		}
+	}
+}
+
+// remount restarts a machine with other volumes. It waits first until the cluster can afford that. Other nodes may be
+// stopped with it, in any order, so that any of them can be the last in-sync replica.
+func (h *aged) remount(m *Machine, volumes map[string]*Volume) (replaced map[string]*Volume) {
+	if h.degraded || hasExited(m) {
+		h.settle()
+	}
+	stopped := []*Machine{m}
+	for _, other := range h.members {
+		if other != m && isServing(other) && h.r.IntN(4) == 0 {
+			stopped = append(stopped, other)
+		}
+	}
+	h.r.Shuffle(len(stopped), func(i, j int) { stopped[i], stopped[j] = stopped[j], stopped[i] })
+	for _, s := range stopped {
+		h.stop(s)
+		time.Sleep(upTo(h.r, 3*time.Second))
+	}
+	replaced = h.swapVolumes(m, volumes)
+	for _, s := range stopped {
+		h.start(s)
+	}
+	return replaced
+}
+
+// replaceVolumes replaces volumes that have failed for good.
+func (h *aged) replaceVolumes() { h.remount(h.pickMember(), h.newVolumes(h.pickDirs())) }
+
+// forgetVolumes starts a node without mounting its volumes, so that it finds empty directories.
+func (h *aged) forgetVolumes() {
+	m := h.pickMember()
+	h.shelf = append(h.shelf, shelvedVolumes{m, h.remount(m, h.newVolumes(h.pickDirs()))})
+}
+
+// snapshotVolumes copies the volumes of a stopped node, so that they can be rolled back.
+func (h *aged) snapshotVolumes() {
+	m := h.pickMember()
+	if hasExited(m) {
+		return
+	}
+	h.stop(m)
+	copies := h.newVolumes(h.pickDirs())
+	for _, dir := range slices.Sorted(maps.Keys(copies)) {
+		h.Note("volume %d is a snapshot of %s on machine %d", copies[dir].device, dir, m.Number)
+		copies[dir].disk = m.Volumes[dir].disk.Crash(vfs.Written, 0)
+		copies[dir].Free()
+	}
+	h.shelf = append(h.shelf, shelvedVolumes{m, copies})
+	h.start(m)
+}
+
+// returnVolumes mounts forgotten volumes or snapshots. The directories that they hide can return later in turn.
+func (h *aged) returnVolumes() {
+	if len(h.shelf) == 0 {
+		h.forgetVolumes()
+		return
+	}
+	s := &h.shelf[h.r.IntN(len(h.shelf))]
+	if slices.Contains(h.members, s.machine) {
+		s.volumes = h.remount(s.machine, s.volumes)
+	}
+}
+
+func (h *aged) fillVolume() {
+	m, dir := h.pickMember(), h.dirs[h.r.IntN(len(h.dirs))]
+	if m.Volumes[dir].full {
+		h.freeVolumes(m)
+		return
+	}
+	free := []int64{0, 64 << 10, 8 << 20}[h.r.IntN(3)]
+	h.Note("other files fill %s of machine %d, except for %d bytes", dir, m.Number, free)
+	m.Volumes[dir].Fill(free)
+}
+
+func (h *aged) freeVolumes(m *Machine) {
+	for _, dir := range h.dirs {
+		if m.Volumes[dir].full {
+			h.Note("%s of machine %d has space again", dir, m.Number)
+			m.Volumes[dir].Free()
+		}
+	}
+}
+
+// corruptBatch flips a bit in one replica. It prefers partitions that are already corrupt elsewhere.
+func (h *aged) corruptBatch() {
+	h.changeDisks(func() {
+		batches := h.ledger.list()
+		if len(batches) == 0 {
+			return
+		}
+		b := batches[h.r.IntN(len(batches))]
+		for tries := 0; tries < 4 && !h.tampered[b.tp]; tries++ {
+			b = batches[h.r.IntN(len(batches))]
+		}
+		copies := slices.DeleteFunc(h.findCopies()[b], func(c batchCopy) bool { return !c.isLive(b.tp) })
+		from := 0
+		if b.tp.Topic == jobsTopic {
+			if b.corrupted {
+				return
+			}
+			from = record.LengthOverhead + leaderEpochSize // until it is detected, a wrong offset would confuse the groups
+		}
+		if len(copies) == 0 {
+			return
+		}
+		c := copies[h.r.IntN(len(copies))]
+		h.Note("byte %d of %v is corrupt in %s on machine %d", c.corrupt(h.t, h.r, b, from), b, c.path, c.machine.Number)
+		h.tampered[b.tp] = true
+	})
+}
+
+// salvage runs `jocko partition recover` without --force for each corrupt replica, as the doctor advises. That consents
+// to losing corrupt records, but not intact copies of them.
+func (h *aged) salvage() {
+	h.forEachRepairStatus(func(ctx context.Context, adm client.Client, corrupt []client.CorruptLog, _ []client.QuarantinedDir) {
+		for _, l := range corrupt {
+			plan, err := client.PlanSalvage(ctx, adm, l.Broker, l.Topic, l.Partition, false)
+			if err == nil {
+				plan, err = client.ExecuteSalvage(ctx, adm, plan)
+			}
+			h.Note("recover %+v: %+v, %v", l, plan, err)
+		}
+	})
+}
+
+// removeQuarantined runs `jocko quarantine remove --all` without --force, which consents to no loss.
+func (h *aged) removeQuarantined() {
+	h.forEachRepairStatus(func(ctx context.Context, adm client.Client, _ []client.CorruptLog, dirs []client.QuarantinedDir) {
+		for _, q := range dirs {
+			h.Note("remove %+v: %v", q, client.RemoveQuarantined(ctx, adm, &q, false, nil))
+		}
+	})
+}
+
+func (h *aged) forEachRepairStatus(f func(context.Context, client.Client, []client.CorruptLog, []client.QuarantinedDir)) {
+	for _, m := range h.members {
+		if !isServing(m) {
+			continue
+		}
+		_ = h.command(func(ctx context.Context, adm client.Client) error { // an unreachable broker has nothing to act on
+			corrupt, dirs, err := client.DescribeRepairs(ctx, adm, int32(m.Number))
+			f(ctx, adm, corrupt, dirs)
+			return err
+		})
+	}
+}
+
+// electUncleanly elects a leader for each offline partition that has lost a replica. That consents to losing the records
+// that the new leader lacks.
+func (h *aged) electUncleanly() {
+	h.settle()
+	time.Sleep(10 * time.Second) // for the clean elections
+	for _, p := range h.listPartitions() {
+		tp := chaos.TP(p.Topic, p.Partition)
+		if !p.IsOffline() || !h.tampered[tp] {
+			continue
+		}
+		h.checkDisks()
+		copies := h.findCopies()
+		var elections []client.Election
+		err := h.run("elect "+p.Name()+" uncleanly", func(ctx context.Context, adm client.Client) (err error) {
+			elections, err = client.ElectLeaders(ctx, adm, []client.PartitionState{p}, true, false)
+			return err
+		})
+		h.Note("%+v", elections)
+		if err == nil && elections[0].Result != "elected" {
+			continue
+		}
+		time.Sleep(time.Second)
+		leader := h.findLeader(tp)
+		h.ledger.release(func(b *committedBatch) bool {
+			_, known := copies[b]
+			return b.tp == tp && (known || b.unattached) && !slices.ContainsFunc(copies[b], func(c batchCopy) bool {
+				return c.isLive(tp) && int32(c.machine.Number) == leader
+			})
+		})
+	}
+}
+
+func (h *aged) findLeader(tp chaos.Partition) int32 {
+	all := h.listPartitions()
+	return all[slices.IndexFunc(all, func(p client.PartitionState) bool { return chaos.TP(p.Topic, p.Partition) == tp })].Leader
+}
+
+// grow adds a node, with a rack if all others have one.
+func (h *aged) grow() {
+	if len(h.Machines) == len(h.pool) {
+		return
+	}
+	m := h.pool[len(h.Machines)]
+	if !h.hasMemberWithoutRack() {
+		m.Configs["broker.rack"] = fmt.Sprint(m.Number % 3)
+	}
+	h.Machines = append(h.Machines, m)
+	h.members = append(h.members, m)
+	h.start(m)
+}
+
+func (h *aged) hasMemberWithoutRack() bool {
+	return slices.ContainsFunc(h.members, func(m *Machine) bool { return m.Configs["broker.rack"] == "" })
+}
+
+// addRack restarts one or two more nodes with a rack. No replica may move for racks until all have one.
+func (h *aged) addRack() {
+	left := 1 + h.r.IntN(2)
+	for _, m := range h.members {
+		if left > 0 && m.Configs["broker.rack"] == "" && !hasExited(m) {
+			left--
+			h.stop(m)
+			m.Configs["broker.rack"] = fmt.Sprint(m.Number % 3)
+			h.Note("machine %d is in rack %s", m.Number, m.Configs["broker.rack"])
+			h.start(m)
+			time.Sleep(upTo(h.r, 5*time.Second))
+		}
+	}
+	h.auditOperations()
+}
+
+// clusterBackup is a backup of all nodes, and what was true at its time.
+type clusterBackup struct {
+	dirs          map[*Machine]string
+	state         agedState
+	restoreLedger func()
+}
+
+func (h *aged) backUpOrRestore() {
+	if h.backup == nil || h.r.IntN(4) == 0 {
+		h.backUp()
+		return
+	}
+	h.restore()
+}
+
+// backUp stops all nodes, and backs each of them up with the real command. That needs the operating system's files.
+func (h *aged) backUp() {
+	h.settle()
+	for _, m := range h.members {
+		m.Stop()
+	}
+	h.Note("all nodes are backed up")
+	h.checkDisks()
+	h.backup = &clusterBackup{dirs: make(map[*Machine]string), state: h.agedState.clone(), restoreLedger: h.ledger.snapshot()}
+	for _, m := range h.members {
+		root := h.t.TempDir()
+		for _, dir := range h.dirs {
+			copyTree(h, m.Volumes[dir].disk, dir, vfs.OS(), root+dir)
+		}
+		h.backup.dirs[m] = filepath.Join(root, "backup")
+		_, err := backup.Create(h.t.Context(), h.layoutIn(root), h.backup.dirs[m], new(backup.Progress))
+		chaos.Must(h.t, err)
+	}
+	h.reviveMembers()
+}
+
+func (h *aged) layoutIn(root string) (l backup.Layout) {
+	for _, dir := range h.dirs {
+		l.Dirs = append(l.Dirs, root+dir)
+	}
+	return l
+}
+
+// restore takes the cluster back to its backup, as the documentation says. Then, by mistake, the nodes that have joined
+// since are started with their data.
+func (h *aged) restore() {
+	h.checkDisks()
+	h.clients.stop()
+	h.healNetwork()
+	later := slices.DeleteFunc(slices.Clone(h.members), func(m *Machine) bool { return h.backup.dirs[m] != "" })
+	for _, m := range h.running() {
+		m.Kill()
+	}
+	h.Note("all nodes are restored")
+	h.epochs.forget()
+	h.agedState = h.backup.state.clone()
+	h.backup.restoreLedger()
+	for _, m := range h.members {
+		root := h.t.TempDir()
+		manifest, err := backup.Read(h.backup.dirs[m])
+		chaos.Must(h.t, err)
+		chaos.Must(h.t, manifest.Restore(h.t.Context(), h.backup.dirs[m], h.layoutIn(root), new(backup.Progress)))
+		m.Volumes = h.newVolumes(h.dirs)
+		for _, dir := range h.dirs {
+			copyTree(h, vfs.OS(), root+dir, m.Volumes[dir].disk, dir)
+		}
+		chaos.Must(h.t, os.RemoveAll(root))
+	}
+	h.settle()
+	h.startClients()
+	for _, m := range later {
+		h.freeVolumes(m)
+		h.start(m)
+		time.Sleep(20 * time.Second)
+		h.checkMetadata(m)
+		h.stop(m)
+		m.Volumes = h.newVolumes(h.dirs)
+		h.members = append(h.members, m)
+		h.start(m)
+	}
+}
+
+// copyTree copies a directory from one file system to another.
+func copyTree(h *aged, from vfs.FS, fromDir string, to vfs.FS, toDir string) {
+	chaos.Must(h.t, to.MkdirAll(toDir))
+	entries, err := from.ReadDir(fromDir)
+	chaos.Must(h.t, err)
+	for _, e := range entries {
+		source, target := fromDir+"/"+e.Name, toDir+"/"+e.Name
+		if e.IsDir {
+			copyTree(h, from, source, to, target)
+			continue
+		}
+		data, err := vfs.ReadFile(from, source)
+		chaos.Must(h.t, err)
+		f, err := to.Create(target)
+		chaos.Must(h.t, err)
+		_, err = f.WriteAt(data, 0)
+		chaos.Must(h.t, err)
+		chaos.Must(h.t, f.Close())
+	}
+}
