@@ -18,7 +18,7 @@ import (
 // from those that the tests write after a restore.
 type restoreFixture struct {
 	partitionFixture
-	backups []volume
+	backups []dirSnapshot
 }
 
 func withBackup(t *testing.T, test func(*testing.T, *restoreFixture)) {
@@ -32,7 +32,7 @@ func withBackup(t *testing.T, test func(*testing.T, *restoreFixture)) {
 }
 
 // backUp stops the first three machines, copies their volumes and starts them again.
-func (f *restoreFixture) backUp() (backups []volume) {
+func (f *restoreFixture) backUp() (backups []dirSnapshot) {
 	for _, m := range f.c.Machines[:3] {
 		m.Stop()
 		backups = append(backups, m.snapshot("/data"))
@@ -43,7 +43,7 @@ func (f *restoreFixture) backUp() (backups []volume) {
 }
 
 // restore kills a machine and does what `jocko backup restore` does.
-func (f *restoreFixture) restore(m *Machine, backups []volume) {
+func (f *restoreFixture) restore(m *Machine, backups []dirSnapshot) {
 	f.t.Helper()
 	m.Kill()
 	m.mount("/data", backups[m.Number-1])

@@ -41,17 +41,17 @@ func forEachLayout(t *testing.T, unit bool, test func(*testing.T, config.Map)) {
 	}
 }
 
-// volume is the contents of a directory tree, by path below its root. A directory's path ends with a slash.
-type volume map[string]string
+// dirSnapshot is the contents of a directory tree, by path below its root. A directory's path ends with a slash.
+type dirSnapshot map[string]string
 
 // snapshot returns the current contents of dir.
-func (m *Machine) snapshot(dir string) volume {
+func (m *Machine) snapshot(dir string) dirSnapshot {
 	m.c.t.Helper()
 	entries, err := m.disk.ReadDir(dir)
 	if err != nil {
 		m.c.t.Fatal(err)
 	}
-	v := volume{"/": ""}
+	v := dirSnapshot{"/": ""}
 	for _, e := range entries {
 		if e.IsDir {
 			for path, data := range m.snapshot(dir + "/" + e.Name) {
@@ -69,7 +69,7 @@ func (m *Machine) snapshot(dir string) volume {
 }
 
 // mount replaces dir on a stopped machine with v, which is nil for an empty directory.
-func (m *Machine) mount(dir string, v volume) {
+func (m *Machine) mount(dir string, v dirSnapshot) {
 	m.c.t.Helper()
 	err := m.disk.RemoveAll(dir)
 	for path, data := range v {
@@ -86,7 +86,7 @@ func (m *Machine) mount(dir string, v volume) {
 }
 
 // restartOn restarts a machine with v at /data, lets the cluster settle, and returns the volume that was there.
-func (m *Machine) restartOn(v volume) volume {
+func (m *Machine) restartOn(v dirSnapshot) dirSnapshot {
 	m.c.t.Helper()
 	m.Stop()
 	previous := m.snapshot("/data")
@@ -137,15 +137,15 @@ func (d partitionFixture) followers() (machines []*Machine) {
 // outdatings are the ways in which a machine gets a copy of its volume that misses all later records.
 var outdatings = []struct {
 	name    string
-	outdate func(*Machine) volume
+	outdate func(*Machine) dirSnapshot
 }{
-	{"replaced", func(m *Machine) volume { return m.restartOn(nil) }},
-	{"snapshot while stopped", func(m *Machine) volume {
+	{"replaced", func(m *Machine) dirSnapshot { return m.restartOn(nil) }},
+	{"snapshot while stopped", func(m *Machine) dirSnapshot {
 		m.Stop()
 		defer m.Start()
 		return m.snapshot("/data")
 	}},
-	{"snapshot while running", func(m *Machine) volume {
+	{"snapshot while running", func(m *Machine) dirSnapshot {
 		synctest.Wait()
 		v := m.snapshot("/data")
 		m.Stop()
@@ -156,7 +156,7 @@ var outdatings = []struct {
 
 // returnOutdatedVolume makes the first replica the only candidate, and restarts it on a volume with 5 records. The
 // other replicas have 10. It returns the first replica's latest volume, which has 15.
-func returnOutdatedVolume(t *testing.T, configs config.Map, outdate func(*Machine) volume) (partitionFixture, *Machine, volume) {
+func returnOutdatedVolume(t *testing.T, configs config.Map, outdate func(*Machine) dirSnapshot) (partitionFixture, *Machine, dirSnapshot) {
 	d, first := newPartitionFixture(t, 7, configs, 5)
 	time.Sleep(15 * time.Second) // there are five voters
 	outdated := outdate(first)
@@ -219,7 +219,7 @@ func TestUndetectedRollbackDestroysNothing(t *testing.T) {
 	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		configs := config.Map{"min.insync.replicas": "1", "auto.balance.enable": "false", "metadata.log.dir": "/meta"}
-		d, _, _ := returnOutdatedVolume(t, configs, func(m *Machine) volume {
+		d, _, _ := returnOutdatedVolume(t, configs, func(m *Machine) dirSnapshot {
 			synctest.Wait()
 			return m.snapshot("/data")
 		})
