@@ -340,15 +340,25 @@ func (c *largeCluster) electPreferredLeaders() time.Duration {
 	c.t.Helper()
 	c.awaitFullISR()
 	began := time.Now()
-	client, err := c.Brokers[c.Controller()].dial()
-	Must(c.t, err)
-	defer client.Close()
-	var rs protocol.ElectLeadersResponse
-	Must(c.t, client.Call(&protocol.ElectLeadersRequest{TimeoutMs: 10_000}, 2, &rs))
+	c.requestPreferredElection()
+	requested := time.Now()
 	c.awaitPartitions("has its preferred leader", func(p *protocol.MetadataResponsePartition) bool {
+		// A broker that was just resumed may be fenced after the ISR was checked, and then loses its partitions again.
+		if p.LeaderId != p.ReplicaNodes[0] && time.Since(requested) > 10*time.Second {
+			c.requestPreferredElection()
+			requested = time.Now()
+		}
 		return p.LeaderId == p.ReplicaNodes[0]
 	})
 	return time.Since(began)
+}
+
+func (c *largeCluster) requestPreferredElection() {
+	c.t.Helper()
+	client, err := c.Brokers[c.Controller()].dial()
+	Must(c.t, err)
+	defer client.Close()
+	Must(c.t, client.Call(&protocol.ElectLeadersRequest{TimeoutMs: 10_000}, 2, &protocol.ElectLeadersResponse{}))
 }
 
 // awaitPartitions waits until ok holds for every partition in every broker's metadata.
