@@ -490,6 +490,10 @@ func (b *balancer) describeMove(img *metadata.Image, t *metadata.Topic, p *metad
 	switch {
 	case p.Leader == metadata.NoLeader:
 		m.Problem = "the partition has no leader"
+	case m.Problem == "" && b.usage.lookupReplica(t, p, p.Leader).Corrupt &&
+		slices.ContainsFunc(m.Copies, func(c balance.Copy) bool { return c.Rate <= writeRate }):
+		m.Waiting = true // another destination would stop at the same batch
+		m.Problem = fmt.Sprintf("the leader's replica on broker %d is corrupt and has not been repaired; run `jocko doctor`", p.Leader)
 	case m.Problem == "" && len(m.Copies) == 0 && len(behind) > 0:
 		m.Waiting = true
 		m.Problem = fmt.Sprintf("the existing replica on broker %d is not in sync", behind[0])

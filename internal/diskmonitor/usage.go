@@ -27,11 +27,12 @@ type logUsage struct {
 	bytes   int64
 	start   record.Offset
 	oldest  int64 // timestamp of the record at start in ms, or 0 if it has not been read
+	corrupt bool
 }
 
 // measureUsage measures a log, and may block on its disk. It reads the oldest record unless previous has its timestamp.
 func measureUsage(l *commitlog.Log, previous logUsage) logUsage {
-	u := logUsage{topicID: l.TopicID(), bytes: l.Size(), start: l.Start()}
+	u := logUsage{topicID: l.TopicID(), bytes: l.Size(), start: l.Start(), corrupt: l.Corruption() != nil}
 	if u.start == previous.start {
 		u.oldest = previous.oldest
 	}
@@ -85,6 +86,7 @@ func (m *Monitor) handleDescribeReplicaUsage(ctx context.Context, _ metadata.Bro
 		}
 		r := protocol.DescribeReplicaUsageResponseReplicaUsage{
 			TopicId: u.topicID, Partition: tp.Partition, Bytes: u.bytes, Paused: paused[tp], AppendedBytes: l.AppendedBytes(),
+			Corrupt: u.corrupt,
 		}
 		if u.oldest > 0 {
 			r.BytesPerSecond = int64(retention.WriteRate(u.bytes, m.Now().Sub(time.UnixMilli(u.oldest))))

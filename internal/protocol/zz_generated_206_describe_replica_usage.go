@@ -5,7 +5,8 @@ package protocol
 // DescribeReplicaUsageRequest is the request of API key 206, versions 0, flexible 0+.
 // The active controller requests the disk capacity and the replica sizes of a broker before it plans reassignments.
 // Sizes are in bytes.
-type DescribeReplicaUsageRequest struct{}
+type DescribeReplicaUsageRequest struct {
+}
 
 // Default sets every field to Kafka's default.
 func (m *DescribeReplicaUsageRequest) Default() {
@@ -142,6 +143,8 @@ type DescribeReplicaUsageResponseReplicaUsage struct {
 	Paused bool // v0+
 	// The bytes appended since the log was opened, or -1 if the broker does not count them.
 	AppendedBytes int64 // v0+, tag 0, default -1
+	// The replica has corruption that has not been repaired.
+	Corrupt bool // v0+, tag 1
 }
 
 // Default sets every field to Kafka's default.
@@ -159,10 +162,18 @@ func (m *DescribeReplicaUsageResponseReplicaUsage) encode(e *Encoder, _ int16) {
 	if m.AppendedBytes != -1 {
 		tags++
 	}
+	if m.Corrupt {
+		tags++
+	}
 	e.UVarint(tags)
 	if m.AppendedBytes != -1 {
 		at := e.beginTag(0)
 		e.Int64(m.AppendedBytes)
+		e.endTag(at)
+	}
+	if m.Corrupt {
+		at := e.beginTag(1)
+		e.Bool(m.Corrupt)
 		e.endTag(at)
 	}
 }
@@ -174,11 +185,14 @@ func (m *DescribeReplicaUsageResponseReplicaUsage) decode(d *Decoder, _ int16) {
 	m.BytesPerSecond = d.Int64()
 	m.Paused = d.Bool()
 	m.AppendedBytes = -1
+	m.Corrupt = false
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
 		case tag == 0:
 			m.AppendedBytes = d.Int64()
+		case tag == 1:
+			m.Corrupt = d.Bool()
 		default:
 			d.skipRest()
 		}
