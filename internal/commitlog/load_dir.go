@@ -32,7 +32,7 @@ func (d *Dirs) loadDir(dir *logDir) error {
 	retired := make(map[TP]bool) // deleted or quarantined by the broker
 	for _, e := range entries {
 		tp, kind, ok := parsePartitionDir(e.Name)
-		if ok && (kind == dirDeleted || kind == dirStray) {
+		if ok && (kind == dirDeleted || kind == dirStray && !isExcerpt(d.env.fs, filepath.Join(dir.path, e.Name))) {
 			retired[tp] = true
 		}
 		switch {

@@ -135,6 +135,7 @@ const (
 const (
 	epochFile    = "leader-epoch-checkpoint"
 	metadataFile = "partition.metadata"
+	excerptFile  = "jocko-excerpt" // see isExcerpt
 )
 
 func offsetFile(base record.Offset, suffix string) string {

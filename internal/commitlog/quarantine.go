@@ -118,6 +118,35 @@ func (d *Dirs) RemoveQuarantined(path, name string) error {
 	return nil
 }
 
+// createExcerptDir durably creates a quarantined directory for a part of the log, and returns its path. It records the
+// topic ID unless that is zero.
+func (l *Log) createExcerptDir(topicID protocol.UUID) (string, error) {
+	path, err := l.logDir().newPartitionPath(l.tp, dirStray)
+	if err != nil {
+		return "", err
+	}
+	if err := l.env.fs.Mkdir(path); err != nil {
+		return "", err
+	}
+	err = l.env.writeFile(filepath.Join(path, excerptFile), nil, true)
+	if err == nil && topicID != (protocol.UUID{}) {
+		err = l.env.writeFile(filepath.Join(path, metadataFile), encodePartitionMetadata(topicID), true)
+	}
+	if err == nil {
+		err = l.env.fs.SyncDir(filepath.Dir(path))
+	}
+	if err != nil {
+		return "", errors.Join(err, l.env.fs.RemoveAll(path))
+	}
+	return path, nil
+}
+
+// isExcerpt reports whether a quarantined directory holds only a part of a log, which has stayed in service.
+func isExcerpt(fsys vfs.FS, path string) bool {
+	_, err := fsys.Stat(filepath.Join(path, excerptFile))
+	return err == nil
+}
+
 // QuarantineSuffix durably copies the batches that Truncate(from) would remove to a new quarantined directory, and
 // returns its path, or "" if there are none. Nothing may be appended meanwhile. It returns a storage error if the log
 // is offline or unreadable, or the file system's error if the copy fails, as on a full disk. It then leaves no copy.
@@ -136,27 +165,23 @@ func (l *Log) QuarantineSuffix(from record.Offset) (string, error) {
 	if err != nil {
 		return "", l.readError(err)
 	}
-	dir := l.logDir()
-	path, err := dir.newPartitionPath(l.tp, dirStray)
+	path, err := l.createExcerptDir(protocol.UUID{})
 	if err != nil {
 		return "", err
 	}
 	if err := l.copySuffixFlushLocked(start, path); err != nil {
 		return "", errors.Join(err, l.env.fs.RemoveAll(path))
 	}
-	dir.quarantined.Store(path, nil)
+	l.logDir().quarantined.Store(path, nil)
 	return path, nil
 }
 
-// copySuffixFlushLocked copies the .log files from start on to a new directory.
+// copySuffixFlushLocked copies the .log files from start on to the directory at path.
 func (l *Log) copySuffixFlushLocked(start truncationPoint, path string) error {
 	l.mu.Lock()
 	segments := l.segments[start.i:]
 	logPath := l.path
 	l.mu.Unlock()
-	if err := l.env.fs.Mkdir(path); err != nil {
-		return err
-	}
 	for i, s := range segments {
 		base, pos := s.base, int64(0)
 		if i == 0 {
@@ -177,7 +202,7 @@ func (l *Log) copySuffixFlushLocked(start truncationPoint, path string) error {
 			return err
 		}
 	}
-	return errors.Join(l.env.fs.SyncDir(path), l.env.fs.SyncDir(filepath.Dir(path)))
+	return l.env.fs.SyncDir(path)
 }
 
 // QuarantinePath renames a directory that is not a log, so that a broker ignores it and lists it as partition 0 of

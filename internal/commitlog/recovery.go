@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"path/filepath"
 
 	"github.com/travisjeffery/jocko/internal/commitlog/epochs"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -348,17 +349,22 @@ func (s *segment) isPlausibleBatch(b []byte, remaining int64) bool {
 	return size >= record.HeaderSize && size <= remaining
 }
 
-// quarantineTail preserves the data about to be truncated, the segment's tail and all later segments, in .corrupt
-// files that the broker ignores.
+// quarantineTail preserves the data about to be truncated, the segment's tail and all later segments, in a quarantined
+// directory. Files in the partition directory would be deleted with it when the replica moves.
 func (r *recovery) quarantineTail(s *segment, size int64, later []*segment) error {
 	l := r.log
+	path, err := l.createExcerptDir(l.topicID)
+	if err != nil {
+		return err
+	}
+	defer l.dir.quarantined.Store(path, nil)
 	h, err := l.env.fds.reader(l.env.fs, s, l.path)
 	if err != nil {
 		return err
 	}
 	defer h.Unpin()
 	if size > s.size {
-		if err := r.copyToQuarantine(h, s, s.size, size); err != nil {
+		if err := copyRange(l.env.fs, filepath.Join(path, offsetFile(s.next, logSuffix)), h.file, s.size, size); err != nil {
 			return err
 		}
 	}
@@ -367,27 +373,14 @@ func (r *recovery) quarantineTail(s *segment, size int64, later []*segment) erro
 			continue
 		}
 		l.env.fds.drop(g)
-		if err := l.env.fs.Rename(g.file(l.path, logSuffix), r.quarantineName(g, 0)); err != nil {
+		if err := l.env.fs.Rename(g.file(l.path, logSuffix), g.file(path, logSuffix)); err != nil {
 			return err
 		}
 	}
-	return l.env.fs.SyncDir(l.path)
-}
-
-// quarantineName returns an unused file name for the bytes removed from s at pos.
-func (r *recovery) quarantineName(s *segment, pos int64) string {
-	l := r.log
-	base := s.file(l.path, logSuffix) + ".corrupt-" + fmt.Sprint(pos)
-	for n := 1; ; n++ {
-		name := fmt.Sprintf("%s-%d", base, n)
-		if _, err := l.env.fs.Stat(name); err != nil {
-			return name
-		}
+	if err := l.env.fs.SyncDir(path); err != nil {
+		return err
 	}
-}
-
-func (r *recovery) copyToQuarantine(h *handle, s *segment, from, to int64) error {
-	return copyRange(r.log.env.fs, r.quarantineName(s, from), h.file, from, to)
+	return l.env.fs.SyncDir(l.path)
 }
 
 // copyRange copies the bytes [from, to) of src to a new file and syncs it.

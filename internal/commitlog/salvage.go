@@ -203,17 +203,11 @@ func (s *salvager) rewriteSegment(seg *segmentFile, w *segmentWriter) error {
 func (s *salvager) quarantineCopy(seg *segmentFile, file vfs.File) error {
 	l := s.log
 	if s.report.Quarantined == "" {
-		path, err := l.logDir().newPartitionPath(l.tp, dirStray)
-		if err == nil {
-			err = l.env.fs.Mkdir(path)
-		}
+		path, err := l.createExcerptDir(s.topicID)
 		if err != nil {
 			return err
 		}
 		s.report.Quarantined = path
-		if err := l.env.writeFile(filepath.Join(path, metadataFile), encodePartitionMetadata(s.topicID), true); err != nil {
-			return err
-		}
 	}
 	return copyRange(l.env.fs, filepath.Join(s.report.Quarantined, offsetFile(seg.base, logSuffix)), file, 0, seg.fileSize)
 }

@@ -2,6 +2,7 @@ package commitlog
 
 import (
 	"bytes"
+	"errors"
 	"strings"
 	"syscall"
 	"testing"
@@ -98,5 +99,50 @@ func TestQuarantineSuffix(t *testing.T) {
 		if !bytes.Equal(joined, original) || len(d.Quarantined("/d")) != 1 {
 			t.Fatalf("from %d: got %d of %d bytes in %v", from, len(joined), len(original), d.Quarantined("/d"))
 		}
+	}
+}
+
+// Records that recovery removes after a corrupt batch must outlive the partition directory, which a move deletes. Their
+// directory must not be taken for the log if that vanishes.
+func TestRecoveryQuarantinesValidTail(t *testing.T) {
+	mem, opt := vfs.NewMem(), testOptions("/d")
+	cfg := opt.Config
+	cfg.SegmentBytes = 300
+	l := createLog(t, openDirs(t, mem, opt), "t", cfg)
+	for i := range 12 {
+		b := record.NewBuilder(record.None, 0)
+		b.Append(opt.Now().UnixMilli(), nil, []byte{byte(i)})
+		mustAppend(t, l, b.Build())
+	}
+	original := readAll(t, l)
+	corruptAt := len(original)/12*2 - 1 // the end of the second batch
+	original[corruptAt] ^= 1
+	mem = mem.Crash(vfs.Written, 0)
+	f, err := mem.OpenWrite("/d/t-0/" + offsetFile(0, logSuffix))
+	must(t, err)
+	_, err = f.WriteAt(original[corruptAt:corruptAt+1], int64(corruptAt))
+	must(t, errors.Join(err, f.Close()))
+
+	d := openDirs(t, mem, opt)
+	joined, quarantined := readAll(t, d.Get(l.TP())), d.Quarantined("/d")
+	if len(quarantined) != 1 {
+		t.Fatalf("got quarantined directories %v, want one", quarantined)
+	}
+	files, err := mem.ReadDir("/d/" + quarantined[0].Name)
+	must(t, err)
+	for _, f := range files {
+		if strings.HasSuffix(f.Name, logSuffix) {
+			b, err := vfs.ReadFile(mem, "/d/"+quarantined[0].Name+"/"+f.Name)
+			must(t, err)
+			joined = append(joined, b...)
+		}
+	}
+	if !bytes.Equal(joined, original) {
+		t.Errorf("the log and its quarantined tail have %d of %d bytes", len(joined), len(original))
+	}
+	must(t, d.Close())
+	must(t, mem.RemoveAll("/d/t-0"))
+	if !openDirs(t, mem, opt).HadRecords(l.TP()) {
+		t.Error("the loss of the log was not detected")
 	}
 }

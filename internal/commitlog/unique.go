@@ -30,7 +30,7 @@ func (d *Dirs) FindUniqueOffsets(ctx context.Context, path, name string, q Exten
 	}
 	entries, err := d.env.fs.ReadDir(c.path)
 	for _, e := range entries {
-		// This includes the tails that recovery has removed; see recovery.quarantineName.
+		// This includes the tails that the recovery of earlier versions saved in the partition directory.
 		segment, _, _ := strings.Cut(e.Name, ".corrupt-")
 		if base, suffix, ok := parseOffsetFile(segment); ok && suffix == logSuffix && err == nil {
 			err = finder.scanFile(e.Name, base)

@@ -321,8 +321,8 @@ func (d *corruptionFixture) check(t *testing.T, c *Client, b *Broker, m *vfs.Mem
 				t.Errorf("the truncation was not logged")
 			}
 			if strings.Contains(log, "quarantining the removed bytes") &&
-				!slices.ContainsFunc(files(t, m, DataDir+"/victim-0"), func(n string) bool {
-					return strings.Contains(n, ".corrupt-")
+				!slices.ContainsFunc(files(t, m, DataDir), func(n string) bool {
+					return strings.Contains(n, "victim-0.") && strings.Contains(n, "-stray")
 				}) {
 				t.Errorf("nothing was quarantined")
 			}

@@ -32,7 +32,7 @@ import (
 // has done:
 //
 //   - A committed record of which an attached disk holds an intact copy is not destroyed without the operator's consent.
-//     If there has always been such a copy, it is served in the end.
+//     If there has always been such a copy, it is served in the end, unless a crash has left it behind a corrupt one.
 //   - Every operation finishes, or names a cause that is true.
 //   - A node that serves clients has the cluster's metadata.
 //   - A consumer group resumes at its last commit, and a share group skips no record.
@@ -294,10 +294,28 @@ func (h *aged) stop(m *Machine) {
 	case !m.Up():
 	case h.r.IntN(3) == 0:
 		h.Note("machine %d is killed", m.Number)
+		h.recordUnrecoverable(m)
 		m.Kill()
 	default:
 		h.Note("machine %d is stopped", m.Number)
 		m.Stop()
+	}
+}
+
+// recordUnrecoverable marks the batches whose only copy follows a corrupted one on a machine that is about to crash.
+// Recovery cannot tell that corruption from a lost write, so it may quarantine them, like Kafka, which deletes them.
+func (h *aged) recordUnrecoverable(m *Machine) {
+	copies := h.findCopies()
+	isBehindCorruption := make(map[chaos.Partition]bool)
+	for _, b := range h.ledger.list() {
+		isHere := func(c batchCopy) bool { return c.isLive(b.tp) && c.machine == m }
+		isElsewhere := func(c batchCopy) bool { return c.isLive(b.tp) && c.machine != m }
+		if b.corrupted && !slices.ContainsFunc(copies[b], isHere) {
+			isBehindCorruption[b.tp] = true
+		}
+		if isBehindCorruption[b.tp] && slices.ContainsFunc(copies[b], isHere) && !slices.ContainsFunc(copies[b], isElsewhere) {
+			b.mayBeUnserved = true
+		}
 	}
 }
 
@@ -434,7 +452,7 @@ func (h *aged) finish() {
 func (h *aged) checkPartitions() error {
 	required := make(map[chaos.Partition]bool)
 	for _, b := range h.ledger.list() {
-		required[b.tp] = required[b.tp] || !b.wasUnattached
+		required[b.tp] = required[b.tp] || !b.mayBeUnserved
 	}
 	for _, p := range h.listPartitions() {
 		tp := chaos.TP(p.Topic, p.Partition)
@@ -460,7 +478,7 @@ func (h *aged) checkServed() error {
 		}
 	}
 	missing := slices.DeleteFunc(h.ledger.list(), func(b *committedBatch) bool {
-		return served[b] || b.wasUnattached || b.corrupted && h.dropped[b.tp.Topic]
+		return served[b] || b.mayBeUnserved || b.corrupted && h.dropped[b.tp.Topic]
 	})
 	if len(missing) > 0 {
 		return fmt.Errorf("%s are missing (%v)", summarizeBatches(missing), errors.Join(failures...))

@@ -44,10 +44,11 @@ type committedBatch struct {
 	bytes    []byte // with the base offset and, once hasEpoch is set, the leader epoch
 	hasEpoch bool
 
-	// unattached is set while the test itself has removed or corrupted the last copy. wasUnattached stays set, because the
-	// cluster may have gone on without the batch: it must then keep a copy that returns, but need not serve it.
-	unattached, wasUnattached bool
-	corrupted                 bool // the test has corrupted one of its copies
+	unattached bool // the test itself has removed or corrupted the last copy
+	// mayBeUnserved is set once the cluster may have gone on without the batch, as it does while the batch is unattached.
+	// It must still keep a copy that it has or that returns.
+	mayBeUnserved bool
+	corrupted     bool // the test has corrupted one of its copies
 }
 
 func (b *committedBatch) String() string { return fmt.Sprintf("%v@%d", b.tp, b.offset) }
@@ -192,7 +193,7 @@ func (l *diskLedger) findDestroyed(copies map[*committedBatch][]batchCopy) (dest
 func (l *diskLedger) recordAttached(copies map[*committedBatch][]batchCopy) {
 	for _, b := range l.list() {
 		b.unattached = len(copies[b]) == 0
-		b.wasUnattached = b.wasUnattached || b.unattached
+		b.mayBeUnserved = b.mayBeUnserved || b.unattached
 	}
 }
 
