@@ -154,7 +154,7 @@ func (h *aged) remount(m *Machine, volumes map[string]*Volume) (replaced map[str
 	return replaced
 }
 
-// replaceVolumes replaces volumes that have failed for good.
+// replaceVolumes replaces volumes that have failed permanently.
 func (h *aged) replaceVolumes() { h.remount(h.pickMember(), h.newVolumes(h.pickDirs())) }
 
 // forgetVolumes starts a node without mounting its volumes, so that it finds empty directories.
