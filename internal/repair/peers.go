@@ -77,6 +77,11 @@ func (list peers) sources() (sources []commitlog.Source) {
 	return sources
 }
 
+// hasISRResponded reports whether no call to a member of the ISR has failed.
+func (list peers) hasISRResponded() bool {
+	return !slices.ContainsFunc(list, func(p *peer) bool { return p.inSync && p.err != nil })
+}
+
 // read implements commitlog.Source.
 func (p *peer) read(ctx context.Context, q commitlog.ExtentQuery) []commitlog.Extent {
 	if p.err != nil {

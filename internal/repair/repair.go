@@ -273,6 +273,8 @@ func (r *Repairer) publish(w *worker, p *replica.Partition, o *outcome, neededRe
 		status = o.describe()
 		if status.Lost {
 			state = replica.RepairImpossible
+		} else if o.err == nil && o.peers.hasISRResponded() {
+			state = replica.RepairBlocked
 		}
 	}
 	p.SetRepairState(w.log, state)

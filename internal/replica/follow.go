@@ -133,7 +133,8 @@ func (p *Partition) AppendAsFollower(epoch record.LeaderEpoch, data FetchedData)
 // A replica that diverges within its compacted range is scheduled for a rebuild instead.
 //
 // Committed records diverge only if the leader has lost them, so this log may be their only copy. They are quarantined
-// first. If that fails, as on a full disk, the whole log is scheduled to be quarantined and rebuilt.
+// first. If that fails, as on a full disk, the whole log is scheduled to be quarantined and rebuilt. So is a log
+// whose truncation point is hidden by corruption that cannot be repaired.
 //
 // It fails without a change if the replica cannot follow in that epoch (see Partition), and otherwise like
 // commitlog.Log.Truncate.
@@ -150,6 +151,9 @@ func (p *Partition) TruncateDiverging(epoch record.LeaderEpoch, diverging isr.Ep
 	})
 	if errors.Is(err, errCommittedDiverged) {
 		markStale(p, epoch, err)
+	}
+	if errors.Is(err, protocol.ErrCorruptMessage) {
+		markIfUnrepairable(p, epoch)
 	}
 	return err
 }

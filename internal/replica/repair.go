@@ -7,6 +7,7 @@ type RepairState int8
 
 const (
 	RepairPending    RepairState = iota // the corrupt batches may still be restored from another copy
+	RepairBlocked                       // the ISR does not have them, but a copy that cannot be used now may
 	RepairImpossible                    // no copy has them
 	RepairByRebuild                     // only a new copy of the whole log can replace them
 )

@@ -18,6 +18,7 @@ var (
 	errMissedPurge        = errors.New("leader purged tombstones or transaction markers that this replica never fetched")
 	errCompactionDiverged = errors.New("replica was compacted against records that the leader does not have")
 	errCommittedDiverged  = errors.New("replica has committed records that the leader does not have")
+	errCorruptDivergence  = errors.New("replica is corrupt where it diverges from the leader, and cannot be repaired")
 )
 
 // errStale rejects fetch responses for a follower that is waiting to be rebuilt.
@@ -86,6 +87,19 @@ func markIfCompactionDiverged(p *Partition, epoch record.LeaderEpoch, diverging 
 	}
 	markStaleLocked(p, f, errCompactionDiverged)
 	return true
+}
+
+// markIfUnrepairable marks a follower whose truncation has failed on corruption as stale, once the repair has failed
+// too. It cannot join the ISR, so the controller would never start the leader epoch that mayRebuild needs. A member of
+// the ISR or ELR may not be rebuilt, and keeps retrying the truncation.
+func markIfUnrepairable(p *Partition, epoch record.LeaderEpoch) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	f, err := p.followerLocked(epoch)
+	if err != nil || p.repairState(p.log) == RepairPending || p.state.ISRState.InMaximalISR(p.replicas.store.Self()) {
+		return
+	}
+	markStaleLocked(p, f, errCorruptDivergence)
 }
 
 // markStale calls markStaleLocked if p still follows in the given epoch.

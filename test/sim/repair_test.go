@@ -14,11 +14,13 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/node"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/vfs"
@@ -276,6 +278,77 @@ func TestOnlyISRMemberIsRepaired(t *testing.T) {
 			d.awaitFullISR()
 			d.consume(110)
 			d.checkNothingQuarantined()
+		})
+	}
+}
+
+// newDivergedFixture returns a partition whose other replicas have the committed offsets 0-19, and its stopped former
+// leader, which alone has 60 further records. The first of these is in a sealed segment, at position divergesAt.
+func newDivergedFixture(t *testing.T, configs config.Map) (d partitionFixture, former *Machine, divergesAt int64) {
+	t.Helper()
+	configs = maps.Clone(configs)
+	configs["min.insync.replicas"] = "2"
+	d, former = newPartitionFixture(t, 5, configs, 20)
+	divergesAt = int64(len(former.log(t)))
+	others := []*Machine{d.replica(1), d.replica(2)}
+	for _, m := range others {
+		m.Stop()
+	}
+	leaderOnly := d
+	leaderOnly.client = d.c.Client([]*Machine{former}, kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite(),
+		kgo.ProducerBatchCompression(kgo.NoCompression()))
+	leaderOnly.produce(1000, 1060)
+	leaderOnly.client.Close()
+	former.Stop()
+	for _, m := range others {
+		m.Start()
+	}
+	time.Sleep(time.Minute)
+	d.elect(kadm.ElectLiveReplica)
+	time.Sleep(20 * time.Second)
+	return d, former, divergesAt
+}
+
+// TestFollowerThatCannotTruncateIsRebuilt destroys the header of a follower's first diverging batch, which no other
+// copy has. The follower must join the ISR without an election, whatever the leader has at that offset.
+func TestFollowerThatCannotTruncateIsRebuilt(t *testing.T) {
+	tier.Integration(t)
+	for _, tt := range []struct {
+		name      string
+		leaderEnd int
+		otherDown bool
+	}{
+		{"the leader has other records", 25, false},
+		{"the leader has no records", 20, false},
+		{"a replica is down", 20, true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				d, former, divergesAt := newDivergedFixture(t, config.Map{})
+				d.produce(20, tt.leaderEnd)
+				leader := d.c.Machines[d.partition().Leader-1]
+				for _, m := range []*Machine{d.replica(1), d.replica(2)} {
+					if tt.otherDown && m != leader {
+						m.Stop()
+					}
+				}
+				f, err := former.disk.OpenWrite(testLogDir + "/00000000000000000000.log")
+				if err == nil {
+					_, err = f.WriteAt(make([]byte, record.HeaderSize), divergesAt)
+				}
+				if err != nil || errors.Join(f.Sync(), f.Close()) != nil {
+					t.Fatal(err)
+				}
+				former.Start()
+				time.Sleep(time.Minute)
+				if !slices.Contains(d.partition().ISR, int32(former.Number)) || former.log(t) != leader.log(t) {
+					t.Fatalf("the follower was not rebuilt; the ISR is %v\n%s", d.partition().ISR, d.c.Log())
+				}
+				_, dirs, err := client.DescribeRepairs(t.Context(), d.admin(), int32(former.Number))
+				if err != nil || len(dirs) != 1 {
+					t.Fatalf("got quarantined directories %v and error %v\n%s", dirs, err, d.c.Log())
+				}
+			})
 		})
 	}
 }
