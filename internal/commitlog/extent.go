@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"iter"
+	"math"
 	"path/filepath"
 	"slices"
 
@@ -89,6 +90,47 @@ func (e *Extent) batches() iter.Seq[record.Batch] {
 func (e *Extent) epochAt(o record.Offset) record.LeaderEpoch {
 	cache := epochs.Cache{Entries: e.Epochs}
 	return cache.At(o)
+}
+
+// A History holds the leader epochs of a log, which tell its records from those that a diverged copy has at the same
+// offsets. The zero value knows no epochs.
+type History struct {
+	epochs epochs.Cache
+	end    record.Offset // the epochs of later offsets are unknown
+}
+
+func (c *logCopy) history() History {
+	if c.online {
+		return History{c.epochs, math.MaxInt64}
+	}
+	return History{c.epochs, c.durableEnd} // the checkpoint may be older than later batches
+}
+
+// SharedOffsets returns the offsets of e, which was read with HeadersOnly, without those that it has in another leader
+// epoch. Offsets whose epoch is unknown are included, because e may be the only copy of their records.
+func (h *History) SharedOffsets(e *Extent) (shared []OffsetRange) {
+	from := e.From
+	diverged := h.contradicts(from, e.epochAt(from))
+	// A gap that compaction has left counts with the batch after it, or else with the last one.
+	for rest := e.Batches; len(rest) >= record.HeaderSize; rest = rest[record.HeaderSize:] {
+		b := record.Batch(rest[:record.HeaderSize])
+		to := min(b.NextOffset(), e.To)
+		diverged = h.contradicts(to-1, b.LeaderEpoch())
+		if !diverged && from < to {
+			shared = AppendRange(shared, OffsetRange{from, to})
+		}
+		from = max(from, to)
+	}
+	if !diverged && from < e.To {
+		shared = AppendRange(shared, OffsetRange{from, e.To})
+	}
+	return shared
+}
+
+// contradicts reports whether offset o is known to have been written in another epoch than the given one.
+func (h *History) contradicts(o record.Offset, epoch record.LeaderEpoch) bool {
+	known := h.epochs.At(o)
+	return o < h.end && known != record.NoLeaderEpoch && epoch != record.NoLeaderEpoch && known != epoch
 }
 
 // A Source returns an extent for each copy on one broker; see Dirs.ReadExtents. It returns nil if the broker cannot

@@ -27,6 +27,8 @@ type RepairReport struct {
 	ScanTime time.Duration // spent on finding holes
 	// NeedsReload is set if the log is offline, and Dirs.Reload may now succeed.
 	NeedsReload bool
+	// History is that of the log during the attempt.
+	History History
 }
 
 // ErrNoSpaceForRepair means that a segment cannot be repaired in place, and that its replacement does not fit.
@@ -58,6 +60,7 @@ func (d *Dirs) Repair(ctx context.Context, l *Log, sources []Source) (RepairRepo
 		l.env.counters.RepairedBytes.Add(r.report.Bytes)
 		d.cleaner.unblock(l)
 	}
+	r.report.History = r.history()
 	r.report.NeedsReload = err == nil && !r.online && len(r.report.Missing) == 0 && l.repairs.Load() > 0
 	if vfs.IsNoSpace(err) {
 		return r.report, ErrNoSpaceForRepair

@@ -33,7 +33,7 @@ func (r *Repairer) PlanSalvage(ctx context.Context, p *replica.Partition, force 
 	for _, l := range report.Losses {
 		losses = commitlog.AppendRange(losses, commitlog.OffsetRange{From: l.From, To: l.To})
 	}
-	o.peers.findHoldings(ctx, commitlog.ExtentQuery{TP: o.tp, TopicID: p.TopicID}, losses)
+	o.peers.findHoldings(ctx, commitlog.ExtentQuery{TP: o.tp, TopicID: p.TopicID}, &o.History, losses)
 	return report, o.peers.checkLoss(losses, force)
 }
 
@@ -81,6 +81,9 @@ func (list peers) checkLoss(losses []commitlog.OffsetRange, force bool) error {
 			"make sure that it is stopped, wait until it has left the ISR, and add --force"
 	case force:
 		return nil
+	case len(list.describeFailures()) == 0:
+		text += "The repair could not use them. Add --force to accept the loss; other copies stay readable with " +
+			"`jocko dump-log`"
 	default:
 		text += "Start the brokers that are down, so that the replica is repaired automatically. Add --force to accept " +
 			"the loss; other copies stay readable with `jocko dump-log`"

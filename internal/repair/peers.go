@@ -106,13 +106,16 @@ func (p *peer) read(ctx context.Context, q commitlog.ExtentQuery) []commitlog.Ex
 	return extents
 }
 
-// findHoldings determines which of the missing offsets each broker has.
-func (list peers) findHoldings(ctx context.Context, q commitlog.ExtentQuery, missing []commitlog.OffsetRange) {
+// findHoldings determines which of the missing offsets each broker has. Records that contradict the local history do
+// not count, because no repair accepts them. Those of an in-sync replica do: it can replace the whole local log.
+func (list peers) findHoldings(ctx context.Context, q commitlog.ExtentQuery, local *commitlog.History,
+	missing []commitlog.OffsetRange,
+) {
 	q.HeadersOnly = true
 	for _, p := range list {
 		p.holdings = nil
 		for _, q.OffsetRange = range missing {
-			p.findHoldings(ctx, q)
+			p.findHoldings(ctx, q, local)
 		}
 		p.hasAll = slices.ContainsFunc(p.holdings, func(h holding) bool {
 			return h.quarantined == "" && commitlog.CountOffsets(h.offsets) == commitlog.CountOffsets(missing)
@@ -120,7 +123,7 @@ func (list peers) findHoldings(ctx context.Context, q commitlog.ExtentQuery, mis
 	}
 }
 
-func (p *peer) findHoldings(ctx context.Context, q commitlog.ExtentQuery) {
+func (p *peer) findHoldings(ctx context.Context, q commitlog.ExtentQuery, local *commitlog.History) {
 	for q.From < q.To {
 		next := q.To
 		for _, e := range p.read(ctx, q) {
@@ -128,15 +131,25 @@ func (p *peer) findHoldings(ctx context.Context, q commitlog.ExtentQuery) {
 				continue
 			}
 			next = min(next, e.To)
-			i := slices.IndexFunc(p.holdings, func(h holding) bool { return h.quarantined == e.Quarantined })
-			if i < 0 {
-				i = len(p.holdings)
-				p.holdings = append(p.holdings, holding{quarantined: e.Quarantined})
+			if p.inSync && e.Quarantined == "" {
+				p.addHolding("", e.OffsetRange)
+				continue
 			}
-			p.holdings[i].offsets = commitlog.AppendRange(p.holdings[i].offsets, e.OffsetRange)
+			for _, offsets := range local.SharedOffsets(&e) {
+				p.addHolding(e.Quarantined, offsets)
+			}
 		}
 		q.From = next
 	}
+}
+
+func (p *peer) addHolding(quarantined string, offsets commitlog.OffsetRange) {
+	i := slices.IndexFunc(p.holdings, func(h holding) bool { return h.quarantined == quarantined })
+	if i < 0 {
+		i = len(p.holdings)
+		p.holdings = append(p.holdings, holding{quarantined: quarantined})
+	}
+	p.holdings[i].offsets = commitlog.AppendRange(p.holdings[i].offsets, offsets)
 }
 
 // describeHoldings returns a phrase for each copy that has some of the missing offsets.

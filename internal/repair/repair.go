@@ -232,7 +232,7 @@ func (r *Repairer) attempt(ctx context.Context, p *replica.Partition, mp *metada
 	}
 	offline := l.Err() != nil && l.Corruption() != nil
 	o.unusable = offline && !o.NeedsReload && o.err == nil && len(o.Missing) == 0
-	o.peers.findHoldings(ctx, commitlog.ExtentQuery{TP: l.TP(), TopicID: p.TopicID}, o.Missing)
+	o.peers.findHoldings(ctx, commitlog.ExtentQuery{TP: l.TP(), TopicID: p.TopicID}, &o.History, o.Missing)
 	// A follower that lacks the space for one segment has none for a second log either. A leader must make way.
 	hindered := o.err != nil && (!errors.Is(o.err, commitlog.ErrNoSpaceForRepair) || mp.Leader == r.Store.Self())
 	o.needsRebuild = o.failed() && (o.err == nil || hindered) && slices.ContainsFunc(o.peers, func(other *peer) bool {

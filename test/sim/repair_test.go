@@ -352,3 +352,32 @@ func TestFollowerThatCannotTruncateIsRebuilt(t *testing.T) {
 		})
 	}
 }
+
+// TestDivergedCopyDoesNotHideLoss loses a record in every replica, while a quarantined directory has another record at
+// its offset.
+func TestDivergedCopyDoesNotHideLoss(t *testing.T) {
+	tier.Integration(t)
+	synctest.Test(t, func(t *testing.T) {
+		d, former, _ := newDivergedFixture(t, scrubOften)
+		d.produce(20, 25)
+		d.reassign(d.partition().Replicas[1:]...)
+		time.Sleep(5 * time.Second)
+		former.Start()
+		time.Sleep(20 * time.Second)
+		adm, ctx := d.admin(), t.Context()
+		if _, dirs, err := client.DescribeRepairs(ctx, adm, int32(former.Number)); err != nil || len(dirs) != 1 {
+			t.Fatalf("got quarantined directories %v and error %v\n%s", dirs, err, d.c.Log())
+		}
+		d.replica(0).corruptRecord(t, 22)
+		d.replica(1).corruptRecord(t, 22)
+		time.Sleep(time.Minute)
+		leader := d.partition().Leader
+		corrupt, _, err := client.DescribeRepairs(ctx, adm, leader)
+		if err != nil || len(corrupt) != 1 || !strings.Contains(corrupt[0].RepairDetail, "22 are unreadable, and no other") {
+			t.Errorf("got %+v and error %v", corrupt, err)
+		}
+		if plan, err := client.PlanSalvage(ctx, adm, leader, "corrupt", 0, false); err != nil || plan.LostOffsets != 1 {
+			t.Errorf("got plan %+v and error %v", plan, err)
+		}
+	})
+}
