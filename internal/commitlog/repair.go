@@ -25,6 +25,8 @@ type RepairReport struct {
 	Bytes    int64         // written to fill them
 	Missing  []OffsetRange // the holes that remain, in offset order
 	ScanTime time.Duration // spent on finding holes
+	// Unconfirmed is set if a segment that was reported as corrupt had no hole.
+	Unconfirmed bool
 	// NeedsReload is set if the log is offline, and Dirs.Reload may now succeed.
 	NeedsReload bool
 	// History is that of the log during the attempt.
@@ -119,8 +121,12 @@ func (r *repairer) addMissingFiles() {
 // repairFile repairs one segment and returns the holes that remain.
 func (r *repairer) repairFile(f *segmentFile) ([]span, error) {
 	holes, err := r.findHoles(f)
-	if err != nil || len(holes) == 0 {
+	if err != nil {
 		return nil, err
+	}
+	if len(holes) == 0 {
+		r.report.Unconfirmed = r.report.Unconfirmed || f.suspect
+		return nil, nil
 	}
 	written := r.report.Bytes
 	patchErr := r.patchFile(f, holes)

@@ -177,10 +177,15 @@ func (r *Repairer) runWorker(ctx context.Context, w *worker) {
 			}
 		}
 		backoff = retryBackoff.Next(backoff)
-		// The wait also follows a success, in case a reader keeps reporting corruption that a scan does not find.
+		// A reader may keep reporting corruption that a scan does not find. The wait therefore also follows a success,
+		// and such a report does not end it.
+		wake := w.wake
+		if last.Unconfirmed {
+			wake = nil
+		}
 		select {
 		case <-ctx.Done():
-		case <-w.wake:
+		case <-wake:
 		case <-time.After(min(max(backoff, scanIdleFactor*last.ScanTime), maxRetryDelay)):
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -380,4 +381,76 @@ func TestDivergedCopyDoesNotHideLoss(t *testing.T) {
 			t.Errorf("got plan %+v and error %v", plan, err)
 		}
 	})
+}
+
+// flakyFS can corrupt the reads of one file through the handles that are already open, which clients use. A scan
+// opens the file again, and so finds it intact.
+type flakyFS struct {
+	vfs.FS
+	path  string
+	flaky atomic.Bool
+	opens atomic.Int64 // since flaky was set
+}
+
+func (fs *flakyFS) Open(name string) (vfs.File, error) {
+	f, err := fs.FS.Open(name)
+	if err != nil || name != fs.path {
+		return f, err
+	}
+	if fs.flaky.Load() {
+		fs.opens.Add(1)
+		return f, nil
+	}
+	return flakyFile{f, fs}, nil
+}
+
+type flakyFile struct {
+	vfs.File
+	fs *flakyFS
+}
+
+func (f flakyFile) ReadAt(b []byte, off int64) (int, error) {
+	const flipped = 1000 // a position in the first record
+	n, err := f.File.ReadAt(b, off)
+	if f.fs.flaky.Load() && off <= flipped && flipped < off+int64(n) {
+		b[flipped-off] ^= 1
+	}
+	return n, err
+}
+
+// TestUnconfirmedCorruptionBacksOff has every read report corruption that no scan finds. The scans must not follow the
+// rate of the reads, even if another segment does have a hole.
+func TestUnconfirmedCorruptionBacksOff(t *testing.T) {
+	tier.Integration(t)
+	for _, otherHole := range []bool{false, true} {
+		t.Run(fmt.Sprintf("otherHole=%v", otherHole), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				d, m := newFixtureWithReplicas(t, 3, 2, config.Map{}, 120)
+				fs := &flakyFS{path: testLogDir + "/00000000000000000000.log"}
+				d.c.configureEnv = func(_ *nodeProcess, env *node.Env) {
+					fs.FS = env.FS
+					env.FS = fs
+				}
+				m.Stop()
+				m.Start()
+				time.Sleep(30 * time.Second)
+				d.elect(kadm.ElectPreferredReplica)
+				d.replica(1).Stop() // so that the hole remains
+				if otherHole {
+					m.corruptRecord(t, 70)
+				}
+				time.Sleep(30 * time.Second)
+				d.fetch(m, 120)
+				time.Sleep(15 * time.Second) // the verification expires
+				fs.flaky.Store(true)
+				for range 100 {
+					d.fetch(m, 1)
+					time.Sleep(20 * time.Millisecond)
+				}
+				if n := fs.opens.Load(); n == 0 || n > 20 {
+					t.Fatalf("100 reads caused %d scans of the segment, want 1 to 20", n)
+				}
+			})
+		})
+	}
 }
