@@ -97,3 +97,19 @@ func TestUnassignedLogIsQuarantinedAtStartup(t *testing.T) {
 	f.apply(assign(otherBroker, self))
 	f.expectLog("assigned again", 0, 1)
 }
+
+func TestUntruncatableLogIsKeptWhileItMayBeRepairedOrElected(t *testing.T) {
+	f, p, epoch := newFollower(t)
+	p.SetRepairState(p.Log(), RepairImpossible)
+	markIfUnrepairable(p, epoch)
+	f.setISR(p, []int32{otherBroker}, self)
+	markIfUnrepairable(p, epoch)
+	f.setISR(p, []int32{otherBroker})
+	f.expectLog("after failures in the ISR and the ELR", 5, 0)
+	p.SetRepairState(p.Log(), RepairPending)
+	markIfUnrepairable(p, epoch)
+	f.expectLog("during the repair", 5, 0)
+	p.SetRepairState(p.Log(), RepairBlocked)
+	markIfUnrepairable(p, epoch)
+	f.expectLog("after the repair has failed", 0, 1)
+}
