@@ -134,8 +134,10 @@ func TestReplicaIsRebuiltFromOlderBrokers(t *testing.T) {
 		first.Stop()
 		first.corruptRecord(t, 5)
 		first.Start()
+		time.Sleep(10 * time.Second) // no broker reports the ISR from before the restart any more
 		d.awaitFullISR()
 		d.elect(kadm.ElectPreferredReplica)
+		time.Sleep(time.Second) // the consumer must read from the new leader
 		d.consume(20)
 		time.Sleep(30 * time.Second)
 		d.awaitFullISR()
