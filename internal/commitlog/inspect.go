@@ -22,6 +22,8 @@ type Contents struct {
 	NodeID     int32  // -1 if not recorded
 	Partitions int    // number of partition directories
 	Example    string // name of one of them
+	// Quarantined has the partition of each quarantined directory, which Partitions does not count.
+	Quarantined []TP
 	// Kafka names a file that only Apache Kafka writes, or is empty if there is none.
 	Kafka string
 	Err   error // non-nil if the directory is unreadable
@@ -59,10 +61,16 @@ func (c *Contents) inspectEntry(fsys vfs.FS, e vfs.DirEntry) error {
 	case recoveryPointFile, highWatermarkFile, logStartFile, cleanerFile:
 		return c.read(fsys, e.Name, checkCheckpointVersion)
 	}
-	if _, kind, ok := parsePartitionDir(e.Name); ok && (kind == dirLog || kind == dirFuture) &&
-		c.isDir(fsys, e) {
+	tp, kind, ok := parsePartitionDir(e.Name)
+	if !ok || !c.isDir(fsys, e) {
+		return nil
+	}
+	switch kind {
+	case dirLog, dirFuture:
 		c.Partitions++
 		c.Example = e.Name
+	case dirStray:
+		c.Quarantined = append(c.Quarantined, tp)
 	}
 	return nil
 }

@@ -3,10 +3,13 @@ package node
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/raft"
 	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
@@ -83,7 +86,7 @@ func (n *Node) startStandaloneGeneration(ctx context.Context) error {
 }
 
 // adoptLogDirs records the cluster's generation in the log dirs. It rejects one with partitions of another generation:
-// they have other records at the same offsets and leader epochs, which replication cannot detect.
+// they have other records at the same offsets and leader epochs, which neither replication nor a repair can detect.
 func (n *Node) adoptLogDirs() error {
 	cluster := n.store.Image().Generation()
 	want := commitlog.ClusterGeneration{ID: cluster.ID}
@@ -103,14 +106,40 @@ func (n *Node) adoptLogDirs() error {
 			return err
 		}
 		inherited := stored.ID == cluster.ID || stored.Restored && cluster.Follows(stored.ID)
-		if !inherited && (contents.Partitions > 0 || contents.Err != nil) {
+		if !inherited && mayHoldRecords(contents) {
 			return fmt.Errorf("%s belongs to another generation of the cluster: the cluster was restored from a backup, "+
 				"and this directory is not part of that restore. Replace it with an empty directory, and keep the old "+
-				"one while you may need records that only it has. See docs/operations/backup.md", dir.Path)
+				"one while you may need records that only it has. Do not copy its partitions, even quarantined ones, "+
+				"into a log directory. See docs/operations/backup.md", dir.Path)
 		}
 		if err := commitlog.WriteGeneration(n.env.FS, dir.Path, want); err != nil {
 			return fmt.Errorf("recording the cluster generation: %w", err)
 		}
 	}
 	return nil
+}
+
+// mayHoldRecords reports whether a log dir may have records that a replica or a repair would read. Neither reads a
+// quarantined metadata log.
+func mayHoldRecords(c commitlog.Contents) bool {
+	isPartition := func(tp commitlog.TP) bool { return tp.Topic != raft.DirName }
+	return c.Partitions > 0 || c.Err != nil || slices.ContainsFunc(c.Quarantined, isPartition)
+}
+
+// afterRegistration adds handlers that return BROKER_NOT_AVAILABLE until registered is closed. Before that, the log
+// dirs may belong to another generation.
+type afterRegistration struct {
+	handlers   rpc.Handlers
+	registered <-chan struct{}
+}
+
+func (a afterRegistration) Handle(key protocol.Key, handle rpc.Handler) {
+	a.handlers.Handle(key, func(ctx context.Context, from metadata.BrokerID, m protocol.Message) (protocol.Message, error) {
+		select {
+		case <-a.registered:
+			return handle(ctx, from, m)
+		default:
+			return nil, protocol.ErrBrokerNotAvailable
+		}
+	})
 }

@@ -10,7 +10,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/raft"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
@@ -59,6 +61,52 @@ func TestMetadataRestoredFromAnOlderCopy(t *testing.T) {
 			t.Error("a leader epoch was reused")
 		}
 		consume(t, s.nodes[s.indexOf(after.Leader)], "t", 20)
+	})
+}
+
+// A repair reads quarantined logs, so they must not enter another generation. A quarantined metadata log may.
+func TestQuarantinedLogsKeepTheirGeneration(t *testing.T) {
+	for name, want := range map[string]bool{"t": true, raft.DirName: false} {
+		mem := vfs.NewMem()
+		if err := mem.MkdirAll("/data/" + name); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := commitlog.QuarantinePath(mem, "/data/"+name); err != nil {
+			t.Fatal(err)
+		}
+		contents, err := commitlog.InspectDir(mem, "/data")
+		if got := mayHoldRecords(contents); err != nil || got != want {
+			t.Errorf("%s: got %t and error %v, want %t", name, got, err, want)
+		}
+	}
+}
+
+// A node that has not caught up with the cluster cannot know whether its logs are from a discarded history.
+func TestNoRepairSourceBeforeRegistration(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := runCluster(t, 3, nil)
+		read := func() error {
+			n := s.nodes[0]
+			_, err := n.transport.Call(testContext(t), n.store.Self(), &protocol.ReadExtentsRequest{Topic: "t", EndOffset: 1})
+			return err
+		}
+		for i := range s.nodes {
+			s.kill(i, vfs.Written, 0)
+		}
+		s.start(0)
+		synctest.Wait()
+		if err := read(); !errors.Is(err, protocol.ErrBrokerNotAvailable) {
+			t.Errorf("without a quorum: got error %v, want BROKER_NOT_AVAILABLE", err)
+		}
+		s.start(1)
+		s.start(2)
+		for i := range s.nodes {
+			s.ready(i)
+		}
+		if err := read(); err != nil {
+			t.Errorf("after registration: %v", err)
+		}
 	})
 }
 

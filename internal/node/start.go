@@ -217,7 +217,7 @@ func (n *Node) build(comps *components) {
 	n.repairs = repair.New(repair.Options{
 		Store: n.store, Dirs: n.dirs, Replicas: n.replicas, Nodes: n.transport, Logger: logger,
 	})
-	n.repairs.Register(n.transport)
+	n.repairs.Register(afterRegistration{n.transport, n.registered})
 	n.broker = broker.New(broker.Options{
 		Store: n.store, Config: n.brokerConfig, CheckTLS: n.certs.check, Quorum: quorum{n}.Status, Controller: n.controllerClient,
 		ProducerIDs: ids, TxnClient: txn.NewClient(n.store, n.transport),
