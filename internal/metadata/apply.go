@@ -165,7 +165,7 @@ func (b *builder) partition(r *protocol.PartitionRecord) error {
 		ELR: BrokerIDs(r.EligibleLeaderReplicas), LastKnownELR: BrokerIDs(r.LastKnownElr),
 		Adding: BrokerIDs(r.AddingReplicas), Removing: BrokerIDs(r.RemovingReplicas),
 		Dirs:       slices.Clone(r.Directories),
-		Recovering: r.LeaderRecoveryState == 1,
+		Recovering: r.LeaderRecoveryState == 1, UncleanEpoch: record.LeaderEpoch(r.UncleanEpoch),
 	}
 	switch {
 	case p.ID >= 0 && int(p.ID) < len(t.Partitions):
@@ -212,6 +212,11 @@ func (b *builder) partitionChange(r *protocol.PartitionChangeRecord) error {
 	if r.Leader != -2 {
 		p.Leader = BrokerID(r.Leader)
 		p.LeaderEpoch++
+		// The last ISR member is elected again even if it has crashed or was rolled back, as the sole candidate.
+		returned := slices.Contains(p.LastKnownELR, p.Leader) && !slices.Contains(p.ISR, p.Leader)
+		if r.LeaderRecoveryState == 1 || returned {
+			p.UncleanEpoch = p.LeaderEpoch
+		}
 	}
 	if r.LeaderRecoveryState != -1 {
 		p.Recovering = r.LeaderRecoveryState == 1

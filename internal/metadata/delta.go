@@ -160,7 +160,7 @@ func samePartition(a, b *Partition) bool {
 		slices.Equal(a.ELR, b.ELR) &&
 		slices.Equal(a.LastKnownELR, b.LastKnownELR) && slices.Equal(a.Adding, b.Adding) &&
 		slices.Equal(a.Removing, b.Removing) &&
-		slices.Equal(a.Dirs, b.Dirs) && a.Recovering == b.Recovering
+		slices.Equal(a.Dirs, b.Dirs) && a.Recovering == b.Recovering && a.UncleanEpoch == b.UncleanEpoch
 }
 
 func sameBroker(a, b *Broker) bool {

@@ -93,6 +93,9 @@ func (m *model) change(r *protocol.PartitionChangeRecord) {
 	if r.Leader != -2 {
 		p.Leader = r.Leader
 		p.LeaderEpoch++
+		if r.LeaderRecoveryState == 1 || slices.Contains(p.LastKnownElr, r.Leader) && !slices.Contains(p.Isr, r.Leader) {
+			p.UncleanEpoch = p.LeaderEpoch
+		}
 	}
 	if r.LeaderRecoveryState != -1 {
 		p.LeaderRecoveryState = r.LeaderRecoveryState
@@ -162,7 +165,7 @@ func (m *model) lines() []string {
 		out = append(out, fmt.Sprint("partition ", key, p.Replicas, p.Isr, p.EligibleLeaderReplicas,
 			p.LastKnownElr, p.AddingReplicas,
 			p.RemovingReplicas, p.Directories, p.Leader, p.LeaderRecoveryState == 1, p.LeaderEpoch,
-			p.PartitionEpoch))
+			p.PartitionEpoch, p.UncleanEpoch))
 	}
 	for id := int32(1); id <= 3; id++ {
 		out = append(out, fmt.Sprint("load ", id, m.load(id)))
@@ -204,7 +207,7 @@ func imageLines(i *Image) []string {
 		for n, p := range t.Partitions {
 			out = append(out, fmt.Sprint("partition ", partitionKey(t.ID, int32(n)), p.Replicas,
 				p.ISR, p.ELR, p.LastKnownELR, p.Adding,
-				p.Removing, p.Dirs, p.Leader, p.Recovering, p.LeaderEpoch, p.PartitionEpoch))
+				p.Removing, p.Dirs, p.Leader, p.Recovering, p.LeaderEpoch, p.PartitionEpoch, p.UncleanEpoch))
 		}
 	}
 	for id := BrokerID(1); id <= 3; id++ {
@@ -279,6 +282,7 @@ func randomPartition(t *rapid.T, topic *Topic) Record {
 		PartitionEpoch: rapid.Int32Range(0, 9).Draw(t, "epoch"),
 		Directories:    dirIDs(t, "dirs"), EligibleLeaderReplicas: ids(t, "elr"),
 		LastKnownElr: ids(t, "last elr"),
+		UncleanEpoch: rapid.Int32Range(0, 9).Draw(t, "unclean epoch"),
 	}
 }
 

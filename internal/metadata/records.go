@@ -118,6 +118,7 @@ func (p *Partition) Record(topic TopicID) *protocol.PartitionRecord {
 		LeaderEpoch: int32(p.LeaderEpoch), PartitionEpoch: p.PartitionEpoch,
 		Directories: p.Dirs, EligibleLeaderReplicas: WireIDs(p.ELR),
 		LastKnownElr: WireIDs(p.LastKnownELR),
+		UncleanEpoch: int32(p.UncleanEpoch),
 	}
 	if p.Recovering {
 		r.LeaderRecoveryState = 1

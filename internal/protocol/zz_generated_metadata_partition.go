@@ -21,6 +21,8 @@ type PartitionRecord struct {
 	Directories            []UUID  // v0+
 	EligibleLeaderReplicas []int32 // v0+
 	LastKnownElr           []int32 // v0+
+	// The leader epoch of the last election whose leader may have lacked committed records, or 0. Earlier versions ignore it.
+	UncleanEpoch int32 // v0+, tag 10000, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -77,10 +79,18 @@ func (m *PartitionRecord) encode(e *Encoder, _ int16) {
 	if m.LeaderRecoveryState != 0 {
 		tags++
 	}
+	if m.UncleanEpoch != 0 {
+		tags++
+	}
 	e.UVarint(tags)
 	if m.LeaderRecoveryState != 0 {
 		at := e.beginTag(0)
 		e.Int8(m.LeaderRecoveryState)
+		e.endTag(at)
+	}
+	if m.UncleanEpoch != 0 {
+		at := e.beginTag(10000)
+		e.Int32(m.UncleanEpoch)
 		e.endTag(at)
 	}
 }
@@ -99,11 +109,14 @@ func (m *PartitionRecord) decode(d *Decoder, _ int16) {
 	m.Directories = d.uuids(m.Directories, d.arrayLen(true, false, 16))
 	m.EligibleLeaderReplicas = d.int32s(m.EligibleLeaderReplicas, d.arrayLen(true, false, 4))
 	m.LastKnownElr = d.int32s(m.LastKnownElr, d.arrayLen(true, false, 4))
+	m.UncleanEpoch = 0
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
 		case tag == 0:
 			m.LeaderRecoveryState = d.Int8()
+		case tag == 10000:
+			m.UncleanEpoch = d.Int32()
 		default:
 			d.skipRest()
 		}

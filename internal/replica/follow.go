@@ -160,7 +160,11 @@ func (p *Partition) TruncateDiverging(epoch record.LeaderEpoch, diverging isr.Ep
 
 // quarantineCommitted copies the records from an offset on if any of them may be committed.
 func (p *Partition) quarantineCommitted(log *commitlog.Log, from record.Offset) error {
+	from = max(from, log.Start())
 	committed := max(log.HighWatermark(), record.Offset(p.displacedEnd.Load()))
+	if predatesUncleanElection(log, from, p.applied.Load()) {
+		committed = log.End() // the high watermark lags by a fetch, and after a crash by a checkpoint interval
+	}
 	if from >= committed {
 		return nil
 	}
@@ -174,6 +178,12 @@ func (p *Partition) quarantineCommitted(log *commitlog.Log, from record.Offset) 
 			"topic", p.Topic, "partition", p.Index, "from", from, "end", log.End(), "dir", path)
 	}
 	return nil
+}
+
+// predatesUncleanElection reports whether a leader that was elected after an offset was written may have lacked
+// committed records.
+func predatesUncleanElection(log *commitlog.Log, o record.Offset, mp *metadata.Partition) bool {
+	return mp.UncleanEpoch > max(log.EpochFor(o), 0)
 }
 
 // TruncateFullyAndStartAt deletes all records and restarts the log at the given offset, the leader's log start

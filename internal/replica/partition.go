@@ -35,6 +35,8 @@ type Partition struct {
 	// displacedEnd is the end of the records that were found outside the assigned log directory and have not been
 	// truncated, or 0. After a crash, committed ones may be above the high watermark.
 	displacedEnd atomic.Int64
+	// applied is the metadata that state was derived from, or nil before the first role.
+	applied atomic.Pointer[metadata.Partition]
 
 	quarantined []quarantinedLog // accessed only by the queue worker
 

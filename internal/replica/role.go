@@ -43,6 +43,7 @@ func (p *Partition) applyMetadataLocked(mp *metadata.Partition) {
 	if !current {
 		return
 	}
+	p.applied.Store(mp)
 	if len(mp.Adding) > 0 {
 		p.adding.Store(&mp.Adding)
 	} else {

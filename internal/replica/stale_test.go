@@ -6,7 +6,9 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
 
 const otherBroker = self + 1
@@ -112,4 +114,46 @@ func TestUntruncatableLogIsKeptWhileItMayBeRepairedOrElected(t *testing.T) {
 	p.SetRepairState(p.Log(), RepairBlocked)
 	markIfUnrepairable(p, epoch)
 	f.expectLog("after the repair has failed", 0, 1)
+}
+
+// TestTruncationAboveHighWatermark checks that records which the replica does not know to be committed are kept
+// exactly if a leader since then may have lacked committed records, even if the replica saw no such election.
+func TestTruncationAboveHighWatermark(t *testing.T) {
+	type change = protocol.PartitionChangeRecord
+	other := []int32{otherBroker}
+	for name, tt := range map[string]struct {
+		before      change // precedes the election
+		recovery    int8
+		quarantined int
+	}{
+		"from the ISR":   {before: change{Isr: other}},
+		"from the ELR":   {before: change{Isr: []int32{}, EligibleLeaderReplicas: other, LastKnownElr: []int32{self}}},
+		"unclean":        {before: change{Isr: []int32{}}, recovery: 1, quarantined: 1},
+		"sole candidate": {before: change{Isr: []int32{}, EligibleLeaderReplicas: other, LastKnownElr: other}, quarantined: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t, fixtureOptions{})
+			id := f.createOn("t", 1, []int32{self, otherBroker}, self)
+			p := f.partition("t", 0)
+			f.mustAppend(p, 2, 10)
+			f.mustAppend(p, 3, 10)
+			tt.before.TopicId = id
+			tt.before.Leader = -1
+			missed, _, err := f.image.Apply([]metadata.Record{
+				&tt.before,
+				&change{TopicId: id, Leader: otherBroker, Isr: other, LeaderRecoveryState: tt.recovery},
+				&change{TopicId: id, Leader: otherBroker, EligibleLeaderReplicas: []int32{}, LastKnownElr: []int32{}},
+			})
+			mustDo(t, err)
+			f.apply(missed.Topic("t").Partitions[0].Record(id)) // as in a snapshot
+			_, epoch := p.Leader()
+			mustDo(t, p.TruncateDiverging(epoch, isr.EpochEnd{Epoch: 0, End: 2}))
+			f.expectLog("after the election", 2, tt.quarantined)
+
+			mustDo(t, p.AppendAsFollower(epoch, FetchedData{Records: fetchedBatch(p, 3, epoch), HighWatermark: 2}))
+			f.lead(p, otherBroker)
+			mustDo(t, p.TruncateDiverging(epoch+1, isr.EpochEnd{Epoch: 0, End: 2}))
+			f.expectLog("after a later, clean election", 2, tt.quarantined)
+		})
+	}
 }

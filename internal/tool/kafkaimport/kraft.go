@@ -341,7 +341,13 @@ func (r *kraftReader) convertRecord(body recordBody) error {
 		}
 		body = change
 	case *protocol.KRaftPartitionRecord:
-		body = (*protocol.PartitionRecord)(k)
+		body = &protocol.PartitionRecord{
+			PartitionId: k.PartitionId, TopicId: k.TopicId, Replicas: k.Replicas, Isr: k.Isr,
+			RemovingReplicas: k.RemovingReplicas, AddingReplicas: k.AddingReplicas,
+			Leader: k.Leader, LeaderRecoveryState: k.LeaderRecoveryState,
+			LeaderEpoch: k.LeaderEpoch, PartitionEpoch: k.PartitionEpoch, Directories: k.Directories,
+			EligibleLeaderReplicas: k.EligibleLeaderReplicas, LastKnownElr: k.LastKnownElr,
+		}
 	case *protocol.KRaftPartitionChangeRecord:
 		body = (*protocol.PartitionChangeRecord)(k)
 	case *protocol.ClientQuotaRecord:
