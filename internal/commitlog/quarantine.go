@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
@@ -149,7 +150,8 @@ func isExcerpt(fsys vfs.FS, path string) bool {
 
 // QuarantineSuffix durably copies the batches that Truncate(from) would remove to a new quarantined directory, and
 // returns its path, or "" if there are none. Nothing may be appended meanwhile. It returns a storage error if the log
-// is offline or unreadable, or the file system's error if the copy fails, as on a full disk. It then leaves no copy.
+// is offline or unreadable, ENOSPC if the copy would use the disk's reserve, or the file system's error if the copy fails.
+// It then leaves no copy.
 func (l *Log) QuarantineSuffix(from record.Offset) (string, error) {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
@@ -165,6 +167,9 @@ func (l *Log) QuarantineSuffix(from record.Offset) (string, error) {
 	if err != nil {
 		return "", l.readError(err)
 	}
+	if err := l.checkSuffixSpaceFlushLocked(start); err != nil {
+		return "", err
+	}
 	path, err := l.createExcerptDir(protocol.UUID{})
 	if err != nil {
 		return "", err
@@ -174,6 +179,22 @@ func (l *Log) QuarantineSuffix(from record.Offset) (string, error) {
 	}
 	l.logDir().quarantined.Store(path, nil)
 	return path, nil
+}
+
+// checkSuffixSpaceFlushLocked returns ENOSPC unless a copy of the log from start on fits beyond the disk's reserve.
+func (l *Log) checkSuffixSpaceFlushLocked(start truncationPoint) error {
+	l.mu.Lock()
+	needed := -start.pos
+	for _, s := range l.segments[start.i:] {
+		needed += s.size
+	}
+	path := l.path
+	l.mu.Unlock()
+	total, free, err := l.env.fs.Usage(path)
+	if err == nil && needed > free-l.env.opt.Reserve(total) {
+		return syscall.ENOSPC
+	}
+	return err
 }
 
 // copySuffixFlushLocked copies the .log files from start on to the directory at path.

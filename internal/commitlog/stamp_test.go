@@ -65,7 +65,10 @@ func TestRollbackDetection(t *testing.T) {
 func TestQuarantineSuffix(t *testing.T) {
 	for from := range record.Offset(12) {
 		mem, full := vfs.NewMem(), true
+		mem.SetCapacity(1 << 30)
 		opt := testOptions("/d")
+		var reserve int64
+		opt.Reserve = func(int64) int64 { return reserve }
 		d := openDirs(t, vfs.NewFault(mem, func(op vfs.Op) error {
 			if full && op.Kind == vfs.OpWriteAt && strings.Contains(op.Path, "-stray/") {
 				return syscall.ENOSPC
@@ -85,6 +88,14 @@ func TestQuarantineSuffix(t *testing.T) {
 			t.Fatalf("full disk: got error %v and %d online directories", err, d.Online())
 		}
 		full = false
+		_, free, err := mem.Usage("/d")
+		must(t, err)
+		needed := int64(len(original)) / 12 * int64(12-from)
+		reserve = free - needed + 1
+		if _, err := l.QuarantineSuffix(from); !vfs.IsNoSpace(err) {
+			t.Fatalf("from %d: got error %v for a copy that needs a byte of the reserve", from, err)
+		}
+		reserve--
 		path, err := l.QuarantineSuffix(from)
 		must(t, err)
 		must(t, l.Truncate(from))

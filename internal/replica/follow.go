@@ -133,8 +133,8 @@ func (p *Partition) AppendAsFollower(epoch record.LeaderEpoch, data FetchedData)
 // A replica that diverges within its compacted range is scheduled for a rebuild instead.
 //
 // Committed records diverge only if the leader has lost them, so this log may be their only copy. They are quarantined
-// first. If that fails, as on a full disk, the whole log is scheduled to be quarantined and rebuilt. So is a log
-// whose truncation point is hidden by corruption that cannot be repaired.
+// first. If they are the whole log, or the copy fails, as on a full disk, the whole log is scheduled to be quarantined
+// and rebuilt. So is a log whose truncation point is hidden by corruption that cannot be repaired.
 //
 // It fails without a change if the replica cannot follow in that epoch (see Partition), and otherwise like
 // commitlog.Log.Truncate.
@@ -167,6 +167,10 @@ func (p *Partition) quarantineCommitted(log *commitlog.Log, from record.Offset) 
 	}
 	if from >= committed {
 		return nil
+	}
+	// Renaming a whole log needs no space, but quarantineIfStale does not rename that of an electable replica.
+	if from == log.Start() && !isEmpty(log) && !isElectable(p.applied.Load(), p.replicas.store.Self()) {
+		return errCommittedDiverged
 	}
 	path, err := log.QuarantineSuffix(from)
 	if err != nil {

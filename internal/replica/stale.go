@@ -166,6 +166,11 @@ func hasCatchingUpReplica(p *Partition) bool {
 	})
 }
 
+// isElectable reports whether a broker's replica can win a clean election.
+func isElectable(mp *metadata.Partition, id metadata.BrokerID) bool {
+	return slices.Contains(mp.ISR, id) || slices.Contains(mp.ELR, id)
+}
+
 // quarantineIfStale quarantines the log of a stale follower and reports whether p needs a new one. It requires
 // that the leader that exposed the staleness still leads, and that this replica is in neither the ISR nor the ELR.
 //
@@ -174,8 +179,7 @@ func (r *Replicas) quarantineIfStale(p *Partition, mp *metadata.Partition) bool 
 	self := r.store.Self()
 	p.mu.Lock()
 	f, follows := p.role.(*follower)
-	if !follows || f.stale == nil || f.epoch != mp.LeaderEpoch || f.leader != mp.Leader ||
-		slices.Contains(mp.ISR, self) || slices.Contains(mp.ELR, self) {
+	if !follows || f.stale == nil || f.epoch != mp.LeaderEpoch || f.leader != mp.Leader || isElectable(mp, self) {
 		p.mu.Unlock()
 		return false
 	}

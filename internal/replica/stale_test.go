@@ -157,3 +157,22 @@ func TestTruncationAboveHighWatermark(t *testing.T) {
 		})
 	}
 }
+
+// TestWhollyDivergedLogIsRenamed checks that a log is not copied if its leader has restarted empty, unless the replica
+// is electable and could therefore not be rebuilt.
+func TestWhollyDivergedLogIsRenamed(t *testing.T) {
+	for _, tt := range []struct {
+		elr      []int32
+		want     error
+		rebuilds int64
+	}{{nil, errCommittedDiverged, 1}, {[]int32{self}, nil, 0}} {
+		f, p, epoch := newFollower(t)
+		mustDo(t, p.AppendAsFollower(epoch, FetchedData{HighWatermark: 5}))
+		f.setISR(p, []int32{otherBroker}, tt.elr...)
+		err := p.TruncateDiverging(epoch, isr.EpochEnd{Epoch: 0, End: 0})
+		f.expectLog("after the divergence", 0, 1)
+		if rebuilds := f.replicas.Rebuilds.Load(); !errors.Is(err, tt.want) || rebuilds != tt.rebuilds {
+			t.Errorf("ELR %v: got error %v and %d rebuilds, want %v and %d", tt.elr, err, rebuilds, tt.want, tt.rebuilds)
+		}
+	}
+}
