@@ -135,7 +135,8 @@ const (
 const (
 	epochFile    = "leader-epoch-checkpoint"
 	metadataFile = "partition.metadata"
-	excerptFile  = "jocko-excerpt" // see isExcerpt
+	excerptFile  = "jocko-excerpt"  // see isExcerpt
+	divergedFile = "jocko-diverged" // see Dirs.QuarantineDiverged
 )
 
 func offsetFile(base record.Offset, suffix string) string {

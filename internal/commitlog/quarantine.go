@@ -148,6 +148,28 @@ func isExcerpt(fsys vfs.FS, path string) bool {
 	return err == nil
 }
 
+// QuarantineDiverged is like Quarantine for a log that may have other records than the replicas at the same offsets.
+// FindUniqueOffsets then does not assume that a replica has removed them. It fails like Quarantine, or with the file
+// system's error and the log unchanged if the directory cannot be marked.
+func (d *Dirs) QuarantineDiverged(l *Log) error {
+	if err := l.markDiverged(); err != nil {
+		return err
+	}
+	return d.Quarantine(l)
+}
+
+func (l *Log) markDiverged() error {
+	l.flushMu.Lock()
+	defer l.flushMu.Unlock()
+	l.mu.Lock()
+	path := l.path
+	l.mu.Unlock()
+	if err := l.env.writeFile(filepath.Join(path, divergedFile), nil, true); err != nil {
+		return err
+	}
+	return l.env.fs.SyncDir(path)
+}
+
 // QuarantineSuffix durably copies the batches that Truncate(from) would remove to a new quarantined directory, and
 // returns its path, or "" if there are none. Nothing may be appended meanwhile. It returns a storage error if the log
 // is offline or unreadable, ENOSPC if the copy would use the disk's reserve, or the file system's error if the copy fails.

@@ -8,11 +8,13 @@ import (
 	"strings"
 
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // FindUniqueOffsets returns the offsets of the intact records in a partition directory that none of the replicas has
 // intact, in order. The directory has the given name in the log directory at path, and must not be in use. Records that
-// a replica of the same topic has removed through retention or compaction are not unique. q identifies the partition.
+// a replica of the same topic has removed through retention or compaction are not unique, unless the directory was
+// quarantined by QuarantineDiverged. q identifies the partition.
 //
 // It reads all of the directory, and has the replicas verify the same offsets. It returns KAFKA_STORAGE_ERROR if the
 // directory cannot be read or ctx ends. A replica that does not respond has no records.
@@ -24,11 +26,13 @@ func (d *Dirs) FindUniqueOffsets(ctx context.Context, path, name string, q Exten
 	}
 	q.HeadersOnly = true
 	q.ReplicaOnly = true
+	entries, err := d.env.fs.ReadDir(c.path)
+	diverged := slices.ContainsFunc(entries, func(e vfs.DirEntry) bool { return e.Name == divergedFile })
+	hadRecords := c.topicID == q.TopicID && !diverged
 	finder := uniqueFinder{logCopy: c}
 	for _, source := range replicas {
-		finder.witnesses = append(finder.witnesses, &witness{source: source, query: q, sameTopic: c.topicID == q.TopicID})
+		finder.witnesses = append(finder.witnesses, &witness{source: source, query: q, hadRecords: hadRecords})
 	}
-	entries, err := d.env.fs.ReadDir(c.path)
 	for _, e := range entries {
 		// This includes the tails that the recovery of earlier versions saved in the partition directory.
 		segment, _, _ := strings.Cut(e.Name, ".corrupt-")
@@ -73,11 +77,11 @@ func (u *uniqueFinder) scanFile(name string, base record.Offset) error {
 
 // A witness is a replica and the last extent that it has returned.
 type witness struct {
-	source    Source
-	query     ExtentQuery // of the extent
-	sameTopic bool
-	extent    Extent
-	checksums map[record.Offset]uint32 // of the extent's batches, by base offset
+	source     Source
+	query      ExtentQuery // of the extent
+	hadRecords bool        // the directory is a copy of the replica's history
+	extent     Extent
+	checksums  map[record.Offset]uint32 // of the extent's batches, by base offset
 }
 
 // accountsFor reports whether the replica has the records of a batch, or has removed them deliberately.
@@ -89,7 +93,7 @@ func (w *witness) accountsFor(ctx context.Context, b record.Batch) bool {
 	if crc, found := w.checksums[b.BaseOffset()]; found && crc == b.CRC() {
 		return true
 	}
-	if !w.sameTopic || !e.Online {
+	if !w.hadRecords || !e.Online {
 		return false
 	}
 	last := b.LastOffset()

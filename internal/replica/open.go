@@ -34,7 +34,7 @@ func (r *Replicas) reconcile(p *Partition, t *target, dir protocol.UUID) (protoc
 			return dir, true
 		}
 	}
-	if log != nil && r.mayRebuild(p, log, t) && r.quarantineCorruptLog(p, log) {
+	if log != nil && r.mayRebuild(p, log, t) && r.quarantineCorruptLog(p, log, t.partition) {
 		return r.reconcile(p, t, dir)
 	}
 	if log != nil {
@@ -54,7 +54,7 @@ func (r *Replicas) reconcile(p *Partition, t *target, dir protocol.UUID) (protoc
 // quarantineCorruptLog takes a log that cannot be repaired out of service so that the replica can be rebuilt, and
 // reports whether it succeeded. The log is quarantined rather than deleted because the other replicas may be corrupt
 // elsewhere. They are then repaired from it.
-func (r *Replicas) quarantineCorruptLog(p *Partition, log *commitlog.Log) bool {
+func (r *Replicas) quarantineCorruptLog(p *Partition, log *commitlog.Log, mp *metadata.Partition) bool {
 	p.lockAfterTruncation()
 	p.setRoleLocked(p.state.Epoch, &offline{reason: opening})
 	p.log = nil
@@ -62,7 +62,8 @@ func (r *Replicas) quarantineCorruptLog(p *Partition, log *commitlog.Log) bool {
 	p.mu.Unlock()
 	r.logger.Warn("corrupt replica; quarantining its directory and rebuilding from the leader",
 		"topic", p.Topic, "partition", p.Index, "dir", log.Dir(), "corruption", log.Corruption())
-	if err := r.dirs.Quarantine(log); err != nil {
+	quarantine := r.chooseQuarantine(log, mp)
+	if err := quarantine(log); err != nil {
 		r.logger.Error("failed to quarantine corrupt log", "topic", p.Topic, "partition", p.Index,
 			"error", err)
 		return false
@@ -99,7 +100,10 @@ func (r *Replicas) endPartition(p *Partition, e removalAction) {
 	}
 	dispose := r.dirs.Delete
 	retire := e == endRetire && log.HighWatermark() > log.Start()
-	if e == endQuarantine || retire {
+	switch {
+	case e == endQuarantine:
+		dispose = r.chooseQuarantine(log, p.applied.Load())
+	case retire:
 		dispose = r.dirs.Quarantine
 	}
 	if err := dispose(log); err != nil {

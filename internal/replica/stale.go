@@ -190,7 +190,11 @@ func (r *Replicas) quarantineIfStale(p *Partition, mp *metadata.Partition) bool 
 	p.mu.Unlock()
 	r.logger.Warn("stale replica; quarantining log and rebuilding from leader", "topic", p.Topic, "partition", p.Index,
 		"leader", mp.Leader, "dir", log.Dir(), "end", log.End(), "bytes", log.Size(), "reason", f.stale)
-	if err := r.dirs.Quarantine(log); err != nil {
+	quarantine := r.dirs.QuarantineDiverged
+	if errors.Is(f.stale, errMissedPurge) {
+		quarantine = r.chooseQuarantine(log, mp)
+	}
+	if err := quarantine(log); err != nil {
 		r.markOffline(p, failed, "failed to quarantine stale replica", err)
 		return false
 	}
@@ -200,6 +204,15 @@ func (r *Replicas) quarantineIfStale(p *Partition, mp *metadata.Partition) bool 
 		p.quarantined = append(p.quarantined, quarantinedLog{log, f.epoch})
 	}
 	return true
+}
+
+// chooseQuarantine returns the function that quarantines a log which has not been compared with the leader's. It may
+// have diverged if it ends before an unclean election.
+func (r *Replicas) chooseQuarantine(log *commitlog.Log, mp *metadata.Partition) func(*commitlog.Log) error {
+	if mp != nil && predatesUncleanElection(log, log.End()-1, mp) {
+		return r.dirs.QuarantineDiverged
+	}
+	return r.dirs.Quarantine
 }
 
 // releaseQuarantined deletes stale logs once their replacement is in the ISR. If the leader epoch has changed,
@@ -234,9 +247,11 @@ func (r *Replicas) quarantineUnassigned(img *metadata.Image) {
 		}
 		r.logger.Warn("partition no longer assigned to this broker; quarantining log", "topic", tp.Topic,
 			"partition", tp.Partition, "dir", log.Dir(), "bytes", log.Size())
-		r.queue.push(&Partition{
+		p := &Partition{
 			Topic: tp.Topic, TopicID: t.ID, Index: tp.Partition, replicas: r, job: job{dir: log.DirID()},
 			state: isr.State{Leader: metadata.NoLeader, Epoch: record.NoLeaderEpoch}, role: &offline{reason: opening},
-		}, &target{end: endQuarantine})
+		}
+		p.applied.Store(t.Partitions[tp.Partition])
+		r.queue.push(p, &target{end: endQuarantine})
 	}
 }

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"testing"
 
@@ -173,6 +174,51 @@ func TestWhollyDivergedLogIsRenamed(t *testing.T) {
 		f.expectLog("after the divergence", 0, 1)
 		if rebuilds := f.replicas.Rebuilds.Load(); !errors.Is(err, tt.want) || rebuilds != tt.rebuilds {
 			t.Errorf("ELR %v: got error %v and %d rebuilds, want %v and %d", tt.elr, err, rebuilds, tt.want, tt.rebuilds)
+		}
+	}
+}
+
+// TestDivergedRecordsStayUnique moves the leader's log start offset past the records of a quarantined log. That accounts
+// for them only if the leader ever had them.
+func TestDivergedRecordsStayUnique(t *testing.T) {
+	reassign := func(recovery int8) func(*fixture, *Partition) *fixture {
+		return func(f *fixture, p *Partition) *fixture {
+			f.shutdown()
+			other := []int32{otherBroker}
+			image, _, err := f.image.Apply([]metadata.Record{&protocol.PartitionChangeRecord{
+				TopicId: p.TopicID, Leader: otherBroker, LeaderRecoveryState: recovery, Replicas: other, Isr: other,
+			}})
+			mustDo(t, err)
+			g := newFixture(t, fixtureOptions{fs: f.fs})
+			g.replicas.Apply(nil, image, metadata.Diff(metadata.Empty(), image))
+			mustDo(t, g.replicas.FinishStartup(t.Context()))
+			return g
+		}
+	}
+	for name, tt := range map[string]struct {
+		quarantine func(*fixture, *Partition) *fixture
+		unique     int64
+	}{
+		"reassigned":                           {reassign(0), 0},
+		"reassigned after an unclean election": {reassign(1), 5},
+		"diverged": {func(f *fixture, p *Partition) *fixture {
+			f.setISR(p, []int32{otherBroker})
+			_, epoch := p.Leader()
+			_ = p.TruncateDiverging(epoch, isr.EpochEnd{Epoch: 0, End: 0}) // it schedules the rebuild
+			return f
+		}, 5},
+	} {
+		f, p, epoch := newFollower(t)
+		mustDo(t, p.AppendAsFollower(epoch, FetchedData{HighWatermark: 5}))
+		f = tt.quarantine(f, p)
+		f.awaitReconciled()
+		leader := func(context.Context, commitlog.ExtentQuery) []commitlog.Extent {
+			return []commitlog.Extent{{Online: true, LogStart: 9}}
+		}
+		unique, err := f.dirs.FindUniqueOffsets(t.Context(), "/logs", f.dirs.Quarantined("/logs")[0].Name,
+			commitlog.ExtentQuery{TP: p.tp(), TopicID: p.TopicID}, []commitlog.Source{leader})
+		if err != nil || commitlog.CountOffsets(unique) != tt.unique {
+			t.Errorf("%s: got %v and error %v, want %d offsets", name, unique, err, tt.unique)
 		}
 	}
 }
