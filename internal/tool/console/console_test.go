@@ -202,8 +202,9 @@ func TestHangingSeedIsDropped(t *testing.T) {
 func TestUnusedConsoleHasNoGoroutines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := jockotest.Start(t)
+		earlier := goleak.IgnoreCurrent() // the clients of earlier tests may still be shutting down in real time
 		hasClient := func() bool {
-			err := goleak.Find()
+			err := goleak.Find(earlier)
 			return err != nil && strings.Contains(err.Error(), "franz-go/pkg/kgo.")
 		}
 		c := newConsole(t, b.Addr(), Options{Client: []kgo.Opt{kgo.Dialer(b.Dial)}})
