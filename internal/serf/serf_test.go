@@ -168,6 +168,7 @@ func TestNodesFindEachOther(t *testing.T) {
 		for _, n := range []*testNode{one, two, three} {
 			n.want(t, 1, 2, 3)
 		}
+		time.Sleep(10 * time.Second) // Update waits for its retransmissions, which those of the joins would delay
 		if err := two.Update(func(n *Node) { n.Cluster, n.ID = "c", 22 }); err != nil {
 			t.Error(err)
 		}
