@@ -12,7 +12,7 @@ type Policy uint8
 const (
 	// Synced keeps none of them.
 	Synced Policy = iota
-	// Written keeps all of them.
+	// Written keeps all of them, and the boot ID, like the crash of a process.
 	Written
 	// Prefix keeps the first k in order, where k is the seed modulo their number plus one.
 	Prefix
@@ -89,6 +89,10 @@ func (m *Mem) crashLocked(op int, p Policy, seed uint64) *Mem {
 	}
 	out := d.mount()
 	out.capacity.Store(m.capacity.Load())
+	out.reboots = m.reboots
+	if p != Written {
+		out.reboots++
+	}
 	return out
 }
 

@@ -192,6 +192,8 @@ func (f *faultFS) Device(dir string) (id uint64, err error) {
 	return f.fs.Device(dir)
 }
 
+func (f *faultFS) BootID(dir string) string { return f.fs.BootID(dir) }
+
 type faultFile struct {
 	f     File
 	check func(Op) error

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -25,6 +26,7 @@ type Mem struct {
 	used     atomic.Int64 // bytes
 	record   bool
 	history  history
+	reboots  int // simulated power failures that led to this file system
 }
 
 // NewMem returns an empty file system that supports Crash. It retains everything ever written, so it is only
@@ -436,6 +438,9 @@ func (m *Mem) Device(dir string) (id uint64, err error) {
 	_, err = m.Stat(dir)
 	return 0, err
 }
+
+// BootID implements FS.BootID. A crash changes it, except under the Written policy, which models that of a process.
+func (m *Mem) BootID(string) string { return strconv.Itoa(m.reboots) }
 
 func sortedNames(children map[string]*node) []string {
 	names := make([]string, 0, len(children))

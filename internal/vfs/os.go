@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
 	"io/fs"
@@ -107,11 +108,18 @@ func (osFS) Device(dir string) (id uint64, err error) {
 	return id ^ machineID(), err
 }
 
-// machineID identifies the running kernel. Containers share Linux's boot ID; other systems are
-// identified by their host name.
+func (osFS) BootID(string) string { return string(bytes.TrimSpace(bootID())) }
+
+// bootID returns Linux's boot ID, which containers share with their host. It is empty on other systems.
+var bootID = sync.OnceValue(func() []byte {
+	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	return id
+})
+
+// machineID identifies the running kernel by its boot ID, or else by the host name.
 var machineID = sync.OnceValue(func() uint64 {
-	id, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	if err != nil {
+	id := bootID()
+	if len(id) == 0 {
 		name, _ := os.Hostname() // on error, device numbers are still unique within the process
 		id = []byte(name)
 	}

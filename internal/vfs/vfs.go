@@ -66,6 +66,9 @@ type FS interface {
 	// Device identifies the file system that holds dir: directories with the same id share their
 	// space. An id other than 0 is also comparable between processes and machines.
 	Device(dir string) (id uint64, err error)
+	// BootID identifies the running kernel, whose page cache holds the unsynced writes to dir. They outlive their
+	// process as long as the ID is unchanged and the file system stays attached. It returns "" if the system has no ID.
+	BootID(dir string) string
 }
 
 // File is an open file. Like *os.File, it is safe for concurrent use, but Close must be the last call.

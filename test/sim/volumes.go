@@ -86,6 +86,8 @@ func (m mounts) Lock(name string) (vfs.Lock, error)          { return m.diskOf(n
 
 func (m mounts) Inodes(dir string) (total, free int64, err error) { return m.diskOf(dir).Inodes(dir) }
 
+func (m mounts) BootID(dir string) string { return m.diskOf(dir).BootID(dir) }
+
 func (m mounts) Rename(oldName, newName string) error {
 	disk := m.diskOf(oldName)
 	if disk != m.diskOf(newName) {
