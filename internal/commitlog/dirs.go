@@ -203,7 +203,12 @@ func (d *Dirs) openDir(dir *logDir) (err error) {
 	if err := dir.consumeCleanShutdown(); err != nil {
 		return err
 	}
-	return d.loadDir(dir)
+	dir.sameBoot = dir.hasCurrentBootID()
+	if err := d.loadDir(dir); err != nil {
+		return err
+	}
+	dir.writeBootID()
+	return nil
 }
 
 // makeDir durably creates a directory and any missing parents.

@@ -129,7 +129,7 @@ func (d *Dirs) checkLink(l *Log) error {
 func isTempFile(name string) bool {
 	plain, ok := strings.CutSuffix(name, tmpSuffix)
 	return ok && (plain == metaPropertiesFile || plain == cleanShutdownFile || plain == segmentsFile ||
-		plain == scrubFile || plain == stampFile || plain == GenerationFile ||
+		plain == scrubFile || plain == stampFile || plain == bootFile || plain == GenerationFile ||
 		slices.ContainsFunc(checkpointFiles[:], func(f checkpointFile) bool {
 			return f.file == plain
 		}))

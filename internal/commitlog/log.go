@@ -45,6 +45,8 @@ type Log struct {
 	space      LogSpace
 	dirty      int64 // bytes appended since the recovery point
 
+	corruptTail *corruptTail // set if recovery took the log offline for corruption above the recovery point
+
 	verifications uint64 // number of transaction verifications started
 
 	// Written under mu, read without.

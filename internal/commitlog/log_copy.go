@@ -34,6 +34,7 @@ type logCopy struct {
 	// end is at least the end of the offsets that were in use. A cursor raises it if the last file has later ones.
 	start, end record.Offset
 	durableEnd record.Offset // the recovery point
+	corruptEnd record.Offset // see corruptTail.end; 0 if there is none
 	compacted  bool          // gaps between offsets are normal
 	compaction CompactionState
 	cleanedTo  record.Offset // see Log.cleanedTo
@@ -73,9 +74,14 @@ func listLog(ctx context.Context, l *Log) (*logCopy, error) {
 			})
 		}
 	}
+	tail := l.corruptTail
 	l.mu.Unlock()
 	if !c.online {
 		c.loadCheckpoints()
+	}
+	if tail != nil {
+		c.corruptEnd = tail.end
+		c.epochs = tail.epochs
 	}
 	return c, c.listFiles()
 }

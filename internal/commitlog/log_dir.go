@@ -50,6 +50,7 @@ type logDir struct {
 	space    dirSpace
 
 	clean       bool        // the previous run shut down cleanly
+	sameBoot    bool        // the previous run had the same kernel; see bootFile
 	brokerEpoch int64       // broker epoch at that shutdown, or -1 if unknown
 	missing     map[TP]bool // see Dirs.HadRecords
 	quarantined sync.Map    // path of each -stray directory to its size (int64), or nil if not yet measured

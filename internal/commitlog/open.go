@@ -290,6 +290,6 @@ func (o *logLoader) loadSegments() (scanned bool, err error) {
 		o.recoveries <- struct{}{}
 		defer func() { <-o.recoveries }()
 	}
-	r := recovery{log: l, point: p.recovery, clean: p.clean}
+	r := recovery{log: l, point: p.recovery, high: p.high, clean: p.clean}
 	return true, r.run()
 }

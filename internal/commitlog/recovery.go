@@ -16,12 +16,13 @@ import (
 )
 
 // recovery validates every batch from the recovery point on, and rebuilds the indexes and leader epochs. It
-// truncates the log at the first invalid batch. If valid data follows, the cause is not an incomplete write, and the
-// removed bytes are quarantined. Corruption below the recovery point affects data that was durable, so the log is
-// left unchanged and goes offline. The log is not shared yet, so no lock is held.
+// truncates the log at the first invalid batch if a lost write can explain that, and quarantines the removed bytes if
+// valid data follows. Anything else is corruption, so the log is left unchanged and goes offline until it is repaired;
+// see corrupt_tail.go. The log is not shared yet, so no lock is held.
 type recovery struct {
 	log   *Log
 	point record.Offset // the recovery point; all lower offsets were durable
+	high  record.Offset // the checkpointed high watermark
 	clean bool          // the log ended at point when it was closed
 }
 
@@ -250,13 +251,16 @@ func (r *recovery) isValidEntry(s *segment, e offsetEntry, size int64) bool {
 	return ok && err == nil
 }
 
-// truncateTail truncates the log after the last valid batch of segment i.
+// truncateTail truncates the log after the last valid batch of segment i, unless the cause is corruption.
 func (r *recovery) truncateTail(i int) error {
 	l := r.log
 	s := l.segments[i]
 	if s.next < r.point {
 		return fmt.Errorf("%w: corruption at position %d of %s (offset %d), below the recovery point %d",
 			protocol.ErrKafkaStorageError, s.size, offsetFile(s.base, logSuffix), s.next, r.point)
+	}
+	if err := r.checkTail(s); err != nil {
+		return err
 	}
 	later := l.segments[i+1:]
 	nextValid, size, err := r.findLaterBatch(s)

@@ -173,8 +173,8 @@ func (r *repairer) scanHoles(f *segmentFile) (holes []span, err error) {
 	}
 	defer cur.close()
 	err = cur.forEach(func(s span) error {
-		// Recovery truncates torn writes above the recovery point, and an open log drops bytes that hold no offsets.
-		deferred := !r.online && (s.from >= r.durableEnd || s.from == s.to)
+		// Recovery truncates lost writes, and an open log drops bytes that hold no offsets.
+		deferred := !r.online && (s.from >= max(r.durableEnd, r.corruptEnd) || s.from == s.to)
 		if s.isHole() && !deferred && !r.isObsolete(s) {
 			holes = append(holes, s)
 		}
@@ -309,7 +309,30 @@ func (r *repairer) findExactFit(f *segmentFile, h span) ([]byte, error) {
 			}
 		}
 	}
+	if !r.online && h.from >= r.durableEnd {
+		return r.findBySuccessor(h), nil
+	}
 	return nil, nil
+}
+
+// findBySuccessor returns the batches of a hole whose leader epochs are unknown, or nil. Logs that have the same epoch
+// at an offset agree on all earlier ones, so it takes them from a source that also has the batch after the hole.
+func (r *repairer) findBySuccessor(h span) []byte {
+	for _, source := range r.sources {
+		for _, e := range source(r.ctx, r.query(h.from, h.to+1)) {
+			var size int64
+			for b := range e.batches() {
+				if e.From <= h.from && size == h.size && b.BaseOffset() == h.to && r.accepts(b, h.to, b.NextOffset()) {
+					return e.Batches[:size]
+				}
+				if !isWithin(b, h.from, h.to) {
+					break
+				}
+				size += int64(len(b))
+			}
+		}
+	}
+	return nil
 }
 
 // restoreHeader returns the bytes that are stored where the header of a hole's first batch was. If the hole is one

@@ -128,7 +128,8 @@ func TestRecoveryQuarantinesValidTail(t *testing.T) {
 	original := readAll(t, l)
 	corruptAt := len(original)/12*2 - 1 // the end of the second batch
 	original[corruptAt] ^= 1
-	mem = mem.Crash(vfs.Written, 0)
+	// After a reboot, an invalid batch above the checkpointed high watermark counts as a lost write.
+	mem = mem.Crash(vfs.Written, 0).Crash(vfs.Synced, 0)
 	f, err := mem.OpenWrite("/d/t-0/" + offsetFile(0, logSuffix))
 	must(t, err)
 	_, err = f.WriteAt(original[corruptAt:corruptAt+1], int64(corruptAt))

@@ -1,0 +1,26 @@
+package commitlog
+
+import (
+	"path/filepath"
+
+	"github.com/travisjeffery/jocko/internal/vfs"
+)
+
+// bootFile holds the boot ID of the kernel under which the directory was last recovered. If that kernel is still
+// running, at most the process has crashed since, which cannot lose or reorder writes. Kafka ignores the file.
+const bootFile = "jocko-boot-id"
+
+// hasCurrentBootID reports whether bootFile names the running kernel.
+func (d *logDir) hasCurrentBootID() bool {
+	stored, err := vfs.ReadFile(d.env.fs, filepath.Join(d.path, bootFile))
+	return err == nil && string(stored) == d.env.fs.BootID(d.path)+"\n"
+}
+
+// writeBootID updates bootFile. The logs must have been recovered, so that no write that was lost under an earlier
+// kernel is left for the next startup to find.
+func (d *logDir) writeBootID() {
+	if id := d.env.fs.BootID(d.path); id != "" && !d.sameBoot {
+		// After a failure, the next recovery assumes a power failure.
+		_ = vfs.WriteAtomic(d.env.fs, filepath.Join(d.path, bootFile), []byte(id+"\n"))
+	}
+}
