@@ -32,7 +32,7 @@ import (
 // has done:
 //
 //   - A committed record of which an attached disk holds an intact copy is not destroyed without the operator's consent.
-//     If there has always been such a copy, it is served in the end, unless a crash has left it behind a corrupt one.
+//     If there has always been such a copy, it is served in the end.
 //   - Every operation finishes, or names a cause that is true.
 //   - A node that serves clients has the cluster's metadata.
 //   - A consumer group resumes at its last commit, and a share group skips no record.
@@ -294,28 +294,10 @@ func (h *aged) stop(m *Machine) {
 	case !m.Up():
 	case h.r.IntN(3) == 0:
 		h.Note("machine %d is killed", m.Number)
-		h.recordUnrecoverable(m)
 		m.Kill()
 	default:
 		h.Note("machine %d is stopped", m.Number)
 		m.Stop()
-	}
-}
-
-// recordUnrecoverable marks the batches whose only copy follows a corrupted one on a machine that is about to crash.
-// Recovery cannot tell that corruption from a lost write, so it may quarantine them, like Kafka, which deletes them.
-func (h *aged) recordUnrecoverable(m *Machine) {
-	copies := h.findCopies()
-	isBehindCorruption := make(map[chaos.Partition]bool)
-	for _, b := range h.ledger.list() {
-		isHere := func(c batchCopy) bool { return c.isLive(b.tp) && c.machine == m }
-		isElsewhere := func(c batchCopy) bool { return c.isLive(b.tp) && c.machine != m }
-		if b.corrupted && !slices.ContainsFunc(copies[b], isHere) {
-			isBehindCorruption[b.tp] = true
-		}
-		if isBehindCorruption[b.tp] && slices.ContainsFunc(copies[b], isHere) && !slices.ContainsFunc(copies[b], isElsewhere) {
-			b.mayBeUnserved = true
-		}
 	}
 }
 
