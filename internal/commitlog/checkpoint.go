@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"math"
 	"slices"
 	"strconv"
@@ -12,18 +13,19 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// Checkpoint files are text files with one entry per line and no checksum. They are replaced atomically:
+// Checkpoint files are text files with one entry per line. They are replaced atomically:
 //
 //	0                     version
-//	2                     number of lines that follow
-//	topic 0 1234          topic, partition, offset       (offset checkpoints)
-//	orders 12 99
+//	3                     number of lines that follow
+//	orders 12 99          topic, partition, offset       (offset checkpoints)
+//	topic 0 1234
+//	#crc32c=1c291ca3 0 0  checksum; see checksumPrefix
 //
 //	0
 //	1
 //	3 1234                leader epoch, its first offset (leader-epoch-checkpoint)
 //
-// A file with invalid syntax or ordering is treated as missing, and its contents are rebuilt.
+// A file with invalid syntax, ordering or checksum is treated as missing, and its contents are rebuilt.
 
 // Offset checkpoints of a log directory.
 const (
@@ -32,6 +34,11 @@ const (
 	logStartFile      = "log-start-offset-checkpoint"
 	cleanerFile       = "cleaner-offset-checkpoint"
 )
+
+// checksumPrefix starts the last entry of an offset checkpoint, which holds the CRC-32C of all preceding bytes. Kafka's
+// format has no checksum, so the entry has the form of a partition that cannot exist. Kafka and older Jocko versions
+// ignore it, and drop it when they write the file. Unlike a checksum in a second file, it therefore cannot be stale.
+const checksumPrefix = "#crc32c="
 
 var errCheckpoint = errors.New("corrupt checkpoint")
 
@@ -43,7 +50,7 @@ type tpOffset struct {
 
 func encodeOffsets(lines []tpOffset) []byte {
 	slices.SortFunc(lines, func(a, b tpOffset) int { return a.tp.Compare(b.tp) })
-	b := fmt.Appendf(nil, "0\n%d\n", len(lines))
+	b := fmt.Appendf(nil, "0\n%d\n", len(lines)+1)
 	for _, l := range lines {
 		b = append(b, l.tp.Topic...)
 		b = append(b, ' ')
@@ -52,13 +59,36 @@ func encodeOffsets(lines []tpOffset) []byte {
 		b = strconv.AppendInt(b, int64(l.offset), 10)
 		b = append(b, '\n')
 	}
-	return b
+	return append(b, encodeChecksumEntry(b)...)
+}
+
+func encodeChecksumEntry(preceding []byte) []byte {
+	return fmt.Appendf(nil, "%s%08x 0 0\n", checksumPrefix, crc32.Checksum(preceding, castagnoli))
+}
+
+// verifyChecksumEntry reports whether an offset checkpoint has a checksum, and fails if that does not match.
+func verifyChecksumEntry(b []byte) (found bool, err error) {
+	i := bytes.Index(b, []byte(checksumPrefix))
+	if i < 0 {
+		return false, nil
+	}
+	if !bytes.Equal(b[i:], encodeChecksumEntry(b[:i])) {
+		return true, fmt.Errorf("%w: checksum mismatch", errCheckpoint)
+	}
+	return true, nil
 }
 
 func decodeOffsets(b []byte) (map[TP]record.Offset, error) {
+	hasChecksum, err := verifyChecksumEntry(b)
+	if err != nil {
+		return nil, err
+	}
 	lines, err := checkpointLines(b)
 	if err != nil {
 		return nil, err
+	}
+	if hasChecksum {
+		lines = lines[:len(lines)-1]
 	}
 	out := make(map[TP]record.Offset, len(lines))
 	var topic string // shared by consecutive lines
@@ -71,6 +101,9 @@ func decodeOffsets(b []byte) (map[TP]record.Offset, error) {
 			return nil, fmt.Errorf("%w: %q", errCheckpoint, l)
 		}
 		if topic != string(name) {
+			if bytes.ContainsAny(name, "#=") { // no topic has these, so it is a corrupt checksum entry
+				return nil, fmt.Errorf("%w: %q", errCheckpoint, l)
+			}
 			topic = string(name)
 		}
 		out[TP{Topic: topic, Partition: int32(p)}] = record.Offset(o)

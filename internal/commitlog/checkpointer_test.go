@@ -3,6 +3,7 @@ package commitlog
 import (
 	"path/filepath"
 	"runtime"
+	"strings"
 	"sync"
 	"testing"
 
@@ -54,8 +55,8 @@ func TestCheckpointFollowsReplacedLog(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, err := vfs.ReadFile(fs, filepath.Join("/data", highWatermarkFile))
-		if want := "0\n1\n" + topic + " 0 0\n"; err != nil || string(got) != want {
-			t.Errorf("checkpoint is %q, %v; want %q", got, err, want)
+		if want := "0\n2\n" + topic + " 0 0\n#"; err != nil || !strings.HasPrefix(string(got), want) {
+			t.Errorf("checkpoint is %q, %v; want the prefix %q", got, err, want)
 		}
 		if err := d.Delete(l); err != nil {
 			t.Fatal(err)

@@ -103,6 +103,60 @@ func TestCorruption(t *testing.T) {
 	}
 }
 
+// TestCheckpointBitFlips flips each bit of each offset checkpoint. No offset may rise, because that would hide records,
+// expose uncommitted ones, or exempt some from recovery or compaction.
+func TestCheckpointBitFlips(t *testing.T) {
+	base, opt := vfs.NewMem(), testOptions("/data")
+	d := openDirs(t, base, opt)
+	l := createLog(t, d, "t", opt.Config)
+	mustAppend(t, l, batch(14, 10, 1))
+	l.UpdateHighWatermark(12)
+	l.cleanedTo.Store(11)
+	if err := errors.Join(l.SetStart(10), l.Flush()); err != nil {
+		t.Fatal(err)
+	}
+	mustAppend(t, l, batch(20, 10, 1))
+	if err := l.dir.checkpointer.writeNow(allCheckpoints); err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range checkpointFiles {
+		name := "/data/" + f.file
+		intact, err := vfs.ReadFile(base, name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for bit := range 8 * len(intact) {
+			fs, b := base.Crash(vfs.Written, 0), bytes.Clone(intact)
+			b[bit/8] ^= 1 << (bit % 8)
+			put(t, fs, name, string(b))
+			if _, err := InspectDir(fs, "/data"); err != nil {
+				t.Fatalf("%s is %q: %v", f.file, b, err)
+			}
+			reopened := openDirs(t, fs, opt)
+			got := reopened.Get(l.TP())
+			if got.Err() != nil || got.End() != l.End() || f.offsetOf(got) > f.offsetOf(l) {
+				t.Fatalf("%s is %q: got offset %d, log end offset %d and error %v; want at most %d, and %d",
+					f.file, b, f.offsetOf(got), got.End(), got.Err(), f.offsetOf(l), l.End())
+			}
+			reopened.unlock()
+		}
+	}
+}
+
+// Kafka and older versions write no checksum, and require every line to be an entry that the count includes.
+func TestCheckpointChecksumIsCompatible(t *testing.T) {
+	tp := TP{Topic: "t", Partition: 1}
+	const withChecksum = "0\n2\nt 1 1000\n#crc32c=b4b102ee 0 0\n"
+	if got := encodeOffsets([]tpOffset{{tp, 1000}}); string(got) != withChecksum {
+		t.Errorf("got %q, want %q", got, withChecksum)
+	}
+	for _, text := range []string{withChecksum, "0\n1\nt 1 1000\n"} {
+		if got, err := decodeOffsets([]byte(text)); err != nil || len(got) != 1 || got[tp] != 1000 {
+			t.Errorf("%q: got %v, %v", text, got, err)
+		}
+	}
+}
+
 // corruptionLog creates a log with every kind of file, and returns its file system and contents.
 func corruptionLog(t *testing.T, clean bool) (*vfs.Mem, []byte, DirsOptions) {
 	w := newWorkload(t, 7)
@@ -175,12 +229,15 @@ func checkCorrupted(t *testing.T, fs *vfs.Mem, opt DirsOptions, file string, wan
 	if l == nil {
 		t.Fatal("log is missing")
 	}
+	if !isLog && l.Start() > 3 {
+		t.Fatalf("the log start offset rose from 3 to %d", l.Start())
+	}
 	got, err := readUntilError(l)
 	if err != nil && strings.HasPrefix(err.Error(), "BUG") {
 		t.Fatal(err)
 	}
 	if l.Err() != nil || err != nil {
-		if !isLog && !strings.HasSuffix(file, recoveryPointFile) {
+		if !isLog {
 			t.Fatalf("corrupt rebuildable file: log %v, read %v", l.Err(), err)
 		}
 	}

@@ -114,6 +114,9 @@ func (c *Contents) parseMeta(b []byte) error {
 // checkCheckpointVersion rejects a checkpoint with a newer version. It accepts a corrupt one, which is later treated
 // as missing.
 func checkCheckpointVersion(b []byte) error {
+	if _, err := verifyChecksumEntry(b); err != nil {
+		return nil // the version may be what is corrupt
+	}
 	line, _, _ := bytes.Cut(b, []byte{'\n'})
 	if v, err := strconv.ParseUint(string(line), 10, 31); err == nil && v != 0 {
 		return fmt.Errorf("unsupported version %d (expected 0); written by a newer version of jocko", v)

@@ -63,7 +63,7 @@ var fileKinds = []struct {
 	}, quarantined, quarantined},
 	{"recovery points", func(n string) bool {
 		return path.Base(n) == "recovery-point-offset-checkpoint"
-	}, partitionFails, partitionFails},
+	}, allServed, allServed},
 	{"high watermarks", func(n string) bool {
 		return path.Base(n) == "replication-offset-checkpoint"
 	}, allServed, allServed},
@@ -253,7 +253,9 @@ func (d *corruptionFixture) runCase(t *testing.T, from *vfs.Mem, name string, do
 	}()
 	if err != nil {
 		// A flipped bit in a version field looks like a newer format, so the broker changes nothing and exits.
-		later := strings.Contains(err.Error(), "(expected 0); written by a newer version of jocko")
+		// An offset checkpoint's checksum tells the two apart.
+		later := strings.Contains(err.Error(), "(expected 0); written by a newer version of jocko") &&
+			!strings.HasSuffix(name, "-offset-checkpoint")
 		// A read error makes the only log directory unusable.
 		if allowed&startupFails == 0 && do != nil && !later {
 			t.Errorf("failed to start: %v", err)
