@@ -1,17 +1,33 @@
 package commitlog
 
-import "github.com/travisjeffery/jocko/internal/record"
+import (
+	"slices"
 
-// Transaction index lookups hold Log.mu to inspect a segment but not to read its file, so Log.AbortedTxns retries
-// if the segments change.
+	"github.com/travisjeffery/jocko/internal/record"
+)
 
-// AbortedTxns returns the aborted transactions that overlap [from, to), in marker order. It may have to read or rebuild
-// a transaction index. It returns a storage error if that fails, or CORRUPT_MESSAGE if the rebuild finds an invalid
-// batch.
+// Transaction index lookups hold Log.mu to inspect a segment but not to read its file, so they retry if the segments
+// change.
+
+// AbortedTxns returns the aborted transactions that overlap [from, to), in marker order. The first use of an index from
+// an earlier run scans its segment; see txnVerifier. It returns a storage error if a read fails, or CORRUPT_MESSAGE if
+// both an index and the batches that would rebuild it are corrupt.
 func (l *Log) AbortedTxns(from, to record.Offset) ([]AbortedTxn, error) {
+	return l.lookUpAborted(from, to, true)
+}
+
+// AbortedTxnsOfRead is AbortedTxns for a range that a read has just returned. If that had no transactional batches, the
+// result cannot affect a consumer, so no segment is scanned. It fails like AbortedTxns.
+func (l *Log) AbortedTxnsOfRead(from, to record.Offset) ([]AbortedTxn, error) {
+	segments := l.segmentsSnapshot()
+	read := segments[max(segments.floor(from), 0) : segments.floor(max(from, to-1))+1]
+	return l.lookUpAborted(from, to, slices.ContainsFunc(read, func(s *segment) bool { return s.transactional.Load() }))
+}
+
+func (l *Log) lookUpAborted(from, to record.Offset, verify bool) ([]AbortedTxn, error) {
 	for {
 		changes := l.generation.Load()
-		txns, err := l.findAbortedTxns(from, to)
+		txns, err := l.findAbortedTxns(from, to, verify)
 		if l.generation.Load() == changes {
 			return txns, err
 		}
@@ -19,43 +35,41 @@ func (l *Log) AbortedTxns(from, to record.Offset) ([]AbortedTxn, error) {
 	}
 }
 
-func (l *Log) findAbortedTxns(from, to record.Offset) ([]AbortedTxn, error) {
-	l.mu.Lock()
-	segments := l.segments
-	logPath := l.path
-	l.mu.Unlock()
+func (l *Log) findAbortedTxns(from, to record.Offset, verify bool) ([]AbortedTxn, error) {
+	segments := l.segmentsSnapshot()
 	var out []AbortedTxn
 	for _, s := range segments[max(segments.floor(from), 0):] {
-		l.mu.Lock()
-		txns, loaded := s.txns.entries, s.loaded
-		l.mu.Unlock()
-		if !loaded {
-			var err error
-			if txns, err = l.readSealedTxnIndex(s, logPath); err != nil {
-				return nil, l.readError(err)
-			}
+		index, err := l.readStoredTxns(s)
+		if err == nil && verify && index.verifiedFrom > max(from, s.base) {
+			index, err = l.verifyTxnIndexOnce(s)
+		}
+		if err != nil {
+			return nil, l.readError(err)
 		}
 		var done bool
-		if out, done = collectAborted(out, txns, from, to); done {
+		out, done = collectAborted(out, index.entries, from, to)
+		if done || index.stableAtEnd >= to {
 			break
 		}
 	}
 	return out, nil
 }
 
-// readSealedTxnIndex reads a sealed segment's transaction index. A corrupt index is rebuilt from the transaction
-// markers.
-func (l *Log) readSealedTxnIndex(s *segment, logPath string) ([]AbortedTxn, error) {
+// storedTxns is a copy of a segment's txnList, with the entries of its file if they are not in memory.
+type storedTxns struct {
+	txnList
+	fromFile bool
+}
+
+// readStoredTxns returns a segment's transaction index without comparing it with the batches.
+func (l *Log) readStoredTxns(s *segment) (storedTxns, error) {
 	l.mu.Lock()
-	exists := s.txns.onDisk
+	index := storedTxns{txnList: s.txns, fromFile: !s.loaded && !s.txns.unsaved}
+	logPath := l.path
 	l.mu.Unlock()
-	if !exists {
-		return nil, nil
+	if !index.fromFile {
+		return index, nil
 	}
-	txns, intact, err := l.env.readTxnIndex(s, logPath)
-	if err != nil || intact {
-		return txns, err
-	}
-	p := producerLoader{log: l}
-	return p.rebuildTxnIndex(s)
+	err := l.env.loadTxnIndex(&index.txnList, s, logPath)
+	return index, err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -67,7 +68,7 @@ var corruptions = []struct {
 func TestCorruption(t *testing.T) {
 	tier.Integration(t)
 	for _, clean := range []bool{true, false} {
-		base, want, opt := corruptionLog(t, clean)
+		base, want, aborted, opt := corruptionLog(t, clean)
 		var files []string
 		for _, dir := range []string{"/data", "/data/crash-0"} {
 			entries, err := base.ReadDir(dir)
@@ -91,7 +92,7 @@ func TestCorruption(t *testing.T) {
 					cells++
 					name := fmt.Sprintf("clean=%v/%s/%s/%d", clean, strings.TrimPrefix(file,
 						"/data/"), tc.name, seed)
-					if !t.Run(name, func(t *testing.T) { checkCorrupted(t, fs, opt, file, want) }) {
+					if !t.Run(name, func(t *testing.T) { checkCorrupted(t, fs, opt, file, want, aborted) }) {
 						return
 					}
 				}
@@ -157,8 +158,9 @@ func TestCheckpointChecksumIsCompatible(t *testing.T) {
 	}
 }
 
-// corruptionLog creates a log with every kind of file, and returns its file system and contents.
-func corruptionLog(t *testing.T, clean bool) (*vfs.Mem, []byte, DirsOptions) {
+// corruptionLog creates a log with every kind of file, and returns its file system, contents and
+// transactions.
+func corruptionLog(t *testing.T, clean bool) (*vfs.Mem, []byte, *referenceState, DirsOptions) {
 	w := newWorkload(t, 7)
 	for range 120 {
 		w.append()
@@ -172,16 +174,18 @@ func corruptionLog(t *testing.T, clean bool) (*vfs.Mem, []byte, DirsOptions) {
 	}
 	w.ok(w.log.dir.checkpointer.writeNow(allCheckpoints))
 	want := readAll(t, w.log)
+	txns := newReferenceState(nil)
 	for rest := want; len(rest) > 0; {
 		b, tail, err := record.Next(rest)
 		w.ok(err)
+		txns.add(b)
 		b.SetLeaderEpoch(0)
 		rest = tail
 	}
 	if clean {
 		w.ok(w.dirs.Close())
 	}
-	return w.fs, want, w.opt
+	return w.fs, want, txns, w.opt
 }
 
 func corruptFile(t *testing.T, fs *vfs.Mem, file string, mutate func([]byte, *rand.Rand) []byte,
@@ -216,7 +220,7 @@ func corruptFile(t *testing.T, fs *vfs.Mem, file string, mutate func([]byte, *ra
 }
 
 // checkCorrupted opens the log and compares its readable batches with want.
-func checkCorrupted(t *testing.T, fs *vfs.Mem, opt DirsOptions, file string, want []byte) {
+func checkCorrupted(t *testing.T, fs *vfs.Mem, opt DirsOptions, file string, want []byte, txns *referenceState) {
 	d, err := OpenDirs(fs, opt)
 	isLog, isMeta := strings.HasSuffix(file, logSuffix), strings.HasSuffix(file, metaPropertiesFile)
 	if err != nil {
@@ -251,14 +255,20 @@ func checkCorrupted(t *testing.T, fs *vfs.Mem, opt DirsOptions, file string, wan
 		checkOffsets(t, l, got)
 	}
 	for _, o := range []record.Offset{0, 50, l.End()} {
-		if _, err := l.AbortedTxns(max(o, l.Start()), l.End()); err != nil && !isLog {
-			t.Fatalf("aborted transactions: %v", err)
+		from := max(o, l.Start())
+		aborted, err := l.AbortedTxns(from, l.End())
+		if !isLog && (err != nil || from >= 50 && !slices.EqualFunc(aborted, txns.abortedIn(from, l.End()), haveSameMarker)) {
+			t.Fatalf("aborted transactions from %d: got %v (%v), want %v", from, aborted, err, txns.abortedIn(from, l.End()))
 		}
 		if _, _, err := l.OffsetForTimestamp(1_700_000_000_000 + int64(o)); err != nil && !isLog {
 			t.Fatalf("offset for timestamp: %v", err)
 		}
 	}
 	d.unlock()
+}
+
+func haveSameMarker(a, b AbortedTxn) bool {
+	return a.ProducerID == b.ProducerID && a.LastOffset == b.LastOffset
 }
 
 // readUntilError returns the batches up to the first error.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"slices"
 	"time"
@@ -148,24 +149,33 @@ func (e *env) loadIndexesLocked(s *segment, logPath string) error {
 		return nil
 	}
 	s.indexCorrupt = !s.decodeIndexes(offsets, times)
-	if s.txns.onDisk {
-		if s.txns.entries, _, err = e.readTxnIndex(s, logPath); err != nil {
+	if !s.txns.unsaved {
+		if err := e.loadTxnIndex(&s.txns, s, logPath); err != nil {
 			return err
 		}
 	}
-	s.txns.saved = len(s.txns.entries)
+	s.txns.unsaved = false // the next flush writes the entries
 	s.loaded = true
 	e.indexes.drop(s)
 	return nil
 }
 
-// readTxnIndex reads a segment's transaction index. intact is false if it contains an invalid entry.
-func (e *env) readTxnIndex(s *segment, logPath string) (txns []AbortedTxn, intact bool, err error) {
-	b, err := readIndexFile(e.fs, s.file(logPath, txnIndexSuffix))
-	if err != nil || len(b) == 0 {
-		return nil, true, err
+// loadTxnIndex reads the valid entries of a segment's transaction index into t. It marks t as corrupt if there are
+// others, or if the file has changed since it was verified.
+func (e *env) loadTxnIndex(t *txnList, s *segment, logPath string) error {
+	if !t.onDisk {
+		return nil
 	}
-	next := s.base + 1<<31
-	txns, intact = decodeTxnEntries(b, s.base, next)
-	return txns, intact, nil
+	b, err := readIndexFile(e.fs, s.file(logPath, txnIndexSuffix))
+	if err != nil {
+		return err
+	}
+	entries, intact := decodeTxnEntries(b, s.base, s.base+1<<31)
+	t.entries = entries
+	t.saved = len(entries)
+	if !intact || t.verifiedFrom != unverified && crc32.Checksum(b, castagnoli) != t.checksum {
+		t.corrupt = true
+		t.verifiedFrom = unverified
+	}
+	return nil
 }

@@ -106,6 +106,9 @@ func (o *logLoader) finish(limit record.Offset) error {
 	if err := l.env.removeSnapshots(l.path, stale); err != nil {
 		return err
 	}
+	if p.clean { // consumers of new records need none of the stored entries
+		l.segments.active().txns.truncate(l.End())
+	}
 	if len(l.snapshots) == 0 && p.clean { // Kafka writes no snapshot if there never was a producer
 		l.producers.reset(l.End())
 		return nil
@@ -158,7 +161,7 @@ func (o *logLoader) findSegments(files map[string]bool) error {
 			s.onDisk = true
 			s.loaded = false
 			s.syncedSize = -1
-			s.txns.onDisk = files[offsetFile(base, txnIndexSuffix)]
+			s.txns = txnList{onDisk: files[offsetFile(base, txnIndexSuffix)], verifiedFrom: unverified}
 			l.segments = append(l.segments, s)
 		case snapshotSuffix:
 			l.snapshots = append(l.snapshots, base)

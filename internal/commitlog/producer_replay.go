@@ -8,6 +8,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // producerLoader rebuilds a log's producer state from the newest usable snapshot and the batches after it. It
@@ -15,6 +16,9 @@ import (
 type producerLoader struct {
 	log   *Log
 	state producerState
+
+	wrap     func(vfs.File) vfs.File        // applied to the files that replay scans; may be nil
+	onMarker func(b record.Batch, m marker) // called with the header of each replayed marker; may be nil
 }
 
 // load rebuilds the producer state at the log end offset, ignoring snapshots above limit. If txns is set, it also
@@ -100,15 +104,12 @@ func (p *producerLoader) removeSnapshot(logPath string, at record.Offset) error 
 // truncateTxnIndex drops the transaction index entries that replay will add again.
 func (p *producerLoader) truncateTxnIndex(s *segment, from record.Offset) error {
 	l := p.log
-	txns, _, err := l.env.readTxnIndex(s, l.path)
-	if err != nil {
+	s.txns = txnList{onDisk: s.txns.onDisk, verifiedFrom: unverified}
+	if err := l.env.loadTxnIndex(&s.txns, s, l.path); err != nil {
 		return err
 	}
-	n := 0
-	for n < len(txns) && txns[n].LastOffset < from {
-		n++
-	}
-	s.txns = txnList{entries: txns[:n:n], saved: n, onDisk: len(txns) > 0}
+	s.txns.truncate(from)
+	s.txns.corrupt = false // a crash can tear the last entry
 	return nil
 }
 
@@ -133,7 +134,11 @@ func (p *producerLoader) replay(s *segment, from, until record.Offset,
 		return err
 	}
 	defer h.Unpin()
-	sc := newScan(h.file, v.size)
+	file := h.file
+	if p.wrap != nil {
+		file = p.wrap(file)
+	}
+	sc := newScan(file, v.size)
 	defer sc.close()
 	var b record.Batch
 	var n, pos int64
@@ -142,9 +147,14 @@ func (p *producerLoader) replay(s *segment, from, until record.Offset,
 		return err
 	})
 	for err == nil && b != nil && b.BaseOffset() < until {
-		if err := p.state.replay(h, b, pos, n, aborted); err != nil {
+		var m marker
+		if m, err = p.state.replay(h, b, pos, n, aborted); err != nil {
 			return err
 		}
+		if m.isMarker && p.onMarker != nil {
+			p.onMarker(b, m)
+		}
+		p.state.end = b.NextOffset()
 		pos += n
 		b, n, err = sc.header(pos)
 	}
@@ -159,56 +169,31 @@ func (p *producerLoader) replay(s *segment, from, until record.Offset,
 // maxControlBatch is the size of the largest control batch accepted. A marker has 78 bytes.
 const maxControlBatch = 64 << 10
 
+// replay applies the batch with header b, and returns its marker, which is zero for other batches.
 func (s *producerState) replay(h *handle, b record.Batch, pos, size int64,
 	aborted func(AbortedTxn),
-) error {
+) (marker, error) {
 	if !b.HasProducerID() {
-		return nil
+		return marker{}, nil
 	}
 	var m marker
 	if b.IsControl() && b.Count() > 0 {
 		if size > maxControlBatch {
-			return fmt.Errorf("%w: oversized control batch of %d bytes at offset %d",
+			return marker{}, fmt.Errorf("%w: oversized control batch of %d bytes at offset %d",
 				protocol.ErrCorruptMessage, size, b.BaseOffset())
 		}
 		buf := make([]byte, size)
 		if _, err := h.file.ReadAt(buf, pos); err != nil {
-			return err
+			return marker{}, err
 		}
 		b = record.Batch(buf)
 		var err error
 		if m, err = readMarker(b); err != nil {
-			return err
+			return marker{}, err
 		}
 	}
 	if done, stable, ok := s.update(b, m); ok && done.aborted {
 		aborted(AbortedTxn{done.id, done.first, done.last, stable})
 	}
-	return nil
-}
-
-// rebuildTxnIndex rebuilds a sealed segment's transaction index from its markers and the producer state at its base
-// offset.
-func (p *producerLoader) rebuildTxnIndex(s *segment) ([]AbortedTxn, error) {
-	l := p.log
-	from, err := p.loadSnapshot(s.base)
-	if err != nil {
-		return nil, err
-	}
-	segments := l.segmentsSnapshot()
-	var txns []AbortedTxn
-	collect := func(t AbortedTxn) { txns = append(txns, t) }
-	first := max(segments.floor(from), 0)
-	for i := first; i < len(segments) && segments[i].base <= s.base; i++ {
-		until := l.End()
-		if i+1 < len(segments) {
-			until = segments[i+1].base
-		}
-		txns = txns[:0]
-		if err := p.replay(segments[i], from, until, collect); err != nil {
-			return nil, err
-		}
-	}
-	l.env.counters.RebuiltIndexes.Add(1)
-	return txns, nil
+	return m, nil
 }

@@ -378,6 +378,7 @@ func (v *view) verifyBatches(file vfs.File, r *fileRange) error {
 			return nil
 		}
 		first, next := b.BaseOffset(), b.NextOffset()
+		v.seg.noteTransactional(b)
 		contradicts := contradictsEpochs(&known, b)
 		ok, err := sc.check(valid.to, size, b.CRC())
 		if err == nil && ok && contradicts {

@@ -133,9 +133,11 @@ func (r *repairer) writeReplacement(w *segmentWriter, f *segmentFile, holes []sp
 	if err := copyBatches(w, &cur.scan, pos, f.fileSize); err != nil {
 		return 0, merged, err
 	}
-	if w.seg.txns.entries, err = r.log.readSealedTxnIndex(f.seg, r.path); err != nil {
+	index, err := r.log.readStoredTxns(f.seg)
+	if err != nil {
 		return 0, merged, err
 	}
+	w.seg.txns = txnList{entries: index.entries, verifiedFrom: unverified, corrupt: index.corrupt}
 	r.log.mu.Lock()
 	w.seg.modified = f.seg.modified // time retention uses it if records have no timestamps
 	r.log.mu.Unlock()

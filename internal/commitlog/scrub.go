@@ -245,10 +245,16 @@ func (s *scrubber) scrubSegment(ctx context.Context, v *view, file vfs.File, fro
 	}
 	defer file.Close()
 	r := fileRange{from: from, to: v.size}
-	err = v.verifyBatches(&throttledFile{s.buffer.Wrap(file), ctx, s}, &r)
+	err = v.verifyBatches(&throttledFile{File: s.buffer.Wrap(file), ctx: ctx, scrubber: s}, &r)
 	v.recordCorruption(v.suspicion)
 	if err == nil && v.sealed && v.entries == nil {
 		_, err = v.readOffsetIndex() // it detects a file that lost whole batches, and rebuilds a corrupt index
+	}
+	if err == nil && v.seg.transactional.Load() {
+		// It does not share the scan of a lookup, which would then wait for the throttle.
+		throttle := func(f vfs.File) vfs.File { return &throttledFile{File: f, ctx: ctx, scrubber: s, reread: true} }
+		verifier := txnVerifier{log: v.log, seg: v.seg, wrap: throttle}
+		_, err = verifier.run()
 	}
 	return r.to, err
 }
@@ -299,6 +305,7 @@ type throttledFile struct {
 	vfs.File
 	ctx      context.Context
 	scrubber *scrubber
+	reread   bool // the bytes have already been counted as scrubbed
 }
 
 func (f *throttledFile) ReadAt(p []byte, off int64) (int, error) {
@@ -307,7 +314,9 @@ func (f *throttledFile) ReadAt(p []byte, off int64) (int, error) {
 	n, err := f.File.ReadAt(p, off)
 	took := time.Since(begin)
 	s.resumed = s.resumed.Add(took) // the read is charged separately, and only in part
-	s.dir.env.counters.ScrubbedBytes.Add(int64(n))
+	if !f.reread {
+		s.dir.env.counters.ScrubbedBytes.Add(int64(n))
+	}
 	if err := s.throttle(f.ctx, n, min(took, time.Duration(n>>10)*maxReadCPUPerKiB)); err != nil {
 		return 0, err
 	}

@@ -50,6 +50,11 @@ type segment struct {
 	corruption error // the first evidence that it is corrupt, until it is repaired
 	incomplete bool  // batches are missing at its end
 
+	txnScanMu diskLock // held while a lookup verifies txns; nil until then
+
+	// transactional is set once a transactional batch has been appended or verified, which precedes serving it. It is
+	// not guarded.
+	transactional  atomic.Bool
 	handle         atomic.Pointer[handle] // its open file; not guarded
 	timeIndexValid atomic.Bool            // the time index has been validated; not guarded
 	// replaced is set when other segments have taken, or will take, its file names. It is not guarded.
@@ -77,13 +82,6 @@ func newSegment(base record.Offset, now int64) *segment {
 	}
 }
 
-// txnList is the segment's transaction index.
-type txnList struct {
-	entries []AbortedTxn
-	saved   int
-	onDisk  bool // the file exists
-}
-
 // relative returns o relative to the base offset, and reports whether it fits in an index entry.
 func (s *segment) relative(o record.Offset) (uint32, bool) {
 	rel := o - s.base
@@ -103,6 +101,7 @@ func (s *segment) addBatch(b record.Batch, interval int) {
 	if !ok {
 		panic("BUG: batch offset does not fit in its segment")
 	}
+	s.noteTransactional(b)
 	ts := b.MaxTimestamp()
 	if s.size == 0 {
 		s.firstTimestamp = ts
@@ -118,6 +117,12 @@ func (s *segment) addBatch(b record.Batch, interval int) {
 	s.sinceIndexed += size
 	s.size += size
 	s.next = last + 1
+}
+
+func (s *segment) noteTransactional(b record.Batch) {
+	if b.IsTransactional() && !s.transactional.Load() {
+		s.transactional.Store(true)
+	}
 }
 
 // addTime adds the largest timestamp so far to the time index.

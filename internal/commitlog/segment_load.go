@@ -231,6 +231,5 @@ func (e *env) unloadLocked(s *segment) {
 	s.index = offsetIndex{dropped: s.index.len(), saved: s.index.saved}
 	s.times.dropped = s.times.len()
 	s.times.entries = nil
-	s.txns.entries = nil
-	s.txns.saved = 0
+	s.txns.unload()
 }

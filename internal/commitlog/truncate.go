@@ -356,12 +356,7 @@ func (t *truncation) reloadSegmentLocked(s *segment, pos int64, next record.Offs
 		entries: slices.Clone(s.times.entries[:n]), saved: min(s.times.saved, n),
 		last: last, stale: true,
 	}
-	n = len(s.txns.entries)
-	for n > 0 && s.txns.entries[n-1].LastOffset >= next {
-		n--
-	}
-	s.txns.entries = slices.Clone(s.txns.entries[:n])
-	s.txns.saved = min(s.txns.saved, n)
+	s.txns.truncate(next)
 	s.sinceIndexed = pos
 	if n := len(s.index.entries); n > 0 {
 		s.sinceIndexed -= int64(s.index.entries[n-1].pos())

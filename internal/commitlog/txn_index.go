@@ -2,6 +2,9 @@ package commitlog
 
 import (
 	"encoding/binary"
+	"hash/crc32"
+	"math"
+	"slices"
 
 	"github.com/travisjeffery/jocko/internal/record"
 )
@@ -31,6 +34,52 @@ type AbortedTxn struct {
 	FirstOffset record.Offset
 	LastOffset  record.Offset // offset of the abort marker
 	LastStable  record.Offset // last stable offset after the marker was written
+}
+
+// txnList is a segment's transaction index.
+type txnList struct {
+	entries []AbortedTxn // nil while the segment is not loaded, unless unsaved is set
+	saved   int          // number of entries in the file
+
+	// verifiedFrom is the offset from which the index is known to list exactly the segment's abort markers, because
+	// this run has appended or replayed them. It may be unverified.
+	verifiedFrom record.Offset
+	// stableAtEnd is the first offset of the oldest transaction that is open at the end of a sealed segment, or else
+	// that end. No later index has a transaction that starts below it. It is 0 if unknown.
+	stableAtEnd record.Offset
+	checksum    uint32 // of the file while the segment is not loaded; meaningless if verifiedFrom is unverified
+
+	onDisk       bool // the file exists
+	unsaved      bool // entries were rebuilt while the segment was not loaded, and the file is outdated
+	corrupt      bool // entries are known to be wrong or incomplete
+	unverifiable bool // the last verification found corrupt batches
+}
+
+// unverified is the txnList.verifiedFrom of an index of which no part is known to be correct.
+const unverified = record.Offset(math.MaxInt64)
+
+// unload drops the entries, which the file must hold.
+func (t *txnList) unload() {
+	t.checksum = checksumTxnEntries(t.entries)
+	t.entries = nil
+	t.saved = 0
+	t.unsaved = false
+}
+
+// truncate drops the entries from offset next on, which becomes the end of the segment.
+func (t *txnList) truncate(next record.Offset) {
+	n := len(t.entries)
+	for n > 0 && t.entries[n-1].LastOffset >= next {
+		n--
+	}
+	t.entries = slices.Clone(t.entries[:n])
+	t.saved = min(t.saved, n)
+	t.verifiedFrom = min(t.verifiedFrom, next)
+	t.stableAtEnd = 0
+}
+
+func checksumTxnEntries(txns []AbortedTxn) uint32 {
+	return crc32.Checksum(encodeTxnEntries(nil, txns), castagnoli)
 }
 
 func encodeTxnEntries(dst []byte, txns []AbortedTxn) []byte {
@@ -71,7 +120,10 @@ func decodeTxnEntries(b []byte, base, next record.Offset) (txns []AbortedTxn, ok
 // overlap.
 func collectAborted(dst, txns []AbortedTxn, from, to record.Offset) (out []AbortedTxn, done bool) {
 	for _, t := range txns {
-		if t.LastOffset >= from && t.FirstOffset < to {
+		if t.LastOffset < from {
+			continue // it may be unverified
+		}
+		if t.FirstOffset < to {
 			dst = append(dst, t)
 		}
 		if t.LastStable >= to {

@@ -111,33 +111,11 @@ func idleTransaction(t *testing.T, restart string, kind record.ControlType, abor
 // many transactions, some long-running. It checks from memory, from the index files, and after a crash.
 func TestAbortedBoundaries(t *testing.T) {
 	for seed := range uint64(4) {
-		rnd := rand.New(rand.NewPCG(seed, 3))
 		fs, opt := vfs.NewMem(), testOptions("/data")
 		opt.Config.SegmentBytes = 1500
 		d := openDirs(t, fs, opt)
 		l := createLog(t, d, "t", opt.Config)
-		want, sequences := newReferenceState(nil), map[record.ProducerID]int32{}
-		for l.End() < 90 {
-			id := record.ProducerID(rnd.IntN(4))
-			buf, appendOptions := txnBatch(id, sequences[id], 1+rnd.IntN(2), 1), AppendOptions{}
-			if want.producers[id].TxnStart >= 0 && sequences[id] > 0 && rnd.IntN(3) == 0 {
-				m := record.Marker{Type: record.Abort, ProducerID: id}
-				if rnd.IntN(4) == 0 {
-					m.Type = record.Commit
-				}
-				buf, appendOptions.Origin = m.Batch(), OriginCoordinator
-			}
-			if _, err := l.AppendLeader(buf, 0, appendOptions); err != nil {
-				t.Fatal(err)
-			}
-			if b := record.Batch(buf); !b.IsControl() {
-				sequences[id] += b.Count()
-			}
-			want.add(buf)
-		}
-		if len(want.aborted) < 5 || len(l.Segments()) < 4 {
-			t.Fatalf("got %d aborted transactions in %d segments, want at least 5 in 4", len(want.aborted), len(l.Segments()))
-		}
+		want := appendRandomTxns(t, l, seed)
 		checkAborted(t, l, want)
 		if err := l.Flush(); err != nil {
 			t.Fatal(err)
@@ -151,6 +129,35 @@ func TestAbortedBoundaries(t *testing.T) {
 		d = openDirs(t, fs, opt)
 		checkAborted(t, d.Get(l.TP()), want)
 	}
+}
+
+// appendRandomTxns appends interleaved transactions, most of which abort, and returns the expected state.
+func appendRandomTxns(t *testing.T, l *Log, seed uint64) *referenceState {
+	t.Helper()
+	rnd := rand.New(rand.NewPCG(seed, 3))
+	want, sequences := newReferenceState(nil), map[record.ProducerID]int32{}
+	for l.End() < 90 {
+		id := record.ProducerID(rnd.IntN(4))
+		buf, appendOptions := txnBatch(id, sequences[id], 1+rnd.IntN(2), 1), AppendOptions{}
+		if want.producers[id].TxnStart >= 0 && sequences[id] > 0 && rnd.IntN(3) == 0 {
+			m := record.Marker{Type: record.Abort, ProducerID: id}
+			if rnd.IntN(4) == 0 {
+				m.Type = record.Commit
+			}
+			buf, appendOptions.Origin = m.Batch(), OriginCoordinator
+		}
+		if _, err := l.AppendLeader(buf, 0, appendOptions); err != nil {
+			t.Fatal(err)
+		}
+		if b := record.Batch(buf); !b.IsControl() {
+			sequences[id] += b.Count()
+		}
+		want.add(buf)
+	}
+	if len(want.aborted) < 5 || len(l.Segments()) < 4 {
+		t.Fatalf("got %d aborted transactions in %d segments, want at least 5 in 4", len(want.aborted), len(l.Segments()))
+	}
+	return want
 }
 
 func checkAborted(t *testing.T, l *Log, want *referenceState) {

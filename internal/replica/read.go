@@ -123,7 +123,7 @@ func (p *Partition) readRecords(res *ReadResult, log *commitlog.Log, r ReadParam
 		if err != nil || !r.ReadCommitted || res.Bytes == 0 {
 			return err
 		}
-		res.Aborted, err = log.AbortedTxns(r.Offset, res.next)
+		res.Aborted, err = log.AbortedTxnsOfRead(r.Offset, res.next)
 		if err == nil && log.Generation() == generation {
 			return nil
 		}

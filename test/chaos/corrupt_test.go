@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
@@ -37,6 +38,7 @@ const (
 )
 
 // fileKinds lists the allowed outcomes for each kind of file, after a clean shutdown and after a crash.
+// TestCorruptTxnIndexes covers the transaction indexes.
 var fileKinds = []struct {
 	name         string
 	matches      func(name string) bool
@@ -50,7 +52,6 @@ var fileKinds = []struct {
 	}, partitionFails, partitionFails | logTruncated},
 	{"offset index", func(n string) bool { return isVictimFile(n, ".index") }, allServed, allServed},
 	{"time index", func(n string) bool { return isVictimFile(n, ".timeindex") }, allServed, allServed},
-	{"transaction index", func(n string) bool { return isVictimFile(n, ".txnindex") }, allServed, allServed},
 	{"producer snapshot", func(n string) bool {
 		return path.Ext(n) == ".snapshot" && !strings.Contains(n, "__raft")
 	}, allServed, allServed},
@@ -106,12 +107,58 @@ type corruptionFixture struct {
 	clean   *vfs.Mem // after a clean shutdown
 	crash   *vfs.Mem // after a kill
 	want    map[string]TopicState
+	aborted []protocol.FetchResponseAbortedTransaction // in abortsPartition
 }
 
-// newCorruptionFixture fills two identical topics with several segments.
+// abortsPartition has several segments of aborted transactions. Only its transaction indexes are corrupted.
+var abortsPartition = Partition{"aborts", 0}
+
+// writeAbortedTxns creates and fills abortsPartition, acting as its own transaction coordinator.
+func (d *corruptionFixture) writeAbortedTxns(t *testing.T, c *Client) {
+	Must(t, c.CreateTopic(abortsPartition.Topic, 1, map[string]string{"internal.segment.bytes": "6000", "flush.messages": "1"}))
+	for id := int64(1000); id < 1012; id++ {
+		builder := record.NewBuilder(record.None, 0)
+		builder.SetProducer(record.ProducerID(id), 0, 0, true)
+		builder.Append(1_700_000_000_000, nil, make([]byte, 1000))
+		var produced protocol.ProduceResponse
+		Must(t, c.Call(&protocol.ProduceRequest{
+			TransactionalId: &abortsPartition.Topic, Acks: -1, TimeoutMs: 10_000,
+			TopicData: []protocol.ProduceRequestTopicProduceData{{
+				Name:          abortsPartition.Topic,
+				PartitionData: []protocol.ProduceRequestPartitionProduceData{{Records: builder.Build()}},
+			}},
+		}, 11, &produced)) // later versions add the partition to the transaction, which needs a coordinator
+		result := produced.Responses[0].PartitionResponses[0]
+		Must(t, CodeError(result.ErrorCode))
+		var resp protocol.WriteTxnMarkersResponse
+		Must(t, c.Call(&protocol.WriteTxnMarkersRequest{
+			Markers: []protocol.WriteTxnMarkersRequestWritableTxnMarker{{
+				ProducerId: id,
+				Topics: []protocol.WriteTxnMarkersRequestWritableTxnMarkerTopic{{
+					Name: abortsPartition.Topic, PartitionIndexes: []int32{0},
+				}},
+			}},
+		}, 1, &resp))
+		Must(t, CodeError(resp.Markers[0].Topics[0].Partitions[0].ErrorCode))
+		d.aborted = append(d.aborted, protocol.FetchResponseAbortedTransaction{ProducerId: id, FirstOffset: result.BaseOffset})
+	}
+}
+
+// checkAborted verifies that a read_committed fetch of each aborted batch lists its transaction and no other.
+func (d *corruptionFixture) checkAborted(t *testing.T, c *Client) {
+	for _, want := range d.aborted {
+		got, err := c.FetchCommitted(abortsPartition, want.FirstOffset, 1)
+		if err != nil || len(got.Aborted) != 1 || got.Aborted[0].ProducerId != want.ProducerId ||
+			got.Aborted[0].FirstOffset != want.FirstOffset {
+			t.Errorf("got aborted transactions %+v (%v), want %+v", got.Aborted, err, want)
+		}
+	}
+}
+
+// newCorruptionFixture fills two identical topics with several segments, and abortsPartition.
 func newCorruptionFixture(t *testing.T) *corruptionFixture {
 	m := vfs.NewMem()
-	b := MustStartBroker(t, m, nil)
+	b := MustStartBroker(t, m, config.Map{"transaction.partition.verification.enable": "false"})
 	c := b.Client(t)
 	d := &corruptionFixture{history: NewRecordHistory()}
 	for _, name := range []string{"victim", "beside"} {
@@ -140,6 +187,7 @@ func newCorruptionFixture(t *testing.T) *corruptionFixture {
 	f, err := ReadCluster(c)
 	Must(t, err)
 	d.want = f.Topics
+	d.writeAbortedTxns(t, c)
 	d.crash = m.Crash(vfs.Written, 0)
 	c.Close()
 	Must(t, b.Stop())
@@ -199,7 +247,7 @@ func TestCorruptFiles(t *testing.T) {
 				for seed := range seeds {
 					rnd := rand.New(rand.NewPCG(seed, uint64(cases)))
 					name := matching[rnd.IntN(len(matching))]
-					if strings.Contains(name, "beside-0") {
+					if strings.Contains(name, "beside-0") || strings.Contains(name, "aborts-0") {
 						name = matching[len(matching)-1] // the victim's
 					}
 					cases++
@@ -212,6 +260,25 @@ func TestCorruptFiles(t *testing.T) {
 		}
 	}
 	t.Logf("%d cases", cases)
+}
+
+// TestCorruptTxnIndexes applies every kind of corruption to each transaction index on a single node.
+func TestCorruptTxnIndexes(t *testing.T) {
+	tier.Integration(t)
+	d := newCorruptionFixture(t)
+	for stop, fs := range map[string]*vfs.Mem{"clean shutdown": d.clean, "kill": d.crash} {
+		indexes := slices.DeleteFunc(files(t, fs, DataDir), func(n string) bool { return path.Ext(n) != ".txnindex" })
+		if len(indexes) < 2 {
+			t.Fatalf("%s: got %d transaction indexes, want several", stop, len(indexes))
+		}
+		for i, name := range indexes {
+			for _, corruption := range Corruptions {
+				t.Run(fmt.Sprintf("%s/%s/%s", stop, path.Base(name), corruption.Name), func(t *testing.T) {
+					d.runCase(t, fs, name, corruption.Apply, allServed, rand.New(rand.NewPCG(uint64(i), 0)))
+				})
+			}
+		}
+	}
 }
 
 // runCase corrupts one file in a copy of the disk and checks what the broker serves.
@@ -270,6 +337,9 @@ func (d *corruptionFixture) runCase(t *testing.T, from *vfs.Mem, name string, do
 	}
 	c := b.Client(t)
 	d.check(t, c, b, m, allowed, do == nil, emptied)
+	if path.Ext(name) == ".txnindex" && do != nil {
+		d.checkAborted(t, c)
+	}
 	c.Close()
 	_ = b.Stop() // may report that a log could not be closed
 }

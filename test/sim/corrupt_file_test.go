@@ -1,10 +1,13 @@
 package sim
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"path"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -101,6 +104,109 @@ func corruptOnlyISRMember(t *testing.T, r *rand.Rand, file string, corruption ch
 	if end, _ := ends.Lookup("corrupt", 0); read < 120 && err == nil && end.Err == nil && end.Offset < 120 {
 		t.Errorf("%d of 120 records served, and the log was silently truncated to %d\n%s", read, end.Offset, d.c.Log())
 	}
+}
+
+// TestRaisedCheckpoint changes one digit of an offset checkpoint, which leaves its syntax valid, on a replica that then
+// becomes the leader. All records must still be served, and the deleted ones must stay deleted.
+func TestRaisedCheckpoint(t *testing.T) {
+	tier.Integration(t)
+	for file, offset := range map[string]string{"log-start-offset-checkpoint": "10", "recovery-point-offset-checkpoint": "120"} {
+		t.Run(file, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				d, first := newPartitionFixture(t, 3, config.Map{"log.retention.check.interval.ms": "1000"}, 120)
+				admin := kadm.NewClient(d.client)
+				var before kadm.Offsets
+				before.AddOffset("corrupt", 0, 10, -1)
+				if resp, err := admin.DeleteRecords(t.Context(), before); err != nil || resp.Error() != nil {
+					t.Fatal(err, resp.Error())
+				}
+				first.Stop()
+				first.startCorrupted(t, rand.New(rand.NewPCG(1, 1)), file, chaos.Corruption{
+					Name: "a raised offset",
+					Apply: func(b []byte, _ *rand.Rand) []byte {
+						at := bytes.Index(b, []byte("corrupt 0 "+offset+"\n"))
+						if at < 0 {
+							t.Fatalf("%s lacks offset %s: %q", file, offset, b)
+						}
+						b[at+len("corrupt 0 ")] = '9'
+						return b
+					},
+				})
+				d.awaitLeader(first)
+				time.Sleep(10 * time.Second) // retention runs
+				if got := d.readValues(kgo.ReadUncommitted()); len(got) != 110 || !strings.HasPrefix(got[0], "000010") {
+					t.Errorf("got %d records, want the 110 from offset 10 on\n%s", len(got), d.c.Log())
+				}
+			})
+		})
+	}
+}
+
+// TestCorruptTxnIndexOfLeader corrupts the transaction index of a replica that then becomes the leader. A
+// read_committed consumer must get exactly the committed records.
+func TestCorruptTxnIndexOfLeader(t *testing.T) {
+	tier.Integration(t)
+	for _, corruption := range []chaos.Corruption{
+		{Name: "missing", Apply: func([]byte, *rand.Rand) []byte { return nil }},
+		{Name: "another producer ID", Apply: func(b []byte, _ *rand.Rand) []byte {
+			b[9] ^= 1
+			return b
+		}},
+	} {
+		t.Run(corruption.Name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				d, first := newPartitionFixture(t, 3, config.Map{}, 0)
+				d.produceTxn("first", kgo.TryCommit)
+				d.produceTxn("aborted", kgo.TryAbort)
+				d.produceTxn("second", kgo.TryCommit)
+				time.Sleep(time.Second) // markers are written
+				first.Stop()
+				first.startCorrupted(t, rand.New(rand.NewPCG(1, 1)), "corrupt-0/*.txnindex", corruption)
+				d.awaitLeader(first)
+				if got, want := d.readValues(kgo.ReadCommitted()), []string{"first", "second"}; !slices.Equal(got, want) {
+					t.Errorf("got %q, want %q\n%s", got, want, d.c.Log())
+				}
+			})
+		})
+	}
+}
+
+// awaitLeader elects the preferred replica, m.
+func (d partitionFixture) awaitLeader(m *Machine) {
+	d.t.Helper()
+	d.awaitFullISR()
+	d.elect(kadm.ElectPreferredReplica)
+	time.Sleep(time.Second)
+	if leader := d.partition().Leader; d.c.Machines[leader-1] != m {
+		d.t.Fatalf("broker %d leads, want machine %d", leader, m.Number)
+	}
+}
+
+// produceTxn writes one record in a transaction.
+func (d partitionFixture) produceTxn(value string, end kgo.TransactionEndTry) {
+	d.t.Helper()
+	client := d.c.Client(d.c.Machines, kgo.TransactionalID(value))
+	defer client.Close()
+	ctx := d.t.Context()
+	err := errors.Join(client.BeginTransaction(),
+		client.ProduceSync(ctx, &kgo.Record{Topic: "corrupt", Value: []byte(value)}).FirstErr(),
+		client.EndTransaction(ctx, end))
+	if err != nil {
+		d.t.Fatalf("transaction %s: %v", value, err)
+	}
+}
+
+// readValues returns the values that a consumer gets from the log start offset on within ten seconds.
+func (d partitionFixture) readValues(isolation kgo.IsolationLevel) (values []string) {
+	client := d.c.Client(d.c.Machines, kgo.ConsumeTopics("corrupt"), kgo.FetchIsolationLevel(isolation),
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	for ctx.Err() == nil {
+		client.PollFetches(ctx).EachRecord(func(r *kgo.Record) { values = append(values, string(r.Value)) })
+	}
+	return values
 }
 
 // readSome reads up to n records for a while, and returns how many there were.
