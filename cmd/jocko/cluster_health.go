@@ -22,8 +22,8 @@ func newClusterHealth() *cobra.Command {
 		Use:   "health",
 		Short: "Check that all brokers are up and all replicas are in sync",
 		Long: `Check that the cluster has a controller, that all brokers and voters are up, and that no partition
-is offline or under-replicated. The exit code is 0 if so, and 1 otherwise. Reassignments are shown, but
-do not make the cluster unhealthy.
+is offline or under-replicated. The exit code is 0 if so, and 1 otherwise. A voter that has lost its
+metadata log makes the cluster unhealthy until it is replaced. Reassignments are shown, but do not.
 
 To check a single node, use jocko health. To find causes and fixes, use jocko doctor.`,
 		Example: `  jocko cluster health

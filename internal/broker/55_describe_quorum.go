@@ -19,6 +19,7 @@ const clusterMetadataTopic = "__cluster_metadata"
 //   - Describes the metadata quorum from Raft's state: the leader, the term as leader epoch, the commit index as
 //     high watermark, voters and observers. Only partition 0 of __cluster_metadata is valid.
 //   - Only the leader knows the progress of the others, so other nodes forward the request to it.
+//   - A Jocko-specific tagged field marks the observers that an even number of voters is waiting for.
 //
 // v1 fetch times (KIP-836). v2 error messages, directories, nodes.
 func (b *Broker) describeQuorum(ctx context.Context, rq *Request,
@@ -75,7 +76,9 @@ func describeQuorumAsLeader(b *Broker) (*protocol.DescribeQuorumResponse, error)
 		data.CurrentVoters = append(data.CurrentVoters, b.quorumMember(s, st.Leader))
 	}
 	for _, s := range st.Observers {
-		data.Observers = append(data.Observers, b.quorumMember(s, st.Leader))
+		observer := b.quorumMember(s, st.Leader)
+		observer.AwaitsPromotion = st.AwaitsPromotion(b.image(), s.Directory)
+		data.Observers = append(data.Observers, observer)
 	}
 	resp := &protocol.DescribeQuorumResponse{
 		Topics: []protocol.DescribeQuorumResponseTopicData{{

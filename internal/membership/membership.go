@@ -121,7 +121,8 @@ type Membership struct {
 	requiredIndex atomic.Uint64  // metadata that KeepJoined knows to exist, and has allowed time to arrive
 	lockedOut     atomic.Bool    // a majority of the voters has another cluster secret
 
-	stopping atomic.Bool // set by AddSuccessor
+	stopping       atomic.Bool // set by AddSuccessor
+	votersRestored atomic.Bool // CheckVotersRestored has succeeded
 }
 
 // New returns a Membership and loads any bootstrap promise from an earlier run. It fails if the promise's file cannot

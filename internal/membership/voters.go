@@ -15,8 +15,6 @@ import (
 )
 
 const (
-	// maxVoters limits the voter count, because more voters slow down every commit for little gain.
-	maxVoters = 5
 	// stableFor is how long a server must be healthy before it is promoted.
 	stableFor = 10 * time.Second
 	// healthyWithin is how recently a healthy server must have responded to the leader and had its whole log. The
@@ -33,7 +31,7 @@ const (
 
 // targetVoters returns the voter count for n members: 1, 3 or 5. An even count tolerates no more failures than the
 // odd count below it.
-func targetVoters(n int) int { return min(n-1+n%2, maxVoters) }
+func targetVoters(n int) int { return min(n-1+n%2, metadata.MaxVoters) }
 
 // Run reconciles the quorum's servers with the cluster's members, one change at a time, while this node is the
 // leader. It returns nil when ctx is done. A failed change is logged and retried.
@@ -45,6 +43,7 @@ func (m *Membership) Run(ctx context.Context) error {
 	var leaderSince time.Time // zero unless this node is the leader
 	var lastErr string        // the last error that was logged
 	for m.wait(ctx, timing.UntilNextTick(checkInterval)) == nil {
+		_ = m.CheckVotersRestored() // records success even if nothing probes readiness
 		status, now := m.Quorum.Status(), time.Now()
 		if isDegraded(status, m.Self.Directory, now) {
 			m.advertiseCluster()

@@ -211,7 +211,7 @@ func (v *view) checkConverged(t *testing.T, history string) {
 	if dead > 0 && spare > 0 {
 		t.Errorf("%d dead voters were not replaced despite %d spare servers: %s", dead, spare, history)
 	}
-	if have := len(v.quorum.Voters); have > maxVoters || have%2 == 0 && spare+dead > 0 {
+	if have := len(v.quorum.Voters); have > metadata.MaxVoters || have%2 == 0 && spare+dead > 0 {
 		t.Errorf("%d voters: %s", have, history)
 	}
 }

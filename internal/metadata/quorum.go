@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"slices"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -21,6 +22,18 @@ type Quorum struct {
 
 // HasVoters reports whether this node has a quorum configuration.
 func (q Quorum) HasVoters() bool { return len(q.Voters) > 0 }
+
+// MaxVoters limits the voter count, because more voters slow down every commit for little gain.
+const MaxVoters = 5
+
+// AwaitsPromotion reports whether the server with a directory is an observer whose promotion would make an even number
+// of voters odd, so that the quorum tolerates one more failure. The leader promotes it, or another such observer, once
+// it is stable.
+func (q Quorum) AwaitsPromotion(img *Image, directory protocol.UUID) bool {
+	n := img.NodeOf(directory)
+	isObserver := slices.ContainsFunc(q.Observers, func(s QuorumMember) bool { return s.Directory == directory })
+	return isObserver && n != nil && !n.NoVote && len(q.Voters)%2 == 0 && len(q.Voters) < MaxVoters
+}
 
 // QuorumMember is a node that replicates the metadata log.
 type QuorumMember struct {

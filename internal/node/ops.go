@@ -120,8 +120,11 @@ func (n *Node) checkReady() error {
 		}
 		return errors.New("broker is fenced: heartbeats to the controller are failing")
 	}
-	if n.peers != nil {
-		return n.rejoin.check(n.store.Image(), n.store.Self(), n.current.Load())
+	if n.peers == nil {
+		return nil
 	}
-	return nil
+	if err := n.peers.member.CheckVotersRestored(); err != nil {
+		return err
+	}
+	return n.rejoin.check(n.store.Image(), n.store.Self(), n.current.Load())
 }

@@ -254,6 +254,8 @@ type DescribeQuorumResponseReplicaState struct {
 	LogEndOffset          int64 // v0+
 	LastFetchTimestamp    int64 // v1+, default -1
 	LastCaughtUpTimestamp int64 // v1+, default -1
+	// Set for an observer that may be promoted to make an even number of voters odd, which tolerates one more failure.
+	AwaitsPromotion bool // v0+, tag 1000, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -273,7 +275,16 @@ func (m *DescribeQuorumResponseReplicaState) encode(e *Encoder, version int16) {
 	if version >= 1 {
 		e.Int64(m.LastCaughtUpTimestamp)
 	}
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.AwaitsPromotion {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.AwaitsPromotion {
+		at := e.beginTag(1000)
+		e.Bool(m.AwaitsPromotion)
+		e.endTag(at)
+	}
 }
 
 func (m *DescribeQuorumResponseReplicaState) decode(d *Decoder, version int16) {
@@ -294,7 +305,17 @@ func (m *DescribeQuorumResponseReplicaState) decode(d *Decoder, version int16) {
 	} else {
 		m.LastCaughtUpTimestamp = -1
 	}
-	d.skipTags()
+	m.AwaitsPromotion = false
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 1000:
+			m.AwaitsPromotion = d.Bool()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // DescribeQuorumResponseNode is part of DescribeQuorumResponse.

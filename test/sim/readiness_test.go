@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"syscall"
@@ -12,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // dialClientPort returns the error of a connection attempt to the machine's client listener.
@@ -151,6 +154,112 @@ func TestColdStartBecomesReady(t *testing.T) {
 		d.awaitFullISR()
 		for _, m := range d.c.Machines {
 			m.awaitReadyz(t)
+		}
+	})
+}
+
+// awaitHealthy does what `jocko cluster health --wait 1m` does.
+func (c *Cluster) awaitHealthy(t *testing.T) {
+	t.Helper()
+	for end := time.Now().Add(time.Minute); ; time.Sleep(500 * time.Millisecond) {
+		var health *client.Health
+		err := c.command(func(ctx context.Context, adm client.Client) (err error) {
+			health, err = client.CheckHealth(ctx, adm)
+			return err
+		})
+		if err == nil && health.Healthy {
+			return
+		}
+		if time.Now().After(end) {
+			t.Fatalf("got health %+v and error %v\n%s", health, err, c.Log())
+		}
+	}
+}
+
+// countMemberVoters returns the number of voters, and fails if one of them is not a member.
+func (c *Cluster) countMemberVoters(t *testing.T) (voters int) {
+	t.Helper()
+	err := c.command(func(ctx context.Context, adm client.Client) error {
+		nodes, err := client.DescribeVoters(ctx, adm)
+		for _, n := range nodes {
+			if n.Role == client.RoleObserver {
+				continue
+			}
+			voters++
+			if n.Node < 0 {
+				return fmt.Errorf("a voter is not a member: %+v", nodes)
+			}
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatalf("%v\n%s", err, c.Log())
+	}
+	return voters
+}
+
+// TestRollingReplacementKeepsQuorum restarts a majority of the nodes without their metadata directories, each as soon as
+// a gate allows it. The quorum must have all its voters back by then, and the other nodes must stay ready.
+func TestRollingReplacementKeepsQuorum(t *testing.T) {
+	tier.Integration(t)
+	gates := map[string]func(*Machine, *testing.T){
+		"readyz": (*Machine).awaitReadyz,
+		"health": func(m *Machine, t *testing.T) { m.c.awaitHealthy(t) },
+	}
+	for name, awaitGate := range gates {
+		for _, size := range []struct{ nodes, voters int }{{2, 1}, {3, 3}, {4, 3}, {5, 5}} {
+			t.Run(fmt.Sprint(name, size.nodes), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					c := New(t, 1, size.nodes, config.Map{"admin.listener": "0.0.0.0:8080", "log.dirs": "/first,/data"})
+					defer c.Close()
+					c.startNumbered(t)
+					time.Sleep(15 * time.Second)
+					for i, m := range c.Machines[:size.nodes/2+1] {
+						m.Stop()
+						m.Configs["log.dirs"] = "/data"
+						m.Start()
+						<-m.Ready()
+						if other := c.Machines[(i+1)%size.nodes]; other.metric(t, "jocko_ready") == 0 {
+							t.Errorf("machine %d is not ready while machine %d is replaced", other.Number, m.Number)
+						}
+						awaitGate(m, t)
+						if got := c.countMemberVoters(t); got != size.voters {
+							t.Fatalf("after machine %d: got %d voters, want %d\n%s", m.Number, got, size.voters, c.Log())
+						}
+					}
+				})
+			})
+		}
+	}
+}
+
+// TestGatesPassWithoutPromotion restarts an observer that the quorum will not promote: one that an operator has barred,
+// and one whose promotion needs a second observer, which is down.
+func TestGatesPassWithoutPromotion(t *testing.T) {
+	tier.Integration(t)
+	synctest.Test(t, func(t *testing.T) {
+		c := New(t, 1, 5, config.Map{"admin.listener": "0.0.0.0:8080"})
+		defer c.Close()
+		c.startNumbered(t)
+		time.Sleep(15 * time.Second)
+		barred := c.Machines[c.Controller().Number%5]
+		if err := c.changeVote(barred, client.RemoveVoter); err != nil {
+			t.Fatal(err)
+		}
+		barred.Stop()
+		barred.Start()
+		barred.awaitReadyz(t)
+		c.awaitHealthy(t)
+
+		down := c.Machines[barred.Number%5]
+		down.Stop()
+		time.Sleep(20 * time.Second)
+		barred.Stop()
+		barred.Wipe() // its replacement may vote
+		barred.Start()
+		barred.awaitReadyz(t)
+		if got := c.countMemberVoters(t); got != 3 {
+			t.Errorf("got %d voters, want 3", got)
 		}
 	})
 }

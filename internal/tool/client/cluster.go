@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 // Cluster is the output of `cluster describe --format json`.
@@ -116,15 +118,15 @@ func describeQuorum(ctx context.Context, adm Client) *Quorum {
 	}
 	q := resp.Topics[0].Partitions[0]
 	return &Quorum{
-		Leader: q.LeaderID, LeaderEpoch: q.LeaderEpoch, HighWatermark: q.HighWatermark,
+		Leader: q.LeaderId, LeaderEpoch: q.LeaderEpoch, HighWatermark: q.HighWatermark,
 		Voters: replicaIDs(q.CurrentVoters), Observers: replicaIDs(q.Observers),
 	}
 }
 
-func replicaIDs(states []kmsg.DescribeQuorumResponseTopicPartitionReplicaState) []int32 {
+func replicaIDs(states []protocol.DescribeQuorumResponseReplicaState) []int32 {
 	ids := []int32{}
 	for _, s := range states {
-		ids = append(ids, s.ReplicaID)
+		ids = append(ids, s.ReplicaId)
 	}
 	slices.Sort(ids)
 	return ids

@@ -50,9 +50,10 @@ func describeState(ctx context.Context, adm Client) (s clusterState, err error) 
 // maxQuorumLagMs is how long a node may be behind the leader of the metadata log and still count as up.
 const maxQuorumLagMs = 5000
 
-// IsDown reports whether n, one of the quorum's nodes, is fenced or lags behind the leader of the metadata log.
+// IsDown reports whether n, one of the quorum's nodes, is fenced, lags behind the leader of the metadata log, or is
+// not a member. The last applies to a replaced directory, however recently it was caught up.
 func (n *QuorumNode) IsDown(quorum []QuorumNode, fenced bool) bool {
-	return n.Role != RoleLeader && (fenced || slices.ContainsFunc(quorum, func(other QuorumNode) bool {
+	return n.Role != RoleLeader && (fenced || n.Node < 0 || slices.ContainsFunc(quorum, func(other QuorumNode) bool {
 		return other.CaughtUp-n.CaughtUp > maxQuorumLagMs // by the controller's clock
 	}))
 }
@@ -70,6 +71,20 @@ func (s *clusterState) listNodes(voters bool) (all, down []int32) {
 		}
 	}
 	return all, down
+}
+
+// checkVoters returns why the metadata quorum tolerates fewer failures than usual, or "".
+func (s *clusterState) checkVoters() string {
+	voters, down := s.listNodes(true)
+	switch {
+	case slices.Contains(down, -1):
+		return "metadata quorum voters down: " + JoinIDs(down) + " (-1 was replaced, or has not joined yet)"
+	case len(down) > 0:
+		return "metadata quorum voters down: " + JoinIDs(down)
+	case slices.ContainsFunc(s.nodes, func(n QuorumNode) bool { return n.awaitsPromotion }):
+		return fmt.Sprintf("the metadata quorum has %d voters, and is waiting to promote another", len(voters))
+	}
+	return ""
 }
 
 // selectPartitions returns the names of the partitions that match.
@@ -126,8 +141,9 @@ func CheckHealth(ctx context.Context, adm Client) (*Health, error) {
 	if len(expected) > 0 {
 		h.Problems = append(h.Problems, "brokers down: "+JoinIDs(h.BrokersDown))
 	}
-	if h.Voters, h.VotersDown = s.listNodes(true); len(h.VotersDown) > 0 {
-		h.Problems = append(h.Problems, "metadata quorum voters down: "+JoinIDs(h.VotersDown))
+	h.Voters, h.VotersDown = s.listNodes(true)
+	if problem := s.checkVoters(); problem != "" {
+		h.Problems = append(h.Problems, problem)
 	}
 	for _, check := range []struct {
 		count *int

@@ -24,13 +24,15 @@ const (
 
 // QuorumNode is a node that replicates the metadata log.
 type QuorumNode struct {
-	Node      int32  `json:"node"`
+	Node      int32  `json:"node"` // -1 if its directory belongs to no member, for example after a replacement
 	Role      string `json:"role"`
 	Directory string `json:"directory"` // directory ID of its metadata log
 	Address   string `json:"address"`   // inter-node host:port; empty if not reported
 	Lag       int64  `json:"lag"`       // log entries not yet replicated
 	// CaughtUp is when the node was last caught up, in Unix milliseconds, or -1 if unknown.
 	CaughtUp int64 `json:"caught_up_timestamp"`
+
+	awaitsPromotion bool // it is an observer, and an even number of voters is waiting for one
 }
 
 // ErrNoController means that the brokers know of no active controller.
@@ -54,21 +56,21 @@ func DescribeVoters(ctx context.Context, adm Client) ([]QuorumNode, error) {
 	for _, n := range resp.Nodes {
 		if len(n.Listeners) > 0 {
 			l := n.Listeners[0]
-			addresses[n.NodeID] = net.JoinHostPort(l.Host, strconv.Itoa(int(l.Port)))
+			addresses[n.NodeId] = net.JoinHostPort(l.Host, strconv.Itoa(int(l.Port)))
 		}
 	}
 	p := resp.Topics[0].Partitions[0]
 	var nodes []QuorumNode
-	add := func(states []kmsg.DescribeQuorumResponseTopicPartitionReplicaState, role string) {
+	add := func(states []protocol.DescribeQuorumResponseReplicaState, role string) {
 		for _, s := range states {
 			n := QuorumNode{
-				Node: s.ReplicaID, Role: role, Directory: protocol.UUID(s.ReplicaDirectoryID).String(),
-				Address: addresses[s.ReplicaID], CaughtUp: s.LastCaughtUpTimestamp,
+				Node: s.ReplicaId, Role: role, Directory: s.ReplicaDirectoryId.String(),
+				Address: addresses[s.ReplicaId], CaughtUp: s.LastCaughtUpTimestamp, awaitsPromotion: s.AwaitsPromotion,
 			}
 			if s.LogEndOffset >= 0 {
 				n.Lag = max(0, p.HighWatermark-s.LogEndOffset)
 			}
-			if s.ReplicaID == p.LeaderID {
+			if s.ReplicaId == p.LeaderId {
 				n.Role = RoleLeader
 			}
 			nodes = append(nodes, n)
@@ -81,14 +83,12 @@ func DescribeVoters(ctx context.Context, adm Client) ([]QuorumNode, error) {
 }
 
 // requestQuorum sends DescribeQuorum for the metadata log. A successful response has exactly one partition.
-func requestQuorum(ctx context.Context, adm Client) (*kmsg.DescribeQuorumResponse, error) {
-	p := kmsg.NewDescribeQuorumRequestTopicPartition()
-	t := kmsg.NewDescribeQuorumRequestTopic()
-	t.Topic, t.Partitions = "__cluster_metadata", append(t.Partitions, p)
-	req := kmsg.NewPtrDescribeQuorumRequest()
-	req.Topics = append(req.Topics, t)
-	resp, err := req.RequestWith(ctx, adm.Wire)
-	if err != nil {
+func requestQuorum(ctx context.Context, adm Client) (*protocol.DescribeQuorumResponse, error) {
+	req := &protocol.DescribeQuorumRequest{Topics: []protocol.DescribeQuorumRequestTopicData{{
+		TopicName: "__cluster_metadata", Partitions: []protocol.DescribeQuorumRequestPartitionData{{}},
+	}}}
+	resp := &protocol.DescribeQuorumResponse{}
+	if err := sendExtended(ctx, adm.Wire, req, resp); err != nil {
 		return nil, err
 	}
 	if err := CodeError(resp.ErrorCode, resp.ErrorMessage); err != nil {
@@ -148,8 +148,8 @@ func metadataDirectoryID(ctx context.Context, adm Client, node int32) (directory
 	}
 	p := &resp.Topics[0].Partitions[0]
 	for _, s := range slices.Concat(p.CurrentVoters, p.Observers) {
-		if s.ReplicaID == node {
-			return s.ReplicaDirectoryID, nil
+		if s.ReplicaId == node {
+			return s.ReplicaDirectoryId, nil
 		}
 	}
 	return directory, fmt.Errorf("node %d is not a member of the metadata quorum", node)
