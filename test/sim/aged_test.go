@@ -345,12 +345,7 @@ func (h *aged) settle() {
 		}
 		return h.command(h.checkRedundancy)
 	})
-	if h.degraded {
-		h.degraded = false
-		time.Sleep(10 * time.Second) // a voter that has lost its log counts as up for some seconds
-		h.settle()
-		return
-	}
+	h.degraded = false
 	clear(h.suspect)
 	h.Note("the cluster has settled")
 }
