@@ -76,12 +76,14 @@ func admitNode(img *metadata.Image, m *protocol.JoinClusterRequest, local bool) 
 		}
 		node.ID = known.ID
 		node.NoVote = known.NoVote
+		node.BackupDirectory = known.BackupDirectory
 		return node, nil
 	}
 	var err error
 	if node.ID, err = assignID(img, node.ID, m.Address); err != nil {
 		return nil, err
 	}
+	node.BackupDirectory = findBackupDirectory(img, node)
 	broker := img.Broker(node.ID)
 	other := img.Node(node.ID)
 	if local && other == nil || broker == nil || broker.Fenced ||

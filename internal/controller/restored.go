@@ -93,9 +93,29 @@ func generationRecords(img *metadata.Image, parent, id protocol.UUID) (records [
 	if img.Feature(JockoVersion) < generationLevel {
 		records = append(records, &protocol.FeatureLevelRecord{Name: JockoVersion, FeatureLevel: generationLevel})
 	}
+	for n := range img.Nodes() {
+		if n.BackupDirectory != (protocol.UUID{}) { // it refers to an earlier restore
+			r := n.Record()
+			r.BackupDirectoryId = protocol.UUID{}
+			records = append(records, r)
+		}
+	}
 	return append(records, &protocol.ClusterRecord{
 		ClusterId: img.ClusterID(), Generation: id, ParentGeneration: parent, BackupBrokerEpoch: img.LastBrokerEpoch(),
 	})
+}
+
+// findBackupDirectory returns the BackupDirectory of a node that joins with a new metadata directory. Once that node
+// registers, the broker epoch no longer shows whether the directory that it replaces has run in this generation.
+func findBackupDirectory(img *metadata.Image, joining *metadata.Node) (directory protocol.UUID) {
+	replaced := img.Node(joining.ID)
+	switch {
+	case replaced == nil || img.Generation().ID == protocol.UUID{} || replaced.BackupDirectory == joining.Directory:
+		return protocol.UUID{}
+	case replaced.BackupDirectory == protocol.UUID{} && !img.HasRunInGeneration(joining.ID):
+		return replaced.Directory
+	}
+	return replaced.BackupDirectory
 }
 
 // QuorumLossRecords returns the records that let one surviving node continue after the other nodes, and possibly the

@@ -91,12 +91,14 @@ func (m *Membership) checkGeneration(r *protocol.JoinClusterRequest) *protocol.J
 }
 
 // isPartOfRestore reports whether a node has the backup that began the current generation, or an older one, and has not
-// run in that generation. Its metadata log is then a prefix of the cluster's.
+// run in that generation. Its metadata log is then a prefix of the cluster's. Other directories may have run with its ID.
 func isPartOfRestore(img *metadata.Image, r *protocol.JoinClusterRequest) bool {
 	g := img.Generation()
-	b := img.Broker(metadata.BrokerID(r.NodeId))
+	id := metadata.BrokerID(r.NodeId)
+	n := img.Node(id)
+	replacedBeforeRunning := n != nil && n.BackupDirectory == r.DirectoryId
 	return r.Restored && g.Follows(r.Generation) && r.BackupBrokerEpoch <= g.BackupBrokerEpoch &&
-		(b == nil || b.Epoch <= g.BackupBrokerEpoch)
+		(replacedBeforeRunning || !img.HasRunInGeneration(id))
 }
 
 // explainMismatch tells the operator of a rejected node what to do.

@@ -73,6 +73,7 @@ func (b *builder) apply(r Record) error {
 	case *protocol.NodeRecord:
 		b.image.nodes = b.image.nodes.Set(r.NodeId, &Node{
 			ID: BrokerID(r.NodeId), Directory: r.DirectoryId, Address: r.Address, NoVote: r.NoVote,
+			BackupDirectory: r.BackupDirectoryId,
 		})
 		b.touched.nodes = true
 		return nil

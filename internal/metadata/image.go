@@ -247,6 +247,12 @@ func (g Generation) Follows(id protocol.UUID) bool { return g.Parent == id && g.
 // Generation returns the cluster's generation.
 func (i *Image) Generation() Generation { return i.generation }
 
+// HasRunInGeneration reports whether a broker has registered since the backup that began the cluster's generation.
+func (i *Image) HasRunInGeneration(id BrokerID) bool {
+	b := i.Broker(id)
+	return b != nil && b.Epoch > i.generation.BackupBrokerEpoch
+}
+
 // Topic returns the named topic, or nil.
 func (i *Image) Topic(name string) *Topic {
 	t, _ := i.topics.Get(name)

@@ -76,6 +76,8 @@ func randomRecord(t *rapid.T, img *Image) Record {
 			NodeId: id, DirectoryId: protocol.UUID{rapid.Byte().Draw(t, "directory")},
 			Address: rapid.SampledFrom([]string{"", "a:1"}).Draw(t, "address"),
 			NoVote:  rapid.Bool().Draw(t, "no vote"),
+
+			BackupDirectoryId: protocol.UUID{rapid.ByteRange(0, 1).Draw(t, "backup directory")},
 		}
 	case 9:
 		return &protocol.ClusterRecord{

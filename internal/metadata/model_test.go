@@ -176,7 +176,7 @@ func (m *model) lines() []string {
 			b.InControlledShutdown, b.LogDirs, b.CordonedLogDirs))
 	}
 	for id, n := range m.nodes {
-		out = append(out, fmt.Sprint("node ", id, n.DirectoryId, n.Address, n.NoVote))
+		out = append(out, fmt.Sprint("node ", id, n.DirectoryId, n.Address, n.NoVote, n.BackupDirectoryId))
 	}
 	for key, v := range m.configs {
 		out = append(out, "config "+key+"="+v)
@@ -226,7 +226,7 @@ func imageLines(i *Image) []string {
 			b.InControlledShutdown, b.Dirs, b.Cordoned))
 	}
 	for n := range i.Nodes() {
-		out = append(out, fmt.Sprint("node ", n.ID, n.Directory, n.Address, n.NoVote))
+		out = append(out, fmt.Sprint("node ", n.ID, n.Directory, n.Address, n.NoVote, n.BackupDirectory))
 		if i.Node(n.ID) != n || i.NodeOf(n.Directory).Directory != n.Directory {
 			out = append(out, fmt.Sprint("lost node ", n.ID))
 		}

@@ -13,12 +13,16 @@ type Node struct {
 	Directory protocol.UUID // identifies its metadata log; changes if the log is lost
 	Address   string        // last reported host:port of its cluster listener
 	NoVote    bool          // barred by an operator from being a voter
+	// BackupDirectory is the node's Directory in the backup that began the cluster generation, if that was replaced
+	// before it ran in this generation. It is zero otherwise.
+	BackupDirectory protocol.UUID
 }
 
 // Record returns the record that makes the node a member.
 func (n *Node) Record() *protocol.NodeRecord {
 	return &protocol.NodeRecord{
 		NodeId: int32(n.ID), DirectoryId: n.Directory, Address: n.Address, NoVote: n.NoVote,
+		BackupDirectoryId: n.BackupDirectory,
 	}
 }
 

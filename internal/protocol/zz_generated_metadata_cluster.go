@@ -107,6 +107,9 @@ type NodeRecord struct {
 	Address string // v0+
 	// Set if an operator removed the node from the voters. It is then not promoted automatically.
 	NoVote bool // v0+
+	// The node's DirectoryId in the backup that began the cluster generation, if that directory was replaced before it ran
+	// in this generation. It may then still be restored.
+	BackupDirectoryId UUID // v0+, tag 0
 }
 
 // Default sets every field to Kafka's default.
@@ -144,7 +147,16 @@ func (m *NodeRecord) encode(e *Encoder, _ int16) {
 	e.UUID(m.DirectoryId)
 	e.string(true, m.Address)
 	e.Bool(m.NoVote)
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.BackupDirectoryId != (UUID{}) {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.BackupDirectoryId != (UUID{}) {
+		at := e.beginTag(0)
+		e.UUID(m.BackupDirectoryId)
+		e.endTag(at)
+	}
 }
 
 func (m *NodeRecord) decode(d *Decoder, _ int16) {
@@ -152,7 +164,17 @@ func (m *NodeRecord) decode(d *Decoder, _ int16) {
 	m.DirectoryId = d.UUID()
 	m.Address = d.string(true, m.Address)
 	m.NoVote = d.Bool()
-	d.skipTags()
+	m.BackupDirectoryId = UUID{}
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.BackupDirectoryId = d.UUID()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // RemoveNodeRecord is the metadata record of type 102, versions 0, flexible 0+.

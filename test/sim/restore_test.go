@@ -214,6 +214,41 @@ func TestRestoredNodeCompletesQuorum(t *testing.T) {
 	})
 }
 
+// TestLateRestoreAfterEmptyStarts restores the last node after it has run with empty directories. That resumes the
+// partition which only it has. Once its backup has run in the new generation, it cannot be restored again.
+func TestLateRestoreAfterEmptyStarts(t *testing.T) {
+	tier.Integration(t)
+	synctest.Test(t, func(t *testing.T) {
+		d, late := newFixtureWithReplicas(t, 3, 1, config.Map{"auto.balance.enable": "false"}, 5)
+		f := &restoreFixture{partitionFixture: d}
+		for _, m := range f.c.Machines {
+			m.Stop()
+			f.backups = append(f.backups, m.snapshot("/data"))
+		}
+		startEmpty := func() {
+			late.Kill()
+			late.Wipe()
+			f.start(late)
+			time.Sleep(20 * time.Second)
+			late.Stop()
+			f.start(late)
+		}
+		others := []*Machine{f.c.Machines[late.Number%3], f.c.Machines[(late.Number+1)%3]}
+		f.restoreAndStart(others...)
+		startEmpty()
+		startEmpty()
+		f.restore(late, f.backups)
+		f.start(late)
+		f.produce(5, 8)
+		f.consume(8)
+		f.c.awaitHealthy(t)
+
+		startEmpty()
+		f.restore(late, f.backups)
+		late.checkExits("is not part of that restore")
+	})
+}
+
 // TestRecoverFromOneBackup combines a restore with `jocko cluster recover`, because the other backups are lost.
 func TestRecoverFromOneBackup(t *testing.T) {
 	tier.Integration(t)
