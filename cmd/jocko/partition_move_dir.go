@@ -78,7 +78,10 @@ func (c *partitionMoveDir) run(cmd *cobra.Command, args []string) error {
 		}
 		if err == nil && !c.dryRun && len(moves) > 0 {
 			if err = client.StartLogDirMoves(ctx, adm, c.broker, moves); err == nil && !c.cancel {
-				err = awaitLogDirMoves(cmd, moves, describe)
+				var failed []client.LogDirMove
+				if failed, err = awaitLogDirMoves(cmd, moves, describe); len(failed) > 0 {
+					err = client.ExplainFailedLogDirMoves(ctx, adm, c.broker, failed)
+				}
 			}
 		}
 		if err != nil {
@@ -88,8 +91,10 @@ func (c *partitionMoveDir) run(cmd *cobra.Command, args []string) error {
 	})
 }
 
-// awaitLogDirMoves shows the progress of moves until they are finished.
-func awaitLogDirMoves(cmd *cobra.Command, moves []client.LogDirMove, describe func() ([]client.LogDir, error)) error {
+// awaitLogDirMoves shows the progress of moves until all are finished or some have failed, and returns the latter.
+func awaitLogDirMoves(cmd *cobra.Command, moves []client.LogDirMove, describe func() ([]client.LogDir, error)) (
+	[]client.LogDirMove, error,
+) {
 	var total int64
 	for _, m := range moves {
 		total += m.Size
@@ -97,21 +102,21 @@ func awaitLogDirMoves(cmd *cobra.Command, moves []client.LogDirMove, describe fu
 	var copied atomic.Int64
 	defer showByteProgress(cmd.ErrOrStderr(), &copied, func() int64 { return total })()
 	// A response can miss a move's completion between the two directories, so a failure must be seen twice.
-	for delay, failed := 10*time.Millisecond, false; ; delay = min(2*delay, progressPeriod) {
+	for delay, sawFailure := 10*time.Millisecond, false; ; delay = min(2*delay, progressPeriod) {
 		dirs, err := describe()
 		if err != nil {
-			return err
+			return nil, err
 		}
-		pending, left, err := client.LogDirMoveProgress(dirs, moves)
-		if err != nil && failed || err == nil && pending == 0 {
-			return err
+		pending, left, failed := client.LogDirMoveProgress(dirs, moves)
+		if len(failed) > 0 && sawFailure || len(failed) == 0 && pending == 0 {
+			return failed, nil
 		}
-		failed = err != nil
+		sawFailure = len(failed) > 0
 		copied.Store(max(total-left, 0))
 		select {
 		case <-cmd.Context().Done():
 			fmt.Fprintln(cmd.ErrOrStderr(), "\nThe moves continue; `jocko log-dirs --long` shows them, and --cancel stops them.")
-			return cmd.Context().Err()
+			return nil, cmd.Context().Err()
 		case <-time.After(delay):
 		}
 	}

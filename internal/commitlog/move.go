@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
 )
 
 // move copies a log to another log directory (AlterReplicaLogDirs). The future log, in a -future directory, follows
@@ -33,6 +34,9 @@ import (
 // source's checkpoint keeps the log start offset until then.
 type move struct {
 	failures int // failed attempts; accessed only by runMoves
+	// corruptAt is the offset at which an attempt last stopped because the log is corrupt, or nil. It is accessed only
+	// by runMoves.
+	corruptAt *record.Offset
 
 	dirs        *Dirs
 	log         *Log
@@ -66,7 +70,8 @@ const (
 // It returns LOG_DIR_NOT_FOUND if path is not a log directory, and the error of Log.Err if l is offline. It returns a
 // storage error if the destination is offline or already has a directory of the partition, if an earlier move is still
 // being flushed, or if the future log cannot be created. The log then stays where it is, but an earlier move to another
-// directory may have been canceled. Failures of the copying are not reported to the caller.
+// directory may have been canceled. Failures of the copying are not reported to the caller. The move is canceled if
+// it reaches a corrupt batch that is not repaired within ten seconds.
 func (d *Dirs) Move(l *Log, path string) error {
 	i := slices.IndexFunc(d.dirs, func(dir *logDir) bool {
 		return filepath.Clean(dir.path) == filepath.Clean(path)
@@ -232,6 +237,13 @@ func (d *Dirs) runMoves(ctx context.Context) {
 			d.dropMove(m)
 			continue
 		}
+		if m.recordCorruption(err) {
+			d.opt.Logger.Error("partition move to another log directory canceled; replica is corrupt",
+				"topic", m.log.tp.Topic, "partition", m.log.tp.Partition, "to", m.to.path, "error", err)
+			// Unlike dropMove, this assigns the replica back to its directory. It fails only after a switchover.
+			_, _ = d.replaceMove(m.log, m.log.logDir())
+			continue
+		}
 		m.failures++
 		retry := time.NewTimer(moveRetryBackoff)
 		select {
@@ -240,6 +252,18 @@ func (d *Dirs) runMoves(ctx context.Context) {
 		}
 		retry.Stop()
 	}
+}
+
+// recordCorruption takes the error of an attempt, and reports whether an earlier one stopped at the same corrupt batch.
+// A repair has then had moveRetryBackoff. Waiting longer would block a salvage, which may be the only remedy.
+func (m *move) recordCorruption(err error) (persists bool) {
+	if !errors.Is(err, protocol.ErrCorruptMessage) || m.future == nil {
+		return false
+	}
+	at := m.future.End()
+	persists = m.corruptAt != nil && *m.corruptAt == at
+	m.corruptAt = &at
+	return persists
 }
 
 func (d *Dirs) nextMove() *move {
@@ -285,7 +309,6 @@ func (m *move) run(ctx context.Context) error {
 		if err := m.resetIfStale(); err != nil {
 			return err
 		}
-		from := m.future.End()
 		switch near := m.lagBytes() <= moveTail; {
 		case !near && !m.fits():
 			return errDoesNotFit
@@ -295,18 +318,24 @@ func (m *move) run(ctx context.Context) error {
 			}
 			continue // the log may have grown while waiting
 		case near:
-			if done, err := m.switchOver(); done || err != nil {
+			done, err := m.switchOver()
+			if errors.Is(err, protocol.ErrCorruptMessage) && m.future.End() < m.log.End() {
+				m.log.Reverify(m.future.End()) // the read below finds the corruption, which starts its repair
+			} else if done || err != nil {
 				return err
 			}
 		}
 		var err error
-		buf, _, err = m.log.ReadBytes(buf[:0], from, moveChunk, m.log.End(), true)
+		buf, _, err = m.log.ReadBytes(buf[:0], m.future.End(), moveChunk, m.log.End(), true)
 		if errors.Is(err, protocol.ErrOffsetOutOfRange) {
 			continue
 		}
 		if err == nil && len(buf) > 0 {
 			_, err = m.future.AppendFollower(buf)
 			m.dirs.throttleMove(ctx, len(buf))
+			if errors.Is(err, protocol.ErrCorruptMessage) {
+				m.log.Reverify(m.future.End()) // the read relied on an earlier verification
+			}
 		}
 		if err != nil {
 			return err

@@ -456,3 +456,75 @@ func TestUnconfirmedCorruptionBacksOff(t *testing.T) {
 		})
 	}
 }
+
+// moveDir does what `jocko partition move-dir --to` does, for at most a minute.
+func (d partitionFixture) moveDir(m *Machine, to string) error {
+	d.t.Helper()
+	adm, ctx, id := d.admin(), d.t.Context(), int32(m.Number)
+	moves := []client.LogDirMove{{Topic: "corrupt", To: to}}
+	if err := client.StartLogDirMoves(ctx, adm, id, moves); err != nil {
+		d.t.Fatal(err)
+	}
+	for range 60 {
+		time.Sleep(time.Second)
+		dirs, err := client.DescribeLogDirs(ctx, adm, []int32{id}, nil)
+		if err != nil {
+			d.t.Fatal(err)
+		}
+		pending, _, failed := client.LogDirMoveProgress(dirs, moves)
+		if len(failed) > 0 {
+			time.Sleep(time.Second) // the broker assigns the replica back after it has removed the future log
+			return client.ExplainFailedLogDirMoves(ctx, adm, id, failed)
+		}
+		if pending == 0 {
+			return nil
+		}
+	}
+	d.t.Fatalf("the move did not end\n%s", d.c.Log())
+	return nil
+}
+
+// TestMoveOfCorruptReplica moves a replica with undetected corruption to another log directory. That succeeds if it
+// can be repaired. Otherwise it fails with the cause, leaves the replica assigned to its directory, and succeeds after
+// a salvage. A short log is copied only during the switchover.
+func TestMoveOfCorruptReplica(t *testing.T) {
+	tier.Integration(t)
+	for _, tt := range []struct{ replicas, records, corrupt int }{{1, 10, 9}, {1, 200, 20}, {3, 10, 9}, {3, 200, 20}} {
+		t.Run(fmt.Sprint(tt), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				configs := config.Map{"log.dirs": "/data,/more", "auto.balance.enable": "false"}
+				d, m := newFixtureWithReplicas(t, 3, int16(tt.replicas), configs, tt.records)
+				if err := d.moveDir(m, "/data"); err != nil {
+					t.Fatal(err)
+				}
+				assignedDir := func() protocol.UUID {
+					dir, _ := m.process.node.Image().Topic("corrupt").Partitions[0].DirOf(metadata.BrokerID(m.Number))
+					return dir
+				}
+				source := assignedDir()
+				m.corruptRecord(t, tt.corrupt)
+				err := d.moveDir(m, "/more")
+				if tt.replicas > 1 {
+					if err != nil {
+						t.Fatalf("%v\n%s", err, d.c.Log())
+					}
+					d.consume(tt.records)
+					return
+				}
+				if err == nil || !strings.Contains(err.Error(), "the replica is corrupt") || assignedDir() != source {
+					t.Fatalf("got error %v and directory %v, want corruption and %v\n%s", err, assignedDir(), source, d.c.Log())
+				}
+				plan, err := client.PlanSalvage(t.Context(), d.admin(), int32(m.Number), "corrupt", 0, false)
+				if err == nil {
+					_, err = client.ExecuteSalvage(t.Context(), d.admin(), plan)
+				}
+				if err == nil {
+					err = d.moveDir(m, "/more")
+				}
+				if err != nil {
+					t.Fatalf("%v\n%s", err, d.c.Log())
+				}
+			})
+		})
+	}
+}

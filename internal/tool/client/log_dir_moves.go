@@ -106,19 +106,36 @@ func StartLogDirMoves(ctx context.Context, adm Client, broker int32, moves []Log
 	return errors.Join(errs...)
 }
 
-// LogDirMoveProgress returns the number of unfinished moves and the bytes that they have yet to copy. It returns an
-// error if a move was canceled or has failed. A replica that has left the broker counts as finished.
-func LogDirMoveProgress(dirs []LogDir, moves []LogDirMove) (pending int, bytes int64, err error) {
+// LogDirMoveProgress returns the number of unfinished moves, the bytes that they have yet to copy, and the moves that
+// were canceled or have failed. A replica that has left the broker counts as finished.
+func LogDirMoveProgress(dirs []LogDir, moves []LogDirMove) (pending int, bytes int64, failed []LogDirMove) {
 	places := locateReplicas(dirs)
 	for _, m := range moves {
 		switch at := places[replicaKey{topic: m.Topic, partition: m.Partition}]; {
 		case at.future == m.To:
 			pending, bytes = pending+1, bytes+max(at.remaining, 0)
 		case at.current != m.To && at.current != "":
-			err = fmt.Errorf("the move of %s-%d was canceled or has failed: see the broker's log", m.Topic, m.Partition)
+			failed = append(failed, m)
 		}
 	}
-	return pending, bytes, err
+	return pending, bytes, failed
+}
+
+// ExplainFailedLogDirMoves returns an error that names the corrupt replicas among a broker's failed moves, or else the
+// first of those moves. failed must not be empty.
+func ExplainFailedLogDirMoves(ctx context.Context, adm Client, broker int32, failed []LogDirMove) error {
+	corrupt, _, _ := DescribeRepairs(ctx, adm, broker) // without it, the broker's log still has the cause
+	var errs []error
+	for _, l := range corrupt {
+		if slices.ContainsFunc(failed, func(m LogDirMove) bool { return m.Topic == l.Topic && m.Partition == l.Partition }) {
+			errs = append(errs, fmt.Errorf("the move of %s-%d has failed because the replica is corrupt (%s): run "+
+				"`jocko doctor`, and move it again after its repair or salvage", l.Topic, l.Partition, l.Reason))
+		}
+	}
+	if len(errs) > 0 {
+		return errors.Join(errs...)
+	}
+	return fmt.Errorf("the move of %s-%d was canceled or has failed: see the broker's log", failed[0].Topic, failed[0].Partition)
 }
 
 // replicaPlace holds the directories of a replica and of its future log, and the difference of their sizes.
