@@ -29,8 +29,8 @@ type corruptTail struct {
 func (r *recovery) checkTail(s *segment) error {
 	l := r.log
 	c := &logCopy{
-		ctx: context.Background(), env: l.env, path: l.path, durableEnd: r.point, end: max(r.point, r.high),
-		compacted: l.cfg.Compact, buffered: true,
+		ctx: context.Background(), env: l.env, path: l.path, durableEnd: r.point, committedEnd: r.high,
+		end: max(r.point, r.high), compacted: r.compacted, buffered: true,
 	}
 	c.loadCheckpoints()
 	if err := c.listFiles(); err != nil {
@@ -145,7 +145,9 @@ func isGarbled(sc *scan, h corruptHole) (bool, error) {
 	}
 	matches, err := sc.check(h.pos, size, h.stored.CRC())
 	if framed {
-		return !matches, err // an intact batch may have reappeared after a truncation
+		// An intact batch may have reappeared after a truncation. If it fills the hole exactly, only its base offset is wrong.
+		fills := size == h.size && record.Offset(h.stored.LastOffsetDelta())+1 == h.to-h.from
+		return !matches || fills, err
 	}
 	return matches, err // only its length or magic byte is wrong
 }

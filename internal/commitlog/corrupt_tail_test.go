@@ -1,13 +1,17 @@
 package commitlog
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"slices"
+	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // newUnflushedFixture is newRepairFixture after the crash of a process that has flushed nothing, but has checkpointed
@@ -50,7 +54,7 @@ func TestCorruptTail(t *testing.T) {
 		"length":             {flip(4, 11), true, true},
 		"last length":        {flip(last, 10), true, true},
 		"magic":              {flip(startOfEpoch-1, 16), true, true},
-		"base offset":        {flip(1, 7), true, false},
+		"base offset":        {flip(1, 7), true, true},
 		"several":            {func(t *testing.T) { flip(3, 70)(t); flip(40, 65)(t); flip(last, 65)(t) }, true, true},
 		"zeros":              {zero(2, 5), true, false},
 		"zeros at the start": {zero(0, 2), true, false},
@@ -76,6 +80,62 @@ func TestCorruptTail(t *testing.T) {
 				}
 				f.check(t, l, nil)
 			})
+		}
+	}
+}
+
+// The checksum does not cover a base offset, so only the batch's neighbors and the checkpoints can expose a wrong one.
+func TestCorruptBaseOffsetAfterCrash(t *testing.T) {
+	f := newUnflushedFixture(t)
+	killed := f.fs
+	last := len(f.batches) - 1
+	active := slices.IndexFunc(f.batches, func(b storedBatch) bool { return b.file == f.batches[last].file })
+	bits := []int{0, 9, 1, 2, 3, 4, 5, 6, 30, 40, 63}
+	for _, flushed := range []int{0, active + 1, last} {
+		checkpoint := fmt.Appendf(nil, "0\n1\nt 0 %d\n", f.batches[flushed].BaseOffset())
+		for _, i := range []int{0, active - 1, active, active + 1, last - 1, last} {
+			for _, bit := range bits[:tier.Size(2, len(bits))] {
+				for _, policy := range []vfs.Policy{vfs.Written, vfs.Synced} {
+					t.Run(fmt.Sprintf("%d flushed, batch %d, bit %d, %v", flushed, i, bit, policy), func(t *testing.T) {
+						f.fs = killed.Crash(policy, 0)
+						must(t, vfs.WriteAtomic(f.fs, "/d/recovery-point-offset-checkpoint", checkpoint))
+						f.flip(t, i, 7-bit/8, 1<<(bit%8))
+						l, report := scanAndRepair(t, openDirs(t, f.fs, f.opt))
+						if len(report.Missing) > 0 {
+							t.Fatalf("got report %+v", report)
+						}
+						f.check(t, l, nil)
+					})
+				}
+			}
+		}
+	}
+}
+
+// A power failure has lost a write, and the disk has no space to quarantine the batches after it.
+func TestRecoveryOnFullDisk(t *testing.T) {
+	for _, failing := range []vfs.OpKind{vfs.OpMkdirAll, vfs.OpWriteAt} {
+		f := newUnflushedFixture(t)
+		f.zero(t, 2, 4)
+		mem := f.fs.Crash(vfs.Synced, 0)
+		mem.SetCapacity(1 << 30)
+		full := true
+		d := openDirs(t, vfs.NewFault(mem, func(op vfs.Op) error {
+			isCopy := op.Kind == vfs.OpMkdirAll || strings.HasSuffix(op.Path, logSuffix)
+			if full && op.Kind == failing && isCopy && strings.Contains(op.Path, "-stray") {
+				return syscall.ENOSPC
+			}
+			return nil
+		}), f.opt)
+		l := d.Get(repairTP)
+		if _, err := d.Repair(t.Context(), l, nil); !errors.Is(err, ErrNoSpaceForRepair) || len(d.Quarantined("/d")) > 0 {
+			t.Fatalf("%v fails: got error %v and quarantined %v", failing, err, d.Quarantined("/d"))
+		}
+		full = false
+		mem.SetCapacity(2 << 30)
+		l, _ = scanAndRepair(t, d)
+		if l.Err() != nil || l.End() != f.batches[2].BaseOffset() || len(d.Quarantined("/d")) != 1 {
+			t.Fatalf("%v failed: got error %v, end offset %d and quarantined %v", failing, l.Err(), l.End(), d.Quarantined("/d"))
 		}
 	}
 }

@@ -180,7 +180,8 @@ func (d *Dirs) loadLogs(dir *logDir, partitions []foundLog, points *checkpoints)
 	return first
 }
 
-// loadLog loads one log. It returns only file system errors; a corrupt log is registered as offline.
+// loadLog loads one log. It returns only file system errors. A log that is corrupt, or whose recovery does not fit on
+// the disk, is registered as offline.
 func (d *Dirs) loadLog(dir *logDir, f foundLog, points *checkpoints, recoveries chan struct{}) error {
 	l := newLog(d.env, dir, f.tp, filepath.Join(dir.path, f.name), d.opt.Config)
 	if d.opt.ConfigFor != nil {
@@ -198,8 +199,8 @@ func (d *Dirs) loadLog(dir *logDir, f foundLog, points *checkpoints, recoveries 
 	}
 	err := d.openLog(&o, f.link)
 	var code protocol.Error
-	if errors.As(err, &code) {
-		o.markOffline(err)
+	if errors.As(err, &code) || vfs.IsNoSpace(err) {
+		o.markOffline(dir.ioError("load "+f.name, err))
 	} else if err != nil {
 		return fmt.Errorf("load %s: %w", f.name, err)
 	}
@@ -248,9 +249,21 @@ func (d *Dirs) openLog(o *logLoader, link bool) error {
 	return err
 }
 
+// noSpaceToLoadError is the error of a log that could not be loaded because its disk was full.
+type noSpaceToLoadError struct {
+	error
+	free int64 // bytes on the disk afterwards
+}
+
+func (e *noSpaceToLoadError) Unwrap() error { return e.error }
+
 // markOffline takes the log offline and preserves its checkpointed offsets.
 func (o *logLoader) markOffline(err error) {
 	l, p := o.log, &o.points
+	if vfs.IsNoSpace(err) {
+		_, free, _ := l.env.fs.Usage(l.dir.path) // if it is unknown, any free space justifies another attempt
+		err = &noSpaceToLoadError{err, free}
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.segments) == 0 {

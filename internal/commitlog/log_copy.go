@@ -32,13 +32,14 @@ type logCopy struct {
 	orphans []string       // indexes without a .log file
 
 	// end is at least the end of the offsets that were in use. A cursor raises it if the last file has later ones.
-	start, end record.Offset
-	durableEnd record.Offset // the recovery point
-	corruptEnd record.Offset // see corruptTail.end; 0 if there is none
-	compacted  bool          // gaps between offsets are normal
-	compaction CompactionState
-	cleanedTo  record.Offset // see Log.cleanedTo
-	epochs     epochs.Cache  // empty for a quarantined directory
+	start, end   record.Offset
+	durableEnd   record.Offset // the recovery point
+	committedEnd record.Offset // the high watermark
+	corruptEnd   record.Offset // see corruptTail.end; 0 if there is none
+	compacted    bool          // gaps between offsets are normal
+	compaction   CompactionState
+	cleanedTo    record.Offset // see Log.cleanedTo
+	epochs       epochs.Cache  // empty for a quarantined directory
 
 	buffer   vfs.DirectBuffer
 	buffered bool // read through the page cache instead of from the device
@@ -61,7 +62,7 @@ func listLog(ctx context.Context, l *Log) (*logCopy, error) {
 	c := &logCopy{
 		ctx: ctx, env: l.env, log: l, path: l.path, topicID: l.topicID, online: l.err == nil,
 		generation: l.generation.Load(), truncations: l.truncations.Load(),
-		start: l.Start(), durableEnd: l.RecoveryPoint(),
+		start: l.Start(), durableEnd: l.RecoveryPoint(), committedEnd: l.HighWatermark(),
 		// An offline log may not know its end. Every offset below these was in use, and must not be assigned again.
 		end:       max(l.End(), l.RecoveryPoint(), l.HighWatermark(), l.Start()),
 		compacted: l.cfg.Compact, compaction: Compaction(l), cleanedTo: record.Offset(l.cleanedTo.Load()),
@@ -367,8 +368,7 @@ func (c *cursor) readValid(pos int64) (record.Batch, int64, error) {
 		return nil, 0, err
 	}
 	log := c.copy
-	if !log.online && pos == c.pos && belongsBefore(b, c.next, log.durableEnd) &&
-		(!log.compacted || b.LastOffset() > log.durableEnd) { // see recovery.hasRaisedOffset
+	if !log.online && pos == c.pos && log.hasRaisedOffset(b, c.next) {
 		return nil, 0, errTorn
 	}
 	known := log.online || b.LastOffset() < log.durableEnd // the checkpoint may be older than later batches
@@ -379,6 +379,14 @@ func (c *cursor) readValid(pos int64) (record.Batch, int64, error) {
 		}
 	}
 	return b, size, nil
+}
+
+// hasRaisedOffset is recovery.hasRaisedOffset for a batch of an offline log that follows the offset next.
+func (c *logCopy) hasRaisedOffset(b record.Batch, next record.Offset) bool {
+	if c.compacted {
+		return belongsBefore(b, next, c.durableEnd) && b.LastOffset() > c.durableEnd
+	}
+	return belongsBefore(b, next, c.durableEnd) || belongsBefore(b, next, c.committedEnd)
 }
 
 // skipCorruption returns the position of the next candidate batch after the corrupt one at pos, or the file size. It
@@ -432,9 +440,7 @@ func readValidBatch(sc *scan, pos int64, next, limit record.Offset) (record.Batc
 	if !ok {
 		return nil, 0, errTorn
 	}
-	// The checksum does not cover the base offset. If the next batch fits only without this one, it is corrupt.
-	if after, _, err := sc.header(pos + size); err == nil && b.BaseOffset() > next &&
-		next < after.BaseOffset() && after.BaseOffset() < b.NextOffset() {
+	if overlapsSuccessor(sc, b, pos+size, next) {
 		return nil, 0, errTorn
 	}
 	return b, size, nil

@@ -24,6 +24,8 @@ type recovery struct {
 	point record.Offset // the recovery point; all lower offsets were durable
 	high  record.Offset // the checkpointed high watermark
 	clean bool          // the log ended at point when it was closed
+
+	compacted bool // gaps between offsets are normal
 }
 
 func (r *recovery) run() error {
@@ -129,19 +131,37 @@ func (r *recovery) recoverSegment(s *segment, limit record.Offset) (intact bool,
 		if !ok || !s.accepts(b) || b.LastOffset() >= limit || r.hasRaisedOffset(s, b) {
 			return false, nil
 		}
+		resumes := from > 0 && s.size == from // s.next is not known yet, but the index has confirmed this batch
+		if !resumes && overlapsSuccessor(&sc, b, s.size+n, s.next) {
+			return false, nil
+		}
 		s.addBatch(b, l.cfg.IndexInterval)
 		s.checked.to = s.size
 		l.epochs.Reconcile(b.LeaderEpoch(), b.BaseOffset(), b.LastOffset())
 	}
 }
 
-// hasRaisedOffset reports whether b is the last durable batch and has a corrupt base offset. A truncation leaves the
-// recovery point at a batch's last offset, which is not evidence.
+// hasRaisedOffset reports whether b is the last durable or the last committed batch, and has a corrupt base offset. A
+// truncation leaves the recovery point at a batch's last offset, which is not evidence. Neither is the high watermark of
+// a compacted log, whose checkpoint may be older than a truncation.
 func (r *recovery) hasRaisedOffset(s *segment, b record.Batch) bool {
+	if !r.compacted && belongsBefore(b, s.next, r.high) {
+		return true
+	}
 	return belongsBefore(b, s.next, r.point) && (r.clean || b.LastOffset() > r.point)
 }
 
-// belongsBefore reports whether b follows a gap after next, and would end at the recovery point without that gap. No
+// overlapsSuccessor reports whether b follows a gap after next, and the batch at pos fits only if b is left out. The
+// base offset of b, which its checksum does not cover, is then corrupt. b must not be in the buffer of sc.
+func overlapsSuccessor(sc *scan, b record.Batch, pos int64, next record.Offset) bool {
+	if b.BaseOffset() <= next {
+		return false
+	}
+	after, _, err := sc.header(pos)
+	return err == nil && next < after.BaseOffset() && after.BaseOffset() < b.NextOffset()
+}
+
+// belongsBefore reports whether b follows a gap after next, and would end at a checkpointed offset without that gap. No
 // later batch can expose the base offset of a log's last batch.
 func belongsBefore(b record.Batch, next, point record.Offset) bool {
 	return b.BaseOffset() > next && next+record.Offset(b.LastOffsetDelta())+1 == point
@@ -357,21 +377,22 @@ func (s *segment) isPlausibleBatch(b []byte, remaining int64) bool {
 // directory. Files in the partition directory would be deleted with it when the replica moves.
 func (r *recovery) quarantineTail(s *segment, size int64, later []*segment) error {
 	l := r.log
-	path, err := l.createExcerptDir(l.topicID)
-	if err != nil {
-		return err
-	}
-	defer l.dir.quarantined.Store(path, nil)
 	h, err := l.env.fds.reader(l.env.fs, s, l.path)
 	if err != nil {
 		return err
 	}
 	defer h.Unpin()
+	path, err := l.createExcerptDir(l.topicID)
+	if err != nil {
+		return err
+	}
 	if size > s.size {
-		if err := copyRange(l.env.fs, filepath.Join(path, offsetFile(s.next, logSuffix)), h.file, s.size, size); err != nil {
-			return err
+		err := copyRange(l.env.fs, filepath.Join(path, offsetFile(s.next, logSuffix)), h.file, s.size, size)
+		if err != nil { // a partial copy would keep a full disk full
+			return errors.Join(err, l.env.fs.RemoveAll(path))
 		}
 	}
+	defer l.dir.quarantined.Store(path, nil)
 	for _, g := range later {
 		if g.size == 0 {
 			continue

@@ -33,8 +33,9 @@ type RepairReport struct {
 	History History
 }
 
-// ErrNoSpaceForRepair means that a segment cannot be repaired in place, and that its replacement does not fit.
-var ErrNoSpaceForRepair = fmt.Errorf("%w: no space to rewrite the corrupt segment", protocol.ErrKafkaStorageError)
+// ErrNoSpaceForRepair means that a segment cannot be repaired in place, and that its replacement does not fit. It also
+// means that recovery has no space to quarantine the end of a segment.
+var ErrNoSpaceForRepair = fmt.Errorf("%w: no space to repair the log", protocol.ErrKafkaStorageError)
 
 // Repair replaces the corrupt and missing batches of l with those of the first source that has them in the same leader
 // epochs. It scans the segments that were found to be corrupt, or all of them if l is offline. l stays in use, and no
@@ -44,6 +45,9 @@ var ErrNoSpaceForRepair = fmt.Errorf("%w: no space to rewrite the corrupt segmen
 // cannot be read or written, l changes repeatedly or ctx ends. Only a failed fsync takes the log directory offline. The
 // report is valid even with an error.
 func (d *Dirs) Repair(ctx context.Context, l *Log, sources []Source) (RepairReport, error) {
+	if failure, ok := errors.AsType[*noSpaceToLoadError](l.Err()); ok {
+		return checkSpaceToReload(l, failure.free)
+	}
 	for !l.repairing.CompareAndSwap(false, true) {
 		if err := sleep(ctx, acquireBackoff); err != nil {
 			return RepairReport{}, storageError(err)
@@ -68,6 +72,19 @@ func (d *Dirs) Repair(ctx context.Context, l *Log, sources []Source) (RepairRepo
 		return r.report, ErrNoSpaceForRepair
 	}
 	return r.report, storageError(err)
+}
+
+// checkSpaceToReload is Repair for a log that could not be loaded on a full disk. Another attempt rescans the log, so it
+// waits until more space is free than after the last one.
+func checkSpaceToReload(l *Log, freeBefore int64) (RepairReport, error) {
+	_, free, err := l.env.fs.Usage(l.Dir())
+	if err != nil {
+		return RepairReport{}, storageError(err)
+	}
+	if free <= freeBefore {
+		return RepairReport{}, ErrNoSpaceForRepair
+	}
+	return RepairReport{NeedsReload: true}, nil
 }
 
 // repairer is one attempt to repair a log.
