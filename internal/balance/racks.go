@@ -5,15 +5,18 @@ import (
 	"slices"
 )
 
-// separateUnknownRacks gives each broker without a rack one of its own if other brokers have racks. As a single rack,
-// they would send a replica of every partition to the first broker that has one.
+// PlaceholderRack returns the rack to assume for a broker without one if other brokers have racks. Each gets its own: as
+// a single rack, they would send a replica of every partition to the first broker that has one.
+func PlaceholderRack(broker int32) string { return fmt.Sprint("\x00", broker) }
+
+// separateUnknownRacks gives each broker without a rack its PlaceholderRack if other brokers have racks.
 func (p *planner) separateUnknownRacks() {
 	if !slices.ContainsFunc(p.brokers, func(b *broker) bool { return b.hasRack }) {
 		return
 	}
 	for _, b := range p.brokers {
 		if !b.hasRack {
-			b.Rack = fmt.Sprint("\x00", b.ID)
+			b.Rack = PlaceholderRack(b.ID)
 		}
 	}
 }

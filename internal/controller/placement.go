@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/travisjeffery/jocko/internal/balance"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -42,8 +43,7 @@ func newPlacer(img *metadata.Image, r *rand.Rand, s *diskStates) *placer {
 		if b.Rack != nil {
 			c.rack = *b.Rack
 		} else if hasRacks {
-			// As one rack, the brokers without one would put a replica of every partition on the first that gets one.
-			c.rack = fmt.Sprint("\x00", b.ID)
+			c.rack = balance.PlaceholderRack(int32(b.ID))
 		}
 		switch {
 		case isCordoned(b), img.BrokerIntent(b.ID).Decommission:

@@ -374,7 +374,7 @@ func (h *aged) backUp() {
 	for _, m := range h.members {
 		root := h.t.TempDir()
 		for _, dir := range h.dirs {
-			copyTree(h, m.Volumes[dir].disk, dir, vfs.OS(), root+dir)
+			readTree(h.t, m.Volumes[dir].disk, dir).writeTo(h.t, vfs.OS(), root+dir)
 		}
 		h.backup.dirs[m] = filepath.Join(root, "backup")
 		_, err := backup.Create(h.t.Context(), h.layoutIn(root), h.backup.dirs[m], new(backup.Progress))
@@ -411,7 +411,7 @@ func (h *aged) restore() {
 		chaos.Must(h.t, manifest.Restore(h.t.Context(), h.backup.dirs[m], h.layoutIn(root), new(backup.Progress)))
 		m.Volumes = h.newVolumes(h.dirs)
 		for _, dir := range h.dirs {
-			copyTree(h, vfs.OS(), root+dir, m.Volumes[dir].disk, dir)
+			readTree(h.t, vfs.OS(), root+dir).writeTo(h.t, m.Volumes[dir].disk, dir)
 		}
 		chaos.Must(h.t, os.RemoveAll(root))
 	}
@@ -426,26 +426,5 @@ func (h *aged) restore() {
 		m.Volumes = h.newVolumes(h.dirs)
 		h.members = append(h.members, m)
 		h.start(m)
-	}
-}
-
-// copyTree copies a directory from one file system to another.
-func copyTree(h *aged, from vfs.FS, fromDir string, to vfs.FS, toDir string) {
-	chaos.Must(h.t, to.MkdirAll(toDir))
-	entries, err := from.ReadDir(fromDir)
-	chaos.Must(h.t, err)
-	for _, e := range entries {
-		source, target := fromDir+"/"+e.Name, toDir+"/"+e.Name
-		if e.IsDir {
-			copyTree(h, from, source, to, target)
-			continue
-		}
-		data, err := vfs.ReadFile(from, source)
-		chaos.Must(h.t, err)
-		f, err := to.Create(target)
-		chaos.Must(h.t, err)
-		_, err = f.WriteAt(data, 0)
-		chaos.Must(h.t, err)
-		chaos.Must(h.t, f.Close())
 	}
 }

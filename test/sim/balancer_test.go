@@ -498,7 +498,7 @@ func TestImpossibleOperationsAreRejected(t *testing.T) {
 // TestMoveToSmallDiskNeedsConsent adds a broker whose disk holds half of a topic.
 func TestMoveToSmallDiskNeedsConsent(t *testing.T) {
 	t.Parallel()
-	withBrokers(t, 1, config.Map{"internal.log.segment.bytes": "200000", usagePercent: "85"}, nil, func(t *testing.T, c *Cluster) {
+	withBrokers(t, 1, config.Map{usagePercent: "85"}, nil, func(t *testing.T, c *Cluster) {
 		c.createFilled("t", 1, -1, 2000)
 		c.addBroker(config.Map{"log.dir.capacity.bytes": "10000000"})
 		time.Sleep(time.Minute)

@@ -126,7 +126,7 @@ func (l *diskLedger) findCopies(t *testing.T, machines []*Machine) map[*committe
 	for _, m := range machines {
 		for _, dir := range slices.Sorted(maps.Keys(m.Volumes)) {
 			disk := m.Volumes[dir].disk
-			walkFiles(t, disk, "", func(path string, data []byte) {
+			walkTree(t, disk, "", func(path string, data []byte) {
 				if strings.Contains(path, "-delete/") || strings.HasSuffix(path, ".deleted") {
 					return // already deleted, although its blocks are freed later
 				}
@@ -207,22 +207,6 @@ func (c batchCopy) corrupt(t *testing.T, r *rand.Rand, b *committedBatch, from i
 	chaos.Must(t, f.Close())
 	b.corrupted = true
 	return position
-}
-
-// walkFiles calls visit for each file below dir, in the order of their names.
-func walkFiles(t *testing.T, fsys vfs.FS, dir string, visit func(path string, data []byte)) {
-	entries, err := fsys.ReadDir(dir + "/")
-	chaos.Must(t, err)
-	for _, e := range entries {
-		path := dir + "/" + e.Name
-		if e.IsDir {
-			walkFiles(t, fsys, path, visit)
-			continue
-		}
-		data, err := vfs.ReadFile(fsys, path)
-		chaos.Must(t, err)
-		visit(path, data)
-	}
 }
 
 // summarizeBatches lists batches as offset ranges by partition.

@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/chaos"
 	"github.com/travisjeffery/jocko/test/tier"
 )
 
@@ -44,45 +46,49 @@ func forEachLayout(t *testing.T, unit bool, test func(*testing.T, config.Map)) {
 // dirSnapshot is the contents of a directory tree, by path below its root. A directory's path ends with a slash.
 type dirSnapshot map[string]string
 
-// snapshot returns the current contents of dir.
-func (m *Machine) snapshot(dir string) dirSnapshot {
-	m.c.t.Helper()
-	entries, err := m.disk.ReadDir(dir)
-	if err != nil {
-		m.c.t.Fatal(err)
-	}
-	v := dirSnapshot{"/": ""}
+// walkTree calls visit for dir and everything below it, in the order of their names. A directory's path ends with a
+// slash, and it has no data.
+func walkTree(t *testing.T, fsys vfs.FS, dir string, visit func(path string, data []byte)) {
+	visit(dir+"/", nil)
+	entries, err := fsys.ReadDir(dir + "/")
+	chaos.Must(t, err)
 	for _, e := range entries {
+		path := dir + "/" + e.Name
 		if e.IsDir {
-			for path, data := range m.snapshot(dir + "/" + e.Name) {
-				v["/"+e.Name+path] = data
-			}
+			walkTree(t, fsys, path, visit)
 			continue
 		}
-		b, err := vfs.ReadFile(m.disk, dir+"/"+e.Name)
-		if err != nil {
-			m.c.t.Fatal(err)
-		}
-		v["/"+e.Name] = string(b)
+		data, err := vfs.ReadFile(fsys, path)
+		chaos.Must(t, err)
+		visit(path, data)
 	}
+}
+
+// readTree returns the current contents of dir.
+func readTree(t *testing.T, fsys vfs.FS, dir string) dirSnapshot {
+	v := make(dirSnapshot)
+	walkTree(t, fsys, dir, func(path string, data []byte) { v[strings.TrimPrefix(path, dir)] = string(data) })
 	return v
 }
+
+// writeTo durably creates the tree at dir.
+func (v dirSnapshot) writeTo(t *testing.T, fsys vfs.FS, dir string) {
+	for _, path := range slices.Sorted(maps.Keys(v)) {
+		chaos.Must(t, fsys.MkdirAll(dir+path[:strings.LastIndex(path, "/")]))
+		if !strings.HasSuffix(path, "/") {
+			chaos.Must(t, vfs.WriteAtomic(fsys, dir+path, []byte(v[path])))
+		}
+	}
+}
+
+// snapshot returns the current contents of dir.
+func (m *Machine) snapshot(dir string) dirSnapshot { return readTree(m.c.t, m.disk, dir) }
 
 // mount replaces dir on a stopped machine with v, which is nil for an empty directory.
 func (m *Machine) mount(dir string, v dirSnapshot) {
 	m.c.t.Helper()
-	err := m.disk.RemoveAll(dir)
-	for path, data := range v {
-		if err == nil {
-			err = m.disk.MkdirAll(dir + path[:strings.LastIndex(path, "/")])
-		}
-		if err == nil && !strings.HasSuffix(path, "/") {
-			err = vfs.WriteAtomic(m.disk, dir+path, []byte(data))
-		}
-	}
-	if err != nil {
-		m.c.t.Fatal(err)
-	}
+	chaos.Must(m.c.t, m.disk.RemoveAll(dir))
+	v.writeTo(m.c.t, m.disk, dir)
 }
 
 // restartOn restarts a machine with v at /data, lets the cluster settle, and returns the volume that was there.
