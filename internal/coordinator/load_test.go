@@ -132,6 +132,7 @@ func (g gatedLog) BoundsAsLeader(e record.LeaderEpoch) (start, end record.Offset
 // A load replays its last chunk after its reader has exited, while another partition's log is being read. The two
 // must not share buffers.
 func TestLoadKeepsBuffersUntilLastChunk(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // a pool reuses a released buffer only on the same processor
 	logs := [2]*coordtest.Log{filledLog(t, 0, 200), filledLog(t, 1, 200)}
 	synctest.Test(t, func(t *testing.T) {
 		gate, resume := make(chan struct{}), make(chan struct{})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -464,6 +465,14 @@ func TestLogCreationDoesNotHoldPartitionLock(t *testing.T) {
 // TestMissingDirKeepsPartitionsOffline checks that a log that may be in a missing directory is never recreated,
 // whatever happens after startup.
 func TestMissingDirKeepsPartitionsOffline(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // the config change must replace a target that is still queued
+	t.Run("removed from log.dirs", func(t *testing.T) { restartWithoutDir(t, false) })
+	t.Run("failed before the assignment", func(t *testing.T) { restartWithoutDir(t, true) })
+}
+
+// restartWithoutDir restarts a broker without the second of its log directories. If that has failed, the metadata does
+// not say which logs it holds.
+func restartWithoutDir(t *testing.T, failed bool) {
 	fs := vfs.NewVolatile()
 	f := newFixture(t, fixtureOptions{fs: fs, paths: []string{"/a", "/b"}})
 	var ids []protocol.UUID
@@ -475,13 +484,29 @@ func TestMissingDirKeepsPartitionsOffline(t *testing.T) {
 	for i := range int32(2) {
 		p := f.partition("t", i)
 		f.mustAppend(p, 3, 10)
+		if failed {
+			continue
+		}
 		f.apply(&protocol.PartitionChangeRecord{
 			TopicId: p.TopicID, PartitionId: i, Leader: -2, LeaderRecoveryState: -1,
 			Directories: []protocol.UUID{p.Log().DirID()},
 		})
 	}
 	f.shutdown()
-	g := newFixture(t, fixtureOptions{fs: fs, paths: []string{"/a"}})
+	restarted := fixtureOptions{fs: fs, paths: []string{"/a"}}
+	if failed {
+		restarted.paths = append(restarted.paths, "/b")
+		restarted.fs = vfs.NewFault(fs, func(op vfs.Op) error {
+			if strings.HasPrefix(op.Path, "/b") {
+				return syscall.EIO
+			}
+			return nil
+		})
+	}
+	g := newFixture(t, restarted)
+	if failed {
+		<-g.offline
+	}
 	g.image = f.image
 	c := &protocol.ConfigRecord{
 		ResourceType: metadata.TopicResource, ResourceName: "t", Name: "retention.ms",
