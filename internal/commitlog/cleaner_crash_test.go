@@ -11,6 +11,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // cleanScenario builds a log to compact, with several segment groups, an aborted and a committed transaction,
@@ -129,7 +130,7 @@ func TestCleanerCrash(t *testing.T) {
 	}
 	for op := first; op <= last; op++ {
 		for _, policy := range vfs.Policies() {
-			seeds := uint64(3)
+			seeds := tier.Size[uint64](1, 3)
 			if policy == vfs.Prefix {
 				seeds = uint64(s.fs.Unsynced(op) + 1)
 			}

@@ -601,7 +601,7 @@ func (m *model) checkTimeLookup(l *Log) error {
 // TestCrash simulates power failures at random points of random workloads, under every crash policy, and checks the
 // recovered log.
 func TestCrash(t *testing.T) {
-	states := tier.Size(1000, crashStates)
+	states := tier.Size(500, crashStates)
 	if n, err := strconv.Atoi(os.Getenv("JOCKO_CRASH_STATES")); err == nil {
 		states = n
 	}

@@ -235,7 +235,7 @@ func TestMoveCanceledDuringAssignment(t *testing.T) {
 // TestMoveCrashResolvedByAssignment simulates a power failure after each operation of a move, and resolves
 // duplicates with the assignment at that time. All durability guarantees must hold.
 func TestMoveCrashResolvedByAssignment(t *testing.T) {
-	for seed := range tier.Size[uint64](2, 3) {
+	for seed := range tier.Size[uint64](1, 3) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			fs, opt, m := vfs.NewMem(), testOptions("/a", "/b"), &moveLedger{}
 			opt.Config.SegmentBytes, opt.Config.IndexInterval = 4000, 300

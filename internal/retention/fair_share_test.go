@@ -195,7 +195,8 @@ func TestExemptTopicsDisplaceNothing(t *testing.T) {
 // Beside an exempt flood, the former keep their size while they write, and the latter keeps its share.
 func TestExemptTopicsShrinkNothing(t *testing.T) {
 	for name, add := range exemptions {
-		for _, sizes := range [][]int64{{250 * mb, 250 * mb, 200 * mb}, {700 * mb}} {
+		victimSizes := [][]int64{{250 * mb, 250 * mb, 200 * mb}, {700 * mb}}
+		for _, sizes := range victimSizes[:tier.Size(1, len(victimSizes))] {
 			forEachSeed(t, func(m *modelDisk) error {
 				var victims []int
 				var want int64

@@ -12,13 +12,18 @@ func TestInvariantsHold(t *testing.T) {
 	for name, may := range map[string]budget{
 		"a shrink and an unknown outcome":  budgetOf(records, shrinks, unknown),
 		"a crash and a shrink":             budgetOf(records, crashes, shrinks),
-		"a crash and a stop":               budgetOf(records, crashes, stops),
-		"two fences and a shrink":          budgetOf(records, shrinks, fences, fences),
 		"a fence, a shrink and a delay":    budgetOf(records, fences, shrinks, delays),
 		"a fence, an election and a delay": budgetOf(records, records, fences, elections, delays),
 	} {
 		t.Run(name, func(t *testing.T) { checkAllStates(t, may, 0) })
 	}
+}
+
+// TestInvariantsHoldInLargerSpaces is TestInvariantsHold for the budgets with the most states.
+func TestInvariantsHoldInLargerSpaces(t *testing.T) {
+	tier.Integration(t)
+	t.Run("a crash and a stop", func(t *testing.T) { checkAllStates(t, budgetOf(records, crashes, stops), 0) })
+	t.Run("two fences and a shrink", func(t *testing.T) { checkAllStates(t, budgetOf(records, shrinks, fences, fences), 0) })
 }
 
 // TestInvariantsHoldWithReplacedVolumes lets a volume be replaced and return. With min.insync.replicas=1, it can be

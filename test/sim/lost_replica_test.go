@@ -12,6 +12,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // removals are changes to a partition's directory that make the whole log unusable.
@@ -37,9 +38,10 @@ var stopModes = []struct {
 // is lost.
 func TestLostReplica(t *testing.T) {
 	t.Parallel()
-	for _, loss := range removals {
-		for _, stopMode := range stopModes {
+	for i, loss := range removals {
+		for j, stopMode := range stopModes {
 			t.Run(loss.name+", "+stopMode.name, func(t *testing.T) {
+				tier.Sample(t, i+j, len(stopModes))
 				synctest.Test(t, func(t *testing.T) {
 					d, first := newPartitionFixture(t, 3, config.Map{}, 100)
 					time.Sleep(10 * time.Second) // checkpoints are written
@@ -60,9 +62,10 @@ func TestLostReplica(t *testing.T) {
 // log, which would make the others truncate theirs. An operator can elect one of them instead.
 func TestOnlyISRMemberLosesLog(t *testing.T) {
 	t.Parallel()
-	for _, loss := range removals {
-		for _, stopMode := range stopModes {
+	for i, loss := range removals {
+		for j, stopMode := range stopModes {
 			t.Run(loss.name+", "+stopMode.name, func(t *testing.T) {
+				tier.Sample(t, i+j, len(stopModes))
 				synctest.Test(t, func(t *testing.T) {
 					loseOnlyInSync(t, "/data,/more", func(_ partitionFixture, m *Machine) { m.lose(t, stopMode.end, loss.lose) })
 				})

@@ -22,6 +22,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/test/chaos"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestClusterPowerLossCampaign cuts power to brokers mid-operation while clients write. A disk may lose some or all
@@ -32,7 +33,7 @@ import (
 // up identical.
 func TestClusterPowerLossCampaign(t *testing.T) {
 	const each = 15
-	for seed, left := *chaos.SeedFlag, max(*chaos.KillsFlag, 5); left > 0 && !t.Failed(); seed, left = seed+1, left-each {
+	for seed, left := *chaos.SeedFlag, max(*chaos.KillsFlag, tier.Size(2, 5)); left > 0 && !t.Failed(); seed, left = seed+1, left-each {
 		synctest.Test(t, func(t *testing.T) { losePower(t, seed, min(left, each)) })
 	}
 }

@@ -33,6 +33,15 @@ func Size[N ~int | ~uint64](sample, all N) N {
 	return sample
 }
 
+// Sample runs one in every n cases of a table in the unit tier, and the others in the integration tier. Call it first
+// in the subtest of case i.
+func Sample(t testing.TB, i, n int) {
+	t.Helper()
+	if i%n != 0 {
+		Integration(t)
+	}
+}
+
 // RelaxGC makes the unit tier collect garbage a quarter as often. Call it from TestMain in a package whose tests copy
 // in-memory disks: their live heap is small, and collecting it takes a quarter of their time.
 func RelaxGC() {

@@ -26,6 +26,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/script"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestScripts runs the scripts in testdata. They send requests to a single-partition coordinator, advance time, and
@@ -380,7 +381,7 @@ func init() {
 func TestScriptsWithFailures(t *testing.T) {
 	script.Run(t, "testdata/*.txt", func(t *testing.T, file *script.Script) {
 		appends := 0
-		for n := 0; n <= appends; n++ { // the first run, where none fails, counts them
+		for n := 0; n <= appends; n += tier.Size(3, 1) { // the first run, where none fails, counts them
 			synctest.Test(t, func(t *testing.T) { appends = max(appends, runFailing(t, file, n)) })
 		}
 	})
