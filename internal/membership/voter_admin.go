@@ -140,6 +140,22 @@ func (v *view) mayVote(s metadata.QuorumMember) bool {
 	return n != nil && !n.NoVote
 }
 
+// nextForBarredVoter returns the step that is due to take the vote from a barred voter. ok is false if there is none.
+//
+// A successor is promoted first, even if it has only just joined. Otherwise three voters would be two until it is
+// stable, and the loss of one disk in that time would be the loss of the quorum.
+func (v *view) nextForBarredVoter() (c change, ok bool) {
+	barred, ok := v.barredVoter()
+	if !ok {
+		return change{}, false
+	}
+	successor, candidates := v.bestCandidate(v.isHealthy)
+	if candidates > 0 && len(v.quorum.Voters)%2 == 1 {
+		return change{promote, Member{successor.Directory, v.addressOf(successor)}}, true
+	}
+	return change{demote, Member{Directory: barred.Directory}}, true
+}
+
 // barredVoter returns a voter that an operator has barred from voting. It picks the leader last, because demoting it
 // forces an election.
 func (v *view) barredVoter() (barredVoter metadata.QuorumMember, ok bool) {

@@ -158,7 +158,7 @@ type view struct {
 //
 //  1. A member that is not in the quorum is added as a non-voter.
 //  2. A dead server that is not a member is removed.
-//  3. A voter barred by an operator is demoted, as is one of two voters that is shutting down.
+//  3. A voter barred by an operator is replaced or demoted, and one of two voters that is shutting down is demoted.
 //     An only voter that is shutting down promotes a successor (shutdown.go).
 //  4. With too many voters, one is demoted, preferably a dead one. An even count that
 //     includes a dead voter is too many if no candidate can make it odd.
@@ -180,14 +180,14 @@ func nextChange(v view) change {
 			return change{remove, Member{Directory: s.Directory}}
 		}
 	}
-	if s, ok := v.barredVoter(); ok {
-		return change{demote, Member{Directory: s.Directory}}
+	if c, ok := v.nextForBarredVoter(); ok {
+		return c
 	}
 	if c, ok := v.nextForShutdown(); ok {
 		return c
 	}
 	have, want := len(v.quorum.Voters), targetVoters(len(all))
-	best, candidates := v.bestCandidate()
+	best, candidates := v.bestCandidate(v.isStable)
 	hasDead := slices.ContainsFunc(v.quorum.Voters, v.isDead)
 	if have > want || have%2 == 0 && hasDead && candidates == 0 {
 		if s, ok := v.voterToDemote(); ok {
@@ -257,18 +257,19 @@ func (v *view) addressOf(s metadata.QuorumMember) string {
 	return ""
 }
 
-// bestCandidate returns the next server to promote, a stable one in the rack with the fewest voters, and the number
-// of stable candidates.
-func (v *view) bestCandidate() (best metadata.QuorumMember, stable int) {
+// bestCandidate returns the next server to promote, a ready one in the rack with the fewest voters, and the number
+// of ready candidates.
+func (v *view) bestCandidate(isReady func(metadata.QuorumMember) bool) (best metadata.QuorumMember, candidates int) {
 	for _, s := range v.quorum.Observers {
-		if !v.isStable(s) || !v.mayVote(s) || v.isStopping(s) {
+		if !isReady(s) || !v.mayVote(s) || v.isStopping(s) {
 			continue
 		}
-		if stable++; stable == 1 || v.compare(s, best) < 0 {
+		candidates++
+		if candidates == 1 || v.compare(s, best) < 0 {
 			best = s
 		}
 	}
-	return best, stable
+	return best, candidates
 }
 
 // isStable reports whether a server has been healthy for long enough to get a vote. A new leader knows no history.

@@ -15,8 +15,8 @@ import (
 )
 
 // quorumOf parses the view of the leader, which is the first voter. In "1a 2b- 3b| 4c 5c? 6!", servers 1 to 3 are
-// voters and the rest are not. A letter is a rack, - marks a dead server, ? one that has just become healthy, and !
-// one that is not a cluster member.
+// voters and the rest are not. A letter is a rack, - marks a dead server, ? one that has just become healthy, !
+// one that is not a cluster member, and x one that is barred from voting.
 func quorumOf(t *testing.T, text string) view {
 	t.Helper()
 	now := time.Unix(1000, 0)
@@ -28,7 +28,7 @@ func quorumOf(t *testing.T, text string) view {
 	votes, others, _ := strings.Cut(text, "|")
 	for i, list := range []string{votes, others} {
 		for _, s := range strings.Fields(list) {
-			number := strings.TrimRight(s, "abcdef-?!")
+			number := strings.TrimRight(s, "abcdef-?!x")
 			id, err := strconv.Atoi(number)
 			if err != nil {
 				t.Fatal(err)
@@ -45,9 +45,10 @@ func quorumOf(t *testing.T, text string) view {
 				delete(v.healthySince, m.Directory)
 			}
 			if !strings.Contains(s, "!") {
-				records = append(records, (&metadata.Node{ID: m.ID, Directory: m.Directory}).Record())
+				node := metadata.Node{ID: m.ID, Directory: m.Directory, NoVote: strings.Contains(s, "x")}
+				records = append(records, node.Record())
 			}
-			if rack := strings.Trim(s, "0123456789-?!"); rack != "" {
+			if rack := strings.Trim(s, "0123456789-?!x"); rack != "" {
 				records = append(records, &protocol.RegisterBrokerRecord{
 					BrokerId: int32(id), BrokerEpoch: int64(id), Rack: &rack,
 				})
@@ -98,6 +99,14 @@ func TestNextChange(t *testing.T) {
 		{"1 2 3 | 4!", "nothing", "or is about to"},
 		{"1 2 3!- | 4", "remove 3", "a disk that was lost, and its vote"},
 		{"1 2- 3!- | 4", "nothing", "which needs the others"},
+		{"1 2x 3 |", "demote 2", "a barred voter"},
+		{"1x 2 3 |", "demote 1", "also if it is the leader"},
+		{"1x 2x 3 |", "demote 2", "but the leader is last"},
+		{"1 2x 3- |", "nothing", "the others must have a healthy majority"},
+		{"1 3 | 2x", "nothing", "it is not promoted again"},
+		{"1 2x 3 | 4?", "promote 4", "its successor is promoted first, without waiting"},
+		{"1 2x 3 4 | 5", "demote 2", "one successor is enough"},
+		{"1 2x 3 | 4- 5x", "demote 2", "no server can succeed it"},
 		{"1a 2a 3b | 4c", "promote 4", "a third rack"},
 		{"1a 2a 3b 4c |", "demote 2", "instead of two in one"},
 		{"1a 2b 3c | 4a 5b- 6c-", "nothing", "racks are balanced"},
