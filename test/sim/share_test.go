@@ -243,6 +243,42 @@ func TestShareOffsetReset(t *testing.T) {
 	})
 }
 
+// A group whose state is lost starts again at share.auto.offset.reset. The checks for that do not reset intact state.
+func TestLostShareStateIsInitializedAgain(t *testing.T) {
+	t.Parallel()
+	configs := config.Map{"share.coordinator.state.topic.num.partitions": "1"}
+	withShareGroup(t, 1, 1, configs, func(t *testing.T, f shareFixture) {
+		m := f.Machines[0]
+		f.createTopic("jobs", 1, 1, nil)
+		f.configureGroup(config.Map{"share.auto.offset.reset": "earliest"})
+		f.produce("jobs", 3)
+		expectDeliveries := func(want int) {
+			t.Helper()
+			cl := f.Client(f.Machines, kgo.ShareGroup(shareGroup), kgo.ConsumeTopics("jobs"))
+			defer cl.Close()
+			ctx, cancel := context.WithTimeout(t.Context(), 150*time.Second)
+			defer cancel()
+			got := 0
+			for ctx.Err() == nil {
+				got += cl.PollFetches(ctx).NumRecords()
+				time.Sleep(time.Second)
+			}
+			if got != want {
+				t.Fatalf("got %d deliveries, want %d\n%s", got, want, f.Log())
+			}
+		}
+		expectDeliveries(3)
+		m.Stop()
+		m.Start()
+		expectDeliveries(0)
+		_, err := f.admin.DeleteTopic(t.Context(), share.Topic)
+		chaos.Must(t, err)
+		m.Stop()
+		m.Start()
+		expectDeliveries(3)
+	})
+}
+
 func TestShareFetchQuota(t *testing.T) {
 	t.Parallel()
 	withShareGroup(t, 1, 1, nil, func(t *testing.T, f shareFixture) {

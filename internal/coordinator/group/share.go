@@ -3,6 +3,7 @@ package group
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator"
@@ -16,6 +17,8 @@ type shareGroup struct {
 	membership[shareMember, *shareMember, assignment]
 	topics     map[string]int // number of members subscribed to each topic
 	partitions sharePartitions
+	// stateCheckedAt is when this coordinator last began restoreLostState. It is not stored.
+	stateCheckedAt time.Time
 }
 
 // shareMember is a member of a share group. It is immutable; updates create a copy.

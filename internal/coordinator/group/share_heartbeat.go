@@ -42,7 +42,7 @@ func (c *Coordinator) ShareGroupHeartbeat(ctx context.Context, cl Client,
 		if err := h.run(cl); err != nil {
 			return nil, err
 		}
-		if h.needsInitialization() {
+		if h.needsInitialization() || h.g.isStateCheckDue() {
 			c.startShareInitialization(m.sh, req.GroupId)
 		}
 		a.Set(h.response())

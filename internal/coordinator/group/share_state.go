@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator"
@@ -208,11 +209,42 @@ func (c *Coordinator) startShareInitialization(sh *coordinator.Shard, id string)
 		ctx, cancel := context.WithTimeout(c.ctx, config.GroupShareInitializeRetryIntervalMs.In(c.options.Config()))
 		defer cancel()
 		change := shareChange{state: c.options.ShareState, shard: sh, group: id}
-		err := errors.Join(change.initializeSubscribed(ctx), change.fenceInterruptedResets(ctx))
+		err := errors.Join(change.restoreLostState(ctx), change.initializeSubscribed(ctx), change.fenceInterruptedResets(ctx))
 		if err != nil && c.ctx.Err() == nil && !errors.Is(err, protocol.ErrNotCoordinator) {
 			c.options.Logger.Warn("failed to initialize share group state", "group", id, "error", err)
 		}
 	})
+}
+
+// stateCheckInterval is how often a group with members checks that its partitions still have state.
+const stateCheckInterval = time.Minute
+
+func (g *shareGroup) isStateCheckDue() bool { return time.Since(g.stateCheckedAt) >= stateCheckInterval }
+
+// restoreLostState initializes the partitions again whose state was lost, for example to a salvage or an unclean
+// election. They could otherwise never be consumed. It does not read the state first, because a former share coordinator
+// could respond. Instead, the request has an epoch that any existing state fences.
+func (c shareChange) restoreLostState(ctx context.Context) error {
+	entries, err := c.runStep(ctx, false, func(s *shareStep) (entries []share.Entry, _ error) {
+		if !s.group.isStateCheckDue() {
+			return nil, nil
+		}
+		s.group.stateCheckedAt = time.Now()
+		assignable := s.partitions.assignable()
+		for _, topic := range sortedTopics(assignable) {
+			entries = s.appendEntries(entries, topic, assignable[topic], share.UninitializedOffset)
+		}
+		return entries, nil
+	})
+	if err != nil || len(entries) == 0 {
+		return err
+	}
+	for i := range entries {
+		entries[i].StateEpoch = share.RestoredStateEpoch
+		entries[i].CoordinatorEpoch = int32(c.shard.Epoch)
+	}
+	c.state.Initialize(ctx, entries) // the next check repeats an entry that fails
+	return nil
 }
 
 // initializeSubscribed initializes the subscribed partitions that have no state. Those of a new topic start at

@@ -130,6 +130,10 @@ func (m *stateMachine) initialize(key Key, args Entry) (State, []coordinator.Rec
 	case old != nil && old.StateEpoch == args.StateEpoch: // a retry; the group may have consumed since the first attempt
 		return State{}, nil, nil
 	}
+	if args.StateEpoch == RestoredStateEpoch && args.CoordinatorEpoch >= 0 {
+		m.options.Logger.Warn("share partition state was lost; applying share.auto.offset.reset", "group", key.Group,
+			"id", key.TopicID, "partition", key.Partition)
+	}
 	state := State{StateEpoch: args.StateEpoch, StartOffset: args.StartOffset}
 	if args.StartOffset == UninitializedOffset {
 		state.DeliveryCompleteCount = -1
