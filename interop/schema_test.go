@@ -66,6 +66,9 @@ func TestSchemas(t *testing.T) {
 		if m.Kind == schema.Metadata || protocol.Key(m.Key).IsInternal() && (m.Kind == schema.Request || m.Kind == schema.Response) {
 			continue // Jocko's internal records and requests
 		}
+		if strings.HasPrefix(m.Name, "ShareGroupLastEpoch") {
+			continue // Jocko's own record type in __consumer_offsets (decision 0051)
+		}
 		have[m.Name] = true
 		d, ok := theirs[m.Name]
 		if name, isKRaft := strings.CutPrefix(m.Name, "KRaft"); isKRaft && !ok { // the import reads these
