@@ -110,6 +110,14 @@ func (a *responseBuilder) recordPosition(sp *sessionPartition, p *protocol.Fetch
 		found.Watch(sp.watch)
 		sp.partition = found
 	}
+	// The follower of an idle partition does not repeat its position while the leader epoch stays the same.
+	if n := sp.partition.Leaderships(); n != sp.leaderships {
+		sp.dropLateCalls()
+		sp.leaderships = n
+		sp.positionRecorded = false
+		sp.sentRound = 0
+		sp.Round = 0
+	}
 	if sp.positionRecorded {
 		return nil
 	}

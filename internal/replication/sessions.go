@@ -213,6 +213,7 @@ type sessionPartition struct {
 	awaitingResponse   bool      // the follower is waiting for a response
 	offsetUpdateQueued bool      // in session.offsetUpdates
 	positionRecorded   bool      // the partition has recorded the fetch position
+	leaderships        uint32    // of the partition when the position was recorded
 	throttledUntil     time.Time // end of the current throttle delay
 	sentRound          isr.Round // of the last response; the follower's next fetch acknowledges it
 
