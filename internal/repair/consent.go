@@ -22,19 +22,24 @@ func (r *Repairer) PlanSalvage(ctx context.Context, p *replica.Partition, force 
 		return report, err
 	}
 	o, err := r.repairNow(ctx, p)
-	if err == nil && len(o.Repaired) > 0 {
+	// The log's worker has started on the same evidence, so o may not list all that was repaired.
+	if err == nil && !slices.Equal(o.Missing, listLostRanges(report)) {
 		report, err = r.Replicas.PlanSalvage(ctx, p)
 	}
 	if err != nil {
 		return report, err
 	}
 	// A salvage also loses the unflushed batches of an offline log, which a repair leaves to recovery.
-	var losses []commitlog.OffsetRange
-	for _, l := range report.Losses {
-		losses = commitlog.AppendRange(losses, commitlog.OffsetRange{From: l.From, To: l.To})
-	}
+	losses := listLostRanges(report)
 	o.peers.findHoldings(ctx, commitlog.ExtentQuery{TP: o.tp, TopicID: p.TopicID}, &o.History, losses)
 	return report, o.peers.checkLoss(losses, force)
+}
+
+func listLostRanges(report commitlog.SalvageReport) (ranges []commitlog.OffsetRange) {
+	for _, l := range report.Losses {
+		ranges = commitlog.AppendRange(ranges, commitlog.OffsetRange{From: l.From, To: l.To})
+	}
+	return ranges
 }
 
 // Salvage repairs what other copies allow, and then removes the corrupt parts of the partition's log. It fails like

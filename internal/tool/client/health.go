@@ -214,7 +214,7 @@ func (s *clusterState) checkQuorumWithout(stopping []int32) string {
 	voters, down := s.listNodes(true)
 	remaining := without(without(voters, down), stopping)
 	observers, observersDown := s.listNodes(false)
-	_, transfersVote := s.Features["jocko.version"] // the sole voter does so when it shuts down cleanly
+	_, transfersVote := s.Features[jockoVersionFeature] // the sole voter does so when it shuts down cleanly
 	transfersVote = transfersVote && len(voters) == 1 && len(without(without(observers, observersDown), stopping)) > 0
 	if 2*len(remaining) > len(voters) || transfersVote || len(without(stopping, down)) == 0 {
 		return ""

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -134,10 +135,28 @@ func (s *Salvage) IsNeeded() bool { return len(s.Losses) > 0 || s.Corruption != 
 
 // PlanSalvage makes a broker read its whole replica of a partition and report what a salvage would lose. With force,
 // the plan and its execution disregard the copies outside the ISR. It fails if the request does or the broker rejects
-// the salvage.
+// the salvage. Without force, it also fails if offsets would be lost and the broker is too old to check other copies.
 func PlanSalvage(ctx context.Context, adm Client, broker int32, topic string, partition int32, force bool) (*Salvage, error) {
-	return salvage(ctx, adm, &Salvage{Topic: topic, Partition: partition, Broker: broker, force: force}, true)
+	plan, err := salvage(ctx, adm, &Salvage{Topic: topic, Partition: partition, Broker: broker, force: force}, true)
+	if err != nil || force || plan.LostOffsets == 0 {
+		return plan, err
+	}
+	supported, err := describeSupportedFeatures(ctx, adm, []Broker{{ID: broker}})
+	if err != nil {
+		return nil, err
+	}
+	if supported[broker][jockoVersionFeature] < rangeRepairLevel {
+		return nil, fmt.Errorf("broker %d runs a version that does not check whether other copies have the %s that would "+
+			"be lost: upgrade it, or add --force to accept the loss", broker, Plural(plan.LostOffsets, "offset"))
+	}
+	return plan, nil
 }
+
+// A broker that supports this level of the feature repairs from other copies before it salvages.
+const (
+	jockoVersionFeature = "jocko.version"
+	rangeRepairLevel    = 3
+)
 
 // ExecuteSalvage carries out a plan. It fails without changing anything if more offsets would be lost by now.
 func ExecuteSalvage(ctx context.Context, adm Client, plan *Salvage) (*Salvage, error) {
