@@ -54,7 +54,8 @@ func (s *cleanFilter) apply(b record.Batch) (filterResult, error) {
 	} else {
 		drop = s.txns.onDataBatch(b)
 	}
-	keepEmpty := s.isLast(b)
+	// A placeholder is the only evidence that its records were lost, and not compacted (see FindUniqueOffsets).
+	keepEmpty := s.isLast(b) || b.IsPlaceholder()
 	if drop && !keepEmpty {
 		s.c.counters.RecordsRead.Add(int64(b.Count()))
 		out.changed = true

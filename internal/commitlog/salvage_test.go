@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
@@ -315,20 +314,58 @@ func TestSalvagePowerLoss(t *testing.T) {
 	}
 }
 
-// TestSalvageKeepsCompactionGaps checks that offsets which compaction removed do not count as lost.
-func TestSalvageKeepsCompactionGaps(t *testing.T) {
+// newCompactedLog returns a log whose first record has a key of its own, and that has not been compacted yet.
+func newCompactedLog(t *testing.T) (*Dirs, *Log) {
 	opt := testOptions("/d")
 	cfg := opt.Config
 	cfg.Compact, cfg.SegmentBytes = true, 500
 	d := openDirs(t, vfs.NewMem(), opt)
 	l := createLog(t, d, "t", cfg)
+	appendKey(t, l, 255)
+	appendRepeatedKeys(t, l)
+	return d, l
+}
+
+func appendKey(t *testing.T, l *Log, key byte) {
+	const timestamp = 1000 // long ago, and the same in every log
+	b := record.NewBuilder(record.None, 0)
+	b.Append(timestamp, []byte{key}, []byte("v"))
+	mustAppend(t, l, b.Build())
+}
+
+func appendRepeatedKeys(t *testing.T, l *Log) {
 	for i := range 60 {
-		b := record.NewBuilder(record.None, 0)
-		b.Append(opt.Now().Add(-time.Hour).UnixMilli(), []byte{byte(i * i % 23)}, []byte("v"))
-		mustAppend(t, l, b.Build())
+		appendKey(t, l, byte(i*i%23))
 	}
 	l.UpdateHighWatermark(l.End())
-	must(t, errors.Join(l.Flush(), d.CleanNow(t.Context(), l)))
+	must(t, l.Flush())
+}
+
+// A record that a salvage has lost from a compacted log is unique in another copy, also after further compactions.
+func TestSalvagedRecordIsNotTakenForCompacted(t *testing.T) {
+	stale, staleLog := newCompactedLog(t)
+	must(t, stale.Quarantine(staleLog))
+	d, l := newCompactedLog(t)
+	must(t, d.CleanNow(t.Context(), l))
+	corruptBatch(t, l, 0)
+	l, report, err := d.Salvage(t.Context(), l, math.MaxInt64)
+	must(t, err)
+	for range 2 {
+		unique, err := stale.FindUniqueOffsets(t.Context(), "/d", stale.Quarantined("/d")[0].Name,
+			ExtentQuery{TP: l.TP(), TopicID: l.TopicID()}, []Source{sourceOf(t, d)})
+		want := []OffsetRange{{0, report.Losses[0].To}}
+		if err != nil || !slices.Equal(unique, want) {
+			t.Fatalf("got unique offsets %v and error %v, want %v", unique, err, want)
+		}
+		appendRepeatedKeys(t, l)
+		must(t, d.CleanNow(t.Context(), l))
+	}
+}
+
+// TestSalvageKeepsCompactionGaps checks that offsets which compaction removed do not count as lost.
+func TestSalvageKeepsCompactionGaps(t *testing.T) {
+	d, l := newCompactedLog(t)
+	must(t, d.CleanNow(t.Context(), l))
 	if n := len(splitBatches(t, readAll(t, l))); n > 30 {
 		t.Fatalf("%d batches remain after compaction", n)
 	}

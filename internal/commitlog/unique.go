@@ -14,7 +14,7 @@ import (
 // FindUniqueOffsets returns the offsets of the intact records in a partition directory that none of the replicas has
 // intact, in order. The directory has the given name in the log directory at path, and must not be in use. Records that
 // a replica of the same topic has removed through retention or compaction are not unique, unless the directory was
-// quarantined by QuarantineDiverged. q identifies the partition.
+// quarantined by QuarantineDiverged. Those that it has lost in a salvage are. q identifies the partition.
 //
 // It reads all of the directory, and has the replicas verify the same offsets. It returns KAFKA_STORAGE_ERROR if the
 // directory cannot be read or ctx ends. A replica that does not respond has no records.
@@ -82,6 +82,7 @@ type witness struct {
 	hadRecords bool        // the directory is a copy of the replica's history
 	extent     Extent
 	checksums  map[record.Offset]uint32 // of the extent's batches, by base offset
+	salvaged   []OffsetRange            // of the extent's placeholders
 }
 
 // accountsFor reports whether the replica has the records of a batch, or has removed them deliberately.
@@ -98,13 +99,15 @@ func (w *witness) accountsFor(ctx context.Context, b record.Batch) bool {
 	}
 	last := b.LastOffset()
 	sameHistory := e.From <= max(b.BaseOffset(), e.LogStart) && last < e.To && e.epochAt(last) == b.LeaderEpoch()
-	return last < e.LogStart || sameHistory && (last < e.Compaction.CompactedTo || !isOriginal(b))
+	isLost := slices.ContainsFunc(w.salvaged, func(r OffsetRange) bool { return r.From <= last && b.BaseOffset() < r.To })
+	return last < e.LogStart || sameHistory && !isLost && (last < e.Compaction.CompactedTo || !isOriginal(b))
 }
 
 // fetch reads the replica's first extent from an offset on.
 func (w *witness) fetch(ctx context.Context, from record.Offset) {
 	w.query.OffsetRange = OffsetRange{from, math.MaxInt64}
 	w.checksums = make(map[record.Offset]uint32)
+	w.salvaged = nil
 	w.extent = Extent{OffsetRange: OffsetRange{math.MaxInt64, math.MaxInt64}}
 	for _, e := range w.source(ctx, w.query) {
 		if !e.Online {
@@ -116,8 +119,13 @@ func (w *witness) fetch(ctx context.Context, from record.Offset) {
 			w.extent.To = math.MaxInt64
 		}
 		for header := range slices.Chunk(e.Batches, record.HeaderSize) {
-			if b := record.Batch(header); len(b) == record.HeaderSize {
-				w.checksums[b.BaseOffset()] = b.CRC()
+			b := record.Batch(header)
+			if len(b) < record.HeaderSize {
+				break
+			}
+			w.checksums[b.BaseOffset()] = b.CRC()
+			if b.IsPlaceholder() {
+				w.salvaged = AppendRange(w.salvaged, OffsetRange{b.BaseOffset(), b.NextOffset()})
 			}
 		}
 	}

@@ -127,6 +127,12 @@ func EmptyBatch(first, last Offset) Batch {
 	return headerOnly(h)
 }
 
+// IsPlaceholder reports whether b was made by EmptyBatch. It needs only the header. A batch that compaction has emptied
+// differs in that it keeps its producer and its timestamp.
+func (b Batch) IsPlaceholder() bool {
+	return b.Count() == 0 && !b.HasProducerID() && b.MaxTimestamp() == NoTimestamp
+}
+
 // headerOnly returns b's header as an empty batch, without a delete horizon.
 func headerOnly(b Batch) Batch {
 	h := make(Batch, HeaderSize)

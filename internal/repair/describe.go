@@ -48,7 +48,11 @@ func (o *outcome) describe() Status {
 		return Status{Stuck: true, Lost: true, Detail: detail + ", and no other copy has them"}
 	}
 	lost := len(failures) == 0 && o.peers.countHeld() < commitlog.CountOffsets(o.Missing)
-	return Status{Stuck: true, Lost: lost, Detail: detail + "; " + strings.Join(causes, "; ")}
+	detail += "; " + strings.Join(causes, "; ")
+	if len(failures) == 0 && !lost {
+		detail += ", which the repair cannot use"
+	}
+	return Status{Stuck: true, Lost: lost, Detail: detail}
 }
 
 // countHeld returns the number of missing offsets that some copy has.

@@ -10,14 +10,15 @@ import (
 
 // When a partition loses a replica without gaining one, nothing has verified the remaining replicas, and the removed
 // one may have the only intact copy of a record. Its log is therefore quarantined, and deleted once they have confirmed
-// all of its committed records. Corruption that they find meanwhile is repaired from it.
+// all of its committed records. Corruption that they find meanwhile is repaired from it. The same applies to the log that
+// a rebuild has replaced.
 
 var retireBackoff = timing.Backoff{Min: time.Second, Max: time.Hour}
 
 // retireWarningDelay is the backoff from which on a log that is still needed is reported.
 const retireWarningDelay = time.Minute
 
-// Retire deletes the quarantined log of a removed replica once it is redundant. It does not block. After a restart, the
+// Retire deletes the quarantined log of a removed or rebuilt replica once it is redundant. It does not block. After a restart, the
 // directory is left to the operator.
 func (r *Repairer) Retire(l *commitlog.Log) {
 	r.mu.Lock()
@@ -49,7 +50,7 @@ func (r *Repairer) deleteWhenRedundant(ctx context.Context, l *commitlog.Log) {
 			return
 		case backoff >= retireWarningDelay && !warned:
 			warned = true
-			logger.Warn("remaining replicas have not confirmed all records; keeping log of removed replica",
+			logger.Warn("remaining replicas have not confirmed all records; keeping quarantined log",
 				"offsets", FormatRanges(needed), "error", err)
 		}
 		select {

@@ -76,8 +76,9 @@ type Options struct {
 	// OnRoleChange, if not nil, is called when a partition's role or epoch changes. The partition is locked, so it
 	// must neither block nor call the partition.
 	OnRoleChange func(*Partition)
-	// OnRetire, if not nil, receives the quarantined log of a replica that was removed without a replacement, and must
-	// delete it eventually. It must not block. If it is nil, such a log is deleted immediately.
+	// OnRetire, if not nil, receives the quarantined log of a replica that was rebuilt, or removed without a
+	// replacement, and must delete it once it is redundant. It must not block. If it is nil, such a log is deleted
+	// immediately.
 	OnRetire func(*commitlog.Log)
 }
 

@@ -215,8 +215,9 @@ func (r *Replicas) chooseQuarantine(log *commitlog.Log, mp *metadata.Partition) 
 	return r.dirs.Quarantine
 }
 
-// releaseQuarantined deletes stale logs once their replacement is in the ISR. If the leader epoch has changed,
-// an unclean election may have lost records that they hold, so they are left to the operator.
+// releaseQuarantined retires stale logs once their replacement is in the ISR. They are not simply deleted, because the
+// leader may have lost records to a salvage. If the leader epoch has changed, an unclean election may have lost records
+// that they hold, so they are left to the operator.
 func (r *Replicas) releaseQuarantined(p *Partition, mp *metadata.Partition) {
 	if len(p.quarantined) == 0 || !slices.Contains(mp.ISR, r.store.Self()) {
 		return
@@ -225,10 +226,13 @@ func (r *Replicas) releaseQuarantined(p *Partition, mp *metadata.Partition) {
 		logger := r.logger.With("topic", p.Topic, "partition", p.Index, "dir", q.log.Dir())
 		if q.epoch != mp.LeaderEpoch {
 			logger.Warn("leader epoch changed during rebuild; keeping quarantined log")
+			continue
+		}
+		logger.Info("rebuilt replica joined ISR; deleting quarantined log once it is redundant")
+		if r.onRetire != nil {
+			r.onRetire(q.log)
 		} else if err := r.dirs.Delete(q.log); err != nil {
 			logger.Error("failed to delete quarantined log", "error", err)
-		} else {
-			logger.Info("rebuilt replica joined ISR; deleted quarantined log")
 		}
 	}
 	p.quarantined = nil

@@ -25,6 +25,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/chaos"
 	"github.com/travisjeffery/jocko/test/tier"
 )
 
@@ -229,6 +230,69 @@ func TestRemovedReplicaRepairsTheRest(t *testing.T) {
 			t.Fatalf("the remaining replica was not repaired\n%s", d.c.Log())
 		}
 		d.checkNothingQuarantined()
+	})
+}
+
+// TestStaleCopyOutlivesSalvage leaves the only intact copy of a record with a follower that has missed the purge of a
+// tombstone. The repair cannot use that copy, and the follower's rebuild must not delete it.
+func TestStaleCopyOutlivesSalvage(t *testing.T) {
+	tier.Integration(t)
+	synctest.Test(t, func(t *testing.T) {
+		d, first := newFixtureWithReplicas(t, 3, 2, config.Map{
+			"min.insync.replicas": "1", "log.scrub.interval.ms": "20000", "log.cleanup.policy": "compact",
+			"log.roll.ms": "1000", "log.cleaner.delete.retention.ms": "1000", "log.cleaner.min.cleanable.ratio": "0",
+			"log.cleaner.backoff.ms": "1000",
+		}, 0)
+		ctx := t.Context()
+		produce := func(key string, value []byte) {
+			chaos.Must(t, d.client.ProduceSync(ctx, &kgo.Record{Topic: "corrupt", Key: []byte(key), Value: value}).FirstErr())
+			time.Sleep(10 * time.Second)
+		}
+		// Compaction rewrites this batch, so the follower's copy does not fit in its place.
+		batching := d.c.Client(d.c.Machines, kgo.ProducerLinger(time.Second), kgo.ProducerBatchCompression(kgo.NoCompression()))
+		defer batching.Close()
+		chaos.Must(t, batching.ProduceSync(ctx,
+			&kgo.Record{Topic: "corrupt", Key: []byte("kept"), Value: fmt.Appendf(nil, "%06d%20000d", 0, 0)},
+			&kgo.Record{Topic: "corrupt", Key: []byte("deleted"), Value: []byte("value")}).FirstErr())
+		follower := d.replica(1)
+		follower.Stop()
+		produce("deleted", nil)
+		for range 5 {
+			produce("other", []byte("value"))
+		}
+		first.corruptRecord(t, 0)
+		time.Sleep(time.Minute)
+		follower.Start()
+		time.Sleep(time.Minute)
+		plan, err := client.PlanSalvage(ctx, d.admin(), int32(first.Number), "corrupt", 0, true)
+		chaos.Must(t, err)
+		_, err = client.ExecuteSalvage(ctx, d.admin(), plan)
+		chaos.Must(t, err)
+		time.Sleep(5 * time.Minute)
+		_, dirs, err := client.DescribeRepairs(ctx, d.admin(), int32(follower.Number))
+		if err != nil || len(dirs) != 1 || len(d.partition().ISR) != 2 {
+			t.Fatalf("got quarantined directories %v, error %v and ISR %v\n%s", dirs, err, d.partition().ISR, d.c.Log())
+		}
+		if err := client.RemoveQuarantined(ctx, d.admin(), &dirs[0], false, nil); err == nil {
+			t.Fatal("the only copy was removed without force")
+		}
+	})
+}
+
+// A salvage makes a leader begin again in the same leader epoch. The followers of an idle partition must stay in sync.
+func TestSalvageKeepsIdleFollowersInSync(t *testing.T) {
+	tier.Integration(t)
+	synctest.Test(t, func(t *testing.T) {
+		d, first := newPartitionFixture(t, 3, config.Map{}, 3)
+		time.Sleep(10 * time.Second)
+		plan, err := client.PlanSalvage(t.Context(), d.admin(), int32(first.Number), "corrupt", 0, false)
+		chaos.Must(t, err)
+		_, err = client.ExecuteSalvage(t.Context(), d.admin(), plan)
+		chaos.Must(t, err)
+		time.Sleep(time.Minute)
+		if isr := d.partition().ISR; len(isr) != 3 {
+			t.Fatalf("got ISR %v\n%s", isr, d.c.Log())
+		}
 	})
 }
 

@@ -143,7 +143,9 @@ func reportCorruption(c *cluster, r *result, logs []client.CorruptLog) {
 	}
 	stuck := Finding{
 		ID: "replica-repair-stuck", Severity: Critical, Summary: "corrupt replicas cannot be repaired yet",
-		Fix:      "Check the disk. Start the brokers or free the space that the evidence names; the repair then resumes.",
+		Fix: "Check the disk. Start the brokers or free the space that the evidence names; the repair then resumes. " +
+			"If it names only copies that the repair cannot use, read them with `jocko dump-log`, and then run " +
+			"`jocko partition recover --force`.",
 		Commands: []string{"jocko cluster health", "jocko explain disk"},
 	}
 	repairing := Finding{
