@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"testing"
@@ -232,6 +233,8 @@ func TestBombsInParallel(t *testing.T) {
 			bombs = append(bombs, c)
 		}
 	}
+	// With the default, the heap of a busy machine can reach four times the live data.
+	defer debug.SetGCPercent(debug.SetGCPercent(25))
 	stop := make(chan struct{})
 	peak := make(chan uint64)
 	go func() {
@@ -267,8 +270,8 @@ func TestBombsInParallel(t *testing.T) {
 	wg.Wait()
 	close(stop)
 	// Each slot may hold a window and a decoder with its own window of at most twice the limit. The garbage
-	// collector adds a factor of 2.
-	limit := uint64(cap(decompressSlots)) * (8 << 20) * 2
+	// collector adds a quarter.
+	limit := uint64(cap(decompressSlots)) * (8 << 20) * 5 / 4
 	if got := <-peak; got > before.HeapInuse+limit {
 		t.Errorf("the heap grew by %d MiB", (got-before.HeapInuse)>>20)
 	}
