@@ -17,10 +17,16 @@ func (d *logDir) hasCurrentBootID() bool {
 }
 
 // writeBootID updates bootFile. The logs must have been recovered, so that no write that was lost under an earlier
-// kernel is left for the next startup to find.
-func (d *logDir) writeBootID() {
-	if id := d.env.fs.BootID(d.path); id != "" && !d.sameBoot {
-		// After a failure, the next recovery assumes a power failure.
-		_ = vfs.WriteAtomic(d.env.fs, filepath.Join(d.path, bootFile), []byte(id+"\n"))
+// kernel is left for the next startup to find. A full disk is not an error: the next recovery then assumes a power
+// failure.
+func (d *logDir) writeBootID() error {
+	id := d.env.fs.BootID(d.path)
+	if id == "" || d.sameBoot {
+		return nil
 	}
+	err := vfs.WriteAtomic(d.env.fs, filepath.Join(d.path, bootFile), []byte(id+"\n"))
+	if vfs.IsNoSpace(err) {
+		return nil
+	}
+	return err
 }

@@ -207,8 +207,7 @@ func (d *Dirs) openDir(dir *logDir) (err error) {
 	if err := d.loadDir(dir); err != nil {
 		return err
 	}
-	dir.writeBootID()
-	return nil
+	return dir.writeBootID()
 }
 
 // makeDir durably creates a directory and any missing parents.
