@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/node"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/tool/backup"
 	"github.com/travisjeffery/jocko/internal/tool/client"
@@ -148,10 +149,26 @@ func (h *aged) remount(m *Machine, volumes map[string]*Volume) (replaced map[str
 		time.Sleep(upTo(h.r, 3*time.Second))
 	}
 	replaced = h.swapVolumes(m, volumes)
+	if v := volumes[h.dirs[0]]; v != nil && v.hasTwin && len(stopped) > 1 {
+		h.quarantineMetadata(m, v)
+	}
 	for _, s := range stopped {
 		h.start(s)
 	}
 	return replaced
+}
+
+// quarantineMetadata runs `jocko quarantine metadata`. docs/operations/disks.md requires that before a node starts from a
+// snapshot while the cluster may have no controller, because Raft is unsafe if a voter forgets its log and its vote.
+func (h *aged) quarantineMetadata(m *Machine, v *Volume) {
+	raftDir := h.dirs[0] + "/__raft"
+	if _, err := v.disk.Stat(raftDir); err != nil {
+		return
+	}
+	h.Note("the metadata of machine %d is quarantined", m.Number)
+	if _, err := node.QuarantineMetadata(v.disk, h.dirs[0], raftDir, true, true); err != nil {
+		h.abort("failed to quarantine the metadata of machine %d: %v", m.Number, err)
+	}
 }
 
 // replaceVolumes replaces volumes that have failed permanently.
@@ -175,6 +192,8 @@ func (h *aged) snapshotVolumes() {
 		h.Note("volume %d is a snapshot of %s on machine %d", copies[dir].device, dir, m.Number)
 		copies[dir].disk = m.Volumes[dir].disk.Crash(vfs.Written, 0)
 		copies[dir].Free()
+		copies[dir].hasTwin = true
+		m.Volumes[dir].hasTwin = true
 	}
 	h.shelf = append(h.shelf, shelvedVolumes{m, copies})
 	h.start(m)

@@ -17,6 +17,8 @@ type Volume struct {
 	device uint64
 	disk   *vfs.Mem // its paths include the mount point
 	full   bool
+	// hasTwin is set for a snapshot and its original. Each lacks what the node has written to the other.
+	hasTwin bool
 }
 
 // NewVolume returns an empty volume.
