@@ -299,6 +299,9 @@ func (m *Membership) handleJoin(ctx context.Context, _ metadata.BrokerID,
 	if err == nil {
 		resp, err = m.Controller.JoinCluster(ctx, r, local)
 	}
+	if err == nil && resp.ErrorCode != 0 {
+		return resp, nil // a Wake would end the backoff of this node's own Join
+	}
 	if err == nil {
 		if old := before.Node(metadata.BrokerID(resp.NodeId)); old != nil && old.Directory != r.DirectoryId {
 			m.Logger.Warn("member replaced by a node with a new metadata directory", "node", old.ID,
