@@ -42,9 +42,13 @@ func (s Stamp) encode() []byte {
 	return fmt.Appendf(nil, "%08x %s", crc32.Checksum(text, castagnoli), text)
 }
 
-// readStamp returns the directory's stamp. ok is false if it is missing or invalid.
+// readStamp returns the directory's stamp. ok is false if it is missing or invalid. If it is unreadable, the directory
+// goes offline too, because it may have been rolled back.
 func (d *logDir) readStamp() (s Stamp, ok bool) {
 	b, err := vfs.ReadFile(d.env.fs, filepath.Join(d.path, stampFile))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		d.markOffline(fmt.Errorf("read %s: %w", stampFile, err))
+	}
 	if err != nil {
 		return s, false
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"strconv"
 	"sync/atomic"
 	"syscall"
@@ -157,6 +158,33 @@ func TestFailureOfEveryOperation(t *testing.T) {
 				t.Logf("%v: %d operations", failure, at)
 				break
 			}
+		}
+	}
+}
+
+// A read that fails once during startup must not make a server forget its identity or its vote.
+func TestFailedReadKeepsVotes(t *testing.T) {
+	m := memory(t)
+	n := start(t, smallOptions(m))
+	ok(t, n.Close())
+	server := protocol.UUID{1}
+	stored, err := openVotes(&storage{fs: m}, filepath.Join(testDir, votesFile))
+	ok(t, err)
+	ok(t, errors.Join(stored.Set([]byte(serverKey), server[:]), stored.close()))
+	for at := int64(1); ; at++ {
+		disk := m.Crash(vfs.Written, 0)
+		f := newFaultyFS(disk, at, syscall.EIO)
+		if found, err := Inspect(f, testDir); err == nil && found.Server != server {
+			t.Fatalf("after a fault in %v: Inspect found server %v", f.hit.Load(), found.Server)
+		}
+		if n, err := Open(smallOptions(f)); err == nil {
+			_ = n.Close() // the fault may hit it
+		}
+		if found, err := Inspect(disk, testDir); err != nil || found.Server != server {
+			t.Fatalf("after a fault in %v: the disk has server %v, error %v", f.hit.Load(), found.Server, err)
+		}
+		if f.hit.Load() == nil {
+			return
 		}
 	}
 }

@@ -32,33 +32,36 @@ func Inspect(fsys vfs.FS, dir string) (Inspection, error) {
 	i := &inspector{fsm: newFSM(metadata.NewStore())}
 	err := i.inspect(fsys, dir)
 	i.result.Image = i.fsm.store.Image()
-	i.result.Server = serverOf(fsys, dir)
-	if errors.Is(err, ErrUnsupportedFormat) || err != nil && !errors.Is(err, fs.ErrNotExist) &&
-		!errors.Is(err, ErrCorrupt) {
-		return i.result, err
+	v, votesErr := readVotes(fsys, dir)
+	if votesErr == nil {
+		copy(i.result.Server[:], v.values[serverKey])
 	}
-	if i.result.Initialized {
-		i.result.Corruption = checkVotes(fsys, dir)
-	} else {
-		i.result.Corruption = checkLostLog(fsys, dir, err)
+	// An unreadable file must not pass for a missing one, or the server would start with another identity.
+	for _, err := range []error{err, votesErr} {
+		if err != nil && !isMissingOrCorrupt(err) {
+			return i.result, err
+		}
+	}
+	switch {
+	case i.result.Initialized:
+		i.result.Corruption = votesErr
+	case errors.Is(err, ErrCorrupt):
+		i.result.Corruption = err
+	case votesErr == nil:
+		i.result.Corruption = checkLostLog(fsys, dir, v)
+	case !errors.Is(votesErr, fs.ErrNotExist): // openVotes checks for a log without a votes file
+		i.result.Corruption = votesErr
 	}
 	return i.result, nil
 }
 
+func isMissingOrCorrupt(err error) bool {
+	return !errors.Is(err, ErrUnsupportedFormat) && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, ErrCorrupt))
+}
+
 // checkLostLog returns what is missing or corrupt in a log without entries, or nil if the log never existed. A node
 // votes for itself in term 2 once its log is initialized.
-func checkLostLog(fsys vfs.FS, dir string, err error) error {
-	if errors.Is(err, ErrCorrupt) {
-		return err
-	}
-	b, err := vfs.ReadFile(fsys, filepath.Join(dir, votesFile))
-	if err != nil {
-		return nil // openVotes checks for a log without a votes file
-	}
-	v, err := decodeVotes(b, filepath.Join(dir, votesFile))
-	if err != nil {
-		return err
-	}
+func checkLostLog(fsys vfs.FS, dir string, v *votes) error {
 	term, err := v.GetUint64([]byte(termKey))
 	if err != nil || term <= 1 || v.values[awaitBootstrapKey] != nil {
 		return err
@@ -71,30 +74,18 @@ func checkLostLog(fsys vfs.FS, dir string, err error) error {
 	return fmt.Errorf("%w: %s is missing or corrupt", ErrCorrupt, filepath.Join(dir, name))
 }
 
-// serverOf returns the directory ID stored in the votes file, or zero if it cannot be read.
-func serverOf(fsys vfs.FS, dir string) (id protocol.UUID) {
-	name := filepath.Join(dir, votesFile)
-	b, err := vfs.ReadFile(fsys, name)
-	if err != nil {
-		return id
-	}
-	if v, err := decodeVotes(b, name); err == nil {
-		copy(id[:], v.values[serverKey])
-	}
-	return id
-}
-
-// checkVotes returns an error if the votes file is missing or corrupt. A voter that lost its vote could vote twice.
-func checkVotes(fsys vfs.FS, dir string) error {
+// readVotes reads the votes file. If that is missing, the error wraps both fs.ErrNotExist and ErrCorrupt, because a
+// voter that lost its vote could vote twice.
+func readVotes(fsys vfs.FS, dir string) (*votes, error) {
 	name := filepath.Join(dir, votesFile)
 	b, err := vfs.ReadFile(fsys, name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w: log exists but %s is missing: %w", ErrCorrupt, name, err)
+		return nil, fmt.Errorf("%w: log exists but %s is missing: %w", ErrCorrupt, name, err)
 	}
-	if err == nil {
-		_, err = decodeVotes(b, name)
+	if err != nil {
+		return nil, err
 	}
-	return err
+	return decodeVotes(b, name)
 }
 
 type inspector struct {

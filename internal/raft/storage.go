@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"path/filepath"
 	"runtime"
@@ -115,10 +116,13 @@ func (s *storage) makeDir() error {
 // openVotes opens the votes file. It is created before anything else, so a log without it has lost it, and a voter
 // that lost its vote could vote twice.
 func (s *storage) openVotes() (err error) {
-	if _, err := s.fs.Stat(s.path(segmentsFile)); err == nil {
-		if err := checkVotes(s.fs, s.dir); err != nil {
+	switch _, err := s.fs.Stat(s.path(segmentsFile)); {
+	case err == nil:
+		if _, err := readVotes(s.fs, s.dir); err != nil {
 			return err
 		}
+	case !errors.Is(err, fs.ErrNotExist):
+		return err
 	}
 	s.votes, err = openVotes(s, s.path(votesFile))
 	return err

@@ -3,8 +3,10 @@ package raft
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"hash/crc32"
+	"io/fs"
 	"maps"
 	"slices"
 	"sync"
@@ -58,7 +60,7 @@ type votes struct {
 }
 
 func openVotes(s *storage, name string) (*votes, error) {
-	if _, err := s.fs.Stat(name); err != nil {
+	if _, err := s.fs.Stat(name); errors.Is(err, fs.ErrNotExist) {
 		empty := append(new(votes).encode(), make([]byte, slotSize)...)
 		if err := vfs.WriteAtomic(s.fs, name, empty[:2*slotSize]); err != nil {
 			return nil, err
