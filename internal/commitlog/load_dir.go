@@ -138,7 +138,7 @@ func isTempFile(name string) bool {
 // checkpoints holds the checkpoints written by the previous run.
 type checkpoints struct {
 	recovery, high, start, cleaner map[TP]record.Offset
-	segments                       map[TP][]record.Offset
+	segments                       map[TP][]listedSegment
 }
 
 const (

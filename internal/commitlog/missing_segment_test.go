@@ -59,6 +59,37 @@ func TestMissingOldestSegmentIsDetected(t *testing.T) {
 	}
 }
 
+// TestShrunkFirstSegmentIsRepaired removes data that leaves no other trace: retention and compaction could have removed it.
+func TestShrunkFirstSegmentIsRepaired(t *testing.T) {
+	tp := TP{Topic: "orders", Partition: 0}
+	for name, change := range map[string]func(*vfs.Mem) error{
+		"all files removed": func(fs *vfs.Mem) error {
+			return errors.Join(fs.Remove(oldest+logSuffix), fs.Remove(oldest+indexSuffix), fs.Remove(oldest+timeIndexSuffix))
+		},
+		"truncated after a batch": func(fs *vfs.Mem) error {
+			b, err := vfs.ReadFile(fs, oldest+logSuffix)
+			return errors.Join(err, vfs.WriteAtomic(fs, oldest+logSuffix, b[:len(b)/10]))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			intact, opt := writeSegmentedLog(t, true)
+			fs := intact.Crash(vfs.Written, 0)
+			must(t, change(fs))
+			d := openDirs(t, fs, opt)
+			l := d.Get(tp)
+			if l.Start() != 0 || !errors.Is(l.Corruption(), errMissingBatches) {
+				t.Fatalf("got log start offset %d and corruption %v", l.Start(), l.Corruption())
+			}
+			peer := openDirs(t, intact.Crash(vfs.Written, 0), opt)
+			_, err := d.Repair(t.Context(), l, []Source{sourceOf(t, peer)})
+			must(t, errors.Join(err, l.Corruption()))
+			if !slices.Equal(readAll(t, l), readAll(t, peer.Get(tp))) {
+				t.Error("the repaired log differs from its source")
+			}
+		})
+	}
+}
+
 // TestInterruptedSegmentDeletion kills the process at each step of a deletion, and again at each step of the startup
 // that completes it. Neither may be reported as corruption.
 func TestInterruptedSegmentDeletion(t *testing.T) {

@@ -24,7 +24,7 @@ func newLog(e *env, dir *logDir, tp TP, logPath string, cfg LogConfig) *Log {
 type openPoints struct {
 	clean                 bool
 	recovery, high, start record.Offset
-	segments              []record.Offset // see segmentsFile
+	segments              []listedSegment // see segmentsFile
 }
 
 // logLoader loads a log's segments, leader epochs and producer state from its directory. The log is not shared yet,
@@ -46,10 +46,13 @@ func (o *logLoader) run() (err error) {
 	if l.topicID, err = readPartitionMetadata(l.env.fs, l.path); err != nil {
 		return err
 	}
+	if err := o.recreateFirstSegment(t.files); err != nil {
+		return err
+	}
 	if err := o.findSegments(t.files); err != nil {
 		return err
 	}
-	o.detectMissingSegment()
+	o.detectMissingBatches()
 	if t.files[epochFile] {
 		if err := o.loadEpochs(); err != nil {
 			return err

@@ -87,11 +87,11 @@ func (list peers) checkLoss(losses []commitlog.OffsetRange, force bool) error {
 	case force:
 		return nil
 	case len(list.describeFailures()) == 0:
-		text += "The repair could not use them. Add --force to accept the loss; other copies stay readable with " +
+		text += "The repair could not use them. Add --force to accept the loss; first save what you need from the other copies with " +
 			"`jocko dump-log`"
 	default:
 		text += "Start the brokers that are down, so that the replica is repaired automatically. Add --force to accept " +
-			"the loss; other copies stay readable with `jocko dump-log`"
+			"the loss; a replica's copy is then deleted when the replica moves"
 	}
 	return protocol.Reject(protocol.ErrInvalidRequest, text)
 }
