@@ -65,10 +65,13 @@ func newFixture(tb testing.TB, o fixtureOptions) *fixture {
 			return nil
 		}
 	}
+	created := make(chan struct{}) // a directory may fail before there are replicas
+	defer close(created)
 	dirs, err := commitlog.OpenDirs(f.fs, commitlog.DirsOptions{
 		Assign: assign,
 		Paths:  f.paths, NodeID: self, Logger: logger,
 		OnOffline: func(path string, cause error) {
+			<-created
 			f.replicas.DirFailed(path, cause)
 			f.awaitReconciled()
 			f.offline <- path
