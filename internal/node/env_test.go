@@ -32,7 +32,8 @@ func TestSameSeedGeneratesSameIDs(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			ids = append(ids, "topic "+topic.ID.String())
+			// The last four bytes are the metadata index, which depends on when directory assignments are committed.
+			ids = append(ids, fmt.Sprintf("topic %x", topic.ID[:12]))
 		}
 		for _, d := range n.raft.Image().Broker(n.store.Self()).Dirs {
 			ids = append(ids, "directory "+d.String())

@@ -339,9 +339,12 @@ func TestOAuthBearerSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, issue := oauthConfig(t)
 		n := runSASL(t, Env{}, cfg)
-		c, token := n.dial(t), issue(time.Now().Add(time.Minute))
-		if lifetime, err := c.login(oauth.Auth{Token: token}.AsMechanism()); lifetime != time.Minute || !c.served() {
-			t.Fatalf("lifetime %v, error %v", lifetime, err)
+		// A token expires on a whole second, but startup may have taken a fraction of one.
+		expires := time.Now().Add(time.Minute).Truncate(time.Second)
+		want := time.Until(expires).Truncate(time.Millisecond)
+		c, token := n.dial(t), issue(expires)
+		if lifetime, err := c.login(oauth.Auth{Token: token}.AsMechanism()); lifetime != want || !c.served() {
+			t.Fatalf("lifetime %v, error %v; want %v", lifetime, err, want)
 		}
 		time.Sleep(2 * time.Minute)
 		if c.served() {

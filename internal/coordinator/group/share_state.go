@@ -219,7 +219,9 @@ func (c *Coordinator) startShareInitialization(sh *coordinator.Shard, id string)
 // stateCheckInterval is how often a group with members checks that its partitions still have state.
 const stateCheckInterval = time.Minute
 
-func (g *shareGroup) isStateCheckDue() bool { return time.Since(g.stateCheckedAt) >= stateCheckInterval }
+func (g *shareGroup) isStateCheckDue() bool {
+	return time.Since(g.stateCheckedAt) >= stateCheckInterval
+}
 
 // restoreLostState initializes the partitions again whose state was lost, for example to a salvage or an unclean
 // election. They could otherwise never be consumed. It does not read the state first, because a former share coordinator
