@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"runtime"
-	"runtime/debug"
 	"slices"
 	"sync"
 	"testing"
@@ -233,46 +232,52 @@ func TestBombsInParallel(t *testing.T) {
 			bombs = append(bombs, c)
 		}
 	}
-	// With the default, the heap of a busy machine can reach four times the live data.
-	defer debug.SetGCPercent(debug.SetGCPercent(25))
-	stop := make(chan struct{})
-	peak := make(chan uint64)
-	go func() {
-		var maxHeap uint64
-		var m runtime.MemStats
-		tick := time.NewTicker(5 * time.Millisecond)
-		defer tick.Stop()
-		for {
-			select {
-			case <-stop:
-				peak <- maxHeap
-				return
-			case <-tick.C:
-				runtime.ReadMemStats(&m)
-				maxHeap = max(maxHeap, m.HeapInuse)
-			}
+	reject := func(c badCase) {
+		rules := testRules()
+		rules.Limits = Limits{MaxBytes: 1 << 20}
+		if _, err := Validate(c.buf, rules); kindOf(err) != TooLarge {
+			t.Errorf("%s: %v", c.name, err)
 		}
-	}()
+	}
+	// The heap's peak depends on when the garbage collector gets to run. It is bounded if a batch needs little memory
+	// while it has a slot, and none while it waits for one.
+	for _, c := range bombs {
+		// A slot may hold a window and a decoder with its own window of at most twice the limit.
+		if n := measureColdAllocation(func() { reject(c) }); n > 8<<20 {
+			t.Errorf("%s allocated %d MiB", c.name, n>>20)
+		}
+	}
+	for range cap(decompressSlots) {
+		decompressSlots <- struct{}{}
+	}
+	const waiters = 1000
+	var started, finished sync.WaitGroup
+	started.Add(waiters)
+	allocated := measureColdAllocation(func() {
+		for i := range waiters {
+			finished.Go(func() {
+				started.Done()
+				reject(bombs[i%len(bombs)])
+			})
+		}
+		started.Wait()
+	})
+	for range cap(decompressSlots) {
+		<-decompressSlots
+	}
+	finished.Wait()
+	if allocated > waiters*2048 {
+		t.Errorf("%d waiting batches allocated %d KiB", waiters, allocated>>10)
+	}
+}
+
+// measureColdAllocation returns the bytes that f allocates when the pools are empty.
+func measureColdAllocation(f func()) uint64 {
 	runtime.GC()
-	var before runtime.MemStats
+	runtime.GC()
+	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	var wg sync.WaitGroup
-	for i := range 1000 {
-		c := bombs[i%len(bombs)]
-		wg.Go(func() {
-			rules := testRules()
-			rules.Limits = Limits{MaxBytes: 1 << 20}
-			if _, err := Validate(c.buf, rules); kindOf(err) != TooLarge {
-				t.Errorf("%s: %v", c.name, err)
-			}
-		})
-	}
-	wg.Wait()
-	close(stop)
-	// Each slot may hold a window and a decoder with its own window of at most twice the limit. The garbage
-	// collector adds a quarter.
-	limit := uint64(cap(decompressSlots)) * (8 << 20) * 5 / 4
-	if got := <-peak; got > before.HeapInuse+limit {
-		t.Errorf("the heap grew by %d MiB", (got-before.HeapInuse)>>20)
-	}
+	f()
+	runtime.ReadMemStats(&after)
+	return after.TotalAlloc - before.TotalAlloc
 }
