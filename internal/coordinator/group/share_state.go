@@ -209,15 +209,19 @@ func (c *Coordinator) startShareInitialization(sh *coordinator.Shard, id string)
 		ctx, cancel := context.WithTimeout(c.ctx, config.GroupShareInitializeRetryIntervalMs.In(c.options.Config()))
 		defer cancel()
 		change := shareChange{state: c.options.ShareState, shard: sh, group: id}
-		err := errors.Join(change.restoreLostState(ctx), change.initializeSubscribed(ctx), change.fenceInterruptedResets(ctx))
+		err := errors.Join(change.initializeSubscribed(ctx), change.fenceInterruptedResets(ctx), change.restoreLostState(ctx))
 		if err != nil && c.ctx.Err() == nil && !errors.Is(err, protocol.ErrNotCoordinator) {
 			c.options.Logger.Warn("failed to initialize share group state", "group", id, "error", err)
 		}
 	})
 }
 
-// stateCheckInterval is how often a group with members checks that its partitions still have state.
-const stateCheckInterval = time.Minute
+const (
+	// stateCheckInterval is how often a group with members checks that its partitions still have state.
+	stateCheckInterval = time.Minute
+	// stateCheckTimeout is short, because the check holds the group's lock and is almost never needed.
+	stateCheckTimeout = 2 * time.Second
+)
 
 func (g *shareGroup) isStateCheckDue() bool {
 	return time.Since(g.stateCheckedAt) >= stateCheckInterval
@@ -245,6 +249,8 @@ func (c shareChange) restoreLostState(ctx context.Context) error {
 		entries[i].StateEpoch = share.RestoredStateEpoch
 		entries[i].CoordinatorEpoch = int32(c.shard.Epoch)
 	}
+	ctx, cancel := context.WithTimeout(ctx, stateCheckTimeout)
+	defer cancel()
 	c.state.Initialize(ctx, entries) // the next check repeats an entry that fails
 	return nil
 }
