@@ -150,6 +150,7 @@ func (v *view) nextForBarredVoter() (c change, ok bool) {
 		return change{}, false
 	}
 	successor, candidates := v.bestCandidate(v.isHealthy)
+	// With an even number of voters, the successor has been promoted, or the demotion costs no fault tolerance.
 	if candidates > 0 && len(v.quorum.Voters)%2 == 1 {
 		return change{promote, Member{successor.Directory, v.addressOf(successor)}}, true
 	}

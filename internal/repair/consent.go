@@ -79,7 +79,7 @@ func (list peers) checkLoss(losses []commitlog.OffsetRange, force bool) error {
 	if commitlog.CountOffsets(losses) == 0 || len(causes) == 0 {
 		return nil
 	}
-	text := "offsets " + FormatRanges(losses) + " may not be lost: " + strings.Join(causes, "; ") + ". "
+	text := "offsets " + FormatRanges(losses) + " may be recoverable: " + strings.Join(causes, "; ") + ". "
 	switch {
 	case slices.ContainsFunc(list, func(p *peer) bool { return p.inSync && (p.hasAll || p.err != nil) }):
 		text += "The replica is restored automatically from an in-sync one. If that broker is permanently lost, " +
@@ -91,7 +91,7 @@ func (list peers) checkLoss(losses []commitlog.OffsetRange, force bool) error {
 			"`jocko dump-log`"
 	default:
 		text += "Start the brokers that are down, so that the replica is repaired automatically. Add --force to accept " +
-			"the loss; a replica's copy is then deleted when the replica moves"
+			"the loss; the copies on those brokers then last only until their replicas are reassigned"
 	}
 	return protocol.Reject(protocol.ErrInvalidRequest, text)
 }

@@ -26,9 +26,9 @@ func (p *Partition) beginLeadershipLocked(l *leader) {
 	p.advanceHighWatermarkLocked(l)
 }
 
-// Leaderships returns how often this replica has become the leader. After a salvage or a reload of its log, it does so
+// LeadershipCount returns how often this replica has become the leader. After a salvage or a reload of its log, it does so
 // again in the same leader epoch, without its followers' positions.
-func (p *Partition) Leaderships() uint32 { return p.leaderships.Load() }
+func (p *Partition) LeadershipCount() uint32 { return p.leaderships.Load() }
 
 // endLeadershipLocked ends a leader epoch. Records below the high watermark stay committed; all other pending
 // appends fail.

@@ -39,7 +39,7 @@ type Partition struct {
 	applied atomic.Pointer[metadata.Partition]
 
 	quarantined []quarantinedLog // accessed only by the queue worker
-	leaderships atomic.Uint32    // see Leaderships
+	leaderships atomic.Uint32    // see LeadershipCount
 
 	salvage  atomic.Pointer[salvageRequest] // waits for the queue worker
 	repaired atomic.Pointer[commitlog.Log]  // an offline log that waits for the queue worker to reload it

@@ -111,7 +111,7 @@ func (a *responseBuilder) recordPosition(sp *sessionPartition, p *protocol.Fetch
 		sp.partition = found
 	}
 	// The follower of an idle partition does not repeat its position while the leader epoch stays the same.
-	if n := sp.partition.Leaderships(); n != sp.leaderships {
+	if n := sp.partition.LeadershipCount(); n != sp.leaderships {
 		sp.dropLateCalls()
 		sp.leaderships = n
 		sp.positionRecorded = false
