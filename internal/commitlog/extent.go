@@ -274,7 +274,7 @@ func (r *extentReader) readFile(c *logCopy, f *segmentFile) error {
 
 func (r *extentReader) addSpan(cur *cursor, s span) (err error) {
 	e := &r.extent
-	missing := s.isHole() || isPlaceholder(s.header)
+	missing := s.isHole() || s.header.IsPlaceholder()
 	switch {
 	case s.to <= e.To:
 	case s.from >= r.query.To:
@@ -296,10 +296,6 @@ func (r *extentReader) addSpan(cur *cursor, s span) (err error) {
 	}
 	return err
 }
-
-// isPlaceholder reports whether a batch stands for the offsets that a salvage has lost. Compaction leaves empty
-// batches only for producers.
-func isPlaceholder(b record.Batch) bool { return b.Count() == 0 && !b.HasProducerID() }
 
 // isOriginal reports whether compaction has left a batch unchanged.
 func isOriginal(b record.Batch) bool {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
@@ -59,13 +60,22 @@ func TestMissingOldestSegmentIsDetected(t *testing.T) {
 	}
 }
 
+// removeSegments removes all files of the first n segments of the log of writeSegmentedLog.
+func removeSegments(fs *vfs.Mem, n int) (err error) {
+	for i := range n {
+		for _, suffix := range []string{logSuffix, indexSuffix, timeIndexSuffix} {
+			err = errors.Join(err, fs.Remove("/data/orders-0/"+offsetFile(record.Offset(10*i), suffix)))
+		}
+	}
+	return err
+}
+
 // TestShrunkFirstSegmentIsRepaired removes data that leaves no other trace: retention and compaction could have removed it.
 func TestShrunkFirstSegmentIsRepaired(t *testing.T) {
 	tp := TP{Topic: "orders", Partition: 0}
 	for name, change := range map[string]func(*vfs.Mem) error{
-		"all files removed": func(fs *vfs.Mem) error {
-			return errors.Join(fs.Remove(oldest+logSuffix), fs.Remove(oldest+indexSuffix), fs.Remove(oldest+timeIndexSuffix))
-		},
+		"all files removed":    func(fs *vfs.Mem) error { return removeSegments(fs, 1) },
+		"two segments removed": func(fs *vfs.Mem) error { return removeSegments(fs, 2) },
 		"truncated after a batch": func(fs *vfs.Mem) error {
 			b, err := vfs.ReadFile(fs, oldest+logSuffix)
 			return errors.Join(err, vfs.WriteAtomic(fs, oldest+logSuffix, b[:len(b)/10]))
@@ -75,10 +85,16 @@ func TestShrunkFirstSegmentIsRepaired(t *testing.T) {
 			intact, opt := writeSegmentedLog(t, true)
 			fs := intact.Crash(vfs.Written, 0)
 			must(t, change(fs))
+			must(t, openDirs(t, fs, opt).Close()) // the loss must outlast a clean restart and a crash
+			openDirs(t, fs, opt)
+			fs = fs.Crash(vfs.Written, 0)
 			d := openDirs(t, fs, opt)
 			l := d.Get(tp)
 			if l.Start() != 0 || !errors.Is(l.Corruption(), errMissingBatches) {
 				t.Fatalf("got log start offset %d and corruption %v", l.Start(), l.Corruption())
+			}
+			if _, err := l.Read(nil, 5, 1<<20, l.End(), true); !errors.Is(err, protocol.ErrCorruptMessage) {
+				t.Errorf("a read of a missing offset got %v", err)
 			}
 			peer := openDirs(t, intact.Crash(vfs.Written, 0), opt)
 			_, err := d.Repair(t.Context(), l, []Source{sourceOf(t, peer)})
@@ -86,7 +102,23 @@ func TestShrunkFirstSegmentIsRepaired(t *testing.T) {
 			if !slices.Equal(readAll(t, l), readAll(t, peer.Get(tp))) {
 				t.Error("the repaired log differs from its source")
 			}
+			must(t, d.Close())
+			must(t, openDirs(t, fs, opt).Get(tp).Corruption())
 		})
+	}
+}
+
+func TestMissingSegmentsExpire(t *testing.T) {
+	fs, opt := writeSegmentedLog(t, true)
+	must(t, removeSegments(fs, 2))
+	later := opt.Now().Add(opt.Config.RetentionAge + time.Hour)
+	opt.Now = func() time.Time { return later }
+	l := openDirs(t, fs, opt).Get(TP{Topic: "orders", Partition: 0})
+	l.claimed.Store(true)
+	_, err := l.EnforceRetention()
+	must(t, errors.Join(err, l.Corruption()))
+	if l.Start() != l.End() {
+		t.Errorf("offsets %d to %d have not expired", l.Start(), l.End())
 	}
 }
 
@@ -97,6 +129,9 @@ func TestInterruptedSegmentDeletion(t *testing.T) {
 		t.Run(fmt.Sprintf("kafka=%v", kafka), func(t *testing.T) {
 			base, opt := writeSegmentedLog(t, true)
 			fs := base.Crash(vfs.Written, 0)
+			if kafka { // it removes the file when it starts
+				must(t, fs.Remove("/data/"+cleanShutdownFile))
+			}
 			begun := fs.Ops()
 			if kafka {
 				for _, suffix := range []string{logSuffix, indexSuffix, timeIndexSuffix} {
@@ -130,8 +165,8 @@ func TestInterruptedSegmentDeletion(t *testing.T) {
 func opensAfterDeletion(t *testing.T, fs *vfs.Mem, opt DirsOptions, killed ...int) int {
 	t.Helper()
 	l := openDirs(t, fs, opt).Get(TP{Topic: "orders", Partition: 0})
-	if l.Err() != nil {
-		t.Fatalf("killed after %d: %v", killed, l.Err())
+	if err := errors.Join(l.Err(), l.Corruption()); err != nil {
+		t.Fatalf("killed after %d: %v", killed, err)
 	}
 	if bases := []record.Offset{0, 10}; !slices.Contains(bases, l.Start()) || l.End() != 40 {
 		t.Fatalf("killed after %d: got offsets %d to %d, want 0 or 10 to 40", killed, l.Start(), l.End())
@@ -178,8 +213,12 @@ func TestMissingMiddleSegmentIsDetected(t *testing.T) {
 			if err := l.Corruption(); (err != nil) != tt.known || l.Err() != nil {
 				t.Errorf("corruption: %v, log error: %v", err, l.Err())
 			}
-			if n := len(readAll(t, l)); n == 0 {
-				t.Error("remaining segments are unreadable")
+			for _, from := range []record.Offset{0, 10, 20} {
+				f, err := l.Read(nil, from, 1<<20, l.End(), true)
+				f.Records.Unpin()
+				if isGap := tt.known && from == 10; errors.Is(err, protocol.ErrCorruptMessage) != isGap || !isGap && f.Bytes == 0 {
+					t.Errorf("read at %d: %d bytes, error %v", from, f.Bytes, err)
+				}
 			}
 		})
 	}

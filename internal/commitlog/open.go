@@ -46,13 +46,15 @@ func (o *logLoader) run() (err error) {
 	if l.topicID, err = readPartitionMetadata(l.env.fs, l.path); err != nil {
 		return err
 	}
-	if err := o.recreateFirstSegment(t.files); err != nil {
+	if err := o.recreateSegments(t.files); err != nil {
 		return err
 	}
 	if err := o.findSegments(t.files); err != nil {
 		return err
 	}
-	o.detectMissingBatches()
+	if err := o.detectMissingBatches(t.files); err != nil {
+		return err
+	}
 	if t.files[epochFile] {
 		if err := o.loadEpochs(); err != nil {
 			return err

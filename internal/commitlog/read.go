@@ -140,10 +140,14 @@ func (r *readOp) run(dst protocol.Records) (Fetched, error) {
 	i := max(l.segments.floor(from), 0)
 	for from < until && i < len(l.segments) {
 		v := l.viewLocked(i, from)
+		incomplete := v.seg.incomplete
 		l.mu.Unlock()
 		found, err := r.readSegment(&f, &v, from, until)
 		if found || err != nil || v.last {
 			return f, err
+		}
+		if incomplete { // the reader would skip records that a repair can restore
+			return f, fmt.Errorf("%w: %s: %w", protocol.ErrCorruptMessage, offsetFile(v.seg.base, logSuffix), errMissingBatches)
 		}
 		from = v.next // skip a gap left by compaction
 		f.Next = v.next

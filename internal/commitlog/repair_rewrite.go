@@ -19,12 +19,18 @@ var errNoSource = errors.New("no source has the missing batches")
 // rewriteFile replaces f with a segment without holes. It returns errNoSource unless all of them can be filled.
 func (r *repairer) rewriteFile(f *segmentFile, holes []span) error {
 	l := r.log
+	size := f.fileSize
 	for _, h := range holes { // a dry run, because most attempts fail again and copying a segment is expensive
-		if _, err := r.fillHole(f, h, func([]byte) error { return nil }); err != nil {
+		size -= h.size
+		_, err := r.fillHole(f, h, func(batches []byte) error {
+			size += int64(len(batches))
+			return nil
+		})
+		if err != nil {
 			return err
 		}
 	}
-	if err := r.checkSpace(f); err != nil {
+	if err := r.checkSpace(size); err != nil {
 		return err
 	}
 	if err := r.sealFile(f); err != nil {
@@ -54,13 +60,16 @@ func (r *repairer) rewriteFile(f *segmentFile, holes []span) error {
 	for _, h := range holes {
 		r.report.Repaired = append(r.report.Repaired, OffsetRange{h.from, h.to})
 	}
+	if f.incomplete {
+		return updateIncomplete(l)
+	}
 	return nil
 }
 
-// checkSpace returns ENOSPC unless a copy of f fits. It may use half of the reserve, which producers cannot take from it.
-func (r *repairer) checkSpace(f *segmentFile) error {
+// checkSpace returns ENOSPC unless size bytes fit. It may use half of the reserve, which producers cannot take from it.
+func (r *repairer) checkSpace(size int64) error {
 	total, free, err := r.env.fs.Usage(r.path)
-	if err == nil && f.fileSize > free-r.env.opt.Reserve(total)/2 {
+	if err == nil && size > free-r.env.opt.Reserve(total)/2 {
 		return syscall.ENOSPC
 	}
 	return err

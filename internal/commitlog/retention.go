@@ -155,6 +155,10 @@ func (l *Log) exceedsRetentionAge() expiry {
 	age := l.Config().RetentionAge
 	now := l.env.nowMs()
 	return func(s *segment, _ record.Offset) bool {
+		// A segment that was lost has no timestamp, and expires with the next one that has records.
+		for i := l.segments.floor(s.base) + 1; s.incomplete && s.size == 0 && i < len(l.segments); i++ {
+			s = l.segments[i]
+		}
 		return age >= 0 && now-s.largestTimestamp() > age.Milliseconds()
 	}
 }

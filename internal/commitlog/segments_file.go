@@ -6,9 +6,7 @@ import (
 	"hash/crc32"
 	"math"
 	"path/filepath"
-	"slices"
 
-	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
@@ -35,10 +33,7 @@ func (d *logDir) writeSegments(brokerEpoch int64) error {
 	for _, l := range d.list() {
 		if segments := listSegments(l); len(segments) > 0 {
 			lines = fmt.Appendf(lines, "%s %d", l.tp.Topic, l.tp.Partition)
-			for _, s := range segments {
-				lines = fmt.Appendf(lines, " %d:%d", s.base, s.size)
-			}
-			lines = append(lines, '\n')
+			lines = appendListed(lines, segments)
 		}
 	}
 	head := fmt.Appendf(nil, "%08x %d\n", crc32.Checksum(lines, castagnoli), brokerEpoch)
@@ -76,69 +71,27 @@ func (d *logDir) readSegments() map[TP][]listedSegment {
 			return nil
 		}
 		tp := TP{Topic: string(fields[0]), Partition: int32(partition)}
-		for _, f := range fields[2:] {
-			baseText, sizeText, _ := bytes.Cut(f, []byte{':'})
-			base, err := parseNumber(baseText, math.MaxInt64)
-			if err != nil {
-				return nil
-			}
-			size, _ := parseNumber(sizeText, math.MaxInt64)
-			out[tp] = append(out[tp], listedSegment{record.Offset(base), size})
-		}
+		out[tp] = parseListed(fields[2:])
 	}
 	return out
 }
 
-// recreateFirstSegment creates the first listed segment as an empty file if all its files are missing, and adds it to
-// files. The loss would otherwise pass for a higher log start offset, which the other replicas would adopt.
-func (o *logLoader) recreateFirstSegment(files map[string]bool) error {
-	listed := o.points.segments
-	for len(listed) > 1 && listed[1].base <= o.points.start {
-		listed = listed[1:]
+// appendListed appends " base:size" for each segment, and a newline.
+func appendListed(line []byte, segments []listedSegment) []byte {
+	for _, s := range segments {
+		line = fmt.Appendf(line, " %d:%d", s.base, s.size)
 	}
-	if len(listed) == 0 {
-		return nil
-	}
-	first := listed[0].base
-	next := record.Offset(math.MaxInt64) // the base offset of the first remaining segment
-	for name := range files {
-		base, suffix, ok := parseOffsetFile(name)
-		if ok && base <= first && slices.Contains(segmentSuffixes, suffix) {
-			return nil // findSegments handles a file that is missing beside its indexes
-		}
-		if ok && suffix == logSuffix {
-			next = min(next, base)
-		}
-	}
-	if next == math.MaxInt64 || next <= o.points.start { // the whole log is lost, or nothing that is still needed
-		return nil
-	}
-	l := o.log
-	name := offsetFile(first, logSuffix)
-	if err := l.env.writeFile(filepath.Join(l.path, name), nil, true); err != nil {
-		return err
-	}
-	files[name] = true
-	return l.env.fs.SyncDir(l.path)
+	return append(line, '\n')
 }
 
-// detectMissingBatches marks the log corrupt if a segment before the active one is missing, or is shorter than at the
-// last clean shutdown. The remaining batches are still served.
-func (o *logLoader) detectMissingBatches() {
-	l := o.log
-	for _, listed := range o.points.segments {
-		i := l.segments.floor(listed.base)
-		if i < 0 || i == len(l.segments)-1 { // the recovery point covers the end of the log
-			continue
-		}
-		name := offsetFile(listed.base, logSuffix)
-		switch s := l.segments[i]; {
-		case s.base != listed.base || s.size == 0:
-			markCorruptLocked(l, s, "log segment missing", fmt.Errorf("%w: %s is missing: %w",
-				protocol.ErrKafkaStorageError, name, errMissingBatches))
-		case s.size < listed.size:
-			markCorruptLocked(l, s, "log segment missing", fmt.Errorf("%w: %s has %d of its %d bytes: %w",
-				protocol.ErrKafkaStorageError, name, s.size, listed.size, errMissingBatches))
+// parseListed parses the fields that appendListed has written, and skips invalid ones.
+func parseListed(fields [][]byte) (segments []listedSegment) {
+	for _, f := range fields {
+		baseText, sizeText, _ := bytes.Cut(f, []byte{':'})
+		if base, err := parseNumber(baseText, math.MaxInt64); err == nil {
+			size, _ := parseNumber(sizeText, math.MaxInt64)
+			segments = append(segments, listedSegment{record.Offset(base), size})
 		}
 	}
+	return segments
 }

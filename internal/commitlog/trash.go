@@ -137,8 +137,10 @@ func removePartitionDir(fsys vfs.FS, name string) error {
 	}
 	for _, e := range entries {
 		_, _, ours := parseOffsetFile(e.Name)
-		if e.IsDir || !ours && !strings.HasPrefix(e.Name, epochFile) &&
-			!strings.HasPrefix(e.Name, metadataFile) && !strings.HasPrefix(e.Name, compactionFile) {
+		for _, prefix := range []string{epochFile, metadataFile, compactionFile, incompleteFile} {
+			ours = ours || strings.HasPrefix(e.Name, prefix)
+		}
+		if e.IsDir || !ours {
 			continue
 		}
 		if err := fsys.Remove(filepath.Join(name, e.Name)); err != nil &&

@@ -82,7 +82,6 @@ type witness struct {
 	hadRecords bool        // the directory is a copy of the replica's history
 	extent     Extent
 	checksums  map[record.Offset]uint32 // of the extent's batches, by base offset
-	salvaged   []OffsetRange            // of the extent's placeholders
 }
 
 // accountsFor reports whether the replica has the records of a batch, or has removed them deliberately.
@@ -99,15 +98,13 @@ func (w *witness) accountsFor(ctx context.Context, b record.Batch) bool {
 	}
 	last := b.LastOffset()
 	sameHistory := e.From <= max(b.BaseOffset(), e.LogStart) && last < e.To && e.epochAt(last) == b.LeaderEpoch()
-	isLost := slices.ContainsFunc(w.salvaged, func(r OffsetRange) bool { return r.From <= last && b.BaseOffset() < r.To })
-	return last < e.LogStart || sameHistory && !isLost && (last < e.Compaction.CompactedTo || !isOriginal(b))
+	return last < e.LogStart || sameHistory && (last < e.Compaction.CompactedTo || !isOriginal(b))
 }
 
 // fetch reads the replica's first extent from an offset on.
 func (w *witness) fetch(ctx context.Context, from record.Offset) {
 	w.query.OffsetRange = OffsetRange{from, math.MaxInt64}
 	w.checksums = make(map[record.Offset]uint32)
-	w.salvaged = nil
 	w.extent = Extent{OffsetRange: OffsetRange{math.MaxInt64, math.MaxInt64}}
 	for _, e := range w.source(ctx, w.query) {
 		if !e.Online {
@@ -124,9 +121,6 @@ func (w *witness) fetch(ctx context.Context, from record.Offset) {
 				break
 			}
 			w.checksums[b.BaseOffset()] = b.CRC()
-			if b.IsPlaceholder() {
-				w.salvaged = AppendRange(w.salvaged, OffsetRange{b.BaseOffset(), b.NextOffset()})
-			}
 		}
 	}
 }

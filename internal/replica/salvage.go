@@ -97,7 +97,7 @@ func trimSalvagedRange(records []byte, end record.Offset) []byte {
 		return nil
 	}
 	b, rest, err := record.Next(records)
-	if err != nil || b.Count() > 0 || b.HasProducerID() || b.LastOffset() < end || b.CheckCRC() != nil {
+	if err != nil || !b.IsPlaceholder() || b.LastOffset() < end || b.CheckCRC() != nil {
 		return nil
 	}
 	trimmed := record.EmptyBatch(end, b.LastOffset())
