@@ -91,8 +91,11 @@ func (l *deadLeader) isUnreplaced(r *hraft.Raft) bool {
 	if l == nil {
 		return false
 	}
+	// Raft forgets its leader before it adopts a candidate's term. In the other order, these reads could return the dead
+	// leader with the new term.
+	term := r.CurrentTerm()
 	_, leader := r.LeaderWithID()
-	return leader == l.leader && r.CurrentTerm() == l.term ||
+	return leader == l.leader && term == l.term ||
 		leader == "" && !r.LastContact().After(l.since)
 }
 

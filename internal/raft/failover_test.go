@@ -195,6 +195,7 @@ func TestOnlyVotersConfirmLeadership(t *testing.T) {
 func (q *quorum) killLeader(leader *member) time.Duration {
 	q.t.Helper()
 	q.net.isolate(leader.addr)
+	synctest.Wait() // a message that is still in flight would contradict the report, and leave failover to the timeout
 	began := time.Now()
 	for _, m := range q.followers(leader) {
 		m.node.ReportDead(leader.dir)
@@ -235,7 +236,7 @@ func TestDeadLeaderIsReplacedByUpToDateVoter(t *testing.T) {
 			behind, upToDate := q.followers(first)[0], q.followers(first)[1]
 			q.net.isolate(behind.addr)
 			q.propose(first, fmt.Sprint("v", n), first, upToDate)
-			q.net.setDrop(nil)
+			synctest.Wait()
 			if took := q.killLeader(first); took > 200*time.Millisecond {
 				t.Errorf("leader crash %d: failover took %v, want at most 200ms", n, took)
 			}
