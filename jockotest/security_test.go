@@ -7,8 +7,10 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -70,6 +72,48 @@ func TestTimedOutChangeIsAudited(t *testing.T) {
 		text := log.String()
 		if !strings.Contains(text, "api=DeleteTopics resource=payroll") && !strings.Contains(text, `msg="topic deleted"`) {
 			t.Fatalf("the request is not in the audit log:\n%s", text)
+		}
+	})
+}
+
+// TestPartitionedBrokerForwardsNoRevokedChange sends a change to a broker that has missed the revocation of the sender's
+// ACLs, and then ends the network partition.
+func TestPartitionedBrokerForwardsNoRevokedChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := jockotest.StartCluster(t, 3, jockotest.User("alice", "secret"), jockotest.User("bob", "secret"),
+			jockotest.Authorizer("User:alice"))
+		ctx := testContext(t)
+		connect := func(b *jockotest.Broker, user string) *kgo.Broker {
+			return client(t, b, kgo.SASL(mechanisms(user, "secret")[0])).SeedBrokers()[0]
+		}
+		grant := kmsg.NewPtrCreateACLsRequest()
+		grant.Creations = []kmsg.CreateACLsRequestCreation{{
+			ResourceType: kmsg.ACLResourceTypeCluster, ResourceName: "kafka-cluster", Principal: "User:bob", Host: "*",
+			ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral, Operation: kmsg.ACLOperationAlter,
+			PermissionType: kmsg.ACLPermissionTypeAllow,
+		}}
+		revoke := kmsg.NewPtrDeleteACLsRequest()
+		revoke.Filters = []kmsg.DeleteACLsRequestFilter{{
+			ResourceType: kmsg.ACLResourceTypeAny, ResourcePatternType: kmsg.ACLResourcePatternTypeAny,
+			Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny,
+		}}
+		admin, bob := connect(c.Brokers[0], "alice"), connect(c.Brokers[1], "bob")
+		if _, err := admin.Request(ctx, grant); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		c.Brokers[1].Isolate()
+		deleted, err := admin.Request(ctx, revoke)
+		if err != nil || len(deleted.(*kmsg.DeleteACLsResponse).Results[0].MatchingACLs) != 1 {
+			t.Fatal(deleted, err)
+		}
+		time.AfterFunc(time.Second, c.Brokers[1].Rejoin)
+		created, err := bob.Request(ctx, grant)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if code := created.(*kmsg.CreateACLsResponse).Results[0].ErrorCode; code != kerr.ClusterAuthorizationFailed.Code {
+			t.Errorf("bob's request to restore his ACL returned %v", kerr.ErrorForCode(code))
 		}
 	})
 }

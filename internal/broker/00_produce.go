@@ -38,6 +38,7 @@ type produce struct {
 	next       int        // index into checks
 	requestErr error      // fails all partitions
 	failed     bool
+	waited     bool          // the request has waited before an append, so its permissions must be checked again
 	finish     server.Finish // cached method value of respond
 }
 
@@ -81,6 +82,9 @@ func (b *Broker) produce(rq *Request) (server.Finish, error) {
 	}
 	rq.quotas.usage.Charge(len(rq.Frame.Bytes()))
 	rq.chargeTime(rq.Started)
+	if rq.quotas.exceeded() {
+		rq.Conn.NoOverlap() // the throttle begins with this response, and later requests must not overtake it
+	}
 	if len(p.pending) == 0 {
 		rq.Conn.NoWait()
 	}
@@ -109,6 +113,7 @@ func (p *produce) topic(t *protocol.ProduceRequestTopicProduceData,
 		if err := p.partition(t, data, &check, result, now); err != nil {
 			p.fail(result, err)
 		}
+		data.Records = nil // a waiting request must not keep its frame from the garbage collector
 	}
 }
 
@@ -128,6 +133,11 @@ func (p *produce) partition(t *protocol.ProduceRequestTopicProduceData, data *pr
 	}
 	if err := p.awaitSpace(part); err != nil {
 		return err
+	}
+	if p.waited {
+		if err := p.reauthorize(t, data.Records); err != nil {
+			return err
+		}
 	}
 	part.Traffic.BytesIn.Add(len(data.Records))
 	a, err := part.Append(data.Records, p.rq.Frame, replica.AppendOptions{
@@ -164,12 +174,11 @@ func (p *produce) awaitSpace(part *replica.Partition) error {
 	}
 	ctx, cancel := context.WithDeadline(p.rq.Conn.Context(), p.deadline())
 	defer cancel()
+	p.waited = true
 	return log.Space().AwaitReclaim(ctx)
 }
 
-func (p *produce) deadline() time.Time {
-	return p.rq.Started.Add(time.Duration(p.request.TimeoutMs) * time.Millisecond)
-}
+func (p *produce) deadline() time.Time { return p.rq.deadline(p.request.TimeoutMs) }
 
 // isProducerStateError reports whether a batch was rejected because of its producer's state. The response then
 // includes the log start offset, which may explain the error.
@@ -208,6 +217,17 @@ func (p *produce) authorize(t *protocol.ProduceRequestTopicProduceData) error {
 		return p.rq.checkTopicID(toWriteTopic, t.TopicId)
 	}
 	return p.rq.check(toWriteTopic, t.Name)
+}
+
+// reauthorize returns an error if the client may no longer append records to the topic.
+func (p *produce) reauthorize(t *protocol.ProduceRequestTopicProduceData, records []byte) error {
+	p.b.readmit(p.rq)
+	if _, transactional := txnBatch(records); transactional { // verifyTxn has rejected a null ID
+		if err := p.rq.check(toWriteTxnID, *p.request.TransactionalId); err != nil {
+			return err
+		}
+	}
+	return p.authorize(t)
 }
 
 // find returns the partition if clients may write to it.
@@ -314,6 +334,7 @@ func (p *produce) release() {
 	clear(p.checks)
 	p.checks, p.next = p.checks[:0], 0
 	p.rq, p.requestErr = nil, nil
+	p.waited = false
 	produces.Put(p)
 }
 

@@ -18,7 +18,7 @@ import (
 //   - Reads up to the high watermark. With read_committed it reads up to the last stable offset and also returns the
 //     aborted transactions.
 //   - Responds when min.bytes are available, a partition has an error, or max.wait.ms expires. At least one complete
-//     batch is returned, however small the limits.
+//     batch is returned, however small the limits. The wait ends after maxFetchWait, or when the SASL session expires.
 //   - min.bytes counts the bytes available, not the complete batches that fit, up to each partition's limit. It is
 //     satisfied if the response has reached max.bytes or a fetch offset lies before the last segment.
 //   - Within a session (KIP-227), only changed partitions are read. A partition that returned records moves to the
@@ -29,7 +29,7 @@ import (
 //     that time has passed.
 //   - With an authorizer, a session belongs to the principal that created it, and every read is authorized with the
 //     latest ACLs, also after a wait.
-//   - The log is read only when the request is next to respond, so a delayed response never holds stale file ranges.
+//   - A request starts only when all earlier ones have completed, and pins no file while it waits.
 //
 // v7 sessions. v9 leader epochs. v11 rack and preferred replica. v12 flexible, diverging epoch. v13 topic IDs. v15
 // replica state. v16 current leader (KIP-951). v17 replica directory. v18 follower's high watermark.
@@ -43,6 +43,7 @@ type fetch struct {
 	full       bool // the response includes unchanged partitions
 	polled     bool // Start's poll already produced the results
 	throttled  bool // the client is over a quota, so nothing is read
+	overQuota  bool // the client exceeded a quota during the wait, so no records are returned
 	sessionErr error
 
 	watches    []*replica.Watch
@@ -89,14 +90,13 @@ func (b *Broker) fetch(rq *Request) (server.Finish, error) {
 	f.throttled = rq.quotas.exceeded()
 	f.openSession()
 	rq.chargeTime(rq.Started)
-	if rq.Conn.Idle() && f.tryImmediate() {
+	if f.tryImmediate() {
 		rq.Conn.NoWait()
 	}
 	return f.finish, nil
 }
 
-// tryImmediate polls once and reports whether the request can respond without waiting. No earlier request of the
-// connection may be pending.
+// tryImmediate polls once and reports whether the request can respond without waiting.
 func (f *fetch) tryImmediate() bool {
 	if f.sessionErr == nil {
 		if f.polled = f.poll(); !f.polled {
@@ -238,7 +238,7 @@ func (f *fetch) chargeBytes() {
 
 // awaitData polls until there is enough data or the wait ends, leaving the outcome in candidates and results.
 func (f *fetch) awaitData(ctx context.Context) {
-	deadline := f.rq.Started.Add(time.Duration(f.request.MaxWaitMs) * time.Millisecond)
+	deadline := f.rq.fetchDeadline(f.request.MaxWaitMs)
 	var timer *time.Timer
 	stopping := f.rq.Conn.Stopping()
 	for !f.polled && !f.poll() {
@@ -260,6 +260,7 @@ func (f *fetch) awaitData(ctx context.Context) {
 			stopping = nil // poll once more, then respond
 		}
 		f.b.waitingFetches.Add(-1)
+		f.overQuota = f.rq.quotas.exceeded()
 	}
 }
 
@@ -278,8 +279,8 @@ func (f *fetch) poll() bool {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	f.b.readmit(f.rq)
 	if f.rq.authorizer != nil {
-		f.rq.Image = f.b.image()
 		s.markIfACLsChanged(f.rq.Image.ACLIndex())
 	}
 	f.collectCandidates()
@@ -305,15 +306,18 @@ func (f *fetch) read() (enough bool) {
 	near := f.clientLocation()
 	budget := int(min(int64(f.request.MaxBytes), f.b.fetchMaxBytes.Load()))
 	budget = min(budget, f.rq.quotas.usage.Capacity())
+	if f.overQuota {
+		budget = 0
+	}
 	var total int64
-	enough = f.request.MinBytes <= 0 || len(f.candidates) == 0 && f.session.partitions == 0
+	enough = f.overQuota || f.request.MinBytes <= 0 || len(f.candidates) == 0 && f.session.partitions == 0
 	for i, p := range f.candidates {
 		r := &f.results[i]
 		*r = fetchResult{ReadResult: replica.ReadResult{Records: r.Records[:0]}}
 		params := p.read
 		params.ReadCommitted = f.request.IsolationLevel == 1
 		params.AllowFollower, params.Client = f.rq.Version() >= 11, near
-		params.MinOne = total == 0
+		params.MinOne = total == 0 && !f.overQuota
 		params.MaxBytes = max(min(params.MaxBytes, budget), 0)
 		part, err := f.find(p)
 		r.partition = part
@@ -522,5 +526,6 @@ func (f *fetch) release() {
 	f.candidates, f.watches = f.candidates[:0], f.watches[:0]
 	f.rq, f.session, f.sessionErr, f.temporary, f.full, f.polled = nil, nil, nil, false, false,
 		false
+	f.overQuota = false
 	fetches.Put(f)
 }

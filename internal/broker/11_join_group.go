@@ -21,6 +21,7 @@ import (
 //     group.max.session.timeout.ms), INCONSISTENT_GROUP_PROTOCOL if the members share no protocol,
 //     GROUP_MAX_SIZE_REACHED (group.max.size), UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID if another member has taken
 //     over the instance ID, and UNKNOWN_SERVER_ERROR if the data does not fit in a record.
+//   - A wait that reaches maxWait or the end of the SASL session fails with COORDINATOR_NOT_AVAILABLE.
 //   - A static member that rejoins without an ID replaces its old entry. In a stable group this causes no rebalance.
 //
 // v0 the rebalance timeout is the session timeout. v1 rebalance timeout (KIP-62). v4 MEMBER_ID_REQUIRED: a new
@@ -38,7 +39,12 @@ func (b *Broker) joinGroup(ctx context.Context, rq *Request,
 	for i := range m.Protocols {
 		m.Protocols[i].Metadata = bytes.Clone(m.Protocols[i].Metadata) // must outlive the request frame
 	}
-	resp := b.Groups.JoinGroup(ctx, rq.client(), m)
+	resp, err := awaitRebalance(ctx, b, rq, m.GroupId, func(ctx context.Context) *protocol.JoinGroupResponse {
+		return b.Groups.JoinGroup(ctx, rq.client(), m)
+	})
+	if err != nil {
+		return joinGroupError(rq, b.code(err))
+	}
 	if rq.Version() < 7 && resp.ProtocolName == nil {
 		resp.ProtocolName = new(string)
 	}

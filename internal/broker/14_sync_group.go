@@ -28,5 +28,11 @@ func (b *Broker) syncGroup(ctx context.Context, rq *Request,
 	for i := range m.Assignments {
 		m.Assignments[i].Assignment = bytes.Clone(m.Assignments[i].Assignment) // must outlive the request frame
 	}
-	return b.Groups.SyncGroup(ctx, m)
+	resp, err := awaitRebalance(ctx, b, rq, m.GroupId, func(ctx context.Context) *protocol.SyncGroupResponse {
+		return b.Groups.SyncGroup(ctx, m)
+	})
+	if err != nil {
+		return &protocol.SyncGroupResponse{ErrorCode: b.code(err)}
+	}
+	return resp
 }

@@ -48,7 +48,7 @@ func (b *Broker) deleteRecords(ctx context.Context, rq *Request,
 		}
 		resp.Topics = append(resp.Topics, out)
 	}
-	b.finishDeletions(ctx, pending, rq.Started.Add(time.Duration(m.TimeoutMs)*time.Millisecond))
+	b.finishDeletions(ctx, pending, rq.deadline(m.TimeoutMs))
 	return resp
 }
 

@@ -114,9 +114,7 @@ func (f *shareFetch) updateSession() (err error) {
 	return f.session.Update(f.requested, forgotten)
 }
 
-func (f *shareFetch) deadline() time.Time {
-	return f.rq.Started.Add(time.Duration(f.request.MaxWaitMs) * time.Millisecond)
-}
+func (f *shareFetch) deadline() time.Time { return f.rq.fetchDeadline(f.request.MaxWaitMs) }
 
 // respondAtDeadline delays an error response, as Kafka does, because clients retry without a backoff.
 func (f *shareFetch) respondAtDeadline(ctx context.Context, out *protocol.Encoder) server.After {
@@ -163,6 +161,7 @@ func (f *shareFetch) fetch(ctx context.Context) {
 		MinBytes: int64(m.MinBytes),
 		MaxBytes: min(int64(m.MaxBytes), f.b.fetchMaxBytes.Load(), int64(rq.quotas.usage.Capacity())),
 		Deadline: f.deadline(), Stopping: rq.Conn.Stopping(), Authorize: f.authorize, Charge: rq.chargeTime,
+		Throttled: rq.quotas.exceeded,
 	})
 	var bytes int64
 	for i := range results {
@@ -186,7 +185,10 @@ func (f *shareFetch) fetch(ctx context.Context) {
 
 // authorize checks the latest ACLs, so that a revocation also applies to a waiting fetch.
 func (f *shareFetch) authorize(topic protocol.UUID) error {
-	f.rq.Image = f.b.image()
+	f.b.readmit(f.rq)
+	if !f.rq.authorized(toReadGroup, *f.request.GroupId) {
+		return protocol.ErrTopicAuthorizationFailed // clients accept no group error for a partition
+	}
 	return f.rq.checkTopicID(toReadTopic, topic)
 }
 

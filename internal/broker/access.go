@@ -104,17 +104,26 @@ func (rq *Request) authorized(a permission, name string) bool {
 	}
 	r := a.on(name)
 	d := rq.authorizer.Explain(rq.Image.ACLIndex(), rq.subject, a.op, r)
-	if !d.Allowed {
+	if d.Allowed {
+		rq.recordGrant(a, name)
+	} else {
 		rq.auditDenial(a, r.Name, d.ACL)
 	}
 	return d.Allowed
 }
 
-// hasPermission is like authorized, but records nothing. It is for checks whose failure does not fail the request: filtering
-// a list, or trying the first of two sufficient permissions.
+// hasPermission is like authorized, but records no denial. It is for checks whose failure does not fail the request:
+// filtering a list, or trying the first of two sufficient permissions.
 func (rq *Request) hasPermission(a permission, name string) bool {
 	rq.checkDeclared(a)
-	return rq.allows(a, name)
+	if rq.authorizer == nil {
+		return true
+	}
+	allowed := rq.allows(a, name)
+	if allowed {
+		rq.recordGrant(a, name)
+	}
+	return allowed
 }
 
 func (rq *Request) allows(a permission, name string) bool {

@@ -16,12 +16,11 @@ type api struct {
 	min, max      int16 // the versions that are served
 	minAdvertised int16 // the minimum in ApiVersions
 
-	// handle serves a request after all earlier requests on the connection have completed. An error closes the
-	// connection.
+	// handle serves a request on the connection's reader. An error closes the connection.
 	handle func(context.Context, *Broker, *Request) (protocol.Message, error)
-	// overlapping starts a request that may wait concurrently with later requests. Only Produce, Fetch and
-	// ShareFetch use it (decision 0001).
-	overlapping func(*Broker, *Request) (server.Finish, error)
+	// start begins a request that waits in its Finish, and so holds neither its frame nor the reader meanwhile. Only
+	// Produce, Fetch and ShareFetch use it.
+	start func(*Broker, *Request) (server.Finish, error)
 
 	auth     access // permissions that the handler checks; the API is not served without it
 	limits   limits
@@ -36,6 +35,9 @@ type api struct {
 
 	metrics *metrics.API
 }
+
+// makesChanges reports whether the API can make administrative changes, which are those that the audit log records.
+func (a *api) makesChanges() bool { return a.auditing.unauditedReason == "" }
 
 // limits declares what bounds the cost of a request, beyond socket.request.max.bytes. Exactly one field is set.
 type limits struct {
@@ -109,19 +111,19 @@ func serve[T any, M message[T], R protocol.Message](handler func(*Broker, contex
 			trim(m)
 		}
 		resp := handler(b, ctx, rq, m)
-		b.recordChanges(rq, m, resp)
+		b.recordChanges(ctx, rq, m, resp)
 		return resp, nil
 	}
 	return r
 }
 
-// serveOverlapping begins the row of an API whose requests may overlap on a connection. start decodes the request
-// itself, so the row cannot have functions that take the request.
-func serveOverlapping(key protocol.Key, start func(*Broker, *Request) (server.Finish, error),
+// serveAsync begins the row of an API whose requests wait in their Finish. start decodes the request itself, so the
+// row cannot have functions that take the request.
+func serveAsync(key protocol.Key, start func(*Broker, *Request) (server.Finish, error),
 	auth access,
 ) *row[protocol.Message, protocol.Message] {
 	r := newRow[protocol.Message, protocol.Message](key, auth)
-	r.api.overlapping = start
+	r.api.start = start
 	return r
 }
 

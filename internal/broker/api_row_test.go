@@ -42,8 +42,8 @@ func checkRow(a api) (problems []string) {
 	require(audit.unauditedReason == "" || !changingVerb.MatchString(a.key.String()),
 		"be audited, because it is named after a change")
 
-	require(a.overlapping == nil || l.trimDuplicates == nil && audit.logChanges == nil,
-		"not declare functions that an overlapping handler never calls")
+	require(a.start == nil || l.trimDuplicates == nil && audit.logChanges == nil,
+		"not declare functions that an asynchronous handler never calls")
 	return problems
 }
 
@@ -127,7 +127,7 @@ func TestIncompleteRowsAreDetected(t *testing.T) {
 		},
 		{serve((*Broker).alterShareGroupOffsets, read).unlimited(smallResults).unaudited(readOnly), "named after a change"},
 		{
-			serveOverlapping(protocol.Fetch, (*Broker).fetch, read).
+			serveAsync(protocol.Fetch, (*Broker).fetch, read).
 				limitDuplicates(func(protocol.Message) {}).unaudited(readOnly),
 			"never calls",
 		},

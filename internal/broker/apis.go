@@ -10,12 +10,12 @@ import (
 // schema. ApiVersions, the request metrics and the API reference are derived from the table.
 func table() []api {
 	return buildTable(
-		serveOverlapping(protocol.Produce, (*Broker).produce, requires(toWriteTxnID, toWriteTopic)).
+		serveAsync(protocol.Produce, (*Broker).produce, requires(toWriteTxnID, toWriteTopic)).
 			limitedInHandler("max.message.bytes per batch").
 			unaudited(clientTraffic).
 			quota(quota.Produce).computedLocally().
 			advertiseFrom(0), // librdkafka disables compression otherwise (KAFKA-18659)
-		serveOverlapping(protocol.Fetch, (*Broker).fetch, requires(toReadTopic, toClusterAction)).
+		serveAsync(protocol.Fetch, (*Broker).fetch, requires(toReadTopic, toClusterAction)).
 			limitedInHandler("fetch.max.bytes").
 			unaudited(readOnly).
 			quota(quota.Fetch).computedLocally(),
@@ -227,7 +227,7 @@ func table() []api {
 		serve((*Broker).shareGroupDescribe, requires(toDescribeGroup, toDescribeTopic)).
 			limitDuplicates(trimShareGroupDescribe).
 			unaudited(readOnly),
-		serveOverlapping(protocol.ShareFetch, (*Broker).shareFetch, requires(toReadGroup, toReadTopic)).
+		serveAsync(protocol.ShareFetch, (*Broker).shareFetch, requires(toReadGroup, toReadTopic)).
 			limitedInHandler("fetch.max.bytes").
 			unaudited(clientTraffic).
 			quota(quota.Fetch).computedLocally(),

@@ -43,7 +43,7 @@ func TestEveryAPIIsServedOrExcluded(t *testing.T) {
 			t.Errorf("%v is out of order", a.key)
 		}
 		last, rows[a.key] = a.key, true
-		if (a.handle == nil) == (a.overlapping == nil) {
+		if (a.handle == nil) == (a.start == nil) {
 			t.Errorf("%v must have exactly one handler", a.key)
 		}
 	}

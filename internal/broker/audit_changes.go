@@ -15,10 +15,12 @@ import (
 
 // This file logs the changes that are recorded only if the audit log is enabled.
 
-// logTimedOutChanges logs each resource that has the error REQUEST_TIMED_OUT in a response.
-func (b *Broker) logTimedOutChanges(rq *Request, response protocol.Message) {
+// logTimedOutChanges logs each resource that has the error REQUEST_TIMED_OUT in a response. If the handler was
+// interrupted, which a client can cause by disconnecting, any error may hide a change.
+func (b *Broker) logTimedOutChanges(rq *Request, response protocol.Message, interrupted bool) {
+	isUnknown := func(code protocol.Error) bool { return code == protocol.ErrRequestTimedOut || interrupted && code != 0 }
 	v := reflect.ValueOf(response).Elem()
-	for _, name := range slices.Compact(errorFieldsOf(v.Type()).appendTimedOut(nil, v, "")) {
+	for _, name := range slices.Compact(errorFieldsOf(v.Type()).appendMatching(nil, v, "", isUnknown)) {
 		b.logTimedOutChange(rq, name)
 	}
 }
@@ -32,22 +34,23 @@ func (b *Broker) logTimedOutChange(rq *Request, resource string) {
 	}
 }
 
-// appendTimedOut appends the name of each resource in v that has the error REQUEST_TIMED_OUT. A struct without a name
-// has that of its parent.
-func (e *errorFields) appendTimedOut(names []string, v reflect.Value, name string) []string {
+// appendMatching appends the name of each resource in v whose error code matches. A struct without a name has that of
+// its parent.
+func (e *errorFields) appendMatching(names []string, v reflect.Value, name string, matches func(protocol.Error) bool,
+) []string {
 	for _, field := range []string{"TopicId", "Name", "Topic", "TopicName", "ResourceName", "User", "GroupId"} {
 		if f := reflect.Indirect(v.FieldByName(field)); f.IsValid() && !f.IsZero() {
 			name = fmt.Sprint(f.Interface())
 		}
 	}
 	for _, i := range e.codes {
-		if v.Field(i).Int() == int64(protocol.ErrRequestTimedOut) {
+		if matches(protocol.Error(v.Field(i).Int())) {
 			names = append(names, name)
 		}
 	}
 	for k, i := range e.lists {
 		for _, item := range v.Field(i).Seq2() {
-			names = e.elem[k].appendTimedOut(names, item, name)
+			names = e.elem[k].appendMatching(names, item, name, matches)
 		}
 	}
 	return names

@@ -49,8 +49,8 @@ var (
 	errAuthenticationFailed = errors.New("SASL authentication failed")
 )
 
-// admit returns an error if the state of a session does not allow a request, of which only the header is decoded.
-func (b *Broker) admit(rq *Request, s *saslSession) error {
+// checkSession returns an error if the state of a session does not allow a request, of which only the header is decoded.
+func (b *Broker) checkSession(rq *Request, s *saslSession) error {
 	key := rq.Header.Key
 	switch s.state {
 	case authenticated:
@@ -162,6 +162,7 @@ func (b *Broker) failLogin(rq *Request, s *saslSession, err *sasl.Error) {
 }
 
 // recordFailure logs and counts a failure, and then blocks for connection.failed.authentication.delay.ms (KIP-306).
+// It releases the request's frame.
 func (b *Broker) recordFailure(rq *Request, s *saslSession, err *sasl.Error) {
 	b.countLogin(rq, s, false)
 	fields := b.loginFields(rq, s)
@@ -169,6 +170,7 @@ func (b *Broker) recordFailure(rq *Request, s *saslSession, err *sasl.Error) {
 		fields = append(fields, "user", fmt.Sprintf("%.256s", err.User))
 	}
 	b.audit.Warn("authentication failed", append(fields, "reason", err.Reason)...)
+	rq.releaseFrame()
 	delay := time.NewTimer(config.FailedAuthenticationDelayMs.In(b.Config(b.image())))
 	defer delay.Stop()
 	select {

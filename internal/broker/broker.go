@@ -2,9 +2,9 @@
 // translates between the wire format and the packages below, and checks the permissions that its table entry
 // declares.
 //
-// Two invariants hold. A request sees a single metadata image: the latest when it arrived, or a later one with a
-// topic that it created; only a fetch moves on to later images, for their ACLs. All state that outlives a request is
-// in fetchSessions, deletions and telemetry, which have their own locks; handlers have none.
+// Two invariants hold. A request sees a single metadata image: the latest when it started. It moves on to a
+// later one only after a wait, for the ACLs or for a topic that it created. All state that outlives a request is in
+// fetchSessions, deletions and telemetry, which have their own locks; handlers have none.
 package broker
 
 import (

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"encoding/json"
 	"log/slog"
 	"slices"
@@ -13,12 +14,12 @@ import (
 )
 
 // recordChanges logs the changes that a request made, as its row in the API table declares.
-func (b *Broker) recordChanges(rq *Request, request, response protocol.Message) {
+func (b *Broker) recordChanges(ctx context.Context, rq *Request, request, response protocol.Message) {
 	a := &rq.api.auditing
 	switch {
 	case a.logChanges == nil:
 	case b.AuditChanges != nil:
-		b.logTimedOutChanges(rq, response)
+		b.logTimedOutChanges(rq, response, rq.change.interrupted || ctx.Err() != nil)
 		a.logChanges(b, rq, request, response)
 	case a.withoutAuditLog:
 		a.logChanges(b, rq, request, response)

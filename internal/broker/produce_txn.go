@@ -36,6 +36,7 @@ func (p *produce) verifyTxn() error {
 		return nil
 	}
 	errs, err := p.callTxnCoordinator(producer, partitions)
+	p.waited = true
 	for i := range p.checks {
 		c := &p.checks[i]
 		if c.partition == nil {

@@ -15,12 +15,12 @@ import (
 	"github.com/travisjeffery/jocko/internal/server"
 )
 
-// A Request is a request being handled. It sees a single metadata image throughout.
+// A Request is a request being handled. It sees a single metadata image, until it is admitted again after a wait.
 type Request struct {
 	Header protocol.RequestHeader
 	Conn   *server.Conn
-	// Frame holds the request's bytes, which decoded byte fields alias. The connection releases its reference when
-	// Start returns, so anything that outlives Start must retain it.
+	// Frame holds the request's bytes, which decoded byte fields alias. It is nil after releaseFrame and once Start has
+	// returned, so anything that outlives Start must retain it.
 	Frame   *protocol.Frame
 	Image   *metadata.Image
 	Started time.Time
@@ -29,6 +29,9 @@ type Request struct {
 	authorizer *acl.Authorizer // nil allows everything; the ACLs are those of Image
 	subject    acl.Subject     // the client; set only with an authorizer
 	audit      *slog.Logger    // receives denials; set only with an authorizer
+
+	sessionEnd time.Time // when the SASL session expires; zero if it does not
+	change     pendingChange
 
 	quotas  requestQuotas
 	decoder protocol.Decoder
@@ -61,16 +64,27 @@ func (rq *Request) decode(m protocol.Message) error {
 	return nil
 }
 
+// releaseFrame gives up the request's bytes, which nothing may alias any longer. It may only be called in Start.
+func (rq *Request) releaseFrame() {
+	rq.Frame = nil
+	rq.decoder.Reset(nil)
+	rq.Conn.ReleaseRequest()
+}
+
 // errUnsupportedRequest closes the connection without a response, as Kafka does for an unknown API or version.
 var errUnsupportedRequest = errors.New("unknown API or unsupported version")
 
-// Start decodes a request's header and dispatches it to its API. It implements server.Handler. An error closes the
-// connection without a response: the request is malformed, has an unsupported API or version, is not allowed in the
-// connection's SASL state, or needs current metadata that this broker lacks, or the connection closed while it waited.
-// All other failures are error codes in the response.
+// MayOverlap implements server.Handler. Only Produce requests overlap: they wait for other replicas, whereas a client
+// could keep requests queued behind a Fetch for as long as it likes (decisions 0001 and 0056).
+func (b *Broker) MayOverlap(key protocol.Key) bool { return key == protocol.Produce }
+
+// Start admits a request and dispatches it to its API. It implements server.Handler. An error closes the connection
+// without a response: the request is malformed, has an unsupported API or version, or is not admitted. All other
+// failures are error codes in the response.
 func (b *Broker) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error) {
 	rq := requests.Get()
 	rq.Conn, rq.Frame, rq.Started = c, f, time.Now()
+	defer rq.releaseFrame() // otherwise a waiting request would keep a large frame from the garbage collector
 	if c.State == nil {
 		c.State = b.newConnection(c)
 	}
@@ -83,7 +97,7 @@ func (b *Broker) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error)
 		return nil, err
 	}
 	if session != nil {
-		if err := b.admit(rq, session); err != nil {
+		if err := b.checkSession(rq, session); err != nil {
 			return nil, err
 		}
 	}
@@ -102,21 +116,15 @@ func (b *Broker) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error)
 	if !a.auth.declared() {
 		return nil, fmt.Errorf("%w: %v declares no authorization", errUnsupportedRequest, a.key)
 	}
-	rq.Image, rq.api, rq.authorizer = b.image(), a, b.Authorizer
-	if b.Authorizer != nil {
-		rq.subject, rq.audit = rq.currentSubject(), b.audit
-	}
-	b.findQuotas(rq)
-	if a.overlapping != nil {
-		return a.overlapping(b, rq)
-	}
-	if err := c.WaitIdle(c.Context()); err != nil {
+	if err := b.admit(rq, a); err != nil {
 		return nil, err
 	}
-	if a.needsCurrentMetadata && b.Outdated != nil && b.Outdated() {
-		return nil, errOutdated
+	if a.start != nil {
+		return a.start(b, rq)
 	}
-	m, err := a.handle(c.Context(), b, rq)
+	ctx, cancel := b.newRequestContext(rq)
+	defer cancel()
+	m, err := a.handle(ctx, b, rq)
 	if err != nil {
 		return nil, err
 	}
@@ -153,6 +161,8 @@ func (b *Broker) end(rq *Request) {
 	b.byKey[rq.Header.Key].metrics.Observe(time.Since(rq.Started))
 	rq.Conn, rq.Frame, rq.Image, rq.authorizer = nil, nil, nil, nil
 	rq.subject, rq.audit, rq.quotas = acl.Subject{}, nil, requestQuotas{}
+	rq.sessionEnd = time.Time{}
+	rq.change = pendingChange{}
 	requests.Put(rq)
 }
 

@@ -49,9 +49,19 @@ func send[R protocol.Message](ctx context.Context, c *Client, m protocol.Message
 	}
 	ctx, cancel := withTimeoutMs(ctx, timeoutMs)
 	defer cancel()
+	authorize, _ := ctx.Value(authorizationKey{}).(func() error)
 	var resp rpc.Response
 	err := rpc.Retry(ctx, func() (retry bool, err error) {
-		resp, err = c.call(ctx, c.active(), m)
+		active := c.active()
+		if authorize != nil {
+			if err := c.catchUp(ctx, active); err != nil {
+				return rpc.IsRetriable(err), err
+			}
+			if err := authorize(); err != nil {
+				return false, err
+			}
+		}
+		resp, err = c.call(ctx, active, m)
 		return rpc.IsRetriable(err), err
 	})
 	if err == nil {
@@ -64,6 +74,29 @@ func send[R protocol.Message](ctx context.Context, c *Client, m protocol.Message
 		return zero, protocol.ErrRequestTimedOut
 	}
 	return zero, err
+}
+
+type authorizationKey struct{}
+
+// WithAuthorization returns a context with which a Client calls authorize before each attempt to send a request, on the
+// caller's goroutine and after the local image has caught up with the controller. An error fails the request, although
+// an earlier attempt may have taken effect. Without it, a request that was waiting for the controller, or that a
+// partitioned broker accepted, would use revoked ACLs.
+func WithAuthorization(ctx context.Context, authorize func() error) context.Context {
+	return context.WithValue(ctx, authorizationKey{}, authorize)
+}
+
+// catchUp waits until the local image has all changes that the active controller has committed.
+func (c *Client) catchUp(ctx context.Context, active metadata.BrokerID) error {
+	if active == c.store.Self() {
+		return nil
+	}
+	// Controllers of every version serve this request, which changes nothing.
+	resp, err := c.call(ctx, active, &protocol.DeleteTopicsRequest{})
+	if err != nil {
+		return err
+	}
+	return c.store.WaitApplied(ctx, resp.Applied)
 }
 
 // controllerPollInterval is how often a pending call checks for a controller change.

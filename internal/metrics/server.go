@@ -27,6 +27,8 @@ const (
 	ClosedWrongProtocol                    // plaintext on a TLS listener, or the reverse
 	ClosedAuthTimeout                      // not authenticated in time
 	ClosedEvicted                          // unauthenticated, and closed in favor of a new connection
+	ClosedMemoryHeld                       // a waiting request held memory that other requests needed
+	ClosedRevoked                          // the credential that authenticated it was changed or deleted
 	closeReasons
 )
 
@@ -35,6 +37,7 @@ var closeNames = [closeReasons]string{
 	"handler", "panic", "short_file", "shutdown", "disk_stall", "max_connections_per_ip",
 	"connection_creation_rate",
 	"tls_handshake", "wrong_protocol", "authentication_timeout", "unauthenticated_evicted",
+	"request_memory_held", "credential_revoked",
 }
 
 // String returns the name used in metric labels and logs.

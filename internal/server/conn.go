@@ -25,7 +25,7 @@ import (
 // goroutine, which exists only while there are such responses. A non-blocking response with none ahead of it is
 // finished by the reader, avoiding a goroutine switch.
 type Conn struct {
-	// State belongs to the handler and may only be accessed in Start.
+	// State belongs to the handler and may only be accessed in Start and Closed.
 	State any
 
 	srv      *Server
@@ -45,7 +45,16 @@ type Conn struct {
 	reads  transferMonitor
 	writes transferMonitor
 	active atomic.Int64 // clock time of the last request or response
-	noWait bool         // Start called NoWait; owned by the reader
+
+	// Owned by the reader.
+	frame      *protocol.Frame // the request that Start is handling; nil after ReleaseRequest
+	noWait     bool            // Start called NoWait
+	mayOverlap bool            // the latest request may overlap with its neighbors
+
+	// blockedAt is the clock time since which the reader has not been reading while the client awaits a response, or 0.
+	// Only sweep can notice a disconnect then.
+	blockedAt   atomic.Int64
+	holdsMemory atomic.Bool // Start is handling a request above largeRequest that does not overlap
 
 	// pending counts requests that have started but whose response has not been sent. Only the reader increments it.
 	// While it is 1, the reader's current request is the only one: the queue is empty and no writer is writing.
@@ -53,6 +62,7 @@ type Conn struct {
 	waiting        atomic.Bool   // the reader is waiting for pending to decrease
 	finished       chan struct{} // capacity 1; wakes the waiting reader
 	throttledUntil atomic.Int64  // Unix nanoseconds before which no request starts, or 0
+	throttleUnsent atomic.Bool   // the request that set throttledUntil had no response
 
 	mu      sync.Mutex
 	queue   []Finish // to be finished by the writer
@@ -108,28 +118,25 @@ func (c *Conn) Stopping() <-chan struct{} { return c.srv.stopping }
 // it, it runs right after Start on the same goroutine. It may only be called in Start.
 func (c *Conn) NoWait() { c.noWait = true }
 
-// Idle reports whether all earlier requests on this connection have completed. It may only be called in Start.
-func (c *Conn) Idle() bool { return c.pending.Load() == 1 }
+// NoOverlap makes the next request wait until the current one has completed, so that its After applies to it. It may
+// only be called in Start.
+func (c *Conn) NoOverlap() { c.mayOverlap = false }
 
-// WaitIdle blocks until all earlier requests on this connection have completed. It fails if the connection closes or
-// ctx ends. It may only be called in Start.
-func (c *Conn) WaitIdle(ctx context.Context) error {
-	if !c.waitPending(1, c.ctx.Done(), ctx.Done()) {
-		return cmp.Or(c.ctx.Err(), ctx.Err())
+// ReleaseRequest releases the current request's frame and memory before Start returns. Start must call it before a wait
+// whose length the client chooses, and must not use the frame afterwards. Further calls have no effect.
+func (c *Conn) ReleaseRequest() {
+	if c.frame == nil {
+		return
 	}
-	return nil
+	c.frame.Release()
+	c.frame = nil
+	c.in.claim.release(c.in.budget)
+	c.holdsMemory.Store(false)
 }
 
-// WaitFor blocks until ready is closed or readable. It fails if the connection closes. It may only be called in
-// Start.
-func (c *Conn) WaitFor(ready <-chan struct{}) error {
-	select {
-	case <-ready:
-		return nil
-	case <-c.ctx.Done():
-		return c.ctx.Err()
-	}
-}
+// Close closes the connection without sending the pending responses, and counts it under reason. It may be called from
+// any goroutine. It blocks while a response is being read from a stalled disk.
+func (c *Conn) Close(reason metrics.CloseReason) { c.close(reason, nil) }
 
 // Charge claims n bytes of the request memory budget until Start returns, to cover allocations made by decoding. It
 // never blocks, and fails if a large charge does not fit.
@@ -150,9 +157,13 @@ func (c *Conn) serve() {
 		c.tls.releaseInput()
 	}
 	c.in.claim.release(c.in.budget)
-	c.waitPending(0, nil, nil)
+	c.waitPending(0, nil)
 	c.close(reason, nil)
 	c.listener.stats.CountClose(c.reason)
+	if c.reason != reason {
+		err = nil
+	}
+	c.srv.opt.Handler.Closed(c, c.reason, err)
 	c.srv.remove(c)
 }
 
@@ -175,8 +186,8 @@ func (c *Conn) read() (metrics.CloseReason, error) {
 		}
 	}
 	for {
-		if err := c.waitToRead(); err != nil {
-			return readCloseReason(err), err
+		if c.srv.draining.Load() {
+			return metrics.ClosedShutdown, errDraining
 		}
 		f, err := c.in.next()
 		if err != nil {
@@ -185,8 +196,8 @@ func (c *Conn) read() (metrics.CloseReason, error) {
 		c.pending.Add(1)
 		c.active.Store(c.srv.clock.now())
 		finish, err := c.callStart(f)
-		f.Release()
-		c.in.claim.release(c.in.budget)
+		c.blockedAt.Store(0)
+		c.ReleaseRequest()
 		if err != nil {
 			c.completeRequest()
 			if errors.As(err, new(panicError)) {
@@ -201,15 +212,28 @@ func (c *Conn) read() (metrics.CloseReason, error) {
 // errDraining stops a reader during shutdown.
 var errDraining = errors.New("server is shutting down")
 
-// waitToRead blocks while the response queue is full or the client is throttled.
-func (c *Conn) waitToRead() error {
-	if c.srv.draining.Load() {
-		return errDraining
+// waitTurn blocks until the next request, which has the given API key, may start. The client controls how long that
+// takes, so the request must not have claimed memory yet.
+func (c *Conn) waitTurn(key protocol.Key) error {
+	mayOverlap := c.srv.opt.Handler.MayOverlap(key)
+	var ahead int32
+	if mayOverlap && c.mayOverlap {
+		ahead = int32(c.srv.limits.MaxQueued) - 1
 	}
-	if !c.waitPending(int32(c.srv.limits.MaxQueued)-1, c.ctx.Done(), nil) {
-		return c.ctx.Err()
+	c.mayOverlap = mayOverlap
+	if c.pending.Load() > ahead {
+		c.reads.end()
+		c.blockedAt.Store(c.srv.clock.now())
+		c.waitPending(ahead, c.ctx.Done())
+		c.blockedAt.Store(0)
+		if c.srv.draining.Load() {
+			return errDraining
+		}
 	}
-	return c.waitThrottle()
+	if err := c.waitThrottle(); err != nil {
+		return err
+	}
+	return c.ctx.Err()
 }
 
 // waitThrottle blocks until the After.PauseUntil of an earlier response.
@@ -223,8 +247,14 @@ func (c *Conn) waitThrottle() error {
 	if d <= 0 {
 		return nil
 	}
+	c.reads.end()
 	c.pending.Add(1) // not idle
 	defer c.completeRequest()
+	// A producer with acks=0 closes its connection without waiting, and its unread requests must still be appended.
+	if !c.throttleUnsent.Load() {
+		c.blockedAt.Store(c.srv.clock.now())
+		defer c.blockedAt.Store(0)
+	}
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -261,12 +291,15 @@ func (c *Conn) callStart(f *protocol.Frame) (finish Finish, err error) {
 			finish, err = nil, c.panicked(v)
 		}
 	}()
-	// A throttling response may have been sent while this request was being read. A large request proceeds anyway,
-	// because it holds memory that other clients need.
-	if len(f.Bytes()) <= scratchSize || c.throttledUntil.Load() == math.MaxInt64 {
-		if err := c.waitThrottle(); err != nil {
-			return nil, err
-		}
+	c.frame = f
+	// An earlier response may have ended the connection while this request was being read.
+	if c.throttledUntil.Load() == math.MaxInt64 {
+		c.ReleaseRequest()
+		return nil, cmp.Or(c.waitThrottle(), net.ErrClosed)
+	}
+	if !c.mayOverlap {
+		c.holdsMemory.Store(len(f.Bytes()) > largeRequest)
+		c.blockedAt.Store(c.srv.clock.now())
 	}
 	c.noWait = false
 	return c.srv.opt.Handler.Start(c, f)
@@ -341,11 +374,10 @@ func (c *Conn) completeRequest() {
 	}
 }
 
-// waitPending blocks the reader until at most n requests are pending. It returns false if either channel is closed
-// first.
-func (c *Conn) waitPending(n int32, end, abort <-chan struct{}) bool {
+// waitPending blocks the reader until at most n requests are pending. It returns early if end is closed.
+func (c *Conn) waitPending(n int32, end <-chan struct{}) {
 	if c.pending.Load() <= n {
-		return true
+		return
 	}
 	c.waiting.Store(true)
 	defer c.waiting.Store(false)
@@ -353,12 +385,9 @@ func (c *Conn) waitPending(n int32, end, abort <-chan struct{}) bool {
 		select {
 		case <-c.finished:
 		case <-end:
-			return false
-		case <-abort:
-			return false
+			return
 		}
 	}
-	return true
 }
 
 // sizePrefix is the size of a frame's length field.
@@ -376,13 +405,16 @@ func (c *Conn) respond(finish Finish) {
 		c.close(metrics.ClosedPanic, err)
 		return
 	}
+	size := out.Size() - sizePrefix
+	hasResponse := size > 0 || after.SendEmpty
 	switch { // before the client can react to the response
 	case after.Close:
 		c.throttledUntil.Store(math.MaxInt64)
 	case !after.PauseUntil.IsZero():
+		c.throttleUnsent.Store(!hasResponse)
 		c.throttledUntil.Store(after.PauseUntil.UnixNano())
 	}
-	if size := out.Size() - sizePrefix; size > 0 || after.SendEmpty {
+	if hasResponse {
 		if err := c.send(ranges, size); err != nil {
 			c.close(sendCloseReason(err), err)
 			return

@@ -1,10 +1,13 @@
 package server_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"io"
 	"math/rand/v2"
 	"net"
+	"os"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -151,99 +154,138 @@ func TestStartErrorFlushesEarlierResponses(t *testing.T) {
 	})
 }
 
-// WaitIdle returns once all earlier requests have completed.
-func TestWaitIdle(t *testing.T) {
-	var waits []error
-	opt := server.Options{Handler: handler(func(c *server.Conn, f *protocol.Frame) (server.Finish,
-		error,
-	) {
-		if f.Bytes()[0] == 1 {
-			finish, err := echoLater(c, f)
-			return func(ctx context.Context, out *protocol.Encoder) server.After {
-				select {
-				case <-time.After(time.Second):
-				case <-ctx.Done():
-				}
-				return finish(ctx, out)
-			}, err
-		}
-		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
-		defer cancel()
-		waits = append(waits, c.WaitIdle(ctx))
-		return echo(c, f)
+// A request that does not overlap starts after all earlier ones have completed, and the next one after it. Until then,
+// they claim no memory.
+func TestRequestsWaitTheirTurnWithoutMemory(t *testing.T) {
+	var starts []time.Time
+	opt := server.Options{Handler: handler(func(c *server.Conn, f *protocol.Frame) (server.Finish, error) {
+		starts = append(starts, time.Now())
+		finish, err := echoLater(c, f)
+		return func(ctx context.Context, out *protocol.Encoder) server.After {
+			time.Sleep(time.Minute) // longer than the read timeout
+			return finish(ctx, out)
+		}, err
 	})}
-	inBubble(t, opt, func(t *testing.T, _ *fixture, dial func() net.Conn) {
-		slow, barrier := request(1, 8), request(0, 8)
-		for _, before := range []int{0, 1, 2, 5} { // five exceed WaitIdle's timeout
-			waits = nil
+	inBubble(t, opt, func(t *testing.T, s *fixture, dial func() net.Conn) {
+		for _, size := range []int{8, 8<<10 - 4, 8 << 10, 1 << 20} {
+			starts = nil
+			requests := [][]byte{request(1, size), request(2, size), serialRequest(size), serialRequest(size), request(3, size)}
 			nc := dial()
 			begin := time.Now()
 			go func() {
-				for range before {
-					_, _ = nc.Write(framed(slow))
+				for _, r := range requests {
+					_, _ = nc.Write(framed(r))
 				}
-				_, _ = nc.Write(framed(barrier))
 			}()
-			for range before {
-				expect(t, nc, slow)
+			for _, r := range requests {
+				synctest.Wait()
+				if n := s.stats.InFlightBytes.Load(); n != 0 {
+					t.Errorf("size %d: waiting requests hold %d bytes", size, n)
+				}
+				expect(t, nc, r)
 			}
-			expect(t, nc, barrier)
-			if got, want := time.Since(begin), time.Duration(before)*time.Second; got != want {
-				t.Errorf("behind %d requests the response came after %v, want %v", before, got, want)
+			for i, want := range []time.Duration{0, 0, 2 * time.Minute, 3 * time.Minute, 4 * time.Minute} {
+				if got := starts[i].Sub(begin); got != want {
+					t.Errorf("size %d: request %d started after %v, want %v", size, i, got, want)
+				}
 			}
-			if late := before > 3; len(waits) != 1 ||
-				errors.Is(waits[0], context.DeadlineExceeded) != late {
-				t.Errorf("after %d pipelined requests: unexpected WaitIdle results %v", before, waits)
-			}
-		}
-		waits = nil
-		nc := dial()
-		send(t, nc, append(framed(slow), framed(barrier)...))
-		nc.Close() // the client disconnects while Start waits
-		synctest.Wait()
-		time.Sleep(2 * time.Second)
-		synctest.Wait()
-		if len(waits) != 1 {
-			t.Errorf("WaitIdle after the client disconnected: got %v, want one result", waits)
 		}
 	})
 }
 
-// WaitFor blocks Start, and all later requests, until the channel is ready.
-func TestWaitFor(t *testing.T) {
-	ready := make(chan chan struct{}, 2)
-	opt := server.Options{Handler: handler(func(c *server.Conn, f *protocol.Frame) (server.Finish,
-		error,
-	) {
-		if f.Bytes()[0] == 1 {
-			if err := c.WaitFor(<-ready); err != nil {
-				return nil, err
+// A Start that waits gives up its memory, either by itself or, once others need it, with its connection.
+func TestWaitingStartDoesNotKeepMemory(t *testing.T) {
+	for _, releases := range []bool{false, true} {
+		opt := server.Options{
+			Limits: server.Limits{MaxInFlightBytes: 1 << 20},
+			Handler: handler(func(c *server.Conn, f *protocol.Frame) (server.Finish, error) {
+				if f.Bytes()[0] != serial {
+					return echo(c, f)
+				}
+				if releases {
+					c.ReleaseRequest()
+				}
+				select {
+				case <-c.Context().Done():
+				case <-c.Stopping():
+				}
+				return nil, nil
+			}),
+		}
+		inBubble(t, opt, func(t *testing.T, s *fixture, dial func() net.Conn) {
+			send(t, dial(), framed(serialRequest(1<<20)))
+			time.Sleep(time.Hour)
+			if n := s.closed(metrics.ClosedMemoryHeld); n != 0 {
+				t.Error("connection was closed although no request needed its memory")
 			}
+			other, begin := dial(), time.Now()
+			go other.Write(framed(request(1, 500_000)))
+			expect(t, other, request(1, 500_000))
+			synctest.Wait()
+			took, closed := time.Since(begin), s.closed(metrics.ClosedMemoryHeld)
+			if releases && (took != 0 || closed != 0) || !releases && (took > 2*time.Second || closed != 1) {
+				t.Errorf("releases %v: the other request took %v, and %d connections were closed", releases, took, closed)
+			}
+		})
+	}
+}
+
+// A disconnect ends every wait of the reader, although the client has left bytes unread.
+func TestDisconnectIsNoticedWhileNotReading(t *testing.T) {
+	const inStart, inFinish, pause = 1, 2, 3
+	h := handler(func(c *server.Conn, f *protocol.Frame) (server.Finish, error) {
+		kind := f.Bytes()[2]
+		if kind == inStart {
+			<-c.Context().Done()
 		}
-		return echo(c, f)
-	})}
-	synctest.Test(t, func(t *testing.T) {
-		listener := newPipes()
-		opt := opt
-		opt.Listen = listener.listen
-		s := run(t, opt)
-		nc := listener.dial(t, nil)
-		hold := make(chan struct{})
-		ready <- hold
-		go nc.Write(append(framed(request(1, 8)), framed(request(2, 8))...))
-		time.AfterFunc(time.Minute, func() { close(hold) })
-		begin := time.Now()
-		expect(t, nc, request(1, 8))
-		expect(t, nc, request(2, 8))
-		if time.Since(begin) != time.Minute {
-			t.Errorf("responded after %v", time.Since(begin))
-		}
-		ready <- make(chan struct{}) // never ready
-		go nc.Write(framed(request(1, 8)))
-		synctest.Wait()
-		s.stop()
-		expectClosed(t, nc)
+		return func(ctx context.Context, out *protocol.Encoder) server.After {
+			out.Int32(0)
+			if kind == pause {
+				return server.After{PauseUntil: time.Now().Add(time.Hour)}
+			}
+			<-ctx.Done()
+			return server.After{}
+		}, nil
 	})
+	s := run(t, server.Options{Handler: h, Limits: server.Limits{MaxQueued: 2, StallTimeout: 250 * time.Millisecond}})
+	firsts := [][]byte{{serial, serial, inStart}, {serial, serial, inFinish}, {0, 0, inFinish}, {serial, serial, pause}}
+	for _, first := range firsts {
+		nc := s.dial(t)
+		for range 4 {
+			send(t, nc, framed(append(first, make([]byte, 4000)...)))
+		}
+		if err := nc.(*net.TCPConn).CloseWrite(); err != nil {
+			t.Fatal(err)
+		}
+		_ = nc.SetReadDeadline(time.Now().Add(time.Minute))
+		if _, err := io.Copy(io.Discard, nc); errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("request %v: the connection stayed open", first)
+		}
+	}
+	stopAndCheck(t, s)
+}
+
+// A throttled client that expects no responses may close its connection without losing its unread requests.
+func TestRequestsWithoutResponsesSurviveClose(t *testing.T) {
+	started := make(chan struct{}, 3)
+	h := handler(func(c *server.Conn, _ *protocol.Frame) (server.Finish, error) {
+		c.NoWait()
+		started <- struct{}{}
+		return func(context.Context, *protocol.Encoder) server.After {
+			return server.After{PauseUntil: time.Now().Add(60 * time.Millisecond)}
+		}, nil
+	})
+	s := run(t, server.Options{Handler: h, Limits: server.Limits{StallTimeout: 250 * time.Millisecond}})
+	nc := s.dial(t)
+	send(t, nc, bytes.Repeat(framed(request(1, 8)), cap(started)))
+	nc.Close()
+	for i := range cap(started) {
+		select {
+		case <-started:
+		case <-time.After(time.Minute):
+			t.Fatalf("request %d was dropped", i)
+		}
+	}
 }
 
 // With PauseUntil the response is sent immediately and the next request is delayed. Close closes the connection

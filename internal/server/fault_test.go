@@ -99,6 +99,29 @@ func TestSlowRequestsUnderPressure(t *testing.T) {
 	})
 }
 
+// A client that sustains MinRate still cannot hold memory for long, least of all while others wait for it.
+func TestTricklingRequestIsCapped(t *testing.T) {
+	for _, pressure := range []bool{false, true} {
+		limits := server.Limits{MaxInFlightBytes: 1 << 20, ReadTimeout: 25 * time.Second}
+		inBubble(t, server.Options{Limits: limits}, func(t *testing.T, s *fixture, dial func() net.Conn) {
+			slow, begin := dial(), time.Now()
+			send(t, slow, append(size(8<<20), request(1, 600_000)...))
+			want := server.MaxTransferTime
+			if pressure {
+				want = limits.ReadTimeout
+				synctest.Wait()
+				go dial().Write(framed(request(2, 500_000)))
+			}
+			for err := error(nil); err == nil; time.Sleep(time.Second) {
+				_, err = slow.Write(make([]byte, 2*server.MinRate))
+			}
+			if took := time.Since(begin); took < want || took > want+5*time.Second {
+				t.Errorf("pressure %v: closed after %v, want %v", pressure, took, want)
+			}
+		})
+	}
+}
+
 // An idle connection is closed after connections.max.idle.ms, but one with a pending request is not.
 func TestIdleConnections(t *testing.T) {
 	opt := server.Options{Limits: server.Limits{IdleTimeout: time.Minute}, Handler: handler(

@@ -74,11 +74,12 @@ func (in *input) next() (*protocol.Frame, error) {
 	if err := in.admit(size); err != nil {
 		return nil, err
 	}
-	if size > scratchSize && in.c.throttledUntil.Load() != 0 { // wait before claiming memory
-		in.c.reads.end()
-		if err := in.c.waitThrottle(); err != nil {
-			return nil, err
-		}
+	key, err := in.peekKey(int(size))
+	if err != nil {
+		return nil, err
+	}
+	if err := in.c.waitTurn(key); err != nil {
+		return nil, err
 	}
 	f, err := in.frame(int(size))
 	if err != nil {
@@ -116,13 +117,27 @@ func (in *input) admit(size int32) error {
 	return errUnexpectedTLS
 }
 
-// frame returns the frame whose length prefix is next in scratch.
-func (in *input) frame(size int) (*protocol.Frame, error) {
-	for in.w-in.r < sizePrefix+size && sizePrefix+size <= scratchSize {
+// peekKey returns the API key of the frame whose length prefix is next in scratch, or -1 if it is too short to have one.
+// It first receives all of a frame that fits in scratch, so that nothing but its turn delays such a request.
+func (in *input) peekKey(size int) (protocol.Key, error) {
+	const keySize = 2
+	needed := sizePrefix + size
+	if needed > scratchSize {
+		needed = sizePrefix + keySize
+	}
+	for in.w-in.r < needed {
 		if err := in.fill(); err != nil {
-			return nil, err
+			return 0, err
 		}
 	}
+	if size < keySize {
+		return -1, nil
+	}
+	return protocol.Key(binary.BigEndian.Uint16(in.scratch[in.r+sizePrefix:])), nil
+}
+
+// frame returns the frame that peekKey has seen.
+func (in *input) frame(size int) (*protocol.Frame, error) {
 	if sizePrefix+size > scratchSize {
 		return in.readLargeFrame(size)
 	}

@@ -11,3 +11,5 @@ const canReadAhead = false
 func (t *tlsSession) readAhead() error { panic("BUG: read-ahead requires readiness polling") }
 
 func (t *tlsSession) onReadable(uintptr) bool { return true }
+
+func isHungUp(uintptr) bool { return false }

@@ -6,6 +6,7 @@
 //
 //   - Start runs on the connection's reader, in request order. Every Finish that Start returns runs exactly once, in
 //     the same order, even if the connection has closed, so it can release its resources.
+//   - A request waits for earlier requests and for quotas before it claims memory, and before Start sees it.
 //   - Every Pin of a response is released exactly once, whether or not the response is sent.
 //   - Request memory is claimed from a shared budget before it is allocated, and is allocated as the bytes arrive.
 //     An idle connection holds no buffer.
@@ -36,10 +37,16 @@ import (
 
 // Handler handles requests.
 type Handler interface {
+	// MayOverlap reports whether a request of an API may start while earlier such requests of its connection are
+	// pending. Any other request starts after all earlier ones have completed, and completes before the next starts.
+	MayOverlap(key protocol.Key) bool
 	// Start performs the part of a request that must run in order. f is the request without its length prefix; the
 	// handler must retain f to use it after Start returns. A nil Finish means there is no response. An error closes
 	// the connection after all earlier responses are sent.
 	Start(c *Conn, f *protocol.Frame) (Finish, error)
+	// Closed is called once for each connection, after its last request has completed. err is the error that stopped
+	// the reader, or nil if something else closed the connection.
+	Closed(c *Conn, reason metrics.CloseReason, err error)
 }
 
 // Finish performs the part of a request that may block, and encodes the response header and body. If it encodes
@@ -119,6 +126,9 @@ type Limits struct {
 // MinRate is the minimum rate, in bytes per second, at which a transfer may outlast its timeout. It keeps a
 // trickling client from holding a buffer or segment forever. Real links are a hundred times faster.
 const MinRate = 4 << 10
+
+// MaxTransferTime limits the transfer of one request or response at any rate.
+const MaxTransferTime = 10 * time.Minute
 
 func (l Limits) withDefaults() Limits {
 	orDefault(&l.MaxRequestBytes, 100<<20)

@@ -23,6 +23,16 @@ type handler func(c *server.Conn, f *protocol.Frame) (server.Finish, error)
 
 func (h handler) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error) { return h(c, f) }
 
+// serial is the first byte of the requests that do not overlap, if their second byte is the same.
+const serial = 0xee
+
+func (handler) MayOverlap(key protocol.Key) bool { return uint16(key) != serial<<8|serial }
+
+func (handler) Closed(*server.Conn, metrics.CloseReason, error) {}
+
+// serialRequest is like request, but the result does not overlap with other requests.
+func serialRequest(n int) []byte { return append([]byte{serial, serial}, request(0, n-2)...) }
+
 // echo responds to every request with its own bytes, without blocking.
 func echo(c *server.Conn, f *protocol.Frame) (server.Finish, error) {
 	c.NoWait()

@@ -65,8 +65,18 @@ func (p *transferMonitor) resume(startedAt, since, now int64) {
 	}
 }
 
+// exceeds reports whether a transfer has been in progress for longer than limit.
+func (p *transferMonitor) exceeds(now int64, limit time.Duration) bool {
+	return isOlder(p.startedAt.Load(), now, limit)
+}
+
+// isOlder reports whether the clock time since, which is 0 if unset, lies more than age before now.
+func isOlder(since, now int64, age time.Duration) bool {
+	return since != 0 && time.Duration(now-since) > age
+}
+
 // tooSlow reports whether the transfer made no progress for timeout, or has run longer than timeout at less than
-// MinRate.
+// MinRate, or longer than MaxTransferTime.
 func (p *transferMonitor) tooSlow(now int64, timeout time.Duration) bool {
 	startedAt := p.startedAt.Load()
 	if startedAt == 0 {
@@ -76,7 +86,7 @@ func (p *transferMonitor) tooSlow(now int64, timeout time.Duration) bool {
 	if elapsed <= timeout {
 		return false
 	}
-	return time.Duration(now-p.progressAt.Load()) > timeout ||
+	return elapsed > MaxTransferTime || time.Duration(now-p.progressAt.Load()) > timeout ||
 		float64(p.bytes.Load()) < elapsed.Seconds()*MinRate
 }
 
@@ -94,8 +104,8 @@ func (l *Limits) sweepInterval() time.Duration {
 	return min(max(shortest/25, minSweep), maxSweep)
 }
 
-// sweep advances the clock and closes idle or slow connections until ctx ends. It replaces read and write deadlines,
-// which would cost two timer updates per request.
+// sweep advances the clock and closes idle, slow and abandoned connections until ctx ends. It replaces read and write
+// deadlines, which would cost two timer updates per request.
 func (s *Server) sweep(ctx context.Context) {
 	t := time.NewTimer(timing.UntilNextTick(s.limits.sweepInterval()))
 	defer t.Stop()
@@ -107,11 +117,13 @@ func (s *Server) sweep(ctx context.Context) {
 			return
 		}
 		now := s.clock.tick()
-		var toClose []*Conn
+		var toClose, blocked []*Conn
 		s.mu.Lock()
 		for c := range s.conns {
 			if _, expired := c.timedOut(now); expired {
 				toClose = append(toClose, c)
+			} else if isOlder(c.blockedAt.Load(), now, s.limits.sweepInterval()) {
+				blocked = append(blocked, c)
 			}
 		}
 		s.mu.Unlock()
@@ -120,24 +132,47 @@ func (s *Server) sweep(ctx context.Context) {
 				c.close(reason, nil)
 			}
 		}
+		for _, c := range blocked {
+			if c.peerClosed() && c.blockedAt.Load() != 0 {
+				go c.close(metrics.ClosedByPeer, nil) // it waits for a sendfile that is blocked on the disk
+			}
+		}
 	}
 }
 
-// memoryPressureTimeout caps the read timeout while other requests wait for memory that slow clients may hold.
-const memoryPressureTimeout = 5 * time.Second
+// peerClosed reports whether the client has closed or reset the connection, even if some of its bytes are unread. A
+// close remains invisible while it is queued behind bytes for which the socket has no space.
+func (c *Conn) peerClosed() (closed bool) {
+	if c.raw != nil {
+		_ = c.raw.Control(func(fd uintptr) { closed = isHungUp(fd) }) // fails only if this side has closed
+		return closed
+	}
+	inMemory, ok := c.nc.(interface{ PeerClosed() bool })
+	return ok && inMemory.PeerClosed()
+}
 
-// timedOut reports whether a connection exceeded its authentication, read, stall or idle timeout, and which one.
+const (
+	// memoryPressureTimeout is how long a connection may hold memory without progress while other requests wait for it.
+	memoryPressureTimeout = 5 * time.Second
+	// largeRequest is the size above which memoryPressureTimeout also applies to a request that waits in Start.
+	largeRequest = 64 << 10
+)
+
+// timedOut reports whether a connection exceeded one of its timeouts, and which one.
 func (c *Conn) timedOut(now int64) (metrics.CloseReason, bool) {
 	l := &c.srv.limits
 	readTimeout := l.ReadTimeout
-	if c.srv.budget.waiting.Load() > 0 {
+	memoryPressure := c.srv.budget.waiting.Load() > 0
+	if memoryPressure {
 		readTimeout = min(readTimeout, memoryPressureTimeout)
 	}
 	switch {
 	case c.unauthenticated.Load() && now-c.acceptedAt > int64(l.AuthTimeout):
 		return metrics.ClosedAuthTimeout, true
-	case c.reads.tooSlow(now, readTimeout):
+	case c.reads.tooSlow(now, readTimeout), memoryPressure && c.reads.exceeds(now, l.ReadTimeout):
 		return metrics.ClosedSlow, true
+	case memoryPressure && c.holdsMemory.Load() && isOlder(c.blockedAt.Load(), now, memoryPressureTimeout):
+		return metrics.ClosedMemoryHeld, true
 	case c.writes.tooSlow(now, l.StallTimeout):
 		return metrics.ClosedStalled, true
 	case l.IdleTimeout > 0 && c.pending.Load() == 0 && c.reads.startedAt.Load() == 0 &&

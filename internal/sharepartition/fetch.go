@@ -23,6 +23,8 @@ type FetchParams struct {
 	Authorize func(topic protocol.UUID) error
 	// Charge is called after every poll with the time at which it started.
 	Charge func(start time.Time)
+	// Throttled, if set, is called after every wait. If it returns true, the fetch ends without records.
+	Throttled func() bool
 }
 
 // Fetched is the result of a fetch for one partition.
@@ -89,6 +91,9 @@ func (s *Session) Fetch(ctx context.Context, params FetchParams) []Fetched {
 		case <-ctx.Done():
 		}
 		s.manager.stats.waitingFetches.Add(-1)
+		if f.Throttled != nil && f.Throttled() {
+			break
+		}
 		if f.available > 0 { // these partitions count toward MinBytes, so they belong in the response
 			markAvailable(results)
 		}

@@ -220,6 +220,13 @@ func (c *conn) closeLocked(end error) {
 	c.out.notifyLocked()
 }
 
+// PeerClosed reports whether the other end's close or reset has arrived, like POLLRDHUP: data may still be unread.
+func (c *conn) PeerClosed() bool {
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	return c.in.end != nil && !c.in.endAt.After(time.Now()) && !c.net.blockedLocked(c.in.link)
+}
+
 // IsClosed reports whether this end of c was closed or its host was killed. c must come from this package.
 func IsClosed(c net.Conn) bool {
 	end := c.(*conn)

@@ -1,0 +1,173 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/auth/acl"
+	"github.com/travisjeffery/jocko/internal/controller"
+	"github.com/travisjeffery/jocko/internal/metrics"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/server"
+)
+
+// This file decides whether, and for how long, a request may run (decision 0056). The server calls Start only when
+// nothing is left to wait for, so admit sees the state in which the request runs. A request that waits afterwards calls
+// readmit before it acts or returns data.
+
+// Limits on the waits that a client requests. Reaching one is like reaching the client's own timeout.
+const (
+	maxFetchWait = time.Minute
+	// maxWait applies to all other APIs. It exceeds the default max.poll.interval.ms, for which a rebalance may wait.
+	maxWait = 10 * time.Minute
+)
+
+// admit binds a request whose session is valid to the current ACLs and quotas. An error closes the connection.
+func (b *Broker) admit(rq *Request, a *api) error {
+	rq.api = a
+	rq.Image = b.image()
+	rq.authorizer = b.Authorizer
+	if b.Authorizer != nil {
+		rq.subject, rq.audit = rq.currentSubject(), b.audit
+	}
+	if s := rq.connection().sasl; s != nil {
+		rq.sessionEnd = s.expires
+	}
+	b.findQuotas(rq)
+	if a.needsCurrentMetadata && b.Outdated != nil && b.Outdated() {
+		return errOutdated
+	}
+	return nil
+}
+
+// readmit moves a request that has waited to the current ACLs. The caller must then check its permissions again.
+func (b *Broker) readmit(rq *Request) { rq.Image = b.image() }
+
+// deadline returns the end of a wait for which the client allows timeoutMs.
+func (rq *Request) deadline(timeoutMs int32) time.Time {
+	return rq.Started.Add(min(time.Duration(timeoutMs)*time.Millisecond, maxWait))
+}
+
+// pollDeadline is like deadline for a wait that the client controls, such as a long poll. Such a wait also ends with
+// the SASL session, so that the client must re-authenticate before it receives anything newer.
+func (rq *Request) pollDeadline(wait time.Duration) time.Time {
+	deadline := rq.Started.Add(wait)
+	if !rq.sessionEnd.IsZero() && rq.sessionEnd.Before(deadline) {
+		return rq.sessionEnd
+	}
+	return deadline
+}
+
+// fetchDeadline returns the time at which a Fetch or ShareFetch stops waiting for records.
+func (rq *Request) fetchDeadline(maxWaitMs int32) time.Time {
+	return rq.pollDeadline(min(time.Duration(maxWaitMs)*time.Millisecond, maxFetchWait))
+}
+
+// newRequestContext returns the context of a handler. It ends after maxWait, or when the client disconnects. A change
+// that is sent to the controller with it is authorized again before each attempt.
+func (b *Broker) newRequestContext(rq *Request) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(rq.Conn.Context(), maxWait)
+	if rq.authorizer != nil && rq.api.makesChanges() {
+		ctx = controller.WithAuthorization(ctx, func() error { return b.authorizeForwarding(rq) })
+	}
+	return ctx, cancel
+}
+
+// pendingChange is the admission state of a request that can make administrative changes.
+type pendingChange struct {
+	granted     map[grant]struct{}
+	acls        *acl.Index // under which all of granted is known to hold
+	forwarded   bool       // an attempt to send it to the controller was authorized
+	interrupted bool       // it was abandoned, so a resource with an error may have been changed nonetheless
+}
+
+// A grant is a permission that a request was found to have on a resource.
+type grant struct {
+	permission permission
+	name       string
+}
+
+// recordGrant remembers a permission for reauthorize. Permissions to describe only shape the response.
+func (rq *Request) recordGrant(a permission, name string) {
+	if !rq.api.makesChanges() || a.op == auth.Describe || a.op == auth.DescribeConfigs {
+		return
+	}
+	if rq.change.granted == nil {
+		rq.change.granted = make(map[grant]struct{})
+		rq.change.acls = rq.Image.ACLIndex()
+	}
+	rq.change.granted[grant{a, name}] = struct{}{}
+}
+
+// authorizeForwarding returns an error if a change may no longer be sent to the controller.
+func (b *Broker) authorizeForwarding(rq *Request) error {
+	if err := b.reauthorize(rq); err != nil {
+		rq.change.interrupted = rq.change.forwarded
+		return err
+	}
+	rq.change.forwarded = true
+	return nil
+}
+
+// reauthorize returns an authorization error if the client has lost a permission on which a change relies.
+func (b *Broker) reauthorize(rq *Request) error {
+	b.readmit(rq)
+	if rq.Image.ACLIndex() == rq.change.acls {
+		return nil
+	}
+	for g := range rq.change.granted {
+		if !rq.authorized(g.permission, g.name) {
+			return cmp.Or(deniedCode[g.permission.resource], protocol.ErrDelegationTokenAuthorizationFailed)
+		}
+	}
+	rq.change.acls = rq.Image.ACLIndex()
+	return nil
+}
+
+// maxRebalanceBytes is the size up to which the member data of a request is no longer counted as request memory during
+// a rebalance. More would not fit in the group's record with the default configs.
+const maxRebalanceBytes = 1 << 20
+
+// awaitRebalance runs wait, which blocks until the other members of a group have acted, and returns its response. The
+// request must not alias its frame. It returns an error instead if the client may no longer read the group or the wait
+// reached its limit. The member then remains in the group, and its retry takes the place of this request.
+func awaitRebalance[R any](ctx context.Context, b *Broker, rq *Request, group string, wait func(context.Context) R,
+) (response R, err error) {
+	if len(rq.Frame.Bytes())-rq.decoder.Remaining() <= maxRebalanceBytes {
+		rq.releaseFrame()
+	}
+	ctx, cancel := context.WithDeadline(ctx, rq.pollDeadline(maxWait))
+	defer cancel()
+	response = wait(ctx)
+	if ctx.Err() != nil {
+		return response, protocol.ErrCoordinatorNotAvailable // unlike a timeout, every client retries it
+	}
+	b.readmit(rq)
+	return response, rq.check(toReadGroup, group)
+}
+
+// Closed records a connection that was closed because of its client's behavior in the audit log. It implements
+// server.Handler.
+func (b *Broker) Closed(conn *server.Conn, reason metrics.CloseReason, err error) {
+	switch reason {
+	case metrics.ClosedBadFrame, metrics.ClosedBadRequest, metrics.ClosedSlow, metrics.ClosedStalled,
+		metrics.ClosedMemoryHeld, metrics.ClosedRevoked:
+	default:
+		return
+	}
+	if errors.Is(err, errOutdated) || errors.Is(err, errSessionExpired) || errors.Is(err, errAuthenticationFailed) {
+		return // not the client's fault, or already recorded
+	}
+	var fields []any
+	if c, ok := conn.State.(*connection); ok && (c.sasl == nil || c.sasl.established) {
+		fields = append(fields, "principal", c.principal.String())
+	}
+	fields = append(fields, "address", conn.RemoteAddr().String(), "listener", conn.Listener(), "reason", reason.String())
+	if err != nil {
+		fields = append(fields, "error", err)
+	}
+	b.audit.Warn("connection closed by the broker", fields...)
+}
