@@ -30,6 +30,7 @@ type aclCheck struct {
 	aclFlags
 	format          outputFormat
 	principal, host string
+	memberOf        []string
 }
 
 func newACLCheck() *cobra.Command {
@@ -56,11 +57,12 @@ decides. The exit code is 0 if every operation is allowed, and 1 otherwise.`,
 				return usagef("--host %s: want an IP address", c.host)
 			}
 			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-				return c.run(ctx, cmd, adm, acl.NewSubject(client.ParsePrincipal(c.principal), addr), ops)
+				return c.run(ctx, cmd, adm, acl.NewSubject(client.ParsePrincipal(c.principal), addr, c.memberOf...), ops)
 			})
 		},
 	}
 	cmd.Flags().StringVar(&c.principal, "principal", "", "user name or TYPE:NAME of the `PRINCIPAL` to check")
+	cmd.Flags().StringArrayVar(&c.memberOf, "member-of", nil, "`NAME` of a group in the user's OAuth token; may be repeated")
 	cmd.Flags().StringVar(&c.host, "host", "", "the client's IP `ADDRESS`; without it, ACLs for specific hosts do not apply")
 	c.addFlags(cmd)
 	conn.addFlags(cmd)
@@ -82,9 +84,14 @@ func (c *aclCheck) run(ctx context.Context, cmd *cobra.Command, adm client.Clien
 		fmt.Fprintln(cmd.ErrOrStderr(), "Warning: cannot read super.users and allow.everyone.if.no.acl.found; assuming their defaults")
 	}
 	if c.host == "" && slices.ContainsFunc(acls, func(a acl.ACL) bool {
-		return a.Host != acl.Wildcard && (a.Principal == s.Principal().String() || a.Principal == acl.AnyUser)
+		return a.Host != acl.Wildcard && (s.Is(auth.ParsePrincipal(a.Principal)) || a.Principal == acl.AnyUser)
 	}) {
 		fmt.Fprintln(cmd.ErrOrStderr(), "Warning: some of this principal's ACLs depend on its address; add --host")
+	}
+	if c.memberOf == nil && slices.ContainsFunc(acls, func(a acl.ACL) bool {
+		return auth.ParsePrincipal(a.Principal).Type == auth.GroupType
+	}) {
+		fmt.Fprintln(cmd.ErrOrStderr(), "Warning: some ACLs apply to groups; add --member-of if the user has any")
 	}
 	index := acl.NewIndex(acls...)
 	var decisions []aclDecision

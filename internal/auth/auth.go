@@ -10,6 +10,10 @@ type Principal struct{ Type, Name string }
 // Anonymous is the principal of an unauthenticated connection.
 var Anonymous = Principal{Type: "User", Name: "ANONYMOUS"}
 
+// GroupType is the type of a principal that stands for the members of a group of the identity provider. It is unrelated
+// to the resource type Group.
+const GroupType = "Group"
+
 // ParsePrincipal parses ACL notation, TYPE:NAME. As in Kafka, the type ends at the first colon, so the name may contain
 // colons. It does not validate: a string without a colon becomes a type with an empty name.
 func ParsePrincipal(s string) Principal {

@@ -13,6 +13,7 @@ import (
 //   - Returns DELEGATION_TOKEN_REQUEST_NOT_ALLOWED to a client that is unauthenticated or logged in with a token.
 //     The response still names the owner and the requester.
 //   - A token for another owner needs CREATE_TOKENS on that user. Renewers must be of type User.
+//   - A token for the client itself has the client's groups, so that it is subject to the same ACLs.
 //   - As in Kafka, an owner name without a type fails with UNKNOWN_SERVER_ERROR.
 //
 // v3 tokens for another owner (KIP-373).
@@ -49,6 +50,9 @@ func (b *Broker) createDelegationToken(ctx context.Context, rq *Request,
 		Operation: protocol.TokenCreate, TokenId: b.NewID().String(), Requester: requester.String(),
 		Owner: owner.String(), PeriodMs: config.TokenExpiryTimeMs.In(cfg),
 		MaxLifetimeMs: capPeriod(m.MaxLifetimeMs, config.TokenMaxLifetimeMs.In(cfg)),
+	}
+	if owner == requester {
+		request.Groups = rq.connection().groups
 	}
 	for _, r := range m.Renewers {
 		if r.PrincipalType != auth.Anonymous.Type {

@@ -169,13 +169,13 @@ func (rq *Request) checkDeclared(a permission) {
 	}
 }
 
-// currentSubject returns the connection's principal and address for the authorizer. It allocates only when the
-// principal has changed.
+// currentSubject returns the connection's principal, groups and address for the authorizer. It allocates only after a
+// login.
 func (rq *Request) currentSubject() acl.Subject {
 	c := rq.connection()
 	if c.subject.Principal() != c.principal {
 		addr, _ := netip.ParseAddrPort(rq.Conn.RemoteAddr().String()) // without an IP address, only host * matches
-		c.subject = acl.NewSubject(c.principal, addr.Addr())
+		c.subject = acl.NewSubject(c.principal, addr.Addr(), c.groups...)
 	}
 	return c.subject
 }
@@ -254,6 +254,7 @@ func (rq *Request) authError(a permission) (int16, *string) {
 // connection is the broker's per-connection State. Only Start accesses it.
 type connection struct {
 	principal auth.Principal
+	groups    []string     // of the principal, from its token; replaced, never modified
 	subject   acl.Subject  // cached by currentSubject
 	software  software     // as reported in ApiVersions
 	sasl      *saslSession // nil if the listener does not use SASL

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metrics"
@@ -140,7 +142,10 @@ func (b *Broker) establishSession(rq *Request, s *saslSession, id *sasl.Identity
 	if lifetime > 0 {
 		s.expires = time.Now().Add(lifetime)
 	}
-	rq.connection().principal = id.Principal
+	c := rq.connection()
+	c.principal = id.Principal
+	c.groups = id.Groups
+	c.subject = acl.Subject{} // a re-authentication may change the groups
 	b.countLogin(rq, s, true)
 	reauth := s.established
 	s.state, s.exchange, s.established, s.tokenID = authenticated, nil, true, id.TokenID
@@ -199,6 +204,9 @@ func (b *Broker) loginFields(rq *Request, s *saslSession) []any {
 	var fields []any
 	if s.established {
 		fields = append(fields, "principal", rq.connection().principal.String())
+	}
+	if groups := rq.connection().groups; len(groups) > 0 {
+		fields = append(fields, "groups", fmt.Sprintf("%.1024s", strings.Join(groups, ",")))
 	}
 	if s.tokenID != "" {
 		fields = append(fields, "token", s.tokenID)

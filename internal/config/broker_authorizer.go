@@ -17,7 +17,7 @@ var (
 	SuperUsers = Text{declare(Brokers, Key{
 		Name: "super.users", Type: TypeString, Null: true, Internal: true,
 		Rule: Rule{"principals separated by semicolons", checkSuperUsers},
-		Doc:  "Principals that are allowed everything regardless of ACLs, such as User:admin;User:ops. Requires authorizer.class.name.",
+		Doc:  "Principals that are allowed everything regardless of ACLs, such as User:admin;Group:ops. Requires authorizer.class.name.",
 	})}
 	AllowEveryoneIfNoACLFound = Bool{declare(Brokers, Key{
 		Name: "allow.everyone.if.no.acl.found", Type: TypeBoolean, Default: "false", Internal: true,
@@ -51,9 +51,10 @@ func checkAuthorizerClass(_ string, _ any, text string) (shown, reason string) {
 func checkSuperUsers(_ string, _ any, text string) (shown, reason string) {
 	for _, p := range splitPrincipals(text) {
 		switch {
-		case !strings.Contains(p, ":") || strings.HasPrefix(p, "user:"):
-			return text, p + " is not a principal of the form User:name"
-		case strings.Contains(strings.ReplaceAll(p, " ", ""), ",User:"):
+		case !strings.Contains(p, ":") || strings.HasPrefix(p, "user:") || strings.HasPrefix(p, "group:"):
+			return text, p + " is not a principal of the form User:name or Group:name"
+		case strings.Contains(strings.ReplaceAll(p, " ", ""), ",User:"),
+			strings.Contains(strings.ReplaceAll(p, " ", ""), ",Group:"):
 			return text, "Principals are separated by semicolons, not commas"
 		}
 	}

@@ -67,6 +67,14 @@ var (
 		Name: "sasl.oauthbearer.expected.issuer", Type: TypeString, Null: true, Importance: High,
 		Doc: "The issuer that a token must name.",
 	})}
+	OAuthGroupsClaimDelimiter = Text{declare(Brokers, Key{
+		Name: "sasl.oauthbearer.groups.claim.delimiter", Type: TypeString, Default: ",", JockoOnly: true,
+		Doc: "Separator of the groups in a claim that is a string instead of an array. If empty, such a claim is one group.",
+	})}
+	OAuthGroupsClaimName = Text{declare(Brokers, Key{
+		Name: "sasl.oauthbearer.groups.claim.name", Type: TypeString, Null: true, Importance: Medium, JockoOnly: true,
+		Doc: "Name of the claim that lists a user's groups, or a path such as realm_access.roles. ACLs and super.users name a group as Group:NAME. If not set, users have no groups.",
+	})}
 	OAuthJWKSRefreshMs = Millis{declare(Brokers, Key{
 		Name: "sasl.oauthbearer.jwks.endpoint.refresh.ms", Type: TypeLong, Default: "3600000",
 		Doc: "How often the JWKS is refreshed.",
@@ -119,7 +127,7 @@ var (
 
 const (
 	noKerberos    = "GSSAPI (Kerberos) is not supported."
-	noScopes      = "Scopes play no part in authorization: ACLs apply to the token's subject."
+	noScopes      = "Scopes play no part in authorization: ACLs apply to the token's subject and groups."
 	noBrokerLogin = "Nodes authenticate each other with the cluster secret, so a broker never logs in with SASL."
 )
 

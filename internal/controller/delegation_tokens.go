@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -17,6 +18,7 @@ const (
 	maxTokensPerRequester = 1_000
 	maxRenewers           = 32
 	maxTokenBytes         = 4 << 10 // of a token's principals, each with its length prefix
+	maxTokenGroupBytes    = 8 << 10 // likewise of its groups; enough for 200 UUIDs
 )
 
 // AlterDelegationToken creates, renews or expires a delegation token (KIP-48). The caller has authorized a creation;
@@ -24,18 +26,36 @@ const (
 // tokens that existed when it was called.
 func (c *Client) AlterDelegationToken(ctx context.Context, m *protocol.AlterDelegationTokenRequest,
 ) *protocol.AlterDelegationTokenResponse {
-	size := len(m.Owner) + len(m.Requester)
-	for _, r := range m.Renewers {
-		size += len(r) + 2
-	}
-	if size > maxTokenBytes || len(m.Renewers) > maxRenewers {
+	size := len(m.Owner) + len(m.Requester) + sumLengths(m.Renewers)
+	if size > maxTokenBytes || len(m.Renewers) > maxRenewers || sumLengths(m.Groups) > maxTokenGroupBytes {
 		return tokenError(protocol.ErrPolicyViolation)
+	}
+	// An older controller would create the token without its groups.
+	if err := requireTokenGroups(c.store.Image(), m); err != nil {
+		return tokenError(err)
 	}
 	resp, err := send[*protocol.AlterDelegationTokenResponse](ctx, c, m, defaultTimeoutMs)
 	if err != nil {
 		return tokenError(err)
 	}
 	return resp
+}
+
+// sumLengths returns the size of names in bytes, each with a length prefix.
+func sumLengths(names []string) (size int) {
+	for _, name := range names {
+		size += len(name) + 2
+	}
+	return size
+}
+
+// requireTokenGroups returns UNSUPPORTED_VERSION if m has groups and the cluster has a node that would ignore them.
+// With that node, the token would escape the DENY ACLs of its owner's groups.
+func requireTokenGroups(img *metadata.Image, m *protocol.AlterDelegationTokenRequest) error {
+	if len(m.Groups) == 0 {
+		return nil
+	}
+	return requireLevel(img, tenantLevel, "Delegation tokens of users with groups")
 }
 
 func tokenError(err error) *protocol.AlterDelegationTokenResponse {
@@ -50,7 +70,7 @@ func (c *Controller) decideAlterToken(img *metadata.Image, m *protocol.AlterDele
 // alterToken processes an AlterDelegationToken request.
 func alterToken(img *metadata.Image, m *protocol.AlterDelegationTokenRequest, at time.Time,
 ) ([]metadata.Record, *protocol.AlterDelegationTokenResponse) {
-	if err := requireSecurityRecords(img); err != nil {
+	if err := cmp.Or(requireSecurityRecords(img), requireTokenGroups(img, m)); err != nil {
 		return nil, tokenError(err)
 	}
 	now := at.UnixMilli()
@@ -61,7 +81,7 @@ func alterToken(img *metadata.Image, m *protocol.AlterDelegationTokenRequest, at
 			return nil, tokenError(protocol.ErrPolicyViolation)
 		}
 		t = &protocol.DelegationTokenRecord{
-			TokenId: m.TokenId, Owner: m.Owner, Requester: m.Requester, Renewers: m.Renewers,
+			TokenId: m.TokenId, Owner: m.Owner, Requester: m.Requester, Renewers: m.Renewers, Groups: m.Groups,
 			IssueTimestamp: now, MaxTimestamp: after(m.MaxLifetimeMs),
 		}
 	} else {

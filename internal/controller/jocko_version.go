@@ -18,6 +18,7 @@ const (
 	securityLevel   = 1 // adds records for ACLs, SCRAM credentials, delegation tokens and client quotas
 	intentLevel     = 2 // adds the balancer's intents
 	generationLevel = 3 // adds the generations of directories and of the cluster
+	tenantLevel     = 4 // adds restrictions that an older node would ignore; see needsTenantLevel
 )
 
 // StampsDirs reports whether a registration was made by a version that first records it in the log directories (see
@@ -82,6 +83,8 @@ func unregisteredNode(img *metadata.Image) (id metadata.BrokerID, found bool) {
 func withRequiredLevel(img *metadata.Image, records []metadata.Record) []metadata.Record {
 	var level int16
 	switch current := img.Feature(JockoVersion); {
+	case current < tenantLevel && slices.ContainsFunc(records, needsTenantLevel):
+		level = tenantLevel
 	case current < intentLevel && slices.ContainsFunc(records, metadata.IsIntentRecord):
 		level = intentLevel
 	case current < securityLevel && slices.ContainsFunc(records, metadata.IsSecurityRecord):
@@ -90,4 +93,14 @@ func withRequiredLevel(img *metadata.Image, records []metadata.Record) []metadat
 		return records
 	}
 	return append([]metadata.Record{&protocol.FeatureLevelRecord{Name: JockoVersion, FeatureLevel: level}}, records...)
+}
+
+// needsTenantLevel reports whether an older node would apply r without enforcing it. An operation must call
+// requireLevel before generating such a record.
+func needsTenantLevel(r metadata.Record) bool {
+	switch r := r.(type) {
+	case *protocol.DelegationTokenRecord:
+		return len(r.Groups) > 0
+	}
+	return false
 }

@@ -130,6 +130,7 @@ func (b *builder) applySecurity(r Record) error {
 	case *protocol.DelegationTokenRecord:
 		c := *r
 		c.Renewers = append([]string{}, r.Renewers...)
+		c.Groups = slices.Clone(r.Groups)
 		s.tokens = s.tokens.Set(r.TokenId, &c)
 		changed.Tokens = true
 	case *protocol.RemoveDelegationTokenRecord:

@@ -18,6 +18,8 @@ type AlterDelegationTokenRequest struct {
 	Owner         string   // v0+
 	Renewers      []string // v0+
 	MaxLifetimeMs int64    // v0+
+	// The names of the owner's groups. It is sent only if every node supports jocko.version 4.
+	Groups []string // v0+, tag 0
 }
 
 // The values of AlterDelegationTokenRequest.Operation.
@@ -69,7 +71,17 @@ func (m *AlterDelegationTokenRequest) encode(e *Encoder, _ int16) {
 	e.arrayLen(true, len(m.Renewers), false)
 	e.strings(true, m.Renewers)
 	e.Int64(m.MaxLifetimeMs)
-	e.UVarint(0)
+	tags := uint32(0)
+	if len(m.Groups) > 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if len(m.Groups) > 0 {
+		at := e.beginTag(0)
+		e.arrayLen(true, len(m.Groups), false)
+		e.strings(true, m.Groups)
+		e.endTag(at)
+	}
 }
 
 func (m *AlterDelegationTokenRequest) decode(d *Decoder, _ int16) {
@@ -80,7 +92,17 @@ func (m *AlterDelegationTokenRequest) decode(d *Decoder, _ int16) {
 	m.Owner = d.string(true, m.Owner)
 	m.Renewers = d.strings(true, m.Renewers, d.arrayLen(true, false, 1))
 	m.MaxLifetimeMs = d.Int64()
-	d.skipTags()
+	m.Groups = m.Groups[:0]
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.Groups = d.strings(true, m.Groups, d.arrayLen(true, false, 1))
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // AlterDelegationTokenResponse is the response of API key 205, versions 0, flexible 0+.

@@ -12,6 +12,8 @@ type DelegationTokenRecord struct {
 	MaxTimestamp        int64    // v0+
 	ExpirationTimestamp int64    // v0+
 	TokenId             string   // v0+
+	// The names of the groups that the owner had when it created the token. Needs jocko.version 4.
+	Groups []string // v0+, tag 10000, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -53,7 +55,17 @@ func (m *DelegationTokenRecord) encode(e *Encoder, _ int16) {
 	e.Int64(m.MaxTimestamp)
 	e.Int64(m.ExpirationTimestamp)
 	e.string(true, m.TokenId)
-	e.UVarint(0)
+	tags := uint32(0)
+	if len(m.Groups) > 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if len(m.Groups) > 0 {
+		at := e.beginTag(10000)
+		e.arrayLen(true, len(m.Groups), false)
+		e.strings(true, m.Groups)
+		e.endTag(at)
+	}
 }
 
 func (m *DelegationTokenRecord) decode(d *Decoder, _ int16) {
@@ -64,7 +76,17 @@ func (m *DelegationTokenRecord) decode(d *Decoder, _ int16) {
 	m.MaxTimestamp = d.Int64()
 	m.ExpirationTimestamp = d.Int64()
 	m.TokenId = d.string(true, m.TokenId)
-	d.skipTags()
+	m.Groups = m.Groups[:0]
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 10000:
+			m.Groups = d.strings(true, m.Groups, d.arrayLen(true, false, 1))
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // RemoveDelegationTokenRecord is the metadata record of type 26, versions 0, flexible 0+.

@@ -1,7 +1,7 @@
 // Package acl implements Kafka's access control lists with the semantics of its StandardAuthorizer (KIP-801).
 //
 // An Index is an immutable set of ACLs, and an Authorizer makes decisions against one. A decision does not allocate,
-// and its cost depends on the lengths of the names involved, not on the number of ACLs.
+// and its cost depends on the lengths of the names involved and on the subject's groups, not on the number of ACLs.
 package acl
 
 import (

@@ -22,8 +22,17 @@ type model struct {
 func (model) appliesTo(a ACL, p auth.Principal, addr string) bool {
 	_, block, _ := net.ParseCIDR(a.Host)
 	ip := net.ParseIP(addr)
-	return (a.Principal == "User:*" || a.Principal == p.String()) &&
+	return (a.Principal == "User:*" || slices.Contains(namesOf(p), a.Principal)) &&
 		(a.Host == "*" || ip.Equal(net.ParseIP(a.Host)) || block != nil && block.Contains(ip))
+}
+
+// namesOf returns a principal and its groups in ACL notation.
+func namesOf(p auth.Principal) []string {
+	names := []string{p.String()}
+	for _, group := range testGroups[p] {
+		names = append(names, "Group:"+group)
+	}
+	return names
 }
 
 var implied = map[auth.Operation]auth.Operation{
@@ -50,7 +59,7 @@ func (m model) explain(p auth.Principal, addr string, op auth.Operation, r auth.
 		}
 	}
 	switch {
-	case slices.Contains(m.SuperUsers, p):
+	case slices.ContainsFunc(m.SuperUsers, func(s auth.Principal) bool { return slices.Contains(namesOf(p), s.String()) }):
 		return true, SuperUser, nil
 	case denies != nil:
 		return false, DeniedByACL, denies
@@ -91,14 +100,17 @@ var (
 	testOperations = []auth.Operation{auth.Read, auth.Write, auth.Describe, auth.AlterConfigs, auth.DescribeConfigs}
 	testAddresses  = []string{"10.1.2.3", "10.1.3.3", "2001:db8::1"}
 	testPrincipals = []auth.Principal{{Type: "User", Name: "al"}, {Type: "User", Name: "al:x"}, {Type: "Team", Name: "al"}}
+	testGroups     = map[auth.Principal][]string{testPrincipals[0]: {"a", "ops"}, testPrincipals[1]: {"al"}}
 )
 
 func drawACL(t *rapid.T) ACL {
 	return ACL{
-		Type:      rapid.SampledFrom(testTypes).Draw(t, "type"),
-		Name:      rapid.SampledFrom(testNames).Draw(t, "name"),
-		Pattern:   rapid.SampledFrom([]PatternType{Literal, Prefixed}).Draw(t, "pattern"),
-		Principal: rapid.SampledFrom([]string{"User:al", "User:*", "User:al:x", "User:a", "Team:al", "Team:*"}).Draw(t, "principal"),
+		Type:    rapid.SampledFrom(testTypes).Draw(t, "type"),
+		Name:    rapid.SampledFrom(testNames).Draw(t, "name"),
+		Pattern: rapid.SampledFrom([]PatternType{Literal, Prefixed}).Draw(t, "pattern"),
+		Principal: rapid.SampledFrom([]string{
+			"User:al", "User:*", "User:al:x", "User:a", "Team:al", "Team:*", "Group:a", "Group:al", "Group:ops", "Group:*",
+		}).Draw(t, "principal"),
 		Host: rapid.SampledFrom([]string{
 			"*", "*", "*", "10.1.2.3", "10.1.2.77/24", "10.1.2.0/23", "0.0.0.0/0", "2001:db8:0:0:0:0:0:1", "2001:db8::/33",
 			"2001:db9::/32", "example.com",
@@ -111,7 +123,7 @@ func drawACL(t *rapid.T) ACL {
 func (m model) check(t *rapid.T, x *Index) {
 	for _, p := range testPrincipals {
 		addr := rapid.SampledFrom(testAddresses).Draw(t, "address")
-		s := NewSubject(p, netip.MustParseAddr(addr))
+		s := NewSubject(p, netip.MustParseAddr(addr), testGroups[p]...)
 		for _, op := range testOperations {
 			for _, kind := range testTypes {
 				if got, want := m.AllowsAny(x, s, op, kind), m.allowsAny(p, addr, op, kind); got != want {
@@ -137,7 +149,8 @@ func TestIndexMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := model{Authorizer: Authorizer{AllowIfNoACL: rapid.Bool().Draw(t, "open")}}
 		if rapid.Bool().Draw(t, "super user") {
-			m.SuperUsers = testPrincipals[1:2]
+			names := rapid.SampledFrom([]string{"User:al:x", "Group:al", "User:ops"})
+			m.SuperUsers = []auth.Principal{auth.ParsePrincipal(names.Draw(t, "name"))}
 		}
 		var x *Index
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {

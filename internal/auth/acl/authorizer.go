@@ -57,7 +57,7 @@ func (a *Authorizer) Allows(x *Index, s Subject, op auth.Operation, r auth.Resou
 
 // Explain is like Allows, but also returns the reason.
 func (a *Authorizer) Explain(x *Index, s Subject, op auth.Operation, r auth.Resource) Decision {
-	if slices.Contains(a.SuperUsers, s.principal) {
+	if slices.ContainsFunc(a.SuperUsers, s.Is) {
 		return Decision{Allowed: true, Reason: SuperUser}
 	}
 	t, m := x.of(r.Type), matcher{subject: s, op: op}
@@ -78,7 +78,7 @@ func (a *Authorizer) Explain(x *Index, s Subject, op auth.Operation, r auth.Reso
 const probeName = "hardcode"
 
 // AllowsAny reports whether s may perform op on at least one resource of type t, which need not exist (KIP-679).
-// As in Kafka, the search ignores implied operations. It stops at the first of the principal's ALLOW ACLs that no
+// As in Kafka, the search ignores implied operations. It stops at the first of the subject's ALLOW ACLs that no
 // DENY overrides, and never visits those of other principals.
 func (a *Authorizer) AllowsAny(x *Index, s Subject, op auth.Operation, t auth.ResourceType) bool {
 	if a.Allows(x, s, op, auth.Resource{Type: t, Name: probeName}) {
@@ -103,6 +103,12 @@ func (a *Authorizer) AllowsAny(x *Index, s Subject, op auth.Operation, t auth.Re
 			m.scanPatterns(index, name)
 		}
 		return m.deny == nil
+	}
+	groups := index.grants.get(auth.GroupType)
+	for _, group := range s.groups {
+		if groups.get(group).contains(isEffective) {
+			return true
+		}
 	}
 	return index.grants.get(s.principal.Type).get(s.principal.Name).contains(isEffective) ||
 		index.grants.get("User").get(Wildcard).contains(isEffective)
@@ -135,6 +141,11 @@ func (m *matcher) scan(principals *byPrincipal[byHost]) {
 	m.resourceHasACLs = true
 	m.scanHosts(principals.get(m.subject.principal.Type).get(m.subject.principal.Name))
 	m.scanHosts(principals.get("User").get(Wildcard))
+	if groups := principals.get(auth.GroupType); groups != nil {
+		for _, group := range m.subject.groups {
+			m.scanHosts(groups.get(group))
+		}
+	}
 }
 
 func (m *matcher) scanHosts(hosts *byHost) {

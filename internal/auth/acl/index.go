@@ -143,13 +143,14 @@ func appendAddressKey(key []byte, addr netip.Addr, bits int) []byte {
 // Subject is a client in the form in which decisions need it. Create it once per connection.
 type Subject struct {
 	principal auth.Principal
-	address   string // the hostKey of the client's address
+	groups    []string // names of principals of type auth.GroupType
+	address   string   // the hostKey of the client's address
 }
 
 // NewSubject returns the subject for a principal that connects from addr. If addr is the zero value, only ACLs for
-// every host apply.
-func NewSubject(principal auth.Principal, addr netip.Addr) Subject {
-	s := Subject{principal: principal}
+// every host apply. The ACLs of its groups apply like its own. groups must not be modified afterwards.
+func NewSubject(principal auth.Principal, addr netip.Addr, groups ...string) Subject {
+	s := Subject{principal: principal, groups: groups}
 	if addr = addr.Unmap(); addr.IsValid() {
 		s.address = string(appendAddressKey(nil, addr, addr.BitLen()))
 	}
@@ -158,3 +159,8 @@ func NewSubject(principal auth.Principal, addr netip.Addr) Subject {
 
 // Principal returns the subject's principal.
 func (s Subject) Principal() auth.Principal { return s.principal }
+
+// Is reports whether p is the subject's principal or one of its groups.
+func (s Subject) Is(p auth.Principal) bool {
+	return p == s.principal || p.Type == auth.GroupType && slices.Contains(s.groups, p.Name)
+}

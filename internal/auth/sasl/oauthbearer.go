@@ -20,6 +20,7 @@ type jwtValidator struct {
 	keys         *keySet
 	expected     jwt.Expected
 	subjectClaim string
+	groupsClaim  groupsClaim
 	clockSkew    time.Duration
 	now          func() time.Time
 }
@@ -31,6 +32,10 @@ func newJWTValidator(ctx context.Context, cfg config.Scoped, options map[string]
 		},
 		subjectClaim: config.OAuthSubClaimName.In(cfg), now: o.Now,
 		clockSkew: time.Duration(config.OAuthClockSkewSeconds.In(cfg)) * time.Second,
+	}
+	var err error
+	if v.groupsClaim, err = newGroupsClaim(cfg); err != nil {
+		return nil, err
 	}
 	const missing = "%s is required for OAUTHBEARER, unless %s is true"
 	switch class := config.OAuthJWTValidatorClass.In(cfg); {
@@ -84,7 +89,8 @@ func (v *jwtValidator) Next(ctx context.Context, _ Credentials, message []byte) 
 	if !strings.EqualFold(scheme, "Bearer") {
 		return reject("", "message has no bearer token", "")
 	}
-	subject, expires, err := v.validate(ctx, strings.TrimLeft(token, " "))
+	identity, err := v.validate(ctx, strings.TrimLeft(token, " "))
+	subject := identity.Principal.Name
 	if err != nil {
 		step := reject(subject, err.Error(), invalidToken)
 		step.Challenge = []byte(invalidToken)
@@ -95,7 +101,7 @@ func (v *jwtValidator) Next(ctx context.Context, _ Credentials, message []byte) 
 			"Authentication failed: Client requested an authorization id (%.256s) that is different from the token's principal name (%.256s)",
 			id, subject))
 	}
-	return Step{Identity: &Identity{Principal: userPrincipal(subject), Expires: expires}}
+	return Step{Identity: &identity}
 }
 
 // signatureAlgorithms excludes "none" and the HMAC algorithms, with which a public key could serve as the secret.
@@ -104,16 +110,16 @@ var signatureAlgorithms = []jose.SignatureAlgorithm{
 	jose.EdDSA,
 }
 
-// validate verifies a token's signature and claims. subject is set whenever the signature is valid. Errors do not
-// quote the token.
-func (v *jwtValidator) validate(ctx context.Context, text string) (subject string, expires time.Time, err error) {
+// validate verifies a token's signature and claims. The principal is set whenever the signature is valid. Errors do
+// not quote the token.
+func (v *jwtValidator) validate(ctx context.Context, text string) (id Identity, err error) {
 	token, err := jwt.ParseSigned(text, signatureAlgorithms)
 	if err != nil {
-		return "", expires, errors.New("token is not a JWT with a public-key signature")
+		return id, errors.New("token is not a JWT with a public-key signature")
 	}
 	keys := v.keys.find(ctx, token.Headers[0].KeyID, token.Headers[0].Algorithm)
 	if len(keys) == 0 {
-		return "", expires, errors.New("token's signing key is not in the JWKS")
+		return id, errors.New("token's signing key is not in the JWKS")
 	}
 	var claims jwt.Claims
 	var all map[string]any
@@ -123,24 +129,27 @@ func (v *jwtValidator) validate(ctx context.Context, text string) (subject strin
 		}
 	}
 	if err != nil {
-		return "", expires, errors.New("token has an invalid signature or malformed claims")
+		return id, errors.New("token has an invalid signature or malformed claims")
 	}
-	subject, _ = all[v.subjectClaim].(string)
+	subject, _ := all[v.subjectClaim].(string)
 	if subject = strings.TrimSpace(subject); subject == "" {
-		return "", expires, fmt.Errorf("token has no %s claim", v.subjectClaim)
+		return id, fmt.Errorf("token has no %s claim", v.subjectClaim)
 	}
+	id.Principal = userPrincipal(subject)
 	if claims.Expiry == nil || claims.IssuedAt == nil {
-		return subject, expires, errors.New("token has no exp or no iat claim")
+		return id, errors.New("token has no exp or no iat claim")
 	}
 	switch err := claims.ValidateWithLeeway(v.expected.WithTime(v.now()), v.clockSkew); {
 	case err == nil:
-		return subject, claims.Expiry.Time(), nil
+		id.Expires = claims.Expiry.Time()
+		id.Groups, err = v.groupsClaim.extractGroups(all)
+		return id, err
 	case errors.Is(err, jwt.ErrInvalidIssuer):
-		return subject, expires, fmt.Errorf("token's issuer %q is not the expected one", claims.Issuer)
+		return id, fmt.Errorf("token's issuer %q is not the expected one", claims.Issuer)
 	case errors.Is(err, jwt.ErrInvalidAudience):
-		return subject, expires, fmt.Errorf("token's audience %q is not an expected one", claims.Audience)
+		return id, fmt.Errorf("token's audience %q is not an expected one", claims.Audience)
 	case errors.Is(err, jwt.ErrExpired):
-		return subject, expires, errors.New("token has expired")
+		return id, errors.New("token has expired")
 	}
-	return subject, expires, errors.New("token is not valid yet")
+	return id, errors.New("token is not valid yet")
 }

@@ -43,6 +43,7 @@ type Credentials interface {
 // Identity is the result of a successful exchange.
 type Identity struct {
 	Principal auth.Principal
+	Groups    []string  // names of the principal's groups, sorted; must not be modified
 	TokenID   string    // the delegation token that the client used, or ""
 	Expires   time.Time // when the credential expires; zero if it does not
 }

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"maps"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -72,6 +73,7 @@ func TestInvalidConfigNamesTheKey(t *testing.T) {
 		},
 		{"CVE-2026-110952: no issuer", oauth + url + aud, "sasl.oauthbearer.expected.issuer is required"},
 		{"CVE-2026-110952: no audience", oauth + url + iss, "sasl.oauthbearer.expected.audience is required"},
+		{"JSONPath", oauth + "sasl.oauthbearer.groups.claim.name=$.roles[*].name", "groups.claim.name: want the name of a claim"},
 		{"URL scheme", oauth + iss + aud + "sasl.oauthbearer.jwks.endpoint.url=ldap://h", "must be an https, http or file URL"},
 		{"URL password", oauth + iss + aud + "sasl.oauthbearer.jwks.endpoint.url=http://u:secret@h", "without credentials"},
 	} {
@@ -250,7 +252,7 @@ func TestSCRAMWithToken(t *testing.T) {
 		return step
 	}
 	want := Identity{Principal: userPrincipal("a:b"), TokenID: "valid", Expires: time.UnixMilli(future)}
-	if step := login("valid", tokens.HMAC("valid"), true); step.Identity == nil || *step.Identity != want {
+	if step := login("valid", tokens.HMAC("valid"), true); !reflect.DeepEqual(step.Identity, &want) {
 		t.Errorf("got %+v", step)
 	}
 	for name, step := range map[string]Step{

@@ -214,6 +214,7 @@ func (x *scramExchange) verifyToken(t *protocol.DelegationTokenRecord, proven bo
 		return reject(id, "expired delegation token", "")
 	}
 	return Step{Challenge: []byte(signature), Identity: &Identity{
-		Principal: auth.ParsePrincipal(t.Owner), TokenID: id, Expires: time.UnixMilli(t.ExpirationTimestamp),
+		Principal: auth.ParsePrincipal(t.Owner), Groups: t.Groups,
+		TokenID: id, Expires: time.UnixMilli(t.ExpirationTimestamp),
 	}}
 }
