@@ -5,7 +5,7 @@ package config
 var _ = []*Key{
 	declare(Brokers, Key{
 		Name: "alter.config.policy.class.name", Type: TypeClass, Null: true,
-		Status: Rejected, Reason: "Java classes cannot be loaded, and ignoring the policy would allow every config change.",
+		Status: Rejected, Reason: "Java classes cannot be loaded, and ignoring the policy would allow every config change. Express its limits in topic.policy.",
 		Doc: "Java class that validates config changes.",
 	}),
 	declare(Brokers, Key{
@@ -15,7 +15,7 @@ var _ = []*Key{
 	}),
 	declare(Brokers, Key{
 		Name: "create.topic.policy.class.name", Type: TypeClass, Null: true,
-		Status: Rejected, Reason: "Java classes cannot be loaded, and ignoring the policy would allow any topic to be created.",
+		Status: Rejected, Reason: "Java classes cannot be loaded, and ignoring the policy would allow any topic to be created. Express its limits in topic.policy.",
 		Doc: "Java class that validates topic creation requests.",
 	}),
 }

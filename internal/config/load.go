@@ -312,6 +312,7 @@ func didYouMean(name string) string {
 var securityKeyPrefixes = []string{
 	"ssl.", "sasl.", "listeners", "listener.security.", "authorizer.", "super.users", "allow.everyone.", "admin.ssl.",
 	"admin.credentials.", "console.enable", "console.read.only", "audit.", "cluster.secret", "connections.max.reauth.",
+	"topic.policy",
 }
 
 // misspelledSecurityKey returns the supported security key that is at most two edits from name, or "".

@@ -66,6 +66,8 @@ func CheckBroker(values map[string]string, perBroker bool) error {
 		case strings.HasPrefix(name, listenerPrefix):
 			brokers = append(brokers, name)
 		case k == nil:
+		case k == TopicPolicy.Key && perBroker: // it would apply only while that node is the controller
+			return requestError("These configs can be updated only at default cluster level: ", []string{name})
 		case k.Mode == ReadOnly:
 			readOnly = append(readOnly, name)
 		case slices.Contains(perListener, name):

@@ -107,6 +107,7 @@ func alterConfigs(img *metadata.Image, changes []resourceChange,
 	}
 	var records []metadata.Record
 	bytes := 0
+	policy := newTopicPolicy(img, broker)
 	results := make([]resourceResult, 0, len(changes))
 	for i := range changes {
 		ch := &changes[i]
@@ -114,6 +115,9 @@ func alterConfigs(img *metadata.Image, changes []resourceChange,
 		err := protocol.Reject(protocol.ErrInvalidRequest, "Each resource must appear at most once.")
 		if counts[ch.resource] == 1 {
 			after, err = alteredConfigs(img, ch, broker)
+		}
+		if err == nil {
+			err = policy.checkConfigChange(ch.resource, after)
 		}
 		if err == nil {
 			rs := configRecords(ch.resource, img.Config(ch.resource), after)

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"errors"
 	"strconv"
 
 	"github.com/travisjeffery/jocko/internal/config"
@@ -36,6 +37,9 @@ func ValidateBrokerConfigs(img *metadata.Image, request protocol.Message, self m
 		}
 		ch := &changes[r][0]
 		after, err := alteredConfigs(img, ch, cfg)
+		if errors.Is(err, protocol.ErrUnsupportedVersion) { // the controller may be the node that is too old
+			errs[r] = err
+		}
 		if err != nil {
 			continue
 		}

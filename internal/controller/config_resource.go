@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -66,7 +67,7 @@ func brokerKind(img *metadata.Image, name string) *resourceKind {
 			if err := config.CheckBroker(ch.set(after), name != ""); err != nil {
 				return err
 			}
-			return checkMinISR(img, after, ch)
+			return cmp.Or(requirePolicySupport(img, ch.set(after)), checkMinISR(img, after, ch))
 		},
 	}
 }

@@ -67,16 +67,20 @@ func createPartitions(img *metadata.Image, m *protocol.CreatePartitionsRequest,
 	}
 	var records []metadata.Record
 	budget := newDiskBudget(img, broker, place.spaces)
+	policy := newTopicPolicy(img, broker)
 	for i := range m.Topics {
 		t := &m.Topics[i]
 		switch counts[t.Name] {
 		case 0: // already rejected as a duplicate
 			continue
 		case 1:
-			rs, err := growTopic(img, t, place)
+			rs, err := growTopic(img, t, place, policy)
 			text := ""
 			if err == nil {
 				text, err = budget.admit(t.Name, rs)
+			}
+			if err == nil {
+				policy.addPartitions(t.Name, rs)
 			}
 			if err == nil && m.ValidateOnly {
 				text = strings.TrimSpace(text + " " + budget.shrinkWarning(t.Name, rs))
@@ -111,7 +115,7 @@ func countAddedPartitions(img *metadata.Image, m *protocol.CreatePartitionsReque
 }
 
 func growTopic(img *metadata.Image, q *protocol.CreatePartitionsRequestCreatePartitionsTopic,
-	place *placer,
+	place *placer, policy *topicPolicy,
 ) ([]metadata.Record, error) {
 	t := img.Topic(q.Name)
 	if t == nil {
@@ -129,6 +133,9 @@ func growTopic(img *metadata.Image, q *protocol.CreatePartitionsRequestCreatePar
 	case want-have > maxPartitionsPerRequest:
 		return nil, protocol.Reject(protocol.ErrPolicyViolation,
 			"Excessively large number of additional partitions per request.")
+	}
+	if err := policy.checkGrowth(t.Name, have, want-have, q.Assignments != nil); err != nil {
+		return nil, err
 	}
 	added, err := addedReplicas(img, t, q, place, want-have)
 	if err != nil {

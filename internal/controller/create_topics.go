@@ -89,6 +89,7 @@ func createTopics(img *metadata.Image, m *protocol.CreateTopicsRequest, broker *
 	}
 	collisions := &collisions{image: img}
 	budget := newDiskBudget(img, broker, place.spaces)
+	policy := newTopicPolicy(img, broker)
 	for i := range m.Topics {
 		t := &m.Topics[i]
 		switch counts[t.Name] {
@@ -102,7 +103,7 @@ func createTopics(img *metadata.Image, m *protocol.CreateTopicsRequest, broker *
 			counts[t.Name] = 0
 			continue
 		}
-		rs, result, err := createTopic(img, t, broker, newID, place, collisions)
+		rs, result, err := createTopic(img, t, broker, newID, place, collisions, policy)
 		if err == nil {
 			result.ErrorMessage, err = optionalMessage(budget.admit(t.Name, rs))
 		}
@@ -111,6 +112,7 @@ func createTopics(img *metadata.Image, m *protocol.CreateTopicsRequest, broker *
 			resp.Topics = append(resp.Topics, failedTopic(t.Name, code, text))
 			continue
 		}
+		policy.addPartitions(t.Name, rs)
 		if m.ValidateOnly {
 			result.TopicId = protocol.UUID{}
 		} else {
@@ -168,9 +170,8 @@ func (c *collisions) find(name string) (other string, found bool) {
 // createTopic returns one topic's records and result.
 func createTopic(img *metadata.Image, t *protocol.CreateTopicsRequestCreatableTopic,
 	broker *config.Broker, newID func() protocol.UUID, place *placer,
-	collisions *collisions) ([]metadata.Record, protocol.CreateTopicsResponseCreatableTopicResult,
-	error,
-) {
+	collisions *collisions, policy *topicPolicy,
+) ([]metadata.Record, protocol.CreateTopicsResponseCreatableTopicResult, error) {
 	var zero protocol.CreateTopicsResponseCreatableTopicResult
 	if t.Name == metadataTopic {
 		return nil, zero, protocol.Reject(protocol.ErrInvalidRequest, "Creation of internal topic "+
@@ -198,6 +199,9 @@ func createTopic(img *metadata.Image, t *protocol.CreateTopicsRequestCreatableTo
 	}
 	assignment, err := assign(img, t, broker, place)
 	if err != nil {
+		return nil, zero, err
+	}
+	if err := policy.checkNewTopic(t.Name, values(configs), assignment, len(t.Assignments) > 0); err != nil {
 		return nil, zero, err
 	}
 	id := deriveTopicID(t.TopicId, img)

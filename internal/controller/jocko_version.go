@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -101,6 +102,8 @@ func needsTenantLevel(r metadata.Record) bool {
 	switch r := r.(type) {
 	case *protocol.DelegationTokenRecord:
 		return len(r.Groups) > 0
+	case *protocol.ConfigRecord:
+		return r.ResourceType == metadata.BrokerResource && r.Name == config.TopicPolicy.Name && r.Value != nil
 	}
 	return false
 }

@@ -1,0 +1,28 @@
+package controller
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+func TestTopicPolicyNeedsUpgradedNodes(t *testing.T) {
+	m := &protocol.AlterConfigsRequest{Resources: []protocol.AlterConfigsRequestAlterConfigsResource{{
+		ResourceType: metadata.BrokerResource,
+		Configs:      []protocol.AlterConfigsRequestAlterableConfig{{Name: "topic.policy", Value: new("*: partitions<=1")}},
+	}}}
+	cfg := config.NewBroker(nil)
+	for _, supported := range []int16{generationLevel, tenantLevel} {
+		img := upgradedImage(t, supported)
+		errs, _ := ValidateBrokerConfigs(img, m, 1, cfg)
+		rejected := errors.Is(errs[metadata.Resource{Type: metadata.BrokerResource}], protocol.ErrUnsupportedVersion)
+		records, _ := alterConfigs(img, legacyChanges(m), cfg)
+		level := mustApply(t, img, withRequiredLevel(img, records)).Feature(JockoVersion)
+		if rejected != (supported < tenantLevel) || level != supported {
+			t.Errorf("with a node of level %d: the broker returned %v, and the level became %d", supported, errs, level)
+		}
+	}
+}
