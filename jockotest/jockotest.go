@@ -44,6 +44,7 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -51,6 +52,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/config/provider"
 	"github.com/travisjeffery/jocko/internal/node"
 	"github.com/travisjeffery/jocko/internal/timing"
 	"github.com/travisjeffery/jocko/internal/vfs"
@@ -95,6 +97,10 @@ func newOptions(tb testing.TB, opts []Option) options {
 	o := options{logger: slog.New(slog.DiscardHandler), overrides: config.Map{}, inMemoryNetwork: timing.IsVirtual()}
 	for _, opt := range opts {
 		opt(&o)
+	}
+	var err error
+	if o.overrides, err = provider.Resolve(o.overrides, os.Environ()); err != nil {
+		tb.Fatalf("jockotest: config %v", err)
 	}
 	for _, key := range slices.Sorted(maps.Keys(o.overrides)) {
 		if config.BrokerKey(key) == nil {

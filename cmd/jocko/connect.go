@@ -26,11 +26,12 @@ const (
 // connection holds the connection flags of a command and opens its clients.
 type connection struct {
 	// bootstrap is a comma-separated list of host:port. See newConnectionHelp for its default.
-	bootstrap  string
-	timeout    time.Duration  // per request, including dialing and retries
-	cmd        *cobra.Command // its stderr receives warnings; nil disables them
-	security   securityFlags
-	properties config.Map // the resolved client properties; nil before the first call of options
+	bootstrap     string
+	timeout       time.Duration  // per request, including dialing and retries
+	cmd           *cobra.Command // its stderr receives warnings; nil disables them
+	security      securityFlags
+	properties    config.Map // the resolved client properties; nil before the first call of options
+	rawProperties config.Map // of the file or profile, with their references to config providers
 }
 
 func (c *connection) addFlags(cmd *cobra.Command) {

@@ -39,8 +39,9 @@ func newConnectionHelp() *cobra.Command {
 ` + flags.FlagUsages() + `
 --command-config (or $` + commandConfigEnv + `) reads Kafka's client properties from a file, with
 the names of the Java client or of librdkafka: bootstrap.servers, client.id, security.protocol,
-ssl.* and sasl.*. --profile (or $` + profileEnv + `) reads the same from a saved profile; see
-jocko profile. Without either, the current profile applies. Flags override the properties.
+ssl.*, sasl.* and config.providers. --profile (or $` + profileEnv + `) reads the same from a saved
+profile; see jocko profile. Without either, the current profile applies. Flags override the
+properties.
 
 The address is the first of: --bootstrap, the bootstrap.servers of --command-config or --profile,
 $` + bootstrapEnv + `, the current profile's, and ` + defaultBootstrap + `. The current profile's
@@ -104,17 +105,22 @@ func (c *connection) loadProperties() (config.Map, error) {
 
 // loadSavedProperties is like loadProperties, but does not apply the TLS and SASL flags. For explicit, see readFile.
 func (c *connection) loadSavedProperties() (p config.Map, explicit bool, err error) {
-	if p, explicit, err = c.security.readFile(); err != nil {
+	if c.rawProperties, explicit, err = c.security.readFile(); err != nil {
 		return nil, false, err
 	}
+	p, err = client.ResolveProperties(c.rawProperties)
 	address := cmp.Or(c.bootstrap, os.Getenv(bootstrapEnv))
-	switch saved := p[client.BootstrapServers]; {
+	switch saved := cmp.Or(p[client.BootstrapServers], c.rawProperties[client.BootstrapServers]); {
 	case explicit:
 		address = cmp.Or(c.bootstrap, saved, address)
 	case address == "":
 		address = saved
 	case !sharesAddress(address, saved):
-		p = make(config.Map) // the current profile is for another cluster
+		c.rawProperties = nil // the current profile is for another cluster
+		return config.Map{client.BootstrapServers: address}, false, nil
+	}
+	if err != nil {
+		return nil, false, err
 	}
 	p[client.BootstrapServers] = cmp.Or(address, defaultBootstrap)
 	return p, explicit, nil
@@ -124,15 +130,15 @@ func sharesAddress(a, b string) bool {
 	return !slices.ContainsFunc(splitAddresses(a), func(addr string) bool { return !slices.Contains(splitAddresses(b), addr) })
 }
 
-// readFile reads the selected properties file or profile. explicit is false if that is the current profile, or if
-// there is none.
+// readFile reads the selected properties file or profile, without resolving it. explicit is false if that is the
+// current profile, or if there is none.
 func (s *securityFlags) readFile() (p config.Map, explicit bool, err error) {
 	path, profile := s.commandConfig, s.profile
 	if path == "" && profile == "" {
 		path, profile = os.Getenv(commandConfigEnv), os.Getenv(profileEnv)
 	}
 	if path != "" {
-		p, err = client.ReadProperties(path)
+		p, err = client.ReadRawProperties(path)
 		return p, true, err
 	}
 	explicit = profile != ""
@@ -266,7 +272,7 @@ func replaceSecretFile(path string, data []byte) error {
 func encodeClientProperties(p config.Map) (text []byte, err error) {
 	p = maps.Clone(p)
 	for name, path := range p {
-		if strings.HasSuffix(name, ".location") && path != "" {
+		if strings.HasSuffix(name, ".location") && path != "" && !config.Reference.MatchString(path) {
 			if p[name], err = filepath.Abs(path); err != nil {
 				return nil, err
 			}

@@ -50,7 +50,7 @@ func readProfile(name string) (config.Map, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, err := client.ReadProperties(path)
+	p, err := client.ReadRawProperties(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("profile %s does not exist: see `jocko profile list`", name)
 	}
@@ -133,7 +133,11 @@ func newProfileSave() *cobra.Command {
 			}
 			deleteProperties(conn.properties, client.SchemaRegistryPrefix)
 			maps.Copy(conn.properties, p)
-			if err := saveProfile(args[0], conn.properties); err != nil {
+			saved, err := client.RestoreReferences(conn.properties, conn.rawProperties)
+			if err != nil {
+				return err
+			}
+			if err := saveProfile(args[0], saved); err != nil {
 				return err
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "profile %s saved\n", args[0])
@@ -193,11 +197,15 @@ func newProfileList() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				protocol, err := client.ParseProtocol(p)
-				if err != nil {
-					return fmt.Errorf("profile %s: %w", name, err)
+				protocol := p[client.SecurityProtocol]
+				if !config.Reference.MatchString(protocol) {
+					parsed, err := client.ParseProtocol(p)
+					if err != nil {
+						return fmt.Errorf("profile %s: %w", name, err)
+					}
+					protocol = parsed.String()
 				}
-				s := profileSummary{name, name == currentProfile(), p[client.BootstrapServers], protocol.String()}
+				s := profileSummary{name, name == currentProfile(), p[client.BootstrapServers], protocol}
 				if s.Current {
 					name += " (current)"
 				}

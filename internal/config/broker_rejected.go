@@ -9,11 +9,6 @@ var _ = []*Key{
 		Doc: "Java class that validates config changes.",
 	}),
 	declare(Brokers, Key{
-		Name: "config.providers", Type: TypeList, Mode: ClusterWide,
-		Status: Rejected, Reason: "Config providers cannot be loaded, so their ${...} references would be treated as literal values.",
-		Doc: "Names of the config providers that values may refer to.",
-	}),
-	declare(Brokers, Key{
 		Name: "create.topic.policy.class.name", Type: TypeClass, Null: true,
 		Status: Rejected, Reason: "Java classes cannot be loaded, and ignoring the policy would allow any topic to be created. Express its limits in topic.policy.",
 		Doc: "Java class that validates topic creation requests.",

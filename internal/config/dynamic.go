@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -25,7 +26,7 @@ func (b *Broker) Resolve(perBroker, cluster map[string]string) *Broker {
 	r := b.WithDynamic(maps.Clone(perBroker), maps.Clone(cluster))
 	for _, l := range r.dynamicLayers() {
 		for _, name := range slices.Sorted(maps.Keys(l.values)) {
-			if err := checkDynamicValue(name, l.values[name]); err != nil {
+			if err := cmp.Or(checkDynamicValue(name, l.values[name]), b.checkDynamicProvider(name, l.values[name])); err != nil {
 				r.ignore(l, name, err)
 			} else {
 				l.values[name] = trimPadding(name, l.values[name])
@@ -85,7 +86,7 @@ func trimPadding(name, value string) string {
 
 // checkDynamicValue validates one dynamic broker config in isolation.
 func checkDynamicValue(name, value string) error {
-	if err := CheckValue(name, value); err != nil {
+	if err := cmp.Or(checkDynamicReference(name, value), CheckValue(name, value)); err != nil {
 		return err
 	}
 	if err := checkDynamicSASL(name); err != nil {

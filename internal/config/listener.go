@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -99,7 +100,7 @@ func BrokerKey(name string) *Key {
 	if k := Brokers.Get(name); k != nil {
 		return k
 	}
-	return listenerKey(name)
+	return cmp.Or(listenerKey(name), providerKey(name))
 }
 
 // isUnknownSecurityKey reports whether name has a listener prefix and resembles a TLS or SASL key, but is unknown.

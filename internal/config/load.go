@@ -19,6 +19,9 @@ type Input struct {
 	Overrides []string  // key=value, from --override
 	Flags     []Flag    // dedicated flags, such as --port
 
+	// Resolve, if not nil, returns the values from all sources with their references to config providers replaced.
+	Resolve func(values Map) (Map, error)
+
 	// Complete, if not nil, receives the values from all sources before they are validated, and returns further
 	// settings. It must not modify values.
 	Complete func(values Map) ([]Setting, error)
@@ -85,6 +88,12 @@ func Load(in Input) (Map, []Notice, error) {
 	}
 	for _, f := range in.Flags {
 		if err := s.flag(f); err != nil {
+			return nil, nil, err
+		}
+	}
+	if in.Resolve != nil {
+		var err error
+		if s.values, err = in.Resolve(s.values); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -260,7 +269,7 @@ func JockoOnlyKeys(m Map) (keys []string) {
 
 // isKnown reports whether name is a recognized broker key, including rejected ones.
 func isKnown(name string) bool {
-	return Brokers.Get(name) != nil || rejectionReason(name) != "" ||
+	return BrokerKey(name) != nil || rejectionReason(name) != "" ||
 		strings.HasPrefix(name, listenerPrefix)
 }
 
@@ -312,7 +321,7 @@ func didYouMean(name string) string {
 var securityKeyPrefixes = []string{
 	"ssl.", "sasl.", "listeners", "listener.security.", "authorizer.", "super.users", "allow.everyone.", "admin.ssl.",
 	"admin.credentials.", "console.enable", "console.read.only", "audit.", "cluster.secret", "connections.max.reauth.",
-	"topic.policy",
+	"topic.policy", "config.providers",
 }
 
 // misspelledSecurityKey returns the supported security key that is at most two edits from name, or "".

@@ -61,7 +61,7 @@ func TestLoadRejectsInvalidConfigs(t *testing.T) {
 		"log.segment.bytes=1":                        "Invalid value 1 for configuration log.segment.bytes: Value must be at least 1048576 (set by f)",
 		"log.dir.capacity.bytes=500":                 "Value must be at least 1048576 or equal to -1",
 		"num.partitions=x":                           "Invalid value x for configuration num.partitions: Not a number of type INT",
-		"config.providers=a":                         "config.providers is set, but is not supported: Config providers",
+		"security.providers=a":                       "security.providers is set, but is not supported: Java security providers",
 		"authorizer.class.name=x":                    "Invalid value x for configuration authorizer.class.name: Java classes cannot be loaded",
 		"super.users=User:a":                         "super.users is set, but authorizer.class.name is not",
 		"super.users=User:a;b":                       "b is not a principal",

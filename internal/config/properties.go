@@ -8,12 +8,18 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf16"
+	"unicode/utf8"
 )
 
 // ParseProperties parses a file like java.util.Properties: Latin-1 encoding, backslash line continuations, # and !
 // comments, keys terminated by =, : or whitespace, and escapes in keys and values. The last duplicate key wins. The
 // only possible error is a \u without four hex digits.
-func ParseProperties(file []byte) (Map, error) {
+func ParseProperties(file []byte) (Map, error) { return parseProperties(file, false) }
+
+// ParseUTF8Properties is like ParseProperties for a file in UTF-8.
+func ParseUTF8Properties(file []byte) (Map, error) { return parseProperties(file, true) }
+
+func parseProperties(file []byte, isUTF8 bool) (Map, error) {
 	m := make(Map)
 	for r := (lineReader{rest: file}); ; {
 		line, ok := r.next()
@@ -21,11 +27,11 @@ func ParseProperties(file []byte) (Map, error) {
 			return m, nil
 		}
 		k, v := splitProperty(line)
-		key, err := unescape(k)
+		key, err := unescape(k, isUTF8)
 		if err != nil {
 			return nil, err
 		}
-		value, err := unescape(v)
+		value, err := unescape(v, isUTF8)
 		if err != nil {
 			return nil, err
 		}
@@ -112,12 +118,21 @@ var errUnicodeEscape = errors.New(`malformed \uxxxx escape`)
 
 // unescape resolves the escapes of a key or a value. Java's strings are UTF-16, so two escapes may
 // be one character.
-func unescape(b []byte) (string, error) {
+func unescape(b []byte, isUTF8 bool) (string, error) {
 	units := make([]uint16, 0, len(b))
 	for i := 0; i < len(b); i++ {
 		c := b[i]
+		if isUTF8 && c >= utf8.RuneSelf {
+			r, size := utf8.DecodeRune(b[i:])
+			units = utf16.AppendRune(units, r)
+			i += size - 1
+			continue
+		}
 		if c != '\\' {
 			units = append(units, uint16(c))
+			continue
+		}
+		if i+1 < len(b) && b[i+1] >= utf8.RuneSelf { // the backslash has no effect
 			continue
 		}
 		if i++; i == len(b) {

@@ -36,7 +36,7 @@ func TestSupportedKeysHaveReaders(t *testing.T) {
 			visit(used)
 		}
 	}
-	for _, root := range []string{"..", "../../cmd"} {
+	for _, root := range []string{"..", "provider", "../../cmd"} {
 		walkSources(t, root, func(f *ast.File) {
 			for _, name := range references(f, "config") {
 				visit(name)

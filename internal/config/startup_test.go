@@ -9,7 +9,6 @@ import (
 // startupExceptions lists the keys for which startup validation differs from Kafka's, with the reason.
 var startupExceptions = map[string]string{
 	"authorizer.class.name":                           "the broker would be unsecured",
-	"config.providers":                                "${...} references would be used literally",
 	"security.providers":                              "the broker would be unsecured",
 	"client.quota.callback.class":                     "classes are never loaded; the key is reported as having no effect",
 	"group.streams.topology.description.plugin.class": "as before",

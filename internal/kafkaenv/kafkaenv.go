@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/config/provider"
 )
 
 // ImageVariable is set to "true" in Jocko's container image. It is not a config.
@@ -42,9 +43,9 @@ type Result struct {
 
 // Load is like config.Load, but also applies the Kafka images' variables in in.Environ. It writes nothing.
 //
-// Besides the errors of config.Load, it fails for a security setting that would not be enforced, for a mounted file
-// that cannot be read and, in the image, if the node would start empty while a volume holds Apache Kafka's or its own
-// data.
+// Besides the errors of config.Load and provider.Resolve, it fails for a security setting that would not be enforced,
+// for a mounted file that cannot be read and, in the image, if the node would start empty while a volume holds Apache
+// Kafka's or its own data.
 func Load(in config.Input, host Host) (Result, error) {
 	l := loader{Host: host, vars: make(map[string]string)}
 	var others []string
@@ -56,6 +57,7 @@ func Load(in config.Input, host Host) (Result, error) {
 		}
 	}
 	in.Environ = others
+	in.Resolve = func(values config.Map) (config.Map, error) { return provider.Resolve(values, others) }
 	l.inImage = l.vars[ImageVariable] == "true"
 	if l.inImage || l.definesBroker() {
 		if err := errors.Join(l.readMountedFile(&in), l.translateVariables()); err != nil {
@@ -291,7 +293,7 @@ var listenerHost = regexp.MustCompile(`://[^,]*:`)
 func (l *loader) deriveListeners() {
 	for _, s := range slices.Backward(l.settings) {
 		if s.Key == config.AdvertisedListeners.Name {
-			l.setDefault(config.Listeners.Name, listenerHost.ReplaceAllString(s.Value, "://:"), s.From)
+			l.setDefault(config.Listeners.Name, listenerHost.ReplaceAllString(l.values[s.Key], "://:"), s.From)
 		}
 	}
 	if l.inImage && !config.Listeners.IsSet(l.values) {

@@ -113,6 +113,12 @@ func TestLoad(t *testing.T) {
 			"log.dirs=/c\nnotice: JOCKO_LOG_DIRS\nnotice: KAFKA_CFG_LOG_DIRS",
 		},
 		{"listeners from advertised", "KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://[::1]:1", nil, "listeners=PLAINTEXT://:1"},
+		{
+			"config provider", "KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://${env:HOST}:${env:PORT} HOST=a PORT=1 KAFKA_CONFIG_PROVIDERS=env " +
+				"KAFKA_CONFIG_PROVIDERS_ENV_CLASS=org.apache.kafka.common.config.provider.EnvVarConfigProvider", nil,
+			"advertised.listeners=PLAINTEXT://a:1\nlisteners=PLAINTEXT://:1",
+		},
+		{"undeclared config provider", "JOCKO_BROKER_RACK=${env:RACK} RACK=a", nil, "error: broker.rack: it refers to a provider"},
 		{"image defaults", image, nil, "listeners=PLAINTEXT://:9092\nadvertised.listeners=PLAINTEXT://localhost:9092\nlog.dirs=/var/lib/jocko"},
 		{"Jocko's variables", image + "JOCKO_ADVERTISED_LISTENERS=PLAINTEXT://a:1", nil, "listeners=PLAINTEXT://:9092"},
 		{"controller listener", "KAFKA_LISTENERS=PLAINTEXT://:1,CONTROLLER://:2", nil, "controller.listener.names=CONTROLLER"},

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
 	"path/filepath"
 	"sync/atomic"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/broker"
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/config/provider"
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
@@ -88,6 +90,7 @@ type Node struct {
 	audit            auditLoggers
 
 	resolved       configCache
+	providers      *provider.Set                    // for dynamic configs
 	current        atomic.Pointer[config.Broker]    // effective config under the latest image
 	activeReplicas atomic.Pointer[replica.Replicas] // nil until replicas follow the metadata
 	rejoin         isrRejoin
@@ -96,8 +99,8 @@ type Node struct {
 	notReadyReason atomic.Pointer[string] // "" once the node is ready
 }
 
-// New parses the configuration and returns a node. It starts nothing and touches no files until Run. It fails if the
-// listener, authorizer or cluster configs are invalid; the error names the key.
+// New parses the configuration and returns a node. It starts nothing and opens no files until Run. It fails if the
+// listener, provider, authorizer or cluster configs are invalid; the error names the key.
 func New(static config.Map, env Env) (*Node, error) {
 	n := &Node{
 		static: config.NewBroker(static), env: env.withDefaults(),
@@ -108,6 +111,9 @@ func New(static config.Map, env Env) (*Node, error) {
 	n.setNotReady("broker is starting: checking directories")
 	var err error
 	if n.endpoints, err = config.ParseEndpoints(n.static); err != nil {
+		return nil, err
+	}
+	if n.providers, err = provider.New(static, os.Environ()); err != nil {
 		return nil, err
 	}
 	if n.authorizer, err = newAuthorizer(n.static); err != nil {

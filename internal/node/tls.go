@@ -48,7 +48,9 @@ func (n *Node) loadCertificates(comps *components) (err error) {
 		if !e.Protocol.UsesTLS() {
 			continue
 		}
-		opt := certs.ServerOptions{Listener: e.Name, PrefixedClientAuth: e.Protocol.UsesSASL(), Log: n.env.Logger}
+		opt := certs.ServerOptions{
+			Listener: e.Name, PrefixedClientAuth: e.Protocol.UsesSASL(), ResolveSecret: n.resolveSecret, Log: n.env.Logger,
+		}
 		if c.byName[e.Name], err = certs.NewServer(opt, n.static); err != nil {
 			return err
 		}
@@ -58,7 +60,9 @@ func (n *Node) loadCertificates(comps *components) (err error) {
 			return fmt.Errorf("%s: the name %s is reserved for the admin endpoint; rename the listener",
 				config.AdminSSLEnable.Name, adminListener)
 		}
-		opt := certs.ServerOptions{Listener: adminListener, PrefixedClientAuth: true, DeferClientAuth: true, Log: n.env.Logger}
+		opt := certs.ServerOptions{
+			Listener: adminListener, PrefixedClientAuth: true, DeferClientAuth: true, ResolveSecret: n.resolveSecret, Log: n.env.Logger,
+		}
 		if c.admin, err = certs.NewServer(opt, n.static); err != nil {
 			return fmt.Errorf("%s: %w", config.AdminSSLEnable.Name, err)
 		}
@@ -70,6 +74,16 @@ func (n *Node) loadCertificates(comps *components) (err error) {
 	comps.add("certificates", poll(c.changed, n.reloadCertificates), nil)
 	n.metrics.Collect(c.collect)
 	return nil
+}
+
+// resolveSecret resolves a dynamic TLS secret that refers to a config provider. It implements
+// certs.ServerOptions.ResolveSecret, so files are read neither while metadata is applied nor before a request is
+// authorized. Static values were resolved when they were loaded.
+func (n *Node) resolveSecret(name, value string) (string, error) {
+	if static, _ := n.static.Lookup(&config.Key{Name: name}); value == static {
+		return value, nil
+	}
+	return n.providers.ResolveDynamic(value)
 }
 
 // poll returns a component that calls reload every reloadInterval and whenever wake, which may be nil, is signaled.

@@ -254,3 +254,55 @@ func TestMetadataLogIsPrivate(t *testing.T) {
 		})
 	}
 }
+
+// An administrator can use a restricted provider for a TLS secret, and cannot read anything through one.
+func TestProvidersInDynamicConfigs(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const class = "org.apache.kafka.common.config.provider.DirectoryConfigProvider"
+		const prefix = "listener.name.ssl.ssl.keystore."
+		p := newTestPKI(t)
+		cfg := p.brokerConfig()
+		cfg["config.providers"] = "dir,any"
+		cfg["config.providers.dir.class"] = class
+		cfg["config.providers.any.class"] = class
+		cfg["config.providers.dir.param.allowed.paths"] = p.dir
+		n := run(t, Env{}, cfg)
+		admin := kadm.NewClient(client(t, n, kgo.Dialer(dialTLS(n, p.clientConfig("admin")))))
+		p.keystore("second.pem", "broker", 2*time.Hour)
+		if err := os.WriteFile(filepath.Join(p.dir, "pin"), []byte("731946"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		pin, keystore := "${dir:"+p.dir+":pin}", "${dir:"+p.dir+":second.pem}"
+		for _, c := range []struct {
+			set  config.Map
+			want string
+		}{
+			{config.Map{"log.retention.ms": pin}, "only for a password"},
+			{config.Map{prefix + "location": pin}, "only for a password"},
+			{config.Map{"config.providers": "dir,mine", "config.providers.mine.class": class}, "alone can declare"},
+			{config.Map{"config.providers.dir.param.allowed.paths": "/"}, "alone can declare"},
+			{config.Map{prefix + "password": "${any:" + p.dir + ":pin}"}, "only if it has allowed.paths"},
+			{config.Map{prefix + "password": "${dir:/etc:passwd}"}, "not within"},
+			{config.Map{prefix + "key": "-----BEGIN " + pin + "-----"}, "the whole value"},
+			{config.Map{prefix + "location": "", prefix + "certificate.chain": pin}, "Invalid TLS configuration"},
+			{config.Map{
+				"config.providers": "dir", "config.providers.dir.class": class,
+				prefix + "location": "", prefix + "certificate.chain": keystore, prefix + "key": keystore,
+			}, ""},
+		} {
+			var change []kadm.AlterConfig
+			for name, value := range c.set {
+				change = append(change, kadm.AlterConfig{Name: name, Value: &value})
+			}
+			rs, err := admin.AlterBrokerConfigs(testContext(t), change, int32(n.store.Self()))
+			if err != nil || (rs[0].Err == nil) != (c.want == "") || !strings.Contains(rs[0].ErrMessage, c.want) ||
+				strings.Contains(rs[0].ErrMessage, "731946") {
+				t.Errorf("%v: got %+v, %v; want %q", c.set, rs, err, c.want)
+			}
+		}
+		p.expectCertificate(n, 2*time.Hour)
+		p.keystore("second.pem", "broker", 3*time.Hour)
+		p.expectCertificate(n, 3*time.Hour)
+	})
+}

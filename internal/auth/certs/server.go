@@ -29,7 +29,10 @@ type ServerOptions struct {
 	// DeferClientAuth completes handshakes without a client certificate even if one is required. The caller must
 	// enforce RequiresClientCertificate.
 	DeferClientAuth bool
-	Log             *slog.Logger
+	// ResolveSecret, if not nil, returns the password, key or certificates that the value of a config stands for. It is
+	// called for every load. name includes any listener prefix.
+	ResolveSecret func(name, value string) (string, error)
+	Log           *slog.Logger
 }
 
 // Server is the TLS configuration of a listener. It is safe for concurrent use. A reload affects only new connections.
@@ -217,7 +220,11 @@ func (s *Server) affectedBy(before, after config.Lookup) bool {
 
 // build returns the state for the broker's configs, which is previous if nothing changed. previous may be nil.
 func (s *Server) build(broker config.Lookup, previous *serverState) (*serverState, error) {
-	src, err := readSource(config.ForListener(broker, s.opt.Listener))
+	cfg, err := s.resolveSecrets(config.ForListener(broker, s.opt.Listener))
+	if err != nil {
+		return nil, err
+	}
+	src, err := readSource(cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -241,6 +248,39 @@ func (s *Server) build(broker config.Lookup, previous *serverState) (*serverStat
 		return nil, fmt.Errorf("%s: %w", src.origin(config.SSLKeystoreLocation, config.SSLKeystoreCertificateChain), err)
 	}
 	return next, nil
+}
+
+// resolvedConfig is a listener's configuration with its secrets resolved.
+type resolvedConfig struct {
+	config.Scoped
+	secrets config.Map // by name without a prefix
+}
+
+// Lookup implements config.Lookup.
+func (c resolvedConfig) Lookup(k *config.Key) (string, bool) {
+	if secret, ok := c.secrets[k.Name]; ok {
+		return secret, true
+	}
+	return c.Scoped.Lookup(k)
+}
+
+func (s *Server) resolveSecrets(cfg config.Scoped) (config.Lookup, error) {
+	if s.opt.ResolveSecret == nil {
+		return cfg, nil
+	}
+	secrets := make(config.Map)
+	for k := range config.Brokers.All() {
+		if !k.Sensitive() || !strings.HasPrefix(k.Name, "ssl.") || !k.IsSet(cfg) {
+			continue
+		}
+		value, _ := cfg.Lookup(k)
+		secret, err := s.opt.ResolveSecret(cfg.NameOf(k), value)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", cfg.NameOf(k), err)
+		}
+		secrets[k.Name] = secret
+	}
+	return resolvedConfig{cfg, secrets}, nil
 }
 
 func (s *Server) loadKeystore(src *source, state *serverState) error {

@@ -20,6 +20,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/config/provider"
 )
 
 // Names of Kafka's client properties.
@@ -52,9 +53,20 @@ var librdkafkaNames = map[string]string{
 	"basic.auth.user.info":           SchemaRegistryPrefix + "basic.auth.user.info",
 }
 
-// ReadProperties reads a file of client properties, as Kafka's tools do for --command-config. It translates
-// librdkafka's names to the Java client's. It fails if the file cannot be read or parsed.
+// ReadProperties reads a file of client properties, as Kafka's tools do for --command-config. It fails like
+// ReadRawProperties and ResolveProperties.
 func ReadProperties(path string) (config.Map, error) {
+	raw, err := ReadRawProperties(path)
+	if err != nil {
+		return nil, err
+	}
+	return ResolveProperties(raw)
+}
+
+// ReadRawProperties reads a file of client properties without resolving its references to config providers. It
+// translates librdkafka's names to the Java client's, except for the credentials, which must be resolved before they
+// are quoted. It fails if the file cannot be read or parsed.
+func ReadRawProperties(path string) (config.Map, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
@@ -69,10 +81,47 @@ func ReadProperties(path string) (config.Map, error) {
 			delete(p, from)
 		}
 	}
-	if user, ok := p["sasl.username"]; ok {
-		SetPassword(p, user, p["sasl.password"], false)
-		delete(p, "sasl.username")
-		delete(p, "sasl.password")
+	return p, nil
+}
+
+// librdkafka's credentials.
+const (
+	saslUsername = "sasl.username"
+	saslPassword = "sasl.password"
+)
+
+// ResolveProperties returns a copy of raw with its references to config providers replaced, and with librdkafka's
+// credentials as sasl.jaas.config. It fails like provider.Resolve.
+func ResolveProperties(raw config.Map) (config.Map, error) {
+	p, err := provider.Resolve(raw, os.Environ())
+	if err != nil {
+		return nil, err
+	}
+	if user, ok := p[saslUsername]; ok {
+		SetPassword(p, user, p[saslPassword], false)
+		delete(p, saslUsername)
+		delete(p, saslPassword)
+	}
+	return p, nil
+}
+
+// RestoreReferences returns a copy of p that has the references of raw instead of the values that they stand for. It
+// fails like ResolveProperties.
+func RestoreReferences(p, raw config.Map) (config.Map, error) {
+	resolved, err := ResolveProperties(raw)
+	if err != nil {
+		return nil, err
+	}
+	jaas := resolved[SASLJAASConfig]
+	user, hasUser := raw[saslUsername]
+	if hasUser {
+		delete(resolved, SASLJAASConfig) // it is not from raw
+	}
+	p = provider.RestoreReferences(p, raw, resolved)
+	if hasUser && p[SASLJAASConfig] == jaas && config.Reference.MatchString(user+raw[saslPassword]) {
+		delete(p, SASLJAASConfig)
+		p[saslUsername] = user
+		p[saslPassword] = raw[saslPassword]
 	}
 	return p, nil
 }
@@ -97,7 +146,7 @@ func IgnoredProperties(p config.Map) []string {
 		if name, ok := strings.CutPrefix(name, SchemaRegistryPrefix); ok {
 			return name == "url" || strings.HasPrefix(name, "basic.auth.") || strings.HasPrefix(name, "ssl.")
 		}
-		return strings.HasPrefix(name, "ssl.") && config.Brokers.Get(name) != nil || slices.Contains([]string{
+		return config.IsProviderKey(name) || strings.HasPrefix(name, "ssl.") && config.Brokers.Get(name) != nil || slices.Contains([]string{
 			BootstrapServers, SecurityProtocol, SASLMechanism, SASLJAASConfig, OAuthTokenEndpoint, oauthClientID,
 			oauthClientSecret, oauthScope, clientID, "sasl.login.callback.handler.class", "basic.auth.credentials.source",
 		}, name)

@@ -637,3 +637,18 @@ func TestSeveralDirectories(t *testing.T) {
 		t.Errorf("got config %v", static)
 	}
 }
+
+func TestReferencesAreNotResolvedInTheNewConfig(t *testing.T) {
+	t.Setenv("TOKEN_KEY", "secret")
+	f := newFixture(t)
+	f.append("1/server.properties", string(config.FormatProperties(config.Map{
+		"config.providers": "env", "config.providers.env.class": "org.apache.kafka.common.config.provider.EnvVarConfigProvider",
+		"delegation.token.secret.key": "${env:TOKEN_KEY}",
+	})))
+	f.opt.Overrides = config.Map{"broker.rack": "${env:TOKEN_KEY}"}
+	static, err := readProperties(f.run(f.opt).Config)
+	f.ok(err)
+	if static["delegation.token.secret.key"] != "${env:TOKEN_KEY}" || static["broker.rack"] != "${env:TOKEN_KEY}" {
+		t.Errorf("got config %v", static)
+	}
+}

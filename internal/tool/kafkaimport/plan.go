@@ -60,6 +60,8 @@ type Plan struct {
 	deleted []commitlog.TP // skipped directories of deleted topics
 	seed    raft.Seed
 	static  config.Map // the new server.properties
+	// restoreReferences keeps the values of config providers out of the new configuration file.
+	restoreReferences func(static config.Map) config.Map
 }
 
 // NewPlan examines the source and the target without changing either.

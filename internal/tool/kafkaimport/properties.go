@@ -16,6 +16,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/config/provider"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
@@ -30,10 +31,22 @@ func (p *Plan) readKafkaConfig() (config.Map, error) {
 	if p.KafkaConfig == "" {
 		return nil, fmt.Errorf("no Kafka configuration with node.id=%d and log directory %s was found: give it with --config", p.Node, p.opt.From[0])
 	}
-	kafka, err := readProperties(p.KafkaConfig)
+	original, err := readProperties(p.KafkaConfig)
 	if err != nil {
 		return nil, err
 	}
+	// Overrides can replace a provider that cannot be loaded, and can have references themselves.
+	for key, value := range p.opt.Overrides {
+		if config.IsProviderKey(key) || config.Reference.MatchString(value) || config.Reference.MatchString(original[key]) {
+			original[key] = value
+		}
+	}
+	kafka, err := provider.Resolve(original, os.Environ())
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", p.KafkaConfig, err)
+	}
+	p.opt.Overrides = provider.RestoreReferences(p.opt.Overrides, kafka, original) // the reverse: it resolves them
+	p.restoreReferences = func(static config.Map) config.Map { return provider.RestoreReferences(static, original, kafka) }
 	switch id := kafkaNodeID(kafka); {
 	case id != strconv.Itoa(int(p.Node)):
 		return nil, fmt.Errorf("%s has node.id %q, but %s belongs to node %d", p.KafkaConfig, id, p.opt.From[0], p.Node)

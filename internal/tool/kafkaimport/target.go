@@ -207,7 +207,7 @@ func (p *Plan) writeTargets(ctx context.Context, locks []vfs.Lock, done *atomic.
 			return err
 		}
 	}
-	properties := append([]byte(config.ImportedHeader), config.FormatProperties(p.static)...)
+	properties := append([]byte(config.ImportedHeader), config.FormatProperties(p.restoreReferences(p.static))...)
 	return errors.Join(
 		raft.WriteSeed(vfs.OS(), filepath.Join(p.opt.To[0], raft.DirName), &p.seed),
 		vfs.WriteAtomic(vfs.Private(vfs.OS()), p.Config, properties), // it may hold passwords
