@@ -45,6 +45,10 @@ var (
 		Mode: PerBroker,
 		Doc:  "JAAS login configuration of a SASL mechanism. PLAIN reads its users from the user_NAME options. Other mechanisms do not need it. It cannot be changed dynamically.",
 	})}
+	SASLJAASFile = Text{declare(Brokers, Key{
+		Name: "sasl.jaas.file", Type: TypeString, Null: true, Importance: Medium, JockoOnly: true,
+		Doc: "JAAS file whose KafkaServer and LISTENER.KafkaServer entries configure the SASL mechanisms that have no sasl.jaas.config of their own. The default is the file that -Djava.security.auth.login.config names in KAFKA_OPTS.",
+	})}
 	OAuthAllowUnverifiedAudience = Bool{declare(Brokers, Key{
 		Name: "sasl.oauthbearer.allow.unverified.audience", Type: TypeBoolean, Default: "false",
 		Importance: Medium,

@@ -67,6 +67,7 @@ func Load(in config.Input, host Host) (Result, error) {
 		in.Complete = l.complete
 	} else {
 		l.reportUnapplied()
+		in.Complete = l.completeFromScriptVariables
 	}
 	static, notices, err := config.Load(in)
 	l.Static = static

@@ -176,24 +176,15 @@ func TestLoad(t *testing.T) {
 				"ssl.truststore.location=/opt/bitnami/kafka/config/certs/kafka.truststore.pem",
 		},
 
+		{"JAAS file", saslBroker + jaasOpts, nil, "sasl.jaas.file=/jaas.conf"},
+		{"JAAS file without a broker's variables", "JOCKO_LISTENERS=SASL_SSL://:1 " + jaasOpts, nil, "sasl.jaas.file=/jaas.conf"},
+		{"JAAS file and Java security option", "JOCKO_LISTENERS=SASL_SSL://:1 " + jaasOpts + "+-Djdk.tls.a=b", nil, "error: -Djdk.tls.a,"},
+		{"config overrides JAAS option", saslBroker + jaasOpts + " JOCKO_SASL_JAAS_FILE=/a", nil, "sasl.jaas.file=/a"},
 		{
-			"JAAS file", saslBroker + jaasOpts,
-			files{"jaas.conf": "Client { a.B required; };\n// users\nKafkaServer {\n" + plain + " user_a=\"1\";\n" + plain + " user_a=x user_b=\"2\";\n};"},
-			"listener.name.sasl_plaintext.plain.sasl.jaas.config=" + plain + ` "user_a"="1" "user_b"="2";`,
+			"Bitnami JAAS file", bitnamiSASL,
+			files{"bitnami/kafka/config/kafka_jaas.conf": ""},
+			"sasl.jaas.file=/bitnami/kafka/config/kafka_jaas.conf",
 		},
-		{
-			"JAAS entry for a listener", saslBroker + jaasOpts,
-			files{"jaas.conf": "KafkaServer { a.B required; }; sasl_plaintext.KafkaServer { " + plain + " user_c=x; };"},
-			"listener.name.sasl_plaintext.plain.sasl.jaas.config=" + plain + ` "user_c"="x";`,
-		},
-		{
-			"config overrides JAAS file", saslBroker + jaasOpts + " KAFKA_LISTENER_NAME_SASL__PLAINTEXT_PLAIN_SASL_JAAS_CONFIG=x",
-			files{"jaas.conf": "KafkaServer { " + plain + " user_c=x; };"},
-			"listener.name.sasl_plaintext.plain.sasl.jaas.config=x",
-		},
-		{"custom login module", saslBroker + jaasOpts, files{"jaas.conf": "KafkaServer { a.B required; };"}, "error: login module a.B"},
-		{"truncated JAAS file", saslBroker + jaasOpts, files{"jaas.conf": "KafkaServer { " + plain + ";"}, "error: invalid JAAS config"},
-		{"missing JAAS file", saslBroker + jaasOpts, nil, "error: JAAS file: open /jaas.conf"},
 		{
 			"Bitnami users", bitnamiSASL + `KAFKA_CLIENT_USERS=a,b KAFKA_CLIENT_PASSWORDS=1;2" KAFKA_INTER_BROKER_PASSWORD=3`, nil,
 			"users: map[a:1 b:2\"]\nsasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512\n" +

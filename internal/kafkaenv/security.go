@@ -159,75 +159,44 @@ func (l *loader) deriveBitnamiTLS() error {
 
 var listenerClientAuth = regexp.MustCompile(`^KAFKA_TLS_(.+)_CLIENT_AUTH$`)
 
-// deriveSASL sets sasl.jaas.config for each SASL listener from a JAAS file or from Bitnami's user variables.
+// deriveSASL sets sasl.jaas.file or, from Bitnami's user variables, the sasl.jaas.config of each SASL listener.
 func (l *loader) deriveSASL(listeners []config.Endpoint) error {
 	listeners = slices.DeleteFunc(slices.Clone(listeners), func(e config.Endpoint) bool { return !e.Protocol.UsesSASL() })
 	if len(listeners) == 0 {
 		l.reportIneffective(`_(USERS|PASSWORDS)$`, "No listener uses SASL_SSL or SASL_PLAINTEXT.")
 		return nil
 	}
-	var path string
-	for _, name := range javaOptionVariables {
-		// Within one variable the last option wins, as in the JVM.
-		if all := jaasOption.FindAllStringSubmatch(l.vars[name], -1); all != nil {
-			path = cmp.Or(path, all[len(all)-1][1])
-		}
-	}
-	if l.bitnami {
-		path = cmp.Or(path, findFile(l.bitnamiDirs(), "kafka_jaas.conf"))
-		if err := l.deriveBitnamiUsers(listeners, path != ""); err != nil {
-			return err
-		}
-	}
-	if path == "" {
+	l.deriveJAASFile(javaOptionVariables...)
+	if !l.bitnami {
 		return nil
 	}
-	text, err := readSecret("JAAS file", path)
-	if err != nil {
-		return err
-	}
-	entries, err := sasl.ParseJAASFile(text)
-	if err != nil {
-		return fmt.Errorf("%s: %w", path, err)
-	}
-	for _, e := range listeners {
-		// As in Kafka, a section with the listener's name takes precedence (KIP-103).
-		modules, ok := entries[strings.ToLower(e.Name)+".KafkaServer"]
-		if !ok {
-			modules = entries["KafkaServer"]
-		}
-		if err := l.applyLoginModules(e.Name, modules, path); err != nil {
-			return err
-		}
-	}
-	return nil
+	l.setDefault(config.SASLJAASFile.Name, findFile(l.bitnamiDirs(), "kafka_jaas.conf"), "Bitnami's JAAS file")
+	return l.deriveBitnamiUsers(listeners, config.SASLJAASFile.IsSet(l.values))
 }
 
-// applyLoginModules sets a listener's sasl.jaas.config for the mechanisms that need one. It rejects a module that Jocko
-// does not implement, because ignoring it would change who can authenticate.
-func (l *loader) applyLoginModules(listener string, modules []sasl.JAAS, from string) error {
-	options := make(map[string]map[string]string) // by module
-	for _, j := range slices.Backward(modules) {  // As in Kafka, the first module that has an option defines it.
-		if options[j.Module] == nil {
-			options[j.Module] = make(map[string]string)
+// deriveJAASFile sets sasl.jaas.file from the first of the variables that has the JVM option.
+func (l *loader) deriveJAASFile(variables ...string) {
+	for _, name := range variables {
+		// Within one variable the last option wins, as in the JVM.
+		if all := jaasOption.FindAllStringSubmatch(l.vars[name], -1); all != nil {
+			l.setDefault(config.SASLJAASFile.Name, all[len(all)-1][1], name)
 		}
-		maps.Copy(options[j.Module], j.Options)
 	}
-	for module, options := range options {
-		mechanism := "plain"
-		switch module {
-		case sasl.PlainLoginModule:
-		case sasl.OAuthBearerLoginModule:
-			mechanism = "oauthbearer"
-		case sasl.SCRAMLoginModule:
-			continue // Its options are the broker's own login.
-		default:
-			return fmt.Errorf("%s: login module %s of listener %s is not supported", from, module, listener)
-		}
-		key := "listener.name." + strings.ToLower(listener) + "." + mechanism + "." + config.SASLJAASConfig.Name
-		l.setDefault(key, sasl.JAAS{Module: module, Options: options}.Format(), from)
+}
+
+// completeFromScriptVariables implements config.Input.Complete for an environment that defines no broker. It applies
+// only the JAAS file, as kafka-server-start.sh would for a broker with a SASL listener.
+func (l *loader) completeFromScriptVariables(values config.Map) ([]config.Setting, error) {
+	l.values = maps.Clone(values)
+	endpoints, err := config.ParseEndpoints(l.values)
+	if err != nil || !slices.ContainsFunc(endpoints.Listen, func(e config.Endpoint) bool { return e.Protocol.UsesSASL() }) {
+		return nil, nil // config.Load reports the error.
 	}
-	return nil
+	l.deriveJAASFile("KAFKA_OPTS", "EXTRA_ARGS")
+	if len(l.derived) == 0 {
+		return nil, nil
+	}
+	return l.derived, l.checkJavaOptions() // the variable is evidently meant for the broker
 }
 
 // deriveBitnamiUsers defines the users of KAFKA_CLIENT_USERS for PLAIN and SCRAM. Unlike Bitnami's image, it has no
@@ -282,9 +251,7 @@ func (l *loader) deriveBitnamiUsers(listeners []config.Endpoint, hasJAASFile boo
 		for name, password := range users {
 			login.Options["user_"+name] = password
 		}
-		if err := l.applyLoginModules(e.Name, []sasl.JAAS{login}, from); err != nil {
-			return err
-		}
+		l.setDefault("listener.name."+strings.ToLower(e.Name)+".plain."+config.SASLJAASConfig.Name, login.Format(), from)
 	}
 	return nil
 }

@@ -111,23 +111,30 @@ func NewServer(ctx context.Context, broker config.Lookup, listener string, o Opt
 	case len(names) == 0:
 		return nil, fmt.Errorf("%s is empty: set it to %s", key, supported)
 	}
+	fileModules, err := loadJAASFile(cfg, listener, o.ReadFile)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", cfg.NameOf(config.SASLJAASFile.Key), err)
+	}
 	s := &Server{}
 	for _, name := range names {
 		if _, ok := javaClasses[name]; !ok {
 			return nil, fmt.Errorf("%s: unknown mechanism %q: use %s", key, name, supported)
 		}
-		if err := s.addMechanism(ctx, config.ForMechanism(broker, listener, name), listener, name, o); err != nil {
+		mechanismConfig := config.ForMechanism(broker, listener, name)
+		options, err := loadModuleOptions(mechanismConfig, name, fileModules)
+		if err != nil {
+			return nil, err
+		}
+		if err := s.addMechanism(ctx, mechanismConfig, listener, name, options, o); err != nil {
 			return nil, err
 		}
 	}
 	return s, nil
 }
 
-func (s *Server) addMechanism(ctx context.Context, cfg config.Scoped, listener, name string, o Options) error {
-	options, err := loadModuleOptions(cfg, name)
-	if err != nil {
-		return err
-	}
+func (s *Server) addMechanism(ctx context.Context, cfg config.Scoped, listener, name string, options map[string]string,
+	o Options,
+) error {
 	m := &Mechanism{Name: name, MaxSession: config.ConnectionsMaxReauthMs.In(cfg)}
 	switch name {
 	case Plain:
@@ -170,16 +177,18 @@ var javaClasses = map[string]struct {
 }
 
 // loadModuleOptions returns the options of a mechanism's login module, which is optional. It rejects classes whose
-// behavior is not built in, because they may apply stricter rules.
-func loadModuleOptions(cfg config.Scoped, mechanism string) (map[string]string, error) {
+// behavior is not built in, because they may apply stricter rules. As in Kafka, only a sasl.jaas.config with the mechanism's
+// prefix overrides the JAAS file.
+func loadModuleOptions(cfg config.Scoped, mechanism string, fileModules moduleOptions) (map[string]string, error) {
 	classes := javaClasses[mechanism]
 	if h := config.SASLServerCallbackHandlerClass.In(cfg); h != "" && !slices.Contains(classes.handlers, h) {
 		return nil, fmt.Errorf("%s: Java classes cannot be loaded: for %s, remove the key or set it to %s",
 			cfg.NameOf(config.SASLServerCallbackHandlerClass.Key), mechanism, classes.handlers[0])
 	}
 	text, key := config.SASLJAASConfig.In(cfg), cfg.NameOf(config.SASLJAASConfig.Key)
-	if text == "" {
-		return nil, nil
+	hasPrefix := strings.Contains(key, "."+strings.ToLower(mechanism)+".sasl.")
+	if options := fileModules[classes.module]; text == "" || options != nil && !hasPrefix {
+		return options, nil
 	}
 	j, err := ParseJAAS(text)
 	if err != nil {
@@ -189,11 +198,54 @@ func loadModuleOptions(cfg config.Scoped, mechanism string) (map[string]string, 
 		return j.Options, nil
 	}
 	for _, other := range javaClasses {
-		if j.Module == other.module && !strings.Contains(key, "."+strings.ToLower(mechanism)+".sasl.") {
+		if j.Module == other.module && !hasPrefix {
 			return nil, nil // a key without a mechanism prefix applies only to the mechanism of its module
 		}
 	}
 	return nil, fmt.Errorf("%s: the login module for %s must be %s", key, mechanism, classes.module)
+}
+
+// moduleOptions holds the options of login modules, by class name.
+type moduleOptions map[string]map[string]string
+
+// loadJAASFile returns a listener's login modules from sasl.jaas.file, or nil if that is not set. It rejects a module
+// that is not built in, because ignoring it would change who can authenticate.
+func loadJAASFile(cfg config.Scoped, listener string, readFile func(string) ([]byte, error)) (moduleOptions, error) {
+	path := config.SASLJAASFile.In(cfg)
+	if path == "" {
+		return nil, nil
+	}
+	text, err := readFile(path)
+	if err != nil {
+		return nil, err
+	}
+	entries, err := ParseJAASFile(string(text))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	// As in Kafka, an entry with the listener's name takes precedence (KIP-103).
+	modules, ok := entries[strings.ToLower(listener)+".KafkaServer"]
+	if !ok {
+		modules = entries["KafkaServer"]
+	}
+	all := make(moduleOptions)
+	for _, j := range slices.Backward(modules) { // as in Kafka, the first module that has an option defines it
+		if !slices.Contains([]string{PlainLoginModule, SCRAMLoginModule, OAuthBearerLoginModule}, j.Module) {
+			return nil, fmt.Errorf("%s: login module %s is not supported", path, j.Module)
+		}
+		if all[j.Module] == nil {
+			all[j.Module] = make(map[string]string)
+		}
+		for name, value := range j.Options {
+			// Java would substitute a system property. The literal text must not become a password.
+			if strings.Contains(value, "${") && name != "username" && name != "password" {
+				return nil, fmt.Errorf("%s: option %s refers to a Java system property: move the entry to %s, "+
+					"where config providers apply", path, name, config.SASLJAASConfig.Name)
+			}
+			all[j.Module][name] = value
+		}
+	}
+	return all, nil
 }
 
 // Mechanism returns the enabled mechanism with the given name, or nil.

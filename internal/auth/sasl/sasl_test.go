@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/hex"
+	"fmt"
 	"iter"
 	"log/slog"
 	"maps"
@@ -50,6 +51,7 @@ func TestInvalidConfigNamesTheKey(t *testing.T) {
 		{"no mechanism", "sasl.enabled.mechanisms=", "sasl.enabled.mechanisms is empty"},
 		{"unknown mechanism", "sasl.enabled.mechanisms=plain", `unknown mechanism "plain"`},
 		{"no users", plain, "listener.name.l.plain.sasl.jaas.config: PLAIN is enabled but has no users"},
+		{"missing JAAS file", plain + "sasl.jaas.file=/missing", "sasl.jaas.file: open /missing"},
 		{"bad JAAS", plain + "sasl.jaas.config=m required secret", "sasl.jaas.config: invalid JAAS"},
 		{
 			"CVE-2023-25194 and CVE-2025-27818: other login modules",
@@ -328,4 +330,38 @@ func (c *credentials) SCRAMCredential(user string, mechanism int8) *protocol.Use
 		}
 	}
 	return nil
+}
+
+func TestJAASFile(t *testing.T) {
+	const plain = PlainLoginModule + " required "
+	const file = "KafkaServer { " + plain + "user_c=x; };"
+	for _, c := range []struct {
+		file   string
+		config config.Map
+		want   string // the users whose password is x, or part of the error
+	}{
+		{"Client { a.B required; };\n// users\nKafkaServer {\n" + plain + "user_a=y;\n" + plain + "user_a=x user_b=x;\n};", nil, "[b]"},
+		{"KafkaServer { a.B required; }; l.KafkaServer { " + plain + "user_c=x; };", nil, "[c]"},
+		{file, config.Map{"listener.name.l.plain.sasl.jaas.config": plain + "user_a=x;"}, "[a]"},
+		{file, config.Map{"sasl.jaas.config": plain + "user_a=x;"}, "[c]"},
+		{"KafkaClient { " + plain + "user_c=x; };", nil, "has no users"},
+		{"KafkaServer { a.B required; };", nil, "sasl.jaas.file: /jaas.conf: login module a.B"},
+		{"KafkaServer { " + plain + ";", nil, "invalid JAAS config"},
+		{"KafkaServer { " + plain + `user_a="${password}"; };`, nil, "user_a refers to a Java system property"},
+	} {
+		cfg := config.Map{"sasl.enabled.mechanisms": Plain, "sasl.jaas.file": "/jaas.conf"}
+		maps.Copy(cfg, c.config)
+		o := testOptions()
+		o.ReadFile = func(string) ([]byte, error) { return []byte(c.file), nil }
+		s, err := NewServer(t.Context(), cfg, "L", o)
+		got := fmt.Sprint(err)
+		if err == nil {
+			got = fmt.Sprint(slices.DeleteFunc([]string{"a", "b", "c"}, func(user string) bool {
+				return s.Mechanism(Plain).NewExchange().Next(t.Context(), nil, []byte("\x00"+user+"\x00x")).Err != nil
+			}))
+		}
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %s, want %s", c.file, got, c.want)
+		}
+	}
 }
