@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"fmt"
+	"net/netip"
 
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -48,6 +49,7 @@ func (b *Broker) saslHandshake(_ context.Context, rq *Request,
 		b.recordFailure(rq, s, s.rejection)
 		return resp
 	}
-	s.mechanism, s.exchange = mechanism, mechanism.NewExchange()
+	peer, _ := netip.ParseAddrPort(rq.Conn.RemoteAddr().String()) // zero without an IP address
+	s.mechanism, s.exchange = mechanism, mechanism.NewExchange(peer.Addr())
 	return resp
 }

@@ -107,6 +107,11 @@ var (
 		Name: "sasl.oauthbearer.sub.claim.name", Type: TypeString, Default: "sub",
 		Doc: "Name of the claim that holds the principal's name.",
 	})}
+	PlainSCRAMUsersEnable = Text{declare(Brokers, Key{
+		Name: "sasl.plain.scram.users.enable", Type: TypeString, Default: "auto", Rule: oneOf("auto", "true", "false"),
+		Importance: Medium, JockoOnly: true,
+		Doc: "Whether SCRAM users can log in with PLAIN. With auto, they can if the listener also enables SCRAM and its PLAIN login module defines no users.",
+	})}
 	SASLServerCallbackHandlerClass = Text{declare(Brokers, Key{
 		Name: "sasl.server.callback.handler.class", Type: TypeClass, Null: true, Importance: Medium,
 		Doc: "Java class of the SASL server callback handler. Only the names of Kafka's PLAIN and SCRAM handlers and of OAuthBearerValidatorCallbackHandler are accepted. Their behavior is built in.",

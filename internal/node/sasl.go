@@ -26,12 +26,14 @@ type authentication struct {
 func (n *Node) loadSASL(ctx context.Context, comps *components) (err error) {
 	n.sasl.servers = make(map[string]*sasl.Server)
 	n.sasl.tokens = sasl.NewTokens(config.TokenSecretKey.In(n.static))
+	passwords := sasl.NewPasswords()
 	for _, e := range n.endpoints.Listen {
 		if !e.Protocol.UsesSASL() {
 			continue
 		}
 		s, err := sasl.NewServer(ctx, n.static, e.Name, sasl.Options{
-			Tokens: n.sasl.tokens, Now: n.env.Now, Dial: n.env.Dial, ReadFile: os.ReadFile, Logger: n.env.Logger,
+			Tokens: n.sasl.tokens, Passwords: passwords,
+			Now: n.env.Now, Dial: n.env.Dial, ReadFile: os.ReadFile, Logger: n.env.Logger,
 		})
 		if err != nil {
 			return fmt.Errorf("listener %s: %w", e.Name, err)

@@ -15,6 +15,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -105,7 +106,7 @@ func (p *provider) start(t *testing.T, overrides config.Map) func([]byte) Step {
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = s.Run(t.Context()) })
 	t.Cleanup(wg.Wait)
-	return func(message []byte) Step { return m.NewExchange().Next(t.Context(), nil, message) }
+	return func(message []byte) Step { return m.NewExchange(netip.Addr{}).Next(t.Context(), nil, message) }
 }
 
 func TestOAuthBearer(t *testing.T) {
@@ -233,7 +234,7 @@ func TestJWKSOverHTTP(t *testing.T) {
 	}
 	cfg["sasl.oauthbearer.jwks.endpoint.url"], cfg["sasl.oauthbearer.jwks.endpoint.retry.backoff.ms"] = plaintext.URL, "1"
 	_, m := newMechanism(t, OAuthBearer, cfg, o)
-	if step := m.NewExchange().Next(t.Context(), nil, bearer(p.sign(t, validClaims()))); step.Err != nil || p.downloads.Load() != 3 {
+	if step := m.NewExchange(netip.Addr{}).Next(t.Context(), nil, bearer(p.sign(t, validClaims()))); step.Err != nil || p.downloads.Load() != 3 {
 		t.Errorf("got error %v after %d downloads", step.Err, p.downloads.Load())
 	}
 	cfg["sasl.enabled.mechanisms"], cfg["sasl.oauthbearer.jwks.endpoint.url"] = OAuthBearer, untrusted.URL

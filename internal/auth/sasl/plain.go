@@ -5,31 +5,88 @@ import (
 	"context"
 	"crypto/sha256"
 	"crypto/subtle"
-	"errors"
 	"fmt"
+	"net/netip"
+	"slices"
 	"strings"
+
+	"github.com/travisjeffery/jocko/internal/config"
 )
 
-// plainUsers implements PLAIN (RFC 4616). It maps user names to password digests, whose comparison takes the same
-// time for passwords of any length.
-type plainUsers map[string][sha256.Size]byte
+// plainUsers holds the users of PLAIN (RFC 4616) on a listener.
+type plainUsers struct {
+	// digests has the passwords of the login module's users. Comparing digests takes the same time for any length.
+	digests map[string][sha256.Size]byte
+	// scramTypes selects the SCRAM credentials that all other users are checked against. It may be empty.
+	scramTypes []int8
+	passwords  *Passwords
+}
 
-// newPlainUsers returns the users that a login module's user_NAME options define.
-func newPlainUsers(options map[string]string) (plainUsers, error) {
-	users := make(plainUsers)
+// newPlainUsers returns the users that a login module's user_NAME options define and, if enabled, the SCRAM users.
+func newPlainUsers(cfg config.Scoped, options map[string]string, passwords *Passwords) (*plainUsers, error) {
+	users := &plainUsers{digests: make(map[string][sha256.Size]byte), passwords: passwords}
 	for option, password := range options {
 		if name, ok := strings.CutPrefix(option, "user_"); ok {
-			users[name] = sha256.Sum256([]byte(password))
+			users.digests[name] = sha256.Sum256([]byte(password))
 		}
 	}
-	if len(users) == 0 {
-		return nil, errors.New("PLAIN is enabled but has no users: set the key to " + PlainLoginModule +
-			` required user_NAME="PASSWORD";`)
+	// A credential whose mechanism the listener has disabled may have an old password.
+	var enabled []int8
+	for _, name := range config.SASLEnabledMechanisms.In(cfg) {
+		switch name {
+		case SCRAMSHA256:
+			enabled = append(enabled, SCRAMSHA256Type)
+		case SCRAMSHA512:
+			enabled = append(enabled, SCRAMSHA512Type)
+		}
+	}
+	switch mode := config.PlainSCRAMUsersEnable.In(cfg); {
+	case mode == "true" && len(enabled) == 0:
+		users.scramTypes = SCRAMTypes
+	case mode == "true", mode == "auto" && len(users.digests) == 0:
+		users.scramTypes = enabled
+	}
+	if len(users.digests) == 0 && len(users.scramTypes) == 0 {
+		return nil, fmt.Errorf(`PLAIN is enabled but has no users: set the key to %s required user_NAME="PASSWORD"; `+
+			"or set %s=true", PlainLoginModule, config.PlainSCRAMUsersEnable.Name)
 	}
 	return users, nil
 }
 
-func (users plainUsers) Next(_ context.Context, _ Credentials, message []byte) Step {
+// verify returns the reason why a password is rejected, or "". A user of the login module has only that password.
+func (users *plainUsers) verify(ctx context.Context, creds Credentials, attempt passwordAttempt) (reason string) {
+	want, isStatic := users.digests[attempt.user]
+	got := sha256.Sum256([]byte(attempt.password))
+	if subtle.ConstantTimeCompare(got[:], want[:]) == 1 && isStatic {
+		return ""
+	}
+	if len(users.scramTypes) > 0 {
+		// A static user's failure takes the same work as any other, so that it does not reveal the user.
+		attempt.isDecoy = isStatic
+		matched, err := users.passwords.verify(ctx, creds, users.scramTypes, attempt)
+		if err != nil {
+			return "password was not checked: " + err.Error()
+		}
+		if matched != nil {
+			return ""
+		}
+	}
+	if isStatic || slices.ContainsFunc(users.scramTypes, func(t int8) bool { return creds.SCRAMCredential(attempt.user, t) != nil }) {
+		return "wrong password"
+	}
+	return "unknown user"
+}
+
+// plainExchange is one login with PLAIN.
+type plainExchange struct {
+	users *plainUsers
+	peer  netip.Addr
+}
+
+func (x plainExchange) Next(ctx context.Context, creds Credentials, message []byte) Step {
+	if len(x.users.scramTypes) > 0 && len(message) > maxSCRAMBytes { // it may wait in a queue
+		return reject("", "message too large", "")
+	}
 	separator := []byte{0}
 	if n := bytes.Count(message, separator) + 1; n != 3 {
 		return reject("", "malformed message",
@@ -43,15 +100,9 @@ func (users plainUsers) Next(_ context.Context, _ Credentials, message []byte) S
 	case len(password) == 0:
 		return reject(user, "empty password", "Authentication failed: password not specified")
 	}
-	want, known := users[user]
-	got := sha256.Sum256(password)
-	matches := subtle.ConstantTimeCompare(got[:], want[:]) == 1
-	const invalid = "Authentication failed: Invalid username or password"
-	switch {
-	case !known:
-		return reject(user, "unknown user", invalid)
-	case !matches:
-		return reject(user, "wrong password", invalid)
+	switch reason := x.users.verify(ctx, creds, passwordAttempt{user: user, password: string(password), peer: x.peer}); {
+	case reason != "":
+		return reject(user, reason, "Authentication failed: Invalid username or password")
 	case authzID != "" && authzID != user:
 		return rejectAuthorizationID(user)
 	}

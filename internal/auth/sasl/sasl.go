@@ -15,6 +15,7 @@ import (
 	"iter"
 	"log/slog"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -74,11 +75,12 @@ type Exchange interface {
 
 // Options holds a Server's dependencies.
 type Options struct {
-	Tokens   *Tokens // nil if delegation tokens are disabled
-	Now      func() time.Time
-	Dial     func(ctx context.Context, network, addr string) (net.Conn, error)
-	ReadFile func(path string) ([]byte, error)
-	Logger   *slog.Logger
+	Tokens    *Tokens    // nil if delegation tokens are disabled
+	Passwords *Passwords // shared by all listeners
+	Now       func() time.Time
+	Dial      func(ctx context.Context, network, addr string) (net.Conn, error)
+	ReadFile  func(path string) ([]byte, error)
+	Logger    *slog.Logger
 }
 
 // Mechanism is a mechanism that is enabled on a listener.
@@ -86,8 +88,8 @@ type Mechanism struct {
 	Name string
 	// MaxSession is connections.max.reauth.ms. If it is not positive, sessions last as long as their credential.
 	MaxSession time.Duration
-	// NewExchange begins an authentication attempt.
-	NewExchange func() Exchange
+	// NewExchange begins an authentication attempt of a client. peer is the zero value if its address is unknown.
+	NewExchange func(peer netip.Addr) Exchange
 }
 
 // Server holds the mechanisms of one listener. It is safe for concurrent use.
@@ -138,23 +140,23 @@ func (s *Server) addMechanism(ctx context.Context, cfg config.Scoped, listener, 
 	m := &Mechanism{Name: name, MaxSession: config.ConnectionsMaxReauthMs.In(cfg)}
 	switch name {
 	case Plain:
-		users, err := newPlainUsers(options)
+		users, err := newPlainUsers(cfg, options, o.Passwords)
 		if err != nil {
 			return fmt.Errorf("listener.name.%s.plain.%s: %w", strings.ToLower(listener), config.SASLJAASConfig.Name, err)
 		}
-		m.NewExchange = func() Exchange { return users }
+		m.NewExchange = func(peer netip.Addr) Exchange { return plainExchange{users, peer} }
 	case OAuthBearer:
 		v, err := newJWTValidator(ctx, cfg, options, o)
 		if err != nil {
 			return err
 		}
-		s.keys, m.NewExchange = v.keys, func() Exchange { return v }
+		s.keys, m.NewExchange = v.keys, func(netip.Addr) Exchange { return v }
 	default:
 		hash := SCRAMSHA256Type
 		if name == SCRAMSHA512 {
 			hash = SCRAMSHA512Type
 		}
-		m.NewExchange = func() Exchange { return &scramExchange{mechanism: hash, tokens: o.Tokens, now: o.Now} }
+		m.NewExchange = func(netip.Addr) Exchange { return &scramExchange{mechanism: hash, tokens: o.Tokens, now: o.Now} }
 	}
 	s.mechanisms = append(s.mechanisms, m)
 	return nil

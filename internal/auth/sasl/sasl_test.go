@@ -8,6 +8,7 @@ import (
 	"iter"
 	"log/slog"
 	"maps"
+	"net/netip"
 	"os"
 	"reflect"
 	"slices"
@@ -23,7 +24,10 @@ import (
 )
 
 func testOptions() Options {
-	return Options{Now: time.Now, ReadFile: os.ReadFile, Logger: slog.New(slog.DiscardHandler), Tokens: NewTokens("key")}
+	return Options{
+		Now: time.Now, ReadFile: os.ReadFile, Logger: slog.New(slog.DiscardHandler), Tokens: NewTokens("key"),
+		Passwords: NewPasswords(),
+	}
 }
 
 func newMechanism(t testing.TB, name string, cfg config.Map, o Options) (*Server, *Mechanism) {
@@ -106,7 +110,7 @@ func TestPlain(t *testing.T) {
 		"\x00x\x00y":                     "", // the broker's own login is not a user
 		"\x00empty\x00":                  "",
 	} {
-		step := m.NewExchange().Next(t.Context(), nil, []byte(message))
+		step := m.NewExchange(netip.Addr{}).Next(t.Context(), nil, []byte(message))
 		if got := nameOf(step); got != want || (step.Err == nil) != (want != "") {
 			t.Errorf("%q: authenticated as %q with error %v, want %q", message, got, step.Err, want)
 		}
@@ -141,7 +145,7 @@ func runSCRAM(t *testing.T, creds Credentials, a kscram.Auth, editFinal func(str
 	if err != nil {
 		t.Fatal(err)
 	}
-	x := m.NewExchange()
+	x := m.NewExchange(netip.Addr{})
 	first := x.Next(t.Context(), creds, message)
 	if first.Err != nil {
 		return "", first
@@ -197,7 +201,7 @@ func TestSCRAM(t *testing.T) {
 func TestSCRAMWithBoundAuthorizationID(t *testing.T) {
 	_, m := newMechanism(t, SCRAMSHA512, nil, testOptions())
 	client, _ := scram.SHA512.NewClient("alice", "alice-secret", "alice")
-	conversation, x, creds := client.NewConversation(), m.NewExchange(), newCredentials(t)
+	conversation, x, creds := client.NewConversation(), m.NewExchange(netip.Addr{}), newCredentials(t)
 	var step Step
 	for range 2 {
 		message, _ := conversation.Step(string(step.Challenge))
@@ -288,7 +292,7 @@ func FuzzExchange(f *testing.F) {
 	cancel() // do not wait for JWKS refreshes
 	f.Fuzz(func(t *testing.T, first, second []byte) {
 		for _, m := range mechanisms {
-			x := m.NewExchange()
+			x := m.NewExchange(netip.Addr{})
 			step := x.Next(ctx, creds, first)
 			if step.Err == nil && step.Identity == nil {
 				nonce, _, _ := strings.Cut(string(step.Challenge), ",")
@@ -357,7 +361,7 @@ func TestJAASFile(t *testing.T) {
 		got := fmt.Sprint(err)
 		if err == nil {
 			got = fmt.Sprint(slices.DeleteFunc([]string{"a", "b", "c"}, func(user string) bool {
-				return s.Mechanism(Plain).NewExchange().Next(t.Context(), nil, []byte("\x00"+user+"\x00x")).Err != nil
+				return s.Mechanism(Plain).NewExchange(netip.Addr{}).Next(t.Context(), nil, []byte("\x00"+user+"\x00x")).Err != nil
 			}))
 		}
 		if !strings.Contains(got, c.want) {
