@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/interop/brokers"
+	"github.com/travisjeffery/jocko/test/ports"
 	"github.com/travisjeffery/jocko/test/tier"
 )
 
@@ -89,6 +90,35 @@ func TestWebConsoleAgainstKafka(t *testing.T) {
 	f.connect(b.Addr)
 	f.addNumbers()
 	f.runBrowser("kafka.test.js", "CONSOLE_URL="+f.startConsole())
+}
+
+// TestWebConsoleSingleSignOn logs in through oidc-provider, in a broker's console and in `jocko console`. The provider's
+// host name differs from theirs, so that its redirects are cross-site.
+func TestWebConsoleSingleSignOn(t *testing.T) {
+	t.Parallel()
+	f := newConsoleFixture(t)
+	embedded := fmt.Sprint("localhost:", ports.Free(t))
+	standalone := fmt.Sprint("localhost:", ports.Free(t))
+	port := fmt.Sprint(ports.Free(t))
+	issuer := "http://127.0.0.1:" + port
+	startDaemon(t, "oidc-provider", exec.Command("node", "js/oidc/provider.js", installNPM(t, "js/oidc", "oidc-provider"),
+		port, "http://"+embedded+"/", "http://"+standalone+"/"))
+	(&securedBroker{tokenURL: issuer + "/token"}).fetchToken(t, "orders") // waits for the provider
+	broker, saslAddr := startSASLBroker(t, "SASL_PLAINTEXT", map[string]string{
+		"sasl.enabled.mechanisms": "SCRAM-SHA-256,OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url": issuer + "/jwks",
+		"sasl.oauthbearer.expected.issuer": issuer, "sasl.oauthbearer.expected.audience": "kafka",
+		"sasl.oauthbearer.groups.claim.name": "groups", "super.users": "User:ANONYMOUS;Group:admins",
+		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "admin.listener": embedded,
+		"console.oidc.client.id": "console", "console.oidc.client.secret": "console-secret",
+		"console.oidc.scopes": "openid,kafka", "console.oidc.parameters": "resource=urn:kafka",
+	})
+	f.addr = broker.Addr
+	f.jocko("topic create invoices salaries")
+	f.jocko("acl create --allow-principal Group:billing --operation read --topic invoices")
+	f.addr = saslAddr
+	f.startConsole("--listen", standalone, "--login --oidc-issuer", issuer,
+		"--oidc-client-id public-console --oidc-scopes openid,kafka --oidc-parameter resource=urn:kafka")
+	f.runBrowser("sso.test.js", "ISSUER="+issuer, "CONSOLE_URL=http://"+embedded+"/", "STANDALONE_URL=http://"+standalone+"/")
 }
 
 // consoleFixture fills a cluster with the data that the browser tests expect.

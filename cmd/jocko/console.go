@@ -25,6 +25,8 @@ import (
 type consoleCommand struct {
 	conn                     connection
 	registry                 schemaRegistryFlags
+	oidc                     console.ProviderOptions
+	oidcSecretFile           string
 	listen, cert, key        string
 	hosts                    []string
 	readOnly, login, noLogin bool
@@ -56,6 +58,13 @@ other than loopback requires --login or --no-login.`,
 	f.BoolVar(&c.login, "login", false, "require users to log in with SASL")
 	f.BoolVar(&c.noLogin, "no-login", false, "serve other hosts without login")
 	cmd.MarkFlagsMutuallyExclusive("login", "no-login")
+	f.StringVar(&c.oidc.Issuer, "oidc-issuer", "", "with --login, offer single sign-on at the OpenID Connect provider `URL`")
+	f.StringVar(&c.oidc.ClientID, "oidc-client-id", "", "the console's client `ID` at the provider")
+	f.StringVar(&c.oidcSecretFile, "oidc-client-secret-file", "", "`FILE` with the client secret, unless the client is public")
+	f.StringSliceVar(&c.oidc.Scopes, "oidc-scopes", []string{"openid"}, "`scopes` to request")
+	f.StringArrayVar(&c.oidc.Parameters, "oidc-parameter", nil, "add `name=value` to requests to the provider; may be repeated")
+	f.StringVar(&c.oidc.Truststore, "oidc-ca", "", "`FILE` with the CAs of the provider (default: the system's)")
+	cmd.MarkFlagsRequiredTogether("oidc-issuer", "oidc-client-id")
 	c.registry.register(cmd)
 	c.conn.addFlags(cmd)
 	_ = f.MarkHidden("timeout") // applies only to the first connection
@@ -112,11 +121,33 @@ func (c *consoleCommand) options(cmd *cobra.Command) (opt console.Options, err e
 	} else if err := c.conn.admin(cmd.Context(), func(context.Context, client.Client) error { return nil }); err != nil {
 		return opt, err
 	}
+	if opt.Provider, err = c.newProvider(opt.Mechanisms); err != nil {
+		return opt, err
+	}
 	if opt.Client, err = c.conn.options(); err != nil {
 		return opt, err
 	}
 	opt.Registry, err = c.registry.decoder()
 	return opt, err
+}
+
+// newProvider returns the provider for single sign-on, or nil without --oidc-issuer.
+func (c *consoleCommand) newProvider(mechanisms []string) (_ *console.Provider, err error) {
+	switch {
+	case c.oidc.Issuer == "":
+		return nil, nil
+	case !slices.Contains(mechanisms, sasl.OAuthBearer):
+		return nil, usagef("--oidc-issuer requires --login, and no SASL mechanism other than OAUTHBEARER")
+	case c.oidcSecretFile != "":
+		if c.oidc.ClientSecret, err = readPasswordFile(c.oidcSecretFile, nil); err != nil {
+			return nil, err
+		}
+	}
+	provider, err := console.NewProvider(c.oidc)
+	if err != nil {
+		return nil, fmt.Errorf("single sign-on: %w", err)
+	}
+	return provider, nil
 }
 
 // removeCredentials loads the connection's properties without SASL, and returns the mechanisms to offer instead.

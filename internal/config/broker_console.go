@@ -23,6 +23,30 @@ var (
 		Name: "console.allowed.hosts", Type: TypeList, JockoOnly: true,
 		Doc: "Host names that browsers may use for the console, besides localhost, IP addresses and the hosts in admin.listener and advertised.listeners. * allows any, which permits DNS rebinding attacks.",
 	})}
+	ConsoleOIDCClientID = Text{declare(Brokers, Key{
+		Name: "console.oidc.client.id", Type: TypeString, Null: true, JockoOnly: true,
+		Doc: "Client ID of the console at an OpenID Connect provider. It enables single sign-on, and requires OAUTHBEARER on the console's listener.",
+	})}
+	ConsoleOIDCClientSecret = Text{declare(Brokers, Key{
+		Name: "console.oidc.client.secret", Type: TypePassword, Null: true, JockoOnly: true,
+		Doc: "Client secret of the console, unless it is a public client.",
+	})}
+	ConsoleOIDCIssuerURL = Text{declare(Brokers, Key{
+		Name: "console.oidc.issuer.url", Type: TypeString, Null: true, Rule: httpURL, JockoOnly: true,
+		Doc: "URL of the OpenID Connect provider. The default is the listener's sasl.oauthbearer.expected.issuer.",
+	})}
+	ConsoleOIDCParameters = List{declare(Brokers, Key{
+		Name: "console.oidc.parameters", Type: TypeList, JockoOnly: true,
+		Doc: "Additional name=value parameters of requests to the provider, such as audience=kafka or resource=urn:kafka.",
+	})}
+	ConsoleOIDCScopes = List{declare(Brokers, Key{
+		Name: "console.oidc.scopes", Type: TypeList, Default: "openid", JockoOnly: true,
+		Doc: "Scopes that the console requests. Some providers issue a refresh token only for offline_access.",
+	})}
+	ConsoleOIDCTruststoreLocation = Text{declare(Brokers, Key{
+		Name: "console.oidc.truststore.location", Type: TypeString, Null: true, JockoOnly: true,
+		Doc: "PEM file with the CAs of the provider's certificate. The default is the system's.",
+	})}
 	ConsoleSchemaRegistryURL = Text{declare(Brokers, Key{
 		Name: "console.schema.registry.url", Type: TypeString, Null: true, Rule: httpURL, JockoOnly: true,
 		Doc: "URL of a Confluent-compatible schema registry, with which the console decodes Avro, Protobuf and JSON Schema records.",

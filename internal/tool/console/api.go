@@ -32,6 +32,10 @@ func (c *Console) addRoutes() {
 	c.mux.HandleFunc("GET /api/session", c.describeSession)
 	c.mux.HandleFunc("POST /api/login", c.logIn)
 	c.mux.HandleFunc("POST /api/logout", c.logOut)
+	if c.opt.Provider != nil { // directly in /api/, which is therefore the path of the session cookie
+		c.mux.HandleFunc("POST /api/sso-begin", c.beginSignOn)
+		c.mux.HandleFunc("POST /api/sso-finish", c.finishSignOn)
+	}
 	for _, r := range c.routes() {
 		c.mux.Handle(r.method+" /api/"+r.path, c.limitRoute(r))
 	}
@@ -156,6 +160,15 @@ func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 		return nil, invalidf("reading the request: %v", err)
 	}
 	return body.Bytes(), nil
+}
+
+// readJSON parses the body of a POST request into v. It fails like readBody and decodeJSON.
+func readJSON(w http.ResponseWriter, r *http.Request, v any) error {
+	body, err := readBody(w, r)
+	if err != nil {
+		return err
+	}
+	return decodeJSON(body, v)
 }
 
 // decodeJSON parses a request into v. It rejects unknown fields, so that a misspelled one cannot turn into a default.

@@ -46,7 +46,9 @@ type Options struct {
 	Client []kgo.Opt
 	// Mechanisms, if not empty, requires users to log in with one of these SASL mechanisms.
 	Mechanisms []string
-	ReadOnly   bool // reject every request that changes the cluster
+	// Provider, if not nil, offers single sign-on. Mechanisms must include OAUTHBEARER.
+	Provider *Provider
+	ReadOnly bool // reject every request that changes the cluster
 	// Hosts are the names that the Host header may have, besides localhost and IP addresses. "*" allows any.
 	Hosts []string
 	// HostsSetting names the config or flag that sets Hosts, for error messages.
@@ -66,9 +68,9 @@ type Console struct {
 	// requests bounds the requests in flight, including those that wait for another semaphore.
 	requests *semaphore.Weighted
 	// Each kind of call has its own slots, so that slow calls do not delay the other kinds.
-	reads, writes, scans, downloads, logins *semaphore.Weighted
-	admin                                   *adminThrottle
-	scanRate                                throttle.Rate
+	reads, writes, scans, downloads, logins, signOns *semaphore.Weighted
+	admin                                            *adminThrottle
+	scanRate                                         throttle.Rate
 }
 
 // New returns a console. The caller must close it.
@@ -82,6 +84,7 @@ func New(opt Options) *Console {
 		scans:     semaphore.NewWeighted(maxScans),
 		downloads: semaphore.NewWeighted(maxDownloads),
 		logins:    semaphore.NewWeighted(maxLogins),
+		signOns:   semaphore.NewWeighted(maxLogins),
 	}
 	c.admin = newAdminThrottle()
 	c.opt.Client = append(slices.Clone(opt.Client), kgo.WithHooks(c.admin))

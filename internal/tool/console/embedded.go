@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/auth/certs"
+	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/node"
 	"github.com/travisjeffery/jocko/internal/tool/client"
@@ -73,6 +74,9 @@ func NewEmbedded(cfg *config.Broker, o EmbeddedOptions) (*Embedded, error) {
 	case enable == "auto" && !listener.Protocol.UsesSASL(): // a proxy may already publish the port for its metrics
 		s.opt.RejectProxied = "The console has no login, so it rejects requests from a proxy unless console.enable is true."
 	}
+	if s.opt.Provider, err = newEmbeddedProvider(cfg, listener); err != nil {
+		return nil, fmt.Errorf("console single sign-on (console.oidc.*): %w", err)
+	}
 	if err := s.loadClientConfig(cfg, o); err != nil {
 		return nil, fmt.Errorf("%s: %v", config.ConsoleClientConfig.Name, client.ErrorText(err))
 	}
@@ -97,6 +101,26 @@ func (s *Embedded) loadClientConfig(cfg *config.Broker, o EmbeddedOptions) (err 
 	p[registryURL] = cmp.Or(config.ConsoleSchemaRegistryURL.In(cfg), p[registryURL])
 	s.opt.Registry, err = o.NewRegistry(p)
 	return err
+}
+
+// newEmbeddedProvider returns the provider for single sign-on, or nil if that is not configured.
+func newEmbeddedProvider(cfg *config.Broker, listener config.Endpoint) (*Provider, error) {
+	opt := ProviderOptions{
+		Issuer: config.ConsoleOIDCIssuerURL.In(cfg), ClientID: config.ConsoleOIDCClientID.In(cfg),
+		ClientSecret: config.ConsoleOIDCClientSecret.In(cfg), Scopes: config.ConsoleOIDCScopes.In(cfg),
+		Parameters: config.ConsoleOIDCParameters.In(cfg), Truststore: config.ConsoleOIDCTruststoreLocation.In(cfg),
+	}
+	mechanisms := config.SASLEnabledMechanisms.In(config.ForListener(cfg, listener.Name))
+	switch {
+	case opt.ClientID == "" && opt.Issuer+opt.ClientSecret != "":
+		return nil, fmt.Errorf("%s is not set", config.ConsoleOIDCClientID.Name)
+	case opt.ClientID == "":
+		return nil, nil
+	case !listener.Protocol.UsesSASL() || !slices.Contains(mechanisms, sasl.OAuthBearer):
+		return nil, fmt.Errorf("the console's listener %s does not enable OAUTHBEARER", listener.Name)
+	}
+	opt.Issuer = cmp.Or(opt.Issuer, config.OAuthExpectedIssuer.In(config.ForMechanism(cfg, listener.Name, sasl.OAuthBearer)))
+	return NewProvider(opt)
 }
 
 // selectListener prefers a listener that authenticates users. Otherwise it selects the inter-broker listener,

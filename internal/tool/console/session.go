@@ -37,7 +37,7 @@ const (
 // session holds one user's credentials and, while they are in use, a client.
 type session struct {
 	opt       *Options
-	user      string            // empty without login, and for a token
+	user      string            // empty without login, and for a pasted token
 	owner     string            // the user or the token's subject, for maxUserSessions
 	mechanism kgosasl.Mechanism // nil without login
 	started   time.Time
@@ -239,10 +239,11 @@ func (all *sessions) close() {
 
 // sessionState is what the application needs to know before it shows a page.
 type sessionState struct {
-	Mechanisms []string `json:"mechanisms"` // empty if there is no login
-	Active     bool     `json:"active"`     // the API may be used
-	User       string   `json:"user"`
-	ReadOnly   bool     `json:"read_only"`
+	Mechanisms   []string `json:"mechanisms"` // empty if there is no login
+	SingleSignOn bool     `json:"single_sign_on"`
+	Active       bool     `json:"active"` // the API may be used
+	User         string   `json:"user"`
+	ReadOnly     bool     `json:"read_only"`
 	// Bootstrap and Version are set only if Active is.
 	Bootstrap string `json:"bootstrap"`
 	Version   string `json:"version"`
@@ -250,7 +251,7 @@ type sessionState struct {
 
 // describeSession needs no session, because the application calls it to find out whether to show the login form.
 func (c *Console) describeSession(w http.ResponseWriter, r *http.Request) {
-	state := sessionState{Mechanisms: c.opt.Mechanisms, ReadOnly: c.opt.ReadOnly}
+	state := sessionState{Mechanisms: c.opt.Mechanisms, SingleSignOn: c.opt.Provider != nil, ReadOnly: c.opt.ReadOnly}
 	if s := c.sessions.find(r); s != nil {
 		state.Active = true
 		state.User = s.user
@@ -274,21 +275,21 @@ func (c *Console) logIn(w http.ResponseWriter, r *http.Request) {
 		writeError(w, err)
 		return
 	}
+	c.startSession(w, r, s)
+}
+
+// startSession registers a verified session and responds with its cookie.
+func (c *Console) startSession(w http.ResponseWriter, r *http.Request, s *session) {
 	c.sessions.remove(r) // a login always gets a new cookie, which prevents session fixation
 	value := c.sessions.add(s)
-	setCookie(w, r, value)
+	setCookie(w, r, cookieName(r), value, 0)
 	writeJSON(w, http.StatusOK, struct{}{})
 }
 
-// authenticate returns a session, not yet registered, for the credentials in the request. The console has no user
-// database: it verifies them by connecting to the cluster. Logins have their own slots, so password guessing cannot
-// delay the users who are logged in.
+// authenticate returns a session, not yet registered, for the credentials in the request.
 func (c *Console) authenticate(w http.ResponseWriter, r *http.Request) (*session, error) {
 	var in credentials
-	body, err := readBody(w, r)
-	if err == nil {
-		err = decodeJSON(body, &in)
-	}
+	err := readJSON(w, r, &in)
 	s := &session{opt: &c.opt, started: time.Now()}
 	switch {
 	case err != nil:
@@ -306,12 +307,18 @@ func (c *Console) authenticate(w http.ResponseWriter, r *http.Request) (*session
 			return nil, invalidf("enter a user name and a password")
 		}
 	}
+	return s, c.verifySession(r, s, in.Mechanism)
+}
+
+// verifySession checks a new session's credentials by connecting to the cluster, because the console has no user
+// database. Logins have their own slots, so password guessing cannot delay the users who are logged in.
+func (c *Console) verifySession(r *http.Request, s *session, mechanism string) error {
 	if err := acquireSlot(r.Context(), c.logins); err != nil {
-		return nil, err
+		return err
 	}
 	defer c.logins.Release(1)
 	// The broker sees only the console's address, so the browser's is logged here.
-	log := c.opt.Log.With("user", s.owner, "mechanism", in.Mechanism, "remote", r.RemoteAddr)
+	log := c.opt.Log.With("user", s.owner, "mechanism", mechanism, "remote", r.RemoteAddr)
 	if _, err := s.acquire(r.Context()); err != nil {
 		log.Info("console login failed", "error", err)
 		if errors.Is(err, kerr.SaslAuthenticationFailed) {
@@ -319,11 +326,11 @@ func (c *Console) authenticate(w http.ResponseWriter, r *http.Request) (*session
 		} else if errors.Is(err, kerr.IllegalSaslState) {
 			err = invalidf("the cluster's listener does not use SASL, so it cannot verify a login")
 		}
-		return nil, err
+		return err
 	}
 	s.release()
 	log.Info("console login succeeded")
-	return s, nil
+	return nil
 }
 
 // tokenSubject returns the sub claim of a JWT, or "". It does not verify the token; the broker does.
@@ -343,15 +350,15 @@ func (c *Console) logOut(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	c.sessions.remove(r)
-	setCookie(w, r, "")
+	setCookie(w, r, cookieName(r), "", 0)
 	writeJSON(w, http.StatusOK, struct{}{})
 }
 
-// setCookie sets the session cookie, or deletes it if value is empty. It has no path, so it applies to the API's
-// directory even behind a proxy that adds a prefix.
-func setCookie(w http.ResponseWriter, r *http.Request, value string) {
+// setCookie sets a cookie, or deletes it if value is empty. With a lifetime of 0, it lasts until the browser closes. It
+// has no path, so it applies to the API's directory even behind a proxy that adds a prefix.
+func setCookie(w http.ResponseWriter, r *http.Request, name, value string, lifetime time.Duration) {
 	cookie := &http.Cookie{
-		Name: cookieName(r), Value: value, HttpOnly: true, SameSite: http.SameSiteStrictMode,
+		Name: name, Value: value, MaxAge: int(lifetime.Seconds()), HttpOnly: true, SameSite: http.SameSiteStrictMode,
 		Secure: r.TLS != nil || strings.HasPrefix(r.Header.Get("Origin"), "https:"),
 	}
 	if value == "" {

@@ -27,6 +27,8 @@ func TestTypeScriptTypes(t *testing.T) {
 		{method: http.MethodGet, path: "session", response: reflect.TypeFor[sessionState]()},
 		{method: http.MethodPost, path: "login", request: reflect.TypeFor[credentials](), response: empty},
 		{method: http.MethodPost, path: "logout", request: empty, response: empty},
+		{method: http.MethodPost, path: "sso-begin", request: reflect.TypeFor[signOnStart](), response: reflect.TypeFor[signOnRedirect]()},
+		{method: http.MethodPost, path: "sso-finish", request: reflect.TypeFor[signOnFinish](), response: empty},
 	}
 	want := generateTypeScript(t, append(sessionRoutes, new(Console).routes()...))
 	if *rewrite {

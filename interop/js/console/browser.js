@@ -42,7 +42,7 @@ async function eventually(check) {
 
 /** A browser tab. When its test ends, it checks that no script failed, opened a dialog or contacted another host. */
 class Tab {
-  static async open(t, url, user) {
+  static async open(t, url, user, otherURLs = []) {
     const context = await browser.newContext({ viewport: laptop });
     context.setDefaultTimeout(timeout);
     await context.addInitScript(axe.source);
@@ -51,7 +51,7 @@ class Tab {
     page.on("pageerror", (error) => faults.push(error.stack));
     page.on("dialog", (dialog) => faults.push("dialog: " + dialog.message()) && dialog.dismiss());
     page.on("console", (m) => m.type() === "error" && !m.text().includes("Failed to load resource") && faults.push(m.text()));
-    page.on("request", (r) => r.url().startsWith(url) || faults.push("request for " + r.url()));
+    page.on("request", (r) => [url, ...otherURLs].some((u) => r.url().startsWith(u)) || faults.push("request for " + r.url()));
     t.after(async () => {
       await context.close();
       assert.deepEqual(faults, []);

@@ -3,7 +3,7 @@ import { render } from "preact";
 import { useEffect, useErrorBoundary, useRef, useState } from "preact/hooks";
 import { post, sessionEvents, useApi } from "./api";
 import type { SessionState } from "./types";
-import { Badge, Card, Empty, Load, Name, Notice, Page, SessionContext } from "./components";
+import { Badge, Card, describeError, Empty, Load, Name, Notice, Page, SessionContext } from "./components";
 import { Field, useAction, useForm } from "./forms";
 import { Disks } from "./pages/disks";
 import { Group, Groups } from "./pages/groups";
@@ -12,6 +12,7 @@ import { Security } from "./pages/security";
 import { Topic, Topics } from "./pages/topics";
 import { Transactions } from "./pages/transactions";
 import { href, useRoute } from "./route";
+import { beginSignOn, finishSignOn } from "./sso";
 import "./style.css";
 
 const sections: [path: string, title: string, icon: string][] = [
@@ -136,7 +137,9 @@ function Frame({ session, reload }: { session: SessionState; reload(): void }) {
   );
 }
 
-function Login({ mechanisms, done }: { mechanisms: string[]; done(): void }) {
+function Login({ session, signOnError, done }: { session: SessionState; signOnError?: Error; done(): void }) {
+  const { mechanisms, single_sign_on } = session;
+  const signOn = useAction(beginSignOn);
   const [form, bind] = useForm({ mechanism: mechanisms[0], user: "", password: "" });
   const action = useAction(() => post("login", form).then(done));
   const isToken = form.mechanism === "OAUTHBEARER";
@@ -154,6 +157,15 @@ function Login({ mechanisms, done }: { mechanisms: string[]; done(): void }) {
             This connection is not encrypted. Others on the network can read your password.
           </Notice>
         )}
+        {single_sign_on && (
+          <>
+            {signOn.error || (signOnError && <Notice tone="critical">{describeError(signOnError)}</Notice>)}
+            <button type="button" class="primary" aria-busy={signOn.busy} onClick={signOn.start}>
+              Log in with single sign-on
+            </button>
+            <p class="muted">Or enter your credentials:</p>
+          </>
+        )}
         {!isToken && <Field label="User" autocomplete="username" required {...bind("user")} />}
         <Field
           label={isToken ? "Access token" : "Password"}
@@ -166,7 +178,7 @@ function Login({ mechanisms, done }: { mechanisms: string[]; done(): void }) {
           <Field label="Mechanism" options={mechanisms.map((m) => [m, m])} {...bind("mechanism")} />
         )}
         {action.error}
-        <button class="primary" aria-busy={action.busy}>
+        <button class={single_sign_on ? undefined : "primary"} aria-busy={action.busy}>
           Log in
         </button>
       </form>
@@ -175,7 +187,7 @@ function Login({ mechanisms, done }: { mechanisms: string[]; done(): void }) {
   );
 }
 
-function App() {
+function App({ signOnError }: { signOnError?: Error }) {
   const session = useApi("session");
   useEffect(() => sessionEvents.addEventListener("expired", session.reload), []);
   if (!session.data)
@@ -184,9 +196,13 @@ function App() {
         <Load resource={session}>{() => null}</Load>
       </main>
     );
-  if (!session.data.active) return <Login mechanisms={session.data.mechanisms} done={session.reload} />;
+  if (!session.data.active) return <Login session={session.data} signOnError={signOnError} done={session.reload} />;
   return <Frame session={session.data} reload={session.reload} />;
 }
 
 document.documentElement.dataset.theme = localStorage.getItem("theme") ?? "system";
-render(<App />, document.body.appendChild(document.createElement("div")));
+const root = document.body.appendChild(document.createElement("div"));
+finishSignOn().then(
+  () => render(<App />, root),
+  (error) => render(<App signOnError={error} />, root),
+);

@@ -1,0 +1,164 @@
+package console
+
+import (
+	"crypto/ed25519"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/jockotest"
+)
+
+const testIssuer = "https://login.example.com"
+
+var encodeBase64 = base64.RawURLEncoding.EncodeToString
+
+// fakeProvider is an http.RoundTripper whose codes are the PKCE challenges that they were issued for. Its tokens last a
+// minute, and a refresh token is valid once. The interop module tests a real provider.
+type fakeProvider struct {
+	key                     ed25519.PrivateKey
+	authorizationEndpoint   string
+	audience                string
+	issued                  int
+	isRevoked, isOverloaded bool
+}
+
+func (p *fakeProvider) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	w.Header().Set("Content-Type", "application/json")
+	digest := sha256.Sum256([]byte(r.FormValue("code_verifier")))
+	isValid := r.FormValue("code") == encodeBase64(digest[:]) || r.FormValue("refresh_token") == fmt.Sprint(p.issued)
+	_, secret, _ := r.BasicAuth()
+	switch {
+	case p.isOverloaded:
+		w.WriteHeader(http.StatusServiceUnavailable)
+	case r.Method == http.MethodGet:
+		fmt.Fprintf(w, `{"issuer": %q, "authorization_endpoint": %q, "token_endpoint": "%[1]s/token",
+			"authorization_response_iss_parameter_supported": true}`, testIssuer, p.authorizationEndpoint)
+	case !isValid || p.isRevoked || secret != "secret" || r.FormValue("resource") != "urn:kafka":
+		w.WriteHeader(http.StatusBadRequest)
+		fmt.Fprint(w, `{"error": "invalid_grant"}`)
+	default:
+		p.issued++
+		input := encodeBase64([]byte(`{"alg": "EdDSA"}`)) + "." + encodeBase64(fmt.Appendf(nil,
+			`{"sub": "alice", "iss": %q, "aud": %q, "iat": 1, "exp": %d}`, testIssuer, p.audience, time.Now().Unix()+60))
+		fmt.Fprintf(w, `{"access_token": "%s.%s", "expires_in": 60, "refresh_token": "%d"}`,
+			input, encodeBase64(ed25519.Sign(p.key, []byte(input))), p.issued)
+	}
+	return w.Result(), nil
+}
+
+func newSignOnConsole(t *testing.T) (*Console, *fakeProvider) {
+	public, private, _ := ed25519.GenerateKey(nil)
+	jwks := filepath.Join(t.TempDir(), "jwks.json")
+	keys := fmt.Appendf(nil, `{"keys": [{"kty": "OKP", "crv": "Ed25519", "x": %q}]}`, encodeBase64(public))
+	if err := os.WriteFile(jwks, keys, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	b := jockotest.Start(t, jockotest.Config("listeners", "SASL_PLAINTEXT://127.0.0.1:0"),
+		jockotest.Config("sasl.enabled.mechanisms", "OAUTHBEARER"),
+		jockotest.Config("sasl.oauthbearer.jwks.endpoint.url", "file://"+jwks),
+		jockotest.Config("sasl.oauthbearer.expected.issuer", testIssuer),
+		jockotest.Config("sasl.oauthbearer.expected.audience", "kafka"))
+	provider, err := NewProvider(ProviderOptions{
+		Issuer: testIssuer, ClientID: "console", ClientSecret: "secret", Parameters: []string{"resource=urn:kafka"},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	fake := &fakeProvider{key: private, authorizationEndpoint: testIssuer + "/auth", audience: "kafka"}
+	provider.client.Transport = fake
+	return newConsole(t, b.Addr(), Options{
+		Mechanisms: []string{"OAUTHBEARER"}, Provider: provider, Client: []kgo.Opt{kgo.Dialer(b.Dial)},
+	}), fake
+}
+
+const beginBody = `{"redirect_uri": "http://localhost:8080/"}`
+
+// visitProvider begins a login, and returns the browser's cookie and the provider's response.
+func visitProvider(t *testing.T, c *Console) (cookie string, response signOnFinish) {
+	t.Helper()
+	w := send(c, "POST /api/sso-begin", beginBody)
+	var redirect signOnRedirect
+	_ = json.Unmarshal(w.Body.Bytes(), &redirect)
+	u, err := url.Parse(redirect.URL)
+	if err != nil || u.Query().Get("code_challenge_method") != "S256" {
+		t.Fatalf("got %s", w.Body)
+	}
+	cookie, _, _ = strings.Cut(w.Header().Get("Set-Cookie"), ";")
+	q := u.Query()
+	return cookie, signOnFinish{RedirectURI: q.Get("redirect_uri"), Code: q.Get("code_challenge"), State: q.Get("state"), Issuer: testIssuer}
+}
+
+func finish(c *Console, cookie string, response signOnFinish) (w *httptest.ResponseRecorder, session string) {
+	body, _ := json.Marshal(response)
+	w = send(c, "POST /api/sso-finish", string(body), "Cookie", cookie)
+	for _, set := range w.Result().Cookies() {
+		if set.Name == "jocko-session8080" {
+			session = set.Name + "=" + set.Value
+		}
+	}
+	return w, session
+}
+
+func TestSignOnRejectsForgedResponses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, provider := newSignOnConsole(t)
+		provider.authorizationEndpoint = "javascript:alert(1)"
+		expect(t, send(c, "POST /api/sso-begin", beginBody), 502, "identity provider")
+		provider.authorizationEndpoint = testIssuer + "/auth"
+		expect(t, send(c, "POST /api/sso-begin", `{"redirect_uri": "http://attacker.example/"}`), 400, "redirect URI")
+		expect(t, send(c, "POST /api/sso-begin", beginBody, "Sec-Fetch-Site", "cross-site"), 403, "cross-origin")
+
+		cookie, own := visitProvider(t, c)
+		_, other := visitProvider(t, c)
+		reject := func(cookie string, response signOnFinish, text string) {
+			t.Helper()
+			w, session := finish(c, cookie, response)
+			expect(t, w, 401, text)
+			if session != "" {
+				t.Error("a session was started")
+			}
+		}
+		reject("", own, "started elsewhere")
+		reject(cookie, other, "started elsewhere")
+		reject(cookie, signOnFinish{own.RedirectURI, other.Code, own.State, testIssuer}, "provider rejected")
+		reject(cookie, signOnFinish{own.RedirectURI, own.Code, own.State, "https://attacker.example"}, "not from the configured")
+		reject(cookie, signOnFinish{own.RedirectURI, own.Code, own.State, ""}, "not from the configured")
+		provider.audience = "billing"
+		reject(cookie, own, "cluster rejected")
+	})
+}
+
+func TestSignOnSessionFollowsTheProvider(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, provider := newSignOnConsole(t)
+		cookie, response := visitProvider(t, c)
+		_, session := finish(c, cookie, response)
+		expect(t, send(c, "GET /api/session", "", "Cookie", session), 200, `"user":"alice"`)
+		for range 20 { // on connections that outlive several tokens
+			time.Sleep(9 * time.Second)
+			expect(t, send(c, "GET /api/topics", "", "Cookie", session), 200, "[]")
+		}
+		provider.isOverloaded = true
+		time.Sleep(2 * time.Minute)
+		expect(t, send(c, "GET /api/topics", "", "Cookie", session), 502, "refreshing the access token")
+		provider.isOverloaded = false
+		expect(t, send(c, "GET /api/topics", "", "Cookie", session), 200, "[]")
+		provider.isRevoked = true
+		time.Sleep(2 * time.Minute)
+		expect(t, send(c, "GET /api/topics", "", "Cookie", session), 401, "no longer valid")
+	})
+}
