@@ -16,6 +16,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/travisjeffery/jocko/internal/metrics"
 )
 
 // sink is a destination that can block or fail.
@@ -39,9 +41,9 @@ func (s *sink) Write(p []byte) (int, error) {
 }
 
 type line struct {
-	Msg, Principal, Address, Topic string
-	Count, Lines                   int
-	Omitted                        bool `json:"details_omitted"`
+	Msg, Principal, Address, Topic, First string
+	Count, Lines                          int
+	Omitted                               bool `json:"details_omitted"`
 }
 
 // drain returns the lines that were written since the last call.
@@ -60,8 +62,12 @@ func (s *sink) drain(t *testing.T) (lines []line) {
 	}
 }
 
+const defaultHistoryBytes = 900 << 20
+
 func start(t *testing.T, out, errs *sink) (_ *Log, stop func()) {
-	l := New(slog.NewJSONHandler(out, nil), slog.New(slog.NewJSONHandler(errs, nil)))
+	l := New(slog.NewJSONHandler(out, nil), Options{
+		Errors: slog.New(slog.NewJSONHandler(errs, nil)), HistoryBytes: defaultHistoryBytes, Summarized: new(metrics.Counter),
+	})
 	ctx, stop := context.WithCancel(t.Context())
 	go l.Run(ctx)
 	return l, stop
@@ -103,8 +109,8 @@ func TestFloodIsBounded(t *testing.T) {
 			l.Events().Info("denied", "principal", fmt.Sprint(i/2), "topic", fmt.Sprint(i, strings.Repeat("x", 2000)))
 		}
 		l.Events().Info("login", "topic", "kept")
-		l.Changes().Info("change", "topic", "kept")
-		l.Changes().Info("change", "topic", "kept")
+		l.Changes(slog.DiscardHandler).Info("change", "topic", "kept")
+		l.Changes(slog.DiscardHandler).Info("change", "topic", "kept")
 		stop()
 		lines, total, kept := out.drain(t), 0, 0
 		for _, line := range lines {
@@ -130,10 +136,10 @@ func TestLostEventsAreReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		out, errs := &sink{blocked: make(chan struct{})}, new(sink)
 		l, _ := start(t, out, errs)
-		l.Changes().Info("change")
+		l.Changes(slog.DiscardHandler).Info("change")
 		synctest.Wait()
 		for range maxQueued + 7 {
-			l.Changes().Info("change") // a deadlock here fails the test
+			l.Changes(slog.DiscardHandler).Info("change") // a deadlock here fails the test
 		}
 		close(out.blocked)
 		if got := out.drain(t); len(got) != maxQueued+2 || got[1].Count != 7 {
@@ -142,7 +148,7 @@ func TestLostEventsAreReported(t *testing.T) {
 		out.mu.Lock()
 		out.err = errors.New("disk full")
 		out.mu.Unlock()
-		l.Changes().Info("change")
+		l.Changes(slog.DiscardHandler).Info("change")
 		if got := errs.drain(t); len(got) != 1 || got[0].Lines != 1 {
 			t.Errorf("errors: %+v", got)
 		}

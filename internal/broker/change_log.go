@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
@@ -32,7 +33,8 @@ func (b *Broker) changeLogger(rq *Request) *slog.Logger {
 	if b.AuditChanges != nil {
 		logger = b.AuditChanges.With("principal", rq.connection().principal.String())
 	}
-	return logger.With("client", rq.ClientID(), "address", rq.Conn.RemoteAddr().String())
+	// A client ID may have 32 KiB, and every line repeats it.
+	return logger.With("client", fmt.Sprintf("%.256s", rq.ClientID()), "address", rq.Conn.RemoteAddr().String())
 }
 
 func (b *Broker) logBrokerUnregistered(rq *Request, m *protocol.UnregisterBrokerRequest,

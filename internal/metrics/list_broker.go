@@ -197,6 +197,8 @@ var (
 	SessionsExpired = requests.counter("jocko_sasl_sessions_expired_total",
 		"kafka.server:type=socket-server-metrics,expired-connections-killed-count",
 		"Connections closed because their SASL session expired without re-authentication.", "listener")
+	AuditEventsSummarized = requests.counter("jocko_audit_events_summarized_total", "",
+		"Audit events that were only counted, because their principal or address exceeded its share of the audit log.")
 	UnauthenticatedConnections = requests.gauge("jocko_connections_unauthenticated", "",
 		"Connections that have not completed the TLS handshake or SASL authentication.")
 	CertificateExpiry = requests.gauge("jocko_tls_certificate_expiry_timestamp_seconds", "",

@@ -48,6 +48,8 @@ type Server struct {
 	Panics        Counter      // in handlers
 	InFlightBytes atomic.Int64 // request bytes read and not yet released
 
+	AuditSummarized Counter // audit events without a line of their own
+
 	mu        sync.Mutex
 	listeners map[string]*Listener
 	logins    map[Login]uint64
@@ -114,6 +116,7 @@ func (l *Listener) ClosedCount(reason CloseReason) uint64 { return l.closed[reas
 // collect emits the connection metrics.
 func (s *Server) collect(emit Emit) {
 	emit(HandlerPanics, s.Panics.value())
+	emit(AuditEventsSummarized, s.AuditSummarized.value())
 	emit(RequestMemory, float64(s.InFlightBytes.Load()))
 	s.mu.Lock()
 	defer s.mu.Unlock()

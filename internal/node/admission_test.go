@@ -5,6 +5,7 @@ import (
 	"io"
 	"maps"
 	"math"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -196,5 +197,26 @@ func TestAbusedConnectionIsAudited(t *testing.T) {
 		time.Sleep(time.Minute)
 		n.checkOutput(t, `msg="connection closed by the broker" log=audit principal=User:bob`, "reason=bad_frame error=",
 			`msg="connection closed by the broker" log=audit principal=User:carol`, `reason="slow_request"} 1`)
+	})
+}
+
+// One request repeats a change that does nothing, with the longest client ID.
+func TestTenantCannotFloodAuditLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, admin := runTenants(t, config.Map{"audit.log.file.max.bytes": "1048576"})
+		const repeats = 2000
+		m := &protocol.DeleteRecordsRequest{TimeoutMs: 1000, Topics: []protocol.DeleteRecordsRequestDeleteRecordsTopic{{
+			Name: "t", Partitions: make([]protocol.DeleteRecordsRequestDeleteRecordsPartition, repeats),
+		}}}
+		e := protocol.NewEncoder()
+		(&protocol.RequestHeader{Key: m.Key(), ClientID: new(strings.Repeat("\x01", math.MaxInt16))}).Encode(e)
+		m.Encode(e, 0)
+		n.dialAs(t, "bob").exchange(e.Bytes())
+		call[*protocol.CreateAclsResponse](admin, grantAll("User:carol"))
+		n.checkOutput(t, `msg="records deleted" log=audit principal=User:bob client=`, "ALLOW User:carol",
+			`msg="records deleted" log=audit principal=User:bob details_omitted=true`)
+		if size := n.log.Len(); size > 400<<10 {
+			t.Errorf("the log has %d bytes", size)
+		}
 	})
 }

@@ -22,22 +22,22 @@ func (n *Node) openAuditLog(comps *components) error {
 	if !config.AuditLogEnable.In(cfg) || path == "" && !n.usesSecurity() {
 		return nil
 	}
+	maxBytes, backups := config.AuditLogFileMaxBytes.In(cfg), config.AuditLogFileBackups.In(cfg)
+	options := audit.Options{
+		Errors: main, HistoryBytes: float64(maxBytes) * float64(backups), Summarized: &n.metrics.Server.AuditSummarized,
+	}
 	if path == "" {
-		tagged := main.With("log", "audit")
-		log := audit.New(tagged.Handler(), main)
-		n.audit = auditLoggers{events: log.Events(), changes: tagged}
+		log := audit.New(main.With("log", "audit").Handler(), options)
+		n.audit = auditLoggers{events: log.Events(), changes: log.UnqueuedChanges()}
 		comps.add("audit log", log.Run, nil)
 		return nil
 	}
-	file, err := audit.OpenFile(path, config.AuditLogFileMaxBytes.In(cfg), config.AuditLogFileBackups.In(cfg))
+	file, err := audit.OpenFile(path, maxBytes, backups)
 	if err != nil {
 		return fmt.Errorf("%s: %w", config.AuditLogFile.Name, err)
 	}
-	log := audit.New(slog.NewJSONHandler(file, nil), main)
-	n.audit = auditLoggers{
-		events:  log.Events(),
-		changes: slog.New(slog.NewMultiHandler(main.Handler(), log.Changes().Handler())),
-	}
+	log := audit.New(slog.NewJSONHandler(file, nil), options)
+	n.audit = auditLoggers{events: log.Events(), changes: log.Changes(main.Handler())}
 	comps.add("audit log", log.Run, file.Close)
 	return nil
 }
