@@ -13,7 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
@@ -114,6 +116,61 @@ func TestPartitionedBrokerForwardsNoRevokedChange(t *testing.T) {
 		}
 		if code := created.(*kmsg.CreateACLsResponse).Results[0].ErrorCode; code != kerr.ClusterAuthorizationFailed.Code {
 			t.Errorf("bob's request to restore his ACL returned %v", kerr.ErrorForCode(code))
+		}
+	})
+}
+
+// TestRevocationReachesEveryBroker changes a password while one broker is partitioned, and sends that broker a change
+// with the old password before it rejoins. There is no authorizer, so only the credential can stop the change.
+func TestRevocationReachesEveryBroker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := jockotest.StartCluster(t, 3, jockotest.User("alice", "secret"), jockotest.User("bob", "secret"))
+		ctx := testContext(t)
+		setPassword := func(cl *kgo.Client, password string) error {
+			u, err := sasl.SaltPassword("bob", password, sasl.SCRAMSHA256Type)
+			if err != nil {
+				t.Fatal(err)
+			}
+			req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
+			req.Upsertions = []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{{
+				Name: u.Name, Mechanism: u.Mechanism, Iterations: u.Iterations, Salt: u.Salt, SaltedPassword: u.SaltedPassword,
+			}}
+			resp, err := req.RequestWith(ctx, cl.SeedBrokers()[0])
+			if err != nil {
+				return err
+			}
+			return kerr.ErrorForCode(resp.Results[0].ErrorCode)
+		}
+		connect := func(b *jockotest.Broker, user, password string) *kgo.Client {
+			return client(t, b, kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha256Mechanism()))
+		}
+		ping := func(cl *kgo.Client) error {
+			_, err := cl.SeedBrokers()[0].Request(ctx, kmsg.NewPtrMetadataRequest())
+			return err
+		}
+		var bobs []*kgo.Client
+		for _, b := range c.Brokers {
+			bobs = append(bobs, connect(b, "bob", "secret"))
+			if err := ping(bobs[len(bobs)-1]); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.Brokers[1].Isolate()
+		if err := setPassword(connect(c.Brokers[0], "alice", "secret"), "new"); err != nil {
+			t.Fatal(err)
+		}
+		time.AfterFunc(time.Second, c.Brokers[1].Rejoin)
+		if err := setPassword(bobs[1], "taken-over"); err == nil {
+			t.Error("the old password set a new one")
+		}
+		time.Sleep(5 * time.Second)
+		for i, b := range c.Brokers {
+			if ping(bobs[i]) == nil {
+				t.Errorf("broker %d still serves the old password", i)
+			}
+			if err := ping(connect(b, "bob", "new")); err != nil {
+				t.Errorf("broker %d with the new password: %v", i, err)
+			}
 		}
 	})
 }

@@ -55,7 +55,8 @@ func newUserUpsert(create bool) *cobra.Command {
 		Use:   "set-password USER",
 		Short: "Change a user's password",
 		Long: `Set a user's password for SCRAM-SHA-256 and SCRAM-SHA-512. Without --password-file, a random
-password is generated and printed once. Connections that are already authenticated stay open.`,
+password is generated and printed once. Connections that logged in with the old password are closed.
+The user's delegation tokens remain valid: see jocko token expire.`,
 		Example: "  jocko user set-password alice --password-file password.txt",
 		Args:    cobra.MatchAll(requireArgs("USER"), maxArgs(1)),
 		RunE:    func(cmd *cobra.Command, args []string) error { return u.run(cmd, args[0]) },
@@ -160,26 +161,48 @@ func newUserList() *cobra.Command {
 func newUserDelete() *cobra.Command {
 	var conn connection
 	var format outputFormat
+	var confirmation consent
 	cmd := &cobra.Command{
 		Use:   "delete USER",
 		Short: "Delete a user",
-		Long: `Delete a user's credentials. Its ACLs, quotas and delegation tokens remain, and connections that are
-already authenticated stay open. To revoke access at once, also delete its ACLs.`,
+		Long: `Delete a user's credentials and delegation tokens, and close their connections. Its ACLs and quotas
+remain. Deleting the last super user needs confirmation.`,
 		Example: "  jocko user delete alice",
 		Args:    cobra.MatchAll(requireArgs("USER"), maxArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			user := args[0]
+			if err := confirmUserDeletion(cmd, &conn, confirmation, user); err != nil {
+				return err
+			}
 			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
 				if err := client.DeleteUser(ctx, adm, user); err != nil {
 					return err
 				}
-				fmt.Fprintf(cmd.ErrOrStderr(), "Its open connections, tokens and ACLs remain. To revoke all access: "+
+				fmt.Fprintf(cmd.ErrOrStderr(), "Its ACLs remain, and apply to a new user of that name. To delete them: "+
 					"jocko acl delete --principal %s\n", client.ShellQuote("User:"+user))
 				return userChange{User: user, Result: "deleted"}.print(cmd, format)
 			})
 		},
 	}
+	cmd.Flags().BoolVarP(&confirmation.yes, "yes", "y", false, "delete the last super user without prompting")
 	conn.addFlags(cmd)
 	format.addFlag(cmd)
 	return cmd
+}
+
+// confirmUserDeletion returns an error if user is the last super user and its deletion is not confirmed.
+func confirmUserDeletion(cmd *cobra.Command, conn *connection, confirmation consent, user string) error {
+	var warning string
+	err := conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) (err error) {
+		warning, err = client.LastSuperUserWarning(ctx, adm, user)
+		return err
+	})
+	switch {
+	case err != nil && confirmation.yes: // a broker that does not respond must not delay a revocation
+		return nil
+	case err != nil || warning == "":
+		return err
+	}
+	fmt.Fprintln(cmd.ErrOrStderr(), "Warning:", warning)
+	return confirmation.require(cmd, "Delete it?")
 }

@@ -51,6 +51,9 @@ func (b *Broker) createDelegationToken(ctx context.Context, rq *Request,
 		Owner: owner.String(), PeriodMs: config.TokenExpiryTimeMs.In(cfg),
 		MaxLifetimeMs: capPeriod(m.MaxLifetimeMs, config.TokenMaxLifetimeMs.In(cfg)),
 	}
+	if s := rq.connection().sasl; s != nil {
+		request.RequesterIsScramUser = s.login.credential.IsSCRAMUser()
+	}
 	if owner == requester {
 		request.Groups = rq.connection().groups
 	}

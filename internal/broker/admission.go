@@ -70,7 +70,7 @@ func (rq *Request) fetchDeadline(maxWaitMs int32) time.Time {
 // that is sent to the controller with it is authorized again before each attempt.
 func (b *Broker) newRequestContext(rq *Request) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(rq.Conn.Context(), maxWait)
-	if rq.authorizer != nil && rq.api.makesChanges() {
+	if (rq.authorizer != nil || rq.connection().sasl != nil) && rq.api.makesChanges() {
 		ctx = controller.WithAuthorization(ctx, func() error { return b.authorizeForwarding(rq) })
 	}
 	return ctx, cancel
@@ -112,8 +112,11 @@ func (b *Broker) authorizeForwarding(rq *Request) error {
 	return nil
 }
 
-// reauthorize returns an authorization error if the client has lost a permission on which a change relies.
+// reauthorize returns an error if the client has lost its credential, or a permission on which a change relies.
 func (b *Broker) reauthorize(rq *Request) error {
+	if rq.connection().isRevoked() {
+		return protocol.ErrSaslAuthenticationFailed
+	}
 	b.readmit(rq)
 	if rq.Image.ACLIndex() == rq.change.acls {
 		return nil
@@ -149,9 +152,12 @@ func awaitRebalance[R any](ctx context.Context, b *Broker, rq *Request, group st
 	return response, rq.check(toReadGroup, group)
 }
 
-// Closed records a connection that was closed because of its client's behavior in the audit log. It implements
-// server.Handler.
+// Closed forgets a connection, and records it in the audit log if it was closed because of its client's behavior or
+// credential. It implements server.Handler.
 func (b *Broker) Closed(conn *server.Conn, reason metrics.CloseReason, err error) {
+	if c, ok := conn.State.(*connection); ok && c.sasl != nil {
+		b.logins.remove(&c.sasl.login)
+	}
 	switch reason {
 	case metrics.ClosedBadFrame, metrics.ClosedBadRequest, metrics.ClosedSlow, metrics.ClosedStalled,
 		metrics.ClosedMemoryHeld, metrics.ClosedRevoked:

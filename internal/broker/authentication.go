@@ -31,7 +31,7 @@ const (
 const minReauthInterval = time.Second
 
 // saslSession is the authentication state of a connection on a SASL listener (KIP-43, KIP-152, KIP-368). Only Start
-// accesses it.
+// accesses it, except for login.
 type saslSession struct {
 	server *sasl.Server
 	state  saslState
@@ -44,6 +44,7 @@ type saslSession struct {
 	tokenID     string    // the delegation token that the client logged in with, or ""
 	expires     time.Time // zero if the session does not expire
 	lastReauth  time.Time
+	login       login
 }
 
 var (
@@ -53,6 +54,10 @@ var (
 
 // checkSession returns an error if the state of a session does not allow a request, of which only the header is decoded.
 func (b *Broker) checkSession(rq *Request, s *saslSession) error {
+	if s.login.revoked.Load() {
+		rq.Conn.Close(metrics.ClosedRevoked) // logins.revoke may not have got that far
+		return errRevoked
+	}
 	key := rq.Header.Key
 	switch s.state {
 	case authenticated:
@@ -118,6 +123,8 @@ func (b *Broker) continueExchange(ctx context.Context, rq *Request, s *saslSessi
 			Message: fmt.Sprintf("Cannot change principals during re-authentication from %s.%s: %s.%s",
 				c.principal.Type, c.principal.Name, id.Principal.Type, id.Principal.Name),
 		}
+	case id != nil && !b.logins.register(&s.login, rq.Conn, id.Credential, b.Store):
+		step.Err = &sasl.Error{User: id.Principal.Name, Reason: "credential was changed or deleted during the login"}
 	}
 	if step.Err != nil {
 		b.failLogin(rq, s, step.Err)
@@ -216,10 +223,10 @@ func (b *Broker) loginFields(rq *Request, s *saslSession) []any {
 }
 
 // respondAndClose is like respond, but closes the connection after the response.
-func (b *Broker) respondAndClose(rq *Request, m protocol.Message) server.Finish {
+func (b *Broker) respondAndClose(rq *Request, m protocol.Message, reason metrics.CloseReason) server.Finish {
 	finish := b.respond(rq, m)
 	return func(ctx context.Context, out *protocol.Encoder) server.After {
 		finish(ctx, out)
-		return server.After{Close: true}
+		return server.After{Close: true, Reason: reason}
 	}
 }

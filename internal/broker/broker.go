@@ -4,7 +4,7 @@
 //
 // Two invariants hold. A request sees a single metadata image: the latest when it started. It moves on to a
 // later one only after a wait, for the ACLs or for a topic that it created. All state that outlives a request is in
-// fetchSessions, deletions and telemetry, which have their own locks; handlers have none.
+// logins, fetchSessions, deletions and telemetry, which have their own locks; handlers have none.
 package broker
 
 import (
@@ -85,6 +85,7 @@ type Broker struct {
 	Options
 	apis      []api
 	byKey     []*api // indexed by API key; nil for unsupported APIs
+	logins    logins
 	sessions  *fetchSessions
 	deletions deletions
 	telemetry *telemetry // nil without a receiver
@@ -136,6 +137,9 @@ func New(o Options) *Broker {
 
 // Apply applies a metadata change.
 func (b *Broker) Apply(_, next *metadata.Image, delta *metadata.Delta) {
+	if delta.Credentials || delta.Tokens {
+		b.logins.revoke(next)
+	}
 	if len(delta.ChangedConfigs) > 0 {
 		b.configure(b.Config(next))
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
 	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/pool"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/server"
@@ -130,7 +131,10 @@ func (b *Broker) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error)
 	}
 	c.NoWait()
 	if session != nil && session.state == failed {
-		return b.respondAndClose(rq, m), nil
+		return b.respondAndClose(rq, m, metrics.ClosedByHandler), nil
+	}
+	if rq.connection().isRevoked() {
+		return b.respondAndClose(rq, m, metrics.ClosedRevoked), nil
 	}
 	return b.respond(rq, m), nil
 }

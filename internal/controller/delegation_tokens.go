@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -77,6 +78,10 @@ func alterToken(img *metadata.Image, m *protocol.AlterDelegationTokenRequest, at
 	t := img.DelegationToken(m.TokenId)
 	after := func(ms int64) int64 { return now + min(ms, math.MaxInt64-now) }
 	if m.Operation == protocol.TokenCreate {
+		// Otherwise a request that races with the deletion of its user would leave a token behind.
+		if m.RequesterIsScramUser && countCredentials(img, auth.ParsePrincipal(m.Requester).Name) == 0 {
+			return nil, tokenError(protocol.ErrDelegationTokenRequestNotAllowed)
+		}
 		if img.DelegationTokenCount() >= maxTokens || countTokens(img, m.Requester) >= maxTokensPerRequester {
 			return nil, tokenError(protocol.ErrPolicyViolation)
 		}

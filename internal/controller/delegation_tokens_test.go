@@ -61,3 +61,24 @@ func TestTokenGroupsNeedUpgradedNodes(t *testing.T) {
 		}
 	}
 }
+
+// A request that the broker forwarded before it saw the deletion of its user must not leave a token behind.
+func TestDeletedUserCreatesNoToken(t *testing.T) {
+	img := mustApply(t, metadata.Empty(), []metadata.Record{&protocol.UserScramCredentialRecord{Name: "alice", Mechanism: 2}})
+	for _, c := range []struct {
+		requester   string
+		isSCRAMUser bool
+		code        protocol.Error
+	}{
+		{"User:alice", true, 0},
+		{"User:deleted", true, protocol.ErrDelegationTokenRequestNotAllowed},
+		{"User:CN=app", false, 0},
+	} {
+		_, resp := alterToken(img, &protocol.AlterDelegationTokenRequest{
+			TokenId: "id", Requester: c.requester, RequesterIsScramUser: c.isSCRAMUser,
+		}, time.Now())
+		if code := protocol.Error(resp.ErrorCode); code != c.code {
+			t.Errorf("%+v: got %v", c, code)
+		}
+	}
+}

@@ -58,7 +58,38 @@ func alterCredentials(img *metadata.Image, m *protocol.AlterUserScramCredentials
 		u := &m.Upsertions[i]
 		changes.add(u.Name, sasl.NewCredential(u), checkUpsertion(u))
 	}
-	return changes.result()
+	records, resp := changes.result()
+	return append(records, removeTokensOfDeletedUsers(img, records)...), resp
+}
+
+// removeTokensOfDeletedUsers returns the records that remove the delegation tokens whose owner or requester loses its last
+// credential with changes, which has at most one record per user. Both have received the token's secret.
+func removeTokensOfDeletedUsers(img *metadata.Image, changes []metadata.Record) (records []metadata.Record) {
+	deleted := make(map[string]bool) // by principal
+	for _, change := range changes {
+		if r, ok := change.(*protocol.RemoveUserScramCredentialRecord); ok && countCredentials(img, r.Name) == 1 {
+			deleted["User:"+r.Name] = true
+		}
+	}
+	if len(deleted) == 0 {
+		return nil
+	}
+	for t := range img.DelegationTokens() {
+		if deleted[t.Owner] || deleted[t.Requester] {
+			records = append(records, &protocol.RemoveDelegationTokenRecord{TokenId: t.TokenId})
+		}
+	}
+	return records
+}
+
+// countCredentials returns the number of mechanisms for which a user has a credential.
+func countCredentials(img *metadata.Image, user string) (n int) {
+	for _, mechanism := range sasl.SCRAMTypes {
+		if img.SCRAMCredential(user, mechanism) != nil {
+			n++
+		}
+	}
+	return n
 }
 
 // credentialChanges collects the outcome of a request for each user. The zero value is empty.

@@ -20,6 +20,8 @@ type AlterDelegationTokenRequest struct {
 	MaxLifetimeMs int64    // v0+
 	// The names of the owner's groups. It is sent only if every node supports jocko.version 4.
 	Groups []string // v0+, tag 0
+	// The requester logged in with a SCRAM credential, so the token is created only if that user still exists.
+	RequesterIsScramUser bool // v0+, tag 1
 }
 
 // The values of AlterDelegationTokenRequest.Operation.
@@ -75,11 +77,19 @@ func (m *AlterDelegationTokenRequest) encode(e *Encoder, _ int16) {
 	if len(m.Groups) > 0 {
 		tags++
 	}
+	if m.RequesterIsScramUser {
+		tags++
+	}
 	e.UVarint(tags)
 	if len(m.Groups) > 0 {
 		at := e.beginTag(0)
 		e.arrayLen(true, len(m.Groups), false)
 		e.strings(true, m.Groups)
+		e.endTag(at)
+	}
+	if m.RequesterIsScramUser {
+		at := e.beginTag(1)
+		e.Bool(m.RequesterIsScramUser)
 		e.endTag(at)
 	}
 }
@@ -93,11 +103,14 @@ func (m *AlterDelegationTokenRequest) decode(d *Decoder, _ int16) {
 	m.Renewers = d.strings(true, m.Renewers, d.arrayLen(true, false, 1))
 	m.MaxLifetimeMs = d.Int64()
 	m.Groups = m.Groups[:0]
+	m.RequesterIsScramUser = false
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
 		case tag == 0:
 			m.Groups = d.strings(true, m.Groups, d.arrayLen(true, false, 1))
+		case tag == 1:
+			m.RequesterIsScramUser = d.Bool()
 		default:
 			d.skipRest()
 		}

@@ -135,8 +135,15 @@ func (c *Conn) ReleaseRequest() {
 }
 
 // Close closes the connection without sending the pending responses, and counts it under reason. It may be called from
-// any goroutine. It blocks while a response is being read from a stalled disk.
-func (c *Conn) Close(reason metrics.CloseReason) { c.close(reason, nil) }
+// any goroutine and does not block. Once it returns, the connection's context is canceled and every write fails.
+func (c *Conn) Close(reason metrics.CloseReason) {
+	if !c.markClosed(reason) {
+		return
+	}
+	_ = c.nc.SetDeadline(time.Unix(1, 0))
+	c.cancel()
+	go c.closeSocket(reason, nil) // it waits for a sendfile that is blocked on the disk
+}
 
 // Charge claims n bytes of the request memory budget until Start returns, to cover allocations made by decoding. It
 // never blocks, and fails if a large charge does not fit.
@@ -421,7 +428,7 @@ func (c *Conn) respond(finish Finish) {
 		}
 	}
 	if after.Close {
-		c.close(metrics.ClosedByHandler, nil)
+		c.close(cmp.Or(after.Reason, metrics.ClosedByHandler), nil)
 	}
 }
 
@@ -448,13 +455,23 @@ func (c *Conn) stopReading() { _ = c.nc.SetReadDeadline(time.Unix(1, 0)) }
 // close closes the connection and interrupts reads, writes and waits. Only the first call has an effect, and its
 // reason is the one counted.
 func (c *Conn) close(reason metrics.CloseReason, err error) {
+	if c.markClosed(reason) {
+		c.closeSocket(reason, err)
+	}
+}
+
+// markClosed records why the connection is closed. It reports false if an earlier call has done so.
+func (c *Conn) markClosed(reason metrics.CloseReason) bool {
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	if c.closed {
-		c.mu.Unlock()
-		return
+		return false
 	}
 	c.closed, c.reason = true, reason
-	c.mu.Unlock()
+	return true
+}
+
+func (c *Conn) closeSocket(reason metrics.CloseReason, err error) {
 	c.log(reason, err)
 	if tcp, ok := c.nc.(*net.TCPConn); ok && reason == metrics.ClosedStalled {
 		_ = tcp.SetLinger(0) // discard unsent data

@@ -58,6 +58,8 @@ type After struct {
 	Close      bool      // close the connection
 	SendEmpty  bool      // send a response even if it is empty: a raw SASL token may be
 	PauseUntil time.Time // quota throttling: start no request before this time
+
+	Reason metrics.CloseReason // for Close; the zero value stands for metrics.ClosedByHandler
 }
 
 // Listener is an address on which to accept connections.

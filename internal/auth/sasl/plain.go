@@ -53,28 +53,30 @@ func newPlainUsers(cfg config.Scoped, options map[string]string, passwords *Pass
 	return users, nil
 }
 
-// verify returns the reason why a password is rejected, or "". A user of the login module has only that password.
-func (users *plainUsers) verify(ctx context.Context, creds Credentials, attempt passwordAttempt) (reason string) {
+// verify returns the credential that a password matches, or else the reason why it is rejected. A user of the login
+// module has only that password, and the zero Credential.
+func (users *plainUsers) verify(ctx context.Context, creds Credentials, attempt passwordAttempt,
+) (_ Credential, reason string) {
 	want, isStatic := users.digests[attempt.user]
 	got := sha256.Sum256([]byte(attempt.password))
 	if subtle.ConstantTimeCompare(got[:], want[:]) == 1 && isStatic {
-		return ""
+		return Credential{}, ""
 	}
 	if len(users.scramTypes) > 0 {
 		// A static user's failure takes the same work as any other, so that it does not reveal the user.
 		attempt.isDecoy = isStatic
 		matched, err := users.passwords.verify(ctx, creds, users.scramTypes, attempt)
 		if err != nil {
-			return "password was not checked: " + err.Error()
+			return Credential{}, "password was not checked: " + err.Error()
 		}
 		if matched != nil {
-			return ""
+			return userCredential(matched), ""
 		}
 	}
 	if isStatic || slices.ContainsFunc(users.scramTypes, func(t int8) bool { return creds.SCRAMCredential(attempt.user, t) != nil }) {
-		return "wrong password"
+		return Credential{}, "wrong password"
 	}
-	return "unknown user"
+	return Credential{}, "unknown user"
 }
 
 // plainExchange is one login with PLAIN.
@@ -100,11 +102,12 @@ func (x plainExchange) Next(ctx context.Context, creds Credentials, message []by
 	case len(password) == 0:
 		return reject(user, "empty password", "Authentication failed: password not specified")
 	}
-	switch reason := x.users.verify(ctx, creds, passwordAttempt{user: user, password: string(password), peer: x.peer}); {
+	credential, reason := x.users.verify(ctx, creds, passwordAttempt{user: user, password: string(password), peer: x.peer})
+	switch {
 	case reason != "":
 		return reject(user, reason, "Authentication failed: Invalid username or password")
 	case authzID != "" && authzID != user:
 		return rejectAuthorizationID(user)
 	}
-	return Step{Identity: &Identity{Principal: userPrincipal(user)}}
+	return Step{Identity: &Identity{Principal: userPrincipal(user), Credential: credential}}
 }

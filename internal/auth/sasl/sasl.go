@@ -47,6 +47,8 @@ type Identity struct {
 	Groups    []string  // names of the principal's groups, sorted; must not be modified
 	TokenID   string    // the delegation token that the client used, or ""
 	Expires   time.Time // when the credential expires; zero if it does not
+
+	Credential Credential // the session must end when it is revoked
 }
 
 // Error is a failed authentication.

@@ -257,7 +257,10 @@ func TestSCRAMWithToken(t *testing.T) {
 		_, step := runSCRAM(t, creds, kscram.Auth{User: id, Pass: base64.StdEncoding.EncodeToString(secret), IsToken: isToken}, nil)
 		return step
 	}
-	want := Identity{Principal: userPrincipal("a:b"), TokenID: "valid", Expires: time.UnixMilli(future)}
+	want := Identity{
+		Principal: userPrincipal("a:b"), TokenID: "valid", Expires: time.UnixMilli(future),
+		Credential: Credential{tokenID: "valid", expiryMs: future},
+	}
 	if step := login("valid", tokens.HMAC("valid"), true); !reflect.DeepEqual(step.Identity, &want) {
 		t.Errorf("got %+v", step)
 	}

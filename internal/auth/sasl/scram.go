@@ -192,13 +192,14 @@ func (x *scramExchange) verify(creds Credentials, message string) Step {
 	if x.tokenAuth {
 		return x.verifyToken(creds.DelegationToken(name), proven, signature)
 	}
-	switch c := creds.SCRAMCredential(name, x.mechanism); {
+	c := creds.SCRAMCredential(name, x.mechanism)
+	switch {
 	case c == nil:
 		return reject(name, "unknown user, or no credential for this mechanism", "")
 	case !proven || !hmac.Equal(c.StoredKey, x.storedKey):
 		return reject(name, "wrong password", "")
 	}
-	return Step{Challenge: []byte(signature), Identity: &Identity{Principal: userPrincipal(name)}}
+	return Step{Challenge: []byte(signature), Identity: &Identity{Principal: userPrincipal(name), Credential: userCredential(c)}}
 }
 
 func (x *scramExchange) verifyToken(t *protocol.DelegationTokenRecord, proven bool, signature string) Step {
@@ -215,6 +216,6 @@ func (x *scramExchange) verifyToken(t *protocol.DelegationTokenRecord, proven bo
 	}
 	return Step{Challenge: []byte(signature), Identity: &Identity{
 		Principal: auth.ParsePrincipal(t.Owner), Groups: t.Groups,
-		TokenID: id, Expires: time.UnixMilli(t.ExpirationTimestamp),
+		TokenID: id, Expires: time.UnixMilli(t.ExpirationTimestamp), Credential: tokenCredential(t),
 	}}
 }

@@ -5,9 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	kgosasl "github.com/twmb/franz-go/pkg/sasl"
+
+	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/auth/sasl"
 )
 
 // scramIterations is the iteration count of new credentials, which is kafka-configs' default and Kafka's minimum.
@@ -54,7 +60,7 @@ func CheckUser(ctx context.Context, adm Client, user string, exists bool) error 
 // either was set, which is possible despite an error. It fails if a request does or the broker rejects a credential.
 func SetUserPassword(ctx context.Context, adm Client, user, password string) (changed bool, err error) {
 	// Kafka accepts only one change per user in a request.
-	for _, mechanism := range []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512} {
+	for _, mechanism := range orderMechanisms(adm) {
 		set := []kadm.UpsertSCRAM{{User: user, Mechanism: mechanism, Iterations: scramIterations, Password: password}}
 		if err := alterUser(ctx, adm, user, nil, set); err != nil {
 			return changed, err
@@ -70,10 +76,44 @@ func DeleteUser(ctx context.Context, adm Client, user string) error {
 	if err == nil && credentials == nil {
 		err = fmt.Errorf("user %s does not exist: see `jocko user list`", user)
 	}
-	for _, c := range credentials {
-		err = cmp.Or(err, alterUser(ctx, adm, user, []kadm.DeleteSCRAM{{User: user, Mechanism: c.Mechanism}}, nil))
+	for _, mechanism := range orderMechanisms(adm) {
+		if slices.ContainsFunc(credentials, func(c kadm.CredInfo) bool { return c.Mechanism == mechanism }) {
+			err = cmp.Or(err, alterUser(ctx, adm, user, []kadm.DeleteSCRAM{{User: user, Mechanism: mechanism}}, nil))
+		}
 	}
 	return err
+}
+
+// orderMechanisms returns the SCRAM mechanisms with the client's own last, because a user who changes that credential
+// can send no further request.
+func orderMechanisms(adm Client) []kadm.ScramMechanism {
+	own, _ := adm.Wire.OptValue(kgo.SASL).([]kgosasl.Mechanism)
+	if len(own) > 0 && own[0].Name() == sasl.SCRAMSHA256 {
+		return []kadm.ScramMechanism{kadm.ScramSha512, kadm.ScramSha256}
+	}
+	return []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512}
+}
+
+// LastSuperUserWarning returns the warning to confirm before a user is deleted, if it is the only super user with SCRAM
+// credentials. It returns "" otherwise, and if the client cannot read super.users. It fails if a request does.
+func LastSuperUserWarning(ctx context.Context, adm Client, user string) (string, error) {
+	authorizer, _, err := DescribeAuthorizer(ctx, adm)
+	isSuperUser := func(name string) bool {
+		return slices.Contains(authorizer.SuperUsers, auth.Principal{Type: "User", Name: name})
+	}
+	if err != nil || !isSuperUser(user) {
+		return "", err
+	}
+	users, err := ListUsers(ctx, adm)
+	if err != nil {
+		return "", err
+	}
+	users = slices.DeleteFunc(users, func(u User) bool { return !isSuperUser(u.User) })
+	if len(users) != 1 || users[0].User != user {
+		return "", nil
+	}
+	return user + " is the last super user with SCRAM credentials. Unless another administrator can log in, " +
+		"regaining access requires a broker restart.", nil
 }
 
 // describeUser returns a user's credentials, or nil if the user does not exist.

@@ -16,8 +16,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"go.uber.org/goleak"
 
+	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
@@ -131,11 +133,7 @@ func TestLogin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := jockotest.Start(t, jockotest.User("alice", "secret"), jockotest.User("bob", "hidden"))
 		c := newConsole(t, b.Addr(), Options{Mechanisms: []string{"SCRAM-SHA-256"}, Client: []kgo.Opt{kgo.Dialer(b.Dial)}})
-		logIn := func(user, password string) string {
-			body, _ := json.Marshal(map[string]string{"mechanism": "SCRAM-SHA-256", "user": user, "password": password})
-			cookie, _, _ := strings.Cut(send(c, "POST /api/login", string(body)).Header().Get("Set-Cookie"), ";")
-			return cookie
-		}
+		logIn := func(user, password string) string { return logInAs(c, "SCRAM-SHA-256", user, password) }
 		for _, cookie := range []string{"", "jocko-session8080=", "jocko-session8080=guess", logIn("alice", "wrong")} {
 			expect(t, send(c, "GET /api/topics", "", "Cookie", cookie), 401, "not logged in")
 			expect(t, send(c, "GET /api/session", "", "Cookie", cookie), 200, `"bootstrap":""`)
@@ -152,16 +150,75 @@ func TestLogin(t *testing.T) {
 		expect(t, send(c, "GET /api/topics", "", "Cookie", first), 401, "not logged in")
 		expect(t, send(c, "GET /api/topics", "", "Cookie", bob), 200, "")
 
-		// A changed password ends a session when it next connects.
+		// A changed password ends a session, although it is connected.
 		expect(t, send(c, "POST /api/users/set", `{"user":"bob"}`, "Cookie", last), 200, "password")
-		for _, s := range c.sessions.byKey {
-			s.disconnect()
-		}
 		synctest.Wait()
 		if logIn("bob", "hidden") != "" {
 			t.Error("the old password still works")
 		}
-		expect(t, send(c, "GET /api/topics", "", "Cookie", bob), 401, "no longer valid")
+		expect(t, send(c, "GET /api/users", "", "Cookie", bob), 401, "no longer valid")
+		expect(t, send(c, "GET /api/topics", "", "Cookie", bob), 401, "not logged in")
+	})
+}
+
+// logInAs returns the cookie of a new session, or "".
+func logInAs(c *Console, mechanism, user, password string) string {
+	body, _ := json.Marshal(credentials{Mechanism: mechanism, User: user, Password: password})
+	cookie, _, _ := strings.Cut(send(c, "POST /api/login", string(body)).Header().Get("Set-Cookie"), ";")
+	return cookie
+}
+
+// Each change takes one request per SCRAM mechanism, and one of them revokes the sender's credential.
+// It uses real sockets, because kgo does not retry after the virtual network's errors.
+func TestAdministratorRevokesOwnCredentials(t *testing.T) {
+	mechanisms := []string{"SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN"}
+	for _, mechanism := range mechanisms {
+		t.Run(mechanism, func(t *testing.T) {
+			t.Parallel()
+			b := jockotest.Start(t, jockotest.User("alice", "old"), jockotest.User("bob", "secret"),
+				jockotest.Authorizer("User:alice", "User:bob"), jockotest.Config("sasl.plain.scram.users.enable", "true"),
+				jockotest.Config("sasl.jaas.config", sasl.PlainLoginModule+" required;"))
+			c := newConsole(t, b.Addr(), Options{Mechanisms: mechanisms})
+			alice := logInAs(c, mechanism, "alice", "old")
+			expect(t, send(c, "POST /api/users/set", `{"user":"alice"}`, "Cookie", alice), 400, "enter the new password")
+			expect(t, send(c, "POST /api/users/set", `{"user":"alice","password":"new"}`, "Cookie", alice), 200, "")
+			expect(t, send(c, "POST /api/users/set", `{"user":"bob"}`, "Cookie", alice), 401, "no longer valid")
+			if logInAs(c, "PLAIN", "alice", "old") != "" {
+				t.Error("a credential still has the old password")
+			}
+
+			alice = logInAs(c, mechanism, "alice", "new")
+			expect(t, send(c, "POST /api/users/delete", `{"user":"bob"}`, "Cookie", alice), 200, "")
+			expect(t, send(c, "POST /api/users/delete", `{"user":"alice"}`, "Cookie", alice), 409, "last super user")
+			expect(t, send(c, "POST /api/users/delete", `{"user":"alice","force":true}`, "Cookie", alice), 200, "")
+			if logInAs(c, "PLAIN", "alice", "new") != "" {
+				t.Error("a credential was not deleted")
+			}
+		})
+	}
+}
+
+// Apache Kafka keeps the connections of a changed password open. Here, the session forgets its password instead.
+func TestSessionInUseVerifiesItsCredentials(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := jockotest.Start(t, jockotest.User("alice", "secret"))
+		c := newConsole(t, b.Addr(), Options{Mechanisms: []string{"PLAIN"}, Client: []kgo.Opt{kgo.Dialer(b.Dial)}})
+		alice := logInAs(c, "PLAIN", "alice", "secret")
+		poll := func(d time.Duration) (status int) {
+			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(5 * time.Second) {
+				status = send(c, "GET /api/users", "", "Cookie", alice).Code
+			}
+			return status
+		}
+		if status := poll(2 * verifyInterval); status != http.StatusOK {
+			t.Fatalf("with a valid password: status %d", status)
+		}
+		for _, s := range c.sessions.byKey {
+			s.mechanism = plain.Auth{User: "alice", Pass: "wrong"}.AsMechanism()
+		}
+		if status := poll(time.Minute); status != http.StatusUnauthorized {
+			t.Errorf("a minute after the change: status %d", status)
+		}
 	})
 }
 

@@ -30,6 +30,10 @@ type generatedPassword struct {
 
 // setUser creates a user or changes its password. Without a password, it generates one and returns it.
 func setUser(ctx context.Context, c *call, in userChange) (*generatedPassword, error) {
+	// The session ends with the change, and would take the page that shows a generated password with it.
+	if in.Password == "" && in.User == c.session.user && !in.Create {
+		return nil, invalidf("enter the new password; you will have to log in with it")
+	}
 	if err := client.CheckUser(ctx, c.adm, in.User, !in.Create); err != nil {
 		return nil, err
 	}
@@ -41,11 +45,22 @@ func setUser(ctx context.Context, c *call, in userChange) (*generatedPassword, e
 	return &generatedPassword{generated}, err
 }
 
-type userName struct {
-	User string `json:"user"`
+type userDeletion struct {
+	User  string `json:"user"`
+	Force bool   `json:"force"` // also if it is the last super user
 }
 
-func deleteUser(ctx context.Context, c *call, in userName) (*changeResult, error) {
+// deleteUser fails with status 409 and a warning if the deletion needs Force.
+func deleteUser(ctx context.Context, c *call, in userDeletion) (*changeResult, error) {
+	if !in.Force {
+		warning, err := client.LastSuperUserWarning(ctx, c.adm, in.User)
+		if err != nil {
+			return nil, err
+		}
+		if warning != "" {
+			return nil, statusErrorf(http.StatusConflict, "%s", warning)
+		}
+	}
 	return &changeResult{}, client.DeleteUser(ctx, c.adm, in.User)
 }
 

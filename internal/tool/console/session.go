@@ -30,6 +30,9 @@ const (
 	maxUserSessions = 16 // so that one user's logins do not evict everyone else
 	// clientIdleTimeout is how long a session's connections stay open without a request.
 	clientIdleTimeout = 30 * time.Second
+	// verifyInterval is how often a session that is in use logs in again. Jocko closes the connections of a revoked
+	// credential, but Apache Kafka does not.
+	verifyInterval = 30 * time.Second
 	// maxBatchBytes bounds a decompressed batch, which the producer chose.
 	maxBatchBytes = 64 << 20
 )
@@ -49,6 +52,10 @@ type session struct {
 	calls  int           // that use adm
 	idle   *time.Timer   // closes adm after clientIdleTimeout; nil before the first release
 	closed bool          // the session has ended, so the last call closes adm
+
+	verified   time.Time          // when the latest check of the credentials began
+	stopVerify context.CancelFunc // ends that check; nil before the first one in the background
+	rejection  error              // set once the cluster has rejected the credentials
 }
 
 // connect returns a new client with the session's credentials. The caller must close it.
@@ -64,6 +71,9 @@ func (s *session) connect(ctx context.Context, extra ...kgo.Opt) (client.Client,
 
 // acquire returns the session's client, connecting if necessary. Unless it fails, the caller must call release.
 func (s *session) acquire(ctx context.Context) (client.Client, error) {
+	if err := s.checkCredentials(); err != nil {
+		return client.Client{}, err
+	}
 	if adm, ok := s.retainClient(client.Client{}); ok {
 		if s.seeds.isDue() {
 			s.retainClient(adm) // for the refresh, which may outlast this call
@@ -83,6 +93,35 @@ func (s *session) acquire(ctx context.Context) (client.Client, error) {
 		opened.Close()
 	}
 	return adm, nil
+}
+
+// checkCredentials returns an error if the cluster has rejected the credentials, and starts their next check if it is due.
+// The check runs in the background, so that a broker that hangs delays no call.
+func (s *session) checkCredentials() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.adm.Wire == nil: // the caller is about to log in
+		s.verified = time.Now()
+	case s.mechanism != nil && !s.closed && time.Since(s.verified) >= verifyInterval:
+		s.verified = time.Now()
+		ctx, cancel := context.WithCancel(context.Background())
+		s.stopVerify = cancel
+		go s.verify(ctx)
+	}
+	return s.rejection
+}
+
+// verify logs in on a new connection, and records a rejection. It takes at most brokerTimeout.
+func (s *session) verify(ctx context.Context) {
+	adm, err := s.connect(ctx)
+	if err == nil {
+		adm.Close()
+	} else if errors.Is(err, kerr.SaslAuthenticationFailed) {
+		s.mu.Lock()
+		s.rejection = err
+		s.mu.Unlock()
+	}
 }
 
 // retainClient counts a call if the session has a client or candidate is one, and returns the client to use.
@@ -132,6 +171,9 @@ func (s *session) disconnect() {
 func (s *session) close() {
 	s.mu.Lock()
 	s.closed = true
+	if s.stopVerify != nil {
+		s.stopVerify()
+	}
 	s.mu.Unlock()
 	s.disconnect()
 }

@@ -39,7 +39,8 @@ async function request(path: string, body?: unknown, signal?: AbortSignal): Prom
   const failure: ErrorResponse = isJSON
     ? await response.json()
     : { error: (await response.text()).slice(0, 300) || response.statusText };
-  if (response.status === 401 && isJSON && path !== "login" && path !== "sso-finish") sessionEvents.dispatchEvent(new Event("expired"));
+  if (response.status === 401 && isJSON && path !== "login" && path !== "sso-finish")
+    sessionEvents.dispatchEvent(new Event("expired"));
   throw new ApiError(failure.error, response.status, failure.code);
 }
 

@@ -29,6 +29,8 @@ export interface GetRoutes {
 export interface PostRoutes {
   "login": { request: Credentials; response: {} };
   "logout": { request: {}; response: {} };
+  "sso-begin": { request: SignOnStart; response: SignOnRedirect };
+  "sso-finish": { request: SignOnFinish; response: {} };
   "disks/simulate": { request: ExplainScenario; response: ExplainSimulation };
   "topics/create": { request: TopicChange; response: ChangeResult };
   "topics/alter": { request: TopicChange; response: ChangeResult };
@@ -41,7 +43,7 @@ export interface PostRoutes {
   "groups/delete": { request: GroupName; response: ChangeResult };
   "transactions/terminate": { request: TransactionStart; response: ChangeResult };
   "users/set": { request: UserChange; response: GeneratedPassword };
-  "users/delete": { request: UserName; response: ChangeResult };
+  "users/delete": { request: UserDeletion; response: ChangeResult };
   "acls/create": { request: ACLEntry[]; response: ChangeResult };
   "acls/delete": { request: ACLEntry; response: ChangeResult };
   "quotas/alter": { request: QuotaChange; response: ChangeResult };
@@ -528,11 +530,27 @@ export interface RetentionView {
 
 export interface SessionState {
   mechanisms: string[];
+  single_sign_on: boolean;
   active: boolean;
   user: string;
   read_only: boolean;
   bootstrap: string;
   version: string;
+}
+
+export interface SignOnFinish {
+  redirect_uri: string;
+  code: string;
+  state: string;
+  iss: string;
+}
+
+export interface SignOnRedirect {
+  url: string;
+}
+
+export interface SignOnStart {
+  redirect_uri: string;
 }
 
 export interface StreamsMember {
@@ -613,6 +631,7 @@ export interface UserChange {
   create: boolean;
 }
 
-export interface UserName {
+export interface UserDeletion {
   user: string;
+  force: boolean;
 }

@@ -1,4 +1,5 @@
-import { post, useApi } from "../api";
+import { useState } from "preact/hooks";
+import { ApiError, post, useApi } from "../api";
 import type { ACLEntry, Quotas, User } from "../types";
 import { Badge, Card, Command, Empty, Load, Name, Page, Table, Tabs, useSearch } from "../components";
 import { formatBytes } from "../format";
@@ -23,23 +24,7 @@ function Users() {
         {(close) => <SetUser existing={user} close={close} />}
       </ChangeButton>
       <ChangeButton label="Delete" subject={user} class="small" done={users.reload}>
-        {(close) => (
-          <ChangeForm
-            title="Delete user"
-            close={close}
-            destructive
-            command={{ name: "user delete", args: [user] }}
-            apply={async () => void (await post("users/delete", { user }))}
-          >
-            <p>
-              This deletes the credentials of{" "}
-              <strong>
-                <Name text={user} />
-              </strong>
-              . Its ACLs, quotas, tokens and open connections remain.
-            </p>
-          </ChangeForm>
-        )}
+        {(close) => <DeleteUser user={user} close={close} />}
       </ChangeButton>
     </>
   );
@@ -79,6 +64,37 @@ function Users() {
   );
 }
 
+function DeleteUser({ user, close }: { user: string } & ChangeProps) {
+  const [force, setForce] = useState(false);
+  async function apply() {
+    try {
+      await post("users/delete", { user, force });
+    } catch (error) {
+      // It is the last super user. The form shows the warning, and now needs a confirmation.
+      if (error instanceof ApiError && error.status === 409) setForce(true);
+      throw error;
+    }
+  }
+  return (
+    <ChangeForm
+      title="Delete user"
+      close={close}
+      destructive
+      confirm={force ? user : undefined}
+      command={{ name: "user delete", args: [user] }}
+      apply={apply}
+    >
+      <p>
+        This deletes the credentials and delegation tokens of{" "}
+        <strong>
+          <Name text={user} />
+        </strong>
+        , and ends its connections and console sessions. Its ACLs and quotas remain.
+      </p>
+    </ChangeForm>
+  );
+}
+
 function SetUser({ existing, close }: { existing?: string } & ChangeProps) {
   const [form, bind] = useForm({ user: existing ?? "", password: "" });
   const create = existing === undefined;
@@ -112,7 +128,7 @@ function SetUser({ existing, close }: { existing?: string } & ChangeProps) {
           <strong>
             <Name text={form.user} />
           </strong>{" "}
-          cannot reconnect with the old password.
+          are disconnected and need the new password. Its console sessions end.
         </p>
       )}
       <Field
