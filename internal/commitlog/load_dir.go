@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -28,6 +29,7 @@ func (d *Dirs) loadDir(dir *logDir) error {
 	if err != nil {
 		return err
 	}
+	d.restrictDir(dir, entries)
 	partitions := make([]foundLog, 0, len(entries))
 	retired := make(map[TP]bool) // deleted or quarantined by the broker
 	for _, e := range entries {
@@ -76,6 +78,22 @@ func (d *Dirs) loadDir(dir *logDir) error {
 		}
 	}
 	return err
+}
+
+// restrictDir makes a log directory private, which an operator, Kafka or an earlier version may have created. If that
+// fails, as for the root of a volume that belongs to another user, it makes the partition directories private instead.
+func (d *Dirs) restrictDir(dir *logDir, entries []vfs.DirEntry) {
+	shared := d.env.fs.Restrict(dir.path) != nil
+	var failure error
+	for _, e := range entries {
+		// A link leads out of the log directory.
+		if _, _, ok := parsePartitionDir(e.Name); ok && (shared || e.Link) {
+			failure = cmp.Or(failure, d.env.fs.Restrict(filepath.Join(dir.path, e.Name)))
+		}
+	}
+	if failure != nil {
+		d.opt.Logger.Warn("failed to make the log directory private", "dir", dir.path, "error", failure)
+	}
 }
 
 // linksToOtherLogDir reports whether e is a symlink to the partition directory of the same name in another log

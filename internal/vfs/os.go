@@ -4,13 +4,14 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"sync"
 )
 
-// OS returns the real file system. Files are created with mode 0644, directories with 0755, before
+// OS returns the real file system. Files are created with mode 0600, directories with 0700, before
 // the umask.
 func OS() FS { return osFS{} }
 
@@ -41,14 +42,17 @@ func (osFS) RemoveAll(name string) error { return os.RemoveAll(name) }
 
 func (osFS) Rename(oldName, newName string) error { return os.Rename(oldName, newName) }
 
-func (osFS) MkdirAll(name string) error { return os.MkdirAll(name, 0o755) }
+func (osFS) MkdirAll(name string) error { return os.MkdirAll(name, 0o700) }
 
-func (osFS) Mkdir(name string) error { return os.Mkdir(name, 0o755) }
+func (osFS) Mkdir(name string) error { return os.Mkdir(name, 0o700) }
 
 func (osFS) Restrict(name string) error {
 	st, err := os.Stat(name)
 	if err != nil || st.Mode()&0o077 == 0 {
 		return err
+	}
+	if st.IsDir() && st.Mode()&os.ModeSticky != 0 { // such as /tmp
+		return fmt.Errorf("%s is shared with other users", name)
 	}
 	return os.Chmod(name, st.Mode()&^0o077)
 }
@@ -83,7 +87,7 @@ func (osFS) Stat(name string) (Info, error) {
 func (osFS) SyncDir(name string) error { return syncDir(name) }
 
 func (osFS) Lock(name string) (Lock, error) {
-	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o644)
+	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, err
 	}

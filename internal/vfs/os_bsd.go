@@ -12,7 +12,7 @@ import (
 // datasync is a full sync: on darwin *os.File.Sync is what flushes the drive's cache.
 func datasync(f *os.File) error { return f.Sync() }
 
-func openFile(name string, flag int) (*os.File, error) { return os.OpenFile(name, flag, 0o644) }
+func openFile(name string, flag int) (*os.File, error) { return os.OpenFile(name, flag, 0o600) }
 
 func preallocate(*os.File, int64, int64) error { return nil }
 

@@ -11,7 +11,7 @@ import (
 // openFile is os.OpenFile without the attempt to register the file with the poller, which costs four system calls.
 func openFile(name string, flag int) (*os.File, error) {
 	for {
-		fd, err := unix.Open(name, flag|unix.O_CLOEXEC, 0o644)
+		fd, err := unix.Open(name, flag|unix.O_CLOEXEC, 0o600)
 		if err == nil {
 			return os.NewFile(uintptr(fd), name), nil
 		}

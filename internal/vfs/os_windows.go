@@ -9,7 +9,7 @@ import (
 
 func datasync(f *os.File) error { return f.Sync() }
 
-func openFile(name string, flag int) (*os.File, error) { return os.OpenFile(name, flag, 0o644) }
+func openFile(name string, flag int) (*os.File, error) { return os.OpenFile(name, flag, 0o600) }
 
 func preallocate(*os.File, int64, int64) error { return nil }
 

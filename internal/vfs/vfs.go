@@ -44,7 +44,7 @@ type FS interface {
 	// Mkdir creates a directory in an existing parent. It returns an error wrapping fs.ErrExist if the name exists.
 	Mkdir(name string) error
 	// Restrict removes all permissions of group and others from a file or directory. It fails if this process may
-	// not change them.
+	// not change them, or for a directory with the sticky bit.
 	Restrict(name string) error
 	// ReadDir lists a directory, sorted by name. It returns fs.ErrNotExist if name does not exist.
 	ReadDir(name string) ([]DirEntry, error)
