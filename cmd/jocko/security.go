@@ -48,7 +48,8 @@ func newSecurityInit() *cobra.Command {
 		Use:   "init HOST[:PORT]...",
 		Short: "Generate everything that a cluster needs for TLS, SCRAM and ACLs",
 		Long: `Generate the files for a cluster with one node at each address. The default port is 9092. Clients
-connect with SASL_SSL, and only the user admin has access until it creates ACLs.
+connect with SASL_SSL, and only the user admin has access until it creates ACLs. Each node
+writes audit.log in its log directory.
 
   ca.pem            the certificate that clients trust, valid for ten years
   ca.key            its key; only jocko security issue needs it
@@ -220,12 +221,14 @@ func (s *securityInit) serverProperties(nodes []nodeAddress, index int, dir stri
 			adminPort++
 		}
 	}
+	data := cmp.Or(s.data, filepath.Join(dir, "data"))
 	p := config.Map{
 		"node.id":                      strconv.Itoa(index + 1),
 		"listeners":                    "SASL_SSL://" + bind.withOffset(0),
 		"advertised.listeners":         "SASL_SSL://" + n.withOffset(0),
 		"admin.listener":               "127.0.0.1:" + strconv.Itoa(adminPort),
-		"log.dirs":                     cmp.Or(s.data, filepath.Join(dir, "data")),
+		"log.dirs":                     data,
+		"audit.log.file":               filepath.Join(data, "audit.log"), // dir may be read-only
 		"ssl.keystore.location":        filepath.Join(dir, "keystore.pem"),
 		"ssl.truststore.location":      filepath.Join(dir, "ca.pem"), // the console connects to the other brokers
 		"sasl.enabled.mechanisms":      "SCRAM-SHA-256,SCRAM-SHA-512",

@@ -156,10 +156,10 @@ func TestLostEventsAreReported(t *testing.T) {
 }
 
 func TestFilesArePrivateAndRotated(t *testing.T) {
-	dir := t.TempDir()
-	if _, err := OpenFile(filepath.Join(dir, "missing", "audit.log"), 1<<20, 1); err == nil {
-		t.Error("opened a file in a missing directory")
+	if _, err := OpenFile(t.TempDir(), 1<<20, 1); err == nil {
+		t.Error("opened a directory")
 	}
+	dir := filepath.Join(t.TempDir(), "missing")
 	f, err := OpenFile(filepath.Join(dir, "audit.log"), 1<<20, 2)
 	if err != nil {
 		t.Fatal(err)

@@ -85,6 +85,8 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end -}}
 {{- $reserved := concat (keys $own) (list "node.id" "broker.id" "advertised.listeners" "admin.listener"
   "log.dir" "cluster.advertised.host" "cluster.join" "cluster.bootstrap.expect" "cluster.secret") -}}
+{{- /* A default, which config may override. */ -}}
+{{- $_ := set $own "audit.log.file" "/var/lib/jocko/audit.log" -}}
 {{- range $key, $value := .Values.config -}}
   {{- if has $key $reserved }}{{ fail (printf "config: the chart sets %s; remove it" $key) }}{{ end -}}
   {{- $_ := set $own $key $value -}}
