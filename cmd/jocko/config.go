@@ -8,7 +8,10 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/redact"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
@@ -140,10 +143,11 @@ func newConfigResult(r client.ConfigResource, changes []client.ConfigChange, val
 		result.Result = "valid"
 	}
 	for _, c := range changes {
-		result.Changes = append(result.Changes, configOperation{
-			strings.ToLower(c.Op.String()),
-			c.Key, c.Value,
-		})
+		value := redact.Text(c.Value)
+		if r.Kind == kmsg.ConfigResourceTypeBroker && value != "" {
+			value = config.BrokerKey(c.Key).Redact(c.Value)
+		}
+		result.Changes = append(result.Changes, configOperation{strings.ToLower(c.Op.String()), c.Key, value})
 	}
 	return result
 }

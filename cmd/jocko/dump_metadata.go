@@ -72,7 +72,7 @@ func dumpMetadata(w io.Writer, format outputFormat, fs vfs.FS, dir string) error
 		for _, r := range records {
 			if err := dumpRecord(w, format, dumpedRecord{
 				index, term,
-				reflect.TypeOf(r).Elem().Name(), redact(r),
+				reflect.TypeOf(r).Elem().Name(), redactRecord(r),
 			}); err != nil {
 				return err
 			}
@@ -81,19 +81,17 @@ func dumpMetadata(w io.Writer, format outputFormat, fs vfs.FS, dir string) error
 	})
 }
 
-// redact returns r, or a copy without its secrets.
-func redact(r metadata.Record) metadata.Record {
+// redactRecord returns r, or a copy without its secrets.
+func redactRecord(r metadata.Record) metadata.Record {
 	switch r := r.(type) {
 	case *protocol.UserScramCredentialRecord:
 		redacted := *r
 		redacted.Salt, redacted.StoredKey, redacted.ServerKey = nil, nil, nil
 		return &redacted
 	case *protocol.ConfigRecord:
-		// An unknown broker key may be a secret too, so DescribeConfigs hides both kinds.
-		k := config.BrokerKey(r.Name)
-		if r.ResourceType == metadata.BrokerResource && r.Value != nil && (k == nil || k.Sensitive()) {
+		if r.ResourceType == metadata.BrokerResource && r.Value != nil {
 			redacted := *r
-			redacted.Value = new("[hidden]")
+			redacted.Value = new(config.BrokerKey(r.Name).Redact(*r.Value))
 			return &redacted
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/redact"
 	"github.com/travisjeffery/jocko/internal/throttle"
 )
 
@@ -20,15 +21,15 @@ func newServerLog(w io.Writer, json bool, level slog.Leveler) *slog.Logger {
 	return slog.New(&rateLimitedHandler{next: slog.NewTextHandler(w, options), lines: lines})
 }
 
-// logValue formats errors without operation names, and Stringers as their text. Otherwise JSON would show a topic ID
-// as an array of numbers.
+// logValue formats errors without operation names and secrets, and Stringers as their text. Otherwise JSON would
+// show a topic ID as an array of numbers.
 func logValue(_ []string, a slog.Attr) slog.Attr {
 	if a.Value.Kind() != slog.KindAny {
 		return a
 	}
 	switch v := a.Value.Any().(type) {
 	case error:
-		return slog.String(a.Key, withoutOpName(v))
+		return slog.String(a.Key, redact.Text(withoutOpName(v)))
 	case fmt.Stringer:
 		return slog.String(a.Key, v.String())
 	}

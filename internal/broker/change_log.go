@@ -12,6 +12,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/redact"
 )
 
 // recordChanges logs the changes that a request made, as its row in the API table declares.
@@ -209,8 +210,10 @@ func formatConfigChange(resource int8, name, operator string, value *string) str
 	switch {
 	case value == nil || strings.HasSuffix(operator, "deleted"):
 		return s
-	case !known || set != nil && set.Get(name).Type == config.TypePassword:
-		return s + "[hidden]"
+	case !known:
+		return s + redact.Hidden
+	case set != nil:
+		return s + set.Get(name).Redact(*value)
 	}
 	return s + *value
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/redact"
 )
 
 const (
@@ -75,7 +76,7 @@ func (f *Forwarder) Run(ctx context.Context) error {
 		case p := <-f.queue:
 			err := f.send(ctx, p)
 			if err != nil && !failing {
-				f.logger.Warn("client metrics forwarding failed", "endpoint", f.url, "error", err)
+				f.logger.Warn("client metrics forwarding failed", "endpoint", redact.Text(f.url), "error", redact.Error(err))
 			}
 			failing = err != nil
 		}

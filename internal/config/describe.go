@@ -169,16 +169,21 @@ func (k *Key) layerValues(b *Broker) []Value {
 	return list
 }
 
-// displayValue returns v as DescribeConfigs reports it: nil if it is sensitive, and without duplicates if it is a
-// list.
+// displayValue returns v as DescribeConfigs reports it: nil if it is sensitive, and otherwise without duplicates and
+// without the secrets within it.
 func (k *Key) displayValue(v string) *string {
 	if k.Sensitive() {
 		return nil
 	}
+	return new(k.Redact(k.withoutDuplicates(v)))
+}
+
+// withoutDuplicates removes the repeated elements of a list. It returns other values unchanged.
+func (k *Key) withoutDuplicates(v string) string {
 	if list := splitList(v); k.Type == TypeList && len(distinctStrings(list)) < len(list) {
-		v = strings.Join(distinctStrings(list), ",")
+		return strings.Join(distinctStrings(list), ",")
 	}
-	return &v
+	return v
 }
 
 func (k *Key) effectiveDisplayValue(l Lookup) *string {

@@ -79,7 +79,7 @@ func (b *Broker) ignoreViolation(c constraint) bool {
 // while metadata is applied, so kilobytes of zeros, spaces or repeated elements would stall it.
 func trimPadding(name, value string) string {
 	if k := Brokers.Get(name); len(value) > 64 && k != nil && !k.Sensitive() {
-		return *k.displayValue(k.text(value))
+		return k.withoutDuplicates(k.text(value))
 	}
 	return value
 }

@@ -13,6 +13,8 @@ import (
 	"iter"
 	"slices"
 	"strings"
+
+	"github.com/travisjeffery/jocko/internal/redact"
 )
 
 // Resource is a config resource type, numbered as in the Kafka protocol.
@@ -90,6 +92,15 @@ type Synonym struct {
 
 // Sensitive reports whether the key's value must be hidden.
 func (k *Key) Sensitive() bool { return k.Type == TypePassword }
+
+// Redact returns a value of the key as it may be shown or logged. It hides all of it if the key is sensitive or nil,
+// because an unknown key may hold a secret, and otherwise the secrets within it.
+func (k *Key) Redact(value string) string {
+	if k == nil || k.Sensitive() {
+		return redact.Hidden
+	}
+	return redact.Text(value)
+}
 
 // Set holds the keys of one resource type.
 type Set struct {

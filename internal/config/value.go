@@ -47,8 +47,24 @@ func (m Map) Lookup(k *Key) (string, bool) {
 	return v, ok
 }
 
-// Check validates a value for the key. The error is an *Error.
+// Check validates a value for the key. The error is an *Error, and contains no secret.
 func (k *Key) Check(value string) error {
+	err := k.check(value)
+	if err == nil || k.Sensitive() {
+		return err
+	}
+	redacted := k.Redact(value)
+	if redacted == value {
+		return err
+	}
+	// A rule may quote a fragment, in which a secret can no longer be recognized.
+	if err := k.check(redacted); err != nil {
+		return err
+	}
+	return &Error{Key: k.Name, Value: redacted, Reason: "The hidden part is invalid"}
+}
+
+func (k *Key) check(value string) error {
 	v, reason := k.Type.parse(value)
 	if list, ok := v.([]string); ok && slices.Contains(list, "") {
 		return &Error{Key: k.Name, Value: value, Text: "Configuration '" + k.Name +
@@ -58,10 +74,7 @@ func (k *Key) Check(value string) error {
 		value, reason = k.Rule.check(k.Name, v, value)
 	}
 	if reason != "" {
-		if k.Sensitive() {
-			value = "[hidden]"
-		}
-		return &Error{Key: k.Name, Value: value, Reason: reason}
+		return &Error{Key: k.Name, Value: k.Redact(value), Reason: reason}
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/redact"
 	"github.com/travisjeffery/jocko/internal/timing"
 )
 
@@ -102,7 +103,8 @@ func (s *keySet) run(ctx context.Context) {
 		}
 		next := s.interval
 		if err := s.refresh(ctx); err != nil && ctx.Err() == nil {
-			s.Logger.Warn("JWKS refresh failed; keeping the previous keys", "url", s.url.String(), "error", err)
+			s.Logger.Warn("JWKS refresh failed; keeping the previous keys", "url", redact.Text(s.url.String()),
+				"error", redact.Error(err))
 			next = min(next, minRefreshInterval)
 		}
 		last = time.Now()

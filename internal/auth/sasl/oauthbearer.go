@@ -13,6 +13,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/redact"
 )
 
 // jwtValidator implements OAUTHBEARER (RFC 7628) for signed JWTs (KIP-768).
@@ -58,7 +59,7 @@ func newJWTValidator(ctx context.Context, cfg config.Scoped, options map[string]
 		return nil, fmt.Errorf("%s: %w", cfg.NameOf(config.SASLJAASConfig.Key), err)
 	}
 	if v.keys, err = loadKeySet(ctx, cfg, tlsConfig, o); err != nil {
-		return nil, fmt.Errorf("%s: %w", cfg.NameOf(config.OAuthJWKSEndpointURL.Key), err)
+		return nil, fmt.Errorf("%s: %w", cfg.NameOf(config.OAuthJWKSEndpointURL.Key), redact.Error(err))
 	}
 	return v, nil
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/redact"
 )
 
 // ConfigKinds maps command-line names to config resource types. "cluster" is a broker resource with an empty name.
@@ -177,7 +179,7 @@ func newConfigDescription(r ConfigResource,
 	d := Configs{Type: r.TypeName(), Name: r.Name, Configs: []ConfigEntry{}}
 	for _, c := range configs {
 		e := ConfigEntry{
-			Key: c.Name, Value: c.Value, Type: c.ConfigType.String(), Source: c.Source.String(),
+			Key: c.Name, Value: redactValue(c.Value), Type: c.ConfigType.String(), Source: c.Source.String(),
 			ReadOnly: c.ReadOnly, Sensitive: c.IsSensitive, Synonyms: []ConfigSynonym{},
 		}
 		if c.Source == derivedSource {
@@ -187,10 +189,18 @@ func newConfigDescription(r ConfigResource,
 			e.Doc = *c.Documentation
 		}
 		for _, s := range c.ConfigSynonyms {
-			e.Synonyms = append(e.Synonyms, ConfigSynonym{s.Name, s.Value, s.Source.String()})
+			e.Synonyms = append(e.Synonyms, ConfigSynonym{s.Name, redactValue(s.Value), s.Source.String()})
 		}
 		d.Configs = append(d.Configs, e)
 	}
 	slices.SortFunc(d.Configs, func(a, b ConfigEntry) int { return cmp.Compare(a.Key, b.Key) })
 	return d
+}
+
+// redactValue hides the secrets within a value, which Kafka and earlier versions return.
+func redactValue(value *string) *string {
+	if value == nil {
+		return nil
+	}
+	return new(redact.Text(*value))
 }

@@ -15,6 +15,8 @@ import (
 	"syscall"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/internal/redact"
 )
 
 // ErrorText formats err for the user. It replaces the text of wrapped library errors, such as "dial tcp 127.0.0.1:1:
@@ -29,7 +31,7 @@ func ErrorText(err error) string {
 		text = strings.ReplaceAll(text, cause.Error(), simple)
 		return false
 	})
-	return phraseReplacer.Replace(text)
+	return redact.Text(phraseReplacer.Replace(text))
 }
 
 // NoMajority explains why a cluster has no controller.
