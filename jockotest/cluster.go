@@ -54,7 +54,7 @@ func StartCluster(tb testing.TB, n int, opts ...Option) *Cluster {
 			"cluster.listener":         s.address + ":9093",
 			"serf.listener":            s.address + ":7946",
 			"cluster.bootstrap.expect": strconv.Itoa(n),
-			"cluster.secret":           "of a test",
+			"cluster.secret":           "the secret of a test cluster",
 		} {
 			b.config[key] = value
 		}

@@ -40,7 +40,7 @@ var (
 	})}
 	ClusterSecret = Text{declare(Brokers, Key{
 		Name: "cluster.secret", Type: TypePassword, Null: true, Importance: High, JockoOnly: true,
-		Doc: "Shared secret that authenticates and encrypts inter-node traffic. Required unless cluster.listener and serf.listener are bound to loopback. During a rotation it is followed by lines of the form \"accept: SECRET\".",
+		Doc: "Shared secret that authenticates and encrypts inter-node traffic. Required unless cluster.listener and serf.listener are bound to loopback, and must then be random and at least 20 characters long. During a rotation it is followed by lines of the form \"accept: SECRET\".",
 	})}
 	ClusterSecretFile = Text{declare(Brokers, Key{
 		Name: "cluster.secret.file", Type: TypeString, Null: true, Importance: High, JockoOnly: true,
@@ -186,7 +186,7 @@ func (c *Cluster) checkSecret(l Lookup) error {
 		return errors.New("cluster.secret and cluster.secret.file are both set: set one of them")
 	case files != 0 && files != 3:
 		return errors.New("cluster.certificate.file, cluster.key.file and cluster.authorities.file must be set together")
-	case secret || IsLoopback(c.Listen.Host) && IsLoopback(c.Gossip.Host):
+	case secret || c.isOnLoopback():
 		return nil
 	case files == 3:
 		return errors.New("cluster.secret is missing: certificates protect only cluster.listener, so serf.listener " +
@@ -197,6 +197,9 @@ func (c *Cluster) checkSecret(l Lookup) error {
 		"or JOCKO_CLUSTER_SECRET",
 		c.Listen.Addr(), c.Gossip.Addr())
 }
+
+// isOnLoopback reports whether only this host can reach the inter-node ports.
+func (c *Cluster) isOnLoopback() bool { return IsLoopback(c.Listen.Host) && IsLoopback(c.Gossip.Host) }
 
 // IsLoopback reports whether host is localhost or a loopback address.
 func IsLoopback(host string) bool {

@@ -4,29 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/serf"
 )
-
-// acceptMarker separates the secrets in cluster.secret. A line break alone does not, because a secret may contain one.
-const acceptMarker = "\naccept:"
-
-// parseSecrets returns the secret that this node uses, followed by the others that it accepts.
-func parseSecrets(text string) ([]string, error) {
-	secrets := strings.Split("\n"+text, acceptMarker)
-	for i := range secrets {
-		secrets[i] = strings.TrimSpace(secrets[i])
-	}
-	switch {
-	case len(secrets) == 1 && secrets[0] == "":
-		return nil, errors.New("is empty")
-	case slices.Contains(secrets, ""):
-		return nil, errors.New(`must contain a secret, followed by lines of the form "accept: SECRET"`)
-	}
-	return secrets, nil
-}
 
 // loadSecrets reads the cluster's shared secrets. There is a single empty one if none is set, which is allowed only on
 // loopback addresses.
@@ -35,7 +16,7 @@ func (p *peers) loadSecrets() (err error) {
 		p.secretFile = &secretFile{
 			key: config.ClusterSecretFile.Name, path: path, fs: p.n.env.FS, log: p.n.env.Logger,
 			apply: func(contents []byte) (err error) {
-				p.secrets, err = parseSecrets(string(contents))
+				p.secrets, err = p.conf.ParseSecrets(string(contents))
 				return err
 			},
 		}
@@ -43,7 +24,7 @@ func (p *peers) loadSecrets() (err error) {
 	}
 	p.secrets = []string{""}
 	if text := config.ClusterSecret.In(p.n.static); text != "" {
-		if p.secrets, err = parseSecrets(text); err != nil {
+		if p.secrets, err = p.conf.ParseSecrets(text); err != nil {
 			return fmt.Errorf("%s %w", config.ClusterSecret.Name, err)
 		}
 	}
@@ -61,7 +42,7 @@ func (p *peers) watchSecrets(comps *components) {
 // rotateSecrets applies new contents of cluster.secret.file. It rejects a change that would disconnect this node from
 // the nodes that have not seen it yet.
 func (p *peers) rotateSecrets(contents []byte) error {
-	next, err := parseSecrets(string(contents))
+	next, err := p.conf.ParseSecrets(string(contents))
 	switch {
 	case err != nil:
 		return err

@@ -32,12 +32,15 @@ func replaceSecretFile(t *testing.T, disk vfs.FS, text string) {
 	}
 }
 
+// onLoopback accepts the short secrets of these tests.
+var onLoopback = &config.Cluster{Listen: config.Endpoint{Host: "localhost"}, Gossip: config.Endpoint{Host: "localhost"}}
+
 func TestParseSecrets(t *testing.T) {
 	for text, want := range map[string][]string{
 		" a\n": {"a"}, "two\nlines\n": {"two\nlines"}, "a\r\naccept: b\r\naccept:c": {"a", "b", "c"},
 		"\n": nil, "accept: a": nil, "a\naccept:\n": nil,
 	} {
-		if got, err := parseSecrets(text); !slices.Equal(got, want) || (err == nil) != (want != nil) {
+		if got, err := onLoopback.ParseSecrets(text); !slices.Equal(got, want) || (err == nil) != (want != nil) {
 			t.Errorf("%q: got %q, %v; want %q", text, got, err, want)
 		}
 	}
@@ -45,8 +48,8 @@ func TestParseSecrets(t *testing.T) {
 
 func TestRotationRejectsSkippedSteps(t *testing.T) {
 	for _, tc := range [][2]string{{"old", "new"}, {"old", "new\naccept: old"}, {"old", "old\nnew"}, {"old\naccept: new", "new"}} {
-		secrets, _ := parseSecrets(tc[0])
-		if err := (&peers{secrets: secrets}).rotateSecrets([]byte(tc[1])); err == nil {
+		secrets, _ := onLoopback.ParseSecrets(tc[0])
+		if err := (&peers{conf: onLoopback, secrets: secrets}).rotateSecrets([]byte(tc[1])); err == nil {
 			t.Errorf("%q was replaced by %q", tc[0], tc[1])
 		}
 	}
@@ -96,9 +99,10 @@ func TestClusterSecretRotatesUnderLoad(t *testing.T) {
 		reloads := &logCounter{text: "reloaded secret file"}
 		s := newCluster(t, 3, config.Map{"cluster.secret.file": secretPath})
 		s.logger = slog.New(slog.NewTextHandler(reloads, nil))
+		strong := strings.NewReplacer("old", "the old secret of this test", "new", "the new secret of this test")
 		start := func(secret string) int {
 			i := s.add()
-			replaceSecretFile(t, s.disks[i], secret)
+			replaceSecretFile(t, s.disks[i], strong.Replace(secret))
 			s.start(i)
 			return i
 		}
@@ -142,7 +146,7 @@ func TestClusterSecretRotatesUnderLoad(t *testing.T) {
 		for _, secret := range []string{"old\naccept: new", "new\naccept: old", "new"} {
 			for _, group := range [][]*vfs.Mem{s.disks[:1], s.disks[1:]} {
 				for _, disk := range group {
-					replaceSecretFile(t, disk, secret)
+					replaceSecretFile(t, disk, strong.Replace(secret))
 					want++
 				}
 				time.Sleep(reloadTime)

@@ -49,7 +49,7 @@ func newCluster(t testing.TB, n int, overrides config.Map) *testCluster {
 	}
 	conf := config.Map{"cluster.bootstrap.expect": fmt.Sprint(n), "cluster.join": strings.Join(join, ",")}
 	if overrides["cluster.secret.file"] == "" {
-		conf["cluster.secret"] = "of a test"
+		conf["cluster.secret"] = "the secret of a test cluster"
 	}
 	maps.Copy(conf, overrides)
 	t.Cleanup(func() { time.Sleep(time.Minute) }) // memberlist does not wait for its probes on shutdown

@@ -155,7 +155,7 @@ func (h *hosts) cluster(dir string, disk int64, configs config.Map) *Cluster {
 	for i := range h.n {
 		own := config.Map{
 			"node.id": fmt.Sprint(i + 1), "cluster.bootstrap.expect": fmt.Sprint(h.n),
-			"cluster.join": strings.Join(join, ","), "cluster.secret": "of this test alone",
+			"cluster.join": strings.Join(join, ","), "cluster.secret": "the secret of this test alone",
 		}
 		for k, v := range configs {
 			own[k] = v

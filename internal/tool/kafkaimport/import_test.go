@@ -364,17 +364,30 @@ func TestSegmentOfAnotherUserIsCopied(t *testing.T) {
 
 func TestDynamicConfigWithoutEffectIsReported(t *testing.T) {
 	f := newFixture(t)
-	f.addMetadata(brokerConfig("", "max.connections.per.ip.overrides", "10.0.0.1:1"), brokerConfig("", "log.retention.ms", "1000"))
+	f.addMetadata(brokerConfig("", "num.replica.fetchers", "2"), brokerConfig("", "log.retention.ms", "1000"))
 	notes := strings.Join(f.plan(f.opt).Notes, "\n")
-	if !strings.Contains(notes, "max.connections.per.ip.overrides has no effect") || strings.Contains(notes, "log.retention.ms") {
+	if !strings.Contains(notes, "num.replica.fetchers has no effect") || strings.Contains(notes, "log.retention.ms") {
 		t.Errorf("got notes:\n%s", notes)
+	}
+}
+
+const strongSecret = "the secret of a test cluster"
+
+// A secret with which the broker would not start is rejected before the migration begins.
+func TestWeakSecretIsRejected(t *testing.T) {
+	f := newFixture(t)
+	f.write("secret", "kafka")
+	f.append("1/server.properties", "listeners=PLAINTEXT://:29091,CONTROLLER://:9093\n")
+	f.opt.SecretFile = f.path("secret")
+	if _, err := NewPlan(f.Context(), f.opt); err == nil || !strings.Contains(err.Error(), "too easy to guess") {
+		t.Errorf("got %v", err)
 	}
 }
 
 // Without listeners, Kafka listens on all interfaces and Jocko on loopback.
 func TestDefaultListener(t *testing.T) {
 	f := newFixture(t)
-	f.write("secret", "s")
+	f.write("secret", strongSecret)
 	f.opt.SecretFile = f.path("secret")
 	f.write("1/server.properties", strings.Replace(f.read("1/server.properties"), "\nlisteners=", "\n#", 1))
 	if got := f.plan(f.opt).static["listeners"]; got != "PLAINTEXT://:9092" {
@@ -454,7 +467,7 @@ func (f *fixture) importCluster(after func(id string, p *Plan)) (configs []confi
 		opt.Overrides = config.Map{
 			"listeners": listener, "advertised.listeners": listener, "admin.listener": "",
 			"cluster.listener": host + ":9093", "cluster.advertised.host": host, "serf.listener": host + ":7946",
-			"cluster.join": "10.0.0.1:7946,10.0.0.2:7946", "cluster.secret": "of a test",
+			"cluster.join": "10.0.0.1:7946,10.0.0.2:7946", "cluster.secret": strongSecret,
 		}
 		p := f.run(opt)
 		after(id, p)
@@ -600,7 +613,7 @@ func (f *fixture) consumeOrders(addr string, n int) {
 
 func TestGeneratedConfig(t *testing.T) {
 	f := newFixture(t)
-	f.write("secret", "s")
+	f.write("secret", strongSecret)
 	f.append("1/server.properties", "listeners=PLAINTEXT://:29091,CONTROLLER://:9093\nlistener.name.controller.ssl.client.auth=required\n")
 	f.opt.SecretFile = f.path("secret")
 	got, err := readProperties(f.run(f.opt).Config)

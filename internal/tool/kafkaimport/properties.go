@@ -244,8 +244,30 @@ func (p *Plan) checkStaticConfig(ctx context.Context, static config.Map, endpoin
 	for _, n := range notices {
 		p.notef("%s has no effect. %s", n.Key, n.Text)
 	}
-	_, err = config.ParseCluster(static, endpoints)
-	return errors.Join(err, config.CheckAuthorizer(static), checkSASL(ctx, static, endpoints))
+	return errors.Join(checkCluster(static, endpoints), config.CheckAuthorizer(static), checkSASL(ctx, static, endpoints))
+}
+
+// checkCluster validates the inter-node configs and the cluster secret. A secret file that only the broker's user can
+// read is checked when the broker starts.
+func checkCluster(static config.Map, endpoints *config.Endpoints) error {
+	cluster, err := config.ParseCluster(static, endpoints)
+	if cluster == nil {
+		return err
+	}
+	source, text := config.ClusterSecret.Name, config.ClusterSecret.In(static)
+	if path := config.ClusterSecretFile.In(static); path != "" {
+		contents, err := os.ReadFile(path)
+		if err != nil {
+			return nil
+		}
+		source, text = path, string(contents)
+	} else if text == "" {
+		return nil
+	}
+	if _, err := cluster.ParseSecrets(text); err != nil {
+		return fmt.Errorf("%s %w", source, err)
+	}
+	return nil
 }
 
 // checkSASL rejects SASL listeners that Jocko cannot serve, such as those with Kerberos. It skips listeners that
