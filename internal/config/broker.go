@@ -226,12 +226,17 @@ var (
 	MaxConnections = Int{declare(Brokers, Key{
 		Name: "max.connections", Type: TypeInt, Default: "2147483647", Rule: atLeast(0),
 		Importance: Medium, Mode: ClusterWide,
-		Doc: "Maximum number of open connections. It is also capped so that the broker keeps the file descriptors it needs.",
+		Doc: "Maximum number of client connections or, with the prefix listener.name.NAME., of those of one listener. Further connections wait. If there are several listeners, the inter-broker listener may exceed the broker's limit, and the least recently used connections of the others are then closed. It is also capped so that the broker keeps the file descriptors it needs.",
 	})}
 	MaxConnectionsPerIP = Int{declare(Brokers, Key{
 		Name: "max.connections.per.ip", Type: TypeInt, Default: "2147483647", Rule: atLeast(0),
 		Importance: Medium, Mode: ClusterWide,
-		Doc: "Maximum number of open connections per IP address.",
+		Doc: "Maximum number of client connections per IP address. With 0, only the addresses in max.connections.per.ip.overrides can connect.",
+	})}
+	MaxConnectionsPerIPOverrides = Text{declare(Brokers, Key{
+		Name: "max.connections.per.ip.overrides", Type: TypeString, Rule: addressLimits,
+		Importance: Medium, Mode: ClusterWide,
+		Doc: "Overrides of max.connections.per.ip for IP addresses or host names, such as 10.0.0.5:100,app-1:0. A name is resolved when it is set, and stands for all of its addresses.",
 	})}
 	MaxIncrementalFetchSessionCacheSlots = Int{declare(Brokers, Key{
 		Name: "max.incremental.fetch.session.cache.slots", Type: TypeInt, Default: "1000",

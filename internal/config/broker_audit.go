@@ -8,7 +8,7 @@ var (
 	})}
 	AuditLogFile = Text{declare(Brokers, Key{
 		Name: "audit.log.file", Type: TypeString, Null: true, JockoOnly: true,
-		Doc: "File that receives the audit log, as one JSON object per line. It is created with mode 0600, and its directory must exist. If not set, audit events go to the broker's log with the field log=audit.",
+		Doc: "File that receives the audit log, as one JSON object per line. It is created with mode 0600, and its directory with mode 0700. If not set, audit events go to the broker's log with the field log=audit.",
 	})}
 	AuditLogFileMaxBytes = Bytes{declare(Brokers, Key{
 		Name: "audit.log.file.max.bytes", Type: TypeLong, Default: "104857600", Rule: between(1<<20, 1<<40), JockoOnly: true,

@@ -23,13 +23,8 @@ var (
 	MaxConnectionCreationRate = Int{declare(Brokers, Key{
 		Name: "max.connection.creation.rate", Type: TypeInt, Default: "2147483647",
 		Rule: atLeast(0), Importance: Medium, Mode: ClusterWide,
-		Doc: "Maximum number of connections that the broker accepts per second. Further connections wait.",
+		Doc: "Maximum number of connections that the broker accepts per second or, with the prefix listener.name.NAME., that one listener accepts. Further connections wait. If there are several listeners, the inter-broker listener is limited separately.",
 	})}
-	_ = declare(Brokers, Key{
-		Name: "client.quota.callback.class", Type: TypeClass, Null: true,
-		Status: Unsupported, Reason: "Java classes cannot be loaded. The quotas set with AlterClientQuotas apply.",
-		Doc: "Java class that computes quotas.",
-	})
 )
 
 // QuotaBursts returns how much of its quota an idle client may use at once, for controller mutations and for all other

@@ -88,7 +88,7 @@ var (
 	})}
 	MaxUnauthenticatedConnections = Int{declare(Brokers, Key{
 		Name: "max.unauthenticated.connections", Type: TypeInt, Default: "2048", Rule: atLeast(1), JockoOnly: true,
-		Doc: "Maximum number of connections that are in the TLS handshake or SASL authentication. At the limit, each new connection closes the oldest of them. A stalled TLS handshake takes about 45 KiB.",
+		Doc: "Maximum number of connections that are in the TLS handshake or SASL authentication. At the limit, each new connection closes the oldest one of the address that has the most. A stalled TLS handshake takes about 45 KiB. If not set, the default is capped at one per 512 KiB of the host's or container's memory.",
 	})}
 )
 
@@ -143,7 +143,7 @@ var _ = []*Key{
 	}),
 	declare(Brokers, Key{
 		Name: "ssl.provider", Type: TypeString, Null: true, Importance: Medium, Mode: PerBroker,
-		Status: NotNeeded, Reason: "TLS is implemented by Go's standard library.",
+		Status: NotNeeded, Reason: "TLS is implemented by Go's standard library. A provider other than Java's own stops startup.",
 		Doc: "Java security provider for TLS.",
 	}),
 	declare(Brokers, Key{
@@ -154,7 +154,7 @@ var _ = []*Key{
 	declare(Brokers, Key{
 		Name: "ssl.trustmanager.algorithm", Type: TypeString, Default: "PKIX", Importance: Medium,
 		Mode:   PerBroker,
-		Status: NotNeeded, Reason: "TLS is implemented by Go's standard library.",
+		Status: NotNeeded, Reason: "TLS is implemented by Go's standard library. An algorithm other than Java's own stops startup.",
 		Doc: "Algorithm of Java's trust manager.",
 	}),
 	declare(Brokers, Key{

@@ -22,7 +22,7 @@ listener.name.ssl.ssl.client.auth=required
 listener.name.controller.ssl.client.auth=required`
 	for file, want := range map[string][]string{
 		secured: {"listener.name.controller.ssl.client.auth"},
-		"ssl.client.auth=required\nssl.truststore.location=":                                      {"ssl.client.auth"},
+		"ssl.client.auth=requested\nssl.truststore.location=":                                     {"ssl.client.auth"},
 		"admin.ssl.enable=true\nssl.keystore.location=/k\nlistener.name.admin.ssl.key.password=x": nil,
 	} {
 		_, notices, err := Load(Input{File: []byte(file), FileName: "f"})

@@ -3,7 +3,6 @@ package config
 const (
 	noCheckpointIntervals = "Recovery points and log start offsets are written with the high watermarks, every replica.high.watermark.checkpoint.interval.ms."
 	noTaskDelay           = "Background tasks start without a delay."
-	noAddressLimits       = "max.connections.per.ip is the same for all addresses in this version."
 	noSnapshotInterval    = "Snapshots are triggered by record count or size, not by time."
 
 	noTieredStorage = "Tiered storage is not supported in this version."
@@ -307,12 +306,6 @@ var _ = []*Key{
 		Internal: true,
 		Status:   Unsupported, Reason: noTaskDelay,
 		Doc: "Delay after startup before retention, flushing and compaction begin.",
-	}),
-	declare(Brokers, Key{
-		Name: "max.connections.per.ip.overrides", Type: TypeString, Rule: addressLimits,
-		Importance: Medium, Mode: ClusterWide,
-		Status: Unsupported, Reason: noAddressLimits,
-		Doc: "Per-address overrides of max.connections.per.ip, as address:count pairs.",
 	}),
 	declare(Brokers, Key{
 		Name: "metadata.log.max.snapshot.interval.ms", Type: TypeLong, Default: "3600000",

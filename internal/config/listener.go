@@ -71,8 +71,8 @@ func (s Scoped) NameOf(k *Key) string {
 	return k.Name
 }
 
-// listenerKey returns the declaration of a security key that has a listener prefix, optionally followed by a SASL
-// mechanism, under its full name. It returns nil for any other name.
+// listenerKey returns the declaration of a security key or connection limit that has a listener prefix, optionally
+// followed by a SASL mechanism, under its full name. It returns nil for any other name.
 func listenerKey(name string) *Key {
 	rest, ok := strings.CutPrefix(name, listenerPrefix)
 	if !ok {
@@ -92,7 +92,18 @@ func listenerKey(name string) *Key {
 // appliesPerListener reports whether a broker key may have a listener prefix.
 func appliesPerListener(name string) bool {
 	return strings.HasPrefix(name, "ssl.") || strings.HasPrefix(name, "sasl.") ||
-		slices.Contains([]string{"principal.builder.class", "connections.max.reauth.ms"}, name)
+		slices.Contains([]string{"principal.builder.class", "connections.max.reauth.ms"}, name) || isConnectionLimit(name)
+}
+
+// isConnectionLimit reports whether a key, with or without a listener prefix, is one of the limits that a broker and
+// each of its listeners have (KIP-402, KIP-612).
+func isConnectionLimit(name string) bool {
+	return strings.HasSuffix("."+name, ".max.connections") || strings.HasSuffix("."+name, ".max.connection.creation.rate")
+}
+
+// IsScopedConnectionLimit reports whether a broker key limits the connections of particular addresses or of one listener.
+func IsScopedConnectionLimit(name string) bool {
+	return name == MaxConnectionsPerIPOverrides.Name || strings.HasPrefix(name, listenerPrefix) && isConnectionLimit(name)
 }
 
 // BrokerKey returns the declaration of a broker key, which may have a listener prefix, or nil if it is unknown.
@@ -103,8 +114,8 @@ func BrokerKey(name string) *Key {
 	return cmp.Or(listenerKey(name), providerKey(name))
 }
 
-// isUnknownSecurityKey reports whether name has a listener prefix and resembles a TLS or SASL key, but is unknown.
-func isUnknownSecurityKey(name string) bool {
+// isUnknownListenerSecurityKey reports whether name has a listener prefix and resembles a TLS or SASL key, but is unknown.
+func isUnknownListenerSecurityKey(name string) bool {
 	rest, ok := strings.CutPrefix(name, listenerPrefix)
 	return ok && (strings.Contains(rest, ".ssl.") || strings.Contains(rest, ".sasl.")) && listenerKey(name) == nil
 }
@@ -112,7 +123,7 @@ func isUnknownSecurityKey(name string) bool {
 // checkListenerPrefixes rejects a security key whose prefix names no listener or SASL mechanism. Kafka ignores such a
 // key, so a typo leaves a listener less protected than its operator expects.
 func checkListenerPrefixes(values Map) error {
-	listeners := []string{"admin"}
+	var listeners []string
 	for _, entry := range slices.Concat(Listeners.In(values), splitList(ListenerSecurityProtocolMap.In(values))) {
 		name, _, _ := strings.Cut(entry, ":")
 		listeners = append(listeners, strings.ToLower(strings.TrimSpace(name)))
@@ -124,9 +135,10 @@ func checkListenerPrefixes(values Map) error {
 		listener, rest, _ := strings.Cut(strings.TrimPrefix(name, listenerPrefix), ".")
 		mechanism, key, _ := strings.Cut(rest, ".")
 		switch {
-		case !slices.Contains(listeners, listener):
+		case !slices.Contains(listeners, listener) && (listener != "admin" || isConnectionLimit(name)):
 			return fmt.Errorf("%s: there is no listener %q; the name must be in lower case", name, listener)
-		case Brokers.Get(rest) == nil && (!slices.Contains(saslMechanisms, mechanism) || strings.HasPrefix(key, "ssl.")):
+		case Brokers.Get(rest) == nil &&
+			(!slices.Contains(saslMechanisms, mechanism) || strings.HasPrefix(key, "ssl.") || isConnectionLimit(key)):
 			return fmt.Errorf("%s: %q is not a SASL mechanism in lower case, or the key does not depend on one", name, mechanism)
 		}
 	}

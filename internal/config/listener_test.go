@@ -11,6 +11,11 @@ func TestListenerPrefixes(t *testing.T) {
 		"listener.name.external.ssl.client.auth":                 true,
 		"listener.name.external.plain.connections.max.reauth.ms": true,
 		"listener.name.admin.ssl.client.auth":                    true,
+		"listener.name.external.max.connections":                 true,
+		"listener.name.external.max.connection.creation.rate":    true,
+		"listener.name.admin.max.connections":                    false,
+		"listener.name.extrenal.max.connections":                 false,
+		"listener.name.external.plain.max.connections":           false,
 		"listener.name.EXTERNAL.ssl.client.auth":                 false,
 		"listener.name.extrenal.ssl.client.auth":                 false,
 		"listener.name.external.PLAIN.connections.max.reauth.ms": false,
@@ -23,6 +28,7 @@ func TestListenerPrefixes(t *testing.T) {
 		}
 		_, err := checkSettings(Map{
 			"listeners": "EXTERNAL://:9092", "listener.security.protocol.map": "EXTERNAL:SASL_SSL", name: value,
+			"admin.ssl.enable": "true",
 		}, nil)
 		if (err == nil) != valid || err != nil && !strings.Contains(err.Error(), name) {
 			t.Errorf("%s: got error %v, want valid=%v", name, err, valid)

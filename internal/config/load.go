@@ -6,8 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/travisjeffery/jocko/internal/redact"
 )
 
 // Input holds the sources of a broker's static configuration, in increasing order of precedence.
@@ -143,13 +146,24 @@ func (s *settings) file(text []byte, name string) error {
 // overrideFlag is the source name of keys set by --override.
 const overrideFlag = "--override"
 
+// keyPrefix matches the start of a malformed override. Errors quote no more than that, because the rest may be a secret.
+var keyPrefix = regexp.MustCompile(`^[\w.-]*`)
+
+// redactName hides a supposed key that is more likely a secret, such as a line of a PEM or password file.
+func redactName(name string) string {
+	if len(name) >= 16 && !strings.Contains(name, ".") {
+		return redact.Hidden
+	}
+	return name
+}
+
 func (s *settings) override(o string) error {
 	key, value, ok := strings.Cut(o, "=")
 	if !ok || key == "" {
-		return commandLinef("%s %s: want key=value", overrideFlag, o)
+		return commandLinef("%s %s: want key=value", overrideFlag, redactName(keyPrefix.FindString(o)))
 	}
 	if !isKnown(key) {
-		return commandLinef("%s %s: %s%s", overrideFlag, o, unknownKeyText(key), didYouMean(key))
+		return commandLinef("%s %s: %s%s", overrideFlag, redactName(key), unknownKeyText(key), didYouMean(key))
 	}
 	s.set(key, value, overrideFlag)
 	return nil
@@ -187,7 +201,7 @@ func checkSettings(values Map, from map[string]string) ([]Notice, error) {
 			errs = append(errs, withSource(err, from[name]))
 		}
 		if notice != "" {
-			notices = append(notices, Notice{Key: name, From: from[name], Text: notice})
+			notices = append(notices, Notice{Key: redactName(name), From: from[name], Text: notice})
 		}
 	}
 	for _, k := range []List{QuorumVoters, QuorumBootstrapServers} {
@@ -199,9 +213,13 @@ func checkSettings(values Map, from map[string]string) ([]Notice, error) {
 		endpoints, err := ParseEndpoints(values)
 		if err == nil {
 			notices = append(notices, unusedTLSKeys(values, from, endpoints)...)
+			err = checkClientAuthEnforced(values, endpoints)
 		}
 		errs = append(errs, err, checkListenerPrefixes(values), checkNodeID(values), checkLogDirs(values),
 			checkInterBroker(values), checkRelations(values), checkCluster(values))
+	}
+	for i, err := range errs {
+		errs[i] = redact.Error(err)
 	}
 	return notices, errors.Join(errs...)
 }
@@ -238,10 +256,8 @@ func checkOne(name, value string) (notice string, err error) {
 	if err := CheckValue(name, value); err != nil {
 		return "", err
 	}
-	if BrokerKey(name) == nil {
-		if meant := misspelledSecurityKey(name); meant != "" {
-			return "", fmt.Errorf("%s is not a known key, and ignoring it could leave the broker unprotected. Did you mean %s?", name, meant)
-		}
+	if err := checkEnforced(name, value); err != nil {
+		return "", err
 	}
 	return NoEffectReason(name), nil
 }
@@ -276,7 +292,7 @@ func isKnown(name string) bool {
 // rejectionReason returns why an undeclared key is rejected, or "" if it is not.
 func rejectionReason(name string) string {
 	switch {
-	case isUnknownSecurityKey(name):
+	case isUnknownListenerSecurityKey(name):
 		return "There is no such TLS or SASL config, and ignoring it could leave the listener unprotected."
 	case name == "zookeeper.connect":
 		return "Jocko does not use ZooKeeper and cannot join an Apache Kafka cluster. To start a new cluster, remove it. " +
@@ -285,8 +301,12 @@ func rejectionReason(name string) string {
 	return ""
 }
 
-// checkFile rejects a non-empty file without any known key, which is probably not a broker configuration.
+// checkFile rejects a non-empty file without any known key, which is probably not a broker configuration, and one in
+// which the lines of a PEM value have become keys.
 func checkFile(file Map, name string) error {
+	if _, found := file["-----END"]; found {
+		return fmt.Errorf("%s: it has PEM text outside a value; in a value, end each line but the last with a backslash", name)
+	}
 	for key := range file {
 		if isKnown(key) {
 			return nil
@@ -296,7 +316,7 @@ func checkFile(file Map, name string) error {
 		return nil
 	}
 	first := slices.Min(slices.Collect(maps.Keys(file)))
-	return fmt.Errorf("%s: none of its %d keys is a broker config, for example %s%s", name, len(file), first,
+	return fmt.Errorf("%s: none of its %d keys is a broker config, for example %s%s", name, len(file), redactName(first),
 		didYouMean(first))
 }
 
@@ -315,25 +335,6 @@ func didYouMean(name string) string {
 		return ""
 	}
 	return " Did you mean " + best + "?"
-}
-
-// securityKeyPrefixes match the keys that restrict who can connect, or what they can do.
-var securityKeyPrefixes = []string{
-	"ssl.", "sasl.", "listeners", "listener.security.", "authorizer.", "super.users", "allow.everyone.", "admin.ssl.",
-	"admin.credentials.", "console.enable", "console.read.only", "audit.", "cluster.secret", "connections.max.reauth.",
-	"topic.policy", "config.providers",
-}
-
-// misspelledSecurityKey returns the supported security key that is at most two edits from name, or "".
-func misspelledSecurityKey(name string) (meant string) {
-	best := 3
-	for k := range Brokers.All() {
-		protects := slices.ContainsFunc(securityKeyPrefixes, func(p string) bool { return strings.HasPrefix(k.Name, p) })
-		if d := editDistance(name, k.Name); protects && k.Status == Supported && d < best {
-			meant, best = k.Name, d
-		}
-	}
-	return meant
 }
 
 // editDistance returns the Levenshtein distance between a and b, in bytes.
@@ -360,7 +361,7 @@ func editDistance(a, b string) int {
 // unknownKeyText explains why an undeclared key has no effect.
 func unknownKeyText(name string) string {
 	if strings.HasPrefix(name, listenerPrefix) {
-		return "Per-listener configs are not supported in this version."
+		return "Only TLS and SASL configs, max.connections and max.connection.creation.rate can be set per listener."
 	}
 	if Topics.Get(name) != nil {
 		return "It is a topic config; " + describeBrokerSynonym(Topics.Get(name))

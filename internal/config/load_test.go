@@ -33,7 +33,7 @@ node.id=1
 retention.ms=5
 flush.me=1
 transaction.two.phase.commit.enable=false
-listener.name.plaintext.max.connections=5
+listener.name.plaintext.num.network.threads=5
 `)})
 	if err != nil {
 		t.Fatal(err)
@@ -41,8 +41,8 @@ listener.name.plaintext.max.connections=5
 	want := map[string]string{
 		"process.roles": "embeds Raft",
 		"retention.ms":  "log.retention.ms", "flush.me": "Unknown key",
-		"transaction.two.phase.commit.enable":     "Two-phase commit",
-		"listener.name.plaintext.max.connections": "Per-listener configs",
+		"transaction.two.phase.commit.enable":         "Two-phase commit",
+		"listener.name.plaintext.num.network.threads": "can be set per listener",
 	}
 	for _, n := range notices {
 		if want[n.Key] == "" || !strings.Contains(n.Text, want[n.Key]) || n.From != "f" {
@@ -111,7 +111,7 @@ func TestLoadRejectsSecurityConfigs(t *testing.T) {
 func TestUnknownKeys(t *testing.T) {
 	_, _, err := Load(Input{Overrides: []string{"log.retension.ms=5"}})
 	if err == nil || !strings.Contains(err.Error(),
-		"--override log.retension.ms=5: Unknown key. Did you mean log.retention.ms?") {
+		"--override log.retension.ms: Unknown key. Did you mean log.retention.ms?") {
 		t.Error(err)
 	}
 	_, _, err = Load(Input{Overrides: []string{"retention.ms=5"}})

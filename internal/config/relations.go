@@ -157,8 +157,7 @@ func checkConnections(l Lookup) error {
 	if idle >= 0 && delay >= idle {
 		return fmt.Errorf("connection.failed.authentication.delay.ms is %d, and must be less than connections.max.idle.ms, which is %d", delay, idle)
 	}
-	if MaxConnectionsPerIP.number(l) == 0 &&
-		Brokers.Get("max.connections.per.ip.overrides").raw(l) == "" {
+	if MaxConnectionsPerIP.number(l) == 0 && MaxConnectionsPerIPOverrides.In(l) == "" {
 		return errors.New("max.connections.per.ip is 0 and max.connections.per.ip.overrides is empty: no client could connect")
 	}
 	return nil

@@ -3,9 +3,12 @@ package config
 import (
 	"fmt"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/travisjeffery/jocko/internal/redact"
 )
 
 // Rule validates a value of the correct type. The zero Rule accepts everything.
@@ -34,9 +37,9 @@ type Error struct {
 
 func (e *Error) Error() string {
 	if e.Text != "" {
-		return e.Text
+		return redact.Text(e.Text)
 	}
-	return fmt.Sprintf("Invalid value %s for configuration %s: %s", e.Value, e.Key, e.Reason)
+	return fmt.Sprintf("Invalid value %s for configuration %s: %s", redact.Text(e.Value), e.Key, e.Reason)
 }
 
 // formatValue formats a number as Java does in messages: a double always has a decimal point.
@@ -169,18 +172,41 @@ func allDigits(s string) bool {
 func checkHTTPURL(_ string, _ any, text string) (shown, reason string) {
 	u, err := url.Parse(strings.TrimSpace(text))
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+		if strings.ContainsAny(text, "@?") { // in a malformed URL, the credentials cannot be located
+			text = redact.Hidden
+		}
 		return text, "Want a URL, http://host:port/path"
 	}
 	return "", ""
 }
 
+// addressOrHost matches what Kafka accepts as an IP address or a host name.
+var addressOrHost = regexp.MustCompile(`^[\w.:%-]+$`)
+
 // checkAddressLimits accepts address:count pairs.
 func checkAddressLimits(_ string, v any, text string) (string, string) {
-	for _, pair := range splitList(v.(string)) {
-		i := strings.LastIndexByte(pair, ':')
-		if n, err := strconv.Atoi(strings.TrimSpace(pair[i+1:])); i <= 0 || err != nil || n < 0 {
-			return text, "Want address:count pairs"
-		}
+	if _, ok := parseAddressLimits(v.(string)); !ok {
+		return text, "Want address:count pairs, each with a single IP address or host name"
 	}
 	return "", ""
+}
+
+// AddressLimits returns max.connections.per.ip.overrides by IP address or host name.
+func AddressLimits(l Lookup) map[string]int {
+	limits, _ := parseAddressLimits(MaxConnectionsPerIPOverrides.In(l)) // In returns only valid values
+	return limits
+}
+
+func parseAddressLimits(text string) (limits map[string]int, ok bool) {
+	limits = make(map[string]int)
+	for _, pair := range splitList(text) {
+		i := strings.LastIndexByte(pair, ':')
+		host := strings.Trim(pair[:max(i, 0)], "[] ")
+		n, err := strconv.Atoi(strings.TrimSpace(pair[i+1:]))
+		if err != nil || n < 0 || !addressOrHost.MatchString(host) {
+			return nil, false
+		}
+		limits[host] = n
+	}
+	return limits, true
 }

@@ -28,7 +28,7 @@ var startupExceptions = map[string]string{
 	"leader.replication.throttled.rate":               "Kafka validates it only on dynamic changes",
 	"follower.replication.throttled.rate":             "as before",
 	"replica.alter.log.dirs.io.max.bytes.per.second":  "as before",
-	"max.connections.per.ip.overrides":                "host names are not resolved at startup, and -1 is not a valid limit",
+	"max.connections.per.ip.overrides":                "-1 is not a valid limit",
 	"zookeeper.connect":                               "it names another cluster",
 	"offsets.commit.required.acks":                    "removed key, which is an error on the command line",
 	"auto.include.jmx.reporter":                       "as before",

@@ -63,6 +63,7 @@ func CheckBroker(values map[string]string, perBroker bool) error {
 		switch k := Brokers.Get(name); {
 		case strings.Contains(name, ".ssl.") && listenerKey(name) != nil && listenerKey(name).Mode == ReadOnly:
 			readOnly = append(readOnly, name)
+		case isConnectionLimit(name): // may be a cluster-wide default even with a listener prefix
 		case strings.HasPrefix(name, listenerPrefix):
 			brokers = append(brokers, name)
 		case k == nil:

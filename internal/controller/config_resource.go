@@ -64,10 +64,11 @@ func brokerKind(img *metadata.Image, name string) *resourceKind {
 	return &resourceKind{
 		keys: config.Brokers, lists: true,
 		check: func(after map[string]string, ch *resourceChange, _ *config.Broker) error {
-			if err := config.CheckBroker(ch.set(after), name != ""); err != nil {
+			set := ch.set(after)
+			if err := config.CheckBroker(set, name != ""); err != nil {
 				return err
 			}
-			return cmp.Or(requirePolicySupport(img, ch.set(after)), checkMinISR(img, after, ch))
+			return cmp.Or(requirePolicySupport(img, set), requireConnectionLimitSupport(img, set), checkMinISR(img, after, ch))
 		},
 	}
 }

@@ -43,6 +43,17 @@ func requireIntentRecords(img *metadata.Image) error {
 	return requireLevel(img, intentLevel, "Decommissioning, maintenance, rebalancing and replication factor changes")
 }
 
+// requireConnectionLimitSupport returns UNSUPPORTED_VERSION if a change sets a connection limit that one of the cluster's
+// nodes would ignore.
+func requireConnectionLimitSupport(img *metadata.Image, set map[string]string) error {
+	for name := range set {
+		if config.IsScopedConnectionLimit(name) {
+			return requireLevel(img, tenantLevel, "Connection limits for an address or a listener")
+		}
+	}
+	return nil
+}
+
 func requireLevel(img *metadata.Image, level int16, features string) error {
 	if img.Feature(JockoVersion) >= level {
 		return nil
@@ -103,7 +114,8 @@ func needsTenantLevel(r metadata.Record) bool {
 	case *protocol.DelegationTokenRecord:
 		return len(r.Groups) > 0
 	case *protocol.ConfigRecord:
-		return r.ResourceType == metadata.BrokerResource && r.Name == config.TopicPolicy.Name && r.Value != nil
+		return r.ResourceType == metadata.BrokerResource && r.Value != nil &&
+			(r.Name == config.TopicPolicy.Name || config.IsScopedConnectionLimit(r.Name))
 	}
 	return false
 }

@@ -10,9 +10,21 @@ import (
 )
 
 func TestTopicPolicyNeedsUpgradedNodes(t *testing.T) {
+	checkNeedsTenantLevel(t, "topic.policy", "*: partitions<=1")
+}
+
+func TestConnectionLimitsNeedUpgradedNodes(t *testing.T) {
+	checkNeedsTenantLevel(t, "max.connections.per.ip.overrides", "10.0.0.1:0")
+	checkNeedsTenantLevel(t, "listener.name.plaintext.max.connections", "1")
+	checkNeedsTenantLevel(t, "listener.name.plaintext.max.connection.creation.rate", "1")
+}
+
+// checkNeedsTenantLevel checks that a cluster-wide default can be set only if all nodes support tenantLevel.
+func checkNeedsTenantLevel(t *testing.T, name, value string) {
+	t.Helper()
 	m := &protocol.AlterConfigsRequest{Resources: []protocol.AlterConfigsRequestAlterConfigsResource{{
 		ResourceType: metadata.BrokerResource,
-		Configs:      []protocol.AlterConfigsRequestAlterableConfig{{Name: "topic.policy", Value: new("*: partitions<=1")}},
+		Configs:      []protocol.AlterConfigsRequestAlterableConfig{{Name: name, Value: &value}},
 	}}}
 	cfg := config.NewBroker(nil)
 	for _, supported := range []int16{generationLevel, tenantLevel} {

@@ -158,12 +158,6 @@ var (
 		`ENABLE_KRAFT|INITIAL_CONTROLLERS|SKIP_KRAFT_STORAGE_INIT|CLIENT_(LISTENER(_NAME)?|SASL_MECHANISM)|` +
 		`CONTROLLER_(USER|PASSWORD)(_FILE)?|PORT|(.*_)?(SERVICE_(HOST|PORT(_.*)?)|PORT_\d+_(TCP|UDP|SCTP)(_.*)?))$`)
 	serviceURL = regexp.MustCompile(`^(tcp|udp|sctp)://`)
-
-	// An unknown key is rejected if it matches securityKey, unless it is a common client setting.
-	securityKey = regexp.MustCompile(`(^|\.)(ssl|tls|sasl|jaas|kerberos|ldap|acls?|security|authorizer|auth|` +
-		`authentication|authorization|confluent\.metadata\.server)(\.|$)`)
-	clientKey = regexp.MustCompile(`^(security\.protocol|sasl\.(mechanisms?|user(name)?|password)|` +
-		`ssl\.(ca|certificate)\.location)$`)
 )
 
 // isIgnored reports whether a variable has the prefix but is not meant for the broker. The value distinguishes a
@@ -191,7 +185,7 @@ func (l *loader) translateVariables() error {
 			// An empty value means unset.
 		case strings.HasSuffix(name, "_COMMAND"): // some images run it to compute the value
 			errs = append(errs, fmt.Errorf("%s is not supported: set the value itself", name))
-		case config.BrokerKey(key) == nil && securityKey.MatchString(key) && !clientKey.MatchString(key):
+		case config.IsUnknownSecurityKey(key):
 			errs = append(errs, fmt.Errorf("%s is set, but %s is not supported, and ignoring it could leave the broker "+
 				"unprotected. In a variable's name, write __ for an underscore and ___ for a hyphen", name, key))
 		case strings.HasPrefix(name, bitnamiPrefix):

@@ -45,6 +45,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	m.collectAPIs(emit, ch)
 	m.collectTopics(emit)
 	m.Server.collect(emit)
+	m.Admission.collect(emit)
 	m.RPC.collect(emit)
 	for _, source := range sources {
 		source(emit)

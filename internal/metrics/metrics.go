@@ -54,6 +54,9 @@ type Metrics struct {
 	// Server holds the client connection metrics.
 	Server Server
 
+	// Admission counts the connections that any listener has rejected.
+	Admission Admission
+
 	// RPC holds the inter-node RPC metrics.
 	RPC RPC
 

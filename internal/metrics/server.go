@@ -23,6 +23,7 @@ const (
 	ClosedDiskStall                        // a request was pending while a log directory stalled
 	RejectedIP                             // max.connections.per.ip exceeded
 	RejectedRate                           // connection_creation_rate exceeded
+	ClosedExcess                           // least recently used while the broker was above max.connections
 	ClosedHandshake                        // the TLS handshake failed
 	ClosedWrongProtocol                    // plaintext on a TLS listener, or the reverse
 	ClosedAuthTimeout                      // not authenticated in time
@@ -35,7 +36,7 @@ const (
 var closeNames = [closeReasons]string{
 	"peer", "idle", "slow_request", "stalled_response", "bad_frame", "bad_request",
 	"handler", "panic", "short_file", "shutdown", "disk_stall", "max_connections_per_ip",
-	"connection_creation_rate",
+	"connection_creation_rate", "max_connections",
 	"tls_handshake", "wrong_protocol", "authentication_timeout", "unauthenticated_evicted",
 	"request_memory_held", "credential_revoked",
 }

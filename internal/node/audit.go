@@ -15,7 +15,7 @@ type auditLoggers struct {
 	changes *slog.Logger // administrative changes, which always reach the main log too
 }
 
-// openAuditLog starts the audit log. It must start before the server, so that it stops after the last request.
+// openAuditLog starts the audit log. It must start before the listeners, so that it stops after the last request.
 func (n *Node) openAuditLog(comps *components) error {
 	cfg, main := n.static, n.env.Logger
 	path := config.AuditLogFile.In(cfg)

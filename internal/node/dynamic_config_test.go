@@ -59,6 +59,8 @@ func expectedCode(k *config.Key, value string, kafka protocol.Error) protocol.Er
 	case k.Status == config.Rejected && value != k.Default,
 		k.Name == "log.flush.interval.ms" && strings.HasPrefix(value, "-"):
 		return protocol.ErrInvalidRequest // as at startup
+	case k == config.Providers.Key && value != "":
+		return protocol.ErrInvalidRequest // only the static config can declare one (decision 0060)
 	case k == config.SASLEnabledMechanisms.Key, k == config.SASLJAASConfig.Key:
 		return protocol.ErrInvalidRequest // read only at startup
 	case k.Type == config.TypeClass && value == k.Default && k.Null && kafka != 0,

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"sync"
 	"time"
@@ -30,6 +31,8 @@ type Env struct {
 	// serve. If it is nil and Listen is set, client listeners use Listen and never refuse connections.
 	Bind func(addr string) (server.Socket, error)
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
+	// LookupIP resolves the host names in configs, like net.Resolver.LookupNetIP.
+	LookupIP func(ctx context.Context, network, host string) ([]netip.Addr, error)
 	// Calls wraps the caller that components use for inter-node RPCs.
 	Calls func(rpc.Caller) rpc.Caller
 	// Fetches wraps the fetcher that followers use.
@@ -72,6 +75,9 @@ func (e Env) withDefaults() Env {
 	}
 	if e.Dial == nil {
 		e.Dial = (&rpc.Dialer{LookupHost: net.LookupHost, DialIP: new(net.Dialer).DialContext}).Dial
+	}
+	if e.LookupIP == nil {
+		e.LookupIP = net.DefaultResolver.LookupNetIP
 	}
 	if e.Calls == nil {
 		e.Calls = func(caller rpc.Caller) rpc.Caller { return caller }

@@ -15,14 +15,19 @@ func maxLogFiles(fdLimit int, l config.Lookup) int {
 	return n
 }
 
-// maxConnections returns the client connection limit; 0 means unlimited.
-func maxConnections(fdLimit int, l config.Lookup) int {
-	n := zeroIfUnlimited(config.MaxConnections.In(l))
+// clientDescriptors returns the number of descriptors that client connections may use; 0 means unlimited.
+func clientDescriptors(fdLimit int, l config.Lookup) int {
 	if fdLimit <= 0 {
-		return n
+		return 0
 	}
-	if left := fdLimit - fdLimit/4 - maxLogFiles(fdLimit, l); n == 0 || left < n {
-		return left
+	return fdLimit - fdLimit/4 - maxLogFiles(fdLimit, l)
+}
+
+// unauthenticatedPeers returns the limit on unauthenticated connections of the cluster, Serf or admin listener: at most
+// the given number, and little enough that a flood on all three leaves half of the reserve.
+func unauthenticatedPeers(fdLimit, most int) int {
+	if fdLimit <= 0 {
+		return most
 	}
-	return n
+	return min(most, max(fdLimit/24, 1))
 }

@@ -8,7 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -84,6 +84,7 @@ type Node struct {
 	disks            *diskmonitor.Monitor // keeps the log dirs from filling up
 	server           *server.Server
 	quotas           *quota.Manager
+	connections      connectionLimits
 	certs            listenerCerts
 	ops              *ops.Server
 	sasl             authentication
@@ -108,6 +109,8 @@ func New(static config.Map, env Env) (*Node, error) {
 		store: metadata.NewStore(),
 	}
 	n.random = newRandom(n.env.Rand)
+	n.connections.unresolved = make(chan struct{}, 1)
+	n.connections.addresses = make(map[string][]netip.Addr)
 	n.setNotReady("broker is starting: checking directories")
 	var err error
 	if n.endpoints, err = config.ParseEndpoints(n.static); err != nil {
@@ -263,9 +266,7 @@ func (n *Node) configure(_, next *metadata.Image, delta *metadata.Delta) {
 	default:
 	}
 	n.dirs.SetProducerExpiry(config.ProducerIDExpirationMs.In(cfg))
-	n.server.SetConnectionLimits(maxConnections(n.env.Files, cfg),
-		zeroIfUnlimited(config.MaxConnectionsPerIP.In(cfg)))
-	n.quotas.SetConnectionRate(config.MaxConnectionCreationRate.In(cfg))
+	n.applyConnectionLimits()
 	n.certs.notify()
 	n.setLogLevel(next)
 	n.dirs.Moves.Set(config.ReplicaAlterLogDirsIoMaxBytesPerSecond.In(cfg))
@@ -293,14 +294,6 @@ func (n *Node) metadataDir() string {
 }
 
 func (n *Node) raftDir() string { return filepath.Join(n.metadataDir(), raft.DirName) }
-
-// zeroIfUnlimited converts Kafka's "no limit", the largest INT, to 0.
-func zeroIfUnlimited(limit int) int {
-	if limit >= math.MaxInt32 {
-		return 0
-	}
-	return limit
-}
 
 // socketBuffer returns the configured socket buffer size, or 0 if it is not set. Kafka's default of 100 KiB performs
 // worse than the operating system's autotuning.

@@ -22,6 +22,7 @@ func (n *Node) serveOps(comps *components) error {
 	opt := ops.Options{
 		Listen: n.env.Listen, Metrics: n.metrics.Handler(), Ready: n.checkReady,
 		Pprof: config.AdminPprofEnable.In(n.static), Log: n.env.Logger, Mount: n.env.Mount,
+		MaxConnections: unauthenticatedPeers(n.env.Files, 256), Reporter: n.newReporter(),
 	}
 	if err := n.secureOps(comps, &opt); err != nil {
 		return err

@@ -115,6 +115,7 @@ func (p *peers) open(comps *components, directory protocol.UUID) error {
 		Listener: p.listener, Dial: p.n.env.Dial, Credentials: credentials, Store: p.n.store,
 		Address: p.addressOfNode, OnPeerLost: p.suspect, Logger: p.n.env.Logger, Metrics: &p.n.metrics.RPC,
 		Generation: p.n.generation.Name, UnencryptedFetch: !config.ClusterReplicationEncryption.In(p.n.static),
+		Limits: rpc.Limits{Handshakes: unauthenticatedPeers(p.n.env.Files, 512)}, Reporter: p.n.newReporter(),
 	})
 	p.n.transport = struct {
 		rpc.Caller
@@ -221,7 +222,7 @@ func (p *peers) startMembership(comps *components) error {
 	ip := serf.AdvertiseIP(host, p.gossip, p.n.env.Logger)
 	p.serf, err = serf.Start(serf.Options{
 		Transport: p.gossip, AdvertiseIP: ip, Keys: gossipKeys(p.secrets),
-		Join: p.conf.Join,
+		Join: p.conf.Join, MaxConnections: unauthenticatedPeers(p.n.env.Files, 256), Reporter: p.n.newReporter(),
 		Self: serf.Node{
 			Directory: p.self.Directory, ID: int32(p.n.store.Self()),
 			// A restarted member must be recognizable as one even while its cluster has no quorum.

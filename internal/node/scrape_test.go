@@ -181,6 +181,7 @@ func TestScrapeHasEveryMetric(t *testing.T) {
 			t.Fatal(err)
 		}
 		n.disks.Pass(t.Context())
+		n.newReporter().CountOnly("serf", "packet") // TestFloodDisplacesOnlyItself causes real rejections
 
 		exposed := scrape(t, n).names()
 		maps.Copy(exposed, scrape(t, runWithSASLSSL(t)).names())

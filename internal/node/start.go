@@ -25,10 +25,14 @@ import (
 //
 //   - A port conflict leaves no directory behind.
 //   - Directories of another node are rejected before anything is written.
+//     The audit log file and its directory are exempt from both rules, because every listener writes to it.
 //   - Nothing acts on stale metadata from an earlier run. Logs open without roles, and no partition is led until the
 //     node has caught up with the cluster and registered.
 func (n *Node) start(ctx context.Context, comps *components) error {
 	if err := n.loadCertificates(comps); err != nil {
+		return err
+	}
+	if err := n.openAuditLog(comps); err != nil {
 		return err
 	}
 	if err := n.serveOps(comps); err != nil {
@@ -37,7 +41,7 @@ func (n *Node) start(ctx context.Context, comps *components) error {
 	if err := n.loadSASL(ctx, comps); err != nil {
 		return err
 	}
-	if err := n.openAuditLog(comps); err != nil {
+	if err := n.lookUpOverrides(ctx, n.static); err != nil {
 		return err
 	}
 	if err := n.bind(comps); err != nil {
@@ -112,16 +116,13 @@ func (n *Node) bind(comps *components) (err error) {
 	n.quotas = quota.NewManager(config.QuotaBursts(cfg))
 	n.server, err = server.Listen(server.Options{
 		Bind: n.env.Bind, Listen: n.env.Listen, Listeners: n.serverListeners(),
-		ChargeConnection: n.quotas.ChargeConnection,
-		Metrics:          &n.metrics.Server, Log: n.env.Logger,
+		ChargeConnection: n.quotas.ChargeConnection, Reporter: n.newReporter(),
+		Metrics: &n.metrics.Server, Log: n.env.Logger,
 		Limits: server.Limits{
-			MaxConnections:      maxConnections(n.env.Files, cfg),
-			MaxConnectionsPerIP: zeroIfUnlimited(config.MaxConnectionsPerIP.In(cfg)),
-			MaxRequestBytes:     int32(config.SocketRequestMaxBytes.In(cfg)),
-			MaxInFlightBytes:    requestMemory(n.env.Memory, n.static),
-			IdleTimeout:         config.ConnectionsMaxIdleMs.In(cfg),
-			AuthTimeout:         config.ConnectionAuthenticationTimeoutMs.In(cfg),
-			MaxUnauthenticated:  config.MaxUnauthenticatedConnections.In(cfg),
+			MaxRequestBytes:  int32(config.SocketRequestMaxBytes.In(cfg)),
+			MaxInFlightBytes: requestMemory(n.env.Memory, n.static),
+			IdleTimeout:      config.ConnectionsMaxIdleMs.In(cfg),
+			AuthTimeout:      config.ConnectionAuthenticationTimeoutMs.In(cfg),
 		},
 		SendBuffer:    socketBuffer(config.SocketSendBufferBytes, cfg),
 		ReceiveBuffer: socketBuffer(config.SocketReceiveBufferBytes, cfg),
@@ -311,6 +312,8 @@ func (n *Node) serve(ctx context.Context, comps *components) error {
 		return err
 	}
 	n.logAuthorizerProblems()
+	n.updateOverrides(ctx) // a name in a dynamic config must not keep the broker from starting
+	comps.add("connection limit overrides", n.watchOverrides, nil)
 	if err := n.server.Open(); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 // Package ops implements the admin HTTP endpoint: metrics, health checks, profiles and mounted handlers.
 //
-// Only a mounted handler may change state. The number of connections is bounded, and stalled connections time out.
+// Only a mounted handler may change state. Connections are bounded without delaying health checks, and stalled ones
+// time out.
 package ops
 
 import (
@@ -14,12 +15,13 @@ import (
 	"net"
 	"net/http"
 	"net/http/pprof"
+	"os"
 	"time"
+
+	"github.com/travisjeffery/jocko/internal/admission"
 )
 
 const (
-	// maxConnections is ample for monitoring systems and a few operators.
-	maxConnections = 128
 	// maxHeaderBytes is far above what a browser or a scraper sends.
 	maxHeaderBytes = 32 << 10
 
@@ -41,6 +43,9 @@ type Options struct {
 	Pprof bool // serve /debug/pprof
 	Log   *slog.Logger
 	Mount map[string]http.Handler // additional http.ServeMux patterns, such as the console's
+	// MaxConnections limits the connections without credentials; default 256. Half as many more may have credentials.
+	MaxConnections int
+	Reporter       *admission.Reporter // may be nil
 
 	TLS *tls.Config // nil serves plain HTTP
 	// RequireCertificate and Credentials, if set, protect every path except /healthz and /readyz. They are called for
@@ -62,15 +67,16 @@ func Listen(opt Options) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", cmp.Or(opt.AddrName, "admin.listener"), opt.Addr, err)
 	}
-	limited := newLimitListener(l, maxConnections)
-	l = limited
+	l = newAdmittingListener(l, opt)
 	if opt.TLS != nil {
 		l = tls.NewListener(l, opt.TLS)
 	}
 	return &Server{
 		listener: l,
 		http: &http.Server{
-			Handler:           limited.limitKeepAlive(handler(opt)),
+			Handler:           handler(opt),
+			ConnContext:       withConn,
+			ConnState:         refundIdle,
 			ReadTimeout:       readTimeout,
 			ReadHeaderTimeout: readTimeout,
 			WriteTimeout:      writeTimeout,
@@ -122,7 +128,9 @@ func handler(opt Options) http.Handler {
 	})
 	if opt.Pprof {
 		mux.HandleFunc("GET /debug/pprof/", pprof.Index)
-		mux.HandleFunc("GET /debug/pprof/cmdline", pprof.Cmdline)
+		mux.HandleFunc("GET /debug/pprof/cmdline", func(w http.ResponseWriter, _ *http.Request) {
+			writeText(w, http.StatusOK, os.Args[0]) // the arguments may hold secrets
+		})
 		mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
 		mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
 		mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
@@ -134,12 +142,16 @@ func handler(opt Options) http.Handler {
 		switch {
 		case r.URL.EscapedPath() == "/healthz" || r.URL.EscapedPath() == "/readyz": // probes have no credentials
 		case opt.RequireCertificate != nil && opt.RequireCertificate() && (r.TLS == nil || len(r.TLS.VerifiedChains) == 0):
+			ReportRejection(r, "certificate")
 			writeText(w, http.StatusForbidden, "a client certificate is required")
 			return
 		case opt.Credentials != nil && !opt.Credentials().Match(r):
+			ReportRejection(r, "credentials")
 			w.Header()["Www-Authenticate"] = []string{`Basic realm="jocko"`, `Bearer realm="jocko"`}
 			writeText(w, http.StatusUnauthorized, "missing or invalid credentials")
 			return
+		case opt.Credentials != nil || r.TLS != nil && len(r.TLS.VerifiedChains) > 0:
+			SetAuthenticated(r)
 		}
 		mux.ServeHTTP(w, r)
 	})

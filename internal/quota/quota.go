@@ -6,6 +6,7 @@
 package quota
 
 import (
+	"cmp"
 	"hash/maphash"
 	"iter"
 	"maps"
@@ -29,7 +30,7 @@ type Manager struct {
 	burst, mutationBurst time.Duration
 
 	limits atomic.Pointer[[numKinds]map[scope]float64] // per second, in the unit of Charge; nil without quotas
-	accept atomic.Pointer[Bucket]                      // max.connection.creation.rate; nil if unlimited
+	accept atomic.Pointer[connectionRates]             // nil before SetConnectionRates
 
 	seed    maphash.Seed
 	mu      sync.Mutex
@@ -148,27 +149,54 @@ func (m *Manager) getBucket(key bucketKey, limit float64) *Bucket {
 	return m.buckets[key]
 }
 
-// SetConnectionRate sets max.connection.creation.rate, in connections per second. math.MaxInt32 means no limit, and 0
-// acts as 1.
-func (m *Manager) SetConnectionRate(rate int) {
-	limit := float64(max(rate, 1))
-	if rate == math.MaxInt32 {
-		m.accept.Store(nil)
-	} else if b := m.accept.Load(); b == nil || b.limit != limit {
-		m.accept.Store(newBucket(limit, m.burst))
+// connectionRates holds the buckets of max.connection.creation.rate. It is immutable.
+type connectionRates struct {
+	broker    *Bucket
+	listeners map[string]*Bucket
+	protected string
+}
+
+// SetConnectionRates sets max.connection.creation.rate for the broker and for each listener, in connections per second
+// (KIP-612). math.MaxInt32 means no limit, and 0 acts as 1. The protected listener, if any, is subject only to its own
+// rate. It must not be called concurrently with itself.
+func (m *Manager) SetConnectionRates(broker int, listeners map[string]int, protected string) {
+	previous := cmp.Or(m.accept.Load(), new(connectionRates))
+	next := &connectionRates{m.updateRate(previous.broker, broker), make(map[string]*Bucket), protected}
+	for name, rate := range listeners {
+		next.listeners[name] = m.updateRate(previous.listeners[name], rate)
 	}
+	m.accept.Store(next)
+}
+
+// updateRate returns a bucket for a connection rate. If that has not changed it returns b, which keeps its usage.
+func (m *Manager) updateRate(b *Bucket, rate int) *Bucket {
+	switch limit := float64(max(rate, 1)); {
+	case rate == math.MaxInt32:
+		return nil
+	case b == nil || b.limit != limit:
+		return newBucket(limit, m.burst)
+	}
+	return b
 }
 
 // ChargeConnection records a new connection. If the address has exceeded its quota, ok is false and nothing is
-// charged. Otherwise delay is how long to wait before serving it, to stay within the broker's connection rate.
-func (m *Manager) ChargeConnection(ip netip.Addr) (delay time.Duration, ok bool) {
+// charged. Otherwise delay is how long to wait before serving it, to stay within the rates of the broker and listener.
+func (m *Manager) ChargeConnection(listener string, ip netip.Addr) (delay time.Duration, ok bool) {
 	if m.Active() {
 		if b := m.Find(Connection, ip.WithZone("").String(), ""); b.Charge(1) > 0 {
 			b.Charge(-1)
 			return 0, false
 		}
 	}
-	return m.accept.Load().Charge(1), true
+	rates := m.accept.Load()
+	if rates == nil {
+		return 0, true
+	}
+	delay = rates.listeners[listener].Charge(1)
+	if listener != rates.protected {
+		delay = max(delay, rates.broker.Charge(1))
+	}
+	return delay, true
 }
 
 // A Bucket tracks the usage of the clients that share a quota. A nil Bucket is unlimited.

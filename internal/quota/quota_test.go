@@ -100,7 +100,7 @@ func TestConnectionRate(t *testing.T) {
 		accepted := make(map[string]int)
 		for range 10_000 {
 			for _, ip := range []string{"10.0.0.1", "10.0.0.2", "10.0.0.3"} {
-				if _, ok := m.ChargeConnection(netip.MustParseAddr(ip)); ok {
+				if _, ok := m.ChargeConnection("PLAINTEXT", netip.MustParseAddr(ip)); ok {
 					accepted[ip]++
 				}
 			}

@@ -9,6 +9,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/admission"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/timing"
 )
@@ -33,56 +34,91 @@ func (p *Transport) accept() error {
 			continue
 		}
 		backoff = initialBackoff
-		nc = &bufferedConn{Conn: nc}
-		if !p.trackConn(nc) {
-			continue
-		}
-		if dropped := p.handshakes.add(nc); dropped != nil {
-			_ = dropped.Close()
-		}
-		p.spawn(func() {
-			defer p.closeConn(nc)
-			p.handleConn(nc)
-		})
+		p.admit(nc)
 	}
 }
 
+// ListenerName identifies the inter-node listener in reports of rejected connections.
+const ListenerName = "cluster"
+
+// Limits on what peers may send before they have authenticated, in bytes.
+const (
+	maxHandshakeBytes    = 64 << 10 // each; allows a long certificate chain
+	maxAllHandshakeBytes = 4 << 20
+)
+
+// admit starts serving a new connection. Above Limits.Handshakes, it evicts another that has not authenticated.
+func (p *Transport) admit(nc net.Conn) {
+	socket := &bufferedConn{Conn: nc}
+	var err error
+	socket.slot, err = p.limiter.Admit(p.base, admission.Candidate{
+		Listener: ListenerName, Peer: nc.RemoteAddr(), Evict: func() { _ = nc.Close() },
+	})
+	if err != nil || !p.trackConn(socket) {
+		socket.slot.Release()
+		_ = nc.Close()
+		return
+	}
+	p.spawn(func() {
+		defer p.closeConn(socket)
+		defer socket.slot.Release()
+		p.handleConn(socket)
+	})
+}
+
 // handleConn authenticates an accepted connection and serves it.
-func (p *Transport) handleConn(nc net.Conn) {
-	conn := tls.Server(nc, p.server)
+func (p *Transport) handleConn(socket *bufferedConn) {
+	conn := tls.Server(socket, p.server)
 	err := p.handshake(conn)
 	if err == nil {
-		defer p.stats.Accepted.Add(-1)
-		if p.stats.Accepted.Add(1) > int64(p.limits.Connections) {
-			err = reject(metrics.RejectedOverload, "limit of %d inter-node connections reached",
-				p.limits.Connections)
-		}
+		err = socket.slot.Authenticate()
 	}
-	switch {
-	case p.base.Err() != nil:
-	case err != nil:
-		p.recordRejection(nc.RemoteAddr().String(), err)
-	case conn.ConnectionState().NegotiatedProtocol == raftProtocol:
+	if p.base.Err() != nil {
+		return
+	}
+	if err != nil {
+		p.rejectAccepted(socket, err)
+		return
+	}
+	p.stats.Accepted.Add(1)
+	defer p.stats.Accepted.Add(-1)
+	if conn.ConnectionState().NegotiatedProtocol == raftProtocol {
 		p.serveStream(conn)
-	default:
+	} else {
 		p.serve(conn)
 	}
+}
+
+// rejectAccepted records why an accepted connection is closed before it was served.
+func (p *Transport) rejectAccepted(socket *bufferedConn, err error) {
+	evicted := !socket.slot.Release()
+	if evicted {
+		err = reject(metrics.RejectedOverload, "more than %d concurrent TLS handshakes, or too large ones; evicted one",
+			p.limits.Handshakes)
+	} else if errors.Is(err, admission.ErrAuthenticatedLimit) {
+		err = reject(metrics.RejectedOverload, "limit of %d inter-node connections reached", p.limits.Connections)
+	}
+	if r, ok := errors.AsType[rejection](err); ok && !evicted { // the limiter reports evictions
+		p.opt.Reporter.Report(ListenerName, socket.RemoteAddr(), r.reason.String())
+	}
+	p.recordRejection(socket.RemoteAddr().String(), err)
 }
 
 // handshake runs the server side of the TLS handshake and returns an error if the peer is rejected.
 func (p *Transport) handshake(conn *tls.Conn) error {
 	ctx, cancel := context.WithTimeout(p.base, p.limits.HandshakeTimeout)
 	defer cancel()
+	socket := conn.NetConn().(*bufferedConn)
 	err := conn.HandshakeContext(ctx)
+	if err == nil && socket.disclosure != disclosedInHandshake {
+		err = p.disclose(ctx, conn)
+	}
 	if err == nil {
-		err = p.admitPeer(conn)
+		err = p.admitPeer(conn, conn.ConnectionState().PeerCertificates)
 	}
 	if err != nil {
 		err = classifyHandshakeError(err)
-		drainForAlert(conn.NetConn(), err)
-	}
-	if !p.handshakes.remove(conn.NetConn()) {
-		return reject(metrics.RejectedOverload, "more than %d concurrent TLS handshakes; dropped the oldest", p.limits.Handshakes)
+		drainForAlert(socket, err)
 	}
 	return err
 }

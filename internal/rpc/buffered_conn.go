@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/admission"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -21,6 +22,10 @@ type bufferedConn struct {
 	net.Conn
 	in *bufio.Reader // used only by the reading goroutine; nil if unbuffered
 
+	// These are set only for accepted connections.
+	slot       *admission.Slot
+	disclosure disclosure
+
 	mu  sync.Mutex
 	out *protocol.Frame // write buffer; nil if unbuffered
 	n   int             // bytes buffered in out
@@ -30,10 +35,12 @@ type bufferedConn struct {
 func (w *bufferedConn) enableReadBuffer() { w.in = bufio.NewReaderSize(w.Conn, connBufferSize) }
 
 func (w *bufferedConn) Read(b []byte) (int, error) {
-	if w.in == nil {
-		return w.Conn.Read(b)
+	if w.in != nil {
+		return w.in.Read(b)
 	}
-	return w.in.Read(b)
+	n, err := w.Conn.Read(b)
+	w.slot.Charge(n)
+	return n, err
 }
 
 // bufferWrites buffers writes until flush.

@@ -13,6 +13,8 @@ import (
 type Credentials interface {
 	// certificate returns the certificate that this node presents.
 	certificate() (*tls.Certificate, error)
+	// placeholder returns a certificate for the same key that reveals nothing, or nil if certificate needs no protection.
+	placeholder() *tls.Certificate
 	// verify checks a peer's non-empty certificate chain, leaf first, and returns a rejection or nil.
 	verify(chain []*x509.Certificate) error
 }

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"crypto/tls"
 
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -22,3 +23,9 @@ func (p *Transport) CallOnFetchConnection(ctx context.Context, to metadata.Broke
 	}
 	return p.callLink(ctx, l, to, request)
 }
+
+// Certificate returns the certificate that credentials present to authenticated peers.
+func Certificate(c Credentials) (*tls.Certificate, error) { return c.certificate() }
+
+// Placeholder returns the certificate that credentials present to unauthenticated peers.
+func Placeholder(c Credentials) *tls.Certificate { return c.placeholder() }

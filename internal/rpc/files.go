@@ -132,6 +132,8 @@ func (f *files) reload() {
 
 func (f *files) certificate() (*tls.Certificate, error) { return &f.refresh().certificate, nil }
 
+func (f *files) placeholder() *tls.Certificate { return nil }
+
 // verify requires a server certificate on both sides. Every node is a server, and a client certificate from the same
 // CA must not grant access.
 func (f *files) verify(chain []*x509.Certificate) error {

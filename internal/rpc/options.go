@@ -6,6 +6,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/admission"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/metrics"
 )
@@ -26,6 +27,7 @@ type Options struct {
 	OnPeerLost func(metadata.BrokerID)
 	Logger     *slog.Logger
 	Metrics    *metrics.RPC
+	Reporter   *admission.Reporter // may be nil
 	Limits     Limits
 	// UnencryptedFetch lets Fetch requests and responses bypass TLS once the connection is authenticated. It applies
 	// only between two nodes that both set it.

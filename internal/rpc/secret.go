@@ -75,10 +75,11 @@ func (a authority) issue(node string, key ed25519.PrivateKey, now time.Time) (*t
 
 // Secrets implements Credentials derived from cluster.secret.
 type Secrets struct {
-	noSecret authority // the CA of nodes without a secret
-	node     string
-	key      ed25519.PrivateKey
-	now      func() time.Time
+	noSecret  authority // the CA of nodes without a secret
+	node      string
+	key       ed25519.PrivateKey
+	now       func() time.Time
+	anonymous *tls.Certificate // self-signed with key
 
 	mu       sync.Mutex
 	accepted []authority      // the first issues this node's certificates
@@ -86,8 +87,8 @@ type Secrets struct {
 	issued   time.Time        // when current was made
 }
 
-// FromSecret returns credentials derived from a shared secret. The secret must be long and random, because anyone
-// who can reach the port can obtain a certificate and attack it offline. With an empty secret, connections are
+// FromSecret returns credentials derived from a shared secret. The secret must be long and random, because a
+// host that this node dials receives a certificate and can attack it offline. With an empty secret, connections are
 // encrypted but not authenticated.
 //
 // node is the name in this node's certificates. now is the wall clock: certificates are valid for a day and tolerate
@@ -106,6 +107,9 @@ func FromSecret(clusterSecret []byte, node string, now func() time.Time) (*Secre
 	// Use system randomness even in simulations: a key must never come from a seed.
 	if _, s.key, err = ed25519.GenerateKey(nil); err != nil {
 		return nil, fmt.Errorf("generate node key: %w", err)
+	}
+	if s.anonymous, err = (authority{key: s.key, name: placeholderIssuer}).issue("", s.key, time.Unix(1e9, 0)); err != nil {
+		return nil, err
 	}
 	return s, nil
 }
@@ -154,6 +158,13 @@ func (s *Secrets) certificate() (*tls.Certificate, error) {
 	return c, err
 }
 
+func (s *Secrets) placeholder() *tls.Certificate {
+	if s.authorities()[0].name == s.noSecret.name {
+		return nil
+	}
+	return s.anonymous
+}
+
 func (s *Secrets) verify(chain []*x509.Certificate) error {
 	c := chain[0]
 	if !s.Issued(c) {
@@ -175,7 +186,7 @@ func (s *Secrets) verify(chain []*x509.Certificate) error {
 // rejectUntrusted returns the rejection for a certificate that this CA did not sign.
 func (s *Secrets) rejectUntrusted(c *x509.Certificate) error {
 	switch name := c.Issuer.CommonName; {
-	case !strings.HasPrefix(name, authorityPrefix):
+	case !strings.HasPrefix(name, authorityPrefix) && name != placeholderIssuer:
 		return reject(metrics.RejectedCertificate, "peer certificate is not derived from a cluster.secret; issued by %q", name)
 	case s.authorities()[0].name == s.noSecret.name:
 		return reject(metrics.RejectedSecret, "peer has a cluster.secret but this node has none")

@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -34,9 +35,7 @@ func (p *Transport) serverConfig() *tls.Config {
 		NextProtos:             protocols,
 		ClientAuth:             tls.RequestClientCert, // verifyPeer rejects a missing certificate
 		SessionTicketsDisabled: true,                  // every connection is verified
-		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-			return p.opt.Credentials.certificate()
-		},
+		GetCertificate:         p.selectCertificate,
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 			if !slices.ContainsFunc(hello.SupportedProtos, func(name string) bool {
 				return slices.Contains(protocols, name)
@@ -45,16 +44,24 @@ func (p *Transport) serverConfig() *tls.Config {
 			}
 			return nil, nil
 		},
-		VerifyConnection: p.verifyPeer,
+		VerifyConnection: func(state tls.ConnectionState) error {
+			err := p.verifyPeer(state.PeerCertificates)
+			// A peer with a skewed clock has the secret. It is rejected after it has received this node's
+			// certificate, so that it can log the skew too.
+			if r, ok := errors.AsType[rejection](err); ok && r.reason == metrics.RejectedClock && p.concealsCertificate() {
+				return nil
+			}
+			return err
+		},
 	}
 }
 
 // verifyPeer authenticates the peer.
-func (p *Transport) verifyPeer(state tls.ConnectionState) error {
-	if len(state.PeerCertificates) == 0 {
+func (p *Transport) verifyPeer(chain []*x509.Certificate) error {
+	if len(chain) == 0 {
 		return reject(metrics.RejectedCertificate, "peer presented no certificate")
 	}
-	return p.opt.Credentials.verify(state.PeerCertificates)
+	return p.opt.Credentials.verify(chain)
 }
 
 // clientConfig returns the TLS config for outgoing connections. The server's certificate is verified after the
@@ -62,8 +69,8 @@ func (p *Transport) verifyPeer(state tls.ConnectionState) error {
 func (p *Transport) clientConfig(protocols []string) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
-		NextProtos:         protocols,
-		InsecureSkipVerify: true, // connect calls admitPeer
+		NextProtos:         append(slices.Clip(protocols), disclosureProtocol),
+		InsecureSkipVerify: true, // connect calls admitServer
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return p.opt.Credentials.certificate()
 		},
@@ -87,7 +94,7 @@ func (p *Transport) connect(ctx context.Context, addr string, protocols ...strin
 		return nil, net.ErrClosed
 	}
 	if err = conn.HandshakeContext(ctx); err == nil {
-		err = p.admitPeer(conn)
+		err = p.admitServer(ctx, conn)
 	}
 	if got := conn.ConnectionState().NegotiatedProtocol; err == nil && !slices.Contains(protocols, got) {
 		err = reject(metrics.RejectedProtocol, "peer does not support %s", strings.Join(protocols, " or "))

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/travisjeffery/jocko/internal/admission"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -33,7 +34,8 @@ type Transport struct {
 	handleFetch FetchHandler                // likewise
 	server      *tls.Config
 	memory      *semaphore.Weighted // limits.InFlightBytes
-	handshakes  pendingHandshakes
+	limiter     *admission.Limiter
+	older       olderPeers
 	rejections  rejectionLog
 
 	base  context.Context // canceled when the transport closes
@@ -64,7 +66,10 @@ func New(opt Options) *Transport {
 		nodes:    make(map[metadata.BrokerID]string),
 	}
 	p.memory = semaphore.NewWeighted(p.limits.InFlightBytes)
-	p.handshakes.init(p.limits.Handshakes)
+	p.limiter = admission.NewLimiter(admission.Limits{
+		Authenticated: p.limits.Connections, Unauthenticated: p.limits.Handshakes,
+		ConnectionBytes: maxHandshakeBytes, UnauthenticatedBytes: maxAllHandshakeBytes,
+	}, opt.Reporter)
 	p.server = p.serverConfig()
 	p.base, p.stop = context.WithCancel(context.Background())
 	return p
@@ -148,14 +153,13 @@ func (p *Transport) trackConn(nc net.Conn) bool {
 
 // admitPeer records and verifies the certificate of a completed handshake. Recording first ensures that either this check or a
 // concurrent CloseUntrusted sees a change of credentials.
-func (p *Transport) admitPeer(conn *tls.Conn) error {
-	state := conn.ConnectionState()
+func (p *Transport) admitPeer(conn *tls.Conn, chain []*x509.Certificate) error {
 	p.mu.Lock()
-	if _, open := p.conns[conn.NetConn()]; open && len(state.PeerCertificates) > 0 {
-		p.conns[conn.NetConn()] = state.PeerCertificates[0]
+	if _, open := p.conns[conn.NetConn()]; open && len(chain) > 0 {
+		p.conns[conn.NetConn()] = chain[0]
 	}
 	p.mu.Unlock()
-	return p.verifyPeer(state)
+	return p.verifyPeer(chain)
 }
 
 // CloseUntrusted closes the connections whose peer's certificate is no longer trusted. Legitimate peers reconnect.

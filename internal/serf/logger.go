@@ -35,8 +35,6 @@ func (w *logWriter) Write(p []byte) (int, error) {
 
 // messageRewriter replaces library messages with text that an operator can act on.
 var messageRewriter = strings.NewReplacer(
-	"failed to receive: no installed keys could decrypt the message",
-	"rejected message from a node with a different cluster.secret or an unknown sender",
 	"Failed push/pull merge: ", "",
 )
 

@@ -22,6 +22,7 @@ import (
 	"github.com/hashicorp/memberlist"
 	hserf "github.com/hashicorp/serf/serf"
 
+	"github.com/travisjeffery/jocko/internal/admission"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -47,6 +48,9 @@ type Options struct {
 	OnChange  func()
 	OnFailure func(Node)
 	Log       *slog.Logger
+	// MaxConnections limits the incoming streams that have not authenticated, and likewise those that have; default 256.
+	MaxConnections int
+	Reporter       *admission.Reporter // may be nil
 }
 
 // Serf is this node's gossip agent.
@@ -109,15 +113,14 @@ func Start(o Options) (*Serf, error) {
 	c.Merge = s
 	c.LogOutput, c.Logger = nil, log.New(newLogWriter(o.Log), "", 0)
 	m := memberlist.DefaultLANConfig()
-	m.Transport = o.Transport
 	var err error
 	if len(o.Keys) > 0 {
 		if s.keyring, err = memberlist.NewKeyring(o.Keys, o.Keys[0]); err != nil {
 			return nil, errors.Join(fmt.Errorf("gossip: %w", err), o.Transport.Shutdown())
 		}
 		m.Keyring = s.keyring
-		m.Transport = filterVersions(o.Transport, c.Logger)
 	}
+	m.Transport = newGuard(o, s.keyring, c.Logger)
 	m.TCPTimeout = streamTimeout
 	m.EnableCompression = false // messages are only a few bytes long
 	m.LogOutput, m.Logger = nil, c.Logger

@@ -1,19 +1,21 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
-	"net/netip"
+	"slices"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/admission"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/timing"
 )
 
-// accept accepts connections on one listener until ctx ends. As in Kafka, it blocks at max.connections until a
-// connection closes, and closes new connections that exceed max.connections.per.ip.
+// accept accepts connections on one listener until ctx ends.
 func (s *Server) accept(ctx context.Context, l *listener) error {
 	var backoff time.Duration
 	for {
@@ -37,143 +39,106 @@ func (s *Server) accept(ctx context.Context, l *listener) error {
 		}
 		backoff = 0
 		l.stats.Accepted.Inc()
-		if !s.limitRate(ctx, l, nc) || !s.admit(ctx, l, nc) {
-			_ = nc.Close()
-			continue
-		}
-		s.setBuffers(nc)
-		ip := addrOf(nc)
-		c, err := s.add(l, nc)
+		c, err := s.admit(ctx, l, nc)
 		if err != nil {
 			_ = nc.Close()
-			s.releaseSlot(l, ip)
 			continue
 		}
-		go func() {
-			c.serve()
-			s.releaseSlot(l, ip)
-		}()
+		go c.serve()
 	}
 }
 
-// limitRate applies the connection rate limits (KIP-612). It returns false if the client's address has exceeded its
-// quota or ctx ends.
-func (s *Server) limitRate(ctx context.Context, l *listener, nc net.Conn) bool {
-	if s.opt.ChargeConnection == nil {
-		return true
+// admit applies the connection limits and registers the connection. As in Kafka, it waits at max.connections and
+// max.connection.creation.rate, and fails at the limits of the client's address. It also fails if ctx ends.
+func (s *Server) admit(ctx context.Context, l *listener, nc net.Conn) (*Conn, error) {
+	if err := s.limiter.CheckAddress(l.Name, nc.RemoteAddr()); err != nil {
+		l.stats.CountClose(metrics.RejectedIP)
+		return nil, err
 	}
-	delay, ok := s.opt.ChargeConnection(addrOf(nc))
+	if err := s.limitRate(ctx, l, nc); err != nil {
+		return nil, err
+	}
+	s.setBuffers(nc)
+	c := newConn(s, l, nc)
+	var err error
+	c.slot, err = s.limiter.Admit(ctx, admission.Candidate{
+		Listener: l.Name, Peer: nc.RemoteAddr(), Authenticated: !c.unauthenticated.Load(), Evict: c.evict,
+		OnBlocked: func() { s.reportBlocked(l) },
+	})
+	if errors.Is(err, admission.ErrAddressLimit) {
+		l.stats.CountClose(metrics.RejectedIP)
+	}
+	if err != nil {
+		c.cancel()
+		return nil, err
+	}
+	return c, s.add(c)
+}
+
+func (s *Server) reportBlocked(l *listener) {
+	l.stats.Blocked.Inc()
+	if suppressed, ok := l.allowLog(blockedLog); ok {
+		s.opt.Log.Warn("max.connections reached; not accepting connections until one closes", "listener", l.Name,
+			"suppressed", suppressed)
+	}
+}
+
+var errConnectionRate = errors.New("connection_creation_rate exceeded")
+
+// limitRate applies the connection rate limits (KIP-612). It fails if the client's address has exceeded its quota or
+// ctx ends.
+func (s *Server) limitRate(ctx context.Context, l *listener, nc net.Conn) error {
+	if s.opt.ChargeConnection == nil {
+		return nil
+	}
+	delay, ok := s.opt.ChargeConnection(l.Name, admission.AddressOf(nc.RemoteAddr()))
 	if !ok {
 		l.stats.CountClose(metrics.RejectedRate)
-		s.opt.Log.Debug("connection rejected: connection_creation_rate exceeded", "listener", l.Name,
-			"address", nc.RemoteAddr())
+		s.opt.Reporter.Report(l.Name, nc.RemoteAddr(), metrics.RejectedRate.String())
+		return errConnectionRate
 	}
 	if delay == 0 {
-		return ok
+		return nil
 	}
 	select {
 	case <-time.After(delay):
-		return true
+		return nil
 	case <-ctx.Done():
-		return false
+		return ctx.Err()
 	}
 }
 
-// releaseSlot releases the slot that admit reserved.
-func (s *Server) releaseSlot(l *listener, ip netip.Addr) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	l.open--
-	if s.perIP[ip]--; s.perIP[ip] <= 0 {
-		delete(s.perIP, ip)
-	}
-	s.signalLocked()
+// SetConnectionLimits replaces Limits.Connections. As in Kafka, a lower limit for the whole broker closes the least
+// recently used connections, and the other limits apply only to new ones.
+func (s *Server) SetConnectionLimits(limits admission.Limits) {
+	limits.UnauthenticatedBytes = unauthenticatedMemory
+	s.limiter.SetLimits(limits)
 }
 
-// admit reserves a slot for a connection, taking that of the oldest unauthenticated connection or else waiting if the
-// broker or listener is at its limit. It returns false if the per-IP limit is reached or ctx ends.
-func (s *Server) admit(ctx context.Context, l *listener, nc net.Conn) bool {
-	ip := addrOf(nc)
-	blocked := false
-	for {
-		s.mu.Lock()
-		if s.perIP[ip] >= s.maxPerIP(ip) {
-			s.mu.Unlock()
-			l.stats.CountClose(metrics.RejectedIP)
-			s.opt.Log.Debug("connection rejected: max.connections.per.ip reached", "listener", l.Name,
-				"address", ip)
-			return false
+// closeExcess closes the least recently used connections while there are more than max.connections (KIP-402).
+func (s *Server) closeExcess() {
+	n, protected := s.limiter.Excess()
+	if n == 0 {
+		return
+	}
+	lastUsed := make(map[*Conn]int64)
+	s.forEachConn(func(c *Conn) {
+		if c.listener.Name == protected {
+			return
 		}
-		if evicted, ok := s.findSlotLocked(l); ok {
-			l.open++
-			s.perIP[ip]++
-			s.mu.Unlock()
-			if evicted != nil {
-				evicted.evict()
-			}
-			return true
+		lastUsed[c] = c.active.Load()
+		if c.unauthenticated.Load() {
+			lastUsed[c] = 0
 		}
-		changed := s.changed
-		s.mu.Unlock()
-		if !blocked {
-			blocked = true
-			l.stats.Blocked.Inc()
-			s.opt.Log.Warn("max.connections reached; not accepting connections until one closes", "listener",
-				l.Name)
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return false
+	})
+	byUse := func(a, b *Conn) int { return cmp.Or(cmp.Compare(lastUsed[a], lastUsed[b]), cmp.Compare(a.id, b.id)) }
+	for _, c := range slices.SortedFunc(maps.Keys(lastUsed), byUse) {
+		if n > 0 && c.slot.Release() {
+			n--
+			s.opt.Reporter.Report(c.listener.Name, c.nc.RemoteAddr(), metrics.ClosedExcess.String())
+			go c.close(metrics.ClosedExcess, nil) // may wait for a sendfile; see CloseBlocked
 		}
 	}
-}
-
-// findSlotLocked reports whether l can take another connection. If evicted is set, the caller must evict it.
-func (s *Server) findSlotLocked(l *listener) (evicted *Conn, ok bool) {
-	total := 0
-	for _, other := range s.listeners {
-		total += other.open
-	}
-	switch {
-	case l.MaxConnections > 0 && l.open >= l.MaxConnections:
-		evicted = s.takeOldestLocked(l)
-	case s.limits.MaxConnections > 0 && total >= s.limits.MaxConnections:
-		evicted = s.takeOldestLocked(s.listeners...)
-	default:
-		return nil, true
-	}
-	return evicted, evicted != nil
-}
-
-const unlimited = int(^uint(0) >> 1)
-
-// SetConnectionLimits sets max.connections and max.connections.per.ip; 0 means no limit. Lower limits apply only to
-// new connections.
-func (s *Server) SetConnectionLimits(total, perIP int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.limits.MaxConnections, s.limits.MaxConnectionsPerIP = total, perIP
-	s.signalLocked()
-}
-
-func (s *Server) maxPerIP(ip netip.Addr) int {
-	if n, ok := s.limits.PerIP[ip]; ok {
-		return n
-	}
-	if s.limits.MaxConnectionsPerIP > 0 {
-		return s.limits.MaxConnectionsPerIP
-	}
-	return unlimited
-}
-
-// addrOf returns the peer's IP address, or the zero Addr if it has none.
-func addrOf(nc net.Conn) netip.Addr {
-	ap, err := netip.ParseAddrPort(nc.RemoteAddr().String())
-	if err != nil {
-		return netip.Addr{}
-	}
-	return ap.Addr().Unmap()
 }
 
 // setBuffers sets the socket buffer sizes, if configured. Package net enables TCP_NODELAY and keep-alive by default.

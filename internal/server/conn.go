@@ -2,7 +2,6 @@ package server
 
 import (
 	"cmp"
-	"container/list"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/admission"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -38,8 +38,8 @@ type Conn struct {
 	cancel   context.CancelFunc
 
 	unauthenticated atomic.Bool
-	acceptedAt      int64         // clock time; set only if the connection starts unauthenticated
-	listed          *list.Element // in listener.unauthenticated, or nil; guarded by Server.mu
+	acceptedAt      int64           // clock time
+	slot            *admission.Slot // nil after ServeConn
 
 	in     input
 	reads  transferMonitor
@@ -91,10 +91,8 @@ func newConn(s *Server, l *listener, nc net.Conn) *Conn {
 	}
 	if l.TLS != nil || l.RequireAuth {
 		c.unauthenticated.Store(true)
-		c.acceptedAt = int64(time.Since(s.clock.origin))
 	}
 	c.in.init(c)
-	c.active.Store(s.clock.now())
 	return c
 }
 

@@ -200,6 +200,7 @@ func (in *input) grow(f *protocol.Frame, n, size int) (*protocol.Frame, error) {
 	if f != nil {
 		held = len(f.Bytes())
 	}
+	in.c.slot.Charge(next - held)
 	err := in.claimMemory(int64(next - held))
 	if err == nil {
 		grown := protocol.GetFrame(next)

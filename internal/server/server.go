@@ -16,7 +16,6 @@
 package server
 
 import (
-	"container/list"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -30,6 +29,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/admission"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/throttle"
@@ -64,9 +64,8 @@ type After struct {
 
 // Listener is an address on which to accept connections.
 type Listener struct {
-	Name           string // "PLAINTEXT", as in listeners=PLAINTEXT://...
-	Addr           string // host:port; an empty host is all interfaces, port 0 any free one
-	MaxConnections int    // listener.name.<name>.max.connections; 0 means no per-listener limit
+	Name string // "PLAINTEXT", as in listeners=PLAINTEXT://...
+	Addr string // host:port; an empty host is all interfaces, port 0 any free one
 
 	// TLS enables TLS. The handshake completes before the first Handler.Start; until then the connection is
 	// unauthenticated.
@@ -92,7 +91,8 @@ type Options struct {
 	Limits    Limits
 	// ChargeConnection, if not nil, applies connection rate limits. If ok is false, the connection is closed.
 	// Otherwise the listener waits for delay before it serves the connection.
-	ChargeConnection func(netip.Addr) (delay time.Duration, ok bool)
+	ChargeConnection func(listener string, ip netip.Addr) (delay time.Duration, ok bool)
+	Reporter         *admission.Reporter // may be nil
 	Metrics          *metrics.Server
 	Log              *slog.Logger
 
@@ -103,10 +103,8 @@ type Options struct {
 
 // Limits bounds the resources that connections may use. A zero field means the default.
 type Limits struct {
-	MaxConnections      int                // max.connections; default unlimited
-	MaxConnectionsPerIP int                // max.connections.per.ip; default unlimited
-	PerIP               map[netip.Addr]int // max.connections.per.ip.overrides
-	MaxRequestBytes     int32              // socket.request.max.bytes; default 100 MiB
+	Connections     admission.Limits // default unlimited; the server sets the limits on bytes
+	MaxRequestBytes int32            // socket.request.max.bytes; default 100 MiB
 	// queued.max.request.bytes or else request.memory.max.bytes, across all connections; default 256 MiB
 	MaxInFlightBytes int64
 	// pending requests per connection; default 64
@@ -121,8 +119,6 @@ type Limits struct {
 	ShutdownTimeout time.Duration
 	// time from accept to authentication; default 10 s
 	AuthTimeout time.Duration
-	// unauthenticated connections on all listeners, beyond which the oldest is closed; default 2048
-	MaxUnauthenticated int
 }
 
 // MinRate is the minimum rate, in bytes per second, at which a transfer may outlast its timeout. It keeps a
@@ -141,7 +137,6 @@ func (l Limits) withDefaults() Limits {
 	orDefault(&l.StallTimeout, 50*time.Second)
 	orDefault(&l.ShutdownTimeout, 5*time.Second)
 	orDefault(&l.AuthTimeout, 10*time.Second)
-	orDefault(&l.MaxUnauthenticated, 2048)
 	return l
 }
 
@@ -160,6 +155,7 @@ type Server struct {
 	budget    budget
 	clock     clock
 
+	limiter               *admission.Limiter
 	unauthenticatedBudget budget
 	handshakes            handshakeSlots
 
@@ -171,10 +167,7 @@ type Server struct {
 
 	mu      sync.Mutex
 	conns   map[*Conn]struct{} // nil once draining has finished
-	perIP   map[netip.Addr]int // open connections by address
 	changed chan struct{}      // closed and replaced when a connection closes
-
-	unauthenticated int // total length of the listeners' lists
 }
 
 // listener is a bound Listener.
@@ -184,9 +177,6 @@ type listener struct {
 	socket Socket       // nil without Options.Bind
 	net    net.Listener // nil while connections are refused
 	stats  *metrics.Listener
-	open   int // guarded by Server.mu
-
-	unauthenticated list.List // of *Conn, oldest first; guarded by Server.mu
 
 	logLimiter *throttle.LogLimiter
 }
@@ -199,10 +189,11 @@ func Listen(opt Options) (*Server, error) {
 		opt:      opt,
 		limits:   opt.Limits.withDefaults(),
 		conns:    make(map[*Conn]struct{}),
-		perIP:    make(map[netip.Addr]int),
+		limiter:  admission.NewLimiter(admission.Limits{}, opt.Reporter),
 		changed:  make(chan struct{}),
 		stopping: make(chan struct{}),
 	}
+	s.SetConnectionLimits(s.limits.Connections)
 	s.budget.init(s.limits.MaxInFlightBytes, &opt.Metrics.InFlightBytes)
 	s.unauthenticatedBudget.init(unauthenticatedMemory, new(atomic.Int64))
 	s.handshakes.free = max(runtime.GOMAXPROCS(0)/2, 1)
@@ -364,8 +355,8 @@ var errStopped = errors.New("server is shutting down")
 func (s *Server) ServeConn(name string, nc net.Conn) error {
 	for _, l := range s.listeners {
 		if l.Name == name {
-			c, err := s.add(l, nc)
-			if err != nil {
+			c := newConn(s, l, nc)
+			if err := s.add(c); err != nil {
 				_ = nc.Close()
 				return err
 			}
@@ -376,39 +367,30 @@ func (s *Server) ServeConn(name string, nc net.Conn) error {
 	panic("BUG: no listener is named " + name)
 }
 
-// add registers a connection for sweeping and draining.
-func (s *Server) add(l *listener, nc net.Conn) (*Conn, error) {
-	c := newConn(s, l, nc)
+// add registers a connection for sweeping and draining, and starts its timeouts.
+func (s *Server) add(c *Conn) error {
+	c.acceptedAt = int64(time.Since(s.clock.origin))
+	c.active.Store(s.clock.now())
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	if s.conns == nil || s.draining.Load() {
-		s.mu.Unlock()
 		c.cancel()
-		return nil, errStopped
+		c.slot.Release()
+		return errStopped
 	}
 	s.conns[c] = struct{}{}
-	var evicted *Conn
-	if c.unauthenticated.Load() {
-		if s.unauthenticated >= s.limits.MaxUnauthenticated {
-			evicted = s.takeOldestLocked(s.listeners...)
-		}
-		c.listed = l.unauthenticated.PushBack(c)
-		s.unauthenticated++
-	}
-	s.mu.Unlock()
-	if evicted != nil {
-		evicted.evict()
-	}
-	l.stats.Open.Add(1)
-	return c, nil
+	c.listener.stats.Open.Add(1)
+	return nil
 }
 
 // remove unregisters a closed connection.
 func (s *Server) remove(c *Conn) {
 	c.listener.stats.Open.Add(-1)
+	c.reportFailure()
+	c.slot.Release()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, c)
-	s.unlistLocked(c)
 	s.signalLocked()
 }
 

@@ -14,10 +14,12 @@ func (s *Server) Stats() Stats {
 	out := Stats{MemoryLimit: s.budget.limit, MemoryWaiting: int(s.budget.waiting.Load())}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out.Unauthenticated = s.unauthenticated
 	for c := range s.conns {
 		out.Pending += int(c.pending.Load())
 		out.Queued += c.queued()
+		if c.unauthenticated.Load() {
+			out.Unauthenticated++
+		}
 	}
 	return out
 }

@@ -117,6 +117,7 @@ func (s *Server) sweep(ctx context.Context) {
 			return
 		}
 		now := s.clock.tick()
+		s.closeExcess()
 		var toClose, blocked []*Conn
 		s.mu.Lock()
 		for c := range s.conns {

@@ -169,6 +169,7 @@ func (t *tlsSession) readHandshake(p []byte) (int, error) {
 	}
 	n, err := t.readDirect(p[:min(len(p), maxHandshakeBytes-t.received)])
 	t.received += n
+	t.c.slot.Charge(n)
 	if err != nil {
 		return n, err
 	}

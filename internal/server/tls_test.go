@@ -20,6 +20,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/admission"
 	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -251,16 +252,12 @@ func TestAuthTimeout(t *testing.T) {
 
 // Stalled handshakes yield to a new client at each of the limits, and never displace an authenticated one.
 func TestStalledHandshakesAreEvicted(t *testing.T) {
-	for _, tc := range []struct {
-		limits      server.Limits
-		perListener int
-	}{
-		{server.Limits{MaxUnauthenticated: 3}, 0}, {server.Limits{MaxConnections: 4}, 0}, {server.Limits{}, 4},
+	for _, limits := range []admission.Limits{
+		{Unauthenticated: 3}, {Connections: 4}, {Descriptors: 4}, {PerListener: map[string]int{plaintext: 4}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			l, client := tlsListener(t)
-			l.MaxConnections = tc.perListener
-			s, network := runOnPipes(t, l, server.Options{Limits: tc.limits})
+			s, network := runOnPipes(t, l, server.Options{Limits: server.Limits{Connections: limits}})
 			began, established := time.Now(), tls.Client(network.dial(t, nil), client)
 			roundTrip(t, established, request(1, 8))
 			var stalled []net.Conn
@@ -277,7 +274,7 @@ func TestStalledHandshakesAreEvicted(t *testing.T) {
 			}
 			synctest.Wait()
 			if evicted, left := s.closed(metrics.ClosedEvicted), s.Stats().Unauthenticated; evicted != 8 || left != 2 || time.Since(began) > 0 {
-				t.Errorf("%+v: %d evicted and %d left after %v, want 8 and 2 at once", tc, evicted, left, time.Since(began))
+				t.Errorf("%+v: %d evicted and %d left after %v, want 8 and 2 at once", limits, evicted, left, time.Since(began))
 			}
 		})
 	}

@@ -6,51 +6,37 @@ import (
 	"github.com/travisjeffery/jocko/internal/metrics"
 )
 
-// unauthenticatedMemory is the request memory, in bytes, that all unauthenticated connections share. It is separate
-// from Limits.MaxInFlightBytes, so they cannot delay authenticated clients.
+// unauthenticatedMemory is the memory, in bytes, for the TLS handshakes and requests of all unauthenticated
+// connections. It is separate from Limits.MaxInFlightBytes, so they cannot delay authenticated clients. When it is
+// exhausted, the connections that hold the most are evicted.
 const unauthenticatedMemory = 16 << 20
 
 // SetAuthenticated lifts the limits on an unauthenticated connection; see Listener.RequireAuth. It may be called from
 // any goroutine, and must be called before the response that reports success is sent. Further calls have no effect.
 func (c *Conn) SetAuthenticated() {
-	if !c.unauthenticated.CompareAndSwap(true, false) {
+	// An evicted connection is being closed, and must not use the memory of authenticated ones meanwhile.
+	if c.slot.Authenticate() == nil {
+		c.unauthenticated.Store(false)
+	}
+}
+
+// reportFailure reports a closed connection that never authenticated, if it broke a rule. The limiter reports
+// evictions, and the handler failed logins.
+func (c *Conn) reportFailure() {
+	if !c.unauthenticated.Load() {
 		return
 	}
-	c.srv.mu.Lock()
-	defer c.srv.mu.Unlock()
-	c.srv.unlistLocked(c)
-}
-
-// unlistLocked removes c from the unauthenticated connections, if it is one.
-func (s *Server) unlistLocked(c *Conn) {
-	if c.listed != nil {
-		c.listener.unauthenticated.Remove(c.listed)
-		c.listed = nil
-		s.unauthenticated--
+	switch c.reason {
+	case metrics.ClosedAuthTimeout, metrics.ClosedHandshake, metrics.ClosedWrongProtocol, metrics.ClosedBadFrame,
+		metrics.ClosedBadRequest, metrics.ClosedSlow, metrics.ClosedStalled:
+		c.srv.opt.Reporter.Report(c.listener.Name, c.nc.RemoteAddr(), c.reason.String())
 	}
-}
-
-// takeOldestLocked unlists and returns the oldest unauthenticated connection of the listeners, or nil if they have
-// none. The caller must evict it.
-func (s *Server) takeOldestLocked(listeners ...*listener) *Conn {
-	var oldest *Conn
-	for _, l := range listeners {
-		if e := l.unauthenticated.Front(); e != nil {
-			if c := e.Value.(*Conn); oldest == nil || c.id < oldest.id {
-				oldest = c
-			}
-		}
-	}
-	if oldest != nil {
-		s.unlistLocked(oldest)
-	}
-	return oldest
 }
 
 // evict closes an unauthenticated connection in favor of a new one.
 func (c *Conn) evict() {
 	if suppressed, ok := c.listener.allowLog(evictionLog); ok {
-		c.srv.opt.Log.Warn("connection limit reached; closing the oldest unauthenticated connection",
+		c.srv.opt.Log.Warn("connection limit reached; closing an unauthenticated connection",
 			"listener", c.listener.Name, "address", c.nc.RemoteAddr(), "suppressed", suppressed)
 	}
 	c.close(metrics.ClosedEvicted, nil)
@@ -64,6 +50,7 @@ const (
 	protocolLog  = "protocol"
 	handshakeLog = "handshake"
 	evictionLog  = "eviction"
+	blockedLog   = "blocked"
 )
 
 // allowLog reports whether to log a line of the given kind now and, if so, how many were suppressed since the last one.

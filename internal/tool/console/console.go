@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/travisjeffery/jocko/internal/ops"
 	"github.com/travisjeffery/jocko/internal/throttle"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )
@@ -55,9 +56,11 @@ type Options struct {
 	HostsSetting string
 	// RejectProxied, if not empty, is the response to requests that evidently came through a reverse proxy.
 	RejectProxied string
-	Registry      *schemaregistry.Decoder // nil shows encoded records as bytes
-	Version       string                  // of Jocko
-	Log           *slog.Logger
+	// RejectPlainHTTP, if not empty, is the response to requests without TLS, unless they come directly from loopback.
+	RejectPlainHTTP string
+	Registry        *schemaregistry.Decoder // nil shows encoded records as bytes
+	Version         string                  // of Jocko
+	Log             *slog.Logger
 }
 
 // Console is the console's http.Handler.
@@ -65,8 +68,10 @@ type Console struct {
 	opt      Options
 	mux      *http.ServeMux
 	sessions *sessions
-	// requests bounds the requests in flight, including those that wait for another semaphore.
+	// requests bounds the requests in flight that have a session, including those that wait for another semaphore.
 	requests *semaphore.Weighted
+	// These keep one user from taking all of requests, and one address from filling the queue for logins.
+	userRequests, addressLogins shares
 	// Each kind of call has its own slots, so that slow calls do not delay the other kinds.
 	reads, writes, scans, downloads, logins, signOns *semaphore.Weighted
 	admin                                            *adminThrottle
@@ -103,7 +108,7 @@ func New(opt Options) *Console {
 func (c *Console) Close() { c.sessions.close() }
 
 // ServeHTTP implements http.Handler. It sets the security headers first, so that rejections have them too. Above
-// maxRequests it responds with status 503 at once and closes the connection, which leaves the admin endpoint's
+// a limit on requests it responds with status 503 at once and closes the connection, which leaves the admin endpoint's
 // connections to health checks and metrics.
 func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
@@ -121,16 +126,23 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, c.opt.RejectProxied, http.StatusForbidden)
 		return
 	}
+	if c.opt.RejectPlainHTTP != "" && r.TLS == nil && (!IsLoopback(r.RemoteAddr) || isProxied(r)) {
+		ops.ReportRejection(r, "plain_http")
+		http.Error(w, c.opt.RejectPlainHTTP, http.StatusForbidden)
+		return
+	}
 	if strings.HasPrefix(r.URL.Path, "/api/") && isCrossOrigin(r) {
 		writeError(w, statusErrorf(http.StatusForbidden, "cross-origin requests are not allowed"))
 		return
 	}
-	if !c.requests.TryAcquire(1) {
+	release, ok := c.admitRequest(r)
+	if !ok {
+		ops.ReportRejection(r, "overload")
 		h.Set("Connection", "close")
 		writeError(w, errBusy)
 		return
 	}
-	defer c.requests.Release(1)
+	defer release()
 	c.mux.ServeHTTP(w, r)
 }
 

@@ -4,12 +4,15 @@ import (
 	"context"
 	"net/http"
 	"runtime"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/travisjeffery/jocko/internal/ops"
 	"github.com/travisjeffery/jocko/internal/throttle"
 )
 
@@ -23,6 +26,9 @@ const (
 	maxDownloads = 2
 	maxLogins    = 2
 
+	maxUserRequests  = maxRequests / 2
+	maxAddressLogins = 8 // including those that wait
+
 	scanBytesPerSec = 64 << 20
 
 	// A byte of admin traffic costs the console and the brokers roughly 100 ns, so this is a tenth of each core.
@@ -31,6 +37,67 @@ const (
 	// While the traffic is above its limit, each call is charged this much in advance, so that calls start one at a time.
 	adminAdvanceBytes = 512 << 10
 )
+
+// loginPaths are the calls that can wait for a slot without having a session.
+var loginPaths = []string{"/api/login", "/api/sso-begin", "/api/sso-finish"}
+
+// shares counts the requests in flight by sender. The zero value is ready to use.
+type shares struct {
+	mu     sync.Mutex
+	counts map[string]int
+}
+
+// tryAcquire counts a request unless its sender is at the limit. If it succeeds, the caller must call release.
+func (s *shares) tryAcquire(sender string, limit int) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.counts[sender] >= limit {
+		return false
+	}
+	if s.counts == nil {
+		s.counts = make(map[string]int)
+	}
+	s.counts[sender]++
+	return true
+}
+
+func (s *shares) release(sender string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.counts[sender]--
+	if s.counts[sender] == 0 {
+		delete(s.counts, sender)
+	}
+}
+
+// admitRequest applies the limits on requests in flight. If ok is true, the caller must call release. A request without
+// a session takes nothing that users need: the admin endpoint limits it, and evicts its connection under pressure.
+func (c *Console) admitRequest(r *http.Request) (release func(), ok bool) {
+	s := c.sessions.find(r)
+	switch {
+	case slices.Contains(loginPaths, r.URL.Path):
+		address := hostName(r.RemoteAddr)
+		return func() { c.addressLogins.release(address) }, c.addressLogins.tryAcquire(address, maxAddressLogins)
+	case s == nil:
+		return func() {}, true
+	}
+	limit := maxUserRequests
+	if s == c.sessions.shared {
+		limit = maxRequests
+	}
+	if !c.userRequests.tryAcquire(s.owner, limit) {
+		return nil, false
+	}
+	if !c.requests.TryAcquire(1) {
+		c.userRequests.release(s.owner)
+		return nil, false
+	}
+	ops.SetAuthenticated(r)
+	return func() {
+		c.requests.Release(1)
+		c.userRequests.release(s.owner)
+	}, true
+}
 
 // adminThrottle limits the Kafka traffic other than fetches. Its size is a measure of the work that the console causes
 // which, unlike the duration of a call, does not grow while a broker is unresponsive.

@@ -1,0 +1,85 @@
+package config
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestUnenforcedRestrictionsStopStartup(t *testing.T) {
+	for setting, starts := range map[string]bool{
+		"client.quota.callback.class=com.example.Quotas":      false,
+		"quota.producer.default=1000":                         false,
+		"ssl.provider=BCJSSE":                                 false,
+		"ssl.provider=SunJSSE":                                true,
+		"listener.name.ssl.ssl.trustmanager.algorithm=Spiffe": false,
+		"ssl.trustmanager.algorithm=PKIX":                     true,
+		"ssl.crl.file=/revoked.pem":                           false,
+		"ldap.java.naming.provider.url=ldap://directory":      false,
+		"sasl.mechanism=PLAIN":                                true,
+		"max.connection.per.ip=5":                             false,
+		"max.connections.per.ip.overrides=10.0.0.0/8:0":       false,
+		"max.connections.per.ip.overrides=[::1]:0,app-1:5":    true,
+		"delete.topics.enable=false":                          false,
+		"listener.name.plaintext.max.connection=5":            false,
+		"listener.name.plaintext.max.connections.per.ip=5":    false,
+		"listener.name.plaintext.socket.request.max.bytes=9":  false,
+		"listener.name.plaintext.num.network.threads=5":       true,
+		"ssl.client.auth=required":                            false,
+		"listener.name.plaintext.ssl.client.auth=required":    false,
+		"listener.name.admin.ssl.client.auth=required":        false,
+	} {
+		name, _, _ := strings.Cut(setting, "=")
+		_, _, err := Load(Input{File: []byte("node.id=1\n" + setting), FileName: "f"})
+		if (err == nil) != starts || err != nil && !strings.Contains(err.Error(), name) {
+			t.Errorf("%s: got error %v, want starts=%v", setting, err, starts)
+		}
+	}
+}
+
+// Whichever key holds a secret within its value, neither an error nor a description contains it.
+func TestSecretsWithinValuesAreRedacted(t *testing.T) {
+	const secret = "s3cr3tS3cr3tS3cr3t"
+	check := func(name string, texts ...any) {
+		t.Helper()
+		for _, text := range texts {
+			if err, ok := text.(error); ok {
+				text = err.Error()
+			}
+			if value, ok := text.(*string); ok && value != nil {
+				text = *value
+			}
+			if s, _ := text.(string); strings.Contains(s, secret) {
+				t.Errorf("%s: %s", name, s)
+			}
+		}
+	}
+	for _, value := range []string{"https://u:" + secret + "@host/p", "https://host/p?key=" + secret, "M required password=" + secret} {
+		values := make(Map)
+		for k := range Brokers.All() {
+			values[k.Name] = value
+			values["listener.name.plaintext."+k.Name] = value
+			_, err := checkSettings(Map{k.Name: value}, nil)
+			check(k.Name, err, CheckBroker(Map{k.Name: value}, true))
+		}
+		for _, e := range append(DescribeBroker(NewBroker(values)), DescribeClusterDefault(values)...) {
+			check(e.Name, e.Value)
+			for _, synonym := range e.Synonyms {
+				check(e.Name, synonym.Value)
+			}
+		}
+	}
+	for _, in := range []Input{
+		{Overrides: []string{"cluster.secrte=" + secret}},
+		{Overrides: []string{"cluster.secret:" + secret}},
+		{Overrides: []string{"client.telemetry.otlp.endpoint=u:" + secret + "@host"}},
+		{File: []byte(secret + "\n")},
+		{File: []byte("node.id=1\n" + secret + "\n")},
+		{File: []byte("ssl.keystore.key=-----BEGIN PRIVATE KEY-----\n" + secret + ".\n-----END PRIVATE KEY-----\n")},
+	} {
+		_, notices, err := Load(in)
+		check("Load", err)
+		for _, n := range notices {
+			check("notice", n.Key, n.Text)
+		}
+	}
+}
