@@ -30,6 +30,7 @@ type consoleCommand struct {
 	listen, cert, key        string
 	hosts                    []string
 	readOnly, login, noLogin bool
+	behindProxy              bool
 }
 
 func newConsole() *cobra.Command {
@@ -42,7 +43,8 @@ its admin port.
 
 By default, everyone who can reach --listen acts with this command's credentials. With --login,
 each user logs in with their own SASL credentials, and only the TLS settings are shared. An address
-other than loopback requires --login or --no-login.`,
+other than loopback requires --login or --no-login and, if the cluster uses TLS, --listen-cert or
+--behind-proxy.`,
 		Example: `  jocko console --bootstrap kafka-1:9092
   jocko console --profile production --read-only
   jocko console --bootstrap kafka-1:9093 --tls-ca ca.pem --login --listen :8090 --listen-cert console.pem`,
@@ -57,6 +59,7 @@ other than loopback requires --login or --no-login.`,
 	f.BoolVar(&c.readOnly, "read-only", false, "reject every change")
 	f.BoolVar(&c.login, "login", false, "require users to log in with SASL")
 	f.BoolVar(&c.noLogin, "no-login", false, "serve other hosts without login")
+	f.BoolVar(&c.behindProxy, "behind-proxy", false, "serve other hosts without TLS, because a proxy terminates it")
 	cmd.MarkFlagsMutuallyExclusive("login", "no-login")
 	f.StringVar(&c.oidc.Issuer, "oidc-issuer", "", "with --login, offer single sign-on at the OpenID Connect provider `URL`")
 	f.StringVar(&c.oidc.ClientID, "oidc-client-id", "", "the console's client `ID` at the provider")
@@ -86,6 +89,9 @@ func (c *consoleCommand) run(cmd *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
+	if err := c.checkTLS(); err != nil {
+		return err
+	}
 	handler := console.New(opt)
 	defer handler.Close()
 	scheme, serve := "http", ops.Options{
@@ -106,6 +112,20 @@ func (c *consoleCommand) run(cmd *cobra.Command, _ []string) error {
 	fmt.Fprintf(cmd.OutOrStdout(), "The console for %s is at %s\n", strings.Join(opt.Seeds(), ", "),
 		console.URL(scheme, server.Addr().String()))
 	return server.Run(cmd.Context())
+}
+
+// checkTLS rejects flags with which passwords and records that the cluster encrypts would cross the network in plaintext.
+// It must be called after options.
+func (c *consoleCommand) checkTLS() error {
+	if c.cert != "" || c.behindProxy || console.IsLoopback(c.listen) {
+		return nil
+	}
+	protocol, err := client.ParseProtocol(c.conn.properties)
+	if err == nil && protocol.UsesTLS() {
+		return usagef("the cluster uses TLS, but --listen %s does not: add --listen-cert, or --behind-proxy if a "+
+			"proxy terminates TLS", c.listen)
+	}
+	return err
 }
 
 // options returns the console's options. Without --login, it checks that the cluster accepts the credentials.

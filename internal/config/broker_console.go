@@ -7,6 +7,10 @@ var (
 		JockoOnly: true,
 		Doc:       "Whether the admin endpoint serves the web console. With auto, it does if admin.listener is on loopback or if users must log in.",
 	})}
+	ConsoleBehindProxy = Bool{declare(Brokers, Key{
+		Name: "console.behind.proxy", Type: TypeBoolean, Default: "false", JockoOnly: true,
+		Doc: "Whether browsers reach the console only through a proxy that terminates TLS. If a client listener uses TLS, the console otherwise accepts plain HTTP only directly from loopback.",
+	})}
 	ConsoleReadOnly = Bool{declare(Brokers, Key{
 		Name: "console.read.only", Type: TypeBoolean, Default: "false", JockoOnly: true,
 		Doc: "Whether the console rejects every change, regardless of the user's ACLs.",

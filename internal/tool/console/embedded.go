@@ -27,10 +27,11 @@ import (
 // Embedded is the console of a broker's admin endpoint. It is mounted before the broker starts, and serves once
 // the broker's addresses are known.
 type Embedded struct {
-	opt      Options
-	listener config.Endpoint
-	tls      *tls.Config // from console.client.config
-	exposed  bool        // the admin endpoint is reachable from other hosts
+	opt         Options
+	listener    config.Endpoint
+	tls         *tls.Config // from console.client.config
+	exposed     bool        // the admin endpoint is reachable from other hosts
+	behindProxy bool
 	// disabled is the reason why there is no console, or nil.
 	disabled atomic.Pointer[string]
 	running  atomic.Pointer[Console]
@@ -59,6 +60,7 @@ func NewEmbedded(cfg *config.Broker, o EmbeddedOptions) (*Embedded, error) {
 		ReadOnly: config.ConsoleReadOnly.In(cfg), Hosts: append(config.ConsoleAllowedHosts.In(cfg), admin),
 		HostsSetting: "the broker config " + config.ConsoleAllowedHosts.Name, Version: o.Version, Log: o.Log,
 	}}
+	s.behindProxy = config.ConsoleBehindProxy.In(cfg)
 	switch enable := config.ConsoleEnable.In(cfg); {
 	case enable == "false" || admin == "":
 		s.disabled.Store(new("console.enable is false"))
@@ -77,10 +79,20 @@ func NewEmbedded(cfg *config.Broker, o EmbeddedOptions) (*Embedded, error) {
 	if s.opt.Provider, err = newEmbeddedProvider(cfg, listener); err != nil {
 		return nil, fmt.Errorf("console single sign-on (console.oidc.*): %w", err)
 	}
+	if usesTLS(cfg) && !s.behindProxy {
+		s.opt.RejectPlainHTTP = "The cluster uses TLS, so the console requires it too. Set admin.ssl.enable=true or, if " +
+			"a proxy terminates TLS, console.behind.proxy=true."
+	}
 	if err := s.loadClientConfig(cfg, o); err != nil {
 		return nil, fmt.Errorf("%s: %v", config.ConsoleClientConfig.Name, client.ErrorText(err))
 	}
 	return s, nil
+}
+
+// usesTLS reports whether any client listener uses TLS.
+func usesTLS(cfg *config.Broker) bool {
+	endpoints, err := config.ParseEndpoints(cfg)
+	return err != nil || slices.ContainsFunc(endpoints.Listen, func(e config.Endpoint) bool { return e.Protocol.UsesTLS() })
 }
 
 // loadClientConfig sets the console's TLS settings and schema registry.
@@ -152,9 +164,14 @@ func (s *Embedded) Start(n *node.Node, r node.Report) {
 		s.disabled.Store(new("listener " + own.Name + " requires a client certificate; set console.client.config"))
 		return
 	}
-	if s.exposed && len(own.Mechanisms) == 0 {
+	switch {
+	case !s.exposed:
+	case !r.AdminTLS && s.opt.RejectPlainHTTP != "":
+		s.opt.Log.Info("console is available only from loopback; set admin.ssl.enable or console.behind.proxy",
+			"admin", n.AdminAddr())
+	case len(own.Mechanisms) == 0:
 		s.opt.Log.Warn("console is exposed without login", "admin", n.AdminAddr())
-	} else if s.exposed && !r.AdminTLS {
+	case !r.AdminTLS && !s.behindProxy:
 		s.opt.Log.Warn("console is exposed without TLS; passwords and records are not encrypted", "admin", n.AdminAddr())
 	}
 	for _, l := range r.Listeners {

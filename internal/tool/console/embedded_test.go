@@ -2,6 +2,8 @@ package console
 
 import (
 	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -46,6 +48,42 @@ func TestEmbeddedIsEnabledOnlyWhereSafe(t *testing.T) {
 		}
 		if got != want {
 			t.Errorf("%q: got %s (%v), want %s", settings, got, err, want)
+		}
+	}
+}
+
+func TestClusterWithTLSRejectsPlainHTTP(t *testing.T) {
+	const remote, local = "192.0.2.1:1000", "127.0.0.1:1000"
+	for _, c := range []struct {
+		setting, url, peer, header string
+		allowed                    bool
+	}{
+		{"console.enable=auto", "http://10.0.0.1/", remote, "", false},
+		{"console.enable=true", "http://10.0.0.1/api/login", remote, "", false},
+		{"console.enable=auto", "http://10.0.0.1/api/sso-begin", remote, "", false},
+		{"console.enable=auto", "http://10.0.0.1/api/sso-finish", remote, "", false},
+		{"console.enable=auto", "http://10.0.0.1/", local, "X-Forwarded-For", false},
+		{"console.enable=auto", "http://10.0.0.1/", remote, "X-Forwarded-Proto", false},
+		{"console.enable=auto", "http://localhost/", local, "", true}, // kubectl port-forward
+		{"admin.ssl.enable=true", "https://10.0.0.1/", remote, "", true},
+		{"console.behind.proxy=true", "http://10.0.0.1/", remote, "X-Forwarded-For", true},
+		{"listeners=SASL_PLAINTEXT://:9092", "http://10.0.0.1/", remote, "", true},
+	} {
+		static := config.Map{"listeners": "SASL_PLAINTEXT://:9092,SASL_SSL://:9093", "admin.listener": ":8080"}
+		key, value, _ := strings.Cut(c.setting, "=")
+		static[key] = value
+		s, err := NewEmbedded(config.NewBroker(static), EmbeddedOptions{
+			NewRegistry: func(config.Map) (*schemaregistry.Decoder, error) { return nil, nil },
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r, w := httptest.NewRequest(http.MethodGet, c.url, nil), httptest.NewRecorder()
+		r.RemoteAddr = c.peer
+		r.Header.Set(c.header, "https")
+		newConsole(t, "", s.opt).ServeHTTP(w, r)
+		if (w.Code != http.StatusForbidden) != c.allowed {
+			t.Errorf("%+v: status %d", c, w.Code)
 		}
 	}
 }
