@@ -653,7 +653,7 @@ func TestSeveralDirectories(t *testing.T) {
 
 func TestReferencesAreNotResolvedInTheNewConfig(t *testing.T) {
 	t.Setenv("TOKEN_KEY", "secret")
-	f := newFixture(t)
+	f := unpackFixture(t) // t.Setenv does not allow a parallel test
 	f.append("1/server.properties", string(config.FormatProperties(config.Map{
 		"config.providers": "env", "config.providers.env.class": "org.apache.kafka.common.config.provider.EnvVarConfigProvider",
 		"delegation.token.secret.key": "${env:TOKEN_KEY}",
