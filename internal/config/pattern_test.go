@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"regexp"
 	"strings"
@@ -84,5 +85,65 @@ func TestPatternWhole(t *testing.T) {
 	}
 	if compared < 50_000 {
 		t.Errorf("only %d comparisons", compared)
+	}
+}
+
+func TestPatternSizeIsLimited(t *testing.T) {
+	var names []string
+	for i := range 1000 {
+		names = append(names, fmt.Sprintf("%x.orders.(eu|us)", i*7919))
+	}
+	for _, expr := range []string{strings.Join(names, "|"), `[a-z]{1,249}\.\pL{1,249}\.\d{1,249}`, ".{1000}"} {
+		if _, err := CompilePattern(expr); err != nil {
+			t.Errorf("%.40s: %v", expr, err)
+		}
+	}
+	for _, item := range []string{"(.?){1000}", "a{1000}", `\pL`, `(?i)[B-\x{1E942}]`, "(?i)[B-\U0001E942]"} {
+		if _, err := CompilePattern(strings.Repeat(item, 100)); !IsPatternTooLarge(err) {
+			t.Errorf("100 times %s: got %v, want it to be too large", item, err)
+		}
+	}
+}
+
+func TestMatchCostIsLimited(t *testing.T) {
+	p, err := CompilePattern(strings.Repeat(".*", 500))
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := p.NewMatcher(nil)
+	if !m.Matches(strings.Repeat("x", 249)) || m.Err() != nil {
+		t.Errorf("the longest topic name did not match: %v", m.Err())
+	}
+	if m.Matches(strings.Repeat("x", 1000)) || !IsPatternTooLarge(m.Err()) {
+		t.Errorf("a long text: got %v, want it to be too costly", m.Err())
+	}
+}
+
+// The oracle is package regexp, on expressions that anchors cannot alter.
+func TestMatcherAgreesWithRegexp(t *testing.T) {
+	items := []string{
+		"a", "B", "é", ".", "(?s:.)", "[^a]", `\b`, `\B`, "^", "$", "(?m:^)", "(?m:$)", "(?i:b)", "(a|)", "(a*)*", "|",
+		"a?", ".*", ".+?", "(ab|a){1,2}", `\n`, `[^\x00-\x{10FFFF}]`,
+	}
+	letters := []string{"a", "b", "B", "é", "\n", " ", "\xff"}
+	random := rand.New(rand.NewPCG(1, 2))
+	join := func(parts []string) (s string) {
+		for range random.IntN(5) {
+			s += parts[random.IntN(len(parts))]
+		}
+		return s
+	}
+	for range 1000 {
+		expr := join(items)
+		p, err := CompilePattern(expr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		m, oracle := p.NewMatcher(nil), regexp.MustCompile(`\A(?:`+expr+`)\z`)
+		for range 30 {
+			if text := join(letters); m.Matches(text) != oracle.MatchString(text) {
+				t.Fatalf("%q matches %q: got %v", expr, text, m.Matches(text))
+			}
+		}
 	}
 }
