@@ -29,17 +29,19 @@ import (
 // v3 magic 2 batches, transactional ID. v5 log start offset. v7 zstd. v8 per-record errors. v9 flexible. v10 current
 // leader (KIP-951). v11 TRANSACTION_ABORTABLE. v12 partitions are added to the transaction (KIP-890). v13 topic IDs.
 type produce struct {
-	b          *Broker
-	rq         *Request
-	request    protocol.ProduceRequest
-	response   protocol.ProduceResponse
-	pending    []pendingAppend
-	checks     []txnCheck // one per partition, in order; empty without a transaction
-	next       int        // index into checks
-	requestErr error      // fails all partitions
-	failed     bool
-	waited     bool          // the request has waited before an append, so its permissions must be checked again
-	finish     server.Finish // cached method value of respond
+	b            *Broker
+	rq           *Request
+	request      protocol.ProduceRequest
+	response     protocol.ProduceResponse
+	pending      []pendingAppend
+	checks       []txnCheck // one per partition, in order; empty without a transaction
+	next         int        // index into checks
+	requestErr   error      // fails all partitions
+	failed       bool
+	recordErrors int // in the response
+	retained     retainedElements
+	waited       bool          // the request has waited before an append, so its permissions must be checked again
+	finish       server.Finish // cached method value of respond
 }
 
 // pendingAppend is an append whose response waits for the high watermark or, with acks=1, for a flush or a
@@ -68,7 +70,15 @@ func getProduce() *produce {
 func (b *Broker) produce(rq *Request) (server.Finish, error) {
 	p := getProduce()
 	p.b, p.rq, p.failed = b, rq, false
-	if err := rq.decode(&p.request); err != nil {
+	err := b.decode(rq, &p.request)
+	if p.retained.isExcessive(rq.account, rq.decoder.Elements()) {
+		p.shrink()
+	}
+	p.retained.add(rq.decoder.Elements())
+	if err == nil {
+		err = p.chargeDecompression()
+	}
+	if err != nil {
 		p.release()
 		return nil, err
 	}
@@ -89,6 +99,43 @@ func (b *Broker) produce(rq *Request) (server.Finish, error) {
 		rq.Conn.NoWait()
 	}
 	return p.finish, nil
+}
+
+// shrink drops the arrays of earlier uses, once the request has been decoded.
+func (p *produce) shrink() {
+	topics := slices.Clone(p.request.TopicData)
+	for i := range topics {
+		topics[i].PartitionData = slices.Clone(topics[i].PartitionData)
+	}
+	p.request.TopicData = topics
+	p.response = protocol.ProduceResponse{}
+	p.pending = nil
+	p.checks = nil
+	p.retained = 0
+}
+
+// freeDecoderMemory is the decoder memory that is not charged, because the decompression slots bound its total.
+const freeDecoderMemory = 2 << 20
+
+// chargeDecompression charges a tenant for the largest decoder that the request needs. Its batches are validated one at
+// a time.
+func (p *produce) chargeDecompression() error {
+	if p.rq.account == nil {
+		return nil
+	}
+	largest := 0
+	for i := range p.request.TopicData {
+		for _, data := range p.request.TopicData[i].PartitionData {
+			largest = max(largest, record.DecoderMemory(data.Records))
+		}
+	}
+	if largest <= freeDecoderMemory {
+		return nil
+	}
+	if err := p.rq.charge(largest); err != nil {
+		return err
+	}
+	return p.b.readmitAfterCharges(p.rq)
 }
 
 // topic appends to the partitions of one topic.
@@ -142,7 +189,7 @@ func (p *produce) partition(t *protocol.ProduceRequestTopicProduceData, data *pr
 	part.Traffic.BytesIn.Add(len(data.Records))
 	a, err := part.Append(data.Records, p.rq.Frame, replica.AppendOptions{
 		Version: p.rq.Version(), AllISR: p.request.Acks == -1, LeaderAck: p.request.Acks == 1, Now: now,
-		Verified: check.verified,
+		Verified: check.verified, Tenant: p.rq.account,
 	})
 	p.response.ThrottleTimeMs = max(p.response.ThrottleTimeMs, int32(a.Throttle.Milliseconds()))
 	if err != nil {
@@ -247,6 +294,9 @@ func (p *produce) find(t *protocol.ProduceRequestTopicProduceData,
 	return part, err
 }
 
+// maxTenantRecordErrors is the number of record errors in a tenant's response after which a partition lists only one.
+const maxTenantRecordErrors = 1000
+
 // fail sets the error in a partition's response. It leaves the log start offset unchanged.
 func (p *produce) fail(response *protocol.ProduceResponsePartitionProduceResponse, err error) {
 	p.failed = true
@@ -262,7 +312,12 @@ func (p *produce) fail(response *protocol.ProduceResponsePartitionProduceRespons
 	}
 	message := invalid.Error()
 	response.ErrorMessage = &message
-	for _, r := range invalid.Records {
+	listed := invalid.Records
+	if p.rq.account != nil { // a few compressed bytes can hold a thousand invalid records
+		listed = listed[:min(len(listed), max(maxTenantRecordErrors-p.recordErrors, 1))]
+		p.recordErrors += len(listed)
+	}
+	for _, r := range listed {
 		text := r.Message
 		response.RecordErrors = append(response.RecordErrors,
 			protocol.ProduceResponseBatchIndexAndErrorMessage{
@@ -335,6 +390,7 @@ func (p *produce) release() {
 	p.checks, p.next = p.checks[:0], 0
 	p.rq, p.requestErr = nil, nil
 	p.waited = false
+	p.recordErrors = 0
 	produces.Put(p)
 }
 

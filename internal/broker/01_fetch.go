@@ -45,6 +45,10 @@ type fetch struct {
 	throttled  bool // the client is over a quota, so nothing is read
 	overQuota  bool // the client exceeded a quota during the wait, so no records are returned
 	sessionErr error
+	retained   retainedElements
+	// unchargedPartitions is the size of a session that another connection used last. The session's charge covers one
+	// fetch at a time, and that connection's may still be in flight.
+	unchargedPartitions int
 
 	watches    []*replica.Watch
 	candidates []*fetchPartition
@@ -83,12 +87,18 @@ const (
 func (b *Broker) fetch(rq *Request) (server.Finish, error) {
 	f := getFetch()
 	f.b, f.rq = b, rq
-	if err := rq.decode(&f.request); err != nil {
+	err := b.decode(rq, &f.request)
+	f.retained.add(rq.decoder.Elements())
+	if err != nil {
 		f.release()
 		return nil, err
 	}
 	f.throttled = rq.quotas.exceeded()
 	f.openSession()
+	if !rq.reserveResults(f.unchargedPartitions) {
+		f.release()
+		return nil, rq.memory.err
+	}
 	rq.chargeTime(rq.Started)
 	if f.tryImmediate() {
 		rq.Conn.NoWait()
@@ -120,6 +130,8 @@ func (f *fetch) openSession() {
 		}
 		s := newFetchSession(usesIDs)
 		s.owner, s.acls = owner, f.rq.Image.ACLIndex()
+		s.account = f.rq.account
+		s.conn = f.rq.Conn.ID()
 		f.session, f.temporary, f.full = s, true, true
 		f.addPartitions(s)
 		// A client cannot start a session from an empty response.
@@ -152,7 +164,13 @@ func (f *fetch) openSession() {
 	f.session = s
 	f.addPartitions(s)
 	f.forget(s)
-	f.b.sessions.resize(s, s.partitions)
+	if !f.b.sessions.resize(s, f.rq.Started) {
+		s.closeLocked()
+		f.sessionErr = protocol.ErrFetchSessionIdNotFound // the client starts over with a full fetch
+	} else if s.conn != f.rq.Conn.ID() {
+		s.conn = f.rq.Conn.ID()
+		f.unchargedPartitions = s.partitions
+	}
 }
 
 func (f *fetch) addPartitions(s *fetchSession) {
@@ -212,6 +230,7 @@ func (f *fetch) respond(ctx context.Context, out *protocol.Encoder) server.After
 		f.response.ErrorCode = int16(protocol.ErrInvalidRequest)
 	}
 	f.awaitData(ctx)
+	f.retained.add(len(f.candidates))
 	f.session.mu.Lock()
 	f.buildResponse()
 	f.session.mu.Unlock()
@@ -251,9 +270,14 @@ func (f *fetch) awaitData(ctx context.Context) {
 			defer timer.Stop()
 		}
 		f.unpin() // do not pin segments while waiting
+		if f.retained.isExcessive(f.rq.account, len(f.candidates)) {
+			f.shrink()
+		}
 		f.b.waitingFetches.Add(1)
 		select {
 		case <-f.session.watcher.C:
+		case <-f.session.ended:
+			deadline = time.Time{} // the session is no longer charged to anyone, so it must not be kept
 		case <-timer.C:
 		case <-ctx.Done():
 		case <-stopping:
@@ -262,6 +286,17 @@ func (f *fetch) awaitData(ctx context.Context) {
 		f.b.waitingFetches.Add(-1)
 		f.overQuota = f.rq.quotas.exceeded()
 	}
+}
+
+// shrink drops the arrays that a waiting fetch does not need. The next poll rebuilds the results.
+func (f *fetch) shrink() {
+	f.request.Topics = nil
+	f.request.ForgottenTopicsData = nil
+	f.response.Responses = nil
+	f.results = nil
+	f.watches = nil
+	f.candidates = slices.Clone(f.candidates)
+	f.retained = 0
 }
 
 // poll reads all partitions that may have data and reports whether the fetch can complete.
@@ -304,6 +339,7 @@ func (f *fetch) collectCandidates() {
 func (f *fetch) read() (enough bool) {
 	f.results = grow(f.results, len(f.candidates))
 	near := f.clientLocation()
+	skipCache := f.rq.Conn.IsOverShare()
 	budget := int(min(int64(f.request.MaxBytes), f.b.fetchMaxBytes.Load()))
 	budget = min(budget, f.rq.quotas.usage.Capacity())
 	if f.overQuota {
@@ -317,6 +353,7 @@ func (f *fetch) read() (enough bool) {
 		params := p.read
 		params.ReadCommitted = f.request.IsolationLevel == 1
 		params.AllowFollower, params.Client = f.rq.Version() >= 11, near
+		params.SkipCache = skipCache
 		params.MinOne = total == 0 && !f.overQuota
 		params.MaxBytes = max(min(params.MaxBytes, budget), 0)
 		part, err := f.find(p)
@@ -527,5 +564,6 @@ func (f *fetch) release() {
 	f.rq, f.session, f.sessionErr, f.temporary, f.full, f.polled = nil, nil, nil, false, false,
 		false
 	f.overQuota = false
+	f.unchargedPartitions = 0
 	fetches.Put(f)
 }

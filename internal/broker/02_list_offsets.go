@@ -7,6 +7,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // ListOffsets (key 2)
@@ -114,6 +115,13 @@ func (b *Broker) listOffset(rq *Request, m *protocol.ListOffsetsRequest, topic s
 	part, err := b.Replicas.ByName(topic, p.PartitionIndex)
 	if err != nil {
 		return err
+	}
+	if p.Timestamp >= 0 || p.Timestamp == -3 { // the others need no batch
+		pass, err := rq.account.Enter(rq.Conn.Context(), tenant.Lookups)
+		if err != nil {
+			return err
+		}
+		defer pass.Leave()
 	}
 	var found replica.OffsetAt
 	epoch := record.LeaderEpoch(p.CurrentLeaderEpoch)

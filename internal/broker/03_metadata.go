@@ -157,6 +157,9 @@ const partitionOpenTimeout = time.Second
 func (b *Broker) describeOpenTopic(ctx context.Context, rq *Request,
 	t *metadata.Topic,
 ) protocol.MetadataResponseTopic {
+	if !rq.reserveResults(1 + len(t.Partitions)) {
+		return protocol.MetadataResponseTopic{}
+	}
 	b.Replicas.Wait(ctx, t.ID, partitionOpenTimeout)
 	return b.describeTopic(rq, t)
 }
@@ -260,6 +263,9 @@ func (b *Broker) autoCreate(ctx context.Context, rq *Request, name string,
 	budget := mutations{bucket: b.Quotas.Find(quota.Mutation, rq.connection().principal.Name, rq.ClientID()), strict: true}
 	if !budget.admit(name, config.NumPartitions.In(b.config(rq))) {
 		return nil, protocol.ErrUnknownTopicOrPartition // the client retries
+	}
+	if err := b.owned.claim(rq.account, topicResource(name), config.NumPartitions.In(b.config(rq)), 0); err != nil {
+		return nil, err
 	}
 	ctx, stop := b.Controller.WhileActive(ctx)
 	defer stop()

@@ -115,6 +115,7 @@ func (b *Broker) fetchGroupOffsets(ctx context.Context, rq *Request,
 	switch {
 	case err != nil:
 		out.ErrorCode = b.code(err)
+	case g.Topics == nil && !rq.chargeResults(len(offsets)):
 	case g.Topics == nil:
 		out.Topics = b.allOffsets(rq, offsets)
 	default:

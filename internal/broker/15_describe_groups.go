@@ -28,6 +28,9 @@ func (b *Broker) describeGroups(ctx context.Context, rq *Request,
 			continue
 		}
 		d, err := b.Groups.DescribeGroup(ctx, id)
+		if !rq.chargeResults(len(d.Members)) {
+			return nil
+		}
 		if rq.Version() < 6 && b.code(err) == int16(protocol.ErrGroupIdNotFound) {
 			err = nil
 		}

@@ -15,16 +15,18 @@ import (
 func (b *Broker) listGroups(ctx context.Context, rq *Request,
 	m *protocol.ListGroupsRequest,
 ) *protocol.ListGroupsResponse {
-	groups, err := b.Groups.List(ctx, m.StatesFilter, m.TypesFilter)
+	all := rq.hasPermission(toDescribeCluster, "")
+	groups, err := b.Groups.List(ctx, m.StatesFilter, m.TypesFilter, func(id string) bool {
+		return all || rq.hasPermission(toDescribeGroup, id)
+	})
+	if !rq.chargeResults(len(groups)) {
+		return nil
+	}
 	resp := &protocol.ListGroupsResponse{
 		ErrorCode: b.code(err),
 		Groups:    make([]protocol.ListGroupsResponseListedGroup, 0, len(groups)),
 	}
-	all := rq.hasPermission(toDescribeCluster, "")
 	for _, g := range groups {
-		if !all && !rq.hasPermission(toDescribeGroup, g.ID) {
-			continue
-		}
 		resp.Groups = append(resp.Groups, protocol.ListGroupsResponseListedGroup{
 			GroupId: g.ID, ProtocolType: g.ProtocolType, GroupState: g.State, GroupType: g.Kind,
 		})

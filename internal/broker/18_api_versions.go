@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"fmt"
 	"regexp"
 
 	"github.com/travisjeffery/jocko/internal/controller"
@@ -37,7 +38,9 @@ func (b *Broker) apiVersions(_ context.Context, rq *Request,
 		resp.ApiKeys = []protocol.ApiVersionsResponseApiVersion{}
 		return resp
 	}
-	rq.connection().software = software{m.ClientSoftwareName, m.ClientSoftwareVersion}
+	rq.connection().software = software{ // kept for the life of the connection, so not at any length
+		fmt.Sprintf("%.256s", m.ClientSoftwareName), fmt.Sprintf("%.256s", m.ClientSoftwareVersion),
+	}
 	if s := rq.connection().sasl; s != nil && s.state == awaitingVersions {
 		s.state = awaitingHandshake
 	}

@@ -103,8 +103,8 @@ func filterUnauthorizedCreates(rq *Request, m *protocol.CreateTopicsRequest,
 	return denied
 }
 
-// filterThrottledCreates removes the topics that exceed the client's mutation quota from the request and returns
-// their results.
+// filterThrottledCreates removes the topics that exceed the client's mutation quota or share of state from the
+// request and returns their results.
 func (b *Broker) filterThrottledCreates(rq *Request, m *protocol.CreateTopicsRequest, budget *mutations,
 ) (throttled []protocol.CreateTopicsResponseCreatableTopicResult) {
 	m.Topics = slices.DeleteFunc(m.Topics, func(t protocol.CreateTopicsRequestCreatableTopic) bool {
@@ -112,11 +112,26 @@ func (b *Broker) filterThrottledCreates(rq *Request, m *protocol.CreateTopicsReq
 		if partitions == 0 && t.NumPartitions == -1 {
 			partitions = config.NumPartitions.In(b.config(rq))
 		}
-		if m.ValidateOnly || rq.Image.Topic(t.Name) != nil || budget.admit(t.Name, partitions) {
+		if m.ValidateOnly || rq.Image.Topic(t.Name) != nil {
 			return false
 		}
-		throttled = append(throttled, failedCreate(t.Name, protocol.ErrThrottlingQuotaExceeded))
-		return true
+		if !budget.admit(t.Name, partitions) {
+			throttled = append(throttled, failedCreate(t.Name, protocol.ErrThrottlingQuotaExceeded))
+			return true
+		}
+		configBytes := 0
+		for _, c := range t.Configs {
+			configBytes += estimateConfig(c.Name, c.Value)
+		}
+		if t.NumPartitions == -1 && len(t.Assignments) == 0 {
+			partitions = config.NumPartitions.In(b.config(rq))
+		}
+		err := b.owned.claim(rq.account, topicResource(t.Name), partitions, configBytes)
+		if err != nil {
+			budget.refundRejected(t.Name, protocol.CodeOf(err))
+			throttled = append(throttled, failedCreate(t.Name, err))
+		}
+		return err != nil
 	})
 	return throttled
 }

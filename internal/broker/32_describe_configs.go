@@ -50,6 +50,9 @@ func (b *Broker) describeConfigs(_ context.Context, rq *Request,
 			}
 		}
 		resp.Results = append(resp.Results, out)
+		if !rq.chargeResults(len(out.Configs)) {
+			return nil
+		}
 	}
 	return resp
 }

@@ -17,7 +17,7 @@ func (b *Broker) alterConfigs(ctx context.Context, rq *Request,
 ) *protocol.AlterConfigsResponse {
 	type resource = protocol.AlterConfigsRequestAlterConfigsResource
 	type result = protocol.AlterConfigsResponseAlterConfigsResourceResponse
-	invalid, next := controller.ValidateBrokerConfigs(rq.Image, m, b.Store.Self(), b.config(rq))
+	invalid, next := b.validateBrokerConfigs(rq, m)
 	var denied []result
 	m.Resources = slices.DeleteFunc(m.Resources, func(r resource) bool {
 		err := rq.checkConfigs(r.ResourceType, r.ResourceName, alterConfigPermissions)
@@ -29,6 +29,13 @@ func (b *Broker) alterConfigs(ctx context.Context, rq *Request,
 		}
 		if err == nil {
 			err = b.checkTLSChange(rq, r.ResourceType, r.ResourceName, next)
+		}
+		if err == nil && !m.ValidateOnly {
+			size := 0
+			for _, c := range r.Configs {
+				size += estimateConfig(c.Name, c.Value)
+			}
+			err = b.claimConfigs(rq, r.ResourceType, r.ResourceName, size)
 		}
 		if err != nil {
 			code, text := protocol.CodeAndText(err)
@@ -46,6 +53,23 @@ func (b *Broker) alterConfigs(ctx context.Context, rq *Request,
 	b.awaitCordon(ctx, rq)
 	resp.Responses = append(resp.Responses, denied...)
 	return resp
+}
+
+// validateBrokerConfigs is controller.ValidateBrokerConfigs for a client that may change those configs. Any other is
+// rejected without that work.
+func (b *Broker) validateBrokerConfigs(rq *Request, m protocol.Message) (map[metadata.Resource]error, *config.Broker) {
+	if !rq.allows(toAlterClusterConfigs, "") {
+		return nil, nil
+	}
+	return controller.ValidateBrokerConfigs(rq.Image, m, b.Store.Self(), b.config(rq))
+}
+
+// claimConfigs charges the client for setting size bytes of the configs of a topic or a group.
+func (b *Broker) claimConfigs(rq *Request, resourceType int8, name string, size int) error {
+	if size == 0 || resourceType != metadata.TopicResource && resourceType != metadata.GroupResource {
+		return nil
+	}
+	return b.owned.claim(rq.account, metadata.Resource{Type: resourceType, Name: name}, 0, size)
 }
 
 // checkTargetBroker rejects changes to another broker's configs or loggers, as Kafka does. Only that broker can

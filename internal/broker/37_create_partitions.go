@@ -38,10 +38,18 @@ func (b *Broker) createPartitions(ctx context.Context, rq *Request,
 	budget := mutations{bucket: rq.quotas.usage, strict: rq.Version() >= 3}
 	m.Topics = slices.DeleteFunc(m.Topics, func(t protocol.CreatePartitionsRequestCreatePartitionsTopic) bool {
 		topic := rq.Image.Topic(t.Name)
-		if m.ValidateOnly || topic == nil || budget.admit(t.Name, int(t.Count)-len(topic.Partitions)) {
+		if m.ValidateOnly || topic == nil {
 			return false
 		}
-		code, text := protocol.CodeAndText(protocol.ErrThrottlingQuotaExceeded)
+		added := int(t.Count) - len(topic.Partitions)
+		err := error(protocol.ErrThrottlingQuotaExceeded)
+		if budget.admit(t.Name, added) {
+			if err = b.owned.claim(rq.account, topicResource(t.Name), added, 0); err == nil {
+				return false
+			}
+			budget.refundRejected(t.Name, protocol.CodeOf(err))
+		}
+		code, text := protocol.CodeAndText(err)
 		denied = append(denied, protocol.CreatePartitionsResponseCreatePartitionsTopicResult{
 			Name: t.Name, ErrorCode: code, ErrorMessage: text,
 		})

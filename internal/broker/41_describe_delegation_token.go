@@ -41,6 +41,9 @@ func (b *Broker) describeDelegationToken(_ context.Context, rq *Request,
 		}
 		if slices.Contains(holders, client) || rq.hasPermission(toDescribeToken, t.TokenId) ||
 			rq.hasPermission(toDescribeUserTokens, t.Owner) {
+			if !rq.reserveResults(1 + len(t.Renewers)) {
+				return nil
+			}
 			resp.Tokens = append(resp.Tokens, describeToken(t, b.Tokens.HMAC(t.TokenId)))
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -16,7 +15,7 @@ func (b *Broker) incrementalAlterConfigs(ctx context.Context, rq *Request,
 ) *protocol.IncrementalAlterConfigsResponse {
 	type resource = protocol.IncrementalAlterConfigsRequestAlterConfigsResource
 	type result = protocol.IncrementalAlterConfigsResponseAlterConfigsResourceResponse
-	invalid, next := controller.ValidateBrokerConfigs(rq.Image, m, b.Store.Self(), b.config(rq))
+	invalid, next := b.validateBrokerConfigs(rq, m)
 	var denied []result
 	m.Resources = slices.DeleteFunc(m.Resources, func(r resource) bool {
 		err := rq.checkConfigs(r.ResourceType, r.ResourceName, alterConfigPermissions)
@@ -28,6 +27,13 @@ func (b *Broker) incrementalAlterConfigs(ctx context.Context, rq *Request,
 		}
 		if err == nil {
 			err = b.checkTLSChange(rq, r.ResourceType, r.ResourceName, next)
+		}
+		if err == nil && !m.ValidateOnly {
+			size := 0
+			for _, c := range r.Configs {
+				size += estimateConfig(c.Name, c.Value)
+			}
+			err = b.claimConfigs(rq, r.ResourceType, r.ResourceName, size)
 		}
 		if err != nil {
 			code, text := protocol.CodeAndText(err)

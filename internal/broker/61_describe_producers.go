@@ -21,8 +21,11 @@ func (b *Broker) describeProducers(_ context.Context, rq *Request,
 		out := protocol.DescribeProducersResponseTopicResponse{Name: t.Name}
 		authErr := rq.check(toReadTopic, t.Name)
 		for _, index := range t.PartitionIndexes {
-			out.Partitions = append(out.Partitions,
-				b.describePartitionProducers(t.Name, index, authErr))
+			result := b.describePartitionProducers(t.Name, index, authErr)
+			if !rq.chargeResults(len(result.ActiveProducers) / 2) {
+				return nil
+			}
+			out.Partitions = append(out.Partitions, result)
 		}
 		resp.Topics = append(resp.Topics, out)
 	}

@@ -43,6 +43,9 @@ func (b *Broker) describeTransaction(ctx context.Context, rq *Request,
 	out.TransactionState, out.TransactionTimeoutMs, out.TransactionStartTimeMs = d.State.String(),
 		d.TimeoutMs, d.StartMs
 	out.ProducerId, out.ProducerEpoch = int64(d.Producer.ID), int16(d.Producer.Epoch)
+	if !rq.chargeResults(len(d.Partitions) / 4) { // a partition is only an index
+		return out
+	}
 	for _, p := range d.Partitions { // sorted
 		if !rq.hasPermission(toDescribeTopic, p.Topic) {
 			continue

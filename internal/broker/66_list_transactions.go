@@ -19,6 +19,7 @@ func (b *Broker) listTransactions(ctx context.Context, rq *Request,
 	f := txn.Filter{
 		ProducerIDs: m.ProducerIdFilters, States: m.StateFilters,
 		DurationMs: m.DurationFilter,
+		Authorized: func(id string) bool { return rq.hasPermission(toDescribeTxnID, id) },
 	}
 	if rq.Version() < 1 {
 		f.DurationMs = -1
@@ -27,14 +28,14 @@ func (b *Broker) listTransactions(ctx context.Context, rq *Request,
 		f.Pattern = *m.TransactionalIdPattern
 	}
 	ids, unknown, err := b.Transactions.List(ctx, f)
+	if !rq.chargeResults(len(ids)) {
+		return nil
+	}
 	resp := &protocol.ListTransactionsResponse{
 		ErrorCode: b.code(err), UnknownStateFilters: append([]string{}, unknown...),
 		TransactionStates: []protocol.ListTransactionsResponseTransactionState{},
 	}
 	for _, l := range ids {
-		if !rq.hasPermission(toDescribeTxnID, l.TransactionalID) {
-			continue
-		}
 		resp.TransactionStates = append(resp.TransactionStates,
 			protocol.ListTransactionsResponseTransactionState{
 				TransactionalId: l.TransactionalID, ProducerId: int64(l.Producer),

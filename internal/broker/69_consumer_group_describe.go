@@ -37,6 +37,13 @@ func (b *Broker) consumerGroupDescribe(ctx context.Context, rq *Request,
 			continue
 		}
 		d := b.Groups.ConsumerGroupDescribe(ctx, id)
+		results := len(d.Members)
+		for i := range d.Members {
+			results += len(d.Members[i].Assignment.TopicPartitions) + len(d.Members[i].TargetAssignment.TopicPartitions)
+		}
+		if !rq.chargeResults(results) {
+			return nil
+		}
 		hideMembers(rq, &d)
 		d.AuthorizedOperations = noOperations
 		if m.IncludeAuthorizedOperations && d.ErrorCode == 0 {

@@ -33,7 +33,7 @@ func (b *Broker) getTelemetrySubscriptions(_ context.Context, rq *Request,
 		return resp
 	}
 	if c == nil {
-		c = b.telemetry.addLocked(id, now)
+		c = b.telemetry.addLocked(id, rq.account, now)
 	}
 	c.subscription, c.interval, c.lastSubscribed = s.id, s.interval, now
 	resp.ClientInstanceId, resp.SubscriptionId, resp.PushIntervalMs = id, s.id,

@@ -34,5 +34,5 @@ func (b *Broker) push(rq *Request, m *protocol.PushTelemetryRequest) error {
 	case len(m.Metrics) == 0:
 		return nil
 	}
-	return b.telemetry.forward(m.Terminating, m.CompressionType == telemetryGzip, m.Metrics)
+	return b.telemetry.forward(rq.account, m.CompressionType == telemetryGzip, m.Metrics)
 }

@@ -59,6 +59,9 @@ func (b *Broker) describeTopicPartitions(_ context.Context, rq *Request,
 			break
 		}
 		to := min(from+left, int32(len(t.Partitions)))
+		if !rq.reserveResults(int(max(to-from, 0))) {
+			return nil
+		}
 		resp.Topics = append(resp.Topics, b.describePartitions(rq, t, from, to))
 		left -= to - from
 		if to < int32(len(t.Partitions)) {

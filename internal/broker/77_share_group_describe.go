@@ -18,6 +18,9 @@ func (b *Broker) shareGroupDescribe(ctx context.Context, rq *Request,
 	resp := &protocol.ShareGroupDescribeResponse{}
 	for _, id := range m.GroupIds {
 		d, err := b.describeShareGroup(ctx, rq, id)
+		if !rq.chargeResults(len(d.Members)) {
+			return nil
+		}
 		if err != nil {
 			d = protocol.ShareGroupDescribeResponseDescribedGroup{}
 			d.ErrorCode, d.ErrorMessage = b.codeAndDetail(err)

@@ -8,6 +8,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/server"
 	"github.com/travisjeffery/jocko/internal/sharepartition"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // ShareFetch (key 78)
@@ -43,7 +44,7 @@ const (
 
 func (b *Broker) shareFetch(rq *Request) (server.Finish, error) {
 	f := &shareFetch{b: b, rq: rq}
-	if err := rq.decode(&f.request); err != nil {
+	if err := b.decode(rq, &f.request); err != nil {
 		return nil, err
 	}
 	defer rq.chargeTime(rq.Started)
@@ -100,7 +101,7 @@ func (f *shareFetch) updateSession() (err error) {
 	case hasAcks:
 		return protocol.Reject(protocol.ErrInvalidRequest, "The first request of a session cannot have acknowledgements.")
 	default:
-		f.session, err = f.b.Shares.OpenSession(f.rq.Conn.Context(), *m.GroupId, *m.MemberId)
+		f.session, err = f.b.Shares.OpenSession(tenant.NewContext(f.rq.Conn.Context(), f.rq.account), *m.GroupId, *m.MemberId)
 	}
 	if err != nil || m.ShareSessionEpoch == sharepartition.FinalEpoch {
 		return err

@@ -21,6 +21,9 @@ func (b *Broker) streamsGroupDescribe(ctx context.Context, rq *Request,
 	resp := &protocol.StreamsGroupDescribeResponse{}
 	for _, id := range m.GroupIds {
 		d, err := b.describeStreamsGroup(ctx, rq, id)
+		if !rq.chargeResults(len(d.Members)) {
+			return nil
+		}
 		if err != nil {
 			d = protocol.StreamsGroupDescribeResponseDescribedGroup{}
 			d.ErrorCode, d.ErrorMessage = b.codeAndDetail(err)

@@ -48,7 +48,8 @@ func (b *Broker) initializedShareTopics(ctx context.Context, rq *Request, group 
 	partitions, err := b.Groups.SharePartitions(ctx, group)
 	var topics []shareTopicQuery
 	for id := range partitions {
-		if t := rq.Image.TopicByID(id); t != nil && rq.hasPermission(toDescribeTopic, t.Name) {
+		if t := rq.Image.TopicByID(id); t != nil && rq.hasPermission(toDescribeTopic, t.Name) &&
+			rq.reserveResults(len(partitions[id])) {
 			topics = append(topics, shareTopicQuery{TopicName: t.Name, Partitions: partitions[id]})
 		}
 	}

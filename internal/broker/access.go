@@ -11,6 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/server"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // access declares an API's authorization: the permissions that its handler may check, or why it checks none. An API
@@ -254,13 +255,25 @@ func (rq *Request) authError(a permission) (int16, *string) {
 // connection is the broker's per-connection State. Only Start accesses it.
 type connection struct {
 	principal auth.Principal
-	groups    []string     // of the principal, from its token; replaced, never modified
-	subject   acl.Subject  // cached by currentSubject
-	software  software     // as reported in ApiVersions
-	sasl      *saslSession // nil if the listener does not use SASL
+	groups    []string        // of the principal, from its token; replaced, never modified
+	account   *tenant.Account // nil before authentication, and for a trusted principal
+	subject   acl.Subject     // cached by currentSubject
+	software  software        // as reported in ApiVersions
+	sasl      *saslSession    // nil if the listener does not use SASL
 }
 
-// newConnection returns the state of a connection at its first request. If a client certificate authenticated it, the
+// Opened creates the state of a connection, and charges it to its principal unless that depends on SASL. It implements
+// server.Handler, and fails if the principal has too many connections.
+func (b *Broker) Opened(conn *server.Conn) error {
+	c := b.newConnection(conn)
+	conn.State = c
+	if c.sasl != nil {
+		return nil
+	}
+	return b.assignTenant(conn, c)
+}
+
+// newConnection returns the state of a new connection. If a client certificate authenticated it, the
 // login is recorded in the audit log.
 func (b *Broker) newConnection(conn *server.Conn) *connection {
 	c := &connection{principal: auth.Anonymous}

@@ -164,7 +164,8 @@ func (b *Broker) Closed(conn *server.Conn, reason metrics.CloseReason, err error
 	default:
 		return
 	}
-	if errors.Is(err, errOutdated) || errors.Is(err, errSessionExpired) || errors.Is(err, errAuthenticationFailed) {
+	if errors.Is(err, errOutdated) || errors.Is(err, errACLsChanged) || errors.Is(err, errSessionExpired) ||
+		errors.Is(err, errAuthenticationFailed) {
 		return // not the client's fault, or already recorded
 	}
 	var fields []any

@@ -104,13 +104,16 @@ func serve[T any, M message[T], R protocol.Message](handler func(*Broker, contex
 	r.api.handle = func(ctx context.Context, b *Broker, rq *Request) (protocol.Message, error) {
 		defer rq.chargeTime(time.Now())
 		m := M(new(T))
-		if err := rq.decode(m); err != nil {
+		if err := b.decode(rq, m); err != nil {
 			return nil, err
 		}
 		if trim := rq.api.limits.trimDuplicates; trim != nil {
 			trim(m)
 		}
 		resp := handler(b, ctx, rq, m)
+		if err := b.checkCharges(rq); err != nil {
+			return nil, err
+		}
 		b.recordChanges(ctx, rq, m, resp)
 		return resp, nil
 	}

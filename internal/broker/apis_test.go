@@ -118,7 +118,7 @@ func TestAPIWithoutDeclaredAccessIsNotServed(t *testing.T) {
 	row := serve((*Broker).heartbeat, access{}).build()
 	b := &Broker{byKey: make([]*api, protocol.Heartbeat+1)}
 	b.byKey[protocol.Heartbeat] = &row
-	if _, err := b.Start(new(server.Conn), frame); !errors.Is(err, errUnsupportedRequest) {
+	if _, err := b.Start(&server.Conn{State: new(connection)}, frame); !errors.Is(err, errUnsupportedRequest) {
 		t.Errorf("request was not rejected: %v", err)
 	}
 }

@@ -7,12 +7,18 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth/acl"
 )
 
+// maxAuditedName is longer than the values that the audit log keeps.
+const maxAuditedName = 513
+
 // auditDenial records a denial, with the DENY that matched or else an ACL that would allow the operation.
 func (rq *Request) auditDenial(a permission, name string, deny *acl.ACL) {
 	if !rq.audit.Enabled(context.Background(), slog.LevelInfo) {
 		return
 	}
 	principal := rq.subject.Principal().String()
+	if len(name) > maxAuditedName { // a request can repeat the denial of one long name for each of its partitions
+		name = name[:maxAuditedName]
+	}
 	key, rule := "denied_by", deny
 	if deny == nil {
 		key, rule = "missing_acl", &acl.ACL{

@@ -97,6 +97,9 @@ func (b *Broker) handleRawToken(rq *Request, s *saslSession) (server.Finish, err
 	if err != nil {
 		return nil, err
 	}
+	if s.state == failed { // the principal has too many connections
+		return nil, errAuthenticationFailed
+	}
 	rq.Conn.NoWait()
 	return func(_ context.Context, out *protocol.Encoder) server.After {
 		_, _ = out.Write(challenge) // never fails
@@ -161,6 +164,9 @@ func (b *Broker) establishSession(rq *Request, s *saslSession, id *sasl.Identity
 	} else {
 		b.audit.Info("authentication succeeded", b.loginFields(rq, s)...)
 		rq.Conn.SetAuthenticated()
+		if b.assignTenant(rq.Conn, rq.connection()) != nil {
+			s.state = failed
+		}
 	}
 	return lifetime
 }

@@ -4,7 +4,7 @@
 //
 // Two invariants hold. A request sees a single metadata image: the latest when it started. It moves on to a
 // later one only after a wait, for the ACLs or for a topic that it created. All state that outlives a request is in
-// logins, fetchSessions, deletions and telemetry, which have their own locks; handlers have none.
+// logins, fetchSessions, deletions, owned and telemetry, which have their own locks; handlers have none.
 package broker
 
 import (
@@ -32,6 +32,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/sharepartition"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // Options configures a Broker.
@@ -60,6 +61,7 @@ type Options struct {
 	SASL             map[string]*sasl.Server // by name, for the listeners that require SASL
 	Tokens           *sasl.Tokens            // nil disables delegation tokens
 	Quotas           *quota.Manager
+	Tenants          *tenant.Ledger // nil trusts every principal
 	Metrics          *metrics.Metrics
 	Logger           *slog.Logger
 	LogLevel         func() string    // Kafka's name for the root logger's level
@@ -88,6 +90,7 @@ type Broker struct {
 	logins    logins
 	sessions  *fetchSessions
 	deletions deletions
+	owned     ownedMetadata
 	telemetry *telemetry // nil without a receiver
 
 	// audit records logins and denials; it is never nil. It does not block, and aggregates identical events. Identify
@@ -113,6 +116,8 @@ func New(o Options) *Broker {
 		rackAware: config.ReplicaSelectorClass.In(cfg) == config.RackAware,
 	}
 	b.audit = cmp.Or(o.Audit, slog.New(slog.DiscardHandler))
+	b.owned.image = b.image
+	b.owned.charges = make(map[metadata.Resource]map[*tenant.Account]*metadataCharge)
 	b.configure(cfg)
 	if o.Telemetry != nil {
 		b.telemetry = &telemetry{
@@ -143,6 +148,7 @@ func (b *Broker) Apply(_, next *metadata.Image, delta *metadata.Delta) {
 	if len(delta.ChangedConfigs) > 0 {
 		b.configure(b.Config(next))
 	}
+	b.owned.apply(next, delta)
 	if len(delta.DeletedTopics) > 0 {
 		b.deletions.record(delta.DeletedTopics)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // A fetchSession holds a consumer's partitions and fetch offsets, so that requests and responses carry only changes
@@ -18,13 +19,17 @@ import (
 // A sessionless fetch uses a temporary session and closes it afterwards.
 type fetchSession struct {
 	id      int32
-	usesIDs bool           // topics are identified by ID (v13) instead of by name; fixed per session
-	owner   auth.Principal // the only principal that may use or close it; zero without an authorizer
+	usesIDs bool            // topics are identified by ID (v13) instead of by name; fixed per session
+	owner   auth.Principal  // the only principal that may use or close it; zero without an authorizer
+	account *tenant.Account // is charged for it while it is cached
+	ended   chan struct{}   // closed with the session; nil for a temporary one
 
 	mu         sync.Mutex // guards the fields below; held while a fetch polls, not while it waits
 	epoch      int32      // the epoch the next request must carry
 	topics     map[topicKey]*fetchTopic
+	conn       uint64 // ID of the connection that used it last
 	partitions int
+	topicBytes int // estimated memory of topics
 	watcher    *replica.Watcher
 	closed     bool
 	acls       *acl.Index // as of the last poll
@@ -34,6 +39,7 @@ type fetchSession struct {
 	created  time.Time
 	lastUsed time.Time
 	size     int
+	charged  int64 // bytes
 }
 
 // topicKey identifies a topic as the client did, by name or by ID.
@@ -63,6 +69,13 @@ type fetchPartition struct {
 	sentHW, sentLogStart int64
 }
 
+// Estimates of a session's memory, in bytes.
+const (
+	fetchSessionCost   = 1024
+	fetchTopicCost     = 320
+	fetchPartitionCost = 320
+)
+
 func newFetchSession(usesIDs bool) *fetchSession {
 	return &fetchSession{
 		usesIDs: usesIDs, topics: make(map[topicKey]*fetchTopic),
@@ -76,6 +89,7 @@ func (s *fetchSession) put(key topicKey, fp *protocol.FetchRequestFetchPartition
 	if t == nil {
 		t = &fetchTopic{key: key, partitions: make(map[int32]*fetchPartition)}
 		s.topics[key] = t
+		s.topicBytes += fetchTopicCost + len(key.name)
 	}
 	p := t.partitions[fp.Partition]
 	if p == nil {
@@ -104,6 +118,7 @@ func (s *fetchSession) forget(key topicKey, index int32) {
 	s.partitions--
 	if len(t.partitions) == 0 {
 		delete(s.topics, key)
+		s.topicBytes -= fetchTopicCost + len(key.name)
 	}
 }
 
@@ -124,10 +139,17 @@ func (s *fetchSession) markIfACLsChanged(acls *acl.Index) {
 func (s *fetchSession) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.closeLocked()
+}
+
+func (s *fetchSession) closeLocked() {
 	if s.closed {
 		return
 	}
 	s.closed = true
+	if s.ended != nil {
+		close(s.ended)
+	}
 	for _, t := range s.topics {
 		for _, p := range t.partitions {
 			p.unwatch()
@@ -144,7 +166,8 @@ func (p *fetchPartition) unwatch() {
 
 // fetchSessions is the broker's session cache, bounded by max.incremental.fetch.session.cache.slots. When it is
 // full, a new session evicts one that has been idle for longer than min.incremental.fetch.session.eviction.ms, or a
-// smaller one older than that. Otherwise the fetch is served without a session.
+// smaller one older than that, which for a tenant must be its own. Failing that, it takes a slot from the tenant with
+// the most sessions. Otherwise the fetch is served without a session.
 type fetchSessions struct {
 	mu       sync.Mutex
 	slots    int
@@ -153,6 +176,8 @@ type fetchSessions struct {
 	byID     map[int32]*fetchSession
 	lru      *list.List // least recently used first
 	evicted  int        // number of evictions
+	owners   tenant.Slots
+	bytes    tenant.Slots // charged to each tenant
 }
 
 func newFetchSessions(slots int, eviction time.Duration, ids *rand.Rand) *fetchSessions {
@@ -166,9 +191,15 @@ func newFetchSessions(slots int, eviction time.Duration, ids *rand.Rand) *fetchS
 func (c *fetchSessions) add(s *fetchSession, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.byID) >= c.slots && !c.evictForLocked(s, now) {
+	if !c.chargeLocked(s, now) {
 		return false
 	}
+	if len(c.byID) >= c.slots && !c.evictForLocked(s, now) {
+		c.setChargeLocked(s, 0)
+		return false
+	}
+	c.owners.Add(s.account, 1)
+	s.ended = make(chan struct{})
 	for s.id == 0 || c.byID[s.id] != nil {
 		s.id = c.rand.Int32N(1<<31-1) + 1
 	}
@@ -188,19 +219,67 @@ func (c *fetchSessions) evictForLocked(s *fetchSession, now time.Time) bool {
 		oldest = nil
 		for e := front; e != nil; e = e.Next() {
 			o := e.Value.(*fetchSession)
+			if s.account != nil && o.account != s.account {
+				continue // a tenant can make its session as large as it likes
+			}
 			if o.size < s.partitions && now.Sub(o.created) > c.eviction && (oldest == nil ||
 				o.size < oldest.size) {
 				oldest = o
 			}
 		}
 	}
+	if donor := c.owners.Donor(s.account); oldest == nil && donor != nil {
+		oldest = c.findOldestLocked(donor)
+	}
 	if oldest == nil {
 		return false
 	}
-	c.removeLocked(oldest)
-	c.evicted++
-	go oldest.close() // an in-flight fetch may hold its lock while waiting for c.mu
+	c.evictLocked(oldest)
 	return true
+}
+
+func (c *fetchSessions) evictLocked(s *fetchSession) {
+	c.removeLocked(s)
+	c.evicted++
+	go s.close() // an in-flight fetch may hold its lock while waiting for c.mu
+}
+
+// findOldestLocked returns a tenant's least recently used session, or nil.
+func (c *fetchSessions) findOldestLocked(account *tenant.Account) *fetchSession {
+	for e := c.lru.Front(); e != nil; e = e.Next() {
+		if s := e.Value.(*fetchSession); s.account == account {
+			return s
+		}
+	}
+	return nil
+}
+
+// chargeLocked charges a session's current size to its tenant and reports whether it fits, if necessary after evicting
+// the tenant's idle sessions. The caller must also own s or hold s.mu.
+//
+// Sessions are only a cache and never expire, so they count twice. That leaves half of the share for other state.
+func (c *fetchSessions) chargeLocked(s *fetchSession, now time.Time) bool {
+	if s.account == nil {
+		return true
+	}
+	size := int64(fetchSessionCost + s.topicBytes + s.partitions*fetchPartitionCost)
+	for size > s.charged && s.account.Check(2*(size-s.charged)+int64(c.bytes.Held(s.account))) != nil {
+		oldest := c.findOldestLocked(s.account)
+		if oldest == nil || oldest == s || now.Sub(oldest.lastUsed) <= c.eviction {
+			return false
+		}
+		c.evictLocked(oldest)
+	}
+	c.setChargeLocked(s, size)
+	return true
+}
+
+func (c *fetchSessions) setChargeLocked(s *fetchSession, size int64) {
+	if size != s.charged {
+		s.account.Charge(size - s.charged)
+		c.bytes.Add(s.account, int(size-s.charged))
+		s.charged = size
+	}
 }
 
 // touch returns owner's session with the given ID, or nil, and marks it as recently used.
@@ -222,11 +301,17 @@ func (c *fetchSessions) findLocked(id int32, owner auth.Principal) *fetchSession
 	return nil
 }
 
-// resize records how many partitions a session has after a request.
-func (c *fetchSessions) resize(s *fetchSession, partitions int) {
+// resize records the size of a session after a request. If that exceeds its tenant's share, it removes the session and
+// returns false. The caller must hold s.mu.
+func (c *fetchSessions) resize(s *fetchSession, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s.size = partitions
+	s.size = s.partitions
+	if c.byID[s.id] != s || c.chargeLocked(s, now) { // an evicted session is no longer charged
+		return true
+	}
+	c.removeLocked(s)
+	return false
 }
 
 // remove removes owner's session from the cache and closes it.
@@ -245,4 +330,6 @@ func (c *fetchSessions) remove(id int32, owner auth.Principal) {
 func (c *fetchSessions) removeLocked(s *fetchSession) {
 	delete(c.byID, s.id)
 	c.lru.Remove(s.element)
+	c.owners.Add(s.account, -1)
+	c.setChargeLocked(s, 0)
 }

@@ -29,7 +29,8 @@ func TestSessionsAreCounted(t *testing.T) {
 	if c.add(third, now.Add(2*time.Minute)) {
 		t.Error("a recently used session was evicted")
 	}
-	c.resize(second, 7)
+	second.partitions = 7
+	c.resize(second, now.Add(2*time.Minute))
 	check(1, 7, 1)
 	c.remove(second.id, auth.Principal{})
 	check(0, 0, 1)

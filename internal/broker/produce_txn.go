@@ -139,7 +139,7 @@ func (p *produce) beginVerifications(producer txn.Producer) {
 			continue
 		}
 		verified, err := c.partition.BeginVerification(producer.ID, producer.Epoch, c.sequence,
-			p.supportsEpochBump())
+			p.supportsEpochBump(), p.rq.account)
 		if err != nil {
 			verified = commitlog.NotOngoing
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/pool"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/server"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // A Request is a request being handled. It sees a single metadata image, until it is admitted again after a wait.
@@ -33,6 +34,10 @@ type Request struct {
 
 	sessionEnd time.Time // when the SASL session expires; zero if it does not
 	change     pendingChange
+
+	account        *tenant.Account // nil for a trusted principal
+	memory         requestMemory
+	chargeDecoding func(n int) error // cached closure
 
 	quotas  requestQuotas
 	decoder protocol.Decoder
@@ -57,12 +62,13 @@ func (rq *Request) client() group.Client {
 	}
 }
 
-// decode decodes the body into m. Like Kafka, it ignores trailing bytes.
-func (rq *Request) decode(m protocol.Message) error {
+// decode decodes the body into m. Like Kafka, it ignores trailing bytes. It may wait for the tenant's memory, after
+// which the request sees a later image.
+func (b *Broker) decode(rq *Request, m protocol.Message) error {
 	if err := m.Decode(&rq.decoder, rq.Header.Version); err != nil {
 		return fmt.Errorf("%v v%d: %w", rq.Header.Key, rq.Header.Version, err)
 	}
-	return nil
+	return b.readmitAfterCharges(rq)
 }
 
 // releaseFrame gives up the request's bytes, which nothing may alias any longer. It may only be called in Start.
@@ -86,9 +92,7 @@ func (b *Broker) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error)
 	rq := requests.Get()
 	rq.Conn, rq.Frame, rq.Started = c, f, time.Now()
 	defer rq.releaseFrame() // otherwise a waiting request would keep a large frame from the garbage collector
-	if c.State == nil {
-		c.State = b.newConnection(c)
-	}
+	rq.decoder = protocol.Decoder{}
 	rq.decoder.Reset(f.Bytes())
 	session := rq.connection().sasl
 	if session != nil && session.state == awaitingRawToken {
@@ -120,12 +124,13 @@ func (b *Broker) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error)
 	if err := b.admit(rq, a); err != nil {
 		return nil, err
 	}
+	rq.beginAccounting()
 	if a.start != nil {
 		return a.start(b, rq)
 	}
 	ctx, cancel := b.newRequestContext(rq)
 	defer cancel()
-	m, err := a.handle(ctx, b, rq)
+	m, err := a.handle(tenant.NewContext(ctx, rq.account), b, rq)
 	if err != nil {
 		return nil, err
 	}
@@ -167,6 +172,8 @@ func (b *Broker) end(rq *Request) {
 	rq.subject, rq.audit, rq.quotas = acl.Subject{}, nil, requestQuotas{}
 	rq.sessionEnd = time.Time{}
 	rq.change = pendingChange{}
+	rq.account = nil
+	rq.memory = requestMemory{}
 	requests.Put(rq)
 }
 

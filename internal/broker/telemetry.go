@@ -2,6 +2,7 @@ package broker
 
 import (
 	"hash/crc32"
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // The compression types offered to clients, which are those that an OTLP receiver accepts.
@@ -25,7 +27,7 @@ const maxTelemetryClients = 16_384
 
 // telemetry tracks the clients that push metrics, to enforce their push intervals.
 type telemetry struct {
-	forward func(terminating bool, gzipped bool, metrics []byte) error
+	forward func(sender *tenant.Account, gzipped bool, metrics []byte) error
 
 	mu      sync.Mutex
 	clients map[protocol.UUID]*telemetryClient
@@ -33,6 +35,7 @@ type telemetry struct {
 
 // telemetryClient is one client instance.
 type telemetryClient struct {
+	account        *tenant.Account
 	subscription   int32
 	interval       time.Duration
 	lastSubscribed time.Time // last GetTelemetrySubscriptions
@@ -67,22 +70,34 @@ func (t *telemetry) admit(m *protocol.PushTelemetryRequest, s subscription, now 
 	return nil
 }
 
-// addLocked adds a client. If the table is full, it evicts the clients that have been idle for three intervals or,
-// if there are none, all clients.
-func (t *telemetry) addLocked(id protocol.UUID, now time.Time) *telemetryClient {
+// addLocked adds a client, evicting others if the table is full.
+func (t *telemetry) addLocked(id protocol.UUID, account *tenant.Account, now time.Time) *telemetryClient {
 	if len(t.clients) >= maxTelemetryClients {
-		for other, c := range t.clients {
-			if now.Sub(c.lastSubscribed) > 3*c.interval && now.Sub(c.lastPushed) > 3*c.interval {
-				delete(t.clients, other)
-			}
-		}
+		t.evictLocked(now)
 	}
-	if len(t.clients) >= maxTelemetryClients {
-		clear(t.clients)
-	}
-	c := &telemetryClient{}
+	c := &telemetryClient{account: account}
 	t.clients[id] = c
 	return c
+}
+
+// evictLocked evicts the clients that have been idle for three intervals, and then those of the principals with the
+// most. It frees a quarter of the table, so that its cost is spread over many requests.
+func (t *telemetry) evictLocked(now time.Time) {
+	byAccount := make(map[*tenant.Account][]protocol.UUID)
+	for id, c := range t.clients {
+		if now.Sub(c.lastSubscribed) > 3*c.interval && now.Sub(c.lastPushed) > 3*c.interval {
+			delete(t.clients, id)
+		} else {
+			byAccount[c.account] = append(byAccount[c.account], id)
+		}
+	}
+	mostFirst := func(a, b []protocol.UUID) int { return len(b) - len(a) }
+	for _, id := range slices.Concat(slices.SortedFunc(maps.Values(byAccount), mostFirst)...) {
+		if len(t.clients) <= maxTelemetryClients*3/4 {
+			return
+		}
+		delete(t.clients, id)
+	}
 }
 
 // subscriptionOf merges the client-metrics configs that match a client. The subscription ID changes whenever the

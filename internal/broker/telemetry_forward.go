@@ -8,10 +8,12 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/redact"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 const (
@@ -31,9 +33,13 @@ type Forwarder struct {
 	queue  chan push
 	client *http.Client
 	logger *slog.Logger
+
+	mu     sync.Mutex
+	queued tenant.Slots
 }
 
 type push struct {
+	sender  *tenant.Account // is charged for it until it is sent
 	gzipped bool
 	metrics []byte
 }
@@ -54,14 +60,25 @@ func NewForwarder(url string, dial Dialer, logger *slog.Logger) *Forwarder {
 	}
 }
 
-// forward queues a push. The metrics are copied: they alias the request.
-func (f *Forwarder) forward(_, gzipped bool, metrics []byte) error {
-	select {
-	case f.queue <- push{gzipped, bytes.Clone(metrics)}:
-		return nil
-	default:
+// forward queues a push. The metrics are copied: they alias the request. A tenant may take half of the slots that the
+// others leave.
+func (f *Forwarder) forward(sender *tenant.Account, gzipped bool, metrics []byte) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	free := cap(f.queue) - len(f.queue)
+	if free == 0 || sender != nil && f.queued.Held(sender) >= free || sender.Reserve(int64(len(metrics))) != nil {
 		return protocol.ErrThrottlingQuotaExceeded
 	}
+	f.queued.Add(sender, 1)
+	f.queue <- push{sender, gzipped, bytes.Clone(metrics)} // only senders that hold mu fill the queue
+	return nil
+}
+
+func (f *Forwarder) release(p push) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.queued.Add(p.sender, -1)
+	p.sender.Release(int64(len(p.metrics)))
 }
 
 // Run sends queued pushes until ctx ends. It logs only the first of consecutive failures. It always returns nil: a push
@@ -75,6 +92,7 @@ func (f *Forwarder) Run(ctx context.Context) error {
 			return nil
 		case p := <-f.queue:
 			err := f.send(ctx, p)
+			f.release(p)
 			if err != nil && !failing {
 				f.logger.Warn("client metrics forwarding failed", "endpoint", redact.Text(f.url), "error", redact.Error(err))
 			}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // AppendOptions describes the origin of an append and how it is validated.
@@ -22,6 +23,8 @@ type AppendOptions struct {
 	// Verified is called with the log locked for a transactional batch whose producer has no open transaction in
 	// this log. An error rejects the append. If nil, no verification is done.
 	Verified func(record.ProducerID, record.ProducerEpoch) error
+	// Owner is charged for the state of a new producer. It may be nil.
+	Owner *tenant.Account
 }
 
 // Appended is the result of an append.
@@ -45,6 +48,7 @@ type Appended struct {
 // unchanged. Errors wrap a protocol.Error:
 //   - OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, INVALID_TXN_STATE or TRANSACTION_COORDINATOR_FENCED if
 //     producer validation fails
+//   - THROTTLING_QUOTA_EXCEEDED if a new producer would exceed the share of opt.Owner
 //   - RECORD_LIST_TOO_LARGE if buf exceeds segment.bytes
 //   - KAFKA_STORAGE_ERROR if the disk is full or the write fails
 //   - NOT_LEADER_OR_FOLLOWER during a truncation
@@ -78,7 +82,7 @@ func (l *Log) AppendLeader(buf []byte, epoch record.LeaderEpoch,
 		return Appended{}, err
 	}
 	a.Throttle = l.space.policy.Throttle
-	return a, p.writeLocked(l, buf, &a)
+	return a, p.writeChargedLocked(l, buf, &a, opt.Owner)
 }
 
 // AppendedBytes returns the bytes appended since the log was opened, as leader or follower. It does not block.

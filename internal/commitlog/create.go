@@ -215,6 +215,7 @@ func (l *Log) renameDirFlushLocked(kind dirKind) error {
 func (l *Log) retireFlushLocked() (dir *logDir, logPath string) {
 	l.mu.Lock()
 	l.err = errDeleted
+	l.producerCharges.settle(new(producerState))
 	segments := l.segments
 	dir = l.dir
 	logPath = l.path

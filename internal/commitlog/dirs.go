@@ -481,9 +481,8 @@ func (d *logDir) expireProducers(context.Context) {
 			continue
 		}
 		l.mu.Lock()
-		if len(l.producers.byID) > 0 {
-			l.producers.expire(d.env.nowMs() - d.env.producerExpiryMs.Load())
-		}
+		l.producers.expire(d.env.nowMs() - d.env.producerExpiryMs.Load())
+		l.producerCharges.settle(&l.producers)
 		l.mu.Unlock()
 	}
 }

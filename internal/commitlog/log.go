@@ -26,24 +26,25 @@ type Log struct {
 	// currentDir equals dir and can be read while a write holds mu.
 	currentDir atomic.Pointer[logDir]
 
-	mu         sync.Mutex
-	dir        *logDir
-	path       string // path of the partition directory
-	topicID    protocol.UUID
-	cfg        *LogConfig // replaced, never modified
-	segments   segmentList
-	epochs     epochs.Cache
-	producers  producerState
-	err        error // non-nil if the log is offline or deleted
-	truncating bool  // a truncation is in progress, so offsets and files disagree
-	hasLinks   bool  // some of the log's files are symlinks
-	unsynced   unsyncedEntries
-	moveSource *sourceDir   // previous location, until a move is durable
-	snapshots  snapshotList // producer snapshots on disk
-	watch      flushWatch
-	appender   appender
-	space      LogSpace
-	dirty      int64 // bytes appended since the recovery point
+	mu              sync.Mutex
+	dir             *logDir
+	path            string // path of the partition directory
+	topicID         protocol.UUID
+	cfg             *LogConfig // replaced, never modified
+	segments        segmentList
+	epochs          epochs.Cache
+	producers       producerState
+	producerCharges producerCharges
+	err             error // non-nil if the log is offline or deleted
+	truncating      bool  // a truncation is in progress, so offsets and files disagree
+	hasLinks        bool  // some of the log's files are symlinks
+	unsynced        unsyncedEntries
+	moveSource      *sourceDir   // previous location, until a move is durable
+	snapshots       snapshotList // producer snapshots on disk
+	watch           flushWatch
+	appender        appender
+	space           LogSpace
+	dirty           int64 // bytes appended since the recovery point
 
 	corruptTail *corruptTail // set if recovery took the log offline for corruption above the recovery point
 
@@ -365,6 +366,7 @@ func (l *Log) setEndLocked(o record.Offset) {
 func (l *Log) failLocked(err error) {
 	if l.err == nil {
 		l.err = err
+		l.producerCharges.settle(new(producerState))
 		l.generation.Add(1)
 		l.env.counters.CorruptLogs.Add(1)
 		l.env.corrupt.add(l)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // keptBatches is the number of recent batches retained per producer, and thus its limit on in-flight requests. A
@@ -44,6 +45,7 @@ type producer struct {
 	txnStart         record.Offset        // first offset of its open transaction, or noOffset
 	count            int                  // number of retained batches
 	batches          [keptBatches]producerBatch
+	owner            *tenant.Account // is charged for it; see producerCharges
 }
 
 func newProducer(id record.ProducerID) producer {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // verification is the state of a request to the transaction coordinator to confirm that this partition is part of a
@@ -24,6 +25,7 @@ type verification struct {
 	// epochPerTxn is set if each transaction has its own epoch and starts at sequence 0.
 	epochPerTxn bool
 	beganMs     int64
+	owner       *tenant.Account // is charged for it; see producerCharges
 }
 
 // Verified is the verification guard that BeginVerification returns for use in AppendOptions.
@@ -39,9 +41,10 @@ func (l *Log) Ongoing(id record.ProducerID, epoch record.ProducerEpoch) bool {
 
 // BeginVerification starts verifying the first batch of a producer's transaction, which has the given base sequence.
 // The returned guard admits the batch until a marker for the producer is appended. If epochPerTxn is set
-// (transaction version 2), an unknown producer must start at sequence 0.
+// (transaction version 2), an unknown producer must start at sequence 0. If owner's share does not allow the
+// verification, the guard fails with THROTTLING_QUOTA_EXCEEDED.
 func (l *Log) BeginVerification(id record.ProducerID, epoch record.ProducerEpoch, sequence int32,
-	epochPerTxn bool,
+	epochPerTxn bool, owner *tenant.Account,
 ) Verified {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -49,8 +52,11 @@ func (l *Log) BeginVerification(id record.ProducerID, epoch record.ProducerEpoch
 	v, found := s.verifying[id]
 	switch {
 	case !found:
+		if err := l.reserveProducerLocked(owner); err != nil {
+			return func(record.ProducerID, record.ProducerEpoch) error { return err }
+		}
 		l.verifications++
-		v = verification{token: l.verifications, epoch: epoch, lowestSequence: sequence, epochPerTxn: epochPerTxn}
+		v = verification{token: l.verifications, epoch: epoch, lowestSequence: sequence, epochPerTxn: epochPerTxn, owner: owner}
 	case epoch > v.epoch:
 		v.epoch, v.lowestSequence = epoch, sequence
 	case epoch == v.epoch:

@@ -53,9 +53,14 @@ var (
 		Name: "metrics.topics.max", Type: TypeInt, Default: "1000", Rule: atLeast(0), JockoOnly: true,
 		Doc: "Maximum number of topics with their own series in /metrics. Further topics are counted only in the totals.",
 	})}
+	ClientStateMaxBytes = Bytes{declare(Brokers, Key{
+		Name: "client.state.max.bytes", Type: TypeLong, Default: "68719476736",
+		Rule: atLeast(1 << 20), JockoOnly: true,
+		Doc: "Memory limit for the state that tenants leave on this broker, such as connections, sessions, groups, offsets, producers and topics. A tenant may hold half of what the others leave. Super users, and anonymous clients without an authorizer, are not tenants. If not set, the default is capped at 1/4 of the host's or container's memory.",
+	})}
 	RequestMemoryMaxBytes = Bytes{declare(Brokers, Key{
 		Name: "request.memory.max.bytes", Type: TypeLong, Default: "268435456",
 		Rule: atLeast(1 << 20), JockoOnly: true,
-		Doc: "Memory limit for in-flight requests, across all connections. At the limit, the broker stops reading from connections. If not set, the default is capped at 1/8 of the host's or container's memory.",
+		Doc: "Memory limit for in-flight requests, across all connections. At the limit, the broker stops reading from connections. Tenants are accounted separately, with their decoded requests and responses: one may use half of this for one request and about all of it in total, and all tenants together about twice as much. If not set, the default is capped at 1/8 of the host's or container's memory.",
 	})}
 )

@@ -9,6 +9,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/rpc"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // Client sends requests to the active controller. It retries across controller changes until the request times out,
@@ -44,14 +45,20 @@ func send[R protocol.Message](ctx context.Context, c *Client, m protocol.Message
 	timeoutMs int32,
 ) (R, error) {
 	var zero R
+	sender := tenant.FromContext(ctx)
 	if err := CheckRequestSize(m); err != nil {
-		return zero, err
+		return zero, sender.Reject(tenant.RequestSize, err)
 	}
 	ctx, cancel := withTimeoutMs(ctx, timeoutMs)
 	defer cancel()
+	pass, err := sender.Enter(ctx, tenant.Controller)
+	if err != nil {
+		return zero, err
+	}
+	defer pass.Leave()
 	authorize, _ := ctx.Value(authorizationKey{}).(func() error)
 	var resp rpc.Response
-	err := rpc.Retry(ctx, func() (retry bool, err error) {
+	err = rpc.Retry(ctx, func() (retry bool, err error) {
 		active := c.active()
 		if authorize != nil {
 			if err := c.catchUp(ctx, active); err != nil {

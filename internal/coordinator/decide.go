@@ -45,11 +45,18 @@ func (s *Shard) failResponses(err error) error {
 	return err
 }
 
-// Check returns the error with which the log would reject records, or nil. Operations call it before they modify
-// soft state.
+// Check returns the error with which the log would reject records, POLICY_VIOLATION if they exceed their tenant's
+// share, or nil. Operations call it before they modify soft state.
 func (s *Shard) Check(records []Record) error {
 	_, err := s.check(records)
 	return err
+}
+
+// Fits reports whether a record is small enough for the log.
+func (s *Shard) Fits(r Record) bool {
+	key, value := r.encode(s.encoder)
+	size := maxRecordOverhead + len(key) + len(value) + s.chargeFor(&r, key).headerSize()
+	return record.HeaderSize+size <= s.log.MaxBatchBytes()
 }
 
 // check is like Check but also returns an upper bound on the encoded size of records.
@@ -63,13 +70,21 @@ func (s *Shard) check(records []Record) (size int, err error) {
 	if s.checked.first == &records[0] && s.checked.count == len(records) {
 		return s.checked.size, nil
 	}
+	var g growth
 	for i := range records {
 		key, value := records[i].encode(s.encoder)
-		n := maxRecordOverhead + len(key) + len(value)
+		held := s.chargeFor(&records[i], key)
+		n := maxRecordOverhead + len(key) + len(value) + held.headerSize()
 		if record.HeaderSize+n > s.log.MaxBatchBytes() {
 			return 0, ClientError(protocol.ErrMessageTooLarge)
 		}
+		if err := s.addGrowth(&g, key, held); err != nil {
+			return 0, err
+		}
 		size += n
+	}
+	if err := g.payer.Check(g.bytes); err != nil {
+		return 0, err
 	}
 	s.checked = checkedRecords{&records[0], len(records), size}
 	return size, nil
@@ -89,12 +104,15 @@ const maxRecordOverhead = 5 + 1 + 10 + 5 + 5 + 5 + 1
 // add adds a record to the current batch, flushing the batch first if it is full.
 func (s *Shard) add(r *Record) error {
 	key, value := r.encode(s.encoder)
-	if s.builder.Count() > 0 && s.builder.SizeWith(key, value) > s.log.MaxBatchBytes() {
+	held := s.chargeFor(r, key)
+	headers := s.headersFor(held)
+	if s.builder.Count() > 0 && s.builder.SizeWith(key, value, headers...) > s.log.MaxBatchBytes() {
 		if err := s.flush(); err != nil {
 			return err
 		}
 	}
-	s.builder.Append(s.Now().UnixMilli(), key, value)
+	s.builder.Append(s.Now().UnixMilli(), key, value, headers...)
+	s.charges.apply(record.NoProducerID, key, held)
 	return nil
 }
 
@@ -139,7 +157,7 @@ func (s *Shard) decideTxn(o *op) error {
 	s.builder.SetProducer(at.ProducerID, at.ProducerEpoch, record.NoSequence, true)
 	for i := range records {
 		key, value := records[i].encode(s.encoder)
-		s.builder.Append(s.Now().UnixMilli(), key, value)
+		s.builder.Append(s.Now().UnixMilli(), key, value, s.headersFor(s.chargeFor(&records[i], key))...)
 	}
 	if s.builder.Size() > s.log.MaxBatchBytes() {
 		s.builder.Reset()
@@ -149,6 +167,8 @@ func (s *Shard) decideTxn(o *op) error {
 		return s.failResponses(err)
 	}
 	for i := range records {
+		key, _ := records[i].encode(s.encoder)
+		s.charges.apply(at.ProducerID, key, s.chargeFor(&records[i], key))
 		s.machine.Replay(at, records[i].Key, records[i].Value)
 		at.Offset++
 	}
@@ -190,6 +210,7 @@ func (s *Shard) endTxn(o *op) error {
 		return ClientError(err)
 	}
 	s.next++
+	s.charges.endTxn(m.ProducerID, m.Type == record.Commit)
 	s.machine.EndTxn(at, m.Type == record.Commit)
 	return nil
 }

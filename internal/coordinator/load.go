@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/pool"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // loadBytes is the read size used when replaying the log.
@@ -50,6 +52,7 @@ func (s *Shard) load(ctx context.Context) error {
 	if err != nil {
 		s.cancelTimers()
 		m.Unloaded()
+		s.charges.releaseAll()
 		return err
 	}
 	s.machine, s.next, s.unavailableErr = m, next, nil
@@ -69,6 +72,7 @@ func (s *Shard) replayInto(ctx context.Context, m StateMachine) (next record.Off
 		}
 	}()
 	if next, err = s.replay(ctx, m); err == nil {
+		s.current = actor{}
 		m.Loaded()
 	}
 	return next, err
@@ -202,6 +206,8 @@ type replayer struct {
 	machine StateMachine
 	decoder protocol.Decoder
 	unknown int // number of records with an unknown type
+
+	owner *tenant.Account // of the last record that had one
 }
 
 // newReplayer returns a replayer that copies decoded data, because the state machine retains it beyond the chunk's
@@ -231,6 +237,7 @@ func (r *replayer) batch(b record.Batch) error {
 		if err != nil || !ok {
 			return err
 		}
+		r.shard.charges.endTxn(m.ProducerID, m.Type == record.Commit)
 		r.machine.EndTxn(Position{b.BaseOffset(), m.ProducerID, m.ProducerEpoch}, m.Type == record.Commit)
 		return nil
 	}
@@ -261,6 +268,26 @@ func (r *replayer) record(at Position, rec *record.Record) error {
 	if err != nil {
 		return err
 	}
+	var held charge
+	if owner := r.findOwner(rec); owner != nil && value != nil {
+		held = charge{owner, r.shard.estimateMemory(key, value, len(rec.Key)+len(rec.Value), r.decoder.Elements())}
+	}
+	r.shard.current = actor{owner: held.owner}
+	r.shard.charges.apply(at.ProducerID, rec.Key, held)
 	r.machine.Replay(at, key, value)
+	return nil
+}
+
+// findOwner returns the tenant that a record's header names, or nil.
+func (r *replayer) findOwner(rec *record.Record) *tenant.Account {
+	for h := range rec.Headers() {
+		if !bytes.Equal(h.Key, ownerHeader) {
+			continue
+		}
+		if r.owner.Principal() != string(h.Value) {
+			r.owner = r.shard.options.Tenants.Account(string(h.Value))
+		}
+		return r.owner
+	}
 	return nil
 }

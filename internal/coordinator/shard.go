@@ -11,6 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 const (
@@ -18,6 +19,8 @@ const (
 	inboxSize = 256
 	// maxRoundOps limits the operations batched into one append, and thus how many a response can wait for.
 	maxRoundOps = 1024
+	// maxRoundTime ends a round of slow operations early, for the same reason.
+	maxRoundTime = 5 * time.Millisecond
 )
 
 // A Shard is the state machine of one partition and the goroutine that runs it.
@@ -34,6 +37,7 @@ type Shard struct {
 	cancel   context.CancelFunc
 	ended    chan struct{} // closed when the goroutine exits
 	loaded   loadProgress
+	turns    turns
 
 	// The remaining fields are owned by the shard's goroutine.
 	machine        StateMachine // nil unless loaded; operations then fail with unavailableErr
@@ -54,12 +58,18 @@ type Shard struct {
 	checked        checkedRecords        // by the current operation
 	waiting        []waiting             // waiting[first:] awaits the high watermark, in offset order
 	first          int
+	current        actor
+	charges        charges
+	header         [1]record.Header // buffer for headersFor
 }
 
 // op is one operation.
 type op struct {
 	promise *promise // nil for internal operations
 	decide  func() ([]Record, error)
+
+	owner *tenant.Account // on whose behalf it runs, or nil
+	turn  *turn           // set if it holds one of its owner's slots
 
 	txn    *Txn    // set if the records are transactional
 	marker *Marker // set if the operation ends a transaction
@@ -101,12 +111,20 @@ func (s *Shard) Now() time.Time { return s.options.Now() }
 
 // post enqueues an operation.
 func (s *Shard) post(ctx context.Context, o *op) error {
+	if s.options.Tenants != nil {
+		o.owner = tenant.FromContext(ctx)
+	}
+	if err := s.takeTurn(ctx, o); err != nil {
+		return err
+	}
 	select {
 	case s.inbox <- o:
 		return nil
 	case <-s.ended:
+		s.endTurn(o, 0)
 		return protocol.ErrNotCoordinator
 	case <-ctx.Done():
+		s.endTurn(o, 0)
 		return protocol.ErrRequestTimedOut
 	}
 }
@@ -161,6 +179,7 @@ func (s *Shard) runRound(o *op) {
 		s.discardState(fmt.Errorf("unexpected write to coordinator log: log end offset is %d, expected %d", end,
 			s.next))
 	}
+	start := time.Now()
 	for n := 0; o != nil; n++ {
 		s.recoverPanic(func() { s.runOp(o) })
 		if s.machine == nil {
@@ -172,7 +191,7 @@ func (s *Shard) runRound(o *op) {
 			continue
 		}
 		o = nil
-		if n < maxRoundOps {
+		if n < maxRoundOps && time.Since(start) < maxRoundTime {
 			select {
 			case o = <-s.inbox:
 			default:
@@ -199,6 +218,10 @@ func (s *Shard) recoverPanic(f func()) {
 
 // runOp runs one operation.
 func (s *Shard) runOp(o *op) {
+	if o.turn != nil {
+		start := time.Now()
+		defer func() { s.endTurn(o, time.Since(start)) }()
+	}
 	if s.machine == nil {
 		o.reject(s.unavailableErr)
 		return
@@ -212,6 +235,7 @@ func (s *Shard) runOp(o *op) {
 		return
 	}
 	s.checked = checkedRecords{}
+	s.current = actor{owner: o.owner, fromClient: o.promise != nil, transactional: o.txn != nil}
 	var err error
 	switch {
 	case o.marker != nil:

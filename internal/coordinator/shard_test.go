@@ -14,6 +14,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // counter is a state machine that stores one committed value per group.
@@ -78,6 +79,7 @@ type rig struct {
 	machine *counter // the latest instance
 	cancel  context.CancelFunc
 	done    chan struct{}
+	tenants *tenant.Ledger
 }
 
 const topic = "__consumer_offsets"
@@ -93,9 +95,9 @@ func newRig(t *testing.T, log coordinator.Log) *rig {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &rig{t: t, store: coordtest.Store(1, img), done: make(chan struct{})}
+	r := &rig{t: t, store: coordtest.Store(1, img), done: make(chan struct{}), tenants: tenant.NewLedger(1<<30, nil)}
 	r.rt = coordinator.NewRuntime(coordinator.Options{
-		Topic: topic, Store: r.store,
+		Topic: topic, Store: r.store, Tenants: r.tenants,
 		Log: func(int32) (coordinator.Log, error) { return log, nil },
 		New: func(sh *coordinator.Shard) coordinator.StateMachine {
 			r.machine = &counter{

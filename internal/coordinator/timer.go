@@ -1,6 +1,10 @@
 package coordinator
 
-import "time"
+import (
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/tenant"
+)
 
 // TimerKey identifies a timer. At most one timer per key is armed.
 type TimerKey struct {
@@ -19,7 +23,7 @@ type timer struct {
 func (s *Shard) After(key TimerKey, d time.Duration, decide func() ([]Record, error)) {
 	s.Cancel(key)
 	t := &timer{}
-	o := &op{timer: t, decide: func() ([]Record, error) {
+	o := &op{timer: t, owner: s.current.owner, decide: func() ([]Record, error) {
 		delete(s.timers, key)
 		return decide()
 	}, key: key}
@@ -54,12 +58,15 @@ func (s *Shard) cancelTimers() {
 
 // RunNext runs an operation immediately after the current one, before any other can observe the intermediate state.
 func (s *Shard) RunNext(decide func() ([]Record, error)) {
-	s.followUps = append(s.followUps, &op{decide: decide})
+	s.followUps = append(s.followUps, &op{decide: decide, owner: s.current.owner})
 }
 
 // Submit enqueues an internal operation that has no response. It does not block.
-func (s *Shard) Submit(decide func() ([]Record, error)) {
-	o := &op{decide: decide}
+func (s *Shard) Submit(decide func() ([]Record, error)) { s.SubmitFor(nil, decide) }
+
+// SubmitFor is like Submit, but charges new keys to a tenant.
+func (s *Shard) SubmitFor(owner *tenant.Account, decide func() ([]Record, error)) {
+	o := &op{decide: decide, owner: owner}
 	select {
 	case s.inbox <- o:
 	default:

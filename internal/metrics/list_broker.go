@@ -160,6 +160,17 @@ var (
 	RequestMemoryWaiting = requests.gauge("jocko_request_memory_waiting_connections",
 		"kafka.network:type=SocketServer,name=MemoryPoolAvailable",
 		"Connections whose reads are paused until request memory is available.")
+	TenantRequestMemory = requests.gauge("jocko_tenant_request_memory_bytes", "",
+		"Memory charged to the requests and responses of tenants. It is not part of jocko_request_memory_bytes.")
+	ClientState = requests.gauge("jocko_client_state_bytes", "",
+		"Estimated memory of the state that tenants hold on this broker.")
+	ClientStateLargest = requests.gauge("jocko_client_state_largest_tenant_bytes", "",
+		"The part of jocko_client_state_bytes that belongs to the tenant with the most.")
+	ClientStateLimit = requests.gauge("jocko_client_state_limit_bytes", "",
+		"Limit on the state of all tenants: client.state.max.bytes.")
+	TenantRejections = requests.counter("jocko_tenant_rejections_total", "",
+		"Times a tenant exceeded a limit: request_memory, request_size, client_state, connections or pattern_size. "+
+			"The audit log names the tenant.", "limit")
 	PurgatoryRequests = requests.gauge("jocko_purgatory_requests",
 		"kafka.server:type=DelayedOperationPurgatory,name=PurgatorySize,delayedOperation=*",
 		"Delayed requests: Produce waiting for the high watermark, or Fetch waiting for records.",

@@ -21,7 +21,7 @@ func (n *Node) newGroups() *group.Coordinator {
 		Store: n.store, NewID: n.newID, Now: n.env.Now, Logger: n.env.Logger,
 		Log:     n.internalLog(group.Topic),
 		Config:  n.current.Load,
-		Metrics: counts, Offsets: n.metrics.Offsets(n.lags), ShareState: n.shareState,
+		Metrics: counts, Offsets: n.metrics.Offsets(n.lags), ShareState: n.shareState, Tenants: n.tenants,
 	})
 	n.registerLoadMetrics("group", c.Runtime)
 	return c
@@ -33,6 +33,7 @@ func (n *Node) newTransactions(ids *controller.ProducerIDs) *txn.Coordinator {
 		Store: n.store, Config: n.current.Load,
 		Log:           n.internalLog(txn.Topic),
 		NewProducerID: ids.Next,
+		Tenants:       n.tenants,
 		WriteMarkers:  txn.NewMarkerClient(n.store, n.transport).Write,
 		Metrics:       n.metrics, Now: n.env.Now, Logger: n.env.Logger,
 	})

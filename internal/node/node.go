@@ -36,6 +36,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/server"
 	"github.com/travisjeffery/jocko/internal/sharepartition"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // Version is the version of the binary. It is set at build time.
@@ -85,6 +86,7 @@ type Node struct {
 	server           *server.Server
 	quotas           *quota.Manager
 	connections      connectionLimits
+	tenants          *tenant.Ledger
 	certs            listenerCerts
 	ops              *ops.Server
 	sasl             authentication

@@ -201,6 +201,7 @@ func (n *Node) build(comps *components) {
 	n.controllerClient = controller.NewClient(n.transport, n.store, n.raft.LeaderID, n.newID)
 	ids := controller.NewProducerIDs(n.controllerClient)
 	n.configure(nil, n.store.Image(), nil) // the coordinators read their configs from the result
+	n.tenants = n.newTenantLedger()
 	n.shares, n.shareState = n.newShareCoordinator()
 	n.groups = n.newGroups()
 	n.txns = n.newTransactions(ids)
@@ -224,7 +225,7 @@ func (n *Node) build(comps *components) {
 		ProducerIDs: ids, TxnClient: txn.NewClient(n.store, n.transport),
 		Replicas: n.replicas, Dirs: n.dirs, Repairs: n.repairs,
 		SASL: n.sasl.servers, Tokens: n.sasl.tokens,
-		Groups: n.groups, Transactions: n.txns, Quotas: n.quotas,
+		Groups: n.groups, Transactions: n.txns, Quotas: n.quotas, Tenants: n.tenants,
 		ShareCoordinator: n.shares, ShareState: n.shareState, Nodes: n.transport,
 		Shares:     n.sharePartitions,
 		Authorizer: n.authorizer,

@@ -32,11 +32,15 @@ type Decoder struct {
 	b   []byte // unread bytes of the message or of the current tagged field
 	err error
 
-	strict bool // unknown tagged fields are errors
+	strict   bool // unknown tagged fields are errors
+	elements int  // of all arrays since Reset
 
 	// Charge, when set, is called before memory is allocated, with the number of bytes; an error
 	// ends decoding. Memory that a reused message already holds is not charged again.
 	Charge func(n int) error
+	// ElementCost is what Charge gets for each array element, reused or not, besides the element's own memory. It
+	// stands for the memory that the caller needs to process the element.
+	ElementCost int
 
 	// Copy, when set, copies byte fields so that no result aliases the input.
 	Copy bool
@@ -45,8 +49,15 @@ type Decoder struct {
 // NewDecoder returns a Decoder that reads from b.
 func NewDecoder(b []byte) *Decoder { return &Decoder{b: b} }
 
-// Reset restarts decoding at b. It keeps Charge and Copy.
-func (d *Decoder) Reset(b []byte) { d.b, d.err = b, nil }
+// Reset restarts decoding at b. It keeps the exported fields.
+func (d *Decoder) Reset(b []byte) {
+	d.b = b
+	d.err = nil
+	d.elements = 0
+}
+
+// Elements returns the total length of the arrays decoded since Reset.
+func (d *Decoder) Elements() int { return d.elements }
 
 // Err returns the first error: Malformed for invalid input, ErrUnsupportedVersion for something that only a newer
 // release knows, or the error of Charge.
@@ -295,7 +306,10 @@ func (d *Decoder) arrayLen(flex, nullable bool, size int) int {
 	case n > len(d.b)/size:
 		d.fail(errCount)
 		return 0
+	case !d.charge(n * d.ElementCost):
+		return 0
 	}
+	d.elements += n
 	return n
 }
 

@@ -16,6 +16,12 @@ type Encoder struct {
 	ext    []Range // the external ranges of all splits
 	size   int64   // total size of ext
 	out    []Range // result of Ranges, kept for reuse
+
+	elements int // of all arrays
+
+	charge  func(n int) error // see SetCharge
+	covered int               // size of buf that has been charged for
+	err     error             // of charge
 }
 
 // split records that ext[:end] precedes buf[at:].
@@ -57,7 +63,39 @@ func (e *Encoder) Reset() {
 	clear(e.ext)
 	clear(e.out)
 	e.buf, e.splits, e.ext, e.size, e.out = e.buf[:0], e.splits[:0], e.ext[:0], 0, e.out[:0]
+	e.elements = 0
+	e.charge = nil
+	e.covered = 0
+	e.err = nil
 }
+
+// SetCharge makes the Encoder call charge, until Reset, as it grows beyond free bytes. The argument is the additional
+// memory in bytes. After an error the message is incomplete and must not be used; see Err.
+//
+// Strings and byte fields are charged before they are copied, because many can share one value and so make a message
+// much larger than the struct that it encodes. Other fields are charged at the next string, byte field or array.
+func (e *Encoder) SetCharge(free int, charge func(n int) error) {
+	e.covered = free
+	e.charge = charge
+}
+
+// Err returns the error of the function given to SetCharge, if it has failed.
+func (e *Encoder) Err() error { return e.err }
+
+// mayAppend reports whether n more bytes have been charged for, if that is required.
+func (e *Encoder) mayAppend(n int) bool { return e.charge == nil || e.cover(len(e.buf)+n) }
+
+func (e *Encoder) cover(size int) bool {
+	if size > e.covered && e.err == nil {
+		size += size / 4
+		e.err = e.charge(2 * (size - e.covered)) // the buffer exists twice while it grows
+		e.covered = size
+	}
+	return e.err == nil
+}
+
+// Elements returns the total length of the arrays encoded since Reset.
+func (e *Encoder) Elements() int { return e.elements }
 
 // Size returns the number of encoded bytes, including ranges.
 func (e *Encoder) Size() int64 { return int64(len(e.buf)) + e.size }
@@ -179,6 +217,9 @@ func (e *Encoder) string(flex bool, s string) {
 	if len(s) > maxString {
 		s = truncateString(s)
 	}
+	if !e.mayAppend(len(s)) {
+		return
+	}
 	e.length(flex, false, len(s))
 	e.buf = append(e.buf, s...)
 }
@@ -206,6 +247,9 @@ func (e *Encoder) nullString(flex, nullable bool, s *string) {
 func (e *Encoder) bytes(flex, nullable bool, b []byte) {
 	if b == nil && nullable {
 		e.length(flex, true, -1)
+		return
+	}
+	if !e.mayAppend(len(b)) {
 		return
 	}
 	e.length(flex, true, len(b))
@@ -247,6 +291,8 @@ func (e *Encoder) presentTag(ok bool) bool {
 }
 
 func (e *Encoder) arrayLen(flex bool, n int, null bool) {
+	e.elements += n
+	e.mayAppend(n) // only charges: the elements are still encoded
 	if null {
 		n = -1
 	}

@@ -1,11 +1,13 @@
 package replica
 
 import (
+	"context"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // Appended is the result of an append.
@@ -44,6 +46,8 @@ type AppendOptions struct {
 	// Verified is the result of BeginVerification for a transactional batch. commitlog.NotOngoing rejects the batch
 	// unless the producer has an open transaction on this partition; nil skips the check.
 	Verified commitlog.Verified
+	// Tenant is charged for decompression and for the state of a new producer. It may be nil.
+	Tenant *tenant.Account
 }
 
 // Append validates the records of one Produce request for this partition and appends them as leader. records aliases
@@ -63,7 +67,7 @@ func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOption
 	rules := cfg.rules
 	rules.Now = o.Now
 	rules.AllowZstd = o.Version >= 7
-	v, err := record.Validate(records, &rules)
+	v, err := validateFor(o.Tenant, records, &rules)
 	if err != nil {
 		return Appended{}, err
 	}
@@ -83,7 +87,7 @@ func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOption
 		return Appended{}, protocol.ErrNotEnoughReplicas
 	}
 	a, err := p.log.AppendLeader(v.Bytes, l.Epoch,
-		commitlog.AppendOptions{Origin: commitlog.OriginClient, Verified: o.Verified})
+		commitlog.AppendOptions{Origin: commitlog.OriginClient, Verified: o.Verified, Owner: o.Tenant})
 	if err != nil {
 		p.checkLogFailureLocked()
 		return Appended{Throttle: a.Throttle}, err
@@ -110,6 +114,15 @@ func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOption
 	}
 	out.Unflushed = cfg.log.Durable() && p.log.FlushedOffset() <= a.Last
 	return out, nil
+}
+
+// validateFor is record.Validate, but keeps a tenant from occupying all decompression slots.
+func validateFor(sender *tenant.Account, records []byte, rules *record.Rules) (record.Validated, error) {
+	if sender != nil && record.IsCompressed(records) {
+		pass, _ := sender.Enter(context.Background(), tenant.Decompression) // fails only if the context ends
+		defer pass.Leave()
+	}
+	return record.Validate(records, rules)
 }
 
 // trackCommitLocked sets a.Committed. If the append is not committed yet and await is set, it registers a wait.
@@ -141,11 +154,11 @@ func (p *Partition) TxnOngoing(id record.ProducerID, epoch record.ProducerEpoch)
 // BeginVerification must be called before a producer's batch is verified with the transaction coordinator. See
 // commitlog.Log.BeginVerification. It fails only if this replica does not lead; see Partition.
 func (p *Partition) BeginVerification(id record.ProducerID, epoch record.ProducerEpoch,
-	sequence int32, supportsEpochBump bool,
+	sequence int32, supportsEpochBump bool, owner *tenant.Account,
 ) (commitlog.Verified, error) {
 	log, err := p.leaderLog(-1)
 	if err != nil {
 		return nil, err
 	}
-	return log.BeginVerification(id, epoch, sequence, supportsEpochBump), nil
+	return log.BeginVerification(id, epoch, sequence, supportsEpochBump, owner), nil
 }

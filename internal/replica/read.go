@@ -26,6 +26,8 @@ type ReadParams struct {
 	// Client is the client's location, or nil. If there is a preferred read replica for it, the leader returns that
 	// replica and no records.
 	Client *ClientLocation
+	// SkipCache reads from the files even if the tail ring has the batches, so that the result pins no memory.
+	SkipCache bool
 }
 
 // ReadResult is the fetch result for one partition. Its records are pinned: the caller must send or unpin every
@@ -140,9 +142,13 @@ func (p *Partition) readBatches(res *ReadResult, log *commitlog.Log, generation 
 	maxOffset record.Offset,
 ) error {
 	prevLen := len(res.Records)
-	records, next, ok := p.replicas.ring.read(res.Records, &p.tail, generation, r.Offset, maxOffset,
-		r.MaxBytes, r.MinOne)
-	if !ok {
+	records := res.Records
+	var next record.Offset
+	cached := false
+	if !r.SkipCache {
+		records, next, cached = p.replicas.ring.read(records, &p.tail, generation, r.Offset, maxOffset, r.MaxBytes, r.MinOne)
+	}
+	if !cached {
 		f, err := log.Read(records, r.Offset, r.MaxBytes, maxOffset, r.MinOne)
 		if err != nil {
 			return err

@@ -113,6 +113,7 @@ func (s *Server) limitRate(ctx context.Context, l *listener, nc net.Conn) error 
 func (s *Server) SetConnectionLimits(limits admission.Limits) {
 	limits.UnauthenticatedBytes = unauthenticatedMemory
 	s.limiter.SetLimits(limits)
+	s.tenants.setMaxConnections(limits)
 }
 
 // closeExcess closes the least recently used connections while there are more than max.connections (KIP-402).

@@ -2,15 +2,12 @@ package server
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"sync/atomic"
 )
 
-// errBudget is returned by Charge when the budget is exhausted.
-var errBudget = errors.New("request memory exhausted (queued.max.request.bytes)")
-
-// budget limits the bytes of in-flight requests across all connections. Claims that do not fit wait in FIFO order.
+// budget limits the bytes of in-flight requests across the connections that have no tenant.
+// Claims that do not fit wait in FIFO order.
 //
 // Memory is claimed as a request arrives, so connections that each hold a partial request could deadlock. To prevent
 // that, one connection at a time may exceed the limit, by at most the maximum request size, until its request has
@@ -129,22 +126,6 @@ func (b *budget) dequeueLocked(w *waiter) {
 func (c *claim) addSmall(b *budget, n int64) {
 	b.used.Add(n)
 	c.n += n
-}
-
-// smallCharge is the claim size up to which charge succeeds even if the budget is exhausted.
-const smallCharge = 64 << 10
-
-// charge claims n more bytes without blocking. It fails only if the claim exceeds smallCharge and does not fit.
-func (c *claim) charge(b *budget, n int64) bool {
-	if c.n+n <= smallCharge {
-		c.addSmall(b, n)
-		return true
-	}
-	if !b.tryReserve(n) {
-		return false
-	}
-	c.n += n
-	return true
 }
 
 // release returns the whole claim to the budget.

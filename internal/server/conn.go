@@ -25,7 +25,7 @@ import (
 // goroutine, which exists only while there are such responses. A non-blocking response with none ahead of it is
 // finished by the reader, avoiding a goroutine switch.
 type Conn struct {
-	// State belongs to the handler and may only be accessed in Start and Closed.
+	// State belongs to the handler and may only be accessed in Opened, Start and Closed.
 	State any
 
 	srv      *Server
@@ -64,12 +64,26 @@ type Conn struct {
 	throttledUntil atomic.Int64  // Unix nanoseconds before which no request starts, or 0
 	throttleUnsent atomic.Bool   // the request that set throttledUntil had no response
 
+	// Request memory, in bytes, if the connection has a tenant.
+	tenant         atomic.Pointer[tenantMemory]
+	held           int64             // all of it; guarded by tenantMemory.mu
+	frameCharge    int64             // of the current frame; owned by the reader
+	workCharge     int64             // for handling the current request; owned by the reader
+	responseCharge int64             // owned by the goroutine that runs respond
+	chargeEncoding func(n int) error // cached method value of chargeResponse
+
 	mu      sync.Mutex
-	queue   []Finish // to be finished by the writer
-	head    int      // of queue
-	writing bool     // the writer goroutine exists
+	queue   []started // to be finished by the writer
+	head    int       // of queue
+	writing bool      // the writer goroutine exists
 	closed  bool
 	reason  metrics.CloseReason // why the connection was closed
+}
+
+// started is a request whose Start has returned.
+type started struct {
+	finish Finish
+	charge int64 // request memory that it holds until its response is sent
 }
 
 func newConn(s *Server, l *listener, nc net.Conn) *Conn {
@@ -128,7 +142,7 @@ func (c *Conn) ReleaseRequest() {
 	}
 	c.frame.Release()
 	c.frame = nil
-	c.in.claim.release(c.in.budget)
+	c.releaseFrame()
 	c.holdsMemory.Store(false)
 }
 
@@ -143,15 +157,6 @@ func (c *Conn) Close(reason metrics.CloseReason) {
 	go c.closeSocket(reason, nil) // it waits for a sendfile that is blocked on the disk
 }
 
-// Charge claims n bytes of the request memory budget until Start returns, to cover allocations made by decoding. It
-// never blocks, and fails if a large charge does not fit.
-func (c *Conn) Charge(n int) error {
-	if n < 0 || !c.in.claim.charge(c.in.budget, int64(n)) {
-		return errBudget
-	}
-	return nil
-}
-
 // serve reads and starts requests until the connection closes, then waits for all of them to finish.
 func (c *Conn) serve() {
 	reason, err := c.read()
@@ -161,7 +166,8 @@ func (c *Conn) serve() {
 	if c.tls != nil {
 		c.tls.releaseInput()
 	}
-	c.in.claim.release(c.in.budget)
+	c.releaseFrame()
+	c.releaseMemory(c.workCharge) // of a request that did not arrive completely
 	c.waitPending(0, nil)
 	c.close(reason, nil)
 	c.listener.stats.CountClose(c.reason)
@@ -169,6 +175,7 @@ func (c *Conn) serve() {
 		err = nil
 	}
 	c.srv.opt.Handler.Closed(c, c.reason, err)
+	c.leaveTenant()
 	c.srv.remove(c)
 }
 
@@ -190,6 +197,9 @@ func (c *Conn) read() (metrics.CloseReason, error) {
 			return reason, err
 		}
 	}
+	if err := c.srv.opt.Handler.Opened(c); err != nil {
+		return metrics.ClosedBadRequest, err
+	}
 	for {
 		if c.srv.draining.Load() {
 			return metrics.ClosedShutdown, errDraining
@@ -203,14 +213,17 @@ func (c *Conn) read() (metrics.CloseReason, error) {
 		finish, err := c.callStart(f)
 		c.blockedAt.Store(0)
 		c.ReleaseRequest()
+		request := started{finish, c.workCharge}
+		c.workCharge = 0
 		if err != nil {
+			c.releaseMemory(request.charge)
 			c.completeRequest()
 			if errors.As(err, new(panicError)) {
 				return metrics.ClosedPanic, err
 			}
 			return metrics.ClosedBadRequest, err
 		}
-		c.dispatch(finish)
+		c.dispatch(request)
 	}
 }
 
@@ -276,7 +289,7 @@ func readCloseReason(err error) metrics.CloseReason {
 	switch {
 	case errors.Is(err, errDraining), errors.Is(err, os.ErrDeadlineExceeded): // stopReading
 		return metrics.ClosedShutdown
-	case errors.As(err, new(frameError)):
+	case errors.As(err, new(frameError)), errors.As(err, new(shareError)), errors.Is(err, errMemoryWait):
 		return metrics.ClosedBadFrame
 	case errors.Is(err, errUnexpectedTLS):
 		return metrics.ClosedWrongProtocol
@@ -320,19 +333,20 @@ func (c *Conn) panicked(v any) error {
 }
 
 // dispatch finishes a request inline if that cannot block the reader, and otherwise queues it for the writer.
-func (c *Conn) dispatch(finish Finish) {
-	if finish == nil {
+func (c *Conn) dispatch(request started) {
+	if request.finish == nil {
+		c.releaseMemory(request.charge)
 		c.completeRequest()
 		return
 	}
 	if c.noWait && c.pending.Load() == 1 {
-		c.respond(finish)
+		c.respond(request)
 		c.completeRequest()
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.queue = append(c.queue, finish)
+	c.queue = append(c.queue, request)
 	if !c.writing {
 		c.writing = true
 		go c.write()
@@ -342,29 +356,29 @@ func (c *Conn) dispatch(finish Finish) {
 // write is the writer goroutine. It finishes queued requests and exits when the queue is empty.
 func (c *Conn) write() {
 	for {
-		finish := c.dequeue()
-		if finish == nil {
+		request := c.dequeue()
+		if request.finish == nil {
 			return
 		}
-		c.respond(finish)
+		c.respond(request)
 		c.completeRequest()
 	}
 }
 
-func (c *Conn) dequeue() Finish {
+func (c *Conn) dequeue() started {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.head == len(c.queue) {
 		c.queue, c.head, c.writing = c.queue[:0], 0, false
-		return nil
+		return started{}
 	}
-	finish := c.queue[c.head]
-	c.queue[c.head] = nil
+	request := c.queue[c.head]
+	c.queue[c.head] = started{}
 	c.head++
 	if c.head == len(c.queue) {
 		c.queue, c.head = c.queue[:0], 0
 	}
-	return finish
+	return request
 }
 
 // completeRequest marks a request as complete and wakes the reader if it is waiting.
@@ -399,11 +413,19 @@ func (c *Conn) waitPending(n int32, end <-chan struct{}) {
 const sizePrefix = 4
 
 // respond finishes one request, sends the encoded response and unpins its ranges.
-func (c *Conn) respond(finish Finish) {
+func (c *Conn) respond(request started) {
 	out := protocol.GetEncoder()
 	defer out.Put()
+	t := c.tenant.Load()
+	if t != nil {
+		out.SetCharge(scratchSize, c.chargeEncoding)
+		defer func() {
+			c.releaseMemory(request.charge + c.responseCharge)
+			c.responseCharge = 0
+		}()
+	}
 	out.Int32(0) // size placeholder
-	after, err := c.callFinish(finish, out)
+	after, err := c.callFinish(request.finish, out)
 	ranges := out.Ranges()
 	defer protocol.Records(ranges).Unpin()
 	if err != nil {
@@ -412,6 +434,14 @@ func (c *Conn) respond(finish Finish) {
 	}
 	size := out.Size() - sizePrefix
 	hasResponse := size > 0 || after.SendEmpty
+	err = out.Err()
+	if err == nil && t != nil && hasResponse {
+		err = c.chargeSend(t, ranges)
+	}
+	if err != nil {
+		c.close(metrics.ClosedBadRequest, err)
+		return
+	}
 	switch { // before the client can react to the response
 	case after.Close:
 		c.throttledUntil.Store(math.MaxInt64)

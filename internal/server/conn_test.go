@@ -18,6 +18,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/server"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // inBubble runs f against a server with in-memory connections, in virtual time.
@@ -381,27 +382,34 @@ func TestConnIdentity(t *testing.T) {
 	}
 }
 
-// Charge is limited by the budget for in-flight requests.
+// A tenant's charges are limited by its share, and end with the response or the connection.
 func TestChargeIsBounded(t *testing.T) {
-	results := make(chan error, 3)
-	s := run(t, server.Options{Limits: server.Limits{MaxInFlightBytes: 1 << 20}, Handler: handler(
+	ledger := tenant.NewLedger(1<<20, nil)
+	results := make(chan error, 2)
+	s := run(t, server.Options{Limits: server.Limits{MaxInFlightBytes: 16 << 20}, Handler: handler(
 		func(c *server.Conn, f *protocol.Frame) (server.Finish, error) {
-			results <- c.Charge(1000)
-			results <- c.Charge(2 << 20)
-			results <- c.Charge(-1)
+			if c.State == nil {
+				c.State = "has a tenant"
+				return nil, c.SetTenant(ledger.Account("User:mallory"))
+			}
+			for _, n := range []int{5 << 20, 5 << 20} {
+				_, err := c.Charge(n)
+				results <- err
+			}
 			return echo(c, f)
 		})})
 	nc := s.dial(t)
-	send(t, nc, framed(request(1, 8)))
-	expect(t, nc, request(1, 8))
-	for i, wantErr := range []bool{false, true, true} {
-		if err := <-results; (err != nil) != wantErr {
-			t.Errorf("charge %d: %v", i, err)
+	send(t, nc, framed(request(0, 8)))
+	for i := range 2 {
+		send(t, nc, framed(request(i, 100_000)))
+		expect(t, nc, request(i, 100_000))
+		if first, second := <-results, <-results; first != nil || second == nil {
+			t.Errorf("request %d: got %v and %v, want only the second charge to fail", i, first, second)
 		}
 	}
 	s.stop()
-	if n := s.stats.InFlightBytes.Load(); n != 0 {
-		t.Errorf("got %d bytes in flight, want 0", n)
+	if memory, state := s.Stats().TenantMemory, ledger.Stats().State; memory != 0 || state != 0 {
+		t.Errorf("%d bytes of request memory and %d of state remain", memory, state)
 	}
 }
 

@@ -138,10 +138,18 @@ func (in *input) peekKey(size int) (protocol.Key, error) {
 
 // frame returns the frame that peekKey has seen.
 func (in *input) frame(size int) (*protocol.Frame, error) {
+	t := in.c.tenant.Load()
+	if t != nil {
+		if err := in.c.chargeFrame(t, int64(size)); err != nil {
+			return nil, err
+		}
+	}
 	if sizePrefix+size > scratchSize {
 		return in.readLargeFrame(size)
 	}
-	in.claim.addSmall(in.budget, int64(size))
+	if t == nil {
+		in.claim.addSmall(in.budget, int64(size))
+	}
 	f := protocol.GetFrame(size)
 	copy(f.Bytes(), in.scratch[in.r+sizePrefix:])
 	in.consume(sizePrefix + size)
@@ -219,7 +227,7 @@ func (in *input) grow(f *protocol.Frame, n, size int) (*protocol.Frame, error) {
 // claimMemory claims n more bytes of the budget. Time spent waiting does not count toward the read timeout.
 func (in *input) claimMemory(n int64) error {
 	budget, clock := in.budget, &in.c.srv.clock
-	if in.claim.tryAcquire(budget, n) {
+	if in.c.frameCharge > 0 || in.claim.tryAcquire(budget, n) { // a tenant has claimed the whole frame
 		return nil
 	}
 	begun, since := in.c.reads.suspend(), clock.now()

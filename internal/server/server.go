@@ -37,6 +37,9 @@ import (
 
 // Handler handles requests.
 type Handler interface {
+	// Opened is called once for each connection, after its TLS handshake and before its first request is read. An error
+	// closes the connection.
+	Opened(c *Conn) error
 	// MayOverlap reports whether a request of an API may start while earlier such requests of its connection are
 	// pending. Any other request starts after all earlier ones have completed, and completes before the next starts.
 	MayOverlap(key protocol.Key) bool
@@ -153,6 +156,7 @@ type Server struct {
 	limits    Limits
 	listeners []*listener
 	budget    budget
+	tenants   tenantPool
 	clock     clock
 
 	limiter               *admission.Limiter
@@ -194,6 +198,7 @@ func Listen(opt Options) (*Server, error) {
 		stopping: make(chan struct{}),
 	}
 	s.SetConnectionLimits(s.limits.Connections)
+	s.tenants.init(s.limits.MaxInFlightBytes)
 	s.budget.init(s.limits.MaxInFlightBytes, &opt.Metrics.InFlightBytes)
 	s.unauthenticatedBudget.init(unauthenticatedMemory, new(atomic.Int64))
 	s.handshakes.free = max(runtime.GOMAXPROCS(0)/2, 1)

@@ -28,6 +28,8 @@ const serial = 0xee
 
 func (handler) MayOverlap(key protocol.Key) bool { return uint16(key) != serial<<8|serial }
 
+func (handler) Opened(*server.Conn) error { return nil }
+
 func (handler) Closed(*server.Conn, metrics.CloseReason, error) {}
 
 // serialRequest is like request, but the result does not overlap with other requests.

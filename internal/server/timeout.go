@@ -163,7 +163,7 @@ const (
 func (c *Conn) timedOut(now int64) (metrics.CloseReason, bool) {
 	l := &c.srv.limits
 	readTimeout := l.ReadTimeout
-	memoryPressure := c.srv.budget.waiting.Load() > 0
+	memoryPressure := c.hasMemoryPressure()
 	if memoryPressure {
 		readTimeout = min(readTimeout, memoryPressureTimeout)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/rpc"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // Options configures a Manager.
@@ -44,9 +45,10 @@ type Manager struct {
 	stats   stats
 
 	// mu guards the maps. It also orders the start of each task before cancel, so that Run waits for all of them.
-	mu         sync.Mutex
-	sessions   map[sessionKey]*Session
-	partitions map[share.Key]*partition
+	mu           sync.Mutex
+	sessions     map[sessionKey]*Session
+	sessionSlots tenant.Slots
+	partitions   map[share.Key]*partition
 }
 
 // stats counts records, except where noted.

@@ -10,6 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // The session epochs that open and close a session.
@@ -25,9 +26,11 @@ type sessionKey struct{ group, member string }
 type Session struct {
 	manager *Manager
 	key     sessionKey
+	owner   *tenant.Account // opened it, and is charged for it
 
 	mu         sync.Mutex // acquired before partition.mu; not held while a fetch waits
 	closed     bool
+	charged    int64       // bytes
 	epoch      int32       // expected in the next request
 	generation int         // incremented when the member opens the session again
 	stop       func() bool // detaches the session from its connection
@@ -43,18 +46,16 @@ type Session struct {
 }
 
 // OpenSession starts a member's session, which lasts until Close or until connection ends. If the member has a
-// session already, it starts over without partitions, but keeps its locks. OpenSession fails with
+// session already, it starts over without partitions, but keeps its locks. The session is charged to the tenant of
+// connection. If all slots are taken, the tenant with the most sessions loses one, or OpenSession fails with
 // SHARE_SESSION_LIMIT_REACHED.
 func (m *Manager) OpenSession(connection context.Context, group, member string) (*Session, error) {
-	key := sessionKey{group, member}
+	key, owner := sessionKey{group, member}, tenant.FromContext(connection)
 	for {
-		m.mu.Lock()
-		s := m.sessions[key]
-		if s == nil && len(m.sessions) < config.GroupShareMaxShareSessions.In(m.options.Config()) {
-			s = &Session{manager: m, key: key, partitions: make(map[protocol.TopicIDPartition]*partition)}
-			m.sessions[key] = s
+		s, victim := m.findOrAddSession(key, owner)
+		if victim != nil && victim.evict() {
+			continue
 		}
-		m.mu.Unlock()
 		if s == nil {
 			return nil, protocol.ErrShareSessionLimitReached
 		}
@@ -64,6 +65,62 @@ func (m *Manager) OpenSession(connection context.Context, group, member string) 
 			return s, nil
 		}
 	}
+}
+
+// findOrAddSession returns the session with a key, adding it if there is a slot. Otherwise it returns the session that
+// must be evicted for it, if there is one.
+func (m *Manager) findOrAddSession(key sessionKey, owner *tenant.Account) (s, victim *Session) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if s := m.sessions[key]; s != nil {
+		return s, nil
+	}
+	if len(m.sessions) < config.GroupShareMaxShareSessions.In(m.options.Config()) {
+		s = &Session{manager: m, key: key, owner: owner, partitions: make(map[protocol.TopicIDPartition]*partition)}
+		m.sessions[key] = s
+		m.sessionSlots.Add(owner, 1)
+		return s, nil
+	}
+	donor := m.sessionSlots.Donor(owner)
+	if donor == nil {
+		return nil, nil
+	}
+	for _, other := range m.sessions {
+		if other.owner == donor {
+			return nil, other
+		}
+	}
+	return nil, nil
+}
+
+// evict closes the session and returns true, unless OpenSession has not finished opening it.
+func (s *Session) evict() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.generation == 0 {
+		return false
+	}
+	s.closeLocked()
+	return true
+}
+
+// Estimates of a session's memory, in bytes.
+const (
+	sessionCost   = 1024
+	partitionCost = 1024 // includes a part of the share partition, which sessions of one group have in common
+)
+
+// chargeLocked raises the owner's charge to the session's current size. It fails like tenant.Account.Reserve.
+func (s *Session) chargeLocked() error {
+	size := int64(sessionCost + len(s.key.group) + partitionCost*max(len(s.fetched), len(s.partitions)))
+	if size <= s.charged {
+		return nil
+	}
+	err := s.owner.Reserve(size - s.charged)
+	if err == nil {
+		s.charged = size
+	}
+	return err
 }
 
 // restart attaches the session to a connection and reports whether it is still open.
@@ -138,6 +195,8 @@ func (s *Session) closeLocked() {
 	s.manager.mu.Lock()
 	defer s.manager.mu.Unlock()
 	delete(s.manager.sessions, s.key)
+	s.manager.sessionSlots.Add(s.owner, -1)
+	s.owner.Release(s.charged)
 }
 
 // maxUnknownPartitions is by how many partitions a session may exceed those in the cluster. Partitions that this
@@ -167,7 +226,7 @@ func (s *Session) Update(add, remove []protocol.TopicIDPartition) error {
 	if len(remove) > 0 {
 		s.removeLocked(remove)
 	}
-	if len(s.fetched) > limit {
+	if len(s.fetched) > limit || s.chargeLocked() != nil {
 		s.closeLocked()
 		return protocol.ErrShareSessionLimitReached
 	}

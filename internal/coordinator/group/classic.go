@@ -98,6 +98,7 @@ func (m *StateMachine) newClassicGroup(name string) *classicGroup {
 // addClassic registers a group with the state machine.
 func (m *StateMachine) addClassic(g *classicGroup) {
 	m.groups[g.name] = g
+	m.sh.SetSoftState(g.name, "", classicGroupOverhead)
 	if m.loaded {
 		g.count(1)
 	}
@@ -106,6 +107,7 @@ func (m *StateMachine) addClassic(g *classicGroup) {
 // removeClassic removes a group and cancels its timers.
 func (m *StateMachine) removeClassic(g *classicGroup) {
 	delete(m.groups, g.name)
+	g.releaseAll()
 	for _, kind := range [...]string{joinTimer, syncTimer, sessionTimer} {
 		m.sh.Cancel(g.timer(kind))
 	}

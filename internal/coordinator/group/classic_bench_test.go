@@ -46,7 +46,7 @@ func benchCoordinator(b *testing.B) *Coordinator {
 	b.Cleanup(func() { cancel(); <-done })
 	for {
 		if sh := c.Shards(); len(sh) > 0 {
-			if _, err := c.List(ctx, nil, nil); err == nil {
+			if _, err := c.List(ctx, nil, nil, nil); err == nil {
 				return c
 			}
 		}

@@ -3,6 +3,7 @@ package group
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -95,19 +96,21 @@ func (g *classicGroup) leave(identities []protocol.LeaveGroupRequestMemberIdenti
 		left = left || err == nil
 		return err
 	}))
-	switch {
-	case !left:
+	if !left {
 		return nil
-	case g.status == classicStable || g.status == classicCompleting:
+	}
+	g.order = slices.DeleteFunc(g.order, func(mb *classicMember) bool { return g.members[mb.id] != mb })
+	g.chooseLeader()
+	if g.status == classicStable || g.status == classicCompleting {
 		return g.prepareRebalance("members left")
 	}
 	return g.completeIfJoined()
 }
 
-// leaveOne removes one member. An instance ID without a member ID comes from an admin client.
+// leaveOne detaches one member. An instance ID without a member ID comes from an admin client.
 func (g *classicGroup) leaveOne(id *protocol.LeaveGroupRequestMemberIdentity) error {
 	if _, ok := g.pending[id.MemberId]; ok {
-		delete(g.pending, id.MemberId)
+		g.removePending(id.MemberId)
 		return nil
 	}
 	var mb *classicMember
@@ -128,6 +131,6 @@ func (g *classicGroup) leaveOne(id *protocol.LeaveGroupRequestMemberIdentity) er
 		reason = *id.Reason
 	}
 	g.m.options.Logger.Info("member left group", "group", g.name, "member", mb.id, "reason", reason)
-	g.remove(mb)
+	g.detach(mb)
 	return nil
 }

@@ -63,6 +63,7 @@ func (g *classicGroup) detach(mb *classicMember) {
 	g.respondSync(mb, syncError(protocol.ErrUnknownMemberId))
 	g.markSynced(mb)
 	delete(g.members, mb.id)
+	g.releaseMember(mb.id)
 	if mb.instance != nil {
 		delete(g.static, *mb.instance)
 	}
@@ -122,11 +123,13 @@ func (g *classicGroup) update(mb *classicMember, rq *protocol.JoinGroupRequest) 
 
 // countProtocols adds n to the support count of each of the member's protocols. Duplicates count once.
 func (g *classicGroup) countProtocols(mb *classicMember, n int) {
+	seen := make(map[string]bool)
 	for i := range mb.protocols {
 		name := mb.protocols[i].Name
-		if mb.protocolIndex(name) != i {
+		if seen[name] {
 			continue
 		}
+		seen[name] = true
 		if g.support[name] += n; g.support[name] == 0 {
 			delete(g.support, name)
 		}

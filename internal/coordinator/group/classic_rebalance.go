@@ -2,7 +2,6 @@ package group
 
 import (
 	"errors"
-	"maps"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
@@ -176,9 +175,11 @@ func (g *classicGroup) expireSessions() ([]coordinator.Record, error) {
 		return nil, nil
 	}
 	pendingBefore := len(g.pending)
-	maps.DeleteFunc(g.pending, func(_ string, deadline time.Time) bool {
-		return !deadline.After(now)
-	})
+	for id, deadline := range g.pending {
+		if !deadline.After(now) {
+			g.removePending(id)
+		}
+	}
 	removed := g.removeAll(func(mb *classicMember) bool { return mb.expired(now) })
 	g.armSessionTimer(now)
 	if len(removed) > 0 {

@@ -212,7 +212,7 @@ func (r *rig) list(c script.Command) string {
 	}
 	return r.async(func() string {
 		groups, err := r.c.List(context.Background(), split(c.Options["states"]),
-			split(c.Options["types"]))
+			split(c.Options["types"]), nil)
 		out := "list " + errorName(err)
 		for _, g := range groups {
 			out += fmt.Sprintf(" %s/%s/%s/%s", g.ID, g.ProtocolType, g.State, g.Kind)

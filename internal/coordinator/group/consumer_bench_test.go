@@ -56,7 +56,7 @@ func benchConsumers(b *testing.B, topics int, interval string) *Coordinator {
 	go func() { defer close(done); _ = c.Run(ctx) }()
 	b.Cleanup(func() { cancel(); <-done })
 	for {
-		if _, err := c.List(ctx, nil, nil); err == nil && len(c.Shards()) > 0 {
+		if _, err := c.List(ctx, nil, nil, nil); err == nil && len(c.Shards()) > 0 {
 			return c
 		}
 	}

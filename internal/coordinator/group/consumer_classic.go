@@ -268,9 +268,11 @@ func (m *StateMachine) leaveClassic(g *consumerGroup, identities []protocol.Leav
 	error,
 ) {
 	var left []*consumerMember
+	seen := make(map[*consumerMember]bool)
 	responses := leaveResponses(identities, func(id *protocol.LeaveGroupRequestMemberIdentity) error {
 		mb, err := g.leavingMember(id)
-		if err == nil && !slices.Contains(left, mb) {
+		if err == nil && !seen[mb] {
+			seen[mb] = true
 			left = append(left, mb)
 		}
 		return err

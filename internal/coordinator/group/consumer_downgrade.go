@@ -32,10 +32,12 @@ func (m *StateMachine) downgrade(g *consumerGroup, leaving []*consumerMember,
 	next := m.newClassicGroup(g.groupID)
 	next.typ, next.generation, next.status = consumerType, g.epoch, classicStable
 	targets := maps.Clone(g.target)
-	for _, id := range slices.Sorted(maps.Keys(g.members)) {
-		if mb := g.members[id]; !slices.Contains(leaving, mb) {
-			next.add(mb.downgraded(), consumerType)
-		}
+	remaining := maps.Clone(g.members)
+	for _, mb := range leaving {
+		delete(remaining, mb.id)
+	}
+	for _, id := range slices.Sorted(maps.Keys(remaining)) {
+		next.add(remaining[id].downgraded(), consumerType)
 	}
 	if joining != nil {
 		next.add(joining.downgraded(), consumerType)

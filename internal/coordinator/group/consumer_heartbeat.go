@@ -19,12 +19,13 @@ func (c *Coordinator) ConsumerGroupHeartbeat(ctx context.Context, cl Client,
 	if err := checkHeartbeat(req, cl.Version, c.options.Config()); err != nil {
 		return heartbeatError(err)
 	}
+	regexErr := checkRegex(ctx, req.SubscribedTopicRegex)
 	resp, err := execute(ctx, c, req.GroupId,
 		func(m *StateMachine, a *coordinator.Response[*protocol.ConsumerGroupHeartbeatResponse]) ([]coordinator.Record, error) {
 			if req.MemberEpoch < 0 {
 				return m.leaveConsumer(req, a)
 			}
-			return m.heartbeatConsumer(cl, req, a)
+			return m.heartbeatConsumer(cl, req, regexErr, a)
 		})
 	if err != nil {
 		return heartbeatError(err)
@@ -100,6 +101,8 @@ type heartbeat struct {
 	img *metadata.Image
 	// canDescribe is the sender's Client.CanDescribe.
 	canDescribe func(*metadata.Image, string) bool
+	// regexErr is the result of checkRegex. As in Kafka, it counts only if the regex is new to the group.
+	regexErr error
 
 	memberChange[*consumerMember]
 	upgraded *classicGroup    // classic group being upgraded, or nil
@@ -110,10 +113,10 @@ type heartbeat struct {
 // heartbeatConsumer processes a heartbeat. It creates or updates the member, which may bump the group epoch,
 // computes a new target assignment if the group epoch is ahead of the assignment epoch, and reconciles the member
 // with its target.
-func (m *StateMachine) heartbeatConsumer(cl Client, req *protocol.ConsumerGroupHeartbeatRequest,
+func (m *StateMachine) heartbeatConsumer(cl Client, req *protocol.ConsumerGroupHeartbeatRequest, regexErr error,
 	a *coordinator.Response[*protocol.ConsumerGroupHeartbeatResponse],
 ) ([]coordinator.Record, error) {
-	h := &heartbeat{m: m, req: req, img: m.options.Store.Image(), canDescribe: cl.CanDescribe}
+	h := &heartbeat{m: m, req: req, img: m.options.Store.Image(), canDescribe: cl.CanDescribe, regexErr: regexErr}
 	if err := h.findGroup(); err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // Topic is the internal topic that stores groups and their offsets.
@@ -34,12 +35,15 @@ type Options struct {
 
 	// ShareState reaches the share coordinators.
 	ShareState ShareState
+	// Tenants holds the accounts that groups and offsets are charged to. It may be nil.
+	Tenants *tenant.Ledger
 
 	// topicsVersion is the metadata log index of the last known topic creation; when it advances, regexes are
 	// resolved again. It is comparable across brokers, so a group's next coordinator can detect stale regexes. At
 	// startup the creation indexes are unknown, so it starts at the current image's index.
 	topicsVersion *atomic.Int64
 	deleted       *deletions
+	resolutions   *sync.WaitGroup // goroutines that resolve regexes
 }
 
 // groupConfig returns a group's effective config: its overrides on top of the broker config.
@@ -75,6 +79,7 @@ func New(o Options) *Coordinator {
 	o.topicsVersion.Store(int64(o.Store.Image().Index()))
 	o.deleted = &deletions{byShard: make(map[int32]deletedTopics)}
 	c := &Coordinator{options: &o}
+	o.resolutions = &c.background
 	c.Runtime = coordinator.NewRuntime(coordinator.Options{
 		Topic: Topic, Store: o.Store, Log: o.Log, Now: o.Now, Logger: o.Logger,
 		New: func(sh *coordinator.Shard) coordinator.StateMachine {
@@ -82,6 +87,8 @@ func New(o Options) *Coordinator {
 		},
 		CommitTimeout: func() time.Duration { return config.OffsetsCommitTimeoutMs.In(o.Config()) },
 		Codec:         record.Codec(config.OffsetsTopicCompressionCodec.In(o.Config())),
+		Tenants:       o.Tenants,
+		Overhead:      estimateOverhead,
 	})
 	return c
 }

@@ -33,11 +33,13 @@ func (m *StateMachine) deleteOffsets(a *coordinator.Response[[]error], id string
 	}
 	errs := make([]error, len(partitions))
 	var records []coordinator.Record
+	deleted := make(map[protocol.TopicPartition]bool)
 	for i, fp := range partitions {
 		p := protocol.TopicPartition{Topic: fp.Topic, Partition: fp.Partition}
 		if g.subscribed(p.Topic) {
 			errs[i] = protocol.ErrGroupSubscribedToTopic
-		} else if m.offsets.exists(id, p) {
+		} else if !deleted[p] && m.offsets.exists(id, p) {
+			deleted[p] = true
 			records = append(records, offsetTombstone(id, p))
 		}
 	}

@@ -70,13 +70,11 @@ type Listing struct {
 
 // List returns the groups of all shards that match one of states and one of kinds, ignoring case. An empty filter
 // matches everything. It fails with COORDINATOR_LOAD_IN_PROGRESS if any shard is still loading. It omits the shards
-// that have moved to another broker, and returns any other error from coordinator.Read.
-func (c *Coordinator) List(ctx context.Context, states, kinds []string) ([]Listing, error) {
-	in := func(list []string, s string) bool {
-		return len(list) == 0 || slices.ContainsFunc(list, func(l string) bool {
-			return strings.EqualFold(strings.TrimSpace(l), s)
-		})
-	}
+// that have moved to another broker, and returns any other error from coordinator.Read. authorized, unless it is nil,
+// selects the groups that the client may see.
+func (c *Coordinator) List(ctx context.Context, states, kinds []string, authorized func(id string) bool,
+) ([]Listing, error) {
+	wantedStates, wantedKinds := newNameFilter(states), newNameFilter(kinds)
 	if err := c.Started(); err != nil {
 		return nil, err
 	}
@@ -84,9 +82,7 @@ func (c *Coordinator) List(ctx context.Context, states, kinds []string) ([]Listi
 	for _, sh := range c.Shards() {
 		groups, err := coordinator.Read(ctx, sh, func() (found []Listing) {
 			for id, g := range sh.StateMachine().(*StateMachine).groups {
-				if in(states, g.state()) && in(kinds, string(g.kind())) {
-					found = append(found, Listing{id, g.protocolType(), g.state(), string(g.kind())})
-				}
+				found = append(found, Listing{id, g.protocolType(), g.state(), string(g.kind())})
 			}
 			return found
 		})
@@ -96,8 +92,21 @@ func (c *Coordinator) List(ctx context.Context, states, kinds []string) ([]Listi
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, groups...)
+		for _, g := range groups {
+			if wantedStates(g.State) && wantedKinds(g.Kind) && (authorized == nil || authorized(g.ID)) {
+				out = append(out, g)
+			}
+		}
 	}
 	slices.SortFunc(out, func(a, b Listing) int { return strings.Compare(a.ID, b.ID) })
 	return out, nil
+}
+
+// newNameFilter returns a function that reports whether a name is in a list, ignoring case, or the list is empty.
+func newNameFilter(list []string) func(name string) bool {
+	listed := make(map[string]bool)
+	for _, name := range list {
+		listed[strings.ToLower(strings.TrimSpace(name))] = true
+	}
+	return func(name string) bool { return len(list) == 0 || listed[strings.ToLower(name)] }
 }

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"regexp/syntax"
@@ -9,6 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // maxRegexBytes limits the length of a regex, because matching time grows with it. Kafka has no limit.
@@ -24,8 +26,9 @@ type resolvedRegex struct {
 	at      int64    // resolution time in ms
 }
 
-// compileRegex compiles an RE2 expression that must match entire topic names.
-func compileRegex(expr string) (*config.Pattern, error) {
+// compileRegex compiles an RE2 expression that must match entire topic names. One that is too large is reported as an
+// abuse by sender.
+func compileRegex(expr string, sender *tenant.Account) (*config.Pattern, error) {
 	if len(expr) > maxRegexBytes {
 		return nil, invalidRegex(expr[:64]+"...", fmt.Sprintf("it is longer than %d bytes",
 			maxRegexBytes))
@@ -37,9 +40,27 @@ func compileRegex(expr string) (*config.Pattern, error) {
 		if errors.As(err, &e) {
 			reason = string(e.Code)
 		}
+		if config.IsPatternTooLarge(err) {
+			return nil, sender.Reject(tenant.PatternSize, invalidRegex(expr, reason))
+		}
 		return nil, invalidRegex(expr, reason)
 	}
 	return pattern, nil
+}
+
+// checkRegex returns the error for a heartbeat's regex, if it has one. It must not run on a shard's goroutine.
+func checkRegex(ctx context.Context, expr *string) error {
+	if expr == nil || *expr == "" {
+		return nil
+	}
+	sender := tenant.FromContext(ctx)
+	pass, err := sender.Enter(ctx, tenant.Patterns)
+	if err != nil {
+		return err
+	}
+	defer pass.Leave()
+	_, err = compileRegex(*expr, sender)
+	return err
 }
 
 func invalidRegex(expr, reason string) error {
@@ -76,8 +97,8 @@ func (h *heartbeat) updateRegex() error {
 	case h.g.regexes[newExpr] > 0:
 		h.regexes.resolved = h.g.resolved[newExpr] != nil
 	default:
-		if _, err := compileRegex(newExpr); err != nil {
-			return err
+		if h.regexErr != nil {
+			return h.regexErr
 		}
 		h.regexes.added = newExpr
 	}
@@ -107,7 +128,8 @@ func (m *StateMachine) resolveRegexes(h *heartbeat) {
 		m.resolving[g.groupID] = true
 		m.sh.After(coordinator.TimerKey{Kind: regexTimer, ID: g.groupID},
 			0, func() ([]coordinator.Record, error) {
-				return m.beginResolution(h.req.GroupId, h.canDescribe)
+				m.beginResolution(h.req.GroupId, h.canDescribe)
+				return nil, nil
 			})
 	}
 }
@@ -132,6 +154,7 @@ func (m *StateMachine) applyResolution(r *resolution) ([]coordinator.Record, err
 	var records []coordinator.Record
 	next := make(map[string]*resolvedRegex)
 	bump := false
+	added := 0 // topics
 	for _, e := range r.exprs {
 		if g.regexes[e.expr] == 0 {
 			continue
@@ -141,8 +164,15 @@ func (m *StateMachine) applyResolution(r *resolution) ([]coordinator.Record, err
 		old := g.resolved[e.expr]
 		bump = bump || old == nil && len(res.topics) > 0 || old != nil &&
 			!slices.Equal(old.topics, res.topics)
+		added += len(res.topics)
+		if old != nil {
+			added -= len(old.topics)
+		}
 		next[e.expr] = res
 		records = append(records, regexRecord(g.groupID, e.expr, res))
+	}
+	if err := m.sh.Tenant().Check(int64(added) * resolvedTopicCost); err != nil {
+		return nil, nil // the rejection is audited, and the next heartbeat tries again
 	}
 	hash := m.topicHashes.hash(g.topicsWith(nil, nil, next), m.options.Store.Image())
 	if bump || hash != g.metadataHash {

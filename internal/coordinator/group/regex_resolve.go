@@ -1,81 +1,84 @@
 package group
 
 import (
+	"context"
 	"maps"
 	"slices"
 
-	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 const regexTimer = "consumer regex"
 
-// resolutionStep limits the work of one resolution step on the shard's goroutine to about a millisecond. It is
-// measured in regex bytes matched, to which matching time is proportional.
-const resolutionStep = 64 << 10
-
-// resolution is an in-progress match of a group's regexes against all topics. It runs in steps so that the shard can
-// serve other operations in between.
+// resolution is a match of a group's regexes against all topics. It runs on its own goroutine, because a client
+// chooses its cost.
 type resolution struct {
 	group   string
 	exprs   []resolvingExpr
-	names   []string // topics not yet matched
 	version int64
 	at      int64 // ms
-
-	image       *metadata.Image
-	canDescribe func(*metadata.Image, string) bool // nil allows every topic
 }
 
 type resolvingExpr struct {
-	expr    string
-	pattern *config.Pattern
-	topics  []string
+	expr   string
+	topics []string
 }
 
-// beginResolution compiles the group's regexes and runs the first step. As in Kafka, the regexes of the whole group
-// match only the topics that one member may describe; canDescribe is its Client.CanDescribe.
-func (m *StateMachine) beginResolution(group string, canDescribe func(*metadata.Image, string) bool) ([]coordinator.Record, error) {
+// beginResolution starts resolving the group's regexes. As in Kafka, the regexes of the whole group match only the
+// topics that one member may describe; canDescribe is its Client.CanDescribe.
+func (m *StateMachine) beginResolution(group string, canDescribe func(*metadata.Image, string) bool) {
 	g, ok := m.groups[group].(*consumerGroup)
 	if !ok {
 		delete(m.resolving, group)
-		return nil, nil
+		return
 	}
-	r := &resolution{
-		group: group, version: m.options.topicsVersion.Load(),
-		at: m.sh.Now().UnixMilli(), image: m.options.Store.Image(), canDescribe: canDescribe,
-	}
-	for t := range r.image.Topics() {
-		r.names = append(r.names, t.Name)
-	}
-	for _, expr := range slices.Sorted(maps.Keys(g.regexes)) {
-		pattern, err := compileRegex(expr)
-		if err == nil { // another version's regex library may have accepted it
-			r.exprs = append(r.exprs, resolvingExpr{expr: expr, pattern: pattern})
+	r := &resolution{group: group, at: m.sh.Now().UnixMilli()}
+	exprs, account := slices.Sorted(maps.Keys(g.regexes)), m.sh.Tenant()
+	m.options.resolutions.Go(func() {
+		pass, err := account.Enter(m.ctx, tenant.Patterns)
+		if err != nil {
+			return // the state machine was unloaded
 		}
-	}
-	return m.continueResolution(r)
+		defer pass.Leave()
+		r.version = m.options.topicsVersion.Load()
+		r.match(m.ctx, exprs, listDescribableTopics(m.options.Store.Image(), canDescribe))
+		m.sh.SubmitFor(account, func() ([]coordinator.Record, error) {
+			if m.ctx.Err() != nil {
+				return nil, nil
+			}
+			delete(m.resolving, group)
+			return m.applyResolution(r)
+		})
+	})
 }
 
-// continueResolution runs one step.
-func (m *StateMachine) continueResolution(r *resolution) ([]coordinator.Record, error) {
-	for cost := 0; len(r.names) > 0 && cost < resolutionStep; r.names = r.names[1:] {
-		for i := range r.exprs {
-			e := &r.exprs[i]
-			if e.pattern.Matches(r.names[0]) && (r.canDescribe == nil || r.canDescribe(r.image, r.names[0])) {
-				e.topics = append(e.topics, r.names[0])
-			}
-			cost += 64 + len(e.expr)
+func listDescribableTopics(img *metadata.Image, canDescribe func(*metadata.Image, string) bool) (names []string) {
+	for t := range img.Topics() {
+		if canDescribe == nil || canDescribe(img, t.Name) {
+			names = append(names, t.Name)
 		}
 	}
-	if len(r.names) > 0 {
-		m.sh.After(coordinator.TimerKey{Kind: regexTimer, ID: r.group},
-			0, func() ([]coordinator.Record, error) {
-				return m.continueResolution(r)
-			})
-		return nil, nil
+	return names
+}
+
+// match finds the topics of each regex. The result is incomplete if ctx ends.
+func (r *resolution) match(ctx context.Context, exprs, topics []string) {
+	for _, expr := range exprs {
+		if ctx.Err() != nil {
+			return
+		}
+		pattern, err := compileRegex(expr, nil)
+		if err != nil { // another version may have accepted it
+			continue
+		}
+		e, matcher := resolvingExpr{expr: expr}, pattern.NewMatcher(ctx.Done())
+		for _, name := range topics {
+			if matcher.Matches(name) {
+				e.topics = append(e.topics, name)
+			}
+		}
+		r.exprs = append(r.exprs, e)
 	}
-	delete(m.resolving, r.group)
-	return m.applyResolution(r)
 }

@@ -28,7 +28,7 @@ func TestListFailsBeforeRun(t *testing.T) {
 		}, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
 		Metrics: new(metrics.Groups), Offsets: new(metrics.Offsets),
 	})
-	if _, err := c.List(context.Background(), nil, nil); !errors.Is(err,
+	if _, err := c.List(context.Background(), nil, nil, nil); !errors.Is(err,
 		protocol.ErrCoordinatorLoadInProgress) {
 		t.Errorf("before Run: %v", err)
 	}

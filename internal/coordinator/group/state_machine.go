@@ -1,6 +1,8 @@
 package group
 
 import (
+	"context"
+
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -15,6 +17,9 @@ type StateMachine struct {
 	// lastEpochs holds the deleted share groups, by ID.
 	lastEpochs map[string]lastEpoch
 	loaded     bool // loading is done; further records come from its own operations
+
+	ctx    context.Context // canceled on unload
+	cancel context.CancelFunc
 
 	// Soft state of consumer, share and streams groups.
 	sessions    map[memberKey]*session
@@ -73,7 +78,9 @@ type committer struct {
 }
 
 func newStateMachine(sh *coordinator.Shard, o *Options) *StateMachine {
+	ctx, cancel := context.WithCancel(context.Background())
 	return &StateMachine{
+		ctx: ctx, cancel: cancel,
 		sh: sh, options: o, groups: make(map[string]group), offsets: newOffsets(), lastEpochs: make(map[string]lastEpoch),
 		sessions: make(map[memberKey]*session), resolving: make(map[string]bool),
 	}
@@ -151,6 +158,7 @@ func (m *StateMachine) Loaded() {
 
 // Unloaded implements coordinator.StateMachine.
 func (m *StateMachine) Unloaded() {
+	m.cancel()
 	m.onClassicUnloaded()
 	m.onEpochGroupsUnloaded()
 }

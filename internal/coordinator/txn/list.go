@@ -9,6 +9,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // Description is a transactional ID as reported by DescribeTransactions.
@@ -43,6 +44,8 @@ type Filter struct {
 	States      []string
 	DurationMs  int64  // last transaction started longer ago than this; negative matches all
 	Pattern     string // RE2, matched against the entire ID
+	// Authorized reports whether the client may see an ID. nil allows all.
+	Authorized func(transactionalID string) bool
 }
 
 // Listing is a transactional ID as reported by ListTransactions.
@@ -53,17 +56,32 @@ type Listing struct {
 }
 
 // List returns the sorted transactional IDs on this broker that match f, and the unknown states in f. It fails with
-// COORDINATOR_LOAD_IN_PROGRESS while any shard is loading, or with INVALID_REGULAR_EXPRESSION.
+// COORDINATOR_LOAD_IN_PROGRESS while any shard is loading, with INVALID_REGULAR_EXPRESSION, or with REQUEST_TIMED_OUT.
+//
+// The shards do only constant work per ID. The ACLs and then the pattern are applied on the caller's goroutine.
 func (c *Coordinator) List(ctx context.Context,
 	f Filter,
 ) (ids []Listing, unknownStates []string, err error) {
-	match, unknownStates, err := f.compile()
-	if err != nil {
-		return nil, nil, err
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	var matcher *config.Matcher
+	account := tenant.FromContext(ctx)
+	if f.Pattern != "" {
+		pass, err := account.Enter(ctx, tenant.Patterns)
+		if err != nil {
+			return nil, nil, err
+		}
+		defer pass.Leave()
+		pattern, err := config.CompilePattern(f.Pattern)
+		if err != nil {
+			return nil, nil, rejectPattern(account, err)
+		}
+		matcher = pattern.NewMatcher(ctx.Done())
 	}
 	if err := c.Started(); err != nil {
 		return nil, nil, err
 	}
+	match, unknownStates := f.compile()
 	for _, sh := range c.Shards() {
 		found, err := coordinator.Read(ctx, sh, func() []Listing {
 			return sh.StateMachine().(*StateMachine).list(match)
@@ -71,12 +89,31 @@ func (c *Coordinator) List(ctx context.Context,
 		if err != nil {
 			return nil, nil, err
 		}
-		ids = append(ids, found...)
+		for _, l := range found {
+			if id := l.TransactionalID; (f.Authorized == nil || f.Authorized(id)) && (matcher == nil || matcher.Matches(id)) {
+				ids = append(ids, l)
+			}
+		}
+	}
+	if matcher != nil && matcher.Err() != nil {
+		return nil, nil, rejectPattern(account, matcher.Err())
+	}
+	if ctx.Err() != nil { // the matcher may have given up
+		return nil, nil, protocol.ErrRequestTimedOut
 	}
 	slices.SortFunc(ids, func(a, b Listing) int {
 		return strings.Compare(a.TransactionalID, b.TransactionalID)
 	})
 	return ids, unknownStates, nil
+}
+
+// rejectPattern returns the client's error for a pattern that failed with err, and reports one that is too large.
+func rejectPattern(sender *tenant.Account, err error) error {
+	rejection := protocol.Reject(protocol.ErrInvalidRegularExpression, "Transaction pattern: "+err.Error())
+	if config.IsPatternTooLarge(err) {
+		return sender.Reject(tenant.PatternSize, rejection)
+	}
+	return rejection
 }
 
 func (m *StateMachine) list(match func(t *transaction, nowMs int64) bool) []Listing {
@@ -90,33 +127,31 @@ func (m *StateMachine) list(match func(t *transaction, nowMs int64) bool) []List
 	return out
 }
 
-// compile returns the filter's predicate and its unknown states. As in Kafka, an ID that never had a transaction
-// matches any duration.
-func (f *Filter) compile() (match func(t *transaction, nowMs int64) bool, unknown []string, err error) {
+// compile returns the predicate for the filter's producers, states and duration, and its unknown states. As in Kafka,
+// an ID that never had a transaction matches any duration.
+func (f *Filter) compile() (match func(t *transaction, nowMs int64) bool, unknown []string) {
 	var states [numStates]bool
+	seen := make(map[string]bool)
 	for _, name := range f.States {
 		if s, ok := stateOf(name); ok {
 			states[s] = true
-		} else if !slices.Contains(unknown, name) {
+		} else if !seen[name] {
+			seen[name] = true
 			unknown = append(unknown, name)
 		}
 	}
-	var pattern *config.Pattern
-	if f.Pattern != "" {
-		if pattern, err = config.CompilePattern(f.Pattern); err != nil {
-			return nil, nil, protocol.Reject(protocol.ErrInvalidRegularExpression,
-				"Transaction pattern: "+err.Error())
-		}
+	producers := make(map[record.ProducerID]bool)
+	for _, id := range f.ProducerIDs {
+		producers[record.ProducerID(id)] = true
 	}
 	return func(t *transaction, nowMs int64) bool {
 		switch {
-		case len(f.ProducerIDs) > 0 && !slices.Contains(f.ProducerIDs, int64(t.producer.ID)):
+		case len(producers) > 0 && !producers[t.producer.ID]:
 		case len(f.States) > 0 && !states[t.state]:
 		case f.DurationMs >= 0 && nowMs-t.startMs <= f.DurationMs:
-		case pattern != nil && !pattern.Matches(t.id):
 		default:
 			return true
 		}
 		return false
-	}, unknown, nil
+	}, unknown
 }

@@ -150,6 +150,9 @@ func (m *StateMachine) put(t *transaction, next persistedState,
 ) ([]coordinator.Record, error) {
 	next.updateMs = m.now().UnixMilli()
 	records := []coordinator.Record{next.encode(t.id, m.c.feature())}
+	if m.byID[t.id] != nil && next.state != Ongoing { // a transaction can always be ended, and its producer fenced
+		m.sh.AllowGrowth()
+	}
 	if err := m.sh.Check(records); err != nil {
 		return nil, err
 	}

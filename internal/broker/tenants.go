@@ -1,0 +1,145 @@
+package broker
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/auth/acl"
+	"github.com/travisjeffery/jocko/internal/server"
+	"github.com/travisjeffery/jocko/internal/tenant"
+)
+
+// This file charges the memory that a request needs to its tenant (decision 0057). The charges are estimates, which
+// the tests in test/hostile compare with the heap.
+const (
+	// decodedCopies is how often a handler may copy what was decoded: into its own structs, an error message and the
+	// response.
+	decodedCopies = 4
+	// elementCost, times decodedCopies, is what a handler needs for each array element besides those copies, in bytes.
+	elementCost = 96
+	// resultCost is the memory of a result that describes the broker's state, such as a partition, in bytes.
+	resultCost = 256
+	// chargeStep is the size of a request's first charge, which is free, and the least size of the others.
+	chargeStep = 16 << 10
+)
+
+// assignTenant binds a connection to the account of its principal, unless that is trusted. An error must close the
+// connection.
+func (b *Broker) assignTenant(conn *server.Conn, c *connection) error {
+	// Super users, and anonymous clients without an authorizer, can delete everything anyway.
+	if b.Authorizer == nil && c.principal == auth.Anonymous ||
+		b.Authorizer != nil && slices.Contains(b.Authorizer.SuperUsers, c.principal) {
+		return nil
+	}
+	c.account = b.Tenants.Account(c.principal.String())
+	return conn.SetTenant(c.account)
+}
+
+// errACLsChanged closes the connection, so that the client sends its request again.
+var errACLsChanged = errors.New("ACLs changed while the response waited for memory")
+
+// requestMemory is the memory accounting of one request.
+type requestMemory struct {
+	credit int        // bytes that are charged to the connection, but not used yet
+	waited bool       // a charge has waited since the request was last admitted
+	acls   *acl.Index // under which the request ran until then
+	err    error      // of the first charge that failed; it closes the connection
+}
+
+// beginAccounting charges the decoding of the request's body to its tenant, if it has one.
+func (rq *Request) beginAccounting() {
+	rq.account = rq.connection().account
+	rq.memory = requestMemory{credit: chargeStep}
+	if rq.account == nil {
+		return
+	}
+	if rq.chargeDecoding == nil {
+		rq.chargeDecoding = func(n int) error { return rq.charge(decodedCopies * n) }
+	}
+	rq.decoder.Charge = rq.chargeDecoding
+	rq.decoder.ElementCost = elementCost
+}
+
+// charge claims n bytes until the response has been sent. It may only be called in Start, and fails like
+// server.Conn.Charge.
+func (rq *Request) charge(n int) error { return rq.chargeWith((*server.Conn).Charge, n) }
+
+func (rq *Request) chargeWith(claim func(*server.Conn, int) (bool, error), n int) error {
+	m := &rq.memory
+	if rq.account == nil || m.err != nil {
+		return m.err
+	}
+	m.credit -= n
+	if m.credit >= 0 {
+		return nil
+	}
+	step := max(-m.credit, chargeStep)
+	m.credit += step
+	waited, err := claim(rq.Conn, step)
+	if waited && !m.waited {
+		m.waited = true
+		m.acls = rq.Image.ACLIndex()
+	}
+	m.err = err
+	return err
+}
+
+// reserveResults charges n results that the handler is about to build, if their number depends on the broker's state
+// instead of the request's size. If it returns false, the connection is closed and the handler's response is ignored.
+func (rq *Request) reserveResults(n int) bool { return rq.charge(n*resultCost) == nil }
+
+// chargeResults is like reserveResults for results that have been built.
+func (rq *Request) chargeResults(n int) bool {
+	return rq.chargeWith((*server.Conn).ChargeAllocated, n*resultCost) == nil
+}
+
+// readmitAfterCharges admits a request again if it has waited for its tenant's memory. Call it before any permission is
+// checked.
+func (b *Broker) readmitAfterCharges(rq *Request) error {
+	if !rq.memory.waited {
+		return nil
+	}
+	rq.memory.waited = false
+	b.readmit(rq)
+	return rq.checkSessionAfterWait()
+}
+
+// checkCharges returns an error if a handler's response must not be sent: a charge failed, or the permissions on which
+// the response relies may have ended while a charge waited.
+func (b *Broker) checkCharges(rq *Request) error {
+	m := &rq.memory
+	switch {
+	case m.err != nil || !m.waited:
+		return m.err
+	case rq.authorizer != nil && m.acls != b.image().ACLIndex():
+		return errACLsChanged
+	}
+	return rq.checkSessionAfterWait()
+}
+
+// checkSessionAfterWait allows a session to end while its last request is in flight, but not long before that runs.
+func (rq *Request) checkSessionAfterWait() error {
+	if !rq.sessionEnd.IsZero() && time.Since(rq.sessionEnd) > time.Second {
+		return errSessionExpired
+	}
+	return nil
+}
+
+// retainedElements bounds the array elements that a pooled request keeps from its earlier uses. A tenant is not charged
+// for them, so it must not hold many of them through a wait. Nested arrays can grow with every use, so uses add up.
+type retainedElements int
+
+// add records a use with n elements.
+func (r *retainedElements) add(n int) {
+	const negligible = 16
+	if n > negligible {
+		*r += retainedElements(n)
+	}
+}
+
+// isExcessive reports whether the arrays are too large for a tenant's request with n elements.
+func (r retainedElements) isExcessive(account *tenant.Account, n int) bool {
+	return account != nil && int(r) > 4*n
+}

@@ -1,0 +1,290 @@
+package coordinator
+
+import (
+	"context"
+	"hash/maphash"
+	"sync"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/tenant"
+)
+
+// ownerHeader is the record header that names the tenant whose state a record is. It lets the next coordinator charge
+// the same account. Kafka and earlier versions ignore it.
+var ownerHeader = []byte("jocko.owner")
+
+const (
+	// elementCost estimates the memory of one array element of a record, with its entries in indexes, in bytes.
+	elementCost = 64
+	// maxTenantWrite limits the records, other than tombstones, of one operation of a tenant, in bytes. Each record
+	// repeats its group's ID, so they can be thousands of times larger than the request. Kafka limits an offset commit
+	// to one batch.
+	maxTenantWrite = 8 << 20
+)
+
+// A stateKey identifies a record's key, or some soft state, by its hash.
+type stateKey uint64
+
+// A charge is the estimated memory of one key, and the tenant that pays for it.
+type charge struct {
+	owner *tenant.Account
+	bytes int64
+}
+
+// charges attributes a shard's state to tenants. A key belongs to the last tenant that wrote it. Keys that only
+// trusted principals have written have no entry.
+type charges struct {
+	seed    maphash.Seed
+	byKey   map[stateKey]charge
+	pending map[record.ProducerID]map[stateKey]charge // of open transactions
+}
+
+func newCharges() charges {
+	return charges{
+		seed: maphash.MakeSeed(), byKey: make(map[stateKey]charge),
+		pending: make(map[record.ProducerID]map[stateKey]charge),
+	}
+}
+
+func (c *charges) hashKey(key []byte) stateKey { return stateKey(maphash.Bytes(c.seed, key)) }
+
+// replaceCharge replaces the charge for a key. The zero charge removes it.
+func replaceCharge(in map[stateKey]charge, key stateKey, next charge) {
+	old := in[key]
+	old.owner.Release(old.bytes)
+	next.owner.Charge(next.bytes)
+	if next.owner == nil {
+		delete(in, key)
+	} else {
+		in[key] = next
+	}
+}
+
+// apply records that a record was replayed.
+func (c *charges) apply(producer record.ProducerID, key []byte, next charge) {
+	if next.owner == nil && len(c.byKey) == 0 {
+		return
+	}
+	in := c.byKey
+	if producer != record.NoProducerID {
+		if c.pending[producer] == nil {
+			c.pending[producer] = make(map[stateKey]charge)
+		}
+		in = c.pending[producer]
+	}
+	replaceCharge(in, c.hashKey(key), next)
+}
+
+func (c *charges) endTxn(producer record.ProducerID, commit bool) {
+	for key, held := range c.pending[producer] {
+		held.owner.Release(held.bytes)
+		if commit {
+			replaceCharge(c.byKey, key, held)
+		}
+	}
+	delete(c.pending, producer)
+}
+
+func (c *charges) releaseAll() {
+	for producer := range c.pending {
+		c.endTxn(producer, false)
+	}
+	for _, held := range c.byKey {
+		held.owner.Release(held.bytes)
+	}
+	*c = newCharges()
+}
+
+// estimateMemory returns the bytes that a state machine needs for a record with the given encoded size and number of
+// array elements.
+func (s *Shard) estimateMemory(key, value protocol.Record, size, elements int) int64 {
+	n := size + elements*elementCost
+	if s.options.Overhead != nil {
+		n += s.options.Overhead(key, value)
+	}
+	return int64(n)
+}
+
+// chargeFor returns the charge for a record of the current operation, which s.encoder has just encoded. The key keeps
+// its owner unless a tenant's request writes it.
+func (s *Shard) chargeFor(r *Record, key []byte) charge {
+	if r.Value == nil {
+		return charge{}
+	}
+	owner := s.current.owner
+	if len(s.charges.byKey) > 0 && (owner == nil || !s.current.fromClient) {
+		if previous := s.charges.byKey[s.charges.hashKey(key)].owner; previous != nil {
+			owner = previous
+		}
+	}
+	if owner == nil {
+		return charge{}
+	}
+	return charge{owner, s.estimateMemory(r.Key, r.Value, int(s.encoder.Size()), s.encoder.Elements())}
+}
+
+// headersFor returns the headers of a record with the given charge. They are valid until the next call.
+func (s *Shard) headersFor(c charge) []record.Header {
+	if c.owner == nil {
+		return nil
+	}
+	s.header[0] = record.Header{Key: ownerHeader, Value: append(s.header[0].Value[:0], c.owner.Principal()...)}
+	return s.header[:]
+}
+
+// headerSize returns an upper bound on the encoded size of headersFor.
+func (c charge) headerSize() int {
+	if c.owner == nil {
+		return 0
+	}
+	return 10 + len(ownerHeader) + len(c.owner.Principal())
+}
+
+// growth adds up by how much the records of one operation enlarge a tenant's state.
+type growth struct {
+	payer    *tenant.Account
+	bytes    int64
+	written  int
+	credited map[stateKey]bool // keys that shrink, which must count only once
+}
+
+// addGrowth adds a record. It fails once the records are too large for one operation.
+func (s *Shard) addGrowth(g *growth, key []byte, next charge) error {
+	if !s.current.fromClient || next.owner == nil && len(s.charges.byKey) == 0 {
+		return nil
+	}
+	if next.owner != nil {
+		g.payer = next.owner
+		g.written += int(s.encoder.Size())
+	}
+	if g.written > maxTenantWrite && s.current.owner != nil {
+		return g.payer.Reject(tenant.RequestSize, protocol.Reject(protocol.ErrPolicyViolation,
+			"The request would write more than 8 MiB of coordinator records."))
+	}
+	hash := s.charges.hashKey(key)
+	old := s.charges.byKey[hash]
+	switch {
+	case s.current.transactional, next.owner != nil && old.owner != next.owner: // the old charge is not the payer's to save
+		g.bytes += next.bytes
+	case next.bytes >= old.bytes:
+		g.bytes += next.bytes - old.bytes
+	case !g.credited[hash]:
+		if g.credited == nil {
+			g.credited = make(map[stateKey]bool)
+		}
+		g.credited[hash] = true
+		g.bytes += next.bytes - old.bytes
+	}
+	return nil
+}
+
+// actor describes on whose behalf the shard is running an operation or replaying a record.
+type actor struct {
+	owner         *tenant.Account
+	fromClient    bool // someone waits for a response, so the records can be rejected
+	transactional bool
+}
+
+// Tenant returns the tenant that sent the current operation, armed its timer or owns the record being loaded. It is nil
+// for a trusted principal.
+func (s *Shard) Tenant() *tenant.Account { return s.current.owner }
+
+// AllowGrowth exempts the records of the current operation from their owner's share. It is for changes that must
+// succeed so that state can be released later, such as ending a transaction.
+func (s *Shard) AllowGrowth() { s.current.fromClient = false }
+
+func (s *Shard) softKey(id, sub string) stateKey {
+	return stateKey(maphash.Comparable(s.charges.seed, [2]string{id, sub}))
+}
+
+// CheckSoftState returns POLICY_VIOLATION if SetSoftState would take the current tenant beyond its share.
+func (s *Shard) CheckSoftState(id, sub string, bytes int) error {
+	n := int64(bytes)
+	if old := s.charges.byKey[s.softKey(id, sub)]; old.owner == s.current.owner {
+		n -= old.bytes
+	}
+	return s.current.owner.Check(n)
+}
+
+// SetSoftState charges the current tenant for memory that no record accounts for. It replaces the earlier charge with
+// the same id and sub, and 0 bytes remove it. All charges are released with the state machine.
+func (s *Shard) SetSoftState(id, sub string, bytes int) {
+	var next charge
+	if bytes > 0 {
+		next = charge{s.current.owner, int64(bytes)}
+	}
+	replaceCharge(s.charges.byKey, s.softKey(id, sub), next)
+}
+
+// maxTenantOps limits the operations that one tenant has in a shard's inbox, and so how many of them another tenant's
+// operation can wait for.
+const maxTenantOps = 4
+
+// turns holds a semaphore for each tenant that is using a shard. It is safe for concurrent use.
+type turns struct {
+	mu       sync.Mutex
+	byTenant map[*tenant.Account]*turn
+}
+
+type turn struct {
+	slots chan struct{}
+	users int // hold a slot or wait for one
+}
+
+// takeTurn waits until the owner of an operation may enqueue it.
+func (s *Shard) takeTurn(ctx context.Context, o *op) error {
+	if o.owner == nil {
+		return nil
+	}
+	t := s.turns.join(o.owner)
+	select {
+	case t.slots <- struct{}{}:
+		o.turn = t
+		return nil
+	case <-s.ended:
+		s.turns.leave(o.owner, t)
+		return protocol.ErrNotCoordinator
+	case <-ctx.Done():
+		s.turns.leave(o.owner, t)
+		return protocol.ErrRequestTimedOut
+	}
+}
+
+// endTurn returns the slot of an operation that has run for the given time. The pause before that is as long as the
+// tenant's other slots may run, plus as much again for all of them, which leaves the others half of the shard's time.
+func (s *Shard) endTurn(o *op, ran time.Duration) {
+	t := o.turn
+	if t == nil {
+		return
+	}
+	tenant.Pace((2*maxTenantOps-1)*ran, func() {
+		<-t.slots
+		s.turns.leave(o.owner, t)
+	})
+}
+
+func (ts *turns) join(a *tenant.Account) *turn {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	t := ts.byTenant[a]
+	if t == nil {
+		if ts.byTenant == nil {
+			ts.byTenant = make(map[*tenant.Account]*turn)
+		}
+		t = &turn{slots: make(chan struct{}, maxTenantOps)}
+		ts.byTenant[a] = t
+	}
+	t.users++
+	return t
+}
+
+func (ts *turns) leave(a *tenant.Account, t *turn) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	t.users--
+	if t.users == 0 {
+		delete(ts.byTenant, a)
+	}
+}

@@ -1,0 +1,117 @@
+package server
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/admission"
+	"github.com/travisjeffery/jocko/internal/tenant"
+)
+
+const mebibyte = 1 << 20
+
+// tenantRig is a server without sockets on which a lone tenant's share is 8 MiB.
+type tenantRig struct {
+	t      *testing.T
+	srv    *Server
+	ledger *tenant.Ledger
+}
+
+func newTenantRig(t *testing.T) *tenantRig {
+	r := &tenantRig{t: t, srv: new(Server), ledger: tenant.NewLedger(64*mebibyte, nil)}
+	r.srv.tenants.init(16 * mebibyte)
+	return r
+}
+
+func (r *tenantRig) connect(principal string) *Conn {
+	r.t.Helper()
+	c := &Conn{srv: r.srv, ctx: r.t.Context()}
+	if err := c.SetTenant(r.ledger.Account(principal)); err != nil {
+		r.t.Fatal(err)
+	}
+	return c
+}
+
+// chargeAsync starts a charge and returns a channel for its result.
+func chargeAsync(claim func(int) (bool, error), n int) chan error {
+	done := make(chan error, 1)
+	go func() {
+		_, err := claim(n)
+		done <- err
+	}()
+	synctest.Wait()
+	return done
+}
+
+// exhaust takes the share and the overdraft of a tenant, and returns the connections that hold them.
+func (r *tenantRig) exhaust(principal string) (holder, overdrawn *Conn) {
+	r.t.Helper()
+	holder, overdrawn = r.connect(principal), r.connect(principal)
+	for _, c := range []*Conn{holder, overdrawn} {
+		if waited, err := c.Charge(7 * mebibyte); waited || err != nil {
+			r.t.Fatalf("within the share and the overdraft: waited %v, error %v", waited, err)
+		}
+	}
+	return holder, overdrawn
+}
+
+func TestTenantWaitsOnlyForItself(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newTenantRig(t)
+		if _, err := r.connect("mallory").Charge(9 * mebibyte); !errors.As(err, new(shareError)) {
+			t.Errorf("a request above the share: got %v", err)
+		}
+		_, overdrawn := r.exhaust("mallory")
+		third := chargeAsync(r.connect("mallory").Charge, 7*mebibyte)
+		if granted(third) {
+			t.Error("a second connection overdrew")
+		}
+		if !granted(chargeAsync(r.connect("mallory").Charge, 1000)) {
+			t.Error("a small request waits behind a large one")
+		}
+		if waited, err := r.connect("alice").Charge(4 * mebibyte); waited || err != nil {
+			t.Errorf("another tenant: waited %v, error %v", waited, err)
+		}
+		overdrawn.releaseMemory(overdrawn.workCharge)
+		if !granted(third) || <-third != nil {
+			t.Error("the overdraft was not passed on")
+		}
+	})
+}
+
+func TestTenantMemoryWaitIsLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, start := newTenantRig(t), time.Now()
+		holder, overdrawn := r.exhaust("mallory")
+		first := chargeAsync(r.connect("mallory").ChargeAllocated, 5*mebibyte)
+		if _, err := r.connect("mallory").ChargeAllocated(5 * mebibyte); !errors.Is(err, errMemoryBacklog) {
+			t.Errorf("waiting with more than the share allocated: got %v", err)
+		}
+		if err := <-first; !errors.Is(err, errMemoryWait) || time.Since(start) != maxMemoryWait {
+			t.Errorf("got %v after %v", err, time.Since(start))
+		}
+		holder.releaseMemory(holder.workCharge)
+		overdrawn.releaseMemory(overdrawn.workCharge)
+		used, waiting := r.srv.tenants.used.Load(), r.srv.tenants.waiting.Load()
+		if rejected := r.ledger.Stats().Rejected[tenant.RequestMemory]; used != 0 || waiting != 0 || rejected != 2 {
+			t.Errorf("%d bytes in use, %d waiting and %d rejected, want 0, 0 and 2", used, waiting, rejected)
+		}
+	})
+}
+
+func TestTenantLeavesConnectionsToOthers(t *testing.T) {
+	r := newTenantRig(t)
+	r.srv.tenants.setMaxConnections(admission.Limits{Connections: 200, Descriptors: 100})
+	var last *Conn
+	for range 90 {
+		last = r.connect("mallory")
+	}
+	if err := (&Conn{srv: r.srv}).SetTenant(r.ledger.Account("mallory")); err == nil {
+		t.Error("one tenant took more than 90% of the connections")
+	}
+	last.leaveTenant()
+	r.connect("mallory")
+	r.connect("alice")
+}

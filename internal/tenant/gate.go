@@ -1,0 +1,86 @@
+package tenant
+
+import (
+	"context"
+	"runtime"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// A Gate limits how much work of one kind a tenant has in progress. Its further requests wait for its own earlier
+// ones, and not in a queue that other tenants share.
+type Gate int8
+
+// The gates.
+const (
+	// Patterns is for compiling and matching regular expressions. It admits one caller, for at most half of the time.
+	Patterns Gate = iota
+	// Decompression is for decompressing batches. It admits half as many callers as there are decompression slots.
+	Decompression
+	// Lookups is for searching a log by timestamp, which reads and decompresses a stored batch.
+	Lookups
+	// Controller is for requests that the controller's goroutine executes.
+	Controller
+	numGates
+)
+
+func newGates() [numGates]chan struct{} {
+	return [...]chan struct{}{
+		Patterns:      make(chan struct{}, 1),
+		Decompression: make(chan struct{}, max(2, runtime.GOMAXPROCS(0))),
+		Lookups:       make(chan struct{}, 2),
+		Controller:    make(chan struct{}, 4),
+	}
+}
+
+// A Pass is permission to be inside a gate. The zero Pass is valid.
+type Pass struct {
+	slots   chan struct{}
+	entered time.Time // set only if the gate is paced
+}
+
+// Enter waits until the tenant may enter a gate. It fails with REQUEST_TIMED_OUT if it has to wait and ctx ends.
+func (a *Account) Enter(ctx context.Context, g Gate) (Pass, error) {
+	if a == nil {
+		return Pass{}, nil
+	}
+	p := Pass{slots: a.gates[g]}
+	select {
+	case p.slots <- struct{}{}:
+	default:
+		select {
+		case p.slots <- struct{}{}:
+		case <-ctx.Done():
+			return Pass{}, protocol.ErrRequestTimedOut
+		}
+	}
+	if g == Patterns {
+		p.entered = time.Now()
+	}
+	return p, nil
+}
+
+// Leave gives up the pass. Call it once. It does not block.
+func (p Pass) Leave() {
+	switch {
+	case p.slots == nil:
+	case p.entered.IsZero():
+		<-p.slots
+	default:
+		Pace(time.Since(p.entered), func() { <-p.slots })
+	}
+}
+
+// minPacedWork is the duration below which work is not worth a timer.
+const minPacedWork = time.Millisecond
+
+// Pace calls release after a pause as long as the work that has just ended, or at once if that was short. It does not
+// block.
+func Pace(work time.Duration, release func()) {
+	if work < minPacedWork {
+		release()
+		return
+	}
+	time.AfterFunc(work, release)
+}
