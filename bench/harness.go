@@ -243,6 +243,9 @@ func (r *runner) options(dir string) brokers.Options {
 	if r.placement == pinned {
 		opt.CPUs = "0"
 	}
+	if r.w.configure != nil {
+		r.w.configure(r.kind, &opt)
+	}
 	return opt
 }
 

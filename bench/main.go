@@ -59,6 +59,9 @@ func main() {
 }
 
 func run() error {
+	if plan := os.Getenv(attackVariable); plan != "" {
+		return runAttacker(plan)
+	}
 	opt, list, err := parse()
 	if err != nil {
 		return err

@@ -20,6 +20,7 @@ type paced struct {
 	topics    int
 	parts     int32 // per topic
 	valueSize int
+	options   []kgo.Opt // override the client's defaults
 }
 
 // settleTime is how long a load runs before measurement starts, so that the consumer has a position in every
@@ -69,12 +70,13 @@ func (l paced) run(ctx context.Context, e *env) (values, error) {
 func (l paced) client(ctx context.Context, e *env, topics []string) (*kgo.Client, error) {
 	assigned := make(chan struct{})
 	var once sync.Once
-	cl, err := kgo.NewClient(append(idempotent.options(),
+	options := append(idempotent.options(),
 		kgo.SeedBrokers(e.broker.Addr), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(5*time.Millisecond), kgo.MaxBufferedRecords(1<<20),
 		kgo.ConsumerGroup(e.topic), kgo.ConsumeTopics(topics...), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) { once.Do(func() { close(assigned) }) }),
-	)...)
+	)
+	cl, err := kgo.NewClient(append(options, l.options...)...)
 	if err != nil {
 		return nil, err
 	}

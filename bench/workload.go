@@ -33,6 +33,8 @@ type workload struct {
 	run         func(ctx context.Context, e *env) (values, error)
 	goals       []goal // the warm-up waits for the first goal's value to converge
 
+	configure func(brokers.Kind, *brokers.Options) // if set, has the last word on each broker's options
+
 	after          []string // workloads that must run first on the same brokers
 	noWarmUp       bool     // needs warmed brokers, but no warm-up runs of its own
 	restartsBroker bool     // leaves a broker that is not warmed up

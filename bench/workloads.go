@@ -159,6 +159,7 @@ var workloads = []*workload{
 		placement: free, ownBrokers: true, tls: true, config: tlsConfig, run: stalledHandshakes(5000),
 		goals: []goal{lower("RSS MiB", 0, 0).atMost(200), lower("p99 ms", 0, 0)},
 	},
+	hostileTenantRow,
 	transactionsRow("transactions-1", 1),
 	transactionsRow("transactions-8", 8),
 	{

@@ -23,7 +23,8 @@ import (
 // TestMinimalACLs runs each kind of application as a user that has only the ACLs in docs/operations/authorization.md.
 func TestMinimalACLs(t *testing.T) {
 	t.Parallel()
-	b, addr := startWithSASL(t, brokers.Jocko, authz.Config("producer", "consumer", "transactions", "streams", "connect"))
+	b := startWithSASL(t, brokers.Jocko, authz.Config("producer", "consumer", "transactions", "streams", "connect"))
+	addr := b.SASLAddr
 	for _, topic := range []string{"orders", "invoices", "lines", "counts", "events"} {
 		if err := wire.CreateTopic(t.Context(), b.Addr, topic, 1, nil); err != nil {
 			t.Fatal(err)

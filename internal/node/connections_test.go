@@ -3,7 +3,6 @@ package node
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -23,6 +22,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/internal/virtualnet"
+	"github.com/travisjeffery/jocko/test/hostile"
 )
 
 const (
@@ -112,17 +112,16 @@ func isOpen(nc net.Conn) bool {
 // On every port, a flood of connections or of bytes is bounded, displaces only its sender, and is audited and counted.
 func TestFloodDisplacesOnlyItself(t *testing.T) {
 	const flood, limit = 60, 40
-	incomplete := func(prefix []byte, size int) []byte { return append(prefix, bytes.Repeat([]byte{1}, size)...) }
 	for _, port := range []struct {
 		listener string
 		number   int
 		message  []byte // is never completed
 		fits     int
 	}{
-		{"EXTERNAL", 9094, incomplete(binary.BigEndian.AppendUint32(nil, 500<<10), 400<<10), 33},
-		{"cluster", 9093, slices.Concat([]byte{22, 3, 1, 0, 4, 1, 0, 255, 255}, bytes.Repeat([]byte{22, 3, 1, 0, 1, 1}, 12<<10)), 0},
-		{"serf", 7946, incomplete(binary.BigEndian.AppendUint32([]byte{10}, 1<<20), 400<<10), 20},
-		{"admin", 8080, []byte("GET /metrics HTTP/1.1\r\nPadding: " + strings.Repeat("a", 31<<10)), 33},
+		{"EXTERNAL", 9094, hostile.IncompleteRequest, 33},
+		{"cluster", 9093, hostile.IncompleteTLS, 0},
+		{"serf", 7946, hostile.IncompleteGossip, 20},
+		{"admin", 8080, hostile.IncompleteHTTP, 33},
 	} {
 		t.Run(port.listener, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

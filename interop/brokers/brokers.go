@@ -44,6 +44,8 @@ type Options struct {
 	Java   []string          // additional flags for Kafka's JVM
 	Env    []string          // additional environment variables
 	TLS    bool              // add a listener named SSL, with a certificate from a generated CA
+	SASL   bool              // add a SASL_PLAINTEXT listener, except to a Kafka cluster; Config sets its users
+	Memory int64             // limit in bytes, enforced by a cgroup, which needs Linux and root; 0 means none
 	Jars   Jars              // Kafka's version; default ServerJars
 
 	Properties string                     // an existing server.properties for Jocko, used instead of Config
@@ -63,12 +65,14 @@ type Broker struct {
 	Started time.Time // when the process was last started
 
 	AdminAddr string // host:port of the admin endpoint; "" without Options.Admin
+	SASLAddr  string // host:port of the SASL listener; "" without Options.SASL
 
 	TLSAddr string           // host:port of the TLS listener; "" without Options.TLS
 	CA      *certs.Authority // issued its certificate, and is trusted for client certificates
 
-	opt   Options
-	child *Child // nil until the first start
+	opt    Options
+	child  *Child // nil until the first start
+	cgroup cgroup // "" without Options.Memory, and after Stop or Kill
 }
 
 // startTimeout bounds how long a broker may take to listen; a JVM on a busy machine is slow.
@@ -94,12 +98,16 @@ func Start(ctx context.Context, kind Kind, opt Options) (*Broker, error) {
 		Kind: kind, Dir: opt.Dir, DataDir: filepath.Join(opt.Dir, "data"),
 		Addr: net.JoinHostPort("127.0.0.1", strconv.Itoa(port)), opt: opt,
 	}
+	var err error
 	if opt.Admin {
-		port, err := ports.Find()
-		if err != nil {
+		if b.AdminAddr, err = FindAddr(); err != nil {
 			return nil, err
 		}
-		b.AdminAddr = net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
+	}
+	if opt.SASL {
+		if b.SASLAddr, err = FindAddr(); err != nil {
+			return nil, err
+		}
 	}
 	if opt.TLS {
 		if err := b.setUpTLS(); err != nil {
@@ -107,6 +115,12 @@ func Start(ctx context.Context, kind Kind, opt Options) (*Broker, error) {
 		}
 	}
 	return b, b.start(ctx)
+}
+
+// FindAddr returns a free address on loopback as host:port. It fails like ports.Find.
+func FindAddr() (string, error) {
+	port, err := ports.Find()
+	return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)), err
 }
 
 // Restart starts a stopped or killed broker again, with the same directory and port.
@@ -140,6 +154,9 @@ func (b *Broker) start(ctx context.Context) error {
 
 // LogFile returns the path of the file that receives the broker's standard output and error.
 func (b *Broker) LogFile() string { return filepath.Join(b.Dir, "log") }
+
+// Config returns an entry of Options.Config, including those that StartCluster has added, or "".
+func (b *Broker) Config(key string) string { return b.opt.Config[key] }
 
 // PID returns the broker's process ID.
 func (b *Broker) PID() int { return b.child.PID() }
@@ -178,6 +195,7 @@ func (b *Broker) logTail() string {
 
 // Stop shuts the broker down cleanly and waits for it to exit. After StopTimeout it kills the broker and returns an error.
 func (b *Broker) Stop() error {
+	defer b.cgroup.remove()
 	if err := b.child.Stop(); err != nil {
 		return fmt.Errorf("stop %s broker: %w", b.Kind, err)
 	}
@@ -185,7 +203,10 @@ func (b *Broker) Stop() error {
 }
 
 // Kill sends SIGKILL to the broker and waits for it to exit.
-func (b *Broker) Kill() { b.child.Kill() }
+func (b *Broker) Kill() {
+	b.child.Kill()
+	b.cgroup.remove()
+}
 
 // Running reports whether the process is still running.
 func (b *Broker) Running() bool { return !b.child.exited() }
@@ -207,6 +228,12 @@ func (b *Broker) command(ctx context.Context) (*exec.Cmd, error) {
 	if b.opt.CPUs != "" {
 		argv = append([]string{"taskset", "-c", b.opt.CPUs}, argv...)
 	}
+	if b.opt.Memory > 0 {
+		if b.cgroup, err = createCgroup(b.opt.Memory); err != nil {
+			return nil, fmt.Errorf("limit the broker's memory: %w", err)
+		}
+		argv = b.cgroup.wrap(argv)
+	}
 	return exec.Command(argv[0], argv[1:]...), nil
 }
 
@@ -218,7 +245,7 @@ func (b *Broker) writeProperties(defaults [][2]string) (string, error) {
 		return "", err
 	}
 	defer f.Close()
-	for _, kv := range b.withTLS(defaults) {
+	for _, kv := range b.withTLS(b.withListeners(defaults)) {
 		if _, overridden := b.opt.Config[kv[0]]; overridden {
 			continue
 		}
@@ -230,6 +257,27 @@ func (b *Broker) writeProperties(defaults [][2]string) (string, error) {
 		}
 	}
 	return name, f.Close()
+}
+
+// withListeners adds the TLS and SASL listeners, if there are any, to a broker's default properties.
+func (b *Broker) withListeners(defaults [][2]string) [][2]string {
+	var added string
+	if b.TLSAddr != "" {
+		added += ",SSL://" + b.TLSAddr
+	}
+	if b.SASLAddr != "" {
+		added += ",SASL_PLAINTEXT://" + b.SASLAddr
+	}
+	if added == "" {
+		return defaults
+	}
+	for i, kv := range defaults {
+		if kv[0] == "listeners" || kv[0] == "advertised.listeners" {
+			defaults[i][1] += added
+		}
+	}
+	const protocols = "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT"
+	return append(defaults, [2]string{"listener.security.protocol.map", protocols})
 }
 
 func checksum(p []byte) uint32 { return crc32.ChecksumIEEE(p) }

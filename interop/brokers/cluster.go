@@ -102,13 +102,15 @@ func awaitServing(ctx context.Context, all []*Broker) error {
 func configureJockoCluster(opts []Options) error {
 	for _, o := range opts {
 		for _, key := range []string{"serf.listener", "cluster.listener"} {
-			port, err := ports.Find()
+			addr, err := FindAddr()
 			if err != nil {
 				return err
 			}
-			o.Config[key] = fmt.Sprintf("127.0.0.1:%d", port)
+			o.Config[key] = addr
 		}
-		o.Config["cluster.join"] = opts[0].Config["serf.listener"]
+		if len(opts) > 1 { // a single node with this config would wait for an existing cluster
+			o.Config["cluster.join"] = opts[0].Config["serf.listener"]
+		}
 		o.Config["cluster.bootstrap.expect"] = strconv.Itoa(len(opts))
 	}
 	return nil

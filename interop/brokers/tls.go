@@ -41,18 +41,12 @@ func (b *Broker) Keystore() string { return filepath.Join(b.Dir, "keystore.pem")
 // Truststore returns the path of the PEM file with the CA's certificate.
 func (b *Broker) Truststore() string { return filepath.Join(b.Dir, "ca.pem") }
 
-// withTLS adds the TLS listener, if there is one, to a broker's default properties.
+// withTLS adds the keystores of the TLS listener, if there is one, to a broker's default properties.
 func (b *Broker) withTLS(defaults [][2]string) [][2]string {
 	if b.TLSAddr == "" {
 		return defaults
 	}
-	for i, kv := range defaults {
-		if kv[0] == "listeners" || kv[0] == "advertised.listeners" {
-			defaults[i][1] += ",SSL://" + b.TLSAddr
-		}
-	}
 	return append(defaults, [][2]string{
-		{"listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:SSL"},
 		{"ssl.keystore.type", "PEM"},
 		{"ssl.keystore.location", b.Keystore()},
 		{"ssl.truststore.type", "PEM"},

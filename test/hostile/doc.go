@@ -9,6 +9,7 @@
 //	...
 //	totals := target.Sustain(ctx, apis, 20_000, time.Second)
 //
-// To measure single attacks, use Target.Attacks and Target.Open instead. A Bystander is another tenant's ordinary traffic. The package's tests compare the broker's allocations, heap and CPU
-// time with the bytes that an attack has sent.
+// To measure single attacks, use Target.Attacks and Target.Open instead. FloodPort attacks any port without
+// credentials, and a Bystander is another tenant's ordinary traffic. The package's tests compare the broker's
+// allocations, heap and CPU time with the bytes that an attack has sent.
 package hostile

@@ -17,8 +17,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/auth"
-	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/node"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -190,22 +188,15 @@ func launch(t *testing.T, fs vfs.FS, dir string, extra config.Map) *broker {
 	admin, err := authz.Dial(n.Addr(), "")
 	b.must(err)
 	defer admin.Close()
-	var acls []acl.ACL
-	for _, user := range []string{"mallory", "bystander"} {
-		for _, kind := range []auth.ResourceType{auth.Topic, auth.Group, auth.TransactionalID} {
-			acls = append(acls, acl.ACL{
-				Type: kind, Name: user + "-", Pattern: acl.Prefixed, Principal: "User:" + user, Host: acl.Wildcard,
-				Operation: auth.All, Permission: acl.Allow,
-			})
-		}
-	}
-	b.must(admin.CreateACLs(acls...))
 	l, _ := n.Image().Broker(1).Listener("SASL_PLAINTEXT")
 	for _, user := range []string{"mallory", "bystander", "nobody"} {
 		b.users[user] = &hostile.Target{Prefix: user + "-", Dial: func() (net.Conn, error) {
 			c, err := authz.Dial(net.JoinHostPort(l.Host, strconv.Itoa(int(l.Port))), user)
 			return c.Conn, err
 		}}
+		if user != "nobody" {
+			b.must(admin.CreateACLs(b.users[user].ACLs(user)...))
+		}
 		b.apis, err = b.users[user].Prepare()
 		b.must(err)
 	}

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/test/authz"
 )
@@ -33,6 +35,18 @@ type Target struct {
 
 // Topic returns the name of the topic that requests refer to.
 func (t *Target) Topic() string { return t.Prefix + "topic" }
+
+// ACLs returns the ACLs that allow a user everything on the topics, groups and transactional IDs with the prefix.
+func (t *Target) ACLs(user string) []acl.ACL {
+	var acls []acl.ACL
+	for _, kind := range []auth.ResourceType{auth.Topic, auth.Group, auth.TransactionalID} {
+		acls = append(acls, acl.ACL{
+			Type: kind, Name: t.Prefix, Pattern: acl.Prefixed, Principal: "User:" + user, Host: acl.Wildcard,
+			Operation: auth.All, Permission: acl.Allow,
+		})
+	}
+	return acls
+}
 
 // Prepare creates the user's topic and the coordinators' topics, if it is authorized to, and returns the broker's APIs
 // that have a schema. It fails if a connection does.
@@ -144,9 +158,6 @@ func (s *Session) Run() error {
 // Close resets the attack's connections, which discards the requests that the broker has not read.
 func (s *Session) Close() {
 	for _, conn := range s.conns {
-		if tcp, ok := conn.(*net.TCPConn); ok {
-			_ = tcp.SetLinger(0)
-		}
-		conn.Close()
+		reset(conn)
 	}
 }
