@@ -12,6 +12,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/regex"
 	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
@@ -131,7 +132,7 @@ func (b *Broker) subscriptionOf(rq *Request, id protocol.UUID) subscription {
 func matches(patterns []string, rq *Request, id protocol.UUID) bool {
 	for _, p := range patterns {
 		name, pattern, _ := strings.Cut(p, "=")
-		re, err := config.CompilePattern(strings.TrimSpace(pattern))
+		re, err := regex.Compile(strings.TrimSpace(pattern))
 		if err != nil || !re.Matches(clientAttribute(strings.TrimSpace(name), rq, id)) {
 			return false
 		}

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/travisjeffery/jocko/internal/regex"
 )
 
 // CheckTopic validates a topic's overrides against a broker's configuration. It fails with an *Error for the first
@@ -130,12 +132,12 @@ var clientAttributes = []string{
 
 // ClientPatterns compiles a subscription's match patterns, keyed by attribute. Each must match a whole value. It fails
 // with an *Error if an entry is not attribute=pattern, with a known attribute and a valid regular expression.
-func ClientPatterns(overrides map[string]string) (map[string]*Pattern, error) {
-	patterns := make(map[string]*Pattern)
+func ClientPatterns(overrides map[string]string) (map[string]*regex.Pattern, error) {
+	patterns := make(map[string]*regex.Pattern)
 	for _, pair := range ClientMatch.In(Map(overrides)) {
 		name, pattern, _ := strings.Cut(pair, "=")
 		name = strings.TrimSpace(name)
-		p, err := CompilePattern(strings.TrimSpace(pattern))
+		p, err := regex.Compile(strings.TrimSpace(pattern))
 		if err != nil || strings.Count(pair, "=") != 1 || !slices.Contains(clientAttributes, name) {
 			return nil, &Error{
 				Key: ClientMatch.Name, Value: pair,

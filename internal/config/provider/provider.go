@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/regex"
 )
 
 // The classes of the providers.
@@ -37,8 +38,8 @@ type Set struct {
 
 type provider struct {
 	class        string
-	allowedPaths []string        // clean and absolute; nil allows all
-	allowedNames *config.Pattern // of variables; nil allows all
+	allowedPaths []string       // clean and absolute; nil allows all
+	allowedNames *regex.Pattern // of variables; nil allows all
 }
 
 // New returns the providers that values declares. environ holds NAME=value. It fails for a class other than Kafka's
@@ -66,7 +67,7 @@ func New(values config.Map, environ []string) (*Set, error) {
 			}
 		case envClass:
 			if pattern, isSet := take("param.allowlist.pattern"); isSet {
-				if p.allowedNames, err = config.CompilePattern(pattern); err != nil {
+				if p.allowedNames, err = regex.Compile(pattern); err != nil {
 					return nil, fmt.Errorf("%sparam.allowlist.pattern: %w", prefix, err)
 				}
 			}

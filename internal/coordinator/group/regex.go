@@ -10,6 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/regex"
 	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
@@ -28,19 +29,19 @@ type resolvedRegex struct {
 
 // compileRegex compiles an RE2 expression that must match entire topic names. One that is too large is reported as an
 // abuse by sender.
-func compileRegex(expr string, sender *tenant.Account) (*config.Pattern, error) {
+func compileRegex(expr string, sender *tenant.Account) (*regex.Pattern, error) {
 	if len(expr) > maxRegexBytes {
 		return nil, invalidRegex(expr[:64]+"...", fmt.Sprintf("it is longer than %d bytes",
 			maxRegexBytes))
 	}
-	pattern, err := config.CompilePattern(expr)
+	pattern, err := regex.Compile(expr)
 	if err != nil {
 		reason := err.Error()
 		var e *syntax.Error
 		if errors.As(err, &e) {
 			reason = string(e.Code)
 		}
-		if config.IsPatternTooLarge(err) {
+		if regex.IsTooLarge(err) {
 			return nil, sender.Reject(tenant.PatternSize, invalidRegex(expr, reason))
 		}
 		return nil, invalidRegex(expr, reason)

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/regex"
 	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
@@ -64,7 +64,7 @@ func (c *Coordinator) List(ctx context.Context,
 ) (ids []Listing, unknownStates []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	var matcher *config.Matcher
+	var matcher *regex.Matcher
 	account := tenant.FromContext(ctx)
 	if f.Pattern != "" {
 		pass, err := account.Enter(ctx, tenant.Patterns)
@@ -72,7 +72,7 @@ func (c *Coordinator) List(ctx context.Context,
 			return nil, nil, err
 		}
 		defer pass.Leave()
-		pattern, err := config.CompilePattern(f.Pattern)
+		pattern, err := regex.Compile(f.Pattern)
 		if err != nil {
 			return nil, nil, rejectPattern(account, err)
 		}
@@ -110,7 +110,7 @@ func (c *Coordinator) List(ctx context.Context,
 // rejectPattern returns the client's error for a pattern that failed with err, and reports one that is too large.
 func rejectPattern(sender *tenant.Account, err error) error {
 	rejection := protocol.Reject(protocol.ErrInvalidRegularExpression, "Transaction pattern: "+err.Error())
-	if config.IsPatternTooLarge(err) {
+	if regex.IsTooLarge(err) {
 		return sender.Reject(tenant.PatternSize, rejection)
 	}
 	return rejection

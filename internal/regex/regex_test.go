@@ -1,4 +1,4 @@
-package config
+package regex
 
 import (
 	"fmt"
@@ -36,7 +36,7 @@ func TestPattern(t *testing.T) {
 		{`x{2,1}`, false, nil, nil},
 		{`(?=a)`, false, nil, nil},
 	} {
-		p, err := CompilePattern(test.expr)
+		p, err := Compile(test.expr)
 		if (err == nil) != test.valid {
 			t.Errorf("%s: %v", test.expr, err)
 		}
@@ -69,7 +69,7 @@ func TestPatternWhole(t *testing.T) {
 		for range 1 + rnd.IntN(7) {
 			expr.WriteString(pieces[rnd.IntN(len(pieces))])
 		}
-		p, err := CompilePattern(expr.String())
+		p, err := Compile(expr.String())
 		if err != nil {
 			continue
 		}
@@ -94,19 +94,19 @@ func TestPatternSizeIsLimited(t *testing.T) {
 		names = append(names, fmt.Sprintf("%x.orders.(eu|us)", i*7919))
 	}
 	for _, expr := range []string{strings.Join(names, "|"), `[a-z]{1,249}\.\pL{1,249}\.\d{1,249}`, ".{1000}"} {
-		if _, err := CompilePattern(expr); err != nil {
+		if _, err := Compile(expr); err != nil {
 			t.Errorf("%.40s: %v", expr, err)
 		}
 	}
 	for _, item := range []string{"(.?){1000}", "a{1000}", `\pL`, `(?i)[B-\x{1E942}]`, "(?i)[B-\U0001E942]"} {
-		if _, err := CompilePattern(strings.Repeat(item, 100)); !IsPatternTooLarge(err) {
+		if _, err := Compile(strings.Repeat(item, 100)); !IsTooLarge(err) {
 			t.Errorf("100 times %s: got %v, want it to be too large", item, err)
 		}
 	}
 }
 
 func TestMatchCostIsLimited(t *testing.T) {
-	p, err := CompilePattern(strings.Repeat(".*", 500))
+	p, err := Compile(strings.Repeat(".*", 500))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -114,7 +114,7 @@ func TestMatchCostIsLimited(t *testing.T) {
 	if !m.Matches(strings.Repeat("x", 249)) || m.Err() != nil {
 		t.Errorf("the longest topic name did not match: %v", m.Err())
 	}
-	if m.Matches(strings.Repeat("x", 1000)) || !IsPatternTooLarge(m.Err()) {
+	if m.Matches(strings.Repeat("x", 1000)) || !IsTooLarge(m.Err()) {
 		t.Errorf("a long text: got %v, want it to be too costly", m.Err())
 	}
 }
@@ -135,7 +135,7 @@ func TestMatcherAgreesWithRegexp(t *testing.T) {
 	}
 	for range 1000 {
 		expr := join(items)
-		p, err := CompilePattern(expr)
+		p, err := Compile(expr)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,4 +1,5 @@
-package config
+// Package regex compiles and matches the regular expressions that clients supply, at a bounded cost (decision 0057).
+package regex
 
 import (
 	"errors"
@@ -26,8 +27,8 @@ const (
 // can alter its meaning: an unterminated \Q would quote the closing anchor, and "a)|(b" would become valid.
 type Pattern struct{ prog *syntax.Prog }
 
-// CompilePattern compiles an expression. The error is a *syntax.Error; see also IsPatternTooLarge.
-func CompilePattern(expr string) (*Pattern, error) {
+// Compile compiles an expression. The error is a *syntax.Error; see also IsTooLarge.
+func Compile(expr string) (*Pattern, error) {
 	tooLarge := &syntax.Error{Code: syntax.ErrLarge, Expr: expr}
 	if countUnicodeItems(expr) > maxUnicodeItems {
 		return nil, tooLarge
@@ -46,8 +47,8 @@ func CompilePattern(expr string) (*Pattern, error) {
 	return &Pattern{prog}, nil
 }
 
-// IsPatternTooLarge reports whether an expression was rejected for its size.
-func IsPatternTooLarge(err error) bool {
+// IsTooLarge reports whether an expression was rejected for its size.
+func IsTooLarge(err error) bool {
 	var e *syntax.Error
 	return errors.As(err, &e) && e.Code == syntax.ErrLarge
 }
@@ -111,7 +112,7 @@ func (p *Pattern) NewMatcher(done <-chan struct{}) *Matcher {
 	return &Matcher{prog: p.prog, done: done, visited: make([]uint64, len(p.prog.Inst))}
 }
 
-// Err returns an error for which IsPatternTooLarge is true if the Matcher gave up on a text because of its cost.
+// Err returns an error for which IsTooLarge is true if the Matcher gave up on a text because of its cost.
 func (m *Matcher) Err() error {
 	if m.tooCostly {
 		return &syntax.Error{Code: syntax.ErrLarge, Expr: "too costly to match"}
