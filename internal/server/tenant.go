@@ -49,8 +49,30 @@ type tenantPool struct {
 
 	mu             sync.Mutex
 	byAccount      map[*tenant.Account]*tenantMemory
-	connections    int
-	maxConnections int // 0 means no limit
+	connections    connectionCounts
+	maxConnections int            // 0 means no limit
+	maxPerListener map[string]int // likewise
+}
+
+// connectionCounts counts connections in total and by listener. The zero value is ready to use.
+type connectionCounts struct {
+	total      int
+	byListener map[string]int
+}
+
+func (c *connectionCounts) add(listener string, n int) {
+	if c.byListener == nil {
+		c.byListener = make(map[string]int)
+	}
+	c.total += n
+	c.byListener[listener] += n
+}
+
+// hasReachedShare reports whether a tenant that has own of all tenants' connections may not open another under a limit.
+// Slots are cheap and one application may need nearly all of them, so a tenant leaves only a tenth, rounded up.
+func hasReachedShare(own, all, limit int) bool {
+	left := limit - (all - own)
+	return limit > 0 && own >= max(left*9/10, 1)
 }
 
 // init sizes the pool so that a lone tenant can hold at most limit bytes, and all together about twice that.
@@ -59,10 +81,11 @@ func (p *tenantPool) init(limit int64) {
 	p.byAccount = make(map[*tenant.Account]*tenantMemory)
 }
 
-// setMaxConnections applies the lower of the limits on all connections. It does not close any.
+// setMaxConnections applies the lower of the limits on all connections, and those of the listeners. It does not close any.
 func (p *tenantPool) setMaxConnections(limits admission.Limits) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.maxPerListener = limits.PerListener
 	p.maxConnections = limits.Connections
 	if limits.Descriptors > 0 && (p.maxConnections == 0 || limits.Descriptors < p.maxConnections) {
 		p.maxConnections = limits.Descriptors
@@ -75,7 +98,7 @@ func (p *tenantPool) setMaxConnections(limits admission.Limits) {
 type tenantMemory struct {
 	account     *tenant.Account
 	pool        *tenantPool
-	connections int // guarded by pool.mu
+	connections connectionCounts // guarded by pool.mu
 
 	used    atomic.Int64 // written under mu
 	waiting atomic.Int32 // length of queue
@@ -109,19 +132,21 @@ func (c *Conn) SetTenant(account *tenant.Account) error {
 	if t == nil {
 		t = &tenantMemory{account: account, pool: p}
 	}
-	// Slots are cheap and one application may need nearly all of them, so a tenant leaves only a tenth.
-	limit := p.maxConnections
-	left := limit - (p.connections - t.connections)
-	if limit > 0 && t.connections >= max(left-left/10, 1) {
+	if hasReachedShare(t.connections.total, p.connections.total, p.maxConnections) {
 		return account.Reject(tenant.Connections, errors.New("the principal has reached its share of max.connections"))
 	}
-	if t.connections < minTenantConnections {
+	listener := c.Listener()
+	if hasReachedShare(t.connections.byListener[listener], p.connections.byListener[listener], p.maxPerListener[listener]) {
+		return account.Reject(tenant.Connections,
+			fmt.Errorf("the principal has reached its share of max.connections of listener %s", listener))
+	}
+	if t.connections.total < minTenantConnections {
 		account.Charge(connectionCost)
 	} else if err := account.Reserve(connectionCost); err != nil {
 		return err
 	}
-	t.connections++
-	p.connections++
+	t.connections.add(listener, 1)
+	p.connections.add(listener, 1)
 	p.byAccount[account] = t
 	c.chargeEncoding = c.chargeResponse
 	c.tenant.Store(t)
@@ -138,9 +163,9 @@ func (c *Conn) leaveTenant() {
 	p := t.pool
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	t.connections--
-	p.connections--
-	if t.connections == 0 {
+	t.connections.add(c.Listener(), -1)
+	p.connections.add(c.Listener(), -1)
+	if t.connections.total == 0 {
 		delete(p.byAccount, t.account)
 	}
 }

@@ -27,11 +27,17 @@ func newTenantRig(t *testing.T) *tenantRig {
 
 func (r *tenantRig) connect(principal string) *Conn {
 	r.t.Helper()
-	c := &Conn{srv: r.srv, ctx: r.t.Context()}
-	if err := c.SetTenant(r.ledger.Account(principal)); err != nil {
+	c, err := r.connectTo("INTERNAL", principal)
+	if err != nil {
 		r.t.Fatal(err)
 	}
 	return c
+}
+
+func (r *tenantRig) connectTo(listenerName, principal string) (*Conn, error) {
+	c := &Conn{srv: r.srv, ctx: r.t.Context(), listener: new(listener)}
+	c.listener.Name = listenerName
+	return c, c.SetTenant(r.ledger.Account(principal))
 }
 
 // chargeAsync starts a charge and returns a channel for its result.
@@ -108,10 +114,34 @@ func TestTenantLeavesConnectionsToOthers(t *testing.T) {
 	for range 90 {
 		last = r.connect("mallory")
 	}
-	if err := (&Conn{srv: r.srv}).SetTenant(r.ledger.Account("mallory")); err == nil {
+	if _, err := r.connectTo("INTERNAL", "mallory"); err == nil {
 		t.Error("one tenant took more than 90% of the connections")
 	}
 	last.leaveTenant()
 	r.connect("mallory")
 	r.connect("alice")
+}
+
+func TestTenantLeavesListenerConnectionsToOthers(t *testing.T) {
+	for limit, share := range map[int]int{100: 90, 5: 4} {
+		r := newTenantRig(t)
+		r.srv.tenants.setMaxConnections(admission.Limits{Descriptors: 1000, PerListener: map[string]int{"EXTERNAL": limit}})
+		r.connect("mallory") // does not count toward the other listener
+		var conns []*Conn
+		for range limit {
+			if c, err := r.connectTo("EXTERNAL", "mallory"); err == nil {
+				conns = append(conns, c)
+			}
+		}
+		if len(conns) != share {
+			t.Errorf("one tenant took %d of a listener's %d connections, want %d", len(conns), limit, share)
+		}
+		r.connect("mallory")
+		conns[0].leaveTenant()
+		for _, principal := range []string{"mallory", "alice"} {
+			if _, err := r.connectTo("EXTERNAL", principal); err != nil {
+				t.Errorf("limit %d, %s: %v", limit, principal, err)
+			}
+		}
+	}
 }
