@@ -17,6 +17,14 @@ func AddressOf(peer net.Addr) netip.Addr {
 	return addrPort.Addr().Unmap().WithZone("")
 }
 
+// NetworkOf returns the addresses that count as one client with the given one: an IPv4 address alone, or the /64 of an
+// IPv6 address. It returns the zero Prefix for the zero Addr.
+func NetworkOf(address netip.Addr) netip.Prefix {
+	address = address.Unmap()
+	network, _ := address.Prefix(min(address.BitLen(), ipv6NetworkBits)) // the length is in range
+	return network
+}
+
 // usage is what the unauthenticated connections of an address or of an IPv6 network hold. Victims are chosen by network
 // first, so that a host cannot hide behind its many addresses, and then by address, because the pods of a Kubernetes
 // node share a network.
@@ -29,10 +37,10 @@ type usage struct {
 // listLocked adds s to the unauthenticated connections.
 func (l *Limiter) listLocked(s *Slot) {
 	s.element = l.pending.PushBack(s)
-	s.host = l.retainUsageLocked(s.address, s.address.BitLen())
+	s.host = l.retainUsageLocked(netip.PrefixFrom(s.address, s.address.BitLen()))
 	s.network = s.host
 	if s.address.Is6() {
-		s.network = l.retainUsageLocked(s.address, ipv6NetworkBits)
+		s.network = l.retainUsageLocked(NetworkOf(s.address))
 	}
 }
 
@@ -51,8 +59,7 @@ func (l *Limiter) unlistLocked(s *Slot) {
 	s.network, s.host = nil, nil
 }
 
-func (l *Limiter) retainUsageLocked(address netip.Addr, bits int) *usage {
-	prefix, _ := address.Prefix(bits) // bits is in range
+func (l *Limiter) retainUsageLocked(prefix netip.Prefix) *usage {
 	u := l.usage[prefix]
 	if u == nil {
 		u = &usage{prefix: prefix}

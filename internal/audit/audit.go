@@ -309,7 +309,7 @@ func (h *handler) newEvent(r slog.Record) event {
 	r.Attrs(add)
 	from := source{principal: principal, changes: !h.aggregate}
 	if principal == "" {
-		from.address = networkOf(host)
+		from.address = formatNetwork(host)
 	}
 	return event{record: line, from: from, size: lineSize(line), identity: identity.String(), unqueued: h.unqueued}
 }

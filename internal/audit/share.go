@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/travisjeffery/jocko/internal/admission"
 )
 
 // This file limits how much of the log one client can fill (decision 0062).
@@ -37,17 +39,16 @@ type source struct {
 	changes   bool   // a flood of denials must not hide the changes of the same principal
 }
 
-// networkOf returns the IPv4 address or IPv6 /64 of a host. One machine can use all addresses of a /64.
-func networkOf(host string) string {
+// formatNetwork returns the value of source.address for a host.
+func formatNetwork(host string) string {
 	addr, err := netip.ParseAddr(host)
 	if err != nil {
 		return host
 	}
-	addr = addr.Unmap()
-	if addr.Is4() {
-		return addr.String()
+	network := admission.NetworkOf(addr)
+	if network.IsSingleIP() {
+		return network.Addr().String()
 	}
-	network, _ := addr.Prefix(64) // the length is valid for the address
 	return network.String()
 }
 
