@@ -133,6 +133,7 @@ func (c *consoleCommand) options(cmd *cobra.Command) (opt console.Options, err e
 	opt = console.Options{
 		Seeds: c.conn.addresses, ReadOnly: c.readOnly, Hosts: append(c.hosts, c.listen), HostsSetting: "--allowed-hosts",
 		Version: buildVersion().Version, Log: newServerLog(cmd.ErrOrStderr(), false, new(slog.LevelVar)),
+		BehindProxy: c.behindProxy,
 	}
 	if c.login {
 		if opt.Mechanisms, err = c.removeCredentials(); err != nil {

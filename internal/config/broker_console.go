@@ -9,7 +9,7 @@ var (
 	})}
 	ConsoleBehindProxy = Bool{declare(Brokers, Key{
 		Name: "console.behind.proxy", Type: TypeBoolean, Default: "false", JockoOnly: true,
-		Doc: "Whether browsers reach the console only through a proxy that terminates TLS. If a client listener uses TLS, the console otherwise accepts plain HTTP only directly from loopback.",
+		Doc: "Whether browsers reach the console only through a proxy that terminates TLS and appends their address to X-Forwarded-For. If a client listener uses TLS, the console otherwise accepts plain HTTP only directly from loopback.",
 	})}
 	ConsoleReadOnly = Bool{declare(Brokers, Key{
 		Name: "console.read.only", Type: TypeBoolean, Default: "false", JockoOnly: true,

@@ -58,9 +58,11 @@ type Options struct {
 	RejectProxied string
 	// RejectPlainHTTP, if not empty, is the response to requests without TLS, unless they come directly from loopback.
 	RejectPlainHTTP string
-	Registry        *schemaregistry.Decoder // nil shows encoded records as bytes
-	Version         string                  // of Jocko
-	Log             *slog.Logger
+	// BehindProxy declares that every request comes from a proxy that appends its client's address to X-Forwarded-For.
+	BehindProxy bool
+	Registry    *schemaregistry.Decoder // nil shows encoded records as bytes
+	Version     string                  // of Jocko
+	Log         *slog.Logger
 }
 
 // Console is the console's http.Handler.
@@ -168,6 +170,20 @@ func hostName(hostPort string) string {
 func isProxied(r *http.Request) bool {
 	return !r.ProtoAtLeast(1, 1) || slices.ContainsFunc([]string{"Forwarded", "Via", "X-Forwarded-For", "X-Real-Ip"},
 		func(name string) bool { return r.Header.Get(name) != "" })
+}
+
+// browserAddress returns the IP address of a request's sender, or the zero Addr if it has none. Behind a declared proxy,
+// that is the last entry of X-Forwarded-For, if it is valid: the proxy appended it, whereas the sender chose the others.
+func (c *Console) browserAddress(r *http.Request) netip.Addr {
+	if c.opt.BehindProxy {
+		entries := strings.Join(r.Header.Values("X-Forwarded-For"), ",")
+		last := strings.TrimSpace(entries[strings.LastIndexByte(entries, ',')+1:])
+		if address, err := netip.ParseAddr(hostName(last)); err == nil {
+			return address
+		}
+	}
+	address, _ := netip.ParseAddr(hostName(r.RemoteAddr))
+	return address
 }
 
 // isCrossOrigin reports whether another site caused the request. Reads are checked like writes, because they make

@@ -27,11 +27,10 @@ import (
 // Embedded is the console of a broker's admin endpoint. It is mounted before the broker starts, and serves once
 // the broker's addresses are known.
 type Embedded struct {
-	opt         Options
-	listener    config.Endpoint
-	tls         *tls.Config // from console.client.config
-	exposed     bool        // the admin endpoint is reachable from other hosts
-	behindProxy bool
+	opt      Options
+	listener config.Endpoint
+	tls      *tls.Config // from console.client.config
+	exposed  bool        // the admin endpoint is reachable from other hosts
 	// disabled is the reason why there is no console, or nil.
 	disabled atomic.Pointer[string]
 	running  atomic.Pointer[Console]
@@ -60,7 +59,7 @@ func NewEmbedded(cfg *config.Broker, o EmbeddedOptions) (*Embedded, error) {
 		ReadOnly: config.ConsoleReadOnly.In(cfg), Hosts: append(config.ConsoleAllowedHosts.In(cfg), admin),
 		HostsSetting: "the broker config " + config.ConsoleAllowedHosts.Name, Version: o.Version, Log: o.Log,
 	}}
-	s.behindProxy = config.ConsoleBehindProxy.In(cfg)
+	s.opt.BehindProxy = config.ConsoleBehindProxy.In(cfg)
 	switch enable := config.ConsoleEnable.In(cfg); {
 	case enable == "false" || admin == "":
 		s.disabled.Store(new("console.enable is false"))
@@ -79,7 +78,7 @@ func NewEmbedded(cfg *config.Broker, o EmbeddedOptions) (*Embedded, error) {
 	if s.opt.Provider, err = newEmbeddedProvider(cfg, listener); err != nil {
 		return nil, fmt.Errorf("console single sign-on (console.oidc.*): %w", err)
 	}
-	if usesTLS(cfg) && !s.behindProxy {
+	if usesTLS(cfg) && !s.opt.BehindProxy {
 		s.opt.RejectPlainHTTP = "The cluster uses TLS, so the console requires it too. Set admin.ssl.enable=true or, if " +
 			"a proxy terminates TLS, console.behind.proxy=true."
 	}
@@ -171,7 +170,7 @@ func (s *Embedded) Start(n *node.Node, r node.Report) {
 			"admin", n.AdminAddr())
 	case len(own.Mechanisms) == 0:
 		s.opt.Log.Warn("console is exposed without login", "admin", n.AdminAddr())
-	case !r.AdminTLS && !s.behindProxy:
+	case !r.AdminTLS && !s.opt.BehindProxy:
 		s.opt.Log.Warn("console is exposed without TLS; passwords and records are not encrypted", "admin", n.AdminAddr())
 	}
 	for _, l := range r.Listeners {

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/travisjeffery/jocko/internal/admission"
 	"github.com/travisjeffery/jocko/internal/ops"
 	"github.com/travisjeffery/jocko/internal/throttle"
 )
@@ -27,7 +28,7 @@ const (
 	maxLogins    = 2
 
 	maxUserRequests  = maxRequests / 2
-	maxAddressLogins = 8 // including those that wait
+	maxAddressLogins = 8 // of an IPv4 address or IPv6 /64, including those that wait
 
 	scanBytesPerSec = 64 << 20
 
@@ -76,8 +77,8 @@ func (c *Console) admitRequest(r *http.Request) (release func(), ok bool) {
 	s := c.sessions.find(r)
 	switch {
 	case slices.Contains(loginPaths, r.URL.Path):
-		address := hostName(r.RemoteAddr)
-		return func() { c.addressLogins.release(address) }, c.addressLogins.tryAcquire(address, maxAddressLogins)
+		network := admission.NetworkOf(c.browserAddress(r)).String()
+		return func() { c.addressLogins.release(network) }, c.addressLogins.tryAcquire(network, maxAddressLogins)
 	case s == nil:
 		return func() {}, true
 	}

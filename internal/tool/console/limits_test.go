@@ -1,9 +1,11 @@
 package console
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -64,4 +66,50 @@ func TestSignOnsAreLimitedPerAddress(t *testing.T) {
 			expect(t, send(c, call, "{}"), http.StatusServiceUnavailable, "")
 		}
 	})
+}
+
+// An attacker's stalled logins count against its own network, whichever address it uses there or claims to have.
+func TestLoginsAreLimitedPerBrowserNetwork(t *testing.T) {
+	// A sender has a peer address and X-Forwarded-For lines, in which # is the number of the request.
+	type sender struct{ peer, forwarded string }
+	const proxy = "10.0.0.1:100#"
+	for name, test := range map[string]struct {
+		behindProxy     bool
+		attacker, other sender
+	}{
+		"IPv6":             {false, sender{"[2001:db8::#]:1", ""}, sender{"[2001:db8:0:1::1]:1", ""}},
+		"undeclared proxy": {false, sender{"192.0.2.66:1", "192.0.2.#"}, sender{"192.0.2.1:1", "192.0.2.66"}},
+		"appended entry":   {true, sender{proxy, "192.0.2.#, 192.0.2.66"}, sender{proxy, "192.0.2.66, 192.0.2.1"}},
+		"appended line":    {true, sender{proxy, "192.0.2.#\n192.0.2.66"}, sender{proxy, "192.0.2.1"}},
+		"entry with port":  {true, sender{proxy, "[2001:db8::#]:1"}, sender{proxy, "192.0.2.1:1"}},
+		"invalid entry":    {true, sender{proxy, "192.0.2.#, unknown#"}, sender{proxy, "2001:db8::1"}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newConsole(t, "", Options{Mechanisms: []string{"PLAIN"}, BehindProxy: test.behindProxy})
+			logIn := func(from sender, number int, body io.Reader) (status int) {
+				numbered := strings.NewReplacer("#", fmt.Sprint(number))
+				r := httptest.NewRequest(http.MethodPost, "http://localhost:8080/api/login", body)
+				r.RemoteAddr = numbered.Replace(from.peer)
+				r.Header.Set("Content-Type", "application/json")
+				r.Header["X-Forwarded-For"] = strings.Split(numbered.Replace(from.forwarded), "\n")
+				w := httptest.NewRecorder()
+				c.ServeHTTP(w, r)
+				return w.Code
+			}
+			var stalled sync.WaitGroup
+			defer stalled.Wait()
+			for i := range maxAddressLogins {
+				body, writer := io.Pipe()
+				defer writer.CloseWithError(io.ErrUnexpectedEOF)
+				stalled.Go(func() { logIn(test.attacker, i, body) })
+			}
+			synctest.Wait()
+			if got := logIn(test.attacker, maxAddressLogins, strings.NewReader("{}")); got != http.StatusServiceUnavailable {
+				t.Errorf("%s: the attacker evaded the limit: status %d", name, got)
+			}
+			if got := logIn(test.other, 0, strings.NewReader("{}")); got != http.StatusBadRequest {
+				t.Errorf("%s: another browser's login was not handled: status %d", name, got)
+			}
+		})
+	}
 }

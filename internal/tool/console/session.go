@@ -360,7 +360,7 @@ func (c *Console) verifySession(r *http.Request, s *session, mechanism string) e
 	}
 	defer c.logins.Release(1)
 	// The broker sees only the console's address, so the browser's is logged here.
-	log := c.opt.Log.With("user", s.owner, "mechanism", mechanism, "remote", r.RemoteAddr)
+	log := c.opt.Log.With("user", s.owner, "mechanism", mechanism, "remote", c.browserAddress(r))
 	if _, err := s.acquire(r.Context()); err != nil {
 		log.Info("console login failed", "error", err)
 		if errors.Is(err, kerr.SaslAuthenticationFailed) {

@@ -147,7 +147,7 @@ func (c *Console) callProvider(r *http.Request, call func(context.Context) error
 	if err == nil {
 		return nil
 	}
-	c.opt.Log.Info("console single sign-on failed", "remote", r.RemoteAddr, "error", err)
+	c.opt.Log.Info("console single sign-on failed", "remote", c.browserAddress(r), "error", err)
 	switch {
 	case errors.As(err, new(*statusError)):
 		return err
