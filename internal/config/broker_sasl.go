@@ -14,7 +14,7 @@ var (
 	})}
 	ConnectionsMaxReauthMs = Millis{declare(Brokers, Key{
 		Name: "connections.max.reauth.ms", Type: TypeLong, Default: "0", Importance: Medium,
-		Doc: "Time after which a SASL client must authenticate again (KIP-368). With 0, a session lasts until its token expires, or indefinitely for a password.",
+		Doc: "Time after which a SASL client must authenticate again (KIP-368). With 0, a session lasts until it is revoked or its token expires.",
 	})}
 	TokenExpiryCheckIntervalMs = Millis{declare(Brokers, Key{
 		Name: "delegation.token.expiry.check.interval.ms", Type: TypeLong, Default: "3600000",
