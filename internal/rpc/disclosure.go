@@ -37,6 +37,8 @@ const (
 	// disclosedNextTime is for a client of an earlier version. It presents its own certificate before it rejects the
 	// placeholder, and so proves that its address may receive the real one when it retries.
 	disclosedNextTime
+	// disclosedOnRetry is like disclosedInHandshake, for an address in olderPeers.
+	disclosedOnRetry
 )
 
 // errRetryExpected ends a connection with disclosedNextTime.
@@ -53,6 +55,7 @@ func (p *Transport) selectCertificate(hello *tls.ClientHelloInfo) (*tls.Certific
 	case slices.Contains(hello.SupportedProtos, disclosureProtocol):
 		socket.disclosure = disclosedAfterHandshake
 	case p.older.contains(admission.AddressOf(socket.RemoteAddr())):
+		socket.disclosure = disclosedOnRetry
 		return p.opt.Credentials.certificate()
 	default:
 		socket.disclosure = disclosedNextTime
@@ -126,11 +129,12 @@ func readCertificate(ctx context.Context, conn *tls.Conn) (*x509.Certificate, er
 	return x509.ParseCertificate(der)
 }
 
-// olderPeerLife is how long an address receives the real certificate in the handshake. It is limited because the
-// address may be reassigned after the upgrade.
+// olderPeerLife is how long an address receives the real certificate in the handshake after a node of an earlier version
+// has last authenticated there. It is limited because the address may be reassigned after the upgrade.
 const olderPeerLife = time.Hour
 
-// olderPeers holds the addresses at which a node of an earlier version has authenticated recently.
+// olderPeers holds the addresses at which a node of an earlier version has authenticated recently. Peers behind one
+// source address, as with NAT, share its entry: each of them receives the real certificate without authenticating.
 type olderPeers struct {
 	mu   sync.Mutex
 	seen map[netip.Addr]time.Time

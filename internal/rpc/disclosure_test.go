@@ -74,8 +74,11 @@ func TestEarlierVersionConnectsOnRetry(t *testing.T) {
 		}{
 			{0, ip(2), "secret", false},
 			{0, ip(2), "secret", true},
+			{40 * time.Minute, ip(2), "secret", true},
+			{40 * time.Minute, ip(2), "secret", true}, // each success extends the hour
 			{0, ip(9), "wrong", false},
-			{2 * time.Hour, ip(2), "wrong", false},
+			{40 * time.Minute, ip(2), "wrong", true},  // shares the address
+			{40 * time.Minute, ip(2), "wrong", false}, // a failure extends nothing
 		} {
 			time.Sleep(step.after)
 			if got, _ := canGuess(t, tn, step.from, step.secret, "jocko-call/1"); got != step.want {
@@ -83,7 +86,7 @@ func TestEarlierVersionConnectsOnRetry(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		if one.log.count("\n") != 2 { // for the wrong secrets
+		if one.log.count("\n") != 2 { // for each address with a wrong secret
 			t.Errorf("logged\n%s", one.log.text.String())
 		}
 	})
