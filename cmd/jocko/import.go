@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/redact"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/kafkaimport"
 )
@@ -54,7 +55,7 @@ them. For a cluster, stop all nodes, run the command on each broker, and then st
 			for _, o := range overrides {
 				key, value, ok := strings.Cut(o, "=")
 				if !ok || key == "" {
-					return usagef("--override %s: want key=value", o)
+					return usagef("--override %s: want key=value", redact.MalformedSetting(o))
 				}
 				opt.Overrides[key] = value
 			}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -146,9 +145,6 @@ func (s *settings) file(text []byte, name string) error {
 // overrideFlag is the source name of keys set by --override.
 const overrideFlag = "--override"
 
-// keyPrefix matches the start of a malformed override. Errors quote no more than that, because the rest may be a secret.
-var keyPrefix = regexp.MustCompile(`^[\w.-]*`)
-
 // redactName hides a supposed key that is more likely a secret, such as a line of a PEM or password file.
 func redactName(name string) string {
 	if len(name) >= 16 && !strings.Contains(name, ".") {
@@ -160,7 +156,7 @@ func redactName(name string) string {
 func (s *settings) override(o string) error {
 	key, value, ok := strings.Cut(o, "=")
 	if !ok || key == "" {
-		return commandLinef("%s %s: want key=value", overrideFlag, redactName(keyPrefix.FindString(o)))
+		return commandLinef("%s %s: want key=value", overrideFlag, redact.MalformedSetting(o))
 	}
 	if !isKnown(key) {
 		return commandLinef("%s %s: %s%s", overrideFlag, redactName(key), unknownKeyText(key), didYouMean(key))

@@ -337,7 +337,7 @@ func TestLoadCommandLine(t *testing.T) {
 			Input{Overrides: []string{"advertised.listeners=PLAINTEXT://h:1"}, Flags: []Flag{port}},
 			"--port conflicts with --override advertised.listeners", true,
 		},
-		"no key": {Input{Overrides: []string{"x"}}, "--override x: want key=value", true},
+		"no key": {Input{Overrides: []string{"x"}}, "--override [hidden]: want key=value", true},
 		"unknown": {
 			Input{Overrides: []string{"log.dirz=/a"}},
 			"Unknown key. Did you mean log.dirs?", true,

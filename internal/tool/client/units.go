@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/travisjeffery/jocko/internal/redact"
 )
 
 // durationUnits maps the last element of a config key's name to the unit of its value.
@@ -121,7 +123,7 @@ func ParseSettings(args []string) (map[string]string, error) {
 		key, value, ok := strings.Cut(w, "=")
 		key = strings.TrimSpace(key)
 		if !ok || key == "" {
-			return nil, fmt.Errorf("%q is not of the form key=value", w)
+			return nil, fmt.Errorf("%q is not of the form key=value", redact.MalformedSetting(w))
 		}
 		if _, duplicate := settings[key]; duplicate {
 			return nil, fmt.Errorf("%s is set twice", key)
