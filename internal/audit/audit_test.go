@@ -156,14 +156,15 @@ func TestLostEventsAreReported(t *testing.T) {
 }
 
 func TestFilesArePrivateAndRotated(t *testing.T) {
-	if _, err := OpenFile(t.TempDir(), 1<<20, 1); err == nil {
+	if err := CreateFile(t.TempDir()); err == nil {
 		t.Error("opened a directory")
 	}
 	dir := filepath.Join(t.TempDir(), "missing")
-	f, err := OpenFile(filepath.Join(dir, "audit.log"), 1<<20, 2)
-	if err != nil {
+	path := filepath.Join(dir, "audit.log")
+	if err := CreateFile(path); err != nil {
 		t.Fatal(err)
 	}
+	f := NewFileWriter(path, 1<<20, 2)
 	for range 3 {
 		if _, err := f.Write(make([]byte, 400<<10)); err != nil {
 			t.Fatal(err)

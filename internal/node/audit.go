@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -12,15 +13,17 @@ import (
 // auditLoggers are the two inputs of the audit log. Both are nil if it is disabled.
 type auditLoggers struct {
 	events  *slog.Logger // logins and denials
-	changes *slog.Logger // administrative changes, which always reach the main log too
+	changes *slog.Logger // administrative changes, which reach the main log too while they are within their client's share
 }
 
 // openAuditLog starts the audit log. It must start before the listeners, so that it stops after the last request.
-func (n *Node) openAuditLog(comps *components) error {
+// Events for a file stay queued until createFile has succeeded, so that a node that fails before then writes nothing.
+func (n *Node) openAuditLog(comps *components) (createFile func() error) {
+	noFile := func() error { return nil }
 	cfg, main := n.static, n.env.Logger
 	path := config.AuditLogFile.In(cfg)
 	if !config.AuditLogEnable.In(cfg) || path == "" && !n.usesSecurity() {
-		return nil
+		return noFile
 	}
 	maxBytes, backups := config.AuditLogFileMaxBytes.In(cfg), config.AuditLogFileBackups.In(cfg)
 	options := audit.Options{
@@ -30,16 +33,31 @@ func (n *Node) openAuditLog(comps *components) error {
 		log := audit.New(main.With("log", "audit").Handler(), options)
 		n.audit = auditLoggers{events: log.Events(), changes: log.UnqueuedChanges()}
 		comps.add("audit log", log.Run, nil)
-		return nil
+		return noFile
 	}
-	file, err := audit.OpenFile(path, maxBytes, backups)
-	if err != nil {
-		return fmt.Errorf("%s: %w", config.AuditLogFile.Name, err)
-	}
+	file := audit.NewFileWriter(path, maxBytes, backups)
 	log := audit.New(slog.NewJSONHandler(file, nil), options)
 	n.audit = auditLoggers{events: log.Events(), changes: log.Changes(main.Handler())}
-	comps.add("audit log", log.Run, file.Close)
-	return nil
+	created := make(chan struct{})
+	comps.add("audit log", func(ctx context.Context) error {
+		select {
+		case <-created:
+		case <-ctx.Done():
+		}
+		select {
+		case <-created: // also if ctx has ended, to write what is queued
+			return log.Run(ctx)
+		default:
+			return nil
+		}
+	}, file.Close)
+	return func() error {
+		if err := audit.CreateFile(path); err != nil {
+			return fmt.Errorf("%s: %w", config.AuditLogFile.Name, err)
+		}
+		close(created)
+		return nil
+	}
 }
 
 // usesSecurity reports whether the node authenticates or authorizes any client.

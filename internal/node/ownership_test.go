@@ -1,6 +1,7 @@
 package node
 
 import (
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -372,6 +373,17 @@ func TestForeignDirectoryIsRejected(t *testing.T) {
 		"belongs to node 1 according to its meta.properties, but this is node 2")
 	d.populate(config.Map{"log.dirs": "/other"})
 	d.expectStartFailure(config.Map{"log.dirs": "/data,/other"}, "/other belongs to cluster")
+}
+
+// The audit log is usually on the same volume as the rejected directory.
+func TestRejectedStartCreatesNoAuditLog(t *testing.T) {
+	d := newDisk(t)
+	d.populate(nil)
+	dir := filepath.Join(t.TempDir(), "audit")
+	d.expectStartFailure(config.Map{"node.id": "2", "audit.log.file": filepath.Join(dir, "audit.log")}, "belongs to node 1")
+	if _, err := os.Stat(dir); err == nil {
+		t.Error("the failed start created the audit log")
+	}
 }
 
 // proposeRecord appends a record to the metadata log, as a later version might have.

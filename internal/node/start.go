@@ -25,16 +25,13 @@ import (
 //
 //   - A port conflict leaves no directory behind.
 //   - Directories of another node are rejected before anything is written.
-//     The audit log file and its directory are exempt from both rules, because every listener writes to it.
 //   - Nothing acts on stale metadata from an earlier run. Logs open without roles, and no partition is led until the
 //     node has caught up with the cluster and registered.
 func (n *Node) start(ctx context.Context, comps *components) error {
 	if err := n.loadCertificates(comps); err != nil {
 		return err
 	}
-	if err := n.openAuditLog(comps); err != nil {
-		return err
-	}
+	createAuditFile := n.openAuditLog(comps)
 	if err := n.serveOps(comps); err != nil {
 		return err
 	}
@@ -54,6 +51,9 @@ func (n *Node) start(ctx context.Context, comps *components) error {
 	}
 	found, err := n.checkOwnership()
 	if err != nil {
+		return err
+	}
+	if err := createAuditFile(); err != nil {
 		return err
 	}
 	if err := n.generation.load(n.env.FS, n.raftDir(), found.Image.ClusterID()); err != nil {
