@@ -87,11 +87,16 @@ config: {log.retention.bytes: 10737418240, auto.create.topics.enable: false, ssl
 	}
 	for _, line := range []string{
 		"log.retention.bytes=10737418240", "auto.create.topics.enable=false", `ssl.principal.mapping.rules=a\\.b\nc`,
-		",EXTERNAL://a.example.com:443", ",EXTERNAL://[2001:db8::1]:443",
+		",EXTERNAL://a.example.com:443", ",EXTERNAL://[2001:db8::1]:443", "audit.log.file=/var/lib/jocko/audit.log",
 	} {
 		if !strings.Contains(first, line+"\n") {
 			t.Errorf("the configuration lacks %s", line)
 		}
+	}
+	withoutAudit, err := render(t, ownSecret, `config: {audit.log.file: ""}`)
+	must(t, err)
+	if !strings.Contains(withoutAudit, "audit.log.file=\n") {
+		t.Errorf("config does not override the audit log file:\n%s", withoutAudit)
 	}
 }
 
@@ -343,6 +348,16 @@ external: {enabled: true, type: NodePort, host: ` + hostIP + `}`)
 			return nil
 		}
 		return err
+	})
+	eventually(t, func() error {
+		var audit string
+		for name := range n.pods {
+			audit += readFile(t, n.roots+"/"+name+"/var/lib/jocko/audit.log")
+		}
+		if !strings.Contains(audit, `"principal":"User:alice"`) {
+			return fmt.Errorf("the audit logs on the volumes have no event of alice:\n%s", audit)
+		}
+		return nil
 	})
 }
 
