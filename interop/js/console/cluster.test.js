@@ -286,6 +286,25 @@ test("restricted user", async (t) => {
   assert.equal((await tab.page.request.get(url + "api/records/download?topic=orders&partition=0&offset=0")).status(), 403);
 });
 
+test("deleting the last super user needs a confirmation", async (t) => {
+  const users = async () => (await jocko("user list")).map((u) => u.user);
+  const tab = await Tab.open(t, url, "admin");
+  await tab.go("security/users");
+  await tab.click("Delete admin");
+  await tab.click("Delete user");
+  await tab.see("admin is the last super user");
+  await tab.check("last-super-user");
+  assert.ok(await tab.scope.getByRole("button", { name: "Delete user" }).isDisabled());
+  assert.deepEqual(await users(), ["admin", "reader"]);
+
+  t.after(() => shell("printf admin-secret | jocko user create --password-file - admin")); // for the remaining tests
+  await tab.fill({ "Type admin to confirm": "admin" });
+  await tab.click("Delete user");
+  await eventually(async () => assert.deepEqual(await users(), ["reader"]));
+  await tab.go("topics");
+  await tab.see("Log in");
+});
+
 test("read-only console", async (t) => {
   const tab = await Tab.open(t, READ_ONLY_URL);
   await tab.go("topics/numbers");
