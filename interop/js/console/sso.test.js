@@ -39,7 +39,7 @@ test("a group's ACLs apply, also after the access token has expired", async (t) 
 
 test("a public client in jocko console", async (t) => {
   const tab = await signOn(t, STANDALONE_URL, "bob-admins");
-  await tab.seeRows("Topics", [0], [["invoices"], ["salaries"]]);
+  await tab.seeRows("Topics", [0], [["invoices"], ["ready"], ["salaries"]]); // startSASLBroker creates ready
 });
 
 test("a canceled login", async (t) => {
