@@ -21,7 +21,7 @@ type producerCharges map[*tenant.Account]int
 // reserveProducerLocked charges a tenant for one entry of the log's producer state. It fails with
 // THROTTLING_QUOTA_EXCEEDED.
 //
-// Every transaction adds a verification and removes it again. Their charges are released here once they outnumber the
+// A marker removes a verification that was never used. Their charges are released here once they outnumber the
 // entries, which takes constant time on average.
 func (l *Log) reserveProducerLocked(owner *tenant.Account) error {
 	if owner == nil {
@@ -66,16 +66,19 @@ func (c producerCharges) settle(s *producerState) {
 // has one batch.
 func (p *appender) writeChargedLocked(l *Log, buf []byte, a *Appended, owner *tenant.Account) error {
 	b := p.batches[0]
-	if owner == nil || !b.HasProducerID() || l.producers.find(b.ProducerID()) != nil {
+	if owner == nil || !b.HasProducerID() || l.producers.hasWritten(b.ProducerID()) {
 		return p.writeLocked(l, buf, a)
 	}
 	id := b.ProducerID()
+	if b.IsTransactional() && l.producers.verifying[id].owner != nil { // the verification's charge passes to the producer
+		return p.writeLocked(l, buf, a)
+	}
 	if err := l.reserveProducerLocked(owner); err != nil {
 		return err
 	}
 	err := p.writeLocked(l, buf, a)
-	if added := l.producers.find(id); added != nil {
-		added.owner = owner
+	if l.producers.hasWritten(id) {
+		l.producers.find(id).owner = owner
 	}
 	return err // after a failure, settle releases the charge
 }

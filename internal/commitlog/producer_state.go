@@ -45,6 +45,7 @@ type producer struct {
 	txnStart         record.Offset        // first offset of its open transaction, or noOffset
 	count            int                  // number of retained batches
 	batches          [keptBatches]producerBatch
+	onlyMarkers      bool            // it has written no batch to this partition; see maxMarkerOnlyProducers
 	owner            *tenant.Account // is charged for it; see producerCharges
 }
 
@@ -242,6 +243,8 @@ type producerState struct {
 	end     record.Offset   // all lower offsets have been applied
 
 	verifying map[record.ProducerID]verification // verifications started but not yet used
+	// markerOnly lists the producers that were added by a marker, oldest first. Some may have written or expired since.
+	markerOnly []record.ProducerID
 }
 
 // pendingUpdate is a producer's state as it will be once the append is written.
@@ -307,6 +310,15 @@ func (s *producerState) update(b record.Batch,
 		n := newProducer(b.ProducerID())
 		p = &n
 		s.byID[n.id] = p
+		if b.IsControl() {
+			s.addMarkerOnly(p)
+		}
+	}
+	if !b.IsControl() {
+		p.onlyMarkers = false
+		if p.owner == nil {
+			p.owner = s.verifying[p.id].owner // the producer takes over the charge
+		}
 	}
 	if b.IsTransactional() && !(m.endsEarlierEpoch && s.verifying[p.id].epoch >= b.ProducerEpoch()) {
 		delete(s.verifying, p.id) // used, or stale because its transaction has ended
@@ -321,6 +333,32 @@ func (s *producerState) update(b record.Batch,
 		lastStable = s.lastStableAfter(done)
 	}
 	return done, lastStable, completed
+}
+
+// maxMarkerOnlyProducers limits the producers of a partition that have only markers in it, because their transactions
+// added the partition and wrote nothing. Nobody can be charged for them: a marker names no tenant and cannot be rejected.
+// They have no sequence to deduplicate, and serve only to fence late batches and markers, so the oldest expires early.
+// Verification still rejects its late batches.
+const maxMarkerOnlyProducers = 32
+
+// addMarkerOnly records that p was added by a marker.
+func (s *producerState) addMarkerOnly(p *producer) {
+	s.markerOnly = slices.DeleteFunc(s.markerOnly, func(id record.ProducerID) bool {
+		other := s.byID[id]
+		return other == nil || !other.onlyMarkers
+	})
+	if len(s.markerOnly) == maxMarkerOnlyProducers {
+		delete(s.byID, s.markerOnly[0])
+		s.markerOnly = slices.Delete(s.markerOnly, 0, 1)
+	}
+	p.onlyMarkers = true
+	s.markerOnly = append(s.markerOnly, p.id)
+}
+
+// hasWritten reports whether a producer has state that came from a batch.
+func (s *producerState) hasWritten(id record.ProducerID) bool {
+	p := s.byID[id]
+	return p != nil && !p.onlyMarkers
 }
 
 func (s *producerState) completeTxn(done completedTxn) {

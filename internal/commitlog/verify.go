@@ -41,8 +41,8 @@ func (l *Log) Ongoing(id record.ProducerID, epoch record.ProducerEpoch) bool {
 
 // BeginVerification starts verifying the first batch of a producer's transaction, which has the given base sequence.
 // The returned guard admits the batch until a marker for the producer is appended. If epochPerTxn is set
-// (transaction version 2), an unknown producer must start at sequence 0. If owner's share does not allow the
-// verification, the guard fails with THROTTLING_QUOTA_EXCEEDED.
+// (transaction version 2), an unknown producer must start at sequence 0. If owner's share does not allow a
+// new producer, the guard fails with THROTTLING_QUOTA_EXCEEDED.
 func (l *Log) BeginVerification(id record.ProducerID, epoch record.ProducerEpoch, sequence int32,
 	epochPerTxn bool, owner *tenant.Account,
 ) Verified {
@@ -50,18 +50,23 @@ func (l *Log) BeginVerification(id record.ProducerID, epoch record.ProducerEpoch
 	defer l.mu.Unlock()
 	s := &l.producers
 	v, found := s.verifying[id]
-	switch {
-	case !found:
+	payer := v.owner
+	if payer == nil && !s.hasWritten(id) { // an existing producer has at most one verification, and must not be stopped
 		if err := l.reserveProducerLocked(owner); err != nil {
 			return func(record.ProducerID, record.ProducerEpoch) error { return err }
 		}
+		payer = owner
+	}
+	switch {
+	case !found:
 		l.verifications++
-		v = verification{token: l.verifications, epoch: epoch, lowestSequence: sequence, epochPerTxn: epochPerTxn, owner: owner}
+		v = verification{token: l.verifications, epoch: epoch, lowestSequence: sequence, epochPerTxn: epochPerTxn}
 	case epoch > v.epoch:
 		v.epoch, v.lowestSequence = epoch, sequence
 	case epoch == v.epoch:
 		v.lowestSequence = min(v.lowestSequence, sequence)
 	}
+	v.owner = payer
 	v.beganMs = l.env.nowMs()
 	if s.verifying == nil {
 		s.verifying = make(map[record.ProducerID]verification)
