@@ -2,8 +2,10 @@ package broker
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/quota"
@@ -38,6 +40,13 @@ type api struct {
 
 // makesChanges reports whether the API can make administrative changes, which are those that the audit log records.
 func (a *api) makesChanges() bool { return a.auditing.unauditedReason == "" }
+
+// usesCoordinator reports whether the API's handler may wait for its turn at a group or transaction coordinator.
+func (a *api) usesCoordinator() bool {
+	return a.handle != nil && slices.ContainsFunc(a.auth.permissions, func(p permission) bool {
+		return p.resource == auth.Group || p.resource == auth.TransactionalID
+	})
+}
 
 // limits declares what bounds the cost of a request, beyond socket.request.max.bytes. Exactly one field is set.
 type limits struct {

@@ -9,6 +9,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/controller"
+	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/server"
@@ -67,19 +68,25 @@ func (rq *Request) fetchDeadline(maxWaitMs int32) time.Time {
 }
 
 // newRequestContext returns the context of a handler. It ends after maxWait, or when the client disconnects. A change
-// that is sent to the controller with it is authorized again before each attempt.
+// that is sent to the controller with it is authorized again before each attempt, and a tenant's operation at a
+// coordinator when its turn has come.
 func (b *Broker) newRequestContext(rq *Request) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(rq.Conn.Context(), maxWait)
 	if (rq.authorizer != nil || rq.connection().sasl != nil) && rq.api.makesChanges() {
 		ctx = controller.WithAuthorization(ctx, func() error { return b.authorizeForwarding(rq) })
 	}
+	if rq.account != nil && rq.api.usesCoordinator() {
+		rq.change.awaitsTurns = true
+		ctx = coordinator.WithAuthorization(ctx, func() error { return b.reauthorize(rq) })
+	}
 	return ctx, cancel
 }
 
-// pendingChange is the admission state of a request that can make administrative changes.
+// pendingChange is the admission state of a request that can make administrative changes or wait for a coordinator.
 type pendingChange struct {
 	granted     map[grant]struct{}
 	acls        *acl.Index // under which all of granted is known to hold
+	awaitsTurns bool       // it is a tenant's request to a coordinator
 	forwarded   bool       // an attempt to send it to the controller was authorized
 	interrupted bool       // it was abandoned, so a resource with an error may have been changed nonetheless
 }
@@ -90,9 +97,11 @@ type grant struct {
 	name       string
 }
 
-// recordGrant remembers a permission for reauthorize. Permissions to describe only shape the response.
+// recordGrant remembers a permission for reauthorize. In an administrative change, permissions to describe only shape
+// the response.
 func (rq *Request) recordGrant(a permission, name string) {
-	if !rq.api.makesChanges() || a.op == auth.Describe || a.op == auth.DescribeConfigs {
+	describes := a.op == auth.Describe || a.op == auth.DescribeConfigs
+	if rq.api.makesChanges() && describes || !rq.api.makesChanges() && !rq.change.awaitsTurns {
 		return
 	}
 	if rq.change.granted == nil {

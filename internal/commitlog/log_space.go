@@ -47,6 +47,13 @@ func (s *LogSpace) SetPolicy(p LogPolicy) {
 	s.policy = p
 }
 
+// Critical reports whether less than half of the reserve of the log's disk is free.
+func (s *LogSpace) Critical() bool {
+	s.log.mu.Lock()
+	defer s.log.mu.Unlock()
+	return s.log.dir.space.critical.Load()
+}
+
 // admitWriteLocked returns an error that wraps KAFKA_STORAGE_ERROR if there is no space for a producer's write.
 func (s *LogSpace) admitWriteLocked() error {
 	s.writeAttempted = true

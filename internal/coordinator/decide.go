@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
@@ -46,7 +47,8 @@ func (s *Shard) failResponses(err error) error {
 }
 
 // Check returns the error with which the log would reject records, POLICY_VIOLATION if they exceed their tenant's
-// share, or nil. Operations call it before they modify soft state.
+// share, COORDINATOR_NOT_AVAILABLE if it writes too fast to a full disk, or nil. Operations call it before they modify
+// soft state.
 func (s *Shard) Check(records []Record) error {
 	_, err := s.check(records)
 	return err
@@ -83,7 +85,7 @@ func (s *Shard) check(records []Record) (size int, err error) {
 		}
 		size += n
 	}
-	if err := g.payer.Check(g.bytes); err != nil {
+	if err := s.admitGrowth(&g); err != nil {
 		return 0, err
 	}
 	s.checked = checkedRecords{&records[0], len(records), size}
@@ -133,10 +135,18 @@ func (s *Shard) flush() error {
 func (s *Shard) append(first record.Offset, opt replica.InternalAppend) (replica.Appended, error) {
 	batch := s.builder.Build()
 	s.builder.Reset()
-	a, err := s.log.AppendInternal(batch, s.Epoch, opt)
+	a, err := s.appendBatch(batch, opt)
 	if err == nil && a.First != first {
 		err = fmt.Errorf("BUG: records expected at offset %d were appended at %d", first, a.First)
 	}
+	return a, err
+}
+
+// appendBatch appends b to the log, and adds the time that takes to s.appendTime.
+func (s *Shard) appendBatch(b record.Batch, opt replica.InternalAppend) (replica.Appended, error) {
+	start := time.Now()
+	a, err := s.log.AppendInternal(b, s.Epoch, opt)
+	s.appendTime += time.Since(start)
 	return a, err
 }
 
@@ -198,7 +208,7 @@ func (s *Shard) endTxn(o *op) error {
 	}
 	m := *o.marker
 	at := Position{Offset: s.next, ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch}
-	a, err := s.log.AppendInternal(m.Batch(), s.Epoch,
+	a, err := s.appendBatch(m.Batch(),
 		replica.InternalAppend{TransactionVersion: m.TransactionVersion, MarkerSequence: m.Sequence})
 	if err == nil && a.First != at.Offset {
 		err = fmt.Errorf("BUG: marker expected at offset %d was appended at %d", at.Offset, a.First)

@@ -272,6 +272,7 @@ func (r *replayer) record(at Position, rec *record.Record) error {
 	if owner := r.findOwner(rec); owner != nil && value != nil {
 		held = charge{owner, r.shard.estimateMemory(key, value, len(rec.Key)+len(rec.Value), r.decoder.Elements())}
 	}
+	held.owner.RenewHeadroom()
 	r.shard.current = actor{owner: held.owner}
 	r.shard.charges.apply(at.ProducerID, rec.Key, held)
 	r.machine.Replay(at, key, value)

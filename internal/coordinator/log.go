@@ -31,6 +31,8 @@ type Log interface {
 	HighWatermarkIn(epoch record.LeaderEpoch) (record.Offset, error)
 	// MaxBatchBytes returns the maximum batch size.
 	MaxBatchBytes() int
+	// SpaceCritical reports whether less than half of the reserve of the log's disk is free.
+	SpaceCritical() bool
 	// Watch registers a watch that is marked whenever the high watermark or leadership changes.
 	Watch(*replica.Watch)
 	Unwatch(*replica.Watch)

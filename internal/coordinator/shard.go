@@ -59,6 +59,7 @@ type Shard struct {
 	waiting        []waiting             // waiting[first:] awaits the high watermark, in offset order
 	first          int
 	current        actor
+	appendTime     time.Duration // of the current operation; a slow disk is not its tenant's fault
 	charges        charges
 	header         [1]record.Header // buffer for headersFor
 }
@@ -220,7 +221,8 @@ func (s *Shard) recoverPanic(f func()) {
 func (s *Shard) runOp(o *op) {
 	if o.turn != nil {
 		start := time.Now()
-		defer func() { s.endTurn(o, time.Since(start)) }()
+		s.appendTime = 0
+		defer func() { s.endTurn(o, time.Since(start)-s.appendTime) }()
 	}
 	if s.machine == nil {
 		o.reject(s.unavailableErr)

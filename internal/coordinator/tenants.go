@@ -114,7 +114,7 @@ func (s *Shard) chargeFor(r *Record, key []byte) charge {
 		return charge{}
 	}
 	owner := s.current.owner
-	if len(s.charges.byKey) > 0 && (owner == nil || !s.current.fromClient) {
+	if len(s.charges.byKey) > 0 && (owner == nil || !s.current.fromClient || s.current.keepsOwners) {
 		if previous := s.charges.byKey[s.charges.hashKey(key)].owner; previous != nil {
 			owner = previous
 		}
@@ -147,6 +147,7 @@ type growth struct {
 	payer    *tenant.Account
 	bytes    int64
 	written  int
+	addsKeys bool              // some key is new to the payer
 	credited map[stateKey]bool // keys that shrink, which must count only once
 }
 
@@ -159,14 +160,16 @@ func (s *Shard) addGrowth(g *growth, key []byte, next charge) error {
 		g.payer = next.owner
 		g.written += int(s.encoder.Size())
 	}
-	if g.written > maxTenantWrite && s.current.owner != nil {
+	if g.written > maxTenantWrite && s.current.owner != nil && !s.current.mayGrow {
 		return g.payer.Reject(tenant.RequestSize, protocol.Reject(protocol.ErrPolicyViolation,
 			"The request would write more than 8 MiB of coordinator records."))
 	}
 	hash := s.charges.hashKey(key)
 	old := s.charges.byKey[hash]
+	isNew := next.owner != nil && old.owner != next.owner
+	g.addsKeys = g.addsKeys || isNew
 	switch {
-	case s.current.transactional, next.owner != nil && old.owner != next.owner: // the old charge is not the payer's to save
+	case s.current.transactional, isNew: // the old charge is not the payer's to save
 		g.bytes += next.bytes
 	case next.bytes >= old.bytes:
 		g.bytes += next.bytes - old.bytes
@@ -180,11 +183,43 @@ func (s *Shard) addGrowth(g *growth, key []byte, next charge) error {
 	return nil
 }
 
+// admitGrowth returns an error if a tenant may not write the records that g adds up.
+func (s *Shard) admitGrowth(g *growth) error {
+	if !s.current.mayGrow {
+		if err := checkShare(g.payer, g.bytes, s.current.usesHeadroom || !g.addsKeys); err != nil {
+			return err
+		}
+	}
+	// An operation may check its records again after it has changed soft state, and must not be rejected then.
+	if g.written == 0 || s.current.owner == nil || s.current.writeAdmitted {
+		return nil
+	}
+	if s.log.SpaceCritical() {
+		if err := s.current.owner.AdmitReserveWrite(g.written); err != nil {
+			return err
+		}
+	}
+	s.current.writeAdmitted = true
+	return nil
+}
+
+func checkShare(a *tenant.Account, bytes int64, useHeadroom bool) error {
+	if useHeadroom {
+		return a.CheckHeadroom(bytes)
+	}
+	return a.Check(bytes)
+}
+
 // actor describes on whose behalf the shard is running an operation or replaying a record.
 type actor struct {
 	owner         *tenant.Account
 	fromClient    bool // someone waits for a response, so the records can be rejected
 	transactional bool
+
+	usesHeadroom  bool // see UseHeadroom
+	mayGrow       bool // see AllowGrowth
+	keepsOwners   bool // the keys that it writes stay with the tenants that own them
+	writeAdmitted bool // the limit on writes to a full disk has been applied
 }
 
 // Tenant returns the tenant that sent the current operation, armed its timer or owns the record being loaded. It is nil
@@ -193,34 +228,68 @@ func (s *Shard) Tenant() *tenant.Account { return s.current.owner }
 
 // AllowGrowth exempts the records of the current operation from their owner's share. It is for changes that must
 // succeed so that state can be released later, such as ending a transaction.
-func (s *Shard) AllowGrowth() { s.current.fromClient = false }
-
-func (s *Shard) softKey(id, sub string) stateKey {
-	return stateKey(maphash.Comparable(s.charges.seed, [2]string{id, sub}))
+//
+// A tenant whose share is full does not take over keys this way, or one tenant could pass any amount of state to another.
+func (s *Shard) AllowGrowth() {
+	s.current.mayGrow = true
+	s.current.keepsOwners = s.current.owner.Remaining() <= 0
 }
 
+// UseHeadroom lets the current operation use its tenant's headroom; see tenant.Account.CheckHeadroom. It is for the
+// requests of existing members. An operation that only overwrites its tenant's keys may do so anyway.
+func (s *Shard) UseHeadroom() { s.current.usesHeadroom = true }
+
+// SoftKey identifies memory that no record accounts for.
+type SoftKey struct {
+	Kind string // keeps apart the keys whose other fields a client can make equal
+	ID   string // group ID
+	Sub  string // member ID
+}
+
+func (c *charges) hashSoftKey(key SoftKey) stateKey { return stateKey(maphash.Comparable(c.seed, key)) }
+
 // CheckSoftState returns POLICY_VIOLATION if SetSoftState would take the current tenant beyond its share.
-func (s *Shard) CheckSoftState(id, sub string, bytes int) error {
+func (s *Shard) CheckSoftState(key SoftKey, bytes int) error {
 	n := int64(bytes)
-	if old := s.charges.byKey[s.softKey(id, sub)]; old.owner == s.current.owner {
+	if old := s.charges.byKey[s.charges.hashSoftKey(key)]; old.owner == s.current.owner {
 		n -= old.bytes
 	}
-	return s.current.owner.Check(n)
+	return checkShare(s.current.owner, n, s.current.usesHeadroom)
 }
 
 // SetSoftState charges the current tenant for memory that no record accounts for. It replaces the earlier charge with
-// the same id and sub, and 0 bytes remove it. All charges are released with the state machine.
-func (s *Shard) SetSoftState(id, sub string, bytes int) {
+// the same key, and 0 bytes remove it. All charges are released with the state machine.
+func (s *Shard) SetSoftState(key SoftKey, bytes int) {
 	var next charge
 	if bytes > 0 {
 		next = charge{s.current.owner, int64(bytes)}
 	}
-	replaceCharge(s.charges.byKey, s.softKey(id, sub), next)
+	replaceCharge(s.charges.byKey, s.charges.hashSoftKey(key), next)
 }
 
 // maxTenantOps limits the operations that one tenant has in a shard's inbox, and so how many of them another tenant's
 // operation can wait for.
 const maxTenantOps = 4
+
+// maxPause limits how long a slot is withheld. An operation can be slow through no fault of its tenant, whose heartbeats
+// need the slots too.
+const maxPause = time.Second
+
+type authorizationKey struct{}
+
+// WithAuthorization returns a context with which a tenant's operation calls authorize once its turn has come, on the
+// caller's goroutine. An error fails the operation. A tenant controls how long it waits for its turn, and could
+// otherwise use permissions that were revoked meanwhile (decision 0056).
+func WithAuthorization(ctx context.Context, authorize func() error) context.Context {
+	return context.WithValue(ctx, authorizationKey{}, authorize)
+}
+
+func reauthorize(ctx context.Context) error {
+	if authorize, ok := ctx.Value(authorizationKey{}).(func() error); ok {
+		return authorize()
+	}
+	return nil
+}
 
 // turns holds a semaphore for each tenant that is using a shard. It is safe for concurrent use.
 type turns struct {
@@ -233,7 +302,7 @@ type turn struct {
 	users int // hold a slot or wait for one
 }
 
-// takeTurn waits until the owner of an operation may enqueue it.
+// takeTurn waits until the owner of an operation may enqueue it, and then authorizes it again.
 func (s *Shard) takeTurn(ctx context.Context, o *op) error {
 	if o.owner == nil {
 		return nil
@@ -242,7 +311,11 @@ func (s *Shard) takeTurn(ctx context.Context, o *op) error {
 	select {
 	case t.slots <- struct{}{}:
 		o.turn = t
-		return nil
+		err := reauthorize(ctx)
+		if err != nil {
+			s.endTurn(o, 0)
+		}
+		return err
 	case <-s.ended:
 		s.turns.leave(o.owner, t)
 		return protocol.ErrNotCoordinator
@@ -259,7 +332,7 @@ func (s *Shard) endTurn(o *op, ran time.Duration) {
 	if t == nil {
 		return
 	}
-	tenant.Pace((2*maxTenantOps-1)*ran, func() {
+	tenant.Pace(min((2*maxTenantOps-1)*ran, maxPause), func() {
 		<-t.slots
 		s.turns.leave(o.owner, t)
 	})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/coordinator/coordtest"
+	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
@@ -32,6 +33,60 @@ func TestSlowOperationsOfOneTenantLeaveTimeForOthers(t *testing.T) {
 		mallory.Wait()
 		if elapsed := time.Since(begin); elapsed < operations*slow*9/5 {
 			r.t.Errorf("%v of work took only %v, want about twice as long", operations*slow, elapsed)
+		}
+	})
+}
+
+func TestSlowWorkDoesNotBlockItsTenantForLong(t *testing.T) {
+	for name, c := range map[string]struct{ inOperation, inAppend, maxWait time.Duration }{
+		"slow operation": {inOperation: 2 * time.Second, maxWait: time.Second},
+		"stalled disk":   {inAppend: 100 * time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			log := &coordtest.Log{Fail: func(int, record.Batch) error {
+				time.Sleep(c.inAppend)
+				return nil
+			}}
+			withRig(t, log, func(r *rig) {
+				ctx := tenant.NewContext(r.t.Context(), r.tenants.Account("User:alice"))
+				for range 4 {
+					r.must(coordinator.DoTxn(ctx, r.shard(), coordinator.Txn{ProducerID: 1},
+						func(a *coordinator.Response[bool]) ([]coordinator.Record, error) {
+							time.Sleep(c.inOperation)
+							a.Set(true)
+							return []coordinator.Record{set("g", 1)}, nil
+						}))
+				}
+				begin := time.Now()
+				r.must(coordinator.Read(ctx, r.shard(), func() bool { return true }))
+				if waited := time.Since(begin); waited > c.maxWait {
+					r.t.Errorf("the next operation waited for %v", waited)
+				}
+			})
+		})
+	}
+}
+
+func TestExemptWriteChangesOwnerWithinShare(t *testing.T) {
+	withRig(t, &coordtest.Log{}, func(r *rig) {
+		write := func(a *tenant.Account) {
+			r.must(coordinator.Do(tenant.NewContext(r.t.Context(), a), r.shard(),
+				func(response *coordinator.Response[bool]) ([]coordinator.Record, error) {
+					r.machine.sh.AllowGrowth()
+					response.Set(true)
+					return []coordinator.Record{set("g", 1)}, nil
+				}))
+		}
+		alice, bob := r.tenants.Account("User:alice"), r.tenants.Account("User:bob")
+		write(alice)
+		write(bob)
+		if alice.State() != 0 || bob.State() == 0 {
+			r.t.Errorf("after bob's write, alice holds %d bytes and bob %d", alice.State(), bob.State())
+		}
+		alice.Charge(1 << 30)
+		write(alice)
+		if bob.State() == 0 {
+			r.t.Error("a tenant whose share is full took over a key")
 		}
 	})
 }

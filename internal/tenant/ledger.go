@@ -14,6 +14,7 @@ import (
 	"maps"
 	"sync"
 	"sync/atomic"
+	"time"
 	"weak"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -26,6 +27,7 @@ type Limit int8
 const (
 	RequestMemory Limit = iota // memory of requests and responses in flight
 	RequestSize                // size or number of entries of one request, or its format
+	DiskReserve                // rate of coordinator writes to a disk that is almost out of space
 	ClientState                // memory of the state that outlives requests
 	Connections                // connection slots
 	PatternSize                // compiled size of a regular expression
@@ -34,7 +36,9 @@ const (
 
 // String returns the limit's name in metrics and in the audit log.
 func (l Limit) String() string {
-	return [NumLimits]string{"request_memory", "request_size", "client_state", "connections", "pattern_size"}[l]
+	return [NumLimits]string{
+		"request_memory", "request_size", "disk_reserve", "client_state", "connections", "pattern_size",
+	}[l]
 }
 
 // minStateShare is the state that a tenant may hold even if the budget is exhausted, in bytes. That can happen when a
@@ -110,6 +114,10 @@ type Account struct {
 
 	mu    sync.Mutex // no other lock is acquired under it
 	state int64
+	// fullAt is the state at which the tenant began to use its headroom, or 0 if it is within its share.
+	fullAt int64
+	// writesPaidAt is when the tenant's writes to a disk's reserve will have been spread out at reserveWriteRate.
+	writesPaidAt time.Time
 }
 
 // Principal returns the tenant's name as Type:name, or "" for a trusted principal.
@@ -142,16 +150,27 @@ func (a *Account) admit(n, charge int64) error {
 		return nil
 	}
 	a.mu.Lock()
-	others := a.ledger.counted.Load() - a.countedLocked()
-	share := max((a.ledger.maxState-others)/2, minStateShare)
-	fits := n <= 0 || a.state+n <= share
+	fits := n <= 0 || a.state+n <= a.shareLocked()
 	if fits {
 		a.addLocked(charge)
+	}
+	if fits && n > 0 {
+		a.fullAt = 0
 	}
 	a.mu.Unlock()
 	if fits {
 		return nil
 	}
+	return a.rejectState()
+}
+
+// shareLocked returns the bytes of client state that the tenant may hold now.
+func (a *Account) shareLocked() int64 {
+	others := a.ledger.counted.Load() - a.countedLocked()
+	return max((a.ledger.maxState-others)/2, minStateShare)
+}
+
+func (a *Account) rejectState() error {
 	return a.Reject(ClientState, protocol.Reject(protocol.ErrPolicyViolation, fmt.Sprintf(
 		"The state of %s on this broker would exceed its share of client.state.max.bytes. "+
 			"Delete groups, offsets or topics that it no longer needs.", a.principal)))

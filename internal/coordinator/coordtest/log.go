@@ -271,3 +271,6 @@ func (l *Log) Unwatch(w *replica.Watch) {
 		}
 	}
 }
+
+// SpaceCritical implements coordinator.Log. The log has no disk.
+func (l *Log) SpaceCritical() bool { return false }

@@ -98,7 +98,7 @@ func (m *StateMachine) newClassicGroup(name string) *classicGroup {
 // addClassic registers a group with the state machine.
 func (m *StateMachine) addClassic(g *classicGroup) {
 	m.groups[g.name] = g
-	m.sh.SetSoftState(g.name, "", classicGroupOverhead)
+	m.sh.SetSoftState(classicGroupCharge(g.name), classicGroupOverhead)
 	if m.loaded {
 		g.count(1)
 	}

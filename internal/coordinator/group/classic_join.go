@@ -69,7 +69,7 @@ func (j join) reason() string {
 
 // join dispatches a JoinGroup to its group. Only a request without a member ID may create a group.
 func (m *StateMachine) join(j join) ([]coordinator.Record, error) {
-	if err := m.sh.CheckSoftState(j.GroupId, j.MemberId, j.estimateMemory()); err != nil {
+	if err := m.checkJoinShare(j); err != nil {
 		return nil, err
 	}
 	switch g := m.groups[j.GroupId].(type) {

@@ -224,6 +224,8 @@ func (g *classicGroup) armSessionTimer(now time.Time) {
 		earlier(t)
 	}
 	if !first.IsZero() {
-		g.scheduleSessionCheck(first.Sub(now))
+		// A check scans all deadlines, so one check for each of many would take quadratic time.
+		minInterval := time.Duration((len(g.order)+len(g.pending))/1000) * 10 * time.Millisecond
+		g.scheduleSessionCheck(max(first.Sub(now), minInterval))
 	}
 }

@@ -155,25 +155,16 @@ func (m *StateMachine) applyResolution(r *resolution) ([]coordinator.Record, err
 	var records []coordinator.Record
 	next := make(map[string]*resolvedRegex)
 	bump := false
-	added := 0 // topics
 	for _, e := range r.exprs {
 		if g.regexes[e.expr] == 0 {
 			continue
 		}
-		slices.Sort(e.topics)
 		res := &resolvedRegex{topics: e.topics, version: r.version, at: r.at}
 		old := g.resolved[e.expr]
 		bump = bump || old == nil && len(res.topics) > 0 || old != nil &&
 			!slices.Equal(old.topics, res.topics)
-		added += len(res.topics)
-		if old != nil {
-			added -= len(old.topics)
-		}
 		next[e.expr] = res
 		records = append(records, regexRecord(g.groupID, e.expr, res))
-	}
-	if err := m.sh.Tenant().Check(int64(added) * resolvedTopicCost); err != nil {
-		return nil, nil // the rejection is audited, and the next heartbeat tries again
 	}
 	hash := m.topicHashes.hash(g.topicsWith(nil, nil, next), m.options.Store.Image())
 	if bump || hash != g.metadataHash {

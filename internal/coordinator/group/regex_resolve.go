@@ -2,8 +2,9 @@ package group
 
 import (
 	"context"
-	"maps"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/metadata"
@@ -19,11 +20,13 @@ type resolution struct {
 	exprs   []resolvingExpr
 	version int64
 	at      int64 // ms
+	growth  int64 // estimated bytes by which the matches so far enlarge the group
 }
 
 type resolvingExpr struct {
 	expr   string
-	topics []string
+	before int      // number of topics that it matched last time
+	topics []string // sorted
 }
 
 // beginResolution starts resolving the group's regexes. As in Kafka, the regexes of the whole group match only the
@@ -35,7 +38,15 @@ func (m *StateMachine) beginResolution(group string, canDescribe func(*metadata.
 		return
 	}
 	r := &resolution{group: group, at: m.sh.Now().UnixMilli()}
-	exprs, account := slices.Sorted(maps.Keys(g.regexes)), m.sh.Tenant()
+	exprs := make([]resolvingExpr, 0, len(g.regexes))
+	for expr := range g.regexes {
+		e := resolvingExpr{expr: expr}
+		if old := g.resolved[expr]; old != nil {
+			e.before = len(old.topics)
+		}
+		exprs = append(exprs, e)
+	}
+	account := m.sh.Tenant()
 	m.options.resolutions.Go(func() {
 		pass, err := account.Enter(m.ctx, tenant.Patterns)
 		if err != nil {
@@ -43,9 +54,14 @@ func (m *StateMachine) beginResolution(group string, canDescribe func(*metadata.
 		}
 		defer pass.Leave()
 		r.version = m.options.topicsVersion.Load()
-		r.match(m.ctx, exprs, listDescribableTopics(m.options.Store.Image(), canDescribe))
+		fits := r.match(m.ctx, exprs, listDescribableTopics(m.options.Store.Image(), canDescribe), account)
 		m.sh.SubmitFor(account, func() ([]coordinator.Record, error) {
 			if m.ctx.Err() != nil {
+				return nil, nil
+			}
+			// The share may have filled since. Check audits the rejection.
+			if !fits || account.Check(r.growth) != nil {
+				m.postponeResolution(group)
 				return nil, nil
 			}
 			delete(m.resolving, group)
@@ -54,31 +70,48 @@ func (m *StateMachine) beginResolution(group string, canDescribe func(*metadata.
 	})
 }
 
+// postponeResolution keeps the heartbeats of a group from repeating a rejected resolution at once.
+func (m *StateMachine) postponeResolution(group string) {
+	key := coordinator.TimerKey{Kind: regexTimer, ID: group}
+	m.sh.After(key, minRegexRefreshMs*time.Millisecond, func() ([]coordinator.Record, error) {
+		delete(m.resolving, group)
+		return nil, nil
+	})
+}
+
+// listDescribableTopics returns sorted names.
 func listDescribableTopics(img *metadata.Image, canDescribe func(*metadata.Image, string) bool) (names []string) {
 	for t := range img.Topics() {
 		if canDescribe == nil || canDescribe(img, t.Name) {
 			names = append(names, t.Name)
 		}
 	}
+	slices.Sort(names)
 	return names
 }
 
-// match finds the topics of each regex. The result is incomplete if ctx ends.
-func (r *resolution) match(ctx context.Context, exprs, topics []string) {
-	for _, expr := range exprs {
+// match finds the topics of each regex. It stops and returns false if ctx ends or the matches exceed the share of account.
+func (r *resolution) match(ctx context.Context, exprs []resolvingExpr, topics []string, account *tenant.Account) bool {
+	slices.SortFunc(exprs, func(a, b resolvingExpr) int { return strings.Compare(a.expr, b.expr) })
+	for _, e := range exprs {
 		if ctx.Err() != nil {
-			return
+			return false
 		}
-		pattern, err := compileRegex(expr, nil)
+		pattern, err := compileRegex(e.expr, nil)
 		if err != nil { // another version may have accepted it
 			continue
 		}
-		e, matcher := resolvingExpr{expr: expr}, pattern.NewMatcher(ctx.Done())
+		matcher := pattern.NewMatcher(ctx.Done())
 		for _, name := range topics {
 			if matcher.Matches(name) {
 				e.topics = append(e.topics, name)
 			}
 		}
+		r.growth += int64(len(e.topics)-e.before) * resolvedTopicCost
+		if account.Check(r.growth) != nil {
+			return false
+		}
 		r.exprs = append(r.exprs, e)
 	}
+	return true
 }

@@ -92,6 +92,7 @@ func (h *shareHeartbeat) run(cl Client) (err error) {
 	if err := h.reconcile(); err != nil {
 		return err
 	}
+	h.m.useHeadroomIfMember(h.req.MemberEpoch)
 	if err := h.m.sh.Check(h.records); err != nil {
 		return err
 	}

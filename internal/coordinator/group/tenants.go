@@ -1,6 +1,9 @@
 package group
 
-import "github.com/travisjeffery/jocko/internal/protocol"
+import (
+	"github.com/travisjeffery/jocko/internal/coordinator"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
 
 // Estimates of the memory that state needs beyond its encoded size, in bytes. Tenants are charged for it.
 const (
@@ -10,6 +13,7 @@ const (
 	classicMemberOverhead  = 1024
 	classicProtocolCost    = 128
 	resolvedTopicCost      = 128
+	taskOffsetCost         = 64
 	sharePartitionOverhead = 512 // in the share coordinator, whose records have no owner
 )
 
@@ -44,12 +48,65 @@ func (j join) estimateMemory() int {
 	return n
 }
 
-// chargeMember charges the sender of a JoinGroup for a member or a pending member ID.
-func (g *classicGroup) chargeMember(id string, j join) {
-	g.m.sh.SetSoftState(g.name, id, j.estimateMemory())
+func classicGroupCharge(group string) coordinator.SoftKey {
+	return coordinator.SoftKey{Kind: "classic group", ID: group}
 }
 
-func (g *classicGroup) releaseMember(id string) { g.m.sh.SetSoftState(g.name, id, 0) }
+func classicMemberCharge(group, member string) coordinator.SoftKey {
+	return coordinator.SoftKey{Kind: "classic member", ID: group, Sub: member}
+}
+
+func taskOffsetsCharge(group, member string) coordinator.SoftKey {
+	return coordinator.SoftKey{Kind: "task offsets", ID: group, Sub: member}
+}
+
+// estimateMemory returns the bytes that a streams group keeps for the offsets that a member has reported.
+func (o taskOffsets) estimateMemory() int {
+	n := 0
+	for _, offsets := range [...]map[taskID]int64{o.current, o.end} {
+		for task := range offsets {
+			n += taskOffsetCost + len(task.subtopology)
+		}
+	}
+	return n
+}
+
+// checkJoinShare returns POLICY_VIOLATION if the sender's share does not allow a JoinGroup. A member that rejoins, or
+// replaces its earlier static incarnation, may use the headroom.
+func (m *StateMachine) checkJoinShare(j join) error {
+	id, exists := j.MemberId, false
+	switch g := m.groups[j.GroupId].(type) {
+	case *classicGroup:
+		if j.GroupInstanceId != nil && g.static[*j.GroupInstanceId] != nil {
+			id = g.static[*j.GroupInstanceId].id
+		}
+		_, isPending := g.pending[id]
+		exists = isPending || g.members[id] != nil
+	case *consumerGroup:
+		exists = g.members[id] != nil || j.GroupInstanceId != nil && g.static(*j.GroupInstanceId) != nil
+	}
+	if exists {
+		m.sh.UseHeadroom()
+	}
+	return m.sh.CheckSoftState(classicMemberCharge(j.GroupId, id), j.estimateMemory())
+}
+
+// useHeadroomIfMember lets a request use its tenant's headroom if it has the epoch or generation of a member that has
+// joined. The caller must have validated the epoch.
+func (m *StateMachine) useHeadroomIfMember(epoch int32) {
+	if epoch > 0 {
+		m.sh.UseHeadroom()
+	}
+}
+
+// chargeMember charges the sender of a JoinGroup for a member or a pending member ID.
+func (g *classicGroup) chargeMember(id string, j join) {
+	g.m.sh.SetSoftState(classicMemberCharge(g.name, id), j.estimateMemory())
+}
+
+func (g *classicGroup) releaseMember(id string) {
+	g.m.sh.SetSoftState(classicMemberCharge(g.name, id), 0)
+}
 
 // removePending forgets a member ID that was issued, if it has not joined.
 func (g *classicGroup) removePending(id string) {
@@ -67,5 +124,5 @@ func (g *classicGroup) releaseAll() {
 	for id := range g.pending {
 		g.releaseMember(id)
 	}
-	g.m.sh.SetSoftState(g.name, "", 0)
+	g.m.sh.SetSoftState(classicGroupCharge(g.name), 0)
 }
