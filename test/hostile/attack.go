@@ -2,6 +2,7 @@ package hostile
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 
@@ -19,7 +20,8 @@ const (
 	Shape Kind = "shape"
 	// Oversized is one request whose list is far longer than that of a Shape.
 	Oversized Kind = "oversized"
-	// Churn is a pipeline of requests that each name a new group, transactional ID, producer or topic.
+	// Churn is a pipeline of requests that each name a new group, transactional ID, producer or topic, or a new
+	// member or other entry within one group or transactional ID.
 	Churn Kind = "churn"
 	// Flood is many connections that pipeline requests with long lists and the longest waits, and never read.
 	Flood Kind = "flood"
@@ -59,6 +61,10 @@ var compressedZeros = sync.OnceValue(func() []byte {
 
 func batchOfNewProducer(serial int) []byte {
 	return newBatch(record.None, record.ProducerID(serial), nil)
+}
+
+func isGroupOrTransactionalID(at path) bool {
+	return strings.HasSuffix(at, ".GroupId") || strings.HasSuffix(at, "TransactionalId")
 }
 
 // Attacks returns the attacks on an API. Long lists have the given number of entries in the newest version that has
@@ -120,7 +126,20 @@ func (t *Target) Attacks(api API, entries int) []Attack {
 		})
 		if version == api.Max {
 			add(Flood, "small requests", shape{maxWaits: true, null: true}, 100, 20)
+			within := func(name string, s shape) {
+				if slices.ContainsFunc(strs, isGroupOrTransactionalID) {
+					s.sameID = true
+					add(Churn, name+" within one ID", s, 1, entries/10)
+				}
+			}
+			within("small requests", shape{}) // creates the group while the share allows it
+			for _, s := range strs {
+				if strings.Contains(s, "MemberId") || strings.Contains(s, "InstanceId") {
+					within("long "+s, shape{long: s})
+				}
+			}
 			add(Churn, "long IDs", shape{longIDs: true}, 1, entries/10)
+			within("small requests with a full share", shape{})
 		}
 	}
 	return attacks

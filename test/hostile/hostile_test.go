@@ -4,6 +4,7 @@ package hostile_test
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"maps"
 	"net"
@@ -41,6 +42,9 @@ const (
 	// maxRequestHeap and maxStateHeap allow for pooled buffers and for the error of the broker's estimates.
 	maxRequestHeap = 56 * mib
 	maxStateHeap   = 48 * mib
+	// stateShare is the largest share of state. Connections and the last accepted request may exceed it by stateSlack.
+	stateShare = 32 * mib
+	stateSlack = mib
 	// freeWork is the CPU time below which work is too noisy to judge, and too short to matter.
 	freeWork = 150 * time.Millisecond
 )
@@ -159,7 +163,8 @@ type broker struct {
 	users map[string]*hostile.Target
 	stop  func()
 
-	baseHeap int64 // before the first attack
+	adminAddr string
+	baseHeap  int64 // before the first attack
 }
 
 // startBroker starts a broker on a real disk, because an in-memory one would count as heap.
@@ -173,13 +178,14 @@ func startBroker(t *testing.T) *broker {
 
 func launch(t *testing.T, fs vfs.FS, dir string, extra config.Map) *broker {
 	b := &broker{t: t, users: make(map[string]*hostile.Target)}
-	cfg := config.Map{"listeners": "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0", "admin.listener": "", "log.dirs": dir}
+	cfg := config.Map{"listeners": "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0", "admin.listener": "127.0.0.1:0", "log.dirs": dir}
 	maps.Copy(cfg, authz.Config("nobody", "mallory", "bystander"))
 	maps.Copy(cfg, extra)
 	n, err := node.New(cfg, node.Env{FS: fs, Memory: brokerMemory, Logger: slog.New(slog.DiscardHandler)})
 	b.must(err)
 	run := n.Launch()
 	b.must(run.AwaitReady(t.Context()))
+	b.adminAddr = n.AdminAddr()
 	b.stop = func() {
 		b.stop = func() {}
 		b.must(run.Stop())
@@ -259,13 +265,32 @@ func (b *broker) check(user string, a hostile.Attack) {
 			b.t.Errorf("%s: the heap grew by %d MiB, want at most %d", name, grown/mib, maxRequestHeap/mib)
 		}
 	case hostile.Churn:
+		limit := max(b.readLargestState(), stateShare) + stateSlack
 		b.measure(user, a).Close()
 		b.checkBystander(name)
 		awaitIdle()
+		if state := b.readLargestState(); state > limit {
+			b.t.Errorf("%s: the tenant holds %d KiB of state, want at most %d", name, state>>10, limit>>10)
+		}
 		if grown := measureHeap() - b.baseHeap; grown > maxStateHeap {
 			b.t.Errorf("%s: %d MiB remain, want at most %d", name, grown/mib, maxStateHeap/mib)
 		}
 	}
+}
+
+// readLargestState returns the bytes that the tenant with the most state is charged. Small entries can escape the share
+// long before the heap shows it.
+func (b *broker) readLargestState() int64 {
+	response, err := http.Get("http://" + b.adminAddr + "/metrics")
+	b.must(err)
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	b.must(err)
+	_, rest, _ := strings.Cut(string(text), "\njocko_client_state_largest_tenant_bytes ")
+	value, _, _ := strings.Cut(rest, "\n")
+	bytes, err := strconv.ParseFloat(value, 64)
+	b.must(err)
+	return int64(bytes)
 }
 
 // checkAllocation runs an attack and bounds what it allocates, both per byte and in total.

@@ -57,6 +57,7 @@ type shape struct {
 
 	long     path // the string or byte field that is as long as possible
 	longIDs  bool // so are all group and transactional IDs outside of list, and the client ID
+	sameID   bool // all requests name the same group or transactional ID, and differ in their other names
 	pattern  string
 	maxWaits bool
 	records  func(serial int) []byte
@@ -239,6 +240,8 @@ func (b *builder) chooseString(at path, f *schema.Field) (string, bool) {
 		return "", false
 	case has("MemberId") && !long && !b.inList && b.key() < protocol.ConsumerGroupHeartbeat:
 		return "", true // a classic member gets its ID from the broker
+	case b.sameID && isGroupOrTransactionalID(at):
+		return b.target.Prefix + "same", true
 	case has("Group", "Transactional", "ResourceName", "CoordinatorKeys") || name == "Key" && at == ".Key":
 		return pad(unique, long || b.longIDs && !b.inList), true
 	case strings.HasSuffix(at, "Configs.Name") && b.key() == protocol.CreateTopics:
