@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/tenant"
@@ -63,6 +64,13 @@ func (o *ownedMetadata) claim(a *tenant.Account, r metadata.Resource, partitions
 		o.settleLocked(o.image(), r)
 	})
 	return nil
+}
+
+// ClaimTopic charges a tenant for a topic with the default number of partitions that the broker is about to create on its
+// behalf. It fails like tenant.Account.Reserve.
+func (b *Broker) ClaimTopic(a *tenant.Account, name string) error {
+	rq := &Request{Image: b.image()}
+	return b.owned.claim(a, topicResource(name), config.NumPartitions.In(b.config(rq)), 0)
 }
 
 // apply releases the charges for what a metadata change has removed.

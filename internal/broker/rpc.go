@@ -19,11 +19,11 @@ func (b *Broker) Register(h rpc.Handlers) {
 	handle(h, b.addPartitionsFromBroker)
 	handle(h, b.listHighWatermarks)
 	handle(h, b.produceFromBroker)
-	handleShareState(h, b.initializeShareGroupState)
-	handleShareState(h, b.readShareGroupState)
-	handleShareState(h, b.writeShareGroupState)
-	handleShareState(h, b.deleteShareGroupState)
-	handleShareState(h, b.readShareGroupStateSummary)
+	handleShareState(h, b.Tenants, b.initializeShareGroupState)
+	handleShareState(h, b.Tenants, b.readShareGroupState)
+	handleShareState(h, b.Tenants, b.writeShareGroupState)
+	handleShareState(h, b.Tenants, b.deleteShareGroupState)
+	handleShareState(h, b.Tenants, b.readShareGroupStateSummary)
 }
 
 // handle registers f as the handler for inter-node requests of type M.

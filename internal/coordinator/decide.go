@@ -31,6 +31,7 @@ func (s *Shard) decide(o *op) error {
 			return err
 		}
 		at.Offset = s.next
+		at.Owner = records[i].Owner
 		s.next++
 		s.machine.Replay(at, records[i].Key, records[i].Value)
 	}

@@ -238,7 +238,8 @@ func (r *replayer) batch(b record.Batch) error {
 			return err
 		}
 		r.shard.charges.endTxn(m.ProducerID, m.Type == record.Commit)
-		r.machine.EndTxn(Position{b.BaseOffset(), m.ProducerID, m.ProducerEpoch}, m.Type == record.Commit)
+		at = Position{Offset: b.BaseOffset(), ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch}
+		r.machine.EndTxn(at, m.Type == record.Commit)
 		return nil
 	}
 	if b.IsTransactional() {
@@ -269,11 +270,14 @@ func (r *replayer) record(at Position, rec *record.Record) error {
 		return err
 	}
 	var held charge
-	if owner := r.findOwner(rec); owner != nil && value != nil {
-		held = charge{owner, r.shard.estimateMemory(key, value, len(rec.Key)+len(rec.Value), r.decoder.Elements())}
+	if value != nil {
+		at.Owner = r.findOwner(rec)
 	}
-	held.owner.RenewHeadroom()
-	r.shard.current = actor{owner: held.owner}
+	if at.Owner != nil && !r.shard.options.ChargesOwnState {
+		held = charge{at.Owner, r.shard.estimateMemory(key, value, len(rec.Key)+len(rec.Value), r.decoder.Elements())}
+	}
+	at.Owner.RenewHeadroom()
+	r.shard.current = actor{owner: at.Owner}
 	r.shard.charges.apply(at.ProducerID, rec.Key, held)
 	r.machine.Replay(at, key, value)
 	return nil

@@ -34,6 +34,9 @@ type Options struct {
 	// Overhead estimates the bytes that the state machine needs for a record, beyond those that depend on its encoded
 	// size. It may be nil.
 	Overhead func(key, value protocol.Record) int
+	// ChargesOwnState is for a state machine in which a record does not replace the previous one with its key. The
+	// runtime then only stores Record.Owner, and the state machine checks, charges and releases its memory.
+	ChargesOwnState bool
 
 	loads chan struct{} // semaphore for concurrent loads
 }

@@ -64,7 +64,7 @@ func replaceCharge(in map[stateKey]charge, key stateKey, next charge) {
 
 // apply records that a record was replayed.
 func (c *charges) apply(producer record.ProducerID, key []byte, next charge) {
-	if next.owner == nil && len(c.byKey) == 0 {
+	if next.bytes == 0 && len(c.byKey) == 0 {
 		return
 	}
 	in := c.byKey
@@ -112,6 +112,9 @@ func (s *Shard) estimateMemory(key, value protocol.Record, size, elements int) i
 func (s *Shard) chargeFor(r *Record, key []byte) charge {
 	if r.Value == nil {
 		return charge{}
+	}
+	if s.options.ChargesOwnState {
+		return charge{owner: r.Owner}
 	}
 	owner := s.current.owner
 	if len(s.charges.byKey) > 0 && (owner == nil || !s.current.fromClient || s.current.keepsOwners) {

@@ -44,7 +44,7 @@ func (n *Node) newTransactions(ids *controller.ProducerIDs) *txn.Coordinator {
 // newShareCoordinator creates the share coordinator and the client for all share coordinators.
 func (n *Node) newShareCoordinator() (*share.Coordinator, *share.Client) {
 	c := share.New(share.Options{
-		Store: n.store, Config: n.current.Load, Now: n.env.Now, Logger: n.env.Logger,
+		Store: n.store, Config: n.current.Load, Now: n.env.Now, Logger: n.env.Logger, Tenants: n.tenants,
 		Log: n.internalLog(share.Topic),
 		Prune: func(index int32, offset record.Offset) error {
 			p, err := n.replicas.ByName(share.Topic, index)

@@ -19,6 +19,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/server"
 	"github.com/travisjeffery/jocko/internal/sharepartition"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // start starts the components in an order that guarantees the following:
@@ -214,6 +215,7 @@ func (n *Node) build(comps *components) {
 	n.sharePartitions = sharepartition.NewManager(sharepartition.Options{
 		Store: n.store, Config: n.current.Load, Replicas: n.replicas, State: n.shareState, Nodes: n.transport,
 		CreateTopics: n.controllerClient.CreateTopics, Now: n.env.Now, Logger: logger,
+		ClaimTopic: func(a *tenant.Account, name string) error { return n.broker.ClaimTopic(a, name) },
 	})
 	n.metrics.Collect(n.sharePartitions.Collect)
 	n.repairs = repair.New(repair.Options{

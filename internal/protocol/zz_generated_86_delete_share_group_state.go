@@ -6,6 +6,8 @@ package protocol
 type DeleteShareGroupStateRequest struct {
 	GroupId string                                        // v0+
 	Topics  []DeleteShareGroupStateRequestDeleteStateData // v0+
+	// Between brokers: the principal, as Type:name, that is charged for the state. Empty if it is not a tenant.
+	Owner string // v0+, tag 1000, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -44,13 +46,32 @@ func (m *DeleteShareGroupStateRequest) encode(e *Encoder, version int16) {
 	for i := range m.Topics {
 		m.Topics[i].encode(e, version)
 	}
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.Owner != "" {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.Owner != "" {
+		at := e.beginTag(1000)
+		e.string(true, m.Owner)
+		e.endTag(at)
+	}
 }
 
 func (m *DeleteShareGroupStateRequest) decode(d *Decoder, version int16) {
 	m.GroupId = d.string(true, m.GroupId)
 	m.Topics = decodeStructs(d, m.Topics, d.arrayLen(true, false, 18), version)
-	d.skipTags()
+	m.Owner = ""
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 1000:
+			m.Owner = d.string(true, m.Owner)
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // DeleteShareGroupStateRequestDeleteStateData is part of DeleteShareGroupStateRequest.

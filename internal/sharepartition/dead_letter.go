@@ -38,6 +38,7 @@ func (p *partition) writeDeadLetters() {
 			err = (&deadLetterWriter{partition: p}).write(spans)
 		}
 		p.mu.Lock()
+		p.deadLetterBytes = 0
 		if err != nil {
 			p.closeLocked(errReload)
 		} else if p.closed == nil {
@@ -54,6 +55,7 @@ type deadLetterWriter struct {
 	config    *groupConfig
 	builder   *record.Builder
 	maxBytes  int // of a batch
+	source    sourceReader
 }
 
 // write returns nil once every record is in the queue or was dropped because the queue is misconfigured. It retries
@@ -63,11 +65,11 @@ func (w *deadLetterWriter) write(spans []span) error {
 	w.config = p.manager.configOf(p.key.Group, nil)
 	w.builder = record.NewBuilder(record.None, 0)
 	w.maxBytes = int(config.MaxMessageBytes.In(w.topicConfig()))
-	source := sourceReader{readLog: p.log.ReadInternal}
-	defer source.close()
+	w.source = sourceReader{readLog: p.log.ReadInternal}
+	defer w.source.close()
 	for _, s := range spans {
 		for offset := s.first; offset <= s.last; offset++ {
-			key, value, err := w.readOriginal(&source, record.Offset(offset))
+			key, value, err := w.readOriginal(&w.source, record.Offset(offset))
 			if err != nil {
 				return err
 			}
@@ -158,6 +160,9 @@ func (w *deadLetterWriter) flushBatch() error {
 	m := p.manager
 	batch := w.builder.Build()
 	w.builder.Reset()
+	if err := w.chargeBuffers(len(batch) + w.source.bytes); err != nil {
+		return err
+	}
 	for !p.isClosed() && m.ctx.Err() == nil {
 		ctx, cancel := context.WithTimeout(m.ctx, deadLetterTimeout)
 		var err error
@@ -181,6 +186,21 @@ func (w *deadLetterWriter) flushBatch() error {
 		}
 	}
 	return errReload
+}
+
+// chargeBuffers charges the partition's owner for the bytes that the writer holds, because the queue can be unavailable
+// for any time. It fails like partition.chargeOrCloseLocked.
+func (w *deadLetterWriter) chargeBuffers(bytes int) error {
+	p := w.partition
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.deadLetterBytes = bytes
+	err := p.chargeOrCloseLocked()
+	if err != nil {
+		p.deadLetterBytes = 0
+		p.updateChargeLocked()
+	}
+	return err
 }
 
 // isTransient reports whether err has a retriable Kafka error code. The configuration errors of findTopic have no code.
@@ -232,6 +252,10 @@ func (w *deadLetterWriter) findTopic(ctx context.Context) (*metadata.Topic, erro
 	case !config.ErrorsDeadletterqueueAutoCreateTopicsEnable.In(w.config.broker):
 		return nil, fmt.Errorf("topic %s does not exist", name)
 	}
+	// The error is retriable, so that the records wait for the queue instead of being dropped.
+	if err := w.partition.manager.options.ClaimTopic(w.partition.owner, name); err != nil {
+		return nil, protocol.Reject(protocol.ErrThrottlingQuotaExceeded, err.Error())
+	}
 	enabled := "true"
 	created := w.partition.manager.options.CreateTopics(ctx, &protocol.CreateTopicsRequest{
 		TimeoutMs: int32(deadLetterTimeout.Milliseconds()),
@@ -254,6 +278,7 @@ type sourceReader struct {
 	records *record.Reader                                                      // nil if no batch is open
 	current *record.Record                                                      // nil before the first record
 	end     record.Offset                                                       // of the open batch, exclusive
+	bytes   int                                                                 // of the open batch
 }
 
 // read returns a record's key and value, which are valid until the next call. They are nil if the record was deleted.
@@ -274,6 +299,7 @@ func (r *sourceReader) read(offset record.Offset) (key, value []byte, err error)
 		}
 		r.records = record.Read(b, record.NoLimits)
 		r.end = b.NextOffset()
+		r.bytes = len(data)
 	}
 	for r.current == nil || r.current.Offset < offset {
 		if !r.records.Next() {
@@ -296,4 +322,5 @@ func (r *sourceReader) close() {
 	r.records = nil
 	r.current = nil
 	r.end = 0
+	r.bytes = 0
 }

@@ -107,7 +107,7 @@ func (s *Session) evict() bool {
 // Estimates of a session's memory, in bytes.
 const (
 	sessionCost   = 1024
-	partitionCost = 1024 // includes a part of the share partition, which sessions of one group have in common
+	partitionCost = 1024 // includes a share partition that has closed; an open one has a charge of its own
 )
 
 // chargeLocked raises the owner's charge to the session's current size. It fails like tenant.Account.Reserve.
@@ -267,7 +267,7 @@ func (s *Session) LockDuration() time.Duration {
 //   - UNKNOWN_TOPIC_OR_PARTITION, if the share partition is not loaded
 //   - SHARE_SESSION_NOT_FOUND, if the session is closed
 //   - NOT_LEADER_OR_FOLLOWER, or another error of replica.Replicas.ByID, if this broker does not lead the partition
-//   - the error that discarded the share partition, as for Commit.Wait
+//   - the error that discarded the share partition, as for Commit.Wait; that includes its owner's share being full
 func (s *Session) Acknowledge(tp protocol.TopicIDPartition, acks []Acknowledgement) (*Commit, error) {
 	p, err := s.openPartition(tp, false)
 	if err != nil {
@@ -288,7 +288,8 @@ func (s *Session) openPartition(tp protocol.TopicIDPartition, fetch bool) (*part
 	if p == nil || p.isClosed() {
 		delete(s.partitions, tp)
 		var err error
-		p, err = s.manager.openPartition(share.Key{Group: s.key.group, TopicID: tp.TopicID, Partition: tp.Partition}, fetch)
+		key := share.Key{Group: s.key.group, TopicID: tp.TopicID, Partition: tp.Partition}
+		p, err = s.manager.openPartition(key, fetch, s.owner)
 		if err != nil {
 			return nil, err
 		}

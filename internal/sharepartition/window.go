@@ -119,6 +119,9 @@ func (w *window) normalize() {
 	}
 	clear(w.spans[len(merged):])
 	w.spans = merged
+	if cap(merged) > 4*len(merged)+16 { // the capacity is charged to a tenant
+		w.spans = append([]span(nil), merged...)
+	}
 }
 
 // setState makes a durable transition. It keeps the delivery count and drops the lock. The caller must call normalize

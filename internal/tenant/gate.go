@@ -22,6 +22,9 @@ const (
 	Lookups
 	// Controller is for requests that the controller's goroutine executes.
 	Controller
+	// ShareState is for initializing the partitions of a share group in the background, which needs far more memory
+	// while it runs than afterwards.
+	ShareState
 	numGates
 )
 
@@ -31,6 +34,7 @@ func newGates() [numGates]chan struct{} {
 		Decompression: make(chan struct{}, max(2, runtime.GOMAXPROCS(0))),
 		Lookups:       make(chan struct{}, 2),
 		Controller:    make(chan struct{}, 4),
+		ShareState:    make(chan struct{}, 2),
 	}
 }
 

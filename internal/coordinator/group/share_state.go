@@ -12,6 +12,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // ShareState is the part of share.Client that the group coordinator uses.
@@ -198,19 +199,27 @@ func topicErrors(entries []share.Entry) map[protocol.UUID]error {
 }
 
 // startShareInitialization initializes the state of a group's subscribed partitions in the background, unless
-// another change is in progress. After a failure, the next heartbeat starts it again. It must be called on the
-// shard's goroutine.
+// another change is in progress. The tenant of the current operation is charged for the state. After a failure, the
+// next heartbeat starts it again. It must be called on the shard's goroutine.
 func (c *Coordinator) startShareInitialization(sh *coordinator.Shard, id string) {
 	if c.shareLocks.tryLock(id) != nil {
 		return
 	}
+	owner := sh.Tenant()
 	c.background.Go(func() {
 		defer c.shareLocks.unlock(id)
 		ctx, cancel := context.WithTimeout(c.ctx, config.GroupShareInitializeRetryIntervalMs.In(c.options.Config()))
 		defer cancel()
+		pass, err := owner.Enter(ctx, tenant.ShareState)
+		if err != nil {
+			return
+		}
+		defer pass.Leave()
+		ctx = tenant.NewContext(ctx, owner)
 		change := shareChange{state: c.options.ShareState, shard: sh, group: id}
-		err := errors.Join(change.initializeSubscribed(ctx), change.fenceInterruptedResets(ctx), change.restoreLostState(ctx))
-		if err != nil && c.ctx.Err() == nil && !errors.Is(err, protocol.ErrNotCoordinator) {
+		err = errors.Join(change.initializeSubscribed(ctx), change.fenceInterruptedResets(ctx), change.restoreLostState(ctx))
+		audited := errors.Is(err, protocol.ErrPolicyViolation)
+		if err != nil && c.ctx.Err() == nil && !errors.Is(err, protocol.ErrNotCoordinator) && !audited {
 			c.options.Logger.Warn("failed to initialize share group state", "group", id, "error", err)
 		}
 	})

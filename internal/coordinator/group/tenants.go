@@ -2,19 +2,19 @@ package group
 
 import (
 	"github.com/travisjeffery/jocko/internal/coordinator"
+	"github.com/travisjeffery/jocko/internal/coordinator/share"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 // Estimates of the memory that state needs beyond its encoded size, in bytes. Tenants are charged for it.
 const (
-	offsetOverhead         = 192
-	recordOverhead         = 1024 // of a consumer, share or streams group or of its member: indexes, timers and a session
-	classicGroupOverhead   = 2048 // includes the map of its offsets
-	classicMemberOverhead  = 1024
-	classicProtocolCost    = 128
-	resolvedTopicCost      = 128
-	taskOffsetCost         = 64
-	sharePartitionOverhead = 512 // in the share coordinator, whose records have no owner
+	offsetOverhead        = 192
+	recordOverhead        = 1024 // of a consumer, share or streams group or of its member: indexes, timers and a session
+	classicGroupOverhead  = 2048 // includes the map of its offsets
+	classicMemberOverhead = 1024
+	classicProtocolCost   = 128
+	resolvedTopicCost     = 128
+	taskOffsetCost        = 64
 )
 
 // estimateOverhead implements coordinator.Options.Overhead.
@@ -32,8 +32,9 @@ func estimateOverhead(key, value protocol.Record) int {
 		for _, t := range v.InitializedTopics {
 			partitions += len(t.Partitions)
 		}
+		// The share coordinator charges the state too, unless it is of an earlier version.
 		group := key.(*protocol.ShareGroupStatePartitionMetadataKey).GroupId
-		return recordOverhead + partitions*(sharePartitionOverhead+len(group))
+		return recordOverhead + partitions*share.EstimateMemory(group)
 	}
 	return recordOverhead
 }
@@ -89,6 +90,22 @@ func (m *StateMachine) checkJoinShare(j join) error {
 		m.sh.UseHeadroom()
 	}
 	return m.sh.CheckSoftState(classicMemberCharge(j.GroupId, id), j.estimateMemory())
+}
+
+// checkSubscriptionFits returns POLICY_VIOLATION if the partitions of a new subscription would exceed the sender's share.
+// Their initialization checks that again, but runs in the background and cannot report it to the member.
+func (h *shareHeartbeat) checkSubscriptionFits() error {
+	if h.m.sh.Tenant() == nil || !h.subscriptionChanged() {
+		return nil
+	}
+	missing := 0
+	for _, name := range h.updated.topics {
+		if t := h.img.Topic(name); t != nil {
+			missing += len(t.Partitions) - len(h.g.partitions.initialized[t.ID])
+		}
+	}
+	const coordinators = 2 // this broker may also be the share coordinator
+	return h.m.sh.Tenant().Check(int64(missing) * int64(coordinators*share.EstimateMemory(h.g.groupID)))
 }
 
 // useHeadroomIfMember lets a request use its tenant's headroom if it has the epoch or generation of a member that has

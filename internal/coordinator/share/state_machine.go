@@ -1,6 +1,7 @@
 package share
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // stateMachine is the state in one partition of Topic. Each key has a snapshot record followed by update records.
@@ -27,17 +29,19 @@ type deletion struct {
 	stateEpoch int32         // the highest that was deleted
 	offset     record.Offset // of its record
 	replayed   time.Time
+	owner      *tenant.Account // is charged for it
 }
 
 // storedState is a key's latest snapshot with the later updates applied. Batches is replaced, never modified, so
 // responses may share it.
 type storedState struct {
 	State
-	snapshotEpoch  int32         // incremented with each snapshot of the key
-	snapshotOffset record.Offset // the log must be kept from here on
-	createdMs      int64         // when the snapshot's contents were created
-	writtenMs      int64         // when the snapshot was written; later than createdMs if it was rewritten for pruning
-	updates        int           // since the snapshot
+	snapshotEpoch  int32           // incremented with each snapshot of the key
+	snapshotOffset record.Offset   // the log must be kept from here on
+	createdMs      int64           // when the snapshot's contents were created
+	writtenMs      int64           // when the snapshot was written; later than createdMs if it was rewritten for pruning
+	updates        int             // since the snapshot
+	owner          *tenant.Account // is charged for it
 }
 
 // RecordFor implements coordinator.StateMachine.
@@ -59,24 +63,25 @@ func (m *stateMachine) Replay(at coordinator.Position, key, value protocol.Recor
 		key := Key{k.GroupId, k.TopicId, k.Partition}
 		v, ok := value.(*protocol.ShareSnapshotValue)
 		if !ok {
-			delete(m.states, key)
+			m.setState(key, nil)
 			return
 		}
-		delete(m.deletions, key)
-		m.states[key] = &storedState{
+		m.removeDeletion(key)
+		m.setState(key, &storedState{
 			State: State{
 				StateEpoch: v.StateEpoch, LeaderEpoch: v.LeaderEpoch, StartOffset: v.StartOffset,
 				DeliveryCompleteCount: v.DeliveryCompleteCount, Batches: ConvertBatches[Batch](v.StateBatches),
 			},
 			snapshotEpoch: v.SnapshotEpoch, snapshotOffset: at.Offset,
 			createdMs: v.CreateTimestamp, writtenMs: v.WriteTimestamp,
-		}
+			owner: cmp.Or(at.Owner, m.findOwner(key)), // earlier versions name no owner
+		})
 	case *protocol.ShareUpdateKey:
 		key := Key{k.GroupId, k.TopicId, k.Partition}
 		s := m.states[key]
 		v, ok := value.(*protocol.ShareUpdateValue)
 		if ok && v.DeletedStateEpoch >= 0 {
-			m.deletions[key] = deletion{stateEpoch: v.DeletedStateEpoch, offset: at.Offset, replayed: time.Now()}
+			m.addDeletion(key, deletion{stateEpoch: v.DeletedStateEpoch, offset: at.Offset, replayed: time.Now(), owner: at.Owner})
 			return
 		}
 		if s == nil || !ok { // its snapshot was pruned, so a later snapshot or a tombstone follows
@@ -85,7 +90,8 @@ func (m *stateMachine) Replay(at coordinator.Position, key, value protocol.Recor
 		s.StartOffset = max(s.StartOffset, v.StartOffset)
 		s.LeaderEpoch = max(s.LeaderEpoch, v.LeaderEpoch)
 		s.DeliveryCompleteCount = v.DeliveryCompleteCount
-		s.Batches = mergeBatches(s.Batches, ConvertBatches[Batch](v.StateBatches), s.StartOffset)
+		merged := mergeBatches(s.Batches, ConvertBatches[Batch](v.StateBatches), s.StartOffset)
+		s.setBatches(key, merged, cmp.Or(at.Owner, s.owner))
 		s.updates++
 	}
 }
@@ -100,7 +106,14 @@ func (m *stateMachine) Loaded() {
 }
 
 // Unloaded implements coordinator.StateMachine.
-func (m *stateMachine) Unloaded() {}
+func (m *stateMachine) Unloaded() {
+	for key := range m.states {
+		m.setState(key, nil)
+	}
+	for key := range m.deletions {
+		m.removeDeletion(key)
+	}
+}
 
 var (
 	errNegativePartition   = protocol.Reject(protocol.ErrInvalidRequest, "The partition id cannot be a negative number.")
@@ -130,6 +143,10 @@ func (m *stateMachine) initialize(key Key, args Entry) (State, []coordinator.Rec
 	case old != nil && old.StateEpoch == args.StateEpoch: // a retry; the group may have consumed since the first attempt
 		return State{}, nil, nil
 	}
+	payer := m.findPayer(key)
+	if err := payer.Check(m.estimateGrowth(key, payer, 0)); err != nil {
+		return State{}, nil, err
+	}
 	if args.StateEpoch == RestoredStateEpoch && args.CoordinatorEpoch >= 0 {
 		m.options.Logger.Warn("share partition state was lost; applying share.auto.offset.reset", "group", key.Group,
 			"id", key.TopicID, "partition", key.Partition)
@@ -138,7 +155,7 @@ func (m *stateMachine) initialize(key Key, args Entry) (State, []coordinator.Rec
 	if args.StartOffset == UninitializedOffset {
 		state.DeliveryCompleteCount = -1
 	}
-	return State{}, []coordinator.Record{m.newSnapshot(key, state, m.shard.Now().UnixMilli())}, nil
+	return State{}, []coordinator.Record{m.newSnapshot(key, payer, state, m.shard.Now().UnixMilli())}, nil
 }
 
 // read implements Coordinator.Read. A new leader epoch is written to the log, so the fence survives a coordinator
@@ -161,7 +178,7 @@ func (m *stateMachine) read(key Key, args Entry) (State, []coordinator.Record, e
 	fence := s.State
 	fence.LeaderEpoch = args.LeaderEpoch
 	fence.Batches = nil // an update lists only the batches that change
-	return s.State, m.newUpdate(key, s, fence), nil
+	return s.State, m.newUpdate(key, s.owner, s, fence), nil
 }
 
 // write implements Coordinator.Write. Writes commute: the start offset never decreases, and mergeBatches keeps the more
@@ -192,7 +209,11 @@ func (m *stateMachine) write(key Key, args Entry) (State, []coordinator.Record, 
 		args.DeliveryCompleteCount = max(args.DeliveryCompleteCount, s.DeliveryCompleteCount)
 	}
 	args.StateEpoch, args.LeaderEpoch = s.StateEpoch, s.LeaderEpoch // only Initialize and Read change them
-	return State{}, m.newUpdate(key, s, args.State), nil
+	payer := m.findPayer(key)
+	if err := m.checkWrite(key, payer, args.State); err != nil {
+		return State{}, nil, err
+	}
+	return State{}, m.newUpdate(key, payer, s, args.State), nil
 }
 
 // isInvalid reports whether b cannot be stored. The largest offset is excluded because merging computes LastOffset+1.
@@ -217,10 +238,16 @@ func (m *stateMachine) delete(key Key, args Entry) (State, []coordinator.Record,
 	if s != nil {
 		records = append(records, coordinator.Tombstone(snapshotKey(key)))
 	}
-	if args.StateEpoch >= 0 && !m.wasDeleted(key, args.StateEpoch) {
-		records = append(records, coordinator.New(updateKey(key), &protocol.ShareUpdateValue{
+	// A deletion must succeed with a full share, but one without state to release must not add to it. Without its record,
+	// a delayed initialization can leave state behind, which is charged like any other.
+	payer := cmp.Or(m.findOwner(key), m.shard.Tenant())
+	fits := m.findOwner(key) != nil || estimateDeletion(key) <= payer.Remaining()
+	if args.StateEpoch >= 0 && !m.wasDeleted(key, args.StateEpoch) && fits {
+		r := coordinator.New(updateKey(key), &protocol.ShareUpdateValue{
 			StartOffset: UninitializedOffset, DeliveryCompleteCount: -1, DeletedStateEpoch: args.StateEpoch,
-		}))
+		})
+		r.Owner = payer
+		records = append(records, r)
 	}
 	return State{}, records, nil
 }
@@ -238,7 +265,7 @@ func (m *stateMachine) readSummary(key Key, args Entry) (State, []coordinator.Re
 	var records []coordinator.Record
 	if args.StateEpoch > s.StateEpoch {
 		summary.StateEpoch = args.StateEpoch
-		records = append(records, m.newSnapshot(key, summary, m.shard.Now().UnixMilli()))
+		records = append(records, m.newSnapshot(key, s.owner, summary, m.shard.Now().UnixMilli()))
 	}
 	summary.Batches = nil
 	return summary, records, nil
@@ -282,7 +309,7 @@ func updateKey(key Key) *protocol.ShareUpdateKey {
 }
 
 // newSnapshot returns the key's next snapshot record.
-func (m *stateMachine) newSnapshot(key Key, s State, createdMs int64) coordinator.Record {
+func (m *stateMachine) newSnapshot(key Key, owner *tenant.Account, s State, createdMs int64) coordinator.Record {
 	v := &protocol.ShareSnapshotValue{
 		StateEpoch: s.StateEpoch, LeaderEpoch: s.LeaderEpoch, StartOffset: s.StartOffset,
 		DeliveryCompleteCount: s.DeliveryCompleteCount,
@@ -292,22 +319,26 @@ func (m *stateMachine) newSnapshot(key Key, s State, createdMs int64) coordinato
 	if old := m.states[key]; old != nil {
 		v.SnapshotEpoch = old.snapshotEpoch + 1
 	}
-	return coordinator.New(snapshotKey(key), v)
+	r := coordinator.New(snapshotKey(key), v)
+	r.Owner = owner
+	return r
 }
 
 // newUpdate returns the record that applies change to s: an update, or a snapshot if one is due. Snapshots bound the
 // records that a load replays, and let prune delete the earlier ones.
-func (m *stateMachine) newUpdate(key Key, s *storedState, change State) []coordinator.Record {
+func (m *stateMachine) newUpdate(key Key, owner *tenant.Account, s *storedState, change State) []coordinator.Record {
 	if s.updates >= config.ShareCoordinatorSnapshotUpdateRecordsPerSnapshot.In(m.options.Config()) {
 		change.Batches = mergeBatches(s.Batches, change.Batches, change.StartOffset)
-		return []coordinator.Record{m.newSnapshot(key, change, m.shard.Now().UnixMilli())}
+		return []coordinator.Record{m.newSnapshot(key, owner, change, m.shard.Now().UnixMilli())}
 	}
-	return []coordinator.Record{coordinator.New(
+	r := coordinator.New(
 		updateKey(key),
 		&protocol.ShareUpdateValue{
 			SnapshotEpoch: s.snapshotEpoch, LeaderEpoch: change.LeaderEpoch, StartOffset: change.StartOffset,
 			DeliveryCompleteCount: change.DeliveryCompleteCount, DeletedStateEpoch: -1,
 			StateBatches: ConvertBatches[protocol.ShareUpdateValueStateBatch](
 				mergeBatches(nil, change.Batches, change.StartOffset)),
-		})}
+		})
+	r.Owner = owner
+	return []coordinator.Record{r}
 }
