@@ -2,6 +2,7 @@ package commitlog
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/retention"
@@ -47,11 +48,15 @@ func (s *LogSpace) SetPolicy(p LogPolicy) {
 	s.policy = p
 }
 
-// Critical reports whether less than half of the reserve of the log's disk is free.
-func (s *LogSpace) Critical() bool {
+// SpareBytes returns the free space that coordinators may plan to use on the log's disk: all but half of the reserve,
+// and at least an eighth of what is free. It is math.MaxInt64 if the disk's size is unknown.
+func (s *LogSpace) SpareBytes() int64 {
 	s.log.mu.Lock()
 	defer s.log.mu.Unlock()
-	return s.log.dir.space.critical.Load()
+	if spare := s.log.dir.space.spare.Load(); spare > 0 {
+		return spare
+	}
+	return math.MaxInt64
 }
 
 // admitWriteLocked returns an error that wraps KAFKA_STORAGE_ERROR if there is no space for a producer's write.

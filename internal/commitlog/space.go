@@ -69,6 +69,7 @@ type dirSpace struct {
 
 	headroom atomic.Int64 // free bytes above the reserve; negative inside it
 	critical atomic.Bool  // less than half of the reserve is free
+	spare    atomic.Int64 // see LogSpace.SpareBytes; 0 until it has been measured
 
 	waitBelow    atomic.Int64 // headroom below which writes wait for the disk monitor
 	reclaimable  atomic.Bool  // DirPolicy.Reclaimable
@@ -199,6 +200,7 @@ func (d *logDir) checkSpace() error {
 func (d *logDir) markNoSpace() {
 	d.polledAt.Store(time.Now().UnixNano())
 	d.space.critical.Store(true)
+	d.space.spare.Store(1)
 	d.setFull(true)
 }
 
@@ -258,6 +260,7 @@ func (d *logDir) measureSpace() {
 	s.copyBudget.Add(-s.unmeasured.Swap(0))
 	s.interval.Store(max(min(total/50, (free-reserve)/8), 64<<10))
 	s.headroom.Store(free - reserve)
+	s.spare.Store(max(free-reserve/2, free/8, 1))
 	s.critical.Store(free < reserve/2 || noInodes)
 	d.setFull(free < reserve && !s.reclaimable.Load() || noInodes)
 }

@@ -48,7 +48,7 @@ func (s *Shard) failResponses(err error) error {
 }
 
 // Check returns the error with which the log would reject records, POLICY_VIOLATION if they exceed their tenant's
-// share, COORDINATOR_NOT_AVAILABLE if it writes too fast to a full disk, or nil. Operations call it before they modify
+// share, COORDINATOR_NOT_AVAILABLE if it writes too fast for the disks, or nil. Operations call it before they modify
 // soft state.
 func (s *Shard) Check(records []Record) error {
 	_, err := s.check(records)
@@ -115,6 +115,7 @@ func (s *Shard) add(r *Record) error {
 		}
 	}
 	s.builder.Append(s.Now().UnixMilli(), key, value, headers...)
+	s.current.writtenBytes += maxRecordOverhead + len(key) + len(value) + held.headerSize()
 	s.charges.apply(record.NoProducerID, key, held)
 	return nil
 }
@@ -174,9 +175,11 @@ func (s *Shard) decideTxn(o *op) error {
 		s.builder.Reset()
 		return s.failResponses(ClientError(protocol.ErrRecordListTooLarge))
 	}
+	size := s.builder.Size()
 	if err := s.appendNow(at.Offset, replica.InternalAppend{Verified: o.txn.Verified}); err != nil {
 		return s.failResponses(err)
 	}
+	s.current.writtenBytes = size
 	for i := range records {
 		key, _ := records[i].encode(s.encoder)
 		s.charges.apply(at.ProducerID, key, s.chargeFor(&records[i], key))

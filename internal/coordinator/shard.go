@@ -60,6 +60,7 @@ type Shard struct {
 	first          int
 	current        actor
 	appendTime     time.Duration // of the current operation; a slow disk is not its tenant's fault
+	writeRate      int64         // see tenantWriteRate; zero until first needed in this round
 	charges        charges
 	header         [1]record.Header // buffer for headersFor
 }
@@ -176,6 +177,7 @@ func (s *Shard) runRound(o *op) {
 	var end record.Offset
 	end, s.writeErr = s.log.Writable(s.Epoch)
 	s.deadline = time.Time{}
+	s.writeRate = 0
 	if s.writeErr == nil && end != s.next {
 		s.discardState(fmt.Errorf("unexpected write to coordinator log: log end offset is %d, expected %d", end,
 			s.next))
@@ -248,6 +250,7 @@ func (s *Shard) runOp(o *op) {
 		err = s.decide(o)
 	}
 	if s.machine != nil { // if it was discarded, runRound rejects the operation
+		s.settleWrites(o)
 		s.enqueueResults(o, err)
 	}
 }

@@ -194,16 +194,38 @@ func (s *Shard) admitGrowth(g *growth) error {
 		}
 	}
 	// An operation may check its records again after it has changed soft state, and must not be rejected then.
-	if g.written == 0 || s.current.owner == nil || s.current.writeAdmitted {
+	if g.written == 0 || s.current.owner == nil || s.current.admittedBytes > 0 {
 		return nil
 	}
-	if s.log.SpaceCritical() {
-		if err := s.current.owner.AdmitReserveWrite(g.written); err != nil {
-			return err
-		}
+	if err := s.current.owner.AdmitWrite(g.written, s.tenantWriteRate()); err != nil {
+		return err
 	}
-	s.current.writeAdmitted = true
+	s.current.admittedBytes = g.written
 	return nil
+}
+
+// tenantWriteRate returns the bytes per second that one tenant may write. It is computed once per round.
+func (s *Shard) tenantWriteRate() int64 {
+	if s.writeRate == 0 {
+		s.writeRate = tenant.WriteRate(s.log.SpareBytes())
+	}
+	return s.writeRate
+}
+
+// settleWrites counts what an operation has written against its tenant's rate, and delays its response if the tenant is
+// ahead. An operation without records, such as most heartbeats, is never delayed.
+func (s *Shard) settleWrites(o *op) {
+	written := s.current.writtenBytes
+	if o.owner == nil || written == 0 && s.current.admittedBytes == 0 {
+		return
+	}
+	if written > 0 {
+		written += record.HeaderSize // it may have a batch to itself
+	}
+	delay := o.owner.CountWrite(written-s.current.admittedBytes, s.tenantWriteRate())
+	if o.promise != nil {
+		o.promise.delay = delay
+	}
 }
 
 func checkShare(a *tenant.Account, bytes int64, useHeadroom bool) error {
@@ -219,10 +241,12 @@ type actor struct {
 	fromClient    bool // someone waits for a response, so the records can be rejected
 	transactional bool
 
-	usesHeadroom  bool // see UseHeadroom
-	mayGrow       bool // see AllowGrowth
-	keepsOwners   bool // the keys that it writes stay with the tenants that own them
-	writeAdmitted bool // the limit on writes to a full disk has been applied
+	usesHeadroom bool // see UseHeadroom
+	mayGrow      bool // see AllowGrowth
+	keepsOwners  bool // the keys that it writes stay with the tenants that own them
+
+	admittedBytes int // counted against the owner's write rate before they were written
+	writtenBytes  int // of its records, before compression
 }
 
 // Tenant returns the tenant that sent the current operation, armed its timer or owns the record being loaded. It is nil

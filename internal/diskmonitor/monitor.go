@@ -42,10 +42,11 @@ type Options struct {
 // Monitor manages the disk space of one broker.
 type Monitor struct {
 	Options
-	history  *history
-	report   atomic.Pointer[Report]
-	isolator commitlog.Isolator
-	usage    usageCache
+	history   *history
+	report    atomic.Pointer[Report]
+	isolator  commitlog.Isolator
+	usage     usageCache
+	followers followerSpace
 
 	// mu is held for a whole pass, including I/O, and guards the fields below.
 	mu       sync.Mutex
@@ -66,6 +67,8 @@ func New(o Options) *Monitor {
 		Options: o, history: newHistory(o.Logger), disks: make(map[string]*diskState),
 		logs: make(map[*commitlog.Log]*logState), ramps: make(map[metadata.TopicID]*retention.Ramp),
 	}
+	m.followers.byBroker = make(map[metadata.BrokerID]*followerReport)
+	m.followers.wanted = make(chan struct{}, 1)
 	m.isolator.Timeout = diskTimeout
 	m.usage.isolator.Timeout = diskTimeout / 4
 	m.usage.logs = make(map[*commitlog.Log]logUsage)
@@ -97,6 +100,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { m.trackUnreadOffsets(ctx) })
+	wg.Go(func() { m.pollFollowerSpace(ctx) })
 	tick := time.NewTicker(passInterval)
 	defer tick.Stop()
 	unsaved := false // a pass has run since the last checkpoint

@@ -9,8 +9,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
+	"github.com/travisjeffery/jocko/internal/diskmonitor"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/replica"
 )
 
 // newGroups creates the group coordinator.
@@ -67,9 +69,17 @@ func (n *Node) internalLog(topic string) func(int32) (coordinator.Log, error) {
 		if err != nil {
 			return nil, err
 		}
-		return p, nil
+		return coordinatorLog{p, n.disks}, nil
 	}
 }
+
+// coordinatorLog implements coordinator.Log.
+type coordinatorLog struct {
+	*replica.Partition
+	disks *diskmonitor.Monitor
+}
+
+func (l coordinatorLog) SpareBytes() int64 { return l.disks.SpareBytes(l.Partition) }
 
 // registerLoadMetrics exports a coordinator's progress in loading its state.
 func (n *Node) registerLoadMetrics(name string, rt *coordinator.Runtime) {

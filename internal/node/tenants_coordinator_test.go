@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -240,29 +239,4 @@ func testExistingClients(t *testing.T, serverSide bool) {
 		protocol.ErrPolicyViolation {
 		t.Errorf("a new group: got %v", got)
 	}
-}
-
-func TestTenantCannotUseUpDiskReserve(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n, admin := runTenants(t, config.Map{
-			"log.dir.capacity.bytes": strconv.Itoa(16 << 20), "disk.reserve.percent": "25",
-		})
-		call[*protocol.CreateAclsResponse](admin, grantAll("User:carol"))
-		bob, carol := n.dialAs(t, "bob"), n.dialAs(t, "carol")
-		large := newCommit(n, "bob", strings.Repeat("x", 4000), 50)
-		var got protocol.Error
-		for i := 0; i < 100 && got == 0; i++ {
-			got = commitError(call[*protocol.OffsetCommitResponse](bob, large))
-		}
-		if got != protocol.ErrCoordinatorNotAvailable {
-			t.Errorf("offsets for more than the disk: got %v", got)
-		}
-		if got := commitError(call[*protocol.OffsetCommitResponse](carol, newCommit(n, "carol", "", 1))); got != 0 {
-			t.Errorf("another tenant: got %v", got)
-		}
-		time.Sleep(10 * time.Second)
-		if got := commitError(call[*protocol.OffsetCommitResponse](bob, newCommit(n, "bob", "", 1))); got != 0 {
-			t.Errorf("a later commit: got %v", got)
-		}
-	})
 }

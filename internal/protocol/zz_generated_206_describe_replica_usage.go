@@ -6,6 +6,8 @@ package protocol
 // The active controller requests the disk capacity and the replica sizes of a broker before it plans reassignments.
 // Sizes are in bytes.
 type DescribeReplicaUsageRequest struct {
+	// A coordinator requests only SpareBytes.
+	SpareOnly bool // v0+, tag 0
 }
 
 // Default sets every field to Kafka's default.
@@ -39,11 +41,30 @@ func (m *DescribeReplicaUsageRequest) Decode(d *Decoder, version int16) error {
 }
 
 func (m *DescribeReplicaUsageRequest) encode(e *Encoder, _ int16) {
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.SpareOnly {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.SpareOnly {
+		at := e.beginTag(0)
+		e.Bool(m.SpareOnly)
+		e.endTag(at)
+	}
 }
 
 func (m *DescribeReplicaUsageRequest) decode(d *Decoder, _ int16) {
-	d.skipTags()
+	m.SpareOnly = false
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.SpareOnly = d.Bool()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // DescribeReplicaUsageResponse is the response of API key 206, versions 0, flexible 0+.
@@ -57,11 +78,13 @@ type DescribeReplicaUsageResponse struct {
 	Replicas []DescribeReplicaUsageResponseReplicaUsage // v0+
 	// The disks that accept new replicas, if the broker has several; see balance.Disk.
 	Disks []DescribeReplicaUsageResponseDiskUsage // v0+, tag 0
+	// The least space that a disk has for the replicas of internal topics, or -1 unless SpareOnly was understood.
+	SpareBytes int64 // v0+, tag 1, default -1
 }
 
 // Default sets every field to Kafka's default.
 func (m *DescribeReplicaUsageResponse) Default() {
-	*m = DescribeReplicaUsageResponse{}
+	*m = DescribeReplicaUsageResponse{SpareBytes: -1}
 }
 
 // NewDescribeReplicaUsageResponse returns a DescribeReplicaUsageResponse with Kafka's defaults.
@@ -102,6 +125,9 @@ func (m *DescribeReplicaUsageResponse) encode(e *Encoder, version int16) {
 	if len(m.Disks) > 0 {
 		tags++
 	}
+	if m.SpareBytes != -1 {
+		tags++
+	}
 	e.UVarint(tags)
 	if len(m.Disks) > 0 {
 		at := e.beginTag(0)
@@ -109,6 +135,11 @@ func (m *DescribeReplicaUsageResponse) encode(e *Encoder, version int16) {
 		for i := range m.Disks {
 			m.Disks[i].encode(e, version)
 		}
+		e.endTag(at)
+	}
+	if m.SpareBytes != -1 {
+		at := e.beginTag(1)
+		e.Int64(m.SpareBytes)
 		e.endTag(at)
 	}
 }
@@ -120,11 +151,14 @@ func (m *DescribeReplicaUsageResponse) decode(d *Decoder, version int16) {
 	m.DeletesEarly = d.Bool()
 	m.Replicas = decodeStructs(d, m.Replicas, d.arrayLen(true, false, 38), version)
 	m.Disks = m.Disks[:0]
+	m.SpareBytes = -1
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
 		case tag == 0:
 			m.Disks = decodeStructs(d, m.Disks, d.arrayLen(true, false, 17), version)
+		case tag == 1:
+			m.SpareBytes = d.Int64()
 		default:
 			d.skipRest()
 		}

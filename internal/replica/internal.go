@@ -77,12 +77,6 @@ func (p *Partition) AppendInternal(b record.Batch, epoch record.LeaderEpoch, opt
 // MaxBatchBytes returns the topic's max.message.bytes.
 func (p *Partition) MaxBatchBytes() int { return p.config.Load().log.MaxMessageBytes }
 
-// SpaceCritical reports whether less than half of the reserve of the log's disk is free.
-func (p *Partition) SpaceCritical() bool {
-	log := p.Log()
-	return log != nil && log.Space().Critical()
-}
-
 // Bounds returns the log start and end offsets, or 0 and 0 if there is no log.
 func (p *Partition) Bounds() (start, end record.Offset) {
 	log := p.Log()

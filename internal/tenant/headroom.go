@@ -1,11 +1,6 @@
 package tenant
 
-import (
-	"math"
-	"time"
-
-	"github.com/travisjeffery/jocko/internal/protocol"
-)
+import "math"
 
 // Remaining returns the bytes by which the tenant's state may grow within its share. It is negative if the state exceeds
 // the share.
@@ -53,35 +48,4 @@ func (a *Account) RenewHeadroom() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.fullAt = 0
-}
-
-const (
-	// reserveWriteRate is in bytes per second. It allows about 500 offsets per second, and makes the last 256 MiB of a
-	// disk last for two hours.
-	reserveWriteRate = 32 << 10
-	// reserveWriteBurst is how far a tenant's writes may be ahead of that rate. It covers a commit interval.
-	reserveWriteBurst = 5 * time.Second
-)
-
-// AdmitReserveWrite counts n bytes that a coordinator is about to write for the tenant to a disk that is almost out of
-// space. If the tenant's earlier writes were too fast, it counts nothing, reports the rejection and returns
-// COORDINATOR_NOT_AVAILABLE, which clients retry.
-func (a *Account) AdmitReserveWrite(n int) error {
-	if a == nil || a.countReserveWrite(n) {
-		return nil
-	}
-	return a.Reject(DiskReserve, protocol.Reject(protocol.ErrCoordinatorNotAvailable,
-		"The coordinator's disk is almost out of space, so each principal's writes are limited."))
-}
-
-func (a *Account) countReserveWrite(n int) (admitted bool) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	now := time.Now()
-	ahead := max(a.writesPaidAt.Sub(now), 0)
-	if ahead > reserveWriteBurst {
-		return false
-	}
-	a.writesPaidAt = now.Add(ahead + time.Duration(n)*time.Second/reserveWriteRate)
-	return true
 }

@@ -14,7 +14,6 @@ import (
 	"maps"
 	"sync"
 	"sync/atomic"
-	"time"
 	"weak"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -25,19 +24,19 @@ type Limit int8
 
 // The limits.
 const (
-	RequestMemory Limit = iota // memory of requests and responses in flight
-	RequestSize                // size or number of entries of one request, or its format
-	DiskReserve                // rate of coordinator writes to a disk that is almost out of space
-	ClientState                // memory of the state that outlives requests
-	Connections                // connection slots
-	PatternSize                // compiled size of a regular expression
+	RequestMemory     Limit = iota // memory of requests and responses in flight
+	RequestSize                    // size or number of entries of one request, or its format
+	CoordinatorWrites              // rate of writes to the coordinators' topics
+	ClientState                    // memory of the state that outlives requests
+	Connections                    // connection slots
+	PatternSize                    // compiled size of a regular expression
 	NumLimits
 )
 
 // String returns the limit's name in metrics and in the audit log.
 func (l Limit) String() string {
 	return [NumLimits]string{
-		"request_memory", "request_size", "disk_reserve", "client_state", "connections", "pattern_size",
+		"request_memory", "request_size", "coordinator_writes", "client_state", "connections", "pattern_size",
 	}[l]
 }
 
@@ -116,8 +115,7 @@ type Account struct {
 	state int64
 	// fullAt is the state at which the tenant began to use its headroom, or 0 if it is within its share.
 	fullAt int64
-	// writesPaidAt is when the tenant's writes to a disk's reserve will have been spread out at reserveWriteRate.
-	writesPaidAt time.Time
+	writes writeBucket
 }
 
 // Principal returns the tenant's name as Type:name, or "" for a trusted principal.

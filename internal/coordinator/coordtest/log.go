@@ -4,6 +4,7 @@ package coordtest
 
 import (
 	"fmt"
+	"math"
 	"sync"
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
@@ -272,5 +273,5 @@ func (l *Log) Unwatch(w *replica.Watch) {
 	}
 }
 
-// SpaceCritical implements coordinator.Log. The log has no disk.
-func (l *Log) SpaceCritical() bool { return false }
+// SpareBytes implements coordinator.Log. The log has no disk.
+func (l *Log) SpareBytes() int64 { return math.MaxInt64 }

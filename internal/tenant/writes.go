@@ -1,0 +1,93 @@
+package tenant
+
+import (
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+const (
+	// spareLifetime is how long a disk's spare bytes would last at a tenant's write rate. The rate falls with them, so
+	// the tenant takes 40% in the 15 minutes for which a transaction can stop compaction by default.
+	spareLifetime = 30 * time.Minute
+	// minWriteRate is in bytes per second. It lets a tenant commit a few offsets per second for as long as a disk can.
+	minWriteRate = 1 << 10
+
+	// writeBurst is how far a tenant's writes may be ahead of its rate without a delay.
+	writeBurst = 30 * time.Second
+	// maxWriteDelay is below the shortest session timeout, because a heartbeat can be queued behind a delayed response.
+	maxWriteDelay = 3 * time.Second
+	// maxWriteCost limits one write to about an eighth of the spare bytes.
+	maxWriteCost = 4 * time.Minute
+)
+
+// WriteRate returns the bytes per second that coordinators may write for one tenant to disks with the given spare bytes.
+func WriteRate(spareBytes int64) int64 {
+	return max(spareBytes/int64(spareLifetime/time.Second), minWriteRate)
+}
+
+// writeBucket is a token bucket whose tokens are time (the generic cell rate algorithm), so that writes at different
+// rates can share it.
+type writeBucket struct {
+	paidAt time.Time // when the writes so far will have been spread out at their rates
+	pinned bool      // a timer refers to the account
+}
+
+func writeCost(bytes int, rate int64) time.Duration {
+	return time.Duration(bytes) * time.Second / time.Duration(rate)
+}
+
+// AdmitWrite counts bytes that a coordinator is about to write for the tenant, at a rate from WriteRate. If the tenant's
+// earlier writes are too far ahead of their rates, or this one is too large for the space that is left, it counts nothing,
+// reports the rejection and returns COORDINATOR_NOT_AVAILABLE, which clients retry.
+func (a *Account) AdmitWrite(bytes int, rate int64) error {
+	if a == nil {
+		return nil
+	}
+	cost := writeCost(bytes, rate)
+	a.mu.Lock()
+	admitted := cost <= maxWriteCost && time.Until(a.writes.paidAt) <= writeBurst+maxWriteDelay
+	if admitted {
+		a.addWriteCostLocked(cost)
+	}
+	a.mu.Unlock()
+	if admitted {
+		return nil
+	}
+	return a.Reject(CoordinatorWrites, protocol.Reject(protocol.ErrCoordinatorNotAvailable,
+		"The principal writes offsets, group, transaction or share state too fast for the free disk space."))
+}
+
+// CountWrite counts bytes that were written without AdmitWrite, or returns bytes that were admitted but not written if
+// they are negative. The result is how long to delay the response, which slows a client down before it is rejected.
+func (a *Account) CountWrite(bytes int, rate int64) time.Duration {
+	if a == nil {
+		return 0
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	ahead := a.addWriteCostLocked(writeCost(bytes, rate))
+	return min(max(ahead-writeBurst, 0), maxWriteDelay)
+}
+
+// addWriteCostLocked returns how far the tenant is ahead of its rate afterwards.
+func (a *Account) addWriteCostLocked(cost time.Duration) time.Duration {
+	now := time.Now()
+	ahead := max(a.writes.paidAt.Sub(now), 0) + cost
+	ahead = min(ahead, writeBurst+maxWriteDelay+maxWriteCost)
+	a.writes.paidAt = now.Add(ahead)
+	if ahead > time.Second && !a.writes.pinned {
+		a.writes.pinned = true
+		time.AfterFunc(ahead, a.unpin)
+	}
+	return ahead
+}
+
+// unpin lets the ledger drop an unused account once its writes are paid for. Before that, a tenant could get a new burst
+// by deleting its state and reconnecting.
+func (a *Account) unpin() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.writes.pinned = false
+	a.addWriteCostLocked(0)
+}
