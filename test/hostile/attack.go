@@ -23,6 +23,8 @@ const (
 	// Churn is a pipeline of requests that each name a new group, transactional ID, producer or topic, or a new
 	// member or other entry within one group or transactional ID.
 	Churn Kind = "churn"
+	// Wide is a Churn of groups that name a topic with many partitions, for each of which the broker may create state.
+	Wide Kind = "wide"
 	// Flood is many connections that pipeline requests with long lists and the longest waits, and never read.
 	Flood Kind = "flood"
 )
@@ -126,6 +128,10 @@ func (t *Target) Attacks(api API, entries int) []Attack {
 		})
 		if version == api.Max {
 			add(Flood, "small requests", shape{maxWaits: true, null: true}, 100, 20)
+			namesTopic := func(at path) bool { return strings.Contains(at, "Topic") }
+			if slices.ContainsFunc(strs, isGroupOrTransactionalID) && slices.ContainsFunc(strs, namesTopic) {
+				add(Wide, "topic", shape{wide: true}, 1, entries/20)
+			}
 			within := func(name string, s shape) {
 				if slices.ContainsFunc(strs, isGroupOrTransactionalID) {
 					s.sameID = true

@@ -75,6 +75,20 @@ func TestHostileTenant(t *testing.T) {
 	}
 }
 
+// TestHostileTenantWithWideTopic runs each Wide attack on a broker of its own, because it needs an unused share.
+func TestHostileTenantWithWideTopic(t *testing.T) {
+	tier.Integration(t)
+	first := startBroker(t)
+	first.stop()
+	for _, api := range first.apis {
+		for _, a := range first.users["mallory"].Attacks(api, entries) {
+			if a.Kind == hostile.Wide {
+				t.Run(api.Key.String(), func(t *testing.T) { startBroker(t).check("mallory", a) })
+			}
+		}
+	}
+}
+
 // TestHostileTenantSample is the part of TestHostileTenant that fits in the unit tier: a short list for every API, all
 // costly patterns, and one oversized request. It leaves out CPU time, which the race detector multiplies.
 func TestHostileTenantSample(t *testing.T) {
@@ -264,11 +278,11 @@ func (b *broker) check(user string, a hostile.Attack) {
 		if grown := measureHeap() - before; grown > maxRequestHeap {
 			b.t.Errorf("%s: the heap grew by %d MiB, want at most %d", name, grown/mib, maxRequestHeap/mib)
 		}
-	case hostile.Churn:
+	case hostile.Churn, hostile.Wide:
 		limit := max(b.readLargestState(), stateShare) + stateSlack
 		b.measure(user, a).Close()
 		b.checkBystander(name)
-		awaitIdle()
+		awaitBackgroundWork()
 		if state := b.readLargestState(); state > limit {
 			b.t.Errorf("%s: the tenant holds %d KiB of state, want at most %d", name, state>>10, limit>>10)
 		}
@@ -333,6 +347,19 @@ func awaitIdle() {
 		before := readAllocated()
 		time.Sleep(20 * time.Millisecond)
 		if readAllocated()-before < 64<<10 {
+			return
+		}
+	}
+}
+
+// awaitBackgroundWork waits until the broker has also finished what it does after it has responded. That work pauses
+// for the disk and between retries, so one idle moment does not show its end.
+func awaitBackgroundWork() {
+	const idleTime = 200 * time.Millisecond
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
+		before := readAllocated()
+		time.Sleep(idleTime)
+		if readAllocated()-before < 256<<10 {
 			return
 		}
 	}
