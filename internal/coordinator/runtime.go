@@ -186,12 +186,15 @@ func newShard(o *Options, index int32, epoch record.LeaderEpoch, log Log) *Shard
 
 // Shard returns the shard that owns key. It returns NOT_COORDINATOR if another broker leads the partition or, as in
 // Kafka, if the topic does not exist.
-func (r *Runtime) Shard(key string) (*Shard, error) {
+func (r *Runtime) Shard(key string) (*Shard, error) { return r.ByHash(KeyHash(0).Add(key)) }
+
+// ByHash is like Shard for the hash of a key.
+func (r *Runtime) ByHash(h KeyHash) (*Shard, error) {
 	t := r.options.Store.Image().Topic(r.options.Topic)
 	if t == nil {
 		return nil, protocol.ErrNotCoordinator
 	}
-	return r.ByPartition(PartitionFor(key, len(t.Partitions)))
+	return r.ByPartition(h.Partition(len(t.Partitions)))
 }
 
 // ByPartition returns the shard of a partition, or NOT_COORDINATOR.
@@ -247,13 +250,26 @@ func (r *Runtime) Loads() Loads {
 	return l
 }
 
-// PartitionFor returns which of an internal topic's n partitions owns a group ID or transactional ID. It uses the
-// absolute value of Java's String.hashCode, with MinInt32 mapped to 0.
-func PartitionFor(key string, n int) int32 {
-	var h int32
-	for _, c := range utf16.Encode([]rune(key)) {
-		h = h*31 + int32(c)
+// PartitionFor returns which of an internal topic's n partitions owns a group ID or transactional ID.
+func PartitionFor(key string, n int) int32 { return KeyHash(0).Add(key).Partition(n) }
+
+// A KeyHash is Java's String.hashCode of a key. The zero value is the hash of the empty key.
+type KeyHash int32
+
+// Add returns the hash of the key with s appended.
+func (h KeyHash) Add(s string) KeyHash {
+	var buf [2]uint16
+	for _, r := range s {
+		for _, unit := range utf16.AppendRune(buf[:0], r) {
+			h = h*31 + KeyHash(unit)
+		}
 	}
+	return h
+}
+
+// Partition returns which of n partitions owns the key. As in Kafka, it uses the absolute value of the hash, with
+// MinInt32 mapped to 0.
+func (h KeyHash) Partition(n int) int32 {
 	switch {
 	case h == math.MinInt32:
 		h = 0

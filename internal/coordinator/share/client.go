@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/rpc"
@@ -75,8 +74,9 @@ func (c *Client) sendOnce(ctx context.Context, entries []*Entry, api codec) (ret
 		return entries
 	}
 	routes := make(map[route][]*Entry)
+	var hasher keyHasher
 	for _, e := range entries {
-		index := coordinator.PartitionFor(e.Key.String(), len(topic.Partitions))
+		index := hasher.hash(e.Key).Partition(len(topic.Partitions))
 		r := route{e.Group, topic.Partitions[index].Leader}
 		routes[r] = append(routes[r], e)
 	}

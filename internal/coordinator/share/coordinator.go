@@ -92,14 +92,15 @@ const maxConcurrentOperations = 256
 // runAll runs the entries concurrently, so that they share appends and wait for replication together.
 func (c *Coordinator) runAll(ctx context.Context, entries []Entry, op operation) {
 	if len(entries) == 1 {
-		c.runEntry(ctx, &entries[0], op)
+		c.runEntry(ctx, &entries[0], new(keyHasher), op)
 		return
 	}
 	var wg sync.WaitGroup
 	for first := range min(len(entries), maxConcurrentOperations) {
 		wg.Go(func() {
+			var hasher keyHasher
 			for i := first; i < len(entries); i += maxConcurrentOperations {
-				c.runEntry(ctx, &entries[i], op)
+				c.runEntry(ctx, &entries[i], &hasher, op)
 			}
 		})
 	}
@@ -108,9 +109,9 @@ func (c *Coordinator) runAll(ctx context.Context, entries []Entry, op operation)
 
 // runEntry runs one entry on its shard and stores the result in it. After an error, DeliveryCompleteCount is -1, which
 // means unknown.
-func (c *Coordinator) runEntry(ctx context.Context, e *Entry, op operation) {
+func (c *Coordinator) runEntry(ctx context.Context, e *Entry, hasher *keyHasher, op operation) {
 	key, args := e.Key, *e // the operation may outlive ctx
-	sh, err := c.Shard(key.String())
+	sh, err := c.ByHash(hasher.hash(key))
 	if err != nil {
 		e.State = State{DeliveryCompleteCount: -1}
 		e.Err = err

@@ -11,6 +11,7 @@ import (
 	"cmp"
 	"strconv"
 
+	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -39,8 +40,25 @@ type Key struct {
 
 // String returns "group:topic-id:partition", which is the key's form in FindCoordinator and selects its partition of
 // Topic.
-func (k Key) String() string {
-	return k.Group + ":" + k.TopicID.String() + ":" + strconv.Itoa(int(k.Partition))
+func (k Key) String() string { return k.Group + k.suffix() }
+
+func (k Key) suffix() string { return ":" + k.TopicID.String() + ":" + strconv.Itoa(int(k.Partition)) }
+
+// A keyHasher hashes the String of keys. It remembers the last group, because one request can have an ID of 32 KiB and
+// thousands of partitions. The zero value is ready to use.
+type keyHasher struct {
+	group     string
+	groupHash coordinator.KeyHash
+}
+
+func (h *keyHasher) hash(k Key) coordinator.KeyHash { return h.hashGroup(k.Group).Add(k.suffix()) }
+
+func (h *keyHasher) hashGroup(group string) coordinator.KeyHash {
+	if group != h.group {
+		h.group = group
+		h.groupHash = coordinator.KeyHash(0).Add(group)
+	}
+	return h.groupHash
 }
 
 // The delivery states of a record, as stored.

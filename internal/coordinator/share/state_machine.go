@@ -22,6 +22,7 @@ type stateMachine struct {
 	pruned  record.Offset // the log start offset that prune last set; 0 after a load
 
 	deletions map[Key]deletion // of keys that are not in states
+	hasher    keyHasher
 }
 
 // A deletion is remembered for deletionRetention, so that a delayed initialization does not create the state again.
@@ -284,7 +285,7 @@ func (m *stateMachine) isFromFormerCoordinator(e *Entry) bool {
 	if t == nil || e.CoordinatorEpoch < 0 {
 		return false
 	}
-	return int32(t.Partitions[coordinator.PartitionFor(e.Group, len(t.Partitions))].LeaderEpoch) > e.CoordinatorEpoch
+	return int32(t.Partitions[m.hasher.hashGroup(e.Group).Partition(len(t.Partitions))].LeaderEpoch) > e.CoordinatorEpoch
 }
 
 // isFromFormerLeader reports whether this node's metadata has a later leader of the topic partition than the sender.
