@@ -47,6 +47,7 @@ func (b *Broker) createPermittedTopics(ctx context.Context, rq *Request, m *prot
 	denied = append(denied, b.filterThrottledCreates(rq, m, &budget)...)
 	resp := &protocol.CreateTopicsResponse{}
 	if len(m.Topics) > 0 || len(denied) == 0 {
+		m.Owner, m.OwnerLimitBytes = rq.owner()
 		resp = b.Controller.CreateTopics(ctx, m)
 	}
 	for i := range resp.Topics {
@@ -119,14 +120,14 @@ func (b *Broker) filterThrottledCreates(rq *Request, m *protocol.CreateTopicsReq
 			throttled = append(throttled, failedCreate(t.Name, protocol.ErrThrottlingQuotaExceeded))
 			return true
 		}
-		configBytes := 0
+		var configBytes int64
 		for _, c := range t.Configs {
 			configBytes += estimateConfig(c.Name, c.Value)
 		}
 		if t.NumPartitions == -1 && len(t.Assignments) == 0 {
 			partitions = config.NumPartitions.In(b.config(rq))
 		}
-		err := b.owned.claim(rq.account, topicResource(t.Name), partitions, configBytes)
+		err := b.owned.claim(rq, topicResource(t.Name), partitions, configBytes)
 		if err != nil {
 			budget.refundRejected(t.Name, protocol.CodeOf(err))
 			throttled = append(throttled, failedCreate(t.Name, err))

@@ -31,7 +31,7 @@ func (b *Broker) alterConfigs(ctx context.Context, rq *Request,
 			err = b.checkTLSChange(rq, r.ResourceType, r.ResourceName, next)
 		}
 		if err == nil && !m.ValidateOnly {
-			size := 0
+			var size int64
 			for _, c := range r.Configs {
 				size += estimateConfig(c.Name, c.Value)
 			}
@@ -49,6 +49,7 @@ func (b *Broker) alterConfigs(ctx context.Context, rq *Request,
 	if len(denied) > 0 && len(m.Resources) == 0 {
 		return &protocol.AlterConfigsResponse{Responses: denied}
 	}
+	m.Owner, m.OwnerLimitBytes = rq.owner()
 	resp := b.Controller.AlterConfigs(ctx, m)
 	b.awaitCordon(ctx, rq)
 	resp.Responses = append(resp.Responses, denied...)
@@ -65,11 +66,11 @@ func (b *Broker) validateBrokerConfigs(rq *Request, m protocol.Message) (map[met
 }
 
 // claimConfigs charges the client for setting size bytes of the configs of a topic or a group.
-func (b *Broker) claimConfigs(rq *Request, resourceType int8, name string, size int) error {
+func (b *Broker) claimConfigs(rq *Request, resourceType int8, name string, size int64) error {
 	if size == 0 || resourceType != metadata.TopicResource && resourceType != metadata.GroupResource {
 		return nil
 	}
-	return b.owned.claim(rq.account, metadata.Resource{Type: resourceType, Name: name}, 0, size)
+	return b.owned.claim(rq, metadata.Resource{Type: resourceType, Name: name}, 0, size)
 }
 
 // checkTargetBroker rejects changes to another broker's configs or loggers, as Kafka does. Only that broker can

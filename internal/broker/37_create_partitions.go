@@ -44,7 +44,7 @@ func (b *Broker) createPartitions(ctx context.Context, rq *Request,
 		added := int(t.Count) - len(topic.Partitions)
 		err := error(protocol.ErrThrottlingQuotaExceeded)
 		if budget.admit(t.Name, added) {
-			if err = b.owned.claim(rq.account, topicResource(t.Name), added, 0); err == nil {
+			if err = b.owned.claim(rq, topicResource(t.Name), added, 0); err == nil {
 				return false
 			}
 			budget.refundRejected(t.Name, protocol.CodeOf(err))
@@ -58,6 +58,7 @@ func (b *Broker) createPartitions(ctx context.Context, rq *Request,
 	if len(denied) > 0 && len(m.Topics) == 0 {
 		return &protocol.CreatePartitionsResponse{Results: denied}
 	}
+	m.Owner, m.OwnerLimitBytes = rq.owner()
 	resp := b.Controller.CreatePartitions(ctx, m)
 	for i := range resp.Results {
 		budget.refundRejected(resp.Results[i].Name, resp.Results[i].ErrorCode)

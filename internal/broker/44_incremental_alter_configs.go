@@ -29,7 +29,7 @@ func (b *Broker) incrementalAlterConfigs(ctx context.Context, rq *Request,
 			err = b.checkTLSChange(rq, r.ResourceType, r.ResourceName, next)
 		}
 		if err == nil && !m.ValidateOnly {
-			size := 0
+			var size int64
 			for _, c := range r.Configs {
 				size += estimateConfig(c.Name, c.Value)
 			}
@@ -47,6 +47,7 @@ func (b *Broker) incrementalAlterConfigs(ctx context.Context, rq *Request,
 	if len(denied) > 0 && len(m.Resources) == 0 {
 		return &protocol.IncrementalAlterConfigsResponse{Responses: denied}
 	}
+	m.Owner, m.OwnerLimitBytes = rq.owner()
 	resp := b.Controller.IncrementalAlterConfigs(ctx, m)
 	b.awaitCordon(ctx, rq)
 	resp.Responses = append(resp.Responses, denied...)

@@ -116,8 +116,7 @@ func New(o Options) *Broker {
 		rackAware: config.ReplicaSelectorClass.In(cfg) == config.RackAware,
 	}
 	b.audit = cmp.Or(o.Audit, slog.New(slog.DiscardHandler))
-	b.owned.image = b.image
-	b.owned.charges = make(map[metadata.Resource]map[*tenant.Account]*metadataCharge)
+	b.owned.init(b.image, o.Tenants)
 	b.configure(cfg)
 	if o.Telemetry != nil {
 		b.telemetry = &telemetry{

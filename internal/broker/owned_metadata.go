@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -10,25 +11,34 @@ import (
 	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
-// Estimates of the memory that metadata needs on a broker, in bytes.
-const (
-	resourceCost  = 512
-	configCost    = 128
-	partitionCost = 512  // in the image
-	replicaCost   = 4096 // on the brokers that have a replica
-)
-
-// claimLifetime is how long a change is charged before the image must show it. Its response proves nothing, because a
+// claimLifetime is how long a local charge is held before the image must show it. Its response proves nothing, because a
 // change can take effect after a timeout that the client chose.
 const claimLifetime = time.Minute
 
-// ownedMetadata charges topics and configs to the tenants that created them through this broker. The metadata does not
-// record owners, so a restart forgets the charges.
+// ownedMetadata charges topics and configs to the owners that the metadata names (decision 0057). Until the cluster
+// records owners, it charges the tenants whose requests this broker forwarded, and a restart forgets those local charges.
 type ownedMetadata struct {
-	image func() *metadata.Image
+	image   func() *metadata.Image
+	tenants *tenant.Ledger
 
 	mu      sync.Mutex
-	charges map[metadata.Resource]map[*tenant.Account]*metadataCharge
+	owners  map[string]ownerCharge                                    // by principal
+	charges map[metadata.Resource]map[*tenant.Account]*metadataCharge // local
+}
+
+// An ownerCharge is what has been charged for metadata.Image.OwnedBytes. It keeps the account alive.
+type ownerCharge struct {
+	account *tenant.Account
+	bytes   int64
+}
+
+// init charges the owners in the current image.
+func (o *ownedMetadata) init(image func() *metadata.Image, tenants *tenant.Ledger) {
+	o.image = image
+	o.tenants = tenants
+	o.owners = make(map[string]ownerCharge)
+	o.charges = make(map[metadata.Resource]map[*tenant.Account]*metadataCharge)
+	o.apply(image(), &metadata.Delta{ChangedOwners: slices.Collect(image().OwningPrincipals())})
 }
 
 type metadataCharge struct {
@@ -36,15 +46,22 @@ type metadataCharge struct {
 	pending int64 // the part of bytes that was claimed within claimLifetime
 }
 
-// claim charges a tenant for adding partitions and configs to a resource. It fails like tenant.Account.Reserve.
-func (o *ownedMetadata) claim(a *tenant.Account, r metadata.Resource, partitions, configBytes int) error {
+// claim charges a request's tenant for adding partitions and configs to a resource. It fails like
+// tenant.Account.Reserve.
+func (o *ownedMetadata) claim(rq *Request, r metadata.Resource, partitions int, configBytes int64) error {
+	a := rq.account
 	if a == nil {
 		return nil
 	}
 	partitions = min(max(partitions, 0), controller.MaxRecordsPerRequest) // the controller rejects more
-	n := estimateResource(o.image(), r, partitions, configBytes)
+	// The controller has not placed the replicas yet, so one broker may get them all.
+	n := metadata.EstimateResource(r, a.Principal()) + metadata.EstimatePartitions(partitions, partitions) + configBytes
 	if err := a.Reserve(n); err != nil {
 		return err
+	}
+	if controller.RecordsOwners(o.image()) { // the controller bounds a change that takes effect after its request has ended
+		rq.memory.claimed += n
+		return nil
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -66,17 +83,38 @@ func (o *ownedMetadata) claim(a *tenant.Account, r metadata.Resource, partitions
 	return nil
 }
 
-// ClaimTopic charges a tenant for a topic with the default number of partitions that the broker is about to create on its
-// behalf. It fails like tenant.Account.Reserve.
+// ClaimTopic admits a topic with the default number of partitions that the broker is about to create on a tenant's behalf.
+// The request for it must name the tenant as its Owner. It fails like tenant.Account.Reserve.
 func (b *Broker) ClaimTopic(a *tenant.Account, name string) error {
-	rq := &Request{Image: b.image()}
-	return b.owned.claim(a, topicResource(name), config.NumPartitions.In(b.config(rq)), 0)
+	rq := &Request{Image: b.image(), account: a}
+	defer rq.releaseClaims()
+	return b.owned.claim(rq, topicResource(name), config.NumPartitions.In(b.config(rq)), 0)
 }
 
-// apply releases the charges for what a metadata change has removed.
+// releaseClaims releases what claim has charged for the duration of the request.
+func (rq *Request) releaseClaims() {
+	rq.account.Release(rq.memory.claimed)
+	rq.memory.claimed = 0
+}
+
+// owner returns the values of the fields Owner and OwnerLimitBytes for a request to the controller. A handler must
+// always set them, because a client can send them too.
+func (rq *Request) owner() (principal string, limit int64) {
+	return rq.account.Principal(), rq.account.Share()
+}
+
+// apply updates the charges after a metadata change.
 func (o *ownedMetadata) apply(next *metadata.Image, delta *metadata.Delta) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	for _, principal := range delta.ChangedOwners {
+		c := ownerCharge{o.tenants.Account(principal), next.OwnedBytes(principal)}
+		c.account.Charge(c.bytes - o.owners[principal].bytes)
+		o.owners[principal] = c
+		if c.bytes == 0 {
+			delete(o.owners, principal)
+		}
+	}
 	for _, t := range delta.DeletedTopics {
 		o.settleLocked(next, topicResource(t.Name))
 	}
@@ -85,23 +123,23 @@ func (o *ownedMetadata) apply(next *metadata.Image, delta *metadata.Delta) {
 	}
 }
 
-// settleLocked lowers the charges for a resource to what it needs in img.
+// settleLocked lowers the local charges for a resource to what it needs in img.
 func (o *ownedMetadata) settleLocked(img *metadata.Image, r metadata.Resource) {
 	if o.charges[r] == nil {
 		return
 	}
-	partitions, configBytes := 0, 0
+	var contents int64
 	if t := img.Topic(r.Name); t != nil && r.Type == metadata.TopicResource {
-		partitions = len(t.Partitions)
+		contents = metadata.EstimatePartitions(len(t.Partitions), t.MostReplicas())
 	}
 	for name, value := range img.Config(r) {
-		configBytes += estimateConfig(name, &value)
-	}
-	var actual int64
-	if partitions+configBytes > 0 {
-		actual = estimateResource(img, r, partitions, configBytes)
+		contents += metadata.EstimateConfig(name, value)
 	}
 	for a, c := range o.charges[r] {
+		var actual int64
+		if contents > 0 {
+			actual = metadata.EstimateResource(r, a.Principal()) + contents
+		}
 		excess := max(c.bytes-c.pending-actual, 0)
 		a.Release(excess)
 		c.bytes -= excess
@@ -118,16 +156,9 @@ func topicResource(name string) metadata.Resource {
 	return metadata.Resource{Type: metadata.TopicResource, Name: name}
 }
 
-// estimateResource assumes three replicas, spread over all brokers.
-func estimateResource(img *metadata.Image, r metadata.Resource, partitions, configBytes int) int64 {
-	const replicas = 3
-	perPartition := partitionCost + replicaCost*replicas/max(img.RemainingBrokerCount(), replicas)
-	return int64(resourceCost + len(r.Name) + partitions*perPartition + configBytes)
-}
-
-func estimateConfig(name string, value *string) int {
+func estimateConfig(name string, value *string) int64 {
 	if value == nil {
 		return 0
 	}
-	return configCost + len(name) + len(*value)
+	return metadata.EstimateConfig(name, *value)
 }

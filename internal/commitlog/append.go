@@ -287,9 +287,9 @@ func (p *appender) writeLocked(l *Log, buf []byte, a *Appended) error {
 		}
 		now = l.env.nowMs()
 	}
-	roll := l.space.policy.RollBytes
-	if (roll > 0 && s.size > roll-int64(len(buf)) ||
-		s.shouldRoll(l.cfg, int64(len(buf)), a.Last, a.MaxTimestamp, now)) &&
+	n, roll := int64(len(buf)), l.space.policy.RollBytes
+	if (roll > 0 && s.size > roll-n ||
+		s.shouldRoll(l.cfg, n, a.Last, a.MaxTimestamp, now) && !l.postponeRollLocked(s, n, a.Last)) &&
 		(s.size > 0 || !s.fits(a.Last)) {
 		s = l.rollLocked(a.First)
 	}

@@ -216,6 +216,7 @@ func (l *Log) retireFlushLocked() (dir *logDir, logPath string) {
 	l.mu.Lock()
 	l.err = errDeleted
 	l.producerCharges.settle(new(producerState))
+	l.chargeSegmentsLocked()
 	segments := l.segments
 	dir = l.dir
 	logPath = l.path

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // flushKind is the set of flushes requested for a log.
@@ -230,13 +231,18 @@ type Owner struct {
 	Retained func()              // retention advanced the log start offset
 	// CatchingUp reports whether a replica is catching up. The cleaner then keeps expired tombstones and markers.
 	CatchingUp func() bool
+	// Account is charged for the log's small segments. If it is nil, they have no limit.
+	Account *tenant.Account
 }
 
 // SetOwner replaces the log's owner.
 func (l *Log) SetOwner(o Owner) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.watch.owner.Account.Release(l.segmentCharge.bytes())
+	l.segmentCharge = segmentCharge{}
 	l.watch.owner = o
+	l.chargeSegmentsLocked()
 }
 
 // flushWatch holds the subscribers to a log's flushed offset. It is guarded by Log.mu.

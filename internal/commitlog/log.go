@@ -35,6 +35,7 @@ type Log struct {
 	epochs          epochs.Cache
 	producers       producerState
 	producerCharges producerCharges
+	segmentCharge   segmentCharge
 	err             error // non-nil if the log is offline or deleted
 	truncating      bool  // a truncation is in progress, so offsets and files disagree
 	hasLinks        bool  // some of the log's files are symlinks
@@ -352,6 +353,7 @@ func (l *Log) setSegmentsLocked(s segmentList) {
 		l.generation.Add(1)
 	}
 	l.segments = s
+	l.chargeSegmentsLocked()
 }
 
 // setEndLocked moves the log end offset.
@@ -366,6 +368,7 @@ func (l *Log) setEndLocked(o record.Offset) {
 func (l *Log) failLocked(err error) {
 	if l.err == nil {
 		l.err = err
+		l.chargeSegmentsLocked()
 		l.producerCharges.settle(new(producerState))
 		l.generation.Add(1)
 		l.env.counters.CorruptLogs.Add(1)

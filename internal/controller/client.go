@@ -79,6 +79,8 @@ func send[R protocol.Message](ctx context.Context, c *Client, m protocol.Message
 		return resp.Message.(R), nil
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return zero, protocol.ErrRequestTimedOut
+	case errors.Is(err, protocol.ErrPolicyViolation): // from withOwnership
+		return zero, sender.Reject(tenant.ClientState, err)
 	}
 	return zero, err
 }

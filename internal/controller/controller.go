@@ -223,11 +223,11 @@ func submitTo[R any](ctx context.Context, t *activeController, queue chan<- *ope
 
 // Register registers the controller's RPC handlers.
 func (c *Controller) Register(h rpc.Handlers) {
-	handle(c, h, c.decideCreateTopics)
+	handleOwned(c, h, c.decideCreateTopics)
 	handle(c, h, deleteTopics)
-	handle(c, h, c.decideCreatePartitions)
-	handle(c, h, c.decideAlterConfigs)
-	handle(c, h, c.decideIncrementalAlterConfigs)
+	handleOwned(c, h, c.decideCreatePartitions)
+	handleOwned(c, h, c.decideAlterConfigs)
+	handleOwned(c, h, c.decideIncrementalAlterConfigs)
 	handle(c, h, c.decideUpdateFeatures)
 	handle(c, h, decideUnregisterBroker)
 	handle(c, h, alterCredentials)

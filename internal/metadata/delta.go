@@ -20,6 +20,7 @@ type Delta struct {
 
 	ChangedBrokers []BrokerID
 	ChangedConfigs []Resource
+	ChangedOwners  []string // principals whose Image.OwnedBytes may have changed
 	Features       bool
 	Nodes          bool // cluster members or their addresses changed
 	SecurityDelta
@@ -28,7 +29,8 @@ type Delta struct {
 // Empty reports whether nothing changed.
 func (d *Delta) Empty() bool {
 	return len(d.DeletedTopics) == 0 && len(d.ChangedTopics) == 0 && len(d.ChangedBrokers) == 0 &&
-		len(d.ChangedConfigs) == 0 && !d.Features && !d.Nodes && d.SecurityDelta == SecurityDelta{}
+		len(d.ChangedConfigs) == 0 && len(d.ChangedOwners) == 0 && !d.Features && !d.Nodes &&
+		d.SecurityDelta == SecurityDelta{}
 }
 
 // touched collects what an Apply changed.
@@ -36,6 +38,7 @@ type touched struct {
 	topics   map[TopicID]*Topic // previous state; nil for new topics
 	brokers  map[BrokerID]bool
 	configs  map[Resource]bool
+	owners   map[string]bool
 	feature  bool
 	nodes    bool
 	security SecurityDelta
@@ -44,7 +47,7 @@ type touched struct {
 func newTouched() *touched {
 	return &touched{
 		topics: make(map[TopicID]*Topic), brokers: make(map[BrokerID]bool),
-		configs: make(map[Resource]bool),
+		configs: make(map[Resource]bool), owners: make(map[string]bool),
 	}
 }
 
@@ -71,6 +74,7 @@ func (t *touched) delta(next *Image) *Delta {
 	slices.SortFunc(d.DeletedTopics, compareTopics)
 	d.ChangedBrokers = slices.Sorted(maps.Keys(t.brokers))
 	d.ChangedConfigs = slices.SortedFunc(maps.Keys(t.configs), compareResources)
+	d.ChangedOwners = slices.Sorted(maps.Keys(t.owners))
 	return d
 }
 
@@ -113,6 +117,7 @@ func Diff(a, b *Image) *Delta {
 	}
 	diffBrokers(t, a, b)
 	diffConfigs(t, a, b)
+	diffOwners(t, a, b)
 	t.security = diffSecurity(a, b)
 	t.feature = a.featuresEpoch != b.featuresEpoch ||
 		!maps.Equal(maps.Collect(a.Features()), maps.Collect(b.Features()))

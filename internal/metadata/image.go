@@ -186,6 +186,7 @@ type Image struct {
 	loads          map[BrokerID]Load // immutable
 	security
 	intents
+	ownership
 }
 
 // Load counts the partitions assigned to a broker.
@@ -215,6 +216,7 @@ func Empty() *Image {
 		featuresEpoch: -1,
 		security:      emptySecurity(),
 		intents:       emptyIntents(),
+		ownership:     emptyOwnership(),
 	}
 }
 

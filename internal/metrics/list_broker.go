@@ -169,8 +169,8 @@ var (
 	ClientStateLimit = requests.gauge("jocko_client_state_limit_bytes", "",
 		"Limit on the state of all tenants: client.state.max.bytes.")
 	TenantRejections = requests.counter("jocko_tenant_rejections_total", "",
-		"Times a tenant exceeded a limit: request_memory, request_size, coordinator_writes, client_state, connections or pattern_size. "+
-			"The audit log names the tenant.", "limit")
+		"Times a tenant exceeded a limit: request_memory, request_size, coordinator_writes, client_state, connections, "+
+			"pattern_size or small_segments. The audit log names the tenant.", "limit")
 	PurgatoryRequests = requests.gauge("jocko_purgatory_requests",
 		"kafka.server:type=DelayedOperationPurgatory,name=PurgatorySize,delayedOperation=*",
 		"Delayed requests: Produce waiting for the high watermark, or Fetch waiting for records.",

@@ -174,10 +174,12 @@ func (n *Node) openMetadata(comps *components, found raft.Inspection) error {
 // build creates the components that follow the metadata. Replicas follow it only after registration.
 func (n *Node) build(comps *components) {
 	logger := n.env.Logger
+	n.tenants = n.newTenantLedger()
 	options := replica.Options{
 		Store: n.store, Dirs: n.dirs, Broker: n.brokerConfig, Metrics: n.metrics, Logger: logger,
 		TailRing: bufferSize(n.env.Memory, 32, config.LogTailCacheBytes, n.static),
 		MaxLag:   config.ReplicaLagTimeMaxMs.In(n.static),
+		Tenants:  n.tenants, Unowned: n.unownedAccount(),
 	}
 	_, session := config.BrokerSession(n.static)
 	if n.peers != nil {
@@ -202,7 +204,6 @@ func (n *Node) build(comps *components) {
 	n.controllerClient = controller.NewClient(n.transport, n.store, n.raft.LeaderID, n.newID)
 	ids := controller.NewProducerIDs(n.controllerClient)
 	n.configure(nil, n.store.Image(), nil) // the coordinators read their configs from the result
-	n.tenants = n.newTenantLedger()
 	n.shares, n.shareState = n.newShareCoordinator()
 	n.groups = n.newGroups()
 	n.txns = n.newTransactions(ids)

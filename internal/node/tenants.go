@@ -26,3 +26,12 @@ func (n *Node) newTenantLedger() *tenant.Ledger {
 	})
 	return ledger
 }
+
+// unownedAccount returns the account that the partitions without an owner share, because tenants may write to them too.
+// It returns nil without an authorizer, when every client can delete those partitions anyway.
+func (n *Node) unownedAccount() *tenant.Account {
+	if n.authorizer == nil {
+		return nil
+	}
+	return n.tenants.Account("Topics:unowned")
+}

@@ -37,6 +37,8 @@ func NewMetadataRecord(recordType int16) Record {
 		return NewTopicIntentRecord()
 	case 105:
 		return NewRebalanceRecord()
+	case 106:
+		return NewOwnershipRecord()
 	case 3:
 		return NewPartitionRecord()
 	case 5:

@@ -36,6 +36,7 @@ var records = []func() body{
 	func() body { return protocol.NewBrokerIntentRecord() },
 	func() body { return protocol.NewTopicIntentRecord() },
 	func() body { return protocol.NewRebalanceRecord() },
+	func() body { return protocol.NewOwnershipRecord() },
 	func() body { return protocol.NewPartitionRecord() },
 	func() body { return protocol.NewPartitionChangeRecord() },
 	func() body { return protocol.NewClearElrRecord() },

@@ -188,7 +188,8 @@ func (p *Partition) lastStableLocked() record.Offset {
 // logOwner returns the callbacks for the partition's log.
 func logOwner(p *Partition) commitlog.Owner {
 	catchingUp := func() bool { return hasCatchingUpReplica(p) }
-	return commitlog.Owner{Flushed: p.onFlush, CatchingUp: catchingUp, Retained: func() {
+	account := p.replicas.segmentAccount(p)
+	return commitlog.Owner{Account: account, Flushed: p.onFlush, CatchingUp: catchingUp, Retained: func() {
 		// A follower joins the ISR only once its log start offset reaches the leader's, so it must learn the new
 		// offset even if nothing more is appended.
 		p.mu.Lock()

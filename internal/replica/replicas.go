@@ -15,6 +15,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica/isr"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // Replicas is the set of partitions that have a replica on this broker. Its Apply method is a metadata publisher.
@@ -35,6 +36,8 @@ type Replicas struct {
 	maxLag       time.Duration
 	onRoleChange func(*Partition)
 	onRetire     func(*commitlog.Log)
+	tenants      *tenant.Ledger
+	unowned      *tenant.Account
 
 	mu     sync.RWMutex
 	byName map[string]*topic
@@ -80,6 +83,10 @@ type Options struct {
 	// replacement, and must delete it once it is redundant. It must not block. If it is nil, such a log is deleted
 	// immediately.
 	OnRetire func(*commitlog.Log)
+	// Tenants holds the accounts of the partitions' owners, which are charged for small segments. Unowned is charged for
+	// the partitions without an owner. Either may be nil.
+	Tenants *tenant.Ledger
+	Unowned *tenant.Account
 }
 
 // New returns an empty set. The first Apply populates it.
@@ -87,7 +94,7 @@ func New(o Options) *Replicas {
 	r := &Replicas{
 		store: o.Store, dirs: o.Dirs, broker: o.Broker, metrics: o.Metrics, logger: o.Logger,
 		ring: &tailRing{budget: o.TailRing, expiryInterval: tailExpiryInterval}, lease: o.Lease, session: o.Session,
-		onRoleChange: o.OnRoleChange, onRetire: o.OnRetire, maxLag: o.MaxLag,
+		onRoleChange: o.OnRoleChange, onRetire: o.OnRetire, maxLag: o.MaxLag, tenants: o.Tenants, unowned: o.Unowned,
 		byName: make(map[string]*topic), byID: make(map[metadata.TopicID]*topic),
 	}
 	if r.onRoleChange == nil {
@@ -304,7 +311,7 @@ func (r *Replicas) cloneTopic(img *metadata.Image, mt *metadata.Topic) *topic {
 	}
 	if old == nil {
 		t.traffic = r.metrics.Topic(mt.Name)
-		t.config = newTopicConfig(r.topicLookup(img, mt.Name))
+		t.config = r.newTopicConfig(img, mt.Name)
 		return t
 	}
 	t.traffic = old.traffic
@@ -343,6 +350,17 @@ func (r *Replicas) topicLookup(img *metadata.Image, name string) config.Lookup {
 	}), Broker: r.broker(img)}
 }
 
+// segmentAccount returns the account that is charged for a partition's small segments, or nil.
+func (r *Replicas) segmentAccount(p *Partition) *tenant.Account {
+	if owner := r.store.Image().PartitionOwner(p.Topic, p.Index); owner != "" {
+		return r.tenants.Account(owner)
+	}
+	if metadata.IsInternal(p.Topic) { // the broker chooses the timestamps
+		return nil
+	}
+	return r.unowned
+}
+
 // AllLogsOpen reports whether every local partition has a log.
 func (r *Replicas) AllLogsOpen() bool {
 	allOpen := true
@@ -358,7 +376,7 @@ func (r *Replicas) AllLogsOpen() bool {
 func (r *Replicas) configure(img *metadata.Image, delta *metadata.Delta, dirMissing bool) {
 	for _, old := range r.affectedTopics(delta) {
 		t := *old
-		t.config = newTopicConfig(r.topicLookup(img, t.name))
+		t.config = r.newTopicConfig(img, t.name)
 		r.put(&t)
 		for i, p := range t.partitions {
 			if p != nil {

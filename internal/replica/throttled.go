@@ -8,19 +8,16 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 )
 
-// throttledReplicas is the set of a topic's replicas to which a replication throttle applies.
+// throttledReplicas is the set of this broker's replicas of a topic to which a replication throttle applies. It must not
+// need more memory than the config's text; see metadata.EstimateConfig.
 type throttledReplicas struct {
-	all    bool
-	listed map[throttledReplica]bool
+	all        bool
+	partitions []int32 // in ascending order
 }
 
-type throttledReplica struct {
-	partition int32
-	broker    metadata.BrokerID
-}
-
-// parseThrottled parses a list of partition:broker pairs that package config has validated.
-func parseThrottled(list []string) (t throttledReplicas) {
+// parseThrottled parses a list of partition:broker pairs that package config has validated, and keeps those of self.
+func parseThrottled(list []string, self metadata.BrokerID) throttledReplicas {
+	var partitions []int32
 	for _, pair := range list {
 		if pair == "*" {
 			return throttledReplicas{all: true}
@@ -28,12 +25,17 @@ func parseThrottled(list []string) (t throttledReplicas) {
 		partition, broker, _ := strings.Cut(pair, ":")
 		p, _ := strconv.ParseInt(partition, 10, 32)
 		b, _ := strconv.ParseInt(broker, 10, 32)
-		if t.listed == nil {
-			t.listed = make(map[throttledReplica]bool)
+		if metadata.BrokerID(b) == self {
+			partitions = append(partitions, int32(p))
 		}
-		t.listed[throttledReplica{int32(p), metadata.BrokerID(b)}] = true
 	}
-	return t
+	slices.Sort(partitions)
+	return throttledReplicas{partitions: slices.Clone(partitions)} // without the spare capacity
+}
+
+func (t *throttledReplicas) contains(partition int32) bool {
+	_, listed := slices.BinarySearch(t.partitions, partition)
+	return t.all || listed
 }
 
 // Throttle identifies the rate limit that replicated bytes are charged to.
@@ -57,7 +59,7 @@ func (p *Partition) ReplicationThrottle(to metadata.BrokerID) (throttle Throttle
 	}
 	adding := p.adding.Load()
 	switch {
-	case throttled.all || throttled.listed[throttledReplica{p.Index, self}]:
+	case throttled.contains(p.Index):
 		throttle = ConfiguredThrottle
 	case adding != nil && slices.Contains(*adding, to):
 		throttle = ReassignmentThrottle

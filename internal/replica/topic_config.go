@@ -6,6 +6,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
@@ -22,8 +23,16 @@ type topicConfig struct {
 	leaderThrottled, followerThrottled throttledReplicas
 }
 
-func newTopicConfig(l config.Lookup) *topicConfig {
+// minTenantIndexInterval is the least index.interval.bytes that takes effect if a tenant has set it. It is the default.
+// Indexes are held in memory, and a denser one can need a third of the size of its log.
+const minTenantIndexInterval = 4096
+
+func (r *Replicas) newTopicConfig(img *metadata.Image, name string) *topicConfig {
+	l := r.topicLookup(img, name)
 	c := &topicConfig{log: logConfig(l)}
+	if img.ConfigOwner(metadata.Resource{Type: metadata.TopicResource, Name: name}, config.IndexIntervalBytes.Name) != "" {
+		c.log.IndexInterval = max(c.log.IndexInterval, minTenantIndexInterval)
+	}
 	c.rules = record.Rules{
 		TimestampType: record.CreateTime,
 		BeforeMax:     timestampBound(config.MessageTimestampBeforeMaxMs.In(l)),
@@ -40,8 +49,8 @@ func newTopicConfig(l config.Lookup) *topicConfig {
 	c.rules.Codec, c.rules.Level = codec(l)
 	c.minInSync = config.ConfiguredMinISR(l)
 	c.unclean = config.UncleanLeaderElectionEnable.In(l)
-	c.leaderThrottled = parseThrottled(config.LeaderReplicationThrottledReplicas.In(l))
-	c.followerThrottled = parseThrottled(config.FollowerReplicationThrottledReplicas.In(l))
+	c.leaderThrottled = parseThrottled(config.LeaderReplicationThrottledReplicas.In(l), r.store.Self())
+	c.followerThrottled = parseThrottled(config.FollowerReplicationThrottledReplicas.In(l), r.store.Self())
 	return c
 }
 

@@ -259,6 +259,7 @@ func (w *deadLetterWriter) findTopic(ctx context.Context) (*metadata.Topic, erro
 	enabled := "true"
 	created := w.partition.manager.options.CreateTopics(ctx, &protocol.CreateTopicsRequest{
 		TimeoutMs: int32(deadLetterTimeout.Milliseconds()),
+		Owner:     w.partition.owner.Principal(), OwnerLimitBytes: w.partition.owner.Share(),
 		Topics: []protocol.CreateTopicsRequestCreatableTopic{{
 			Name: name, NumPartitions: -1, ReplicationFactor: -1,
 			Configs: []protocol.CreateTopicsRequestCreatableTopicConfig{

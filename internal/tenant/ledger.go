@@ -30,13 +30,14 @@ const (
 	ClientState                    // memory of the state that outlives requests
 	Connections                    // connection slots
 	PatternSize                    // compiled size of a regular expression
+	SmallSegments                  // memory of the log segments that were rolled early
 	NumLimits
 )
 
 // String returns the limit's name in metrics and in the audit log.
 func (l Limit) String() string {
 	return [NumLimits]string{
-		"request_memory", "request_size", "coordinator_writes", "client_state", "connections", "pattern_size",
+		"request_memory", "request_size", "coordinator_writes", "client_state", "connections", "pattern_size", "small_segments",
 	}[l]
 }
 
@@ -160,6 +161,16 @@ func (a *Account) admit(n, charge int64) error {
 		return nil
 	}
 	return a.rejectState()
+}
+
+// Share returns the bytes of client state that the tenant may hold now, or 0 for a trusted principal.
+func (a *Account) Share() int64 {
+	if a == nil {
+		return 0
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.shareLocked()
 }
 
 // shareLocked returns the bytes of client state that the tenant may hold now.
