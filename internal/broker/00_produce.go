@@ -13,6 +13,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/server"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // Produce (key 0)
@@ -38,8 +39,7 @@ type produce struct {
 	next         int        // index into checks
 	requestErr   error      // fails all partitions
 	failed       bool
-	recordErrors int // in the response
-	retained     retainedElements
+	recordErrors int           // in the response
 	waited       bool          // the request has waited before an append, so its permissions must be checked again
 	finish       server.Finish // cached method value of respond
 }
@@ -71,10 +71,9 @@ func (b *Broker) produce(rq *Request) (server.Finish, error) {
 	p := getProduce()
 	p.b, p.rq, p.failed = b, rq, false
 	err := b.decode(rq, &p.request)
-	if p.retained.isExcessive(rq.account, rq.decoder.Elements()) {
+	if rq.account != nil && isOversized(p.countCapacity(), rq.decoder.Elements()) {
 		p.shrink()
 	}
-	p.retained.add(rq.decoder.Elements())
 	if err == nil {
 		err = p.chargeDecompression()
 	}
@@ -101,6 +100,14 @@ func (b *Broker) produce(rq *Request) (server.Finish, error) {
 	return p.finish, nil
 }
 
+// countCapacity returns the number of elements in the arrays of the request or the response, whichever is more.
+func (p *produce) countCapacity() int {
+	return max(
+		countCapacity(p.request.TopicData, func(t *protocol.ProduceRequestTopicProduceData) int { return cap(t.PartitionData) }),
+		countCapacity(p.response.Responses, func(t *protocol.ProduceResponseTopicProduceResponse) int { return cap(t.PartitionResponses) }),
+	)
+}
+
 // shrink drops the arrays of earlier uses, once the request has been decoded.
 func (p *produce) shrink() {
 	topics := slices.Clone(p.request.TopicData)
@@ -111,7 +118,6 @@ func (p *produce) shrink() {
 	p.response = protocol.ProduceResponse{}
 	p.pending = nil
 	p.checks = nil
-	p.retained = 0
 }
 
 // freeDecoderMemory is the decoder memory that is not charged, because the decompression slots bound its total.
@@ -181,15 +187,20 @@ func (p *produce) partition(t *protocol.ProduceRequestTopicProduceData, data *pr
 	if err := p.awaitSpace(part); err != nil {
 		return err
 	}
+	pass, err := p.awaitDecompression(data.Records)
+	if err != nil {
+		return err
+	}
 	if p.waited {
 		if err := p.reauthorize(t, data.Records); err != nil {
+			pass.Leave()
 			return err
 		}
 	}
 	part.Traffic.BytesIn.Add(len(data.Records))
 	a, err := part.Append(data.Records, p.rq.Frame, replica.AppendOptions{
 		Version: p.rq.Version(), AllISR: p.request.Acks == -1, LeaderAck: p.request.Acks == 1, Now: now,
-		Verified: check.verified, Tenant: p.rq.account,
+		Verified: check.verified, Tenant: p.rq.account, Decompression: pass,
 	})
 	p.response.ThrottleTimeMs = max(p.response.ThrottleTimeMs, int32(a.Throttle.Milliseconds()))
 	if err != nil {
@@ -223,6 +234,16 @@ func (p *produce) awaitSpace(part *replica.Partition) error {
 	defer cancel()
 	p.waited = true
 	return log.Space().AwaitReclaim(ctx)
+}
+
+// awaitDecompression keeps a tenant from occupying all decompression slots. It fails if the connection closes.
+func (p *produce) awaitDecompression(records []byte) (tenant.Pass, error) {
+	if p.rq.account == nil || !record.IsCompressed(records) {
+		return tenant.Pass{}, nil
+	}
+	pass, err := p.rq.account.Enter(p.rq.Conn.Context(), tenant.Decompression)
+	p.waited = p.waited || pass.Waited
+	return pass, err
 }
 
 func (p *produce) deadline() time.Time { return p.rq.deadline(p.request.TimeoutMs) }

@@ -45,10 +45,10 @@ type fetch struct {
 	throttled  bool // the client is over a quota, so nothing is read
 	overQuota  bool // the client exceeded a quota during the wait, so no records are returned
 	sessionErr error
-	retained   retainedElements
 	// unchargedPartitions is the size of a session that another connection used last. The session's charge covers one
 	// fetch at a time, and that connection's may still be in flight.
 	unchargedPartitions int
+	sessionSize         int // partitions, at the last poll
 
 	watches    []*replica.Watch
 	candidates []*fetchPartition
@@ -87,9 +87,7 @@ const (
 func (b *Broker) fetch(rq *Request) (server.Finish, error) {
 	f := getFetch()
 	f.b, f.rq = b, rq
-	err := b.decode(rq, &f.request)
-	f.retained.add(rq.decoder.Elements())
-	if err != nil {
+	if err := b.decode(rq, &f.request); err != nil {
 		f.release()
 		return nil, err
 	}
@@ -230,7 +228,6 @@ func (f *fetch) respond(ctx context.Context, out *protocol.Encoder) server.After
 		f.response.ErrorCode = int16(protocol.ErrInvalidRequest)
 	}
 	f.awaitData(ctx)
-	f.retained.add(len(f.candidates))
 	f.session.mu.Lock()
 	f.buildResponse()
 	f.session.mu.Unlock()
@@ -270,7 +267,8 @@ func (f *fetch) awaitData(ctx context.Context) {
 			defer timer.Stop()
 		}
 		f.unpin() // do not pin segments while waiting
-		if f.retained.isExcessive(f.rq.account, len(f.candidates)) {
+		// A session is charged for all its partitions, of which a poll may read only a few.
+		if f.rq.account != nil && isOversized(f.countCapacity(), f.sessionSize) {
 			f.shrink()
 		}
 		f.b.waitingFetches.Add(1)
@@ -288,6 +286,17 @@ func (f *fetch) awaitData(ctx context.Context) {
 	}
 }
 
+// countCapacity returns the number of elements in the arrays of the request, the response or the results, whichever
+// is most.
+func (f *fetch) countCapacity() int {
+	return max(
+		countCapacity(f.request.Topics, func(t *protocol.FetchRequestFetchTopic) int { return cap(t.Partitions) }),
+		countCapacity(f.request.ForgottenTopicsData, func(t *protocol.FetchRequestForgottenTopic) int { return cap(t.Partitions) }),
+		countCapacity(f.response.Responses, func(t *protocol.FetchResponseFetchableTopicResponse) int { return cap(t.Partitions) }),
+		cap(f.results), cap(f.watches), cap(f.candidates),
+	)
+}
+
 // shrink drops the arrays that a waiting fetch does not need. The next poll rebuilds the results.
 func (f *fetch) shrink() {
 	f.request.Topics = nil
@@ -296,7 +305,6 @@ func (f *fetch) shrink() {
 	f.results = nil
 	f.watches = nil
 	f.candidates = slices.Clone(f.candidates)
-	f.retained = 0
 }
 
 // poll reads all partitions that may have data and reports whether the fetch can complete.
@@ -318,6 +326,7 @@ func (f *fetch) poll() bool {
 	if f.rq.authorizer != nil {
 		s.markIfACLsChanged(f.rq.Image.ACLIndex())
 	}
+	f.sessionSize = s.partitions
 	f.collectCandidates()
 	return f.read()
 }

@@ -82,6 +82,9 @@ func (b *Broker) shareOffsets(ctx context.Context, rq *Request, group string,
 			}
 		}
 	}
+	if err := rq.chargeShareKeys(group, len(entries)); err != nil {
+		return nil, err
+	}
 	b.ShareState.ReadSummary(ctx, entries)
 	// The start offsets are with the share coordinators and the high watermarks with the partition leaders, so the lag
 	// takes a second round of requests.

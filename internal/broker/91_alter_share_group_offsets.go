@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
@@ -16,7 +17,14 @@ func (b *Broker) alterShareGroupOffsets(ctx context.Context, rq *Request,
 	m *protocol.AlterShareGroupOffsetsRequest,
 ) *protocol.AlterShareGroupOffsetsResponse {
 	resp := &protocol.AlterShareGroupOffsetsResponse{}
-	err := checkShareGroup(rq, toReadGroup, m.GroupId)
+	partitions := 0
+	for _, t := range m.Topics {
+		partitions += len(t.Partitions)
+	}
+	err := cmp.Or(rq.chargeShareKeys(m.GroupId, partitions), b.readmitAfterCharges(rq))
+	if err == nil {
+		err = checkShareGroup(rq, toReadGroup, m.GroupId)
+	}
 	if err == nil && m.GroupId == "" {
 		err = protocol.ErrInvalidGroupId
 	}

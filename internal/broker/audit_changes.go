@@ -38,8 +38,8 @@ func (b *Broker) logTimedOutChange(rq *Request, resource string) {
 // its parent.
 func (e *errorFields) appendMatching(names []string, v reflect.Value, name string, matches func(protocol.Error) bool,
 ) []string {
-	for _, field := range []string{"TopicId", "Name", "Topic", "TopicName", "ResourceName", "User", "GroupId"} {
-		if f := reflect.Indirect(v.FieldByName(field)); f.IsValid() && !f.IsZero() {
+	for _, i := range e.names {
+		if f := reflect.Indirect(v.Field(i)); f.IsValid() && !f.IsZero() {
 			name = fmt.Sprint(f.Interface())
 		}
 	}

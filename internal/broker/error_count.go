@@ -20,6 +20,7 @@ type errorFields struct {
 	codes []int // indexes of ErrorCode fields
 	lists []int // indexes of struct slices that contain error codes
 	elem  []*errorFields
+	names []int // indexes of the fields that identify a resource, the best one last
 }
 
 var errorFieldsByType sync.Map // reflect.Type -> *errorFields
@@ -38,6 +39,11 @@ func errorFieldsOf(t reflect.Type) *errorFields {
 			if elem := errorFieldsOf(f.Type.Elem()); len(elem.codes)+len(elem.lists) > 0 {
 				e.lists, e.elem = append(e.lists, i), append(e.elem, elem)
 			}
+		}
+	}
+	for _, name := range []string{"TopicId", "Name", "Topic", "TopicName", "ResourceName", "User", "GroupId"} {
+		if f, ok := t.FieldByName(name); ok {
+			e.names = append(e.names, f.Index[0])
 		}
 	}
 	errorFieldsByType.Store(t, e)

@@ -263,7 +263,7 @@ func (c *fetchSessions) chargeLocked(s *fetchSession, now time.Time) bool {
 		return true
 	}
 	size := int64(fetchSessionCost + s.topicBytes + s.partitions*fetchPartitionCost)
-	for size > s.charged && s.account.Check(2*(size-s.charged)+int64(c.bytes.Held(s.account))) != nil {
+	for size > s.charged && 2*(size-s.charged)+int64(c.bytes.Held(s.account)) > s.account.Remaining() {
 		oldest := c.findOldestLocked(s.account)
 		if oldest == nil || oldest == s || now.Sub(oldest.lastUsed) <= c.eviction {
 			return false

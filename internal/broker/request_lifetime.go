@@ -151,6 +151,7 @@ func awaitRebalance[R any](ctx context.Context, b *Broker, rq *Request, group st
 	if len(rq.Frame.Bytes())-rq.decoder.Remaining() <= maxRebalanceBytes {
 		rq.releaseFrame()
 	}
+	rq.Conn.EndTurn()
 	ctx, cancel := context.WithDeadline(ctx, rq.pollDeadline(maxWait))
 	defer cancel()
 	response = wait(ctx)

@@ -8,7 +8,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/server"
-	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // This file charges the memory that a request needs to its tenant (decision 0057). The charges are estimates, which
@@ -96,6 +95,10 @@ func (rq *Request) chargeResults(n int) bool {
 	return rq.chargeWith((*server.Conn).ChargeAllocated, n*resultCost) == nil
 }
 
+// chargeShareKeys charges the keys of n partitions of a share group. The request has the group's ID once, but each key
+// repeats it. It fails like charge.
+func (rq *Request) chargeShareKeys(group string, n int) error { return rq.charge(2 * len(group) * n) }
+
 // readmitAfterCharges admits a request again if it has waited for its tenant's memory. Call it before any permission is
 // checked.
 func (b *Broker) readmitAfterCharges(rq *Request) error {
@@ -128,19 +131,19 @@ func (rq *Request) checkSessionAfterWait() error {
 	return nil
 }
 
-// retainedElements bounds the array elements that a pooled request keeps from its earlier uses. A tenant is not charged
-// for them, so it must not hold many of them through a wait. Nested arrays can grow with every use, so uses add up.
-type retainedElements int
-
-// add records a use with n elements.
-func (r *retainedElements) add(n int) {
-	const negligible = 16
-	if n > negligible {
-		*r += retainedElements(n)
-	}
+// isOversized reports whether a pooled request, whose arrays have capacity elements, is too large for a tenant's
+// request with n elements. A tenant is not charged for the rest, so it must not hold much of it through a wait.
+func isOversized(capacity, n int) bool {
+	const negligible = 64
+	return capacity > max(8*n, negligible)
 }
 
-// isExcessive reports whether the arrays are too large for a tenant's request with n elements.
-func (r retainedElements) isExcessive(account *tenant.Account, n int) bool {
-	return account != nil && int(r) > 4*n
+// countCapacity returns the capacity of topics plus that of their partition arrays, including the unused ones.
+func countCapacity[T any](topics []T, partitions func(*T) int) int {
+	topics = topics[:cap(topics)]
+	n := len(topics)
+	for i := range topics {
+		n += partitions(&topics[i])
+	}
+	return n
 }

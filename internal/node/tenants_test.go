@@ -1,6 +1,7 @@
 package node
 
 import (
+	"runtime"
 	"slices"
 	"strconv"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // smallShares gives a lone tenant 1 MiB of state and 8 MiB of request memory.
@@ -24,6 +26,15 @@ func TestTopicsAreChargedUntilDeleted(t *testing.T) {
 				TimeoutMs: 1000,
 				Topics:    []protocol.CreateTopicsRequestCreatableTopic{{Name: name, NumPartitions: partitions, ReplicationFactor: 1}},
 			}).Topics[0].ErrorCode)
+		}
+		for range 5 { // a rejected topic is not charged
+			rejected := call[*protocol.CreateTopicsResponse](bob, &protocol.CreateTopicsRequest{
+				TimeoutMs: 1000,
+				Topics:    []protocol.CreateTopicsRequestCreatableTopic{{Name: "first", NumPartitions: 100, ReplicationFactor: 3}},
+			})
+			if code := protocol.Error(rejected.Topics[0].ErrorCode); code != protocol.ErrInvalidReplicationFactor {
+				t.Fatal(code)
+			}
 		}
 		if code := create("first", 30); code != 0 {
 			t.Fatal(code)
@@ -67,6 +78,37 @@ func TestProducersAreChargedUntilTheyExpire(t *testing.T) {
 		got = append(got, produce(3, 0))
 		if want := []protocol.Error{0, 0, protocol.ErrThrottlingQuotaExceeded, 0, 0}; !slices.Equal(got, want) {
 			t.Errorf("got %v, want %v", got, want)
+		}
+	})
+}
+
+func TestProduceIsAuthorizedAfterWaitingToDecompress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, admin := runTenants(t, nil)
+		bob := n.dialAs(t, "bob")
+		var passes []tenant.Pass
+		for range max(2, runtime.GOMAXPROCS(0)) {
+			pass, _ := n.tenants.Account("User:bob").Enter(t.Context(), tenant.Decompression)
+			passes = append(passes, pass)
+		}
+		b := record.NewBuilder(record.Gzip, 0)
+		b.Append(time.Now().UnixMilli(), nil, nil)
+		code := make(chan int16)
+		go func() {
+			code <- call[*protocol.ProduceResponse](bob, &protocol.ProduceRequest{
+				Acks: 1, TimeoutMs: 1000, TopicData: []protocol.ProduceRequestTopicProduceData{{
+					TopicId:       n.Image().Topic("t").ID,
+					PartitionData: []protocol.ProduceRequestPartitionProduceData{{Records: b.Build()}},
+				}},
+			}).Responses[0].PartitionResponses[0].ErrorCode
+		}()
+		synctest.Wait()
+		admin.revokeAll("User:bob")
+		for _, pass := range passes {
+			pass.Leave()
+		}
+		if got := protocol.Error(<-code); got != protocol.ErrTopicAuthorizationFailed {
+			t.Errorf("got %v", got)
 		}
 	})
 }

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"context"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
@@ -46,8 +45,10 @@ type AppendOptions struct {
 	// Verified is the result of BeginVerification for a transactional batch. commitlog.NotOngoing rejects the batch
 	// unless the producer has an open transaction on this partition; nil skips the check.
 	Verified commitlog.Verified
-	// Tenant is charged for decompression and for the state of a new producer. It may be nil.
+	// Tenant is charged for the state of a new producer. It may be nil.
 	Tenant *tenant.Account
+	// Decompression is left as soon as the records are validated, so that it is not held during the write.
+	Decompression tenant.Pass
 }
 
 // Append validates the records of one Produce request for this partition and appends them as leader. records aliases
@@ -67,7 +68,8 @@ func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOption
 	rules := cfg.rules
 	rules.Now = o.Now
 	rules.AllowZstd = o.Version >= 7
-	v, err := validateFor(o.Tenant, records, &rules)
+	v, err := record.Validate(records, &rules)
+	o.Decompression.Leave()
 	if err != nil {
 		return Appended{}, err
 	}
@@ -114,15 +116,6 @@ func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOption
 	}
 	out.Unflushed = cfg.log.Durable() && p.log.FlushedOffset() <= a.Last
 	return out, nil
-}
-
-// validateFor is record.Validate, but keeps a tenant from occupying all decompression slots.
-func validateFor(sender *tenant.Account, records []byte, rules *record.Rules) (record.Validated, error) {
-	if sender != nil && record.IsCompressed(records) {
-		pass, _ := sender.Enter(context.Background(), tenant.Decompression) // fails only if the context ends
-		defer pass.Leave()
-	}
-	return record.Validate(records, rules)
 }
 
 // trackCommitLocked sets a.Committed. If the append is not committed yet and await is set, it registers a wait.

@@ -25,6 +25,8 @@ const (
 	// ShareState is for initializing the partitions of a share group in the background, which needs far more memory
 	// while it runs than afterwards.
 	ShareState
+	// LargeRequests is for decoding and handling requests with long lists. It admits one caller per CPU.
+	LargeRequests
 	numGates
 )
 
@@ -35,11 +37,15 @@ func newGates() [numGates]chan struct{} {
 		Lookups:       make(chan struct{}, 2),
 		Controller:    make(chan struct{}, 4),
 		ShareState:    make(chan struct{}, 2),
+		LargeRequests: make(chan struct{}, runtime.GOMAXPROCS(0)),
 	}
 }
 
 // A Pass is permission to be inside a gate. The zero Pass is valid.
 type Pass struct {
+	// Waited reports whether the gate was full, so that the caller's permissions may have changed.
+	Waited bool
+
 	slots   chan struct{}
 	entered time.Time // set only if the gate is paced
 }
@@ -53,11 +59,15 @@ func (a *Account) Enter(ctx context.Context, g Gate) (Pass, error) {
 	select {
 	case p.slots <- struct{}{}:
 	default:
+		p.Waited = true
 		select {
 		case p.slots <- struct{}{}:
 		case <-ctx.Done():
 			return Pass{}, protocol.ErrRequestTimedOut
 		}
+		// The scheduler runs a goroutine that another has woken before those that the network has. A queue of callers
+		// that wake each other would starve all other connections.
+		runtime.Gosched()
 	}
 	if g == Patterns {
 		p.entered = time.Now()

@@ -1,6 +1,6 @@
 package tenant
 
-// Slots counts the entries that each principal has in a table of fixed size, such as a session cache. One principal may
+// Slots counts the entries, or bytes, that each principal has in a table such as a session cache. One principal may
 // fill the table, but must then give up entries to others. The caller synchronizes access. The zero value is empty.
 type Slots struct{ held map[*Account]int }
 
