@@ -63,6 +63,7 @@ type Limiter struct {
 	pending    list.List // of the unauthenticated *Slot, oldest first
 	usage      map[netip.Prefix]*usage
 	bytes      int64         // charged by pending
+	evictions  int           // since Admit last yielded
 	changed    chan struct{} // closed when a waiting Admit may succeed; nil if none waits
 }
 
@@ -123,8 +124,7 @@ func (l *Limiter) Admit(ctx context.Context, c Candidate) (*Slot, error) {
 			return nil, err
 		case victim != nil:
 			victim.close(ReasonEvicted)
-			// During a flood Accept never blocks, so connections could be evicted before their goroutines have run.
-			runtime.Gosched()
+			l.yieldAfterEviction()
 			return s, nil
 		case changed == nil:
 			return s, nil
@@ -136,6 +136,21 @@ func (l *Limiter) Admit(ctx context.Context, c Candidate) (*Slot, error) {
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
+	}
+}
+
+// yieldAfterEviction lets new connections run before they are the oldest, because Accept never blocks during a flood. It
+// does not yield each time: a busy broker would then accept too slowly, and health checks would wait behind the flood.
+func (l *Limiter) yieldAfterEviction() {
+	l.mu.Lock()
+	l.evictions++
+	due := l.evictions > l.pending.Len()/4
+	if due {
+		l.evictions = 0
+	}
+	l.mu.Unlock()
+	if due {
+		runtime.Gosched()
 	}
 }
 
