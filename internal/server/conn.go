@@ -72,6 +72,10 @@ type Conn struct {
 	responseCharge int64             // owned by the goroutine that runs respond
 	chargeEncoding func(n int) error // cached method value of chargeResponse
 
+	// Sharing the CPU, if the connection has a tenant. The reader owns these.
+	turn           turn
+	workSinceYield int64 // in bytes of request memory
+
 	mu      sync.Mutex
 	queue   []started // to be finished by the writer
 	head    int       // of queue
@@ -210,12 +214,14 @@ func (c *Conn) read() (metrics.CloseReason, error) {
 		}
 		c.pending.Add(1)
 		c.active.Store(c.srv.clock.now())
+		size := c.frameCharge
 		finish, err := c.callStart(f)
 		c.blockedAt.Store(0)
 		c.ReleaseRequest()
 		request := started{finish, c.workCharge}
 		c.workCharge = 0
 		if err != nil {
+			c.EndTurn()
 			c.releaseMemory(request.charge)
 			c.completeRequest()
 			if errors.As(err, new(panicError)) {
@@ -224,6 +230,8 @@ func (c *Conn) read() (metrics.CloseReason, error) {
 			return metrics.ClosedBadRequest, err
 		}
 		c.dispatch(request)
+		c.EndTurn()
+		c.yieldIfBusy(size + request.charge)
 	}
 }
 

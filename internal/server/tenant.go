@@ -186,11 +186,19 @@ func (c *Conn) chargeWork(n int64, allocated bool) (waited bool, err error) {
 	if t == nil {
 		return false, nil
 	}
-	waited, err = t.acquire(charge{conn: c, n: n, total: c.frameCharge + c.workCharge + n, allocated: allocated})
-	if err == nil {
-		c.workCharge += n
+	work := charge{conn: c, n: n, total: c.frameCharge + c.workCharge + n, allocated: allocated}
+	if work.total > t.share() || !t.tryGrant(&work) {
+		c.EndTurn() // the requests that hold the memory may be waiting for it
+		if waited, err = t.acquire(work); err != nil {
+			return waited, err
+		}
 	}
-	return waited, err
+	c.workCharge += n
+	if c.workCharge < largeWork {
+		return waited, nil
+	}
+	queued, err := c.takeTurn(t.account)
+	return waited || queued, err
 }
 
 // IsOverShare reports whether the connection has a tenant that holds more than its share of request memory.

@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -59,6 +60,7 @@ func (r *tenantRig) exhaust(principal string) (holder, overdrawn *Conn) {
 		if waited, err := c.Charge(7 * mebibyte); waited || err != nil {
 			r.t.Fatalf("within the share and the overdraft: waited %v, error %v", waited, err)
 		}
+		c.EndTurn()
 	}
 	return holder, overdrawn
 }
@@ -83,6 +85,36 @@ func TestTenantWaitsOnlyForItself(t *testing.T) {
 		overdrawn.releaseMemory(overdrawn.workCharge)
 		if !granted(third) || <-third != nil {
 			t.Error("the overdraft was not passed on")
+		}
+	})
+}
+
+func TestLargeRequestsTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newTenantRig(t)
+		var running []*Conn
+		for range runtime.GOMAXPROCS(0) {
+			c := r.connect("mallory")
+			if waited, err := c.Charge(largeWork); waited || err != nil {
+				t.Fatalf("waited %v, error %v", waited, err)
+			}
+			c.releaseMemory(c.workCharge) // with many CPUs, they would exceed the share
+			running = append(running, c)
+		}
+		next, last := chargeAsync(r.connect("mallory").Charge, largeWork), chargeAsync(r.connect("mallory").Charge, largeWork)
+		if granted(next) {
+			t.Error("a tenant runs more large requests than there are CPUs")
+		}
+		if !granted(chargeAsync(r.connect("mallory").Charge, 1000)) || !granted(chargeAsync(r.connect("alice").Charge, largeWork)) {
+			t.Error("a small request or another tenant waits for a turn")
+		}
+		running[0].EndTurn()
+		if !granted(next) || granted(last) {
+			t.Error("the turn was not passed to exactly the next request")
+		}
+		time.Sleep(turnLength)
+		if !granted(last) {
+			t.Error("blocked requests keep their turns")
 		}
 	})
 }
