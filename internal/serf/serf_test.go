@@ -30,6 +30,7 @@ type testCluster struct {
 const maxNodeID = 5
 
 func newTestCluster(t *testing.T) *testCluster {
+	t.Cleanup(func() { time.Sleep(time.Minute) }) // memberlist does not wait for its probes on shutdown
 	v := &testCluster{t: t, net: virtualnet.New()}
 	for id := 1; id <= maxNodeID; id++ {
 		v.net.Host(host(id)) // a dial to a node that has not started is refused instead of timing out
