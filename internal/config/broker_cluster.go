@@ -40,7 +40,7 @@ var (
 	})}
 	ClusterSecret = Text{declare(Brokers, Key{
 		Name: "cluster.secret", Type: TypePassword, Null: true, Importance: High, JockoOnly: true,
-		Doc: "Shared secret that authenticates and encrypts inter-node traffic. Required unless cluster.listener and serf.listener are bound to loopback, and must then be random and at least 20 characters long. During a rotation it is followed by lines of the form \"accept: SECRET\".",
+		Doc: "Shared secret that authenticates and encrypts inter-node traffic. Required unless cluster.listener and serf.listener are bound to loopback, and must then be random and at least 12 characters long; use 20 or more. During a rotation it is followed by lines of the form \"accept: SECRET\".",
 	})}
 	ClusterSecretFile = Text{declare(Brokers, Key{
 		Name: "cluster.secret.file", Type: TypeString, Null: true, Importance: High, JockoOnly: true,

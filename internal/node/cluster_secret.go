@@ -16,7 +16,7 @@ func (p *peers) loadSecrets() (err error) {
 		p.secretFile = &secretFile{
 			key: config.ClusterSecretFile.Name, path: path, fs: p.n.env.FS, log: p.n.env.Logger,
 			apply: func(contents []byte) (err error) {
-				p.secrets, err = p.conf.ParseSecrets(string(contents))
+				p.secrets, err = p.parseSecrets(string(contents))
 				return err
 			},
 		}
@@ -24,11 +24,20 @@ func (p *peers) loadSecrets() (err error) {
 	}
 	p.secrets = []string{""}
 	if text := config.ClusterSecret.In(p.n.static); text != "" {
-		if p.secrets, err = p.conf.ParseSecrets(text); err != nil {
+		if p.secrets, err = p.parseSecrets(text); err != nil {
 			return fmt.Errorf("%s %w", config.ClusterSecret.Name, err)
 		}
 	}
 	return nil
+}
+
+// parseSecrets is config.Cluster.ParseSecrets with a warning for a short secret.
+func (p *peers) parseSecrets(text string) ([]string, error) {
+	secrets, err := p.conf.ParseSecrets(text)
+	if p.conf.HasShortSecret(secrets) {
+		p.n.env.Logger.Warn("cluster secret is short", "recommended_length", config.RecommendedSecretLength)
+	}
+	return secrets, err
 }
 
 // watchSecrets reloads cluster.secret.file. The transport and gossip must exist.
@@ -42,7 +51,7 @@ func (p *peers) watchSecrets(comps *components) {
 // rotateSecrets applies new contents of cluster.secret.file. It rejects a change that would disconnect this node from
 // the nodes that have not seen it yet.
 func (p *peers) rotateSecrets(contents []byte) error {
-	next, err := p.conf.ParseSecrets(string(contents))
+	next, err := p.parseSecrets(string(contents))
 	switch {
 	case err != nil:
 		return err

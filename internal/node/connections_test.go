@@ -256,7 +256,7 @@ func TestListenerConnectionRates(t *testing.T) {
 
 func TestWeakSecretIsRejectedOffLoopback(t *testing.T) {
 	for secret, accepted := range map[string]bool{
-		"kafka": false, "correct-horse-2026": false, strings.Repeat("password", 5): false,
+		"kafka": false, "kafka-2026!": false, "abcabcabcabcabc": false, "Vq7sT0xk2LmD": true, strings.Repeat("password", 5): false,
 		strongSecret + "\naccept: kafka": false, "0Qw8kZ1mVx7Lr3Tb9HsNcA==": true, "5f2c9e0a71b4d8366e1fa0c47d92b358": true,
 	} {
 		for _, host := range []string{"127.0.0.1", ""} {
@@ -264,9 +264,13 @@ func TestWeakSecretIsRejectedOffLoopback(t *testing.T) {
 			disk := vfs.NewVolatile()
 			replaceSecretFile(t, disk, secret)
 			for _, static := range []config.Map{{"cluster.secret": secret}, {"cluster.secret.file": secretPath}} {
-				p.n = &Node{static: config.NewBroker(static), env: Env{FS: disk, Logger: slog.New(slog.DiscardHandler)}}
+				var log bytes.Buffer
+				p.n = &Node{static: config.NewBroker(static), env: Env{FS: disk, Logger: slog.New(slog.NewTextHandler(&log, nil))}}
 				if err := p.loadSecrets(); (err == nil) != (accepted || host != "") {
 					t.Errorf("%v on %q: %v", static, host, err)
+				}
+				if warned := strings.Contains(log.String(), "cluster secret is short"); warned != (accepted && host == "" && len(secret) < 20) {
+					t.Errorf("%v on %q: logged %q", static, host, &log)
 				}
 			}
 		}
