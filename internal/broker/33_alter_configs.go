@@ -21,6 +21,11 @@ func (b *Broker) alterConfigs(ctx context.Context, rq *Request,
 	var denied []result
 	m.Resources = slices.DeleteFunc(m.Resources, func(r resource) bool {
 		err := rq.checkConfigs(r.ResourceType, r.ResourceName, alterConfigPermissions)
+		for _, c := range r.Configs {
+			if err == nil {
+				err = b.checkDeadLetterQueue(rq, r.ResourceType, c.Name, c.Value)
+			}
+		}
 		if err == nil {
 			err = b.checkTargetBroker(r.ResourceType, r.ResourceName)
 		}
@@ -63,6 +68,26 @@ func (b *Broker) validateBrokerConfigs(rq *Request, m protocol.Message) (map[met
 		return nil, nil
 	}
 	return controller.ValidateBrokerConfigs(rq.Image, m, b.Store.Self(), b.config(rq))
+}
+
+// checkDeadLetterQueue returns an error if a config names a group's dead-letter queue that the client may not write to,
+// or may not create although the broker would. The broker later does both for the group without a check.
+func (b *Broker) checkDeadLetterQueue(rq *Request, resourceType int8, name string, value *string) error {
+	if resourceType != metadata.GroupResource || name != config.GroupErrorsDeadletterqueueTopicName.Name || value == nil {
+		return nil
+	}
+	topic := config.GroupErrorsDeadletterqueueTopicName.In(config.Map{name: *value})
+	if topic == "" {
+		return nil
+	}
+	if err := rq.check(toWriteTopic, topic); err != nil {
+		return err
+	}
+	wouldCreate := rq.Image.Topic(topic) == nil && config.ErrorsDeadletterqueueAutoCreateTopicsEnable.In(b.config(rq))
+	if !wouldCreate || rq.hasPermission(toCreateInCluster, "") {
+		return nil
+	}
+	return rq.check(toCreateTopic, topic)
 }
 
 // claimConfigs charges the client for setting size bytes of the configs of a topic or a group.

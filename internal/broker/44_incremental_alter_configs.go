@@ -19,6 +19,11 @@ func (b *Broker) incrementalAlterConfigs(ctx context.Context, rq *Request,
 	var denied []result
 	m.Resources = slices.DeleteFunc(m.Resources, func(r resource) bool {
 		err := rq.checkConfigs(r.ResourceType, r.ResourceName, alterConfigPermissions)
+		for _, c := range r.Configs {
+			if err == nil {
+				err = b.checkDeadLetterQueue(rq, r.ResourceType, c.Name, c.Value)
+			}
+		}
 		if err == nil {
 			err = b.checkTargetBroker(r.ResourceType, r.ResourceName)
 		}

@@ -112,7 +112,8 @@ func table() []api {
 			limitDuplicates(trimDescribeConfigs).
 			unaudited(readOnly).
 			computedLocally(),
-		serve((*Broker).alterConfigs, requires(toAlterTopicConfigs, toAlterClusterConfigs, toAlterGroupConfigs)).
+		serve((*Broker).alterConfigs,
+			requires(toAlterTopicConfigs, toAlterClusterConfigs, toAlterGroupConfigs, toWriteTopic, toCreateInCluster, toCreateTopic)).
 			limitedByController().
 			auditOrLog((*Broker).logReplacedConfigs),
 		serve((*Broker).alterReplicaLogDirs, requires(toAlterCluster)).
@@ -153,7 +154,7 @@ func table() []api {
 			limitedByController().
 			audit((*Broker).logElections),
 		serve((*Broker).incrementalAlterConfigs,
-			requires(toAlterTopicConfigs, toAlterClusterConfigs, toAlterGroupConfigs)).
+			requires(toAlterTopicConfigs, toAlterClusterConfigs, toAlterGroupConfigs, toWriteTopic, toCreateInCluster, toCreateTopic)).
 			limitedByController().
 			auditOrLog((*Broker).logAlteredConfigs),
 		serve((*Broker).alterPartitionReassignments, requires(toAlterCluster)).

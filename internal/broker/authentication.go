@@ -168,6 +168,9 @@ func (b *Broker) establishSession(rq *Request, s *saslSession, id *sasl.Identity
 			s.state = failed
 		}
 	}
+	if c.chargeGroups() != nil {
+		s.state = failed
+	}
 	return lifetime
 }
 

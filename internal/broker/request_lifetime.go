@@ -167,6 +167,7 @@ func awaitRebalance[R any](ctx context.Context, b *Broker, rq *Request, group st
 func (b *Broker) Closed(conn *server.Conn, reason metrics.CloseReason, err error) {
 	if c, ok := conn.State.(*connection); ok && c.sasl != nil {
 		b.logins.remove(&c.sasl.login)
+		c.account.Release(c.groupBytes)
 	}
 	switch reason {
 	case metrics.ClosedBadFrame, metrics.ClosedBadRequest, metrics.ClosedSlow, metrics.ClosedStalled,

@@ -36,6 +36,24 @@ func (b *Broker) assignTenant(conn *server.Conn, c *connection) error {
 	return conn.SetTenant(c.account)
 }
 
+// chargeGroups charges the connection's current groups, of which a token can have a thousand, in place of its earlier
+// ones. It fails like tenant.Account.Reserve.
+func (c *connection) chargeGroups() error {
+	const groupCost, freeBytes = 64, 4 << 10
+	var n int64
+	for _, g := range c.groups {
+		n += groupCost + int64(len(g))
+	}
+	if n <= freeBytes { // the connection's own charge covers them, and a tenant whose share is full can still connect
+		n = 0
+	}
+	if err := c.account.Reserve(n - c.groupBytes); err != nil {
+		return err
+	}
+	c.groupBytes = n
+	return nil
+}
+
 // errACLsChanged closes the connection, so that the client sends its request again.
 var errACLsChanged = errors.New("ACLs changed while the response waited for memory")
 

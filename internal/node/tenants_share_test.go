@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
@@ -211,6 +213,44 @@ func TestAcknowledgementsWithGapsAreCharged(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestDeadLetterQueueNeedsPermission(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, admin := runTenants(t, config.Map{"errors.deadletterqueue.auto.create.topics.enable": "true"})
+		grant := func(kind auth.ResourceType, name string, operation auth.Operation) {
+			call[*protocol.CreateAclsResponse](admin, &protocol.CreateAclsRequest{Creations: []protocol.CreateAclsRequestAclCreation{{
+				ResourceType: int8(kind), ResourceName: name, ResourcePatternType: int8(acl.Literal), Principal: "User:carol",
+				Host: "*", Operation: int8(operation), PermissionType: int8(acl.Allow),
+			}}})
+		}
+		carol := n.dialAs(t, "carol")
+		expect := func(want protocol.Error) {
+			t.Helper()
+			const groupResource, name = 32, "errors.deadletterqueue.topic.name"
+			set := call[*protocol.IncrementalAlterConfigsResponse](carol, &protocol.IncrementalAlterConfigsRequest{
+				Resources: []protocol.IncrementalAlterConfigsRequestAlterConfigsResource{{
+					ResourceType: groupResource, ResourceName: "g",
+					Configs: []protocol.IncrementalAlterConfigsRequestAlterableConfig{{Name: name, Value: new("dlq.t")}},
+				}},
+			}).Responses[0].ErrorCode
+			replaced := call[*protocol.AlterConfigsResponse](carol, &protocol.AlterConfigsRequest{
+				Resources: []protocol.AlterConfigsRequestAlterConfigsResource{{
+					ResourceType: groupResource, ResourceName: "g",
+					Configs: []protocol.AlterConfigsRequestAlterableConfig{{Name: name, Value: new("dlq.t")}},
+				}},
+			}).Responses[0].ErrorCode
+			if protocol.Error(set) != want || protocol.Error(replaced) != want {
+				t.Errorf("got %v and %v, want %v", protocol.Error(set), protocol.Error(replaced), want)
+			}
+		}
+		grant(auth.Group, "g", auth.All)
+		expect(protocol.ErrTopicAuthorizationFailed)
+		grant(auth.Topic, "dlq.t", auth.Write)
+		expect(protocol.ErrTopicAuthorizationFailed)
+		grant(auth.Topic, "dlq.t", auth.Create)
+		expect(0)
+	})
 }
 
 func TestDeadLetterQueueIsChargedToConsumer(t *testing.T) {
