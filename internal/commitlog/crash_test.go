@@ -705,3 +705,21 @@ func TestCrashWhileRecreatingPartitions(t *testing.T) {
 		}
 	}
 }
+
+// Recovery resumes at an index entry without knowing where the previous batch ends. It must not take that for a gap,
+// whichever offset the high watermark has.
+func TestRecoveryResumesAtAnyHighWatermark(t *testing.T) {
+	for high := range record.Offset(3) {
+		fs, opt := vfs.NewMem(), testOptions("/data")
+		l := createLog(t, openDirs(t, fs, opt), "orders", opt.Config)
+		for range 40 {
+			mustAppend(t, l, batch(1, 300, 1))
+		}
+		l.UpdateHighWatermark(high)
+		must(t, errors.Join(l.Flush(), l.logDir().checkpointer.writeNow(allCheckpoints)))
+		recovered := openDirs(t, fs.Crash(vfs.Written, 0), opt).Get(l.tp)
+		if recovered.Err() != nil || recovered.End() != 40 {
+			t.Errorf("high watermark %d: log ends at %d, error %v", high, recovered.End(), recovered.Err())
+		}
+	}
+}

@@ -128,11 +128,11 @@ func (r *recovery) recoverSegment(s *segment, limit record.Offset) (intact bool,
 		if err != nil {
 			return false, err
 		}
-		if !ok || !s.accepts(b) || b.LastOffset() >= limit || r.hasRaisedOffset(s, b) {
+		if !ok || !s.accepts(b) || b.LastOffset() >= limit {
 			return false, nil
 		}
 		resumes := from > 0 && s.size == from // s.next is not known yet, but the index has confirmed this batch
-		if !resumes && overlapsSuccessor(&sc, b, s.size+n, s.next) {
+		if !resumes && (r.hasRaisedOffset(s, b) || overlapsSuccessor(&sc, b, s.size+n, s.next)) {
 			return false, nil
 		}
 		s.addBatch(b, l.cfg.IndexInterval)
