@@ -40,7 +40,7 @@ func (n *Node) config(leadership chan bool) *hraft.Config {
 	c.MaxAppendEntries = maxAppendEntries
 	c.ShutdownOnRemove = false
 	c.SnapshotInterval, c.SnapshotThreshold = n.opt.SnapshotInterval, n.opt.SnapshotEntries
-	c.TrailingLogs = n.opt.TrailingEntries
+	c.TrailingLogs = 1                // see logStore.compactionEnd
 	c.NoSnapshotRestoreOnStart = true // the image is loaded already
 	c.RestoreCommittedLogs = true     // so that commits are tracked; see logStore.GetCommitIndex
 	c.NoLegacyTelemetry = true

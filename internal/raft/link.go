@@ -5,6 +5,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -148,7 +149,10 @@ func (l *link) AppendEntries(id hraft.ServerID, to hraft.ServerAddress,
 	if isHeartbeat(args) {
 		return l.sendHeartbeat(id, to, args, resp)
 	}
-	args.Entries = args.Entries[:countFitting(args.Entries, l.maxBytes)]
+	// A copy, so that the other entries are not kept in memory for as long as the server is unreachable.
+	if n := countFitting(args.Entries, l.maxBytes); n < len(args.Entries) {
+		args.Entries = slices.Clone(args.Entries[:n])
+	}
 	for retried := false; ; retried = true {
 		if err := l.awaitContact(id, args.Term); err != nil {
 			return err

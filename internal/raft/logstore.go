@@ -22,6 +22,8 @@ type logStore struct {
 	limit        int64         // snapshot threshold for unsaved
 	needSnapshot chan struct{} // signals that unsaved exceeded limit; capacity 1
 
+	trailingEntries uint64 // Options.TrailingEntries
+
 	preloaded atomic.Pointer[preloadedLog]
 
 	// writer serializes appends and deletions; capacity 1. raft-wal does so too, but with a mutex that it holds
@@ -83,10 +85,10 @@ func (ls *logStore) getPreloaded(index uint64, l *hraft.Log) bool {
 	return true
 }
 
-func openLogStore(s *storage, w *wal.WAL, limit int64) (*logStore, error) {
+func openLogStore(s *storage, w *wal.WAL, o storageOptions) (*logStore, error) {
 	ls := &logStore{
-		s: s, wal: w, limit: limit, needSnapshot: make(chan struct{}, 1), applied: func() uint64 { return 0 },
-		writer: make(chan struct{}, 1),
+		s: s, wal: w, limit: o.snapshotBytes, trailingEntries: o.trailingEntries,
+		needSnapshot: make(chan struct{}, 1), applied: func() uint64 { return 0 }, writer: make(chan struct{}, 1),
 	}
 	last, err := ls.LastIndex()
 	if err != nil || last == 0 {
@@ -173,7 +175,8 @@ func (ls *logStore) StoreLogs(logs []*hraft.Log) error {
 var ErrAppliedConflict = errors.New("the cluster's metadata log conflicts with entries already applied on this node: " +
 	"this node or a majority of the others may have been restored from an older backup")
 
-// DeleteRange removes entries from the beginning or the end.
+// DeleteRange removes entries from the beginning or the end. A range that does not reach the end is a compaction, of
+// which it keeps the trailing entries.
 func (ls *logStore) DeleteRange(first, last uint64) error {
 	if err := ls.s.fatalErr(); err != nil {
 		return err
@@ -184,6 +187,16 @@ func (ls *logStore) DeleteRange(first, last uint64) error {
 	}
 	if applied := ls.applied(); first > begin && first <= applied {
 		return ls.s.fail(fmt.Errorf("entries %d to %d: %w", first, min(last, applied), ErrAppliedConflict))
+	}
+	end, err := ls.LastIndex()
+	if err != nil {
+		return err
+	}
+	if first <= begin && last < end {
+		last = ls.compactionEnd(last, end)
+	}
+	if last < first {
+		return nil
 	}
 	ls.preloaded.Store(nil)
 	ls.writer <- struct{}{}

@@ -55,7 +55,7 @@ type Options struct {
 	SnapshotBytes    int64         // 64 MiB; bytes of entries between snapshots
 	SnapshotInterval time.Duration // 30 s; minimum interval between checks of SnapshotEntries
 	// TrailingEntries is how many entries are kept before a snapshot for lagging followers: 1024, or fewer if
-	// SnapshotBytes is small.
+	// SnapshotBytes is small. Fewer are also kept if their segments exceed both SnapshotBytes and the snapshot's size.
 	TrailingEntries uint64
 	// AppendBytes limits the size of one append: 8 MiB, or one entry if that is larger.
 	AppendBytes int
@@ -371,7 +371,7 @@ func (n *Node) tryReopen() (*instance, error) {
 func (n *Node) openStorage() (*storage, error) {
 	s, err := openStorage(storageOptions{
 		fs: n.opt.FS, dir: n.opt.Dir, log: n.opt.Log,
-		segmentBytes: n.opt.SegmentBytes, snapshotBytes: n.opt.SnapshotBytes,
+		segmentBytes: n.opt.SegmentBytes, snapshotBytes: n.opt.SnapshotBytes, trailingEntries: n.opt.TrailingEntries,
 	})
 	if err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"io/fs"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft-wal/segment"
@@ -18,11 +19,19 @@ import (
 
 // segmentTable stores raft-wal's segment list in a file that is replaced atomically: a hexadecimal CRC-32C, a
 // newline, and JSON.
-type segmentTable struct{ s *storage }
+type segmentTable struct {
+	s      *storage
+	latest atomic.Pointer[[]types.SegmentInfo] // as loaded or committed, because the file may have become corrupt
+}
+
+// segments returns the current list, oldest first. It must not be called before Load.
+func (t *segmentTable) segments() []types.SegmentInfo { return *t.latest.Load() }
 
 // Load returns the segment list, which is empty if the file does not exist.
 func (t *segmentTable) Load(string) (types.PersistentState, error) {
-	return loadSegments(t.s.fs, t.s.path(segmentsFile))
+	state, err := loadSegments(t.s.fs, t.s.path(segmentsFile))
+	t.latest.Store(&state.Segments)
+	return state, err
 }
 
 func loadSegments(fsys vfs.FS, name string) (state types.PersistentState, err error) {
@@ -57,7 +66,11 @@ func (t *segmentTable) CommitState(state types.PersistentState) error {
 		return err
 	}
 	b = append(fmt.Appendf(nil, "%08x\n", crc32.Checksum(b, castagnoli)), b...)
-	return t.s.fail(vfs.WriteAtomic(t.s.fs, t.s.path(segmentsFile), b))
+	if err := vfs.WriteAtomic(t.s.fs, t.s.path(segmentsFile), b); err != nil {
+		return t.s.fail(err)
+	}
+	t.latest.Store(&state.Segments)
+	return nil
 }
 
 // GetStable and SetStable are not used: Raft's stable store is votes.

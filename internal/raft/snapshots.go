@@ -100,6 +100,16 @@ func (st *snapshotStore) List() ([]*hraft.SnapshotMeta, error) {
 	return slices.Clone(st.metas), nil
 }
 
+// newestSize returns the payload bytes of the newest snapshot, or 0.
+func (st *snapshotStore) newestSize() int64 {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if len(st.metas) == 0 {
+		return 0
+	}
+	return st.metas[0].Size
+}
+
 // Open opens a snapshot. If the payload is corrupt, the reader returns an error instead of io.EOF.
 func (st *snapshotStore) Open(id string) (*hraft.SnapshotMeta, io.ReadCloser, error) {
 	return openSnapshot(st.s.fs, st.s.path(id+snapshotSuffix))

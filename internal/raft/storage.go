@@ -12,7 +12,6 @@ import (
 
 	hraft "github.com/hashicorp/raft"
 	wal "github.com/hashicorp/raft-wal"
-	"github.com/hashicorp/raft-wal/segment"
 
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
@@ -43,6 +42,7 @@ type storage struct {
 	log   *slog.Logger
 	lock  io.Closer
 	votes *votes
+	table *segmentTable
 	logs  *logStore
 	snaps *snapshotStore
 
@@ -53,11 +53,12 @@ type storage struct {
 }
 
 type storageOptions struct {
-	fs            vfs.FS
-	dir           string
-	log           *slog.Logger
-	segmentBytes  int
-	snapshotBytes int64 // bytes of entries after which a snapshot is requested
+	fs              vfs.FS
+	dir             string
+	log             *slog.Logger
+	segmentBytes    int
+	snapshotBytes   int64  // bytes of entries after which a snapshot is requested
+	trailingEntries uint64 // Options.TrailingEntries
 }
 
 // openStorage opens or creates the directory and repairs incomplete writes left by a crash.
@@ -82,19 +83,19 @@ func openStorage(o storageOptions) (_ *storage, err error) {
 	if err := s.openVotes(); err != nil {
 		return nil, err
 	}
-	meta := &segmentTable{s: s}
-	if err := repairTail(s, meta); err != nil {
+	s.table = &segmentTable{s: s}
+	if err := repairTail(s, s.table); err != nil {
 		return nil, err
 	}
 	w, err := wal.Open(s.dir,
-		wal.WithMetaStore(meta),
-		wal.WithSegmentFiler(segment.NewFiler(s.dir, &segmentFS{s: s})),
+		wal.WithMetaStore(s.table),
+		wal.WithSegmentFiler(newSegmentFiler(s)),
 		wal.WithSegmentSize(o.segmentBytes),
 		wal.WithLogger(newLogger(o.log)))
 	if err != nil {
 		return nil, fmt.Errorf("open raft log in %s: %w", s.dir, err)
 	}
-	if s.logs, err = openLogStore(s, w, o.snapshotBytes); err != nil {
+	if s.logs, err = openLogStore(s, w, o); err != nil {
 		return nil, errors.Join(err, w.Close())
 	}
 	s.snaps, err = openSnapshotStore(s)
