@@ -154,11 +154,19 @@ func awaitRebalance[R any](ctx context.Context, b *Broker, rq *Request, group st
 	rq.Conn.EndTurn()
 	ctx, cancel := context.WithDeadline(ctx, rq.pollDeadline(maxWait))
 	defer cancel()
+	// Each waiting member could otherwise keep a different image alive for minutes.
+	rq.Image = nil
+	if rq.change.awaitsTurns {
+		ctx = coordinator.WithAuthorization(ctx, func() error {
+			defer func() { rq.Image = nil }()
+			return b.reauthorize(rq)
+		})
+	}
 	response = wait(ctx)
+	b.readmit(rq)
 	if ctx.Err() != nil {
 		return response, protocol.ErrCoordinatorNotAvailable // unlike a timeout, every client retries it
 	}
-	b.readmit(rq)
 	return response, rq.check(toReadGroup, group)
 }
 

@@ -89,7 +89,7 @@ func (w *deadLetterWriter) readOriginal(source *sourceReader, offset record.Offs
 	logged := false
 	err = rpc.Retry(m.ctx, func() (retry bool, err error) {
 		w.config = m.configOf(p.key.Group, w.config)
-		if !config.GroupErrorsDeadletterqueueCopyRecordEnable.In(w.config.lookup) {
+		if !config.GroupErrorsDeadletterqueueCopyRecordEnable.In(m.lookupOf(p.key.Group)) {
 			return false, nil
 		}
 		key, value, err = source.read(offset)
@@ -107,8 +107,9 @@ func (w *deadLetterWriter) readOriginal(source *sourceReader, offset record.Offs
 }
 
 func (w *deadLetterWriter) topicConfig() config.Lookup {
+	img := w.partition.manager.options.Store.Image()
 	return config.Inherited{
-		Overrides: w.config.image.Config(metadata.Resource{Type: metadata.TopicResource, Name: w.config.deadLetterTopic}),
+		Overrides: img.Config(metadata.Resource{Type: metadata.TopicResource, Name: w.config.deadLetterTopic}),
 		Broker:    w.config.broker,
 	}
 }
@@ -239,7 +240,7 @@ func (w *deadLetterWriter) produce(ctx context.Context, batch record.Batch) erro
 func (w *deadLetterWriter) findTopic(ctx context.Context) (*metadata.Topic, error) {
 	name := w.config.deadLetterTopic
 	prefix := config.ErrorsDeadletterqueueTopicNamePrefix.In(w.config.broker)
-	topic := w.config.image.Topic(name)
+	topic := w.partition.manager.options.Store.Image().Topic(name)
 	switch {
 	case name == "":
 		return nil, errors.New("the group no longer has a dead-letter queue")

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"weak"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
@@ -107,9 +108,9 @@ func (m *Manager) Collect(emit metrics.Emit) {
 
 // groupConfig is a share group's effective configuration.
 type groupConfig struct {
-	image  *metadata.Image // the source of the values, with broker
+	// image is the source of the values, with broker. An idle partition must not keep it alive.
+	image  weak.Pointer[metadata.Image]
 	broker *config.Broker
-	lookup config.Lookup // for the rarely used keys
 
 	lockDuration    time.Duration
 	deliveryLimit   int16
@@ -119,18 +120,25 @@ type groupConfig struct {
 	deadLetterTopic string // empty if there is none
 }
 
+func groupLookup(img *metadata.Image, broker *config.Broker, group string) config.Lookup {
+	return config.Inherited{Overrides: img.Config(metadata.Resource{Type: metadata.GroupResource, Name: group}), Broker: broker}
+}
+
+// lookupOf returns a group's current configuration, for the rarely used keys that groupConfig lacks.
+func (m *Manager) lookupOf(group string) config.Lookup {
+	return groupLookup(m.options.Store.Image(), m.options.Config(), group)
+}
+
 // configOf returns a group's current configuration, which is cached if that is not nil and still current.
 func (m *Manager) configOf(group string, cached *groupConfig) *groupConfig {
 	img := m.options.Store.Image()
 	broker := m.options.Config()
-	if cached != nil && cached.image == img && cached.broker == broker {
+	if cached != nil && cached.image.Value() == img && cached.broker == broker {
 		return cached
 	}
-	l := config.Inherited{
-		Overrides: img.Config(metadata.Resource{Type: metadata.GroupResource, Name: group}), Broker: broker,
-	}
+	l := groupLookup(img, broker, group)
 	cfg := &groupConfig{
-		image: img, broker: broker, lookup: l,
+		image: weak.Make(img), broker: broker,
 		lockDuration:  config.GroupShareRecordLockDurationMs.In(l),
 		deliveryLimit: int16(min(config.GroupShareDeliveryCountLimit.In(l), math.MaxInt16)),
 		maxLocks:      int64(config.GroupSharePartitionMaxRecordLocks.In(l)),

@@ -230,7 +230,7 @@ func (p *partition) initialOffset() (int64, error) {
 	const latest, earliest = -1, -2 // as in ListOffsets
 	m := p.manager
 	timestamp := int64(latest)
-	reset := config.GroupShareAutoOffsetReset.In(m.configOf(p.key.Group, nil).lookup)
+	reset := config.GroupShareAutoOffsetReset.In(m.lookupOf(p.key.Group))
 	if age, ok := config.ParseByDuration(reset); ok {
 		timestamp = max(m.options.Now().UnixMilli()-age.Milliseconds(), 0)
 	} else if reset == "earliest" {

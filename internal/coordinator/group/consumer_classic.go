@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"time"
+	"weak"
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -143,7 +144,7 @@ func (m *StateMachine) completeConsumerJoin(h *heartbeat, j join,
 		m.installDowngrade(h.g, next, h.epoch > h.g.assignmentEpoch)
 		return h.records, nil
 	}
-	h.g.checkedImage = h.img
+	h.g.checkedImage = weak.Make(h.img)
 	key := coordinator.TimerKey{ID: h.g.groupID, Sub: h.updated.id}
 	m.touch(key.ID, key.Sub, time.Duration(j.SessionTimeoutMs)*time.Millisecond)
 	key.Kind = consumerJoinTimer

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"weak"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator"
@@ -214,7 +215,7 @@ func (h *heartbeat) reconcile() error {
 // updateSoftState updates timers and other soft state once the heartbeat can no longer be rejected. before is the
 // member prior to reconciliation.
 func (h *heartbeat) updateSoftState(before *consumerMember) {
-	h.g.checkedImage = h.img
+	h.g.checkedImage = weak.Make(h.img)
 	if h.upgraded != nil {
 		h.m.retireClassic(h.upgraded)
 	}

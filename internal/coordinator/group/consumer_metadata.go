@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf16"
+	"weak"
 
 	"github.com/zeebo/xxh3"
 
@@ -15,9 +16,9 @@ import (
 
 // topicHashes caches the hashes of subscribed topics (KIP-1101), which cover ID, name, partition count and replica
 // racks. An entry stays valid while the image holds the same Topic, so a metadata change costs a group only one
-// lookup per topic.
+// lookup per topic. The references are weak, because an idle shard must not keep old metadata alive.
 type topicHashes struct {
-	image *metadata.Image
+	image weak.Pointer[metadata.Image]
 	racks string // of all brokers
 	known map[string]topicHash
 	// pruneThreshold is the size of known at which the entries of deleted and changed topics are dropped.
@@ -25,16 +26,16 @@ type topicHashes struct {
 }
 
 type topicHash struct {
-	topic *metadata.Topic
+	topic weak.Pointer[metadata.Topic]
 	sum   uint64
 }
 
 // setImage switches to img and clears the cache if any broker's rack changed.
 func (h *topicHashes) setImage(img *metadata.Image) {
-	if img == h.image {
+	if img == h.image.Value() {
 		return
 	}
-	h.image = img
+	h.image = weak.Make(img)
 	var racks strings.Builder
 	for b := range img.Brokers() {
 		racks.WriteByte(0)
@@ -48,7 +49,10 @@ func (h *topicHashes) setImage(img *metadata.Image) {
 		h.racks, h.known = racks.String(), make(map[string]topicHash)
 	}
 	if len(h.known) >= h.pruneThreshold {
-		maps.DeleteFunc(h.known, func(name string, k topicHash) bool { return img.Topic(name) != k.topic })
+		maps.DeleteFunc(h.known, func(name string, k topicHash) bool {
+			t := img.Topic(name)
+			return t == nil || t != k.topic.Value()
+		})
 		h.pruneThreshold = max(2*len(h.known), 16)
 	}
 }
@@ -60,7 +64,7 @@ func (h *topicHashes) hash(names []string, img *metadata.Image) int64 {
 	var sums []byte
 	for _, name := range names {
 		if t := img.Topic(name); t != nil {
-			sums = binary.LittleEndian.AppendUint64(sums, h.topic(t))
+			sums = binary.LittleEndian.AppendUint64(sums, h.topic(t, img))
 		} else {
 			delete(h.known, name)
 		}
@@ -71,12 +75,12 @@ func (h *topicHashes) hash(names []string, img *metadata.Image) int64 {
 	return int64(xxh3.Hash(sums))
 }
 
-func (h *topicHashes) topic(t *metadata.Topic) uint64 {
-	if k := h.known[t.Name]; k.topic == t {
+func (h *topicHashes) topic(t *metadata.Topic, img *metadata.Image) uint64 {
+	if k := h.known[t.Name]; k.topic.Value() == t {
 		return k.sum
 	}
-	sum := hashTopic(t, h.image)
-	h.known[t.Name] = topicHash{t, sum}
+	sum := hashTopic(t, img)
+	h.known[t.Name] = topicHash{weak.Make(t), sum}
 	return sum
 }
 

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"weak"
 
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -360,7 +361,7 @@ func (r *rig) oldMetadata(c script.Command) string {
 	_, err := view(context.Background(), r.c, c.Arg(0), func(m *StateMachine) (bool, error) {
 		m.replayConsumer(&protocol.ConsumerGroupPartitionMetadataKey{GroupId: c.Arg(0)},
 			&protocol.ConsumerGroupPartitionMetadataValue{})
-		m.groups[c.Arg(0)].(*consumerGroup).checkedImage = nil
+		m.groups[c.Arg(0)].(*consumerGroup).checkedImage = weak.Pointer[metadata.Image]{}
 		return true, nil
 	})
 	return errorName(err)

@@ -65,7 +65,7 @@ func (h *heartbeat) maybeBumpEpoch() {
 	g := h.g
 	bump := h.namesChanged() || h.regexes.resolved || h.classic != nil && h.regexes.changed ||
 		h.assignorChanged()
-	if !bump && g.checkedImage == h.img {
+	if !bump && g.checkedImage.Value() == h.img {
 		return
 	}
 	hash := h.m.topicHashes.hash(g.topicsWith(h.previousMember(), []*consumerMember{h.updated},

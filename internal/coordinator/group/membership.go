@@ -5,6 +5,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"weak"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator"
@@ -63,8 +64,9 @@ type groupEpochs struct {
 	// assignedAt is when the target assignment was computed, in ms. If 0, the next one is not delayed.
 	assignedAt int64
 
-	checkedImage *metadata.Image // image that metadataHash was last compared with
-	counted      counted         // last reported to the metrics
+	// checkedImage is the image that metadataHash was last compared with. An idle group must not keep it alive.
+	checkedImage weak.Pointer[metadata.Image]
+	counted      counted // last reported to the metrics
 }
 
 func (g *groupEpochs) epochs() *groupEpochs { return g }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"weak"
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/metadata"
@@ -100,7 +101,7 @@ func (h *shareHeartbeat) run(cl Client) (err error) {
 	if err := h.m.sh.Check(h.records); err != nil {
 		return err
 	}
-	h.g.checkedImage = h.img
+	h.g.checkedImage = weak.Make(h.img)
 	h.m.touch(h.g.groupID, h.updated.id, h.m.sessionTimeout(h.g))
 	return nil
 }
@@ -120,7 +121,7 @@ func (h *shareHeartbeat) updateMember(cl Client) {
 		h.records = append(h.records, shareMemberRecord(g.groupID, h.updated))
 	}
 	// The common case. Replaying a change of the initialized partitions resets checkedImage.
-	if !bump && g.checkedImage == h.img {
+	if !bump && g.checkedImage.Value() == h.img {
 		return
 	}
 	hash := h.m.topicHashes.hash(g.topicsWith(h.member.topics, next.topics), h.img)

@@ -1,7 +1,10 @@
 package group
 
 import (
+	"weak"
+
 	"github.com/travisjeffery/jocko/internal/coordinator"
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -86,7 +89,7 @@ func (m *StateMachine) replayShare(key, value protocol.Record) {
 		into(k.GroupId, func(g *shareGroup) {
 			v, _ := value.(*protocol.ShareGroupStatePartitionMetadataValue)
 			g.partitions = decodeSharePartitions(v)
-			g.checkedImage = nil // the next heartbeat checks for partitions to assign
+			g.checkedImage = weak.Pointer[metadata.Image]{} // the next heartbeat checks for partitions to assign
 		})
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"weak"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator"
@@ -166,7 +167,7 @@ func (h *streamsHeartbeat) addStatus(code int8, format string, args ...any) {
 func (h *streamsHeartbeat) configureTopics() (err error) {
 	h.configuredTopology = h.g.configuredTopology
 	h.hash = h.g.metadataHash
-	if h.g.checkedImage != h.img {
+	if h.g.checkedImage.Value() != h.img {
 		h.hash = h.m.topicHashes.hash(h.topology.required, h.img)
 	}
 	if h.configuredTopology == nil || h.hash != h.g.metadataHash {
@@ -317,7 +318,7 @@ func (h *streamsHeartbeat) assign(members []*streamsMember, previous []tasks) ([
 // member prior to reconciliation.
 func (h *streamsHeartbeat) updateSoftState(before *streamsMember) {
 	g, m := h.g, h.m
-	g.checkedImage = h.img
+	g.checkedImage = weak.Make(h.img)
 	g.configuredTopology = h.configuredTopology
 	g.taskOffsets[h.updated.id] = h.taskOffsets
 	g.noteShutdownRequest(h.req)

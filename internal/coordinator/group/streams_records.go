@@ -1,7 +1,10 @@
 package group
 
 import (
+	"weak"
+
 	"github.com/travisjeffery/jocko/internal/coordinator"
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -131,7 +134,7 @@ func (m *StateMachine) replayStreams(key, value protocol.Record) {
 		})
 	case *protocol.StreamsGroupTopologyKey:
 		into(k.GroupId, func(g *streamsGroup) {
-			g.topology, g.configuredTopology, g.checkedImage = nil, nil, nil
+			g.topology, g.configuredTopology, g.checkedImage = nil, nil, weak.Pointer[metadata.Image]{}
 			if v, ok := value.(*protocol.StreamsGroupTopologyValue); ok {
 				g.topology = newTopology(*v)
 			}
