@@ -282,6 +282,8 @@ func (b *Broker) autoCreate(ctx context.Context, rq *Request, name string,
 	budget.refundRejected(name, resp.Topics[0].ErrorCode)
 	switch code := protocol.Error(resp.Topics[0].ErrorCode); code {
 	case 0, protocol.ErrTopicAlreadyExists:
+	case protocol.ErrThrottlingQuotaExceeded:
+		return nil, protocol.ErrUnknownTopicOrPartition // the client retries
 	case protocol.ErrRequestTimedOut:
 		b.logTimedOutChange(rq, name)
 		return nil, protocol.ErrUnknownTopicOrPartition

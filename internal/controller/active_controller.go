@@ -9,6 +9,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // activeController holds the state of one Raft term in which this node leads. It processes operations on a single
@@ -34,7 +36,8 @@ type activeController struct {
 // An operation is a queued request. decide runs at most once, on the active controller's goroutine.
 type operation struct {
 	decide    func(*metadata.Image) []metadata.Record
-	committed func() // if not nil, called after the commit and before done is closed
+	committed func()          // if not nil, called after the commit and before done is closed
+	account   *tenant.Account // whose write rate the records count against; nil for none
 	err       error
 	done      chan struct{}
 }
@@ -109,6 +112,9 @@ func (t *activeController) submit(ctx context.Context, queue chan<- *operation,
 	decide func(*metadata.Image) []metadata.Record,
 ) error {
 	d := &operation{decide: decide, done: make(chan struct{})}
+	if principal := rpc.TenantOf(ctx); principal != "" {
+		d.account = t.c.Tenants.Account(principal)
+	}
 	select {
 	case queue <- d:
 	case <-t.resigned:
@@ -151,6 +157,10 @@ func (t *activeController) processBatch(ctx context.Context, first *operation) b
 	var unclean []uncleanResult
 	bytes := 0
 	for d := first; d != nil; d = t.pollOperation(len(records), bytes) {
+		if err := d.account.AdmitMetadataWrite(); err != nil {
+			d.finish(err)
+			continue
+		}
 		rs, next, err := withDerivedRecords(image, d.decide(image), t.c.Broker)
 		if err != nil {
 			t.c.Logger.Error("controller operation produced invalid records", "error", err)
@@ -161,7 +171,9 @@ func (t *activeController) processBatch(ctx context.Context, first *operation) b
 		image = next
 		records = append(records, rs...)
 		ops = append(ops, d)
-		bytes += encodedSize(rs)
+		size := encodedSize(rs)
+		d.account.CountMetadataWrite(size)
+		bytes += size
 	}
 	err := t.commit(ctx, records)
 	t.c.reportUncleanElections(unclean, err)

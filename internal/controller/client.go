@@ -51,6 +51,7 @@ func send[R protocol.Message](ctx context.Context, c *Client, m protocol.Message
 	}
 	ctx, cancel := withTimeoutMs(ctx, timeoutMs)
 	defer cancel()
+	start := time.Now()
 	pass, err := sender.Enter(ctx, tenant.Controller)
 	if err != nil {
 		return zero, err
@@ -68,7 +69,10 @@ func send[R protocol.Message](ctx context.Context, c *Client, m protocol.Message
 				return false, err
 			}
 		}
-		resp, err = c.call(ctx, active, m)
+		resp, err = c.call(rpc.WithTenant(ctx, sender.Principal()), active, m)
+		if errors.Is(err, protocol.ErrThrottlingQuotaExceeded) {
+			return awaitThrottleBackoff(ctx, start), err
+		}
 		return rpc.IsRetriable(err), err
 	})
 	if err == nil {
@@ -81,8 +85,33 @@ func send[R protocol.Message](ctx context.Context, c *Client, m protocol.Message
 		return zero, protocol.ErrRequestTimedOut
 	case errors.Is(err, protocol.ErrPolicyViolation): // from withOwnership
 		return zero, sender.Reject(tenant.ClientState, err)
+	case errors.Is(err, protocol.ErrThrottlingQuotaExceeded):
+		return zero, sender.Reject(tenant.MetadataWrites, err)
 	}
 	return zero, err
+}
+
+// A tenant that exceeds its write rate waits on the broker that received its request. It then holds nothing on the
+// controller, and is authorized again before each attempt.
+const (
+	throttleBackoff = time.Second
+	// maxThrottleDelay is below the default request.timeout.ms, so that the client receives the reason.
+	maxThrottleDelay = 20 * time.Second
+)
+
+// awaitThrottleBackoff waits before the next attempt of a throttled request that began at start. It returns false
+// instead if there is no time for one.
+func awaitThrottleBackoff(ctx context.Context, start time.Time) bool {
+	deadline, hasDeadline := ctx.Deadline()
+	if time.Since(start) >= maxThrottleDelay || hasDeadline && time.Until(deadline) < 2*throttleBackoff {
+		return false
+	}
+	select {
+	case <-time.After(throttleBackoff):
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 type authorizationKey struct{}

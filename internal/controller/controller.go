@@ -37,6 +37,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/rpc"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // Proposer is the controller's interface to the metadata log.
@@ -73,6 +74,9 @@ type Options struct {
 	Quorum func() metadata.Quorum
 	// OnFailover, if not nil, receives the time from a failed broker's last heartbeat to the commit of its fencing.
 	OnFailover func(time.Duration)
+
+	// Tenants, if not nil, limits the rate of each tenant's changes.
+	Tenants *tenant.Ledger
 
 	// ClusterID is the ID for a new cluster. If it is empty, the ID is random.
 	ClusterID string

@@ -6,6 +6,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // producerIDBlock is the number of producer IDs allocated to a broker at once, as in Kafka.
@@ -64,7 +65,8 @@ func (p *ProducerIDs) Next(ctx context.Context) (int64, error) {
 }
 
 func (p *ProducerIDs) allocate(ctx context.Context) error {
-	active, stop := p.client.WhileActive(ctx)
+	// All producers wait for the block, so the limits of the tenant that happens to need it first must not apply.
+	active, stop := p.client.WhileActive(tenant.WithoutAccount(ctx))
 	defer stop()
 	resp, err := send[*protocol.AllocateProducerIdsResponse](active, p.client,
 		&protocol.AllocateProducerIdsRequest{

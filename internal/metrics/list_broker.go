@@ -170,7 +170,7 @@ var (
 		"Limit on the state of all tenants: client.state.max.bytes.")
 	TenantRejections = requests.counter("jocko_tenant_rejections_total", "",
 		"Times a tenant exceeded a limit: request_memory, request_size, coordinator_writes, client_state, connections, "+
-			"pattern_size or small_segments. The audit log names the tenant.", "limit")
+			"pattern_size, small_segments or metadata_writes. The audit log names the tenant.", "limit")
 	PurgatoryRequests = requests.gauge("jocko_purgatory_requests",
 		"kafka.server:type=DelayedOperationPurgatory,name=PurgatorySize,delayedOperation=*",
 		"Delayed requests: Produce waiting for the high watermark, or Fetch waiting for records.",

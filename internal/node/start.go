@@ -197,7 +197,7 @@ func (n *Node) build(comps *components) {
 		Standalone: n.peers == nil, Session: session, Probe: n.peers.probe, Nodes: n.transport,
 		Log: n.raft, Broker: n.brokerConfig, Logger: logger, NewID: n.newID, OnFailover: n.metadata.failover.Observe,
 		Now: n.env.Now, Rand: n.random.placement, Space: func() controller.Space { return diskSpace(n) },
-		Quorum: quorum{n}.Status, ClusterID: config.ClusterID.In(n.static),
+		Quorum: quorum{n}.Status, ClusterID: config.ClusterID.In(n.static), Tenants: n.tenants,
 	})
 	n.raft.OnLeadership(n.controller.SetLeadership)
 	n.controller.Register(n.transport)

@@ -10,6 +10,7 @@ type CallHeader struct {
 	To            int32  // the target node; -1 for any node at the address
 	TimeoutMs     int32  // how long the sender waits for the response; 0 for no limit
 	Cluster       string // the sender's cluster ID; "" if not known yet
+	Tenant        string // the principal on whose behalf the controller is called; "" for none
 }
 
 // Encode appends the header.
@@ -18,12 +19,21 @@ func (h *CallHeader) Encode(e *Encoder) {
 	e.Int16(h.Version)
 	e.Int32(h.CorrelationID)
 	e.string(false, h.From)
-	e.UVarint(3)
+	tags := uint32(3)
+	if h.Tenant != "" {
+		tags++
+	}
+	e.UVarint(tags)
 	e.int32Tag(tagTo, h.To)
 	e.int32Tag(tagTimeoutMs, h.TimeoutMs)
 	at := e.beginTag(tagCluster)
 	e.string(true, h.Cluster)
 	e.endTag(at)
+	if h.Tenant != "" {
+		at = e.beginTag(tagTenant)
+		e.string(true, h.Tenant)
+		e.endTag(at)
+	}
 }
 
 // Decode reads a header. It accepts keys without a schema, which a newer node may send. It returns a Malformed error
@@ -42,6 +52,8 @@ func (h *CallHeader) Decode(d *Decoder) error {
 			h.TimeoutMs = d.Int32()
 		case tagCluster:
 			h.Cluster = d.string(true, expected)
+		case tagTenant:
+			h.Tenant = d.string(true, "")
 		default:
 			d.skipRest()
 		}

@@ -7,6 +7,7 @@ const (
 	tagTo        = 10000
 	tagTimeoutMs = 10001
 	tagCluster   = 10002
+	tagTenant    = 10003
 )
 
 // The tags of the fields of CallResponseHeader.

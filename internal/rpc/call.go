@@ -32,7 +32,7 @@ func (o *outgoing) roundTrip(ctx context.Context, to metadata.BrokerID,
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = max(time.Until(deadline), time.Millisecond)
 	}
-	id, err := o.prepare(c, to, request, version, timeout)
+	id, err := o.prepare(c, to, request, version, timeout, TenantOf(ctx))
 	if err != nil {
 		return Response{}, err
 	}
@@ -47,14 +47,16 @@ func (o *outgoing) roundTrip(ctx context.Context, to metadata.BrokerID,
 
 // prepare registers a pending call, encodes its request and returns its correlation ID.
 func (o *outgoing) prepare(c *call, to metadata.BrokerID, request protocol.Message, version int16,
-	timeout time.Duration,
+	timeout time.Duration, tenant string,
 ) (int32, error) {
 	id, err := o.add(c)
 	if err != nil {
 		return 0, err
 	}
 	c.out = newFrame()
-	o.transport.header(request.Key(), version, id, to, timeout).Encode(c.out)
+	header := o.transport.header(request.Key(), version, id, to, timeout)
+	header.Tenant = tenant
+	header.Encode(c.out)
 	request.Encode(c.out, version)
 	if size := c.out.Size(); size > int64(o.transport.limits.FrameBytes) {
 		o.cancelUnsent(c, id)

@@ -119,7 +119,7 @@ func (l *fetchLoop) send(request *protocol.FetchRequest) error {
 	l.timeout.Store(int64(time.Duration(request.MaxWaitMs)*time.Millisecond + stallTimeout))
 	l.sentAt.Store(l.conn.now())
 	c := &call{urgent: true, loop: l}
-	if _, err := l.conn.prepare(c, l.to, request, l.version, 0); err != nil {
+	if _, err := l.conn.prepare(c, l.to, request, l.version, 0, ""); err != nil {
 		return err
 	}
 	l.conn.sendOrQueue(c)

@@ -31,6 +31,7 @@ const (
 	Connections                    // connection slots
 	PatternSize                    // compiled size of a regular expression
 	SmallSegments                  // memory of the log segments that were rolled early
+	MetadataWrites                 // rate of writes to the metadata log
 	NumLimits
 )
 
@@ -38,6 +39,7 @@ const (
 func (l Limit) String() string {
 	return [NumLimits]string{
 		"request_memory", "request_size", "coordinator_writes", "client_state", "connections", "pattern_size", "small_segments",
+		"metadata_writes",
 	}[l]
 }
 
@@ -116,7 +118,8 @@ type Account struct {
 	state int64
 	// fullAt is the state at which the tenant began to use its headroom, or 0 if it is within its share.
 	fullAt int64
-	writes writeBucket
+
+	coordinatorWrites, metadataWrites writeBucket
 }
 
 // Principal returns the tenant's name as Type:name, or "" for a trusted principal.
@@ -229,6 +232,11 @@ func NewContext(ctx context.Context, a *Account) context.Context {
 		return ctx
 	}
 	return context.WithValue(ctx, contextKey{}, a)
+}
+
+// WithoutAccount returns a context for work that a tenant triggers, but that others wait for too.
+func WithoutAccount(ctx context.Context) context.Context {
+	return context.WithValue(ctx, contextKey{}, (*Account)(nil))
 }
 
 // FromContext returns the account that NewContext stored, or nil.

@@ -19,6 +19,12 @@ const (
 	maxWriteDelay = 3 * time.Second
 	// maxWriteCost limits one write to about an eighth of the spare bytes.
 	maxWriteCost = 4 * time.Minute
+
+	// metadataWriteRate is in bytes per second. It is fixed, because snapshots free the space and every node applies the
+	// records. Its burst of 7.5 MiB holds 10,000 new topics with a few configs each.
+	metadataWriteRate = 256 << 10
+	// minMetadataWrite is the least bytes that a change counts as, because each can cost every node an fsync and an image.
+	minMetadataWrite = 1 << 10
 )
 
 // WriteRate returns the bytes per second that coordinators may write for one tenant to disks with the given spare bytes.
@@ -46,9 +52,9 @@ func (a *Account) AdmitWrite(bytes int, rate int64) error {
 	}
 	cost := writeCost(bytes, rate)
 	a.mu.Lock()
-	admitted := cost <= maxWriteCost && time.Until(a.writes.paidAt) <= writeBurst+maxWriteDelay
+	admitted := cost <= maxWriteCost && time.Until(a.coordinatorWrites.paidAt) <= writeBurst+maxWriteDelay
 	if admitted {
-		a.addWriteCostLocked(cost)
+		a.addWriteCostLocked(&a.coordinatorWrites, cost)
 	}
 	a.mu.Unlock()
 	if admitted {
@@ -66,28 +72,52 @@ func (a *Account) CountWrite(bytes int, rate int64) time.Duration {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	ahead := a.addWriteCostLocked(writeCost(bytes, rate))
+	ahead := a.addWriteCostLocked(&a.coordinatorWrites, writeCost(bytes, rate))
 	return min(max(ahead-writeBurst, 0), maxWriteDelay)
 }
 
+// AdmitMetadataWrite returns THROTTLING_QUOTA_EXCEEDED if the tenant's earlier writes to the metadata log are too far
+// ahead of their rate. It does not report a rejection, because the broker that forwarded the request retries it.
+func (a *Account) AdmitMetadataWrite() error {
+	if a == nil {
+		return nil
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if time.Until(a.metadataWrites.paidAt) <= writeBurst {
+		return nil
+	}
+	return protocol.Reject(protocol.ErrThrottlingQuotaExceeded, "The principal changes the cluster metadata too fast. Retry later.")
+}
+
+// CountMetadataWrite counts the bytes of the records of an admitted change, which has none if it changes nothing.
+func (a *Account) CountMetadataWrite(bytes int) {
+	if a == nil || bytes == 0 {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.addWriteCostLocked(&a.metadataWrites, writeCost(max(bytes, minMetadataWrite), metadataWriteRate))
+}
+
 // addWriteCostLocked returns how far the tenant is ahead of its rate afterwards.
-func (a *Account) addWriteCostLocked(cost time.Duration) time.Duration {
+func (a *Account) addWriteCostLocked(b *writeBucket, cost time.Duration) time.Duration {
 	now := time.Now()
-	ahead := max(a.writes.paidAt.Sub(now), 0) + cost
+	ahead := max(b.paidAt.Sub(now), 0) + cost
 	ahead = min(ahead, writeBurst+maxWriteDelay+maxWriteCost)
-	a.writes.paidAt = now.Add(ahead)
-	if ahead > time.Second && !a.writes.pinned {
-		a.writes.pinned = true
-		time.AfterFunc(ahead, a.unpin)
+	b.paidAt = now.Add(ahead)
+	if ahead > time.Second && !b.pinned {
+		b.pinned = true
+		time.AfterFunc(ahead, func() { a.unpin(b) })
 	}
 	return ahead
 }
 
 // unpin lets the ledger drop an unused account once its writes are paid for. Before that, a tenant could get a new burst
 // by deleting its state and reconnecting.
-func (a *Account) unpin() {
+func (a *Account) unpin(b *writeBucket) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.writes.pinned = false
-	a.addWriteCostLocked(0)
+	b.pinned = false
+	a.addWriteCostLocked(b, 0)
 }
