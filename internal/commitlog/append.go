@@ -288,9 +288,9 @@ func (p *appender) writeLocked(l *Log, buf []byte, a *Appended) error {
 		now = l.env.nowMs()
 	}
 	n, roll := int64(len(buf)), l.space.policy.RollBytes
-	if (roll > 0 && s.size > roll-n ||
-		s.shouldRoll(l.cfg, n, a.Last, a.MaxTimestamp, now) && !l.postponeRollLocked(s, n, a.Last)) &&
-		(s.size > 0 || !s.fits(a.Last)) {
+	due := roll > 0 && s.size > roll-n ||
+		s.shouldRoll(l.cfg, n, a.Last, a.MaxTimestamp, now) && !l.postponeRollForMemoryLocked(s, n, a.Last)
+	if due && (s.size > 0 || !s.fits(a.Last)) && !l.postponeRollForDiskLocked(s, n, a.Last) {
 		s = l.rollLocked(a.First)
 	}
 	if err := l.writeFileLocked(s, buf); err != nil {

@@ -42,6 +42,11 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 var errSnapshot = errors.New("corrupt producer snapshot")
 
+// maxSnapshotSize returns an upper bound of the size of the state's snapshot, in constant time.
+func (s *producerState) maxSnapshotSize() int64 {
+	return snapshotHeader + int64(len(s.byID))*keptBatches*snapshotEntrySize
+}
+
 func (s *producerState) encodeSnapshot() []byte {
 	ids := make([]record.ProducerID, 0, len(s.byID))
 	entries := 0

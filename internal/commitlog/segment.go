@@ -43,6 +43,8 @@ type segment struct {
 	preallocated int64 // preallocated size of the file
 	// snapshot is the producer snapshot at base until it is written, and nil otherwise.
 	snapshot []byte
+	// snapshotSize is the size of the producer snapshot that was taken when it was rolled, or 0 if that is unknown.
+	snapshotSize int64
 
 	checked   checkedRanges
 	checkedAt int64 // when checked was last emptied, in Unix ms; see checkLifetime

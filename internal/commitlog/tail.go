@@ -85,8 +85,10 @@ func (l *Log) rollLocked(base record.Offset) *segment {
 	old.addTime()
 	old.sealed = true
 	old.modified = l.env.nowMs()
+	snapshot := l.producers.encodeSnapshot()
+	old.snapshotSize = int64(len(snapshot))
 	s := l.addSegmentLocked(base)
-	s.snapshot = l.producers.encodeSnapshot()
+	s.snapshot = snapshot
 	l.dir.flusher.request(l, flushAll)
 	return s
 }

@@ -335,6 +335,7 @@ func (t *truncation) reloadSegmentLocked(s *segment, pos int64, next record.Offs
 	s.sealed = false
 	s.synced = false
 	s.preallocated = 0
+	s.snapshotSize = 0
 	s.syncedSize = -1
 	s.checked.truncate(pos)
 	n, _ := slices.BinarySearchFunc(s.index.entries, pos, func(e offsetEntry, p int64) int {
