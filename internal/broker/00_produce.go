@@ -220,7 +220,7 @@ func (p *produce) partition(t *protocol.ProduceRequestTopicProduceData, data *pr
 	return nil
 }
 
-// awaitSpace applies backpressure to a producer that outpaces early deletion, for at most the
+// awaitSpace applies backpressure to a producer that outpaces the deletion of files, for at most the
 // request's timeout. It blocks the connection's reader, which preserves the order of batches.
 func (p *produce) awaitSpace(part *replica.Partition) error {
 	if !p.b.Dirs.Reclaiming() {

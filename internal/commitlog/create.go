@@ -198,7 +198,7 @@ func (l *Log) renameDirFlushLocked(kind dirKind) error {
 	dir.trash.dropUnder(logPath)
 	l.generation.Add(1)
 	if kind == dirDeleted {
-		dir.trash.addDir(name, l.Config().FileDeleteDelay)
+		dir.trash.addDir(name, l.estimateDiskBytes(), l.Config().FileDeleteDelay)
 		if dir.full.Load() {
 			signal(l.env.spaceChecks)
 		}
@@ -209,6 +209,16 @@ func (l *Log) renameDirFlushLocked(kind dirKind) error {
 	defer l.mu.Unlock()
 	l.path = name
 	return nil
+}
+
+// estimateDiskBytes returns the approximate size of the log's files.
+func (l *Log) estimateDiskBytes() (bytes int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, s := range l.segments {
+		bytes += s.size + l.estimateOverheadLocked(s)
+	}
+	return bytes
 }
 
 // retireFlushLocked makes all later operations on the log fail, closes its files and returns their location.
@@ -248,7 +258,7 @@ func (l *Log) retireMoveSourceFlushLocked(kind dirKind) {
 		from.markEntryChanged()
 		from.trash.dropUnder(source.path)
 		if kind == dirDeleted {
-			from.trash.addDir(renamed, delay)
+			from.trash.addDir(renamed, l.estimateDiskBytes(), delay)
 		} else {
 			from.quarantined.Store(renamed, nil)
 		}

@@ -123,8 +123,8 @@ func (e *env) retireFiles(s *segment, logPath string, suffixes []string, trash *
 		}
 		retired = append(retired, name+deletedSuffix)
 	}
-	for _, name := range retired {
-		trash.add(name, delay)
+	for _, name := range retired { // they are removed together, so they can share the size
+		trash.add(name, (s.size+s.snapshotSize)/int64(len(retired)), delay)
 	}
 	return nil
 }

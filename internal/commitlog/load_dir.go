@@ -39,7 +39,7 @@ func (d *Dirs) loadDir(dir *logDir) error {
 		}
 		switch {
 		case e.IsDir && ok && kind == dirDeleted:
-			dir.trash.addDir(filepath.Join(dir.path, e.Name), d.opt.Config.FileDeleteDelay)
+			dir.trash.addDir(filepath.Join(dir.path, e.Name), 0, d.opt.Config.FileDeleteDelay)
 		case e.IsDir && ok && kind == dirStray:
 			dir.quarantined.Store(filepath.Join(dir.path, e.Name), nil)
 		case !e.IsDir && isTempFile(e.Name):

@@ -165,10 +165,10 @@ func TestTrashDropsOnlyEarlierItemsOfDirectory(t *testing.T) {
 	var removed []string
 	fs := vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error { removed = append(removed, op.Path); return nil })
 	trash := &newLogDir(&env{}, "/data").trash
-	trash.add("/data/t-1/old", 0)
-	trash.add("/data/t-10/other", time.Minute)
+	trash.add("/data/t-1/old", 0, 0)
+	trash.add("/data/t-10/other", 0, time.Minute)
 	trash.dropUnder("/data/t-1")
-	trash.add("/data/t-1/new", time.Hour)
+	trash.add("/data/t-1/new", 0, time.Hour)
 	trash.removeDue(t.Context(), fs, slog.New(slog.DiscardHandler), time.Now().Add(2*time.Hour))
 	if got, want := strings.Join(removed, " "), "/data/t-10/other /data/t-1/new"; got != want || len(trash.groups) > 0 {
 		t.Errorf("removed %s, want %s; %d groups remain", got, want, len(trash.groups))

@@ -71,6 +71,8 @@ type dirSpace struct {
 	critical atomic.Bool  // less than half of the reserve is free
 	spare    atomic.Int64 // see LogSpace.SpareBytes; 0 until it has been measured
 
+	awaitsTrash atomic.Bool // writes would be rejected, but wait for the removal of deleted files instead
+
 	waitBelow    atomic.Int64 // headroom below which writes wait for the disk monitor
 	reclaimable  atomic.Bool  // DirPolicy.Reclaimable
 	compact      atomic.Bool  // DirPolicy.CompactUrgently
@@ -133,7 +135,8 @@ func (d *Dirs) Reclaiming() bool {
 
 func (d *logDir) reclaiming() bool {
 	s := &d.space
-	return s.headroom.Load() < s.waitBelow.Load() && s.reclaimable.Load() && !d.full.Load()
+	awaitsMonitor := s.headroom.Load() < s.waitBelow.Load() && s.reclaimable.Load()
+	return (awaitsMonitor || s.awaitsTrash.Load()) && !d.full.Load()
 }
 
 // EmptyTrash removes the deleted files in the log directory at path without waiting for
@@ -148,7 +151,7 @@ func (d *Dirs) EmptyTrash(ctx context.Context, path string) {
 
 func (d *logDir) emptyTrash(ctx context.Context) {
 	if d.Err() == nil {
-		d.trash.removeDue(ctx, d.env.fs, d.env.opt.Logger, time.Now().AddDate(100, 0, 0))
+		d.trash.removeAll(ctx, d.env.fs, d.env.opt.Logger)
 	}
 }
 
@@ -201,6 +204,7 @@ func (d *logDir) markNoSpace() {
 	d.polledAt.Store(time.Now().UnixNano())
 	d.space.critical.Store(true)
 	d.space.spare.Store(1)
+	d.trash.setUrgent(true)
 	d.setFull(true)
 }
 
@@ -245,8 +249,13 @@ func (d *logDir) pollSpace() {
 }
 
 // measureSpace compares the free space with the reserve.
+//
+// Deleted files must not cost a write. They are removed without delay once they are larger than the headroom, and in the
+// last 5% of the disk, which includes the space in which producers are throttled. If writes outpace that, they wait. A
+// directory that is full without them stays full, so that further deletions cannot open the reserve to producers.
 func (d *logDir) measureSpace() {
 	s := &d.space
+	deleted := d.trash.bytes.Load() // first, because what is removed from now on may not count as free
 	total, free, err := d.env.fs.Usage(d.path)
 	if err != nil {
 		return // a failing disk shows in the next write
@@ -262,7 +271,11 @@ func (d *logDir) measureSpace() {
 	s.headroom.Store(free - reserve)
 	s.spare.Store(max(free-reserve/2, free/8, 1))
 	s.critical.Store(free < reserve/2 || noInodes)
-	d.setFull(free < reserve && !s.reclaimable.Load() || noInodes)
+	exhausted := free < reserve && !s.reclaimable.Load() || noInodes
+	awaitsTrash := exhausted && deleted > 0 && !d.full.Load()
+	s.awaitsTrash.Store(awaitsTrash)
+	d.trash.setUrgent(free-reserve < max(deleted, total/20) || noInodes)
+	d.setFull(exhausted && !awaitsTrash)
 }
 
 // lacksInodes reports whether fewer than 2% of the inodes, and fewer than 256, are free.

@@ -9,24 +9,30 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // trash removes files and directories after a grace period for readers and operators. Their suffixes ensure that the
-// next startup removes any that remain.
+// next startup removes any that remain. The grace period ends early when space is scarce; see logDir.measureSpace.
 type trash struct {
 	mu     sync.Mutex
 	items  trashHeap
 	groups map[string]*trashGroup // by parent directory
 	wake   chan struct{}
+
+	// bytes estimates the disk space of the items, including one that is being removed. It is 0 only if there are none.
+	bytes  atomic.Int64
+	urgent atomic.Bool // all items are due
 }
 
 type trashItem struct {
 	at    time.Time
 	name  string
 	isDir bool
+	bytes int64
 	group *trashGroup
 }
 
@@ -36,15 +42,29 @@ type trashGroup struct {
 	dropped bool
 }
 
-func (t *trash) add(name string, delay time.Duration) {
-	t.push(trashItem{at: time.Now().Add(delay), name: name})
+// add schedules the removal of a file. bytes is its size, or 0 if that is small or unknown.
+func (t *trash) add(name string, bytes int64, delay time.Duration) {
+	t.push(trashItem{at: time.Now().Add(delay), name: name, bytes: bytes})
 }
 
-func (t *trash) addDir(name string, delay time.Duration) {
-	t.push(trashItem{at: time.Now().Add(delay), name: name, isDir: true})
+// addDir is like add for a partition directory.
+func (t *trash) addDir(name string, bytes int64, delay time.Duration) {
+	t.push(trashItem{at: time.Now().Add(delay), name: name, bytes: bytes, isDir: true})
 }
+
+// setUrgent determines whether items are removed without their grace period.
+func (t *trash) setUrgent(urgent bool) {
+	if was := t.urgent.Swap(urgent); urgent && !was {
+		signal(t.wake)
+	}
+}
+
+// blockSize is the least disk space that an item counts as, in bytes.
+const blockSize = 4 << 10
 
 func (t *trash) push(i trashItem) {
+	i.bytes = max(i.bytes, blockSize)
+	t.bytes.Add(i.bytes)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	parent := filepath.Dir(i.name)
@@ -77,11 +97,15 @@ func (t *trash) popLocked() (i trashItem, ok bool) {
 	return i, !i.group.dropped
 }
 
-// run removes items as they become due, until ctx ends.
-func (t *trash) run(ctx context.Context, fsys vfs.FS, log *slog.Logger) {
+// run removes items as they become due, until ctx ends. It calls emptied after an urgent removal.
+func (t *trash) run(ctx context.Context, fsys vfs.FS, log *slog.Logger, emptied func()) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
+		if t.urgent.Load() {
+			t.removeAll(ctx, fsys, log)
+			emptied()
+		}
 		timer.Reset(t.removeDue(ctx, fsys, log, time.Now()))
 		select {
 		case <-ctx.Done():
@@ -90,6 +114,11 @@ func (t *trash) run(ctx context.Context, fsys vfs.FS, log *slog.Logger) {
 		case <-timer.C:
 		}
 	}
+}
+
+// removeAll removes the items whatever their grace period, which can be as long as a time.Duration.
+func (t *trash) removeAll(ctx context.Context, fsys vfs.FS, log *slog.Logger) {
+	t.removeDue(ctx, fsys, log, time.Now().AddDate(300, 0, 0))
 }
 
 // removeDue removes the items that are due and returns the time until the next one.
@@ -108,12 +137,12 @@ func (t *trash) removeDue(ctx context.Context, fsys vfs.FS, log *slog.Logger,
 		}
 		i, ok := t.popLocked()
 		t.mu.Unlock()
-		if !ok {
-			continue
+		if ok {
+			if err := i.remove(fsys); err != nil {
+				log.Warn("failed to remove deleted file; will retry at next startup", "name", i.name, "error", err)
+			}
 		}
-		if err := i.remove(fsys); err != nil {
-			log.Warn("failed to remove deleted file; will retry at next startup", "name", i.name, "error", err)
-		}
+		t.bytes.Add(-i.bytes)
 	}
 	return time.Hour
 }

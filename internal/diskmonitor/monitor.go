@@ -161,10 +161,15 @@ func (m *Monitor) Pass(ctx context.Context) {
 }
 
 // removeExpired frees, on disks above their ceiling, what ordinary retention and topic deletion
-// have released, so that it goes before any live record. It reports whether there was such a disk.
+// have released, so that it goes before any live record. Deleted files also make room for replicas
+// that are catching up. It reports whether there was such a disk.
 func (m *Monitor) removeExpired(ctx context.Context, s *snapshot) (found bool) {
 	for i, d := range s.disks {
 		if !d.underPressure() {
+			if d.size+d.expired+s.sumLag(i) >= d.model.Thresholds().Pressure() {
+				found = true
+				m.emptyTrash(ctx, d)
+			}
 			continue
 		}
 		found = true
@@ -182,6 +187,16 @@ func (m *Monitor) removeExpired(ctx context.Context, s *snapshot) (found bool) {
 		m.emptyTrash(ctx, d)
 	}
 	return found
+}
+
+// sumLag returns the bytes that the replicas on a disk have left to copy.
+func (s *snapshot) sumLag(disk int) (bytes int64) {
+	for i := range s.state.Logs {
+		if log := &s.state.Logs[i]; log.Disk == disk {
+			bytes += log.Lag
+		}
+	}
+	return bytes
 }
 
 // minForcedRoll is the smallest active segment that is rolled so that it can be compacted.
