@@ -107,6 +107,7 @@ func (rq *Request) owner() (principal string, limit int64) {
 func (o *ownedMetadata) apply(next *metadata.Image, delta *metadata.Delta) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.tenants.SetBrokerCount(next.BrokerCount())
 	for _, principal := range delta.ChangedOwners {
 		c := ownerCharge{o.tenants.Account(principal), next.OwnedBytes(principal)}
 		c.account.Charge(c.bytes - o.owners[principal].bytes)

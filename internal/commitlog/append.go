@@ -48,7 +48,7 @@ type Appended struct {
 // unchanged. Errors wrap a protocol.Error:
 //   - OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, INVALID_TXN_STATE or TRANSACTION_COORDINATOR_FENCED if
 //     producer validation fails
-//   - THROTTLING_QUOTA_EXCEEDED if a new producer would exceed the share of opt.Owner
+//   - THROTTLING_QUOTA_EXCEEDED if a new producer would exceed the share of opt.Owner here or on a follower
 //   - RECORD_LIST_TOO_LARGE if buf exceeds segment.bytes
 //   - KAFKA_STORAGE_ERROR if the disk is full or the write fails
 //   - NOT_LEADER_OR_FOLLOWER during a truncation
@@ -298,6 +298,7 @@ func (p *appender) writeLocked(l *Log, buf []byte, a *Appended) error {
 		return err
 	}
 	p.updateStateLocked(l, s)
+	l.chargeUnknownProducersLocked()
 	l.setEndLocked(a.Last + 1)
 	a.Generation = l.Generation()
 	l.dir.recordAppend(int64(len(buf)))

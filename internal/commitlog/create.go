@@ -225,7 +225,7 @@ func (l *Log) estimateDiskBytes() (bytes int64) {
 func (l *Log) retireFlushLocked() (dir *logDir, logPath string) {
 	l.mu.Lock()
 	l.err = errDeleted
-	l.producerCharges.settle(new(producerState))
+	l.settleProducersLocked()
 	l.chargeSegmentsLocked()
 	segments := l.segments
 	dir = l.dir

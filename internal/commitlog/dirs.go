@@ -482,7 +482,7 @@ func (d *logDir) expireProducers(context.Context) {
 		}
 		l.mu.Lock()
 		l.producers.expire(d.env.nowMs() - d.env.producerExpiryMs.Load())
-		l.producerCharges.settle(&l.producers)
+		l.settleProducersLocked()
 		l.mu.Unlock()
 	}
 }

@@ -231,7 +231,11 @@ type Owner struct {
 	Retained func()              // retention advanced the log start offset
 	// CatchingUp reports whether a replica is catching up. The cleaner then keeps expired tombstones and markers.
 	CatchingUp func() bool
-	// Account is charged for the log's small segments. If it is nil, they have no limit.
+	// Followers returns the other brokers that have a replica. Unlike the other functions, it is called with the log
+	// locked, and must not block.
+	Followers func() []int32
+	// Account is charged for the log's small segments, and for the producers whose writer is unknown. If it is nil, they
+	// have no limit.
 	Account *tenant.Account
 }
 
@@ -241,8 +245,11 @@ func (l *Log) SetOwner(o Owner) {
 	defer l.mu.Unlock()
 	l.watch.owner.Account.Release(l.segmentCharge.bytes())
 	l.segmentCharge = segmentCharge{}
+	l.watch.owner.Account.Release(int64(l.producerCharges.unknown) * producerCost)
+	l.producerCharges.unknown = 0
 	l.watch.owner = o
 	l.chargeSegmentsLocked()
+	l.chargeUnknownProducersLocked()
 }
 
 // flushWatch holds the subscribers to a log's flushed offset. It is guarded by Log.mu.

@@ -369,7 +369,7 @@ func (l *Log) failLocked(err error) {
 	if l.err == nil {
 		l.err = err
 		l.chargeSegmentsLocked()
-		l.producerCharges.settle(new(producerState))
+		l.settleProducersLocked()
 		l.generation.Add(1)
 		l.env.counters.CorruptLogs.Add(1)
 		l.env.corrupt.add(l)

@@ -1,6 +1,8 @@
 package commitlog
 
 import (
+	"slices"
+
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/tenant"
 )
@@ -12,40 +14,77 @@ const producerCost = 256
 var errTooManyProducers = protocol.Reject(protocol.ErrThrottlingQuotaExceeded,
 	"A new producer would exceed the principal's share of client.state.max.bytes.")
 
-// producerCharges counts the producers and verifications for which each tenant is charged. A client can use any
-// producer ID, so without them it could add state with every batch. Log.mu guards it.
+// producerCharges records who is charged for a log's producers and verifications. A client can use any producer ID, so
+// without charges it could add state with every batch. Log.mu guards it.
 //
-// Only the leader knows the owners. The entries that a truncation or a restart rebuilds have none.
-type producerCharges map[*tenant.Account]int
+// Only the leader knows who wrote a batch. Owner.Account is charged for the other producers: those that were replicated,
+// or rebuilt after a truncation or a restart.
+type producerCharges struct {
+	byWriter  map[*tenant.Account]int // entries for which each tenant is charged
+	followers []int32                 // the brokers for which the entries of byWriter count as replicated
+	known     int                     // the sum of byWriter
+	unknown   int                     // producers for which Owner.Account is charged
+}
 
-// reserveProducerLocked charges a tenant for one entry of the log's producer state. It fails with
-// THROTTLING_QUOTA_EXCEEDED.
+// reserveProducerLocked charges a tenant for one entry of the log's producer state, if this broker and the followers have
+// room for it. It fails with THROTTLING_QUOTA_EXCEEDED.
 //
 // A marker removes a verification that was never used. Their charges are released here once they outnumber the
 // entries, which takes constant time on average.
-func (l *Log) reserveProducerLocked(owner *tenant.Account) error {
-	if owner == nil {
+func (l *Log) reserveProducerLocked(writer *tenant.Account) error {
+	if writer == nil {
 		return nil
 	}
 	c := &l.producerCharges
-	if (*c)[owner] > 2*(len(l.producers.byID)+len(l.producers.verifying)) {
-		c.settle(&l.producers)
+	if c.byWriter[writer] > 2*(len(l.producers.byID)+len(l.producers.verifying)) {
+		l.settleProducersLocked()
 	}
-	if owner.Reserve(producerCost) != nil {
+	if list := l.watch.owner.Followers; list != nil {
+		c.setFollowers(list())
+	}
+	if writer.ReserveReplicated(producerCost, c.followers) != nil {
 		return errTooManyProducers
 	}
-	if *c == nil {
-		*c = make(producerCharges)
+	if c.byWriter == nil {
+		c.byWriter = make(map[*tenant.Account]int)
 	}
-	(*c)[owner]++
+	c.byWriter[writer]++
+	c.known++
 	return nil
 }
 
-// settle releases the charges for the entries that are no longer in s.
-func (c producerCharges) settle(s *producerState) {
-	if len(c) == 0 {
+// setFollowers moves the replicated state of the writers after a reassignment.
+func (c *producerCharges) setFollowers(followers []int32) {
+	if slices.Equal(c.followers, followers) {
 		return
 	}
+	for writer, charged := range c.byWriter {
+		writer.MoveReplicated(int64(charged)*producerCost, c.followers, followers)
+	}
+	c.followers = followers
+}
+
+// settleProducersLocked updates the charges after entries have been removed or rebuilt, or the log has gone offline.
+func (l *Log) settleProducersLocked() {
+	c := &l.producerCharges
+	var held map[*tenant.Account]int
+	if l.err == nil && c.known > 0 {
+		held = l.producers.countByOwner()
+	}
+	for writer, charged := range c.byWriter {
+		released := max(charged-held[writer], 0)
+		writer.ReleaseReplicated(int64(released)*producerCost, c.followers)
+		c.known -= released
+		c.byWriter[writer] -= released
+		if released == charged {
+			delete(c.byWriter, writer)
+		}
+	}
+	l.chargeUnknownProducersLocked()
+}
+
+// countByOwner returns the number of producers and verifications of each tenant.
+func (s *producerState) countByOwner() map[*tenant.Account]int {
 	held := make(map[*tenant.Account]int)
 	for _, p := range s.byID {
 		held[p.owner]++
@@ -53,12 +92,20 @@ func (c producerCharges) settle(s *producerState) {
 	for _, v := range s.verifying {
 		held[v.owner]++
 	}
-	for owner, charged := range c {
-		c[owner] = min(charged, held[owner])
-		owner.Release(int64(charged-c[owner]) * producerCost)
-		if c[owner] == 0 {
-			delete(c, owner)
-		}
+	return held
+}
+
+// chargeUnknownProducersLocked charges Owner.Account for the producers that no writer is charged for. It takes constant
+// time.
+func (l *Log) chargeUnknownProducersLocked() {
+	c := &l.producerCharges
+	unknown := 0
+	if l.err == nil {
+		unknown = max(len(l.producers.byID)-c.known, 0)
+	}
+	if unknown != c.unknown {
+		l.watch.owner.Account.Charge(int64(unknown-c.unknown) * producerCost)
+		c.unknown = unknown
 	}
 }
 
@@ -80,5 +127,5 @@ func (p *appender) writeChargedLocked(l *Log, buf []byte, a *Appended, owner *te
 	if l.producers.hasWritten(id) {
 		l.producers.find(id).owner = owner
 	}
-	return err // after a failure, settle releases the charge
+	return err // after a failure, settleProducersLocked releases the charge
 }

@@ -52,6 +52,7 @@ func (p *producerLoader) load(limit record.Offset, txns bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.producers = p.state
+	l.settleProducersLocked()
 	return nil
 }
 

@@ -4,6 +4,8 @@
 //
 // Only a partition's leader advances its log start offset. For a follower's log the monitor sends
 // DeleteRecords to the leader first, so all replicas agree on where the partition starts.
+//
+// The monitor also asks followers how much room they have for tenants, who are limited on the leader.
 package diskmonitor
 
 import (
@@ -23,6 +25,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/retention"
 	"github.com/travisjeffery/jocko/internal/rpc"
+	"github.com/travisjeffery/jocko/internal/tenant"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -33,6 +36,7 @@ type Options struct {
 	Dirs     *commitlog.Dirs
 	Replicas *replica.Replicas
 	Groups   *group.Coordinator
+	Tenants  *tenant.Ledger
 	Nodes    rpc.Caller
 	Broker   func(*metadata.Image) *config.Broker // returns the broker configs in effect
 	Now      func() time.Time                     // wall clock
@@ -101,6 +105,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 	defer wg.Wait()
 	wg.Go(func() { m.trackUnreadOffsets(ctx) })
 	wg.Go(func() { m.pollFollowerSpace(ctx) })
+	wg.Go(func() { m.sendClaims(ctx) })
 	tick := time.NewTicker(passInterval)
 	defer tick.Stop()
 	unsaved := false // a pass has run since the last checkpoint

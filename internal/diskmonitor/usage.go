@@ -45,10 +45,14 @@ func measureUsage(l *commitlog.Log, previous logUsage) logUsage {
 }
 
 // handleDescribeReplicaUsage serves DescribeReplicaUsage. A log on a blocked disk keeps its previous measurement.
-func (m *Monitor) handleDescribeReplicaUsage(ctx context.Context, _ metadata.BrokerID, msg protocol.Message) (
+func (m *Monitor) handleDescribeReplicaUsage(ctx context.Context, from metadata.BrokerID, msg protocol.Message) (
 	protocol.Message, error,
 ) {
-	if msg.(*protocol.DescribeReplicaUsageRequest).SpareOnly {
+	req := msg.(*protocol.DescribeReplicaUsageRequest)
+	if len(req.Claims) > 0 {
+		return m.grantClaims(from, req), nil
+	}
+	if req.SpareOnly {
 		return &protocol.DescribeReplicaUsageResponse{SpareBytes: m.findLeastSpare()}, nil
 	}
 	if len(m.Report().Disks) == 0 {

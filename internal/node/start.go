@@ -209,7 +209,7 @@ func (n *Node) build(comps *components) {
 	n.txns = n.newTransactions(ids)
 	n.disks = diskmonitor.New(diskmonitor.Options{
 		Store: n.store, Dirs: n.dirs, Replicas: n.replicas, Nodes: n.transport, Broker: n.brokerConfig,
-		FS: n.env.FS, Groups: n.groups, Now: n.env.Now, Logger: logger,
+		FS: n.env.FS, Groups: n.groups, Tenants: n.tenants, Now: n.env.Now, Logger: logger,
 	})
 	n.disks.Register(n.transport)
 	registerDiskMetrics(n.metrics, n.disks)

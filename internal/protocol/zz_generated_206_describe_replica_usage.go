@@ -8,6 +8,9 @@ package protocol
 type DescribeReplicaUsageRequest struct {
 	// A coordinator requests only SpareBytes.
 	SpareOnly bool // v0+, tag 0
+	// The memory of the producers that tenants have added to the broker through the sender, which leads their partitions. A
+	// request with claims asks only for GrantedBytes, and sets SpareOnly for a broker that ignores them.
+	Claims []DescribeReplicaUsageRequestProducerStateClaim // v0+, tag 1
 }
 
 // Default sets every field to Kafka's default.
@@ -40,9 +43,12 @@ func (m *DescribeReplicaUsageRequest) Decode(d *Decoder, version int16) error {
 	return d.Err()
 }
 
-func (m *DescribeReplicaUsageRequest) encode(e *Encoder, _ int16) {
+func (m *DescribeReplicaUsageRequest) encode(e *Encoder, version int16) {
 	tags := uint32(0)
 	if m.SpareOnly {
+		tags++
+	}
+	if len(m.Claims) > 0 {
 		tags++
 	}
 	e.UVarint(tags)
@@ -51,20 +57,54 @@ func (m *DescribeReplicaUsageRequest) encode(e *Encoder, _ int16) {
 		e.Bool(m.SpareOnly)
 		e.endTag(at)
 	}
+	if len(m.Claims) > 0 {
+		at := e.beginTag(1)
+		e.arrayLen(true, len(m.Claims), false)
+		for i := range m.Claims {
+			m.Claims[i].encode(e, version)
+		}
+		e.endTag(at)
+	}
 }
 
-func (m *DescribeReplicaUsageRequest) decode(d *Decoder, _ int16) {
+func (m *DescribeReplicaUsageRequest) decode(d *Decoder, version int16) {
 	m.SpareOnly = false
+	m.Claims = m.Claims[:0]
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
 		case tag == 0:
 			m.SpareOnly = d.Bool()
+		case tag == 1:
+			m.Claims = decodeStructs(d, m.Claims, d.arrayLen(true, false, 10), version)
 		default:
 			d.skipRest()
 		}
 		d.endTag(rest)
 	}
+}
+
+// DescribeReplicaUsageRequestProducerStateClaim is part of DescribeReplicaUsageRequest.
+type DescribeReplicaUsageRequestProducerStateClaim struct {
+	Principal string // v0+
+	Bytes     int64  // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *DescribeReplicaUsageRequestProducerStateClaim) Default() {
+	*m = DescribeReplicaUsageRequestProducerStateClaim{}
+}
+
+func (m *DescribeReplicaUsageRequestProducerStateClaim) encode(e *Encoder, _ int16) {
+	e.string(true, m.Principal)
+	e.Int64(m.Bytes)
+	e.UVarint(0)
+}
+
+func (m *DescribeReplicaUsageRequestProducerStateClaim) decode(d *Decoder, _ int16) {
+	m.Principal = d.string(true, m.Principal)
+	m.Bytes = d.Int64()
+	d.skipTags()
 }
 
 // DescribeReplicaUsageResponse is the response of API key 206, versions 0, flexible 0+.
@@ -80,6 +120,8 @@ type DescribeReplicaUsageResponse struct {
 	Disks []DescribeReplicaUsageResponseDiskUsage // v0+, tag 0
 	// The least space that a disk has for the replicas of internal topics, or -1 unless SpareOnly was understood.
 	SpareBytes int64 // v0+, tag 1, default -1
+	// The size that each of Claims may reach. It is empty if they were not understood.
+	GrantedBytes []int64 // v0+, tag 2
 }
 
 // Default sets every field to Kafka's default.
@@ -128,6 +170,9 @@ func (m *DescribeReplicaUsageResponse) encode(e *Encoder, version int16) {
 	if m.SpareBytes != -1 {
 		tags++
 	}
+	if len(m.GrantedBytes) > 0 {
+		tags++
+	}
 	e.UVarint(tags)
 	if len(m.Disks) > 0 {
 		at := e.beginTag(0)
@@ -142,6 +187,12 @@ func (m *DescribeReplicaUsageResponse) encode(e *Encoder, version int16) {
 		e.Int64(m.SpareBytes)
 		e.endTag(at)
 	}
+	if len(m.GrantedBytes) > 0 {
+		at := e.beginTag(2)
+		e.arrayLen(true, len(m.GrantedBytes), false)
+		e.int64s(m.GrantedBytes)
+		e.endTag(at)
+	}
 }
 
 func (m *DescribeReplicaUsageResponse) decode(d *Decoder, version int16) {
@@ -152,6 +203,7 @@ func (m *DescribeReplicaUsageResponse) decode(d *Decoder, version int16) {
 	m.Replicas = decodeStructs(d, m.Replicas, d.arrayLen(true, false, 38), version)
 	m.Disks = m.Disks[:0]
 	m.SpareBytes = -1
+	m.GrantedBytes = m.GrantedBytes[:0]
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
@@ -159,6 +211,8 @@ func (m *DescribeReplicaUsageResponse) decode(d *Decoder, version int16) {
 			m.Disks = decodeStructs(d, m.Disks, d.arrayLen(true, false, 17), version)
 		case tag == 1:
 			m.SpareBytes = d.Int64()
+		case tag == 2:
+			m.GrantedBytes = d.int64s(m.GrantedBytes, d.arrayLen(true, false, 8))
 		default:
 			d.skipRest()
 		}

@@ -83,8 +83,8 @@ type Options struct {
 	// replacement, and must delete it once it is redundant. It must not block. If it is nil, such a log is deleted
 	// immediately.
 	OnRetire func(*commitlog.Log)
-	// Tenants holds the accounts of the partitions' owners, which are charged for small segments. Unowned is charged for
-	// the partitions without an owner. Either may be nil.
+	// Tenants holds the accounts of the partitions' owners, which are charged for small segments and replicated producers.
+	// Unowned is charged for the partitions without an owner. Either may be nil.
 	Tenants *tenant.Ledger
 	Unowned *tenant.Account
 }
@@ -350,8 +350,8 @@ func (r *Replicas) topicLookup(img *metadata.Image, name string) config.Lookup {
 	}), Broker: r.broker(img)}
 }
 
-// segmentAccount returns the account that is charged for a partition's small segments, or nil.
-func (r *Replicas) segmentAccount(p *Partition) *tenant.Account {
+// ownerAccount returns the commitlog.Owner.Account of a partition, which may be nil.
+func (r *Replicas) ownerAccount(p *Partition) *tenant.Account {
 	if owner := r.store.Image().PartitionOwner(p.Topic, p.Index); owner != "" {
 		return r.tenants.Account(owner)
 	}

@@ -56,6 +56,10 @@ type Ledger struct {
 	counted  atomic.Int64 // like state, but at most maxState/2 of each account
 	rejected [NumLimits]atomic.Int64
 
+	brokers   atomic.Int64  // see SetBrokerCount
+	claimsDue chan struct{} // see ClaimsDue
+	grants    grantTable
+
 	mu sync.Mutex
 	// An account lives for as long as a connection or some state refers to it.
 	accounts map[string]weak.Pointer[Account]
@@ -65,7 +69,10 @@ type Ledger struct {
 // NewLedger returns a ledger whose tenants share maxState bytes of client state. onReject, which may be nil, is called
 // for every rejection. It must not block, because callers may hold locks.
 func NewLedger(maxState int64, onReject func(principal string, limit Limit, reason error)) *Ledger {
-	return &Ledger{maxState: maxState, onReject: onReject, accounts: make(map[string]weak.Pointer[Account])}
+	return &Ledger{
+		maxState: maxState, onReject: onReject, accounts: make(map[string]weak.Pointer[Account]),
+		claimsDue: make(chan struct{}, 1),
+	}
 }
 
 // Account returns the account of a principal, given as Type:name.
@@ -120,6 +127,9 @@ type Account struct {
 	fullAt int64
 
 	coordinatorWrites, metadataWrites writeBucket
+
+	// replicated holds, by broker ID, the part of state that each follower has a copy of.
+	replicated map[int32]replicatedState
 }
 
 // Principal returns the tenant's name as Type:name, or "" for a trusted principal.
@@ -178,9 +188,11 @@ func (a *Account) Share() int64 {
 
 // shareLocked returns the bytes of client state that the tenant may hold now.
 func (a *Account) shareLocked() int64 {
-	others := a.ledger.counted.Load() - a.countedLocked()
-	return max((a.ledger.maxState-others)/2, minStateShare)
+	return a.ledger.shareAfter(a.ledger.counted.Load() - a.countedLocked())
 }
+
+// shareAfter returns a tenant's share if the other tenants hold the given bytes.
+func (l *Ledger) shareAfter(others int64) int64 { return max((l.maxState-others)/2, minStateShare) }
 
 func (a *Account) rejectState() error {
 	return a.Reject(ClientState, protocol.Reject(protocol.ErrPolicyViolation, fmt.Sprintf(
