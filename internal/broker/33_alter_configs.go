@@ -17,31 +17,14 @@ func (b *Broker) alterConfigs(ctx context.Context, rq *Request,
 ) *protocol.AlterConfigsResponse {
 	type resource = protocol.AlterConfigsRequestAlterConfigsResource
 	type result = protocol.AlterConfigsResponseAlterConfigsResourceResponse
-	invalid, next := b.validateBrokerConfigs(rq, m)
+	alteration := b.newConfigAlteration(rq, m, m.ValidateOnly)
 	var denied []result
 	m.Resources = slices.DeleteFunc(m.Resources, func(r resource) bool {
-		err := rq.checkConfigs(r.ResourceType, r.ResourceName, alterConfigPermissions)
-		for _, c := range r.Configs {
-			if err == nil {
-				err = b.checkDeadLetterQueue(rq, r.ResourceType, c.Name, c.Value)
-			}
+		configs := make([]configValue, len(r.Configs))
+		for i, c := range r.Configs {
+			configs[i] = configValue{c.Name, c.Value}
 		}
-		if err == nil {
-			err = b.checkTargetBroker(r.ResourceType, r.ResourceName)
-		}
-		if err == nil {
-			err = invalid[metadata.Resource{Type: r.ResourceType, Name: r.ResourceName}]
-		}
-		if err == nil {
-			err = b.checkTLSChange(rq, r.ResourceType, r.ResourceName, next)
-		}
-		if err == nil && !m.ValidateOnly {
-			var size int64
-			for _, c := range r.Configs {
-				size += estimateConfig(c.Name, c.Value)
-			}
-			err = b.claimConfigs(rq, r.ResourceType, r.ResourceName, size)
-		}
+		err := b.admitConfigs(rq, alteration, metadata.Resource{Type: r.ResourceType, Name: r.ResourceName}, configs)
 		if err != nil {
 			code, text := protocol.CodeAndText(err)
 			denied = append(denied, result{
@@ -61,13 +44,55 @@ func (b *Broker) alterConfigs(ctx context.Context, rq *Request,
 	return resp
 }
 
-// validateBrokerConfigs is controller.ValidateBrokerConfigs for a client that may change those configs. Any other is
+// A configAlteration is what the resources of one AlterConfigs or IncrementalAlterConfigs request have in common.
+type configAlteration struct {
+	validateOnly bool
+	invalid      map[metadata.Resource]error // the broker resources that would get an invalid configuration
+	next         *config.Broker              // this broker's configuration afterwards; nil if it is unknown
+}
+
+// A configValue is a config that a request sets. The value is nil if the request deletes it.
+type configValue struct {
+	name  string
+	value *string
+}
+
+// newConfigAlteration validates the broker configs in m, but only for a client that may change them. Any other is
 // rejected without that work.
-func (b *Broker) validateBrokerConfigs(rq *Request, m protocol.Message) (map[metadata.Resource]error, *config.Broker) {
-	if !rq.allows(toAlterClusterConfigs, "") {
-		return nil, nil
+func (b *Broker) newConfigAlteration(rq *Request, m protocol.Message, validateOnly bool) configAlteration {
+	a := configAlteration{validateOnly: validateOnly}
+	if rq.allows(toAlterClusterConfigs, "") {
+		a.invalid, a.next = controller.ValidateBrokerConfigs(rq.Image, m, b.Store.Self(), b.config(rq))
 	}
-	return controller.ValidateBrokerConfigs(rq.Image, m, b.Store.Self(), b.config(rq))
+	return a
+}
+
+// admitConfigs returns an error if the change of one resource's configs must not be forwarded to the controller.
+// Otherwise it charges the client for them.
+func (b *Broker) admitConfigs(rq *Request, a configAlteration, r metadata.Resource, configs []configValue) error {
+	if err := rq.checkConfigs(r.Type, r.Name, alterConfigPermissions); err != nil {
+		return err
+	}
+	var size int64
+	for _, c := range configs {
+		if err := b.checkDeadLetterQueue(rq, r.Type, c.name, c.value); err != nil {
+			return err
+		}
+		size += estimateConfig(c.name, c.value)
+	}
+	if err := b.checkTargetBroker(r.Type, r.Name); err != nil {
+		return err
+	}
+	if err := a.invalid[r]; err != nil {
+		return err
+	}
+	if err := b.checkTLSChange(rq, r.Type, r.Name, a.next); err != nil {
+		return err
+	}
+	if a.validateOnly {
+		return nil
+	}
+	return b.claimConfigs(rq, r.Type, r.Name, size)
 }
 
 // checkDeadLetterQueue returns an error if a config names a group's dead-letter queue that the client may not write to,

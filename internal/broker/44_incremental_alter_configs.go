@@ -15,31 +15,14 @@ func (b *Broker) incrementalAlterConfigs(ctx context.Context, rq *Request,
 ) *protocol.IncrementalAlterConfigsResponse {
 	type resource = protocol.IncrementalAlterConfigsRequestAlterConfigsResource
 	type result = protocol.IncrementalAlterConfigsResponseAlterConfigsResourceResponse
-	invalid, next := b.validateBrokerConfigs(rq, m)
+	alteration := b.newConfigAlteration(rq, m, m.ValidateOnly)
 	var denied []result
 	m.Resources = slices.DeleteFunc(m.Resources, func(r resource) bool {
-		err := rq.checkConfigs(r.ResourceType, r.ResourceName, alterConfigPermissions)
-		for _, c := range r.Configs {
-			if err == nil {
-				err = b.checkDeadLetterQueue(rq, r.ResourceType, c.Name, c.Value)
-			}
+		configs := make([]configValue, len(r.Configs))
+		for i, c := range r.Configs {
+			configs[i] = configValue{c.Name, c.Value}
 		}
-		if err == nil {
-			err = b.checkTargetBroker(r.ResourceType, r.ResourceName)
-		}
-		if err == nil {
-			err = invalid[metadata.Resource{Type: r.ResourceType, Name: r.ResourceName}]
-		}
-		if err == nil {
-			err = b.checkTLSChange(rq, r.ResourceType, r.ResourceName, next)
-		}
-		if err == nil && !m.ValidateOnly {
-			var size int64
-			for _, c := range r.Configs {
-				size += estimateConfig(c.Name, c.Value)
-			}
-			err = b.claimConfigs(rq, r.ResourceType, r.ResourceName, size)
-		}
+		err := b.admitConfigs(rq, alteration, metadata.Resource{Type: r.ResourceType, Name: r.ResourceName}, configs)
 		if err != nil {
 			code, text := protocol.CodeAndText(err)
 			denied = append(denied, result{

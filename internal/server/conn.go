@@ -238,9 +238,9 @@ func (c *Conn) read() (metrics.CloseReason, error) {
 // errDraining stops a reader during shutdown.
 var errDraining = errors.New("server is shutting down")
 
-// waitTurn blocks until the next request, which has the given API key, may start. The client controls how long that
-// takes, so the request must not have claimed memory yet.
-func (c *Conn) waitTurn(key protocol.Key) error {
+// awaitEarlierRequests blocks until the next request, which has the given API key, may start. The client controls how
+// long that takes, so the request must not have claimed memory yet.
+func (c *Conn) awaitEarlierRequests(key protocol.Key) error {
 	mayOverlap := c.srv.opt.Handler.MayOverlap(key)
 	var ahead int32
 	if mayOverlap && c.mayOverlap {

@@ -78,7 +78,7 @@ func (in *input) next() (*protocol.Frame, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := in.c.waitTurn(key); err != nil {
+	if err := in.c.awaitEarlierRequests(key); err != nil {
 		return nil, err
 	}
 	f, err := in.frame(int(size))
