@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"io"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -73,16 +74,23 @@ func (f *aclFlags) parseOperations() (ops []auth.Operation, err error) {
 	return ops, nil
 }
 
-func printACLs(cmd *cobra.Command, format outputFormat, acls []acl.ACL) error {
-	list := []client.ACLEntry{}
-	var rows [][]string
+// aclEntries converts ACLs for printing. The result is not nil.
+func aclEntries(acls []acl.ACL) []client.ACLEntry {
+	entries := []client.ACLEntry{}
 	for _, a := range acls {
-		e := client.NewACLEntry(a)
-		list, rows = append(list, e), append(rows, []string{
+		entries = append(entries, client.NewACLEntry(a))
+	}
+	return entries
+}
+
+func printACLs(out io.Writer, entries []client.ACLEntry) error {
+	var rows [][]string
+	for _, e := range entries {
+		rows = append(rows, []string{
 			oneLine(e.Principal), e.Permission, e.Operation, e.ResourceType, oneLine(e.ResourceName), e.PatternType, oneLine(e.Host),
 		})
 	}
-	return format.print(cmd, list, []string{"PRINCIPAL", "PERMISSION", "OPERATION", "TYPE", "NAME", "PATTERN", "HOST"}, rows)
+	return writeTable(out, []string{"PRINCIPAL", "PERMISSION", "OPERATION", "TYPE", "NAME", "PATTERN", "HOST"}, rows)
 }
 
 // errNoResource is the usage error of a command that needs a resource.

@@ -46,7 +46,7 @@ transactional IDs. --consumer grants READ and DESCRIBE on the topics, and READ o
 				if created == nil {
 					return err
 				}
-				return errors.Join(printACLs(cmd, format, created), err)
+				return errors.Join(printResult(cmd.OutOrStdout(), format, aclEntries(created), printACLs), err)
 			})
 		},
 	}

@@ -76,17 +76,16 @@ func newACLList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+			list := func(ctx context.Context, adm client.Client) ([]client.ACLEntry, error) {
 				acls, err := client.DescribeACLs(ctx, adm, filters...)
-				if err != nil {
-					return err
-				}
-				return printACLs(cmd, format, acls)
-			})
+				return aclEntries(acls), err
+			}
+			return query(cmd, &conn, format, list, printACLs)
 		},
 	}
 	filter.addFlags(cmd, "match")
 	conn.addFlags(cmd)
+	conn.addWatchFlags(cmd)
 	format.addFlag(cmd)
 	return cmd
 }
@@ -119,7 +118,7 @@ func newACLDelete() *cobra.Command {
 				if err != nil && acls == nil {
 					return err
 				}
-				return errors.Join(printACLs(cmd, format, acls), err)
+				return errors.Join(printResult(cmd.OutOrStdout(), format, aclEntries(acls), printACLs), err)
 			})
 		},
 	}

@@ -149,7 +149,7 @@ cluster, and that no node restarted between its own backup and another's.`,
 			}
 			missing, err := backup.CheckSet(set)
 			if len(missing) > 0 && !partial {
-				return fmt.Errorf("no backup of broker %s was given: add it, or use --partial", client.JoinIDs(missing))
+				return fmt.Errorf("no backup of %s was given: add it, or use --partial", client.NameIDs("broker", missing...))
 			}
 			stop := showByteProgress(cmd.ErrOrStderr(), &p.Done, p.Total.Load)
 			for i := 0; i < len(set) && err == nil; i++ {

@@ -98,7 +98,7 @@ given brokers stop together. The exit code is 0 if they do, and 1 otherwise.`,
 			case format.json():
 				err = writeJSON(cmd.OutOrStdout(), check)
 			case check.Safe:
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "safe to stop: %s\n", client.JoinIDs(ids))
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "safe to stop %s\n", client.NameIDs("broker", ids...))
 			}
 			return errors.Join(err, problemsError("not safe to stop", check.Problems))
 		},

@@ -30,20 +30,21 @@ func newClusterDescribe() *cobra.Command {
 		},
 	}
 	conn.addFlags(cmd)
+	conn.addWatchFlags(cmd)
 	format.addFlag(cmd)
 	return cmd
 }
 
 func printCluster(w io.Writer, d *client.Cluster) error {
-	controller := strconv.Itoa(int(d.Controller))
+	controller := client.NameIDs("node", d.Controller)
 	if d.Controller < 0 {
-		controller = "none: " + client.NoMajority
+		controller = paint(w, styleBad, "none") + ": " + client.NoMajority
 	}
 	fmt.Fprintf(w, "cluster     %s\nprotocol    Kafka %s\ncontroller  %s\n", d.ClusterID,
 		d.Protocol, controller)
 	if q := d.Quorum; q != nil {
-		fmt.Fprintf(w, "quorum      leader %d, epoch %d, voters %s, observers %s\n", q.Leader,
-			q.LeaderEpoch, client.JoinIDs(q.Voters), client.JoinIDs(q.Observers))
+		fmt.Fprintf(w, "quorum      led by node %d in epoch %d, voters %s, observers %s\n", q.Leader,
+			q.LeaderEpoch, client.ListIDs(q.Voters), client.ListIDs(q.Observers))
 	}
 	features := make(map[string]string, len(d.Features))
 	for name, level := range d.Features {

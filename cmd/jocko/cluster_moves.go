@@ -34,6 +34,7 @@ All moves share the rate limit reassignment.throttled.rate. A change takes effec
 		},
 	}
 	conn.addFlags(cmd)
+	conn.addWatchFlags(cmd)
 	format.addFlag(cmd)
 	return cmd
 }

@@ -45,9 +45,10 @@ voter until --add promotes it again. The promotion may be deferred until another
 	}
 	cmd.Flags().Var(&add, "add", "promote node `N` to voter")
 	cmd.Flags().Var(&remove, "remove", "demote node `N` to observer")
-	cmd.MarkFlagsMutuallyExclusive("add", "remove")
 	conn.addFlags(cmd)
+	conn.addWatchFlags(cmd)
 	format.addFlag(cmd)
+	cmd.MarkFlagsMutuallyExclusive("add", "remove", "watch")
 	return cmd
 }
 

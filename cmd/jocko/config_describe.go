@@ -37,6 +37,7 @@ func newConfigDescribe() *cobra.Command {
 	f.BoolVar(&c.synonyms, "synonyms", false, "show each config's synonyms in order of precedence")
 	f.BoolVar(&c.docs, "docs", false, "show each config's documentation")
 	c.conn.addFlags(cmd)
+	c.conn.addWatchFlags(cmd)
 	c.format.addFlag(cmd)
 	return cmd
 }

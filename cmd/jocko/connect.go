@@ -32,7 +32,15 @@ type connection struct {
 	security      securityFlags
 	properties    config.Map // the resolved client properties; nil before the first call of options
 	rawProperties config.Map // of the file or profile, with their references to config providers
+	profile       string     // the saved profile that the properties are from; "" if there is none
+	watch         watchState
 }
+
+// propertiesError reports client properties that cannot be read or used.
+type propertiesError struct{ err error }
+
+func (e *propertiesError) Error() string { return e.err.Error() }
+func (e *propertiesError) Unwrap() error { return e.err }
 
 func (c *connection) addFlags(cmd *cobra.Command) {
 	c.cmd = cmd
@@ -54,15 +62,22 @@ func (c *connection) forCompletion() *connection {
 func (c *connection) options() ([]kgo.Opt, error) {
 	if c.properties == nil {
 		p, err := c.loadProperties()
+		if c.cmd != nil {
+			c.cmd.SetContext(context.WithValue(c.cmd.Context(), profileKey{}, c.profile))
+		}
 		if err != nil {
-			return nil, err
+			return nil, &propertiesError{err}
 		}
 		if ignored := client.IgnoredProperties(p); len(ignored) > 0 && c.cmd != nil {
 			fmt.Fprintf(c.cmd.ErrOrStderr(), "Warning: ignoring client properties: %s\n", strings.Join(ignored, ", "))
 		}
 		c.properties = p
 	}
-	return client.ConnectionOptions(c.properties)
+	opts, err := client.ConnectionOptions(c.properties)
+	if err != nil {
+		return nil, &propertiesError{err}
+	}
+	return opts, nil
 }
 
 // addresses returns the bootstrap addresses in the order they are tried.
@@ -106,18 +121,26 @@ func (c *connection) open(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, er
 
 // warnNoResponse tells the user that no broker has responded yet and how to select another.
 func (c *connection) warnNoResponse() {
-	if c.cmd == nil {
+	if c.cmd == nil || c.watch.enabled || selectsJSON(c.cmd) {
 		return
 	}
 	fmt.Fprintf(c.cmd.ErrOrStderr(), "jocko: no response from %s yet, retrying for up to %v; use --bootstrap "+
 		"host:port or $%s to select another broker\n",
-		strings.Join(c.addresses(), ", "), c.timeout, bootstrapEnv)
+		c.describeAddresses(), c.timeout, bootstrapEnv)
+}
+
+// describeAddresses returns the bootstrap addresses for a message, with the saved profile if one is in use.
+func (c *connection) describeAddresses() string {
+	text := strings.Join(c.addresses(), ", ")
+	if c.profile != "" {
+		text += " (profile " + c.profile + ")"
+	}
+	return text
 }
 
 // warnConnectionLost tells a user who is following a topic that the brokers stopped responding.
 func (c *connection) warnConnectionLost() {
-	fmt.Fprintf(c.cmd.ErrOrStderr(), "jocko: lost connection to all brokers of %s, still retrying\n",
-		strings.Join(c.addresses(), ", "))
+	fmt.Fprintf(c.cmd.ErrOrStderr(), "jocko: lost connection to all brokers of %s, still retrying\n", c.describeAddresses())
 }
 
 // admin runs f with an admin client. A single deadline covers all of f.
@@ -125,6 +148,9 @@ func (c *connection) admin(
 	ctx context.Context,
 	f func(context.Context, client.Client) error,
 ) error {
+	if c.watch.enabled {
+		return c.callOnWatchClient(ctx, f)
+	}
 	cl, err := c.open(ctx)
 	if err != nil {
 		return err

@@ -26,6 +26,9 @@ const (
 	passwordEnv      = "JOCKO_SASL_PASSWORD"
 )
 
+// overridesFlag is the long name of -X, which is the one in Kafka's tools (KIP-1147).
+const overridesFlag = "command-property"
+
 func newConnectionHelp() *cobra.Command {
 	var s securityFlags
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
@@ -40,10 +43,14 @@ func newConnectionHelp() *cobra.Command {
 --command-config (or $` + commandConfigEnv + `) reads Kafka's client properties from a file, with
 the names of the Java client or of librdkafka: bootstrap.servers, client.id, security.protocol,
 ssl.*, sasl.* and config.providers. --profile (or $` + profileEnv + `) reads the same from a saved
-profile; see jocko profile. Without either, the current profile applies. Flags override the
-properties.
+profile; see jocko profile. Without either, the current profile applies.
 
-The address is the first of: --bootstrap, the bootstrap.servers of --command-config or --profile,
+-X key=value overrides one of these properties, as in kcat. It also accepts rpk's brokers, user,
+pass, tls.enabled, tls.ca, tls.cert and tls.key, and rejects a property that has no effect. Other
+users of the host can read a command line, so prefer a file for passwords. The flags above override
+both the file and -X.
+
+The address is the first of: --bootstrap, the bootstrap.servers of -X, --command-config or --profile,
 $` + bootstrapEnv + `, the current profile's, and ` + defaultBootstrap + `. The current profile's
 credentials are sent only to its own address.
 
@@ -59,6 +66,7 @@ the same precedence as the address, and saved credentials are sent only to the s
 // securityFlags holds the flags that select a client's TLS and SASL settings.
 type securityFlags struct {
 	profile, commandConfig        string
+	overrides                     []string // -X, as key=value
 	tls                           bool
 	ca, cert, key                 string
 	user, passwordFile, mechanism string
@@ -71,6 +79,7 @@ func (s *securityFlags) addFlags(cmd *cobra.Command) {
 	f.StringVar(&s.profile, "profile", "", "connect with the saved profile `NAME`")
 	f.StringVar(&s.commandConfig, "command-config", "",
 		"`FILE` with Kafka client properties; for TLS and SASL flags, see jocko help connection")
+	f.StringArrayVarP(&s.overrides, overridesFlag, "X", nil, "set a client property as `key=value`; may be repeated")
 	cmd.MarkFlagsMutuallyExclusive("profile", "command-config")
 	_ = cmd.RegisterFlagCompletionFunc("profile", completeProfiles)
 	details := pflag.NewFlagSet("", pflag.ContinueOnError)
@@ -103,23 +112,39 @@ func (c *connection) loadProperties() (config.Map, error) {
 	return p, c.security.apply(c.cmd, p)
 }
 
-// loadSavedProperties is like loadProperties, but does not apply the TLS and SASL flags. For explicit, see readFile.
+// loadSavedProperties is like loadProperties, but does not apply the TLS and SASL flags. explicit is true if the user
+// selected a file or a profile, and false for the current profile or none.
 func (c *connection) loadSavedProperties() (p config.Map, explicit bool, err error) {
-	if c.rawProperties, explicit, err = c.security.readFile(); err != nil {
+	overrides, err := client.ParseOverrides(c.security.overrides)
+	if err != nil {
+		return nil, false, usagef("-X: %w", err)
+	}
+	path, profile, explicit := c.security.selectSource()
+	c.profile = profile
+	raw, err := readProperties(path, profile)
+	if err != nil {
 		return nil, false, err
 	}
-	p, err = client.ResolveProperties(c.rawProperties)
-	address := cmp.Or(c.bootstrap, os.Getenv(bootstrapEnv))
-	switch saved := cmp.Or(p[client.BootstrapServers], c.rawProperties[client.BootstrapServers]); {
+
+	// An unresolvable reference is reported below, unless the profile turns out to be for another cluster.
+	resolved, _ := client.ResolveProperties(raw)
+	saved := cmp.Or(resolved[client.BootstrapServers], raw[client.BootstrapServers])
+	given := cmp.Or(c.bootstrap, overrides.Get(client.BootstrapServers))
+	address := cmp.Or(given, os.Getenv(bootstrapEnv))
+	switch {
 	case explicit:
-		address = cmp.Or(c.bootstrap, saved, address)
+		address = cmp.Or(given, saved, address)
 	case address == "":
 		address = saved
 	case !sharesAddress(address, saved):
-		c.rawProperties = nil // the current profile is for another cluster
-		return config.Map{client.BootstrapServers: address}, false, nil
+		raw = nil // the current profile is for another cluster
+		c.profile = ""
 	}
-	if err != nil {
+
+	if c.rawProperties, err = overrides.Apply(raw); err != nil {
+		return nil, false, err
+	}
+	if p, err = client.ResolveProperties(c.rawProperties); err != nil {
 		return nil, false, err
 	}
 	p[client.BootstrapServers] = cmp.Or(address, defaultBootstrap)
@@ -130,23 +155,31 @@ func sharesAddress(a, b string) bool {
 	return !slices.ContainsFunc(splitAddresses(a), func(addr string) bool { return !slices.Contains(splitAddresses(b), addr) })
 }
 
-// readFile reads the selected properties file or profile, without resolving it. explicit is false if that is the
-// current profile, or if there is none.
-func (s *securityFlags) readFile() (p config.Map, explicit bool, err error) {
-	path, profile := s.commandConfig, s.profile
+// selectSource returns the properties file or the profile that applies. At most one of them is not "". explicit is false
+// if that is the current profile, or if there is none.
+func (s *securityFlags) selectSource() (path, profile string, explicit bool) {
+	path, profile = s.commandConfig, s.profile
 	if path == "" && profile == "" {
 		path, profile = os.Getenv(commandConfigEnv), os.Getenv(profileEnv)
 	}
-	if path != "" {
-		p, err = client.ReadRawProperties(path)
-		return p, true, err
+	switch {
+	case path != "":
+		return path, "", true
+	case profile != "":
+		return "", profile, true
 	}
-	explicit = profile != ""
-	if profile = cmp.Or(profile, currentProfile()); profile == "" {
-		return make(config.Map), false, nil
+	return "", currentProfile(), false
+}
+
+// readProperties reads a properties file or else a profile, without resolving it. Without either, it returns nil.
+func readProperties(path, profile string) (config.Map, error) {
+	switch {
+	case path != "":
+		return client.ReadRawProperties(path)
+	case profile != "":
+		return readProfile(profile)
 	}
-	p, err = readProfile(profile)
-	return p, explicit, err
+	return nil, nil
 }
 
 // apply overrides p with the flags. cmd is used for a password prompt, and may be nil.
@@ -157,7 +190,7 @@ func (s *securityFlags) apply(cmd *cobra.Command, p config.Map) error {
 	}
 	useTLS, useSASL := s.tls || s.ca+s.cert+s.key != "", s.user+s.oauthTokenFile != ""
 	if useTLS || useSASL {
-		p[client.SecurityProtocol] = securityProtocol(useTLS || protocol.UsesTLS(), useSASL || protocol.UsesSASL()).String()
+		client.SetProtocol(p, useTLS || protocol.UsesTLS(), useSASL || protocol.UsesSASL())
 	}
 	applyTLSFiles(p, "ssl.", s.ca, s.cert, s.key)
 	if s.mechanism != "" {
@@ -186,30 +219,16 @@ func (s *securityFlags) apply(cmd *cobra.Command, p config.Map) error {
 // applyTLSFiles replaces the TLS properties that start with prefix with the given PEM files, which may be "".
 func applyTLSFiles(p config.Map, prefix, ca, cert, key string) {
 	if ca != "" {
-		deleteProperties(p, prefix+"truststore.")
+		client.DeleteProperties(p, prefix+"truststore.")
 		p[prefix+"truststore.location"], p[prefix+"truststore.type"] = ca, "PEM"
 	}
 	if cert != "" {
-		deleteProperties(p, prefix+"key")
+		client.DeleteProperties(p, prefix+"key")
 		p[prefix+"keystore.location"], p[prefix+"keystore.type"] = cert, "PEM"
 	}
 	if key != "" {
 		p[prefix+"key.location"] = key
 	}
-}
-
-func securityProtocol(useTLS, useSASL bool) config.SecurityProtocol {
-	switch {
-	case useTLS && useSASL:
-		return config.ProtocolSASLSSL
-	case useTLS:
-		return config.ProtocolSSL
-	}
-	return config.ProtocolSASLPlaintext
-}
-
-func deleteProperties(p config.Map, prefix string) {
-	maps.DeleteFunc(p, func(name, _ string) bool { return strings.HasPrefix(name, prefix) })
 }
 
 // readPassword returns the password for the flag --PREFIX-user from a file, a variable or a prompt. cmd may be nil.

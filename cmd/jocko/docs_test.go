@@ -25,6 +25,8 @@ const docsPreface = "# The command line\n\n<!-- Generated from the --help text b
 	"`--bootstrap` (default `$JOCKO_BOOTSTRAP` or 127.0.0.1:9092), so they work against any\n" +
 	"Kafka cluster. Results go to standard output and diagnostics to standard error. Exit codes: 0\n" +
 	"success, 1 failure, 2 usage error. `--json` is short for `--format json`.\n" +
+	"See [output](#jocko-help-output) for errors as JSON, `--watch` and `--color`, and [partitions](#jocko-help-partitions)\n" +
+	"for how to name a partition.\n" +
 	"\nThe spellings of Kafka's tools and rpk also work: `--bootstrap-server`, `--brokers`, `-b`, `--replication-factor`,\n" +
 	"`--from-beginning`, `--compression`, `consume -n`, `topic produce`, `topic consume`, `cluster info` and `group seek`.\n" +
 	"In `jocko log-dirs`, `--brokers` takes broker IDs instead.\n" +
@@ -38,6 +40,8 @@ func TestDocs(t *testing.T) {
 	b.WriteString(docsPreface)
 	fmt.Fprintf(&b, "\n## jocko help times\n\n%s\n", timesHelp)
 	fmt.Fprintf(&b, "\n## jocko help units\n\n%s\n", unitsHelp)
+	fmt.Fprintf(&b, "\n## jocko help output\n\n%s\n", outputHelp)
+	fmt.Fprintf(&b, "\n## jocko help partitions\n\n%s\n", partitionsHelp)
 	documentCommand(&b, newRoot())
 	if *rewrite {
 		if err := os.WriteFile(docsFile, b.Bytes(), 0o644); err != nil {

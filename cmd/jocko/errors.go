@@ -1,14 +1,68 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
+
+// failure is the error of a command, as printed with --format json.
+type failure struct {
+	Message  string `json:"message"`
+	Code     string `json:"code,omitempty"`    // the name of the first Kafka error code among the causes
+	Hint     string `json:"hint,omitempty"`    // a suggested next step
+	Profile  string `json:"profile,omitempty"` // the saved profile with which a connection failed
+	ExitCode int    `json:"exit_code"`
+}
+
+// describeFailure converts the error of cmd, which must not be nil.
+func describeFailure(cmd *cobra.Command, err error) failure {
+	f := failure{Message: errorText(err), ExitCode: exitError}
+	switch {
+	case errors.As(err, new(*usageError)), !errors.As(err, new(*runError)):
+		f.Hint = fmt.Sprintf("Run '%s --help' for usage.", cmd.CommandPath())
+		f.ExitCode = exitUsage
+		return f
+	case errors.Is(err, context.Canceled):
+		f.Message = "interrupted"
+		return f
+	}
+	f.Hint = hintFor(err)
+	if code, ok := errors.AsType[*kerr.Error](err); ok {
+		f.Code = code.Message
+	}
+	if client.IsConnectionError(err) || errors.As(err, new(*propertiesError)) {
+		f.Profile = profileInUse(cmd)
+	}
+	return f
+}
+
+// print prints the failure as text, or as one line of JSON.
+func (f failure) print(w io.Writer, asJSON bool) {
+	if asJSON {
+		_ = writeJSONLine(w, map[string]failure{"error": f}) // there is nowhere to report a failed write
+		return
+	}
+	fmt.Fprintf(w, "%s %s\n", paint(w, styleBad, "jocko:"), f.Message)
+	if f.ExitCode == exitUsage {
+		fmt.Fprintln(w, f.Hint)
+		return
+	}
+	if f.Profile != "" {
+		fmt.Fprintf(w, "  The connection uses the saved profile %s: see `jocko profile list`.\n", f.Profile)
+	}
+	if f.Hint != "" {
+		fmt.Fprintf(w, "  %s\n", f.Hint)
+	}
+}
 
 // errorText formats err for the user.
 func errorText(err error) string {

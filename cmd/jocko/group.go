@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -52,27 +51,6 @@ func (g *groupSelector) names(
 		}
 	}
 	return names, nil
-}
-
-const topicScopeHelp = "`topic`, or topic:0,1,2 for specific partitions; may be repeated"
-
-func parseTopicScopes(args []string) ([]client.TopicScope, error) {
-	var scopes []client.TopicScope
-	for _, w := range args {
-		topic, list, hasPartitions := strings.Cut(w, ":")
-		s := client.TopicScope{Topic: topic}
-		if hasPartitions {
-			var err error
-			if s.Partitions, err = parsePartitions(strings.Split(list, ",")); err != nil {
-				return nil, fmt.Errorf("%q: %w", w, err)
-			}
-		}
-		if topic == "" {
-			return nil, fmt.Errorf("%q: missing topic name", w)
-		}
-		scopes = append(scopes, s)
-	}
-	return scopes, nil
 }
 
 // completeGroups completes group names for the first limit arguments, or for all if limit is 0.

@@ -20,22 +20,26 @@ func newGroupDeleteOffsets() *cobra.Command {
 		Use:   "delete-offsets GROUP",
 		Short: "Delete a group's offsets for topics it is not subscribed to",
 		Example: `  jocko group delete-offsets payments --topic orders
-  jocko group delete-offsets payments --topic orders:0,3`,
+  jocko group delete-offsets payments --topic orders-0,orders-3`,
 		Args:              cobra.MatchAll(requireArgs("GROUP"), maxArgs(1)),
 		ValidArgsFunction: completeGroups(&conn, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			scopes, err := parseTopicScopes(topics)
+			selection, err := parseSelection(topics)
 			if err != nil {
 				return usagef("--topic: %w", err)
 			}
-			if len(scopes) == 0 {
+			if len(topics) == 0 {
 				return usagef("--topic is required")
 			}
 			remove := func(ctx context.Context, adm client.Client) (done []client.OffsetDeletion, failed, err error) {
+				scopes, err := selection.resolve(ctx, adm)
+				if err != nil {
+					return nil, nil, err
+				}
 				done, err = client.DeleteOffsets(ctx, adm, args[0], scopes)
 				for _, d := range done {
 					if d.Error != "" {
-						failed = errors.Join(failed, fmt.Errorf("%s/%d: %s", d.Topic, d.Partition, d.Error))
+						failed = errors.Join(failed, fmt.Errorf("%s: %s", client.PartitionName(d.Topic, d.Partition), d.Error))
 					}
 				}
 				return done, failed, err
@@ -43,7 +47,7 @@ func newGroupDeleteOffsets() *cobra.Command {
 			return queryItems(cmd, &conn, format, remove, printDeletions)
 		},
 	}
-	cmd.Flags().StringArrayVar(&topics, "topic", nil, topicScopeHelp)
+	cmd.Flags().StringArrayVar(&topics, "topic", nil, partitionSelectionHelp)
 	completeTopicFlag(cmd, &conn, "topic")
 	conn.addFlags(cmd)
 	format.addFlag(cmd)

@@ -34,6 +34,7 @@ func newGroupDescribe() *cobra.Command {
 	}
 	choice.addFlag(cmd)
 	conn.addFlags(cmd)
+	conn.addWatchFlags(cmd)
 	format.addFlag(cmd)
 	return cmd
 }
@@ -65,8 +66,8 @@ func printGroups(out io.Writer, groups []client.Group) error {
 
 func printGroup(w io.Writer, d *client.Group) error {
 	fmt.Fprintf(w,
-		"group        %s\ntype         %s\nstate        %s\ncoordinator  %d\nassignor     %s\n",
-		oneLine(d.Group), d.Type, d.State, d.Coordinator, orDash(d.Assignor))
+		"group        %s\ntype         %s\nstate        %s\ncoordinator  broker %d\nassignor     %s\n",
+		oneLine(d.Group), d.Type, paintState(w, d.State), d.Coordinator, orDash(d.Assignor))
 	if d.Epoch != nil {
 		fmt.Fprintf(w, "epoch        %d, assignment epoch %d\n", *d.Epoch, *d.AssignmentEpoch)
 	}
@@ -132,10 +133,13 @@ func withTarget(have, target string) string {
 	return have + " -> " + target
 }
 
+// partitionsText returns the names of partitions in the form that arguments accept, or "-" if there are none.
 func partitionsText(list []client.TopicPartitions) string {
-	words := make([]string, 0, len(list))
+	var names []string
 	for _, t := range list {
-		words = append(words, t.Topic+":"+client.JoinIDs(t.Partitions))
+		for _, p := range t.Partitions {
+			names = append(names, client.PartitionName(t.Topic, p))
+		}
 	}
-	return orDash(strings.Join(words, " "))
+	return orDash(strings.Join(names, ","))
 }

@@ -40,6 +40,7 @@ func newGroupLag() *cobra.Command {
 		"report lag per `partition`, or summed by topic or group")
 	completeValues(cmd, "by", lagLevels...)
 	conn.addFlags(cmd)
+	conn.addWatchFlags(cmd)
 	format.addFlag(cmd)
 	return cmd
 }

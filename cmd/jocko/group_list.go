@@ -52,6 +52,7 @@ func newGroupList() *cobra.Command {
 	completeValues(cmd, "state", groupStates...)
 	completeValues(cmd, "type", groupTypes...)
 	c.conn.addFlags(cmd)
+	c.conn.addWatchFlags(cmd)
 	c.format.addFlag(cmd)
 	return cmd
 }

@@ -1,25 +1,11 @@
 package main
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
-
-func TestParseTopicScopes(t *testing.T) {
-	got, err := parseTopicScopes([]string{"t", "u:3,1,1"})
-	if err != nil || len(got) != 2 || got[0].Topic != "t" || got[0].Partitions != nil ||
-		got[1].Topic != "u" || !slices.Equal(got[1].Partitions, []int32{1, 3}) {
-		t.Errorf("got %+v, %v", got, err)
-	}
-	for _, in := range []string{"", ":1", "t:", "t:x", "t:-1", "t:1,"} {
-		if got, err := parseTopicScopes([]string{in}); err == nil {
-			t.Errorf("parseTopicScopes(%q) = %+v; want an error", in, got)
-		}
-	}
-}
 
 // TestPrintLags prints per-partition and summed lag for committed, uncommitted and deleted partitions.
 func TestPrintLags(t *testing.T) {

@@ -42,7 +42,7 @@ func newGroupResetOffsets() *cobra.Command {
 		Short: "Change the committed offsets of groups that have no members",
 		Long:  groupResetLong,
 		Example: `  jocko group reset-offsets payments --all-topics --to-earliest
-  jocko group reset-offsets payments --topic orders --topic refunds:0,3 --shift-by -100 --execute
+  jocko group reset-offsets payments --topic orders --topic refunds-3 --shift-by -100 --execute
   jocko group reset-offsets payments --topic orders --to-datetime 2026-01-02 --export > plan.csv
   jocko group reset-offsets payments --from-file plan.csv --execute`,
 		Args:              c.choice.args,
@@ -52,7 +52,7 @@ func newGroupResetOffsets() *cobra.Command {
 	f := cmd.Flags()
 	c.choice.addFlag(cmd)
 	c.to.addFlags(cmd)
-	f.StringArrayVar(&c.topics, "topic", nil, topicScopeHelp)
+	f.StringArrayVar(&c.topics, "topic", nil, partitionSelectionHelp)
 	f.BoolVar(&c.allTopics, "all-topics", false, "select every partition with a committed offset")
 	f.BoolVar(&c.execute, "execute", false, "commit the new offsets")
 	f.BoolVar(&c.share, "share", false, "create a group that does not exist as a share group")
@@ -78,7 +78,7 @@ func (c *groupReset) run(cmd *cobra.Command, args []string) error {
 
 // reset computes the new offsets of the selected groups, commits them if c.execute is set, and prints them.
 func (c *groupReset) reset(cmd *cobra.Command, args []string, target client.ResetTarget) error {
-	scopes, err := parseTopicScopes(c.topics)
+	selection, err := parseSelection(c.topics)
 	if err != nil {
 		return usagef("--topic: %w", err)
 	}
@@ -91,6 +91,10 @@ func (c *groupReset) reset(cmd *cobra.Command, args []string, target client.Rese
 	resets := []client.OffsetReset{}
 	var failed error
 	err = c.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+		scopes, err := selection.resolve(ctx, adm)
+		if err != nil {
+			return err
+		}
 		names, err := c.choice.names(ctx, adm, args)
 		if err != nil {
 			return err
@@ -129,7 +133,7 @@ func (c *groupReset) reset(cmd *cobra.Command, args []string, target client.Rese
 func (c *groupReset) print(cmd *cobra.Command, resets []client.OffsetReset, singleGroup bool) error {
 	for _, r := range resets {
 		if r.Note != "" {
-			fmt.Fprintf(cmd.ErrOrStderr(), "%s: %s/%d: %s\n", r.Group, r.Topic, r.Partition, r.Note)
+			fmt.Fprintf(cmd.ErrOrStderr(), "%s: %s: %s\n", r.Group, client.PartitionName(r.Topic, r.Partition), r.Note)
 		}
 	}
 	switch {

@@ -36,10 +36,11 @@ func newGroupSeek() *cobra.Command {
 			if err != nil {
 				return usagef("--to: %w", err)
 			}
-			for _, topic := range c.topics {
+			for i, topic := range c.topics {
 				if topic == "" || strings.Contains(topic, ":") {
 					return usagef("--topics: %q is not a topic name; to select partitions, use jocko group reset-offsets", topic)
 				}
+				c.topics[i] = topic + ":all" // as in rpk, never a partition
 			}
 			c.execute, c.applyHint = !dryRun, "omit --dry-run"
 			return c.reset(cmd, args, target)

@@ -114,7 +114,8 @@ func printImport(w io.Writer, s *kafkaimport.Summary, dryRun bool) {
 	case dryRun:
 		fmt.Fprintln(w, "Nothing was written.")
 	case len(s.Brokers) > 1:
-		fmt.Fprintf(w, "Import all brokers (%s), and then start each of them. On this one:\n  jocko server %s\n", client.JoinIDs(s.Brokers), s.Config)
+		fmt.Fprintf(w, "Import %s, and then start each of them. On this one:\n  jocko server %s\n",
+			client.NameIDs("broker", s.Brokers...), s.Config)
 	default:
 		fmt.Fprintf(w, "Start it with:\n  jocko server %s\n", s.Config)
 	}

@@ -33,29 +33,29 @@ A log's lag is how far its end offset is behind the high watermark. For a future
 being moved into the directory, it is the distance to the log it will replace. If a directory is
 offline, the command prints the available information and then fails.`,
 		Example: `  jocko log-dirs
-  jocko log-dirs --topics orders --topics refunds:0,3 --long
+  jocko log-dirs --topics orders --topics refunds-3 --long
   jocko log-dirs --brokers 1,2 --format json`,
 		Args: maxArgs(0),
 		RunE: c.run,
 	}
 	f := cmd.Flags()
-	f.StringArrayVar(&c.topics, "topics", nil,
-		"only these `topics`: topic, or topic:0,1,2 for specific partitions; may be repeated")
+	f.StringArrayVar(&c.topics, "topics", nil, "only "+partitionSelectionHelp)
 	f.Int32SliceVar(&c.brokers, "brokers", nil, "`ids` of the brokers to query (default all)")
 	f.BoolVarP(&c.long, "long", "l", false, "also print a line for each partition")
 	completeTopicFlag(cmd, &c.conn, "topics")
 	c.conn.addFlags(cmd)
+	c.conn.addWatchFlags(cmd)
 	c.format.addFlag(cmd)
 	return cmd
 }
 
 func (c *logDirs) run(cmd *cobra.Command, _ []string) error {
-	scopes, err := parseTopicScopes(c.topics)
+	selection, err := parseSelection(c.topics)
 	if err != nil {
 		return usagef("--topics: %w", err)
 	}
 	describe := func(ctx context.Context, adm client.Client) (dirs []client.LogDir, failed, err error) {
-		topics, err := client.LookupScopes(ctx, adm, scopes)
+		topics, err := selection.lookup(ctx, adm)
 		if err != nil {
 			return nil, nil, err
 		}

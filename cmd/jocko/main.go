@@ -9,10 +9,10 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -46,7 +46,7 @@ func run(args []string, in io.Reader, out, errOut io.Writer) int {
 	root.SetOut(out)
 	root.SetErr(errOut)
 	cmd, err := root.ExecuteContextC(ctx)
-	code := report(errOut, cmd, err)
+	code := report(cmd, args, err)
 	if gotSIGHUP() && (err == nil || errors.Is(err, context.Canceled)) {
 		return exitHangUp
 	}
@@ -86,23 +86,26 @@ func (i interruption) Error() string { return i.String() }
 // Unwrap makes the error match context.Canceled, so a command may return either ctx.Err or context.Cause.
 func (i interruption) Unwrap() error { return context.Canceled }
 
-// report prints err with a hint, if there is one, and returns the exit code.
-func report(w io.Writer, cmd *cobra.Command, err error) int {
-	var failed *runError
-	var usage *usageError
-	switch {
-	case err == nil, isClosedPipe(err):
+// report prints the error with which the command line args has failed, if any, and returns the exit code.
+func report(cmd *cobra.Command, args []string, err error) int {
+	if err == nil || isClosedPipe(err) {
 		return exitOK
-	case errors.As(err, &usage), !errors.As(err, &failed):
-		fmt.Fprintf(w, "jocko: %s\nRun '%s --help' for usage.\n", errorText(err), cmd.CommandPath())
-		return exitUsage
-	case errors.Is(err, context.Canceled):
-		fmt.Fprintln(w, "jocko: interrupted")
-		return exitError
 	}
-	fmt.Fprintf(w, "jocko: %s\n", errorText(err))
-	if hint := hintFor(err); hint != "" {
-		fmt.Fprintf(w, "  %s\n", hint)
+	f := describeFailure(cmd, err)
+	// Parsing stops at the first invalid flag, which may precede --json.
+	f.print(cmd.ErrOrStderr(), selectsJSON(cmd) || f.ExitCode == exitUsage && containsJSONFlag(args))
+	return f.ExitCode
+}
+
+// containsJSONFlag reports whether an unparsed command line has --json or --format json.
+func containsJSONFlag(args []string) bool {
+	if end := slices.Index(args, "--"); end >= 0 {
+		args = args[:end]
 	}
-	return exitError
+	for i, arg := range args {
+		if arg == "--json" || arg == "--format=json" || arg == "json" && i > 0 && args[i-1] == "--format" {
+			return true
+		}
+	}
+	return false
 }

@@ -153,7 +153,7 @@ func awaitOperation(ctx context.Context, w io.Writer, first *balance.Status, pol
 func describeDelay(s *balance.Status) string {
 	for _, m := range s.Moves {
 		if m.Problem != "" {
-			return fmt.Sprintf("waiting for %s-%d: %s", m.Topic, m.Partition, m.Problem)
+			return fmt.Sprintf("waiting for %s: %s", client.PartitionName(m.Topic, m.Partition), m.Problem)
 		}
 	}
 	if s.State == balance.StatePaused {
@@ -249,7 +249,7 @@ func printPlan(w io.Writer, s *balance.Status) error {
 			state = strings.TrimSuffix("running: "+m.Problem, ": ")
 		}
 		rows = append(rows, []string{
-			m.Topic, strconv.Itoa(int(m.Partition)), client.JoinIDs(m.From), client.JoinIDs(m.To), config.HumanBytes(m.Bytes),
+			m.Topic, strconv.Itoa(int(m.Partition)), client.ListIDs(m.From), client.ListIDs(m.To), config.HumanBytes(m.Bytes),
 			string(m.Reason), state,
 		})
 	}

@@ -1,15 +1,43 @@
 package main
 
 import (
+	"bufio"
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 )
+
+// outputHelp is the text of `jocko help output`.
+const outputHelp = `Results go to standard output, and warnings and errors to standard error.
+
+With --json, standard output is one JSON document, and an error is the last line of standard error:
+
+  {"error":{"message":"...","code":"UNKNOWN_TOPIC_OR_PARTITION","hint":"...","exit_code":1}}
+
+code is the Kafka error code and hint a suggested next step. profile names the saved profile of a
+failed connection. Each is omitted if there is none. A command that fails for some of its items
+prints both the result and the error.
+
+--watch repeats a command that lists or describes something every --interval, until it is
+interrupted. On a terminal, each result replaces the previous one. Elsewhere it is appended after a
+line with its time or, with --json, as one line. An error is reported and does not end the command,
+unless the cluster rejects the login.
+
+--color auto, the default, colors the output on a terminal unless $NO_COLOR is set. --color always
+also colors it in a pipe, and --color never does not color it. JSON and records never have color.
+
+Broker IDs follow the word broker or node, as in "brokers 1 and 3", or are in brackets, as in [1,3].`
+
+// newOutputHelp returns a help topic, which is not runnable.
+func newOutputHelp() *cobra.Command {
+	return &cobra.Command{Use: "output", Short: "JSON, --watch and color", Long: outputHelp}
+}
 
 // outputFormat is the value of --format: a human-readable table, or JSON with a stable schema.
 type outputFormat string
@@ -65,14 +93,51 @@ func writeJSON(w io.Writer, v any) error {
 	return e.Encode(v)
 }
 
-// writeTable prints a header and rows in aligned columns.
+// writeJSONLine prints v as JSON on a single line.
+func writeJSONLine(w io.Writer, v any) error {
+	e := json.NewEncoder(w)
+	e.SetEscapeHTML(false)
+	return e.Encode(v)
+}
+
+// selectsJSON reports whether the parsed flags of cmd include --json or --format json.
+func selectsJSON(cmd *cobra.Command) bool {
+	format := cmd.Flags().Lookup("format")
+	return format != nil && format.Value.String() == string(formatJSON)
+}
+
+// columnGap is the number of spaces after the widest cell of a column.
+const columnGap = 2
+
+// writeTable prints a header and rows in aligned columns. No row may be longer than the header. If w displays colors,
+// the header is bold, and the STATE and RESULT columns have the colors of paintState.
 func writeTable(w io.Writer, header []string, rows [][]string) error {
-	tw := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(tw, strings.Join(header, "\t"))
-	for _, row := range rows {
-		fmt.Fprintln(tw, strings.Join(row, "\t"))
+	// text/tabwriter would count the color sequences as part of a cell's width.
+	lines := slices.Concat([][]string{header}, rows)
+	widths := make([]int, len(header))
+	for _, cells := range lines {
+		for column, cell := range cells {
+			widths[column] = max(widths[column], utf8.RuneCountInString(cell))
+		}
 	}
-	return tw.Flush()
+	out := bufio.NewWriter(w)
+	for line, cells := range lines {
+		for column, cell := range cells {
+			switch {
+			case line == 0:
+				out.WriteString(paint(w, styleHeading, cell))
+			case header[column] == "STATE" || header[column] == "RESULT":
+				out.WriteString(paintState(w, cell))
+			default:
+				out.WriteString(cell)
+			}
+			if column < len(cells)-1 {
+				out.WriteString(strings.Repeat(" ", widths[column]-utf8.RuneCountInString(cell)+columnGap))
+			}
+		}
+		out.WriteByte('\n')
+	}
+	return out.Flush()
 }
 
 func orDash(s string) string {

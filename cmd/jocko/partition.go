@@ -31,10 +31,10 @@ type partitionOffsets struct {
 func newPartitionOffsets() *cobra.Command {
 	var c partitionOffsets
 	cmd := &cobra.Command{
-		Use:   "offsets TOPIC [PARTITION...]",
+		Use:   "offsets TOPIC|PARTITION...",
 		Short: "Show a topic's offsets: earliest, latest, or by timestamp",
 		Example: `  jocko partition offsets orders
-  jocko partition offsets orders 0 3 --at latest
+  jocko partition offsets orders-0 orders-3 --at latest
   jocko partition offsets orders --at 24h
   jocko partition offsets orders --at 2026-01-02T15:04:05Z`,
 		Args:              requireArgs("TOPIC"),
@@ -48,12 +48,13 @@ func newPartitionOffsets() *cobra.Command {
 		"report the last stable offset as latest (read_committed)")
 	completeValues(cmd, "at", "earliest", "latest", "max-timestamp")
 	c.conn.addFlags(cmd)
+	c.conn.addWatchFlags(cmd)
 	c.format.addFlag(cmd)
 	return cmd
 }
 
 func (c *partitionOffsets) run(cmd *cobra.Command, args []string) error {
-	only, err := parsePartitions(args[1:])
+	selection, err := parseSelectionOrNumbers(args)
 	if err != nil {
 		return &usageError{err}
 	}
@@ -68,12 +69,12 @@ func (c *partitionOffsets) run(cmd *cobra.Command, args []string) error {
 		isolation = client.ReadCommitted
 	}
 	list := func(ctx context.Context, adm client.Client) (found []client.PartitionOffset, failed, err error) {
-		_, partitions, err := client.LookupTopic(ctx, adm, args[0], only)
+		topic, partitions, err := selection.lookupOneTopic(ctx, adm)
 		if err != nil {
 			return nil, nil, err
 		}
 		for i, at := range c.at {
-			listed, err := client.ListOffsets(ctx, adm.Wire, args[0], partitions, timestamps[i], isolation)
+			listed, err := client.ListOffsets(ctx, adm.Wire, topic, partitions, timestamps[i], isolation)
 			if err != nil {
 				return nil, nil, err
 			}
@@ -81,7 +82,7 @@ func (c *partitionOffsets) run(cmd *cobra.Command, args []string) error {
 				o.At = at
 				found = append(found, o)
 				if o.Error != "" {
-					failed = errors.Join(failed, fmt.Errorf("partition %d: %s", o.Partition, o.Error))
+					failed = errors.Join(failed, fmt.Errorf("%s: %s", client.PartitionName(o.Topic, o.Partition), o.Error))
 				}
 			}
 		}
@@ -96,20 +97,6 @@ func parseAt(s string, now time.Time) (int64, error) {
 		return client.AtMaxTimestamp, nil
 	}
 	return parseTime(s, now)
-}
-
-// parsePartitions parses partition numbers and returns them sorted, without duplicates.
-func parsePartitions(args []string) ([]int32, error) {
-	var ids []int32
-	for _, w := range args {
-		id, err := strconv.ParseInt(w, 10, 32)
-		if err != nil || id < 0 {
-			return nil, fmt.Errorf("%q is not a partition number", w)
-		}
-		ids = append(ids, int32(id))
-	}
-	slices.Sort(ids)
-	return slices.Compact(ids), nil
 }
 
 func (c *partitionOffsets) print(out io.Writer, found []client.PartitionOffset) error {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -22,7 +21,7 @@ type partitionElect struct {
 func newPartitionElect() *cobra.Command {
 	var c partitionElect
 	cmd := &cobra.Command{
-		Use:   "elect [TOPIC [PARTITION...]]",
+		Use:   "elect [TOPIC|PARTITION...]",
 		Short: "Elect preferred leaders, or leaders for offline partitions",
 		Long: `Move leadership to each partition's first replica, if that is in sync.
 
@@ -30,7 +29,7 @@ With --unclean, give each offline partition a leader that is not in sync. THIS L
 that only the unavailable replicas have, even if they were acknowledged. Start those brokers instead
 if you can.`,
 		Example: `  jocko partition elect --all
-  jocko partition elect orders 0 3
+  jocko partition elect orders-0 orders-3
   jocko partition elect orders --unclean --dry-run`,
 		ValidArgsFunction: completeTopics(&c.conn, 1),
 		RunE:              c.run,
@@ -48,21 +47,14 @@ func (c *partitionElect) run(cmd *cobra.Command, args []string) error {
 	if c.all == (len(args) > 0) {
 		return usagef("give either TOPIC or --all")
 	}
-	topics := args[:min(len(args), 1)]
-	only, err := parsePartitions(args[len(topics):])
+	selection, err := parseSelectionOrNumbers(args)
 	if err != nil {
 		return &usageError{err}
 	}
 	elect := func(ctx context.Context, adm client.Client) (elections []client.Election, failed, err error) {
-		partitions, err := client.ListPartitions(ctx, adm, topics...)
+		partitions, err := selection.listPartitions(ctx, adm)
 		if err != nil {
 			return nil, nil, err
-		}
-		if len(only) > 0 {
-			if last := only[len(only)-1]; int(last) >= len(partitions) {
-				return nil, nil, fmt.Errorf("topic %s has no partition %d", topics[0], last)
-			}
-			partitions = slices.DeleteFunc(partitions, func(p client.PartitionState) bool { return !slices.Contains(only, p.Partition) })
 		}
 		elections, err = client.ElectLeaders(ctx, adm, partitions, c.unclean, c.dryRun)
 		return elections, checkElections(elections), err

@@ -29,16 +29,20 @@ func newPartitionList() *cobra.Command {
 		{name: "reassigning", usage: "that are being moved", match: (*client.PartitionState).IsReassigning},
 	}
 	cmd := &cobra.Command{
-		Use:   "list [TOPIC...]",
+		Use:   "list [TOPIC|PARTITION...]",
 		Short: "List partitions with their leaders and replicas, or only the unhealthy ones",
 		Long:  "List the partitions of the given topics, or of all topics. With several filters, a partition must match one of them.",
 		Example: `  jocko partition list --under-replicated
   jocko partition list --offline --json
   jocko partition list orders --broker 3`,
 		ValidArgsFunction: completeTopics(&conn, 0),
-		RunE: func(cmd *cobra.Command, topics []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			selection, err := parseSelection(args)
+			if err != nil {
+				return &usageError{err}
+			}
 			list := func(ctx context.Context, adm client.Client) ([]client.PartitionState, error) {
-				all, err := client.ListPartitions(ctx, adm, topics...)
+				all, err := selection.listPartitions(ctx, adm)
 				filtered := slices.ContainsFunc(filters, func(f partitionFilter) bool { return f.set })
 				all = slices.DeleteFunc(all, func(p client.PartitionState) bool {
 					return filtered && !slices.ContainsFunc(filters, func(f partitionFilter) bool { return f.set && f.match(&p) }) ||
@@ -58,6 +62,7 @@ func newPartitionList() *cobra.Command {
 	addFlagAliases(cmd, "under-replicated", "under-replicated-partitions")
 	cmd.Flags().Int32Var(&broker, "broker", 0, "list only the partitions with a replica on the broker with this `ID`")
 	conn.addFlags(cmd)
+	conn.addWatchFlags(cmd)
 	format.addFlag(cmd)
 	return cmd
 }
@@ -70,7 +75,7 @@ func printPartitions(out io.Writer, partitions []client.PartitionState, states [
 			state = states[i].name
 		}
 		rows = append(rows, []string{
-			p.Topic, strconv.Itoa(int(p.Partition)), strconv.Itoa(int(p.Leader)), client.JoinIDs(p.Replicas), client.JoinIDs(p.ISR),
+			p.Topic, strconv.Itoa(int(p.Partition)), strconv.Itoa(int(p.Leader)), client.ListIDs(p.Replicas), client.ListIDs(p.ISR),
 			strconv.Itoa(p.MinISR), state,
 		})
 	}

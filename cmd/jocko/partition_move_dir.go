@@ -24,7 +24,7 @@ type partitionMoveDir struct {
 func newPartitionMoveDir() *cobra.Command {
 	var c partitionMoveDir
 	cmd := &cobra.Command{
-		Use:   "move-dir [TOPIC[:PARTITION,...]...]",
+		Use:   "move-dir [TOPIC|PARTITION...]",
 		Short: "Move replicas between the log directories of a broker",
 		Long: `Move replicas between the log directories of one broker. They stay available meanwhile.
 
@@ -34,7 +34,7 @@ replica.alter.log.dirs.io.max.bytes.per.second limits the rate.
 
 The command waits for the moves. They continue if it is interrupted; --cancel stops them.`,
 		Example: `  jocko partition move-dir --broker 1 --from /mnt/disk2
-  jocko partition move-dir orders:0,3 --broker 1 --to /mnt/disk3 --dry-run
+  jocko partition move-dir orders-0 orders-3 --broker 1 --to /mnt/disk3 --dry-run
   jocko partition move-dir --broker 1 --cancel`,
 		ValidArgsFunction: completeTopics(&c.conn, 0),
 		RunE:              c.run,
@@ -55,15 +55,15 @@ The command waits for the moves. They continue if it is interrupted; --cancel st
 }
 
 func (c *partitionMoveDir) run(cmd *cobra.Command, args []string) error {
-	scopes, err := parseTopicScopes(args)
+	selection, err := parseSelection(args)
 	if err != nil {
 		return &usageError{err}
 	}
-	if len(scopes) == 0 && c.from == "" && !c.cancel {
+	if len(args) == 0 && c.from == "" && !c.cancel {
 		return usagef("give TOPIC or --from")
 	}
 	return c.conn.adminWithoutDeadline(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-		topics, err := client.LookupScopes(ctx, adm, scopes)
+		topics, err := selection.lookup(ctx, adm)
 		if err != nil {
 			return err
 		}

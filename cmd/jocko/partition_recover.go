@@ -24,7 +24,7 @@ type partitionRecover struct {
 func newPartitionRecover() *cobra.Command {
 	var c partitionRecover
 	cmd := &cobra.Command{
-		Use:   "recover TOPIC:PARTITION",
+		Use:   "recover PARTITION",
 		Short: "Salvage a corrupt replica that no other copy can repair",
 		Long: `Salvage a replica whose corrupt records no other copy has. The broker reads the whole log and
 repairs what it can from other replicas and quarantined directories. The command shows the offsets
@@ -38,10 +38,10 @@ disk first. An interrupt before the rewrite ends changes nothing.
 The command is rejected if another copy has some of those offsets, or if the broker of another
 replica is down. --force accepts the loss anyway, unless that replica is in the ISR and may have all
 of them. The command requires Jocko and ALTER on the cluster.`,
-		Example: `  jocko partition recover orders:3 --dry-run
-  jocko partition recover orders:3
-  jocko partition recover orders:3 --broker 2 --yes --json`,
-		Args:              cobra.MatchAll(requireArgs("TOPIC:PARTITION"), maxArgs(1)),
+		Example: `  jocko partition recover orders-3 --dry-run
+  jocko partition recover orders-3
+  jocko partition recover orders-3 --broker 2 --yes --json`,
+		Args:              cobra.MatchAll(requireArgs("PARTITION"), maxArgs(2)),
 		ValidArgsFunction: completeTopics(&c.conn, 1),
 		RunE:              c.run,
 	}
@@ -54,11 +54,11 @@ of them. The command requires Jocko and ALTER on the cluster.`,
 }
 
 func (c *partitionRecover) run(cmd *cobra.Command, args []string) error {
-	scopes, err := parseTopicScopes(args)
-	if err != nil || len(scopes[0].Partitions) != 1 {
-		return usagef("%q: want one partition, such as orders:3", args[0])
+	tp, err := parseOnePartition(args)
+	if err != nil {
+		return err
 	}
-	topic, partition, out := scopes[0].Topic, scopes[0].Partitions[0], cmd.OutOrStdout()
+	topic, partition, out := tp.Topic, tp.Partition, cmd.OutOrStdout()
 	return c.conn.adminWithoutDeadline(cmd.Context(), func(ctx context.Context, adm client.Client) error {
 		broker, err := c.findBroker(ctx, adm, topic, partition)
 		if err != nil {
@@ -106,8 +106,8 @@ func (c *partitionRecover) findBroker(ctx context.Context, adm client.Client, to
 	case len(p.Replicas) == 1:
 		return p.Replicas[0], nil
 	default:
-		return -1, fmt.Errorf("%s:%d has no leader: select one of the brokers %s with --broker", topic, partition,
-			client.JoinIDs(p.Replicas))
+		return -1, fmt.Errorf("%s has no leader: select one of the brokers %s with --broker", client.PartitionName(topic, partition),
+			client.ListIDs(p.Replicas))
 	}
 }
 
@@ -119,7 +119,7 @@ func (c *partitionRecover) print(out io.Writer, s *client.Salvage) error {
 		printSalvagePlan(out, s)
 		return nil
 	}
-	_, err := fmt.Fprintf(out, "\nRecovered %s:%d with %s lost.\n", s.Topic, s.Partition, client.Plural(s.LostOffsets, "offset"))
+	_, err := fmt.Fprintf(out, "\nRecovered %s with %s lost.\n", client.PartitionName(s.Topic, s.Partition), client.Plural(s.LostOffsets, "offset"))
 	if s.Quarantined != "" {
 		_, err = fmt.Fprintf(out, "The original segments are in %s; see `jocko quarantine list`.\n", s.Quarantined)
 	}
@@ -127,7 +127,7 @@ func (c *partitionRecover) print(out io.Writer, s *client.Salvage) error {
 }
 
 func printSalvagePlan(out io.Writer, s *client.Salvage) {
-	replica := fmt.Sprintf("%s:%d on broker %d", s.Topic, s.Partition, s.Broker)
+	replica := fmt.Sprintf("%s on broker %d", client.PartitionName(s.Topic, s.Partition), s.Broker)
 	switch {
 	case !s.IsNeeded():
 		fmt.Fprintf(out, "%s is intact.\n", replica)

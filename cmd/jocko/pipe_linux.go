@@ -1,8 +1,6 @@
 package main
 
 import (
-	"os"
-
 	"golang.org/x/sys/unix"
 )
 
@@ -12,7 +10,7 @@ const maxPipeSize = 1 << 20
 // growPipe enlarges a pipe's buffer to reduce context switches. It is best effort and ignores streams that are not
 // pipes.
 func growPipe(stream any) {
-	if f, ok := stream.(*os.File); ok {
+	if f := streamFile(stream); f != nil {
 		_, _ = unix.FcntlInt(f.Fd(), unix.F_SETPIPE_SZ, maxPipeSize)
 	}
 }

@@ -83,6 +83,15 @@ func currentProfile() string {
 	return strings.TrimSpace(string(name))
 }
 
+// profileKey is the context key for the name of the saved profile that a command connects with.
+type profileKey struct{}
+
+// profileInUse returns the name of the saved profile that cmd has loaded for its connection, or "".
+func profileInUse(cmd *cobra.Command) string {
+	name, _ := cmd.Context().Value(profileKey{}).(string)
+	return name
+}
+
 // setCurrentProfile selects a profile, or none if name is "".
 func setCurrentProfile(name string) error {
 	path, err := profileFile(currentProfileFile)
@@ -131,7 +140,7 @@ func newProfileSave() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			deleteProperties(conn.properties, client.SchemaRegistryPrefix)
+			client.DeleteProperties(conn.properties, client.SchemaRegistryPrefix)
 			maps.Copy(conn.properties, p)
 			saved, err := client.RestoreReferences(conn.properties, conn.rawProperties)
 			if err != nil {

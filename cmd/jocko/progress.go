@@ -20,8 +20,17 @@ const progressPeriod = 500 * time.Millisecond
 
 // isTerminal reports whether stream is a terminal.
 func isTerminal(stream any) bool {
-	f, ok := stream.(*os.File)
-	return ok && term.IsTerminal(int(f.Fd()))
+	f := streamFile(stream)
+	return f != nil && term.IsTerminal(int(f.Fd()))
+}
+
+// streamFile returns the file behind one of a command's streams, or nil if there is none.
+func streamFile(stream any) *os.File {
+	if colored, ok := stream.(colorWriter); ok {
+		stream = colored.Writer
+	}
+	f, _ := stream.(*os.File)
+	return f
 }
 
 // showProgress periodically redraws a progress line until stop is called, which erases it. It does nothing if w is

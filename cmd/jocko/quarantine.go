@@ -86,6 +86,7 @@ partition. "jocko quarantine remove --dry-run" compares the others.`,
 		},
 	}
 	f.add(cmd)
+	f.conn.addWatchFlags(cmd)
 	return cmd
 }
 

@@ -10,7 +10,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
-// query connects, runs call under a single deadline, and prints its result as JSON or with printText.
+// query connects, runs call under a single deadline, and prints its result as JSON or with printText. It repeats that
+// for --watch, if the command has called addWatchFlags.
 func query[T any](cmd *cobra.Command, conn *connection, format outputFormat,
 	call func(context.Context, client.Client) (T, error), printText func(io.Writer, T) error,
 ) error {
@@ -26,16 +27,18 @@ func query[T any](cmd *cobra.Command, conn *connection, format outputFormat,
 func queryItems[T any](cmd *cobra.Command, conn *connection, format outputFormat,
 	call func(context.Context, client.Client) (result T, failed, err error), printText func(io.Writer, T) error,
 ) error {
-	var result T
-	var failed error
-	err := conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) (err error) {
-		result, failed, err = call(ctx, adm)
-		return err
+	return conn.show(cmd, format, func(out io.Writer) error {
+		var result T
+		var failed error
+		err := conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) (err error) {
+			result, failed, err = call(ctx, adm)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		return errors.Join(printResult(out, format, result, printText), failed)
 	})
-	if err != nil {
-		return err
-	}
-	return errors.Join(printResult(cmd.OutOrStdout(), format, result, printText), failed)
 }
 
 // printResult prints result as JSON or with printText.

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -93,7 +94,7 @@ func newQuotaAlter(cmd *cobra.Command, parse func(string) (kadm.AlterClientQuota
 		return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
 			err := client.AlterQuotas(ctx, adm, entry)
 			if err == nil {
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "quotas of %s altered\n", formatQuotaEntity(entry.Entity))
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "quotas of %s altered\n", formatQuotaEntity(client.QuotaEntityNames(entry.Entity)))
 			}
 			return err
 		})
@@ -103,13 +104,12 @@ func newQuotaAlter(cmd *cobra.Command, parse func(string) (kadm.AlterClientQuota
 	return cmd
 }
 
-func formatQuotaEntity(entity kadm.ClientQuotaEntity) string {
+// formatQuotaEntity formats names by entity type. A nil name is the default.
+func formatQuotaEntity(entity map[string]*string) string {
 	var parts []string
 	for _, kind := range quotaEntityTypes {
-		for _, c := range entity {
-			if c.Type == kind {
-				parts = append(parts, quota.FormatComponent(kind, c.Name, oneLine))
-			}
+		if name, ok := entity[kind]; ok {
+			parts = append(parts, quota.FormatComponent(kind, name, oneLine))
 		}
 	}
 	return strings.Join(parts, ",")
@@ -132,28 +132,27 @@ func newQuotaList() *cobra.Command {
 				}
 				filter = append(filter, kadm.DescribeClientQuotaComponent{Type: c.Type, MatchName: c.Name, MatchType: match})
 			}
-			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+			list := func(ctx context.Context, adm client.Client) ([]client.Quotas, error) {
 				described, err := adm.DescribeClientQuotas(ctx, false, filter)
-				if err != nil {
-					return err
-				}
-				return printQuotas(cmd, format, described)
-			})
+				return client.SummarizeQuotas(described), err
+			}
+			return query(cmd, &conn, format, list, printQuotas)
 		},
 	}
 	addQuotaEntityFlags(cmd)
 	conn.addFlags(cmd)
+	conn.addWatchFlags(cmd)
 	format.addFlag(cmd)
 	return cmd
 }
 
-func printQuotas(cmd *cobra.Command, format outputFormat, described kadm.DescribedClientQuotas) error {
+func printQuotas(out io.Writer, list []client.Quotas) error {
 	var rows [][]string
-	for _, d := range described {
-		for _, v := range d.Values {
-			rows = append(rows, []string{formatQuotaEntity(d.Entity), v.Key, strconv.FormatFloat(v.Value, 'f', -1, 64)})
+	for _, q := range list {
+		for key, value := range q.Quotas {
+			rows = append(rows, []string{formatQuotaEntity(q.Entity), key, strconv.FormatFloat(value, 'f', -1, 64)})
 		}
 	}
 	slices.SortFunc(rows, slices.Compare)
-	return format.print(cmd, client.SummarizeQuotas(described), []string{"ENTITY", "QUOTA", "VALUE"}, rows)
+	return writeTable(out, []string{"ENTITY", "QUOTA", "VALUE"}, rows)
 }

@@ -34,11 +34,11 @@ type recordsTrim struct {
 func newRecordsTrim() *cobra.Command {
 	var c recordsTrim
 	cmd := &cobra.Command{
-		Use:   "trim TOPIC[:PARTITION,...]...",
+		Use:   "trim TOPIC|PARTITION...",
 		Short: "Delete the records before an offset or a time",
 		Long:  recordsTrimLong,
 		Example: `  jocko records trim orders --before 7d
-  jocko records trim orders:0,3 --before 1204 --dry-run
+  jocko records trim orders-3 --before 1204 --dry-run
   jocko records trim --from-file delete.json`,
 		ValidArgsFunction: completeTopics(&c.conn, 0),
 		RunE:              c.run,
@@ -82,14 +82,12 @@ func (c *recordsTrim) planner(args []string) (
 	if len(args) == 0 {
 		return nil, usagef("TOPIC is missing")
 	}
-	scopes, err := parseTopicScopes(args)
+	selection, err := parseSelection(args)
 	if err != nil {
 		return nil, &usageError{err}
 	}
-	for _, s := range scopes {
-		if err := c.force.check("trim", s.Topic); err != nil {
-			return nil, err
-		}
+	if err := c.force.check("trim", selection.topics()...); err != nil {
+		return nil, err
 	}
 	start, err := parseStart(c.before, time.Now())
 	if err != nil || start.Back > 0 {
@@ -97,7 +95,7 @@ func (c *recordsTrim) planner(args []string) (
 	}
 	point := client.TrimPoint{At: start.At, Absolute: start.Absolute}
 	return func(ctx context.Context, adm client.Client) ([]client.Trim, error) {
-		partitions, err := client.LookupScopes(ctx, adm, scopes)
+		partitions, err := selection.lookup(ctx, adm)
 		if err != nil {
 			return nil, err
 		}

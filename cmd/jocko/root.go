@@ -28,7 +28,8 @@ error.`
 	addSection(root, "Plan disk usage", newLogDirs(), newExplain(), newSimulate())
 	addSection(root, "Troubleshoot and repair", newDoctor(), newQuarantine(), newBackup(), newAPIVersions(), newDumpLog(),
 		newDumpMetadata())
-	root.AddCommand(newVersion(), newTimes(), newUnits(), newConnectionHelp(), newMan())
+	root.AddCommand(newVersion(), newTimes(), newUnits(), newConnectionHelp(), newOutputHelp(), newPartitionsHelp(), newMan())
+	addColorFlag(root)
 	root.Version = buildVersion().Version
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.CompletionOptions.HiddenDefaultCmd = false

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -97,6 +98,9 @@ func (s *schemaRegistryFlags) loadProperties() (config.Map, error) {
 	conn := connection{
 		bootstrap: flag("bootstrap"), security: securityFlags{profile: flag("profile"), commandConfig: flag("command-config")},
 	}
+	if overrides := s.cmd.Flags().Lookup(overridesFlag); overrides != nil {
+		conn.security.overrides = overrides.Value.(pflag.SliceValue).GetSlice()
+	}
 	saved, explicit, err := conn.loadSavedProperties()
 	if err != nil {
 		return nil, err
@@ -105,7 +109,7 @@ func (s *schemaRegistryFlags) loadProperties() (config.Map, error) {
 	switch {
 	case s.cmd.Flags().Changed("schema-registry"):
 		address = s.url
-	case explicit:
+	case explicit || slices.ContainsFunc(conn.security.overrides, setsRegistryURL):
 		address = cmp.Or(saved[registryURL], address)
 	}
 	p := make(config.Map)
@@ -125,6 +129,9 @@ func (s *schemaRegistryFlags) loadProperties() (config.Map, error) {
 	p[registryURL] = address
 	return p, s.apply(p)
 }
+
+// setsRegistryURL reports whether an argument of -X selects the registry.
+func setsRegistryURL(override string) bool { return strings.HasPrefix(override, registryURL+"=") }
 
 // apply overrides p with the credentials and TLS flags.
 func (s *schemaRegistryFlags) apply(p config.Map) error {

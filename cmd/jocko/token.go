@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/base64"
 	"fmt"
+	"io"
 	"strings"
 	"time"
 
@@ -91,27 +92,33 @@ func newTokenList() *cobra.Command {
 		Example: "  jocko token list",
 		Args:    maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-				tokens, err := adm.DescribeDelegationTokens(ctx)
-				if err != nil {
-					return err
-				}
-				list := []tokenSummary{}
-				var rows [][]string
-				for _, t := range tokens {
-					s := summarizeToken(t)
-					list, rows = append(list, s), append(rows, []string{
-						s.ID, oneLine(s.Owner), orDash(oneLine(strings.Join(s.Renewers, ","))),
-						s.Expires.Format(time.RFC3339), s.MaxLifetime.Format(time.RFC3339),
-					})
-				}
-				return format.print(cmd, list, []string{"ID", "OWNER", "RENEWERS", "EXPIRES", "RENEWABLE-UNTIL"}, rows)
-			})
+			return query(cmd, &conn, format, listTokens, printTokens)
 		},
 	}
 	conn.addFlags(cmd)
+	conn.addWatchFlags(cmd)
 	format.addFlag(cmd)
 	return cmd
+}
+
+func listTokens(ctx context.Context, adm client.Client) ([]tokenSummary, error) {
+	tokens, err := adm.DescribeDelegationTokens(ctx)
+	list := []tokenSummary{}
+	for _, t := range tokens {
+		list = append(list, summarizeToken(t))
+	}
+	return list, err
+}
+
+func printTokens(out io.Writer, tokens []tokenSummary) error {
+	var rows [][]string
+	for _, t := range tokens {
+		rows = append(rows, []string{
+			t.ID, oneLine(t.Owner), orDash(oneLine(strings.Join(t.Renewers, ","))),
+			t.Expires.Format(time.RFC3339), t.MaxLifetime.Format(time.RFC3339),
+		})
+	}
+	return writeTable(out, []string{"ID", "OWNER", "RENEWERS", "EXPIRES", "RENEWABLE-UNTIL"}, rows)
 }
 
 // defaultTokenPeriod selects the broker's default renewal period, or immediate expiry (KIP-48).

@@ -31,6 +31,7 @@ func newTopicDescribe() *cobra.Command {
 		},
 	}
 	conn.addFlags(cmd)
+	conn.addWatchFlags(cmd)
 	format.addFlag(cmd)
 	return cmd
 }
@@ -58,9 +59,7 @@ func partitionRows(d *client.Topic) [][]string {
 		rows = append(rows, []string{
 			strconv.Itoa(int(p.Partition)), strconv.Itoa(int(p.Leader)),
 			strconv.Itoa(int(p.LeaderEpoch)),
-			client.JoinIDs(
-				p.Replicas,
-			), client.JoinIDs(p.ISR), offsetText(p.Start), offsetText(p.End), partitionState(&p),
+			client.ListIDs(p.Replicas), client.ListIDs(p.ISR), offsetText(p.Start), offsetText(p.End), partitionState(&p),
 		})
 	}
 	return rows

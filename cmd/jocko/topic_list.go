@@ -43,6 +43,7 @@ func newTopicList() *cobra.Command {
 	cmd.Flags().BoolVarP(&long, "long", "l", false,
 		"print a table with partitions, replicas and topic id")
 	conn.addFlags(cmd)
+	conn.addWatchFlags(cmd)
 	format.addFlag(cmd)
 	return cmd
 }

@@ -29,12 +29,12 @@ type txnAbort struct {
 func newTxnAbort() *cobra.Command {
 	var c txnAbort
 	cmd := &cobra.Command{
-		Use:   "abort TOPIC PARTITION",
+		Use:   "abort PARTITION",
 		Short: "Abort a hanging transaction in a partition",
 		Long:  txnAbortLong,
-		Example: `  jocko txn abort orders 3 --start-offset 1204
-  jocko txn abort orders 3 --producer-id 17 --producer-epoch 2 --coordinator-epoch 5`,
-		Args:              cobra.MatchAll(requireArgs("TOPIC", "PARTITION"), maxArgs(2)),
+		Example: `  jocko txn abort orders-3 --start-offset 1204
+  jocko txn abort orders-3 --producer-id 17 --producer-epoch 2 --coordinator-epoch 5`,
+		Args:              cobra.MatchAll(requireArgs("PARTITION"), maxArgs(2)),
 		ValidArgsFunction: completeTopics(&c.conn, 1),
 		RunE:              c.run,
 	}
@@ -54,19 +54,19 @@ func newTxnAbort() *cobra.Command {
 }
 
 func (c *txnAbort) run(cmd *cobra.Command, args []string) error {
-	only, err := parsePartitions(args[1:])
+	tp, err := parseOnePartition(args)
 	if err != nil {
-		return &usageError{err}
+		return err
 	}
 	// A producer that never ended a transaction in this partition has no coordinator epoch. Use 0, the lowest valid
 	// epoch.
 	t := client.Aborted{
-		Topic: args[0], Partition: only[0], ProducerID: c.producerID,
+		Topic: tp.Topic, Partition: tp.Partition, ProducerID: c.producerID,
 		ProducerEpoch: c.producerEpoch, CoordinatorEpoch: max(c.coordinatorEpoch, 0),
 		Result: "aborted",
 	}
 	abort := func(ctx context.Context, adm client.Client) (*client.Aborted, error) {
-		if _, _, err := client.LookupTopic(ctx, adm, t.Topic, only); err != nil {
+		if _, _, err := client.LookupTopic(ctx, adm, t.Topic, []int32{t.Partition}); err != nil {
 			return nil, err
 		}
 		if cmd.Flags().Changed("start-offset") {
@@ -77,8 +77,8 @@ func (c *txnAbort) run(cmd *cobra.Command, args []string) error {
 		return &t, t.Abort(ctx, adm)
 	}
 	return query(cmd, &c.conn, c.format, abort, func(out io.Writer, t *client.Aborted) error {
-		_, err := fmt.Fprintf(out, "%s/%d: aborted the transaction of producer %d, epoch %d\n",
-			t.Topic, t.Partition, t.ProducerID, t.ProducerEpoch)
+		_, err := fmt.Fprintf(out, "%s: aborted the transaction of producer %d, epoch %d\n",
+			client.PartitionName(t.Topic, t.Partition), t.ProducerID, t.ProducerEpoch)
 		return err
 	})
 }

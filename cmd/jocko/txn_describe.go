@@ -31,6 +31,7 @@ func newTxnDescribe() *cobra.Command {
 		},
 	}
 	conn.addFlags(cmd)
+	conn.addWatchFlags(cmd)
 	format.addFlag(cmd)
 	return cmd
 }
@@ -41,7 +42,7 @@ func printTransactions(out io.Writer, found []client.Transaction, now time.Time)
 			fmt.Fprintln(out)
 		}
 		_, err := fmt.Fprintf(out,
-			"transactional id  %s\ncoordinator       %d\nproducer          %d, epoch %d\nstate "+
+			"transactional id  %s\ncoordinator       broker %d\nproducer id       %d, epoch %d\nstate "+
 				"            %s\n"+
 				"timeout           %v\nstarted           %s\nage               %s\npartitions  "+
 				"      %s\n", oneLine(t.TransactionalID), t.Coordinator, t.ProducerID,

@@ -16,23 +16,23 @@ func newTxnDescribeProducers() *cobra.Command {
 	var format outputFormat
 	broker := int32(-1)
 	cmd := &cobra.Command{
-		Use:   "describe-producers TOPIC [PARTITION...]",
+		Use:   "describe-producers TOPIC|PARTITION...",
 		Short: "Show the active producers of partitions and their open transactions",
 		Example: `  jocko txn describe-producers orders
-  jocko txn describe-producers orders 3 --broker 2`,
+  jocko txn describe-producers orders-3 --broker 2`,
 		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: completeTopics(&conn, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			only, err := parsePartitions(args[1:])
+			selection, err := parseSelectionOrNumbers(args)
 			if err != nil {
 				return &usageError{err}
 			}
 			describe := func(ctx context.Context, adm client.Client) (found []client.ProducerState, failed, err error) {
-				_, partitions, err := client.LookupTopic(ctx, adm, args[0], only)
+				topic, partitions, err := selection.lookupOneTopic(ctx, adm)
 				if err != nil {
 					return nil, nil, err
 				}
-				responses, err := client.DescribeProducers(ctx, adm, map[string][]int32{args[0]: partitions}, broker)
+				responses, err := client.DescribeProducers(ctx, adm, map[string][]int32{topic: partitions}, broker)
 				found = []client.ProducerState{}
 				for _, a := range responses {
 					found = append(found, a.States()...)
@@ -46,6 +46,7 @@ func newTxnDescribeProducers() *cobra.Command {
 	cmd.Flags().Int32Var(&broker, "broker", -1,
 		"query the replica on this broker `id` (default the leader)")
 	conn.addFlags(cmd)
+	conn.addWatchFlags(cmd)
 	format.addFlag(cmd)
 	return cmd
 }

@@ -13,7 +13,7 @@ import (
 
 const txnFindHangingLong = `Find transactions that are open in a partition but unknown to any
 coordinator. They never complete, and so block read_committed consumers indefinitely. Abort one
-with jocko txn abort TOPIC PARTITION --start-offset OFFSET.
+with jocko txn abort PARTITION --start-offset OFFSET.
 
 Only transactions older than --max-timeout are checked; set it to at least the brokers'
 transaction.max.timeout.ms. A transaction's age is measured from the producer's last record in
@@ -23,7 +23,7 @@ type txnFindHanging struct {
 	conn       connection
 	format     outputFormat
 	topic      string
-	partition  int32
+	partition  string
 	broker     int32
 	maxTimeout time.Duration
 }
@@ -35,36 +35,52 @@ func newTxnFindHanging() *cobra.Command {
 		Short: "Find hanging transactions",
 		Long:  txnFindHangingLong,
 		Example: `  jocko txn find-hanging --broker 1
-  jocko txn find-hanging --topic orders --partition 3 --max-timeout 1h`,
+  jocko txn find-hanging --partition orders-3 --max-timeout 1h`,
 		Args: maxArgs(0),
 		RunE: c.run,
 	}
 	f := cmd.Flags()
 	f.StringVar(&c.topic, "topic", "", "check this `topic`")
-	f.Int32Var(&c.partition, "partition", -1, "check this `partition` of the topic (default all)")
+	f.StringVar(&c.partition, "partition", "", "check this `partition`: a name like orders-3, or a number with --topic")
 	f.Int32Var(&c.broker, "broker", -1,
 		"check the partitions that have a replica on this broker `id`")
 	f.DurationVar(&c.maxTimeout, "max-timeout", 15*time.Minute,
 		"maximum transaction timeout")
-	cmd.MarkFlagsOneRequired("topic", "broker")
+	cmd.MarkFlagsOneRequired("topic", "partition", "broker")
 	completeTopicFlag(cmd, &c.conn, "topic")
 	c.conn.addFlags(cmd)
+	c.conn.addWatchFlags(cmd)
 	c.format.addFlag(cmd)
 	return cmd
 }
 
 func (c *txnFindHanging) run(cmd *cobra.Command, _ []string) error {
-	if cmd.Flags().Changed("partition") && (c.topic == "" || c.partition < 0) {
-		return usagef("--partition requires --topic and must not be negative")
+	scope, err := c.scope()
+	if err != nil {
+		return err
 	}
-	now := time.Now()
-	scope := client.PartitionScope{Topic: c.topic, Partition: c.partition, Broker: c.broker}
 	find := func(ctx context.Context, adm client.Client) ([]client.HangingTransaction, error) {
-		return client.FindHanging(ctx, adm, scope, now.Add(-c.maxTimeout).UnixMilli())
+		return client.FindHanging(ctx, adm, scope, time.Now().Add(-c.maxTimeout).UnixMilli())
 	}
 	return query(cmd, &c.conn, c.format, find, func(out io.Writer, hanging []client.HangingTransaction) error {
-		return printHanging(out, hanging, now)
+		return printHanging(out, hanging, time.Now())
 	})
+}
+
+// scope returns the partitions that the flags select.
+func (c *txnFindHanging) scope() (client.PartitionScope, error) {
+	if c.partition == "" {
+		return client.PartitionScope{Topic: c.topic, Partition: -1, Broker: c.broker}, nil
+	}
+	args := []string{c.partition}
+	if _, err := parsePartitions(args); err == nil && c.topic != "" {
+		args = []string{c.topic, c.partition}
+	}
+	tp, err := parseOnePartition(args)
+	if err != nil || c.topic != "" && c.topic != tp.Topic {
+		return client.PartitionScope{}, usagef("--partition %s: want a name like orders-3, or a number with --topic", c.partition)
+	}
+	return client.PartitionScope{Topic: tp.Topic, Partition: tp.Partition, Broker: c.broker}, nil
 }
 
 func printHanging(out io.Writer, hanging []client.HangingTransaction, now time.Time) error {

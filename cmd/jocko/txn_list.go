@@ -43,6 +43,7 @@ func newTxnList() *cobra.Command {
 	f.BoolVarP(&c.long, "long", "l", false, "print a table with coordinator, producer id and state")
 	completeValues(cmd, "state", txnStates...)
 	c.conn.addFlags(cmd)
+	c.conn.addWatchFlags(cmd)
 	c.format.addFlag(cmd)
 	return cmd
 }

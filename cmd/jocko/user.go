@@ -125,7 +125,7 @@ func (u *userUpsert) writeConfig(user, password string) error {
 			p[name] = value
 		}
 	}
-	p[client.SecurityProtocol] = securityProtocol(protocol.UsesTLS(), true).String()
+	client.SetProtocol(p, protocol.UsesTLS(), true)
 	p[client.SASLMechanism] = client.DefaultMechanism
 	client.SetPassword(p, user, password, false)
 	text, err := encodeClientProperties(p)
@@ -154,6 +154,7 @@ func newUserList() *cobra.Command {
 		},
 	}
 	conn.addFlags(cmd)
+	conn.addWatchFlags(cmd)
 	format.addFlag(cmd)
 	return cmd
 }

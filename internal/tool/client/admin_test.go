@@ -48,7 +48,7 @@ func TestParseTrims(t *testing.T) {
 
 		`{"partitions":[{"topic":"t","partition":0,"offset":-2}]}`: "negative partition or offset",
 		`{"partitions":[{"topic":"t","partition":0,"offset":1},` +
-			`{"topic":"t","partition":0,"offset":2}]}`: "t/0 is listed twice",
+			`{"topic":"t","partition":0,"offset":2}]}`: "t-0 is listed twice",
 	} {
 		if _, err := ParseTrims(strings.NewReader(in)); err == nil ||
 			!strings.Contains(err.Error(), want) {

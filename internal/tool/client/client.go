@@ -119,7 +119,7 @@ func (o *Options) awaitBroker(ctx context.Context, wire *kgo.Client) error {
 			return ctx.Err()
 		case isTokenRejected(err):
 			return fmt.Errorf("the broker rejected the access token: %w", kerr.SaslAuthenticationFailed)
-		case isRejected(err):
+		case IsRejected(err):
 			return err
 		case attemptCtx.Err() == nil && !isTimeout(err):
 			// A dial that starts near the deadline may time out before the context reports that it has expired.
@@ -197,13 +197,19 @@ const CheckProtocol = "check that it is a Kafka listener, and whether it require
 // client's security protocol.
 func (e *UnreachableError) ProtocolMismatch() bool { return closedByPeer(e.Err) || isNotKafka(e.Err) }
 
+// IsConnectionError reports whether err means that a broker could not be reached, closed the connection, or rejected the
+// TLS handshake or the login.
+func IsConnectionError(err error) bool {
+	return errors.As(err, new(*UnreachableError)) || errors.As(err, new(*net.OpError)) || closedByPeer(err) || IsRejected(err)
+}
+
 // isTimeout reports whether a deadline of a context or of a connection has expired.
 func isTimeout(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
 }
 
-// isRejected reports whether the TLS handshake or the SASL login failed. Retrying does not help.
-func isRejected(err error) bool {
+// IsRejected reports whether the TLS handshake or the SASL login failed. Retrying does not help.
+func IsRejected(err error) bool {
 	var op *net.OpError
 	return errors.As(err, new(*tls.CertificateVerificationError)) || errors.As(err, &op) && op.Op == "remote error" ||
 		errors.Is(err, kerr.SaslAuthenticationFailed) || errors.Is(err, kerr.UnsupportedSaslMechanism) ||

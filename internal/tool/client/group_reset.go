@@ -138,7 +138,7 @@ func (r *Resetter) planTopic(ctx context.Context, topic string, partitions []int
 			bounds.current, line.Current = o.At, new(o.At)
 		}
 		if line.Offset, line.Note, err = r.Target.resolve(bounds); err != nil {
-			return nil, fmt.Errorf("%s/%d: %w", topic, p, err)
+			return nil, fmt.Errorf("%s: %w", PartitionName(topic, p), err)
 		}
 		plan = append(plan, line)
 	}
@@ -173,8 +173,7 @@ func (r *Resetter) commit(ctx context.Context, plan []OffsetReset, share bool) (
 		line.Result = "reset"
 		if o.Err != nil {
 			line.Result, line.Error = "failed", o.Err.Error()
-			errs = append(errs, fmt.Errorf("group %s: %s/%d: %w", r.Group, line.Topic,
-				line.Partition, o.Err))
+			errs = append(errs, fmt.Errorf("group %s: %s: %w", r.Group, PartitionName(line.Topic, line.Partition), o.Err))
 		}
 	}
 	return errors.Join(errs...)

@@ -59,7 +59,7 @@ func (p ResetPlan) add(fields []string, groups int) error {
 		p[group][topic] = map[int32]int64{}
 	}
 	if _, duplicate := p[group][topic][int32(partition)]; duplicate {
-		return fmt.Errorf("%s/%d is listed twice", topic, partition)
+		return fmt.Errorf("%s is listed twice", PartitionName(topic, int32(partition)))
 	}
 	p[group][topic][int32(partition)] = offset
 	return nil

@@ -62,7 +62,7 @@ func TestResetPlan(t *testing.T) {
 		"t,-1,1":                   `"-1" is not a partition number`,
 		"t,0,-1":                   `"-1" is not an offset`,
 		"t,0,later":                `"later" is not an offset`,
-		"t,0,1\ng,t,0,2":           "t/0 is listed twice",
+		"t,0,1\ng,t,0,2":           "t-0 is listed twice",
 		"t,0,1,2,3":                "not 5 fields",
 		"t,0,99999999999999999999": "is not an offset",
 		`"t,0,1`:                   "line 1",

@@ -53,7 +53,7 @@ func PlanLogDirMoves(dirs []LogDir, topics map[string][]int32, from, to string) 
 		m := &moves[i]
 		best := slices.MaxFunc(targets, func(a, b *LogDir) int { return cmp.Compare(free[a.diskKey()], free[b.diskKey()]) })
 		if left := free[best.diskKey()]; m.Size > left {
-			return nil, fmt.Errorf("%s-%d needs %s, but %s would have only %s available", m.Topic, m.Partition,
+			return nil, fmt.Errorf("%s needs %s, but %s would have only %s available", PartitionName(m.Topic, m.Partition),
 				config.HumanBytes(m.Size), best.Dir, config.HumanBytes(max(left, 0)))
 		}
 		m.To = best.Dir
@@ -100,7 +100,7 @@ func StartLogDirMoves(ctx context.Context, adm Client, broker int32, moves []Log
 	errs := []error{err}
 	for _, r := range results.Sorted() {
 		if r.Err != nil {
-			errs = append(errs, fmt.Errorf("%s-%d: %w", r.Topic, r.Partition, r.Err))
+			errs = append(errs, fmt.Errorf("%s: %w", PartitionName(r.Topic, r.Partition), r.Err))
 		}
 	}
 	return errors.Join(errs...)
@@ -128,14 +128,14 @@ func ExplainFailedLogDirMoves(ctx context.Context, adm Client, broker int32, fai
 	var errs []error
 	for _, l := range corrupt {
 		if slices.ContainsFunc(failed, func(m LogDirMove) bool { return m.Topic == l.Topic && m.Partition == l.Partition }) {
-			errs = append(errs, fmt.Errorf("the move of %s-%d has failed because the replica is corrupt (%s): run "+
-				"`jocko doctor`, and move it again after its repair or salvage", l.Topic, l.Partition, l.Reason))
+			errs = append(errs, fmt.Errorf("the move of %s has failed because the replica is corrupt (%s): run "+
+				"`jocko doctor`, and move it again after its repair or salvage", PartitionName(l.Topic, l.Partition), l.Reason))
 		}
 	}
 	if len(errs) > 0 {
 		return errors.Join(errs...)
 	}
-	return fmt.Errorf("the move of %s-%d was canceled or has failed: see the broker's log", failed[0].Topic, failed[0].Partition)
+	return fmt.Errorf("the move of %s was canceled or has failed: see the broker's log", PartitionName(failed[0].Topic, failed[0].Partition))
 }
 
 // replicaPlace holds the directories of a replica and of its future log, and the difference of their sizes.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -15,7 +14,7 @@ type removalImpact struct {
 	total        int    // all partitions with a replica on the node
 	onlyReplica  int    // those with no other replica
 	onlyEligible int    // other leaderless partitions for which only this node is eligible to lead
-	listing      string // a line for each topic, with its partition numbers; starts with a newline
+	listing      string // a line for each topic, with the names of its partitions; starts with a newline
 }
 
 // assessRemoval finds the partitions that would lose a replica if node were removed.
@@ -27,7 +26,7 @@ func assessRemoval(ctx context.Context, adm Client, node int32) (impact removalI
 	leaderless := false
 	var listing strings.Builder
 	for _, t := range topics.Sorted() {
-		var numbers []string
+		var names []string
 		for _, p := range t.Partitions.Sorted() {
 			switch {
 			case !slices.Contains(p.Replicas, node):
@@ -37,11 +36,11 @@ func assessRemoval(ctx context.Context, adm Client, node int32) (impact removalI
 			case p.Leader < 0:
 				leaderless = true
 			}
-			numbers = append(numbers, strconv.Itoa(int(p.Partition)))
+			names = append(names, PartitionName(t.Topic, p.Partition))
 		}
-		if len(numbers) > 0 {
-			impact.total += len(numbers)
-			fmt.Fprintf(&listing, "\n  %s: %s", t.Topic, strings.Join(numbers, ","))
+		if len(names) > 0 {
+			impact.total += len(names)
+			listing.WriteString("\n  " + strings.Join(names, ", "))
 		}
 	}
 	impact.listing = listing.String()

@@ -96,7 +96,7 @@ func OffsetsByPartition(listed []PartitionOffset) (map[int32]int64, error) {
 	for _, o := range listed {
 		found[o.Partition] = o.Offset
 		if o.Error != "" {
-			errs = append(errs, fmt.Errorf("%s/%d: %s", o.Topic, o.Partition, o.Error))
+			errs = append(errs, fmt.Errorf("%s: %s", PartitionName(o.Topic, o.Partition), o.Error))
 		}
 	}
 	return found, errors.Join(errs...)

@@ -81,7 +81,7 @@ func assignWithoutBalancer(ctx context.Context, adm Client, op *balance.Operatio
 		return nil, err
 	}
 	if op.Partition < 0 || int(op.Partition) >= len(all) {
-		return nil, fmt.Errorf("partition %d of topic %s: %w", op.Partition, op.Topic, kerr.UnknownTopicOrPartition)
+		return nil, fmt.Errorf("%s: %w", PartitionName(op.Topic, op.Partition), kerr.UnknownTopicOrPartition)
 	}
 	p := &all[op.Partition]
 	m := balance.Move{

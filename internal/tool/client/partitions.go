@@ -29,7 +29,7 @@ type PartitionState struct {
 }
 
 // Name returns the partition's name, such as "orders-3".
-func (p *PartitionState) Name() string { return fmt.Sprintf("%s-%d", p.Topic, p.Partition) }
+func (p *PartitionState) Name() string { return PartitionName(p.Topic, p.Partition) }
 
 // IsOffline reports whether the partition has no leader.
 func (p *PartitionState) IsOffline() bool { return p.Leader < 0 }

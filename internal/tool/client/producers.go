@@ -74,7 +74,7 @@ func checkBroker(ctx context.Context, adm Client, id int32) error {
 	}
 	ids := brokers.NodeIDs()
 	if !slices.Contains(ids, id) {
-		return fmt.Errorf("broker %d not found: the live brokers are %s", id, JoinIDs(ids))
+		return fmt.Errorf("broker %d not found: the live brokers are %s", id, ListIDs(ids))
 	}
 	return nil
 }
@@ -131,5 +131,5 @@ func (p *PartitionProducers) Failure() error {
 	if p.Err == nil {
 		return nil
 	}
-	return fmt.Errorf("%s/%d on broker %d: %w", p.Topic, p.Partition, p.Broker, p.Err)
+	return fmt.Errorf("%s on broker %d: %w", PartitionName(p.Topic, p.Partition), p.Broker, p.Err)
 }

@@ -54,7 +54,7 @@ func TestOpenTransactions(t *testing.T) {
 		Err: kerr.NotLeaderForPartition,
 	}}, 100)
 	if !errors.Is(err, kerr.NotLeaderForPartition) ||
-		!strings.HasPrefix(err.Error(), "t/3 on broker 1: ") {
+		!strings.HasPrefix(err.Error(), "t-3 on broker 1: ") {
 		t.Errorf("got %v", err)
 	}
 }

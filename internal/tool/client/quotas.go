@@ -23,16 +23,22 @@ type Quotas struct {
 func SummarizeQuotas(described kadm.DescribedClientQuotas) []Quotas {
 	list := []Quotas{}
 	for _, d := range described {
-		s := Quotas{make(map[string]*string), make(map[string]float64)}
-		for _, c := range d.Entity {
-			s.Entity[c.Type] = c.Name
-		}
+		s := Quotas{QuotaEntityNames(d.Entity), make(map[string]float64)}
 		for _, v := range d.Values {
 			s.Quotas[v.Key] = v.Value
 		}
 		list = append(list, s)
 	}
 	return list
+}
+
+// QuotaEntityNames returns an entity's names by entity type. A nil name is the default.
+func QuotaEntityNames(entity kadm.ClientQuotaEntity) map[string]*string {
+	names := make(map[string]*string, len(entity))
+	for _, c := range entity {
+		names[c.Type] = c.Name
+	}
+	return names
 }
 
 // ParseQuota parses key=value. A byte rate may have a unit. It fails if arg has another form or the value is not a

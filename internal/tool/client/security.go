@@ -75,13 +75,18 @@ func ReadRawProperties(path string) (config.Map, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	for from, to := range librdkafkaNames {
+	renameProperties(p, librdkafkaNames)
+	return p, nil
+}
+
+// renameProperties replaces each key of names in p with its value. If p has both, the value under the new name is kept.
+func renameProperties(p config.Map, names map[string]string) {
+	for from, to := range names {
 		if value, ok := p[from]; ok {
 			p[to] = cmp.Or(p[to], value)
 			delete(p, from)
 		}
 	}
-	return p, nil
 }
 
 // librdkafka's credentials.

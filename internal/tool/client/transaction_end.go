@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -41,7 +40,7 @@ func (t *Aborted) Find(ctx context.Context, adm Client, startOffset int64) error
 			}
 		}
 	}
-	return fmt.Errorf("%s/%d: no open transaction starts at offset %d", t.Topic, t.Partition,
+	return fmt.Errorf("%s: no open transaction starts at offset %d", PartitionName(t.Topic, t.Partition),
 		startOffset)
 }
 
@@ -54,7 +53,7 @@ func (t *Aborted) Abort(ctx context.Context, adm Client) error {
 		ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch,
 		CoordinatorEpoch: t.CoordinatorEpoch, Topics: topics,
 	})
-	name := t.Topic + "/" + strconv.Itoa(int(t.Partition))
+	name := PartitionName(t.Topic, t.Partition)
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}

@@ -128,7 +128,7 @@ func ExecuteTrims(ctx context.Context, adm Client, plan []Trim) (failed, err err
 			r.Err = WithMessage(r.Err, "the topic's cleanup.policy doesn't include delete")
 		}
 		line.Result, line.Error = "failed", r.Err.Error()
-		errs = append(errs, fmt.Errorf("%s/%d: %w", line.Topic, line.Partition, r.Err))
+		errs = append(errs, fmt.Errorf("%s: %w", PartitionName(line.Topic, line.Partition), r.Err))
 	}
 	return errors.Join(errs...), nil
 }
@@ -176,7 +176,7 @@ func ParseTrims(in io.Reader) ([]Trim, error) {
 			return t.Topic == *p.Topic && t.Partition == *p.Partition
 		})
 		if duplicate {
-			return nil, fmt.Errorf("%s/%d is listed twice", *p.Topic, *p.Partition)
+			return nil, fmt.Errorf("%s is listed twice", PartitionName(*p.Topic, *p.Partition))
 		}
 		plan = append(plan, Trim{Topic: *p.Topic, Partition: *p.Partition, Before: *p.Offset})
 	}

@@ -114,7 +114,7 @@ func reportQuorum(r *result, nodes int, voters []int32, unhealthy, promotions []
 	f := Finding{
 		ID: "quorum-fragile", Severity: Warning,
 		Summary:  "the metadata quorum tolerates " + client.Plural(max(spare, 0), "more failure"),
-		Evidence: append(unhealthy, "the voters are "+client.JoinIDs(voters)),
+		Evidence: append(unhealthy, "the voters are "+client.NameIDs("node", voters...)),
 	}
 	switch {
 	case len(unhealthy) > 0:

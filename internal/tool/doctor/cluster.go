@@ -3,7 +3,6 @@ package doctor
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"net"
 	"slices"
 	"strconv"
@@ -54,7 +53,15 @@ type partition struct {
 	replicas, isr []int32
 }
 
-func (p *partition) String() string { return fmt.Sprintf("%s:%d", p.Topic, p.Partition) }
+// partitionArgument returns a partition as the argument of a command that also accepts a topic there. That is its name,
+// unless a topic has or may have the same one.
+func (c *cluster) partitionArgument(tp protocol.TopicPartition) string {
+	name := tp.String()
+	if c.limited == nil && !slices.ContainsFunc(c.partitions, func(p partition) bool { return p.Topic == name }) {
+		return name
+	}
+	return tp.Topic + ":" + strconv.Itoa(int(tp.Partition))
+}
 
 // loadCluster reads the metadata from the first seed broker that responds, because the advertised addresses may be
 // wrong. Each seed gets an equal part of the timeout, so one that hangs does not use up the time of the others.

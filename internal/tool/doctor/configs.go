@@ -81,7 +81,7 @@ func describeDrift(key string, values []brokerValue) (line string, commands []st
 	}
 	var parts []string
 	for _, value := range slices.Sorted(maps.Keys(brokers)) {
-		parts = append(parts, fmt.Sprintf("%q on %s", value, client.JoinIDs(brokers[value])))
+		parts = append(parts, fmt.Sprintf("%q on %s", value, client.NameIDs("broker", brokers[value]...)))
 	}
 	return key + " is " + strings.Join(parts, " and "), commands
 }

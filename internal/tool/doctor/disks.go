@@ -64,7 +64,7 @@ func reportDisk(r *result, d *forecast.Disk, f forecast.DiskForecast) {
 		out.Evidence = append(out.Evidence, strings.TrimSpace("cause: "+strings.ReplaceAll(string(s.Cause), "_", " ")+" "+s.CauseTopic))
 	}
 	for _, p := range d.Status.Paused {
-		out.Evidence = append(out.Evidence, fmt.Sprintf("%s:%d needs %s to catch up", p.Topic, p.Partition, config.HumanBytes(p.Needed)))
+		out.Evidence = append(out.Evidence, fmt.Sprintf("%s needs %s to catch up", client.PartitionName(p.Topic, p.Partition), config.HumanBytes(p.Needed)))
 	}
 	switch {
 	case d.Status.Rejecting || f.Used >= d.Total:
@@ -161,9 +161,9 @@ func reportCorruption(c *cluster, r *result, logs []client.CorruptLog) {
 		case protocol.CorruptionLost:
 			f = &lost
 			f.Commands = append(f.Commands,
-				formatCommand("partition recover", fmt.Sprint("--broker ", l.Broker), fmt.Sprintf("%s:%d", l.Topic, l.Partition)))
+				formatCommand("partition recover", fmt.Sprint("--broker ", l.Broker), client.PartitionName(l.Topic, l.Partition)))
 		}
-		evidence := fmt.Sprintf("%s:%d in %s on broker %d: %s", l.Topic, l.Partition, l.Dir, l.Broker, l.Reason)
+		evidence := fmt.Sprintf("%s in %s on broker %d: %s", client.PartitionName(l.Topic, l.Partition), l.Dir, l.Broker, l.Reason)
 		if l.RepairDetail != "" {
 			evidence += "; " + l.RepairDetail
 		}

@@ -236,7 +236,7 @@ func TestGroupsNearRetention(t *testing.T) {
 		p.commit("g", "sized", 4)
 		p.expect("")
 		p.commit("g", "timed", 1)
-		p.expect("group-near-retention", `group "g" is 9 offsets behind in timed:0`, "jocko config set topic timed retention.ms=72000000")
+		p.expect("group-near-retention", `group "g" is 9 offsets behind in timed-0`, "jocko config set topic timed retention.ms=72000000")
 		p.commit("g", "timed", 10)
 		p.commit("g", "sized", 1)
 		p.expect("group-near-retention", "80% of the retention size", "jocko config set topic sized retention.bytes=")
@@ -261,7 +261,7 @@ func TestGroupLostRecords(t *testing.T) {
 		offsets.AddOffset("t", 0, 6, -1)
 		_, err := p.adm.DeleteRecords(t.Context(), offsets)
 		p.must(err)
-		p.expect("group-lost-records", "at offset 2 of t:0, which starts at 6", "jocko group reset-offsets 'a group' --topic t:0")
+		p.expect("group-lost-records", "at offset 2 of t-0, which starts at 6", "jocko group reset-offsets 'a group' --topic t-0")
 	})
 }
 
@@ -286,11 +286,11 @@ func TestHangingTransaction(t *testing.T) {
 		req.Topics = []kmsg.ProduceRequestTopic{{Topic: "t", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch.Build()}}}}
 		_, err := req.RequestWith(t.Context(), connect(t, b, kgo.MaxVersions(kversion.V3_7_0())).adm.Wire)
 		p.must(err)
-		p.expect("transaction-hanging", "jocko txn abort t 0 --start-offset 1")
+		p.expect("transaction-hanging", "jocko txn abort t-0 --start-offset 1")
 	})
 }
 
-// corrupt changes a byte in the first record of t:0 in a log directory.
+// corrupt changes a byte in the first record of t-0 in a log directory.
 func (p *patient) corrupt(dir string) {
 	f, err := os.OpenFile(filepath.Join(dir, "t-0", "00000000000000000000.log"), os.O_WRONLY, 0)
 	p.must(err)
@@ -309,7 +309,7 @@ func TestCorruptSoleReplica(t *testing.T) {
 		p.createTopic("t", onBroker1)
 		p.produce("t", 3, 100, 0)
 		p.corrupt(dir)
-		p.expect("replica-corrupt", "checksum mismatch", "jocko partition recover t:0 --broker 1")
+		p.expect("replica-corrupt", "checksum mismatch", "jocko partition recover t-0 --broker 1")
 		plan, err := client.PlanSalvage(t.Context(), p.adm, 1, "t", 0, false)
 		p.must(err)
 		_, err = client.ExecuteSalvage(t.Context(), p.adm, plan)
@@ -359,7 +359,7 @@ func TestClusterLayout(t *testing.T) {
 			p.must(err)
 		}
 		alter(kadm.SetConfig)
-		p.expect("config-drift", `"2000000" on 2`, "jocko config unset broker 2 message.max.bytes")
+		p.expect("config-drift", `"2000000" on broker 2`, "jocko config unset broker 2 message.max.bytes")
 		alter(kadm.DeleteConfig)
 
 		maintenance.Action = balance.Cancel
@@ -395,11 +395,11 @@ func TestClusterFailures(t *testing.T) {
 
 		c.Brokers[2].Stop()
 		const partitions = "broker-down partitions-offline partitions-under-min-isr partitions-under-replicated quorum-fragile "
-		p.expect(partitions+"single-replica", "broker 3 is down", "single:0 has its replicas on 3", "strict:0 has ISR 2 and lacks 3",
-			"t:0 has ISR 1,2 and lacks 3", "tolerates 0 more failures", "voter 3 is down")
+		p.expect(partitions+"single-replica", "broker 3 is down", "single-0 has its replicas on broker 3", "strict-0 has ISR [2] and lacks broker 3",
+			"t-0 has ISR [1,2] and lacks broker 3", "tolerates 0 more failures", "voter 3 is down")
 		p.corrupt(filepath.Join(dir, "broker-1"))
 		p.corrupt(filepath.Join(dir, "broker-2"))
-		p.expect(partitions+"replica-repair-stuck single-replica", "t:0 in "+dir, "the replica on broker 3 cannot be read")
+		p.expect(partitions+"replica-repair-stuck single-replica", "t-0 in "+dir, "the replica on broker 3 cannot be read")
 		if _, err := client.PlanSalvage(t.Context(), p.adm, 1, "t", 0, false); err == nil {
 			t.Error("a salvage was planned although broker 3 has the records")
 		}

@@ -40,10 +40,10 @@ func checkGroups(ctx context.Context, c *cluster, r *result) error {
 	positions = slices.DeleteFunc(positions, func(p position) bool {
 		start, known := starts[p.TopicPartition]
 		if p.committed < start {
-			lost.Evidence = append(lost.Evidence, fmt.Sprintf("group %q is at offset %d of %s:%d, which starts at %d",
-				p.group, p.committed, p.Topic, p.Partition, start))
+			lost.Evidence = append(lost.Evidence, fmt.Sprintf("group %q is at offset %d of %s, which starts at %d",
+				p.group, p.committed, p.TopicPartition, start))
 			lost.Commands = append(lost.Commands, formatCommand("group reset-offsets",
-				fmt.Sprintf("--topic %s:%d --to-earliest --execute", p.Topic, p.Partition), p.group))
+				"--topic "+c.partitionArgument(p.TopicPartition)+" --to-earliest --execute", p.group))
 		}
 		return !known || p.committed < start
 	})
@@ -130,8 +130,8 @@ func reportExpiring(ctx context.Context, c *cluster, r *result, positions []posi
 		default:
 			continue
 		}
-		f.Evidence = append(f.Evidence, fmt.Sprintf("group %q is %d offsets behind in %s:%d, over %.0f%% of %s",
-			p.group, p.end-p.committed, p.Topic, p.Partition, 100*retentionNotice, limit))
+		f.Evidence = append(f.Evidence, fmt.Sprintf("group %q is %d offsets behind in %s, over %.0f%% of %s",
+			p.group, p.end-p.committed, client.PartitionName(p.Topic, p.Partition), 100*retentionNotice, limit))
 		f.Commands = append(f.Commands, command)
 	}
 	r.addFinding(f)
@@ -177,7 +177,7 @@ func listOffsets(ctx context.Context, c *cluster, positions []position, timestam
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			if p.ErrorCode != 0 {
-				err = fmt.Errorf("%s:%d: %w", t.Topic, p.Partition, kerr.ErrorForCode(p.ErrorCode))
+				err = fmt.Errorf("%s: %w", client.PartitionName(t.Topic, p.Partition), kerr.ErrorForCode(p.ErrorCode))
 				continue
 			}
 			offsets[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = p.Offset

@@ -17,7 +17,7 @@ func checkPartitions(ctx context.Context, c *cluster, r *result) error {
 	for i := range c.partitions {
 		switch p := &c.partitions[i]; {
 		case p.leader < 0:
-			offline = append(offline, fmt.Sprintf("%s has its replicas on %s", p, client.JoinIDs(p.replicas)))
+			offline = append(offline, fmt.Sprintf("%s has its replicas on %s", p, client.NameIDs("broker", p.replicas...)))
 		case len(c.missingFromISR(p)) > 0:
 			degraded = append(degraded, p)
 			topics = append(topics, p.Topic)
@@ -26,7 +26,7 @@ func checkPartitions(ctx context.Context, c *cluster, r *result) error {
 	minISR, err := client.DescribeMinISRs(ctx, c.adm, slices.Compact(topics))
 	r.skip(err)
 	for _, p := range degraded {
-		line := fmt.Sprintf("%s has ISR %s and lacks %s", p, client.JoinIDs(p.isr), client.JoinIDs(c.missingFromISR(p)))
+		line := fmt.Sprintf("%s has ISR %s and lacks %s", p, client.ListIDs(p.isr), client.NameIDs("broker", c.missingFromISR(p)...))
 		// As in Kafka, the effective minimum is at most the replication factor. Replicas being added do not count.
 		factor := len(p.replicas) - len(c.reassignments()[p.TopicPartition])
 		if n := config.MinISR(minISR[p.Topic], factor); len(p.isr) < n {
@@ -163,10 +163,10 @@ func checkTransactions(ctx context.Context, c *cluster, r *result) error {
 		Fix:     "Confirm as a user who may describe all transactional IDs, and abort them.",
 	}
 	for _, t := range hanging {
-		f.Evidence = append(f.Evidence, fmt.Sprintf("%s:%d has an open transaction of producer %d from offset %d that no coordinator knows",
-			t.Topic, t.Partition, t.ProducerID, t.StartOffset))
+		f.Evidence = append(f.Evidence, fmt.Sprintf("%s has an open transaction of producer %d from offset %d that no coordinator knows",
+			client.PartitionName(t.Topic, t.Partition), t.ProducerID, t.StartOffset))
 		f.Commands = append(f.Commands,
-			formatCommand("txn abort", fmt.Sprint("--start-offset ", t.StartOffset), t.Topic, fmt.Sprint(t.Partition)))
+			formatCommand("txn abort", fmt.Sprint("--start-offset ", t.StartOffset), client.PartitionName(t.Topic, t.Partition)))
 	}
 	r.addFinding(f)
 	return err

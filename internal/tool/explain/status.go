@@ -10,6 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/retention"
 	"github.com/travisjeffery/jocko/internal/retention/forecast"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 // addDiskStatus collects what the brokers report about the topic and the disks of its replicas.
@@ -95,8 +96,8 @@ func describePaused(paused []retention.PausedReplica) (lines []string) {
 			lines = append(lines, fmt.Sprintf("%d more replicas are paused.", len(paused)-i))
 			break
 		}
-		lines = append(lines, fmt.Sprintf("Replica %s-%d on broker %d is paused: it needs %s, and %s are available.",
-			p.Topic, p.Partition, p.Broker, config.HumanBytes(p.Needed), config.HumanBytes(p.Available)))
+		lines = append(lines, fmt.Sprintf("Replica %s on broker %d is paused: it needs %s, and %s are available.",
+			client.PartitionName(p.Topic, p.Partition), p.Broker, config.HumanBytes(p.Needed), config.HumanBytes(p.Available)))
 	}
 	if len(paused) > 0 {
 		lines = append(lines, "Add space, move the replica, or accept shorter retention with the broker config "+

@@ -91,7 +91,7 @@ func TestConsumeFailures(t *testing.T) {
 			offsets.AddOffset("t", 0, 3, -1)
 			_, err := adm.DeleteRecords(ctx, offsets)
 			return err
-		}, "t/0 has no offset 0 (its log starts at"},
+		}, "t-0 has no offset 0 (its log starts at"},
 		"deleted topic": {func(ctx context.Context, adm client.Client) error {
 			_, err := adm.DeleteTopic(ctx, "t")
 			return err
@@ -170,7 +170,7 @@ func TestConsumeStopsAtCorruptBatch(t *testing.T) {
 	var sink testSink
 	o := newConsumeOptions()
 	err := runConsumer(t.Context(), connect, o, &sink)
-	if err == nil || err.Error() != "t/0: corrupt record batch: CRC mismatch" || len(sink.flushed) != 1 {
+	if err == nil || err.Error() != "t-0: corrupt record batch: CRC mismatch" || len(sink.flushed) != 1 {
 		t.Errorf("read %v, %v", sink.flushed, err)
 	}
 	o.End.Until = &Start{At: 1, Absolute: true}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 // Record is a decoded record. Its slices are valid until the next record is decoded.
@@ -36,7 +37,7 @@ type SchemaResult struct {
 
 // Position returns the record's topic, partition and offset, for messages.
 func (r *Record) Position() string {
-	return fmt.Sprintf("%s/%d, offset %d", r.topic, r.partition, r.Offset)
+	return fmt.Sprintf("%s, offset %d", client.PartitionName(r.topic, r.partition), r.Offset)
 }
 
 // set replaces the record with one that franz-go decoded.
@@ -106,7 +107,7 @@ func (d *decoder) decode(in batches, f func(*Record) error) error {
 	for rest := in.records; len(rest) > 0; {
 		b, after, err := record.Next(rest)
 		if err != nil {
-			return fmt.Errorf("%s/%d: %w", in.topic, in.partition, err)
+			return fmt.Errorf("%s: %w", client.PartitionName(in.topic, in.partition), err)
 		}
 		rest = after
 		if in.end >= 0 && int64(b.BaseOffset()) >= in.end {
@@ -123,7 +124,7 @@ func (d *decoder) decode(in batches, f func(*Record) error) error {
 		if err == nil {
 			continue
 		}
-		err = fmt.Errorf("%s/%d: %w", in.topic, in.partition, err)
+		err = fmt.Errorf("%s: %w", client.PartitionName(in.topic, in.partition), err)
 		if d.onError != nil {
 			err = d.onError(err, int64(b.NextOffset()))
 		}

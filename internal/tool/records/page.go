@@ -173,7 +173,7 @@ func (r *pageReader) onlinePartitions(all []kmsg.MetadataResponseTopicPartition)
 	}
 	slices.Sort(offline)
 	if len(offline) > 0 {
-		r.page.Warnings = append(r.page.Warnings, "partitions without a leader were skipped: "+client.JoinIDs(offline))
+		r.page.Warnings = append(r.page.Warnings, "skipped for lack of a leader: "+client.NameIDs("partition", offline...))
 	}
 	slices.Sort(online)
 	return online

@@ -47,8 +47,8 @@ func (p *position) id() protocol.TopicPartition {
 	return protocol.TopicPartition{Topic: p.topic.name, Partition: p.partition}
 }
 
-// String returns topic/partition.
-func (p *position) String() string { return fmt.Sprintf("%s/%d", p.topic.name, p.partition) }
+// String returns the partition's name.
+func (p *position) String() string { return p.id().String() }
 
 // offsetLister lists offsets for some partitions of one topic.
 type offsetLister struct {

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 const (
@@ -314,7 +315,7 @@ func (p *producer) recordFailure(partition int32, err error) {
 	case errors.As(err, &code):
 		err = code // without kgo's annotations
 	}
-	p.failure = fmt.Errorf("partition %d: %w", partition, err)
+	p.failure = fmt.Errorf("%s: %w", client.PartitionName(p.plan.Topic, partition), err)
 }
 
 func (p *producer) firstFailure() error {

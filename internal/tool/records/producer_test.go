@@ -290,7 +290,7 @@ func TestSendLeavesNoGap(t *testing.T) {
 		return faultNone
 	})
 	acked, err := sendRecords(t, f, 2*roundMaxRecords, false, time.Minute)
-	if !errors.Is(err, kerr.InvalidRecord) || !strings.HasPrefix(err.Error(), "partition 0: ") || acked == 0 {
+	if !errors.Is(err, kerr.InvalidRecord) || !strings.HasPrefix(err.Error(), "t-0: ") || acked == 0 {
 		t.Errorf("%d acknowledged, %v", acked, err)
 	}
 	checkLog(t, f, acked)

@@ -335,7 +335,7 @@ test("a broker dies during a live tail", async (t) => {
   await overview.check("overview-broker-down");
   await tail.check("tail-broker-down");
   await tail.go("topics/unreplicated");
-  await tail.see("partitions without a leader were skipped: 1", "1 offline", "kept");
+  await tail.see("skipped for lack of a leader: partition 1", "1 offline", "kept");
   for (const [view, text] of [["topics", "under-replicated"], ["groups", "billing"], ["disks", "Other files"]]) {
     await overview.go(view);
     await overview.see(text);

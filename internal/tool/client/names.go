@@ -1,0 +1,101 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// PartitionName returns the name of a partition, such as "orders-3". Every message and listing uses this form.
+func PartitionName(topic string, partition int32) string {
+	return protocol.TopicPartition{Topic: topic, Partition: partition}.String()
+}
+
+// ParsePartitionName is the inverse of PartitionName. ok is false if PartitionName cannot return name, as for "orders"
+// and "logs-01". A name for which it is true may also be that of a topic; see ResolveName.
+func ParsePartitionName(name string) (tp protocol.TopicPartition, ok bool) {
+	dash := strings.LastIndexByte(name, '-')
+	if dash < 1 {
+		return tp, false
+	}
+	index, err := strconv.ParseInt(name[dash+1:], 10, 32)
+	tp = protocol.TopicPartition{Topic: name[:dash], Partition: int32(index)}
+	return tp, err == nil && tp.String() == name
+}
+
+// ResolveName returns the scope of a name that may be a topic's or a partition's, such as "orders-3". It is the
+// partition only if that exists and the topic does not. A name that is neither is returned as a topic, for the caller to
+// report. A name that does not end in a partition number needs no request.
+//
+// It fails if the request does. It also fails rather than guess if the partition exists, and the topic exists too or is
+// hidden by ACLs; the error then shows the unambiguous forms.
+func ResolveName(ctx context.Context, adm Client, name string) (TopicScope, error) {
+	tp, ok := ParsePartitionName(name)
+	if !ok {
+		return TopicScope{Topic: name}, nil
+	}
+	// kadm's Metadata would fail as a whole if one of the topics is hidden.
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &name}, {Topic: &tp.Topic}}
+	resp, err := req.RequestWith(ctx, adm.Wire)
+	if err != nil {
+		return TopicScope{}, err
+	}
+	var topicErr error
+	var isPartition bool
+	for _, t := range resp.Topics {
+		if t.Topic != nil && *t.Topic == name {
+			topicErr = kerr.ErrorForCode(t.ErrorCode)
+		} else {
+			isPartition = int(tp.Partition) < len(t.Partitions)
+		}
+	}
+	choices := fmt.Sprintf("write %s:%d for the partition, or %s:all for the topic", tp.Topic, tp.Partition, name)
+	switch {
+	case !isPartition:
+		return TopicScope{Topic: name}, nil
+	case errors.Is(topicErr, kerr.UnknownTopicOrPartition), errors.Is(topicErr, kerr.InvalidTopicException):
+		return TopicScope{Topic: tp.Topic, Partitions: []int32{tp.Partition}}, nil
+	case errors.Is(topicErr, kerr.TopicAuthorizationFailed):
+		return TopicScope{}, fmt.Errorf("%s is a partition of %s, and may also be a topic that you may not describe: %s",
+			name, tp.Topic, choices)
+	}
+	return TopicScope{}, fmt.Errorf("%s is both a topic and a partition of %s: %s", name, tp.Topic, choices)
+}
+
+// NameIDs formats IDs for a sentence, so that they cannot be read as a count: "broker 2", "brokers 1, 2 and 3" or
+// "no broker". noun is singular.
+func NameIDs(noun string, ids ...int32) string {
+	words := formatEach(ids)
+	switch last := len(words) - 1; len(words) {
+	case 0:
+		return "no " + noun
+	case 1:
+		return noun + " " + words[0]
+	default:
+		return noun + "s " + strings.Join(words[:last], ", ") + " and " + words[last]
+	}
+}
+
+// ListIDs formats IDs for a table, so that they cannot be read as a count: "[2]", "[1,2,3]" or "[]".
+func ListIDs(ids []int32) string { return "[" + strings.Join(formatEach(ids), ",") + "]" }
+
+// JoinIDs formats ids as "1,2,3", or "-" if there are none. It is for the arguments of a command. In other text a single
+// ID would read as a count, so use NameIDs or ListIDs.
+func JoinIDs(ids []int32) string { return cmp.Or(strings.Join(formatEach(ids), ","), "-") }
+
+func formatEach(ids []int32) []string {
+	words := make([]string, len(ids))
+	for i, id := range ids {
+		words[i] = strconv.Itoa(int(id))
+	}
+	return words
+}
