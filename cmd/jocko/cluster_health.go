@@ -5,12 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/travisjeffery/jocko/internal/balance"
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
@@ -20,54 +23,111 @@ func newClusterHealth() *cobra.Command {
 	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "health",
-		Short: "Check that all brokers are up and all replicas are in sync",
-		Long: `Check that the cluster has a controller, that all brokers and voters are up, and that no partition
-is offline or under-replicated. The exit code is 0 if so, and 1 otherwise. A voter that has lost its
-metadata log makes the cluster unhealthy until it is replaced. Reassignments are shown, but do not.
+		Short: "Check that the cluster serves all partitions and can survive a failure",
+		Long: `Check the controller, the brokers, their disks and all partitions, and list the root causes of what is
+wrong, each with the partitions that it affects. Every broker gives the same answer. Without a controller, the
+answer is the last known state, with its age. Reassignments are shown, but do not affect the result.
 
-To check a single node, use jocko health. To find causes and fixes, use jocko doctor.`,
+The exit code is 0 if the cluster is healthy, 1 if it is degraded or critical, and 3 if its health is
+unknown: no broker responds, the user may not describe the cluster, or a broker did not report.
+
+To check a single node, use jocko health. To find fixes and future problems, use jocko doctor.`,
 		Example: `  jocko cluster health
   jocko cluster health --wait 10m`,
 		Args: maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			var h *client.Health
-			err := conn.retryUntil(cmd, wait, func(ctx context.Context, adm client.Client) (problems []string, err error) {
-				if h, err = client.CheckHealth(ctx, adm); err != nil {
-					return nil, err
+			return conn.show(cmd, format, func(out io.Writer) error {
+				var h *client.Health
+				err := conn.retryUntil(cmd, wait, func(ctx context.Context, adm client.Client) (problems []string, err error) {
+					if h, err = client.CheckHealth(ctx, adm); err != nil {
+						return nil, err
+					}
+					return h.Problems, nil
+				})
+				switch {
+				case errors.As(err, new(*usageError)):
+					return err
+				case err != nil:
+					return &unknownError{err}
 				}
-				return h.Problems, nil
+				return errors.Join(printResult(out, format, h, printHealth), healthError(h))
 			})
-			switch {
-			case err != nil:
-				return err
-			case format.json():
-				err = writeJSON(cmd.OutOrStdout(), h)
-			default:
-				printHealth(cmd.OutOrStdout(), h)
-			}
-			return errors.Join(err, problemsError("the cluster is unhealthy", h.Problems))
 		},
 	}
 	cmd.Flags().DurationVar(&wait, "wait", 0, "wait up to this long for the cluster to become healthy")
 	conn.addFlags(cmd)
+	conn.addWatchFlags(cmd)
+	cmd.MarkFlagsMutuallyExclusive("wait", "watch")
 	format.addFlag(cmd)
 	return cmd
 }
 
-func printHealth(w io.Writer, h *client.Health) {
-	state, controller := "healthy", "none: "+client.NoMajority
-	if !h.Healthy {
-		state = "unhealthy"
+// healthError returns the error that selects the exit code for h, or nil if the cluster is healthy.
+func healthError(h *client.Health) error {
+	switch h.Status {
+	case health.Healthy:
+		return nil
+	case health.Unknown:
+		return &unknownError{errors.New("the cluster's health is unknown: " + h.Causes[0].Summary)}
 	}
-	if h.Controller >= 0 {
-		controller = fmt.Sprint(h.Controller)
+	return fmt.Errorf("the cluster is unhealthy: %s", h.Causes[0].Summary)
+}
+
+func printHealth(w io.Writer, h *client.Health) error {
+	fmt.Fprintf(w, "cluster      %s\n", paintState(w, string(h.Status)))
+	if h.MetadataAgeMs > 0 {
+		age := (time.Duration(h.MetadataAgeMs) * time.Millisecond).Round(time.Second)
+		fmt.Fprintf(w, "as of        %v ago, when broker %d last heard from a controller\n", age, h.ReportedBy)
 	}
-	fmt.Fprintf(w, "cluster      %s\ncontroller   %s\n", state, controller)
-	fmt.Fprintf(w, "brokers      up %s, down %s\n", client.JoinIDs(h.Brokers), client.JoinIDs(h.BrokersDown))
-	fmt.Fprintf(w, "voters       %s, down %s\n", client.JoinIDs(h.Voters), client.JoinIDs(h.VotersDown))
-	fmt.Fprintf(w, "partitions   %d, offline %d, below min.insync.replicas %d, under-replicated %d\n",
-		h.Partitions, h.Offline, h.UnderMinISR, h.UnderReplicated)
-	s := h.Balancer
+	controller := "none"
+	if h.Controller != health.None {
+		controller = health.NameBrokers([]int32{h.Controller})
+	}
+	fmt.Fprintf(w, "controller   %s\n", controller)
+	fmt.Fprintf(w, "brokers      %s\n", describeMembers(len(h.Brokers)+len(h.BrokersDown), h.BrokersDown))
+	if len(h.Voters) > 0 {
+		fmt.Fprintf(w, "voters       %s\n", describeMembers(len(h.Voters), h.VotersDown))
+	}
+	unhealthy := 0
+	for _, condition := range health.Conditions {
+		unhealthy += h.Count(condition)
+	}
+	fmt.Fprintf(w, "partitions   %d of %d healthy\n", h.Partitions-unhealthy, h.Partitions)
+	printBalancer(w, h.Balancer)
+	for i := range h.Causes {
+		printCause(w, &h.Causes[i])
+	}
+	return nil
+}
+
+// describeMembers returns text such as "2 of 3 up; down: broker 1". An ID of health.None is counted, but not named.
+func describeMembers(total int, down []int32) string {
+	text := fmt.Sprintf("%d of %d up", total-len(down), total)
+	named := slices.DeleteFunc(slices.Clone(down), func(id int32) bool { return id == health.None })
+	if len(named) == 0 {
+		return text
+	}
+	return text + "; down: " + health.NameBrokers(named)
+}
+
+// maxPrintedSubjects bounds the lines about a cause's faults. JSON output has more.
+const maxPrintedSubjects = 5
+
+func printCause(w io.Writer, c *health.Cause) {
+	fmt.Fprintf(w, "\n%s: %s\n", paintState(w, string(c.Status)), c.Summary)
+	subjects := c.Subjects[:min(len(c.Subjects), maxPrintedSubjects)]
+	for _, s := range subjects {
+		fmt.Fprintf(w, "  %s\n", s)
+	}
+	if more := c.Faults - len(subjects); more > 0 {
+		fmt.Fprintf(w, "  and %d more\n", more)
+	}
+	for _, s := range c.Symptoms {
+		fmt.Fprintf(w, "  effect: %s\n", s)
+	}
+}
+
+func printBalancer(w io.Writer, s *balance.Status) {
 	if s == nil {
 		return
 	}
@@ -77,10 +137,10 @@ func printHealth(w io.Writer, h *client.Health) {
 	}
 	fmt.Fprintln(w)
 	if len(s.Maintenance) > 0 {
-		fmt.Fprintf(w, "maintenance  %s\n", client.JoinIDs(s.Maintenance))
+		fmt.Fprintf(w, "maintenance  %s\n", health.NameBrokers(s.Maintenance))
 	}
 	if len(s.Decommissioning) > 0 {
-		fmt.Fprintf(w, "decommission %s\n", client.JoinIDs(s.Decommissioning))
+		fmt.Fprintf(w, "decommission %s\n", health.NameBrokers(s.Decommissioning))
 	}
 }
 

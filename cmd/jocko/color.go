@@ -94,7 +94,7 @@ var stateStyles = map[string]style{
 
 	"under-replicated": styleWarning, "reassigning": styleWarning, "unknown": styleWarning, "warning": styleWarning,
 	"preparingrebalance": styleWarning, "completingrebalance": styleWarning, "assigning": styleWarning,
-	"reconciling": styleWarning, "notready": styleWarning, "maintenance": styleWarning, "decommissioning": styleWarning,
+	"degraded": styleWarning, "reconciling": styleWarning, "notready": styleWarning, "maintenance": styleWarning, "decommissioning": styleWarning,
 
 	"offline": styleBad, "under-min-isr": styleBad, "no leader": styleBad, "unavailable": styleBad, "fenced": styleBad,
 	"unhealthy": styleBad, "critical": styleBad, "failed": styleBad, "kept": styleBad,

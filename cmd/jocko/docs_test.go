@@ -24,7 +24,7 @@ const docsPreface = "# The command line\n\n<!-- Generated from the --help text b
 	"protocol to connect to\n" +
 	"`--bootstrap` (default `$JOCKO_BOOTSTRAP` or 127.0.0.1:9092), so they work against any\n" +
 	"Kafka cluster. Results go to standard output and diagnostics to standard error. Exit codes: 0\n" +
-	"success, 1 failure, 2 usage error. `--json` is short for `--format json`.\n" +
+	"success, 1 failure, 2 usage error, 3 a check could not examine everything. `--json` is short for `--format json`.\n" +
 	"See [output](#jocko-help-output) for errors as JSON, `--watch` and `--color`, and [partitions](#jocko-help-partitions)\n" +
 	"for how to name a partition.\n" +
 	"\nThe spellings of Kafka's tools and rpk also work: `--bootstrap-server`, `--brokers`, `-b`, `--replication-factor`,\n" +

@@ -23,6 +23,11 @@ type failure struct {
 	ExitCode int    `json:"exit_code"`
 }
 
+// unknownError is the failure of a check that found no problem, but could not examine everything.
+type unknownError struct{ error }
+
+func (e *unknownError) Unwrap() error { return e.error }
+
 // describeFailure converts the error of cmd, which must not be nil.
 func describeFailure(cmd *cobra.Command, err error) failure {
 	f := failure{Message: errorText(err), ExitCode: exitError}
@@ -34,6 +39,9 @@ func describeFailure(cmd *cobra.Command, err error) failure {
 	case errors.Is(err, context.Canceled):
 		f.Message = "interrupted"
 		return f
+	}
+	if errors.As(err, new(*unknownError)) {
+		f.ExitCode = exitUnknown
 	}
 	f.Hint = hintFor(err)
 	if code, ok := errors.AsType[*kerr.Error](err); ok {

@@ -56,8 +56,11 @@ func TestOperationsAreAuthorized(t *testing.T) {
 	if _, err := admin.CreateTopic(t.Context(), 1, 1, nil, "hidden"); err != nil {
 		t.Fatal(err)
 	}
-	if h, err := client.CheckHealth(t.Context(), reader); !errors.Is(err, kerr.TopicAuthorizationFailed) {
-		t.Errorf("health check with a hidden topic: got %+v and %v, want TOPIC_AUTHORIZATION_FAILED", h, err)
+	if h, err := client.CheckHealth(t.Context(), reader); err != nil || h.Partitions != 1 {
+		t.Errorf("health check with a hidden topic: got %+v and %v, want its partition counted", h, err)
+	}
+	if c, err := client.CheckStop(t.Context(), reader, nil, false); !errors.Is(err, kerr.TopicAuthorizationFailed) {
+		t.Errorf("stop check with a hidden topic: got %+v and %v, want TOPIC_AUTHORIZATION_FAILED", c, err)
 	}
 
 	// A change inside the request that needs only DESCRIBE.

@@ -28,13 +28,37 @@ groups:
           description: "{{ $labels.instance }} restarted {{ $value }} times in the last 30 minutes."
           runbook_url: docs/operations/runbook.md#jockorestarts
       - alert: JockoPartitionsOffline
-        expr: jocko_partitions_offline > 0
+        expr: max by (job) (jocko_health_partitions{condition="offline"}) > 0
         for: 1m
         labels: {severity: page}
         annotations:
           summary: "{{ $value }} partitions are offline"
-          description: "{{ $labels.instance }} reports {{ $value }} partitions with no leader or an offline log."
+          description: "{{ $value }} partitions in {{ $labels.job }} serve neither reads nor writes. jocko cluster health names the cause."
           runbook_url: docs/operations/runbook.md#jockopartitionsoffline
+      - alert: JockoPartitionsFailing
+        expr: max by (job, condition) (jocko_health_partitions{condition=~"unreadable|unwritable"}) > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $value }} partitions are {{ $labels.condition }}"
+          description: "{{ $value }} partitions in {{ $labels.job }} have a leader, but fail clients. jocko cluster health names the cause."
+          runbook_url: docs/operations/runbook.md#jockopartitionsfailing
+      - alert: JockoHealthUnknown
+        expr: min by (job) (jocko_health_status{status="unknown"}) > 0
+        for: 15m
+        labels: {severity: page}
+        annotations:
+          summary: "The health of {{ $labels.job }} is unknown"
+          description: "No broker can examine the whole cluster, so other alerts may be missing."
+          runbook_url: docs/operations/runbook.md#jockohealthunknown
+      - alert: JockoUnhealthy
+        expr: max by (job, kind) (jocko_health_faults) > 0
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.job }} has had a fault of kind {{ $labels.kind }} for an hour"
+          description: "jocko cluster health lists the {{ $value }} faults, and jocko doctor their fixes."
+          runbook_url: docs/operations/runbook.md#jockounhealthy
       - alert: JockoLogDirOffline
         expr: jocko_log_dir_offline > 0
         labels: {severity: page}
@@ -114,20 +138,20 @@ groups:
           description: "{{ $labels.instance }} has not applied {{ $value }} committed metadata log entries."
           runbook_url: docs/operations/runbook.md#jockometadatastuck
       - alert: JockoUnderMinISR
-        expr: jocko_partitions_under_min_isr > 0
+        expr: max by (job) (jocko_health_partitions{condition="under_min_isr"}) > 0
         for: 5m
         labels: {severity: page}
         annotations:
           summary: "{{ $value }} partitions are under min ISR and reject acks=all writes"
-          description: "{{ $labels.instance }} leads {{ $value }} partitions with fewer in-sync replicas than min.insync.replicas."
+          description: "{{ $labels.job }} has {{ $value }} partitions with fewer in-sync replicas than min.insync.replicas."
           runbook_url: docs/operations/runbook.md#jockounderminisr
       - alert: JockoUnderReplicated
-        expr: jocko_partitions_under_replicated > 0
+        expr: max by (job) (jocko_health_partitions{condition="under_replicated"}) > 0
         for: 15m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $value }} partitions are under-replicated"
-          description: "{{ $labels.instance }} leads {{ $value }} partitions with at least one replica that is not in the ISR."
+          description: "{{ $labels.job }} has {{ $value }} partitions with at least one replica that is out of sync or unusable."
           runbook_url: docs/operations/runbook.md#jockounderreplicated
       - alert: JockoConsumerLagGrows
         expr: >-

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -10,9 +11,11 @@ import (
 //
 //   - Returns the cluster ID, the brokers and the active controller.
 //   - Endpoint type 2 (controllers) is rejected on a broker listener.
+//   - A Jocko-specific tagged field requests the cluster's health. Like DescribeLogDirs, that names topics without
+//     checking their ACLs.
 //
 // v1 endpoint type (KIP-919). v2 fenced brokers on request (KIP-1073).
-func (b *Broker) describeCluster(_ context.Context, rq *Request,
+func (b *Broker) describeCluster(ctx context.Context, rq *Request,
 	m *protocol.DescribeClusterRequest,
 ) *protocol.DescribeClusterResponse {
 	resp := &protocol.DescribeClusterResponse{
@@ -29,6 +32,14 @@ func (b *Broker) describeCluster(_ context.Context, rq *Request,
 		return describeClusterError(resp, protocol.ErrUnsupportedEndpointType,
 			"The endpoint type is not known.")
 	}
+	if m.IncludeHealth {
+		report, err := b.checkHealth(ctx, rq)
+		if err != nil {
+			resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(err)
+			return resp
+		}
+		resp.Health = report.Encode()
+	}
 	resp.ClusterId, resp.ControllerId = rq.Image.ClusterID(), int32(b.controllerID())
 	if m.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = authorizedClusterOperations(rq)
@@ -43,6 +54,13 @@ func (b *Broker) describeCluster(_ context.Context, rq *Request,
 		})
 	}
 	return resp
+}
+
+func (b *Broker) checkHealth(ctx context.Context, rq *Request) (*health.Report, error) {
+	if err := rq.check(toDescribeCluster, ""); err != nil {
+		return nil, err
+	}
+	return b.CheckHealth(ctx)
 }
 
 func describeClusterError(resp *protocol.DescribeClusterResponse, code protocol.Error,

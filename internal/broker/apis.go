@@ -185,7 +185,7 @@ func table() []api {
 			limitedByController().
 			audit((*Broker).logFeatures),
 		serve((*Broker).describeCluster,
-			requires(toDescribeCluster).filtered("only needed for authorized operations")).
+			requires(toDescribeCluster).filtered("only needed for authorized operations, and for the health that Jocko's tools request")).
 			unlimited(noArrays).
 			unaudited(readOnly),
 		serve((*Broker).describeProducers, requires(toReadTopic)).

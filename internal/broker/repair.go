@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/metadata"
@@ -33,7 +32,7 @@ func (b *Broker) corruptLogs(dir *commitlog.Dir, logs []*commitlog.Log) (found [
 		if err := l.Corruption(); err != nil {
 			status := b.Repairs.Status(l)
 			found = append(found, protocol.DescribeLogDirsResponseCorruptLog{
-				Topic: l.TP().Topic, Partition: l.TP().Partition, Reason: errorDetail(err),
+				Topic: l.TP().Topic, Partition: l.TP().Partition, Reason: protocol.Detail(err),
 				RepairState: repairStateCode(status), RepairDetail: status.Detail,
 			})
 		}
@@ -49,11 +48,6 @@ func repairStateCode(s repair.Status) int8 {
 		return protocol.CorruptionStuck
 	}
 	return protocol.CorruptionRepairing
-}
-
-// errorDetail returns the text of err without the generic description of its error code.
-func errorDetail(err error) string {
-	return strings.TrimPrefix(err.Error(), protocol.Error(protocol.CodeOf(err)).Error()+": ")
 }
 
 // isUnclaimed reports whether a log belongs to no replica and was left in place; see replica.Replicas.FinishStartup.
@@ -178,13 +172,13 @@ func (b *Broker) salvage(ctx context.Context, rq *Request, m *repairRequest) (re
 	}
 	// The operator needs the cause, which the error code alone does not give.
 	if _, hasText := protocol.TextOf(err); err != nil && !hasText {
-		err = protocol.Reject(protocol.Error(protocol.CodeOf(err)), errorDetail(err))
+		err = protocol.Reject(protocol.Error(protocol.CodeOf(err)), protocol.Detail(err))
 	}
 	result = repairResult{
 		LogStartOffset: int64(report.Start), LogEndOffset: int64(report.End), QuarantinedDir: report.Quarantined,
 	}
 	if report.Corruption != nil {
-		result.Corruption = errorDetail(report.Corruption)
+		result.Corruption = protocol.Detail(report.Corruption)
 	}
 	for _, l := range report.Losses {
 		result.Losses = append(result.Losses, protocol.AlterReplicaLogDirsResponseLoss{

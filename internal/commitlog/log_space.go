@@ -59,6 +59,13 @@ func (s *LogSpace) SpareBytes() int64 {
 	return math.MaxInt64
 }
 
+// RejectsWrites reports whether producers' writes fail for lack of space.
+func (s *LogSpace) RejectsWrites() bool {
+	s.log.mu.Lock()
+	defer s.log.mu.Unlock()
+	return s.policy.Reject || s.log.dir.full.Load()
+}
+
 // admitWriteLocked returns an error that wraps KAFKA_STORAGE_ERROR if there is no space for a producer's write.
 func (s *LogSpace) admitWriteLocked() error {
 	s.writeAttempted = true

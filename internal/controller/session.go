@@ -45,6 +45,7 @@ type Session struct {
 
 	base     time.Time    // before any heartbeat
 	leaseEnd atomic.Int64 // when the lease ends, as nanoseconds after base
+	contact  atomic.Int64 // when the controller last answered a heartbeat, as nanoseconds after base
 	fenced   atomic.Bool  // according to the last heartbeat response
 
 	sendNow          chan struct{} // signals that a heartbeat is due immediately
@@ -76,6 +77,11 @@ func NewSession(o SessionOptions) *Session {
 // Lease returns the time left on the lease; 0 or less if the broker has none. It is cheap enough to be
 // called for every request.
 func (s *Session) Lease() time.Duration { return time.Duration(s.leaseEnd.Load()) - time.Since(s.base) }
+
+// Silence returns the time since the controller last answered a heartbeat, or since the session began.
+func (s *Session) Silence() time.Duration {
+	return time.Since(s.base) - time.Duration(s.contact.Load())
+}
 
 // Outdated reports whether the controller has fenced this broker and the local metadata does not show that yet.
 func (s *Session) Outdated() bool {
@@ -166,6 +172,7 @@ func (s *Session) doHeartbeat(ctx context.Context, sent time.Time) bool {
 		s.approved = true
 		close(s.shutdownApproved)
 	}
+	s.contact.Store(int64(time.Since(s.base)))
 	s.fenced.Store(resp.IsFenced)
 	if resp.IsFenced {
 		s.leaseEnd.Store(0)

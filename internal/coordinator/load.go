@@ -29,15 +29,41 @@ var loadPool = pool.NewPool(nil, func(b *loadBuffers) {
 
 // loadProgress is the load state that other goroutines may read.
 type loadProgress struct {
-	done  atomic.Bool
 	bytes atomic.Int64 // replayed so far
 	ns    atomic.Int64 // duration of the last complete load
+	// outage is nil while the state is loaded.
+	outage atomic.Pointer[Outage]
+}
+
+// An Outage describes a shard that has no state, and therefore rejects all operations.
+type Outage struct {
+	Index int32 // of the partition
+	Since time.Time
+	Err   error // of the last attempt to load the state; nil during the first one
+}
+
+// recordOutage records that the shard has no state, and why.
+func (s *Shard) recordOutage(err error) {
+	next := Outage{Index: s.Index, Since: time.Now(), Err: err}
+	if current := s.loaded.outage.Load(); current != nil {
+		next.Since = current.Since
+	}
+	s.loaded.outage.Store(&next)
+}
+
+// Outages returns the shards that are loading their state or have failed to, in no particular order. It does not block.
+func (r *Runtime) Outages() (outages []Outage) {
+	for _, s := range r.Shards() {
+		if o := s.loaded.outage.Load(); o != nil {
+			outages = append(outages, *o)
+		}
+	}
+	return outages
 }
 
 // load replays the log into a new state machine. Meanwhile operations fail with COORDINATOR_LOAD_IN_PROGRESS.
 func (s *Shard) load(ctx context.Context) error {
 	s.unavailableErr = protocol.ErrCoordinatorLoadInProgress
-	s.loaded.done.Store(false)
 	s.loaded.bytes.Store(0)
 	if err := s.awaitLeadership(ctx); err != nil {
 		return err
@@ -57,7 +83,7 @@ func (s *Shard) load(ctx context.Context) error {
 	}
 	s.machine, s.next, s.unavailableErr = m, next, nil
 	s.loaded.ns.Store(int64(time.Since(start)))
-	s.loaded.done.Store(true)
+	s.loaded.outage.Store(nil)
 	if n := s.loaded.bytes.Load(); n > 0 {
 		s.logger.Info("coordinator loaded", "bytes", n, "ms", time.Since(start).Milliseconds())
 	}

@@ -97,6 +97,7 @@ func (s *Shard) unload(err error) {
 	s.cancelTimers()
 	s.machine.Unloaded()
 	s.machine = nil
+	s.recordOutage(nil)
 	s.charges.releaseAll()
 	s.builder.Reset()
 	for _, w := range s.waiting[s.first:] {

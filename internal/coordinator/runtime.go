@@ -181,6 +181,7 @@ func newShard(o *Options, index int32, epoch record.LeaderEpoch, log Log) *Shard
 		charges:        newCharges(),
 	}
 	s.watch = s.watcher.NewWatch(nil)
+	s.recordOutage(nil)
 	return s
 }
 
@@ -241,7 +242,7 @@ type Loads struct {
 func (r *Runtime) Loads() Loads {
 	var l Loads
 	for _, s := range r.Shards() {
-		if !s.loaded.done.Load() {
+		if s.loaded.outage.Load() != nil {
 			l.Loading++
 		}
 		l.Bytes += s.loaded.bytes.Load()

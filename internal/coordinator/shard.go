@@ -269,6 +269,7 @@ func (s *Shard) backOff(ctx context.Context, err error) {
 		return
 	}
 	s.logger.Error("failed to load coordinator state", "error", err)
+	s.recordOutage(err)
 	s.unavailableErr = ClientError(err)
 	retry := time.NewTimer(s.options.ReloadBackoff)
 	defer retry.Stop()

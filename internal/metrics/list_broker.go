@@ -15,6 +15,14 @@ var (
 		"node_id", "cluster_id", "rack")
 	Ready = health.gauge("jocko_ready", "kafka.server:type=KafkaServer,name=BrokerState",
 		"1 if /readyz succeeds: the broker serves clients, and has caught up after a restart.")
+	HealthStatus = health.gauge("jocko_health_status", "",
+		"1 for the status of the whole cluster, as in jocko cluster health, and 0 for the others: healthy, unknown, degraded "+
+			"or critical. Every broker reports it.", "status")
+	HealthFaults = health.gauge("jocko_health_faults", "",
+		"Faults in the whole cluster, by kind. The series are absent if the broker could not assess the cluster.", "kind")
+	HealthPartitions = health.gauge("jocko_health_partitions", "",
+		"Unhealthy partitions of the whole cluster, by their most severe condition. The series are absent if the broker "+
+			"could not assess the cluster.", "condition")
 	StartDuration = health.gauge("jocko_start_duration_seconds", "",
 		"Time from broker startup until it began serving clients.")
 	HandlerPanics = health.counter("jocko_handler_panics_total", "",

@@ -100,6 +100,7 @@ type Node struct {
 	registered     chan struct{} // closed when the broker can send requests to the controller
 	ready          chan struct{}
 	notReadyReason atomic.Pointer[string] // "" once the node is ready
+	serving        atomic.Bool            // set when the client listeners open
 }
 
 // New parses the configuration and returns a node. It starts nothing and opens no files until Run. It fails if the

@@ -223,6 +223,7 @@ func (n *Node) build(comps *components) {
 		Store: n.store, Dirs: n.dirs, Replicas: n.replicas, Nodes: n.transport, Logger: logger,
 	})
 	n.repairs.Register(afterRegistration{n.transport, n.registered})
+	monitor := n.newHealthMonitor()
 	n.broker = broker.New(broker.Options{
 		Store: n.store, Config: n.brokerConfig, CheckTLS: n.certs.check, Quorum: quorum{n}.Status, Controller: n.controllerClient,
 		ProducerIDs: ids, TxnClient: txn.NewClient(n.store, n.transport),
@@ -235,7 +236,7 @@ func (n *Node) build(comps *components) {
 		Metrics:    n.metrics, Logger: logger, LogLevel: n.logLevel, Now: n.env.Now,
 		NewID: n.newID, Rand: n.random.sessions, Telemetry: n.startTelemetryForwarder(comps), Derived: n.disks.Derived,
 		Audit: n.audit.events, AuditChanges: n.audit.changes,
-		DiskStatus: n.disks.DiskStatus, AwaitCordon: n.awaitCordon, Outdated: n.metadataOutdated,
+		DiskStatus: n.disks.DiskStatus, AwaitCordon: n.awaitCordon, Outdated: n.metadataOutdated, CheckHealth: monitor.Check,
 	})
 	n.broker.Register(n.transport)
 	if n.replicating != nil {
@@ -318,6 +319,7 @@ func (n *Node) serve(ctx context.Context, comps *components) error {
 	n.logAuthorizerProblems()
 	n.updateOverrides(ctx) // a name in a dynamic config must not keep the broker from starting
 	comps.add("connection limit overrides", n.watchOverrides, nil)
+	n.serving.Store(true)
 	if err := n.server.Open(); err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package protocol
 import (
 	"errors"
 	"strconv"
+	"strings"
 )
 
 // Error is one of Kafka's error codes. Success is a nil error, never an Error of 0.
@@ -82,6 +83,11 @@ func Reject(code Error, text string) error { return rejection{code, text} }
 
 func (r rejection) Error() string { return r.code.Name() + ": " + r.text }
 func (r rejection) Unwrap() error { return r.code }
+
+// Detail returns the text of err without the generic description of its error code.
+func Detail(err error) string {
+	return strings.TrimPrefix(err.Error(), Error(CodeOf(err)).Error()+": ")
+}
 
 // TextOf returns the message of an error created by Reject, and whether err is one.
 func TextOf(err error) (text string, ok bool) {

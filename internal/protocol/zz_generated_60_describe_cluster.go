@@ -7,6 +7,8 @@ type DescribeClusterRequest struct {
 	IncludeClusterAuthorizedOperations bool // v0+
 	EndpointType                       int8 // v1+, default 1
 	IncludeFencedBrokers               bool // v2+
+	// Requests Health, which needs DESCRIBE on the cluster.
+	IncludeHealth bool // v0+, tag 1000, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -47,7 +49,16 @@ func (m *DescribeClusterRequest) encode(e *Encoder, version int16) {
 	if version >= 2 {
 		e.Bool(m.IncludeFencedBrokers)
 	}
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.IncludeHealth {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.IncludeHealth {
+		at := e.beginTag(1000)
+		e.Bool(m.IncludeHealth)
+		e.endTag(at)
+	}
 }
 
 func (m *DescribeClusterRequest) decode(d *Decoder, version int16) {
@@ -62,7 +73,17 @@ func (m *DescribeClusterRequest) decode(d *Decoder, version int16) {
 	} else {
 		m.IncludeFencedBrokers = false
 	}
-	d.skipTags()
+	m.IncludeHealth = false
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 1000:
+			m.IncludeHealth = d.Bool()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // DescribeClusterResponse is the response of API key 60, versions 0-2, flexible 0+.
@@ -75,6 +96,8 @@ type DescribeClusterResponse struct {
 	ControllerId                int32                                          // v0+, default -1
 	Brokers                     []DescribeClusterResponseDescribeClusterBroker // v0+
 	ClusterAuthorizedOperations int32                                          // v0+, default -2147483648
+	// One health.Report, if it was requested and understood.
+	Health []DescribeClusterResponseHealthReport // v0+, tag 1000, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -121,7 +144,19 @@ func (m *DescribeClusterResponse) encode(e *Encoder, version int16) {
 		m.Brokers[i].encode(e, version)
 	}
 	e.Int32(m.ClusterAuthorizedOperations)
-	e.UVarint(0)
+	tags := uint32(0)
+	if len(m.Health) > 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if len(m.Health) > 0 {
+		at := e.beginTag(1000)
+		e.arrayLen(true, len(m.Health), false)
+		for i := range m.Health {
+			m.Health[i].encode(e, version)
+		}
+		e.endTag(at)
+	}
 }
 
 func (m *DescribeClusterResponse) decode(d *Decoder, version int16) {
@@ -137,7 +172,17 @@ func (m *DescribeClusterResponse) decode(d *Decoder, version int16) {
 	m.ControllerId = d.Int32()
 	m.Brokers = decodeStructs(d, m.Brokers, d.arrayLen(true, false, 11), version)
 	m.ClusterAuthorizedOperations = d.Int32()
-	d.skipTags()
+	m.Health = m.Health[:0]
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 1000:
+			m.Health = decodeStructs(d, m.Health, d.arrayLen(true, false, 27), version)
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // DescribeClusterResponseDescribeClusterBroker is part of DescribeClusterResponse.
@@ -175,5 +220,182 @@ func (m *DescribeClusterResponseDescribeClusterBroker) decode(d *Decoder, versio
 	} else {
 		m.IsFenced = false
 	}
+	d.skipTags()
+}
+
+// DescribeClusterResponseHealthReport is part of DescribeClusterResponse.
+type DescribeClusterResponseHealthReport struct {
+	Status         string                               // v0+
+	ControllerId   int32                                // v0+
+	ReportedBy     int32                                // v0+
+	MetadataAgeMs  int64                                // v0+
+	BrokersUp      []int32                              // v0+
+	BrokersDown    []int32                              // v0+
+	Voters         []int32                              // v0+
+	VotersDown     []int32                              // v0+
+	PartitionCount int32                                // v0+
+	Causes         []DescribeClusterResponseHealthCause // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *DescribeClusterResponseHealthReport) Default() {
+	*m = DescribeClusterResponseHealthReport{}
+}
+
+func (m *DescribeClusterResponseHealthReport) encode(e *Encoder, version int16) {
+	e.string(true, m.Status)
+	e.Int32(m.ControllerId)
+	e.Int32(m.ReportedBy)
+	e.Int64(m.MetadataAgeMs)
+	e.arrayLen(true, len(m.BrokersUp), false)
+	e.int32s(m.BrokersUp)
+	e.arrayLen(true, len(m.BrokersDown), false)
+	e.int32s(m.BrokersDown)
+	e.arrayLen(true, len(m.Voters), false)
+	e.int32s(m.Voters)
+	e.arrayLen(true, len(m.VotersDown), false)
+	e.int32s(m.VotersDown)
+	e.Int32(m.PartitionCount)
+	e.arrayLen(true, len(m.Causes), false)
+	for i := range m.Causes {
+		m.Causes[i].encode(e, version)
+	}
+	e.UVarint(0)
+}
+
+func (m *DescribeClusterResponseHealthReport) decode(d *Decoder, version int16) {
+	m.Status = d.string(true, m.Status)
+	m.ControllerId = d.Int32()
+	m.ReportedBy = d.Int32()
+	m.MetadataAgeMs = d.Int64()
+	m.BrokersUp = d.int32s(m.BrokersUp, d.arrayLen(true, false, 4))
+	m.BrokersDown = d.int32s(m.BrokersDown, d.arrayLen(true, false, 4))
+	m.Voters = d.int32s(m.Voters, d.arrayLen(true, false, 4))
+	m.VotersDown = d.int32s(m.VotersDown, d.arrayLen(true, false, 4))
+	m.PartitionCount = d.Int32()
+	m.Causes = decodeStructs(d, m.Causes, d.arrayLen(true, false, 10), version)
+	d.skipTags()
+}
+
+// DescribeClusterResponseHealthCause is part of DescribeClusterResponse.
+type DescribeClusterResponseHealthCause struct {
+	Kind       string                                 // v0+
+	Status     string                                 // v0+
+	Summary    string                                 // v0+
+	FaultCount int32                                  // v0+
+	Subjects   []DescribeClusterResponseHealthSubject // v0+
+	Symptoms   []DescribeClusterResponseHealthSymptom // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *DescribeClusterResponseHealthCause) Default() {
+	*m = DescribeClusterResponseHealthCause{}
+}
+
+func (m *DescribeClusterResponseHealthCause) encode(e *Encoder, version int16) {
+	e.string(true, m.Kind)
+	e.string(true, m.Status)
+	e.string(true, m.Summary)
+	e.Int32(m.FaultCount)
+	e.arrayLen(true, len(m.Subjects), false)
+	for i := range m.Subjects {
+		m.Subjects[i].encode(e, version)
+	}
+	e.arrayLen(true, len(m.Symptoms), false)
+	for i := range m.Symptoms {
+		m.Symptoms[i].encode(e, version)
+	}
+	e.UVarint(0)
+}
+
+func (m *DescribeClusterResponseHealthCause) decode(d *Decoder, version int16) {
+	m.Kind = d.string(true, m.Kind)
+	m.Status = d.string(true, m.Status)
+	m.Summary = d.string(true, m.Summary)
+	m.FaultCount = d.Int32()
+	m.Subjects = decodeStructs(d, m.Subjects, d.arrayLen(true, false, 12), version)
+	m.Symptoms = decodeStructs(d, m.Symptoms, d.arrayLen(true, false, 3), version)
+	d.skipTags()
+}
+
+// DescribeClusterResponseHealthSubject is part of DescribeClusterResponse.
+type DescribeClusterResponseHealthSubject struct {
+	BrokerId int32  // v0+
+	LogDir   string // v0+
+	Topic    string // v0+
+	// -1 unless the subject is a partition or a replica.
+	Partition int32  // v0+
+	Detail    string // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *DescribeClusterResponseHealthSubject) Default() {
+	*m = DescribeClusterResponseHealthSubject{}
+}
+
+func (m *DescribeClusterResponseHealthSubject) encode(e *Encoder, _ int16) {
+	e.Int32(m.BrokerId)
+	e.string(true, m.LogDir)
+	e.string(true, m.Topic)
+	e.Int32(m.Partition)
+	e.string(true, m.Detail)
+	e.UVarint(0)
+}
+
+func (m *DescribeClusterResponseHealthSubject) decode(d *Decoder, _ int16) {
+	m.BrokerId = d.Int32()
+	m.LogDir = d.string(true, m.LogDir)
+	m.Topic = d.string(true, m.Topic)
+	m.Partition = d.Int32()
+	m.Detail = d.string(true, m.Detail)
+	d.skipTags()
+}
+
+// DescribeClusterResponseHealthSymptom is part of DescribeClusterResponse.
+type DescribeClusterResponseHealthSymptom struct {
+	Condition  string                                      // v0+
+	Partitions []DescribeClusterResponseUnhealthyPartition // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *DescribeClusterResponseHealthSymptom) Default() {
+	*m = DescribeClusterResponseHealthSymptom{}
+}
+
+func (m *DescribeClusterResponseHealthSymptom) encode(e *Encoder, version int16) {
+	e.string(true, m.Condition)
+	e.arrayLen(true, len(m.Partitions), false)
+	for i := range m.Partitions {
+		m.Partitions[i].encode(e, version)
+	}
+	e.UVarint(0)
+}
+
+func (m *DescribeClusterResponseHealthSymptom) decode(d *Decoder, version int16) {
+	m.Condition = d.string(true, m.Condition)
+	m.Partitions = decodeStructs(d, m.Partitions, d.arrayLen(true, false, 6), version)
+	d.skipTags()
+}
+
+// DescribeClusterResponseUnhealthyPartition is part of DescribeClusterResponse.
+type DescribeClusterResponseUnhealthyPartition struct {
+	Topic     string // v0+
+	Partition int32  // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *DescribeClusterResponseUnhealthyPartition) Default() {
+	*m = DescribeClusterResponseUnhealthyPartition{}
+}
+
+func (m *DescribeClusterResponseUnhealthyPartition) encode(e *Encoder, _ int16) {
+	e.string(true, m.Topic)
+	e.Int32(m.Partition)
+	e.UVarint(0)
+}
+
+func (m *DescribeClusterResponseUnhealthyPartition) decode(d *Decoder, _ int16) {
+	m.Topic = d.string(true, m.Topic)
+	m.Partition = d.Int32()
 	d.skipTags()
 }

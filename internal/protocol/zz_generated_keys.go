@@ -28,6 +28,7 @@ const (
 	AlterDelegationToken                  Key = 205
 	DescribeReplicaUsage                  Key = 206
 	ReadExtents                           Key = 207
+	DescribeFaults                        Key = 208
 	DeleteTopics                          Key = 20
 	DeleteRecords                         Key = 21
 	InitProducerId                        Key = 22
@@ -150,6 +151,8 @@ var keys = [...]keyInfo{
 		func() Message { return NewDescribeReplicaUsageRequest() }, func() Message { return NewDescribeReplicaUsageResponse() }},
 	ReadExtents: {"ReadExtents", 0, 0, 0,
 		func() Message { return NewReadExtentsRequest() }, func() Message { return NewReadExtentsResponse() }},
+	DescribeFaults: {"DescribeFaults", 0, 0, 0,
+		func() Message { return NewDescribeFaultsRequest() }, func() Message { return NewDescribeFaultsResponse() }},
 	DeleteTopics: {"DeleteTopics", 1, 6, 4,
 		func() Message { return NewDeleteTopicsRequest() }, func() Message { return NewDeleteTopicsResponse() }},
 	DeleteRecords: {"DeleteRecords", 0, 2, 2,

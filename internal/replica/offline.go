@@ -1,9 +1,18 @@
 package replica
 
-import "github.com/travisjeffery/jocko/internal/protocol"
+import (
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
 
 // offline is the role of a replica that neither leads nor follows.
-type offline struct{ reason offlineReason }
+type offline struct {
+	reason offlineReason
+	since  time.Time
+}
+
+func newOffline(reason offlineReason) *offline { return &offline{reason, time.Now()} }
 
 // offlineReason is the reason why a replica is offline.
 type offlineReason int8

@@ -56,7 +56,7 @@ func (r *Replicas) reconcile(p *Partition, t *target, dir protocol.UUID) (protoc
 // elsewhere. They are then repaired from it.
 func (r *Replicas) quarantineCorruptLog(p *Partition, log *commitlog.Log, mp *metadata.Partition) bool {
 	p.lockAfterTruncation()
-	p.setRoleLocked(p.state.Epoch, &offline{reason: opening})
+	p.setRoleLocked(p.state.Epoch, newOffline(opening))
 	p.log = nil
 	p.sharedLog.Store(nil)
 	p.mu.Unlock()
@@ -86,7 +86,7 @@ func (r *Replicas) endPartition(p *Partition, e removalAction) {
 		reason = stopped
 	}
 	p.mu.Lock()
-	p.setRoleLocked(p.state.Epoch, &offline{reason: reason})
+	p.setRoleLocked(p.state.Epoch, newOffline(reason))
 	log := p.log
 	p.mu.Unlock()
 	if e == endStop {
@@ -155,7 +155,7 @@ func (r *Replicas) markOffline(p *Partition, reason offlineReason, msg string, e
 	if p.offlineLocked(reason) {
 		return
 	}
-	p.setRoleLocked(p.state.Epoch, &offline{reason: reason})
+	p.setRoleLocked(p.state.Epoch, newOffline(reason))
 	r.logger.Error(msg, "topic", p.Topic, "partition", p.Index, "error", err)
 }
 

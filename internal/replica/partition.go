@@ -228,6 +228,6 @@ func (p *Partition) onFlush(record.Offset) {
 // checkLogFailureLocked takes the partition offline if its log has failed.
 func (p *Partition) checkLogFailureLocked() {
 	if p.log != nil && p.log.Err() != nil {
-		p.setRoleLocked(p.state.Epoch, &offline{reason: failed})
+		p.setRoleLocked(p.state.Epoch, newOffline(failed))
 	}
 }

@@ -333,7 +333,7 @@ func (r *Replicas) add(t *topic, desired *target) *Partition {
 	p := &Partition{
 		Topic: t.name, TopicID: t.id, Index: desired.partition.ID, Traffic: t.traffic, replicas: r,
 		state: isr.State{Leader: metadata.NoLeader, Epoch: record.NoLeaderEpoch},
-		role:  &offline{reason: opening},
+		role:  newOffline(opening),
 	}
 	p.hadLog = r.starting.Load() && r.logVanished(p, desired.partition)
 	p.config.Store(t.config)

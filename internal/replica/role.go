@@ -74,7 +74,7 @@ func (p *Partition) desiredRoleLocked() role {
 		if o, ok := p.role.(*offline); ok && o.reason != opening {
 			return o
 		}
-		return &offline{reason: failed}
+		return newOffline(failed)
 	case p.state.Leader == p.replicas.store.Self():
 		return &leader{Leader: isr.Leader{Epoch: p.state.Epoch}, rules: isrRules(p)}
 	}

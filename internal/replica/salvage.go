@@ -72,7 +72,7 @@ func (s *salvageRequest) run(p *Partition, t *target) {
 	}
 	// Without a role, the partition appends nothing, as the salvage requires. Clients get a retriable error.
 	p.lockAfterTruncation()
-	p.setRoleLocked(p.state.Epoch, &offline{reason: opening})
+	p.setRoleLocked(p.state.Epoch, newOffline(opening))
 	p.mu.Unlock()
 	r := p.replicas
 	var log *commitlog.Log

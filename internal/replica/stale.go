@@ -184,7 +184,7 @@ func (r *Replicas) quarantineIfStale(p *Partition, mp *metadata.Partition) bool 
 		return false
 	}
 	log := p.log
-	p.setRoleLocked(p.state.Epoch, &offline{reason: opening})
+	p.setRoleLocked(p.state.Epoch, newOffline(opening))
 	p.log = nil
 	p.sharedLog.Store(nil)
 	p.mu.Unlock()
@@ -253,7 +253,7 @@ func (r *Replicas) quarantineUnassigned(img *metadata.Image) {
 			"partition", tp.Partition, "dir", log.Dir(), "bytes", log.Size())
 		p := &Partition{
 			Topic: tp.Topic, TopicID: t.ID, Index: tp.Partition, replicas: r, job: job{dir: log.DirID()},
-			state: isr.State{Leader: metadata.NoLeader, Epoch: record.NoLeaderEpoch}, role: &offline{reason: opening},
+			state: isr.State{Leader: metadata.NoLeader, Epoch: record.NoLeaderEpoch}, role: newOffline(opening),
 		}
 		p.applied.Store(t.Partitions[tp.Partition])
 		r.queue.push(p, &target{end: endQuarantine})

@@ -1,5 +1,11 @@
 package retention
 
+import (
+	"fmt"
+
+	"github.com/travisjeffery/jocko/internal/config"
+)
+
 import "slices"
 
 // Cause is the reason why the logs on a disk cannot be kept at the ceiling.
@@ -81,4 +87,34 @@ func (d *Disk) findExemptCause(usage *diskUsage, excess int64) (largest *topicUs
 		return nil
 	}
 	return largest
+}
+
+// DescribeCause returns Cause as a clause for operators, such as "the file system has run out of inodes".
+func (s *DiskStatus) DescribeCause() string {
+	size := config.HumanBytes(s.CauseBytes)
+	switch s.Cause {
+	case OtherFiles:
+		return fmt.Sprintf("other files use %s, and records are never deleted to free space for them", size)
+	case ProtectedTopic:
+		return fmt.Sprintf("topic %s uses %s and is protected (%s)", s.CauseTopic, size, s.Protection)
+	case MinRetention:
+		return fmt.Sprintf("topic %s uses %s and is protected by retention.min.ms or retention.min.bytes", s.CauseTopic, size)
+	case OpenTransaction:
+		return fmt.Sprintf("topic %s uses %s, and an open transaction prevents deleting its records", s.CauseTopic, size)
+	case DisabledOnReplica:
+		return fmt.Sprintf("topic %s uses %s and has replicas on a broker without early deletion", s.CauseTopic, size)
+	case FairShares:
+		return fmt.Sprintf("topics within their fair share use %s, and are not shortened for other topics (%s=%d)",
+			size, config.LogRetentionDiskFairSharePercent.Name, s.FairSharePercent)
+	case NewReplicas:
+		return fmt.Sprintf("replicas that are being added or rebuilt use %s", size)
+	case NewestRecords:
+		return fmt.Sprintf("topic %s uses %s in segments that are the newest of their partitions or not yet replicated",
+			s.CauseTopic, size)
+	case Disabled:
+		return fmt.Sprintf("logs use %s and early deletion is off", size)
+	case Inodes:
+		return "the file system has run out of inodes"
+	}
+	return "space could not be freed; see the broker's log"
 }

@@ -25,6 +25,8 @@ type agedClients struct {
 	produceCtx, consumeCtx       context.Context
 	stopProducing, stopConsuming context.CancelFunc
 
+	failedWrites sync.Map // by partition: whether its producer's last attempt failed
+
 	groups      []*commitLedger
 	shareGroups []*deliveryLedger
 }
@@ -38,6 +40,8 @@ func (h *aged) startClients() {
 		for index := range topic.partitions {
 			r := h.newRand()
 			c.producing.Go(func() { c.produce(r, chaos.TP(topic.name, index)) })
+			probe := &healthProbe{agedClients: c, r: h.newRand(), tp: chaos.TP(topic.name, index), reads: h.probesRead}
+			c.producing.Go(probe.run)
 		}
 	}
 	c.startGroup("classic")
@@ -73,18 +77,20 @@ func (c *agedClients) connectTo(r *rand.Rand, find func(*chaos.Client) (id int32
 }
 
 func (c *agedClients) connectToLeader(r *rand.Rand, tp chaos.Partition) (*chaos.Client, error) {
-	return c.connectTo(r, func(seed *chaos.Client) (int32, error) {
-		var rs protocol.MetadataResponse
-		if err := seed.Call(&protocol.MetadataRequest{Topics: []protocol.MetadataRequestTopic{{Name: &tp.Topic}}}, 12, &rs); err != nil {
-			return 0, err
+	return c.connectTo(r, func(seed *chaos.Client) (int32, error) { return findLeader(seed, tp) })
+}
+
+func findLeader(conn *chaos.Client, tp chaos.Partition) (int32, error) {
+	var rs protocol.MetadataResponse
+	if err := conn.Call(&protocol.MetadataRequest{Topics: []protocol.MetadataRequestTopic{{Name: &tp.Topic}}}, 12, &rs); err != nil {
+		return 0, err
+	}
+	for _, p := range rs.Topics[0].Partitions {
+		if p.PartitionIndex == tp.Index && p.LeaderId > 0 {
+			return p.LeaderId, nil
 		}
-		for _, p := range rs.Topics[0].Partitions {
-			if p.PartitionIndex == tp.Index && p.LeaderId > 0 {
-				return p.LeaderId, nil
-			}
-		}
-		return 0, protocol.ErrLeaderNotAvailable
-	})
+	}
+	return 0, protocol.ErrLeaderNotAvailable
 }
 
 func (c *agedClients) connectToCoordinator(r *rand.Rand, group string) (*chaos.Client, error) {
@@ -97,7 +103,7 @@ func (c *agedClients) connectToCoordinator(r *rand.Rand, group string) (*chaos.C
 	})
 }
 
-// produce writes about one batch per second with acks=all, and enters those that are acknowledged in the ledger.
+// produce writes about one batch per second.
 func (c *agedClients) produce(r *rand.Rand, tp chaos.Partition) {
 	size, interval := 200, time.Second
 	if tp.Topic == busyTopic {
@@ -108,20 +114,27 @@ func (c *agedClients) produce(r *rand.Rand, tp chaos.Partition) {
 	for wait(c.produceCtx, interval/2+upTo(r, interval)) {
 		var err error
 		if conn == nil {
-			if conn, err = c.connectToLeader(r, tp); err != nil {
-				continue
-			}
+			conn, err = c.connectToLeader(r, tp)
 		}
-		number, batch := c.h.ledger.newBatch(size)
-		offset, err := conn.Produce(tp, batch, -1)
-		switch {
-		case err != nil:
+		if err == nil {
+			err = c.writeBatch(conn, tp, size)
+		}
+		c.failedWrites.Store(tp, err != nil)
+		if err != nil {
 			conn.Close()
 			conn = nil
-		case tp.Topic != busyTopic: // whose records expire
-			c.h.ledger.commit(number, batch, tp, offset)
 		}
 	}
+}
+
+// writeBatch writes a batch of about size bytes with acks=all, and enters it in the ledger if it is acknowledged.
+func (c *agedClients) writeBatch(conn *chaos.Client, tp chaos.Partition, size int) error {
+	number, batch := c.h.ledger.newBatch(size)
+	offset, err := conn.Produce(tp, batch, -1)
+	if err == nil && tp.Topic != busyTopic { // whose records expire
+		c.h.ledger.commit(number, batch, tp, offset)
+	}
+	return err
 }
 
 // runConsumers runs one consumer of jobsTopic after another until the clients stop. Each is killed after a random time,
@@ -364,6 +377,11 @@ func (c *agedClients) readPartition(r *rand.Rand, tp chaos.Partition) (served []
 		return nil, err
 	}
 	defer conn.Close()
+	return readBatches(conn, tp)
+}
+
+// readBatches returns the batches that a broker serves, up to the first error.
+func readBatches(conn *chaos.Client, tp chaos.Partition) (served []byte, err error) {
 	next, err := conn.Offset(tp, -2)
 	if err != nil {
 		return nil, err

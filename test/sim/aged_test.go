@@ -36,6 +36,8 @@ import (
 //   - Every operation finishes, or names a cause that is true.
 //   - A node that serves clients has the cluster's metadata.
 //   - A consumer group resumes at its last commit, and a share group skips no record.
+//   - Every broker reports a partition that a client cannot write or read for ten seconds, and none reports a problem
+//     once the cluster has recovered.
 func TestAgedCampaign(t *testing.T) {
 	tier.Integration(t)
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(3 << 30)) // a history collects no garbage below it
@@ -78,6 +80,8 @@ type aged struct {
 	clients *agedClients
 	names   int
 	failed  sync.Once
+
+	probesRead bool // see healthProbe
 
 	clockJumps map[*Machine]*atomic.Int64 // nanoseconds
 	shelf      []shelvedVolumes
@@ -125,6 +129,7 @@ func newAged(t *testing.T, seed uint64) *aged {
 	h := &aged{
 		r: r, dirs: []string{"/a", "/b", "/c"}[:1+r.IntN(3)], ledger: &diskLedger{batches: make(map[int]*committedBatch)},
 		topics:     []agedTopic{{jobsTopic, jobsPartitions, 3}, {"single", 2, 1}, {"double", 3, 2}, {"triple", 1, 3}},
+		probesRead: seed%2 == 0,
 		clockJumps: make(map[*Machine]*atomic.Int64),
 		agedState: agedState{
 			suspect: make(map[*Machine]bool), tampered: make(map[chaos.Partition]bool), intents: newIntents(),
@@ -423,6 +428,7 @@ func (h *aged) finish() {
 	h.removeQuarantined()
 	h.checkDisks()
 	h.await("all records are served", h.checkServed)
+	h.await("the brokers report no problem", h.checkNoFalseAlarm)
 }
 
 // checkPartitions returns an error unless every partition is fully replicated, or has lost all its records to the test.

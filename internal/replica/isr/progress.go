@@ -1,6 +1,7 @@
 package isr
 
 import (
+	"slices"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/metadata"
@@ -62,6 +63,19 @@ func (p *Progress) recordAppend(from record.Offset, now time.Time) {
 // records.
 func (p *Progress) isLagging(leaderEnd record.Offset, now time.Time, maxLag time.Duration) bool {
 	return p.End != leaderEnd && now.Sub(p.LastCaughtUp) > maxLag
+}
+
+// ListSlowFollowers returns the followers that the high watermark waits for, and that have been behind for longer than
+// maxLag. Below min.insync.replicas it does not advance anyway, so only the members of the ISR count then.
+func (l *Leader) ListSlowFollowers(s *State, end record.Offset, minISR int, now time.Time, maxLag time.Duration,
+) (slow []metadata.BrokerID) {
+	for _, f := range l.Followers {
+		isAwaited := slices.Contains(s.ISRState.ISR, f.ID) || len(s.ISRState.ISR) >= minISR && s.ISRState.InMaximalISR(f.ID)
+		if isAwaited && f.isLagging(end, now, maxLag) {
+			slow = append(slow, f.ID)
+		}
+	}
+	return slow
 }
 
 // canJoinISR reports whether the follower has reached both the high watermark and start, the leader epoch start

@@ -1,223 +1,173 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
-	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/balance"
+	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// Health is the output of `cluster health --format json`.
+// Health is the output of `cluster health --format json`: a health.Report, and summaries of it for scripts.
 type Health struct {
-	Healthy bool `json:"healthy"`
-	// Problems explains in one line each why Healthy is false.
-	Problems   []string `json:"problems"`
-	Controller int32    `json:"controller"` // -1 if there is none
-	Brokers    []int32  `json:"brokers"`    // those that are up
-	// BrokersDown lists the brokers that are fenced or unregistered, except decommissioned ones without replicas.
-	BrokersDown     []int32 `json:"brokers_down"`
-	Voters          []int32 `json:"voters"`
-	VotersDown      []int32 `json:"voters_down"`
-	Partitions      int     `json:"partitions"`
-	Offline         int     `json:"offline_partitions"`
-	UnderReplicated int     `json:"under_replicated_partitions"`
-	UnderMinISR     int     `json:"under_min_isr_partitions"`
-	// Balancer is null without a controller, and for Apache Kafka. Its lists of moves are empty.
+	health.Report
+	Healthy bool `json:"healthy"` // false if the status is unknown, too
+	// Problems has one line for each cause and each symptom.
+	Problems []string `json:"problems"`
+	// The numbers of partitions in these conditions. Each partition counts once, for its most severe one.
+	Offline         int `json:"offline_partitions"`
+	UnderReplicated int `json:"under_replicated_partitions"`
+	UnderMinISR     int `json:"under_min_isr_partitions"`
+	// Balancer is null if the controller does not describe it, and for Apache Kafka. Its lists of moves are empty.
 	Balancer *balance.Status `json:"balancer"`
 }
 
-// clusterState is the input of the health checks.
-type clusterState struct {
-	*Cluster
-	nodes      []QuorumNode // nil without a controller
-	partitions []PartitionState
-}
-
-func describeState(ctx context.Context, adm Client) (s clusterState, err error) {
-	if s.Cluster, err = describeBrokers(ctx, adm); err != nil {
-		return s, err
-	}
-	if s.partitions, err = listPartitions(ctx, adm, nil, true); err != nil || s.Controller < 0 {
-		return s, err
-	}
-	s.nodes, err = DescribeVoters(ctx, adm)
-	return s, err
-}
-
-// maxQuorumLagMs is how long a node may be behind the leader of the metadata log and still count as up.
-const maxQuorumLagMs = 5000
-
-// IsDown reports whether n, one of the quorum's nodes, is fenced, lags behind the leader of the metadata log, or is
-// not a member. The last applies to a replaced directory, however recently it was caught up.
-func (n *QuorumNode) IsDown(quorum []QuorumNode, fenced bool) bool {
-	return n.Role != RoleLeader && (fenced || n.Node < 0 || slices.ContainsFunc(quorum, func(other QuorumNode) bool {
-		return other.CaughtUp-n.CaughtUp > maxQuorumLagMs // by the controller's clock
-	}))
-}
-
-// listNodes returns the voters or the observers of the metadata quorum, and those among them that are down.
-func (s *clusterState) listNodes(voters bool) (all, down []int32) {
-	all, down = []int32{}, []int32{}
-	for _, n := range s.nodes {
-		if isVoter := n.Role != RoleObserver; isVoter != voters {
-			continue
-		}
-		all = append(all, n.Node)
-		if n.IsDown(s.nodes, slices.ContainsFunc(s.Brokers, func(b Broker) bool { return b.ID == n.Node && b.Fenced })) {
-			down = append(down, n.Node)
-		}
-	}
-	return all, down
-}
-
-// checkVoters returns why the metadata quorum tolerates fewer failures than usual, or "".
-func (s *clusterState) checkVoters() string {
-	voters, down := s.listNodes(true)
-	switch {
-	case slices.Contains(down, -1):
-		return "metadata quorum voters down: " + JoinIDs(down) + " (-1 was replaced, or has not joined yet)"
-	case len(down) > 0:
-		return "metadata quorum voters down: " + JoinIDs(down)
-	case slices.ContainsFunc(s.nodes, func(n QuorumNode) bool { return n.awaitsPromotion }):
-		return fmt.Sprintf("the metadata quorum has %d voters, and is waiting to promote another", len(voters))
-	}
-	return ""
-}
-
-// selectPartitions returns the names of the partitions that match.
-func (s *clusterState) selectPartitions(match func(*PartitionState) bool) (names []string) {
-	for i := range s.partitions {
-		if match(&s.partitions[i]) {
-			names = append(names, s.partitions[i].Name())
-		}
-	}
-	return names
-}
-
-// appendProblem appends a line about the named partitions, if there are any.
-func appendProblem(problems, names []string, state string) []string {
-	if len(names) == 0 {
-		return problems
-	}
-	examples := strings.Join(names[:min(len(names), 3)], ", ")
-	if len(names) > 3 {
-		examples += ", ..."
-	}
-	return append(problems, fmt.Sprintf("%s %s (%s)", Plural(int64(len(names)), "partition"), state, examples))
-}
-
-// CheckHealth reports whether the cluster has a controller, all its brokers and voters, and all replicas in sync.
-// Reassignments do not make it unhealthy. It fails only if the state of the cluster or of its balancer cannot be
-// described; problems are in the result.
+// CheckHealth returns the health of the cluster, and needs DESCRIBE on it. A Jocko cluster assesses itself. For Apache
+// Kafka, and during an upgrade from a version that cannot, the client does so with what Kafka's APIs reveal.
+//
+// It fails only if no broker responds or the user lacks a permission. Everything else is in the result.
 func CheckHealth(ctx context.Context, adm Client) (*Health, error) {
-	s, err := describeState(ctx, adm)
+	report, err := requestReport(ctx, adm)
+	if err == nil && report != nil && report.Status == health.Unknown && report.Find(health.BrokerOutdated) == nil {
+		report, err = requestReport(ctx, adm) // a busy broker may have been late only once
+	}
 	if err != nil {
 		return nil, err
 	}
-	h := &Health{Controller: s.Controller, Partitions: len(s.partitions), Problems: []string{}, Brokers: []int32{}}
-	var retired []int32
-	if s.Controller < 0 {
-		h.Problems = append(h.Problems, ErrNoController.Error())
-	} else if h.Balancer, err = SendOperation(ctx, adm, balance.Operation{Kind: balance.All, Action: balance.Describe}); err == nil {
-		h.Balancer.Moves, retired = []balance.Move{}, h.Balancer.Decommissioning
-	} else if !errors.Is(err, ErrNoBalancer) {
-		return nil, err
-	}
-	var expected []int32
-	for _, b := range s.Brokers {
-		if !b.Fenced {
-			h.Brokers = append(h.Brokers, b.ID)
-		} else if !slices.Contains(retired, b.ID) {
-			expected = append(expected, b.ID)
+	h := &Health{Problems: []string{}}
+	if report == nil || report.Find(health.BrokerOutdated) != nil {
+		if report, err = surveyHealth(ctx, adm, report); err != nil {
+			return nil, err
 		}
 	}
-	for _, p := range s.partitions {
-		expected = append(expected, without(without(p.Replicas, h.Brokers), expected)...)
+	if report.Controller != health.None && report.MetadataAgeMs == 0 {
+		h.Balancer = describeBalancer(ctx, adm)
 	}
-	h.BrokersDown = orEmpty(slices.Sorted(slices.Values(expected)))
-	if len(expected) > 0 {
-		h.Problems = append(h.Problems, "brokers down: "+JoinIDs(h.BrokersDown))
+	h.Report = *report
+	h.Healthy = h.Status == health.Healthy
+	h.Offline = h.Count(health.Offline)
+	h.UnderMinISR = h.Count(health.UnderMinISR)
+	h.UnderReplicated = h.Count(health.UnderReplicated)
+	for _, c := range h.Causes {
+		h.Problems = append(h.Problems, c.Summary)
+		for _, s := range c.Symptoms {
+			h.Problems = append(h.Problems, s.String())
+		}
 	}
-	h.Voters, h.VotersDown = s.listNodes(true)
-	if problem := s.checkVoters(); problem != "" {
-		h.Problems = append(h.Problems, problem)
-	}
-	for _, check := range []struct {
-		count *int
-		match func(*PartitionState) bool
-		state string
-	}{
-		{&h.Offline, (*PartitionState).IsOffline, "offline"},
-		{&h.UnderMinISR, (*PartitionState).IsUnderMinISR, "below min.insync.replicas"},
-		{&h.UnderReplicated, (*PartitionState).IsUnderReplicated, "under-replicated"},
-	} {
-		names := s.selectPartitions(check.match)
-		*check.count, h.Problems = len(names), appendProblem(h.Problems, names, check.state)
-	}
-	h.Healthy = len(h.Problems) == 0
 	return h, nil
 }
 
-// StopCheck is the output of `broker safe-to-stop --format json`.
-type StopCheck struct {
-	Brokers []int32 `json:"brokers"`
-	Safe    bool    `json:"safe"`
-	// Problems explains in one line each why Safe is false.
-	Problems []string `json:"problems"`
+// balancerTimeout bounds the wait for the balancer's status, which must not delay a report about an outage.
+const balancerTimeout = 3 * time.Second
+
+// describeBalancer returns the balancer's status without its moves, or nil if it is unavailable.
+func describeBalancer(ctx context.Context, adm Client) *balance.Status {
+	ctx, cancel := context.WithTimeout(ctx, balancerTimeout)
+	defer cancel()
+	status, err := SendOperation(ctx, adm, balance.Operation{Kind: balance.All, Action: balance.Describe})
+	if err != nil {
+		return nil
+	}
+	status.Moves = []balance.Move{}
+	return status
 }
 
-// CheckStop reports whether all partitions keep accepting acks=all writes, and the metadata quorum keeps its majority,
-// if the given brokers stop together. ignoreUnreplicated skips the partitions that have a single replica. It fails if a
-// broker is unknown or the state of the cluster cannot be described; problems are in the result.
-func CheckStop(ctx context.Context, adm Client, brokers []int32, ignoreUnreplicated bool) (*StopCheck, error) {
-	s, err := describeState(ctx, adm)
+// hedgeDelay is how long the first broker has before the others are asked too, and how long they then have to improve
+// on an answer. A broker needs less than that to give up on one that does not respond.
+const hedgeDelay = 2 * time.Second
+
+// A healthAnswer is the result of asking one broker. Both fields are nil if the broker cannot assess the cluster.
+type healthAnswer struct {
+	report *health.Report
+	err    error
+}
+
+// isFinal reports whether no other broker can give a better answer.
+func (a healthAnswer) isFinal() bool {
+	if a.err != nil {
+		return errors.Is(a.err, kerr.ClusterAuthorizationFailed) || IsRejected(a.err)
+	}
+	return a.report == nil || a.report.ReportedBy == a.report.Controller
+}
+
+// requestReport returns the cluster's own report, or nil if it has none. The first broker may be down, or the only one
+// that is cut off from the controller, so it asks the others unless that one answers for the controller.
+func requestReport(ctx context.Context, adm Client) (*health.Report, error) {
+	brokers := append(adm.Wire.SeedBrokers(), adm.Wire.DiscoveredBrokers()...)
+	answers := make(chan healthAnswer, len(brokers))
+	asked := 0
+	askUpTo := func(n int) {
+		for ; asked < n; asked++ {
+			// A request that loses is not canceled, because that would close a connection that others may be using.
+			go func(b *kgo.Broker) { answers <- askForReport(ctx, b) }(brokers[asked])
+		}
+	}
+	askUpTo(1)
+	var best healthAnswer
+	for received := 0; received < len(brokers); askUpTo(len(brokers)) {
+		select {
+		case a := <-answers:
+			if a.isFinal() {
+				return a.report, a.err
+			}
+			received++
+			best.err = cmp.Or(best.err, a.err)
+			best.report = chooseReport(best.report, a.report)
+		case <-time.After(hedgeDelay):
+			if best.report != nil {
+				return best.report, nil
+			}
+		}
+	}
+	if best.report != nil {
+		return best.report, nil
+	}
+	return nil, best.err
+}
+
+// chooseReport returns the one of two reports without a controller that has the newer metadata. Either may be nil.
+func chooseReport(a, b *health.Report) *health.Report {
+	if a == nil || b != nil && b.MetadataAgeMs < a.MetadataAgeMs {
+		return b
+	}
+	return a
+}
+
+func askForReport(ctx context.Context, b *kgo.Broker) healthAnswer {
+	req := protocol.NewDescribeClusterRequest()
+	req.IncludeHealth = true
+	var resp protocol.DescribeClusterResponse
+	if err := sendExtended(ctx, b, req, &resp); err != nil {
+		return healthAnswer{err: err}
+	}
+	return healthAnswer{health.DecodeReport(resp.Health), CodeError(resp.ErrorCode, resp.ErrorMessage)}
+}
+
+// surveyHealth assesses the cluster with Kafka's APIs. partial is the report of a partly upgraded cluster, or nil. It is
+// returned instead if it has found something more severe, or if the survey fails.
+func surveyHealth(ctx context.Context, adm Client, partial *health.Report) (*health.Report, error) {
+	state, err := surveyState(ctx, adm)
+	if err != nil && partial != nil {
+		return partial, nil
+	}
 	if err != nil {
 		return nil, err
 	}
-	for _, id := range brokers {
-		if !slices.ContainsFunc(s.Brokers, func(b Broker) bool { return b.ID == id }) {
-			return nil, fmt.Errorf("the cluster has no broker %d", id)
+	report := health.Assess(state)
+	if partial == nil {
+		return report, nil
+	}
+	for _, c := range partial.Causes { // the most severe first
+		if c.Kind != health.BrokerOutdated && slices.Index(health.Statuses, c.Status) > slices.Index(health.Statuses, report.Status) {
+			return partial, nil
 		}
 	}
-	check := &StopCheck{Brokers: brokers, Problems: []string{}}
-	if problem := s.checkQuorumWithout(brokers); problem != "" {
-		check.Problems = append(check.Problems, problem)
-	}
-	selectAffected := func(match func(p *PartitionState, remaining int) bool) []string {
-		return s.selectPartitions(func(p *PartitionState) bool {
-			remaining := len(without(p.ISR, brokers))
-			return remaining < len(p.ISR) && match(p, remaining)
-		})
-	}
-	isUnreplicated := func(p *PartitionState) bool { return len(without(p.Replicas, p.Adding)) == 1 }
-	check.Problems = appendProblem(check.Problems, selectAffected(func(p *PartitionState, _ int) bool {
-		return isUnreplicated(p) && !ignoreUnreplicated
-	}), "with a single replica would go offline")
-	check.Problems = appendProblem(check.Problems, selectAffected(func(p *PartitionState, remaining int) bool {
-		return !isUnreplicated(p) && remaining == 0
-	}), "would go offline")
-	check.Problems = appendProblem(check.Problems, selectAffected(func(p *PartitionState, remaining int) bool {
-		return remaining > 0 && remaining < p.MinISR
-	}), "would fall below min.insync.replicas")
-	check.Safe = len(check.Problems) == 0
-	return check, nil
-}
-
-// checkQuorumWithout returns why the metadata quorum would have no majority without the given nodes, or "".
-func (s *clusterState) checkQuorumWithout(stopping []int32) string {
-	if s.Controller < 0 {
-		return ErrNoController.Error()
-	}
-	voters, down := s.listNodes(true)
-	remaining := without(without(voters, down), stopping)
-	observers, observersDown := s.listNodes(false)
-	_, transfersVote := s.Features[jockoVersionFeature] // the sole voter does so when it shuts down cleanly
-	transfersVote = transfersVote && len(voters) == 1 && len(without(without(observers, observersDown), stopping)) > 0
-	if 2*len(remaining) > len(voters) || transfersVote || len(without(stopping, down)) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("the metadata quorum would lose its majority: %d of %s would be up", len(remaining), Plural(int64(len(voters)), "voter"))
+	return report, nil
 }

@@ -55,36 +55,7 @@ func describePressure(d *forecast.Disk) string {
 	default:
 		return ""
 	}
-	return fmt.Sprintf("Broker %d %s.\nCause: %s.", d.Broker, effect, describeCause(&d.Status))
-}
-
-func describeCause(s *retention.DiskStatus) string {
-	size := config.HumanBytes(s.CauseBytes)
-	switch s.Cause {
-	case retention.OtherFiles:
-		return fmt.Sprintf("other files use %s, and records are never deleted to free space for them", size)
-	case retention.ProtectedTopic:
-		return fmt.Sprintf("topic %s uses %s and is protected (%s)", s.CauseTopic, size, s.Protection)
-	case retention.MinRetention:
-		return fmt.Sprintf("topic %s uses %s and is protected by retention.min.ms or retention.min.bytes", s.CauseTopic, size)
-	case retention.OpenTransaction:
-		return fmt.Sprintf("topic %s uses %s, and an open transaction prevents deleting its records", s.CauseTopic, size)
-	case retention.DisabledOnReplica:
-		return fmt.Sprintf("topic %s uses %s and has replicas on a broker without early deletion", s.CauseTopic, size)
-	case retention.FairShares:
-		return fmt.Sprintf("topics within their fair share use %s, and are not shortened for other topics (%s=%d)",
-			size, config.LogRetentionDiskFairSharePercent.Name, s.FairSharePercent)
-	case retention.NewReplicas:
-		return fmt.Sprintf("replicas that are being added or rebuilt use %s", size)
-	case retention.NewestRecords:
-		return fmt.Sprintf("topic %s uses %s in segments that are the newest of their partitions or not yet replicated",
-			s.CauseTopic, size)
-	case retention.Disabled:
-		return fmt.Sprintf("logs use %s and early deletion is off", size)
-	case retention.Inodes:
-		return "the file system has run out of inodes"
-	}
-	return "space could not be freed; see the broker's log"
+	return fmt.Sprintf("Broker %d %s.\nCause: %s.", d.Broker, effect, d.Status.DescribeCause())
 }
 
 // maxListed limits the partitions listed in text output. JSON output includes all of them.

@@ -354,18 +354,48 @@ export interface HeaderView {
 }
 
 export interface Health {
-  healthy: boolean;
-  problems: string[];
+  status: string;
+  causes: HealthCause[];
   controller: number;
+  reported_by: number;
+  metadata_age_ms: Int64;
   brokers: number[];
   brokers_down: number[];
   voters: number[];
   voters_down: number[];
   partitions: number;
+  healthy: boolean;
+  problems: string[];
   offline_partitions: number;
   under_replicated_partitions: number;
   under_min_isr_partitions: number;
   balancer: BalanceStatus | null;
+}
+
+export interface HealthCause {
+  kind: string;
+  status: string;
+  summary: string;
+  subjects: HealthSubject[];
+  faults: number;
+  symptoms: HealthSymptom[];
+}
+
+export interface HealthPartitionID {
+  topic: string;
+  partition: number;
+}
+
+export interface HealthSubject {
+  broker: number;
+  dir?: string;
+  partition?: HealthPartitionID;
+  detail?: string;
+}
+
+export interface HealthSymptom {
+  condition: string;
+  partitions: HealthPartitionID[];
 }
 
 export interface NewRecord {

@@ -1,0 +1,155 @@
+package health
+
+import (
+	"slices"
+	"time"
+)
+
+// Kind classifies a fault. The values are stable across versions, and a later version may add others.
+type Kind string
+
+// The kinds. See docs/operations/health.md.
+const (
+	NoController          Kind = "no-controller"
+	ControllerUnreachable Kind = "controller-unreachable" // the reporting broker knows one, which does not respond
+	BrokerDown            Kind = "broker-down"
+	BrokerUnresponsive    Kind = "broker-unresponsive" // it is not fenced, and did not report in time
+	BrokerOutdated        Kind = "broker-outdated"     // it runs a version that cannot report
+	QuorumFragile         Kind = "quorum-fragile"
+	MetadataStale         Kind = "metadata-stale" // a broker does not apply the metadata log
+	DirOffline            Kind = "log-dir-offline"
+	DirStalled            Kind = "log-dir-stalled"
+	DiskFull              Kind = "disk-full"
+	ReplicaUnavailable    Kind = "replica-unavailable"  // its log is missing or cannot be opened
+	ReplicaCorrupt        Kind = "replica-corrupt"      // and no copy has some of the records
+	RepairStuck           Kind = "replica-repair-stuck" // a corrupt replica waits for a broker or for space
+	ReplicaRepairing      Kind = "replica-repairing"
+	CoordinatorFailed     Kind = "coordinator-unavailable" // it cannot load its state, or takes long
+	LeaderIsolated        Kind = "leader-isolated"         // it reaches neither the controller nor its followers
+	DiskThrottled         Kind = "disk-throttled"
+	ReplicaSlow           Kind = "replica-slow"    // a follower in the ISR holds up commits
+	ReplicaLagging        Kind = "replica-lagging" // a follower is outside the ISR, for no other known reason
+	NoEligibleLeader      Kind = "no-eligible-leader"
+)
+
+// Patience is how long a replica may take to open or to replicate a write, and a coordinator to load, before that is a
+// fault. It is also how far a voter may be behind the leader of the metadata log. Elections and restarts cause shorter
+// delays, which clients retry.
+const Patience = 5 * time.Second
+
+// A Fault is one thing that is wrong.
+type Fault struct {
+	Kind Kind
+	Subject
+	// Replicas lists the replicas on Subject.Broker that a fault of a log directory or of replication affects. A fault
+	// with a Subject.Partition affects that replica, and a fault of a whole broker affects all.
+	Replicas []PartitionID
+}
+
+// A kindRule says what the faults of a kind mean.
+type kindRule struct {
+	kind   Kind
+	status Status // without symptoms
+	// wholeBroker is set if a fault affects all replicas of its broker.
+	wholeBroker bool
+	// asLeader and inISR are the conditions of a partition whose leader, or another member of whose ISR, has the fault.
+	asLeader, inISR Condition
+	// one and many summarize one and several faults. %s stands for their brokers.
+	one, many string
+}
+
+// kindRules is in causal order: a fault may be the consequence of an earlier kind, but not of a later one.
+var kindRules = []kindRule{
+	{kind: NoController, status: Critical, one: "the cluster has no controller"},
+	{kind: ControllerUnreachable, status: Unknown, one: "the controller, %s, does not respond"},
+	{
+		kind: BrokerDown, status: Degraded, wholeBroker: true, asLeader: Offline, inISR: Unwritable,
+		one: "%s is down", many: "%s are down",
+	},
+	{
+		kind: BrokerUnresponsive, status: Unknown, wholeBroker: true, asLeader: Unexamined, inISR: Unexamined,
+		one: "%s does not respond", many: "%s do not respond",
+	},
+	{
+		kind: BrokerOutdated, status: Unknown, wholeBroker: true, asLeader: Unexamined,
+		one:  "%s runs an earlier version, which does not report its health",
+		many: "%s run an earlier version, which does not report their health",
+	},
+	{kind: QuorumFragile, status: Degraded, one: "the metadata quorum tolerates fewer failures than usual"},
+	{
+		kind: MetadataStale, status: Unknown, wholeBroker: true, asLeader: Unexamined,
+		one: "%s has outdated metadata", many: "%s have outdated metadata",
+	},
+	{
+		kind: DirOffline, status: Critical, asLeader: Offline, inISR: UnderReplicated,
+		one: "a log directory of %s is offline", many: "log directories of %s are offline",
+	},
+	{
+		kind: DirStalled, status: Degraded, asLeader: Unwritable, inISR: UnderReplicated,
+		one: "a disk of %s has stalled", many: "disks of %s have stalled",
+	},
+	{kind: DiskFull, status: Critical, asLeader: Unwritable, one: "a disk of %s is full", many: "disks of %s are full"},
+	{
+		kind: ReplicaUnavailable, status: Degraded, asLeader: Offline, inISR: UnderReplicated,
+		one: "a replica on %s has no usable log", many: "replicas on %s have no usable log",
+	},
+	{
+		kind: ReplicaCorrupt, status: Critical, asLeader: Unreadable, inISR: UnderReplicated,
+		one:  "a replica on %s is corrupt, and no other copy can repair it",
+		many: "replicas on %s are corrupt, and no other copy can repair them",
+	},
+	{
+		kind: RepairStuck, status: Critical, asLeader: Unreadable, inISR: UnderReplicated,
+		one: "a corrupt replica on %s cannot be repaired yet", many: "corrupt replicas on %s cannot be repaired yet",
+	},
+	{
+		kind: ReplicaRepairing, status: Degraded, asLeader: Unreadable, inISR: UnderReplicated,
+		one: "a corrupt replica on %s is being repaired", many: "corrupt replicas on %s are being repaired",
+	},
+	{
+		kind: CoordinatorFailed, status: Critical, asLeader: Offline,
+		one: "a coordinator on %s has not loaded its state", many: "coordinators on %s have not loaded their state",
+	},
+	{
+		kind: LeaderIsolated, status: Critical, asLeader: Unwritable,
+		one: "%s cannot confirm that it leads its partitions", many: "%s cannot confirm that they lead their partitions",
+	},
+	{
+		kind: DiskThrottled, status: Degraded,
+		one:  "a disk of %s is nearly full, so producers are throttled",
+		many: "disks of %s are nearly full, so producers are throttled",
+	},
+	{
+		kind: ReplicaSlow, status: Degraded, inISR: Unwritable,
+		one: "%s is too slow to replicate writes", many: "%s are too slow to replicate writes",
+	},
+	{kind: ReplicaLagging, status: Degraded, one: "%s has not caught up", many: "%s have not caught up"},
+	{kind: NoEligibleLeader, status: Critical, one: "no live replica is known to have all committed records"},
+}
+
+// Kinds returns all kinds, in causal order.
+func Kinds() (kinds []Kind) {
+	for i := range kindRules {
+		kinds = append(kinds, kindRules[i].kind)
+	}
+	return kinds
+}
+
+// rank returns the position of a kind in kindRules, or their number for the kind of a later version.
+func (k Kind) rank() int {
+	if i := slices.IndexFunc(kindRules, func(r kindRule) bool { return r.kind == k }); i >= 0 {
+		return i
+	}
+	return len(kindRules)
+}
+
+// rule returns the rule of a kind. The effects of a later version's kind are unknown.
+func (k Kind) rule() kindRule {
+	if i := k.rank(); i < len(kindRules) {
+		return kindRules[i]
+	}
+	return kindRule{
+		kind: k, status: Unknown, asLeader: Unexamined, inISR: Unexamined,
+		one: "a fault that this version does not know was reported by %s",
+	}
+}

@@ -1,0 +1,120 @@
+package health
+
+import "github.com/travisjeffery/jocko/internal/protocol"
+
+type (
+	wireReport = protocol.DescribeClusterResponseHealthReport
+	wireFault  = protocol.DescribeFaultsResponseFault
+)
+
+// Encode returns the report as the Health field of a DescribeCluster response.
+func (r *Report) Encode() []wireReport {
+	out := wireReport{
+		Status: string(r.Status), ControllerId: r.Controller, ReportedBy: r.ReportedBy, MetadataAgeMs: r.MetadataAgeMs,
+		BrokersUp: r.Brokers, BrokersDown: r.BrokersDown, Voters: r.Voters, VotersDown: r.VotersDown,
+		PartitionCount: int32(r.Partitions),
+	}
+	for i := range r.Causes {
+		out.Causes = append(out.Causes, r.Causes[i].encode())
+	}
+	return []wireReport{out}
+}
+
+func (c *Cause) encode() protocol.DescribeClusterResponseHealthCause {
+	out := protocol.DescribeClusterResponseHealthCause{
+		Kind: string(c.Kind), Status: string(c.Status), Summary: c.Summary, FaultCount: int32(c.Faults),
+	}
+	for _, s := range c.Subjects {
+		topic, partition := encodePartition(s.Partition)
+		out.Subjects = append(out.Subjects, protocol.DescribeClusterResponseHealthSubject{
+			BrokerId: s.Broker, LogDir: s.Dir, Topic: topic, Partition: partition, Detail: s.Detail,
+		})
+	}
+	for _, s := range c.Symptoms {
+		symptom := protocol.DescribeClusterResponseHealthSymptom{Condition: string(s.Condition)}
+		for _, p := range s.Partitions {
+			symptom.Partitions = append(symptom.Partitions, protocol.DescribeClusterResponseUnhealthyPartition(p))
+		}
+		out.Symptoms = append(out.Symptoms, symptom)
+	}
+	return out
+}
+
+// DecodeReport returns the report in the Health field of a DescribeCluster response, or nil if the broker has ignored
+// the request for one.
+func DecodeReport(field []wireReport) *Report {
+	if len(field) == 0 {
+		return nil
+	}
+	in := &field[0]
+	r := &Report{
+		Status: Status(in.Status), Causes: []Cause{}, Controller: in.ControllerId, ReportedBy: in.ReportedBy,
+		MetadataAgeMs: in.MetadataAgeMs, Brokers: copyIDs(in.BrokersUp), BrokersDown: copyIDs(in.BrokersDown),
+		Voters: copyIDs(in.Voters), VotersDown: copyIDs(in.VotersDown), Partitions: int(in.PartitionCount),
+	}
+	for i := range in.Causes {
+		r.Causes = append(r.Causes, decodeCause(&in.Causes[i]))
+	}
+	return r
+}
+
+func decodeCause(in *protocol.DescribeClusterResponseHealthCause) Cause {
+	c := Cause{
+		Kind: Kind(in.Kind), Status: Status(in.Status), Summary: in.Summary, Faults: int(in.FaultCount),
+		Subjects: []Subject{}, Symptoms: []Symptom{},
+	}
+	for _, s := range in.Subjects {
+		c.Subjects = append(c.Subjects, Subject{s.BrokerId, s.LogDir, decodePartition(s.Topic, s.Partition), s.Detail})
+	}
+	for _, s := range in.Symptoms {
+		symptom := Symptom{Condition: Condition(s.Condition)}
+		for _, p := range s.Partitions {
+			symptom.Partitions = append(symptom.Partitions, PartitionID(p))
+		}
+		c.Symptoms = append(c.Symptoms, symptom)
+	}
+	return c
+}
+
+// EncodeFaults returns a broker's faults as the response to DescribeFaults.
+func EncodeFaults(faults []Fault) *protocol.DescribeFaultsResponse {
+	resp := new(protocol.DescribeFaultsResponse)
+	for _, f := range faults {
+		out := wireFault{Kind: string(f.Kind), BrokerId: f.Broker, LogDir: f.Dir, Detail: f.Detail}
+		out.Topic, out.Partition = encodePartition(f.Partition)
+		for _, p := range f.Replicas {
+			out.Replicas = append(out.Replicas, protocol.DescribeFaultsResponseAffectedReplica(p))
+		}
+		resp.Faults = append(resp.Faults, out)
+	}
+	return resp
+}
+
+// DecodeFaults is the inverse of EncodeFaults.
+func DecodeFaults(resp *protocol.DescribeFaultsResponse) (faults []Fault) {
+	for i := range resp.Faults {
+		in := &resp.Faults[i]
+		f := Fault{Kind: Kind(in.Kind), Subject: Subject{in.BrokerId, in.LogDir, decodePartition(in.Topic, in.Partition), in.Detail}}
+		for _, p := range in.Replicas {
+			f.Replicas = append(f.Replicas, PartitionID(p))
+		}
+		faults = append(faults, f)
+	}
+	return faults
+}
+
+func encodePartition(p *PartitionID) (topic string, partition int32) {
+	if p == nil {
+		return "", -1
+	}
+	return p.Topic, p.Partition
+}
+
+func decodePartition(topic string, partition int32) *PartitionID {
+	if partition < 0 {
+		return nil
+	}
+	return &PartitionID{topic, partition}
+}
+
+func copyIDs(ids []int32) []int32 { return append([]int32{}, ids...) }

@@ -1,0 +1,161 @@
+// Package healthmonitor assesses the health of the cluster on request (decision 0063).
+//
+// Any broker accepts the request and forwards it to the controller, which asks all unfenced brokers for their faults and
+// calls health.Assess. If there is no controller, or it does not respond, the broker does that itself with its last
+// known metadata. Nothing runs in the background. The invariant is that a broker that does not answer in time becomes a
+// fault, so that silence is never taken for health.
+package healthmonitor
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/coordinator"
+	"github.com/travisjeffery/jocko/internal/diskmonitor"
+	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/repair"
+	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/rpc"
+)
+
+// Options configures New. All fields are required.
+type Options struct {
+	Store  *metadata.Store
+	Nodes  rpc.Caller
+	Broker func(*metadata.Image) *config.Broker // returns the effective broker config for an image
+	Quorum func() metadata.Quorum
+	// MetadataAge returns the time since this broker's last contact with a controller.
+	MetadataAge func() time.Duration
+	// Serving reports whether this broker has opened its client listeners.
+	Serving func() bool
+
+	Dirs         *commitlog.Dirs
+	Replicas     *replica.Replicas
+	Repairs      *repair.Repairer
+	Disks        *diskmonitor.Monitor
+	Coordinators map[string]*coordinator.Runtime // by internal topic
+}
+
+// A Monitor answers for one broker. It is safe for concurrent use.
+type Monitor struct {
+	Options
+	polls       polls
+	inspections chan struct{} // semaphore; see maxInspections
+}
+
+// New returns a Monitor. Other brokers can use it after Register.
+func New(o Options) *Monitor {
+	return &Monitor{Options: o, inspections: make(chan struct{}, maxInspections)}
+}
+
+// Register registers the handlers for other brokers' requests.
+func (m *Monitor) Register(h rpc.Handlers) {
+	h.Handle(protocol.DescribeFaults, m.handleDescribeFaults)
+	h.Handle(protocol.DescribeCluster, m.handleForwardedCheck)
+}
+
+// forwardTimeout leaves the controller time to finish one poll and to run another.
+const forwardTimeout = 2*pollTimeout + 500*time.Millisecond
+
+// Check returns the health of the cluster. The metadata in it is current, and the brokers' faults are at most
+// maxPollAge old when it is called. It takes milliseconds unless a broker does not respond, and at most about seven
+// seconds. It fails only if ctx ends.
+func (m *Monitor) Check(ctx context.Context) (*health.Report, error) {
+	controller := m.Quorum().Leader
+	if controller == metadata.NoLeader || controller == m.Store.Self() {
+		return m.assess(ctx)
+	}
+	forwarding, cancel := context.WithTimeout(ctx, forwardTimeout)
+	defer cancel()
+	resp, err := m.Nodes.Call(forwarding, controller, &protocol.DescribeClusterRequest{IncludeHealth: true})
+	if err == nil {
+		return health.DecodeReport(resp.Message.(*protocol.DescribeClusterResponse).Health), nil
+	}
+	if errors.Is(err, protocol.ErrUnsupportedVersion) { // the poll reports that the controller is outdated
+		return m.assess(ctx)
+	}
+	return m.assess(ctx, health.Fault{Kind: health.ControllerUnreachable, Subject: health.Subject{
+		Broker: int32(controller), Detail: describeCallError(m.Store.Self(), err),
+	}})
+}
+
+func (m *Monitor) handleForwardedCheck(ctx context.Context, _ metadata.BrokerID, _ protocol.Message) (protocol.Message, error) {
+	if !m.Quorum().IsLeader {
+		return nil, protocol.ErrNotController
+	}
+	report, err := m.assess(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &protocol.DescribeClusterResponse{Health: report.Encode()}, nil
+}
+
+// assess assesses the cluster as this broker sees it, with the given additional faults.
+func (m *Monitor) assess(ctx context.Context, known ...health.Fault) (*health.Report, error) {
+	img := m.Store.Image()
+	faults, err := m.pollBrokers(ctx, img)
+	if err != nil {
+		return nil, err
+	}
+	quorum := m.Quorum()
+	state := &health.State{
+		Controller: int32(quorum.Leader), ReportedBy: int32(m.Store.Self()), Voters: listVoters(&quorum),
+		Partitions: listPartitions(img, m.Broker(img)), Faults: slices.Concat(known, faults),
+	}
+	if quorum.Leader == metadata.NoLeader || len(known) > 0 {
+		state.MetadataAge = m.MetadataAge()
+	}
+	for b := range img.Brokers() {
+		state.Brokers = append(state.Brokers, health.Broker{
+			ID: int32(b.ID), Fenced: b.Fenced, Decommissioned: img.BrokerIntent(b.ID).Decommission,
+		})
+	}
+	state.AwaitsPromotion = slices.ContainsFunc(quorum.Observers, func(o metadata.QuorumMember) bool {
+		return quorum.AwaitsPromotion(img, o.Directory)
+	})
+	return health.Assess(state), nil
+}
+
+// listVoters returns the voters. Only the leader knows which of them lag.
+func listVoters(q *metadata.Quorum) (voters []health.Voter) {
+	for _, v := range q.Voters {
+		isLagging := q.IsLeader && v.ID != q.Leader && time.Since(v.CaughtUp) > health.Patience
+		voters = append(voters, health.Voter{ID: int32(v.ID), Lagging: isLagging})
+	}
+	return voters
+}
+
+// listPartitions yields the partitions of img. It reuses their slices.
+func listPartitions(img *metadata.Image, broker config.Lookup) iter.Seq[health.Partition] {
+	return func(yield func(health.Partition) bool) {
+		var out health.Partition
+		for t := range img.Topics() {
+			overrides := img.Config(metadata.Resource{Type: metadata.TopicResource, Name: t.Name})
+			minISR := config.ConfiguredMinISR(config.Inherited{Overrides: overrides, Broker: broker})
+			for _, p := range t.Partitions {
+				out = health.Partition{
+					PartitionID: health.PartitionID{Topic: t.Name, Partition: p.ID}, Leader: int32(p.Leader),
+					Replicas: appendIDs(out.Replicas[:0], p.Replicas), ISR: appendIDs(out.ISR[:0], p.ISR),
+					Adding: appendIDs(out.Adding[:0], p.Adding), MinISR: config.MinISR(minISR, p.EstablishedReplicas()),
+				}
+				if !yield(out) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func appendIDs(to []int32, ids []metadata.BrokerID) []int32 {
+	for _, id := range ids {
+		to = append(to, int32(id))
+	}
+	return to
+}

@@ -1,0 +1,37 @@
+package node
+
+import (
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/coordinator"
+	"github.com/travisjeffery/jocko/internal/coordinator/group"
+	"github.com/travisjeffery/jocko/internal/coordinator/share"
+	"github.com/travisjeffery/jocko/internal/coordinator/txn"
+	"github.com/travisjeffery/jocko/internal/healthmonitor"
+)
+
+// newHealthMonitor creates the monitor, and registers its handlers and metrics.
+func (n *Node) newHealthMonitor() *healthmonitor.Monitor {
+	m := healthmonitor.New(healthmonitor.Options{
+		Store: n.store, Nodes: n.transport, Broker: n.brokerConfig, Quorum: quorum{n}.Status,
+		MetadataAge: n.metadataAge, Serving: n.serving.Load,
+		Dirs: n.dirs, Replicas: n.replicas, Repairs: n.repairs, Disks: n.disks,
+		Coordinators: map[string]*coordinator.Runtime{
+			group.Topic: n.groups.Runtime, txn.Topic: n.txns.Runtime, share.Topic: n.shares.Runtime,
+		},
+	})
+	m.Register(n.transport)
+	n.metrics.CollectAsync(m.Collect)
+	return m
+}
+
+// metadataAge returns the time since the controller last answered this broker. It is 0 on a standalone node.
+func (n *Node) metadataAge() time.Duration {
+	if n.peers == nil {
+		return 0
+	}
+	if s := n.peers.session.Load(); s != nil {
+		return s.Silence()
+	}
+	return 0
+}

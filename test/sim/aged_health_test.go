@@ -1,0 +1,165 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/test/chaos"
+)
+
+// reportedOutage is how long a partition may fail before every broker must report that.
+const reportedOutage = 10 * time.Second
+
+// A healthProbe compares the brokers' health reports with what a client experiences in one partition.
+type healthProbe struct {
+	*agedClients
+	r  *rand.Rand
+	tp chaos.Partition
+	// reads is set if the probe also reads the whole partition. That finds corruption which would otherwise stay hidden
+	// from the brokers, so only some histories do it.
+	reads bool
+}
+
+// run probes the partition until the producers stop. To save time, it writes only after their writes have failed.
+func (p *healthProbe) run() {
+	for wait(p.produceCtx, 2*time.Second) {
+		if failed, _ := p.failedWrites.Load(p.tp); failed == true {
+			p.checkOutage("write", p.write)
+		}
+		if p.reads && p.r.IntN(8) == 0 {
+			p.checkOutage("read", p.read)
+		}
+	}
+}
+
+// checkOutage repeats an operation until it succeeds, or has failed for reportedOutage. It then checks the reports.
+func (p *healthProbe) checkOutage(name string, operation func(*chaos.Client) error) {
+	for began := time.Now(); time.Since(began) < reportedOutage; {
+		if p.tryLeaders(operation) == nil || !wait(p.produceCtx, time.Second) {
+			return
+		}
+	}
+	reports := p.h.requestReports()
+	var healthyAt []int
+	for i, r := range reports {
+		if r != nil && r.ConditionOf(health.PartitionID{Topic: p.tp.Topic, Partition: p.tp.Index}) == "" {
+			healthyAt = append(healthyAt, i)
+		}
+	}
+	if len(healthyAt) == 0 {
+		return
+	}
+	// The outage may have ended since the last attempt, and another may have begun. Only a report that is wrong twice,
+	// between three failures, is a violation.
+	if p.tryLeaders(operation) == nil {
+		return
+	}
+	again := p.h.requestReports()
+	err := p.tryLeaders(operation)
+	for _, i := range healthyAt {
+		r := again[i]
+		if err != nil && p.produceCtx.Err() == nil && r != nil &&
+			r.ConditionOf(health.PartitionID{Topic: p.tp.Topic, Partition: p.tp.Index}) == "" {
+			p.h.fail("a %s of %v has failed for %v (%v), but machine %d reports it as healthy: %+v",
+				name, p.tp, reportedOutage, err, p.h.pool[i].Number, *r)
+		}
+	}
+}
+
+// tryLeaders runs an operation on each broker that any machine names as the leader, until it succeeds on one.
+func (p *healthProbe) tryLeaders(operation func(*chaos.Client) error) error {
+	leaders := askMachines(p.h.pool, 2*time.Second, func(conn *chaos.Client) (int32, error) { return findLeader(conn, p.tp) })
+	slices.Sort(leaders)
+	var err error = protocol.ErrLeaderNotAvailable
+	for _, id := range slices.Compact(leaders) {
+		if id == 0 {
+			continue
+		}
+		var conn *chaos.Client
+		if conn, err = p.h.pool[id-1].connect(); err != nil {
+			continue
+		}
+		conn.Timeout = 2 * time.Second
+		err = operation(conn)
+		conn.Close()
+		if err == nil {
+			return nil
+		}
+	}
+	return err
+}
+
+func (p *healthProbe) write(conn *chaos.Client) error { return p.writeBatch(conn, p.tp, 200) }
+
+func (p *healthProbe) read(conn *chaos.Client) error {
+	_, err := readBatches(conn, p.tp)
+	if errors.Is(err, protocol.ErrOffsetOutOfRange) { // retention has overtaken the probe
+		return nil
+	}
+	return err
+}
+
+// askMachines sends a request to all machines concurrently. The result is zero for those that fail or time out.
+func askMachines[T any](machines []*Machine, timeout time.Duration, ask func(*chaos.Client) (T, error)) []T {
+	results := make([]T, len(machines))
+	var wg sync.WaitGroup
+	for i, m := range machines {
+		wg.Go(func() {
+			conn, err := m.connectWithin(time.Second)
+			if err != nil {
+				return
+			}
+			defer conn.Close()
+			conn.Timeout = timeout
+			if result, err := ask(conn); err == nil {
+				results[i] = result
+			}
+		})
+	}
+	wg.Wait()
+	return results
+}
+
+// requestReports returns the health report of each machine in the pool, or nil for those that do not respond.
+func (h *aged) requestReports() []*health.Report {
+	return askMachines(h.pool, 10*time.Second, func(conn *chaos.Client) (*health.Report, error) {
+		rq := protocol.NewDescribeClusterRequest()
+		rq.IncludeHealth = true
+		var rs protocol.DescribeClusterResponse
+		err := conn.Call(rq, 2, &rs)
+		return health.DecodeReport(rs.Health), err
+	})
+}
+
+// checkNoFalseAlarm returns an error unless every member reports that the recovered cluster is healthy, apart from the
+// partitions that the test has destroyed.
+func (h *aged) checkNoFalseAlarm() error {
+	var destroyed []health.PartitionID
+	for _, p := range h.listPartitions() {
+		if p.IsOffline() {
+			destroyed = append(destroyed, health.PartitionID{Topic: p.Topic, Partition: p.Partition})
+		}
+	}
+	reports := h.requestReports()
+	for _, m := range h.members {
+		r := reports[m.Number-1]
+		if r == nil {
+			return fmt.Errorf("machine %d does not report", m.Number)
+		}
+		for _, c := range r.Causes {
+			isExpected := len(c.Symptoms) == 1 && !slices.ContainsFunc(c.Symptoms[0].Partitions, func(p health.PartitionID) bool {
+				return !slices.Contains(destroyed, p)
+			})
+			if !isExpected {
+				return fmt.Errorf("machine %d reports %+v", m.Number, c)
+			}
+		}
+	}
+	return nil
+}
