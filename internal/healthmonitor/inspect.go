@@ -47,14 +47,20 @@ func (m *Monitor) handleDescribeFaults(ctx context.Context, _ metadata.BrokerID,
 	}
 }
 
-// checkMetadata waits until this broker has applied an index of the metadata log, and returns a fault if it does not.
+// checkMetadata waits until this broker has applied an index of the metadata log, and returns a fault if it does not,
+// or knows that its metadata is outdated.
 func (m *Monitor) checkMetadata(ctx context.Context, index uint64) []health.Fault {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	if m.Store.WaitApplied(ctx, index) == nil {
+	var detail string
+	switch {
+	case m.Store.WaitApplied(ctx, index) != nil:
+		detail = fmt.Sprintf("it has applied entry %d of the metadata log, which has reached %d", m.Store.Applied(), index)
+	case m.Outdated():
+		detail = "the cluster continues without it"
+	default:
 		return nil
 	}
-	detail := fmt.Sprintf("it has applied entry %d of the metadata log, which has reached %d", m.Store.Applied(), index)
 	return []health.Fault{{Kind: health.MetadataStale, Subject: health.Subject{Broker: int32(m.Store.Self()), Detail: detail}}}
 }
 

@@ -1,12 +1,13 @@
 // Package healthmonitor assesses the health of the cluster on request (decision 0063).
 //
 // Any broker accepts the request and forwards it to the controller, which asks all unfenced brokers for their faults and
-// calls health.Assess. If there is no controller, or it does not respond, the broker does that itself with its last
-// known metadata. Nothing runs in the background. The invariant is that a broker that does not answer in time becomes a
+// calls health.Assess. If no broker reaches a controller, the one that was asked does that itself with its last known
+// metadata. Nothing runs in the background. The invariant is that a broker that does not answer in time becomes a
 // fault, so that silence is never taken for health.
 package healthmonitor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -33,6 +34,8 @@ type Options struct {
 	Quorum func() metadata.Quorum
 	// MetadataAge returns the time since this broker's last contact with a controller.
 	MetadataAge func() time.Duration
+	// Outdated reports whether this broker knows that the cluster continues without it.
+	Outdated func() bool
 	// Serving reports whether this broker has opened its client listeners.
 	Serving func() bool
 
@@ -65,32 +68,75 @@ func (m *Monitor) Register(h rpc.Handlers) {
 const forwardTimeout = 2*pollTimeout + 500*time.Millisecond
 
 // Check returns the health of the cluster. The metadata in it is current, and the brokers' faults are at most
-// maxPollAge old when it is called. It takes milliseconds unless a broker does not respond, and at most about seven
+// maxPollAge old when it is called. It takes milliseconds unless a broker does not respond, and at most about ten
 // seconds. It fails only if ctx ends.
 func (m *Monitor) Check(ctx context.Context) (*health.Report, error) {
 	controller := m.Quorum().Leader
-	if controller == metadata.NoLeader || controller == m.Store.Self() {
+	if controller == m.Store.Self() {
 		return m.assess(ctx)
 	}
-	forwarding, cancel := context.WithTimeout(ctx, forwardTimeout)
-	defer cancel()
-	resp, err := m.Nodes.Call(forwarding, controller, &protocol.DescribeClusterRequest{IncludeHealth: true})
-	if err == nil {
-		return health.DecodeReport(resp.Message.(*protocol.DescribeClusterResponse).Health), nil
+	var known []health.Fault
+	if controller != metadata.NoLeader {
+		report, err := m.forward(ctx, controller, false)
+		if err == nil {
+			return report, nil
+		}
+		if errors.Is(err, protocol.ErrUnsupportedVersion) { // the poll reports that the controller is outdated
+			return m.assess(ctx)
+		}
+		subject := health.Subject{Broker: int32(controller), Detail: describeCallError(m.Store.Self(), err)}
+		known = append(known, health.Fault{Kind: health.ControllerUnreachable, Subject: subject})
 	}
-	if errors.Is(err, protocol.ErrUnsupportedVersion) { // the poll reports that the controller is outdated
-		return m.assess(ctx)
+	own, err := m.assess(ctx, known...)
+	if err != nil {
+		return nil, err
 	}
-	return m.assess(ctx, health.Fault{Kind: health.ControllerUnreachable, Subject: health.Subject{
-		Broker: int32(controller), Detail: describeCallError(m.Store.Self(), err),
-	}})
+	return cmp.Or(m.relay(ctx, own.Brokers), own), nil
 }
 
-func (m *Monitor) handleForwardedCheck(ctx context.Context, _ metadata.BrokerID, _ protocol.Message) (protocol.Message, error) {
-	if !m.Quorum().IsLeader {
-		return nil, protocol.ErrNotController
+// forward requests the controller's report from the controller or, with relay, through another broker.
+func (m *Monitor) forward(ctx context.Context, to metadata.BrokerID, relay bool) (*health.Report, error) {
+	ctx, cancel := context.WithTimeout(ctx, forwardTimeout)
+	defer cancel()
+	resp, err := m.Nodes.Call(ctx, to, &protocol.DescribeClusterRequest{IncludeHealth: true, Relay: relay})
+	if err != nil {
+		return nil, err
 	}
-	report, err := m.assess(ctx)
+	return health.DecodeReport(resp.Message.(*protocol.DescribeClusterResponse).Health), nil
+}
+
+// relay returns the controller's report if one of the brokers can obtain it, and otherwise nil. This broker may be the
+// only one that is cut off from the controller, and must then not claim that the cluster has none.
+func (m *Monitor) relay(ctx context.Context, brokers []int32) *health.Report {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	peers := slices.DeleteFunc(slices.Clone(brokers), func(id int32) bool { return metadata.BrokerID(id) == m.Store.Self() })
+	reports := make(chan *health.Report, len(peers))
+	for _, id := range peers {
+		go func() {
+			report, _ := m.forward(ctx, metadata.BrokerID(id), true) // the caller has a report of its own
+			reports <- report
+		}()
+	}
+	for range peers {
+		if report := <-reports; report != nil {
+			return report
+		}
+	}
+	return nil
+}
+
+func (m *Monitor) handleForwardedCheck(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
+	var report *health.Report
+	var err error
+	switch quorum := m.Quorum(); {
+	case quorum.IsLeader:
+		report, err = m.assess(ctx)
+	case quorum.Leader != metadata.NoLeader && request.(*protocol.DescribeClusterRequest).Relay:
+		report, err = m.forward(ctx, quorum.Leader, false)
+	default:
+		err = protocol.ErrNotController
+	}
 	if err != nil {
 		return nil, err
 	}

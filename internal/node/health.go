@@ -14,7 +14,7 @@ import (
 func (n *Node) newHealthMonitor() *healthmonitor.Monitor {
 	m := healthmonitor.New(healthmonitor.Options{
 		Store: n.store, Nodes: n.transport, Broker: n.brokerConfig, Quorum: quorum{n}.Status,
-		MetadataAge: n.metadataAge, Serving: n.serving.Load,
+		MetadataAge: n.metadataAge, Outdated: n.metadataOutdated, Serving: n.serving.Load,
 		Dirs: n.dirs, Replicas: n.replicas, Repairs: n.repairs, Disks: n.disks,
 		Coordinators: map[string]*coordinator.Runtime{
 			group.Topic: n.groups.Runtime, txn.Topic: n.txns.Runtime, share.Topic: n.shares.Runtime,

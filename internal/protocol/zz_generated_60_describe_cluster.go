@@ -9,6 +9,8 @@ type DescribeClusterRequest struct {
 	IncludeFencedBrokers               bool // v2+
 	// Requests Health, which needs DESCRIBE on the cluster.
 	IncludeHealth bool // v0+, tag 1000, Jocko extension
+	// Between brokers: the sender cannot reach the controller, and asks the receiver to forward the request.
+	Relay bool // v0+, tag 10000, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -53,10 +55,18 @@ func (m *DescribeClusterRequest) encode(e *Encoder, version int16) {
 	if m.IncludeHealth {
 		tags++
 	}
+	if m.Relay {
+		tags++
+	}
 	e.UVarint(tags)
 	if m.IncludeHealth {
 		at := e.beginTag(1000)
 		e.Bool(m.IncludeHealth)
+		e.endTag(at)
+	}
+	if m.Relay {
+		at := e.beginTag(10000)
+		e.Bool(m.Relay)
 		e.endTag(at)
 	}
 }
@@ -74,11 +84,14 @@ func (m *DescribeClusterRequest) decode(d *Decoder, version int16) {
 		m.IncludeFencedBrokers = false
 	}
 	m.IncludeHealth = false
+	m.Relay = false
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
 		case tag == 1000:
 			m.IncludeHealth = d.Bool()
+		case tag == 10000:
+			m.Relay = d.Bool()
 		default:
 			d.skipRest()
 		}
