@@ -62,6 +62,7 @@ func isRejection(err error) bool {
 		protocol.ErrRecordListTooLarge,
 		protocol.ErrTransactionAbortable, protocol.ErrInvalidProducerIdMapping,
 		protocol.ErrConcurrentTransactions,
+		protocol.ErrNotEnoughReplicas, // a new producer does not fit in its tenant's share
 	} {
 		if errors.Is(err, code) {
 			return true

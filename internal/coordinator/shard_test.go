@@ -387,6 +387,13 @@ func TestTransactionalRecordsApplyOnCommit(t *testing.T) {
 			r.machine.unloaded > 0 {
 			t.Errorf("rejected transaction: %v, unloaded %d", err, r.machine.unloaded)
 		}
+		txn.Verified = func(record.ProducerID, record.ProducerEpoch) error {
+			return protocol.ErrNotEnoughReplicas
+		}
+		machine := r.machine
+		if err := put(r, 4); !errors.Is(err, protocol.ErrCoordinatorNotAvailable) || machine.unloaded > 0 {
+			t.Errorf("producer beyond its tenant's share: %v, unloaded %d", err, machine.unloaded)
+		}
 	})
 }
 
