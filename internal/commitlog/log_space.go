@@ -9,7 +9,7 @@ import (
 )
 
 // LogSpace is the disk space accounting of one log, and the policy that the disk monitor set for
-// it. Its fields are guarded by Log.mu, which every method acquires.
+// it. Its fields are guarded by Log.mu, which every method but SpareBytes acquires.
 type LogSpace struct {
 	log    *Log
 	policy LogPolicy
@@ -49,11 +49,9 @@ func (s *LogSpace) SetPolicy(p LogPolicy) {
 }
 
 // SpareBytes returns the free space that coordinators may plan to use on the log's disk: all but half of the reserve,
-// and at least an eighth of what is free. It is math.MaxInt64 if the disk's size is unknown.
+// and at least an eighth of what is free. It is math.MaxInt64 if the disk's size is unknown. It does not block.
 func (s *LogSpace) SpareBytes() int64 {
-	s.log.mu.Lock()
-	defer s.log.mu.Unlock()
-	if spare := s.log.dir.space.spare.Load(); spare > 0 {
+	if spare := s.log.logDir().space.spare.Load(); spare > 0 {
 		return spare
 	}
 	return math.MaxInt64

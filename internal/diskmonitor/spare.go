@@ -127,11 +127,12 @@ func (m *Monitor) pollFollower(ctx context.Context, id metadata.BrokerID) {
 	m.followers.store(id, reply.Message.(*protocol.DescribeReplicaUsageResponse).SpareBytes)
 }
 
-// findLeastSpare returns the least spare space of the disks that hold internal topics, or math.MaxInt64.
+// findLeastSpare returns the least spare space of the disks that hold internal topics, or math.MaxInt64. It does not
+// block. A stalled disk does not count, because its replicas leave the ISR and its measurement may be old.
 func (m *Monitor) findLeastSpare() int64 {
 	spare := int64(math.MaxInt64)
 	for _, l := range m.Dirs.Logs() {
-		if metadata.IsInternal(l.TP().Topic) {
+		if metadata.IsInternal(l.TP().Topic) && l.Health().Stall() == 0 {
 			spare = min(spare, l.Space().SpareBytes())
 		}
 	}
