@@ -23,7 +23,8 @@ import (
 //     the high watermark passes the batch or timeout.ms expires. In durable mode (flush.messages=1), acks=1 waits
 //     for the local flush. Without the controller's lease, it waits for the followers (decision 0027).
 //   - A batch from an idempotent producer is checked against that producer's last five. A duplicate returns its
-//     original offsets, and a sequence gap is rejected.
+//     original offsets, and a sequence gap is rejected. A producer without state may start at any sequence, but not
+//     above that of a batch that it has yet to retry; see rejectedBatches.
 //   - A transactional batch is appended only if its partition is in the transaction; see verifyTxn.
 //   - Writes to coordinator topics fail with INVALID_TOPIC_EXCEPTION.
 //
@@ -39,6 +40,7 @@ type produce struct {
 	next         int        // index into checks
 	requestErr   error      // fails all partitions
 	failed       bool
+	mustClose    bool          // after the response; see rejectedBatches.update
 	recordErrors int           // in the response
 	waited       bool          // the request has waited before an append, so its permissions must be checked again
 	finish       server.Finish // cached method value of respond
@@ -163,7 +165,9 @@ func (p *produce) topic(t *protocol.ProduceRequestTopicProduceData,
 		if check.err == nil {
 			check.err = authErr
 		}
-		if err := p.partition(t, data, &check, result, now); err != nil {
+		err := p.partition(t, data, &check, result, now)
+		p.recordResult(t, data, err)
+		if err != nil {
 			p.fail(result, err)
 		}
 		data.Records = nil // a waiting request must not keep its frame from the garbage collector
@@ -200,7 +204,7 @@ func (p *produce) partition(t *protocol.ProduceRequestTopicProduceData, data *pr
 	part.Traffic.BytesIn.Add(len(data.Records))
 	a, err := part.Append(data.Records, p.rq.Frame, replica.AppendOptions{
 		Version: p.rq.Version(), AllISR: p.request.Acks == -1, LeaderAck: p.request.Acks == 1, Now: now,
-		Verified: check.verified, Tenant: p.rq.account, Decompression: pass,
+		Verified: check.verified, Tenant: p.rq.account, Decompression: pass, MayOvertake: p.mayOvertake(t, data),
 	})
 	p.response.ThrottleTimeMs = max(p.response.ThrottleTimeMs, int32(a.Throttle.Milliseconds()))
 	if err != nil {
@@ -400,6 +404,7 @@ func (p *produce) respond(ctx context.Context, out *protocol.Encoder) server.Aft
 		after.Close = p.failed
 		return after
 	}
+	after.Close = p.mustClose
 	p.b.write(p.rq, &p.response, out)
 	return after
 }
@@ -411,6 +416,7 @@ func (p *produce) release() {
 	p.checks, p.next = p.checks[:0], 0
 	p.rq, p.requestErr = nil, nil
 	p.waited = false
+	p.mustClose = false
 	p.recordErrors = 0
 	produces.Put(p)
 }

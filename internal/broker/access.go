@@ -261,6 +261,7 @@ type connection struct {
 	subject    acl.Subject     // cached by currentSubject
 	software   software        // as reported in ApiVersions
 	sasl       *saslSession    // nil if the listener does not use SASL
+	rejected   rejectedBatches
 }
 
 // Opened creates the state of a connection, and charges it to its principal unless that depends on SASL. It implements

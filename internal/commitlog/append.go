@@ -25,7 +25,15 @@ type AppendOptions struct {
 	Verified func(record.ProducerID, record.ProducerEpoch) error
 	// Owner is charged for the state of a new producer. It may be nil.
 	Owner *tenant.Account
+	// MayOvertake reports that the producer may have yet to retry an earlier batch. If the log has no state that
+	// shows the producer's next sequence, it rejects the append with ErrOvertakes.
+	MayOvertake bool
 }
+
+// ErrOvertakes rejects a batch for AppendOptions.MayOvertake. It is NOT_ENOUGH_REPLICAS, which every client retries.
+// OUT_OF_ORDER_SEQUENCE_NUMBER would be fatal for librdkafka if there is no earlier batch after all.
+var ErrOvertakes = protocol.Reject(protocol.ErrNotEnoughReplicas,
+	"An earlier batch of this producer was rejected, and must be retried first.")
 
 // Appended is the result of an append.
 type Appended struct {
@@ -48,7 +56,8 @@ type Appended struct {
 // unchanged. Errors wrap a protocol.Error:
 //   - OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, INVALID_TXN_STATE or TRANSACTION_COORDINATOR_FENCED if
 //     producer validation fails
-//   - THROTTLING_QUOTA_EXCEEDED if a new producer would exceed the share of opt.Owner here or on a follower
+//   - NOT_ENOUGH_REPLICAS if a new producer would exceed the share of opt.Owner here or on a follower, and as
+//     [ErrOvertakes]
 //   - RECORD_LIST_TOO_LARGE if buf exceeds segment.bytes
 //   - KAFKA_STORAGE_ERROR if the disk is full or the write fails
 //   - NOT_LEADER_OR_FOLLOWER during a truncation

@@ -10,8 +10,9 @@ import (
 // producerCost estimates the memory of one producer or verification in one log, in bytes.
 const producerCost = 256
 
-// errTooManyProducers is retriable, because producers expire. It is the error of KIP-936.
-var errTooManyProducers = protocol.Reject(protocol.ErrThrottlingQuotaExceeded,
+// errTooManyProducers must be retried, because grants arrive and producers expire. librdkafka and Sarama would not retry
+// THROTTLING_QUOTA_EXCEEDED, the error of KIP-936 (decision 0021).
+var errTooManyProducers = protocol.Reject(protocol.ErrNotEnoughReplicas,
 	"A new producer would exceed the principal's share of client.state.max.bytes.")
 
 // producerCharges records who is charged for a log's producers and verifications. A client can use any producer ID, so
@@ -27,7 +28,7 @@ type producerCharges struct {
 }
 
 // reserveProducerLocked charges a tenant for one entry of the log's producer state, if this broker and the followers have
-// room for it. It fails with THROTTLING_QUOTA_EXCEEDED.
+// room for it. It fails with NOT_ENOUGH_REPLICAS.
 //
 // A marker removes a verification that was never used. Their charges are released here once they outnumber the
 // entries, which takes constant time on average.

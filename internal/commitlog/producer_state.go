@@ -135,7 +135,7 @@ func (p *producer) check(b record.Batch, origin Origin) error {
 }
 
 // checkSequence validates a batch's first sequence number. A new epoch must start at 0. An unknown producer, whose
-// state may have expired or been removed by retention, may start at any sequence.
+// state may have expired or been removed by retention, may start at any sequence; but see AppendOptions.MayOvertake.
 func (p *producer) checkSequence(epoch record.ProducerEpoch, first int32) error {
 	if p.epoch == record.NoProducerEpoch {
 		return nil

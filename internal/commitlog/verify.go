@@ -42,7 +42,7 @@ func (l *Log) Ongoing(id record.ProducerID, epoch record.ProducerEpoch) bool {
 // BeginVerification starts verifying the first batch of a producer's transaction, which has the given base sequence.
 // The returned guard admits the batch until a marker for the producer is appended. If epochPerTxn is set
 // (transaction version 2), an unknown producer must start at sequence 0. If owner's share does not allow a
-// new producer, the guard fails with THROTTLING_QUOTA_EXCEEDED.
+// new producer, the guard fails with NOT_ENOUGH_REPLICAS.
 func (l *Log) BeginVerification(id record.ProducerID, epoch record.ProducerEpoch, sequence int32,
 	epochPerTxn bool, owner *tenant.Account,
 ) Verified {
@@ -96,6 +96,9 @@ func (s *producerState) checkAppend(b *parsedBatch, opt *AppendOptions) error {
 		if err := s.checkFirstSequence(b.Batch); err != nil {
 			return err
 		}
+	}
+	if opt.MayOvertake && s.find(b.ProducerID()) == nil {
+		return ErrOvertakes
 	}
 	b.marker.endsEarlierEpoch = opt.TransactionVersion >= 2
 	b.marker.sequence = opt.MarkerSequence

@@ -161,7 +161,7 @@ func (s tenantCluster) addProducers(leader int, topic string) {
 			time.Sleep(time.Second)
 			code = bob.produceToAll(s.nodes[leader].Image().Topic(topic), batch)
 		}
-		if code == protocol.ErrThrottlingQuotaExceeded {
+		if code == protocol.ErrNotEnoughReplicas {
 			return
 		}
 		if code != 0 {

@@ -76,7 +76,7 @@ func TestProducersAreChargedUntilTheyExpire(t *testing.T) {
 		got := []protocol.Error{produce(1, 0), produce(2, 0), produce(3, 0), produce(1, 1)}
 		time.Sleep(15 * time.Minute)
 		got = append(got, produce(3, 0))
-		if want := []protocol.Error{0, 0, protocol.ErrThrottlingQuotaExceeded, 0, 0}; !slices.Equal(got, want) {
+		if want := []protocol.Error{0, 0, protocol.ErrNotEnoughReplicas, 0, 0}; !slices.Equal(got, want) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 	})

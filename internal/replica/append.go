@@ -47,6 +47,8 @@ type AppendOptions struct {
 	Verified commitlog.Verified
 	// Tenant is charged for the state of a new producer. It may be nil.
 	Tenant *tenant.Account
+	// MayOvertake is as in commitlog.AppendOptions.
+	MayOvertake bool
 	// Decompression is left as soon as the records are validated, so that it is not held during the write.
 	Decompression tenant.Pass
 }
@@ -88,8 +90,9 @@ func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOption
 	if o.AllISR && len(p.state.ISRState.ISR) < p.minISRLocked() {
 		return Appended{}, protocol.ErrNotEnoughReplicas
 	}
-	a, err := p.log.AppendLeader(v.Bytes, l.Epoch,
-		commitlog.AppendOptions{Origin: commitlog.OriginClient, Verified: o.Verified, Owner: o.Tenant})
+	a, err := p.log.AppendLeader(v.Bytes, l.Epoch, commitlog.AppendOptions{
+		Origin: commitlog.OriginClient, Verified: o.Verified, Owner: o.Tenant, MayOvertake: o.MayOvertake,
+	})
 	if err != nil {
 		p.checkLogFailureLocked()
 		return Appended{Throttle: a.Throttle}, err
