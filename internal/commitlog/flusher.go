@@ -243,7 +243,7 @@ type Owner struct {
 func (l *Log) SetOwner(o Owner) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.watch.owner.Account.Release(l.segmentCharge.bytes())
+	l.watch.owner.Account.ChargeSegments(-l.segmentCharge.bytes())
 	l.segmentCharge = segmentCharge{}
 	l.watch.owner.Account.Release(int64(l.producerCharges.unknown) * producerCost)
 	l.producerCharges.unknown = 0

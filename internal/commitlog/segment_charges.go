@@ -60,7 +60,7 @@ func (l *Log) chargeSegmentsLocked() {
 			next.excess += excess
 		}
 	}
-	account.Charge(next.bytes() - l.segmentCharge.bytes())
+	account.ChargeSegments(next.bytes() - l.segmentCharge.bytes())
 	l.segmentCharge = next
 }
 
@@ -70,16 +70,16 @@ func (l *Log) estimateOverheadLocked(s *segment) int64 {
 }
 
 // postponeRollForMemoryLocked reports whether the active segment s, which is due to be rolled, must take another n bytes
-// that end at offset last. Small segments may fill only half of a share, so that they never stop the tenant's clients.
+// that end at offset last. Small segments may fill only a quarter of a share, which leaves the rest to the tenant's clients.
 func (l *Log) postponeRollForMemoryLocked(s *segment, n int64, last record.Offset) bool {
 	c, account := &l.segmentCharge, l.watch.owner.Account
 	if c.small < freeSmallSegments || s.size == 0 || s.size >= smallSegmentBytes || s.size+n > minSegmentBytes {
 		return false
 	}
-	if !s.fits(last) || account.State()+segmentCost <= account.Share()/2 {
+	if !s.fits(last) || account.CanAffordSegment(segmentCost) {
 		return false
 	}
-	l.reportPostponedRollLocked("half of the share of client.state.max.bytes is used")
+	l.reportPostponedRollLocked("small segments use a quarter of the share of client.state.max.bytes")
 	return true
 }
 

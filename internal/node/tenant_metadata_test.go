@@ -209,11 +209,12 @@ func TestSmallSegmentsAreBounded(t *testing.T) {
 				creator := s.dialAs(0, c.creator)
 				creator.createTopic("t", 1, config.Map{c.key: c.value})
 				creator.Close()
-				// fill leaves 40 KiB for segments and connections.
+				// fill leaves 40 KiB for segments. The other state, as of replicated producers, must not count.
 				fill := func() (accounts []*tenant.Account) {
 					for _, n := range s.nodes {
 						accounts = append(accounts, n.tenants.Account(c.payer))
-						accounts[len(accounts)-1].Charge(472 << 10)
+						accounts[len(accounts)-1].ChargeSegments(216 << 10)
+						accounts[len(accounts)-1].Charge(512 << 10)
 					}
 					return accounts
 				}
@@ -221,7 +222,7 @@ func TestSmallSegmentsAreBounded(t *testing.T) {
 					for i, n := range s.nodes {
 						p, _ := n.replicas.ByName("t", 0)
 						segments, reports := len(p.Log().Segments()), n.tenants.Stats().Rejected[tenant.SmallSegments]
-						if segments < 20 || segments > 67 || p.Log().End() != records || reports == 0 || reports > 2 {
+						if segments < 60 || segments > 67 || p.Log().End() != records || reports == 0 || reports > 2 {
 							t.Errorf("%s: node %d has %d records in %d segments, and %d reports", when, i, p.Log().End(), segments, reports)
 						}
 					}
@@ -229,13 +230,13 @@ func TestSmallSegmentsAreBounded(t *testing.T) {
 				accounts := fill()
 				s.produceSmall("t", 100)
 				check("before a restart", 100)
-				s.checkCharges("before a restart", c.payer, 490, 512)
+				s.checkCharges("before a restart", c.payer, 760, 780)
 				s.restart()
 				accounts = append(accounts, fill()...)
 				s.produceSmall("t", 100)
 				check("after a restart", 200)
 				s.dialAs(0, "alice").deleteTopic("t")
-				s.checkCharges("after deletion", c.payer, 472, 472)
+				s.checkCharges("after deletion", c.payer, 728, 728)
 				runtime.KeepAlive(accounts) // the ledger does not
 			})
 		})

@@ -125,6 +125,8 @@ type Account struct {
 	state int64
 	// fullAt is the state at which the tenant began to use its headroom, or 0 if it is within its share.
 	fullAt int64
+	// smallSegments is the part of state that was charged with ChargeSegments.
+	smallSegments int64
 
 	coordinatorWrites, metadataWrites writeBucket
 
@@ -208,6 +210,28 @@ func (a *Account) Charge(n int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.addLocked(n)
+}
+
+// ChargeSegments is like Charge for the memory of small log segments. A negative n releases it.
+func (a *Account) ChargeSegments(n int64) {
+	if a == nil {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.smallSegments += n
+	a.addLocked(n)
+}
+
+// CanAffordSegment reports whether the tenant's small segments, with another of n bytes, fit in a quarter of its share.
+// Its other state does not count, because other tenants can add to that with their producers.
+func (a *Account) CanAffordSegment(n int64) bool {
+	if a == nil {
+		return true
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.smallSegments+n <= a.shareLocked()/4
 }
 
 // Release returns n bytes that were reserved or charged.
