@@ -180,6 +180,7 @@ func (o *logLoader) findSegments(files map[string]bool) error {
 		return int(min(max(a.base-b.base, -1), 1))
 	})
 	slices.Sort(l.snapshots)
+	o.measureSnapshots()
 	if err := o.removeOrphans(orphans); err != nil {
 		return err
 	}
@@ -190,6 +191,21 @@ func (o *logLoader) findSegments(files map[string]bool) error {
 		l.addSegmentLocked(0)
 	}
 	return nil
+}
+
+// measureSnapshots sets the snapshotSize of the sealed segments. It is only for estimates, so errors leave it unknown.
+func (o *logLoader) measureSnapshots() {
+	l := o.log
+	for i := 1; i < len(l.segments); i++ {
+		rolled, at := l.segments[i-1], l.segments[i].base
+		if !l.snapshots.has(at) {
+			rolled.snapshotSize = snapshotHeader
+			continue
+		}
+		if info, err := l.env.fs.Stat(filepath.Join(l.path, offsetFile(at, snapshotSuffix))); err == nil {
+			rolled.snapshotSize = info.Size
+		}
+	}
 }
 
 // removeOrphans removes indexes that have no .log file. An interrupted removal can leave them after the last

@@ -129,6 +129,7 @@ func (r *replacement) install() {
 	list := slices.Clone(l.segments[:i])
 	for _, w := range r.writers {
 		w.seg.synced = true
+		w.seg.snapshotSize = r.old[len(r.old)-1].snapshotSize // the snapshot that follows the replacement stays
 		list = append(list, w.seg)
 	}
 	l.setSegmentsLocked(append(list, l.segments[i+len(r.old):]...))
