@@ -424,7 +424,7 @@ func (d *Dirs) Run(ctx context.Context) error {
 	for _, dir := range d.dirs {
 		wg.Go(func() { dir.flusher.run(ctx) })
 		wg.Go(func() { dir.checkpointer.run(ctx, d.opt.CheckpointInterval) })
-		wg.Go(func() { dir.trash.run(ctx, d.env.fs, d.opt.Logger, dir.measureSpace) })
+		wg.Go(func() { dir.trash.run(ctx, d.env.fs, d.opt.Logger, dir.pollSpace) })
 		wg.Go(func() { every(ctx, d.opt.RetentionInterval, dir.enforceRetention) })
 		wg.Go(func() { every(ctx, d.opt.ExpiryInterval, dir.expireProducers) })
 		wg.Go(func() { dir.watchSpace(ctx) })

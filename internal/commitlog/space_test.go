@@ -2,6 +2,7 @@ package commitlog
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -258,4 +260,25 @@ func TestLogsCacheIsInvalidated(t *testing.T) {
 		t.Fatal(err)
 	}
 	check("a", "c")
+}
+
+func TestUrgentRemovalFreesConfiguredCapacity(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		opt := testOptions("/data")
+		opt.Capacity = 1 << 20
+		opt.Reserve = func(int64) int64 { return 256 << 10 }
+		d := openDirs(t, vfs.NewVolatile(), opt)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer synctest.Wait()
+		defer cancel()
+		go d.Run(ctx)
+		kept, deleted := createLog(t, d, "kept", opt.Config), createLog(t, d, "deleted", opt.Config)
+		mustAppend(t, deleted, batch(1, 600<<10, 0))
+		if err := d.Delete(deleted); err != nil {
+			t.Fatal(err)
+		}
+		mustAppend(t, kept, batch(1, 200<<10, 0)) // the reserve is reached only if the deleted log counts
+		synctest.Wait()
+		mustAppend(t, kept, batch(1, 1, 0))
+	})
 }
