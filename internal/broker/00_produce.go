@@ -237,6 +237,7 @@ func (p *produce) awaitSpace(part *replica.Partition) error {
 	ctx, cancel := context.WithDeadline(p.rq.Conn.Context(), p.deadline())
 	defer cancel()
 	p.waited = true
+	p.rq.Conn.EndTurn()
 	return log.Space().AwaitReclaim(ctx)
 }
 

@@ -35,6 +35,7 @@ func (p *produce) verifyTxn() error {
 	if len(partitions) == 0 {
 		return nil
 	}
+	p.rq.Conn.EndTurn()
 	errs, err := p.callTxnCoordinator(producer, partitions)
 	p.waited = true
 	for i := range p.checks {

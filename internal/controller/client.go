@@ -51,6 +51,7 @@ func send[R protocol.Message](ctx context.Context, c *Client, m protocol.Message
 	}
 	ctx, cancel := withTimeoutMs(ctx, timeoutMs)
 	defer cancel()
+	tenant.EndTurn(ctx)
 	start := time.Now()
 	pass, err := sender.Enter(ctx, tenant.Controller)
 	if err != nil {

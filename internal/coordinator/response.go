@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // A Response is the result that an operation's caller waits for. It is set on the shard's goroutine, by that
@@ -107,6 +108,7 @@ func newResponse[T any](s *Shard) *Response[T] {
 
 func await[T any](ctx context.Context, a *Response[T], o *op) (T, error) {
 	var zero T
+	tenant.EndTurn(ctx)
 	if a.shard.log.CheckLeadership(a.shard.Epoch).Await(ctx) != nil { // another broker may be the coordinator
 		return zero, protocol.ErrNotCoordinator
 	}

@@ -2,7 +2,9 @@ package node
 
 import (
 	"context"
+	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -167,6 +169,43 @@ func TestWaitForTurnIsFollowedByAuthorization(t *testing.T) {
 		deleted := deletion.receive(protocol.DeleteGroups).(*protocol.DeleteGroupsResponse)
 		if got := protocol.Error(deleted.Results[0].ErrorCode); got != protocol.ErrGroupAuthorizationFailed {
 			t.Errorf("DeleteGroups: got %v", got)
+		}
+	})
+}
+
+func TestWaitingRequestEndsItsTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, _ := runTenants(t, nil)
+		shard, err := n.groups.Shard("g")
+		if err != nil {
+			t.Fatal(err)
+		}
+		resume := make(chan struct{})
+		defer close(resume)
+		shard.Submit(func() ([]coordinator.Record, error) {
+			<-resume
+			return nil, nil
+		})
+		account := n.tenants.Account("User:bob")
+		account.CountMetadataWrite(14 << 20) // the controller throttles bob
+		creation := &protocol.CreateTopicsRequest{TimeoutMs: 10_000}
+		for i := range 100 {
+			creation.Topics = append(creation.Topics, protocol.CreateTopicsRequestCreatableTopic{
+				Name: "t" + strconv.Itoa(i), NumPartitions: 1, ReplicationFactor: 1,
+				Configs: slices.Repeat([]protocol.CreateTopicsRequestCreatableTopicConfig{{Name: "retention.ms", Value: new("1")}}, 10),
+			})
+		}
+		for range runtime.GOMAXPROCS(0) - 1 { // leaves one turn
+			_, _ = account.Enter(t.Context(), tenant.LargeRequests)
+		}
+		for _, request := range []protocol.Message{newCommit(n, "g", "", 1000), creation} {
+			n.dialAs(t, "bob").pipeline(0, request)
+			synctest.Wait()
+			pass, _ := account.Enter(t.Context(), tenant.LargeRequests)
+			pass.Leave()
+			if pass.Waited {
+				t.Errorf("%v keeps its turn while it waits", request.Key())
+			}
 		}
 	})
 }

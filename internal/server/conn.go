@@ -17,6 +17,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/admission"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // Conn is a client connection.
@@ -73,8 +74,8 @@ type Conn struct {
 	chargeEncoding func(n int) error // cached method value of chargeResponse
 
 	// Sharing the CPU, if the connection has a tenant. The reader owns these.
-	turn           turn
-	workSinceYield int64 // in bytes of request memory
+	turn           atomic.Pointer[turn] // nil if the current request has none
+	workSinceYield int64                // in bytes of request memory
 
 	mu      sync.Mutex
 	queue   []started // to be finished by the writer
@@ -99,6 +100,7 @@ func newConn(s *Server, l *listener, nc net.Conn) *Conn {
 		finished: make(chan struct{}, 1),
 	}
 	c.ctx, c.cancel = context.WithCancel(s.base)
+	c.ctx = tenant.WithTurn(c.ctx, c.EndTurn)
 	if sc, ok := nc.(syscall.Conn); ok {
 		if raw, err := sc.SyscallConn(); err == nil {
 			c.raw = raw

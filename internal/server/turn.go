@@ -18,16 +18,16 @@ const (
 	turnLength = 250 * time.Millisecond
 )
 
-// A turn is a connection's place in the gate tenant.LargeRequests. The reader owns it.
+// A turn is a connection's place in the gate tenant.LargeRequests.
 type turn struct {
 	pass   tenant.Pass
-	expiry *time.Timer // leaves the gate; nil if the request has no turn
+	expiry *time.Timer // leaves the gate
 }
 
-// takeTurn waits for a turn, unless the current request has had one. It reports whether it waited, and fails if the
+// takeTurn waits for a turn, unless the current request has one or has used it up. It reports whether it waited, and fails if the
 // connection closes.
 func (c *Conn) takeTurn(account *tenant.Account) (waited bool, err error) {
-	if c.turn.expiry != nil {
+	if c.turn.Load() != nil {
 		return false, nil
 	}
 	pass, err := account.Enter(c.ctx, tenant.LargeRequests)
@@ -39,20 +39,20 @@ func (c *Conn) takeTurn(account *tenant.Account) (waited bool, err error) {
 		// the gate free.
 		runtime.Gosched()
 	}
-	c.turn = turn{pass, time.AfterFunc(turnLength, pass.Leave)}
+	c.turn.Store(&turn{pass, time.AfterFunc(turnLength, pass.Leave)})
 	return pass.Waited, nil
 }
 
-// EndTurn lets another large request of the connection's tenant run. Start must call it before it waits for one.
-// Otherwise a turn ends when the response has been sent or queued.
+// EndTurn ends the current request's turn, if it has one, so that another large request of its tenant can run. Call it, or
+// tenant.EndTurn with the connection's context, before the request blocks. Otherwise the turn ends when the response has
+// been sent or queued. It may be called from any goroutine.
 func (c *Conn) EndTurn() {
-	if c.turn.expiry == nil {
+	if c.turn.Load() == nil { // the usual case, and cheaper than the swap
 		return
 	}
-	if c.turn.expiry.Stop() {
-		c.turn.pass.Leave()
+	if t := c.turn.Swap(nil); t != nil && t.expiry.Stop() {
+		t.pass.Leave()
 	}
-	c.turn = turn{}
 }
 
 // yieldIfBusy lets other goroutines run after about a millisecond of a tenant's requests. The scheduler would let a

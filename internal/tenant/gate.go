@@ -60,6 +60,7 @@ func (a *Account) Enter(ctx context.Context, g Gate) (Pass, error) {
 	case p.slots <- struct{}{}:
 	default:
 		p.Waited = true
+		EndTurn(ctx)
 		select {
 		case p.slots <- struct{}{}:
 		case <-ctx.Done():
@@ -83,6 +84,22 @@ func (p Pass) Leave() {
 		<-p.slots
 	default:
 		Pace(time.Since(p.entered), func() { <-p.slots })
+	}
+}
+
+type turnKey struct{}
+
+// WithTurn returns a context for requests that may be inside the gate LargeRequests. end leaves that gate, if they are. It
+// must be safe for concurrent use.
+func WithTurn(ctx context.Context, end func()) context.Context {
+	return context.WithValue(ctx, turnKey{}, end)
+}
+
+// EndTurn makes the request of ctx leave the gate LargeRequests, if it is inside. That gate divides CPU time, so call
+// this before waiting for anything else.
+func EndTurn(ctx context.Context) {
+	if end, ok := ctx.Value(turnKey{}).(func()); ok {
+		end()
 	}
 }
 
