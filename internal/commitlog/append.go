@@ -23,8 +23,8 @@ type AppendOptions struct {
 	// Verified is called with the log locked for a transactional batch whose producer has no open transaction in
 	// this log. An error rejects the append. If nil, no verification is done.
 	Verified func(record.ProducerID, record.ProducerEpoch) error
-	// Owner is charged for the state of a new producer. It may be nil.
-	Owner *tenant.Account
+	// Writer is charged for the state of a new producer. It may be nil.
+	Writer *tenant.Account
 	// MayOvertake reports that the producer may have yet to retry an earlier batch. If the log has no state that
 	// shows the producer's next sequence, it rejects the append with ErrOvertakes.
 	MayOvertake bool
@@ -56,7 +56,7 @@ type Appended struct {
 // unchanged. Errors wrap a protocol.Error:
 //   - OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, INVALID_TXN_STATE or TRANSACTION_COORDINATOR_FENCED if
 //     producer validation fails
-//   - NOT_ENOUGH_REPLICAS if a new producer would exceed the share of opt.Owner here or on a follower, and as
+//   - NOT_ENOUGH_REPLICAS if a new producer would exceed the share of opt.Writer here or on a follower, and as
 //     [ErrOvertakes]
 //   - RECORD_LIST_TOO_LARGE if buf exceeds segment.bytes
 //   - KAFKA_STORAGE_ERROR if the disk is full or the write fails
@@ -91,7 +91,7 @@ func (l *Log) AppendLeader(buf []byte, epoch record.LeaderEpoch,
 		return Appended{}, err
 	}
 	a.Throttle = l.space.policy.Throttle
-	return a, p.writeChargedLocked(l, buf, &a, opt.Owner)
+	return a, p.writeChargedLocked(l, buf, &a, opt.Writer)
 }
 
 // AppendedBytes returns the bytes appended since the log was opened, as leader or follower. It does not block.

@@ -70,7 +70,7 @@ func (l *Log) settleProducersLocked() {
 	c := &l.producerCharges
 	var held map[*tenant.Account]int
 	if l.err == nil && c.known > 0 {
-		held = l.producers.countByOwner()
+		held = l.producers.countByWriter()
 	}
 	for writer, charged := range c.byWriter {
 		released := max(charged-held[writer], 0)
@@ -84,14 +84,14 @@ func (l *Log) settleProducersLocked() {
 	l.chargeUnknownProducersLocked()
 }
 
-// countByOwner returns the number of producers and verifications of each tenant.
-func (s *producerState) countByOwner() map[*tenant.Account]int {
+// countByWriter returns the number of producers and verifications of each tenant.
+func (s *producerState) countByWriter() map[*tenant.Account]int {
 	held := make(map[*tenant.Account]int)
 	for _, p := range s.byID {
-		held[p.owner]++
+		held[p.writer]++
 	}
 	for _, v := range s.verifying {
-		held[v.owner]++
+		held[v.writer]++
 	}
 	return held
 }
@@ -110,23 +110,23 @@ func (l *Log) chargeUnknownProducersLocked() {
 	}
 }
 
-// writeChargedLocked is like writeLocked, but first charges owner if the batch is from a new producer. A client's append
+// writeChargedLocked is like writeLocked, but first charges writer if the batch is from a new producer. A client's append
 // has one batch.
-func (p *appender) writeChargedLocked(l *Log, buf []byte, a *Appended, owner *tenant.Account) error {
+func (p *appender) writeChargedLocked(l *Log, buf []byte, a *Appended, writer *tenant.Account) error {
 	b := p.batches[0]
-	if owner == nil || !b.HasProducerID() || l.producers.hasWritten(b.ProducerID()) {
+	if writer == nil || !b.HasProducerID() || l.producers.hasWritten(b.ProducerID()) {
 		return p.writeLocked(l, buf, a)
 	}
 	id := b.ProducerID()
-	if b.IsTransactional() && l.producers.verifying[id].owner != nil { // the verification's charge passes to the producer
+	if b.IsTransactional() && l.producers.verifying[id].writer != nil { // the verification's charge passes to the producer
 		return p.writeLocked(l, buf, a)
 	}
-	if err := l.reserveProducerLocked(owner); err != nil {
+	if err := l.reserveProducerLocked(writer); err != nil {
 		return err
 	}
 	err := p.writeLocked(l, buf, a)
 	if l.producers.hasWritten(id) {
-		l.producers.find(id).owner = owner
+		l.producers.find(id).writer = writer
 	}
 	return err // after a failure, settleProducersLocked releases the charge
 }

@@ -13,15 +13,15 @@ func TestUsedVerificationsAreReleased(t *testing.T) {
 	opt := testOptions("/data")
 	d := openDirs(t, vfs.NewVolatile(), opt)
 	defer d.Close()
-	l, owner := createLog(t, d, "orders", opt.Config), tenant.NewLedger(1<<20, nil).Account("User:alice")
+	l, writer := createLog(t, d, "orders", opt.Config), tenant.NewLedger(1<<20, nil).Account("User:alice")
 	for sequence := range int32(100) {
-		verified := l.BeginVerification(1, 0, sequence, false, owner)
-		// Without an owner, as a coordinator appends offsets.
+		verified := l.BeginVerification(1, 0, sequence, false, writer)
+		// Without a writer, as a coordinator appends offsets.
 		if _, err := l.AppendLeader(txnBatch(1, sequence, 1, 0), 0, AppendOptions{Verified: verified}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if charged := owner.State(); charged == 0 || charged > 4*producerCost {
+	if charged := writer.State(); charged == 0 || charged > 4*producerCost {
 		t.Errorf("one producer is charged %d bytes", charged)
 	}
 }
@@ -30,18 +30,18 @@ func TestMarkersCannotAddUnboundedProducers(t *testing.T) {
 	opt := testOptions("/data")
 	d := openDirs(t, vfs.NewVolatile(), opt)
 	defer d.Close()
-	l, owner := createLog(t, d, "orders", opt.Config), tenant.NewLedger(1<<20, nil).Account("User:alice")
+	l, writer := createLog(t, d, "orders", opt.Config), tenant.NewLedger(1<<20, nil).Account("User:alice")
 	const last = 200
 	for id := range record.ProducerID(last + 1) {
 		endTxn(t, l, id, record.Abort, 0)
 		if id > 0 {
 			continue
 		}
-		if _, err := l.AppendLeader(txnBatch(id, 0, 1, 0), 0, AppendOptions{Owner: owner}); err != nil {
+		if _, err := l.AppendLeader(txnBatch(id, 0, 1, 0), 0, AppendOptions{Writer: writer}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if charged := owner.State(); charged != producerCost {
+	if charged := writer.State(); charged != producerCost {
 		t.Errorf("a producer that wrote after its marker is charged %d bytes", charged)
 	}
 	if n := len(l.producers.byID); n > 33 || l.producers.find(0) == nil || l.producers.find(last) == nil {

@@ -46,7 +46,7 @@ type producer struct {
 	count            int                  // number of retained batches
 	batches          [keptBatches]producerBatch
 	onlyMarkers      bool            // it has written no batch to this partition; see maxMarkerOnlyProducers
-	owner            *tenant.Account // is charged for it; see producerCharges
+	writer           *tenant.Account // is charged for it; see producerCharges
 }
 
 func newProducer(id record.ProducerID) producer {
@@ -316,8 +316,8 @@ func (s *producerState) update(b record.Batch,
 	}
 	if !b.IsControl() {
 		p.onlyMarkers = false
-		if p.owner == nil {
-			p.owner = s.verifying[p.id].owner // the producer takes over the charge
+		if p.writer == nil {
+			p.writer = s.verifying[p.id].writer // the producer takes over the charge
 		}
 	}
 	if b.IsTransactional() && !(m.endsEarlierEpoch && s.verifying[p.id].epoch >= b.ProducerEpoch()) {

@@ -91,7 +91,7 @@ func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOption
 		return Appended{}, protocol.ErrNotEnoughReplicas
 	}
 	a, err := p.log.AppendLeader(v.Bytes, l.Epoch, commitlog.AppendOptions{
-		Origin: commitlog.OriginClient, Verified: o.Verified, Owner: o.Tenant, MayOvertake: o.MayOvertake,
+		Origin: commitlog.OriginClient, Verified: o.Verified, Writer: o.Tenant, MayOvertake: o.MayOvertake,
 	})
 	if err != nil {
 		p.checkLogFailureLocked()
@@ -150,11 +150,11 @@ func (p *Partition) TxnOngoing(id record.ProducerID, epoch record.ProducerEpoch)
 // BeginVerification must be called before a producer's batch is verified with the transaction coordinator. See
 // commitlog.Log.BeginVerification. It fails only if this replica does not lead; see Partition.
 func (p *Partition) BeginVerification(id record.ProducerID, epoch record.ProducerEpoch,
-	sequence int32, supportsEpochBump bool, owner *tenant.Account,
+	sequence int32, supportsEpochBump bool, writer *tenant.Account,
 ) (commitlog.Verified, error) {
 	log, err := p.leaderLog(-1)
 	if err != nil {
 		return nil, err
 	}
-	return log.BeginVerification(id, epoch, sequence, supportsEpochBump, owner), nil
+	return log.BeginVerification(id, epoch, sequence, supportsEpochBump, writer), nil
 }
