@@ -197,7 +197,7 @@ func (s *Shard) admitGrowth(g *growth) error {
 	if g.written == 0 || s.current.owner == nil || s.current.admittedBytes > 0 {
 		return nil
 	}
-	if err := s.current.owner.AdmitWrite(g.written, s.tenantWriteRate()); err != nil {
+	if err := s.current.owner.AdmitWrite(g.written, s.tenantWriteRate(), s.log); err != nil {
 		return err
 	}
 	s.current.admittedBytes = g.written
@@ -222,7 +222,7 @@ func (s *Shard) settleWrites(o *op) {
 	if written > 0 {
 		written += record.HeaderSize // it may have a batch to itself
 	}
-	delay := o.owner.CountWrite(written-s.current.admittedBytes, s.tenantWriteRate())
+	delay := o.owner.CountWrite(written-s.current.admittedBytes, s.tenantWriteRate(), s.log)
 	if o.promise != nil {
 		o.promise.delay = delay
 	}

@@ -128,7 +128,8 @@ type Account struct {
 	// smallSegments is the part of state that was charged with ChargeSegments.
 	smallSegments int64
 
-	coordinatorWrites, metadataWrites writeBucket
+	coordinatorWrites writeDebt
+	metadataWrites    writeBucket
 
 	// replicated holds, by broker ID, the part of state that each follower has a copy of.
 	replicated map[int32]replicatedState

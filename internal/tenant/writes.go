@@ -39,22 +39,87 @@ type writeBucket struct {
 	pinned bool      // a timer refers to the account
 }
 
-func writeCost(bytes int, rate int64) time.Duration {
-	return time.Duration(bytes) * time.Second / time.Duration(rate)
+// A Disk is where a coordinator writes. It must be safe for concurrent use, and must not block.
+type Disk interface {
+	// SpareBytes returns the argument for WriteRate.
+	SpareBytes() int64
 }
 
-// AdmitWrite counts bytes that a coordinator is about to write for the tenant, at a rate from WriteRate. If the tenant's
+// A writeDebt is a writeBucket that also knows the bytes that are not paid for yet. They cost less time once their disk has
+// more space. They never cost more, because a disk that fills up would then stop the tenant's writes to all others.
+type writeDebt struct {
+	writeBucket
+	bytes     float64 // at updatedAt; they drain evenly until paidAt
+	updatedAt time.Time
+	// slowest is the disk with the lowest rate among those that bytes went to. At the rate of any other, a tenant could
+	// have its writes to a full disk forgiven by writing to an empty one.
+	slowest     Disk
+	slowestRate int64
+}
+
+// drain removes the bytes that have been paid for since the last call.
+func (d *writeDebt) drain() {
+	now := time.Now()
+	if left := d.paidAt.Sub(now); left > 0 {
+		d.bytes *= float64(left) / float64(d.paidAt.Sub(d.updatedAt))
+	} else {
+		d.bytes = 0
+		d.slowest = nil
+	}
+	d.updatedAt = now
+}
+
+// addDebtLocked counts bytes that were written to disk at a rate. It returns how far the tenant is ahead afterwards.
+func (a *Account) addDebtLocked(bytes int, rate int64, disk Disk) time.Duration {
+	d := &a.coordinatorWrites
+	d.drain()
+	d.bytes = max(d.bytes+float64(bytes), 0)
+	if d.slowest == nil || rate <= d.slowestRate {
+		d.slowest = disk
+		d.slowestRate = rate
+	}
+	return a.addWriteCostLocked(&d.writeBucket, writeCost(bytes, rate))
+}
+
+// repriceDebt lets a debt that delays the tenant drain at the current rate, if that is higher.
+func (a *Account) repriceDebt() {
+	d := &a.coordinatorWrites
+	a.mu.Lock()
+	disk, delays := d.slowest, time.Until(d.paidAt) > writeBurst
+	a.mu.Unlock()
+	if !delays || disk == nil {
+		return
+	}
+	rate := WriteRate(disk.SpareBytes()) // it may acquire locks
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	d.drain()
+	if d.slowest != disk || rate <= d.slowestRate {
+		return
+	}
+	d.slowestRate = rate
+	if cost := writeCost(int(d.bytes), rate); cost < d.paidAt.Sub(d.updatedAt) {
+		d.paidAt = d.updatedAt.Add(cost)
+	}
+}
+
+func writeCost(bytes int, rate int64) time.Duration {
+	return time.Duration(float64(bytes) * float64(time.Second) / float64(rate))
+}
+
+// AdmitWrite counts bytes that a coordinator is about to write for the tenant, at the WriteRate of disk. If the tenant's
 // earlier writes are too far ahead of their rates, or this one is too large for the space that is left, it counts nothing,
 // reports the rejection and returns COORDINATOR_NOT_AVAILABLE, which clients retry.
-func (a *Account) AdmitWrite(bytes int, rate int64) error {
+func (a *Account) AdmitWrite(bytes int, rate int64, disk Disk) error {
 	if a == nil {
 		return nil
 	}
+	a.repriceDebt()
 	cost := writeCost(bytes, rate)
 	a.mu.Lock()
 	admitted := cost <= maxWriteCost && time.Until(a.coordinatorWrites.paidAt) <= writeBurst+maxWriteDelay
 	if admitted {
-		a.addWriteCostLocked(&a.coordinatorWrites, cost)
+		a.addDebtLocked(bytes, rate, disk)
 	}
 	a.mu.Unlock()
 	if admitted {
@@ -66,13 +131,14 @@ func (a *Account) AdmitWrite(bytes int, rate int64) error {
 
 // CountWrite counts bytes that were written without AdmitWrite, or returns bytes that were admitted but not written if
 // they are negative. The result is how long to delay the response, which slows a client down before it is rejected.
-func (a *Account) CountWrite(bytes int, rate int64) time.Duration {
+func (a *Account) CountWrite(bytes int, rate int64, disk Disk) time.Duration {
 	if a == nil {
 		return 0
 	}
+	a.repriceDebt()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	ahead := a.addWriteCostLocked(&a.coordinatorWrites, writeCost(bytes, rate))
+	ahead := a.addDebtLocked(bytes, rate, disk)
 	return min(max(ahead-writeBurst, 0), maxWriteDelay)
 }
 
