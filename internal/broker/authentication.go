@@ -168,7 +168,7 @@ func (b *Broker) establishSession(rq *Request, s *saslSession, id *sasl.Identity
 			s.state = failed
 		}
 	}
-	if c.chargeGroups() != nil {
+	if c.chargeGroups(rq.Conn.IsGuaranteed()) != nil {
 		s.state = failed
 	}
 	return lifetime

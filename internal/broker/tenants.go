@@ -37,17 +37,19 @@ func (b *Broker) assignTenant(conn *server.Conn, c *connection) error {
 }
 
 // chargeGroups charges the connection's current groups, of which a token can have a thousand, in place of its earlier
-// ones. It fails like tenant.Account.Reserve.
-func (c *connection) chargeGroups() error {
+// ones. It fails like tenant.Account.Reserve, unless the connection is guaranteed; see server.Conn.IsGuaranteed.
+func (c *connection) chargeGroups(guaranteed bool) error {
 	const groupCost, freeBytes = 64, 4 << 10
 	var n int64
 	for _, g := range c.groups {
 		n += groupCost + int64(len(g))
 	}
-	if n <= freeBytes { // the connection's own charge covers them, and a tenant whose share is full can still connect
+	if n <= freeBytes { // the connection's own charge covers them
 		n = 0
 	}
-	if err := c.account.Reserve(n - c.groupBytes); err != nil {
+	if guaranteed {
+		c.account.Charge(n - c.groupBytes)
+	} else if err := c.account.Reserve(n - c.groupBytes); err != nil {
 		return err
 	}
 	c.groupBytes = n

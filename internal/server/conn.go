@@ -75,6 +75,7 @@ type Conn struct {
 
 	// Sharing the CPU, if the connection has a tenant. The reader owns these.
 	turn           atomic.Pointer[turn] // nil if the current request has none
+	guaranteed     bool                 // see IsGuaranteed
 	workSinceYield int64                // in bytes of request memory
 
 	mu      sync.Mutex

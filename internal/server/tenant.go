@@ -140,7 +140,8 @@ func (c *Conn) SetTenant(account *tenant.Account) error {
 		return account.Reject(tenant.Connections,
 			fmt.Errorf("the principal has reached its share of max.connections of listener %s", listener))
 	}
-	if t.connections.total < minTenantConnections {
+	c.guaranteed = t.connections.total < minTenantConnections
+	if c.guaranteed {
 		account.Charge(connectionCost)
 	} else if err := account.Reserve(connectionCost); err != nil {
 		return err
@@ -152,6 +153,10 @@ func (c *Conn) SetTenant(account *tenant.Account) error {
 	c.tenant.Store(t)
 	return nil
 }
+
+// IsGuaranteed reports whether the connection is one of the few that its tenant may have even if its share is full. The
+// state of such a connection must be charged, but not rejected. It may only be called in Start.
+func (c *Conn) IsGuaranteed() bool { return c.guaranteed }
 
 // leaveTenant undoes SetTenant after the connection's last request.
 func (c *Conn) leaveTenant() {

@@ -177,3 +177,12 @@ func TestTenantLeavesListenerConnectionsToOthers(t *testing.T) {
 		}
 	}
 }
+
+func TestFirstConnectionsAreGuaranteed(t *testing.T) {
+	r := newTenantRig(t)
+	for i := range minTenantConnections + 1 {
+		if got := r.connect("bob").IsGuaranteed(); got != (i < minTenantConnections) {
+			t.Errorf("connection %d: got %v", i, got)
+		}
+	}
+}
