@@ -2,12 +2,12 @@ package controller
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/rpc"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // RecordsOwners reports whether the controller records the owners of new partitions and configs (decision 0057). It does
@@ -77,8 +77,7 @@ func withOwnership(img *metadata.Image, records []metadata.Record, principal str
 	}
 	next, _, err := img.Apply(records)
 	if err == nil && next.OwnedBytes(principal) > max(limit, img.OwnedBytes(principal)) { // processBatch reports err
-		return nil, protocol.Reject(protocol.ErrPolicyViolation, fmt.Sprintf(
-			"The topics and configs of %s would exceed its share of client.state.max.bytes.", principal))
+		return nil, tenant.RejectMetadata(principal)
 	}
 	return records, nil
 }

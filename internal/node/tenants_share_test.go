@@ -253,17 +253,22 @@ func TestDeadLetterQueueNeedsPermission(t *testing.T) {
 	})
 }
 
+// setDeadLetterQueue makes dlq.t the dead-letter queue of the group g.
+func setDeadLetterQueue(admin *saslConn) {
+	const groupResource = 32
+	call[*protocol.IncrementalAlterConfigsResponse](admin, &protocol.IncrementalAlterConfigsRequest{
+		Resources: []protocol.IncrementalAlterConfigsRequestAlterConfigsResource{{
+			ResourceType: groupResource, ResourceName: "g", Configs: []protocol.IncrementalAlterConfigsRequestAlterableConfig{
+				{Name: "errors.deadletterqueue.topic.name", Value: new("dlq.t")},
+			},
+		}},
+	})
+}
+
 func TestDeadLetterQueueIsChargedToConsumer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, admin := runShareTenants(t)
-		const groupResource = 32
-		call[*protocol.IncrementalAlterConfigsResponse](admin, &protocol.IncrementalAlterConfigsRequest{
-			Resources: []protocol.IncrementalAlterConfigsRequestAlterConfigsResource{{
-				ResourceType: groupResource, ResourceName: "g", Configs: []protocol.IncrementalAlterConfigsRequestAlterableConfig{
-					{Name: "errors.deadletterqueue.topic.name", Value: new("dlq.t")},
-				},
-			}},
-		})
+		setDeadLetterQueue(admin)
 		c := acquireAll(t, n, admin, 1)
 		account := fillShare(n, "bob", 0)
 		if got := c.acknowledge([]int8{sharepartition.Reject}); got != "" {
@@ -276,6 +281,37 @@ func TestDeadLetterQueueIsChargedToConsumer(t *testing.T) {
 			t.Fatal("a tenant whose share is full created a topic")
 		}
 		account.Release(100_000)
+		time.Sleep(5 * time.Second)
+		queue, err := n.replicas.ByName("dlq.t", 0)
+		if err != nil || queue.HighWatermark() != 1 {
+			t.Errorf("once the share allows it, the record is not in the queue: %v", err)
+		}
+	})
+}
+
+func TestDeadLettersWaitIfControllerRejectsQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, admin := runShareTenants(t)
+		setDeadLetterQueue(admin)
+		c := acquireAll(t, n, admin, 1)
+		// The broker's charge is too low, as if other brokers had just forwarded the topics.
+		account := n.tenants.Account("User:bob")
+		account.Release(1 << 20)
+		bob := n.dialAs(t, "bob")
+		for partitions := int32(128); partitions > 0; partitions /= 2 {
+			bob.createTopic(fmt.Sprint("filler", partitions), partitions, nil)
+		}
+		if got := bob.createTopic("last", 1, nil); got != protocol.ErrPolicyViolation {
+			t.Fatalf("the share is not full: got %v", got)
+		}
+		if got := c.acknowledge([]int8{sharepartition.Reject}); got != "" {
+			t.Fatal(got)
+		}
+		time.Sleep(5 * time.Second)
+		if n.Image().Topic("dlq.t") != nil {
+			t.Fatal("a tenant whose share is full created a topic")
+		}
+		bob.deleteTopic("filler128")
 		time.Sleep(5 * time.Second)
 		queue, err := n.replicas.ByName("dlq.t", 0)
 		if err != nil || queue.HighWatermark() != 1 {

@@ -253,7 +253,7 @@ func (w *deadLetterWriter) findTopic(ctx context.Context) (*metadata.Topic, erro
 	case !config.ErrorsDeadletterqueueAutoCreateTopicsEnable.In(w.config.broker):
 		return nil, fmt.Errorf("topic %s does not exist", name)
 	}
-	// The error is retriable, so that the records wait for the queue instead of being dropped.
+	// A full share is a retriable error, here and on the controller, so that the records wait for the queue instead of being dropped.
 	if err := w.partition.manager.options.ClaimTopic(w.partition.owner, name); err != nil {
 		return nil, protocol.Reject(protocol.ErrThrottlingQuotaExceeded, err.Error())
 	}
@@ -268,6 +268,9 @@ func (w *deadLetterWriter) findTopic(ctx context.Context) (*metadata.Topic, erro
 			},
 		}},
 	})
+	if message := created.Topics[0].ErrorMessage; w.partition.owner.IsMetadataRejection(message) {
+		return nil, protocol.Reject(protocol.ErrThrottlingQuotaExceeded, *message)
+	}
 	if code := protocol.Error(created.Topics[0].ErrorCode); code != 0 && code != protocol.ErrTopicAlreadyExists {
 		return nil, fmt.Errorf("create topic %s: %w", name, code)
 	}

@@ -203,6 +203,22 @@ func (a *Account) rejectState() error {
 			"Delete groups, offsets or topics that it no longer needs.", a.principal)))
 }
 
+// RejectMetadata returns the controller's POLICY_VIOLATION for topics and configs beyond a principal's share.
+func RejectMetadata(principal string) error {
+	return protocol.Reject(protocol.ErrPolicyViolation, describeMetadataRejection(principal))
+}
+
+// IsMetadataRejection reports whether a response's error message is that of RejectMetadata for this tenant. Unlike the
+// violation of a topic policy, which has the same code, that error ends when the tenant deletes something.
+func (a *Account) IsMetadataRejection(message *string) bool {
+	return message != nil && *message == describeMetadataRejection(a.Principal())
+}
+
+// describeMetadataRejection returns a text that brokers compare, so it must be the same in all versions.
+func describeMetadataRejection(principal string) string {
+	return fmt.Sprintf("The topics and configs of %s would exceed its share of client.state.max.bytes.", principal)
+}
+
 // Charge charges n bytes of client state that cannot be rejected.
 func (a *Account) Charge(n int64) {
 	if a == nil {
