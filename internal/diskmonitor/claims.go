@@ -19,6 +19,7 @@ func (m *Monitor) sendClaims(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	var inFlight sync.Map // by broker ID, so that an unreachable follower delays no other
+	var legacy legacyFollowers
 	tick := time.NewTicker(tenant.ClaimInterval)
 	defer tick.Stop()
 	for {
@@ -34,15 +35,40 @@ func (m *Monitor) sendClaims(ctx context.Context) {
 			}
 			wg.Go(func() {
 				defer inFlight.Delete(id)
-				m.requestGrants(ctx, id, claims)
+				m.requestGrants(ctx, id, claims, &legacy)
 			})
 		}
 		sleep(ctx, minClaimInterval)
 	}
 }
 
+// legacyFollowers holds the brokers of an earlier version, which measure all their replicas for every request.
+type legacyFollowers struct {
+	mu      sync.Mutex
+	retryAt map[int32]time.Time
+}
+
+func (f *legacyFollowers) add(id int32) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.retryAt == nil {
+		f.retryAt = make(map[int32]time.Time)
+	}
+	f.retryAt[id] = time.Now().Add(legacyPollInterval)
+}
+
+func (f *legacyFollowers) contains(id int32) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return time.Now().Before(f.retryAt[id])
+}
+
 // requestGrants keeps the previous grants if the follower does not respond. One of an earlier version sets no limit.
-func (m *Monitor) requestGrants(ctx context.Context, follower int32, claims []tenant.Claim) {
+func (m *Monitor) requestGrants(ctx context.Context, follower int32, claims []tenant.Claim, legacy *legacyFollowers) {
+	if legacy.contains(follower) {
+		setGrants(follower, claims, nil)
+		return
+	}
 	ctx, cancel := context.WithTimeout(ctx, followerPollInterval)
 	defer cancel()
 	req := &protocol.DescribeReplicaUsageRequest{SpareOnly: true}
@@ -56,6 +82,14 @@ func (m *Monitor) requestGrants(ctx context.Context, follower int32, claims []te
 		return
 	}
 	granted := reply.Message.(*protocol.DescribeReplicaUsageResponse).GrantedBytes
+	if len(granted) == 0 {
+		legacy.add(follower)
+	}
+	setGrants(follower, claims, granted)
+}
+
+// setGrants records a follower's limits. Where granted has none, there is no limit.
+func setGrants(follower int32, claims []tenant.Claim, granted []int64) {
 	for i, c := range claims {
 		limit := int64(math.MaxInt64)
 		if i < len(granted) {
