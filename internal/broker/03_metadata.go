@@ -264,7 +264,7 @@ func (b *Broker) autoCreate(ctx context.Context, rq *Request, name string,
 	if !budget.admit(name, config.NumPartitions.In(b.config(rq))) {
 		return nil, protocol.ErrUnknownTopicOrPartition // the client retries
 	}
-	if err := b.owned.claim(rq, topicResource(name), config.NumPartitions.In(b.config(rq)), 0); err != nil {
+	if err := b.owned.reserve(rq, topicResource(name), config.NumPartitions.In(b.config(rq)), 0); err != nil {
 		return nil, err
 	}
 	ctx, stop := b.Controller.WhileActive(ctx)
@@ -278,7 +278,7 @@ func (b *Broker) autoCreate(ctx context.Context, rq *Request, name string,
 	}
 	req.Owner, req.OwnerLimitBytes = rq.owner()
 	resp := b.Controller.CreateTopics(ctx, req)
-	rq.releaseClaims() // the request may create more topics
+	rq.releaseReservations() // the request may create more topics
 	budget.refundRejected(name, resp.Topics[0].ErrorCode)
 	switch code := protocol.Error(resp.Topics[0].ErrorCode); code {
 	case 0, protocol.ErrTopicAlreadyExists:

@@ -127,7 +127,7 @@ func (b *Broker) filterThrottledCreates(rq *Request, m *protocol.CreateTopicsReq
 		if t.NumPartitions == -1 && len(t.Assignments) == 0 {
 			partitions = config.NumPartitions.In(b.config(rq))
 		}
-		err := b.owned.claim(rq, topicResource(t.Name), partitions, configBytes)
+		err := b.owned.reserve(rq, topicResource(t.Name), partitions, configBytes)
 		if err != nil {
 			budget.refundRejected(t.Name, protocol.CodeOf(err))
 			throttled = append(throttled, failedCreate(t.Name, err))

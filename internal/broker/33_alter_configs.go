@@ -92,7 +92,7 @@ func (b *Broker) admitConfigs(rq *Request, a configAlteration, r metadata.Resour
 	if a.validateOnly {
 		return nil
 	}
-	return b.claimConfigs(rq, r.Type, r.Name, size)
+	return b.reserveConfigs(rq, r.Type, r.Name, size)
 }
 
 // checkDeadLetterQueue returns an error if a config names a group's dead-letter queue that the client may not write to,
@@ -115,12 +115,12 @@ func (b *Broker) checkDeadLetterQueue(rq *Request, resourceType int8, name strin
 	return rq.check(toCreateTopic, topic)
 }
 
-// claimConfigs charges the client for setting size bytes of the configs of a topic or a group.
-func (b *Broker) claimConfigs(rq *Request, resourceType int8, name string, size int64) error {
+// reserveConfigs charges the client for setting size bytes of the configs of a topic or a group.
+func (b *Broker) reserveConfigs(rq *Request, resourceType int8, name string, size int64) error {
 	if size == 0 || resourceType != metadata.TopicResource && resourceType != metadata.GroupResource {
 		return nil
 	}
-	return b.owned.claim(rq, metadata.Resource{Type: resourceType, Name: name}, 0, size)
+	return b.owned.reserve(rq, metadata.Resource{Type: resourceType, Name: name}, 0, size)
 }
 
 // checkTargetBroker rejects changes to another broker's configs or loggers, as Kafka does. Only that broker can

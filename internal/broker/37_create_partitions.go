@@ -44,7 +44,7 @@ func (b *Broker) createPartitions(ctx context.Context, rq *Request,
 		added := int(t.Count) - len(topic.Partitions)
 		err := error(protocol.ErrThrottlingQuotaExceeded)
 		if budget.admit(t.Name, added) {
-			if err = b.owned.claim(rq, topicResource(t.Name), added, 0); err == nil {
+			if err = b.owned.reserve(rq, topicResource(t.Name), added, 0); err == nil {
 				return false
 			}
 			budget.refundRejected(t.Name, protocol.CodeOf(err))

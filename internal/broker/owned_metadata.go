@@ -11,9 +11,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
-// claimLifetime is how long a local charge is held before the image must show it. Its response proves nothing, because a
+// pendingLifetime is how long a local charge is held before the image must show it. Its response proves nothing, because a
 // change can take effect after a timeout that the client chose.
-const claimLifetime = time.Minute
+const pendingLifetime = time.Minute
 
 // ownedMetadata charges topics and configs to the owners that the metadata names (decision 0057). Until the cluster
 // records owners, it charges the tenants whose requests this broker forwarded, and a restart forgets those local charges.
@@ -43,12 +43,12 @@ func (o *ownedMetadata) init(image func() *metadata.Image, tenants *tenant.Ledge
 
 type metadataCharge struct {
 	bytes   int64
-	pending int64 // the part of bytes that was claimed within claimLifetime
+	pending int64 // the part of bytes that was reserved within pendingLifetime
 }
 
-// claim charges a request's tenant for adding partitions and configs to a resource. It fails like
+// reserve charges a request's tenant for adding partitions and configs to a resource. It fails like
 // tenant.Account.Reserve.
-func (o *ownedMetadata) claim(rq *Request, r metadata.Resource, partitions int, configBytes int64) error {
+func (o *ownedMetadata) reserve(rq *Request, r metadata.Resource, partitions int, configBytes int64) error {
 	a := rq.account
 	if a == nil {
 		return nil
@@ -60,7 +60,7 @@ func (o *ownedMetadata) claim(rq *Request, r metadata.Resource, partitions int, 
 		return err
 	}
 	if controller.RecordsOwners(o.image()) { // the controller bounds a change that takes effect after its request has ended
-		rq.memory.claimed += n
+		rq.memory.reserved += n
 		return nil
 	}
 	o.mu.Lock()
@@ -74,7 +74,7 @@ func (o *ownedMetadata) claim(rq *Request, r metadata.Resource, partitions int, 
 	c := o.charges[r][a]
 	c.bytes += n
 	c.pending += n
-	time.AfterFunc(claimLifetime, func() {
+	time.AfterFunc(pendingLifetime, func() {
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		c.pending -= n
@@ -83,18 +83,18 @@ func (o *ownedMetadata) claim(rq *Request, r metadata.Resource, partitions int, 
 	return nil
 }
 
-// ClaimTopic admits a topic with the default number of partitions that the broker is about to create on a tenant's behalf.
+// AdmitTopic admits a topic with the default number of partitions that the broker is about to create on a tenant's behalf.
 // The request for it must name the tenant as its Owner. It fails like tenant.Account.Reserve.
-func (b *Broker) ClaimTopic(a *tenant.Account, name string) error {
+func (b *Broker) AdmitTopic(a *tenant.Account, name string) error {
 	rq := &Request{Image: b.image(), account: a}
-	defer rq.releaseClaims()
-	return b.owned.claim(rq, topicResource(name), config.NumPartitions.In(b.config(rq)), 0)
+	defer rq.releaseReservations()
+	return b.owned.reserve(rq, topicResource(name), config.NumPartitions.In(b.config(rq)), 0)
 }
 
-// releaseClaims releases what claim has charged for the duration of the request.
-func (rq *Request) releaseClaims() {
-	rq.account.Release(rq.memory.claimed)
-	rq.memory.claimed = 0
+// releaseReservations releases what reserve has charged for the duration of the request.
+func (rq *Request) releaseReservations() {
+	rq.account.Release(rq.memory.reserved)
+	rq.memory.reserved = 0
 }
 
 // owner returns the values of the fields Owner and OwnerLimitBytes for a request to the controller. A handler must

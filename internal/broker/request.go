@@ -131,7 +131,7 @@ func (b *Broker) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error)
 	ctx, cancel := b.newRequestContext(rq)
 	defer cancel()
 	m, err := a.handle(tenant.NewContext(ctx, rq.account), b, rq)
-	rq.releaseClaims()
+	rq.releaseReservations()
 	if err != nil {
 		return nil, err
 	}

@@ -61,11 +61,11 @@ var errACLsChanged = errors.New("ACLs changed while the response waited for memo
 
 // requestMemory is the memory accounting of one request.
 type requestMemory struct {
-	claimed int64      // bytes of client state for its metadata changes in flight
-	credit  int        // bytes that are charged to the connection, but not used yet
-	waited  bool       // a charge has waited since the request was last admitted
-	acls    *acl.Index // under which the request ran until then
-	err     error      // of the first charge that failed; it closes the connection
+	reserved int64      // bytes of client state for its metadata changes in flight
+	credit   int        // bytes that are charged to the connection, but not used yet
+	waited   bool       // a charge has waited since the request was last admitted
+	acls     *acl.Index // under which the request ran until then
+	err      error      // of the first charge that failed; it closes the connection
 }
 
 // beginAccounting charges the decoding of the request's body to its tenant, if it has one.

@@ -105,7 +105,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 	defer wg.Wait()
 	wg.Go(func() { m.trackUnreadOffsets(ctx) })
 	wg.Go(func() { m.pollFollowerSpace(ctx) })
-	wg.Go(func() { m.sendClaims(ctx) })
+	wg.Go(func() { m.renewGrants(ctx) })
 	tick := time.NewTicker(passInterval)
 	defer tick.Stop()
 	unsaved := false // a pass has run since the last checkpoint

@@ -49,8 +49,8 @@ func (m *Monitor) handleDescribeReplicaUsage(ctx context.Context, from metadata.
 	protocol.Message, error,
 ) {
 	req := msg.(*protocol.DescribeReplicaUsageRequest)
-	if len(req.Claims) > 0 {
-		return m.grantClaims(from, req), nil
+	if len(req.GrantRequests) > 0 {
+		return m.serveGrantRequests(from, req), nil
 	}
 	if req.SpareOnly {
 		return &protocol.DescribeReplicaUsageResponse{SpareBytes: m.findLeastSpare()}, nil

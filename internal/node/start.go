@@ -216,7 +216,7 @@ func (n *Node) build(comps *components) {
 	n.sharePartitions = sharepartition.NewManager(sharepartition.Options{
 		Store: n.store, Config: n.current.Load, Replicas: n.replicas, State: n.shareState, Nodes: n.transport,
 		CreateTopics: n.controllerClient.CreateTopics, Now: n.env.Now, Logger: logger,
-		ClaimTopic: func(a *tenant.Account, name string) error { return n.broker.ClaimTopic(a, name) },
+		AdmitTopic: func(a *tenant.Account, name string) error { return n.broker.AdmitTopic(a, name) },
 	})
 	n.metrics.Collect(n.sharePartitions.Collect)
 	n.repairs = repair.New(repair.Options{

@@ -191,7 +191,7 @@ func TestProducersOnAFollowerAreBounded(t *testing.T) {
 				}
 				creator.Close()
 				check := func(when string, least, most int64) {
-					time.Sleep(2 * tenant.ClaimInterval)
+					time.Sleep(2 * tenant.GrantInterval)
 					if got := s.nodes[0].tenants.Account(c.payer).State() >> 10; got < least || got > most {
 						t.Errorf("%s: the follower charges %d KiB, want %d to %d", when, got, least, most)
 					}

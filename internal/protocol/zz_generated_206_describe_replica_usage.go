@@ -9,8 +9,8 @@ type DescribeReplicaUsageRequest struct {
 	// A coordinator requests only SpareBytes.
 	SpareOnly bool // v0+, tag 0
 	// The memory of the producers that tenants have added to the broker through the sender, which leads their partitions. A
-	// request with claims asks only for GrantedBytes, and sets SpareOnly for a broker that ignores them.
-	Claims []DescribeReplicaUsageRequestProducerStateClaim // v0+, tag 1
+	// request with these asks only for GrantedBytes, and sets SpareOnly for a broker that ignores them.
+	GrantRequests []DescribeReplicaUsageRequestGrantRequest // v0+, tag 1
 }
 
 // Default sets every field to Kafka's default.
@@ -48,7 +48,7 @@ func (m *DescribeReplicaUsageRequest) encode(e *Encoder, version int16) {
 	if m.SpareOnly {
 		tags++
 	}
-	if len(m.Claims) > 0 {
+	if len(m.GrantRequests) > 0 {
 		tags++
 	}
 	e.UVarint(tags)
@@ -57,11 +57,11 @@ func (m *DescribeReplicaUsageRequest) encode(e *Encoder, version int16) {
 		e.Bool(m.SpareOnly)
 		e.endTag(at)
 	}
-	if len(m.Claims) > 0 {
+	if len(m.GrantRequests) > 0 {
 		at := e.beginTag(1)
-		e.arrayLen(true, len(m.Claims), false)
-		for i := range m.Claims {
-			m.Claims[i].encode(e, version)
+		e.arrayLen(true, len(m.GrantRequests), false)
+		for i := range m.GrantRequests {
+			m.GrantRequests[i].encode(e, version)
 		}
 		e.endTag(at)
 	}
@@ -69,14 +69,14 @@ func (m *DescribeReplicaUsageRequest) encode(e *Encoder, version int16) {
 
 func (m *DescribeReplicaUsageRequest) decode(d *Decoder, version int16) {
 	m.SpareOnly = false
-	m.Claims = m.Claims[:0]
+	m.GrantRequests = m.GrantRequests[:0]
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
 		case tag == 0:
 			m.SpareOnly = d.Bool()
 		case tag == 1:
-			m.Claims = decodeStructs(d, m.Claims, d.arrayLen(true, false, 10), version)
+			m.GrantRequests = decodeStructs(d, m.GrantRequests, d.arrayLen(true, false, 10), version)
 		default:
 			d.skipRest()
 		}
@@ -84,24 +84,24 @@ func (m *DescribeReplicaUsageRequest) decode(d *Decoder, version int16) {
 	}
 }
 
-// DescribeReplicaUsageRequestProducerStateClaim is part of DescribeReplicaUsageRequest.
-type DescribeReplicaUsageRequestProducerStateClaim struct {
+// DescribeReplicaUsageRequestGrantRequest is part of DescribeReplicaUsageRequest.
+type DescribeReplicaUsageRequestGrantRequest struct {
 	Principal string // v0+
 	Bytes     int64  // v0+
 }
 
 // Default sets every field to Kafka's default.
-func (m *DescribeReplicaUsageRequestProducerStateClaim) Default() {
-	*m = DescribeReplicaUsageRequestProducerStateClaim{}
+func (m *DescribeReplicaUsageRequestGrantRequest) Default() {
+	*m = DescribeReplicaUsageRequestGrantRequest{}
 }
 
-func (m *DescribeReplicaUsageRequestProducerStateClaim) encode(e *Encoder, _ int16) {
+func (m *DescribeReplicaUsageRequestGrantRequest) encode(e *Encoder, _ int16) {
 	e.string(true, m.Principal)
 	e.Int64(m.Bytes)
 	e.UVarint(0)
 }
 
-func (m *DescribeReplicaUsageRequestProducerStateClaim) decode(d *Decoder, _ int16) {
+func (m *DescribeReplicaUsageRequestGrantRequest) decode(d *Decoder, _ int16) {
 	m.Principal = d.string(true, m.Principal)
 	m.Bytes = d.Int64()
 	d.skipTags()
@@ -120,7 +120,7 @@ type DescribeReplicaUsageResponse struct {
 	Disks []DescribeReplicaUsageResponseDiskUsage // v0+, tag 0
 	// The least space that a disk has for the replicas of internal topics, or -1 unless SpareOnly was understood.
 	SpareBytes int64 // v0+, tag 1, default -1
-	// The size that each of Claims may reach. It is empty if they were not understood.
+	// The size that each of GrantRequests may reach. It is empty if they were not understood.
 	GrantedBytes []int64 // v0+, tag 2
 }
 

@@ -254,7 +254,7 @@ func (w *deadLetterWriter) findTopic(ctx context.Context) (*metadata.Topic, erro
 		return nil, fmt.Errorf("topic %s does not exist", name)
 	}
 	// A full share is a retriable error, here and on the controller, so that the records wait for the queue instead of being dropped.
-	if err := w.partition.manager.options.ClaimTopic(w.partition.owner, name); err != nil {
+	if err := w.partition.manager.options.AdmitTopic(w.partition.owner, name); err != nil {
 		return nil, protocol.Reject(protocol.ErrThrottlingQuotaExceeded, err.Error())
 	}
 	enabled := "true"

@@ -30,8 +30,9 @@ type Options struct {
 	Nodes    rpc.Caller // sends Produce requests to the leaders of dead-letter queues
 	// CreateTopics creates dead-letter queues.
 	CreateTopics func(context.Context, *protocol.CreateTopicsRequest) *protocol.CreateTopicsResponse
-	// ClaimTopic charges a tenant for a dead-letter queue before it is created. It fails like tenant.Account.Reserve.
-	ClaimTopic func(owner *tenant.Account, name string) error
+	// AdmitTopic checks that a dead-letter queue fits in a tenant's share before it is created. Below jocko.version 4, where the
+	// metadata names no owner, it also charges the tenant. It fails like tenant.Account.Reserve.
+	AdmitTopic func(owner *tenant.Account, name string) error
 	Now        func() time.Time // wall clock
 	Logger     *slog.Logger
 }

@@ -57,7 +57,7 @@ type Ledger struct {
 	rejected [NumLimits]atomic.Int64
 
 	brokers   atomic.Int64  // see SetBrokerCount
-	claimsDue chan struct{} // see ClaimsDue
+	grantsDue chan struct{} // see GrantsDue
 	grants    grantTable
 
 	mu sync.Mutex
@@ -71,7 +71,7 @@ type Ledger struct {
 func NewLedger(maxState int64, onReject func(principal string, limit Limit, reason error)) *Ledger {
 	return &Ledger{
 		maxState: maxState, onReject: onReject, accounts: make(map[string]weak.Pointer[Account]),
-		claimsDue: make(chan struct{}, 1),
+		grantsDue: make(chan struct{}, 1),
 	}
 }
 

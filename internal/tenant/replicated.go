@@ -11,14 +11,14 @@ import (
 
 // A follower holds a copy of its leaders' producer state, and cannot reject it. Each leader therefore counts what a
 // tenant adds to each follower. Up to a base allowance it needs no permission; the base allowances of all leaders add up
-// to half a share. For more, it sends the follower a claim, and the follower grants it a part of what is left of the
-// tenant's share there. One leader can thus get nearly all of a share, but all together get at most one and a half.
+// to half a share. For more, it reports its usage in a grant request, and the follower grants it a part of what is left
+// of the tenant's share there. One leader can thus get nearly all of a share, but all together get at most one and a half.
 
 const (
-	// ClaimInterval is how often a leader must repeat its claims.
-	ClaimInterval = 10 * time.Second
-	// claimLifetime is how long a follower remembers a claim that is not repeated.
-	claimLifetime = 6 * ClaimInterval
+	// GrantInterval is how often a leader must repeat its grant requests.
+	GrantInterval = 10 * time.Second
+	// grantLifetime is how long a follower remembers a grant that is not renewed.
+	grantLifetime = 6 * GrantInterval
 )
 
 // replicatedState is what one tenant has added to one follower through this broker, in bytes.
@@ -67,7 +67,7 @@ func (a *Account) addReplicated(n int64, followers []int32) (full int32, ok bool
 		limit := max(base, r.granted)
 		if r.bytes+n > limit/2 { // early, so that the grant arrives before it is needed
 			select {
-			case a.ledger.claimsDue <- struct{}{}:
+			case a.ledger.grantsDue <- struct{}{}:
 			default:
 			}
 		}
@@ -110,42 +110,42 @@ func (a *Account) ReleaseReplicated(n int64, followers []int32) {
 	a.Release(n)
 }
 
-// A Claim is the state that a tenant has added to a follower through one leader.
-type Claim struct {
+// A GrantRequest reports the state that a tenant has added to a follower through one leader.
+type GrantRequest struct {
 	Account *Account
 	Bytes   int64
 }
 
-// ClaimsDue returns a channel that receives a value when a tenant will soon need a larger grant.
-func (l *Ledger) ClaimsDue() <-chan struct{} { return l.claimsDue }
+// GrantsDue returns a channel that receives a value when a tenant will soon need a larger grant.
+func (l *Ledger) GrantsDue() <-chan struct{} { return l.grantsDue }
 
-// CollectClaims returns the claims to send, by follower. A tenant that uses at most half of its base allowance has none,
-// and gives up its grant.
-func (l *Ledger) CollectClaims() map[int32][]Claim {
-	claims := make(map[int32][]Claim)
+// CollectGrantRequests returns the requests to send, by follower. A tenant that uses at most half of its base allowance
+// has none, and gives up its grant.
+func (l *Ledger) CollectGrantRequests() map[int32][]GrantRequest {
+	requests := make(map[int32][]GrantRequest)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, p := range l.accounts {
 		if a := p.Value(); a != nil {
-			a.appendClaims(claims)
+			a.appendGrantRequests(requests)
 		}
 	}
-	return claims
+	return requests
 }
 
-func (a *Account) appendClaims(claims map[int32][]Claim) {
+func (a *Account) appendGrantRequests(requests map[int32][]GrantRequest) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for id, r := range a.replicated {
 		if r.bytes > a.baseAllowanceLocked()/2 {
-			claims[id] = append(claims[id], Claim{a, r.bytes})
+			requests[id] = append(requests[id], GrantRequest{a, r.bytes})
 		} else {
 			a.replicated[id] = replicatedState{bytes: r.bytes}
 		}
 	}
 }
 
-// SetGrant records a follower's response to a claim. It stays in effect while the follower is unreachable.
+// SetGrant records a follower's response to a GrantRequest. It stays in effect while the follower is unreachable.
 func (a *Account) SetGrant(follower int32, bytes int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -166,40 +166,40 @@ type leaderGrants struct {
 	byAccount map[*Account]grant
 }
 
-// A grant is a claim and the bytes by which it may grow.
-type grant struct{ claimed, growth int64 }
+// A grant is the bytes that a leader has reported, and those by which they may grow.
+type grant struct{ used, growth int64 }
 
-// remainingAfterClaims is like Remaining on a follower. The claims of its leaders show what has not been replicated yet or is
-// charged to the owners of other topics, and the account shows what the leaders have forgotten.
-func (a *Account) remainingAfterClaims(claimed int64) int64 {
+// remainingOnFollower is like Remaining on a follower. The usage that its leaders report shows what has not been replicated
+// yet or is charged to the owners of other topics, and the account shows what the leaders have forgotten.
+func (a *Account) remainingOnFollower(used int64) int64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	// The tenant's own producers must not reduce its share.
-	chargedToOthers := max(claimed-a.state, 0)
+	chargedToOthers := max(used-a.state, 0)
 	others := max(a.ledger.counted.Load()-a.countedLocked()-chargedToOthers, 0)
-	return a.ledger.shareAfter(others) - max(claimed, a.state)
+	return a.ledger.shareAfter(others) - max(used, a.state)
 }
 
-// Grant replaces a leader's claims on this broker, and returns for each the bytes that it may reach. No account may be
-// nil.
-func (l *Ledger) Grant(leader int32, claims []Claim) []int64 {
+// Grant replaces a leader's grants from this broker, and returns for each request the bytes that it may reach. No account
+// may be nil.
+func (l *Ledger) Grant(leader int32, requests []GrantRequest) []int64 {
 	t := &l.grants
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := time.Now()
 	maps.DeleteFunc(t.byLeader, func(id int32, g leaderGrants) bool { return id == leader || now.After(g.expires) })
-	next := leaderGrants{expires: now.Add(claimLifetime), byAccount: make(map[*Account]grant)}
-	limits := make([]int64, len(claims))
-	for i, c := range claims {
-		claimed, promised := c.Bytes, int64(0)
+	next := leaderGrants{expires: now.Add(grantLifetime), byAccount: make(map[*Account]grant)}
+	limits := make([]int64, len(requests))
+	for i, r := range requests {
+		used, promised := r.Bytes, int64(0)
 		for _, other := range t.byLeader {
-			claimed += other.byAccount[c.Account].claimed
-			promised += other.byAccount[c.Account].growth
+			used += other.byAccount[r.Account].used
+			promised += other.byAccount[r.Account].growth
 		}
-		left := c.Account.remainingAfterClaims(claimed) - promised
-		g := grant{claimed: c.Bytes, growth: max(left, 0) / l.maxLeaders()}
-		next.byAccount[c.Account] = g
-		limits[i] = g.claimed + g.growth
+		left := r.Account.remainingOnFollower(used) - promised
+		g := grant{used: r.Bytes, growth: max(left, 0) / l.maxLeaders()}
+		next.byAccount[r.Account] = g
+		limits[i] = g.used + g.growth
 	}
 	if t.byLeader == nil {
 		t.byLeader = make(map[int32]leaderGrants)

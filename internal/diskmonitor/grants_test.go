@@ -26,7 +26,7 @@ func TestLegacyFollowerIsPolledRarely(t *testing.T) {
 		var follower legacyNode
 		m := &Monitor{Options: Options{Tenants: tenant.NewLedger(64<<20, nil), Nodes: &follower}}
 		m.Tenants.SetBrokerCount(33) // the base allowance is about 500 KiB
-		go m.sendClaims(t.Context())
+		go m.renewGrants(t.Context())
 		for _, principal := range []string{"User:bob", "User:carol"} {
 			account := m.Tenants.Account(principal)
 			for i := range 3 {

@@ -11,34 +11,34 @@ import (
 	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
-// minClaimInterval limits the requests to each follower while a tenant adds producers quickly.
-const minClaimInterval = 100 * time.Millisecond
+// minGrantInterval limits the requests to each follower while a tenant adds producers quickly.
+const minGrantInterval = 100 * time.Millisecond
 
-// sendClaims asks followers for room for the producers of tenants, until ctx ends. See tenant.Account.ReserveReplicated.
-func (m *Monitor) sendClaims(ctx context.Context) {
+// renewGrants asks followers for room for the producers of tenants, until ctx ends. See tenant.Account.ReserveReplicated.
+func (m *Monitor) renewGrants(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	var inFlight sync.Map // by broker ID, so that an unreachable follower delays no other
 	var legacy legacyFollowers
-	tick := time.NewTicker(tenant.ClaimInterval)
+	tick := time.NewTicker(tenant.GrantInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-		case <-m.Tenants.ClaimsDue():
+		case <-m.Tenants.GrantsDue():
 		}
-		for id, claims := range m.Tenants.CollectClaims() {
+		for id, requests := range m.Tenants.CollectGrantRequests() {
 			if _, busy := inFlight.LoadOrStore(id, nil); busy {
 				continue
 			}
 			wg.Go(func() {
 				defer inFlight.Delete(id)
-				m.requestGrants(ctx, id, claims, &legacy)
+				m.requestGrants(ctx, id, requests, &legacy)
 			})
 		}
-		sleep(ctx, minClaimInterval)
+		sleep(ctx, minGrantInterval)
 	}
 }
 
@@ -64,17 +64,17 @@ func (f *legacyFollowers) contains(id int32) bool {
 }
 
 // requestGrants keeps the previous grants if the follower does not respond. One of an earlier version sets no limit.
-func (m *Monitor) requestGrants(ctx context.Context, follower int32, claims []tenant.Claim, legacy *legacyFollowers) {
+func (m *Monitor) requestGrants(ctx context.Context, follower int32, requests []tenant.GrantRequest, legacy *legacyFollowers) {
 	if legacy.contains(follower) {
-		setGrants(follower, claims, nil)
+		setGrants(follower, requests, nil)
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, followerPollInterval)
 	defer cancel()
 	req := &protocol.DescribeReplicaUsageRequest{SpareOnly: true}
-	for _, c := range claims {
-		req.Claims = append(req.Claims,
-			protocol.DescribeReplicaUsageRequestProducerStateClaim{Principal: c.Account.Principal(), Bytes: c.Bytes})
+	for _, r := range requests {
+		req.GrantRequests = append(req.GrantRequests,
+			protocol.DescribeReplicaUsageRequestGrantRequest{Principal: r.Account.Principal(), Bytes: r.Bytes})
 	}
 	reply, err := m.Nodes.Call(ctx, metadata.BrokerID(follower), req)
 	if err != nil {
@@ -85,25 +85,25 @@ func (m *Monitor) requestGrants(ctx context.Context, follower int32, claims []te
 	if len(granted) == 0 {
 		legacy.add(follower)
 	}
-	setGrants(follower, claims, granted)
+	setGrants(follower, requests, granted)
 }
 
 // setGrants records a follower's limits. Where granted has none, there is no limit.
-func setGrants(follower int32, claims []tenant.Claim, granted []int64) {
-	for i, c := range claims {
+func setGrants(follower int32, requests []tenant.GrantRequest, granted []int64) {
+	for i, r := range requests {
 		limit := int64(math.MaxInt64)
 		if i < len(granted) {
 			limit = granted[i]
 		}
-		c.Account.SetGrant(follower, limit)
+		r.Account.SetGrant(follower, limit)
 	}
 }
 
-// grantClaims serves a request from requestGrants.
-func (m *Monitor) grantClaims(leader metadata.BrokerID, req *protocol.DescribeReplicaUsageRequest) protocol.Message {
-	claims := make([]tenant.Claim, len(req.Claims))
-	for i, c := range req.Claims {
-		claims[i] = tenant.Claim{Account: m.Tenants.Account(c.Principal), Bytes: c.Bytes}
+// serveGrantRequests serves a request from requestGrants.
+func (m *Monitor) serveGrantRequests(leader metadata.BrokerID, req *protocol.DescribeReplicaUsageRequest) protocol.Message {
+	requests := make([]tenant.GrantRequest, len(req.GrantRequests))
+	for i, r := range req.GrantRequests {
+		requests[i] = tenant.GrantRequest{Account: m.Tenants.Account(r.Principal), Bytes: r.Bytes}
 	}
-	return &protocol.DescribeReplicaUsageResponse{SpareBytes: -1, GrantedBytes: m.Tenants.Grant(int32(leader), claims)}
+	return &protocol.DescribeReplicaUsageResponse{SpareBytes: -1, GrantedBytes: m.Tenants.Grant(int32(leader), requests)}
 }
