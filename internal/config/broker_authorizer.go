@@ -26,7 +26,7 @@ var (
 )
 
 // HasAuthorizer reports whether requests are authorized.
-func HasAuthorizer(l Lookup) bool { return strings.TrimSpace(AuthorizerClassName.In(l)) != "" }
+func HasAuthorizer(l Lookup) bool { return TrimSpace(AuthorizerClassName.In(l)) != "" }
 
 // SuperUserList returns the principals in super.users, each as type:name.
 func SuperUserList(l Lookup) []string { return splitPrincipals(SuperUsers.In(l)) }
@@ -34,7 +34,7 @@ func SuperUserList(l Lookup) []string { return splitPrincipals(SuperUsers.In(l))
 // splitPrincipals splits at semicolons, because the names in certificates contain commas.
 func splitPrincipals(list string) (principals []string) {
 	for p := range strings.SplitSeq(list, ";") {
-		if p = strings.TrimSpace(p); p != "" {
+		if p = TrimSpace(p); p != "" {
 			principals = append(principals, p)
 		}
 	}
@@ -42,7 +42,7 @@ func splitPrincipals(list string) (principals []string) {
 }
 
 func checkAuthorizerClass(_ string, _ any, text string) (shown, reason string) {
-	if class := strings.TrimSpace(text); class != "" && class != StandardAuthorizer {
+	if class := TrimSpace(text); class != "" && class != StandardAuthorizer {
 		return class, "Java classes cannot be loaded. The supported authorizer is " + StandardAuthorizer
 	}
 	return "", ""

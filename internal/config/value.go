@@ -83,7 +83,7 @@ func (k *Key) check(value string) error {
 // string or []string, or the reason why the value is invalid.
 func (t Type) parse(value string) (any, string) {
 	if t != TypePassword {
-		value = strings.TrimSpace(value)
+		value = TrimSpace(value)
 	}
 	switch t {
 	case TypeBoolean:
@@ -137,15 +137,20 @@ func (t Type) bits() int {
 	return 64
 }
 
+// TrimSpace removes the ASCII white space around a config value or a name. strings.TrimSpace also removes Unicode spaces,
+// which Java's String.trim keeps, and so would turn "admin\u00a0" into another user. Control characters are kept for the
+// same reason, although Java removes them.
+func TrimSpace(s string) string { return strings.Trim(s, " \t\n\v\f\r") }
+
 // splitList splits a comma-separated list. An empty value is an empty list.
 func splitList(value string) []string {
-	value = strings.TrimSpace(value)
+	value = TrimSpace(value)
 	if value == "" {
 		return nil
 	}
 	parts := strings.Split(value, ",")
 	for i := range parts {
-		parts[i] = strings.TrimSpace(parts[i])
+		parts[i] = TrimSpace(parts[i])
 	}
 	return parts
 }
@@ -192,7 +197,7 @@ type (
 )
 
 // In returns the effective value.
-func (k Bool) In(l Lookup) bool { return strings.EqualFold(strings.TrimSpace(k.raw(l)), "true") }
+func (k Bool) In(l Lookup) bool { return strings.EqualFold(TrimSpace(k.raw(l)), "true") }
 
 // In returns the effective value.
 func (k Int) In(l Lookup) int { return int(k.number(l)) }
@@ -215,12 +220,12 @@ func (k Millis) In(l Lookup) time.Duration {
 
 // In returns the effective value.
 func (k Double) In(l Lookup) float64 {
-	f, _ := parseDouble(strings.TrimSpace(k.raw(l)))
+	f, _ := parseDouble(TrimSpace(k.raw(l)))
 	return f
 }
 
 // In returns the effective value.
-func (k Text) In(l Lookup) string { return strings.TrimSpace(k.raw(l)) }
+func (k Text) In(l Lookup) string { return TrimSpace(k.raw(l)) }
 
 // In returns the elements of the effective value, without duplicates.
 func (k List) In(l Lookup) []string { return distinctStrings(splitList(k.raw(l))) }
@@ -239,6 +244,6 @@ func distinctStrings(list []string) []string {
 }
 
 func (k *Key) number(l Lookup) int64 {
-	n, _ := strconv.ParseInt(strings.TrimSpace(k.raw(l)), 10, 64)
+	n, _ := strconv.ParseInt(TrimSpace(k.raw(l)), 10, 64)
 	return n
 }

@@ -176,14 +176,23 @@ func (rules mappingRules) principalName(c *x509.Certificate) (string, error) {
 	return rules.apply(name)
 }
 
+// foldsToASCII holds the Kelvin sign and the long s. With the flag i, Go matches them with k and s, but Java does not.
+const foldsToASCII = "\u212a\u017f"
+
+var ignoreCaseFlag = regexp.MustCompile(`\(\?[a-zA-Z]*i`)
+
 func (rules mappingRules) apply(name string) (string, error) {
 	for _, r := range rules {
 		if r.pattern == nil {
 			return name, nil
 		}
-		if r.whole.MatchString(name) {
-			return r.replace(name), nil
+		if !r.whole.MatchString(name) {
+			continue
 		}
+		if strings.ContainsAny(name, foldsToASCII) && ignoreCaseFlag.MatchString(r.pattern.String()) {
+			return "", fmt.Errorf("%+q has a character that a case-insensitive rule would take for an ASCII letter", name)
+		}
+		return r.replace(name), nil
 	}
 	return "", fmt.Errorf("no rule in ssl.principal.mapping.rules matches %q", name)
 }
@@ -200,7 +209,8 @@ func (r *mappingRule) replace(name string) string {
 	}
 	switch r.letterCase {
 	case "L":
-		return strings.ToLower(result)
+		// Go alone would turn a capital I with a dot into a plain i, and so into another user.
+		return strings.ToLower(strings.ReplaceAll(result, "\u0130", "i\u0307"))
 	case "U":
 		return strings.ToUpper(result)
 	}

@@ -54,6 +54,21 @@ func TestMappingRulesMatchKafka(t *testing.T) {
 	}
 }
 
+func TestMappingDoesNotFoldNamesIntoASCII(t *testing.T) {
+	for _, c := range []struct{ rule, name string }{
+		{"RULE:^CN=(.*)$/$1/L", "CN=adm\u0130n"},
+		{"RULE:(?i)^cn=kafka$/admin/", "CN=\u212aafka"},
+	} {
+		rules, err := parseMappingRules(c.rule)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, _ := rules.apply(c.name); got == "admin" {
+			t.Errorf("%s maps %+q to admin", c.rule, c.name)
+		}
+	}
+}
+
 func TestInvalidMappingRules(t *testing.T) {
 	for _, text := range []string{
 		"", "default", "DEFAULTS", "RULE:a/b", "RULE:a/b/L/", "RULE:(/b/", "RULE:(?=a)a/b/", "RULE:a/$/", "RULE:a/${b}/", "DEFAULT,RUL:a/b/",

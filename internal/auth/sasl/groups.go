@@ -64,7 +64,7 @@ func (c groupsClaim) extractGroups(claims map[string]any) ([]string, error) {
 		return nil, fmt.Errorf("token's %s claim is neither a string nor an array", c.name)
 	}
 	for i := range groups {
-		groups[i] = strings.TrimSpace(groups[i])
+		groups[i] = config.TrimSpace(groups[i])
 	}
 	groups = slices.DeleteFunc(groups, func(group string) bool { return group == "" })
 	slices.Sort(groups)

@@ -9,6 +9,18 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
+func TestSubjectKeepsUnicodeSpaces(t *testing.T) {
+	p := newProvider(t)
+	send := p.start(t, config.Map{})
+	for subject, want := range map[string]string{" admin\t": "admin", "admin\u00a0": "admin\u00a0", "\u3000admin": "\u3000admin"} {
+		all := validClaims()
+		all["sub"] = subject
+		if id := send(bearer(p.sign(t, all))).Identity; id == nil || id.Principal.Name != want {
+			t.Errorf("%+q: got %+v, want %+q", subject, id, want)
+		}
+	}
+}
+
 func TestGroupsClaim(t *testing.T) {
 	var many strings.Builder
 	for i := range maxGroups + 1 {
@@ -21,6 +33,7 @@ func TestGroupsClaim(t *testing.T) {
 		{"groups", ",", `{"groups": null}`, "[]"},
 		{"groups", ",", `{"groups": ["b", "CN=a,O=x", "", "b"]}`, `["CN=a,O=x" "b"]`},
 		{"groups", ",", `{"groups": "b, a"}`, `["a" "b"]`},
+		{"groups", ",", `{"groups": ["a\u00a0", "\u2003b", "c\u0001"]}`, `["a\u00a0" "c\x01" "\u2003b"]`},
 		{"groups", "", `{"groups": "CN=a,O=x"}`, `["CN=a,O=x"]`},
 		{"scope", " ", `{"scope": "b a"}`, `["a" "b"]`},
 		{"$.realm_access.roles", ",", `{"realm_access": {"roles": ["a"]}, "roles": ["b"]}`, `["a"]`},

@@ -133,7 +133,7 @@ func (v *jwtValidator) validate(ctx context.Context, text string) (id Identity, 
 		return id, errors.New("token has an invalid signature or malformed claims")
 	}
 	subject, _ := all[v.subjectClaim].(string)
-	if subject = strings.TrimSpace(subject); subject == "" {
+	if subject = config.TrimSpace(subject); subject == "" {
 		return id, fmt.Errorf("token has no %s claim", v.subjectClaim)
 	}
 	id.Principal = userPrincipal(subject)

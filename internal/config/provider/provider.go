@@ -132,7 +132,8 @@ func Resolve(values config.Map, environ []string) (config.Map, error) {
 			return value
 		})
 		if value != values[key] {
-			resolved[key] = strings.TrimSpace(value) // as Kafka's parser does; a file often ends in a line break
+			// A file often ends in a line break. As in Kafka, a Unicode space is part of the value.
+			resolved[key] = strings.Trim(value, " \t\n\v\f\r")
 		}
 	}
 	return resolved, errors.Join(errs...)
