@@ -42,7 +42,7 @@ func (d *Dirs) Disks() []Disk {
 			i = len(disks)
 			index[device] = len(disks)
 			disks = append(disks, Disk{
-				Device: device, Total: total, Free: free, Capacity: total, NoInodes: dir.lacksInodes(),
+				Device: device, Total: total, Free: free, Capacity: total, NoInodes: dir.countInodes().isExhausted(),
 			})
 		}
 		disks[i].Dirs = append(disks[i].Dirs, dir.path)
@@ -251,8 +251,10 @@ func (d *logDir) pollSpace() {
 // measureSpace compares the free space with the reserve.
 //
 // Deleted files must not cost a write. They are removed without delay once they are larger than the headroom, and in the
-// last 5% of the disk, which includes the space in which producers are throttled. If writes outpace that, they wait. A
-// directory that is full without them stays full, so that further deletions cannot open the reserve to producers.
+// last 5% of the disk, which includes the space in which producers are throttled. If writes outpace that, they wait. They
+// are also removed without delay once half of the inodes are in use.
+//
+// A directory that is full without them stays full, so that further deletions cannot open the reserve to producers.
 func (d *logDir) measureSpace() {
 	s := &d.space
 	deleted := d.trash.bytes.Load() // first, because what is removed from now on may not count as free
@@ -265,7 +267,8 @@ func (d *logDir) measureSpace() {
 		free = min(free, limit-s.logBytes.Load())
 	}
 	reserve := d.env.opt.Reserve(total)
-	noInodes := d.lacksInodes()
+	inodes := d.countInodes()
+	noInodes := inodes.isExhausted()
 	s.copyBudget.Add(-s.unmeasured.Swap(0))
 	s.interval.Store(max(min(total/50, (free-reserve)/8), 64<<10))
 	s.headroom.Store(free - reserve)
@@ -274,15 +277,27 @@ func (d *logDir) measureSpace() {
 	exhausted := free < reserve && !s.reclaimable.Load() || noInodes
 	awaitsTrash := exhausted && deleted > 0 && !d.full.Load()
 	s.awaitsTrash.Store(awaitsTrash)
-	d.trash.setUrgent(free-reserve < max(deleted, total/20) || noInodes)
+	d.trash.setUrgent(free-reserve < max(deleted, total/20) || inodes.isHalfUsed())
 	d.setFull(exhausted && !awaitsTrash)
 }
 
-// lacksInodes reports whether fewer than 2% of the inodes, and fewer than 256, are free.
-func (d *logDir) lacksInodes() bool {
+// inodeCount describes the inodes of a file system. The zero value stands for one without a known limit.
+type inodeCount struct{ total, free int64 }
+
+func (d *logDir) countInodes() inodeCount {
 	total, free, err := d.env.fs.Inodes(d.path)
-	return err == nil && total > 0 && free >= 0 && free < min(total/50, 256)
+	if err != nil || total <= 0 || free < 0 {
+		return inodeCount{}
+	}
+	return inodeCount{total, free}
 }
+
+// isExhausted reports whether fewer than 2% of the inodes, and fewer than 256, are free.
+func (c inodeCount) isExhausted() bool { return c.free < min(c.total/50, 256) }
+
+// isHalfUsed reports whether fewer than half of the inodes are free. Logs rarely need that many, whereas empty topics can
+// use thousands between two measurements.
+func (c inodeCount) isHalfUsed() bool { return c.free < c.total/2 }
 
 func (d *logDir) setFull(full bool) {
 	if d.full.Swap(full) == full {

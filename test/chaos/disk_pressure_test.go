@@ -3,6 +3,7 @@ package chaos
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -243,5 +244,32 @@ func TestInodeExhaustion(t *testing.T) {
 		}
 		fs.free.Store(500)
 		Must(t, f.writeMB(tp0, 1))
+	})
+}
+
+// Empty topics use inodes but no space, so their removal cannot wait until space is scarce.
+func TestDeletedTopicsAreRemovedBeforeInodesRunOut(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		f := startFlood(t, 32<<20, config.Map{})
+		defer func() { f.stop() }()
+		fs := &limitedInodes{FS: f.m}
+		fs.free.Store(900)
+		f.restart(fs, config.Map{})
+		f.create("t", 1, map[string]string{})
+		Must(t, f.writeMB(tp0, 1))
+		Must(t, f.c.DeleteTopic("t"))
+		isRetained := func() bool {
+			time.Sleep(3 * time.Second)
+			entries, err := f.m.ReadDir("/data")
+			Must(t, err)
+			return strings.Contains(fmt.Sprint(entries), "-delete")
+		}
+		if !isRetained() {
+			t.Fatal("the topic had no grace period")
+		}
+		fs.free.Store(400)
+		if isRetained() {
+			t.Error("the topic still uses inodes")
+		}
 	})
 }
