@@ -26,7 +26,11 @@ func (b *Broker) Resolve(perBroker, cluster map[string]string) *Broker {
 	r := b.WithDynamic(maps.Clone(perBroker), maps.Clone(cluster))
 	for _, l := range r.dynamicLayers() {
 		for _, name := range slices.Sorted(maps.Keys(l.values)) {
-			if err := cmp.Or(checkDynamicValue(name, l.values[name]), b.checkDynamicProvider(name, l.values[name])); err != nil {
+			err := cmp.Or(checkDynamicValue(name, l.values[name]), b.checkDynamicProvider(name, l.values[name]))
+			if err == nil && l.source == SourceDynamicBroker { // a cluster-wide value may be for another broker's listener
+				err = b.CheckDynamicListener(name, l.values[name])
+			}
+			if err != nil {
 				r.ignore(l, name, err)
 			} else {
 				l.values[name] = trimPadding(name, l.values[name])
@@ -86,7 +90,7 @@ func trimPadding(name, value string) string {
 
 // checkDynamicValue validates one dynamic broker config in isolation.
 func checkDynamicValue(name, value string) error {
-	if err := cmp.Or(checkDynamicReference(name, value), CheckValue(name, value)); err != nil {
+	if err := cmp.Or(checkDynamicReference(name, value), CheckValue(name, value), checkEnforced(name, value)); err != nil {
 		return err
 	}
 	if err := checkDynamicSASL(name); err != nil {
@@ -104,6 +108,25 @@ func checkDynamicValue(name, value string) error {
 		k = &Key{Name: name, Type: k.Type, Rule: atLeast(1)}
 	}
 	return k.Check(value)
+}
+
+// CheckDynamicListener applies the startup checks that depend on b's listeners to a dynamic config. It fails if the name's
+// prefix matches no listener or SASL mechanism, or if the value requires client certificates where there is no TLS.
+func (b *Broker) CheckDynamicListener(name, value string) error {
+	if !strings.HasPrefix(name, listenerPrefix) && name != SSLClientAuth.Name {
+		return nil
+	}
+	if err := checkListenerPrefix(b.static, name); err != nil || !strings.HasSuffix(name, SSLClientAuth.Name) {
+		return err
+	}
+	values := Map{}
+	maps.Copy(values, b.static)
+	values[name] = value
+	endpoints, err := ParseEndpoints(values)
+	if err != nil {
+		return err
+	}
+	return checkClientAuthEnforced(values, endpoints)
 }
 
 // CheckBrokerChange validates a change of a broker's configuration (KIP-226). before and after are

@@ -123,24 +123,32 @@ func isUnknownListenerSecurityKey(name string) bool {
 // checkListenerPrefixes rejects a security key whose prefix names no listener or SASL mechanism. Kafka ignores such a
 // key, so a typo leaves a listener less protected than its operator expects.
 func checkListenerPrefixes(values Map) error {
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		if err := checkListenerPrefix(values, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkListenerPrefix is checkListenerPrefixes for one name, which need not be in values.
+func checkListenerPrefix(values Map, name string) error {
+	if listenerKey(name) == nil {
+		return nil
+	}
 	var listeners []string
 	for _, entry := range slices.Concat(Listeners.In(values), splitList(ListenerSecurityProtocolMap.In(values))) {
-		name, _, _ := strings.Cut(entry, ":")
-		listeners = append(listeners, strings.ToLower(strings.TrimSpace(name)))
+		listener, _, _ := strings.Cut(entry, ":")
+		listeners = append(listeners, strings.ToLower(strings.TrimSpace(listener)))
 	}
-	for _, name := range slices.Sorted(maps.Keys(values)) {
-		if listenerKey(name) == nil {
-			continue
-		}
-		listener, rest, _ := strings.Cut(strings.TrimPrefix(name, listenerPrefix), ".")
-		mechanism, key, _ := strings.Cut(rest, ".")
-		switch {
-		case !slices.Contains(listeners, listener) && (listener != "admin" || isConnectionLimit(name)):
-			return fmt.Errorf("%s: there is no listener %q; the name must be in lower case", name, listener)
-		case Brokers.Get(rest) == nil &&
-			(!slices.Contains(saslMechanisms, mechanism) || strings.HasPrefix(key, "ssl.") || isConnectionLimit(key)):
-			return fmt.Errorf("%s: %q is not a SASL mechanism in lower case, or the key does not depend on one", name, mechanism)
-		}
+	listener, rest, _ := strings.Cut(strings.TrimPrefix(name, listenerPrefix), ".")
+	mechanism, key, _ := strings.Cut(rest, ".")
+	switch {
+	case !slices.Contains(listeners, listener) && (listener != "admin" || isConnectionLimit(name)):
+		return fmt.Errorf("%s: there is no listener %q; the name must be in lower case", name, listener)
+	case Brokers.Get(rest) == nil &&
+		(!slices.Contains(saslMechanisms, mechanism) || strings.HasPrefix(key, "ssl.") || isConnectionLimit(key)):
+		return fmt.Errorf("%s: %q is not a SASL mechanism in lower case, or the key does not depend on one", name, mechanism)
 	}
 	return nil
 }

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// A key without effect usually causes a warning. The checks in this file stop startup instead if the key asks for a
-// restriction, because its author would believe that the broker is protected.
+// A key without effect usually causes a warning. The checks in this file stop startup or reject a dynamic change
+// instead if the key asks for a restriction, because its author would believe that the broker is protected.
 
 var (
 	securityTopic = regexp.MustCompile(`(^|\.)(ssl|tls|sasl|jaas|kerberos|ldap|acls?|security|authorizer|auth|` +
@@ -47,7 +47,7 @@ var javaDefaults = map[string][]string{
 // removedQuotas are the default quotas of Kafka versions before 3.0.
 var removedQuotas = []string{"quota.producer.default", "quota.consumer.default"}
 
-// checkEnforced returns an error if a static config asks for a restriction that would have no effect.
+// checkEnforced returns an error if a config asks for a restriction that would have no effect.
 func checkEnforced(name, value string) error {
 	const unprotected = "ignoring it could leave the broker unprotected"
 	base := name
@@ -71,17 +71,25 @@ func checkEnforced(name, value string) error {
 	if slices.Contains(removedQuotas, name) {
 		return fmt.Errorf("%s is set, but is not supported: remove it, and set a default quota with jocko quota set", name)
 	}
-	if IsUnknownSecurityKey(name) {
+	if IsUnknownSecurityKey(name) || IsUnknownSecurityKey(strings.ToLower(name)) {
 		return fmt.Errorf("%s is not a known key, and %s. Remove it if the broker does not need it", name, unprotected)
 	}
 	return nil
 }
 
-// findMisspelledRestriction returns the restricting key that is at most two edits from name, or "".
+// spellingVariants undoes the mistakes that change many characters of a key.
+var spellingVariants = strings.NewReplacer("_", ".", "-", ".", "policies", "policy")
+
+// findMisspelledRestriction returns the restricting key that is at most two edits from name, apart from letter case and
+// spellingVariants, or "".
 func findMisspelledRestriction(name string) (meant string) {
+	name = spellingVariants.Replace(strings.ToLower(name))
 	best := 3
 	for k := range Brokers.All() {
-		if d := editDistance(name, k.Name); d < best && isRestriction(k) {
+		if len(name) >= len(k.Name)+best || !isRestriction(k) { // a dynamic config's name can be kilobytes long
+			continue
+		}
+		if d := editDistance(name, k.Name); d < best {
 			meant = k.Name
 			best = d
 		}

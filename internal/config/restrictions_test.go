@@ -1,6 +1,8 @@
 package config
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -19,6 +21,11 @@ func TestUnenforcedRestrictionsStopStartup(t *testing.T) {
 		"max.connection.per.ip=5":                             false,
 		"max.connections.per.ip.overrides=10.0.0.0/8:0":       false,
 		"max.connections.per.ip.overrides=[::1]:0,app-1:5":    true,
+		"topic.policies=*: partitions<=1":                     false,
+		"SSL.CLIENT.AUTH=required":                            false,
+		"max_connections_per_ip=5":                            false,
+		"listener.name.nope.max.connections=5":                false,
+		"my.plugin.setting=1":                                 true,
 		"delete.topics.enable=false":                          false,
 		"listener.name.plaintext.max.connection=5":            false,
 		"listener.name.plaintext.max.connections.per.ip=5":    false,
@@ -28,11 +35,24 @@ func TestUnenforcedRestrictionsStopStartup(t *testing.T) {
 		"listener.name.plaintext.ssl.client.auth=required":    false,
 		"listener.name.admin.ssl.client.auth=required":        false,
 	} {
-		name, _, _ := strings.Cut(setting, "=")
+		name, value, _ := strings.Cut(setting, "=")
 		_, _, err := Load(Input{File: []byte("node.id=1\n" + setting), FileName: "f"})
 		if (err == nil) != starts || err != nil && !strings.Contains(err.Error(), name) {
 			t.Errorf("%s: got error %v, want starts=%v", setting, err, starts)
 		}
+		set := Map{name: value}
+		before := NewBroker(Map{"node.id": "1"})
+		err = cmp.Or(CheckBroker(set, true), CheckBrokerChange(before, before.Resolve(set, nil), SourceDynamicBroker, set))
+		if !starts && err == nil || BrokerKey(name) == nil && starts && err != nil {
+			t.Errorf("%s: as a dynamic config, got error %v", setting, err)
+		}
+	}
+}
+
+func TestSuperUsersKeepUnicodeSpaces(t *testing.T) {
+	got := SuperUserList(Map{SuperUsers.Name: " User:a\u00a0;\tUser:b\u3000 "})
+	if want := []string{"User:a\u00a0", "User:b\u3000"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

@@ -58,7 +58,7 @@ var perListener = []string{
 
 // CheckBroker validates dynamic values for one broker, or for the cluster-wide default if perBroker is false. As in
 // Kafka, unknown keys are accepted and their values are hidden. It fails with an *Error, with Request set, if a value
-// is invalid or a key cannot be set dynamically at this level.
+// is invalid, a key cannot be set dynamically at this level, or a restriction would not be enforced.
 func CheckBroker(values map[string]string, perBroker bool) error {
 	var readOnly, security, brokers []string
 	for _, name := range slices.Sorted(maps.Keys(values)) {

@@ -3,6 +3,7 @@ package controller
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -63,14 +64,35 @@ var (
 func brokerKind(img *metadata.Image, name string) *resourceKind {
 	return &resourceKind{
 		keys: config.Brokers, lists: true,
-		check: func(after map[string]string, ch *resourceChange, _ *config.Broker) error {
+		check: func(after map[string]string, ch *resourceChange, broker *config.Broker) error {
 			set := ch.set(after)
-			if err := config.CheckBroker(set, name != ""); err != nil {
+			err := config.CheckBroker(set, name != "")
+			if err == nil && name == "" { // a broker checks its own configs against its listeners
+				err = checkListenersExist(img, set, broker)
+			}
+			if err != nil {
 				return err
 			}
 			return cmp.Or(requirePolicySupport(img, set), requireConnectionLimitSupport(img, set), checkMinISR(img, after, ch))
 		},
 	}
+}
+
+// checkListenersExist rejects a cluster-wide config for a listener that neither this node nor a registered broker has.
+func checkListenersExist(img *metadata.Image, set map[string]string, own *config.Broker) error {
+	registered := make(map[string]bool)
+	for b := range img.Brokers() {
+		for _, l := range b.Listeners {
+			registered[strings.ToLower(l.Name)] = true
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(set)) {
+		listener, _, _ := strings.Cut(strings.TrimPrefix(name, "listener.name."), ".")
+		if err := own.CheckDynamicListener(name, set[name]); err != nil && !registered[listener] {
+			return &config.Error{Key: name, Text: err.Error(), Request: true}
+		}
+	}
+	return nil
 }
 
 // set returns the values that the request sets. The other values were validated when they were set.

@@ -63,6 +63,9 @@ func expectedCode(k *config.Key, value string, kafka protocol.Error) protocol.Er
 		return protocol.ErrInvalidRequest // only the static config can declare one (decision 0060)
 	case k == config.SASLEnabledMechanisms.Key, k == config.SASLJAASConfig.Key:
 		return protocol.ErrInvalidRequest // read only at startup
+	case k == config.SSLClientAuth.Key && value == "required",
+		(k.Name == "ssl.provider" || k.Name == "ssl.trustmanager.algorithm") && value == "x":
+		return protocol.ErrInvalidRequest // a restriction that would not be enforced (decision 0059)
 	case k.Type == config.TypeClass && value == k.Default && k.Null && kafka != 0,
 		k.Name == "metric.reporters" && value != ",":
 		return 0 // no class is loaded
@@ -121,6 +124,9 @@ func TestDynamicConfigIsValidatedAcrossLayers(t *testing.T) {
 		{"cluster", "log.cleaner.dedupe.buffer.size", false},
 		{"cluster", "log.cleaner.threads=134217728", false}, // masked on this broker only
 		{"broker", "listener.name.plaintext.max.connections=-1", false},
+		{"broker", "listener.name.nope.max.connections=1", false},
+		{"cluster", "listener.name.nope.max.connections=1", false},
+		{"broker", "ssl.client.auth=required", false},
 		{"broker", "log.local.retention.bytes=11", true},
 		{"cluster", "log.retention.bytes=10", false},
 	} {
