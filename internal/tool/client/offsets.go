@@ -52,7 +52,7 @@ func LookupTopic(ctx context.Context, adm Client, topic string,
 }
 
 // ListOffsets returns each partition's offset for a timestamp, which may be a special one. The results are sorted by
-// partition and carry per-partition errors. It fails only if the request does.
+// partition and carry per-partition errors. It fails only if a request does, and then names the partitions of that one.
 func ListOffsets(ctx context.Context, client *kgo.Client, topic string, partitions []int32,
 	timestamp int64, isolation int8,
 ) ([]PartitionOffset, error) {
@@ -66,19 +66,22 @@ func ListOffsets(ctx context.Context, client *kgo.Client, topic string, partitio
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.IsolationLevel = isolation
 	req.Topics = append(req.Topics, t)
-	resp, err := req.RequestWith(ctx, client)
-	if err != nil {
-		return nil, err
+	var responses []kmsg.ListOffsetsResponseTopic
+	for _, shard := range client.RequestSharded(ctx, req) {
+		if shard.Err != nil {
+			return nil, fmt.Errorf("%s: %w", describeShard(topic, shard), shard.Err)
+		}
+		responses = append(responses, shard.Resp.(*kmsg.ListOffsetsResponse).Topics...)
 	}
 	var list []PartitionOffset
-	for _, t := range resp.Topics {
+	for _, t := range responses {
 		for _, p := range t.Partitions {
 			o := PartitionOffset{
 				Topic: t.Topic, Partition: p.Partition, Offset: p.Offset,
 				Timestamp: p.Timestamp, LeaderEpoch: p.LeaderEpoch,
 			}
 			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-				o.Error = err.Error()
+				o.Error, o.err = err.Error(), err
 			}
 			list = append(list, o)
 		}
@@ -89,14 +92,28 @@ func ListOffsets(ctx context.Context, client *kgo.Client, topic string, partitio
 	return list, nil
 }
 
+// describeShard names the partitions of topic in a part of a ListOffsets request, such as "orders-3 and 2 more".
+func describeShard(topic string, shard kgo.ResponseShard) string {
+	req, ok := shard.Req.(*kmsg.ListOffsetsRequest)
+	if !ok || len(req.Topics) == 0 || len(req.Topics[0].Partitions) == 0 {
+		return "topic " + topic
+	}
+	partitions := req.Topics[0].Partitions
+	name := PartitionName(topic, partitions[0].Partition)
+	if len(partitions) > 1 {
+		return fmt.Sprintf("%s and %d more", name, len(partitions)-1)
+	}
+	return name
+}
+
 // OffsetsByPartition returns the offsets by partition, and the joined per-partition errors.
 func OffsetsByPartition(listed []PartitionOffset) (map[int32]int64, error) {
 	found := make(map[int32]int64, len(listed))
 	var errs []error
 	for _, o := range listed {
 		found[o.Partition] = o.Offset
-		if o.Error != "" {
-			errs = append(errs, fmt.Errorf("%s: %s", PartitionName(o.Topic, o.Partition), o.Error))
+		if o.err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", PartitionName(o.Topic, o.Partition), o.err))
 		}
 	}
 	return found, errors.Join(errs...)
@@ -116,4 +133,6 @@ type PartitionOffset struct {
 	Timestamp   int64  `json:"timestamp"`
 	LeaderEpoch int32  `json:"leader_epoch"`
 	Error       string `json:"error,omitempty"`
+
+	err error // the cause of Error
 }

@@ -55,6 +55,19 @@ type ConsumeOptions struct {
 	// OnNoResponse, if not nil, is called when no broker has responded for client.NoResponseDelay. It is not called
 	// again until a broker has responded.
 	OnNoResponse func()
+	// OnWait, if not nil, is called when a member without an end starts to wait for a partition or for its coordinator. It
+	// is not called concurrently.
+	OnWait func(cause error)
+}
+
+// waitsIndefinitely reports whether the consumer outlasts every outage. Such a consumer is a service, like Kafka's: if it
+// left its group, another member would get the offline partition and leave too.
+func (o *ConsumeOptions) waitsIndefinitely() bool { return o.Group != nil && !o.End.isBounded() }
+
+func (o *ConsumeOptions) notifyWait(cause error) {
+	if o.OnWait != nil {
+		o.OnWait(cause)
+	}
 }
 
 // Consumer reads a range of each partition with kgo, either directly or as a member of a group.
@@ -108,15 +121,15 @@ func (c *Consumer) Close() {
 }
 
 // resolve looks up what to consume, and returns the options that make kgo do so.
-func (c *Consumer) resolve(ctx context.Context) ([]kgo.Opt, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.opt.Timeout)
+func (c *Consumer) resolve(parent context.Context) ([]kgo.Opt, error) {
+	ctx, cancel := context.WithTimeout(parent, c.opt.Timeout)
 	defer cancel()
 	topics, err := c.opt.Topics.find(ctx, client.Wrap(c.lookup), c.opt.Partitions)
 	if err != nil {
 		return nil, err
 	}
 	if c.opt.Group != nil {
-		return c.prepareMember(ctx, topics)
+		return c.prepareMember(parent, topics)
 	}
 	offsets := map[string]map[int32]kgo.Offset{}
 	for _, t := range topics {
@@ -162,7 +175,8 @@ func (c *Consumer) fetchOptions() []kgo.Opt {
 // A member commits and leaves its group before Run returns, even after an error.
 //
 // Run fails with sink's error, for a corrupt batch, with kerr.OffsetOutOfRange if its position was deleted or
-// truncated, with any other Kafka error that is not retriable, and when a partition has failed for 30 seconds.
+// truncated, with any other Kafka error that is not retriable, and when a partition has failed for 30 seconds. A member
+// without an end instead waits for the partition, unless its topic was deleted.
 func (c *Consumer) Run(ctx context.Context, sink Sink) error {
 	err := c.consume(ctx, sink)
 	interrupted := errors.Is(err, context.Canceled) && ctx.Err() != nil
@@ -295,7 +309,7 @@ func (c *Consumer) checkErrors(ctx context.Context, fetches kgo.Fetches) error {
 		var loss *kgo.ErrDataLoss
 		switch {
 		case errors.As(e.Err, &session):
-			if err := c.member.checkSessionError(session); err != nil {
+			if err := c.member.checkSessionError(session, &c.opt); err != nil {
 				return err
 			}
 		case errors.Is(e.Err, context.DeadlineExceeded), errors.Is(e.Err, context.Canceled):
@@ -316,6 +330,8 @@ func (c *Consumer) checkErrors(ctx context.Context, fetches kgo.Fetches) error {
 		case errors.As(e.Err, &loss):
 			return fmt.Errorf("%s was truncated to offset %d after it was read up to %d: %w",
 				p, loss.ResetTo, loss.ConsumedTo, kerr.OffsetOutOfRange)
+		case p.isUnresolved():
+			return fmt.Errorf("%s: %w", p, e.Err)
 		default:
 			// A probe of the same offset fails with more detail.
 			return cmp.Or(c.prober.probe(ctx, []*position{p}), fmt.Errorf("%s: %w", p, e.Err))
@@ -332,7 +348,7 @@ func (c *Consumer) probeIfNeeded(ctx context.Context, idle bool) error {
 	if !faulted && !mayHaveEnded {
 		return nil
 	}
-	return c.prober.probe(ctx, c.pendingPositions())
+	return c.prober.probe(ctx, slices.DeleteFunc(c.pendingPositions(), (*position).isUnresolved))
 }
 
 // sleep waits for d, or until ctx is done.

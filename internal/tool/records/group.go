@@ -47,14 +47,17 @@ func (c *Consumer) prepareMember(ctx context.Context, topics []readTopic) ([]kgo
 		lastCommit: time.Now(), endPoll: func() {},
 	}
 	c.member = m
-	if err := m.ResolveProtocol(ctx, c.lookup); err != nil {
+	lookupCtx, cancel := context.WithTimeout(ctx, c.opt.Timeout)
+	defer cancel()
+	if err := m.ResolveProtocol(lookupCtx, c.lookup); err != nil {
 		return nil, err
 	}
 	for _, t := range topics {
 		m.topics[t.name] = &t.topicRef
 	}
 	if c.opt.End.isBounded() {
-		if err := c.resolveRanges(ctx, topics); err != nil {
+		err := c.retryLookup(ctx, func(ctx context.Context) error { return c.resolveRanges(ctx, topics) })
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -72,6 +75,24 @@ func (c *Consumer) prepareMember(ctx context.Context, topics []readTopic) ([]kgo
 	}
 	// Offer the same assignors in the same order as Kafka's consumer, so that both can share a group.
 	return append(opts, kgo.Balancers(kgo.RangeBalancer(), kgo.CooperativeStickyBalancer())), nil
+}
+
+// retryLookup repeats a lookup of offsets for as long as fetches may fail, because a partition may be electing a leader. Each
+// attempt has the timeout of a request.
+func (c *Consumer) retryLookup(ctx context.Context, lookup func(context.Context) error) error {
+	began := time.Now()
+	for {
+		attempt, cancel := context.WithTimeout(ctx, c.opt.Timeout)
+		err := lookup(attempt)
+		cancel()
+		switch {
+		case err == nil || ctx.Err() != nil || !isRetriable(err):
+			return err
+		case time.Since(began) > fetchRetryTimeout:
+			return fmt.Errorf("gave up after %v: %w", fetchRetryTimeout, err)
+		}
+		sleep(ctx, retryBackoff)
+	}
 }
 
 func (c *Consumer) resolveRanges(ctx context.Context, topics []readTopic) error {
@@ -109,7 +130,7 @@ func (c *Consumer) onAssigned(_ context.Context, _ *kgo.Client, added map[string
 func (c *Consumer) onOffsetsFetched(ctx context.Context,
 	offsets map[string]map[int32]kgo.Offset,
 ) (map[string]map[int32]kgo.Offset, error) {
-	positions, err := c.findStartPositions(ctx, offsets)
+	positions, unavailable, err := c.findStartPositions(ctx, offsets)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
@@ -117,40 +138,109 @@ func (c *Consumer) onOffsetsFetched(ctx context.Context,
 	defer c.mu.Unlock()
 	defer c.member.endPoll()
 	c.member.failure = cmp.Or(c.member.failure, err)
+	if unavailable != nil {
+		c.opt.notifyWait(unavailable)
+	}
 	for _, p := range positions {
 		c.positions[p.id()] = p
 		delete(c.member.starting, p.id())
-		offsets[p.topic.name][p.partition] = kgo.NewOffset().At(p.offset)
+		offsets[p.topic.name][p.partition] = c.firstFetchOffset(p)
 	}
 	return offsets, err
 }
 
+// firstFetchOffset returns where kgo starts to fetch a partition. kgo resolves an unresolved position when the partition is
+// back, and the first record then sets p's offset.
+func (c *Consumer) firstFetchOffset(p *position) kgo.Offset {
+	switch {
+	case !p.isUnresolved():
+		return kgo.NewOffset().At(p.offset)
+	case c.opt.Start.At == client.AtEarliest:
+		return kgo.NewOffset().AtStart()
+	case c.opt.Start.At == client.AtLatest:
+		return kgo.NewOffset().AtEnd()
+	}
+	return kgo.NewOffset().AfterMilli(c.opt.Start.At)
+}
+
+// findStartPositions returns a position for each partition of committed.
+//
+// If the consumer waits indefinitely, an unavailable partition delays no other. Its position is its committed offset,
+// unchecked, or is unresolved if it has none. unavailable then joins the causes.
 func (c *Consumer) findStartPositions(ctx context.Context,
 	committed map[string]map[int32]kgo.Offset,
-) (positions []*position, err error) {
-	ctx, cancel := context.WithTimeout(ctx, c.opt.Timeout)
-	defer cancel()
+) (positions []*position, unavailable, err error) {
 	for topic, offsets := range committed {
-		l := c.newLister(topic, slices.Collect(maps.Keys(offsets)))
-		starts, ends, err := l.bounds(ctx)
-		if err != nil {
-			return nil, err
-		}
-		resets, err := l.at(ctx, c.opt.Start.At)
-		if err != nil {
-			return nil, err
-		}
+		var ofTopic []*position
 		for id, offset := range offsets {
 			p := &position{topic: c.member.topics[topic], partition: id, end: -1}
 			p.committed = max(offset.EpochOffset().Offset, -1)
-			p.offset = startOffset(p.committed, starts[id], ends[id], resets[id])
+			p.offset = p.committed
 			if c.member.ranges != nil {
 				p.end = c.member.ranges[p.id()].To // 0 for a partition that was added after startup
 			}
-			positions = append(positions, p)
+			ofTopic = append(ofTopic, p)
+		}
+		positions = append(positions, ofTopic...)
+		if c.opt.waitsIndefinitely() {
+			unavailable = errors.Join(unavailable, c.resolveAvailable(ctx, topic, ofTopic))
+			continue
+		}
+		err := c.retryLookup(ctx, func(ctx context.Context) error { return c.resolveStarts(ctx, topic, ofTopic) })
+		if err != nil {
+			return nil, nil, err
 		}
 	}
-	return positions, nil
+	return positions, unavailable, nil
+}
+
+// resolveAvailable is like resolveStarts for the partitions that have a leader. It returns why the others are unchanged.
+func (c *Consumer) resolveAvailable(ctx context.Context, topic string, positions []*position) error {
+	ctx, cancel := context.WithTimeout(ctx, c.opt.Timeout)
+	defer cancel()
+	meta, err := requestTopic(ctx, c.lookup, topic, false)
+	if err != nil {
+		return err
+	}
+	hasLeader := make(map[int32]bool, len(meta.Partitions))
+	for _, p := range meta.Partitions {
+		hasLeader[p.Partition] = p.Leader >= 0
+	}
+	var online []*position
+	var errs []error
+	for _, p := range positions {
+		if hasLeader[p.partition] {
+			online = append(online, p)
+		} else {
+			errs = append(errs, fmt.Errorf("%s: %w", p, kerr.LeaderNotAvailable))
+		}
+	}
+	return errors.Join(append(errs, c.resolveStarts(ctx, topic, online))...)
+}
+
+// resolveStarts sets the offsets of positions in one topic from their committed offsets and the bounds of their logs. It
+// changes none if it fails.
+func (c *Consumer) resolveStarts(ctx context.Context, topic string, positions []*position) error {
+	if len(positions) == 0 {
+		return nil
+	}
+	var partitions []int32
+	for _, p := range positions {
+		partitions = append(partitions, p.partition)
+	}
+	l := c.newLister(topic, partitions)
+	starts, ends, err := l.bounds(ctx)
+	if err != nil {
+		return err
+	}
+	resets, err := l.at(ctx, c.opt.Start.At)
+	if err != nil {
+		return err
+	}
+	for _, p := range positions {
+		p.offset = startOffset(p.committed, starts[p.partition], ends[p.partition], resets[p.partition])
+	}
+	return nil
 }
 
 // startOffset returns the committed offset if it is within the log, and otherwise the reset offset. An argument of
@@ -328,7 +418,7 @@ func (m *member) leave(ctx context.Context, wire *kgo.Client) error {
 }
 
 // checkSessionError returns an error if kgo cannot recover from a failure of the membership by rejoining.
-func (m *member) checkSessionError(e *kgo.ErrGroupSession) error {
+func (m *member) checkSessionError(e *kgo.ErrGroupSession, o *ConsumeOptions) error {
 	var code *kerr.Error
 	failingFor := time.Since(m.failingSince)
 	switch {
@@ -338,6 +428,9 @@ func (m *member) checkSessionError(e *kgo.ErrGroupSession) error {
 		return fmt.Errorf("group %s: %w", m.ID, e.Err)
 	case failingFor > 2*fetchRetryTimeout: // The previous series of errors has ended.
 		m.failingSince = time.Now()
+	case failingFor > fetchRetryTimeout && o.waitsIndefinitely():
+		m.failingSince = time.Now()
+		o.notifyWait(fmt.Errorf("group %s: %w", m.ID, e.Err))
 	case failingFor > fetchRetryTimeout:
 		return fmt.Errorf("group %s: gave up after %v: %w", m.ID, fetchRetryTimeout, e.Err)
 	}

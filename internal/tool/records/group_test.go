@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -14,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/jockotest"
 )
 
 func TestStartOffset(t *testing.T) {
@@ -191,4 +193,60 @@ func TestMemberSurvivesCoordinatorRestart(t *testing.T) {
 			t.Errorf("got %v and committed offset %d, want 3", err, sumCommitted(t, connect))
 		}
 	})
+}
+
+// TestMemberWaitsForOfflinePartition checks that a member reads its other partitions meanwhile, and the offline one when it
+// is back, whether that went offline before or after it was assigned.
+func TestMemberWaitsForOfflinePartition(t *testing.T) {
+	for name, offlineFirst := range map[string]bool{"before joining": true, "after joining": false} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { testMemberWaits(t, offlineFirst) })
+		})
+	}
+}
+
+func testMemberWaits(t *testing.T, offlineFirst bool) {
+	cluster := jockotest.StartCluster(t, 3, jockotest.Config("offsets.topic.num.partitions", "1"))
+	cluster.CreateTopic("t", 3, jockotest.ReplicationFactor(1))
+	connect := newConnect(cluster.Brokers[0].Addr(), kgo.Dialer(cluster.Dial))
+	fillTopic(t, connect, "t", 3) // one record in each partition
+	if offlineFirst {
+		cluster.Brokers[2].Stop()
+	}
+	var read, waits atomic.Int32
+	o := newConsumeOptions()
+	o.Group = &client.GroupOptions{ID: "g", Protocol: client.GroupConsumer}
+	o.End = End{}
+	o.MaxWait = 5 * time.Second
+	o.OnWait = func(error) { waits.Add(1) }
+	sink := &testSink{onWrite: func(*Record) error {
+		if read.Add(1) == 6 {
+			return ErrStop
+		}
+		return nil
+	}}
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	done := make(chan error, 1)
+	go func() { done <- runConsumer(ctx, connect, o, sink) }()
+	wantRead := int32(2)
+	if !offlineFirst {
+		time.Sleep(5 * time.Second)
+		cluster.Brokers[2].Stop()
+		wantRead = 3
+	}
+
+	time.Sleep(fetchRetryTimeout + 10*time.Second)
+	if len(done) > 0 {
+		t.Fatalf("the member ended: %v", <-done)
+	}
+	if read.Load() != wantRead || waits.Load() != 1 {
+		t.Errorf("read %d records and reported %d waits, want %d and 1", read.Load(), waits.Load(), wantRead)
+	}
+	cluster.Brokers[2].Start()
+	fillTopic(t, connect, "t", 3)
+	err := <-done
+	if got := sumCommitted(t, connect); err != nil || got != 6 {
+		t.Errorf("read %v and committed %d records, %v", sink.flushed, got, err)
+	}
 }

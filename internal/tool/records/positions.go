@@ -36,12 +36,15 @@ type topicRef struct {
 type position struct {
 	topic     *topicRef
 	partition int32
-	offset    int64 // of the next record to read
+	offset    int64 // of the next record to read; -1 if unresolved
 	end       int64 // stop offset; -1 if unbounded
 	committed int64 // last offset committed to the group; -1 if none; unused without a group
 }
 
 func (p *position) done() bool { return p.end >= 0 && p.offset >= p.end }
+
+// isUnresolved reports whether the offset is not known yet, because the partition was offline when it was assigned.
+func (p *position) isUnresolved() bool { return p.offset < 0 }
 
 func (p *position) id() protocol.TopicPartition {
 	return protocol.TopicPartition{Topic: p.topic.name, Partition: p.partition}

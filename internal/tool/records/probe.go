@@ -8,7 +8,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 // probePartitionMaxBytes is small, because a probe needs only the first record.
@@ -21,20 +24,27 @@ type prober struct {
 	decoder      decoder
 	retryTimeout time.Duration
 	failingSince time.Time // of the first failed probe since the last success; zero if there is none
+
+	onWait   func(cause error) // nil unless the prober waits indefinitely
+	notified bool              // onWait was called since the last success
 }
 
 func newProber(wire *kgo.Client, o ConsumeOptions) prober {
 	f := newFetcher(wire, o.Committed, o.Timeout)
 	f.partitionMaxBytes = probePartitionMaxBytes
 	f.onNoResponse = o.OnNoResponse
-	return prober{
+	pr := prober{
 		fetcher: f, retryTimeout: fetchRetryTimeout,
 		decoder: decoder{committed: o.Committed, decompressor: kgo.DefaultDecompressor()},
 	}
+	if o.waitsIndefinitely() {
+		pr.onWait = o.notifyWait
+	}
+	return pr
 }
 
 // probe fetches once at each position, and advances those that have an end to their next record. It returns a
-// retriable error only if probes have failed for retryTimeout.
+// retriable error only if probes have failed for retryTimeout, and the prober does not wait indefinitely.
 func (pr *prober) probe(ctx context.Context, positions []*position) error {
 	for len(positions) > 0 {
 		fetched, err := pr.fetcher.peek(ctx, positions)
@@ -56,6 +66,7 @@ func (pr *prober) probe(ctx context.Context, positions []*position) error {
 		positions = pending(positions)
 	}
 	pr.failingSince = time.Time{}
+	pr.notified = false
 	return nil
 }
 
@@ -68,6 +79,11 @@ func (pr *prober) checkFailure(ctx context.Context, err error) error {
 		return err
 	case pr.failingSince.IsZero():
 		pr.failingSince = time.Now()
+	case pr.onWait != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) && !errors.Is(err, kerr.UnknownTopicID):
+		if !pr.notified && time.Since(pr.failingSince) > client.NoResponseDelay {
+			pr.notified = true
+			pr.onWait(err)
+		}
 	case time.Since(pr.failingSince) > pr.retryTimeout:
 		return fmt.Errorf("gave up after %v: %w", pr.retryTimeout, err)
 	}
