@@ -23,6 +23,7 @@ func newACLCreate() *cobra.Command {
 	var conn connection
 	var format outputFormat
 	var c aclCreate
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use:     "create",
 		Aliases: []string{"add"},
@@ -42,6 +43,12 @@ transactional IDs. --consumer grants READ and DESCRIBE on the topics, and READ o
 				return err
 			}
 			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+				if dryRun {
+					if err := client.CheckCreateACLs(ctx, adm, acls); err != nil {
+						return err
+					}
+					return printResult(cmd.OutOrStdout(), format, aclEntries(acls), printACLs)
+				}
 				created, err := client.CreateACLs(ctx, adm, acls)
 				if created == nil {
 					return err
@@ -57,6 +64,7 @@ transactional IDs. --consumer grants READ and DESCRIBE on the topics, and READ o
 	f.BoolVar(&c.prefixed, "prefixed", false, "match all resources whose names begin with the given ones")
 	f.BoolVar(&c.producer, "producer", false, "add the operations that a producer needs")
 	f.BoolVar(&c.consumer, "consumer", false, "add the operations that a consumer needs")
+	addDryRunFlag(cmd, &dryRun)
 	c.addFlags(cmd)
 	conn.addFlags(cmd)
 	format.addFlag(cmd)

@@ -111,7 +111,7 @@ func newACLDelete() *cobra.Command {
 			}
 			action := client.DeleteACLs
 			if dryRun {
-				action = client.DescribeACLs
+				action = client.PlanACLDeletions
 			}
 			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
 				acls, err := action(ctx, adm, filters...)
@@ -124,7 +124,7 @@ func newACLDelete() *cobra.Command {
 	}
 	filter.addFlags(cmd, "any")
 	cmd.Flags().BoolVar(&all, "all", false, "allow a filter without a principal or resource")
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only print the ACLs that would be deleted")
+	addDryRunFlag(cmd, &dryRun)
 	conn.addFlags(cmd)
 	format.addFlag(cmd)
 	return cmd

@@ -67,7 +67,7 @@ type backupResult struct {
 	Node    int32     `json:"node"`
 	Created time.Time `json:"created"`
 	Size    int64     `json:"size"`   // bytes
-	Result  string    `json:"result"` // prepared, created, verified, restorable or restored
+	Result  string    `json:"result"` // planned, prepared, created, verified, restorable or restored
 }
 
 func printBackups(cmd *cobra.Command, format outputFormat, dirs []string, set []*backup.Manifest, result string) error {
@@ -85,7 +85,7 @@ func printBackups(cmd *cobra.Command, format outputFormat, dirs []string, set []
 func newBackupCreate() *cobra.Command {
 	var node nodeFlags
 	var format outputFormat
-	var prepare bool
+	var prepare, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "create BACKUP",
 		Short: "Copy a stopped node's data to a new directory",
@@ -105,6 +105,13 @@ run then copies only the files that have changed. An interrupted run resumes in 
 			if err != nil {
 				return err
 			}
+			if dryRun {
+				m, err := backup.Plan(layout, args[0], !prepare)
+				if err != nil {
+					return err
+				}
+				return printBackups(cmd, format, args, []*backup.Manifest{m}, client.ResultPlanned)
+			}
 			create, result := backup.Create, "created"
 			if prepare {
 				create, result = backup.Prepare, "prepared"
@@ -120,6 +127,7 @@ run then copies only the files that have changed. An interrupted run resumes in 
 		},
 	}
 	cmd.Flags().BoolVar(&prepare, "prepare", false, "copy a running node's files in advance; the result cannot be restored yet")
+	addDryRunFlag(cmd, &dryRun)
 	node.add(cmd)
 	format.addFlag(cmd)
 	return cmd
@@ -207,7 +215,7 @@ restored node: start it with empty directories instead.
 			return printBackups(cmd, format, args, []*backup.Manifest{m}, result)
 		},
 	}
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "check the manifest and the directories without copying anything")
+	addDryRunFlag(cmd, &dryRun)
 	node.add(cmd)
 	format.addFlag(cmd)
 	return cmd

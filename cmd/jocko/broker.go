@@ -13,7 +13,8 @@ import (
 )
 
 func newBroker() *cobra.Command {
-	return commandGroup("broker", "Take brokers out of service", newBrokerDecommission(), newBrokerMaintenance(), newBrokerSafeToStop())
+	return commandGroup("broker", "List brokers and take them out of service",
+		newBrokerList(), newBrokerDecommission(), newBrokerMaintenance(), newBrokerSafeToStop())
 }
 
 func newBrokerDecommission() *cobra.Command {

@@ -42,7 +42,8 @@ See the cluster operations guide for the steps before and after recovery.`,
 			return r.print(cmd.OutOrStdout())
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "perform the recovery (default is a dry run)")
+	cmd.Flags().BoolVar(&force, "force", false, "perform the recovery")
+	addDefaultDryRunFlag(cmd, "force")
 	format.addFlag(cmd)
 	return cmd
 }

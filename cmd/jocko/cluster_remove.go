@@ -13,7 +13,7 @@ import (
 func newClusterRemove() *cobra.Command {
 	var conn connection
 	var format outputFormat
-	var force bool
+	var force, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "remove NODE",
 		Short: "Permanently remove a node from the cluster",
@@ -31,6 +31,9 @@ under-replicated, and loses any records that exist only on this node.`,
 				return &usageError{err}
 			}
 			remove := func(ctx context.Context, adm client.Client) (*client.NodeRemoval, error) {
+				if dryRun {
+					return client.PlanNodeRemoval(ctx, adm, id, force)
+				}
 				return client.RemoveNode(ctx, adm, id, force)
 			}
 			return query(cmd, &conn, format, remove, func(out io.Writer, done *client.NodeRemoval) error {
@@ -38,12 +41,13 @@ under-replicated, and loses any records that exist only on this node.`,
 					fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s left under-replicated, %d without a complete copy\n",
 						client.Plural(int64(done.UnderReplicated), "partition"), done.Lost)
 				}
-				_, err := fmt.Fprintf(out, "node %d removed\n", done.Node)
+				_, err := fmt.Fprintf(out, "node %d %s\n", done.Node, describeResult(done.Result, "removed"))
 				return err
 			})
 		},
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "remove the node even if partitions have replicas on it")
+	addDryRunFlag(cmd, &dryRun)
 	conn.addFlags(cmd)
 	format.addFlag(cmd)
 	return cmd

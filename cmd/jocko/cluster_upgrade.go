@@ -46,7 +46,7 @@ Afterwards, the previous version can no longer start. --feature raises only the 
 		},
 	}
 	cmd.Flags().StringArrayVar(&features, "feature", nil, "feature to raise, as `name=level`; may be repeated")
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "validate and show the changes without applying them")
+	addDryRunFlag(cmd, &dryRun)
 	conn.addFlags(cmd)
 	format.addFlag(cmd)
 	return cmd

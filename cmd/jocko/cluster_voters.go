@@ -16,6 +16,7 @@ func newClusterVoters() *cobra.Command {
 	var conn connection
 	var format outputFormat
 	var add, remove nodeID
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "voters",
 		Short: "Show or change the voters of the metadata quorum",
@@ -29,22 +30,32 @@ voter until --add promotes it again. The promotion may be deferred until another
 		Args: maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !add.isSet && !remove.isSet {
+				if dryRun {
+					return usagef("--dry-run requires --add or --remove")
+				}
 				return query(cmd, &conn, format, client.DescribeVoters, printVoters)
 			}
+			node, participle := add.id, "added"
+			apply, plan := client.AddVoter, client.PlanAddVoter
+			if remove.isSet {
+				node, participle = remove.id, "removed"
+				apply, plan = client.RemoveVoter, client.PlanRemoveVoter
+			}
 			change := func(ctx context.Context, adm client.Client) (*client.VoteChange, error) {
-				if remove.isSet {
-					return client.RemoveVoter(ctx, adm, remove.id)
+				if dryRun {
+					return plan(ctx, adm, node)
 				}
-				return client.AddVoter(ctx, adm, add.id)
+				return apply(ctx, adm, node)
 			}
 			return query(cmd, &conn, format, change, func(out io.Writer, done *client.VoteChange) error {
-				_, err := fmt.Fprintf(out, "vote of node %d %s\n", done.Node, done.Result)
+				_, err := fmt.Fprintf(out, "vote of node %d %s\n", done.Node, describeResult(done.Result, participle))
 				return err
 			})
 		},
 	}
 	cmd.Flags().Var(&add, "add", "promote node `N` to voter")
 	cmd.Flags().Var(&remove, "remove", "demote node `N` to observer")
+	addDryRunFlag(cmd, &dryRun)
 	conn.addFlags(cmd)
 	conn.addWatchFlags(cmd)
 	format.addFlag(cmd)

@@ -18,7 +18,7 @@ import (
 func newConfig() *cobra.Command {
 	cmd := commandGroup("config",
 		"Describe and change the configs of topics, brokers, groups and client metrics",
-		newConfigDescribe(), newConfigSet(), newConfigUnset())
+		newConfigDescribe(), newConfigGet(), newConfigSet(), newConfigUnset())
 	cmd.Long = cmd.Short + `.
 
 TYPE NAME selects the resource: topic NAME, broker ID, broker-logger ID, group NAME or
@@ -105,20 +105,20 @@ func changeConfigs(
 	format outputFormat,
 	r client.ConfigResource,
 	changes []client.ConfigChange,
-	validate bool,
+	dryRun bool,
 ) error {
 	alter := func(ctx context.Context, adm client.Client) (configResult, error) {
-		failed, err := client.AlterConfigs(ctx, adm, []client.ConfigResource{r}, changes, validate)
+		failed, err := client.AlterConfigs(ctx, adm, []client.ConfigResource{r}, changes, dryRun)
 		if err != nil {
 			return configResult{}, err
 		}
 		for _, err := range failed {
 			return configResult{}, fmt.Errorf("%s: %w", r, err)
 		}
-		return newConfigResult(r, changes, validate), nil
+		return newConfigResult(r, changes, dryRun), nil
 	}
 	return query(cmd, conn, format, alter, func(out io.Writer, result configResult) error {
-		_, err := fmt.Fprintf(out, "%s %s\n", r, result.Result)
+		_, err := fmt.Fprintf(out, "%s %s\n", r, describeResult(result.Result, "altered"))
 		return err
 	})
 }
@@ -137,10 +137,10 @@ type configOperation struct {
 	Value string `json:"value,omitempty"`
 }
 
-func newConfigResult(r client.ConfigResource, changes []client.ConfigChange, validate bool) configResult {
+func newConfigResult(r client.ConfigResource, changes []client.ConfigChange, dryRun bool) configResult {
 	result := configResult{Type: r.TypeName(), Name: r.Name, Result: "altered"}
-	if validate {
-		result.Result = "valid"
+	if dryRun {
+		result.Result = resultValid
 	}
 	for _, c := range changes {
 		value := redact.Text(c.Value)

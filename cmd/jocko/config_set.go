@@ -14,7 +14,7 @@ func newConfigSet() *cobra.Command {
 	var conn connection
 	var format outputFormat
 	var appends, removes []string
-	var validate bool
+	var dryRun bool
 	var force force
 	cmd := &cobra.Command{
 		Use:   "set TYPE [NAME] KEY=VALUE...",
@@ -43,13 +43,14 @@ Sizes and durations may have a unit, such as 64MB or 7d. MB is 1,000,000 bytes a
 			if changes == nil {
 				return usagef("missing KEY=VALUE")
 			}
-			return changeConfigs(cmd, &conn, format, r, changes, validate)
+			return changeConfigs(cmd, &conn, format, r, changes, dryRun)
 		},
 	}
 	f := cmd.Flags()
 	f.StringArrayVar(&appends, "append", nil, "append `key=value` to a list config; may be repeated")
 	f.StringArrayVar(&removes, "remove", nil, "remove `key=value` from a list config; may be repeated")
-	f.BoolVar(&validate, "validate-only", false, "validate the request without applying it")
+	addDryRunFlag(cmd, &dryRun)
+	addFlagAliases(cmd, dryRunFlag, "validate-only")
 	force.addFlag(cmd)
 	conn.addFlags(cmd)
 	format.addFlag(cmd)

@@ -10,7 +10,7 @@ import (
 func newConfigUnset() *cobra.Command {
 	var conn connection
 	var format outputFormat
-	var validate bool
+	var dryRun bool
 	var force force
 	cmd := &cobra.Command{
 		Use:               "unset TYPE [NAME] KEY...",
@@ -36,10 +36,11 @@ func newConfigUnset() *cobra.Command {
 					Key: key,
 				})
 			}
-			return changeConfigs(cmd, &conn, format, r, changes, validate)
+			return changeConfigs(cmd, &conn, format, r, changes, dryRun)
 		},
 	}
-	cmd.Flags().BoolVar(&validate, "validate-only", false, "validate the request without applying it")
+	addDryRunFlag(cmd, &dryRun)
+	addFlagAliases(cmd, dryRunFlag, "validate-only")
 	force.addFlag(cmd)
 	conn.addFlags(cmd)
 	format.addFlag(cmd)

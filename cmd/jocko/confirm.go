@@ -16,9 +16,8 @@ import (
 type consent struct{ dryRun, yes bool }
 
 func (c *consent) addFlags(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&c.dryRun, "dry-run", false, "show what would be done without changing anything")
+	addDryRunFlag(cmd, &c.dryRun)
 	cmd.Flags().BoolVarP(&c.yes, "yes", "y", false, "do not prompt for confirmation")
-	cmd.MarkFlagsMutuallyExclusive("dry-run", "yes")
 }
 
 // require returns nil if --yes is set or the user confirms the prompt on a terminal.

@@ -189,11 +189,12 @@ var hints = map[*kerr.Error]string{
 	kerr.InvalidPartitions: "The partition count must be at least 1 and cannot decrease: see `jocko topic describe`.",
 	kerr.MessageTooLarge: "Raise the topic's limit with `jocko config set topic NAME " +
 		"max.message.bytes=BYTES`.",
-	kerr.InvalidRecord:     "A compacted topic accepts only records with a key: see `jocko topic describe`.",
-	kerr.InvalidTimestamp:  "The topic's message.timestamp.before.max.ms and message.timestamp.after.max.ms limit timestamps.",
-	kerr.NotEnoughReplicas: "The ISR is smaller than min.insync.replicas: see `jocko topic describe`.",
-	kerr.LeaderNotAvailable: "A partition has no leader: see `jocko topic describe` and " +
-		"`jocko cluster describe`.",
+	kerr.InvalidRecord:      "A compacted topic accepts only records with a key: see `jocko topic describe`.",
+	kerr.InvalidTimestamp:   "The topic's message.timestamp.before.max.ms and message.timestamp.after.max.ms limit timestamps.",
+	kerr.NotEnoughReplicas:  "The ISR is smaller than min.insync.replicas: see `jocko topic describe`.",
+	kerr.LeaderNotAvailable: "See `jocko partition list --offline` and `jocko broker list`.",
+	kerr.CoordinatorNotAvailable: "A partition of __consumer_offsets or __transaction_state is offline, or cannot be created: " +
+		"see `jocko doctor`.",
 	kerr.UnsupportedVersion: "The cluster is too old, or too new, for this request.",
 	kerr.OffsetOutOfRange: "List each partition's offsets with `jocko partition offsets TOPIC`; --partition reads a " +
 		"single partition.",
@@ -222,6 +223,9 @@ func hintFor(err error) string {
 	}
 	if errors.As(err, new(*tls.CertificateVerificationError)) {
 		return "Give the CA's certificate with --tls-ca, and connect to a host name that the broker's certificate lists."
+	}
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" {
+		return "The listener may require a client certificate that it trusts: see --tls-cert in `jocko help connection`."
 	}
 	if unreachable != nil {
 		return "Start a broker with `jocko server`, or select another with --bootstrap host:port or $" +

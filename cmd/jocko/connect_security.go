@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -271,6 +272,21 @@ func writeSecretFile(path string, data []byte) error {
 	}
 	_, err = f.Write(data)
 	return errors.Join(err, f.Close())
+}
+
+// checkNewFile is the dry run of creating a file or a directory. It fails if that exists, or if its parent does not.
+func checkNewFile(path string) error {
+	if _, err := os.Lstat(path); err == nil {
+		return &fs.PathError{Op: "create", Path: path, Err: fs.ErrExist}
+	}
+	return checkParent(path)
+}
+
+// checkParent returns an error unless the parent of path is a directory.
+func checkParent(path string) error {
+	// The suffix makes a parent that is a file an error.
+	_, err := os.Stat(filepath.Dir(filepath.Clean(path)) + string(filepath.Separator))
+	return err
 }
 
 // replaceSecretFile atomically creates or replaces a file that only its owner can read.

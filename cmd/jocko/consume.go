@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"strings"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/records"
 )
 
@@ -16,6 +18,9 @@ offsets or as a member of a consumer group or share group.
 
 A topic written as /EXPRESSION/, or every topic with --regex, is a regular expression (RE2). It
 must match the whole name, is evaluated once at startup, and never matches internal topics.
+
+Without a group, a single argument may also name partitions, such as orders-3. A topic of that
+name takes precedence.
 
 Each value is printed unchanged and followed by --delimiter, including the last one, regardless
 of how the input to jocko produce ended. --raw prints values without delimiters. Records are
@@ -29,7 +34,8 @@ With --group, the command joins the group, consumes its assignment, and commits 
 printed records every five seconds, when partitions are revoked, and on exit. --offset then
 applies only to partitions without a committed offset. With --exit or --until, the command exits
 when the whole group has reached the end: it has printed its own partitions, and the other
-members have committed theirs.
+members have committed theirs. Without them, a member waits for offline partitions and brokers
+indefinitely. Other consumers give up after 30 seconds.
 
 With --share-group, the command acquires records from a share group and accepts each one after
 printing it. The group's configs decide where it starts and whether it reads uncommitted records;
@@ -67,6 +73,7 @@ type consume struct {
 	maxWait      time.Duration
 	group        groupFlags
 	shareGroup   string
+	dryRun       bool
 	registry     schemaRegistryFlags
 }
 
@@ -125,6 +132,7 @@ func newConsume() *cobra.Command {
 	completeValues(cmd, "format", "json")
 	completeValues(cmd, "offset", "beginning", "end")
 	completeValues(cmd, "until", "end", "now")
+	addDryRunFlag(cmd, &c.dryRun)
 	c.conn.addFlags(cmd)
 	c.registry.register(cmd)
 	cmd.MarkFlagsMutuallyExclusive("raw", "schema-registry")
@@ -188,6 +196,9 @@ func (c *consume) runConsumer(cmd *cobra.Command, args []string, format records.
 	if err != nil {
 		return err
 	}
+	if args, err = c.resolvePartitionName(cmd, args); err != nil {
+		return err
+	}
 	wanted, err := parseTopics(args, c.regex)
 	if err != nil {
 		return &usageError{err}
@@ -201,6 +212,7 @@ func (c *consume) runConsumer(cmd *cobra.Command, args []string, format records.
 	o.Start, o.End = start, end
 	o.Committed = c.committed
 	o.MaxWait = c.maxWait
+	o.OnWait = func(cause error) { fmt.Fprintf(cmd.ErrOrStderr(), "waiting: %s\n", errorText(cause)) }
 	if cmd.Flags().Changed("group") {
 		if err := c.group.check(start); err != nil {
 			return &usageError{err}
@@ -209,6 +221,9 @@ func (c *consume) runConsumer(cmd *cobra.Command, args []string, format records.
 	} else if c.group.Instance != "" {
 		return usagef("--group-instance-id requires --group")
 	}
+	if c.dryRun {
+		return c.preview(cmd, wanted, c.group.ID)
+	}
 	consumer, err := records.OpenConsumer(cmd.Context(), c.conn.open, o)
 	if err != nil {
 		return err
@@ -216,6 +231,33 @@ func (c *consume) runConsumer(cmd *cobra.Command, args []string, format records.
 	defer consumer.Close()
 	growPipe(cmd.OutOrStdout())
 	return consumer.Run(cmd.Context(), p)
+}
+
+// preview is the dry run. group is the group or share group to join, or "".
+func (c *consume) preview(cmd *cobra.Command, wanted records.TopicSelector, group string) error {
+	format := formatTable
+	if selectsJSON(cmd) {
+		format = formatJSON
+	}
+	plan := func(ctx context.Context, adm client.Client) (consumePreview, error) {
+		topics, err := records.PreviewConsume(ctx, adm, wanted, c.partitions, group)
+		return consumePreview{topics, group, client.ResultPlanned}, err
+	}
+	return query(cmd, &c.conn, format, plan, func(out io.Writer, p consumePreview) error {
+		text := strings.Join(p.Topics, ", ") + " would be consumed"
+		if group != "" {
+			text += ", and group " + oneLine(group) + " would advance past the printed records"
+		}
+		_, err := fmt.Fprintln(out, text)
+		return err
+	})
+}
+
+// consumePreview is what `consume --dry-run` prints with --format json.
+type consumePreview struct {
+	Topics []string `json:"topics"`
+	Group  string   `json:"group,omitempty"`
+	Result string   `json:"result"` // planned
 }
 
 // consumeOptions returns the default options for consuming topics.

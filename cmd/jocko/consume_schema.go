@@ -37,7 +37,7 @@ func (f *schemaFormatter) decode(r *records.Record, part string, data []byte) ([
 		return v.JSON, records.SchemaResult{Format: v.Format, ID: v.SchemaID}
 	case errors.Is(err, schemaregistry.ErrUnknownSchema):
 		if !f.warnedUnknown {
-			fmt.Fprintf(f.stderr, "warning: %s: %s: %v; such data is printed unchanged\n", r.Position(), part, err)
+			fmt.Fprintf(f.stderr, "warning: %s: %s: %s; such data is printed unchanged\n", r.Position(), part, errorText(err))
 		}
 		f.warnedUnknown = true
 	case errors.Is(err, schemaregistry.ErrNotEncoded):
@@ -45,7 +45,7 @@ func (f *schemaFormatter) decode(r *records.Record, part string, data []byte) ([
 	default:
 		f.failures++
 		if f.failures <= maxDecodeWarnings {
-			fmt.Fprintf(f.stderr, "warning: %s: %s printed undecoded: %v\n", r.Position(), part, err)
+			fmt.Fprintf(f.stderr, "warning: %s: %s printed undecoded: %s\n", r.Position(), part, errorText(err))
 		} else if f.failures == maxDecodeWarnings+1 {
 			fmt.Fprintln(f.stderr, "warning: further decoding failures are only counted; --format json shows each one")
 		}

@@ -22,10 +22,13 @@ func (c *consume) runShareMember(cmd *cobra.Command, wanted records.TopicSelecto
 	if c.shareGroup == "" {
 		return usagef("--share-group: want a name")
 	}
+	if c.dryRun {
+		return c.preview(cmd, wanted, c.shareGroup)
+	}
 	return records.ConsumeShared(cmd.Context(), c.conn.open, records.ShareOptions{
 		Group: c.shareGroup, Topics: wanted, Count: c.count, MaxWait: c.maxWait, Timeout: c.conn.timeout,
 		OnAckError: func(err error) {
-			fmt.Fprintf(cmd.ErrOrStderr(), "warning: printed records may be delivered again: %v\n", err)
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: printed records may be delivered again: %s\n", errorText(err))
 		},
 	}, p)
 }

@@ -1,11 +1,17 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/records"
 )
 
@@ -35,4 +41,32 @@ func parseTopics(args []string, regex bool) (records.TopicSelector, error) {
 		c.Patterns = append(c.Patterns, re)
 	}
 	return c, nil
+}
+
+// resolvePartitionName returns args unchanged unless they are a single argument that names partitions. It then selects those
+// partitions, and returns their topic.
+func (c *consume) resolvePartitionName(cmd *cobra.Command, args []string) ([]string, error) {
+	name := args[0]
+	_, mayBePartition := client.ParsePartitionName(name)
+	cannotBeTopic := strings.ContainsAny(name, ":,")
+	isPattern := c.regex || strings.HasPrefix(name, "/")
+	hasOtherSelection := len(args) > 1 || c.partitions != nil || c.group.ID != "" || c.shareGroup != ""
+	if isPattern || hasOtherSelection || !mayBePartition && !cannotBeTopic {
+		return args, nil
+	}
+	selection, err := parseSelection(args)
+	if err != nil {
+		return nil, &usageError{err}
+	}
+	err = c.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) (err error) {
+		if !cannotBeTopic {
+			// Reading destroys nothing, so an existing topic is no reason to fail.
+			if _, _, err := client.LookupTopic(ctx, adm, name, nil); !errors.Is(err, kerr.UnknownTopicOrPartition) {
+				return nil
+			}
+		}
+		name, c.partitions, err = selection.lookupOneTopic(ctx, adm)
+		return err
+	})
+	return []string{name}, err
 }

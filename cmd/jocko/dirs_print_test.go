@@ -24,6 +24,7 @@ func TestLogDirs(t *testing.T) {
 	want := `BROKER  DIR  STATE    LOGS  SIZE    FREE    DISK
 2       /a   online   2     1.4 kB  1.0 MB  5.0 MB
 2       /b   offline  0     0 B     -       -
+total: 2 logs, 1.4 kB
 
 BROKER  DIR  TOPIC  PARTITION  BYTES  LAG  LOG
 2       /a   t      0          700    0    current

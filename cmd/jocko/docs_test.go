@@ -26,7 +26,7 @@ const docsPreface = "# The command line\n\n<!-- Generated from the --help text b
 	"Kafka cluster. Results go to standard output and diagnostics to standard error. Exit codes: 0\n" +
 	"success, 1 failure, 2 usage error, 3 a check could not examine everything. `--json` is short for `--format json`.\n" +
 	"See [output](#jocko-help-output) for errors as JSON, `--watch` and `--color`, and [partitions](#jocko-help-partitions)\n" +
-	"for how to name a partition.\n" +
+	"for how to name a partition. Every command that changes something takes [`--dry-run`](#jocko-help-dry-run).\n" +
 	"\nThe spellings of Kafka's tools and rpk also work: `--bootstrap-server`, `--brokers`, `-b`, `--replication-factor`,\n" +
 	"`--from-beginning`, `--compression`, `consume -n`, `topic produce`, `topic consume`, `cluster info` and `group seek`.\n" +
 	"In `jocko log-dirs`, `--brokers` takes broker IDs instead.\n" +
@@ -42,6 +42,7 @@ func TestDocs(t *testing.T) {
 	fmt.Fprintf(&b, "\n## jocko help units\n\n%s\n", unitsHelp)
 	fmt.Fprintf(&b, "\n## jocko help output\n\n%s\n", outputHelp)
 	fmt.Fprintf(&b, "\n## jocko help partitions\n\n%s\n", partitionsHelp)
+	fmt.Fprintf(&b, "\n## jocko help dry-run\n\n%s\n", dryRunHelp)
 	documentCommand(&b, newRoot())
 	if *rewrite {
 		if err := os.WriteFile(docsFile, b.Bytes(), 0o644); err != nil {

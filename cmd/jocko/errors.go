@@ -43,6 +43,7 @@ func describeFailure(cmd *cobra.Command, err error) failure {
 	if errors.As(err, new(*unknownError)) {
 		f.ExitCode = exitUnknown
 	}
+	err = client.FlattenShardErrors(err) // they do not expose their causes to errors.As
 	f.Hint = hintFor(err)
 	if code, ok := errors.AsType[*kerr.Error](err); ok {
 		f.Code = code.Message

@@ -3,6 +3,8 @@ package main
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +18,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/travisjeffery/jocko/jockotest"
@@ -27,7 +30,7 @@ var rawErrorFragments = []string{
 	"strconv", "parsing", "json:", "time:", "invalid character", "unexpected end", "unmarshal",
 	"no such file", ": is a directory", "not a directory", "open /", "stat /", "use of closed",
 	"syscall", "errno", "<nil>", "%!", "unable to", "Unwrap", "*", "base64 data", "regexp",
-	"response size", "arg(s)",
+	"response size", "arg(s)", "shard", "broker replied", "x509:", "tls:", "remote error", "oauth2:", "new connection",
 }
 
 // TestErrorsHideLibraryText makes commands fail in many ways and checks their messages.
@@ -224,6 +227,22 @@ func TestErrorText(t *testing.T) {
 		{&fs.PathError{Op: "write", Path: "f", Err: syscall.ENOSPC}, "f: no space left on device"},
 		{&fs.PathError{Op: "read", Path: "d", Err: syscall.EISDIR}, "d is a directory, not a file"},
 		{fmt.Errorf("reading: %w", io.ErrUnexpectedEOF), "reading: input is truncated"},
+		{
+			fmt.Errorf("g: %w", &kadm.ShardErrors{Name: "DescribeGroups", Errs: []kadm.ShardError{{Err: refused}, {Err: refused}}}),
+			"g: connection refused by 127.0.0.1:9",
+		},
+		{
+			errors.New("broker replied that the controller broker is 2, but did not reply with that broker in the broker list"),
+			"the controller, node 2, is not a live broker",
+		},
+		{
+			fmt.Errorf("unable to dial: %w", &tls.CertificateVerificationError{Err: x509.UnknownAuthorityError{}}),
+			"the server's certificate is not signed by a trusted CA",
+		},
+		{
+			&net.OpError{Op: "remote error", Err: errors.New("tls: certificate required")},
+			"the broker rejected the TLS handshake: certificate required",
+		},
 	} {
 		if got := errorText(test.err); got != test.want {
 			t.Errorf("errorText(%v) = %q; want %q", test.err, got, test.want)

@@ -14,7 +14,7 @@ func newGroupDelete() *cobra.Command {
 	var conn connection
 	var format outputFormat
 	var choice groupSelector
-	var ifExists bool
+	var ifExists, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "delete GROUP...",
 		Short: "Delete empty groups and their offsets",
@@ -28,6 +28,9 @@ func newGroupDelete() *cobra.Command {
 				if err != nil {
 					return nil, nil, err
 				}
+				if dryRun {
+					return client.PlanGroupDeletions(ctx, adm, names, ifExists)
+				}
 				return client.DeleteGroups(ctx, adm, names, ifExists)
 			}
 			return queryItems(cmd, &conn, format, remove, printGroupChanges)
@@ -36,6 +39,7 @@ func newGroupDelete() *cobra.Command {
 	choice.addFlag(cmd)
 	cmd.Flags().BoolVar(&ifExists, "if-exists", false,
 		"ignore groups that do not exist")
+	addDryRunFlag(cmd, &dryRun)
 	conn.addFlags(cmd)
 	format.addFlag(cmd)
 	return cmd
@@ -46,7 +50,7 @@ func printGroupChanges(out io.Writer, changes []client.GroupChange) error {
 		if c.Error != "" {
 			continue
 		}
-		if _, err := fmt.Fprintf(out, "%s %s\n", c.Group, c.Result); err != nil {
+		if _, err := fmt.Fprintf(out, "%s %s\n", c.Group, describeResult(c.Result, "deleted")); err != nil {
 			return err
 		}
 	}

@@ -16,6 +16,7 @@ func newGroupDeleteOffsets() *cobra.Command {
 	var conn connection
 	var format outputFormat
 	var topics []string
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "delete-offsets GROUP",
 		Short: "Delete a group's offsets for topics it is not subscribed to",
@@ -31,12 +32,16 @@ func newGroupDeleteOffsets() *cobra.Command {
 			if len(topics) == 0 {
 				return usagef("--topic is required")
 			}
+			deleteOffsets := client.DeleteOffsets
+			if dryRun {
+				deleteOffsets = client.PlanOffsetDeletions
+			}
 			remove := func(ctx context.Context, adm client.Client) (done []client.OffsetDeletion, failed, err error) {
 				scopes, err := selection.resolve(ctx, adm)
 				if err != nil {
 					return nil, nil, err
 				}
-				done, err = client.DeleteOffsets(ctx, adm, args[0], scopes)
+				done, err = deleteOffsets(ctx, adm, args[0], scopes)
 				for _, d := range done {
 					if d.Error != "" {
 						failed = errors.Join(failed, fmt.Errorf("%s: %s", client.PartitionName(d.Topic, d.Partition), d.Error))
@@ -49,6 +54,7 @@ func newGroupDeleteOffsets() *cobra.Command {
 	}
 	cmd.Flags().StringArrayVar(&topics, "topic", nil, partitionSelectionHelp)
 	completeTopicFlag(cmd, &conn, "topic")
+	addDryRunFlag(cmd, &dryRun)
 	conn.addFlags(cmd)
 	format.addFlag(cmd)
 	return cmd

@@ -85,10 +85,13 @@ func printGroup(w io.Writer, d *client.Group) error {
 		return nil
 	}
 	var rows [][]string
+	var lags []*int64
 	for _, p := range d.Partitions {
 		rows = append(rows, append(offsetCells(&p), orDash(oneLine(p.Member))))
+		lags = append(lags, p.Lag)
 	}
-	return writeTable(w, []string{"TOPIC", "PARTITION", "CURRENT", "END", "LAG", "MEMBER"}, rows)
+	return writeTotals(w, []string{"TOPIC", "PARTITION", "CURRENT", "END", "LAG", "MEMBER"}, rows,
+		count(len(rows), "partition"), totalLag(lags))
 }
 
 func memberRows(d *client.Group) [][]string {

@@ -71,7 +71,9 @@ func printLags(out io.Writer, by string, lags []client.Lag) error {
 	case "topic":
 		header = []string{"GROUP", "TOPIC", "LAG"}
 	}
+	var values []*int64
 	for _, l := range lags {
+		values = append(values, l.Lag)
 		row := []string{oneLine(l.Group)}
 		switch by {
 		case "partition":
@@ -82,5 +84,5 @@ func printLags(out io.Writer, by string, lags []client.Lag) error {
 		}
 		rows = append(rows, append(row, offsetOrDash(l.Lag)))
 	}
-	return writeTable(out, header, rows)
+	return writeTotals(out, header, rows, totalLag(values))
 }

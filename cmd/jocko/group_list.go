@@ -48,7 +48,7 @@ func newGroupList() *cobra.Command {
 	f.StringSliceVar(&c.types, "type", nil, "only groups of these `types`: "+
 		strings.Join(groupTypes, ", "))
 	f.BoolVarP(&c.long, "long", "l", false,
-		"print a table with type, state, protocol type and coordinator")
+		"print a table with type, state, protocol type, coordinator, members and lag")
 	completeValues(cmd, "state", groupStates...)
 	completeValues(cmd, "type", groupTypes...)
 	c.conn.addFlags(cmd)
@@ -80,7 +80,14 @@ func (c *groupList) run(cmd *cobra.Command, args []string) error {
 			return !ok
 		}), err
 	}
-	return query(cmd, &c.conn, c.format, list, c.print)
+	if !c.long && !c.format.json() {
+		return query(cmd, &c.conn, c.format, list, printGroupNames)
+	}
+	listWithLags := func(ctx context.Context, adm client.Client) ([]client.GroupListing, error) {
+		groups, err := list(ctx, adm)
+		return client.AddGroupLags(ctx, adm, groups), err
+	}
+	return query(cmd, &c.conn, c.format, listWithLags, printGroupListings)
 }
 
 // canonicalNames matches each given name against known, ignoring case, and returns Kafka's spelling.
@@ -98,22 +105,35 @@ func canonicalNames(given, known []string) ([]string, error) {
 	return names, nil
 }
 
-func (c *groupList) print(out io.Writer, groups []client.GroupSummary) error {
-	var rows [][]string
+func printGroupNames(out io.Writer, groups []client.GroupSummary) error {
 	for _, g := range groups {
-		if !c.long {
-			if _, err := fmt.Fprintln(out, g.Group); err != nil {
-				return err
-			}
-			continue
+		if _, err := fmt.Fprintln(out, g.Group); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func printGroupListings(out io.Writer, groups []client.GroupListing) error {
+	var rows [][]string
+	var lags []*int64
+	for _, g := range groups {
+		members := "?"
+		if g.Members != nil {
+			members = strconv.Itoa(*g.Members)
+		}
+		lag := offsetOrDash(g.Lag)
+		if g.LagUnknown {
+			lag = "?"
 		}
 		rows = append(rows, []string{
-			oneLine(g.Group), orDash(g.Type), orDash(g.State),
-			orDash(g.ProtocolType), strconv.Itoa(int(g.Coordinator)),
+			oneLine(g.Group), orDash(g.Type), orDash(g.State), orDash(g.ProtocolType), client.NameIDs("broker", g.Coordinator),
+			members, lag,
 		})
+		if g.Lag != nil || g.LagUnknown {
+			lags = append(lags, g.Lag)
+		}
 	}
-	if !c.long {
-		return nil
-	}
-	return writeTable(out, []string{"GROUP", "TYPE", "STATE", "PROTOCOL", "COORDINATOR"}, rows)
+	return writeTotals(out, []string{"GROUP", "TYPE", "STATE", "PROTOCOL", "COORDINATOR", "MEMBERS", "LAG"}, rows,
+		count(len(groups), "group"), totalLag(lags))
 }

@@ -53,7 +53,7 @@ func TestGroupCommandsWithMembers(t *testing.T) {
 	for _, id := range []string{"a", "b"} {
 		send(&kmsg.ShareGroupHeartbeatRequest{GroupID: "sharers", MemberID: id, SubscribedTopicNames: []string{"narrow"}})
 	}
-	expect("describe sharers", `^b - kgo \S+ share 3 narrow narrow:0$`, "^narrow 0 0 0 0 a,b$")
+	expect("describe sharers", `^b - kgo \S+ share 3 narrow narrow-0$`, "^narrow 0 0 0 0 a,b$")
 
 	expect("reset-offsets app --topic wide --to-earliest --execute", "reset$")
 	none := []kmsg.TaskIDs{}

@@ -30,8 +30,9 @@ func TestPrintLags(t *testing.T) {
 			"g      gone   0          3        -    -\n" +
 			"g      t      0          7        10   3\n" +
 			"g      t      1          4        10   6\n" +
-			"g      t      2          -        10   -\n",
-		"topic": "GROUP  TOPIC  LAG\ng      gone   -\ng      t      9\n",
+			"g      t      2          -        10   -\n" +
+			"total: lag at least 9\n",
+		"topic": "GROUP  TOPIC  LAG\ng      gone   -\ng      t      9\ntotal: lag at least 9\n",
 		"group": "GROUP  LAG\ng      9\n",
 	} {
 		var out strings.Builder

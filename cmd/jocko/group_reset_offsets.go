@@ -32,11 +32,10 @@ type groupReset struct {
 	execute   bool
 	export    bool
 	share     bool
-	applyHint string // how to apply the plan after a dry run
 }
 
 func newGroupResetOffsets() *cobra.Command {
-	c := groupReset{applyHint: "add --execute"}
+	var c groupReset
 	cmd := &cobra.Command{
 		Use:   "reset-offsets GROUP...",
 		Short: "Change the committed offsets of groups that have no members",
@@ -56,9 +55,8 @@ func newGroupResetOffsets() *cobra.Command {
 	f.BoolVar(&c.allTopics, "all-topics", false, "select every partition with a committed offset")
 	f.BoolVar(&c.execute, "execute", false, "commit the new offsets")
 	f.BoolVar(&c.share, "share", false, "create a group that does not exist as a share group")
-	f.Bool("dry-run", false, "print the plan without applying it (default)")
 	f.BoolVar(&c.export, "export", false, "print the plan as CSV, for --from-file")
-	cmd.MarkFlagsMutuallyExclusive("execute", "dry-run")
+	addDefaultDryRunFlag(cmd, "execute")
 	cmd.MarkFlagsMutuallyExclusive("topic", "all-topics", "from-file")
 	cmd.MarkFlagsOneRequired("topic", "all-topics", "from-file")
 	completeTopicFlag(cmd, &c.conn, "topic")
@@ -73,7 +71,13 @@ func (c *groupReset) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return &usageError{err}
 	}
-	return c.reset(cmd, args, target)
+	if err := c.reset(cmd, args, target); err != nil {
+		return err
+	}
+	if !c.execute && !c.export && !c.format.json() {
+		fmt.Fprintln(cmd.ErrOrStderr(), "Nothing was changed: add --execute to apply the plan.")
+	}
+	return nil
 }
 
 // reset computes the new offsets of the selected groups, commits them if c.execute is set, and prints them.
@@ -117,6 +121,10 @@ func (c *groupReset) reset(cmd *cobra.Command, args []string, target client.Rese
 				Share:  c.share,
 			}
 			list, err := r.Run(ctx, members[name], missing[name], c.execute)
+			// An export needs no permission to commit, because it also serves as a backup of the offsets.
+			if err == nil && !c.execute && (!c.export || cmd.Flags().Changed(dryRunFlag)) {
+				err = r.CheckCommit(ctx, list)
+			}
 			resets = append(resets, list...)
 			failed = errors.Join(failed, err)
 		}
@@ -151,14 +159,5 @@ func (c *groupReset) print(cmd *cobra.Command, resets []client.OffsetReset, sing
 			strconv.FormatInt(r.Offset, 10), r.Result,
 		})
 	}
-	if err := writeTable(cmd.OutOrStdout(), []string{
-		"GROUP", "TOPIC", "PARTITION", "CURRENT",
-		"NEW", "RESULT",
-	}, rows); err != nil {
-		return err
-	}
-	if !c.execute {
-		fmt.Fprintf(cmd.ErrOrStderr(), "Nothing was changed: %s to apply the plan.\n", c.applyHint)
-	}
-	return nil
+	return writeTable(cmd.OutOrStdout(), []string{"GROUP", "TOPIC", "PARTITION", "CURRENT", "NEW", "RESULT"}, rows)
 }

@@ -42,14 +42,14 @@ func newGroupSeek() *cobra.Command {
 				}
 				c.topics[i] = topic + ":all" // as in rpk, never a partition
 			}
-			c.execute, c.applyHint = !dryRun, "omit --dry-run"
+			c.execute = !dryRun
 			return c.reset(cmd, args, target)
 		},
 	}
 	f := cmd.Flags()
 	f.StringVar(&to, "to", "", "new `position`: start, end, or the first record at or after a TIME (see jocko help times)")
 	f.StringSliceVar(&c.topics, "topics", nil, "move only these `topics`, comma separated")
-	f.BoolVar(&dryRun, "dry-run", false, "print the plan without applying it")
+	addDryRunFlag(cmd, &dryRun)
 	addFlagAliases(cmd, "topics", "topic")
 	cmd.MarkFlagsOneRequired("to")
 	completeValues(cmd, "to", "start", "end")

@@ -78,7 +78,7 @@ them. For a cluster, stop all nodes, run the command on each broker, and then st
 	flags.StringVar(&opt.SecretFile, "secret-file", "", "`file` with the cluster secret, the same on all nodes")
 	flags.StringArrayVar(&overrides, "override", nil, "set `key=value` in the new server.properties; repeatable")
 	flags.BoolVar(&opt.Copy, "copy", false, "copy all files instead of creating hard links")
-	flags.BoolVar(&dryRun, "dry-run", false, "check and report without writing anything")
+	addDryRunFlag(cmd, &dryRun)
 	format.addFlag(cmd)
 	return cmd
 }

@@ -72,8 +72,10 @@ func (c *logDirs) run(cmd *cobra.Command, _ []string) error {
 
 func (c *logDirs) print(out io.Writer, dirs []client.LogDir) error {
 	var rows, logs [][]string
+	var size int64
 	for i := range dirs {
 		d := &dirs[i]
+		size += d.Size()
 		state := "online"
 		if d.Error != "" {
 			state = "offline"
@@ -94,7 +96,8 @@ func (c *logDirs) print(out io.Writer, dirs []client.LogDir) error {
 			})
 		}
 	}
-	err := writeTable(out, []string{"BROKER", "DIR", "STATE", "LOGS", "SIZE", "FREE", "DISK"}, rows)
+	err := writeTotals(out, []string{"BROKER", "DIR", "STATE", "LOGS", "SIZE", "FREE", "DISK"}, rows,
+		count(len(logs), "log"), config.HumanBytes(size))
 	if err != nil || !c.long {
 		return err
 	}

@@ -46,7 +46,7 @@ type operation struct {
 func newOperation(cmd *cobra.Command, kind balance.Kind) *operation {
 	o := &operation{conn: new(connection), format: new(outputFormat)}
 	o.addFlags(cmd, kind)
-	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "show the plan without changing anything")
+	addDryRunFlag(cmd, &o.DryRun)
 	o.conn.addFlags(cmd)
 	o.format.addFlag(cmd)
 	return o
@@ -74,7 +74,12 @@ func (o *operation) run(cmd *cobra.Command, subject, done string) error {
 	err = printResult(cmd.OutOrStdout(), *o.format, status, func(out io.Writer, status *balance.Status) error {
 		return o.printResult(out, status, subject, done)
 	})
-	return errors.Join(err, o.checkResult(status, subject))
+	err = errors.Join(err, o.checkResult(status, subject))
+	if err == nil && o.DryRun {
+		// A plan needs only DESCRIBE.
+		return o.conn.admin(cmd.Context(), client.CheckAlterCluster)
+	}
+	return err
 }
 
 // perform returns the final status of the operation, or the first one if the command does not wait.
@@ -201,6 +206,8 @@ func (o *operation) checkResult(s *balance.Status, subject string) error {
 		return fmt.Errorf("%s is blocked. It continues when the cause is fixed, unless you add --cancel", subject)
 	case s.State == balance.StatePlanned && s.BlockedMoves > 0 && !partial:
 		return fmt.Errorf("%s is not possible: %s blocked", subject, client.Plural(int64(s.BlockedMoves), "move"))
+	case s.State == balance.StatePlanned && len(s.Losses) > 0 && !o.ShortenRetention && !partial:
+		return fmt.Errorf("%s would shorten retention: add --shorten-retention to accept this", subject)
 	}
 	return nil
 }

@@ -11,6 +11,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 // outputHelp is the text of `jocko help output`.
@@ -31,6 +34,10 @@ unless the cluster rejects the login.
 
 --color auto, the default, colors the output on a terminal unless $NO_COLOR is set. --color always
 also colors it in a pipe, and --color never does not color it. JSON and records never have color.
+
+Tables end with a line of totals. A size is that of one replica of each partition, except in the
+listings of brokers and directories. ? is a value that a broker did not report, which for a size
+needs DESCRIBE on the cluster.
 
 Broker IDs follow the word broker or node, as in "brokers 1 and 3", or are in brackets, as in [1,3].`
 
@@ -138,6 +145,48 @@ func writeTable(w io.Writer, header []string, rows [][]string) error {
 		out.WriteByte('\n')
 	}
 	return out.Flush()
+}
+
+// writeTotals prints a table, and then a line with its totals unless it has fewer than two rows.
+func writeTotals(w io.Writer, header []string, rows [][]string, totals ...string) error {
+	if err := writeTable(w, header, rows); err != nil || len(rows) < 2 {
+		return err
+	}
+	_, err := fmt.Fprintln(w, paint(w, styleHeading, "total:"), strings.Join(totals, ", "))
+	return err
+}
+
+// count returns "1 noun" or "N nouns".
+func count(n int, noun string) string { return client.Plural(int64(n), noun) }
+
+// sizeText formats a number of bytes, or "?" if it is unknown.
+func sizeText(bytes *int64) string {
+	if bytes == nil {
+		return "?"
+	}
+	return config.HumanBytes(*bytes)
+}
+
+// totalSize formats the sum of sizes for writeTotals.
+func totalSize(sizes []*int64) string {
+	if sum := client.SumAll(sizes); sum != nil {
+		return config.HumanBytes(*sum)
+	}
+	return "size unknown"
+}
+
+// totalLag formats the sum of lags for writeTotals. A nil lag is unknown, and makes the sum a lower bound.
+func totalLag(lags []*int64) string {
+	var sum int64
+	prefix := "lag "
+	for _, lag := range lags {
+		if lag == nil {
+			prefix = "lag at least "
+			continue
+		}
+		sum += *lag
+	}
+	return prefix + strconv.FormatInt(sum, 10)
 }
 
 func orDash(s string) string {

@@ -37,7 +37,7 @@ if you can.`,
 	f := cmd.Flags()
 	f.BoolVar(&c.all, "all", false, "select the partitions of all topics")
 	f.BoolVar(&c.unclean, "unclean", false, "elect out-of-sync replicas of offline partitions, which can lose records")
-	f.BoolVar(&c.dryRun, "dry-run", false, "list the partitions that need an election without changing anything")
+	addDryRunFlag(cmd, &c.dryRun)
 	c.conn.addFlags(cmd)
 	c.format.addFlag(cmd)
 	return cmd

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"slices"
 	"strconv"
@@ -69,15 +70,23 @@ func newPartitionList() *cobra.Command {
 
 func printPartitions(out io.Writer, partitions []client.PartitionState, states []partitionFilter) error {
 	var rows [][]string
+	byState := make(map[string]int)
 	for _, p := range partitions {
 		state := "ok"
 		if i := slices.IndexFunc(states, func(f partitionFilter) bool { return f.match(&p) }); i >= 0 {
 			state = states[i].name
 		}
+		byState[state]++
 		rows = append(rows, []string{
 			p.Topic, strconv.Itoa(int(p.Partition)), strconv.Itoa(int(p.Leader)), client.ListIDs(p.Replicas), client.ListIDs(p.ISR),
 			strconv.Itoa(p.MinISR), state,
 		})
 	}
-	return writeTable(out, []string{"TOPIC", "PARTITION", "LEADER", "REPLICAS", "ISR", "MIN-ISR", "STATE"}, rows)
+	totals := []string{count(len(partitions), "partition")}
+	for _, f := range states {
+		if n := byState[f.name]; n > 0 {
+			totals = append(totals, fmt.Sprintf("%d of them %s", n, f.name))
+		}
+	}
+	return writeTotals(out, []string{"TOPIC", "PARTITION", "LEADER", "REPLICAS", "ISR", "MIN-ISR", "STATE"}, rows, totals...)
 }

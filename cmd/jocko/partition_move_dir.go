@@ -44,7 +44,7 @@ The command waits for the moves. They continue if it is interrupted; --cancel st
 	f.StringVar(&c.from, "from", "", "move the replicas in this log `directory`")
 	f.StringVar(&c.to, "to", "", "move the replicas to this log `directory`")
 	f.BoolVar(&c.cancel, "cancel", false, "cancel the moves in progress")
-	f.BoolVar(&c.dryRun, "dry-run", false, "print the plan without moving anything")
+	addDryRunFlag(cmd, &c.dryRun)
 	_ = cmd.MarkFlagRequired("broker")
 	cmd.MarkFlagsOneRequired("from", "to", "cancel")
 	cmd.MarkFlagsMutuallyExclusive("cancel", "from")
@@ -87,7 +87,10 @@ func (c *partitionMoveDir) run(cmd *cobra.Command, args []string) error {
 		if err != nil {
 			return err
 		}
-		return c.print(cmd, moves)
+		if err := c.print(cmd, moves); err != nil || !c.dryRun || len(moves) == 0 {
+			return err
+		}
+		return client.CheckAlterCluster(ctx, adm)
 	})
 }
 

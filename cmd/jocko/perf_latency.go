@@ -41,6 +41,9 @@ func newPerfLatency() *cobra.Command {
 			if err != nil {
 				return &usageError{err}
 			}
+			if load.dryRun {
+				return load.preview(cmd, args[0])
+			}
 			return measureLatency(cmd, &load, args[0], opts)
 		},
 	}

@@ -1,13 +1,17 @@
 package main
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/perf"
 	"github.com/travisjeffery/jocko/internal/tool/records"
 )
@@ -33,6 +37,7 @@ type perfLoad struct {
 	inFlight   int
 	buffered   int
 	force      force
+	dryRun     bool
 }
 
 func (l *perfLoad) addFlags(cmd *cobra.Command, linger time.Duration) {
@@ -56,6 +61,7 @@ func (l *perfLoad) addFlags(cmd *cobra.Command, linger time.Duration) {
 		"maximum records buffered in the client before producing blocks")
 	completeValues(cmd, "codec", "none", "gzip", "snappy", "lz4", "zstd")
 	completeValues(cmd, "acks", "all", "1", "0")
+	addDryRunFlag(cmd, &l.dryRun)
 	l.force.addFlag(cmd)
 	l.conn.addFlags(cmd)
 	l.format.addFlag(cmd)
@@ -123,4 +129,24 @@ func (l *perfLoad) load(topic string) perf.Load {
 		Topic: topic, Partition: l.partition, Records: l.records, Duration: l.duration, Rate: l.rate, Size: l.size,
 		Timeout: l.conn.timeout,
 	}
+}
+
+// preview is the dry run of a test. It checks one record of the test's size against the topic.
+func (l *perfLoad) preview(cmd *cobra.Command, topic string) error {
+	plan := &records.Plan{Topic: topic, Parser: records.LineParser{Partition: l.partition}, Whole: true, Timeout: l.conn.timeout}
+	sample := bytes.NewReader(make([]byte, l.size))
+	preview, err := records.PreviewProduce(cmd.Context(), l.conn.open, plan, []io.Reader{sample}, []string{"--size"})
+	if err != nil {
+		return err
+	}
+	result := producePreview{topic, preview.NewTopic != nil, l.records, l.records * int64(l.size), client.ResultPlanned}
+	return printResult(cmd.OutOrStdout(), l.format, result, func(out io.Writer, _ producePreview) error {
+		printNewTopic(out, topic, preview.NewTopic)
+		amount := client.Plural(l.records, "record")
+		if l.records == 0 {
+			amount = fmt.Sprintf("for %v, records", l.duration)
+		}
+		_, err := fmt.Fprintf(out, "%s of %s would be sent to %s\n", amount, config.HumanBytes(int64(l.size)), topic)
+		return err
+	})
 }

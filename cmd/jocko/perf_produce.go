@@ -36,6 +36,9 @@ func newPerfProduce() *cobra.Command {
 			if err != nil {
 				return &usageError{err}
 			}
+			if load.dryRun {
+				return load.preview(cmd, args[0])
+			}
 			cl, err := load.conn.open(cmd.Context(), opts...)
 			if err != nil {
 				return err

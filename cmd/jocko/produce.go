@@ -3,10 +3,13 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/records"
 )
 
@@ -19,7 +22,10 @@ jocko consume --raw reproduces the stream exactly. With --whole, each file is on
 
 With --format json, each line is an object as written by jocko consume --format json, with at
 least a key or a value. An invalid line or an unknown field ends the input: the preceding lines
-are sent and that line is not.
+are sent and that line is not. A record goes to the partition in its partition field, if it has one.
+--partition overrides that field, and --partition -1 ignores it.
+
+A topic that does not exist is created if the cluster allows that, and the command says so.
 
 Records with a key are partitioned as in Kafka's own clients. Records without a key are assigned
 round-robin in growing runs: one per partition, then two, then four, up to a full batch. Small
@@ -48,6 +54,7 @@ type produce struct {
 	linger       time.Duration
 	deadline     time.Duration
 	quiet        bool
+	dryRun       bool
 	force        force
 }
 
@@ -73,6 +80,7 @@ func newProduce() *cobra.Command {
 	completeValues(cmd, "format", "lines", "json")
 	completeValues(cmd, "codec", "none", "gzip", "snappy", "lz4", "zstd")
 	completeValues(cmd, "acks", "all", "1", "0")
+	addDryRunFlag(cmd, &c.dryRun)
 	c.force.addFlag(cmd)
 	c.conn.addFlags(cmd)
 	return cmd
@@ -134,6 +142,7 @@ func (c *produce) plan(cmd *cobra.Command, topic string) (*records.Plan, error) 
 		Topic: topic, Parser: records.LineParser{Partition: c.partition, JSON: c.format == "json"}, Whole: c.whole,
 		BatchBytes: c.batchBytes, Linger: c.linger, Deadline: c.deadline, Timeout: c.conn.timeout,
 	}
+	p.Parser.UseJSONPartition = !cmd.Flags().Changed("partition")
 	if c.format != "json" && c.format != "lines" {
 		return nil, fmt.Errorf("--format %s: want lines or json", c.format)
 	}
@@ -230,6 +239,15 @@ func (c *produce) run(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	defer closeInputs()
+	if c.dryRun {
+		return previewProduce(cmd, &c.conn, plan, inputs, inputNames(args[1:]))
+	}
+	if !c.quiet {
+		plan.OnTopicCreated = func(shape records.TopicShape) {
+			fmt.Fprintf(cmd.ErrOrStderr(), "created topic %s %s because it did not exist\n", plan.Topic,
+				describeShape(shape.Partitions, shape.Replicas))
+		}
+	}
 	pipeline, err := records.OpenPipeline(cmd.Context(), c.conn.open, plan)
 	if err != nil {
 		return err
@@ -249,4 +267,36 @@ func (c *produce) run(cmd *cobra.Command, args []string) error {
 		fmt.Fprintln(cmd.ErrOrStderr(), summary(pipeline, started))
 	}
 	return err
+}
+
+// previewProduce prints what producing the inputs would do.
+func previewProduce(cmd *cobra.Command, conn *connection, plan *records.Plan, inputs []io.Reader, names []string) error {
+	preview, err := records.PreviewProduce(cmd.Context(), conn.open, plan, inputs, names)
+	if err != nil {
+		return err
+	}
+	out := cmd.OutOrStdout()
+	if selectsJSON(cmd) {
+		return writeJSON(out, producePreview{plan.Topic, preview.NewTopic != nil, preview.Records, preview.Bytes, client.ResultPlanned})
+	}
+	printNewTopic(out, plan.Topic, preview.NewTopic)
+	_, err = fmt.Fprintf(out, "%s, %s, would be sent to %s\n", client.Plural(preview.Records, "record"),
+		config.HumanBytes(preview.Bytes), plan.Topic)
+	return err
+}
+
+// producePreview is what the dry runs of `produce` and `perf` print with --format json.
+type producePreview struct {
+	Topic        string `json:"topic"`
+	CreatesTopic bool   `json:"creates_topic"`
+	Records      int64  `json:"records"` // 0 for a test that is limited by time
+	Bytes        int64  `json:"bytes"`   // of keys and values
+	Result       string `json:"result"`  // planned
+}
+
+// printNewTopic prints that a topic would be created, unless shape is nil.
+func printNewTopic(out io.Writer, topic string, shape *records.TopicShape) {
+	if shape != nil {
+		fmt.Fprintf(out, "topic %s would be created %s\n", topic, describeShape(shape.Partitions, shape.Replicas))
+	}
 }

@@ -123,6 +123,7 @@ func completeProfiles(_ *cobra.Command, _ []string, prefix string) ([]string, co
 func newProfileSave() *cobra.Command {
 	var conn connection
 	var registry schemaRegistryFlags
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "save NAME",
 		Short: "Save the given connection settings as a profile",
@@ -146,40 +147,52 @@ func newProfileSave() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := saveProfile(args[0], saved); err != nil {
+			if dryRun {
+				_, err = profilePath(args[0])
+			} else {
+				err = saveProfile(args[0], saved)
+			}
+			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "profile %s saved\n", args[0])
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "profile %s %s\n", args[0], describeResult(resultOf(dryRun, "saved"), "saved"))
 			return err
 		},
 	}
+	addDryRunFlag(cmd, &dryRun)
 	conn.addFlags(cmd)
 	registry.register(cmd)
 	return cmd
 }
 
 func newProfileUse() *cobra.Command {
-	var none bool
+	var none, dryRun bool
 	cmd := &cobra.Command{
 		Use:               "use NAME",
 		Short:             "Select the profile that commands use by default",
 		Example:           "  jocko profile use prod\n  jocko profile use --none",
 		Args:              maxArgs(1),
 		ValidArgsFunction: completeProfiles,
-		RunE: func(_ *cobra.Command, args []string) error {
-			switch {
-			case none == (len(args) == 1):
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if none == (len(args) == 1) {
 				return usagef("give either NAME or --none")
-			case none:
-				return setCurrentProfile("")
 			}
-			if _, err := readProfile(args[0]); err != nil {
+			name, subject := "", "no profile"
+			if !none {
+				name, subject = args[0], "profile "+args[0]
+				if _, err := readProfile(name); err != nil {
+					return err
+				}
+			}
+			if dryRun {
+				_, err := fmt.Fprintln(cmd.OutOrStdout(), subject, "would be used")
 				return err
 			}
-			return setCurrentProfile(args[0])
+			return setCurrentProfile(name)
 		},
 	}
 	cmd.Flags().BoolVar(&none, "none", false, "use no profile")
+	addDryRunFlag(cmd, &dryRun)
 	return cmd
 }
 
@@ -228,15 +241,23 @@ func newProfileList() *cobra.Command {
 }
 
 func newProfileDelete() *cobra.Command {
-	return &cobra.Command{
+	var dryRun bool
+	cmd := &cobra.Command{
 		Use:               "delete NAME",
 		Short:             "Delete a profile",
 		Example:           "  jocko profile delete staging",
 		Args:              cobra.MatchAll(requireArgs("NAME"), maxArgs(1)),
 		ValidArgsFunction: completeProfiles,
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
 			path, err := profilePath(args[0])
 			if err != nil {
+				return err
+			}
+			if _, err := os.Lstat(path); err != nil {
+				return err
+			}
+			if dryRun {
+				_, err := fmt.Fprintf(cmd.OutOrStdout(), "profile %s would be deleted\n", args[0])
 				return err
 			}
 			if err := os.Remove(path); err != nil || args[0] != currentProfile() {
@@ -245,4 +266,6 @@ func newProfileDelete() *cobra.Command {
 			return setCurrentProfile("")
 		},
 	}
+	addDryRunFlag(cmd, &dryRun)
+	return cmd
 }

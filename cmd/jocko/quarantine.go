@@ -164,7 +164,7 @@ func (c *quarantineRemove) run(ctx context.Context, cmd *cobra.Command, adm clie
 		}
 		if r.err != nil {
 			r.Result = "kept"
-			r.Error = r.err.Error()
+			r.Error = errorText(r.err)
 			errs = append(errs, fmt.Errorf("%s: %w", r.Name, r.err))
 		}
 		rows = append(rows, []string{strconv.Itoa(int(r.Broker)), oneLine(r.Name), config.HumanBytes(r.Size), r.Result})

@@ -73,9 +73,17 @@ func newQuotaUnset() *cobra.Command {
 	})
 }
 
+// quotaChange is what `quota set` and `quota unset` print with --format json.
+type quotaChange struct {
+	Entity map[string]*string `json:"entity"` // names by entity type; null is the default
+	Result string             `json:"result"` // altered or valid
+}
+
 // newQuotaAlter sets up cmd to alter one entity's quotas; parse converts each argument to an operation.
 func newQuotaAlter(cmd *cobra.Command, parse func(string) (kadm.AlterClientQuotaOp, error)) *cobra.Command {
 	var conn connection
+	var format outputFormat
+	var dryRun bool
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		entry := kadm.AlterClientQuotaEntry{Entity: quotaEntity(cmd)}
 		if entry.Entity == nil {
@@ -91,16 +99,22 @@ func newQuotaAlter(cmd *cobra.Command, parse func(string) (kadm.AlterClientQuota
 		if err := client.CheckQuotaChange(entry); err != nil {
 			return &usageError{err}
 		}
-		return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-			err := client.AlterQuotas(ctx, adm, entry)
-			if err == nil {
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "quotas of %s altered\n", formatQuotaEntity(client.QuotaEntityNames(entry.Entity)))
+		alter := func(ctx context.Context, adm client.Client) (quotaChange, error) {
+			entity := client.QuotaEntityNames(entry.Entity)
+			if dryRun {
+				return quotaChange{entity, resultValid}, client.ValidateQuotas(ctx, adm, entry)
 			}
+			return quotaChange{entity, "altered"}, client.AlterQuotas(ctx, adm, entry)
+		}
+		return query(cmd, &conn, format, alter, func(out io.Writer, c quotaChange) error {
+			_, err := fmt.Fprintf(out, "quotas of %s %s\n", formatQuotaEntity(c.Entity), describeResult(c.Result, "altered"))
 			return err
 		})
 	}
 	addQuotaEntityFlags(cmd)
+	addDryRunFlag(cmd, &dryRun)
 	conn.addFlags(cmd)
+	format.addFlag(cmd)
 	return cmd
 }
 

@@ -47,7 +47,7 @@ func newRecordsTrim() *cobra.Command {
 	f.StringVar(&c.before, "before", "",
 		"delete records before this `OFFSET|TIME` (prefix milliseconds with @; see jocko help times)")
 	f.StringVar(&c.file, "from-file", "", "read partitions and offsets from a JSON `file`")
-	f.BoolVar(&c.dryRun, "dry-run", false, "print the plan without deleting anything")
+	addDryRunFlag(cmd, &c.dryRun)
 	cmd.MarkFlagsMutuallyExclusive("before", "from-file")
 	cmd.MarkFlagsOneRequired("before", "from-file")
 	completeValues(cmd, "before", "latest")
@@ -62,11 +62,15 @@ func (c *recordsTrim) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+	execute := client.ExecuteTrims
+	if c.dryRun {
+		execute = client.CheckTrims
+	}
 	trim := func(ctx context.Context, adm client.Client) (lines []client.Trim, failed, err error) {
-		if lines, err = plan(ctx, adm); err != nil || c.dryRun {
-			return lines, nil, err
+		if lines, err = plan(ctx, adm); err != nil {
+			return nil, nil, err
 		}
-		failed, err = client.ExecuteTrims(ctx, adm, lines)
+		failed, err = execute(ctx, adm, lines)
 		return lines, failed, err
 	}
 	return queryItems(cmd, &c.conn, c.format, trim, c.print)

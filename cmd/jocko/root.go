@@ -28,7 +28,8 @@ error, 3 a check could not examine everything.`
 	addSection(root, "Plan disk usage", newLogDirs(), newExplain(), newSimulate())
 	addSection(root, "Troubleshoot and repair", newDoctor(), newQuarantine(), newBackup(), newAPIVersions(), newDumpLog(),
 		newDumpMetadata())
-	root.AddCommand(newVersion(), newTimes(), newUnits(), newConnectionHelp(), newOutputHelp(), newPartitionsHelp(), newMan())
+	root.AddCommand(newVersion(), newTimes(), newUnits(), newConnectionHelp(), newOutputHelp(), newPartitionsHelp(),
+		newDryRunHelp(), newMan())
 	addColorFlag(root)
 	root.Version = buildVersion().Version
 	root.SilenceErrors, root.SilenceUsage = true, true

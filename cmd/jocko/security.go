@@ -6,7 +6,9 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"maps"
 	"net"
 	"net/netip"
 	"os"
@@ -40,7 +42,10 @@ const (
 )
 
 // securityInit holds the flags of security init.
-type securityInit struct{ dir, installDir, data, profile string }
+type securityInit struct {
+	dir, installDir, data, profile string
+	dryRun                         bool
+}
 
 func newSecurityInit() *cobra.Command {
 	var s securityInit
@@ -68,6 +73,7 @@ its path there as --install-dir.`,
 	f.StringVar(&s.installDir, "install-dir", "", "`DIR` to which each host's node-N directory will be copied")
 	f.StringVar(&s.data, "data", "", "each node's log `DIR` (default: data in its directory)")
 	f.StringVar(&s.profile, "profile", "", "also save the admin's settings as the current profile `NAME`")
+	addDryRunFlag(cmd, &s.dryRun)
 	return cmd
 }
 
@@ -133,6 +139,9 @@ func (s *securityInit) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+	if s.dryRun {
+		return s.printPlan(cmd.OutOrStdout(), files)
+	}
 	if err := writeSecurityDir(s.dir, files); err != nil {
 		return err
 	}
@@ -156,6 +165,30 @@ func (s *securityInit) run(cmd *cobra.Command, args []string) error {
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "Wrote %s. Start the nodes:\n%sThen connect as %s:\n  jocko cluster describe%s\n",
 		s.dir, text.String(), adminUser, connect)
+	return err
+}
+
+// printPlan is the dry run of writing files, which are by relative path, and of saving the profile.
+func (s *securityInit) printPlan(out io.Writer, files map[string][]byte) error {
+	if err := checkNewFile(s.dir); err != nil {
+		return explainExistingDir(s.dir, err)
+	}
+	var text strings.Builder
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		fmt.Fprintf(&text, "%s would be written\n", filepath.Join(s.dir, name))
+	}
+	if s.profile != "" {
+		fmt.Fprintf(&text, "profile %s would be saved and used\n", s.profile)
+	}
+	_, err := io.WriteString(out, text.String())
+	return err
+}
+
+// explainExistingDir returns err, which is from the creation of dir, or advice if that exists.
+func explainExistingDir(dir string, err error) error {
+	if errors.Is(err, fs.ErrExist) {
+		return fmt.Errorf("%s already exists: choose another --dir, or add certificates with `jocko security issue`", dir)
+	}
 	return err
 }
 
@@ -246,10 +279,8 @@ func (s *securityInit) serverProperties(nodes []nodeAddress, index int, dir stri
 // writeSecurityDir creates a private directory with the given files. It never overwrites one, and leaves nothing behind
 // on failure.
 func writeSecurityDir(dir string, files map[string][]byte) error {
-	if err := os.Mkdir(dir, 0o700); errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("%s already exists: choose another --dir, or add certificates with `jocko security issue`", dir)
-	} else if err != nil {
-		return err
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return explainExistingDir(dir, err)
 	}
 	for name, data := range files {
 		path := filepath.Join(dir, name)
@@ -262,6 +293,7 @@ func writeSecurityDir(dir string, files map[string][]byte) error {
 
 func newSecurityIssue() *cobra.Command {
 	var dir, out string
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "issue NAME [HOST...]",
 		Short: "Issue or renew a certificate with the generated CA",
@@ -292,6 +324,13 @@ those of the keystore that it replaces; a new one is for a client of an mTLS lis
 			if err != nil {
 				return err
 			}
+			if dryRun {
+				if err := checkParent(out); err != nil {
+					return err
+				}
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s would be written, for the hosts: %s\n", out, orDash(strings.Join(hosts, ", ")))
+				return err
+			}
 			if err := replaceSecretFile(out, pair.Keystore()); err != nil {
 				return err
 			}
@@ -301,6 +340,7 @@ those of the keystore that it replaces; a new one is for a client of an mTLS lis
 	}
 	cmd.Flags().StringVar(&dir, "dir", defaultSecurityDir, "`DIR` that jocko security init created")
 	cmd.Flags().StringVar(&out, "out", "", "write the keystore to `FILE`, replacing it")
+	addDryRunFlag(cmd, &dryRun)
 	_ = cmd.MarkFlagRequired("out")
 	return cmd
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -50,6 +51,7 @@ func newTokenCreate() *cobra.Command {
 	var owner string
 	var renewers []string
 	var token kadm.CreateDelegationToken
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use:     "create",
 		Short:   "Create a token and print its ID and HMAC",
@@ -61,6 +63,15 @@ func newTokenCreate() *cobra.Command {
 			}
 			for _, r := range renewers {
 				token.Renewers = append(token.Renewers, kadm.Principal(client.ParsePrincipal(r)))
+			}
+			if dryRun {
+				plan := func(ctx context.Context, adm client.Client) (tokenChange, error) {
+					return tokenChange{Result: client.ResultPlanned}, client.CheckTokenCreation(ctx, adm, token)
+				}
+				return query(cmd, &conn, format, plan, func(out io.Writer, _ tokenChange) error {
+					_, err := fmt.Fprintln(out, "a token would be created")
+					return err
+				})
 			}
 			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
 				created, err := adm.CreateDelegationToken(ctx, token)
@@ -78,6 +89,7 @@ func newTokenCreate() *cobra.Command {
 	f.StringVar(&owner, "owner", "", "create the token for another `PRINCIPAL`")
 	f.StringArrayVar(&renewers, "renewer", nil, "`PRINCIPAL` that may renew the token besides its owner; may be repeated")
 	f.DurationVar(&token.MaxLifetime, "max-lifetime", 0, "time after which the token cannot be renewed (default: the broker's)")
+	addDryRunFlag(cmd, &dryRun)
 	conn.addFlags(cmd)
 	format.addFlag(cmd)
 	return cmd
@@ -127,45 +139,72 @@ const defaultTokenPeriod = -time.Millisecond
 func newTokenRenew() *cobra.Command {
 	return newTokenUpdate(&cobra.Command{
 		Use: "renew ID", Short: "Extend a token by the broker's renewal period", Example: "  jocko token renew Xq3k9TzWQ0a",
-	}, func(ctx context.Context, adm client.Client, hmac []byte) (string, error) {
-		expires, err := adm.RenewDelegationToken(ctx, hmac, defaultTokenPeriod)
-		return "renewed until " + expires.UTC().Format(time.RFC3339), err
+	}, "renewed", func(ctx context.Context, adm client.Client, hmac []byte) (time.Time, error) {
+		return adm.RenewDelegationToken(ctx, hmac, defaultTokenPeriod)
 	})
 }
 
 func newTokenExpire() *cobra.Command {
 	return newTokenUpdate(&cobra.Command{
 		Use: "expire ID", Short: "Revoke a token", Example: "  jocko token expire Xq3k9TzWQ0a",
-	}, func(ctx context.Context, adm client.Client, hmac []byte) (string, error) {
+	}, "expired", func(ctx context.Context, adm client.Client, hmac []byte) (time.Time, error) {
 		_, err := adm.ExpireDelegationToken(ctx, hmac, defaultTokenPeriod)
-		return "expired", err
+		return time.Time{}, err
 	})
 }
 
-// newTokenUpdate completes a command that calls update for the token with a given ID. The protocol identifies a token
-// by its HMAC, which is a secret and does not belong on a command line.
-func newTokenUpdate(cmd *cobra.Command, update func(context.Context, client.Client, []byte) (string, error)) *cobra.Command {
+// tokenChange is what `token renew`, `token expire` and `token create --dry-run` print with --format json.
+type tokenChange struct {
+	ID      string    `json:"id,omitempty"`
+	Result  string    `json:"result"`           // renewed, expired or planned
+	Expires time.Time `json:"expires,omitzero"` // after a renewal
+}
+
+// newTokenUpdate completes a command that calls update for the token with a given ID. update returns the new expiry time,
+// or zero if there is none, and participle names its effect. The protocol identifies a token by its HMAC, which is a secret
+// and does not belong on a command line.
+func newTokenUpdate(cmd *cobra.Command, participle string,
+	update func(context.Context, client.Client, []byte) (time.Time, error),
+) *cobra.Command {
 	var conn connection
+	var format outputFormat
+	var dryRun bool
 	cmd.Args = cobra.MatchAll(requireArgs("ID"), maxArgs(1))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-			tokens, err := adm.DescribeDelegationTokens(ctx)
-			if err != nil {
-				return err
+		change := func(ctx context.Context, adm client.Client) (tokenChange, error) {
+			c := tokenChange{ID: args[0], Result: resultOf(dryRun, participle)}
+			token, err := findToken(ctx, adm, c.ID)
+			if err != nil || dryRun {
+				return c, err
 			}
-			for _, t := range tokens {
-				if t.TokenID != args[0] {
-					continue
-				}
-				result, err := update(ctx, adm, t.HMAC)
-				if err == nil {
-					_, err = fmt.Fprintln(cmd.OutOrStdout(), t.TokenID, result)
-				}
-				return err
+			expires, err := update(ctx, adm, token.HMAC)
+			c.Expires = expires.UTC()
+			return c, err
+		}
+		return query(cmd, &conn, format, change, func(out io.Writer, c tokenChange) error {
+			text := c.ID + " " + describeResult(c.Result, participle)
+			if !c.Expires.IsZero() {
+				text += " until " + c.Expires.Format(time.RFC3339)
 			}
-			return fmt.Errorf("token %s does not exist, or you may not describe it: see `jocko token list`", args[0])
+			_, err := fmt.Fprintln(out, text)
+			return err
 		})
 	}
+	addDryRunFlag(cmd, &dryRun)
 	conn.addFlags(cmd)
+	format.addFlag(cmd)
 	return cmd
+}
+
+// findToken returns the token with an ID, among those that the client may describe.
+func findToken(ctx context.Context, adm client.Client, id string) (kadm.DelegationToken, error) {
+	tokens, err := adm.DescribeDelegationTokens(ctx)
+	if err != nil {
+		return kadm.DelegationToken{}, err
+	}
+	at := slices.IndexFunc(tokens, func(t kadm.DelegationToken) bool { return t.TokenID == id })
+	if at < 0 {
+		return kadm.DelegationToken{}, fmt.Errorf("token %s does not exist, or you may not describe it: see `jocko token list`", id)
+	}
+	return tokens[at], nil
 }

@@ -21,7 +21,7 @@ type topicChange struct {
 	ID         string `json:"id,omitempty"`
 	Partitions int32  `json:"partitions,omitempty"`
 	Replicas   int16  `json:"replicas,omitempty"`
-	Result     string `json:"result"` // created, exists, altered, deleted, missing, valid, failed
+	Result     string `json:"result"` // created, exists, altered, deleted, missing, valid, planned, failed
 	Error      string `json:"error,omitempty"`
 	Warning    string `json:"warning,omitempty"` // broker's message on success
 }
@@ -34,14 +34,14 @@ type topicChanges struct {
 
 func (t *topicChanges) add(c topicChange, err error) {
 	if err != nil {
-		c.Result, c.Error, c.Warning = "failed", err.Error(), ""
+		c.Result, c.Error, c.Warning = "failed", errorText(err), ""
 		t.errs = append(t.errs, fmt.Errorf("topic %s: %w", c.Topic, err))
 	}
 	t.list = append(t.list, c)
 }
 
-// print prints the changes and returns the joined errors of those that failed.
-func (t *topicChanges) print(cmd *cobra.Command, format outputFormat) error {
+// print prints the changes and returns the joined errors of those that failed. participle names the change.
+func (t *topicChanges) print(cmd *cobra.Command, format outputFormat, participle string) error {
 	if format.json() {
 		if err := writeJSON(cmd.OutOrStdout(), t.list); err != nil {
 			return err
@@ -54,11 +54,9 @@ func (t *topicChanges) print(cmd *cobra.Command, format outputFormat) error {
 		}
 		var detail string
 		if c.Partitions > 0 && c.Replicas > 0 {
-			detail = fmt.Sprintf(" (%s, %s each)", client.Plural(int64(c.Partitions), "partition"),
-				client.Plural(int64(c.Replicas), "replica"))
+			detail = " " + describeShape(int(c.Partitions), int(c.Replicas))
 		}
-		if _, err := fmt.Fprintf(cmd.OutOrStdout(), "%s %s%s\n", c.Topic, c.Result,
-			detail); err != nil {
+		if _, err := fmt.Fprintf(cmd.OutOrStdout(), "%s %s%s\n", c.Topic, describeResult(c.Result, participle), detail); err != nil {
 			return err
 		}
 		if c.Warning != "" {
@@ -66,4 +64,9 @@ func (t *topicChanges) print(cmd *cobra.Command, format outputFormat) error {
 		}
 	}
 	return errors.Join(t.errs...)
+}
+
+// describeShape formats the size of a new topic, in parentheses.
+func describeShape(partitions, replicas int) string {
+	return fmt.Sprintf("(%s, %s each)", client.Plural(int64(partitions), "partition"), client.Plural(int64(replicas), "replica"))
 }

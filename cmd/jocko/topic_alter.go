@@ -16,7 +16,7 @@ type topicAlter struct {
 	partitions int32
 	configs    []string
 	unset      []string
-	validate   bool
+	dryRun     bool
 	force      force
 	factor     operation // --replication-factor
 }
@@ -44,8 +44,8 @@ cluster's default as the cluster grows.`,
 		"topic config to set as `key=value` (see jocko help units); may be repeated")
 	f.StringArrayVar(&c.unset, "unset", nil,
 		"topic config `key` to reset to its default; may be repeated")
-	f.BoolVar(&c.validate, "validate-only", false, "validate the request without applying it")
-	addFlagAliases(cmd, "validate-only", "dry-run")
+	addDryRunFlag(cmd, &c.dryRun)
+	addFlagAliases(cmd, dryRunFlag, "validate-only")
 	f.Int16VarP(&c.factor.ReplicationFactor, "replicas", "r", 0, "change the replication factor to this number, or to the default with -1")
 	addFlagAliases(cmd, "replicas", "replication-factor")
 	c.factor.conn, c.factor.format = &c.conn, &c.format
@@ -75,7 +75,7 @@ func (c *topicAlter) run(cmd *cobra.Command, topics []string) error {
 	err = c.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
 		if len(set)+len(c.unset) > 0 {
 			if failed, err = client.AlterTopicConfigs(ctx, adm, topics, set, c.unset,
-				c.validate); err != nil {
+				c.dryRun); err != nil {
 				return err
 			}
 		}
@@ -85,8 +85,8 @@ func (c *topicAlter) run(cmd *cobra.Command, topics []string) error {
 		return err
 	}
 	result := "altered"
-	if c.validate {
-		result = "valid"
+	if c.dryRun {
+		result = resultValid
 	}
 	var changes topicChanges
 	for _, t := range topics {
@@ -94,7 +94,7 @@ func (c *topicAlter) run(cmd *cobra.Command, topics []string) error {
 			Topic: t, Partitions: c.partitions, Result: result, Warning: warnings[t],
 		}, failed[t])
 	}
-	return changes.print(cmd, c.format)
+	return changes.print(cmd, c.format, "altered")
 }
 
 // changeFactor changes the replication factor, or cancels that change.
@@ -106,7 +106,7 @@ func (c *topicAlter) changeFactor(cmd *cobra.Command, topics []string) error {
 	case !o.cancel && o.ReplicationFactor < 1 && o.ReplicationFactor != -1:
 		return usagef("--replication-factor: want a number above 0, or -1")
 	}
-	o.Topic, o.DryRun = topics[0], c.validate
+	o.Topic, o.DryRun = topics[0], c.dryRun
 	done := fmt.Sprintf("%s has %s", o.Topic, client.Plural(int64(o.ReplicationFactor), "replica"))
 	if o.ReplicationFactor == -1 {
 		done = o.Topic + " has the default replication factor"
@@ -132,7 +132,7 @@ func (c *topicAlter) addPartitions(ctx context.Context, adm client.Client, topic
 		return nil
 	}
 	update := adm.UpdatePartitions
-	if c.validate {
+	if c.dryRun {
 		update = adm.ValidateUpdatePartitions
 	}
 	responses, err := update(ctx, int(c.partitions), list...)

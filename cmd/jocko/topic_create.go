@@ -25,7 +25,7 @@ type topicCreate struct {
 	assignment  string
 	configs     []string
 	ifNotExists bool
-	validate    bool
+	dryRun      bool
 }
 
 func newTopicCreate() *cobra.Command {
@@ -55,7 +55,8 @@ func newTopicCreate() *cobra.Command {
 		"topic config as `key=value` (see jocko help units); may be repeated")
 	f.BoolVar(&c.ifNotExists, "if-not-exists", false,
 		"ignore topics that already exist")
-	f.BoolVar(&c.validate, "validate-only", false, "validate the request without applying it")
+	addDryRunFlag(cmd, &c.dryRun)
+	addFlagAliases(cmd, dryRunFlag, "validate-only")
 	addFlagAliases(cmd, "replicas", "replication-factor")
 	cmd.MarkFlagsMutuallyExclusive("assign", "partitions")
 	cmd.MarkFlagsMutuallyExclusive("assign", "replicas")
@@ -83,7 +84,7 @@ func (c *topicCreate) run(cmd *cobra.Command, topics []string) error {
 	if err != nil {
 		return err
 	}
-	return changes.print(cmd, c.format)
+	return changes.print(cmd, c.format, "created")
 }
 
 func (c *topicCreate) request(topics []string) (*kmsg.CreateTopicsRequest, error) {
@@ -97,7 +98,7 @@ func (c *topicCreate) request(topics []string) (*kmsg.CreateTopicsRequest, error
 	}
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.TimeoutMillis = c.conn.timeoutMillis()
-	req.ValidateOnly = c.validate
+	req.ValidateOnly = c.dryRun
 	for _, name := range topics {
 		t := kmsg.NewCreateTopicsRequestTopic()
 		t.Topic, t.NumPartitions, t.ReplicationFactor = name, c.partitions, c.replicas
@@ -119,8 +120,8 @@ func (c *topicCreate) outcome(t *kmsg.CreateTopicsResponseTopic) (topicChange, e
 		change.Result = "exists"
 		return change, nil
 	}
-	if c.validate {
-		change.Result = "valid"
+	if c.dryRun {
+		change.Result = resultValid
 	}
 	if err == nil {
 		change.Partitions, change.Replicas = max(t.NumPartitions, 0), max(t.ReplicationFactor, 0)

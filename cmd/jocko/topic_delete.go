@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -13,7 +15,7 @@ import (
 func newTopicDelete() *cobra.Command {
 	var conn connection
 	var format outputFormat
-	var ifExists bool
+	var ifExists, dryRun bool
 	var force force
 	cmd := &cobra.Command{
 		Use:               "delete TOPIC...",
@@ -25,26 +27,31 @@ func newTopicDelete() *cobra.Command {
 			if err := force.check("delete", topics...); err != nil {
 				return err
 			}
+			remove := client.DeleteTopics
+			if dryRun {
+				remove = client.CheckTopicDeletions
+			}
 			var changes topicChanges
 			err := conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-				responses, err := adm.DeleteTopics(ctx, topics...)
-				for _, r := range responses.Sorted() {
-					change := topicChange{Topic: r.Topic, Result: "deleted"}
-					if errors.Is(r.Err, kerr.UnknownTopicOrPartition) && ifExists {
-						change.Result, r.Err = "missing", nil
+				failed, err := remove(ctx, adm, topics)
+				for _, topic := range slices.Sorted(maps.Keys(failed)) {
+					if errors.Is(failed[topic], kerr.UnknownTopicOrPartition) && ifExists {
+						changes.add(topicChange{Topic: topic, Result: "missing"}, nil)
+						continue
 					}
-					changes.add(change, client.WithMessage(r.Err, r.ErrMessage))
+					changes.add(topicChange{Topic: topic, Result: resultOf(dryRun, "deleted")}, failed[topic])
 				}
 				return err
 			})
 			if err != nil {
 				return err
 			}
-			return changes.print(cmd, format)
+			return changes.print(cmd, format, "deleted")
 		},
 	}
 	cmd.Flags().BoolVar(&ifExists, "if-exists", false,
 		"ignore topics that do not exist")
+	addDryRunFlag(cmd, &dryRun)
 	force.addFlag(cmd)
 	conn.addFlags(cmd)
 	format.addFlag(cmd)

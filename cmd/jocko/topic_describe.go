@@ -18,14 +18,16 @@ func newTopicDescribe() *cobra.Command {
 	var format outputFormat
 	cmd := &cobra.Command{
 		Use:   "describe TOPIC...",
-		Short: "Show topics with their partitions, replicas, offsets and configs",
+		Short: "Show topics with their partitions, replicas, offsets, sizes and configs",
 		Example: `  jocko topic describe orders
   jocko topic describe orders refunds --json`,
 		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: completeTopics(&conn, 0),
 		RunE: func(cmd *cobra.Command, names []string) error {
 			describe := func(ctx context.Context, adm client.Client) (found []client.Topic, failed, err error) {
-				return client.DescribeTopics(ctx, adm, names)
+				found, failed, err = client.DescribeTopics(ctx, adm, names)
+				client.AddSizes(ctx, adm, found)
+				return found, failed, err
 			}
 			return queryItems(cmd, &conn, format, describe, printDescriptions)
 		},
@@ -43,10 +45,12 @@ func printDescriptions(out io.Writer, topics []client.Topic) error {
 		}
 		fmt.Fprintf(out, "topic    %s\nid       %s\nconfigs  %s\n", t.Topic, t.ID,
 			orDash(joinConfigs(t.Configs)))
-		if err := writeTable(out, []string{
-			"PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR",
-			"START", "END", "STATE",
-		}, partitionRows(&t)); err != nil {
+		var sizes []*int64
+		for _, p := range t.Partitions {
+			sizes = append(sizes, p.Size)
+		}
+		header := []string{"PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR", "START", "END", "SIZE", "STATE"}
+		if err := writeTotals(out, header, partitionRows(&t), count(len(t.Partitions), "partition"), totalSize(sizes)); err != nil {
 			return err
 		}
 	}
@@ -59,7 +63,8 @@ func partitionRows(d *client.Topic) [][]string {
 		rows = append(rows, []string{
 			strconv.Itoa(int(p.Partition)), strconv.Itoa(int(p.Leader)),
 			strconv.Itoa(int(p.LeaderEpoch)),
-			client.ListIDs(p.Replicas), client.ListIDs(p.ISR), offsetText(p.Start), offsetText(p.End), partitionState(&p),
+			client.ListIDs(p.Replicas), client.ListIDs(p.ISR), offsetText(p.Start), offsetText(p.End), sizeText(p.Size),
+			partitionState(&p),
 		})
 	}
 	return rows

@@ -31,39 +31,45 @@ func newTopicList() *cobra.Command {
 			if _, err := path.Match(pattern, ""); err != nil {
 				return usagef("PATTERN %q: %w", pattern, err)
 			}
+			if long || format.json() {
+				list := func(ctx context.Context, adm client.Client) ([]client.TopicListing, error) {
+					return client.ListTopicSizes(ctx, adm, pattern, internal)
+				}
+				return query(cmd, &conn, format, list, printTopics)
+			}
 			list := func(ctx context.Context, adm client.Client) ([]client.TopicSummary, error) {
 				return client.ListTopics(ctx, adm, pattern, internal)
 			}
-			return query(cmd, &conn, format, list, func(out io.Writer, topics []client.TopicSummary) error {
-				return printTopics(out, long, topics)
-			})
+			return query(cmd, &conn, format, list, printTopicNames)
 		},
 	}
 	cmd.Flags().BoolVar(&internal, "internal", false, "include internal topics")
 	cmd.Flags().BoolVarP(&long, "long", "l", false,
-		"print a table with partitions, replicas and topic id")
+		"print a table with partitions, replication factor, size and topic id")
 	conn.addFlags(cmd)
 	conn.addWatchFlags(cmd)
 	format.addFlag(cmd)
 	return cmd
 }
 
-func printTopics(out io.Writer, long bool, topics []client.TopicSummary) error {
-	var rows [][]string
+func printTopicNames(out io.Writer, topics []client.TopicSummary) error {
 	for _, t := range topics {
-		if !long {
-			if _, err := fmt.Fprintln(out, t.Topic); err != nil {
-				return err
-			}
-			continue
+		if _, err := fmt.Fprintln(out, t.Topic); err != nil {
+			return err
 		}
-		rows = append(rows, []string{
-			t.Topic, strconv.Itoa(t.Partitions), strconv.Itoa(t.Replicas),
-			t.ID,
-		})
 	}
-	if !long {
-		return nil
+	return nil
+}
+
+func printTopics(out io.Writer, topics []client.TopicListing) error {
+	var rows [][]string
+	var partitions int
+	var sizes []*int64
+	for _, t := range topics {
+		rows = append(rows, []string{t.Topic, strconv.Itoa(t.Partitions), strconv.Itoa(t.Replicas), sizeText(t.Size), t.ID})
+		partitions += t.Partitions
+		sizes = append(sizes, t.Size)
 	}
-	return writeTable(out, []string{"TOPIC", "PARTITIONS", "REPLICAS", "ID"}, rows)
+	return writeTotals(out, []string{"TOPIC", "PARTITIONS", "REPLICAS", "SIZE", "ID"}, rows,
+		count(len(topics), "topic"), count(partitions, "partition"), totalSize(sizes))
 }

@@ -24,6 +24,7 @@ type txnAbort struct {
 	producerID       int64
 	producerEpoch    int16
 	coordinatorEpoch int32
+	dryRun           bool
 }
 
 func newTxnAbort() *cobra.Command {
@@ -48,6 +49,7 @@ func newTxnAbort() *cobra.Command {
 	cmd.MarkFlagsOneRequired("start-offset", "producer-id")
 	cmd.MarkFlagsMutuallyExclusive("start-offset", "producer-id")
 	cmd.MarkFlagsRequiredTogether("producer-id", "producer-epoch", "coordinator-epoch")
+	addDryRunFlag(cmd, &c.dryRun)
 	c.conn.addFlags(cmd)
 	c.format.addFlag(cmd)
 	return cmd
@@ -63,7 +65,7 @@ func (c *txnAbort) run(cmd *cobra.Command, args []string) error {
 	t := client.Aborted{
 		Topic: tp.Topic, Partition: tp.Partition, ProducerID: c.producerID,
 		ProducerEpoch: c.producerEpoch, CoordinatorEpoch: max(c.coordinatorEpoch, 0),
-		Result: "aborted",
+		Result: resultOf(c.dryRun, "aborted"),
 	}
 	abort := func(ctx context.Context, adm client.Client) (*client.Aborted, error) {
 		if _, _, err := client.LookupTopic(ctx, adm, t.Topic, []int32{t.Partition}); err != nil {
@@ -74,11 +76,17 @@ func (c *txnAbort) run(cmd *cobra.Command, args []string) error {
 				return nil, err
 			}
 		}
+		if c.dryRun {
+			return &t, t.CheckAbort(ctx, adm)
+		}
 		return &t, t.Abort(ctx, adm)
 	}
 	return query(cmd, &c.conn, c.format, abort, func(out io.Writer, t *client.Aborted) error {
-		_, err := fmt.Fprintf(out, "%s: aborted the transaction of producer %d, epoch %d\n",
-			client.PartitionName(t.Topic, t.Partition), t.ProducerID, t.ProducerEpoch)
+		verb := "aborted"
+		if c.dryRun {
+			verb = "would abort"
+		}
+		_, err := fmt.Fprintf(out, "%s: %s the transaction of producer %d, epoch %d\n", tp, verb, t.ProducerID, t.ProducerEpoch)
 		return err
 	})
 }

@@ -13,6 +13,7 @@ import (
 func newTxnForceTerminate() *cobra.Command {
 	var conn connection
 	var format outputFormat
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "force-terminate TRANSACTIONAL-ID",
 		Short: "Abort the open transaction of a transactional id and fence its producer",
@@ -24,15 +25,19 @@ same effect.`,
 		ValidArgsFunction: completeTransactions(&conn, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			terminate := func(ctx context.Context, adm client.Client) (*client.Terminated, error) {
-				t := &client.Terminated{TransactionalID: args[0], Result: "terminated"}
+				t := &client.Terminated{TransactionalID: args[0], Result: resultOf(dryRun, "terminated")}
+				if dryRun {
+					return t, t.CheckTerminate(ctx, adm)
+				}
 				return t, t.Terminate(ctx, adm)
 			}
 			return query(cmd, &conn, format, terminate, func(out io.Writer, t *client.Terminated) error {
-				_, err := fmt.Fprintf(out, "%s terminated\n", t.TransactionalID)
+				_, err := fmt.Fprintf(out, "%s %s\n", t.TransactionalID, describeResult(t.Result, "terminated"))
 				return err
 			})
 		},
 	}
+	addDryRunFlag(cmd, &dryRun)
 	conn.addFlags(cmd)
 	format.addFlag(cmd)
 	return cmd

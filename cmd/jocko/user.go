@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -25,15 +26,16 @@ func newUser() *cobra.Command {
 // userChange is the outcome of a change to a user, as printed with --format json.
 type userChange struct {
 	User     string `json:"user"`
-	Result   string `json:"result"`             // created, altered, deleted
+	Result   string `json:"result"`             // created, altered, deleted or planned
 	Password string `json:"password,omitempty"` // if it was generated and not written to a file
 }
 
-func (c userChange) print(cmd *cobra.Command, format outputFormat) error {
+// print prints the change, which participle names.
+func (c userChange) print(cmd *cobra.Command, format outputFormat, participle string) error {
 	if format.json() {
 		return writeJSON(cmd.OutOrStdout(), c)
 	}
-	text := c.User + " " + c.Result + "\n"
+	text := c.User + " " + describeResult(c.Result, participle) + "\n"
 	if c.Password != "" {
 		text += "password: " + c.Password + "\n"
 	}
@@ -45,7 +47,7 @@ func (c userChange) print(cmd *cobra.Command, format outputFormat) error {
 type userUpsert struct {
 	conn                     connection
 	format                   outputFormat
-	create                   bool
+	create, dryRun           bool
 	passwordFile, configFile string
 }
 
@@ -70,26 +72,32 @@ generated and printed once. Grant the user access with jocko acl create.`
 	cmd.Flags().StringVar(&u.passwordFile, "password-file", "", "read the password from `FILE`, or from standard input for -")
 	cmd.Flags().StringVar(&u.configFile, "write-config", "",
 		"write the user's Kafka client properties to a new `FILE` instead of printing the password")
+	addDryRunFlag(cmd, &u.dryRun)
 	u.conn.addFlags(cmd)
 	u.format.addFlag(cmd)
 	return cmd
 }
 
 func (u *userUpsert) run(cmd *cobra.Command, user string) (err error) {
-	change, password := userChange{User: user, Result: "altered"}, rand.Text()
+	participle := "altered"
 	if u.create {
-		change.Result = "created"
+		participle = "created"
 	}
+	change := userChange{User: user, Result: resultOf(u.dryRun, participle)}
+	password := rand.Text()
 	if u.passwordFile != "" {
 		if password, err = readPasswordFile(u.passwordFile, cmd.InOrStdin()); err != nil {
 			return err
 		}
-	} else if u.configFile == "" {
+	} else if u.configFile == "" && !u.dryRun {
 		change.Password = password
 	}
 	err = u.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
 		if err := client.CheckUser(ctx, adm, user, !u.create); err != nil {
 			return err
+		}
+		if u.dryRun {
+			return cmp.Or(u.checkConfigFile(), client.CheckUserChange(ctx, adm, user))
 		}
 		// The file is written first, so that a generated password cannot be lost.
 		if err := u.writeConfig(user, password); err != nil {
@@ -104,7 +112,15 @@ func (u *userUpsert) run(cmd *cobra.Command, user string) (err error) {
 	if err != nil {
 		return err
 	}
-	return change.print(cmd, u.format)
+	return change.print(cmd, u.format, participle)
+}
+
+// checkConfigFile is the dry run of writeConfig.
+func (u *userUpsert) checkConfigFile() error {
+	if u.configFile == "" {
+		return nil
+	}
+	return checkNewFile(u.configFile)
 }
 
 // writeConfig writes the connection's address and trust settings with the user's credentials, if requested.
@@ -176,16 +192,23 @@ remain. Deleting the last super user needs confirmation.`,
 				return err
 			}
 			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+				if confirmation.dryRun {
+					if err := client.CheckUserDeletion(ctx, adm, user); err != nil {
+						return err
+					}
+					return userChange{User: user, Result: client.ResultPlanned}.print(cmd, format, "deleted")
+				}
 				if err := client.DeleteUser(ctx, adm, user); err != nil {
 					return err
 				}
 				fmt.Fprintf(cmd.ErrOrStderr(), "Its ACLs remain, and apply to a new user of that name. To delete them: "+
 					"jocko acl delete --principal %s\n", client.ShellQuote("User:"+user))
-				return userChange{User: user, Result: "deleted"}.print(cmd, format)
+				return userChange{User: user, Result: "deleted"}.print(cmd, format, "deleted")
 			})
 		},
 	}
 	cmd.Flags().BoolVarP(&confirmation.yes, "yes", "y", false, "delete the last super user without prompting")
+	addDryRunFlag(cmd, &confirmation.dryRun)
 	conn.addFlags(cmd)
 	format.addFlag(cmd)
 	return cmd
@@ -205,5 +228,8 @@ func confirmUserDeletion(cmd *cobra.Command, conn *connection, confirmation cons
 		return err
 	}
 	fmt.Fprintln(cmd.ErrOrStderr(), "Warning:", warning)
+	if confirmation.dryRun {
+		return nil
+	}
 	return confirmation.require(cmd, "Delete it?")
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -37,31 +38,59 @@ func Prepare(ctx context.Context, node Layout, dest string, p *Progress) (*Manif
 	return create(ctx, node, dest, false, p)
 }
 
-// create implements Create and Prepare. stopped selects Create.
-func create(ctx context.Context, node Layout, dest string, stopped bool, p *Progress) (*Manifest, error) {
-	if err := node.checkOutside(dest); err != nil {
+// Plan is the dry run of Create or, if stopped is false, of Prepare. It writes nothing to dest, and fails as they do before
+// they copy anything. The files of its manifest have sizes but no checksums.
+func Plan(node Layout, dest string, stopped bool) (*Manifest, error) {
+	c, unlock, err := newCopier(node, dest, stopped, new(Progress))
+	if err != nil {
 		return nil, err
+	}
+	defer unlock()
+	changed, err := c.scanDirs()
+	maps.Copy(c.m.Files, changed)
+	return c.m, err
+}
+
+// newCopier checks the node and dest. If the node must be stopped, it locks its directories until unlock is called.
+func newCopier(node Layout, dest string, stopped bool, p *Progress) (c *copier, unlock func(), err error) {
+	if err := node.checkOutside(dest); err != nil {
+		return nil, nil, err
 	}
 	m := &Manifest{Created: time.Now().UTC(), Layout: node, Files: make(map[string]File)}
 	if err := m.readIDs(); err != nil {
+		return nil, nil, err
+	}
+	unlock = func() {}
+	if stopped {
+		if unlock, err = node.lockDirs(); err != nil {
+			return nil, nil, err
+		}
+		err = m.readBrokerEpochs()
+	}
+	c = &copier{m: m, dest: dest, running: !stopped, progress: p}
+	if err == nil {
+		err = c.readDest()
+	}
+	if err != nil {
+		unlock()
+		return nil, nil, err
+	}
+	return c, unlock, nil
+}
+
+// create implements Create and Prepare. stopped selects Create.
+func create(ctx context.Context, node Layout, dest string, stopped bool, p *Progress) (*Manifest, error) {
+	c, unlock, err := newCopier(node, dest, stopped, p)
+	if err != nil {
 		return nil, err
 	}
-	if stopped {
-		unlock, err := node.lockDirs()
-		if err != nil {
-			return nil, err
-		}
-		defer unlock()
-		if err := m.readBrokerEpochs(); err != nil {
-			return nil, err
-		}
-	}
-	c := copier{m: m, dest: dest, running: !stopped, progress: p}
-	lock, err := c.openDest()
+	defer unlock()
+	lock, err := c.lockDest()
 	if err != nil {
 		return nil, err
 	}
 	defer lock.Close()
+	m := c.m
 	// The manifest is written after a failure too, so that the next call need not copy the finished files again.
 	err = c.copyChanged(ctx)
 	m.Complete = stopped && err == nil
@@ -121,23 +150,29 @@ type copier struct {
 	previous map[string]File // of an incomplete backup
 }
 
-// openDest creates or locks the backup's directory, and reads what it already holds.
-func (c *copier) openDest() (vfs.Lock, error) {
+// readDest reads what the backup's directory already holds. It fails unless that is nothing or an incomplete backup of the
+// same node.
+func (c *copier) readDest() error {
 	old, err := readManifest(c.dest)
 	names, _ := listData(c.dest) // it may not exist yet
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && len(names) > 0:
-		return nil, fmt.Errorf("%s is not empty", c.dest)
+		return fmt.Errorf("%s is not empty", c.dest)
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
-		return nil, err
+		return err
 	case old.Complete:
-		return nil, fmt.Errorf("%s already holds a backup, which is never overwritten: use a new directory", c.dest)
+		return fmt.Errorf("%s already holds a backup, which is never overwritten: use a new directory", c.dest)
 	case old.Cluster != c.m.Cluster || old.Node != c.m.Node || !slices.Equal(old.Dirs, c.m.Dirs):
-		return nil, fmt.Errorf("%s was prepared for another node or other directories", c.dest)
+		return fmt.Errorf("%s was prepared for another node or other directories", c.dest)
 	default:
 		c.previous = old.Files
 	}
+	return nil
+}
+
+// lockDest creates and locks the backup's directory.
+func (c *copier) lockDest() (vfs.Lock, error) {
 	if err := os.MkdirAll(c.dest, 0o700); err != nil {
 		return nil, err
 	}
@@ -151,11 +186,9 @@ func (c *copier) openDest() (vfs.Lock, error) {
 // copyChanged copies the files that have changed. The order makes a crash harmless: the manifest first stops listing
 // them, then they are copied and synced, and only afterwards does the caller list them again.
 func (c *copier) copyChanged(ctx context.Context) error {
-	changed := make(map[string]File)
-	for i, dir := range c.m.Dirs {
-		if err := c.scanTree(strconv.Itoa(i), dir, changed); err != nil {
-			return err
-		}
+	changed, err := c.scanDirs()
+	if err != nil {
+		return err
 	}
 	// The manifest must not list a file while it is overwritten.
 	if err := errors.Join(c.m.write(c.dest), c.removeUnlisted()); err != nil {
@@ -165,7 +198,7 @@ func (c *copier) copyChanged(ctx context.Context) error {
 		return err
 	}
 	var mu sync.Mutex
-	err := eachFile(ctx, changed, func(ctx context.Context, path string, f File) error {
+	err = eachFile(ctx, changed, func(ctx context.Context, path string, f File) error {
 		from, _ := c.m.locatePath(path)
 		f.Settled = time.Since(f.Modified) > settleTime // before the copy, which a write may overlap
 		f, err := copyFile(ctx, c.pathOf(path), from, f, c.progress)
@@ -192,6 +225,17 @@ func (c *copier) ignoreVanished(err error) error {
 	return err
 }
 
+// scanDirs returns the node's files that need a copy, by their paths in the backup, and adds the others to the manifest.
+func (c *copier) scanDirs() (changed map[string]File, err error) {
+	changed = make(map[string]File)
+	for i, dir := range c.m.Dirs {
+		if err := c.scanTree(strconv.Itoa(i), dir, changed); err != nil {
+			return nil, err
+		}
+	}
+	return changed, nil
+}
+
 // scanTree adds the file or tree at name, whose path in the backup is path, to changed, or to the manifest if it needs
 // no copy. It follows symlinks, because a partition may be on another disk.
 func (c *copier) scanTree(path, name string, changed map[string]File) error {
@@ -208,7 +252,7 @@ func (c *copier) scanTree(path, name string, changed map[string]File) error {
 		if unchanged && err == nil && copied.Size() == old.Size {
 			c.m.Files[path] = old
 		} else {
-			changed[path] = File{Mode: info.Mode(), Modified: info.ModTime().UTC()}
+			changed[path] = File{Mode: info.Mode(), Size: info.Size(), Modified: info.ModTime().UTC()}
 			c.progress.Total.Add(info.Size())
 		}
 		return nil

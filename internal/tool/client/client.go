@@ -187,7 +187,7 @@ func (e *UnreachableError) Error() string {
 	case closedByPeer(e.Err):
 		return at + " closed the connection: " + CheckProtocol
 	}
-	return fmt.Sprintf("%s: %v", noResponse, e.Err)
+	return noResponse + ": " + ErrorText(e.Err)
 }
 
 // CheckProtocol is the advice for a connection that the peer closed or did not understand.

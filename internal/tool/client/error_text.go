@@ -1,7 +1,10 @@
 package client
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/csv"
 	"encoding/json"
 	"errors"
@@ -9,12 +12,19 @@ import (
 	"io"
 	"io/fs"
 	"net"
+	"net/url"
 	"os"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/oauth2"
 
 	"github.com/travisjeffery/jocko/internal/redact"
 )
@@ -31,7 +41,7 @@ func ErrorText(err error) string {
 		text = strings.ReplaceAll(text, cause.Error(), simple)
 		return false
 	})
-	return redact.Text(phraseReplacer.Replace(text))
+	return redact.Text(SimplifyText(text))
 }
 
 // NoMajority explains why a cluster has no controller.
@@ -39,7 +49,31 @@ const NoMajority = "a majority of the metadata quorum voters must be up. If they
 	"cluster recover --help"
 
 // SimplifyText is like ErrorText for text that already contains an error's message.
-func SimplifyText(s string) string { return phraseReplacer.Replace(s) }
+func SimplifyText(s string) string {
+	for _, r := range patternReplacements {
+		s = r.pattern.ReplaceAllString(s, r.replacement)
+	}
+	return phraseReplacer.Replace(s)
+}
+
+// patternReplacements are for the errors that franz-go does not export and whose text varies.
+var patternReplacements = []struct {
+	pattern     *regexp.Regexp
+	replacement string
+}{
+	{regexp.MustCompile(`request \w+ has \d+ separate shard errors, first: `), ""},
+	{
+		regexp.MustCompile(`broker replied that the controller broker is (\d+), but did not reply with that broker in the broker list`),
+		"the controller, node $1, is not a live broker",
+	},
+	{
+		regexp.MustCompile(`broker replied that (?:group|txn id) (.*) has broker coordinator (-?\d+), but did not reply with that broker in the broker list`),
+		"the coordinator of $1, broker $2, is down",
+	},
+	{regexp.MustCompile(`invalid (?:large|negative) response size .*`), "the response is not valid in the Kafka protocol: " + CheckProtocol},
+	{regexp.MustCompile(`server signature mismatch; .*`), "the broker could not prove that it knows the password"},
+	{regexp.MustCompile(`server sent authentication error "(.*)"`), "the broker rejected the login: $1"},
+}
 
 // phraseReplacer handles error text that a library embedded without wrapping the error.
 var phraseReplacer = strings.NewReplacer(
@@ -52,6 +86,21 @@ var phraseReplacer = strings.NewReplacer(
 	"json: unknown field", "unknown field",
 	"unable to parse port from addr: ", "",
 	"use of closed network connection", "the connection was closed",
+	"the broker connection has died and the request will be retried on a new connection", "the connection to the broker was lost",
+	"broker is too old; the broker has already indicated it will not know how to handle the request",
+	"the broker does not support the request",
+	"unable to initialize a producer ID due to request failures", "cannot get a producer ID",
+	"unable to read ApiVersions response: ", "invalid ApiVersions response: ",
+	"unable to decompress batch: ", "corrupt compressed batch: ",
+	"unable to split host:port for dialing: ", "",
+	"correlation ID mismatch", "the broker responded to another request",
+	"coordinator was not returned in broker response", "the broker did not name a coordinator",
+	"unexpected data in oauth response", "the broker rejected the access token",
+	kgo.ErrRecordTimeout.Error(), "timed out waiting for an acknowledgement",
+	kgo.ErrClientClosed.Error(), "the connection was closed",
+	context.Canceled.Error(), "interrupted",
+	// The library's description claims that an election is in progress, but the partition may be offline indefinitely.
+	kerr.LeaderNotAvailable.Description, "The partition has no leader.",
 )
 
 // walkErrors calls f for err and the errors it wraps, outermost first. If f returns false, it skips that branch.
@@ -92,6 +141,18 @@ func simplifyError(err error) string {
 		return "the broker closed the connection: " + CheckProtocol
 	case *kgo.ErrGroupSession:
 		return ErrorText(e.Err)
+	case *kadm.ShardErrors:
+		if len(e.Errs) > 0 {
+			return ErrorText(FlattenShardErrors(e))
+		}
+	case *tls.CertificateVerificationError:
+		return certificateErrorText(e)
+	case tls.RecordHeaderError:
+		return "the peer does not use TLS"
+	case *url.Error:
+		return e.URL + ": " + ErrorText(e.Err)
+	case *oauth2.RetrieveError:
+		return strings.TrimSuffix("the token endpoint responded with "+e.Response.Status+": "+e.ErrorCode, ": ")
 	}
 	switch err {
 	case context.DeadlineExceeded, os.ErrDeadlineExceeded:
@@ -106,6 +167,25 @@ func simplifyError(err error) string {
 	return ""
 }
 
+// certificateErrorText describes why the peer's certificate was not accepted.
+func certificateErrorText(e *tls.CertificateVerificationError) string {
+	if errors.As(e.Err, new(x509.UnknownAuthorityError)) {
+		return "the server's certificate is not signed by a trusted CA"
+	}
+	if wrongHost, ok := errors.AsType[x509.HostnameError](e.Err); ok {
+		names := slices.Clone(wrongHost.Certificate.DNSNames)
+		for _, ip := range wrongHost.Certificate.IPAddresses {
+			names = append(names, ip.String())
+		}
+		return fmt.Sprintf("the server's certificate is for %s, not for %s", cmp.Or(strings.Join(names, ", "), "no host"), wrongHost.Host)
+	}
+	if invalid, ok := errors.AsType[x509.CertificateInvalidError](e.Err); ok && invalid.Reason == x509.Expired {
+		return fmt.Sprintf("the server's certificate is valid only from %s to %s",
+			invalid.Cert.NotBefore.UTC().Format(time.RFC3339), invalid.Cert.NotAfter.UTC().Format(time.RFC3339))
+	}
+	return "the server's certificate is invalid: " + strings.TrimPrefix(e.Err.Error(), "x509: ")
+}
+
 // netErrorText describes a connection failure.
 func netErrorText(e *net.OpError) string {
 	var dns *net.DNSError
@@ -116,6 +196,8 @@ func netErrorText(e *net.OpError) string {
 	switch {
 	case errors.As(e.Err, &dns):
 		return simplifyError(dns)
+	case e.Op == "remote error": // a TLS alert
+		return at + " rejected the TLS handshake: " + strings.TrimPrefix(e.Err.Error(), "tls: ")
 	case errors.Is(e.Err, syscall.ECONNREFUSED):
 		return "connection refused by " + at
 	case e.Timeout():

@@ -13,7 +13,7 @@ import (
 // GroupChange is the outcome of deleting one group, as printed with --format json.
 type GroupChange struct {
 	Group  string `json:"group"`
-	Result string `json:"result"` // deleted, missing, failed
+	Result string `json:"result"` // deleted, planned, missing, failed
 	Error  string `json:"error,omitempty"`
 }
 
@@ -30,18 +30,22 @@ func DeleteGroups(ctx context.Context, adm Client, names []string,
 		if !responded {
 			continue
 		}
-		c := GroupChange{Group: name, Result: "deleted"}
-		switch {
-		case errors.Is(r.Err, kerr.GroupIDNotFound) && ifExists:
-			c.Result = "missing"
-		case r.Err != nil:
-			r.Err = WithMessage(r.Err, r.ErrMessage)
-			c.Result, c.Error = "failed", r.Err.Error()
-			errs = append(errs, fmt.Errorf("group %s: %w", name, r.Err))
-		}
-		changes = append(changes, c)
+		change, err := newGroupChange(name, "deleted", WithMessage(r.Err, r.ErrMessage), ifExists)
+		changes = append(changes, change)
+		errs = append(errs, err)
 	}
 	return changes, errors.Join(errs...), err
+}
+
+// newGroupChange converts the error of a group's deletion. success is the result if that is nil.
+func newGroupChange(group, success string, err error, ifExists bool) (GroupChange, error) {
+	switch {
+	case err == nil:
+		return GroupChange{Group: group, Result: success}, nil
+	case errors.Is(err, kerr.GroupIDNotFound) && ifExists:
+		return GroupChange{Group: group, Result: "missing"}, nil
+	}
+	return GroupChange{Group: group, Result: "failed", Error: ErrorText(err)}, fmt.Errorf("group %s: %w", group, err)
 }
 
 // OffsetDeletion is one element of `group delete-offsets --format json`.
@@ -49,7 +53,7 @@ type OffsetDeletion struct {
 	Group     string `json:"group"`
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	Result    string `json:"result"` // deleted, failed
+	Result    string `json:"result"` // deleted, planned, failed
 	Error     string `json:"error,omitempty"`
 }
 
@@ -59,6 +63,24 @@ type OffsetDeletion struct {
 func DeleteOffsets(ctx context.Context, adm Client, group string,
 	scopes []TopicScope,
 ) ([]OffsetDeletion, error) {
+	set, err := expandScopes(ctx, adm, scopes)
+	if err != nil {
+		return nil, err
+	}
+	responses, err := adm.DeleteOffsets(ctx, group, set)
+	if errors.Is(err, kerr.GroupIDNotFound) {
+		if _, notShare := describeShareGroup(ctx, adm, group, -1); notShare == nil {
+			responses, err = deleteShareOffsets(ctx, adm, group, scopes, set)
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("group %s: %w", group, err)
+	}
+	return newOffsetDeletions(group, "deleted", responses), nil
+}
+
+// expandScopes is like LookupScopes, but does not check that explicit partitions exist.
+func expandScopes(ctx context.Context, adm Client, scopes []TopicScope) (kadm.TopicsSet, error) {
 	set := kadm.TopicsSet{}
 	for _, s := range scopes {
 		partitions := s.Partitions
@@ -70,19 +92,15 @@ func DeleteOffsets(ctx context.Context, adm Client, group string,
 		}
 		set.Add(s.Topic, partitions...)
 	}
-	responses, err := adm.DeleteOffsets(ctx, group, set)
-	if errors.Is(err, kerr.GroupIDNotFound) {
-		if _, notShare := describeShareGroup(ctx, adm, group, -1); notShare == nil {
-			responses, err = deleteShareOffsets(ctx, adm, group, scopes, set)
-		}
-	}
-	if err != nil {
-		return nil, fmt.Errorf("group %s: %w", group, err)
-	}
+	return set, nil
+}
+
+// newOffsetDeletions converts and sorts the errors of partitions. success is the result of those that have none.
+func newOffsetDeletions(group, success string, responses kadm.DeleteOffsetsResponses) []OffsetDeletion {
 	var done []OffsetDeletion
 	for topic, partitions := range responses {
 		for p, err := range partitions {
-			d := OffsetDeletion{Group: group, Topic: topic, Partition: p, Result: "deleted"}
+			d := OffsetDeletion{Group: group, Topic: topic, Partition: p, Result: success}
 			if err != nil {
 				d.Result, d.Error = "failed", err.Error()
 			}
@@ -92,5 +110,5 @@ func DeleteOffsets(ctx context.Context, adm Client, group string,
 	slices.SortFunc(done, func(a, b OffsetDeletion) int {
 		return compareTopicPartitions(a.Topic, a.Partition, b.Topic, b.Partition)
 	})
-	return done, nil
+	return done
 }

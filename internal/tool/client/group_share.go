@@ -99,10 +99,8 @@ func alterShareOffsets(ctx context.Context, adm Client, group string, offsets ka
 func deleteShareOffsets(ctx context.Context, adm Client, group string, scopes []TopicScope,
 	set kadm.TopicsSet,
 ) (kadm.DeleteOffsetsResponses, error) {
-	for _, s := range scopes {
-		if s.Partitions != nil {
-			return nil, fmt.Errorf("a share group's offsets can be deleted only for whole topics: omit the partitions of %s", s.Topic)
-		}
+	if err := checkWholeTopics(scopes); err != nil {
+		return nil, err
 	}
 	req := &kmsg.DeleteShareGroupOffsetsRequest{GroupID: group}
 	for topic := range set {
@@ -120,4 +118,14 @@ func deleteShareOffsets(ctx context.Context, adm Client, group string, scopes []
 		}
 	}
 	return done, CodeError(resp.ErrorCode, resp.ErrorMessage)
+}
+
+// checkWholeTopics rejects a deletion of a share group's offsets that names partitions.
+func checkWholeTopics(scopes []TopicScope) error {
+	for _, s := range scopes {
+		if s.Partitions != nil {
+			return fmt.Errorf("a share group's offsets can be deleted only for whole topics: omit the partitions of %s", s.Topic)
+		}
+	}
+	return nil
 }

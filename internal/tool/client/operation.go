@@ -100,6 +100,9 @@ func assignWithoutBalancer(ctx context.Context, adm Client, op *balance.Operatio
 	case !slices.Equal(m.To, op.Replicas):
 		s.State = balance.StateCanceled
 	}
+	if op.DryRun && op.Action == balance.Start {
+		return s, checkReplicas(ctx, adm, op.Replicas)
+	}
 	if !op.IsChange() {
 		return s, nil
 	}
@@ -117,6 +120,23 @@ func assignWithoutBalancer(ctx context.Context, adm Client, op *balance.Operatio
 	}
 	result := resp[op.Topic][op.Partition]
 	return s, WithMessage(result.Err, result.ErrMessage)
+}
+
+// checkReplicas returns kerr.InvalidReplicaAssignment if a broker is not registered or is listed twice.
+func checkReplicas(ctx context.Context, adm Client, replicas []int32) error {
+	cluster, err := describeBrokers(ctx, adm)
+	if err != nil {
+		return err
+	}
+	for i, id := range replicas {
+		if !slices.ContainsFunc(cluster.Brokers, func(b Broker) bool { return b.ID == id }) {
+			return WithMessage(kerr.InvalidReplicaAssignment, fmt.Sprintf("the cluster has no broker %d", id))
+		}
+		if slices.Contains(replicas[:i], id) {
+			return WithMessage(kerr.InvalidReplicaAssignment, fmt.Sprintf("broker %d is listed twice", id))
+		}
+	}
+	return nil
 }
 
 // without returns the IDs that are not in others, in their original order.

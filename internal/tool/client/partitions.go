@@ -142,21 +142,23 @@ type Election struct {
 
 // ElectLeaders elects the preferred leader of the partitions that have another one or, with unclean, any replica of
 // those that have none (KIP-460). It returns one result for each such partition. It fails if the request does. The
-// error of an election is in its result.
+// error of an election is in its result. A dry run predicts these errors from the state of the replicas and brokers.
 func ElectLeaders(ctx context.Context, adm Client, partitions []PartitionState, unclean, dryRun bool) ([]Election, error) {
 	elections, how := []Election{}, kadm.ElectPreferredReplica
 	if unclean {
 		how = kadm.ElectLiveReplica
 	}
+	var affected []PartitionState
 	for _, p := range partitions {
 		if p.IsOffline() || !unclean && p.Leader != p.Replicas[0] {
-			elections = append(elections, Election{Topic: p.Topic, Partition: p.Partition, Leader: p.Leader, Result: "planned"})
+			elections = append(elections, Election{Topic: p.Topic, Partition: p.Partition, Leader: p.Leader, Result: ResultPlanned})
+			affected = append(affected, p)
 		}
 	}
+	if dryRun && len(elections) > 0 {
+		return elections, checkElections(ctx, adm, elections, affected, unclean)
+	}
 	for batch := range slices.Chunk(elections, 500) {
-		if dryRun {
-			break
-		}
 		var set kadm.TopicsSet
 		for _, e := range batch {
 			set.Add(e.Topic, e.Partition)
@@ -172,7 +174,7 @@ func ElectLeaders(ctx context.Context, adm Client, partitions []PartitionState, 
 			case errors.Is(r.Err, kerr.ElectionNotNeeded):
 				e.Result = "not needed"
 			default:
-				e.Result, e.Error = "failed", WithMessage(r.Err, r.ErrMessage).Error()
+				e.Result, e.Error = "failed", ErrorText(WithMessage(r.Err, r.ErrMessage))
 			}
 		}
 	}

@@ -104,7 +104,7 @@ func requestQuorum(ctx context.Context, adm Client) (*protocol.DescribeQuorumRes
 // VoteChange is the result of `cluster voters --add` or `--remove`.
 type VoteChange struct {
 	Node   int32  `json:"node"`
-	Result string `json:"result"` // added or removed
+	Result string `json:"result"` // added, removed or planned
 }
 
 // AddVoter promotes a node to voter. It returns when the change is committed or ctx is done. It fails if the node is
@@ -152,13 +152,17 @@ func metadataDirectoryID(ctx context.Context, adm Client, node int32) (directory
 			return s.ReplicaDirectoryId, nil
 		}
 	}
-	return directory, fmt.Errorf("node %d is not a member of the metadata quorum", node)
+	return directory, notQuorumMemberError(node)
+}
+
+func notQuorumMemberError(node int32) error {
+	return fmt.Errorf("node %d is not a member of the metadata quorum", node)
 }
 
 // NodeRemoval is the result of `cluster remove`.
 type NodeRemoval struct {
 	Node   int32  `json:"node"`
-	Result string `json:"result"` // removed
+	Result string `json:"result"` // removed or planned
 	// Lost counts the partitions that have no other complete replica.
 	Lost int `json:"lost_partitions"`
 	// UnderReplicated counts the other partitions that lost a replica.
@@ -169,18 +173,23 @@ type NodeRemoval struct {
 // node is alive. Unless force is set, it also fails if any partition has a replica on the node; the error
 // lists those partitions.
 func RemoveNode(ctx context.Context, adm Client, node int32, force bool) (*NodeRemoval, error) {
-	impact, err := assessRemoval(ctx, adm, node)
-	if err == nil && !force {
-		err = impact.check(node)
-	}
+	out, err := describeRemoval(ctx, adm, node, force)
 	if err != nil {
 		return nil, err
 	}
-	lost := impact.onlyReplica + impact.onlyEligible
-	out := &NodeRemoval{Node: node, Result: "removed", Lost: lost, UnderReplicated: impact.total - lost}
 	controller, err := unregisterController(ctx, adm, node)
 	if err != nil {
 		return nil, err
+	}
+	// The controller checks that a quorum member has stopped. A standalone broker is none, and would unregister itself.
+	if !controller {
+		cluster, err := describeBrokers(ctx, adm)
+		if err != nil {
+			return nil, err
+		}
+		if err := cluster.checkStopped(node); err != nil {
+			return nil, err
+		}
 	}
 	broker := kmsg.NewPtrUnregisterBrokerRequest()
 	broker.BrokerID = node
@@ -193,6 +202,28 @@ func RemoveNode(ctx context.Context, adm Client, node int32, force bool) (*NodeR
 		err = nil // The node never registered as a broker.
 	}
 	return out, err
+}
+
+// checkStopped returns kerr.InvalidRequest if node is a live Jocko broker. Apache Kafka permits the removal of a live one.
+func (d *Cluster) checkStopped(node int32) error {
+	_, isJocko := d.Features[jockoVersionFeature]
+	if isJocko && slices.ContainsFunc(d.Brokers, func(b Broker) bool { return b.ID == node && !b.Fenced }) {
+		return WithMessage(kerr.InvalidRequest, fmt.Sprintf("node %d is alive: stop it before removing it", node))
+	}
+	return nil
+}
+
+// describeRemoval returns the result of removing a node. Unless force is set, it fails if the node has a replica.
+func describeRemoval(ctx context.Context, adm Client, node int32, force bool) (*NodeRemoval, error) {
+	impact, err := assessRemoval(ctx, adm, node)
+	if err == nil && !force {
+		err = impact.check(node)
+	}
+	if err != nil {
+		return nil, err
+	}
+	lost := impact.onlyReplica + impact.onlyEligible
+	return &NodeRemoval{Node: node, Result: "removed", Lost: lost, UnderReplicated: impact.total - lost}, nil
 }
 
 // unregisterController removes a node from the metadata quorum and reports whether it was a member. It returns false

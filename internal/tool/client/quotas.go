@@ -78,7 +78,16 @@ func CheckQuotaChange(entry kadm.AlterClientQuotaEntry) error {
 // AlterQuotas changes the quotas of one entity. It fails if the request does, or with the broker's error for the
 // entity.
 func AlterQuotas(ctx context.Context, adm Client, entry kadm.AlterClientQuotaEntry) error {
-	altered, err := adm.AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{entry})
+	return quotaChangeError(adm.AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{entry}))
+}
+
+// ValidateQuotas is like AlterQuotas, but the broker only validates the change.
+func ValidateQuotas(ctx context.Context, adm Client, entry kadm.AlterClientQuotaEntry) error {
+	return quotaChangeError(adm.ValidateAlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{entry}))
+}
+
+// quotaChangeError returns the error of the request, or else that of the first entity that has one.
+func quotaChangeError(altered kadm.AlteredClientQuotas, err error) error {
 	for _, a := range altered {
 		err = cmp.Or(err, WithMessage(a.Err, a.ErrMessage))
 	}

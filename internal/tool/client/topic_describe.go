@@ -29,7 +29,9 @@ type Partition struct {
 	Offline     []int32 `json:"offline"`
 	Start       *int64  `json:"start"` // log start offset; null if the leader did not return it
 	End         *int64  `json:"end"`   // high watermark; null if the leader did not return it
-	Error       string  `json:"error,omitempty"`
+	// Size is the bytes of the leader's replica. Only AddSizes sets it, and only if the leader reports it.
+	Size  *int64 `json:"size,omitempty"`
+	Error string `json:"error,omitempty"`
 }
 
 // DescribeTopics describes the named topics. failed joins the per-topic errors.
@@ -89,6 +91,26 @@ func DescribeTopicPartitions(ctx context.Context, adm Client,
 		found[i].addOffsets(starts, ends)
 	}
 	return found, errors.Join(errs...), nil
+}
+
+// AddSizes sets the sizes of the topics' partitions, as far as DescribeSizes can get them.
+func AddSizes(ctx context.Context, adm Client, topics []Topic) {
+	if len(topics) == 0 {
+		return
+	}
+	wanted := make(map[string][]int32, len(topics))
+	for _, t := range topics {
+		for _, p := range t.Partitions {
+			wanted[t.Topic] = append(wanted[t.Topic], p.Partition)
+		}
+	}
+	sizes := DescribeSizes(ctx, adm, wanted)
+	for _, t := range topics {
+		for i := range t.Partitions {
+			p := &t.Partitions[i]
+			p.Size = sizes.Partition(t.Topic, p.Partition, p.Leader)
+		}
+	}
 }
 
 func topicResources(names []string) []ConfigResource {

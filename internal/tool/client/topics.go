@@ -41,6 +41,16 @@ func AlterTopicConfigs(ctx context.Context, adm Client, topics []string, set map
 	return AlterConfigs(ctx, adm, resources, changes, validate)
 }
 
+// DeleteTopics deletes topics. The result has an entry for each: its error, or nil. It fails if the request does.
+func DeleteTopics(ctx context.Context, adm Client, topics []string) (map[string]error, error) {
+	responses, err := adm.DeleteTopics(ctx, topics...)
+	failed := make(map[string]error, len(responses))
+	for topic, r := range responses {
+		failed[topic] = WithMessage(r.Err, r.ErrMessage)
+	}
+	return failed, err
+}
+
 // TopicSummary is one topic of `topic list --format json`.
 type TopicSummary struct {
 	Topic      string `json:"topic"`
@@ -55,11 +65,24 @@ type TopicSummary struct {
 func ListTopics(ctx context.Context, adm Client, pattern string,
 	internal bool,
 ) ([]TopicSummary, error) {
-	details, err := adm.ListTopicsWithInternal(ctx)
+	details, err := matchTopics(ctx, adm, pattern, internal)
 	if err != nil {
 		return nil, err
 	}
 	topics := []TopicSummary{}
+	for _, t := range details {
+		topics = append(topics, SummarizeTopic(t))
+	}
+	return topics, nil
+}
+
+// matchTopics returns the metadata of the topics of ListTopics.
+func matchTopics(ctx context.Context, adm Client, pattern string, internal bool) ([]kadm.TopicDetail, error) {
+	details, err := adm.ListTopicsWithInternal(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var topics []kadm.TopicDetail
 	for _, t := range details.Sorted() {
 		if ok, _ := path.Match(pattern, t.Topic); !ok || t.IsInternal && !internal {
 			continue
@@ -67,7 +90,7 @@ func ListTopics(ctx context.Context, adm Client, pattern string,
 		if t.Err != nil {
 			return nil, fmt.Errorf("topic %s: %w", t.Topic, t.Err)
 		}
-		topics = append(topics, SummarizeTopic(t))
+		topics = append(topics, t)
 	}
 	return topics, nil
 }

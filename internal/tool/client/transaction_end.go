@@ -18,7 +18,7 @@ type Aborted struct {
 	ProducerID       int64  `json:"producer_id"`
 	ProducerEpoch    int16  `json:"producer_epoch"`
 	CoordinatorEpoch int32  `json:"coordinator_epoch"`
-	Result           string `json:"result"` // aborted
+	Result           string `json:"result"` // aborted or planned
 }
 
 // Find fills in the producer of the open transaction that starts at startOffset, as reported by the partition
@@ -75,7 +75,18 @@ type Terminated struct {
 	TransactionalID string `json:"transactional_id"`
 	ProducerID      int64  `json:"producer_id"`
 	ProducerEpoch   int16  `json:"producer_epoch"` // new epoch, which fences the producer
-	Result          string `json:"result"`         // terminated
+	Result          string `json:"result"`         // terminated or planned
+}
+
+// CheckTerminate is the dry run of Terminate. It fills in the producer's ID and current epoch, and fails for an unknown
+// transactional ID. Brokers do not report whether the client has WRITE on the ID.
+func (t *Terminated) CheckTerminate(ctx context.Context, adm Client) error {
+	known, failed, err := DescribeTransactions(ctx, adm, []string{t.TransactionalID})
+	if err = errors.Join(err, failed); err != nil {
+		return err
+	}
+	t.ProducerID, t.ProducerEpoch = known[0].ProducerID, known[0].ProducerEpoch
+	return nil
 }
 
 // Terminate bumps the epoch of the transactional ID. It rejects an unknown ID, because InitProducerId would create

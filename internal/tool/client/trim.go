@@ -124,13 +124,18 @@ func ExecuteTrims(ctx context.Context, adm Client, plan []Trim) (failed, err err
 			line.Start = r.LowWatermark
 			continue
 		}
-		if errors.Is(r.Err, kerr.PolicyViolation) {
-			r.Err = WithMessage(r.Err, "the topic's cleanup.policy doesn't include delete")
-		}
-		line.Result, line.Error = "failed", r.Err.Error()
-		errs = append(errs, fmt.Errorf("%s: %w", PartitionName(line.Topic, line.Partition), r.Err))
+		errs = append(errs, line.fail(r.Err))
 	}
 	return errors.Join(errs...), nil
+}
+
+// fail records the partition's error in t, and returns it with the partition's name.
+func (t *Trim) fail(err error) error {
+	if errors.Is(err, kerr.PolicyViolation) {
+		err = WithMessage(err, "the topic's cleanup.policy doesn't include delete")
+	}
+	t.Result, t.Error = "failed", ErrorText(err)
+	return fmt.Errorf("%s: %w", PartitionName(t.Topic, t.Partition), err)
 }
 
 // ParseTrims parses the JSON format of kafka-delete-records: an object with version 1 and a list of partitions, each

@@ -72,10 +72,7 @@ func SetUserPassword(ctx context.Context, adm Client, user, password string) (ch
 
 // DeleteUser deletes all of a user's SCRAM credentials. It fails if there are none.
 func DeleteUser(ctx context.Context, adm Client, user string) error {
-	credentials, err := describeUser(ctx, adm, user)
-	if err == nil && credentials == nil {
-		err = fmt.Errorf("user %s does not exist: see `jocko user list`", user)
-	}
+	credentials, err := describeExistingUser(ctx, adm, user)
 	for _, mechanism := range orderMechanisms(adm) {
 		if slices.ContainsFunc(credentials, func(c kadm.CredInfo) bool { return c.Mechanism == mechanism }) {
 			err = cmp.Or(err, alterUser(ctx, adm, user, []kadm.DeleteSCRAM{{User: user, Mechanism: mechanism}}, nil))
@@ -123,6 +120,15 @@ func describeUser(ctx context.Context, adm Client, user string) ([]kadm.CredInfo
 		return u.CredInfos, WithMessage(u.Err, u.ErrMessage)
 	}
 	return nil, err
+}
+
+// describeExistingUser is like describeUser, but fails if the user does not exist.
+func describeExistingUser(ctx context.Context, adm Client, user string) ([]kadm.CredInfo, error) {
+	credentials, err := describeUser(ctx, adm, user)
+	if err == nil && credentials == nil {
+		err = fmt.Errorf("user %s does not exist: see `jocko user list`", user)
+	}
+	return credentials, err
 }
 
 func alterUser(ctx context.Context, adm Client, user string, remove []kadm.DeleteSCRAM, set []kadm.UpsertSCRAM) error {

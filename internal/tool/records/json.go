@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -36,8 +37,8 @@ func ParseRecord(text []byte) (*kgo.Record, error) {
 	return r, nil
 }
 
-// parseJSON reads the key, value, headers and timestamp. It validates but ignores topic, partition, offset and
-// timestamp_type, which describe where the record was consumed.
+// parseJSON reads the key, value, headers and timestamp, and the partition if UseJSONPartition is set. It validates but
+// ignores topic, offset and timestamp_type, which describe where the record was consumed.
 func (p *LineParser) parseJSON(record []byte, r *kgo.Record) error {
 	*r = kgo.Record{Partition: p.Partition, Headers: p.Headers, Timestamp: p.now}
 	c, err := newJSONCursor(record)
@@ -49,7 +50,9 @@ func (p *LineParser) parseJSON(record []byte, r *kgo.Record) error {
 		switch name {
 		case "topic", "timestamp_type":
 			return c.skipText()
-		case "partition", "offset":
+		case "partition":
+			return p.readPartition(c, r)
+		case "offset":
 			_, _, err := c.integer()
 			return err
 		case "timestamp":
@@ -73,6 +76,19 @@ func (p *LineParser) parseJSON(record []byte, r *kgo.Record) error {
 	if r.Key == nil {
 		r.Key = p.Key
 	}
+	return nil
+}
+
+// readPartition reads the partition field. Null and -1 leave the choice to the producer.
+func (p *LineParser) readPartition(c *jsonCursor, r *kgo.Record) error {
+	partition, present, err := c.integer()
+	switch {
+	case err != nil || !present || !p.UseJSONPartition:
+		return err
+	case partition < -1 || partition > math.MaxInt32:
+		return fmt.Errorf("%d is not a partition number", partition)
+	}
+	r.Partition = int32(partition)
 	return nil
 }
 

@@ -17,7 +17,9 @@ type LineParser struct {
 	Headers      []kgo.RecordHeader
 	Partition    int32 // -1: by key, or round-robin
 	JSON         bool
-	now          time.Time // default timestamp
+	// UseJSONPartition makes the partition field of a JSON record take precedence over Partition.
+	UseJSONPartition bool
+	now              time.Time // default timestamp
 }
 
 func (p *LineParser) parse(text []byte, r *kgo.Record) error {

@@ -27,6 +27,9 @@ type Plan struct {
 	Linger     time.Duration // how long records wait for more input
 	Deadline   time.Duration // how long to retry without progress
 	Timeout    time.Duration // per request
+
+	// OnTopicCreated, if not nil, is called if the cluster has auto-created the topic.
+	OnTopicCreated func(TopicShape)
 }
 
 // ParseCodec returns the codec for a name, and fails if that is not none, gzip, snappy, lz4 or zstd. Level 0 selects
@@ -93,7 +96,7 @@ func (p *Pipeline) Run(ctx context.Context, inputs []io.Reader, names []string) 
 func (p *Pipeline) addInputs(ctx context.Context, inputs []io.Reader, names []string) error {
 	ctx, stopReading := context.WithCancel(ctx)
 	defer stopReading()
-	reader := p.newReader()
+	reader := p.Plan.newReader(p.producer.target.maxBytes)
 	go reader.run(ctx, inputs)
 	linger := time.NewTimer(p.Plan.Linger)
 	defer linger.Stop()
@@ -160,16 +163,16 @@ func (p inputPosition) String() string {
 	return fmt.Sprintf("%s, line %d", p.names[p.input], p.line)
 }
 
-func (p *Pipeline) newReader() *chunkReader {
-	maxBytes := p.producer.target.maxBytes
+// newReader returns a reader that splits inputs for a topic whose batches have at most maxBytes.
+func (p *Plan) newReader(maxBytes int) *chunkReader {
 	switch {
-	case p.Plan.Raw > 0:
-		return newChunkReader(nil, p.Plan.Raw)
-	case p.Plan.Whole:
+	case p.Raw > 0:
+		return newChunkReader(nil, p.Raw)
+	case p.Whole:
 		return newWholeReader(maxBytes)
-	case p.Plan.Parser.JSON:
+	case p.Parser.JSON:
 		// JSON can be longer than the data it encodes.
 		return newChunkReader([]byte("\n"), 4*maxBytes)
 	}
-	return newChunkReader(p.Plan.Delimiter, maxBytes)
+	return newChunkReader(p.Delimiter, maxBytes)
 }

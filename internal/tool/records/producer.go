@@ -175,13 +175,8 @@ func (p *producer) retain(input []byte) []byte {
 func (p *producer) add(ctx context.Context, r *kgo.Record) error {
 	p.count++
 	size := encodedSize(r)
-	batchSize := record.HeaderSize + size
-	if batchSize > p.target.maxBytes {
-		return fmt.Errorf("record %d is %d bytes, above the limit of %d: %w",
-			p.count, batchSize, p.target.maxBytes, kerr.MessageTooLarge)
-	}
-	if millis := r.Timestamp.UnixMilli(); millis > maxTimestamp || millis < -maxTimestamp {
-		return fmt.Errorf("record %d has timestamp %d, which is not between the years 1678 and 2262", p.count, millis)
+	if err := p.target.check(r, size, p.count); err != nil {
+		return err
 	}
 	if r.Partition < 0 {
 		r.Partition = int32(p.choosePartition(r, size))
@@ -191,7 +186,7 @@ func (p *producer) add(ctx context.Context, r *kgo.Record) error {
 		if err := p.reserve(r.Partition, size+maxDeltaBytes); err != nil {
 			return err
 		}
-	case batchSize+maxLengthPrefix > p.fullBatch:
+	case record.HeaderSize+size+maxLengthPrefix > p.fullBatch:
 		return p.sendAlone(ctx, *r)
 	}
 	p.round = append(p.round, *r)

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
@@ -28,6 +29,22 @@ type target struct {
 	maxBytes   int // maximum batch size
 }
 
+// check returns an error if the topic would reject the record, which is number count of the input and has the given
+// encodedSize.
+func (t target) check(r *kgo.Record, size int, count int64) error {
+	if batchSize := record.HeaderSize + size; batchSize > t.maxBytes {
+		return fmt.Errorf("record %d is %d bytes, above the limit of %d: %w", count, batchSize, t.maxBytes, kerr.MessageTooLarge)
+	}
+	if millis := r.Timestamp.UnixMilli(); millis > maxTimestamp || millis < -maxTimestamp {
+		return fmt.Errorf("record %d has timestamp %d, which is not between the years 1678 and 2262", count, millis)
+	}
+	if int(r.Partition) >= t.partitions {
+		return fmt.Errorf("record %d is for partition %d, but the topic has %s: --partition -1 ignores the partitions of the input",
+			count, r.Partition, client.Plural(int64(t.partitions), "partition"))
+	}
+	return nil
+}
+
 // findTarget looks up the topic of a plan. The metadata request may auto-create it.
 func findTarget(ctx context.Context, connect Connect, plan *Plan) (target, error) {
 	wire, err := connect(ctx)
@@ -37,11 +54,25 @@ func findTarget(ctx context.Context, connect Connect, plan *Plan) (target, error
 	defer wire.Close()
 	ctx, cancel := context.WithTimeout(ctx, plan.Timeout)
 	defer cancel()
+	// The response does not say whether the request has created the topic, so the first one must not.
+	_, err = requestTopic(ctx, wire, plan.Topic, false)
+	wasMissing := errors.Is(err, kerr.UnknownTopicOrPartition)
 	topic, err := AwaitTopic(ctx, wire, plan.Topic)
 	if err != nil {
 		return target{}, err
 	}
-	t := target{partitions: len(topic.Partitions), maxBytes: min(plan.BatchBytes, maxRequestedBatchBytes)}
+	if wasMissing && plan.OnTopicCreated != nil && len(topic.Partitions) > 0 {
+		plan.OnTopicCreated(TopicShape{Partitions: len(topic.Partitions), Replicas: len(topic.Partitions[0].Replicas)})
+	}
+	return newTarget(ctx, wire, plan, len(topic.Partitions))
+}
+
+// TopicShape is the size of a topic that the cluster creates with its defaults.
+type TopicShape struct{ Partitions, Replicas int }
+
+// newTarget returns the target for the plan's topic. It fails if the plan's partition is not among its partitions.
+func newTarget(ctx context.Context, wire *kgo.Client, plan *Plan, partitions int) (target, error) {
+	t := target{partitions: partitions, maxBytes: min(plan.BatchBytes, maxRequestedBatchBytes)}
 	switch {
 	case t.partitions == 0:
 		return t, fmt.Errorf("topic %s has no partitions", plan.Topic)
@@ -70,12 +101,9 @@ func AwaitTopic(ctx context.Context, wire *kgo.Client,
 			slices.SortFunc(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int {
 				return int(a.Partition - b.Partition)
 			})
-			if !slices.ContainsFunc(t.Partitions, func(p kmsg.MetadataResponseTopicPartition) bool {
-				return p.Leader < 0
-			}) {
+			if err = checkLeaders(topic, t); err == nil {
 				return t, nil
 			}
-			err = fmt.Errorf("topic %s: %w", topic, kerr.LeaderNotAvailable)
 		}
 		if ctx.Err() != nil && last != nil {
 			return nil, last
@@ -91,6 +119,16 @@ func AwaitTopic(ctx context.Context, wire *kgo.Client,
 			return nil, last
 		}
 	}
+}
+
+// checkLeaders returns kerr.LeaderNotAvailable for the first partition of a topic that has no leader.
+func checkLeaders(topic string, t *kmsg.MetadataResponseTopic) error {
+	for _, p := range t.Partitions {
+		if p.Leader < 0 {
+			return fmt.Errorf("%s: %w", client.PartitionName(topic, p.Partition), kerr.LeaderNotAvailable)
+		}
+	}
+	return nil
 }
 
 // maxMessageBytes returns the topic's maximum batch size, or the default if it cannot be described, for example

@@ -434,6 +434,7 @@ export interface Partition {
   offline: number[];
   start: Int64 | null;
   end: Int64 | null;
+  size?: Int64;
   error?: string;
 }
 

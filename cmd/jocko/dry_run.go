@@ -1,0 +1,66 @@
+package main
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/travisjeffery/jocko/internal/tool/client"
+)
+
+// dryRunHelp is the text of `jocko help dry-run`.
+const dryRunHelp = `Every command that changes a cluster or a file takes --dry-run. It prints what the command would do,
+changes nothing, and exits with 1 if the command would be rejected. With --json, the result of a change
+is "planned", or "valid" if the cluster has validated the request itself.
+
+The cluster validates changes of topics, configs, quotas and features, and plans moves and repairs.
+For other changes, the command checks that their subjects exist and are in a suitable state, and that
+you have the permissions. A dry run needs DESCRIBE on what it checks. It cannot foresee a later change
+of the cluster, a full disk or an exceeded quota or limit, and brokers do not report permissions on
+transactional IDs and delegation tokens.
+
+Two commands are dry runs by default: jocko group reset-offsets needs --execute, as in Kafka, and
+jocko cluster recover needs --force.`
+
+// newDryRunHelp returns a help topic, which is not runnable.
+func newDryRunHelp() *cobra.Command {
+	return &cobra.Command{Use: "dry-run", Short: "What --dry-run checks", Long: dryRunHelp}
+}
+
+const dryRunFlag = "dry-run"
+
+// addDryRunFlag adds --dry-run, which every command that changes state has. With it, the command must change nothing,
+// print what it would do, and fail if that would be rejected. If it succeeds, a note on stderr follows its output.
+func addDryRunFlag(cmd *cobra.Command, dryRun *bool) {
+	cmd.Flags().BoolVar(dryRun, dryRunFlag, false, "check and show what would be done without changing anything")
+	cmd.PostRun = func(cmd *cobra.Command, _ []string) {
+		if *dryRun && !selectsJSON(cmd) {
+			fmt.Fprintln(cmd.ErrOrStderr(), "Nothing was changed: omit --dry-run to apply this.")
+		}
+	}
+}
+
+// addDefaultDryRunFlag adds --dry-run to a command that changes nothing unless the flag applyFlag is given.
+func addDefaultDryRunFlag(cmd *cobra.Command, applyFlag string) {
+	cmd.Flags().Bool(dryRunFlag, false, "check and show what would be done; the default without --"+applyFlag)
+	cmd.MarkFlagsMutuallyExclusive(dryRunFlag, applyFlag)
+}
+
+// describeResult returns the words for the result of a change. For a dry run, they are "would be" and the participle.
+func describeResult(result, participle string) string {
+	if result == client.ResultPlanned || result == resultValid {
+		return "would be " + participle
+	}
+	return result
+}
+
+// resultValid is the result of a change that the cluster has validated and not applied.
+const resultValid = "valid"
+
+// resultOf returns the result of a change that has succeeded: participle, or client.ResultPlanned for a dry run.
+func resultOf(dryRun bool, participle string) string {
+	if dryRun {
+		return client.ResultPlanned
+	}
+	return participle
+}

@@ -1,0 +1,426 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/auth/acl"
+	"github.com/travisjeffery/jocko/internal/config"
+)
+
+// The functions of this file predict the outcome of requests that have no validate-only mode. They send only requests that
+// change nothing, and return the error code that the real request would. A condition that the client may not read is
+// assumed to hold.
+
+// ResultPlanned is the result of a change that a dry run expects to succeed.
+const ResultPlanned = "planned"
+
+// BrokerConfigIs reports whether a broker has the given value for a config. It is false if the client cannot read it.
+func BrokerConfigIs(ctx context.Context, adm Client, key, value string) bool {
+	brokers, err := adm.ListBrokers(ctx)
+	if err != nil || len(brokers) == 0 {
+		return false
+	}
+	broker := ConfigResource{kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(brokers[0].NodeID))}
+	return configValue(ctx, adm, broker, key) == value
+}
+
+// configValue returns the value of a config, or "" if it cannot be read.
+func configValue(ctx context.Context, adm Client, r ConfigResource, key string) string {
+	found, err := DescribeConfigs(ctx, adm, []ConfigResource{r}, []string{key}, false)
+	if err != nil || len(found[0].Configs) == 0 {
+		return ""
+	}
+	return found[0].Configs[0].ValueText()
+}
+
+// CleanupPolicy returns a topic's cleanup.policy, such as "compact,delete", or "" if the client cannot read it.
+func CleanupPolicy(ctx context.Context, adm Client, topic string) string {
+	return configValue(ctx, adm, ConfigResource{kmsg.ConfigResourceTypeTopic, topic}, "cleanup.policy")
+}
+
+// CheckTopicDeletions is the dry run of DeleteTopics, and has the same results.
+func CheckTopicDeletions(ctx context.Context, adm Client, topics []string) (map[string]error, error) {
+	onCluster, err := clusterOperations(ctx, adm)
+	if err != nil {
+		return nil, err
+	}
+	// DELETE on the cluster covers all topics. Brokers do not report that operation, but ALL includes it.
+	mayDeleteAll := onCluster == allClusterOperations
+	op := kmsg.ACLOperationDelete
+	if mayDeleteAll {
+		op = kmsg.ACLOperationDescribe
+	}
+	disabled := BrokerConfigIs(ctx, adm, config.DeleteTopicEnable.Name, "false")
+	failed := make(map[string]error, len(topics))
+	for _, topic := range topics {
+		err := CheckTopic(ctx, adm, topic, op)
+		switch {
+		case disabled:
+			err = kerr.TopicDeletionDisabled
+		case mayDeleteAll && errors.Is(err, kerr.TopicAuthorizationFailed):
+			err = nil // The topic is hidden, so its existence is unknown.
+		}
+		failed[topic] = err
+	}
+	return failed, nil
+}
+
+// CheckCreateACLs returns the error with which CreateACLs would fail for any of the ACLs.
+func CheckCreateACLs(ctx context.Context, adm Client, acls []acl.ACL) error {
+	if err := CheckAlterCluster(ctx, adm); err != nil {
+		return err
+	}
+	// Any filter reveals whether the cluster has an authorizer. This one has few matches.
+	filter := acl.Filter{Type: auth.Cluster, Pattern: acl.Any, Operation: acl.Any, Permission: acl.Any}
+	if _, err := DescribeACLs(ctx, adm, filter); err != nil {
+		return err
+	}
+	var errs []error
+	for _, a := range acls {
+		if err := a.Validate(); err != nil {
+			errs = append(errs, fmt.Errorf("%v: %w", a, WithMessage(kerr.InvalidRequest, err.Error())))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// PlanACLDeletions is the dry run of DeleteACLs. If the client may only describe the ACLs, it returns them with the error.
+func PlanACLDeletions(ctx context.Context, adm Client, filters ...acl.Filter) ([]acl.ACL, error) {
+	acls, err := DescribeACLs(ctx, adm, filters...)
+	if err != nil {
+		return nil, err
+	}
+	return acls, CheckAlterCluster(ctx, adm)
+}
+
+// CheckUserChange returns the error with which SetUserPassword would be rejected. It does not check
+// whether the user exists; see CheckUser.
+func CheckUserChange(ctx context.Context, adm Client, user string) error {
+	if user == "" {
+		return WithMessage(kerr.UnacceptableCredential, "the user name is empty")
+	}
+	return CheckAlterCluster(ctx, adm)
+}
+
+// CheckUserDeletion returns the error with which DeleteUser would fail.
+func CheckUserDeletion(ctx context.Context, adm Client, user string) error {
+	if _, err := describeExistingUser(ctx, adm, user); err != nil {
+		return err
+	}
+	return CheckAlterCluster(ctx, adm)
+}
+
+// CheckTokenCreation returns the error with which the creation of a delegation token would fail. Brokers do not report
+// whether the client may create one for another owner.
+func CheckTokenCreation(ctx context.Context, adm Client, token kadm.CreateDelegationToken) error {
+	// Describing tokens has the same requirements on the brokers' configuration and on the client's login.
+	if _, err := adm.DescribeDelegationTokens(ctx); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(token.Renewers, func(p kadm.Principal) bool { return p.Type != "User" }) {
+		return kerr.InvalidPrincipalType
+	}
+	return nil
+}
+
+// PlanGroupDeletions is the dry run of DeleteGroups, and has the same results with ResultPlanned for "deleted".
+func PlanGroupDeletions(ctx context.Context, adm Client, names []string, ifExists bool) (changes []GroupChange, failed, err error) {
+	found, errs, err := LookupGroups(ctx, adm, names)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, g := range found {
+		if len(g.Members) > 0 {
+			errs[g.Group] = fmt.Errorf("group %s: %w", g.Group, kerr.NonEmptyGroup)
+		}
+	}
+	changes = []GroupChange{}
+	for _, name := range names {
+		// As in the broker, a missing permission takes precedence.
+		err := cmp.Or(CheckGroup(ctx, adm, name, kmsg.ACLOperationDelete), errors.Unwrap(errs[name]))
+		change, err := newGroupChange(name, ResultPlanned, err, ifExists)
+		changes = append(changes, change)
+		failed = errors.Join(failed, err)
+	}
+	return changes, failed, nil
+}
+
+// PlanOffsetDeletions is the dry run of DeleteOffsets, and has the same results with ResultPlanned for "deleted".
+func PlanOffsetDeletions(ctx context.Context, adm Client, group string, scopes []TopicScope) ([]OffsetDeletion, error) {
+	set, err := expandScopes(ctx, adm, scopes)
+	if err != nil {
+		return nil, err
+	}
+	if err := CheckGroup(ctx, adm, group, kmsg.ACLOperationDelete); err != nil {
+		return nil, fmt.Errorf("group %s: %w", group, err)
+	}
+	found, errs, err := LookupGroups(ctx, adm, []string{group})
+	if err := cmp.Or(err, errs[group]); err != nil {
+		return nil, err
+	}
+	g := &found[0]
+	if err := g.checkOffsetsDeletable(scopes); err != nil {
+		return nil, fmt.Errorf("group %s: %w", group, err)
+	}
+	results := kadm.DeleteOffsetsResponses{}
+	for topic, partitions := range set {
+		topicErr := CheckTopic(ctx, adm, topic, kmsg.ACLOperationRead)
+		if topicErr == nil && g.subscribesTo(topic) {
+			topicErr = kerr.GroupSubscribedToTopic
+		}
+		_, existing, _ := LookupTopic(ctx, adm, topic, nil) // topicErr has its error
+		results[topic] = make(map[int32]error)
+		for p := range partitions {
+			results[topic][p] = topicErr
+			if topicErr == nil && !slices.Contains(existing, p) {
+				results[topic][p] = kerr.UnknownTopicOrPartition
+			}
+		}
+	}
+	return newOffsetDeletions(group, ResultPlanned, results), nil
+}
+
+// checkOffsetsDeletable returns the error with which the group would reject a deletion of offsets as a whole.
+func (g *Group) checkOffsetsDeletable(scopes []TopicScope) error {
+	// Only in these groups does the coordinator know which topics the members use (KIP-496).
+	knowsSubscriptions := g.Type == GroupStreams || g.ProtocolType == "consumer"
+	switch {
+	case len(g.Members) > 0 && !knowsSubscriptions:
+		return kerr.NonEmptyGroup
+	case g.Type == GroupShare:
+		return checkWholeTopics(scopes)
+	}
+	return nil
+}
+
+// subscribesTo reports whether a member names the topic in its subscription, or has a partition of it.
+func (g *Group) subscribesTo(topic string) bool {
+	return slices.ContainsFunc(g.Members, func(m GroupMember) bool {
+		return slices.Contains(m.Topics, topic) ||
+			slices.ContainsFunc(m.Assignment, func(t TopicPartitions) bool { return t.Topic == topic })
+	})
+}
+
+// CheckCommit completes the dry run of a reset. It marks the entries of plan, a result of Run, that the client may not
+// commit as failed, and returns their errors.
+func (r *Resetter) CheckCommit(ctx context.Context, plan []OffsetReset) error {
+	if len(plan) == 0 {
+		return nil
+	}
+	groupErr := CheckGroup(ctx, r.Adm, r.Group, kmsg.ACLOperationRead)
+	byTopic := make(map[string]error)
+	var errs []error
+	for i := range plan {
+		line := &plan[i]
+		err, checked := byTopic[line.Topic]
+		if !checked {
+			err = cmp.Or(groupErr, CheckTopic(ctx, r.Adm, line.Topic, kmsg.ACLOperationRead))
+			byTopic[line.Topic] = err
+		}
+		if err == nil {
+			continue
+		}
+		line.Result, line.Error = "failed", ErrorText(err)
+		if !checked {
+			errs = append(errs, fmt.Errorf("group %s: topic %s: %w", r.Group, line.Topic, err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// CheckTrims is the dry run of ExecuteTrims. It marks the entries of plan that would be rejected as failed, and joins their
+// errors in failed. It fails if the end offsets cannot be listed.
+func CheckTrims(ctx context.Context, adm Client, plan []Trim) (failed, err error) {
+	partitions := make(map[string][]int32)
+	for _, line := range plan {
+		partitions[line.Topic] = append(partitions[line.Topic], line.Partition)
+	}
+	rejections := make(map[string]error)
+	ends := make(map[string]map[int32]int64)
+	for topic, ids := range partitions {
+		rejections[topic] = checkTrimmable(ctx, adm, topic)
+		if ends[topic], err = offsetsAt(ctx, adm, topic, ids, AtLatest); err != nil {
+			return nil, err
+		}
+	}
+	for i := range plan {
+		line := &plan[i]
+		err := rejections[line.Topic]
+		if err == nil && line.Before > ends[line.Topic][line.Partition] {
+			err = kerr.OffsetOutOfRange
+		}
+		if err != nil {
+			failed = errors.Join(failed, line.fail(err))
+		}
+	}
+	return failed, nil
+}
+
+// checkTrimmable returns the error with which DeleteRecords would fail for every partition of a topic.
+func checkTrimmable(ctx context.Context, adm Client, topic string) error {
+	if err := CheckTopic(ctx, adm, topic, kmsg.ACLOperationDelete); err != nil {
+		return err
+	}
+	if IsInternalTopic(topic) {
+		return kerr.InvalidTopicException
+	}
+	if policy := CleanupPolicy(ctx, adm, topic); policy != "" && !strings.Contains(policy, "delete") {
+		return kerr.PolicyViolation
+	}
+	return nil
+}
+
+// checkElections marks the elections that have no eligible candidate as failed. partitions has the state of each election's
+// partition. It fails if the client may not elect leaders, or if a request fails.
+func checkElections(ctx context.Context, adm Client, elections []Election, partitions []PartitionState, unclean bool) error {
+	if err := CheckAlterCluster(ctx, adm); err != nil {
+		return err
+	}
+	cluster, err := describeBrokers(ctx, adm)
+	if err != nil {
+		return err
+	}
+	if cluster.Controller < 0 {
+		return ErrNoController
+	}
+	isLive := func(id int32) bool {
+		return slices.ContainsFunc(cluster.Brokers, func(b Broker) bool { return b.ID == id && !b.Fenced })
+	}
+	maintenance := describeOperations(ctx, adm, cluster).Maintenance
+	for i, p := range partitions {
+		var rejection error
+		switch preferred := p.Replicas[0]; {
+		case unclean && !slices.ContainsFunc(p.Replicas, isLive):
+			rejection = kerr.EligibleLeadersNotAvailable
+		case unclean:
+		case !isLive(preferred), !slices.Contains(p.ISR, preferred), slices.Contains(maintenance, preferred):
+			rejection = kerr.PreferredLeaderNotAvailable
+		}
+		if rejection != nil {
+			elections[i].Result, elections[i].Error = "failed", rejection.Error()
+		}
+	}
+	return nil
+}
+
+// maxVoters is the largest metadata quorum that a Jocko cluster forms.
+const maxVoters = 5
+
+// PlanAddVoter is the dry run of AddVoter.
+func PlanAddVoter(ctx context.Context, adm Client, node int32) (*VoteChange, error) {
+	isVoter, voters, nodes, err := checkVoteChange(ctx, adm, node)
+	// The quorum keeps an odd size, because an even one tolerates no more failures than the one below.
+	wanted := min(nodes-1+nodes%2, maxVoters)
+	switch {
+	case err != nil:
+		return nil, err
+	case isVoter:
+		return nil, WithMessage(kerr.DuplicateVoter, fmt.Sprintf("node %d is already a voter", node))
+	case voters >= wanted:
+		return nil, WithMessage(kerr.InvalidRequest,
+			fmt.Sprintf("%d of %d nodes are voters, and another would not improve fault tolerance", voters, nodes))
+	}
+	return &VoteChange{node, ResultPlanned}, nil
+}
+
+// PlanRemoveVoter is the dry run of RemoveVoter. It rejects every observer, although the real request is a no-op for one
+// that an operator has demoted: the protocol does not tell the two apart.
+func PlanRemoveVoter(ctx context.Context, adm Client, node int32) (*VoteChange, error) {
+	isVoter, voters, _, err := checkVoteChange(ctx, adm, node)
+	switch {
+	case err != nil:
+		return nil, err
+	case !isVoter:
+		return nil, WithMessage(kerr.VoterNotFound, fmt.Sprintf("node %d is not a voter", node))
+	case voters == 1:
+		return nil, WithMessage(kerr.InvalidRequest, fmt.Sprintf("node %d is the last voter", node))
+	}
+	return &VoteChange{node, ResultPlanned}, nil
+}
+
+// checkVoteChange returns whether node votes, and the numbers of voters and of all nodes in the metadata quorum. It fails
+// if the node is not among them, or if the client may not change the quorum.
+func checkVoteChange(ctx context.Context, adm Client, node int32) (isVoter bool, voters, nodes int, err error) {
+	quorum, err := DescribeVoters(ctx, adm)
+	if err != nil {
+		return false, 0, 0, err
+	}
+	at := slices.IndexFunc(quorum, func(n QuorumNode) bool { return n.Node == node })
+	if at < 0 {
+		return false, 0, 0, notQuorumMemberError(node)
+	}
+	for _, n := range quorum {
+		if n.Role != RoleObserver {
+			voters++
+		}
+	}
+	return quorum[at].Role != RoleObserver, voters, len(quorum), CheckAlterCluster(ctx, adm)
+}
+
+// PlanNodeRemoval is the dry run of RemoveNode.
+func PlanNodeRemoval(ctx context.Context, adm Client, node int32, force bool) (*NodeRemoval, error) {
+	removal, err := describeRemoval(ctx, adm, node, force)
+	if err != nil {
+		return nil, err
+	}
+	removal.Result = ResultPlanned
+	if err := CheckAlterCluster(ctx, adm); err != nil {
+		return nil, err
+	}
+	cluster, err := DescribeCluster(ctx, adm)
+	if err != nil {
+		return nil, err
+	}
+	isBroker := slices.ContainsFunc(cluster.Brokers, func(b Broker) bool { return b.ID == node })
+	inQuorum := cluster.Quorum != nil && slices.Contains(slices.Concat(cluster.Quorum.Voters, cluster.Quorum.Observers), node)
+	switch {
+	case cluster.Controller < 0:
+		return nil, ErrNoController
+	case !isBroker && !inQuorum:
+		return nil, WithMessage(kerr.BrokerIDNotRegistered, fmt.Sprintf("the cluster has no node %d", node))
+	}
+	return removal, cluster.checkStopped(node)
+}
+
+// CheckAbort is the dry run of Abort. It fails if the client may not write markers, or if the partition has seen a later
+// epoch of the producer or of its coordinator.
+func (t *Aborted) CheckAbort(ctx context.Context, adm Client) error {
+	name := PartitionName(t.Topic, t.Partition)
+	allowed, err := clusterOperations(ctx, adm)
+	if err == nil && !allowed.allows(kmsg.ACLOperationClusterAction) {
+		err = allowed.check(kmsg.ACLOperationAlter, kerr.ClusterAuthorizationFailed)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	responses, err := DescribeProducers(ctx, adm, map[string][]int32{t.Topic: {t.Partition}}, -1)
+	if err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	for _, r := range responses {
+		if r.Err != nil && !errors.Is(r.Err, kerr.TopicAuthorizationFailed) { // the marker does not need READ
+			return r.Failure()
+		}
+		for _, p := range r.Producers {
+			switch {
+			case p.ProducerID != t.ProducerID:
+			case p.ProducerEpoch > int32(t.ProducerEpoch):
+				return fmt.Errorf("%s: %w", name, kerr.InvalidProducerEpoch)
+			case p.CoordinatorEpoch > t.CoordinatorEpoch:
+				return fmt.Errorf("%s: %w", name, kerr.TransactionCoordinatorFenced)
+			}
+		}
+	}
+	return nil
+}

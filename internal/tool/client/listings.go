@@ -1,0 +1,272 @@
+package client
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/travisjeffery/jocko/internal/balance"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// Sizes holds the bytes that logs take on the brokers' disks. It is partial if some brokers did not report theirs.
+type Sizes struct {
+	replicas map[replicaOnBroker]int64
+	brokers  map[int32]*brokerSize // of those that responded
+}
+
+type replicaOnBroker struct {
+	protocol.TopicPartition
+	broker int32
+}
+
+type brokerSize struct {
+	logs int64
+	free *int64 // nil if not reported
+}
+
+// DescribeSizes returns the sizes of the partitions of topics, or of all partitions if topics is nil. Sizes are an addition
+// to a listing, so it never fails: it omits the brokers that reject the request, as they do without DESCRIBE on the cluster,
+// or that do not respond within half of the time that ctx has left.
+func DescribeSizes(ctx context.Context, adm Client, topics map[string][]int32) Sizes {
+	s := Sizes{replicas: make(map[replicaOnBroker]int64), brokers: make(map[int32]*brokerSize)}
+	ctx, cancel := withHalfOfDeadline(ctx)
+	defer cancel()
+	live, _ := adm.ListBrokers(ctx)
+	req := protocol.DescribeLogDirsRequest{IncludeDiskStatus: true}
+	for topic, partitions := range topics {
+		req.Topics = append(req.Topics, protocol.DescribeLogDirsRequestDescribableLogDirTopic{Topic: topic, Partitions: partitions})
+	}
+	var mu sync.Mutex
+	var requests sync.WaitGroup
+	for _, id := range live.NodeIDs() {
+		requests.Go(func() {
+			var resp protocol.DescribeLogDirsResponse
+			err := sendExtended(ctx, adm.Wire.Broker(int(id)), &req, &resp)
+			if err != nil || resp.ErrorCode != 0 || len(resp.Results) == 0 { // before v3, a rejection is an empty response
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			s.add(id, &resp)
+		})
+	}
+	requests.Wait()
+	return s
+}
+
+// withHalfOfDeadline returns a context for optional requests, which must leave time for the essential ones.
+func withHalfOfDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeout(ctx, time.Until(deadline)/2)
+}
+
+func (s Sizes) add(broker int32, resp *protocol.DescribeLogDirsResponse) {
+	total := new(brokerSize)
+	s.brokers[broker] = total
+	counted := make(map[diskKey]bool) // directories on one disk share its free space
+	for i := range resp.Results {
+		dir := newLogDir(broker, &resp.Results[i])
+		total.logs += dir.Size()
+		if dir.Usable != nil && !counted[dir.diskKey()] {
+			counted[dir.diskKey()] = true
+			total.free = addKnown(total.free, dir.Usable)
+		}
+		for _, p := range dir.Partitions {
+			if !p.Future {
+				s.replicas[replicaOnBroker{protocol.TopicPartition{Topic: p.Topic, Partition: p.Partition}, broker}] = p.Size
+			}
+		}
+	}
+}
+
+// Partition returns the bytes of the leader's replica, or nil if there is no leader or it did not report them.
+func (s Sizes) Partition(topic string, partition, leader int32) *int64 {
+	size, ok := s.replicas[replicaOnBroker{protocol.TopicPartition{Topic: topic, Partition: partition}, leader}]
+	if !ok {
+		return nil
+	}
+	return &size
+}
+
+// TopicListing is one topic of `topic list --format json`.
+type TopicListing struct {
+	TopicSummary
+	// Size is the bytes of one replica of each partition, or null if that of any partition is unknown.
+	Size *int64 `json:"size"`
+}
+
+// ListTopicSizes is like ListTopics, with the sizes that DescribeSizes can get.
+func ListTopicSizes(ctx context.Context, adm Client, pattern string, internal bool) ([]TopicListing, error) {
+	details, err := matchTopics(ctx, adm, pattern, internal)
+	if err != nil {
+		return nil, err
+	}
+	sizes := DescribeSizes(ctx, adm, nil)
+	topics := []TopicListing{}
+	for _, t := range details {
+		var partitions []*int64
+		for _, p := range t.Partitions {
+			partitions = append(partitions, sizes.Partition(t.Topic, p.Partition, p.Leader))
+		}
+		topics = append(topics, TopicListing{SummarizeTopic(t), SumAll(partitions)})
+	}
+	return topics, nil
+}
+
+// SumAll returns the sum of values, or nil if any of them is nil. A partial sum would look like a complete one.
+func SumAll(values []*int64) *int64 {
+	var sum int64
+	for _, v := range values {
+		if v == nil {
+			return nil
+		}
+		sum += *v
+	}
+	return &sum
+}
+
+// addKnown returns a new sum. A nil sum counts as 0.
+func addKnown(sum, value *int64) *int64 {
+	if sum == nil {
+		return new(*value)
+	}
+	return new(*sum + *value)
+}
+
+// The states of BrokerListing.
+const (
+	BrokerUp              = "up"
+	BrokerFenced          = "fenced"
+	BrokerMaintenance     = "maintenance"
+	BrokerDecommissioning = "decommissioning"
+	BrokerUnknown         = "unknown" // there is no controller to fence it
+)
+
+// BrokerListing is one broker of `broker list --format json`.
+type BrokerListing struct {
+	Broker
+	State      string `json:"state"`
+	Controller bool   `json:"controller"`
+	// Leaders and Replicas count the partitions of the topics that the client may describe.
+	Leaders  int    `json:"leaders"`
+	Replicas int    `json:"replicas"`
+	Size     *int64 `json:"size"` // bytes of its logs; null if unknown
+	Free     *int64 `json:"free"` // bytes on the disks of its online log directories; null if unknown
+}
+
+// ListBrokerUsage returns the registered brokers, sorted by ID, with their partitions and the sizes that DescribeSizes can
+// get. On success the result is not nil. It fails if the brokers or the topics cannot be listed.
+func ListBrokerUsage(ctx context.Context, adm Client) ([]BrokerListing, error) {
+	cluster, err := describeBrokers(ctx, adm)
+	if err != nil {
+		return nil, err
+	}
+	topics, err := adm.ListTopicsWithInternal(ctx)
+	if err != nil {
+		return nil, err
+	}
+	leaders := make(map[int32]int)
+	replicas := make(map[int32]int)
+	topics.EachPartition(func(p kadm.PartitionDetail) {
+		leaders[p.Leader]++
+		for _, id := range p.Replicas {
+			replicas[id]++
+		}
+	})
+	operations := describeOperations(ctx, adm, cluster)
+	sizes := DescribeSizes(ctx, adm, nil)
+
+	brokers := []BrokerListing{}
+	for _, b := range cluster.Brokers {
+		l := BrokerListing{Broker: b, State: BrokerUp, Controller: b.ID == cluster.Controller, Leaders: leaders[b.ID], Replicas: replicas[b.ID]}
+		size := sizes.brokers[b.ID]
+		if size != nil {
+			l.Size, l.Free = &size.logs, size.free
+		}
+		switch {
+		case b.Fenced:
+			l.State = BrokerFenced
+		case cluster.Controller < 0:
+			l.State = BrokerUnknown
+		case slices.Contains(operations.Decommissioning, b.ID):
+			l.State = BrokerDecommissioning
+		case slices.Contains(operations.Maintenance, b.ID):
+			l.State = BrokerMaintenance
+		}
+		brokers = append(brokers, l)
+	}
+	return brokers, nil
+}
+
+// describeOperations returns the balancer's status, or an empty one if that is unavailable, as it is in Apache Kafka.
+func describeOperations(ctx context.Context, adm Client, cluster *Cluster) *balance.Status {
+	if cluster.Controller < 0 {
+		return new(balance.Status)
+	}
+	ctx, cancel := withHalfOfDeadline(ctx)
+	defer cancel()
+	status, err := SendOperation(ctx, adm, balance.Operation{Kind: balance.All, Action: balance.Describe})
+	if err != nil {
+		return new(balance.Status)
+	}
+	return status
+}
+
+// GroupListing is one group of `group list --format json`.
+type GroupListing struct {
+	GroupSummary
+	Members *int `json:"members"` // null if the group could not be described
+	// Lag is the sum in records over the partitions that have a committed offset. It is null if there is none, or if
+	// LagUnknown is set.
+	Lag *int64 `json:"lag"`
+	// LagUnknown is true if the offsets of the group, or the end of one of its partitions, could not be read.
+	LagUnknown bool `json:"lag_unknown,omitempty"`
+}
+
+// AddGroupLags returns groups with their members and lags. It never fails: it leaves out what it cannot get.
+func AddGroupLags(ctx context.Context, adm Client, groups []GroupSummary) []GroupListing {
+	names := make([]string, len(groups))
+	for i := range groups {
+		names[i] = groups[i].Group
+	}
+	described, _, _ := LookupGroups(ctx, adm, names)
+	_ = AddGroupOffsets(ctx, adm, described) // the lags that it could not get stay nil
+	byName := make(map[string]*Group, len(described))
+	for i := range described {
+		byName[described[i].Group] = &described[i]
+	}
+	listings := make([]GroupListing, len(groups))
+	for i, summary := range groups {
+		listings[i] = GroupListing{GroupSummary: summary, LagUnknown: true}
+		if g := byName[summary.Group]; g != nil {
+			listings[i].Members = new(len(g.Members))
+			listings[i].Lag, listings[i].LagUnknown = g.sumLags()
+		}
+	}
+	return listings
+}
+
+// sumLags returns the Lag and LagUnknown of a GroupListing.
+func (g *Group) sumLags() (lag *int64, unknown bool) {
+	if g.Partitions == nil { // AddGroupOffsets did not get them
+		return nil, true
+	}
+	var lags []*int64
+	for _, p := range g.Partitions {
+		if p.Current != nil || p.Error != "" {
+			lags = append(lags, p.Lag)
+		}
+	}
+	if lags == nil {
+		return nil, false
+	}
+	lag = SumAll(lags)
+	return lag, lag == nil
+}

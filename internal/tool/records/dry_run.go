@@ -1,0 +1,145 @@
+package records
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/tool/client"
+)
+
+// Preview is what a Pipeline would do.
+type Preview struct {
+	Records  int64
+	Bytes    int64       // of keys and values
+	NewTopic *TopicShape // nil if the topic exists
+}
+
+// PreviewProduce is the dry run of a Pipeline. It reads and checks the inputs, whose display names are names, but sends no
+// record and does not create the topic.
+//
+// It returns connect's error, or fails if the client may not write to the topic, if the topic is missing and would not be
+// created, or if a partition has no leader. It also fails at the first record that is invalid or that the topic would reject,
+// and the preview then counts those before it.
+func PreviewProduce(ctx context.Context, connect Connect, plan *Plan, inputs []io.Reader, names []string) (Preview, error) {
+	var preview Preview
+	wire, err := connect(ctx)
+	if err != nil {
+		return preview, err
+	}
+	defer wire.Close()
+	lookupCtx, cancel := context.WithTimeout(ctx, plan.Timeout)
+	defer cancel()
+	partitions, err := preview.checkTopic(lookupCtx, client.Wrap(wire), plan.Topic)
+	if err != nil {
+		return preview, err
+	}
+	t, err := newTarget(lookupCtx, wire, plan, partitions)
+	if err != nil {
+		return preview, err
+	}
+	needsKeys := strings.Contains(client.CleanupPolicy(lookupCtx, client.Wrap(wire), plan.Topic), "compact")
+
+	err = parseInputs(ctx, plan, t.maxBytes, inputs, names, func(r *kgo.Record) error {
+		number := preview.Records + 1
+		if err := t.check(r, encodedSize(r), number); err != nil {
+			return err
+		}
+		if needsKeys && r.Key == nil {
+			return fmt.Errorf("record %d has no key: %w", number, kerr.InvalidRecord)
+		}
+		preview.Records++
+		preview.Bytes += int64(len(r.Key) + len(r.Value))
+		return nil
+	})
+	return preview, err
+}
+
+// checkTopic returns the number of partitions that the topic has or would be created with. It sets NewTopic in the latter case.
+func (p *Preview) checkTopic(ctx context.Context, adm client.Client, topic string) (partitions int, err error) {
+	err = client.CheckTopic(ctx, adm, topic, kmsg.ACLOperationWrite)
+	if errors.Is(err, kerr.UnknownTopicOrPartition) && !client.BrokerConfigIs(ctx, adm, config.AutoCreateTopicsEnable.Name, "false") {
+		// Auto-creation needs the same permission and has the same defaults as an explicit creation.
+		const useDefault = -1
+		validated, err := adm.ValidateCreateTopics(ctx, useDefault, useDefault, nil, topic)
+		v := validated[topic]
+		if err := cmp.Or(err, client.WithMessage(v.Err, v.ErrMessage)); err != nil {
+			return 0, fmt.Errorf("topic %s does not exist and cannot be created: %w", topic, err)
+		}
+		p.NewTopic = &TopicShape{Partitions: int(v.NumPartitions), Replicas: int(v.ReplicationFactor)}
+		return p.NewTopic.Partitions, nil
+	}
+	if err != nil {
+		return 0, fmt.Errorf("topic %s: %w", topic, err)
+	}
+	found, err := requestTopic(ctx, adm.Wire, topic, false)
+	if err != nil {
+		return 0, err
+	}
+	return len(found.Partitions), checkLeaders(topic, found)
+}
+
+// parseInputs calls f for each record of the inputs, which is valid only during the call.
+func parseInputs(ctx context.Context, plan *Plan, maxBytes int, inputs []io.Reader, names []string, f func(*kgo.Record) error) error {
+	ctx, stopReading := context.WithCancel(ctx)
+	defer stopReading()
+	reader := plan.newReader(maxBytes)
+	go reader.run(ctx, inputs)
+	plan.Parser.now = time.Now()
+	at := inputPosition{names: names}
+	var r kgo.Record
+	for {
+		select {
+		case c, ok := <-reader.chunks:
+			if !ok {
+				return reader.err
+			}
+			err := reader.split(c, func(text []byte) error {
+				at.next(c.input)
+				if err := plan.Parser.parse(text, &r); err != nil {
+					return fmt.Errorf("%s: %w", at, err)
+				}
+				return f(&r)
+			})
+			reader.release(c)
+			if err != nil {
+				return err
+			}
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// PreviewConsume is the dry run of a consumer. It returns the topics that it would read, without joining the group, which is
+// "" if there is none. It fails if a topic or one of the partitions is missing, or if the client may not read a topic or
+// the group.
+func PreviewConsume(ctx context.Context, adm client.Client, selector TopicSelector, partitions []int32, group string,
+) (topics []string, err error) {
+	found, err := selector.find(ctx, adm, partitions)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range found {
+		if err := client.CheckTopic(ctx, adm, t.name, kmsg.ACLOperationRead); err != nil {
+			return nil, fmt.Errorf("topic %s: %w", t.name, err)
+		}
+		topics = append(topics, t.name)
+	}
+	if group == "" {
+		return topics, nil
+	}
+	if err := client.CheckGroup(ctx, adm, group, kmsg.ACLOperationRead); err != nil {
+		return nil, fmt.Errorf("group %s: %w", group, err)
+	}
+	return topics, nil
+}
