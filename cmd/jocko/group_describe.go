@@ -90,7 +90,7 @@ func printGroup(w io.Writer, d *client.Group) error {
 		rows = append(rows, append(offsetCells(&p), orDash(oneLine(p.Member))))
 		lags = append(lags, p.Lag)
 	}
-	return writeTotals(w, []string{"TOPIC", "PARTITION", "CURRENT", "END", "LAG", "MEMBER"}, rows,
+	return writeTotals(w, []string{"TOPIC", "PARTITION", "CURRENT", "END", "LAG", "AGE", "MEMBER"}, rows,
 		count(len(rows), "partition"), totalLag(lags))
 }
 

@@ -3,8 +3,10 @@ package main
 import (
 	"context"
 	"io"
+	"math"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -19,6 +21,9 @@ func newGroupLag() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "lag [GROUP...]",
 		Short: "Show the consumer lag of groups (default all groups)",
+		Long: `Show the consumer lag of groups (default all groups).
+
+LAG is the number of unread records, and AGE is the age of the oldest one. A dash means unknown.`,
 		Example: `  jocko group lag payments
   jocko group lag --by group`,
 		ValidArgsFunction: completeGroups(&conn, 0),
@@ -51,7 +56,7 @@ var lagLevels = []string{"partition", "topic", "group"}
 func offsetCells(p *client.GroupOffset) []string {
 	return []string{
 		p.Topic, strconv.Itoa(int(p.Partition)), offsetOrDash(p.Current),
-		offsetOrDash(p.End), offsetOrDash(p.Lag),
+		offsetOrDash(p.End), offsetOrDash(p.Lag), ageOrDash(p.LagSeconds),
 	}
 }
 
@@ -62,14 +67,22 @@ func offsetOrDash(o *int64) string {
 	return strconv.FormatInt(*o, 10)
 }
 
+// ageOrDash returns a lag in seconds as a duration such as 1h2m3s.
+func ageOrDash(seconds *float64) string {
+	if seconds == nil {
+		return "-"
+	}
+	return (time.Duration(math.Round(*seconds)) * time.Second).String()
+}
+
 func printLags(out io.Writer, by string, lags []client.Lag) error {
 	var rows [][]string
-	header := []string{"GROUP", "LAG"}
+	header := []string{"GROUP", "LAG", "AGE"}
 	switch by {
 	case "partition":
-		header = []string{"GROUP", "TOPIC", "PARTITION", "CURRENT", "END", "LAG"}
+		header = []string{"GROUP", "TOPIC", "PARTITION", "CURRENT", "END", "LAG", "AGE"}
 	case "topic":
-		header = []string{"GROUP", "TOPIC", "LAG"}
+		header = []string{"GROUP", "TOPIC", "LAG", "AGE"}
 	}
 	var values []*int64
 	for _, l := range lags {
@@ -82,7 +95,7 @@ func printLags(out io.Writer, by string, lags []client.Lag) error {
 		case "topic":
 			row = append(row, l.Topic)
 		}
-		rows = append(rows, append(row, offsetOrDash(l.Lag)))
+		rows = append(rows, append(row, offsetOrDash(l.Lag), ageOrDash(l.LagSeconds)))
 	}
 	return writeTotals(out, header, rows, totalLag(values))
 }

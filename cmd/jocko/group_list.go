@@ -128,12 +128,12 @@ func printGroupListings(out io.Writer, groups []client.GroupListing) error {
 		}
 		rows = append(rows, []string{
 			oneLine(g.Group), orDash(g.Type), orDash(g.State), orDash(g.ProtocolType), client.NameIDs("broker", g.Coordinator),
-			members, lag,
+			members, lag, ageOrDash(g.LagSeconds),
 		})
 		if g.Lag != nil || g.LagUnknown {
 			lags = append(lags, g.Lag)
 		}
 	}
-	return writeTotals(out, []string{"GROUP", "TYPE", "STATE", "PROTOCOL", "COORDINATOR", "MEMBERS", "LAG"}, rows,
+	return writeTotals(out, []string{"GROUP", "TYPE", "STATE", "PROTOCOL", "COORDINATOR", "MEMBERS", "LAG", "AGE"}, rows,
 		count(len(groups), "group"), totalLag(lags))
 }

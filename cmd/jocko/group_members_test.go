@@ -53,7 +53,7 @@ func TestGroupCommandsWithMembers(t *testing.T) {
 	for _, id := range []string{"a", "b"} {
 		send(&kmsg.ShareGroupHeartbeatRequest{GroupID: "sharers", MemberID: id, SubscribedTopicNames: []string{"narrow"}})
 	}
-	expect("describe sharers", `^b - kgo \S+ share 3 narrow narrow-0$`, "^narrow 0 0 0 0 a,b$")
+	expect("describe sharers", `^b - kgo \S+ share 3 narrow narrow-0$`, "^narrow 0 0 0 0 0s a,b$")
 
 	expect("reset-offsets app --topic wide --to-earliest --execute", "reset$")
 	none := []kmsg.TaskIDs{}
@@ -68,11 +68,11 @@ func TestGroupCommandsWithMembers(t *testing.T) {
 	send(join) // creates the changelog
 	send(join)
 	expect("list --long", "^app streams Stable streams", "^sharers share Stable share")
-	expect("describe app", "^assignor sticky$", `^a - kgo \S+ p h:80 3 0_0,0_1 -$`, "^narrow 0 - 0 - a\nwide 0 0 0 0 a$")
+	expect("describe app", "^assignor sticky$", `^a - kgo \S+ p h:80 3 0_0,0_1 -$`, "^narrow 0 - 0 - - a\nwide 0 0 0 0 0s a$")
 	expect("reset-offsets app --topic wide --to-latest", "is in state Stable")
 	send(&kmsg.StreamsGroupHeartbeatRequest{Group: "app", MemberID: "a", MemberEpoch: -1})
 	expect("reset-offsets app --all-topics --to-latest --execute", "^app wide 1 0 0 reset$")
 	expect("delete-offsets app --topic wide:1", "^wide 1 deleted$")
-	expect("lag", "^app wide 0 0 0 0\nsharers narrow 0 0 0 0$")
+	expect("lag", "^app wide 0 0 0 0 0s\nsharers narrow 0 0 0 0 0s$")
 	expect("delete app", "^app deleted$")
 }

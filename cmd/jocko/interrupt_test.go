@@ -110,7 +110,7 @@ func TestInterruptMember(t *testing.T) {
 			t.Errorf("%s: exited with %v, stderr %q", protocol, err, stderr)
 		}
 		if got := do("", "group", "lag", group, "--by", "group"); !strings.HasSuffix(got,
-			group+"  0\n") {
+			group+"  0    0s\n") {
 			t.Errorf("%s: want zero lag, got:\n%s", protocol, got)
 		}
 		do("", "group", "delete", group) // would fail if the group still had members

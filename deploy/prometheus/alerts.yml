@@ -163,6 +163,26 @@ groups:
           summary: "Lag of group {{ $labels.group }} on {{ $labels.topic }} is growing"
           description: "The lag of group {{ $labels.group }} on topic {{ $labels.topic }} is growing by {{ $value | humanize }} records per second."
           runbook_url: docs/operations/runbook.md#jockoconsumerlaggrows
+      - alert: JockoConsumerFallsBehind
+        expr: >-
+          jocko_group_lag_seconds > 900
+          and deriv(jocko_group_lag_seconds[15m]) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Group {{ $labels.group }} is falling behind on {{ $labels.topic }}"
+          description: "The oldest record of topic {{ $labels.topic }} that group {{ $labels.group }} has not read is {{ $value | humanizeDuration }} old."
+          runbook_url: docs/operations/runbook.md#jockoconsumerfallsbehind
+      - alert: JockoConsumerLagUnknown
+        expr: >-
+          sum by (job) (jocko_group_lag_unknown_partitions{unit="records"}) > 0
+          or max by (job) (jocko_group_lag_unknown_coordinator_partitions) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Consumer lag is incomplete"
+          description: "{{ $labels.job }} cannot measure the lag of some groups, so the other lag alerts may not fire."
+          runbook_url: docs/operations/runbook.md#jockoconsumerlagunknown
       - alert: JockoCompactionStuck
         expr: >-
           jocko_cleaner_uncleanable_partitions > 0

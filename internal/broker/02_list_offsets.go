@@ -25,6 +25,8 @@ import (
 //   - With replica ID -2, followers also respond, and the end is the log end offset.
 //   - A duplicate partition or an unknown isolation level fails with INVALID_REQUEST. A special timestamp that the
 //     request's version lacks fails with UNSUPPORTED_VERSION.
+//   - A Jocko-specific tagged field requests the age of the records at given offsets, for lag in seconds. Like a lookup
+//     by timestamp, it reveals only timestamps.
 //
 // v2 isolation level. v4 leader epochs. v5 OFFSET_NOT_AVAILABLE (KIP-207). v6 flexible. v7 -3 (KIP-734). v8 -4
 // (KIP-405). v9 -5 (KIP-1005). v10 timeout.ms (KIP-1075). v11 -6 (KIP-1023).
@@ -135,7 +137,31 @@ func (b *Broker) listOffset(rq *Request, m *protocol.ListOffsetsRequest, topic s
 	}
 	out.Offset, out.Timestamp, out.LeaderEpoch = int64(found.Offset), found.Timestamp,
 		int32(found.Epoch)
-	return nil
+	if p.Timestamp == -1 && len(p.AgeOffsets) > 0 {
+		out.AgesMs, err = b.lookupAges(rq, part, p.AgeOffsets, found)
+	}
+	return err
+}
+
+// maxAgeOffsets bounds the reads that a client can request in one partition.
+const maxAgeOffsets = 1000
+
+// lookupAges returns the age of the oldest record from each offset up to end. Each lookup takes its own turn, so that a
+// long list delays no other tenant.
+func (b *Broker) lookupAges(rq *Request, part *replica.Partition, offsets []int64, end replica.OffsetAt) ([]int64, error) {
+	if len(offsets) > maxAgeOffsets {
+		return nil, protocol.ErrInvalidRequest
+	}
+	ages := make([]int64, len(offsets))
+	for i, offset := range offsets {
+		pass, err := rq.account.Enter(rq.Conn.Context(), tenant.Lookups)
+		if err != nil {
+			return nil, err
+		}
+		ages[i] = b.Lag.LookupAge(part, record.Offset(offset), end)
+		pass.Leave()
+	}
+	return ages, nil
 }
 
 // duplicates maps each partition of the request to whether it appears more than once.

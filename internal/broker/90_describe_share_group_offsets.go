@@ -4,8 +4,10 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
+	"github.com/travisjeffery/jocko/internal/lag"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -14,6 +16,9 @@ type (
 	shareTopicOffsets     = protocol.DescribeShareGroupOffsetsResponseTopic
 	sharePartitionOffsets = protocol.DescribeShareGroupOffsetsResponsePartition
 )
+
+// highWatermarkTimeout bounds the wait for the partition leaders.
+const highWatermarkTimeout = 10 * time.Second
 
 // DescribeShareGroupOffsets (key 90, KIP-932)
 //
@@ -88,7 +93,7 @@ func (b *Broker) shareOffsets(ctx context.Context, rq *Request, group string,
 	b.ShareState.ReadSummary(ctx, entries)
 	// The start offsets are with the share coordinators and the high watermarks with the partition leaders, so the lag
 	// takes a second round of requests.
-	var started []protocol.TopicPartition
+	var queries []lag.Query
 	for i, e := range entries {
 		if e.Err != nil && protocol.CodeOf(e.Err) != int16(protocol.ErrUnknownTopicOrPartition) {
 			return nil, protocol.ErrCoordinatorNotAvailable
@@ -97,20 +102,24 @@ func (b *Broker) shareOffsets(ctx context.Context, rq *Request, group string,
 			results[i].StartOffset, results[i].LeaderEpoch = e.StartOffset, e.LeaderEpoch
 		}
 		if hasLag(&e) {
-			started = append(started, protocol.TopicPartition{Topic: rq.Image.TopicByID(e.TopicID).Name, Partition: e.Partition})
+			queries = append(queries, lag.Query{Topic: rq.Image.TopicByID(e.TopicID).Name, Partition: e.Partition, AgeOffset: lag.Unknown})
 		}
 	}
-	ends := b.highWatermarks(ctx, rq.Image, started)
+	ctx, cancel := context.WithTimeout(ctx, highWatermarkTimeout)
+	defer cancel()
+	ends := b.Lag.RequestEnds(ctx, rq.Image, queries)
 	for i, e := range entries {
-		end := ends[protocol.TopicPartition{Topic: rq.Image.TopicByID(e.TopicID).Name, Partition: e.Partition}]
-		switch {
-		case !hasLag(&e):
-		case end.err != nil:
-			results[i].ErrorCode, results[i].ErrorMessage = protocol.CodeAndText(end.err)
-		default:
-			// The two offsets were read at different times, so the difference can be negative.
-			results[i].Lag = max(0, end.offset-e.StartOffset-int64(e.DeliveryCompleteCount))
+		if !hasLag(&e) {
+			continue
 		}
+		end := ends[0]
+		ends = ends[1:]
+		if end.Err != nil {
+			results[i].ErrorCode, results[i].ErrorMessage = protocol.CodeAndText(end.Err)
+			continue
+		}
+		// The two offsets were read at different times, so the difference can be negative.
+		results[i].Lag = max(0, end.Offset-e.StartOffset-int64(e.DeliveryCompleteCount))
 	}
 	return out, nil
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
 	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/lag"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -81,6 +82,7 @@ type Options struct {
 	AwaitCordon func(context.Context)
 	// Outdated reports whether this broker's metadata is known to be out of date. It may be nil.
 	Outdated func() bool
+	Lag      *lag.Meter
 	// CheckHealth returns the health of the cluster; see healthmonitor.Monitor.Check.
 	CheckHealth func(context.Context) (*health.Report, error)
 }

@@ -17,7 +17,6 @@ func (b *Broker) Register(h rpc.Handlers) {
 	})
 	handle(h, b.writeMarkers)
 	handle(h, b.addPartitionsFromBroker)
-	handle(h, b.listHighWatermarks)
 	handle(h, b.produceFromBroker)
 	handleShareState(h, b.Tenants, b.initializeShareGroupState)
 	handleShareState(h, b.Tenants, b.readShareGroupState)

@@ -78,26 +78,19 @@ jocko_topic_produced_records_total{topic="t5"} 7
 
 // lags yields groups g0, g1, ..., where group i has committed offsets in i+1 partitions and lags by 10 records in
 // each.
-func lags(groups int) func(yield func(metrics.Lag) bool) {
-	return func(yield func(metrics.Lag) bool) {
-		for g := range groups {
-			for p := range g + 1 {
-				l := metrics.Lag{
-					Group:     fmt.Sprint("g", g),
-					Topic:     "t",
-					Partition: int32(p),
-					Committed: 5,
-					Lag:       10,
-				}
-				if p == 1 {
-					l.Lag = -1 // unknown on this broker
-				}
-				if !yield(l) {
-					return
-				}
+func lags(groups int) func() metrics.Lags {
+	var all metrics.Lags
+	for g := range groups {
+		for p := range g + 1 {
+			l := metrics.Lag{Group: fmt.Sprint("g", g), Topic: "t", Partition: int32(p), Committed: 5, Records: 10, AgeMs: 1500}
+			if p == 1 { // the leader does not respond
+				l.Records, l.AgeMs = -1, -1
 			}
+			all.Partitions = append(all.Partitions, l)
+			all.Offsets++
 		}
 	}
+	return func() metrics.Lags { return all }
 }
 
 func TestLagSeriesWithinLimits(t *testing.T) {
@@ -108,12 +101,21 @@ jocko_group_lag_max_records{group="g0",topic="t"} 10
 jocko_group_lag_max_records{group="g1",topic="t"} 10
 jocko_group_lag_records{group="g0",topic="t"} 10
 jocko_group_lag_records{group="g1",topic="t"} 10
+jocko_group_lag_seconds{group="g0",topic="t"} 1.5
+jocko_group_lag_seconds{group="g1",topic="t"} 1.5
+jocko_group_lag_unknown_coordinator_partitions 0
+jocko_group_lag_unknown_partitions{group="g0",topic="t",unit="records"} 0
+jocko_group_lag_unknown_partitions{group="g0",topic="t",unit="seconds"} 0
+jocko_group_lag_unknown_partitions{group="g1",topic="t",unit="records"} 1
+jocko_group_lag_unknown_partitions{group="g1",topic="t",unit="seconds"} 1
 jocko_group_offsets 3
 jocko_group_partition_committed_offset{group="g0",partition="0",topic="t"} 5
 jocko_group_partition_committed_offset{group="g1",partition="0",topic="t"} 5
 jocko_group_partition_committed_offset{group="g1",partition="1",topic="t"} 5
 jocko_group_partition_lag_records{group="g0",partition="0",topic="t"} 10
 jocko_group_partition_lag_records{group="g1",partition="0",topic="t"} 10
+jocko_group_partition_lag_seconds{group="g0",partition="0",topic="t"} 1.5
+jocko_group_partition_lag_seconds{group="g1",partition="0",topic="t"} 1.5
 `, "jocko_group_")
 	expect(t, m, "jocko_metrics_groups_without_series 0", "jocko_metrics_groups_without_series")
 }
@@ -128,6 +130,13 @@ jocko_group_lag_max_records{group="g2",topic="t"} 10
 jocko_group_lag_max_records{group="g3",topic="t"} 10
 jocko_group_lag_records{group="g2",topic="t"} 20
 jocko_group_lag_records{group="g3",topic="t"} 30
+jocko_group_lag_seconds{group="g2",topic="t"} 1.5
+jocko_group_lag_seconds{group="g3",topic="t"} 1.5
+jocko_group_lag_unknown_coordinator_partitions 0
+jocko_group_lag_unknown_partitions{group="g2",topic="t",unit="records"} 1
+jocko_group_lag_unknown_partitions{group="g2",topic="t",unit="seconds"} 1
+jocko_group_lag_unknown_partitions{group="g3",topic="t",unit="records"} 1
+jocko_group_lag_unknown_partitions{group="g3",topic="t",unit="seconds"} 1
 jocko_group_offsets 10
 `, "jocko_group_")
 	expect(t, m, "jocko_metrics_groups_without_series 2", "jocko_metrics_groups_without_series")

@@ -36,7 +36,17 @@ var (
 		"kafka.coordinator.group:type=GroupMetadataManager,name=NumOffsets",
 		"Stored committed offsets, one per group and partition.")
 	GroupLag = groups.gauge("jocko_group_lag_records", "",
-		"Consumer lag: records between a group's committed offsets and the end offsets, summed over a topic's partitions.", "group", "topic")
+		"Consumer lag: records between a group's committed offsets and the end offsets, summed over a topic's partitions. "+
+			"Exported by the group's coordinator, for every kind of group.", "group", "topic")
+	GroupLagSeconds = groups.gauge("jocko_group_lag_seconds", "",
+		"Age of the oldest record in a topic that a group has not read, or 0 if there is none.", "group", "topic")
+	GroupLagUnknown = groups.gauge("jocko_group_lag_unknown_partitions", "",
+		"Partitions whose lag in the unit `records` or `seconds` is unknown, usually because the leader did not respond. "+
+			"Above 0, the group's lag in that unit is a lower bound. It has no series if no partition is known.",
+		"group", "topic", "unit")
+	GroupLagUnknownShards = groups.gauge("jocko_group_lag_unknown_coordinator_partitions", "",
+		"Partitions of `__consumer_offsets` whose groups have no lag series, because this broker leads them but could not "+
+			"read them, or because they have no leader.")
 	GroupLagMax = groups.gauge("jocko_group_lag_max_records", "",
 		"Maximum consumer lag of a group in any partition of a topic, in records.", "group", "topic")
 	GroupsWithoutSeries = groups.gauge("jocko_metrics_groups_without_series", "",
@@ -103,8 +113,11 @@ var (
 		"1 if the partition is unavailable: it has no leader, or its leader's log is offline.",
 		"topic", "partition")
 	PartitionCommitted = perPartition.gauge("jocko_group_partition_committed_offset", "",
-		"Offset that a group has committed.", "group", "topic", "partition")
+		"Offset that a group has committed, or a share group's start offset.", "group", "topic", "partition")
 	PartitionLag = perPartition.gauge("jocko_group_partition_lag_records", "",
 		"Records between a group's committed offset and the end of the partition.",
+		"group", "topic", "partition")
+	PartitionLagSeconds = perPartition.gauge("jocko_group_partition_lag_seconds", "",
+		"Age of the oldest record in the partition that a group has not read, or 0 if there is none.",
 		"group", "topic", "partition")
 )

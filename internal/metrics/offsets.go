@@ -9,73 +9,99 @@ import (
 // Offsets holds the counters for committed offsets.
 type Offsets struct{ Committed, Expired, Deleted Counter }
 
-// Lag is a group's lag in one partition at the time of a scrape.
+// Lags is one measurement of the groups that a broker coordinates.
+type Lags struct {
+	Partitions []Lag
+	Offsets    int // committed offsets, including those of deleted topics
+	// UnknownShards lists the partitions of __consumer_offsets whose groups are missing, because this broker could not
+	// read them or because they have no leader.
+	UnknownShards []int32
+}
+
+// Lag is a group's lag in one partition. Each number is -1 if it is unknown.
 type Lag struct {
 	Group, Topic string
 	Partition    int32
-	Committed    int64 // offset
-	// Lag is the number of records up to the high watermark, or -1 if this broker does not know the high watermark.
-	Lag int64
+	Committed    int64 // the committed offset, or a share group's start offset
+	Records      int64 // unread offsets below the high watermark
+	AgeMs        int64 // of the oldest unread record; 0 if there is none
 }
 
-// Offsets exposes the committed offset metrics and returns their counters. lags is called once per scrape and may
+// Offsets exposes the committed offset metrics and returns their counters. measure is called once per scrape and may
 // block.
-func (m *Metrics) Offsets(lags func(yield func(Lag) bool)) *Offsets {
+func (m *Metrics) Offsets(measure func() Lags) *Offsets {
 	o := new(Offsets)
 	m.Value(OffsetCommits, o.Committed.value)
 	m.Value(OffsetExpirations, o.Expired.value)
 	m.Value(OffsetDeletions, o.Deleted.value)
-	m.CollectAsync(func(emit Emit) { m.collectLags(lags, emit) })
+	m.addSlowSource(&slowSource{collect: func(emit Emit) { m.collectLags(measure(), emit) }, onlyCurrent: true})
 	return o
 }
 
-// groupTopic is a group's lag in a topic.
+// groupTopic is a group's lag in a topic. The sum and the maximums cover the partitions in which it is known.
 type groupTopic struct {
-	group, topic string
-	sum, maxLag  int64 // records
+	group, topic                string
+	sum, maxRecords, maxAgeMs   int64
+	partitions                  int
+	unknownRecords, unknownAges int // partitions
+}
+
+func (s *groupTopic) add(l *Lag) {
+	s.partitions++
+	s.sum += max(l.Records, 0)
+	s.maxRecords = max(s.maxRecords, l.Records)
+	s.maxAgeMs = max(s.maxAgeMs, l.AgeMs)
+	if l.Records < 0 {
+		s.unknownRecords++
+	}
+	if l.AgeMs < 0 {
+		s.unknownAges++
+	}
 }
 
 // collectLags sums lag by group and topic. It also emits per-partition series if their number is within the limit.
-func (m *Metrics) collectLags(lags func(yield func(Lag) bool), emit Emit) {
+func (m *Metrics) collectLags(lags Lags, emit Emit) {
 	type pair struct{ group, topic string }
 	index := make(map[pair]int)
 	var sums []groupTopic
-	var perPartition []Lag
-	count := 0
-	for l := range lags {
-		count++
-		if count <= m.opt.Limits.Partitions {
-			perPartition = append(perPartition, l)
-		}
+	for _, l := range lags.Partitions {
 		i, known := index[pair{l.Group, l.Topic}]
 		if !known {
 			i = len(sums)
 			index[pair{l.Group, l.Topic}] = i
 			sums = append(sums, groupTopic{group: l.Group, topic: l.Topic})
 		}
-		sums[i].sum += max(l.Lag, 0)
-		sums[i].maxLag = max(sums[i].maxLag, l.Lag)
+		sums[i].add(&l)
 	}
-	emit(OffsetCount, float64(count))
+	emit(OffsetCount, float64(lags.Offsets))
+	emit(GroupLagUnknownShards, float64(len(lags.UnknownShards)))
 	m.emitSums(sums, emit)
-	if count <= m.opt.Limits.Partitions {
-		emitLags(perPartition, emit)
+	if len(lags.Partitions) <= m.opt.Limits.Partitions {
+		emitLags(lags.Partitions, emit)
 	}
 }
 
-// emitSums emits lag per group and topic. If the limit is exceeded, it keeps the pairs with the largest lag.
+// emitSums emits lag per group and topic. If the limit is exceeded, it keeps the pairs with the largest lag, and prefers
+// an unknown lag to none.
 func (m *Metrics) emitSums(sums []groupTopic, emit Emit) {
 	limit := m.opt.Limits.Groups
 	if len(sums) > limit {
 		slices.SortFunc(sums, func(a, b groupTopic) int {
-			return cmp.Or(cmp.Compare(b.sum, a.sum),
+			return cmp.Or(cmp.Compare(b.sum, a.sum), cmp.Compare(b.unknownRecords, a.unknownRecords),
 				cmp.Compare(a.group, b.group), cmp.Compare(a.topic, b.topic))
 		})
 	}
 	shown := sums[:min(len(sums), limit)]
 	for _, s := range shown {
-		emit(GroupLag, float64(s.sum), s.group, s.topic)
-		emit(GroupLagMax, float64(s.maxLag), s.group, s.topic)
+		if s.unknownRecords < s.partitions {
+			emit(GroupLag, float64(s.sum), s.group, s.topic)
+			emit(GroupLagMax, float64(s.maxRecords), s.group, s.topic)
+		}
+		if s.unknownAges < s.partitions {
+			emit(GroupLagSeconds, float64(s.maxAgeMs)/1000, s.group, s.topic)
+		}
+		emit(GroupLagUnknown, float64(s.unknownRecords), s.group, s.topic, "records")
+		emit(GroupLagUnknown, float64(s.unknownAges), s.group, s.topic, "seconds")
 	}
 	emit(GroupsWithoutSeries, float64(len(sums)-len(shown)))
 }
@@ -83,9 +109,14 @@ func (m *Metrics) emitSums(sums []groupTopic, emit Emit) {
 func emitLags(lags []Lag, emit Emit) {
 	for _, l := range lags {
 		partition := strconv.Itoa(int(l.Partition))
-		emit(PartitionCommitted, float64(l.Committed), l.Group, l.Topic, partition)
-		if l.Lag >= 0 {
-			emit(PartitionLag, float64(l.Lag), l.Group, l.Topic, partition)
+		if l.Committed >= 0 {
+			emit(PartitionCommitted, float64(l.Committed), l.Group, l.Topic, partition)
+		}
+		if l.Records >= 0 {
+			emit(PartitionLag, float64(l.Records), l.Group, l.Topic, partition)
+		}
+		if l.AgeMs >= 0 {
+			emit(PartitionLagSeconds, float64(l.AgeMs)/1000, l.Group, l.Topic, partition)
 		}
 	}
 }

@@ -13,6 +13,8 @@ const slowSourceTimeout = 2 * time.Second
 // uses its previous samples, so monitoring continues while a disk hangs.
 type slowSource struct {
 	collect func(Emit)
+	// onlyCurrent omits the samples after a timeout, for values that would mislead if they were old.
+	onlyCurrent bool
 
 	mu      sync.Mutex
 	last    []sample
@@ -28,10 +30,12 @@ type sample struct {
 
 // CollectAsync registers a source that may block. It runs on its own goroutine, with at most one run in progress. A
 // blocked run is not canceled.
-func (m *Metrics) CollectAsync(source func(Emit)) {
+func (m *Metrics) CollectAsync(source func(Emit)) { m.addSlowSource(&slowSource{collect: source}) }
+
+func (m *Metrics) addSlowSource(s *slowSource) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.slow = append(m.slow, &slowSource{collect: source})
+	m.slow = append(m.slow, s)
 }
 
 // collectSlow runs all slow sources concurrently and returns how many timed out.
@@ -46,6 +50,9 @@ func collectSlow(sources []*slowSource, emit Emit) (stale int) {
 	for i, s := range sources {
 		if !awaitRun(runs[i], timeout.C, &timedOut) {
 			stale++
+			if s.onlyCurrent {
+				continue
+			}
 		}
 		for _, v := range s.samples() {
 			emit(v.metric, v.value, v.labels...)

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"time"
 
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/coordinator"
@@ -10,6 +9,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
 	"github.com/travisjeffery/jocko/internal/diskmonitor"
+	"github.com/travisjeffery/jocko/internal/lag"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica"
@@ -23,7 +23,7 @@ func (n *Node) newGroups() *group.Coordinator {
 		Store: n.store, NewID: n.newID, Now: n.env.Now, Logger: n.env.Logger,
 		Log:     n.internalLog(group.Topic),
 		Config:  n.current.Load,
-		Metrics: counts, Offsets: n.metrics.Offsets(n.lags), ShareState: n.shareState, Tenants: n.tenants,
+		Metrics: counts, Offsets: n.metrics.Offsets(n.measureLag), ShareState: n.shareState, Tenants: n.tenants,
 	})
 	n.registerLoadMetrics("group", c.Runtime)
 	return c
@@ -91,23 +91,20 @@ func (n *Node) registerLoadMetrics(name string, rt *coordinator.Runtime) {
 	})
 }
 
-// lagTimeout bounds how long a scrape waits for the group coordinator.
-const lagTimeout = 5 * time.Second
+// newLagMeter creates the meter and registers its handler.
+func (n *Node) newLagMeter() *lag.Meter {
+	m := lag.New(lag.Options{
+		Store: n.store, Nodes: n.transport, Replicas: n.replicas, Groups: n.groups, ShareState: n.shareState, Now: n.env.Now,
+	})
+	m.Register(n.transport)
+	return m
+}
 
-// lags yields the consumer lag of each committed offset, for a metrics scrape.
-func (n *Node) lags(yield func(metrics.Lag) bool) {
-	ctx, cancel := context.WithTimeout(context.Background(), lagTimeout)
-	defer cancel()
-	for o := range n.groups.Committed(ctx) {
-		l := metrics.Lag{
-			Group: o.Group, Topic: o.Topic, Partition: o.Partition,
-			Committed: o.Offset, Lag: -1,
-		}
-		if p, err := n.replicas.ByName(o.Topic, o.Partition); err == nil {
-			l.Lag = max(int64(p.HighWatermark())-o.Offset, 0)
-		}
-		if !yield(l) {
-			return
-		}
+// measureLag measures the lag for a scrape. The admin listener may serve one before the meter exists.
+func (n *Node) measureLag() metrics.Lags {
+	meter := n.lag.Load()
+	if meter == nil {
+		return metrics.Lags{}
 	}
+	return meter.Measure(context.Background(), true)
 }

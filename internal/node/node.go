@@ -24,6 +24,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
 	"github.com/travisjeffery/jocko/internal/diskmonitor"
+	"github.com/travisjeffery/jocko/internal/lag"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/ops"
@@ -77,6 +78,7 @@ type Node struct {
 	repairs          *repair.Repairer
 	replicating      *replication.Replication // nil on a standalone node
 	groups           *group.Coordinator
+	lag              atomic.Pointer[lag.Meter]
 	txns             *txn.Coordinator
 	shares           *share.Coordinator
 	shareState       *share.Client // sends requests to any share coordinator

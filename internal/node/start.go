@@ -206,6 +206,7 @@ func (n *Node) build(comps *components) {
 	n.configure(nil, n.store.Image(), nil) // the coordinators read their configs from the result
 	n.shares, n.shareState = n.newShareCoordinator()
 	n.groups = n.newGroups()
+	n.lag.Store(n.newLagMeter())
 	n.txns = n.newTransactions(ids)
 	n.disks = diskmonitor.New(diskmonitor.Options{
 		Store: n.store, Dirs: n.dirs, Replicas: n.replicas, Nodes: n.transport, Broker: n.brokerConfig,
@@ -231,7 +232,7 @@ func (n *Node) build(comps *components) {
 		SASL: n.sasl.servers, Tokens: n.sasl.tokens,
 		Groups: n.groups, Transactions: n.txns, Quotas: n.quotas, Tenants: n.tenants,
 		ShareCoordinator: n.shares, ShareState: n.shareState, Nodes: n.transport,
-		Shares:     n.sharePartitions,
+		Shares: n.sharePartitions, Lag: n.lag.Load(),
 		Authorizer: n.authorizer,
 		Metrics:    n.metrics, Logger: logger, LogLevel: n.logLevel, Now: n.env.Now,
 		NewID: n.newID, Rand: n.random.sessions, Telemetry: n.startTelemetryForwarder(comps), Derived: n.disks.Derived,

@@ -114,6 +114,8 @@ type ListOffsetsRequestListOffsetsPartition struct {
 	PartitionIndex     int32 // v0+
 	CurrentLeaderEpoch int32 // v4+, default -1
 	Timestamp          int64 // v0+
+	// With Timestamp -1: the offsets whose AgesMs are requested. A client may send at most 1,000 per partition.
+	AgeOffsets []int64 // v6+, tag 1000, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -129,7 +131,17 @@ func (m *ListOffsetsRequestListOffsetsPartition) encode(e *Encoder, version int1
 	}
 	e.Int64(m.Timestamp)
 	if flex {
-		e.UVarint(0)
+		tags := uint32(0)
+		if len(m.AgeOffsets) > 0 {
+			tags++
+		}
+		e.UVarint(tags)
+		if len(m.AgeOffsets) > 0 {
+			at := e.beginTag(1000)
+			e.arrayLen(true, len(m.AgeOffsets), false)
+			e.int64s(m.AgeOffsets)
+			e.endTag(at)
+		}
 	}
 }
 
@@ -142,8 +154,18 @@ func (m *ListOffsetsRequestListOffsetsPartition) decode(d *Decoder, version int1
 		m.CurrentLeaderEpoch = -1
 	}
 	m.Timestamp = d.Int64()
+	m.AgeOffsets = m.AgeOffsets[:0]
 	if flex {
-		d.skipTags()
+		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+			tag, rest := d.beginTag()
+			switch {
+			case tag == 1000:
+				m.AgeOffsets = d.int64s(m.AgeOffsets, d.arrayLen(true, false, 8))
+			default:
+				d.skipRest()
+			}
+			d.endTag(rest)
+		}
 	}
 }
 
@@ -249,6 +271,9 @@ type ListOffsetsResponseListOffsetsPartitionResponse struct {
 	Timestamp      int64 // v1+, default -1
 	Offset         int64 // v1+, default -1
 	LeaderEpoch    int32 // v4+, default -1
+	// For each of AgeOffsets, the age of the oldest record from there up to Offset, by the leader's clock. It is 0 if there
+	// is none, and -1 if it is unknown.
+	AgesMs []int64 // v6+, tag 1000, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -266,7 +291,17 @@ func (m *ListOffsetsResponseListOffsetsPartitionResponse) encode(e *Encoder, ver
 		e.Int32(m.LeaderEpoch)
 	}
 	if flex {
-		e.UVarint(0)
+		tags := uint32(0)
+		if len(m.AgesMs) > 0 {
+			tags++
+		}
+		e.UVarint(tags)
+		if len(m.AgesMs) > 0 {
+			at := e.beginTag(1000)
+			e.arrayLen(true, len(m.AgesMs), false)
+			e.int64s(m.AgesMs)
+			e.endTag(at)
+		}
 	}
 }
 
@@ -281,7 +316,17 @@ func (m *ListOffsetsResponseListOffsetsPartitionResponse) decode(d *Decoder, ver
 	} else {
 		m.LeaderEpoch = -1
 	}
+	m.AgesMs = m.AgesMs[:0]
 	if flex {
-		d.skipTags()
+		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+			tag, rest := d.beginTag()
+			switch {
+			case tag == 1000:
+				m.AgesMs = d.int64s(m.AgesMs, d.arrayLen(true, false, 8))
+			default:
+				d.skipRest()
+			}
+			d.endTag(rest)
+		}
 	}
 }

@@ -38,6 +38,7 @@ import (
 //   - A consumer group resumes at its last commit, and a share group skips no record.
 //   - Every broker reports a partition that a client cannot write or read for ten seconds, and none reports a problem
 //     once the cluster has recovered.
+//   - The metrics and the client report the lag that the ledger has, for every kind of group.
 func TestAgedCampaign(t *testing.T) {
 	tier.Integration(t)
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(3 << 30)) // a history collects no garbage below it
@@ -136,7 +137,7 @@ func newAged(t *testing.T, seed uint64) *aged {
 		},
 	}
 	configs := config.Map{
-		"log.dirs": strings.Join(h.dirs, ","), "log.tail.cache.bytes": "0",
+		"log.dirs": strings.Join(h.dirs, ","), "log.tail.cache.bytes": "0", "admin.listener": "0.0.0.0:8080",
 		"auto.balance.enable": fmt.Sprint(r.IntN(3) > 0), "auto.balance.delay.ms": "5000",
 		"auto.create.topics.enable": "false", "log.retention.check.interval.ms": "5000",
 		"log.scrub.interval.ms":        []string{"0", "30000"}[r.IntN(2)],
@@ -429,6 +430,7 @@ func (h *aged) finish() {
 	h.checkDisks()
 	h.await("all records are served", h.checkServed)
 	h.await("the brokers report no problem", h.checkNoFalseAlarm)
+	h.checkLag()
 }
 
 // checkPartitions returns an error unless every partition is fully replicated, or has lost all its records to the test.

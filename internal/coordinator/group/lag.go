@@ -2,8 +2,11 @@ package group
 
 import (
 	"context"
+	"slices"
+	"sync"
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
+	"github.com/travisjeffery/jocko/internal/coordinator/share"
 )
 
 // CommittedOffset is an offset that a group has committed.
@@ -33,6 +36,37 @@ func (c *Coordinator) Committed(ctx context.Context) func(yield func(CommittedOf
 	}
 }
 
+// Positions holds what the groups of one partition of Topic consume.
+type Positions struct {
+	Shard     int32             // the partition of Topic
+	Committed []CommittedOffset // of classic, consumer and streams groups
+	Shared    []share.Key       // the initialized partitions of share groups, whose offsets the share coordinators hold
+	Err       error             // see coordinator.Read; the lists are then empty
+}
+
+// ListPositions returns the positions in each shard of this broker. It reads the shards concurrently, so that one whose
+// writes do not commit delays no other.
+func (c *Coordinator) ListPositions(ctx context.Context) []Positions {
+	shards := c.Shards()
+	all := make([]Positions, len(shards))
+	var wg sync.WaitGroup
+	for i, sh := range shards {
+		wg.Go(func() {
+			found, err := coordinator.Read(ctx, sh, func() Positions {
+				m := sh.StateMachine().(*StateMachine)
+				return Positions{Committed: m.committed(), Shared: m.listShareKeys()}
+			})
+			if err != nil {
+				found = Positions{Err: err}
+			}
+			found.Shard = sh.Index
+			all[i] = found
+		})
+	}
+	wg.Wait()
+	return all
+}
+
 func (m *StateMachine) committed() []CommittedOffset {
 	out := make([]CommittedOffset, 0, m.offsets.count)
 	for group, offsets := range m.offsets.byGroup {
@@ -41,4 +75,20 @@ func (m *StateMachine) committed() []CommittedOffset {
 		}
 	}
 	return out
+}
+
+func (m *StateMachine) listShareKeys() (keys []share.Key) {
+	for id, g := range m.groups {
+		g, isShareGroup := g.(*shareGroup)
+		if !isShareGroup {
+			continue
+		}
+		for topic, partitions := range g.partitions.initialized {
+			keys = slices.Grow(keys, len(partitions))
+			for _, index := range partitions {
+				keys = append(keys, share.Key{Group: id, TopicID: topic, Partition: index})
+			}
+		}
+	}
+	return keys
 }

@@ -14,21 +14,24 @@ type GroupOffset struct {
 	Partition int32  `json:"partition"`
 	Current   *int64 `json:"current"` // committed offset, or a share group's start offset; null if none
 	// End is the high watermark, or null if the leader did not return it or the topic was deleted.
-	End      *int64 `json:"end"`
-	Lag      *int64 `json:"lag"` // null if Current or End is null
-	Metadata string `json:"metadata"`
-	Member   string `json:"member"` // assigned members, separated by commas; empty if none
-	Error    string `json:"error,omitempty"`
+	End *int64 `json:"end"`
+	Lag *int64 `json:"lag"` // null if Current or End is null
+	// LagSeconds is the age of the oldest unread record: 0 without lag, and null if unknown.
+	LagSeconds *float64 `json:"lag_seconds"`
+	Metadata   string   `json:"metadata"`
+	Member     string   `json:"member"` // assigned members, separated by commas; empty if none
+	Error      string   `json:"error,omitempty"`
 }
 
 // Lag is one element of `group lag --format json`. Sums omit the partition, or both topic and partition.
 type Lag struct {
-	Group     string `json:"group"`
-	Topic     string `json:"topic,omitempty"`
-	Partition *int32 `json:"partition,omitempty"`
-	Current   *int64 `json:"current,omitempty"`
-	End       *int64 `json:"end,omitempty"`
-	Lag       *int64 `json:"lag"` // null if unknown; sums skip unknown partitions
+	Group      string   `json:"group"`
+	Topic      string   `json:"topic,omitempty"`
+	Partition  *int32   `json:"partition,omitempty"`
+	Current    *int64   `json:"current,omitempty"`
+	End        *int64   `json:"end,omitempty"`
+	LagSeconds *float64 `json:"lag_seconds"` // see MaxLagSeconds
+	Lag        *int64   `json:"lag"`         // null if unknown; sums skip unknown partitions
 }
 
 // AddGroupOffsets fills in each group's offsets and lag for its committed and assigned partitions. It fails if a
@@ -75,6 +78,7 @@ func AddGroupOffsets(ctx context.Context, adm Client, groups []Group) error {
 			groups[i].Partitions[j].addEnd(ends)
 		}
 	}
+	addLagSeconds(ctx, adm, groups)
 	return nil
 }
 
@@ -127,7 +131,7 @@ func (p *GroupOffset) addEnd(ends kadm.ListedOffsets) {
 	}
 	p.End = new(end.Offset)
 	if p.Current != nil && p.Lag == nil {
-		p.Lag = new(end.Offset - *p.Current)
+		p.Lag = new(max(end.Offset-*p.Current, 0)) // a client may commit any offset
 	}
 }
 
@@ -141,8 +145,7 @@ func LagsBy(by string, groups []Group) []Lag {
 			switch last := len(lags) - 1; {
 			case by == "partition":
 				lags = append(lags, Lag{
-					g.Group, p.Topic, &p.Partition, p.Current, p.End,
-					p.Lag,
+					Group: g.Group, Topic: p.Topic, Partition: &p.Partition, Current: p.Current, End: p.End, Lag: p.Lag,
 				})
 			case by == "topic" && (last < 0 || lags[last].Group != g.Group ||
 				lags[last].Topic != p.Topic):
@@ -157,7 +160,7 @@ func LagsBy(by string, groups []Group) []Lag {
 			}
 		}
 	}
-	return lags
+	return addSeconds(lags, groups)
 }
 
 func addLag(sum, lag *int64) *int64 {

@@ -226,6 +226,8 @@ type GroupListing struct {
 	// Lag is the sum in records over the partitions that have a committed offset. It is null if there is none, or if
 	// LagUnknown is set.
 	Lag *int64 `json:"lag"`
+	// LagSeconds is the age of the oldest unread record. It is null if Lag is, or if an age is unknown.
+	LagSeconds *float64 `json:"lag_seconds"`
 	// LagUnknown is true if the offsets of the group, or the end of one of its partitions, could not be read.
 	LagUnknown bool `json:"lag_unknown,omitempty"`
 }
@@ -248,6 +250,9 @@ func AddGroupLags(ctx context.Context, adm Client, groups []GroupSummary) []Grou
 		if g := byName[summary.Group]; g != nil {
 			listings[i].Members = new(len(g.Members))
 			listings[i].Lag, listings[i].LagUnknown = g.sumLags()
+			if listings[i].Lag != nil {
+				listings[i].LagSeconds = MaxLagSeconds(g.Partitions)
+			}
 		}
 	}
 	return listings

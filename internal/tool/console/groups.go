@@ -16,7 +16,9 @@ type groupView struct {
 	Members int      `json:"members"`
 	Topics  []string `json:"topics"`
 	Lag     *int64   `json:"lag"` // null if unknown
-	Error   string   `json:"error,omitempty"`
+	// LagSeconds is the age of the oldest unread record, or null if unknown.
+	LagSeconds *float64 `json:"lag_seconds"`
+	Error      string   `json:"error,omitempty"`
 	// Unavailable reports that Error is not due to an ACL, so a total of the lags would be too low.
 	Unavailable bool `json:"unavailable,omitempty"`
 }
@@ -54,6 +56,7 @@ func listGroups(ctx context.Context, c *call) ([]groupView, error) {
 		}
 		for _, lag := range client.LagsBy("group", found[:1]) {
 			v.Lag = lag.Lag
+			v.LagSeconds = lag.LagSeconds
 		}
 		found = found[1:]
 	}

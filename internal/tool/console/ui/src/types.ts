@@ -325,6 +325,7 @@ export interface GroupOffset {
   current: Int64 | null;
   end: Int64 | null;
   lag: Int64 | null;
+  lag_seconds: number | null;
   metadata: string;
   member: string;
   error?: string;
@@ -344,6 +345,7 @@ export interface GroupView {
   members: number;
   topics: string[];
   lag: Int64 | null;
+  lag_seconds: number | null;
   error?: string;
   unavailable?: boolean;
 }
