@@ -11,6 +11,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/records"
+	"github.com/travisjeffery/jocko/internal/tool/serde"
 )
 
 const consumeLong = `Consume records from topics and print them, either from given partitions and
@@ -45,6 +46,10 @@ With a schema registry, keys and values in Confluent's wire format (Avro, Protob
 are printed as JSON, except with --raw. Data that fails to decode is printed unchanged, with a
 warning, and the exit status is 1. --schema-registry "" overrides a profile's registry.
 
+--key-format and --value-format print other data as JSON in the same way: integer (Kafka's Short,
+Integer and Long serializers), msgpack or cbor. auto tries the registry and then guesses, as the
+web console does. none prints the data unchanged.
+
 --format json prints one object per line and is lossless: data that is not UTF-8 is base64-encoded,
 for example in key_base64 instead of key. Other formats do not escape bytes, so a record may itself
 contain a delimiter, a comma or the null text. Any other --format value is a template:
@@ -62,6 +67,8 @@ type consume struct {
 	delimiter    string
 	keyDelimiter string
 	null         string
+	keyFormat    string
+	valueFormat  string
 	offset       string
 	until        string
 	regex        bool
@@ -90,6 +97,7 @@ func newConsume() *cobra.Command {
   jocko consume orders --format '%p/%o %k: %s\n'
   jocko consume orders --exit --format json | jq .value
   jocko consume orders --schema-registry http://localhost:8081
+  jocko consume word-counts --value-format integer --key-delimiter =
   jocko consume orders --group payments --group-protocol consumer
   jocko consume jobs --share-group workers --count 10`,
 		Args:              requireArgs("TOPIC"),
@@ -114,6 +122,8 @@ func newConsume() *cobra.Command {
 	f.StringVarP(&c.keyDelimiter, "key-delimiter", "K", "",
 		"print keys, with this text between key and value")
 	f.StringVar(&c.null, "null", "", "text to print for a null key or value")
+	f.StringVar(&c.keyFormat, "key-format", string(serde.Schema), "how to decode keys: "+serde.FormatNames)
+	f.StringVar(&c.valueFormat, "value-format", string(serde.Schema), "how to decode values: "+serde.FormatNames)
 	f.BoolVar(&c.raw, "raw", false, "print values without delimiters")
 	f.BoolVar(&c.committed, "committed", false,
 		"skip records of open and aborted transactions (read_committed)")
@@ -127,6 +137,10 @@ func newConsume() *cobra.Command {
 	cmd.MarkFlagsMutuallyExclusive("from-beginning", "offset")
 	cmd.MarkFlagsMutuallyExclusive("format", "json")
 	cmd.MarkFlagsMutuallyExclusive("raw", "key-delimiter")
+	for _, name := range []string{"key-format", "value-format"} {
+		cmd.MarkFlagsMutuallyExclusive("raw", name)
+		completeValues(cmd, name, "auto", "schema", "integer", "msgpack", "cbor", "none")
+	}
 	c.group.addFlags(cmd, &c.conn)
 	c.addShareGroupFlag(cmd)
 	completeValues(cmd, "format", "json")
@@ -177,18 +191,30 @@ func (c *consume) run(cmd *cobra.Command, args []string) error {
 	if c.raw {
 		return c.runConsumer(cmd, args, format)
 	}
-	decoder, err := c.registry.decoder()
+	d, err := c.deserializer()
 	switch {
 	case err != nil:
 		return err
-	case decoder == nil:
+	case d == serde.Deserializer{Key: serde.Schema, Value: serde.Schema}: // without a registry, nothing is decoded
 		return c.runConsumer(cmd, args, format)
 	}
-	f := schemaFormatter{decoder: decoder, next: format, stderr: cmd.ErrOrStderr()}
+	f := decodingFormatter{deserializer: d, next: format, stderr: cmd.ErrOrStderr()}
 	if err := c.runConsumer(cmd, args, f.format); err != nil {
 		return err
 	}
 	return f.err()
+}
+
+// deserializer returns the decoding selected by the flags.
+func (c *consume) deserializer() (d serde.Deserializer, err error) {
+	if d.Key, err = serde.ParseFormat(c.keyFormat); err != nil {
+		return d, usagef("--key-format: %w", err)
+	}
+	if d.Value, err = serde.ParseFormat(c.valueFormat); err != nil {
+		return d, usagef("--value-format: %w", err)
+	}
+	d.Registry, err = c.registry.decoder()
+	return d, err
 }
 
 func (c *consume) runConsumer(cmd *cobra.Command, args []string, format records.Formatter) error {

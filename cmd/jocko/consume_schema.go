@@ -8,40 +8,38 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/tool/records"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
+	"github.com/travisjeffery/jocko/internal/tool/serde"
 )
 
 // maxDecodeWarnings is the number of decoding failures that are printed individually.
 const maxDecodeWarnings = 10
 
-// schemaFormatter decodes keys and values before it formats a record. Data that it cannot decode is left unchanged.
-type schemaFormatter struct {
-	decoder       *schemaregistry.Decoder
+// decodingFormatter decodes keys and values before it formats a record. Data that it cannot decode is left unchanged.
+type decodingFormatter struct {
+	deserializer  serde.Deserializer
 	next          records.Formatter
 	stderr        io.Writer
 	failures      int
 	warnedUnknown bool
 }
 
-func (f *schemaFormatter) format(dst []byte, r *records.Record) ([]byte, error) {
-	decoded := *r
-	decoded.Key, decoded.KeySchema = f.decode(r, "key", r.Key)
-	decoded.Value, decoded.ValueSchema = f.decode(r, "value", r.Value)
+func (f *decodingFormatter) format(dst []byte, r *records.Record) ([]byte, error) {
+	// An interrupt must not turn the records in flight into failures. The registry's client has its own timeout.
+	decoded := f.deserializer.Decode(context.Background(), r)
+	f.reportFailure(r, "key", decoded.KeyDecoding.Err)
+	f.reportFailure(r, "value", decoded.ValueDecoding.Err)
 	return f.next(dst, &decoded)
 }
 
-func (f *schemaFormatter) decode(r *records.Record, part string, data []byte) ([]byte, records.SchemaResult) {
-	// An interrupt must not turn the records in flight into failures. The decoder has its own timeout.
-	v, err := f.decoder.Decode(context.Background(), data)
+// reportFailure warns about and counts the error, if any, of decoding a record's key or value.
+func (f *decodingFormatter) reportFailure(r *records.Record, part string, err error) {
 	switch {
 	case err == nil:
-		return v.JSON, records.SchemaResult{Format: v.Format, ID: v.SchemaID}
 	case errors.Is(err, schemaregistry.ErrUnknownSchema):
 		if !f.warnedUnknown {
 			fmt.Fprintf(f.stderr, "warning: %s: %s: %s; such data is printed unchanged\n", r.Position(), part, errorText(err))
 		}
 		f.warnedUnknown = true
-	case errors.Is(err, schemaregistry.ErrNotEncoded):
-		return data, records.SchemaResult{}
 	default:
 		f.failures++
 		if f.failures <= maxDecodeWarnings {
@@ -50,11 +48,10 @@ func (f *schemaFormatter) decode(r *records.Record, part string, data []byte) ([
 			fmt.Fprintln(f.stderr, "warning: further decoding failures are only counted; --format json shows each one")
 		}
 	}
-	return data, records.SchemaResult{Err: err}
 }
 
 // err returns an error if any key or value failed to decode.
-func (f *schemaFormatter) err() error {
+func (f *decodingFormatter) err() error {
 	if f.failures == 0 {
 		return nil
 	}

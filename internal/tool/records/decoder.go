@@ -24,15 +24,16 @@ type Record struct {
 	headerCount int
 	rawHeaders  []byte // encoded; see EachHeader
 
-	// KeySchema and ValueSchema are set by callers that decode Key and Value with a schema registry.
-	KeySchema, ValueSchema SchemaResult
+	// KeyDecoding and ValueDecoding are set by package serde.
+	KeyDecoding, ValueDecoding Decoding
 }
 
-// SchemaResult is the result of decoding a key or value with a schema registry. It is zero for data without a schema.
-type SchemaResult struct {
-	Format string // if not empty, the data was replaced with one compact JSON value
-	ID     int
-	Err    error // why the data was not replaced
+// Decoding is the outcome of converting a key or value to JSON. It is zero for data that was left unchanged on purpose.
+type Decoding struct {
+	Format    string // if not empty, the data was replaced with one compact JSON value
+	HasSchema bool   // the schema came from a registry
+	SchemaID  int
+	Err       error // why the data was not replaced
 }
 
 // Position returns the record's topic, partition and offset, for messages.

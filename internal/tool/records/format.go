@@ -163,9 +163,9 @@ func AppendJSON(dst []byte, r *Record) ([]byte, error) {
 		dst = append(dst, "create"...)
 	}
 	dst = append(dst, `",`...)
-	dst = appendJSONData(dst, "key", r.Key, &r.KeySchema)
+	dst = appendJSONData(dst, "key", r.Key, &r.KeyDecoding)
 	dst = append(dst, ',')
-	dst = appendJSONData(dst, "value", r.Value, &r.ValueSchema)
+	dst = appendJSONData(dst, "value", r.Value, &r.ValueDecoding)
 	dst = append(dst, `,"headers":[`...)
 	first := true
 	err := r.EachHeader(func(key, value []byte) {
@@ -182,14 +182,18 @@ func AppendJSON(dst []byte, r *Record) ([]byte, error) {
 	return append(dst, "]}\n"...), err
 }
 
-// appendJSONData appends a key or value. Decoded data is embedded as JSON and followed by its format and schema ID.
-func appendJSONData(dst []byte, name string, b []byte, schema *SchemaResult) []byte {
-	if schema.Format != "" {
-		return fmt.Appendf(dst, `"%[1]s":%[2]s,"%[1]s_format":%[3]q,"%[1]s_schema_id":%[4]d`, name, b, schema.Format, schema.ID)
+// appendJSONData appends a key or value. Decoded data is embedded as JSON and followed by its format and any schema ID.
+func appendJSONData(dst []byte, name string, b []byte, decoding *Decoding) []byte {
+	if decoding.Format != "" {
+		dst = fmt.Appendf(dst, `"%[1]s":%[2]s,"%[1]s_format":%[3]q`, name, b, decoding.Format)
+		if decoding.HasSchema {
+			dst = fmt.Appendf(dst, `,"%s_schema_id":%d`, name, decoding.SchemaID)
+		}
+		return dst
 	}
 	dst = appendJSONField(dst, name, b)
-	if schema.Err != nil {
-		dst = appendJSONField(append(dst, ','), name+"_error", []byte(strings.ToValidUTF8(schema.Err.Error(), "?")))
+	if decoding.Err != nil {
+		dst = appendJSONField(append(dst, ','), name+"_error", []byte(strings.ToValidUTF8(decoding.Err.Error(), "?")))
 	}
 	return dst
 }

@@ -1,0 +1,160 @@
+// Package serde converts the keys and values of records to JSON: Kafka's integers, MessagePack, CBOR and, through
+// package schemaregistry, Confluent's wire format. Any producer chooses these bytes, so time and memory are bounded.
+package serde
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/travisjeffery/jocko/internal/tool/records"
+	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
+)
+
+// Format selects how a key or a value is decoded.
+type Format string
+
+// The formats. Data that Auto or Schema does not recognize is left unchanged, which is not a failure.
+const (
+	Auto        Format = "auto"    // like Schema, and otherwise guesses among the formats below
+	Schema      Format = "schema"  // Confluent's wire format, if there is a registry
+	Integer     Format = "integer" // as written by Kafka's ShortSerializer, IntegerSerializer and LongSerializer
+	MessagePack Format = "msgpack"
+	CBOR        Format = "cbor" // RFC 8949
+	None        Format = "none" // never decodes
+)
+
+// FormatNames lists the formats for help texts and errors.
+const FormatNames = "auto, schema, integer, msgpack, cbor or none"
+
+// ParseFormat returns the format with the given name. It fails for a name that is not in FormatNames.
+func ParseFormat(name string) (Format, error) {
+	format := Format(name)
+	if !slices.Contains([]Format{Auto, Schema, Integer, MessagePack, CBOR, None}, format) {
+		return "", fmt.Errorf("unknown format %q: want %s", name, FormatNames)
+	}
+	return format, nil
+}
+
+// Deserializer decodes records. It is safe for concurrent use.
+type Deserializer struct {
+	Key, Value Format
+	Registry   *schemaregistry.Decoder // nil leaves Confluent's wire format undecoded
+}
+
+// Decode returns a copy of r whose key and value are replaced with JSON where they can be decoded. Its KeyDecoding and
+// ValueDecoding hold the outcomes. Null and empty data is never decoded. The copy may alias r's slices.
+//
+// A Decoding's error wraps schemaregistry.ErrUnknownSchema if data may have a schema that the registry does not know,
+// and the error of ctx if ctx ended first.
+func (d Deserializer) Decode(ctx context.Context, r *records.Record) records.Record {
+	decoded := *r
+	decoded.Key, decoded.KeyDecoding = d.decodeData(ctx, d.Key, r.Key)
+	decoded.Value, decoded.ValueDecoding = d.decodeData(ctx, d.Value, r.Value)
+	return decoded
+}
+
+// decodeData returns data as JSON or, if it is not decoded, unchanged.
+func (d Deserializer) decodeData(ctx context.Context, format Format, data []byte) ([]byte, records.Decoding) {
+	switch {
+	case len(data) == 0, format == None:
+		return data, records.Decoding{}
+	case format == Schema:
+		return d.decodeWithSchema(ctx, data)
+	case format == Auto:
+		return d.decodeAny(ctx, data)
+	}
+	return decodeWithoutSchema(ctx, format, data)
+}
+
+// decodeAny prefers a registered schema to a guess. A small integer also starts like Confluent's wire format.
+func (d Deserializer) decodeAny(ctx context.Context, data []byte) ([]byte, records.Decoding) {
+	text, decoding := d.decodeWithSchema(ctx, data)
+	hasNoSchema := decoding == records.Decoding{} || errors.Is(decoding.Err, schemaregistry.ErrUnknownSchema)
+	format := guessFormat(data)
+	if !hasNoSchema || format == None {
+		return text, decoding
+	}
+	text, decoding = decodeWithoutSchema(ctx, format, data)
+	if decoding.Err != nil && ctx.Err() == nil { // the guess was wrong
+		return data, records.Decoding{}
+	}
+	return text, decoding
+}
+
+func (d Deserializer) decodeWithSchema(ctx context.Context, data []byte) ([]byte, records.Decoding) {
+	const magicByte = 0
+	if d.Registry == nil || data[0] != magicByte {
+		return data, records.Decoding{}
+	}
+	if err := ctx.Err(); err != nil { // decoding with a cached schema does not check ctx
+		return data, records.Decoding{Err: err}
+	}
+	value, err := d.Registry.Decode(ctx, data)
+	switch {
+	case err == nil:
+		return value.JSON, records.Decoding{Format: value.Format, HasSchema: true, SchemaID: value.SchemaID}
+	case errors.Is(err, schemaregistry.ErrNotEncoded) && !errors.Is(err, schemaregistry.ErrUnknownSchema):
+		return data, records.Decoding{}
+	}
+	return data, records.Decoding{Err: err}
+}
+
+// decodeWithoutSchema decodes Integer, MessagePack or CBOR.
+func decodeWithoutSchema(ctx context.Context, format Format, data []byte) ([]byte, records.Decoding) {
+	if err := ctx.Err(); err != nil {
+		return data, records.Decoding{Err: err}
+	}
+	var text []byte
+	var err error
+	name := string(format)
+	switch format {
+	case Integer:
+		name = "int" + strconv.Itoa(8*len(data))
+		text, err = decodeInteger(data)
+	case MessagePack:
+		text, err = transcode("MessagePack", newMessagePackReader(), data)
+	default:
+		text, err = transcode("CBOR", readCBORItem, data)
+	}
+	if err != nil {
+		return data, records.Decoding{Err: err}
+	}
+	return text, records.Decoding{Format: name}
+}
+
+// guessFormat returns the format that non-empty data is likely to have, or None. Almost any short byte string is a valid
+// scalar in MessagePack and in CBOR, so only maps count; their first bytes differ between the two.
+// An integer counts only if its first byte is all sign bits, which excludes most hashes and floats.
+func guessFormat(data []byte) Format {
+	first := data[0]
+	hasIntegerSize := len(data) == 2 || len(data) == 4 || len(data) == 8
+	switch {
+	case hasIntegerSize && (first == 0 || first == 0xff):
+		return Integer
+	case startsMessagePackMap(data):
+		return MessagePack
+	case startsCBORMap(data):
+		return CBOR
+	}
+	return None
+}
+
+// decodeInteger decodes a big-endian, two's complement integer.
+func decodeInteger(data []byte) ([]byte, error) {
+	var n int64
+	switch len(data) {
+	case 2:
+		n = int64(int16(binary.BigEndian.Uint16(data)))
+	case 4:
+		n = int64(int32(binary.BigEndian.Uint32(data)))
+	case 8:
+		n = int64(binary.BigEndian.Uint64(data))
+	default:
+		return nil, fmt.Errorf("an integer has 2, 4 or 8 bytes, not %d", len(data))
+	}
+	return strconv.AppendInt(nil, n, 10), nil
+}
