@@ -50,6 +50,10 @@ func (c *Console) limitRoute(r route) http.Handler {
 		return c.serve(c.scans, c.admin.delayCalls(r.handle))
 	case recordScan:
 		return c.serve(c.scans, r.handle)
+	case tailScan:
+		return c.limitTailScans(c.serve(c.tails.scans, c.admin.delayCalls(r.handle)))
+	case tailWait:
+		return c.serve(c.tails.waits, c.admin.delayCalls(r.handle))
 	case pageDownload:
 		return c.limitDownload(c.serve(c.scans, c.admin.delayCalls(r.handle)))
 	case recordDownload:

@@ -78,6 +78,7 @@ type Console struct {
 	reads, writes, scans, downloads, logins, signOns *semaphore.Weighted
 	admin                                            *adminThrottle
 	scanRate                                         throttle.Rate
+	tails                                            *tailLimits
 }
 
 // New returns a console. The caller must close it.
@@ -94,6 +95,7 @@ func New(opt Options) *Console {
 		signOns:   semaphore.NewWeighted(maxLogins),
 	}
 	c.admin = newAdminThrottle()
+	c.tails = newTailLimits()
 	c.opt.Client = append(slices.Clone(opt.Client), kgo.WithHooks(c.admin))
 	c.sessions = newSessions(&c.opt)
 	c.scanRate.Set(scanBytesPerSec)

@@ -19,7 +19,7 @@ func encodeJSON(v any) ([]byte, error) {
 
 // replaceNilCollections makes the nil slices and maps in v and its exported fields empty.
 func replaceNilCollections(v reflect.Value) {
-	if !v.CanSet() {
+	if !v.CanSet() && v.Kind() != reflect.Struct { // an embedded struct may be unexported and have exported fields
 		return
 	}
 	switch v.Kind() {

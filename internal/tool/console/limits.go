@@ -81,6 +81,8 @@ func (c *Console) admitRequest(r *http.Request) (release func(), ok bool) {
 		return func() { c.addressLogins.release(network) }, c.addressLogins.tryAcquire(network, maxAddressLogins)
 	case s == nil:
 		return func() {}, true
+	case r.URL.Path == waitPath:
+		return c.admitWait(r, s)
 	}
 	limit := maxUserRequests
 	if s == c.sessions.shared {

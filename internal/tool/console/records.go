@@ -1,23 +1,20 @@
 package console
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strconv"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/records"
-	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )
 
 const (
@@ -25,181 +22,63 @@ const (
 	maxScanBytes = 32 << 20
 	maxScanTime  = 5 * time.Second
 
-	pageRecords   = 50
-	maxExported   = 10_000
-	maxSearchSize = 256
+	pageRecords = 50
+	maxExported = 10_000
 	// maxFileBytes bounds a JSON download, which may be many times as large as its records.
 	maxFileBytes = 96 << 20
-
-	// A key or value is truncated to previewBytes in a list, and to detailBytes on its own.
-	previewBytes = 256
-	detailBytes  = 64 << 10
-	headerBytes  = 1 << 10
-	maxHeaders   = 200
 )
 
-// recordQuery is the body of the calls that read or export records.
+// recordQuery is the body of the call that reads a page of records.
 type recordQuery struct {
-	Topic     string `json:"topic"`
-	Partition *int32 `json:"partition"` // null selects all
-	From      string `json:"from"`      // newest, oldest, offset or time
-	At        int64  `json:"at,string"` // the offset, or Unix milliseconds
-	Search    string `json:"search"`    // text that the key, the value or a header contains, in any case
-	Committed bool   `json:"committed"`
-	Next      string `json:"next"`  // recordPage.Next of the previous page
-	After     string `json:"after"` // recordPage.End of the previous poll of a live tail
+	recordSelection
+	From string `json:"from"`      // newest, oldest, offset or time
+	At   int64  `json:"at,string"` // the offset, or Unix milliseconds
+	Next string `json:"next"`      // recordPage.Next of the previous page
+}
+
+// recordList is what a page and a step of a live tail have in common.
+type recordList struct {
+	Records     []recordView            `json:"records"`
+	Unread      int64                   `json:"unread"` // offsets that later calls cover
+	Unavailable []unavailablePartitions `json:"unavailable"`
+	// Undecoded counts the records that the search or the filter rejected after they had failed to decode.
+	Undecoded int64    `json:"undecoded"`
+	Warnings  []string `json:"warnings"`
+}
+
+// unavailablePartitions are partitions that could not be read, for the same reason.
+type unavailablePartitions struct {
+	Partitions []int32 `json:"partitions"`
+	Reason     string  `json:"reason"`
 }
 
 // recordPage is one page of records.
 type recordPage struct {
-	Records []recordView `json:"records"`
-	// Next and End are opaque cursors for recordQuery. Next is empty on the last page.
-	Next         string   `json:"next"`
-	End          string   `json:"end"`
-	Unread       int64    `json:"unread"` // offsets that later pages cover
-	Scanned      int64    `json:"scanned"`
-	LimitReached bool     `json:"limit_reached"` // the scan reached a limit
-	Warnings     []string `json:"warnings"`
-}
-
-type recordView struct {
-	Partition   int32        `json:"partition"`
-	Offset      int64        `json:"offset"`
-	Timestamp   int64        `json:"timestamp"` // Unix milliseconds
-	AppendTime  bool         `json:"append_time"`
-	Key         *payload     `json:"key"`   // null for a null key
-	Value       *payload     `json:"value"` // null for a tombstone
-	HeaderCount int          `json:"header_count"`
-	Headers     []headerView `json:"headers,omitempty"` // only for a single record; at most maxHeaders
-}
-
-type headerView struct {
-	Key   *payload `json:"key"`
-	Value *payload `json:"value"`
-}
-
-// payload is a key or a value. Its contents are strings, so that the browser never parses them.
-type payload struct {
-	Size int `json:"size"` // bytes
-	// Format is text, json or binary or, if the schema registry decoded it, avro, protobuf or json-schema.
-	Format    string `json:"format"`
-	SchemaID  int    `json:"schema_id,omitempty"`
-	Text      string `json:"text"`      // the start of the text or of the decoded JSON; empty if binary
-	Raw       []byte `json:"raw"`       // the first bytes
-	Truncated bool   `json:"truncated"` // Text or Raw is incomplete
-	Error     string `json:"error,omitempty"`
-}
-
-// newPayload returns data truncated to limit bytes, or nil for nil. registry may be nil.
-func newPayload(ctx context.Context, registry *schemaregistry.Decoder, data []byte, limit int) *payload {
-	if data == nil {
-		return nil
-	}
-	p := &payload{Size: len(data), Format: "binary", Raw: data[:min(len(data), limit)], Truncated: len(data) > limit}
-	text := data
-	switch decoded, err := decodeWithSchema(ctx, registry, data); {
-	case err == nil:
-		p.Format = decoded.Format
-		p.SchemaID = decoded.SchemaID
-		text = decoded.JSON
-		if p.Format == "json" { // which here means JSON without a schema
-			p.Format = "json-schema"
-		}
-	case !errors.Is(err, schemaregistry.ErrNotEncoded):
-		p.Error = client.ErrorText(err)
-		return p
-	case !isText(data):
-		return p
-	case json.Valid(data):
-		p.Format = "json"
-	default:
-		p.Format = "text"
-	}
-	p.Text = string(bytes.ToValidUTF8(text[:min(len(text), limit)], nil)) // drops a character that was cut in two
-	p.Truncated = p.Truncated || len(text) > limit
-	return p
-}
-
-// decodeWithSchema decodes data with its schema. It returns schemaregistry.ErrNotEncoded if there is no registry, or if
-// data does not start with the magic byte 0 of Confluent's wire format.
-func decodeWithSchema(ctx context.Context, registry *schemaregistry.Decoder, data []byte) (schemaregistry.Value, error) {
-	if registry == nil || len(data) == 0 || data[0] != 0 {
-		return schemaregistry.Value{}, schemaregistry.ErrNotEncoded
-	}
-	if ctx.Err() != nil { // decoding with a cached schema does not check ctx
-		return schemaregistry.Value{}, errors.New("the time limit for decoding was reached")
-	}
-	return registry.Decode(ctx, data)
-}
-
-// isText reports whether data is UTF-8 without control characters other than white space and ANSI escapes.
-func isText(data []byte) bool {
-	isBinary := func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) && r != '\x1b' }
-	return utf8.Valid(data) && !bytes.ContainsFunc(data, isBinary)
-}
-
-// newRecordView converts a record for a list or, if detailed is set, for its own page. If the headers are malformed, it
-// returns an error together with the rest of the view.
-func (c *Console) newRecordView(ctx context.Context, r *records.Record, detailed bool) (recordView, error) {
-	limit := previewBytes
-	if detailed {
-		limit = detailBytes
-	}
-	v := recordView{
-		Partition: r.Partition(), Offset: r.Offset,
-		Key: newPayload(ctx, c.opt.Registry, r.Key, limit), Value: newPayload(ctx, c.opt.Registry, r.Value, limit),
-	}
-	v.Timestamp, v.AppendTime = r.Timestamp()
-	err := r.EachHeader(func(key, value []byte) {
-		v.HeaderCount++
-		if detailed && v.HeaderCount <= maxHeaders {
-			v.Headers = append(v.Headers, headerView{
-				Key: newPayload(ctx, nil, key, headerBytes), Value: newPayload(ctx, nil, value, headerBytes),
-			})
-		}
-	})
-	return v, err
-}
-
-// newMatcher returns a filter for the records that contain text in their key, their value or a header, as stored or
-// as decoded.
-func (c *Console) newMatcher(ctx context.Context, text string) func(*records.Record) bool {
-	lower := bytes.ToLower([]byte(text))
-	contains := func(data []byte) bool { return bytes.Contains(bytes.ToLower(data), lower) }
-	containsDecoded := func(data []byte) bool {
-		decoded, err := decodeWithSchema(ctx, c.opt.Registry, data)
-		return err == nil && contains(decoded.JSON)
-	}
-	return func(r *records.Record) bool {
-		found := contains(r.Key) || contains(r.Value) || containsDecoded(r.Key) || containsDecoded(r.Value)
-		_ = r.EachHeader(func(key, value []byte) { found = found || contains(key) || contains(value) }) // reported if shown
-		return found
-	}
+	recordList
+	Next         string `json:"next"` // an opaque cursor for recordQuery; empty on the last page
+	Scanned      int64  `json:"scanned"`
+	LimitReached bool   `json:"limit_reached"` // the scan reached a limit
 }
 
 // parseQuery validates and converts the body of a call.
-func (c *Console) parseQuery(ctx context.Context, in recordQuery, limit int) (q records.PageQuery, err error) {
+func (c *Console) parseQuery(ctx context.Context, in recordQuery) (*selector, records.PageQuery, error) {
+	var q records.PageQuery
 	start, ok := map[string]records.Start{
 		"newest": {At: client.AtLatest}, "oldest": {At: client.AtEarliest},
 		"offset": {At: in.At, Absolute: true}, "time": {At: in.At},
 	}[in.From]
 	switch {
 	case !ok:
-		return q, invalidf("unknown start position %q", in.From)
+		return nil, q, invalidf("unknown start position %q", in.From)
 	case in.At < 0:
-		return q, invalidf("the offset or time must not be negative")
-	case len(in.Search) > maxSearchSize:
-		return q, invalidf("the search text is longer than %d bytes", maxSearchSize)
+		return nil, q, invalidf("the offset or time must not be negative")
 	}
-	q = records.PageQuery{Topic: in.Topic, Start: start, Committed: in.Committed, Limit: limit}
-	if in.Partition != nil {
-		q.Partitions = []int32{*in.Partition}
+	s, err := c.newSelector(ctx, in.recordSelection)
+	if err != nil {
+		return nil, q, err
 	}
-	if in.Search != "" {
-		q.Match = c.newMatcher(ctx, in.Search)
-	}
-	err = errors.Join(decodeCursor(in.Next, &q.Remaining), decodeCursor(in.After, &q.After))
-	return q, err
+	q = records.PageQuery{Selection: s.Selection, Start: start}
+	return s, q, decodeCursor(in.Next, &q.Remaining)
 }
 
 // encodeCursor encodes the position of a scan. The browser keeps it, so the console has no state per scan. It need not
@@ -217,14 +96,22 @@ func decodeCursor(text string, v any) error {
 	return decodeJSON([]byte(text), v)
 }
 
-// readPage reads records within the limits of one call. All calls together are limited to scanBytesPerSec.
-func (c *Console) readPage(ctx context.Context, call *call, q records.PageQuery) (*records.Page, error) {
+// awaitScanRate waits until all scans together are within scanBytesPerSec. The caller then records what it scans.
+func (c *Console) awaitScanRate(ctx context.Context) error {
 	for delay := c.scanRate.Delay(); delay > 0; delay = c.scanRate.Delay() {
 		select {
 		case <-time.After(delay):
 		case <-ctx.Done():
-			return nil, errBusy
+			return errBusy
 		}
+	}
+	return nil
+}
+
+// readPage reads records within the limits of one call.
+func (c *Console) readPage(ctx context.Context, call *call, q records.PageQuery) (*records.Page, error) {
+	if err := c.awaitScanRate(ctx); err != nil {
+		return nil, err
 	}
 	q.MaxBytes = maxScanBytes
 	q.MaxTime = maxScanTime
@@ -235,78 +122,116 @@ func (c *Console) readPage(ctx context.Context, call *call, q records.PageQuery)
 	return page, err
 }
 
-// readRecords returns one page of a topic's records, or the new records of a live tail.
+// readRecords returns one page of a topic's records.
 func (c *Console) readRecords(ctx context.Context, call *call, in recordQuery) (*recordPage, error) {
-	q, err := c.parseQuery(ctx, in, pageRecords)
+	s, q, err := c.parseQuery(ctx, in)
 	if err != nil {
 		return nil, err
 	}
+	q.Limit = pageRecords
 	page, err := c.readPage(ctx, call, q)
 	if err != nil {
 		return nil, err
 	}
-	out := &recordPage{Scanned: page.Scanned, LimitReached: page.LimitReached, Warnings: page.Warnings}
-	// Keep the position of a partition that is offline, so that a live tail resumes there.
-	for partition, end := range q.After {
-		if _, known := page.Ends[partition]; !known {
-			page.Ends[partition] = end
-		}
-	}
-	out.End = encodeCursor(page.Ends)
-	for _, r := range page.Remaining {
-		out.Unread += r.To - r.From
-	}
+	out := &recordPage{recordList: s.newList(ctx, page, maxScanTime), Scanned: page.Scanned, LimitReached: page.LimitReached}
 	if out.Unread > 0 {
 		out.Next = encodeCursor(page.Remaining)
-	}
-	// Decoding has its own time limit. After it, the remaining records are shown undecoded.
-	ctx, cancel := context.WithTimeout(ctx, maxScanTime)
-	defer cancel()
-	for _, r := range page.Records {
-		view, err := c.newRecordView(ctx, r, false)
-		out.Records = append(out.Records, view)
-		if err != nil {
-			out.Warnings = append(out.Warnings, err.Error())
-		}
 	}
 	return out, nil
 }
 
+// newList converts a page for the browser. The records that are left after decodeTime are shown undecoded.
+func (s *selector) newList(ctx context.Context, page *records.Page, decodeTime time.Duration) recordList {
+	list := recordList{Unavailable: groupUnavailable(page.Unavailable), Undecoded: s.undecoded, Warnings: page.Warnings}
+	for _, r := range page.Remaining {
+		list.Unread += r.To - r.From
+	}
+	ctx, cancel := context.WithTimeout(ctx, decodeTime)
+	defer cancel()
+	for _, r := range page.Records {
+		view, err := newRecordView(ctx, s.deserializer, r, false)
+		list.Records = append(list.Records, view)
+		if err != nil {
+			list.Warnings = append(list.Warnings, err.Error())
+		}
+	}
+	return list
+}
+
+// groupUnavailable groups partitions by the text of their errors, in the order of the partitions.
+func groupUnavailable(errs map[int32]error) []unavailablePartitions {
+	var groups []unavailablePartitions
+	for _, id := range slices.Sorted(maps.Keys(errs)) {
+		reason := client.ErrorText(errs[id])
+		i := slices.IndexFunc(groups, func(g unavailablePartitions) bool { return g.Reason == reason })
+		if i < 0 {
+			i = len(groups)
+			groups = append(groups, unavailablePartitions{Reason: reason})
+		}
+		groups[i].Partitions = append(groups[i].Partitions, id)
+	}
+	return groups
+}
+
+// recordExport is the body of the call that downloads records.
+type recordExport struct {
+	recordQuery
+	// Ranges, if not empty, replaces Next. It selects the rows of a live tail.
+	Ranges []partitionRange `json:"ranges"`
+	// Original leaves keys and values undecoded and writes the oldest record first, so that the file can be produced.
+	Original bool `json:"original"`
+}
+
+// partitionRange is the offsets from First to Last, inclusive.
+type partitionRange struct {
+	Partition int32 `json:"partition"`
+	First     int64 `json:"first,string"`
+	Last      int64 `json:"last,string"`
+}
+
 var errTooLargeForJSON = invalidf("the record is too large for JSON: download its key and value, or use `jocko consume`")
 
-// exportRecords returns records in the lossless format of `jocko consume --format json`.
-func (c *Console) exportRecords(ctx context.Context, call *call, in recordQuery) (*attachment, error) {
-	q, err := c.parseQuery(ctx, in, maxExported)
+// exportRecords returns records in the format of `jocko consume --format json`.
+func (c *Console) exportRecords(ctx context.Context, call *call, in recordExport) (*attachment, error) {
+	s, q, err := c.parseQuery(ctx, in.recordQuery)
 	if err != nil {
 		return nil, err
+	}
+	q.Limit = maxExported
+	if len(in.Ranges) > 0 {
+		q.Remaining = map[int32]records.OffsetRange{}
+	}
+	for _, r := range in.Ranges {
+		q.Remaining[r.Partition] = records.OffsetRange{From: r.First, To: r.Last + 1}
 	}
 	page, err := c.readPage(ctx, call, q)
 	if err != nil {
 		return nil, err
 	}
-	file := &attachment{name: q.Topic + ".jsonl", incomplete: len(page.Remaining)+len(page.Warnings) > 0}
+	var lines [][]byte
 	size := 0
-	for i, r := range page.Records {
-		size += r.EstimateJSONSize()
-		if size <= maxFileBytes {
-			continue
-		}
-		if i == 0 {
-			return nil, errTooLargeForJSON
-		}
-		page.Records = page.Records[:i]
-		file.incomplete = true
-		break
-	}
-	if q.Start == (records.Start{At: client.AtLatest}) {
-		slices.Reverse(page.Records) // so that producing the file keeps the order
-	}
 	for _, r := range page.Records {
-		if file.data, err = records.AppendJSON(file.data, r); err != nil {
+		if !in.Original {
+			r = new(s.deserializer.Decode(ctx, r))
+		}
+		size += r.EstimateJSONSize()
+		if size > maxFileBytes || ctx.Err() != nil {
+			break
+		}
+		line, err := records.AppendJSON(nil, r)
+		if err != nil {
 			return nil, err
 		}
+		lines = append(lines, line)
 	}
-	return file, nil
+	if len(lines) == 0 && size > maxFileBytes {
+		return nil, errTooLargeForJSON
+	}
+	if in.Original && q.Start == (records.Start{At: client.AtLatest}) {
+		slices.Reverse(lines)
+	}
+	complete := len(lines) == len(page.Records) && len(page.Remaining)+len(page.Unavailable)+len(page.Warnings) == 0
+	return &attachment{name: q.Topic + ".jsonl", data: slices.Concat(lines...), incomplete: !complete}, nil
 }
 
 // readRecord returns the record that the parameters topic, partition and offset name.
@@ -318,12 +243,14 @@ func (c *Console) readRecord(ctx context.Context, call *call) (*records.Record, 
 	}
 	id := int32(partition)
 	page, err := c.readPage(ctx, call, records.PageQuery{
-		Topic: call.param("topic"), Partitions: []int32{id}, Limit: 1,
+		Selection: records.Selection{Topic: call.param("topic"), Partitions: []int32{id}, Limit: 1},
 		Remaining: map[int32]records.OffsetRange{id: {From: offset, To: offset + 1}},
 	})
 	switch {
 	case err != nil:
 		return nil, err
+	case page.Unavailable[id] != nil:
+		return nil, fmt.Errorf("partition %d is unavailable: %w", id, page.Unavailable[id])
 	case len(page.Warnings) > 0:
 		return nil, errors.New(page.Warnings[0])
 	case len(page.Records) == 0:
@@ -332,17 +259,27 @@ func (c *Console) readRecord(ctx context.Context, call *call) (*records.Record, 
 	return page.Records[0], nil
 }
 
+// describeRecord returns one record, decoded as the parameters key_format and value_format select.
 func (c *Console) describeRecord(ctx context.Context, call *call) (*recordView, error) {
+	d, err := c.newDeserializer(call.param("key_format"), call.param("value_format"))
+	if err != nil {
+		return nil, err
+	}
 	r, err := c.readRecord(ctx, call)
 	if err != nil {
 		return nil, err
 	}
-	view, err := c.newRecordView(ctx, r, true)
+	view, err := newRecordView(ctx, d, r, true)
 	return &view, err
 }
 
-// downloadRecord returns a record's whole key or value, as the parameter part selects, or else the record as JSON.
+// downloadRecord returns the original bytes of a record's key or value, as the parameter part selects. Otherwise it
+// returns the record as JSON, decoded as by describeRecord.
 func (c *Console) downloadRecord(ctx context.Context, call *call) (*attachment, error) {
+	d, err := c.newDeserializer(call.param("key_format"), call.param("value_format"))
+	if err != nil {
+		return nil, err
+	}
 	r, err := c.readRecord(ctx, call)
 	if err != nil {
 		return nil, err
@@ -354,6 +291,7 @@ func (c *Console) downloadRecord(ctx context.Context, call *call) (*attachment, 
 	case "value":
 		return &attachment{name: name + "-value.bin", data: r.Value}, nil
 	}
+	r = new(d.Decode(ctx, r))
 	if r.EstimateJSONSize() > maxFileBytes {
 		return nil, errTooLargeForJSON
 	}

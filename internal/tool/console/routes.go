@@ -31,6 +31,8 @@ func (c *Console) routes() []route {
 		post("topics/delete", change, deleteTopic),
 
 		post("records/read", pageScan, c.readRecords),
+		post("records/tail", tailScan, c.readTail),
+		post("records/wait", tailWait, c.waitForRecords),
 		post("records/export", pageDownload, c.exportRecords),
 		get("records/describe", recordScan, c.describeRecord),
 		get("records/download", recordDownload, c.downloadRecord),
@@ -77,6 +79,8 @@ const (
 	recordScan                       // reads one record
 	pageDownload                     // like pageScan, with a large response
 	recordDownload                   // like recordScan, with a large response
+	tailScan                         // reads the next records of a live tail
+	tailWait                         // waits until a live tail has records to read
 )
 
 // get returns the route of a call without a body.

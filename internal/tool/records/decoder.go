@@ -24,6 +24,9 @@ type Record struct {
 	headerCount int
 	rawHeaders  []byte // encoded; see EachHeader
 
+	Transaction TransactionState
+	ProducerID  int64 // valid if Transaction is not empty
+
 	// KeyDecoding and ValueDecoding are set by package serde.
 	KeyDecoding, ValueDecoding Decoding
 }
@@ -100,6 +103,8 @@ type decoder struct {
 	// onError, if not nil, receives each error in a batch, including f's, with the offset after that batch. If it
 	// returns nil, decoding continues there.
 	onError func(err error, next int64) error
+	// onSkip, if not nil, receives the intact batches whose records are not decoded: markers, and aborted ones.
+	onSkip func(record.Batch)
 }
 
 // decode calls f for each record in the offset range [in.from, in.end).
@@ -115,12 +120,8 @@ func (d *decoder) decode(in batches, f func(*Record) error) error {
 			break
 		}
 		err = b.CheckCRC()
-		switch {
-		case err != nil:
-		case b.IsControl():
-			transactions.control(b)
-		case !d.committed || !transactions.aborted(b):
-			err = d.batch(b, in, f)
+		if err == nil {
+			err = d.decodeOrSkip(b, in, &transactions, f)
 		}
 		if err == nil {
 			continue
@@ -136,7 +137,26 @@ func (d *decoder) decode(in batches, f func(*Record) error) error {
 	return nil
 }
 
-func (d *decoder) batch(b record.Batch, in batches, f func(*Record) error) error {
+func (d *decoder) decodeOrSkip(b record.Batch, in batches, transactions *abortedTransactions, f func(*Record) error) error {
+	switch {
+	case b.IsControl():
+		transactions.control(b)
+	case !b.IsTransactional():
+		return d.batch(b, in, "", f)
+	case !in.stable:
+		return d.batch(b, in, TransactionUnknown, f)
+	case !transactions.aborted(b):
+		return d.batch(b, in, TransactionCommitted, f)
+	case !d.committed:
+		return d.batch(b, in, TransactionAborted, f)
+	}
+	if d.onSkip != nil {
+		d.onSkip(b)
+	}
+	return nil
+}
+
+func (d *decoder) batch(b record.Batch, in batches, state TransactionState, f func(*Record) error) error {
 	payload := b.Payload()
 	if codec := b.Codec(); codec != record.None {
 		var err error
@@ -148,7 +168,8 @@ func (d *decoder) batch(b record.Batch, in batches, f func(*Record) error) error
 	r := &d.record
 	*r = Record{
 		topic: in.topic, partition: in.partition,
-		appendTime: b.TimestampType() == record.LogAppendTime,
+		appendTime:  b.TimestampType() == record.LogAppendTime,
+		Transaction: state, ProducerID: int64(b.ProducerID()),
 	}
 	base, timestamp := int64(b.BaseOffset()), b.BaseTimestamp()
 	if r.appendTime {

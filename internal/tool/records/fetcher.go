@@ -1,6 +1,7 @@
 package records
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
@@ -33,6 +33,7 @@ type batches struct {
 	from      int64
 	next      int64 // offset after the last batch
 	records   []byte
+	stable    bool // they were fetched with read_committed, so aborted is complete
 	aborted   []kmsg.FetchResponseTopicPartitionAbortedTransaction
 }
 
@@ -45,10 +46,11 @@ type fetcher struct {
 	timeout           time.Duration // for metadata requests
 	partitionMaxBytes int32
 
-	// positions and out are the input and the output of run. A position advances only when its batches are sent to out,
-	// so fetching resumes correctly after a leader change or a connection failure.
-	positions []*position
-	out       chan batches
+	// out is the output of fetchFrom. A position advances only when its batches are sent to out, so fetching resumes
+	// correctly after a connection failure.
+	out chan batches
+	// onPartitionError, if not nil, receives the errors of single partitions, which then do not fail the fetch.
+	onPartitionError func(*position, error)
 
 	onNoResponse func()
 	unresponsive bool // onNoResponse was called and no broker has responded since
@@ -85,43 +87,6 @@ func (f *fetcher) peek(ctx context.Context, positions []*position) (map[*positio
 	return found, nil
 }
 
-// run fetches until every position has reached its end, then closes out.
-func (f *fetcher) run(ctx context.Context) error {
-	defer close(f.out)
-	lastProgress := time.Now()
-	for {
-		todo := pending(f.positions)
-		if len(todo) == 0 {
-			return nil
-		}
-		before := sumOffsets(f.positions)
-		began := time.Now()
-		err := f.fetchRound(ctx, todo)
-		switch {
-		case err == nil:
-			continue
-		case ctx.Err() != nil:
-			return context.Cause(ctx)
-		case !isRetriable(err) && !errors.Is(err, context.Canceled):
-			// Canceling a request closes its connection and fails the other requests on it. This fetcher's context
-			// is still live, so context.Canceled came from another request and is retriable.
-			return err
-		}
-		// A long round counts as progress even if no new records arrived.
-		if sumOffsets(f.positions) > before || time.Since(began) > fetchRetryTimeout {
-			lastProgress = time.Now()
-		}
-		if time.Since(lastProgress) > fetchRetryTimeout {
-			return fmt.Errorf("gave up after %v: %w", fetchRetryTimeout, err)
-		}
-		select {
-		case <-time.After(retryBackoff):
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
-}
-
 func pending(positions []*position) []*position {
 	var list []*position
 	for _, p := range positions {
@@ -130,26 +95,6 @@ func pending(positions []*position) []*position {
 		}
 	}
 	return list
-}
-
-func sumOffsets(positions []*position) (sum int64) {
-	for _, p := range positions {
-		sum += p.offset
-	}
-	return sum
-}
-
-// fetchRound looks up the leaders and fetches from them until all positions are done or an error occurs.
-func (f *fetcher) fetchRound(ctx context.Context, todo []*position) error {
-	byLeader, err := f.groupByLeader(ctx, todo)
-	if err != nil {
-		return err
-	}
-	g, ctx := errgroup.WithContext(ctx)
-	for leader, positions := range byLeader {
-		g.Go(func() error { return f.fetchFrom(ctx, leader, positions) })
-	}
-	return g.Wait()
 }
 
 // groupByLeader looks up the leader of each position. It fails if one has none.
@@ -238,7 +183,7 @@ func (f *fetcher) fetchOnce(ctx context.Context, leader int32, positions []*posi
 	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 		return err
 	}
-	return handleResponse(positions, resp, deliver)
+	return f.handleResponse(positions, resp, deliver)
 }
 
 func (f *fetcher) newRequest(positions []*position) *kmsg.FetchRequest {
@@ -265,7 +210,7 @@ func (f *fetcher) newRequest(positions []*position) *kmsg.FetchRequest {
 }
 
 // handleResponse delivers each partition of a fetch response. Topics are matched by ID, or by name before Fetch v13.
-func handleResponse(positions []*position, resp *kmsg.FetchResponse, deliver func(*position, batches) error) error {
+func (f *fetcher) handleResponse(positions []*position, resp *kmsg.FetchResponse, deliver func(*position, batches) error) error {
 	type key struct {
 		id        [16]byte
 		name      string
@@ -289,7 +234,7 @@ func handleResponse(positions []*position, resp *kmsg.FetchResponse, deliver fun
 		for j := range t.Partitions {
 			k.partition = t.Partitions[j].Partition
 			if p := waiting[k]; p != nil {
-				if err := handlePartition(p, &t.Partitions[j], deliver); err != nil {
+				if err := f.handlePartition(p, &t.Partitions[j], deliver); err != nil {
 					return err
 				}
 			}
@@ -299,25 +244,29 @@ func handleResponse(positions []*position, resp *kmsg.FetchResponse, deliver fun
 }
 
 // handlePartition delivers a partition's complete batches, if there are any.
-func handlePartition(p *position, part *kmsg.FetchResponseTopicPartition,
+func (f *fetcher) handlePartition(p *position, part *kmsg.FetchResponseTopicPartition,
 	deliver func(*position, batches) error,
 ) error {
-	if err := kerr.ErrorForCode(part.ErrorCode); err != nil {
-		if errors.Is(err, kerr.OffsetOutOfRange) {
-			return fmt.Errorf(
-				"%s has no offset %d (its log starts at %d, its high watermark is %d): %w", p,
-				p.offset, part.LogStartOffset, part.HighWatermark, err)
-		}
-		return fmt.Errorf("%s: %w", p, err)
-	}
-	complete, next, err := completeBatches(part.RecordBatches, p.offset)
-	if err != nil {
-		return fmt.Errorf("%s at offset %d: %w", p, p.offset, err)
-	}
-	if len(complete) == 0 {
+	codeErr := kerr.ErrorForCode(part.ErrorCode)
+	complete, next, framingErr := completeBatches(part.RecordBatches, p.offset)
+	switch err := cmp.Or(codeErr, framingErr); {
+	case err != nil && f.onPartitionError != nil:
+		f.onPartitionError(p, err)
+		return nil
+	case errors.Is(codeErr, kerr.OffsetOutOfRange):
+		return fmt.Errorf("%s has no offset %d (its log starts at %d, its high watermark is %d): %w",
+			p, p.offset, part.LogStartOffset, part.HighWatermark, codeErr)
+	case codeErr != nil:
+		return fmt.Errorf("%s: %w", p, codeErr)
+	case framingErr != nil:
+		return fmt.Errorf("%s at offset %d: %w", p, p.offset, framingErr)
+	case len(complete) == 0:
 		return nil
 	}
-	return deliver(p, batches{p.topic.name, p.partition, p.end, p.offset, next, complete, part.AbortedTransactions})
+	return deliver(p, batches{
+		topic: p.topic.name, partition: p.partition, end: p.end, from: p.offset, next: next, records: complete,
+		stable: f.isolation == client.ReadCommitted, aborted: part.AbortedTransactions,
+	})
 }
 
 // completeBatches returns the complete batches in b and the offset after them. A broker may truncate the last batch.

@@ -29,7 +29,7 @@ func TestHandleResponseMatchesTopics(t *testing.T) {
 			resp.Topics = append(resp.Topics, topic)
 		}
 		var order string
-		err := handleResponse([]*position{a, b}, resp, func(p *position, in batches) error {
+		err := new(fetcher).handleResponse([]*position{a, b}, resp, func(p *position, in batches) error {
 			p.offset = in.next
 			order += in.topic
 			return nil

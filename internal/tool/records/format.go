@@ -146,7 +146,8 @@ func NewDelimited(keyDelimiter, delimiter string, null []byte) Formatter {
 }
 
 // AppendJSON appends a record as one line of JSON. It is lossless: data that is not UTF-8 is base64-encoded in a
-// field with the suffix _base64, which replaces the plain field. It fails if a header is malformed.
+// field with the suffix _base64, which replaces the plain field. The field transaction marks a record whose
+// Transaction is neither empty nor committed. It fails if a header is malformed.
 func AppendJSON(dst []byte, r *Record) ([]byte, error) {
 	dst = append(dst, `{"topic":`...)
 	dst = appendJSONString(dst, []byte(r.topic))
@@ -163,6 +164,9 @@ func AppendJSON(dst []byte, r *Record) ([]byte, error) {
 		dst = append(dst, "create"...)
 	}
 	dst = append(dst, `",`...)
+	if r.Transaction != "" && r.Transaction != TransactionCommitted {
+		dst = fmt.Appendf(dst, `"transaction":%q,`, r.Transaction)
+	}
 	dst = appendJSONData(dst, "key", r.Key, &r.KeyDecoding)
 	dst = append(dst, ',')
 	dst = appendJSONData(dst, "value", r.Value, &r.ValueDecoding)

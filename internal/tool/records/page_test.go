@@ -80,11 +80,21 @@ func TestReadPageMatchesLedger(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	adm := startTopic(t, partitions, kgo.TransactionalID("writer"), kgo.ProducerBatchCompression(kgo.ZstdCompression()))
 	ledger := writeTransactions(t, adm, random, partitions)
+	states := map[[2]int64]records.TransactionState{} // by partition and offset
+	for _, r := range ledger {
+		state := records.TransactionCommitted
+		if r.aborted {
+			state = records.TransactionAborted
+		}
+		states[[2]int64{int64(r.Partition), r.Offset}] = state
+	}
 	for range tier.Size(15, 60) {
 		at, suffix := ledger[random.IntN(len(ledger))], []byte([]string{"", "7 x", "99 x"}[random.IntN(3)])
 		q := records.PageQuery{
-			Topic: "t", Committed: random.IntN(2) == 0, Limit: 7 << random.IntN(5), MaxBytes: 1 << (10 + random.IntN(16)),
-			MaxTime: time.Minute, Match: func(r *records.Record) bool { return bytes.Contains(r.Value, suffix) },
+			Selection: records.Selection{
+				Topic: "t", Committed: random.IntN(2) == 0, Limit: 7 << random.IntN(5), MaxBytes: 1 << (10 + random.IntN(16)),
+				MaxTime: time.Minute, Match: func(r *records.Record) bool { return bytes.Contains(r.Value, suffix) },
+			},
 			Start: []records.Start{
 				{At: client.AtLatest}, {At: client.AtEarliest}, {At: at.Offset, Absolute: true}, {At: at.Timestamp.UnixMilli()},
 			}[random.IntN(4)],
@@ -98,11 +108,14 @@ func TestReadPageMatchesLedger(t *testing.T) {
 		}
 		for pages := 0; pages == 0 || len(q.Remaining) > 0; pages++ {
 			page, err := records.ReadPage(t.Context(), adm, q)
-			if err != nil || len(page.Warnings) > 0 || len(page.Records) > q.Limit || pages > 2*len(ledger) {
+			if err != nil || len(page.Warnings)+len(page.Unavailable) > 0 || len(page.Records) > q.Limit || pages > 2*len(ledger) {
 				t.Fatalf("page %d of %+v: %+v, %v", pages, q, page, err)
 			}
 			for _, r := range page.Records {
 				got[r.Partition()] = append(got[r.Partition()], r.Offset)
+				if state := states[[2]int64{int64(r.Partition()), r.Offset}]; r.Transaction != state {
+					t.Fatalf("%s is %s, want %s", r.Position(), r.Transaction, state)
+				}
 			}
 			q.Remaining = page.Remaining
 		}
@@ -118,7 +131,8 @@ func TestReadPageMatchesLedger(t *testing.T) {
 
 	// The first page holds the newest records of the whole topic.
 	page, err := records.ReadPage(t.Context(), adm, records.PageQuery{
-		Topic: "t", Start: records.Start{At: client.AtLatest}, Limit: 50, MaxBytes: 1 << 30, MaxTime: time.Minute,
+		Selection: records.Selection{Topic: "t", Limit: 50, MaxBytes: 1 << 30, MaxTime: time.Minute},
+		Start:     records.Start{At: client.AtLatest},
 	})
 	if err != nil || len(page.Records) != 50 {
 		t.Fatalf("got %+v, %v", page, err)
@@ -145,7 +159,10 @@ func TestReadPageLimits(t *testing.T) {
 		produce(1, size)
 	}
 	for _, at := range []int64{client.AtEarliest, client.AtLatest} {
-		q := records.PageQuery{Topic: "t", Start: records.Start{At: at}, Limit: 200, MaxBytes: 1 << 30, MaxTime: time.Minute}
+		q := records.PageQuery{
+			Selection: records.Selection{Topic: "t", Limit: 200, MaxBytes: 1 << 30, MaxTime: time.Minute},
+			Start:     records.Start{At: at},
+		}
 		page, err := records.ReadPage(t.Context(), adm, q)
 		if err != nil || len(page.Records) != 102 || len(page.Warnings) != 1 || len(page.Remaining) != 0 {
 			t.Fatalf("got %+v, %v", page, err)
@@ -167,7 +184,8 @@ func TestReadPageOfLargeRecords(t *testing.T) {
 		}
 	}
 	page, err := records.ReadPage(t.Context(), adm, records.PageQuery{
-		Topic: "t", Start: records.Start{At: client.AtLatest}, Limit: 50, MaxBytes: 5 * size, MaxTime: time.Minute,
+		Selection: records.Selection{Topic: "t", Limit: 50, MaxBytes: 5 * size, MaxTime: time.Minute},
+		Start:     records.Start{At: client.AtLatest},
 	})
 	if err != nil || page.Bytes > 7*size || len(page.Records) < 4 {
 		t.Fatalf("read %d records in %d bytes: %v", len(page.Records), page.Bytes, err)

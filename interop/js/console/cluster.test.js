@@ -322,7 +322,7 @@ test("a broker dies during a live tail", async (t) => {
   await tail.seeRows("Records", [4], [["before"]]);
   await overview.see("Healthy");
   process.kill(Number(VICTIM_PID), "SIGKILL");
-  await overview.see("Unhealthy", "2 of 3", "brokers down: " + VICTIM_ID, "Fenced");
+  await overview.see("Unhealthy", "2 of 3", `broker ${VICTIM_ID} is down`, "Fenced");
   await tail.click("Produce");
   await tail.fill({ Value: "after", Partition: "0" });
   await tail.click("Produce record");
@@ -335,7 +335,11 @@ test("a broker dies during a live tail", async (t) => {
   await overview.check("overview-broker-down");
   await tail.check("tail-broker-down");
   await tail.go("topics/unreplicated");
-  await tail.see("skipped for lack of a leader: partition 1", "1 offline", "kept");
+  await tail.see("Partition 1 is unavailable (no leader)", "1 offline", "kept");
+  await tail.check("records-partition-down");
+  await tail.fill({ Start: "Live tail" });
+  await tail.see("Partly live", "Partition 1 is unavailable (no leader)", "kept");
+  await tail.check("tail-partition-down");
   for (const [view, text] of [["topics", "under-replicated"], ["groups", "billing"], ["disks", "Other files"]]) {
     await overview.go(view);
     await overview.see(text);

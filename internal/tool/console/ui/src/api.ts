@@ -69,6 +69,12 @@ export async function downloadRecord(params: Params): Promise<boolean> {
   return save(await request(withParams("records/download" satisfies keyof GetRoutes, params)));
 }
 
+/** Returns a record with its original bytes, in the JSON format of jocko consume. */
+export async function getOriginalRecord(params: Params, signal: AbortSignal): Promise<Blob> {
+  const undecoded = { ...params, key_format: "none", value_format: "none" };
+  return (await request(withParams("records/download" satisfies keyof GetRoutes, undecoded), undefined, signal)).blob();
+}
+
 export async function exportRecords(query: Body<"records/export">): Promise<boolean> {
   return save(await request("records/export", query));
 }

@@ -36,7 +36,9 @@ export interface PostRoutes {
   "topics/alter": { request: TopicChange; response: ChangeResult };
   "topics/delete": { request: TopicChange; response: ChangeResult };
   "records/read": { request: RecordQuery; response: RecordPage };
-  "records/export": { request: RecordQuery; response: Blob };
+  "records/tail": { request: TailQuery; response: TailStep };
+  "records/wait": { request: TailQuery; response: {} };
+  "records/export": { request: RecordExport; response: Blob };
   "records/produce": { request: NewRecord; response: RecordPosition };
   "groups/plan-reset": { request: ResetQuery; response: OffsetReset[] };
   "groups/reset": { request: GroupOffsets; response: OffsetReset[] };
@@ -446,6 +448,12 @@ export interface PartitionOffset {
   offset: string;
 }
 
+export interface PartitionRange {
+  partition: number;
+  first: string;
+  last: string;
+}
+
 export interface Payload {
   size: number;
   format: string;
@@ -475,14 +483,30 @@ export interface Quotas {
   quotas: Record<string, number>;
 }
 
+export interface RecordExport {
+  topic: string;
+  partition: number | null;
+  search: string;
+  filter: string;
+  committed: boolean;
+  key_format: string;
+  value_format: string;
+  from: string;
+  at: string;
+  next: string;
+  ranges: PartitionRange[];
+  original: boolean;
+}
+
 export interface RecordPage {
   records: RecordView[];
-  next: string;
-  end: string;
   unread: Int64;
+  unavailable: UnavailablePartitions[];
+  undecoded: Int64;
+  warnings: string[];
+  next: string;
   scanned: Int64;
   limit_reached: boolean;
-  warnings: string[];
 }
 
 export interface RecordPosition {
@@ -493,12 +517,14 @@ export interface RecordPosition {
 export interface RecordQuery {
   topic: string;
   partition: number | null;
+  search: string;
+  filter: string;
+  committed: boolean;
+  key_format: string;
+  value_format: string;
   from: string;
   at: string;
-  search: string;
-  committed: boolean;
   next: string;
-  after: string;
 }
 
 export interface RecordView {
@@ -510,6 +536,23 @@ export interface RecordView {
   value: Payload | null;
   header_count: number;
   headers?: HeaderView[];
+  transaction?: string;
+  producer_id: Int64;
+}
+
+export interface RecordsGap {
+  partition: number;
+  reason: string;
+  from: Int64;
+  to: Int64;
+  count: Int64;
+}
+
+export interface RecordsMarker {
+  partition: number;
+  offset: Int64;
+  producer_id: Int64;
+  outcome: string;
 }
 
 export interface ResetQuery {
@@ -595,6 +638,31 @@ export interface StreamsMember {
   target_standby: string[];
 }
 
+export interface TailQuery {
+  topic: string;
+  partition: number | null;
+  search: string;
+  filter: string;
+  committed: boolean;
+  key_format: string;
+  value_format: string;
+  cursor: string;
+  skip: boolean;
+}
+
+export interface TailStep {
+  records: RecordView[];
+  unread: Int64;
+  unavailable: UnavailablePartitions[];
+  undecoded: Int64;
+  warnings: string[];
+  cursor: string;
+  gaps: RecordsGap[];
+  markers: RecordsMarker[];
+  recreated: boolean;
+  interval_ms: number;
+}
+
 export interface Topic {
   topic: string;
   id: string;
@@ -651,6 +719,11 @@ export interface TransactionList {
 export interface TransactionStart {
   id: string;
   started: string;
+}
+
+export interface UnavailablePartitions {
+  partitions: number[];
+  reason: string;
 }
 
 export interface User {

@@ -1,0 +1,165 @@
+// The form that produces a record, either from scratch or as a copy of another.
+import { getOriginalRecord, post, usePoll } from "../../api";
+import { Load } from "../../components";
+import { splitLines } from "../../format";
+import { ChangeForm, Dialog, Field, useForm, type ChangeProps } from "../../forms";
+import type { RecordAddress } from "./dialog";
+
+/** A key and a value in the JSON format of jocko produce. Data that is not UTF-8 is in the _base64 field. */
+interface Pair {
+  key?: string | null;
+  key_base64?: string;
+  value?: string | null;
+  value_base64?: string;
+}
+
+const blankForm = {
+  key: "",
+  keyAs: "null",
+  value: "",
+  valueAs: "text",
+  headers: "",
+  headersAs: "lines",
+  partition: "",
+};
+
+type Form = typeof blankForm;
+
+const encodings: [string, string][] = [
+  ["text", "Text"],
+  ["base64", "Base64"],
+  ["null", "Null"],
+];
+
+const headerEncodings: [string, string][] = [
+  ["lines", "key=value lines"],
+  ["json", "JSON"],
+];
+
+const headerHints: Record<string, string> = {
+  lines: "One key=value per line. A key alone has a null value.",
+  json: 'A list such as [{"key": "a", "value": "text"}, {"key": "b", "value_base64": "AP8="}].',
+};
+
+/** The longest record that the equivalent command spells out. */
+const maxCommandInput = 4000;
+
+/** Returns a key or a value in the JSON format of jocko produce. */
+function encodePayload(name: string, encoding: string, text: string) {
+  return encoding === "base64" ? { [name + "_base64"]: text.trim() } : { [name]: encoding === "null" ? null : text };
+}
+
+function parseHeaderLines(text: string): Pair[] {
+  return splitLines(text).map((line) => {
+    const at = line.indexOf("=");
+    return at < 0 ? { key: line, value: null } : { key: line.slice(0, at), value: line.slice(at + 1) };
+  });
+}
+
+/** Returns undefined for anything but a JSON list. The server checks its elements. */
+function parseHeaders(form: Form): Pair[] | undefined {
+  if (form.headersAs === "lines") return parseHeaderLines(form.headers);
+  try {
+    const headers = JSON.parse(form.headers.trim() || "[]");
+    return Array.isArray(headers) ? headers : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+export function Produce({ topic, initial = blankForm, close }: { topic: string; initial?: Form } & ChangeProps) {
+  const [form, bind] = useForm(initial);
+  const headers = parseHeaders(form);
+  const record = {
+    ...encodePayload("key", form.keyAs, form.key),
+    ...encodePayload("value", form.valueAs, form.value),
+    ...(headers?.length && { headers }),
+  };
+  const input = JSON.stringify(record);
+  function setKey(key: string) {
+    bind("key").set(key);
+    if (form.keyAs === "null") bind("keyAs").set("text");
+  }
+  async function apply() {
+    const partition = form.partition === "" ? null : +form.partition;
+    const sent = await post("records/produce", { topic, record, partition });
+    return `Written to partition ${sent.partition} at offset ${sent.offset}.`;
+  }
+  return (
+    <ChangeForm
+      title="Produce record"
+      close={close}
+      apply={apply}
+      disabled={!headers}
+      command={{
+        name: "produce",
+        args: [topic],
+        flags: { json: true, partition: form.partition },
+        input: input.length <= maxCommandInput ? input : undefined,
+      }}
+    >
+      <div class="fields">
+        <Field label="Key" value={form.keyAs === "null" ? "" : form.key} set={setKey} />
+        <Field label="Key encoding" options={encodings} {...bind("keyAs")} />
+      </div>
+      <Field label="Value" type="textarea" disabled={form.valueAs === "null"} {...bind("value")} />
+      <div class="fields">
+        <Field label="Value encoding" options={encodings} {...bind("valueAs")} />
+        <Field label="Partition" type="number" min={0} placeholder="By key" {...bind("partition")} />
+      </div>
+      <Field
+        label="Headers"
+        type="textarea"
+        hint={headers ? headerHints[form.headersAs] : "This is not a JSON list."}
+        {...bind("headers")}
+      />
+      <Field label="Header encoding" options={headerEncodings} {...bind("headersAs")} />
+    </ChangeForm>
+  );
+}
+
+// The characters that a form field would change or hide. A text area turns \r into \n, and an input drops both.
+const unsafeInTextArea = /[\u0000-\u0008\u000b-\u001f\u007f]/;
+const unsafeInInput = /[\u0000-\u001f\u007f]/;
+
+/** Returns the contents of a field and their encoding, which together give exactly the original bytes. */
+function toField(text: string | null | undefined, base64: string | undefined, unsafe: RegExp): [string, string] {
+  if (base64 !== undefined) return [base64, "base64"];
+  if (text == null) return ["", "null"];
+  if (!unsafe.test(text)) return [text, "text"];
+  const bytes = Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte));
+  return [btoa(bytes.join("")), "base64"];
+}
+
+/** Like toField, for headers. It prefers lines, if they parse back to the same headers. */
+function toHeadersField(headers: Pair[]): [string, string] {
+  const lines = headers.map(({ key, value }) => (value === null ? key : `${key}=${value}`)).join("\n");
+  const isExact = !unsafeInTextArea.test(lines) && JSON.stringify(parseHeaderLines(lines)) === JSON.stringify(headers);
+  if (isExact) return [lines, "lines"];
+  return [`[${headers.map((header) => JSON.stringify(header)).join(",\n ")}]`, "json"];
+}
+
+/** The server accepts requests of 2 MiB, and a form field with much more would freeze the page. */
+const maxResentBytes = 2 << 20;
+
+async function loadForm(address: RecordAddress, signal: AbortSignal): Promise<Form> {
+  const json = await getOriginalRecord(address, signal);
+  if (json.size > maxResentBytes)
+    throw new Error("the record is too large for this form. Pipe jocko consume --json into jocko produce --json.");
+  const record: Pair & { headers: Pair[] } = JSON.parse(await json.text());
+  const [key, keyAs] = toField(record.key, record.key_base64, unsafeInInput);
+  const [value, valueAs] = toField(record.value, record.value_base64, unsafeInTextArea);
+  const [headers, headersAs] = toHeadersField(record.headers);
+  return { key, keyAs, value, valueAs, headers, headersAs, partition: address.partition };
+}
+
+/** Opens the produce form with a record's key, value, headers and partition. */
+export function SendAgain({ address, close }: { address: RecordAddress } & ChangeProps) {
+  const form = usePoll("", 0, (signal) => loadForm(address, signal));
+  if (form.data) return <Produce topic={address.topic} initial={form.data} close={close} />;
+  return (
+    <Dialog title="Send again" close={close}>
+      <Load resource={form}>{() => null}</Load>
+    </Dialog>
+  );
+}

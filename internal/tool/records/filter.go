@@ -1,0 +1,221 @@
+package records
+
+import (
+	"bytes"
+	"encoding/json"
+	"math/big"
+	"slices"
+)
+
+// Filter selects records by their key, value and headers. See ParseFilter for its syntax. It is safe for concurrent use.
+type Filter struct {
+	alternatives [][]condition // a record matches if it meets all the conditions of any alternative
+}
+
+// recordPart is the part of a record that a condition examines.
+type recordPart string
+
+const (
+	partKey    recordPart = "key"
+	partValue  recordPart = "value"
+	partHeader recordPart = "header"
+)
+
+// condition compares the fields that a path selects with a literal. It holds if any of those fields satisfies it.
+type condition struct {
+	part     recordPart
+	header   string // the name, for partHeader
+	path     []step // into the part's JSON; empty selects the whole part
+	operator string // =, ~, <, <=, > or >=; empty tests only that a field exists
+	negated  bool   // the condition holds if no field satisfies it
+	literal  literal
+}
+
+// step selects a member of an object, or elements of an array.
+type step struct {
+	isElement bool
+	name      string
+	index     int // anyIndex selects all elements
+}
+
+const anyIndex = -1
+
+type literal struct {
+	text   []byte     // in lower case for the operator ~
+	number *big.Float // nil unless the literal is an unquoted number
+	isNull bool       // the literal is an unquoted null
+}
+
+// ReadsKey reports whether the result can depend on a record's key.
+func (f *Filter) ReadsKey() bool { return f.reads(partKey) }
+
+// ReadsValue reports whether the result can depend on a record's value.
+func (f *Filter) ReadsValue() bool { return f.reads(partValue) }
+
+func (f *Filter) reads(part recordPart) bool {
+	return slices.ContainsFunc(slices.Concat(f.alternatives...), func(c condition) bool { return c.part == part })
+}
+
+// Match reports whether a record passes the filter. Each condition takes time linear in the record's size. Data that is
+// not JSON has no fields, and the headers after a malformed one are ignored.
+func (f *Filter) Match(r *Record) bool {
+	fails := func(c condition) bool { return !c.holds(r) }
+	for _, conditions := range f.alternatives {
+		if !slices.ContainsFunc(conditions, fails) {
+			return true
+		}
+	}
+	return len(f.alternatives) == 0
+}
+
+func (c *condition) holds(r *Record) bool {
+	satisfied := false
+	switch c.part {
+	case partKey:
+		satisfied = c.matchData(r.Key, r.KeyDecoding.Format != "")
+	case partValue:
+		satisfied = c.matchData(r.Value, r.ValueDecoding.Format != "")
+	case partHeader:
+		_ = r.EachHeader(func(name, value []byte) { // the error is reported if the record is shown
+			satisfied = satisfied || string(name) == c.header && c.matchData(value, false)
+		})
+	}
+	return satisfied != c.negated
+}
+
+// matchData examines a key, a value or a header's value. Data that was decoded is known to be JSON.
+func (c *condition) matchData(data []byte, decoded bool) bool {
+	if len(c.path) == 0 && !decoded {
+		return c.compare(data)
+	}
+	return (decoded || json.Valid(data)) && c.matchJSON(&jsonCursor{b: data}, c.path)
+}
+
+// matchJSON consumes one value, and reports whether any of its fields at path satisfies the condition.
+func (c *condition) matchJSON(cursor *jsonCursor, path []step) bool {
+	if len(path) == 0 {
+		return c.compare(cursor.field())
+	}
+	next := path[0]
+	satisfied := false
+	visit := func(selected bool) error {
+		if selected && !satisfied {
+			satisfied = c.matchJSON(cursor, path[1:])
+		} else {
+			cursor.skipValue()
+		}
+		return nil
+	}
+	switch kind := cursor.kind(); {
+	case kind == '[' && next.isElement:
+		index := -1
+		_ = cursor.each(']', func() error {
+			index++
+			return visit(next.index == anyIndex || next.index == index)
+		})
+	case kind == '{' && !next.isElement:
+		_ = cursor.each('}', func() error { return visit(string(cursor.memberName()) == next.name) })
+	default:
+		cursor.skipValue()
+	}
+	return satisfied
+}
+
+// compare applies the operator to a field's text. A nil field is null.
+func (c *condition) compare(field []byte) bool {
+	switch {
+	case c.operator == "":
+		return true
+	case c.operator == "~":
+		return field != nil && bytes.Contains(bytes.ToLower(field), c.literal.text)
+	case field == nil || c.literal.isNull:
+		return c.operator == "=" && field == nil && c.literal.isNull
+	}
+	order, ok := c.literal.compareField(field)
+	switch {
+	case !ok:
+		return false
+	case order < 0:
+		return c.operator == "<" || c.operator == "<="
+	case order > 0:
+		return c.operator == ">" || c.operator == ">="
+	}
+	return c.operator == "=" || c.operator == "<=" || c.operator == ">="
+}
+
+// compareField returns the sign of field minus the literal. A number is comparable only with a number, which may have
+// been a JSON string: Protobuf's 64-bit integers are.
+func (l *literal) compareField(field []byte) (order int, ok bool) {
+	if l.number == nil {
+		return bytes.Compare(field, l.text), true
+	}
+	number := parseNumber(field)
+	if number == nil {
+		return 0, false
+	}
+	return number.Cmp(l.number), true
+}
+
+const (
+	maxNumberBytes = 100
+	numberBits     = 384 // more than maxNumberBytes decimal digits need, so different numbers never compare as equal
+)
+
+// parseNumber returns the value of a number in JSON's syntax, or nil for any other text.
+func parseNumber(text []byte) *big.Float {
+	if len(text) == 0 || len(text) > maxNumberBytes || !json.Valid(text) {
+		return nil
+	}
+	number, _, err := big.ParseFloat(string(text), 10, numberBits, big.ToNearestEven)
+	if err != nil {
+		return nil
+	}
+	return number
+}
+
+// field consumes a value. It returns nil for null, the contents of a string, and the JSON of anything else.
+func (c *jsonCursor) field() []byte {
+	if c.null() {
+		return nil
+	}
+	kind := c.kind()
+	from := c.at
+	if kind != '"' {
+		c.skipValue()
+		return c.b[from:c.at]
+	}
+	text, err := c.text()
+	if err != nil { // not UTF-8
+		return c.b[from+1 : c.at-1]
+	}
+	return text
+}
+
+// memberName consumes the name of an object's member and the colon after it.
+func (c *jsonCursor) memberName() []byte {
+	name := c.field()
+	c.kind()
+	c.at++
+	return name
+}
+
+// skipValue consumes a value. It does not recurse, because the value may be deeply nested.
+func (c *jsonCursor) skipValue() {
+	for depth := 0; ; {
+		switch c.kind() {
+		case '{', '[':
+			depth++
+			c.at++
+		case '}', ']':
+			depth--
+			c.at++
+		case ',', ':':
+			c.at++
+		default:
+			c.token()
+		}
+		if depth == 0 {
+			return
+		}
+	}
+}
