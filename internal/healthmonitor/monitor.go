@@ -31,6 +31,8 @@ type Options struct {
 	Store  *metadata.Store
 	Nodes  rpc.Caller
 	Broker func(*metadata.Image) *config.Broker // returns the effective broker config for an image
+	// Probe returns rpc.ErrDead if a broker's host refuses connections.
+	Probe  func(context.Context, metadata.BrokerID) error
 	Quorum func() metadata.Quorum
 	// MetadataAge returns the time since this broker's last contact with a controller.
 	MetadataAge func() time.Duration

@@ -101,7 +101,7 @@ func (m *Monitor) pollBroker(ctx context.Context, id metadata.BrokerID, index ui
 	switch {
 	case errors.Is(err, protocol.ErrUnsupportedVersion):
 		f.Kind = health.BrokerOutdated
-	case errors.Is(err, rpc.ErrDead):
+	case errors.Is(err, rpc.ErrUnreachable) && errors.Is(m.Probe(ctx, id), rpc.ErrDead):
 		f.Kind = health.BrokerDown
 		f.Detail = "its process is not running"
 	case errors.Is(err, protocol.ErrBrokerNotAvailable):

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
@@ -8,12 +9,14 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
 	"github.com/travisjeffery/jocko/internal/healthmonitor"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 // newHealthMonitor creates the monitor, and registers its handlers and metrics.
 func (n *Node) newHealthMonitor() *healthmonitor.Monitor {
 	m := healthmonitor.New(healthmonitor.Options{
-		Store: n.store, Nodes: n.transport, Broker: n.brokerConfig, Quorum: quorum{n}.Status,
+		Store: n.store, Nodes: n.transport, Probe: n.probeBroker, Broker: n.brokerConfig, Quorum: quorum{n}.Status,
 		MetadataAge: n.metadataAge, Outdated: n.metadataOutdated, Serving: n.serving.Load,
 		Dirs: n.dirs, Replicas: n.replicas, Repairs: n.repairs, Disks: n.disks,
 		Coordinators: map[string]*coordinator.Runtime{
@@ -23,6 +26,14 @@ func (n *Node) newHealthMonitor() *healthmonitor.Monitor {
 	m.Register(n.transport)
 	n.metrics.CollectAsync(m.Collect)
 	return m
+}
+
+// probeBroker is peers.probe. A standalone node cannot examine the other brokers that its metadata may still list.
+func (n *Node) probeBroker(ctx context.Context, id metadata.BrokerID) error {
+	if n.peers == nil {
+		return rpc.ErrUnreachable
+	}
+	return n.peers.probe(ctx, id)
 }
 
 // metadataAge returns the time since the controller last answered this broker. It is 0 on a standalone node.
