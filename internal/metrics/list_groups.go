@@ -41,11 +41,11 @@ var (
 	GroupLagSeconds = groups.gauge("jocko_group_lag_seconds", "",
 		"Age of the oldest record in a topic that a group has not read, or 0 if there is none.", "group", "topic")
 	GroupLagUnknown = groups.gauge("jocko_group_lag_unknown_partitions", "",
-		"Partitions whose lag in the unit `records` or `seconds` is unknown, usually because the leader did not respond. "+
+		"Partitions whose lag in the unit records or seconds is unknown, usually because the leader did not respond. "+
 			"Above 0, the group's lag in that unit is a lower bound. It has no series if no partition is known.",
 		"group", "topic", "unit")
 	GroupLagUnknownShards = groups.gauge("jocko_group_lag_unknown_coordinator_partitions", "",
-		"Partitions of `__consumer_offsets` whose groups have no lag series, because this broker leads them but could not "+
+		"Partitions of __consumer_offsets whose groups have no lag series, because this broker leads them but could not "+
 			"read them, or because they have no leader.")
 	GroupLagMax = groups.gauge("jocko_group_lag_max_records", "",
 		"Maximum consumer lag of a group in any partition of a topic, in records.", "group", "topic")
