@@ -70,7 +70,11 @@ func TestRejectedFirstBatchIsNotOvertaken(t *testing.T) {
 		check("a producer whose state expired", 3, 0, []int32{0, 1<<31 - 1, 0}, retry, 0, 0)
 
 		diskFull.Store(true)
-		check("with a full disk", 4, 0, []int32{0, 1}, protocol.ErrKafkaStorageError, protocol.ErrKafkaStorageError)
+		check("with a full disk", 4, 0, []int32{0}, protocol.ErrKafkaStorageError)
+		// The fault does not change the free space, so the next measurement may already have cleared the full state.
+		if code := bob.produceToAll(topic, newSequencedBatch(4, 0, 1)); code != protocol.ErrKafkaStorageError && code != retry {
+			t.Fatalf("the second batch on a full disk: got %v, want a retriable rejection", code)
+		}
 		diskFull.Store(false)
 		time.Sleep(2 * time.Second)
 		check("after a full disk", 4, 0, []int32{1, 0, 1}, retry, 0, 0)
