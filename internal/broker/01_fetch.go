@@ -227,7 +227,7 @@ func (f *fetch) respond(ctx context.Context, out *protocol.Encoder) server.After
 	if !validIsolationLevel(f.request.IsolationLevel) {
 		f.response.ErrorCode = int16(protocol.ErrInvalidRequest)
 	}
-	f.awaitData(ctx)
+	resumed := f.awaitData(ctx)
 	f.session.mu.Lock()
 	f.buildResponse()
 	f.session.mu.Unlock()
@@ -236,6 +236,7 @@ func (f *fetch) respond(ctx context.Context, out *protocol.Encoder) server.After
 	if f.throttled { // clients accept an empty full response only with a throttle time
 		f.response.ThrottleTimeMs = max(f.response.ThrottleTimeMs, 1)
 	}
+	f.b.Metrics.FetchWork.Observe(time.Since(resumed))
 	f.b.write(f.rq, &f.response, out)
 	return pauseFor(f.response.ThrottleTimeMs)
 }
@@ -252,15 +253,17 @@ func (f *fetch) chargeBytes() {
 	f.rq.quotas.usage.Charge(int(bytes))
 }
 
-// awaitData polls until there is enough data or the wait ends, leaving the outcome in candidates and results.
-func (f *fetch) awaitData(ctx context.Context) {
+// awaitData polls until there is enough data or the wait ends, leaving the outcome in candidates and results. It
+// returns when the last wait ended, or when the request started if there was none.
+func (f *fetch) awaitData(ctx context.Context) (resumed time.Time) {
+	resumed = f.rq.Started
 	deadline := f.rq.fetchDeadline(f.request.MaxWaitMs)
 	var timer *time.Timer
 	stopping := f.rq.Conn.Stopping()
 	for !f.polled && !f.poll() {
 		left := time.Until(deadline)
 		if left <= 0 || ctx.Err() != nil || stopping == nil {
-			return
+			return resumed
 		}
 		if timer == nil {
 			timer = time.NewTimer(left)
@@ -282,8 +285,10 @@ func (f *fetch) awaitData(ctx context.Context) {
 			stopping = nil // poll once more, then respond
 		}
 		f.b.waitingFetches.Add(-1)
+		resumed = time.Now()
 		f.overQuota = f.rq.quotas.exceeded()
 	}
+	return resumed
 }
 
 // countCapacity returns the number of elements in the arrays of the request, the response or the results, whichever

@@ -13,6 +13,7 @@ import (
 //   - Endpoint type 2 (controllers) is rejected on a broker listener.
 //   - A Jocko-specific tagged field requests the cluster's health. Like DescribeLogDirs, that names topics without
 //     checking their ACLs.
+//   - Another requests this broker's history of itself, a topic or a group; see describeHistory.
 //
 // v1 endpoint type (KIP-919). v2 fenced brokers on request (KIP-1073).
 func (b *Broker) describeCluster(ctx context.Context, rq *Request,
@@ -39,6 +40,14 @@ func (b *Broker) describeCluster(ctx context.Context, rq *Request,
 			return resp
 		}
 		resp.Health = report.Encode()
+	}
+	if m.HistoryScope != 0 {
+		series, err := b.describeHistory(rq, m)
+		if err != nil {
+			resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(err)
+			return resp
+		}
+		resp.History = append(resp.History, series)
 	}
 	resp.ClusterId, resp.ControllerId = rq.Image.ClusterID(), int32(b.controllerID())
 	if m.IncludeClusterAuthorizedOperations {

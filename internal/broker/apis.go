@@ -185,7 +185,8 @@ func table() []api {
 			limitedByController().
 			audit((*Broker).logFeatures),
 		serve((*Broker).describeCluster,
-			requires(toDescribeCluster).filtered("only needed for authorized operations, and for the health that Jocko's tools request")).
+			requires(toDescribeCluster, toDescribeTopic, toDescribeGroup).
+				filtered("only needed for authorized operations, and for the health and the history that Jocko's tools request")).
 			unlimited(noArrays).
 			unaudited(readOnly),
 		serve((*Broker).describeProducers, requires(toReadTopic)).

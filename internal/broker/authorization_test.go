@@ -16,7 +16,9 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/auth/acl"
+	"github.com/travisjeffery/jocko/internal/history"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/timing"
 	"github.com/travisjeffery/jocko/jockotest"
 	"github.com/travisjeffery/jocko/test/authz"
 )
@@ -484,4 +486,44 @@ func TestCertificatePrincipalIsAuditedAndAuthorized(t *testing.T) {
 		!bytes.Contains(text, []byte(`"authentication succeeded","principal":"User:CN=alice"`)) {
 		t.Errorf("want one login per connection:\n%s", text)
 	}
+}
+
+// TestHistoryNeedsDescribe checks each scope, and that the ranks name only what the client may describe.
+func TestHistoryNeedsDescribe(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := startSecured(t)
+		admin, alice := login(t, b, "admin"), login(t, b, "alice")
+		time.Sleep(timing.UntilNextTick(history.Interval) + 3*time.Second)
+		for _, topic := range []string{"own", "foreign"} {
+			admin.createTopic(topic)
+			admin.produce(topic)
+		}
+		admin.grant(allow("alice", auth.Describe, auth.Topic, "own"), allow("alice", auth.Describe, auth.Group, "own"))
+		time.Sleep(history.Interval)
+		describe := func(scope int8, name string) *protocol.DescribeClusterResponse {
+			request := &protocol.DescribeClusterRequest{EndpointType: 1, HistoryScope: scope, HistoryName: name}
+			return alice.send(request, 2).(*protocol.DescribeClusterResponse)
+		}
+		for _, c := range []struct {
+			scope int8
+			name  string
+			want  protocol.Error
+		}{
+			{protocol.HistoryOfTopic, "own", 0},
+			{protocol.HistoryOfGroup, "own", 0},
+			{protocol.HistoryOfTopic, "foreign", protocol.ErrTopicAuthorizationFailed},
+			{protocol.HistoryOfGroup, "foreign", protocol.ErrGroupAuthorizationFailed},
+			{protocol.HistoryOfBroker, "", protocol.ErrClusterAuthorizationFailed},
+			{99, "own", protocol.ErrInvalidRequest},
+		} {
+			if got := describe(c.scope, c.name); got.ErrorCode != int16(c.want) || (got.History != nil) != (c.want == 0) {
+				t.Errorf("scope %d of %q: got %+v, want error code %d", c.scope, c.name, got, c.want)
+			}
+		}
+		admin.grant(allow("alice", auth.Describe, auth.Cluster, auth.ClusterName))
+		if ranks := describe(protocol.HistoryOfBroker, "").History[0].Ranks; len(ranks) != 1 || ranks[0].Name != "own" {
+			t.Errorf("got the ranks %+v, want only the topic own", ranks)
+		}
+	})
 }

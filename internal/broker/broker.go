@@ -25,6 +25,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
 	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/history"
 	"github.com/travisjeffery/jocko/internal/lag"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/metrics"
@@ -83,6 +84,7 @@ type Options struct {
 	// Outdated reports whether this broker's metadata is known to be out of date. It may be nil.
 	Outdated func() bool
 	Lag      *lag.Meter
+	History  *history.Recorder
 	// CheckHealth returns the health of the cluster; see healthmonitor.Monitor.Check.
 	CheckHealth func(context.Context) (*health.Report, error)
 }

@@ -63,6 +63,9 @@ type Metrics struct {
 	// Flush records the duration of log fsyncs.
 	Flush Histogram
 
+	// FetchWork records the durations of clients' fetches without their wait for records, for package history.
+	FetchWork Histogram
+
 	mu         sync.Mutex
 	apis       map[int16]*API
 	topics     map[string]*Topic

@@ -5,8 +5,9 @@ type Topic struct {
 	topicCounts
 
 	name     string
-	labelled bool // whether the topic has its own series
-	refs     int  // guarded by Metrics.mu
+	labelled bool    // whether the topic has its own series
+	refs     int     // guarded by Metrics.mu
+	sampled  Traffic // the counts at the last SampleTraffic; guarded by Metrics.mu
 }
 
 // topicCounts holds a topic's counters.

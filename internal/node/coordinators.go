@@ -9,6 +9,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
 	"github.com/travisjeffery/jocko/internal/diskmonitor"
+	"github.com/travisjeffery/jocko/internal/history"
 	"github.com/travisjeffery/jocko/internal/lag"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/record"
@@ -107,4 +108,12 @@ func (n *Node) measureLag() metrics.Lags {
 		return metrics.Lags{}
 	}
 	return meter.Measure(context.Background(), true)
+}
+
+// newHistory creates the recorder of the history. Its lag has no ages, so sampling reads no log.
+func (n *Node) newHistory() *history.Recorder {
+	meter := n.lag.Load()
+	return history.New(history.Options{
+		Metrics: n.metrics, MeasureLag: func(ctx context.Context) metrics.Lags { return meter.Measure(ctx, false) },
+	})
 }

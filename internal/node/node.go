@@ -24,6 +24,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
 	"github.com/travisjeffery/jocko/internal/diskmonitor"
+	"github.com/travisjeffery/jocko/internal/history"
 	"github.com/travisjeffery/jocko/internal/lag"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/metrics"
@@ -79,6 +80,7 @@ type Node struct {
 	replicating      *replication.Replication // nil on a standalone node
 	groups           *group.Coordinator
 	lag              atomic.Pointer[lag.Meter]
+	history          *history.Recorder
 	txns             *txn.Coordinator
 	shares           *share.Coordinator
 	shareState       *share.Client // sends requests to any share coordinator

@@ -207,6 +207,7 @@ func (n *Node) build(comps *components) {
 	n.shares, n.shareState = n.newShareCoordinator()
 	n.groups = n.newGroups()
 	n.lag.Store(n.newLagMeter())
+	n.history = n.newHistory()
 	n.txns = n.newTransactions(ids)
 	n.disks = diskmonitor.New(diskmonitor.Options{
 		Store: n.store, Dirs: n.dirs, Replicas: n.replicas, Nodes: n.transport, Broker: n.brokerConfig,
@@ -232,7 +233,7 @@ func (n *Node) build(comps *components) {
 		SASL: n.sasl.servers, Tokens: n.sasl.tokens,
 		Groups: n.groups, Transactions: n.txns, Quotas: n.quotas, Tenants: n.tenants,
 		ShareCoordinator: n.shares, ShareState: n.shareState, Nodes: n.transport,
-		Shares: n.sharePartitions, Lag: n.lag.Load(),
+		Shares: n.sharePartitions, Lag: n.lag.Load(), History: n.history,
 		Authorizer: n.authorizer,
 		Metrics:    n.metrics, Logger: logger, LogLevel: n.logLevel, Now: n.env.Now,
 		NewID: n.newID, Rand: n.random.sessions, Telemetry: n.startTelemetryForwarder(comps), Derived: n.disks.Derived,
@@ -331,6 +332,7 @@ func (n *Node) serve(ctx context.Context, comps *components) error {
 	// its shutdown.
 	comps.add("group coordinator", n.groups.Run, nil)
 	comps.add("transaction coordinator", n.txns.Run, nil)
+	comps.add("history", n.history.Run, nil)
 	comps.add("leadership", nil, n.leave)
 	return nil
 }

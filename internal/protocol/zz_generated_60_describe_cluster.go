@@ -9,9 +9,23 @@ type DescribeClusterRequest struct {
 	IncludeFencedBrokers               bool // v2+
 	// Requests Health, which needs DESCRIBE on the cluster.
 	IncludeHealth bool // v0+, tag 1000, Jocko extension
+	// Requests the History of this broker, with one of the HistoryOf codes. 0 requests none.
+	HistoryScope int8 // v0+, tag 1001, Jocko extension
+	// The topic or the group of HistoryScope.
+	HistoryName string // v0+, tag 1002, Jocko extension
 	// Between brokers: the sender cannot reach the controller, and asks the receiver to forward the request.
 	Relay bool // v0+, tag 10000, Jocko extension
 }
+
+// The values of DescribeClusterRequest.HistoryScope.
+const (
+	// All series, and the ranks. It needs DESCRIBE on the cluster.
+	HistoryOfBroker int8 = 1
+	// The traffic of a topic. It needs DESCRIBE on the topic.
+	HistoryOfTopic int8 = 2
+	// The lag of a group. It needs DESCRIBE on the group.
+	HistoryOfGroup int8 = 3
+)
 
 // Default sets every field to Kafka's default.
 func (m *DescribeClusterRequest) Default() {
@@ -55,6 +69,12 @@ func (m *DescribeClusterRequest) encode(e *Encoder, version int16) {
 	if m.IncludeHealth {
 		tags++
 	}
+	if m.HistoryScope != 0 {
+		tags++
+	}
+	if m.HistoryName != "" {
+		tags++
+	}
 	if m.Relay {
 		tags++
 	}
@@ -62,6 +82,16 @@ func (m *DescribeClusterRequest) encode(e *Encoder, version int16) {
 	if m.IncludeHealth {
 		at := e.beginTag(1000)
 		e.Bool(m.IncludeHealth)
+		e.endTag(at)
+	}
+	if m.HistoryScope != 0 {
+		at := e.beginTag(1001)
+		e.Int8(m.HistoryScope)
+		e.endTag(at)
+	}
+	if m.HistoryName != "" {
+		at := e.beginTag(1002)
+		e.string(true, m.HistoryName)
 		e.endTag(at)
 	}
 	if m.Relay {
@@ -84,12 +114,18 @@ func (m *DescribeClusterRequest) decode(d *Decoder, version int16) {
 		m.IncludeFencedBrokers = false
 	}
 	m.IncludeHealth = false
+	m.HistoryScope = 0
+	m.HistoryName = ""
 	m.Relay = false
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
 		case tag == 1000:
 			m.IncludeHealth = d.Bool()
+		case tag == 1001:
+			m.HistoryScope = d.Int8()
+		case tag == 1002:
+			m.HistoryName = d.string(true, m.HistoryName)
 		case tag == 10000:
 			m.Relay = d.Bool()
 		default:
@@ -111,6 +147,9 @@ type DescribeClusterResponse struct {
 	ClusterAuthorizedOperations int32                                          // v0+, default -2147483648
 	// One health.Report, if it was requested and understood.
 	Health []DescribeClusterResponseHealthReport // v0+, tag 1000, Jocko extension
+	// One history, if it was requested and understood. Each series is empty or has SampleCount values, oldest first. A value is
+	// -1 if it is unknown.
+	History []DescribeClusterResponseHistory // v0+, tag 1001, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -161,12 +200,23 @@ func (m *DescribeClusterResponse) encode(e *Encoder, version int16) {
 	if len(m.Health) > 0 {
 		tags++
 	}
+	if len(m.History) > 0 {
+		tags++
+	}
 	e.UVarint(tags)
 	if len(m.Health) > 0 {
 		at := e.beginTag(1000)
 		e.arrayLen(true, len(m.Health), false)
 		for i := range m.Health {
 			m.Health[i].encode(e, version)
+		}
+		e.endTag(at)
+	}
+	if len(m.History) > 0 {
+		at := e.beginTag(1001)
+		e.arrayLen(true, len(m.History), false)
+		for i := range m.History {
+			m.History[i].encode(e, version)
 		}
 		e.endTag(at)
 	}
@@ -186,11 +236,14 @@ func (m *DescribeClusterResponse) decode(d *Decoder, version int16) {
 	m.Brokers = decodeStructs(d, m.Brokers, d.arrayLen(true, false, 11), version)
 	m.ClusterAuthorizedOperations = d.Int32()
 	m.Health = m.Health[:0]
+	m.History = m.History[:0]
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
 		case tag == 1000:
 			m.Health = decodeStructs(d, m.Health, d.arrayLen(true, false, 27), version)
+		case tag == 1001:
+			m.History = decodeStructs(d, m.History, d.arrayLen(true, false, 27), version)
 		default:
 			d.skipRest()
 		}
@@ -410,5 +463,106 @@ func (m *DescribeClusterResponseUnhealthyPartition) encode(e *Encoder, _ int16) 
 func (m *DescribeClusterResponseUnhealthyPartition) decode(d *Decoder, _ int16) {
 	m.Topic = d.string(true, m.Topic)
 	m.Partition = d.Int32()
+	d.skipTags()
+}
+
+// DescribeClusterResponseHistory is part of DescribeClusterResponse.
+type DescribeClusterResponseHistory struct {
+	IntervalMs int32 // v0+
+	// The time since the newest sample.
+	AgeMs       int64 // v0+
+	SampleCount int32 // v0+
+	// Per interval, like the next two.
+	BytesIn   []int64 // v0+
+	BytesOut  []int64 // v0+
+	RecordsIn []int64 // v0+
+	// In microseconds, or 0 without requests, like the next three. A fetch's wait for records is not included.
+	ProduceP50Us []int64 // v0+
+	ProduceP99Us []int64 // v0+
+	FetchP50Us   []int64 // v0+
+	FetchP99Us   []int64 // v0+
+	// In records, for the groups that this broker coordinated.
+	Lag []int64 // v0+
+	// The indexes at which Lag is a lower bound.
+	PartialLags []int32 // v0+
+	// The busiest topics and the largest lags in the newest sample, as far as the client may describe them.
+	Ranks []DescribeClusterResponseHistoryRank // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *DescribeClusterResponseHistory) Default() {
+	*m = DescribeClusterResponseHistory{}
+}
+
+func (m *DescribeClusterResponseHistory) encode(e *Encoder, version int16) {
+	e.Int32(m.IntervalMs)
+	e.Int64(m.AgeMs)
+	e.Int32(m.SampleCount)
+	e.arrayLen(true, len(m.BytesIn), false)
+	e.int64s(m.BytesIn)
+	e.arrayLen(true, len(m.BytesOut), false)
+	e.int64s(m.BytesOut)
+	e.arrayLen(true, len(m.RecordsIn), false)
+	e.int64s(m.RecordsIn)
+	e.arrayLen(true, len(m.ProduceP50Us), false)
+	e.int64s(m.ProduceP50Us)
+	e.arrayLen(true, len(m.ProduceP99Us), false)
+	e.int64s(m.ProduceP99Us)
+	e.arrayLen(true, len(m.FetchP50Us), false)
+	e.int64s(m.FetchP50Us)
+	e.arrayLen(true, len(m.FetchP99Us), false)
+	e.int64s(m.FetchP99Us)
+	e.arrayLen(true, len(m.Lag), false)
+	e.int64s(m.Lag)
+	e.arrayLen(true, len(m.PartialLags), false)
+	e.int32s(m.PartialLags)
+	e.arrayLen(true, len(m.Ranks), false)
+	for i := range m.Ranks {
+		m.Ranks[i].encode(e, version)
+	}
+	e.UVarint(0)
+}
+
+func (m *DescribeClusterResponseHistory) decode(d *Decoder, version int16) {
+	m.IntervalMs = d.Int32()
+	m.AgeMs = d.Int64()
+	m.SampleCount = d.Int32()
+	m.BytesIn = d.int64s(m.BytesIn, d.arrayLen(true, false, 8))
+	m.BytesOut = d.int64s(m.BytesOut, d.arrayLen(true, false, 8))
+	m.RecordsIn = d.int64s(m.RecordsIn, d.arrayLen(true, false, 8))
+	m.ProduceP50Us = d.int64s(m.ProduceP50Us, d.arrayLen(true, false, 8))
+	m.ProduceP99Us = d.int64s(m.ProduceP99Us, d.arrayLen(true, false, 8))
+	m.FetchP50Us = d.int64s(m.FetchP50Us, d.arrayLen(true, false, 8))
+	m.FetchP99Us = d.int64s(m.FetchP99Us, d.arrayLen(true, false, 8))
+	m.Lag = d.int64s(m.Lag, d.arrayLen(true, false, 8))
+	m.PartialLags = d.int32s(m.PartialLags, d.arrayLen(true, false, 4))
+	m.Ranks = decodeStructs(d, m.Ranks, d.arrayLen(true, false, 11), version)
+	d.skipTags()
+}
+
+// DescribeClusterResponseHistoryRank is part of DescribeClusterResponse.
+type DescribeClusterResponseHistoryRank struct {
+	IsGroup bool   // v0+
+	Name    string // v0+
+	// Bytes in and out, or records.
+	Value int64 // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *DescribeClusterResponseHistoryRank) Default() {
+	*m = DescribeClusterResponseHistoryRank{}
+}
+
+func (m *DescribeClusterResponseHistoryRank) encode(e *Encoder, _ int16) {
+	e.Bool(m.IsGroup)
+	e.string(true, m.Name)
+	e.Int64(m.Value)
+	e.UVarint(0)
+}
+
+func (m *DescribeClusterResponseHistoryRank) decode(d *Decoder, _ int16) {
+	m.IsGroup = d.Bool()
+	m.Name = d.string(true, m.Name)
+	m.Value = d.Int64()
 	d.skipTags()
 }

@@ -18,6 +18,7 @@ import (
 // not read. It also returns the group's coordinator and another machine.
 func newLaggingCluster(t *testing.T) (c *Cluster, coordinator, other *Machine) {
 	c = New(t, 1, 3, config.Map{"admin.listener": "0.0.0.0:8080", "offsets.topic.num.partitions": "1"})
+	t.Cleanup(c.Close)
 	for _, m := range c.Machines {
 		m.Start()
 	}
@@ -26,6 +27,7 @@ func newLaggingCluster(t *testing.T) (c *Cluster, coordinator, other *Machine) {
 		if _, err := adm.CreateTopic(ctx, 3, 1, nil, "t"); err != nil {
 			return err
 		}
+		time.Sleep(time.Second) // until all brokers know the topic
 		var offsets kadm.Offsets
 		for index := range int32(3) {
 			offsets.AddOffset("t", index, 0, -1)
@@ -65,8 +67,7 @@ func newLaggingCluster(t *testing.T) (c *Cluster, coordinator, other *Machine) {
 func TestLagOfDeadLeaderIsUnknown(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c, coordinator, other := newLaggingCluster(t)
-		defer c.Close()
+		_, coordinator, other := newLaggingCluster(t)
 		expect := func(want string) {
 			t.Helper()
 			got := fmt.Sprintf("%v records, %v unknown",

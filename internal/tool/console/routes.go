@@ -19,6 +19,7 @@ func (c *Console) routes() []route {
 		get("doctor", adminRead, runDoctor),
 		get("reassignments", adminRead, listReassignments),
 		get("offsets", adminRead, sumEndOffsets),
+		get("history", adminRead, describeHistory),
 
 		get("disks", adminRead, describeDisks),
 		post("disks/simulate", adminRead, simulate),

@@ -36,6 +36,11 @@ export function formatDuration(seconds: number): string {
   return `${Math.round(seconds / size)} ${name}`;
 }
 
+/** Formats a lag in seconds, which is null if it is unknown. */
+export function formatAge(seconds: number | null): string {
+  return seconds === null ? none : formatDuration(seconds);
+}
+
 /** Formats a time in UTC. A producer can set a timestamp that is not a valid date; that is shown as a number. */
 export function formatTime(millis: Int64): string {
   const date = new Date(Number(millis));

@@ -11,6 +11,7 @@ export interface GetRoutes {
   "doctor": DoctorReport;
   "reassignments": BalanceStatus;
   "offsets": EndOffsetSum[];
+  "history": History;
   "disks": DisksView;
   "topics": TopicView[];
   "topics/partitions": Topic;
@@ -402,6 +403,33 @@ export interface HealthSymptom {
   partitions: HealthPartitionID[];
 }
 
+export interface History {
+  supported: boolean;
+  times: Int64[];
+  bytes_in: Series;
+  bytes_out: Series;
+  records_in: Series;
+  produce_p50: Series;
+  produce_p99: Series;
+  fetch_p50: Series;
+  fetch_p99: Series;
+  lag: Series;
+  gaps: HistoryGap[];
+  busiest_topics: HistoryRank[];
+  lagging_groups: HistoryRank[];
+}
+
+export interface HistoryGap {
+  broker: number;
+  reason: string;
+  until: Int64;
+}
+
+export interface HistoryRank {
+  name: string;
+  value: number;
+}
+
 export interface NewRecord {
   topic: string;
   partition: number | null;
@@ -602,6 +630,11 @@ export interface RetentionView {
   early_deletions?: RetentionTopicDeletions[];
   growing: boolean;
   text: string;
+}
+
+export interface Series {
+  values: (number | null)[];
+  partial: boolean[];
 }
 
 export interface SessionState {

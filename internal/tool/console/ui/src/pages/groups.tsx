@@ -1,6 +1,6 @@
 import { post, useApi, usePoll } from "../api";
 import type { Group, GroupView, TopicPartitions } from "../types";
-import { Chart, useHistory } from "../chart";
+import { HistoryCharts, LiveChart } from "../chart";
 import {
   Badge,
   Card,
@@ -16,7 +16,7 @@ import {
   TopicLink,
   useSearch,
 } from "../components";
-import { escapeText, formatCount, formatIDs, parseTime } from "../format";
+import { escapeText, formatAge, formatCount, formatIDs, parseTime } from "../format";
 import { ChangeButton, ChangeForm, Field, useForm, type ChangeProps } from "../forms";
 import { href } from "../route";
 
@@ -85,6 +85,12 @@ export function Groups() {
                 },
                 { title: "Members", kind: "number", sort: (g) => g.members, cell: (g) => formatCount(g.members) },
                 { title: "Lag", kind: "number", sort: (g) => Number(g.lag), cell: (g) => formatCount(g.lag) },
+                {
+                  title: "Oldest unread",
+                  kind: "number",
+                  sort: (g) => g.lag_seconds ?? -1,
+                  cell: (g) => formatAge(g.lag_seconds),
+                },
               ]}
             />
           )}
@@ -99,7 +105,17 @@ export function Group({ group }: { group: string }) {
   const detail = useApi("groups/describe", 2000, { group });
   const known = detail.data?.partitions.filter((p) => p.lag !== null) ?? [];
   const lag = known.length > 0 ? String(known.reduce((sum, p) => sum + BigInt(p.lag!), 0n)) : null;
-  const points = useHistory(detail.error ?? detail.data, lag === null || detail.error ? null : Number(lag));
+  const ages = known.map((p) => p.lag_seconds);
+  const age = ages.length > 0 && !ages.includes(null) ? (ages as number[]).reduce((a, b) => Math.max(a, b)) : null;
+  const liveLag = (
+    <Card title="Consumer lag">
+      <LiveChart
+        kind="lag"
+        sample={detail.error ?? detail.data}
+        value={lag === null || detail.error ? null : Number(lag)}
+      />
+    </Card>
+  );
   const actions = detail.data && (
     <>
       <ChangeButton label="Reset offsets" done={detail.reload}>
@@ -138,6 +154,7 @@ export function Group({ group }: { group: string }) {
                   ["Type", g.type],
                   ["Members", formatCount(g.members.length)],
                   ["Lag", formatCount(lag)],
+                  ["Oldest unread", formatAge(age)],
                   [
                     "Assignor",
                     g.assignor ? (
@@ -151,8 +168,8 @@ export function Group({ group }: { group: string }) {
                   ["Coordinator", g.coordinator],
                 ]}
               />
-              <Chart label="lag" points={points} />
             </Card>
+            <HistoryCharts group={group} fallback={liveLag} />
             <Card title="Offsets">
               <Table
                 label="Offsets"
@@ -182,6 +199,12 @@ export function Group({ group }: { group: string }) {
                   },
                   { title: "End offset", kind: "number", cell: (p) => formatCount(p.end) },
                   { title: "Lag", kind: "number", sort: (p) => Number(p.lag), cell: (p) => formatCount(p.lag) },
+                  {
+                    title: "Oldest unread",
+                    kind: "number",
+                    sort: (p) => p.lag_seconds ?? -1,
+                    cell: (p) => formatAge(p.lag_seconds),
+                  },
                   { title: "Member", cell: (p) => (p.member ? <Name text={p.member} /> : "–") },
                 ]}
               />

@@ -1,6 +1,6 @@
 import { useRef } from "preact/hooks";
 import { get, useApi, usePoll } from "../api";
-import { Chart, useHistory } from "../chart";
+import { HistoryCard, HistoryGaps, LiveChart, lacksHistory, useHistory } from "../chart";
 import {
   Badge,
   Card,
@@ -22,10 +22,7 @@ export function Overview() {
   return (
     <Page title="Overview">
       <HealthSummary />
-      <div class="columns">
-        <Throughput />
-        <Lag />
-      </div>
+      <Charts />
       <Findings />
       <Brokers />
       <Moves />
@@ -82,7 +79,52 @@ function HealthSummary() {
   );
 }
 
-function Throughput() {
+function Charts() {
+  const history = useHistory({});
+  if (lacksHistory(history)) {
+    return (
+      <div class="columns">
+        <LiveThroughput />
+        <LiveLag />
+      </div>
+    );
+  }
+  return (
+    <>
+      <div class="columns">
+        <HistoryCard kind="records" history={history}>
+          <ul class="ranking">
+            {history.data?.busiest_topics.slice(0, 3).map((t) => (
+              <li>
+                <TopicLink topic={t.name} />
+                <span>{formatBytes(t.value)}/s</span>
+              </li>
+            ))}
+          </ul>
+        </HistoryCard>
+        <HistoryCard kind="lag" history={history}>
+          <ul class="ranking">
+            {history.data?.lagging_groups.slice(0, 3).map((g) => (
+              <li>
+                <GroupLink group={g.name} />
+                <span>{formatCount(g.value)}</span>
+              </li>
+            ))}
+          </ul>
+        </HistoryCard>
+      </div>
+      <div class="columns">
+        <HistoryCard kind="bytes" history={history} />
+        <HistoryCard kind="produce" history={history} />
+        <HistoryCard kind="fetch" history={history} />
+      </div>
+      <HistoryGaps history={history} />
+    </>
+  );
+}
+
+/** Derives the throughput from end offsets, for lack of a history. */
+function LiveThroughput() {
   const previous = useRef<{ time: number; ends: Map<string, bigint> } | null>(null);
   const rates = usePoll("offsets", 2000, async (signal) => {
     const sums = await get("offsets", undefined, signal);
@@ -100,22 +142,12 @@ function Throughput() {
     return { total: active.reduce((sum, t) => sum + t.rate, 0), busiest: active.slice(0, 3) };
   });
   const total = rates.error ? null : (rates.data?.total ?? null);
-  const points = useHistory(rates.error ?? rates.data, total);
   return (
-    <Card
-      title="Throughput"
-      actions={
-        total !== null && (
-          <span class="figure">
-            {formatCount(Math.round(total))} <small>records/s</small>
-          </span>
-        )
-      }
-    >
+    <Card title="Throughput">
       <Load resource={rates}>
         {({ busiest }) => (
           <>
-            <Chart label="records/s" points={points} />
+            <LiveChart kind="records" sample={rates.error ?? rates.data} value={total} />
             <ul class="ranking">
               {busiest.map((t) => (
                 <li>
@@ -131,29 +163,19 @@ function Throughput() {
   );
 }
 
-function Lag() {
+function LiveLag() {
   const groups = useApi("groups", 3000);
   const lagging = (groups.data ?? []).filter((g) => Number(g.lag) > 0).sort((a, b) => Number(b.lag) - Number(a.lag));
   const total =
     groups.data && !groups.error && !groups.data.some((g) => g.unavailable)
       ? lagging.reduce((sum, g) => sum + Number(g.lag), 0)
       : null;
-  const points = useHistory(groups.error ?? groups.data, total);
   return (
-    <Card
-      title="Consumer lag"
-      actions={
-        total !== null && (
-          <span class="figure">
-            {formatCount(total)} <small>records</small>
-          </span>
-        )
-      }
-    >
+    <Card title="Consumer lag">
       <Load resource={groups}>
         {() => (
           <>
-            <Chart label="lag" points={points} />
+            <LiveChart kind="lag" sample={groups.error ?? groups.data} value={total} />
             <ul class="ranking">
               {lagging.slice(0, 3).map((g) => (
                 <li>
