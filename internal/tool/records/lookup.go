@@ -127,7 +127,8 @@ func detach(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), lookupTimeout)
 }
 
-// requestMetadata returns the first outcome of up to 1+maxHedges requests.
+// requestMetadata returns the first outcome of up to 1+maxHedges requests. If a broker is down, it sends the next
+// request at once, because kgo stops retrying if it selects the same broker twice.
 func (l *lookup) requestMetadata(ctx context.Context) (*kmsg.MetadataResponseTopic, error) {
 	type outcome struct {
 		topic *kmsg.MetadataResponseTopic
@@ -147,7 +148,10 @@ func (l *lookup) requestMetadata(ctx context.Context) (*kmsg.MetadataResponseTop
 		}
 		select {
 		case o := <-outcomes:
-			return o.topic, o.err
+			isBrokerDown := o.err != nil && client.IsConnectionError(o.err) && !client.IsRejected(o.err)
+			if !isBrokerDown || hedges == maxHedges {
+				return o.topic, o.err
+			}
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		case <-hedge:
