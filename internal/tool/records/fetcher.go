@@ -44,6 +44,7 @@ type fetcher struct {
 	isolation         int8
 	maxWait           time.Duration
 	timeout           time.Duration // for metadata requests
+	maxBytes          int32         // of a response; 0 selects fetchMaxBytes
 	partitionMaxBytes int32
 
 	// out is the output of fetchFrom. A position advances only when its batches are sent to out, so fetching resumes
@@ -204,7 +205,7 @@ func (f *fetcher) newRequest(positions []*position) *kmsg.FetchRequest {
 	}
 	req.MaxWaitMillis = int32(f.maxWait.Milliseconds())
 	req.MinBytes = 1
-	req.MaxBytes = fetchMaxBytes
+	req.MaxBytes = cmp.Or(f.maxBytes, fetchMaxBytes)
 	req.IsolationLevel = f.isolation
 	return req
 }

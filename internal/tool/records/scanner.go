@@ -15,8 +15,9 @@ import (
 const (
 	// A page is read in rounds. Each round fetches a window of offsets from every partition that may still contribute.
 	// The first window is one batch, because batches may be huge. Windows grow until a round has about roundBytes.
-	windowGrowth = 8
-	roundBytes   = 8 << 20
+	windowGrowth  = 8
+	roundBytes    = 8 << 20
+	minRoundBytes = 1 << 20 // a lower Selection.MaxBytes shrinks the rounds down to this
 	// pageCandidates is roughly how many records are held before the partitions are merged.
 	pageCandidates      = 5000
 	minPartitionMatches = 8
@@ -109,10 +110,10 @@ func (r *scanner) readRound(ctx context.Context) error {
 			windows = append(windows, r.beginWindow(s))
 		}
 	}
-	share := int64(roundBytes / len(active))
+	share := min(roundBytes, max(r.MaxBytes, minRoundBytes)) / int64(len(active))
 	f := windowFetcher{
 		wire: r.wire, topic: &r.topic, partitionMaxBytes: int32(min(max(share/2, 8<<10), 256<<10)),
-		stallTimeout: r.stallTimeout,
+		maxBytes: r.MaxBytes / 2, stallTimeout: r.stallTimeout,
 	}
 	failures, err := f.fetch(ctx, windows, func(in batches) error { return r.decode(ctx, active[in.partition], in, share) })
 	for id, failure := range failures {

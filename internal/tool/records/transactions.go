@@ -84,7 +84,7 @@ func (r *scanner) resolveTransactions(ctx context.Context) {
 	}
 	f := windowFetcher{
 		wire: r.wire, topic: &r.topic, partitionMaxBytes: int32(max(markerSearchBytes/8/len(windows), 8<<10)),
-		stallTimeout: func() time.Duration { return markerSearchTime },
+		maxBytes: r.MaxBytes / 2, stallTimeout: func() time.Duration { return markerSearchTime },
 	}
 	maxBytes := r.page.Bytes + markerSearchBytes
 	deadline := time.Now().Add(markerSearchTime)

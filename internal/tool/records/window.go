@@ -17,6 +17,8 @@ const (
 	windowMaxWait = 100 * time.Millisecond
 	// windowRetries covers a connection that was closed, for example because another scan canceled a fetch on it.
 	windowRetries = 3
+	// minWindowFetchBytes keeps the fetches from many leaders efficient.
+	minWindowFetchBytes = 64 << 10
 )
 
 // window is a range of a partition's offsets that are known to exist.
@@ -30,6 +32,7 @@ type window struct {
 type windowFetcher struct {
 	wire              *kgo.Client
 	topic             *topicRef
+	maxBytes          int64 // of one response of every group together; a broker exceeds its part for a larger batch
 	partitionMaxBytes int32
 	stallTimeout      func() time.Duration // how long to wait for the next batches of any window
 }
@@ -46,7 +49,7 @@ type windowGroup struct {
 // for each partition whose window is incomplete, unless it was err that ended it. err is that of consume or ctx, or
 // means that a broker has rejected the user.
 func (f windowFetcher) fetch(ctx context.Context, windows []window, consume func(batches) error) (failures map[int32]error, err error) {
-	out := make(chan batches, fetchQueueBatches)
+	out := make(chan batches) // a queue would keep a whole response in memory for each of its entries
 	groups := f.groupWindows(windows, out)
 	fetchCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -106,6 +109,9 @@ func (f windowFetcher) groupWindows(windows []window, out chan batches) []*windo
 		}
 		p := &position{topic: f.topic, partition: w.partition, offset: w.From, end: w.To}
 		byKey[k].positions = append(byKey[k].positions, p)
+	}
+	for _, g := range byKey {
+		g.fetcher.maxBytes = int32(max(min(f.maxBytes, fetchMaxBytes)/int64(len(byKey)), minWindowFetchBytes))
 	}
 	return slices.Collect(maps.Values(byKey))
 }

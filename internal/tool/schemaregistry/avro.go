@@ -30,7 +30,7 @@ type avroSchema struct {
 	definitions map[*avro.SchemaNode]*avro.SchemaNode
 }
 
-func compileAvro(text string, refs []source) (func([]byte) ([]byte, error), error) {
+func compileAvro(text string, refs []source) (decodeFunc, error) {
 	var types avro.SchemaCache
 	lax := avro.WithLaxNames(nil) // Registries accept names that the specification does not, such as with hyphens.
 	parsed := make(map[string]bool)
@@ -86,8 +86,8 @@ func qualifyName(namespace, name string) string {
 	return namespace + "." + name
 }
 
-func (s *avroSchema) decode(payload []byte) ([]byte, error) {
-	t := avroTranscoder{schema: s, in: payload}
+func (s *avroSchema) decode(payload []byte, maxBytes int) ([]byte, error) {
+	t := avroTranscoder{schema: s, in: payload, maxBytes: maxBytes}
 	if s.root.Type == "bytes" { // Confluent's serializers omit the length of a top-level bytes value.
 		t.writeBytes(s.root, t.read(int64(len(payload))))
 	} else {
@@ -102,9 +102,10 @@ func (s *avroSchema) decode(payload []byte) ([]byte, error) {
 // avroTranscoder converts Avro's binary encoding to JSON. Every value adds to the output, so the limit on its size also
 // bounds the time. After the first error, reads return zero values.
 type avroTranscoder struct {
-	schema  *avroSchema
-	in, out []byte
-	err     error
+	schema   *avroSchema
+	in, out  []byte
+	maxBytes int // of out
+	err      error
 }
 
 func (t *avroTranscoder) fail(err error) {
@@ -117,8 +118,8 @@ func (t *avroTranscoder) transcode(n *avro.SchemaNode, depth int) {
 	switch {
 	case depth > maxDepth:
 		t.fail(errTooDeep)
-	case len(t.out) > maxDecodedBytes:
-		t.fail(errTooLarge)
+	case len(t.out) > t.maxBytes:
+		t.fail(newTooLargeError(t.maxBytes))
 	}
 	if t.err != nil {
 		return
@@ -195,8 +196,8 @@ func (t *avroTranscoder) transcodeBlocks(brackets string, element *avro.SchemaNo
 			count = -count
 			t.readLong() // the block's size in bytes
 		}
-		if count < 0 || count > maxDecodedBytes {
-			t.fail(errTooLarge)
+		if count < 0 || count > int64(t.maxBytes) {
+			t.fail(newTooLargeError(t.maxBytes))
 		}
 		for ; count > 0 && t.err == nil; count-- {
 			if len(t.out) > start {
@@ -241,8 +242,8 @@ func (t *avroTranscoder) readIndex(count int) (int, bool) {
 
 func (t *avroTranscoder) writeString(s string) {
 	switch {
-	case len(s) > maxDecodedBytes:
-		t.fail(errTooLarge)
+	case len(t.out)+escapedSize(s) > t.maxBytes:
+		t.fail(newTooLargeError(t.maxBytes))
 	case !utf8.ValidString(s):
 		t.fail(errors.New("string is not UTF-8"))
 	case !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r == '"' || r == '\\' }):
@@ -294,8 +295,8 @@ func (t *avroTranscoder) writeBytes(n *avro.SchemaNode, b []byte) {
 		}
 	case n.LogicalType == "uuid" && n.Type == "fixed" && len(b) == 16:
 		t.out = fmt.Appendf(t.out, `"%x-%x-%x-%x-%x"`, b[:4], b[4:6], b[6:8], b[8:10], b[10:])
-	case len(b) > maxDecodedBytes:
-		t.fail(errTooLarge)
+	case len(b) > t.maxBytes:
+		t.fail(newTooLargeError(t.maxBytes))
 	default:
 		t.out = append(base64.StdEncoding.AppendEncode(append(t.out, '"'), b), '"')
 	}

@@ -22,8 +22,9 @@ import (
 
 // Limits on one Avro or Protobuf record. A few bytes can describe a far larger value in both formats.
 const (
-	maxDepth        = 200
-	maxDecodedBytes = 64 << 20
+	maxDepth = 200
+	// MaxDecodedBytes is the limit of Decode on the size of a decoded value.
+	MaxDecodedBytes = 64 << 20
 )
 
 var (
@@ -33,9 +34,12 @@ var (
 	// ErrUnknownSchema is the case of ErrNotEncoded, which it wraps, in which data has what may be a header.
 	ErrUnknownSchema = fmt.Errorf("%w", ErrNotEncoded)
 
-	errTooDeep  = fmt.Errorf("value is nested more than %d levels deep", maxDepth)
-	errTooLarge = fmt.Errorf("decoded value exceeds %d MiB", maxDecodedBytes>>20)
+	errTooDeep = fmt.Errorf("value is nested more than %d levels deep", maxDepth)
 )
+
+func newTooLargeError(maxBytes int) error {
+	return fmt.Errorf("decoded value exceeds %d MiB", maxBytes>>20)
+}
 
 // Config describes the connection to a registry.
 type Config struct {
@@ -68,8 +72,11 @@ type Decoder struct {
 type schema struct {
 	format string
 	size   int // bytes of source text, including references
-	decode func(payload []byte) ([]byte, error)
+	decode decodeFunc
 }
+
+// A decodeFunc converts a payload to JSON. It fails if that needs more than roughly maxBytes.
+type decodeFunc func(payload []byte, maxBytes int) ([]byte, error)
 
 // New returns a Decoder, or an error if the URL is invalid. It does no I/O and starts no goroutine.
 func New(c Config) (*Decoder, error) {
@@ -87,6 +94,11 @@ func New(c Config) (*Decoder, error) {
 //
 // The first use of a schema ID waits for the registry, for at most 10 seconds. Failures are cached; see cache.
 func (d *Decoder) Decode(ctx context.Context, data []byte) (Value, error) {
+	return d.DecodeWithin(ctx, data, MaxDecodedBytes)
+}
+
+// DecodeWithin is like Decode, but fails for an Avro or Protobuf value that needs more than roughly maxBytes.
+func (d *Decoder) DecodeWithin(ctx context.Context, data []byte, maxBytes int) (Value, error) {
 	id, payload, err := new(sr.ConfluentHeader).DecodeID(data)
 	if err != nil || id < 0 || id > math.MaxInt32 {
 		return Value{}, ErrNotEncoded
@@ -95,7 +107,7 @@ func (d *Decoder) Decode(ctx context.Context, data []byte) (Value, error) {
 	if err != nil {
 		return Value{}, fmt.Errorf("schema %d: %w", id, err)
 	}
-	text, err := s.decode(payload)
+	text, err := s.decode(payload, maxBytes)
 	if err != nil {
 		return Value{}, fmt.Errorf("schema %d: invalid %s payload: %w", id, s.format, err)
 	}
@@ -126,6 +138,20 @@ func (d *Decoder) findSchema(ctx context.Context, id int) (*schema, error) {
 		return nil, ctx.Err()
 	}
 }
+
+// escapedSize returns roughly the most bytes that text takes in a JSON string. A control character takes six.
+func escapedSize[T string | []byte](text T) int {
+	size := len(text)
+	for i := range len(text) {
+		if text[i] < ' ' {
+			size += len(`\u0000`) - 1
+		}
+	}
+	return size
+}
+
+// decodeJSON is the decodeFunc of JSON Schema. Its result is never larger than the payload.
+func decodeJSON(payload []byte, _ int) ([]byte, error) { return compactJSON(payload) }
 
 // compactJSON validates JSON text and removes its whitespace. Numbers keep their digits.
 func compactJSON(text []byte) ([]byte, error) {

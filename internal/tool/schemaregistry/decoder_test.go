@@ -235,7 +235,7 @@ func TestDecodeEdgeCases(t *testing.T) {
 				errors.Is(err, ErrNotEncoded) {
 				t.Errorf("got %.200s, %v; want %s, %s", got.JSON, err, c.want, c.err)
 			}
-			if n := after.TotalAlloc - before.TotalAlloc; n > 8*maxDecodedBytes || requests.Load() != 1 {
+			if n := after.TotalAlloc - before.TotalAlloc; n > 8*MaxDecodedBytes || requests.Load() != 1 {
 				t.Errorf("allocated %d MiB and sent %d requests", n>>20, requests.Load())
 			}
 		})

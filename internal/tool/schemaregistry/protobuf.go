@@ -38,7 +38,7 @@ type protobufSchema struct {
 	types *dynamicpb.Types // of the file and its imports, for extensions and google.protobuf.Any
 }
 
-func compileProtobuf(ctx context.Context, text string, refs []source) (func([]byte) ([]byte, error), error) {
+func compileProtobuf(ctx context.Context, text string, refs []source) (decodeFunc, error) {
 	texts := make(map[string]string)
 	for _, ref := range refs {
 		texts[ref.name] = ref.text
@@ -113,7 +113,7 @@ func registerFiles(files *protoregistry.Files, file protoreflect.FileDescriptor)
 	return files.RegisterFile(file)
 }
 
-func (s *protobufSchema) decode(payload []byte) (text []byte, err error) {
+func (s *protobufSchema) decode(payload []byte, maxBytes int) (text []byte, err error) {
 	// The library panics on some descriptors that protoc would reject, such as a redefined well-known type.
 	defer func() {
 		if r := recover(); r != nil {
@@ -133,7 +133,7 @@ func (s *protobufSchema) decode(payload []byte) (text []byte, err error) {
 		descriptor = messages.Get(i)
 		messages = descriptor.Messages()
 	}
-	check := protobufChecker{types: s.types}
+	check := protobufChecker{types: s.types, maxCost: maxBytes}
 	if err := check.checkMessage(descriptor, payload, 0); err != nil {
 		return nil, err
 	}
@@ -151,8 +151,9 @@ func (s *protobufSchema) decode(payload []byte) (text []byte, err error) {
 // protobufChecker scans a payload before the library decodes it. The library does not limit its memory, restarts its
 // recursion limit inside each Any, and omits unknown fields from JSON.
 type protobufChecker struct {
-	types *dynamicpb.Types
-	cost  int // estimated bytes
+	types   *dynamicpb.Types
+	cost    int // estimated bytes
+	maxCost int
 }
 
 func (c *protobufChecker) checkMessage(m protoreflect.MessageDescriptor, b []byte, depth int) error {
@@ -165,7 +166,7 @@ func (c *protobufChecker) checkMessage(m protoreflect.MessageDescriptor, b []byt
 	}
 	var anyURL, anyValue []byte
 	isAny := m.FullName() == "google.protobuf.Any"
-	for len(b) > 0 && c.cost <= maxDecodedBytes {
+	for len(b) > 0 && c.cost <= c.maxCost {
 		number, wireType, size := protowire.ConsumeField(b)
 		if size < 0 {
 			return protowire.ParseError(size)
@@ -196,8 +197,8 @@ func (c *protobufChecker) checkMessage(m protoreflect.MessageDescriptor, b []byt
 			anyValue = value
 		}
 	}
-	if c.cost > maxDecodedBytes {
-		return errTooLarge
+	if c.cost > c.maxCost {
+		return newTooLargeError(c.maxCost)
 	}
 	if len(anyURL)+len(anyValue) == 0 {
 		return nil
@@ -218,11 +219,14 @@ func (c *protobufChecker) checkField(f protoreflect.FieldDescriptor, wireType pr
 	switch {
 	case f.Message() != nil:
 		return c.checkMessage(f.Message(), value, depth+1)
+	case f.Kind() == protoreflect.StringKind:
+		c.cost += valueCost + escapedSize(value)
+		return nil
 	case want == protowire.BytesType:
 		c.cost += valueCost + len(value)
 		return nil
 	}
-	for len(value) > 0 && c.cost <= maxDecodedBytes {
+	for len(value) > 0 && c.cost <= c.maxCost {
 		size := protowire.ConsumeFieldValue(f.Number(), want, value)
 		if size < 0 {
 			return protowire.ParseError(size)

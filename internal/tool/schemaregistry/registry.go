@@ -71,7 +71,7 @@ func (d *Decoder) loadSchema(ctx context.Context, id int) (*schema, error) {
 		return nil, describeRequestError(err)
 	case root.Type == sr.TypeJSON:
 		// JSON describes itself. It is not validated against the schema, so references are not needed.
-		return &schema{format: "json", decode: compactJSON}, nil
+		return &schema{format: "json", decode: decodeJSON}, nil
 	}
 	refs := references{registry: d.registry, seen: make(map[sr.SchemaReference]bool), size: len(root.Schema)}
 	if err := refs.load(ctx, root); err != nil {

@@ -3,6 +3,7 @@
 package serde
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -43,7 +44,13 @@ func ParseFormat(name string) (Format, error) {
 type Deserializer struct {
 	Key, Value Format
 	Registry   *schemaregistry.Decoder // nil leaves Confluent's wire format undecoded
+	// MaxBytes, if not 0, lowers the limits on the size of a decoded key or value. They are 64 MiB with a schema, and
+	// 16 MiB without.
+	MaxBytes int
 }
+
+// capBytes returns the lesser of a format's own limit and MaxBytes.
+func (d Deserializer) capBytes(limit int) int { return min(limit, cmp.Or(d.MaxBytes, limit)) }
 
 // Decode returns a copy of r whose key and value are replaced with JSON where they can be decoded. Its KeyDecoding and
 // ValueDecoding hold the outcomes. Null and empty data is never decoded. The copy may alias r's slices.
@@ -67,7 +74,7 @@ func (d Deserializer) decodeData(ctx context.Context, format Format, data []byte
 	case format == Auto:
 		return d.decodeAny(ctx, data)
 	}
-	return decodeWithoutSchema(ctx, format, data)
+	return d.decodeWithoutSchema(ctx, format, data)
 }
 
 // decodeAny prefers a registered schema to a guess. A small integer also starts like Confluent's wire format.
@@ -78,7 +85,7 @@ func (d Deserializer) decodeAny(ctx context.Context, data []byte) ([]byte, recor
 	if !hasNoSchema || format == None {
 		return text, decoding
 	}
-	text, decoding = decodeWithoutSchema(ctx, format, data)
+	text, decoding = d.decodeWithoutSchema(ctx, format, data)
 	if decoding.Err != nil && ctx.Err() == nil { // the guess was wrong
 		return data, records.Decoding{}
 	}
@@ -93,7 +100,7 @@ func (d Deserializer) decodeWithSchema(ctx context.Context, data []byte) ([]byte
 	if err := ctx.Err(); err != nil { // decoding with a cached schema does not check ctx
 		return data, records.Decoding{Err: err}
 	}
-	value, err := d.Registry.Decode(ctx, data)
+	value, err := d.Registry.DecodeWithin(ctx, data, d.capBytes(schemaregistry.MaxDecodedBytes))
 	switch {
 	case err == nil:
 		return value.JSON, records.Decoding{Format: value.Format, HasSchema: true, SchemaID: value.SchemaID}
@@ -104,7 +111,7 @@ func (d Deserializer) decodeWithSchema(ctx context.Context, data []byte) ([]byte
 }
 
 // decodeWithoutSchema decodes Integer, MessagePack or CBOR.
-func decodeWithoutSchema(ctx context.Context, format Format, data []byte) ([]byte, records.Decoding) {
+func (d Deserializer) decodeWithoutSchema(ctx context.Context, format Format, data []byte) ([]byte, records.Decoding) {
 	if err := ctx.Err(); err != nil {
 		return data, records.Decoding{Err: err}
 	}
@@ -116,9 +123,9 @@ func decodeWithoutSchema(ctx context.Context, format Format, data []byte) ([]byt
 		name = "int" + strconv.Itoa(8*len(data))
 		text, err = decodeInteger(data)
 	case MessagePack:
-		text, err = transcode("MessagePack", newMessagePackReader(), data)
+		text, err = transcode("MessagePack", newMessagePackReader(), data, d.capBytes(maxDecodedBytes))
 	default:
-		text, err = transcode("CBOR", readCBORItem, data)
+		text, err = transcode("CBOR", readCBORItem, data, d.capBytes(maxDecodedBytes))
 	}
 	if err != nil {
 		return data, records.Decoding{Err: err}

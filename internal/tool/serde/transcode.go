@@ -13,15 +13,14 @@ import (
 // Limits on one MessagePack or CBOR value. The time to decode it is linear in its size.
 const (
 	maxDepth        = 200
-	maxEncodedBytes = 4 << 20
 	maxDecodedBytes = 16 << 20
+	expansion       = 4    // the limit on the encoded size is this many times lower than that on the decoded size
 	maxIntegerBits  = 4096 // printing a larger integer takes superlinear time
 )
 
 var (
 	errMalformed = errors.New("malformed or incomplete item")
 	errTooDeep   = fmt.Errorf("the value is nested more than %d levels deep", maxDepth)
-	errTooLarge  = fmt.Errorf("the decoded value exceeds %d MiB", maxDecodedBytes>>20)
 )
 
 // item is a whole scalar, or the head of an array, a map or a tag. The elements follow a head as further items.
@@ -45,15 +44,15 @@ const (
 // An itemReader returns the first item of non-empty data, and the bytes after it.
 type itemReader func(data []byte) (item, []byte, error)
 
-// transcode converts exactly one value to compact JSON. format is its name in errors.
+// transcode converts exactly one value to compact JSON of at most maxBytes. format is its name in errors.
 //
 // The libraries decode only the scalars. Their Go maps would lose the order of the fields and any duplicates, and their
 // trees would take dozens of times the memory of a hostile input.
-func transcode(format string, read itemReader, data []byte) ([]byte, error) {
-	if len(data) > maxEncodedBytes {
-		return nil, fmt.Errorf("%s is decoded only up to %d MiB", format, maxEncodedBytes>>20)
+func transcode(format string, read itemReader, data []byte, maxBytes int) ([]byte, error) {
+	if len(data) > maxBytes/expansion {
+		return nil, fmt.Errorf("%s is decoded only up to %.3g MiB", format, float64(maxBytes/expansion)/(1<<20))
 	}
-	t := &transcoder{read: read, in: data}
+	t := &transcoder{read: read, in: data, maxBytes: maxBytes}
 	t.encoder = json.NewEncoder(&t.out)
 	t.encoder.SetEscapeHTML(false)
 	err := t.writeValue(0)
@@ -68,10 +67,11 @@ func transcode(format string, read itemReader, data []byte) ([]byte, error) {
 
 // transcoder holds the state of transcode. It allocates nothing for a claimed length, and each item consumes input.
 type transcoder struct {
-	read    itemReader
-	in      []byte
-	out     bytes.Buffer
-	encoder *json.Encoder // writes to out
+	read     itemReader
+	in       []byte
+	out      bytes.Buffer
+	maxBytes int           // of out
+	encoder  *json.Encoder // writes to out
 }
 
 // next consumes an item.
@@ -105,8 +105,8 @@ func (t *transcoder) writeValue(depth int) error {
 	default:
 		err = t.writeScalar(it.scalar)
 	}
-	if err == nil && t.out.Len() > maxDecodedBytes {
-		return errTooLarge
+	if err == nil && t.out.Len() > t.maxBytes {
+		return fmt.Errorf("the decoded value exceeds %d MiB", t.maxBytes>>20)
 	}
 	return err
 }
