@@ -19,6 +19,8 @@ type Report struct {
 	AdminTLS   bool // the admin endpoint uses TLS
 	// Ceiling is the effective log.retention.disk.usage.percent; 100 disables deletion for disk space.
 	Ceiling int
+	// Memory is the process's memory limit in bytes, or 0 if it is unknown.
+	Memory int64
 
 	// Node is this node's ID. Nodes is the size of the cluster, including this node.
 	Node, Nodes int
@@ -41,7 +43,7 @@ type ListenerReport struct {
 
 // Report returns the startup summary. It is valid once Ready is closed.
 func (n *Node) Report() Report {
-	var r Report
+	r := Report{Memory: n.env.Memory}
 	for _, d := range n.dirs.List() {
 		r.Dirs = append(r.Dirs, d.Path)
 		if d.Err != nil {

@@ -7,14 +7,16 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"mime"
 	"net/http"
+	"reflect"
 	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"golang.org/x/sync/semaphore"
 
+	"github.com/travisjeffery/jocko/internal/ops"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
@@ -24,7 +26,6 @@ const (
 	callTimeout   = 30 * time.Second
 	// queueTimeout bounds the wait for a slot; after it, the call fails with errBusy.
 	queueTimeout = 10 * time.Second
-	maxBodyBytes = 2 << 20 // of a request
 )
 
 // addRoutes registers the API.
@@ -36,33 +37,18 @@ func (c *Console) addRoutes() {
 		c.mux.HandleFunc("POST /api/sso-begin", c.beginSignOn)
 		c.mux.HandleFunc("POST /api/sso-finish", c.finishSignOn)
 	}
+	c.limitsByPath = make(map[string]*classLimits)
 	for _, r := range c.routes() {
-		c.mux.Handle(r.method+" /api/"+r.path, c.limitRoute(r))
+		limits := c.classes[r.class]
+		if limits.throttled {
+			r.handle = c.admin.delayCalls(r.handle)
+		}
+		if r.class.isChange() && c.opt.ReadOnly {
+			r.handle = rejectChange
+		}
+		c.limitsByPath["/api/"+r.path] = limits
+		c.mux.Handle(r.method+" /api/"+r.path, c.serve(r))
 	}
-}
-
-// limitRoute returns the handler of a route, behind the limits of its class.
-func (c *Console) limitRoute(r route) http.Handler {
-	switch r.class {
-	case adminRead:
-		return c.serve(c.reads, c.admin.delayCalls(r.handle))
-	case pageScan:
-		return c.serve(c.scans, c.admin.delayCalls(r.handle))
-	case recordScan:
-		return c.serve(c.scans, r.handle)
-	case tailScan:
-		return c.limitTailScans(c.serve(c.tails.scans, c.admin.delayCalls(r.handle)))
-	case tailWait:
-		return c.serve(c.tails.waits, c.admin.delayCalls(r.handle))
-	case pageDownload:
-		return c.limitDownload(c.serve(c.scans, c.admin.delayCalls(r.handle)))
-	case recordDownload:
-		return c.limitDownload(c.serve(c.scans, r.handle))
-	}
-	if c.opt.ReadOnly {
-		return c.serve(c.writes, rejectChange)
-	}
-	return c.serve(c.writes, r.handle)
 }
 
 func rejectChange(context.Context, *call) (any, error) {
@@ -90,50 +76,61 @@ type attachment struct {
 	incomplete bool // a limit ended the export early
 }
 
-// serve returns an http.Handler that authenticates a request and executes it.
-func (c *Console) serve(slots *semaphore.Weighted, handle handler) http.Handler {
+// serve returns an http.Handler that authenticates a request and executes it within the limits of the route's class.
+func (c *Console) serve(route route) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s := c.sessions.find(r)
 		if s == nil {
 			writeError(w, errNotLoggedIn)
 			return
 		}
-		result, err := executeCall(slots, s, handle, w, r)
-		// The password was changed or the token has expired, so the user must log in again. Without a login, the
-		// console's own credentials are wrong, and the broker's error is shown.
-		if errors.Is(err, kerr.SaslAuthenticationFailed) {
-			hadLogin := c.sessions.remove(r)
-			if hadLogin {
-				err = statusErrorf(http.StatusUnauthorized, "your credentials are no longer valid")
-			}
+		charge := &bufferCharge{buffers: c.buffers, owner: s.owner}
+		defer charge.release()
+		response, err := c.executeCall(route, s, charge, w, r)
+		if err != nil {
+			c.failCall(w, r, err)
+			return
 		}
-		switch file, isFile := result.(*attachment); {
-		case err != nil:
-			writeError(w, err)
-		case isFile:
-			w.Header().Set("Content-Type", "application/octet-stream")
-			w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": file.name}))
-			w.Header().Set("Jocko-Incomplete", strconv.FormatBool(file.incomplete))
-			writeBody(w, http.StatusOK, file.data)
-		default:
-			writeJSON(w, http.StatusOK, result)
-		}
+		writeBody(w, http.StatusOK, response)
 	})
 }
 
-// executeCall runs handle. It holds its slot neither while it reads the request nor while the response is
-// written, so a slow browser delays no other.
-func executeCall(slots *semaphore.Weighted, s *session, handle handler, w http.ResponseWriter,
+// failCall sends the error of a request that may have a session, and reports it if it is due to a limit.
+func (c *Console) failCall(w http.ResponseWriter, r *http.Request, err error) {
+	own, _ := errors.AsType[*statusError](err)
+	switch {
+	case errors.Is(err, errBusy):
+		ops.ReportRejection(r, "overload")
+	case own != nil && (own.status == http.StatusRequestEntityTooLarge || own.status == http.StatusUnprocessableEntity):
+		ops.ReportRejection(r, "too_large")
+	case errors.Is(err, kerr.SaslAuthenticationFailed):
+		// The password was changed or the token has expired, so the user must log in again. Without a login, the
+		// console's own credentials are wrong, and the broker's error is shown.
+		hadLogin := c.sessions.remove(r)
+		if hadLogin {
+			err = statusErrorf(http.StatusUnauthorized, "your credentials are no longer valid")
+		}
+	}
+	writeError(w, err)
+}
+
+// executeCall runs a route's handler and returns the body of the response. It holds its slot neither while it reads the
+// request nor while the response is written, so a slow browser delays no other. Only charge covers those times.
+func (c *Console) executeCall(route route, s *session, charge *bufferCharge, w http.ResponseWriter,
 	r *http.Request,
-) (any, error) {
-	body, err := readBody(w, r)
+) ([]byte, error) {
+	limits := c.classes[route.class]
+	if err := charge.add(bodySize(r, limits.body)); err != nil {
+		return nil, err
+	}
+	body, err := readBody(w, r, limits.body)
 	if err != nil {
 		return nil, err
 	}
-	if err := acquireSlot(r.Context(), slots); err != nil {
+	if err := limits.slots.acquireSlot(r.Context(), s.owner); err != nil {
 		return nil, err
 	}
-	defer slots.Release(1)
+	defer limits.slots.release(s.owner, 1)
 	// A browser that navigates away must not interrupt a change. Canceling would also close the connection that the
 	// session's other requests use.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), callTimeout)
@@ -143,32 +140,67 @@ func executeCall(slots *semaphore.Weighted, s *session, handle handler, w http.R
 		return nil, err
 	}
 	defer s.release()
-	result, err := handle(ctx, &call{adm, s, r, body})
-	return result, client.FlattenShardErrors(err)
+	result, err := route.handle(ctx, &call{adm, s, r, body})
+	if err != nil {
+		return nil, client.FlattenShardErrors(err)
+	}
+	response, err := encodeResult(w.Header(), result, charge, limits.responseBytes)
+	if err != nil && route.class.isChange() {
+		err = fmt.Errorf("the change was made, but its result cannot be shown: %w", err)
+	}
+	return response, err
 }
 
-// readBody returns the body of a POST request. Requiring JSON also stops forms in browsers that send no origin.
-func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
+// encodeResult charges a handler's result, sets its headers and returns its body. It fails like bufferCharge.addResponse.
+func encodeResult(h http.Header, result any, charge *bufferCharge, limit int) ([]byte, error) {
+	if file, ok := result.(*attachment); ok {
+		if err := charge.addResponse(len(file.data), limit); err != nil {
+			return nil, err
+		}
+		h.Set("Content-Type", "application/octet-stream")
+		h.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": file.name}))
+		h.Set("Jocko-Incomplete", strconv.FormatBool(file.incomplete))
+		return file.data, nil
+	}
+	if err := charge.addResponse(estimateJSONSize(reflect.ValueOf(result)), limit); err != nil {
+		return nil, err
+	}
+	h.Set("Content-Type", "application/json")
+	return encodeJSON(result)
+}
+
+// bodySize returns the most bytes that readBody keeps of a request.
+func bodySize(r *http.Request, limits bodyLimits) int {
+	if r.ContentLength < 0 {
+		return limits.bytes
+	}
+	return int(min(r.ContentLength, int64(limits.bytes)))
+}
+
+// readBody returns the body of a POST request. Requiring JSON also stops forms in browsers that send no origin. Above
+// a limit, the error has status 413.
+func readBody(w http.ResponseWriter, r *http.Request, limits bodyLimits) ([]byte, error) {
 	if r.Method != http.MethodPost {
 		return nil, nil
 	}
 	if kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); kind != "application/json" {
 		return nil, statusErrorf(http.StatusUnsupportedMediaType, "the content type must be application/json")
 	}
-	var body bytes.Buffer
-	_, err := body.ReadFrom(http.MaxBytesReader(w, r.Body, maxBodyBytes))
-	if errors.As(err, new(*http.MaxBytesError)) {
-		return nil, statusErrorf(http.StatusRequestEntityTooLarge, "the request is larger than %d MiB", maxBodyBytes>>20)
-	}
-	if err != nil {
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, int64(limits.bytes)))
+	switch {
+	case errors.As(err, new(*http.MaxBytesError)):
+		return nil, statusErrorf(http.StatusRequestEntityTooLarge, "the request is larger than %d KiB", limits.bytes>>10)
+	case err != nil:
 		return nil, invalidf("reading the request: %v", err)
+	case countJSONValues(body) > limits.values:
+		return nil, statusErrorf(http.StatusRequestEntityTooLarge, "the request has more than %d values", limits.values)
 	}
-	return body.Bytes(), nil
+	return body, nil
 }
 
-// readJSON parses the body of a POST request into v. It fails like readBody and decodeJSON.
+// readJSON parses the body of a POST request that needs no session into v. It fails like readBody and decodeJSON.
 func readJSON(w http.ResponseWriter, r *http.Request, v any) error {
-	body, err := readBody(w, r)
+	body, err := readBody(w, r, loginLimits)
 	if err != nil {
 		return err
 	}
@@ -218,6 +250,9 @@ type errorResponse struct {
 func writeError(w http.ResponseWriter, err error) {
 	status := http.StatusBadGateway
 	response := errorResponse{Error: client.ErrorText(err)}
+	if len(response.Error) > maxErrorBytes {
+		response.Error = response.Error[:maxErrorBytes] + "..."
+	}
 	if own, ok := errors.AsType[*statusError](err); ok {
 		status = own.status
 	} else if code, ok := errors.AsType[*kerr.Error](err); ok {

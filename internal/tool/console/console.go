@@ -20,7 +20,6 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"golang.org/x/sync/semaphore"
 
 	"github.com/travisjeffery/jocko/internal/ops"
 	"github.com/travisjeffery/jocko/internal/throttle"
@@ -63,6 +62,8 @@ type Options struct {
 	Registry    *schemaregistry.Decoder // nil shows encoded records as bytes
 	Version     string                  // of Jocko
 	Log         *slog.Logger
+	// Memory is the process's memory limit in bytes. The limits on sizes are in proportion to it. 0 selects the highest.
+	Memory int64
 }
 
 // Console is the console's http.Handler.
@@ -70,34 +71,28 @@ type Console struct {
 	opt      Options
 	mux      *http.ServeMux
 	sessions *sessions
-	// requests bounds the requests in flight that have a session, including those that wait for another semaphore.
-	requests *semaphore.Weighted
-	// These keep one user from taking all of requests, and one address from filling the queue for logins.
-	userRequests, addressLogins shares
-	// Each kind of call has its own slots, so that slow calls do not delay the other kinds.
-	reads, writes, scans, downloads, logins, signOns *semaphore.Weighted
-	admin                                            *adminThrottle
-	scanRate                                         throttle.Rate
-	tails                                            *tailLimits
+	sizes    sizes
+
+	classes      map[routeClass]*classLimits
+	limitsByPath map[string]*classLimits // of the routes, by URL path
+	requests     *pool                   // the requests in flight that have a session, except the waits of tails
+	buffers      *pool                   // the bytes of request bodies and of responses that browsers have yet to read
+	admin        *adminThrottle
+	scanRate     throttle.Rate
+
+	// The owners in these pools are the browsers' networks.
+	addressLogins   *pool // the logins in flight
+	logins, signOns *pool // slots for verifying credentials, and for calling the provider
 }
 
 // New returns a console. The caller must close it.
 func New(opt Options) *Console {
-	c := &Console{
-		opt:       opt,
-		mux:       http.NewServeMux(),
-		requests:  semaphore.NewWeighted(maxRequests),
-		reads:     semaphore.NewWeighted(maxReads),
-		writes:    semaphore.NewWeighted(maxWrites),
-		scans:     semaphore.NewWeighted(maxScans),
-		downloads: semaphore.NewWeighted(maxDownloads),
-		logins:    semaphore.NewWeighted(maxLogins),
-		signOns:   semaphore.NewWeighted(maxLogins),
-	}
-	c.admin = newAdminThrottle()
-	c.tails = newTailLimits()
-	c.opt.Client = append(slices.Clone(opt.Client), kgo.WithHooks(c.admin))
+	c := &Console{opt: opt, mux: http.NewServeMux(), sizes: newSizes(opt.Memory), admin: newAdminThrottle()}
+	c.opt.Client = append(slices.Clone(opt.Client), kgo.WithHooks(c.admin), kgo.MaxDecompressBatchBytes(c.sizes.batch),
+		kgo.BrokerMaxReadBytes(int32(c.sizes.kafkaResponse)),
+		kgo.FetchMaxBytes(int32(c.sizes.kafkaResponse))) // unused, but kgo rejects a value above BrokerMaxReadBytes
 	c.sessions = newSessions(&c.opt)
+	c.initLimits()
 	c.scanRate.Set(scanBytesPerSec)
 	assets, _ := fs.Sub(embedded, "assets") // the name is valid
 	c.mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, assets, "index.html") })
@@ -139,11 +134,10 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		writeError(w, statusErrorf(http.StatusForbidden, "cross-origin requests are not allowed"))
 		return
 	}
-	release, ok := c.admitRequest(r)
-	if !ok {
-		ops.ReportRejection(r, "overload")
+	release, err := c.admitRequest(r)
+	if err != nil {
 		h.Set("Connection", "close")
-		writeError(w, errBusy)
+		c.failCall(w, r, err)
 		return
 	}
 	defer release()

@@ -100,7 +100,7 @@ func TestBadRequests(t *testing.T) {
 	}{
 		{"topics/create", `{"topic":"t"}`, 400, "TOPIC_ALREADY_EXISTS"},
 		{"topics/create", `{"topik":"t"}`, 400, "unknown field"},
-		{"topics/create", `{"topic":"` + strings.Repeat("x", maxBodyBytes) + `"}`, 413, "larger than"},
+		{"topics/create", `{"topic":"` + strings.Repeat("x", maxRecordBodyBytes) + `"}`, 413, "larger than"},
 		{"topics/alter", `{"topic":"t","configs":["retention.ms=soon"]}`, 400, "INVALID_CONFIG"},
 		{"topics/delete", `{"topic":"__consumer_offsets"}`, 400, "internal topic"},
 		{"records/produce", `{"topic":"__consumer_offsets","record":{"value":""}}`, 400, "internal topic"},
@@ -122,7 +122,7 @@ func TestBadRequests(t *testing.T) {
 func TestReadOnly(t *testing.T) {
 	c := newConsole(t, jockotest.Start(t).Addr(), Options{ReadOnly: true})
 	for _, r := range c.routes() {
-		if r.class == change {
+		if r.class.isChange() {
 			expect(t, send(c, "POST /api/"+r.path, `{}`), 403, "read-only")
 		}
 	}

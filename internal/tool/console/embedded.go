@@ -176,6 +176,7 @@ func (s *Embedded) Start(n *node.Node, r node.Report) {
 	for _, l := range r.Listeners {
 		s.opt.Hosts = append(s.opt.Hosts, l.Advertised)
 	}
+	s.opt.Memory = r.Memory
 	s.opt.Mechanisms = own.Mechanisms
 	s.opt.Client = []kgo.Opt{kgo.Dialer(s.newDialer(own))}
 	s.opt.Seeds = func() []string { // the others can describe the cluster while this broker is fenced

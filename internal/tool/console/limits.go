@@ -2,15 +2,14 @@ package console
 
 import (
 	"context"
+	"math"
 	"net/http"
 	"runtime"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"golang.org/x/sync/semaphore"
 
 	"github.com/travisjeffery/jocko/internal/admission"
 	"github.com/travisjeffery/jocko/internal/ops"
@@ -20,14 +19,12 @@ import (
 // The limits keep a console that runs inside a broker from competing with its clients and health checks.
 const (
 	// Concurrent requests: in total, and of each kind.
-	maxRequests  = 32
-	maxReads     = 6
-	maxWrites    = 2
-	maxScans     = 2
-	maxDownloads = 2
-	maxLogins    = 2
+	maxRequests = 32
+	maxReads    = 6
+	maxWrites   = 2
+	maxScans    = 2
+	maxLogins   = 2
 
-	maxUserRequests  = maxRequests / 2
 	maxAddressLogins = 8 // of an IPv4 address or IPv6 /64, including those that wait
 
 	scanBytesPerSec = 64 << 20
@@ -42,64 +39,85 @@ const (
 // loginPaths are the calls that can wait for a slot without having a session.
 var loginPaths = []string{"/api/login", "/api/sso-begin", "/api/sso-finish"}
 
-// shares counts the requests in flight by sender. The zero value is ready to use.
-type shares struct {
-	mu     sync.Mutex
-	counts map[string]int
+// classLimits are the limits of a routeClass. Classes may share pools.
+type classLimits struct {
+	requests *pool // counts the calls in flight, including those that wait for a slot; it has no queue
+	// slots counts the calls that execute. Each kind of call has its own, so that slow calls do not delay the other kinds.
+	slots         *pool
+	throttled     bool // calls wait for the limit on admin traffic
+	body          bodyLimits
+	responseBytes int
 }
 
-// tryAcquire counts a request unless its sender is at the limit. If it succeeds, the caller must call release.
-func (s *shares) tryAcquire(sender string, limit int) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.counts[sender] >= limit {
-		return false
+// bodyLimits bounds a request's body, and with it the memory that decoding takes.
+type bodyLimits struct{ bytes, values int }
+
+var loginLimits = bodyLimits{maxLoginBytes, maxLoginValues}
+
+// initLimits creates the pools, and assigns them to the route classes.
+func (c *Console) initLimits() {
+	newUserPool := func(capacity int) *pool { // without a login, all browsers are the same principal
+		return &pool{capacity: capacity, unshared: c.sessions.shared != nil}
 	}
-	if s.counts == nil {
-		s.counts = make(map[string]int)
+	c.requests = newUserPool(maxRequests)
+	c.buffers = newUserPool(c.sizes.buffers)
+	c.addressLogins = &pool{capacity: math.MaxInt, maxShare: maxAddressLogins}
+	c.logins = &pool{capacity: maxLogins}
+	c.signOns = &pool{capacity: maxLogins}
+
+	writes := newUserPool(maxWrites)
+	scans := newUserPool(maxScans)
+	waits := newUserPool(maxTailWaits)
+	waits.maxShare = maxUserTails
+	unlimited := &pool{capacity: math.MaxInt, unshared: true}
+	body := bodyLimits{c.sizes.body, c.sizes.bodyValues}
+	recordBody := bodyLimits{maxRecordBodyBytes, c.sizes.bodyValues}
+	response := c.sizes.response
+	c.classes = map[routeClass]*classLimits{
+		change:       {requests: c.requests, slots: writes, body: body, responseBytes: response},
+		recordChange: {requests: c.requests, slots: writes, body: recordBody, responseBytes: response},
+		adminRead:    {requests: c.requests, slots: newUserPool(maxReads), throttled: true, body: body, responseBytes: response},
+		pageScan:     {requests: c.requests, slots: scans, throttled: true, body: body, responseBytes: response},
+		recordScan:   {requests: c.requests, slots: scans, body: body, responseBytes: response},
+		tailScan:     {requests: c.requests, slots: newUserPool(maxTailScans), throttled: true, body: body, responseBytes: response},
+		// A browser whose wait is rejected polls records/tail instead.
+		tailWait: {requests: waits, slots: unlimited, throttled: true, body: body, responseBytes: unchargedBytes},
 	}
-	s.counts[sender]++
-	return true
 }
 
-func (s *shares) release(sender string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.counts[sender]--
-	if s.counts[sender] == 0 {
-		delete(s.counts, sender)
+// admitRequest applies the limits on requests in flight. Unless it fails with errBusy, the caller must call release.
+// A request without a session takes nothing that users need: the admin endpoint limits it, and evicts its connection
+// under pressure.
+func (c *Console) admitRequest(r *http.Request) (release func(), err error) {
+	if slices.Contains(loginPaths, r.URL.Path) {
+		return admit(c.addressLogins, c.browserNetwork(r))
 	}
-}
-
-// admitRequest applies the limits on requests in flight. If ok is true, the caller must call release. A request without
-// a session takes nothing that users need: the admin endpoint limits it, and evicts its connection under pressure.
-func (c *Console) admitRequest(r *http.Request) (release func(), ok bool) {
 	s := c.sessions.find(r)
-	switch {
-	case slices.Contains(loginPaths, r.URL.Path):
-		network := admission.NetworkOf(c.browserAddress(r)).String()
-		return func() { c.addressLogins.release(network) }, c.addressLogins.tryAcquire(network, maxAddressLogins)
-	case s == nil:
-		return func() {}, true
-	case r.URL.Path == waitPath:
-		return c.admitWait(r, s)
+	if s == nil {
+		return func() {}, nil
 	}
-	limit := maxUserRequests
-	if s == c.sessions.shared {
-		limit = maxRequests
+	requests := c.requests
+	if limits := c.limitsByPath[r.URL.Path]; limits != nil {
+		requests = limits.requests
 	}
-	if !c.userRequests.tryAcquire(s.owner, limit) {
-		return nil, false
+	release, err = admit(requests, s.owner)
+	if err == nil {
+		ops.SetAuthenticated(r)
 	}
-	if !c.requests.TryAcquire(1) {
-		c.userRequests.release(s.owner)
-		return nil, false
+	return release, err
+}
+
+// admit counts a request without waiting. Unless it fails with errBusy, the caller must call release.
+func admit(requests *pool, owner string) (release func(), err error) {
+	if !requests.tryAcquire(owner, 1) {
+		return nil, errBusy
 	}
-	ops.SetAuthenticated(r)
-	return func() {
-		c.requests.Release(1)
-		c.userRequests.release(s.owner)
-	}, true
+	return func() { requests.release(owner, 1) }, nil
+}
+
+// browserNetwork returns the owner of a request that has no session.
+func (c *Console) browserNetwork(r *http.Request) string {
+	return admission.NetworkOf(c.browserAddress(r)).String()
 }
 
 // adminThrottle limits the Kafka traffic other than fetches. Its size is a measure of the work that the console causes
@@ -137,29 +155,4 @@ func (t *adminThrottle) delayCalls(handle handler) handler {
 		}
 		return handle(ctx, c)
 	}
-}
-
-// acquireSlot waits for one slot of a semaphore, which the caller must release. It fails with errBusy after
-// queueTimeout, or with the error of ctx.
-func acquireSlot(ctx context.Context, slots *semaphore.Weighted) error {
-	waiting, cancel := context.WithTimeout(ctx, queueTimeout)
-	defer cancel()
-	err := slots.Acquire(waiting, 1)
-	if err != nil && ctx.Err() == nil {
-		return errBusy
-	}
-	return err
-}
-
-// limitDownload returns a handler that holds a download slot until its response is written. That bounds the files in
-// memory while slow browsers receive them.
-func (c *Console) limitDownload(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if err := acquireSlot(r.Context(), c.downloads); err != nil {
-			writeError(w, err)
-			return
-		}
-		defer c.downloads.Release(1)
-		next.ServeHTTP(w, r)
-	})
 }

@@ -1,24 +1,26 @@
 package console
 
 import (
+	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // Requests whose bodies never arrive, with or without a session, leave room for other users and for their logins.
 func TestStalledRequestsAffectOnlyTheirSender(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newConsole(t, "", Options{Mechanisms: []string{"PLAIN"}})
-		cookieOf := func(user string) string {
-			return "jocko-session8080=" + c.sessions.add(&session{opt: &c.opt, user: user, owner: user})
-		}
-		mallory, alice := cookieOf("mallory"), cookieOf("alice")
+		mallory, alice := addSession(c, "mallory"), addSession(c, "alice")
 		var stalled sync.WaitGroup
 		defer stalled.Wait()
 		for path, cookie := range map[string]string{"login": "", "logout": "", "topics/create": mallory} {
@@ -37,6 +39,43 @@ func TestStalledRequestsAffectOnlyTheirSender(t *testing.T) {
 		expect(t, send(c, "POST /api/login", `{"mechanism":"none"}`), http.StatusBadRequest, "not enabled")
 		expect(t, send(c, "GET /api/session", "", "Cookie", mallory), http.StatusServiceUnavailable, "")
 	})
+}
+
+// However many slow calls of any route one user has queued, another user's call of that route starts at once.
+func TestSlowCallsLeaveASlotForOthers(t *testing.T) {
+	for _, r := range new(Console).routes() {
+		synctest.Test(t, func(t *testing.T) {
+			c := newConsole(t, "", Options{Mechanisms: []string{"PLAIN"}})
+			var dials atomic.Int32
+			hang := kgo.Dialer(func(ctx context.Context, _, _ string) (net.Conn, error) {
+				dials.Add(1)
+				<-ctx.Done()
+				return nil, ctx.Err()
+			})
+			c.opt.Seeds = func() []string { return []string{"127.0.0.1:1"} }
+			c.opt.Client = []kgo.Opt{hang}
+			var calls sync.WaitGroup
+			defer calls.Wait()
+			start := func(user string, count int) {
+				cookie := addSession(c, user)
+				for range count {
+					calls.Go(func() { send(c, r.method+" /api/"+r.path, "{}", "Cookie", cookie) })
+				}
+				synctest.Wait()
+			}
+			start("mallory", maxRequests)
+			before := dials.Load()
+			start("alice", 1)
+			if dials.Load() != before+1 {
+				t.Errorf("%s: the call waits behind %d of another user", r.path, before)
+			}
+		})
+	}
+}
+
+// addSession returns the cookie of a session that has no credentials.
+func addSession(c *Console, user string) string {
+	return "jocko-session8080=" + c.sessions.add(&session{opt: &c.opt, user: user, owner: user})
 }
 
 // hungProvider is an http.RoundTripper that never responds.

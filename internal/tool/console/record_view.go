@@ -61,7 +61,7 @@ func (c *Console) newDeserializer(keyFormat, valueFormat string) (serde.Deserial
 	if err := cmp.Or(keyErr, valueErr); err != nil {
 		return serde.Deserializer{}, invalidf("%v", err)
 	}
-	return serde.Deserializer{Key: key, Value: value, Registry: c.opt.Registry}, nil
+	return serde.Deserializer{Key: key, Value: value, Registry: c.opt.Registry, MaxBytes: c.sizes.decoded}, nil
 }
 
 // newRecordView converts a record for a list or, if detailed is set, for its own page. If the headers are malformed, it

@@ -18,14 +18,11 @@ import (
 )
 
 const (
-	// One call scans at most this much. The user continues from where it stopped.
-	maxScanBytes = 32 << 20
-	maxScanTime  = 5 * time.Second
+	// One call scans for at most this long. The user continues from where it stopped.
+	maxScanTime = 5 * time.Second
 
 	pageRecords = 50
 	maxExported = 10_000
-	// maxFileBytes bounds a JSON download, which may be many times as large as its records.
-	maxFileBytes = 96 << 20
 )
 
 // recordQuery is the body of the call that reads a page of records.
@@ -113,7 +110,7 @@ func (c *Console) readPage(ctx context.Context, call *call, q records.PageQuery)
 	if err := c.awaitScanRate(ctx); err != nil {
 		return nil, err
 	}
-	q.MaxBytes = maxScanBytes
+	q.MaxBytes = int64(c.sizes.scan)
 	q.MaxTime = maxScanTime
 	page, err := records.ReadPage(ctx, call.adm, q)
 	if err == nil {
@@ -215,7 +212,7 @@ func (c *Console) exportRecords(ctx context.Context, call *call, in recordExport
 			r = new(s.deserializer.Decode(ctx, r))
 		}
 		size += r.EstimateJSONSize()
-		if size > maxFileBytes || ctx.Err() != nil {
+		if size > c.sizes.response || ctx.Err() != nil {
 			break
 		}
 		line, err := records.AppendJSON(nil, r)
@@ -224,7 +221,7 @@ func (c *Console) exportRecords(ctx context.Context, call *call, in recordExport
 		}
 		lines = append(lines, line)
 	}
-	if len(lines) == 0 && size > maxFileBytes {
+	if len(lines) == 0 && size > c.sizes.response {
 		return nil, errTooLargeForJSON
 	}
 	if in.Original && q.Start == (records.Start{At: client.AtLatest}) {
@@ -292,7 +289,7 @@ func (c *Console) downloadRecord(ctx context.Context, call *call) (*attachment, 
 		return &attachment{name: name + "-value.bin", data: r.Value}, nil
 	}
 	r = new(d.Decode(ctx, r))
-	if r.EstimateJSONSize() > maxFileBytes {
+	if r.EstimateJSONSize() > c.sizes.response {
 		return nil, errTooLargeForJSON
 	}
 	data, err := records.AppendJSON(nil, r)
@@ -330,7 +327,7 @@ func produceRecord(ctx context.Context, c *call, in newRecord) (*recordPosition,
 	if _, _, err := client.LookupTopic(ctx, c.adm, in.Topic, only); err != nil {
 		return nil, err
 	}
-	producer, err := c.session.connect(ctx, kgo.RecordPartitioner(partitioner), kgo.ProducerBatchMaxBytes(2*maxBodyBytes),
+	producer, err := c.session.connect(ctx, kgo.RecordPartitioner(partitioner), kgo.ProducerBatchMaxBytes(2*maxRecordBodyBytes),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.AllowIdempotentProduceCancellation())
 	if err != nil {
 		return nil, err

@@ -34,10 +34,10 @@ func (c *Console) routes() []route {
 		post("records/read", pageScan, c.readRecords),
 		post("records/tail", tailScan, c.readTail),
 		post("records/wait", tailWait, c.waitForRecords),
-		post("records/export", pageDownload, c.exportRecords),
+		post("records/export", pageScan, c.exportRecords),
 		get("records/describe", recordScan, c.describeRecord),
-		get("records/download", recordDownload, c.downloadRecord),
-		post("records/produce", change, produceRecord),
+		get("records/download", recordScan, c.downloadRecord),
+		post("records/produce", recordChange, produceRecord),
 
 		get("groups", adminRead, listGroups),
 		get("groups/describe", adminRead, describeGroup),
@@ -69,20 +69,21 @@ type route struct {
 	handle   handler
 }
 
-// A routeClass selects the limits of a call. The calls for a single record send few admin requests, so they do not
-// wait for the limit on admin traffic.
+// A routeClass selects the limits of a call, which initLimits defines. The calls for a single record send few admin
+// requests, so they do not wait for the limit on admin traffic.
 type routeClass int
 
 const (
-	change         routeClass = iota // changes the cluster, so a read-only console rejects it
-	adminRead                        // sends admin requests that change nothing
-	pageScan                         // reads a page of records
-	recordScan                       // reads one record
-	pageDownload                     // like pageScan, with a large response
-	recordDownload                   // like recordScan, with a large response
-	tailScan                         // reads the next records of a live tail
-	tailWait                         // waits until a live tail has records to read
+	change       routeClass = iota // changes the cluster, so a read-only console rejects it
+	recordChange                   // like change, with a record in its body
+	adminRead                      // sends admin requests that change nothing
+	pageScan                       // reads a page of records
+	recordScan                     // reads one record
+	tailScan                       // reads the next records of a live tail
+	tailWait                       // waits until a live tail has records to read
 )
+
+func (c routeClass) isChange() bool { return c == change || c == recordChange }
 
 // get returns the route of a call without a body.
 func get[Out any](path string, class routeClass, handle func(context.Context, *call) (Out, error)) route {

@@ -33,15 +33,13 @@ const (
 	// verifyInterval is how often a session that is in use logs in again. Jocko closes the connections of a revoked
 	// credential, but Apache Kafka does not.
 	verifyInterval = 30 * time.Second
-	// maxBatchBytes bounds a decompressed batch, which the producer chose.
-	maxBatchBytes = 64 << 20
 )
 
 // session holds one user's credentials and, while they are in use, a client.
 type session struct {
 	opt       *Options
 	user      string            // empty without login, and for a pasted token
-	owner     string            // the user or the token's subject, for maxUserSessions
+	owner     string            // the user or the token's subject, for the limits of one user
 	mechanism kgosasl.Mechanism // nil without login
 	started   time.Time
 	seeds     seedUpdater
@@ -84,7 +82,7 @@ func (s *session) acquire(ctx context.Context) (client.Client, error) {
 		}
 		return adm, nil
 	}
-	opened, err := s.connect(ctx, kgo.MaxDecompressBatchBytes(maxBatchBytes))
+	opened, err := s.connect(ctx)
 	if err != nil {
 		return opened, err
 	}
@@ -355,10 +353,11 @@ func (c *Console) authenticate(w http.ResponseWriter, r *http.Request) (*session
 // verifySession checks a new session's credentials by connecting to the cluster, because the console has no user
 // database. Logins have their own slots, so password guessing cannot delay the users who are logged in.
 func (c *Console) verifySession(r *http.Request, s *session, mechanism string) error {
-	if err := acquireSlot(r.Context(), c.logins); err != nil {
+	network := c.browserNetwork(r)
+	if err := c.logins.acquireSlot(r.Context(), network); err != nil {
 		return err
 	}
-	defer c.logins.Release(1)
+	defer c.logins.release(network, 1)
 	// The broker sees only the console's address, so the browser's is logged here.
 	log := c.opt.Log.With("user", s.owner, "mechanism", mechanism, "remote", c.browserAddress(r))
 	if _, err := s.acquire(r.Context()); err != nil {
@@ -387,7 +386,7 @@ func tokenSubject(token string) string {
 
 // logOut ends the request's session. It ignores the body, but requires its content type like every other POST.
 func (c *Console) logOut(w http.ResponseWriter, r *http.Request) {
-	if _, err := readBody(w, r); err != nil {
+	if _, err := readBody(w, r, loginLimits); err != nil {
 		writeError(w, err)
 		return
 	}

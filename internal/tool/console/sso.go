@@ -139,10 +139,11 @@ func (c *Console) redeemCode(w http.ResponseWriter, r *http.Request) (*tokenSour
 // callProvider runs call, which unauthenticated requests can cause, in one of a few slots. They are not those of the
 // other logins, so passwords still work while the provider hangs. Only the log receives the details of a failure.
 func (c *Console) callProvider(r *http.Request, call func(context.Context) error) error {
-	if err := acquireSlot(r.Context(), c.signOns); err != nil {
+	network := c.browserNetwork(r)
+	if err := c.signOns.acquireSlot(r.Context(), network); err != nil {
 		return err
 	}
-	defer c.signOns.Release(1)
+	defer c.signOns.release(network, 1)
 	err := call(r.Context())
 	if err == nil {
 		return nil

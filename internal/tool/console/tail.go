@@ -2,20 +2,14 @@ package console
 
 import (
 	"context"
-	"net/http"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
-	"github.com/travisjeffery/jocko/internal/ops"
 	"github.com/travisjeffery/jocko/internal/tool/records"
 )
 
 // A live tail alternates between two calls. records/tail reads what follows a cursor and never waits. records/wait reads
 // no records, and returns when there are some. See decision 0067.
 const (
-	waitPath = "/api/records/wait"
-
 	// One step of a tail is far smaller than a page's scan, so that tails take turns quickly.
 	tailRecords   = 500
 	tailScanBytes = 8 << 20
@@ -26,68 +20,11 @@ const (
 	minTailInterval          = 100 * time.Millisecond
 	tailIntervalPerPartition = 500 * time.Microsecond
 
-	// Concurrent calls of tails: in total, and of each kind for one user.
+	// Tails have slots of their own, so that they never delay a page.
 	maxTailScans = 2
 	maxTailWaits = 32
-	maxUserTails = 4
+	maxUserTails = 4 // waits of one principal
 )
-
-// tailLimits gives tails slots of their own, so that they never delay a page.
-type tailLimits struct {
-	scans, waits *semaphore.Weighted
-	// waitRequests takes the place of Console.requests for records/wait. It admits no more calls than waits has slots.
-	waitRequests         *semaphore.Weighted
-	userScans, userWaits shares
-}
-
-func newTailLimits() *tailLimits {
-	return &tailLimits{
-		scans:        semaphore.NewWeighted(maxTailScans),
-		waits:        semaphore.NewWeighted(maxTailWaits),
-		waitRequests: semaphore.NewWeighted(maxTailWaits),
-	}
-}
-
-// userTailLimit returns the limit on one user's calls of each kind. Without a login, all browsers are the same user.
-func (c *Console) userTailLimit(s *session) int {
-	if s == c.sessions.shared {
-		return maxRequests / 2
-	}
-	return maxUserTails
-}
-
-// admitWait is admitRequest for records/wait. A browser that is rejected polls records/tail instead.
-func (c *Console) admitWait(r *http.Request, s *session) (release func(), ok bool) {
-	if !c.tails.userWaits.tryAcquire(s.owner, c.userTailLimit(s)) {
-		return nil, false
-	}
-	if !c.tails.waitRequests.TryAcquire(1) {
-		c.tails.userWaits.release(s.owner)
-		return nil, false
-	}
-	ops.SetAuthenticated(r)
-	return func() {
-		c.tails.waitRequests.Release(1)
-		c.tails.userWaits.release(s.owner)
-	}, true
-}
-
-// limitTailScans returns a handler that keeps one user from filling the queue for the tails' scan slots.
-func (c *Console) limitTailScans(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		s := c.sessions.find(r)
-		if s == nil {
-			writeError(w, errNotLoggedIn)
-			return
-		}
-		if !c.tails.userScans.tryAcquire(s.owner, c.userTailLimit(s)) {
-			writeError(w, errBusy)
-			return
-		}
-		defer c.tails.userScans.release(s.owner)
-		next.ServeHTTP(w, r)
-	})
-}
 
 // tailQuery is the body of both calls of a live tail.
 type tailQuery struct {
@@ -115,7 +52,7 @@ func (c *Console) parseTailQuery(ctx context.Context, in tailQuery) (*selector, 
 		return nil, position, err
 	}
 	s.Limit = tailRecords
-	s.MaxBytes = tailScanBytes
+	s.MaxBytes = int64(min(tailScanBytes, c.sizes.scan))
 	s.MaxTime = tailScanTime
 	err = decodeCursor(in.Cursor, &position)
 	return s, position, err

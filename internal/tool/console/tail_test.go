@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -301,10 +300,9 @@ func TestWaitsAreLimitedAndRevoked(t *testing.T) {
 		expect(t, send(c, "POST /api/records/wait", query, "Cookie", alice), http.StatusServiceUnavailable, "busy")
 		bobsWait.Go(func() { wait(bob) })
 		synctest.Wait()
-		if !c.requests.TryAcquire(maxRequests) || !c.scans.TryAcquire(maxScans) || !c.tails.scans.TryAcquire(maxTailScans) {
+		if c.requests.used+c.classes[pageScan].slots.used+c.classes[tailScan].slots.used > 0 {
 			t.Fatal("a wait holds a shared slot")
 		}
-		c.requests.Release(maxRequests)
 
 		began := time.Now()
 		expect(t, send(c, "POST /api/users/set", `{"user":"bob"}`, "Cookie", alice), 200, "password")
@@ -313,25 +311,6 @@ func TestWaitsAreLimitedAndRevoked(t *testing.T) {
 		alicesWaits.Wait()
 		if took := time.Since(began); took > time.Second {
 			t.Errorf("the waits outlived their sessions by %v", took)
-		}
-	})
-}
-
-// One user's tails cannot fill the queue for the tails' slots.
-func TestTailScansAreLimitedPerUser(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newConsole(t, "", Options{Mechanisms: []string{"PLAIN"}})
-		mallory := "jocko-session8080=" + c.sessions.add(&session{opt: &c.opt, owner: "mallory"})
-		c.tails.scans.TryAcquire(maxTailScans)
-		finished := make(chan string, 2*maxUserTails)
-		var calls sync.WaitGroup
-		defer calls.Wait()
-		for range cap(finished) {
-			calls.Go(func() { finished <- send(c, "POST /api/records/tail", "{}", "Cookie", mallory).Body.String() })
-		}
-		synctest.Wait()
-		if rejected := len(finished); rejected != maxUserTails || !strings.Contains(<-finished, "busy") {
-			t.Errorf("%d calls were rejected at once", rejected)
 		}
 	})
 }
