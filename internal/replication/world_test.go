@@ -200,7 +200,7 @@ func (w *testCluster) start(id metadata.BrokerID, fs *vfs.Mem) *broker {
 	var err error
 	b.dirs, err = commitlog.OpenDirs(fs, commitlog.DirsOptions{
 		Paths: []string{"/d"}, NodeID: int32(id), Logger: w.logger,
-		Rand: rand.New(rand.NewPCG(uint64(w.n(1<<30)), 3)), CheckpointInterval: time.Second,
+		Rand: rand.New(&lockedSource{source: rand.NewPCG(uint64(w.n(1<<30)), 3)}), CheckpointInterval: time.Second,
 	})
 	if err != nil {
 		w.Fatal(err)
@@ -557,4 +557,16 @@ func bytesOf(records protocol.Records) ([]byte, error) {
 		out = append(out, b...)
 	}
 	return out, nil
+}
+
+// lockedSource is a rand.Source that is safe for concurrent use, because a log directory loads its logs concurrently.
+type lockedSource struct {
+	mu     sync.Mutex
+	source rand.Source
+}
+
+func (s *lockedSource) Uint64() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.source.Uint64()
 }
