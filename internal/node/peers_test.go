@@ -146,6 +146,9 @@ func addVoters(t *testing.T, network *raftNetwork, n *Node, first raft.Voter) <-
 		if err := r.Start(); err != nil {
 			t.Fatal(err)
 		}
+		if err := n.raft.AddNonvoter(testContext(t), v); err != nil {
+			t.Fatal(err)
+		}
 		if err := n.raft.AddVoter(testContext(t), v); err != nil {
 			t.Fatal(err)
 		}

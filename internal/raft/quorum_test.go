@@ -431,6 +431,35 @@ func TestMembershipChanges(t *testing.T) {
 	})
 }
 
+// TestVoterChangeNeedsLiveMajority requests changes just after a voter and an observer have become unreachable.
+func TestVoterChangeNeedsLiveMajority(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newQuorum(t, 3, nil)
+		q.start()
+		leader := q.leader()
+		live, silent := q.followers(leader)[0], q.followers(leader)[1]
+		observer := q.newMember(4)
+		observer.opt.Voters = []Voter{leader.voter()}
+		observer.start()
+		ok(t, leader.node.AddNonvoter(t.Context(), observer.voter()))
+		ok(t, observer.node.WaitReady(t.Context()))
+		time.Sleep(time.Millisecond) // a response must be older than the request
+		silent.stop()
+		observer.stop()
+		for name, err := range map[string]error{
+			"promotion": leader.node.AddVoter(t.Context(), observer.voter()),
+			"demotion":  leader.node.DemoteVoter(t.Context(), live.dir),
+			"removal":   leader.node.RemoveServer(t.Context(), live.dir),
+		} {
+			if !errors.Is(err, ErrNoMajority) {
+				t.Errorf("%s: got %v, want ErrNoMajority", name, err)
+			}
+		}
+		ok(t, leader.node.DemoteVoter(t.Context(), silent.dir))
+		q.propose(leader, "v", live)
+	})
+}
+
 // TestLostDiskRejoinsAsNewServer checks that a voter with a new directory ID is a new server. With its old ID it
 // could vote twice in a term.
 func TestLostDiskRejoinsAsNewServer(t *testing.T) {

@@ -61,6 +61,7 @@ func TestRecover(t *testing.T) {
 		fresh := q.newMember(4)
 		fresh.opt.AwaitBootstrap = true
 		fresh.start()
+		ok(t, survivor.node.AddNonvoter(t.Context(), fresh.voter()))
 		ok(t, survivor.node.AddVoter(t.Context(), fresh.voter()))
 		q.propose(survivor, "with another", survivor, fresh)
 	})
@@ -104,6 +105,7 @@ func TestEvictedVotersReturn(t *testing.T) {
 		back.disk = memory(t)
 		back.opt.FS, back.opt.AwaitBootstrap = back.disk, true
 		back.start()
+		ok(t, survivor.node.AddNonvoter(t.Context(), back.voter()))
 		ok(t, survivor.node.AddVoter(t.Context(), back.voter()))
 		q.propose(survivor, "with it", survivor, back)
 		ok(t, survivor.node.TransferLeadership(t.Context()))

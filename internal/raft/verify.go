@@ -18,6 +18,12 @@ import (
 // It fails with ErrNotLeader, ErrClosed, ErrNoSpace or ErrStorage unless this node is a working leader. If ctx is done
 // first, the error wraps ErrOutcomeUnknown.
 func (n *Node) Verify(ctx context.Context, since time.Time) (term uint64, err error) {
+	return n.awaitConfirmation(ctx, since, (*instance).servers)
+}
+
+// awaitConfirmation is Verify for the voters among the given servers.
+func (n *Node) awaitConfirmation(ctx context.Context, since time.Time, servers func(*instance) []hraft.Server,
+) (term uint64, err error) {
 	for requested := false; ; requested = true {
 		changed := n.changed.wait()
 		n.mu.Lock()
@@ -27,7 +33,7 @@ func (n *Node) Verify(ctx context.Context, since time.Time) (term uint64, err er
 			return 0, n.unavailableReason()
 		}
 		responded := inst.link.activity.wait()
-		if term, ok := n.isConfirmed(inst, since); ok {
+		if term, ok := n.isConfirmed(inst, servers(inst), since); ok {
 			return term, nil
 		}
 		if !requested {
@@ -42,11 +48,11 @@ func (n *Node) Verify(ctx context.Context, since time.Time) (term uint64, err er
 	}
 }
 
-// isConfirmed returns the current term and reports whether a majority has confirmed this node's leadership at since
-// or later.
-func (n *Node) isConfirmed(inst *instance, since time.Time) (term uint64, ok bool) {
+// isConfirmed returns the current term and reports whether a majority of the voters among servers has confirmed this
+// node's leadership at since or later.
+func (n *Node) isConfirmed(inst *instance, servers []hraft.Server, since time.Time) (term uint64, ok bool) {
 	r, now := inst.raft, time.Now()
 	term = r.CurrentTerm()
-	at := inst.link.quorumConfirmedAt(term, inst.servers(), n.id, now)
+	at := inst.link.quorumConfirmedAt(term, servers, n.id, now)
 	return term, !at.Before(since) && r.State() == hraft.Leader && r.CurrentTerm() == term
 }
