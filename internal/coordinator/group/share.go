@@ -17,7 +17,8 @@ type shareGroup struct {
 	membership[shareMember, *shareMember, assignment]
 	topics     map[string]int // number of members subscribed to each topic
 	partitions sharePartitions
-	// stateCheckedAt is when this coordinator last began restoreLostState. It is not stored.
+	// stateCheckedAt is when this coordinator last began restoreLostState, or zero if that must be repeated. It is not
+	// stored.
 	stateCheckedAt time.Time
 }
 

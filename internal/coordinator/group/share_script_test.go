@@ -111,11 +111,12 @@ func (s *shareStore) call(ctx context.Context, entries []share.Entry, exists boo
 	}
 	for i := range entries {
 		e := &entries[i]
-		if e.StateEpoch == share.RestoredStateEpoch && s.exists[e.Key] { // periodic, so it is not printed
+		unavailable := ctx.Err() != nil || s.failing != nil && *s.failing == e.Partition
+		if !unavailable && e.StateEpoch == share.RestoredStateEpoch && s.exists[e.Key] { // periodic, so it is not printed
 			e.Err = protocol.ErrFencedStateEpoch
 			continue
 		}
-		if ctx.Err() != nil || s.failing != nil && *s.failing == e.Partition {
+		if unavailable {
 			e.Err = protocol.ErrCoordinatorNotAvailable
 		} else if e.StateEpoch < s.storedEpoch {
 			e.Err = protocol.ErrFencedStateEpoch

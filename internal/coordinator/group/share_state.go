@@ -258,10 +258,18 @@ func (c shareChange) restoreLostState(ctx context.Context) error {
 		entries[i].StateEpoch = share.RestoredStateEpoch
 		entries[i].CoordinatorEpoch = int32(c.shard.Epoch)
 	}
-	ctx, cancel := context.WithTimeout(ctx, stateCheckTimeout)
+	checkCtx, cancel := context.WithTimeout(ctx, stateCheckTimeout)
 	defer cancel()
-	c.state.Initialize(ctx, entries) // the next check repeats an entry that fails
-	return nil
+	c.state.Initialize(checkCtx, entries) // the next check repeats an entry that fails
+	if !slices.ContainsFunc(entries, func(e share.Entry) bool { return errors.Is(e.Err, protocol.ErrCoordinatorNotAvailable) }) {
+		return nil
+	}
+	// State is most likely to be lost while its coordinator is unavailable, so the next heartbeat checks again.
+	_, err = c.runStep(ctx, false, func(s *shareStep) ([]share.Entry, error) {
+		s.group.stateCheckedAt = time.Time{}
+		return nil, nil
+	})
+	return err
 }
 
 // initializeSubscribed initializes the subscribed partitions that have no state. Those of a new topic start at

@@ -202,6 +202,22 @@ func TestFormerSendersAreFenced(t *testing.T) {
 	})
 }
 
+func TestStateOutlastsLostSnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.expect(f.do(f.Initialize, "g", State{StateEpoch: 3, StartOffset: UninitializedOffset}), nil)
+		f.expect(f.do(f.Write, "g", State{StateEpoch: 3, StartOffset: 30, Batches: []Batch{{32, 32, Acknowledged, 1}}}), nil)
+		f.log.start.Store(1)
+		want := &modelState{stateEpoch: RestoredStateEpoch, start: 30, offsets: map[int64][2]int{32: {int(Acknowledged), 1}}}
+		for range 2 { // before and after pruning
+			f.restart()
+			f.expect(f.do(f.Initialize, "g", State{StateEpoch: RestoredStateEpoch, StartOffset: UninitializedOffset}), nil)
+			f.compare("g", want)
+			time.Sleep(time.Hour)
+		}
+	})
+}
+
 func TestNothingTakesEffectBeforeCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)

@@ -27,8 +27,8 @@ const Feature = "share.version"
 // UninitializedOffset is the start offset of a share partition to which share.auto.offset.reset still applies.
 const UninitializedOffset = -1
 
-// RestoredStateEpoch is the state epoch with which a group coordinator initializes a key only if it has no state. It is
-// below every group epoch.
+// RestoredStateEpoch is the state epoch with which a group coordinator initializes a key only if it has no state. State
+// whose snapshot was lost has it too. It is below every group epoch.
 const RestoredStateEpoch = 0
 
 // Key identifies a share partition.

@@ -43,6 +43,7 @@ type storedState struct {
 	writtenMs      int64           // when the snapshot was written; later than createdMs if it was rewritten for pruning
 	updates        int             // since the snapshot
 	owner          *tenant.Account // is charged for it
+	lacksSnapshot  bool            // it was rebuilt from updates, the first of which is at snapshotOffset
 }
 
 // RecordFor implements coordinator.StateMachine.
@@ -85,8 +86,19 @@ func (m *stateMachine) Replay(at coordinator.Position, key, value protocol.Recor
 			m.addDeletion(key, deletion{stateEpoch: v.DeletedStateEpoch, offset: at.Offset, replayed: time.Now(), owner: at.Owner})
 			return
 		}
-		if s == nil || !ok { // its snapshot was pruned, so a later snapshot or a tombstone follows
+		if !ok {
 			return
+		}
+		if s == nil {
+			// If its snapshot was pruned, a later snapshot or a tombstone follows. Otherwise the snapshot was lost, and the
+			// updates are the group's progress: each has the start offset, and an offset without a batch is delivered again.
+			s = &storedState{
+				State:          State{StateEpoch: RestoredStateEpoch, StartOffset: UninitializedOffset},
+				snapshotEpoch:  v.SnapshotEpoch,
+				snapshotOffset: at.Offset,
+				lacksSnapshot:  true,
+			}
+			m.setState(key, s)
 		}
 		s.StartOffset = max(s.StartOffset, v.StartOffset)
 		s.LeaderEpoch = max(s.LeaderEpoch, v.LeaderEpoch)
@@ -102,6 +114,12 @@ func (m *stateMachine) EndTxn(coordinator.Position, bool) {}
 
 // Loaded implements coordinator.StateMachine.
 func (m *stateMachine) Loaded() {
+	for key, s := range m.states {
+		if s.lacksSnapshot {
+			m.options.Logger.Warn("share partition snapshot was lost; resuming from its updates", "group", key.Group,
+				"id", key.TopicID, "partition", key.Partition, "start_offset", s.StartOffset)
+		}
+	}
 	m.repeatTask("snapshot", config.ShareCoordinatorColdPartitionSnapshotIntervalMs, m.snapshotIdleKeys)
 	m.repeatTask("prune", config.ShareCoordinatorStateTopicPruneIntervalMs, m.prune)
 }
@@ -223,8 +241,8 @@ func isInvalid(b Batch) bool {
 		b.DeliveryState < Available || b.DeliveryState > Archived
 }
 
-// delete implements Coordinator.Delete. One tombstone suffices, because Replay ignores updates without a snapshot. So do
-// earlier versions, which is why an update records the deleted epoch.
+// delete implements Coordinator.Delete. One tombstone ends the snapshot and its updates. Earlier versions ignore an
+// update without a snapshot, which is why an update records the deleted epoch.
 func (m *stateMachine) delete(key Key, args Entry) (State, []coordinator.Record, error) {
 	s := m.states[key]
 	switch {
