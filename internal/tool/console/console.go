@@ -77,12 +77,14 @@ type Console struct {
 	limitsByPath map[string]*classLimits // of the routes, by URL path
 	requests     *pool                   // the requests in flight that have a session, except the waits of tails
 	buffers      *pool                   // the bytes of request bodies and of responses that browsers have yet to read
+	refreshes    *pool                   // the requests that wait for a new access token
 	admin        *adminThrottle
 	scanRate     throttle.Rate
 
-	// The owners in these pools are the browsers' networks.
-	addressLogins   *pool // the logins in flight
-	logins, signOns *pool // slots for verifying credentials, and for calling the provider
+	// The owners in these pools are the browsers' networks. Single sign-on is separate, because its provider may hang.
+	addressLogins, addressSignOns *pool // the requests in flight
+	passwordLogins, tokenLogins   *pool // slots for verifying credentials
+	signOns                       *pool // slots for calling the provider
 }
 
 // New returns a console. The caller must close it.

@@ -5,7 +5,6 @@ import (
 	"math"
 	"net/http"
 	"runtime"
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -36,9 +35,6 @@ const (
 	adminAdvanceBytes = 512 << 10
 )
 
-// loginPaths are the calls that can wait for a slot without having a session.
-var loginPaths = []string{"/api/login", "/api/sso-begin", "/api/sso-finish"}
-
 // classLimits are the limits of a routeClass. Classes may share pools.
 type classLimits struct {
 	requests *pool // counts the calls in flight, including those that wait for a slot; it has no queue
@@ -60,9 +56,12 @@ func (c *Console) initLimits() {
 		return &pool{capacity: capacity, unshared: c.sessions.shared != nil}
 	}
 	c.requests = newUserPool(maxRequests)
+	c.refreshes = newUserPool(maxRequests)
 	c.buffers = newUserPool(c.sizes.buffers)
 	c.addressLogins = &pool{capacity: math.MaxInt, maxShare: maxAddressLogins}
-	c.logins = &pool{capacity: maxLogins}
+	c.addressSignOns = &pool{capacity: math.MaxInt, maxShare: maxAddressLogins}
+	c.passwordLogins = &pool{capacity: maxLogins}
+	c.tokenLogins = &pool{capacity: maxLogins}
 	c.signOns = &pool{capacity: maxLogins}
 
 	writes := newUserPool(maxWrites)
@@ -85,12 +84,15 @@ func (c *Console) initLimits() {
 	}
 }
 
-// admitRequest applies the limits on requests in flight. Unless it fails with errBusy, the caller must call release.
-// A request without a session takes nothing that users need: the admin endpoint limits it, and evicts its connection
-// under pressure.
+// admitRequest applies the limits on requests in flight. It fails with errBusy or like refreshToken; otherwise the caller
+// must call release. A request without a session takes nothing that users need: the admin endpoint limits it, and evicts
+// its connection under pressure.
 func (c *Console) admitRequest(r *http.Request) (release func(), err error) {
-	if slices.Contains(loginPaths, r.URL.Path) {
+	switch r.URL.Path { // these can wait for a slot without having a session
+	case "/api/login":
 		return admit(c.addressLogins, c.browserNetwork(r))
+	case "/api/sso-begin", "/api/sso-finish":
+		return admit(c.addressSignOns, c.browserNetwork(r))
 	}
 	s := c.sessions.find(r)
 	if s == nil {
@@ -98,6 +100,9 @@ func (c *Console) admitRequest(r *http.Request) (release func(), err error) {
 	}
 	requests := c.requests
 	if limits := c.limitsByPath[r.URL.Path]; limits != nil {
+		if err := c.refreshToken(r, s); err != nil {
+			return nil, err
+		}
 		requests = limits.requests
 	}
 	release, err = admit(requests, s.owner)

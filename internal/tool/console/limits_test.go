@@ -86,7 +86,7 @@ func (hungProvider) RoundTrip(r *http.Request) (*http.Response, error) {
 	return nil, r.Context().Err()
 }
 
-// One address cannot fill the queue for the identity provider.
+// One address cannot fill the queue for the identity provider, and its password logins do not wait for the provider.
 func TestSignOnsAreLimitedPerAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		provider, err := NewProvider(ProviderOptions{Issuer: testIssuer, ClientID: "console"})
@@ -104,6 +104,7 @@ func TestSignOnsAreLimitedPerAddress(t *testing.T) {
 		for _, call := range []string{"POST /api/sso-begin", "POST /api/sso-finish"} {
 			expect(t, send(c, call, "{}"), http.StatusServiceUnavailable, "")
 		}
+		expect(t, send(c, "POST /api/login", "{}"), http.StatusBadRequest, "not enabled")
 	})
 }
 

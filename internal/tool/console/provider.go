@@ -28,8 +28,10 @@ const (
 	providerTimeout   = 10 * time.Second // of one request
 	discoveryLifetime = time.Hour
 	maxDiscoveryBytes = 1 << 20
-	// refreshMargin is how long before its expiry an access token is replaced.
+	// refreshMargin is how long before its expiry an access token is replaced, unless that is more than half its lifetime.
 	refreshMargin = 10 * time.Second
+	// assumedLifetime is that of an access token whose provider states none.
+	assumedLifetime = 30 * time.Second
 )
 
 // ProviderOptions describes the console's registration at an OpenID Connect provider.
@@ -169,25 +171,60 @@ func (p *Provider) requestToken(ctx context.Context, d *discovery, grant url.Val
 type tokenSource struct {
 	provider  *Provider
 	discovery *discovery
-	lock      *semaphore.Weighted // guards token; held during a refresh, because a refresh token may be valid only once
-	token     *oauth2.Token
+	lock      *semaphore.Weighted // held during a refresh, because a refresh token may be valid only once
+	current   atomic.Pointer[issuedToken]
+}
+
+// issuedToken is a token with the times at which it is refreshed.
+type issuedToken struct {
+	*oauth2.Token
+	// From due on, a request refreshes the token before it is admitted. A connection does so only from overdue on, because
+	// its call holds a slot while it waits for the provider.
+	due, overdue time.Time
+}
+
+func (s *tokenSource) store(token *oauth2.Token) {
+	expiry := token.Expiry
+	if expiry.IsZero() {
+		expiry = time.Now().Add(assumedLifetime)
+	}
+	margin := min(refreshMargin, time.Until(expiry)/2)
+	s.current.Store(&issuedToken{Token: token, due: expiry.Add(-margin), overdue: expiry.Add(-margin / 5)})
+}
+
+// isDue reports whether the access token should be refreshed, and can be.
+func (s *tokenSource) isDue() bool {
+	token := s.current.Load()
+	return token.RefreshToken != "" && !time.Now().Before(token.due)
+}
+
+// refresh replaces the access token if it is due. ctx bounds only the wait for a concurrent refresh. It fails with the
+// error of ctx, or like Provider.requestToken.
+func (s *tokenSource) refresh(ctx context.Context) error {
+	if err := s.lock.Acquire(ctx, 1); err != nil {
+		return fmt.Errorf("refreshing the access token: %w", err)
+	}
+	defer s.lock.Release(1)
+	if !s.isDue() {
+		return nil
+	}
+	// Abandoning the request could lose the next refresh token.
+	token, err := s.provider.requestToken(context.WithoutCancel(ctx), s.discovery,
+		url.Values{"grant_type": {"refresh_token"}, "refresh_token": {s.current.Load().RefreshToken}})
+	if err != nil {
+		return fmt.Errorf("refreshing the access token: %w", err)
+	}
+	s.store(token) // package oauth2 keeps the refresh token if the response has none
+	return nil
 }
 
 // authenticate returns the access token for a connection or a re-authentication, refreshed if necessary. Without a
 // refresh token, it returns the same one until the broker rejects it.
 func (s *tokenSource) authenticate(ctx context.Context) (oauth.Auth, error) {
-	if err := s.lock.Acquire(ctx, 1); err != nil {
-		return oauth.Auth{}, err
-	}
-	defer s.lock.Release(1)
-	if s.token.RefreshToken != "" && time.Until(s.token.Expiry) < refreshMargin {
-		// Abandoning the request could lose the next refresh token.
-		token, err := s.provider.requestToken(context.WithoutCancel(ctx), s.discovery,
-			url.Values{"grant_type": {"refresh_token"}, "refresh_token": {s.token.RefreshToken}})
-		if err != nil {
-			return oauth.Auth{}, fmt.Errorf("refreshing the access token: %w", err)
+	if !time.Now().Before(s.current.Load().overdue) {
+		if err := s.refresh(ctx); err != nil {
+			return oauth.Auth{}, err
 		}
-		s.token = token // package oauth2 keeps the refresh token if the response has none
 	}
-	return oauth.Auth{Token: s.token.AccessToken}, nil
+	return oauth.Auth{Token: s.current.Load().AccessToken}, nil
 }

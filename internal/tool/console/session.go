@@ -41,6 +41,7 @@ type session struct {
 	user      string            // empty without login, and for a pasted token
 	owner     string            // the user or the token's subject, for the limits of one user
 	mechanism kgosasl.Mechanism // nil without login
+	tokens    *tokenSource      // nil without single sign-on
 	started   time.Time
 	seeds     seedUpdater
 	expiry    *time.Timer // guarded by sessions.mu
@@ -353,11 +354,15 @@ func (c *Console) authenticate(w http.ResponseWriter, r *http.Request) (*session
 // verifySession checks a new session's credentials by connecting to the cluster, because the console has no user
 // database. Logins have their own slots, so password guessing cannot delay the users who are logged in.
 func (c *Console) verifySession(r *http.Request, s *session, mechanism string) error {
+	slots := c.passwordLogins
+	if mechanism == sasl.OAuthBearer { // the broker may have to wait for the provider's keys
+		slots = c.tokenLogins
+	}
 	network := c.browserNetwork(r)
-	if err := c.logins.acquireSlot(r.Context(), network); err != nil {
+	if err := slots.acquireSlot(r.Context(), network); err != nil {
 		return err
 	}
-	defer c.logins.release(network, 1)
+	defer slots.release(network, 1)
 	// The broker sees only the console's address, so the browser's is logged here.
 	log := c.opt.Log.With("user", s.owner, "mechanism", mechanism, "remote", c.browserAddress(r))
 	if _, err := s.acquire(r.Context()); err != nil {

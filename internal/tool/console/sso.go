@@ -91,8 +91,8 @@ func (c *Console) finishSignOn(w http.ResponseWriter, r *http.Request) {
 		writeError(w, err)
 		return
 	}
-	user := tokenSubject(tokens.token.AccessToken)
-	s := &session{opt: &c.opt, started: time.Now(), user: user, owner: user, mechanism: oauth.Oauth(tokens.authenticate)}
+	user := tokenSubject(tokens.current.Load().AccessToken)
+	s := &session{opt: &c.opt, started: time.Now(), user: user, owner: user, tokens: tokens, mechanism: oauth.Oauth(tokens.authenticate)}
 	if err := c.verifySession(r, s, sasl.OAuthBearer); err != nil {
 		writeError(w, err)
 		return
@@ -127,13 +127,32 @@ func (c *Console) redeemCode(w http.ResponseWriter, r *http.Request) (*tokenSour
 			return statusErrorf(http.StatusUnauthorized, "the response is not from the configured provider")
 		}
 		tokens.discovery = d
-		tokens.token, err = c.opt.Provider.requestToken(ctx, d, url.Values{
+		token, err := c.opt.Provider.requestToken(ctx, d, url.Values{
 			"grant_type": {"authorization_code"}, "code": {in.Code}, "code_verifier": {verifier.Value},
 			"redirect_uri": {in.RedirectURI},
 		})
+		if err == nil {
+			tokens.store(token)
+		}
 		return err
 	})
 	return tokens, err
+}
+
+// refreshToken refreshes a session's access token if it is due. It runs before the request is admitted, so a provider
+// that hangs holds nothing that other users need. It fails with errBusy, or like tokenSource.refresh.
+func (c *Console) refreshToken(r *http.Request, s *session) error {
+	if s.tokens == nil || !s.tokens.isDue() {
+		return nil
+	}
+	release, err := admit(c.refreshes, s.owner)
+	if err != nil {
+		return err
+	}
+	defer release()
+	ctx, cancel := context.WithTimeout(r.Context(), providerTimeout)
+	defer cancel()
+	return s.tokens.refresh(ctx)
 }
 
 // callProvider runs call, which unauthenticated requests can cause, in one of a few slots. They are not those of the

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,6 +33,8 @@ type fakeProvider struct {
 	authorizationEndpoint   string
 	audience                string
 	issued                  int
+	claims                  string // JSON members that identify the user
+	omitsRefreshToken       bool
 	isRevoked, isOverloaded bool
 }
 
@@ -52,36 +55,44 @@ func (p *fakeProvider) RoundTrip(r *http.Request) (*http.Response, error) {
 		fmt.Fprint(w, `{"error": "invalid_grant"}`)
 	default:
 		p.issued++
-		input := encodeBase64([]byte(`{"alg": "EdDSA"}`)) + "." + encodeBase64(fmt.Appendf(nil,
-			`{"sub": "alice", "iss": %q, "aud": %q, "iat": 1, "exp": %d}`, testIssuer, p.audience, time.Now().Unix()+60))
-		fmt.Fprintf(w, `{"access_token": "%s.%s", "expires_in": 60, "refresh_token": "%d"}`,
-			input, encodeBase64(ed25519.Sign(p.key, []byte(input))), p.issued)
+		response := map[string]any{"access_token": p.signToken(p.claims), "expires_in": 60}
+		if !p.omitsRefreshToken {
+			response["refresh_token"] = fmt.Sprint(p.issued)
+		}
+		_ = json.NewEncoder(w).Encode(response)
 	}
 	return w.Result(), nil
 }
 
-func newSignOnConsole(t *testing.T) (*Console, *fakeProvider) {
+// signToken returns an access token with the given JSON members.
+func (p *fakeProvider) signToken(claims string) string {
+	input := encodeBase64([]byte(`{"alg": "EdDSA"}`)) + "." + encodeBase64(fmt.Appendf(nil,
+		`{%s, "iss": %q, "aud": %q, "iat": 1, "exp": %d}`, claims, testIssuer, p.audience, time.Now().Unix()+60))
+	return input + "." + encodeBase64(ed25519.Sign(p.key, []byte(input)))
+}
+
+func newSignOnConsole(t *testing.T, options ...jockotest.Option) (*Console, *fakeProvider) {
 	public, private, _ := ed25519.GenerateKey(nil)
 	jwks := filepath.Join(t.TempDir(), "jwks.json")
 	keys := fmt.Appendf(nil, `{"keys": [{"kty": "OKP", "crv": "Ed25519", "x": %q}]}`, encodeBase64(public))
 	if err := os.WriteFile(jwks, keys, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	b := jockotest.Start(t, jockotest.Config("listeners", "SASL_PLAINTEXT://127.0.0.1:0"),
-		jockotest.Config("sasl.enabled.mechanisms", "OAUTHBEARER"),
+	b := jockotest.Start(t, append(options, jockotest.User("carol", "secret"),
+		jockotest.Config("sasl.enabled.mechanisms", "OAUTHBEARER,SCRAM-SHA-256"),
 		jockotest.Config("sasl.oauthbearer.jwks.endpoint.url", "file://"+jwks),
 		jockotest.Config("sasl.oauthbearer.expected.issuer", testIssuer),
-		jockotest.Config("sasl.oauthbearer.expected.audience", "kafka"))
+		jockotest.Config("sasl.oauthbearer.expected.audience", "kafka"))...)
 	provider, err := NewProvider(ProviderOptions{
 		Issuer: testIssuer, ClientID: "console", ClientSecret: "secret", Parameters: []string{"resource=urn:kafka"},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	fake := &fakeProvider{key: private, authorizationEndpoint: testIssuer + "/auth", audience: "kafka"}
+	fake := &fakeProvider{key: private, authorizationEndpoint: testIssuer + "/auth", audience: "kafka", claims: `"sub": "alice"`}
 	provider.client.Transport = fake
 	return newConsole(t, b.Addr(), Options{
-		Mechanisms: []string{"OAUTHBEARER"}, Provider: provider, Client: []kgo.Opt{kgo.Dialer(b.Dial)},
+		Mechanisms: []string{"OAUTHBEARER", "SCRAM-SHA-256"}, Provider: provider, Client: []kgo.Opt{kgo.Dialer(b.Dial)},
 	}), fake
 }
 
@@ -160,5 +171,43 @@ func TestSignOnSessionFollowsTheProvider(t *testing.T) {
 		provider.isRevoked = true
 		time.Sleep(2 * time.Minute)
 		expect(t, send(c, "GET /api/topics", "", "Cookie", session), 401, "no longer valid")
+	})
+}
+
+// signOn returns the cookie of a new session.
+func signOn(t *testing.T, c *Console) string {
+	t.Helper()
+	cookie, response := visitProvider(t, c)
+	w, session := finish(c, cookie, response)
+	expect(t, w, 200, "")
+	return session
+}
+
+func TestHungProviderDoesNotDelayPasswordUsers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, provider := newSignOnConsole(t)
+		var sessions []string
+		for i := range 9 {
+			provider.claims = fmt.Sprintf(`"sub": "user%d"`, i)
+			sessions = append(sessions, signOn(t, c))
+		}
+		time.Sleep(2 * time.Minute)
+		c.opt.Provider.client.Transport = hungProvider{}
+		var waiting sync.WaitGroup
+		defer waiting.Wait()
+		for _, session := range sessions {
+			for range 4 {
+				waiting.Go(func() { send(c, "GET /api/topics", "", "Cookie", session) })
+			}
+		}
+		synctest.Wait()
+		c.tokenLogins.tryAcquire("192.0.2.1/32", 1)
+		c.tokenLogins.tryAcquire("192.0.2.2/32", 1)
+		began := time.Now()
+		expect(t, send(c, "GET /api/topics", "", "Cookie", logInAs(c, "SCRAM-SHA-256", "carol", "secret")), 200, "[]")
+		expect(t, send(c, "POST /api/logout", "{}", "Cookie", sessions[0]), 200, "")
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("the calls took %v", took)
+		}
 	})
 }
