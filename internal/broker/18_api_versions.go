@@ -44,6 +44,9 @@ func (b *Broker) apiVersions(_ context.Context, rq *Request,
 	if s := rq.connection().sasl; s != nil && s.state == awaitingVersions {
 		s.state = awaitingHandshake
 	}
+	if m.IncludePrincipal {
+		resp.Principal = rq.connection().principal.String()
+	}
 	resp.ApiKeys = b.versions()
 	img := rq.Image
 	for _, f := range controller.Features {

@@ -99,13 +99,14 @@ func TestTooManyElements(t *testing.T) {
 }
 
 func TestTooManyTags(t *testing.T) {
+	const firstUnknownTag = 20_000 // above those of Jocko's extensions
 	for _, c := range []struct {
 		n  int
 		ok bool
 	}{{10_000, true}, {10_001, false}} {
 		in := binary.AppendUvarint([]byte{1, 1}, uint64(c.n))
 		for i := range c.n {
-			in = append(binary.AppendUvarint(in, uint64(i+50)), 2, 'x', 'y')
+			in = append(binary.AppendUvarint(in, uint64(firstUnknownTag+i)), 2, 'x', 'y')
 		}
 		d := protocol.NewDecoder(in)
 		m := protocol.NewApiVersionsRequest()

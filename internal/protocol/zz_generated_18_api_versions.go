@@ -8,6 +8,8 @@ type ApiVersionsRequest struct {
 	ClientSoftwareVersion string  // v3+
 	ClusterId             *string // v5+, nullable
 	NodeId                int32   // v5+, default -1
+	// Requests Principal.
+	IncludePrincipal bool // v3+, tag 1000, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -55,7 +57,16 @@ func (m *ApiVersionsRequest) encode(e *Encoder, version int16) {
 		e.Int32(m.NodeId)
 	}
 	if flex {
-		e.UVarint(0)
+		tags := uint32(0)
+		if m.IncludePrincipal {
+			tags++
+		}
+		e.UVarint(tags)
+		if m.IncludePrincipal {
+			at := e.beginTag(1000)
+			e.Bool(m.IncludePrincipal)
+			e.endTag(at)
+		}
 	}
 }
 
@@ -81,8 +92,18 @@ func (m *ApiVersionsRequest) decode(d *Decoder, version int16) {
 	} else {
 		m.NodeId = -1
 	}
+	m.IncludePrincipal = false
 	if flex {
-		d.skipTags()
+		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+			tag, rest := d.beginTag()
+			switch {
+			case tag == 1000:
+				m.IncludePrincipal = d.Bool()
+			default:
+				d.skipRest()
+			}
+			d.endTag(rest)
+		}
 	}
 }
 
@@ -95,6 +116,8 @@ type ApiVersionsResponse struct {
 	FinalizedFeaturesEpoch int64                                    // v3+, tag 1, default -1
 	FinalizedFeatures      []ApiVersionsResponseFinalizedFeatureKey // v3+, tag 2
 	ZkMigrationReady       bool                                     // v3+, tag 3
+	// The principal of the connection, as Type:name. The console limits each user by it.
+	Principal string // v3+, tag 1000, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -151,6 +174,9 @@ func (m *ApiVersionsResponse) encode(e *Encoder, version int16) {
 		if m.ZkMigrationReady {
 			tags++
 		}
+		if m.Principal != "" {
+			tags++
+		}
 		e.UVarint(tags)
 		if len(m.SupportedFeatures) > 0 {
 			at := e.beginTag(0)
@@ -178,6 +204,11 @@ func (m *ApiVersionsResponse) encode(e *Encoder, version int16) {
 			e.Bool(m.ZkMigrationReady)
 			e.endTag(at)
 		}
+		if m.Principal != "" {
+			at := e.beginTag(1000)
+			e.string(true, m.Principal)
+			e.endTag(at)
+		}
 	}
 }
 
@@ -194,6 +225,7 @@ func (m *ApiVersionsResponse) decode(d *Decoder, version int16) {
 	m.FinalizedFeaturesEpoch = -1
 	m.FinalizedFeatures = m.FinalizedFeatures[:0]
 	m.ZkMigrationReady = false
+	m.Principal = ""
 	if flex {
 		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 			tag, rest := d.beginTag()
@@ -206,6 +238,8 @@ func (m *ApiVersionsResponse) decode(d *Decoder, version int16) {
 				m.FinalizedFeatures = decodeStructs(d, m.FinalizedFeatures, d.arrayLen(true, false, 6), version)
 			case tag == 3:
 				m.ZkMigrationReady = d.Bool()
+			case tag == 1000:
+				m.Principal = d.string(true, m.Principal)
 			default:
 				d.skipRest()
 			}

@@ -76,6 +76,19 @@ func DescribeVersions(ctx context.Context, adm Client, broker int32) (*Versions,
 	return v, nil
 }
 
+// DescribePrincipal returns the principal that a broker has authenticated for the client, as Type:name. It returns "" for
+// Apache Kafka and earlier versions of Jocko. It fails if the request does.
+func DescribePrincipal(ctx context.Context, adm Client) (string, error) {
+	req := &protocol.ApiVersionsRequest{
+		ClientSoftwareName: softwareName, ClientSoftwareVersion: KafkaRelease, NodeId: -1, IncludePrincipal: true,
+	}
+	var resp protocol.ApiVersionsResponse
+	if err := sendExtended(ctx, adm.Wire, req, &resp); err != nil {
+		return "", err
+	}
+	return resp.Principal, CodeError(resp.ErrorCode, nil)
+}
+
 // compareAPIs lists the APIs that either the broker or Kafka supports, sorted by key.
 func compareAPIs(resp *kmsg.ApiVersionsResponse) []APIVersion {
 	found := map[int16]*APIVersion{}

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -151,5 +152,18 @@ func TestLoginsAreLimitedPerBrowserNetwork(t *testing.T) {
 				t.Errorf("%s: another browser's login was not handled: status %d", name, got)
 			}
 		})
+	}
+}
+
+// A full console ends the sessions of the users that have the most.
+func TestSessionsOfTheBusiestUserEndFirst(t *testing.T) {
+	c := newConsole(t, "", Options{Mechanisms: []string{"PLAIN"}})
+	alice := addSession(c, "alice")
+	for i := range 2 * maxSessions {
+		c.sessions.add(&session{opt: &c.opt, owner: fmt.Sprint(i / maxUserSessions), started: time.Now()})
+	}
+	expect(t, send(c, "GET /api/session", "", "Cookie", alice), http.StatusOK, "alice")
+	if got := len(c.sessions.byKey); got != maxSessions {
+		t.Errorf("there are %d sessions", got)
 	}
 }

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -10,6 +11,7 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -39,7 +41,7 @@ const (
 type session struct {
 	opt       *Options
 	user      string            // empty without login, and for a pasted token
-	owner     string            // the user or the token's subject, for the limits of one user
+	owner     string            // the principal, whose sessions share limits; see identify
 	mechanism kgosasl.Mechanism // nil without login
 	tokens    *tokenSource      // nil without single sign-on
 	started   time.Time
@@ -220,31 +222,33 @@ func (all *sessions) find(r *http.Request) *session {
 	return all.byKey[keyOf(r)]
 }
 
-// add registers s and returns the value of its cookie. At a limit, it ends the oldest session of the user or, failing
-// that, of any user.
+// add registers s and returns the value of its cookie. At a limit, it ends an older session.
 func (all *sessions) add(s *session) string {
 	value := rand.Text()
 	key := sha256.Sum256([]byte(value))
 	all.mu.Lock()
-	var keys, own []sessionKey
-	for k, other := range all.byKey {
-		keys = append(keys, k)
-		if other.owner == s.owner {
-			own = append(own, k)
-		}
-	}
-	var evicted sessionKey
-	byAge := func(a, b sessionKey) int { return all.byKey[a].started.Compare(all.byKey[b].started) }
-	if len(own) >= maxUserSessions {
-		evicted = slices.MinFunc(own, byAge)
-	} else if len(keys) >= maxSessions {
-		evicted = slices.MinFunc(keys, byAge)
-	}
+	evicted := all.selectEvictedLocked(s.owner)
 	all.byKey[key] = s
 	s.expiry = time.AfterFunc(sessionLifetime, func() { all.end(key) })
 	all.mu.Unlock()
 	all.end(evicted) // the zero key has no session
 	return value
+}
+
+// selectEvictedLocked returns the session that must end before owner gets another, or the zero key. That is the oldest of
+// the owner if it is at its limit or, if the console is, the oldest of the owners that have the most.
+func (all *sessions) selectEvictedLocked(owner string) sessionKey {
+	counts := map[string]int{owner: 1} // with the new session
+	for _, s := range all.byKey {
+		counts[s.owner]++
+	}
+	if counts[owner] <= maxUserSessions && len(all.byKey) < maxSessions {
+		return sessionKey{}
+	}
+	return slices.MinFunc(slices.Collect(maps.Keys(all.byKey)), func(keyA, keyB sessionKey) int {
+		a, b := all.byKey[keyA], all.byKey[keyB]
+		return cmp.Or(cmp.Compare(counts[b.owner], counts[a.owner]), a.started.Compare(b.started))
+	})
 }
 
 // remove ends the request's session and reports whether it had one.
@@ -309,6 +313,9 @@ type credentials struct {
 	Password  string `json:"password"` // for OAUTHBEARER, the access token
 }
 
+// bearerToken is the syntax of RFC 6750, section 2.1. Other characters could append SASL extensions to the token.
+var bearerToken = regexp.MustCompile(`^[A-Za-z0-9._~+/-]+=*$`)
+
 // logIn starts a session if the cluster accepts the credentials.
 func (c *Console) logIn(w http.ResponseWriter, r *http.Request) {
 	s, err := c.authenticate(w, r)
@@ -340,8 +347,12 @@ func (c *Console) authenticate(w http.ResponseWriter, r *http.Request) (*session
 	case len(in.User) > 1<<10 || len(in.Password) > 64<<10:
 		return nil, invalidf("the credentials are too long")
 	case in.Mechanism == sasl.OAuthBearer:
-		s.mechanism = oauth.Auth{Token: in.Password}.AsMechanism()
-		s.owner = tokenSubject(in.Password)
+		token := strings.TrimSpace(in.Password)
+		if !bearerToken.MatchString(token) {
+			return nil, invalidf("this is not an access token")
+		}
+		s.mechanism = oauth.Auth{Token: token}.AsMechanism()
+		s.owner = tokenSubject(token)
 	default:
 		s.user, s.owner = in.User, in.User
 		if s.mechanism, err = client.NewPasswordMechanism(in.Mechanism, in.User, in.Password, false); err != nil {
@@ -365,7 +376,8 @@ func (c *Console) verifySession(r *http.Request, s *session, mechanism string) e
 	defer slots.release(network, 1)
 	// The broker sees only the console's address, so the browser's is logged here.
 	log := c.opt.Log.With("user", s.owner, "mechanism", mechanism, "remote", c.browserAddress(r))
-	if _, err := s.acquire(r.Context()); err != nil {
+	if err := s.identify(r.Context()); err != nil {
+		s.close()
 		log.Info("console login failed", "error", err)
 		if errors.Is(err, kerr.SaslAuthenticationFailed) {
 			err = statusErrorf(http.StatusUnauthorized, "the cluster rejected these credentials")
@@ -374,8 +386,29 @@ func (c *Console) verifySession(r *http.Request, s *session, mechanism string) e
 		}
 		return err
 	}
-	s.release()
-	log.Info("console login succeeded")
+	log.Info("console login succeeded", "principal", s.owner)
+	return nil
+}
+
+// identify connects a new session, and replaces its owner with the principal that the broker has authenticated. Only the
+// broker knows which claim of a token names the user. If it does not report the principal, the claimed name remains.
+func (s *session) identify(ctx context.Context) error {
+	adm, err := s.acquire(ctx)
+	if err != nil {
+		return err
+	}
+	defer s.release()
+	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
+	defer cancel()
+	principal, err := client.DescribePrincipal(ctx, adm)
+	if err != nil {
+		return err
+	}
+	if s.tokens != nil && principal != "" {
+		_, s.user, _ = strings.Cut(principal, ":")
+	}
+	// The mechanism keeps the subject of a token apart from a password user of that name.
+	s.owner = cmp.Or(principal, s.mechanism.Name()+":"+s.owner)
 	return nil
 }
 

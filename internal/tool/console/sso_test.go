@@ -211,3 +211,26 @@ func TestHungProviderDoesNotDelayPasswordUsers(t *testing.T) {
 		}
 	})
 }
+
+// Whatever a token claims besides its principal, logging in with it ends only the sessions of that principal.
+func TestSessionsBelongToTheBrokersPrincipal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, provider := newSignOnConsole(t, jockotest.Config("sasl.oauthbearer.sub.claim.name", "uid"))
+		provider.claims = `"uid": "bob"`
+		bob, carol := signOn(t, c), logInAs(c, "SCRAM-SHA-256", "carol", "secret")
+		time.Sleep(time.Second) // otherwise all sessions have the same age
+		for _, claims := range []string{`"uid": "mallory"`, `"uid": "mallory", "sub": "carol"`} {
+			for range maxUserSessions {
+				logInAs(c, "OAUTHBEARER", "", provider.signToken(claims))
+			}
+		}
+		expect(t, send(c, "GET /api/session", "", "Cookie", bob), 200, `"user":"bob"`)
+		expect(t, send(c, "GET /api/session", "", "Cookie", carol), 200, `"user":"carol"`)
+		if got := len(c.sessions.byKey); got != 2+maxUserSessions {
+			t.Errorf("there are %d sessions", got)
+		}
+		if logInAs(c, "OAUTHBEARER", "", provider.signToken(`"uid": "mallory"`)+"\x01x=.") != "" {
+			t.Error("a token with a SASL extension was accepted")
+		}
+	})
+}
