@@ -117,8 +117,6 @@ func (o *Options) awaitBroker(ctx context.Context, wire *kgo.Client) error {
 			return nil
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case isTokenRejected(err):
-			return fmt.Errorf("the broker rejected the access token: %w", kerr.SaslAuthenticationFailed)
 		case IsRejected(err):
 			return err
 		case attemptCtx.Err() == nil && !isTimeout(err):
@@ -214,12 +212,6 @@ func IsRejected(err error) bool {
 	return errors.As(err, new(*tls.CertificateVerificationError)) || errors.As(err, &op) && op.Op == "remote error" ||
 		errors.Is(err, kerr.SaslAuthenticationFailed) || errors.Is(err, kerr.UnsupportedSaslMechanism) ||
 		errors.Is(err, kerr.IllegalSaslState)
-}
-
-// isTokenRejected reports whether the broker sent OAUTHBEARER's error challenge (RFC 7628, section 3.2.2). kgo does not
-// acknowledge it, so it never receives the error code, and it does not export this error.
-func isTokenRejected(err error) bool {
-	return strings.Contains(err.Error(), "unexpected data in oauth response")
 }
 
 // isNotKafka reports whether the peer responded in another protocol, such as HTTP, whose first bytes are not a valid

@@ -100,7 +100,6 @@ var phraseReplacer = strings.NewReplacer(
 	"unable to split host:port for dialing: ", "",
 	"correlation ID mismatch", "the broker responded to another request",
 	"coordinator was not returned in broker response", "the broker did not name a coordinator",
-	"unexpected data in oauth response", "the broker rejected the access token",
 	kgo.ErrRecordTimeout.Error(), "timed out waiting for an acknowledgement",
 	kgo.ErrClientClosed.Error(), "the connection was closed",
 	context.Canceled.Error(), "interrupted",

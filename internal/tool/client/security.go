@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	kgosasl "github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
@@ -232,6 +233,33 @@ func NewPasswordMechanism(name, user, password string, token bool) (kgosasl.Mech
 	return mechanism, nil
 }
 
+// NewTokenMechanism returns OAUTHBEARER, which calls getToken for each login. If a broker rejects the token, the request
+// that needed the login fails with an error that matches kerr.SaslAuthenticationFailed.
+func NewTokenMechanism(getToken func(context.Context) (oauth.Auth, error)) kgosasl.Mechanism {
+	return tokenMechanism{oauth.Oauth(getToken)}
+}
+
+// tokenMechanism replaces the session of kgo's OAUTHBEARER with a tokenSession.
+type tokenMechanism struct{ kgosasl.Mechanism }
+
+// Authenticate implements sasl.Mechanism. It fails if there is no token.
+func (m tokenMechanism) Authenticate(ctx context.Context, host string) (kgosasl.Session, []byte, error) {
+	_, message, err := m.Mechanism.Authenticate(ctx, host)
+	return tokenSession{}, message, err
+}
+
+// tokenSession recognizes the error challenge (RFC 7628, section 3.2.2). kgo does not acknowledge that, so it never
+// receives the broker's error code.
+type tokenSession struct{}
+
+// Challenge implements sasl.Session. It fails for any challenge but the empty one, which means success.
+func (tokenSession) Challenge(challenge []byte) (done bool, response []byte, err error) {
+	if len(challenge) > 0 {
+		return false, nil, fmt.Errorf("the broker rejected the access token: %w", kerr.SaslAuthenticationFailed)
+	}
+	return true, nil, nil
+}
+
 // newOAuthMechanism returns OAUTHBEARER with tokens from a file: URL or from the client credentials grant (KIP-768).
 func newOAuthMechanism(p config.Map, jaas map[string]string) (kgosasl.Mechanism, error) {
 	endpoint := strings.TrimSpace(p[OAuthTokenEndpoint])
@@ -249,7 +277,7 @@ func newOAuthMechanism(p config.Map, jaas map[string]string) (kgosasl.Mechanism,
 		ClientSecret: cmp.Or(p[oauthClientSecret], jaas["clientSecret"]),
 		Scopes:       strings.Fields(cmp.Or(p[oauthScope], jaas["scope"])),
 	}
-	return oauth.Oauth(func(ctx context.Context) (oauth.Auth, error) {
+	return NewTokenMechanism(func(ctx context.Context) (oauth.Auth, error) {
 		if path, ok := strings.CutPrefix(endpoint, "file:"); ok {
 			token, err := os.ReadFile(strings.TrimPrefix(path, "//"))
 			return oauth.Auth{Token: strings.TrimSpace(string(token)), Extensions: extensions}, err

@@ -351,7 +351,7 @@ func (c *Console) authenticate(w http.ResponseWriter, r *http.Request) (*session
 		if !bearerToken.MatchString(token) {
 			return nil, invalidf("this is not an access token")
 		}
-		s.mechanism = oauth.Auth{Token: token}.AsMechanism()
+		s.mechanism = client.NewTokenMechanism(func(context.Context) (oauth.Auth, error) { return oauth.Auth{Token: token}, nil })
 		s.owner = tokenSubject(token)
 	default:
 		s.user, s.owner = in.User, in.User

@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/sasl/oauth"
 	"golang.org/x/oauth2"
 	"golang.org/x/sync/semaphore"
 
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 // Single sign-on is the authorization code flow with PKCE (decision 0061). The provider redirects to the application
@@ -92,7 +92,8 @@ func (c *Console) finishSignOn(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	user := tokenSubject(tokens.current.Load().AccessToken)
-	s := &session{opt: &c.opt, started: time.Now(), user: user, owner: user, tokens: tokens, mechanism: oauth.Oauth(tokens.authenticate)}
+	s := &session{opt: &c.opt, started: time.Now(), user: user, owner: user, tokens: tokens}
+	s.mechanism = client.NewTokenMechanism(tokens.authenticate)
 	if err := c.verifySession(r, s, sasl.OAuthBearer); err != nil {
 		writeError(w, err)
 		return

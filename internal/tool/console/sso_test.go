@@ -234,3 +234,18 @@ func TestSessionsBelongToTheBrokersPrincipal(t *testing.T) {
 		}
 	})
 }
+
+// The session's client is still open when the token expires, so it is a re-authentication that the broker rejects.
+func TestSessionEndsWithItsOnlyToken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, provider := newSignOnConsole(t, jockotest.Config("sasl.oauthbearer.clock.skew.seconds", "0"))
+		provider.omitsRefreshToken = true
+		session := signOn(t, c)
+		for range 2 {
+			time.Sleep(25 * time.Second)
+			expect(t, send(c, "GET /api/topics", "", "Cookie", session), 200, "[]")
+		}
+		time.Sleep(15 * time.Second)
+		expect(t, send(c, "GET /api/topics", "", "Cookie", session), 401, "no longer valid")
+	})
+}
