@@ -46,6 +46,9 @@ type Options struct {
 	Client []kgo.Opt
 	// Mechanisms, if not empty, requires users to log in with one of these SASL mechanisms.
 	Mechanisms []string
+	// WatchUser, if not nil, is called before a password is verified. Its result reports whether the user's credentials
+	// for the mechanism have been changed or deleted since. That is called for each request, and must not block.
+	WatchUser func(mechanism, user string) (isRevoked func() bool)
 	// Provider, if not nil, offers single sign-on. Mechanisms must include OAUTHBEARER.
 	Provider *Provider
 	ReadOnly bool // reject every request that changes the cluster

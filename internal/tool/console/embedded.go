@@ -177,6 +177,9 @@ func (s *Embedded) Start(n *node.Node, r node.Report) {
 		s.opt.Hosts = append(s.opt.Hosts, l.Advertised)
 	}
 	s.opt.Memory = r.Memory
+	s.opt.WatchUser = func(mechanism, user string) func() bool {
+		return watchStoredKeys(func() sasl.Credentials { return n.Image() }, mechanism, user)
+	}
 	s.opt.Mechanisms = own.Mechanisms
 	s.opt.Client = []kgo.Opt{kgo.Dialer(s.newDialer(own))}
 	s.opt.Seeds = func() []string { // the others can describe the cluster while this broker is fenced
@@ -189,6 +192,33 @@ func (s *Embedded) Start(n *node.Node, r node.Report) {
 		return seeds
 	}
 	s.running.Store(New(s.opt))
+}
+
+// scramTypesByMechanism lists the SCRAM credentials that a login may have proved.
+var scramTypesByMechanism = map[string][]int8{
+	sasl.SCRAMSHA256: {sasl.SCRAMSHA256Type},
+	sasl.SCRAMSHA512: {sasl.SCRAMSHA512Type},
+	sasl.Plain:       sasl.SCRAMTypes,
+}
+
+// watchStoredKeys implements Options.WatchUser with the cluster's metadata. A stored key depends on a random salt, so it
+// differs even if a user is created again with the same password. A user without one is never revoked.
+func watchStoredKeys(current func() sasl.Credentials, mechanism, user string) (isRevoked func() bool) {
+	storedKeys := make(map[int8]string)
+	for _, scramType := range scramTypesByMechanism[mechanism] {
+		if credential := current().SCRAMCredential(user, scramType); credential != nil {
+			storedKeys[scramType] = string(credential.StoredKey)
+		}
+	}
+	return func() bool {
+		for scramType, storedKey := range storedKeys {
+			credential := current().SCRAMCredential(user, scramType)
+			if credential == nil || string(credential.StoredKey) != storedKey {
+				return true
+			}
+		}
+		return false
+	}
 }
 
 // newDialer returns a dialer that reaches this broker at its bound address, because in a container the advertised one

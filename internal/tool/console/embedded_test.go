@@ -6,9 +6,15 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
+	"github.com/travisjeffery/jocko/jockotest"
 )
 
 // An upgrade must not expose records on an admin port that other hosts can reach.
@@ -86,4 +92,36 @@ func TestClusterWithTLSRejectsPlainHTTP(t *testing.T) {
 			t.Errorf("%+v: status %d", c, w.Code)
 		}
 	}
+}
+
+// storedKeys is the metadata of SCRAM users, by name.
+type storedKeys struct {
+	sasl.Credentials
+	byUser map[string]string
+}
+
+func (s storedKeys) SCRAMCredential(user string, _ int8) *protocol.UserScramCredentialRecord {
+	return &protocol.UserScramCredentialRecord{StoredKey: []byte(s.byUser[user])}
+}
+
+// The broker still accepts the session's password, as it does for a user that was deleted and created again.
+func TestSessionEndsWithItsStoredKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := jockotest.Start(t, jockotest.User("alice", "secret"))
+		keys := storedKeys{byUser: map[string]string{}}
+		mechanisms := []string{sasl.SCRAMSHA256, sasl.SCRAMSHA512, sasl.Plain}
+		c := newConsole(t, b.Addr(), Options{
+			Mechanisms: mechanisms, Client: []kgo.Opt{kgo.Dialer(b.Dial)},
+			WatchUser: func(mechanism, user string) func() bool {
+				return watchStoredKeys(func() sasl.Credentials { return keys }, mechanism, user)
+			},
+		})
+		for _, mechanism := range mechanisms {
+			alice := logInAs(c, mechanism, "alice", "secret")
+			keys.byUser["bob"] += "changed"
+			expect(t, send(c, "GET /api/topics", "", "Cookie", alice), 200, "")
+			keys.byUser["alice"] += "changed"
+			expect(t, send(c, "GET /api/topics", "", "Cookie", alice), 401, "not logged in")
+		}
+	})
 }

@@ -44,6 +44,7 @@ type session struct {
 	owner     string            // the principal, whose sessions share limits; see identify
 	mechanism kgosasl.Mechanism // nil without login
 	tokens    *tokenSource      // nil without single sign-on
+	isRevoked func() bool       // from Options.WatchUser, or nil
 	started   time.Time
 	seeds     seedUpdater
 	expiry    *time.Timer // guarded by sessions.mu
@@ -217,9 +218,16 @@ func (all *sessions) find(r *http.Request) *session {
 	if all.shared != nil {
 		return all.shared
 	}
+	key := keyOf(r)
 	all.mu.Lock()
-	defer all.mu.Unlock()
-	return all.byKey[keyOf(r)]
+	s := all.byKey[key]
+	all.mu.Unlock()
+	// The session's password would also be accepted for a new user of the same name and password.
+	if s != nil && s.isRevoked != nil && s.isRevoked() {
+		all.end(key)
+		return nil
+	}
+	return s
 }
 
 // add registers s and returns the value of its cookie. At a limit, it ends an older session.
@@ -357,6 +365,9 @@ func (c *Console) authenticate(w http.ResponseWriter, r *http.Request) (*session
 		s.user, s.owner = in.User, in.User
 		if s.mechanism, err = client.NewPasswordMechanism(in.Mechanism, in.User, in.Password, false); err != nil {
 			return nil, invalidf("enter a user name and a password")
+		}
+		if c.opt.WatchUser != nil {
+			s.isRevoked = c.opt.WatchUser(in.Mechanism, in.User)
 		}
 	}
 	return s, c.verifySession(r, s, in.Mechanism)
