@@ -39,8 +39,8 @@ func (u *seedUpdater) isDue() bool {
 
 // refresh sets the client's seeds to the brokers that the cluster lists. If that has failed for seedFallbackDelay, all
 // of those may be gone, so it restores the configured seeds.
-func (u *seedUpdater) refresh(adm client.Client, configured func() []string) {
-	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
+func (u *seedUpdater) refresh(ctx context.Context, adm client.Client, configured func() []string) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	brokers, _ := adm.ListBrokers(ctx) // there are none on error
 	var seeds []string

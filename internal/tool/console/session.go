@@ -55,9 +55,22 @@ type session struct {
 	idle   *time.Timer   // closes adm after clientIdleTimeout; nil before the first release
 	closed bool          // the session has ended, so the last call closes adm
 
-	verified   time.Time          // when the latest check of the credentials began
-	stopVerify context.CancelFunc // ends that check; nil before the first one in the background
-	rejection  error              // set once the cluster has rejected the credentials
+	verified  time.Time // when the latest check of the credentials began
+	rejection error     // set once the cluster has rejected the credentials
+
+	background     context.Context // see backgroundLocked
+	stopBackground context.CancelFunc
+}
+
+// backgroundLocked returns the context of the work that no call waits for. It ends when the session is closed.
+func (s *session) backgroundLocked() context.Context {
+	if s.background == nil {
+		s.background, s.stopBackground = context.WithCancel(context.Background())
+	}
+	if s.closed {
+		s.stopBackground()
+	}
+	return s.background
 }
 
 // connect returns a new client with the session's credentials. The caller must close it.
@@ -79,9 +92,12 @@ func (s *session) acquire(ctx context.Context) (client.Client, error) {
 	if adm, ok := s.retainClient(client.Client{}); ok {
 		if s.seeds.isDue() {
 			s.retainClient(adm) // for the refresh, which may outlast this call
+			s.mu.Lock()
+			background := s.backgroundLocked()
+			s.mu.Unlock()
 			go func() {
 				defer s.release()
-				s.seeds.refresh(adm, s.opt.Seeds)
+				s.seeds.refresh(background, adm, s.opt.Seeds)
 			}()
 		}
 		return adm, nil
@@ -107,9 +123,7 @@ func (s *session) checkCredentials() error {
 		s.verified = time.Now()
 	case s.mechanism != nil && !s.closed && time.Since(s.verified) >= verifyInterval:
 		s.verified = time.Now()
-		ctx, cancel := context.WithCancel(context.Background())
-		s.stopVerify = cancel
-		go s.verify(ctx)
+		go s.verify(s.backgroundLocked())
 	}
 	return s.rejection
 }
@@ -173,8 +187,8 @@ func (s *session) disconnect() {
 func (s *session) close() {
 	s.mu.Lock()
 	s.closed = true
-	if s.stopVerify != nil {
-		s.stopVerify()
+	if s.stopBackground != nil {
+		s.stopBackground()
 	}
 	s.mu.Unlock()
 	s.disconnect()
