@@ -223,6 +223,9 @@ func (c *checkpointer) writeFileLocked(f checkpointFile, logs []*Log, version in
 			lines = append(lines, tpOffset{logs[i].tp, o})
 		}
 	}
+	if f.kind == recoveryPoints {
+		lines = append(lines, tpOffset{tp: manifestsCurrent})
+	}
 	b := encodeOffsets(append(lines, futures...))
 	next := writtenCheckpoint{digest: sha256.Sum256(b), version: version}
 	if next.digest != last.digest {

@@ -198,13 +198,17 @@ func (m *offsetMap) addBatch(b record.Batch, from record.Offset) (full bool, err
 func (j *cleanJob) eachBatch(s cleanSource, fn func(b record.Batch, pos int64,
 	h *handle) error,
 ) error {
-	if s.size == 0 {
-		return nil
-	}
 	l := j.log
 	l.mu.Lock()
 	v := newViewLocked(l, s.seg)
+	incomplete := s.seg.incomplete
 	l.mu.Unlock()
+	if incomplete { // if the loss is older than the manifest, only the index shows it, and compaction would replace that
+		return fmt.Errorf("%w: %s: %w", protocol.ErrCorruptMessage, offsetFile(s.seg.base, logSuffix), errMissingBatches)
+	}
+	if s.size == 0 {
+		return nil
+	}
 	h, err := l.env.fds.reader(l.env.fs, s.seg, v.logPath)
 	if err != nil {
 		return err

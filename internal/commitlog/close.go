@@ -17,9 +17,6 @@ func (d *logDir) close(brokerEpoch int64) error {
 	if !ok {
 		return nil // without the clean shutdown marker, the next startup runs recovery
 	}
-	if err := d.writeSegments(brokerEpoch); err != nil {
-		return err
-	}
 	return d.markCleanShutdown(brokerEpoch)
 }
 
@@ -86,6 +83,7 @@ func (d *logDir) flushWithSyncAll(saves []*flushOp) int {
 	var callbacks []func()
 	for _, s := range saves {
 		callbacks = append(callbacks, s.commit())
+		extendManifestFlushLocked(s.log)
 	}
 	for _, s := range all {
 		s.log.flushMu.Unlock()

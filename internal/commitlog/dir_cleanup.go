@@ -117,7 +117,7 @@ func logFirst(name string) string {
 	return "1" + name
 }
 
-// removeSwapped removes the segments that .swap files cover.
+// removeSwapped removes the segments that .swap files cover, and their manifest entries.
 func (t *dirCleanup) removeSwapped(swaps []string) error {
 	lo, hi := record.Offset(-1), record.Offset(-1)
 	for _, name := range swaps {
@@ -133,6 +133,13 @@ func (t *dirCleanup) removeSwapped(swaps []string) error {
 			lo = base
 		}
 		hi = max(hi, next, base+1) // an empty segment still replaces the one with its base offset
+	}
+	replaced := slices.DeleteFunc(parseManifest(t.files), func(e manifestEntry) bool { return e.base < lo || e.base >= hi })
+	if err := t.env.removeManifestEntries(t.logPath, replaced); err != nil {
+		return err
+	}
+	for _, e := range replaced {
+		delete(t.files, e.fileName())
 	}
 	for name := range t.files {
 		base, suffix, ok := parseOffsetFile(name)
@@ -191,6 +198,6 @@ func isLeftover(name string, cleaned record.Offset) bool {
 // isPartitionFile reports whether name is a file that this package creates in a partition directory.
 func isPartitionFile(name string) bool {
 	_, suffix, ok := parseOffsetFile(name)
-	return name == epochFile || name == metadataFile || name == compactionFile || name == incompleteFile ||
+	return name == epochFile || name == metadataFile || name == compactionFile || name == legacyIncompleteFile ||
 		ok && (suffix == snapshotSuffix || slices.Contains(segmentSuffixes, suffix))
 }

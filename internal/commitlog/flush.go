@@ -78,7 +78,9 @@ func (s *flushOp) allFlushLocked() (after func(), err error) {
 	if err != nil {
 		return func() {}, s.handleError(err)
 	}
-	return s.commit(), nil
+	after = s.commit()
+	extendManifestFlushLocked(s.log)
+	return after, nil
 }
 
 // collect acquires Log.mu and calls collectLocked. It fails if the log is offline.

@@ -114,7 +114,7 @@ func TestGenerationCannotBeBypassed(t *testing.T) {
 	// the last one truncates above an already lowered end offset
 	allowed := []string{"setSegmentsLocked", "setEndLocked", "reloadSegmentLocked"}
 	// before the log is read
-	loadFiles := []string{"open.go", "recovery.go", "segment_load.go"}
+	loadFiles := []string{"open.go", "manifest_load.go", "recovery.go", "segment_load.go"}
 	names, err := filepath.Glob("*.go")
 	if err != nil {
 		t.Fatal(err)

@@ -44,6 +44,8 @@ func (d *Dirs) loadDir(dir *logDir) error {
 			dir.quarantined.Store(filepath.Join(dir.path, e.Name), nil)
 		case !e.IsDir && isTempFile(e.Name):
 			_ = d.env.fs.Remove(filepath.Join(dir.path, e.Name)) // the next write overwrites it anyway
+		case !e.IsDir && e.Name == legacySegmentsFile:
+			_ = d.env.fs.Remove(filepath.Join(dir.path, e.Name)) // it is valid only for one broker epoch anyway
 		case (e.IsDir || e.Link) && ok && kind != dirStray && !d.linksToOtherLogDir(dir, e):
 			partitions = append(partitions, foundLog{e.Name, tp, kind == dirFuture, e.Link})
 		}
@@ -56,7 +58,13 @@ func (d *Dirs) loadDir(dir *logDir) error {
 		recovery: dir.checkpointer.load(recoveryPoints),
 		high:     dir.checkpointer.load(highWatermarks),
 		start:    dir.checkpointer.load(logStarts), cleaner: dir.checkpointer.load(cleanerOffsets),
-		segments: dir.readSegments(),
+	}
+	// A missing or corrupt checkpoint is no evidence that another version has run.
+	_, current := points.recovery[manifestsCurrent]
+	points.staleManifests = points.recovery != nil && !current
+	delete(points.recovery, manifestsCurrent)
+	if points.staleManifests {
+		dir.checkpointer.notifyChanged(recoveryPoints) // it runs after the logs are loaded
 	}
 	err = d.loadLogs(dir, partitions, points)
 	for _, offsets := range []map[TP]record.Offset{
@@ -146,7 +154,7 @@ func (d *Dirs) checkLink(l *Log) error {
 // files. Other files are not touched.
 func isTempFile(name string) bool {
 	plain, ok := strings.CutSuffix(name, tmpSuffix)
-	return ok && (plain == metaPropertiesFile || plain == cleanShutdownFile || plain == segmentsFile ||
+	return ok && (plain == metaPropertiesFile || plain == cleanShutdownFile || plain == legacySegmentsFile ||
 		plain == scrubFile || plain == stampFile || plain == bootFile || plain == GenerationFile ||
 		slices.ContainsFunc(checkpointFiles[:], func(f checkpointFile) bool {
 			return f.file == plain
@@ -156,7 +164,7 @@ func isTempFile(name string) bool {
 // checkpoints holds the checkpoints written by the previous run.
 type checkpoints struct {
 	recovery, high, start, cleaner map[TP]record.Offset
-	segments                       map[TP][]listedSegment
+	staleManifests                 bool // see manifestsCurrent
 }
 
 const (
@@ -209,9 +217,10 @@ func (d *Dirs) loadLog(dir *logDir, f foundLog, points *checkpoints, recoveries 
 	if !f.future {
 		o.points = openPoints{
 			clean: dir.clean, recovery: points.recovery[f.tp], high: points.high[f.tp],
-			start: points.start[f.tp], segments: points.segments[f.tp],
+			start: points.start[f.tp],
 		}
 	}
+	o.points.staleManifest = points.staleManifests
 	if c, ok := points.cleaner[f.tp]; ok && !f.future {
 		l.cleanedTo.Store(int64(c))
 	}

@@ -28,8 +28,9 @@ type logCopy struct {
 	// generation and truncations are those of log when the files were listed.
 	generation, truncations int64
 
-	files   []*segmentFile // in offset order; at least one
-	orphans []string       // indexes without a .log file
+	files    []*segmentFile  // in offset order; at least one
+	orphans  []string        // indexes without a .log file
+	manifest []manifestEntry // nil if the log is online
 
 	// end is at least the end of the offsets that were in use. A cursor raises it if the last file has later ones.
 	start, end   record.Offset
@@ -50,6 +51,7 @@ type segmentFile struct {
 	base       record.Offset
 	limit      record.Offset // exclusive bound of its offsets
 	fileSize   int64
+	wantSize   int64    // what fileSize should be at least; 0 if unknown
 	seg        *segment // nil unless the log is online
 	suspect    bool     // corruption was reported in it
 	incomplete bool     // batches are known to be missing at its end
@@ -71,7 +73,8 @@ func listLog(ctx context.Context, l *Log) (*logCopy, error) {
 	if c.online {
 		for _, s := range l.segments {
 			c.files = append(c.files, &segmentFile{
-				base: s.base, fileSize: s.size, seg: s, suspect: s.corruption != nil, incomplete: s.incomplete,
+				base: s.base, fileSize: s.size, wantSize: s.size, seg: s,
+				suspect: s.corruption != nil, incomplete: s.incomplete,
 			})
 		}
 	}
@@ -122,11 +125,18 @@ func (c *logCopy) listFiles() error {
 		names[e.Name] = true
 	}
 	c.compacted = c.compacted || names[compactionFile] // cleanup.policy may have changed since
+	wantSizes := make(map[record.Offset]int64)
+	if !c.online {
+		c.manifest = parseManifest(names)
+	}
+	for _, e := range c.manifest {
+		wantSizes[e.base] = e.size
+	}
 	for _, e := range entries {
 		base, suffix, ok := parseOffsetFile(e.Name)
 		switch {
 		case ok && suffix == logSuffix && !c.online:
-			c.files = append(c.files, &segmentFile{base: base, fileSize: math.MaxInt64})
+			c.files = append(c.files, &segmentFile{base: base, fileSize: math.MaxInt64, wantSize: wantSizes[base]})
 		case ok && slices.Contains(segmentSuffixes, suffix) && !names[offsetFile(base, logSuffix)]:
 			c.orphans = append(c.orphans, e.Name)
 		}
@@ -210,7 +220,7 @@ func (c *logCopy) openNamed(f *segmentFile, name string) (*cursor, error) {
 		}
 		file = &zeroFillFile{file, c.ctx}
 	}
-	f.incomplete = f.incomplete || c.online && size < f.fileSize
+	f.incomplete = f.incomplete || size < f.wantSize
 	f.fileSize = min(f.fileSize, size)
 	return &cursor{copy: c, file: f, scan: newCheckedScan(file, f.fileSize), next: f.base}, nil
 }

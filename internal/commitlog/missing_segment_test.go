@@ -60,6 +60,11 @@ func TestMissingOldestSegmentIsDetected(t *testing.T) {
 	}
 }
 
+// writeForeignCheckpoint writes the recovery point of the log of writeSegmentedLog as Kafka or an older version would.
+func writeForeignCheckpoint(fs *vfs.Mem) error {
+	return vfs.WriteAtomic(fs, "/data/"+recoveryPointFile, []byte("0\n1\norders 0 40\n"))
+}
+
 // removeSegments removes all files of the first n segments of the log of writeSegmentedLog.
 func removeSegments(fs *vfs.Mem, n int) (err error) {
 	for i := range n {
@@ -108,6 +113,25 @@ func TestShrunkFirstSegmentIsRepaired(t *testing.T) {
 	}
 }
 
+// An older version deletes and compacts segments without updating the manifest, and has its own record of a loss.
+func TestManifestAfterOlderVersion(t *testing.T) {
+	fs, opt := writeSegmentedLog(t, true)
+	must(t, errors.Join(removeSegments(fs, 3), writeForeignCheckpoint(fs)))
+	put(t, fs, "/data/orders-0/"+offsetFile(20, logSuffix), "")
+	put(t, fs, "/data/orders-0/"+legacyIncompleteFile, " 20:0\n")
+	for restart := range 4 {
+		d := openDirs(t, fs, opt)
+		l := d.Get(TP{Topic: "orders", Partition: 0})
+		if _, _, err := l.ReadBytes(nil, 20, 1, l.End(), true); l.Start() != 20 || !errors.Is(err, protocol.ErrCorruptMessage) {
+			t.Fatalf("restart %d: got log start offset %d and read error %v", restart, l.Start(), err)
+		}
+		if restart%2 == 1 {
+			must(t, d.Close())
+		}
+		fs = fs.Crash(vfs.Written, 0)
+	}
+}
+
 func TestMissingSegmentsExpire(t *testing.T) {
 	fs, opt := writeSegmentedLog(t, true)
 	must(t, removeSegments(fs, 2))
@@ -131,6 +155,7 @@ func TestInterruptedSegmentDeletion(t *testing.T) {
 			fs := base.Crash(vfs.Written, 0)
 			if kafka { // it removes the file when it starts
 				must(t, fs.Remove("/data/"+cleanShutdownFile))
+				must(t, writeForeignCheckpoint(fs))
 			}
 			begun := fs.Ops()
 			if kafka {
@@ -175,8 +200,7 @@ func opensAfterDeletion(t *testing.T, fs *vfs.Mem, opt DirsOptions, killed ...in
 	return fs.Ops()
 }
 
-// TestMissingMiddleSegmentIsDetected removes all files of a middle segment after a clean shutdown has recorded the
-// segment list.
+// TestMissingMiddleSegmentIsDetected removes all files of a middle segment.
 func TestMissingMiddleSegmentIsDetected(t *testing.T) {
 	for _, tt := range []struct {
 		name          string
@@ -185,15 +209,15 @@ func TestMissingMiddleSegmentIsDetected(t *testing.T) {
 		known         bool
 	}{
 		{"stopped", true, nil, true},
-		{"killed", false, nil, false},
+		{"killed", false, nil, true},
 		{"Kafka ran since", true, func(fs *vfs.Mem) error {
-			return vfs.WriteAtomic(fs, "/data/"+cleanShutdownFile, []byte(`{"version":0,"brokerEpoch":7}`))
+			return writeForeignCheckpoint(fs)
 		}, false},
-		{"corrupt segments file", true, func(fs *vfs.Mem) error {
-			b, err := vfs.ReadFile(fs, "/data/"+segmentsFile)
+		{"corrupt checkpoint", true, func(fs *vfs.Mem) error {
+			b, err := vfs.ReadFile(fs, "/data/"+recoveryPointFile)
 			b[len(b)-2] ^= 1
-			return errors.Join(err, vfs.WriteAtomic(fs, "/data/"+segmentsFile, b))
-		}, false},
+			return errors.Join(err, vfs.WriteAtomic(fs, "/data/"+recoveryPointFile, b))
+		}, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			fs, opt := writeSegmentedLog(t, tt.clean)

@@ -484,13 +484,14 @@ func (m *move) copyTailLocked() error {
 	for i := max(l.segments.floor(m.future.End()), 0); i < len(l.segments) &&
 		m.future.End() < l.End(); i++ {
 		v := l.viewLocked(i, m.future.End())
+		if v.seg.incomplete {
+			return fmt.Errorf("%w: %s: %w", protocol.ErrCorruptMessage, offsetFile(v.seg.base, logSuffix), errMissingBatches)
+		}
 		if v.size == 0 {
 			continue
 		}
-		// The bulk copy has already detected and rebuilt any corrupt index.
-		if err := v.loadEntries(); err != nil {
-			return err
-		}
+		// An index file is not loaded, because rebuilding a missing or corrupt one needs Log.mu. The segment is scanned
+		// from its start instead, and lagBytes has counted all of it.
 		if err := m.copySegmentTail(&v); err != nil {
 			return err
 		}

@@ -185,6 +185,16 @@ func TestMoveCanceledDuringSwitchover(t *testing.T) {
 
 // TestMoveRejectsExistingDirectory checks that a move fails, and the destination stays online, if it holds a
 // partition of the same name from another topic.
+// A log this small is copied entirely while it is locked.
+func TestMoveWithMissingIndex(t *testing.T) {
+	f := newLossFixture(t, false)
+	f.restart(t, func(t *testing.T, fsys *vfs.Mem) { must(t, fsys.Remove(lossSegment+indexSuffix)) })
+	must(t, moveTo(f.dirs, f.log, "/b"))
+	if f.log.Dir() != "/b" || !bytes.Equal(readAll(t, f.log), readAll(t, f.peer.Logs()[0])) {
+		t.Errorf("the log is in %s, or its contents have changed", f.log.Dir())
+	}
+}
+
 func TestMoveRejectsExistingDirectory(t *testing.T) {
 	fs, _, d, l := moveFixture(t)
 	put(t, fs, "/b/t-0/00000000000000000000.log", "mine")

@@ -24,14 +24,15 @@ func newLog(e *env, dir *logDir, tp TP, logPath string, cfg LogConfig) *Log {
 type openPoints struct {
 	clean                 bool
 	recovery, high, start record.Offset
-	segments              []listedSegment // see segmentsFile
+	staleManifest         bool // Kafka or an older version has run since; see manifestsCurrent
 }
 
 // logLoader loads a log's segments, leader epochs and producer state from its directory. The log is not shared yet,
 // so no lock is held.
 type logLoader struct {
-	log    *Log
-	points openPoints
+	log      *Log
+	points   openPoints
+	manifest []manifestEntry // as found on disk
 	// recoveries is a semaphore that limits the concurrent recoveries of more than smallRecoveryBytes. It may be nil.
 	recoveries chan struct{}
 }
@@ -43,6 +44,9 @@ func (o *logLoader) run() (err error) {
 		return err
 	}
 	l.hasLinks = t.links
+	if err := o.loadManifest(t.files); err != nil {
+		return err
+	}
 	if l.topicID, err = readPartitionMetadata(l.env.fs, l.path); err != nil {
 		return err
 	}
@@ -80,6 +84,9 @@ func (o *logLoader) run() (err error) {
 	if !o.points.clean {
 		// Offsets below the first segment cannot be replayed.
 		limit = min(limit, max(o.points.recovery, l.segments[0].base))
+	}
+	if err := o.reconcileManifest(); err != nil {
+		return err
 	}
 	return o.finish(limit)
 }

@@ -6,6 +6,7 @@ import (
 	"math"
 	"syscall"
 
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
@@ -20,10 +21,12 @@ var errNoSource = errors.New("no source has the missing batches")
 func (r *repairer) rewriteFile(f *segmentFile, holes []span) error {
 	l := r.log
 	size := f.fileSize
+	lacksAborts := false
 	for _, h := range holes { // a dry run, because most attempts fail again and copying a segment is expensive
 		size -= h.size
 		_, err := r.fillHole(f, h, func(batches []byte) error {
 			size += int64(len(batches))
+			lacksAborts = lacksAborts || !r.hasAborts(f, batches)
 			return nil
 		})
 		if err != nil {
@@ -60,10 +63,20 @@ func (r *repairer) rewriteFile(f *segmentFile, holes []span) error {
 	for _, h := range holes {
 		r.report.Repaired = append(r.report.Repaired, OffsetRange{h.from, h.to})
 	}
-	if f.incomplete {
-		return updateIncomplete(l)
+	if lacksAborts {
+		return rebuildTxnIndex(l, w.seg)
 	}
 	return nil
+}
+
+// rebuildTxnIndex rebuilds a transaction index that was lost with its abort markers. A lookup would do that too, but
+// by then other corruption may prevent it, and Kafka trusts the file.
+func rebuildTxnIndex(l *Log, s *segment) error {
+	_, err := l.verifyTxnIndexOnce(s)
+	if errors.Is(err, protocol.ErrCorruptMessage) { // an earlier segment is still corrupt, so the next lookup retries
+		return nil
+	}
+	return err
 }
 
 // checkSpace returns ENOSPC unless size bytes fit. It may use half of the reserve, which producers cannot take from it.
@@ -186,9 +199,6 @@ func (r *repairer) fillHole(f *segmentFile, h span, write func([]byte) error) (m
 		e, state, err := r.fetchMergeable(f, floor, OffsetRange{next, h.to})
 		if err != nil {
 			return merged, err
-		}
-		if !r.isCompacted(f) && !r.hasAborts(f, e.Batches) {
-			return merged, errNoSource
 		}
 		if err := write(e.Batches); err != nil {
 			return merged, err

@@ -40,6 +40,9 @@ func (r *replacement) run() error {
 		return err
 	}
 	err := r.renameToSwap()
+	if err == nil { // not earlier, because a crash would then keep an incomplete segment without its entry
+		err = removeFromManifestFlushLocked(l, r.old)
+	}
 	// The next startup may find a complete swap, so the log must not change until then.
 	if err != nil {
 		l.logDir().markOffline(fmt.Errorf("replace segments of %s: %w", l.tp, err))
@@ -53,6 +56,7 @@ func (r *replacement) run() error {
 		return err // the files stay pinned so that they remain readable
 	}
 	r.unload()
+	extendManifestFlushLocked(l)
 	for _, h := range r.pins {
 		h.Unpin()
 	}

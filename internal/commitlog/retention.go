@@ -155,8 +155,8 @@ func (l *Log) exceedsRetentionAge() expiry {
 	age := l.Config().RetentionAge
 	now := l.env.nowMs()
 	return func(s *segment, _ record.Offset) bool {
-		// A segment that was lost has no timestamp, and expires with the next one that has records.
-		for i := l.segments.floor(s.base) + 1; s.incomplete && s.size == 0 && i < len(l.segments); i++ {
+		// The timestamps of lost batches are unknown, so their segment expires with the next complete one.
+		for i := l.segments.floor(s.base) + 1; s.incomplete && i < len(l.segments); i++ {
 			s = l.segments[i]
 		}
 		return age >= 0 && now-s.largestTimestamp() > age.Milliseconds()
@@ -169,7 +169,10 @@ func (l *Log) removeWhile(expired expiry) (int, error) {
 	if l.salvaging.Load() { // waiting for flushMu would delay retention of the directory's other logs
 		return 0, nil
 	}
-	for _, s := range l.segmentsSnapshot() {
+	l.mu.Lock()
+	complete := slices.DeleteFunc(slices.Clone(l.segments), func(s *segment) bool { return s.incomplete })
+	l.mu.Unlock()
+	for _, s := range complete {
 		if _, err := l.maxTimestampOf(s); err != nil {
 			return 0, l.readError(err)
 		}
@@ -260,8 +263,11 @@ func (l *Log) dropSegments(n int) error {
 	if n == 0 {
 		return nil
 	}
+	removed := l.segmentsSnapshot()[:n]
+	if err := removeFromManifestFlushLocked(l, removed); err != nil {
+		return err
+	}
 	l.mu.Lock()
-	removed := l.segments[:n]
 	l.setSegmentsLocked(slices.Clone(l.segments[n:]))
 	first := l.segments[0].base
 	if first > l.Start() {

@@ -308,6 +308,11 @@ func (s *salvager) swapSegments(writers []*segmentWriter) error {
 			return err
 		}
 	}
+	// The first segments have no replacement if they are missing.
+	missing := slices.DeleteFunc(s.manifest, func(entry manifestEntry) bool { return entry.base >= s.files[0].base })
+	if err := e.removeManifestEntries(s.path, missing); err != nil {
+		return err
+	}
 	for _, name := range s.orphans {
 		base, _, _ := parseOffsetFile(name)
 		if slices.ContainsFunc(writers, func(w *segmentWriter) bool { return w.seg.base == base }) {

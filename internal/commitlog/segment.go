@@ -17,7 +17,7 @@ type segment struct {
 	// next is the offset after the last batch. For a sealed segment it may be higher, up to the next segment's base
 	// offset.
 	next record.Offset
-	size int64 // bytes of complete batches in the .log file
+	size int64 // bytes of complete batches in the .log file, including those that the file has lost
 
 	index offsetIndex
 	times timeIndex
@@ -51,6 +51,7 @@ type segment struct {
 
 	corruption error // the first evidence that it is corrupt, until it is repaired
 	incomplete bool  // batches are missing at its end
+	inManifest bool  // it has a manifest entry; guarded by Log.flushMu
 
 	txnScanMu diskLock // held while a lookup verifies txns; nil until then
 

@@ -55,6 +55,7 @@ func TestDiskFull(t *testing.T) {
 		if full < 200 {
 			t.Errorf("disk filled up %d times, want at least 200", full)
 		}
+		fillDisk(t, d, l, &want, 100) // retention may have removed all records
 		fs.SetCapacity(0)
 		if err := d.Close(); err != nil {
 			t.Fatal(err)

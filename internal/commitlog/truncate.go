@@ -126,6 +126,9 @@ func (t *truncation) truncateWithin(to record.Offset) error {
 	if err := t.lowerRecoveryPoint(point, c.retainedEnd); err != nil {
 		return err
 	}
+	if err := t.removeFromManifest(c.i); err != nil {
+		return err
+	}
 	committed := c.next < l.HighWatermark() // only after an unclean election
 	segments, logPath := t.lowerEnd(c)
 	err = t.removeSegmentsFrom(segments, c.i+1, logPath)
@@ -156,6 +159,13 @@ func (t *truncation) truncateWithin(to record.Offset) error {
 		return t.flush()
 	}
 	return nil
+}
+
+// removeFromManifest removes the entries of the segments from index i on.
+func (t *truncation) removeFromManifest(i int) error {
+	l := t.log
+	err := removeFromManifestFlushLocked(l, l.segmentsSnapshot()[i:])
+	return l.logDir().ioError("truncate "+l.tp.String(), err)
 }
 
 // lowerEnd makes the new log end offset visible to appends and reads. It returns the previous segment list.
@@ -404,6 +414,9 @@ func (t *truncation) rescanMaxTimestampLocked(s *segment) error {
 func (t *truncation) truncateFully(at record.Offset) error {
 	l := t.log
 	if err := t.lowerRecoveryPoint(0, 0); err != nil {
+		return err
+	}
+	if err := t.removeFromManifest(0); err != nil {
 		return err
 	}
 	l.mu.Lock()
