@@ -24,7 +24,7 @@ func (h *aged) chooseActions() []func() {
 	for _, theme := range [][]func(){
 		{h.disturbNetwork, h.disturbNetwork, h.healNetwork, h.jumpClock},
 		{h.replaceVolumes, h.forgetVolumes, h.snapshotVolumes, h.returnVolumes, h.returnVolumes, h.electUncleanly},
-		{h.corruptBatch, h.corruptBatch, h.corruptBatch, h.corruptBatch, h.salvage, h.removeQuarantined, h.movePartition},
+		{h.corruptBatch, h.corruptBatch, h.corruptBatch, h.loseSegment, h.loseSegment, h.salvage, h.removeQuarantined, h.movePartition},
 		{h.grow, h.decommission, h.decommission, h.retire, h.retire, h.rebalance},
 		{h.changeReplicationFactor, h.movePartition, h.cancelOperation, h.toggleMaintenance, h.moveLogDir},
 		{h.addRack, h.addRack},
@@ -256,6 +256,36 @@ func (h *aged) corruptBatch() {
 		c := copies[h.r.IntN(len(copies))]
 		h.Note("byte %d of %v is corrupt in %s on machine %d", c.corrupt(h.t, h.r, b, from), b, c.path, c.machine.Number)
 		h.tampered[b.tp] = true
+	})
+}
+
+// loseSegment deletes all files of an old segment of one replica, or truncates it at a batch. The node is down meanwhile.
+func (h *aged) loseSegment() {
+	m := h.pickMember()
+	if hasExited(m) {
+		return
+	}
+	h.stop(m)
+	defer h.start(m)
+	h.changeDisks(func() {
+		copies := h.findCopies()
+		batches := h.ledger.list()
+		h.r.Shuffle(len(batches), func(i, j int) { batches[i], batches[j] = batches[j], batches[i] })
+		for _, b := range batches {
+			i := slices.IndexFunc(copies[b], func(c batchCopy) bool { return c.machine == m && c.isLive(b.tp) })
+			// The groups must be able to read every record of jobsTopic in the end.
+			if i < 0 || b.tp.Topic == jobsTopic || !copies[b][i].isInManifest(h.t) {
+				continue
+			}
+			c := copies[b][i]
+			if h.r.IntN(2) == 0 {
+				c.position = 0
+			}
+			h.Note("%s on machine %d is lost from position %d", c.path, m.Number, c.position)
+			c.loseRest(h.t, copies)
+			h.tampered[b.tp] = true
+			return
+		}
 	})
 }
 

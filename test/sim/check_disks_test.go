@@ -2,9 +2,12 @@ package sim
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"math/rand/v2"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -207,6 +210,38 @@ func (c batchCopy) corrupt(t *testing.T, r *rand.Rand, b *committedBatch, from i
 	chaos.Must(t, f.Close())
 	b.corrupted = true
 	return position
+}
+
+// isInManifest reports whether the copy's segment has been rolled and flushed. Until then, its loss can be a lost write.
+func (c batchCopy) isInManifest(t *testing.T) bool {
+	dir, name := filepath.Split(c.path)
+	base, err := strconv.Atoi(strings.TrimSuffix(name, ".log"))
+	chaos.Must(t, err)
+	entries, err := c.disk.ReadDir(filepath.Clean(dir))
+	chaos.Must(t, err)
+	prefix := fmt.Sprintf("jocko-segment-%d-", base)
+	return slices.ContainsFunc(entries, func(e vfs.DirEntry) bool { return strings.HasPrefix(e.Name, prefix) })
+}
+
+// loseRest truncates the copy's segment at its position. At position 0, it deletes all files of the segment instead.
+func (c batchCopy) loseRest(t *testing.T, copies map[*committedBatch][]batchCopy) {
+	for b, all := range copies {
+		b.corrupted = b.corrupted || slices.ContainsFunc(all, func(other batchCopy) bool {
+			return other.disk == c.disk && other.path == c.path && other.position >= c.position
+		})
+	}
+	if c.position > 0 {
+		f, err := c.disk.OpenWrite(c.path)
+		chaos.Must(t, err)
+		chaos.Must(t, errors.Join(f.Truncate(int64(c.position)), f.Sync(), f.Close()))
+		return
+	}
+	for _, suffix := range []string{".log", ".index", ".timeindex", ".txnindex", ".snapshot"} {
+		if err := c.disk.Remove(strings.TrimSuffix(c.path, ".log") + suffix); !errors.Is(err, fs.ErrNotExist) {
+			chaos.Must(t, err)
+		}
+	}
+	chaos.Must(t, c.disk.SyncDir(filepath.Dir(c.path)))
 }
 
 // summarizeBatches lists batches as offset ranges by partition.
