@@ -22,7 +22,7 @@ describe. SIZE is the size of all logs on a broker, and FREE the free space of i
   jocko broker list --watch`,
 		Args: maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return query(cmd, &conn, format, client.ListBrokerUsage, printBrokers)
+			return queryPartial(cmd, &conn, format, client.ListBrokerUsage, printBrokers)
 		},
 	}
 	conn.addFlags(cmd)

@@ -26,7 +26,7 @@ func newClusterDescribe() *cobra.Command {
   jocko cluster describe --bootstrap kafka-1:9092 --json`,
 		Args: maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return query(cmd, &conn, format, client.DescribeCluster, printCluster)
+			return queryPartial(cmd, &conn, format, client.DescribeCluster, printCluster)
 		},
 	}
 	conn.addFlags(cmd)

@@ -41,6 +41,7 @@ func TestCluster(t *testing.T) {
 				clusterOf(s).Brokers[id-1].Stop()
 				s.Check(await(clusterOf(s), func(ctx context.Context, adm client.Client) (bool, error) {
 					d, err := client.DescribeCluster(ctx, adm)
+					err = new(client.Incomplete).Absorb(err) // the quorum may be lost
 					return err == nil && slices.ContainsFunc(d.Brokers, func(b client.Broker) bool {
 						return int(b.ID) == id && b.Fenced
 					}), err
@@ -65,6 +66,7 @@ func TestCluster(t *testing.T) {
 			"no-controller": func(s *testscript.TestScript, _ bool, _ []string) {
 				s.Check(await(clusterOf(s), func(ctx context.Context, adm client.Client) (bool, error) {
 					d, err := client.DescribeCluster(ctx, adm)
+					err = new(client.Incomplete).Absorb(err) // the quorum may be lost
 					return err == nil && d.Controller < 0, err
 				}))
 			},
@@ -80,6 +82,7 @@ func TestCluster(t *testing.T) {
 			"in-sync": func(s *testscript.TestScript, _ bool, args []string) {
 				s.Check(await(clusterOf(s), func(ctx context.Context, adm client.Client) (bool, error) {
 					topics, _, err := client.DescribeTopics(ctx, adm, args[:1])
+					err = new(client.Incomplete).Absorb(err) // a partition may be offline
 					return err == nil && !slices.ContainsFunc(topics[0].Partitions, func(p client.Partition) bool {
 						return len(p.ISR) < parseIntArg(s, args[1])
 					}), err

@@ -33,7 +33,7 @@ voter until --add promotes it again. The promotion may be deferred until another
 				if dryRun {
 					return usagef("--dry-run requires --add or --remove")
 				}
-				return query(cmd, &conn, format, client.DescribeVoters, printVoters)
+				return queryPartial(cmd, &conn, format, client.DescribeLastKnownVoters, printVoters)
 			}
 			node, participle := add.id, "added"
 			apply, plan := client.AddVoter, client.PlanAddVoter
@@ -71,8 +71,8 @@ func printVoters(w io.Writer, nodes []client.QuorumNode) error {
 			id = "-"
 		}
 		rows = append(rows, []string{
-			id, n.Role, strconv.FormatInt(n.Lag, 10), sinceCaughtUp(n),
-			orDash(n.Address), n.Directory,
+			id, n.Role, dashIfNegative(n.Lag), sinceCaughtUp(n),
+			orDash(n.Address), orDash(n.Directory),
 		})
 	}
 	return writeTable(w, []string{"NODE", "ROLE", "LAG", "CAUGHT-UP", "ADDRESS", "DIRECTORY"}, rows)

@@ -95,6 +95,11 @@ func splitAddresses(s string) []string {
 	return addrs
 }
 
+// dialerKey is the context key of a dialFunc that replaces the network, so that commands can run in a simulation.
+type dialerKey struct{}
+
+type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
+
 // open connects to the cluster and returns a client once a broker responds. The caller closes it.
 func (c *connection) open(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
 	if c.timeout <= 0 {
@@ -107,6 +112,9 @@ func (c *connection) open(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, er
 	o := client.Options{
 		Seeds: c.addresses(), Timeout: c.timeout, Name: "jocko-cli", Version: kafkaVersion,
 		OnNoResponse: c.warnNoResponse,
+	}
+	if dial, ok := ctx.Value(dialerKey{}).(dialFunc); ok {
+		security = append(security, kgo.Dialer(dial))
 	}
 	cl, err := client.Open(ctx, o, append(security, opts...)...)
 	var seeds *client.SeedError

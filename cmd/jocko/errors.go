@@ -21,9 +21,12 @@ type failure struct {
 	Hint     string `json:"hint,omitempty"`    // a suggested next step
 	Profile  string `json:"profile,omitempty"` // the saved profile with which a connection failed
 	ExitCode int    `json:"exit_code"`
+	// Incomplete names what unavailable brokers hold, and the command needed.
+	Incomplete *client.Incomplete `json:"incomplete,omitempty"`
 }
 
-// unknownError is the failure of a check that found no problem, but could not examine everything.
+// unknownError is the failure of a command whose result is incomplete, or of a check that found no problem but could
+// not examine everything.
 type unknownError struct{ error }
 
 func (e *unknownError) Unwrap() error { return e.error }
@@ -47,6 +50,10 @@ func describeFailure(cmd *cobra.Command, err error) failure {
 	f.Hint = hintFor(err)
 	if code, ok := errors.AsType[*kerr.Error](err); ok {
 		f.Code = code.Message
+	}
+	if errors.As(err, &f.Incomplete) {
+		f.Hint = "To find the cause, run `jocko doctor`."
+		return f
 	}
 	if client.IsConnectionError(err) || errors.As(err, new(*propertiesError)) {
 		f.Profile = profileInUse(cmd)

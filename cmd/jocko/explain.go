@@ -36,13 +36,22 @@ func (c *explainFlags) addFlags(cmd *cobra.Command) {
 	c.format.addFlag(cmd)
 }
 
-// survey collects the cluster state that forecasts are based on.
-func (c *explainFlags) survey(ctx context.Context) (found *client.ClusterModel, err error) {
-	err = c.conn.admin(ctx, func(ctx context.Context, adm client.Client) error {
-		found, err = client.Survey(ctx, adm)
+// survey collects the cluster state that forecasts are based on, and passes it to show. If that state is incomplete, it
+// then fails like queryPartial.
+func (c *explainFlags) survey(ctx context.Context, show func(*client.ClusterModel) error) error {
+	var found *client.ClusterModel
+	var incomplete *client.Incomplete
+	err := c.conn.admin(ctx, func(ctx context.Context, adm client.Client) (err error) {
+		incomplete, err = client.Gather(ctx, adm, func() (err error) {
+			found, err = client.Survey(ctx, adm)
+			return err
+		})
 		return err
 	})
-	return found, err
+	if err != nil {
+		return err
+	}
+	return joinIncomplete(show(found), incomplete)
 }
 
 // print writes the topic and disk forecasts.
@@ -70,20 +79,18 @@ func newExplainTopic() *cobra.Command {
 		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: completeTopics(&c.conn, 0),
 		RunE: func(cmd *cobra.Command, names []string) error {
-			found, err := c.survey(cmd.Context())
-			if err != nil {
-				return err
-			}
-			all, _ := explain.Forecast(found.Cluster)
-			var topics []explain.Topic
-			for _, name := range names {
-				at := found.Find(name)
-				if at < 0 {
-					return unknownTopicError(name)
+			return c.survey(cmd.Context(), func(found *client.ClusterModel) error {
+				all, _ := explain.Forecast(found.Cluster)
+				var topics []explain.Topic
+				for _, name := range names {
+					at := found.Find(name)
+					if at < 0 {
+						return unknownTopicError(name)
+					}
+					topics = append(topics, all[at])
 				}
-				topics = append(topics, all[at])
-			}
-			return c.print(cmd.OutOrStdout(), topics, []explain.Disk{})
+				return c.print(cmd.OutOrStdout(), topics, []explain.Disk{})
+			})
 		},
 	}
 	c.addFlags(cmd)
@@ -98,12 +105,10 @@ func newExplainDisk() *cobra.Command {
 		Example: "  jocko explain disk",
 		Args:    maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			found, err := c.survey(cmd.Context())
-			if err != nil {
-				return err
-			}
-			_, disks := explain.Forecast(found.Cluster)
-			return c.print(cmd.OutOrStdout(), []explain.Topic{}, disks)
+			return c.survey(cmd.Context(), func(found *client.ClusterModel) error {
+				_, disks := explain.Forecast(found.Cluster)
+				return c.print(cmd.OutOrStdout(), []explain.Topic{}, disks)
+			})
 		},
 	}
 	c.addFlags(cmd)
@@ -122,24 +127,22 @@ func newExplainBroker() *cobra.Command {
 			if err != nil || len(args) > 1 {
 				return usagef("want one broker ID, as shown by `jocko cluster describe`")
 			}
-			found, err := c.survey(cmd.Context())
-			if err != nil {
-				return err
-			}
-			brokerView := found.ForBroker(int32(id))
-			if len(brokerView.Disks) == 0 {
-				return fmt.Errorf("broker %d does not exist or has no usable disk: see `jocko cluster describe` and "+
-					"`jocko log-dirs`", id)
-			}
-			topics, disks := explain.Forecast(brokerView)
-			if c.format.json() {
-				return c.print(cmd.OutOrStdout(), topics, disks)
-			}
-			if err := c.print(cmd.OutOrStdout(), nil, disks); err != nil || len(topics) == 0 {
-				return err
-			}
-			fmt.Fprintln(cmd.OutOrStdout())
-			return printForecasts(cmd.OutOrStdout(), topics)
+			return c.survey(cmd.Context(), func(found *client.ClusterModel) error {
+				brokerView := found.ForBroker(int32(id))
+				if len(brokerView.Disks) == 0 {
+					return fmt.Errorf("broker %d does not exist or has no usable disk: see `jocko cluster describe` and "+
+						"`jocko log-dirs`", id)
+				}
+				topics, disks := explain.Forecast(brokerView)
+				if c.format.json() {
+					return c.print(cmd.OutOrStdout(), topics, disks)
+				}
+				if err := c.print(cmd.OutOrStdout(), nil, disks); err != nil || len(topics) == 0 {
+					return err
+				}
+				fmt.Fprintln(cmd.OutOrStdout())
+				return printForecasts(cmd.OutOrStdout(), topics)
+			})
 		},
 	}
 	c.addFlags(cmd)

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -29,7 +28,7 @@ func newGroupDescribe() *cobra.Command {
 			describe := func(ctx context.Context, adm client.Client) (found []client.Group, failed, err error) {
 				return choice.describe(ctx, adm, args)
 			}
-			return queryItems(cmd, &conn, format, describe, printGroups)
+			return queryPartialItems(cmd, &conn, format, describe, printGroups)
 		},
 	}
 	choice.addFlag(cmd)
@@ -43,13 +42,20 @@ func newGroupDescribe() *cobra.Command {
 func (c *groupSelector) describe(ctx context.Context, adm client.Client,
 	args []string,
 ) (found []client.Group, failed, err error) {
+	var incomplete client.Incomplete
 	names, err := c.names(ctx, adm, args)
-	if err != nil {
+	if err := incomplete.Absorb(err); err != nil {
 		return nil, nil, err
 	}
 	described, errs, err := client.LookupGroups(ctx, adm, names)
+	if err := incomplete.Absorb(err); err != nil {
+		return nil, nil, err
+	}
 	found = append([]client.Group{}, described...)
-	return found, client.JoinGroupErrors(names, errs), errors.Join(err, client.AddGroupOffsets(ctx, adm, found))
+	if err := incomplete.Absorb(client.AddGroupOffsets(ctx, adm, found)); err != nil {
+		return nil, nil, err
+	}
+	return found, client.JoinGroupErrors(names, errs), incomplete.Err()
 }
 
 func printGroups(out io.Writer, groups []client.Group) error {

@@ -36,7 +36,7 @@ LAG is the number of unread records, and AGE is the age of the oldest one. A das
 				found, failed, err := choice.describe(ctx, adm, args)
 				return client.LagsBy(by, found), failed, err
 			}
-			return queryItems(cmd, &conn, format, sumLags, func(out io.Writer, lags []client.Lag) error {
+			return queryPartialItems(cmd, &conn, format, sumLags, func(out io.Writer, lags []client.Lag) error {
 				return printLags(out, by, lags)
 			})
 		},
@@ -75,6 +75,14 @@ func ageOrDash(seconds *float64) string {
 	return (time.Duration(math.Round(*seconds)) * time.Second).String()
 }
 
+// lagText formats a lag, and marks a sum that lacks partitions as a lower bound.
+func lagText(l *client.Lag) string {
+	if l.Partial && l.Lag != nil {
+		return ">=" + offsetOrDash(l.Lag)
+	}
+	return offsetOrDash(l.Lag)
+}
+
 func printLags(out io.Writer, by string, lags []client.Lag) error {
 	var rows [][]string
 	header := []string{"GROUP", "LAG", "AGE"}
@@ -95,7 +103,10 @@ func printLags(out io.Writer, by string, lags []client.Lag) error {
 		case "topic":
 			row = append(row, l.Topic)
 		}
-		rows = append(rows, append(row, offsetOrDash(l.Lag), ageOrDash(l.LagSeconds)))
+		rows = append(rows, append(row, lagText(&l), ageOrDash(l.LagSeconds)))
+		if l.Partial {
+			values = append(values, nil) // the total is a lower bound too
+		}
 	}
 	return writeTotals(out, header, rows, totalLag(values))
 }

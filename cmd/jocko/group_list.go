@@ -81,13 +81,17 @@ func (c *groupList) run(cmd *cobra.Command, args []string) error {
 		}), err
 	}
 	if !c.long && !c.format.json() {
-		return query(cmd, &c.conn, c.format, list, printGroupNames)
+		return queryPartial(cmd, &c.conn, c.format, list, printGroupNames)
 	}
 	listWithLags := func(ctx context.Context, adm client.Client) ([]client.GroupListing, error) {
+		var incomplete client.Incomplete
 		groups, err := list(ctx, adm)
-		return client.AddGroupLags(ctx, adm, groups), err
+		if err := incomplete.Absorb(err); err != nil {
+			return nil, err
+		}
+		return client.AddGroupLags(ctx, adm, groups, &incomplete), incomplete.Err()
 	}
-	return query(cmd, &c.conn, c.format, listWithLags, printGroupListings)
+	return queryPartial(cmd, &c.conn, c.format, listWithLags, printGroupListings)
 }
 
 // canonicalNames matches each given name against known, ignoring case, and returns Kafka's spelling.

@@ -67,7 +67,7 @@ func (c *logDirs) run(cmd *cobra.Command, _ []string) error {
 		}
 		return dirs, failed, err
 	}
-	return queryItems(cmd, &c.conn, c.format, describe, c.print)
+	return queryPartialItems(cmd, &c.conn, c.format, describe, c.print)
 }
 
 func (c *logDirs) print(out io.Writer, dirs []client.LogDir) error {

@@ -3,7 +3,7 @@
 // Each subcommand has its own file and a constructor listed in newRoot. The tools use only the Kafka protocol, so
 // they work against any Kafka cluster given in --bootstrap. A command takes its streams from cobra (InOrStdin,
 // OutOrStdout, ErrOrStderr) and its lifetime from the context. Results go to stdout and diagnostics to stderr. The
-// exit code is 0 on success, 1 on failure, 2 for a usage error and 3 for a check whose result is unknown.
+// exit code is 0 on success, 1 on failure, 2 for a usage error and 3 for a result that is incomplete or unknown.
 package main
 
 import (
@@ -23,7 +23,7 @@ const (
 	exitOK    = 0
 	exitError = 1
 	exitUsage = 2
-	// exitUnknown is the status of a check that could not examine everything. Nagios plugins use the same one.
+	// exitUnknown is the status of a command that could not examine everything. Nagios plugins use the same one.
 	exitUnknown = 3
 	// exitHangUp is the shell's status for a process killed by SIGHUP. Kafka's broker also exits with it, after a
 	// clean shutdown.

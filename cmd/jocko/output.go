@@ -27,6 +27,10 @@ code is the Kafka error code and hint a suggested next step. profile names the s
 failed connection. Each is omitted if there is none. A command that fails for some of its items
 prints both the result and the error.
 
+If brokers are unavailable, a command that lists or describes something prints what the others know,
+names the missing parts in its error, and exits with 3. In JSON, the error has them as "incomplete".
+Without a controller, it prints the last known state, and the error has its age.
+
 --watch repeats a command that lists or describes something every --interval, until it is
 interrupted. On a terminal, each result replaces the previous one. Elsewhere it is appended after a
 line with its time or, with --json, as one line. An error is reported and does not end the command,

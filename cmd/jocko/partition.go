@@ -73,22 +73,31 @@ func (c *partitionOffsets) run(cmd *cobra.Command, args []string) error {
 		if err != nil {
 			return nil, nil, err
 		}
+		var incomplete client.Incomplete
+		ids := client.PartitionIDs(map[string][]int32{topic: partitions})
 		for i, at := range c.at {
-			listed, err := client.ListOffsets(ctx, adm.Wire, topic, partitions, timestamps[i], isolation)
-			if err != nil {
+			listed, err := client.ListLeaderOffsets(ctx, adm, ids, client.At(timestamps[i]), isolation)
+			if err := incomplete.Absorb(err); err != nil {
 				return nil, nil, err
 			}
-			for _, o := range listed {
+			for _, index := range partitions {
+				o := client.PartitionOffset{Topic: topic, Partition: index, Offset: -1, Timestamp: -1, LeaderEpoch: -1}
+				switch l, isAvailable := listed.Lookup(topic, index); {
+				case !isAvailable:
+					o.Error = "unavailable"
+				case l.Err != nil:
+					o.Error = l.Err.Error()
+					failed = errors.Join(failed, fmt.Errorf("%s: %w", client.PartitionName(topic, index), l.Err))
+				default:
+					o.Offset, o.Timestamp, o.LeaderEpoch = l.Offset, l.Timestamp, l.LeaderEpoch
+				}
 				o.At = at
 				found = append(found, o)
-				if o.Error != "" {
-					failed = errors.Join(failed, fmt.Errorf("%s: %s", client.PartitionName(o.Topic, o.Partition), o.Error))
-				}
 			}
 		}
-		return found, failed, nil
+		return found, failed, incomplete.Err()
 	}
-	return queryItems(cmd, &c.conn, c.format, list, c.print)
+	return queryPartialItems(cmd, &c.conn, c.format, list, c.print)
 }
 
 // parseAt parses --at.

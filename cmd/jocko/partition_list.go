@@ -51,7 +51,7 @@ func newPartitionList() *cobra.Command {
 				})
 				return all, err
 			}
-			return query(cmd, &conn, format, list, func(out io.Writer, partitions []client.PartitionState) error {
+			return queryPartial(cmd, &conn, format, list, func(out io.Writer, partitions []client.PartitionState) error {
 				return printPartitions(out, partitions, filters)
 			})
 		},

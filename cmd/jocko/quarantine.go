@@ -40,23 +40,10 @@ func (f *quarantineFlags) add(cmd *cobra.Command) {
 func (f *quarantineFlags) list(ctx context.Context, adm client.Client) ([]client.QuarantinedDir, error) {
 	ctx, cancel := context.WithTimeout(ctx, f.conn.timeout)
 	defer cancel()
-	ids := []int32{f.broker}
 	if f.broker < 0 {
-		live, err := adm.ListBrokers(ctx)
-		if err != nil {
-			return nil, err
-		}
-		ids = live.NodeIDs()
+		return client.ListQuarantined(ctx, adm, nil)
 	}
-	all := []client.QuarantinedDir{}
-	for _, id := range ids {
-		_, dirs, err := client.DescribeRepairs(ctx, adm, id)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, dirs...)
-	}
-	return all, nil
+	return client.ListQuarantined(ctx, adm, []int32{f.broker})
 }
 
 func printQuarantined(out io.Writer, dirs []client.QuarantinedDir) error {
@@ -82,7 +69,7 @@ partition. "jocko quarantine remove --dry-run" compares the others.`,
   jocko quarantine list --broker 2 --json`,
 		Args: maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return query(cmd, &f.conn, f.format, f.list, printQuarantined)
+			return queryPartial(cmd, &f.conn, f.format, f.list, printQuarantined)
 		},
 	}
 	f.add(cmd)
@@ -137,13 +124,15 @@ offsets of those records and then deletes it anyway. The command requires ALTER 
 }
 
 func (c *quarantineRemove) run(ctx context.Context, cmd *cobra.Command, adm client.Client, names []string) error {
+	// Each broker checks its own removals, so those that are up need not wait for the others.
+	var incomplete client.Incomplete
 	dirs, err := c.list(ctx, adm)
-	if err != nil {
+	if err := incomplete.Absorb(err); err != nil {
 		return err
 	}
 	for _, name := range names {
 		if !slices.ContainsFunc(dirs, func(q client.QuarantinedDir) bool { return q.Name == name }) {
-			return fmt.Errorf("no quarantined directory is named %s: see `jocko quarantine list`", name)
+			return errors.Join(fmt.Errorf("no quarantined directory is named %s: see `jocko quarantine list`", name), incomplete.Err())
 		}
 	}
 	dirs = slices.DeleteFunc(dirs, func(q client.QuarantinedDir) bool { return !c.all && !slices.Contains(names, q.Name) })
@@ -169,7 +158,8 @@ func (c *quarantineRemove) run(ctx context.Context, cmd *cobra.Command, adm clie
 		}
 		rows = append(rows, []string{strconv.Itoa(int(r.Broker)), oneLine(r.Name), config.HumanBytes(r.Size), r.Result})
 	}
-	return errors.Join(append(errs, c.format.print(cmd, results, []string{"BROKER", "NAME", "SIZE", "RESULT"}, rows))...)
+	errs = append(errs, c.format.print(cmd, results, []string{"BROKER", "NAME", "SIZE", "RESULT"}, rows))
+	return joinIncomplete(errors.Join(errs...), &incomplete)
 }
 
 // plan lists the offsets that a forced removal would lose. Without --force or --dry-run it sends no request, because

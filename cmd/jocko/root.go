@@ -15,7 +15,7 @@ func newRoot() *cobra.Command {
 
 The tools use the Kafka protocol and work against any Kafka cluster. They connect to --bootstrap,
 which defaults to $JOCKO_BOOTSTRAP or 127.0.0.1:9092. Exit codes: 0 success, 1 failure, 2 usage
-error, 3 a check could not examine everything.`
+error, 3 the result is incomplete or unknown.`
 	root.Example = `  jocko server
   jocko topic create orders --partitions 3
   echo hello | jocko produce orders

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/explain"
 )
 
@@ -55,18 +56,16 @@ func (c *simulate) run(cmd *cobra.Command, _ []string) error {
 	if err := c.scenario.Validate(cmd.Flags().Changed); err != nil {
 		return &usageError{err}
 	}
-	now, err := c.survey(cmd.Context())
-	if err != nil {
-		return err
-	}
-	result, err := explain.Simulate(now, &c.scenario)
-	switch {
-	case errors.As(err, new(explain.ScenarioError)):
-		return &usageError{err}
-	case err != nil:
-		return err
-	}
-	return printResult(cmd.OutOrStdout(), c.format, result, printSimulation)
+	return c.survey(cmd.Context(), func(now *client.ClusterModel) error {
+		result, err := explain.Simulate(now, &c.scenario)
+		switch {
+		case errors.As(err, new(explain.ScenarioError)):
+			return &usageError{err}
+		case err != nil:
+			return err
+		}
+		return printResult(cmd.OutOrStdout(), c.format, result, printSimulation)
+	})
 }
 
 func printSimulation(w io.Writer, result *explain.Simulation) error {

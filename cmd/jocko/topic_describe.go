@@ -29,7 +29,7 @@ func newTopicDescribe() *cobra.Command {
 				client.AddSizes(ctx, adm, found)
 				return found, failed, err
 			}
-			return queryItems(cmd, &conn, format, describe, printDescriptions)
+			return queryPartialItems(cmd, &conn, format, describe, printDescriptions)
 		},
 	}
 	conn.addFlags(cmd)

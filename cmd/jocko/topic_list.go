@@ -35,12 +35,12 @@ func newTopicList() *cobra.Command {
 				list := func(ctx context.Context, adm client.Client) ([]client.TopicListing, error) {
 					return client.ListTopicSizes(ctx, adm, pattern, internal)
 				}
-				return query(cmd, &conn, format, list, printTopics)
+				return queryPartial(cmd, &conn, format, list, printTopics)
 			}
 			list := func(ctx context.Context, adm client.Client) ([]client.TopicSummary, error) {
 				return client.ListTopics(ctx, adm, pattern, internal)
 			}
-			return query(cmd, &conn, format, list, printTopicNames)
+			return queryPartial(cmd, &conn, format, list, printTopicNames)
 		},
 	}
 	cmd.Flags().BoolVar(&internal, "internal", false, "include internal topics")

@@ -25,7 +25,7 @@ func newTxnDescribe() *cobra.Command {
 			describe := func(ctx context.Context, adm client.Client) (found []client.Transaction, failed, err error) {
 				return client.DescribeTransactions(ctx, adm, ids)
 			}
-			return queryItems(cmd, &conn, format, describe, func(out io.Writer, found []client.Transaction) error {
+			return queryPartialItems(cmd, &conn, format, describe, func(out io.Writer, found []client.Transaction) error {
 				return printTransactions(out, found, time.Now())
 			})
 		},

@@ -40,7 +40,7 @@ func newTxnDescribeProducers() *cobra.Command {
 				}
 				return found, failed, err
 			}
-			return queryItems(cmd, &conn, format, describe, printProducers)
+			return queryPartialItems(cmd, &conn, format, describe, printProducers)
 		},
 	}
 	cmd.Flags().Int32Var(&broker, "broker", -1,

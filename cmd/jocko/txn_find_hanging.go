@@ -62,7 +62,7 @@ func (c *txnFindHanging) run(cmd *cobra.Command, _ []string) error {
 	find := func(ctx context.Context, adm client.Client) ([]client.HangingTransaction, error) {
 		return client.FindHanging(ctx, adm, scope, time.Now().Add(-c.maxTimeout).UnixMilli())
 	}
-	return query(cmd, &c.conn, c.format, find, func(out io.Writer, hanging []client.HangingTransaction) error {
+	return queryPartial(cmd, &c.conn, c.format, find, func(out io.Writer, hanging []client.HangingTransaction) error {
 		return printHanging(out, hanging, time.Now())
 	})
 }

@@ -57,7 +57,7 @@ func (c *txnList) run(cmd *cobra.Command, _ []string) error {
 	list := func(ctx context.Context, adm client.Client) ([]client.TransactionSummary, error) {
 		return client.ListTransactions(ctx, adm, c.filter)
 	}
-	return query(cmd, &c.conn, c.format, list, c.print)
+	return queryPartial(cmd, &c.conn, c.format, list, c.print)
 }
 
 func (c *txnList) print(out io.Writer, found []client.TransactionSummary) error {

@@ -2,13 +2,13 @@
 // and of other external tools. Package records produces and consumes.
 //
 // The main type is Client, a connection to a cluster that has responded at least once. The functions of this package
-// do not print, read flags or cache cluster state between calls. A returned error means that the whole call failed;
-// per-item errors are reported with each item. A request fails if no broker responds before ctx is done or the client's
+// do not print, read flags or cache cluster state between calls. A returned error means that the whole call failed,
+// unless it is an *Incomplete, which comes with the part of the result that the available brokers hold. Per-item errors
+// are reported with each item. A request fails if no broker responds before ctx is done or the client's
 // timeout expires. An error code of a broker is returned as a *kerr.Error, which may be wrapped.
 package client
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -16,7 +16,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -24,7 +23,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // Options configures the connection to a cluster.
@@ -54,6 +52,8 @@ const retryBackoff = 100 * time.Millisecond
 type Client struct {
 	*kadm.Client
 	Wire *kgo.Client
+
+	liveness *liveness
 }
 
 // Open returns a client once a broker responds. The caller must close it. Because a broker may still be starting,
@@ -83,22 +83,16 @@ func Open(ctx context.Context, o Options, extra ...kgo.Opt) (Client, error) {
 }
 
 // Wrap returns a Client that uses an existing franz-go client.
-func Wrap(wire *kgo.Client) Client { return Client{kadm.NewClient(wire), wire} }
+func Wrap(wire *kgo.Client) Client { return Client{kadm.NewClient(wire), wire, new(liveness)} }
 
 // ListBrokers returns the live brokers, sorted by ID. It replaces kadm's method, which requests the metadata of every
 // topic. kadm's BrokerMetadata would only return a cached list. It fails only if no broker responds.
 func (c Client) ListBrokers(ctx context.Context) (brokers kadm.BrokerDetails, err error) {
-	req := kmsg.NewPtrMetadataRequest()
-	req.Topics = []kmsg.MetadataRequestTopic{} // nil would mean all
-	resp, err := req.RequestWith(ctx, c.Wire)
+	resp, err := requestBrokerMetadata(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	for _, b := range resp.Brokers {
-		brokers = append(brokers, kadm.BrokerDetail{NodeID: b.NodeID, Host: b.Host, Port: b.Port, Rack: b.Rack})
-	}
-	slices.SortFunc(brokers, func(a, b kadm.BrokerDetail) int { return cmp.Compare(a.NodeID, b.NodeID) })
-	return brokers, nil
+	return convertBrokers(resp), nil
 }
 
 // TimeoutMillis returns the value for the timeout field of requests.
@@ -109,6 +103,9 @@ func (o *Options) awaitBroker(ctx context.Context, wire *kgo.Client) error {
 	attemptCtx, cancel := context.WithTimeout(ctx, o.Timeout)
 	defer cancel()
 	defer o.WatchNoResponse()()
+	if len(o.Seeds) > 1 {
+		preferResponsiveSeed(attemptCtx, wire, o.Seeds)
+	}
 	last := error(context.DeadlineExceeded)
 	for {
 		err := wire.Ping(attemptCtx)

@@ -41,21 +41,38 @@ type Quorum struct {
 	Observers     []int32 `json:"observers"`
 }
 
-// DescribeCluster returns the cluster's brokers, features and metadata quorum. It fails if the brokers cannot be
-// described.
+// DescribeCluster returns the cluster's brokers, features and metadata quorum. It returns an *Incomplete if the controller
+// is unavailable, and fails if the brokers cannot be described.
 func DescribeCluster(ctx context.Context, adm Client) (*Cluster, error) {
 	d, err := describeBrokers(ctx, adm)
-	if err == nil {
-		d.Quorum = describeQuorum(ctx, adm)
+	if err != nil {
+		return nil, err
 	}
-	return d, err
+	d.Quorum, err = describeQuorum(ctx, adm, d)
+	var incomplete Incomplete
+	if isUnavailable(err) { // otherwise the cluster is too old, or the user unauthorized
+		incomplete.add(Missing{What: "details of the metadata quorum", Broker: d.Controller}, err)
+	}
+	return d, incomplete.Err()
 }
 
 // describeBrokers is DescribeCluster without the quorum, and so does not wait for a controller.
 func describeBrokers(ctx context.Context, adm Client) (*Cluster, error) {
+	d, err := describeRegistrations(ctx, adm)
+	if err != nil {
+		return nil, err
+	}
+	if err := d.addVersions(ctx, adm); err != nil {
+		return nil, err
+	}
+	return d, nil
+}
+
+// describeRegistrations returns a Cluster with only its ID, controller and brokers.
+func describeRegistrations(ctx context.Context, adm Client) (*Cluster, error) {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.IncludeFencedBrokers = true
-	resp, err := req.RequestWith(ctx, adm.Wire)
+	resp, err := req.RequestWith(ctx, adm.AnyBroker())
 	if err != nil {
 		return nil, err
 	}
@@ -74,16 +91,11 @@ func describeBrokers(ctx context.Context, adm Client) (*Cluster, error) {
 		d.Brokers = append(d.Brokers, bd)
 	}
 	slices.SortFunc(d.Brokers, func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
-	if err := d.addVersions(ctx, adm); err != nil {
-		return nil, err
-	}
 	return d, nil
 }
 
 func (d *Cluster) addVersions(ctx context.Context, adm Client) error {
-	req := kmsg.NewPtrApiVersionsRequest()
-	req.ClientSoftwareName, req.ClientSoftwareVersion = softwareName, KafkaRelease
-	resp, err := req.RequestWith(ctx, adm.Wire)
+	resp, err := newAPIVersionsRequest().RequestWith(ctx, adm.AnyBroker())
 	if err != nil {
 		return err
 	}
@@ -110,17 +122,16 @@ func protocolRelease(resp *kmsg.ApiVersionsResponse) string {
 	return strings.ReplaceAll(guess, "v", "")
 }
 
-// describeQuorum returns nil if the request fails, because the cluster may be too old or the caller unauthorized.
-func describeQuorum(ctx context.Context, adm Client) *Quorum {
-	resp, err := requestQuorum(ctx, adm)
+func describeQuorum(ctx context.Context, adm Client, cluster *Cluster) (*Quorum, error) {
+	resp, err := requestQuorumOf(ctx, adm, cluster)
 	if err != nil {
-		return nil
+		return nil, err
 	}
 	q := resp.Topics[0].Partitions[0]
 	return &Quorum{
 		Leader: q.LeaderId, LeaderEpoch: q.LeaderEpoch, HighWatermark: q.HighWatermark,
 		Voters: replicaIDs(q.CurrentVoters), Observers: replicaIDs(q.Observers),
-	}
+	}, nil
 }
 
 func replicaIDs(states []protocol.DescribeQuorumResponseReplicaState) []int32 {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -87,6 +88,28 @@ func AlterConfigs(ctx context.Context, adm Client, resources []ConfigResource,
 func DescribeConfigs(ctx context.Context, adm Client, resources []ConfigResource,
 	keys []string, docs bool,
 ) ([]Configs, error) {
+	to := adm.AnyBroker()
+	if slices.ContainsFunc(resources, func(r ConfigResource) bool { return r.Kind != kmsg.ConfigResourceTypeTopic }) {
+		to = adm.Wire // it finds the broker that a resource names
+	}
+	return describeConfigsAt(ctx, to, resources, keys, docs)
+}
+
+// DescribeBrokerConfigs returns all configs of every broker, in the order of their IDs. It returns an *Incomplete if
+// brokers are unavailable, and fails if one rejects the request.
+func DescribeBrokerConfigs(ctx context.Context, adm Client) ([]Configs, error) {
+	brokers, err := ListRegisteredBrokers(ctx, adm)
+	if err != nil {
+		return nil, err
+	}
+	return QueryBrokers(ctx, adm, "configs", brokers, func(ctx context.Context, b Broker) ([]Configs, error) {
+		resource := ConfigResource{kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(b.ID))}
+		return describeConfigsAt(ctx, adm.ToBroker(b), []ConfigResource{resource}, nil, false)
+	})
+}
+
+func describeConfigsAt(ctx context.Context, to kmsg.Requestor, resources []ConfigResource, keys []string, docs bool,
+) ([]Configs, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.IncludeSynonyms, req.IncludeDocumentation = true, docs
 	for _, r := range resources {
@@ -94,7 +117,7 @@ func DescribeConfigs(ctx context.Context, adm Client, resources []ConfigResource
 		rr.ResourceType, rr.ResourceName, rr.ConfigNames = r.Kind, r.Name, keys
 		req.Resources = append(req.Resources, rr)
 	}
-	resp, err := req.RequestWith(ctx, adm.Wire)
+	resp, err := req.RequestWith(ctx, to)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", resources[0], err)
 	}

@@ -69,7 +69,7 @@ func DeleteOffsets(ctx context.Context, adm Client, group string,
 	}
 	responses, err := adm.DeleteOffsets(ctx, group, set)
 	if errors.Is(err, kerr.GroupIDNotFound) {
-		if _, notShare := describeShareGroup(ctx, adm, group, -1); notShare == nil {
+		if _, notShare := describeShareGroup(ctx, adm.Wire, group, -1); notShare == nil {
 			responses, err = deleteShareOffsets(ctx, adm, group, scopes, set)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // Group is one group of `group describe --format json`.
@@ -22,6 +23,8 @@ type Group struct {
 	AssignmentEpoch *int32        `json:"assignment_epoch"`
 	Members         []GroupMember `json:"members"`
 	Partitions      []GroupOffset `json:"partitions"`
+	// Partial is set if the offsets of some partitions are unavailable, so a sum of their lags may be too low.
+	Partial bool `json:"partial,omitempty"`
 }
 
 // GroupMember is one member of a group.
@@ -47,9 +50,9 @@ type TopicPartitions struct {
 	Partitions []int32 `json:"partitions"`
 }
 
-func newClassicDescription(g kadm.DescribedGroup) Group {
+func newClassicDescription(g *kmsg.DescribeGroupsResponseGroup, coordinator int32) Group {
 	d := Group{
-		Group: g.Group, Type: GroupClassic, State: g.State, Coordinator: g.Coordinator.NodeID,
+		Group: g.Group, Type: GroupClassic, State: g.State, Coordinator: coordinator,
 		ProtocolType: g.ProtocolType,
 		Assignor:     g.Protocol, Members: []GroupMember{},
 	}
@@ -58,28 +61,32 @@ func newClassicDescription(g kadm.DescribedGroup) Group {
 			Member: m.MemberID, Instance: m.InstanceID, Client: m.ClientID,
 			Host: hostText(m.ClientHost), Protocol: GroupClassic, Topics: []string{},
 		}
-		if join, ok := m.Join.AsConsumer(); ok {
-			member.Topics = slices.Sorted(slices.Values(join.Topics))
+		// A member's metadata is opaque to the broker. Whatever decodes before an error is still worth showing.
+		var join kmsg.ConsumerMemberMetadata
+		var assignment kmsg.ConsumerMemberAssignment
+		if g.ProtocolType == "consumer" {
+			_ = join.ReadFrom(m.ProtocolMetadata)
+			_ = assignment.ReadFrom(m.MemberAssignment)
+			member.Topics = append(member.Topics, slices.Sorted(slices.Values(join.Topics))...)
 		}
 		assigned := kadm.TopicsSet{}
-		if a, ok := m.Assigned.AsConsumer(); ok {
-			for _, t := range a.Topics {
-				assigned.Add(t.Topic, t.Partitions...)
-			}
+		for _, t := range assignment.Topics {
+			assigned.Add(t.Topic, t.Partitions...)
 		}
 		member.Assignment = sortedPartitions(assigned)
 		member.Target = member.Assignment
 		d.Members = append(d.Members, member)
 	}
+	slices.SortFunc(d.Members, compareMembers)
 	return d
 }
 
 // memberTypeClassic is the member type of a classic member (ConsumerGroupDescribe v1, KIP-1099).
 const memberTypeClassic int8 = 0
 
-func newConsumerDescription(g kadm.DescribedConsumerGroup) Group {
+func newConsumerDescription(g *kmsg.ConsumerGroupDescribeResponseGroup, coordinator int32) Group {
 	d := Group{
-		Group: g.Group, Type: GroupConsumer, State: g.State, Coordinator: g.Coordinator.NodeID,
+		Group: g.Group, Type: GroupConsumer, State: g.State, Coordinator: coordinator,
 		ProtocolType: "consumer",
 		Assignor:     g.AssignorName, Epoch: &g.Epoch, AssignmentEpoch: &g.AssignmentEpoch,
 		Members: []GroupMember{},
@@ -89,8 +96,8 @@ func newConsumerDescription(g kadm.DescribedConsumerGroup) Group {
 			Member: m.MemberID, Instance: m.InstanceID, Client: m.ClientID,
 			Host: hostText(m.ClientHost), Protocol: GroupConsumer,
 			Epoch: new(m.MemberEpoch), Topics: []string{}, TopicRegex: m.SubscribedTopicRegex,
-			Assignment: sortedPartitions(m.Assignment),
-			Target:     sortedPartitions(m.TargetAssignment),
+			Assignment: sortedAssignment(&m.Assignment),
+			Target:     sortedAssignment(&m.TargetAssignment),
 		}
 		if m.MemberType == memberTypeClassic {
 			member.Protocol = GroupClassic
@@ -101,7 +108,29 @@ func newConsumerDescription(g kadm.DescribedConsumerGroup) Group {
 		member.Topics = append(member.Topics, slices.Sorted(slices.Values(m.SubscribedTopics))...)
 		d.Members = append(d.Members, member)
 	}
+	slices.SortFunc(d.Members, compareMembers)
 	return d
+}
+
+// compareMembers orders the static members by instance ID, and then the others by member ID.
+func compareMembers(a, b GroupMember) int {
+	switch {
+	case a.Instance != nil && b.Instance != nil:
+		return cmp.Compare(*a.Instance, *b.Instance)
+	case a.Instance != nil:
+		return -1
+	case b.Instance != nil:
+		return 1
+	}
+	return cmp.Compare(a.Member, b.Member)
+}
+
+func sortedAssignment(a *kmsg.Assignment) []TopicPartitions {
+	set := kadm.TopicsSet{}
+	for _, t := range a.TopicPartitions {
+		set.Add(t.Topic, t.Partitions...)
+	}
+	return sortedPartitions(set)
 }
 
 // hostText drops the slash that a Java broker prints before an address.

@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/travisjeffery/jocko/internal/health"
 )
 
 // GroupOffset is a group's position in a partition that it is assigned or has committed.
@@ -32,54 +34,49 @@ type Lag struct {
 	End        *int64   `json:"end,omitempty"`
 	LagSeconds *float64 `json:"lag_seconds"` // see MaxLagSeconds
 	Lag        *int64   `json:"lag"`         // null if unknown; sums skip unknown partitions
+	// Partial is set if the lag of a partition is missing because its broker is unavailable. A sum is then a lower bound.
+	Partial bool `json:"partial,omitempty"`
 }
 
-// AddGroupOffsets fills in each group's offsets and lag for its committed and assigned partitions. It fails if a
-// group's committed offsets or the end offsets cannot be fetched.
+// AddGroupOffsets fills in each group's offsets and lag for its committed and assigned partitions. It returns an
+// *Incomplete if coordinators or leaders are unavailable. It fails if a coordinator rejects the request for a group.
 func AddGroupOffsets(ctx context.Context, adm Client, groups []Group) error {
-	if len(groups) == 0 {
-		return nil
+	var incomplete Incomplete
+	committed, err := fetchCommittedOffsets(ctx, adm, groups)
+	if err := incomplete.Absorb(err); err != nil {
+		return err
 	}
-	var names []string
-	for i := range groups {
-		if groups[i].Type != GroupShare {
-			names = append(names, groups[i].Group)
-		}
-	}
-	committed := adm.FetchManyOffsets(ctx, names...)
-	topics := kadm.TopicsSet{}
+	var partitions []health.PartitionID
 	for i := range groups {
 		g := &groups[i]
-		fetched := committed[g.Group]
-		var lags map[string]map[int32]int64
-		if g.Type == GroupShare {
-			fetched.Fetched, lags, fetched.Err = fetchShareOffsets(ctx, adm, g.Group)
+		fetched, isAvailable := committed[g.Group]
+		if fetched.err != nil {
+			return fmt.Errorf("group %s: %w", g.Group, fetched.err)
 		}
-		if fetched.Err != nil {
-			return fmt.Errorf("group %s: %w", g.Group, fetched.Err)
-		}
-		g.Partitions = groupOffsets(fetched.Fetched, g.Members)
+		g.Partial = !isAvailable
+		g.Partitions = groupOffsets(fetched.value.offsets, g.Members)
 		for j, p := range g.Partitions {
-			topics.Add(p.Topic, p.Partition)
-			if lag, ok := lags[p.Topic][p.Partition]; ok {
+			partitions = append(partitions, health.PartitionID{Topic: p.Topic, Partition: p.Partition})
+			if lag, ok := fetched.value.lags[p.Topic][p.Partition]; ok {
 				g.Partitions[j].Lag = &lag
 			}
 		}
 	}
-	if len(topics) == 0 {
-		return nil
-	}
-	ends, err := adm.ListEndOffsets(ctx, topics.Topics()...)
-	if err != nil && len(ends) == 0 {
+	ends, err := ListLeaderOffsets(ctx, adm, partitions, At(AtLatest), 0)
+	if err := incomplete.Absorb(err); err != nil {
 		return err
 	}
 	for i := range groups {
-		for j := range groups[i].Partitions {
-			groups[i].Partitions[j].addEnd(ends)
+		g := &groups[i]
+		for j := range g.Partitions {
+			p := &g.Partitions[j]
+			p.addEnd(ends)
+			_, isAvailable := ends.Lookup(p.Topic, p.Partition)
+			g.Partial = g.Partial || !isAvailable
 		}
 	}
 	addLagSeconds(ctx, adm, groups)
-	return nil
+	return incomplete.Err()
 }
 
 // groupOffsets lists the committed or assigned partitions, sorted, without end offsets.
@@ -157,6 +154,9 @@ func LagsBy(by string, groups []Group) []Lag {
 				lags = append(lags, Lag{Group: g.Group, Lag: addLag(nil, p.Lag)})
 			default:
 				lags[last].Lag = addLag(lags[last].Lag, p.Lag)
+			}
+			if g.Partial && p.Lag == nil {
+				lags[len(lags)-1].Partial = true
 			}
 		}
 	}

@@ -69,7 +69,7 @@ func (r *Resetter) currentOffsets(ctx context.Context, found *Group) (kadm.Offse
 	case found == nil:
 		return nil, nil
 	case found.Type == GroupShare:
-		offsets, _, err := fetchShareOffsets(ctx, r.Adm, r.Group)
+		offsets, _, err := fetchShareOffsets(ctx, r.Adm.Wire, r.Group)
 		return offsets, err
 	}
 	return r.Adm.FetchOffsets(ctx, r.Group)

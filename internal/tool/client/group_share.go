@@ -11,8 +11,8 @@ import (
 )
 
 // describeShareGroup describes a share group (KIP-932), without its offsets.
-func describeShareGroup(ctx context.Context, adm Client, name string, coordinator int32) (Group, error) {
-	resp, err := (&kmsg.ShareGroupDescribeRequest{GroupIDs: []string{name}}).RequestWith(ctx, adm.Wire)
+func describeShareGroup(ctx context.Context, to kmsg.Requestor, name string, coordinator int32) (Group, error) {
+	resp, err := (&kmsg.ShareGroupDescribeRequest{GroupIDs: []string{name}}).RequestWith(ctx, to)
 	if err != nil || len(resp.Groups) != 1 {
 		return Group{}, orMissingResult(err)
 	}
@@ -46,11 +46,11 @@ func orMissingResult(err error) error {
 
 // fetchShareOffsets returns a share group's start offsets in the form of committed offsets, and the lags that the
 // broker knows. These exclude the records after the start offset that are already acknowledged.
-func fetchShareOffsets(ctx context.Context, adm Client,
+func fetchShareOffsets(ctx context.Context, to kmsg.Requestor,
 	group string,
 ) (offsets kadm.OffsetResponses, lags map[string]map[int32]int64, err error) {
 	req := &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}}
-	resp, err := req.RequestWith(ctx, adm.Wire)
+	resp, err := req.RequestWith(ctx, to)
 	if err != nil || len(resp.Groups) != 1 {
 		return nil, nil, orMissingResult(err)
 	}

@@ -25,9 +25,9 @@ type StreamsMember struct {
 
 // describeStreamsGroup describes a streams group (KIP-1071), without its offsets. A member's assignment holds the
 // input partitions of its active tasks.
-func describeStreamsGroup(ctx context.Context, adm Client, name string, coordinator int32) (Group, error) {
+func describeStreamsGroup(ctx context.Context, adm Client, name string, coordinator Broker) (Group, error) {
 	req := &kmsg.StreamsGroupDescribeRequest{Groups: []string{name}}
-	resp, err := req.RequestWith(ctx, adm.Wire.Broker(int(coordinator)))
+	resp, err := req.RequestWith(ctx, adm.ToBroker(coordinator))
 	if err != nil || len(resp.Groups) != 1 {
 		return Group{}, orMissingResult(err)
 	}
@@ -40,7 +40,7 @@ func describeStreamsGroup(ctx context.Context, adm Client, name string, coordina
 		return Group{}, err
 	}
 	d := Group{
-		Group: name, Type: GroupStreams, State: g.State, Coordinator: coordinator, ProtocolType: GroupStreams,
+		Group: name, Type: GroupStreams, State: g.State, Coordinator: coordinator.ID, ProtocolType: GroupStreams,
 		Epoch: &g.Epoch, AssignmentEpoch: &g.AssignmentEpoch, Members: []GroupMember{},
 	}
 	if g.AssignorName != nil {
@@ -86,7 +86,7 @@ func lookupInputs(ctx context.Context, adm Client,
 	}
 	in.names = slices.Concat(slices.Collect(maps.Values(in.bySubtopology))...)
 	slices.Sort(in.names)
-	in.topics, err = adm.ListTopics(ctx, in.names...)
+	in.topics, err = adm.ListTopicsWithInternal(ctx, in.names...)
 	return in, err
 }
 

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
@@ -40,90 +39,90 @@ func ConsumerGroups(ctx context.Context, adm Client) ([]string, error) {
 // LookupGroups describes groups of any type in request order, without their offsets. failed holds per-group
 // errors by name.
 //
-// Like Kafka's admin client, it first describes each group as a consumer group, and falls back to the APIs of the
-// other types while the group is not found.
+// A group whose coordinator is unavailable is in neither result, and the error is then an *Incomplete that names it. It
+// fails if no broker responds.
 func LookupGroups(ctx context.Context, adm Client,
 	names []string,
 ) (found []Group, failed map[string]error, err error) {
-	if len(names) == 0 {
-		return nil, nil, nil
+	query := func(ctx context.Context, coordinator Broker, names []string) (map[string]outcome[Group], error) {
+		return describeGroupsAt(ctx, adm, coordinator, names)
 	}
-	adm.awaitCoordinators(ctx, adm.FindGroupCoordinators, names)
-	consumer, err := adm.DescribeConsumerGroups(ctx, names...)
-	if err != nil && !IsUnsupported(err) {
-		return nil, nil, err
-	}
-	var classicNames []string
+	outcomes, err := scatter[string, Group]{"descriptions", locateCoordinators(groupKey), query}.run(ctx, adm, names)
+	failed = map[string]error{}
 	for _, name := range names {
-		g, ok := consumer[name]
-		if !ok || errors.Is(g.Err, kerr.GroupIDNotFound) ||
-			errors.Is(g.Err, kerr.UnsupportedVersion) {
-			classicNames = append(classicNames, name)
+		switch o, isAvailable := outcomes[name]; {
+		case o.err != nil:
+			failed[name] = fmt.Errorf("group %s: %w", name, o.err)
+		case isAvailable:
+			found = append(found, o.value)
 		}
 	}
-	var classic kadm.DescribedGroups
-	if len(classicNames) > 0 {
-		if classic, err = adm.DescribeGroups(ctx, classicNames...); err != nil {
-			return nil, nil, err
-		}
+	return found, failed, err
+}
+
+// describeGroupsAt describes groups of one coordinator. Like Kafka's admin client, it first describes each as a consumer
+// group, and falls back to the APIs of the other types while the group is not found.
+func describeGroupsAt(ctx context.Context, adm Client, coordinator Broker, names []string) (map[string]outcome[Group], error) {
+	outcomes := make(map[string]outcome[Group], len(names))
+	notFound := func() []string {
+		return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+			o, isDescribed := outcomes[name]
+			return isDescribed && !isOtherGroupType(o.err)
+		})
 	}
-	groups, errs := make([]Group, len(names)), make([]error, len(names))
+	consumer, err := (&kmsg.ConsumerGroupDescribeRequest{Groups: names}).RequestWith(ctx, adm.ToBroker(coordinator))
+	if err != nil && !IsUnsupported(err) {
+		return nil, err
+	}
+	for i := 0; err == nil && i < len(consumer.Groups); i++ {
+		g := &consumer.Groups[i]
+		outcomes[g.Group] = outcome[Group]{newConsumerDescription(g, coordinator.ID), kerr.ErrorForCode(g.ErrorCode)}
+	}
+	if len(notFound()) == 0 {
+		return outcomes, nil
+	}
+	classic, err := (&kmsg.DescribeGroupsRequest{Groups: notFound()}).RequestWith(ctx, adm.ToBroker(coordinator))
+	if err != nil {
+		return nil, err
+	}
+	for i := range classic.Groups {
+		g := &classic.Groups[i]
+		err := CodeError(g.ErrorCode, g.ErrorMessage)
+		if err == nil && g.State == "Dead" { // Brokers before 4.0 report an unknown group as Dead.
+			err = kerr.GroupIDNotFound
+		}
+		outcomes[g.Group] = outcome[Group]{newClassicDescription(g, coordinator.ID), err}
+	}
+	others := notFound()
+	described := make([]outcome[Group], len(others))
 	var lookups errgroup.Group
 	lookups.SetLimit(maxGroupRequests)
-	for i, name := range names {
-		if groups[i], errs[i] = groupFromResponses(name, consumer, classic); errors.Is(errs[i], kerr.GroupIDNotFound) {
-			lookups.Go(func() error {
-				groups[i], errs[i] = lookupShareOrStreamsGroup(ctx, adm, name, errs[i])
-				return nil
-			})
+	for i, name := range others {
+		lookups.Go(func() error {
+			described[i].value, described[i].err = lookupShareOrStreamsGroup(ctx, adm, coordinator, name)
+			return nil
+		})
+	}
+	_ = lookups.Wait() // the errors are in described
+	for i, name := range others {
+		if !isOtherGroupType(described[i].err) {
+			outcomes[name] = described[i]
 		}
 	}
-	_ = lookups.Wait() // the errors are in errs
-	failed = map[string]error{}
-	for i, name := range names {
-		if errs[i] != nil {
-			failed[name] = fmt.Errorf("group %s: %w", name, errs[i])
-		} else {
-			found = append(found, groups[i])
-		}
-	}
-	return found, failed, nil
+	return outcomes, nil
 }
 
-// lookupShareOrStreamsGroup returns notFound if the group has neither type, or the cluster supports neither.
-func lookupShareOrStreamsGroup(ctx context.Context, adm Client, name string, notFound error) (Group, error) {
-	coordinator := adm.FindGroupCoordinators(ctx, name)[name]
-	if coordinator.Err != nil {
-		return Group{}, coordinator.Err
-	}
-	for _, describe := range []func(context.Context, Client, string, int32) (Group, error){
-		describeShareGroup, describeStreamsGroup,
-	} {
-		g, err := describe(ctx, adm, name, coordinator.NodeID)
-		if err == nil || !errors.Is(err, kerr.GroupIDNotFound) && !errors.Is(err, kerr.UnsupportedVersion) && !IsUnsupported(err) {
-			return g, err
-		}
-	}
-	return Group{}, notFound
+// isOtherGroupType reports whether the API of another type of groups may succeed after err.
+func isOtherGroupType(err error) bool {
+	return err != nil && (errors.Is(err, kerr.GroupIDNotFound) || errors.Is(err, kerr.UnsupportedVersion) || IsUnsupported(err))
 }
 
-func groupFromResponses(name string, consumer kadm.DescribedConsumerGroups,
-	classic kadm.DescribedGroups,
-) (Group, error) {
-	if g, ok := classic[name]; ok {
-		switch {
-		case g.Err != nil:
-			return Group{}, WithMessage(g.Err, g.ErrMessage)
-		case g.State == "Dead": // Brokers before 4.0 report an unknown group as Dead.
-			return Group{}, kerr.GroupIDNotFound
-		}
-		return newClassicDescription(g), nil
+func lookupShareOrStreamsGroup(ctx context.Context, adm Client, coordinator Broker, name string) (Group, error) {
+	g, err := describeShareGroup(ctx, adm.ToBroker(coordinator), name, coordinator.ID)
+	if isOtherGroupType(err) {
+		return describeStreamsGroup(ctx, adm, name, coordinator)
 	}
-	g := consumer[name]
-	if g.Err != nil {
-		return Group{}, g.Err
-	}
-	return newConsumerDescription(g), nil
+	return g, err
 }
 
 // JoinGroupErrors joins the errors of LookupGroups in the order of names.
@@ -160,36 +159,30 @@ func LookupScopes(ctx context.Context, adm Client,
 }
 
 // ListGroups returns the groups of the given types and states, sorted by name. A nil filter matches all. On success
-// the result is not nil. It fails if any broker does, with kerr.UnsupportedVersion if one is too old for a filter.
+// the result is not nil. It returns an *Incomplete if coordinators are unavailable. It fails if a broker rejects the
+// request, with kerr.UnsupportedVersion if one is too old for a filter.
 func ListGroups(ctx context.Context, adm Client, types,
 	states []string,
 ) ([]GroupSummary, error) {
-	req := kmsg.NewPtrListGroupsRequest()
-	req.TypesFilter, req.StatesFilter = types, states
-	groups := []GroupSummary{}
-	for _, shard := range adm.Wire.RequestSharded(ctx, req) {
-		if shard.Err != nil {
-			return nil, shard.Err
-		}
-		resp := shard.Resp.(*kmsg.ListGroupsResponse)
-		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-			return nil, wrapBrokerError(shard.Meta.NodeID, err)
+	groups, err := queryCoordinators(ctx, adm, "groups", "__consumer_offsets", func(ctx context.Context, b Broker) (groups []GroupSummary, err error) {
+		req := kmsg.NewPtrListGroupsRequest()
+		req.TypesFilter, req.StatesFilter = types, states
+		resp, err := req.RequestWith(ctx, adm.ToBroker(b))
+		if err != nil {
+			return nil, err
 		}
 		if len(types) > 0 && resp.Version < 5 || len(states) > 0 && resp.Version < 4 {
-			return nil, fmt.Errorf("broker %d does not support group filters: %w", shard.Meta.NodeID,
-				kerr.UnsupportedVersion)
+			return nil, fmt.Errorf("it does not support group filters: %w", kerr.UnsupportedVersion)
 		}
 		for _, g := range resp.Groups {
-			groups = append(groups, GroupSummary{
-				g.Group, strings.ToLower(g.GroupType),
-				g.GroupState, g.ProtocolType, shard.Meta.NodeID,
-			})
+			groups = append(groups, GroupSummary{g.Group, strings.ToLower(g.GroupType), g.GroupState, g.ProtocolType, b.ID})
 		}
-	}
+		return groups, kerr.ErrorForCode(resp.ErrorCode)
+	})
 	slices.SortFunc(groups, func(a, b GroupSummary) int {
 		return strings.Compare(a.Group, b.Group)
 	})
-	return groups, nil
+	return groups, err
 }
 
 // GroupSummary is one group of `group list --format json`.

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
@@ -75,18 +74,26 @@ func FindHanging(ctx context.Context, adm Client, scope PartitionScope,
 }
 
 // FindHangingIn is like FindHanging for the given partitions. It queries their replicas on broker, or their leaders
-// if broker is negative. It fails if a partition's producers or a coordinator's transactions cannot be described.
+// if broker is negative. It fails if a broker rejects a request.
+//
+// It returns an *Incomplete if brokers are unavailable. If one is a coordinator, the result is empty, because any open
+// transaction may be one of its own.
 func FindHangingIn(ctx context.Context, adm Client, partitions map[string][]int32, broker int32, before int64,
 ) ([]HangingTransaction, error) {
+	var incomplete Incomplete
 	responses, err := DescribeProducers(ctx, adm, partitions, broker)
-	if err != nil {
+	if err := incomplete.Absorb(err); err != nil {
 		return nil, err
 	}
 	open, err := openTransactions(responses, before)
 	if err != nil {
 		return nil, err
 	}
-	return withoutCoordinator(ctx, adm, open)
+	hanging, err := withoutCoordinator(ctx, adm, open)
+	if err := incomplete.Absorb(err); err != nil {
+		return nil, err
+	}
+	return append([]HangingTransaction{}, hanging...), incomplete.Err()
 }
 
 // openTransactions returns the open transactions whose last record is older than before, in Unix milliseconds.
@@ -131,20 +138,21 @@ func withoutCoordinator(ctx context.Context, adm Client,
 		producers[t.ProducerID] = t.TransactionalID
 		ids = append(ids, t.TransactionalID)
 	}
-	described := kadm.DescribedTransactions{}
-	if len(ids) > 0 { // An empty list would describe all transactions.
-		if described, err = adm.DescribeTransactions(ctx, ids...); err != nil {
-			return nil, err
-		}
+	described, err := describeTransactions(ctx, adm, ids)
+	if err != nil {
+		return nil, err
 	}
 	for id, t := range described {
-		if t.Err != nil && !errors.Is(t.Err, kerr.TransactionalIDNotFound) {
-			return nil, fmt.Errorf("transactional id %s: %w", id, t.Err)
+		if t.err != nil && !errors.Is(t.err, kerr.TransactionalIDNotFound) {
+			return nil, fmt.Errorf("transactional id %s: %w", id, t.err)
 		}
 	}
 	hanging := []HangingTransaction{}
 	for _, t := range open {
-		if known := described[producers[t.ProducerID]]; !known.Topics.Lookup(t.Topic, t.Partition) {
+		isKnown := slices.ContainsFunc(described[producers[t.ProducerID]].value.Partitions, func(p TopicPartitions) bool {
+			return p.Topic == t.Topic && slices.Contains(p.Partitions, t.Partition)
+		})
+		if !isKnown {
 			hanging = append(hanging, t)
 		}
 	}

@@ -48,7 +48,7 @@ func surveyState(ctx context.Context, adm Client) (*health.State, error) {
 	var wg sync.WaitGroup
 	for i, b := range s.Brokers {
 		if !b.Fenced {
-			wg.Go(func() { faults[i], errs[i] = surveyBroker(ctx, adm, b.ID, partitions) })
+			wg.Go(func() { faults[i], errs[i] = surveyBroker(ctx, adm, b, partitions) })
 		}
 	}
 	wg.Wait()
@@ -57,10 +57,11 @@ func surveyState(ctx context.Context, adm Client) (*health.State, error) {
 }
 
 // surveyBroker returns the faults that a broker's log directories show. It fails only for lack of a permission.
-func surveyBroker(ctx context.Context, adm Client, id int32, partitions []health.Partition) ([]health.Fault, error) {
+func surveyBroker(ctx context.Context, adm Client, b Broker, partitions []health.Partition) ([]health.Fault, error) {
+	id := b.ID
 	req := &protocol.DescribeLogDirsRequest{IncludeDiskStatus: true, IncludeRepairStatus: true}
 	var resp protocol.DescribeLogDirsResponse
-	err := sendExtended(ctx, adm.Wire.Broker(int(id)), req, &resp)
+	err := sendExtended(ctx, adm.ToBroker(b), req, &resp)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}

@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -29,32 +28,19 @@ type brokerSize struct {
 }
 
 // DescribeSizes returns the sizes of the partitions of topics, or of all partitions if topics is nil. Sizes are an addition
-// to a listing, so it never fails: it omits the brokers that reject the request, as they do without DESCRIBE on the cluster,
-// or that do not respond within half of the time that ctx has left.
-func DescribeSizes(ctx context.Context, adm Client, topics map[string][]int32) Sizes {
+// to a listing, so it never fails. It adds unavailable brokers to incomplete, and returns no sizes if the brokers reject the
+// request, as they do without DESCRIBE on the cluster.
+func DescribeSizes(ctx context.Context, adm Client, topics map[string][]int32, incomplete *Incomplete) Sizes {
 	s := Sizes{replicas: make(map[replicaOnBroker]int64), brokers: make(map[int32]*brokerSize)}
-	ctx, cancel := withHalfOfDeadline(ctx)
-	defer cancel()
-	live, _ := adm.ListBrokers(ctx)
-	req := protocol.DescribeLogDirsRequest{IncludeDiskStatus: true}
-	for topic, partitions := range topics {
-		req.Topics = append(req.Topics, protocol.DescribeLogDirsRequestDescribableLogDirTopic{Topic: topic, Partitions: partitions})
+	dirs, err := DescribeLogDirs(ctx, adm, nil, topics)
+	_ = incomplete.Absorb(err)
+	byBroker := make(map[int32][]LogDir)
+	for _, d := range dirs {
+		byBroker[d.Broker] = append(byBroker[d.Broker], d)
 	}
-	var mu sync.Mutex
-	var requests sync.WaitGroup
-	for _, id := range live.NodeIDs() {
-		requests.Go(func() {
-			var resp protocol.DescribeLogDirsResponse
-			err := sendExtended(ctx, adm.Wire.Broker(int(id)), &req, &resp)
-			if err != nil || resp.ErrorCode != 0 || len(resp.Results) == 0 { // before v3, a rejection is an empty response
-				return
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			s.add(id, &resp)
-		})
+	for broker, dirs := range byBroker {
+		s.add(broker, dirs)
 	}
-	requests.Wait()
 	return s
 }
 
@@ -67,12 +53,11 @@ func withHalfOfDeadline(ctx context.Context) (context.Context, context.CancelFun
 	return context.WithTimeout(ctx, time.Until(deadline)/2)
 }
 
-func (s Sizes) add(broker int32, resp *protocol.DescribeLogDirsResponse) {
+func (s Sizes) add(broker int32, dirs []LogDir) {
 	total := new(brokerSize)
 	s.brokers[broker] = total
 	counted := make(map[diskKey]bool) // directories on one disk share its free space
-	for i := range resp.Results {
-		dir := newLogDir(broker, &resp.Results[i])
+	for _, dir := range dirs {
 		total.logs += dir.Size()
 		if dir.Usable != nil && !counted[dir.diskKey()] {
 			counted[dir.diskKey()] = true
@@ -102,13 +87,15 @@ type TopicListing struct {
 	Size *int64 `json:"size"`
 }
 
-// ListTopicSizes is like ListTopics, with the sizes that DescribeSizes can get.
+// ListTopicSizes is like ListTopics, with the sizes that DescribeSizes can get. It returns an *Incomplete if
+// brokers are unavailable.
 func ListTopicSizes(ctx context.Context, adm Client, pattern string, internal bool) ([]TopicListing, error) {
 	details, err := matchTopics(ctx, adm, pattern, internal)
 	if err != nil {
 		return nil, err
 	}
-	sizes := DescribeSizes(ctx, adm, nil)
+	var incomplete Incomplete
+	sizes := DescribeSizes(ctx, adm, nil, &incomplete)
 	topics := []TopicListing{}
 	for _, t := range details {
 		var partitions []*int64
@@ -117,7 +104,10 @@ func ListTopicSizes(ctx context.Context, adm Client, pattern string, internal bo
 		}
 		topics = append(topics, TopicListing{SummarizeTopic(t), SumAll(partitions)})
 	}
-	return topics, nil
+	if !slices.ContainsFunc(topics, func(t TopicListing) bool { return t.Size == nil }) { // only the leaders' sizes count
+		return topics, nil
+	}
+	return topics, incomplete.Err()
 }
 
 // SumAll returns the sum of values, or nil if any of them is nil. A partial sum would look like a complete one.
@@ -162,7 +152,8 @@ type BrokerListing struct {
 }
 
 // ListBrokerUsage returns the registered brokers, sorted by ID, with their partitions and the sizes that DescribeSizes can
-// get. On success the result is not nil. It fails if the brokers or the topics cannot be listed.
+// get. On success the result is not nil. It returns an *Incomplete if brokers are unavailable, and fails if the brokers or
+// the topics cannot be listed.
 func ListBrokerUsage(ctx context.Context, adm Client) ([]BrokerListing, error) {
 	cluster, err := describeBrokers(ctx, adm)
 	if err != nil {
@@ -181,7 +172,8 @@ func ListBrokerUsage(ctx context.Context, adm Client) ([]BrokerListing, error) {
 		}
 	})
 	operations := describeOperations(ctx, adm, cluster)
-	sizes := DescribeSizes(ctx, adm, nil)
+	var incomplete Incomplete
+	sizes := DescribeSizes(ctx, adm, nil, &incomplete)
 
 	brokers := []BrokerListing{}
 	for _, b := range cluster.Brokers {
@@ -202,7 +194,7 @@ func ListBrokerUsage(ctx context.Context, adm Client) ([]BrokerListing, error) {
 		}
 		brokers = append(brokers, l)
 	}
-	return brokers, nil
+	return brokers, incomplete.Err()
 }
 
 // describeOperations returns the balancer's status, or an empty one if that is unavailable, as it is in Apache Kafka.
@@ -232,14 +224,16 @@ type GroupListing struct {
 	LagUnknown bool `json:"lag_unknown,omitempty"`
 }
 
-// AddGroupLags returns groups with their members and lags. It never fails: it leaves out what it cannot get.
-func AddGroupLags(ctx context.Context, adm Client, groups []GroupSummary) []GroupListing {
+// AddGroupLags returns groups with their members and lags. It never fails: it leaves out what it cannot get, and adds
+// what unavailable brokers hold to incomplete.
+func AddGroupLags(ctx context.Context, adm Client, groups []GroupSummary, incomplete *Incomplete) []GroupListing {
 	names := make([]string, len(groups))
 	for i := range groups {
 		names[i] = groups[i].Group
 	}
-	described, _, _ := LookupGroups(ctx, adm, names)
-	_ = AddGroupOffsets(ctx, adm, described) // the lags that it could not get stay nil
+	described, _, err := LookupGroups(ctx, adm, names)
+	_ = incomplete.Absorb(err)
+	_ = incomplete.Absorb(AddGroupOffsets(ctx, adm, described)) // the lags that it could not get stay nil
 	byName := make(map[string]*Group, len(described))
 	for i := range described {
 		byName[described[i].Group] = &described[i]
@@ -260,7 +254,7 @@ func AddGroupLags(ctx context.Context, adm Client, groups []GroupSummary) []Grou
 
 // sumLags returns the Lag and LagUnknown of a GroupListing.
 func (g *Group) sumLags() (lag *int64, unknown bool) {
-	if g.Partitions == nil { // AddGroupOffsets did not get them
+	if g.Partitions == nil || g.Partial { // AddGroupOffsets did not get them
 		return nil, true
 	}
 	var lags []*int64

@@ -57,8 +57,9 @@ func (d *LogDir) Size() (sum int64) {
 }
 
 // DescribeLogDirs returns the log directories of brokers and the partitions of topics in them, sorted. Nil brokers
-// means all live brokers, and nil topics means all partitions. It fails if a named broker is not live or any request
-// fails. The error of an offline directory is in its result.
+// means all, and nil topics means all partitions. The error of an offline directory is in its result.
+//
+// It returns an *Incomplete if brokers are unavailable. It fails if a named broker is unknown, or one rejects the request.
 func DescribeLogDirs(ctx context.Context, adm Client, brokers []int32,
 	topics map[string][]int32,
 ) ([]LogDir, error) {
@@ -67,34 +68,24 @@ func DescribeLogDirs(ctx context.Context, adm Client, brokers []int32,
 		req.Topics = append(req.Topics,
 			protocol.DescribeLogDirsRequestDescribableLogDirTopic{Topic: topic, Partitions: partitions})
 	}
-	if brokers == nil {
-		live, err := adm.ListBrokers(ctx)
-		if err != nil {
-			return nil, err
-		}
-		brokers = live.NodeIDs()
+	selected, err := selectBrokers(ctx, adm, brokers)
+	if err != nil {
+		return nil, err
 	}
-	dirs := []LogDir{}
-	for _, id := range brokers {
-		if err := checkBroker(ctx, adm, id); err != nil {
-			return nil, err
-		}
+	dirs, err := QueryBrokers(ctx, adm, "log directories", selected, func(ctx context.Context, b Broker) (dirs []LogDir, err error) {
 		var resp protocol.DescribeLogDirsResponse
-		err := sendExtended(ctx, adm.Wire.Broker(int(id)), req, &resp)
-		if err == nil {
-			err = kerr.ErrorForCode(resp.ErrorCode)
-		}
-		if err != nil {
-			return nil, wrapBrokerError(id, err)
+		if err := sendExtended(ctx, adm.ToBroker(b), req, &resp); err != nil {
+			return nil, err
 		}
 		for i := range resp.Results {
-			dirs = append(dirs, newLogDir(id, &resp.Results[i]))
+			dirs = append(dirs, newLogDir(b.ID, &resp.Results[i]))
 		}
-	}
+		return dirs, kerr.ErrorForCode(resp.ErrorCode)
+	})
 	slices.SortFunc(dirs, func(a, b LogDir) int {
 		return cmp.Or(cmp.Compare(a.Broker, b.Broker), cmp.Compare(a.Dir, b.Dir))
 	})
-	return dirs, nil
+	return dirs, err
 }
 
 func newLogDir(broker int32, r *protocol.DescribeLogDirsResponseDescribeLogDirsResult) LogDir {

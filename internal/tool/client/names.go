@@ -45,7 +45,7 @@ func ResolveName(ctx context.Context, adm Client, name string) (TopicScope, erro
 	// kadm's Metadata would fail as a whole if one of the topics is hidden.
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &name}, {Topic: &tp.Topic}}
-	resp, err := req.RequestWith(ctx, adm.Wire)
+	resp, err := req.RequestWith(ctx, adm.AnyBroker())
 	if err != nil {
 		return TopicScope{}, err
 	}

@@ -76,7 +76,7 @@ func (i removalImpact) check(node int32) error {
 
 // countOnlyEligible counts the leaderless, replicated partitions for which node is the only eligible leader.
 func countOnlyEligible(ctx context.Context, adm Client, node int32) (n int, err error) {
-	cluster, err := DescribeCluster(ctx, adm)
+	cluster, err := describeRegistrations(ctx, adm)
 	if err != nil {
 		return 0, err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/config"
@@ -53,15 +54,10 @@ func ListPartitions(ctx context.Context, adm Client, names ...string) ([]Partiti
 
 // listPartitions implements ListPartitions. With requireAll, a Jocko broker fails if ACLs hide a topic from the client.
 func listPartitions(ctx context.Context, adm Client, names []string, requireAll bool) ([]PartitionState, error) {
-	req := kmsg.NewPtrMetadataRequest() // kadm's metadata may come from a cache
-	for _, name := range names {
-		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	meta, source, err := requestMetadataWithSource(ctx, adm, names)
+	if err != nil {
+		return nil, err
 	}
-	shard := adm.Wire.RequestSharded(ctx, req)[0]
-	if shard.Err != nil {
-		return nil, shard.Err
-	}
-	meta := shard.Resp.(*kmsg.MetadataResponse)
 	names = nil
 	for _, t := range meta.Topics {
 		if err := kerr.ErrorForCode(t.ErrorCode); err != nil {
@@ -73,7 +69,7 @@ func listPartitions(ctx context.Context, adm Client, names []string, requireAll 
 	if err != nil {
 		return nil, err
 	}
-	moves, err := listReassignments(ctx, adm, shard.Meta.NodeID, requireAll)
+	moves, err := listReassignments(ctx, source, requireAll)
 	if err != nil {
 		return nil, err
 	}
@@ -91,6 +87,30 @@ func listPartitions(ctx context.Context, adm Client, names []string, requireAll 
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	return all, nil
+}
+
+// requestMetadataWithSource returns the metadata of the named topics, or of all, and the broker that has sent it.
+func requestMetadataWithSource(ctx context.Context, adm Client, names []string) (*kmsg.MetadataResponse, *kgo.Broker, error) {
+	req := kmsg.NewPtrMetadataRequest()
+	for _, name := range names {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+	type sourced struct {
+		response kmsg.Response
+		source   *kgo.Broker
+	}
+	usual := func() (sourced, error) {
+		shard := adm.Wire.RequestSharded(ctx, copyRequest(req))[0]
+		return sourced{shard.Resp, adm.Wire.Broker(int(shard.Meta.NodeID))}, shard.Err
+	}
+	result, err := withFailover(ctx, adm, usual, func(b *kgo.Broker) (sourced, error) {
+		resp, err := b.Request(ctx, copyRequest(req))
+		return sourced{resp, b}, err
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	return result.response.(*kmsg.MetadataResponse), result.source, nil
 }
 
 // DescribeMinISRs returns each topic's min.insync.replicas. It fails like DescribeConfigs.
@@ -114,12 +134,12 @@ type reassignment = protocol.ListPartitionReassignmentsResponseOngoingPartitionR
 
 // listReassignments returns the reassignments in progress. It sends the request to the given broker, because kgo would
 // wait for a controller.
-func listReassignments(ctx context.Context, adm Client, broker int32, requireAll bool,
+func listReassignments(ctx context.Context, broker *kgo.Broker, requireAll bool,
 ) (map[protocol.TopicPartition]reassignment, error) {
 	req := protocol.NewListPartitionReassignmentsRequest()
 	req.RequireAllTopics = requireAll
 	var resp protocol.ListPartitionReassignmentsResponse
-	if err := sendExtended(ctx, adm.Wire.Broker(int(broker)), req, &resp); err != nil {
+	if err := sendExtended(ctx, broker, req, &resp); err != nil {
 		return nil, err
 	}
 	moves := make(map[protocol.TopicPartition]reassignment)

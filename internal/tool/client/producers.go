@@ -5,8 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/health"
 )
 
 // PartitionProducers is one broker's DescribeProducers result for one partition.
@@ -22,44 +23,58 @@ type PartitionProducers struct {
 const describeProducersBatch = 500
 
 // DescribeProducers returns the active producers of partitions from the given broker, or from the leaders if broker
-// is negative. The results are sorted and carry per-partition errors. It fails if the broker is not live or a request
-// fails.
+// is negative. The results are sorted and carry per-partition errors.
+//
+// It omits the partitions whose broker is unavailable, and then returns an *Incomplete. It fails if the given broker is
+// unknown or no broker responds.
 func DescribeProducers(ctx context.Context, adm Client, partitions map[string][]int32,
 	broker int32,
 ) ([]PartitionProducers, error) {
+	const what = "producers"
 	var found []PartitionProducers
-	if err := checkBroker(ctx, adm, broker); err != nil {
-		return nil, err
-	}
-	for _, req := range describeProducersRequests(partitions) {
-		var shards []kgo.ResponseShard
-		if broker >= 0 {
-			resp, err := adm.Wire.Broker(int(broker)).RetriableRequest(ctx, req)
-			shards = []kgo.ResponseShard{{
-				Meta: kgo.BrokerMetadata{NodeID: broker}, Req: req,
-				Resp: resp, Err: err,
-			}}
-		} else {
-			shards = adm.Wire.RequestSharded(ctx, req)
+	var err error
+	if broker >= 0 {
+		var selected []Broker
+		if selected, err = selectBrokers(ctx, adm, []int32{broker}); err != nil {
+			return nil, err
 		}
-		for _, shard := range shards {
-			if shard.Err != nil {
-				return nil, shard.Err
+		found, err = QueryBrokers(ctx, adm, what, selected, func(ctx context.Context, b Broker) ([]PartitionProducers, error) {
+			return describeProducersAt(ctx, adm, b, partitions)
+		})
+	} else {
+		query := func(ctx context.Context, leader Broker, ids []health.PartitionID) (map[health.PartitionID]outcome[PartitionProducers], error) {
+			described, err := describeProducersAt(ctx, adm, leader, groupByTopic(ids))
+			outcomes := make(map[health.PartitionID]outcome[PartitionProducers], len(described))
+			for _, p := range described {
+				outcomes[health.PartitionID{Topic: p.Topic, Partition: p.Partition}] = outcome[PartitionProducers]{p, p.Err}
 			}
-			for _, t := range shard.Resp.(*kmsg.DescribeProducersResponse).Topics {
-				for _, p := range t.Partitions {
-					found = append(found, PartitionProducers{
-						t.Topic, p.Partition,
-						shard.Meta.NodeID, p.ActiveProducers, CodeError(p.ErrorCode,
-							p.ErrorMessage),
-					})
-				}
-			}
+			return outcomes, err
+		}
+		var outcomes map[health.PartitionID]outcome[PartitionProducers]
+		outcomes, err = scatter[health.PartitionID, PartitionProducers]{what, locateLeaders, query}.run(ctx, adm, PartitionIDs(partitions))
+		for id, o := range outcomes {
+			o.value.Topic, o.value.Partition, o.value.Err = id.Topic, id.Partition, o.err
+			found = append(found, o.value)
 		}
 	}
 	slices.SortFunc(found, func(a, b PartitionProducers) int {
 		return compareTopicPartitions(a.Topic, a.Partition, b.Topic, b.Partition)
 	})
+	return found, err
+}
+
+func describeProducersAt(ctx context.Context, adm Client, b Broker, partitions map[string][]int32) (found []PartitionProducers, err error) {
+	for _, req := range describeProducersRequests(partitions) {
+		resp, err := req.RequestWith(ctx, adm.ToBroker(b))
+		if err != nil {
+			return found, err
+		}
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				found = append(found, PartitionProducers{t.Topic, p.Partition, b.ID, p.ActiveProducers, CodeError(p.ErrorCode, p.ErrorMessage)})
+			}
+		}
+	}
 	return found, nil
 }
 

@@ -28,7 +28,7 @@ type QuorumNode struct {
 	Role      string `json:"role"`
 	Directory string `json:"directory"` // directory ID of its metadata log
 	Address   string `json:"address"`   // inter-node host:port; empty if not reported
-	Lag       int64  `json:"lag"`       // log entries not yet replicated
+	Lag       int64  `json:"lag"`       // log entries not yet replicated; -1 if unknown
 	// CaughtUp is when the node was last caught up, in Unix milliseconds, or -1 if unknown.
 	CaughtUp int64 `json:"caught_up_timestamp"`
 
@@ -52,6 +52,35 @@ func DescribeVoters(ctx context.Context, adm Client) ([]QuorumNode, error) {
 	if err != nil {
 		return nil, err
 	}
+	return listQuorumNodes(resp), nil
+}
+
+// DescribeLastKnownVoters is like DescribeVoters, but does not wait for an election. If the controller is unavailable, it
+// returns an *Incomplete and the last known voters, of which only Node and Role are known. Their Lag is -1.
+func DescribeLastKnownVoters(ctx context.Context, adm Client) ([]QuorumNode, error) {
+	cluster, err := describeRegistrations(ctx, adm)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := requestQuorumOf(ctx, adm, cluster)
+	if err == nil {
+		return listQuorumNodes(resp), nil
+	}
+	if !isUnavailable(err) {
+		return nil, err
+	}
+	var incomplete Incomplete
+	incomplete.add(Missing{What: "details of the metadata quorum", Broker: cluster.Controller}, err)
+	nodes := []QuorumNode{}
+	if report := requestOwnReport(ctx, adm); report != nil {
+		for _, id := range report.Voters {
+			nodes = append(nodes, QuorumNode{Node: id, Role: RoleVoter, Lag: -1, CaughtUp: -1})
+		}
+	}
+	return nodes, &incomplete
+}
+
+func listQuorumNodes(resp *protocol.DescribeQuorumResponse) []QuorumNode {
 	addresses := make(map[int32]string)
 	for _, n := range resp.Nodes {
 		if len(n.Listeners) > 0 {
@@ -79,16 +108,35 @@ func DescribeVoters(ctx context.Context, adm Client) ([]QuorumNode, error) {
 	add(p.CurrentVoters, RoleVoter)
 	add(p.Observers, RoleObserver)
 	slices.SortFunc(nodes, func(a, b QuorumNode) int { return cmp.Compare(a.Node, b.Node) })
-	return nodes, nil
+	return nodes
 }
 
 // requestQuorum sends DescribeQuorum for the metadata log. A successful response has exactly one partition.
 func requestQuorum(ctx context.Context, adm Client) (*protocol.DescribeQuorumResponse, error) {
+	return requestQuorumFrom(ctx, adm.Wire)
+}
+
+// requestQuorumOf is like requestQuorum, but fails instead of waiting if the controller is unavailable.
+func requestQuorumOf(ctx context.Context, adm Client, cluster *Cluster) (*protocol.DescribeQuorumResponse, error) {
+	if cluster.Controller < 0 {
+		return nil, ErrNoController
+	}
+	ctx, cancel := adm.withStepDeadline(ctx)
+	defer cancel()
+	for _, b := range cluster.Brokers {
+		if b.ID == cluster.Controller && !b.Fenced {
+			return requestQuorumFrom(ctx, adm.ToBroker(b))
+		}
+	}
+	return requestQuorum(ctx, adm) // the controller does not serve clients on this listener
+}
+
+func requestQuorumFrom(ctx context.Context, to kmsg.Requestor) (*protocol.DescribeQuorumResponse, error) {
 	req := &protocol.DescribeQuorumRequest{Topics: []protocol.DescribeQuorumRequestTopicData{{
 		TopicName: "__cluster_metadata", Partitions: []protocol.DescribeQuorumRequestPartitionData{{}},
 	}}}
 	resp := &protocol.DescribeQuorumResponse{}
-	if err := sendExtended(ctx, adm.Wire, req, resp); err != nil {
+	if err := sendExtended(ctx, to, req, resp); err != nil {
 		return nil, err
 	}
 	if err := CodeError(resp.ErrorCode, resp.ErrorMessage); err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -41,18 +42,39 @@ type QuarantinedDir struct {
 // DescribeRepairs returns the corrupt replicas and the quarantined directories of a broker. It fails with
 // ErrRepairUnsupported if the broker lacks the extension, or with the request's error.
 func DescribeRepairs(ctx context.Context, adm Client, broker int32) (corrupt []CorruptLog, dirs []QuarantinedDir, err error) {
+	corrupt, dirs, err = describeRepairsAt(ctx, adm.Wire.Broker(int(broker)), broker)
+	if err != nil {
+		return nil, nil, wrapBrokerError(broker, err)
+	}
+	return corrupt, dirs, nil
+}
+
+// ListQuarantined returns the quarantined directories of brokers, or of all for nil. It returns an *Incomplete if brokers
+// are unavailable. It fails if a named broker is unknown, and otherwise like DescribeRepairs.
+func ListQuarantined(ctx context.Context, adm Client, brokers []int32) ([]QuarantinedDir, error) {
+	selected, err := selectBrokers(ctx, adm, brokers)
+	if err != nil {
+		return nil, err
+	}
+	return QueryBrokers(ctx, adm, "quarantined directories", selected, func(ctx context.Context, b Broker) ([]QuarantinedDir, error) {
+		_, dirs, err := describeRepairsAt(ctx, adm.ToBroker(b), b.ID)
+		return dirs, err
+	})
+}
+
+func describeRepairsAt(ctx context.Context, to kmsg.Requestor, broker int32) (corrupt []CorruptLog, dirs []QuarantinedDir, err error) {
 	req := &protocol.DescribeLogDirsRequest{
 		Topics: []protocol.DescribeLogDirsRequestDescribableLogDirTopic{}, IncludeRepairStatus: true,
 	}
 	var resp protocol.DescribeLogDirsResponse
-	if err = sendExtended(ctx, withoutTimeout{adm.Wire.Broker(int(broker))}, req, &resp); err == nil {
+	if err = sendExtended(ctx, withoutTimeout{to}, req, &resp); err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
 	if err == nil && !resp.HasRepairStatus {
 		err = ErrRepairUnsupported
 	}
 	if err != nil {
-		return nil, nil, wrapBrokerError(broker, err)
+		return nil, nil, err
 	}
 	for i := range resp.Results {
 		d := &resp.Results[i]

@@ -24,15 +24,18 @@ type ClusterModel struct {
 
 // Survey builds a model of the cluster's disk usage, produce rates and retention configs. A partition's rate is its
 // average since its oldest record, based on producer timestamps. Apache Kafka reports less about its disks, so there
-// each directory counts as a disk and disk pressure deletes nothing. It fails if the metadata, log directories, configs
-// or offsets cannot be fetched.
+// each directory counts as a disk and disk pressure deletes nothing.
+//
+// It returns an *Incomplete if brokers are unavailable. The model then lacks their disks, and the rates of the partitions
+// without a leader. It fails if no broker responds, or one rejects a request.
 func Survey(ctx context.Context, adm Client) (*ClusterModel, error) {
 	meta, err := adm.Metadata(ctx)
 	if err != nil {
 		return nil, err
 	}
+	var incomplete Incomplete
 	dirs, err := DescribeLogDirs(ctx, adm, nil, nil)
-	if err != nil {
+	if err := incomplete.Absorb(err); err != nil {
 		return nil, err
 	}
 	s := &modelBuilder{
@@ -42,19 +45,19 @@ func Survey(ctx context.Context, adm Client) (*ClusterModel, error) {
 	for i := range dirs {
 		s.addDir(&dirs[i])
 	}
-	if s.broker, err = brokerConfigs(ctx, adm, meta.Brokers); err != nil {
+	if s.broker, err = brokerConfigs(ctx, adm, dirs); err != nil {
 		return nil, err
 	}
 	topics := meta.Topics.Sorted()
 	if len(topics) == 0 {
-		return &s.ClusterModel, nil
+		return &s.ClusterModel, incomplete.Err()
 	}
 	names := make([]string, len(topics))
 	for i := range topics {
 		names[i] = topics[i].Topic
 	}
-	oldest, err := adm.ListOffsetsAfterMilli(ctx, 0, names...)
-	if err != nil && len(oldest) == 0 {
+	oldest, err := ListLeaderOffsets(ctx, adm, PartitionsOf(meta.Topics), At(0), 0)
+	if err := incomplete.Absorb(err); err != nil {
 		return nil, err
 	}
 	configs, err := DescribeConfigs(ctx, adm, topicResources(names), nil, false)
@@ -64,15 +67,15 @@ func Survey(ctx context.Context, adm Client) (*ClusterModel, error) {
 	for i := range topics {
 		s.addTopic(&topics[i], configs[i].overrides(), oldest)
 	}
-	return &s.ClusterModel, nil
+	return &s.ClusterModel, incomplete.Err()
 }
 
-// brokerConfigs returns the non-default configs of the first broker, which stands in for all of them.
-func brokerConfigs(ctx context.Context, adm Client, brokers kadm.BrokerDetails) (config.Map, error) {
-	if len(brokers) == 0 {
+// brokerConfigs returns the non-default configs of the broker of the first directory, which stands in for all of them.
+func brokerConfigs(ctx context.Context, adm Client, dirs []LogDir) (config.Map, error) {
+	if len(dirs) == 0 {
 		return nil, nil
 	}
-	resource := ConfigResource{kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(brokers[0].NodeID))}
+	resource := ConfigResource{kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(dirs[0].Broker))}
 	found, err := DescribeConfigs(ctx, adm, []ConfigResource{resource}, nil, false)
 	if err != nil {
 		return nil, err

@@ -8,6 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/health"
 )
 
 // Topic is one topic of `topic describe --format json`.
@@ -34,9 +36,12 @@ type Partition struct {
 	Error string `json:"error,omitempty"`
 }
 
-// DescribeTopics describes the named topics. failed joins the per-topic errors.
+// DescribeTopics describes the named topics. failed joins the per-topic errors. It returns an *Incomplete if
+// the offsets of partitions are unavailable.
 func DescribeTopics(ctx context.Context, adm Client, names []string) (found []Topic, failed, err error) {
-	if found, failed, err = DescribeTopicPartitions(ctx, adm, names); len(found) == 0 {
+	var incomplete Incomplete
+	found, failed, err = DescribeTopicPartitions(ctx, adm, names)
+	if err := incomplete.Absorb(err); err != nil || len(found) == 0 {
 		return found, failed, err
 	}
 	exist := make([]string, len(found))
@@ -55,11 +60,11 @@ func DescribeTopics(ctx context.Context, adm Client, names []string) (found []To
 			}
 		}
 	}
-	return found, failed, nil
+	return found, failed, incomplete.Err()
 }
 
 // DescribeTopicPartitions is like DescribeTopics without the configs, and so needs only the DESCRIBE permission. failed
-// joins the errors of individual topics; err means that the whole call failed.
+// joins the errors of individual topics.
 func DescribeTopicPartitions(ctx context.Context, adm Client,
 	names []string,
 ) (found []Topic, failed, err error) {
@@ -67,7 +72,6 @@ func DescribeTopicPartitions(ctx context.Context, adm Client,
 	if err != nil {
 		return nil, nil, err
 	}
-	var exist []string
 	var errs []error
 	found = []Topic{}
 	for _, name := range names {
@@ -79,18 +83,25 @@ func DescribeTopicPartitions(ctx context.Context, adm Client,
 			errs = append(errs, fmt.Errorf("topic %s: %w", name, t.Err))
 			continue
 		}
-		exist = append(exist, name)
 		found = append(found, describePartitions(t))
 	}
-	if len(exist) == 0 {
-		return found, errors.Join(errs...), nil
+	var incomplete Incomplete
+	starts, err := ListLeaderOffsets(ctx, adm, PartitionsOf(meta.Topics), At(AtEarliest), 0)
+	if err := incomplete.Absorb(err); err != nil {
+		return nil, nil, err
 	}
-	starts, _ := adm.ListStartOffsets(ctx, exist...)
-	ends, _ := adm.ListEndOffsets(ctx, exist...)
+	var available []health.PartitionID // so that the others are not waited for again
+	starts.Each(func(o kadm.ListedOffset) {
+		available = append(available, health.PartitionID{Topic: o.Topic, Partition: o.Partition})
+	})
+	ends, err := ListLeaderOffsets(ctx, adm, available, At(AtLatest), 0)
+	if err := incomplete.Absorb(err); err != nil {
+		return nil, nil, err
+	}
 	for i := range found {
 		found[i].addOffsets(starts, ends)
 	}
-	return found, errors.Join(errs...), nil
+	return found, errors.Join(errs...), incomplete.Err()
 }
 
 // AddSizes sets the sizes of the topics' partitions, as far as DescribeSizes can get them.
@@ -104,7 +115,7 @@ func AddSizes(ctx context.Context, adm Client, topics []Topic) {
 			wanted[t.Topic] = append(wanted[t.Topic], p.Partition)
 		}
 	}
-	sizes := DescribeSizes(ctx, adm, wanted)
+	sizes := DescribeSizes(ctx, adm, wanted, new(Incomplete)) // only leaders count, and the offsets name the missing ones
 	for _, t := range topics {
 		for i := range t.Partitions {
 			p := &t.Partitions[i]

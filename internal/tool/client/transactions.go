@@ -23,8 +23,9 @@ type TransactionFilter struct {
 	Pattern    string // RE2; empty: any (version 2, KIP-1152)
 }
 
-// ListTransactions returns the transactions that match filter, sorted by ID. On success the result is not nil. It fails
-// if any broker does, with kerr.UnsupportedVersion if one is too old for the filter.
+// ListTransactions returns the transactions that match filter, sorted by ID. On success the result is not nil. It
+// returns an *Incomplete if coordinators are unavailable. It fails if a broker rejects the request, with
+// kerr.UnsupportedVersion if one is too old for the filter.
 func ListTransactions(ctx context.Context, adm Client,
 	filter TransactionFilter,
 ) ([]TransactionSummary, error) {
@@ -38,30 +39,24 @@ func ListTransactions(ctx context.Context, adm Client,
 	if filter.Pattern != "" {
 		req.TransactionalIDPattern, minVersion = &filter.Pattern, 2
 	}
-	found := []TransactionSummary{}
-	for _, shard := range adm.Wire.RequestSharded(ctx, req) {
-		if shard.Err != nil {
-			return nil, shard.Err
-		}
-		resp := shard.Resp.(*kmsg.ListTransactionsResponse)
-		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-			return nil, wrapBrokerError(shard.Meta.NodeID, err)
+	found, err := queryCoordinators(ctx, adm, "transactions", "__transaction_state", func(ctx context.Context, b Broker) (found []TransactionSummary, err error) {
+		own := *req // kgo sets its version
+		resp, err := own.RequestWith(ctx, adm.ToBroker(b))
+		if err != nil {
+			return nil, err
 		}
 		if resp.Version < minVersion {
-			return nil, fmt.Errorf("broker %d does not support this filter: %w", shard.Meta.NodeID,
-				kerr.UnsupportedVersion)
+			return nil, fmt.Errorf("it does not support this filter: %w", kerr.UnsupportedVersion)
 		}
 		for _, t := range resp.TransactionStates {
-			found = append(found, TransactionSummary{
-				t.TransactionalID, shard.Meta.NodeID, t.ProducerID,
-				t.TransactionState,
-			})
+			found = append(found, TransactionSummary{t.TransactionalID, b.ID, t.ProducerID, t.TransactionState})
 		}
-	}
+		return found, kerr.ErrorForCode(resp.ErrorCode)
+	})
 	slices.SortFunc(found, func(a, b TransactionSummary) int {
 		return strings.Compare(a.TransactionalID, b.TransactionalID)
 	})
-	return found, nil
+	return found, err
 }
 
 // TransactionSummary is one transaction of `txn list --format json`.
@@ -86,34 +81,43 @@ type Transaction struct {
 	Partitions []TopicPartitions `json:"partitions"`
 }
 
-// DescribeTransactions describes transactional IDs in request order. failed joins the per-ID errors.
+// DescribeTransactions describes transactional IDs in request order. failed joins the per-ID errors. It omits those whose
+// coordinator is unavailable, and then returns an *Incomplete. It fails if no broker responds.
 func DescribeTransactions(ctx context.Context, adm Client,
 	ids []string,
 ) (found []Transaction, failed, err error) {
-	adm.awaitCoordinators(ctx, adm.FindTxnCoordinators, ids)
-	described, err := adm.DescribeTransactions(ctx, ids...)
-	if err != nil {
-		return nil, nil, err
-	}
+	outcomes, err := describeTransactions(ctx, adm, ids)
 	found = []Transaction{}
-	var errs []error
 	for _, id := range ids {
-		t, ok := described[id]
-		if !ok {
-			t.Err = kerr.TransactionalIDNotFound
+		switch o, isAvailable := outcomes[id]; {
+		case o.err != nil:
+			failed = errors.Join(failed, fmt.Errorf("transactional id %s: %w", id, o.err))
+		case isAvailable:
+			found = append(found, o.value)
 		}
-		if t.Err != nil {
-			errs = append(errs, fmt.Errorf("transactional id %s: %w", id, t.Err))
-			continue
-		}
-		found = append(found, newTxnDescription(t))
 	}
-	return found, errors.Join(errs...), nil
+	return found, failed, err
 }
 
-func newTxnDescription(t kadm.DescribedTransaction) Transaction {
-	return Transaction{
-		t.TxnID, t.Coordinator, t.ProducerID, t.ProducerEpoch, t.State, t.TimeoutMillis,
-		t.StartTimestamp, sortedPartitions(t.Topics),
+// describeTransactions returns the transactions by ID, as scatter.run does.
+func describeTransactions(ctx context.Context, adm Client, ids []string) (map[string]outcome[Transaction], error) {
+	query := func(ctx context.Context, coordinator Broker, ids []string) (map[string]outcome[Transaction], error) {
+		resp, err := (&kmsg.DescribeTransactionsRequest{TransactionalIDs: ids}).RequestWith(ctx, adm.ToBroker(coordinator))
+		if err != nil {
+			return nil, err
+		}
+		outcomes := make(map[string]outcome[Transaction], len(ids))
+		for _, t := range resp.TransactionStates {
+			partitions := kadm.TopicsSet{}
+			for _, topic := range t.Topics {
+				partitions.Add(topic.Topic, topic.Partitions...)
+			}
+			outcomes[t.TransactionalID] = outcome[Transaction]{Transaction{
+				t.TransactionalID, coordinator.ID, t.ProducerID, t.ProducerEpoch, t.State, t.TimeoutMillis,
+				t.StartTimestamp, sortedPartitions(partitions),
+			}, kerr.ErrorForCode(t.ErrorCode)}
+		}
+		return outcomes, nil
 	}
+	return scatter[string, Transaction]{"transactions", locateCoordinators(transactionKey), query}.run(ctx, adm, ids)
 }

@@ -22,14 +22,15 @@ type nodeView struct {
 }
 
 func describeCluster(ctx context.Context, c *call) (*clusterView, error) {
+	var incomplete client.Incomplete
 	cluster, err := client.DescribeCluster(ctx, c.adm)
-	if err != nil {
+	if err := incomplete.Absorb(err); err != nil {
 		return nil, err
 	}
 	var nodes []nodeView
 	if cluster.Quorum != nil { // otherwise there is no controller, or the user may not describe it
-		quorum, err := client.DescribeVoters(ctx, c.adm)
-		if err != nil {
+		quorum, err := client.DescribeLastKnownVoters(ctx, c.adm)
+		if err := incomplete.Absorb(err); err != nil {
 			return nil, err
 		}
 		for _, n := range quorum {
@@ -37,7 +38,7 @@ func describeCluster(ctx context.Context, c *call) (*clusterView, error) {
 			nodes = append(nodes, nodeView{n, n.IsDown(quorum, fenced)})
 		}
 	}
-	return &clusterView{Cluster: *cluster, Nodes: nodes}, nil
+	return &clusterView{Cluster: *cluster, Nodes: nodes}, incomplete.Err()
 }
 
 func checkHealth(ctx context.Context, c *call) (*client.Health, error) {
@@ -83,11 +84,12 @@ type endOffsetSum struct {
 // sumEndOffsets returns the sum of each topic's end offsets, from which the application derives throughput. It omits
 // internal topics and those with an unavailable partition.
 func sumEndOffsets(ctx context.Context, c *call) ([]endOffsetSum, error) {
-	ends, err := c.adm.ListEndOffsets(ctx)
-	if err != nil && len(ends) == 0 {
+	topics, err := c.adm.ListTopicsWithInternal(ctx)
+	if err != nil {
 		return nil, err
 	}
-	topics, err := c.adm.ListTopics(ctx) // a failed broker's partitions are missing from ends
+	topics.FilterInternal()
+	ends, err := client.ListLeaderOffsets(ctx, c.adm, client.PartitionsOf(topics), client.At(client.AtLatest), 0)
 	var sums []endOffsetSum
 	for name, t := range topics {
 		total := int64(0)

@@ -38,8 +38,9 @@ type disksView struct {
 }
 
 func describeDisks(ctx context.Context, c *call) (*disksView, error) {
+	var incomplete client.Incomplete
 	model, err := client.Survey(ctx, c.adm)
-	if err != nil {
+	if err := incomplete.Absorb(err); err != nil {
 		return nil, err
 	}
 	var disks []diskView
@@ -52,7 +53,7 @@ func describeDisks(ctx context.Context, c *call) (*disksView, error) {
 	for _, t := range topicForecasts {
 		topics = append(topics, retentionView{t, t.IsGrowing(), t.Describe()})
 	}
-	return &disksView{Disks: disks, Topics: topics}, nil
+	return &disksView{Disks: disks, Topics: topics}, incomplete.Err()
 }
 
 // usageByDisk returns the largest topics on each of the model's disks.

@@ -26,8 +26,9 @@ type groupView struct {
 // listGroups returns the groups with their lag. A group that cannot be described keeps its row, with the reason, so
 // that one failed coordinator or missing ACL does not hide the others.
 func listGroups(ctx context.Context, c *call) ([]groupView, error) {
+	var incomplete client.Incomplete
 	listed, err := client.ListGroups(ctx, c.adm, nil, nil)
-	if err != nil {
+	if err := incomplete.Absorb(err); err != nil {
 		return nil, err
 	}
 	names := make([]string, len(listed))
@@ -35,19 +36,27 @@ func listGroups(ctx context.Context, c *call) ([]groupView, error) {
 		names[i] = listed[i].Group
 	}
 	found, failed, err := client.LookupGroups(ctx, c.adm, names)
-	if err != nil {
+	if err := incomplete.Absorb(err); err != nil {
 		return nil, err
 	}
-	offsetsErr := client.AddGroupOffsets(ctx, c.adm, found)
+	offsetsErr := incomplete.Absorb(client.AddGroupOffsets(ctx, c.adm, found))
 	views := make([]groupView, len(listed))
 	for i := range listed {
 		v := &views[i]
 		v.GroupSummary = listed[i]
-		if err := cmp.Or(failed[v.Group], offsetsErr); err != nil {
+		isDescribed := len(found) > 0 && found[0].Group == v.Group
+		switch err := cmp.Or(failed[v.Group], offsetsErr); {
+		case err != nil:
 			v.Error = client.ErrorText(err)
 			v.Unavailable = !errors.Is(err, kerr.GroupAuthorizationFailed)
+		case !isDescribed:
+			v.Error = "its coordinator is unavailable"
+			v.Unavailable = true
+		case found[0].Partial:
+			v.Error = "the lag of some partitions is unavailable"
+			v.Unavailable = true
 		}
-		if failed[v.Group] != nil {
+		if !isDescribed {
 			continue
 		}
 		v.Members = len(found[0].Members) // found is in the order of names
@@ -60,7 +69,7 @@ func listGroups(ctx context.Context, c *call) ([]groupView, error) {
 		}
 		found = found[1:]
 	}
-	return views, nil
+	return views, incomplete.Err()
 }
 
 // lookupGroup describes one group. Unless it fails, the result has exactly one element.
@@ -72,7 +81,7 @@ func lookupGroup(ctx context.Context, adm client.Client, name string) ([]client.
 func describeGroup(ctx context.Context, c *call) (*client.Group, error) {
 	found, err := lookupGroup(ctx, c.adm, c.param("group"))
 	if err != nil {
-		return nil, err
+		return nil, errors.Join(err) // wrapped, because a bare *client.Incomplete would promise a result
 	}
 	err = client.AddGroupOffsets(ctx, c.adm, found)
 	return &found[0], err

@@ -4,6 +4,8 @@ import (
 	"context"
 	"net/http"
 	"reflect"
+
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 //go:generate go test -run TestTypeScriptTypes -rewrite
@@ -14,18 +16,18 @@ import (
 // Names are passed in the query or the body, never in the path, where a group ID such as ".." would be misread.
 func (c *Console) routes() []route {
 	return []route{
-		get("cluster", adminRead, describeCluster),
+		getPartial("cluster", describeCluster),
 		get("health", adminRead, checkHealth),
 		get("doctor", adminRead, runDoctor),
 		get("reassignments", adminRead, listReassignments),
-		get("offsets", adminRead, sumEndOffsets),
+		getPartial("offsets", sumEndOffsets),
 		get("history", adminRead, describeHistory),
 
-		get("disks", adminRead, describeDisks),
+		getPartial("disks", describeDisks),
 		post("disks/simulate", adminRead, simulate),
 
-		get("topics", adminRead, listTopics),
-		get("topics/partitions", adminRead, describePartitions),
+		getPartial("topics", listTopics),
+		getPartial("topics/partitions", describePartitions),
 		get("topics/configs", adminRead, describeTopicConfigs),
 		post("topics/create", change, createTopic),
 		post("topics/alter", change, alterTopic),
@@ -39,13 +41,13 @@ func (c *Console) routes() []route {
 		get("records/download", recordScan, c.downloadRecord),
 		post("records/produce", recordChange, produceRecord),
 
-		get("groups", adminRead, listGroups),
-		get("groups/describe", adminRead, describeGroup),
+		getPartial("groups", listGroups),
+		getPartial("groups/describe", describeGroup),
 		post("groups/plan-reset", adminRead, planReset),
 		post("groups/reset", change, resetOffsets),
 		post("groups/delete", change, deleteGroup),
 
-		get("transactions", adminRead, listTransactions),
+		getPartial("transactions", listTransactions),
 		post("transactions/terminate", change, terminateTransaction),
 
 		get("users", adminRead, listUsers),
@@ -66,6 +68,7 @@ type route struct {
 	class    routeClass
 	request  reflect.Type // of the JSON body; nil for GET
 	response reflect.Type
+	partial  bool // the response is wrapped in a partialResponse
 	handle   handler
 }
 
@@ -91,6 +94,26 @@ func get[Out any](path string, class routeClass, handle func(context.Context, *c
 		method: http.MethodGet, path: path, class: class, response: reflect.TypeFor[Out](),
 		handle: func(ctx context.Context, c *call) (any, error) { return handle(ctx, c) },
 	}
+}
+
+// partialResponse is the body of a call that needs several brokers, and succeeds without some of them.
+type partialResponse[T any] struct {
+	Result     T                  `json:"result"`
+	Incomplete *client.Incomplete `json:"incomplete"` // null if Result is complete and current
+}
+
+// getPartial returns the route of an adminRead call whose result is valid if its error is a *client.Incomplete.
+func getPartial[Out any](path string, handle func(context.Context, *call) (Out, error)) route {
+	r := get(path, adminRead, func(ctx context.Context, c *call) (response partialResponse[Out], err error) {
+		response.Incomplete, err = client.Gather(ctx, c.adm, func() (err error) {
+			response.Result, err = handle(ctx, c)
+			return err
+		})
+		return response, err
+	})
+	r.response = reflect.TypeFor[Out]()
+	r.partial = true
+	return r
 }
 
 // post returns the route of a call whose body is an In. A malformed body or an unknown field fails the call with

@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -15,6 +16,8 @@ type topicView struct {
 	Offline         int    `json:"offline"`          // partitions
 	UnderReplicated int    `json:"under_replicated"` // partitions
 	Bytes           *int64 `json:"bytes"`            // across all replicas; null if the log directories are unavailable
+	// BytesPartial is set if Bytes lacks the replicas on an unavailable broker.
+	BytesPartial bool `json:"bytes_partial"`
 }
 
 func listTopics(ctx context.Context, c *call) ([]topicView, error) {
@@ -22,8 +25,9 @@ func listTopics(ctx context.Context, c *call) ([]topicView, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Sizes need a cluster ACL and every live broker, so they are omitted on error.
-	dirs, sizesErr := client.DescribeLogDirs(ctx, c.adm, nil, nil)
+	var incomplete client.Incomplete
+	dirs, err := client.DescribeLogDirs(ctx, c.adm, nil, nil)
+	sizesErr := incomplete.Absorb(err) // sizes need a cluster ACL, so they are omitted on error
 	sizes := make(map[string]int64, len(details))
 	for i := range dirs {
 		for _, p := range dirs[i].Partitions {
@@ -34,6 +38,9 @@ func listTopics(ctx context.Context, c *call) ([]topicView, error) {
 	for _, t := range details.Sorted() {
 		view := topicView{TopicSummary: client.SummarizeTopic(t)}
 		for _, p := range t.Partitions {
+			if slices.ContainsFunc(incomplete.Missing, func(m client.Missing) bool { return slices.Contains(p.Replicas, m.Broker) }) {
+				view.BytesPartial = true
+			}
 			if p.Leader < 0 {
 				view.Offline++
 			} else if len(p.ISR) < len(p.Replicas) {
@@ -45,15 +52,15 @@ func listTopics(ctx context.Context, c *call) ([]topicView, error) {
 		}
 		topics = append(topics, view)
 	}
-	return topics, nil
+	return topics, incomplete.Err()
 }
 
 func describePartitions(ctx context.Context, c *call) (*client.Topic, error) {
 	found, failed, err := client.DescribeTopicPartitions(ctx, c.adm, []string{c.param("topic")})
-	if err = cmp.Or(err, failed); err != nil {
-		return nil, err
+	if len(found) == 0 {
+		return nil, cmp.Or(err, failed)
 	}
-	return &found[0], nil
+	return &found[0], err
 }
 
 func describeTopicConfigs(ctx context.Context, c *call) ([]client.ConfigEntry, error) {

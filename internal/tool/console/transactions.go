@@ -19,8 +19,9 @@ type transactionList struct {
 
 // listTransactions describes the transactional IDs that contain the parameter search, unfinished transactions first.
 func listTransactions(ctx context.Context, c *call) (*transactionList, error) {
+	var incomplete client.Incomplete
 	listed, err := client.ListTransactions(ctx, c.adm, client.TransactionFilter{LongerThan: -1})
-	if err != nil {
+	if err := incomplete.Absorb(err); err != nil {
 		return nil, err
 	}
 	search := strings.ToLower(c.param("search"))
@@ -35,15 +36,14 @@ func listTransactions(ctx context.Context, c *call) (*transactionList, error) {
 		}
 	}
 	ids := append(open, finished...)
-	var found []client.Transaction
-	if len(ids) > 0 {
-		var failed error // an ID may have expired since it was listed
-		found, failed, err = client.DescribeTransactions(ctx, c.adm, ids[:min(len(ids), maxTransactions)])
-		if len(found) == 0 {
-			err = cmp.Or(err, failed)
-		}
+	found, failed, err := client.DescribeTransactions(ctx, c.adm, ids[:min(len(ids), maxTransactions)])
+	if err := incomplete.Absorb(err); err != nil {
+		return nil, err
 	}
-	return &transactionList{Transactions: found, Total: len(ids)}, err
+	if len(found) == 0 && failed != nil { // otherwise an ID may only have expired since it was listed
+		return nil, failed
+	}
+	return &transactionList{Transactions: found, Total: len(ids)}, incomplete.Err()
 }
 
 // transactionStart identifies one transaction of a transactional ID.

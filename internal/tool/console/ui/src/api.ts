@@ -1,6 +1,6 @@
 // Calls to the JSON API of package console. Paths are relative, so the console works behind a proxy's prefix.
 import { useEffect, useState } from "preact/hooks";
-import type { ErrorResponse, GetRoutes, PostRoutes } from "./types";
+import type { ErrorResponse, GetRoutes, Incomplete, PartialResponse, PostRoutes } from "./types";
 
 type Params = Record<string, string>;
 
@@ -93,6 +93,8 @@ async function save(response: Response): Promise<boolean> {
 export interface Resource<T> {
   data?: T;
   error?: ApiError;
+  /** What data lacks, because brokers are unavailable. */
+  incomplete?: Incomplete | null;
   reload(): void;
 }
 
@@ -139,7 +141,18 @@ export function usePoll<T>(key: string, intervalMs: number, load: (signal: Abort
   return { ...(state.key === key ? state : {}), reload: () => setReloads((n) => n + 1) };
 }
 
-/** Polls a GET request, as usePoll does. */
-export function useApi<P extends keyof GetRoutes>(path: P, intervalMs = 0, params?: Params): Resource<GetRoutes[P]> {
-  return usePoll(withParams(path, params), intervalMs, (signal) => get(path, params, signal));
+/** The data of a response, without the envelope of a partial one. */
+type ResultOf<R> = R extends PartialResponse<infer T> ? T : R;
+
+/** Polls a GET request, as usePoll does. It splits a partial response into the resource's data and what that lacks. */
+export function useApi<P extends keyof GetRoutes>(
+  path: P,
+  intervalMs = 0,
+  params?: Params,
+): Resource<ResultOf<GetRoutes[P]>> {
+  const resource = usePoll<object>(withParams(path, params), intervalMs, (signal) => get(path, params, signal));
+  const body = resource.data;
+  const isPartial = body !== undefined && "result" in body && "incomplete" in body;
+  const split = isPartial ? { ...resource, data: body.result, incomplete: body.incomplete } : resource;
+  return split as Resource<ResultOf<GetRoutes[P]>>;
 }

@@ -160,7 +160,7 @@ export function Load<T>({
   needs?: string;
   children(data: T): ComponentChildren;
 }) {
-  const { data, error, reload } = resource;
+  const { data, error, incomplete, reload } = resource;
   if (data === undefined) {
     return error ? (
       <Failure error={error} retry={reload} needs={needs} />
@@ -173,6 +173,16 @@ export function Load<T>({
   return (
     <>
       {error && <Notice tone="warning">Showing earlier data. {describeError(error)}</Notice>}
+      {incomplete && (
+        <Notice tone="warning">
+          This is incomplete. It lacks:
+          <ul>
+            {incomplete.missing.map((part) => (
+              <li>{part.text}</li>
+            ))}
+          </ul>
+        </Notice>
+      )}
       {children(data)}
     </>
   );

@@ -3,24 +3,29 @@
 /** A 64-bit integer. The API sends it as a string if a number might round it. */
 export type Int64 = number | string;
 
+/** The response of a call that needs several brokers, and succeeds without some of them. */
+export interface PartialResponse<T> {
+  result: T;
+  incomplete: Incomplete | null;
+}
+
 /** The responses of GET requests, by path. */
 export interface GetRoutes {
   "session": SessionState;
-  "cluster": ClusterView;
+  "cluster": PartialResponse<ClusterView>;
   "health": Health;
   "doctor": DoctorReport;
   "reassignments": BalanceStatus;
-  "offsets": EndOffsetSum[];
-  "history": History;
-  "disks": DisksView;
-  "topics": TopicView[];
-  "topics/partitions": Topic;
+  "offsets": PartialResponse<EndOffsetSum[]>;
+  "disks": PartialResponse<DisksView>;
+  "topics": PartialResponse<TopicView[]>;
+  "topics/partitions": PartialResponse<Topic>;
   "topics/configs": ConfigEntry[];
   "records/describe": RecordView;
   "records/download": Blob;
-  "groups": GroupView[];
-  "groups/describe": Group;
-  "transactions": TransactionList;
+  "groups": PartialResponse<GroupView[]>;
+  "groups/describe": PartialResponse<Group>;
+  "transactions": PartialResponse<TransactionList>;
   "users": User[];
   "acls": ACLEntry[];
   "quotas": Quotas[];
@@ -302,6 +307,7 @@ export interface Group {
   assignment_epoch: number | null;
   members: GroupMember[];
   partitions: GroupOffset[];
+  partial?: boolean;
 }
 
 export interface GroupMember {
@@ -403,31 +409,18 @@ export interface HealthSymptom {
   partitions: HealthPartitionID[];
 }
 
-export interface History {
-  supported: boolean;
-  times: Int64[];
-  bytes_in: Series;
-  bytes_out: Series;
-  records_in: Series;
-  produce_p50: Series;
-  produce_p99: Series;
-  fetch_p50: Series;
-  fetch_p99: Series;
-  lag: Series;
-  gaps: HistoryGap[];
-  busiest_topics: HistoryRank[];
-  lagging_groups: HistoryRank[];
+export interface Incomplete {
+  missing: Missing[];
+  metadata_age_ms: Int64;
 }
 
-export interface HistoryGap {
+export interface Missing {
+  what: string;
   broker: number;
+  partitions?: HealthPartitionID[];
+  names?: string[];
   reason: string;
-  until: Int64;
-}
-
-export interface HistoryRank {
-  name: string;
-  value: number;
+  text: string;
 }
 
 export interface NewRecord {
@@ -632,11 +625,6 @@ export interface RetentionView {
   text: string;
 }
 
-export interface Series {
-  values: (number | null)[];
-  partial: boolean[];
-}
-
 export interface SessionState {
   mechanisms: string[];
   single_sign_on: boolean;
@@ -731,6 +719,7 @@ export interface TopicView {
   offline: number;
   under_replicated: number;
   bytes: Int64 | null;
+  bytes_partial: boolean;
 }
 
 export interface Transaction {

@@ -127,7 +127,7 @@ function Charts() {
 function LiveThroughput() {
   const previous = useRef<{ time: number; ends: Map<string, bigint> } | null>(null);
   const rates = usePoll("offsets", 2000, async (signal) => {
-    const sums = await get("offsets", undefined, signal);
+    const sums = (await get("offsets", undefined, signal)).result;
     const before = previous.current;
     const now = (previous.current = {
       time: performance.now(),
@@ -167,7 +167,7 @@ function LiveLag() {
   const groups = useApi("groups", 3000);
   const lagging = (groups.data ?? []).filter((g) => Number(g.lag) > 0).sort((a, b) => Number(b.lag) - Number(a.lag));
   const total =
-    groups.data && !groups.error && !groups.data.some((g) => g.unavailable)
+    groups.data && !groups.error && !groups.incomplete && !groups.data.some((g) => g.unavailable)
       ? lagging.reduce((sum, g) => sum + Number(g.lag), 0)
       : null;
   return (

@@ -81,7 +81,7 @@ export function Topics() {
                   title: "Size on disk",
                   kind: "number",
                   sort: (t) => Number(t.bytes),
-                  cell: (t) => formatBytes(t.bytes),
+                  cell: (t) => (t.bytes_partial && t.bytes !== null ? "≥ " : "") + formatBytes(t.bytes),
                 },
               ]}
             />

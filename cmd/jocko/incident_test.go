@@ -1,0 +1,111 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/test/sim"
+	"github.com/travisjeffery/jocko/test/tier"
+)
+
+// simulation runs command lines against a cluster in virtual time.
+type simulation struct {
+	*sim.Cluster
+	t         *testing.T
+	bootstrap string
+}
+
+func startSimulation(t *testing.T, brokers int, configs config.Map) *simulation {
+	s := &simulation{Cluster: sim.New(t, 1, brokers, configs), t: t}
+	var addresses []string
+	for _, m := range s.Machines {
+		m.Configs = config.Map{"node.id": strconv.Itoa(m.Number)}
+		m.Start()
+		addresses = append([]string{m.Addr()}, addresses...) // the tests break the last brokers, so those are tried first
+	}
+	for _, m := range s.Machines {
+		<-m.Ready()
+	}
+	s.bootstrap = strings.Join(addresses, ",")
+	return s
+}
+
+// run runs a command line without quotes, and returns its exit code and its standard output and error.
+func (s *simulation) run(line string) (code int, output string) {
+	ctx, cancel := context.WithCancel(context.WithValue(s.t.Context(), dialerKey{}, s.Net.Host("10.0.1.1").Dial))
+	defer cancel()
+	args := append(strings.Fields(line), "--bootstrap", s.bootstrap)
+	var out bytes.Buffer
+	root := newRoot()
+	root.SetArgs(args)
+	root.SetIn(strings.NewReader(strings.Repeat("record\n", 10)))
+	root.SetOut(&out)
+	root.SetErr(&out)
+	cmd, err := root.ExecuteContextC(ctx)
+	return report(cmd, args, err), out.String()
+}
+
+// expect checks the exit code of a command, that it does not time out, and that its output has all of parts.
+func (s *simulation) expect(line string, code int, parts ...string) {
+	s.t.Helper()
+	began := time.Now()
+	got, output := s.run(line)
+	if took := time.Since(began); got != code || code == exitUnknown && took >= defaultTimeout {
+		s.t.Errorf("%s: exit code %d after %v, want %d:\n%s", line, got, took, code, output)
+	}
+	for _, part := range parts {
+		if !strings.Contains(output, part) {
+			s.t.Errorf("%s: the output lacks %q:\n%s", line, part, output)
+		}
+	}
+}
+
+func TestPartialResults(t *testing.T) {
+	tier.Integration(t)
+	for name, disable := range map[string]func(*simulation, *sim.Machine){
+		"dead":   func(_ *simulation, m *sim.Machine) { m.Kill() },
+		"paused": func(s *simulation, m *sim.Machine) { s.Net.Stall(m.IP, true) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := startSimulation(t, 3, config.Map{"offsets.topic.num.partitions": "3", "auto.balance.enable": "false"})
+				defer s.Close()
+				s.expect("topic create single --partitions 3 --replication-factor 1", exitOK)
+				for _, group := range []string{"a", "b", "c"} {
+					s.expect("group reset-offsets "+group+" --topic single --to-earliest --execute", exitOK)
+				}
+				s.expect("log-dirs", exitOK)
+
+				disable(s, s.Machines[2])
+				time.Sleep(20 * time.Second)
+				for _, line := range []string{"log-dirs", "explain disk", "broker list", "topic list --long"} {
+					s.expect(line, exitUnknown, "log directories on broker 3: the broker is down")
+				}
+				s.expect("quarantine list", exitUnknown, "quarantined directories on broker 3")
+				s.expect("group list", exitOK, "a\nb\nc\n")
+				s.expect("group lag --by group", exitUnknown, ">=0", "offsets of single-")
+				s.expect("topic describe single", exitUnknown, "PARTITION", "no leader")
+				s.expect("partition offsets single", exitUnknown, "?", "no leader")
+				s.expect("txn describe-producers single", exitUnknown, "producers of single-")
+				s.expect("log-dirs --json", exitUnknown, `"incomplete":{"missing":[{"what":"log directories","broker":3`)
+
+				disable(s, s.Machines[1])
+				time.Sleep(20 * time.Second)
+				for _, line := range []string{
+					"log-dirs", "explain disk", "group list", "group lag", "txn list", "topic list", "topic describe single",
+					"partition list", "cluster describe", "cluster voters", "broker list",
+				} {
+					s.expect(line, exitUnknown, "the last known state, from ")
+				}
+				s.expect("log-dirs", exitUnknown, "online", "log directories on broker 2")
+				s.expect("group reset-offsets --all-groups --all-topics --to-latest --execute", exitError, "groups on broker 2")
+			})
+		})
+	}
+}
