@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/doctor"
 )
@@ -25,13 +26,15 @@ func newDoctor() *cobra.Command {
 		Use:   "doctor",
 		Short: "Report what is wrong with a cluster or soon will be, and how to fix it",
 		Long: `Examine a cluster and report what is wrong or soon will be, each with its evidence and the commands
-that fix it. Nothing is changed. It also works against Apache Kafka.
+that fix it. Root causes come first, each with its effects. A command is suggested only if its dry
+run succeeds. Nothing is changed. It also works against Apache Kafka.
 
 The checks are brokers, listeners, quorum, partitions, replication-factor, balance, disks,
 corruption, groups, transactions, certificates and configs. Those that cannot run, for example for
 lack of a permission, are listed with the reason.
 
-The exit code is 1 if there is a warning or a critical finding, or if a check's requests failed.`,
+The exit code is 1 if there is a warning or a critical finding. Otherwise it is 3 if a check that
+--skip does not exclude lacks a permission or fails, and 0 if none does.`,
 		Example: `  jocko doctor
   jocko doctor --skip balance,configs
   jocko doctor --json | jq '.findings[] | select(.severity == "critical")'`,
@@ -43,21 +46,15 @@ The exit code is 1 if there is a warning or a critical finding, or if a check's 
 				}
 			}
 			opt.Timeout = 3 * conn.timeout // a check sends several requests
-			return conn.adminWithoutDeadline(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-				report, err := doctor.Run(ctx, adm, opt)
-				switch {
-				case err != nil:
-					return err
-				case format.json():
-					err = writeJSON(cmd.OutOrStdout(), report)
-				default:
-					printDiagnosis(cmd.OutOrStdout(), report)
-				}
-				if err == nil && !report.Healthy {
-					err = errors.New("the cluster needs attention")
-				}
+			var report *doctor.Report
+			err := conn.adminWithoutDeadline(cmd.Context(), func(ctx context.Context, adm client.Client) (err error) {
+				report, err = doctor.Run(ctx, adm, opt)
 				return err
 			})
+			if err != nil {
+				return &unknownError{err}
+			}
+			return errors.Join(printResult(cmd.OutOrStdout(), format, report, printDiagnosis), diagnosisError(report))
 		},
 	}
 	cmd.Flags().StringSliceVar(&opt.Skip, "skip", nil, "`checks` not to run, comma separated")
@@ -69,24 +66,62 @@ The exit code is 1 if there is a warning or a critical finding, or if a check's 
 	return cmd
 }
 
-func printDiagnosis(out io.Writer, r *doctor.Report) {
-	for _, f := range r.Findings {
+// diagnosisError returns the error that selects the exit code for r, or nil if the cluster is healthy.
+func diagnosisError(r *doctor.Report) error {
+	switch r.Status {
+	case health.Healthy:
+		return nil
+	case health.Unknown:
+		return &unknownError{errors.New("the result is unknown, because a part of the cluster was not examined")}
+	}
+	return errors.New("the cluster needs attention")
+}
+
+var effectHeadings = map[doctor.Effect]string{
+	doctor.Shows: "To see more:", doctor.Fixes: "To fix it:", doctor.LosesData: "As a last resort, which loses data:",
+}
+
+func printDiagnosis(out io.Writer, r *doctor.Report) error {
+	unexplained := slices.Clone(r.Skipped)
+	for i := range r.Findings {
+		f := &r.Findings[i]
 		fmt.Fprintf(out, "%s: %s [%s]\n", strings.ToUpper(string(f.Severity)), printable(f.Summary), f.ID)
 		for _, line := range f.Evidence {
 			fmt.Fprintf(out, "  - %s\n", printable(client.SimplifyText(line)))
 		}
-		fmt.Fprintf(out, "  %s\n", f.Fix)
-		for _, command := range f.Commands {
-			fmt.Fprintf(out, "    $ %s\n", printable(command))
+		for _, s := range f.Symptoms {
+			fmt.Fprintf(out, "  effect: %s\n", printable(s.Summary))
 		}
+		isExplained := func(s doctor.Skipped) bool { return s.Cause == f.ID }
+		for _, s := range unexplained {
+			if isExplained(s) {
+				fmt.Fprintf(out, "  effect: the %s check is incomplete (%s)\n", s.Check, printable(s.Detail))
+			}
+		}
+		unexplained = slices.DeleteFunc(unexplained, isExplained)
+		printAdvice(out, f)
 		fmt.Fprintln(out)
 	}
-	for _, s := range r.Skipped {
-		fmt.Fprintf(out, "Not checked: %s (%s): %s\n", s.Check, s.Reason, printable(client.SimplifyText(s.Detail)))
+	for _, s := range unexplained {
+		fmt.Fprintf(out, "Not checked: %s (%s): %s\n", s.Check, s.Reason, printable(s.Detail))
 	}
-	fmt.Fprintf(out, "Passed: %s\n", orDash(strings.Join(r.Passed, ", ")))
+	_, err := fmt.Fprintf(out, "Passed: %s\n", orDash(strings.Join(r.Passed, ", ")))
 	if r.Healthy {
 		fmt.Fprintln(out, "No problems found.")
+	}
+	return err
+}
+
+func printAdvice(out io.Writer, f *doctor.Finding) {
+	fmt.Fprintf(out, "  %s\n", f.Fix)
+	for _, line := range f.Obstacles {
+		fmt.Fprintf(out, "  %s\n", printable(line))
+	}
+	for i, a := range f.Actions {
+		if i == 0 || a.Effect != f.Actions[i-1].Effect {
+			fmt.Fprintf(out, "  %s\n", effectHeadings[a.Effect])
+		}
+		fmt.Fprintf(out, "    $ %s\n", printable(a.Command))
 	}
 }
 

@@ -88,6 +88,7 @@ func TestPartialResults(t *testing.T) {
 					s.expect(line, exitUnknown, "log directories on broker 3: the broker is down")
 				}
 				s.expect("quarantine list", exitUnknown, "quarantined directories on broker 3")
+				s.expect("doctor", exitError, "CRITICAL: broker 3 is down", "effect: 1 partition offline", "effect: the disks check is incomplete")
 				s.expect("group list", exitOK, "a\nb\nc\n")
 				s.expect("group lag --by group", exitUnknown, ">=0", "offsets of single-")
 				s.expect("topic describe single", exitUnknown, "PARTITION", "no leader")

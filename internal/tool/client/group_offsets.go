@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -13,6 +14,26 @@ import (
 type committedOffsets struct {
 	offsets kadm.OffsetResponses
 	lags    map[string]map[int32]int64 // of a share group; see fetchShareOffsets
+}
+
+// FetchConsumerOffsets returns the committed offsets of groups other than share groups, and the errors of groups, both by
+// name. It returns an *Incomplete if coordinators are unavailable, and fails if no broker responds.
+func FetchConsumerOffsets(ctx context.Context, adm Client, names []string,
+) (offsets map[string]kadm.OffsetResponses, failed map[string]error, err error) {
+	groups := make([]Group, len(names))
+	for i, name := range names {
+		groups[i].Group = name
+	}
+	outcomes, err := fetchCommittedOffsets(ctx, adm, groups)
+	offsets = make(map[string]kadm.OffsetResponses)
+	failed = make(map[string]error)
+	for name, o := range outcomes {
+		offsets[name] = o.value.offsets
+		if o.err != nil {
+			failed[name] = fmt.Errorf("group %q: %w", name, o.err)
+		}
+	}
+	return offsets, failed, err
 }
 
 // fetchCommittedOffsets returns the offsets of groups by name, as scatter.run does.

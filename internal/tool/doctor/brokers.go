@@ -15,121 +15,65 @@ import (
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
-// checkBrokers reports brokers that are registered or have replicas, but do not serve.
-func checkBrokers(_ context.Context, c *cluster, r *result) error {
-	replicas := make(map[int32]int64)
-	down := slices.Clone(c.fenced)
-	for i := range c.partitions {
-		for _, id := range c.partitions[i].replicas {
-			replicas[id]++
-			if replicas[id] == 1 && !c.isLive(id) { // an unregistered broker appears only in replica lists
-				down = append(down, id)
-			}
-		}
-	}
-	slices.Sort(down)
-	for _, id := range slices.Compact(down) {
-		if replicas[id] == 0 && slices.Contains(c.balancer().Decommissioning, id) { // it is meant to be stopped
-			continue
-		}
-		r.addFinding(Finding{
-			ID: "broker-down", Severity: Warning, Summary: fmt.Sprintf("broker %d is down", id),
-			Evidence: []string{fmt.Sprintf("it is fenced or unregistered, and has %s", client.Plural(replicas[id], "replica"))},
-			Fix:      "Start the broker. If it will not return, move its replicas to other brokers.",
-			Commands: []string{fmt.Sprintf("jocko broker decommission %d", id)},
-		})
-	}
-	return nil
-}
-
 // checkListeners connects to each broker at the address that it advertises to this client. Other listeners may be
 // meant for other networks.
 func checkListeners(ctx context.Context, c *cluster, r *result) error {
+	if c.health == nil && c.controller < 0 { // nothing fences a dead broker, so it would look like a wrong address
+		return inapplicable("the cluster has no controller")
+	}
 	_, errs := queryBrokers(c, func(b broker) (kmsg.Response, error) {
 		req := kmsg.NewPtrApiVersionsRequest()
 		req.ClientSoftwareName, req.ClientSoftwareVersion = "jocko-doctor", client.KafkaRelease
-		return c.adm.Wire.Broker(int(b.id)).Request(ctx, req)
+		return b.destination.Request(ctx, req)
 	})
 	for i, b := range c.brokers {
-		var evidence []string
+		f := Finding{
+			ID: "listener-unreachable", Severity: Critical, isOutage: true,
+			Summary: fmt.Sprintf("broker %d cannot be reached at its advertised address", b.id),
+			Fix: "Unless the broker has just stopped, open the port to clients, or restart the broker with " +
+				"advertised.listeners set to an address of its own that they can reach.",
+		}
 		if errs[i] != nil {
-			evidence = append(evidence, fmt.Sprintf("a request to %s failed: %v", b.address, errs[i]))
+			f.addEvidence(Subject{Broker: &b.id}, fmt.Sprintf("a request to %s failed: %s", b.address, client.ErrorText(errs[i])))
 		}
 		// A successful request does not show which broker responded, so a shared address is a finding too.
 		for _, other := range c.brokers {
 			if other.address == b.address && other.id != b.id {
-				evidence = append(evidence, fmt.Sprintf("broker %d also advertises %s", other.id, b.address))
+				f.addEvidence(Subject{Broker: &other.id}, fmt.Sprintf("broker %d also advertises %s", other.id, b.address))
 			}
 		}
-		r.addFinding(Finding{
-			ID: "listener-unreachable", Severity: Critical, Evidence: evidence,
-			Summary: fmt.Sprintf("broker %d cannot be reached at its advertised address", b.id),
-			Fix: "Unless the broker has just stopped, open the port to clients, or restart the broker with an address " +
-				"of its own that they can reach.",
-			Commands: []string{"jocko server server.properties --override advertised.listeners=LISTENER://HOST:PORT"},
-		})
+		f.show("jocko cluster describe")
+		r.addFinding(f)
 	}
 	return nil
 }
 
-// checkQuorum reports a metadata quorum that has failed, or tolerates fewer failures than it could.
+// checkQuorum reports a metadata quorum that is unhealthy, or has too few voters to survive a failure. A single node is
+// not reported.
 func checkQuorum(ctx context.Context, c *cluster, r *result) error {
-	if c.controller < 0 {
-		r.addFinding(Finding{
-			ID: "no-controller", Severity: Critical, Summary: "the cluster has no controller",
-			Evidence: []string{"the bootstrap broker knows of none, so leaders are not elected and topics cannot be changed"},
-			Fix:      "Start a majority of the voters. If they are permanently lost, recover the quorum from a surviving node.",
-			Commands: []string{"jocko cluster recover --help"},
-		})
-		return nil
-	}
-	nodes, err := client.DescribeVoters(ctx, c.adm)
-	if err != nil {
+	if err := reportCauses(ctx, c, r); err != nil || len(r.findings) > 0 || len(c.health.Voters) >= 3 {
 		return err
 	}
-	var voters []int32
-	var unhealthy, promotions []string
-	for _, n := range nodes {
-		healthy := !n.IsDown(nodes, slices.Contains(c.fenced, n.Node))
-		if n.Role == client.RoleObserver {
-			if healthy {
-				promotions = append(promotions, fmt.Sprintf("jocko cluster voters --add %d", n.Node))
-			}
-			continue
-		}
-		voters = append(voters, n.Node)
-		if !healthy {
-			unhealthy = append(unhealthy, fmt.Sprintf("voter %d is down or lagging, %d log entries behind", n.Node, n.Lag))
-		}
+	nodes, err := client.DescribeLastKnownVoters(ctx, c.adm)
+	if err != nil || len(nodes) < 2 {
+		return err
 	}
-	reportQuorum(r, len(nodes), voters, unhealthy, promotions)
-	return nil
-}
-
-// reportQuorum reports unhealthy voters, or fewer voters than the cluster needs to survive a failure. A single node is
-// not reported. promotions holds the commands that would make the healthy observers voters.
-func reportQuorum(r *result, nodes int, voters []int32, unhealthy, promotions []string) {
-	majority := len(voters)/2 + 1
-	spare := int64(len(voters) - len(unhealthy) - majority)
-	f := Finding{
-		ID: "quorum-fragile", Severity: Warning,
-		Summary:  "the metadata quorum tolerates " + client.Plural(max(spare, 0), "more failure"),
-		Evidence: append(unhealthy, "the voters are "+client.NameIDs("node", voters...)),
-	}
-	switch {
-	case len(unhealthy) > 0:
-		f.Fix = "Start or replace the unhealthy voters, and do not stop another node until then."
-		f.Commands = append([]string{"jocko cluster voters"}, promotions...)
-	case len(voters) < 3 && nodes >= 3:
-		f.Fix = "Use three voters."
-		f.Commands = append(promotions, "jocko cluster voters")
-	case nodes == 2:
+	f := Finding{ID: "quorum-fragile", Severity: Warning, Summary: "the metadata quorum tolerates no failure", Fix: "Use three voters."}
+	if len(nodes) == 2 {
 		f.Fix = "Add a third node."
-		f.Commands = []string{"jocko server --join HOST"}
-	default:
-		return
+	}
+	f.addEvidence(Subject{}, "the voters are "+client.NameIDs("node", c.health.Voters...))
+	f.show("jocko cluster voters")
+	for _, n := range nodes {
+		if len(nodes) > 2 && n.Role == client.RoleObserver && !n.IsDown(nodes, slices.Contains(c.fenced, n.Node)) {
+			f.suggest(Fixes, fmt.Sprint("jocko cluster voters --add ", n.Node), func() error {
+				_, err := client.PlanAddVoter(ctx, c.adm, n.Node)
+				return err
+			})
+		}
 	}
 	r.addFinding(f)
+	return nil
 }
 
 // certificateNotice is how long before a certificate expires it is reported, as by the Prometheus alert.
@@ -162,12 +106,12 @@ func checkCertificates(ctx context.Context, c *cluster, r *result) error {
 		ID: "certificate-expiring", Severity: Warning, Summary: "TLS certificates expire within 14 days",
 		Fix: "Replace the certificate files on these brokers; Jocko reloads them without a restart. " +
 			"The command renews a certificate from `jocko security init`.",
-		Commands: []string{"jocko security issue --help"},
 	}
+	f.show("jocko security issue --help")
 	for i, chain := range chains {
 		for _, cert := range chain {
 			if cert.NotAfter.Sub(c.now) < certificateNotice {
-				f.Evidence = append(f.Evidence, fmt.Sprintf("broker %d at %s: %q expires at %s", c.brokers[i].id,
+				f.addEvidence(Subject{Broker: &c.brokers[i].id}, fmt.Sprintf("broker %d at %s: %q expires at %s", c.brokers[i].id,
 					c.brokers[i].address, cert.Subject.String(), cert.NotAfter.UTC().Format(time.RFC3339)))
 			}
 		}

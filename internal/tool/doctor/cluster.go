@@ -3,7 +3,6 @@ package doctor
 import (
 	"cmp"
 	"context"
-	"net"
 	"slices"
 	"strconv"
 	"sync"
@@ -34,16 +33,19 @@ type cluster struct {
 	// not describe are then likely to exist, and brokers omit them without an error.
 	limited error
 
+	health    *client.Health // nil if healthErr is not
+	healthErr error
+
 	// These send their requests on the first call.
-	reassignments func() map[protocol.TopicPartition][]int32 // the replicas being added
-	balancer      func() *balance.Status                     // empty if it is unavailable
-	model         func() (*client.ClusterModel, error)
-	forecast      func() forecast.Result // of the model; valid only if that has no error
+	balancer func() *balance.Status               // empty if it is unavailable
+	model    func() (*client.ClusterModel, error) // see client.Survey
+	forecast func() forecast.Result               // of the model; valid only if there is one
 }
 
 type broker struct {
 	id            int32
 	address, rack string
+	destination   kmsg.Requestor
 }
 
 type partition struct {
@@ -91,9 +93,8 @@ func (c *cluster) loadMetadata(ctx context.Context, seed *kgo.Broker) error {
 	}
 	c.controller = meta.ControllerID
 	for _, b := range meta.Brokers {
-		c.brokers = append(c.brokers, broker{
-			b.NodeID, net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), *cmp.Or(b.Rack, new("")),
-		})
+		to := client.Broker{ID: b.NodeID, Host: b.Host, Port: b.Port}
+		c.brokers = append(c.brokers, broker{b.NodeID, to.Address(), *cmp.Or(b.Rack, new("")), c.adm.ToBroker(to)})
 	}
 	slices.SortFunc(c.brokers, func(a, b broker) int { return cmp.Compare(a.id, b.id) })
 	for _, t := range meta.Topics {
@@ -140,28 +141,12 @@ func (c *cluster) shareRequests(ctx context.Context) {
 		}
 		return cmp.Or(status, new(balance.Status))
 	})
-	c.reassignments = sync.OnceValue(func() map[protocol.TopicPartition][]int32 {
-		adding := make(map[protocol.TopicPartition][]int32)
-		if c.controller < 0 {
-			return adding
-		}
-		resp, err := kmsg.NewPtrListPartitionReassignmentsRequest().RequestWith(ctx, c.adm.Wire)
-		if err != nil {
-			return adding // new replicas then count as missing from the ISR, as in Kafka's metrics
-		}
-		for _, t := range resp.Topics {
-			for _, p := range t.Partitions {
-				adding[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = p.AddingReplicas
-			}
-		}
-		return adding
-	})
 }
 
-// isLive reports whether a broker is registered and unfenced.
-func (c *cluster) isLive(id int32) bool {
+// isDown reports whether a broker is fenced, is not registered, or does not respond to the other brokers.
+func (c *cluster) isDown(id int32) bool {
 	_, found := slices.BinarySearchFunc(c.brokers, id, func(b broker, id int32) int { return cmp.Compare(b.id, id) })
-	return found
+	return !found || c.health != nil && slices.Contains(c.health.BrokersDown, id)
 }
 
 // onlinePartitions returns the partitions that have a leader, by topic.
@@ -175,12 +160,15 @@ func (c *cluster) onlinePartitions() kadm.TopicsSet {
 	return set
 }
 
-// queryBrokers calls query for all unfenced brokers concurrently. The results and errors are parallel to c.brokers.
+// queryBrokers calls query for all brokers that are up, concurrently. The results and errors are parallel to c.brokers,
+// and zero for the others.
 func queryBrokers[T any](c *cluster, query func(broker) (T, error)) (results []T, errs []error) {
 	results, errs = make([]T, len(c.brokers)), make([]error, len(c.brokers))
 	var wg sync.WaitGroup
 	for i, b := range c.brokers {
-		wg.Go(func() { results[i], errs[i] = query(b) })
+		if !c.isDown(b.id) {
+			wg.Go(func() { results[i], errs[i] = query(b) })
+		}
 	}
 	wg.Wait()
 	return results, errs

@@ -32,20 +32,15 @@ func checkConfigs(ctx context.Context, c *cluster, r *result) error {
 	if len(c.brokers) < 2 {
 		return nil
 	}
-	described, errs := queryBrokers(c, func(b broker) ([]client.Configs, error) {
-		resource := client.ConfigResource{Kind: kmsg.ConfigResourceTypeBroker, Name: strconv.Itoa(int(b.id))}
-		return client.DescribeConfigs(ctx, c.adm, []client.ConfigResource{resource}, nil, false)
-	})
-	r.skipAll(errs)
+	described, err := client.DescribeBrokerConfigs(ctx, c.adm)
+	r.skip(err)
 	// Brokers do not return sensitive values, so those cannot be compared.
 	byKey := make(map[string][]brokerValue)
-	for i, found := range described {
-		if errs[i] != nil {
-			continue
-		}
-		for j := range found[0].Configs {
-			if e := &found[0].Configs[j]; !e.Sensitive && !perNodeKeys.MatchString(e.Key) {
-				byKey[e.Key] = append(byKey[e.Key], brokerValue{c.brokers[i].id, e})
+	for _, found := range described {
+		id, _ := strconv.ParseInt(found.Name, 10, 32) // it is the ID that was requested
+		for j := range found.Configs {
+			if e := &found.Configs[j]; !e.Sensitive && !perNodeKeys.MatchString(e.Key) {
+				byKey[e.Key] = append(byKey[e.Key], brokerValue{int32(id), e})
 			}
 		}
 	}
@@ -54,34 +49,46 @@ func checkConfigs(ctx context.Context, c *cluster, r *result) error {
 		Fix: "Remove the per-broker overrides, and give all brokers the same properties file.",
 	}
 	for _, key := range slices.Sorted(maps.Keys(byKey)) {
-		if line, commands := describeDrift(key, byKey[key]); line != "" {
-			f.Evidence = append(f.Evidence, line)
-			f.Commands = append(f.Commands, commands...)
+		line := describeDrift(key, byKey[key])
+		if line == "" {
+			continue
+		}
+		f.addEvidence(Subject{}, line)
+		for _, v := range byKey[key] {
+			if !v.isSet() {
+				continue
+			}
+			id := strconv.Itoa(int(v.broker))
+			f.show("jocko config describe broker " + id)
+			if v.Source == kmsg.ConfigSourceDynamicBrokerConfig.String() {
+				c.suggestConfigChange(ctx, &f, formatCommand("config unset broker", "", id, key),
+					client.ConfigResource{Kind: kmsg.ConfigResourceTypeBroker, Name: id},
+					client.ConfigChange{Op: kmsg.IncrementalAlterConfigOpDelete, Key: key})
+			}
 		}
 	}
 	r.addFinding(f)
 	return nil
 }
 
-// describeDrift returns the evidence and the commands for one key, or nothing if the brokers agree. Defaults may
-// depend on the machine or the version, so at least one value must have been set.
-func describeDrift(key string, values []brokerValue) (line string, commands []string) {
+// isSet reports whether the value was set for this broker alone.
+func (v brokerValue) isSet() bool {
+	return v.Source == kmsg.ConfigSourceDynamicBrokerConfig.String() || v.Source == kmsg.ConfigSourceStaticBrokerConfig.String()
+}
+
+// describeDrift returns the evidence for one key, or "" if the brokers agree. Defaults may depend on the machine or the
+// version, so at least one value must have been set.
+func describeDrift(key string, values []brokerValue) string {
 	brokers := make(map[string][]int32)
 	for _, v := range values {
 		brokers[v.ValueText()] = append(brokers[v.ValueText()], v.broker)
-		switch v.Source {
-		case kmsg.ConfigSourceDynamicBrokerConfig.String():
-			commands = append(commands, formatCommand("config unset broker", "", fmt.Sprint(v.broker), key))
-		case kmsg.ConfigSourceStaticBrokerConfig.String():
-			commands = append(commands, fmt.Sprintf("jocko config describe broker %d", v.broker))
-		}
 	}
-	if len(brokers) < 2 || len(commands) == 0 {
-		return "", nil
+	if len(brokers) < 2 || !slices.ContainsFunc(values, brokerValue.isSet) {
+		return ""
 	}
 	var parts []string
 	for _, value := range slices.Sorted(maps.Keys(brokers)) {
 		parts = append(parts, fmt.Sprintf("%q on %s", value, client.NameIDs("broker", brokers[value]...)))
 	}
-	return key + " is " + strings.Join(parts, " and "), commands
+	return key + " is " + strings.Join(parts, " and ")
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/retention"
 	"github.com/travisjeffery/jocko/internal/retention/forecast"
 	"github.com/travisjeffery/jocko/internal/tool/client"
@@ -26,55 +26,56 @@ func checkDisks(ctx context.Context, c *cluster, r *result) error {
 	if c.limited != nil {
 		return c.limited
 	}
-	dirs, errs := queryBrokers(c, func(b broker) ([]client.LogDir, error) {
-		return client.DescribeLogDirs(ctx, c.adm, []int32{b.id}, map[string][]int32{"": nil}) // no partitions
-	})
-	r.skipAll(errs)
-	for _, d := range slices.Concat(dirs...) {
-		if d.Error != "" {
-			r.addFinding(Finding{
-				ID: "log-dir-offline", Severity: Critical, Summary: fmt.Sprintf("%s of broker %d is offline", d.Dir, d.Broker),
-				Evidence: []string{d.Error}, Fix: "Repair the disk, or remove it from log.dirs, and restart the broker.",
-				Commands: []string{fmt.Sprintf("jocko broker safe-to-stop %d", d.Broker)},
-			})
-		}
-	}
+	r.skip(reportCauses(ctx, c, r))
+	reported := slices.Clone(r.findings)
 	model, err := c.model()
-	if err != nil {
+	if model == nil {
 		return err
 	}
 	for i, f := range c.forecast().Disks {
-		reportDisk(r, &model.Disks[i], f)
+		d := &model.Disks[i]
+		isReported := slices.ContainsFunc(reported, func(f Finding) bool {
+			return slices.ContainsFunc(f.Subjects, func(s Subject) bool {
+				return s.Broker != nil && *s.Broker == d.Broker && slices.Contains(d.Dirs, s.Dir)
+			})
+		})
+		if !isReported {
+			reportFillingDisk(r, d, f)
+		}
 	}
-	return nil
+	return err
 }
 
-// reportDisk reports the most severe problem of a disk, if it has one.
-func reportDisk(r *result, d *forecast.Disk, f forecast.DiskForecast) {
-	name := fmt.Sprintf("the disk of %s on broker %d", strings.Join(d.Dirs, ", "), d.Broker)
-	out := Finding{
-		ID: "disk-filling", Severity: Warning,
-		Evidence: []string{fmt.Sprintf("%s of %s are used, and the limit is %s", config.HumanBytes(f.Used),
-			config.HumanBytes(d.Total), config.HumanBytes(d.Limit()))},
-		Fix:      "Grow the disk, add a broker, or lower the retention of its largest topics, which the first command lists.",
-		Commands: []string{fmt.Sprintf("jocko explain broker %d", d.Broker), "jocko config set topic TOPIC retention.bytes=SIZE"},
+// explainDisk adds what would relieve the first of the disks in subjects to a finding from the health report.
+func (c *cluster) explainDisk(f *Finding, subjects []health.Subject) {
+	model, _ := c.model() // checkDisks reports the error
+	if model == nil || len(subjects) == 0 {
+		return
 	}
+	for i := range model.Disks {
+		if d := &model.Disks[i]; d.Broker == subjects[0].Broker && slices.Contains(d.Dirs, subjects[0].Dir) {
+			offerEarlyDeletion(f, d)
+		}
+	}
+}
+
+// reportFillingDisk reports a disk that still accepts writes, if it will soon be full.
+func reportFillingDisk(r *result, d *forecast.Disk, f forecast.DiskForecast) {
+	name := fmt.Sprintf("the disk of %s on broker %d", strings.Join(d.Dirs, ", "), d.Broker)
+	out := Finding{ID: "disk-filling", Severity: Warning, Fix: relieveDisk}
+	disk := Subject{Broker: &d.Broker, Dir: d.Dirs[0]}
+	out.addEvidence(disk, fmt.Sprintf("%s of %s are used, and the limit is %s", config.HumanBytes(f.Used),
+		config.HumanBytes(d.Total), config.HumanBytes(d.Limit())))
+	out.show(fmt.Sprintf("jocko explain broker %d", d.Broker))
 	offerEarlyDeletion(&out, d)
 	if s := d.Status; s.Cause != "" {
-		out.Evidence = append(out.Evidence, strings.TrimSpace("cause: "+strings.ReplaceAll(string(s.Cause), "_", " ")+" "+s.CauseTopic))
+		out.addEvidence(disk, strings.TrimSpace("cause: "+strings.ReplaceAll(string(s.Cause), "_", " ")+" "+s.CauseTopic))
 	}
 	for _, p := range d.Status.Paused {
-		out.Evidence = append(out.Evidence, fmt.Sprintf("%s needs %s to catch up", client.PartitionName(p.Topic, p.Partition), config.HumanBytes(p.Needed)))
+		out.addEvidence(partitionSubject(p.Topic, p.Partition),
+			fmt.Sprintf("%s needs %s to catch up", client.PartitionName(p.Topic, p.Partition), config.HumanBytes(p.Needed)))
 	}
 	switch {
-	case d.Status.Rejecting || f.Used >= d.Total:
-		out.ID = "disk-full"
-		out.Severity = Critical
-		out.Summary = name + " is full and rejects writes"
-	case d.Status.RejectingExempt:
-		out.ID = "disk-full"
-		out.Severity = Critical
-		out.Summary = name + " is nearly full and rejects writes to topics that are exempt from early deletion"
 	case !d.DeletesEarly() && (d.Status.Throttle > 0 || f.FullIn == 0):
 		out.Summary = name + " is nearly full, so producers are throttled"
 	case f.FullIn == 0:
@@ -107,88 +108,20 @@ func offerEarlyDeletion(f *Finding, d *forecast.Disk) {
 
 // checkCorruption reports the corrupt replicas and quarantined directories that Jocko brokers know of.
 func checkCorruption(ctx context.Context, c *cluster, r *result) error {
-	type status struct {
-		corrupt     []client.CorruptLog
-		quarantined []client.QuarantinedDir
-	}
-	statuses, errs := queryBrokers(c, func(b broker) (s status, err error) {
-		s.corrupt, s.quarantined, err = client.DescribeRepairs(ctx, c.adm, b.id)
-		return s, err
-	})
-	r.skipAll(errs)
-	var all status
-	for _, s := range statuses {
-		all.corrupt = append(all.corrupt, s.corrupt...)
-		all.quarantined = append(all.quarantined, s.quarantined...)
-	}
-	reportCorruption(c, r, all.corrupt)
+	r.skip(reportCauses(ctx, c, r))
+	dirs, err := client.ListQuarantined(ctx, c.adm, nil)
 	f := Finding{
 		ID: "quarantined", Severity: Warning, Summary: "quarantined directories use space that retention does not free",
-		Fix:      "Remove them. The command keeps a directory unless in-sync replicas have all of its records.",
-		Commands: []string{"jocko quarantine list", "jocko quarantine remove --all"},
+		Fix: "Remove them. The command keeps a directory unless in-sync replicas have all of its records.",
 	}
-	for _, q := range all.quarantined {
-		f.Evidence = append(f.Evidence, fmt.Sprintf("broker %d: %s in %s, %s", q.Broker, q.Name, q.Dir, config.HumanBytes(q.Size)))
+	f.show("jocko quarantine list")
+	for _, q := range dirs {
+		f.addEvidence(Subject{Broker: &q.Broker, Dir: q.Dir}, fmt.Sprintf("broker %d: %s in %s, %s", q.Broker, q.Name, q.Dir, config.HumanBytes(q.Size)))
+		f.suggest(Fixes, formatCommand("quarantine remove", fmt.Sprint("--broker ", q.Broker), q.Name), func() error {
+			_, err := client.PlanRemoval(ctx, c.adm, &q, false)
+			return err
+		})
 	}
 	r.addFinding(f)
-	return nil
-}
-
-// reportCorruption separates the replicas that brokers are repairing from those that need an operator. Only those with
-// records that no copy has get the command for a salvage, which loses them.
-func reportCorruption(c *cluster, r *result, logs []client.CorruptLog) {
-	lost := Finding{
-		ID: "replica-corrupt", Severity: Critical, Summary: "replicas are corrupt, and no other replica can repair them",
-		Fix: "Check the disk. If you have no backup of the unreadable records, accept their loss and salvage the others.",
-	}
-	stuck := Finding{
-		ID: "replica-repair-stuck", Severity: Critical, Summary: "corrupt replicas cannot be repaired yet",
-		Fix: "Check the disk. Start the brokers or free the space that the evidence names; the repair then resumes. " +
-			"If it names only copies that the repair cannot use, read them with `jocko dump-log`, and then run " +
-			"`jocko partition recover --force`.",
-		Commands: []string{"jocko cluster health", "jocko explain disk"},
-	}
-	repairing := Finding{
-		ID: "replica-repairing", Severity: Warning, Summary: "corrupt replicas are being repaired",
-		Fix:      "Check the disk. The brokers restore the records from other copies.",
-		Commands: []string{"jocko partition list --under-replicated"},
-	}
-	for _, l := range logs {
-		f := &repairing
-		switch repairStateOf(c, &l) {
-		case protocol.CorruptionStuck:
-			f = &stuck
-		case protocol.CorruptionLost:
-			f = &lost
-			f.Commands = append(f.Commands,
-				formatCommand("partition recover", fmt.Sprint("--broker ", l.Broker), client.PartitionName(l.Topic, l.Partition)))
-		}
-		evidence := fmt.Sprintf("%s in %s on broker %d: %s", client.PartitionName(l.Topic, l.Partition), l.Dir, l.Broker, l.Reason)
-		if l.RepairDetail != "" {
-			evidence += "; " + l.RepairDetail
-		}
-		f.Evidence = append(f.Evidence, evidence)
-	}
-	r.addFinding(lost)
-	r.addFinding(stuck)
-	r.addFinding(repairing)
-}
-
-// repairStateOf returns the RepairState of a log. A broker that reports none rebuilds the replica from an in-sync one.
-func repairStateOf(c *cluster, l *client.CorruptLog) int8 {
-	if l.RepairState != 0 {
-		return l.RepairState
-	}
-	for _, p := range c.partitions {
-		if p.Topic != l.Topic || p.Partition != l.Partition {
-			continue
-		}
-		if slices.ContainsFunc(p.isr, func(id int32) bool { return id != l.Broker }) {
-			return protocol.CorruptionRepairing
-		}
-		if len(p.replicas) > 1 {
-			return protocol.CorruptionStuck
-		}
-	}
-	return protocol.CorruptionLost
+	return err
 }

@@ -1,6 +1,8 @@
 // Package doctor examines a Kafka cluster for problems that exist or are about to, and says how to fix them. It is
 // an ordinary client: it changes nothing, sees only what its user may see, and also works against Apache Kafka.
 //
+// The problems that exist come from the cluster's health report, with one finding for each root cause.
+//
 // Run returns a Report. The package does not print.
 package doctor
 
@@ -17,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
@@ -27,10 +30,11 @@ type Severity string
 const (
 	Critical Severity = "critical" // clients are failing or data is being lost
 	Warning  Severity = "warning"  // the cluster is degraded, or will be without action
+	Unknown  Severity = "unknown"  // a part of the cluster did not report
 	Info     Severity = "info"     // the cluster is healthy nonetheless
 )
 
-var severities = []Severity{Critical, Warning, Info}
+var severities = []Severity{Critical, Warning, Unknown, Info}
 
 // A Finding is one problem. Its text may contain names that clients chose, such as group IDs.
 type Finding struct {
@@ -39,8 +43,44 @@ type Finding struct {
 	Severity Severity `json:"severity"`
 	Summary  string   `json:"summary"`
 	Evidence []string `json:"evidence"` // at most maxItems lines, and one that counts the rest
-	Fix      string   `json:"fix"`
-	Commands []string `json:"commands"` // shell commands that carry out or start the fix
+	// Subjects is parallel to Evidence, without the line that counts the rest. A subject may be empty.
+	Subjects []Subject `json:"subjects"`
+	Symptoms []Symptom `json:"symptoms,omitempty"` // of a root cause, the most severe first
+	Fix      string    `json:"fix"`
+	Actions  []Action  `json:"actions"`  // those that lose data last
+	Commands []string  `json:"commands"` // the command of each action
+	// Obstacles says in one line each why a command that would help is not among the actions.
+	Obstacles []string `json:"obstacles,omitempty"`
+
+	rank     int      // negative for a root cause, in the order of the health report
+	isOutage bool     // see advice
+	omitted  int      // lines of evidence that the health report has left out
+	tried    []string // the commands that were dry-run
+}
+
+// A Subject is what a line of evidence is about. Only the fields that apply are set.
+type Subject struct {
+	Broker    *int32 `json:"broker,omitempty"`
+	Dir       string `json:"dir,omitempty"` // a log directory of Broker
+	Topic     string `json:"topic,omitempty"`
+	Partition *int32 `json:"partition,omitempty"` // of Topic
+	Group     string `json:"group,omitempty"`
+}
+
+func partitionSubject(topic string, partition int32) Subject {
+	return Subject{Topic: topic, Partition: &partition}
+}
+
+// A Symptom is an effect of a root cause.
+type Symptom struct {
+	ID       string    `json:"id"` // such as partitions-offline; stable across versions
+	Summary  string    `json:"summary"`
+	Subjects []Subject `json:"subjects,omitempty"` // the first maxItems
+}
+
+func (f *Finding) addEvidence(subject Subject, line string) {
+	f.Subjects = append(f.Subjects, subject)
+	f.Evidence = append(f.Evidence, line)
 }
 
 // Reason classifies why a check did not run.
@@ -60,15 +100,20 @@ type Skipped struct {
 	Check  string `json:"check"`
 	Reason Reason `json:"reason"`
 	Detail string `json:"detail"`
+	Cause  string `json:"cause,omitempty"` // the ID of the finding that explains why the check has Failed, if there is one
+
+	isUnavailable bool // brokers did not respond, or have no leader or coordinator to offer
 }
 
 // Report is the result of Run, and the output of `doctor --format json`.
 type Report struct {
-	// Healthy is set if no finding is above Info and no check has Failed.
-	Healthy  bool      `json:"healthy"`
-	Findings []Finding `json:"findings"` // most urgent first
-	Passed   []string  `json:"passed"`   // checks that ran completely and found nothing above Info
-	Skipped  []Skipped `json:"skipped"`
+	// Status is that of the most severe finding above Info. Without one, it is unknown if a check was Unauthorized or
+	// has Failed.
+	Status   health.Status `json:"status"`
+	Healthy  bool          `json:"healthy"`  // false if the status is unknown, too
+	Findings []Finding     `json:"findings"` // root causes first, and then the most urgent
+	Passed   []string      `json:"passed"`   // checks that ran completely and found nothing above Info
+	Skipped  []Skipped     `json:"skipped"`
 }
 
 // Options configures Run. Zero values select the defaults.
@@ -87,10 +132,10 @@ type check struct {
 }
 
 var checks = []check{
-	{"brokers", checkBrokers},
+	{"brokers", reportCauses},
 	{"listeners", checkListeners},
 	{"quorum", checkQuorum},
-	{"partitions", checkPartitions},
+	{"partitions", reportCauses},
 	{"replication-factor", checkReplicationFactor},
 	{"balance", checkBalance},
 	{"disks", checkDisks},
@@ -119,6 +164,7 @@ func Run(ctx context.Context, adm client.Client, opt Options) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.health, c.healthErr = client.CheckHealth(loading, adm)
 	checking, cancel := context.WithTimeout(ctx, opt.Timeout)
 	defer cancel()
 	c.shareRequests(checking)
@@ -128,7 +174,7 @@ func Run(ctx context.Context, adm client.Client, opt Options) (*Report, error) {
 		r := &results[i]
 		r.check = ch.name
 		if slices.Contains(opt.Skip, ch.name) {
-			r.skipped = []Skipped{{ch.name, Excluded, "excluded on request"}}
+			r.skipped = []Skipped{{Check: ch.name, Reason: Excluded, Detail: "excluded on request"}}
 			continue
 		}
 		wg.Go(func() { r.skip(ch.run(checking, c, r)) })
@@ -138,24 +184,44 @@ func Run(ctx context.Context, adm client.Client, opt Options) (*Report, error) {
 }
 
 // newReport merges the results. Its lists are never nil, so that they are arrays in JSON. A check that was skipped in
-// part has not passed, but makes the cluster unhealthy only if a request failed.
+// part has not passed.
 func newReport(results []result) *Report {
-	report := &Report{Healthy: true, Findings: []Finding{}, Passed: []string{}, Skipped: []Skipped{}}
+	report := &Report{Findings: []Finding{}, Passed: []string{}, Skipped: []Skipped{}}
 	for _, r := range results {
 		report.Findings = append(report.Findings, r.findings...)
 		report.Skipped = append(report.Skipped, r.skipped...)
-		switch {
-		case slices.ContainsFunc(r.findings, func(f Finding) bool { return f.Severity != Info }),
-			slices.ContainsFunc(r.skipped, func(s Skipped) bool { return s.Reason == Failed }):
-			report.Healthy = false
-		case len(r.skipped) == 0:
+		if len(r.skipped) == 0 && !slices.ContainsFunc(r.findings, func(f Finding) bool { return f.Severity != Info }) {
 			report.Passed = append(report.Passed, r.check)
 		}
 	}
 	slices.SortStableFunc(report.Findings, func(a, b Finding) int {
-		return slices.Index(severities, a.Severity) - slices.Index(severities, b.Severity)
+		return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(slices.Index(severities, a.Severity), slices.Index(severities, b.Severity)))
 	})
+	outage := slices.IndexFunc(report.Findings, func(f Finding) bool { return f.isOutage })
+	for i := range report.Skipped {
+		if outage >= 0 && report.Skipped[i].isUnavailable {
+			report.Skipped[i].Cause = report.Findings[outage].ID
+		}
+	}
+	report.Status = report.deriveStatus()
+	report.Healthy = report.Status == health.Healthy
 	return report
+}
+
+func (r *Report) deriveStatus() health.Status {
+	has := func(severity Severity) bool {
+		return slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Severity == severity })
+	}
+	isUnexamined := func(s Skipped) bool { return s.Reason == Unauthorized || s.Reason == Failed }
+	switch {
+	case has(Critical):
+		return health.Critical
+	case has(Warning):
+		return health.Degraded
+	case has(Unknown), slices.ContainsFunc(r.Skipped, isUnexamined):
+		return health.Unknown
+	}
+	return health.Healthy
 }
 
 // result is the outcome of one check.
@@ -175,11 +241,16 @@ func (r *result) addFinding(f Finding) {
 		return
 	}
 	if n > maxItems {
-		f.Evidence = append(f.Evidence[:maxItems:maxItems], fmt.Sprintf("and %d more", n-maxItems))
+		f.Evidence = append(f.Evidence[:maxItems:maxItems], fmt.Sprintf("and %d more", n+f.omitted-maxItems))
+		f.Subjects = f.Subjects[:maxItems]
 	}
-	f.Commands = slices.Compact(f.Commands)
 	f.Check = r.check
-	f.Commands = f.Commands[:min(len(f.Commands), maxItems)]
+	slices.SortStableFunc(f.Actions, func(a, b Action) int {
+		return cmp.Compare(slices.Index(effects, a.Effect), slices.Index(effects, b.Effect))
+	})
+	for _, a := range f.Actions {
+		f.Commands = append(f.Commands, a.Command)
+	}
 	r.findings = append(r.findings, f)
 }
 
@@ -206,9 +277,14 @@ func (r *result) skip(err error) {
 	case client.IsUnsupported(err), errors.Is(err, kerr.UnsupportedVersion), errors.Is(err, client.ErrRepairUnsupported):
 		reason = Unsupported
 	}
-	detail, _, _ := strings.Cut(err.Error(), "\n") // the first of joined errors
+	detail, _, _ := strings.Cut(client.ErrorText(err), "\n") // the first of joined errors
+	incomplete, isIncomplete := errors.AsType[*client.Incomplete](err)
+	if isIncomplete {
+		detail = incomplete.Missing[0].Text
+	}
+	isUnavailable := isIncomplete || client.IsConnectionError(err) || errors.Is(err, context.DeadlineExceeded)
 	if !slices.ContainsFunc(r.skipped, func(s Skipped) bool { return s.Reason == reason }) {
-		r.skipped = append(r.skipped, Skipped{r.check, reason, detail})
+		r.skipped = append(r.skipped, Skipped{Check: r.check, Reason: reason, Detail: detail, isUnavailable: reason == Failed && isUnavailable})
 	}
 }
 

@@ -22,6 +22,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/balance"
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/timing"
 	"github.com/travisjeffery/jocko/internal/tool/client"
@@ -122,7 +123,10 @@ func (p *patient) expect(ids string, parts ...string) *doctor.Report {
 			if f.Fix == "" || len(f.Commands) == 0 {
 				p.Fatalf("finding %s has no fix", f.ID)
 			}
-			text = slices.Concat(text, []string{f.Summary, f.Fix}, f.Evidence, f.Commands)
+			text = slices.Concat(text, []string{f.Summary, f.Fix}, f.Evidence, f.Commands, f.Obstacles)
+			for _, s := range f.Symptoms {
+				text = append(text, s.ID+": "+s.Summary)
+			}
 		}
 		slices.Sort(found)
 		return strings.Join(found, " ") == ids && r.Healthy == (ids == "") &&
@@ -155,7 +159,7 @@ func TestUnreachableListener(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := standalone(t, jockotest.Config("advertised.listeners", "PLAINTEXT://127.0.0.1:1"))
 		p.options.Timeout = time.Second
-		p.expect("listener-unreachable", "127.0.0.1:1", "advertised.listeners=")
+		p.expect("listener-unreachable", "127.0.0.1:1", "advertised.listeners")
 	})
 }
 
@@ -219,7 +223,7 @@ func TestOfflineLogDir(t *testing.T) {
 			t.Fatal(err)
 		}
 		p := standalone(t, jockotest.Dir(filepath.Join(dir, "a")+","+broken))
-		p.expect("log-dir-offline", broken+" of broker 1 is offline")
+		p.expect("log-dir-offline", broken+" on broker 1")
 	})
 }
 
@@ -322,14 +326,16 @@ func TestCorruptSoleReplica(t *testing.T) {
 func TestMissingPermissions(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := standalone(t, jockotest.Authorizer("User:admin")).expect("")
+		r := standalone(t, jockotest.Authorizer("User:admin")).await("an unknown status", func(r *doctor.Report) bool {
+			return r.Status == health.Unknown && !r.Healthy
+		})
 		var denied []string
 		for _, s := range r.Skipped {
 			if s.Reason == doctor.Unauthorized {
 				denied = append(denied, s.Check)
 			}
 		}
-		if got := strings.Join(denied, " "); got != "quorum partitions replication-factor balance disks corruption groups transactions" {
+		if got := strings.Join(denied, " "); got != "brokers quorum partitions replication-factor balance disks corruption groups transactions" {
 			t.Errorf("unauthorized checks: %s", got)
 		}
 	})
@@ -394,9 +400,20 @@ func TestClusterFailures(t *testing.T) {
 		p.expect("single-replica")
 
 		c.Brokers[2].Stop()
-		const partitions = "broker-down partitions-offline partitions-under-min-isr partitions-under-replicated quorum-fragile "
-		p.expect(partitions+"single-replica", "broker 3 is down", "single-0 has its replicas on broker 3", "strict-0 has ISR [2] and lacks broker 3",
-			"t-0 has ISR [1,2] and lacks broker 3", "tolerates 0 more failures", "voter 3 is down")
+		const partitions = "broker-down "
+		r := p.expect(partitions+"single-replica", "broker 3 is down", "partitions-offline: 1 partition offline (single-0)",
+			"partitions-under-min-isr: 1 partition below min.insync.replicas (strict-0)",
+			"partitions-under-replicated: 1 partition under-replicated (t-0)", "tolerates 0 more failures",
+			"`jocko broker decommission 3` would not work now")
+		if f := r.Findings[0]; f.ID != "broker-down" || *f.Subjects[0].Broker != 3 ||
+			slices.ContainsFunc(f.Actions, func(a doctor.Action) bool { return a.Effect != doctor.Shows }) {
+			t.Errorf("the first finding is %+v", f)
+		}
+		for _, s := range r.Skipped {
+			if s.Reason == doctor.Failed && s.Cause != "broker-down" {
+				t.Errorf("%+v is not attributed to the broker", s)
+			}
+		}
 		p.corrupt(filepath.Join(dir, "broker-1"))
 		p.corrupt(filepath.Join(dir, "broker-2"))
 		p.expect(partitions+"replica-repair-stuck single-replica", "t-0 in "+dir, "the replica on broker 3 cannot be read")
@@ -411,7 +428,8 @@ func TestClusterFailures(t *testing.T) {
 		c.Brokers[1].Stop()
 		p.options.Timeout = time.Second
 		p.await("no-controller", func(r *doctor.Report) bool {
-			return slices.ContainsFunc(r.Findings, func(f doctor.Finding) bool { return f.ID == "no-controller" })
+			return r.Findings[0].ID == "no-controller" &&
+				!slices.ContainsFunc(r.Findings, func(f doctor.Finding) bool { return f.ID == "listener-unreachable" })
 		})
 	})
 }

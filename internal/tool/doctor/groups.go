@@ -1,14 +1,16 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/retention/forecast"
 	"github.com/travisjeffery/jocko/internal/tool/client"
@@ -24,12 +26,33 @@ type position struct {
 	committed, end int64 // the next offset that the group reads, and the high watermark
 }
 
+func (p position) subject() Subject {
+	return Subject{Group: p.group, Topic: p.Topic, Partition: &p.Partition}
+}
+
+// checkReset dry-runs the reset of a position to the oldest record.
+func checkReset(ctx context.Context, c *cluster, p position) error {
+	found, failed, err := client.LookupGroups(ctx, c.adm, []string{p.group})
+	if err := cmp.Or(err, failed[p.group]); err != nil {
+		return err
+	}
+	reset := client.Resetter{
+		Adm: c.adm, Group: p.group, Target: client.ResetTarget{Kind: client.ResetToEarliest},
+		Scopes: []client.TopicScope{{Topic: p.Topic, Partitions: []int32{p.Partition}}},
+	}
+	plan, err := reset.Run(ctx, &found[0], nil, false)
+	if err != nil {
+		return err
+	}
+	return reset.CheckCommit(ctx, plan)
+}
+
 // checkGroups reports consumer groups whose unread records were deleted or soon will be.
 func checkGroups(ctx context.Context, c *cluster, r *result) error {
 	r.skip(c.limited)
-	positions, err := laggingPositions(ctx, c, r)
-	if err != nil || len(positions) == 0 {
-		return err
+	positions := laggingPositions(ctx, c, r)
+	if len(positions) == 0 {
+		return nil
 	}
 	starts, err := listOffsets(ctx, c, positions, func(string) int64 { return client.AtEarliest })
 	r.skip(err)
@@ -40,10 +63,11 @@ func checkGroups(ctx context.Context, c *cluster, r *result) error {
 	positions = slices.DeleteFunc(positions, func(p position) bool {
 		start, known := starts[p.TopicPartition]
 		if p.committed < start {
-			lost.Evidence = append(lost.Evidence, fmt.Sprintf("group %q is at offset %d of %s, which starts at %d",
+			lost.addEvidence(p.subject(), fmt.Sprintf("group %q is at offset %d of %s, which starts at %d",
 				p.group, p.committed, p.TopicPartition, start))
-			lost.Commands = append(lost.Commands, formatCommand("group reset-offsets",
-				"--topic "+c.partitionArgument(p.TopicPartition)+" --to-earliest --execute", p.group))
+			lost.show(formatCommand("group describe", "", p.group))
+			flags := "--topic " + c.partitionArgument(p.TopicPartition) + " --to-earliest --execute"
+			lost.suggest(Fixes, formatCommand("group reset-offsets", flags, p.group), func() error { return checkReset(ctx, c, p) })
 		}
 		return !known || p.committed < start
 	})
@@ -56,18 +80,15 @@ func checkGroups(ctx context.Context, c *cluster, r *result) error {
 
 // laggingPositions returns the committed offsets that are behind in online partitions. It ignores a lag of one,
 // which is usually a transaction marker.
-func laggingPositions(ctx context.Context, c *cluster, r *result) (positions []position, err error) {
+func laggingPositions(ctx context.Context, c *cluster, r *result) (positions []position) {
 	names, err := client.ConsumerGroups(ctx, c.adm)
-	if err != nil || len(names) == 0 {
-		return nil, err
-	}
-	committed := c.adm.FetchManyOffsets(ctx, names...)
+	r.skip(err)
+	committed, failed, err := client.FetchConsumerOffsets(ctx, c.adm, names)
+	r.skip(err)
 	online := c.onlinePartitions()
 	for _, name := range names {
-		if err := committed[name].Err; err != nil {
-			r.skip(fmt.Errorf("group %q: %w", name, err))
-		}
-		for _, o := range committed[name].Fetched.Sorted() {
+		r.skip(failed[name])
+		for _, o := range committed[name].Sorted() {
 			if o.Err == nil && o.At >= 0 && online.Lookup(o.Topic, o.Partition) {
 				tp := protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}
 				positions = append(positions, position{group: name, TopicPartition: tp, committed: o.At})
@@ -81,15 +102,16 @@ func laggingPositions(ctx context.Context, c *cluster, r *result) (positions []p
 	for i := range positions {
 		positions[i].end = ends[positions[i].TopicPartition]
 	}
-	return slices.DeleteFunc(positions, func(p position) bool { return p.end-p.committed <= 1 }), nil
+	return slices.DeleteFunc(positions, func(p position) bool { return p.end-p.committed <= 1 })
 }
 
 // reportExpiring reports the positions that are close to the end of their topic's effective retention, which is limited
 // by time, by size or by the topic's share of the disk. starts holds the log start offsets.
 func reportExpiring(ctx context.Context, c *cluster, r *result, positions []position, starts map[protocol.TopicPartition]int64) error {
 	model, err := c.model()
-	if err != nil {
-		return err
+	r.skip(err)
+	if model == nil {
+		return nil
 	}
 	topics := make(map[string]*forecast.Topic)
 	forecasts := make(map[string]forecast.TopicForecast)
@@ -115,24 +137,28 @@ func reportExpiring(ctx context.Context, c *cluster, r *result, positions []posi
 		// The protocol does not map offsets to bytes, so this assumes records of equal size.
 		unread := float64(largestReplica(part)) * float64(p.end-p.committed) / float64(p.end-starts[p.TopicPartition])
 		firstRecent, known := recent[p.TopicPartition] // -1 if no record is recent
-		var limit, command string
+		var limit string
+		var raise client.ConfigChange
 		capacity := part.Rate * predicted.Retention.Seconds() // bytes
 		switch {
 		case t.Age >= 0 && known && (firstRecent < 0 || firstRecent > p.committed+1):
 			limit = fmt.Sprintf("the retention time of %v", t.Age)
-			command = formatCommand("config set topic", "", p.Topic, fmt.Sprint("retention.ms=", 2*t.Age.Milliseconds()))
+			raise = client.ConfigChange{Key: "retention.ms", Value: fmt.Sprint(2 * t.Age.Milliseconds())}
 		case t.Bytes >= 0 && unread > retentionNotice*float64(t.Bytes):
 			limit = "the retention size of " + config.HumanBytes(t.Bytes)
-			command = formatCommand("config set topic", "", p.Topic, fmt.Sprint("retention.bytes=", 2*int64(max(unread, float64(t.Bytes)))))
+			raise = client.ConfigChange{Key: "retention.bytes", Value: fmt.Sprint(2 * int64(max(unread, float64(t.Bytes))))}
 		case predicted.Limit >= forecast.Share && capacity > 0 && unread > retentionNotice*capacity:
 			limit = fmt.Sprintf("the %s that its share of the disk holds", config.HumanBytes(int64(capacity)))
-			command = formatCommand("explain topic", "", p.Topic)
 		default:
 			continue
 		}
-		f.Evidence = append(f.Evidence, fmt.Sprintf("group %q is %d offsets behind in %s, over %.0f%% of %s",
+		f.addEvidence(p.subject(), fmt.Sprintf("group %q is %d offsets behind in %s, over %.0f%% of %s",
 			p.group, p.end-p.committed, client.PartitionName(p.Topic, p.Partition), 100*retentionNotice, limit))
-		f.Commands = append(f.Commands, command)
+		f.show(formatCommand("explain topic", "", p.Topic))
+		if raise.Key != "" {
+			c.suggestConfigChange(ctx, &f, formatCommand("config set topic", "", p.Topic, raise.Key+"="+raise.Value),
+				client.ConfigResource{Kind: kmsg.ConfigResourceTypeTopic, Name: p.Topic}, raise)
+		}
 	}
 	r.addFinding(f)
 	return err
@@ -149,39 +175,18 @@ func largestReplica(p *forecast.Partition) (bytes int64) {
 // those that are known.
 func listOffsets(ctx context.Context, c *cluster, positions []position, timestamp func(topic string) int64,
 ) (offsets map[protocol.TopicPartition]int64, err error) {
-	req := kmsg.NewPtrListOffsetsRequest()
-	topics := make(map[string]int)
-	requested := make(map[protocol.TopicPartition]bool)
+	var partitions []health.PartitionID
 	for _, p := range positions {
-		if _, found := topics[p.Topic]; !found {
-			topics[p.Topic] = len(req.Topics)
-			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: p.Topic})
-		}
-		if !requested[p.TopicPartition] {
-			rp := kmsg.NewListOffsetsRequestTopicPartition()
-			rp.Partition = p.Partition
-			rp.Timestamp = timestamp(p.Topic)
-			t := &req.Topics[topics[p.Topic]]
-			t.Partitions = append(t.Partitions, rp)
-			requested[p.TopicPartition] = true
-		}
+		partitions = append(partitions, health.PartitionID(p.TopicPartition))
 	}
-	if len(requested) == 0 {
-		return nil, nil
-	}
-	resp, err := req.RequestWith(ctx, c.adm.Wire)
-	if resp == nil {
-		return nil, err
-	}
+	listed, err := client.ListLeaderOffsets(ctx, c.adm, partitions, timestamp, 0)
 	offsets = make(map[protocol.TopicPartition]int64)
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			if p.ErrorCode != 0 {
-				err = fmt.Errorf("%s: %w", client.PartitionName(t.Topic, p.Partition), kerr.ErrorForCode(p.ErrorCode))
-				continue
-			}
-			offsets[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = p.Offset
+	listed.Each(func(o kadm.ListedOffset) {
+		if o.Err != nil {
+			err = fmt.Errorf("%s: %w", client.PartitionName(o.Topic, o.Partition), o.Err)
+			return
 		}
-	}
+		offsets[protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}] = o.Offset
+	})
 	return offsets, err
 }

@@ -196,17 +196,27 @@ export interface DisksView {
   topics: RetentionView[];
 }
 
+export interface DoctorAction {
+  command: string;
+  effect: string;
+}
+
 export interface DoctorFinding {
   check: string;
   id: string;
   severity: string;
   summary: string;
   evidence: string[];
+  subjects: DoctorSubject[];
+  symptoms?: DoctorSymptom[];
   fix: string;
+  actions: DoctorAction[];
   commands: string[];
+  obstacles?: string[];
 }
 
 export interface DoctorReport {
+  status: string;
   healthy: boolean;
   findings: DoctorFinding[];
   passed: string[];
@@ -217,6 +227,21 @@ export interface DoctorSkipped {
   check: string;
   reason: string;
   detail: string;
+  cause?: string;
+}
+
+export interface DoctorSubject {
+  broker?: number;
+  dir?: string;
+  topic?: string;
+  partition?: number;
+  group?: string;
+}
+
+export interface DoctorSymptom {
+  id: string;
+  summary: string;
+  subjects?: DoctorSubject[];
 }
 
 export interface EndOffsetSum {

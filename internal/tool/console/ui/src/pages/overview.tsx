@@ -221,10 +221,19 @@ function Findings() {
                     {f.evidence.map((line) => (
                       <li>{escapeText(line)}</li>
                     ))}
+                    {f.symptoms?.map((s) => (
+                      <li>Effect: {escapeText(s.summary)}</li>
+                    ))}
                   </ul>
                   <p>{f.fix}</p>
-                  {f.commands.map((text) => (
-                    <Snippet text={text} />
+                  {f.obstacles?.map((line) => (
+                    <p class="muted">{escapeText(line)}</p>
+                  ))}
+                  {f.actions.map((a) => (
+                    <>
+                      {a.effect === "loses-data" && <Badge tone="critical">Loses data</Badge>}
+                      <Snippet text={a.command} />
+                    </>
                   ))}
                 </div>
               </details>
