@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"strconv"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/tool/doctor"
 	"github.com/travisjeffery/jocko/test/sim"
 	"github.com/travisjeffery/jocko/test/tier"
 )
@@ -109,4 +111,54 @@ func TestPartialResults(t *testing.T) {
 			})
 		})
 	}
+}
+
+// followDoctor runs the commands that the doctor suggests until it finds no problem.
+func (s *simulation) followDoctor() {
+	s.t.Helper()
+	var output string
+	for range 10 {
+		var code int
+		if code, output = s.run("doctor --json"); code == exitOK {
+			return
+		}
+		var report doctor.Report
+		if err := json.NewDecoder(strings.NewReader(output)).Decode(&report); err != nil {
+			s.t.Fatalf("%v: %s", err, output)
+		}
+		for _, a := range report.Findings[0].Actions { // a fix may make the advice for the other findings obsolete
+			code, output := s.run(strings.TrimPrefix(a.Command, "jocko "))
+			if a.Effect == doctor.Fixes && code != exitOK || code == exitUsage {
+				s.t.Fatalf("%s: exit code %d:\n%s", a.Command, code, output)
+			}
+		}
+		time.Sleep(30 * time.Second)
+	}
+	s.t.Fatalf("the doctor's commands did not resolve its findings:\n%s", output)
+}
+
+func TestDoctorCommandsResolveFindings(t *testing.T) {
+	tier.Integration(t)
+	synctest.Test(t, func(t *testing.T) {
+		s := startSimulation(t, 4, config.Map{"offsets.topic.num.partitions": "1", "auto.balance.enable": "false"})
+		defer s.Close()
+		for _, line := range []string{
+			"topic create single --partitions 1 --replication-factor 1", "produce single",
+			"topic create trimmed --partitions 1", "produce trimmed",
+			"group reset-offsets late --topic trimmed --to-earliest --execute", "records trim trimmed --before latest",
+			"config set broker 2 message.max.bytes=2000000",
+		} {
+			s.expect(line, exitOK)
+		}
+		time.Sleep(time.Second)
+		s.expect("doctor", exitError, "[single-replica]", "[group-lost-records]", "[config-drift]")
+		s.followDoctor()
+
+		s.expect("topic create wide --partitions 4", exitOK)
+		s.Machines[3].Kill()
+		time.Sleep(20 * time.Second)
+		s.expect("doctor", exitError, "$ jocko broker decommission 4")
+		s.followDoctor()
+		s.expect("consume single --exit", exitOK, strings.Repeat("record\n", 10))
+	})
 }
