@@ -26,7 +26,7 @@ error, 3 the result is incomplete or unknown.`
 		newCluster(), newBroker())
 	addSection(root, "Secure a cluster", newSecurity(), newUser(), newACL(), newQuota(), newToken(), newProfile())
 	addSection(root, "Plan disk usage", newLogDirs(), newExplain(), newSimulate())
-	addSection(root, "Troubleshoot and repair", newDoctor(), newQuarantine(), newBackup(), newAPIVersions(), newDumpLog(),
+	addSection(root, "Troubleshoot and repair", newDoctor(), newDebug(), newQuarantine(), newBackup(), newAPIVersions(), newDumpLog(),
 		newDumpMetadata())
 	root.AddCommand(newVersion(), newTimes(), newUnits(), newConnectionHelp(), newOutputHelp(), newPartitionsHelp(),
 		newDryRunHelp(), newMan())
