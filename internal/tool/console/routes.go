@@ -23,6 +23,13 @@ func (c *Console) routes() []route {
 		getPartial("offsets", sumEndOffsets),
 		get("history", adminRead, describeHistory),
 
+		getPartial("brokers", listBrokers),
+		getPartial("brokers/describe", describeBroker),
+		getPartial("brokers/log-dirs", describeLogDirs),
+		getPartial("brokers/configs", describeBrokerConfigs),
+		post("operations/plan", adminRead, planOperation),
+		post("operations/apply", change, applyOperation),
+
 		getPartial("disks", describeDisks),
 		post("disks/simulate", adminRead, simulate),
 

@@ -63,13 +63,13 @@ func describePartitions(ctx context.Context, c *call) (*client.Topic, error) {
 	return &found[0], err
 }
 
-func describeTopicConfigs(ctx context.Context, c *call) ([]client.ConfigEntry, error) {
+func describeTopicConfigs(ctx context.Context, c *call) ([]configView, error) {
 	resource := client.ConfigResource{Kind: kmsg.ConfigResourceTypeTopic, Name: c.param("topic")}
 	found, err := client.DescribeConfigs(ctx, c.adm, []client.ConfigResource{resource}, nil, true)
 	if err != nil {
 		return nil, err
 	}
-	return found[0].Configs, nil
+	return newConfigViews(found[0].Configs), nil
 }
 
 // topicChange is the body of the calls that create, alter or delete a topic. Zero counts select the default, or no

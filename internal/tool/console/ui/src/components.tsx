@@ -23,6 +23,26 @@ export function TopicLink({ topic }: { topic: string }) {
   );
 }
 
+export function PartitionLink({ topic, partition }: { topic: string; partition: number }) {
+  return (
+    <a href={href(["topics", topic, "partitions"], { partition })}>
+      <Name text={`${topic}-${partition}`} />
+    </a>
+  );
+}
+
+/** Links to a broker's page, or to one of its tabs. Without children, it shows the ID. */
+export function BrokerLink({ id, tab, children }: { id: number; tab?: string } & Children) {
+  const path = ["brokers", String(id)];
+  return <a href={href(tab ? [...path, tab] : path)}>{children ?? id}</a>;
+}
+
+export function BrokerList({ ids }: { ids: number[] }) {
+  return (
+    <span class="ids">{ids.length === 0 ? "–" : ids.map((id, i) => [i > 0 && ", ", <BrokerLink id={id} />])}</span>
+  );
+}
+
 export function GroupLink({ group }: { group: string }) {
   return (
     <a href={href(["groups", group])}>

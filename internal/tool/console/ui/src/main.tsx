@@ -5,6 +5,7 @@ import { post, sessionEvents, useApi } from "./api";
 import type { SessionState } from "./types";
 import { Badge, Card, describeError, Empty, Load, Name, Notice, Page, SessionContext } from "./components";
 import { Field, useAction, useForm } from "./forms";
+import { Broker, Brokers } from "./pages/brokers";
 import { Disks } from "./pages/disks";
 import { Group, Groups } from "./pages/groups";
 import { Overview } from "./pages/overview";
@@ -17,6 +18,7 @@ import "./style.css";
 
 const sections: [path: string, title: string, icon: string][] = [
   ["", "Overview", "M3 12h4l3-8 4 16 3-8h4"],
+  ["brokers", "Brokers", "M4 4h16v6H4zM4 14h16v6H4zM8 7h.01M8 17h.01"],
   ["topics", "Topics", "M4 6h16M4 12h16M4 18h10"],
   [
     "groups",
@@ -39,6 +41,8 @@ function CurrentPage({ path: [section, name, tab] }: { path: string[] }) {
   switch (section) {
     case "":
       return <Overview />;
+    case "brokers":
+      return name ? <Broker id={name} tab={tab} /> : <Brokers />;
     case "topics":
       return name ? <Topic topic={name} tab={tab} /> : <Topics />;
     case "groups":

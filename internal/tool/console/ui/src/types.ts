@@ -17,10 +17,15 @@ export interface GetRoutes {
   "doctor": DoctorReport;
   "reassignments": BalanceStatus;
   "offsets": PartialResponse<EndOffsetSum[]>;
+  "history": History;
+  "brokers": PartialResponse<BrokerListing[]>;
+  "brokers/describe": PartialResponse<BrokerView>;
+  "brokers/log-dirs": PartialResponse<LogDirView[]>;
+  "brokers/configs": PartialResponse<ConfigView[]>;
   "disks": PartialResponse<DisksView>;
   "topics": PartialResponse<TopicView[]>;
   "topics/partitions": PartialResponse<Topic>;
-  "topics/configs": ConfigEntry[];
+  "topics/configs": ConfigView[];
   "records/describe": RecordView;
   "records/download": Blob;
   "groups": PartialResponse<GroupView[]>;
@@ -37,6 +42,8 @@ export interface PostRoutes {
   "logout": { request: {}; response: {} };
   "sso-begin": { request: SignOnStart; response: SignOnRedirect };
   "sso-finish": { request: SignOnFinish; response: {} };
+  "operations/plan": { request: OperationRequest; response: BalanceStatus };
+  "operations/apply": { request: OperationRequest; response: BalanceStatus };
   "disks/simulate": { request: ExplainScenario; response: ExplainSimulation };
   "topics/create": { request: TopicChange; response: ChangeResult };
   "topics/alter": { request: TopicChange; response: ChangeResult };
@@ -121,6 +128,35 @@ export interface Broker {
   fenced: boolean;
 }
 
+export interface BrokerListing {
+  id: number;
+  host: string;
+  port: number;
+  rack: string;
+  fenced: boolean;
+  state: string;
+  controller: boolean;
+  leaders: number;
+  replicas: number;
+  size: Int64 | null;
+  free: Int64 | null;
+}
+
+export interface BrokerVersion {
+  protocol: string;
+  jocko_level: number | null;
+}
+
+export interface BrokerView {
+  id: number;
+  host: string;
+  port: number;
+  rack: string;
+  fenced: boolean;
+  version: BrokerVersion | null;
+  replicas: ReplicaView[];
+}
+
 export interface ChangeResult {
   warning?: string;
 }
@@ -139,7 +175,13 @@ export interface ClusterView {
   nodes: NodeView[];
 }
 
-export interface ConfigEntry {
+export interface ConfigSynonym {
+  key: string;
+  value: string | null;
+  source: string;
+}
+
+export interface ConfigView {
   key: string;
   value: string | null;
   type: string;
@@ -148,12 +190,7 @@ export interface ConfigEntry {
   sensitive: boolean;
   synonyms: ConfigSynonym[];
   doc?: string;
-}
-
-export interface ConfigSynonym {
-  key: string;
-  value: string | null;
-  source: string;
+  readable?: string;
 }
 
 export interface Credentials {
@@ -434,9 +471,45 @@ export interface HealthSymptom {
   partitions: HealthPartitionID[];
 }
 
+export interface History {
+  supported: boolean;
+  times: Int64[];
+  bytes_in: Series;
+  bytes_out: Series;
+  records_in: Series;
+  produce_p50: Series;
+  produce_p99: Series;
+  fetch_p50: Series;
+  fetch_p99: Series;
+  lag: Series;
+  gaps: HistoryGap[];
+  busiest_topics: HistoryRank[];
+  lagging_groups: HistoryRank[];
+}
+
+export interface HistoryGap {
+  broker: number;
+  reason: string;
+  until: Int64;
+}
+
+export interface HistoryRank {
+  name: string;
+  value: number;
+}
+
 export interface Incomplete {
   missing: Missing[];
   metadata_age_ms: Int64;
+}
+
+export interface LogDirView {
+  dir: string;
+  replicas: number;
+  bytes: Int64;
+  total: Int64 | null;
+  usable: Int64 | null;
+  error?: string;
 }
 
 export interface Missing {
@@ -473,6 +546,17 @@ export interface OffsetReset {
   note?: string;
   result: string;
   error?: string;
+}
+
+export interface OperationRequest {
+  kind: string;
+  cancel: boolean;
+  broker: number | null;
+  topic: string;
+  partition: number | null;
+  replicas: number[];
+  shorten_retention: boolean;
+  allow_fewer_racks: boolean;
 }
 
 export interface Partition {
@@ -601,6 +685,13 @@ export interface RecordsMarker {
   outcome: string;
 }
 
+export interface ReplicaView {
+  topic: string;
+  partition: number;
+  leader: number;
+  in_sync: boolean;
+}
+
 export interface ResetQuery {
   group: string;
   to: string;
@@ -648,6 +739,11 @@ export interface RetentionView {
   early_deletions?: RetentionTopicDeletions[];
   growing: boolean;
   text: string;
+}
+
+export interface Series {
+  values: (number | null)[];
+  partial: boolean[];
 }
 
 export interface SessionState {

@@ -1,9 +1,24 @@
 import { useState } from "preact/hooks";
 import { post, useApi } from "../api";
 import type { DiskView, ExplainSimulation, ExplainTopic, RetentionTopicDeletions, RetentionView } from "../types";
-import { Badge, Card, Command, Empty, GroupLink, Load, Page, Table, TopicLink, useSearch } from "../components";
+import {
+  Badge,
+  BrokerLink,
+  Card,
+  Command,
+  Empty,
+  GroupLink,
+  Load,
+  Page,
+  Table,
+  TopicLink,
+  useSearch,
+} from "../components";
 import { escapeText, formatBytes, formatCount, formatDuration, formatTime, splitLines } from "../format";
 import { Field, useAction, useForm } from "../forms";
+
+/** The number of color-N classes in the style sheet. */
+const colorCount = 7;
 
 const limits: Record<string, string> = {
   none: "–",
@@ -23,7 +38,7 @@ export function Disks() {
       <Load resource={useApi("disks", 10_000)}>
         {({ disks, topics }) => {
           const largest = topics.toSorted((a, b) => Number(b.bytes) - Number(a.bytes));
-          const colored = largest.slice(0, 7).map((t) => t.topic);
+          const colored = largest.slice(0, colorCount).map((t) => t.topic);
           return (
             <>
               <Card title="Usage">
@@ -48,11 +63,27 @@ export function Disks() {
   );
 }
 
+/** Shows the disks of one broker by topic. */
+export function BrokerDisks({ broker }: { broker: number }) {
+  const disks = useApi("disks", 10_000).data?.disks.filter((d) => d.broker === broker);
+  if (!disks?.length) return null; // the list of log directories says why
+  const colored = disks[0].topics.map((t) => t.topic);
+  return (
+    <Card title="Usage">
+      {disks.map((d) => (
+        <DiskUsage disk={d} colored={colored} />
+      ))}
+    </Card>
+  );
+}
+
 /** colored lists the topics that have the same color on every disk. */
 function DiskUsage({ disk: d, colored }: { disk: DiskView; colored: string[] }) {
   const total = Number(d.total);
   const logs = Math.max(Number(d.used) - Number(d.others), 0);
-  const unused = colored.map((_, i) => i).filter((i) => !d.topics.some((t) => t.topic === colored[i]));
+  const unused = Array.from({ length: colorCount }, (_, i) => i).filter(
+    (i) => !d.topics.some((t) => t.topic === colored[i]),
+  );
   const topics = d.topics.map((t) => ({
     label: <TopicLink topic={t.topic} />,
     bytes: Number(t.bytes),
@@ -70,7 +101,11 @@ function DiskUsage({ disk: d, colored }: { disk: DiskView; colored: string[] }) 
   return (
     <div class="disk">
       <div class="actions">
-        <h3>Broker {d.broker}</h3>
+        <h3>
+          <BrokerLink id={d.broker} tab="disks">
+            Broker {d.broker}
+          </BrokerLink>
+        </h3>
         <code class="name muted">{d.dirs.join(", ")}</code>
         {d.rejecting ? (
           <Badge tone="critical">Rejecting writes</Badge>
@@ -180,7 +215,7 @@ function Deletions({ deletions }: { deletions: RetentionTopicDeletions[] }) {
         columns={[
           { title: "Last (UTC)", cell: (d) => formatTime(Date.parse(d.last)) },
           { title: "Topic", cell: (d) => <TopicLink topic={d.topic} /> },
-          { title: "Broker", kind: "number", cell: (d) => d.broker },
+          { title: "Broker", kind: "number", cell: (d) => <BrokerLink id={d.broker} tab="disks" /> },
           { title: "Deleted", kind: "number", cell: (d) => formatBytes(d.bytes) },
           { title: "Reason", cell: (d) => (d.reason === "share" ? "disk share" : "disk pressure") },
           {

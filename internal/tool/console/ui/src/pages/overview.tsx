@@ -3,9 +3,9 @@ import { get, useApi, usePoll } from "../api";
 import { HistoryCard, HistoryGaps, LiveChart, lacksHistory, useHistory } from "../chart";
 import {
   Badge,
+  BrokerLink,
   Card,
   Command,
-  Empty,
   GroupLink,
   Load,
   Notice,
@@ -16,7 +16,8 @@ import {
   TopicLink,
   type Tone,
 } from "../components";
-import { escapeText, formatBytes, formatCount, formatDuration, formatIDs, plural } from "../format";
+import { escapeText, formatBytes, formatCount } from "../format";
+import { Moves, useMoves } from "../operations";
 
 export function Overview() {
   return (
@@ -25,7 +26,7 @@ export function Overview() {
       <Charts />
       <Findings />
       <Brokers />
-      <Moves />
+      <Moves moves={useMoves()} />
     </Page>
   );
 }
@@ -279,7 +280,7 @@ function Brokers() {
                 label="Brokers"
                 rows={rows}
                 columns={[
-                  { title: "Node", cell: (r) => r.id },
+                  { title: "Node", cell: (r) => (r.broker ? <BrokerLink id={r.id} /> : r.id) },
                   {
                     title: "Status",
                     cell: (r) =>
@@ -310,49 +311,6 @@ function Brokers() {
         }}
       </Load>
       <Command name="cluster describe" />
-    </Card>
-  );
-}
-
-function Moves() {
-  return (
-    <Card title="Reassignments">
-      <Load resource={useApi("reassignments", 3000)}>
-        {(r) => (
-          <>
-            {r.running_moves + r.pending_moves + r.blocked_moves > 0 && (
-              <p>
-                {plural(r.running_moves, "move")} running, {r.pending_moves} pending and {r.blocked_moves} blocked.
-                {Number(r.remaining_bytes) > 0 &&
-                  ` ${formatBytes(r.remaining_bytes)} remain, which takes about ${formatDuration(Number(r.estimate_ms) / 1000)}.`}
-                {r.paused && ` Paused: ${r.paused}.`}
-              </p>
-            )}
-            <Table
-              label="Reassignments"
-              pageRows={10}
-              rows={r.moves}
-              empty={<Empty title="No replicas are moving" />}
-              columns={[
-                { title: "Topic", cell: (m) => <TopicLink topic={m.topic} /> },
-                { title: "Partition", kind: "number", cell: (m) => m.partition },
-                { title: "Replicas", cell: (m) => `${formatIDs(m.from)} → ${formatIDs(m.to)}` },
-                {
-                  title: "State",
-                  cell: (m) => (
-                    <>
-                      {m.running ? <Badge tone="info">Running</Badge> : <Badge>Pending</Badge>} {m.problem}
-                    </>
-                  ),
-                },
-                { title: "Reason", cell: (m) => m.reason || "–" },
-                { title: "Remaining", kind: "number", cell: (m) => formatBytes(m.reason ? m.bytes : null) },
-              ]}
-            />
-          </>
-        )}
-      </Load>
-      <Command name="cluster moves" />
     </Card>
   );
 }

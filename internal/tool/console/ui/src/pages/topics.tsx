@@ -1,6 +1,6 @@
 import { useContext } from "preact/hooks";
 import { post, useApi, type Resource } from "../api";
-import type { ConfigEntry, Partition, Topic, TopicChange } from "../types";
+import type { ConfigView, Partition, Topic, TopicChange } from "../types";
 import {
   Badge,
   Card,
@@ -15,7 +15,8 @@ import {
   TopicLink,
   useSearch,
 } from "../components";
-import { escapeText, formatBytes, formatCount, formatIDs, splitLines } from "../format";
+import { ConfigTable } from "../configs";
+import { formatBytes, formatCount, formatIDs, splitLines } from "../format";
 import { ChangeButton, ChangeForm, Checkbox, Field, useForm, type ChangeProps } from "../forms";
 import { href, useParam } from "../route";
 import { Produce, Records } from "./records";
@@ -236,61 +237,25 @@ function Partitions({ topic, detail }: { topic: string; detail: Resource<Topic> 
   );
 }
 
-const isOverride = (c: ConfigEntry) => c.source === "DYNAMIC_TOPIC_CONFIG";
+const isOverride = (c: ConfigView) => c.source === "DYNAMIC_TOPIC_CONFIG";
 
 function Configs({ topic, editable }: { topic: string; editable: boolean }) {
   const configs = useApi("topics/configs", 5000, { topic });
-  const [search, matches] = useSearch("Search configs");
   const readOnly = useContext(SessionContext).read_only;
+  const edit = (c: ConfigView) => (
+    <ChangeButton label="Edit" subject={c.key} class="small" done={configs.reload}>
+      {(close) => <EditConfig topic={topic} config={c} close={close} />}
+    </ChangeButton>
+  );
   return (
     <Card>
-      <div class="actions">{search}</div>
-      <Load resource={configs}>
-        {(all) => (
-          <Table
-            label="Configs"
-            id={(c) => c.key}
-            empty={<Empty title="No config matches" />}
-            rows={all
-              .filter((c) => matches(c.key))
-              .sort((a, b) => +isOverride(b) - +isOverride(a) || a.key.localeCompare(b.key))}
-            columns={[
-              { title: "Key", cell: (c) => <code>{c.key}</code> },
-              {
-                title: "Value",
-                kind: "fill",
-                cell: (c) =>
-                  c.sensitive ? <i class="muted">hidden</i> : <code class="name">{escapeText(c.value ?? "")}</code>,
-              },
-              {
-                title: "Source",
-                cell: (c) =>
-                  isOverride(c) ? (
-                    <Badge tone="info">Topic</Badge>
-                  ) : (
-                    <span class="muted">{c.source === "DEFAULT_CONFIG" ? "Default" : "Broker"}</span>
-                  ),
-              },
-              editable &&
-                !readOnly && {
-                  title: "Actions",
-                  kind: "actions",
-                  cell: (c) => (
-                    <ChangeButton label="Edit" subject={c.key} class="small" done={configs.reload}>
-                      {(close) => <EditConfig topic={topic} config={c} close={close} />}
-                    </ChangeButton>
-                  ),
-                },
-            ]}
-          />
-        )}
-      </Load>
+      <ConfigTable configs={configs} actions={editable && !readOnly ? edit : undefined} />
       <Command name="config describe topic" args={[topic]} flags={{ all: true }} />
     </Card>
   );
 }
 
-function EditConfig({ topic, config, close }: { topic: string; config: ConfigEntry } & ChangeProps) {
+function EditConfig({ topic, config, close }: { topic: string; config: ConfigView } & ChangeProps) {
   const [form, bind] = useForm({ value: config.value ?? "", reset: false });
   const [configs, unset] = form.reset ? [[], [config.key]] : [[`${config.key}=${form.value}`], []];
   const deletes = /retention|cleanup\.policy/.test(config.key);
