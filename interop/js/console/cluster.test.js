@@ -322,7 +322,7 @@ test("a broker dies during a live tail", async (t) => {
   await tail.seeRows("Records", [4], [["before"]]);
   await overview.see("Healthy");
   process.kill(Number(VICTIM_PID), "SIGKILL");
-  await overview.see("Unhealthy", "2 of 3", `broker ${VICTIM_ID} is down`, "Fenced");
+  await overview.see("Critical", "2 of 3", `broker ${VICTIM_ID} is down`, "Fenced");
   await tail.click("Produce");
   await tail.fill({ Value: "after", Partition: "0" });
   await tail.click("Produce record");

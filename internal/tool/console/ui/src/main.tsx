@@ -5,10 +5,12 @@ import { post, sessionEvents, useApi } from "./api";
 import type { SessionState } from "./types";
 import { Badge, Card, describeError, Empty, Load, Name, Notice, Page, SessionContext } from "./components";
 import { Field, useAction, useForm } from "./forms";
+import { HealthBanner, HealthContext, usePollHealth } from "./health";
 import { Broker, Brokers } from "./pages/brokers";
 import { Disks } from "./pages/disks";
 import { Group, Groups } from "./pages/groups";
 import { Overview } from "./pages/overview";
+import { UnhealthyPartitions } from "./pages/partitions";
 import { Security } from "./pages/security";
 import { Topic, Topics } from "./pages/topics";
 import { Transactions } from "./pages/transactions";
@@ -45,6 +47,8 @@ function CurrentPage({ path: [section, name, tab] }: { path: string[] }) {
       return name ? <Broker id={name} tab={tab} /> : <Brokers />;
     case "topics":
       return name ? <Topic topic={name} tab={tab} /> : <Topics />;
+    case "partitions":
+      return <UnhealthyPartitions />;
     case "groups":
       return name !== undefined ? <Group group={name} /> : <Groups />;
     case "transactions":
@@ -91,6 +95,7 @@ function Brand() {
 
 function Frame({ session, reload }: { session: SessionState; reload(): void }) {
   const { path } = useRoute();
+  const health = usePollHealth();
   const main = useRef<HTMLElement>(null);
   const view = JSON.stringify(path[0] === "security" ? path.slice(0, 1) : path.slice(0, 2));
   const first = useRef(view);
@@ -134,7 +139,10 @@ function Frame({ session, reload }: { session: SessionState; reload(): void }) {
           </div>
         </header>
         <main ref={main} tabIndex={-1}>
-          <CurrentPage key={view} path={path} />
+          <HealthContext.Provider value={health}>
+            <HealthBanner />
+            <CurrentPage key={view} path={path} />
+          </HealthContext.Provider>
         </main>
       </div>
     </SessionContext.Provider>

@@ -1,5 +1,5 @@
 // Replica moves, and the dialog that previews and starts the controller's operations.
-import { post, useApi, usePoll, type Body, type Resource } from "./api";
+import { ApiError, get, post, usePoll, type Body, type Resource } from "./api";
 import {
   BrokerLink,
   BrokerList,
@@ -17,10 +17,16 @@ import {
 } from "./components";
 import { escapeText, formatBytes, formatDuration, plural } from "./format";
 import { ChangeForm, Checkbox, useForm, type ChangeProps } from "./forms";
+import { useHealth } from "./health";
 import type { BalanceBlocked, BalanceMove, BalanceStatus } from "./types";
 
 export function useMoves(): Resource<BalanceStatus> {
-  return useApi("reassignments", 3000);
+  // Without a controller, the request would hold one of the server's few slots until it times out.
+  const lacksController = useHealth()?.controller === -1;
+  return usePoll("reassignments " + lacksController, 3000, async (signal) => {
+    if (lacksController) throw new ApiError("the moves are unknown while the cluster has no controller", 0);
+    return get("reassignments", undefined, signal);
+  });
 }
 
 /** Reports whether a status is that of Jocko's balancer. Apache Kafka has only reassignments. */

@@ -18,9 +18,10 @@ import {
 import { ConfigTable } from "../configs";
 import { escapeText, formatBytes, formatCount } from "../format";
 import { ChangeButton, Checkbox, type ChangeProps } from "../forms";
+import { Cause, isStale, useHealth } from "../health";
 import { hasBalancer, Moves, OperationForm, useMoves } from "../operations";
 import { href, useParam } from "../route";
-import type { BalanceStatus, BrokerView, ReplicaView } from "../types";
+import type { BalanceStatus, BrokerView, HealthCause, ReplicaView } from "../types";
 import { BrokerDisks } from "./disks";
 
 const states: Record<string, [title: string, tone?: Tone]> = {
@@ -30,7 +31,24 @@ const states: Record<string, [title: string, tone?: Tone]> = {
   decommissioning: ["Decommissioning", "info"],
 };
 
-function BrokerState({ state }: { state: string }) {
+/** Returns the causes that name a broker, with only its own faults. */
+function useCausesOf(broker: number): HealthCause[] {
+  return (useHealth()?.causes ?? [])
+    .map((cause) => {
+      const subjects = cause.subjects.filter((s) => s.broker === broker);
+      return { ...cause, subjects, faults: subjects.length };
+    })
+    .filter((cause) => cause.faults > 0);
+}
+
+/** Shows a broker's state. The health report overrides "up", which means only that the broker is not fenced. */
+function BrokerState({ id, state }: { id: number; state: string }) {
+  const health = useHealth();
+  const [worst] = useCausesOf(id);
+  if (state !== "fenced" && health?.brokers_down.includes(id)) return <Badge tone="critical">Down</Badge>;
+  if (state === "up" && worst)
+    return <Badge tone={worst.status === "critical" ? "critical" : "warning"}>{worst.kind}</Badge>;
+  if (state === "up" && health && isStale(health)) return <Badge>Unknown</Badge>;
   const [title, tone] = states[state] ?? ["Unknown"];
   return <Badge tone={tone}>{title}</Badge>;
 }
@@ -60,7 +78,7 @@ export function Brokers() {
                     </>
                   ),
                 },
-                { title: "Status", cell: (b) => <BrokerState state={b.state} /> },
+                { title: "Status", cell: (b) => <BrokerState id={b.id} state={b.state} /> },
                 {
                   title: "Leaders",
                   kind: "number",
@@ -137,17 +155,21 @@ function stateOf(broker: BrokerView, operations?: BalanceStatus): string {
 
 function BrokerStats({ broker, operations }: { broker: BrokerView; operations?: BalanceStatus }) {
   const { id, version, replicas } = broker;
+  const causes = useCausesOf(id);
   return (
     <>
       <Stats
         items={[
-          ["Status", <BrokerState state={stateOf(broker, operations)} />],
+          ["Status", <BrokerState id={id} state={stateOf(broker, operations)} />],
           ["Leaders", <ReplicasLink broker={id} count={replicas.filter((r) => r.leader === id).length} leaders />],
           ["Replicas", <ReplicasLink broker={id} count={replicas.length} />],
           ["Kafka protocol", version?.protocol ?? "–"],
           ["Supported jocko.version", version?.jocko_level ?? "–"],
         ]}
       />
+      {causes.map((cause) => (
+        <Cause key={cause.kind} cause={cause} />
+      ))}
       <p class="muted">
         Listens at {broker.host}:{broker.port}
         {broker.rack && `, in rack ${escapeText(broker.rack)}`}.

@@ -3,6 +3,7 @@ import type { Group, GroupView, TopicPartitions } from "../types";
 import { HistoryCharts, LiveChart } from "../chart";
 import {
   Badge,
+  BrokerLink,
   Card,
   Command,
   Empty,
@@ -165,7 +166,7 @@ export function Group({ group }: { group: string }) {
                       "–"
                     ),
                   ],
-                  ["Coordinator", g.coordinator],
+                  ["Coordinator", <BrokerLink id={g.coordinator}>Broker {g.coordinator}</BrokerLink>],
                 ]}
               />
             </Card>

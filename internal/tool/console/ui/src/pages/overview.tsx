@@ -1,4 +1,4 @@
-import { useRef } from "preact/hooks";
+import { useContext, useRef } from "preact/hooks";
 import { get, useApi, usePoll } from "../api";
 import { HistoryCard, HistoryGaps, LiveChart, lacksHistory, useHistory } from "../chart";
 import {
@@ -8,7 +8,6 @@ import {
   Command,
   GroupLink,
   Load,
-  Notice,
   Page,
   Snippet,
   Stats,
@@ -17,7 +16,10 @@ import {
   type Tone,
 } from "../components";
 import { escapeText, formatBytes, formatCount } from "../format";
+import { Cause, HealthContext, isStale, listUnhealthy, StatusBadge, SubjectLinks } from "../health";
 import { Moves, useMoves } from "../operations";
+import { href } from "../route";
+import type { DoctorSubject, Health } from "../types";
 
 export function Overview() {
   return (
@@ -32,51 +34,40 @@ export function Overview() {
 }
 
 function HealthSummary() {
-  const health = useApi("health", 3000);
+  const health = useContext(HealthContext);
   return (
     <Card>
-      <Load
-        resource={health}
-        needs="Cluster health needs DESCRIBE on the cluster, and DESCRIBE and DESCRIBE_CONFIGS on all topics."
-      >
+      <Load resource={health} needs="Cluster health needs DESCRIBE on the cluster.">
         {(h) => (
           <>
-            <Stats
-              items={[
-                [
-                  "Health",
-                  health.error ? (
-                    <Badge>Unknown</Badge>
-                  ) : h.healthy ? (
-                    <Badge tone="good">Healthy</Badge>
-                  ) : (
-                    <Badge tone="critical">Unhealthy</Badge>
-                  ),
-                ],
-                // Without a controller, no broker is fenced and no leader changes, so the metadata may be outdated.
-                [
-                  "Brokers up",
-                  h.controller < 0 ? "unknown" : `${h.brokers.length} of ${h.brokers.length + h.brokers_down.length}`,
-                ],
-                ["Controller", h.controller < 0 ? "none" : h.controller],
-                ["Partitions", formatCount(h.partitions)],
-                ["Under-replicated", h.controller < 0 ? "unknown" : formatCount(h.under_replicated_partitions)],
-                ["Offline", h.controller < 0 ? "unknown" : formatCount(h.offline_partitions)],
-              ]}
-            />
-            {h.problems.length > 0 && (
-              <Notice tone="critical">
-                <ul>
-                  {h.problems.map((p) => (
-                    <li>{p}</li>
-                  ))}
-                </ul>
-              </Notice>
-            )}
+            <HealthStats health={h} failed={health.error !== undefined} />
+            {h.causes.map((cause) => (
+              <Cause key={cause.kind} cause={cause} />
+            ))}
           </>
         )}
       </Load>
     </Card>
+  );
+}
+
+/** failed means that health is an earlier report. */
+function HealthStats({ health: h, failed }: { health: Health; failed: boolean }) {
+  const up = `${h.brokers.length} of ${h.brokers.length + h.brokers_down.length}`;
+  const unhealthy = listUnhealthy(h).length;
+  const linkPartitions = (count: number, condition?: string) =>
+    count === 0 && isStale(h) ? "unknown" : <a href={href(["partitions"], { condition })}>{formatCount(count)}</a>;
+  return (
+    <Stats
+      items={[
+        ["Health", <StatusBadge status={failed ? undefined : h.status} />],
+        ["Brokers up", <a href={href(["brokers"])}>{up}</a>],
+        ["Controller", h.controller < 0 ? "none" : <BrokerLink id={h.controller}>Broker {h.controller}</BrokerLink>],
+        ["Partitions", <a href={href(["topics"], { internal: 1 })}>{formatCount(h.partitions)}</a>],
+        ["Impaired", linkPartitions(unhealthy)],
+        ["Offline", linkPartitions(h.offline_partitions, "offline")],
+      ]}
+    />
   );
 }
 
@@ -192,6 +183,21 @@ function LiveLag() {
   );
 }
 
+const maxSubjects = 10;
+
+function Subjects({ subjects }: { subjects: DoctorSubject[] }) {
+  const distinct = [...new Map(subjects.map((s) => [JSON.stringify(s), s])).values()];
+  if (distinct.length === 0) return null;
+  return (
+    <div class="list">
+      {distinct.slice(0, maxSubjects).map((subject) => (
+        <SubjectLinks subject={subject} />
+      ))}
+      {distinct.length > maxSubjects && `and ${formatCount(distinct.length - maxSubjects)} more`}
+    </div>
+  );
+}
+
 function Findings() {
   const diagnosis = useApi("doctor", 30_000);
   const isDenied = (skipped: { reason: string }) => skipped.reason === "unauthorized";
@@ -223,9 +229,12 @@ function Findings() {
                       <li>{escapeText(line)}</li>
                     ))}
                     {f.symptoms?.map((s) => (
-                      <li>Effect: {escapeText(s.summary)}</li>
+                      <li>
+                        Effect: {escapeText(s.summary)} <Subjects subjects={s.subjects ?? []} />
+                      </li>
                     ))}
                   </ul>
+                  <Subjects subjects={f.subjects} />
                   <p>{f.fix}</p>
                   {f.obstacles?.map((line) => (
                     <p class="muted">{escapeText(line)}</p>

@@ -1,8 +1,10 @@
 import { useContext } from "preact/hooks";
 import { post, useApi, type Resource } from "../api";
-import type { ConfigView, Partition, Topic, TopicChange } from "../types";
+import type { ConfigView, Partition, Topic, TopicChange, TopicView } from "../types";
 import {
   Badge,
+  BrokerLink,
+  BrokerList,
   Card,
   Command,
   Empty,
@@ -16,9 +18,10 @@ import {
   useSearch,
 } from "../components";
 import { ConfigTable } from "../configs";
-import { formatBytes, formatCount, formatIDs, splitLines } from "../format";
+import { escapeText, formatBytes, formatCount, formatIDs, splitLines } from "../format";
 import { ChangeButton, ChangeForm, Checkbox, Field, useForm, type ChangeProps } from "../forms";
-import { href, useParam } from "../route";
+import { ConditionBadge, conditions, HealthContext, isStale, useUnhealthy, type UnhealthyPartition } from "../health";
+import { href, hrefWith, useParam } from "../route";
 import { Produce, Records } from "./records";
 
 /** Sends a topic change and returns the broker's warning, if any. */
@@ -26,19 +29,53 @@ async function changeTopic(action: "create" | "alter" | "delete", change: Partia
   return (await post(`topics/${action}`, change)).warning;
 }
 
-function ReplicationStatus({ offline, underReplicated }: { offline: number; underReplicated: number }) {
-  if (offline > 0) return <Badge tone="critical">{offline} offline</Badge>;
-  return underReplicated > 0 ? (
-    <Badge tone="warning">{underReplicated} under-replicated</Badge>
-  ) : (
-    <Badge tone="good">In sync</Badge>
-  );
+/** The number of a topic's partitions in each condition. */
+type ConditionCounts = Record<string, number>;
+
+/**
+ * Counts the conditions in the health report, which also knows of faults that the metadata does not show, such as a
+ * full disk. The counts from the metadata apply if the report names no partition, as when the user may not see it.
+ */
+function countConditions(
+  reported: UnhealthyPartition[] = [],
+  offline: number,
+  underReplicated: number,
+): ConditionCounts {
+  if (reported.length === 0) return { offline, under_replicated: underReplicated };
+  const counts: ConditionCounts = {};
+  for (const { condition } of reported) counts[condition] = (counts[condition] ?? 0) + 1;
+  return counts;
+}
+
+/** Returns the position of the most severe condition, which is beyond the last one for a healthy topic. */
+function rankConditions(counts: ConditionCounts): number {
+  const order = Object.keys(conditions);
+  const rank = order.findIndex((condition) => counts[condition] > 0);
+  return rank < 0 ? order.length : rank;
+}
+
+function TopicStatus({ topic, counts }: { topic: string; counts: ConditionCounts }) {
+  const { data: health, error } = useContext(HealthContext);
+  const worst = Object.keys(conditions)[rankConditions(counts)];
+  if (worst) {
+    return (
+      <a href={href(["topics", topic, "partitions"])}>
+        <Badge tone={conditions[worst].tone}>
+          {counts[worst]} {conditions[worst].text}
+        </Badge>
+      </a>
+    );
+  }
+  const isUnknown = error ? error.status !== 403 : !health || isStale(health);
+  return isUnknown ? <Badge>Unknown</Badge> : <Badge tone="good">In sync</Badge>;
 }
 
 export function Topics() {
   const topics = useApi("topics", 5000);
   const [search, matches, text] = useSearch("Search topics");
   const [internal, setInternal] = useParam("internal");
+  const unhealthy = useUnhealthy();
+  const countsOf = (t: TopicView) => countConditions(unhealthy.get(t.topic), t.offline, t.under_replicated);
   const create = (
     <ChangeButton label="Create topic" class="primary" done={topics.reload}>
       {(close) => <CreateTopic close={close} />}
@@ -68,14 +105,14 @@ export function Topics() {
                 { title: "Topic", kind: "fill", sort: (t) => t.topic, cell: (t) => <TopicLink topic={t.topic} /> },
                 {
                   title: "Status",
-                  sort: (t) => -t.offline * 1e6 - t.under_replicated,
-                  cell: (t) => <ReplicationStatus offline={t.offline} underReplicated={t.under_replicated} />,
+                  sort: (t) => rankConditions(countsOf(t)),
+                  cell: (t) => <TopicStatus topic={t.topic} counts={countsOf(t)} />,
                 },
                 {
                   title: "Partitions",
                   kind: "number",
                   sort: (t) => t.partitions,
-                  cell: (t) => formatCount(t.partitions),
+                  cell: (t) => <a href={href(["topics", t.topic, "partitions"])}>{formatCount(t.partitions)}</a>,
                 },
                 { title: "Replicas", kind: "number", sort: (t) => t.replicas, cell: (t) => t.replicas },
                 {
@@ -147,7 +184,7 @@ export function Topic({ topic, tab = "records" }: { topic: string; tab?: string 
   return (
     <Page title={topic} parent={["Topics", "topics"]} actions={actions}>
       <Card>
-        <Load resource={detail}>{(d) => <TopicStats partitions={d.partitions} />}</Load>
+        <Load resource={detail}>{(d) => <TopicStats topic={topic} partitions={d.partitions} />}</Load>
       </Card>
       {detail.error?.status !== 404 && detail.error?.status !== 403 && (
         <>
@@ -173,19 +210,15 @@ function countOffsets(p: Partition): bigint | null {
   return p.start === null || p.end === null ? null : BigInt(p.end) - BigInt(p.start);
 }
 
-function TopicStats({ partitions }: { partitions: Partition[] }) {
+function TopicStats({ topic, partitions }: { topic: string; partitions: Partition[] }) {
   const counts = partitions.map(countOffsets);
   const offline = partitions.filter((p) => p.leader < 0).length;
+  const underReplicated = partitions.filter((p) => p.isr.length < p.replicas.length).length;
+  const reported = useUnhealthy().get(topic);
   return (
     <Stats
       items={[
-        [
-          "Status",
-          <ReplicationStatus
-            offline={offline}
-            underReplicated={partitions.filter((p) => p.isr.length < p.replicas.length).length}
-          />,
-        ],
+        ["Status", <TopicStatus topic={topic} counts={countConditions(reported, offline, underReplicated)} />],
         ["Partitions", formatCount(partitions.length)],
         ["Replicas", partitions[0]?.replicas.length],
         [
@@ -198,19 +231,41 @@ function TopicStats({ partitions }: { partitions: Partition[] }) {
 }
 
 function Partitions({ topic, detail }: { topic: string; detail: Resource<Topic> }) {
+  const [selected] = useParam("partition");
+  const unhealthy = new Map(
+    useUnhealthy()
+      .get(topic)
+      ?.map((p) => [p.partition, p]),
+  );
+  const describeProblem = (p: Partition) => {
+    const problem = unhealthy.get(p.partition);
+    return (
+      problem && (
+        <span class="name">
+          <ConditionBadge condition={problem.condition} /> {escapeText(problem.cause.summary)}
+        </span>
+      )
+    );
+  };
   const describeISR = (p: Partition) => {
     const behind = p.replicas.filter((id) => !p.isr.includes(id));
     return (
       <>
-        {formatIDs(p.isr)} {behind.length > 0 && <Badge tone="warning">{formatIDs(behind)} out of sync</Badge>}
+        <BrokerList ids={p.isr} /> {behind.length > 0 && <Badge tone="warning">{formatIDs(behind)} out of sync</Badge>}
       </>
     );
   };
   return (
     <Card>
+      {selected && (
+        <p>
+          Only partition {escapeText(selected)} is shown. <a href={hrefWith({ partition: "" })}>Show all partitions</a>
+        </p>
+      )}
       <Table
         label="Partitions"
-        rows={detail.data?.partitions ?? []}
+        id={(p) => String(p.partition)}
+        rows={detail.data?.partitions.filter((p) => !selected || String(p.partition) === selected) ?? []}
         columns={[
           {
             title: "Partition",
@@ -221,12 +276,13 @@ function Partitions({ topic, detail }: { topic: string; detail: Resource<Topic> 
               </a>
             ),
           },
+          unhealthy.size > 0 && { title: "Problem", sort: (p) => +!unhealthy.has(p.partition), cell: describeProblem },
           {
             title: "Leader",
             sort: (p) => p.leader,
-            cell: (p) => (p.leader < 0 ? <Badge tone="critical">Offline</Badge> : p.leader),
+            cell: (p) => (p.leader < 0 ? <Badge tone="critical">Offline</Badge> : <BrokerLink id={p.leader} />),
           },
-          { title: "Replicas", cell: (p) => formatIDs(p.replicas) },
+          { title: "Replicas", cell: (p) => <BrokerList ids={p.replicas} /> },
           { title: "ISR", sort: (p) => p.isr.length, cell: describeISR },
           { title: "Start offset", kind: "number", cell: (p) => formatCount(p.start) },
           { title: "End offset", kind: "number", sort: (p) => Number(p.end), cell: (p) => formatCount(p.end) },
