@@ -88,6 +88,10 @@ func TestBrokerPages(t *testing.T) {
 		expect(t, send(c, "POST /api/operations/apply", fmt.Sprintf(`{"kind":"maintenance","broker":%d,"cancel":true}`, id)), 200, "")
 		awaitText(t, c, "/api/reassignments", `"maintenance":[]`)
 
+		move := `{"kind":"assignment","topic":"orders","partition":0,"replicas":[3,2,1]}`
+		expect(t, send(c, "POST /api/operations/plan", move), 200, `"to":[3,2,1]`)
+		expect(t, send(c, "POST /api/operations/plan", `{"kind":"assignment","topic":"orders"}`), 400, "select a partition")
+
 		// A dead broker still has a page, which names what it lacks.
 		victim := cluster.Brokers[id-1]
 		victim.Kill()

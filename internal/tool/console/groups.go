@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -25,6 +26,8 @@ type groupView struct {
 
 // listGroups returns the groups with their lag. A group that cannot be described keeps its row, with the reason, so
 // that one failed coordinator or missing ACL does not hide the others.
+//
+// The parameter topic selects the groups that are known to consume that topic, with only their lag in it.
 func listGroups(ctx context.Context, c *call) ([]groupView, error) {
 	var incomplete client.Incomplete
 	listed, err := client.ListGroups(ctx, c.adm, nil, nil)
@@ -40,6 +43,12 @@ func listGroups(ctx context.Context, c *call) ([]groupView, error) {
 		return nil, err
 	}
 	offsetsErr := incomplete.Absorb(client.AddGroupOffsets(ctx, c.adm, found))
+	topic := c.param("topic")
+	if topic != "" {
+		for i := range found {
+			found[i].Partitions = slices.DeleteFunc(found[i].Partitions, func(p client.GroupOffset) bool { return p.Topic != topic })
+		}
+	}
 	views := make([]groupView, len(listed))
 	for i := range listed {
 		v := &views[i]
@@ -69,6 +78,9 @@ func listGroups(ctx context.Context, c *call) ([]groupView, error) {
 		}
 		found = found[1:]
 	}
+	if topic != "" {
+		views = slices.DeleteFunc(views, func(v groupView) bool { return len(v.Topics) == 0 })
+	}
 	return views, incomplete.Err()
 }
 
@@ -94,10 +106,11 @@ var resetTargets = map[string]client.ResetTarget{
 
 // resetQuery selects the offsets that a reset would commit.
 type resetQuery struct {
-	Group string `json:"group"`
-	To    string `json:"to"`           // a key of resetTargets
-	Topic string `json:"topic"`        // empty selects every partition with a committed offset
-	Value int64  `json:"value,string"` // an offset, a shift or Unix milliseconds
+	Group     string `json:"group"`
+	To        string `json:"to"`           // a key of resetTargets
+	Topic     string `json:"topic"`        // empty selects every partition with a committed offset
+	Partition *int32 `json:"partition"`    // of Topic; null selects all
+	Value     int64  `json:"value,string"` // an offset, a shift or Unix milliseconds
 }
 
 // planReset previews a reset.
@@ -106,10 +119,13 @@ func planReset(ctx context.Context, c *call, in resetQuery) ([]client.OffsetRese
 	if !ok {
 		return nil, invalidf("unknown reset target %q", in.To)
 	}
+	if in.Partition != nil && in.Topic == "" {
+		return nil, invalidf("a partition needs a topic")
+	}
 	target.N = in.Value
 	r := client.Resetter{Adm: c.adm, Group: in.Group, Target: target}
 	if in.Topic != "" {
-		r.Scopes = []client.TopicScope{{Topic: in.Topic}}
+		r.Scopes = []client.TopicScope{newScope(in.Topic, in.Partition)}
 	}
 	return runReset(ctx, &r, false)
 }

@@ -63,6 +63,29 @@ func describePartitions(ctx context.Context, c *call) (*client.Topic, error) {
 	return &found[0], err
 }
 
+// topicSizes holds the bytes that a topic takes on the disks of the brokers that responded.
+type topicSizes struct {
+	Bytes      int64           `json:"bytes"`      // across all replicas
+	Partitions map[int32]int64 `json:"partitions"` // the largest replica of each partition
+}
+
+// describeTopicSizes is separate from describePartitions because it needs DESCRIBE on the cluster.
+func describeTopicSizes(ctx context.Context, c *call) (*topicSizes, error) {
+	partitions, err := client.LookupScopes(ctx, c.adm, []client.TopicScope{{Topic: c.param("topic")}})
+	if err != nil {
+		return nil, err
+	}
+	dirs, err := client.DescribeLogDirs(ctx, c.adm, nil, partitions)
+	sizes := &topicSizes{Partitions: make(map[int32]int64)}
+	for i := range dirs {
+		for _, p := range dirs[i].Partitions {
+			sizes.Bytes += p.Size
+			sizes.Partitions[p.Partition] = max(sizes.Partitions[p.Partition], p.Size)
+		}
+	}
+	return sizes, err
+}
+
 func describeTopicConfigs(ctx context.Context, c *call) ([]configView, error) {
 	resource := client.ConfigResource{Kind: kmsg.ConfigResourceTypeTopic, Name: c.param("topic")}
 	found, err := client.DescribeConfigs(ctx, c.adm, []client.ConfigResource{resource}, nil, true)

@@ -23,6 +23,7 @@ interface FieldProps extends Binding<string> {
   placeholder?: string;
   pattern?: string;
   min?: number;
+  max?: number;
   required?: boolean;
   disabled?: boolean;
   autocomplete?: string;

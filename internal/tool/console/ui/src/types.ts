@@ -26,6 +26,7 @@ export interface GetRoutes {
   "topics": PartialResponse<TopicView[]>;
   "topics/partitions": PartialResponse<Topic>;
   "topics/configs": ConfigView[];
+  "topics/sizes": PartialResponse<TopicSizes>;
   "records/describe": RecordView;
   "records/download": Blob;
   "groups": PartialResponse<GroupView[]>;
@@ -45,6 +46,8 @@ export interface PostRoutes {
   "operations/plan": { request: OperationRequest; response: BalanceStatus };
   "operations/apply": { request: OperationRequest; response: BalanceStatus };
   "disks/simulate": { request: ExplainScenario; response: ExplainSimulation };
+  "topics/plan-trim": { request: TrimQuery; response: Trim[] };
+  "topics/trim": { request: TrimOffsets; response: Trim[] };
   "topics/create": { request: TopicChange; response: ChangeResult };
   "topics/alter": { request: TopicChange; response: ChangeResult };
   "topics/delete": { request: TopicChange; response: ChangeResult };
@@ -696,6 +699,7 @@ export interface ResetQuery {
   group: string;
   to: string;
   topic: string;
+  partition: number | null;
   value: string;
 }
 
@@ -826,6 +830,11 @@ export interface TopicPartitions {
   partitions: number[];
 }
 
+export interface TopicSizes {
+  bytes: Int64;
+  partitions: Record<string, Int64>;
+}
+
 export interface TopicUsage {
   topic: string;
   bytes: Int64;
@@ -862,6 +871,26 @@ export interface TransactionList {
 export interface TransactionStart {
   id: string;
   started: string;
+}
+
+export interface Trim {
+  topic: string;
+  partition: number;
+  before: Int64;
+  start: Int64;
+  result: string;
+  error?: string;
+}
+
+export interface TrimOffsets {
+  offsets: PartitionOffset[];
+}
+
+export interface TrimQuery {
+  topic: string;
+  partition: number | null;
+  before: string;
+  value: string;
 }
 
 export interface UnavailablePartitions {

@@ -1,3 +1,4 @@
+import type { ComponentChildren } from "preact";
 import { post, useApi, usePoll } from "../api";
 import type { Group, GroupView, TopicPartitions } from "../types";
 import { HistoryCharts, LiveChart } from "../chart";
@@ -43,22 +44,74 @@ export function PartitionList({ list }: { list: TopicPartitions[] }) {
   );
 }
 
-export function Groups() {
-  const [search, matches, text] = useSearch("Search groups and their topics");
+function GroupTable({ groups, empty }: { groups: GroupView[]; empty: ComponentChildren }) {
   const describeType = (g: GroupView) =>
     g.type === "classic" && g.protocol_type && g.protocol_type !== "consumer"
       ? `classic (${escapeText(g.protocol_type)})`
       : g.type;
+  return (
+    <Table
+      label="Groups"
+      rows={groups}
+      id={(g) => g.group}
+      empty={empty}
+      columns={[
+        { title: "Group", sort: (g) => g.group, cell: (g) => <GroupLink group={g.group} /> },
+        { title: "Type", sort: (g) => g.type, cell: describeType },
+        { title: "State", sort: (g) => g.state, cell: (g) => <GroupState state={g.state} /> },
+        {
+          title: "Topics",
+          cell: (g) =>
+            g.error ? (
+              <span class="muted name">{escapeText(g.error)}</span>
+            ) : (
+              <span class="list">
+                {g.topics.slice(0, 3).map((t) => (
+                  <TopicLink topic={t} />
+                ))}
+                {g.topics.length > 3 && `+${g.topics.length - 3}`}
+              </span>
+            ),
+        },
+        { title: "Members", kind: "number", sort: (g) => g.members, cell: (g) => formatCount(g.members) },
+        { title: "Lag", kind: "number", sort: (g) => Number(g.lag), cell: (g) => formatCount(g.lag) },
+        {
+          title: "Oldest unread",
+          kind: "number",
+          sort: (g) => g.lag_seconds ?? -1,
+          cell: (g) => formatAge(g.lag_seconds),
+        },
+      ]}
+    />
+  );
+}
+
+/** Shows the groups that consume a topic, with their lag in it. */
+export function Consumers({ topic }: { topic: string }) {
+  return (
+    <Card>
+      <Load resource={useApi("groups", 5000, { topic })}>
+        {(groups) => (
+          <GroupTable
+            groups={groups}
+            empty={<Empty title="No group consumes this topic">Only groups that you may describe are listed.</Empty>}
+          />
+        )}
+      </Load>
+    </Card>
+  );
+}
+
+export function Groups() {
+  const [search, matches, text] = useSearch("Search groups and their topics");
   return (
     <Page title="Groups">
       <Card>
         <div class="actions">{search}</div>
         <Load resource={useApi("groups", 5000)}>
           {(all) => (
-            <Table
-              label="Groups"
-              rows={all.filter((g) => matches(g.group, ...g.topics))}
-              id={(g) => g.group}
+            <GroupTable
+              groups={all.filter((g) => matches(g.group, ...g.topics))}
               empty={
                 text ? (
                   <Empty title="No group matches" />
@@ -66,33 +119,6 @@ export function Groups() {
                   <Empty title="No groups yet">A group appears when a consumer joins it or commits an offset.</Empty>
                 )
               }
-              columns={[
-                { title: "Group", sort: (g) => g.group, cell: (g) => <GroupLink group={g.group} /> },
-                { title: "Type", sort: (g) => g.type, cell: describeType },
-                { title: "State", sort: (g) => g.state, cell: (g) => <GroupState state={g.state} /> },
-                {
-                  title: "Topics",
-                  cell: (g) =>
-                    g.error ? (
-                      <span class="muted name">{escapeText(g.error)}</span>
-                    ) : (
-                      <span class="list">
-                        {g.topics.slice(0, 3).map((t) => (
-                          <TopicLink topic={t} />
-                        ))}
-                        {g.topics.length > 3 && `+${g.topics.length - 3}`}
-                      </span>
-                    ),
-                },
-                { title: "Members", kind: "number", sort: (g) => g.members, cell: (g) => formatCount(g.members) },
-                { title: "Lag", kind: "number", sort: (g) => Number(g.lag), cell: (g) => formatCount(g.lag) },
-                {
-                  title: "Oldest unread",
-                  kind: "number",
-                  sort: (g) => g.lag_seconds ?? -1,
-                  cell: (g) => formatAge(g.lag_seconds),
-                },
-              ]}
             />
           )}
         </Load>
@@ -245,9 +271,10 @@ export function Group({ group }: { group: string }) {
 }
 
 function ResetOffsets({ group, detail, close }: { group: string; detail: Group } & ChangeProps) {
-  const [form, bind] = useForm({ topic: "", to: "earliest", offset: "", shift: "", time: "" });
+  const [form, bind] = useForm({ topic: "", partition: "", to: "earliest", offset: "", shift: "", time: "" });
   const value = { offset: form.offset, shift: form.shift, time: parseTime(form.time) }[form.to] ?? "0";
-  const request = { group, topic: form.topic, to: form.to, value };
+  const partition = form.topic && form.partition ? Number(form.partition) : null;
+  const request = { group, topic: form.topic, partition, to: form.to, value };
   const plan = usePoll(JSON.stringify([request, detail.state]), 0, async (signal) =>
     /^-?\d+$/.test(value) ? post("groups/plan-reset", request, signal) : [],
   );
@@ -273,7 +300,12 @@ function ResetOffsets({ group, detail, close }: { group: string; detail: Group }
       command={{
         name: "group reset-offsets",
         args: [group],
-        flags: { topic: form.topic, "all-topics": !form.topic, ...target, execute: true },
+        flags: {
+          topic: partition === null ? form.topic : `${form.topic}-${partition}`,
+          "all-topics": !form.topic,
+          ...target,
+          execute: true,
+        },
       }}
     >
       <div class="fields">
@@ -282,6 +314,7 @@ function ResetOffsets({ group, detail, close }: { group: string; detail: Group }
           options={[["", "All topics"], ...topics.map((t): [string, string] => [t, t])]}
           {...bind("topic")}
         />
+        {form.topic && <Field label="Partition" type="number" min={0} placeholder="All" {...bind("partition")} />}
         <Field
           label="Reset to"
           options={[

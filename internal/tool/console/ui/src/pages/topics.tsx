@@ -1,6 +1,7 @@
-import { useContext } from "preact/hooks";
+import { useContext, useState } from "preact/hooks";
 import { post, useApi, type Resource } from "../api";
-import type { ConfigView, Partition, Topic, TopicChange, TopicView } from "../types";
+import type { ConfigView, Partition, Topic, TopicChange, TopicSizes, TopicView } from "../types";
+import { HistoryCharts, useHistory } from "../chart";
 import {
   Badge,
   BrokerLink,
@@ -21,8 +22,12 @@ import { ConfigTable } from "../configs";
 import { escapeText, formatBytes, formatCount, formatIDs, splitLines } from "../format";
 import { ChangeButton, ChangeForm, Checkbox, Field, useForm, type ChangeProps } from "../forms";
 import { ConditionBadge, conditions, HealthContext, isStale, useUnhealthy, type UnhealthyPartition } from "../health";
+import { Moves, useMoves } from "../operations";
 import { href, hrefWith, useParam } from "../route";
+import { Consumers } from "./groups";
 import { Produce, Records } from "./records";
+import { MovePartition } from "./topics/move";
+import { TrimRecords } from "./topics/trim";
 
 /** Sends a topic change and returns the broker's warning, if any. */
 async function changeTopic(action: "create" | "alter" | "delete", change: Partial<TopicChange>) {
@@ -164,19 +169,24 @@ function CreateTopic({ close }: ChangeProps) {
 
 export function Topic({ topic, tab = "records" }: { topic: string; tab?: string }) {
   const detail = useApi("topics/partitions", 3000, { topic });
-  const [produced, bind] = useForm({ count: 0 });
+  const sizes = useApi("topics/sizes", 10_000, { topic });
+  const [recordsVersion, setRecordsVersion] = useState(0);
+  const reloadRecords = () => {
+    setRecordsVersion(recordsVersion + 1);
+    detail.reload();
+    sizes.reload();
+  };
   const partitions = detail.data?.partitions.length ?? 0;
   const actions = detail.data && !detail.data.internal && (
     <>
-      <ChangeButton
-        label="Produce"
-        class="primary"
-        done={() => (bind("count").set(produced.count + 1), detail.reload())}
-      >
+      <ChangeButton label="Produce" class="primary" done={reloadRecords}>
         {(close) => <Produce topic={topic} close={close} />}
       </ChangeButton>
       <ChangeButton label="Add partitions" done={detail.reload}>
         {(close) => <AddPartitions topic={topic} count={partitions} close={close} />}
+      </ChangeButton>
+      <ChangeButton label="Trim" done={reloadRecords}>
+        {(close) => <TrimRecords topic={topic} partitions={partitions} close={close} />}
       </ChangeButton>
       <ChangeButton label="Delete">{(close) => <DeleteTopic topic={topic} close={close} />}</ChangeButton>
     </>
@@ -184,22 +194,26 @@ export function Topic({ topic, tab = "records" }: { topic: string; tab?: string 
   return (
     <Page title={topic} parent={["Topics", "topics"]} actions={actions}>
       <Card>
-        <Load resource={detail}>{(d) => <TopicStats topic={topic} partitions={d.partitions} />}</Load>
+        <Load resource={detail}>{(d) => <TopicStats topic={topic} partitions={d.partitions} sizes={sizes} />}</Load>
       </Card>
       {detail.error?.status !== 404 && detail.error?.status !== 403 && (
         <>
           <Tabs
             base={["topics", topic]}
             current={tab}
-            tabs={{ records: "Records", partitions: "Partitions", configs: "Configs" }}
+            tabs={{
+              records: "Records",
+              partitions: "Partitions",
+              consumers: "Consumers",
+              traffic: "Traffic",
+              configs: "Configs",
+            }}
           />
-          {tab === "partitions" ? (
-            <Partitions topic={topic} detail={detail} />
-          ) : tab === "configs" ? (
-            <Configs topic={topic} editable={detail.data?.internal === false} />
-          ) : (
-            <Records topic={topic} version={produced.count} />
-          )}
+          {tab === "records" && <Records topic={topic} version={recordsVersion} />}
+          {tab === "partitions" && <Partitions topic={topic} detail={detail} sizes={sizes.data} />}
+          {tab === "consumers" && <Consumers topic={topic} />}
+          {tab === "traffic" && <HistoryCharts topic={topic} fallback={<Empty title="No history is available" />} />}
+          {tab === "configs" && <Configs topic={topic} editable={detail.data?.internal === false} />}
         </>
       )}
     </Page>
@@ -210,11 +224,22 @@ function countOffsets(p: Partition): bigint | null {
   return p.start === null || p.end === null ? null : BigInt(p.end) - BigInt(p.start);
 }
 
-function TopicStats({ topic, partitions }: { topic: string; partitions: Partition[] }) {
+function TopicStats({
+  topic,
+  partitions,
+  sizes,
+}: {
+  topic: string;
+  partitions: Partition[];
+  sizes: Resource<TopicSizes>;
+}) {
   const counts = partitions.map(countOffsets);
   const offline = partitions.filter((p) => p.leader < 0).length;
   const underReplicated = partitions.filter((p) => p.isr.length < p.replicas.length).length;
   const reported = useUnhealthy().get(topic);
+  const history = useHistory({ topic });
+  const produced = history.error ? undefined : history.data?.bytes_in;
+  const rate = produced?.values.at(-1) ?? null;
   return (
     <Stats
       items={[
@@ -225,12 +250,25 @@ function TopicStats({ topic, partitions }: { topic: string; partitions: Partitio
           "Records (estimate)",
           formatCount(counts.includes(null) ? null : String(counts.reduce((sum, n) => sum! + n!, 0n))),
         ],
+        ["Size on disk", sizes.data ? (sizes.incomplete ? "≥ " : "") + formatBytes(sizes.data.bytes) : "–"],
+        [
+          "Produce rate",
+          rate === null ? (
+            "–"
+          ) : (
+            <a href={href(["topics", topic, "traffic"])}>
+              {produced?.partial.at(-1) && "≥ "}
+              {formatBytes(rate)}/s
+            </a>
+          ),
+        ],
       ]}
     />
   );
 }
 
-function Partitions({ topic, detail }: { topic: string; detail: Resource<Topic> }) {
+function Partitions({ topic, detail, sizes }: { topic: string; detail: Resource<Topic>; sizes?: TopicSizes }) {
+  const moves = useMoves();
   const [selected] = useParam("partition");
   const unhealthy = new Map(
     useUnhealthy()
@@ -255,41 +293,61 @@ function Partitions({ topic, detail }: { topic: string; detail: Resource<Topic> 
       </>
     );
   };
+  const move = (p: Partition) => (
+    <ChangeButton label="Move" subject={`${topic}-${p.partition}`} class="small" done={moves.reload}>
+      {(close) => <MovePartition topic={topic} partition={p} close={close} />}
+    </ChangeButton>
+  );
   return (
-    <Card>
-      {selected && (
-        <p>
-          Only partition {escapeText(selected)} is shown. <a href={hrefWith({ partition: "" })}>Show all partitions</a>
-        </p>
-      )}
-      <Table
-        label="Partitions"
-        id={(p) => String(p.partition)}
-        rows={detail.data?.partitions.filter((p) => !selected || String(p.partition) === selected) ?? []}
-        columns={[
-          {
-            title: "Partition",
-            sort: (p) => p.partition,
-            cell: (p) => (
-              <a href={href(["topics", topic, "records"], { partition: p.partition })}>
-                {topic}-{p.partition}
-              </a>
-            ),
-          },
-          unhealthy.size > 0 && { title: "Problem", sort: (p) => +!unhealthy.has(p.partition), cell: describeProblem },
-          {
-            title: "Leader",
-            sort: (p) => p.leader,
-            cell: (p) => (p.leader < 0 ? <Badge tone="critical">Offline</Badge> : <BrokerLink id={p.leader} />),
-          },
-          { title: "Replicas", cell: (p) => <BrokerList ids={p.replicas} /> },
-          { title: "ISR", sort: (p) => p.isr.length, cell: describeISR },
-          { title: "Start offset", kind: "number", cell: (p) => formatCount(p.start) },
-          { title: "End offset", kind: "number", sort: (p) => Number(p.end), cell: (p) => formatCount(p.end) },
-        ]}
-      />
-      <Command name="topic describe" args={[topic]} />
-    </Card>
+    <>
+      <Card>
+        {selected && (
+          <p>
+            Only partition {escapeText(selected)} is shown.{" "}
+            <a href={hrefWith({ partition: "" })}>Show all partitions</a>
+          </p>
+        )}
+        <Table
+          label="Partitions"
+          id={(p) => String(p.partition)}
+          rows={detail.data?.partitions.filter((p) => !selected || String(p.partition) === selected) ?? []}
+          columns={[
+            {
+              title: "Partition",
+              sort: (p) => p.partition,
+              cell: (p) => (
+                <a href={href(["topics", topic, "records"], { partition: p.partition })}>
+                  {topic}-{p.partition}
+                </a>
+              ),
+            },
+            unhealthy.size > 0 && {
+              title: "Problem",
+              sort: (p) => +!unhealthy.has(p.partition),
+              cell: describeProblem,
+            },
+            {
+              title: "Leader",
+              sort: (p) => p.leader,
+              cell: (p) => (p.leader < 0 ? <Badge tone="critical">Offline</Badge> : <BrokerLink id={p.leader} />),
+            },
+            { title: "Replicas", cell: (p) => <BrokerList ids={p.replicas} /> },
+            { title: "ISR", sort: (p) => p.isr.length, cell: describeISR },
+            { title: "Start offset", kind: "number", cell: (p) => formatCount(p.start) },
+            { title: "End offset", kind: "number", sort: (p) => Number(p.end), cell: (p) => formatCount(p.end) },
+            sizes !== undefined && {
+              title: "Size",
+              kind: "number",
+              sort: (p) => Number(sizes.partitions[p.partition] ?? 0),
+              cell: (p) => formatBytes(sizes.partitions[p.partition] ?? null),
+            },
+            { title: "Actions", kind: "actions", cell: move },
+          ]}
+        />
+        <Command name="topic describe" args={[topic]} />
+      </Card>
+      {moves.error?.status !== 403 && <Moves moves={moves} topic={topic} />}
+    </>
   );
 }
 
