@@ -65,18 +65,26 @@ func CheckAlterCluster(ctx context.Context, adm Client) error {
 // CheckTopic returns kerr.TopicAuthorizationFailed unless the client may perform op on a topic, and otherwise the topic's
 // error, such as kerr.UnknownTopicOrPartition. It never creates the topic. It also fails if the request does.
 func CheckTopic(ctx context.Context, adm Client, topic string, op kmsg.ACLOperation) error {
+	t, err := describeTopicOperations(ctx, adm, topic)
+	if err != nil {
+		return err
+	}
+	return cmp.Or(operationSet(t.AuthorizedOperations).check(op, kerr.TopicAuthorizationFailed), kerr.ErrorForCode(t.ErrorCode))
+}
+
+// describeTopicOperations returns a topic's metadata with its authorized operations. Its error is in the result.
+func describeTopicOperations(ctx context.Context, adm Client, topic string) (*kmsg.MetadataResponseTopic, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
 	req.IncludeTopicAuthorizedOperations = true
 	resp, err := req.RequestWith(ctx, adm.Wire)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if len(resp.Topics) != 1 {
-		return errors.New("topic is missing from the response")
+		return nil, errors.New("topic is missing from the response")
 	}
-	t := &resp.Topics[0]
-	return cmp.Or(operationSet(t.AuthorizedOperations).check(op, kerr.TopicAuthorizationFailed), kerr.ErrorForCode(t.ErrorCode))
+	return &resp.Topics[0], nil
 }
 
 // describeAnyGroupRequest is a DescribeGroups request of version 5 at most. Such a request succeeds, and so reports the
@@ -88,29 +96,92 @@ func (describeAnyGroupRequest) MaxVersion() int16 { return 5 }
 // CheckGroup returns kerr.GroupAuthorizationFailed unless the client may perform op on a group, which need not exist. It
 // also fails if the group has no coordinator, or if a request fails.
 func CheckGroup(ctx context.Context, adm Client, group string, op kmsg.ACLOperation) error {
+	allowed, err := groupOperations(ctx, adm, group)
+	if err != nil {
+		return err
+	}
+	return allowed.check(op, kerr.GroupAuthorizationFailed)
+}
+
+// groupOperations returns the client's operations on a group. It fails like CheckGroup does for DESCRIBE.
+func groupOperations(ctx context.Context, adm Client, group string) (operationSet, error) {
 	adm.awaitCoordinators(ctx, adm.FindGroupCoordinators, []string{group})
 	coordinator := adm.FindGroupCoordinators(ctx, group)[group]
 	if coordinator.Err != nil {
-		return coordinator.Err
+		return 0, coordinator.Err
 	}
 	req := &kmsg.DescribeGroupsRequest{Groups: []string{group}, IncludeAuthorizedOperations: true}
 	for {
 		resp, err := adm.Wire.Broker(int(coordinator.NodeID)).RetriableRequest(ctx, describeAnyGroupRequest{req})
 		if err != nil {
-			return err
+			return 0, err
 		}
 		groups := resp.(*kmsg.DescribeGroupsResponse).Groups
 		if len(groups) != 1 {
-			return orMissingResult(nil)
+			return 0, orMissingResult(nil)
 		}
 		err = kerr.ErrorForCode(groups[0].ErrorCode)
 		if !errors.Is(err, kerr.CoordinatorLoadInProgress) {
-			return cmp.Or(err, operationSet(groups[0].AuthorizedOperations).check(op, kerr.GroupAuthorizationFailed))
+			return operationSet(groups[0].AuthorizedOperations), err
 		}
 		select {
 		case <-time.After(retryBackoff):
 		case <-ctx.Done():
-			return err
+			return 0, err
 		}
 	}
+}
+
+// Permissions predicts which changes the brokers would authorize. A field is false only if they are known to reject the
+// change, or if no topic or group was named for it.
+type Permissions struct {
+	AlterCluster bool `json:"alter_cluster"` // users, ACLs, moves, maintenance and decommissioning
+	AlterQuotas  bool `json:"alter_quotas"`
+
+	Produce           bool `json:"produce"`
+	AddPartitions     bool `json:"add_partitions"`
+	AlterTopicConfigs bool `json:"alter_topic_configs"`
+	Trim              bool `json:"trim"`
+	DeleteTopic       bool `json:"delete_topic"`
+
+	ResetOffsets bool `json:"reset_offsets"` // it also needs READ on the topics
+	DeleteGroup  bool `json:"delete_group"`
+}
+
+// DescribePermissions returns the client's permissions on the cluster, and on a topic and a group unless they are nil. It
+// fails if a request does, if the topic is unknown, or if ACLs hide the topic or the group.
+func DescribePermissions(ctx context.Context, adm Client, topic, group *string) (*Permissions, error) {
+	onCluster, err := clusterOperations(ctx, adm)
+	if err != nil {
+		return nil, err
+	}
+	p := &Permissions{
+		AlterCluster: onCluster.allows(kmsg.ACLOperationAlter),
+		// ALTER_CONFIGS does not imply DESCRIBE, without which brokers report no operations.
+		AlterQuotas: onCluster.allows(kmsg.ACLOperationAlterConfigs) || !onCluster.allows(kmsg.ACLOperationDescribe),
+	}
+	if topic != nil {
+		t, err := describeTopicOperations(ctx, adm, *topic)
+		if err != nil {
+			return nil, err
+		}
+		if err := kerr.ErrorForCode(t.ErrorCode); err != nil {
+			return nil, err
+		}
+		onTopic := operationSet(t.AuthorizedOperations)
+		p.Produce = onTopic.allows(kmsg.ACLOperationWrite)
+		p.AddPartitions = onTopic.allows(kmsg.ACLOperationAlter)
+		p.AlterTopicConfigs = onTopic.allows(kmsg.ACLOperationAlterConfigs)
+		p.Trim = onTopic.allows(kmsg.ACLOperationDelete)
+		p.DeleteTopic = p.Trim || onCluster == allClusterOperations // as in CheckTopicDeletions
+	}
+	if group != nil {
+		onGroup, err := groupOperations(ctx, adm, *group)
+		if err != nil {
+			return nil, err
+		}
+		p.ResetOffsets = onGroup.allows(kmsg.ACLOperationRead)
+		p.DeleteGroup = onGroup.allows(kmsg.ACLOperationDelete)
+	}
+	return p, nil
 }

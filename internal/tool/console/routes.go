@@ -18,6 +18,7 @@ func (c *Console) routes() []route {
 	return []route{
 		getPartial("cluster", describeCluster),
 		get("health", adminRead, checkHealth),
+		get("permissions", adminRead, describePermissions),
 		get("doctor", adminRead, runDoctor),
 		get("reassignments", adminRead, listReassignments),
 		getPartial("offsets", sumEndOffsets),

@@ -269,14 +269,11 @@ test("restricted user", async (t) => {
   await tab.seeRows("Topics", [0], [["numbers"]]);
   await tab.click("numbers");
   await tab.seeRows("Records", [1], range(119, 69));
-  await tab.click("Produce");
-  await tab.click("Produce record");
-  await tab.see("AUTHORIZATION_FAILED");
-  await tab.click("Close");
-  await tab.click("Delete");
-  await tab.fill({ "Type numbers to confirm": "numbers" });
-  await tab.click("Delete topic");
-  await tab.see("TOPIC_AUTHORIZATION_FAILED");
+  assert.equal(await tab.page.getByRole("button", { name: /^(Produce|Add partitions|Trim|Delete)$/ }).count(), 0);
+  for (const [path, data] of [["records/produce", { topic: "numbers", record: { value: "" } }], ["topics/delete", { topic: "numbers" }]]) {
+    const response = await tab.page.request.post(url + "api/" + path, { data });
+    assert.match(await response.text(), /AUTHORIZATION_FAILED/);
+  }
   for (const view of ["topics/orders", "topics/numbers/configs", "groups/billing", "disks", "security/users", "security/acls", "security/quotas"]) {
     await tab.go(view);
     await tab.see("You do not have access to this");

@@ -1,7 +1,9 @@
 // Form fields, and the dialog through which every change is made.
 import type { ComponentChildren, JSX } from "preact";
-import { useContext, useId, useLayoutEffect, useRef, useState } from "preact/hooks";
-import { Command, describeError, Name, Notice, SessionContext, type Children, type CommandLine } from "./components";
+import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { Command, describeError, Name, Notice, type Children, type CommandLine } from "./components";
+import { useMayChange } from "./permissions";
+import type { Permissions } from "./types";
 
 export interface Binding<T> {
   value: T;
@@ -175,16 +177,20 @@ export function ChangeForm(props: ChangeFormProps) {
   );
 }
 
-/** A button that opens a dialog for a change. It is hidden in a read-only console. done is called when the dialog closes. */
+/**
+ * A button that opens a dialog for a change. It is hidden in a read-only console, and from a user who lacks the permission
+ * that it needs. done is called when the dialog closes.
+ */
 export function ChangeButton(props: {
   label: string;
+  needs?: keyof Permissions;
   subject?: string;
   class?: string;
   done?(): void;
   children(close: () => void): JSX.Element;
 }) {
   const [open, setOpen] = useState(false);
-  if (useContext(SessionContext).read_only) return null;
+  if (!useMayChange(props.needs)) return null;
   const close = () => {
     setOpen(false);
     props.done?.();

@@ -14,6 +14,7 @@ import { UnhealthyPartitions } from "./pages/partitions";
 import { Security } from "./pages/security";
 import { Topic, Topics } from "./pages/topics";
 import { Transactions } from "./pages/transactions";
+import { PermissionsContext, usePagePermissions } from "./permissions";
 import { href, useRoute } from "./route";
 import { beginSignOn, finishSignOn } from "./sso";
 import "./style.css";
@@ -96,6 +97,7 @@ function Brand() {
 function Frame({ session, reload }: { session: SessionState; reload(): void }) {
   const { path } = useRoute();
   const health = usePollHealth();
+  const permissions = usePagePermissions(path);
   const main = useRef<HTMLElement>(null);
   const view = JSON.stringify(path[0] === "security" ? path.slice(0, 1) : path.slice(0, 2));
   const first = useRef(view);
@@ -141,7 +143,9 @@ function Frame({ session, reload }: { session: SessionState; reload(): void }) {
         <main ref={main} tabIndex={-1}>
           <HealthContext.Provider value={health}>
             <HealthBanner />
-            <CurrentPage key={view} path={path} />
+            <PermissionsContext.Provider value={permissions}>
+              <CurrentPage key={view} path={path} />
+            </PermissionsContext.Provider>
           </HealthContext.Provider>
         </main>
       </div>

@@ -14,6 +14,7 @@ export interface GetRoutes {
   "session": SessionState;
   "cluster": PartialResponse<ClusterView>;
   "health": Health;
+  "permissions": Permissions;
   "doctor": DoctorReport;
   "reassignments": BalanceStatus;
   "offsets": PartialResponse<EndOffsetSum[]>;
@@ -595,6 +596,18 @@ export interface Payload {
   raw: string;
   truncated: boolean;
   error?: string;
+}
+
+export interface Permissions {
+  alter_cluster: boolean;
+  alter_quotas: boolean;
+  produce: boolean;
+  add_partitions: boolean;
+  alter_topic_configs: boolean;
+  trim: boolean;
+  delete_topic: boolean;
+  reset_offsets: boolean;
+  delete_group: boolean;
 }
 
 export interface Quorum {

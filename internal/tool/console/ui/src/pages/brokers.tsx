@@ -187,6 +187,7 @@ function Actions({ id, moves }: { id: number; moves: Resource<BalanceStatus> }) 
     <>
       <ChangeButton
         key={"maintenance " + inMaintenance}
+        needs="alter_cluster"
         label={inMaintenance ? "End maintenance" : "Start maintenance"}
         done={moves.reload}
       >
@@ -194,6 +195,7 @@ function Actions({ id, moves }: { id: number; moves: Resource<BalanceStatus> }) 
       </ChangeButton>
       <ChangeButton
         key={"decommission " + isDecommissioning}
+        needs="alter_cluster"
         label={isDecommissioning ? "Cancel decommissioning" : "Decommission"}
         done={moves.reload}
       >

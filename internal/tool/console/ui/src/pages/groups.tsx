@@ -145,10 +145,10 @@ export function Group({ group }: { group: string }) {
   );
   const actions = detail.data && (
     <>
-      <ChangeButton label="Reset offsets" done={detail.reload}>
+      <ChangeButton label="Reset offsets" needs="reset_offsets" done={detail.reload}>
         {(close) => <ResetOffsets group={group} detail={detail.data!} close={close} />}
       </ChangeButton>
-      <ChangeButton label="Delete">
+      <ChangeButton label="Delete" needs="delete_group">
         {(close) => (
           <ChangeForm
             title="Delete group"

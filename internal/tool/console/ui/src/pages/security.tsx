@@ -20,10 +20,10 @@ function Users() {
   const [search, matches] = useSearch("Search users");
   const actions = ({ user }: User) => (
     <>
-      <ChangeButton label="Set password" subject={user} class="small">
+      <ChangeButton label="Set password" needs="alter_cluster" subject={user} class="small">
         {(close) => <SetUser existing={user} close={close} />}
       </ChangeButton>
-      <ChangeButton label="Delete" subject={user} class="small" done={users.reload}>
+      <ChangeButton label="Delete" subject={user} needs="alter_cluster" class="small" done={users.reload}>
         {(close) => <DeleteUser user={user} close={close} />}
       </ChangeButton>
     </>
@@ -32,7 +32,7 @@ function Users() {
     <Card>
       <div class="actions">
         {search}
-        <ChangeButton label="Create user" class="primary push" done={users.reload}>
+        <ChangeButton label="Create user" needs="alter_cluster" class="primary push" done={users.reload}>
           {(close) => <SetUser close={close} />}
         </ChangeButton>
       </div>
@@ -170,7 +170,7 @@ function ACLs() {
   const describe = (a: ACLEntry) =>
     `${a.permission} ${a.principal} ${a.operation} on ${a.resource_type} ${a.resource_name}`;
   const remove = (a: ACLEntry) => (
-    <ChangeButton label="Delete" subject={describe(a)} class="small" done={acls.reload}>
+    <ChangeButton label="Delete" subject={describe(a)} needs="alter_cluster" class="small" done={acls.reload}>
       {(close) => (
         <ChangeForm
           title="Delete ACL"
@@ -205,7 +205,7 @@ function ACLs() {
       <div class="actions">
         {search}
         {acls.data && (
-          <ChangeButton label="Create ACL" class="primary push" done={acls.reload}>
+          <ChangeButton label="Create ACL" needs="alter_cluster" class="primary push" done={acls.reload}>
             {(close) => <CreateACL close={close} />}
           </ChangeButton>
         )}
@@ -353,7 +353,7 @@ function Quotas() {
     .filter((q) => matches(q.id))
     .sort((a, b) => a.id.localeCompare(b.id));
   const remove = ({ entity, key }: (typeof rows)[0]) => (
-    <ChangeButton label="Remove" subject={key} class="small" done={quotas.reload}>
+    <ChangeButton label="Remove" needs="alter_quotas" subject={key} class="small" done={quotas.reload}>
       {(close) => (
         <ChangeForm
           title="Remove quota"
@@ -373,7 +373,7 @@ function Quotas() {
     <Card>
       <div class="actions">
         {search}
-        <ChangeButton label="Set quota" class="primary push" done={quotas.reload}>
+        <ChangeButton label="Set quota" needs="alter_quotas" class="primary push" done={quotas.reload}>
           {(close) => <SetQuota close={close} />}
         </ChangeButton>
       </div>

@@ -11,7 +11,6 @@ import {
   Empty,
   Load,
   Page,
-  SessionContext,
   Stats,
   Table,
   Tabs,
@@ -23,6 +22,7 @@ import { escapeText, formatBytes, formatCount, formatIDs, splitLines } from "../
 import { ChangeButton, ChangeForm, Checkbox, Field, useForm, type ChangeProps } from "../forms";
 import { ConditionBadge, conditions, HealthContext, isStale, useUnhealthy, type UnhealthyPartition } from "../health";
 import { Moves, useMoves } from "../operations";
+import { useMayChange } from "../permissions";
 import { href, hrefWith, useParam } from "../route";
 import { Consumers } from "./groups";
 import { Produce, Records } from "./records";
@@ -179,16 +179,18 @@ export function Topic({ topic, tab = "records" }: { topic: string; tab?: string 
   const partitions = detail.data?.partitions.length ?? 0;
   const actions = detail.data && !detail.data.internal && (
     <>
-      <ChangeButton label="Produce" class="primary" done={reloadRecords}>
+      <ChangeButton label="Produce" needs="produce" class="primary" done={reloadRecords}>
         {(close) => <Produce topic={topic} close={close} />}
       </ChangeButton>
-      <ChangeButton label="Add partitions" done={detail.reload}>
+      <ChangeButton label="Add partitions" needs="add_partitions" done={detail.reload}>
         {(close) => <AddPartitions topic={topic} count={partitions} close={close} />}
       </ChangeButton>
-      <ChangeButton label="Trim" done={reloadRecords}>
+      <ChangeButton label="Trim" needs="trim" done={reloadRecords}>
         {(close) => <TrimRecords topic={topic} partitions={partitions} close={close} />}
       </ChangeButton>
-      <ChangeButton label="Delete">{(close) => <DeleteTopic topic={topic} close={close} />}</ChangeButton>
+      <ChangeButton label="Delete" needs="delete_topic">
+        {(close) => <DeleteTopic topic={topic} close={close} />}
+      </ChangeButton>
     </>
   );
   return (
@@ -269,6 +271,7 @@ function TopicStats({
 
 function Partitions({ topic, detail, sizes }: { topic: string; detail: Resource<Topic>; sizes?: TopicSizes }) {
   const moves = useMoves();
+  const mayMove = useMayChange("alter_cluster");
   const [selected] = useParam("partition");
   const unhealthy = new Map(
     useUnhealthy()
@@ -341,7 +344,7 @@ function Partitions({ topic, detail, sizes }: { topic: string; detail: Resource<
               sort: (p) => Number(sizes.partitions[p.partition] ?? 0),
               cell: (p) => formatBytes(sizes.partitions[p.partition] ?? null),
             },
-            { title: "Actions", kind: "actions", cell: move },
+            mayMove && { title: "Actions", kind: "actions", cell: move },
           ]}
         />
         <Command name="topic describe" args={[topic]} />
@@ -355,7 +358,7 @@ const isOverride = (c: ConfigView) => c.source === "DYNAMIC_TOPIC_CONFIG";
 
 function Configs({ topic, editable }: { topic: string; editable: boolean }) {
   const configs = useApi("topics/configs", 5000, { topic });
-  const readOnly = useContext(SessionContext).read_only;
+  const mayEdit = useMayChange("alter_topic_configs");
   const edit = (c: ConfigView) => (
     <ChangeButton label="Edit" subject={c.key} class="small" done={configs.reload}>
       {(close) => <EditConfig topic={topic} config={c} close={close} />}
@@ -363,7 +366,7 @@ function Configs({ topic, editable }: { topic: string; editable: boolean }) {
   );
   return (
     <Card>
-      <ConfigTable configs={configs} actions={editable && !readOnly ? edit : undefined} />
+      <ConfigTable configs={configs} actions={editable && mayEdit ? edit : undefined} />
       <Command name="config describe topic" args={[topic]} flags={{ all: true }} />
     </Card>
   );

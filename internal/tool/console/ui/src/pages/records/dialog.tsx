@@ -1,9 +1,10 @@
 // The dialog that shows one record.
-import { useContext, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { downloadRecord, useApi } from "../../api";
-import { Command, Load, Notice, SessionContext, Stats, Table } from "../../components";
+import { Command, Load, Notice, Stats, Table } from "../../components";
 import { escapeText, formatBytes, formatCount, formatHexDump, formatTime, indentJSON } from "../../format";
 import { Dialog, useAction } from "../../forms";
+import { useMayChange } from "../../permissions";
 import { hrefWith } from "../../route";
 import type { Payload, RecordView } from "../../types";
 import { formatFlags, type Formats } from "./selection";
@@ -40,7 +41,7 @@ function RecordDetails({
 }) {
   const download = (part: string) => downloadRecord({ ...address, ...formats, part });
   const saving = useAction(() => download("record"));
-  const canProduce = !useContext(SessionContext).read_only;
+  const canProduce = useMayChange("produce");
   const uncommitted = uncommittedStates[r.transaction ?? ""];
   const stats: [string, string | number][] = [
     ["Partition", r.partition],
