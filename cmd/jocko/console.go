@@ -148,6 +148,14 @@ func (c *consoleCommand) options(cmd *cobra.Command) (opt console.Options, err e
 	if opt.Client, err = c.conn.options(); err != nil {
 		return opt, err
 	}
+	protocol, err := client.ParseProtocol(c.conn.properties)
+	if err != nil {
+		return opt, err
+	}
+	opt.TLS = protocol.UsesTLS()
+	if protocol.UsesSASL() {
+		opt.ClientMechanism = client.MechanismName(c.conn.properties)
+	}
 	opt.Registry, err = c.registry.decoder()
 	return opt, err
 }

@@ -196,6 +196,11 @@ func ConnectionOptions(p config.Map) (opts []kgo.Opt, err error) {
 	return opts, nil
 }
 
+// MechanismName returns the SASL mechanism that client properties select, in upper case. It does not validate it.
+func MechanismName(p config.Map) string {
+	return strings.ToUpper(cmp.Or(strings.TrimSpace(p[SASLMechanism]), DefaultMechanism))
+}
+
 func newMechanism(p config.Map) (kgosasl.Mechanism, error) {
 	var jaas sasl.JAAS
 	if text := p[SASLJAASConfig]; text != "" {
@@ -204,7 +209,7 @@ func newMechanism(p config.Map) (kgosasl.Mechanism, error) {
 			return nil, fmt.Errorf("%s: %w", SASLJAASConfig, err)
 		}
 	}
-	name := strings.ToUpper(cmp.Or(strings.TrimSpace(p[SASLMechanism]), DefaultMechanism))
+	name := MechanismName(p)
 	if name == sasl.OAuthBearer {
 		return newOAuthMechanism(p, jaas.Options)
 	}

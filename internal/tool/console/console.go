@@ -44,6 +44,10 @@ type Options struct {
 	Seeds func() []string
 	// Client holds the TLS and dialing options of every client and, if Mechanisms is empty, its SASL credentials.
 	Client []kgo.Opt
+	// TLS and ClientMechanism describe Client, for the examples that show how to connect. ClientMechanism is the SASL
+	// mechanism of its credentials, or empty.
+	TLS             bool
+	ClientMechanism string
 	// Mechanisms, if not empty, requires users to log in with one of these SASL mechanisms.
 	Mechanisms []string
 	// WatchUser, if not nil, is called before a password is verified. Its result reports whether the user's credentials

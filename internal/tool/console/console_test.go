@@ -140,6 +140,7 @@ func TestLogin(t *testing.T) {
 		}
 		bob, first := logIn("bob", "hidden"), logIn("alice", "secret")
 		expect(t, send(c, "GET /api/users", "", "Cookie", first), 200, "alice")
+		expect(t, send(c, "GET /api/session", "", "Cookie", first), 200, `"tls":false,"mechanism":"SCRAM-SHA-256"`)
 
 		// A user who logs in too often loses only their own oldest session.
 		time.Sleep(time.Second) // otherwise all sessions have the same age

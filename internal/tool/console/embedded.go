@@ -181,6 +181,7 @@ func (s *Embedded) Start(n *node.Node, r node.Report) {
 		return watchStoredKeys(func() sasl.Credentials { return n.Image() }, mechanism, user)
 	}
 	s.opt.Mechanisms = own.Mechanisms
+	s.opt.TLS = own.TLS != nil
 	s.opt.Client = []kgo.Opt{kgo.Dialer(s.newDialer(own))}
 	s.opt.Seeds = func() []string { // the others can describe the cluster while this broker is fenced
 		seeds := []string{own.Advertised}

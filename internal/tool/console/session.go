@@ -311,8 +311,10 @@ type sessionState struct {
 	Active       bool     `json:"active"` // the API may be used
 	User         string   `json:"user"`
 	ReadOnly     bool     `json:"read_only"`
-	// Bootstrap and Version are set only if Active is.
+	// The remaining fields are set only if Active is.
 	Bootstrap string `json:"bootstrap"`
+	TLS       bool   `json:"tls"`       // of the connections to the brokers
+	Mechanism string `json:"mechanism"` // their SASL mechanism, or empty
 	Version   string `json:"version"`
 }
 
@@ -323,6 +325,11 @@ func (c *Console) describeSession(w http.ResponseWriter, r *http.Request) {
 		state.Active = true
 		state.User = s.user
 		state.Bootstrap = c.opt.Seeds()[0]
+		state.TLS = c.opt.TLS
+		state.Mechanism = c.opt.ClientMechanism
+		if s.mechanism != nil {
+			state.Mechanism = s.mechanism.Name()
+		}
 		state.Version = c.opt.Version
 	}
 	writeJSON(w, http.StatusOK, state)

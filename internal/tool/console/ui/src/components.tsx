@@ -239,6 +239,12 @@ export interface Column<T> {
   sort?(row: T): number | string;
   /** number aligns right, actions also hides the title, and fill takes the remaining width. */
   kind?: "number" | "actions" | "fill";
+  /** Hides the column on a phone, so that the essential ones fit. */
+  secondary?: boolean;
+}
+
+function classOf<T>(column: Column<T>): string {
+  return [column.kind && "is-" + column.kind, column.secondary && "secondary"].filter(Boolean).join(" ");
 }
 
 interface TableProps<T> {
@@ -277,7 +283,7 @@ export function Table<T>({ pageRows = 50, ...props }: TableProps<T>) {
               {columns.map((c) => (
                 <th
                   scope="col"
-                  class={c.kind && "is-" + c.kind}
+                  class={classOf(c)}
                   aria-sort={c.title === order.title ? (order.sign > 0 ? "ascending" : "descending") : undefined}
                 >
                   {c.sort ? (
@@ -293,7 +299,7 @@ export function Table<T>({ pageRows = 50, ...props }: TableProps<T>) {
             {rows.slice(page * pageRows, (page + 1) * pageRows).map((row) => (
               <tr key={props.id?.(row)}>
                 {columns.map((c) => (
-                  <td class={c.kind && "is-" + c.kind}>{c.cell(row)}</td>
+                  <td class={classOf(c)}>{c.cell(row)}</td>
                 ))}
               </tr>
             ))}
@@ -348,19 +354,20 @@ export function Command(line: CommandLine) {
 
 /** Shows a line of shell text that can be copied. */
 export function Snippet({ text }: { text: string }) {
-  const [copied, setCopied] = useState("");
   return (
     <div class="command">
       <code>{escapeText(text)}</code>
-      {navigator.clipboard && ( // only in secure contexts
-        <button
-          type="button"
-          class="small"
-          onClick={() => navigator.clipboard.writeText(escapeText(text)).then(() => setCopied(text))}
-        >
-          {copied === text ? "Copied" : "Copy"}
-        </button>
-      )}
+      <CopyButton text={escapeText(text)} />
     </div>
+  );
+}
+
+export function CopyButton({ text }: { text: string }) {
+  const [copied, setCopied] = useState("");
+  if (!navigator.clipboard) return null; // it exists only in secure contexts
+  return (
+    <button type="button" class="small" onClick={() => navigator.clipboard.writeText(text).then(() => setCopied(text))}>
+      {copied === text ? "Copied" : "Copy"}
+    </button>
   );
 }

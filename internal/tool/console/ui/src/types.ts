@@ -770,6 +770,8 @@ export interface SessionState {
   user: string;
   read_only: boolean;
   bootstrap: string;
+  tls: boolean;
+  mechanism: string;
   version: string;
 }
 

@@ -57,10 +57,11 @@ function GroupTable({ groups, empty }: { groups: GroupView[]; empty: ComponentCh
       empty={empty}
       columns={[
         { title: "Group", sort: (g) => g.group, cell: (g) => <GroupLink group={g.group} /> },
-        { title: "Type", sort: (g) => g.type, cell: describeType },
+        { title: "Type", secondary: true, sort: (g) => g.type, cell: describeType },
         { title: "State", sort: (g) => g.state, cell: (g) => <GroupState state={g.state} /> },
         {
           title: "Topics",
+          secondary: true,
           cell: (g) =>
             g.error ? (
               <span class="muted name">{escapeText(g.error)}</span>
@@ -73,7 +74,13 @@ function GroupTable({ groups, empty }: { groups: GroupView[]; empty: ComponentCh
               </span>
             ),
         },
-        { title: "Members", kind: "number", sort: (g) => g.members, cell: (g) => formatCount(g.members) },
+        {
+          title: "Members",
+          secondary: true,
+          kind: "number",
+          sort: (g) => g.members,
+          cell: (g) => formatCount(g.members),
+        },
         { title: "Lag", kind: "number", sort: (g) => Number(g.lag), cell: (g) => formatCount(g.lag) },
         {
           title: "Oldest unread",
@@ -207,6 +214,7 @@ export function Group({ group }: { group: string }) {
                   { title: "Partition", kind: "number", cell: (p) => p.partition },
                   {
                     title: g.type === "share" ? "Start offset" : "Committed",
+                    secondary: true,
                     kind: "number",
                     cell: (p) =>
                       p.error ??
@@ -224,7 +232,7 @@ export function Group({ group }: { group: string }) {
                         </a>
                       )),
                   },
-                  { title: "End offset", kind: "number", cell: (p) => formatCount(p.end) },
+                  { title: "End offset", secondary: true, kind: "number", cell: (p) => formatCount(p.end) },
                   { title: "Lag", kind: "number", sort: (p) => Number(p.lag), cell: (p) => formatCount(p.lag) },
                   {
                     title: "Oldest unread",
@@ -232,7 +240,7 @@ export function Group({ group }: { group: string }) {
                     sort: (p) => p.lag_seconds ?? -1,
                     cell: (p) => formatAge(p.lag_seconds),
                   },
-                  { title: "Member", cell: (p) => (p.member ? <Name text={p.member} /> : "–") },
+                  { title: "Member", secondary: true, cell: (p) => (p.member ? <Name text={p.member} /> : "–") },
                 ]}
               />
               <Command name="group lag" args={[group]} />

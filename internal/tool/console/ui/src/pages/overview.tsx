@@ -20,11 +20,14 @@ import { Cause, HealthContext, isStale, listUnhealthy, StatusBadge, SubjectLinks
 import { Moves, useMoves } from "../operations";
 import { href } from "../route";
 import type { DoctorSubject, Health } from "../types";
+import { Connect } from "./connect";
 
 export function Overview() {
+  const isEmpty = useContext(HealthContext).data?.partitions === 0;
   return (
     <Page title="Overview">
       <HealthSummary />
+      {isEmpty && <Connect />}
       <Charts />
       <Findings />
       <Brokers />

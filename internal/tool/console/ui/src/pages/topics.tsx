@@ -24,6 +24,7 @@ import { ConditionBadge, conditions, HealthContext, isStale, useUnhealthy, type 
 import { Moves, useMoves } from "../operations";
 import { useMayChange } from "../permissions";
 import { href, hrefWith, useParam } from "../route";
+import { Connect } from "./connect";
 import { Consumers } from "./groups";
 import { Produce, Records } from "./records";
 import { MovePartition } from "./topics/move";
@@ -132,6 +133,7 @@ export function Topics() {
         </Load>
         <Command name="topic list" flags={{ internal: !!internal }} />
       </Card>
+      {topics.data?.every((t) => t.internal) && <Connect />}
     </Page>
   );
 }
