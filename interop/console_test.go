@@ -62,15 +62,7 @@ func TestWebConsole(t *testing.T) {
 	streams := newWordCount(t, first.Addr, "words", "counts")
 	streams.startInStreamsGroup(0)
 
-	live, err := kadm.NewClient(f.client).ListBrokers(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, b := range live {
-		if fmt.Sprintf("%s:%d", b.Host, b.Port) == victim.Addr {
-			f.env = append(f.env, fmt.Sprint("VICTIM_ID=", b.NodeID), fmt.Sprint("VICTIM_PID=", victim.PID()))
-		}
-	}
+	f.env = append(f.env, fmt.Sprint("VICTIM_ID=", f.findBrokerID(victim.Addr)), fmt.Sprint("VICTIM_PID=", victim.PID()))
 	f.runBrowser("cluster.test.js", "CONSOLE_URL=http://"+first.AdminAddr+"/", "READ_ONLY_URL="+f.startConsole("--read-only"),
 		"HOSTILE="+hostileText, "STREAMS_GROUP="+streams.id,
 		"CLIENT_CONFIG="+writeTemp(t, "security.protocol=SSL\nssl.truststore.location="+first.Truststore()))

@@ -158,6 +158,9 @@ func (b *Broker) LogFile() string { return filepath.Join(b.Dir, "log") }
 // Config returns an entry of Options.Config, including those that StartCluster has added, or "".
 func (b *Broker) Config(key string) string { return b.opt.Config[key] }
 
+// SetConfig changes a config from the next Restart on. Options.Config must not be nil.
+func (b *Broker) SetConfig(key, value string) { b.opt.Config[key] = value }
+
 // PID returns the broker's process ID.
 func (b *Broker) PID() int { return b.child.PID() }
 

@@ -1,0 +1,134 @@
+// Tests the console in one state of the cluster of TestWebConsoleIncidents, which runs this file once for each.
+const assert = require("node:assert/strict");
+const { test } = require("node:test");
+const { Tab, eventually, jocko } = require("./browser");
+
+const { CONSOLE_URL: url, STATE, VICTIM_ID } = process.env;
+
+/** Each page, with a text that it must show in every incident. */
+const pages = {
+  overview: ["", "Brokers up"],
+  brokers: ["brokers", `Broker ${VICTIM_ID}`],
+  broker: ["brokers/" + VICTIM_ID, "numbers-0"],
+  partitions: ["partitions", "Cause"],
+  topics: ["topics", "numbers"],
+  topic: ["topics/numbers/partitions", "numbers-0"],
+  groups: ["groups", /billing|This is incomplete/],
+  disks: ["disks", "Other files"],
+  transactions: ["transactions", "No transactions"],
+  users: ["security/users", "No users to show"],
+};
+
+function seeBanner(tab, pattern) {
+  const banner = tab.page.getByRole("region", { name: "Cluster health" });
+  return eventually(async () => assert.match(await banner.textContent(), pattern));
+}
+
+/** Checks that every page has the banner and its own content, and returns to the overview. */
+async function checkPages(tab, banner) {
+  await seeBanner(tab, banner);
+  for (const [name, [fragment, text]] of Object.entries(pages)) {
+    await tab.go(fragment);
+    await seeBanner(tab, banner);
+    await tab.see(text);
+    await tab.check(`${STATE}-${name}`);
+  }
+  await tab.go("");
+}
+
+const states = {
+  async empty(tab) {
+    await seeBanner(tab, /^Healthy/);
+    await tab.see("Connect a client", `config.put("bootstrap.servers", "${process.env.JOCKO_BOOTSTRAP}")`);
+    await tab.click("Node.js");
+    await tab.see(`brokers: ["${process.env.JOCKO_BOOTSTRAP}"]`);
+    await tab.check("empty");
+
+    await tab.page.route("**/api/health", (route) => route.abort());
+    await seeBanner(tab, /^Unknown.*cannot reach the console's server/i);
+    assert.equal(await tab.page.getByText("Healthy", { exact: true }).count(), 0);
+  },
+
+  async healthy(tab) {
+    const victimState = async () => (await jocko("broker list")).find((b) => String(b.id) === VICTIM_ID).state;
+    await tab.go(`brokers/${VICTIM_ID}/configs`);
+    await tab.fill({ "Search configs": "log.retention.hours" });
+    await tab.see("7 days");
+    await tab.click("Decommission");
+    await tab.see(/This cannot start, because \d+ partitions cannot move/); // three replicas need three brokers
+    await tab.fill({ [`Type ${VICTIM_ID} to confirm`]: VICTIM_ID });
+    assert.ok(await tab.scope.getByRole("button", { name: "Decommission broker" }).isDisabled());
+    await tab.check("dialog-decommission");
+    await tab.click("Close");
+    for (const [button, before, after] of [["Start maintenance", "up", "maintenance"], ["End maintenance", "maintenance", "up"]]) {
+      await tab.click(button);
+      await tab.see("Dry run");
+      assert.equal(await victimState(), before);
+      await tab.click(button);
+      await eventually(async () => assert.equal(await victimState(), after));
+      await tab.page.locator("dialog").waitFor({ state: "detached" });
+    }
+
+    await tab.go("topics/numbers/consumers");
+    await tab.seeRows("Groups", [0, 5], [["billing", "100"]]);
+    await tab.click("Trim");
+    await tab.fill({ "Delete records before": "An offset", Offset: "10", "Type numbers to confirm": "numbers" });
+    await tab.seeRows("Preview", [0, 1, 2], [["numbers-0", "0", "10"]]);
+    await tab.check("dialog-trim");
+    await tab.click("Trim records");
+    const partition = async () => (await jocko("topic describe numbers"))[0].partitions[0];
+    await eventually(async () => assert.equal((await partition()).start, 10));
+
+    const reversed = (await partition()).replicas.toReversed();
+    await tab.go("topics/numbers/partitions");
+    await tab.click("Move numbers-0");
+    await tab.fill({ Brokers: reversed.join(", ") });
+    await tab.see("Dry run");
+    await tab.check("dialog-move");
+    await tab.click("Move partition");
+    await eventually(async () => assert.deepEqual((await partition()).replicas, reversed));
+
+    await tab.page.setViewportSize({ width: 390, height: 800 });
+    for (const [fragment, table] of [["groups", "Groups"], ["groups/billing", "Offsets"]]) {
+      await tab.go(fragment);
+      const region = tab.page.getByRole("region", { name: table + " table" });
+      const lag = await region.getByRole("cell", { name: "100", exact: true }).boundingBox();
+      assert.ok(lag.x + lag.width <= 390, "the lag is outside the screen");
+    }
+    await tab.click("Reset offsets");
+    await tab.fill({ Topic: "numbers", Partition: "0" });
+    await tab.seeRows("Preview", [0, 1, 2], [["numbers-0", "20", "10"]]);
+    await tab.see("--topic numbers-0");
+  },
+
+  async "full-disks"(tab) {
+    await checkPages(tab, /^CriticalDisks of brokers .* are full/);
+    await tab.page.locator(".cause").getByRole("link", { name: new RegExp(`on broker ${VICTIM_ID}$`) }).first().click();
+    await tab.see("Log directories", "Rejecting writes");
+    await tab.check("full-disks-broker-disks");
+    await tab.go("topics?q=numbers");
+    await tab.seeRows("Topics", [0, 1], [["numbers", "1 not accepting writes"]]);
+  },
+
+  async "lost-partition"(tab) {
+    await checkPages(tab, /^Critical.*no usable log/);
+    await tab.click("1 partition offline");
+    await tab.seeRows("Unhealthy partitions", [0, 1], [["lost-0", "offline"]]);
+    await tab.click("lost-0");
+    await tab.see("Only partition 0 is shown", "1 offline");
+    await tab.check("lost-partition-subject");
+  },
+
+  async "dead-broker"(tab) {
+    await checkPages(tab, new RegExp(`^DegradedBroker ${VICTIM_ID} is down`));
+    await tab.click(`broker ${VICTIM_ID}`);
+    await tab.see("Fenced", "Out of sync");
+  },
+
+  async "lost-quorum"(tab) {
+    await checkPages(tab, /^CriticalThe cluster has no controller.*last known state, from \d+ \w+ ago/);
+    await tab.see("The moves are unknown");
+  },
+};
+
+test(STATE, async (t) => states[STATE](await Tab.open(t, url)));
