@@ -30,8 +30,12 @@ const (
 const (
 	// hostileMemory limits Jocko. Kafka cannot run in it, and gets its usual heap without a limit.
 	hostileMemory = 256 * mib
+	// bystanderRate is in records per second.
+	bystanderRate = 1000
 	// attackPeriods is the length of the attack in multiples of -time.
 	attackPeriods = 3
+	// stallLimit is how long after the last record was due a broker is killed for having stalled.
+	stallLimit    = 20 * time.Second
 	probeInterval = 100 * time.Millisecond
 	// healthTimeout is the default of a Kubernetes probe.
 	healthTimeout = time.Second
@@ -68,7 +72,7 @@ func hostileTenant(ctx context.Context, e *env) (values, error) {
 	if _, err := by.runLoad(ctx, "warm-up", 10_000, e.seconds); err != nil {
 		return nil, err
 	}
-	quiet, err := by.runLoad(ctx, "quiet", 1000, e.seconds/2)
+	quiet, err := by.runLoad(ctx, "quiet", bystanderRate, e.seconds/2)
 	if err = errors.Join(err, by.failures.first()); err != nil {
 		return nil, fmt.Errorf("before the attack: %w", err)
 	}
@@ -115,6 +119,7 @@ type bystander struct {
 	target    *hostile.Target
 	failures  failureLog // of its requests and connections, whether or not a retry succeeds
 	unhealthy failureLog // of the health checks
+	consumed  atomic.Int64
 }
 
 // newBystander grants all users their ACLs, and waits until the bystander's requests succeed.
@@ -174,7 +179,11 @@ func (by *bystander) OnBrokerE2E(_ kgo.BrokerMetadata, _ int16, e2e kgo.BrokerE2
 	}
 }
 
-// observe runs the load and the probes, until the broker exits at the latest. It returns values even with an error.
+// OnFetchRecordBuffered implements kgo.HookFetchRecordBuffered.
+func (by *bystander) OnFetchRecordBuffered(*kgo.Record) { by.consumed.Add(1) }
+
+// observe runs the load and the probes, until the broker exits or stalls at the latest. It returns values even with an
+// error.
 func (by *bystander) observe(ctx context.Context, length time.Duration) (values, error) {
 	b, began := by.env.broker, time.Now()
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -195,7 +204,14 @@ func (by *bystander) observe(ctx context.Context, length time.Duration) (values,
 			}
 		}
 	})
-	load, err := by.runLoad(ctx, "attacked", 1000, length)
+	// Only a closed connection ends the requests that wait for a stalled broker.
+	stall := time.AfterFunc(settleTime+length+stallLimit, func() {
+		cancel(errors.New("the broker has stalled"))
+		b.Kill()
+	})
+	defer stall.Stop()
+	by.consumed.Store(0)
+	load, err := by.runLoad(ctx, "attacked", bystanderRate, length)
 	err = errors.Join(context.Cause(ctx), err)
 	cancel(nil)
 	probes.Wait()
@@ -204,6 +220,7 @@ func (by *bystander) observe(ctx context.Context, length time.Duration) (values,
 		return name != "p50 ms" && name != "p99 ms" && name != "max ms" && name != "ack p99 ms" && name != "broker CPU %"
 	})
 	maps.Copy(v, load)
+	v["records delivered %"] = 100 * float64(by.consumed.Load()) / (bystanderRate * (settleTime + length).Seconds())
 	v["errors"] = float64(by.failures.count.Load())
 	v["new client p99 ms"] = float64(checks.quantile(0.99)) / 1e6
 	if b.AdminAddr != "" {

@@ -37,7 +37,11 @@ func (l paced) run(ctx context.Context, e *env) (values, error) {
 			return nil, err
 		}
 		topics = append(topics, own.topic)
-		defer wire.DeleteTopic(context.WithoutCancel(ctx), e.broker.Addr, own.topic) //nolint:errcheck // the next run has its own topics
+		defer func() {
+			if e.broker.Running() {
+				_ = wire.DeleteTopic(context.WithoutCancel(ctx), e.broker.Addr, own.topic) // the next run has its own topics
+			}
+		}()
 	}
 	cl, err := l.client(ctx, e, topics)
 	if err != nil {

@@ -80,7 +80,7 @@ var published = []publication{
 	{workload: "scale-brokers-25", title: "25 brokers", pairs: 1, variants: jockoOnly},
 	{workload: "scale-replicas-30000", title: "RF 3: 30,000 partitions", pairs: 1, variants: jockoOnly},
 	{workload: "console", title: "Console: 10,000 partitions, 1,000 groups", pairs: 1, variants: jockoOnly},
-	{workload: "hostile-tenant", title: "A tenant during an attack by two others", pairs: 3, seconds: 20 * time.Second},
+	{workload: "hostile-tenant", title: "A tenant during an attack by two others", pairs: 2, seconds: 20 * time.Second},
 }
 
 // publishedJobs returns the jobs of the picked workloads that are published. Flags on the command line override the
