@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
@@ -143,8 +144,12 @@ func (b *Broker) listOffset(rq *Request, m *protocol.ListOffsetsRequest, topic s
 	return err
 }
 
-// maxAgeOffsets bounds the reads that a client can request in one partition.
-const maxAgeOffsets = 1000
+const (
+	// maxAgeOffsets bounds the reads that a client can request in one partition.
+	maxAgeOffsets = 1000
+	// ageBudget is how long a request may read logs for ages. The remaining ones are unknown.
+	ageBudget = 2 * time.Second
+)
 
 // lookupAges returns the age of the oldest record from each offset up to end. Each lookup takes its own turn, so that a
 // long list delays no other tenant.
@@ -158,7 +163,7 @@ func (b *Broker) lookupAges(rq *Request, part *replica.Partition, offsets []int6
 		if err != nil {
 			return nil, err
 		}
-		ages[i] = b.Lag.LookupAge(part, record.Offset(offset), end)
+		ages[i] = b.Lag.LookupAge(part, record.Offset(offset), end, rq.Started.Add(ageBudget))
 		pass.Leave()
 	}
 	return ages, nil

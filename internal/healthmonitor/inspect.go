@@ -13,6 +13,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/retention"
+	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 const (
@@ -28,23 +29,11 @@ func (m *Monitor) handleDescribeFaults(ctx context.Context, _ metadata.BrokerID,
 		return nil, protocol.ErrBrokerNotAvailable
 	}
 	stale := m.checkMetadata(ctx, uint64(request.(*protocol.DescribeFaultsRequest).MetadataOffset))
-	select {
-	case m.inspections <- struct{}{}:
-	default:
-		return nil, protocol.ErrRequestTimedOut
+	faults, err := rpc.RunDetached(ctx, m.inspections, m.inspect)
+	if err != nil {
+		return nil, err
 	}
-	// A blocked inspection must not hold one of the connection's handlers.
-	found := make(chan []health.Fault, 1)
-	go func() {
-		found <- m.inspect()
-		<-m.inspections
-	}()
-	select {
-	case faults := <-found:
-		return health.EncodeFaults(append(faults, stale...)), nil
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
+	return health.EncodeFaults(append(faults, stale...)), nil
 }
 
 // checkMetadata waits until this broker has applied an index of the metadata log, and returns a fault if it does not,

@@ -1,7 +1,8 @@
 // Package history keeps the last hour of a broker's traffic, latency and consumer lag in memory (decision 0065).
 //
 // The main type is Recorder. The invariants are that its memory is bounded, whatever the number of topics and groups, and
-// that a value that was not sampled or not kept is Unknown, never zero.
+// that a value that was not sampled or not kept is Unknown, never zero. With more than 20,000 committed offsets, lag has a
+// lower resolution: one measurement fills several samples.
 package history
 
 import (

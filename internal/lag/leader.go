@@ -10,6 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 const (
@@ -28,7 +29,7 @@ const (
 // handleListOffsets serves RequestEnds. A slow disk costs the response its ages, but not its high watermarks.
 func (m *Meter) handleListOffsets(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
 	topics := request.(*protocol.ListOffsetsRequest).Topics
-	results, err := runDetached(ctx, m.endLookups, func() []topicResult { return m.lookupEnds(ctx, topics) })
+	results, err := rpc.RunDetached(ctx, m.endLookups, func() []topicResult { return m.lookupEnds(ctx, topics) })
 	if err != nil {
 		return nil, err
 	}
@@ -40,27 +41,6 @@ func (m *Meter) handleListOffsets(ctx context.Context, _ metadata.BrokerID, requ
 
 func requestsAges(t topicQuery) bool {
 	return slices.ContainsFunc(t.Partitions, func(p partitionQuery) bool { return len(p.AgeOffsets) > 0 })
-}
-
-// runDetached runs f on another goroutine, which holds one of the slots until f returns. It fails with
-// REQUEST_TIMED_OUT if no slot is free or ctx ends first.
-func runDetached[T any](ctx context.Context, slots chan struct{}, f func() T) (result T, err error) {
-	select {
-	case slots <- struct{}{}:
-	default:
-		return result, protocol.ErrRequestTimedOut
-	}
-	done := make(chan T, 1)
-	go func() {
-		done <- f()
-		<-slots
-	}()
-	select {
-	case result = <-done:
-		return result, nil
-	case <-ctx.Done():
-		return result, protocol.ErrRequestTimedOut
-	}
 }
 
 // lookupEnds returns the high watermarks, in the order of the request.
@@ -120,12 +100,11 @@ func (m *Meter) addAges(ctx context.Context, topics []topicQuery, results []topi
 		}
 	}
 	deadline := time.Now().Add(ageBudget)
-	ages, _ := runDetached(ctx, m.ageLookups, func() [][]int64 { // without ages, the coordinator reports them as unknown
+	ages, _ := rpc.RunDetached(ctx, m.ageLookups, func() [][]int64 { // without ages, the coordinator reports them as unknown
 		ages := make([][]int64, len(lookups))
 		for i, l := range lookups {
 			for _, offset := range l.offsets {
-				mayRead := time.Now().Before(deadline)
-				ages[i] = append(ages[i], m.lookupAge(l.partition, record.Offset(offset), l.end, mayRead))
+				ages[i] = append(ages[i], m.lookupAge(l.partition, record.Offset(offset), l.end, deadline, true))
 			}
 		}
 		return ages
@@ -139,12 +118,13 @@ func (m *Meter) addAges(ctx context.Context, topics []topicQuery, results []topi
 // p.ListOffset. A record is as old as the newest one in its batch, because it could not be read any earlier.
 //
 // The result is 0 if only transaction markers remain, or if the timestamp is in the future. It is Unknown if the batch
-// has no timestamp or cannot be read. LookupAge may block on a disk that is not known to have stalled.
-func (m *Meter) LookupAge(p *replica.Partition, from record.Offset, end replica.OffsetAt) int64 {
-	return m.lookupAge(p, from, end, true)
+// has no timestamp, cannot be read, or would have to be read after the deadline. LookupAge may block on a disk that is not
+// known to have stalled.
+func (m *Meter) LookupAge(p *replica.Partition, from record.Offset, end replica.OffsetAt, deadline time.Time) int64 {
+	return m.lookupAge(p, from, end, deadline, false) // offsets that a client chooses must not displace those of groups
 }
 
-func (m *Meter) lookupAge(p *replica.Partition, from record.Offset, end replica.OffsetAt, mayRead bool) int64 {
+func (m *Meter) lookupAge(p *replica.Partition, from record.Offset, end replica.OffsetAt, deadline time.Time, mayCache bool) int64 {
 	log := p.Log()
 	if log == nil {
 		return Unknown
@@ -156,7 +136,7 @@ func (m *Meter) lookupAge(p *replica.Partition, from record.Offset, end replica.
 	key := position{topic: p.TopicID, partition: p.Index, epoch: end.Epoch, generation: log.Generation(), offset: from}
 	next, isCached := m.timestamps.get(key)
 	if !isCached || !next.exists && next.searchedTo != end.Offset {
-		if !mayRead || p.Health().Stall() != 0 {
+		if !time.Now().Before(deadline) || p.Health().Stall() != 0 {
 			return Unknown
 		}
 		timestamp, exists, err := log.NextBatchTimestamp(from, end.Offset)
@@ -164,7 +144,9 @@ func (m *Meter) lookupAge(p *replica.Partition, from record.Offset, end replica.
 			return Unknown
 		}
 		next = nextBatch{exists: exists, timestamp: timestamp, searchedTo: end.Offset}
-		m.timestamps.put(key, next)
+		if mayCache {
+			m.timestamps.put(key, next)
+		}
 	}
 	switch {
 	case !next.exists:
