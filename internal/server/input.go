@@ -275,6 +275,7 @@ func (in *input) buffer() []byte {
 
 // beforeWait is called when a read would block.
 func (in *input) beforeWait() {
+	in.c.workSinceYield = 0 // the wait lets others run
 	if in.dst == nil && in.w == 0 {
 		in.releaseScratch() // idle
 		return
