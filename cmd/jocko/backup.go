@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/tool/backup"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
@@ -157,7 +158,7 @@ cluster, and that no node restarted between its own backup and another's.`,
 			}
 			missing, err := backup.CheckSet(set)
 			if len(missing) > 0 && !partial {
-				return fmt.Errorf("no backup of %s was given: add it, or use --partial", client.NameIDs("broker", missing...))
+				return fmt.Errorf("no backup of %s was given: add it, or use --partial", health.NameIDs("broker", missing...))
 			}
 			stop := showByteProgress(cmd.ErrOrStderr(), &p.Done, p.Total.Load)
 			for i := 0; i < len(set) && err == nil; i++ {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/travisjeffery/jocko/internal/balance"
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
@@ -75,7 +76,8 @@ func newBrokerSafeToStop() *cobra.Command {
 		Use:   "safe-to-stop ID...",
 		Short: "Check that stopping brokers leaves the cluster available",
 		Long: `Check that every partition keeps min.insync.replicas, and the metadata quorum its majority, if the
-given brokers stop together. The exit code is 0 if they do, and 1 otherwise.`,
+given brokers stop together. A replica with a fault, such as a corrupt log or a full disk, does not
+count. The exit code is 0 if it is safe, and 1 otherwise.`,
 		Example: `  jocko broker safe-to-stop 2
   jocko broker safe-to-stop 2 --wait 10m`,
 		Args: requireArgs("ID"),
@@ -99,7 +101,7 @@ given brokers stop together. The exit code is 0 if they do, and 1 otherwise.`,
 			case format.json():
 				err = writeJSON(cmd.OutOrStdout(), check)
 			case check.Safe:
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "safe to stop %s\n", client.NameIDs("broker", ids...))
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "safe to stop %s\n", health.NameIDs("broker", ids...))
 			}
 			return errors.Join(err, problemsError("not safe to stop", check.Problems))
 		},

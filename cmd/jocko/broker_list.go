@@ -16,13 +16,14 @@ func newBrokerList() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List brokers with their state, partitions and disk usage",
-		Long: `List the registered brokers. LEADERS and REPLICAS count the partitions of the topics that you may
-describe. SIZE is the size of all logs on a broker, and FREE the free space of its disks.`,
+		Long: `List the registered brokers. STATE is up, fenced, maintenance, decommissioning or unknown, or the
+broker's most severe fault, such as disk-full. LEADERS and REPLICAS count the partitions of the topics
+that you may describe. SIZE is the size of all logs on a broker, and FREE the free space of its disks.`,
 		Example: `  jocko broker list
   jocko broker list --watch`,
 		Args: maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return queryPartial(cmd, &conn, format, client.ListBrokerUsage, printBrokers)
+			return queryPartial(cmd, &conn, format, client.ListBrokerHealth, printBrokers)
 		},
 	}
 	conn.addFlags(cmd)

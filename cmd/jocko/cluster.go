@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
@@ -36,7 +37,7 @@ func newClusterDescribe() *cobra.Command {
 }
 
 func printCluster(w io.Writer, d *client.Cluster) error {
-	controller := client.NameIDs("node", d.Controller)
+	controller := health.NameIDs("node", d.Controller)
 	if d.Controller < 0 {
 		controller = paint(w, styleBad, "none") + ": " + client.NoMajority
 	}

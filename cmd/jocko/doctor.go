@@ -78,7 +78,8 @@ func diagnosisError(r *doctor.Report) error {
 }
 
 var effectHeadings = map[doctor.Effect]string{
-	doctor.Shows: "To see more:", doctor.Fixes: "To fix it:", doctor.LosesData: "As a last resort, which loses data:",
+	doctor.Shows: "To see more:", doctor.Fixes: "To fix it:",
+	doctor.IfPermanent: "If the failure is permanent:", doctor.LosesData: "As a last resort, which loses data:",
 }
 
 func printDiagnosis(out io.Writer, r *doctor.Report) error {

@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -85,7 +87,27 @@ func errorText(err error) string {
 	if e, ok := errors.AsType[*pflag.InvalidValueError](err); ok && flagErrorText(e) != "" {
 		return strings.ReplaceAll(err.Error(), e.Error(), flagErrorText(e))
 	}
-	return client.ErrorText(err)
+	return cmp.Or(flagGroupText(err), client.ErrorText(err))
+}
+
+// flagGroupTexts rewords cobra's errors about several flags, which have no types. The pattern captures the flags' names.
+var flagGroupTexts = []struct {
+	pattern *regexp.Regexp
+	format  string
+}{
+	{regexp.MustCompile(`none of the others can be; \[(.*)\] were all set$`), "these flags cannot be combined: %s"},
+	{regexp.MustCompile(`^if any flags in the group \[(.*)\] are set they must all be set`), "these flags must be used together: %s"},
+	{regexp.MustCompile(`^at least one of the flags in the group \[(.*)\] is required$`), "one of these flags is required: %s"},
+}
+
+// flagGroupText describes an invalid combination of flags, or returns "" for another error.
+func flagGroupText(err error) string {
+	for _, text := range flagGroupTexts {
+		if match := text.pattern.FindStringSubmatch(err.Error()); match != nil {
+			return fmt.Sprintf(text.format, "--"+strings.ReplaceAll(match[1], " ", ", --"))
+		}
+	}
+	return ""
 }
 
 // flagKinds describes the expected value for each flag type.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
@@ -131,7 +132,7 @@ func printGroupListings(out io.Writer, groups []client.GroupListing) error {
 			lag = "?"
 		}
 		rows = append(rows, []string{
-			oneLine(g.Group), orDash(g.Type), orDash(g.State), orDash(g.ProtocolType), client.NameIDs("broker", g.Coordinator),
+			oneLine(g.Group), orDash(g.Type), orDash(g.State), orDash(g.ProtocolType), health.NameIDs("broker", g.Coordinator),
 			members, lag, ageOrDash(g.LagSeconds),
 		})
 		if g.Lag != nil || g.LagUnknown {

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/redact"
-	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/kafkaimport"
 )
 
@@ -115,7 +115,7 @@ func printImport(w io.Writer, s *kafkaimport.Summary, dryRun bool) {
 		fmt.Fprintln(w, "Nothing was written.")
 	case len(s.Brokers) > 1:
 		fmt.Fprintf(w, "Import %s, and then start each of them. On this one:\n  jocko server %s\n",
-			client.NameIDs("broker", s.Brokers...), s.Config)
+			health.NameIDs("broker", s.Brokers...), s.Config)
 	default:
 		fmt.Fprintf(w, "Start it with:\n  jocko server %s\n", s.Config)
 	}

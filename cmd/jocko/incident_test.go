@@ -106,6 +106,9 @@ func TestPartialResults(t *testing.T) {
 				} {
 					s.expect(line, exitUnknown, "the last known state, from ")
 				}
+				for _, line := range []string{"topic delete single", "acl create --allow-principal a --topic single --operation read"} {
+					s.expect(line+" --dry-run", exitError, "no controller")
+				}
 				s.expect("log-dirs", exitUnknown, "online", "log directories on broker 2")
 				s.expect("group reset-offsets --all-groups --all-topics --to-latest --execute", exitError, "groups on broker 2")
 			})

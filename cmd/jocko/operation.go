@@ -74,12 +74,12 @@ func (o *operation) run(cmd *cobra.Command, subject, done string) error {
 	err = printResult(cmd.OutOrStdout(), *o.format, status, func(out io.Writer, status *balance.Status) error {
 		return o.printResult(out, status, subject, done)
 	})
-	err = errors.Join(err, o.checkResult(status, subject))
-	if err == nil && o.DryRun {
-		// A plan needs only DESCRIBE.
-		return o.conn.admin(cmd.Context(), client.CheckAlterCluster)
+	if o.DryRun {
+		return errors.Join(err, o.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+			return client.CheckPlan(ctx, adm, subject, o.Operation, status)
+		}))
 	}
-	return err
+	return errors.Join(err, o.checkResult(status, subject))
 }
 
 // perform returns the final status of the operation, or the first one if the command does not wait.
@@ -195,19 +195,14 @@ func (p *operationProgress) update(s *balance.Status) {
 	p.line.Store(&line)
 }
 
-// checkResult returns an error if the operation did not, or would not, reach its goal.
+// checkResult returns an error if the operation did not reach its goal.
 func (o *operation) checkResult(s *balance.Status, subject string) error {
-	partial := o.Kind == balance.Rebalance || o.Kind == balance.Maintenance // these do what they can
 	switch {
 	case o.cancel:
 	case s.State == balance.StateCanceled:
 		return fmt.Errorf("%s was canceled", subject)
 	case s.State == balance.StateBlocked:
 		return fmt.Errorf("%s is blocked. It continues when the cause is fixed, unless you add --cancel", subject)
-	case s.State == balance.StatePlanned && s.BlockedMoves > 0 && !partial:
-		return fmt.Errorf("%s is not possible: %s blocked", subject, client.Plural(int64(s.BlockedMoves), "move"))
-	case s.State == balance.StatePlanned && len(s.Losses) > 0 && !o.ShortenRetention && !partial:
-		return fmt.Errorf("%s would shorten retention: add --shorten-retention to accept this", subject)
 	}
 	return nil
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/travisjeffery/jocko/internal/balance"
-	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/health"
 )
 
 func newPartitionMove() *cobra.Command {
@@ -33,7 +33,7 @@ decommissioned or dead broker. jocko cluster rebalance --unpin releases it.`,
 		}
 		o.Topic, o.Partition = tp.Topic, tp.Partition
 		name := tp.String()
-		return o.run(cmd, "the move of "+name, fmt.Sprintf("%s is on %s", name, client.NameIDs("broker", o.Replicas...)))
+		return o.run(cmd, "the move of "+name, fmt.Sprintf("%s is on %s", name, health.NameIDs("broker", o.Replicas...)))
 	}
 	return cmd
 }

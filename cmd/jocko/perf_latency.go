@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -53,16 +52,11 @@ func newPerfLatency() *cobra.Command {
 
 func measureLatency(cmd *cobra.Command, load *perfLoad, topic string, opts []kgo.Opt) error {
 	ctx := cmd.Context()
-	cl, err := load.conn.open(ctx, opts...)
+	cl, err := load.openProducer(cmd, topic, opts)
 	if err != nil {
 		return err
 	}
 	defer cl.Close()
-	createCtx, cancel := context.WithTimeout(ctx, load.conn.timeout)
-	defer cancel()
-	if _, err := records.AwaitTopic(createCtx, cl, topic); err != nil {
-		return err
-	}
 	o := load.conn.consumeOptions(records.TopicSelector{Names: []string{topic}})
 	o.Start.At = client.AtLatest
 	source, err := records.OpenConsumer(ctx, load.conn.open, o)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -121,6 +122,21 @@ func (l *perfLoad) options(cmd *cobra.Command, topic string) ([]kgo.Opt, error) 
 			l.inFlight, idempotentInFlight)
 	}
 	return opts, nil
+}
+
+// openProducer returns a client once the topic exists and has its leaders.
+func (l *perfLoad) openProducer(cmd *cobra.Command, topic string, opts []kgo.Opt) (*kgo.Client, error) {
+	cl, err := l.conn.open(cmd.Context(), opts...)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), l.conn.timeout)
+	defer cancel()
+	if _, err := records.EnsureTopic(ctx, cl, topic, announceTopic(cmd, topic)); err != nil {
+		cl.Close()
+		return nil, fmt.Errorf("topic %s: %w", topic, err)
+	}
+	return cl, nil
 }
 
 // load returns the load that the flags describe.

@@ -39,7 +39,7 @@ func newPerfProduce() *cobra.Command {
 			if load.dryRun {
 				return load.preview(cmd, args[0])
 			}
-			cl, err := load.conn.open(cmd.Context(), opts...)
+			cl, err := load.openProducer(cmd, args[0], opts)
 			if err != nil {
 				return err
 			}

@@ -243,10 +243,7 @@ func (c *produce) run(cmd *cobra.Command, args []string) error {
 		return previewProduce(cmd, &c.conn, plan, inputs, inputNames(args[1:]))
 	}
 	if !c.quiet {
-		plan.OnTopicCreated = func(shape records.TopicShape) {
-			fmt.Fprintf(cmd.ErrOrStderr(), "created topic %s %s because it did not exist\n", plan.Topic,
-				describeShape(shape.Partitions, shape.Replicas))
-		}
+		plan.OnTopicCreated = announceTopic(cmd, plan.Topic)
 	}
 	pipeline, err := records.OpenPipeline(cmd.Context(), c.conn.open, plan)
 	if err != nil {
@@ -292,6 +289,14 @@ type producePreview struct {
 	Records      int64  `json:"records"` // 0 for a test that is limited by time
 	Bytes        int64  `json:"bytes"`   // of keys and values
 	Result       string `json:"result"`  // planned
+}
+
+// announceTopic returns a function that tells the user that the cluster has auto-created a topic.
+func announceTopic(cmd *cobra.Command, topic string) func(records.TopicShape) {
+	return func(shape records.TopicShape) {
+		fmt.Fprintf(cmd.ErrOrStderr(), "created topic %s %s because it did not exist\n", topic,
+			describeShape(shape.Partitions, shape.Replicas))
+	}
 }
 
 // printNewTopic prints that a topic would be created, unless shape is nil.

@@ -326,7 +326,7 @@ func (c *causeBuilder) build(kind Kind) Cause {
 	slices.SortStableFunc(c.subjects, compareSubjects)
 	out := Cause{
 		Kind: kind, Status: rule.status, Summary: rule.one, Faults: len(c.subjects),
-		Subjects: c.subjects[:min(len(c.subjects), MaxSubjects)], Symptoms: []Symptom{},
+		Subjects: limitSubjects(c.subjects), Symptoms: []Symptom{},
 	}
 	if len(c.subjects) > 1 {
 		out.Summary = cmp.Or(rule.many, rule.one)
@@ -340,6 +340,16 @@ func (c *causeBuilder) build(kind Kind) Cause {
 		}
 	}
 	return out
+}
+
+// limitSubjects returns the first MaxSubjects of sorted subjects, and the first of each further broker.
+func limitSubjects(subjects []Subject) (limited []Subject) {
+	for i, s := range subjects {
+		if i < MaxSubjects || s.Broker != subjects[i-1].Broker {
+			limited = append(limited, s)
+		}
+	}
+	return limited
 }
 
 func compareSubjects(a, b Subject) int {

@@ -180,3 +180,47 @@ func TestSubjectsAreBounded(t *testing.T) {
 		t.Errorf("got %d subjects of %d faults", len(cause.Subjects), cause.Faults)
 	}
 }
+
+func TestNameIDs(t *testing.T) {
+	for want, ids := range map[string][]int32{
+		"no broker": nil, "broker 2": {2}, "brokers 2 and 3": {2, 3}, "brokers 1, 2 and 3": {1, 2, 3},
+	} {
+		if got := NameIDs("broker", ids...); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestImpairment(t *testing.T) {
+	for name, test := range map[string]struct {
+		change func(*testCluster)
+		want   Kind // of the replica of orders on broker 2
+	}{
+		"nothing is wrong":        {func(*testCluster) {}, ""},
+		"its disk is full":        {func(c *testCluster) { c.report(DiskFull, 2, orders) }, DiskFull},
+		"its disk is nearly full": {func(c *testCluster) { c.report(DiskThrottled, 2, orders) }, ""},
+		"its disk has stalled":    {func(c *testCluster) { c.report(DirStalled, 2, orders) }, DirStalled},
+		"another disk is offline": {func(c *testCluster) { c.report(DirOffline, 2) }, ""},
+		"its broker is silent":    {func(c *testCluster) { c.report(BrokerUnresponsive, 2) }, BrokerUnresponsive},
+		"it is corrupt":           {func(c *testCluster) { c.reportCorrupt(2, orders) }, ReplicaCorrupt},
+		"another copy is corrupt": {func(c *testCluster) { c.reportCorrupt(3, orders) }, ""},
+		"another log is corrupt":  {func(c *testCluster) { c.reportCorrupt(2, logs) }, ""},
+		"it is beyond the listed subjects": {func(c *testCluster) {
+			for i := range int32(MaxSubjects) {
+				c.reportCorrupt(1, PartitionID{"other", i})
+			}
+			c.reportCorrupt(2, logs)
+			c.reportCorrupt(2, orders)
+		}, ReplicaCorrupt},
+	} {
+		c := newTestCluster()
+		test.change(c)
+		if got := c.assess().Impairment(orders, 2); got != test.want {
+			t.Errorf("%s: got %q, want %q", name, got, test.want)
+		}
+	}
+}
+
+func (c *testCluster) reportCorrupt(broker int32, p PartitionID) {
+	c.Faults = append(c.Faults, Fault{Kind: ReplicaCorrupt, Subject: Subject{Broker: broker, Partition: &p}})
+}

@@ -112,13 +112,13 @@ type Cause struct {
 	Kind    Kind   `json:"kind"`
 	Status  Status `json:"status"`  // never Healthy
 	Summary string `json:"summary"` // such as "brokers 1 and 2 are down"
-	// Subjects holds the first MaxSubjects faults, and Faults counts all of them.
+	// Subjects holds MaxSubjects faults and at least one of each broker. Faults counts all of them.
 	Subjects []Subject `json:"subjects"`
 	Faults   int       `json:"faults"`
 	Symptoms []Symptom `json:"symptoms"` // the most severe first
 }
 
-// MaxSubjects bounds Cause.Subjects. A broker can have a fault in each of its replicas.
+// MaxSubjects limits Cause.Subjects. A broker can have a fault in each of its replicas.
 const MaxSubjects = 100
 
 // A Subject is what has a fault: a broker, one of its log directories, or one of its replicas.
@@ -156,21 +156,30 @@ type Symptom struct {
 	Partitions []PartitionID `json:"partitions"` // all of them, sorted
 }
 
+// Has reports whether p is among the symptom's partitions.
+func (s Symptom) Has(p PartitionID) bool {
+	_, found := slices.BinarySearchFunc(s.Partitions, p, comparePartitionIDs)
+	return found
+}
+
 // String returns a line such as "5 partitions offline (orders-0, orders-1, orders-2, ...)".
-func (s Symptom) String() string {
+func (s Symptom) String() string { return SummarizePartitions(s.Partitions, s.Condition.describe()) }
+
+// SummarizePartitions returns the number of partitions, followed by state and the first few names.
+func SummarizePartitions(partitions []PartitionID, state string) string {
 	const maxExamples = 3
 	var examples []string
-	for _, p := range s.Partitions[:min(len(s.Partitions), maxExamples)] {
+	for _, p := range partitions[:min(len(partitions), maxExamples)] {
 		examples = append(examples, p.String())
 	}
-	if len(s.Partitions) > maxExamples {
+	if len(partitions) > maxExamples {
 		examples = append(examples, "...")
 	}
 	noun := "partitions"
-	if len(s.Partitions) == 1 {
+	if len(partitions) == 1 {
 		noun = "partition"
 	}
-	return fmt.Sprintf("%d %s %s (%s)", len(s.Partitions), noun, s.Condition.describe(), strings.Join(examples, ", "))
+	return fmt.Sprintf("%d %s %s (%s)", len(partitions), noun, state, strings.Join(examples, ", "))
 }
 
 // PartitionID is protocol.TopicPartition with names for JSON.
@@ -212,7 +221,7 @@ func (r *Report) Count(condition Condition) (partitions int) {
 func (r *Report) ConditionOf(p PartitionID) Condition {
 	for _, c := range r.Causes {
 		for _, s := range c.Symptoms {
-			if _, found := slices.BinarySearchFunc(s.Partitions, p, comparePartitionIDs); found {
+			if s.Has(p) {
 				return s.Condition
 			}
 		}
@@ -220,16 +229,56 @@ func (r *Report) ConditionOf(p PartitionID) Condition {
 	return ""
 }
 
-// NameBrokers returns "broker 2" or "brokers 0, 1 and 2", so that an ID cannot be read as a count. ids must not be
-// empty.
-func NameBrokers(ids []int32) string {
-	var names []string
+// CauseOn returns the most severe cause that has a fault on a broker, or nil.
+func (r *Report) CauseOn(broker int32) *Cause {
+	for i := range r.Causes {
+		if slices.ContainsFunc(r.Causes[i].Subjects, func(s Subject) bool { return s.Broker == broker }) {
+			return &r.Causes[i]
+		}
+	}
+	return nil
+}
+
+// Impairment returns the kind of a fault that may keep a broker from leading a partition, or "" if there is none. A
+// report does not list the replicas that each fault affects, so the result errs on the side of a fault.
+func (r *Report) Impairment(p PartitionID, broker int32) Kind {
+	for _, c := range r.Causes {
+		if rule := c.Kind.rule(); rule.asLeader == "" && rule.inISR == "" {
+			continue
+		}
+		isComplete := c.Faults == len(c.Subjects)
+		for _, s := range c.Subjects {
+			switch {
+			case s.Broker != broker:
+			case s.Partition != nil && isComplete:
+				if *s.Partition == p {
+					return c.Kind
+				}
+			// A follower's full disk is the only such fault that leaves its partitions without a symptom.
+			case c.Kind == DiskFull, r.ConditionOf(p) != "":
+				return c.Kind
+			}
+		}
+	}
+	return ""
+}
+
+// NameBrokers returns "broker 2", "brokers 0, 1 and 2" or "no broker".
+func NameBrokers(ids []int32) string { return NameIDs("broker", ids...) }
+
+// NameIDs formats IDs for a sentence, so that they cannot be read as a count: "node 2", "nodes 1, 2 and 3" or
+// "no node". noun is singular.
+func NameIDs(noun string, ids ...int32) string {
+	var words []string
 	for _, id := range ids {
-		names = append(names, strconv.Itoa(int(id)))
+		words = append(words, strconv.Itoa(int(id)))
 	}
-	last := len(names) - 1
-	if last == 0 {
-		return "broker " + names[0]
+	switch last := len(words) - 1; len(words) {
+	case 0:
+		return "no " + noun
+	case 1:
+		return noun + " " + words[0]
+	default:
+		return noun + "s " + strings.Join(words[:last], ", ") + " and " + words[last]
 	}
-	return "brokers " + strings.Join(names[:last], ", ") + " and " + names[last]
 }

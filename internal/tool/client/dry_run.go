@@ -15,6 +15,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/auth/acl"
+	"github.com/travisjeffery/jocko/internal/balance"
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
@@ -51,6 +52,9 @@ func CleanupPolicy(ctx context.Context, adm Client, topic string) string {
 
 // CheckTopicDeletions is the dry run of DeleteTopics, and has the same results.
 func CheckTopicDeletions(ctx context.Context, adm Client, topics []string) (map[string]error, error) {
+	if err := checkController(ctx, adm); err != nil {
+		return nil, err
+	}
 	onCluster, err := clusterOperations(ctx, adm)
 	if err != nil {
 		return nil, err
@@ -131,7 +135,7 @@ func CheckTokenCreation(ctx context.Context, adm Client, token kadm.CreateDelega
 	if slices.ContainsFunc(token.Renewers, func(p kadm.Principal) bool { return p.Type != "User" }) {
 		return kerr.InvalidPrincipalType
 	}
-	return nil
+	return checkController(ctx, adm)
 }
 
 // PlanGroupDeletions is the dry run of DeleteGroups, and has the same results with ResultPlanned for "deleted".
@@ -291,9 +295,6 @@ func checkElections(ctx context.Context, adm Client, elections []Election, parti
 	if err != nil {
 		return err
 	}
-	if cluster.Controller < 0 {
-		return ErrNoController
-	}
 	isLive := func(id int32) bool {
 		return slices.ContainsFunc(cluster.Brokers, func(b Broker) bool { return b.ID == id && !b.Fenced })
 	}
@@ -308,10 +309,36 @@ func checkElections(ctx context.Context, adm Client, elections []Election, parti
 			rejection = kerr.PreferredLeaderNotAvailable
 		}
 		if rejection != nil {
-			elections[i].Result, elections[i].Error = "failed", rejection.Error()
+			elections[i].Result, elections[i].Error = "failed", ErrorText(rejection)
 		}
 	}
 	return nil
+}
+
+// CheckPlan completes the dry run of an operation, whose result from the controller is plan. It fails if the operation
+// could not reach its goal, or if the client may not start it. subject names the operation in the error.
+func CheckPlan(ctx context.Context, adm Client, subject string, op balance.Operation, plan *balance.Status) error {
+	isPartial := op.Kind == balance.Rebalance || op.Kind == balance.Maintenance // these do what they can
+	switch {
+	case op.Action == balance.Cancel:
+	case plan.State == balance.StateBlocked:
+		return fmt.Errorf("%s is blocked. It continues when the cause is fixed, unless you add --cancel", subject)
+	case isPartial, plan.State != balance.StatePlanned:
+	case plan.BlockedMoves > 0:
+		return fmt.Errorf("%s is not possible: %s blocked", subject, Plural(int64(plan.BlockedMoves), "move"))
+	case len(plan.Losses) > 0 && !op.ShortenRetention:
+		return fmt.Errorf("%s would shorten retention: add --shorten-retention to accept this", subject)
+	}
+	return CheckAlterCluster(ctx, adm) // a plan needs only DESCRIBE
+}
+
+// checkController returns ErrNoController if the cluster cannot change its metadata.
+func checkController(ctx context.Context, adm Client) error {
+	meta, err := requestBrokerMetadata(ctx, adm)
+	if err == nil && meta.ControllerID < 0 {
+		return ErrNoController
+	}
+	return err
 }
 
 // maxVoters is the largest metadata quorum that a Jocko cluster forms.
@@ -384,10 +411,7 @@ func PlanNodeRemoval(ctx context.Context, adm Client, node int32, force bool) (*
 	}
 	isBroker := slices.ContainsFunc(cluster.Brokers, func(b Broker) bool { return b.ID == node })
 	inQuorum := cluster.Quorum != nil && slices.Contains(slices.Concat(cluster.Quorum.Voters, cluster.Quorum.Observers), node)
-	switch {
-	case cluster.Controller < 0:
-		return nil, ErrNoController
-	case !isBroker && !inQuorum:
+	if !isBroker && !inQuorum {
 		return nil, WithMessage(kerr.BrokerIDNotRegistered, fmt.Sprintf("the cluster has no node %d", node))
 	}
 	return removal, cluster.checkStopped(node)

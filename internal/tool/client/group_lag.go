@@ -148,12 +148,12 @@ func LagsBy(by string, groups []Group) []Lag {
 				lags[last].Topic != p.Topic):
 				lags = append(lags, Lag{
 					Group: g.Group, Topic: p.Topic,
-					Lag: addLag(nil, p.Lag),
+					Lag: addKnown(nil, p.Lag),
 				})
 			case by == "group" && j == 0:
-				lags = append(lags, Lag{Group: g.Group, Lag: addLag(nil, p.Lag)})
+				lags = append(lags, Lag{Group: g.Group, Lag: addKnown(nil, p.Lag)})
 			default:
-				lags[last].Lag = addLag(lags[last].Lag, p.Lag)
+				lags[last].Lag = addKnown(lags[last].Lag, p.Lag)
 			}
 			if g.Partial && p.Lag == nil {
 				lags[len(lags)-1].Partial = true
@@ -161,14 +161,4 @@ func LagsBy(by string, groups []Group) []Lag {
 		}
 	}
 	return addSeconds(lags, groups)
-}
-
-func addLag(sum, lag *int64) *int64 {
-	switch {
-	case lag == nil:
-		return sum
-	case sum == nil:
-		return new(*lag)
-	}
-	return new(*sum + *lag)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/balance"
 	"github.com/travisjeffery/jocko/internal/health"
@@ -34,19 +35,11 @@ type Health struct {
 //
 // It fails only if no broker responds or the user lacks a permission. Everything else is in the result.
 func CheckHealth(ctx context.Context, adm Client) (*Health, error) {
-	report, err := requestReport(ctx, adm)
-	if err == nil && report != nil && report.Status == health.Unknown && report.Find(health.BrokerOutdated) == nil {
-		report, err = requestReport(ctx, adm) // a busy broker may have been late only once
-	}
+	report, err := describeHealth(ctx, adm)
 	if err != nil {
 		return nil, err
 	}
 	h := &Health{Problems: []string{}}
-	if report == nil || report.Find(health.BrokerOutdated) != nil {
-		if report, err = surveyHealth(ctx, adm, report); err != nil {
-			return nil, err
-		}
-	}
 	if report.Controller != health.None && report.MetadataAgeMs == 0 {
 		h.Balancer = describeBalancer(ctx, adm)
 	}
@@ -64,10 +57,25 @@ func CheckHealth(ctx context.Context, adm Client) (*Health, error) {
 	return h, nil
 }
 
+// describeHealth returns the report of CheckHealth, and fails like it.
+func describeHealth(ctx context.Context, adm Client) (*health.Report, error) {
+	report, err := requestReport(ctx, adm)
+	if err == nil && report != nil && report.Status == health.Unknown && report.Find(health.BrokerOutdated) == nil {
+		report, err = requestReport(ctx, adm) // a busy broker may have been late only once
+	}
+	if err != nil {
+		return nil, err
+	}
+	if report == nil || report.Find(health.BrokerOutdated) != nil {
+		return surveyHealth(ctx, adm, report)
+	}
+	return report, nil
+}
+
 // balancerTimeout bounds the wait for the balancer's status, which must not delay a report about an outage.
 const balancerTimeout = 3 * time.Second
 
-// describeBalancer returns the balancer's status without its moves, or nil if it is unavailable.
+// describeBalancer returns the balancer's status without its moves, or nil if it is unavailable, as it is in Apache Kafka.
 func describeBalancer(ctx context.Context, adm Client) *balance.Status {
 	ctx, cancel := context.WithTimeout(ctx, balancerTimeout)
 	defer cancel()
@@ -77,6 +85,14 @@ func describeBalancer(ctx context.Context, adm Client) *balance.Status {
 	}
 	status.Moves = []balance.Move{}
 	return status
+}
+
+// describeOperations is like describeBalancer, but returns an empty status instead of nil.
+func describeOperations(ctx context.Context, adm Client, cluster *Cluster) *balance.Status {
+	if cluster.Controller < 0 {
+		return new(balance.Status)
+	}
+	return cmp.Or(describeBalancer(ctx, adm), new(balance.Status))
 }
 
 // hedgeDelay is how long the first broker has before the others are asked too, and how long they then have to improve
@@ -106,7 +122,7 @@ func requestReport(ctx context.Context, adm Client) (*health.Report, error) {
 	askUpTo := func(n int) {
 		for ; asked < n; asked++ {
 			// A request that loses is not canceled, because that would close a connection that others may be using.
-			go func(b *kgo.Broker) { answers <- askForReport(ctx, b) }(brokers[asked])
+			go func(b *kgo.Broker) { answers <- askForReport(ctx, withoutTimeout{b}) }(brokers[asked])
 		}
 	}
 	askUpTo(1)
@@ -140,7 +156,9 @@ func chooseReport(a, b *health.Report) *health.Report {
 	return a
 }
 
-func askForReport(ctx context.Context, b *kgo.Broker) healthAnswer {
+// askForReport asks one broker. The report waits for brokers that hang, so b should be a withoutTimeout: kgo sends requests
+// that have a timeout field on a separate connection, where this one does not hold up the others.
+func askForReport(ctx context.Context, b kmsg.Requestor) healthAnswer {
 	req := protocol.NewDescribeClusterRequest()
 	req.IncludeHealth = true
 	var resp protocol.DescribeClusterResponse

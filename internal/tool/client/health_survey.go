@@ -3,10 +3,12 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -21,10 +23,8 @@ func surveyState(ctx context.Context, adm Client) (*health.State, error) {
 	}
 	state := &health.State{Controller: s.Controller, ReportedBy: health.None}
 	var decommissioned []int32
-	if s.Controller >= 0 {
-		if balancer := describeBalancer(ctx, adm); balancer != nil {
-			decommissioned = balancer.Decommissioning
-		}
+	if slices.ContainsFunc(s.Brokers, func(b Broker) bool { return b.Fenced }) { // only then does it matter
+		decommissioned = describeOperations(ctx, adm, s.Cluster).Decommissioning
 	}
 	for _, b := range s.Brokers {
 		state.Brokers = append(state.Brokers, health.Broker{ID: b.ID, Fenced: b.Fenced, Decommissioned: slices.Contains(decommissioned, b.ID)})
@@ -38,8 +38,7 @@ func surveyState(ctx context.Context, adm Client) (*health.State, error) {
 	var partitions []health.Partition
 	for _, p := range s.partitions {
 		partitions = append(partitions, health.Partition{
-			PartitionID: health.PartitionID{Topic: p.Topic, Partition: p.Partition},
-			Leader:      p.Leader, Replicas: p.Replicas, ISR: p.ISR, Adding: p.Adding, MinISR: p.MinISR,
+			PartitionID: p.id(), Leader: p.Leader, Replicas: p.Replicas, ISR: p.ISR, Adding: p.Adding, MinISR: p.MinISR,
 		})
 	}
 	state.Partitions = slices.Values(partitions)
@@ -73,12 +72,20 @@ func surveyBroker(ctx context.Context, adm Client, b Broker, partitions []health
 	}
 	var faults []health.Fault
 	hasLog := make(map[health.PartitionID]bool)
+	topics := make(map[string]bool)
+	for _, p := range partitions {
+		topics[p.Topic] = true
+	}
+	var unlisted string // a topic that is hidden, or has just been created or deleted
 	for i := range resp.Results {
 		dir := newLogDir(id, &resp.Results[i])
 		var replicas []health.PartitionID
 		for _, p := range dir.Partitions {
 			replica := health.PartitionID{Topic: p.Topic, Partition: p.Partition}
 			hasLog[replica] = true
+			if !topics[p.Topic] {
+				unlisted = p.Topic
+			}
 			replicas = append(replicas, replica)
 		}
 		subject := health.Subject{Broker: id, Dir: dir.Dir, Detail: dir.Error}
@@ -92,6 +99,11 @@ func surveyBroker(ctx context.Context, adm Client, b Broker, partitions []health
 			faults = append(faults, health.Fault{Kind: health.DiskFull, Subject: subject, Replicas: replicas})
 		}
 		faults = append(faults, listCorruptReplicas(id, &resp.Results[i])...)
+	}
+	if unlisted != "" {
+		if err := CheckTopic(ctx, adm, unlisted, kmsg.ACLOperationDescribe); errors.Is(err, kerr.TopicAuthorizationFailed) {
+			return nil, fmt.Errorf("assessing this cluster needs DESCRIBE on all topics: %w", err)
+		}
 	}
 	for _, p := range partitions {
 		if p.Leader == id && !hasLog[p.PartitionID] {

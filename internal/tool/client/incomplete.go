@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/travisjeffery/jocko/internal/health"
-	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 // Incomplete is the error of a call whose result is valid, but lacks the parts that unavailable brokers hold. It is an
@@ -56,7 +55,7 @@ func (m *Missing) describe() string {
 		text += fmt.Sprintf(" and %d more", more)
 	}
 	if m.Broker != health.None {
-		text += " on " + NameIDs("broker", m.Broker)
+		text += " on " + health.NameIDs("broker", m.Broker)
 	}
 	return text + ": " + m.Reason
 }
@@ -170,17 +169,9 @@ func checkStaleness(ctx context.Context, adm Client) *Incomplete {
 
 // requestOwnReport returns the health report of any broker. It is nil if there is none, or the user may not read it.
 func requestOwnReport(ctx context.Context, adm Client) *health.Report {
-	req := protocol.NewDescribeClusterRequest()
-	req.IncludeHealth = true
-	var resp protocol.DescribeClusterResponse
 	to := adm.AnyBroker()
 	if b := findResponsiveBroker(ctx, adm); b != nil {
-		// The report waits for brokers that hang. kgo sends requests that have a timeout field on a separate connection,
-		// where this one does not hold up the others.
 		to = withoutTimeout{b}
 	}
-	if err := sendExtended(ctx, to, req, &resp); err != nil {
-		return nil
-	}
-	return health.DecodeReport(resp.Health)
+	return askForReport(ctx, to).report
 }

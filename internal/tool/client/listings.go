@@ -3,11 +3,10 @@ package client
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/travisjeffery/jocko/internal/balance"
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -32,7 +31,7 @@ type brokerSize struct {
 // request, as they do without DESCRIBE on the cluster.
 func DescribeSizes(ctx context.Context, adm Client, topics map[string][]int32, incomplete *Incomplete) Sizes {
 	s := Sizes{replicas: make(map[replicaOnBroker]int64), brokers: make(map[int32]*brokerSize)}
-	dirs, err := DescribeLogDirs(ctx, adm, nil, topics)
+	dirs, err := DescribeLogs(ctx, adm, topics)
 	_ = incomplete.Absorb(err)
 	byBroker := make(map[int32][]LogDir)
 	for _, d := range dirs {
@@ -42,15 +41,6 @@ func DescribeSizes(ctx context.Context, adm Client, topics map[string][]int32, i
 		s.add(broker, dirs)
 	}
 	return s
-}
-
-// withHalfOfDeadline returns a context for optional requests, which must leave time for the essential ones.
-func withHalfOfDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
-	deadline, ok := ctx.Deadline()
-	if !ok {
-		return context.WithCancel(ctx)
-	}
-	return context.WithTimeout(ctx, time.Until(deadline)/2)
 }
 
 func (s Sizes) add(broker int32, dirs []LogDir) {
@@ -122,9 +112,12 @@ func SumAll(values []*int64) *int64 {
 	return &sum
 }
 
-// addKnown returns a new sum. A nil sum counts as 0.
+// addKnown returns the sum of those of its arguments that are not nil, or nil if both are. It modifies neither.
 func addKnown(sum, value *int64) *int64 {
-	if sum == nil {
+	switch {
+	case value == nil:
+		return sum
+	case sum == nil:
 		return new(*value)
 	}
 	return new(*sum + *value)
@@ -136,7 +129,7 @@ const (
 	BrokerFenced          = "fenced"
 	BrokerMaintenance     = "maintenance"
 	BrokerDecommissioning = "decommissioning"
-	BrokerUnknown         = "unknown" // there is no controller to fence it
+	BrokerUnknown         = "unknown" // there is no controller to fence it, or no health report
 )
 
 // BrokerListing is one broker of `broker list --format json`.
@@ -197,18 +190,26 @@ func ListBrokerUsage(ctx context.Context, adm Client) ([]BrokerListing, error) {
 	return brokers, incomplete.Err()
 }
 
-// describeOperations returns the balancer's status, or an empty one if that is unavailable, as it is in Apache Kafka.
-func describeOperations(ctx context.Context, adm Client, cluster *Cluster) *balance.Status {
-	if cluster.Controller < 0 {
-		return new(balance.Status)
+// ListBrokerHealth is like ListBrokerUsage, but the state of a broker that is up and has a fault is the health.Kind of
+// the most severe one. Without a health report, which needs DESCRIBE on the cluster, that state is BrokerUnknown.
+func ListBrokerHealth(ctx context.Context, adm Client) ([]BrokerListing, error) {
+	assessed := start(func() (*health.Report, error) { return describeHealth(ctx, adm) })
+	brokers, err := ListBrokerUsage(ctx, adm)
+	if !slices.ContainsFunc(brokers, func(b BrokerListing) bool { return b.State == BrokerUp }) {
+		return brokers, err // without a controller, the report takes long
 	}
-	ctx, cancel := withHalfOfDeadline(ctx)
-	defer cancel()
-	status, err := SendOperation(ctx, adm, balance.Operation{Kind: balance.All, Action: balance.Describe})
-	if err != nil {
-		return new(balance.Status)
+	report := <-assessed
+	for i := range brokers {
+		b := &brokers[i]
+		switch {
+		case b.State != BrokerUp:
+		case report.err != nil:
+			b.State = BrokerUnknown
+		case report.value.CauseOn(b.ID) != nil:
+			b.State = string(report.value.CauseOn(b.ID).Kind)
+		}
 	}
-	return status
+	return brokers, err
 }
 
 // GroupListing is one group of `group list --format json`.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -88,10 +89,28 @@ func DescribeLogDirs(ctx context.Context, adm Client, brokers []int32,
 	return dirs, err
 }
 
+// DescribeLogs is like DescribeLogDirs for all brokers, but an offline directory is a part of the *Incomplete, because its
+// partitions are not listed.
+func DescribeLogs(ctx context.Context, adm Client, topics map[string][]int32) ([]LogDir, error) {
+	var incomplete Incomplete
+	dirs, err := DescribeLogDirs(ctx, adm, nil, topics)
+	if err := incomplete.Absorb(err); err != nil {
+		return nil, err
+	}
+	for i := range dirs {
+		if dirs[i].Error != "" {
+			incomplete.add(Missing{What: "logs in " + dirs[i].Dir, Broker: dirs[i].Broker}, errDirOffline)
+		}
+	}
+	return dirs, incomplete.Err()
+}
+
+var errDirOffline = errors.New("the directory is offline")
+
 func newLogDir(broker int32, r *protocol.DescribeLogDirsResponseDescribeLogDirsResult) LogDir {
 	d := LogDir{Broker: broker, Dir: r.LogDir, Partitions: []DirPartition{}, disk: newDiskInfo(r), cordoned: r.IsCordoned}
 	if err := kerr.ErrorForCode(r.ErrorCode); err != nil {
-		d.Error = err.Error()
+		d.Error = ErrorText(err)
 	}
 	if r.TotalBytes >= 0 && r.UsableBytes >= 0 && d.Error == "" {
 		d.Total, d.Usable = &r.TotalBytes, &r.UsableBytes

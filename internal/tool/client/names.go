@@ -71,25 +71,11 @@ func ResolveName(ctx context.Context, adm Client, name string) (TopicScope, erro
 	return TopicScope{}, fmt.Errorf("%s is both a topic and a partition of %s: %s", name, tp.Topic, choices)
 }
 
-// NameIDs formats IDs for a sentence, so that they cannot be read as a count: "broker 2", "brokers 1, 2 and 3" or
-// "no broker". noun is singular.
-func NameIDs(noun string, ids ...int32) string {
-	words := formatEach(ids)
-	switch last := len(words) - 1; len(words) {
-	case 0:
-		return "no " + noun
-	case 1:
-		return noun + " " + words[0]
-	default:
-		return noun + "s " + strings.Join(words[:last], ", ") + " and " + words[last]
-	}
-}
-
 // ListIDs formats IDs for a table, so that they cannot be read as a count: "[2]", "[1,2,3]" or "[]".
 func ListIDs(ids []int32) string { return "[" + strings.Join(formatEach(ids), ",") + "]" }
 
 // JoinIDs formats ids as "1,2,3", or "-" if there are none. It is for the arguments of a command. In other text a single
-// ID would read as a count, so use NameIDs or ListIDs.
+// ID would read as a count, so use health.NameIDs or ListIDs.
 func JoinIDs(ids []int32) string { return cmp.Or(strings.Join(formatEach(ids), ","), "-") }
 
 func formatEach(ids []int32) []string {

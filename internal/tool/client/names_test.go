@@ -20,13 +20,3 @@ func TestParsePartitionName(t *testing.T) {
 		}
 	}
 }
-
-func TestNameIDs(t *testing.T) {
-	for want, ids := range map[string][]int32{
-		"no broker": nil, "broker 2": {2}, "brokers 2 and 3": {2, 3}, "brokers 1, 2 and 3": {1, 2, 3},
-	} {
-		if got := NameIDs("broker", ids...); got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
-	}
-}

@@ -42,7 +42,7 @@ func (s operationSet) check(op kmsg.ACLOperation, denied *kerr.Error) error {
 func clusterOperations(ctx context.Context, adm Client) (operationSet, error) {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.IncludeClusterAuthorizedOperations = true
-	resp, err := req.RequestWith(ctx, adm.Wire)
+	resp, err := req.RequestWith(ctx, adm.AnyBroker())
 	if err != nil && IsUnsupported(err) {
 		return operationsUnknown, nil
 	}
@@ -53,13 +53,14 @@ func clusterOperations(ctx context.Context, adm Client) (operationSet, error) {
 }
 
 // CheckAlterCluster returns kerr.ClusterAuthorizationFailed unless the client has ALTER on the cluster, which changes of
-// ACLs, users, replicas, leaders and voters need. It also fails if the request does.
+// ACLs, users, replicas, leaders and voters need. It returns ErrNoController if there is none to make them, and also
+// fails if a request does.
 func CheckAlterCluster(ctx context.Context, adm Client) error {
 	allowed, err := clusterOperations(ctx, adm)
 	if err != nil {
 		return err
 	}
-	return allowed.check(kmsg.ACLOperationAlter, kerr.ClusterAuthorizationFailed)
+	return cmp.Or(allowed.check(kmsg.ACLOperationAlter, kerr.ClusterAuthorizationFailed), checkController(ctx, adm))
 }
 
 // CheckTopic returns kerr.TopicAuthorizationFailed unless the client may perform op on a topic, and otherwise the topic's
@@ -77,7 +78,7 @@ func describeTopicOperations(ctx context.Context, adm Client, topic string) (*km
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
 	req.IncludeTopicAuthorizedOperations = true
-	resp, err := req.RequestWith(ctx, adm.Wire)
+	resp, err := req.RequestWith(ctx, adm.AnyBroker())
 	if err != nil {
 		return nil, err
 	}

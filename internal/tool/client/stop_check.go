@@ -3,8 +3,8 @@ package client
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
-	"strings"
 
 	"github.com/travisjeffery/jocko/internal/health"
 )
@@ -54,28 +54,6 @@ func (s *clusterState) listNodes(voters bool) (all, down []int32) {
 	return all, down
 }
 
-// selectPartitions returns the names of the partitions that match.
-func (s *clusterState) selectPartitions(match func(*PartitionState) bool) (names []string) {
-	for i := range s.partitions {
-		if match(&s.partitions[i]) {
-			names = append(names, s.partitions[i].Name())
-		}
-	}
-	return names
-}
-
-// appendProblem appends a line about the named partitions, if there are any.
-func appendProblem(problems, names []string, state string) []string {
-	if len(names) == 0 {
-		return problems
-	}
-	examples := strings.Join(names[:min(len(names), 3)], ", ")
-	if len(names) > 3 {
-		examples += ", ..."
-	}
-	return append(problems, fmt.Sprintf("%s %s (%s)", Plural(int64(len(names)), "partition"), state, examples))
-}
-
 // StopCheck is the output of `broker safe-to-stop --format json`.
 type StopCheck struct {
 	Brokers []int32 `json:"brokers"`
@@ -85,8 +63,9 @@ type StopCheck struct {
 }
 
 // CheckStop reports whether all partitions keep accepting acks=all writes, and the metadata quorum keeps its majority,
-// if the given brokers stop together. ignoreUnreplicated skips the partitions that have a single replica. It fails if a
-// broker is unknown or the state of the cluster cannot be described; problems are in the result.
+// if the given brokers stop together. An in-sync replica that the health report doubts, such as a corrupt one or one on
+// a full disk, does not count. ignoreUnreplicated skips the partitions that have a single replica. It fails if a broker is
+// unknown or the state of the cluster cannot be described; problems are in the result.
 func CheckStop(ctx context.Context, adm Client, brokers []int32, ignoreUnreplicated bool) (*StopCheck, error) {
 	s, err := describeState(ctx, adm)
 	if err != nil {
@@ -97,36 +76,71 @@ func CheckStop(ctx context.Context, adm Client, brokers []int32, ignoreUnreplica
 			return nil, fmt.Errorf("the cluster has no broker %d", id)
 		}
 	}
+	report, err := describeHealth(ctx, adm)
+	if err != nil {
+		return nil, err
+	}
 	check := &StopCheck{Brokers: brokers, Problems: []string{}}
-	if problem := s.checkQuorumWithout(brokers); problem != "" {
+	if problem := s.checkQuorumWithout(brokers, report.VotersDown); problem != "" {
 		check.Problems = append(check.Problems, problem)
 	}
-	selectAffected := func(match func(p *PartitionState, remaining int) bool) []string {
-		return s.selectPartitions(func(p *PartitionState) bool {
-			remaining := len(without(p.ISR, brokers))
-			return remaining < len(p.ISR) && match(p, remaining)
-		})
+	byOutcome := make(map[string][]health.PartitionID)
+	for i := range s.partitions {
+		p := &s.partitions[i]
+		outcome := predictStop(p, brokers, report)
+		if outcome == "" || outcome == unreplicatedOutcome && ignoreUnreplicated {
+			continue
+		}
+		byOutcome[outcome] = append(byOutcome[outcome], p.id())
 	}
-	isUnreplicated := func(p *PartitionState) bool { return len(without(p.Replicas, p.Adding)) == 1 }
-	check.Problems = appendProblem(check.Problems, selectAffected(func(p *PartitionState, _ int) bool {
-		return isUnreplicated(p) && !ignoreUnreplicated
-	}), "with a single replica would go offline")
-	check.Problems = appendProblem(check.Problems, selectAffected(func(p *PartitionState, remaining int) bool {
-		return !isUnreplicated(p) && remaining == 0
-	}), "would go offline")
-	check.Problems = appendProblem(check.Problems, selectAffected(func(p *PartitionState, remaining int) bool {
-		return remaining > 0 && remaining < p.MinISR
-	}), "would fall below min.insync.replicas")
+	for _, outcome := range slices.Sorted(maps.Keys(byOutcome)) {
+		check.Problems = append(check.Problems, health.SummarizePartitions(byOutcome[outcome], outcome))
+	}
 	check.Safe = len(check.Problems) == 0
 	return check, nil
 }
 
+func (p *PartitionState) id() health.PartitionID {
+	return health.PartitionID{Topic: p.Topic, Partition: p.Partition}
+}
+
+const unreplicatedOutcome = "with a single replica would go offline"
+
+// predictStop returns the harm to a partition if brokers stop, as the words that follow "3 partitions", or "".
+func predictStop(p *PartitionState, stopping []int32, report *health.Report) string {
+	remaining := without(p.ISR, stopping)
+	switch {
+	case len(remaining) == len(p.ISR):
+		return ""
+	case len(without(p.Replicas, p.Adding)) == 1:
+		return unreplicatedOutcome
+	case len(remaining) == 0:
+		return "would go offline"
+	case len(remaining) < p.MinISR:
+		return "would fall below min.insync.replicas"
+	}
+	sound := len(remaining)
+	for _, id := range remaining {
+		kind := report.Impairment(p.id(), id)
+		if kind == "" {
+			continue
+		}
+		sound--
+		if sound < max(p.MinISR, 1) {
+			return fmt.Sprintf("would depend on broker %d, which has the fault %s", id, kind)
+		}
+	}
+	return ""
+}
+
 // checkQuorumWithout returns why the metadata quorum would have no majority without the given nodes, or "".
-func (s *clusterState) checkQuorumWithout(stopping []int32) string {
+// reportedDown lists the voters that the health report finds down, which may not be fenced yet.
+func (s *clusterState) checkQuorumWithout(stopping, reportedDown []int32) string {
 	if s.Controller < 0 {
 		return ErrNoController.Error()
 	}
 	voters, down := s.listNodes(true)
+	down = append(down, reportedDown...)
 	remaining := without(without(voters, down), stopping)
 	observers, observersDown := s.listNodes(false)
 	_, transfersVote := s.Features[jockoVersionFeature] // the sole voter does so when it shuts down cleanly

@@ -26,7 +26,7 @@ func listTopics(ctx context.Context, c *call) ([]topicView, error) {
 		return nil, err
 	}
 	var incomplete client.Incomplete
-	dirs, err := client.DescribeLogDirs(ctx, c.adm, nil, nil)
+	dirs, err := client.DescribeLogs(ctx, c.adm, nil)
 	sizesErr := incomplete.Absorb(err) // sizes need a cluster ACL, so they are omitted on error
 	sizes := make(map[string]int64, len(details))
 	for i := range dirs {
@@ -75,7 +75,7 @@ func describeTopicSizes(ctx context.Context, c *call) (*topicSizes, error) {
 	if err != nil {
 		return nil, err
 	}
-	dirs, err := client.DescribeLogDirs(ctx, c.adm, nil, partitions)
+	dirs, err := client.DescribeLogs(ctx, c.adm, partitions)
 	sizes := &topicSizes{Partitions: make(map[int32]int64)}
 	for i := range dirs {
 		for _, p := range dirs[i].Partitions {

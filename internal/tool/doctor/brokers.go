@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
@@ -62,7 +63,7 @@ func checkQuorum(ctx context.Context, c *cluster, r *result) error {
 	if len(nodes) == 2 {
 		f.Fix = "Add a third node."
 	}
-	f.addEvidence(Subject{}, "the voters are "+client.NameIDs("node", c.health.Voters...))
+	f.addEvidence(Subject{}, "the voters are "+health.NameIDs("node", c.health.Voters...))
 	f.show("jocko cluster voters")
 	for _, n := range nodes {
 		if len(nodes) > 2 && n.Role == client.RoleObserver && !n.IsDown(nodes, slices.Contains(c.fenced, n.Node)) {

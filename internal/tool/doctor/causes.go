@@ -163,7 +163,7 @@ func (c *cluster) addCommands(ctx context.Context, f *Finding, cause *health.Cau
 		c.addVoterSymptom(f)
 		for _, s := range cause.Subjects {
 			op := balance.Operation{Kind: balance.Decommission, Broker: s.Broker}
-			c.suggestOperation(ctx, f, fmt.Sprint("jocko broker decommission ", s.Broker), op)
+			c.suggestOperation(ctx, f, IfPermanent, fmt.Sprint("jocko broker decommission ", s.Broker), op)
 		}
 	case health.DiskFull, health.DiskThrottled:
 		c.explainDisk(f, cause.Subjects)
@@ -188,7 +188,7 @@ func (c *cluster) addCommands(ctx context.Context, f *Finding, cause *health.Cau
 
 func isSymptom(cause *health.Cause, p *partition) bool {
 	return slices.ContainsFunc(cause.Symptoms, func(s health.Symptom) bool {
-		return slices.Contains(s.Partitions, health.PartitionID(p.TopicPartition))
+		return s.Has(health.PartitionID(p.TopicPartition))
 	})
 }
 

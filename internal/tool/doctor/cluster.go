@@ -59,7 +59,8 @@ type partition struct {
 // unless a topic has or may have the same one.
 func (c *cluster) partitionArgument(tp protocol.TopicPartition) string {
 	name := tp.String()
-	if c.limited == nil && !slices.ContainsFunc(c.partitions, func(p partition) bool { return p.Topic == name }) {
+	_, isTopic := slices.BinarySearchFunc(c.partitions, name, func(p partition, name string) int { return cmp.Compare(p.Topic, name) })
+	if c.limited == nil && !isTopic {
 		return name
 	}
 	return tp.Topic + ":" + strconv.Itoa(int(tp.Partition))

@@ -14,12 +14,14 @@ type Effect string
 
 // The effects, in the order in which a finding lists its commands.
 const (
-	Shows     Effect = "shows"      // it changes nothing, and shows more
-	Fixes     Effect = "fixes"      // it resolves the finding, or a part of it
-	LosesData Effect = "loses-data" // it resolves the finding by giving up records
+	Shows Effect = "shows" // it changes nothing, and shows more
+	Fixes Effect = "fixes" // it resolves the finding, or a part of it
+	// IfPermanent resolves the finding, but is appropriate only if the failure is permanent, which the doctor cannot know.
+	IfPermanent Effect = "if-permanent"
+	LosesData   Effect = "loses-data" // it resolves the finding by giving up records
 )
 
-var effects = []Effect{Shows, Fixes, LosesData}
+var effects = []Effect{Shows, Fixes, IfPermanent, LosesData}
 
 // An Action is a suggested command. One that changes something has passed a dry run, and has no placeholder.
 type Action struct {
@@ -58,20 +60,15 @@ func (c *cluster) planOperation(ctx context.Context, op balance.Operation) (*bal
 	op.Action = balance.Start
 	op.DryRun = true
 	plan, err := client.SendOperation(ctx, c.adm, op)
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case plan.BlockedMoves > 0:
-		return nil, fmt.Errorf("%s would be blocked; add --dry-run to see why", client.Plural(int64(plan.BlockedMoves), "move"))
-	case len(plan.Losses) > 0:
-		return nil, fmt.Errorf("it would shorten the retention of %s; add --dry-run to see which", count(plan.Losses, "topic"))
 	}
-	return plan, nil
+	return plan, client.CheckPlan(ctx, c.adm, "the operation", op, plan)
 }
 
 // suggestOperation suggests the command that starts op.
-func (c *cluster) suggestOperation(ctx context.Context, f *Finding, command string, op balance.Operation) {
-	f.suggest(Fixes, command, func() error {
+func (c *cluster) suggestOperation(ctx context.Context, f *Finding, effect Effect, command string, op balance.Operation) {
+	f.suggest(effect, command, func() error {
 		_, err := c.planOperation(ctx, op)
 		return err
 	})

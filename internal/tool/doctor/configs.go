@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
@@ -88,7 +89,7 @@ func describeDrift(key string, values []brokerValue) string {
 	}
 	var parts []string
 	for _, value := range slices.Sorted(maps.Keys(brokers)) {
-		parts = append(parts, fmt.Sprintf("%q on %s", value, client.NameIDs("broker", brokers[value]...)))
+		parts = append(parts, fmt.Sprintf("%q on %s", value, health.NameIDs("broker", brokers[value]...)))
 	}
 	return key + " is " + strings.Join(parts, " and ")
 }

@@ -108,7 +108,7 @@ type Skipped struct {
 // Report is the result of Run, and the output of `doctor --format json`.
 type Report struct {
 	// Status is that of the most severe finding above Info. Without one, it is unknown if a check was Unauthorized or
-	// has Failed.
+	// has Failed, or if there is no health report.
 	Status   health.Status `json:"status"`
 	Healthy  bool          `json:"healthy"`  // false if the status is unknown, too
 	Findings []Finding     `json:"findings"` // root causes first, and then the most urgent
@@ -180,7 +180,12 @@ func Run(ctx context.Context, adm client.Client, opt Options) (*Report, error) {
 		wg.Go(func() { r.skip(ch.run(checking, c, r)) })
 	}
 	wg.Wait()
-	return newReport(results), ctx.Err()
+	report := newReport(results)
+	if c.healthErr != nil && report.Healthy { // such as a cluster that lacks the APIs; it may be in an outage
+		report.Status = health.Unknown
+		report.Healthy = false
+	}
+	return report, ctx.Err()
 }
 
 // newReport merges the results. Its lists are never nil, so that they are arrays in JSON. A check that was skipped in

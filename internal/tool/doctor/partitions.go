@@ -41,7 +41,7 @@ func checkReplicationFactor(ctx context.Context, c *cluster, r *result) error {
 		}
 		if brokers > 1 {
 			op := balance.Operation{Kind: balance.ReplicationFactor, Topic: t, ReplicationFactor: factor}
-			c.suggestOperation(ctx, &f, formatCommand("topic alter", flags, t), op)
+			c.suggestOperation(ctx, &f, Fixes, formatCommand("topic alter", flags, t), op)
 		}
 	}
 	r.addFinding(f)

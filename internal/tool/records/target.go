@@ -54,15 +54,9 @@ func findTarget(ctx context.Context, connect Connect, plan *Plan) (target, error
 	defer wire.Close()
 	ctx, cancel := context.WithTimeout(ctx, plan.Timeout)
 	defer cancel()
-	// The response does not say whether the request has created the topic, so the first one must not.
-	_, err = requestTopic(ctx, wire, plan.Topic, false)
-	wasMissing := errors.Is(err, kerr.UnknownTopicOrPartition)
-	topic, err := AwaitTopic(ctx, wire, plan.Topic)
+	topic, err := EnsureTopic(ctx, wire, plan.Topic, plan.OnTopicCreated)
 	if err != nil {
 		return target{}, err
-	}
-	if wasMissing && plan.OnTopicCreated != nil && len(topic.Partitions) > 0 {
-		plan.OnTopicCreated(TopicShape{Partitions: len(topic.Partitions), Replicas: len(topic.Partitions[0].Replicas)})
 	}
 	return newTarget(ctx, wire, plan, len(topic.Partitions))
 }
@@ -88,11 +82,24 @@ func newTarget(ctx context.Context, wire *kgo.Client, plan *Plan, partitions int
 // autoCreateTimeout is how long to wait for the cluster to auto-create an unknown topic.
 const autoCreateTimeout = 2 * time.Second
 
-// AwaitTopic returns a topic's metadata once every partition has a leader. The request may auto-create the topic.
-// It returns the last error if that is not retriable, if ctx is done, or if the topic is still unknown after 2 seconds.
-func AwaitTopic(ctx context.Context, wire *kgo.Client,
-	topic string,
-) (*kmsg.MetadataResponseTopic, error) {
+// EnsureTopic returns a topic's metadata once every partition has a leader. If the cluster auto-creates the topic, it
+// calls onCreated, unless that is nil. It returns the last error if that is not retriable, if ctx is done, or if the
+// topic is still unknown after 2 seconds.
+func EnsureTopic(ctx context.Context, wire *kgo.Client, name string, onCreated func(TopicShape)) (*kmsg.MetadataResponseTopic, error) {
+	// The response does not say whether the request has created the topic, so the first one must not.
+	_, err := requestTopic(ctx, wire, name, false)
+	wasMissing := errors.Is(err, kerr.UnknownTopicOrPartition)
+	topic, err := awaitTopic(ctx, wire, name)
+	if err != nil {
+		return nil, err
+	}
+	if wasMissing && onCreated != nil && len(topic.Partitions) > 0 {
+		onCreated(TopicShape{Partitions: len(topic.Partitions), Replicas: len(topic.Partitions[0].Replicas)})
+	}
+	return topic, nil
+}
+
+func awaitTopic(ctx context.Context, wire *kgo.Client, topic string) (*kmsg.MetadataResponseTopic, error) {
 	began := time.Now()
 	var last error
 	for {

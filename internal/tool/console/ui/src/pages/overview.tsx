@@ -244,6 +244,7 @@ function Findings() {
                   ))}
                   {f.actions.map((a) => (
                     <>
+                      {a.effect === "if-permanent" && <Badge tone="warning">If the failure is permanent</Badge>}
                       {a.effect === "loses-data" && <Badge tone="critical">Loses data</Badge>}
                       <Snippet text={a.command} />
                     </>

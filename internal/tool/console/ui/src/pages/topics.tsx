@@ -72,7 +72,9 @@ function TopicStatus({ topic, counts }: { topic: string; counts: ConditionCounts
       </a>
     );
   }
-  const isUnknown = error ? error.status !== 403 : !health || isStale(health);
+  // The metadata alone does not show whether a topic accepts writes.
+  if (error?.status === 403) return <Badge>In sync</Badge>;
+  const isUnknown = error || !health || isStale(health);
   return isUnknown ? <Badge>Unknown</Badge> : <Badge tone="good">In sync</Badge>;
 }
 
