@@ -26,7 +26,6 @@ func BenchmarkHistory(b *testing.B) {
 		b.Run(fmt.Sprint(topics, " topics"), func(b *testing.B) {
 			n := run(b, Env{}, config.Map{})
 			counters := createLaggingGroups(b, n, topics, partitions/topics, groups)
-			before := liveHeap()
 			recorder := history.New(history.Options{Metrics: n.metrics, MeasureLag: func(ctx context.Context) metrics.Lags {
 				lags := n.lag.Load().Measure(ctx, false)
 				if len(lags.Partitions) != partitions {
@@ -50,8 +49,10 @@ func BenchmarkHistory(b *testing.B) {
 			}
 			perSample := (cpuTime(b) - began) / time.Duration(samples)
 			percent := 100 * float64(perSample) / float64(history.Interval)
-			mib := (float64(liveHeap()) - float64(before)) / (1 << 20)
+			// A baseline from before the samples would include buffers that the creation of the topics has left behind.
+			withHistory := liveHeap()
 			runtime.KeepAlive(recorder)
+			mib := (float64(withHistory) - float64(liveHeap())) / (1 << 20)
 			b.ReportMetric(perSample.Seconds()*1000, "cpu-ms/sample")
 			b.ReportMetric(percent, "%core")
 			b.ReportMetric(mib, "MiB")

@@ -156,6 +156,11 @@ func (b *builder) fillField(v reflect.Value, at path, f *schema.Field) {
 	switch {
 	case !attacked && f.Array && b.null && f.Nullable.Contains(b.version):
 		v.SetZero()
+	// The broker ignores HistoryName without a scope. The same requests ask for the health report.
+	case b.long == ".HistoryName" && f.Name == "HistoryScope":
+		v.SetInt(int64(protocol.HistoryOfBroker) + int64(b.serial%3))
+	case b.long == ".HistoryName" && f.Name == "IncludeHealth":
+		v.SetBool(true)
 	case !attacked && (f.IsExtension() || slices.Contains(emptyByDefault, f.Name)):
 		if f.Array {
 			v.Set(reflect.MakeSlice(v.Type(), 0, 0))
