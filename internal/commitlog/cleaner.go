@@ -335,6 +335,7 @@ func (c *cleaner) clean(ctx context.Context, l *Log) (err error) {
 		// The log was truncated, trimmed or deleted, or the compaction was canceled. The next pass starts over.
 		return err
 	}
+	l.recordMissingSegment(err)
 	err = c.handleError(l, err)
 	if l.repairs.Load() != repairs { // the repair has overtaken this compaction
 		c.unblock(l)

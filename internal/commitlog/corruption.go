@@ -3,6 +3,7 @@ package commitlog
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"sync"
 
@@ -94,6 +95,29 @@ func (v *view) recordCorruption(err error) bool {
 	l.env.counters.ReadCorruptions.Add(1)
 	markCorruptLocked(l, v.seg, corruptReadMessage, err)
 	return true
+}
+
+// recordMissingSegment marks a segment as corrupt if err says that its file does not exist, as after a deletion by hand.
+// It ignores other errors, and a file that the log itself has renamed or deleted. Log.mu must not be held.
+func (l *Log) recordMissingSegment(err error) {
+	failed, ok := errors.AsType[*fs.PathError](err)
+	if !ok || !errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	// File names match the segments while flushMu is held. A read must not wait for a flush, and its client retries.
+	if !l.flushMu.TryLock() {
+		return
+	}
+	defer l.flushMu.Unlock()
+	if _, err := l.env.failFastFS.Stat(failed.Path); !errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	i := slices.IndexFunc(l.segments, func(s *segment) bool { return s.size > 0 && s.file(l.path, logSuffix) == failed.Path })
+	if i >= 0 && l.checkLocked() == nil {
+		markCorruptLocked(l, l.segments[i], corruptReadMessage, fmt.Errorf("%w: %w", protocol.ErrCorruptMessage, failed))
+	}
 }
 
 const corruptReadMessage = "corrupt data detected; rejecting reads of the affected range"

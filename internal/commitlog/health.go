@@ -39,6 +39,22 @@ type DirHealth struct {
 	probing      atomic.Bool // the probe's fsync is in flight
 	stall        atomic.Uint32
 	hasOtherDirs bool // the broker has other log directories
+	// lastDescriptorShortage is when a file last could not be opened because too many were open, or nil.
+	lastDescriptorShortage atomic.Pointer[time.Time]
+}
+
+// LackedDescriptors reports whether an operation has failed for lack of file descriptors within the given time. It does
+// not block.
+func (h *DirHealth) LackedDescriptors(within time.Duration) bool {
+	last := h.lastDescriptorShortage.Load()
+	return last != nil && time.Since(*last) < within
+}
+
+// recordDescriptorShortage notes the time if err is a lack of file descriptors.
+func (h *DirHealth) recordDescriptorShortage(err error) {
+	if vfs.IsTooManyFiles(err) {
+		h.lastDescriptorShortage.Store(new(time.Now()))
+	}
 }
 
 // Health returns the health of the directory that holds l, or nil if l is nil. It does not block.
@@ -136,6 +152,7 @@ func (d *logDir) runProbe(ctx context.Context) {
 			return
 		}
 		err := d.probe(block)
+		d.health.recordDescriptorShortage(err)
 		if err != nil && !failing && !vfs.IsNoSpace(err) { // a full disk is logged elsewhere
 			d.env.opt.Logger.Warn("log directory probe failed", "dir", d.path, "error", err)
 		}

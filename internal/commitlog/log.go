@@ -80,6 +80,15 @@ func newDiskLock() diskLock { return make(diskLock, 1) }
 
 func (m diskLock) Lock() { m <- struct{}{} }
 
+func (m diskLock) TryLock() bool {
+	select {
+	case m <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
+
 func (m diskLock) Unlock() { <-m }
 
 // unsyncedEntries records which of a log's directory entries are not yet durable.
@@ -391,6 +400,7 @@ func (d *logDir) ioError(op string, err error) error {
 	if vfs.IsNoSpace(err) {
 		d.markNoSpace()
 	}
+	d.health.recordDescriptorShortage(err)
 	if vfs.IsNoSpace(err) || vfs.IsTooManyFiles(err) {
 		return fmt.Errorf("%w: %s: %w", protocol.ErrKafkaStorageError, op, err)
 	}

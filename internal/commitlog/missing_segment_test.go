@@ -278,3 +278,22 @@ func TestCompactionGapsAreNotCorruption(t *testing.T) {
 		t.Errorf("rolled %d segments and %d remain, want at most half", rolled, left)
 	}
 }
+
+// TestSegmentDeletedWhileRunningIsRepaired removes a file that the log has not opened since startup.
+func TestSegmentDeletedWhileRunningIsRepaired(t *testing.T) {
+	tp := TP{Topic: "orders", Partition: 0}
+	intact, opt := writeSegmentedLog(t, true)
+	fs := intact.Crash(vfs.Written, 0)
+	d := openDirs(t, fs, opt)
+	l := d.Get(tp)
+	must(t, fs.Remove("/data/orders-0/"+offsetFile(10, logSuffix)))
+	if _, err := l.Read(nil, 15, 1<<20, l.End(), true); err == nil || !slices.Contains(d.TakeCorruptLogs(), l) {
+		t.Fatalf("a read of a missing offset got %v, and the log has the corruption %v", err, l.Corruption())
+	}
+	peer := openDirs(t, intact.Crash(vfs.Written, 0), opt)
+	_, err := d.Repair(t.Context(), l, []Source{sourceOf(t, peer)})
+	must(t, errors.Join(err, l.Corruption()))
+	if !slices.Equal(readAll(t, l), readAll(t, peer.Get(tp))) {
+		t.Error("the repaired log differs from its source")
+	}
+}

@@ -64,8 +64,8 @@ func (r *readOp) retry(dst protocol.Records) (Fetched, error) {
 	}
 }
 
-// readError converts a read error for clients. A missing file returns the log's own error, if any, and does not take
-// the directory offline. Other errors go through ioError.
+// readError converts a read error for clients. A missing file returns the log's own error, if any, and starts a repair
+// instead of taking the directory offline. Other errors go through ioError.
 func (l *Log) readError(err error) error {
 	if err == nil {
 		return nil
@@ -74,6 +74,7 @@ func (l *Log) readError(err error) error {
 		if e := l.Err(); e != nil {
 			return e
 		}
+		l.recordMissingSegment(err)
 		return fmt.Errorf("%w: %w", protocol.ErrKafkaStorageError, err)
 	}
 	return l.logDir().ioError("read segment", err)

@@ -19,6 +19,7 @@ const (
 	MetadataStale         Kind = "metadata-stale" // a broker does not apply the metadata log
 	DirOffline            Kind = "log-dir-offline"
 	DirStalled            Kind = "log-dir-stalled"
+	OutOfDescriptors      Kind = "out-of-file-descriptors"
 	DiskFull              Kind = "disk-full"
 	ReplicaUnavailable    Kind = "replica-unavailable"  // its log is missing or cannot be opened
 	ReplicaCorrupt        Kind = "replica-corrupt"      // and no copy has some of the records
@@ -87,6 +88,10 @@ var kindRules = []kindRule{
 	{
 		kind: DirStalled, status: Degraded, asLeader: Unwritable, inISR: UnderReplicated,
 		one: "a disk of %s has stalled", many: "disks of %s have stalled",
+	},
+	{
+		kind: OutOfDescriptors, status: Critical, wholeBroker: true, asLeader: Unwritable, inISR: UnderReplicated,
+		one: "%s cannot open files", many: "%s cannot open files",
 	},
 	{kind: DiskFull, status: Critical, asLeader: Unwritable, one: "a disk of %s is full", many: "disks of %s are full"},
 	{

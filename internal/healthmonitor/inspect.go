@@ -76,6 +76,10 @@ func (m *Monitor) inspect() []health.Fault {
 	for i := range dirs {
 		in.inspectDir(&dirs[i])
 	}
+	if slices.ContainsFunc(dirs, func(d commitlog.DirStatus) bool { return d.Health.LackedDescriptors(health.Patience) }) {
+		subject := health.Subject{Broker: in.self, Detail: "it has reached its limit on open files"}
+		in.faults = append(in.faults, health.Fault{Kind: health.OutOfDescriptors, Subject: subject})
+	}
 	m.Replicas.All(func(p *replica.Partition) bool {
 		in.inspectReplica(p)
 		return true

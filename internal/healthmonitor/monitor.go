@@ -1,6 +1,6 @@
 // Package healthmonitor assesses the health of the cluster on request (decision 0063).
 //
-// Any broker accepts the request and forwards it to the controller, which asks all unfenced brokers for their faults and
+// Any broker accepts the request and forwards it to the controller, which asks all brokers for their faults and
 // calls health.Assess. If no broker reaches a controller, the one that was asked does that itself with its last known
 // metadata. Nothing runs in the background. The invariant is that a broker that does not answer in time becomes a
 // fault, so that silence is never taken for health.
@@ -79,9 +79,12 @@ func (m *Monitor) Check(ctx context.Context) (*health.Report, error) {
 	}
 	var known []health.Fault
 	if controller != metadata.NoLeader {
-		report, err := m.forward(ctx, controller, false)
+		report, err := m.askController(ctx, controller)
 		if err == nil {
 			return report, nil
+		}
+		if errors.Is(err, errControllerReplaced) {
+			return m.Check(ctx)
 		}
 		if errors.Is(err, protocol.ErrUnsupportedVersion) { // the poll reports that the controller is outdated
 			return m.assess(ctx)
@@ -94,6 +97,34 @@ func (m *Monitor) Check(ctx context.Context) (*health.Report, error) {
 		return nil, err
 	}
 	return cmp.Or(m.relay(ctx, own.Brokers), own), nil
+}
+
+// electionCheckInterval is how often a pending request to the controller checks whether another has been elected.
+const electionCheckInterval = 100 * time.Millisecond
+
+var errControllerReplaced = errors.New("another controller has been elected")
+
+// askController is like forward, but fails with errControllerReplaced as soon as a controller that hangs has a successor.
+func (m *Monitor) askController(ctx context.Context, controller metadata.BrokerID) (*health.Report, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func() {
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(electionCheckInterval):
+			}
+			if leader := m.Quorum().Leader; leader != controller && leader != metadata.NoLeader {
+				cancel(errControllerReplaced)
+			}
+		}
+	}()
+	report, err := m.forward(ctx, controller, false)
+	if err != nil && errors.Is(context.Cause(ctx), errControllerReplaced) {
+		return nil, errControllerReplaced
+	}
+	return report, err
 }
 
 // forward requests the controller's report from the controller or, with relay, through another broker.

@@ -17,6 +17,8 @@ import (
 const (
 	// pollTimeout is how long a broker has to report its faults. It is shorter than a scrape waits for its sources.
 	pollTimeout = 1500 * time.Millisecond
+	// fencedPollTimeout is short, because most fenced brokers never answer.
+	fencedPollTimeout = 200 * time.Millisecond
 	// maxPollAge is how long a poll's result is reused while the metadata does not change. It bounds the load that
 	// consoles and scrapes put on the brokers.
 	maxPollAge = time.Second
@@ -37,7 +39,7 @@ type polls struct {
 	running bool
 }
 
-// pollBrokers returns the faults of the brokers that are unfenced in img. It fails only if ctx ends.
+// pollBrokers returns the faults of the brokers in img. It fails only if ctx ends.
 func (m *Monitor) pollBrokers(ctx context.Context, img *metadata.Image) ([]health.Fault, error) {
 	called := time.Now()
 	for {
@@ -79,7 +81,9 @@ func (m *Monitor) runPoll(p *poll, img *metadata.Image) {
 	faults := make([][]health.Fault, len(brokers))
 	var wg sync.WaitGroup
 	for i, b := range brokers {
-		if !b.Fenced {
+		if b.Fenced {
+			wg.Go(func() { faults[i] = m.pollFencedBroker(ctx, b.ID) })
+		} else {
 			wg.Go(func() { faults[i] = m.pollBroker(ctx, b.ID, p.index) })
 		}
 	}
@@ -112,6 +116,18 @@ func (m *Monitor) pollBroker(ctx context.Context, id metadata.BrokerID, index ui
 		f.Detail = describeCallError(m.Store.Self(), err)
 	}
 	return []health.Fault{f}
+}
+
+// pollFencedBroker returns the failed disks of a fenced broker that still runs, because they may be why it is fenced.
+func (m *Monitor) pollFencedBroker(ctx context.Context, id metadata.BrokerID) []health.Fault {
+	ctx, cancel := context.WithTimeout(ctx, fencedPollTimeout)
+	defer cancel()
+	resp, err := m.Nodes.Call(ctx, id, new(protocol.DescribeFaultsRequest))
+	if err != nil {
+		return nil // the metadata already says that it is down
+	}
+	faults := health.DecodeFaults(resp.Message.(*protocol.DescribeFaultsResponse))
+	return slices.DeleteFunc(faults, func(f health.Fault) bool { return f.Kind != health.DirOffline && f.Kind != health.DirStalled })
 }
 
 // describeCallError explains to an operator why a broker's call has failed.

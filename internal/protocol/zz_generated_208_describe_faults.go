@@ -3,7 +3,7 @@
 package protocol
 
 // DescribeFaultsRequest is the request of API key 208, versions 0, flexible 0+.
-// The broker that assesses the cluster's health, usually the controller, asks every unfenced broker what only that broker
+// The broker that assesses the cluster's health, usually the controller, asks every broker what only that broker
 // knows: the state of its disks, replicas and coordinators.
 type DescribeFaultsRequest struct {
 	// The entry of the metadata log that the sender has applied. A broker that does not reach it soon reports that.

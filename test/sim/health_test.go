@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -79,6 +80,62 @@ func TestHealthOfStalledDisk(t *testing.T) {
 		s.expectHealth("sole", health.Unwritable, health.DirStalled, s.c.Machines...)
 		resume()
 		s.c.awaitHealthy(t)
+	})
+}
+
+func TestHealthWithoutDescriptors(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s, first, _ := newHealthTest(t, config.Map{})
+		first.setDiskHook(func(op vfs.Op) error {
+			if op.Kind == vfs.OpOpenWrite {
+				return syscall.EMFILE
+			}
+			return nil
+		})
+		time.Sleep(health.Patience)
+		s.expectHealth("sole", health.Unwritable, health.OutOfDescriptors, s.c.Machines...)
+		first.setDiskHook(func(vfs.Op) error { return nil })
+		time.Sleep(health.Patience + time.Second)
+		if h := s.checkHealth(first); !h.Healthy {
+			t.Errorf("got %q after the shortage", h.Problems)
+		}
+	})
+}
+
+func TestHealthOfBrokerFencedByItsDisk(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s, first, second := newHealthTest(t, config.Map{})
+		first.setDiskHook(func(op vfs.Op) error {
+			if op.Kind == vfs.OpWriteAt && strings.Contains(op.Path, "/pair-0/") {
+				return syscall.EIO
+			}
+			return nil
+		})
+		s.client.Produce(context.Background(), &kgo.Record{Topic: "pair"}, nil)
+		time.Sleep(20 * time.Second)
+		if h := s.checkHealth(second); h.Find(health.DirOffline) == nil {
+			t.Errorf("got %q, want the offline directory", h.Problems)
+		}
+	})
+}
+
+func TestHealthOfPausedController(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s, first, _ := newHealthTest(t, config.Map{})
+		controller := s.c.Controller()
+		s.c.Net.Stall(controller.IP, true)
+		defer s.c.Net.Stall(controller.IP, false)
+		wire := s.c.Client([]*Machine{first})
+		defer wire.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second) // the default of --timeout
+		defer cancel()
+		h, err := client.CheckHealth(ctx, client.Wrap(wire))
+		if err != nil || h.CauseOn(int32(controller.Number)) == nil {
+			t.Errorf("got %+v and %v, want a report that names broker %d", h, err, controller.Number)
+		}
 	})
 }
 

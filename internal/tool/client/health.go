@@ -61,7 +61,7 @@ func CheckHealth(ctx context.Context, adm Client) (*Health, error) {
 func describeHealth(ctx context.Context, adm Client) (*health.Report, error) {
 	report, err := requestReport(ctx, adm)
 	if err == nil && report != nil && report.Status == health.Unknown && report.Find(health.BrokerOutdated) == nil {
-		report, err = requestReport(ctx, adm) // a busy broker may have been late only once
+		report = cmp.Or(repeatRequest(ctx, adm), report) // a busy broker may have been late only once
 	}
 	if err != nil {
 		return nil, err
@@ -70,6 +70,15 @@ func describeHealth(ctx context.Context, adm Client) (*health.Report, error) {
 		return surveyHealth(ctx, adm, report)
 	}
 	return report, nil
+}
+
+// repeatRequest requests the report again if there is time for that, and otherwise returns nil. It also does after an error.
+func repeatRequest(ctx context.Context, adm Client) *health.Report {
+	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < hedgeDelay+time.Second {
+		return nil
+	}
+	report, _ := requestReport(ctx, adm) // the caller has the first report
+	return report
 }
 
 // balancerTimeout bounds the wait for the balancer's status, which must not delay a report about an outage.

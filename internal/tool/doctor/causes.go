@@ -53,6 +53,10 @@ var adviceByKind = map[health.Kind]advice{
 		check: "disks", isOutage: true, show: "jocko log-dirs",
 		fix: "Repair the disk, or remove it from log.dirs, and restart the broker.",
 	},
+	health.OutOfDescriptors: {
+		check: "brokers", isOutage: true,
+		fix: "Raise the broker's limit on open files (LimitNOFILE, or ulimit -n), or lower max.connections, and restart it.",
+	},
 	health.DirStalled: {check: "disks", isOutage: true, fix: "Check the disk. The broker resumes when its I/O completes."},
 	health.DiskFull: {
 		check: "disks", show: "jocko explain disk", fix: "The disk rejects writes. " + relieveDisk,
@@ -214,8 +218,7 @@ func (c *cluster) checkUncleanElection(ctx context.Context, p *partition) error 
 			return fmt.Errorf("start broker %d first, because it may have the records", id)
 		}
 	}
-	state := client.PartitionState{Topic: p.Topic, Partition: p.Partition, Leader: p.leader, Replicas: p.replicas, ISR: p.isr}
-	elections, err := client.ElectLeaders(ctx, c.adm, []client.PartitionState{state}, true, true)
+	elections, err := client.ElectLeaders(ctx, c.adm, []client.PartitionState{p.state()}, true, true)
 	if err == nil && elections[0].Error != "" {
 		return errors.New(elections[0].Error)
 	}

@@ -55,6 +55,10 @@ type partition struct {
 	replicas, isr []int32
 }
 
+func (p *partition) state() client.PartitionState {
+	return client.PartitionState{Topic: p.Topic, Partition: p.Partition, Leader: p.leader, Replicas: p.replicas, ISR: p.isr}
+}
+
 // partitionArgument returns a partition as the argument of a command that also accepts a topic there. That is its name,
 // unless a topic has or may have the same one.
 func (c *cluster) partitionArgument(tp protocol.TopicPartition) string {
