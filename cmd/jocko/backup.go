@@ -69,13 +69,19 @@ type backupResult struct {
 	Created time.Time `json:"created"`
 	Size    int64     `json:"size"`   // bytes
 	Result  string    `json:"result"` // planned, prepared, created, verified, restorable or restored
+	// MissingLogs is that of backup.Manifest.
+	MissingLogs []string `json:"missing_logs,omitempty"`
 }
 
 func printBackups(cmd *cobra.Command, format outputFormat, dirs []string, set []*backup.Manifest, result string) error {
 	var results []backupResult
 	var rows [][]string
 	for i, m := range set {
-		results = append(results, backupResult{dirs[i], m.Cluster, m.Node, m.Created, m.Size(), result})
+		if n := len(m.MissingLogs); n > 0 {
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s lacks %s for which node %d had no log, such as %s: was every volume mounted?\n",
+				dirs[i], count(n, "partition"), m.Node, m.MissingLogs[0])
+		}
+		results = append(results, backupResult{dirs[i], m.Cluster, m.Node, m.Created, m.Size(), result, m.MissingLogs})
 		rows = append(rows, []string{
 			oneLine(dirs[i]), m.Cluster, strconv.Itoa(int(m.Node)), m.Created.Format(time.RFC3339), config.HumanBytes(m.Size()), result,
 		})

@@ -186,3 +186,19 @@ func TestRestoreInterruptedBetweenMarkers(t *testing.T) {
 	}
 	wantError(t, m.Restore(t.Context(), dest, target, p), "is not empty")
 }
+
+func TestBackupNamesMissingLogs(t *testing.T) {
+	node := backup.Layout{Dirs: []string{t.TempDir()}}
+	b := jockotest.Start(t, jockotest.Dir(node.Dirs[0]))
+	b.CreateTopic("orders", 2)
+	b.Stop()
+	must(t, os.RemoveAll(filepath.Join(node.Dirs[0], "orders-1")))
+	dest := t.TempDir()
+	_, err := backup.Create(t.Context(), node, dest, new(backup.Progress))
+	must(t, err)
+	m, err := backup.Read(dest)
+	must(t, err)
+	if got := strings.Join(m.MissingLogs, " "); got != "orders-1" {
+		t.Errorf("got the missing logs %q, want orders-1", got)
+	}
+}

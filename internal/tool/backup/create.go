@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/raft"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
@@ -65,7 +67,7 @@ func newCopier(node Layout, dest string, stopped bool, p *Progress) (c *copier, 
 		if unlock, err = node.lockDirs(); err != nil {
 			return nil, nil, err
 		}
-		err = m.readBrokerEpochs()
+		err = m.readMetadata()
 	}
 	c = &copier{m: m, dest: dest, running: !stopped, progress: p}
 	if err == nil {
@@ -116,8 +118,8 @@ func (m *Manifest) readIDs() error {
 	return nil
 }
 
-// readBrokerEpochs reads the metadata log. It also rejects a layout that lacks one of the broker's log directories.
-func (m *Manifest) readBrokerEpochs() error {
+// readMetadata sets BrokerEpochs and MissingLogs from the metadata log. It also rejects a layout that lacks one of the broker's log directories.
+func (m *Manifest) readMetadata() error {
 	dir := filepath.Join(m.Dirs[m.Metadata], raft.DirName)
 	found, err := raft.Inspect(vfs.OS(), dir)
 	if err = errors.Join(err, found.Corruption); err != nil {
@@ -138,7 +140,30 @@ func (m *Manifest) readBrokerEpochs() error {
 				m.Node, len(b.Dirs), logDirs)
 		}
 	}
+	m.MissingLogs = m.findMissingLogs(found.Image)
 	return nil
+}
+
+// findMissingLogs returns the sorted names of the node's replicas that none of its directories holds.
+func (m *Manifest) findMissingLogs(img *metadata.Image) (missing []string) {
+	self := metadata.BrokerID(m.Node)
+	for t := range img.Topics() {
+		for _, p := range t.Partitions {
+			if !slices.Contains(p.Replicas, self) || slices.Contains(p.Adding, self) {
+				continue
+			}
+			name := protocol.TopicPartition{Topic: t.Name, Partition: p.ID}.String()
+			holdsLog := func(dir string) bool {
+				_, err := os.Stat(filepath.Join(dir, name))
+				return err == nil
+			}
+			if !slices.ContainsFunc(m.Dirs, holdsLog) {
+				missing = append(missing, name)
+			}
+		}
+	}
+	slices.Sort(missing)
+	return missing
 }
 
 // copier brings a backup directory up to date with a node. m.Files lists the files that are durable in it.

@@ -31,6 +31,8 @@ type Manifest struct {
 	Node     int32     `json:"node"`
 	// BrokerEpochs holds the epoch of each registered broker according to this node's metadata log.
 	BrokerEpochs map[int32]int64 `json:"broker_epochs"`
+	// MissingLogs names the partitions that had a replica on the node but no log, as when a volume was not mounted.
+	MissingLogs []string `json:"missing_logs,omitempty"`
 	Layout
 	// Files is keyed by the slash-separated path in the backup. Its first element is an index in Layout.Dirs.
 	Files map[string]File `json:"files"`
