@@ -80,7 +80,7 @@ func newACLList() *cobra.Command {
 				acls, err := client.DescribeACLs(ctx, adm, filters...)
 				return aclEntries(acls), err
 			}
-			return query(cmd, &conn, format, list, printACLs)
+			return queryPartial(cmd, &conn, format, list, printACLs)
 		},
 	}
 	filter.addFlags(cmd, "match")

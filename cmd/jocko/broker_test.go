@@ -23,3 +23,18 @@ func TestBrokerCommandsUseHealthReport(t *testing.T) {
 		s.expect("broker list", exitUnknown, "broker-unresponsive")
 	})
 }
+
+func TestDoctorResolvesSkewAfterRestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startSimulation(t, 3, config.Map{})
+		defer s.Close()
+		s.expect("topic create orders --partitions 12", exitOK)
+		s.Machines[1].Stop()
+		s.Machines[1].Start()
+		time.Sleep(20 * time.Second)
+		s.expect("doctor", exitError, "[skew]", "To fix it:\n    $ jocko partition elect --all")
+		s.expect("partition elect --all", exitOK)
+		time.Sleep(time.Second)
+		s.expect("doctor", exitOK)
+	})
+}

@@ -70,7 +70,7 @@ func (c *configDescribe) run(cmd *cobra.Command, args []string) error {
 		}
 		return d, missingKeys(r, keys, d.Configs)
 	}
-	return query(cmd, &c.conn, c.format, describe, c.print)
+	return queryPartial(cmd, &c.conn, c.format, describe, c.print)
 }
 
 // missingKeys returns an error listing the keys that the broker does not know for this resource.

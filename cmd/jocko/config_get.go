@@ -36,7 +36,7 @@ The type cluster has only the defaults that are set for all brokers; for the oth
 			get := func(ctx context.Context, adm client.Client) (client.ConfigEntry, error) {
 				return getConfig(ctx, adm, r, keys[0])
 			}
-			return query(cmd, &conn, format, get, func(out io.Writer, e client.ConfigEntry) error {
+			return queryPartial(cmd, &conn, format, get, func(out io.Writer, e client.ConfigEntry) error {
 				_, err := fmt.Fprintln(out, e.ValueText())
 				return err
 			})

@@ -57,7 +57,7 @@ sent to admin endpoints, so those that require some are listed there too.`,
 			fmt.Fprintf(cmd.OutOrStdout(), "wrote %s with %s\n", path, client.Plural(int64(len(manifest.Files)), "file"))
 			var missing []string
 			for _, m := range manifest.Missing {
-				missing = append(missing, m.File+": "+printable(m.Reason))
+				missing = append(missing, m.File+": "+oneLine(m.Reason))
 			}
 			if err := problemsError("the bundle is incomplete", missing); err != nil {
 				return &unknownError{err}

@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -86,17 +84,17 @@ func printDiagnosis(out io.Writer, r *doctor.Report) error {
 	unexplained := slices.Clone(r.Skipped)
 	for i := range r.Findings {
 		f := &r.Findings[i]
-		fmt.Fprintf(out, "%s: %s [%s]\n", strings.ToUpper(string(f.Severity)), printable(f.Summary), f.ID)
+		fmt.Fprintf(out, "%s: %s [%s]\n", strings.ToUpper(string(f.Severity)), oneLine(f.Summary), f.ID)
 		for _, line := range f.Evidence {
-			fmt.Fprintf(out, "  - %s\n", printable(client.SimplifyText(line)))
+			fmt.Fprintf(out, "  - %s\n", oneLine(client.SimplifyText(line)))
 		}
 		for _, s := range f.Symptoms {
-			fmt.Fprintf(out, "  effect: %s\n", printable(s.Summary))
+			fmt.Fprintf(out, "  effect: %s\n", oneLine(s.Summary))
 		}
 		isExplained := func(s doctor.Skipped) bool { return s.Cause == f.ID }
 		for _, s := range unexplained {
 			if isExplained(s) {
-				fmt.Fprintf(out, "  effect: the %s check is incomplete (%s)\n", s.Check, printable(s.Detail))
+				fmt.Fprintf(out, "  effect: the %s check is incomplete (%s)\n", s.Check, oneLine(s.Detail))
 			}
 		}
 		unexplained = slices.DeleteFunc(unexplained, isExplained)
@@ -104,7 +102,7 @@ func printDiagnosis(out io.Writer, r *doctor.Report) error {
 		fmt.Fprintln(out)
 	}
 	for _, s := range unexplained {
-		fmt.Fprintf(out, "Not checked: %s (%s): %s\n", s.Check, s.Reason, printable(s.Detail))
+		fmt.Fprintf(out, "Not checked: %s (%s): %s\n", s.Check, s.Reason, oneLine(s.Detail))
 	}
 	_, err := fmt.Fprintf(out, "Passed: %s\n", orDash(strings.Join(r.Passed, ", ")))
 	if r.Healthy {
@@ -116,20 +114,12 @@ func printDiagnosis(out io.Writer, r *doctor.Report) error {
 func printAdvice(out io.Writer, f *doctor.Finding) {
 	fmt.Fprintf(out, "  %s\n", f.Fix)
 	for _, line := range f.Obstacles {
-		fmt.Fprintf(out, "  %s\n", printable(line))
+		fmt.Fprintf(out, "  %s\n", oneLine(line))
 	}
 	for i, a := range f.Actions {
 		if i == 0 || a.Effect != f.Actions[i-1].Effect {
 			fmt.Fprintf(out, "  %s\n", effectHeadings[a.Effect])
 		}
-		fmt.Fprintf(out, "    $ %s\n", printable(a.Command))
+		fmt.Fprintf(out, "    $ %s\n", a.Command)
 	}
-}
-
-// printable quotes s if it has control characters, with which a group ID could forge output.
-func printable(s string) string {
-	if strings.ContainsFunc(s, unicode.IsControl) {
-		return strconv.Quote(s)
-	}
-	return s
 }

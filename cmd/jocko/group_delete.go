@@ -50,7 +50,7 @@ func printGroupChanges(out io.Writer, changes []client.GroupChange) error {
 		if c.Error != "" {
 			continue
 		}
-		if _, err := fmt.Fprintf(out, "%s %s\n", c.Group, describeResult(c.Result, "deleted")); err != nil {
+		if _, err := fmt.Fprintf(out, "%s %s\n", oneLine(c.Group), describeResult(c.Result, "deleted")); err != nil {
 			return err
 		}
 	}

@@ -73,7 +73,7 @@ func printGroups(out io.Writer, groups []client.Group) error {
 func printGroup(w io.Writer, d *client.Group) error {
 	fmt.Fprintf(w,
 		"group        %s\ntype         %s\nstate        %s\ncoordinator  broker %d\nassignor     %s\n",
-		oneLine(d.Group), d.Type, paintState(w, d.State), d.Coordinator, orDash(d.Assignor))
+		oneLine(d.Group), d.Type, paintState(w, d.State), d.Coordinator, orDash(oneLine(d.Assignor)))
 	if d.Epoch != nil {
 		fmt.Fprintf(w, "epoch        %d, assignment epoch %d\n", *d.Epoch, *d.AssignmentEpoch)
 	}

@@ -112,7 +112,7 @@ func canonicalNames(given, known []string) ([]string, error) {
 
 func printGroupNames(out io.Writer, groups []client.GroupSummary) error {
 	for _, g := range groups {
-		if _, err := fmt.Fprintln(out, g.Group); err != nil {
+		if _, err := fmt.Fprintln(out, oneLine(g.Group)); err != nil {
 			return err
 		}
 	}

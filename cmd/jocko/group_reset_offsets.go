@@ -141,7 +141,7 @@ func (c *groupReset) reset(cmd *cobra.Command, args []string, target client.Rese
 func (c *groupReset) print(cmd *cobra.Command, resets []client.OffsetReset, singleGroup bool) error {
 	for _, r := range resets {
 		if r.Note != "" {
-			fmt.Fprintf(cmd.ErrOrStderr(), "%s: %s: %s\n", r.Group, client.PartitionName(r.Topic, r.Partition), r.Note)
+			fmt.Fprintf(cmd.ErrOrStderr(), "%s: %s: %s\n", oneLine(r.Group), client.PartitionName(r.Topic, r.Partition), r.Note)
 		}
 	}
 	switch {

@@ -120,7 +120,8 @@ func selectsJSON(cmd *cobra.Command) bool {
 // columnGap is the number of spaces after the widest cell of a column.
 const columnGap = 2
 
-// writeTable prints a header and rows in aligned columns. No row may be longer than the header. If w displays colors,
+// writeTable prints a header and rows in aligned columns. No row may be longer than the header. It quotes the
+// cells that are not printable, in place. If w displays colors,
 // the header is bold, and the STATE and RESULT columns have the colors of paintState.
 func writeTable(w io.Writer, header []string, rows [][]string) error {
 	// text/tabwriter would count the color sequences as part of a cell's width.
@@ -128,7 +129,8 @@ func writeTable(w io.Writer, header []string, rows [][]string) error {
 	widths := make([]int, len(header))
 	for _, cells := range lines {
 		for column, cell := range cells {
-			widths[column] = max(widths[column], utf8.RuneCountInString(cell))
+			cells[column] = oneLine(cell)
+			widths[column] = max(widths[column], utf8.RuneCountInString(cells[column]))
 		}
 	}
 	out := bufio.NewWriter(w)
@@ -200,9 +202,9 @@ func orDash(s string) string {
 	return s
 }
 
-// oneLine quotes s if it contains tabs or line breaks, so that it fits in a table cell.
+// oneLine quotes s unless it is printable. Clients choose many names, and must not control the operator's terminal.
 func oneLine(s string) string {
-	if strings.ContainsAny(s, "\t\n\r") {
+	if !client.IsPrintable(s) {
 		return strconv.Quote(s)
 	}
 	return s

@@ -150,7 +150,7 @@ func newQuotaList() *cobra.Command {
 				described, err := adm.DescribeClientQuotas(ctx, false, filter)
 				return client.SummarizeQuotas(described), err
 			}
-			return query(cmd, &conn, format, list, printQuotas)
+			return queryPartial(cmd, &conn, format, list, printQuotas)
 		},
 	}
 	addQuotaEntityFlags(cmd)

@@ -1,12 +1,15 @@
 package main
 
 import (
+	"errors"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/records"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 func TestUnescape(t *testing.T) {
@@ -153,6 +156,26 @@ func TestWriteTable(t *testing.T) {
 	}
 	if want := "A      LONG\nvalue  1\nv      \"a\\nb\"\n"; b.String() != want {
 		t.Errorf("got:\n%s\nwant:\n%s", b.String(), want)
+	}
+}
+
+// TestHostileNames checks that a name that a client has chosen reaches neither the terminal nor the shell as code.
+func TestHostileNames(t *testing.T) {
+	for _, name := range []string{"x\t$(exit 7)", "a\x1b[2J\a\nfake", "it's \\ \n'; exit 7; '", "\u202e`exit 7`", "\xff$HOME"} {
+		var out strings.Builder
+		failure{Message: name}.print(&out, false)
+		err := errors.Join(writeTable(&out, []string{"GROUP"}, [][]string{{name}}), printGroupNames(&out, []client.GroupSummary{{Group: name}}))
+		if err != nil || strings.ContainsAny(out.String(), "\x1b\a") {
+			t.Errorf("printed %q (%v)", out.String(), err)
+		}
+		quoted := client.ShellQuote(name)
+		if _, err := exec.LookPath("bash"); err != nil {
+			tier.Missing(t, "bash is not installed")
+		}
+		got, err := exec.Command("bash", "-c", "printf %s "+quoted).Output()
+		if err != nil || string(got) != name || !client.IsPrintable(quoted) {
+			t.Errorf("the shell read %s as %q (%v)", quoted, got, err)
+		}
 	}
 }
 

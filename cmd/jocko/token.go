@@ -104,7 +104,7 @@ func newTokenList() *cobra.Command {
 		Example: "  jocko token list",
 		Args:    maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return query(cmd, &conn, format, listTokens, printTokens)
+			return queryPartial(cmd, &conn, format, listTokens, printTokens)
 		},
 	}
 	conn.addFlags(cmd)

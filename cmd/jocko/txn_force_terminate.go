@@ -32,7 +32,7 @@ same effect.`,
 				return t, t.Terminate(ctx, adm)
 			}
 			return query(cmd, &conn, format, terminate, func(out io.Writer, t *client.Terminated) error {
-				_, err := fmt.Fprintf(out, "%s %s\n", t.TransactionalID, describeResult(t.Result, "terminated"))
+				_, err := fmt.Fprintf(out, "%s %s\n", oneLine(t.TransactionalID), describeResult(t.Result, "terminated"))
 				return err
 			})
 		},

@@ -64,7 +64,7 @@ func (c *txnList) print(out io.Writer, found []client.TransactionSummary) error 
 	var rows [][]string
 	for _, t := range found {
 		if !c.long {
-			if _, err := fmt.Fprintln(out, t.TransactionalID); err != nil {
+			if _, err := fmt.Fprintln(out, oneLine(t.TransactionalID)); err != nil {
 				return err
 			}
 			continue

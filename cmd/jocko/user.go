@@ -160,7 +160,7 @@ func newUserList() *cobra.Command {
 		Example: "  jocko user list",
 		Args:    maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return query(cmd, &conn, format, client.ListUsers, func(out io.Writer, users []client.User) error {
+			return queryPartial(cmd, &conn, format, client.ListUsers, func(out io.Writer, users []client.User) error {
 				var rows [][]string
 				for _, u := range users {
 					rows = append(rows, []string{oneLine(u.User), strings.Join(u.Mechanisms, ",")})

@@ -68,11 +68,11 @@ func (m *Meter) Measure(ctx context.Context, withAges bool) metrics.Lags {
 	completed := make([]int32, len(result.Partitions), len(result.Partitions)+len(shared))
 	for _, e := range shared {
 		topic := img.TopicByID(e.TopicID)
-		if topic == nil || !partitionExists(topic, e.Partition) || e.Err == nil && e.StartOffset < 0 {
+		if topic == nil || !partitionExists(topic, e.Partition) {
 			continue
 		}
 		l := metrics.Lag{Group: e.Group, Topic: topic.Name, Partition: e.Partition, Committed: e.StartOffset}
-		if e.Err != nil {
+		if e.Err != nil || e.StartOffset < 0 { // the group's first fetch from the partition sets the start offset
 			l.Committed = Unknown
 		}
 		result.Partitions = append(result.Partitions, l)

@@ -14,6 +14,7 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"path"
 	"regexp"
 	"slices"
 	"strconv"
@@ -105,6 +106,8 @@ var phraseReplacer = strings.NewReplacer(
 	context.Canceled.Error(), "interrupted",
 	// The library's description claims that an election is in progress, but the partition may be offline indefinitely.
 	kerr.LeaderNotAvailable.Description, "The partition has no leader.",
+	kerr.UnknownTopicOrPartition.Description, "The topic or partition does not exist.",
+	path.ErrBadPattern.Error(), "a bracket is not closed, or a backslash has no character after it",
 )
 
 // walkErrors calls f for err and the errors it wraps, outermost first. If f returns false, it skips that branch.

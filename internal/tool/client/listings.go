@@ -260,7 +260,7 @@ func (g *Group) sumLags() (lag *int64, unknown bool) {
 	}
 	var lags []*int64
 	for _, p := range g.Partitions {
-		if p.Current != nil || p.Error != "" {
+		if p.Current != nil || p.Error != "" || g.Type == GroupShare { // it has yet to fetch from the others
 			lags = append(lags, p.Lag)
 		}
 	}

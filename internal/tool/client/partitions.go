@@ -175,7 +175,10 @@ func ElectLeaders(ctx context.Context, adm Client, partitions []PartitionState, 
 			affected = append(affected, p)
 		}
 	}
-	if dryRun && len(elections) > 0 {
+	if len(elections) == 0 {
+		return elections, checkController(ctx, adm) // without one, the leaders are only the last known ones
+	}
+	if dryRun {
 		return elections, checkElections(ctx, adm, elections, affected, unclean)
 	}
 	for batch := range slices.Chunk(elections, 500) {

@@ -181,6 +181,10 @@ func Run(ctx context.Context, adm client.Client, opt Options) (*Report, error) {
 	}
 	wg.Wait()
 	report := newReport(results)
+	if c.healthErr == nil && slices.ContainsFunc(c.health.Causes, func(cause health.Cause) bool { return len(cause.Symptoms) > 0 }) {
+		// The unhealthy partitions are listed under the check of their cause.
+		report.Passed = slices.DeleteFunc(report.Passed, func(check string) bool { return check == "partitions" })
+	}
 	if c.healthErr != nil && report.Healthy { // such as a cluster that lacks the APIs; it may be in an outage
 		report.Status = health.Unknown
 		report.Healthy = false

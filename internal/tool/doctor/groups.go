@@ -95,6 +95,7 @@ func laggingPositions(ctx context.Context, c *cluster, r *result) (positions []p
 			}
 		}
 	}
+	positions = append(positions, listSharePositions(ctx, c, r, online)...)
 	// The end offsets are listed after the committed ones, so the lag is never underestimated. An unknown end is 0,
 	// which drops the position.
 	ends, err := listOffsets(ctx, c, positions, func(string) int64 { return client.AtLatest })
@@ -103,6 +104,35 @@ func laggingPositions(ctx context.Context, c *cluster, r *result) (positions []p
 		positions[i].end = ends[positions[i].TopicPartition]
 	}
 	return slices.DeleteFunc(positions, func(p position) bool { return p.end-p.committed <= 1 })
+}
+
+// listSharePositions returns the start offsets of all share groups in the online partitions.
+func listSharePositions(ctx context.Context, c *cluster, r *result, online kadm.TopicsSet) (positions []position) {
+	listed, _ := client.ListGroups(ctx, c.adm, nil, nil) // the listing of the consumer groups has reported any error
+	var names []string
+	for _, g := range listed {
+		if g.Type == client.GroupShare {
+			names = append(names, g.Group)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	groups, failed, err := client.LookupGroups(ctx, c.adm, names)
+	r.skip(err)
+	for _, name := range names {
+		r.skip(failed[name])
+	}
+	r.skip(client.AddGroupOffsets(ctx, c.adm, groups))
+	for _, g := range groups {
+		for _, p := range g.Partitions {
+			if p.Current != nil && online.Lookup(p.Topic, p.Partition) {
+				tp := protocol.TopicPartition{Topic: p.Topic, Partition: p.Partition}
+				positions = append(positions, position{group: g.Group, TopicPartition: tp, committed: *p.Current})
+			}
+		}
+	}
+	return positions
 }
 
 // reportExpiring reports the positions that are close to the end of their topic's effective retention, which is limited

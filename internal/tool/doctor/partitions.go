@@ -83,10 +83,33 @@ func checkBalance(ctx context.Context, c *cluster, r *result) error {
 	}
 	if len(f.Evidence) > 0 {
 		f.show("jocko broker list")
-		c.suggestRebalance(ctx, &f)
+		if !c.suggestPreferredLeaders(ctx, &f) {
+			c.suggestRebalance(ctx, &f)
+		}
 	}
 	r.addFinding(f)
 	return nil
+}
+
+// suggestPreferredLeaders suggests an election if partitions are not led by their preferred replicas, as after a restart,
+// and reports whether it has. A rebalance changes only the preferred replicas.
+func (c *cluster) suggestPreferredLeaders(ctx context.Context, f *Finding) bool {
+	var displaced []client.PartitionState
+	for i := range c.partitions {
+		if p := &c.partitions[i]; p.leader != p.replicas[0] {
+			displaced = append(displaced, p.state())
+		}
+	}
+	if len(displaced) == 0 {
+		return false
+	}
+	elections, err := client.ElectLeaders(ctx, c.adm, displaced, false, true)
+	if err != nil || slices.ContainsFunc(elections, func(e client.Election) bool { return e.Error != "" }) {
+		return false
+	}
+	f.Fix = "Elect the preferred leaders. With auto.leader.rebalance.enable, the controller does so within minutes."
+	f.Actions = append(f.Actions, Action{"jocko partition elect --all", Fixes})
+	return true
 }
 
 // suggestRebalance suggests a rebalance that moves something. It unpins the explicitly assigned partitions only if it must.
