@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
@@ -25,6 +27,9 @@ All moves share the rate limit reassignment.throttled.rate. A change takes effec
 		Args:    maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			describe := func(ctx context.Context, adm client.Client) (*balance.Status, error) {
+				if err := client.CheckController(ctx, adm); errors.Is(err, client.ErrNoController) {
+					return nil, &unknownError{fmt.Errorf("only the controller knows the moves: %w", err)}
+				}
 				return client.SendOperation(ctx, adm, balance.Operation{Kind: balance.All, Action: balance.Describe})
 			}
 			return query(cmd, &conn, format, describe, func(out io.Writer, status *balance.Status) error {

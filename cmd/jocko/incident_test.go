@@ -102,13 +102,14 @@ func TestPartialResults(t *testing.T) {
 				time.Sleep(20 * time.Second)
 				for _, line := range []string{
 					"log-dirs", "explain disk", "group list", "group lag", "txn list", "topic list", "topic describe single",
-					"partition list", "cluster describe", "cluster voters", "broker list",
+					"partition list", "cluster describe", "cluster voters", "broker list", "user list", "config describe topic single",
 				} {
 					s.expect(line, exitUnknown, "the last known state, from ")
 				}
 				for _, line := range []string{"topic delete single", "acl create --allow-principal a --topic single --operation read"} {
 					s.expect(line+" --dry-run", exitError, "no controller")
 				}
+				s.expect("cluster moves", exitUnknown, "only the controller knows")
 				s.expect("log-dirs", exitUnknown, "online", "log directories on broker 2")
 				s.expect("group reset-offsets --all-groups --all-topics --to-latest --execute", exitError, "groups on broker 2")
 			})

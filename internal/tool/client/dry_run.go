@@ -52,7 +52,7 @@ func CleanupPolicy(ctx context.Context, adm Client, topic string) string {
 
 // CheckTopicDeletions is the dry run of DeleteTopics, and has the same results.
 func CheckTopicDeletions(ctx context.Context, adm Client, topics []string) (map[string]error, error) {
-	if err := checkController(ctx, adm); err != nil {
+	if err := CheckController(ctx, adm); err != nil {
 		return nil, err
 	}
 	onCluster, err := clusterOperations(ctx, adm)
@@ -135,7 +135,7 @@ func CheckTokenCreation(ctx context.Context, adm Client, token kadm.CreateDelega
 	if slices.ContainsFunc(token.Renewers, func(p kadm.Principal) bool { return p.Type != "User" }) {
 		return kerr.InvalidPrincipalType
 	}
-	return checkController(ctx, adm)
+	return CheckController(ctx, adm)
 }
 
 // PlanGroupDeletions is the dry run of DeleteGroups, and has the same results with ResultPlanned for "deleted".
@@ -332,8 +332,8 @@ func CheckPlan(ctx context.Context, adm Client, subject string, op balance.Opera
 	return CheckAlterCluster(ctx, adm) // a plan needs only DESCRIBE
 }
 
-// checkController returns ErrNoController if the cluster cannot change its metadata.
-func checkController(ctx context.Context, adm Client) error {
+// CheckController returns ErrNoController if the cluster cannot change its metadata. It also fails if the request does.
+func CheckController(ctx context.Context, adm Client) error {
 	meta, err := requestBrokerMetadata(ctx, adm)
 	if err == nil && meta.ControllerID < 0 {
 		return ErrNoController

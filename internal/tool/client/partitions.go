@@ -176,7 +176,7 @@ func ElectLeaders(ctx context.Context, adm Client, partitions []PartitionState, 
 		}
 	}
 	if len(elections) == 0 {
-		return elections, checkController(ctx, adm) // without one, the leaders are only the last known ones
+		return elections, CheckController(ctx, adm) // without one, the leaders are only the last known ones
 	}
 	if dryRun {
 		return elections, checkElections(ctx, adm, elections, affected, unclean)

@@ -60,7 +60,7 @@ func CheckAlterCluster(ctx context.Context, adm Client) error {
 	if err != nil {
 		return err
 	}
-	return cmp.Or(allowed.check(kmsg.ACLOperationAlter, kerr.ClusterAuthorizationFailed), checkController(ctx, adm))
+	return cmp.Or(allowed.check(kmsg.ACLOperationAlter, kerr.ClusterAuthorizationFailed), CheckController(ctx, adm))
 }
 
 // CheckTopic returns kerr.TopicAuthorizationFailed unless the client may perform op on a topic, and otherwise the topic's
