@@ -16,12 +16,16 @@ const (
 	// minFill is the fraction of its capacity that a broker must use before disk pressure, which is a projection, moves
 	// replicas off it.
 	minFill = 0.7
+	// maxCountFill is the fraction of its capacity up to which moves for the counts fill a broker with unbounded logs,
+	// unless their source is fuller. The gap to minFill is hysteresis: without it, every move for disk usage would free the
+	// space for a move back.
+	maxCountFill = 0.5
 	// sampleBudget, divided by the number of partitions, limits each search for a move that also spreads its topic.
 	sampleBudget = 500_000
 )
 
 // obstacle is a set of causes that prevent a move.
-type obstacle uint8
+type obstacle uint16
 
 const (
 	pinned       obstacle = 1 << iota // assigned explicitly
@@ -30,6 +34,8 @@ const (
 	noSpace                           // the replica does not fit at its current size
 	diskPressure                      // it fits now, but its growth would shorten retention
 	stalled                           // the copy would not catch up
+	noHeadroom                        // it fits now, but the destination would be too full
+	negligible                        // the replica is too small to relieve a disk
 	moving                            // a reassignment is in progress
 )
 
@@ -40,6 +46,7 @@ func (o obstacle) String() string {
 	for i, text := range []string{
 		"are pinned", "have no leader", "would span fewer racks", "do not fit on the disks", "would shorten retention",
 		"are written faster than they can be copied or have stalled before",
+		"would leave too little free space on their new broker", "are too small to make a difference",
 	} {
 		if o&(1<<i) != 0 {
 			causes = append(causes, text)
@@ -144,45 +151,114 @@ func (p *planner) reportSkew(reason Reason, noun string, count func(*broker) int
 	}
 }
 
-// balanceReplicas moves replicas until the counts differ by at most one, as far as that raises no disk pressure. The
-// condition keeps it from undoing the moves of balanceDiskUsage.
+// balanceReplicas moves replicas until the counts differ by at most one, as far as checkCountMove allows.
 func (p *planner) balanceReplicas() {
 	if len(p.findSkewed(replicaCount, skewThreshold)) == 0 {
 		return
 	}
 	p.shiftReplicas(ReasonReplicaCount, func(b *broker) float64 { return float64(b.replicas) },
-		func(from, to *broker) bool { return from.replicas-to.replicas >= 2 },
-		func(q *partition, from, to *broker) bool {
-			return from.overload(-q.load)+to.overload(q.load) <= from.overload(0)+to.overload(0)
-		})
+		func(from, to *broker) bool { return from.replicas-to.replicas >= 2 }, checkCountMove)
 }
 
-// balanceDiskUsage moves replicas off brokers that cannot keep their topics' configured retention. A move must leave
-// the destination under no more pressure than the source, so that it does not call for the reverse move.
-//
-// While log directories may be changing, only a broker that rejects writes loses replicas. The others may be next.
+// checkCountMove returns what the disks have against moving q's replica for the counts, or 0. The move must not undo
+// those of balanceDiskUsage, nor call for one as soon as the destination's unbounded logs grow.
+func checkCountMove(q *partition, from, to *broker) obstacle {
+	if q.load == 0 {
+		return 0
+	}
+	if q.topic.isUnbounded() && to.pressure(q.load) > 1 {
+		return noHeadroom
+	}
+	if from.overload(-q.load)+to.overload(q.load) > from.overload(0)+to.overload(0) {
+		return diskPressure
+	}
+	hasUnbounded := to.unbounded > 0 || q.topic.isUnbounded()
+	if hasUnbounded && to.pressureWithHeadroom(q, 1) > max(1, from.pressureWithHeadroom(q, -1)) {
+		return noHeadroom
+	}
+	return 0
+}
+
+// balanceDiskUsage moves replicas off the brokers that need relief.
 func (p *planner) balanceDiskUsage() {
-	mayGainDisks := p.RecentlyChanged &&
-		slices.ContainsFunc(p.available, func(b *broker) bool { return len(b.Disks) != len(p.available[0].Disks) })
+	for _, b := range p.available {
+		b.diskObstacles = 0 // earlier rounds saw other placements
+	}
+	mayGainDisks := p.mayGainDisks()
 	p.shiftReplicas(ReasonDiskUsage, func(b *broker) float64 { return b.pressure(0) },
 		func(from, to *broker) bool {
-			if mayGainDisks && !from.Full {
-				return false
-			}
-			return from.pressure(0) > max(1, pressureRatio*to.pressure(0)) &&
-				float64(from.bytes) >= minFill*float64(from.Capacity)
-		},
-		func(q *partition, from, to *broker) bool {
-			return q.load > 0 && to.Capacity > 0 && to.pressure(q.load) <= from.pressure(-q.load)
+			return from.needsRelief() && to.canRelieve(from) && (from.Full || !mayGainDisks)
+		}, checkDiskMove)
+}
+
+// mayGainDisks reports whether log directories may be changing. Only a broker that rejects writes then loses replicas,
+// because the others may be next.
+func (p *planner) mayGainDisks() bool {
+	return p.RecentlyChanged &&
+		slices.ContainsFunc(p.available, func(b *broker) bool { return len(b.Disks) != len(p.available[0].Disks) })
+}
+
+// checkDiskMove returns what the disks have against moving q's replica to relieve from, or 0.
+//
+// So that the move does not call for the reverse one, the destination must end up under no more pressure than the source.
+// A replica that takes most of its source never meets that condition, so it may also go to a broker that stays free of
+// pressure and well below what the source has now.
+func checkDiskMove(q *partition, from, to *broker) obstacle {
+	if q.load == 0 {
+		return negligible
+	}
+	limit := max(from.pressure(-q.load), min(1, from.pressure(0)/pressureRatio))
+	if to.Capacity == 0 || to.pressure(q.load) > limit {
+		return noHeadroom
+	}
+	// The source's pressure may come from logs that early deletion can shorten, which is no reason to fill another disk
+	// with logs that it cannot.
+	if q.topic.isUnbounded() && to.fractionOf(to.unbounded+q.load) > max(1, from.fractionOf(from.unbounded-q.load)) {
+		return noHeadroom
+	}
+	return 0
+}
+
+// reportDiskUsage records the brokers that still need relief and will reject writes without it, unless moves in
+// progress explain it. A broker that stays at its ceiling by deleting early works as configured.
+func (p *planner) reportDiskUsage() {
+	if len(p.available) < 2 {
+		return
+	}
+	for _, b := range p.available {
+		canDelete := b.DeletesEarly && !b.Full && b.fractionOf(b.protected) < minFill
+		if !b.needsRelief() || canDelete || b.diskObstacles&moving != 0 {
+			continue
+		}
+		var cause string
+		switch {
+		case !slices.ContainsFunc(p.available, func(to *broker) bool { return to.canRelieve(b) }):
+			cause = "no available broker has much less to store for its size; add a broker or a disk"
+		case !b.Full && p.mayGainDisks():
+			cause = "the brokers differ in their number of disks and the cluster changed recently; " +
+				"wait, or run `jocko cluster rebalance`"
+		case b.diskObstacles&^negligible == 0:
+			cause = "the brokers with less to store already have the partitions that fill it; add a broker or a disk"
+		default:
+			cause = "the partitions that could move " + b.diskObstacles.String()
+		}
+		state := fmt.Sprintf("its replicas take %.0f%% of its capacity", 100*b.fractionOf(b.bytes))
+		if b.Full { // its Capacity is not that of its disks
+			state = "its disks are full"
+		}
+		p.blocked = append(p.blocked, Blocked{
+			Partition: -1, Broker: b.ID, Reason: ReasonDiskUsage, Pinned: b.diskObstacles&pinned != 0,
+			Cause: state + ", but " + cause,
 		})
+	}
 }
 
 // shiftReplicas repeatedly moves a replica from the broker with the highest level to the one with the lowest, among the
-// pairs that differ enough and have a replica whose move keeps the disks balanced.
+// pairs that differ enough and have a replica for which checkDisks finds no obstacle.
 //
 // It terminates because each step either narrows the gap between two brokers or marks a pair as exhausted.
 func (p *planner) shiftReplicas(reason Reason, level func(*broker) float64, differ func(from, to *broker) bool,
-	keepsDisksBalanced func(q *partition, from, to *broker) bool,
+	checkDisks func(q *partition, from, to *broker) obstacle,
 ) {
 	order := slices.Clone(p.available)
 	n := len(p.brokers)
@@ -218,8 +294,10 @@ func (p *planner) shiftReplicas(reason Reason, level func(*broker) float64, diff
 				o = noSpace
 			case p.findStall(q, to) != "":
 				o = stalled
-			case p.scope&noShiftedLoad != 0 && q.load > 0, !keepsDisksBalanced(q, from, to):
+			case p.scope&noShiftedLoad != 0 && q.load > 0:
 				o = diskPressure
+			default:
+				o = checkDisks(q, from, to)
 			}
 			obstacles |= o
 			return o == 0
@@ -233,7 +311,12 @@ func (p *planner) shiftReplicas(reason Reason, level func(*broker) float64, diff
 			if b == to || !otherBrokerMayFit && b.Rack == to.Rack {
 				exhausted[from.index*n+b.index] = true
 			}
-			if exhausted[from.index*n+b.index] && b.Rack == to.Rack && differ(from, b) {
+			if !exhausted[from.index*n+b.index] || b.Rack != to.Rack || !differ(from, b) {
+				continue
+			}
+			if reason == ReasonDiskUsage {
+				from.diskObstacles |= obstacles
+			} else {
 				from.obstacles |= obstacles
 				b.obstacles |= obstacles
 			}

@@ -84,9 +84,12 @@ type broker struct {
 	bytes     int64 // current size of its replicas
 	protected int64 // the part of bytes that is never deleted early
 	load      int64 // sum of partition.load
+	unbounded int64 // the part of load that belongs to unbounded logs
 	hosted    candidates
 	overflows bool     // it received a replica that did not fit
-	obstacles obstacle // what prevented moves from or to it
+	obstacles obstacle // what prevented moves for the counts from or to it
+	// diskObstacles is what prevented moves for disk usage from it.
+	diskObstacles obstacle
 }
 
 // counts are the replicas on a broker, and those among them that are preferred leaders.
@@ -105,7 +108,7 @@ type partition struct {
 	id       int32
 	replicas []*broker       // planned, in preference order
 	demand   int64           // steady-state size of a replica without disk pressure
-	load     int64           // demand, or 0 if that is negligible
+	load     int64           // demand with space to grow, or 0 if that is negligible; see assignLoads
 	reason   Reason          // "" until the plan changes replicas
 	urgent   bool            // see Move.Urgent
 	disks    map[*broker]int // index in broker.free of each planned replica that has one
@@ -191,6 +194,7 @@ func (q *partition) addToTotals(n int32) {
 		}
 		b.bytes += int64(n) * q.Bytes
 		b.load += int64(n) * q.load
+		b.unbounded += int64(n) * q.unboundedLoad()
 		if q.topic.isProtected() {
 			b.protected += int64(n) * q.Bytes
 		}
@@ -291,6 +295,7 @@ func (p *planner) meetAutomaticGoals() {
 		}
 	}
 	if p.Rebalance && p.scope != noDataMoves {
+		p.reportDiskUsage()
 		p.reportSkew(ReasonReplicaCount, "replicas", replicaCount)
 	}
 	if p.BalanceLeaders {

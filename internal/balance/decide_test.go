@@ -216,6 +216,11 @@ func randomCluster(r *rand.Rand) *Cluster {
 			}
 		}
 	}
+	for i := range c.Topics {
+		if r.IntN(3) == 0 {
+			c.Topics[i].keepForever(r.IntN(2) == 0)
+		}
+	}
 	return c
 }
 

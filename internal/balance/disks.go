@@ -22,10 +22,13 @@ const (
 // isProtected reports whether the topic is exempt from early deletion.
 func (t *Topic) isProtected() bool { return t.Policy.Protection != "" }
 
+// isUnbounded reports whether neither age nor size limits the topic's logs: it is compacted, or its retention is unlimited.
+func (t *Topic) isUnbounded() bool { return t.Policy.Kept || t.MaxAge < 0 && t.MaxBytes < 0 }
+
 // estimateDemand returns the steady-state size of a replica of q if no disk is full. A log that grows without limit
 // counts with its current size.
 func (t *Topic) estimateDemand(q *Partition) int64 {
-	if t.Policy.Kept || t.MaxAge < 0 && t.MaxBytes < 0 || q.Rate == 0 {
+	if t.isUnbounded() || q.Rate == 0 {
 		return q.Bytes
 	}
 	size := float64(maxDemand)
@@ -38,22 +41,46 @@ func (t *Topic) estimateDemand(q *Partition) int64 {
 	return max(int64(size), q.Bytes)
 }
 
-// assignLoads sets each partition's load. Partitions below 1 % of the mean demand get none, so that they can balance
-// the replica counts of brokers under disk pressure.
+// assignLoads sets each partition's load. An unbounded log has no steady state, so its load includes space to grow: such
+// logs put a broker under disk pressure once they use minFill of the capacity that the other logs leave.
+//
+// Partitions below 1 % of the mean get no load, so that they can balance the replica counts of brokers under disk
+// pressure. Unbounded ones must also be too small to take a tenth of the smallest broker together.
 func (p *planner) assignLoads() {
 	sum := 0.0
 	for _, q := range p.partitions {
 		q.load = q.demand
+		if q.topic.isUnbounded() {
+			q.load = int64(float64(q.demand) / minFill)
+		}
 		if t := q.topic; t.Rules.TopicBytes >= 0 && !t.Policy.Kept {
 			q.load = min(q.load, t.Rules.TopicBytes/int64(len(t.partitions)))
 		}
 		sum += float64(q.load)
 	}
+	smallest := math.Inf(1)
+	for _, b := range p.available {
+		if b.Capacity > 0 {
+			smallest = min(smallest, float64(b.Capacity))
+		}
+	}
 	for _, q := range p.partitions {
-		if float64(q.load) < sum/float64(len(p.partitions))/100 {
+		negligibleSum := sum / 100
+		if q.topic.isUnbounded() {
+			negligibleSum = min(negligibleSum, smallest/10)
+		}
+		if float64(q.load) < negligibleSum/float64(len(p.partitions)) {
 			q.load = 0
 		}
 	}
+}
+
+// unboundedLoad returns q's load if its log is unbounded, and otherwise 0.
+func (q *partition) unboundedLoad() int64 {
+	if q.topic.isUnbounded() {
+		return q.load
+	}
+	return 0
 }
 
 // availableBytes returns the bytes that one new replica may use on b. With shorten, that includes the space that early
@@ -124,12 +151,28 @@ func (b *broker) canHost(q *partition, shorten bool) bool {
 
 // pressure returns b's load, changed by delta, as a fraction of its capacity. Above 1, b cannot keep the configured
 // retention. Unlike the disk usage, it distinguishes between brokers that are all at their ceiling.
-func (b *broker) pressure(delta int64) float64 {
+func (b *broker) pressure(delta int64) float64 { return b.fractionOf(b.load + delta) }
+
+// pressureWithHeadroom returns b's pressure with n more replicas of q, if unbounded logs may use only maxCountFill of the
+// capacity instead of minFill.
+func (b *broker) pressureWithHeadroom(q *partition, n int64) float64 {
+	unbounded := b.unbounded + n*q.unboundedLoad()
+	return b.pressure(n*q.load) + b.fractionOf(unbounded)*(minFill/maxCountFill-1)
+}
+
+// fractionOf returns a size as a fraction of b's capacity, or 0 if that is unknown.
+func (b *broker) fractionOf(bytes int64) float64 {
 	if b.Capacity == 0 {
 		return 0
 	}
-	return float64(b.load+delta) / float64(b.Capacity)
+	return float64(bytes) / float64(b.Capacity)
 }
+
+// needsRelief reports whether the goal for disks moves replicas off b.
+func (b *broker) needsRelief() bool { return b.pressure(0) > 1 && b.fractionOf(b.bytes) >= minFill }
+
+// canRelieve reports whether b has so much less to store for its size than from that it may take replicas off it.
+func (b *broker) canRelieve(from *broker) bool { return from.pressure(0) > pressureRatio*b.pressure(0) }
 
 // overload is a cost whose sum over the brokers is lowest when their pressures above 1 are equal. It is 0 for a broker
 // that keeps the configured retention, so moves between such brokers are free.
