@@ -151,6 +151,9 @@ type Move struct {
 	Urgent bool `json:"-"`
 	// FewerRacks reports whether To spans fewer racks than From although it is no shorter.
 	FewerRacks bool `json:"-"`
+	// Sequential reports whether a new replica goes to a broker that must receive one at a time, in the plan's order, for
+	// all of them to fit on its disks.
+	Sequential bool `json:"-"`
 	// Source is the leader, which sends the copies, or -1. The next two fields are those of Partition and Topic.
 	Source         int32   `json:"-"`
 	WriteRate      float64 `json:"-"`

@@ -26,10 +26,11 @@ const (
 // shorten retention without consent, it plans the part that does not and reports the rest as blocked.
 func Decide(c *Cluster) Plan {
 	var shortened []Loss
+	packing := choosePacking(c)
 	// Each attempt starts from scratch with a narrower scope. Counting up tries noShiftedLoad, noNewLoad, both, and
 	// finally noDataMoves.
 	for s := allMoves; ; s++ {
-		p := newPlanner(c, s)
+		p := newPlanner(c, s, packing)
 		initial := p.forecastLifetimes()
 		p.meetRequestedGoals()
 		requested := p.forecastLifetimes()
@@ -65,13 +66,15 @@ func Decide(c *Cluster) Plan {
 type planner struct {
 	*Cluster
 	scope      scope
+	packing    packing
 	brokers    []*broker // the Available ones are also in available
 	available  []*broker
 	byID       map[int32]*broker
 	topics     []*topic
-	partitions []*partition
+	partitions []*partition // in the order in which they are placed
 	blocked    []Blocked
-	changes    int // number of changes to replica lists
+	changes    int  // number of changes to replica lists
+	crowded    bool // see detectCrowding
 }
 
 // broker is a Broker with the totals of the replicas that the plan leaves on it. Sizes are in bytes.
@@ -80,6 +83,8 @@ type broker struct {
 	index   int     // in planner.brokers
 	hasRack bool    // otherwise Rack may be a placeholder
 	free    []int64 // Disk.Available without the planned replicas
+	// initialSpace is availableBytes(false) before the first planned move.
+	initialSpace int64
 	counts
 	bytes     int64 // current size of its replicas
 	protected int64 // the part of bytes that is never deleted early
@@ -114,8 +119,8 @@ type partition struct {
 	disks    map[*broker]int // index in broker.free of each planned replica that has one
 }
 
-func newPlanner(c *Cluster, s scope) *planner {
-	p := &planner{Cluster: c, scope: s, byID: make(map[int32]*broker)}
+func newPlanner(c *Cluster, s scope, packing packing) *planner {
+	p := &planner{Cluster: c, scope: s, packing: packing, byID: make(map[int32]*broker)}
 	for _, b := range c.Brokers {
 		p.addBroker(b)
 	}
@@ -145,6 +150,12 @@ func newPlanner(c *Cluster, s scope) *planner {
 		for _, b := range q.replicas {
 			b.hosted.add(q)
 		}
+	}
+	for _, b := range p.available {
+		b.initialSpace = b.availableBytes(false)
+	}
+	if packing != evenSpread {
+		slices.SortStableFunc(p.partitions, func(a, b *partition) int { return cmp.Compare(b.Bytes, a.Bytes) })
 	}
 	return p
 }
@@ -340,6 +351,7 @@ func priority(r Reason) int { return slices.Index(reasons, r) }
 // listMoves returns the net changes in order of priority. A replica that the plan moved several times is copied only
 // once.
 func (p *planner) listMoves() (moves []Move) {
+	tight := p.findTightBrokers()
 	for _, q := range p.partitions {
 		if q.reason == "" {
 			continue
@@ -352,6 +364,7 @@ func (p *planner) listMoves() (moves []Move) {
 			m.To = append(m.To, b.ID)
 			if !slices.Contains(m.From, b.ID) {
 				m.Bytes += q.Bytes
+				m.Sequential = m.Sequential || tight[b] && q.Bytes > 0
 			}
 		}
 		if slices.Equal(m.From, m.To) {
@@ -364,7 +377,7 @@ func (p *planner) listMoves() (moves []Move) {
 	}
 	slices.SortFunc(moves, func(a, b Move) int {
 		return cmp.Or(compareBool(b.Urgent, a.Urgent), cmp.Compare(priority(a.Reason), priority(b.Reason)),
-			strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+			compareSequential(&a, &b), strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	return moves
 }

@@ -460,7 +460,7 @@ func TestForecastMatchesSimulation(t *testing.T) {
 			sim.Topics = append(sim.Topics, out)
 		}
 		want := sim.Forecast()
-		for i, l := range newPlanner(c, allMoves).forecastLifetimes() { // the topics keep their order
+		for i, l := range newPlanner(c, allMoves, evenSpread).forecastLifetimes() { // the topics keep their order
 			if got := min(l.limited, week.Seconds()); math.Abs(got/want.Topics[i].Retention.Seconds()-1) > 0.05 {
 				t.Errorf("seed %d, topic %d: got %.0f s, want %+v", seed, i, got, want.Topics[i])
 			}

@@ -8,7 +8,11 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
-const causeOffline = "the partition has no leader to copy from"
+const (
+	causeOffline = "the partition has no leader to copy from"
+	// afterOtherMoves qualifies an amount of available space, which may be less than the disks show now.
+	afterOtherMoves = ", counting the running and planned moves"
+)
 
 // assignRequested plans the replica list that an operator requested for q, if the new replicas fit.
 func (p *planner) assignRequested(q *partition) {
@@ -93,7 +97,7 @@ func (p *planner) spreadOverRacks(q *partition, racks int) {
 		to, cause := p.chooseBroker(q, from, p.ShortenRetention)
 		if to != nil && q.countInRack(to.Rack, nil) > 0 {
 			to = nil
-			cause = "no broker in another rack has " + config.HumanBytes(q.Bytes) + " available"
+			cause = "no broker in another rack has " + config.HumanBytes(q.Bytes) + " available" + afterOtherMoves
 		}
 		if to == nil {
 			p.recordBlocked(q, from, ReasonRacks, cause)
@@ -111,15 +115,16 @@ func (p *planner) chooseBroker(q *partition, leaving *broker, shorten bool) (bes
 	}
 	var stalling *broker // the best one among those where the copy would stall
 	for _, b := range p.available {
-		if best != nil && !q.isBetterOn(b, best, leaving) || q.isOn(b) || !b.canHost(q, shorten) {
+		if best != nil && !p.isBetterOn(q, b, best, leaving) || q.isOn(b) || !b.canHost(q, shorten) {
 			continue
 		}
 		if p.findStall(q, b) == "" {
 			best = b
-		} else if stalling == nil || q.isBetterOn(b, stalling, leaving) {
+		} else if stalling == nil || p.isBetterOn(q, b, stalling, leaving) {
 			stalling = b
 		}
 	}
+	p.detectCrowding(q, best)
 	switch {
 	case stalling != nil && (best == nil || q.losesRack(best, stalling, leaving)):
 		return nil, p.findStall(q, stalling)
@@ -137,7 +142,7 @@ func (p *planner) chooseBroker(q *partition, leaving *broker, shorten bool) (bes
 			"already have a replica", len(p.available))
 	}
 	return nil, fmt.Sprintf("no space: it needs %s, but no other broker has more than %s",
-		config.HumanBytes(q.Bytes), largest.describeAvailable(shorten))
+		config.HumanBytes(q.Bytes), largest.describeAvailable(shorten)+afterOtherMoves)
 }
 
 // losesRack reports whether moving an in-sync replica to substitute instead of preferred concentrates q in a rack. A stall
@@ -149,8 +154,9 @@ func (q *partition) losesRack(substitute, preferred, leaving *broker) bool {
 
 // isBetterOn reports whether a is a better broker than b for a new replica of q. The criteria are, in this order: fewer
 // replicas of q in its rack (KIP-36), space without early deletion, lower disk pressure, fewer replicas of the topic,
-// and fewer replicas overall. Pressures below 1 count as equal, because they cost no retention.
-func (q *partition) isBetterOn(a, b, leaving *broker) bool {
+// and fewer replicas overall. Pressures below 1 count as equal, because they cost no retention. With bestFit, less
+// available space precedes the pressure.
+func (p *planner) isBetterOn(q *partition, a, b, leaving *broker) bool {
 	if a.Rack != b.Rack {
 		if x, y := q.countInRack(a.Rack, leaving), q.countInRack(b.Rack, leaving); x != y {
 			return x < y
@@ -158,6 +164,11 @@ func (q *partition) isBetterOn(a, b, leaving *broker) bool {
 	}
 	if a.fits(q) != b.fits(q) {
 		return a.fits(q)
+	}
+	if p.packing == bestFit && a.fits(q) {
+		if x, y := a.availableBytes(false), b.availableBytes(false); x != y {
+			return x < y
+		}
 	}
 	if q.load > 0 && (a.load+q.load > a.Capacity || b.load+q.load > b.Capacity) {
 		if x, y := max(a.pressure(q.load), 1), max(b.pressure(q.load), 1); x != y {

@@ -98,6 +98,7 @@ func (s *Scheduler) Schedule(planned []Move, paused bool) (starts, reverts []Mov
 			loads.add(m, s.isStalled(m) || s.tracked[m.key()].onTrial)
 		}
 	}
+	claimed := make(map[int32]bool)
 	// A move that is likely to stall comes last, so that it does not keep the others waiting.
 	for _, doubtful := range []bool{false, true} {
 		for _, m := range planned {
@@ -109,12 +110,24 @@ func (s *Scheduler) Schedule(planned []Move, paused bool) (starts, reverts []Mov
 				// It would add to the copies of a running move, which may have been reduced on purpose.
 			case m.Reason == ReasonLeaderCount && (len(active) > 0 || planned[0].Reason != m.Reason):
 				// The leader counts depend on where the replicas end up.
+			case m.Sequential && !claimDestinations(&m, loads, claimed):
 			case s.admit(&m, loads):
 				starts = append(starts, m)
 			}
 		}
 	}
 	return starts, reverts
+}
+
+// claimDestinations reports whether it is a sequential move's turn: its new brokers receive no other copy, and no earlier
+// move has claimed them. It claims them in any case, so that a smaller replica does not overtake one that has to wait.
+func claimDestinations(m *Move, loads flowLoads, claimed map[int32]bool) bool {
+	isNext := true
+	for _, id := range m.NewReplicas() {
+		isNext = isNext && !claimed[id] && loads[flow{broker: id}].copies == 0
+		claimed[id] = true
+	}
+	return isNext
 }
 
 // admit adds m to loads if its flows have the bandwidth. It first reduces m to one new replica if its source cannot

@@ -394,7 +394,7 @@ var causePatterns = []struct {
 	}},
 	{regexp.MustCompile(`has no leader`), func(f facts, tp chaos.Partition, _ []string) bool { return f.isOffline(tp) }},
 	{regexp.MustCompile(`corrupt`), func(f facts, tp chaos.Partition, _ []string) bool { return f.hasLostBatch(tp) }},
-	{regexp.MustCompile(`^no space|does not fit|available$|disk is full`), func(f facts, _ chaos.Partition, _ []string) bool {
+	{regexp.MustCompile(`^no space|does not fit|available(, counting .*)?$|disk is full`), func(f facts, _ chaos.Partition, _ []string) bool {
 		return f.countFullMachines() > 0
 	}},
 	{regexp.MustCompile(`^too few brokers`), func(f facts, tp chaos.Partition, _ []string) bool {
