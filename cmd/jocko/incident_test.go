@@ -102,7 +102,7 @@ func TestPartialResults(t *testing.T) {
 				time.Sleep(20 * time.Second)
 				for _, line := range []string{
 					"log-dirs", "explain disk", "group list", "group lag", "txn list", "topic list", "topic describe single",
-					"partition list", "cluster describe", "cluster voters", "broker list", "user list", "config describe topic single",
+					"partition list", "cluster describe", "cluster voters", "broker list", "user list", "quota list", "config describe topic single",
 				} {
 					s.expect(line, exitUnknown, "the last known state, from ")
 				}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/quota"
 )
@@ -17,6 +18,33 @@ import (
 type Quotas struct {
 	Entity map[string]*string `json:"entity"` // names by entity type; null is the default
 	Quotas map[string]float64 `json:"quotas"`
+}
+
+// DescribeClientQuotas returns the quotas that match all filters. It replaces kadm's method, which may wait for a broker
+// that is down. It fails if no broker responds, or the broker rejects the request.
+func (c Client) DescribeClientQuotas(ctx context.Context, strict bool, filters []kadm.DescribeClientQuotaComponent,
+) (described kadm.DescribedClientQuotas, err error) {
+	req := kmsg.NewPtrDescribeClientQuotasRequest()
+	req.Strict = strict
+	for _, f := range filters {
+		req.Components = append(req.Components,
+			kmsg.DescribeClientQuotasRequestComponent{EntityType: f.Type, MatchType: f.MatchType, Match: f.MatchName})
+	}
+	resp, err := req.RequestWith(ctx, c.AnyBroker())
+	if err != nil {
+		return nil, err
+	}
+	for _, entry := range resp.Entries {
+		var q kadm.DescribedClientQuota
+		for _, e := range entry.Entity {
+			q.Entity = append(q.Entity, kadm.ClientQuotaEntityComponent{Type: e.Type, Name: e.Name})
+		}
+		for _, v := range entry.Values {
+			q.Values = append(q.Values, kadm.ClientQuotaValue{Key: v.Key, Value: v.Value})
+		}
+		described = append(described, q)
+	}
+	return described, CodeError(resp.ErrorCode, resp.ErrorMessage)
 }
 
 // SummarizeQuotas converts a DescribeClientQuotas result. The result is not nil.

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	kgosasl "github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/travisjeffery/jocko/internal/auth"
@@ -28,18 +29,22 @@ type User struct {
 // ListUsers returns the SCRAM users, sorted by name. On success the result is not nil. It fails if the request does,
 // such as with kerr.ClusterAuthorizationFailed.
 func ListUsers(ctx context.Context, adm Client) ([]User, error) {
-	described, err := adm.DescribeUserSCRAMs(ctx)
+	resp, err := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest().RequestWith(ctx, adm.AnyBroker())
 	if err != nil {
 		return nil, err
 	}
+	if err := CodeError(resp.ErrorCode, resp.ErrorMessage); err != nil {
+		return nil, err
+	}
 	users := []User{}
-	for _, d := range described.Sorted() {
-		u := User{User: d.User}
-		for _, c := range d.CredInfos {
-			u.Mechanisms = append(u.Mechanisms, c.Mechanism.String())
+	for _, r := range resp.Results {
+		u := User{User: r.User}
+		for _, c := range r.CredentialInfos {
+			u.Mechanisms = append(u.Mechanisms, kadm.ScramMechanism(c.Mechanism).String())
 		}
 		users = append(users, u)
 	}
+	slices.SortFunc(users, func(a, b User) int { return cmp.Compare(a.User, b.User) })
 	return users, nil
 }
 
