@@ -21,7 +21,8 @@ const (
 	highWatermarks
 	logStarts
 	cleanerOffsets
-	allCheckpoints = recoveryPoints | highWatermarks | logStarts | cleanerOffsets
+	inventory
+	allCheckpoints = recoveryPoints | highWatermarks | logStarts | cleanerOffsets | inventory
 )
 
 type checkpointFile struct {
@@ -31,6 +32,7 @@ type checkpointFile struct {
 }
 
 var checkpointFiles = [...]checkpointFile{
+	{inventory, inventoryFile, inventoryEntry}, // first, because the others stand in for it until it exists
 	{recoveryPoints, recoveryPointFile, func(l *Log) record.Offset { return l.RecoveryPoint() }},
 	{highWatermarks, highWatermarkFile, func(l *Log) record.Offset { return l.HighWatermark() }},
 	{logStarts, logStartFile, startCheckpoint},
@@ -61,8 +63,8 @@ const (
 	checkpointIntervalPerLog = 10 * time.Microsecond
 )
 
-// checkpointer writes a log directory's offset checkpoints. Recovery points and log start offsets are written soon
-// after they change, the others periodically. Unchanged files are not rewritten.
+// checkpointer writes a log directory's offset checkpoints. Recovery points, log start offsets and the inventory are
+// written soon after they change, the others periodically. Unchanged files are not rewritten.
 type checkpointer struct {
 	dir  *logDir
 	wake chan struct{}
@@ -96,8 +98,8 @@ func newCheckpointer(d *logDir) *checkpointer {
 	}
 }
 
-// notifyChanged signals that a recovery point or log start offset has changed. The other checkpoints are only
-// written periodically.
+// notifyChanged signals that a recovery point, a log start offset or the inventory has changed. The other
+// checkpoints are only written periodically.
 func (c *checkpointer) notifyChanged(k checkpointKind) {
 	if k&logStarts != 0 {
 		c.startChanges.Add(1)
@@ -117,7 +119,7 @@ func (c *checkpointer) run(ctx context.Context, interval time.Duration) {
 			_ = c.writeNow(allCheckpoints)
 			_ = c.purgeStaleIf(func(stale map[TP]bool) bool { return len(stale) >= maxStaleEntries })
 		case <-c.wake:
-			kinds := recoveryPoints
+			kinds := recoveryPoints | inventory
 			if c.savedStartChanges.Load() < c.startChanges.Load() {
 				kinds |= logStarts
 			}
@@ -208,37 +210,53 @@ func (c *checkpointer) writeFileLocked(f checkpointFile, logs []*Log, version in
 		}
 		c.offsets = append(c.offsets, o)
 	}
-	var futures []tpOffset
-	if f.kind == logStarts { // a future log's entry must be durable before it replaces the log
-		futures = c.appendFutures(nil)
+	var others []tpOffset // the entries that belong to none of logs
+	switch f.kind {
+	case logStarts: // a future log's entry must be durable before it replaces the log
+		others = c.appendFutures(nil)
+	case inventory:
+		others = c.dir.listMissing()
 	}
 	last := c.written[f.kind]
-	hasFutures := len(futures) > 0
-	if !hasFutures && last.offsets != nil && last.version == version && slices.Equal(last.offsets, c.offsets) {
+	hasOthers := len(others) > 0
+	if !hasOthers && last.offsets != nil && last.version == version && slices.Equal(last.offsets, c.offsets) {
 		return nil
 	}
 	lines := make([]tpOffset, 0, len(logs))
 	for i, o := range c.offsets {
-		if o >= 0 {
+		switch {
+		case o < 0:
+		case f.kind == inventory:
+			lines = append(lines, tpOffset{inventoryKey(logs[i].TopicID(), logs[i].tp.Partition), o})
+		default:
 			lines = append(lines, tpOffset{logs[i].tp, o})
 		}
 	}
 	if f.kind == recoveryPoints {
 		lines = append(lines, tpOffset{tp: manifestsCurrent})
 	}
-	b := encodeOffsets(append(lines, futures...))
+	b := encodeOffsets(append(lines, others...))
 	next := writtenCheckpoint{digest: sha256.Sum256(b), version: version}
 	if next.digest != last.digest {
 		delete(c.written, f.kind) // after an error, the file may have either contents
-		if err := vfs.WriteAtomic(c.dir.env.fs, filepath.Join(c.dir.path, f.file), b); err != nil {
+		if err := c.replaceFile(f, b); err != nil {
 			return c.dir.ioError("write "+f.file, err)
 		}
 	}
-	if !hasFutures {
+	if !hasOthers {
 		next.offsets, c.offsets = c.offsets, last.offsets
 	}
 	c.written[f.kind] = next
 	return nil
+}
+
+func (c *checkpointer) replaceFile(f checkpointFile, contents []byte) error {
+	if f.kind == inventory { // a power failure must not keep an entry and lose its partition directory
+		if err := c.dir.syncRoot(); err != nil {
+			return err
+		}
+	}
+	return vfs.WriteAtomic(c.dir.env.fs, filepath.Join(c.dir.path, f.file), contents)
 }
 
 // appendFutures appends the log start offsets of future logs, even if a segment name currently implies them: the

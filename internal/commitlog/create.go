@@ -98,6 +98,7 @@ func (d *Dirs) create(dir *logDir, tp TP, topicID protocol.UUID, cfg LogConfig) 
 	d.logs[tp] = l
 	d.sorted.markChanged(tp)
 	dir.addLog(l)
+	d.forgetMissing(tp, topicID)
 	return l, nil
 }
 

@@ -326,13 +326,6 @@ func (d *Dirs) Get(tp TP) *Log {
 	return d.logs[tp]
 }
 
-// HadRecords reports whether the previous run's checkpoints show records for a partition whose directory was missing
-// at startup. Deletion and quarantine do not cause this: they leave a renamed directory that outlives the checkpoint
-// entries.
-func (d *Dirs) HadRecords(tp TP) bool {
-	return slices.ContainsFunc(d.dirs, func(dir *logDir) bool { return dir.missing[tp] })
-}
-
 // Logs returns all logs, sorted by topic and partition.
 func (d *Dirs) Logs() []*Log { return slices.Clone(d.list()) }
 

@@ -67,17 +67,22 @@ func (d *Dirs) loadDir(dir *logDir) error {
 		dir.checkpointer.notifyChanged(recoveryPoints) // it runs after the logs are loaded
 	}
 	err = d.loadLogs(dir, partitions, points)
+	var vanished []TP
 	for _, offsets := range []map[TP]record.Offset{
 		points.recovery, points.high, points.start,
 		points.cleaner,
 	} {
 		for tp, offset := range offsets {
-			if dir.logs[tp] == nil {
-				dir.staleEntries[tp] = true
-				dir.missing[tp] = dir.missing[tp] || offset > 0 && !retired[tp]
+			if dir.logs[tp] != nil {
+				continue
+			}
+			dir.staleEntries[tp] = true
+			if offset > 0 && !retired[tp] {
+				vanished = append(vanished, tp)
 			}
 		}
 	}
+	dir.findMissingLogs(vanished)
 	for tp, start := range points.start {
 		// The deleted records were never durable, so their offsets will be reused. The old log start offset must not
 		// hide the new records.

@@ -370,7 +370,9 @@ func (l *Log) setEndLocked(o record.Offset) {
 	if o < l.End() {
 		l.generation.Add(1)
 	}
-	l.end.Store(int64(o))
+	if l.end.Swap(int64(o)) == 0 && o > 0 {
+		l.dir.checkpointer.notifyChanged(inventory)
+	}
 }
 
 // failLocked takes the log offline.

@@ -49,16 +49,16 @@ type logDir struct {
 	polledAt atomic.Int64 // time of the last free space check while full, in Unix ns
 	space    dirSpace
 
-	clean       bool        // the previous run shut down cleanly
-	sameBoot    bool        // the previous run had the same kernel; see bootFile
-	brokerEpoch int64       // broker epoch at that shutdown, or -1 if unknown
-	missing     map[TP]bool // see Dirs.HadRecords
-	quarantined sync.Map    // path of each -stray directory to its size (int64), or nil if not yet measured
+	clean       bool     // the previous run shut down cleanly
+	sameBoot    bool     // the previous run had the same kernel; see bootFile
+	brokerEpoch int64    // broker epoch at that shutdown, or -1 if unknown
+	quarantined sync.Map // path of each -stray directory to its size (int64), or nil if not yet measured
 
 	mu            sync.Mutex
 	logs          map[TP]*Log
 	sorted        sortedLogs  // of logs
 	staleEntries  map[TP]bool // partitions that have no log but may still have checkpoint entries
+	missing       map[TP]bool // the inventory entries without a log; see Dirs.HadRecords
 	future        map[TP]*Log // future logs of moves into this directory
 	err           error
 	entryChanges  int // number of entries created or renamed in the directory

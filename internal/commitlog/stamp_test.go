@@ -154,7 +154,7 @@ func TestRecoveryQuarantinesValidTail(t *testing.T) {
 	}
 	must(t, d.Close())
 	must(t, mem.RemoveAll("/d/t-0"))
-	if !openDirs(t, mem, opt).HadRecords(l.TP()) {
+	if !openDirs(t, mem, opt).HadRecords(l.TP(), l.TopicID()) {
 		t.Error("the loss of the log was not detected")
 	}
 }

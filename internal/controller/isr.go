@@ -175,8 +175,16 @@ func electEligible(p *metadata.Partition, id metadata.BrokerID) *protocol.Partit
 	}
 }
 
-// anyDir accepts every partition, regardless of its log directory.
-func anyDir(*metadata.Partition) bool { return true }
+// electStandaloneBroker is electReturningBroker regardless of log directories, except that a lost replica does not lead
+// until the broker reports its log. An unclean election in an earlier run is no consent to lose the log that it created.
+func electStandaloneBroker(img *metadata.Image, id metadata.BrokerID) []metadata.Record {
+	return collectChanges(img, func(p *metadata.Partition) *protocol.PartitionChangeRecord {
+		if dir, _ := p.DirOf(id); dir == metadata.LostDir {
+			return removeFromISR(img, p, id, cleanShutdown)
+		}
+		return electIfSoleCandidate(p, id)
+	})
+}
 
 // inOnlineDirOf returns a predicate that reports whether b has the log directory its replica is assigned to.
 func inOnlineDirOf(b *metadata.Broker) func(*metadata.Partition) bool {

@@ -152,11 +152,12 @@ func registerStandalone(img *metadata.Image,
 	if err := checkRegistration(img, m); err != nil {
 		return nil, rejectRegistration(err)
 	}
+	id := metadata.BrokerID(m.BrokerId)
 	r := registrationRecord(img, m)
 	records := append(bootstrapRecords(img, m), r)
 	records = append(records, restoreRecords(img, m)...)
-	records = append(records, pinUnassignedReplicas(img, img.Broker(metadata.BrokerID(m.BrokerId)), m.LogDirs)...)
-	records = append(records, electReturningBroker(img, metadata.BrokerID(m.BrokerId), anyDir)...)
+	records = append(records, pinUnassignedReplicas(img, img.Broker(id), m.LogDirs)...)
+	records = append(records, electStandaloneBroker(img, id)...)
 	return records, &protocol.BrokerRegistrationResponse{BrokerEpoch: r.BrokerEpoch}
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/controller"
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/timing"
@@ -62,25 +63,31 @@ func (n *Node) assignReplica(ctx context.Context, tp commitlog.TP,
 
 // reportDirAssignments sends the controller the log dir of each replica whose assignment is missing or wrong: new replicas on a
 // broker with several log dirs, replicas that an operator moved, and replicas on a disk that was lost or restored.
+// It reports a sole replica whose log has vanished as lost; reportCorruptReplicas does that for the others.
 func (n *Node) reportDirAssignments(ctx context.Context) error {
 	image := n.store.Image()
 	var misplaced []controller.Placement
 	n.replicas.All(func(p *replica.Partition) bool {
 		log, t := p.Log(), image.TopicByID(p.TopicID)
-		if log == nil || t == nil || int(p.Index) >= len(t.Partitions) {
+		if t == nil || int(p.Index) >= len(t.Partitions) {
 			return true
 		}
-		assigned, ok := t.Partitions[p.Index].DirOf(n.store.Self())
-		if !ok || assigned == log.DirID() || image.AwaitsDir(t.Partitions[p.Index], n.store.Self()) {
+		mp := t.Partitions[p.Index]
+		assigned, ok := mp.DirOf(n.store.Self())
+		if !ok || image.AwaitsDir(mp, n.store.Self()) {
 			return true
 		}
 		// Nothing here may lock the log. If its disk hangs, the controller needs this report to move the leadership.
-		if p.Offline() {
-			return true
+		actual := assigned
+		switch {
+		case log != nil && !p.Offline():
+			actual = log.DirID()
+		case len(mp.Replicas) == 1 && p.Vanished():
+			actual = metadata.LostDir
 		}
-		misplaced = append(misplaced, controller.Placement{
-			Topic: p.TopicID, Partition: p.Index, Dir: log.DirID(),
-		})
+		if actual != assigned {
+			misplaced = append(misplaced, controller.Placement{Topic: p.TopicID, Partition: p.Index, Dir: actual})
+		}
 		return true
 	})
 	if len(misplaced) == 0 {

@@ -309,7 +309,7 @@ func (n *Node) serve(ctx context.Context, comps *components) error {
 	if err := n.peers.retryStartupStep(ctx, n.reportDirAssignments); err != nil {
 		return err
 	}
-	if n.peers != nil || len(n.dirs.List()) > 1 {
+	if n.peers != nil || len(n.dirs.List()) > 1 || !n.replicas.AllLogsOpen() { // an unclean election replaces a lost log
 		comps.add("assignments", n.runDirAssignments, nil)
 	}
 	if err := n.ensureFirstUsers(ctx, comps); err != nil {

@@ -299,10 +299,10 @@ func (r *Replicas) canStartEmpty(p *metadata.Partition) bool {
 }
 
 // logVanished reports whether a partition had records on this broker in an earlier run and its directory is gone,
-// because it was removed manually or its log directory is absent. In the first case, a single-replica partition
-// restarts empty instead, as in Kafka.
+// because it was removed manually or its log directory is absent.
 //
-// A directory with another topic ID may also be this partition's, because no checksum covers partition.metadata.
+// A directory with another topic ID may also be this partition's, because no checksum covers partition.metadata. The
+// inventory shows that. Without its evidence, only a replica that others can replace is assumed to be lost.
 func (r *Replicas) logVanished(p *Partition, mp *metadata.Partition) bool {
 	if _, leaving := r.queue.removingDir(p.tp()); leaving {
 		return false
@@ -310,14 +310,33 @@ func (r *Replicas) logVanished(p *Partition, mp *metadata.Partition) bool {
 	if dir, _ := mp.DirOf(r.store.Self()); dir == metadata.LostDir || r.isAssignedDirAbsent(mp) {
 		return true
 	}
-	if len(mp.Replicas) < 2 {
+	log := r.dirs.Get(p.tp())
+	if log == nil {
+		return r.dirs.HadRecords(p.tp(), p.TopicID)
+	}
+	id := log.TopicID()
+	if id == p.TopicID || id == (metadata.TopicID{}) {
 		return false
 	}
-	if log := r.dirs.Get(p.tp()); log != nil {
-		id := log.TopicID()
-		return id != p.TopicID && id != metadata.TopicID{} && log.End() > 0
-	}
-	return r.dirs.HadRecords(p.tp())
+	return r.dirs.HadRecords(p.tp(), p.TopicID) || len(mp.Replicas) > 1 && log.End() > 0 && !r.deleted[id]
+}
+
+// retainMissingLogs makes the log directories remember only those missing logs that a replica still lacks.
+func (r *Replicas) retainMissingLogs() {
+	lacking := make(map[commitlog.TP]metadata.TopicID)
+	r.All(func(p *Partition) bool {
+		if p.Log() == nil || p.Offline() {
+			lacking[p.tp()] = p.TopicID
+		}
+		return true
+	})
+	r.dirs.RetainMissing(lacking)
+}
+
+// Vanished reports whether the replica is offline because its log, which had records, was missing from an online log
+// directory at startup. It does not block.
+func (p *Partition) Vanished() bool {
+	return p.Log() == nil && p.Offline() && p.replicas.dirs.HadRecords(p.tp(), p.TopicID)
 }
 
 // isAssignedDirAbsent reports whether the replica is assigned to a log directory that this broker does not have, for

@@ -125,6 +125,7 @@ func (r *Replicas) FinishStartup(ctx context.Context) error {
 		return err
 	}
 	r.starting.Store(false)
+	r.retainMissingLogs()
 	for _, log := range r.dirs.Logs() {
 		tp := log.TP()
 		p, err := r.ByName(tp.Topic, tp.Partition)

@@ -31,7 +31,7 @@ const (
 	// logTruncated means that the log is truncated at the corruption, the broker logs it, and the removed bytes are
 	// quarantined.
 	logTruncated
-	// quarantined means that the directory is quarantined, the broker logs it, and the partition starts empty.
+	// quarantined means that the directory is quarantined, the broker logs it, and the partition is offline.
 	quarantined
 	// metadataTruncated means that the newest metadata is lost, the broker logs it, and no data is removed.
 	metadataTruncated
@@ -376,7 +376,7 @@ func (d *corruptionFixture) check(t *testing.T, c *Client, b *Broker, m *vfs.Mem
 		case unreadable && errors.As(err, &kerr): // an unreadable file takes the directory offline
 		case name == "victim" && allowed&partitionFails != 0 && errors.As(err, &kerr):
 			d.checkPrefix(t, tp, v)
-		case name == "victim" && allowed&quarantined != 0 && err == nil && v.High == 0:
+		case name == "victim" && allowed&quarantined != 0 && errors.As(err, &kerr):
 			if !quarantineMessage.MatchString(log) {
 				t.Errorf("the quarantine was not logged")
 			}

@@ -214,3 +214,34 @@ func TestProducersDoNotWaitForFailedFollowerLogDir(t *testing.T) {
 		}
 	})
 }
+
+// TestSoleReplicaLosesLog removes the directory of a partition's only replica in a cluster. The partition stays offline,
+// also after another restart, until an operator accepts the loss.
+func TestSoleReplicaLosesLog(t *testing.T) {
+	t.Parallel()
+	for _, stopMode := range stopModes {
+		t.Run(stopMode.name, func(t *testing.T) {
+			tier.Integration(t)
+			synctest.Test(t, func(t *testing.T) {
+				d, only := newFixtureWithReplicas(t, 3, 1, config.Map{"min.insync.replicas": "1"}, 10)
+				time.Sleep(time.Second)
+				only.lose(t, stopMode.end, removals[0].lose)
+				for range 2 {
+					only.Start()
+					d.c.awaitServing(t)
+					time.Sleep(10 * time.Second)
+					if p := d.partition(); p.Leader != -1 {
+						t.Fatalf("got leader %d, want none\n%s", p.Leader, d.c.Log())
+					}
+					stopMode.end(only)
+				}
+				only.Start()
+				d.c.awaitServing(t)
+				time.Sleep(5 * time.Second)
+				d.elect(kadm.ElectLiveReplica)
+				d.produce(0, 20)
+				d.consume(20)
+			})
+		})
+	}
+}

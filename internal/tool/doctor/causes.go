@@ -75,7 +75,7 @@ var adviceByKind = map[health.Kind]advice{
 	health.ReplicaRepairing: {check: "corruption", fix: "Check the disk. The brokers restore the records from other copies."},
 	health.ReplicaUnavailable: {
 		check: "partitions", isOutage: true,
-		fix: "Check the broker's log, and restart it with the volumes that it last used. " + lastResort,
+		fix: "Check the broker's log, and restart it with the volumes and partition directories that it last used. " + lastResort,
 	},
 	health.NoEligibleLeader: {
 		check: "partitions", isOutage: true, show: showOffline,
