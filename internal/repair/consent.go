@@ -91,7 +91,7 @@ func (list peers) checkLoss(losses []commitlog.OffsetRange, force bool) error {
 			"`jocko dump-log`"
 	default:
 		text += "Start the brokers that are down, so that the replica is repaired automatically. Add --force to accept " +
-			"the loss; the copies on those brokers then last only until their replicas are reassigned"
+			"the loss; the copies on those brokers are then not used to restore the records"
 	}
 	return protocol.Reject(protocol.ErrInvalidRequest, text)
 }

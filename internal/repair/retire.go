@@ -8,10 +8,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/timing"
 )
 
-// When a partition loses a replica without gaining one, nothing has verified the remaining replicas, and the removed
-// one may have the only intact copy of a record. Its log is therefore quarantined, and deleted once they have confirmed
-// all of its committed records. Corruption that they find meanwhile is repaired from it. The same applies to the log that
-// a rebuild has replaced.
+// A removed replica may have the only intact copy of a record: the remaining ones may be corrupt, or have lost it in a
+// salvage. Its log is therefore quarantined, and deleted once they have confirmed all of its committed records.
+// Corruption that they find meanwhile is repaired from it. The same applies to the log that a rebuild has replaced.
 
 var retireBackoff = timing.Backoff{Min: time.Second, Max: time.Hour}
 

@@ -3,7 +3,6 @@ package replica
 import (
 	"context"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -79,9 +78,8 @@ type Options struct {
 	// OnRoleChange, if not nil, is called when a partition's role or epoch changes. The partition is locked, so it
 	// must neither block nor call the partition.
 	OnRoleChange func(*Partition)
-	// OnRetire, if not nil, receives the quarantined log of a replica that was rebuilt, or removed without a
-	// replacement, and must delete it once it is redundant. It must not block. If it is nil, such a log is deleted
-	// immediately.
+	// OnRetire, if not nil, receives the quarantined log of a replica that was rebuilt or removed, and must delete it
+	// once it is redundant. It must not block. If it is nil, such a log is deleted immediately.
 	OnRetire func(*commitlog.Log)
 	// Tenants holds the accounts of the partitions' owners, which are charged for small segments and replicated producers.
 	// Unowned is charged for the partitions without an owner. Either may be nil.
@@ -279,7 +277,7 @@ func (r *Replicas) update(img *metadata.Image, mt *metadata.Topic, dirMissing bo
 			t.partitions[i] = r.add(t, desired)
 		case p != nil && !assigned:
 			t.partitions[i] = nil
-			r.end(p, r.chooseRemoval(t.metadataPartitions[i], mp))
+			r.end(p, r.chooseRemoval())
 		case p != nil && t.metadataPartitions[i] != mp:
 			r.queue.push(p, desired)
 		}
@@ -291,11 +289,10 @@ func (r *Replicas) update(img *metadata.Image, mt *metadata.Topic, dirMissing bo
 	r.put(t)
 }
 
-// chooseRemoval returns what to do with the log of a replica that a reassignment has removed. A replica that was added
-// has verified every batch while it copied the log. Without one, this log may have the only intact copy of a record.
-func (r *Replicas) chooseRemoval(before, after *metadata.Partition) removalAction {
-	canceled := slices.Contains(before.Adding, r.store.Self())
-	if r.onRetire == nil || canceled || slices.ContainsFunc(before.Adding, after.HasReplica) {
+// chooseRemoval returns what to do with the log of a replica that a reassignment has removed. It may have the only intact
+// copy of a record even if another replica replaces it, because that one has copied the leader's salvaged losses too.
+func (r *Replicas) chooseRemoval() removalAction {
+	if r.onRetire == nil {
 		return endDelete
 	}
 	return endRetire

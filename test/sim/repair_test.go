@@ -233,6 +233,42 @@ func TestRemovedReplicaRepairsTheRest(t *testing.T) {
 	})
 }
 
+// TestMoveKeepsSalvagedRecords salvages the leader while its follower is down, and then replaces that follower.
+func TestMoveKeepsSalvagedRecords(t *testing.T) {
+	tier.Integration(t)
+	synctest.Test(t, func(t *testing.T) {
+		d, first := newFixtureWithReplicas(t, 3, 2, config.Map{"min.insync.replicas": "1"}, 20)
+		ctx, follower := t.Context(), d.replica(1)
+		follower.Stop()
+		first.corruptRecord(t, 7)
+		time.Sleep(time.Minute)
+		plan, err := client.PlanSalvage(ctx, d.admin(), int32(first.Number), "corrupt", 0, true)
+		chaos.Must(t, err)
+		_, err = client.ExecuteSalvage(ctx, d.admin(), plan)
+		chaos.Must(t, err)
+		follower.Start()
+		time.Sleep(time.Minute)
+		spare := slices.IndexFunc(d.c.Machines, func(m *Machine) bool { return m != first && m != follower })
+		d.reassign(int32(first.Number), int32(d.c.Machines[spare].Number))
+		time.Sleep(5 * time.Minute)
+		_, dirs, err := client.DescribeRepairs(ctx, d.admin(), int32(follower.Number))
+		if err != nil || len(dirs) != 1 {
+			t.Fatalf("got quarantined directories %v and error %v\n%s", dirs, err, d.c.Log())
+		}
+		unique, err := client.PlanRemoval(ctx, d.admin(), &dirs[0], true)
+		if err != nil || len(unique) != 1 || unique[0].From != plan.Losses[0].From {
+			t.Fatalf("got unique offsets %v and error %v, want %v", unique, err, plan.Losses)
+		}
+		// A replica that has no such records is deleted.
+		d.reassign(int32(first.Number), int32(follower.Number))
+		time.Sleep(time.Minute)
+		_, dirs, err = client.DescribeRepairs(ctx, d.admin(), int32(d.c.Machines[spare].Number))
+		if err != nil || len(dirs) != 0 {
+			t.Fatalf("got quarantined directories %v and error %v\n%s", dirs, err, d.c.Log())
+		}
+	})
+}
+
 // TestStaleCopyOutlivesSalvage leaves the only intact copy of a record with a follower that has missed the purge of a
 // tombstone. The repair cannot use that copy, and the follower's rebuild must not delete it.
 func TestStaleCopyOutlivesSalvage(t *testing.T) {
