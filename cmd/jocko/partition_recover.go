@@ -149,6 +149,23 @@ func printSalvagePlan(out io.Writer, s *client.Salvage) {
 		rows = append(rows, []string{offsets, strconv.FormatInt(l.To-l.From, 10), data, timeOrDash(l.Previous), timeOrDash(l.Next)})
 	}
 	_ = writeTable(out, []string{"OFFSETS", "COUNT", "DATA", "AFTER", "BEFORE"}, rows)
+	printUnknownTransactions(out, s.UnknownTransactions)
+}
+
+func printUnknownTransactions(out io.Writer, txns []client.UnknownTransaction) {
+	if len(txns) == 0 {
+		return
+	}
+	fmt.Fprint(out, "\nThese transactions may have ended in the lost offsets, and their outcome is unknown:\n\n")
+	var rows [][]string
+	for _, t := range txns {
+		result := "aborted: read_committed consumers skip its records"
+		if !t.Aborted {
+			result = "ends with the producer's next transaction, which may commit it"
+		}
+		rows = append(rows, []string{strconv.FormatInt(t.ProducerID, 10), fmt.Sprintf("%d-%d", t.From, t.To-1), result})
+	}
+	_ = writeTable(out, []string{"PRODUCER", "OFFSETS", "RESULT"}, rows)
 }
 
 func timeOrDash(ms int64) string {

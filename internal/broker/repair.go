@@ -168,7 +168,7 @@ func (b *Broker) salvage(ctx context.Context, rq *Request, m *repairRequest) (re
 		report, err = b.Repairs.Salvage(ctx, p, m.MaxLostOffsets, m.Force)
 		// A failure is logged too, because it may come after some segments were replaced.
 		b.changeLogger(rq).Info("salvage requested", "topic", m.Topic, "partition", m.Partition,
-			"lost_offsets", report.LostOffsets(), "error", err)
+			"lost_offsets", report.LostOffsets(), "unknown_transactions", len(report.UnknownTxns), "error", err)
 	}
 	// The operator needs the cause, which the error code alone does not give.
 	if _, hasText := protocol.TextOf(err); err != nil && !hasText {
@@ -184,6 +184,11 @@ func (b *Broker) salvage(ctx context.Context, rq *Request, m *repairRequest) (re
 		result.Losses = append(result.Losses, protocol.AlterReplicaLogDirsResponseLoss{
 			FirstOffset: int64(l.From), EndOffset: int64(l.To), Bytes: l.Bytes, PreviousTimestamp: l.Previous,
 			NextTimestamp: l.Next,
+		})
+	}
+	for _, t := range report.UnknownTxns {
+		result.UnknownTransactions = append(result.UnknownTransactions, protocol.AlterReplicaLogDirsResponseUnknownTransaction{
+			ProducerId: int64(t.ProducerID), FirstOffset: int64(t.From), EndOffset: int64(t.To), Aborted: t.Aborted,
 		})
 	}
 	return result, err

@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -117,7 +118,6 @@ func (s *salvager) rewriteSegments() (writers []*segmentWriter, err error) {
 	if err := s.checkSpace(); err != nil {
 		return nil, err
 	}
-	s.planCommitMarkers()
 	for _, seg := range s.files {
 		if len(s.corruptRanges[seg]) == 0 {
 			continue
@@ -195,6 +195,12 @@ func (s *salvager) rewriteSegment(seg *segmentFile, w *segmentWriter) error {
 	if corruptIndex != nil { // keep it, so that it is rebuilt on first use
 		return errors.Join(w.finish(), s.log.env.writeFile(w.name(txnIndexSuffix), corruptIndex, true))
 	}
+	for _, t := range s.newAborts {
+		if seg.base <= t.LastOffset && t.LastOffset < seg.limit {
+			aborted = append(aborted, t)
+		}
+	}
+	slices.SortFunc(aborted, func(a, b AbortedTxn) int { return cmp.Compare(a.LastOffset, b.LastOffset) })
 	w.seg.txns.entries = aborted
 	return w.finish()
 }
@@ -214,7 +220,7 @@ func (s *salvager) quarantineCopy(seg *segmentFile, file vfs.File) error {
 
 // buildPlaceholderBatches returns the batches that replace a loss. They are empty, except for the abort markers that
 // the transaction index lists: without one, consumers would also skip the producer's next transaction. They also
-// include the commit markers from planCommitMarkers.
+// include the markers from planMarkers.
 //
 // They keep the leader epochs of the lost batches, so that other replicas do not appear to diverge. previous is the
 // epoch before the loss.
@@ -236,9 +242,9 @@ func (s *salvager) buildPlaceholderBatches(loss Loss, previous record.LeaderEpoc
 			add(record.EmptyBatch(next, end-1))
 		}
 	}
-	// An abort from the index is a fact and a commit is an inference, so the abort takes precedence.
+	// An abort from the index is a fact and the others are inferred, so it takes precedence.
 	markers := make(map[record.Offset]record.Marker)
-	maps.Copy(markers, s.commits)
+	maps.Copy(markers, s.markers)
 	for _, t := range aborted {
 		markers[t.LastOffset] = record.Marker{Type: record.Abort, ProducerID: t.ProducerID, ProducerEpoch: s.producers[t.ProducerID]}
 	}

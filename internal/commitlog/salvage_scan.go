@@ -14,11 +14,21 @@ type Loss struct {
 	Previous, Next int64
 }
 
+// An UnknownTxn is a transaction that was open at the start of a loss, and of which nothing shows whether it was aborted
+// there.
+type UnknownTxn struct {
+	ProducerID record.ProducerID
+	From, To   record.Offset // its intact records before the loss are within [From, To)
+	// Aborted is false if no lost offset is left for an abort marker. The producer's next marker then ends it.
+	Aborted bool
+}
+
 // A SalvageReport describes the result of a salvage.
 type SalvageReport struct {
 	Corruption  error // Log.Corruption before the salvage
 	Start, End  record.Offset
 	Losses      []Loss // in offset order
+	UnknownTxns []UnknownTxn
 	Quarantined string // path of the directory with the original segments, if any were replaced
 }
 
@@ -40,10 +50,13 @@ type salvager struct {
 	timestamp int64
 	epoch     record.LeaderEpoch
 	producers map[record.ProducerID]record.ProducerEpoch
-	openTxns  map[record.ProducerID]record.Offset // the last batch of each transaction without a marker
+	openTxns  map[record.ProducerID]OffsetRange // the offsets of each transaction without a marker
 
-	gaps    []txnGap                        // see salvage_txn.go
-	commits map[record.Offset]record.Marker // the commit markers to recreate
+	// See salvage_txn.go.
+	gaps      []txnGap
+	unindexed []Loss                          // the losses that may have had an abort marker that no index lists
+	markers   map[record.Offset]record.Marker // the markers to write, besides those that an index lists
+	newAborts []AbortedTxn                    // the index entries of the aborts among them
 }
 
 // A corruptRange is a loss and its place in a segment.
@@ -58,7 +71,7 @@ func (s *salvager) findLosses(ctx context.Context, l *Log) (err error) {
 	s.report.Corruption = l.Corruption()
 	s.timestamp = record.NoTimestamp
 	s.producers = make(map[record.ProducerID]record.ProducerEpoch)
-	s.openTxns = make(map[record.ProducerID]record.Offset)
+	s.openTxns = make(map[record.ProducerID]OffsetRange)
 	s.corruptRanges = make(map[*segmentFile][]corruptRange)
 	if s.logCopy, err = listLog(ctx, l); err != nil {
 		return err
@@ -81,6 +94,7 @@ func (s *salvager) findLosses(ctx context.Context, l *Log) (err error) {
 		}
 	}
 	s.report.End = s.end
+	s.planMarkers()
 	return nil
 }
 
@@ -93,7 +107,7 @@ func (s *salvager) scanSegment(f *segmentFile) error {
 	defer cur.close()
 	return cur.forEach(func(at span) error {
 		if at.isHole() {
-			s.addCorruptRange(f, at)
+			s.addCorruptRange(cur, at)
 			return nil
 		}
 		if err := s.observeTxn(&cur.scan, at.header, at.pos, at.size); err != nil {
@@ -117,7 +131,8 @@ func (s *salvager) observeBatch(b record.Batch) {
 }
 
 // addCorruptRange records a hole as a loss.
-func (s *salvager) addCorruptRange(f *segmentFile, hole span) {
+func (s *salvager) addCorruptRange(cur *cursor, hole span) {
+	f := cur.file
 	if f.limit <= s.log.Start() { // retention removed the file during a dry run
 		return
 	}
@@ -126,4 +141,7 @@ func (s *salvager) addCorruptRange(f *segmentFile, hole span) {
 	s.report.Losses = append(s.report.Losses, Loss{
 		From: hole.from, To: hole.to, Bytes: hole.size, Previous: s.timestamp, Next: record.NoTimestamp,
 	})
+	if mayHaveMarker(&cur.scan, hole) && !s.indexCovers(f, hole) {
+		s.unindexed = append(s.unindexed, s.report.Losses[len(s.report.Losses)-1])
+	}
 }

@@ -349,6 +349,8 @@ type AlterReplicaLogDirsResponseRepairResult struct {
 	QuarantinedDir string // v2+
 	// For removal, only the offsets are set: those of the records that no in-sync replica has.
 	Losses []AlterReplicaLogDirsResponseLoss // v2+
+	// For salvage: the transactions that were open at a loss, and whose outcome is unknown.
+	UnknownTransactions []AlterReplicaLogDirsResponseUnknownTransaction // v2+, tag 1020, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -367,7 +369,19 @@ func (m *AlterReplicaLogDirsResponseRepairResult) encode(e *Encoder, version int
 	for i := range m.Losses {
 		m.Losses[i].encode(e, version)
 	}
-	e.UVarint(0)
+	tags := uint32(0)
+	if len(m.UnknownTransactions) > 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if len(m.UnknownTransactions) > 0 {
+		at := e.beginTag(1020)
+		e.arrayLen(true, len(m.UnknownTransactions), false)
+		for i := range m.UnknownTransactions {
+			m.UnknownTransactions[i].encode(e, version)
+		}
+		e.endTag(at)
+	}
 }
 
 func (m *AlterReplicaLogDirsResponseRepairResult) decode(d *Decoder, version int16) {
@@ -378,7 +392,17 @@ func (m *AlterReplicaLogDirsResponseRepairResult) decode(d *Decoder, version int
 	m.LogEndOffset = d.Int64()
 	m.QuarantinedDir = d.string(true, m.QuarantinedDir)
 	m.Losses = decodeStructs(d, m.Losses, d.arrayLen(true, false, 41), version)
-	d.skipTags()
+	m.UnknownTransactions = m.UnknownTransactions[:0]
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 1020:
+			m.UnknownTransactions = decodeStructs(d, m.UnknownTransactions, d.arrayLen(true, false, 26), version)
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // AlterReplicaLogDirsResponseLoss is part of AlterReplicaLogDirsResponse.
@@ -412,5 +436,36 @@ func (m *AlterReplicaLogDirsResponseLoss) decode(d *Decoder, _ int16) {
 	m.Bytes = d.Int64()
 	m.PreviousTimestamp = d.Int64()
 	m.NextTimestamp = d.Int64()
+	d.skipTags()
+}
+
+// AlterReplicaLogDirsResponseUnknownTransaction is part of AlterReplicaLogDirsResponse.
+type AlterReplicaLogDirsResponseUnknownTransaction struct {
+	ProducerId int64 // v2+
+	// Its intact records before the loss are within [FirstOffset, EndOffset).
+	FirstOffset int64 // v2+
+	EndOffset   int64 // v2+
+	// Whether the salvage aborts it. Otherwise the producer's next marker ends it.
+	Aborted bool // v2+
+}
+
+// Default sets every field to Kafka's default.
+func (m *AlterReplicaLogDirsResponseUnknownTransaction) Default() {
+	*m = AlterReplicaLogDirsResponseUnknownTransaction{}
+}
+
+func (m *AlterReplicaLogDirsResponseUnknownTransaction) encode(e *Encoder, _ int16) {
+	e.Int64(m.ProducerId)
+	e.Int64(m.FirstOffset)
+	e.Int64(m.EndOffset)
+	e.Bool(m.Aborted)
+	e.UVarint(0)
+}
+
+func (m *AlterReplicaLogDirsResponseUnknownTransaction) decode(d *Decoder, _ int16) {
+	m.ProducerId = d.Int64()
+	m.FirstOffset = d.Int64()
+	m.EndOffset = d.Int64()
+	m.Aborted = d.Bool()
 	d.skipTags()
 }

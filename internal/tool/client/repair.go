@@ -139,7 +139,19 @@ type Salvage struct {
 	Recovered   bool   `json:"recovered"`
 	Quarantined string `json:"quarantined"` // path of the original segments; empty if none was replaced
 
+	UnknownTransactions []UnknownTransaction `json:"unknown_transactions"`
+
 	force bool
+}
+
+// UnknownTransaction is a transaction that was open at a loss, and whose outcome is unknown.
+type UnknownTransaction struct {
+	ProducerID int64 `json:"producer_id"`
+	// Its intact records before the loss are within [From, To).
+	From int64 `json:"from"`
+	To   int64 `json:"to"`
+	// Aborted is set if the salvage aborts it. Otherwise the producer's next marker ends it.
+	Aborted bool `json:"aborted"`
 }
 
 // Loss is a range of offsets that a salvage or a removal loses.
@@ -196,7 +208,10 @@ func salvage(ctx context.Context, adm Client, plan *Salvage, validate bool) (*Sa
 	s := &Salvage{
 		Topic: plan.Topic, Partition: plan.Partition, Broker: plan.Broker, Corruption: r.Corruption,
 		Start: r.LogStartOffset, End: r.LogEndOffset, Losses: decodeLosses(r), Recovered: !validate, Quarantined: r.QuarantinedDir,
-		force: plan.force,
+		UnknownTransactions: []UnknownTransaction{}, force: plan.force,
+	}
+	for _, t := range r.UnknownTransactions {
+		s.UnknownTransactions = append(s.UnknownTransactions, UnknownTransaction{t.ProducerId, t.FirstOffset, t.EndOffset, t.Aborted})
 	}
 	s.LostOffsets = countLost(s.Losses)
 	return s, nil
