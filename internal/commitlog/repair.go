@@ -93,11 +93,14 @@ type repairer struct {
 	dirs    *Dirs
 	sources []Source
 	report  RepairReport
+	// salvagedTo caches the result of findSalvagedEnd.
+	salvagedTo *record.Offset
 }
 
 // repairFiles repairs the suspect files. A failure in one does not keep the others from being repaired.
 func (r *repairer) repairFiles() (err error) {
 	r.report.Missing = nil
+	r.salvagedTo = nil
 	if !r.online {
 		r.addMissingFiles()
 	}

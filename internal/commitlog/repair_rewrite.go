@@ -22,9 +22,10 @@ func (r *repairer) rewriteFile(f *segmentFile, holes []span) error {
 	l := r.log
 	size := f.fileSize
 	lacksAborts := false
+	planned := r.currentState()
 	for _, h := range holes { // a dry run, because most attempts fail again and copying a segment is expensive
 		size -= h.size
-		_, err := r.fillHole(f, h, func(batches []byte) error {
+		err := r.fillHole(f, h, &planned, func(batches []byte) error {
 			size += int64(len(batches))
 			lacksAborts = lacksAborts || !r.hasAborts(f, batches)
 			return nil
@@ -59,6 +60,8 @@ func (r *repairer) rewriteFile(f *segmentFile, holes []span) error {
 		w.abort()
 		return err
 	}
+	r.compaction = merged.compaction // for the holes of the next files
+	r.cleanedTo = merged.cleanedTo
 	r.report.Bytes += filled
 	for _, h := range holes {
 		r.report.Repaired = append(r.report.Repaired, OffsetRange{h.from, h.to})
@@ -109,11 +112,14 @@ func (r *repairer) sealFile(f *segmentFile) error {
 	return errSegmentsChanged
 }
 
-// mergedState is what the batches of another copy change about the compaction of a log.
+// mergedState is the compaction of a log as the batches of other copies change it. Each extent must be checked against the
+// state after the previous ones: one may bring back a record, and the next may lack its tombstone.
 type mergedState struct {
 	compaction CompactionState
 	cleanedTo  record.Offset // the batches may include records that are superseded from this offset on
 }
+
+func (r *repairer) currentState() mergedState { return mergedState{r.compaction, r.cleanedTo} }
 
 func (m *mergedState) add(other mergedState) {
 	if other.compaction.CompactedTo > m.compaction.CompactedTo {
@@ -128,7 +134,7 @@ func (m *mergedState) add(other mergedState) {
 func (r *repairer) writeReplacement(w *segmentWriter, f *segmentFile, holes []span) (
 	filled int64, merged mergedState, err error,
 ) {
-	merged.cleanedTo = math.MaxInt64
+	merged = r.currentState()
 	cur, err := r.openCurrent(f)
 	if err != nil {
 		return 0, merged, err
@@ -139,7 +145,7 @@ func (r *repairer) writeReplacement(w *segmentWriter, f *segmentFile, holes []sp
 		if err := copyBatches(w, &cur.scan, pos, h.pos); err != nil {
 			return 0, merged, err
 		}
-		state, err := r.fillHole(f, h, func(batches []byte) error {
+		err := r.fillHole(f, h, &merged, func(batches []byte) error {
 			filled += int64(len(batches))
 			if f.fileSize+filled > math.MaxInt32 { // positions in an index are 31 bits
 				return errNoSource
@@ -149,7 +155,6 @@ func (r *repairer) writeReplacement(w *segmentWriter, f *segmentFile, holes []sp
 		if err != nil {
 			return 0, merged, err
 		}
-		merged.add(state)
 		pos = h.pos + h.size
 	}
 	if err := copyBatches(w, &cur.scan, pos, f.fileSize); err != nil {
@@ -184,36 +189,44 @@ func (r *repairer) saveMergedState(merged mergedState) error {
 	return l.logDir().checkpointer.writeNow(recoveryPoints | cleanerOffsets)
 }
 
-// fillHole passes the batches that replace a hole to write, in order. It returns errNoSource if some are missing.
-func (r *repairer) fillHole(f *segmentFile, h span, write func([]byte) error) (mergedState, error) {
-	merged := mergedState{cleanedTo: math.MaxInt64}
+// fillHole passes the batches that replace a hole to write, in order, and adds their state to merged. It returns
+// errNoSource if some are missing.
+func (r *repairer) fillHole(f *segmentFile, h span, merged *mergedState, write func([]byte) error) error {
 	batches, err := r.findExactFit(f, h)
 	if err != nil {
-		return merged, err
+		return err
 	}
 	if batches != nil {
-		return merged, write(batches)
+		return write(batches)
 	}
 	// floor bounds the next batch, which may start below the log start offset. Earlier ones are not needed.
 	for floor, next := h.from, max(h.from, r.start); next < h.to; floor = next {
-		e, state, err := r.fetchMergeable(f, floor, OffsetRange{next, h.to})
+		e, state, err := r.fetchMergeable(f, floor, OffsetRange{next, h.to}, *merged)
 		if err != nil {
-			return merged, err
+			return err
 		}
 		if err := write(e.Batches); err != nil {
-			return merged, err
+			return err
 		}
 		merged.add(state)
 		next = e.To
 	}
-	return merged, nil
+	return nil
 }
 
-// fetchMergeable returns an extent that starts at want.From and can be merged into the log, or errNoSource.
-func (r *repairer) fetchMergeable(f *segmentFile, floor record.Offset, want OffsetRange) (Extent, mergedState, error) {
+// fetchMergeable returns an extent that starts at want.From and can be merged into a log in state own, or errNoSource.
+func (r *repairer) fetchMergeable(f *segmentFile, floor record.Offset, want OffsetRange, own mergedState,
+) (Extent, mergedState, error) {
 	for _, source := range r.sources {
 		for _, e := range source(r.ctx, r.query(want.From, want.To)) {
-			if e.From != want.From || e.To <= e.From || !r.acceptsAll(&e, floor, e.To) || !r.toleratesExtra(f, &e) {
+			if e.From != want.From || e.To <= e.From || !r.acceptsAll(&e, floor, e.To) || !r.toleratesExtra(f, &e, own) {
+				continue
+			}
+			revives, err := r.mayRevive(f, &e)
+			if err != nil {
+				return Extent{}, mergedState{}, err
+			}
+			if revives {
 				continue
 			}
 			state := mergedState{cleanedTo: math.MaxInt64}
@@ -223,7 +236,7 @@ func (r *repairer) fetchMergeable(f *segmentFile, floor record.Offset, want Offs
 			if isComplete(&e) {
 				return e, state, nil
 			}
-			ok, err := r.toleratesRemoved(&e)
+			ok, err := r.toleratesRemoved(&e, own)
 			if err != nil || ok {
 				state.compaction = e.Compaction
 				state.compaction.PurgedTo = min(e.Compaction.PurgedTo, e.To)
@@ -247,24 +260,50 @@ func isComplete(e *Extent) bool {
 }
 
 // toleratesExtra reports whether it is harmless that e may have records that this log's compaction had removed.
-func (r *repairer) toleratesExtra(f *segmentFile, e *Extent) bool {
+func (r *repairer) toleratesExtra(f *segmentFile, e *Extent, own mergedState) bool {
 	if !r.isCompacted(f) {
 		return true
 	}
-	if r.compaction.PurgedTo > max(e.From, e.CleanedTo) {
+	if own.compaction.PurgedTo > max(e.From, e.CleanedTo) {
 		return false // a record would reappear after its tombstone is gone
 	}
 	for b := range e.batches() {
 		// This log may have dropped the transaction's marker, or its entry in the transaction index.
-		if b.IsTransactional() && !b.IsControl() && b.Count() > 0 && e.CleanedTo < r.compaction.CompactedTo {
+		if b.IsTransactional() && !b.IsControl() && b.Count() > 0 && e.CleanedTo < own.compaction.CompactedTo {
 			return false
 		}
 	}
 	return true
 }
 
+// mayRevive reports whether e may have a record that this log had removed for a tombstone that a salvage has since lost.
+func (r *repairer) mayRevive(f *segmentFile, e *Extent) (bool, error) {
+	cleaned := max(e.From, e.CleanedTo)
+	if !r.isCompacted(f) || cleaned >= r.compaction.CompactedTo {
+		return false, nil
+	}
+	end, err := r.findSalvagedEnd()
+	return end > cleaned, err
+}
+
+// findSalvagedEnd returns the end of the last salvaged loss that starts in the compacted part of the log, or 0.
+func (r *repairer) findSalvagedEnd() (end record.Offset, err error) {
+	if r.salvagedTo != nil {
+		return *r.salvagedTo, nil
+	}
+	err = r.forEachBatchBelow(r.compaction.CompactedTo, func(b record.Batch) {
+		if b.IsPlaceholder() {
+			end = b.NextOffset()
+		}
+	})
+	if err == nil {
+		r.salvagedTo = &end
+	}
+	return end, err
+}
+
 // toleratesRemoved reports whether this log can do without the records that the compaction of e has removed.
-func (r *repairer) toleratesRemoved(e *Extent) (bool, error) {
+func (r *repairer) toleratesRemoved(e *Extent, own mergedState) (bool, error) {
 	c := e.Compaction
 	epoch := r.epochs.At(e.To - 1)
 	sameHistory := e.Online && epoch != record.NoLeaderEpoch && epoch == e.epochAt(e.To-1)
@@ -272,9 +311,9 @@ func (r *repairer) toleratesRemoved(e *Extent) (bool, error) {
 	switch {
 	case !sameHistory || !hasNewerRecords:
 		return false, nil
-	case c.PurgedTo <= e.From || r.cleanedTo >= c.CompactedTo:
+	case c.PurgedTo <= e.From || own.cleanedTo >= c.CompactedTo:
 		return true, nil
-	case r.cleanedTo < min(e.To, c.PurgedTo):
+	case own.cleanedTo < min(e.To, c.PurgedTo):
 		return false, nil // an earlier record may depend on a tombstone that was purged
 	}
 	open, err := r.hasOpenTxn(e.From) // it may depend on a marker that was purged
@@ -284,30 +323,41 @@ func (r *repairer) toleratesRemoved(e *Extent) (bool, error) {
 // hasOpenTxn reports whether a transaction has records, but no marker, among the intact batches below an offset.
 func (r *repairer) hasOpenTxn(at record.Offset) (bool, error) {
 	open := make(map[record.ProducerID]bool)
+	err := r.forEachBatchBelow(at, func(b record.Batch) {
+		switch {
+		case !b.IsTransactional():
+		case b.IsControl():
+			delete(open, b.ProducerID())
+		case b.Count() > 0:
+			open[b.ProducerID()] = true
+		}
+	})
+	return len(open) > 0, err
+}
+
+// forEachBatchBelow calls fn with the header of each intact batch that starts below an offset.
+func (r *repairer) forEachBatchBelow(end record.Offset, fn func(record.Batch)) error {
 	for _, f := range r.files {
-		if f.base >= at {
+		if f.base >= end {
 			break
 		}
 		cur, err := r.openCurrent(f)
 		if err != nil {
-			return false, err
+			return err
 		}
 		err = cur.forEach(func(s span) error {
-			switch b := s.header; {
-			case s.from >= at:
+			if s.from >= end {
 				return io.EOF
-			case s.isHole() || !b.IsTransactional():
-			case b.IsControl():
-				delete(open, b.ProducerID())
-			case b.Count() > 0:
-				open[b.ProducerID()] = true
+			}
+			if !s.isHole() {
+				fn(s.header)
 			}
 			return nil
 		})
 		cur.close()
 		if err != nil {
-			return false, err
+			return err
 		}
 	}
-	return len(open) > 0, nil
+	return nil
 }

@@ -367,7 +367,7 @@ func TestRepairOfCompactedLog(t *testing.T) {
 // TestRepairRejectsUnsafeCompaction lists the rare states in which the batches of a differently compacted replica would
 // revive a key or change the outcome of a transaction.
 //
-// A step appends a batch to both replicas, or compacts one of them after delete.retention.ms. In a batch, each letter is
+// A step appends a batch to all replicas, or compacts one of them after delete.retention.ms. In a batch, each letter is
 // a key, an upper-case letter is a tombstone, and a leading "*" makes the batch transactional.
 func TestRepairRejectsUnsafeCompaction(t *testing.T) {
 	for name, tt := range map[string]struct {
@@ -380,30 +380,73 @@ func TestRepairRejectsUnsafeCompaction(t *testing.T) {
 		"source purged a marker":            {"*a commit b local a *y commit peer c peer d peer", 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			opt := testOptions("/d")
-			now := opt.Now()
-			opt.Now = func() time.Time { return now }
-			dirs := map[string]*Dirs{"local": openDirs(t, vfs.NewVolatile(), opt), "peer": openDirs(t, vfs.NewVolatile(), opt)}
-			for _, d := range dirs {
-				createLog(t, d, "t", compactConfig())
-			}
-			for step := range strings.FieldsSeq(tt.steps) {
-				if d := dirs[step]; d != nil {
-					l := d.Get(repairTP)
-					now = now.Add(2 * l.Config().DeleteRetention)
-					must(t, errors.Join(l.Roll(), l.Flush(), d.CleanNow(t.Context(), l)))
-					continue
-				}
-				for _, d := range dirs {
-					appendStep(t, d.Get(repairTP), step)
-				}
-			}
+			dirs := runSteps(t, tt.steps)
 			corruptBatch(t, dirs["local"].Get(repairTP), tt.corrupt)
 			if _, report := scanAndRepair(t, dirs["local"], sourceOf(t, dirs["peer"])); len(report.Missing) == 0 {
 				t.Errorf("the log was repaired: %+v", report)
 			}
 		})
 	}
+}
+
+// TestTwoRepairsDoNotReviveKey corrupts a tombstone, and the batch from which compaction has removed its key. Each is
+// harmless to replace on its own.
+func TestTwoRepairsDoNotReviveKey(t *testing.T) {
+	const steps = "ab x Ac y local peer b peer" // only peer has purged the tombstone, and stale is not compacted
+	check := func(t *testing.T, l *Log) {
+		records := make(map[record.Offset]int) // by base offset
+		for _, b := range splitBatches(t, readAll(t, l)) {
+			records[b.BaseOffset()] = int(b.Count())
+		}
+		if records[0] == 2 && records[3] < 2 {
+			t.Error("the deleted key is back, and its tombstone is gone")
+		}
+	}
+	t.Run("the tombstone was salvaged", func(t *testing.T) {
+		dirs := runSteps(t, steps)
+		d := dirs["local"]
+		corruptBatch(t, d.Get(repairTP), 3)
+		l, _, err := d.Salvage(t.Context(), d.Get(repairTP), 2)
+		must(t, err)
+		corruptBatch(t, l, 1)
+		if _, report := scanAndRepair(t, d, sourceOf(t, dirs["stale"])); len(report.Missing) == 0 {
+			check(t, l)
+		}
+	})
+	t.Run("the other source has purged the tombstone", func(t *testing.T) {
+		dirs := runSteps(t, steps)
+		l := dirs["local"].Get(repairTP)
+		corruptBatch(t, l, 3)
+		corruptBatch(t, l, 1)
+		corruptBatch(t, dirs["stale"].Get(repairTP), 3)
+		if _, report := scanAndRepair(t, dirs["local"], sourceOf(t, dirs["stale"]), sourceOf(t, dirs["peer"])); len(report.Missing) == 0 {
+			check(t, l)
+		}
+	})
+}
+
+// runSteps returns the replicas local, peer and stale after steps in the notation of TestRepairRejectsUnsafeCompaction.
+func runSteps(t *testing.T, steps string) map[string]*Dirs {
+	opt := testOptions("/d")
+	now := opt.Now()
+	opt.Now = func() time.Time { return now }
+	dirs := make(map[string]*Dirs)
+	for _, name := range []string{"local", "peer", "stale"} {
+		dirs[name] = openDirs(t, vfs.NewVolatile(), opt)
+		createLog(t, dirs[name], "t", compactConfig())
+	}
+	for step := range strings.FieldsSeq(steps) {
+		if d := dirs[step]; d != nil {
+			l := d.Get(repairTP)
+			now = now.Add(2 * l.Config().DeleteRetention)
+			must(t, errors.Join(l.Roll(), l.Flush(), d.CleanNow(t.Context(), l)))
+			continue
+		}
+		for _, d := range dirs {
+			appendStep(t, d.Get(repairTP), step)
+		}
+	}
+	return dirs
 }
 
 // appendStep appends and commits a batch in the notation of TestRepairRejectsUnsafeCompaction.
