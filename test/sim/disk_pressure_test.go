@@ -43,7 +43,7 @@ func runDiskScenarioWith(t *testing.T, sizes [3]int64, deleting []int, f func(*d
 		c.startNumbered(t)
 		wire := c.Client(c.Machines, kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.RecordDeliveryTimeout(15*time.Second))
 		defer wire.Close()
-		f(&diskScenario{c, client.Client{Client: kadm.NewClient(wire), Wire: wire}})
+		f(&diskScenario{c, client.Wrap(wire)})
 	})
 }
 

@@ -33,7 +33,7 @@ import (
 func (d partitionFixture) replica(i int) *Machine { return d.c.Machines[d.partition().Replicas[i]-1] }
 
 func (d partitionFixture) admin() client.Client {
-	return client.Client{Client: kadm.NewClient(d.client), Wire: d.client}
+	return client.Wrap(d.client)
 }
 
 func (d partitionFixture) reassign(replicas ...int32) {
