@@ -89,15 +89,6 @@ func sumFileSizes(fsys vfs.FS, dir string) (bytes int64, err error) {
 	return bytes, err
 }
 
-// QuarantinedName returns the name of the directory of a log after Quarantine. exists is false if it has been removed.
-func (d *Dirs) QuarantinedName(l *Log) (name string, exists bool) {
-	l.mu.Lock()
-	path := l.path
-	l.mu.Unlock()
-	_, err := d.env.fs.Stat(path)
-	return filepath.Base(path), !errors.Is(err, fs.ErrNotExist)
-}
-
 // RemoveQuarantined deletes a directory that Quarantined lists, which needs no free space. It returns
 // RESOURCE_NOT_FOUND for any other name, so a client cannot use it to delete a log. If the removal fails, it returns
 // KAFKA_STORAGE_ERROR, the log directory stays online, and the remaining files are still listed.

@@ -84,6 +84,9 @@ func New(o Options) *Repairer {
 func (r *Repairer) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
+	for _, retired := range r.Dirs.Retired() {
+		tasks.Go(func() { r.deleteWhenRedundant(ctx, retirement{RetiredLog: retired}) })
+	}
 	for {
 		select {
 		case <-ctx.Done():
@@ -92,7 +95,7 @@ func (r *Repairer) Run(ctx context.Context) error {
 		case <-r.retiredWake:
 		}
 		for _, l := range r.takeRetired() {
-			tasks.Go(func() { r.deleteWhenRedundant(ctx, l) })
+			tasks.Go(func() { r.startRetirement(ctx, l) })
 		}
 		for _, l := range r.Dirs.TakeCorruptLogs() {
 			if w := r.addWorker(l); w != nil {

@@ -2,6 +2,7 @@ package repair
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
@@ -17,8 +18,8 @@ var retireBackoff = timing.Backoff{Min: time.Second, Max: time.Hour}
 // retireWarningDelay is the backoff from which on a log that is still needed is reported.
 const retireWarningDelay = time.Minute
 
-// Retire deletes the quarantined log of a removed or rebuilt replica once it is redundant. It does not block. After a restart, the
-// directory is left to the operator.
+// Retire deletes the quarantined log of a removed or rebuilt replica once it is redundant. It does not block.
+// The work resumes after a restart.
 func (r *Repairer) Retire(l *commitlog.Log) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -34,8 +35,31 @@ func (r *Repairer) takeRetired() []*commitlog.Log {
 	return logs
 }
 
-func (r *Repairer) deleteWhenRedundant(ctx context.Context, l *commitlog.Log) {
-	logger := r.Logger.With("topic", l.TP().Topic, "partition", l.TP().Partition, "dir", l.Dir())
+// A retirement is a log that awaits its deletion.
+type retirement struct {
+	commitlog.RetiredLog
+	log *commitlog.Log // nil if it was retired before the last restart
+}
+
+var errUnknownTopic = errors.New("the metadata has no topic with its ID")
+
+func (r *Repairer) startRetirement(ctx context.Context, l *commitlog.Log) {
+	retired, _ := r.Dirs.MarkRetired(l) // without the mark, a restart leaves the directory to the operator
+	r.deleteWhenRedundant(ctx, retirement{retired, l})
+}
+
+func (r *Repairer) deleteRetired(l retirement) error {
+	switch {
+	case l.log != nil:
+		return r.Dirs.Delete(l.log)
+	case r.Dirs.IsRemoved(l.RetiredLog):
+		return nil
+	}
+	return r.Dirs.RemoveQuarantined(l.Dir, l.Name)
+}
+
+func (r *Repairer) deleteWhenRedundant(ctx context.Context, l retirement) {
+	logger := r.Logger.With("topic", l.TP.Topic, "partition", l.TP.Partition, "dir", l.Dir)
 	warned := false
 	for backoff := retireBackoff.Min; ; backoff = retireBackoff.Next(backoff) {
 		needed, took, err := r.findNeededOffsets(ctx, l)
@@ -43,7 +67,7 @@ func (r *Repairer) deleteWhenRedundant(ctx context.Context, l *commitlog.Log) {
 		case ctx.Err() != nil:
 			return
 		case err == nil && len(needed) == 0:
-			if err := r.Dirs.Delete(l); err != nil {
+			if err := r.deleteRetired(l); err != nil {
 				logger.Error("failed to delete quarantined log", "error", err)
 			}
 			return
@@ -61,7 +85,7 @@ func (r *Repairer) deleteWhenRedundant(ctx context.Context, l *commitlog.Log) {
 }
 
 // findNeededOffsets returns the committed offsets that only a retired log has, and how long the comparison took.
-func (r *Repairer) findNeededOffsets(ctx context.Context, l *commitlog.Log,
+func (r *Repairer) findNeededOffsets(ctx context.Context, l retirement,
 ) (needed []commitlog.OffsetRange, took time.Duration, err error) {
 	select {
 	case r.retiring <- struct{}{}: // a comparison reads two whole logs
@@ -69,14 +93,19 @@ func (r *Repairer) findNeededOffsets(ctx context.Context, l *commitlog.Log,
 	case <-ctx.Done():
 		return nil, 0, ctx.Err()
 	}
-	name, exists := r.Dirs.QuarantinedName(l)
-	if !exists || r.Store.Image().TopicByID(l.TopicID()) == nil { // an operator has removed it, or deleted the topic
+	topic := r.Store.Image().TopicByID(l.TopicID)
+	switch {
+	case r.Dirs.IsRemoved(l.RetiredLog): // by an operator
 		return nil, 0, nil
+	case topic == nil && l.log != nil: // the topic has been deleted
+		return nil, 0, nil
+	case topic == nil: // after a restart, the metadata may be incomplete or restored from an older copy
+		return nil, 0, errUnknownTopic
 	}
 	began := time.Now()
-	unique, err := r.FindUniqueOffsets(ctx, l.Dir(), name, l.TP())
+	unique, err := r.FindUniqueOffsets(ctx, l.Dir, l.Name, commitlog.TP{Topic: topic.Name, Partition: l.TP.Partition})
 	for _, u := range unique {
-		if u.From < l.HighWatermark() { // later records were uncommitted, or the remaining replicas have just received them
+		if u.From < l.HighWatermark { // later records were uncommitted, or the remaining replicas have just received them
 			needed = append(needed, u)
 		}
 	}

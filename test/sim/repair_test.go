@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -265,6 +266,38 @@ func TestMoveKeepsSalvagedRecords(t *testing.T) {
 		_, dirs, err = client.DescribeRepairs(ctx, d.admin(), int32(d.c.Machines[spare].Number))
 		if err != nil || len(dirs) != 0 {
 			t.Fatalf("got quarantined directories %v and error %v\n%s", dirs, err, d.c.Log())
+		}
+	})
+}
+
+// TestRemovedReplicaIsDeletedAfterRestart restarts a broker while it compares a replica that a move has removed.
+func TestRemovedReplicaIsDeletedAfterRestart(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		d, first := newFixtureWithReplicas(t, 3, 2, config.Map{"min.insync.replicas": "1"}, 20)
+		follower := d.replica(1)
+		countQuarantined := func() int {
+			_, dirs, err := client.DescribeRepairs(t.Context(), d.admin(), int32(follower.Number))
+			chaos.Must(t, err)
+			return len(dirs)
+		}
+		follower.setDiskHook(func(op vfs.Op) error {
+			if op.Kind == vfs.OpOpen && strings.Contains(op.Path, "-stray/") {
+				return syscall.EIO
+			}
+			return nil
+		})
+		d.reassign(int32(first.Number))
+		time.Sleep(10 * time.Second)
+		if countQuarantined() != 1 {
+			t.Fatalf("the replica was not kept\n%s", d.c.Log())
+		}
+		follower.Stop()
+		follower.setDiskHook(func(vfs.Op) error { return nil })
+		follower.Start()
+		time.Sleep(time.Minute)
+		if countQuarantined() != 0 {
+			t.Errorf("the replica was not deleted\n%s", d.c.Log())
 		}
 	})
 }
