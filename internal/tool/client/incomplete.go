@@ -102,7 +102,7 @@ func (in *Incomplete) Err() error {
 // add records that m is missing because of cause.
 func (in *Incomplete) add(m Missing, cause error) {
 	m.err = cause
-	m.Reason = ErrorText(cause)
+	m.Reason = strings.TrimPrefix(ErrorText(cause), fmt.Sprintf("broker %d: ", m.Broker)) // Text names the broker already
 	if code, ok := errors.AsType[*kerr.Error](cause); ok {
 		m.Reason = cmp.Or(unavailabilityReasons[code], m.Reason)
 	}
@@ -116,6 +116,8 @@ func (in *Incomplete) add(m Missing, cause error) {
 
 var unavailabilityReasons = map[*kerr.Error]string{
 	kerr.LeaderNotAvailable:        "no leader",
+	kerr.NotLeaderForPartition:     "the broker is not acting as the leader",
+	kerr.NotCoordinator:            "the broker is not acting as the coordinator",
 	kerr.CoordinatorNotAvailable:   "no coordinator is available",
 	kerr.CoordinatorLoadInProgress: "the coordinator is loading its state",
 }

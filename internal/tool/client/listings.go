@@ -51,7 +51,7 @@ func (s Sizes) add(broker int32, dirs []LogDir) {
 		total.logs += dir.Size()
 		if dir.Usable != nil && !counted[dir.diskKey()] {
 			counted[dir.diskKey()] = true
-			total.free = addKnown(total.free, dir.Usable)
+			total.free = addKnown(total.free, dir.Free(dirs))
 		}
 		for _, p := range dir.Partitions {
 			if !p.Future {

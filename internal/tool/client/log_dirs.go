@@ -57,6 +57,29 @@ func (d *LogDir) Size() (sum int64) {
 	return sum
 }
 
+// Capacity returns the bytes of d's disk, or log.dir.capacity.bytes if that is less. It is nil if they are not reported.
+func (d *LogDir) Capacity() *int64 {
+	if d.Total == nil || d.disk.capacity <= 0 {
+		return d.Total
+	}
+	return new(min(*d.Total, d.disk.capacity))
+}
+
+// Free returns the bytes that remain of d's Capacity, or nil if they are not reported. dirs must hold all directories
+// of d's broker with all their partitions, because those on one disk share the capacity.
+func (d *LogDir) Free(dirs []LogDir) *int64 {
+	if d.Usable == nil || d.disk.capacity <= 0 {
+		return d.Usable
+	}
+	remaining := d.disk.capacity
+	for i := range dirs {
+		if dirs[i].diskKey() == d.diskKey() {
+			remaining -= dirs[i].Size()
+		}
+	}
+	return new(min(*d.Usable, max(remaining, 0)))
+}
+
 // DescribeLogDirs returns the log directories of brokers and the partitions of topics in them, sorted. Nil brokers
 // means all, and nil topics means all partitions. The error of an offline directory is in its result.
 //

@@ -74,7 +74,7 @@ type logDirView struct {
 	Dir      string `json:"dir"`
 	Replicas int    `json:"replicas"`
 	Bytes    int64  `json:"bytes"`           // of its logs
-	Total    *int64 `json:"total"`           // bytes of its disk; null if not reported
+	Total    *int64 `json:"total"`           // capacity of its disk in bytes; null if not reported
 	Usable   *int64 `json:"usable"`          // free bytes; null if not reported
 	Error    string `json:"error,omitempty"` // why it is offline
 }
@@ -88,7 +88,7 @@ func describeLogDirs(ctx context.Context, c *call) ([]logDirView, error) {
 	var views []logDirView
 	for _, d := range dirs {
 		views = append(views, logDirView{
-			Dir: d.Dir, Replicas: len(d.Partitions), Bytes: d.Size(), Total: d.Total, Usable: d.Usable, Error: d.Error,
+			Dir: d.Dir, Replicas: len(d.Partitions), Bytes: d.Size(), Total: d.Capacity(), Usable: d.Free(dirs), Error: d.Error,
 		})
 	}
 	return views, err
