@@ -30,7 +30,7 @@ const (
 func consoleRow() *workload {
 	w := scaleClusterRow("console", "Web console with 10,000 partitions at RF 3 and 1,000 groups", 3, measureConsole)
 	w.config["admin.listener"] = "127.0.0.1:0"
-	for _, page := range []string{"overview", "topics", "records", "groups", "group", "disks"} {
+	for _, page := range []string{"overview", "topics", "records", "groups", "group", "disks", "brokers", "broker", "partitions"} {
 		w.goals = append(w.goals, lower(page+" ms", 0, 0).atMost(1000))
 	}
 	return w

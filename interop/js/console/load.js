@@ -4,6 +4,7 @@ const { chromium } = require("playwright-core");
 
 const pages = {
   overview: "", topics: "topics", records: "topics/scale-0", groups: "groups", group: "groups/group-0", disks: "disks",
+  brokers: "brokers", broker: "brokers/1", partitions: "partitions",
 };
 
 async function measure(browser, url) {
