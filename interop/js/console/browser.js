@@ -126,14 +126,20 @@ class Tab {
     }
   }
 
-  /** Checks the accessibility of the current view in both themes, and that it fits a phone. */
+  /**
+   * Checks the accessibility of the current view in both themes, and that it fits a phone. It returns the tables that fit
+   * only by scrolling sideways.
+   */
   async check(name) {
     const { page } = this;
+    const scrolling = [];
     await page.locator(".loading").first().waitFor({ state: "detached" });
     for (const [colorScheme, viewport] of [["dark", phone], ["light", laptop]]) {
       await page.emulateMedia({ colorScheme });
       await page.setViewportSize(viewport);
       await eventually(async () => assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), "too wide"));
+      const findScrolling = (tables) => tables.filter((e) => e.scrollWidth > e.clientWidth).map((e) => `${e.ariaLabel} at ${innerWidth}`);
+      scrolling.push(...(await page.locator(".table").evaluateAll(findScrolling)));
       const { violations } = await page.evaluate(() => axe.run({ resultTypes: ["violations"], preload: false }));
       const serious = violations.filter((v) => v.impact === "serious" || v.impact === "critical");
       assert.deepEqual(serious.map((v) => `${name}, ${colorScheme}: ${v.id}: ${v.nodes[0].html}: ${v.nodes[0].failureSummary}`), []);
@@ -143,6 +149,7 @@ class Tab {
         await page.screenshot({ path: file, fullPage: !(await page.locator("dialog[open]").count()) });
       }
     }
+    return scrolling;
   }
 }
 

@@ -326,13 +326,13 @@ test("a broker dies during a live tail", async (t) => {
   await tail.see("Written to partition 0 at offset 1");
   await tail.click("Close");
   await tail.seeRows("Records", [4], [["after"], ["before"]]);
-  await tail.see("1 under-replicated");
+  await tail.see("1 partition under-replicated");
   await overview.click("Check again");
   await overview.see("critical");
   await overview.check("overview-broker-down");
   await tail.check("tail-broker-down");
   await tail.go("topics/unreplicated");
-  await tail.see("Partition 1 is unavailable (no leader)", "1 offline", "kept");
+  await tail.see("Partition 1 is unavailable (no leader)", "1 partition offline", "kept");
   await tail.check("records-partition-down");
   await tail.fill({ Start: "Live tail" });
   await tail.see("Partly live", "Partition 1 is unavailable (no leader)", "kept");

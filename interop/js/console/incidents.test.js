@@ -10,13 +10,24 @@ const pages = {
   overview: ["", "Brokers up"],
   brokers: ["brokers", `Broker ${VICTIM_ID}`],
   broker: ["brokers/" + VICTIM_ID, "numbers-0"],
-  partitions: ["partitions", "Cause"],
+  "broker-traffic": [`brokers/${VICTIM_ID}/traffic`, "Produce latency"],
+  "broker-disks": [`brokers/${VICTIM_ID}/disks`, /Capacity|log directories on broker/],
+  "broker-configs": [`brokers/${VICTIM_ID}/configs`, /Startup|configs on broker/],
+  partitions: ["partitions", /numbers-0|lost-0/],
   topics: ["topics", "numbers"],
   topic: ["topics/numbers/partitions", "numbers-0"],
-  groups: ["groups", /billing|This is incomplete/],
+  records: ["topics/numbers/records", /number 119|Partition 0 is unavailable/],
+  tail: ["topics/numbers/records?from=live", /number 119|Partition 0 is unavailable/],
+  "topic-consumers": ["topics/numbers/consumers", /billing|some data is missing/],
+  "topic-traffic": ["topics/numbers/traffic", "Bytes per second"],
+  "topic-configs": ["topics/numbers/configs", "retention.ms"],
+  groups: ["groups", /billing|some data is missing/],
+  group: ["groups/billing", /Assignor|descriptions of "billing"/],
   disks: ["disks", "Other files"],
-  transactions: ["transactions", "No transactions"],
+  transactions: ["transactions", /No transactions|some data is missing/],
   users: ["security/users", "No users to show"],
+  acls: ["security/acls", "Authorization is not enabled"],
+  quotas: ["security/quotas", "No quotas to show"],
 };
 
 function seeBanner(tab, pattern) {
@@ -24,14 +35,17 @@ function seeBanner(tab, pattern) {
   return eventually(async () => assert.match(await banner.textContent(), pattern));
 }
 
-/** Checks that every page has the banner and its own content, and returns to the overview. */
-async function checkPages(tab, banner) {
+/** Checks that every page has the banner and its own content, which fits a phone, and returns to the overview. */
+async function checkPages(t, tab, banner) {
   await seeBanner(tab, banner);
   for (const [name, [fragment, text]] of Object.entries(pages)) {
-    await tab.go(fragment);
-    await seeBanner(tab, banner);
-    await tab.see(text);
-    await tab.check(`${STATE}-${name}`);
+    await t.test(name, async () => {
+      await tab.go(fragment);
+      await seeBanner(tab, banner);
+      await tab.see(text);
+      assert.doesNotMatch(await tab.page.locator("main").innerText(), /\bNOT_[A-Z_]+: /); // a library's error text
+      assert.deepEqual(await tab.check(`${STATE}-${name}`), []);
+    });
   }
   await tab.go("");
 }
@@ -101,34 +115,47 @@ const states = {
     await tab.see("--topic numbers-0");
   },
 
-  async "full-disks"(tab) {
-    await checkPages(tab, /^CriticalDisks of brokers .* are full/);
+  async "full-disks"(tab, t) {
+    await checkPages(t, tab, /^CriticalDisks of brokers .* are full/);
     await tab.page.locator(".cause").getByRole("link", { name: new RegExp(`on broker ${VICTIM_ID}$`) }).first().click();
     await tab.see("Log directories", "Rejecting writes");
-    await tab.check("full-disks-broker-disks");
+    await tab.seeRows("Log directories", [3, 4], [["0 B", "32.0 MB"]]); // the file system has space, but the capacity is used up
+    await tab.go("brokers");
+    await tab.seeRows("Brokers", [1, 5], Array(3).fill(["Disk full", "0 B"]));
+    await tab.go("");
+    await tab.seeRows("Brokers", [1], Array(3).fill(["Disk full"]));
     await tab.go("topics?q=numbers");
-    await tab.seeRows("Topics", [0, 1], [["numbers", "1 not accepting writes"]]);
+    await tab.seeRows("Topics", [0, 1], [["numbers", "1 partition not accepting writes"]]);
   },
 
-  async "lost-partition"(tab) {
-    await checkPages(tab, /^Critical.*no usable log/);
+  async "lost-partition"(tab, t) {
+    await checkPages(t, tab, /^Critical.*no usable log/);
     await tab.click("1 partition offline");
     await tab.seeRows("Unhealthy partitions", [0, 1], [["lost-0", "offline"]]);
     await tab.click("lost-0");
-    await tab.see("Only partition 0 is shown", "1 offline");
+    await tab.see("Only partition 0 is shown", "1 partition offline", `broker ${VICTIM_ID} out of sync`);
     await tab.check("lost-partition-subject");
+    await tab.click("Records");
+    await tab.see("No records could be read");
+    await tab.check("lost-partition-subject-records");
+    await tab.go("disks?q=lost");
+    await tab.seeRows("Retention", [0, 2, 4], [["lost", "–", "There is no forecast while a partition is unavailable."]]);
   },
 
-  async "dead-broker"(tab) {
-    await checkPages(tab, new RegExp(`^DegradedBroker ${VICTIM_ID} is down`));
+  async "dead-broker"(tab, t) {
+    await checkPages(t, tab, new RegExp(`^DegradedBroker ${VICTIM_ID} is down`));
     await tab.click(`broker ${VICTIM_ID}`);
     await tab.see("Fenced", "Out of sync");
   },
 
-  async "lost-quorum"(tab) {
-    await checkPages(tab, /^CriticalThe cluster has no controller.*last known state, from \d+ \w+ ago/);
+  async "lost-quorum"(tab, t) {
+    await checkPages(t, tab, /^CriticalThe cluster has no controller.*last known state, from \d+ \w+ ago/);
     await tab.see("The moves are unknown");
+    await tab.go("topics/numbers/partitions");
+    await tab.see("ISR (last known)");
+    await tab.go("transactions");
+    await tab.see("None found, but some data is missing");
   },
 };
 
-test(STATE, async (t) => states[STATE](await Tab.open(t, url)));
+test(STATE, async (t) => states[STATE](await Tab.open(t, url), t));

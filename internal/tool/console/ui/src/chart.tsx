@@ -120,8 +120,9 @@ export function HistoryGaps({ history }: { history: Resource<History> }) {
     const since = Number(gap.until) > 0 ? ` (${formatClock(Number(gap.until) / 1000)} UTC)` : "";
     return `Broker ${gap.broker} ${gap.reason}${since}.`;
   });
-  if (h.times.length === 0) notes.push("There are no samples yet. Brokers take one every 15 seconds.");
-  else if (notes.length > 0 || h.lag.partial.includes(true))
+  if (h.times.length === 0 && notes.length === 0)
+    notes.push("There are no samples yet. Brokers take one every 15 seconds.");
+  else if (h.times.length > 0 && (notes.length > 0 || h.lag.partial.includes(true)))
     notes.push("A dashed line lacks a broker or a partition, so the true value may be higher.");
   return notes.length > 0 ? <p class="muted">{notes.join(" ")}</p> : null;
 }
@@ -174,7 +175,7 @@ function Plot({ title, unit, times, lines }: { title: string; unit: Unit; times:
       {
         width: element.clientWidth,
         height,
-        padding: [8, 28, 0, 0], // for the last label of the time axis
+        padding: [8, 34, 0, 0], // for the last label of the time axis
         legend: { show: false },
         cursor: { drag: { x: false }, y: false, points: { show: false } },
         hooks: { setCursor: [({ cursor }) => setPointed(cursor.idx ?? null)] },
@@ -190,7 +191,8 @@ function Plot({ title, unit, times, lines }: { title: string; unit: Unit; times:
         axes: [
           {
             ...axis,
-            size: 28,
+            size: 30,
+            gap: 10,
             space: 80,
             grid: { show: false },
             values: (_, ticks, __, ___, step) => ticks.map((time) => formatClock(time, step < 60)),
@@ -204,15 +206,9 @@ function Plot({ title, unit, times, lines }: { title: string; unit: Unit; times:
               stroke: strokes[i],
               fill: lines.length === 1 ? color("outline-color") : undefined,
               width: 2,
-              // A value between two gaps has no line.
-              points: {
-                show: false,
-                size: 4,
-                fill: strokes[i],
-                filter: (chart, series) => findIsolated(chart.data[series]),
-              },
+              points: isolatedPoints(strokes[i]),
             },
-            { stroke: strokes[i], width: 1.5, dash: [5, 5], points: { show: false } },
+            { stroke: strokes[i], width: 1.5, dash: [5, 5], points: isolatedPoints(strokes[i]) },
           ]),
         ],
       },
@@ -246,6 +242,11 @@ function Plot({ title, unit, times, lines }: { title: string; unit: Unit; times:
       <div ref={ref} class="chart" role="img" aria-label={`Chart: ${title}`} />
     </div>
   );
+}
+
+/** Draws a point for each value between two gaps, which has no line. */
+function isolatedPoints(fill: () => string): uPlot.Series.Points {
+  return { show: false, size: 4, fill, filter: (chart, series) => findIsolated(chart.data[series]) };
 }
 
 /** Returns the indexes of the values whose neighbors are both missing. */

@@ -167,6 +167,9 @@ function Failure({ error, retry, needs }: { error: ApiError; retry(): void; need
   );
 }
 
+/** Whether the data of the enclosing Load lacks a part. */
+const IncompleteContext = createContext(false);
+
 /**
  * Shows a resource, or that it is loading or has failed. After a failed refresh, it shows the last data and a warning.
  * needs replaces the broker's message if the user is not authorized.
@@ -195,15 +198,17 @@ export function Load<T>({
       {error && <Notice tone="warning">Showing earlier data. {describeError(error)}</Notice>}
       {incomplete && (
         <Notice tone="warning">
-          This is incomplete. It lacks:
-          <ul>
-            {incomplete.missing.map((part) => (
-              <li>{part.text}</li>
-            ))}
-          </ul>
+          <div>
+            This is incomplete. It lacks:
+            <ul>
+              {incomplete.missing.map((part) => (
+                <li>{escapeText(part.text)}</li>
+              ))}
+            </ul>
+          </div>
         </Notice>
       )}
-      {children(data)}
+      <IncompleteContext.Provider value={!!incomplete}>{children(data)}</IncompleteContext.Provider>
     </>
   );
 }
@@ -241,28 +246,37 @@ export interface Column<T> {
   kind?: "number" | "actions" | "fill";
   /** Hides the column on a phone, so that the essential ones fit. */
   secondary?: boolean;
+  /** Gives the value a whole line of a stacked row, as the first column has. */
+  wide?: boolean;
 }
 
 function classOf<T>(column: Column<T>): string {
-  return [column.kind && "is-" + column.kind, column.secondary && "secondary"].filter(Boolean).join(" ");
+  return [column.kind && "is-" + column.kind, column.secondary && "secondary", column.wide && "wide"]
+    .filter(Boolean)
+    .join(" ");
 }
 
 interface TableProps<T> {
   label: string;
   rows: T[];
   columns: (Column<T> | false)[];
-  /** Shown instead of a table without rows. */
+  /** Shown instead of a table without rows, unless the rows may be in the missing part of an incomplete result. */
   empty?: ComponentChildren;
   /** Identifies a row across updates, so that its open dialog stays with it. */
   id?(row: T): string;
   pageRows?: number;
+  /** On a phone, shows each row as a block of labeled values. It is for tables whose essential columns do not fit. */
+  stacked?: boolean;
 }
 
 /** A sortable table that renders one page of rows at a time. */
 export function Table<T>({ pageRows = 50, ...props }: TableProps<T>) {
   const [order, setOrder] = useState({ title: "", sign: 1 });
   const [wanted, setPage] = useState(0);
-  if (props.rows.length === 0) return <>{props.empty}</>;
+  const isIncomplete = useContext(IncompleteContext);
+  if (props.rows.length === 0) {
+    return isIncomplete && props.empty ? <Empty title="None found, but some data is missing" /> : <>{props.empty}</>;
+  }
   const columns = props.columns.filter((c) => c !== false);
   const key = columns.find((c) => c.title === order.title)?.sort;
   const rows = key
@@ -276,7 +290,12 @@ export function Table<T>({ pageRows = 50, ...props }: TableProps<T>) {
   };
   return (
     <>
-      <div class="table" role="region" aria-label={props.label + " table"} tabIndex={0}>
+      <div
+        class={props.stacked ? "table stacked" : "table"}
+        role="region"
+        aria-label={props.label + " table"}
+        tabIndex={0}
+      >
         <table>
           <thead>
             <tr>
@@ -299,7 +318,9 @@ export function Table<T>({ pageRows = 50, ...props }: TableProps<T>) {
             {rows.slice(page * pageRows, (page + 1) * pageRows).map((row) => (
               <tr key={props.id?.(row)}>
                 {columns.map((c) => (
-                  <td class={classOf(c)}>{c.cell(row)}</td>
+                  <td class={classOf(c)} data-title={c.title}>
+                    {c.cell(row)}
+                  </td>
                 ))}
               </tr>
             ))}
@@ -356,7 +377,12 @@ export function Command(line: CommandLine) {
 export function Snippet({ text }: { text: string }) {
   return (
     <div class="command">
-      <code>{escapeText(text)}</code>
+      {/* A line must not break at the hyphens of a flag. */}
+      <code>
+        {escapeText(text)
+          .split(" ")
+          .map((word, i) => [i > 0 && " ", <span>{word}</span>])}
+      </code>
       <CopyButton text={escapeText(text)} />
     </div>
   );

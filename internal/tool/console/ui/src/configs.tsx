@@ -39,7 +39,7 @@ export function ConfigTable(props: {
   configs: Resource<ConfigView[]>;
   actions?(config: ConfigView): ComponentChildren;
 }) {
-  const [search, matches, text] = useSearch("Search configs");
+  const [search, matches] = useSearch("Search configs");
   return (
     <>
       <div class="actions">{search}</div>
@@ -47,8 +47,9 @@ export function ConfigTable(props: {
         {(all) => (
           <Table
             label="Configs"
+            stacked
             id={(c) => c.key}
-            empty={text && <Empty title="No config matches" />}
+            empty={<Empty title="No config matches" />}
             rows={all
               .filter((c) => matches(c.key))
               .sort((a, b) => precedenceOf(a) - precedenceOf(b) || a.key.localeCompare(b.key))}

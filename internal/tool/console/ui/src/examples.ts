@@ -9,8 +9,10 @@ export interface Connection {
 
 export interface Example {
   title: string;
-  /** How to get the client library. */
-  library: string;
+  file: string;
+  libraries(connection: Connection): string[];
+  /** Where the client takes the certificate of a private CA. */
+  trustSetting: string;
   source(connection: Connection): string;
 }
 
@@ -66,6 +68,7 @@ function java(c: Connection): string {
       ),
     "    try (var producer = new KafkaProducer<>(config, new StringSerializer(), new StringSerializer())) {",
     '      producer.send(new ProducerRecord<>("hello", "from Java")).get();',
+    '      System.out.println("sent");',
     "    }",
     "  }",
     "}",
@@ -129,6 +132,7 @@ function go(c: Connection): string {
     '\trecord := &kgo.Record{Topic: "hello", Value: []byte("from Go")}',
     "\terr = client.ProduceSync(context.Background(), record).FirstErr()",
     checkError,
+    '\tlog.Print("sent")',
     "}",
   );
 }
@@ -137,7 +141,7 @@ function node(c: Connection): string {
   const { token, password } = credentialsOf(c);
   return lines(
     token && 'import { readFileSync } from "node:fs";',
-    'import { Kafka } from "kafkajs";',
+    'import { Kafka, Partitioners } from "kafkajs";',
     "",
     "const kafka = new Kafka({",
     `  brokers: [${quote(c.bootstrap)}],`,
@@ -153,16 +157,49 @@ function node(c: Connection): string {
         "  },",
       ),
     "});",
-    "const producer = kafka.producer();",
+    "const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner });",
     "await producer.connect();",
     'await producer.send({ topic: "hello", messages: [{ value: "from Node.js" }] });',
+    'console.log("sent");',
     "await producer.disconnect();",
   );
 }
 
+function javaLibraries(c: Connection): string[] {
+  // kafka-clients parses tokens with these, but does not declare them as dependencies.
+  const forTokens = credentialsOf(c).token
+    ? ["com.fasterxml.jackson.core:jackson-databind", "org.bitbucket.b_c:jose4j"]
+    : [];
+  return ["org.apache.kafka:kafka-clients", ...forTokens];
+}
+
 export const examples: Example[] = [
-  { title: "Java", library: "org.apache.kafka:kafka-clients", source: java },
-  { title: "Python", library: "confluent-kafka", source: python },
-  { title: "Go", library: "github.com/twmb/franz-go", source: go },
-  { title: "Node.js", library: "kafkajs", source: node },
+  {
+    title: "Java",
+    file: "Hello.java",
+    libraries: javaLibraries,
+    trustSetting: "ssl.truststore.location",
+    source: java,
+  },
+  {
+    title: "Python",
+    file: "hello.py",
+    libraries: () => ["confluent-kafka"],
+    trustSetting: "ssl.ca.location",
+    source: python,
+  },
+  {
+    title: "Go",
+    file: "main.go",
+    libraries: () => ["github.com/twmb/franz-go"],
+    trustSetting: "kgo.DialTLSConfig",
+    source: go,
+  },
+  {
+    title: "Node.js",
+    file: "hello.mjs",
+    libraries: () => ["kafkajs"],
+    trustSetting: "NODE_EXTRA_CA_CERTS",
+    source: node,
+  },
 ];

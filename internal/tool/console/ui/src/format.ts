@@ -24,6 +24,12 @@ export function formatBytes(bytes: Int64 | null): string {
   return unit === 0 ? `${Math.round(n)} B` : `${n.toFixed(1)} ${" kMGTPE"[unit]}B`;
 }
 
+/** Formats bytes that, if isPartial, lack the replicas on some brokers. A lower bound of zero is shown as unknown. */
+export function formatSize(bytes: Int64 | null, isPartial: boolean): string {
+  if (!isPartial) return formatBytes(bytes);
+  return Number(bytes) > 0 ? "≥ " + formatBytes(bytes) : none;
+}
+
 /** Formats a duration rounded to its largest suitable unit, as the command line does. */
 export function formatDuration(seconds: number): string {
   const units = [

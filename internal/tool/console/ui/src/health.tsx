@@ -29,6 +29,12 @@ export function isStale(health: Health): boolean {
   return health.controller < 0 || Number(health.metadata_age_ms) > 0;
 }
 
+/** Returns the title of a column from the metadata, which says so if that is stale. */
+export function useMetadataTitle(): (title: string) => string {
+  const health = useHealth();
+  return (title) => (health && isStale(health) ? `${title} (last known)` : title);
+}
+
 const statuses: Record<string, [title: string, tone?: Tone]> = {
   healthy: ["Healthy", "good"],
   degraded: ["Degraded", "warning"],
@@ -90,7 +96,7 @@ export function useUnhealthy(): Map<string, UnhealthyPartition[]> {
   }, [health]);
 }
 
-function capitalize(text: string): string {
+export function capitalize(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
@@ -129,10 +135,12 @@ export function HealthBanner() {
 /** Links to each part of what a finding is about. */
 export function SubjectLinks({ subject: { broker, dir, topic, partition, group } }: { subject: DoctorSubject }) {
   return (
-    <span class="list">
+    <span>
       {group !== undefined && <GroupLink group={group} />}
+      {group !== undefined && topic && " in "}
       {topic &&
         (partition === undefined ? <TopicLink topic={topic} /> : <PartitionLink topic={topic} partition={partition} />)}
+      {broker !== undefined && (topic || group !== undefined) && (dir ? " in " : " on ")}
       {broker !== undefined && (
         <BrokerLink id={broker} tab={dir ? "disks" : undefined}>
           {dir ? `${escapeText(dir)} on broker ${broker}` : `broker ${broker}`}

@@ -51,6 +51,7 @@ function BlockedMoves({ blocked }: { blocked: BalanceBlocked[] }) {
   return (
     <Table
       label="Blocked moves"
+      stacked
       pageRows={5}
       rows={blocked}
       columns={[
@@ -79,6 +80,7 @@ export function Moves({ moves, topic, broker }: { moves: Resource<BalanceStatus>
             )}
             <Table
               label="Reassignments"
+              stacked
               pageRows={10}
               rows={status.moves.filter((m) => isSelected(m.topic, [...m.from, ...m.to]))}
               empty={<Empty title="No replicas are moving" />}

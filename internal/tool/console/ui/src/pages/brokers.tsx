@@ -1,3 +1,4 @@
+import { useContext } from "preact/hooks";
 import { useApi, type Resource } from "../api";
 import { HistoryCharts } from "../chart";
 import {
@@ -18,7 +19,16 @@ import {
 import { ConfigTable } from "../configs";
 import { escapeText, formatBytes, formatCount } from "../format";
 import { ChangeButton, Checkbox, type ChangeProps } from "../forms";
-import { Cause, isStale, useHealth } from "../health";
+import {
+  capitalize,
+  Cause,
+  ConditionBadge,
+  HealthContext,
+  isStale,
+  useHealth,
+  useMetadataTitle,
+  useUnhealthy,
+} from "../health";
 import { hasBalancer, Moves, OperationForm, useMoves } from "../operations";
 import { href, useParam } from "../route";
 import type { BalanceStatus, BrokerView, HealthCause, ReplicaView } from "../types";
@@ -42,13 +52,19 @@ function useCausesOf(broker: number): HealthCause[] {
 }
 
 /** Shows a broker's state. The health report overrides "up", which means only that the broker is not fenced. */
-function BrokerState({ id, state }: { id: number; state: string }) {
+export function BrokerState({ id, state }: { id: number; state: string }) {
   const health = useHealth();
+  const isDenied = useContext(HealthContext).error?.status === 403;
   const [worst] = useCausesOf(id);
   if (state !== "fenced" && health?.brokers_down.includes(id)) return <Badge tone="critical">Down</Badge>;
   if (state === "up" && worst)
-    return <Badge tone={worst.status === "critical" ? "critical" : "warning"}>{worst.kind}</Badge>;
-  if (state === "up" && health && isStale(health)) return <Badge>Unknown</Badge>;
+    return (
+      <Badge tone={worst.status === "critical" ? "critical" : "warning"}>
+        {capitalize(worst.kind.replaceAll("-", " "))}
+      </Badge>
+    );
+  if (state === "up" && isDenied) return <Badge>Up</Badge>;
+  if (state === "up" && (!health || isStale(health))) return <Badge>Unknown</Badge>;
   const [title, tone] = states[state] ?? ["Unknown"];
   return <Badge tone={tone}>{title}</Badge>;
 }
@@ -60,6 +76,7 @@ function ReplicasLink({ broker, count, leaders }: { broker: number; count: numbe
 }
 
 export function Brokers() {
+  const titleOf = useMetadataTitle();
   return (
     <Page title="Brokers">
       <Card>
@@ -67,6 +84,7 @@ export function Brokers() {
           {(brokers) => (
             <Table
               label="Brokers"
+              stacked
               rows={brokers}
               columns={[
                 {
@@ -80,7 +98,7 @@ export function Brokers() {
                 },
                 { title: "Status", cell: (b) => <BrokerState id={b.id} state={b.state} /> },
                 {
-                  title: "Leaders",
+                  title: titleOf("Leaders"),
                   kind: "number",
                   sort: (b) => b.leaders,
                   cell: (b) => <ReplicasLink broker={b.id} count={b.leaders} leaders />,
@@ -156,12 +174,16 @@ function stateOf(broker: BrokerView, operations?: BalanceStatus): string {
 function BrokerStats({ broker, operations }: { broker: BrokerView; operations?: BalanceStatus }) {
   const { id, version, replicas } = broker;
   const causes = useCausesOf(id);
+  const titleOf = useMetadataTitle();
   return (
     <>
       <Stats
         items={[
           ["Status", <BrokerState id={id} state={stateOf(broker, operations)} />],
-          ["Leaders", <ReplicasLink broker={id} count={replicas.filter((r) => r.leader === id).length} leaders />],
+          [
+            titleOf("Leaders"),
+            <ReplicasLink broker={id} count={replicas.filter((r) => r.leader === id).length} leaders />,
+          ],
           ["Replicas", <ReplicasLink broker={id} count={replicas.length} />],
           ["Kafka protocol", version?.protocol ?? "–"],
           ["Supported jocko.version", version?.jocko_level ?? "–"],
@@ -171,7 +193,7 @@ function BrokerStats({ broker, operations }: { broker: BrokerView; operations?: 
         <Cause key={cause.kind} cause={cause} />
       ))}
       <p class="muted">
-        Listens at {broker.host}:{broker.port}
+        Its address is {broker.host}:{broker.port}
         {broker.rack && `, in rack ${escapeText(broker.rack)}`}.
       </p>
     </>
@@ -245,6 +267,13 @@ function Decommission({ id, cancel, close }: { id: number; cancel: boolean } & C
 function Replicas({ broker }: { broker: BrokerView }) {
   const [search, matches] = useSearch("Search topics");
   const [leaders, setLeaders] = useParam("leaders");
+  const titleOf = useMetadataTitle();
+  const unhealthy = useUnhealthy();
+  const conditionOf = (r: ReplicaView) => unhealthy.get(r.topic)?.find((p) => p.partition === r.partition)?.condition;
+  const describeCondition = (r: ReplicaView) => {
+    const condition = conditionOf(r);
+    return condition && <ConditionBadge condition={condition} />;
+  };
   const describeRole = (r: ReplicaView) => {
     if (r.leader === broker.id) return "Leader";
     return r.in_sync ? "Follower" : <Badge tone="warning">Out of sync</Badge>;
@@ -257,16 +286,23 @@ function Replicas({ broker }: { broker: BrokerView }) {
       </div>
       <Table
         label="Replicas"
+        stacked
         pageRows={20}
         rows={broker.replicas.filter((r) => matches(r.topic) && (!leaders || r.leader === broker.id))}
         empty={<Empty title="No replicas to show" />}
         columns={[
           { title: "Partition", cell: (r) => <PartitionLink {...r} /> },
-          { title: "Role", sort: (r) => +r.in_sync + +(r.leader === broker.id), cell: describeRole },
+          unhealthy.size > 0 && { title: "Problem", cell: describeCondition },
+          { title: titleOf("Role"), sort: (r) => +r.in_sync + +(r.leader === broker.id), cell: describeRole },
           {
-            title: "Leader",
+            title: titleOf("Leader"),
             sort: (r) => r.leader,
-            cell: (r) => (r.leader < 0 ? <Badge tone="critical">Offline</Badge> : <BrokerLink id={r.leader} />),
+            cell: (r) =>
+              r.leader < 0 ? (
+                <Badge tone="critical">Offline</Badge>
+              ) : (
+                <BrokerLink id={r.leader}>Broker {r.leader}</BrokerLink>
+              ),
           },
         ]}
       />
@@ -281,6 +317,8 @@ function LogDirs({ id }: { id: string }) {
         {(dirs) => (
           <Table
             label="Log directories"
+            stacked
+            empty={<Empty title="No log directories" />}
             rows={dirs}
             columns={[
               {
@@ -294,7 +332,7 @@ function LogDirs({ id }: { id: string }) {
               { title: "Replicas", kind: "number", cell: (d) => formatCount(d.error ? null : d.replicas) },
               { title: "Logs", kind: "number", cell: (d) => formatBytes(d.error ? null : d.bytes) },
               { title: "Free", kind: "number", cell: (d) => formatBytes(d.usable) },
-              { title: "Disk size", kind: "number", cell: (d) => formatBytes(d.total) },
+              { title: "Capacity", kind: "number", cell: (d) => formatBytes(d.total) },
             ]}
           />
         )}

@@ -29,9 +29,11 @@ export function Connect() {
         {source}
       </pre>
       <p class="muted">
-        It needs the library <code>{example.library}</code>.
+        Save it as <code>{example.file}</code>. It needs{" "}
+        {example.libraries(connection).map((library, i) => [i > 0 && ", ", <code>{library}</code>])}.
         {environment.length > 0 && ` Set ${environment.join(" and ")} in its environment.`}
-        {connection.tls && " If the brokers' certificates are from a private CA, the client must trust that CA."}
+        {connection.tls &&
+          ` If the brokers' certificates are from a private CA, trust it with ${example.trustSetting}.`}
       </p>
     </Card>
   );

@@ -1,6 +1,13 @@
 import { useState } from "preact/hooks";
 import { post, useApi } from "../api";
-import type { DiskView, ExplainSimulation, ExplainTopic, RetentionTopicDeletions, RetentionView } from "../types";
+import type {
+  DiskView,
+  ExplainSimulation,
+  ExplainTopic,
+  Missing,
+  RetentionTopicDeletions,
+  RetentionView,
+} from "../types";
 import {
   Badge,
   BrokerLink,
@@ -14,7 +21,7 @@ import {
   TopicLink,
   useSearch,
 } from "../components";
-import { escapeText, formatBytes, formatCount, formatDuration, formatTime, splitLines } from "../format";
+import { escapeText, formatBytes, formatCount, formatDuration, formatSize, formatTime, splitLines } from "../format";
 import { Field, useAction, useForm } from "../forms";
 
 /** The number of color-N classes in the style sheet. */
@@ -33,16 +40,18 @@ function formatRetention(t: ExplainTopic | null): string {
 }
 
 export function Disks() {
+  const forecast = useApi("disks", 10_000);
+  const missing = forecast.incomplete?.missing ?? [];
   return (
     <Page title="Disks">
-      <Load resource={useApi("disks", 10_000)}>
+      <Load resource={forecast}>
         {({ disks, topics }) => {
           const largest = topics.toSorted((a, b) => Number(b.bytes) - Number(a.bytes));
           const colored = largest.slice(0, colorCount).map((t) => t.topic);
           return (
             <>
               <Card title="Usage">
-                {disks.length === 0 && (
+                {disks.length === 0 && missing.length === 0 && (
                   <Empty title="No disks are visible">
                     Viewing disks needs the DESCRIBE permission on the cluster.
                   </Empty>
@@ -52,7 +61,7 @@ export function Disks() {
                 ))}
                 <Command name="explain disk" />
               </Card>
-              <RetentionTable topics={largest} />
+              <RetentionTable topics={largest} missing={missing} />
               <Deletions deletions={disks.flatMap((d) => d.early_deletions ?? [])} />
               <WhatIf />
             </>
@@ -65,7 +74,9 @@ export function Disks() {
 
 /** Shows the disks of one broker by topic. */
 export function BrokerDisks({ broker }: { broker: number }) {
-  const disks = useApi("disks", 10_000).data?.disks.filter((d) => d.broker === broker);
+  const forecast = useApi("disks", 10_000);
+  if (!forecast.data && !forecast.error) return <Load resource={forecast}>{() => null}</Load>;
+  const disks = forecast.data?.disks.filter((d) => d.broker === broker);
   if (!disks?.length) return null; // the list of log directories says why
   const colored = disks[0].topics.map((t) => t.topic);
   return (
@@ -168,34 +179,57 @@ function DiskUsage({ disk: d, colored }: { disk: DiskView; colored: string[] }) 
   );
 }
 
-function RetentionTable({ topics }: { topics: RetentionView[] }) {
+/** Shows what limits a topic's retention, and the rest of its explanation on request. */
+function Explanation({ text }: { text: string }) {
+  const [, limit, ...rest] = escapeText(text, true).split("\n"); // the first line repeats the other columns
+  if (rest.length === 0) return <span class="lines">{limit}</span>;
+  return (
+    <details class="lines">
+      <summary>{limit}</summary>
+      {rest.join("\n")}
+    </details>
+  );
+}
+
+function RetentionTable({ topics, missing }: { topics: RetentionView[]; missing: Missing[] }) {
+  const lacksLogs = missing.some((m) => m.broker >= 0 && !m.partitions);
+  // A forecast takes a partition without offsets for an idle one.
+  const unmeasured = new Set(missing.flatMap((m) => m.partitions ?? []).map((p) => p.topic));
+  const isMeasured = (t: RetentionView) => !unmeasured.has(t.topic);
   const [search, matches] = useSearch("Search topics");
   const rows = topics.filter((t) => matches(t.topic));
   return (
     <Card title="Effective retention" actions={search}>
       <Table
         label="Retention"
+        stacked
         pageRows={10}
         rows={rows}
         empty={<Empty title="No topics to show" />}
         columns={[
           { title: "Topic", sort: (t) => t.topic, cell: (t) => <TopicLink topic={t.topic} /> },
-          { title: "Size", kind: "number", sort: (t) => Number(t.bytes), cell: (t) => formatBytes(t.bytes) },
+          { title: "Size", kind: "number", sort: (t) => Number(t.bytes), cell: (t) => formatSize(t.bytes, lacksLogs) },
           {
             title: "Per day",
             kind: "number",
             sort: (t) => Number(t.bytes_per_day),
-            cell: (t) => formatBytes(t.bytes_per_day),
+            cell: (t) => formatSize(t.bytes_per_day, !isMeasured(t)),
           },
           {
             title: "Retention",
             sort: (t) => (t.growing && t.lasts_seconds) || Infinity,
-            cell: (t) => (t.growing ? <strong>{formatRetention(t)}</strong> : "–"),
+            cell: (t) => (t.growing && isMeasured(t) ? <strong>{formatRetention(t)}</strong> : "–"),
           },
           {
             title: "Why",
+            wide: true,
             kind: "fill",
-            cell: (t) => <span class="lines">{escapeText(t.text.slice(t.text.indexOf("\n") + 1), true)}</span>,
+            cell: (t) =>
+              isMeasured(t) ? (
+                <Explanation text={t.text} />
+              ) : (
+                <span class="lines">There is no forecast while a partition is unavailable.</span>
+              ),
           },
         ]}
       />
@@ -209,6 +243,7 @@ function Deletions({ deletions }: { deletions: RetentionTopicDeletions[] }) {
     <Card title="Recent early deletions">
       <Table
         label="Early deletions"
+        stacked
         pageRows={10}
         rows={deletions.toSorted((a, b) => Date.parse(b.last) - Date.parse(a.last))}
         empty={<Empty title="No records were deleted before their retention time" />}
@@ -276,6 +311,7 @@ function WhatIf() {
         <>
           <Table
             label="Simulated retention"
+            stacked
             rows={result.topics}
             columns={[
               { title: "Topic", sort: (t) => t.topic, cell: (t) => t.topic },
@@ -296,9 +332,10 @@ function WhatIf() {
           />
           <Table
             label="Simulated disks"
+            stacked
             rows={result.disks}
             columns={[
-              { title: "Broker", cell: (d) => d.broker },
+              { title: "Broker", cell: (d) => `Broker ${d.broker}` },
               { title: "Used", kind: "number", cell: (d) => formatBytes(d.used) },
               { title: "Ceiling", kind: "number", cell: (d) => formatBytes(d.ceiling) },
               {

@@ -79,7 +79,7 @@ function GroupTable({ groups, empty }: { groups: GroupView[]; empty: ComponentCh
           secondary: true,
           kind: "number",
           sort: (g) => g.members,
-          cell: (g) => formatCount(g.members),
+          cell: (g) => formatCount(g.error && g.members === 0 ? null : g.members),
         },
         { title: "Lag", kind: "number", sort: (g) => Number(g.lag), cell: (g) => formatCount(g.lag) },
         {
@@ -141,12 +141,13 @@ export function Group({ group }: { group: string }) {
   const lag = known.length > 0 ? String(known.reduce((sum, p) => sum + BigInt(p.lag!), 0n)) : null;
   const ages = known.map((p) => p.lag_seconds);
   const age = ages.length > 0 && !ages.includes(null) ? (ages as number[]).reduce((a, b) => Math.max(a, b)) : null;
+  const atLeast = detail.data?.partial ? "≥ " : "";
   const liveLag = (
     <Card title="Consumer lag">
       <LiveChart
         kind="lag"
         sample={detail.error ?? detail.data}
-        value={lag === null || detail.error ? null : Number(lag)}
+        value={lag === null || detail.error || detail.data?.partial ? null : Number(lag)}
       />
     </Card>
   );
@@ -187,8 +188,8 @@ export function Group({ group }: { group: string }) {
                   ["State", <GroupState state={g.state} />],
                   ["Type", g.type],
                   ["Members", formatCount(g.members.length)],
-                  ["Lag", formatCount(lag)],
-                  ["Oldest unread", formatAge(age)],
+                  ["Lag", lag === null ? "–" : atLeast + formatCount(lag)],
+                  ["Oldest unread", age === null ? "–" : atLeast + formatAge(age)],
                   [
                     "Assignor",
                     g.assignor ? (
@@ -248,6 +249,7 @@ export function Group({ group }: { group: string }) {
             <Card title="Members">
               <Table
                 label="Members"
+                stacked
                 rows={g.members}
                 empty={<Empty title="No members" />}
                 columns={[
@@ -258,7 +260,7 @@ export function Group({ group }: { group: string }) {
                     cell: (m) => (m.instance ? <Name text={m.instance} /> : "–"),
                   },
                   { title: "Host", sort: (m) => m.host, cell: (m) => m.host },
-                  { title: "Assignment", cell: (m) => <PartitionList list={m.assignment} /> },
+                  { title: "Assignment", wide: true, cell: (m) => <PartitionList list={m.assignment} /> },
                   g.type === "streams" && {
                     title: "Active tasks",
                     cell: (m) => <Name text={m.streams?.active?.join(", ") || "–"} />,

@@ -19,17 +19,20 @@ import { escapeText, formatBytes, formatCount } from "../format";
 import { Cause, HealthContext, isStale, listUnhealthy, StatusBadge, SubjectLinks } from "../health";
 import { Moves, useMoves } from "../operations";
 import { href } from "../route";
-import type { DoctorSubject, Health } from "../types";
+import type { Broker, DoctorSubject, Health, NodeView } from "../types";
+import { BrokerState } from "./brokers";
 import { Connect } from "./connect";
 
 export function Overview() {
-  const isEmpty = useContext(HealthContext).data?.partitions === 0;
+  const health = useContext(HealthContext).data;
+  const isEmpty = health?.partitions === 0;
+  // In an incident, the remedy comes first. The keys keep the state of both when they swap.
+  const [charts, findings] = [<Charts key="charts" />, <Findings key="findings" />];
   return (
     <Page title="Overview">
       <HealthSummary />
       {isEmpty && <Connect />}
-      <Charts />
-      <Findings />
+      {health?.causes.length ? [findings, charts] : [charts, findings]}
       <Brokers />
       <Moves moves={useMoves()} />
     </Page>
@@ -92,7 +95,7 @@ function Charts() {
             {history.data?.busiest_topics.slice(0, 3).map((t) => (
               <li>
                 <TopicLink topic={t.name} />
-                <span>{formatBytes(t.value)}/s</span>
+                <span>{formatBytes(t.value)}/s in and out</span>
               </li>
             ))}
           </ul>
@@ -222,7 +225,7 @@ function Findings() {
               </p>
             )}
             {d.findings.map((f, i) => (
-              <details class="finding" key={f.id + i}>
+              <details class="finding" key={f.id + i} open={i === 0 && f.severity === "critical"}>
                 <summary>
                   <Badge tone={f.severity as Tone}>{f.severity}</Badge> {escapeText(f.summary)}
                 </summary>
@@ -244,11 +247,12 @@ function Findings() {
                   ))}
                   {f.actions.map((a) => (
                     <>
-                      {a.effect === "if-permanent" && <Badge tone="warning">If the failure is permanent</Badge>}
-                      {a.effect === "loses-data" && <Badge tone="critical">Loses data</Badge>}
+                      {a.effect === "if-permanent" && <Badge tone="warning">If the failure is permanent:</Badge>}
+                      {a.effect === "loses-data" && <Badge tone="critical">This loses data:</Badge>}
                       <Snippet text={a.command} />
                     </>
                   ))}
+                  {f.actions.length > 0 && <p class="muted">Add your connection flags, such as --bootstrap.</p>}
                 </div>
               </details>
             ))}
@@ -259,19 +263,46 @@ function Findings() {
                 {[...new Set(d.skipped.filter(isDenied).map((s) => s.check))].join(", ")}.
               </p>
             )}
-            {d.skipped
-              .filter((s) => !isDenied(s))
-              .map((s) => (
-                <p class="muted">
-                  Not checked: {s.check} ({escapeText(s.detail)}).
-                </p>
-              ))}
+            {d.skipped.some((s) => !isDenied(s)) && (
+              <div class="muted">
+                Not checked:
+                <ul>
+                  {d.skipped
+                    .filter((s) => !isDenied(s))
+                    .map((s) => (
+                      <li>
+                        {s.check} ({escapeText(s.detail)})
+                      </li>
+                    ))}
+                </ul>
+              </div>
+            )}
           </>
         )}
       </Load>
       <Command name="doctor" />
     </Card>
   );
+}
+
+/** A broker, a member of the metadata quorum, or both. id is -1 for a voter whose metadata log belongs to no node. */
+interface NodeRow {
+  id: number;
+  broker?: Broker;
+  node?: NodeView;
+}
+
+function NodeName({ id, broker }: NodeRow) {
+  if (broker) return <BrokerLink id={id}>Broker {id}</BrokerLink>;
+  return <>{id < 0 ? "Voter without a node" : `Controller ${id}`}</>;
+}
+
+function NodeStatus({ id, broker, node, hasController }: NodeRow & { hasController: boolean }) {
+  if (id < 0) return <Badge tone="warning">Missing</Badge>;
+  if (broker?.fenced) return <BrokerState id={id} state="fenced" />;
+  if (hasController && node?.down) return <Badge tone="warning">Lagging</Badge>;
+  if (broker) return <BrokerState id={id} state={hasController ? "up" : "unknown"} />;
+  return hasController ? <Badge tone="good">Up</Badge> : <Badge>Unknown</Badge>;
 }
 
 function Brokers() {
@@ -291,29 +322,22 @@ function Brokers() {
             <>
               <Table
                 label="Brokers"
+                stacked
                 rows={rows}
                 columns={[
-                  { title: "Node", cell: (r) => (r.broker ? <BrokerLink id={r.id} /> : r.id) },
-                  {
-                    title: "Status",
-                    cell: (r) =>
-                      r.broker?.fenced ? (
-                        <Badge tone="critical">Fenced</Badge>
-                      ) : cluster.controller < 0 ? (
-                        <Badge>Unknown</Badge>
-                      ) : r.node?.down ? (
-                        <Badge tone="warning">Lagging</Badge>
-                      ) : (
-                        <Badge tone="good">Up</Badge>
-                      ),
-                  },
+                  { title: "Node", cell: (r) => <NodeName {...r} /> },
+                  { title: "Status", cell: (r) => <NodeStatus {...r} hasController={cluster.controller >= 0} /> },
                   {
                     title: "Address",
-                    cell: (r) => (r.broker ? `${r.broker.host}:${r.broker.port}` : "controller only"),
+                    cell: (r) => (r.broker ? `${r.broker.host}:${r.broker.port}` : r.node?.address || "–"),
                   },
                   { title: "Rack", cell: (r) => r.broker?.rack || "–" },
                   { title: "Quorum role", cell: (r) => r.node?.role ?? "–" },
-                  { title: "Metadata lag", kind: "number", cell: (r) => formatCount(r.node?.lag) },
+                  {
+                    title: "Metadata lag",
+                    kind: "number",
+                    cell: (r) => formatCount(Number(r.node?.lag) >= 0 ? r.node?.lag : null),
+                  },
                 ]}
               />
               <p class="muted">

@@ -30,6 +30,7 @@ export function UnhealthyPartitions() {
           {(health) => (
             <Table
               label="Unhealthy partitions"
+              stacked
               rows={listUnhealthy(health).filter(isSelected)}
               empty={<Empty title="No partition matches" />}
               columns={[

@@ -40,6 +40,7 @@ function Users() {
         {(all) => (
           <Table
             label="Users"
+            stacked
             rows={all.filter((u) => matches(u.user))}
             id={(u) => u.user}
             empty={<Empty title="No users to show">SCRAM users appear here.</Empty>}
@@ -214,6 +215,7 @@ function ACLs() {
         {(all) => (
           <Table
             label="ACLs"
+            stacked
             rows={all.filter((a) => matches(a.principal, a.resource_name))}
             id={(a) => JSON.stringify(a)}
             empty={<Empty title="No ACLs to show" />}
@@ -381,6 +383,7 @@ function Quotas() {
         {() => (
           <Table
             label="Quotas"
+            stacked
             rows={rows}
             id={(q) => q.id}
             empty={

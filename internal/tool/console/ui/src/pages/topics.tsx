@@ -18,9 +18,17 @@ import {
   useSearch,
 } from "../components";
 import { ConfigTable } from "../configs";
-import { escapeText, formatBytes, formatCount, formatIDs, splitLines } from "../format";
+import { escapeText, formatBytes, formatCount, formatIDs, formatSize, plural, splitLines } from "../format";
 import { ChangeButton, ChangeForm, Checkbox, Field, useForm, type ChangeProps } from "../forms";
-import { ConditionBadge, conditions, HealthContext, isStale, useUnhealthy, type UnhealthyPartition } from "../health";
+import {
+  ConditionBadge,
+  conditions,
+  HealthContext,
+  isStale,
+  useMetadataTitle,
+  useUnhealthy,
+  type UnhealthyPartition,
+} from "../health";
 import { Moves, useMoves } from "../operations";
 import { useMayChange } from "../permissions";
 import { href, hrefWith, useParam } from "../route";
@@ -67,7 +75,7 @@ function TopicStatus({ topic, counts }: { topic: string; counts: ConditionCounts
     return (
       <a href={href(["topics", topic, "partitions"])}>
         <Badge tone={conditions[worst].tone}>
-          {counts[worst]} {conditions[worst].text}
+          {plural(counts[worst], "partition")} {conditions[worst].text}
         </Badge>
       </a>
     );
@@ -118,16 +126,23 @@ export function Topics() {
                 },
                 {
                   title: "Partitions",
+                  secondary: true,
                   kind: "number",
                   sort: (t) => t.partitions,
                   cell: (t) => <a href={href(["topics", t.topic, "partitions"])}>{formatCount(t.partitions)}</a>,
                 },
-                { title: "Replicas", kind: "number", sort: (t) => t.replicas, cell: (t) => t.replicas },
+                {
+                  title: "Replicas",
+                  secondary: true,
+                  kind: "number",
+                  sort: (t) => t.replicas,
+                  cell: (t) => t.replicas,
+                },
                 {
                   title: "Size on disk",
                   kind: "number",
                   sort: (t) => Number(t.bytes),
-                  cell: (t) => (t.bytes_partial && t.bytes !== null ? "≥ " : "") + formatBytes(t.bytes),
+                  cell: (t) => formatSize(t.bytes, t.bytes_partial),
                 },
               ]}
             />
@@ -256,7 +271,7 @@ function TopicStats({
           "Records (estimate)",
           formatCount(counts.includes(null) ? null : String(counts.reduce((sum, n) => sum! + n!, 0n))),
         ],
-        ["Size on disk", sizes.data ? (sizes.incomplete ? "≥ " : "") + formatBytes(sizes.data.bytes) : "–"],
+        ["Size on disk", formatSize(sizes.data?.bytes ?? null, !!sizes.incomplete)],
         [
           "Produce rate",
           rate === null ? (
@@ -276,6 +291,7 @@ function TopicStats({
 function Partitions({ topic, detail, sizes }: { topic: string; detail: Resource<Topic>; sizes?: TopicSizes }) {
   const moves = useMoves();
   const mayMove = useMayChange("alter_cluster");
+  const titleOf = useMetadataTitle();
   const [selected] = useParam("partition");
   const unhealthy = new Map(
     useUnhealthy()
@@ -294,9 +310,15 @@ function Partitions({ topic, detail, sizes }: { topic: string; detail: Resource<
   };
   const describeISR = (p: Partition) => {
     const behind = p.replicas.filter((id) => !p.isr.includes(id));
+    const noun = behind.length === 1 ? "broker" : "brokers";
     return (
       <>
-        <BrokerList ids={p.isr} /> {behind.length > 0 && <Badge tone="warning">{formatIDs(behind)} out of sync</Badge>}
+        <BrokerList ids={p.isr} />{" "}
+        {behind.length > 0 && (
+          <Badge tone="warning">
+            {noun} {formatIDs(behind)} out of sync
+          </Badge>
+        )}
       </>
     );
   };
@@ -316,6 +338,7 @@ function Partitions({ topic, detail, sizes }: { topic: string; detail: Resource<
         )}
         <Table
           label="Partitions"
+          stacked
           id={(p) => String(p.partition)}
           rows={detail.data?.partitions.filter((p) => !selected || String(p.partition) === selected) ?? []}
           columns={[
@@ -330,16 +353,17 @@ function Partitions({ topic, detail, sizes }: { topic: string; detail: Resource<
             },
             unhealthy.size > 0 && {
               title: "Problem",
+              wide: true,
               sort: (p) => +!unhealthy.has(p.partition),
               cell: describeProblem,
             },
             {
-              title: "Leader",
+              title: titleOf("Leader"),
               sort: (p) => p.leader,
               cell: (p) => (p.leader < 0 ? <Badge tone="critical">Offline</Badge> : <BrokerLink id={p.leader} />),
             },
             { title: "Replicas", cell: (p) => <BrokerList ids={p.replicas} /> },
-            { title: "ISR", sort: (p) => p.isr.length, cell: describeISR },
+            { title: titleOf("ISR"), sort: (p) => p.isr.length, cell: describeISR },
             { title: "Start offset", kind: "number", cell: (p) => formatCount(p.start) },
             { title: "End offset", kind: "number", sort: (p) => Number(p.end), cell: (p) => formatCount(p.end) },
             sizes !== undefined && {

@@ -44,6 +44,7 @@ export function Transactions() {
               )}
               <Table
                 label="Transactions"
+                stacked
                 rows={transactions}
                 id={(t) => t.transactional_id}
                 empty={
