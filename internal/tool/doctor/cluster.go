@@ -76,8 +76,13 @@ func loadCluster(ctx context.Context, adm client.Client, opt Options) (c *cluste
 	seeds := adm.Wire.SeedBrokers()
 	for _, seed := range seeds {
 		attempt, cancel := context.WithTimeout(ctx, opt.Timeout/time.Duration(len(seeds)))
-		c = &cluster{adm: adm, opt: opt, now: time.Now()}
-		err = c.loadMetadata(attempt, seed)
+		for range 2 { // the console replaces the seeds of a client that is in use, which closes their connections
+			c = &cluster{adm: adm, opt: opt, now: time.Now()}
+			err = c.loadMetadata(attempt, seed)
+			if err == nil || attempt.Err() != nil || client.IsRejected(err) {
+				break
+			}
+		}
 		cancel()
 		if err == nil {
 			return c, nil
