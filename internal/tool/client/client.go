@@ -53,7 +53,8 @@ type Client struct {
 	*kadm.Client
 	Wire *kgo.Client
 
-	liveness *liveness
+	liveness    *liveness
+	groupMemory int // see WithGroupMemory
 }
 
 // Open returns a client once a broker responds. The caller must close it. Because a broker may still be starting,
@@ -83,7 +84,9 @@ func Open(ctx context.Context, o Options, extra ...kgo.Opt) (Client, error) {
 }
 
 // Wrap returns a Client that uses an existing franz-go client.
-func Wrap(wire *kgo.Client) Client { return Client{kadm.NewClient(wire), wire, new(liveness)} }
+func Wrap(wire *kgo.Client) Client {
+	return Client{Client: kadm.NewClient(wire), Wire: wire, liveness: new(liveness)}
+}
 
 // ListBrokers returns the live brokers, sorted by ID. It replaces kadm's method, which requests the metadata of every
 // topic. kadm's BrokerMetadata would only return a cached list. It fails only if no broker responds.

@@ -71,11 +71,7 @@ var patternReplacements = []struct {
 		regexp.MustCompile(`broker replied that (?:group|txn id) (.*) has broker coordinator (-?\d+), but did not reply with that broker in the broker list`),
 		"the coordinator of $1, broker $2, is down",
 	},
-	// The first bytes of other protocols read as a far larger size.
-	{
-		regexp.MustCompile(`invalid large response size (1?\d{1,8}) > limit (\d+)`),
-		"the response of $1 bytes exceeds the client's limit of $2",
-	},
+	{oversizedResponse, "the response of $1 bytes exceeds the client's limit of $2"},
 	{regexp.MustCompile(`invalid (?:large|negative) response size .*`), "the response is not valid in the Kafka protocol: " + CheckProtocol},
 	{regexp.MustCompile(`server signature mismatch; .*`), "the broker could not prove that it knows the password"},
 	{regexp.MustCompile(`server sent authentication error "(.*)"`), "the broker rejected the login: $1"},

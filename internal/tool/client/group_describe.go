@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 // Group is one group of `group describe --format json`.
@@ -50,7 +52,8 @@ type TopicPartitions struct {
 	Partitions []int32 `json:"partitions"`
 }
 
-func newClassicDescription(g *kmsg.DescribeGroupsResponseGroup, coordinator int32) Group {
+// newClassicDescription returns an incomplete result if it exceeds memory, which the caller must check.
+func newClassicDescription(g *kmsg.DescribeGroupsResponseGroup, coordinator int32, memory *budget) Group {
 	d := Group{
 		Group: g.Group, Type: GroupClassic, State: g.State, Coordinator: coordinator,
 		ProtocolType: g.ProtocolType,
@@ -61,17 +64,20 @@ func newClassicDescription(g *kmsg.DescribeGroupsResponseGroup, coordinator int3
 			Member: m.MemberID, Instance: m.InstanceID, Client: m.ClientID,
 			Host: hostText(m.ClientHost), Protocol: GroupClassic, Topics: []string{},
 		}
-		// A member's metadata is opaque to the broker. Whatever decodes before an error is still worth showing.
-		var join kmsg.ConsumerMemberMetadata
-		var assignment kmsg.ConsumerMemberAssignment
+		var subscription protocol.ConsumerProtocolSubscription
+		var assignment protocol.ConsumerProtocolAssignment
 		if g.ProtocolType == "consumer" {
-			_ = join.ReadFrom(m.ProtocolMetadata)
-			_ = assignment.ReadFrom(m.MemberAssignment)
-			member.Topics = append(member.Topics, slices.Sorted(slices.Values(join.Topics))...)
+			decodeMemberData(m.ProtocolMetadata, subscription.Decode, memory)
+			decodeMemberData(m.MemberAssignment, assignment.Decode, memory)
 		}
+		topics := slices.DeleteFunc(subscription.Topics, func(topic string) bool { return topic == "" })
+		member.Topics = append(member.Topics, topics...)
+		slices.Sort(member.Topics)
 		assigned := kadm.TopicsSet{}
-		for _, t := range assignment.Topics {
-			assigned.Add(t.Topic, t.Partitions...)
+		for _, t := range assignment.AssignedPartitions {
+			if t.Topic != "" {
+				assigned.Add(t.Topic, t.Partitions...)
+			}
 		}
 		member.Assignment = sortedPartitions(assigned)
 		member.Target = member.Assignment
@@ -79,6 +85,17 @@ func newClassicDescription(g *kmsg.DescribeGroupsResponseGroup, coordinator int3
 	}
 	slices.SortFunc(d.Members, compareMembers)
 	return d
+}
+
+// decodeMemberData decodes a classic member's subscription or assignment as version 0, which is a prefix of the later
+// versions. The data is opaque to the broker, so it may be anything. Whatever decodes before an error is still worth
+// showing; the topics after it have no name.
+func decodeMemberData(data []byte, decode func(*protocol.Decoder, int16) error, memory *budget) {
+	d := protocol.NewDecoder(data)
+	d.Charge = memory.charge
+	d.ElementCost = elementBytes
+	d.Int16() // the version
+	_ = decode(d, 0)
 }
 
 // memberTypeClassic is the member type of a classic member (ConsumerGroupDescribe v1, KIP-1099).

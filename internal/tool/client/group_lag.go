@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
@@ -40,9 +41,11 @@ type Lag struct {
 
 // AddGroupOffsets fills in each group's offsets and lag for its committed and assigned partitions. It returns an
 // *Incomplete if coordinators or leaders are unavailable. It fails if a coordinator rejects the request for a group.
+// Either error may match ErrTooLarge.
 func AddGroupOffsets(ctx context.Context, adm Client, groups []Group) error {
 	var incomplete Incomplete
-	committed, err := fetchCommittedOffsets(ctx, adm, groups)
+	memory := adm.newBudget()
+	committed, err := fetchCommittedOffsets(ctx, adm, memory, groups)
 	if err := incomplete.Absorb(err); err != nil {
 		return err
 	}
@@ -52,6 +55,9 @@ func AddGroupOffsets(ctx context.Context, adm Client, groups []Group) error {
 		fetched, isAvailable := committed[g.Group]
 		if fetched.err != nil {
 			return fmt.Errorf("group %s: %w", g.Group, fetched.err)
+		}
+		if err := memory.charge(estimateRows(fetched.value.offsets, g.Members)); err != nil {
+			return fmt.Errorf("group %s: %w", g.Group, err)
 		}
 		g.Partial = !isAvailable
 		g.Partitions = groupOffsets(fetched.value.offsets, g.Members)
@@ -79,19 +85,30 @@ func AddGroupOffsets(ctx context.Context, adm Client, groups []Group) error {
 	return incomplete.Err()
 }
 
+// estimateRows returns the bytes to charge for groupOffsets. Each row of an assigned partition repeats names that the
+// member chose.
+func estimateRows(committed kadm.OffsetResponses, members []GroupMember) (bytes int) {
+	for _, partitions := range committed {
+		bytes += len(partitions) * rowBytes
+	}
+	for _, m := range members {
+		for _, t := range m.Assignment {
+			bytes += len(t.Partitions) * (rowBytes + len(t.Topic) + len(m.Member))
+		}
+	}
+	return bytes
+}
+
 // groupOffsets lists the committed or assigned partitions, sorted, without end offsets.
 func groupOffsets(committed kadm.OffsetResponses, members []GroupMember) []GroupOffset {
-	owners := map[string]map[int32]string{}
+	owners := map[string]map[int32][]string{} // a partition of a share group has several
 	for _, m := range members {
 		for _, t := range m.Assignment {
 			if owners[t.Topic] == nil {
-				owners[t.Topic] = map[int32]string{}
+				owners[t.Topic] = map[int32][]string{}
 			}
 			for _, p := range t.Partitions {
-				if owners[t.Topic][p] != "" { // in a share group
-					owners[t.Topic][p] += ","
-				}
-				owners[t.Topic][p] += m.Member
+				owners[t.Topic][p] = append(owners[t.Topic][p], m.Member)
 			}
 		}
 	}
@@ -99,7 +116,7 @@ func groupOffsets(committed kadm.OffsetResponses, members []GroupMember) []Group
 	committed.Each(func(o kadm.OffsetResponse) {
 		p := GroupOffset{
 			Topic: o.Topic, Partition: o.Partition, Metadata: o.Metadata,
-			Member: owners[o.Topic][o.Partition],
+			Member: strings.Join(owners[o.Topic][o.Partition], ","),
 		}
 		switch {
 		case o.Err != nil:
@@ -111,8 +128,8 @@ func groupOffsets(committed kadm.OffsetResponses, members []GroupMember) []Group
 		list = append(list, p)
 	})
 	for topic, partitions := range owners {
-		for partition, member := range partitions {
-			list = append(list, GroupOffset{Topic: topic, Partition: partition, Member: member})
+		for partition, ids := range partitions {
+			list = append(list, GroupOffset{Topic: topic, Partition: partition, Member: strings.Join(ids, ",")})
 		}
 	}
 	slices.SortFunc(list, func(a, b GroupOffset) int {

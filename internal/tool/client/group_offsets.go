@@ -16,15 +16,16 @@ type committedOffsets struct {
 	lags    map[string]map[int32]int64 // of a share group; see fetchShareOffsets
 }
 
-// FetchConsumerOffsets returns the committed offsets of groups other than share groups, and the errors of groups, both by
-// name. It returns an *Incomplete if coordinators are unavailable, and fails if no broker responds.
-func FetchConsumerOffsets(ctx context.Context, adm Client, names []string,
+// FetchGroupOffsets returns the committed offsets of groups, or the start offsets of share groups, and the errors of groups,
+// both by name. It returns an *Incomplete if coordinators are unavailable or the offsets cause ErrTooLarge, and fails if no
+// broker responds.
+func FetchGroupOffsets(ctx context.Context, adm Client, listed []GroupSummary,
 ) (offsets map[string]kadm.OffsetResponses, failed map[string]error, err error) {
-	groups := make([]Group, len(names))
-	for i, name := range names {
-		groups[i].Group = name
+	groups := make([]Group, len(listed))
+	for i := range listed {
+		groups[i] = Group{Group: listed[i].Group, Type: listed[i].Type}
 	}
-	outcomes, err := fetchCommittedOffsets(ctx, adm, groups)
+	outcomes, err := fetchCommittedOffsets(ctx, adm, adm.newBudget(), groups)
 	offsets = make(map[string]kadm.OffsetResponses)
 	failed = make(map[string]error)
 	for name, o := range outcomes {
@@ -37,7 +38,8 @@ func FetchConsumerOffsets(ctx context.Context, adm Client, names []string,
 }
 
 // fetchCommittedOffsets returns the offsets of groups by name, as scatter.run does.
-func fetchCommittedOffsets(ctx context.Context, adm Client, groups []Group) (map[string]outcome[committedOffsets], error) {
+func fetchCommittedOffsets(ctx context.Context, adm Client, memory *budget, groups []Group,
+) (map[string]outcome[committedOffsets], error) {
 	var names []string
 	isShare := make(map[string]bool)
 	for i := range groups {
@@ -45,7 +47,7 @@ func fetchCommittedOffsets(ctx context.Context, adm Client, groups []Group) (map
 		isShare[groups[i].Group] = groups[i].Type == GroupShare
 	}
 	query := func(ctx context.Context, coordinator Broker, names []string) (map[string]outcome[committedOffsets], error) {
-		to := adm.ToBroker(coordinator)
+		to := memory.meter(adm.ToBroker(coordinator))
 		outcomes := make(map[string]outcome[committedOffsets], len(names))
 		var others []string
 		for _, name := range names {

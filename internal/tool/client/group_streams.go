@@ -25,9 +25,9 @@ type StreamsMember struct {
 
 // describeStreamsGroup describes a streams group (KIP-1071), without its offsets. A member's assignment holds the
 // input partitions of its active tasks.
-func describeStreamsGroup(ctx context.Context, adm Client, name string, coordinator Broker) (Group, error) {
+func describeStreamsGroup(ctx context.Context, adm Client, memory *budget, name string, coordinator Broker) (Group, error) {
 	req := &kmsg.StreamsGroupDescribeRequest{Groups: []string{name}}
-	resp, err := req.RequestWith(ctx, adm.ToBroker(coordinator))
+	resp, err := req.RequestWith(ctx, memory.meter(adm.ToBroker(coordinator)))
 	if err != nil || len(resp.Groups) != 1 {
 		return Group{}, orMissingResult(err)
 	}
@@ -37,6 +37,9 @@ func describeStreamsGroup(ctx context.Context, adm Client, name string, coordina
 	}
 	inputs, err := lookupInputs(ctx, adm, g.Topology)
 	if err != nil {
+		return Group{}, err
+	}
+	if err := memory.charge(inputs.estimateExpansion(g.Members)); err != nil {
 		return Group{}, err
 	}
 	d := Group{
@@ -88,6 +91,26 @@ func lookupInputs(ctx context.Context, adm Client,
 	slices.Sort(in.names)
 	in.topics, err = adm.ListTopicsWithInternal(ctx, in.names...)
 	return in, err
+}
+
+// estimateExpansion returns the bytes that a description needs beyond the response: the metadata of the inputs, their names
+// for each member, and a name and the input partitions for each task.
+func (in *topologyInputs) estimateExpansion(members []kmsg.StreamsGroupDescribeResponseGroupMember) (bytes int) {
+	for _, topic := range in.topics {
+		bytes += len(topic.Partitions) * elementBytes
+	}
+	for i := range members {
+		have, target := &members[i].Assignment, &members[i].TargetAssignment
+		bytes += len(in.names) * elementBytes
+		for _, t := range slices.Concat(have.ActiveTasks, target.ActiveTasks) {
+			bytes += len(t.Partitions) * len(in.bySubtopology[t.SubtopologyID]) * elementBytes
+		}
+		for _, t := range slices.Concat(have.ActiveTasks, have.StandbyTasks, have.WarmupTasks,
+			target.ActiveTasks, target.StandbyTasks, target.WarmupTasks) {
+			bytes += len(t.Partitions) * len(t.SubtopologyID)
+		}
+	}
+	return bytes
 }
 
 // partitionsOf returns the existing input partitions of tasks. A subtopology's topics may differ in size.

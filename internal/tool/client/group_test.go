@@ -99,7 +99,7 @@ func TestGroupConsumes(t *testing.T) {
 		{Type: "classic", ProtocolType: "connect"}: false,
 		{Type: "share", ProtocolType: "share"}:     true, {Type: "streams", ProtocolType: "streams"}: true,
 	} {
-		if got := g.consumes(); got != want {
+		if got := g.Consumes(); got != want {
 			t.Errorf("%+v consumes: %v", g, got)
 		}
 	}

@@ -20,8 +20,12 @@ const (
 	GroupStreams  = "streams"  // KIP-1071
 )
 
-// maxGroupRequests is how many share or streams groups are described concurrently.
-const maxGroupRequests = 16
+// Share and streams groups are described one per request. A response is charged only after it has been decoded, so a low
+// limit on memory allows fewer concurrent requests.
+const (
+	maxGroupRequests   = 16
+	groupRequestMemory = 4 << 20
+)
 
 // ConsumerGroups returns the sorted names of the groups that consume topics, including groups without a protocol
 // type, which have only ever committed. It omits others, such as those of Connect workers. It fails like ListGroups.
@@ -29,7 +33,7 @@ func ConsumerGroups(ctx context.Context, adm Client) ([]string, error) {
 	groups, err := ListGroups(ctx, adm, nil, nil)
 	var names []string
 	for _, g := range groups {
-		if g.consumes() {
+		if g.Consumes() {
 			names = append(names, g.Group)
 		}
 	}
@@ -40,12 +44,13 @@ func ConsumerGroups(ctx context.Context, adm Client) ([]string, error) {
 // errors by name.
 //
 // A group whose coordinator is unavailable is in neither result, and the error is then an *Incomplete that names it. It
-// fails if no broker responds.
+// fails if no broker responds. Groups that are too large together count as unavailable, with the cause ErrTooLarge.
 func LookupGroups(ctx context.Context, adm Client,
 	names []string,
 ) (found []Group, failed map[string]error, err error) {
+	memory := adm.newBudget()
 	query := func(ctx context.Context, coordinator Broker, names []string) (map[string]outcome[Group], error) {
-		return describeGroupsAt(ctx, adm, coordinator, names)
+		return describeGroupsAt(ctx, adm, memory, coordinator, names)
 	}
 	outcomes, err := scatter[string, Group]{"descriptions", locateCoordinators(groupKey), query}.run(ctx, adm, names)
 	failed = map[string]error{}
@@ -62,7 +67,9 @@ func LookupGroups(ctx context.Context, adm Client,
 
 // describeGroupsAt describes groups of one coordinator. Like Kafka's admin client, it first describes each as a consumer
 // group, and falls back to the APIs of the other types while the group is not found.
-func describeGroupsAt(ctx context.Context, adm Client, coordinator Broker, names []string) (map[string]outcome[Group], error) {
+func describeGroupsAt(ctx context.Context, adm Client, memory *budget, coordinator Broker, names []string,
+) (map[string]outcome[Group], error) {
+	to := memory.meter(adm.ToBroker(coordinator))
 	outcomes := make(map[string]outcome[Group], len(names))
 	notFound := func() []string {
 		return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
@@ -70,7 +77,7 @@ func describeGroupsAt(ctx context.Context, adm Client, coordinator Broker, names
 			return isDescribed && !isOtherGroupType(o.err)
 		})
 	}
-	consumer, err := (&kmsg.ConsumerGroupDescribeRequest{Groups: names}).RequestWith(ctx, adm.ToBroker(coordinator))
+	consumer, err := (&kmsg.ConsumerGroupDescribeRequest{Groups: names}).RequestWith(ctx, to)
 	if err != nil && !IsUnsupported(err) {
 		return nil, err
 	}
@@ -81,7 +88,7 @@ func describeGroupsAt(ctx context.Context, adm Client, coordinator Broker, names
 	if len(notFound()) == 0 {
 		return outcomes, nil
 	}
-	classic, err := (&kmsg.DescribeGroupsRequest{Groups: notFound()}).RequestWith(ctx, adm.ToBroker(coordinator))
+	classic, err := (&kmsg.DescribeGroupsRequest{Groups: notFound()}).RequestWith(ctx, to)
 	if err != nil {
 		return nil, err
 	}
@@ -91,15 +98,21 @@ func describeGroupsAt(ctx context.Context, adm Client, coordinator Broker, names
 		if err == nil && g.State == "Dead" { // Brokers before 4.0 report an unknown group as Dead.
 			err = kerr.GroupIDNotFound
 		}
-		outcomes[g.Group] = outcome[Group]{newClassicDescription(g, coordinator.ID), err}
+		outcomes[g.Group] = outcome[Group]{newClassicDescription(g, coordinator.ID, memory), err}
+		if err := memory.err(); err != nil {
+			return nil, err
+		}
 	}
 	others := notFound()
 	described := make([]outcome[Group], len(others))
 	var lookups errgroup.Group
 	lookups.SetLimit(maxGroupRequests)
+	if memory.limit > 0 {
+		lookups.SetLimit(min(max(memory.limit/groupRequestMemory, 1), maxGroupRequests))
+	}
 	for i, name := range others {
 		lookups.Go(func() error {
-			described[i].value, described[i].err = lookupShareOrStreamsGroup(ctx, adm, coordinator, name)
+			described[i].value, described[i].err = lookupShareOrStreamsGroup(ctx, adm, memory, coordinator, name)
 			return nil
 		})
 	}
@@ -117,10 +130,10 @@ func isOtherGroupType(err error) bool {
 	return err != nil && (errors.Is(err, kerr.GroupIDNotFound) || errors.Is(err, kerr.UnsupportedVersion) || IsUnsupported(err))
 }
 
-func lookupShareOrStreamsGroup(ctx context.Context, adm Client, coordinator Broker, name string) (Group, error) {
-	g, err := describeShareGroup(ctx, adm.ToBroker(coordinator), name, coordinator.ID)
+func lookupShareOrStreamsGroup(ctx context.Context, adm Client, memory *budget, coordinator Broker, name string) (Group, error) {
+	g, err := describeShareGroup(ctx, memory.meter(adm.ToBroker(coordinator)), name, coordinator.ID)
 	if isOtherGroupType(err) {
-		return describeStreamsGroup(ctx, adm, name, coordinator)
+		return describeStreamsGroup(ctx, adm, memory, name, coordinator)
 	}
 	return g, err
 }
@@ -195,7 +208,7 @@ type GroupSummary struct {
 	Coordinator  int32  `json:"coordinator"`
 }
 
-// consumes reports whether the group's members consume topics.
-func (g *GroupSummary) consumes() bool {
+// Consumes reports whether the group's members consume topics.
+func (g *GroupSummary) Consumes() bool {
 	return g.Type == GroupShare || g.Type == GroupStreams || g.ProtocolType == "" || g.ProtocolType == "consumer"
 }

@@ -148,9 +148,10 @@ func (w watchedBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Resp
 	defer cancel()
 	response := start(func() (kmsg.Response, error) {
 		to := w.adm.Wire.Broker(int(w.broker.ID))
-		resp, err := to.Request(ctx, req)
-		if isUnavailable(err) && !isTimeout(err) { // the connection may be from before a restart of the broker
-			return to.Request(ctx, req)
+		resp, err := markOversized(to.Request(ctx, req))
+		// The connection may be from before a restart of the broker.
+		if isUnavailable(err) && !isTimeout(err) && !errors.Is(err, ErrTooLarge) {
+			return markOversized(to.Request(ctx, req))
 		}
 		return resp, err
 	})
@@ -183,7 +184,7 @@ type anyBroker struct{ adm Client }
 // Request implements kmsg.Requestor. It fails with kgo's error if no broker responds.
 func (a anyBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	return withFailover(ctx, a.adm,
-		func() (kmsg.Response, error) { return a.adm.Wire.Request(ctx, copyRequest(req)) },
+		func() (kmsg.Response, error) { return markOversized(a.adm.Wire.Request(ctx, copyRequest(req))) },
 		func(b *kgo.Broker) (kmsg.Response, error) { return b.Request(ctx, copyRequest(req)) })
 }
 

@@ -140,7 +140,10 @@ func (c *Console) executeCall(route route, s *session, charge *bufferCharge, w h
 		return nil, err
 	}
 	defer s.release()
-	result, err := route.handle(ctx, &call{adm, s, r, body})
+	result, err := route.handle(ctx, &call{adm.WithGroupMemory(c.sizes.groups), s, r, body})
+	if errors.Is(err, client.ErrTooLarge) {
+		return nil, statusErrorf(http.StatusUnprocessableEntity, "%s; use the command line", client.ErrorText(err))
+	}
 	if err != nil {
 		return nil, client.FlattenShardErrors(err)
 	}

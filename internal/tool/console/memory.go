@@ -30,6 +30,7 @@ type sizes struct {
 	response      int // a response to a browser
 	buffers       int // all request bodies and unread responses together
 	kafkaResponse int
+	groups        int // what the descriptions of a batch of groups expand to, and again their offsets
 	scan          int // what one call fetches and decompresses; the user continues from where it stopped
 	batch         int // a decompressed batch, which the producer chose
 	decoded       int // a key or a value after its conversion to JSON
@@ -48,6 +49,7 @@ func newSizes(memory int64) sizes {
 		response:      scale(96 << 20),
 		buffers:       scale(384 << 20),
 		kafkaResponse: scale(100 << 20),
+		groups:        scale(128 << 20),
 		scan:          scale(32 << 20),
 		batch:         scale(64 << 20),
 		decoded:       scale(schemaregistry.MaxDecodedBytes),

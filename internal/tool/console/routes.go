@@ -52,7 +52,7 @@ func (c *Console) routes() []route {
 		get("records/download", recordScan, c.downloadRecord),
 		post("records/produce", recordChange, produceRecord),
 
-		getPartial("groups", listGroups),
+		getPartial("groups", c.listGroups),
 		getPartial("groups/describe", describeGroup),
 		post("groups/plan-reset", adminRead, planReset),
 		post("groups/reset", change, resetOffsets),

@@ -54,7 +54,7 @@ type Finding struct {
 
 	rank     int      // negative for a root cause, in the order of the health report
 	isOutage bool     // see advice
-	omitted  int      // lines of evidence that the health report has left out
+	omitted  int      // lines of evidence that the health report or omitIfFull has left out
 	tried    []string // the commands that were dry-run
 }
 
@@ -81,6 +81,16 @@ type Symptom struct {
 func (f *Finding) addEvidence(subject Subject, line string) {
 	f.Subjects = append(f.Subjects, subject)
 	f.Evidence = append(f.Evidence, line)
+}
+
+// omitIfFull reports whether a further line of evidence would not be shown, and if so counts it. A check must call it before it
+// formats a line if clients choose both the number of lines and the names in them.
+func (f *Finding) omitIfFull() bool {
+	isFull := len(f.Evidence) > maxItems // addFinding replaces the last line with the count
+	if isFull {
+		f.omitted++
+	}
+	return isFull
 }
 
 // Reason classifies why a check did not run.

@@ -62,7 +62,7 @@ func checkGroups(ctx context.Context, c *cluster, r *result) error {
 	}
 	positions = slices.DeleteFunc(positions, func(p position) bool {
 		start, known := starts[p.TopicPartition]
-		if p.committed < start {
+		if p.committed < start && !lost.omitIfFull() {
 			lost.addEvidence(p.subject(), fmt.Sprintf("group %q is at offset %d of %s, which starts at %d",
 				p.group, p.committed, p.TopicPartition, start))
 			lost.show(formatCommand("group describe", "", p.group))
@@ -81,21 +81,15 @@ func checkGroups(ctx context.Context, c *cluster, r *result) error {
 // laggingPositions returns the committed offsets that are behind in online partitions. It ignores a lag of one,
 // which is usually a transaction marker.
 func laggingPositions(ctx context.Context, c *cluster, r *result) (positions []position) {
-	names, err := client.ConsumerGroups(ctx, c.adm)
+	groups, err := client.ListGroups(ctx, c.adm, nil, nil)
 	r.skip(err)
-	committed, failed, err := client.FetchConsumerOffsets(ctx, c.adm, names)
-	r.skip(err)
+	groups = slices.DeleteFunc(groups, func(g client.GroupSummary) bool { return !g.Consumes() })
 	online := c.onlinePartitions()
-	for _, name := range names {
-		r.skip(failed[name])
-		for _, o := range committed[name].Sorted() {
-			if o.Err == nil && o.At >= 0 && online.Lookup(o.Topic, o.Partition) {
-				tp := protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}
-				positions = append(positions, position{group: name, TopicPartition: tp, committed: o.At})
-			}
-		}
+	fetch := func(batch []client.GroupSummary) ([]position, error) { return fetchPositions(ctx, c, r, batch, online) }
+	for fetched, err := range client.InBatches(groups, fetch) {
+		r.skip(err)
+		positions = append(positions, fetched...)
 	}
-	positions = append(positions, listSharePositions(ctx, c, r, online)...)
 	// The end offsets are listed after the committed ones, so the lag is never underestimated. An unknown end is 0,
 	// which drops the position.
 	ends, err := listOffsets(ctx, c, positions, func(string) int64 { return client.AtLatest })
@@ -106,33 +100,21 @@ func laggingPositions(ctx context.Context, c *cluster, r *result) (positions []p
 	return slices.DeleteFunc(positions, func(p position) bool { return p.end-p.committed <= 1 })
 }
 
-// listSharePositions returns the start offsets of all share groups in the online partitions.
-func listSharePositions(ctx context.Context, c *cluster, r *result, online kadm.TopicsSet) (positions []position) {
-	listed, _ := client.ListGroups(ctx, c.adm, nil, nil) // the listing of the consumer groups has reported any error
-	var names []string
-	for _, g := range listed {
-		if g.Type == client.GroupShare {
-			names = append(names, g.Group)
-		}
-	}
-	if len(names) == 0 {
-		return nil
-	}
-	groups, failed, err := client.LookupGroups(ctx, c.adm, names)
-	r.skip(err)
-	for _, name := range names {
-		r.skip(failed[name])
-	}
-	r.skip(client.AddGroupOffsets(ctx, c.adm, groups))
+// fetchPositions returns the committed offsets of groups in the online partitions, without their ends. It records the errors
+// of single groups in r, and fails like client.FetchGroupOffsets.
+func fetchPositions(ctx context.Context, c *cluster, r *result, groups []client.GroupSummary, online kadm.TopicsSet,
+) (positions []position, err error) {
+	committed, failed, err := client.FetchGroupOffsets(ctx, c.adm, groups)
 	for _, g := range groups {
-		for _, p := range g.Partitions {
-			if p.Current != nil && online.Lookup(p.Topic, p.Partition) {
-				tp := protocol.TopicPartition{Topic: p.Topic, Partition: p.Partition}
-				positions = append(positions, position{group: g.Group, TopicPartition: tp, committed: *p.Current})
+		r.skip(failed[g.Group])
+		for _, o := range committed[g.Group].Sorted() {
+			if o.Err == nil && o.At >= 0 && online.Lookup(o.Topic, o.Partition) {
+				tp := protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}
+				positions = append(positions, position{group: g.Group, TopicPartition: tp, committed: o.At})
 			}
 		}
 	}
-	return positions
+	return positions, err
 }
 
 // reportExpiring reports the positions that are close to the end of their topic's effective retention, which is limited
@@ -182,8 +164,10 @@ func reportExpiring(ctx context.Context, c *cluster, r *result, positions []posi
 		default:
 			continue
 		}
-		f.addEvidence(p.subject(), fmt.Sprintf("group %q is %d offsets behind in %s, over %.0f%% of %s",
-			p.group, p.end-p.committed, client.PartitionName(p.Topic, p.Partition), 100*retentionNotice, limit))
+		if !f.omitIfFull() {
+			f.addEvidence(p.subject(), fmt.Sprintf("group %q is %d offsets behind in %s, over %.0f%% of %s",
+				p.group, p.end-p.committed, client.PartitionName(p.Topic, p.Partition), 100*retentionNotice, limit))
+		}
 		f.show(formatCommand("explain topic", "", p.Topic))
 		if raise.Key != "" {
 			c.suggestConfigChange(ctx, &f, formatCommand("config set topic", "", p.Topic, raise.Key+"="+raise.Value),
