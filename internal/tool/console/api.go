@@ -64,6 +64,9 @@ type call struct {
 	session *session
 	request *http.Request
 	body    json.RawMessage
+	// attended ends like the handler's context, and also when the browser disconnects. It is for work in the console,
+	// not for requests to brokers.
+	attended context.Context
 }
 
 // param returns a query parameter.
@@ -140,7 +143,10 @@ func (c *Console) executeCall(route route, s *session, charge *bufferCharge, w h
 		return nil, err
 	}
 	defer s.release()
-	result, err := route.handle(ctx, &call{adm.WithGroupMemory(c.sizes.groups), s, r, body})
+	deadline, _ := ctx.Deadline()
+	attended, cancel := context.WithDeadline(r.Context(), deadline)
+	defer cancel()
+	result, err := route.handle(ctx, &call{adm.WithGroupMemory(c.sizes.groups), s, r, body, attended})
 	if errors.Is(err, client.ErrTooLarge) {
 		return nil, statusErrorf(http.StatusUnprocessableEntity, "%s; use the command line", client.ErrorText(err))
 	}

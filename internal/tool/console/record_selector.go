@@ -31,7 +31,7 @@ type selector struct {
 	undecoded         int64 // see recordList.Undecoded
 }
 
-// newSelector validates a selection. The error has status 400. ctx bounds the decoding of the records to match.
+// newSelector validates a selection. The error has status 400. ctx interrupts the scan.
 func (c *Console) newSelector(ctx context.Context, in recordSelection) (*selector, error) {
 	if len(in.Search) > maxSearchSize {
 		return nil, invalidf("the search text is longer than %d bytes", maxSearchSize)
@@ -45,7 +45,7 @@ func (c *Console) newSelector(ctx context.Context, in recordSelection) (*selecto
 		return nil, err
 	}
 	s := &selector{
-		Selection:    records.Selection{Topic: in.Topic, Committed: in.Committed},
+		Selection:    records.Selection{Topic: in.Topic, Committed: in.Committed, Interrupt: ctx},
 		deserializer: deserializer, search: bytes.ToLower([]byte(in.Search)), filter: filter,
 	}
 	if in.Partition != nil {
@@ -53,7 +53,10 @@ func (c *Console) newSelector(ctx context.Context, in recordSelection) (*selecto
 	}
 	if in.Search != "" || in.Filter != "" {
 		d := s.matchingDeserializer()
-		s.Match = func(r *records.Record) bool { return s.match(ctx, d, r) }
+		s.Match = func(limit context.Context, r *records.Record) (bool, error) {
+			decoded := d.Decode(ctx, r) // not within limit, or a record would be skipped while its schema is loading
+			return s.match(limit, r, &decoded)
+		}
 	}
 	return s, nil
 }
@@ -70,16 +73,19 @@ func (s *selector) matchingDeserializer() serde.Deserializer {
 	return d
 }
 
-// match reports whether a record passes both the filter and the search.
-func (s *selector) match(ctx context.Context, d serde.Deserializer, r *records.Record) bool {
-	decoded := d.Decode(ctx, r)
-	if s.filter.Match(&decoded) && s.containsSearch(r, &decoded) {
-		return true
+// match reports whether a record passes both the filter and the search. It fails like records.Filter.Match.
+func (s *selector) match(ctx context.Context, stored, decoded *records.Record) (bool, error) {
+	passes, err := s.filter.Match(ctx, decoded)
+	if err != nil {
+		return false, err
+	}
+	if passes && s.containsSearch(stored, decoded) {
+		return true, nil
 	}
 	if hasFailed(decoded.KeyDecoding) || hasFailed(decoded.ValueDecoding) {
 		s.undecoded++
 	}
-	return false
+	return false, nil
 }
 
 // containsSearch reports whether a record has the search text in its key, its value or a header, as stored or as decoded.

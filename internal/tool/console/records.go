@@ -121,7 +121,7 @@ func (c *Console) readPage(ctx context.Context, call *call, q records.PageQuery)
 
 // readRecords returns one page of a topic's records.
 func (c *Console) readRecords(ctx context.Context, call *call, in recordQuery) (*recordPage, error) {
-	s, q, err := c.parseQuery(ctx, in)
+	s, q, err := c.parseQuery(call.attended, in)
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +130,7 @@ func (c *Console) readRecords(ctx context.Context, call *call, in recordQuery) (
 	if err != nil {
 		return nil, err
 	}
-	out := &recordPage{recordList: s.newList(ctx, page, maxScanTime), Scanned: page.Scanned, LimitReached: page.LimitReached}
+	out := &recordPage{recordList: s.newList(call.attended, page, maxScanTime), Scanned: page.Scanned, LimitReached: page.LimitReached}
 	if out.Unread > 0 {
 		out.Next = encodeCursor(page.Remaining)
 	}
@@ -190,7 +190,7 @@ var errTooLargeForJSON = invalidf("the record is too large for JSON: download it
 
 // exportRecords returns records in the format of `jocko consume --format json`.
 func (c *Console) exportRecords(ctx context.Context, call *call, in recordExport) (*attachment, error) {
-	s, q, err := c.parseQuery(ctx, in.recordQuery)
+	s, q, err := c.parseQuery(call.attended, in.recordQuery)
 	if err != nil {
 		return nil, err
 	}
@@ -209,10 +209,10 @@ func (c *Console) exportRecords(ctx context.Context, call *call, in recordExport
 	size := 0
 	for _, r := range page.Records {
 		if !in.Original {
-			r = new(s.deserializer.Decode(ctx, r))
+			r = new(s.deserializer.Decode(call.attended, r))
 		}
 		size += r.EstimateJSONSize()
-		if size > c.sizes.response || ctx.Err() != nil {
+		if size > c.sizes.response || call.attended.Err() != nil {
 			break
 		}
 		line, err := records.AppendJSON(nil, r)
@@ -266,7 +266,7 @@ func (c *Console) describeRecord(ctx context.Context, call *call) (*recordView, 
 	if err != nil {
 		return nil, err
 	}
-	view, err := newRecordView(ctx, d, r, true)
+	view, err := newRecordView(call.attended, d, r, true)
 	return &view, err
 }
 
@@ -288,7 +288,7 @@ func (c *Console) downloadRecord(ctx context.Context, call *call) (*attachment, 
 	case "value":
 		return &attachment{name: name + "-value.bin", data: r.Value}, nil
 	}
-	r = new(d.Decode(ctx, r))
+	r = new(d.Decode(call.attended, r))
 	if r.EstimateJSONSize() > c.sizes.response {
 		return nil, errTooLargeForJSON
 	}

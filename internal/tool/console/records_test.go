@@ -2,6 +2,7 @@ package console
 
 import (
 	"bytes"
+	"context"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
@@ -19,6 +20,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 	"github.com/twmb/franz-go/pkg/sr/srfake"
 
+	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/records"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 	"github.com/travisjeffery/jocko/jockotest"
 )
@@ -286,6 +289,49 @@ func TestPagesNameUnavailablePartitions(t *testing.T) {
 		file := f.post("records/export", recordQuery{recordSelection: recordSelection{Topic: "t"}, From: "oldest"})
 		if file.Header().Get("Jocko-Incomplete") != "true" {
 			t.Error("the download is not marked as incomplete")
+		}
+	})
+}
+
+func TestScanStopsWhenBrowserDisconnects(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startRecordsFixture(t, 1, Options{})
+		f.produce(textRecord(0, "[0]"))
+		f.console.scanRate.Record(2 * scanBytesPerSec) // the scan has its slot, but starts only after the disconnect
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		const query = `{"topic":"t","from":"oldest","filter":"value[*] = 5"}`
+		r := httptest.NewRequestWithContext(ctx, http.MethodPost, "http://localhost:8080/api/records/read", strings.NewReader(query))
+		r.Header.Set("Content-Type", "application/json")
+		w := httptest.NewRecorder()
+		f.console.ServeHTTP(w, r)
+		expect(t, w, 502, "t-0")
+	})
+}
+
+// A record that is slow to match ends a page before it, and fails the page that starts with it.
+func TestTimeLimitAppliesWithinRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startRecordsFixture(t, 1, Options{})
+		f.produce(textRecord(0, "fast"), textRecord(0, "slow"))
+		q := records.PageQuery{Start: records.Start{At: client.AtEarliest}}
+		q.Selection = records.Selection{Topic: "t", Limit: 10, MaxBytes: 1 << 20, MaxTime: maxScanTime}
+		q.Match = func(ctx context.Context, r *records.Record) (bool, error) {
+			if string(r.Value) == "slow" {
+				<-ctx.Done()
+			}
+			return true, ctx.Err()
+		}
+		began := time.Now()
+		page, err := records.ReadPage(t.Context(), client.Wrap(f.producer), q)
+		f.check(err)
+		if len(page.Records) != 1 || page.Remaining[0].From != 1 || !page.LimitReached || time.Since(began) > maxScanTime+time.Second {
+			t.Errorf("got %+v after %v", page, time.Since(began))
+		}
+		q.Remaining = page.Remaining
+		_, err = records.ReadPage(t.Context(), client.Wrap(f.producer), q)
+		if err == nil || !strings.Contains(err.Error(), "offset 1: one record takes too long") {
+			t.Errorf("got %v", err)
 		}
 	})
 }

@@ -60,7 +60,7 @@ func (c *Console) parseTailQuery(ctx context.Context, in tailQuery) (*selector, 
 
 // readTail starts a live tail or returns its next step.
 func (c *Console) readTail(ctx context.Context, call *call, in tailQuery) (*tailStep, error) {
-	s, position, err := c.parseTailQuery(ctx, in)
+	s, position, err := c.parseTailQuery(call.attended, in)
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +82,7 @@ func (c *Console) readTail(ctx context.Context, call *call, in tailQuery) (*tail
 	}
 	c.scanRate.Record(int(tail.Bytes))
 	return &tailStep{
-		recordList: s.newList(ctx, &tail.Page, tailScanTime), Cursor: encodeCursor(tail.Position),
+		recordList: s.newList(call.attended, &tail.Page, tailScanTime), Cursor: encodeCursor(tail.Position),
 		Gaps: tail.Gaps, Markers: tail.Markers, Recreated: tail.Recreated,
 		IntervalMillis: int(tailInterval(tail.Position).Milliseconds()),
 	}, nil
@@ -96,7 +96,7 @@ func tailInterval(position records.TailPosition) time.Duration {
 // waitForRecords returns when a live tail has something to read, or after maxWaitTime. It fails as soon as the session
 // ends. It polls the end offsets, because a fetch that waits would block the session's other fetches on its connection.
 func (c *Console) waitForRecords(ctx context.Context, call *call, in tailQuery) (struct{}, error) {
-	s, position, err := c.parseTailQuery(ctx, in)
+	s, position, err := c.parseTailQuery(call.attended, in)
 	if err != nil {
 		return struct{}{}, err
 	}

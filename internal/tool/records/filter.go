@@ -2,9 +2,12 @@ package records
 
 import (
 	"bytes"
+	"cmp"
+	"context"
 	"encoding/json"
 	"math/big"
 	"slices"
+	"strconv"
 )
 
 // Filter selects records by their key, value and headers. See ParseFilter for its syntax. It is safe for concurrent use.
@@ -41,9 +44,10 @@ type step struct {
 const anyIndex = -1
 
 type literal struct {
-	text   []byte     // in lower case for the operator ~
-	number *big.Float // nil unless the literal is an unquoted number
-	isNull bool       // the literal is an unquoted null
+	text    []byte     // in lower case for the operator ~
+	number  *big.Float // nil unless the literal is an unquoted number
+	nearest float64    // to number
+	isNull  bool       // the literal is an unquoted null
 }
 
 // ReadsKey reports whether the result can depend on a record's key.
@@ -58,53 +62,89 @@ func (f *Filter) reads(part recordPart) bool {
 
 // Match reports whether a record passes the filter. Each condition takes time linear in the record's size. Data that is
 // not JSON has no fields, and the headers after a malformed one are ignored.
-func (f *Filter) Match(r *Record) bool {
-	fails := func(c condition) bool { return !c.holds(r) }
+//
+// It fails with the error of ctx, which it checks only after every checkInterval of work. A small record therefore always
+// has a result.
+func (f *Filter) Match(ctx context.Context, r *Record) (bool, error) {
+	m := matcher{ctx: ctx}
+	fails := func(c condition) bool { return !m.holds(&c, r) }
 	for _, conditions := range f.alternatives {
-		if !slices.ContainsFunc(conditions, fails) {
-			return true
+		matches := !slices.ContainsFunc(conditions, fails)
+		if m.err != nil {
+			return false, m.err
+		}
+		if matches {
+			return true, nil
 		}
 	}
-	return len(f.alternatives) == 0
+	return len(f.alternatives) == 0, nil
 }
 
-func (c *condition) holds(r *Record) bool {
+// Work is counted in bytes that are scanned.
+const (
+	checkInterval = 256 << 10
+	fieldWork     = 64 // of visiting an element, a member or a header
+)
+
+// matcher holds the state of one call of Filter.Match. Once err is set, its results are meaningless.
+type matcher struct {
+	ctx  context.Context
+	work int // since ctx was last checked
+	err  error
+}
+
+// proceed counts work that is about to be done, and reports whether to do it.
+func (m *matcher) proceed(work int) bool {
+	m.work += work
+	if m.work >= checkInterval && m.err == nil {
+		m.work = 0
+		m.err = m.ctx.Err()
+	}
+	return m.err == nil
+}
+
+func (m *matcher) holds(c *condition, r *Record) bool {
 	satisfied := false
 	switch c.part {
 	case partKey:
-		satisfied = c.matchData(r.Key, r.KeyDecoding.Format != "")
+		satisfied = m.matchData(c, r.Key, r.KeyDecoding.Format != "")
 	case partValue:
-		satisfied = c.matchData(r.Value, r.ValueDecoding.Format != "")
+		satisfied = m.matchData(c, r.Value, r.ValueDecoding.Format != "")
 	case partHeader:
 		_ = r.EachHeader(func(name, value []byte) { // the error is reported if the record is shown
-			satisfied = satisfied || string(name) == c.header && c.matchData(value, false)
+			satisfied = satisfied || m.proceed(fieldWork) && string(name) == c.header && m.matchData(c, value, false)
 		})
 	}
 	return satisfied != c.negated
 }
 
 // matchData examines a key, a value or a header's value. Data that was decoded is known to be JSON.
-func (c *condition) matchData(data []byte, decoded bool) bool {
+func (m *matcher) matchData(c *condition, data []byte, decoded bool) bool {
+	if !m.proceed(len(data)) {
+		return false
+	}
 	if len(c.path) == 0 && !decoded {
 		return c.compare(data)
 	}
-	return (decoded || json.Valid(data)) && c.matchJSON(&jsonCursor{b: data}, c.path)
+	return (decoded || json.Valid(data)) && m.matchJSON(c, &jsonCursor{b: data}, c.path)
 }
 
 // matchJSON consumes one value, and reports whether any of its fields at path satisfies the condition.
-func (c *condition) matchJSON(cursor *jsonCursor, path []step) bool {
+func (m *matcher) matchJSON(c *condition, cursor *jsonCursor, path []step) bool {
 	if len(path) == 0 {
 		return c.compare(cursor.field())
 	}
 	next := path[0]
 	satisfied := false
 	visit := func(selected bool) error {
-		if selected && !satisfied {
-			satisfied = c.matchJSON(cursor, path[1:])
-		} else {
+		switch {
+		case !m.proceed(fieldWork):
+		case selected && !satisfied:
+			satisfied = m.matchJSON(c, cursor, path[1:])
+		default:
 			cursor.skipValue()
 		}
-		return nil
+		return m.err
 	}
 	switch kind := cursor.kind(); {
 	case kind == '[' && next.isElement:
@@ -149,6 +189,13 @@ func (l *literal) compareField(field []byte) (order int, ok bool) {
 	if l.number == nil {
 		return bytes.Compare(field, l.text), true
 	}
+	if !isNumber(field) {
+		return 0, false
+	}
+	// Rounding keeps the order, so only numbers that round to the same float64 need the slow, exact comparison.
+	if nearest, err := strconv.ParseFloat(string(field), 64); err == nil && nearest != l.nearest {
+		return cmp.Compare(nearest, l.nearest), true
+	}
 	number := parseNumber(field)
 	if number == nil {
 		return 0, false
@@ -161,9 +208,17 @@ const (
 	numberBits     = 384 // more than maxNumberBytes decimal digits need, so different numbers never compare as equal
 )
 
+// isNumber reports whether text is a number in JSON's syntax, of at most maxNumberBytes and without leading white space.
+func isNumber(text []byte) bool {
+	if len(text) == 0 || len(text) > maxNumberBytes {
+		return false
+	}
+	return (text[0] == '-' || '0' <= text[0] && text[0] <= '9') && json.Valid(text)
+}
+
 // parseNumber returns the value of a number in JSON's syntax, or nil for any other text.
 func parseNumber(text []byte) *big.Float {
-	if len(text) == 0 || len(text) > maxNumberBytes || !json.Valid(text) {
+	if !isNumber(text) {
 		return nil
 	}
 	number, _, err := big.ParseFloat(string(text), 10, numberBits, big.ToNearestEven)

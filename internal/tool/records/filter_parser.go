@@ -164,6 +164,9 @@ func (p *filterParser) parseLiteral() (literal, error) {
 		l.number = parseNumber(l.text)
 		l.isNull = text == "null"
 	}
+	if l.number != nil {
+		l.nearest, _ = l.number.Float64()
+	}
 	return l, err
 }
 

@@ -1,6 +1,8 @@
 package records
 
 import (
+	"context"
+	"errors"
 	"strings"
 	"testing"
 
@@ -40,10 +42,56 @@ func TestFilter(t *testing.T) {
 	} {
 		for _, text := range filters {
 			f, err := ParseFilter(text)
-			if err != nil || f.Match(r) != want {
+			if err != nil {
+				t.Fatalf("%s: %v", text, err)
+			}
+			if got, err := f.Match(t.Context(), r); err != nil || got != want {
 				t.Errorf("%s: want %v; error %v", text, want, err)
 			}
 		}
+	}
+}
+
+// countdownContext ends after it has been checked a number of times.
+type countdownContext struct {
+	context.Context
+	checks int
+}
+
+func (c *countdownContext) Err() error {
+	c.checks--
+	if c.checks < 0 {
+		return context.Canceled
+	}
+	return nil
+}
+
+func TestFilterStopsWithinRecord(t *testing.T) {
+	const fields = 20_000
+	value := `{"a":[[` + strings.Repeat("0,", fields) + `0]],` + strings.Repeat(`"b":0,`, fields) + `"c":0}`
+	r := newFilterRecord(nil, []byte(value), make([]kgo.RecordHeader, fields)...)
+	for _, text := range []string{"value.a[*][*] = 5", "value.a[*][*] != 5", "value.b = 5", "header.h = 5"} {
+		f, err := ParseFilter(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx := &countdownContext{t.Context(), 2}
+		if _, err := f.Match(ctx, r); !errors.Is(err, context.Canceled) {
+			t.Errorf("%s: got %v", text, err)
+		}
+	}
+}
+
+func TestFilterComparesNumbersWithoutAllocating(t *testing.T) {
+	f, err := ParseFilter("value[*] = 5")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const elements = 1000
+	r := newFilterRecord(nil, []byte("["+strings.Repeat("0,", elements)+"0]"))
+	// The race detector makes encoding/json's pool drop a part of its entries.
+	if allocations := testing.AllocsPerRun(1, func() { _, _ = f.Match(t.Context(), r) }); allocations > elements {
+		t.Errorf("%v allocations", allocations)
 	}
 }
 
@@ -73,9 +121,9 @@ func FuzzFilter(f *testing.F) {
 	f.Add("value.a[*].b > 1 or key ~ x", `{"a":[{"b":1e999999999},{"b":-1e-999999999},{"b":"\ud800"}]}`)
 	f.Add("value.a = 1", `{"b":`+strings.Repeat("[", 9000)+strings.Repeat("]", 9000)+"}")
 	f.Add(`header.h."" = ""`, "{\"\xff\":\"\xff\",\"\":\"\"}")
-	f.Fuzz(func(_ *testing.T, text, data string) {
+	f.Fuzz(func(t *testing.T, text, data string) {
 		if filter, err := ParseFilter(text); err == nil {
-			filter.Match(newFilterRecord([]byte(data), []byte(data), kgo.RecordHeader{Key: "h", Value: []byte(data)}))
+			_, _ = filter.Match(t.Context(), newFilterRecord([]byte(data), []byte(data), kgo.RecordHeader{Key: "h", Value: []byte(data)}))
 		}
 	})
 }

@@ -16,10 +16,14 @@ type OffsetRange struct{ From, To int64 }
 // Selection is what pages and tails have in common: which records to return, and how much work to spend on them.
 type Selection struct {
 	Topic      string
-	Partitions []int32            // nil selects all
-	Committed  bool               // skip records of open and aborted transactions
-	Match      func(*Record) bool // nil matches every record
-	Limit      int                // maximum number of records; must be positive
+	Partitions []int32 // nil selects all
+	Committed  bool    // skip records of open and aborted transactions
+	Limit      int     // maximum number of records; must be positive
+	// Match selects records; nil matches all. It may fail only with the error of its context, which ends with the scan's time.
+	Match func(context.Context, *Record) (bool, error)
+	// Interrupt, if not nil, fails the scan with its error. Unlike the context of the call, it lets a request to a broker
+	// finish, because canceling one closes a connection that others may be using.
+	Interrupt context.Context
 	// MaxBytes and MaxTime end a scan that has made progress. MaxBytes counts fetched and decompressed bytes, and may be
 	// exceeded by one fetch response and one decompressed batch. MaxTime may be exceeded by one fetch. Finding the
 	// outcomes of transactions takes up to a second and 4 MiB more.
@@ -57,7 +61,7 @@ type Page struct {
 // A partition whose leader is absent, fails or hangs delays the others by a second or two. ReadPage fails with
 // kerr.UnknownTopicOrPartition for a missing topic or partition, if a broker rejects the user's credentials or
 // permissions, if no broker returns metadata, if it has made no progress five seconds after MaxTime, and with the error
-// of ctx.
+// of ctx or of Interrupt.
 func ReadPage(ctx context.Context, adm client.Client, q PageQuery) (*Page, error) {
 	l := q.newLookup(adm, pageLookupRetries)
 	if q.Remaining == nil && !q.Start.Absolute && q.Start.At >= 0 {

@@ -2,6 +2,7 @@ package records_test
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -93,7 +94,8 @@ func TestReadPageMatchesLedger(t *testing.T) {
 		q := records.PageQuery{
 			Selection: records.Selection{
 				Topic: "t", Committed: random.IntN(2) == 0, Limit: 7 << random.IntN(5), MaxBytes: 1 << (10 + random.IntN(16)),
-				MaxTime: time.Minute, Match: func(r *records.Record) bool { return bytes.Contains(r.Value, suffix) },
+				MaxTime: time.Minute,
+				Match:   func(_ context.Context, r *records.Record) (bool, error) { return bytes.Contains(r.Value, suffix), nil },
 			},
 			Start: []records.Start{
 				{At: client.AtLatest}, {At: client.AtEarliest}, {At: at.Offset, Absolute: true}, {At: at.Timestamp.UnixMilli()},
@@ -167,7 +169,8 @@ func TestReadPageLimits(t *testing.T) {
 		if err != nil || len(page.Records) != 102 || len(page.Warnings) != 1 || len(page.Remaining) != 0 {
 			t.Fatalf("got %+v, %v", page, err)
 		}
-		q.MaxBytes, q.Match = 1_000_000, func(*records.Record) bool { return false }
+		q.MaxBytes = 1_000_000
+		q.Match = func(context.Context, *records.Record) (bool, error) { return false, nil }
 		if page, err = records.ReadPage(t.Context(), adm, q); err != nil || !page.LimitReached || page.Scanned > 13 {
 			t.Errorf("got %+v, %v", page, err)
 		}

@@ -1,8 +1,10 @@
 package records
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -37,6 +39,8 @@ type scanner struct {
 	scans      []*partitionScan
 	progressed bool // some partition's unread range has shrunk
 	page       *Page
+	// The contexts of Match: with progress it may run until the deadline, and without for lookupTimeout longer.
+	untilDeadline, untilOvertime context.Context
 }
 
 // partitionScan is the progress of a page in one partition.
@@ -75,11 +79,19 @@ func (r *scanner) addRange(p partitionState, unread OffsetRange) {
 	}
 }
 
-// run reads the selected ranges within the limits. It fails if a broker rejects the user, with errTooSlow, and with the
-// error of ctx.
+// run reads the selected ranges within the limits. It fails if a broker rejects the user, with errTooSlow or
+// errSlowRecord, and with the error of ctx or Interrupt.
 func (r *scanner) run(ctx context.Context) (*Page, error) {
 	r.maxMatches = min(r.Limit, max(minPartitionMatches, max(pageCandidates, 2*r.Limit)/max(len(r.scans), 1)))
 	r.deadline = time.Now().Add(r.MaxTime)
+	r.Interrupt = cmp.Or(r.Interrupt, ctx)
+	untilOvertime, cancel := context.WithDeadline(r.Interrupt, r.deadline.Add(lookupTimeout))
+	defer cancel()
+	defer context.AfterFunc(ctx, cancel)()
+	untilDeadline, cancel := context.WithDeadline(untilOvertime, r.deadline)
+	defer cancel()
+	r.untilDeadline = untilDeadline
+	r.untilOvertime = untilOvertime
 	for slices.ContainsFunc(r.scans, r.needsRecords) {
 		err := r.readRound(ctx)
 		if errors.Is(err, ErrStop) {
@@ -181,12 +193,14 @@ func (r *scanner) decode(ctx context.Context, s *partitionScan, in batches, shar
 var (
 	errEnoughMatches = errors.New("partition has enough matches")
 	errTooSlow       = errors.New("one batch takes too long to search: read forward instead, from an offset")
+	errSlowRecord    = errors.New("one record takes too long to search: simplify the filter, or start after it")
 )
 
 // decodeRecords examines each record, and skips the batches that cannot be decoded with a warning.
 func (r *scanner) decodeRecords(ctx context.Context, s *partitionScan, in batches) error {
 	r.decoder.onError = func(err error, next int64) error {
-		if errors.Is(err, errEnoughMatches) || errors.Is(err, ErrStop) || errors.Is(err, errTooSlow) || ctx.Err() != nil {
+		isLimit := errors.Is(err, ErrStop) || errors.Is(err, errTooSlow) || errors.Is(err, errSlowRecord)
+		if isLimit || errors.Is(err, errEnoughMatches) || r.interruption(ctx) != nil {
 			return err
 		}
 		r.page.Warnings = append(r.page.Warnings, "skipped a batch: "+err.Error())
@@ -198,7 +212,11 @@ func (r *scanner) decodeRecords(ctx context.Context, s *partitionScan, in batche
 		s.noteMarker(b)
 	}
 	return r.decoder.decode(in, func(record *Record) error {
-		r.examine(s, record)
+		matches, err := r.match(ctx, record)
+		if err != nil {
+			return err
+		}
+		r.accept(s, record, matches)
 		if len(s.matches) >= r.maxMatches {
 			return errEnoughMatches
 		}
@@ -236,16 +254,43 @@ func (r *scanner) checkLimits(ctx context.Context) error {
 	case overtime > lookupTimeout:
 		return errTooSlow
 	}
-	return ctx.Err()
+	return r.interruption(ctx)
 }
 
-// examine keeps a copy of the record if it matches.
-func (r *scanner) examine(s *partitionScan, record *Record) {
+// interruption returns the error of ctx or of Interrupt.
+func (r *scanner) interruption(ctx context.Context) error {
+	return cmp.Or(ctx.Err(), r.Interrupt.Err())
+}
+
+// match calls Match within the limits on time. If they end it, the record stays unread, and the error is ErrStop if the
+// page has made progress.
+func (r *scanner) match(ctx context.Context, record *Record) (bool, error) {
+	if r.Match == nil {
+		return true, nil
+	}
+	limit := r.untilOvertime
+	if r.progressed {
+		limit = r.untilDeadline
+	}
+	matches, err := r.Match(limit, record)
+	switch {
+	case err == nil:
+		return matches, nil
+	case r.interruption(ctx) != nil:
+		return false, r.interruption(ctx)
+	case r.progressed:
+		return false, ErrStop
+	}
+	return false, fmt.Errorf("offset %d: %w", record.Offset, errSlowRecord)
+}
+
+// accept moves past a record, and keeps a copy if it matches.
+func (r *scanner) accept(s *partitionScan, record *Record, matches bool) {
 	r.page.Scanned++
 	s.windowBytes += int64(len(record.Key) + len(record.Value) + len(record.rawHeaders) + 16)
 	r.advance(s, OffsetRange{record.Offset, record.Offset + 1})
 	switch {
-	case r.Match != nil && !r.Match(record):
+	case !matches:
 	case !r.backward:
 		s.matches = append(s.matches, record.clone())
 	case len(s.matches)+len(s.pending) >= r.maxMatches:

@@ -123,9 +123,9 @@ func (d Deserializer) decodeWithoutSchema(ctx context.Context, format Format, da
 		name = "int" + strconv.Itoa(8*len(data))
 		text, err = decodeInteger(data)
 	case MessagePack:
-		text, err = transcode("MessagePack", newMessagePackReader(), data, d.capBytes(maxDecodedBytes))
+		text, err = transcode(ctx, "MessagePack", newMessagePackReader(), data, d.capBytes(maxDecodedBytes))
 	default:
-		text, err = transcode("CBOR", readCBORItem, data, d.capBytes(maxDecodedBytes))
+		text, err = transcode(ctx, "CBOR", readCBORItem, data, d.capBytes(maxDecodedBytes))
 	}
 	if err != nil {
 		return data, records.Decoding{Err: err}

@@ -167,6 +167,28 @@ func TestDecodingEndsWithItsContext(t *testing.T) {
 	}
 }
 
+// expiringContext ends after it has been checked once.
+type expiringContext struct {
+	context.Context
+	checked bool
+}
+
+func (c *expiringContext) Err() error {
+	if c.checked {
+		return context.Canceled
+	}
+	c.checked = true
+	return nil
+}
+
+func TestDecodeStopsWithinValue(t *testing.T) {
+	array := &records.Record{Value: []byte{0x82, 1, 2}}
+	r := serde.Deserializer{Value: serde.CBOR}.Decode(&expiringContext{Context: t.Context()}, array)
+	if !errors.Is(r.ValueDecoding.Err, context.Canceled) {
+		t.Errorf("got %+v", r)
+	}
+}
+
 // Callers embed the result in their own JSON, so it must be valid whatever the input.
 func FuzzDecode(f *testing.F) {
 	for _, e := range valid {

@@ -2,6 +2,7 @@ package serde
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -44,15 +45,16 @@ const (
 // An itemReader returns the first item of non-empty data, and the bytes after it.
 type itemReader func(data []byte) (item, []byte, error)
 
-// transcode converts exactly one value to compact JSON of at most maxBytes. format is its name in errors.
+// transcode converts exactly one value to compact JSON of at most maxBytes. format is its name in errors. It stops
+// with the error of ctx.
 //
 // The libraries decode only the scalars. Their Go maps would lose the order of the fields and any duplicates, and their
 // trees would take dozens of times the memory of a hostile input.
-func transcode(format string, read itemReader, data []byte, maxBytes int) ([]byte, error) {
+func transcode(ctx context.Context, format string, read itemReader, data []byte, maxBytes int) ([]byte, error) {
 	if len(data) > maxBytes/expansion {
 		return nil, fmt.Errorf("%s is decoded only up to %.3g MiB", format, float64(maxBytes/expansion)/(1<<20))
 	}
-	t := &transcoder{read: read, in: data, maxBytes: maxBytes}
+	t := &transcoder{ctx: ctx, read: read, in: data, maxBytes: maxBytes}
 	t.encoder = json.NewEncoder(&t.out)
 	t.encoder.SetEscapeHTML(false)
 	err := t.writeValue(0)
@@ -67,6 +69,7 @@ func transcode(format string, read itemReader, data []byte, maxBytes int) ([]byt
 
 // transcoder holds the state of transcode. It allocates nothing for a claimed length, and each item consumes input.
 type transcoder struct {
+	ctx      context.Context
 	read     itemReader
 	in       []byte
 	out      bytes.Buffer
@@ -78,6 +81,9 @@ type transcoder struct {
 func (t *transcoder) next() (item, error) {
 	if len(t.in) == 0 {
 		return item{}, errMalformed
+	}
+	if err := t.ctx.Err(); err != nil {
+		return item{}, err
 	}
 	it, rest, err := t.read(t.in)
 	if err == nil {
