@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // Trim is the deletion of records from one partition.
@@ -117,7 +119,7 @@ func ExecuteTrims(ctx context.Context, adm Client, plan []Trim) (failed, err err
 		line := &plan[i]
 		r, ok := responses.Lookup(line.Topic, line.Partition)
 		if !ok {
-			r.Err = kerr.UnknownServerError
+			r.Err = findTrimError(err, line)
 		}
 		line.Result = "trimmed"
 		if r.Err == nil {
@@ -127,6 +129,26 @@ func ExecuteTrims(ctx context.Context, adm Client, plan []Trim) (failed, err err
 		errs = append(errs, line.fail(r.Err))
 	}
 	return errors.Join(errs...), nil
+}
+
+// findTrimError returns why a partition has no response. kgo sends no request for a partition whose leader it cannot
+// find, as for a topic that ACLs hide, and returns the reason among the errors of the shards.
+func findTrimError(err error, t *Trim) error {
+	sharded, ok := errors.AsType[*kadm.ShardErrors](err)
+	if !ok {
+		return cmp.Or(err, errOmitted)
+	}
+	hasPartition := func(topic kmsg.DeleteRecordsRequestTopic) bool {
+		return topic.Topic == t.Topic && slices.ContainsFunc(topic.Partitions, func(p kmsg.DeleteRecordsRequestTopicPartition) bool {
+			return p.Partition == t.Partition
+		})
+	}
+	for _, shard := range sharded.Errs {
+		if req, ok := shard.Req.(*kmsg.DeleteRecordsRequest); ok && slices.ContainsFunc(req.Topics, hasPartition) {
+			return shard.Err
+		}
+	}
+	return errOmitted
 }
 
 // fail records the partition's error in t, and returns it with the partition's name.

@@ -32,6 +32,7 @@ func TestTrimDeletesOnlyWhatWasPreviewed(t *testing.T) {
 			{"plan-trim", `{"topic":"t"}`, 400, "unknown trim point"},
 			{"trim", `{"offsets":[{"topic":"t","partition":1,"offset":"-1"}]}`, 400, "negative"},
 			{"trim", `{"offsets":[{"topic":"t","partition":1,"offset":"9"}]}`, 400, "t-1"},
+			{"trim", `{"offsets":[{"topic":"t","partition":1,"offset":"0"},{"topic":"x","partition":0,"offset":"1"}]}`, 404, "x-0"},
 			{"trim", `{"offsets":[{"topic":"__consumer_offsets","partition":0,"offset":"1"}]}`, 400, "internal topic"},
 		} {
 			expect(t, send(c, "POST /api/topics/"+test.path, test.body), test.status, test.text)
