@@ -11,7 +11,7 @@ const Hidden = "[hidden]"
 
 const (
 	// secretName matches the end of the name of an option, a config, a header or an environment variable that holds a secret.
-	secretName = `(?i:passwords?|passwd|passphrase|secret|token|authorization|(?:api|secret|keystore)[._-]?key|user[._]info)`
+	secretName = `(?i:passwords?|passwd|passphrase|secret|token|assertion|authorization|(?:api|secret|private|keystore)[._-]?key|user[._]info)`
 	// quoted matches a string in double or single quotes.
 	quoted = `"(?:[^"\\]|\\.)*"|'[^']*'`
 	// httpScheme matches the word that precedes the credentials in an Authorization header.

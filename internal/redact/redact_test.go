@@ -18,6 +18,8 @@ func TestText(t *testing.T) {
 		"db:\n  - ssl.key.password: a,b\r\n  user: c":  "db:\n  - ssl.key.password: [hidden]\r\n  user: c",
 		"{password: x, token: y; X-Api-Key: z}":        "{password: [hidden], token: [hidden]; X-Api-Key: [hidden]}",
 		`login with password: "a b" failed`:            `login with password: [hidden] failed`,
+		"audience=a,client_assertion=x.y.z":            "audience=a,client_assertion=[hidden]",
+		"private_key=x":                                "private_key=[hidden]",
 		"Authorization=Bearer x":                       "Authorization=[hidden]",
 		"authorization=Basic%20eA==":                   "authorization=[hidden]",
 		"sent Proxy-Authorization: Basic eA== to host": "sent Proxy-Authorization: [hidden] to host",
@@ -32,6 +34,7 @@ func TestText(t *testing.T) {
 		"RULE:^CN=(.*?),OU=x$/$1/", "client_id=app.*", "User:user_a;User:CN=b", "user_*:partitions<=12",
 		"TOKEN://secret:9092", "token:9092,top-secret:9093", "TOKEN:SASL_SSL,SCRAM:SASL_SSL,SECRET:SSL", "User:token;User:b",
 		"RULE:^CN=(.*)-token:(.*)$/$1/L,DEFAULT", "${file:/etc/secret:password}", "password: must not be empty",
+		"client_assertion_type=jwt-bearer", "sasl.oauthbearer.assertion.file=/etc/jwt",
 		"cannot read the password: EOF", "read /etc/secret: EOF", `Post "http://host/token": EOF`,
 		"invalid token: expired, retrying", "authorization: basic checks failed", `{"token_type":"Bearer"}`,
 	} {
