@@ -135,6 +135,9 @@ func (c *consoleCommand) options(cmd *cobra.Command) (opt console.Options, err e
 		Version: buildVersion().Version, Log: newServerLog(cmd.ErrOrStderr(), false, new(slog.LevelVar)),
 		BehindProxy: c.behindProxy,
 	}
+	if !c.login && !c.noLogin { // a proxy on this host would give other hosts this command's access
+		opt.RejectProxied = "The console has no login, so it rejects requests from a proxy. Start it with --login or --no-login."
+	}
 	if c.login {
 		if opt.Mechanisms, err = c.removeCredentials(); err != nil {
 			return opt, err
