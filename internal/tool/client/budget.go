@@ -129,7 +129,7 @@ func InBatches[Item, Result any](items []Item, read func(batch []Item) (Result, 
 			result, err := read(rest[:size])
 			isTooLarge := errors.Is(err, ErrTooLarge)
 			if isTooLarge && size > 1 {
-				size /= 2
+				size = max(size/8, 1) // steeply, because the broker builds each oversized response in full
 				continue
 			}
 			if !yield(result, err) {

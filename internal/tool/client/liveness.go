@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -131,6 +132,15 @@ func (b Broker) Address() string { return net.JoinHostPort(b.Host, strconv.Itoa(
 // refuses connections, and within three seconds if it hangs. A broker that is slow but alive has the usual timeout.
 func (c Client) ToBroker(b Broker) kmsg.Requestor { return watchedBroker{c, b} }
 
+// maxDisplacedRetries outlasts the oversized responses with which concurrent calls of InBatches find their batch sizes.
+const maxDisplacedRetries = 10
+
+// isDisplaced reports whether kgo closed a request's connection because of another request, such as one with an oversized
+// response. kgo does not export this error.
+func isDisplaced(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "the broker connection has died")
+}
+
 type watchedBroker struct {
 	adm    Client
 	broker Broker
@@ -151,7 +161,10 @@ func (w watchedBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Resp
 		resp, err := markOversized(to.Request(ctx, req))
 		// The connection may be from before a restart of the broker.
 		if isUnavailable(err) && !isTimeout(err) && !errors.Is(err, ErrTooLarge) {
-			return markOversized(to.Request(ctx, req))
+			resp, err = markOversized(to.Request(ctx, req))
+		}
+		for i := 0; i < maxDisplacedRetries && isDisplaced(err); i++ {
+			resp, err = markOversized(to.Request(ctx, req))
 		}
 		return resp, err
 	})

@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -46,12 +47,12 @@ func (f *recordsFixture) leadGroup(group string, subscription, assignment []byte
 	joined, err := join.RequestWith(f.t.Context(), f.producer)
 	f.check(err)
 	f.check(kerr.ErrorForCode(joined.ErrorCode))
-	sync := &kmsg.SyncGroupRequest{
+	assign := &kmsg.SyncGroupRequest{
 		Group: group, Generation: joined.Generation, MemberID: joined.MemberID, InstanceID: join.InstanceID,
 		ProtocolType: joined.ProtocolType, Protocol: joined.Protocol,
 		GroupAssignment: []kmsg.SyncGroupRequestGroupAssignment{{MemberID: joined.MemberID, MemberAssignment: assignment}},
 	}
-	synced, err := sync.RequestWith(f.t.Context(), f.producer)
+	synced, err := assign.RequestWith(f.t.Context(), f.producer)
 	f.check(err)
 	f.check(kerr.ErrorForCode(synced.ErrorCode))
 }
@@ -91,7 +92,10 @@ func (f *recordsFixture) checkList(tooLarge ...string) {
 			f.t.Errorf("%s: %s", v.Group, v.Error)
 		}
 	}
-	victim := list.Result[len(list.Result)-1]
+	var victim groupView
+	if len(list.Result) > 0 {
+		victim = list.Result[len(list.Result)-1]
+	}
 	if victim.Lag == nil || *victim.Lag != 2 || !slices.Equal(victim.Topics, []string{"t"}) {
 		f.t.Errorf("got %+v", victim)
 	}
@@ -168,7 +172,11 @@ func TestLargeOffsetsAffectOnlyTheirGroups(t *testing.T) {
 		}
 		f.checkList()
 		f.commit("oversized", 800, metadata)
-		f.checkList("oversized")
+		var calls sync.WaitGroup
+		for range maxReads { // they share a connection, which each oversized response closes
+			calls.Go(func() { f.checkList("oversized") })
+		}
+		calls.Wait()
 
 		f.post("topics/trim", trimOffsets{[]partitionOffset{{Topic: "t", Offset: 1}}})
 		expect(t, send(f.console, "GET /api/doctor", ""), 200, `group \"victim\" is at offset 0`)
