@@ -130,15 +130,6 @@ func (c *Cluster) expectCounts(topic string, replicas, leaders map[int32]int) {
 	}
 }
 
-func (c *Cluster) tryOperation(action balance.Action, op balance.Operation) (s *balance.Status, err error) {
-	op.Action = action
-	err = c.command(func(ctx context.Context, adm client.Client) (err error) {
-		s, err = client.SendOperation(ctx, adm, op)
-		return err
-	})
-	return s, err
-}
-
 func (c *Cluster) operate(action balance.Action, op balance.Operation) *balance.Status {
 	c.t.Helper()
 	s, err := c.tryOperation(action, op)
@@ -188,10 +179,6 @@ func (c *Cluster) setClusterConfig(key, value string) {
 		}
 		return resp[0].Err
 	})
-}
-
-func decommission(id int32) balance.Operation {
-	return balance.Operation{Kind: balance.Decommission, Broker: id}
 }
 
 var (

@@ -144,15 +144,6 @@ func (j *logChecker) checkAll() {
 	}
 }
 
-func closed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}
-
 // check compares the process's replica with the latest partition state and with the ledger.
 func (p *process) check(state *metadata.Partition, l *ledger) error {
 	candidates := slices.Concat(state.ISR, state.ELR)

@@ -13,6 +13,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/internal/balance"
+	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/test/chaos"
 )
 
 // clientsIP is the host of all clients.
@@ -181,4 +185,86 @@ func (l *Load) readAll(t *testing.T) {
 		t.Errorf("%d of %d acknowledged records were lost, in partitions %v", len(left),
 			len(l.records), slices.Compact(slices.Sorted(maps.Values(left))))
 	}
+}
+
+// connect returns a client connected directly to the machine's broker.
+func (m *Machine) connect() (*chaos.Client, error) {
+	return chaos.Connect(func() (net.Conn, error) { return m.c.dial(context.Background(), "tcp", m.Addr()) })
+}
+
+// connectWithin is like connect, but does not wait longer than timeout for a machine that is cut off.
+func (m *Machine) connectWithin(timeout time.Duration) (*chaos.Client, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	return chaos.Connect(func() (net.Conn, error) { return m.c.dial(ctx, "tcp", m.Addr()) })
+}
+
+const (
+	maxSyncLatency = 3 * time.Second
+	// progressBound is how long a metadata change or an acks=all write may take under a slowdown. It allows for
+	// several election rounds and a few commits: 40 sequential fsyncs.
+	progressBound = 40 * maxSyncLatency
+)
+
+// retry runs a request against the running machines in turn until it succeeds, and fails the test if that
+// takes longer than progressBound.
+func (c *Cluster) retry(what string, request func(*chaos.Client) error) {
+	c.t.Helper()
+	began, up := time.Now(), c.running()
+	for n := 0; ; n++ {
+		conn, err := up[n%len(up)].connect()
+		if err == nil {
+			conn.Timeout = progressBound / 3
+			err = request(conn)
+			conn.Close()
+		}
+		if time.Since(began) > progressBound {
+			c.t.Fatalf("%s: not completed within %v; last error: %v", what, progressBound, err)
+		}
+		if err == nil {
+			c.Note("%s: completed after %v", what, time.Since(began))
+			return
+		}
+		time.Sleep(130 * time.Millisecond)
+	}
+}
+
+// command runs f like a command of jocko: with a new client, for at most five seconds.
+func (c *Cluster) command(f func(context.Context, client.Client) error) error {
+	wire := c.Client(c.running())
+	defer wire.Close()
+	ctx, cancel := context.WithTimeout(c.t.Context(), 5*time.Second)
+	defer cancel()
+	return f(ctx, client.Wrap(wire))
+}
+
+func (c *Cluster) tryOperation(action balance.Action, op balance.Operation) (s *balance.Status, err error) {
+	op.Action = action
+	err = c.command(func(ctx context.Context, adm client.Client) (err error) {
+		s, err = client.SendOperation(ctx, adm, op)
+		return err
+	})
+	return s, err
+}
+
+func decommission(id int32) balance.Operation {
+	return balance.Operation{Kind: balance.Decommission, Broker: id}
+}
+
+// killableDialer makes connections that kill closes at once. Afterwards it makes none.
+type killableDialer struct {
+	cluster *Cluster
+	ctx     context.Context
+	kill    context.CancelFunc
+}
+
+func (d killableDialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	if d.ctx.Err() != nil {
+		return nil, net.ErrClosed
+	}
+	conn, err := d.cluster.dial(ctx, network, addr)
+	if err == nil {
+		context.AfterFunc(d.ctx, func() { conn.Close() })
+	}
+	return conn, err
 }

@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"maps"
 	"math/rand/v2"
@@ -271,3 +272,60 @@ func (m *Machine) Ready() <-chan struct{} { return m.process.node.Ready() }
 
 // CopyDisk replaces the disk of a stopped machine with a copy of from's disk.
 func (m *Machine) CopyDisk(from *Machine) { m.disk = from.disk.Crash(vfs.Written, 0) }
+
+// running returns the machines that are up.
+func (c *Cluster) running() (up []*Machine) {
+	for _, m := range c.Machines {
+		if m.Up() {
+			up = append(up, m)
+		}
+	}
+	return up
+}
+
+// awaitServing waits until every node is ready.
+func (c *Cluster) awaitServing(t *testing.T) {
+	t.Helper()
+	deadline := time.After(time.Minute)
+	for _, m := range c.Machines {
+		select {
+		case <-m.Ready():
+		case <-deadline:
+			t.Fatalf("timed out waiting for machine %d to start serving", m.Number)
+		}
+	}
+}
+
+// stall suspends the traffic of machines for d, including that of clients. Goroutines cannot be suspended, so
+// their timers fire during the stall instead of at its end.
+func (c *Cluster) stall(d time.Duration, machines ...*Machine) {
+	for _, m := range machines {
+		c.Note("machine %d stalls for %v", m.Number, d)
+		c.Net.Stall(m.IP, true)
+		defer c.Net.Stall(m.IP, false)
+	}
+	time.Sleep(d)
+}
+
+// traced writes all events to trace. The returned function closes the cluster and prints the log if the test failed.
+func (c *Cluster) traced(trace io.Writer) (end func()) {
+	c.Net.Trace = trace
+	return func() {
+		if c.t.Failed() {
+			c.t.Logf("seed %d:\n%s", c.seed, c.Log())
+		}
+		c.Close()
+		fmt.Fprint(trace, c.Log())
+	}
+}
+
+func closed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+func upTo(r *rand.Rand, d time.Duration) time.Duration { return time.Duration(r.Int64N(int64(d))) }

@@ -61,18 +61,6 @@ func campaign(t *testing.T, seed uint64, trace io.Writer) {
 	c.checkProgressWhileSlow(r)
 }
 
-// traced writes all events to trace. The returned function closes the cluster and prints the log if the test failed.
-func (c *Cluster) traced(trace io.Writer) (end func()) {
-	c.Net.Trace = trace
-	return func() {
-		if c.t.Failed() {
-			c.t.Logf("seed %d:\n%s", c.seed, c.Log())
-		}
-		c.Close()
-		fmt.Fprint(trace, c.Log())
-	}
-}
-
 // injectFault applies one random fault to a machine, a link or the whole cluster.
 func (c *Cluster) injectFault(r *rand.Rand) {
 	m, o := c.Machines[r.IntN(len(c.Machines))], c.Machines[r.IntN(len(c.Machines))]
@@ -127,19 +115,6 @@ func (c *Cluster) heal() {
 		m.SlowDisk(0)
 		if !m.Up() {
 			m.Start()
-		}
-	}
-}
-
-// awaitServing waits until every node is ready.
-func (c *Cluster) awaitServing(t *testing.T) {
-	t.Helper()
-	deadline := time.After(time.Minute)
-	for _, m := range c.Machines {
-		select {
-		case <-m.Ready():
-		case <-deadline:
-			t.Fatalf("timed out waiting for machine %d to start serving", m.Number)
 		}
 	}
 }

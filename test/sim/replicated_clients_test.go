@@ -6,25 +6,12 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"net"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/test/chaos"
 )
-
-// connect returns a client connected directly to the machine's broker.
-func (m *Machine) connect() (*chaos.Client, error) {
-	return chaos.Connect(func() (net.Conn, error) { return m.c.dial(context.Background(), "tcp", m.Addr()) })
-}
-
-// connectWithin is like connect, but does not wait longer than timeout for a machine that is cut off.
-func (m *Machine) connectWithin(timeout time.Duration) (*chaos.Client, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
-	return chaos.Connect(func() (net.Conn, error) { return m.c.dial(ctx, "tcp", m.Addr()) })
-}
 
 // stickyClient stays with a broker as long as its requests succeed, even if the broker is a stale leader.
 type stickyClient struct {

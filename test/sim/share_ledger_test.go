@@ -5,7 +5,6 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"sync"
 	"testing"
 	"time"
@@ -133,24 +132,6 @@ type ledgerEntry struct {
 }
 
 func ledgerKey(r *kgo.Record) string { return fmt.Sprint(r.Topic, "/", r.Partition, "/", r.Offset) }
-
-// killableDialer makes connections that kill closes at once. Afterwards it makes none.
-type killableDialer struct {
-	cluster *Cluster
-	ctx     context.Context
-	kill    context.CancelFunc
-}
-
-func (d killableDialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	if d.ctx.Err() != nil {
-		return nil, net.ErrClosed
-	}
-	conn, err := d.cluster.dial(ctx, network, addr)
-	if err == nil {
-		context.AfterFunc(d.ctx, func() { conn.Close() })
-	}
-	return conn, err
-}
 
 // consume runs one consumer until ctx ends or, while faults has not ended, until it is killed.
 func (l *shareLedger) consume(ctx context.Context, f shareFixture, r *rand.Rand, faults context.Context) {

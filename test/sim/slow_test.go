@@ -17,13 +17,6 @@ import (
 	"github.com/travisjeffery/jocko/test/tier"
 )
 
-const (
-	maxSyncLatency = 3 * time.Second
-	// progressBound is how long a metadata change or an acks=all write may take under a slowdown. It allows for
-	// several election rounds and a few commits: 40 sequential fsyncs.
-	progressBound = 40 * maxSyncLatency
-)
-
 // slowdown is a fault of all machines that may slow a cluster but must not stop it.
 type slowdown struct {
 	name string
@@ -80,19 +73,6 @@ func (s slowdown) start(c *Cluster, r *rand.Rand) (stop func()) {
 	}
 }
 
-func upTo(r *rand.Rand, d time.Duration) time.Duration { return time.Duration(r.Int64N(int64(d))) }
-
-// stall suspends the traffic of machines for d, including that of clients. Goroutines cannot be suspended, so
-// their timers fire during the stall instead of at its end.
-func (c *Cluster) stall(d time.Duration, machines ...*Machine) {
-	for _, m := range machines {
-		c.Note("machine %d stalls for %v", m.Number, d)
-		c.Net.Stall(m.IP, true)
-		defer c.Net.Stall(m.IP, false)
-	}
-	time.Sleep(d)
-}
-
 // loseQuorum stalls a majority of the machines for longer than a broker session.
 func (c *Cluster) loseQuorum(r *rand.Rand) {
 	var majority []*Machine
@@ -100,29 +80,6 @@ func (c *Cluster) loseQuorum(r *rand.Rand) {
 		majority = append(majority, c.Machines[i])
 	}
 	c.stall(4*time.Second+upTo(r, 8*time.Second), majority...)
-}
-
-// retry runs a request against the running machines in turn until it succeeds, and fails the test if that
-// takes longer than progressBound.
-func (c *Cluster) retry(what string, request func(*chaos.Client) error) {
-	c.t.Helper()
-	began, up := time.Now(), c.running()
-	for n := 0; ; n++ {
-		conn, err := up[n%len(up)].connect()
-		if err == nil {
-			conn.Timeout = progressBound / 3
-			err = request(conn)
-			conn.Close()
-		}
-		if time.Since(began) > progressBound {
-			c.t.Fatalf("%s: not completed within %v; last error: %v", what, progressBound, err)
-		}
-		if err == nil {
-			c.Note("%s: completed after %v", what, time.Since(began))
-			return
-		}
-		time.Sleep(130 * time.Millisecond)
-	}
 }
 
 const progressTopic = "progress"

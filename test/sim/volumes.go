@@ -3,10 +3,14 @@ package sim
 import (
 	"fmt"
 	"io/fs"
+	"maps"
+	"slices"
 	"strings"
 	"syscall"
+	"testing"
 
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/chaos"
 )
 
 // volumeBytes is the size of every Volume.
@@ -108,4 +112,42 @@ func (m mounts) Device(dir string) (id uint64, err error) {
 	v := m.volumeOf(dir)
 	_, err = v.disk.Stat(dir)
 	return v.device, err
+}
+
+// dirSnapshot is the contents of a directory tree, by path below its root. A directory's path ends with a slash.
+type dirSnapshot map[string]string
+
+// walkTree calls visit for dir and everything below it, in the order of their names. A directory's path ends with a
+// slash, and it has no data.
+func walkTree(t *testing.T, fsys vfs.FS, dir string, visit func(path string, data []byte)) {
+	visit(dir+"/", nil)
+	entries, err := fsys.ReadDir(dir + "/")
+	chaos.Must(t, err)
+	for _, e := range entries {
+		path := dir + "/" + e.Name
+		if e.IsDir {
+			walkTree(t, fsys, path, visit)
+			continue
+		}
+		data, err := vfs.ReadFile(fsys, path)
+		chaos.Must(t, err)
+		visit(path, data)
+	}
+}
+
+// readTree returns the current contents of dir.
+func readTree(t *testing.T, fsys vfs.FS, dir string) dirSnapshot {
+	v := make(dirSnapshot)
+	walkTree(t, fsys, dir, func(path string, data []byte) { v[strings.TrimPrefix(path, dir)] = string(data) })
+	return v
+}
+
+// writeTo durably creates the tree at dir.
+func (v dirSnapshot) writeTo(t *testing.T, fsys vfs.FS, dir string) {
+	for _, path := range slices.Sorted(maps.Keys(v)) {
+		chaos.Must(t, fsys.MkdirAll(dir+path[:strings.LastIndex(path, "/")]))
+		if !strings.HasSuffix(path, "/") {
+			chaos.Must(t, vfs.WriteAtomic(fsys, dir+path, []byte(v[path])))
+		}
+	}
 }

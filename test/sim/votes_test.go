@@ -21,25 +21,6 @@ func withCluster(t *testing.T, seed uint64, n int, test func(*testing.T, *Cluste
 	})
 }
 
-// running returns the machines that are up.
-func (c *Cluster) running() (up []*Machine) {
-	for _, m := range c.Machines {
-		if m.Up() {
-			up = append(up, m)
-		}
-	}
-	return up
-}
-
-// command runs f like a command of jocko: with a new client, for at most five seconds.
-func (c *Cluster) command(f func(context.Context, client.Client) error) error {
-	wire := c.Client(c.running())
-	defer wire.Close()
-	ctx, cancel := context.WithTimeout(c.t.Context(), 5*time.Second)
-	defer cancel()
-	return f(ctx, client.Wrap(wire))
-}
-
 // changeVote runs client.AddVoter or client.RemoveVoter as a command.
 func (c *Cluster) changeVote(m *Machine,
 	change func(context.Context, client.Client, int32) (*client.VoteChange, error),
