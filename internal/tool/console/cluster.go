@@ -48,7 +48,7 @@ func checkHealth(ctx context.Context, c *call) (*client.Health, error) {
 // runDoctor runs the checks of `jocko doctor`. The timeout applies to the initial metadata request and then to the
 // checks, so both together fit into callTimeout.
 func runDoctor(ctx context.Context, c *call) (*doctor.Report, error) {
-	return doctor.Run(ctx, c.adm, doctor.Options{Timeout: 3 * brokerTimeout})
+	return doctor.Run(ctx, c.adm, doctor.Options{Timeout: 3 * brokerTimeout, AvoidLogScans: true})
 }
 
 // listReassignments returns the balancer's moves or, for Apache Kafka, the reassignments in the same form.

@@ -174,7 +174,10 @@ func (c *cluster) addCommands(ctx context.Context, f *Finding, cause *health.Cau
 	case health.ReplicaCorrupt:
 		for _, s := range cause.Subjects {
 			if p := s.Partition; p != nil {
-				f.suggest(LosesData, formatCommand("partition recover", fmt.Sprint("--broker ", s.Broker), p.String()), func() error {
+				c.suggestRepair(f, LosesData, "partition recover", s.Broker, p.String(), func() error {
+					if c.hasFault(health.DiskFull, s.Broker, s.Dir) { // the dry run writes nothing, so it would pass
+						return fmt.Errorf("free some space in %s first, because the log must be rewritten", s.Dir)
+					}
 					_, err := client.PlanSalvage(ctx, c.adm, s.Broker, p.Topic, p.Partition, false) // rejected while a replica is down
 					return err
 				})
@@ -188,6 +191,15 @@ func (c *cluster) addCommands(ctx context.Context, f *Finding, cause *health.Cau
 			}
 		}
 	}
+}
+
+// hasFault reports whether the health report names a log directory as a subject of a kind of cause.
+func (c *cluster) hasFault(kind health.Kind, broker int32, dir string) bool {
+	return slices.ContainsFunc(c.health.Causes, func(cause health.Cause) bool {
+		return cause.Kind == kind && slices.ContainsFunc(cause.Subjects, func(s health.Subject) bool {
+			return s.Broker == broker && s.Dir == dir
+		})
+	})
 }
 
 func isSymptom(cause *health.Cause, p *partition) bool {
@@ -218,9 +230,16 @@ func (c *cluster) checkUncleanElection(ctx context.Context, p *partition) error 
 			return fmt.Errorf("start broker %d first, because it may have the records", id)
 		}
 	}
-	elections, err := client.ElectLeaders(ctx, c.adm, []client.PartitionState{p.state()}, true, true)
-	if err == nil && elections[0].Error != "" {
-		return errors.New(elections[0].Error)
+	return c.checkElections(ctx, []client.PartitionState{p.state()}, true)
+}
+
+// checkElections dry-runs elections, and returns the first failure.
+func (c *cluster) checkElections(ctx context.Context, partitions []client.PartitionState, unclean bool) error {
+	elections, err := client.ElectLeaders(ctx, c.adm, partitions, unclean, true)
+	for _, e := range elections {
+		if e.Error != "" {
+			return errors.New(e.Error)
+		}
 	}
 	return err
 }

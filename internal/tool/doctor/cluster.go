@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -140,17 +141,41 @@ func (c *cluster) loadMetadata(ctx context.Context, seed *kgo.Broker) error {
 
 // shareRequests sets up the requests whose responses several checks need.
 func (c *cluster) shareRequests(ctx context.Context) {
-	c.model = sync.OnceValues(func() (*client.ClusterModel, error) { return client.Survey(ctx, c.adm) })
-	c.forecast = sync.OnceValue(func() forecast.Result {
+	var surveyErr error
+	survey := shareResult(func() (model *client.ClusterModel) {
+		model, surveyErr = client.Survey(ctx, c.adm)
+		return model
+	})
+	c.model = func() (*client.ClusterModel, error) {
+		model := survey()
+		return model, surveyErr
+	}
+	c.forecast = shareResult(func() forecast.Result {
 		model, _ := c.model()
 		return model.Forecast()
 	})
-	c.balancer = sync.OnceValue(func() (status *balance.Status) {
+	c.balancer = shareResult(func() (status *balance.Status) {
 		if c.controller >= 0 {
 			status, _ = client.SendOperation(ctx, c.adm, balance.Operation{Kind: balance.All, Action: balance.Describe})
 		}
 		return cmp.Or(status, new(balance.Status))
 	})
+}
+
+// shareResult is like sync.OnceValue for a function that sends requests. The other callers wait on a channel, because a
+// goroutine that waits for a mutex stops the virtual time of a simulation.
+func shareResult[T any](f func() T) func() T {
+	var result T
+	var started atomic.Bool
+	done := make(chan struct{})
+	return func() T {
+		if !started.Swap(true) {
+			result = f()
+			close(done)
+		}
+		<-done
+		return result
+	}
 }
 
 // isDown reports whether a broker is fenced, is not registered, or does not respond to the other brokers.

@@ -52,6 +52,16 @@ func (f *Finding) suggest(effect Effect, command string, dryRun func() error) {
 	f.Actions = append(f.Actions, Action{command, effect})
 }
 
+// suggestRepair is like suggest for a command on a broker's replica or directory, whose dry run reads all of it.
+func (c *cluster) suggestRepair(f *Finding, effect Effect, command string, broker int32, argument string, dryRun func() error) {
+	flags := fmt.Sprint("--broker ", broker)
+	if c.opt.AvoidLogScans {
+		f.show(formatCommand(command, flags+" --dry-run", argument))
+		return
+	}
+	f.suggest(effect, formatCommand(command, flags, argument), dryRun)
+}
+
 // planOperation dry-runs the start of an operation. It fails if the controller rejects it, or if it could not finish.
 func (c *cluster) planOperation(ctx context.Context, op balance.Operation) (*balance.Status, error) {
 	if c.controller < 0 {

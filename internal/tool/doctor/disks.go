@@ -117,7 +117,7 @@ func checkCorruption(ctx context.Context, c *cluster, r *result) error {
 	f.show("jocko quarantine list")
 	for _, q := range dirs {
 		f.addEvidence(Subject{Broker: &q.Broker, Dir: q.Dir}, fmt.Sprintf("broker %d: %s in %s, %s", q.Broker, q.Name, q.Dir, config.HumanBytes(q.Size)))
-		f.suggest(Fixes, formatCommand("quarantine remove", fmt.Sprint("--broker ", q.Broker), q.Name), func() error {
+		c.suggestRepair(&f, Fixes, "quarantine remove", q.Broker, q.Name, func() error {
 			_, err := client.PlanRemoval(ctx, c.adm, &q, false)
 			return err
 		})

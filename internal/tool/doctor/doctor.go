@@ -133,6 +133,9 @@ type Options struct {
 	// TransactionAge is how long a transaction must have been idle to count as hanging: 15 min, Kafka's default
 	// transaction.max.timeout.ms.
 	TransactionAge time.Duration
+	// AvoidLogScans is for callers that poll. The commands whose dry runs make a broker read a whole log are then not
+	// dry-run, and are suggested with --dry-run instead.
+	AvoidLogScans bool
 }
 
 // A check adds its findings to r. After an error, the findings added so far are still reported.

@@ -314,6 +314,11 @@ func TestCorruptSoleReplica(t *testing.T) {
 		p.produce("t", 3, 100, 0)
 		p.corrupt(dir)
 		p.expect("replica-corrupt", "checksum mismatch", "jocko partition recover t-0 --broker 1")
+		p.options.AvoidLogScans = true
+		if actions := p.expect("replica-corrupt", "t-0 --broker 1 --dry-run").Findings[0].Actions; actions[len(actions)-1].Effect != doctor.Shows {
+			t.Errorf("a change is suggested without a dry run: %+v", actions)
+		}
+		p.options.AvoidLogScans = false
 		plan, err := client.PlanSalvage(t.Context(), p.adm, 1, "t", 0, false)
 		p.must(err)
 		_, err = client.ExecuteSalvage(t.Context(), p.adm, plan)

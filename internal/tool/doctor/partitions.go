@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/travisjeffery/jocko/internal/balance"
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
@@ -61,74 +62,105 @@ func checkBalance(ctx context.Context, c *cluster, r *result) error {
 	if c.limited != nil {
 		return c.limited
 	}
-	replicas, leaders := make(map[int32]int), make(map[int32]int)
-	for i := range c.partitions {
-		p := &c.partitions[i]
-		if p.leader < 0 || len(p.isr) < len(p.replicas) { // the counts would be temporary
-			return inapplicable("partitions are degraded or moving")
-		}
-		leaders[p.leader]++
-		for _, id := range p.replicas {
-			replicas[id]++
-		}
+	if slices.ContainsFunc(c.partitions, func(p partition) bool { return p.leader < 0 || len(p.isr) < len(p.replicas) }) {
+		return inapplicable("partitions are degraded or moving") // the counts would be temporary
 	}
-	f := Finding{ID: "skew", Severity: Warning, Summary: "replicas or leaders are unevenly distributed", Fix: "Rebalance the cluster."}
-	active := slices.DeleteFunc(slices.Clone(c.brokers), func(b broker) bool {
-		return slices.Contains(c.balancer().Decommissioning, b.id) || slices.Contains(c.balancer().Maintenance, b.id)
-	})
-	for _, b := range active {
-		peers := slices.DeleteFunc(slices.Clone(active), func(other broker) bool { return other.rack != b.rack })
-		addSkew(&f, "replica", replicas, b.id, peers)
-		addSkew(&f, "leader", leaders, b.id, active)
-	}
+	f := c.findSkew(c.partitions)
 	if len(f.Evidence) > 0 {
 		f.show("jocko broker list")
-		if !c.suggestPreferredLeaders(ctx, &f) {
+		if c.wouldBeEven(nil) {
+			f.Fix = "Elect the preferred leaders. With auto.leader.rebalance.enable, the controller does so within minutes."
+		} else {
 			c.suggestRebalance(ctx, &f)
 		}
+		c.suggestElection(ctx, &f)
 	}
 	r.addFinding(f)
 	return nil
 }
 
-// suggestPreferredLeaders suggests an election if partitions are not led by their preferred replicas, as after a restart,
-// and reports whether it has. A rebalance changes only the preferred replicas.
-func (c *cluster) suggestPreferredLeaders(ctx context.Context, f *Finding) bool {
+// isDraining reports whether a broker is meant to lead nothing.
+func (c *cluster) isDraining(id int32) bool {
+	return slices.Contains(c.balancer().Decommissioning, id) || slices.Contains(c.balancer().Maintenance, id)
+}
+
+// findSkew returns a finding that has no evidence if the partitions are evenly distributed.
+func (c *cluster) findSkew(partitions []partition) Finding {
+	replicas, leaders := make(map[int32]int), make(map[int32]int)
+	for i := range partitions {
+		leaders[partitions[i].leader]++
+		for _, id := range partitions[i].replicas {
+			replicas[id]++
+		}
+	}
+	f := Finding{ID: "skew", Severity: Warning, Summary: "replicas or leaders are unevenly distributed", Fix: "Rebalance the cluster."}
+	active := slices.DeleteFunc(slices.Clone(c.brokers), func(b broker) bool { return c.isDraining(b.id) })
+	for _, b := range active {
+		peers := slices.DeleteFunc(slices.Clone(active), func(other broker) bool { return other.rack != b.rack })
+		addSkew(&f, "replica", replicas, b.id, peers)
+		addSkew(&f, "leader", leaders, b.id, active)
+	}
+	return f
+}
+
+// wouldBeEven reports whether the skew would be gone after moves and the election of the preferred leaders.
+func (c *cluster) wouldBeEven(moves []balance.Move) bool {
+	targets := make(map[protocol.TopicPartition][]int32)
+	for i := range moves {
+		targets[protocol.TopicPartition{Topic: moves[i].Topic, Partition: moves[i].Partition}] = moves[i].To
+	}
+	predicted := slices.Clone(c.partitions)
+	for i := range predicted {
+		p := &predicted[i]
+		if to := targets[p.TopicPartition]; len(to) > 0 {
+			p.replicas = to
+		}
+		if !c.isDraining(p.replicas[0]) {
+			p.leader = p.replicas[0]
+		}
+	}
+	return len(c.findSkew(predicted).Evidence) == 0
+}
+
+// suggestRebalance suggests a rebalance that removes the skew. It unpins the explicitly assigned partitions only if it must.
+func (c *cluster) suggestRebalance(ctx context.Context, f *Finding) {
+	errNoMoves := errors.New("it would move nothing")
+	errUneven := errors.New("it would leave an uneven distribution")
+	var err error
+	dryRun := func(unpin bool) func() error {
+		return func() error {
+			var plan *balance.Status
+			plan, err = c.planOperation(ctx, balance.Operation{Kind: balance.Rebalance, Unpin: unpin})
+			if err != nil {
+				return err
+			}
+			switch moves := plan.PendingMoves + plan.RunningMoves; {
+			case moves == 0:
+				err = errNoMoves
+			case moves == len(plan.Moves) && !c.wouldBeEven(plan.Moves): // a long plan is not listed in full
+				err = errUneven
+			}
+			return err
+		}
+	}
+	f.suggest(Fixes, "jocko cluster rebalance", dryRun(false))
+	if errors.Is(err, errNoMoves) || errors.Is(err, errUneven) {
+		f.suggest(Fixes, "jocko cluster rebalance --unpin", dryRun(true))
+	}
+}
+
+// suggestElection suggests electing the preferred leaders if some do not lead, and that removes the skew, alone or after
+// a suggested rebalance, which changes only the preferred replicas.
+func (c *cluster) suggestElection(ctx context.Context, f *Finding) {
 	var displaced []client.PartitionState
 	for i := range c.partitions {
 		if p := &c.partitions[i]; p.leader != p.replicas[0] {
 			displaced = append(displaced, p.state())
 		}
 	}
-	if len(displaced) == 0 {
-		return false
-	}
-	elections, err := client.ElectLeaders(ctx, c.adm, displaced, false, true)
-	if err != nil || slices.ContainsFunc(elections, func(e client.Election) bool { return e.Error != "" }) {
-		return false
-	}
-	f.Fix = "Elect the preferred leaders. With auto.leader.rebalance.enable, the controller does so within minutes."
-	f.Actions = append(f.Actions, Action{"jocko partition elect --all", Fixes})
-	return true
-}
-
-// suggestRebalance suggests a rebalance that moves something. It unpins the explicitly assigned partitions only if it must.
-func (c *cluster) suggestRebalance(ctx context.Context, f *Finding) {
-	errNoMoves := errors.New("it would move nothing")
-	var err error
-	dryRun := func(unpin bool) func() error {
-		return func() error {
-			var plan *balance.Status
-			plan, err = c.planOperation(ctx, balance.Operation{Kind: balance.Rebalance, Unpin: unpin})
-			if err == nil && plan.PendingMoves+plan.RunningMoves == 0 {
-				err = errNoMoves
-			}
-			return err
-		}
-	}
-	f.suggest(Fixes, "jocko cluster rebalance", dryRun(false))
-	if errors.Is(err, errNoMoves) {
-		f.suggest(Fixes, "jocko cluster rebalance --unpin", dryRun(true))
+	hasRebalance := slices.ContainsFunc(f.Actions, func(a Action) bool { return a.Effect == Fixes })
+	if len(displaced) > 0 && (hasRebalance || c.wouldBeEven(nil)) {
+		f.suggest(Fixes, "jocko partition elect --all", func() error { return c.checkElections(ctx, displaced, false) })
 	}
 }
 
