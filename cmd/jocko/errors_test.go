@@ -226,6 +226,7 @@ func TestErrorText(t *testing.T) {
 		{&fs.PathError{Op: "open", Path: "f", Err: syscall.EACCES}, "f: permission denied"},
 		{&fs.PathError{Op: "write", Path: "f", Err: syscall.ENOSPC}, "f: no space left on device"},
 		{&fs.PathError{Op: "read", Path: "d", Err: syscall.EISDIR}, "d is a directory, not a file"},
+		{errors.New("flush t-0: open /a/t-0/0.index: no space left on device"), "flush t-0: /a/t-0/0.index: no space left on device"},
 		{fmt.Errorf("reading: %w", io.ErrUnexpectedEOF), "reading: input is truncated"},
 		{
 			fmt.Errorf("g: %w", &kadm.ShardErrors{Name: "DescribeGroups", Errs: []kadm.ShardError{{Err: refused}, {Err: refused}}}),

@@ -52,9 +52,13 @@ func readProfile(name string) (config.Map, error) {
 	}
 	p, err := client.ReadRawProperties(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("profile %s does not exist: see `jocko profile list`", name)
+		return nil, missingProfileError(name)
 	}
 	return p, err
+}
+
+func missingProfileError(name string) error {
+	return fmt.Errorf("profile %s does not exist: see `jocko profile list`", name)
 }
 
 // saveProfile creates or replaces a profile.
@@ -253,7 +257,11 @@ func newProfileDelete() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if _, err := os.Lstat(path); err != nil {
+			_, err = os.Lstat(path)
+			if errors.Is(err, fs.ErrNotExist) {
+				return missingProfileError(args[0])
+			}
+			if err != nil {
 				return err
 			}
 			if dryRun {

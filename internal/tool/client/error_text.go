@@ -73,6 +73,8 @@ var patternReplacements = []struct {
 	},
 	{oversizedResponse, "the response of $1 bytes exceeds the client's limit of $2"},
 	{regexp.MustCompile(`invalid (?:large|negative) response size .*`), "the response is not valid in the Kafka protocol: " + CheckProtocol},
+	// A broker's message may hold the text of an fs.PathError.
+	{regexp.MustCompile(`: (?:open|read|write|sync|mkdir|remove|truncate) (/\S+: )`), ": $1"},
 	{regexp.MustCompile(`server signature mismatch; .*`), "the broker could not prove that it knows the password"},
 	{regexp.MustCompile(`server sent authentication error "(.*)"`), "the broker rejected the login: $1"},
 }
