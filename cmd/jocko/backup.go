@@ -212,8 +212,13 @@ restored node: start it with empty directories instead.
 			}
 			var p backup.Progress
 			stop, result := showByteProgress(cmd.ErrOrStderr(), &p.Done, m.Size), "restorable"
-			if err = m.CheckTarget(args[0], layout); err == nil && !dryRun {
-				err, result = m.Restore(cmd.Context(), args[0], layout, &p), "restored"
+			switch err = m.CheckTarget(args[0], layout); {
+			case err != nil:
+			case dryRun:
+				err = m.Verify(cmd.Context(), args[0], &p)
+			default:
+				result = "restored"
+				err = m.Restore(cmd.Context(), args[0], layout, &p)
 			}
 			stop()
 			if err != nil {

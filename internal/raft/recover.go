@@ -33,7 +33,8 @@ var errNoLog = errors.New("no metadata log")
 // had are lost. The server must be stopped. If the others return, they form a majority according to their own logs,
 // so this server rejects their messages until it has made them voters again.
 //
-// The records returned by decide are appended to the log. If decide is nil, Recover only reports what it found.
+// The records returned by decide are appended to the log. If decide is nil, Recover only reports what it found,
+// and changes no file.
 //
 // It fails without changing the configuration if dir has no log, if the log is corrupt (ErrCorrupt), undecodable
 // (ErrUnsupportedFormat) or locked by a running server, or with the error of decide.
@@ -44,6 +45,11 @@ func Recover(fsys vfs.FS, dir string, log *slog.Logger, decide RecoveryFunc) (Su
 	inspected, err := Inspect(fsys, dir)
 	if err != nil || inspected.Corruption != nil {
 		return Survivor{}, errors.Join(err, inspected.Corruption)
+	}
+	if decide == nil { // opening the log truncates a torn tail
+		if fsys, err = copyToMemory(fsys, dir); err != nil {
+			return Survivor{}, err
+		}
 	}
 	o := Options{}.withDefaults()
 	s, err := openStorage(storageOptions{
@@ -64,6 +70,39 @@ func Recover(fsys vfs.FS, dir string, log *slog.Logger, decide RecoveryFunc) (Su
 	}
 	result, err := s.recover(inspected.Server, records)
 	return result, errors.Join(err, s.close())
+}
+
+// copyToMemory returns a file system with a copy of the files in dir. It fails if a running server has locked them.
+func copyToMemory(fsys vfs.FS, dir string) (vfs.FS, error) {
+	entries, err := fsys.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(entries, func(e vfs.DirEntry) bool { return e.Name == lockFile }) {
+		lock, err := fsys.Lock(filepath.Join(dir, lockFile))
+		if err != nil {
+			return nil, err
+		}
+		defer lock.Close()
+	}
+	copied := vfs.NewMem()
+	if err := copied.MkdirAll(dir); err != nil {
+		return nil, err
+	}
+	for _, e := range entries {
+		if e.IsDir || e.Name == lockFile {
+			continue
+		}
+		name := filepath.Join(dir, e.Name)
+		data, err := vfs.ReadFile(fsys, name)
+		if err != nil {
+			return nil, err
+		}
+		if err := vfs.WriteAtomic(copied, name, data); err != nil {
+			return nil, err
+		}
+	}
+	return copied, nil
 }
 
 // termGap is how far recovery advances the term (the controller epoch), because the lost servers may have reached

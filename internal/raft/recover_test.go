@@ -8,6 +8,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 func markRecovered(img *metadata.Image, _ metadata.BrokerID) ([]metadata.Record, error) {
@@ -39,7 +40,15 @@ func TestRecover(t *testing.T) {
 			m.stop()
 		}
 
-		for _, decide := range []RecoveryFunc{nil, nil, markRecovered} { // a dry run changes nothing
+		readOnly := vfs.NewFault(survivor.disk, func(op vfs.Op) error {
+			if op.Kind == vfs.OpOpenWrite || op.Kind == vfs.OpCreate {
+				t.Errorf("the dry run writes: %v", op)
+			}
+			return nil
+		})
+		_, err := Recover(readOnly, testDir, quiet, nil)
+		ok(t, err)
+		for _, decide := range []RecoveryFunc{nil, markRecovered} {
 			found, err := Recover(survivor.disk, testDir, quiet, decide)
 			ok(t, err)
 			slices.Sort(found.Voters)
