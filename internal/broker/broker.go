@@ -13,6 +13,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -99,6 +100,8 @@ type Broker struct {
 	deletions deletions
 	owned     ownedMetadata
 	telemetry *telemetry // nil without a receiver
+	// failedCreations maps the name of an internal topic to its latest failedCreation.
+	failedCreations sync.Map
 
 	// audit records logins and denials; it is never nil. It does not block, and aggregates identical events. Identify
 	// the client with the fields "principal" and "address" (host:port).

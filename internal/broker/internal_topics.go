@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -93,6 +95,9 @@ func (b *Broker) createInternal(ctx context.Context, rq *Request,
 	if code := protocol.Error(resp.Topics[0].ErrorCode); code != 0 &&
 		code != protocol.ErrTopicAlreadyExists {
 		b.Logger.Warn("internal topic creation failed", "topic", t.name, "error", code)
+		if code != protocol.ErrRequestTimedOut && code != protocol.ErrNotController { // health reports a missing controller
+			b.failedCreations.Store(t.name, failedCreation{time.Now(), *cmp.Or(resp.Topics[0].ErrorMessage, new(code.Error()))})
+		}
 		return nil, protocol.ErrCoordinatorNotAvailable
 	}
 	if topic := b.awaitCreatedTopic(ctx, rq, t.name); topic != nil {
@@ -100,6 +105,30 @@ func (b *Broker) createInternal(ctx context.Context, rq *Request,
 		return topic, nil
 	}
 	return nil, protocol.ErrCoordinatorNotAvailable
+}
+
+// A failedCreation is the controller's rejection of an internal topic.
+type failedCreation struct {
+	at     time.Time
+	reason string
+}
+
+// failureMemory is how long a failedCreation is a fault. A client that needs the coordinator retries within that time.
+const failureMemory = 15 * time.Second
+
+// Faults returns a fault for each internal topic that clients need and that could not be created. It does not block.
+func (b *Broker) Faults() (faults []health.Fault) {
+	for _, name := range []string{group.Topic, txn.Topic, share.Topic} {
+		value, hasFailed := b.failedCreations.Load(name)
+		if !hasFailed || b.Store.Image().Topic(name) != nil {
+			continue
+		}
+		if failure := value.(failedCreation); time.Since(failure.at) < failureMemory {
+			subject := health.Subject{Broker: int32(b.Store.Self()), Detail: name + ": " + failure.reason}
+			faults = append(faults, health.Fault{Kind: health.InternalTopicMissing, Subject: subject})
+		}
+	}
+	return faults
 }
 
 // awaitCreatedTopic waits until a new topic is in the local image, switches the request to that image, and returns

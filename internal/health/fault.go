@@ -26,7 +26,9 @@ const (
 	RepairStuck           Kind = "replica-repair-stuck" // a corrupt replica waits for a broker or for space
 	ReplicaRepairing      Kind = "replica-repairing"
 	CoordinatorFailed     Kind = "coordinator-unavailable" // it cannot load its state, or takes long
-	LeaderIsolated        Kind = "leader-isolated"         // it reaches neither the controller nor its followers
+	InternalTopicMissing  Kind = "internal-topic-missing"  // a coordinator is needed, and its topic cannot be created
+	CertificateExpired    Kind = "certificate-expired"
+	LeaderIsolated        Kind = "leader-isolated" // it reaches neither the controller nor its followers
 	DiskThrottled         Kind = "disk-throttled"
 	ReplicaSlow           Kind = "replica-slow"    // a follower in the ISR holds up commits
 	ReplicaLagging        Kind = "replica-lagging" // a follower is outside the ISR, for no other known reason
@@ -114,6 +116,14 @@ var kindRules = []kindRule{
 	{
 		kind: CoordinatorFailed, status: Critical, asLeader: Offline,
 		one: "a coordinator on %s has not loaded its state", many: "coordinators on %s have not loaded their state",
+	},
+	{
+		kind: InternalTopicMissing, status: Critical,
+		one: "%s cannot create the topic of a coordinator", many: "%s cannot create the topics of coordinators",
+	},
+	{
+		kind: CertificateExpired, status: Critical, wholeBroker: true, asLeader: Unwritable,
+		one: "a TLS certificate of %s has expired", many: "TLS certificates of %s have expired",
 	},
 	{
 		kind: LeaderIsolated, status: Critical, asLeader: Unwritable,

@@ -85,6 +85,7 @@ func (m *Monitor) inspect() []health.Fault {
 		return true
 	})
 	in.inspectCoordinators()
+	in.faults = append(in.faults, m.ServiceFaults()...)
 	for i := range dirs {
 		if f := in.dirFaults[dirs[i].Health]; f != nil {
 			in.faults = append(in.faults, *f)

@@ -40,6 +40,8 @@ type Options struct {
 	Outdated func() bool
 	// Serving reports whether this broker has opened its client listeners.
 	Serving func() bool
+	// ServiceFaults returns the faults of this broker's listeners and request handlers. It must not block.
+	ServiceFaults func() []health.Fault
 
 	Dirs         *commitlog.Dirs
 	Replicas     *replica.Replicas

@@ -2,12 +2,16 @@ package node
 
 import (
 	"context"
+	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/healthmonitor"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/rpc"
@@ -17,7 +21,7 @@ import (
 func (n *Node) newHealthMonitor() *healthmonitor.Monitor {
 	m := healthmonitor.New(healthmonitor.Options{
 		Store: n.store, Nodes: n.transport, Probe: n.probeBroker, Broker: n.brokerConfig, Quorum: quorum{n}.Status,
-		MetadataAge: n.metadataAge, Outdated: n.metadataOutdated, Serving: n.serving.Load,
+		MetadataAge: n.metadataAge, Outdated: n.metadataOutdated, Serving: n.serving.Load, ServiceFaults: n.listServiceFaults,
 		Dirs: n.dirs, Replicas: n.replicas, Repairs: n.repairs, Disks: n.disks,
 		Coordinators: map[string]*coordinator.Runtime{
 			group.Topic: n.groups.Runtime, txn.Topic: n.txns.Runtime, share.Topic: n.shares.Runtime,
@@ -26,6 +30,23 @@ func (n *Node) newHealthMonitor() *healthmonitor.Monitor {
 	m.Register(n.transport)
 	n.metrics.CollectAsync(m.Collect)
 	return m
+}
+
+// listServiceFaults returns the expired certificates of the Kafka listeners, and the broker's own faults.
+func (n *Node) listServiceFaults() []health.Fault {
+	faults := n.broker.Faults()
+	for _, name := range slices.Sorted(maps.Keys(n.certs.byName)) {
+		expiry := n.certs.byName[name].Expiry()
+		store, at := "keystore", expiry.Keystore
+		if !expiry.Truststore.IsZero() && expiry.Truststore.Before(at) {
+			store, at = "truststore", expiry.Truststore
+		}
+		if time.Now().After(at) {
+			detail := fmt.Sprintf("the %s of listener %s expired at %s", store, name, at.UTC().Format(time.RFC3339))
+			faults = append(faults, health.Fault{Kind: health.CertificateExpired, Subject: health.Subject{Broker: int32(n.store.Self()), Detail: detail}})
+		}
+	}
+	return faults
 }
 
 // probeBroker is peers.probe. A standalone node cannot examine the other brokers that its metadata may still list.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/health"
@@ -135,6 +136,31 @@ func TestHealthOfPausedController(t *testing.T) {
 		h, err := client.CheckHealth(ctx, client.Wrap(wire))
 		if err != nil || h.CauseOn(int32(controller.Number)) == nil {
 			t.Errorf("got %+v and %v, want a report that names broker %d", h, err, controller.Number)
+		}
+	})
+}
+
+func TestHealthWithoutInternalTopic(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s, first, second := newHealthTest(t, config.Map{})
+		adm := kadm.NewClient(s.client)
+		cordon := func(dirs string) {
+			change := []kadm.AlterConfig{{Name: "cordoned.log.dirs", Value: &dirs}}
+			if _, err := adm.AlterBrokerConfigs(t.Context(), change, int32(second.Number)); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(5 * time.Second)
+		}
+		find := &kmsg.FindCoordinatorRequest{CoordinatorKeys: []string{"billing"}}
+		for _, dirs := range []string{"*", ""} {
+			cordon(dirs)
+			if _, err := s.client.Broker(first.Number).Request(t.Context(), find); err != nil {
+				t.Fatal(err)
+			}
+			if h := s.checkHealth(first); (h.Find(health.InternalTopicMissing) != nil) != (dirs != "") {
+				t.Errorf("with cordoned.log.dirs=%s, got %q", dirs, h.Problems)
+			}
 		}
 	})
 }

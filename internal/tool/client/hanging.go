@@ -2,12 +2,14 @@ package client
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // HangingTransaction is one element of `txn find-hanging --format json`.
@@ -74,7 +76,7 @@ func FindHanging(ctx context.Context, adm Client, scope PartitionScope,
 }
 
 // FindHangingIn is like FindHanging for the given partitions. It queries their replicas on broker, or their leaders
-// if broker is negative. It fails if a broker rejects a request.
+// if broker is negative. It fails if a broker rejects a request, or if ACLs may hide the coordinator's side of one.
 //
 // It returns an *Incomplete if brokers are unavailable. If one is a coordinator, the result is empty, because any open
 // transaction may be one of its own.
@@ -156,5 +158,26 @@ func withoutCoordinator(ctx context.Context, adm Client,
 			hanging = append(hanging, t)
 		}
 	}
+	if len(hanging) > 0 {
+		if err := checkAllTransactionsVisible(ctx, adm); err != nil {
+			return nil, err
+		}
+	}
 	return hanging, nil
+}
+
+// checkAllTransactionsVisible fails unless the client may describe an arbitrary transactional ID. Coordinators omit the
+// others without an error, so their live transactions would appear to hang, and an abort would lose committed records.
+func checkAllTransactionsVisible(ctx context.Context, adm Client) error {
+	req := &kmsg.FindCoordinatorRequest{CoordinatorType: transactionKey, CoordinatorKeys: []string{rand.Text()}}
+	resp, err := req.RequestWith(ctx, adm.AnyBroker())
+	if err != nil {
+		return err
+	}
+	for _, c := range resp.Coordinators {
+		if err := kerr.ErrorForCode(c.ErrorCode); errors.Is(err, kerr.TransactionalIDAuthorizationFailed) {
+			return fmt.Errorf("finding hanging transactions needs DESCRIBE on all transactional IDs: %w", err)
+		}
+	}
+	return nil
 }

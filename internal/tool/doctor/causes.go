@@ -49,6 +49,13 @@ var adviceByKind = map[health.Kind]advice{
 	health.BrokerOutdated: {check: "brokers", fix: "Finish the upgrade."},
 	health.MetadataStale:  {check: "brokers", fix: "Check the broker's log, its metadata disk and its connection to the controller."},
 	health.LeaderIsolated: {check: "brokers", fix: "Restore the network between the broker and the others."},
+	health.CertificateExpired: {
+		check: "brokers", isOutage: true, show: "jocko security issue --help",
+		fix: "Replace the certificate files; Jocko reloads them without a restart.",
+	},
+	health.InternalTopicMissing: {
+		check: "partitions", fix: "Remove the cause that the evidence names. The topic is created when a client retries.",
+	},
 	health.DirOffline: {
 		check: "disks", isOutage: true, show: "jocko log-dirs",
 		fix: "Repair the disk, or remove it from log.dirs, and restart the broker.",

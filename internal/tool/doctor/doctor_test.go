@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/balance"
@@ -39,7 +40,7 @@ type patient struct {
 
 func connect(t *testing.T, b *jockotest.Broker, opts ...kgo.Opt) *patient {
 	if timing.IsVirtual() {
-		opts = append(opts, kgo.Dialer(b.Dial))
+		opts = append([]kgo.Opt{kgo.Dialer(b.Dial)}, opts...)
 	}
 	wire, err := kgo.NewClient(append(opts, kgo.SeedBrokers(b.Addr()), kgo.MetadataMinAge(10*time.Millisecond),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
@@ -195,6 +196,25 @@ func TestExpiringCertificate(t *testing.T) {
 	}
 }
 
+func TestExpiredCertificate(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ca, err := certs.NewAuthority("root", time.Hour)
+		if err != nil {
+			t.Fatal(err)
+		}
+		pair, err := ca.Issue("node", time.Minute, "127.0.0.1")
+		if err != nil {
+			t.Fatal(err)
+		}
+		b := jockotest.Start(t, jockotest.TLS(), jockotest.Config("ssl.keystore.key", string(pair.Key)),
+			jockotest.Config("ssl.keystore.certificate.chain", string(pair.Certificate)))
+		p := connect(t, b, kgo.Dialer(b.TLSDialer(&tls.Config{InsecureSkipVerify: true})))
+		time.Sleep(2 * time.Minute)
+		p.expect("certificate-expired certificate-expiring", "the keystore of listener SSL expired at")
+	})
+}
+
 func TestDiskFillsUp(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -291,6 +311,28 @@ func TestHangingTransaction(t *testing.T) {
 		_, err := req.RequestWith(t.Context(), connect(t, b, kgo.MaxVersions(kversion.V3_7_0())).adm.Wire)
 		p.must(err)
 		p.expect("transaction-hanging", "jocko txn abort t-0 --start-offset 1")
+	})
+}
+
+// TestHiddenTransactionDoesNotHang runs the doctor as a user from whom ACLs hide a live transaction's ID.
+func TestHiddenTransactionDoesNotHang(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := jockotest.Start(t, jockotest.Authorizer("User:admin"), jockotest.User("admin", "secret"), jockotest.User("ops", "secret"),
+			jockotest.Config("transaction.state.log.num.partitions", "1"))
+		as := func(user string) kgo.Opt { return kgo.SASL(scram.Auth{User: user, Pass: "secret"}.AsSha256Mechanism()) }
+		admin := connect(t, b, as("admin"), kgo.TransactionalID("live"))
+		admin.createTopic("t", onBroker1)
+		_, err := admin.adm.CreateACLs(t.Context(), kadm.NewACLs().Allow("User:ops").AllowHosts("*").Clusters().Topics("*").Groups("*").
+			ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpAll))
+		admin.must(err)
+		admin.must(admin.adm.Wire.BeginTransaction())
+		admin.produce("t", 1, 1, time.Hour)
+		connect(t, b, as("ops")).await("a skipped transactions check", func(r *doctor.Report) bool {
+			return slices.ContainsFunc(r.Skipped, func(s doctor.Skipped) bool {
+				return s.Check == "transactions" && strings.Contains(s.Detail, "all transactional IDs")
+			}) && r.Status == health.Unknown
+		})
 	})
 }
 

@@ -191,7 +191,7 @@ func checkTransactions(ctx context.Context, c *cluster, r *result) error {
 	f := Finding{
 		ID: "transaction-hanging", Severity: Critical,
 		Summary: count(hanging, "hanging transaction") + ", blocking read_committed consumers and compaction",
-		Fix:     "Confirm as a user who may describe all transactional IDs, and abort them.",
+		Fix:     "Abort them, unless an ACL that denies DESCRIBE hides their transactional IDs from you.",
 	}
 	for _, t := range hanging {
 		f.addEvidence(partitionSubject(t.Topic, t.Partition), fmt.Sprintf("%s has an open transaction of producer %d from offset %d that no coordinator knows",
