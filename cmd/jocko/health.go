@@ -97,6 +97,9 @@ func probeURL(ctx context.Context, scheme, addr, path string) (string, error) {
 	// address that the certificate does not name.
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.TLSClientConfig, transport.DisableKeepAlives = &tls.Config{InsecureSkipVerify: true}, true
+	if dial, ok := ctx.Value(dialerKey{}).(dialFunc); ok {
+		transport.DialContext = dial
+	}
 	rsp, err := transport.RoundTrip(rq)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return "", fmt.Errorf("timed out waiting for %s", addr)

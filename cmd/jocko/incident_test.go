@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"io"
 	"strconv"
 	"strings"
 	"testing"
@@ -40,17 +41,22 @@ func startSimulation(t *testing.T, brokers int, configs config.Map) *simulation 
 
 // run runs a command line without quotes, and returns its exit code and its standard output and error.
 func (s *simulation) run(line string) (code int, output string) {
-	ctx, cancel := context.WithCancel(context.WithValue(s.t.Context(), dialerKey{}, s.Net.Host("10.0.1.1").Dial))
-	defer cancel()
-	args := append(strings.Fields(line), "--bootstrap", s.bootstrap)
 	var out bytes.Buffer
+	code = runWithDialer(s.t.Context(), s.Net.Host("10.0.1.1").Dial, append(strings.Fields(line), "--bootstrap", s.bootstrap), &out, &out)
+	return code, out.String()
+}
+
+// runWithDialer runs a command line in a simulated network, with ten lines as its input, and returns its exit code.
+func runWithDialer(ctx context.Context, dial dialFunc, args []string, stdout, stderr io.Writer) int {
+	ctx, cancel := context.WithCancel(context.WithValue(ctx, dialerKey{}, dial))
+	defer cancel()
 	root := newRoot()
 	root.SetArgs(args)
 	root.SetIn(strings.NewReader(strings.Repeat("record\n", 10)))
-	root.SetOut(&out)
-	root.SetErr(&out)
+	root.SetOut(stdout)
+	root.SetErr(stderr)
 	cmd, err := root.ExecuteContextC(ctx)
-	return report(cmd, args, err), out.String()
+	return report(cmd, args, err)
 }
 
 // expect checks the exit code of a command, that it does not time out, and that its output has all of parts.

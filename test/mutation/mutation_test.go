@@ -261,11 +261,13 @@ func (m *mutant) overlay(t *testing.T, files map[string]string) string {
 	return overlay
 }
 
+// failureLine matches the start of a test's message, which a harness outside the test files may have written.
+var failureLine = regexp.MustCompile(`^\w+\.go:\d+:|_test\.go:|^panic:`)
+
 // firstFailure returns the first line of test output.
 func firstFailure(out string) string {
 	for line := range strings.Lines(out) {
-		if line = strings.TrimSpace(line); strings.Contains(line, "_test.go:") ||
-			strings.HasPrefix(line, "panic:") {
+		if line = strings.TrimSpace(line); failureLine.MatchString(line) {
 			return line
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"math/rand/v2"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -19,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/node"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/tool/client"
@@ -62,6 +64,10 @@ type aged struct {
 
 	probesRead bool // see healthProbe
 
+	cli          *CLI              // nil if the operator uses only the client library
+	image        *metadata.Image   // see latestImage
+	disconnected map[*Machine]bool // the machines with a link that is cut
+
 	clockJumps map[*Machine]*atomic.Int64 // nanoseconds
 	shelf      []shelvedVolumes
 	backup     *clusterBackup // the latest, or nil
@@ -75,6 +81,8 @@ type agedState struct {
 	suspect map[*Machine]bool
 	// tampered holds the partitions of which the test has removed or corrupted a replica.
 	tampered map[chaos.Partition]bool
+	// electedCorrupt holds the partitions whose unclean leader may have a corrupt batch, which has left the ledger.
+	electedCorrupt map[chaos.Partition]bool
 	// degraded is set from the loss of a volume until the metadata and the coordinators are fully replicated again.
 	degraded bool
 	intents
@@ -84,23 +92,56 @@ func (s agedState) clone() agedState {
 	s.members = slices.Clone(s.members)
 	s.suspect = maps.Clone(s.suspect)
 	s.tampered = maps.Clone(s.tampered)
+	s.electedCorrupt = maps.Clone(s.electedCorrupt)
 	s.intents = s.intents.clone()
 	return s
 }
 
-func agedHistory(t *testing.T, seed uint64, trace io.Writer) {
+// RunAgedCampaign runs the histories that the flags -faults.seed and -faults.clusters select, by default the given number
+// of them. It stops at the first that fails. With cli, which may be nil, the operator also runs the real commands.
+func RunAgedCampaign(t *testing.T, histories int, cli *CLI) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(3 << 30)) // a history collects no garbage below it
+	for n := range uint64(cmp.Or(*chaos.ClustersFlag, histories)) {
+		runSeed(t, *chaos.SeedFlag+n, func(t *testing.T, seed uint64, trace io.Writer) { runAgedHistory(t, seed, trace, cli) })
+	}
+}
+
+func runAgedHistory(t *testing.T, seed uint64, trace io.Writer, cli *CLI) {
 	h := newAged(t, seed)
+	h.cli = cli
 	defer h.traced(trace)()
 	h.create()
 	h.startClients()
 	defer func() { h.clients.stop() }()
 	actions := h.chooseActions()
-	for range agedSteps {
+	if cli != nil {
+		h.createScratch()
+		actions = append(actions, h.makeMistake)
+	}
+	for step := range agedSteps {
 		time.Sleep(upTo(h.r, []time.Duration{time.Second, 5 * time.Second, 20 * time.Second}[h.r.IntN(3)]))
 		h.checkDisks()
 		actions[h.r.IntN(len(actions))]()
+		if cli != nil {
+			h.useCLI(step)
+		}
 	}
 	h.finish()
+}
+
+// useCLI lets the operator run commands after some steps. The cluster ages undisturbed during the first third.
+func (h *aged) useCLI(step int) {
+	isLast := step == agedSteps-1
+	if isLast || step >= agedSteps/3 && h.r.IntN(12) == 0 {
+		h.runOnlineCommands()
+	}
+	if isLast || step >= agedSteps/3 && h.r.IntN(4) == 0 {
+		h.consultDoctor()
+	}
+	if isLast && h.r.IntN(2) == 0 {
+		h.backUp()
+		h.restore()
+	}
 }
 
 func newAged(t *testing.T, seed uint64) *aged {
@@ -109,9 +150,10 @@ func newAged(t *testing.T, seed uint64) *aged {
 		r: r, dirs: []string{"/a", "/b", "/c"}[:1+r.IntN(3)], ledger: &diskLedger{batches: make(map[int]*committedBatch)},
 		topics:     []agedTopic{{jobsTopic, jobsPartitions, 3}, {"single", 2, 1}, {"double", 3, 2}, {"triple", 1, 3}},
 		probesRead: seed%2 == 0,
-		clockJumps: make(map[*Machine]*atomic.Int64),
+		clockJumps: make(map[*Machine]*atomic.Int64), disconnected: make(map[*Machine]bool),
 		agedState: agedState{
 			suspect: make(map[*Machine]bool), tampered: make(map[chaos.Partition]bool), intents: newIntents(),
+			electedCorrupt: make(map[chaos.Partition]bool),
 		},
 	}
 	configs := config.Map{
@@ -120,7 +162,8 @@ func newAged(t *testing.T, seed uint64) *aged {
 		"auto.create.topics.enable": "false", "log.retention.check.interval.ms": "5000",
 		"log.scrub.interval.ms":        []string{"0", "30000"}[r.IntN(2)],
 		"offsets.topic.num.partitions": "1", "share.coordinator.state.topic.num.partitions": "1",
-		"group.share.record.lock.duration.ms": "15000", "group.share.delivery.count.limit": "10",
+		"transaction.state.log.num.partitions": "1",
+		"group.share.record.lock.duration.ms":  "15000", "group.share.delivery.count.limit": "10",
 	}
 	for _, prefix := range []string{"group.consumer.", "group.consumer.min.", "group.share.", "group.share.min."} {
 		configs[prefix+"session.timeout.ms"] = fmt.Sprint(agedSessionTimeout.Milliseconds())
@@ -395,6 +438,9 @@ func (h *aged) finish() {
 		return err
 	})
 	time.Sleep(50 * time.Second)
+	if h.cli != nil {
+		h.followDoctorToTheEnd()
+	}
 	h.await("all partitions have recovered", func() error {
 		h.salvage()
 		h.electUncleanly()
@@ -409,6 +455,9 @@ func (h *aged) finish() {
 	h.await("all records are served", h.checkServed)
 	h.await("the brokers report no problem", h.checkNoFalseAlarm)
 	h.checkLag()
+	if h.cli != nil {
+		h.runOnlineCommandsAtRest()
+	}
 }
 
 // checkPartitions returns an error unless every partition is fully replicated, or has lost all its records to the test.

@@ -68,9 +68,12 @@ func (h *aged) disturbNetwork() {
 	case kind == 1 || m == other:
 		h.Note("machine %d is partitioned", m.Number)
 		h.Net.Isolate(m.IP)
+		h.disconnected[m] = true
 	default:
 		h.Note("link from machine %d to %d is cut", m.Number, other.Number)
 		h.Net.Cut(m.IP, other.IP)
+		h.disconnected[m] = true
+		h.disconnected[other] = true
 	}
 }
 
@@ -79,6 +82,7 @@ func (h *aged) healNetwork() {
 	for _, m := range h.pool {
 		h.Net.Rejoin(m.IP)
 	}
+	clear(h.disconnected)
 }
 
 func (h *aged) jumpClock() {
@@ -335,31 +339,38 @@ func (h *aged) electUncleanly() {
 		if !p.IsOffline() || !h.tampered[tp] {
 			continue
 		}
-		h.checkDisks()
-		copies := h.findCopies()
+		recordElection := h.prepareUncleanElection(tp)
 		var elections []client.Election
 		err := h.run("elect "+p.Name()+" uncleanly", func(ctx context.Context, adm client.Client) (err error) {
 			elections, err = client.ElectLeaders(ctx, adm, []client.PartitionState{p}, true, false)
 			return err
 		})
 		h.Note("%+v", elections)
-		if err == nil && elections[0].Result != "elected" {
-			continue
+		if err != nil || elections[0].Result == "elected" {
+			recordElection()
 		}
-		time.Sleep(time.Second)
-		leader := h.findLeader(tp)
-		h.ledger.release(func(b *committedBatch) bool {
-			_, known := copies[b]
-			return b.tp == tp && (known || b.unattached) && !slices.ContainsFunc(copies[b], func(c batchCopy) bool {
-				return c.isLive(tp) && int32(c.machine.Number) == leader
-			})
-		})
 	}
 }
 
-func (h *aged) findLeader(tp chaos.Partition) int32 {
-	all := h.listPartitions()
-	return all[slices.IndexFunc(all, func(p client.PartitionState) bool { return chaos.TP(p.Topic, p.Partition) == tp })].Leader
+// prepareUncleanElection returns a function to call after an unclean election. It releases the records of that partition
+// which the new leader lacked.
+func (h *aged) prepareUncleanElection(tp chaos.Partition) (record func()) {
+	h.checkDisks()
+	copies := h.findCopies()
+	return func() {
+		time.Sleep(time.Second)
+		leader := int32(h.latestImage().Topic(tp.Topic).Partitions[tp.Index].Leader)
+		h.ledger.release(func(b *committedBatch) bool {
+			_, known := copies[b]
+			isLost := b.tp == tp && (known || b.unattached) && !slices.ContainsFunc(copies[b], func(c batchCopy) bool {
+				return c.isLive(tp) && int32(c.machine.Number) == leader
+			})
+			if isLost && b.corrupted {
+				h.electedCorrupt[tp] = true
+			}
+			return isLost
+		})
+	}
 }
 
 // grow adds a node, with a rack if all others have one.
@@ -426,10 +437,43 @@ func (h *aged) backUp() {
 			readTree(h.t, m.Volumes[dir].disk, dir).writeTo(h.t, vfs.OS(), root+dir)
 		}
 		h.backup.dirs[m] = filepath.Join(root, "backup")
-		_, err := backup.Create(h.t.Context(), h.layoutIn(root), h.backup.dirs[m], new(backup.Progress))
-		chaos.Must(h.t, err)
+		h.createBackup(root, h.backup.dirs[m])
+	}
+	if h.cli != nil {
+		h.verifyBackups()
+		dir := h.backup.dirs[h.pickMember()]
+		h.runOfflineCommands(filepath.Dir(dir), dir)
 	}
 	h.reviveMembers()
+}
+
+// createBackup backs up the log directories below root to dir.
+func (h *aged) createBackup(root, dir string) {
+	if h.cli != nil {
+		h.mustExecute("backup create " + dir + " --config " + h.writeNodeConfig(root))
+		return
+	}
+	_, err := backup.Create(h.t.Context(), h.layoutIn(root), dir, new(backup.Progress))
+	chaos.Must(h.t, err)
+}
+
+func (h *aged) verifyBackups() {
+	line := "backup verify"
+	for _, m := range h.members {
+		line += " " + h.backup.dirs[m]
+	}
+	h.mustExecute(line)
+}
+
+// restoreBackup restores the backup in dir to log directories below root.
+func (h *aged) restoreBackup(dir, root string) {
+	if h.cli != nil {
+		h.mustExecute("backup restore " + dir + " --config " + h.writeNodeConfig(root))
+		return
+	}
+	manifest, err := backup.Read(dir)
+	chaos.Must(h.t, err)
+	chaos.Must(h.t, manifest.Restore(h.t.Context(), dir, h.layoutIn(root), new(backup.Progress)))
 }
 
 func (h *aged) layoutIn(root string) (l backup.Layout) {
@@ -451,13 +495,12 @@ func (h *aged) restore() {
 	}
 	h.Note("all nodes are restored")
 	h.epochs.forget()
+	h.image = nil
 	h.agedState = h.backup.state.clone()
 	h.backup.restoreLedger()
 	for _, m := range h.members {
 		root := h.t.TempDir()
-		manifest, err := backup.Read(h.backup.dirs[m])
-		chaos.Must(h.t, err)
-		chaos.Must(h.t, manifest.Restore(h.t.Context(), h.backup.dirs[m], h.layoutIn(root), new(backup.Progress)))
+		h.restoreBackup(h.backup.dirs[m], root)
 		m.Volumes = h.newVolumes(h.dirs)
 		for _, dir := range h.dirs {
 			readTree(h.t, vfs.OS(), root+dir).writeTo(h.t, m.Volumes[dir].disk, dir)

@@ -91,16 +91,7 @@ func (h *aged) retire() {
 	if s, err := h.tryOperation(balance.Describe, decommission(int32(m.Number))); err != nil || s.State != balance.StateDone {
 		return
 	}
-	// The cluster has declared that the node's disks are no longer needed, which excuses no missing replica.
-	h.checkDisks()
-	copies := h.findCopies()
-	h.ledger.release(func(b *committedBatch) bool {
-		return len(copies[b]) > 0 && !slices.ContainsFunc(copies[b], func(c batchCopy) bool { return c.machine != m || c.isLive(b.tp) })
-	})
-	h.members = slices.Delete(h.members, i, i+1)
-	delete(h.decommissioned, m)
-	delete(h.maintained, m)
-	h.started = slices.DeleteFunc(h.started, func(op balance.Operation) bool { return op.Broker == int32(m.Number) })
+	h.dismiss(m)
 	if h.r.IntN(2) == 0 {
 		h.Note("machine %d is partitioned", m.Number)
 		h.Net.Isolate(m.IP)
@@ -109,6 +100,20 @@ func (h *aged) retire() {
 		h.checkMetadata(m)
 	}
 	h.stop(m)
+}
+
+// dismiss takes a node whose decommissioning has finished out of the members. The cluster has declared that its disks are
+// no longer needed, which excuses no missing replica.
+func (h *aged) dismiss(m *Machine) {
+	h.checkDisks()
+	copies := h.findCopies()
+	h.ledger.release(func(b *committedBatch) bool {
+		return len(copies[b]) > 0 && !slices.ContainsFunc(copies[b], func(c batchCopy) bool { return c.machine != m || c.isLive(b.tp) })
+	})
+	h.members = slices.DeleteFunc(h.members, func(member *Machine) bool { return member == m })
+	delete(h.decommissioned, m)
+	delete(h.maintained, m)
+	h.started = slices.DeleteFunc(h.started, func(op balance.Operation) bool { return op.Broker == int32(m.Number) })
 }
 
 func (h *aged) rebalance() {
@@ -382,8 +387,7 @@ var causePatterns = []struct {
 	{
 		regexp.MustCompile(`^the replica of (\S+)-(\d+) on broker (\d+) is not in sync`),
 		func(f facts, _ chaos.Partition, match []string) bool {
-			index, _ := strconv.Atoi(match[2])
-			return f.cannotSync(chaos.TP(match[1], int32(index)), f.machine(match[3]))
+			return f.cannotSync(parsePartition(match[1], match[2]), f.machine(match[3]))
 		},
 	},
 	{regexp.MustCompile(`^the existing replica on broker (\d+) is not in sync`), func(f facts, tp chaos.Partition, match []string) bool {
@@ -414,9 +418,9 @@ func (f facts) confirm(c statedCause) bool {
 	return false
 }
 
-func (f facts) machine(id string) *Machine {
+func (h *aged) machine(id string) *Machine {
 	number, _ := strconv.Atoi(id) // the patterns match only digits
-	return f.pool[number-1]
+	return h.pool[number-1]
 }
 
 func (f facts) find(tp chaos.Partition) (found client.PartitionState) {
@@ -444,7 +448,7 @@ func (f facts) isOffline(tp chaos.Partition) bool {
 // hasLostBatch reports whether no running replica has an intact copy of one of the partition's corrupted batches.
 func (f facts) hasLostBatch(tp chaos.Partition) bool {
 	copies := f.findCopies()
-	return slices.ContainsFunc(f.ledger.list(), func(b *committedBatch) bool {
+	return f.electedCorrupt[tp] || slices.ContainsFunc(f.ledger.list(), func(b *committedBatch) bool {
 		return b.tp == tp && b.corrupted && !slices.ContainsFunc(copies[b], func(c batchCopy) bool {
 			return c.isLive(tp) && isServing(c.machine)
 		})

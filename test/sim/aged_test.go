@@ -1,11 +1,8 @@
 package sim
 
 import (
-	"cmp"
-	"runtime/debug"
 	"testing"
 
-	"github.com/travisjeffery/jocko/test/chaos"
 	"github.com/travisjeffery/jocko/test/tier"
 )
 
@@ -23,8 +20,5 @@ import (
 //   - The metrics and the client report the lag that the ledger has, for every kind of group.
 func TestAgedCampaign(t *testing.T) {
 	tier.Integration(t)
-	defer debug.SetMemoryLimit(debug.SetMemoryLimit(3 << 30)) // a history collects no garbage below it
-	for n := range uint64(cmp.Or(*chaos.ClustersFlag, 4)) {
-		runSeed(t, *chaos.SeedFlag+n, agedHistory)
-	}
+	RunAgedCampaign(t, 4, nil)
 }

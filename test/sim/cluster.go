@@ -29,6 +29,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/server"
 	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/internal/virtualnet"
+	"github.com/travisjeffery/jocko/test/sim/replay"
 )
 
 // Cluster is a set of machines that share a network and a configuration.
@@ -329,3 +330,12 @@ func closed(c <-chan struct{}) bool {
 }
 
 func upTo(r *rand.Rand, d time.Duration) time.Duration { return time.Duration(r.Int64N(int64(d))) }
+
+// runSeed runs the history for one seed and stops the test if it fails.
+func runSeed(t *testing.T, seed uint64, history func(*testing.T, uint64, io.Writer)) {
+	t.Helper()
+	replay.Test(t, seed, func(t *testing.T, trace io.Writer) { history(t, seed, trace) })
+	if t.Failed() {
+		t.Fatalf("seed %d failed; skipping the remaining seeds", seed)
+	}
+}

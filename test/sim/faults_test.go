@@ -10,7 +10,6 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/test/chaos"
-	"github.com/travisjeffery/jocko/test/sim/replay"
 	"github.com/travisjeffery/jocko/test/tier"
 )
 
@@ -27,15 +26,6 @@ func TestClusterCampaign(t *testing.T) {
 	seeds := uint64(cmp.Or(*chaos.ClustersFlag, 4))
 	for seed := *chaos.SeedFlag; seed < *chaos.SeedFlag+seeds; seed++ {
 		runSeed(t, seed, campaign)
-	}
-}
-
-// runSeed runs the history for one seed and stops the test if it fails.
-func runSeed(t *testing.T, seed uint64, history func(*testing.T, uint64, io.Writer)) {
-	t.Helper()
-	replay.Test(t, seed, func(t *testing.T, trace io.Writer) { history(t, seed, trace) })
-	if t.Failed() {
-		t.Fatalf("seed %d failed; skipping the remaining seeds", seed)
 	}
 }
 

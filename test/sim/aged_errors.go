@@ -1,0 +1,151 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/test/chaos"
+)
+
+// errorFraming matches the lines of an error that name no cause: headings, hints and warnings.
+var errorFraming = regexp.MustCompile(`^$|:$|^(See|To find the cause|Set|List|The broker's disk is full or has failed)\b|` +
+	`^no response from .* yet, retrying|^\.\.\. and \d+ more|holds records that no in-sync replica has|^\d+-\d+$`)
+
+// errorCause is a cause that a command may name. match holds the submatches of pattern.
+type errorCause struct {
+	pattern *regexp.Regexp
+	isTrue  func(h *aged, match []string) bool
+}
+
+// errorCauses lists the causes that can be true in an aged cluster. The first that matches a line applies.
+var errorCauses = []errorCause{
+	{regexp.MustCompile(`has no controller`), func(h *aged, _ []string) bool { return h.mayLackController() }},
+	{regexp.MustCompile(`brokers? ([\d, and]+?)(: the broker|: broker)? (is|are) down`), func(h *aged, match []string) bool {
+		// To a broker behind a network partition, all others are down.
+		return len(h.disconnected) > 0 || h.allMachines(match[1], h.isImpaired)
+	}},
+	{regexp.MustCompile(`broker (\d+), which has the fault disk-full`), func(h *aged, match []string) bool {
+		return h.allMachines(match[1], hasFullVolume)
+	}},
+	{regexp.MustCompile(`would depend on broker`), func(h *aged, _ []string) bool { return h.hasFault() }},
+	{regexp.MustCompile(`^broker (\d+) does not exist or has no usable disk`), func(h *aged, match []string) bool {
+		return h.allMachines(match[1], h.isImpaired)
+	}},
+	{regexp.MustCompile(`disks? of brokers? ([\d, and]+) (is|are) full`), func(h *aged, match []string) bool {
+		return h.allMachines(match[1], hasFullVolume)
+	}},
+	{regexp.MustCompile(`^(\S+-\d+) on broker \d+: KAFKA_STORAGE_ERROR`), func(h *aged, match []string) bool {
+		return h.countFullMachines() > 0 || h.allPartitions(match[1], h.isTampered) // the replica may have lost its log
+	}},
+	{regexp.MustCompile(`KAFKA_STORAGE_ERROR|available$`), func(h *aged, _ []string) bool { return h.countFullMachines() > 0 }},
+	{regexp.MustCompile(`^(.*): (no leader|LEADER_NOT_AVAILABLE)`), func(h *aged, match []string) bool {
+		return h.allPartitions(match[1], h.mayBeOffline)
+	}},
+	{regexp.MustCompile(`^(.*): CORRUPT_MESSAGE`), func(h *aged, match []string) bool {
+		return h.allPartitions(match[1], h.isTampered)
+	}},
+	{regexp.MustCompile(`on broker (\d+): (timed out|cannot connect)`), func(h *aged, match []string) bool {
+		return h.mayLackController() || h.allMachines(match[1], h.isImpaired)
+	}},
+	{regexp.MustCompile(`(?i)broker (\d+)(, but it)? is being decommissioned`), func(h *aged, match []string) bool {
+		return h.allMachines(match[1], h.mayBeDecommissioned)
+	}},
+	{regexp.MustCompile(`node (\d+) is alive`), func(h *aged, match []string) bool { return h.allMachines(match[1], (*Machine).Up) }},
+	{regexp.MustCompile(`timed out|cannot connect|no coordinator is available`), func(h *aged, _ []string) bool {
+		return len(h.listImpaired()) > 0
+	}},
+	// The details of these are on the standard output. checkOperations judges those of moves.
+	{regexp.MustCompile(`^the cluster is (unhealthy|degraded)|elections? failed$`), func(h *aged, _ []string) bool { return h.hasFault() }},
+	{regexp.MustCompile(`is not possible: \d+ moves? blocked$`), func(h *aged, _ []string) bool {
+		return h.hasFault() || len(h.maintained)+len(h.decommissioned) > 0
+	}},
+}
+
+// allMachines reports whether f is true for each machine whose number is in text.
+func (h *aged) allMachines(text string, f func(*Machine) bool) bool {
+	return !slices.ContainsFunc(regexp.MustCompile(`\d+`).FindAllString(text, -1), func(id string) bool { return !f(h.machine(id)) })
+}
+
+// allPartitions reports whether f is true for each partition whose name is in text.
+func (h *aged) allPartitions(text string, f func(chaos.Partition) bool) bool {
+	return !slices.ContainsFunc(regexp.MustCompile(`([\w-]+)-(\d+)\b`).FindAllStringSubmatch(text, -1), func(match []string) bool {
+		return !f(parsePartition(match[1], match[2]))
+	})
+}
+
+func parsePartition(topic, digits string) chaos.Partition {
+	index, _ := strconv.Atoi(digits)
+	return chaos.TP(topic, int32(index))
+}
+
+func (h *aged) isTampered(tp chaos.Partition) bool { return h.tampered[tp] }
+
+// hasFault reports whether a fault is in place, or can have left a trace.
+func (h *aged) hasFault() bool { return len(h.listImpaired()) > 0 || h.degraded || len(h.tampered) > 0 }
+
+// mayBeOffline reports whether the test has done something that can leave a partition without a leader.
+func (h *aged) mayBeOffline(tp chaos.Partition) bool {
+	if h.mayLackController() || h.tampered[tp] {
+		return true
+	}
+	return slices.ContainsFunc(h.latestImage().Topic(tp.Topic).Partitions[tp.Index].Replicas, func(id metadata.BrokerID) bool {
+		return h.isImpaired(h.pool[id-1])
+	})
+}
+
+// isImpaired reports whether the test has done something that can keep a machine from responding.
+func (h *aged) isImpaired(m *Machine) bool {
+	return !slices.Contains(h.members, m) || !isServing(m) || h.disconnected[m] || hasFullVolume(m)
+}
+
+func (h *aged) listImpaired() (numbers []int) {
+	for _, m := range h.members {
+		if h.isImpaired(m) {
+			numbers = append(numbers, m.Number)
+		}
+	}
+	return numbers
+}
+
+func (h *aged) describeFaults() string {
+	return fmt.Sprintf("the machines %v impaired and degraded=%v", h.listImpaired(), h.degraded)
+}
+
+// mayLackController reports whether the faults can have cost the quorum its majority. A node that has lost its metadata
+// does not vote.
+func (h *aged) mayLackController() bool {
+	impaired := len(h.listImpaired())
+	return impaired > 1 || impaired == 1 && h.degraded
+}
+
+// checkErrorText returns an error unless each line of a command's error is a true cause, matches rejection, or only frames
+// the causes.
+func (h *aged) checkErrorText(text, rejection string) error {
+	hasCause := false
+	for line := range strings.Lines(text) {
+		line = strings.TrimPrefix(strings.TrimSpace(line), "jocko: ")
+		if errorFraming.MatchString(line) {
+			continue
+		}
+		hasCause = true
+		if rejection != "" && regexp.MustCompile(rejection).MatchString(line) {
+			continue
+		}
+		i := slices.IndexFunc(errorCauses, func(c errorCause) bool { return c.pattern.MatchString(line) })
+		if i < 0 {
+			return fmt.Errorf("the cause %q is unknown", line)
+		}
+		if c := errorCauses[i]; !c.isTrue(h, c.pattern.FindStringSubmatch(line)) {
+			return fmt.Errorf("the cause %q is not true", line)
+		}
+	}
+	if !hasCause {
+		return errors.New("no cause is named")
+	}
+	return nil
+}
