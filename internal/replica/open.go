@@ -8,6 +8,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 var errNoLog = fmt.Errorf("%w: partition log is not available",
@@ -141,7 +142,8 @@ func (r *Replicas) openLog(p *Partition, t *target, dir protocol.UUID) (log *com
 		log.SetOwner(logOwner(p))
 		return log, dir, false
 	}
-	if candidate, ok := r.leastLoadedDir(append(t.tried, dir)); ok && !r.isDirUsable(dir) { // the failure was caused by the disk
+	isDiskFailure := vfs.IsNoSpace(err) || !r.isDirUsable(dir) // a concurrent check may have found free space again
+	if candidate, ok := r.leastLoadedDir(append(t.tried, dir)); ok && isDiskFailure {
 		return nil, candidate.ID, true
 	}
 	r.markOffline(p, uncreated, "failed to create partition log", err)
