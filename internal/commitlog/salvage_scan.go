@@ -53,10 +53,12 @@ type salvager struct {
 	openTxns  map[record.ProducerID]OffsetRange // the offsets of each transaction without a marker
 
 	// See salvage_txn.go.
-	gaps      []txnGap
-	unindexed []Loss                          // the losses that may have had an abort marker that no index lists
-	markers   map[record.Offset]record.Marker // the markers to write, besides those that an index lists
-	newAborts []AbortedTxn                    // the index entries of the aborts among them
+	gaps         []txnGap
+	unindexed    []Loss                          // the losses that may have had an abort marker that no index lists
+	indexed      []indexedLoss                   // the other losses that may have had a marker
+	abortMarkers []record.Offset                 // of the aborts that the indexes must list
+	markers      map[record.Offset]record.Marker // the markers to write, besides those that an index lists
+	newAborts    []AbortedTxn                    // the index entries of the aborts among them
 }
 
 // A corruptRange is a loss and its place in a segment.
@@ -141,7 +143,14 @@ func (s *salvager) addCorruptRange(cur *cursor, hole span) {
 	s.report.Losses = append(s.report.Losses, Loss{
 		From: hole.from, To: hole.to, Bytes: hole.size, Previous: s.timestamp, Next: record.NoTimestamp,
 	})
-	if mayHaveMarker(&cur.scan, hole) && !s.indexCovers(f, hole) {
-		s.unindexed = append(s.unindexed, s.report.Losses[len(s.report.Losses)-1])
+	if !mayHaveMarker(&cur.scan, hole) {
+		return
+	}
+	loss := s.report.Losses[len(s.report.Losses)-1]
+	if s.indexCovers(f, hole) {
+		s.indexed = append(s.indexed, indexedLoss{loss, f})
+		s.observeCorruptMarker(&cur.scan, hole)
+	} else {
+		s.unindexed = append(s.unindexed, loss)
 	}
 }

@@ -47,10 +47,55 @@ func (s *salvager) observeTxn(sc *scan, b record.Batch, pos, size int64) error {
 		return err
 	}
 	if m, err := readMarker(record.Batch(data)); err == nil && m.isMarker {
+		if m.aborted {
+			s.observeAbort(b.ProducerID(), b.BaseOffset())
+		}
 		s.addTxnGap(b.ProducerID(), b.BaseOffset(), m.aborted)
 		delete(s.openTxns, b.ProducerID())
 	}
 	return nil
+}
+
+// observeAbort records an abort marker, unless it ends no transaction or its index entry need not be written yet.
+func (s *salvager) observeAbort(id record.ProducerID, at record.Offset) {
+	if _, open := s.openTxns[id]; open && (s.online || at < s.durableEnd) {
+		s.abortMarkers = append(s.abortMarkers, at)
+	}
+}
+
+// observeCorruptMarker calls observeAbort if a hole is one batch that still looks like an abort marker.
+func (s *salvager) observeCorruptMarker(sc *scan, hole span) {
+	if hole.size != markerSize {
+		return
+	}
+	data, err := sc.bytes(hole.pos, int(markerSize))
+	if err != nil {
+		return
+	}
+	// The record is not parsed, because the corrupt byte may be one of its lengths.
+	const afterType = 8 // bytes of the value with its length, and of the header count
+	b := record.Batch(data)
+	if b.IsControl() && record.ControlType(b[markerSize-afterType-1]) == record.Abort {
+		s.observeAbort(b.ProducerID(), hole.from)
+	}
+}
+
+// An indexedLoss is a loss in a segment whose transaction index is valid or absent.
+type indexedLoss struct {
+	Loss
+	file *segmentFile
+}
+
+// distrustIndexes moves the losses to s.unindexed whose segment has an abort marker that is not listed. A deleted index
+// looks like that of a segment without aborts.
+func (s *salvager) distrustIndexes(listed map[record.Offset]bool) {
+	unlisted := slices.DeleteFunc(s.abortMarkers, func(at record.Offset) bool { return listed[at] })
+	for _, loss := range s.indexed {
+		if slices.ContainsFunc(unlisted, func(at record.Offset) bool { return loss.file.base <= at && at < loss.file.limit }) {
+			s.unindexed = append(s.unindexed, loss.Loss)
+		}
+	}
+	slices.SortStableFunc(s.unindexed, func(a, b Loss) int { return cmp.Compare(a.From, b.From) })
 }
 
 // addTxnGap records a gap if the producer has an open transaction, and a loss follows its last batch.
@@ -135,6 +180,7 @@ func (s *salvager) planMarkers() {
 			taken[t.LastOffset] = true
 		}
 	}
+	s.distrustIndexes(taken)
 	known := s.planAbortMarkers(aborted, taken)
 	if intact { // otherwise an aborted transaction could be mistaken for a committed one
 		s.planCommitMarkers(known, aborted, taken)

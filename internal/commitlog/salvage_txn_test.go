@@ -58,6 +58,10 @@ func TestSalvageDoesNotCommitAbortedTxn(t *testing.T) {
 		"missing segment and its index": {remove(logSuffix, txnIndexSuffix), unknown},
 		"all files missing":             {remove(logSuffix, txnIndexSuffix, indexSuffix, timeIndexSuffix), unknown},
 		"corrupt marker":                {func(f *repairFixture) { f.rewrite(t, file(logSuffix), flipLast) }, nil},
+		"corrupt marker and missing index": {func(f *repairFixture) {
+			f.rewrite(t, file(logSuffix), flipLast)
+			remove(txnIndexSuffix)(f)
+		}, unknown},
 		"corrupt marker and index": {func(f *repairFixture) {
 			f.rewrite(t, file(logSuffix), flipLast)
 			f.rewrite(t, file(txnIndexSuffix), func(b []byte) []byte { return b[:10] })
