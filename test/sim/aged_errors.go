@@ -46,6 +46,8 @@ var errorCauses = []errorCause{
 	{regexp.MustCompile(`^(.*): (no leader|LEADER_NOT_AVAILABLE)`), func(h *aged, match []string) bool {
 		return h.allPartitions(match[1], h.mayBeOffline)
 	}},
+	{regexp.MustCompile(`^` + busyTopic + `-\d+ has no offset`), func(*aged, []string) bool { return true }}, // its records expire
+	{regexp.MustCompile(`is not acting as the leader`), func(h *aged, _ []string) bool { return h.hasFault() }},
 	{regexp.MustCompile(`^(.*): CORRUPT_MESSAGE`), func(h *aged, match []string) bool {
 		return h.allPartitions(match[1], h.isTampered)
 	}},

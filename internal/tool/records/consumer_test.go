@@ -91,7 +91,7 @@ func TestConsumeFailures(t *testing.T) {
 			offsets.AddOffset("t", 0, 3, -1)
 			_, err := adm.DeleteRecords(ctx, offsets)
 			return err
-		}, "t-0 has no offset 0 (its log starts at"},
+		}, "t-0 has no offset 0; its records may have been deleted"},
 		"deleted topic": {func(ctx context.Context, adm client.Client) error {
 			_, err := adm.DeleteTopic(ctx, "t")
 			return err

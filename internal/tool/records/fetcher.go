@@ -254,6 +254,8 @@ func (f *fetcher) handlePartition(p *position, part *kmsg.FetchResponseTopicPart
 	case err != nil && f.onPartitionError != nil:
 		f.onPartitionError(p, err)
 		return nil
+	case errors.Is(codeErr, kerr.OffsetOutOfRange) && part.LogStartOffset < 0:
+		return fmt.Errorf("%s has no offset %d; its records may have been deleted: %w", p, p.offset, codeErr)
 	case errors.Is(codeErr, kerr.OffsetOutOfRange):
 		return fmt.Errorf("%s has no offset %d (its log starts at %d, its high watermark is %d): %w",
 			p, p.offset, part.LogStartOffset, part.HighWatermark, codeErr)
