@@ -21,7 +21,9 @@ type diskUsage struct {
 	measured time.Time
 	brokers  map[metadata.BrokerID]*protocol.DescribeReplicaUsageResponse
 	replicas map[replicaLog]*protocol.DescribeReplicaUsageResponseReplicaUsage
-	missing  []metadata.BrokerID // live brokers that did not respond, in ascending order
+	// largest holds the largest replica of each partition, on any broker.
+	largest map[protocol.TopicIDPartition]*protocol.DescribeReplicaUsageResponseReplicaUsage
+	missing []metadata.BrokerID // live brokers that did not respond, in ascending order
 	// rates holds the replicas' bytes appended per second. A broker has an entry once it has reported twice.
 	rates map[metadata.BrokerID]map[protocol.TopicIDPartition]float64
 }
@@ -32,6 +34,7 @@ func (c *Controller) queryUsage(ctx context.Context, img *metadata.Image) diskUs
 	u := diskUsage{
 		brokers:  make(map[metadata.BrokerID]*protocol.DescribeReplicaUsageResponse),
 		replicas: make(map[replicaLog]*protocol.DescribeReplicaUsageResponseReplicaUsage),
+		largest:  make(map[protocol.TopicIDPartition]*protocol.DescribeReplicaUsageResponseReplicaUsage),
 	}
 	ctx, cancel := context.WithTimeout(ctx, usageTimeout)
 	defer cancel()
@@ -52,7 +55,12 @@ func (c *Controller) queryUsage(ctx context.Context, img *metadata.Image) diskUs
 			m := resp.Message.(*protocol.DescribeReplicaUsageResponse)
 			u.brokers[b.ID] = m
 			for i := range m.Replicas {
-				u.replicas[replicaLog{m.Replicas[i].TopicId, m.Replicas[i].Partition, b.ID}] = &m.Replicas[i]
+				r := &m.Replicas[i]
+				u.replicas[replicaLog{r.TopicId, r.Partition, b.ID}] = r
+				partition := protocol.TopicIDPartition{TopicID: r.TopicId, Partition: r.Partition}
+				if known := u.largest[partition]; known == nil || r.Bytes > known.Bytes {
+					u.largest[partition] = r
+				}
 			}
 		})
 	}
@@ -70,15 +78,13 @@ func (u *diskUsage) lookupReplica(t *metadata.Topic, p *metadata.Partition, id m
 	return protocol.DescribeReplicaUsageResponseReplicaUsage{}
 }
 
-// measurePartition returns the size and write rate of p's largest replica. The leader may have changed since they were
-// reported.
+// measurePartition returns the size and write rate of p's largest replica. The partition may have moved since they were
+// reported, and must not look empty on its new brokers.
 func (u *diskUsage) measurePartition(t *metadata.Topic, p *metadata.Partition) (bytes, bytesPerSecond int64) {
-	for _, id := range p.Replicas {
-		if r := u.lookupReplica(t, p, id); r.Bytes > bytes {
-			bytes, bytesPerSecond = r.Bytes, r.BytesPerSecond
-		}
+	if r := u.largest[protocol.TopicIDPartition{TopicID: t.ID, Partition: p.ID}]; r != nil {
+		return r.Bytes, r.BytesPerSecond
 	}
-	return bytes, bytesPerSecond
+	return 0, 0
 }
 
 // describeCluster returns the planner's input, without automatic goals. dead lists the brokers that have been down for
