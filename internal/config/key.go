@@ -80,6 +80,8 @@ type Key struct {
 	JockoOnly   bool      // Kafka has no such key
 	Internal    bool      // Kafka hides it from DescribeConfigs unless it is set
 	Synonyms    []Synonym // fallback keys; the first that is set applies
+
+	tenantsMaySet bool // it is a key of topics or groups
 }
 
 // Synonym is a broker key that a key falls back to.
@@ -98,6 +100,9 @@ func (k *Key) Sensitive() bool { return k.Type == TypePassword }
 func (k *Key) Redact(value string) string {
 	if k == nil || k.Sensitive() {
 		return redact.Hidden
+	}
+	if k.tenantsMaySet { // the controller must not spend microseconds on each byte of a tenant's request
+		return redact.Whole(value)
 	}
 	return redact.Text(value)
 }
@@ -138,6 +143,7 @@ func declare(s *Set, k Key) *Key {
 			panic("BUG: invalid default for config key: " + err.Error())
 		}
 	}
+	k.tenantsMaySet = s == Topics || s == Groups
 	p := &k
 	s.keys[k.Name] = p
 	at, _ := slices.BinarySearchFunc(s.sorted, k.Name, func(k *Key, name string) int {

@@ -103,3 +103,21 @@ func TestSecretsWithinValuesAreRedacted(t *testing.T) {
 		}
 	}
 }
+
+// The controller checks and describes tenants' configs, so those are redacted without regular expressions.
+func TestTenantConfigsAreRedactedWhole(t *testing.T) {
+	const value = "visible password=s3cr3t"
+	for set, check := range map[*Set]func(map[string]string, Lookup) error{Topics: CheckTopic, Groups: CheckGroup} {
+		for k := range set.All() {
+			if got := k.Redact(value); got != "[hidden]" {
+				t.Errorf("%s: redacted to %q", k.Name, got)
+			}
+			if err := check(Map{k.Name: value}, NewBroker(Map{})); err != nil && strings.Contains(err.Error(), "s3cr3t") {
+				t.Errorf("%s: %v", k.Name, err)
+			}
+		}
+	}
+	if got := LeaderReplicationThrottledReplicas.Redact("0:1,1:2"); got != "0:1,1:2" {
+		t.Errorf("a list of replicas is redacted to %q", got)
+	}
+}

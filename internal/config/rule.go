@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"fmt"
 	"net/url"
 	"regexp"
@@ -33,13 +34,28 @@ type Error struct {
 	Text string
 	// Request is true if Kafka reports the error as INVALID_REQUEST rather than INVALID_CONFIG.
 	Request bool
+
+	isRedacted bool // see withoutRedaction
 }
 
 func (e *Error) Error() string {
-	if e.Text != "" {
-		return redact.Text(e.Text)
+	redactText := redact.Text
+	if e.isRedacted {
+		redactText = func(text string) string { return text }
 	}
-	return fmt.Sprintf("Invalid value %s for configuration %s: %s", redact.Text(e.Value), e.Key, e.Reason)
+	if e.Text != "" {
+		return redactText(e.Text)
+	}
+	return fmt.Sprintf("Invalid value %s for configuration %s: %s", redactText(e.Value), e.Key, e.Reason)
+}
+
+// withoutRedaction returns an error of Key.Check or about a key's name, marked so that its message is not redacted again.
+// That would be too slow for the controller, which formats one for each resource of a tenant's request.
+func withoutRedaction(err error) error {
+	if e, ok := errors.AsType[*Error](err); ok {
+		e.isRedacted = true
+	}
+	return err
 }
 
 // formatValue formats a number as Java does in messages: a double always has a decimal point.

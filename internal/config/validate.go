@@ -13,7 +13,7 @@ import (
 // unknown key or invalid value, for compaction lags that contradict each other, or if tiered storage is enabled.
 func CheckTopic(overrides map[string]string, broker Lookup) error {
 	if err := checkAll(Topics, overrides, "topic"); err != nil {
-		return err
+		return withoutRedaction(err)
 	}
 	l := Inherited{Overrides: overrides, Broker: broker}
 	if low, high := MinCompactionLagMs.number(l), MaxCompactionLagMs.number(l); low > high {

@@ -11,7 +11,7 @@ import (
 // its heartbeat interval.
 func CheckGroup(overrides map[string]string, broker Lookup) error {
 	if err := checkAll(Groups, overrides, "group"); err != nil {
-		return err
+		return withoutRedaction(err)
 	}
 	for _, b := range groupBounds {
 		if err := b.check(overrides, broker); err != nil {

@@ -1,6 +1,7 @@
 package metrics_test
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"strings"
 	"testing"
@@ -154,4 +155,17 @@ func expectPrefix(t *testing.T, m *metrics.Metrics, want, prefix string) {
 	if strings.TrimSpace(got.String()) != strings.TrimSpace(want) {
 		t.Errorf("got:\n%swant:%s", got.String(), want)
 	}
+}
+
+func TestLongGroupIDsAreShortened(t *testing.T) {
+	m := newMetrics()
+	long := strings.Repeat("g", 30_000)
+	m.Offsets(func() metrics.Lags {
+		return metrics.Lags{Partitions: []metrics.Lag{{Group: long, Topic: "t", Records: 1}, {Group: "a\xff", Topic: "t", Records: 2}}}
+	})
+	series := func(prefix, id string, lag int) string {
+		hash := sha256.Sum256([]byte(id))
+		return fmt.Sprintf("jocko_group_lag_records{group=\"%s~%x\",topic=\"t\"} %d\n", prefix, hash[:12], lag)
+	}
+	expect(t, m, series("a?", "a\xff", 2)+series(long[:256], long, 1), "jocko_group_lag_records")
 }

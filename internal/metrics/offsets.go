@@ -2,8 +2,12 @@ package metrics
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"fmt"
 	"slices"
 	"strconv"
+	"strings"
+	"unicode/utf8"
 )
 
 // Offsets holds the counters for committed offsets.
@@ -64,7 +68,14 @@ func (m *Metrics) collectLags(lags Lags, emit Emit) {
 	type pair struct{ group, topic string }
 	index := make(map[pair]int)
 	var sums []groupTopic
-	for _, l := range lags.Partitions {
+	labels := make(map[string]string) // by group ID
+	lags.Partitions = slices.Clone(lags.Partitions)
+	for p, l := range lags.Partitions {
+		if _, known := labels[l.Group]; !known {
+			labels[l.Group] = groupLabel(l.Group)
+		}
+		l.Group = labels[l.Group]
+		lags.Partitions[p] = l
 		i, known := index[pair{l.Group, l.Topic}]
 		if !known {
 			i = len(sums)
@@ -79,6 +90,18 @@ func (m *Metrics) collectLags(lags Lags, emit Emit) {
 	if len(lags.Partitions) <= m.opt.Limits.Partitions {
 		emitLags(lags.Partitions, emit)
 	}
+}
+
+// maxGroupLabel is the length in bytes above which a group ID is shortened. Each of a group's series repeats it.
+const maxGroupLabel = 256
+
+// groupLabel returns a group ID or, if that is too long or not UTF-8, its start and a hash.
+func groupLabel(id string) string {
+	if len(id) <= maxGroupLabel && utf8.ValidString(id) {
+		return id
+	}
+	hash := sha256.Sum256([]byte(id))
+	return fmt.Sprintf("%s~%x", strings.ToValidUTF8(id[:min(len(id), maxGroupLabel)], "?"), hash[:12])
 }
 
 // emitSums emits lag per group and topic. If the limit is exceeded, it keeps the pairs with the largest lag, and prefers

@@ -4,6 +4,7 @@ package redact
 import (
 	"regexp"
 	"strings"
+	"unicode"
 )
 
 // Hidden replaces a secret, as in Kafka.
@@ -75,6 +76,16 @@ func Text(text string) string {
 		text = r.pattern.ReplaceAllString(text, r.replacement)
 	}
 	return redactPlainScalars(text)
+}
+
+// Whole is a fast substitute for Text, for values that never need to hold a secret. It returns Hidden if text has the
+// punctuation of anything that Text removes, and otherwise text.
+func Whole(text string) string {
+	hasName := strings.Contains(text, ":") && strings.ContainsAny(text, " \t\n\"'") && strings.ContainsFunc(text, unicode.IsLetter)
+	if hasName || strings.ContainsAny(text, "=@?") || strings.Contains(text, "PRIVATE KEY") {
+		return Hidden
+	}
+	return text
 }
 
 // configKey matches the start of a text that has the form of a config's name.

@@ -19,6 +19,9 @@ import (
 // retentionNotice is the share of a partition's retention, in time or size, after which unread records are reported.
 const retentionNotice = 0.8
 
+// maxGroupID is in bytes. A finding repeats the ID many times, so a tenant could otherwise make the report too large to show.
+const maxGroupID = 1024
+
 // position is a group's committed offset in a partition with unread records.
 type position struct {
 	group string
@@ -84,6 +87,11 @@ func laggingPositions(ctx context.Context, c *cluster, r *result) (positions []p
 	groups, err := client.ListGroups(ctx, c.adm, nil, nil)
 	r.skip(err)
 	groups = slices.DeleteFunc(groups, func(g client.GroupSummary) bool { return !g.Consumes() })
+	listed := len(groups)
+	groups = slices.DeleteFunc(groups, func(g client.GroupSummary) bool { return len(g.Group) > maxGroupID })
+	if len(groups) < listed {
+		r.skip(inapplicable(fmt.Sprintf("groups whose IDs exceed %d bytes are not examined", maxGroupID)))
+	}
 	online := c.onlinePartitions()
 	fetch := func(batch []client.GroupSummary) ([]position, error) { return fetchPositions(ctx, c, r, batch, online) }
 	for fetched, err := range client.InBatches(groups, fetch) {
