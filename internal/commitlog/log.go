@@ -54,6 +54,8 @@ type Log struct {
 	// Written under mu, read without.
 	start, end, highWatermark, recoveryPoint, flushed atomic.Int64
 	generation                                        atomic.Int64 // see Generation
+	// knownTopicID copies topicID once that is set, so that the checkpointer does not wait for an append.
+	knownTopicID atomic.Pointer[protocol.UUID]
 
 	claimed     atomic.Bool  // a topic owns the log
 	compact     atomic.Bool  // equals cfg.Compact
@@ -146,8 +148,14 @@ func (l *Log) TP() TP { return l.tp }
 
 // TopicID returns the ID in partition.metadata, or the zero UUID.
 func (l *Log) TopicID() protocol.UUID {
+	if id := l.knownTopicID.Load(); id != nil {
+		return *id
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.topicID != (protocol.UUID{}) {
+		l.knownTopicID.Store(new(l.topicID))
+	}
 	return l.topicID
 }
 

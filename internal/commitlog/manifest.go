@@ -64,6 +64,12 @@ func parseManifest(files map[string]bool) (entries []manifestEntry) {
 // extendManifestFlushLocked adds the durable segments that have no entry. If the disk is full, the next flush retries.
 // Any other failure takes the log directory offline.
 func extendManifestFlushLocked(l *Log) {
+	if err := addManifestEntriesFlushLocked(l); err != nil {
+		_ = l.logDir().ioError("extend segment manifest of "+l.tp.String(), err) // the records are durable
+	}
+}
+
+func addManifestEntriesFlushLocked(l *Log) error {
 	var unlisted []*segment
 	l.mu.Lock()
 	for _, s := range l.segments {
@@ -80,10 +86,10 @@ func extendManifestFlushLocked(l *Log) {
 			err = file.Close()
 		}
 		if err != nil {
-			_ = l.logDir().ioError("extend segment manifest of "+l.tp.String(), err) // the records are durable
-			return
+			return err
 		}
 	}
+	return nil
 }
 
 // manifestEntry returns the entry of a sealed segment. Its size does not change while Log.flushMu is held.

@@ -136,8 +136,8 @@ func (o *logLoader) markIncomplete(s *segment, size int64) {
 		fmt.Errorf("%w: %s is missing: %w", protocol.ErrKafkaStorageError, name, errMissingBatches))
 }
 
-// reconcileManifest makes the manifest match the segments after a successful load. That removes no evidence of a loss,
-// because an incomplete segment has the size of its entry.
+// reconcileManifest makes the manifest match the segments after a successful load. An incomplete segment keeps its entry,
+// because it has that entry's size. Entries after the last segment are removed: the recovery point covers their loss.
 func (o *logLoader) reconcileManifest() error {
 	l := o.log
 	var obsolete []manifestEntry
@@ -151,6 +151,9 @@ func (o *logLoader) reconcileManifest() error {
 	if err := l.env.removeManifestEntries(l.path, obsolete); err != nil {
 		return err
 	}
-	extendManifestFlushLocked(l)
-	return nil
+	err := addManifestEntriesFlushLocked(l)
+	if vfs.IsNoSpace(err) || vfs.IsTooManyFiles(err) { // the next flush retries
+		return nil
+	}
+	return err
 }

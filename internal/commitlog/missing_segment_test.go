@@ -297,3 +297,26 @@ func TestSegmentDeletedWhileRunningIsRepaired(t *testing.T) {
 		t.Error("the repaired log differs from its source")
 	}
 }
+
+// TestTruncatedSegmentKeepsItsRetention truncates a segment that is newer than the backfilled one after it.
+func TestTruncatedSegmentKeepsItsRetention(t *testing.T) {
+	fs, opt := vfs.NewMem(), testOptions("/data")
+	d := openDirs(t, fs, opt)
+	l := createLog(t, d, "orders", opt.Config)
+	now := opt.Now().UnixMilli()
+	for _, timestamp := range []int64{now, now - 2*opt.Config.RetentionAge.Milliseconds()} {
+		mustAppend(t, l, batch(1, 300, timestamp))
+		mustAppend(t, l, batch(1, 300, timestamp))
+		l.UpdateHighWatermark(l.End())
+		must(t, errors.Join(l.Roll(), l.Flush()))
+	}
+	must(t, d.Close())
+	b, err := vfs.ReadFile(fs, oldest+logSuffix)
+	must(t, errors.Join(err, vfs.WriteAtomic(fs, oldest+logSuffix, b[:len(b)/2])))
+	l = openDirs(t, fs, opt).Get(TP{Topic: "orders", Partition: 0})
+	l.claimed.Store(true)
+	_, err = l.EnforceRetention()
+	if err != nil || l.Start() != 0 || l.Corruption() == nil {
+		t.Errorf("got log start offset %d, corruption %v and error %v", l.Start(), l.Corruption(), err)
+	}
+}

@@ -155,11 +155,13 @@ func (l *Log) exceedsRetentionAge() expiry {
 	age := l.Config().RetentionAge
 	now := l.env.nowMs()
 	return func(s *segment, _ record.Offset) bool {
-		// The timestamps of lost batches are unknown, so their segment expires with the next complete one.
+		// A segment that has lost batches may have lost its time index too, so it waits for the next complete one.
+		newest := int64(record.NoTimestamp)
 		for i := l.segments.floor(s.base) + 1; s.incomplete && i < len(l.segments); i++ {
+			newest = max(newest, s.maxTimestamp, s.indexedTimestamp)
 			s = l.segments[i]
 		}
-		return age >= 0 && now-s.largestTimestamp() > age.Milliseconds()
+		return age >= 0 && now-max(newest, s.largestTimestamp()) > age.Milliseconds()
 	}
 }
 
@@ -169,10 +171,10 @@ func (l *Log) removeWhile(expired expiry) (int, error) {
 	if l.salvaging.Load() { // waiting for flushMu would delay retention of the directory's other logs
 		return 0, nil
 	}
-	l.mu.Lock()
-	complete := slices.DeleteFunc(slices.Clone(l.segments), func(s *segment) bool { return s.incomplete })
-	l.mu.Unlock()
-	for _, s := range complete {
+	for _, s := range l.segmentsSnapshot() {
+		if l.loadIndexedTimestamp(s) {
+			continue
+		}
 		if _, err := l.maxTimestampOf(s); err != nil {
 			return 0, l.readError(err)
 		}
@@ -188,6 +190,25 @@ func (l *Log) removeWhile(expired expiry) (int, error) {
 		retained()
 	}
 	return n, err
+}
+
+// loadIndexedTimestamp reports whether a segment is incomplete, and if so sets its indexedTimestamp. Unlike
+// maxTimestampOf, it does not compare the time index with the batches, some of which are lost.
+func (l *Log) loadIndexedTimestamp(s *segment) (incomplete bool) {
+	l.mu.Lock()
+	incomplete = s.incomplete
+	name := s.file(l.path, timeIndexSuffix)
+	l.mu.Unlock()
+	if !incomplete {
+		return false
+	}
+	b, _ := readIndexFile(l.env.fs, name) // without the index, only the next segment counts
+	if entries, ok := decodeTimeEntries(b); ok && len(entries) > 0 {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		s.indexedTimestamp = entries[len(entries)-1].timestamp
+	}
+	return true
 }
 
 // removeExpiredFlushLocked implements removeWhile with flushMu held. The caller must invoke after with no lock held.

@@ -51,7 +51,9 @@ type segment struct {
 
 	corruption error // the first evidence that it is corrupt, until it is repaired
 	incomplete bool  // batches are missing at its end
-	inManifest bool  // it has a manifest entry; guarded by Log.flushMu
+	// indexedTimestamp is the largest timestamp in the time index of an incomplete segment, or 0 if unknown.
+	indexedTimestamp int64
+	inManifest       bool // it has a manifest entry; guarded by Log.flushMu
 
 	txnScanMu diskLock // held while a lookup verifies txns; nil until then
 
