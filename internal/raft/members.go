@@ -102,12 +102,12 @@ const confirmTimeout = 2 * time.Second
 // after the call. A configuration takes effect when it is appended, so one without a live majority cannot be committed
 // or undone. Earlier responses prove nothing about a server that has just stopped. change may modify its argument.
 func (n *Node) confirmMajority(ctx context.Context, change func([]hraft.Server) []hraft.Server) error {
-	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	limited, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
-	_, err := n.awaitConfirmation(ctx, time.Now(), func(inst *instance) []hraft.Server {
+	_, err := n.awaitConfirmation(limited, time.Now(), func(inst *instance) []hraft.Server {
 		return change(slices.Clone(inst.servers()))
 	})
-	if err != nil && ctx.Err() != nil {
+	if err != nil && limited.Err() != nil && ctx.Err() == nil {
 		return ErrNoMajority
 	}
 	return err

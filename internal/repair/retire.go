@@ -39,13 +39,15 @@ func (r *Repairer) takeRetired() []*commitlog.Log {
 type retirement struct {
 	commitlog.RetiredLog
 	log *commitlog.Log // nil if it was retired before the last restart
+	// topicSeen is set if the metadata has had the topic in this run, so that its absence shows its deletion.
+	topicSeen bool
 }
 
 var errUnknownTopic = errors.New("the metadata has no topic with its ID")
 
 func (r *Repairer) startRetirement(ctx context.Context, l *commitlog.Log) {
 	retired, _ := r.Dirs.MarkRetired(l) // without the mark, a restart leaves the directory to the operator
-	r.deleteWhenRedundant(ctx, retirement{retired, l})
+	r.deleteWhenRedundant(ctx, retirement{RetiredLog: retired, log: l, topicSeen: true})
 }
 
 func (r *Repairer) deleteRetired(l retirement) error {
@@ -62,6 +64,7 @@ func (r *Repairer) deleteWhenRedundant(ctx context.Context, l retirement) {
 	logger := r.Logger.With("topic", l.TP.Topic, "partition", l.TP.Partition, "dir", l.Dir)
 	warned := false
 	for backoff := retireBackoff.Min; ; backoff = retireBackoff.Next(backoff) {
+		l.topicSeen = l.topicSeen || r.Store.Image().TopicByID(l.TopicID) != nil
 		needed, took, err := r.findNeededOffsets(ctx, l)
 		switch {
 		case ctx.Err() != nil:
@@ -79,7 +82,7 @@ func (r *Repairer) deleteWhenRedundant(ctx context.Context, l retirement) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(max(backoff, scanIdleFactor*took)):
+		case <-time.After(min(max(backoff, scanIdleFactor*took), retireBackoff.Max)):
 		}
 	}
 }
@@ -97,7 +100,7 @@ func (r *Repairer) findNeededOffsets(ctx context.Context, l retirement,
 	switch {
 	case r.Dirs.IsRemoved(l.RetiredLog): // by an operator
 		return nil, 0, nil
-	case topic == nil && l.log != nil: // the topic has been deleted
+	case topic == nil && l.topicSeen: // the topic has been deleted
 		return nil, 0, nil
 	case topic == nil: // after a restart, the metadata may be incomplete or restored from an older copy
 		return nil, 0, errUnknownTopic
