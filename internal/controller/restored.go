@@ -56,17 +56,17 @@ func raiseEpochs(img *metadata.Image, later []LaterEpoch) (records []metadata.Re
 	if len(known) == 0 { // the normal case, or another broker has already reported it
 		return nil
 	}
-	return bumpAllEpochs(img, func(t *metadata.Topic, p *metadata.Partition) int32 {
+	return bumpAllEpochs(img, epochGap, func(t *metadata.Topic, p *metadata.Partition) int32 {
 		return known[protocol.TopicIDPartition{TopicID: t.ID, Partition: p.ID}]
 	})
 }
 
-// bumpAllEpochs raises every partition's leader epoch to epochGap above the highest known one.
-func bumpAllEpochs(img *metadata.Image, known func(*metadata.Topic, *metadata.Partition) int32) (records []metadata.Record) {
+// bumpAllEpochs raises every partition's leader epoch to gap above the highest known one.
+func bumpAllEpochs(img *metadata.Image, gap int32, known func(*metadata.Topic, *metadata.Partition) int32) (records []metadata.Record) {
 	for t := range img.Topics() {
 		for _, p := range t.Partitions {
 			r := p.Record(t.ID)
-			r.LeaderEpoch = max(r.LeaderEpoch, known(t, p)) + epochGap
+			r.LeaderEpoch = max(r.LeaderEpoch, known(t, p)) + gap
 			r.PartitionEpoch++
 			records = append(records, r)
 		}
@@ -135,7 +135,9 @@ func QuorumLossRecords(img *metadata.Image, survivor metadata.BrokerID) (records
 		}
 		records = append(records, fenced...)
 	}
-	for _, r := range bumpAllEpochs(img, func(*metadata.Topic, *metadata.Partition) int32 { return 0 }) {
+	// An operator may recover a second node from the same metadata, so each node jumps to a range of its own.
+	gaps := int32(survivor%1000) + 1
+	for _, r := range bumpAllEpochs(img, gaps*epochGap, func(*metadata.Topic, *metadata.Partition) int32 { return 0 }) {
 		// Otherwise, after an unclean shutdown of the survivor, its partitions would wait for the lost brokers.
 		if p := r.(*protocol.PartitionRecord); p.Leader == int32(survivor) {
 			p.EligibleLeaderReplicas, p.LastKnownElr = nil, nil
@@ -143,6 +145,6 @@ func QuorumLossRecords(img *metadata.Image, survivor metadata.BrokerID) (records
 		records = append(records, r)
 	}
 	return append(records, &protocol.ProducerIdsRecord{
-		BrokerId: -1, BrokerEpoch: -1, NextProducerId: img.NextProducerID() + producerIDGap,
+		BrokerId: -1, BrokerEpoch: -1, NextProducerId: img.NextProducerID() + int64(gaps)*producerIDGap,
 	}), nil
 }

@@ -173,7 +173,8 @@ func (ls *logStore) StoreLogs(logs []*hraft.Log) error {
 // Raft rules this out unless a majority lost durable writes. The image cannot be rolled back, and truncating the log
 // would leave it permanently diverged, so the node stops.
 var ErrAppliedConflict = errors.New("the cluster's metadata log conflicts with entries already applied on this node: " +
-	"this node or a majority of the others may have been restored from an older backup")
+	"this node or a majority of the others may have been restored from an older backup. " +
+	"If `jocko cluster recover` was run on another node by mistake, quarantine that node's metadata instead of this one's")
 
 // DeleteRange removes entries from the beginning or the end. A range that does not reach the end is a compaction, of
 // which it keeps the trailing entries.

@@ -204,10 +204,21 @@ func TestQuarantinedCopyIsUsedAndKept(t *testing.T) {
 		}
 		d.replica(0).corruptRecord(t, 7)
 		d.replica(1).corruptRecord(t, 7)
+		// A repair that overtook the comparison would make the removal safe.
+		var mayRepair atomic.Bool
+		for i := range 2 {
+			d.replica(i).setDiskHook(func(op vfs.Op) error {
+				if (op.Kind == vfs.OpOpenWrite || op.Kind == vfs.OpCreate) && strings.Contains(op.Path, "/corrupt-0/") && !mayRepair.Load() {
+					return syscall.ENOSPC
+				}
+				return nil
+			})
+		}
 		// The comparison finds the corruption, so even a forced removal must not proceed without having listed it.
 		if err := client.RemoveQuarantined(ctx, adm, &dirs[0], true, nil); err == nil || !strings.Contains(err.Error(), "offsets 7") {
 			t.Fatalf("removal of the only copy: %v\n%s", err, d.c.Log())
 		}
+		mayRepair.Store(true)
 		d.consume(20)
 		time.Sleep(10 * time.Second)
 		if err := client.RemoveQuarantined(ctx, adm, &dirs[0], false, nil); err != nil {
