@@ -121,3 +121,15 @@ func TestTenantConfigsAreRedactedWhole(t *testing.T) {
 		t.Errorf("a list of replicas is redacted to %q", got)
 	}
 }
+
+func TestLongScalarsAreRejected(t *testing.T) {
+	zeros := strings.Repeat("0", maxScalarBytes)
+	for _, err := range []error{
+		CheckGroup(Map{"share.auto.offset.reset": "by_duration:PT" + zeros + "1S"}, NewBroker(Map{})),
+		CheckTopic(Map{"min.cleanable.dirty.ratio": "0.5" + zeros}, NewBroker(Map{})),
+	} {
+		if err == nil || !strings.Contains(err.Error(), "The limit is 256 bytes") {
+			t.Errorf("got %v", err)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"math"
 	"regexp"
 	"slices"
@@ -64,7 +65,14 @@ func (k *Key) Check(value string) error {
 	return &Error{Key: k.Name, Value: redacted, Reason: "The hidden part is invalid"}
 }
 
+// maxScalarBytes limits the topic and group configs that are not lists. It exceeds the longest topic name. The controller
+// parses all of a resource's values at each change, and a duration or a ratio of 32 KiB takes milliseconds.
+const maxScalarBytes = 256
+
 func (k *Key) check(value string) error {
+	if k.tenantsMaySet && k.Type != TypeList && len(value) > maxScalarBytes {
+		return &Error{Key: k.Name, Value: fmt.Sprintf("of %d bytes", len(value)), Reason: fmt.Sprintf("The limit is %d bytes", maxScalarBytes)}
+	}
 	v, reason := k.Type.parse(value)
 	if list, ok := v.([]string); ok && slices.Contains(list, "") {
 		return &Error{Key: k.Name, Value: value, Text: "Configuration '" + k.Name +
