@@ -143,7 +143,7 @@ func (m *Membership) handleBootstrap(_ context.Context, _ metadata.BrokerID,
 	request protocol.Message,
 ) (protocol.Message, error) {
 	r := request.(*protocol.BootstrapClusterRequest)
-	resp := &protocol.BootstrapClusterResponse{DirectoryId: m.Self.Directory}
+	resp := &protocol.BootstrapClusterResponse{DirectoryId: m.Self.Directory, Address: m.Self.Address}
 	var err error
 	switch r.Operation {
 	case protocol.BootstrapPromise:

@@ -339,10 +339,13 @@ func (m *Membership) checkHolder(ctx context.Context, r *protocol.JoinClusterReq
 	}
 	ctx, cancel := context.WithTimeout(ctx, holderTimeout)
 	defer cancel()
-	responder, err := m.sendBootstrapRequest(ctx, holder.Address,
+	responder, _, err := call[*protocol.BootstrapClusterResponse](ctx, m.Transport, holder.Address,
 		&protocol.BootstrapClusterRequest{Operation: protocol.BootstrapIdentify})
-	if err != nil || responder != holder.Directory {
+	if err != nil || responder.ErrorCode != 0 || responder.DirectoryId != holder.Directory {
 		return nil // the holder has moved or is dead
+	}
+	if responder.DirectoryId == r.DirectoryId && responder.Address == r.Address {
+		return nil // the joining node has a new name, and the old one still leads to it
 	}
 	what := "node.id"
 	if holder.Directory == r.DirectoryId {

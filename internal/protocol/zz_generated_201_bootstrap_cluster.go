@@ -107,6 +107,8 @@ type BootstrapClusterResponse struct {
 	ErrorMessage *string // v0+, nullable
 	// The directory ID of the responding node.
 	DirectoryId UUID // v0+
+	// host:port that the responding node advertises for its cluster listener.
+	Address string // v0+, tag 0
 }
 
 // Default sets every field to Kafka's default.
@@ -143,12 +145,31 @@ func (m *BootstrapClusterResponse) encode(e *Encoder, _ int16) {
 	e.Int16(m.ErrorCode)
 	e.nullString(true, true, m.ErrorMessage)
 	e.UUID(m.DirectoryId)
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.Address != "" {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.Address != "" {
+		at := e.beginTag(0)
+		e.string(true, m.Address)
+		e.endTag(at)
+	}
 }
 
 func (m *BootstrapClusterResponse) decode(d *Decoder, _ int16) {
 	m.ErrorCode = d.Int16()
 	m.ErrorMessage = d.nullString(true, true, m.ErrorMessage)
 	m.DirectoryId = d.UUID()
-	d.skipTags()
+	m.Address = ""
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.Address = d.string(true, m.Address)
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
