@@ -18,6 +18,7 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // None is the value of a limit that admits no connection. 0 means no limit.
@@ -62,9 +63,12 @@ type Limiter struct {
 	byAddress  map[netip.Addr]int
 	pending    list.List // of the unauthenticated *Slot, oldest first
 	usage      map[netip.Prefix]*usage
-	bytes      int64         // charged by pending
-	evictions  int           // since Admit last yielded
-	changed    chan struct{} // closed when a waiting Admit may succeed; nil if none waits
+	bytes      int64 // charged by pending
+	// blocked is the number of Admit calls that wait, and blockedSince when it last rose from 0.
+	blocked      int
+	blockedSince time.Time
+	evictions    int           // since Admit last yielded
+	changed      chan struct{} // closed when a waiting Admit may succeed; nil if none waits
 }
 
 // NewLimiter returns a Limiter that reports its rejections and evictions to reporter, which may be nil.
@@ -128,8 +132,12 @@ func (l *Limiter) Admit(ctx context.Context, c Candidate) (*Slot, error) {
 			return s, nil
 		case changed == nil:
 			return s, nil
-		case !blocked && c.OnBlocked != nil:
-			c.OnBlocked()
+		case !blocked:
+			l.addBlocked(1)
+			defer l.addBlocked(-1)
+			if c.OnBlocked != nil {
+				c.OnBlocked()
+			}
 		}
 		select {
 		case <-changed:
@@ -137,6 +145,25 @@ func (l *Limiter) Admit(ctx context.Context, c Candidate) (*Slot, error) {
 			return nil, ctx.Err()
 		}
 	}
+}
+
+func (l *Limiter) addBlocked(n int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.blocked == 0 {
+		l.blockedSince = time.Now()
+	}
+	l.blocked += n
+}
+
+// BlockedFor returns how long new connections have been waiting for others to close, or 0 if none waits.
+func (l *Limiter) BlockedFor() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.blocked == 0 {
+		return 0
+	}
+	return time.Since(l.blockedSince)
 }
 
 // yieldAfterEviction lets new connections run before they are the oldest, because Accept never blocks during a flood. It

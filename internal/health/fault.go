@@ -28,6 +28,8 @@ const (
 	CoordinatorFailed     Kind = "coordinator-unavailable" // it cannot load its state, or takes long
 	InternalTopicMissing  Kind = "internal-topic-missing"  // a coordinator is needed, and its topic cannot be created
 	CertificateExpired    Kind = "certificate-expired"
+	ConnectionLimit       Kind = "connection-limit"
+	OAuthKeysStale        Kind = "oauth-keys-stale"
 	LeaderIsolated        Kind = "leader-isolated" // it reaches neither the controller nor its followers
 	DiskThrottled         Kind = "disk-throttled"
 	ReplicaSlow           Kind = "replica-slow"    // a follower in the ISR holds up commits
@@ -124,6 +126,14 @@ var kindRules = []kindRule{
 	{
 		kind: CertificateExpired, status: Critical, wholeBroker: true, asLeader: Unwritable,
 		one: "a TLS certificate of %s has expired", many: "TLS certificates of %s have expired",
+	},
+	{
+		kind: ConnectionLimit, status: Critical,
+		one: "%s is at its connection limit, and accepts no new client", many: "%s are at their connection limits, and accept no new client",
+	},
+	{
+		kind: OAuthKeysStale, status: Degraded,
+		one: "%s cannot download the OAuth provider's keys", many: "%s cannot download the OAuth provider's keys",
 	},
 	{
 		kind: LeaderIsolated, status: Critical, asLeader: Unwritable,

@@ -32,9 +32,20 @@ func (n *Node) newHealthMonitor() *healthmonitor.Monitor {
 	return m
 }
 
-// listServiceFaults returns the expired certificates of the Kafka listeners, and the broker's own faults.
+// listServiceFaults returns the faults of the Kafka listeners, and the broker's own.
 func (n *Node) listServiceFaults() []health.Fault {
 	faults := n.broker.Faults()
+	add := func(kind health.Kind, detail string) {
+		faults = append(faults, health.Fault{Kind: kind, Subject: health.Subject{Broker: int32(n.store.Self()), Detail: detail}})
+	}
+	if n.server.BlockedFor() > health.Patience {
+		add(health.ConnectionLimit, "it has reached max.connections, or the share of its open files that clients may use")
+	}
+	for _, name := range slices.Sorted(maps.Keys(n.sasl.servers)) {
+		if n.sasl.servers[name].HasStaleKeys() {
+			add(health.OAuthKeysStale, "listener "+name+" uses its previous keys")
+		}
+	}
 	for _, name := range slices.Sorted(maps.Keys(n.certs.byName)) {
 		expiry := n.certs.byName[name].Expiry()
 		store, at := "keystore", expiry.Keystore
@@ -42,8 +53,7 @@ func (n *Node) listServiceFaults() []health.Fault {
 			store, at = "truststore", expiry.Truststore
 		}
 		if time.Now().After(at) {
-			detail := fmt.Sprintf("the %s of listener %s expired at %s", store, name, at.UTC().Format(time.RFC3339))
-			faults = append(faults, health.Fault{Kind: health.CertificateExpired, Subject: health.Subject{Broker: int32(n.store.Self()), Detail: detail}})
+			add(health.CertificateExpired, fmt.Sprintf("the %s of listener %s expired at %s", store, name, at.UTC().Format(time.RFC3339)))
 		}
 	}
 	return faults

@@ -158,3 +158,6 @@ func (s *Server) setBuffers(nc net.Conn) {
 
 // acceptBackoff is the delay after a failed Accept.
 var acceptBackoff = timing.Backoff{Min: 5 * time.Millisecond, Max: time.Second}
+
+// BlockedFor returns how long a connection limit has kept a listener from accepting, or 0.
+func (s *Server) BlockedFor() time.Duration { return s.limiter.BlockedFor() }

@@ -165,6 +165,31 @@ func TestHealthWithoutInternalTopic(t *testing.T) {
 	})
 }
 
+func TestHealthAtConnectionLimit(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s, first, second := newHealthTest(t, config.Map{"max.connections": "30"})
+		var clients []*kgo.Client
+		for range 32 {
+			c := s.c.Client([]*Machine{first})
+			clients = append(clients, c)
+			go c.SeedBrokers()[0].Request(t.Context(), kmsg.NewPtrMetadataRequest()) //nolint:errcheck // the last ones are not accepted
+			time.Sleep(100 * time.Millisecond)
+		}
+		time.Sleep(health.Patience + time.Second)
+		if h := s.checkHealth(second); h.Find(health.ConnectionLimit) == nil {
+			t.Errorf("got %q at the limit", h.Problems)
+		}
+		for _, c := range clients {
+			c.Close()
+		}
+		time.Sleep(2 * time.Second)
+		if h := s.checkHealth(second); !h.Healthy {
+			t.Errorf("got %q after the clients have left", h.Problems)
+		}
+	})
+}
+
 func TestHealthOfSlowFollower(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -38,6 +38,7 @@ type keySet struct {
 	interval time.Duration
 
 	keys     atomic.Pointer[[]jose.JSONWebKey]
+	failing  atomic.Bool        // the last refresh failed
 	requests chan chan struct{} // refresh requests; run closes each when it has been processed
 }
 
@@ -102,7 +103,9 @@ func (s *keySet) run(ctx context.Context) {
 			}
 		}
 		next := s.interval
-		if err := s.refresh(ctx); err != nil && ctx.Err() == nil {
+		err := s.refresh(ctx)
+		s.failing.Store(err != nil)
+		if err != nil && ctx.Err() == nil {
 			s.Logger.Warn("JWKS refresh failed; keeping the previous keys", "url", redact.Text(s.url.String()),
 				"error", redact.Error(err))
 			next = min(next, minRefreshInterval)

@@ -100,6 +100,10 @@ type Server struct {
 	keys       *keySet // nil without OAUTHBEARER
 }
 
+// HasStaleKeys reports whether the last download of the OAuth provider's keys failed, so that tokens signed with a new
+// key are rejected.
+func (s *Server) HasStaleKeys() bool { return s.keys != nil && s.keys.failing.Load() }
+
 // NewServer validates the SASL configuration of a listener and, for OAUTHBEARER, downloads the JWKS. An error names
 // the config key. The caller must call Run.
 func NewServer(ctx context.Context, broker config.Lookup, listener string, o Options) (*Server, error) {
