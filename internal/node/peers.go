@@ -69,7 +69,7 @@ func (p *peers) bind(comps *components) (err error) {
 		if p.serf != nil {
 			return nil // Serf has shut down the transport
 		}
-		return p.gossip.Shutdown()
+		return serf.CloseUnused(p.gossip)
 	})
 	return nil
 }

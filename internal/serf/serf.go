@@ -94,6 +94,25 @@ func Listen(addr string, l *slog.Logger) (memberlist.Transport, error) {
 	return t, nil
 }
 
+// CloseUnused shuts down a transport that no Serf reads from. The transport waits for its listeners, which block until
+// what peers have sent is received, so CloseUnused discards that.
+func CloseUnused(t memberlist.Transport) error {
+	closed := make(chan error, 1)
+	go func() { closed <- t.Shutdown() }()
+	streams, packets := t.StreamCh(), t.PacketCh()
+	for {
+		select {
+		case err := <-closed:
+			return err
+		case conn, ok := <-streams:
+			if ok {
+				_ = conn.Close() // it was never used
+			}
+		case <-packets:
+		}
+	}
+}
+
 // Start starts responding to gossip. Seeds are not contacted until Run. It fails if a key is not a valid AES key or the
 // gossip library rejects the configuration, for example because there is no address to advertise. It then shuts down
 // Options.Transport.
@@ -116,7 +135,7 @@ func Start(o Options) (*Serf, error) {
 	var err error
 	if len(o.Keys) > 0 {
 		if s.keyring, err = memberlist.NewKeyring(o.Keys, o.Keys[0]); err != nil {
-			return nil, errors.Join(fmt.Errorf("gossip: %w", err), o.Transport.Shutdown())
+			return nil, errors.Join(fmt.Errorf("gossip: %w", err), CloseUnused(o.Transport))
 		}
 		m.Keyring = s.keyring
 	}
