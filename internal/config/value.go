@@ -70,7 +70,7 @@ func (k *Key) Check(value string) error {
 const maxScalarBytes = 256
 
 func (k *Key) check(value string) error {
-	if k.tenantsMaySet && k.Type != TypeList && len(value) > maxScalarBytes {
+	if k.tenantsMaySet && k.Type != TypeList && len(TrimSpace(value)) > maxScalarBytes {
 		return &Error{Key: k.Name, Value: fmt.Sprintf("of %d bytes", len(value)), Reason: fmt.Sprintf("The limit is %d bytes", maxScalarBytes)}
 	}
 	v, reason := k.Type.parse(value)
