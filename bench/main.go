@@ -4,7 +4,7 @@
 //	go run . -list
 //	go run . -publish                                # the published set; updates the results and the documentation
 //	go run . -only produce-1kib,unbatched-produce -pairs 3 -short
-//	go run . -only produce-1kib -brokers jocko -config admin.listener=127.0.0.1:8080   # to take a profile
+//	go run . -only produce-1kib -brokers jocko -config admin.listener=127.0.0.1:9680   # to take a profile
 //
 // Both brokers run on the same machine and file system, with a new topic for each run. The machine is probed before
 // and after every pair of runs, and the brokers are warmed up until their runs agree. Every run reads back its records

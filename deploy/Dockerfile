@@ -23,10 +23,10 @@ COPY --from=build /out/jocko /usr/bin/jocko
 # The user ID of the apache/kafka and Confluent images, so that their mounted secrets stay readable.
 USER 1000:0
 ENV JOCKO_CONTAINER=true \
-    JOCKO_ADMIN_LISTENER=:8080
-# 9092: Kafka clients. 8080: metrics and health checks. By default, neither is authenticated. 8080 also serves the web
+    JOCKO_ADMIN_LISTENER=:9680
+# 9092: Kafka clients. 9680: metrics and health checks. By default, neither is authenticated. 9680 also serves the web
 # console if there is a SASL listener or JOCKO_CONSOLE_ENABLE is true.
-EXPOSE 9092 8080
+EXPOSE 9092 9680
 VOLUME /var/lib/jocko
 # Log recovery at startup can take minutes, during which the broker is live but not ready.
 HEALTHCHECK --interval=10s --timeout=3s --start-period=5m CMD ["/usr/bin/jocko", "health"]

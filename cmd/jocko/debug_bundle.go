@@ -34,7 +34,7 @@ clients, so only its owner can read the file. An existing file is not overwritte
 manifest.json lists what could not be collected, and why. The exit code is then 3. No credentials are
 sent to admin endpoints, so those that require some are listed there too.`,
 		Example: `  jocko debug bundle
-  jocko debug bundle incident.tar.gz --admin kafka-1:8080,kafka-2:8080`,
+  jocko debug bundle incident.tar.gz --admin kafka-1:9680,kafka-2:9680`,
 		Args: maxArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path := "jocko-bundle-" + time.Now().UTC().Format("20060102T150405Z") + ".tar.gz"

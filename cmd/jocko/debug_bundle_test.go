@@ -24,7 +24,7 @@ func TestDebugBundle(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "bundle.tar.gz")
 	synctest.Test(t, func(t *testing.T) {
 		s := startSimulation(t, 3, config.Map{
-			"admin.listener": "0.0.0.0:8080", "offsets.topic.num.partitions": "1",
+			"admin.listener": "0.0.0.0:9680", "offsets.topic.num.partitions": "1",
 			"cluster.secret": "PLANTED in the secret of all machines", "ssl.key.password": "PLANTED",
 			"sasl.oauthbearer.expected.issuer": "https://user:PLANTED@example.com/?key=PLANTED",
 		})

@@ -37,7 +37,7 @@ rolling update, wait until a broker is ready before stopping the next one.
 If the endpoint uses TLS, so does this command, without verifying the certificate. Health checks
 need no credentials.`,
 		Example: `  jocko health
-  jocko health --live --admin kafka-1:8080`,
+  jocko health --live --admin kafka-1:9680`,
 		Args: maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
@@ -55,7 +55,7 @@ need no credentials.`,
 		},
 	}
 	cmd.Flags().StringVar(&addr, "admin", "",
-		"the broker's admin.listener, `host:port`; default $"+adminListenerEnv+" or 127.0.0.1:8080")
+		"the broker's admin.listener, `host:port`; default $"+adminListenerEnv+" or 127.0.0.1:9680")
 	cmd.Flags().BoolVar(&live, "live", false, "check liveness instead of readiness")
 	cmd.Flags().DurationVar(&timeout, "timeout", 2*time.Second, "how long to wait for a response")
 	return cmd
@@ -63,7 +63,7 @@ need no credentials.`,
 
 // adminAddress resolves an admin.listener value to an address to dial. An empty or wildcard host becomes localhost.
 func adminAddress(addr string) string {
-	addr = cmp.Or(addr, os.Getenv(adminListenerEnv), "127.0.0.1:8080")
+	addr = cmp.Or(addr, os.Getenv(adminListenerEnv), "127.0.0.1:9680")
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return addr

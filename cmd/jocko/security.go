@@ -243,7 +243,7 @@ func withLoopbackNames(hosts ...string) []string {
 // serverProperties returns the configuration of a node whose files are in dir.
 func (s *securityInit) serverProperties(nodes []nodeAddress, index int, dir string) config.Map {
 	n := nodes[index]
-	bind, adminPort := nodeAddress{"", n.port}, 8080
+	bind, adminPort := nodeAddress{"", n.port}, 9680
 	if n.isLoopback() {
 		bind.host = strings.Replace(n.host, "localhost", "127.0.0.1", 1)
 	}

@@ -26,7 +26,7 @@ func newServer() *cobra.Command {
 		Use:   "server [FILE]",
 		Short: "Run a broker",
 		Long: `Run a broker until it is interrupted. By default it serves Kafka on 127.0.0.1:9092 and
-the web console and metrics on 127.0.0.1:8080, and stores data in ./jocko-data.
+the web console and metrics on 127.0.0.1:9680, and stores data in ./jocko-data.
 
 FILE is a Kafka server.properties file. In increasing order of precedence, configs come from FILE,
 environment variables (JOCKO_LOG_DIRS for log.dirs), --override key=value, and these flags: --port

@@ -6,4 +6,4 @@ rule_files:
 scrape_configs:
   - job_name: jocko
     static_configs:
-      - targets: ["jocko:8080"]
+      - targets: ["jocko:9680"]

@@ -3,7 +3,7 @@ package config
 // Jocko-specific keys, which Kafka does not have.
 var (
 	AdminListener = Text{declare(Brokers, Key{
-		Name: "admin.listener", Type: TypeString, Default: "127.0.0.1:8080", Importance: Medium,
+		Name: "admin.listener", Type: TypeString, Default: "127.0.0.1:9680", Importance: Medium,
 		JockoOnly: true,
 		Doc:       "Address of the admin HTTP endpoint, which serves the web console, metrics, health checks and pprof. An empty value disables it.",
 	})}

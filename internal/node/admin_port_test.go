@@ -18,11 +18,11 @@ import (
 func TestAdminPortFallback(t *testing.T) {
 	listen := func(network, addr string) (net.Listener, error) {
 		switch addr {
-		case "127.0.0.1:8080", "127.0.0.1:8081":
+		case "127.0.0.1:9680", "127.0.0.1:9681":
 			return nil, &net.OpError{
 				Op: "listen", Net: network, Err: os.NewSyscallError("bind", syscall.EADDRINUSE),
 			}
-		case "127.0.0.1:8082":
+		case "127.0.0.1:9682":
 			addr = "127.0.0.1:0" // avoid conflicts with parallel tests
 		}
 		return net.Listen(network, addr)
@@ -32,10 +32,10 @@ func TestAdminPortFallback(t *testing.T) {
 		want string
 	}{
 		"default, in a cluster": {config.Map{"cluster.bootstrap.expect": "1"}, ""},
-		"default, standalone":   {config.Map{}, "127.0.0.1:8080"},
+		"default, standalone":   {config.Map{}, "127.0.0.1:9680"},
 		"explicit, in a cluster": {
-			config.Map{"cluster.bootstrap.expect": "1", "admin.listener": "127.0.0.1:8081"},
-			"127.0.0.1:8081",
+			config.Map{"cluster.bootstrap.expect": "1", "admin.listener": "127.0.0.1:9681"},
+			"127.0.0.1:9681",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -121,7 +121,7 @@ func TestFloodDisplacesOnlyItself(t *testing.T) {
 		{"EXTERNAL", 9094, hostile.IncompleteRequest, 33},
 		{"cluster", 9093, hostile.IncompleteTLS, 0},
 		{"serf", 7946, hostile.IncompleteGossip, 20},
-		{"admin", 8080, hostile.IncompleteHTTP, 33},
+		{"admin", 9680, hostile.IncompleteHTTP, 33},
 	} {
 		t.Run(port.listener, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -130,7 +130,7 @@ func TestFloodDisplacesOnlyItself(t *testing.T) {
 					"listener.security.protocol.map": "INTERNAL:PLAINTEXT,EXTERNAL:SASL_PLAINTEXT",
 					"sasl.enabled.mechanisms":        "SCRAM-SHA-256", "max.unauthenticated.connections": fmt.Sprint(limit),
 					"cluster.bootstrap.expect": "1", "serf.listener": "10.0.0.1:7946", "cluster.secret": strongSecret,
-					"admin.listener": "10.0.0.1:8080", "audit.log.file": audit,
+					"admin.listener": "10.0.0.1:9680", "audit.log.file": audit,
 				})
 				n.awaitReady(t)
 				bystander := n.connect("10.0.0.2", port.number)
@@ -152,7 +152,7 @@ func TestFloodDisplacesOnlyItself(t *testing.T) {
 					if !isOpen(bystander) {
 						t.Fatal("the connection of another address was closed")
 					}
-					probe := n.connect("10.0.0.66", 8080)
+					probe := n.connect("10.0.0.66", 9680)
 					_, _ = io.WriteString(probe, "GET /healthz HTTP/1.0\r\n\r\n")
 					_ = probe.SetReadDeadline(time.Now().Add(time.Millisecond))
 					if response, err := io.ReadAll(probe); !bytes.Contains(response, []byte("200 OK")) {

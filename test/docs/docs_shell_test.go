@@ -122,7 +122,7 @@ func awaitReady() bool {
 	for limit := time.After(20 * time.Second); ; {
 		select {
 		case <-tick.C:
-			if resp, err := http.Get("http://127.0.0.1:8080/readyz"); err == nil {
+			if resp, err := http.Get("http://127.0.0.1:9680/readyz"); err == nil {
 				resp.Body.Close()
 				if resp.StatusCode == http.StatusOK {
 					return true

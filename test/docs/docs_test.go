@@ -22,7 +22,7 @@ var runDocs = flag.Bool("docs", false, "run the commands of the README, the tour
 const inNamespace = "JOCKO_DOCS_NAMESPACE"
 
 // docPorts are the ports that the pages use: the defaults of a broker.
-var docPorts = []string{"9092", "9192", "9292", "9094", "9194", "9294", "8080", "8081", "8082"}
+var docPorts = []string{"9092", "9192", "9292", "9094", "9194", "9294", "9680", "9681", "9682"}
 
 // TestDocs runs the commands of the README, the tour and the other tutorials in order, as a new user would: in a
 // home directory that contains only the checkout, and on the default ports. See docPage for the page format. It runs

@@ -157,7 +157,7 @@ func newAged(t *testing.T, seed uint64) *aged {
 		},
 	}
 	configs := config.Map{
-		"log.dirs": strings.Join(h.dirs, ","), "log.tail.cache.bytes": "0", "admin.listener": "0.0.0.0:8080",
+		"log.dirs": strings.Join(h.dirs, ","), "log.tail.cache.bytes": "0", "admin.listener": "0.0.0.0:9680",
 		"auto.balance.enable": fmt.Sprint(r.IntN(3) > 0), "auto.balance.delay.ms": "5000",
 		"auto.create.topics.enable": "false", "log.retention.check.interval.ms": "5000",
 		"log.scrub.interval.ms":        []string{"0", "30000"}[r.IntN(2)],

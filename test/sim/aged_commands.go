@@ -137,7 +137,7 @@ func (h *aged) checkOnlineCommands(describe func() []string) {
 		replicas = append(replicas, strconv.Itoa(h.members[i].Number))
 	}
 	variables := map[string]string{
-		"BROKER": strconv.Itoa(m.Number), "ADMIN": m.IP + ":8080", "DIR": h.dirs[h.r.IntN(len(h.dirs))], "TOPIC": h.pickTopic().name,
+		"BROKER": strconv.Itoa(m.Number), "ADMIN": m.IP + ":9680", "DIR": h.dirs[h.r.IntN(len(h.dirs))], "TOPIC": h.pickTopic().name,
 		"REPLICAS": strings.Join(replicas, ","), "GROUP": h.clients.groups[h.r.IntN(len(h.clients.groups))].group, "WORK": h.t.TempDir(),
 	}
 	h.checkCommands(h.cli.Online, variables, describe)

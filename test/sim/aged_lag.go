@@ -160,7 +160,7 @@ func (h *aged) sumMetrics(prefix string) (map[string]float64, error) {
 	scraper := http.Client{Transport: &http.Transport{DialContext: h.dial, DisableKeepAlives: true}, Timeout: 10 * time.Second}
 	sums := make(map[string]float64)
 	for _, m := range h.members {
-		resp, err := scraper.Get("http://" + m.IP + ":8080/metrics")
+		resp, err := scraper.Get("http://" + m.IP + ":9680/metrics")
 		if err != nil {
 			return nil, err
 		}

@@ -23,7 +23,7 @@ import (
 // newHealthTest returns a healthy cluster whose controller is neither of the two other machines. Topic "sole" is on the
 // first of them, and topic "pair" on both, led by the first.
 func newHealthTest(t *testing.T, configs config.Map) (s *stallTest, first, second *Machine) {
-	configs["admin.listener"] = "0.0.0.0:8080"
+	configs["admin.listener"] = "0.0.0.0:9680"
 	s = newStallTest(t, configs)
 	controller := s.c.Controller().Number
 	first, second = s.c.Machines[controller%3], s.c.Machines[(controller+1)%3]

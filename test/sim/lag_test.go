@@ -17,7 +17,7 @@ import (
 // newLaggingCluster returns three brokers that each lead one partition of topic "t" with one record, which group "g" has
 // not read. It also returns the group's coordinator and another machine.
 func newLaggingCluster(t *testing.T) (c *Cluster, coordinator, other *Machine) {
-	c = New(t, 1, 3, config.Map{"admin.listener": "0.0.0.0:8080", "offsets.topic.num.partitions": "1"})
+	c = New(t, 1, 3, config.Map{"admin.listener": "0.0.0.0:9680", "offsets.topic.num.partitions": "1"})
 	t.Cleanup(c.Close)
 	for _, m := range c.Machines {
 		m.Start()

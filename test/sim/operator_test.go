@@ -53,7 +53,7 @@ func TestMinISRIsClusterWide(t *testing.T) {
 func TestFailoverTimeAndLagAreReported(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		d, _ := newPartitionFixture(t, 3, config.Map{"admin.listener": "0.0.0.0:8080", "replica.fetch.max.bytes": "1"}, 1)
+		d, _ := newPartitionFixture(t, 3, config.Map{"admin.listener": "0.0.0.0:9680", "replica.fetch.max.bytes": "1"}, 1)
 		controller := d.c.Controller()
 		lost := d.c.Machines[controller.Number%3]
 		d.c.Net.Isolate(lost.IP)
@@ -77,7 +77,7 @@ func TestFailoverTimeAndLagAreReported(t *testing.T) {
 func (m *Machine) metric(t *testing.T, name string) float64 {
 	t.Helper()
 	client := http.Client{Transport: &http.Transport{DialContext: m.c.dial, DisableKeepAlives: true}}
-	resp, err := client.Get("http://" + m.IP + ":8080/metrics")
+	resp, err := client.Get("http://" + m.IP + ":9680/metrics")
 	if err != nil {
 		t.Fatal(err)
 	}

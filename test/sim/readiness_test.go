@@ -98,7 +98,7 @@ func createTopicOnceAllPortsAccept(t *testing.T, configs config.Map, slow int) {
 func TestRollingRestartKeepsMinISR(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		d, _ := newPartitionFixture(t, 3, config.Map{"admin.listener": "0.0.0.0:8080", "replica.fetch.max.bytes": "1"}, 1)
+		d, _ := newPartitionFixture(t, 3, config.Map{"admin.listener": "0.0.0.0:9680", "replica.fetch.max.bytes": "1"}, 1)
 		delay := func(to *Machine, by time.Duration) {
 			for _, from := range d.c.Machines {
 				d.c.Net.Delay(from.IP, to.IP, by)
@@ -123,7 +123,7 @@ func TestRollingRestartKeepsMinISR(t *testing.T) {
 func TestColdStartBecomesReady(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		d, _ := newPartitionFixture(t, 3, config.Map{"admin.listener": "0.0.0.0:8080"}, 10)
+		d, _ := newPartitionFixture(t, 3, config.Map{"admin.listener": "0.0.0.0:9680"}, 10)
 		first, last := d.c.Machines[:2], d.c.Machines[2]
 		// Only the last broker has all records of this topic.
 		rq := kmsg.NewPtrCreateTopicsRequest()
@@ -210,7 +210,7 @@ func TestRollingReplacementKeepsQuorum(t *testing.T) {
 		for _, size := range []struct{ nodes, voters int }{{2, 1}, {3, 3}, {4, 3}, {5, 5}} {
 			t.Run(fmt.Sprint(name, size.nodes), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					c := New(t, 1, size.nodes, config.Map{"admin.listener": "0.0.0.0:8080", "log.dirs": "/first,/data"})
+					c := New(t, 1, size.nodes, config.Map{"admin.listener": "0.0.0.0:9680", "log.dirs": "/first,/data"})
 					defer c.Close()
 					c.startNumbered(t)
 					time.Sleep(15 * time.Second)
@@ -238,7 +238,7 @@ func TestRollingReplacementKeepsQuorum(t *testing.T) {
 func TestGatesPassWithoutPromotion(t *testing.T) {
 	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
-		c := New(t, 1, 5, config.Map{"admin.listener": "0.0.0.0:8080"})
+		c := New(t, 1, 5, config.Map{"admin.listener": "0.0.0.0:9680"})
 		defer c.Close()
 		c.startNumbered(t)
 		time.Sleep(15 * time.Second)

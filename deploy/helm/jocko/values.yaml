@@ -96,7 +96,7 @@ terminationGracePeriodSeconds: 300
 
 podAnnotations:
   prometheus.io/scrape: "true"
-  prometheus.io/port: "8080"
+  prometheus.io/port: "9680"
 podLabels: {}
 # The image runs as any user. fsGroup gives it access to the volume and the Secrets.
 podSecurityContext:

@@ -33,7 +33,7 @@ func newConsole(t *testing.T, addr string, opt Options) *Console {
 // send executes "METHOD /path" with a JSON body and headers given as name, value, ...
 func send(c *Console, request, body string, headers ...string) *httptest.ResponseRecorder {
 	method, path, _ := strings.Cut(request, " ")
-	r := httptest.NewRequest(method, "http://localhost:8080"+path, strings.NewReader(body))
+	r := httptest.NewRequest(method, "http://localhost:9680"+path, strings.NewReader(body))
 	r.Header.Set("Content-Type", "application/json")
 	for i := 0; i < len(headers); i += 2 {
 		r.Header.Set(headers[i], headers[i+1])
@@ -56,8 +56,8 @@ func expect(t *testing.T, w *httptest.ResponseRecorder, status int, text string)
 func TestHostCheck(t *testing.T) {
 	c := newConsole(t, "", Options{Hosts: []string{"Kafka.example.com:9092"}})
 	for host, allowed := range map[string]bool{
-		"localhost:8080": true, "127.0.0.1": true, "[::1]:8080": true, "10.1.2.3:80": true, "kafka.example.com.:443": true,
-		"attacker.example": false, "localhost.attacker.example": false, "127.0.0.1.attacker.example:8080": false, "": false,
+		"localhost:9680": true, "127.0.0.1": true, "[::1]:9680": true, "10.1.2.3:80": true, "kafka.example.com.:443": true,
+		"attacker.example": false, "localhost.attacker.example": false, "127.0.0.1.attacker.example:9680": false, "": false,
 	} {
 		for _, request := range []string{"GET /", "GET /api/session"} {
 			if w := send(c, request, "", "Host", host); (w.Code == http.StatusOK) != allowed {
@@ -134,7 +134,7 @@ func TestLogin(t *testing.T) {
 		b := jockotest.Start(t, jockotest.User("alice", "secret"), jockotest.User("bob", "hidden"))
 		c := newConsole(t, b.Addr(), Options{Mechanisms: []string{"SCRAM-SHA-256"}, Client: []kgo.Opt{kgo.Dialer(b.Dial)}})
 		logIn := func(user, password string) string { return logInAs(c, "SCRAM-SHA-256", user, password) }
-		for _, cookie := range []string{"", "jocko-session8080=", "jocko-session8080=guess", logIn("alice", "wrong")} {
+		for _, cookie := range []string{"", "jocko-session9680=", "jocko-session9680=guess", logIn("alice", "wrong")} {
 			expect(t, send(c, "GET /api/topics", "", "Cookie", cookie), 401, "not logged in")
 			expect(t, send(c, "GET /api/session", "", "Cookie", cookie), 200, `"bootstrap":""`)
 		}

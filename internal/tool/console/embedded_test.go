@@ -22,18 +22,18 @@ func TestEmbeddedIsEnabledOnlyWhereSafe(t *testing.T) {
 	const withSASL = "listeners=PLAINTEXT://:9092,SASL_PLAINTEXT://:9093 "
 	for settings, want := range map[string]string{
 		"":                              "PLAINTEXT",
-		"admin.listener=localhost:8080": "PLAINTEXT",
-		"admin.listener=[::1]:8080":     "PLAINTEXT",
+		"admin.listener=localhost:9680": "PLAINTEXT",
+		"admin.listener=[::1]:9680":     "PLAINTEXT",
 		"console.enable=false":          "disabled",
-		"admin.listener=:8080":          "disabled",
-		"admin.listener=0.0.0.0:8080":   "disabled",
-		"admin.listener=kafka-1:8080":   "disabled",
-		"admin.listener=:8080 admin.credentials.file=scrapers":            "disabled",
-		"admin.listener=:8080 listeners=SSL://:9093":                      "disabled",
-		"admin.listener=:8080 console.enable=true":                        "PLAINTEXT",
-		withSASL + "admin.listener=:8080":                                 "SASL_PLAINTEXT",
-		withSASL + "admin.listener=:8080 console.listener.name=plaintext": "disabled",
-		"admin.listener=:8080 listeners=SASL_PLAINTEXT://127.0.0.1:9093":  "disabled",
+		"admin.listener=:9680":          "disabled",
+		"admin.listener=0.0.0.0:9680":   "disabled",
+		"admin.listener=kafka-1:9680":   "disabled",
+		"admin.listener=:9680 admin.credentials.file=scrapers":            "disabled",
+		"admin.listener=:9680 listeners=SSL://:9093":                      "disabled",
+		"admin.listener=:9680 console.enable=true":                        "PLAINTEXT",
+		withSASL + "admin.listener=:9680":                                 "SASL_PLAINTEXT",
+		withSASL + "admin.listener=:9680 console.listener.name=plaintext": "disabled",
+		"admin.listener=:9680 listeners=SASL_PLAINTEXT://127.0.0.1:9093":  "disabled",
 		"console.listener.name=other":                                     "error",
 		"console.client.config=/missing":                                  "error",
 	} {
@@ -75,7 +75,7 @@ func TestClusterWithTLSRejectsPlainHTTP(t *testing.T) {
 		{"console.behind.proxy=true", "http://10.0.0.1/", remote, "X-Forwarded-For", true},
 		{"listeners=SASL_PLAINTEXT://:9092", "http://10.0.0.1/", remote, "", true},
 	} {
-		static := config.Map{"listeners": "SASL_PLAINTEXT://:9092,SASL_SSL://:9093", "admin.listener": ":8080"}
+		static := config.Map{"listeners": "SASL_PLAINTEXT://:9092,SASL_SSL://:9093", "admin.listener": ":9680"}
 		key, value, _ := strings.Cut(c.setting, "=")
 		static[key] = value
 		s, err := NewEmbedded(config.NewBroker(static), EmbeddedOptions{

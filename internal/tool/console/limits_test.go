@@ -28,7 +28,7 @@ func TestStalledRequestsAffectOnlyTheirSender(t *testing.T) {
 			for range 2 * maxRequests {
 				body, sender := io.Pipe()
 				defer sender.CloseWithError(io.ErrUnexpectedEOF)
-				r := httptest.NewRequest(http.MethodPost, "http://localhost:8080/api/"+path, body)
+				r := httptest.NewRequest(http.MethodPost, "http://localhost:9680/api/"+path, body)
 				r.RemoteAddr = "192.0.2.66:1000"
 				r.Header.Set("Content-Type", "application/json")
 				r.Header.Set("Cookie", cookie)
@@ -76,7 +76,7 @@ func TestSlowCallsLeaveASlotForOthers(t *testing.T) {
 
 // addSession returns the cookie of a session that has no credentials.
 func addSession(c *Console, user string) string {
-	return "jocko-session8080=" + c.sessions.add(&session{opt: &c.opt, user: user, owner: user})
+	return "jocko-session9680=" + c.sessions.add(&session{opt: &c.opt, user: user, owner: user})
 }
 
 // hungProvider is an http.RoundTripper that never responds.
@@ -129,7 +129,7 @@ func TestLoginsAreLimitedPerBrowserNetwork(t *testing.T) {
 			c := newConsole(t, "", Options{Mechanisms: []string{"PLAIN"}, BehindProxy: test.behindProxy})
 			logIn := func(from sender, number int, body io.Reader) (status int) {
 				numbered := strings.NewReplacer("#", fmt.Sprint(number))
-				r := httptest.NewRequest(http.MethodPost, "http://localhost:8080/api/login", body)
+				r := httptest.NewRequest(http.MethodPost, "http://localhost:9680/api/login", body)
 				r.RemoteAddr = numbered.Replace(from.peer)
 				r.Header.Set("Content-Type", "application/json")
 				r.Header["X-Forwarded-For"] = strings.Split(numbered.Replace(from.forwarded), "\n")

@@ -194,7 +194,7 @@ func TestUnreadResponsesAreChargedToTheirUser(t *testing.T) {
 		resume := make(chan struct{})
 		var calls sync.WaitGroup
 		for range f.console.sizes.buffers / 2 / 900_000 {
-			r := httptest.NewRequest(http.MethodGet, "http://localhost:8080"+download, nil)
+			r := httptest.NewRequest(http.MethodGet, "http://localhost:9680"+download, nil)
 			r.Header.Set("Cookie", mallory)
 			calls.Go(func() { f.console.ServeHTTP(unreadResponse{httptest.NewRecorder(), resume}, r) })
 			time.Sleep(time.Second)

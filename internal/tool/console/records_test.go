@@ -301,7 +301,7 @@ func TestScanStopsWhenBrowserDisconnects(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
 		const query = `{"topic":"t","from":"oldest","filter":"value[*] = 5"}`
-		r := httptest.NewRequestWithContext(ctx, http.MethodPost, "http://localhost:8080/api/records/read", strings.NewReader(query))
+		r := httptest.NewRequestWithContext(ctx, http.MethodPost, "http://localhost:9680/api/records/read", strings.NewReader(query))
 		r.Header.Set("Content-Type", "application/json")
 		w := httptest.NewRecorder()
 		f.console.ServeHTTP(w, r)

@@ -96,7 +96,7 @@ func newSignOnConsole(t *testing.T, options ...jockotest.Option) (*Console, *fak
 	}), fake
 }
 
-const beginBody = `{"redirect_uri": "http://localhost:8080/"}`
+const beginBody = `{"redirect_uri": "http://localhost:9680/"}`
 
 // visitProvider begins a login, and returns the browser's cookie and the provider's response.
 func visitProvider(t *testing.T, c *Console) (cookie string, response signOnFinish) {
@@ -117,7 +117,7 @@ func finish(c *Console, cookie string, response signOnFinish) (w *httptest.Respo
 	body, _ := json.Marshal(response)
 	w = send(c, "POST /api/sso-finish", string(body), "Cookie", cookie)
 	for _, set := range w.Result().Cookies() {
-		if set.Name == "jocko-session8080" {
+		if set.Name == "jocko-session9680" {
 			session = set.Name + "=" + set.Value
 		}
 	}

@@ -25,7 +25,7 @@ spec:
   selector: {{- include "jocko.selector" . | nindent 4 }}
   ports:
     - {name: kafka, port: 9092}
-    - {name: admin, port: 8080}
+    - {name: admin, port: 9680}
     - {name: cluster, port: 9093}
     - {name: serf, port: 7946}
     - {name: serf-udp, port: 7946, protocol: UDP}

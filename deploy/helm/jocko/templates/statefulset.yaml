@@ -56,14 +56,14 @@ spec:
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             # The image sets this variable, which would override the properties file.
-            - {name: JOCKO_ADMIN_LISTENER, value: ":8080"}
+            - {name: JOCKO_ADMIN_LISTENER, value: ":9680"}
             {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:
             - {name: kafka, containerPort: 9092}
             {{- if .Values.external.enabled }}
             - {name: external, containerPort: 9094}
             {{- end }}
-            - {name: admin, containerPort: 8080}
+            - {name: admin, containerPort: 9680}
             - {name: cluster, containerPort: 9093}
             - {name: serf, containerPort: 7946}
             - {name: serf-udp, containerPort: 7946, protocol: UDP}
