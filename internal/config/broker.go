@@ -48,7 +48,7 @@ var (
 	Listeners = List{declare(Brokers, Key{
 		Name: "listeners", Type: TypeList, Default: "PLAINTEXT://127.0.0.1:9092", Importance: High,
 		DefaultNote: "`PLAINTEXT://127.0.0.1:9092`; Kafka's `PLAINTEXT://:9092` listens on all interfaces.",
-		Doc:         "Addresses to listen on, as name://host:port. A missing host means all interfaces.",
+		Doc:         "Addresses to listen on, as name://host:port. A missing host means all interfaces. A listener on 127.0.0.1 or localhost also serves ::1, if available.",
 	})}
 	LogCleanerBackoffMs = Millis{declare(Brokers, Key{
 		Name: "log.cleaner.backoff.ms", Type: TypeLong, Default: "15000", Rule: atLeast(0),

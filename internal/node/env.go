@@ -61,6 +61,8 @@ type Env struct {
 	// Observe, if not nil, exposes the node's metadata and replicas to a simulation. It is called once, before the
 	// first image is published, so it may subscribe.
 	Observe func(*metadata.Store, *replica.Replicas)
+
+	isHostNetwork bool // listeners use the sockets of the operating system directly
 }
 
 func (e Env) withDefaults() Env {
@@ -69,6 +71,7 @@ func (e Env) withDefaults() Env {
 	}
 	if e.Listen == nil && e.Bind == nil {
 		e.Bind = server.Bind
+		e.isHostNetwork = true
 	}
 	if e.Listen == nil {
 		e.Listen = net.Listen

@@ -1,9 +1,11 @@
 package node
 
 import (
+	"errors"
 	"net"
 	"os"
 	"strconv"
+	"syscall"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
@@ -26,6 +28,28 @@ func (n *Node) serverListeners() (listeners []server.Listener) {
 		listeners = append(listeners, l)
 	}
 	return listeners
+}
+
+// addIPv6Loopback calls add with the same port on ::1 if a listener is bound to 127.0.0.1. "localhost" resolves to both
+// on most systems, and librdkafka tries either first. A failure does not stop the node, because many hosts and
+// containers have no IPv6.
+func (n *Node) addIPv6Loopback(bound net.Addr, add func(addr string) error) {
+	host, port, _ := net.SplitHostPort(bound.String())
+	if !n.env.isHostNetwork || host != "127.0.0.1" {
+		return
+	}
+	addr := net.JoinHostPort("::1", port)
+	for _, e := range n.endpoints.Listen {
+		if e.Addr() == addr { // an IPv4 and an IPv6 listener may share a port (KIP-797)
+			return
+		}
+	}
+	switch err := add(addr); {
+	case errors.Is(err, syscall.EADDRINUSE):
+		n.env.Logger.Warn("port in use on ::1; clients of localhost may reach another process", "error", err)
+	case err != nil:
+		n.env.Logger.Debug("not listening on ::1", "error", err)
+	}
 }
 
 // advertised returns the listeners advertised to clients. As in Kafka, port 0 becomes the bound port, and an empty

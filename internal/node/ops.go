@@ -43,6 +43,7 @@ func (n *Node) serveOps(comps *components) error {
 		n.env.Logger.Warn("default admin port in use; using next free port",
 			"default", config.AdminListener.In(n.static), "admin", addr)
 	}
+	n.addIPv6Loopback(n.ops.Addr(), n.ops.AddAddress)
 	comps.add("admin", n.ops.Run, nil)
 	return nil
 }

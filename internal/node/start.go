@@ -131,6 +131,9 @@ func (n *Node) bind(comps *components) (err error) {
 	if err != nil {
 		return err
 	}
+	for _, e := range n.endpoints.Listen {
+		n.addIPv6Loopback(n.server.Addr(e.Name), func(addr string) error { return n.server.AddAddress(e.Name, addr) })
+	}
 	comps.add("listeners", nil, func() error {
 		n.server.Close()
 		return nil

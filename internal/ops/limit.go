@@ -28,15 +28,15 @@ type admittingListener struct {
 	limiter *admission.Limiter
 }
 
-func newAdmittingListener(l net.Listener, opt Options) admittingListener {
+func newLimiter(opt Options) *admission.Limiter {
 	connections := opt.MaxConnections
 	if connections == 0 {
 		connections = defaultConnections
 	}
-	return admittingListener{l, admission.NewLimiter(admission.Limits{
+	return admission.NewLimiter(admission.Limits{
 		Unauthenticated: connections, Authenticated: max(connections/2, 1),
 		ConnectionBytes: maxAnonymousRequestBytes, UnauthenticatedBytes: maxAnonymousBytes,
-	}, opt.Reporter)}
+	}, opt.Reporter)
 }
 
 func (l admittingListener) Accept() (net.Conn, error) {

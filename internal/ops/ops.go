@@ -18,6 +18,8 @@ import (
 	"os"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/travisjeffery/jocko/internal/admission"
 )
 
@@ -56,23 +58,18 @@ type Options struct {
 
 // Server is the bound endpoint.
 type Server struct {
-	listener net.Listener
-	http     *http.Server
+	opt       Options
+	limiter   *admission.Limiter
+	listeners []net.Listener
+	http      *http.Server
 }
 
 // Listen binds the address without serving, so that Addr is available early. The error names the config key and wraps
 // that of Options.Listen.
 func Listen(opt Options) (*Server, error) {
-	l, err := opt.Listen("tcp", opt.Addr)
-	if err != nil {
-		return nil, fmt.Errorf("%s %s: %w", cmp.Or(opt.AddrName, "admin.listener"), opt.Addr, err)
-	}
-	l = newAdmittingListener(l, opt)
-	if opt.TLS != nil {
-		l = tls.NewListener(l, opt.TLS)
-	}
-	return &Server{
-		listener: l,
+	s := &Server{
+		opt:     opt,
+		limiter: newLimiter(opt),
 		http: &http.Server{
 			Handler:           handler(opt),
 			ConnContext:       withConn,
@@ -84,36 +81,58 @@ func Listen(opt Options) (*Server, error) {
 			MaxHeaderBytes:    maxHeaderBytes,
 			ErrorLog:          slog.NewLogLogger(opt.Log.Handler(), slog.LevelDebug),
 		},
-	}, nil
+	}
+	if err := s.AddAddress(opt.Addr); err != nil {
+		return nil, fmt.Errorf("%s %s: %w", cmp.Or(opt.AddrName, "admin.listener"), opt.Addr, err)
+	}
+	return s, nil
 }
 
-// Addr returns the bound address.
-func (s *Server) Addr() net.Addr { return s.listener.Addr() }
-
-// Run serves until ctx ends, then gives in-flight requests shutdownTimeout to finish. It returns nil after that, or
-// earlier with the error of a listener that stops accepting connections.
-func (s *Server) Run(ctx context.Context) error {
-	served := make(chan error, 1)
-	go func() { served <- s.http.Serve(s.listener) }()
-	select {
-	case err := <-served:
-		return fmt.Errorf("admin listener: %w", err)
-	case <-ctx.Done():
+// AddAddress makes the endpoint serve addr (host:port) too, within the same limits. It must be called before Run. If
+// Options.Listen fails, it returns that error and changes nothing.
+func (s *Server) AddAddress(addr string) error {
+	l, err := s.opt.Listen("tcp", addr)
+	if err != nil {
+		return err
 	}
+	l = admittingListener{l, s.limiter}
+	if s.opt.TLS != nil {
+		l = tls.NewListener(l, s.opt.TLS)
+	}
+	s.listeners = append(s.listeners, l)
+	return nil
+}
+
+// Addr returns the address that Options.Addr was bound to.
+func (s *Server) Addr() net.Addr { return s.listeners[0].Addr() }
+
+// Run serves until ctx ends or a listener stops accepting connections, then gives in-flight requests shutdownTimeout
+// to finish. It returns nil if ctx ended, and otherwise the listener's error.
+func (s *Server) Run(ctx context.Context) error {
+	serving, ctx := errgroup.WithContext(ctx)
+	for _, l := range s.listeners {
+		serving.Go(func() error { return s.http.Serve(l) })
+	}
+	<-ctx.Done()
 	shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
 	if s.http.Shutdown(shutdownCtx) != nil {
 		_ = s.http.Close() // timed out on a profile or a stuck reader
 	}
-	if err := <-served; !errors.Is(err, http.ErrServerClosed) {
+	if err := serving.Wait(); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("admin listener: %w", err)
 	}
 	return nil
 }
 
-// Close releases the port of a Server that was never run. The error is the listener's, such as net.ErrClosed on a
+// Close releases the ports of a Server that was never run. The error wraps the listeners', such as net.ErrClosed on a
 // second call.
-func (s *Server) Close() error { return s.listener.Close() }
+func (s *Server) Close() (err error) {
+	for _, l := range s.listeners {
+		err = errors.Join(err, l.Close())
+	}
+	return err
+}
 
 func handler(opt Options) http.Handler {
 	mux := http.NewServeMux()

@@ -25,6 +25,7 @@ import (
 	"net"
 	"net/netip"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -229,6 +230,20 @@ func (l *listener) bind(opt *Options) (err error) {
 	return err
 }
 
+// AddAddress makes the named listener, which must exist, serve addr (host:port) too. Limits and metrics cover all
+// addresses of a listener together. It must be called before Open. If addr cannot be bound, it returns the cause and
+// changes nothing.
+func (s *Server) AddAddress(name, addr string) error {
+	first := s.listeners[slices.IndexFunc(s.listeners, func(l *listener) bool { return l.Name == name })]
+	added := &listener{Listener: first.Listener, stats: first.stats, logLimiter: first.logLimiter}
+	added.Addr = addr
+	if err := added.bind(&s.opt); err != nil {
+		return err
+	}
+	s.listeners = append(s.listeners, added)
+	return nil
+}
+
 // Open starts accepting connections on the addresses that Options.Bind reserved. It must succeed before
 // Run is called, unless Options.Bind is nil. After an error, the caller must call Close.
 func (s *Server) Open() error {
@@ -248,7 +263,7 @@ func (s *Server) Open() error {
 // Handle sets the handler if Options.Handler was nil. It must be called before Run.
 func (s *Server) Handle(h Handler) { s.opt.Handler = h }
 
-// Addr returns the address that the named listener is bound to, or nil if there is no such listener.
+// Addr returns the first address that the named listener is bound to, or nil if there is no such listener.
 func (s *Server) Addr(name string) net.Addr {
 	for _, l := range s.listeners {
 		if l.Name == name {
