@@ -143,9 +143,9 @@ func (s *Secrets) Issued(c *x509.Certificate) bool {
 }
 
 // certificate returns a certificate at most certificateRenewal old, even after the clock was set backward or
-// forward.
+// forward, or the machine was asleep.
 func (s *Secrets) certificate() (*tls.Certificate, error) {
-	now := s.now()
+	now := s.now().Round(0) // peers check the wall clock, and the monotonic clock stops during sleep
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if age := now.Sub(s.issued); s.current != nil && age >= 0 && age < certificateRenewal {

@@ -76,7 +76,7 @@ func TestSlowCallsLeaveASlotForOthers(t *testing.T) {
 
 // addSession returns the cookie of a session that has no credentials.
 func addSession(c *Console, user string) string {
-	return "jocko-session9680=" + c.sessions.add(&session{opt: &c.opt, user: user, owner: user})
+	return "jocko-session9680=" + c.sessions.add(&session{opt: &c.opt, user: user, owner: user, started: time.Now()})
 }
 
 // hungProvider is an http.RoundTripper that never responds.

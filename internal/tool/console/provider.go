@@ -188,6 +188,7 @@ func (s *tokenSource) store(token *oauth2.Token) {
 	if expiry.IsZero() {
 		expiry = time.Now().Add(assumedLifetime)
 	}
+	expiry = expiry.Round(0) // brokers check the wall clock, and the monotonic clock stops during sleep
 	margin := min(refreshMargin, time.Until(expiry)/2)
 	s.current.Store(&issuedToken{Token: token, due: expiry.Add(-margin), overdue: expiry.Add(-margin / 5)})
 }

@@ -236,12 +236,21 @@ func (all *sessions) find(r *http.Request) *session {
 	all.mu.Lock()
 	s := all.byKey[key]
 	all.mu.Unlock()
-	// The session's password would also be accepted for a new user of the same name and password.
-	if s != nil && s.isRevoked != nil && s.isRevoked() {
+	if s != nil && !s.isValid() {
 		all.end(key)
 		return nil
 	}
 	return s
+}
+
+// isValid reports whether the session may still be used.
+func (s *session) isValid() bool {
+	// The expiry timer stops while the machine is asleep, so check the wall clock too.
+	if time.Since(s.started.Round(0)) >= sessionLifetime {
+		return false
+	}
+	// The session's password would also be accepted for a new user of the same name and password.
+	return s.isRevoked == nil || !s.isRevoked()
 }
 
 // add registers s and returns the value of its cookie. At a limit, it ends an older session.
