@@ -9,6 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// blockSize returns the unit of the block counts in st, in bytes.
+func blockSize(st *unix.Statfs_t) int64 { return int64(st.Bsize) }
+
 // datasync is a full sync: on darwin *os.File.Sync is what flushes the drive's cache.
 func datasync(f *os.File) error { return f.Sync() }
 

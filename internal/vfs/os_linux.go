@@ -21,6 +21,10 @@ func openFile(name string, flag int) (*os.File, error) {
 	}
 }
 
+// blockSize returns the unit of the block counts in st, in bytes. Bsize is only the preferred transfer size, which is
+// far larger on virtiofs.
+func blockSize(st *unix.Statfs_t) int64 { return int64(st.Frsize) }
+
 func datasync(f *os.File) error {
 	return onDescriptor(f, "fdatasync", unix.Fdatasync)
 }

@@ -41,7 +41,7 @@ func statfs(dir string) (st unix.Statfs_t, err error) {
 
 func usage(dir string) (total, free int64, err error) {
 	st, err := statfs(dir)
-	block := int64(st.Bsize)
+	block := blockSize(&st)
 	return int64(st.Blocks) * block, int64(st.Bavail) * block, err
 }
 
