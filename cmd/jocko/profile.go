@@ -14,6 +14,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 func newProfile() *cobra.Command {
@@ -111,7 +112,7 @@ func profileNames() (names []string) {
 	if err != nil {
 		return nil
 	}
-	entries, _ := os.ReadDir(dir)
+	entries, _ := vfs.ReadOSDir(dir)
 	for _, e := range entries {
 		if name, ok := strings.CutSuffix(e.Name(), profileSuffix); ok {
 			names = append(names, name)

@@ -60,7 +60,7 @@ func (osFS) Restrict(name string) error {
 func (osFS) Resolve(name string) (string, error) { return filepath.EvalSymlinks(name) }
 
 func (osFS) ReadDir(name string) ([]DirEntry, error) {
-	entries, err := os.ReadDir(name)
+	entries, err := ReadOSDir(name)
 	if err != nil {
 		return nil, err
 	}

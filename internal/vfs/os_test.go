@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"testing"
 )
 
@@ -94,5 +95,22 @@ func TestOSMissingFile(t *testing.T) {
 	total, free, err := OS().Usage(dir)
 	if err != nil || total <= 0 || free <= 0 || free > total {
 		t.Fatalf("usage %d, %d, %v", total, free, err)
+	}
+}
+
+func TestReadDirOmitsSystemFilesButNoPartition(t *testing.T) {
+	dir := t.TempDir()
+	for _, name := range []string{
+		".DS_Store", "._1.wal", "1.wal", "Thumbs.db", "__MACOSX/._a", ".Trash-1000/files/a",
+		".Trash-0/partition.metadata", "._topic-0/partition.metadata",
+	} {
+		path := filepath.Join(dir, name)
+		if err := errors.Join(OS().MkdirAll(filepath.Dir(path)), WriteAtomic(OS(), path, nil)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	want := []DirEntry{{Name: ".Trash-0", IsDir: true}, {Name: "._topic-0", IsDir: true}, {Name: "1.wal"}}
+	if got, err := OS().ReadDir(dir); err != nil || !slices.Equal(got, want) {
+		t.Errorf("ReadDir returned %v, %v; want %v", got, err, want)
 	}
 }

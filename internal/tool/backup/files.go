@@ -136,14 +136,11 @@ func (l *Layout) checkOutside(backup string) error {
 	return nil
 }
 
-// isIgnored reports whether an entry of a node's directory is not part of its data.
-func isIgnored(name string) bool { return name == ".lock" || name == "lost+found" }
-
-// listData returns the names in a directory that are not ignored.
+// listData returns the names in a directory that are part of a node's data.
 func listData(dir string) (names []string, err error) {
-	entries, err := os.ReadDir(dir)
+	entries, err := vfs.ReadOSDir(dir)
 	for _, e := range entries {
-		if !isIgnored(e.Name()) {
+		if e.Name() != ".lock" {
 			names = append(names, e.Name())
 		}
 	}

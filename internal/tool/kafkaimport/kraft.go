@@ -18,6 +18,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/quota"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // metadataLogName is the directory of a KRaft node's metadata log and snapshots.
@@ -52,7 +53,7 @@ type kraftReader struct {
 
 // readKRaftLog reads the newest snapshot in dir, and then the rest of the log.
 func readKRaftLog(dir string) (*kraftLog, error) {
-	entries, err := os.ReadDir(dir)
+	entries, err := vfs.ReadOSDir(dir)
 	if err != nil {
 		return nil, err
 	}

@@ -37,7 +37,7 @@ var rootFiles = []string{
 }
 
 // kraftFiles are replaced by the imported metadata, or hold no data.
-var kraftFiles = []string{metadataLogName, "bootstrap.checkpoint", ".lock", "lost+found"}
+var kraftFiles = []string{metadataLogName, "bootstrap.checkpoint", ".lock"}
 
 // meta is the contents of a meta.properties.
 type meta struct {
@@ -149,7 +149,7 @@ func statFile(dir, name string) (file, error) {
 func (p *Plan) scanDirs(ctx context.Context, img *metadata.Image) (errs []error) {
 	found := make(map[commitlog.TP]bool)
 	for _, d := range p.dirs {
-		entries, err := os.ReadDir(d.from)
+		entries, err := vfs.ReadOSDir(d.from)
 		errs = append(errs, err)
 		for _, e := range entries {
 			if err := ctx.Err(); err != nil {
@@ -249,7 +249,7 @@ func (p *Plan) scanReplica(d *logDir, tp commitlog.TP) error {
 	if err != nil {
 		return err
 	}
-	entries, err := os.ReadDir(path)
+	entries, err := vfs.ReadOSDir(path)
 	if err != nil {
 		return err
 	}

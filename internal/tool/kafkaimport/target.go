@@ -58,11 +58,11 @@ func (p *Plan) checkTargets() error {
 	return nil
 }
 
-// listOutput returns the names in a target, except for its marker and the file system's own directory.
+// listOutput returns the names in a target, except for its marker and system files.
 func listOutput(dir string) (names []string, err error) {
-	entries, err := os.ReadDir(dir)
+	entries, err := vfs.ReadOSDir(dir)
 	for _, e := range entries {
-		if e.Name() != commitlog.ImportMarker && e.Name() != "lost+found" {
+		if e.Name() != commitlog.ImportMarker {
 			names = append(names, e.Name())
 		}
 	}
