@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/vfs"
@@ -109,8 +110,7 @@ func (l *Log) createDir(topicID protocol.UUID) error {
 	}
 	err := l.env.fs.Mkdir(l.path)
 	if errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("%w: %s already exists but was not loaded at startup",
-			protocol.ErrKafkaStorageError, l.path)
+		return l.explainExistingDir()
 	}
 	if err != nil {
 		return err
@@ -128,6 +128,30 @@ func (l *Log) createDir(topicID protocol.UUID) error {
 	l.dir.markEntryChanged()
 	l.addSegmentLocked(0)
 	return nil
+}
+
+// explainExistingDir returns the storage error for a new log whose path is taken.
+func (l *Log) explainExistingDir() error {
+	name := l.tp.String()
+	entries, _ := l.env.fs.ReadDir(l.dir.path) // without them, the error is only less specific
+	for _, e := range entries {
+		if e.Name != name && strings.EqualFold(e.Name, name) && l.dir.ignoresCase() {
+			return fmt.Errorf("%w: %s differs only in case from %s, and the file system ignores case",
+				protocol.ErrKafkaStorageError, l.path, e.Name)
+		}
+	}
+	return fmt.Errorf("%w: %s already exists but was not loaded at startup", protocol.ErrKafkaStorageError, l.path)
+}
+
+// IgnoresCase reports whether an online log directory is on a case-insensitive file system, the default of macOS and
+// Windows. It accesses the disks.
+func (d *Dirs) IgnoresCase() bool {
+	return slices.ContainsFunc(d.dirs, func(dir *logDir) bool { return dir.Err() == nil && dir.ignoresCase() })
+}
+
+func (d *logDir) ignoresCase() bool {
+	_, err := d.env.fs.Stat(filepath.Join(d.path, strings.ToUpper(lockFile)))
+	return err == nil
 }
 
 // Delete takes a log out of service and removes its files after file.delete.delay.ms. Ranges that are being sent

@@ -94,7 +94,7 @@ func TestIntentsNeedUpgradedNodes(t *testing.T) {
 	img = mustApply(t, img, []metadata.Record{register(2, intentLevel)})
 	records, _ := createTopics(img, &protocol.CreateTopicsRequest{Topics: []protocol.CreateTopicsRequestCreatableTopic{
 		{Name: "t", NumPartitions: 1, ReplicationFactor: -1, TopicId: protocol.UUID{1}},
-	}}, config.NewBroker(nil), nil, newPlacer(img, rand.New(rand.NewPCG(1, 2)), nil))
+	}}, config.NewBroker(nil), nil, newPlacer(img, rand.New(rand.NewPCG(1, 2)), nil), false)
 	img = mustApply(t, img, withRequiredLevel(img, records))
 	records, _ = alterPartitionReassignments(img, &protocol.AlterPartitionReassignmentsRequest{
 		AllowReplicationFactorChange: true,

@@ -62,6 +62,9 @@ type Options struct {
 	// Space returns the local broker's disk state. It is used only when Standalone is set; other brokers report it
 	// in heartbeats.
 	Space func() Space
+	// IgnoresCase means that this node's file system is case-insensitive, so topic names must differ in more than case.
+	// The other nodes are assumed to be alike; one that is not reports the collision when it creates the log.
+	IgnoresCase bool
 	// Session is broker.session.timeout.ms: a broker is fenced after this long without a heartbeat.
 	Session time.Duration
 	// Probe checks whether a broker's process is running. Only rpc.ErrDead is acted on, and it must mean that the

@@ -59,7 +59,7 @@ func failedTopic(name string, code int16,
 func (c *Controller) decideCreateTopics(img *metadata.Image,
 	m *protocol.CreateTopicsRequest,
 ) ([]metadata.Record, *protocol.CreateTopicsResponse) {
-	records, resp := createTopics(img, m, c.Broker(img), c.NewID, newPlacer(img, c.Rand, c.diskStates(img)))
+	records, resp := createTopics(img, m, c.Broker(img), c.NewID, newPlacer(img, c.Rand, c.diskStates(img)), c.IgnoresCase)
 	for i := range resp.Topics {
 		if t := &resp.Topics[i]; t.ErrorCode == 0 && t.ErrorMessage != nil && !m.ValidateOnly {
 			c.Logger.Warn("new topic exceeds broker disk budget", "reason", *t.ErrorMessage)
@@ -71,7 +71,7 @@ func (c *Controller) decideCreateTopics(img *metadata.Image,
 // createTopics processes a CreateTopics request. A topic that exceeds a broker's disk budget may be created with a
 // warning in its result; see diskBudget.
 func createTopics(img *metadata.Image, m *protocol.CreateTopicsRequest, broker *config.Broker,
-	newID func() protocol.UUID, place *placer,
+	newID func() protocol.UUID, place *placer, ignoresCase bool,
 ) ([]metadata.Record, *protocol.CreateTopicsResponse) {
 	resp := &protocol.CreateTopicsResponse{Topics: []protocol.CreateTopicsResponseCreatableTopicResult{}}
 	var records []metadata.Record
@@ -87,7 +87,7 @@ func createTopics(img *metadata.Image, m *protocol.CreateTopicsRequest, broker *
 	for i := range m.Topics {
 		counts[m.Topics[i].Name]++
 	}
-	collisions := &collisions{image: img}
+	collisions := newCollisions(img, ignoresCase)
 	budget := newDiskBudget(img, broker, place.spaces)
 	policy := newTopicPolicy(img, broker)
 	for i := range m.Topics {
@@ -113,6 +113,7 @@ func createTopics(img *metadata.Image, m *protocol.CreateTopicsRequest, broker *
 			continue
 		}
 		policy.addPartitions(t.Name, rs)
+		collisions.reserveDirName(t.Name)
 		if m.ValidateOnly {
 			result.TopicId = protocol.UUID{}
 		} else {
@@ -146,16 +147,40 @@ func requestedPartitions(m *protocol.CreateTopicsRequest, broker config.Lookup) 
 	return n
 }
 
-// collisions finds topics whose names collide in Kafka's metrics, where "." and "_" are equivalent. It indexes all
-// topics on first need.
+// collisions finds topics whose names collide in Kafka's metrics, where "." and "_" are equivalent, or on a
+// case-insensitive file system.
 type collisions struct {
-	image *metadata.Image
-	names map[string]string // by collision key
+	image       *metadata.Image
+	names       map[string]string // by collision key; built on first need
+	byLowerCase map[string]string // nil if the file system is case-sensitive
 }
 
-func (c *collisions) find(name string) (other string, found bool) {
+func newCollisions(img *metadata.Image, ignoresCase bool) *collisions {
+	c := &collisions{image: img}
+	if ignoresCase {
+		c.byLowerCase = make(map[string]string, img.TopicCount())
+		for t := range img.Topics() {
+			c.reserveDirName(t.Name)
+		}
+	}
+	return c
+}
+
+// reserveDirName makes check reject the names that would share a directory with the topic.
+func (c *collisions) reserveDirName(topic string) {
+	if c.byLowerCase != nil {
+		c.byLowerCase[strings.ToLower(topic)] = topic
+	}
+}
+
+// check returns INVALID_TOPIC_EXCEPTION if the name of a new topic collides with another.
+func (c *collisions) check(name string) error {
+	if other, found := c.byLowerCase[strings.ToLower(name)]; found {
+		return protocol.Reject(protocol.ErrInvalidTopicException, fmt.Sprintf(
+			"Topic '%s' differs only in case from existing topic '%s', and the broker's file system ignores case.", name, other))
+	}
 	if !strings.ContainsAny(name, "._") {
-		return "", false
+		return nil
 	}
 	if c.names == nil {
 		c.names = make(map[string]string, c.image.TopicCount())
@@ -163,8 +188,11 @@ func (c *collisions) find(name string) (other string, found bool) {
 			c.names[metadata.CollisionKey(t.Name)] = t.Name
 		}
 	}
-	other, found = c.names[metadata.CollisionKey(name)]
-	return other, found
+	if other, found := c.names[metadata.CollisionKey(name)]; found {
+		return protocol.Reject(protocol.ErrInvalidTopicException,
+			fmt.Sprintf("Topic '%s' collides with existing topic: %s", name, other))
+	}
+	return nil
 }
 
 // createTopic returns one topic's records and result.
@@ -189,9 +217,8 @@ func createTopic(img *metadata.Image, t *protocol.CreateTopicsRequestCreatableTo
 		return nil, createdTopic(t.Name, existing.ID, len(existing.Partitions), len(existing.Partitions[0].Replicas),
 			createdConfigs(own, broker, existing.Partitions[0].EstablishedReplicas())), nil
 	}
-	if other, found := collisions.find(t.Name); found {
-		return nil, zero, protocol.Reject(protocol.ErrInvalidTopicException,
-			fmt.Sprintf("Topic '%s' collides with existing topic: %s", t.Name, other))
+	if err := collisions.check(t.Name); err != nil {
+		return nil, zero, err
 	}
 	configs, err := topicConfigs(t, broker)
 	if err != nil {

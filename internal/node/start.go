@@ -201,6 +201,7 @@ func (n *Node) build(comps *components) {
 		Log: n.raft, Broker: n.brokerConfig, Logger: logger, NewID: n.newID, OnFailover: n.metadata.failover.Observe,
 		Now: n.env.Now, Rand: n.random.placement, Space: func() controller.Space { return diskSpace(n) },
 		Quorum: quorum{n}.Status, ClusterID: config.ClusterID.In(n.static), Tenants: n.tenants,
+		IgnoresCase: n.dirs.IgnoresCase(),
 	})
 	n.raft.OnLeadership(n.controller.SetLeadership)
 	n.controller.Register(n.transport)

@@ -47,7 +47,7 @@ func (o *offline) describe(patience time.Duration) string {
 	case lost:
 		return "the log is missing, and no other replica has replaced it"
 	case uncreated:
-		return "no disk has space to create the log"
+		return fmt.Sprint("the log could not be created: ", o.cause)
 	}
 	return ""
 }

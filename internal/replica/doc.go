@@ -9,7 +9,7 @@
 // directory reconciles it (see queue), and only setRoleLocked changes it:
 //
 //	opening   -> leader, follower  the log is open
-//	opening   -> uncreated         no log directory has free space; retried on demand
+//	opening   -> uncreated         the log cannot be created, as on a full disk; retried on demand
 //	opening   -> lost              the log is missing and may be in an unavailable directory
 //	leader   <-> follower          new leader epoch
 //	leader    -> leader            new leader epoch on the same broker

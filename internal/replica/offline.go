@@ -10,9 +10,10 @@ import (
 type offline struct {
 	reason offlineReason
 	since  time.Time
+	cause  error // why the log is uncreated
 }
 
-func newOffline(reason offlineReason) *offline { return &offline{reason, time.Now()} }
+func newOffline(reason offlineReason) *offline { return &offline{reason: reason, since: time.Now()} }
 
 // offlineReason is the reason why a replica is offline.
 type offlineReason int8
@@ -24,7 +25,7 @@ const (
 	failed
 	// lost means that the log existed in an earlier run and is missing. It can only be rebuilt from another replica.
 	lost
-	// uncreated means that the log could not be created because the disks were full. Creation is retried.
+	// uncreated means that the log could not be created, for example because the disks were full. Creation is retried.
 	uncreated
 	// deleted means that the topic was deleted or the replica reassigned, and the log removed. Only callers that
 	// still hold the Partition see this state.

@@ -154,10 +154,13 @@ func (r *Replicas) openLog(p *Partition, t *target, dir protocol.UUID) (log *com
 func (r *Replicas) markOffline(p *Partition, reason offlineReason, msg string, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.offlineLocked(reason) {
+	if current, ok := p.role.(*offline); ok && current.reason == reason {
+		current.cause = err
 		return
 	}
-	p.setRoleLocked(p.state.Epoch, newOffline(reason))
+	next := newOffline(reason)
+	next.cause = err
+	p.setRoleLocked(p.state.Epoch, next)
 	r.logger.Error(msg, "topic", p.Topic, "partition", p.Index, "error", err)
 }
 
