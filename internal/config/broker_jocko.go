@@ -5,7 +5,7 @@ var (
 	AdminListener = Text{declare(Brokers, Key{
 		Name: "admin.listener", Type: TypeString, Default: "127.0.0.1:9680", Importance: Medium,
 		JockoOnly: true,
-		Doc:       "Address of the admin HTTP endpoint, which serves the web console, metrics, health checks and pprof. An empty value disables it.",
+		Doc:       "Address of the admin HTTP endpoint, which serves the web console, metrics, health checks and pprof. If it is not set and the port is in use, the next free port is taken. An empty value disables it.",
 	})}
 	AdminSSLEnable = Bool{declare(Brokers, Key{
 		Name: "admin.ssl.enable", Type: TypeBoolean, Default: "false", JockoOnly: true,

@@ -13,8 +13,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// Nodes of one cluster on one machine can share their settings and each get an admin port. An explicit address and
-// that of a standalone node are never replaced.
+// Nodes on one machine each get an admin port. An explicit address is never replaced.
 func TestAdminPortFallback(t *testing.T) {
 	listen := func(network, addr string) (net.Listener, error) {
 		switch addr {
@@ -32,7 +31,7 @@ func TestAdminPortFallback(t *testing.T) {
 		want string
 	}{
 		"default, in a cluster": {config.Map{"cluster.bootstrap.expect": "1"}, ""},
-		"default, standalone":   {config.Map{}, "127.0.0.1:9680"},
+		"default, standalone":   {config.Map{}, ""},
 		"explicit, in a cluster": {
 			config.Map{"cluster.bootstrap.expect": "1", "admin.listener": "127.0.0.1:9681"},
 			"127.0.0.1:9681",

@@ -40,7 +40,7 @@ func (n *Node) serveOps(comps *components) error {
 		addr = withNextPort(addr)
 	}
 	if adminPortRetries(n) > 0 && addr != config.AdminListener.In(n.static) {
-		n.env.Logger.Warn("default admin port in use; using next free port",
+		n.env.Logger.Info("default admin port in use; using next free port",
 			"default", config.AdminListener.In(n.static), "admin", addr)
 	}
 	n.addIPv6Loopback(n.ops.Addr(), n.ops.AddAddress)
@@ -74,11 +74,10 @@ func (n *Node) secureOps(comps *components, opt *ops.Options) error {
 	return nil
 }
 
-// adminPortRetries returns how many ports after the default the admin endpoint may try. Nodes of one cluster on one
-// machine share their settings but need a port each. An explicit address is never replaced, nor is that of a
-// standalone node.
+// adminPortRetries returns how many ports after the default the admin endpoint may try. Nodes on one machine need a
+// port each. An explicit address is never replaced.
 func adminPortRetries(n *Node) int {
-	if n.peers == nil || config.AdminListener.IsSet(n.static) {
+	if config.AdminListener.IsSet(n.static) {
 		return 0
 	}
 	return 20
