@@ -123,7 +123,7 @@ var agedOfflineCommands = []sim.Command{
 
 // TestEveryCommandRunsOnAgedClusters keeps a new command from escaping TestAgedCommands.
 func TestEveryCommandRunsOnAgedClusters(t *testing.T) {
-	services := []string{"console", "server"}
+	services := []string{"console", "dev", "server"}
 	commands := slices.Concat(agedOnlineCommands, agedOfflineCommands)
 	_ = walkManCommands(newRoot(), func(cmd *cobra.Command) error {
 		name := strings.TrimPrefix(cmd.CommandPath(), "jocko ")

@@ -25,7 +25,8 @@ import (
 // commandsWithoutDryRun are the commands that change nothing, apart from the services and man, which is for packagers.
 var commandsWithoutDryRun = []string{
 	"acl check", "acl list", "api-versions", "backup verify", "broker list", "broker safe-to-stop", "cluster describe",
-	"cluster health", "cluster moves", "config describe", "config get", "console", "debug bundle", "doctor", "dump-log", "dump-metadata",
+	"cluster health", "cluster moves", "config describe", "config get", "console", "debug bundle", "dev", "doctor",
+	"dump-log", "dump-metadata",
 	"explain broker", "explain disk", "explain topic", "group describe", "group lag", "group list", "health", "log-dirs",
 	"partition list", "partition offsets", "perf consume", "profile list", "quarantine list", "quota list", "server",
 	"simulate", "token list", "topic describe", "topic list", "txn describe", "txn describe-producers", "txn find-hanging",

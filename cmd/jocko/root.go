@@ -20,7 +20,7 @@ error, 3 the result is incomplete or unknown.`
   jocko topic create orders --partitions 3
   echo hello | jocko produce orders
   jocko consume orders --exit`
-	addSection(root, "Run a broker", newServer(), newHealth(), newImport())
+	addSection(root, "Run a broker", newServer(), newDev(), newHealth(), newImport())
 	addSection(root, "Produce and consume", newProduce(), newConsume(), newPerf())
 	addSection(root, "Manage a cluster", newConsole(), newTopic(), newPartition(), newRecords(), newGroup(), newTxn(), newConfig(),
 		newCluster(), newBroker())

@@ -155,18 +155,11 @@ func (s *serverRun) run(ctx context.Context, loaded kafkaenv.Result) error {
 		s.logger.Info("configs specific to Jocko are set", "keys", strings.Join(jockoKeys, ","))
 	}
 	node.TuneRuntime()
-	var err error
-	s.console, err = console.NewEmbedded(config.NewBroker(s.static), console.EmbeddedOptions{
-		Version: buildVersion().Version, Log: s.logger, NewRegistry: newSchemaDecoder,
-	})
+	n, err := s.newNode(node.Env{FirstUsers: loaded.Users})
 	if err != nil {
 		return err
 	}
 	defer s.console.Close()
-	n, err := node.New(s.static, node.Env{Logger: s.logger, Level: s.level, FirstUsers: loaded.Users, Mount: mountConsole(s.console)})
-	if err != nil {
-		return err
-	}
 	ended, watched := make(chan struct{}), make(chan time.Time)
 	go func() { watched <- s.watch(ctx, n, ended) }()
 	err = n.Run(ctx)
@@ -176,6 +169,21 @@ func (s *serverRun) run(ctx context.Context, loaded kafkaenv.Result) error {
 		s.reportStopped(time.Since(stopping))
 	}
 	return err
+}
+
+// newNode returns a node with the logger and a console. Unless it fails, the caller must close s.console.
+func (s *serverRun) newNode(env node.Env) (*node.Node, error) {
+	var err error
+	s.console, err = console.NewEmbedded(config.NewBroker(s.static), console.EmbeddedOptions{
+		Version: buildVersion().Version, Log: s.logger, NewRegistry: newSchemaDecoder,
+	})
+	if err != nil {
+		return nil, err
+	}
+	env.Logger = s.logger
+	env.Level = s.level
+	env.Mount = mountConsole(s.console)
+	return node.New(s.static, env)
 }
 
 // watch reports when the broker becomes ready and when it starts to shut down. After the broker exits, it returns

@@ -37,10 +37,7 @@ func (s *serverRun) reportReady(n *node.Node) {
 	}
 	fmt.Fprintf(&b, "  disk     %s\n", describeDiskPolicy(r.Ceiling))
 	if admin := n.AdminAddr(); admin != "" {
-		scheme := "http"
-		if r.AdminTLS {
-			scheme = "https"
-		}
+		scheme := adminScheme(r)
 		fmt.Fprintf(&b, "  console  %s\n", s.console.Describe(scheme, admin))
 		fmt.Fprintf(&b, "  admin    %s://%s/metrics\n", scheme, admin)
 	}
@@ -58,6 +55,13 @@ func (s *serverRun) reportReady(n *node.Node) {
 	}
 	fmt.Fprintf(&b, "Next: %s\n", nextCommand(r))
 	fmt.Fprint(s.out, b.String())
+}
+
+func adminScheme(r node.Report) string {
+	if r.AdminTLS {
+		return "https"
+	}
+	return "http"
 }
 
 // describeDiskPolicy describes what happens when a disk fills up.

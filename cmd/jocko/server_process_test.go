@@ -45,6 +45,12 @@ func newServerProcess(t *testing.T, shell string, args ...string) *serverProcess
 		!strings.Contains(strings.Join(args, " "), "--port") {
 		args = append(args, "--port", "0")
 	}
+	return startProcess(t, shell, args)
+}
+
+// startProcess is like newServerProcess for any command line.
+func startProcess(t *testing.T, shell string, args []string) *serverProcess {
+	t.Helper()
 	cmd := exec.Command("sh", "-c", shell+` "$0" -test.run='^TestServerProcess$'`, os.Args[0])
 	cmd.Env = append(os.Environ(), serverArgs+"="+strings.Join(args, "\n"), bootstrapEnv+"=")
 	out, in, err := os.Pipe()

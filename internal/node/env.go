@@ -58,6 +58,9 @@ type Env struct {
 	// SkipBootstrapDelay bootstraps a cluster without waiting to be contacted by an existing one. It is
 	// for in-memory networks on which every node is a seed.
 	SkipBootstrapDelay bool
+	// SkipControlledShutdown stops the node without transferring its partitions or its role in the metadata quorum. It
+	// is for a cluster whose nodes all stop at once.
+	SkipControlledShutdown bool
 	// Observe, if not nil, exposes the node's metadata and replicas to a simulation. It is called once, before the
 	// first image is published, so it may subscribe.
 	Observe func(*metadata.Store, *replica.Replicas)

@@ -29,6 +29,9 @@ var errNoMetadataLeader = errors.New("metadata log has no leader")
 // replicated partitions and then the node's role in the metadata quorum, so that the cluster need not wait for
 // failure detection.
 func (n *Node) leave() error {
+	if n.env.SkipControlledShutdown {
+		return nil
+	}
 	if n.peers != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 		defer cancel()
