@@ -26,6 +26,22 @@ jobs:
       - name: Run the checks for a change
         run: bash .ci/run
 
+  desktop:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-latest, windows-latest]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod
+      - run: go run ./cmd/jocko version
+      - name: Test storage on the host's file system
+        run: go test -run "OnHostFileSystem|OpenFileSurvives" ./internal/vfs ./jockotest
+
   govulncheck:
     runs-on: ubuntu-latest
     steps:

@@ -17,6 +17,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // maxDevNodes keeps a cluster within the admin ports that a node tries, and within one process's file descriptors.
@@ -81,7 +82,7 @@ func (d *devCommand) run(interrupted context.Context, out, log io.Writer) error 
 	if ctx.Err() != nil {
 		err = nil // if a node has failed, stop returns the cause
 	}
-	if err := errors.Join(err, explainStartError(c.stop()), os.RemoveAll(dir)); err != nil {
+	if err := errors.Join(err, explainStartError(c.stop()), vfs.OS().RemoveAll(dir)); err != nil {
 		return err
 	}
 	fmt.Fprintln(out, "Stopped. The data is deleted.")

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/travisjeffery/jocko/internal/server"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -66,7 +67,7 @@ func listenText(err error, listen *net.OpError) string {
 	}
 	addr := listen.Addr.String()
 	switch {
-	case errors.Is(err, syscall.EADDRINUSE):
+	case server.IsAddrInUse(err):
 		holder := "another process"
 		if p, ok := portHolder(listen.Addr); ok {
 			holder = p.String()

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // dirCleanup prepares a partition directory for loading. It completes interrupted operations or removes their
@@ -192,7 +193,7 @@ func isLeftover(name string, cleaned record.Offset) bool {
 			return isPartitionFile(plain)
 		}
 	}
-	return false
+	return strings.HasSuffix(name, vfs.UnlinkedSuffix)
 }
 
 // isPartitionFile reports whether name is a file that this package creates in a partition directory.

@@ -1,11 +1,9 @@
 package node
 
 import (
-	"errors"
 	"net"
 	"os"
 	"strconv"
-	"syscall"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
@@ -45,7 +43,7 @@ func (n *Node) addIPv6Loopback(bound net.Addr, add func(addr string) error) {
 		}
 	}
 	switch err := add(addr); {
-	case errors.Is(err, syscall.EADDRINUSE):
+	case server.IsAddrInUse(err):
 		n.env.Logger.Warn("port in use on ::1; clients of localhost may reach another process", "error", err)
 	case err != nil:
 		n.env.Logger.Debug("not listening on ::1", "error", err)

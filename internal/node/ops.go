@@ -5,11 +5,11 @@ import (
 	"net"
 	"strconv"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/ops"
+	"github.com/travisjeffery/jocko/internal/server"
 )
 
 // serveOps starts the admin endpoint. It starts first and stops last, so that monitoring can tell a long recovery
@@ -34,7 +34,7 @@ func (n *Node) serveOps(comps *components) error {
 		if err == nil {
 			break
 		}
-		if retries == 0 || !errors.Is(err, syscall.EADDRINUSE) {
+		if retries == 0 || !server.IsAddrInUse(err) {
 			return err
 		}
 		addr = withNextPort(addr)

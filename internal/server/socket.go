@@ -1,8 +1,18 @@
 package server
 
 import (
+	"errors"
 	"net"
+	"syscall"
 )
+
+// windowsAddrInUse is WSAEADDRINUSE, which package syscall does not define.
+const windowsAddrInUse = syscall.Errno(10048)
+
+// IsAddrInUse reports whether an address could not be bound because another socket has it.
+func IsAddrInUse(err error) bool {
+	return errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, windowsAddrInUse)
+}
 
 // Socket is a server address that refuses connections until Listen is called. Clients fail over to
 // another broker immediately when a connection is refused, but wait for their request timeout when it

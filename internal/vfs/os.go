@@ -13,7 +13,7 @@ import (
 
 // OS returns the real file system. Files are created with mode 0600, directories with 0700, before
 // the umask.
-func OS() FS { return osFS{} }
+func OS() FS { return hostFS }
 
 type osFS struct{}
 

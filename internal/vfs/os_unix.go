@@ -10,6 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+var hostFS FS = osFS{}
+
 // MaxFiles returns the process's file descriptor limit, or 0 if unknown.
 func MaxFiles() int {
 	var limit unix.Rlimit

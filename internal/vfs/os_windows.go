@@ -2,14 +2,72 @@ package vfs
 
 import (
 	"errors"
+	"io/fs"
 	"os"
+	"path/filepath"
+	"time"
 
 	"golang.org/x/sys/windows"
 )
 
+var hostFS FS = newReopeningFS(windowsFS{})
+
+// windowsFS waits for other processes, such as virus scanners, that briefly hold a file open.
+type windowsFS struct{ osFS }
+
+const (
+	sharingTimeout       = 2 * time.Second
+	sharingRetryInterval = 10 * time.Millisecond
+)
+
+func retryWhileShared(op func() error) error {
+	deadline := time.Now().Add(sharingTimeout)
+	for {
+		err := op()
+		isShared := errors.Is(err, windows.ERROR_SHARING_VIOLATION) || errors.Is(err, windows.ERROR_ACCESS_DENIED)
+		if !isShared || time.Now().After(deadline) {
+			return err
+		}
+		time.Sleep(sharingRetryInterval)
+	}
+}
+
+func (windowsFS) Rename(oldName, newName string) error {
+	return retryWhileShared(func() error { return os.Rename(oldName, newName) })
+}
+
+func (windowsFS) Remove(name string) error {
+	return retryWhileShared(func() error { return os.Remove(name) })
+}
+
+// RemoveAll retries each file. It also avoids the system call of os.RemoveAll, which Wine lacks.
+func (w windowsFS) RemoveAll(name string) error {
+	info, err := os.Lstat(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err == nil && info.IsDir() {
+		var entries []os.DirEntry
+		entries, err = os.ReadDir(name)
+		for _, e := range entries {
+			err = errors.Join(err, w.RemoveAll(filepath.Join(name, e.Name())))
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return w.Remove(name)
+}
+
 func datasync(f *os.File) error { return f.Sync() }
 
-func openFile(name string, flag int) (*os.File, error) { return os.OpenFile(name, flag, 0o600) }
+func openFile(name string, flag int) (f *os.File, err error) {
+	err = retryWhileShared(func() error {
+		f, err = os.OpenFile(name, flag, 0o600)
+		return err
+	})
+	return f, err
+}
 
 func preallocate(*os.File, int64, int64) error { return nil }
 
