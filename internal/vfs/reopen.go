@@ -1,8 +1,8 @@
 package vfs
 
 import (
-	"crypto/rand"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -22,8 +22,9 @@ const UnlinkedSuffix = ".unlinked"
 type reopeningFS struct {
 	FS // the operating system's
 
-	mu    sync.Mutex // held while a path is opened or changed; taken before reopeningFile.mu
-	files map[*reopeningFile]struct{}
+	mu      sync.Mutex // held while a path is opened or changed; taken before reopeningFile.mu
+	files   map[*reopeningFile]struct{}
+	unlinks int // makes temporary names unique
 }
 
 func newReopeningFS(fsys FS) *reopeningFS {
@@ -120,7 +121,9 @@ func (r *reopeningFS) suspendLocked(path string) (suspended suspendedFiles) {
 
 // unlinkOnClose gives the files, which have the same path, a temporary one.
 func (s suspendedFiles) unlinkOnClose(addName func(oldName, newName string) error) error {
-	temporary := s[0].path + "." + rand.Text() + UnlinkedSuffix
+	r := s[0].fs
+	r.unlinks++
+	temporary := fmt.Sprintf("%s.%d-%d%s", s[0].path, os.Getpid(), r.unlinks, UnlinkedSuffix)
 	if err := addName(s[0].path, temporary); err != nil {
 		return err
 	}
