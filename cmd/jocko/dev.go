@@ -8,7 +8,9 @@ import (
 	"io"
 	"math"
 	"os"
+	"os/signal"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -22,6 +24,9 @@ import (
 
 // maxDevNodes keeps a cluster within the admin ports that a node tries, and within one process's file descriptors.
 const maxDevNodes = 9
+
+// devStopTimeout is several times as long as a cluster takes to stop.
+const devStopTimeout = 10 * time.Second
 
 // devCommand holds the flags of jocko dev.
 type devCommand struct {
@@ -44,7 +49,8 @@ The brokers listen on loopback, at ports 9092, 9093 and so on. Each serves the w
 metrics at the next free port from 9680. Their data is in a new temporary directory.
 
 Consumer groups form without an initial delay, and only warnings and errors are logged. --override
-changes these and other configs on every broker; environment variables do not.`,
+changes these and other configs on every broker, except IDs, addresses and directories. Environment
+variables do not apply.`,
 		Example: `  jocko dev
   jocko dev --nodes 3 --traffic
   jocko dev --port 0 --override num.partitions=6`,
@@ -82,6 +88,12 @@ func (d *devCommand) run(interrupted context.Context, out, log io.Writer) error 
 	if ctx.Err() != nil {
 		err = nil // if a node has failed, stop returns the cause
 	}
+	if interrupted.Err() != nil {
+		// A second Ctrl-C would leave the data behind, so it has no effect unless the nodes hang.
+		_, restoreSignal := signal.NotifyContext(context.Background(), os.Interrupt)
+		time.AfterFunc(devStopTimeout, restoreSignal)
+		fmt.Fprintln(out, "Stopping.")
+	}
 	if err := errors.Join(err, explainStartError(c.stop()), vfs.OS().RemoveAll(dir)); err != nil {
 		return err
 	}
@@ -93,7 +105,7 @@ func (d *devCommand) run(interrupted context.Context, out, log io.Writer) error 
 func (d *devCommand) serve(ctx context.Context, c *devCluster, out io.Writer) error {
 	started := time.Now()
 	for id := 1; id <= d.nodes; id++ {
-		static, notices, err := config.Load(d.configureNode(c, id))
+		static, notices, err := loadDevConfig(d.configureNode(c, id))
 		if err != nil {
 			return &usageError{err}
 		}
@@ -112,7 +124,8 @@ func (d *devCommand) serve(ctx context.Context, c *devCluster, out io.Writer) er
 	d.printBanner(out, c, time.Since(started))
 	if d.traffic {
 		// The user may delete the topic, which must not take the cluster and its data with it.
-		if err := runSampleTraffic(ctx, c.addrs()); ctx.Err() == nil {
+		err := runSampleTraffic(ctx, c.addrs())
+		if ctx.Err() == nil {
 			fmt.Fprintf(c.log, "The sample traffic has stopped: %s\n", errorText(err))
 		}
 	}
@@ -148,6 +161,20 @@ func (d *devCommand) configureNode(c *devCluster, id int) config.Input {
 			fixed(config.ClusterSecret.Key, c.secret),
 		},
 	}
+}
+
+// loadDevConfig is config.Load with an explanation for an override of a config that the cluster depends on.
+func loadDevConfig(in config.Input) (config.Map, []config.Notice, error) {
+	for _, override := range in.Overrides {
+		key, _, _ := strings.Cut(override, "=")
+		for _, fixed := range in.Flags {
+			if key == fixed.Key || slices.Contains(fixed.Supersedes, key) {
+				return nil, nil, fmt.Errorf("--override %s: jocko dev chooses the brokers' IDs, addresses and directories. "+
+					"To set them, use jocko server", key)
+			}
+		}
+	}
+	return config.Load(in)
 }
 
 func (d *devCommand) printBanner(out io.Writer, c *devCluster, took time.Duration) {

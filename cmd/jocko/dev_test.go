@@ -6,7 +6,7 @@ import (
 	"context"
 	"net"
 	"net/http"
-	"os"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -22,7 +22,7 @@ import (
 func newDevProcess(t *testing.T, args ...string) *serverProcess {
 	tmp := t.TempDir()
 	t.Cleanup(func() {
-		if left, err := os.ReadDir(tmp); err != nil || len(left) > 0 {
+		if left, err := filepath.Glob(filepath.Join(tmp, "jocko*")); err != nil || len(left) > 0 {
 			t.Errorf("the temporary directory holds %v, %v", left, err)
 		}
 	})

@@ -68,9 +68,10 @@ func listenText(err error, listen *net.OpError) string {
 	addr := listen.Addr.String()
 	switch {
 	case server.IsAddrInUse(err):
-		holder := "another process"
-		if p, ok := portHolder(listen.Addr); ok {
-			holder = p.String()
+		holder, ok := portHolder(listen.Addr)
+		if !ok {
+			return fmt.Sprintf("%s: %s is in use by another process, or by another listener of this one. "+
+				"Choose another port with %s", setting, addr, flag)
 		}
 		return fmt.Sprintf("%s: %s is in use by %s. Stop that process, or choose another port with %s",
 			setting, addr, holder, flag)
