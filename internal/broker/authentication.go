@@ -152,6 +152,9 @@ func (b *Broker) establishSession(rq *Request, s *saslSession, id *sasl.Identity
 	if lifetime > 0 {
 		s.expires = time.Now().Add(lifetime)
 	}
+	if !id.Expires.IsZero() {
+		s.expires = s.expires.Round(0) // a token also ages during sleep, when the monotonic clock stops
+	}
 	c := rq.connection()
 	c.principal = id.Principal
 	c.groups = id.Groups
