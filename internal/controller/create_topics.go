@@ -61,8 +61,13 @@ func (c *Controller) decideCreateTopics(img *metadata.Image,
 ) ([]metadata.Record, *protocol.CreateTopicsResponse) {
 	records, resp := createTopics(img, m, c.Broker(img), c.NewID, newPlacer(img, c.Rand, c.diskStates(img)), c.IgnoresCase)
 	for i := range resp.Topics {
-		if t := &resp.Topics[i]; t.ErrorCode == 0 && t.ErrorMessage != nil && !m.ValidateOnly {
+		switch t := &resp.Topics[i]; {
+		case t.ErrorMessage == nil || m.ValidateOnly:
+		case t.ErrorCode == 0:
 			c.Logger.Warn("new topic exceeds broker disk budget", "reason", *t.ErrorMessage)
+		case protocol.Error(t.ErrorCode) == protocol.ErrInvalidTopicException && checkTopicName(t.Name) == nil:
+			// A client that creates the topic automatically receives only the error code.
+			c.Logger.Warn("topic name collides with an existing topic", "reason", *t.ErrorMessage)
 		}
 	}
 	return records, resp
