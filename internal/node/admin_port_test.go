@@ -50,6 +50,8 @@ func TestAdminPortFallback(t *testing.T) {
 			switch {
 			case err == nil && (c.want != "" || n.AdminAddr() == ""):
 				t.Errorf("node started with unexpected admin address %q", n.AdminAddr())
+			case err == nil && config.AdminListener.In(n.brokerConfig(n.Image())) != "127.0.0.1:9682":
+				t.Error("the broker's config does not show the port that it took")
 			case err != nil && (c.want == "" || !strings.Contains(err.Error(), "admin.listener "+c.want)):
 				t.Errorf("node exited with unexpected error %v", err)
 			}

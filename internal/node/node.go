@@ -5,6 +5,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -96,6 +97,8 @@ type Node struct {
 	sasl             authentication
 	audit            auditLoggers
 
+	properties     config.Map                    // the source of static
+	rebound        atomic.Pointer[config.Broker] // static with the actual admin.listener; nil if that is the same
 	resolved       configCache
 	providers      *provider.Set                    // for dynamic configs
 	current        atomic.Pointer[config.Broker]    // effective config under the latest image
@@ -113,7 +116,7 @@ func New(static config.Map, env Env) (*Node, error) {
 	n := &Node{
 		static: config.NewBroker(static), env: env.withDefaults(),
 		registered: make(chan struct{}), ready: make(chan struct{}), reconfigured: make(chan struct{}, 1),
-		store: metadata.NewStore(),
+		store: metadata.NewStore(), properties: static,
 	}
 	n.random = newRandom(n.env.Rand)
 	n.connections.unresolved = make(chan struct{}, 1)
@@ -288,7 +291,7 @@ func (n *Node) configure(_, next *metadata.Image, delta *metadata.Delta) {
 func (n *Node) brokerConfig(img *metadata.Image) *config.Broker {
 	own := img.Config(metadata.Resource{Type: metadata.BrokerResource, Name: fmt.Sprint(n.store.Self())})
 	all := img.Config(metadata.Resource{Type: metadata.BrokerResource})
-	return n.resolved.resolve(n.static, own, all)
+	return n.resolved.resolve(cmp.Or(n.rebound.Load(), n.static), own, all)
 }
 
 // metadataDir returns the parent of the metadata log's directory: metadata.log.dir, or the first log dir.

@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"maps"
 	"net"
 	"strconv"
 	"sync/atomic"
@@ -42,6 +43,10 @@ func (n *Node) serveOps(comps *components) error {
 	if adminPortRetries(n) > 0 && addr != config.AdminListener.In(n.static) {
 		n.env.Logger.Info("default admin port in use; using next free port",
 			"default", config.AdminListener.In(n.static), "admin", addr)
+		// Tools find the endpoint with DescribeConfigs.
+		actual := config.Map{config.AdminListener.Name: addr}
+		maps.Copy(actual, n.properties)
+		n.rebound.Store(config.NewBroker(actual))
 	}
 	n.addIPv6Loopback(n.ops.Addr(), n.ops.AddAddress)
 	comps.add("admin", n.ops.Run, nil)
