@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -67,7 +68,7 @@ func (c *Controller) decideCreateTopics(img *metadata.Image,
 			c.Logger.Warn("new topic exceeds broker disk budget", "reason", *t.ErrorMessage)
 		case protocol.Error(t.ErrorCode) == protocol.ErrInvalidTopicException && checkTopicName(t.Name) == nil:
 			// A client that creates the topic automatically receives only the error code.
-			c.Logger.Warn("topic name collides with an existing topic", "reason", *t.ErrorMessage)
+			c.Logger.Warn("topic name is not available", "reason", *t.ErrorMessage)
 		}
 	}
 	return records, resp
@@ -178,11 +179,15 @@ func (c *collisions) reserveDirName(topic string) {
 	}
 }
 
-// check returns INVALID_TOPIC_EXCEPTION if the name of a new topic collides with another.
+// check returns INVALID_TOPIC_EXCEPTION if the name of a new topic collides with another, or with a device.
 func (c *collisions) check(name string) error {
 	if other, found := c.byLowerCase[strings.ToLower(name)]; found {
 		return protocol.Reject(protocol.ErrInvalidTopicException, fmt.Sprintf(
 			"Topic '%s' differs only in case from existing topic '%s', and the broker's file system ignores case.", name, other))
+	}
+	if !filepath.IsLocal(name + "-0") { // for a valid name, only on Windows
+		return protocol.Reject(protocol.ErrInvalidTopicException,
+			fmt.Sprintf("Topic '%s' starts with a device name that Windows reserves.", name))
 	}
 	if !strings.ContainsAny(name, "._") {
 		return nil
