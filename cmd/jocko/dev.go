@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -76,6 +77,11 @@ variables do not apply.`,
 
 // run runs the cluster until interrupted ends or a node fails, and removes its data.
 func (d *devCommand) run(interrupted context.Context, out, log io.Writer) error {
+	// A second signal would leave the data behind, so it has no effect unless the nodes hang.
+	_, restoreSignals := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer restoreSignals()
+	context.AfterFunc(interrupted, func() { time.AfterFunc(devStopTimeout, restoreSignals) })
+
 	dir, err := os.MkdirTemp("", "jocko-dev-")
 	if err != nil {
 		return fmt.Errorf("creating a temporary directory: %w", err)
@@ -89,9 +95,6 @@ func (d *devCommand) run(interrupted context.Context, out, log io.Writer) error 
 		err = nil // if a node has failed, stop returns the cause
 	}
 	if interrupted.Err() != nil {
-		// A second Ctrl-C would leave the data behind, so it has no effect unless the nodes hang.
-		_, restoreSignal := signal.NotifyContext(context.Background(), os.Interrupt)
-		time.AfterFunc(devStopTimeout, restoreSignal)
 		fmt.Fprintln(out, "Stopping.")
 	}
 	if err := errors.Join(err, explainStartError(c.stop()), vfs.OS().RemoveAll(dir)); err != nil {

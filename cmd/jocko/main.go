@@ -35,7 +35,7 @@ func main() {
 }
 
 // run executes a command line and returns its exit code. The first interrupt or hangup cancels the command's context
-// for a clean exit; the second kills the process.
+// for a clean exit; a further interrupt kills the process.
 func run(args []string, in io.Reader, out, errOut io.Writer) int {
 	// A closed pipe (jocko consume | head) should cause EPIPE from Write, not a signal.
 	signal.Ignore(syscall.SIGPIPE)
@@ -56,8 +56,8 @@ func run(args []string, in io.Reader, out, errOut io.Writer) int {
 }
 
 // notifyInterrupts returns a context that the first termination signal cancels, and a function that reports whether
-// that signal was SIGHUP. An ignored SIGHUP (nohup) stays ignored. Default signal handling is restored before the
-// context is canceled.
+// that signal was SIGHUP. An ignored SIGHUP (nohup) stays ignored. The default handling of the other signals is
+// restored before the context is canceled.
 func notifyInterrupts() (ctx context.Context, gotSIGHUP func() bool, stop func()) {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
@@ -68,6 +68,7 @@ func notifyInterrupts() (ctx context.Context, gotSIGHUP func() bool, stop func()
 	go func() {
 		select {
 		case s := <-signals:
+			signal.Ignore(syscall.SIGHUP) // closing a terminal sends two: the shell's and the kernel's
 			signal.Stop(signals)
 			cancel(interruption{s})
 		case <-ctx.Done():

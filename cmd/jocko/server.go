@@ -48,8 +48,8 @@ on the same host each need their own --port and --data.
 When the broker is ready, it prints its advertised addresses and a summary of its data. It logs to
 standard error; with --log-format json it prints nothing else.
 
-SIGINT, SIGTERM and SIGHUP start a clean shutdown. A second signal exits immediately; no
-acknowledged data is lost, and the next start runs log recovery.
+SIGINT, SIGTERM and SIGHUP start a clean shutdown. A further SIGINT or SIGTERM exits immediately;
+no acknowledged data is lost, and the next start runs log recovery.
 
 Exit codes: 0 clean shutdown, 1 failure, 2 usage error, 129 clean shutdown after SIGHUP, and 130 or
 143 after a second signal.`,
