@@ -47,6 +47,7 @@ func (n *Node) serveOps(comps *components) error {
 		actual := config.Map{config.AdminListener.Name: addr}
 		maps.Copy(actual, n.properties)
 		n.rebound.Store(config.NewBroker(actual))
+		n.resolved.last.Store(nil)
 	}
 	n.addIPv6Loopback(n.ops.Addr(), n.ops.AddAddress)
 	comps.add("admin", n.ops.Run, nil)
