@@ -38,7 +38,13 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
-      - run: go run ./cmd/jocko version
+      - name: Start a cluster
+        shell: bash
+        run: |
+          go build -o bin/ ./cmd/jocko
+          bin/jocko dev --nodes 3 --sample &
+          bin/jocko cluster health --wait 60s
+          kill $!
       - name: Test storage on the host's file system
         run: go test -run "OnHostFileSystem|OpenFileSurvives" ./internal/vfs ./jockotest
 

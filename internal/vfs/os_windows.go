@@ -63,10 +63,30 @@ func datasync(f *os.File) error { return f.Sync() }
 
 func openFile(name string, flag int) (f *os.File, err error) {
 	err = retryWhileShared(func() error {
-		f, err = os.OpenFile(name, flag, 0o600)
+		if flag == os.O_RDONLY {
+			f, err = openShared(name)
+		} else {
+			f, err = os.OpenFile(name, flag, 0o600)
+		}
 		return err
 	})
 	return f, err
+}
+
+// openShared is like os.Open, but lets other processes rename and remove the file. Otherwise a tool that reads a
+// segment would make the broker's retention fail.
+func openShared(name string) (*os.File, error) {
+	path, err := windows.UTF16PtrFromString(name)
+	if err != nil {
+		return nil, pathError("open", name, err)
+	}
+	const share = windows.FILE_SHARE_READ | windows.FILE_SHARE_WRITE | windows.FILE_SHARE_DELETE
+	handle, err := windows.CreateFile(path, windows.GENERIC_READ, share, nil, windows.OPEN_EXISTING,
+		windows.FILE_FLAG_BACKUP_SEMANTICS, 0)
+	if err != nil {
+		return nil, pathError("open", name, err)
+	}
+	return os.NewFile(uintptr(handle), name), nil
 }
 
 func preallocate(*os.File, int64, int64) error { return nil }
