@@ -31,8 +31,10 @@ func newReopeningFS(fsys FS) *reopeningFS {
 	return &reopeningFS{FS: fsys, files: make(map[*reopeningFile]struct{})}
 }
 
-func (r *reopeningFS) Create(name string) (File, error)    { return r.open(name, r.FS.Create, true) }
+func (r *reopeningFS) Create(name string) (File, error) { return r.open(name, r.FS.Create, true) }
+
 func (r *reopeningFS) CreateNew(name string) (File, error) { return r.open(name, r.FS.CreateNew, true) }
+
 func (r *reopeningFS) OpenWrite(name string) (File, error) { return r.open(name, r.FS.OpenWrite, true) }
 func (r *reopeningFS) Open(name string) (File, error)      { return r.open(name, r.FS.Open, false) }
 
