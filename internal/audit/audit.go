@@ -80,7 +80,7 @@ func New(out slog.Handler, o Options) *Log {
 	return &Log{
 		out: out, opt: o, wake: make(chan struct{}, 1), queued: make(map[source]int),
 		repeats: make(map[string]*repeats), messages: make(map[string]int), kinds: make(map[kind]int),
-		shares: shares{bytes: max(o.HistoryBytes/historyShares, minShareBytes), bySource: make(map[source]bucket)},
+		shares: newShares(max(o.HistoryBytes/historyShares, minShareBytes)),
 	}
 }
 
@@ -130,7 +130,7 @@ func (l *Log) endWindow(summaryAge time.Duration) {
 		if r.count == 0 {
 			continue
 		}
-		if line := r.line(now); l.shares.charge(r.from, lineSize(line), now) {
+		if line := r.line(now); l.shares.charge(r.from, lineSize(line)) {
 			l.queue = append(l.queue, line)
 		} else {
 			l.summarizeLocked(r.record, r.from, r.count)
@@ -140,7 +140,7 @@ func (l *Log) endWindow(summaryAge time.Duration) {
 	clear(l.repeats)
 	clear(l.messages)
 	clear(l.kinds)
-	l.shares.prune(now)
+	l.shares.prune()
 
 	if now.Sub(l.summaries.since) < summaryAge {
 		l.signal() // starts another window
@@ -200,7 +200,7 @@ func (l *Log) add(e event) bool {
 		known.count++
 		return false
 	}
-	if l.isFloodLocked(e) || !l.shares.charge(e.from, e.size, time.Now()) {
+	if l.isFloodLocked(e) || !l.shares.charge(e.from, e.size) {
 		l.summarizeLocked(e.record, e.from, 1)
 		return false
 	}

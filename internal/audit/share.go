@@ -2,12 +2,14 @@ package audit
 
 import (
 	"log/slog"
+	"maps"
 	"net/netip"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/travisjeffery/jocko/internal/admission"
+	"github.com/travisjeffery/jocko/internal/throttle"
 )
 
 // This file limits how much of the log one client can fill (decision 0062).
@@ -52,56 +54,50 @@ func formatNetwork(host string) string {
 	return network.String()
 }
 
-// A bucket is a token bucket of bytes. The zero value is full.
-type bucket struct{ fullAt time.Time }
-
-// take returns the bucket after size bytes are taken from it, and whether it held that many.
-func (b bucket) take(size int, capacity float64, now time.Time) (bucket, bool) {
-	if float64(size) > capacity {
-		return b, false
-	}
-	debt := max(b.fullAt.Sub(now), 0) + time.Duration(float64(size)/capacity*float64(refillTime))
-	return bucket{now.Add(debt)}, debt <= refillTime
+// newBucket returns a full token bucket of bytes, for use with a burst of refillTime.
+func newBucket(capacity float64) *throttle.Rate {
+	bucket := new(throttle.Rate)
+	bucket.Reset(capacity / refillTime.Seconds())
+	return bucket
 }
 
 // shares holds what each source may still write.
 type shares struct {
-	bytes           float64           // the size of a share
-	bySource        map[source]bucket // without the full ones, after prune
-	unauthenticated bucket
+	bytes           float64                   // the size of a share
+	bySource        map[source]*throttle.Rate // without the full ones, after prune
+	unauthenticated *throttle.Rate
+}
+
+func newShares(bytes float64) shares {
+	return shares{bytes: bytes, bySource: make(map[source]*throttle.Rate), unauthenticated: newBucket(bytes)}
 }
 
 // charge takes a line from its source's share, and reports whether it fits.
-func (s *shares) charge(from source, size int, now time.Time) bool {
-	capacity := s.bytes
+func (s *shares) charge(from source, size int) bool {
+	capacity, common := s.bytes, new(throttle.Rate)
 	switch {
 	case from.address != "":
 		capacity /= addressShares
+		common = s.unauthenticated
 	case from.principal == "":
 		return true
 	}
-	own, ok := s.bySource[from].take(size, capacity, now)
-	if !ok {
+	own := s.bySource[from]
+	if own == nil {
+		own = newBucket(capacity)
+	}
+	if !own.Fits(size, refillTime) || !common.Fits(size, refillTime) {
 		return false
 	}
-	if from.address != "" {
-		common, ok := s.unauthenticated.take(size, s.bytes, now)
-		if !ok {
-			return false
-		}
-		s.unauthenticated = common
-	}
+	own.Reserve(size, refillTime)
+	common.Reserve(size, refillTime)
 	s.bySource[from] = own
 	return true
 }
 
 // prune forgets the sources whose share is full.
-func (s *shares) prune(now time.Time) {
-	for from, b := range s.bySource {
-		if b.fullAt.Before(now) {
-			delete(s.bySource, from)
-		}
-	}
+func (s *shares) prune() {
+	maps.DeleteFunc(s.bySource, func(_ source, bucket *throttle.Rate) bool { return bucket.Credit() > refillTime })
 }
 
 // lineOverhead is the size of a JSON line without its message and fields.

@@ -73,7 +73,7 @@ func (b *Broker) produce(rq *Request) (server.Finish, error) {
 	p := getProduce()
 	p.b, p.rq, p.failed = b, rq, false
 	err := b.decode(rq, &p.request)
-	if rq.account != nil && isOversized(p.countCapacity(), rq.decoder.Elements()) {
+	if isOversized(p.countCapacity(), rq.decoder.Elements()) {
 		p.shrink()
 	}
 	if err == nil {
@@ -125,12 +125,9 @@ func (p *produce) shrink() {
 // freeDecoderMemory is the decoder memory that is not charged, because the decompression slots bound its total.
 const freeDecoderMemory = 2 << 20
 
-// chargeDecompression charges a tenant for the largest decoder that the request needs. Its batches are validated one at
+// chargeDecompression charges the largest decoder that the request needs. Its batches are validated one at
 // a time.
 func (p *produce) chargeDecompression() error {
-	if p.rq.account == nil {
-		return nil
-	}
 	largest := 0
 	for i := range p.request.TopicData {
 		for _, data := range p.request.TopicData[i].PartitionData {
@@ -140,6 +137,9 @@ func (p *produce) chargeDecompression() error {
 	if largest <= freeDecoderMemory {
 		return nil
 	}
+	// A small batch can ask for a huge decoder. A large message may need one in proportion to its size.
+	p.rq.memory.unlimited = false
+	p.rq.memory.limit += decodedCopies * int64(len(p.rq.Frame.Bytes()))
 	if err := p.rq.charge(largest); err != nil {
 		return err
 	}
@@ -204,7 +204,7 @@ func (p *produce) partition(t *protocol.ProduceRequestTopicProduceData, data *pr
 	part.Traffic.BytesIn.Add(len(data.Records))
 	a, err := part.Append(data.Records, p.rq.Frame, replica.AppendOptions{
 		Version: p.rq.Version(), AllISR: p.request.Acks == -1, LeaderAck: p.request.Acks == 1, Now: now,
-		Verified: check.verified, Tenant: p.rq.account, Decompression: pass, MayOvertake: p.mayOvertake(t, data),
+		Verified: check.verified, Validated: pass.Leave, MayOvertake: p.mayOvertake(t, data),
 	})
 	p.response.ThrottleTimeMs = max(p.response.ThrottleTimeMs, int32(a.Throttle.Milliseconds()))
 	if err != nil {
@@ -320,8 +320,8 @@ func (p *produce) find(t *protocol.ProduceRequestTopicProduceData,
 	return part, err
 }
 
-// maxTenantRecordErrors is the number of record errors in a tenant's response after which a partition lists only one.
-const maxTenantRecordErrors = 1000
+// maxRecordErrors is the number of record errors in a response after which a partition lists only one.
+const maxRecordErrors = 1000
 
 // fail sets the error in a partition's response. It leaves the log start offset unchanged.
 func (p *produce) fail(response *protocol.ProduceResponsePartitionProduceResponse, err error) {
@@ -338,11 +338,9 @@ func (p *produce) fail(response *protocol.ProduceResponsePartitionProduceRespons
 	}
 	message := invalid.Error()
 	response.ErrorMessage = &message
-	listed := invalid.Records
-	if p.rq.account != nil { // a few compressed bytes can hold a thousand invalid records
-		listed = listed[:min(len(listed), max(maxTenantRecordErrors-p.recordErrors, 1))]
-		p.recordErrors += len(listed)
-	}
+	// A few compressed bytes can hold a thousand invalid records.
+	listed := invalid.Records[:min(len(invalid.Records), max(maxRecordErrors-p.recordErrors, 1))]
+	p.recordErrors += len(listed)
 	for _, r := range listed {
 		text := r.Message
 		response.RecordErrors = append(response.RecordErrors,

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"math"
 	"slices"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/server"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // Fetch (key 1)
@@ -49,6 +51,9 @@ type fetch struct {
 	// fetch at a time, and that connection's may still be in flight.
 	unchargedPartitions int
 	sessionSize         int // partitions, at the last poll
+	waitBytes           int // reserved in the session cache for account, while the fetch waits
+	account             *tenant.Account
+	backoffMs           int32 // the throttle time of a fetch for whose wait there is no memory
 
 	watches    []*replica.Watch
 	candidates []*fetchPartition
@@ -91,6 +96,7 @@ func (b *Broker) fetch(rq *Request) (server.Finish, error) {
 		f.release()
 		return nil, err
 	}
+	rq.memory.unlimited = true // a repeated partition is read once
 	f.throttled = rq.quotas.exceeded()
 	f.openSession()
 	if !rq.reserveResults(f.unchargedPartitions) {
@@ -106,12 +112,76 @@ func (b *Broker) fetch(rq *Request) (server.Finish, error) {
 
 // tryImmediate polls once and reports whether the request can respond without waiting.
 func (f *fetch) tryImmediate() bool {
-	if f.sessionErr == nil {
-		if f.polled = f.poll(); !f.polled {
-			f.unpin()
+	if f.sessionErr != nil {
+		return true
+	}
+	f.polled = f.poll() || f.request.MaxWaitMs <= 0 || !f.prepareWait()
+	return f.polled
+}
+
+// maxPollBackoffMs is the clients' default fetch.max.wait.ms.
+const maxPollBackoffMs = 500
+
+// prepareWait moves the fetch from the request pool to the memory of the sessions, so that idle consumers delay no other
+// request. If it does not fit there, prepareWait returns false, and the client gets a throttle time instead of the wait.
+func (f *fetch) prepareWait() bool {
+	bytes := f.unchargedPartitions * waitingPartitionCost
+	if f.temporary {
+		bytes = f.session.topicBytes + f.sessionSize*waitingPartitionCost
+	}
+	if bytes > chargeStep { // like the first charge of any request, a small one is free
+		if !f.b.sessions.reserve(f.rq.account, bytes, f.rq.Started) {
+			f.reportSessionMemory()
+			f.backoffMs = min(f.request.MaxWaitMs, maxPollBackoffMs)
+			return false
+		}
+		f.waitBytes = bytes
+		f.account = f.rq.account
+	}
+	f.unpin()
+	// Only the session's partitions are counted, so keep neither the arrays of an earlier request nor a padded one.
+	if isOversized(f.countCapacity(), f.sessionSize) || f.rq.memory.handling > int64(f.sessionSize)*2*partitionAllowance {
+		f.shrink()
+	}
+	f.rq.Conn.ReleaseCharges()
+	return true
+}
+
+func (f *fetch) reportSessionMemory() {
+	f.b.Tenants.Report(f.rq.connection().principal.String(), tenant.Sessions, errSessionMemory)
+}
+
+// admitUnusable adds the request's unknown and denied partitions to those of a session, and reports whether the session
+// may still be cached.
+func (f *fetch) admitUnusable(s *fetchSession) bool {
+	for i := range f.request.Topics {
+		t := &f.request.Topics[i]
+		topic := f.rq.Image.Topic(t.Topic)
+		if s.usesIDs {
+			topic = f.rq.Image.TopicByID(t.TopicId)
+		}
+		if topic == nil || !f.rq.allows(toReadTopic, topic.Name) {
+			s.unusableBytes += fetchTopicCost + len(t.Topic) + len(t.Partitions)*fetchPartitionCost
+			continue
+		}
+		for j := range t.Partitions {
+			if index := int(t.Partitions[j].Partition); index < 0 || index >= len(topic.Partitions) {
+				s.unusableBytes += fetchPartitionCost
+			}
 		}
 	}
-	return f.polled || f.sessionErr != nil
+	return s.unusableBytes <= maxUnusableBytes
+}
+
+// cacheSession keeps the request's new session for later requests, if there is space for it.
+func (f *fetch) cacheSession() {
+	switch err := f.b.sessions.add(f.session, f.rq.Started); {
+	case err == nil:
+		f.temporary = false
+		f.session.epoch = 1
+	case errors.Is(err, errSessionMemory):
+		f.reportSessionMemory()
+	}
 }
 
 // openSession finds or creates the request's session and applies the request's partition changes to it.
@@ -133,8 +203,8 @@ func (f *fetch) openSession() {
 		f.session, f.temporary, f.full = s, true, true
 		f.addPartitions(s)
 		// A client cannot start a session from an empty response.
-		if epoch == initialFetchEpoch && !f.throttled && f.b.sessions.add(s, f.rq.Started) {
-			f.temporary, s.epoch = false, 1
+		if epoch == initialFetchEpoch && !f.throttled && f.admitUnusable(s) {
+			f.cacheSession()
 		}
 		return
 	}
@@ -160,9 +230,11 @@ func (f *fetch) openSession() {
 		s.epoch = 1
 	}
 	f.session = s
+	before := s.partitions
 	f.addPartitions(s)
+	isUsable := s.partitions == before || f.admitUnusable(s)
 	f.forget(s)
-	if !f.b.sessions.resize(s, f.rq.Started) {
+	if !f.b.sessions.resize(s, isUsable, f.rq.Started) {
 		s.closeLocked()
 		f.sessionErr = protocol.ErrFetchSessionIdNotFound // the client starts over with a full fetch
 	} else if s.conn != f.rq.Conn.ID() {
@@ -232,7 +304,7 @@ func (f *fetch) respond(ctx context.Context, out *protocol.Encoder) server.After
 	f.buildResponse()
 	f.session.mu.Unlock()
 	f.chargeBytes()
-	f.response.ThrottleTimeMs = f.b.throttleMs(f.rq)
+	f.response.ThrottleTimeMs = max(f.b.throttleMs(f.rq), f.backoffMs)
 	if f.throttled { // clients accept an empty full response only with a throttle time
 		f.response.ThrottleTimeMs = max(f.response.ThrottleTimeMs, 1)
 	}
@@ -270,10 +342,6 @@ func (f *fetch) awaitData(ctx context.Context) (resumed time.Time) {
 			defer timer.Stop()
 		}
 		f.unpin() // do not pin segments while waiting
-		// A session is charged for all its partitions, of which a poll may read only a few.
-		if f.rq.account != nil && isOversized(f.countCapacity(), f.sessionSize) {
-			f.shrink()
-		}
 		f.b.waitingFetches.Add(1)
 		select {
 		case <-f.session.watcher.C:
@@ -353,7 +421,7 @@ func (f *fetch) collectCandidates() {
 func (f *fetch) read() (enough bool) {
 	f.results = grow(f.results, len(f.candidates))
 	near := f.clientLocation()
-	skipCache := f.rq.Conn.IsOverShare()
+	skipCache := f.rq.Conn.IsShortOfMemory()
 	budget := int(min(int64(f.request.MaxBytes), f.b.fetchMaxBytes.Load()))
 	budget = min(budget, f.rq.quotas.usage.Capacity())
 	if f.overQuota {
@@ -579,5 +647,11 @@ func (f *fetch) release() {
 		false
 	f.overQuota = false
 	f.unchargedPartitions = 0
+	if f.waitBytes > 0 {
+		f.b.sessions.reserve(f.account, -f.waitBytes, time.Time{})
+	}
+	f.waitBytes = 0
+	f.account = nil
+	f.backoffMs = 0
 	fetches.Put(f)
 }

@@ -39,6 +39,7 @@ func (b *Broker) metadata(ctx context.Context, rq *Request,
 	if hasInvalidTopicRef(m, rq.Version()) {
 		return metadataError(m, protocol.ErrInvalidRequest)
 	}
+	rq.memory.unlimited = true // a repeated topic is described once
 	img := rq.Image
 	resp := &protocol.MetadataResponse{
 		ControllerId:                int32(b.controllerID()),
@@ -264,9 +265,6 @@ func (b *Broker) autoCreate(ctx context.Context, rq *Request, name string,
 	if !budget.admit(name, config.NumPartitions.In(b.config(rq))) {
 		return nil, protocol.ErrUnknownTopicOrPartition // the client retries
 	}
-	if err := b.owned.reserve(rq, topicResource(name), config.NumPartitions.In(b.config(rq)), 0); err != nil {
-		return nil, err
-	}
 	ctx, stop := b.Controller.WhileActive(ctx)
 	defer stop()
 	deleted := b.deletions.recent(name)
@@ -276,9 +274,7 @@ func (b *Broker) autoCreate(ctx context.Context, rq *Request, name string,
 			{Name: name, NumPartitions: -1, ReplicationFactor: -1},
 		},
 	}
-	req.Owner, req.OwnerLimitBytes = rq.owner()
 	resp := b.Controller.CreateTopics(ctx, req)
-	rq.releaseReservations() // the request may create more topics
 	budget.refundRejected(name, resp.Topics[0].ErrorCode)
 	switch code := protocol.Error(resp.Topics[0].ErrorCode); code {
 	case 0, protocol.ErrTopicAlreadyExists:

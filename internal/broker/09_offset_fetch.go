@@ -25,6 +25,15 @@ func (b *Broker) offsetFetch(ctx context.Context, rq *Request,
 	}
 	resp := &protocol.OffsetFetchResponse{Groups: make([]protocol.OffsetFetchResponseGroup,
 		len(m.Groups))}
+	var wholeGroups []string
+	for i := range m.Groups {
+		if m.Groups[i].Topics == nil {
+			wholeGroups = append(wholeGroups, m.Groups[i].GroupId)
+		}
+	}
+	if len(wholeGroups) == len(m.Groups) {
+		limitIfRepeated(rq, wholeGroups)
+	}
 	for i := range m.Groups {
 		b.fetchGroupOffsets(ctx, rq, &m.Groups[i], &resp.Groups[i], m.RequireStable)
 	}

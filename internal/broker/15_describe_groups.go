@@ -20,6 +20,7 @@ func (b *Broker) describeGroups(ctx context.Context, rq *Request,
 ) *protocol.DescribeGroupsResponse {
 	resp := &protocol.DescribeGroupsResponse{Groups: make(
 		[]protocol.DescribeGroupsResponseDescribedGroup, 0, len(m.Groups))}
+	limitIfRepeated(rq, m.Groups)
 	for _, id := range m.Groups {
 		if err := rq.check(toDescribeGroup, id); err != nil {
 			resp.Groups = append(resp.Groups, protocol.DescribeGroupsResponseDescribedGroup{

@@ -47,7 +47,6 @@ func (b *Broker) createPermittedTopics(ctx context.Context, rq *Request, m *prot
 	denied = append(denied, b.filterThrottledCreates(rq, m, &budget)...)
 	resp := &protocol.CreateTopicsResponse{}
 	if len(m.Topics) > 0 || len(denied) == 0 {
-		m.Owner, m.OwnerLimitBytes = rq.owner()
 		resp = b.Controller.CreateTopics(ctx, m)
 	}
 	for i := range resp.Topics {
@@ -104,8 +103,8 @@ func filterUnauthorizedCreates(rq *Request, m *protocol.CreateTopicsRequest,
 	return denied
 }
 
-// filterThrottledCreates removes the topics that exceed the client's mutation quota or share of state from the
-// request and returns their results.
+// filterThrottledCreates removes the topics that exceed the client's mutation quota from the request
+// and returns their results.
 func (b *Broker) filterThrottledCreates(rq *Request, m *protocol.CreateTopicsRequest, budget *mutations,
 ) (throttled []protocol.CreateTopicsResponseCreatableTopicResult) {
 	m.Topics = slices.DeleteFunc(m.Topics, func(t protocol.CreateTopicsRequestCreatableTopic) bool {
@@ -120,19 +119,7 @@ func (b *Broker) filterThrottledCreates(rq *Request, m *protocol.CreateTopicsReq
 			throttled = append(throttled, failedCreate(t.Name, protocol.ErrThrottlingQuotaExceeded))
 			return true
 		}
-		var configBytes int64
-		for _, c := range t.Configs {
-			configBytes += estimateConfig(c.Name, c.Value)
-		}
-		if t.NumPartitions == -1 && len(t.Assignments) == 0 {
-			partitions = config.NumPartitions.In(b.config(rq))
-		}
-		err := b.owned.reserve(rq, topicResource(t.Name), partitions, configBytes)
-		if err != nil {
-			budget.refundRejected(t.Name, protocol.CodeOf(err))
-			throttled = append(throttled, failedCreate(t.Name, err))
-		}
-		return err != nil
+		return false
 	})
 	return throttled
 }

@@ -122,7 +122,7 @@ func (b *Broker) verifyOffsetsTxn(ctx context.Context, rq *Request, m *protocol.
 	}
 	verified := commitlog.Verified(commitlog.NotOngoing)
 	begin := func() {
-		if v, err := part.BeginVerification(p.ID, p.Epoch, record.NoSequence, false, rq.account); err == nil {
+		if v, err := part.BeginVerification(p.ID, p.Epoch, record.NoSequence, false); err == nil {
 			verified = v
 		}
 	}

@@ -26,6 +26,16 @@ func (b *Broker) describeConfigs(_ context.Context, rq *Request,
 ) *protocol.DescribeConfigsResponse {
 	resp := &protocol.DescribeConfigsResponse{Results: []protocol.DescribeConfigsResponseDescribeConfigsResult{}}
 	tooMany := checkDescribedResources(rq, len(m.Resources))
+	var topics []string
+	for _, r := range m.Resources {
+		if r.ResourceType == metadata.TopicResource {
+			topics = append(topics, r.ResourceName)
+		}
+	}
+	// The other resources have configs whether or not they exist.
+	if len(m.Resources)-len(topics) <= fewElements {
+		limitIfRepeated(rq, topics)
+	}
 	for i := range m.Resources {
 		r := &m.Resources[i]
 		out := protocol.DescribeConfigsResponseDescribeConfigsResult{
@@ -42,6 +52,9 @@ func (b *Broker) describeConfigs(_ context.Context, rq *Request,
 			out.ErrorMessage = new("") // Kafka sends an empty message on success
 		} else {
 			out.ErrorCode, out.ErrorMessage = protocol.CodeAndText(err)
+		}
+		if len(r.ConfigurationKeys) == 0 {
+			out.Configs = slices.Grow(out.Configs, len(entries))
 		}
 		for j := range entries {
 			if e := &entries[j]; keyRequested(r.ConfigurationKeys, e.Name) {

@@ -17,7 +17,7 @@ func (b *Broker) alterConfigs(ctx context.Context, rq *Request,
 ) *protocol.AlterConfigsResponse {
 	type resource = protocol.AlterConfigsRequestAlterConfigsResource
 	type result = protocol.AlterConfigsResponseAlterConfigsResourceResponse
-	alteration := b.newConfigAlteration(rq, m, m.ValidateOnly)
+	alteration := b.newConfigAlteration(rq, m)
 	var denied []result
 	m.Resources = slices.DeleteFunc(m.Resources, func(r resource) bool {
 		configs := make([]configValue, len(r.Configs))
@@ -37,7 +37,6 @@ func (b *Broker) alterConfigs(ctx context.Context, rq *Request,
 	if len(denied) > 0 && len(m.Resources) == 0 {
 		return &protocol.AlterConfigsResponse{Responses: denied}
 	}
-	m.Owner, m.OwnerLimitBytes = rq.owner()
 	resp := b.Controller.AlterConfigs(ctx, m)
 	b.awaitCordon(ctx, rq)
 	resp.Responses = append(resp.Responses, denied...)
@@ -46,9 +45,8 @@ func (b *Broker) alterConfigs(ctx context.Context, rq *Request,
 
 // A configAlteration is what the resources of one AlterConfigs or IncrementalAlterConfigs request have in common.
 type configAlteration struct {
-	validateOnly bool
-	invalid      map[metadata.Resource]error // the broker resources that would get an invalid configuration
-	next         *config.Broker              // this broker's configuration afterwards; nil if it is unknown
+	invalid map[metadata.Resource]error // the broker resources that would get an invalid configuration
+	next    *config.Broker              // this broker's configuration afterwards; nil if it is unknown
 }
 
 // A configValue is a config that a request sets. The value is nil if the request deletes it.
@@ -59,8 +57,8 @@ type configValue struct {
 
 // newConfigAlteration validates the broker configs in m, but only for a client that may change them. Any other is
 // rejected without that work.
-func (b *Broker) newConfigAlteration(rq *Request, m protocol.Message, validateOnly bool) configAlteration {
-	a := configAlteration{validateOnly: validateOnly}
+func (b *Broker) newConfigAlteration(rq *Request, m protocol.Message) configAlteration {
+	var a configAlteration
 	if rq.allows(toAlterClusterConfigs, "") {
 		a.invalid, a.next = controller.ValidateBrokerConfigs(rq.Image, m, b.Store.Self(), b.config(rq))
 	}
@@ -68,17 +66,14 @@ func (b *Broker) newConfigAlteration(rq *Request, m protocol.Message, validateOn
 }
 
 // admitConfigs returns an error if the change of one resource's configs must not be forwarded to the controller.
-// Otherwise it charges the client for them.
 func (b *Broker) admitConfigs(rq *Request, a configAlteration, r metadata.Resource, configs []configValue) error {
 	if err := rq.checkConfigs(r.Type, r.Name, alterConfigPermissions); err != nil {
 		return err
 	}
-	var size int64
 	for _, c := range configs {
 		if err := b.checkDeadLetterQueue(rq, r.Type, c.name, c.value); err != nil {
 			return err
 		}
-		size += estimateConfig(c.name, c.value)
 	}
 	if err := b.checkTargetBroker(r.Type, r.Name); err != nil {
 		return err
@@ -86,13 +81,7 @@ func (b *Broker) admitConfigs(rq *Request, a configAlteration, r metadata.Resour
 	if err := a.invalid[r]; err != nil {
 		return err
 	}
-	if err := b.checkTLSChange(rq, r.Type, r.Name, a.next); err != nil {
-		return err
-	}
-	if a.validateOnly {
-		return nil
-	}
-	return b.reserveConfigs(rq, r.Type, r.Name, size)
+	return b.checkTLSChange(rq, r.Type, r.Name, a.next)
 }
 
 // checkDeadLetterQueue returns an error if a config names a group's dead-letter queue that the client may not write to,
@@ -113,14 +102,6 @@ func (b *Broker) checkDeadLetterQueue(rq *Request, resourceType int8, name strin
 		return nil
 	}
 	return rq.check(toCreateTopic, topic)
-}
-
-// reserveConfigs charges the client for setting size bytes of the configs of a topic or a group.
-func (b *Broker) reserveConfigs(rq *Request, resourceType int8, name string, size int64) error {
-	if size == 0 || resourceType != metadata.TopicResource && resourceType != metadata.GroupResource {
-		return nil
-	}
-	return b.owned.reserve(rq, metadata.Resource{Type: resourceType, Name: name}, 0, size)
 }
 
 // checkTargetBroker rejects changes to another broker's configs or loggers, as Kafka does. Only that broker can

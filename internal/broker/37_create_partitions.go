@@ -42,14 +42,10 @@ func (b *Broker) createPartitions(ctx context.Context, rq *Request,
 			return false
 		}
 		added := int(t.Count) - len(topic.Partitions)
-		err := error(protocol.ErrThrottlingQuotaExceeded)
 		if budget.admit(t.Name, added) {
-			if err = b.owned.reserve(rq, topicResource(t.Name), added, 0); err == nil {
-				return false
-			}
-			budget.refundRejected(t.Name, protocol.CodeOf(err))
+			return false
 		}
-		code, text := protocol.CodeAndText(err)
+		code, text := protocol.CodeAndText(protocol.ErrThrottlingQuotaExceeded)
 		denied = append(denied, protocol.CreatePartitionsResponseCreatePartitionsTopicResult{
 			Name: t.Name, ErrorCode: code, ErrorMessage: text,
 		})
@@ -58,7 +54,6 @@ func (b *Broker) createPartitions(ctx context.Context, rq *Request,
 	if len(denied) > 0 && len(m.Topics) == 0 {
 		return &protocol.CreatePartitionsResponse{Results: denied}
 	}
-	m.Owner, m.OwnerLimitBytes = rq.owner()
 	resp := b.Controller.CreatePartitions(ctx, m)
 	for i := range resp.Results {
 		budget.refundRejected(resp.Results[i].Name, resp.Results[i].ErrorCode)

@@ -15,7 +15,7 @@ func (b *Broker) incrementalAlterConfigs(ctx context.Context, rq *Request,
 ) *protocol.IncrementalAlterConfigsResponse {
 	type resource = protocol.IncrementalAlterConfigsRequestAlterConfigsResource
 	type result = protocol.IncrementalAlterConfigsResponseAlterConfigsResourceResponse
-	alteration := b.newConfigAlteration(rq, m, m.ValidateOnly)
+	alteration := b.newConfigAlteration(rq, m)
 	var denied []result
 	m.Resources = slices.DeleteFunc(m.Resources, func(r resource) bool {
 		configs := make([]configValue, len(r.Configs))
@@ -35,7 +35,6 @@ func (b *Broker) incrementalAlterConfigs(ctx context.Context, rq *Request,
 	if len(denied) > 0 && len(m.Resources) == 0 {
 		return &protocol.IncrementalAlterConfigsResponse{Responses: denied}
 	}
-	m.Owner, m.OwnerLimitBytes = rq.owner()
 	resp := b.Controller.IncrementalAlterConfigs(ctx, m)
 	b.awaitCordon(ctx, rq)
 	resp.Responses = append(resp.Responses, denied...)

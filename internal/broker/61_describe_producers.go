@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"slices"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/metadata"
@@ -16,6 +17,13 @@ func (b *Broker) describeProducers(_ context.Context, rq *Request,
 	m *protocol.DescribeProducersRequest,
 ) *protocol.DescribeProducersResponse {
 	resp := &protocol.DescribeProducersResponse{}
+	var partitions []commitlog.TP
+	for _, t := range m.Topics {
+		for _, index := range t.PartitionIndexes {
+			partitions = append(partitions, commitlog.TP{Topic: t.Name, Partition: index})
+		}
+	}
+	limitIfRepeated(rq, partitions)
 	for i := range m.Topics {
 		t := &m.Topics[i]
 		out := protocol.DescribeProducersResponseTopicResponse{Name: t.Name}
@@ -51,6 +59,7 @@ func (b *Broker) describePartitionProducers(topic string,
 	if err == nil {
 		var states []commitlog.ProducerState
 		states, err = part.Producers()
+		out.ActiveProducers = slices.Grow(out.ActiveProducers, len(states))
 		for _, s := range states {
 			out.ActiveProducers = append(out.ActiveProducers, activeProducer(s))
 		}

@@ -14,6 +14,7 @@ func (b *Broker) describeTransactions(ctx context.Context, rq *Request,
 	m *protocol.DescribeTransactionsRequest,
 ) *protocol.DescribeTransactionsResponse {
 	resp := &protocol.DescribeTransactionsResponse{TransactionStates: []protocol.DescribeTransactionsResponseTransactionState{}}
+	limitIfRepeated(rq, m.TransactionalIds)
 	for _, id := range m.TransactionalIds {
 		resp.TransactionStates = append(resp.TransactionStates, b.describeTransaction(ctx, rq, id))
 	}

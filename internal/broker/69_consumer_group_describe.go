@@ -20,6 +20,7 @@ func (b *Broker) consumerGroupDescribe(ctx context.Context, rq *Request,
 ) *protocol.ConsumerGroupDescribeResponse {
 	resp := &protocol.ConsumerGroupDescribeResponse{}
 	enabled := b.consumerProtocolEnabled(rq)
+	limitIfRepeated(rq, m.GroupIds)
 	for _, id := range m.GroupIds {
 		code := protocol.Error(0)
 		switch {

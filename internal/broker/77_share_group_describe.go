@@ -16,6 +16,7 @@ func (b *Broker) shareGroupDescribe(ctx context.Context, rq *Request,
 	m *protocol.ShareGroupDescribeRequest,
 ) *protocol.ShareGroupDescribeResponse {
 	resp := &protocol.ShareGroupDescribeResponse{}
+	limitIfRepeated(rq, m.GroupIds)
 	for _, id := range m.GroupIds {
 		d, err := b.describeShareGroup(ctx, rq, id)
 		if !rq.chargeResults(len(d.Members)) {

@@ -50,7 +50,12 @@ func (b *Broker) shareFetch(rq *Request) (server.Finish, error) {
 	defer rq.chargeTime(rq.Started)
 	if err := f.updateSession(); err != nil {
 		f.response.ErrorCode, f.response.ErrorMessage = protocol.CodeAndText(err)
+		if errors.Is(err, sharepartition.ErrSessionMemory) {
+			b.Tenants.Report(rq.connection().principal.String(), tenant.Sessions, err)
+		}
 		if errors.Is(err, protocol.ErrShareSessionLimitReached) {
+			f.requested = nil
+			f.releaseRequest()
 			return f.respondAtDeadline, nil
 		}
 		return b.respond(rq, &f.response), nil
@@ -74,7 +79,18 @@ func (b *Broker) shareFetch(rq *Request) (server.Finish, error) {
 	if f.request.ShareSessionEpoch == sharepartition.FinalEpoch {
 		f.session.Close()
 	}
+	// Unless the request repeats or invents partitions, what it keeps is in proportion to its session.
+	if len(f.requested) <= rq.Image.PartitionCount() {
+		f.releaseRequest()
+	}
 	return f.respond, nil
+}
+
+// releaseRequest drops the request's lists and their charge, so that its wait delays no other request.
+func (f *shareFetch) releaseRequest() {
+	f.request.Topics = nil
+	f.request.ForgottenTopicsData = nil
+	f.rq.Conn.ReleaseCharges()
 }
 
 // updateSession validates the request, finds or opens its session, and applies its partition changes.

@@ -19,6 +19,7 @@ func (b *Broker) streamsGroupDescribe(ctx context.Context, rq *Request,
 	m *protocol.StreamsGroupDescribeRequest,
 ) *protocol.StreamsGroupDescribeResponse {
 	resp := &protocol.StreamsGroupDescribeResponse{}
+	limitIfRepeated(rq, m.GroupIds)
 	for _, id := range m.GroupIds {
 		d, err := b.describeStreamsGroup(ctx, rq, id)
 		if !rq.chargeResults(len(d.Members)) {

@@ -254,14 +254,13 @@ func (rq *Request) authError(a permission) (int16, *string) {
 
 // connection is the broker's per-connection State. Only Start accesses it.
 type connection struct {
-	principal  auth.Principal
-	groups     []string        // of the principal, from its token; replaced, never modified
-	account    *tenant.Account // nil before authentication, and for a trusted principal
-	groupBytes int64           // charged to account for groups and subject
-	subject    acl.Subject     // cached by currentSubject
-	software   software        // as reported in ApiVersions
-	sasl       *saslSession    // nil if the listener does not use SASL
-	rejected   rejectedBatches
+	principal auth.Principal
+	groups    []string        // of the principal, from its token; replaced, never modified
+	account   *tenant.Account // nil before authentication, and for a trusted principal
+	subject   acl.Subject     // cached by currentSubject
+	software  software        // as reported in ApiVersions
+	sasl      *saslSession    // nil if the listener does not use SASL
+	rejected  rejectedBatches
 }
 
 // Opened creates the state of a connection, and charges it to its principal unless that depends on SASL. It implements

@@ -171,9 +171,6 @@ func (b *Broker) establishSession(rq *Request, s *saslSession, id *sasl.Identity
 			s.state = failed
 		}
 	}
-	if c.chargeGroups(rq.Conn.IsGuaranteed()) != nil {
-		s.state = failed
-	}
 	return lifetime
 }
 

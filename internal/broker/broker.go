@@ -66,6 +66,8 @@ type Options struct {
 	Tokens           *sasl.Tokens            // nil disables delegation tokens
 	Quotas           *quota.Manager
 	Tenants          *tenant.Ledger // nil trusts every principal
+	MaxRequestMemory int64          // request.memory.max.bytes; see requestMemory
+	MaxSessionBytes  int            // fetch.session.memory.max.bytes
 	Metrics          *metrics.Metrics
 	Logger           *slog.Logger
 	LogLevel         func() string    // Kafka's name for the root logger's level
@@ -98,7 +100,6 @@ type Broker struct {
 	logins    logins
 	sessions  *fetchSessions
 	deletions deletions
-	owned     ownedMetadata
 	telemetry *telemetry // nil without a receiver
 	// failedCreations maps the name of an internal topic to its latest failedCreation.
 	failedCreations sync.Map
@@ -122,11 +123,10 @@ func New(o Options) *Broker {
 	b := &Broker{
 		Options: o,
 		sessions: newFetchSessions(config.MaxIncrementalFetchSessionCacheSlots.In(cfg),
-			fetchSessionEviction, o.Rand),
+			o.MaxSessionBytes, fetchSessionEviction, o.Rand),
 		rackAware: config.ReplicaSelectorClass.In(cfg) == config.RackAware,
 	}
 	b.audit = cmp.Or(o.Audit, slog.New(slog.DiscardHandler))
-	b.owned.init(b.image, o.Tenants)
 	b.configure(cfg)
 	if o.Telemetry != nil {
 		b.telemetry = &telemetry{
@@ -152,12 +152,11 @@ func New(o Options) *Broker {
 // Apply applies a metadata change.
 func (b *Broker) Apply(_, next *metadata.Image, delta *metadata.Delta) {
 	if delta.Credentials || delta.Tokens {
-		b.logins.revoke(next)
+		b.logins.revoke(next, delta)
 	}
 	if len(delta.ChangedConfigs) > 0 {
 		b.configure(b.Config(next))
 	}
-	b.owned.apply(next, delta)
 	if len(delta.DeletedTopics) > 0 {
 		b.deletions.record(delta.DeletedTopics)
 	}

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"container/list"
+	"errors"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -21,25 +22,26 @@ type fetchSession struct {
 	id      int32
 	usesIDs bool            // topics are identified by ID (v13) instead of by name; fixed per session
 	owner   auth.Principal  // the only principal that may use or close it; zero without an authorizer
-	account *tenant.Account // is charged for it while it is cached
+	account *tenant.Account // of the principal that created it
 	ended   chan struct{}   // closed with the session; nil for a temporary one
 
-	mu         sync.Mutex // guards the fields below; held while a fetch polls, not while it waits
-	epoch      int32      // the epoch the next request must carry
-	topics     map[topicKey]*fetchTopic
-	conn       uint64 // ID of the connection that used it last
-	partitions int
-	topicBytes int // estimated memory of topics
-	watcher    *replica.Watcher
-	closed     bool
-	acls       *acl.Index // as of the last poll
+	mu            sync.Mutex // guards the fields below; held while a fetch polls, not while it waits
+	epoch         int32      // the epoch the next request must carry
+	topics        map[topicKey]*fetchTopic
+	conn          uint64 // ID of the connection that used it last
+	partitions    int
+	topicBytes    int // estimated memory of topics
+	unusableBytes int // of all unknown and denied partitions that were ever added
+	watcher       *replica.Watcher
+	closed        bool
+	acls          *acl.Index // as of the last poll
 
 	// Guarded by fetchSessions.mu.
 	element  *list.Element
 	created  time.Time
 	lastUsed time.Time
 	size     int
-	charged  int64 // bytes
+	charged  int // bytes
 }
 
 // topicKey identifies a topic as the client did, by name or by ID.
@@ -74,6 +76,10 @@ const (
 	fetchSessionCost   = 1024
 	fetchTopicCost     = 320
 	fetchPartitionCost = 320
+	// waitingPartitionCost includes the partition's entry in the request and its result.
+	waitingPartitionCost = 512
+	// maxUnusableBytes is what a session may hold for unknown and denied partitions, which need no ACL.
+	maxUnusableBytes = 8 << 10
 )
 
 func newFetchSession(usesIDs bool) *fetchSession {
@@ -171,32 +177,38 @@ func (p *fetchPartition) unwatch() {
 type fetchSessions struct {
 	mu       sync.Mutex
 	slots    int
+	maxBytes int // fetch.session.memory.max.bytes
 	eviction time.Duration
 	rand     *rand.Rand // generates session IDs
 	byID     map[int32]*fetchSession
 	lru      *list.List // least recently used first
 	evicted  int        // number of evictions
 	owners   tenant.Slots
-	bytes    tenant.Slots // charged to each tenant
+	bytes    tenant.Slots // of the sessions, and of the fetches that wait without one
 }
 
-func newFetchSessions(slots int, eviction time.Duration, ids *rand.Rand) *fetchSessions {
+func newFetchSessions(slots, maxBytes int, eviction time.Duration, ids *rand.Rand) *fetchSessions {
 	return &fetchSessions{
-		slots: slots, eviction: eviction, rand: ids, byID: make(map[int32]*fetchSession),
+		slots: slots, maxBytes: maxBytes, eviction: eviction, rand: ids, byID: make(map[int32]*fetchSession),
 		lru: list.New(),
 	}
 }
 
-// add assigns the session an ID and caches it. It reports whether a slot was available.
-func (c *fetchSessions) add(s *fetchSession, now time.Time) bool {
+var (
+	errSessionMemory = errors.New("consumers fetch without a session, or poll instead of waiting for records")
+	errNoSessionSlot = errors.New("all fetch session slots are in use")
+)
+
+// add assigns the session an ID and caches it. It fails with errSessionMemory or errNoSessionSlot.
+func (c *fetchSessions) add(s *fetchSession, now time.Time) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.chargeLocked(s, now) {
-		return false
+		return errSessionMemory
 	}
 	if len(c.byID) >= c.slots && !c.evictForLocked(s, now) {
-		c.setChargeLocked(s, 0)
-		return false
+		c.bytes.Add(s.account, -s.charged)
+		return errNoSessionSlot
 	}
 	c.owners.Add(s.account, 1)
 	s.ended = make(chan struct{})
@@ -206,7 +218,7 @@ func (c *fetchSessions) add(s *fetchSession, now time.Time) bool {
 	s.created, s.lastUsed, s.size = now, now, s.partitions
 	c.byID[s.id] = s
 	s.element = c.lru.PushBack(s)
-	return true
+	return nil
 }
 
 func (c *fetchSessions) evictForLocked(s *fetchSession, now time.Time) bool {
@@ -254,32 +266,33 @@ func (c *fetchSessions) findOldestLocked(account *tenant.Account) *fetchSession 
 	return nil
 }
 
-// chargeLocked charges a session's current size to its tenant and reports whether it fits, if necessary after evicting
-// the tenant's idle sessions. The caller must also own s or hold s.mu.
-//
-// Sessions are only a cache and never expire, so they count twice. That leaves half of the share for other state.
+// chargeLocked counts a session's current size, and reports whether it fits. The caller must also own s or hold s.mu.
 func (c *fetchSessions) chargeLocked(s *fetchSession, now time.Time) bool {
-	if s.account == nil {
-		return true
+	size := fetchSessionCost + s.topicBytes + s.partitions*fetchPartitionCost
+	if size != s.charged && !c.reserveLocked(s.account, size-s.charged, now) {
+		return false
 	}
-	size := int64(fetchSessionCost + s.topicBytes + s.partitions*fetchPartitionCost)
-	for size > s.charged && 2*(size-s.charged)+int64(c.bytes.Held(s.account)) > s.account.Remaining() {
-		oldest := c.findOldestLocked(s.account)
-		if oldest == nil || oldest == s || now.Sub(oldest.lastUsed) <= c.eviction {
-			return false
-		}
-		c.evictLocked(oldest)
-	}
-	c.setChargeLocked(s, size)
+	s.charged = size
 	return true
 }
 
-func (c *fetchSessions) setChargeLocked(s *fetchSession, size int64) {
-	if size != s.charged {
-		s.account.Charge(size - s.charged)
-		c.bytes.Add(s.account, int(size-s.charged))
-		s.charged = size
+// reserve counts bytes against maxBytes, and reports whether they fit. Negative bytes always do.
+func (c *fetchSessions) reserve(account *tenant.Account, bytes int, now time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.reserveLocked(account, bytes, now)
+}
+
+// reserveLocked evicts idle sessions if necessary, because they never expire.
+func (c *fetchSessions) reserveLocked(account *tenant.Account, bytes int, now time.Time) bool {
+	for !c.bytes.TryAdd(account, bytes, c.maxBytes) {
+		oldest := c.lru.Front()
+		if oldest == nil || now.Sub(oldest.Value.(*fetchSession).lastUsed) <= c.eviction {
+			return false
+		}
+		c.evictLocked(oldest.Value.(*fetchSession))
 	}
+	return true
 }
 
 // touch returns owner's session with the given ID, or nil, and marks it as recently used.
@@ -301,13 +314,13 @@ func (c *fetchSessions) findLocked(id int32, owner auth.Principal) *fetchSession
 	return nil
 }
 
-// resize records the size of a session after a request. If that exceeds its tenant's share, it removes the session and
+// resize records the size of a session after a request. Unless keep is set and it fits, it removes the session and
 // returns false. The caller must hold s.mu.
-func (c *fetchSessions) resize(s *fetchSession, now time.Time) bool {
+func (c *fetchSessions) resize(s *fetchSession, keep bool, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s.size = s.partitions
-	if c.byID[s.id] != s || c.chargeLocked(s, now) { // an evicted session is no longer charged
+	if c.byID[s.id] != s || keep && c.chargeLocked(s, now) { // an evicted session is no longer charged
 		return true
 	}
 	c.removeLocked(s)
@@ -331,5 +344,5 @@ func (c *fetchSessions) removeLocked(s *fetchSession) {
 	delete(c.byID, s.id)
 	c.lru.Remove(s.element)
 	c.owners.Add(s.account, -1)
-	c.setChargeLocked(s, 0)
+	c.bytes.Add(s.account, -s.charged)
 }

@@ -10,7 +10,7 @@ import (
 
 // Replacing an idle session counts as an eviction. Rejecting or closing a session does not.
 func TestSessionsAreCounted(t *testing.T) {
-	c := newFetchSessions(1, time.Minute, rand.New(rand.NewPCG(1, 1)))
+	c := newFetchSessions(1, 1<<20, time.Minute, rand.New(rand.NewPCG(1, 1)))
 	check := func(sessions, partitions, evicted int) {
 		t.Helper()
 		if s, p, e := c.stats(); s != sessions || p != partitions || e != evicted {
@@ -26,11 +26,11 @@ func TestSessionsAreCounted(t *testing.T) {
 	check(1, 3, 0)
 	c.add(second, now.Add(2*time.Minute))
 	check(1, 5, 1)
-	if c.add(third, now.Add(2*time.Minute)) {
+	if c.add(third, now.Add(2*time.Minute)) == nil {
 		t.Error("a recently used session was evicted")
 	}
 	second.partitions = 7
-	c.resize(second, now.Add(2*time.Minute))
+	c.resize(second, true, now.Add(2*time.Minute))
 	check(1, 7, 1)
 	c.remove(second.id, auth.Principal{})
 	check(0, 0, 1)

@@ -12,7 +12,7 @@ import (
 
 // A log accepts any sequence from a producer that it has no state for, because that state may have expired. If such a
 // producer's batch is rejected with a retriable error, its next batch could therefore be appended, and the retry would
-// be out of order permanently (compare KAFKA-15591). Kafka has few such errors, but a full disk, a stall or a tenant's share
+// be out of order permanently (compare KAFKA-15591). Kafka has few such errors, but a full disk or a stall
 // can reject one batch and admit the next.
 //
 // Only a pipelined batch can overtake: a client that has received the error, or has reconnected, resumes with its lowest

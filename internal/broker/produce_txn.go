@@ -140,7 +140,7 @@ func (p *produce) beginVerifications(producer txn.Producer) {
 			continue
 		}
 		verified, err := c.partition.BeginVerification(producer.ID, producer.Epoch, c.sequence,
-			p.supportsEpochBump(), p.rq.account)
+			p.supportsEpochBump())
 		if err != nil {
 			verified = commitlog.NotOngoing
 		}

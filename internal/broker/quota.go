@@ -59,6 +59,10 @@ func (rq *Request) chargeTime(start time.Time) {
 // exceeded reports whether the client is over one of the quotas.
 func (q *requestQuotas) exceeded() bool { return q.usage.Throttle() > 0 || q.time.Throttle() > 0 }
 
+// metadataThrottle is the throttle time of a change that met the metadata write rate. It only tells the client so: the
+// request has already waited.
+const metadataThrottle = 100 * time.Millisecond
+
 // throttleMs returns the throttle time for a request's response, in milliseconds, and counts it in the metrics. It
 // rounds up, so that a client that waits is within its quota again.
 func (b *Broker) throttleMs(rq *Request) int32 {
@@ -66,6 +70,9 @@ func (b *Broker) throttleMs(rq *Request) int32 {
 	d, kind := q.usage.Throttle(), q.kind
 	if t := q.time.Throttle(); t > d {
 		d, kind = t, quota.Request
+	}
+	if d == 0 && rq.account.WasThrottled(rq.Started) && rq.api.makesChanges() {
+		d, kind = metadataThrottle, quota.Mutation
 	}
 	if d == 0 {
 		return 0

@@ -38,6 +38,7 @@ type Request struct {
 	account        *tenant.Account // nil for a trusted principal
 	memory         requestMemory
 	chargeDecoding func(n int) error // cached closure
+	chargeEncoding func(n int) error // likewise
 
 	quotas  requestQuotas
 	decoder protocol.Decoder
@@ -62,12 +63,13 @@ func (rq *Request) client() group.Client {
 	}
 }
 
-// decode decodes the body into m. Like Kafka, it ignores trailing bytes. It may wait for the tenant's memory, after
+// decode decodes the body into m. Like Kafka, it ignores trailing bytes. It may wait for memory, after
 // which the request sees a later image.
 func (b *Broker) decode(rq *Request, m protocol.Message) error {
 	if err := m.Decode(&rq.decoder, rq.Header.Version); err != nil {
 		return fmt.Errorf("%v v%d: %w", rq.Header.Key, rq.Header.Version, err)
 	}
+	rq.memory.unlimited = rq.decoder.Elements() <= fewElements
 	return b.readmitAfterCharges(rq)
 }
 
@@ -124,14 +126,13 @@ func (b *Broker) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error)
 	if err := b.admit(rq, a); err != nil {
 		return nil, err
 	}
-	rq.beginAccounting()
+	b.beginAccounting(rq)
 	if a.start != nil {
 		return a.start(b, rq)
 	}
 	ctx, cancel := b.newRequestContext(rq)
 	defer cancel()
 	m, err := a.handle(tenant.NewContext(ctx, rq.account), b, rq)
-	rq.releaseReservations()
 	if err != nil {
 		return nil, err
 	}
@@ -161,6 +162,7 @@ func (b *Broker) respond(rq *Request, m protocol.Message) server.Finish {
 
 // write encodes a response and ends the request.
 func (b *Broker) write(rq *Request, m protocol.Message, out *protocol.Encoder) {
+	out.SetCharge(chargeStep, rq.chargeEncoding)
 	protocol.EncodeResponseHeader(out, rq.Header.Key, rq.Header.Version, rq.Header.CorrelationID)
 	m.Encode(out, rq.Header.Version)
 	b.end(rq)

@@ -150,6 +150,7 @@ func awaitRebalance[R any](ctx context.Context, b *Broker, rq *Request, group st
 ) (response R, err error) {
 	if len(rq.Frame.Bytes())-rq.decoder.Remaining() <= maxRebalanceBytes {
 		rq.releaseFrame()
+		rq.Conn.ReleaseCharges()
 	}
 	rq.Conn.EndTurn()
 	ctx, cancel := context.WithDeadline(ctx, rq.pollDeadline(maxWait))
@@ -175,7 +176,6 @@ func awaitRebalance[R any](ctx context.Context, b *Broker, rq *Request, group st
 func (b *Broker) Closed(conn *server.Conn, reason metrics.CloseReason, err error) {
 	if c, ok := conn.State.(*connection); ok && c.sasl != nil {
 		b.logins.remove(&c.sasl.login)
-		c.account.Release(c.groupBytes)
 	}
 	switch reason {
 	case metrics.ClosedBadFrame, metrics.ClosedBadRequest, metrics.ClosedSlow, metrics.ClosedStalled,

@@ -11,9 +11,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/server"
 )
 
-// This file closes the connections whose credential is changed or deleted (decision 0062).
+// This file closes the connections whose credential is deleted (decision 0062).
 
-var errRevoked = errors.New("credential was changed or deleted")
+var errRevoked = errors.New("credential was deleted")
 
 // A login is the part of a SASL session that a metadata change can end. The zero value is not registered.
 type login struct {
@@ -31,12 +31,12 @@ type logins struct {
 }
 
 // register binds a login to a credential, in place of its previous one. It reports false if the credential has been
-// revoked since the mechanism read it.
+// changed or deleted since the mechanism read it.
 func (all *logins) register(l *login, conn *server.Conn, credential sasl.Credential, store *metadata.Store) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	// An image is stored before revoke is called with it, so either this check or that call sees a concurrent change.
-	if credential.IsRevoked(store.Image()) {
+	if credential.IsStale(store.Image()) {
 		return false
 	}
 	all.removeLocked(l)
@@ -68,13 +68,13 @@ func (all *logins) removeLocked(l *login) {
 	}
 }
 
-// revoke ends the logins whose credential is not valid in img. It does not block, and takes one lookup for each
+// revoke ends the logins whose credential a change has revoked. It does not block, and takes one lookup for each
 // credential in use, however many connections share it.
-func (all *logins) revoke(img *metadata.Image) {
+func (all *logins) revoke(img *metadata.Image, delta *metadata.Delta) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for credential, conns := range all.byCredential {
-		if !credential.IsRevoked(img) {
+		if !credential.IsRevoked(img, delta.RemovesCredential) {
 			continue
 		}
 		for l, conn := range conns {
@@ -88,7 +88,7 @@ func (all *logins) revoke(img *metadata.Image) {
 	}
 }
 
-// isRevoked reports whether the credential with which the client logged in has been changed or deleted.
+// isRevoked reports whether the credential with which the client logged in has been deleted.
 func (c *connection) isRevoked() bool { return c.sasl != nil && c.sasl.login.revoked.Load() }
 
 // deferRevocation lets the current request receive its response even if it revokes the client's own credential. The

@@ -20,7 +20,7 @@ func checkClusterAction[M, R protocol.Message](h func(b *Broker, ctx context.Con
 }
 
 // handleShareState registers the handler of a share coordinator API for inter-node requests. They run on behalf of the
-// tenant that they name. The same field in a client's request is ignored.
+// tenant that they name.
 func handleShareState[M, R protocol.Message](h rpc.Handlers, tenants *tenant.Ledger,
 	f func(ctx context.Context, denied error, m M) R,
 ) {
@@ -28,24 +28,11 @@ func handleShareState[M, R protocol.Message](h rpc.Handlers, tenants *tenant.Led
 		// A call from this node has the context of the client's request, whose authorization is not safe for concurrent
 		// use. The group coordinator has repeated it.
 		ctx = coordinator.WithAuthorization(ctx, func() error { return nil })
-		if owner := shareStateOwner(m); owner != "" {
+		if owner := rpc.TenantOf(ctx); owner != "" {
 			ctx = tenant.NewContext(ctx, tenants.Account(owner))
 		}
 		return f(ctx, nil, m)
 	})
-}
-
-// shareStateOwner returns the principal that an inter-node request names, or "".
-func shareStateOwner(request protocol.Message) string {
-	switch m := request.(type) {
-	case *protocol.InitializeShareGroupStateRequest:
-		return m.Owner
-	case *protocol.WriteShareGroupStateRequest:
-		return m.Owner
-	case *protocol.DeleteShareGroupStateRequest:
-		return m.Owner
-	}
-	return ""
 }
 
 // A shareStateRequest is a request to one of the five share coordinator APIs. They have the same structure and rules,

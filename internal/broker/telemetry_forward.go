@@ -20,6 +20,8 @@ const (
 	// maxTelemetryQueued bounds the pushes queued for the receiver. Further pushes are rejected, and the client's
 	// next push covers them.
 	maxTelemetryQueued = 256
+	// maxTelemetryBytes bounds their size.
+	maxTelemetryBytes = 16 << 20
 	// telemetryTimeout bounds one request to the receiver.
 	telemetryTimeout = 10 * time.Second
 	// telemetryIdleTimeout is how long an idle connection to the receiver stays open.
@@ -36,10 +38,11 @@ type Forwarder struct {
 
 	mu     sync.Mutex
 	queued tenant.Slots
+	bytes  tenant.Slots
 }
 
 type push struct {
-	sender  *tenant.Account // is charged for it until it is sent
+	sender  *tenant.Account
 	gzipped bool
 	metrics []byte
 }
@@ -66,7 +69,7 @@ func (f *Forwarder) forward(sender *tenant.Account, gzipped bool, metrics []byte
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	free := cap(f.queue) - len(f.queue)
-	if free == 0 || sender != nil && f.queued.Held(sender) >= free || sender.Reserve(int64(len(metrics))) != nil {
+	if free == 0 || sender != nil && f.queued.Held(sender) >= free || !f.bytes.TryAdd(sender, len(metrics), maxTelemetryBytes) {
 		return protocol.ErrThrottlingQuotaExceeded
 	}
 	f.queued.Add(sender, 1)
@@ -78,7 +81,7 @@ func (f *Forwarder) release(p push) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.queued.Add(p.sender, -1)
-	p.sender.Release(int64(len(p.metrics)))
+	f.bytes.Add(p.sender, -len(p.metrics))
 }
 
 // Run sends queued pushes until ctx ends. It logs only the first of consecutive failures. It always returns nil: a push

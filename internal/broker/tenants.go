@@ -2,15 +2,17 @@ package broker
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/server"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
-// This file charges the memory that a request needs to its tenant (decision 0057). The charges are estimates, which
+// This file charges the memory that a request needs to its principal (decision 0057). The charges are estimates, which
 // the tests in test/hostile compare with the heap.
 const (
 	// decodedCopies is how often a handler may copy what was decoded: into its own structs, an error message and the
@@ -22,73 +24,96 @@ const (
 	resultCost = 256
 	// chargeStep is the size of a request's first charge, which is free, and the least size of the others.
 	chargeStep = 16 << 10
+
+	// minRequestMemory is the least Options.MaxRequestMemory that takes effect.
+	minRequestMemory = 16 << 20
+	// partitionAllowance is added to that limit for each partition of the cluster, so that a request can list them all.
+	partitionAllowance = 2 << 10
+	// fewElements is the number of array elements with which a request cannot multiply the size of its response by much.
+	fewElements = 8
 )
 
-// assignTenant binds a connection to the account of its principal, unless that is trusted. An error must close the
+// assignTenant binds a connection to its principal, and to an account unless that is trusted. An error must close the
 // connection.
 func (b *Broker) assignTenant(conn *server.Conn, c *connection) error {
 	// Super users, and anonymous clients without an authorizer, can delete everything anyway.
-	if b.Authorizer == nil && c.principal == auth.Anonymous ||
-		b.Authorizer != nil && slices.Contains(b.Authorizer.SuperUsers, c.principal) {
-		return nil
+	isTrusted := b.Authorizer == nil && c.principal == auth.Anonymous ||
+		b.Authorizer != nil && slices.Contains(b.Authorizer.SuperUsers, c.principal)
+	if !isTrusted {
+		c.account = b.Tenants.Account(c.principal.String())
 	}
-	c.account = b.Tenants.Account(c.principal.String())
-	return conn.SetTenant(c.account)
-}
-
-// chargeGroups charges the connection's current groups, of which a token can have a thousand, in place of its earlier
-// ones. It fails like tenant.Account.Reserve, unless the connection is guaranteed; see server.Conn.IsGuaranteed.
-func (c *connection) chargeGroups(guaranteed bool) error {
-	const groupCost, freeBytes = 64, 4 << 10
-	var n int64
-	for _, g := range c.groups {
-		n += groupCost + int64(len(g))
-	}
-	if n <= freeBytes { // the connection's own charge covers them
-		n = 0
-	}
-	if guaranteed {
-		c.account.Charge(n - c.groupBytes)
-	} else if err := c.account.Reserve(n - c.groupBytes); err != nil {
-		return err
-	}
-	c.groupBytes = n
-	return nil
+	return conn.SetPrincipal(c.principal.String(), c.account)
 }
 
 // errACLsChanged closes the connection, so that the client sends its request again.
 var errACLsChanged = errors.New("ACLs changed while the response waited for memory")
 
 // requestMemory is the memory accounting of one request.
+//
+// A few bytes on the wire can need a hundred times as much memory, or ask for the same large result again, so decoding
+// and responding have a limit. A response that describes each resource only once has none: the broker's state bounds it.
 type requestMemory struct {
-	reserved int64      // bytes of client state for its metadata changes in flight
-	credit   int        // bytes that are charged to the connection, but not used yet
-	waited   bool       // a charge has waited since the request was last admitted
-	acls     *acl.Index // under which the request ran until then
-	err      error      // of the first charge that failed; it closes the connection
+	limit              int64 // bytes, for each of handling and encoding
+	unlimited          bool  // the limit no longer applies
+	handling, encoding int64 // bytes so far
+	ledger             *tenant.Ledger
+	principal          auth.Principal
+
+	credit int        // bytes that are charged to the connection, but not used yet
+	waited bool       // a charge has waited since the request was last admitted
+	acls   *acl.Index // under which the request ran until then
+	err    error      // of the first charge that failed; it closes the connection
 }
 
-// beginAccounting charges the decoding of the request's body to its tenant, if it has one.
-func (rq *Request) beginAccounting() {
-	rq.account = rq.connection().account
-	rq.memory = requestMemory{credit: chargeStep}
-	if rq.account == nil {
-		return
-	}
+// beginAccounting charges the decoding of the request's body.
+func (b *Broker) beginAccounting(rq *Request) {
+	c := rq.connection()
+	rq.account = c.account
+	limit := max(b.MaxRequestMemory, minRequestMemory) + partitionAllowance*int64(rq.Image.PartitionCount())
+	rq.memory = requestMemory{limit: limit, ledger: b.Tenants, principal: c.principal, credit: chargeStep}
 	if rq.chargeDecoding == nil {
 		rq.chargeDecoding = func(n int) error { return rq.charge(decodedCopies * n) }
+		rq.chargeEncoding = rq.chargeResponse
 	}
 	rq.decoder.Charge = rq.chargeDecoding
 	rq.decoder.ElementCost = elementCost
 }
 
+// checkLimit returns an error, and reports it, if the request may not need that many bytes.
+func (m *requestMemory) checkLimit(bytes int64) error {
+	if m.unlimited || bytes <= m.limit {
+		return nil
+	}
+	err := fmt.Errorf("the entries of one request need more than %d MiB", m.limit>>20)
+	m.ledger.Report(m.principal.String(), tenant.RequestMemory, err)
+	return err
+}
+
+// limitIfRepeated applies the request's memory limit only if it names one of the resources that it describes twice.
+func limitIfRepeated[K comparable](rq *Request, resources []K) {
+	seen := make(map[K]bool, len(resources))
+	for _, r := range resources {
+		seen[r] = true
+	}
+	rq.memory.unlimited = len(seen) == len(resources)
+}
+
+// chargeResponse claims n bytes for encoding the response.
+func (rq *Request) chargeResponse(n int) error {
+	rq.memory.encoding += int64(n)
+	if err := rq.memory.checkLimit(rq.memory.encoding); err != nil {
+		return err
+	}
+	return rq.Conn.ChargeResponse(n)
+}
+
 // charge claims n bytes until the response has been sent. It may only be called in Start, and fails like
-// server.Conn.Charge.
+// server.Conn.Charge or beyond the request's limit.
 func (rq *Request) charge(n int) error { return rq.chargeWith((*server.Conn).Charge, n) }
 
 func (rq *Request) chargeWith(claim func(*server.Conn, int) (bool, error), n int) error {
 	m := &rq.memory
-	if rq.account == nil || m.err != nil {
+	if m.err != nil {
 		return m.err
 	}
 	m.credit -= n
@@ -97,6 +122,11 @@ func (rq *Request) chargeWith(claim func(*server.Conn, int) (bool, error), n int
 	}
 	step := max(-m.credit, chargeStep)
 	m.credit += step
+	m.handling += int64(step)
+	m.err = m.checkLimit(m.handling)
+	if m.err != nil {
+		return m.err
+	}
 	waited, err := claim(rq.Conn, step)
 	if waited && !m.waited {
 		m.waited = true
@@ -119,7 +149,7 @@ func (rq *Request) chargeResults(n int) bool {
 // repeats it. It fails like charge.
 func (rq *Request) chargeShareKeys(group string, n int) error { return rq.charge(2 * len(group) * n) }
 
-// readmitAfterCharges admits a request again if it has waited for its tenant's memory. Call it before any permission is
+// readmitAfterCharges admits a request again if it has waited for memory. Call it before any permission is
 // checked.
 func (b *Broker) readmitAfterCharges(rq *Request) error {
 	if !rq.memory.waited {
@@ -151,8 +181,8 @@ func (rq *Request) checkSessionAfterWait() error {
 	return nil
 }
 
-// isOversized reports whether a pooled request, whose arrays have capacity elements, is too large for a tenant's
-// request with n elements. A tenant is not charged for the rest, so it must not hold much of it through a wait.
+// isOversized reports whether a pooled request, whose arrays have capacity elements, is too large for a
+// request with n elements. That is not charged for the rest, so it must not hold much of it through a wait.
 func isOversized(capacity, n int) bool {
 	const negligible = 64
 	return capacity > max(8*n, negligible)

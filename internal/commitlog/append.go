@@ -8,7 +8,6 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // AppendOptions describes the origin of an append and how it is validated.
@@ -23,8 +22,6 @@ type AppendOptions struct {
 	// Verified is called with the log locked for a transactional batch whose producer has no open transaction in
 	// this log. An error rejects the append. If nil, no verification is done.
 	Verified func(record.ProducerID, record.ProducerEpoch) error
-	// Writer is charged for the state of a new producer. It may be nil.
-	Writer *tenant.Account
 	// MayOvertake reports that the producer may have yet to retry an earlier batch. If the log has no state that
 	// shows the producer's next sequence, it rejects the append with ErrOvertakes.
 	MayOvertake bool
@@ -56,8 +53,7 @@ type Appended struct {
 // unchanged. Errors wrap a protocol.Error:
 //   - OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, INVALID_TXN_STATE or TRANSACTION_COORDINATOR_FENCED if
 //     producer validation fails
-//   - NOT_ENOUGH_REPLICAS if a new producer would exceed the share of opt.Writer here or on a follower, and as
-//     [ErrOvertakes]
+//   - NOT_ENOUGH_REPLICAS as [ErrOvertakes]
 //   - RECORD_LIST_TOO_LARGE if buf exceeds segment.bytes
 //   - KAFKA_STORAGE_ERROR if the disk is full or the write fails
 //   - NOT_LEADER_OR_FOLLOWER during a truncation
@@ -91,7 +87,7 @@ func (l *Log) AppendLeader(buf []byte, epoch record.LeaderEpoch,
 		return Appended{}, err
 	}
 	a.Throttle = l.space.policy.Throttle
-	return a, p.writeChargedLocked(l, buf, &a, opt.Writer)
+	return a, p.writeLocked(l, buf, &a)
 }
 
 // AppendedBytes returns the bytes appended since the log was opened, as leader or follower. It does not block.
@@ -297,9 +293,8 @@ func (p *appender) writeLocked(l *Log, buf []byte, a *Appended) error {
 		now = l.env.nowMs()
 	}
 	n, roll := int64(len(buf)), l.space.policy.RollBytes
-	due := roll > 0 && s.size > roll-n ||
-		s.shouldRoll(l.cfg, n, a.Last, a.MaxTimestamp, now) && !l.postponeRollForMemoryLocked(s, n, a.Last)
-	if due && (s.size > 0 || !s.fits(a.Last)) && !l.postponeRollForDiskLocked(s, n, a.Last) {
+	due := roll > 0 && s.size > roll-n || s.shouldRoll(l.cfg, n, a.Last, a.MaxTimestamp, now)
+	if due && (s.size > 0 || !s.fits(a.Last)) {
 		s = l.rollLocked(a.First)
 	}
 	if err := l.writeFileLocked(s, buf); err != nil {
@@ -307,7 +302,6 @@ func (p *appender) writeLocked(l *Log, buf []byte, a *Appended) error {
 		return err
 	}
 	p.updateStateLocked(l, s)
-	l.chargeUnknownProducersLocked()
 	l.setEndLocked(a.Last + 1)
 	a.Generation = l.Generation()
 	l.dir.recordAppend(int64(len(buf)))

@@ -246,12 +246,15 @@ func (l *Log) estimateDiskBytes() (bytes int64) {
 	return bytes
 }
 
+// estimateOverheadLocked returns the bytes on disk that a segment needs however few records it has, once it is rolled.
+func (l *Log) estimateOverheadLocked(s *segment) int64 {
+	return segmentOverhead + cmp.Or(s.snapshotSize, l.producers.maxSnapshotSize())
+}
+
 // retireFlushLocked makes all later operations on the log fail, closes its files and returns their location.
 func (l *Log) retireFlushLocked() (dir *logDir, logPath string) {
 	l.mu.Lock()
 	l.err = errDeleted
-	l.settleProducersLocked()
-	l.chargeSegmentsLocked()
 	segments := l.segments
 	dir = l.dir
 	logPath = l.path

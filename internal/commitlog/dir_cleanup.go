@@ -199,6 +199,6 @@ func isLeftover(name string, cleaned record.Offset) bool {
 // isPartitionFile reports whether name is a file that this package creates in a partition directory.
 func isPartitionFile(name string) bool {
 	_, suffix, ok := parseOffsetFile(name)
-	return name == epochFile || name == metadataFile || name == compactionFile || name == legacyIncompleteFile ||
+	return name == epochFile || name == metadataFile || name == compactionFile ||
 		ok && (suffix == snapshotSuffix || slices.Contains(segmentSuffixes, suffix))
 }

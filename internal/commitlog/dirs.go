@@ -39,6 +39,12 @@ type DirsOptions struct {
 	ProducerExpiry     time.Duration // producer.id.expiration.ms: 24 h
 	ExpiryInterval     time.Duration // producer.id.expiration.check.interval.ms: 10 min
 
+	// MaxProducerBytes is producer.state.max.bytes, or 0 for no limit. Beyond it, the longest idle producers of all logs are
+	// evicted, but none that has an open transaction or wrote in the last 15 minutes.
+	MaxProducerBytes int64
+	// OnProducerLimit is called whenever MaxProducerBytes is found exceeded, and is required with it.
+	OnProducerLimit func(reason error)
+
 	// StallTimeout is log.dir.stall.timeout.ms: how long I/O may make no progress before a directory
 	// counts as stalled. The default is 8 s.
 	StallTimeout time.Duration
@@ -414,6 +420,9 @@ func (d *Dirs) SetBrokerEpoch(epoch int64) {
 // logs between directories until ctx ends. It always returns nil: a failure affects only its log or log directory.
 func (d *Dirs) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
+	if d.opt.MaxProducerBytes > 0 {
+		wg.Go(func() { every(ctx, producerCheckInterval, d.limitProducers) })
+	}
 	for _, dir := range d.dirs {
 		wg.Go(func() { dir.flusher.run(ctx) })
 		wg.Go(func() { dir.checkpointer.run(ctx, d.opt.CheckpointInterval) })
@@ -475,7 +484,6 @@ func (d *logDir) expireProducers(context.Context) {
 		}
 		l.mu.Lock()
 		l.producers.expire(d.env.nowMs() - d.env.producerExpiryMs.Load())
-		l.settleProducersLocked()
 		l.mu.Unlock()
 	}
 }

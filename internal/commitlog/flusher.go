@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // flushKind is the set of flushes requested for a log.
@@ -231,25 +230,13 @@ type Owner struct {
 	Retained func()              // retention advanced the log start offset
 	// CatchingUp reports whether a replica is catching up. The cleaner then keeps expired tombstones and markers.
 	CatchingUp func() bool
-	// Followers returns the other brokers that have a replica. Unlike the other functions, it is called with the log
-	// locked, and must not block.
-	Followers func() []int32
-	// Account is charged for the log's small segments, and for the producers whose writer is unknown. If it is nil, they
-	// have no limit.
-	Account *tenant.Account
 }
 
 // SetOwner replaces the log's owner.
 func (l *Log) SetOwner(o Owner) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.watch.owner.Account.ChargeSegments(-l.segmentCharge.bytes())
-	l.segmentCharge = segmentCharge{}
-	l.watch.owner.Account.Release(int64(l.producerCharges.unknown) * producerCost)
-	l.producerCharges.unknown = 0
 	l.watch.owner = o
-	l.chargeSegmentsLocked()
-	l.chargeUnknownProducersLocked()
 }
 
 // flushWatch holds the subscribers to a log's flushed offset. It is guarded by Log.mu.

@@ -26,26 +26,24 @@ type Log struct {
 	// currentDir equals dir and can be read while a write holds mu.
 	currentDir atomic.Pointer[logDir]
 
-	mu              sync.Mutex
-	dir             *logDir
-	path            string // path of the partition directory
-	topicID         protocol.UUID
-	cfg             *LogConfig // replaced, never modified
-	segments        segmentList
-	epochs          epochs.Cache
-	producers       producerState
-	producerCharges producerCharges
-	segmentCharge   segmentCharge
-	err             error // non-nil if the log is offline or deleted
-	truncating      bool  // a truncation is in progress, so offsets and files disagree
-	hasLinks        bool  // some of the log's files are symlinks
-	unsynced        unsyncedEntries
-	moveSource      *sourceDir   // previous location, until a move is durable
-	snapshots       snapshotList // producer snapshots on disk
-	watch           flushWatch
-	appender        appender
-	space           LogSpace
-	dirty           int64 // bytes appended since the recovery point
+	mu         sync.Mutex
+	dir        *logDir
+	path       string // path of the partition directory
+	topicID    protocol.UUID
+	cfg        *LogConfig // replaced, never modified
+	segments   segmentList
+	epochs     epochs.Cache
+	producers  producerState
+	err        error // non-nil if the log is offline or deleted
+	truncating bool  // a truncation is in progress, so offsets and files disagree
+	hasLinks   bool  // some of the log's files are symlinks
+	unsynced   unsyncedEntries
+	moveSource *sourceDir   // previous location, until a move is durable
+	snapshots  snapshotList // producer snapshots on disk
+	watch      flushWatch
+	appender   appender
+	space      LogSpace
+	dirty      int64 // bytes appended since the recovery point
 
 	corruptTail *corruptTail // set if recovery took the log offline for corruption above the recovery point
 
@@ -126,6 +124,8 @@ type Counters struct {
 	Flushes       atomic.Int64 // fsyncs of .log files
 	FlushNanos    atomic.Int64 // total duration of those fsyncs
 	FailedAppends atomic.Int64
+	// EvictedProducers counts each producer once per log; see DirsOptions.MaxProducerBytes.
+	EvictedProducers atomic.Int64
 	// RecoveredBytes counts the bytes validated by recovery.
 	RecoveredBytes atomic.Int64
 	TornTails      atomic.Int64 // recoveries that truncated an incomplete write
@@ -370,7 +370,6 @@ func (l *Log) setSegmentsLocked(s segmentList) {
 		l.generation.Add(1)
 	}
 	l.segments = s
-	l.chargeSegmentsLocked()
 }
 
 // setEndLocked moves the log end offset.
@@ -387,8 +386,6 @@ func (l *Log) setEndLocked(o record.Offset) {
 func (l *Log) failLocked(err error) {
 	if l.err == nil {
 		l.err = err
-		l.chargeSegmentsLocked()
-		l.settleProducersLocked()
 		l.generation.Add(1)
 		l.env.counters.CorruptLogs.Add(1)
 		l.env.corrupt.add(l)

@@ -124,7 +124,7 @@ func (s *logScript) run(line string) string {
 		return s.marker(a)
 	case "verify":
 		s.verified[a["as"]] = s.log.BeginVerification(record.ProducerID(a.number("pid", 0)),
-			record.ProducerEpoch(a.number("epoch", 0)), int32(a.number("seq", 0)), a.has("txnv2"), nil)
+			record.ProducerEpoch(a.number("epoch", 0)), int32(a.number("seq", 0)), a.has("txnv2"))
 		return ""
 	case "hw":
 		s.log.UpdateHighWatermark(min(max(o, 0), s.log.End()))

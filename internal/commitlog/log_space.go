@@ -2,14 +2,13 @@ package commitlog
 
 import (
 	"context"
-	"math"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/retention"
 )
 
 // LogSpace is the disk space accounting of one log, and the policy that the disk monitor set for
-// it. Its fields are guarded by Log.mu, which every method but SpareBytes acquires.
+// it. Its fields are guarded by Log.mu, which every method acquires.
 type LogSpace struct {
 	log    *Log
 	policy LogPolicy
@@ -46,15 +45,6 @@ func (s *LogSpace) SetPolicy(p LogPolicy) {
 	s.log.mu.Lock()
 	defer s.log.mu.Unlock()
 	s.policy = p
-}
-
-// SpareBytes returns the free space that coordinators may plan to use on the log's disk: all but half of the reserve,
-// and at least an eighth of what is free. It is math.MaxInt64 if the disk's size is unknown. It does not block.
-func (s *LogSpace) SpareBytes() int64 {
-	if spare := s.log.logDir().space.spare.Load(); spare > 0 {
-		return spare
-	}
-	return math.MaxInt64
 }
 
 // RejectsWrites reports whether producers' writes fail for lack of space.

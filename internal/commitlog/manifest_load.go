@@ -1,9 +1,7 @@
 package commitlog
 
 import (
-	"bytes"
 	"fmt"
-	"math"
 	"path/filepath"
 	"slices"
 
@@ -20,14 +18,8 @@ import (
 // Jocko versions, which delete segments without updating the manifests, drop it when they write the checkpoint.
 var manifestsCurrent = TP{Topic: "@jocko-segment-manifests"}
 
-// Files that older versions wrote instead of a manifest.
-const (
-	// legacySegmentsFile, in a log directory, listed the segments at a clean shutdown.
-	legacySegmentsFile = "jocko-segments"
-	// legacyIncompleteFile, in a partition directory, lists the segments with an unrepaired loss, as base offset:bytes
-	// that remain.
-	legacyIncompleteFile = "jocko-incomplete"
-)
+// legacySegmentsFile, in a log directory, listed the segments at a clean shutdown before there were manifests.
+const legacySegmentsFile = "jocko-segments"
 
 // loadManifest sets o.manifest from the files of the partition directory. It discards a stale manifest.
 func (o *logLoader) loadManifest(files map[string]bool) error {
@@ -37,9 +29,6 @@ func (o *logLoader) loadManifest(files map[string]bool) error {
 		return l.env.removeManifestEntries(l.path, entries)
 	}
 	o.manifest = entries
-	if files[legacyIncompleteFile] { // an earlier startup has converted it
-		return l.env.fs.Remove(filepath.Join(l.path, legacyIncompleteFile))
-	}
 	return nil
 }
 
@@ -84,28 +73,12 @@ func (o *logLoader) hasIndexEntries(base record.Offset) bool {
 }
 
 // detectMissingBatches marks each sealed segment as corrupt that is shorter than its entry.
-func (o *logLoader) detectMissingBatches(files map[string]bool) error {
+func (o *logLoader) detectMissingBatches() {
 	for _, e := range o.manifest {
 		if s := o.findSealed(e.base); s != nil && s.size < e.size {
 			o.markIncomplete(s, e.size)
 		}
 	}
-	if !o.points.staleManifest || !files[legacyIncompleteFile] {
-		return nil
-	}
-	b, err := vfs.ReadFile(o.log.env.fs, filepath.Join(o.log.path, legacyIncompleteFile))
-	if err != nil {
-		return err
-	}
-	for _, field := range bytes.Fields(b) {
-		baseText, sizeText, _ := bytes.Cut(field, []byte{':'})
-		base, baseErr := parseNumber(baseText, math.MaxInt64)
-		size, sizeErr := parseNumber(sizeText, math.MaxInt32)
-		if s := o.findSealed(record.Offset(base)); baseErr == nil && sizeErr == nil && s != nil && s.size == size {
-			o.markIncomplete(s, size+record.HeaderSize) // it has lost at least one batch
-		}
-	}
-	return nil
 }
 
 // findSealed returns the segment with a base offset, or nil if there is none or it is the last.

@@ -113,16 +113,14 @@ func TestShrunkFirstSegmentIsRepaired(t *testing.T) {
 	}
 }
 
-// An older version deletes and compacts segments without updating the manifest, and has its own record of a loss.
+// An older version deletes and compacts segments without updating the manifest.
 func TestManifestAfterOlderVersion(t *testing.T) {
 	fs, opt := writeSegmentedLog(t, true)
 	must(t, errors.Join(removeSegments(fs, 3), writeForeignCheckpoint(fs)))
-	put(t, fs, "/data/orders-0/"+offsetFile(20, logSuffix), "")
-	put(t, fs, "/data/orders-0/"+legacyIncompleteFile, " 20:0\n")
 	for restart := range 4 {
 		d := openDirs(t, fs, opt)
 		l := d.Get(TP{Topic: "orders", Partition: 0})
-		if _, _, err := l.ReadBytes(nil, 20, 1, l.End(), true); l.Start() != 20 || !errors.Is(err, protocol.ErrCorruptMessage) {
+		if _, _, err := l.ReadBytes(nil, 30, 1, l.End(), true); l.Start() != 30 || l.Corruption() != nil || err != nil {
 			t.Fatalf("restart %d: got log start offset %d and read error %v", restart, l.Start(), err)
 		}
 		if restart%2 == 1 {

@@ -56,9 +56,7 @@ func (o *logLoader) run() (err error) {
 	if err := o.findSegments(t.files); err != nil {
 		return err
 	}
-	if err := o.detectMissingBatches(t.files); err != nil {
-		return err
-	}
+	o.detectMissingBatches()
 	if t.files[epochFile] {
 		if err := o.loadEpochs(); err != nil {
 			return err

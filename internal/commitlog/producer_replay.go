@@ -52,7 +52,6 @@ func (p *producerLoader) load(limit record.Offset, txns bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.producers = p.state
-	l.settleProducersLocked()
 	return nil
 }
 

@@ -6,7 +6,6 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // keptBatches is the number of recent batches retained per producer, and thus its limit on in-flight requests. A
@@ -45,8 +44,8 @@ type producer struct {
 	txnStart         record.Offset        // first offset of its open transaction, or noOffset
 	count            int                  // number of retained batches
 	batches          [keptBatches]producerBatch
-	onlyMarkers      bool            // it has written no batch to this partition; see maxMarkerOnlyProducers
-	writer           *tenant.Account // is charged for it; see producerCharges
+	onlyMarkers      bool  // it has written no batch to this partition; see maxMarkerOnlyProducers
+	lastCheck        int32 // producerState.checks at its last batch or marker
 }
 
 func newProducer(id record.ProducerID) producer {
@@ -245,6 +244,9 @@ type producerState struct {
 	verifying map[record.ProducerID]verification // verifications started but not yet used
 	// markerOnly lists the producers that were added by a marker, oldest first. Some may have written or expired since.
 	markerOnly []record.ProducerID
+	// checks counts the runs of Dirs.limitProducers since the state was loaded. It is the clock for evictions, because a
+	// client chooses the timestamps of its batches.
+	checks int32
 }
 
 // pendingUpdate is a producer's state as it will be once the append is written.
@@ -314,11 +316,9 @@ func (s *producerState) update(b record.Batch,
 			s.addMarkerOnly(p)
 		}
 	}
+	p.lastCheck = s.checks
 	if !b.IsControl() {
 		p.onlyMarkers = false
-		if p.writer == nil {
-			p.writer = s.verifying[p.id].writer // the producer takes over the charge
-		}
 	}
 	if b.IsTransactional() && !(m.endsEarlierEpoch && s.verifying[p.id].epoch >= b.ProducerEpoch()) {
 		delete(s.verifying, p.id) // used, or stale because its transaction has ended
@@ -336,7 +336,7 @@ func (s *producerState) update(b record.Batch,
 }
 
 // maxMarkerOnlyProducers limits the producers of a partition that have only markers in it, because their transactions
-// added the partition and wrote nothing. Nobody can be charged for them: a marker names no tenant and cannot be rejected.
+// added the partition and wrote nothing.
 // They have no sequence to deduplicate, and serve only to fence late batches and markers, so the oldest expires early.
 // Verification still rejects its late batches.
 const maxMarkerOnlyProducers = 32
@@ -353,12 +353,6 @@ func (s *producerState) addMarkerOnly(p *producer) {
 	}
 	p.onlyMarkers = true
 	s.markerOnly = append(s.markerOnly, p.id)
-}
-
-// hasWritten reports whether a producer has state that came from a batch.
-func (s *producerState) hasWritten(id record.ProducerID) bool {
-	p := s.byID[id]
-	return p != nil && !p.onlyMarkers
 }
 
 func (s *producerState) completeTxn(done completedTxn) {

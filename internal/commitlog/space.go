@@ -69,7 +69,6 @@ type dirSpace struct {
 
 	headroom atomic.Int64 // free bytes above the reserve; negative inside it
 	critical atomic.Bool  // less than half of the reserve is free
-	spare    atomic.Int64 // see LogSpace.SpareBytes; 0 until it has been measured
 
 	awaitsTrash atomic.Bool // writes would be rejected, but wait for the removal of deleted files instead
 
@@ -203,7 +202,6 @@ func (d *logDir) checkSpace() error {
 func (d *logDir) markNoSpace() {
 	d.polledAt.Store(time.Now().UnixNano())
 	d.space.critical.Store(true)
-	d.space.spare.Store(1)
 	d.trash.setUrgent(true)
 	d.setFull(true)
 }
@@ -272,7 +270,6 @@ func (d *logDir) measureSpace() {
 	s.copyBudget.Add(-s.unmeasured.Swap(0))
 	s.interval.Store(max(min(total/50, (free-reserve)/8), 64<<10))
 	s.headroom.Store(free - reserve)
-	s.spare.Store(max(free-reserve/2, free/8, 1))
 	s.critical.Store(free < reserve/2 || noInodes)
 	exhausted := free < reserve && !s.reclaimable.Load() || noInodes
 	awaitsTrash := exhausted && deleted > 0 && !d.full.Load()

@@ -166,7 +166,7 @@ func removePartitionDir(fsys vfs.FS, name string) error {
 	}
 	for _, e := range entries {
 		_, _, ours := parseOffsetFile(e.Name)
-		for _, prefix := range []string{epochFile, metadataFile, compactionFile, manifestPrefix, legacyIncompleteFile} {
+		for _, prefix := range []string{epochFile, metadataFile, compactionFile, manifestPrefix} {
 			ours = ours || strings.HasPrefix(e.Name, prefix)
 		}
 		if e.IsDir || !ours {

@@ -442,7 +442,6 @@ func (t *truncation) truncateFully(at record.Offset) error {
 	}
 	l.epochs.Clear()
 	l.producers.reset(at)
-	l.settleProducersLocked()
 	l.dirty = 0
 	l.truncating = false
 	dir := l.dir

@@ -5,7 +5,6 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // verification is the state of a request to the transaction coordinator to confirm that this partition is part of a
@@ -25,7 +24,6 @@ type verification struct {
 	// epochPerTxn is set if each transaction has its own epoch and starts at sequence 0.
 	epochPerTxn bool
 	beganMs     int64
-	writer      *tenant.Account // is charged for it; see producerCharges
 }
 
 // Verified is the verification guard that BeginVerification returns for use in AppendOptions.
@@ -41,22 +39,12 @@ func (l *Log) Ongoing(id record.ProducerID, epoch record.ProducerEpoch) bool {
 
 // BeginVerification starts verifying the first batch of a producer's transaction, which has the given base sequence.
 // The returned guard admits the batch until a marker for the producer is appended. If epochPerTxn is set
-// (transaction version 2), an unknown producer must start at sequence 0. If writer's share does not allow a
-// new producer, the guard fails with NOT_ENOUGH_REPLICAS.
-func (l *Log) BeginVerification(id record.ProducerID, epoch record.ProducerEpoch, sequence int32,
-	epochPerTxn bool, writer *tenant.Account,
-) Verified {
+// (transaction version 2), an unknown producer must start at sequence 0.
+func (l *Log) BeginVerification(id record.ProducerID, epoch record.ProducerEpoch, sequence int32, epochPerTxn bool) Verified {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := &l.producers
 	v, found := s.verifying[id]
-	payer := v.writer
-	if payer == nil && !s.hasWritten(id) { // an existing producer has at most one verification, and must not be stopped
-		if err := l.reserveProducerLocked(writer); err != nil {
-			return func(record.ProducerID, record.ProducerEpoch) error { return err }
-		}
-		payer = writer
-	}
 	switch {
 	case !found:
 		l.verifications++
@@ -66,7 +54,6 @@ func (l *Log) BeginVerification(id record.ProducerID, epoch record.ProducerEpoch
 	case epoch == v.epoch:
 		v.lowestSequence = min(v.lowestSequence, sequence)
 	}
-	v.writer = payer
 	v.beganMs = l.env.nowMs()
 	if s.verifying == nil {
 		s.verifying = make(map[record.ProducerID]verification)

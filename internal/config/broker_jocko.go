@@ -53,14 +53,24 @@ var (
 		Name: "metrics.topics.max", Type: TypeInt, Default: "1000", Rule: atLeast(0), JockoOnly: true,
 		Doc: "Maximum number of topics with their own series in /metrics. Further topics are counted only in the totals.",
 	})}
-	ClientStateMaxBytes = Bytes{declare(Brokers, Key{
-		Name: "client.state.max.bytes", Type: TypeLong, Default: "68719476736",
+	ProducerStateMaxBytes = Bytes{declare(Brokers, Key{
+		Name: "producer.state.max.bytes", Type: TypeLong, Default: "68719476736",
 		Rule: atLeast(1 << 20), JockoOnly: true,
-		Doc: "Memory limit for the state that tenants leave on this broker, such as connections, sessions, groups, offsets, producers and topics. A tenant may hold half of what the others leave. Super users, and anonymous clients without an authorizer, are not tenants. If not set, the default is capped at 1/4 of the host's or container's memory.",
+		Doc: "Memory limit for the idempotent and transactional producers that this broker remembers, at 256 bytes per producer and partition. Beyond it, the longest idle are forgotten before producer.id.expiration.ms, but none that has an open transaction or wrote in the last 15 minutes. No write is rejected. If not set, the default is capped at 1/4 of the host's or container's memory.",
+	})}
+	MetadataConfigsMaxBytes = Bytes{declare(Brokers, Key{
+		Name: "metadata.configs.max.bytes", Type: TypeLong, Default: "68719476736",
+		Rule: atLeast(1 << 20), JockoOnly: true,
+		Doc: "Memory limit for the configs of all topics and groups, at about 300 bytes each plus twice the value. The active controller rejects changes that would grow beyond it, so set it on every node. If not set, the default is capped at 1/8 of the host's or container's memory.",
+	})}
+	FetchSessionMemoryMaxBytes = Bytes{declare(Brokers, Key{
+		Name: "fetch.session.memory.max.bytes", Type: TypeLong, Default: "68719476736",
+		Rule: atLeast(1 << 20), JockoOnly: true,
+		Doc: "Memory limit for fetch sessions and waiting fetches, and separately for share sessions. One user may hold three quarters of what the others leave. Beyond that, consumers fetch without a session and poll instead of waiting, and share sessions are rejected. If not set, the default is capped at 1/4 of the host's or container's memory.",
 	})}
 	RequestMemoryMaxBytes = Bytes{declare(Brokers, Key{
 		Name: "request.memory.max.bytes", Type: TypeLong, Default: "268435456",
 		Rule: atLeast(1 << 20), JockoOnly: true,
-		Doc: "Memory limit for in-flight requests, across all connections. At the limit, the broker stops reading from connections. Tenants are accounted separately, with their decoded requests and responses: one may use half of this for one request and about all of it in total, and all tenants together about twice as much. If not set, the default is capped at 1/8 of the host's or container's memory.",
+		Doc: "Memory for in-flight requests and responses. The large requests of one user wait once it holds half of this, and all users together hold at most about twice this. Larger requests and responses run one at a time. If not set, the default is capped at 1/8 of the host's or container's memory.",
 	})}
 )

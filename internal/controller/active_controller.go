@@ -38,6 +38,7 @@ type operation struct {
 	decide    func(*metadata.Image) []metadata.Record
 	committed func()          // if not nil, called after the commit and before done is closed
 	account   *tenant.Account // whose write rate the records count against; nil for none
+	abandoned <-chan struct{} // closed when nobody waits for the result any longer; may be nil
 	err       error
 	done      chan struct{}
 }
@@ -51,6 +52,8 @@ const (
 	// maxEntryBytes closes an entry early enough for one more request (maxRecordBytes) to fit into the log's 16 MiB.
 	// An oversized entry would fail every operation in it, including a fencing.
 	maxEntryBytes = 4 << 20
+	// maxBatchTime closes an entry whose operations take long but write little, because it may hold an election.
+	maxBatchTime = 20 * time.Millisecond
 )
 
 func newActiveController(c *Controller, raftTerm uint64) *activeController {
@@ -111,7 +114,7 @@ func (t *activeController) awaitOperation(ctx context.Context) *operation {
 func (t *activeController) submit(ctx context.Context, queue chan<- *operation,
 	decide func(*metadata.Image) []metadata.Record,
 ) error {
-	d := &operation{decide: decide, done: make(chan struct{})}
+	d := &operation{decide: decide, abandoned: ctx.Done(), done: make(chan struct{})}
 	if principal := rpc.TenantOf(ctx); principal != "" {
 		d.account = t.c.Tenants.Account(principal)
 	}
@@ -156,8 +159,9 @@ func (t *activeController) processBatch(ctx context.Context, first *operation) b
 	var ops []*operation
 	var unclean []uncleanResult
 	bytes := 0
-	for d := first; d != nil; d = t.pollOperation(len(records), bytes) {
-		if err := d.account.AdmitMetadataWrite(); err != nil {
+	start := time.Now()
+	for d := first; d != nil; d = t.pollOperation(len(records), bytes, start) {
+		if err := d.admit(); err != nil {
 			d.finish(err)
 			continue
 		}
@@ -165,6 +169,11 @@ func (t *activeController) processBatch(ctx context.Context, first *operation) b
 		if err != nil {
 			t.c.Logger.Error("controller operation produced invalid records", "error", err)
 			d.finish(protocol.ErrUnknownServerError)
+			continue
+		}
+		if err := t.c.checkConfigBytes(image, next, rs); err != nil {
+			t.c.Tenants.Report(d.account.Principal(), tenant.Configs, err)
+			d.finish(err)
 			continue
 		}
 		unclean = append(unclean, findUncleanElections(image, rs)...)
@@ -203,10 +212,10 @@ func (t *activeController) commit(ctx context.Context, records []metadata.Record
 	return err
 }
 
-// pollOperation returns the next operation for an entry of n records and the given size, or nil if the entry is full
-// or the queues are empty.
-func (t *activeController) pollOperation(n, bytes int) *operation {
-	if n >= maxEntryRecords || bytes >= maxEntryBytes {
+// pollOperation returns the next operation for an entry of n records and the given size, or nil if the entry is full,
+// was started too long ago, or the queues are empty.
+func (t *activeController) pollOperation(n, bytes int, start time.Time) *operation {
+	if n >= maxEntryRecords || bytes >= maxEntryBytes || time.Since(start) >= maxBatchTime {
 		return nil
 	}
 	select {
@@ -219,6 +228,17 @@ func (t *activeController) pollOperation(n, bytes int) *operation {
 		return d
 	default:
 		return nil
+	}
+}
+
+// admit returns an error if the operation must not run. A request that has timed out no longer holds one of its tenant's
+// slots, so running it would let one client fill the queue with work.
+func (d *operation) admit() error {
+	select {
+	case <-d.abandoned:
+		return protocol.ErrRequestTimedOut
+	default:
+		return d.account.AdmitMetadataWrite()
 	}
 }
 

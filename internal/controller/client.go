@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -60,6 +61,7 @@ func send[R protocol.Message](ctx context.Context, c *Client, m protocol.Message
 	defer pass.Leave()
 	authorize, _ := ctx.Value(authorizationKey{}).(func() error)
 	var resp rpc.Response
+	var throttled sync.Once
 	err = rpc.Retry(ctx, func() (retry bool, err error) {
 		active := c.active()
 		if authorize != nil {
@@ -72,6 +74,7 @@ func send[R protocol.Message](ctx context.Context, c *Client, m protocol.Message
 		}
 		resp, err = c.call(rpc.WithTenant(ctx, sender.Principal()), active, m)
 		if errors.Is(err, protocol.ErrThrottlingQuotaExceeded) {
+			throttled.Do(func() { sender.MarkThrottled(err) })
 			return awaitThrottleBackoff(ctx, start), err
 		}
 		return rpc.IsRetriable(err), err
@@ -84,10 +87,6 @@ func send[R protocol.Message](ctx context.Context, c *Client, m protocol.Message
 		return resp.Message.(R), nil
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return zero, protocol.ErrRequestTimedOut
-	case errors.Is(err, protocol.ErrPolicyViolation): // from withOwnership
-		return zero, sender.Reject(tenant.ClientState, err)
-	case errors.Is(err, protocol.ErrThrottlingQuotaExceeded):
-		return zero, sender.Reject(tenant.MetadataWrites, err)
 	}
 	return zero, err
 }

@@ -80,6 +80,8 @@ type Options struct {
 
 	// Tenants, if not nil, limits the rate of each tenant's changes.
 	Tenants *tenant.Ledger
+	// MaxConfigBytes is metadata.configs.max.bytes, or 0 for no limit.
+	MaxConfigBytes int64
 
 	// ClusterID is the ID for a new cluster. If it is empty, the ID is random.
 	ClusterID string
@@ -230,11 +232,11 @@ func submitTo[R any](ctx context.Context, t *activeController, queue chan<- *ope
 
 // Register registers the controller's RPC handlers.
 func (c *Controller) Register(h rpc.Handlers) {
-	handleOwned(c, h, c.decideCreateTopics)
+	handle(c, h, c.decideCreateTopics)
 	handle(c, h, deleteTopics)
-	handleOwned(c, h, c.decideCreatePartitions)
-	handleOwned(c, h, c.decideAlterConfigs)
-	handleOwned(c, h, c.decideIncrementalAlterConfigs)
+	handle(c, h, c.decideCreatePartitions)
+	handle(c, h, c.decideAlterConfigs)
+	handle(c, h, c.decideIncrementalAlterConfigs)
 	handle(c, h, c.decideUpdateFeatures)
 	handle(c, h, decideUnregisterBroker)
 	handle(c, h, alterCredentials)

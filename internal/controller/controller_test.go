@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -343,6 +344,37 @@ func TestRequestHonorsTimeout(t *testing.T) {
 			t.Errorf("got %v after %v", got, time.Since(start))
 		}
 		synctest.Wait()
+	})
+}
+
+func TestSlowOperationsDoNotDelayElections(t *testing.T) {
+	run(t, new(memoryLog), func(t *testing.T, c *standaloneNode) {
+		active, err := c.controller.requireActive(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 10500*time.Millisecond)
+		defer cancel()
+		var ran atomic.Int32
+		for range 100 {
+			go func() {
+				_ = active.submit(ctx, active.queue, func(*metadata.Image) []metadata.Record { // most time out
+					ran.Add(1)
+					time.Sleep(time.Second)
+					return nil
+				})
+			}()
+		}
+		synctest.Wait()
+		start := time.Now()
+		err = active.submit(t.Context(), active.priority, func(*metadata.Image) []metadata.Record { return nil })
+		if err != nil || time.Since(start) > 2*time.Second {
+			t.Errorf("the election returned %v after %v", err, time.Since(start))
+		}
+		time.Sleep(2 * time.Minute)
+		if n := ran.Load(); n != 11 {
+			t.Errorf("%d operations ran, want the 11 that began before their timeout", n)
+		}
 	})
 }
 

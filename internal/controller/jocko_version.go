@@ -19,7 +19,7 @@ const (
 	securityLevel   = 1 // adds records for ACLs, SCRAM credentials, delegation tokens and client quotas
 	intentLevel     = 2 // adds the balancer's intents
 	generationLevel = 3 // adds the generations of directories and of the cluster
-	tenantLevel     = 4 // adds owners, and restrictions that an older node would ignore (needsTenantLevel)
+	tenantLevel     = 4 // adds restrictions that an older node would ignore (needsTenantLevel)
 )
 
 // StampsDirs reports whether a registration was made by a version that first records it in the log directories (see

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
@@ -120,4 +121,21 @@ func encodedSize(records []metadata.Record) (bytes int) {
 		e.Reset()
 	}
 	return bytes
+}
+
+// checkConfigBytes returns POLICY_VIOLATION if records, which turn before into after, make the configs grow beyond
+// Options.MaxConfigBytes.
+func (c *Controller) checkConfigBytes(before, after *metadata.Image, records []metadata.Record) error {
+	fits := c.MaxConfigBytes == 0 || after.ConfigBytes() <= max(c.MaxConfigBytes, before.ConfigBytes())
+	if fits || !slices.ContainsFunc(records, isOptionalConfig) {
+		return nil
+	}
+	return protocol.Reject(protocol.ErrPolicyViolation, fmt.Sprintf(
+		"The configs of all topics and groups would exceed %s=%d.", config.MetadataConfigsMaxBytes.Name, c.MaxConfigBytes))
+}
+
+// isOptionalConfig reports whether r changes a config other than those with which brokers create the topics that they need.
+func isOptionalConfig(r metadata.Record) bool {
+	c, ok := r.(*protocol.ConfigRecord)
+	return ok && !metadata.IsInternal(c.ResourceName) && c.Name != config.ErrorsDeadletterqueueGroupEnable.Name
 }

@@ -31,7 +31,6 @@ func (s *Shard) decide(o *op) error {
 			return err
 		}
 		at.Offset = s.next
-		at.Owner = records[i].Owner
 		s.next++
 		s.machine.Replay(at, records[i].Key, records[i].Value)
 	}
@@ -47,9 +46,8 @@ func (s *Shard) failResponses(err error) error {
 	return err
 }
 
-// Check returns the error with which the log would reject records, POLICY_VIOLATION if they exceed their tenant's
-// share, COORDINATOR_NOT_AVAILABLE if it writes too fast for the disks, or nil. Operations call it before they modify
-// soft state.
+// Check returns the error with which the log would reject records, POLICY_VIOLATION if they are too large for a tenant's
+// request, or nil. Operations call it before they modify soft state.
 func (s *Shard) Check(records []Record) error {
 	_, err := s.check(records)
 	return err
@@ -58,7 +56,7 @@ func (s *Shard) Check(records []Record) error {
 // Fits reports whether a record is small enough for the log.
 func (s *Shard) Fits(r Record) bool {
 	key, value := r.encode(s.encoder)
-	size := maxRecordOverhead + len(key) + len(value) + s.chargeFor(&r, key).headerSize()
+	size := maxRecordOverhead + len(key) + len(value)
 	return record.HeaderSize+size <= s.log.MaxBatchBytes()
 }
 
@@ -73,21 +71,20 @@ func (s *Shard) check(records []Record) (size int, err error) {
 	if s.checked.first == &records[0] && s.checked.count == len(records) {
 		return s.checked.size, nil
 	}
-	var g growth
+	written := 0
 	for i := range records {
 		key, value := records[i].encode(s.encoder)
-		held := s.chargeFor(&records[i], key)
-		n := maxRecordOverhead + len(key) + len(value) + held.headerSize()
+		n := maxRecordOverhead + len(key) + len(value)
 		if record.HeaderSize+n > s.log.MaxBatchBytes() {
 			return 0, ClientError(protocol.ErrMessageTooLarge)
 		}
-		if err := s.addGrowth(&g, key, held); err != nil {
+		if records[i].Value != nil {
+			written += len(key) + len(value)
+		}
+		if err := s.checkWriteSize(written); err != nil {
 			return 0, err
 		}
 		size += n
-	}
-	if err := s.admitGrowth(&g); err != nil {
-		return 0, err
 	}
 	s.checked = checkedRecords{&records[0], len(records), size}
 	return size, nil
@@ -107,16 +104,12 @@ const maxRecordOverhead = 5 + 1 + 10 + 5 + 5 + 5 + 1
 // add adds a record to the current batch, flushing the batch first if it is full.
 func (s *Shard) add(r *Record) error {
 	key, value := r.encode(s.encoder)
-	held := s.chargeFor(r, key)
-	headers := s.headersFor(held)
-	if s.builder.Count() > 0 && s.builder.SizeWith(key, value, headers...) > s.log.MaxBatchBytes() {
+	if s.builder.Count() > 0 && s.builder.SizeWith(key, value) > s.log.MaxBatchBytes() {
 		if err := s.flush(); err != nil {
 			return err
 		}
 	}
-	s.builder.Append(s.Now().UnixMilli(), key, value, headers...)
-	s.current.writtenBytes += maxRecordOverhead + len(key) + len(value) + held.headerSize()
-	s.charges.apply(record.NoProducerID, key, held)
+	s.builder.Append(s.Now().UnixMilli(), key, value)
 	return nil
 }
 
@@ -169,20 +162,16 @@ func (s *Shard) decideTxn(o *op) error {
 	s.builder.SetProducer(at.ProducerID, at.ProducerEpoch, record.NoSequence, true)
 	for i := range records {
 		key, value := records[i].encode(s.encoder)
-		s.builder.Append(s.Now().UnixMilli(), key, value, s.headersFor(s.chargeFor(&records[i], key))...)
+		s.builder.Append(s.Now().UnixMilli(), key, value)
 	}
 	if s.builder.Size() > s.log.MaxBatchBytes() {
 		s.builder.Reset()
 		return s.failResponses(ClientError(protocol.ErrRecordListTooLarge))
 	}
-	size := s.builder.Size()
 	if err := s.appendNow(at.Offset, replica.InternalAppend{Verified: o.txn.Verified}); err != nil {
 		return s.failResponses(err)
 	}
-	s.current.writtenBytes = size
 	for i := range records {
-		key, _ := records[i].encode(s.encoder)
-		s.charges.apply(at.ProducerID, key, s.chargeFor(&records[i], key))
 		s.machine.Replay(at, records[i].Key, records[i].Value)
 		at.Offset++
 	}
@@ -224,7 +213,6 @@ func (s *Shard) endTxn(o *op) error {
 		return ClientError(err)
 	}
 	s.next++
-	s.charges.endTxn(m.ProducerID, m.Type == record.Commit)
 	s.machine.EndTxn(at, m.Type == record.Commit)
 	return nil
 }

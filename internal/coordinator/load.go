@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -11,7 +10,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/pool"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // loadBytes is the read size used when replaying the log.
@@ -78,7 +76,6 @@ func (s *Shard) load(ctx context.Context) error {
 	if err != nil {
 		s.cancelTimers()
 		m.Unloaded()
-		s.charges.releaseAll()
 		return err
 	}
 	s.machine, s.next, s.unavailableErr = m, next, nil
@@ -232,8 +229,6 @@ type replayer struct {
 	machine StateMachine
 	decoder protocol.Decoder
 	unknown int // number of records with an unknown type
-
-	owner *tenant.Account // of the last record that had one
 }
 
 // newReplayer returns a replayer that copies decoded data, because the state machine retains it beyond the chunk's
@@ -263,7 +258,6 @@ func (r *replayer) batch(b record.Batch) error {
 		if err != nil || !ok {
 			return err
 		}
-		r.shard.charges.endTxn(m.ProducerID, m.Type == record.Commit)
 		at = Position{Offset: b.BaseOffset(), ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch}
 		r.machine.EndTxn(at, m.Type == record.Commit)
 		return nil
@@ -295,30 +289,6 @@ func (r *replayer) record(at Position, rec *record.Record) error {
 	if err != nil {
 		return err
 	}
-	var held charge
-	if value != nil {
-		at.Owner = r.findOwner(rec)
-	}
-	if at.Owner != nil && !r.shard.options.ChargesOwnState {
-		held = charge{at.Owner, r.shard.estimateMemory(key, value, len(rec.Key)+len(rec.Value), r.decoder.Elements())}
-	}
-	at.Owner.RenewHeadroom()
-	r.shard.current = actor{owner: at.Owner}
-	r.shard.charges.apply(at.ProducerID, rec.Key, held)
 	r.machine.Replay(at, key, value)
-	return nil
-}
-
-// findOwner returns the tenant that a record's header names, or nil.
-func (r *replayer) findOwner(rec *record.Record) *tenant.Account {
-	for h := range rec.Headers() {
-		if !bytes.Equal(h.Key, ownerHeader) {
-			continue
-		}
-		if r.owner.Principal() != string(h.Value) {
-			r.owner = r.shard.options.Tenants.Account(string(h.Value))
-		}
-		return r.owner
-	}
 	return nil
 }

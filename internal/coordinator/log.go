@@ -8,7 +8,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica"
 )
 
-// Log is the partition that stores a shard's state. replica.Partition has all its methods but SpareBytes.
+// Log is the partition that stores a shard's state. replica.Partition implements it.
 type Log interface {
 	// Writable returns the log end offset, or an error if the partition cannot accept appends in epoch, for example
 	// because the ISR is too small. AppendInternal does not repeat the ISR check.
@@ -31,8 +31,6 @@ type Log interface {
 	HighWatermarkIn(epoch record.LeaderEpoch) (record.Offset, error)
 	// MaxBatchBytes returns the maximum batch size.
 	MaxBatchBytes() int
-	// SpareBytes returns how many more bytes the disks of the log's replicas have for it. It limits tenants' write rates.
-	SpareBytes() int64
 	// Watch registers a watch that is marked whenever the high watermark or leadership changes.
 	Watch(*replica.Watch)
 	Unwatch(*replica.Watch)
@@ -62,7 +60,6 @@ func isRejection(err error) bool {
 		protocol.ErrRecordListTooLarge,
 		protocol.ErrTransactionAbortable, protocol.ErrInvalidProducerIdMapping,
 		protocol.ErrConcurrentTransactions,
-		protocol.ErrNotEnoughReplicas, // a new producer does not fit in its tenant's share
 	} {
 		if errors.Is(err, code) {
 			return true

@@ -6,7 +6,6 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // A Record is one record of an internal topic. It is encoded as:
@@ -17,8 +16,6 @@ type Record struct {
 	Key     protocol.Record
 	Value   protocol.Record // nil for a tombstone, which deletes the key
 	Version int16           // of Value
-	// Owner is the tenant that the record names, or nil. It is used only with Options.ChargesOwnState.
-	Owner *tenant.Account
 }
 
 // New returns a Record that uses the highest version of value.
@@ -79,15 +76,13 @@ func decode(d *protocol.Decoder, recordFor func(keyType int16) (key, value proto
 	return k, v, nil
 }
 
-// Position is a record's log offset, and the transaction and tenant it belongs to.
+// Position is a record's log offset, and the transaction it belongs to.
 type Position struct {
 	Offset record.Offset
 	// ProducerID identifies the record's transaction, or is -1. A transactional record takes effect when EndTxn
 	// commits it.
 	ProducerID    record.ProducerID
 	ProducerEpoch record.ProducerEpoch
-	// Owner is Record.Owner, also when the record is loaded. It is valid only with Options.ChargesOwnState.
-	Owner *tenant.Account
 }
 
 // A StateMachine is the state built from the records of one partition. Only its shard's goroutine accesses it.

@@ -98,7 +98,6 @@ func (s *Shard) unload(err error) {
 	s.machine.Unloaded()
 	s.machine = nil
 	s.recordOutage(nil)
-	s.charges.releaseAll()
 	s.builder.Reset()
 	for _, w := range s.waiting[s.first:] {
 		if w.promise != nil {

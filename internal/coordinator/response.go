@@ -2,7 +2,6 @@ package coordinator
 
 import (
 	"context"
-	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/tenant"
@@ -29,9 +28,8 @@ type promise struct {
 	shard     *Shard
 	done      chan struct{} // capacity 1; signaled once, when the result may be read
 	err       error
-	delay     time.Duration // of a successful response, because its tenant writes too fast
-	completed bool          // guarded by the shard's goroutine
-	open      bool          // in shard.open: the operation ended without a response
+	completed bool // guarded by the shard's goroutine
+	open      bool // in shard.open: the operation ended without a response
 }
 
 func (p *promise) complete(err error) {
@@ -58,8 +56,7 @@ func (p *promise) release(err error) {
 // fails, Do returns its error and writes nothing.
 //
 // The runtime itself returns NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, or
-// REQUEST_TIMED_OUT if ctx ends first. After a timeout the outcome of the operation is unknown. The response to a tenant
-// that writes too fast is delayed; see tenant.Account.CountWrite.
+// REQUEST_TIMED_OUT if ctx ends first. After a timeout the outcome of the operation is unknown.
 func Do[T any](ctx context.Context, s *Shard, decide func(*Response[T]) ([]Record,
 	error),
 ) (T, error) {
@@ -128,12 +125,6 @@ func await[T any](ctx context.Context, a *Response[T], o *op) (T, error) {
 	}
 	if a.err != nil {
 		return zero, a.err
-	}
-	if a.delay > 0 {
-		select {
-		case <-time.After(a.delay):
-		case <-ctx.Done():
-		}
 	}
 	return a.value, nil
 }

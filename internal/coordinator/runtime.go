@@ -13,7 +13,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica"
-	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // Options configures a Runtime.
@@ -29,14 +28,6 @@ type Options struct {
 	CommitTimeout func() time.Duration
 	Codec         record.Codec  // compression of appended batches
 	ReloadBackoff time.Duration // delay before a failed load is retried
-	// Tenants holds the accounts that the state is charged to. It may be nil.
-	Tenants *tenant.Ledger
-	// Overhead estimates the bytes that the state machine needs for a record, beyond those that depend on its encoded
-	// size. It may be nil.
-	Overhead func(key, value protocol.Record) int
-	// ChargesOwnState is for a state machine in which a record does not replace the previous one with its key. The
-	// runtime then only stores Record.Owner, and the state machine checks, charges and releases its memory.
-	ChargesOwnState bool
 
 	loads chan struct{} // semaphore for concurrent loads
 }
@@ -178,7 +169,6 @@ func newShard(o *Options, index int32, epoch record.LeaderEpoch, log Log) *Shard
 		watcher:        replica.NewWatcher(),
 		timers:         make(map[TimerKey]*timer),
 		open:           make(map[*promise]struct{}),
-		charges:        newCharges(),
 	}
 	s.watch = s.watcher.NewWatch(nil)
 	s.recordOutage(nil)

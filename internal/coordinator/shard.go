@@ -60,9 +60,6 @@ type Shard struct {
 	first          int
 	current        actor
 	appendTime     time.Duration // of the current operation; a slow disk is not its tenant's fault
-	writeRate      int64         // see tenantWriteRate; zero until first needed in this round
-	charges        charges
-	header         [1]record.Header // buffer for headersFor
 }
 
 // op is one operation.
@@ -113,9 +110,7 @@ func (s *Shard) Now() time.Time { return s.options.Now() }
 
 // post enqueues an operation.
 func (s *Shard) post(ctx context.Context, o *op) error {
-	if s.options.Tenants != nil {
-		o.owner = tenant.FromContext(ctx)
-	}
+	o.owner = tenant.FromContext(ctx)
 	if err := s.takeTurn(ctx, o); err != nil {
 		return err
 	}
@@ -177,7 +172,6 @@ func (s *Shard) runRound(o *op) {
 	var end record.Offset
 	end, s.writeErr = s.log.Writable(s.Epoch)
 	s.deadline = time.Time{}
-	s.writeRate = 0
 	if s.writeErr == nil && end != s.next {
 		s.discardState(fmt.Errorf("unexpected write to coordinator log: log end offset is %d, expected %d", end,
 			s.next))
@@ -239,7 +233,7 @@ func (s *Shard) runOp(o *op) {
 		return
 	}
 	s.checked = checkedRecords{}
-	s.current = actor{owner: o.owner, fromClient: o.promise != nil, transactional: o.txn != nil}
+	s.current = actor{owner: o.owner, fromClient: o.promise != nil}
 	var err error
 	switch {
 	case o.marker != nil:
@@ -250,7 +244,6 @@ func (s *Shard) runOp(o *op) {
 		err = s.decide(o)
 	}
 	if s.machine != nil { // if it was discarded, runRound rejects the operation
-		s.settleWrites(o)
 		s.enqueueResults(o, err)
 	}
 }

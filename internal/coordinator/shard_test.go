@@ -95,9 +95,9 @@ func newRig(t *testing.T, log coordinator.Log) *rig {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &rig{t: t, store: coordtest.Store(1, img), done: make(chan struct{}), tenants: tenant.NewLedger(1<<30, nil)}
+	r := &rig{t: t, store: coordtest.Store(1, img), done: make(chan struct{}), tenants: tenant.NewLedger(nil)}
 	r.rt = coordinator.NewRuntime(coordinator.Options{
-		Topic: topic, Store: r.store, Tenants: r.tenants,
+		Topic: topic, Store: r.store,
 		Log: func(int32) (coordinator.Log, error) { return log, nil },
 		New: func(sh *coordinator.Shard) coordinator.StateMachine {
 			r.machine = &counter{
@@ -386,13 +386,6 @@ func TestTransactionalRecordsApplyOnCommit(t *testing.T) {
 		if err := put(r, 4); !errors.Is(err, protocol.ErrInvalidTxnState) ||
 			r.machine.unloaded > 0 {
 			t.Errorf("rejected transaction: %v, unloaded %d", err, r.machine.unloaded)
-		}
-		txn.Verified = func(record.ProducerID, record.ProducerEpoch) error {
-			return protocol.ErrNotEnoughReplicas
-		}
-		machine := r.machine
-		if err := put(r, 4); !errors.Is(err, protocol.ErrCoordinatorNotAvailable) || machine.unloaded > 0 {
-			t.Errorf("producer beyond its tenant's share: %v, unloaded %d", err, machine.unloaded)
 		}
 	})
 }

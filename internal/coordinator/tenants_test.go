@@ -66,27 +66,3 @@ func TestSlowWorkDoesNotBlockItsTenantForLong(t *testing.T) {
 		})
 	}
 }
-
-func TestExemptWriteChangesOwnerWithinShare(t *testing.T) {
-	withRig(t, &coordtest.Log{}, func(r *rig) {
-		write := func(a *tenant.Account) {
-			r.must(coordinator.Do(tenant.NewContext(r.t.Context(), a), r.shard(),
-				func(response *coordinator.Response[bool]) ([]coordinator.Record, error) {
-					r.machine.sh.AllowGrowth()
-					response.Set(true)
-					return []coordinator.Record{set("g", 1)}, nil
-				}))
-		}
-		alice, bob := r.tenants.Account("User:alice"), r.tenants.Account("User:bob")
-		write(alice)
-		write(bob)
-		if alice.State() != 0 || bob.State() == 0 {
-			r.t.Errorf("after bob's write, alice holds %d bytes and bob %d", alice.State(), bob.State())
-		}
-		alice.Charge(1 << 30)
-		write(alice)
-		if bob.State() == 0 {
-			r.t.Error("a tenant whose share is full took over a key")
-		}
-	})
-}

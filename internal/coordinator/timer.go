@@ -2,8 +2,6 @@ package coordinator
 
 import (
 	"time"
-
-	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // TimerKey identifies a timer. At most one timer per key is armed.
@@ -62,11 +60,8 @@ func (s *Shard) RunNext(decide func() ([]Record, error)) {
 }
 
 // Submit enqueues an internal operation that has no response. It does not block.
-func (s *Shard) Submit(decide func() ([]Record, error)) { s.SubmitFor(nil, decide) }
-
-// SubmitFor is like Submit, but charges new keys to a tenant.
-func (s *Shard) SubmitFor(owner *tenant.Account, decide func() ([]Record, error)) {
-	o := &op{decide: decide, owner: owner}
+func (s *Shard) Submit(decide func() ([]Record, error)) {
+	o := &op{decide: decide}
 	select {
 	case s.inbox <- o:
 	default:

@@ -4,8 +4,6 @@
 //
 // Only a partition's leader advances its log start offset. For a follower's log the monitor sends
 // DeleteRecords to the leader first, so all replicas agree on where the partition starts.
-//
-// The monitor also asks followers how much room they have for tenants, who are limited on the leader.
 package diskmonitor
 
 import (
@@ -25,7 +23,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/retention"
 	"github.com/travisjeffery/jocko/internal/rpc"
-	"github.com/travisjeffery/jocko/internal/tenant"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -36,7 +33,6 @@ type Options struct {
 	Dirs     *commitlog.Dirs
 	Replicas *replica.Replicas
 	Groups   *group.Coordinator
-	Tenants  *tenant.Ledger
 	Nodes    rpc.Caller
 	Broker   func(*metadata.Image) *config.Broker // returns the broker configs in effect
 	Now      func() time.Time                     // wall clock
@@ -46,11 +42,10 @@ type Options struct {
 // Monitor manages the disk space of one broker.
 type Monitor struct {
 	Options
-	history   *history
-	report    atomic.Pointer[Report]
-	isolator  commitlog.Isolator
-	usage     usageCache
-	followers followerSpace
+	history  *history
+	report   atomic.Pointer[Report]
+	isolator commitlog.Isolator
+	usage    usageCache
 
 	// mu is held for a whole pass, including I/O, and guards the fields below.
 	mu       sync.Mutex
@@ -71,8 +66,6 @@ func New(o Options) *Monitor {
 		Options: o, history: newHistory(o.Logger), disks: make(map[string]*diskState),
 		logs: make(map[*commitlog.Log]*logState), ramps: make(map[metadata.TopicID]*retention.Ramp),
 	}
-	m.followers.byBroker = make(map[metadata.BrokerID]*followerReport)
-	m.followers.wanted = make(chan struct{}, 1)
 	m.isolator.Timeout = diskTimeout
 	m.usage.isolator.Timeout = diskTimeout / 4
 	m.usage.logs = make(map[*commitlog.Log]logUsage)
@@ -104,8 +97,6 @@ func (m *Monitor) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { m.trackUnreadOffsets(ctx) })
-	wg.Go(func() { m.pollFollowerSpace(ctx) })
-	wg.Go(func() { m.renewGrants(ctx) })
 	tick := time.NewTicker(passInterval)
 	defer tick.Stop()
 	unsaved := false // a pass has run since the last checkpoint

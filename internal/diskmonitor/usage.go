@@ -45,23 +45,16 @@ func measureUsage(l *commitlog.Log, previous logUsage) logUsage {
 }
 
 // handleDescribeReplicaUsage serves DescribeReplicaUsage. A log on a blocked disk keeps its previous measurement.
-func (m *Monitor) handleDescribeReplicaUsage(ctx context.Context, from metadata.BrokerID, msg protocol.Message) (
+func (m *Monitor) handleDescribeReplicaUsage(ctx context.Context, _ metadata.BrokerID, _ protocol.Message) (
 	protocol.Message, error,
 ) {
-	req := msg.(*protocol.DescribeReplicaUsageRequest)
-	if len(req.GrantRequests) > 0 {
-		return m.serveGrantRequests(from, req), nil
-	}
-	if req.SpareOnly {
-		return &protocol.DescribeReplicaUsageResponse{SpareBytes: m.findLeastSpare()}, nil
-	}
 	if len(m.Report().Disks) == 0 {
 		m.Pass(ctx) // the first one may not have run yet
 	}
 	img := m.Store.Image()
 	report := m.Report()
 	resp := &protocol.DescribeReplicaUsageResponse{
-		BudgetBytes: max(report.Budget, 0), DeletesEarly: config.DeletesEarly(m.Broker(img)), SpareBytes: -1,
+		BudgetBytes: max(report.Budget, 0), DeletesEarly: config.DeletesEarly(m.Broker(img)),
 	}
 	paused := make(map[commitlog.TP]bool)
 	for _, d := range report.Disks {

@@ -35,6 +35,7 @@ const (
 	ReplicaSlow           Kind = "replica-slow"    // a follower in the ISR holds up commits
 	ReplicaLagging        Kind = "replica-lagging" // a follower is outside the ISR, for no other known reason
 	NoEligibleLeader      Kind = "no-eligible-leader"
+	ClientLimit           Kind = "client-limit" // a limit keeps rejecting or delaying a client
 )
 
 // Patience is how long a replica may take to open or to replicate a write, and a coordinator to load, before that is a
@@ -150,6 +151,7 @@ var kindRules = []kindRule{
 	},
 	{kind: ReplicaLagging, status: Degraded, one: "%s has not caught up", many: "%s have not caught up"},
 	{kind: NoEligibleLeader, status: Critical, one: "no live replica is known to have all committed records"},
+	{kind: ClientLimit, status: Degraded, one: "clients keep reaching a limit of %s", many: "clients keep reaching limits of %s"},
 }
 
 // Kinds returns all kinds, in causal order.

@@ -26,6 +26,8 @@ var (
 	clientPackages = []string{"internal/tool/client", "internal/tool/records"}
 	// brokerState holds the packages on which every stateful part of a broker builds.
 	brokerState = []string{"internal/commitlog", "internal/metadata", "internal/server"}
+	// storagePackages do not know who is calling.
+	storagePackages = []string{"internal/commitlog", "internal/replica", "internal/diskmonitor"}
 	// ioPackages omits net, which also parses addresses. TestNothingBypassesEnv covers its dialers and listeners.
 	ioPackages = []string{"os", "os/exec", "syscall", "log", "log/slog", "net/http", "internal/vfs"}
 )
@@ -49,6 +51,7 @@ func TestCheckImportsFindsViolations(t *testing.T) {
 	for want, added := range map[string]importGraph{
 		"":                               {"internal/broker": {"internal/metadata", "os"}},
 		"is listed below it":             {"internal/config": {"internal/quota"}},
+		"is storage":                     {"internal/replica": {"internal/tenant"}},
 		"has no row":                     {"internal/mirror": nil},
 		"a broker package":               {"internal/broker": {"internal/tool/client"}},
 		"imports the broker's state":     {"internal/tool/client": {"internal/quota"}, "internal/quota": {"internal/metadata"}},
@@ -104,6 +107,9 @@ func checkImports(graph importGraph, layers []layer) []string {
 		}
 		if slices.Contains(layers, layer{dir: dir, pure: true}) {
 			ban(dir, "imports I/O", isOneOf(ioPackages))
+		}
+		if slices.Contains(storagePackages, dir) && slices.Contains(graph[dir], "internal/tenant") {
+			problems = append(problems, dir+" is storage and imports internal/tenant")
 		}
 		if !isTestOnly(dir) {
 			ban(dir, "imports a package for tests in production code", isTestOnly)

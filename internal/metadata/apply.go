@@ -21,7 +21,7 @@ var ErrUnknownRecord = errors.New("record type is not supported by this version"
 func (i *Image) Apply(records []Record) (*Image, *Delta, error) {
 	b := builder{
 		image: *i, touched: newTouched(), topics: make(map[TopicID]*Topic),
-		created: make(map[string]bool), resized: make(map[Resource]bool),
+		created: make(map[string]bool),
 	}
 	for _, r := range records {
 		if err := b.apply(r); err != nil {
@@ -39,7 +39,6 @@ type builder struct {
 	touched   *touched
 	topics    map[TopicID]*Topic // mutable copies
 	created   map[string]bool    // names of new topics, not yet in the image
-	resized   map[Resource]bool  // resources whose owners must be charged again
 	ownsLoads bool               // image.loads has been copied and is mutable
 }
 
@@ -60,8 +59,7 @@ func (b *builder) apply(r Record) error {
 	case *protocol.ConfigRecord:
 		b.config(r)
 		return nil
-	case *protocol.OwnershipRecord:
-		b.setOwners(Resource{r.ResourceType, r.ResourceName}, r.Owners)
+	case *protocol.OwnershipRecord: // obsolete
 		return nil
 	case *protocol.RegisterBrokerRecord:
 		b.setBroker(registeredBroker(r))
@@ -115,14 +113,11 @@ func (b *builder) edit(id TopicID) (*Topic, error) {
 
 func unknownTopicError(id TopicID) error { return fmt.Errorf("topic %v does not exist", id) }
 
-// flush inserts the edited topics into the image, and charges the owners of what has changed.
+// flush inserts the edited topics into the image.
 func (b *builder) flush() {
 	for id, t := range b.topics {
 		b.image.topics = b.image.topics.Set(t.Name, t)
 		b.image.byID = b.image.byID.Set(id, t)
-	}
-	for r := range b.resized {
-		b.chargeOwners(r)
 	}
 }
 
@@ -154,8 +149,10 @@ func (b *builder) removeTopic(r *protocol.RemoveTopicRecord) error {
 	b.image.topics = b.image.topics.Delete(t.Name)
 	b.image.byID = b.image.byID.Delete(t.ID)
 	b.image.topicIntents = b.image.topicIntents.Delete(t.ID)
-	b.setOwners(Resource{TopicResource, t.Name}, nil)
 	if res := (Resource{TopicResource, t.Name}); b.image.Config(res) != nil {
+		for name, value := range b.image.Config(res) {
+			b.image.configBytes -= estimateConfig(res, name, value)
+		}
 		b.image.configs = b.image.configs.Delete(resourceKey(res))
 		b.touched.configs[res] = true
 	}
@@ -187,7 +184,6 @@ func (b *builder) partition(r *protocol.PartitionRecord) error {
 		return fmt.Errorf("partition %d is out of range for a topic with %d partitions", p.ID, len(t.Partitions))
 	}
 	b.load(p, 1)
-	b.resized[Resource{TopicResource, t.Name}] = true
 	return nil
 }
 
@@ -235,7 +231,6 @@ func (b *builder) partitionChange(r *protocol.PartitionChangeRecord) error {
 		b.load(t.Partitions[r.PartitionId], -1)
 		p.Replicas = BrokerIDs(r.Replicas)
 		b.load(&p, 1)
-		b.resized[Resource{TopicResource, t.Name}] = true
 	}
 	setIfPresent(&p.ISR, r.Isr)
 	setIfPresent(&p.ELR, r.EligibleLeaderReplicas)
@@ -265,10 +260,14 @@ func (b *builder) config(r *protocol.ConfigRecord) {
 	if next == nil {
 		next = make(map[string]string)
 	}
+	if old, found := next[r.Name]; found {
+		b.image.configBytes -= estimateConfig(res, r.Name, old)
+	}
 	if r.Value == nil {
 		delete(next, r.Name)
 	} else {
 		next[r.Name] = *r.Value
+		b.image.configBytes += estimateConfig(res, r.Name, *r.Value)
 	}
 	if len(next) == 0 {
 		b.image.configs = b.image.configs.Delete(resourceKey(res))
@@ -276,7 +275,15 @@ func (b *builder) config(r *protocol.ConfigRecord) {
 		b.image.configs = b.image.configs.Set(resourceKey(res), next)
 	}
 	b.touched.configs[res] = true
-	b.resized[res] = true
+}
+
+// estimateConfig returns what one config adds to Image.ConfigBytes. A value is held as text and in parsed form.
+func estimateConfig(r Resource, name, value string) int64 {
+	const overhead = 256
+	if r.Type != TopicResource && r.Type != GroupResource {
+		return 0
+	}
+	return int64(overhead + len(r.Name) + len(name) + 2*len(value))
 }
 
 func (b *builder) feature(name string, level int16) {

@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"bytes"
 	"cmp"
 	"maps"
 	"slices"
@@ -20,16 +21,22 @@ type Delta struct {
 
 	ChangedBrokers []BrokerID
 	ChangedConfigs []Resource
-	ChangedOwners  []string // principals whose Image.OwnedBytes may have changed
 	Features       bool
 	Nodes          bool // cluster members or their addresses changed
 	SecurityDelta
+	removedCredentials map[string]bool // by credentialKey
+}
+
+// RemovesCredential reports whether a SCRAM credential was deleted, even if it was then created again. A Diff cannot tell
+// that from a change of password, and reports both.
+func (d *Delta) RemovesCredential(user string, mechanism int8) bool {
+	return d.removedCredentials[credentialKey(user, mechanism)]
 }
 
 // Empty reports whether nothing changed.
 func (d *Delta) Empty() bool {
 	return len(d.DeletedTopics) == 0 && len(d.ChangedTopics) == 0 && len(d.ChangedBrokers) == 0 &&
-		len(d.ChangedConfigs) == 0 && len(d.ChangedOwners) == 0 && !d.Features && !d.Nodes &&
+		len(d.ChangedConfigs) == 0 && !d.Features && !d.Nodes &&
 		d.SecurityDelta == SecurityDelta{}
 }
 
@@ -38,16 +45,24 @@ type touched struct {
 	topics   map[TopicID]*Topic // previous state; nil for new topics
 	brokers  map[BrokerID]bool
 	configs  map[Resource]bool
-	owners   map[string]bool
 	feature  bool
 	nodes    bool
 	security SecurityDelta
+
+	removedCredentials map[string]bool
+}
+
+func (t *touched) removeCredential(user string, mechanism int8) {
+	if t.removedCredentials == nil {
+		t.removedCredentials = make(map[string]bool)
+	}
+	t.removedCredentials[credentialKey(user, mechanism)] = true
 }
 
 func newTouched() *touched {
 	return &touched{
 		topics: make(map[TopicID]*Topic), brokers: make(map[BrokerID]bool),
-		configs: make(map[Resource]bool), owners: make(map[string]bool),
+		configs: make(map[Resource]bool),
 	}
 }
 
@@ -59,7 +74,7 @@ func (t *touched) topic(id TopicID, before *Topic) {
 
 // delta builds the Delta that leads to next, in a deterministic order.
 func (t *touched) delta(next *Image) *Delta {
-	d := &Delta{Features: t.feature, Nodes: t.nodes, SecurityDelta: t.security}
+	d := &Delta{Features: t.feature, Nodes: t.nodes, SecurityDelta: t.security, removedCredentials: t.removedCredentials}
 	for id, before := range t.topics {
 		after := next.TopicByID(id)
 		switch {
@@ -74,7 +89,6 @@ func (t *touched) delta(next *Image) *Delta {
 	slices.SortFunc(d.DeletedTopics, compareTopics)
 	d.ChangedBrokers = slices.Sorted(maps.Keys(t.brokers))
 	d.ChangedConfigs = slices.SortedFunc(maps.Keys(t.configs), compareResources)
-	d.ChangedOwners = slices.Sorted(maps.Keys(t.owners))
 	return d
 }
 
@@ -117,8 +131,12 @@ func Diff(a, b *Image) *Delta {
 	}
 	diffBrokers(t, a, b)
 	diffConfigs(t, a, b)
-	diffOwners(t, a, b)
 	t.security = diffSecurity(a, b)
+	for c := range a.SCRAMCredentials() {
+		if next := b.SCRAMCredential(c.Name, c.Mechanism); next == nil || !bytes.Equal(next.StoredKey, c.StoredKey) {
+			t.removeCredential(c.Name, c.Mechanism)
+		}
+	}
 	t.feature = a.featuresEpoch != b.featuresEpoch ||
 		!maps.Equal(maps.Collect(a.Features()), maps.Collect(b.Features()))
 	t.nodes = !slices.EqualFunc(slices.Collect(a.Nodes()), slices.Collect(b.Nodes()),

@@ -184,9 +184,9 @@ type Image struct {
 	brokerEpoch    int64 // highest epoch assigned to a broker
 	partitions     int
 	loads          map[BrokerID]Load // immutable
+	configBytes    int64
 	security
 	intents
-	ownership
 }
 
 // Load counts the partitions assigned to a broker.
@@ -216,7 +216,6 @@ func Empty() *Image {
 		featuresEpoch: -1,
 		security:      emptySecurity(),
 		intents:       emptyIntents(),
-		ownership:     emptyOwnership(),
 	}
 }
 
@@ -296,6 +295,9 @@ func (i *Image) BrokersWithReplicas() (ids []BrokerID) {
 	slices.Sort(ids)
 	return ids
 }
+
+// ConfigBytes estimates the memory that the configs of all topics and groups need on a broker.
+func (i *Image) ConfigBytes() int64 { return i.configBytes }
 
 // BrokerCount returns the number of registered brokers, including fenced ones.
 func (i *Image) BrokerCount() int { return i.brokers.Len() }

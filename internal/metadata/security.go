@@ -126,6 +126,7 @@ func (b *builder) applySecurity(r Record) error {
 		changed.Credentials = true
 	case *protocol.RemoveUserScramCredentialRecord:
 		s.credentials = s.credentials.Delete(credentialKey(r.Name, r.Mechanism))
+		b.touched.removeCredential(r.Name, r.Mechanism)
 		changed.Credentials = true
 	case *protocol.DelegationTokenRecord:
 		c := *r

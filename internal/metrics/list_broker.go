@@ -168,17 +168,11 @@ var (
 	RequestMemoryWaiting = requests.gauge("jocko_request_memory_waiting_connections",
 		"kafka.network:type=SocketServer,name=MemoryPoolAvailable",
 		"Connections whose reads are paused until request memory is available.")
-	TenantRequestMemory = requests.gauge("jocko_tenant_request_memory_bytes", "",
-		"Memory charged to the requests and responses of tenants. It is not part of jocko_request_memory_bytes.")
-	ClientState = requests.gauge("jocko_client_state_bytes", "",
-		"Estimated memory of the state that tenants hold on this broker.")
-	ClientStateLargest = requests.gauge("jocko_client_state_largest_tenant_bytes", "",
-		"The part of jocko_client_state_bytes that belongs to the tenant with the most.")
-	ClientStateLimit = requests.gauge("jocko_client_state_limit_bytes", "",
-		"Limit on the state of all tenants: client.state.max.bytes.")
 	TenantRejections = requests.counter("jocko_tenant_rejections_total", "",
-		"Times a tenant exceeded a limit: request_memory, request_size, coordinator_writes, client_state, connections, "+
-			"pattern_size, small_segments or metadata_writes. The audit log names the tenant.", "limit")
+		"Times a limit acted on a client: request_memory, request_size, connections, pattern_size, metadata_writes, "+
+			"sessions, configs or producers. The log names the user.", "limit")
+	ProducerEvictions = requests.counter("jocko_producer_evictions_total", "",
+		"Idle producer IDs that partitions forgot early because of producer.state.max.bytes.")
 	PurgatoryRequests = requests.gauge("jocko_purgatory_requests",
 		"kafka.server:type=DelayedOperationPurgatory,name=PurgatorySize,delayedOperation=*",
 		"Delayed requests: Produce waiting for the high watermark, or Fetch waiting for records.",

@@ -134,7 +134,7 @@ func TestQueuedRequestIsAdmittedWhenItRuns(t *testing.T) {
 	forEachLongWait(t, nil, func(t *testing.T, n *saslNode, admin, bob *saslConn, wait protocol.Message) {
 		begin := time.Now()
 		bob.pipeline(1<<20, wait, grantAll("User:carol"))
-		if held := n.metrics.Server.InFlightBytes.Load() + n.server.Stats().TenantMemory; held != 0 {
+		if held := n.metrics.Server.InFlightBytes.Load(); held != 0 {
 			t.Errorf("the waiting requests hold %d bytes", held)
 		}
 		admin.revokeAll("User:bob")

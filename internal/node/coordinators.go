@@ -8,12 +8,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
-	"github.com/travisjeffery/jocko/internal/diskmonitor"
 	"github.com/travisjeffery/jocko/internal/history"
 	"github.com/travisjeffery/jocko/internal/lag"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/replica"
 )
 
 // newGroups creates the group coordinator.
@@ -24,7 +22,7 @@ func (n *Node) newGroups() *group.Coordinator {
 		Store: n.store, NewID: n.newID, Now: n.env.Now, Logger: n.env.Logger,
 		Log:     n.internalLog(group.Topic),
 		Config:  n.current.Load,
-		Metrics: counts, Offsets: n.metrics.Offsets(n.measureLag), ShareState: n.shareState, Tenants: n.tenants,
+		Metrics: counts, Offsets: n.metrics.Offsets(n.measureLag), ShareState: n.shareState,
 	})
 	n.registerLoadMetrics("group", c.Runtime)
 	return c
@@ -36,7 +34,6 @@ func (n *Node) newTransactions(ids *controller.ProducerIDs) *txn.Coordinator {
 		Store: n.store, Config: n.current.Load,
 		Log:           n.internalLog(txn.Topic),
 		NewProducerID: ids.Next,
-		Tenants:       n.tenants,
 		WriteMarkers:  txn.NewMarkerClient(n.store, n.transport).Write,
 		Metrics:       n.metrics, Now: n.env.Now, Logger: n.env.Logger,
 	})
@@ -47,7 +44,7 @@ func (n *Node) newTransactions(ids *controller.ProducerIDs) *txn.Coordinator {
 // newShareCoordinator creates the share coordinator and the client for all share coordinators.
 func (n *Node) newShareCoordinator() (*share.Coordinator, *share.Client) {
 	c := share.New(share.Options{
-		Store: n.store, Config: n.current.Load, Now: n.env.Now, Logger: n.env.Logger, Tenants: n.tenants,
+		Store: n.store, Config: n.current.Load, Now: n.env.Now, Logger: n.env.Logger,
 		Log: n.internalLog(share.Topic),
 		Prune: func(index int32, offset record.Offset) error {
 			p, err := n.replicas.ByName(share.Topic, index)
@@ -70,17 +67,9 @@ func (n *Node) internalLog(topic string) func(int32) (coordinator.Log, error) {
 		if err != nil {
 			return nil, err
 		}
-		return coordinatorLog{p, n.disks}, nil
+		return p, nil
 	}
 }
-
-// coordinatorLog implements coordinator.Log.
-type coordinatorLog struct {
-	*replica.Partition
-	disks *diskmonitor.Monitor
-}
-
-func (l coordinatorLog) SpareBytes() int64 { return l.disks.SpareBytes(l.Partition) }
 
 // registerLoadMetrics exports a coordinator's progress in loading its state.
 func (n *Node) registerLoadMetrics(name string, rt *coordinator.Runtime) {

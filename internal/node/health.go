@@ -41,6 +41,9 @@ func (n *Node) listServiceFaults() []health.Fault {
 	if n.server.BlockedFor() > health.Patience {
 		add(health.ConnectionLimit, "it has reached max.connections, or the share of its open files that clients may use")
 	}
+	for _, v := range n.tenants.ListPersistent(health.Patience) {
+		add(health.ClientLimit, v.String())
+	}
 	for _, name := range slices.Sorted(maps.Keys(n.sasl.servers)) {
 		if n.sasl.servers[name].HasStaleKeys() {
 			add(health.OAuthKeysStale, "listener "+name+" uses its previous keys")

@@ -166,6 +166,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	start, comps := time.Now(), &components{}
 	defer func() { err = errors.Join(err, comps.stop()) }()
 	n.metrics = n.newMetrics()
+	n.tenants = n.newTenantLedger()
 	if err := n.start(ctx, comps); err != nil {
 		if ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx))) {
 			return nil // stopped during startup, for example while waiting for the cluster
@@ -197,6 +198,8 @@ func (n *Node) openLogs(comps *components) error {
 		CheckpointInterval: config.ReplicaHighWatermarkCheckpointIntervalMs.In(cfg),
 		ProducerExpiry:     config.ProducerIDExpirationMs.In(cfg),
 		ExpiryInterval:     config.ProducerIDExpirationCheckIntervalMs.In(cfg),
+		MaxProducerBytes:   bufferSize(n.env.Memory, 4, config.ProducerStateMaxBytes, cfg),
+		OnProducerLimit:    func(reason error) { n.tenants.Report("", tenant.Producers, reason) },
 		Cleaner:            capCleaner(cleanerOptions(cfg, n.env.Memory), n.env.Memory),
 		Reserve:            config.DiskReserve(cfg),
 		Capacity:           config.LogDirCapacityBytes.In(cfg),

@@ -36,7 +36,7 @@ func TestRejectedFirstBatchIsNotOvertaken(t *testing.T) {
 		bob := n.dialAs(t, "bob")
 		bob.createTopic("t", 1, nil)
 		synctest.Wait()
-		topic, account := n.Image().Topic("t"), n.tenants.Account("User:bob")
+		topic := n.Image().Topic("t")
 		check := func(when string, id record.ProducerID, epoch record.ProducerEpoch, sequences []int32, want ...protocol.Error) {
 			t.Helper()
 			var got []protocol.Error
@@ -47,12 +47,12 @@ func TestRejectedFirstBatchIsNotOvertaken(t *testing.T) {
 				t.Fatalf("%s: got %v, want %v", when, got, want)
 			}
 		}
-		rejectForShare := func(id record.ProducerID, sequence int32) {
+		reject := func(id record.ProducerID, sequence int32) {
 			t.Helper()
-			share := account.Share()
-			account.Charge(share)
-			check("with a full share", id, 0, []int32{sequence}, retry)
-			account.Release(share)
+			diskFull.Store(true)
+			check("the rejection", id, 0, []int32{sequence}, protocol.ErrKafkaStorageError)
+			diskFull.Store(false)
+			time.Sleep(2 * time.Second)
 		}
 		reconnect := func(when string) {
 			t.Helper()
@@ -62,11 +62,11 @@ func TestRejectedFirstBatchIsNotOvertaken(t *testing.T) {
 			bob = n.dialAs(t, "bob")
 		}
 
-		rejectForShare(1, 0)
+		reject(1, 0)
 		check("another producer", 2, 0, []int32{7}, 0)
-		check("after a full share", 1, 0, []int32{1, 2, 0, 1, 2}, retry, retry, 0, 0, 0)
+		check("after a rejection", 1, 0, []int32{1, 2, 0, 1, 2}, retry, retry, 0, 0, 0)
 
-		rejectForShare(3, 1<<31-1)
+		reject(3, 1<<31-1)
 		check("a producer whose state expired", 3, 0, []int32{0, 1<<31 - 1, 0}, retry, 0, 0)
 
 		diskFull.Store(true)
@@ -79,16 +79,16 @@ func TestRejectedFirstBatchIsNotOvertaken(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		check("after a full disk", 4, 0, []int32{1, 0, 1}, retry, 0, 0)
 
-		rejectForShare(5, 0)
+		reject(5, 0)
 		check("a client that gives up and bumps its epoch", 5, 1, []int32{0, 1}, 0, 0)
 
-		rejectForShare(6, 0)
+		reject(6, 0)
 		check("a client that gives up and keeps its epoch", 6, 0, []int32{1, 1, 1, 1, 1}, retry, retry, retry, retry, retry)
 		reconnect("after the client gave up")
 		check("on a new connection", 6, 0, []int32{1}, 0)
 
 		for id := range record.ProducerID(401) {
-			rejectForShare(100+id, 0)
+			reject(100+id, 0)
 		}
 		check("a known producer after an overflow", 1, 0, []int32{3}, 0)
 		check("a new producer after an overflow", 7, 0, []int32{0}, 0)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -66,7 +67,10 @@ func (c *saslConn) isClosed() bool {
 func TestRevocationClosesConnections(t *testing.T) {
 	deletion := deleteCredential("dave", sasl.SCRAMSHA256Type)
 	for name, revoke := range map[string]func(*testing.T, *saslConn){
-		"changed": func(t *testing.T, c *saslConn) { c.alterUser(setPassword(t, "dave", "new", sasl.SCRAMSHA256Type)) },
+		"changed, then deleted": func(t *testing.T, c *saslConn) {
+			c.alterUser(setPassword(t, "dave", "new", sasl.SCRAMSHA256Type))
+			c.alterUser(deletion)
+		},
 		"deleted": func(_ *testing.T, c *saslConn) { c.alterUser(deletion) },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -107,6 +111,43 @@ func TestRevocationClosesConnections(t *testing.T) {
 				n.checkOutput(t, `reason="credential_revoked"} 6`,
 					`msg="connection closed by the broker" log=audit principal=User:dave`, "reason=credential_revoked count=5")
 			})
+		})
+	}
+}
+
+func TestNewPasswordKeepsConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, admin := runWithDave(t, config.Map{})
+		dave := n.dialWith(t, daveLogin("old"))
+		admin.alterUser(setPassword(t, "dave", "new", sasl.SCRAMSHA256Type))
+		admin.alterUser(setPassword(t, "erin", "any", sasl.SCRAMSHA256Type))
+		admin.alterUser(deleteCredential("erin", sasl.SCRAMSHA256Type))
+		if _, err := n.dial(t).login(daveLogin("old")); err == nil || !dave.served() {
+			t.Errorf("a login with the old password returned %v; its connection is served: %v", err, dave.served())
+		}
+	})
+}
+
+// A broker can learn in one step that a user was deleted and created again: from one entry, or from a snapshot.
+func TestDeletionIsNotMistakenForNewPassword(t *testing.T) {
+	for _, fromSnapshot := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			n, _ := runWithDave(t, config.Map{})
+			dave := n.dialWith(t, daveLogin("old"))
+			next, delta, err := n.Image().Apply([]metadata.Record{
+				&protocol.RemoveUserScramCredentialRecord{Name: "dave", Mechanism: sasl.SCRAMSHA256Type},
+				&protocol.UserScramCredentialRecord{Name: "dave", Mechanism: sasl.SCRAMSHA256Type, StoredKey: []byte("new")},
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if fromSnapshot {
+				delta = metadata.Diff(n.Image(), next)
+			}
+			n.broker.Apply(n.Image(), next, delta)
+			if !dave.isClosed() {
+				t.Errorf("from a snapshot: %v; the connection is open", fromSnapshot)
+			}
 		})
 	}
 }

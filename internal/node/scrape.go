@@ -58,7 +58,6 @@ func (n *Node) registerNodeMetrics(start time.Duration) {
 		emit(metrics.UnauthenticatedConnections, float64(s.Unauthenticated))
 		emit(metrics.ResponsesQueued, float64(s.Queued))
 		emit(metrics.RequestMemoryLimit, float64(s.MemoryLimit))
-		emit(metrics.TenantRequestMemory, float64(s.TenantMemory))
 		emit(metrics.RequestMemoryWaiting, float64(s.MemoryWaiting))
 	})
 }

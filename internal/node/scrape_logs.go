@@ -27,6 +27,7 @@ func (n *Node) registerLogMetrics(recovery time.Duration) {
 	n.registerCounter(metrics.RecoveryTornTails, &c.TornTails)
 	n.registerCounter(metrics.RecoveryCorruptions, &c.MidLogCorruptions)
 	n.registerCounter(metrics.RecoveryIndexes, &c.RebuiltIndexes)
+	n.registerCounter(metrics.ProducerEvictions, &c.EvictedProducers)
 	n.registerCounter(metrics.LogAppendFailures, &c.FailedAppends)
 	n.registerCounter(metrics.LogCorruptReads, &c.ReadCorruptions)
 	n.registerCounter(metrics.LogRepairedBytes, &c.RepairedBytes)

@@ -19,7 +19,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/server"
 	"github.com/travisjeffery/jocko/internal/sharepartition"
-	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // start starts the components in an order that guarantees the following:
@@ -118,7 +117,7 @@ func (n *Node) bind(comps *components) (err error) {
 	n.server, err = server.Listen(server.Options{
 		Bind: n.env.Bind, Listen: n.env.Listen, Listeners: n.serverListeners(),
 		ChargeConnection: n.quotas.ChargeConnection, Reporter: n.newReporter(),
-		Metrics: &n.metrics.Server, Log: n.env.Logger,
+		Metrics: &n.metrics.Server, Log: n.env.Logger, Tenants: n.tenants,
 		Limits: server.Limits{
 			MaxRequestBytes:  int32(config.SocketRequestMaxBytes.In(cfg)),
 			MaxInFlightBytes: requestMemory(n.env.Memory, n.static),
@@ -177,12 +176,10 @@ func (n *Node) openMetadata(comps *components, found raft.Inspection) error {
 // build creates the components that follow the metadata. Replicas follow it only after registration.
 func (n *Node) build(comps *components) {
 	logger := n.env.Logger
-	n.tenants = n.newTenantLedger()
 	options := replica.Options{
 		Store: n.store, Dirs: n.dirs, Broker: n.brokerConfig, Metrics: n.metrics, Logger: logger,
 		TailRing: bufferSize(n.env.Memory, 32, config.LogTailCacheBytes, n.static),
 		MaxLag:   config.ReplicaLagTimeMaxMs.In(n.static),
-		Tenants:  n.tenants, Unowned: n.unownedAccount(),
 	}
 	_, session := config.BrokerSession(n.static)
 	if n.peers != nil {
@@ -201,7 +198,7 @@ func (n *Node) build(comps *components) {
 		Log: n.raft, Broker: n.brokerConfig, Logger: logger, NewID: n.newID, OnFailover: n.metadata.failover.Observe,
 		Now: n.env.Now, Rand: n.random.placement, Space: func() controller.Space { return diskSpace(n) },
 		Quorum: quorum{n}.Status, ClusterID: config.ClusterID.In(n.static), Tenants: n.tenants,
-		IgnoresCase: n.dirs.IgnoresCase(),
+		IgnoresCase: n.dirs.IgnoresCase(), MaxConfigBytes: bufferSize(n.env.Memory, 8, config.MetadataConfigsMaxBytes, n.static),
 	})
 	n.raft.OnLeadership(n.controller.SetLeadership)
 	n.controller.Register(n.transport)
@@ -215,14 +212,14 @@ func (n *Node) build(comps *components) {
 	n.txns = n.newTransactions(ids)
 	n.disks = diskmonitor.New(diskmonitor.Options{
 		Store: n.store, Dirs: n.dirs, Replicas: n.replicas, Nodes: n.transport, Broker: n.brokerConfig,
-		FS: n.env.FS, Groups: n.groups, Tenants: n.tenants, Now: n.env.Now, Logger: logger,
+		FS: n.env.FS, Groups: n.groups, Now: n.env.Now, Logger: logger,
 	})
 	n.disks.Register(n.transport)
 	registerDiskMetrics(n.metrics, n.disks)
 	n.sharePartitions = sharepartition.NewManager(sharepartition.Options{
 		Store: n.store, Config: n.current.Load, Replicas: n.replicas, State: n.shareState, Nodes: n.transport,
 		CreateTopics: n.controllerClient.CreateTopics, Now: n.env.Now, Logger: logger,
-		AdmitTopic: func(a *tenant.Account, name string) error { return n.broker.AdmitTopic(a, name) },
+		MaxSessionBytes: n.sessionMemory(),
 	})
 	n.metrics.Collect(n.sharePartitions.Collect)
 	n.repairs = repair.New(repair.Options{
@@ -236,6 +233,7 @@ func (n *Node) build(comps *components) {
 		Replicas: n.replicas, Dirs: n.dirs, Repairs: n.repairs,
 		SASL: n.sasl.servers, Tokens: n.sasl.tokens,
 		Groups: n.groups, Transactions: n.txns, Quotas: n.quotas, Tenants: n.tenants,
+		MaxSessionBytes: n.sessionMemory(), MaxRequestMemory: bufferSize(n.env.Memory, 8, config.RequestMemoryMaxBytes, n.static),
 		ShareCoordinator: n.shares, ShareState: n.shareState, Nodes: n.transport,
 		Shares: n.sharePartitions, Lag: n.lag.Load(), History: n.history,
 		Authorizer: n.authorizer,

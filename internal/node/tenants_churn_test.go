@@ -82,7 +82,7 @@ func TestThrottledChangeIsRejectedBeforeItsTimeout(t *testing.T) {
 		if took := time.Since(begin); code != protocol.ErrThrottlingQuotaExceeded || took < 8*time.Second || took >= 10*time.Second {
 			t.Errorf("with a timeout of 10 s: got %v after %v", code, took)
 		}
-		if got := n.tenants.Stats().Rejected[tenant.MetadataWrites]; got != 1 {
+		if got := n.tenants.Count(tenant.MetadataWrites); got != 1 {
 			t.Errorf("%d rejections were counted", got)
 		}
 		code = bob.setConfig(metadata.TopicResource, "t", "retention.ms", new("1000"))
@@ -95,7 +95,7 @@ func TestThrottledChangeIsRejectedBeforeItsTimeout(t *testing.T) {
 func TestOrdinaryChangesAreNotThrottled(t *testing.T) {
 	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
-		n, _ := runTenants(t, config.Map{"client.state.max.bytes": "1073741824"})
+		n, _ := runTenants(t, nil)
 		bob := n.dialAs(t, "bob")
 		begin := time.Now()
 		if code := bob.createTopic("large", 10_000, nil); code != 0 {
@@ -177,4 +177,18 @@ func TestMetadataLogStaysSmallUnderChurn(t *testing.T) {
 			}
 		}
 	})
+}
+
+func (s tenantCluster) restart() {
+	for _, n := range s.nodes {
+		if err := n.Stop(); err != nil {
+			s.Fatal(err)
+		}
+	}
+	for i := range s.nodes {
+		s.start(i)
+	}
+	for i := range s.nodes {
+		s.ready(i)
+	}
 }

@@ -1,10 +1,6 @@
 package node
 
 import (
-	"fmt"
-	"slices"
-	"strconv"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,22 +11,12 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/sharepartition"
-	"github.com/travisjeffery/jocko/internal/tenant"
-	"github.com/travisjeffery/jocko/internal/vfs"
-	"github.com/travisjeffery/jocko/test/tier"
 )
 
 func runShareTenants(t *testing.T) (n *saslNode, admin *saslConn) {
 	return runTenants(t, config.Map{
-		"client.state.max.bytes": "2097152", "share.coordinator.state.topic.num.partitions": "1",
+		"metadata.configs.max.bytes": "1048576", "share.coordinator.state.topic.num.partitions": "1",
 		"errors.deadletterqueue.auto.create.topics.enable": "true",
-	})
-}
-
-func createWideTopic(c *saslConn, partitions int32) {
-	call[*protocol.CreateTopicsResponse](c, &protocol.CreateTopicsRequest{
-		TimeoutMs: 10_000,
-		Topics:    []protocol.CreateTopicsRequestCreatableTopic{{Name: "wide", NumPartitions: partitions, ReplicationFactor: 1}},
 	})
 }
 
@@ -41,75 +27,6 @@ func sendShareHeartbeat(c *saslConn, group, topic string, epoch int32) protocol.
 	})
 	time.Sleep(time.Second)
 	return protocol.Error(response.ErrorCode)
-}
-
-func TestShareGroupsAreChargedForTheirPartitions(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n, admin := runShareTenants(t)
-		createWideTopic(admin, 50)
-		bob := n.dialAs(t, "bob")
-		account := fillShare(n, "bob", 200_000)
-		var groups []string
-		var got protocol.Error
-		for i := 0; i < 10 && got == 0; i++ {
-			groups = append(groups, strconv.Itoa(i))
-			got = sendShareHeartbeat(bob, groups[i], "wide", 0)
-		}
-		if got != protocol.ErrPolicyViolation || len(groups) != 4 || account.Remaining() < 0 {
-			t.Fatalf("group %d got %v, and %d bytes of the share remain", len(groups), got, account.Remaining())
-		}
-		fillShare(n, "bob", 0)
-		full := account.State()
-		time.Sleep(time.Minute) // the members expire
-		deleted := call[*protocol.DeleteGroupsResponse](bob, &protocol.DeleteGroupsRequest{GroupsNames: groups[:3]})
-		if code := deleted.Results[0].ErrorCode; code != 0 {
-			t.Fatalf("deleting with a full share: %v", protocol.Error(code))
-		}
-		remembered := account.State()
-		time.Sleep(16 * time.Minute)
-		if released := full - remembered; released < 150*800 || remembered-account.State() < 150*150 {
-			t.Errorf("the deletion released %d bytes, and its expiry %d", released, remembered-account.State())
-		}
-	})
-}
-
-func TestShareStateIsChargedOnOtherNodes(t *testing.T) {
-	tier.Integration(t)
-	synctest.Test(t, func(t *testing.T) {
-		cfg := anonymousTenant()
-		cfg["client.state.max.bytes"] = "2097152"
-		cfg["share.coordinator.state.topic.num.partitions"] = "3"
-		cfg["share.coordinator.state.topic.replication.factor"] = "1"
-		cfg["share.coordinator.state.topic.min.isr"] = "1"
-		s := runCluster(t, 3, cfg)
-		coordinator := s.findGroupCoordinator()
-		c := s.dial(coordinator)
-		createWideTopic(c, 60)
-		other := 1 // findGroupCoordinator has a connection to node 0
-		if coordinator == other {
-			other = 2
-		}
-		account := func() *tenant.Account { return s.nodes[other].tenants.Account("User:ANONYMOUS") }
-		sendShareHeartbeat(c, "first", "wide", 0)
-		time.Sleep(5 * time.Second)
-		charged := account().State()
-		if charged < 10*512 {
-			t.Fatalf("a share coordinator charged %d bytes for a third of 60 partitions", charged)
-		}
-		time.Sleep(11 * time.Minute) // the snapshots are rewritten, and the first ones pruned
-		s.kill(other, vfs.Written, 1)
-		s.start(other)
-		s.ready(other)
-		time.Sleep(30 * time.Second)
-		if got := account().State(); got != charged {
-			t.Errorf("after a restart, %d bytes are charged instead of %d", got, charged)
-		}
-		account().Charge(1<<20 - charged)
-		sendShareHeartbeat(s.dial(s.findGroupCoordinator()), "second", "wide", 0)
-		if got := account().State(); got != 1<<20 || s.nodes[other].tenants.Stats().Rejected[tenant.ClientState] == 0 {
-			t.Errorf("a full share grew by %d bytes, or nothing was rejected", got-1<<20)
-		}
-	})
 }
 
 // shareConsumer has a share session for topic t in group g.
@@ -166,55 +83,6 @@ func (c *shareConsumer) acknowledge(types []int8) string {
 	return ""
 }
 
-// useUpHeadroom leaves bob the given bytes of his headroom.
-func useUpHeadroom(t *testing.T, n *saslNode, left int64) *tenant.Account {
-	account := fillShare(n, "bob", 0)
-	if err := account.CheckHeadroom(1); err != nil {
-		t.Fatal(err)
-	}
-	account.Charge(1<<18 - left)
-	return account
-}
-
-func TestAcknowledgementsWithGapsAreCharged(t *testing.T) {
-	gaps := slices.Repeat([]int8{sharepartition.Release, sharepartition.Accept}, 500)
-	t.Run("within the share", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			n, admin := runShareTenants(t)
-			account := n.tenants.Account("User:bob")
-			c := acquireAll(t, n, admin, len(gaps))
-			before := account.State()
-			if got := c.acknowledge(gaps); got != "" {
-				t.Fatal(got)
-			}
-			loaded := account.State()
-			c.Close()
-			synctest.Wait()
-			if stored := account.State(); stored-before < 25_000 || loaded-stored < 64_000+16<<10 {
-				t.Errorf("the charge went from %d to %d bytes, and to %d without the session", before, loaded, stored)
-			}
-		})
-	})
-	// The leader needs about 100 kB, and the coordinator 48 kB.
-	for name, left := range map[string]int64{"rejected by the leader": 50_000, "rejected by the coordinator": 130_000} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				n, admin := runShareTenants(t)
-				c := acquireAll(t, n, admin, len(gaps))
-				account := useUpHeadroom(t, n, left)
-				before := account.State()
-				if got := c.acknowledge(gaps); !strings.Contains(got, "client.state.max.bytes") || account.State() > before {
-					t.Errorf("got %q, and the charge grew by %d bytes", got, account.State()-before)
-				}
-				c.fetch()
-				if got := c.acknowledge(slices.Repeat([]int8{sharepartition.Accept}, len(gaps))); got != "" {
-					t.Errorf("acknowledging the redelivered records in order: %s", got)
-				}
-			})
-		})
-	}
-}
-
 func TestDeadLetterQueueNeedsPermission(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, admin := runTenants(t, config.Map{"errors.deadletterqueue.auto.create.topics.enable": "true"})
@@ -265,79 +133,19 @@ func setDeadLetterQueue(admin *saslConn) {
 	})
 }
 
-func TestDeadLetterQueueIsChargedToConsumer(t *testing.T) {
+func TestDeadLetterQueueIsCreatedAtConfigLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, admin := runShareTenants(t)
 		setDeadLetterQueue(admin)
 		c := acquireAll(t, n, admin, 1)
-		account := fillShare(n, "bob", 0)
-		if got := c.acknowledge([]int8{sharepartition.Reject}); got != "" {
-			t.Fatal(got)
-		}
-		c.Close()
-		account.Charge(30_000) // the connection and the session have made space
-		time.Sleep(5 * time.Second)
-		if n.Image().Topic("dlq.t") != nil {
-			t.Fatal("a tenant whose share is full created a topic")
-		}
-		account.Release(100_000)
-		time.Sleep(5 * time.Second)
-		queue, err := n.replicas.ByName("dlq.t", 0)
-		if err != nil || queue.HighWatermark() != 1 {
-			t.Errorf("once the share allows it, the record is not in the queue: %v", err)
-		}
-	})
-}
-
-func TestDeadLettersWaitIfControllerRejectsQueue(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n, admin := runShareTenants(t)
-		setDeadLetterQueue(admin)
-		c := acquireAll(t, n, admin, 1)
-		// The broker's charge is too low, as if other brokers had just forwarded the topics.
-		account := n.tenants.Account("User:bob")
-		account.Release(1 << 20)
-		bob := n.dialAs(t, "bob")
-		for partitions := int32(128); partitions > 0; partitions /= 2 {
-			bob.createTopic(fmt.Sprint("filler", partitions), partitions, nil)
-		}
-		if got := bob.createTopic("last", 1, nil); got != protocol.ErrPolicyViolation {
-			t.Fatalf("the share is not full: got %v", got)
-		}
+		fillConfigs(t, admin)
 		if got := c.acknowledge([]int8{sharepartition.Reject}); got != "" {
 			t.Fatal(got)
 		}
 		time.Sleep(5 * time.Second)
-		if n.Image().Topic("dlq.t") != nil {
-			t.Fatal("a tenant whose share is full created a topic")
-		}
-		bob.deleteTopic("filler128")
-		time.Sleep(5 * time.Second)
 		queue, err := n.replicas.ByName("dlq.t", 0)
 		if err != nil || queue.HighWatermark() != 1 {
-			t.Errorf("once the share allows it, the record is not in the queue: %v", err)
-		}
-	})
-}
-
-func TestStreamsTopicsAreChargedToMember(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n, _ := runShareTenants(t)
-		none := []protocol.StreamsGroupHeartbeatRequestTaskIds{}
-		response := call[*protocol.StreamsGroupHeartbeatResponse](n.dialAs(t, "bob"), &protocol.StreamsGroupHeartbeatRequest{
-			GroupId: "g", MemberId: "m", RebalanceTimeoutMs: 60_000, ProcessId: new("p"),
-			ActiveTasks: none, StandbyTasks: none, WarmupTasks: none,
-			Topology: &protocol.StreamsGroupHeartbeatRequestTopology{
-				Subtopologies: []protocol.StreamsGroupHeartbeatRequestSubtopology{
-					{SubtopologyId: "a", SourceTopics: []string{"t"}, RepartitionSinkTopics: []string{"wide"}},
-					{SubtopologyId: "b", RepartitionSourceTopics: []protocol.StreamsGroupHeartbeatRequestTopicInfo{
-						{Name: "wide", Partitions: 300},
-					}},
-				},
-			},
-		})
-		if !strings.Contains(fmt.Sprint(response.Status), "client.state.max.bytes") || n.Image().Topic("wide") != nil {
-			t.Errorf("got %v and the status %+v", protocol.Error(response.ErrorCode), response.Status)
+			t.Errorf("the record is not in the queue: %v", err)
 		}
 	})
 }

@@ -1,84 +1,143 @@
 package node
 
 import (
+	"fmt"
+	"regexp"
 	"runtime"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/coordinator"
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
-// smallShares gives a lone tenant 1 MiB of state and 8 MiB of request memory.
-var smallShares = config.Map{"client.state.max.bytes": "2097152", "request.memory.max.bytes": "16777216"}
+// fillConfigs sets group configs until not even a small one fits in a metadata.configs.max.bytes of 1 MiB.
+func fillConfigs(t *testing.T, c *saslConn) {
+	for length := 16 << 10; length > 0; length /= 4 {
+		var code protocol.Error
+		for i := 0; i < 100 && code == 0; i++ {
+			code = c.setConfig(metadata.GroupResource, fmt.Sprintf("%0*d", length, i), "share.auto.offset.reset", new("latest"))
+		}
+		if code != protocol.ErrPolicyViolation {
+			t.Fatalf("got %v, want POLICY_VIOLATION", code)
+		}
+	}
+}
 
-func TestTopicsAreChargedUntilDeleted(t *testing.T) {
+func TestConfigLimitIsVisibleWhileItActs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, _ := runTenants(t, smallShares)
-		bob := n.dialAs(t, "bob")
-		create := func(name string, partitions int32) protocol.Error {
-			return protocol.Error(call[*protocol.CreateTopicsResponse](bob, &protocol.CreateTopicsRequest{
-				TimeoutMs: 1000,
-				Topics:    []protocol.CreateTopicsRequestCreatableTopic{{Name: name, NumPartitions: partitions, ReplicationFactor: 1}},
-			}).Topics[0].ErrorCode)
+		n, admin := runTenants(t, config.Map{"metadata.configs.max.bytes": "1048576"})
+		bob, configs := n.dialAs(t, "bob"), config.Map{"retention.ms": "1000", "segment.ms": "1000"}
+		bob.createTopic("first", 1, configs)
+		fillConfigs(t, bob)
+		if faults := n.listServiceFaults(); len(faults) > 0 {
+			t.Errorf("a single burst is reported as %v", faults)
 		}
-		for range 5 { // a rejected topic is not charged
-			rejected := call[*protocol.CreateTopicsResponse](bob, &protocol.CreateTopicsRequest{
-				TimeoutMs: 1000,
-				Topics:    []protocol.CreateTopicsRequestCreatableTopic{{Name: "first", NumPartitions: 100, ReplicationFactor: 3}},
-			})
-			if code := protocol.Error(rejected.Topics[0].ErrorCode); code != protocol.ErrInvalidReplicationFactor {
-				t.Fatal(code)
-			}
+		time.Sleep(10 * time.Second)
+		got := []protocol.Error{
+			bob.createTopic("next", 1, configs), admin.createTopic("next", 1, configs), bob.createTopic("plain", 1, nil),
+			bob.setConfig(metadata.TopicResource, "first", "retention.ms", new("2000")),
 		}
-		if code := create("first", 30); code != 0 {
-			t.Fatal(code)
+		bob.deleteTopic("first")
+		got = append(got, bob.createTopic("next", 1, configs))
+		if want := []protocol.Error{protocol.ErrPolicyViolation, protocol.ErrPolicyViolation, 0, 0, 0}; !slices.Equal(got, want) {
+			t.Errorf("got %v, want %v", got, want)
 		}
-		time.Sleep(2 * time.Minute)
-		if code := create("second", 210); code != protocol.ErrPolicyViolation {
-			t.Errorf("a topic beyond the share: got %v", code)
+		faults := n.listServiceFaults()
+		if len(faults) != 1 || !regexp.MustCompile(`User:bob .* raise metadata.configs.max.bytes`).MatchString(faults[0].Detail) {
+			t.Errorf("got the faults %v", faults)
 		}
-		before := n.tenants.Stats().State
-		call[*protocol.DeleteTopicsResponse](bob, &protocol.DeleteTopicsRequest{
-			TimeoutMs: 1000, Topics: []protocol.DeleteTopicsRequestDeleteTopicState{{Name: new("first")}},
-		})
-		synctest.Wait()
-		if released := before - n.tenants.Stats().State; released < 30*4096 {
-			t.Errorf("deleting the topic released %d bytes", released)
+		n.checkOutput(t, `msg="client limit reached" principal=User:bob limit=configs`, `jocko_tenant_rejections_total{limit="configs"} 10`)
+		time.Sleep(61 * time.Second)
+		if faults := n.listServiceFaults(); len(faults) > 0 {
+			t.Errorf("a minute later: got %v", faults)
 		}
-		n.checkOutput(t, `msg="tenant limit exceeded" log=audit principal=User:bob limit=client_state`,
-			`jocko_tenant_rejections_total{limit="client_state"} 1`)
 	})
 }
 
-func TestProducersAreChargedUntilTheyExpire(t *testing.T) {
+func TestProducerLimitRejectsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, _ := runTenants(t, config.Map{"client.state.max.bytes": "2097152", "producer.id.expiration.ms": "60000"})
+		n, _ := runTenants(t, config.Map{"producer.state.max.bytes": "1048576"})
 		bob := n.dialAs(t, "bob")
-		produce := func(id record.ProducerID, sequence int32) protocol.Error {
-			b := record.NewBuilder(record.None, 0)
-			b.SetProducer(id, 0, sequence, false)
-			b.Append(time.Now().UnixMilli(), nil, nil)
-			return protocol.Error(call[*protocol.ProduceResponse](bob, &protocol.ProduceRequest{
-				Acks: 1, TimeoutMs: 1000, TopicData: []protocol.ProduceRequestTopicProduceData{{
-					TopicId:       n.Image().Topic("t").ID,
-					PartitionData: []protocol.ProduceRequestPartitionProduceData{{Records: b.Build()}},
-				}},
-			}).Responses[0].PartitionResponses[0].ErrorCode)
+		bob.createTopic("jobs", 10, nil)
+		synctest.Wait()
+		for id := range record.ProducerID(500) {
+			if code := bob.produceToAll(n.Image().Topic("jobs"), newSingleRecordBatch(id, 0)); code != 0 {
+				t.Fatal(code)
+			}
+			time.Sleep(time.Millisecond)
 		}
-		account := n.tenants.Account("User:bob")
-		account.Charge(1<<20 - account.State() - 2*256) // leaves enough for two producers
-		got := []protocol.Error{produce(1, 0), produce(2, 0), produce(3, 0), produce(1, 1)}
-		time.Sleep(15 * time.Minute)
-		got = append(got, produce(3, 0))
-		if want := []protocol.Error{0, 0, protocol.ErrNotEnoughReplicas, 0, 0}; !slices.Equal(got, want) {
-			t.Errorf("got %v, want %v", got, want)
+		time.Sleep(14 * time.Minute)
+		if faults := n.listServiceFaults(); len(faults) != 1 || !strings.Contains(faults[0].Detail, "producer.state.max.bytes") {
+			t.Errorf("got the faults %v", faults)
 		}
+		time.Sleep(3 * time.Minute)
+		if faults := n.listServiceFaults(); len(faults) > 0 {
+			t.Errorf("after the eviction: got %v", faults)
+		}
+		n.checkOutput(t, "jocko_producer_evictions_total 1320")
+	})
+}
+
+func TestSessionKeepsFewUnusablePartitions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, admin := runTenants(t, nil)
+		admin.deleteTopic("t")
+		admin.createTopic("t", 100, nil)
+		bob := n.dialAs(t, "bob")
+		if unknown, denied := openFetchSession(n, bob, 200), openFetchSession(n, n.dialAs(t, "carol"), 100); unknown != 0 || denied != 0 {
+			t.Errorf("got the session %d for unknown partitions, and %d for denied ones", unknown, denied)
+		}
+		session, epoch := openFetchSession(n, bob, 105), int32(1)
+		for ; epoch < 100; epoch++ {
+			m := newIncrementalFetch(session, epoch, 0)
+			m.Topics = []protocol.FetchRequestFetchTopic{
+				{TopicId: protocol.UUID{byte(epoch)}, Partitions: make([]protocol.FetchRequestFetchPartition, 1)},
+			}
+			if call[*protocol.FetchResponse](bob, m).ErrorCode != 0 {
+				break
+			}
+		}
+		if epoch < 5 || epoch > 20 {
+			t.Errorf("the session ended with unknown topic number %d", epoch)
+		}
+	})
+}
+
+func TestFetchBeyondSessionMemoryIsThrottled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, admin := runTenants(t, config.Map{"fetch.session.memory.max.bytes": "1048576"})
+		admin.deleteTopic("t")
+		admin.createTopic("t", 100, nil)
+		bob := n.dialAs(t, "bob")
+		for i := 0; openFetchSession(n, bob, 100) != 0; i++ {
+			if i > 30 {
+				t.Fatal("the sessions are not limited")
+			}
+		}
+		poll := func(c *saslConn, wantWait time.Duration, wantThrottleMs int32) {
+			t.Helper()
+			m, begin := newWideFetch(n, 100), time.Now()
+			m.MaxWaitMs = 1000
+			if got := call[*protocol.FetchResponse](c, m).ThrottleTimeMs; got != wantThrottleMs || time.Since(begin) != wantWait {
+				t.Errorf("got a throttle time of %d ms after %v", got, time.Since(begin))
+			}
+		}
+		poll(bob, 0, 500)
+		poll(admin, time.Second, 0)
+		time.Sleep(3 * time.Minute) // the sessions are now idle
+		for range 30 {
+			poll(bob, time.Second, 0)
+		}
+		n.checkOutput(t, `msg="client limit reached" principal=User:bob limit=sessions`)
 	})
 }
 
@@ -113,14 +172,21 @@ func TestProduceIsAuthorizedAfterWaitingToDecompress(t *testing.T) {
 	})
 }
 
+// newWideFetch returns a fetch without a session for the first partitions of topic t.
+func newWideFetch(n *saslNode, partitions int) *protocol.FetchRequest {
+	m := newLongFetch(n, nil).(*protocol.FetchRequest)
+	m.Topics[0].Partitions = slices.Repeat(m.Topics[0].Partitions, partitions)
+	for i := range partitions {
+		m.Topics[0].Partitions[i].Partition = int32(i)
+	}
+	return m
+}
+
 // openFetchSession returns the ID of a new session with the given number of partitions, or 0.
 func openFetchSession(n *saslNode, c *saslConn, partitions int) int32 {
-	m := newLongFetch(n, c).(*protocol.FetchRequest)
+	m := newWideFetch(n, partitions)
 	m.MaxWaitMs = 0
 	m.SessionEpoch = 0
-	for i := 1; i < partitions; i++ {
-		m.Topics[0].Partitions = append(m.Topics[0].Partitions, protocol.FetchRequestFetchPartition{Partition: int32(i)})
-	}
 	return call[*protocol.FetchResponse](c, m).SessionId
 }
 
@@ -191,10 +257,16 @@ func TestTenantCannotTakeAllShareSessions(t *testing.T) {
 // A request that waits for its tenant's memory must not use the ACLs from before the wait.
 func TestMemoryWaitIsFollowedByAuthorization(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, admin := runTenants(t, smallShares)
-		hog := newLongFetch(n, nil).(*protocol.FetchRequest)
-		hog.MaxWaitMs = 10_000
-		hog.Topics[0].Partitions = slices.Repeat(hog.Topics[0].Partitions, 5000)
+		n, admin := runTenants(t, config.Map{"request.memory.max.bytes": "16777216"})
+		shard, err := n.groups.Shard("g")
+		if err != nil {
+			t.Fatal(err)
+		}
+		shard.Submit(func() ([]coordinator.Record, error) {
+			time.Sleep(3 * time.Second)
+			return nil, nil
+		})
+		hog := newCommit(n, "g", "", 5000)
 		for i := 0; i < 10 && n.server.Stats().MemoryWaiting == 0; i++ { // takes the share and the overdraft
 			n.dialAs(t, "bob").pipeline(0, hog)
 		}

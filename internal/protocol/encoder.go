@@ -17,8 +17,6 @@ type Encoder struct {
 	size   int64   // total size of ext
 	out    []Range // result of Ranges, kept for reuse
 
-	elements int // of all arrays
-
 	charge  func(n int) error // see SetCharge
 	covered int               // size of buf that has been charged for
 	err     error             // of charge
@@ -63,7 +61,6 @@ func (e *Encoder) Reset() {
 	clear(e.ext)
 	clear(e.out)
 	e.buf, e.splits, e.ext, e.size, e.out = e.buf[:0], e.splits[:0], e.ext[:0], 0, e.out[:0]
-	e.elements = 0
 	e.charge = nil
 	e.covered = 0
 	e.err = nil
@@ -93,9 +90,6 @@ func (e *Encoder) cover(size int) bool {
 	}
 	return e.err == nil
 }
-
-// Elements returns the total length of the arrays encoded since Reset.
-func (e *Encoder) Elements() int { return e.elements }
 
 // Size returns the number of encoded bytes, including ranges.
 func (e *Encoder) Size() int64 { return int64(len(e.buf)) + e.size }
@@ -291,7 +285,6 @@ func (e *Encoder) presentTag(ok bool) bool {
 }
 
 func (e *Encoder) arrayLen(flex bool, n int, null bool) {
-	e.elements += n
 	e.mayAppend(n) // only charges: the elements are still encoded
 	if null {
 		n = -1

@@ -4,13 +4,8 @@ package protocol
 
 // DescribeReplicaUsageRequest is the request of API key 206, versions 0, flexible 0+.
 // The active controller requests the disk capacity and the replica sizes of a broker before it plans reassignments.
-// Sizes are in bytes.
+// Sizes are in bytes. Never reuse tags 0 and 1 of the request, or 1 and 2 of the response.
 type DescribeReplicaUsageRequest struct {
-	// A coordinator requests only SpareBytes.
-	SpareOnly bool // v0+, tag 0
-	// The memory of the producers that tenants have added to the broker through the sender, which leads their partitions. A
-	// request with these asks only for GrantedBytes, and sets SpareOnly for a broker that ignores them.
-	GrantRequests []DescribeReplicaUsageRequestGrantRequest // v0+, tag 1
 }
 
 // Default sets every field to Kafka's default.
@@ -43,67 +38,11 @@ func (m *DescribeReplicaUsageRequest) Decode(d *Decoder, version int16) error {
 	return d.Err()
 }
 
-func (m *DescribeReplicaUsageRequest) encode(e *Encoder, version int16) {
-	tags := uint32(0)
-	if m.SpareOnly {
-		tags++
-	}
-	if len(m.GrantRequests) > 0 {
-		tags++
-	}
-	e.UVarint(tags)
-	if m.SpareOnly {
-		at := e.beginTag(0)
-		e.Bool(m.SpareOnly)
-		e.endTag(at)
-	}
-	if len(m.GrantRequests) > 0 {
-		at := e.beginTag(1)
-		e.arrayLen(true, len(m.GrantRequests), false)
-		for i := range m.GrantRequests {
-			m.GrantRequests[i].encode(e, version)
-		}
-		e.endTag(at)
-	}
-}
-
-func (m *DescribeReplicaUsageRequest) decode(d *Decoder, version int16) {
-	m.SpareOnly = false
-	m.GrantRequests = m.GrantRequests[:0]
-	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
-		tag, rest := d.beginTag()
-		switch {
-		case tag == 0:
-			m.SpareOnly = d.Bool()
-		case tag == 1:
-			m.GrantRequests = decodeStructs(d, m.GrantRequests, d.arrayLen(true, false, 10), version)
-		default:
-			d.skipRest()
-		}
-		d.endTag(rest)
-	}
-}
-
-// DescribeReplicaUsageRequestGrantRequest is part of DescribeReplicaUsageRequest.
-type DescribeReplicaUsageRequestGrantRequest struct {
-	Principal string // v0+
-	Bytes     int64  // v0+
-}
-
-// Default sets every field to Kafka's default.
-func (m *DescribeReplicaUsageRequestGrantRequest) Default() {
-	*m = DescribeReplicaUsageRequestGrantRequest{}
-}
-
-func (m *DescribeReplicaUsageRequestGrantRequest) encode(e *Encoder, _ int16) {
-	e.string(true, m.Principal)
-	e.Int64(m.Bytes)
+func (m *DescribeReplicaUsageRequest) encode(e *Encoder, _ int16) {
 	e.UVarint(0)
 }
 
-func (m *DescribeReplicaUsageRequestGrantRequest) decode(d *Decoder, _ int16) {
-	m.Principal = d.string(true, m.Principal)
-	m.Bytes = d.Int64()
+func (m *DescribeReplicaUsageRequest) decode(d *Decoder, _ int16) {
 	d.skipTags()
 }
 
@@ -118,15 +57,11 @@ type DescribeReplicaUsageResponse struct {
 	Replicas []DescribeReplicaUsageResponseReplicaUsage // v0+
 	// The disks that accept new replicas, if the broker has several; see balance.Disk.
 	Disks []DescribeReplicaUsageResponseDiskUsage // v0+, tag 0
-	// The least space that a disk has for the replicas of internal topics, or -1 unless SpareOnly was understood.
-	SpareBytes int64 // v0+, tag 1, default -1
-	// The size that each of GrantRequests may reach. It is empty if they were not understood.
-	GrantedBytes []int64 // v0+, tag 2
 }
 
 // Default sets every field to Kafka's default.
 func (m *DescribeReplicaUsageResponse) Default() {
-	*m = DescribeReplicaUsageResponse{SpareBytes: -1}
+	*m = DescribeReplicaUsageResponse{}
 }
 
 // NewDescribeReplicaUsageResponse returns a DescribeReplicaUsageResponse with Kafka's defaults.
@@ -167,12 +102,6 @@ func (m *DescribeReplicaUsageResponse) encode(e *Encoder, version int16) {
 	if len(m.Disks) > 0 {
 		tags++
 	}
-	if m.SpareBytes != -1 {
-		tags++
-	}
-	if len(m.GrantedBytes) > 0 {
-		tags++
-	}
 	e.UVarint(tags)
 	if len(m.Disks) > 0 {
 		at := e.beginTag(0)
@@ -180,17 +109,6 @@ func (m *DescribeReplicaUsageResponse) encode(e *Encoder, version int16) {
 		for i := range m.Disks {
 			m.Disks[i].encode(e, version)
 		}
-		e.endTag(at)
-	}
-	if m.SpareBytes != -1 {
-		at := e.beginTag(1)
-		e.Int64(m.SpareBytes)
-		e.endTag(at)
-	}
-	if len(m.GrantedBytes) > 0 {
-		at := e.beginTag(2)
-		e.arrayLen(true, len(m.GrantedBytes), false)
-		e.int64s(m.GrantedBytes)
 		e.endTag(at)
 	}
 }
@@ -202,17 +120,11 @@ func (m *DescribeReplicaUsageResponse) decode(d *Decoder, version int16) {
 	m.DeletesEarly = d.Bool()
 	m.Replicas = decodeStructs(d, m.Replicas, d.arrayLen(true, false, 38), version)
 	m.Disks = m.Disks[:0]
-	m.SpareBytes = -1
-	m.GrantedBytes = m.GrantedBytes[:0]
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
 		case tag == 0:
 			m.Disks = decodeStructs(d, m.Disks, d.arrayLen(true, false, 17), version)
-		case tag == 1:
-			m.SpareBytes = d.Int64()
-		case tag == 2:
-			m.GrantedBytes = d.int64s(m.GrantedBytes, d.arrayLen(true, false, 8))
 		default:
 			d.skipRest()
 		}

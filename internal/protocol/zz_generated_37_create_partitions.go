@@ -3,14 +3,11 @@
 package protocol
 
 // CreatePartitionsRequest is the request of API key 37, versions 0-3, flexible 2+.
+// Never reuse tags 10000 and 10001, which earlier builds sent between brokers.
 type CreatePartitionsRequest struct {
 	Topics       []CreatePartitionsRequestCreatePartitionsTopic // v0+
 	TimeoutMs    int32                                          // v0+
 	ValidateOnly bool                                           // v0+
-	// Between brokers: the tenant that is charged for what the request adds, as Type:name. Empty for a trusted principal.
-	Owner string // v3+, tag 10000, Jocko extension
-	// Between brokers: the most memory that all topics and configs of Owner may need afterwards, in bytes.
-	OwnerLimitBytes int64 // v3+, tag 10001, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -52,24 +49,7 @@ func (m *CreatePartitionsRequest) encode(e *Encoder, version int16) {
 	e.Int32(m.TimeoutMs)
 	e.Bool(m.ValidateOnly)
 	if flex {
-		tags := uint32(0)
-		if version >= 3 && m.Owner != "" {
-			tags++
-		}
-		if version >= 3 && m.OwnerLimitBytes != 0 {
-			tags++
-		}
-		e.UVarint(tags)
-		if version >= 3 && m.Owner != "" {
-			at := e.beginTag(10000)
-			e.string(true, m.Owner)
-			e.endTag(at)
-		}
-		if version >= 3 && m.OwnerLimitBytes != 0 {
-			at := e.beginTag(10001)
-			e.Int64(m.OwnerLimitBytes)
-			e.endTag(at)
-		}
+		e.UVarint(0)
 	}
 }
 
@@ -78,21 +58,8 @@ func (m *CreatePartitionsRequest) decode(d *Decoder, version int16) {
 	m.Topics = decodeStructs(d, m.Topics, d.arrayLen(flex, false, 7), version)
 	m.TimeoutMs = d.Int32()
 	m.ValidateOnly = d.Bool()
-	m.Owner = ""
-	m.OwnerLimitBytes = 0
 	if flex {
-		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
-			tag, rest := d.beginTag()
-			switch {
-			case tag == 10000 && version >= 3:
-				m.Owner = d.string(true, m.Owner)
-			case tag == 10001 && version >= 3:
-				m.OwnerLimitBytes = d.Int64()
-			default:
-				d.skipRest()
-			}
-			d.endTag(rest)
-		}
+		d.skipTags()
 	}
 }
 

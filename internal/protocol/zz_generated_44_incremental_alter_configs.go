@@ -3,13 +3,10 @@
 package protocol
 
 // IncrementalAlterConfigsRequest is the request of API key 44, versions 0-1, flexible 1+.
+// Never reuse tags 10000 and 10001, which earlier builds sent between brokers.
 type IncrementalAlterConfigsRequest struct {
 	Resources    []IncrementalAlterConfigsRequestAlterConfigsResource // v0+
 	ValidateOnly bool                                                 // v0+
-	// Between brokers: the tenant that is charged for what the request adds, as Type:name. Empty for a trusted principal.
-	Owner string // v1+, tag 10000, Jocko extension
-	// Between brokers: the most memory that all topics and configs of Owner may need afterwards, in bytes.
-	OwnerLimitBytes int64 // v1+, tag 10001, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -50,24 +47,7 @@ func (m *IncrementalAlterConfigsRequest) encode(e *Encoder, version int16) {
 	}
 	e.Bool(m.ValidateOnly)
 	if flex {
-		tags := uint32(0)
-		if m.Owner != "" {
-			tags++
-		}
-		if m.OwnerLimitBytes != 0 {
-			tags++
-		}
-		e.UVarint(tags)
-		if m.Owner != "" {
-			at := e.beginTag(10000)
-			e.string(true, m.Owner)
-			e.endTag(at)
-		}
-		if m.OwnerLimitBytes != 0 {
-			at := e.beginTag(10001)
-			e.Int64(m.OwnerLimitBytes)
-			e.endTag(at)
-		}
+		e.UVarint(0)
 	}
 }
 
@@ -75,21 +55,8 @@ func (m *IncrementalAlterConfigsRequest) decode(d *Decoder, version int16) {
 	flex := version >= 1
 	m.Resources = decodeStructs(d, m.Resources, d.arrayLen(flex, false, 4), version)
 	m.ValidateOnly = d.Bool()
-	m.Owner = ""
-	m.OwnerLimitBytes = 0
 	if flex {
-		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
-			tag, rest := d.beginTag()
-			switch {
-			case tag == 10000:
-				m.Owner = d.string(true, m.Owner)
-			case tag == 10001:
-				m.OwnerLimitBytes = d.Int64()
-			default:
-				d.skipRest()
-			}
-			d.endTag(rest)
-		}
+		d.skipTags()
 	}
 }
 

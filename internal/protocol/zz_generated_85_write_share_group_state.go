@@ -3,11 +3,10 @@
 package protocol
 
 // WriteShareGroupStateRequest is the request of API key 85, versions 0-1, flexible 0+.
+// Never reuse tag 1000, which earlier builds sent between brokers.
 type WriteShareGroupStateRequest struct {
 	GroupId string                                      // v0+
 	Topics  []WriteShareGroupStateRequestWriteStateData // v0+
-	// Between brokers: the principal, as Type:name, that is charged for the state. Empty if it is not a tenant.
-	Owner string // v0+, tag 1000, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -46,32 +45,13 @@ func (m *WriteShareGroupStateRequest) encode(e *Encoder, version int16) {
 	for i := range m.Topics {
 		m.Topics[i].encode(e, version)
 	}
-	tags := uint32(0)
-	if m.Owner != "" {
-		tags++
-	}
-	e.UVarint(tags)
-	if m.Owner != "" {
-		at := e.beginTag(1000)
-		e.string(true, m.Owner)
-		e.endTag(at)
-	}
+	e.UVarint(0)
 }
 
 func (m *WriteShareGroupStateRequest) decode(d *Decoder, version int16) {
 	m.GroupId = d.string(true, m.GroupId)
 	m.Topics = decodeStructs(d, m.Topics, d.arrayLen(true, false, 18), version)
-	m.Owner = ""
-	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
-		tag, rest := d.beginTag()
-		switch {
-		case tag == 1000:
-			m.Owner = d.string(true, m.Owner)
-		default:
-			d.skipRest()
-		}
-		d.endTag(rest)
-	}
+	d.skipTags()
 }
 
 // WriteShareGroupStateRequestWriteStateData is part of WriteShareGroupStateRequest.

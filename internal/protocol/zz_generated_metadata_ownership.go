@@ -3,8 +3,7 @@
 package protocol
 
 // OwnershipRecord is the metadata record of type 106, versions 0, flexible 0+.
-// The tenants that are charged for a topic or for a group's configs. It replaces the previous record for the resource, and
-// is deleted with the topic or if it has no owners. Needs jocko.version 4.
+// Obsolete: who created a topic or set a config. Existing logs hold it, so it is decoded and ignored.
 type OwnershipRecord struct {
 	// 2 topic, 32 group.
 	ResourceType int8                   // v0+

@@ -6,7 +6,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // Appended is the result of an append.
@@ -45,12 +44,10 @@ type AppendOptions struct {
 	// Verified is the result of BeginVerification for a transactional batch. commitlog.NotOngoing rejects the batch
 	// unless the producer has an open transaction on this partition; nil skips the check.
 	Verified commitlog.Verified
-	// Tenant is charged for the state of a new producer. It may be nil.
-	Tenant *tenant.Account
 	// MayOvertake is as in commitlog.AppendOptions.
 	MayOvertake bool
-	// Decompression is left as soon as the records are validated, so that it is not held during the write.
-	Decompression tenant.Pass
+	// Validated, if not nil, is called when the records have been decompressed and checked, whatever the outcome.
+	Validated func()
 }
 
 // Append validates the records of one Produce request for this partition and appends them as leader. records aliases
@@ -71,7 +68,9 @@ func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOption
 	rules.Now = o.Now
 	rules.AllowZstd = o.Version >= 7
 	v, err := record.Validate(records, &rules)
-	o.Decompression.Leave()
+	if o.Validated != nil {
+		o.Validated()
+	}
 	if err != nil {
 		return Appended{}, err
 	}
@@ -91,7 +90,7 @@ func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOption
 		return Appended{}, protocol.ErrNotEnoughReplicas
 	}
 	a, err := p.log.AppendLeader(v.Bytes, l.Epoch, commitlog.AppendOptions{
-		Origin: commitlog.OriginClient, Verified: o.Verified, Writer: o.Tenant, MayOvertake: o.MayOvertake,
+		Origin: commitlog.OriginClient, Verified: o.Verified, MayOvertake: o.MayOvertake,
 	})
 	if err != nil {
 		p.checkLogFailureLocked()
@@ -150,11 +149,11 @@ func (p *Partition) TxnOngoing(id record.ProducerID, epoch record.ProducerEpoch)
 // BeginVerification must be called before a producer's batch is verified with the transaction coordinator. See
 // commitlog.Log.BeginVerification. It fails only if this replica does not lead; see Partition.
 func (p *Partition) BeginVerification(id record.ProducerID, epoch record.ProducerEpoch,
-	sequence int32, supportsEpochBump bool, writer *tenant.Account,
+	sequence int32, supportsEpochBump bool,
 ) (commitlog.Verified, error) {
 	log, err := p.leaderLog(-1)
 	if err != nil {
 		return nil, err
 	}
-	return log.BeginVerification(id, epoch, sequence, supportsEpochBump, writer), nil
+	return log.BeginVerification(id, epoch, sequence, supportsEpochBump), nil
 }

@@ -188,28 +188,13 @@ func (p *Partition) lastStableLocked() record.Offset {
 // logOwner returns the callbacks for the partition's log.
 func logOwner(p *Partition) commitlog.Owner {
 	catchingUp := func() bool { return hasCatchingUpReplica(p) }
-	account := p.replicas.ownerAccount(p)
-	return commitlog.Owner{Account: account, Followers: p.listOtherReplicas, Flushed: p.onFlush, CatchingUp: catchingUp, Retained: func() {
+	return commitlog.Owner{Flushed: p.onFlush, CatchingUp: catchingUp, Retained: func() {
 		// A follower joins the ISR only once its log start offset reaches the leader's, so it must learn the new
 		// offset even if nothing more is appended.
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.markWatchesLocked()
 	}}
-}
-
-// listOtherReplicas returns the other brokers that have a replica in the applied metadata. It does not block.
-func (p *Partition) listOtherReplicas() (ids []int32) {
-	mp := p.applied.Load()
-	if mp == nil {
-		return nil
-	}
-	for _, id := range mp.Replicas {
-		if id != p.replicas.store.Self() {
-			ids = append(ids, int32(id))
-		}
-	}
-	return ids
 }
 
 // onFlush is called by the log after a flush, with no lock held. In durable mode a flush lets a leader advance the

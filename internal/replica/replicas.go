@@ -14,7 +14,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica/isr"
-	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // Replicas is the set of partitions that have a replica on this broker. Its Apply method is a metadata publisher.
@@ -35,8 +34,6 @@ type Replicas struct {
 	maxLag       time.Duration
 	onRoleChange func(*Partition)
 	onRetire     func(*commitlog.Log)
-	tenants      *tenant.Ledger
-	unowned      *tenant.Account
 
 	mu     sync.RWMutex
 	byName map[string]*topic
@@ -81,10 +78,6 @@ type Options struct {
 	// OnRetire, if not nil, receives the quarantined log of a replica that was rebuilt or removed, and must delete it
 	// once it is redundant. It must not block. If it is nil, such a log is deleted immediately.
 	OnRetire func(*commitlog.Log)
-	// Tenants holds the accounts of the partitions' owners, which are charged for small segments and replicated producers.
-	// Unowned is charged for the partitions without an owner. Either may be nil.
-	Tenants *tenant.Ledger
-	Unowned *tenant.Account
 }
 
 // New returns an empty set. The first Apply populates it.
@@ -92,7 +85,7 @@ func New(o Options) *Replicas {
 	r := &Replicas{
 		store: o.Store, dirs: o.Dirs, broker: o.Broker, metrics: o.Metrics, logger: o.Logger,
 		ring: &tailRing{budget: o.TailRing, expiryInterval: tailExpiryInterval}, lease: o.Lease, session: o.Session,
-		onRoleChange: o.OnRoleChange, onRetire: o.OnRetire, maxLag: o.MaxLag, tenants: o.Tenants, unowned: o.Unowned,
+		onRoleChange: o.OnRoleChange, onRetire: o.OnRetire, maxLag: o.MaxLag,
 		byName: make(map[string]*topic), byID: make(map[metadata.TopicID]*topic),
 	}
 	if r.onRoleChange == nil {
@@ -346,17 +339,6 @@ func (r *Replicas) topicLookup(img *metadata.Image, name string) config.Lookup {
 		Type: metadata.TopicResource,
 		Name: name,
 	}), Broker: r.broker(img)}
-}
-
-// ownerAccount returns the commitlog.Owner.Account of a partition, which may be nil.
-func (r *Replicas) ownerAccount(p *Partition) *tenant.Account {
-	if owner := r.store.Image().PartitionOwner(p.Topic, p.Index); owner != "" {
-		return r.tenants.Account(owner)
-	}
-	if metadata.IsInternal(p.Topic) { // the broker chooses the timestamps
-		return nil
-	}
-	return r.unowned
 }
 
 // AllLogsOpen reports whether every local partition has a log.

@@ -23,16 +23,9 @@ type topicConfig struct {
 	leaderThrottled, followerThrottled throttledReplicas
 }
 
-// minTenantIndexInterval is the least index.interval.bytes that takes effect if a tenant has set it. It is the default.
-// Indexes are held in memory, and a denser one can need a third of the size of its log.
-const minTenantIndexInterval = 4096
-
 func (r *Replicas) newTopicConfig(img *metadata.Image, name string) *topicConfig {
 	l := r.topicLookup(img, name)
 	c := &topicConfig{log: logConfig(l)}
-	if img.ConfigOwner(metadata.Resource{Type: metadata.TopicResource, Name: name}, config.IndexIntervalBytes.Name) != "" {
-		c.log.IndexInterval = max(c.log.IndexInterval, minTenantIndexInterval)
-	}
 	c.rules = record.Rules{
 		TimestampType: record.CreateTime,
 		BeforeMax:     timestampBound(config.MessageTimestampBeforeMaxMs.In(l)),

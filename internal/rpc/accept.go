@@ -110,14 +110,11 @@ func (p *Transport) handshake(conn *tls.Conn) error {
 	defer cancel()
 	socket := conn.NetConn().(*bufferedConn)
 	err := conn.HandshakeContext(ctx)
-	if err == nil && (socket.disclosure == disclosedAfterHandshake || socket.disclosure == disclosedNextTime) {
+	if err == nil && p.concealsCertificate() {
 		err = p.disclose(ctx, conn)
 	}
 	if err == nil {
 		err = p.admitPeer(conn, conn.ConnectionState().PeerCertificates)
-	}
-	if err == nil && socket.disclosure == disclosedOnRetry {
-		p.older.add(admission.AddressOf(conn.RemoteAddr()))
 	}
 	if err != nil {
 		err = classifyHandshakeError(err)

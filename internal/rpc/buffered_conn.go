@@ -22,9 +22,7 @@ type bufferedConn struct {
 	net.Conn
 	in *bufio.Reader // used only by the reading goroutine; nil if unbuffered
 
-	// These are set only for accepted connections.
-	slot       *admission.Slot
-	disclosure disclosure
+	slot *admission.Slot // set only for accepted connections
 
 	mu  sync.Mutex
 	out *protocol.Frame // write buffer; nil if unbuffered

@@ -63,35 +63,6 @@ func TestUnauthenticatedPeerHasNothingToGuessAgainst(t *testing.T) {
 	})
 }
 
-// A node of an earlier version needs the real certificate in the handshake. It gets it once it has authenticated.
-func TestEarlierVersionConnectsOnRetry(t *testing.T) {
-	inBubble(t, func(t *testing.T, tn *testNetwork) {
-		one := tn.start(1, "secret")
-		for i, step := range []struct {
-			after        time.Duration
-			from, secret string
-			want         bool
-		}{
-			{0, ip(2), "secret", false},
-			{0, ip(2), "secret", true},
-			{40 * time.Minute, ip(2), "secret", true},
-			{40 * time.Minute, ip(2), "secret", true}, // each success extends the hour
-			{0, ip(9), "wrong", false},
-			{40 * time.Minute, ip(2), "wrong", true},  // shares the address
-			{40 * time.Minute, ip(2), "wrong", false}, // a failure extends nothing
-		} {
-			time.Sleep(step.after)
-			if got, _ := canGuess(t, tn, step.from, step.secret, "jocko-call/1"); got != step.want {
-				t.Errorf("step %d: received the real certificate: %v", i, got)
-			}
-		}
-		synctest.Wait()
-		if one.log.count("\n") != 2 { // for each address with a wrong secret
-			t.Errorf("logged\n%s", one.log.text.String())
-		}
-	})
-}
-
 // A server is accepted with the real certificate in the handshake, as earlier versions present it, but not with a
 // placeholder and a copy of another node's certificate.
 func TestServerMustHoldTheCertificatesKey(t *testing.T) {

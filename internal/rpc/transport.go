@@ -35,7 +35,6 @@ type Transport struct {
 	server      *tls.Config
 	memory      *semaphore.Weighted // limits.InFlightBytes
 	limiter     *admission.Limiter
-	older       olderPeers
 	rejections  rejectionLog
 
 	base  context.Context // canceled when the transport closes

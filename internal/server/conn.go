@@ -65,17 +65,15 @@ type Conn struct {
 	throttledUntil atomic.Int64  // Unix nanoseconds before which no request starts, or 0
 	throttleUnsent atomic.Bool   // the request that set throttledUntil had no response
 
-	// Request memory, in bytes, if the connection has a tenant.
-	tenant         atomic.Pointer[tenantMemory]
-	held           int64             // all of it; guarded by tenantMemory.mu
-	frameCharge    int64             // of the current frame; owned by the reader
-	workCharge     int64             // for handling the current request; owned by the reader
-	responseCharge int64             // owned by the goroutine that runs respond
-	chargeEncoding func(n int) error // cached method value of chargeResponse
+	// Request memory, in bytes.
+	memory         *claim
+	loginMemory    *claim // for the frames before authentication
+	workCharge     int64  // for handling the current request; owned by the reader
+	responseCharge int64  // owned by the goroutine that runs respond
 
 	// Sharing the CPU, if the connection has a tenant. The reader owns these.
 	turn           atomic.Pointer[turn] // nil if the current request has none
-	guaranteed     bool                 // see IsGuaranteed
+	account        *tenant.Account      // nil without a tenant
 	workSinceYield int64                // in bytes of request memory
 
 	mu      sync.Mutex
@@ -94,11 +92,13 @@ type started struct {
 
 func newConn(s *Server, l *listener, nc net.Conn) *Conn {
 	c := &Conn{
-		srv:      s,
-		listener: l,
-		nc:       nc,
-		id:       s.nextID.Add(1),
-		finished: make(chan struct{}, 1),
+		srv:         s,
+		listener:    l,
+		nc:          nc,
+		id:          s.nextID.Add(1),
+		finished:    make(chan struct{}, 1),
+		memory:      s.memory.newClaim(),
+		loginMemory: s.loginMemory.newClaim(),
 	}
 	c.ctx, c.cancel = context.WithCancel(s.base)
 	c.ctx = tenant.WithTurn(c.ctx, c.EndTurn)
@@ -149,7 +149,7 @@ func (c *Conn) ReleaseRequest() {
 	}
 	c.frame.Release()
 	c.frame = nil
-	c.releaseFrame()
+	c.in.releaseCharge()
 	c.holdsMemory.Store(false)
 }
 
@@ -173,8 +173,8 @@ func (c *Conn) serve() {
 	if c.tls != nil {
 		c.tls.releaseInput()
 	}
-	c.releaseFrame()
-	c.releaseMemory(c.workCharge) // of a request that did not arrive completely
+	c.in.releaseCharge()
+	c.ReleaseCharges() // of a request that did not arrive completely
 	c.waitPending(0, nil)
 	c.close(reason, nil)
 	c.listener.stats.CountClose(c.reason)
@@ -182,7 +182,7 @@ func (c *Conn) serve() {
 		err = nil
 	}
 	c.srv.opt.Handler.Closed(c, c.reason, err)
-	c.leaveTenant()
+	c.clearPrincipal()
 	c.srv.remove(c)
 }
 
@@ -217,7 +217,7 @@ func (c *Conn) read() (metrics.CloseReason, error) {
 		}
 		c.pending.Add(1)
 		c.active.Store(c.srv.clock.now())
-		size := c.frameCharge
+		size := int64(len(f.Bytes()))
 		finish, err := c.callStart(f)
 		c.blockedAt.Store(0)
 		c.ReleaseRequest()
@@ -225,7 +225,7 @@ func (c *Conn) read() (metrics.CloseReason, error) {
 		c.workCharge = 0
 		if err != nil {
 			c.EndTurn()
-			c.releaseMemory(request.charge)
+			c.memory.release(request.charge)
 			c.completeRequest()
 			if errors.As(err, new(panicError)) {
 				return metrics.ClosedPanic, err
@@ -300,7 +300,7 @@ func readCloseReason(err error) metrics.CloseReason {
 	switch {
 	case errors.Is(err, errDraining), errors.Is(err, os.ErrDeadlineExceeded): // stopReading
 		return metrics.ClosedShutdown
-	case errors.As(err, new(frameError)), errors.As(err, new(shareError)), errors.Is(err, errMemoryWait):
+	case errors.As(err, new(frameError)), errors.Is(err, errMemoryWait):
 		return metrics.ClosedBadFrame
 	case errors.Is(err, errUnexpectedTLS):
 		return metrics.ClosedWrongProtocol
@@ -346,7 +346,7 @@ func (c *Conn) panicked(v any) error {
 // dispatch finishes a request inline if that cannot block the reader, and otherwise queues it for the writer.
 func (c *Conn) dispatch(request started) {
 	if request.finish == nil {
-		c.releaseMemory(request.charge)
+		c.memory.release(request.charge)
 		c.completeRequest()
 		return
 	}
@@ -427,14 +427,10 @@ const sizePrefix = 4
 func (c *Conn) respond(request started) {
 	out := protocol.GetEncoder()
 	defer out.Put()
-	t := c.tenant.Load()
-	if t != nil {
-		out.SetCharge(scratchSize, c.chargeEncoding)
-		defer func() {
-			c.releaseMemory(request.charge + c.responseCharge)
-			c.responseCharge = 0
-		}()
-	}
+	defer func() {
+		c.memory.release(request.charge + c.responseCharge)
+		c.responseCharge = 0
+	}()
 	out.Int32(0) // size placeholder
 	after, err := c.callFinish(request.finish, out)
 	ranges := out.Ranges()
@@ -446,8 +442,8 @@ func (c *Conn) respond(request started) {
 	size := out.Size() - sizePrefix
 	hasResponse := size > 0 || after.SendEmpty
 	err = out.Err()
-	if err == nil && t != nil && hasResponse {
-		err = c.chargeSend(t, ranges)
+	if err == nil && hasResponse {
+		err = c.chargeSend(ranges)
 	}
 	if err != nil {
 		c.close(metrics.ClosedBadRequest, err)

@@ -382,15 +382,15 @@ func TestConnIdentity(t *testing.T) {
 	}
 }
 
-// A tenant's charges are limited by its share, and end with the response or the connection.
-func TestChargeIsBounded(t *testing.T) {
-	ledger := tenant.NewLedger(1<<20, nil)
+// Charges may exceed the share, and end with the response or the connection.
+func TestChargesAreReleased(t *testing.T) {
+	ledger := tenant.NewLedger(nil)
 	results := make(chan error, 2)
 	s := run(t, server.Options{Limits: server.Limits{MaxInFlightBytes: 16 << 20}, Handler: handler(
 		func(c *server.Conn, f *protocol.Frame) (server.Finish, error) {
 			if c.State == nil {
 				c.State = "has a tenant"
-				return nil, c.SetTenant(ledger.Account("User:mallory"))
+				return nil, c.SetPrincipal("User:mallory", ledger.Account("User:mallory"))
 			}
 			for _, n := range []int{5 << 20, 5 << 20} {
 				_, err := c.Charge(n)
@@ -403,13 +403,13 @@ func TestChargeIsBounded(t *testing.T) {
 	for i := range 2 {
 		send(t, nc, framed(request(i, 100_000)))
 		expect(t, nc, request(i, 100_000))
-		if first, second := <-results, <-results; first != nil || second == nil {
-			t.Errorf("request %d: got %v and %v, want only the second charge to fail", i, first, second)
+		if first, second := <-results, <-results; first != nil || second != nil {
+			t.Errorf("request %d: got %v and %v", i, first, second)
 		}
 	}
 	s.stop()
-	if memory, state := s.Stats().TenantMemory, ledger.Stats().State; memory != 0 || state != 0 {
-		t.Errorf("%d bytes of request memory and %d of state remain", memory, state)
+	if memory := s.stats.InFlightBytes.Load(); memory != 0 {
+		t.Errorf("%d bytes of request memory remain", memory)
 	}
 }
 

@@ -22,6 +22,9 @@ const (
 
 	// maxPrealloc is the largest frame allocated up front for a client that has sent one of that size before.
 	maxPrealloc = 2 << 20
+
+	// queuedRequestCost is the memory, in bytes, of a small request that overlaps with an earlier one.
+	queuedRequestCost = 8 << 10
 )
 
 // scratchPool holds scratch buffers. A connection keeps one only while it has unread bytes.
@@ -47,9 +50,9 @@ type input struct {
 	scratch  *[scratchSize]byte // nil when nothing is unread
 	r, w     int                // the unread bytes are scratch[r:w]
 	prealloc int                // largest complete frame received, up to maxPrealloc
-	claim    claim
-	budget   *budget  // the budget that claim is charged to; changes only between frames
-	first    [16]byte // see readConn
+	claim    *claim             // that the current frame is charged to
+	charged  int64              // bytes of that frame
+	first    [16]byte           // see readConn
 
 	// Arguments and results of onReadable.
 	readable func(fd uintptr) bool
@@ -59,7 +62,7 @@ type input struct {
 }
 
 func (in *input) init(c *Conn) {
-	in.c, in.budget = c, &c.srv.budget
+	in.c = c
 	in.readable = in.onReadable
 }
 
@@ -95,14 +98,14 @@ func (in *input) next() (*protocol.Frame, error) {
 	return f, nil
 }
 
-// admit checks the size of the next frame and selects its memory budget.
+// admit checks the size of the next frame and selects its memory pool.
 func (in *input) admit(size int32) error {
 	c, l := in.c, in.c.listener
 	bounds := frameError{size, minRequest, c.srv.limits.MaxRequestBytes, "socket.request.max.bytes"}
-	in.budget = &c.srv.budget
+	in.claim = c.memory
 	if c.unauthenticated.Load() {
 		bounds = frameError{size, 0, l.MaxUnauthenticatedBytes, "sasl.server.max.receive.size"}
-		in.budget = &c.srv.unauthenticatedBudget
+		in.claim = c.loginMemory
 	}
 	if size >= bounds.least && size <= bounds.limit {
 		return nil
@@ -136,19 +139,16 @@ func (in *input) peekKey(size int) (protocol.Key, error) {
 	return protocol.Key(binary.BigEndian.Uint16(in.scratch[in.r+sizePrefix:])), nil
 }
 
-// frame returns the frame that peekKey has seen.
+// frame returns the frame that peekKey has seen. Each connection may have one request that fits in scratch free of charge.
 func (in *input) frame(size int) (*protocol.Frame, error) {
-	t := in.c.tenant.Load()
-	if t != nil {
-		if err := in.c.chargeFrame(t, int64(size)); err != nil {
+	if c := in.c; c.pending.Load() > 0 && in.claim == c.memory {
+		if err := in.acquire(charge{n: queuedRequestCost, first: true}); err != nil {
 			return nil, err
 		}
+		c.workCharge = queuedRequestCost
 	}
 	if sizePrefix+size > scratchSize {
 		return in.readLargeFrame(size)
-	}
-	if t == nil {
-		in.claim.addSmall(in.budget, int64(size))
 	}
 	f := protocol.GetFrame(size)
 	copy(f.Bytes(), in.scratch[in.r+sizePrefix:])
@@ -209,8 +209,9 @@ func (in *input) grow(f *protocol.Frame, n, size int) (*protocol.Frame, error) {
 		held = len(f.Bytes())
 	}
 	in.c.slot.Charge(next - held)
-	err := in.claimMemory(int64(next - held))
+	err := in.acquire(charge{n: int64(next - held), total: int64(size)})
 	if err == nil {
+		in.charged = int64(next)
 		grown := protocol.GetFrame(next)
 		if f != nil {
 			copy(grown.Bytes(), f.Bytes()[:n])
@@ -224,16 +225,22 @@ func (in *input) grow(f *protocol.Frame, n, size int) (*protocol.Frame, error) {
 	return nil, err
 }
 
-// claimMemory claims n more bytes of the budget. Time spent waiting does not count toward the read timeout.
-func (in *input) claimMemory(n int64) error {
-	budget, clock := in.budget, &in.c.srv.clock
-	if in.c.frameCharge > 0 || in.claim.tryAcquire(budget, n) { // a tenant has claimed the whole frame
+// acquire claims memory for the next request. Time spent waiting does not count toward the read timeout.
+func (in *input) acquire(ch charge) error {
+	if in.claim.tryAcquire(ch) {
 		return nil
 	}
+	clock := &in.c.srv.clock
 	begun, since := in.c.reads.suspend(), clock.now()
-	err := in.claim.acquire(in.c.ctx, budget, n)
+	err := in.claim.await(in.c.ctx, ch)
 	in.c.reads.resume(begun, since, clock.now())
 	return err
+}
+
+// releaseCharge returns the memory of the current frame, if any.
+func (in *input) releaseCharge() {
+	in.claim.release(in.charged)
+	in.charged = 0
 }
 
 // fill blocks until it has read more bytes into scratch.

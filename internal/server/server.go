@@ -8,7 +8,7 @@
 //     the same order, even if the connection has closed, so it can release its resources.
 //   - A request waits for earlier requests and for quotas before it claims memory, and before Start sees it.
 //   - Every Pin of a response is released exactly once, whether or not the response is sent.
-//   - Request memory is claimed from a shared budget before it is allocated, and is allocated as the bytes arrive.
+//   - Request memory is claimed from one pool before it is allocated, and is allocated as the bytes arrive.
 //     An idle connection holds no buffer.
 //   - A misbehaving client or a handler panic closes only that connection.
 //   - Unauthenticated connections are limited in number, lifetime, frame size and CPU, have their own memory budget,
@@ -33,6 +33,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/admission"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/tenant"
 	"github.com/travisjeffery/jocko/internal/throttle"
 )
 
@@ -97,6 +98,7 @@ type Options struct {
 	// Otherwise the listener waits for delay before it serves the connection.
 	ChargeConnection func(listener string, ip netip.Addr) (delay time.Duration, ok bool)
 	Reporter         *admission.Reporter // may be nil
+	Tenants          *tenant.Ledger      // is told of long waits for memory; may be nil
 	Metrics          *metrics.Server
 	Log              *slog.Logger
 
@@ -109,7 +111,7 @@ type Options struct {
 type Limits struct {
 	Connections     admission.Limits // default unlimited; the server sets the limits on bytes
 	MaxRequestBytes int32            // socket.request.max.bytes; default 100 MiB
-	// queued.max.request.bytes or else request.memory.max.bytes, across all connections; default 256 MiB
+	// queued.max.request.bytes or else request.memory.max.bytes; see memoryPool; default 256 MiB
 	MaxInFlightBytes int64
 	// pending requests per connection; default 64
 	MaxQueued int
@@ -156,13 +158,13 @@ type Server struct {
 	opt       Options
 	limits    Limits
 	listeners []*listener
-	budget    budget
-	tenants   tenantPool
+	memory    *memoryPool
+	tenants   tenantConnections
 	clock     clock
 
-	limiter               *admission.Limiter
-	unauthenticatedBudget budget
-	handshakes            handshakeSlots
+	limiter     *admission.Limiter
+	loginMemory *memoryPool
+	handshakes  handshakeSlots
 
 	base     context.Context // parent of all connection contexts; canceled after draining
 	stopAll  context.CancelFunc
@@ -199,9 +201,10 @@ func Listen(opt Options) (*Server, error) {
 		stopping: make(chan struct{}),
 	}
 	s.SetConnectionLimits(s.limits.Connections)
-	s.tenants.init(s.limits.MaxInFlightBytes)
-	s.budget.init(s.limits.MaxInFlightBytes, &opt.Metrics.InFlightBytes)
-	s.unauthenticatedBudget.init(unauthenticatedMemory, new(atomic.Int64))
+	s.memory = newMemoryPool(s.limits.MaxInFlightBytes, &opt.Metrics.InFlightBytes, func(principal string, reason error) {
+		opt.Tenants.Report(principal, tenant.RequestMemory, reason)
+	})
+	s.loginMemory = newMemoryPool(2*unauthenticatedMemory, new(atomic.Int64), func(string, error) {}) // all in one share
 	s.handshakes.free = max(runtime.GOMAXPROCS(0)/2, 1)
 	s.clock.start()
 	s.base, s.stopAll = context.WithCancel(context.Background())

@@ -5,15 +5,13 @@ type Stats struct {
 	Pending         int   // requests read but not yet responded to
 	Queued          int   // pending requests queued behind an earlier response
 	MemoryLimit     int64 // budget for in-flight requests, in bytes
-	MemoryWaiting   int   // connections waiting for that budget, or for their tenant's share
-	TenantMemory    int64 // charged to the requests and responses of tenants, in bytes
+	MemoryWaiting   int   // connections waiting for that budget
 	Unauthenticated int   // connections that have not completed TLS and SASL
 }
 
 // Stats scans all connections, so that the request path needs no shared counters.
 func (s *Server) Stats() Stats {
-	out := Stats{MemoryLimit: s.budget.limit, MemoryWaiting: int(s.budget.waiting.Load() + s.tenants.waiting.Load())}
-	out.TenantMemory = s.tenants.used.Load()
+	out := Stats{MemoryLimit: s.memory.limit, MemoryWaiting: s.memory.countWaiting()}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.conns {

@@ -1,8 +1,13 @@
 package server
 
 import (
+	"context"
 	"errors"
+	"math/rand/v2"
 	"runtime"
+	"strconv"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,8 +26,10 @@ type tenantRig struct {
 }
 
 func newTenantRig(t *testing.T) *tenantRig {
-	r := &tenantRig{t: t, srv: new(Server), ledger: tenant.NewLedger(64*mebibyte, nil)}
-	r.srv.tenants.init(16 * mebibyte)
+	r := &tenantRig{t: t, srv: new(Server), ledger: tenant.NewLedger(nil)}
+	r.srv.memory = newMemoryPool(16*mebibyte, new(atomic.Int64), func(principal string, reason error) {
+		r.ledger.Report(principal, tenant.RequestMemory, reason)
+	})
 	return r
 }
 
@@ -36,9 +43,9 @@ func (r *tenantRig) connect(principal string) *Conn {
 }
 
 func (r *tenantRig) connectTo(listenerName, principal string) (*Conn, error) {
-	c := &Conn{srv: r.srv, ctx: r.t.Context(), listener: new(listener)}
+	c := &Conn{srv: r.srv, ctx: r.t.Context(), listener: new(listener), memory: r.srv.memory.newClaim()}
 	c.listener.Name = listenerName
-	return c, c.SetTenant(r.ledger.Account(principal))
+	return c, c.SetPrincipal(principal, r.ledger.Account(principal))
 }
 
 // chargeAsync starts a charge and returns a channel for its result.
@@ -50,6 +57,12 @@ func chargeAsync(claim func(int) (bool, error), n int) chan error {
 	}()
 	synctest.Wait()
 	return done
+}
+
+// granted reports whether a charge has returned.
+func granted(done chan error) bool {
+	synctest.Wait()
+	return len(done) == 1
 }
 
 // exhaust takes the share and the overdraft of a tenant, and returns the connections that hold them.
@@ -68,9 +81,6 @@ func (r *tenantRig) exhaust(principal string) (holder, overdrawn *Conn) {
 func TestTenantWaitsOnlyForItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTenantRig(t)
-		if _, err := r.connect("mallory").Charge(9 * mebibyte); !errors.As(err, new(shareError)) {
-			t.Errorf("a request above the share: got %v", err)
-		}
 		_, overdrawn := r.exhaust("mallory")
 		third := chargeAsync(r.connect("mallory").Charge, 7*mebibyte)
 		if granted(third) {
@@ -82,7 +92,7 @@ func TestTenantWaitsOnlyForItself(t *testing.T) {
 		if waited, err := r.connect("alice").Charge(4 * mebibyte); waited || err != nil {
 			t.Errorf("another tenant: waited %v, error %v", waited, err)
 		}
-		overdrawn.releaseMemory(overdrawn.workCharge)
+		overdrawn.ReleaseCharges()
 		if !granted(third) || <-third != nil {
 			t.Error("the overdraft was not passed on")
 		}
@@ -98,7 +108,7 @@ func TestLargeRequestsTakeTurns(t *testing.T) {
 			if waited, err := c.Charge(largeWork); waited || err != nil {
 				t.Fatalf("waited %v, error %v", waited, err)
 			}
-			c.releaseMemory(c.workCharge) // with many CPUs, they would exceed the share
+			c.ReleaseCharges() // with many CPUs, they would exceed the share
 			running = append(running, c)
 		}
 		next, last := chargeAsync(r.connect("mallory").Charge, largeWork), chargeAsync(r.connect("mallory").Charge, largeWork)
@@ -123,18 +133,18 @@ func TestTenantMemoryWaitIsLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, start := newTenantRig(t), time.Now()
 		holder, overdrawn := r.exhaust("mallory")
-		first := chargeAsync(r.connect("mallory").ChargeAllocated, 5*mebibyte)
+		first := chargeAsync(r.connect("mallory").ChargeAllocated, 9*mebibyte)
 		if _, err := r.connect("mallory").ChargeAllocated(5 * mebibyte); !errors.Is(err, errMemoryBacklog) {
 			t.Errorf("waiting with more than the share allocated: got %v", err)
 		}
 		if err := <-first; !errors.Is(err, errMemoryWait) || time.Since(start) != maxMemoryWait {
 			t.Errorf("got %v after %v", err, time.Since(start))
 		}
-		holder.releaseMemory(holder.workCharge)
-		overdrawn.releaseMemory(overdrawn.workCharge)
-		used, waiting := r.srv.tenants.used.Load(), r.srv.tenants.waiting.Load()
-		if rejected := r.ledger.Stats().Rejected[tenant.RequestMemory]; used != 0 || waiting != 0 || rejected != 2 {
-			t.Errorf("%d bytes in use, %d waiting and %d rejected, want 0, 0 and 2", used, waiting, rejected)
+		holder.ReleaseCharges()
+		overdrawn.ReleaseCharges()
+		used, waiting := r.srv.memory.used.Load(), r.srv.memory.countWaiting()
+		if rejected := r.ledger.Count(tenant.RequestMemory); used != 0 || waiting != 0 || rejected != 3 {
+			t.Errorf("%d bytes in use, %d waiting and %d reports, want 0, 0 and 3", used, waiting, rejected)
 		}
 	})
 }
@@ -149,7 +159,7 @@ func TestTenantLeavesConnectionsToOthers(t *testing.T) {
 	if _, err := r.connectTo("INTERNAL", "mallory"); err == nil {
 		t.Error("one tenant took more than 90% of the connections")
 	}
-	last.leaveTenant()
+	last.clearPrincipal()
 	r.connect("mallory")
 	r.connect("alice")
 }
@@ -169,7 +179,7 @@ func TestTenantLeavesListenerConnectionsToOthers(t *testing.T) {
 			t.Errorf("one tenant took %d of a listener's %d connections, want %d", len(conns), limit, share)
 		}
 		r.connect("mallory")
-		conns[0].leaveTenant()
+		conns[0].clearPrincipal()
 		for _, principal := range []string{"mallory", "alice"} {
 			if _, err := r.connectTo("EXTERNAL", principal); err != nil {
 				t.Errorf("limit %d, %s: %v", limit, principal, err)
@@ -178,11 +188,78 @@ func TestTenantLeavesListenerConnectionsToOthers(t *testing.T) {
 	}
 }
 
-func TestFirstConnectionsAreGuaranteed(t *testing.T) {
-	r := newTenantRig(t)
-	for i := range minTenantConnections + 1 {
-		if got := r.connect("bob").IsGuaranteed(); got != (i < minTenantConnections) {
-			t.Errorf("connection %d: got %v", i, got)
+// claimAsync starts a charge that takes no turn.
+func claimAsync(ctx context.Context, c *Conn, n int64) chan error {
+	return chargeAsync(func(int) (bool, error) { return true, c.memory.await(ctx, charge{n: n, total: n}) }, 0)
+}
+
+func TestOversizedRequestsRunOneAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 100 * mebibyte
+		r, ctx := newTenantRig(t), t.Context()
+		first := r.connect("mallory")
+		if !granted(claimAsync(ctx, first, size)) || first.memory.measurePressure() != noPressure {
+			t.Fatal("a request larger than the pool was not admitted, or is under pressure")
 		}
-	}
+		alices := claimAsync(ctx, r.connect("alice"), size)
+		if granted(alices) || first.memory.measurePressure() != blocking {
+			t.Error("another principal's request runs at the same time, or exerts no pressure")
+		}
+		second := claimAsync(ctx, r.connect("mallory"), size)
+		for _, principal := range []string{"mallory", "alice"} {
+			if !granted(claimAsync(ctx, r.connect(principal), 5*mebibyte)) {
+				t.Errorf("an ordinary request of %s waits", principal)
+			}
+		}
+		first.memory.release(size)
+		if !granted(alices) || granted(second) {
+			t.Error("the place did not pass to the other principal")
+		}
+	})
+}
+
+func TestChargesWaitInOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newTenantRig(t)
+		holder, overdrawn := r.exhaust("alice")
+		overdrawn.memory.release(4 * mebibyte)
+		holder.ReleaseCharges()
+		ctx, cancel := context.WithCancel(t.Context())
+		large, small := claimAsync(ctx, r.connect("alice"), 6*mebibyte), claimAsync(t.Context(), r.connect("alice"), mebibyte)
+		if granted(large) || granted(small) {
+			t.Error("a charge exceeded the share or overtook another")
+		}
+		cancel()
+		if err := <-large; !errors.Is(err, context.Canceled) || !granted(small) {
+			t.Errorf("the canceled charge returned %v; the next was admitted: %v", err, granted(small))
+		}
+	})
+}
+
+// Connections that each hold a part of what they need never wait for each other forever.
+func TestGrowingClaimsDoNotDeadlock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newTenantRig(t)
+		var requests sync.WaitGroup
+		for i := range 60 {
+			c, random := r.connect(strconv.Itoa(i%3)), rand.New(rand.NewPCG(uint64(i), 0))
+			requests.Go(func() {
+				for range 20 {
+					for range 3 {
+						if _, err := c.Charge(1 << (10 + random.IntN(16))); err != nil {
+							t.Error(err)
+						}
+						c.EndTurn()
+						time.Sleep(time.Millisecond)
+					}
+					c.ReleaseCharges()
+				}
+				c.clearPrincipal()
+			})
+		}
+		requests.Wait()
+		if p := r.srv.memory; p.used.Load() != 0 || p.oversized != nil || len(p.principals) != 1 {
+			t.Errorf("%d bytes and %d principals remain", p.used.Load(), len(p.principals))
+		}
+	})
 }

@@ -163,7 +163,8 @@ const (
 func (c *Conn) timedOut(now int64) (metrics.CloseReason, bool) {
 	l := &c.srv.limits
 	readTimeout := l.ReadTimeout
-	memoryPressure := c.hasMemoryPressure()
+	pressure := c.memory.measurePressure()
+	memoryPressure := pressure != noPressure
 	if memoryPressure {
 		readTimeout = min(readTimeout, memoryPressureTimeout)
 	}
@@ -174,7 +175,9 @@ func (c *Conn) timedOut(now int64) (metrics.CloseReason, bool) {
 		return metrics.ClosedSlow, true
 	case memoryPressure && c.holdsMemory.Load() && isOlder(c.blockedAt.Load(), now, memoryPressureTimeout):
 		return metrics.ClosedMemoryHeld, true
-	case c.writes.tooSlow(now, l.StallTimeout):
+	case c.writes.tooSlow(now, l.StallTimeout),
+		// A consumer may be slow to read because it is busy, so it is closed early only if others could not proceed.
+		pressure == blocking && (c.writes.tooSlow(now, readTimeout) || c.writes.exceeds(now, l.ReadTimeout)):
 		return metrics.ClosedStalled, true
 	case l.IdleTimeout > 0 && c.pending.Load() == 0 && c.reads.startedAt.Load() == 0 &&
 		now-c.active.Load() > int64(l.IdleTimeout):

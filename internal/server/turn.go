@@ -59,7 +59,7 @@ func (c *Conn) EndTurn() {
 // connection that always has input run for 10 to 20 ms. cost is the request memory of the latest request.
 func (c *Conn) yieldIfBusy(cost int64) {
 	const minCost = 8 << 10
-	if c.tenant.Load() == nil {
+	if c.account == nil {
 		return
 	}
 	c.workSinceYield += max(cost, minCost)

@@ -38,7 +38,6 @@ func (p *partition) writeDeadLetters() {
 			err = (&deadLetterWriter{partition: p}).write(spans)
 		}
 		p.mu.Lock()
-		p.deadLetterBytes = 0
 		if err != nil {
 			p.closeLocked(errReload)
 		} else if p.closed == nil {
@@ -161,9 +160,6 @@ func (w *deadLetterWriter) flushBatch() error {
 	m := p.manager
 	batch := w.builder.Build()
 	w.builder.Reset()
-	if err := w.chargeBuffers(len(batch) + w.source.bytes); err != nil {
-		return err
-	}
 	for !p.isClosed() && m.ctx.Err() == nil {
 		ctx, cancel := context.WithTimeout(m.ctx, deadLetterTimeout)
 		var err error
@@ -187,21 +183,6 @@ func (w *deadLetterWriter) flushBatch() error {
 		}
 	}
 	return errReload
-}
-
-// chargeBuffers charges the partition's owner for the bytes that the writer holds, because the queue can be unavailable
-// for any time. It fails like partition.chargeOrCloseLocked.
-func (w *deadLetterWriter) chargeBuffers(bytes int) error {
-	p := w.partition
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.deadLetterBytes = bytes
-	err := p.chargeOrCloseLocked()
-	if err != nil {
-		p.deadLetterBytes = 0
-		p.updateChargeLocked()
-	}
-	return err
 }
 
 // isTransient reports whether err has a retriable Kafka error code. The configuration errors of findTopic have no code.
@@ -253,14 +234,9 @@ func (w *deadLetterWriter) findTopic(ctx context.Context) (*metadata.Topic, erro
 	case !config.ErrorsDeadletterqueueAutoCreateTopicsEnable.In(w.config.broker):
 		return nil, fmt.Errorf("topic %s does not exist", name)
 	}
-	// A full share is a retriable error, here and on the controller, so that the records wait for the queue instead of being dropped.
-	if err := w.partition.manager.options.AdmitTopic(w.partition.owner, name); err != nil {
-		return nil, protocol.Reject(protocol.ErrThrottlingQuotaExceeded, err.Error())
-	}
 	enabled := "true"
 	created := w.partition.manager.options.CreateTopics(ctx, &protocol.CreateTopicsRequest{
 		TimeoutMs: int32(deadLetterTimeout.Milliseconds()),
-		Owner:     w.partition.owner.Principal(), OwnerLimitBytes: w.partition.owner.Share(),
 		Topics: []protocol.CreateTopicsRequestCreatableTopic{{
 			Name: name, NumPartitions: -1, ReplicationFactor: -1,
 			Configs: []protocol.CreateTopicsRequestCreatableTopicConfig{
@@ -268,9 +244,6 @@ func (w *deadLetterWriter) findTopic(ctx context.Context) (*metadata.Topic, erro
 			},
 		}},
 	})
-	if message := created.Topics[0].ErrorMessage; w.partition.owner.IsMetadataRejection(message) {
-		return nil, protocol.Reject(protocol.ErrThrottlingQuotaExceeded, *message)
-	}
 	if code := protocol.Error(created.Topics[0].ErrorCode); code != 0 && code != protocol.ErrTopicAlreadyExists {
 		return nil, fmt.Errorf("create topic %s: %w", name, code)
 	}
@@ -283,7 +256,6 @@ type sourceReader struct {
 	records *record.Reader                                                      // nil if no batch is open
 	current *record.Record                                                      // nil before the first record
 	end     record.Offset                                                       // of the open batch, exclusive
-	bytes   int                                                                 // of the open batch
 }
 
 // read returns a record's key and value, which are valid until the next call. They are nil if the record was deleted.
@@ -304,7 +276,6 @@ func (r *sourceReader) read(offset record.Offset) (key, value []byte, err error)
 		}
 		r.records = record.Read(b, record.NoLimits)
 		r.end = b.NextOffset()
-		r.bytes = len(data)
 	}
 	for r.current == nil || r.current.Offset < offset {
 		if !r.records.Next() {
@@ -327,5 +298,4 @@ func (r *sourceReader) close() {
 	r.records = nil
 	r.current = nil
 	r.end = 0
-	r.bytes = 0
 }

@@ -30,11 +30,10 @@ type Options struct {
 	Nodes    rpc.Caller // sends Produce requests to the leaders of dead-letter queues
 	// CreateTopics creates dead-letter queues.
 	CreateTopics func(context.Context, *protocol.CreateTopicsRequest) *protocol.CreateTopicsResponse
-	// AdmitTopic checks that a dead-letter queue fits in a tenant's share before it is created. Below jocko.version 4, where the
-	// metadata names no owner, it also charges the tenant. It fails like tenant.Account.Reserve.
-	AdmitTopic func(owner *tenant.Account, name string) error
-	Now        func() time.Time // wall clock
-	Logger     *slog.Logger
+	// MaxSessionBytes is fetch.session.memory.max.bytes.
+	MaxSessionBytes int
+	Now             func() time.Time // wall clock
+	Logger          *slog.Logger
 }
 
 // Manager holds this broker's share sessions and share partitions. A share partition is loaded when a session first
@@ -52,6 +51,7 @@ type Manager struct {
 	mu           sync.Mutex
 	sessions     map[sessionKey]*Session
 	sessionSlots tenant.Slots
+	sessionBytes tenant.Slots
 	partitions   map[share.Key]*partition
 }
 
@@ -154,9 +154,8 @@ func (m *Manager) configOf(group string, cached *groupConfig) *groupConfig {
 
 // openPartition returns the share partition for key, with a reference that the caller must release. It fails unless
 // this broker leads the partition. If the share partition is not loaded, it starts loading it, or, unless load is set,
-// fails with UNKNOWN_TOPIC_OR_PARTITION, as in Kafka. A share partition that it loads is charged to owner; see
-// partition.chargeLocked for the error.
-func (m *Manager) openPartition(key share.Key, load bool, owner *tenant.Account) (*partition, error) {
+// fails with UNKNOWN_TOPIC_OR_PARTITION, as in Kafka.
+func (m *Manager) openPartition(key share.Key, load bool) (*partition, error) {
 	log, err := m.options.Replicas.ByID(key.TopicID, key.Partition)
 	if err != nil {
 		return nil, err
@@ -173,11 +172,7 @@ func (m *Manager) openPartition(key share.Key, load bool, owner *tenant.Account)
 			m.mu.Unlock()
 			return nil, protocol.ErrUnknownTopicOrPartition
 		case p == nil:
-			p = &partition{manager: m, key: key, log: log, epoch: epoch, owner: owner, references: 1, tasks: 1}
-			if err := p.chargeLocked(); err != nil { // no other goroutine has p yet
-				m.mu.Unlock()
-				return nil, err
-			}
+			p = &partition{manager: m, key: key, log: log, epoch: epoch, references: 1, tasks: 1}
 			m.partitions[key] = p
 			m.running.Go(func() { p.runTask(p.loadState) })
 			m.mu.Unlock()

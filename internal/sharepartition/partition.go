@@ -12,7 +12,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/rpc"
-	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // A partition is one group's share of a topic partition during one leader epoch. It has no goroutine while idle.
@@ -21,7 +20,6 @@ type partition struct {
 	key     share.Key
 	log     *replica.Partition
 	epoch   record.LeaderEpoch
-	owner   *tenant.Account // loaded it, and is charged for it, its stored state and a dead-letter queue that it creates
 
 	mu         sync.Mutex   // never held during I/O
 	closed     error        // why the partition was discarded, or nil
@@ -31,7 +29,6 @@ type partition struct {
 	stateEpoch int32        // of the loaded state; the share coordinator rejects writes with any other
 	config     *groupConfig // refreshed by checkLocked
 	verifying  int          // running checks of the state epoch; nothing is acquired meanwhile
-	charged    int64        // bytes
 
 	// queue holds the fetches that want records, in arrival order. Only the first reads the log and acquires.
 	queue []*replica.Watch
@@ -45,8 +42,6 @@ type partition struct {
 	pending       *Commit // the write that follows it, or nil
 	writerRunning bool    // writeChanges is running
 	deadLettering bool    // writeDeadLetters is running
-
-	deadLetterBytes int // that writeDeadLetters holds while it waits for the queue
 }
 
 // A Commit is a write to the share coordinator.
@@ -96,7 +91,6 @@ func (p *partition) startLocked(task func()) {
 	defer m.mu.Unlock()
 	if m.ctx.Err() == nil {
 		p.tasks++
-		p.updateChargeLocked()
 		m.running.Go(func() { p.runTask(task) })
 	}
 }
@@ -107,7 +101,6 @@ func (p *partition) runTask(task func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.tasks--
-	p.updateChargeLocked()
 	p.closeIfUnusedLocked()
 }
 
@@ -130,7 +123,6 @@ func (p *partition) closeLocked(err error) {
 		p.window.changes = nil
 		p.window.dirty = false
 	}
-	p.updateChargeLocked()
 	if p.expiry != nil {
 		p.expiry.Stop()
 	}
@@ -204,7 +196,7 @@ func (p *partition) loadState() {
 		if e.StartOffset, err = p.initialOffset(); err == nil {
 			e.LeaderEpoch = int32(p.epoch)
 			e.DeliveryCompleteCount = 0
-			m.options.State.Write(p.ownerContext(), entries)
+			m.options.State.Write(p.manager.ctx, entries)
 		}
 	}
 	if e.Err != nil {
@@ -218,8 +210,6 @@ func (p *partition) loadState() {
 	if p.checkLocked() == nil {
 		p.window = newWindow(e.StartOffset, e.Batches, p.config.deliveryLimit)
 		p.stateEpoch = e.StateEpoch
-	}
-	if p.chargeOrCloseLocked() == nil {
 		p.handleStateChangeLocked()
 	}
 }
@@ -319,7 +309,7 @@ func (p *partition) writeChanges() {
 		entries[0].StateEpoch = p.stateEpoch
 		entries[0].LeaderEpoch = int32(p.epoch)
 		p.mu.Unlock()
-		p.manager.options.State.Write(p.ownerContext(), entries)
+		p.manager.options.State.Write(p.manager.ctx, entries)
 		if err := entries[0].Err; err != nil {
 			c.err = clientError(err)
 			p.logWriteFailure(err)
@@ -361,9 +351,6 @@ func (p *partition) acknowledge(member string, acks []Acknowledgement) (*Commit,
 	now := time.Now()
 	counts, err := p.window.acknowledge(member, acks, now, p.config)
 	if err != nil {
-		return nil, err
-	}
-	if err := p.chargeOrCloseLocked(); err != nil {
 		return nil, err
 	}
 	for t, n := range counts {

@@ -262,12 +262,6 @@ func (r *reader) acquireBatches(from, end int64) (run []batch, err error) {
 		p.bytesPerOffset = b.size/(b.last-b.first+1) + 1
 		p.batchBytes = b.size
 	}
-	if err := p.chargeOrCloseLocked(); err != nil {
-		r.ranges = nil // their locks are gone
-		r.result.Records.Unpin()
-		r.result.Records = nil
-		return nil, err
-	}
 	if len(run) > 0 {
 		p.armExpiryLocked(r.deadline)
 	}

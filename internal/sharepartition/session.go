@@ -26,11 +26,11 @@ type sessionKey struct{ group, member string }
 type Session struct {
 	manager *Manager
 	key     sessionKey
-	owner   *tenant.Account // opened it, and is charged for it
+	owner   *tenant.Account // opened it
 
 	mu         sync.Mutex // acquired before partition.mu; not held while a fetch waits
 	closed     bool
-	charged    int64       // bytes
+	bytes      int         // counted in Manager.sessionBytes
 	epoch      int32       // expected in the next request
 	generation int         // incremented when the member opens the session again
 	stop       func() bool // detaches the session from its connection
@@ -46,7 +46,7 @@ type Session struct {
 }
 
 // OpenSession starts a member's session, which lasts until Close or until connection ends. If the member has a
-// session already, it starts over without partitions, but keeps its locks. The session is charged to the tenant of
+// session already, it starts over without partitions, but keeps its locks. The session belongs to the tenant of
 // connection. If all slots are taken, the tenant with the most sessions loses one, or OpenSession fails with
 // SHARE_SESSION_LIMIT_REACHED.
 func (m *Manager) OpenSession(connection context.Context, group, member string) (*Session, error) {
@@ -107,20 +107,27 @@ func (s *Session) evict() bool {
 // Estimates of a session's memory, in bytes.
 const (
 	sessionCost   = 1024
-	partitionCost = 1024 // includes a share partition that has closed; an open one has a charge of its own
+	partitionCost = 256
 )
 
-// chargeLocked raises the owner's charge to the session's current size. It fails like tenant.Account.Reserve.
-func (s *Session) chargeLocked() error {
-	size := int64(sessionCost + len(s.key.group) + partitionCost*max(len(s.fetched), len(s.partitions)))
-	if size <= s.charged {
-		return nil
+// ErrSessionMemory is the SHARE_SESSION_LIMIT_REACHED of a session that does not fit in Options.MaxSessionBytes.
+var ErrSessionMemory = protocol.Reject(protocol.ErrShareSessionLimitReached,
+	"The share session does not fit in fetch.session.memory.max.bytes.")
+
+// reserveLocked counts the session's growth against Options.MaxSessionBytes, and reports whether it fits.
+func (s *Session) reserveLocked() bool {
+	size := sessionCost + len(s.key.group) + partitionCost*max(len(s.fetched), len(s.partitions))
+	if size <= s.bytes {
+		return true
 	}
-	err := s.owner.Reserve(size - s.charged)
-	if err == nil {
-		s.charged = size
+	m := s.manager
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.sessionBytes.TryAdd(s.owner, size-s.bytes, m.options.MaxSessionBytes) {
+		return false
 	}
-	return err
+	s.bytes = size
+	return true
 }
 
 // restart attaches the session to a connection and reports whether it is still open.
@@ -196,7 +203,7 @@ func (s *Session) closeLocked() {
 	defer s.manager.mu.Unlock()
 	delete(s.manager.sessions, s.key)
 	s.manager.sessionSlots.Add(s.owner, -1)
-	s.owner.Release(s.charged)
+	s.manager.sessionBytes.Add(s.owner, -s.bytes)
 }
 
 // maxUnknownPartitions is by how many partitions a session may exceed those in the cluster. Partitions that this
@@ -226,9 +233,13 @@ func (s *Session) Update(add, remove []protocol.TopicIDPartition) error {
 	if len(remove) > 0 {
 		s.removeLocked(remove)
 	}
-	if len(s.fetched) > limit || s.chargeLocked() != nil {
+	if len(s.fetched) > limit {
 		s.closeLocked()
 		return protocol.ErrShareSessionLimitReached
+	}
+	if !s.reserveLocked() {
+		s.closeLocked()
+		return ErrSessionMemory
 	}
 	return nil
 }
@@ -267,7 +278,7 @@ func (s *Session) LockDuration() time.Duration {
 //   - UNKNOWN_TOPIC_OR_PARTITION, if the share partition is not loaded
 //   - SHARE_SESSION_NOT_FOUND, if the session is closed
 //   - NOT_LEADER_OR_FOLLOWER, or another error of replica.Replicas.ByID, if this broker does not lead the partition
-//   - the error that discarded the share partition, as for Commit.Wait; that includes its owner's share being full
+//   - the error that discarded the share partition, as for Commit.Wait
 func (s *Session) Acknowledge(tp protocol.TopicIDPartition, acks []Acknowledgement) (*Commit, error) {
 	p, err := s.openPartition(tp, false)
 	if err != nil {
@@ -289,7 +300,7 @@ func (s *Session) openPartition(tp protocol.TopicIDPartition, fetch bool) (*part
 		delete(s.partitions, tp)
 		var err error
 		key := share.Key{Group: s.key.group, TopicID: tp.TopicID, Partition: tp.Partition}
-		p, err = s.manager.openPartition(key, fetch, s.owner)
+		p, err = s.manager.openPartition(key, fetch)
 		if err != nil {
 			return nil, err
 		}

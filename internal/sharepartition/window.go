@@ -119,7 +119,7 @@ func (w *window) normalize() {
 	}
 	clear(w.spans[len(merged):])
 	w.spans = merged
-	if cap(merged) > 4*len(merged)+16 { // the capacity is charged to a tenant
+	if cap(merged) > 4*len(merged)+16 { // a burst of gaps must not keep its memory
 		w.spans = append([]span(nil), merged...)
 	}
 }

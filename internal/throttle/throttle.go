@@ -55,6 +55,13 @@ func (r *Rate) Reserve(bytes int, burst time.Duration) time.Duration {
 	return max(r.addDebt(bytes, -burst, unlimitedDebt), 0)
 }
 
+// Fits reports whether Reserve would return 0, and charges nothing.
+func (r *Rate) Fits(bytes int, burst time.Duration) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return !r.bounded || r.bytes == 0 || float64(bytes) <= r.bytes*min(time.Since(r.debtUntil), burst).Seconds()
+}
+
 // Credit returns the time since the debt was paid off. It is negative while there is debt.
 func (r *Rate) Credit() time.Duration {
 	r.mu.Lock()

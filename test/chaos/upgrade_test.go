@@ -75,7 +75,7 @@ func TestRollingUpgrade(t *testing.T) {
 }
 
 var previousFlag = flag.String("faults.previous", "",
-	"jocko `binary` without jocko.version to upgrade from; by default, this build with the feature disabled")
+	"jocko `binary` to upgrade from, which runs with jocko.version disabled; by default, this build")
 
 // TestSecurityMetadataDuringUpgrade checks that no broker writes a security record while a node of the previous version
 // is registered, that a rollback is possible until the first one is written, and that no command is needed to enable

@@ -23,8 +23,6 @@ const (
 	// Churn is a pipeline of requests that each name a new group, transactional ID, producer or topic, or a new
 	// member or other entry within one group or transactional ID.
 	Churn Kind = "churn"
-	// Wide is a Churn of groups that name a topic with many partitions, for each of which the broker may create state.
-	Wide Kind = "wide"
 	// Flood is many connections that pipeline requests with long lists and the longest waits, and never read.
 	Flood Kind = "flood"
 )
@@ -41,6 +39,12 @@ type Attack struct {
 	Connections, Requests int
 
 	shape shape
+}
+
+// AddsTrustedState reports whether the attack only accumulates what ACLs let a user create, and the broker does not bound.
+func (a Attack) AddsTrustedState() bool {
+	capped := []protocol.Key{protocol.AlterConfigs, protocol.IncrementalAlterConfigs, protocol.Fetch, protocol.ShareFetch}
+	return a.Kind == Churn && !slices.Contains(capped, a.Key)
 }
 
 // An API is a key with the range of its versions that a broker serves.
@@ -128,24 +132,19 @@ func (t *Target) Attacks(api API, entries int) []Attack {
 		})
 		if version == api.Max {
 			add(Flood, "small requests", shape{maxWaits: true, null: true}, 100, 20)
-			namesTopic := func(at path) bool { return strings.Contains(at, "Topic") }
-			if slices.ContainsFunc(strs, isGroupOrTransactionalID) && slices.ContainsFunc(strs, namesTopic) {
-				add(Wide, "topic", shape{wide: true}, 1, entries/20)
-			}
 			within := func(name string, s shape) {
 				if slices.ContainsFunc(strs, isGroupOrTransactionalID) {
 					s.sameID = true
 					add(Churn, name+" within one ID", s, 1, entries/10)
 				}
 			}
-			within("small requests", shape{}) // creates the group while the share allows it
+			within("small requests", shape{})
 			for _, s := range strs {
 				if strings.Contains(s, "MemberId") || strings.Contains(s, "InstanceId") {
 					within("long "+s, shape{long: s})
 				}
 			}
 			add(Churn, "long IDs", shape{longIDs: true}, 1, entries/10)
-			within("small requests with a full share", shape{})
 		}
 	}
 	return attacks

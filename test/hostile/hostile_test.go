@@ -4,7 +4,6 @@ package hostile_test
 
 import (
 	"context"
-	"io"
 	"log/slog"
 	"maps"
 	"net"
@@ -29,7 +28,7 @@ import (
 
 const (
 	mib = 1 << 20
-	// brokerMemory gives one tenant 32 MiB of request memory, half of it for one request, and 32 MiB of state.
+	// brokerMemory gives one tenant 32 MiB of request memory, and the cluster 32 MiB of configs.
 	brokerMemory = 256 * mib
 	// entries is about the longest list that such a broker accepts.
 	entries = 20_000
@@ -42,9 +41,8 @@ const (
 	// maxRequestHeap and maxStateHeap allow for pooled buffers and for the error of the broker's estimates.
 	maxRequestHeap = 56 * mib
 	maxStateHeap   = 48 * mib
-	// stateShare is the largest share of state. Connections and the last accepted request may exceed it by stateSlack.
-	stateShare = 32 * mib
-	stateSlack = mib
+	// maxUnauthorizedHeap is what a user without ACLs may leave behind.
+	maxUnauthorizedHeap = 12 * mib
 	// freeWork is the CPU time below which work is too noisy to judge, and too short to matter.
 	freeWork = 150 * time.Millisecond
 )
@@ -62,30 +60,15 @@ func TestHostileTenant(t *testing.T) {
 			b := startBroker(t)
 			for _, user := range []string{"nobody", "mallory"} {
 				attacks := b.users[user].Attacks(api, entries)
-				// Churn comes last, because it exhausts the share, after which other attacks would be rejected early.
 				for _, kind := range []hostile.Kind{hostile.Shape, hostile.Oversized, hostile.Flood, hostile.Churn} {
 					for _, a := range attacks {
-						if a.Kind == kind {
+						if a.Kind == kind && (user == "nobody" || !a.AddsTrustedState()) {
 							b.check(user, a)
 						}
 					}
 				}
 			}
 		})
-	}
-}
-
-// TestHostileTenantWithWideTopic runs each Wide attack on a broker of its own, because it needs an unused share.
-func TestHostileTenantWithWideTopic(t *testing.T) {
-	tier.Integration(t)
-	first := startBroker(t)
-	first.stop()
-	for _, api := range first.apis {
-		for _, a := range first.users["mallory"].Attacks(api, entries) {
-			if a.Kind == hostile.Wide {
-				t.Run(api.Key.String(), func(t *testing.T) { startBroker(t).check("mallory", a) })
-			}
-		}
 	}
 }
 
@@ -122,52 +105,6 @@ func TestSustainedAttack(t *testing.T) {
 	}
 	if totals := <-done; totals.Attacks == 0 || totals.Unreachable > 0 {
 		t.Errorf("got %+v", totals)
-	}
-}
-
-// A tenant's share of state is enforced from the first request after a restart, and is free again once the tenant has
-// deleted its groups.
-func TestShareSurvivesRestart(t *testing.T) {
-	fs := vfs.NewVolatile()
-	small := config.Map{"client.state.max.bytes": strconv.Itoa(2 * mib)}
-	group := func(i int) string { return "mallory-" + strconv.Itoa(i) + string(make([]byte, 30_000)) }
-	send := func(b *broker, request protocol.Message, version int16) protocol.Error {
-		raw, err := b.users["mallory"].Dial()
-		b.must(err)
-		defer raw.Close()
-		response, err := authz.Conn{Conn: raw}.Do(request, version)
-		b.must(err)
-		if commit, ok := response.(*protocol.OffsetCommitResponse); ok {
-			return protocol.Error(commit.Topics[0].Partitions[0].ErrorCode)
-		}
-		return 0
-	}
-	commit := func(b *broker, i int) protocol.Error {
-		return send(b, &protocol.OffsetCommitRequest{
-			GroupId: group(i), GenerationIdOrMemberEpoch: -1,
-			Topics: []protocol.OffsetCommitRequestTopic{{Name: "mallory-topic", Partitions: make([]protocol.OffsetCommitRequestPartition, 1)}},
-		}, 8)
-	}
-	b := launch(t, fs, "/jocko", small)
-	accepted := 0
-	for accepted < 100 && commit(b, accepted) == 0 {
-		accepted++
-	}
-	if accepted < 20 || accepted > 35 {
-		t.Fatalf("a share of 1 MiB took %d offsets of 30 kB", accepted)
-	}
-	b.stop()
-	b = launch(t, fs, "/jocko", small)
-	// The restart forgot the charge for the topic, so one more offset may fit.
-	if got := []protocol.Error{commit(b, 100), commit(b, 101), commit(b, 102)}; got[2] != protocol.ErrPolicyViolation {
-		t.Errorf("new offsets after a restart: %v", got)
-	}
-	if got := commit(b, 0); got != 0 {
-		t.Errorf("overwriting an offset of a full share: %v", got)
-	}
-	send(b, &protocol.DeleteGroupsRequest{GroupsNames: []string{group(0), group(1), group(2)}}, 2)
-	if got := commit(b, 103); got != 0 {
-		t.Errorf("a new offset after deleting groups: %v", got)
 	}
 }
 
@@ -278,33 +215,15 @@ func (b *broker) check(user string, a hostile.Attack) {
 		if grown := measureHeap() - before; grown > maxRequestHeap {
 			b.t.Errorf("%s: the heap grew by %d MiB, want at most %d", name, grown/mib, maxRequestHeap/mib)
 		}
-	case hostile.Churn, hostile.Wide:
-		limit := max(b.readLargestState(), stateShare) + stateSlack
+	case hostile.Churn:
 		b.measure(user, a).Close()
 		b.checkBystander(name)
 		awaitBackgroundWork()
-		if state := b.readLargestState(); state > limit {
-			b.t.Errorf("%s: the tenant holds %d KiB of state, want at most %d", name, state>>10, limit>>10)
-		}
-		if grown := measureHeap() - b.baseHeap; grown > maxStateHeap {
-			b.t.Errorf("%s: %d MiB remain, want at most %d", name, grown/mib, maxStateHeap/mib)
+		limit := map[string]int64{"mallory": maxStateHeap, "nobody": maxUnauthorizedHeap}[user]
+		if grown := measureHeap() - b.baseHeap; grown > limit {
+			b.t.Errorf("%s: %d MiB remain, want at most %d", name, grown/mib, limit/mib)
 		}
 	}
-}
-
-// readLargestState returns the bytes that the tenant with the most state is charged. Small entries can escape the share
-// long before the heap shows it.
-func (b *broker) readLargestState() int64 {
-	response, err := http.Get("http://" + b.adminAddr + "/metrics")
-	b.must(err)
-	defer response.Body.Close()
-	text, err := io.ReadAll(response.Body)
-	b.must(err)
-	_, rest, _ := strings.Cut(string(text), "\njocko_client_state_largest_tenant_bytes ")
-	value, _, _ := strings.Cut(rest, "\n")
-	bytes, err := strconv.ParseFloat(value, 64)
-	b.must(err)
-	return int64(bytes)
 }
 
 // checkAllocation runs an attack and bounds what it allocates, both per byte and in total.

@@ -58,7 +58,6 @@ type shape struct {
 	long     path // the string or byte field that is as long as possible
 	longIDs  bool // so are all group and transactional IDs outside of list, and the client ID
 	sameID   bool // all requests name the same group or transactional ID, and differ in their other names
-	wide     bool // topic names refer to the wide topic
 	pattern  string
 	maxWaits bool
 	records  func(serial int) []byte
@@ -260,8 +259,6 @@ func (b *builder) chooseString(at path, f *schema.Field) (string, bool) {
 		return pad("consumer", long), true
 	case name == "PrincipalType":
 		return pad("User", long), true
-	case strings.Contains(at, "Topic") && b.wide:
-		return b.target.wideTopic(), true
 	case strings.Contains(at, "Topic") && b.key() != protocol.CreateTopics && b.key() != protocol.DeleteTopics:
 		return pad(b.target.Topic()+suffix, long), true
 	}

@@ -3,6 +3,7 @@ package hostile
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"time"
 )
 
@@ -22,6 +23,7 @@ func (t *Target) Sustain(ctx context.Context, apis []API, entries int, limit tim
 	for _, api := range apis {
 		attacks = append(attacks, t.Attacks(api, entries)...)
 	}
+	attacks = slices.DeleteFunc(attacks, Attack.AddsTrustedState)
 	rand.New(rand.NewPCG(1, 1)).Shuffle(len(attacks), func(i, j int) { attacks[i], attacks[j] = attacks[j], attacks[i] })
 	var totals Totals
 	for i := 0; len(attacks) > 0 && ctx.Err() == nil; i++ {

@@ -17,8 +17,7 @@ import (
 )
 
 const (
-	topicPartitions     = 4
-	wideTopicPartitions = 500
+	topicPartitions = 4
 	// responseTimeout is generous, because a test may run on a busy machine.
 	responseTimeout = 2 * time.Minute
 )
@@ -36,23 +35,6 @@ type Target struct {
 
 // Topic returns the name of the topic that requests refer to.
 func (t *Target) Topic() string { return t.Prefix + "topic" }
-
-func (t *Target) wideTopic() string { return t.Prefix + "wide" }
-
-// createWideTopic creates the topic of Wide attacks, if the user is authorized to. Only they pay for its partitions.
-func (t *Target) createWideTopic() error {
-	raw, err := t.Dial()
-	if err != nil {
-		return err
-	}
-	defer raw.Close()
-	_, err = authz.Conn{Conn: raw}.Do(&protocol.CreateTopicsRequest{
-		TimeoutMs: 60_000, Topics: []protocol.CreateTopicsRequestCreatableTopic{
-			{Name: t.wideTopic(), NumPartitions: wideTopicPartitions, ReplicationFactor: -1},
-		},
-	}, 7)
-	return err
-}
 
 // ACLs returns the ACLs that allow a user everything on the topics, groups and transactional IDs with the prefix.
 func (t *Target) ACLs(user string) []acl.ACL {
@@ -120,15 +102,10 @@ type Session struct {
 
 // Open prepares an attack. It fails if the first connection does; the broker may reject further ones.
 func (t *Target) Open(a Attack) (*Session, error) {
-	if a.Kind == Wide {
-		if err := t.createWideTopic(); err != nil {
-			return nil, err
-		}
-	}
 	s := &Session{kind: a.Kind}
 	a.shape.count = a.Entries
 	for i := range a.Requests {
-		if i > 0 && a.Kind != Churn && a.Kind != Wide {
+		if i > 0 && a.Kind != Churn {
 			s.requests = append(s.requests, s.requests[0])
 		} else {
 			s.requests = append(s.requests, t.build(a.Key, a.Version, a.shape, int(t.serial.Add(1))))

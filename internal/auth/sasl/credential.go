@@ -25,9 +25,14 @@ func tokenCredential(t *protocol.DelegationTokenRecord) Credential {
 // IsSCRAMUser reports whether c is the credential of a SCRAM user, who may have proved it with PLAIN.
 func (c Credential) IsSCRAMUser() bool { return c.user != "" }
 
-// IsRevoked reports whether the credential has been deleted or replaced, or is a token that now expires earlier than the
-// session was granted for. It compares states, so it also detects a user that was deleted and created again in between.
-func (c Credential) IsRevoked(creds Credentials) bool {
+// IsRevoked reports whether the sessions that proved the credential must end. As in Kafka, they outlast a change of
+// password, so wasDeleted must tell that from a user who was deleted and created again.
+func (c Credential) IsRevoked(creds Credentials, wasDeleted func(user string, mechanism int8) bool) bool {
+	return c.IsStale(creds) && (!c.IsSCRAMUser() || wasDeleted(c.user, c.mechanism))
+}
+
+// IsStale reports whether the credential has been deleted or replaced, or is a token that now expires earlier than it did.
+func (c Credential) IsStale(creds Credentials) bool {
 	switch {
 	case c.tokenID != "":
 		t := creds.DelegationToken(c.tokenID)

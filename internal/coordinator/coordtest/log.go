@@ -4,7 +4,6 @@ package coordtest
 
 import (
 	"fmt"
-	"math"
 	"sync"
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
@@ -272,6 +271,3 @@ func (l *Log) Unwatch(w *replica.Watch) {
 		}
 	}
 }
-
-// SpareBytes implements coordinator.Log. The log has no disk.
-func (l *Log) SpareBytes() int64 { return math.MaxInt64 }

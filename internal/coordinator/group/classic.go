@@ -98,7 +98,6 @@ func (m *StateMachine) newClassicGroup(name string) *classicGroup {
 // addClassic registers a group with the state machine.
 func (m *StateMachine) addClassic(g *classicGroup) {
 	m.groups[g.name] = g
-	m.sh.SetSoftState(classicGroupCharge(g.name), classicGroupOverhead)
 	if m.loaded {
 		g.count(1)
 	}
@@ -107,7 +106,6 @@ func (m *StateMachine) addClassic(g *classicGroup) {
 // removeClassic removes a group and cancels its timers.
 func (m *StateMachine) removeClassic(g *classicGroup) {
 	delete(m.groups, g.name)
-	g.releaseAll()
 	for _, kind := range [...]string{joinTimer, syncTimer, sessionTimer} {
 		m.sh.Cancel(g.timer(kind))
 	}

@@ -69,9 +69,6 @@ func (j join) reason() string {
 
 // join dispatches a JoinGroup to its group. Only a request without a member ID may create a group.
 func (m *StateMachine) join(j join) ([]coordinator.Record, error) {
-	if err := m.checkJoinShare(j); err != nil {
-		return nil, err
-	}
 	switch g := m.groups[j.GroupId].(type) {
 	case *classicGroup:
 		return g.join(j)
@@ -116,7 +113,6 @@ func (m *StateMachine) joinNewGroup(j join) ([]coordinator.Record, error) {
 	if err := m.sh.Check(exists); err != nil {
 		return nil, err
 	}
-	m.sh.AllowGrowth() // the group exists from here on, so its record must be written
 	m.addClassic(g)
 	_, err := g.join(j) // the initial rebalance is delayed, so there are no records yet
 	return exists, err
@@ -128,7 +124,7 @@ func (g *classicGroup) join(j join) ([]coordinator.Record, error) {
 		if mb := g.members[j.MemberId]; mb != nil {
 			g.remove(mb)
 		}
-		g.removePending(j.MemberId)
+		delete(g.pending, j.MemberId)
 		return j.reject("", protocol.ErrGroupMaxSizeReached)
 	case !g.supportsProtocols(j.JoinGroupRequest):
 		return j.reject(j.MemberId, protocol.ErrInconsistentGroupProtocol)
@@ -182,7 +178,6 @@ func (g *classicGroup) joinUnknownMember(j join) ([]coordinator.Record, error) {
 		return g.admit(j, id), nil
 	}
 	g.pending[id] = g.scheduleSessionCheck(time.Duration(j.SessionTimeoutMs) * time.Millisecond)
-	g.chargeMember(id, j)
 	return j.reject(id, protocol.ErrMemberIdRequired)
 }
 
@@ -197,7 +192,6 @@ func (g *classicGroup) admit(j join, id string) []coordinator.Record {
 		g.newMemberAdded = true
 	}
 	g.add(mb, j.ProtocolType)
-	g.chargeMember(id, j)
 	g.awaitJoin(mb, j.response)
 	mb.deadline = g.scheduleSessionCheck(newMemberTimeout)
 	return g.rebalance("new member joined: " + j.reason())
@@ -224,7 +218,6 @@ func (g *classicGroup) joinKnownMember(j join) ([]coordinator.Record, error) {
 		g.status == classicStable && g.leader == mb.id, // the leader may have seen a topic change
 		g.status != classicEmpty && !mb.matchesProtocols(j.Protocols):
 		g.update(mb, j.JoinGroupRequest)
-		g.chargeMember(mb.id, j)
 		g.awaitJoin(mb, j.response)
 		return g.rebalance("member rejoined: " + j.reason()), nil
 	case g.status == classicEmpty:
@@ -278,9 +271,7 @@ func (g *classicGroup) replaceStatic(j join, mb *classicMember,
 }
 
 func (g *classicGroup) replace(j join, mb *classicMember, id string) {
-	g.releaseMember(mb.id)
 	g.rename(mb, id)
-	g.chargeMember(id, j)
 	g.touch(mb) // uses the old incarnation's session timeout, as Kafka does
 	g.update(mb, j.JoinGroupRequest)
 	mb.isNew = false
@@ -319,7 +310,6 @@ func (g *classicGroup) replaceStable(j join, mb *classicMember, id string,
 		j.response.Set(r)
 		return nil, nil
 	}
-	g.m.sh.AllowGrowth() // checkReplacement has checked the record
 	g.replace(j, mb, id)
 	r := g.newJoinResponse(mb)
 	if j.client.Version < joinSkipAssignment {

@@ -110,7 +110,7 @@ func (g *classicGroup) leave(identities []protocol.LeaveGroupRequestMemberIdenti
 // leaveOne detaches one member. An instance ID without a member ID comes from an admin client.
 func (g *classicGroup) leaveOne(id *protocol.LeaveGroupRequestMemberIdentity) error {
 	if _, ok := g.pending[id.MemberId]; ok {
-		g.removePending(id.MemberId)
+		delete(g.pending, id.MemberId)
 		return nil
 	}
 	var mb *classicMember

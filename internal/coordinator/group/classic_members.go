@@ -63,7 +63,6 @@ func (g *classicGroup) detach(mb *classicMember) {
 	g.respondSync(mb, syncError(protocol.ErrUnknownMemberId))
 	g.markSynced(mb)
 	delete(g.members, mb.id)
-	g.releaseMember(mb.id)
 	if mb.instance != nil {
 		delete(g.static, *mb.instance)
 	}

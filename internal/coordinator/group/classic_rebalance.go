@@ -177,7 +177,7 @@ func (g *classicGroup) expireSessions() ([]coordinator.Record, error) {
 	pendingBefore := len(g.pending)
 	for id, deadline := range g.pending {
 		if !deadline.After(now) {
-			g.removePending(id)
+			delete(g.pending, id)
 		}
 	}
 	removed := g.removeAll(func(mb *classicMember) bool { return mb.expired(now) })

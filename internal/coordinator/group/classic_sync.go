@@ -101,7 +101,6 @@ func (g *classicGroup) assign(rq *protocol.SyncGroupRequest) []coordinator.Recor
 		assignment[rq.Assignments[i].MemberId] = rq.Assignments[i].Assignment
 	}
 	records := []coordinator.Record{g.record(assignment)}
-	g.m.sh.UseHeadroom() // the members have been admitted
 	if err := g.m.sh.Check(records); err != nil {
 		g.failSyncs(err)
 		return g.prepareRebalance("failed to persist assignment: " + err.Error())

@@ -85,7 +85,6 @@ func (m *StateMachine) commitOffsets(a *coordinator.Response[[]error], client Cl
 			Version: version,
 		})
 	}
-	m.useHeadroomIfMember(r.Epoch) // it may have been assigned a partition that has no offset yet
 	if err := m.sh.Check(records); err != nil {
 		return nil, err
 	}

@@ -132,7 +132,6 @@ func (m *StateMachine) heartbeatConsumer(cl Client, req *protocol.ConsumerGroupH
 		return nil, err
 	}
 	if len(h.records) > 0 {
-		m.useHeadroomIfMember(req.MemberEpoch)
 		if err := m.sh.Check(h.records); err != nil {
 			return nil, err
 		}

@@ -41,7 +41,6 @@ func (g *consumerGroup) fence(m *StateMachine, member string) ([]coordinator.Rec
 func (m *StateMachine) fence(g *consumerGroup,
 	members ...*consumerMember,
 ) ([]coordinator.Record, error) {
-	m.sh.UseHeadroom() // a downgrade writes a new key
 	if !m.mayDowngrade(g, members, len(g.members)-len(members)) {
 		records := m.removeMembers(g, members)
 		return records, m.sh.Check(records)

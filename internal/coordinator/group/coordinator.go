@@ -13,7 +13,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // Topic is the internal topic that stores groups and their offsets.
@@ -35,8 +34,6 @@ type Options struct {
 
 	// ShareState reaches the share coordinators.
 	ShareState ShareState
-	// Tenants holds the accounts that groups and offsets are charged to. It may be nil.
-	Tenants *tenant.Ledger
 
 	// topicsVersion is the metadata log index of the last known topic creation; when it advances, regexes are
 	// resolved again. It is comparable across brokers, so a group's next coordinator can detect stale regexes. At
@@ -87,8 +84,6 @@ func New(o Options) *Coordinator {
 		},
 		CommitTimeout: func() time.Duration { return config.OffsetsCommitTimeoutMs.In(o.Config()) },
 		Codec:         record.Codec(config.OffsetsTopicCompressionCodec.In(o.Config())),
-		Tenants:       o.Tenants,
-		Overhead:      estimateOverhead,
 	})
 	return c
 }

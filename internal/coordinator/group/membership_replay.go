@@ -26,9 +26,6 @@ func replayInto[G epochGroup](m *StateMachine, id string, value protocol.Record,
 		return
 	}
 	if !ok {
-		if replaced, ok := m.groups[id].(*classicGroup); ok {
-			replaced.releaseAll()
-		}
 		g = create(id)
 		m.groups[id] = g
 	}

@@ -2,6 +2,7 @@ package group
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +14,11 @@ import (
 
 const regexTimer = "consumer regex"
 
+// maxMatches limits the topics that the distinct regexes of a group resolve to, in total. Members usually share one regex.
+const maxMatches = 250_000
+
+var errTooManyMatches = fmt.Errorf("the regexes of a group match more than %d topics in total", maxMatches)
+
 // resolution is a match of a group's regexes against all topics. It runs on its own goroutine, because a client
 // chooses its cost.
 type resolution struct {
@@ -20,12 +26,10 @@ type resolution struct {
 	exprs   []resolvingExpr
 	version int64
 	at      int64 // ms
-	growth  int64 // estimated bytes by which the matches so far enlarge the group
 }
 
 type resolvingExpr struct {
 	expr   string
-	before int      // number of topics that it matched last time
 	topics []string // sorted
 }
 
@@ -40,11 +44,7 @@ func (m *StateMachine) beginResolution(group string, canDescribe func(*metadata.
 	r := &resolution{group: group, at: m.sh.Now().UnixMilli()}
 	exprs := make([]resolvingExpr, 0, len(g.regexes))
 	for expr := range g.regexes {
-		e := resolvingExpr{expr: expr}
-		if old := g.resolved[expr]; old != nil {
-			e.before = len(old.topics)
-		}
-		exprs = append(exprs, e)
+		exprs = append(exprs, resolvingExpr{expr: expr})
 	}
 	account := m.sh.Tenant()
 	m.options.resolutions.Go(func() {
@@ -54,13 +54,13 @@ func (m *StateMachine) beginResolution(group string, canDescribe func(*metadata.
 		}
 		defer pass.Leave()
 		r.version = m.options.topicsVersion.Load()
-		fits := r.match(m.ctx, exprs, listDescribableTopics(m.options.Store.Image(), canDescribe), account)
-		m.sh.SubmitFor(account, func() ([]coordinator.Record, error) {
+		fits := r.match(m.ctx, exprs, listDescribableTopics(m.options.Store.Image(), canDescribe))
+		m.sh.Submit(func() ([]coordinator.Record, error) {
 			if m.ctx.Err() != nil {
 				return nil, nil
 			}
-			// The share may have filled since. Check audits the rejection.
-			if !fits || account.Check(r.growth) != nil {
+			if !fits {
+				_ = account.Reject(tenant.PatternSize, errTooManyMatches) // no request waits for the resolution
 				m.postponeResolution(group)
 				return nil, nil
 			}
@@ -90,9 +90,10 @@ func listDescribableTopics(img *metadata.Image, canDescribe func(*metadata.Image
 	return names
 }
 
-// match finds the topics of each regex. It stops and returns false if ctx ends or the matches exceed the share of account.
-func (r *resolution) match(ctx context.Context, exprs []resolvingExpr, topics []string, account *tenant.Account) bool {
+// match finds the topics of each regex. It stops and returns false if ctx ends or the matches exceed maxMatches.
+func (r *resolution) match(ctx context.Context, exprs []resolvingExpr, topics []string) bool {
 	slices.SortFunc(exprs, func(a, b resolvingExpr) int { return strings.Compare(a.expr, b.expr) })
+	matches := 0
 	for _, e := range exprs {
 		if ctx.Err() != nil {
 			return false
@@ -107,8 +108,8 @@ func (r *resolution) match(ctx context.Context, exprs []resolvingExpr, topics []
 				e.topics = append(e.topics, name)
 			}
 		}
-		r.growth += int64(len(e.topics)-e.before) * resolvedTopicCost
-		if account.Check(r.growth) != nil {
+		matches += len(e.topics)
+		if matches > maxMatches {
 			return false
 		}
 		r.exprs = append(r.exprs, e)

@@ -18,9 +18,8 @@ type shareResponse = coordinator.Response[*protocol.ShareGroupHeartbeatResponse]
 // response of a new group has an empty assignment.
 //
 // It rejects a heartbeat, without changing the group, with INVALID_REQUEST, GROUP_ID_NOT_FOUND, GROUP_MAX_SIZE_REACHED,
-// UNKNOWN_MEMBER_ID or FENCED_MEMBER_EPOCH. After the last two, the member must rejoin with epoch 0. It fails with
-// POLICY_VIOLATION if the state of a new subscription would exceed the tenant's share. Any other error is from
-// coordinator.Do.
+// UNKNOWN_MEMBER_ID or FENCED_MEMBER_EPOCH. After the last two, the member must rejoin with epoch 0. Any other
+// error is from coordinator.Do.
 func (c *Coordinator) ShareGroupHeartbeat(ctx context.Context, cl Client,
 	req *protocol.ShareGroupHeartbeatRequest,
 ) (*protocol.ShareGroupHeartbeatResponse, error) {
@@ -94,10 +93,6 @@ func (h *shareHeartbeat) run(cl Client) (err error) {
 	if err := h.reconcile(); err != nil {
 		return err
 	}
-	if err := h.checkSubscriptionFits(); err != nil {
-		return err
-	}
-	h.m.useHeadroomIfMember(h.req.MemberEpoch)
 	if err := h.m.sh.Check(h.records); err != nil {
 		return err
 	}

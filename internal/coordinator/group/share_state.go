@@ -199,8 +199,8 @@ func topicErrors(entries []share.Entry) map[protocol.UUID]error {
 }
 
 // startShareInitialization initializes the state of a group's subscribed partitions in the background, unless
-// another change is in progress. The tenant of the current operation is charged for the state. After a failure, the
-// next heartbeat starts it again. It must be called on the shard's goroutine.
+// another change is in progress. After a failure, the next heartbeat starts it again.
+// It must be called on the shard's goroutine.
 func (c *Coordinator) startShareInitialization(sh *coordinator.Shard, id string) {
 	if c.shareLocks.tryLock(id) != nil {
 		return

@@ -61,15 +61,9 @@ func (h *streamsHeartbeat) run() (err error) {
 	if err := h.reconcile(); err != nil {
 		return err
 	}
-	h.m.useHeadroomIfMember(req.MemberEpoch)
-	offsetsKey, offsetsBytes := taskOffsetsCharge(req.GroupId, h.updated.id), h.taskOffsets.estimateMemory()
-	if err := h.m.sh.CheckSoftState(offsetsKey, offsetsBytes); err != nil {
-		return err
-	}
 	if err := h.m.sh.Check(h.records); err != nil {
 		return err
 	}
-	h.m.sh.SetSoftState(offsetsKey, offsetsBytes)
 	h.updateSoftState(before)
 	return nil
 }

@@ -144,7 +144,6 @@ func (m *StateMachine) replayStreams(key, value protocol.Record) {
 			g.replayMember(m, k.MemberId, value)
 			if value == nil {
 				g.dropSoftState(k.MemberId)
-				m.sh.SetSoftState(taskOffsetsCharge(k.GroupId, k.MemberId), 0)
 			}
 		})
 	case *protocol.StreamsGroupTargetAssignmentMetadataKey:

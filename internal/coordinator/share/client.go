@@ -15,7 +15,7 @@ import (
 // Client sends operations to the share coordinators. Its methods are the remote forms of Coordinator's. They send one
 // request per group and coordinator, and retry while a coordinator is unavailable. An entry that has no result when
 // the context ends or retryTimeout expires fails with COORDINATOR_NOT_AVAILABLE, and its outcome is unknown. The
-// requests that change state name the tenant of the context as its owner.
+// requests are made on behalf of the tenant of the context.
 type Client struct {
 	store       *metadata.Store
 	nodes       rpc.Caller
@@ -33,7 +33,7 @@ const retryTimeout = 20 * time.Second
 // A codec converts between the entries of one group and the messages of an API. A response has one result per entry,
 // in order.
 type codec struct {
-	encode func(group, owner string, entries []*Entry) protocol.Message
+	encode func(group string, entries []*Entry) protocol.Message
 	decode func(response protocol.Message) []Entry
 	reads  bool // the results have a State
 }
@@ -100,7 +100,8 @@ func (c *Client) sendOnce(ctx context.Context, entries []*Entry, api codec) (ret
 // sendRequest sends one request. An entry that fails keeps its arguments.
 func (c *Client) sendRequest(ctx context.Context, r route, entries []*Entry, api codec) {
 	var results []Entry
-	resp, err := c.nodes.Call(ctx, r.coordinator, api.encode(r.group, tenant.FromContext(ctx).Principal(), entries))
+	ctx = rpc.WithTenant(ctx, tenant.FromContext(ctx).Principal())
+	resp, err := c.nodes.Call(ctx, r.coordinator, api.encode(r.group, entries))
 	if err == nil {
 		results = api.decode(resp.Message)
 		if len(results) != len(entries) {

@@ -10,7 +10,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // Options configures a Coordinator.
@@ -23,16 +22,13 @@ type Options struct {
 	Config func() *config.Broker // current broker config
 	Now    func() time.Time      // wall clock
 	Logger *slog.Logger
-	// Tenants holds the accounts that the state is charged to. It may be nil.
-	Tenants *tenant.Ledger
 }
 
 // Coordinator stores the state of the share partitions in the partitions of Topic that this broker leads.
 //
 // Each operation sets Err in its entries and returns once their records are committed. Besides the errors of
 // coordinator.Do, an entry fails with INVALID_REQUEST for a negative partition or epoch, and with
-// UNKNOWN_TOPIC_OR_PARTITION. Initialize and Write charge the state to the tenant of their context, or else to its
-// previous owner, and fail with POLICY_VIOLATION if it exceeds that tenant's share.
+// UNKNOWN_TOPIC_OR_PARTITION.
 type Coordinator struct {
 	*coordinator.Runtime
 }
@@ -41,7 +37,6 @@ type Coordinator struct {
 func New(o Options) *Coordinator {
 	return &Coordinator{coordinator.NewRuntime(coordinator.Options{
 		Topic: Topic, Store: o.Store, Log: o.Log, Now: o.Now, Logger: o.Logger,
-		Tenants: o.Tenants, ChargesOwnState: true,
 		Codec: record.Codec(config.ShareCoordinatorStateTopicCompressionCodec.In(o.Config())),
 		New: func(sh *coordinator.Shard) coordinator.StateMachine {
 			return &stateMachine{

@@ -11,8 +11,8 @@ func (c *Client) Initialize(ctx context.Context, entries []Entry) {
 	c.call(ctx, entries, codec{encode: encodeInitialize, decode: decodeInitialize})
 }
 
-func encodeInitialize(group, owner string, entries []*Entry) protocol.Message {
-	m := &protocol.InitializeShareGroupStateRequest{GroupId: group, Owner: owner}
+func encodeInitialize(group string, entries []*Entry) protocol.Message {
+	m := &protocol.InitializeShareGroupStateRequest{GroupId: group}
 	for _, e := range entries {
 		m.Topics = append(m.Topics, protocol.InitializeShareGroupStateRequestInitializeStateData{
 			TopicId: e.TopicID,
@@ -39,7 +39,7 @@ func (c *Client) Read(ctx context.Context, entries []Entry) {
 	c.call(ctx, entries, codec{encode: encodeRead, decode: decodeRead, reads: true})
 }
 
-func encodeRead(group, _ string, entries []*Entry) protocol.Message {
+func encodeRead(group string, entries []*Entry) protocol.Message {
 	m := &protocol.ReadShareGroupStateRequest{GroupId: group}
 	for _, e := range entries {
 		m.Topics = append(m.Topics, protocol.ReadShareGroupStateRequestReadStateData{
@@ -69,8 +69,8 @@ func (c *Client) Write(ctx context.Context, entries []Entry) {
 	c.call(ctx, entries, codec{encode: encodeWrite, decode: decodeWrite})
 }
 
-func encodeWrite(group, owner string, entries []*Entry) protocol.Message {
-	m := &protocol.WriteShareGroupStateRequest{GroupId: group, Owner: owner}
+func encodeWrite(group string, entries []*Entry) protocol.Message {
+	m := &protocol.WriteShareGroupStateRequest{GroupId: group}
 	for _, e := range entries {
 		m.Topics = append(m.Topics, protocol.WriteShareGroupStateRequestWriteStateData{
 			TopicId: e.TopicID,
@@ -98,8 +98,8 @@ func (c *Client) Delete(ctx context.Context, entries []Entry) {
 	c.call(ctx, entries, codec{encode: encodeDelete, decode: decodeDelete})
 }
 
-func encodeDelete(group, owner string, entries []*Entry) protocol.Message {
-	m := &protocol.DeleteShareGroupStateRequest{GroupId: group, Owner: owner}
+func encodeDelete(group string, entries []*Entry) protocol.Message {
+	m := &protocol.DeleteShareGroupStateRequest{GroupId: group}
 	for _, e := range entries {
 		m.Topics = append(m.Topics, protocol.DeleteShareGroupStateRequestDeleteStateData{
 			TopicId: e.TopicID,
@@ -125,7 +125,7 @@ func (c *Client) ReadSummary(ctx context.Context, entries []Entry) {
 	c.call(ctx, entries, codec{encode: encodeReadSummary, decode: decodeReadSummary, reads: true})
 }
 
-func encodeReadSummary(group, _ string, entries []*Entry) protocol.Message {
+func encodeReadSummary(group string, entries []*Entry) protocol.Message {
 	m := &protocol.ReadShareGroupStateSummaryRequest{GroupId: group}
 	for _, e := range entries {
 		m.Topics = append(m.Topics, protocol.ReadShareGroupStateSummaryRequestReadStateSummaryData{

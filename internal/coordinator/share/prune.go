@@ -35,7 +35,7 @@ func (m *stateMachine) snapshotIdleKeys() (records []coordinator.Record) {
 		case !m.exists(key):
 			records = append(records, coordinator.Tombstone(snapshotKey(key)))
 		case changed && s.writtenMs <= cutoff.UnixMilli():
-			records = append(records, m.newSnapshot(key, s.owner, s.State, s.createdMs))
+			records = append(records, m.newSnapshot(key, s.State, s.createdMs))
 		}
 	}
 	return records
@@ -50,7 +50,7 @@ func (m *stateMachine) prune() []coordinator.Record {
 	}
 	for key, d := range m.deletions {
 		if time.Since(d.replayed) >= deletionRetention {
-			m.removeDeletion(key)
+			delete(m.deletions, key)
 			continue
 		}
 		offset = min(offset, d.offset)

@@ -1,7 +1,6 @@
 package share
 
 import (
-	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -10,7 +9,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // stateMachine is the state in one partition of Topic. Each key has a snapshot record followed by update records.
@@ -30,20 +28,18 @@ type deletion struct {
 	stateEpoch int32         // the highest that was deleted
 	offset     record.Offset // of its record
 	replayed   time.Time
-	owner      *tenant.Account // is charged for it
 }
 
 // storedState is a key's latest snapshot with the later updates applied. Batches is replaced, never modified, so
 // responses may share it.
 type storedState struct {
 	State
-	snapshotEpoch  int32           // incremented with each snapshot of the key
-	snapshotOffset record.Offset   // the log must be kept from here on
-	createdMs      int64           // when the snapshot's contents were created
-	writtenMs      int64           // when the snapshot was written; later than createdMs if it was rewritten for pruning
-	updates        int             // since the snapshot
-	owner          *tenant.Account // is charged for it
-	lacksSnapshot  bool            // it was rebuilt from updates, the first of which is at snapshotOffset
+	snapshotEpoch  int32         // incremented with each snapshot of the key
+	snapshotOffset record.Offset // the log must be kept from here on
+	createdMs      int64         // when the snapshot's contents were created
+	writtenMs      int64         // when the snapshot was written; later than createdMs if it was rewritten for pruning
+	updates        int           // since the snapshot
+	lacksSnapshot  bool          // it was rebuilt from updates, the first of which is at snapshotOffset
 }
 
 // RecordFor implements coordinator.StateMachine.
@@ -65,25 +61,24 @@ func (m *stateMachine) Replay(at coordinator.Position, key, value protocol.Recor
 		key := Key{k.GroupId, k.TopicId, k.Partition}
 		v, ok := value.(*protocol.ShareSnapshotValue)
 		if !ok {
-			m.setState(key, nil)
+			delete(m.states, key)
 			return
 		}
-		m.removeDeletion(key)
-		m.setState(key, &storedState{
+		delete(m.deletions, key)
+		m.states[key] = &storedState{
 			State: State{
 				StateEpoch: v.StateEpoch, LeaderEpoch: v.LeaderEpoch, StartOffset: v.StartOffset,
 				DeliveryCompleteCount: v.DeliveryCompleteCount, Batches: ConvertBatches[Batch](v.StateBatches),
 			},
 			snapshotEpoch: v.SnapshotEpoch, snapshotOffset: at.Offset,
 			createdMs: v.CreateTimestamp, writtenMs: v.WriteTimestamp,
-			owner: cmp.Or(at.Owner, m.findOwner(key)), // earlier versions name no owner
-		})
+		}
 	case *protocol.ShareUpdateKey:
 		key := Key{k.GroupId, k.TopicId, k.Partition}
 		s := m.states[key]
 		v, ok := value.(*protocol.ShareUpdateValue)
 		if ok && v.DeletedStateEpoch >= 0 {
-			m.addDeletion(key, deletion{stateEpoch: v.DeletedStateEpoch, offset: at.Offset, replayed: time.Now(), owner: at.Owner})
+			m.deletions[key] = deletion{stateEpoch: v.DeletedStateEpoch, offset: at.Offset, replayed: time.Now()}
 			return
 		}
 		if !ok {
@@ -98,13 +93,12 @@ func (m *stateMachine) Replay(at coordinator.Position, key, value protocol.Recor
 				snapshotOffset: at.Offset,
 				lacksSnapshot:  true,
 			}
-			m.setState(key, s)
+			m.states[key] = s
 		}
 		s.StartOffset = max(s.StartOffset, v.StartOffset)
 		s.LeaderEpoch = max(s.LeaderEpoch, v.LeaderEpoch)
 		s.DeliveryCompleteCount = v.DeliveryCompleteCount
-		merged := mergeBatches(s.Batches, ConvertBatches[Batch](v.StateBatches), s.StartOffset)
-		s.setBatches(key, merged, cmp.Or(at.Owner, s.owner))
+		s.Batches = mergeBatches(s.Batches, ConvertBatches[Batch](v.StateBatches), s.StartOffset)
 		s.updates++
 	}
 }
@@ -125,14 +119,7 @@ func (m *stateMachine) Loaded() {
 }
 
 // Unloaded implements coordinator.StateMachine.
-func (m *stateMachine) Unloaded() {
-	for key := range m.states {
-		m.setState(key, nil)
-	}
-	for key := range m.deletions {
-		m.removeDeletion(key)
-	}
-}
+func (m *stateMachine) Unloaded() {}
 
 var (
 	errNegativePartition   = protocol.Reject(protocol.ErrInvalidRequest, "The partition id cannot be a negative number.")
@@ -162,10 +149,6 @@ func (m *stateMachine) initialize(key Key, args Entry) (State, []coordinator.Rec
 	case old != nil && old.StateEpoch == args.StateEpoch: // a retry; the group may have consumed since the first attempt
 		return State{}, nil, nil
 	}
-	payer := m.findPayer(key)
-	if err := payer.Check(m.estimateGrowth(key, payer, 0)); err != nil {
-		return State{}, nil, err
-	}
 	if args.StateEpoch == RestoredStateEpoch && args.CoordinatorEpoch >= 0 {
 		m.options.Logger.Warn("share partition state was lost; applying share.auto.offset.reset", "group", key.Group,
 			"id", key.TopicID, "partition", key.Partition)
@@ -174,7 +157,7 @@ func (m *stateMachine) initialize(key Key, args Entry) (State, []coordinator.Rec
 	if args.StartOffset == UninitializedOffset {
 		state.DeliveryCompleteCount = -1
 	}
-	return State{}, []coordinator.Record{m.newSnapshot(key, payer, state, m.shard.Now().UnixMilli())}, nil
+	return State{}, []coordinator.Record{m.newSnapshot(key, state, m.shard.Now().UnixMilli())}, nil
 }
 
 // read implements Coordinator.Read. A new leader epoch is written to the log, so the fence survives a coordinator
@@ -197,7 +180,7 @@ func (m *stateMachine) read(key Key, args Entry) (State, []coordinator.Record, e
 	fence := s.State
 	fence.LeaderEpoch = args.LeaderEpoch
 	fence.Batches = nil // an update lists only the batches that change
-	return s.State, m.newUpdate(key, s.owner, s, fence), nil
+	return s.State, m.newUpdate(key, s, fence), nil
 }
 
 // write implements Coordinator.Write. Writes commute: the start offset never decreases, and mergeBatches keeps the more
@@ -228,11 +211,7 @@ func (m *stateMachine) write(key Key, args Entry) (State, []coordinator.Record, 
 		args.DeliveryCompleteCount = max(args.DeliveryCompleteCount, s.DeliveryCompleteCount)
 	}
 	args.StateEpoch, args.LeaderEpoch = s.StateEpoch, s.LeaderEpoch // only Initialize and Read change them
-	payer := m.findPayer(key)
-	if err := m.checkWrite(key, payer, args.State); err != nil {
-		return State{}, nil, err
-	}
-	return State{}, m.newUpdate(key, payer, s, args.State), nil
+	return State{}, m.newUpdate(key, s, args.State), nil
 }
 
 // isInvalid reports whether b cannot be stored. The largest offset is excluded because merging computes LastOffset+1.
@@ -257,15 +236,10 @@ func (m *stateMachine) delete(key Key, args Entry) (State, []coordinator.Record,
 	if s != nil {
 		records = append(records, coordinator.Tombstone(snapshotKey(key)))
 	}
-	// A deletion must succeed with a full share, but one without state to release must not add to it. Without its record,
-	// a delayed initialization can leave state behind, which is charged like any other.
-	payer := cmp.Or(m.findOwner(key), m.shard.Tenant())
-	fits := m.findOwner(key) != nil || estimateDeletion(key) <= payer.Remaining()
-	if args.StateEpoch >= 0 && !m.wasDeleted(key, args.StateEpoch) && fits {
+	if args.StateEpoch >= 0 && !m.wasDeleted(key, args.StateEpoch) {
 		r := coordinator.New(updateKey(key), &protocol.ShareUpdateValue{
 			StartOffset: UninitializedOffset, DeliveryCompleteCount: -1, DeletedStateEpoch: args.StateEpoch,
 		})
-		r.Owner = payer
 		records = append(records, r)
 	}
 	return State{}, records, nil
@@ -284,7 +258,7 @@ func (m *stateMachine) readSummary(key Key, args Entry) (State, []coordinator.Re
 	var records []coordinator.Record
 	if args.StateEpoch > s.StateEpoch {
 		summary.StateEpoch = args.StateEpoch
-		records = append(records, m.newSnapshot(key, s.owner, summary, m.shard.Now().UnixMilli()))
+		records = append(records, m.newSnapshot(key, summary, m.shard.Now().UnixMilli()))
 	}
 	summary.Batches = nil
 	return summary, records, nil
@@ -328,7 +302,7 @@ func updateKey(key Key) *protocol.ShareUpdateKey {
 }
 
 // newSnapshot returns the key's next snapshot record.
-func (m *stateMachine) newSnapshot(key Key, owner *tenant.Account, s State, createdMs int64) coordinator.Record {
+func (m *stateMachine) newSnapshot(key Key, s State, createdMs int64) coordinator.Record {
 	v := &protocol.ShareSnapshotValue{
 		StateEpoch: s.StateEpoch, LeaderEpoch: s.LeaderEpoch, StartOffset: s.StartOffset,
 		DeliveryCompleteCount: s.DeliveryCompleteCount,
@@ -338,17 +312,15 @@ func (m *stateMachine) newSnapshot(key Key, owner *tenant.Account, s State, crea
 	if old := m.states[key]; old != nil {
 		v.SnapshotEpoch = old.snapshotEpoch + 1
 	}
-	r := coordinator.New(snapshotKey(key), v)
-	r.Owner = owner
-	return r
+	return coordinator.New(snapshotKey(key), v)
 }
 
 // newUpdate returns the record that applies change to s: an update, or a snapshot if one is due. Snapshots bound the
 // records that a load replays, and let prune delete the earlier ones.
-func (m *stateMachine) newUpdate(key Key, owner *tenant.Account, s *storedState, change State) []coordinator.Record {
+func (m *stateMachine) newUpdate(key Key, s *storedState, change State) []coordinator.Record {
 	if s.updates >= config.ShareCoordinatorSnapshotUpdateRecordsPerSnapshot.In(m.options.Config()) {
 		change.Batches = mergeBatches(s.Batches, change.Batches, change.StartOffset)
-		return []coordinator.Record{m.newSnapshot(key, owner, change, m.shard.Now().UnixMilli())}
+		return []coordinator.Record{m.newSnapshot(key, change, m.shard.Now().UnixMilli())}
 	}
 	r := coordinator.New(
 		updateKey(key),
@@ -358,6 +330,5 @@ func (m *stateMachine) newUpdate(key Key, owner *tenant.Account, s *storedState,
 			StateBatches: ConvertBatches[protocol.ShareUpdateValueStateBatch](
 				mergeBatches(nil, change.Batches, change.StartOffset)),
 		})
-	r.Owner = owner
 	return []coordinator.Record{r}
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // Topic is the internal topic that stores transaction state.
@@ -37,7 +36,6 @@ type Options struct {
 	Metrics      *metrics.Metrics // optional
 	Now          func() time.Time // wall clock
 	Logger       *slog.Logger
-	Tenants      *tenant.Ledger // optional
 }
 
 // Coordinator coordinates the transactional IDs in the partitions of Topic that this broker leads.
@@ -51,9 +49,6 @@ type Coordinator struct {
 	machines map[int32]*StateMachine // latest state machine of each partition
 }
 
-// transactionOverhead estimates the memory of a transactional ID beyond the size of its record, in bytes.
-const transactionOverhead = 384
-
 // New returns a Coordinator without transactional IDs; Run loads them.
 func New(o Options) *Coordinator {
 	c := &Coordinator{options: &o, machines: make(map[int32]*StateMachine)}
@@ -62,8 +57,6 @@ func New(o Options) *Coordinator {
 		Topic: Topic, Store: o.Store, Log: o.Log, Now: o.Now, Logger: o.Logger,
 		New:           func(sh *coordinator.Shard) coordinator.StateMachine { return newStateMachine(sh, c) },
 		CommitTimeout: func() time.Duration { return requestTimeout },
-		Tenants:       o.Tenants,
-		Overhead:      func(_, _ protocol.Record) int { return transactionOverhead },
 	})
 	if o.Metrics != nil {
 		c.registerMetrics(o.Metrics)

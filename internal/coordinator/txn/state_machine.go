@@ -150,13 +150,6 @@ func (m *StateMachine) put(t *transaction, next persistedState,
 ) ([]coordinator.Record, error) {
 	next.updateMs = m.now().UnixMilli()
 	records := []coordinator.Record{next.encode(t.id, m.c.feature())}
-	switch {
-	case m.byID[t.id] == nil:
-	case next.state == Ongoing:
-		m.sh.UseHeadroom()
-	default: // a transaction can always be ended, and its producer fenced
-		m.sh.AllowGrowth()
-	}
 	if err := m.sh.Check(records); err != nil {
 		return nil, err
 	}

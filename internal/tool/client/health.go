@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -31,7 +30,7 @@ type Health struct {
 }
 
 // CheckHealth returns the health of the cluster, and needs DESCRIBE on it. A Jocko cluster assesses itself. For Apache
-// Kafka, and during an upgrade from a version that cannot, the client does so with what Kafka's APIs reveal.
+// Kafka, the client does so with what Kafka's APIs reveal.
 //
 // It fails only if no broker responds or the user lacks a permission. Everything else is in the result.
 func CheckHealth(ctx context.Context, adm Client) (*Health, error) {
@@ -60,16 +59,17 @@ func CheckHealth(ctx context.Context, adm Client) (*Health, error) {
 // describeHealth returns the report of CheckHealth, and fails like it.
 func describeHealth(ctx context.Context, adm Client) (*health.Report, error) {
 	report, err := requestReport(ctx, adm)
-	if err == nil && report != nil && report.Status == health.Unknown && report.Find(health.BrokerOutdated) == nil {
+	if err == nil && report != nil && report.Status == health.Unknown {
 		report = cmp.Or(repeatRequest(ctx, adm), report) // a busy broker may have been late only once
 	}
+	if err != nil || report != nil {
+		return report, err
+	}
+	state, err := surveyState(ctx, adm)
 	if err != nil {
 		return nil, err
 	}
-	if report == nil || report.Find(health.BrokerOutdated) != nil {
-		return surveyHealth(ctx, adm, report)
-	}
-	return report, nil
+	return health.Assess(state), nil
 }
 
 // repeatRequest requests the report again if there is time for that, and otherwise returns nil. It also does after an error.
@@ -175,26 +175,4 @@ func askForReport(ctx context.Context, b kmsg.Requestor) healthAnswer {
 		return healthAnswer{err: err}
 	}
 	return healthAnswer{health.DecodeReport(resp.Health), CodeError(resp.ErrorCode, resp.ErrorMessage)}
-}
-
-// surveyHealth assesses the cluster with Kafka's APIs. partial is the report of a partly upgraded cluster, or nil. It is
-// returned instead if it has found something more severe, or if the survey fails.
-func surveyHealth(ctx context.Context, adm Client, partial *health.Report) (*health.Report, error) {
-	state, err := surveyState(ctx, adm)
-	if err != nil && partial != nil {
-		return partial, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	report := health.Assess(state)
-	if partial == nil {
-		return report, nil
-	}
-	for _, c := range partial.Causes { // the most severe first
-		if c.Kind != health.BrokerOutdated && slices.Index(health.Statuses, c.Status) > slices.Index(health.Statuses, report.Status) {
-			return partial, nil
-		}
-	}
-	return report, nil
 }

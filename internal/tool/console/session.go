@@ -32,8 +32,8 @@ const (
 	maxUserSessions = 16 // so that one user's logins do not evict everyone else
 	// clientIdleTimeout is how long a session's connections stay open without a request.
 	clientIdleTimeout = 30 * time.Second
-	// verifyInterval is how often a session that is in use logs in again. Jocko closes the connections of a revoked
-	// credential, but Apache Kafka does not.
+	// verifyInterval is how often a session that is in use logs in again. Brokers keep a connection open when
+	// its password changes.
 	verifyInterval = 30 * time.Second
 )
 

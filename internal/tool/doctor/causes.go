@@ -57,6 +57,7 @@ var adviceByKind = map[health.Kind]advice{
 		check: "brokers", isOutage: true,
 		fix: "Stop the clients that leak connections, or raise max.connections or the broker's limit on open files.",
 	},
+	health.ClientLimit:    {check: "brokers", fix: "Change the application or the broker config, as the evidence says."},
 	health.OAuthKeysStale: {check: "brokers", fix: "Check the identity provider, and the brokers' route to sasl.oauthbearer.jwks.endpoint.url."},
 	health.InternalTopicMissing: {
 		check: "partitions", fix: "Remove the cause that the evidence names. The topic is created when a client retries.",
