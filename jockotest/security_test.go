@@ -156,7 +156,12 @@ func TestRevocationReachesEveryBroker(t *testing.T) {
 			}
 		}
 		c.Brokers[1].Isolate()
-		if err := setPassword(connect(c.Brokers[0], "alice", "secret"), "new"); err != nil {
+		alice, deletion := connect(c.Brokers[0], "alice", "secret"), kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
+		deletion.Deletions = []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: "bob", Mechanism: sasl.SCRAMSHA256Type}}
+		if _, err := deletion.RequestWith(ctx, alice.SeedBrokers()[0]); err != nil {
+			t.Fatal(err)
+		}
+		if err := setPassword(alice, "new"); err != nil {
 			t.Fatal(err)
 		}
 		time.AfterFunc(time.Second, c.Brokers[1].Rejoin)

@@ -57,8 +57,8 @@ func newUserUpsert(create bool) *cobra.Command {
 		Use:   "set-password USER",
 		Short: "Change a user's password",
 		Long: `Set a user's password for SCRAM-SHA-256 and SCRAM-SHA-512. Without --password-file, a random
-password is generated and printed once. Connections that logged in with the old password are closed.
-The user's delegation tokens remain valid: see jocko token expire.`,
+password is generated and printed once. Open connections and delegation tokens keep working, so if the old
+password was stolen, delete the user and create it again instead.`,
 		Example: "  jocko user set-password alice --password-file password.txt",
 		Args:    cobra.MatchAll(requireArgs("USER"), maxArgs(1)),
 		RunE:    func(cmd *cobra.Command, args []string) error { return u.run(cmd, args[0]) },

@@ -39,7 +39,7 @@ func TestFloodStaysWithinShare(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				out := new(sink)
 				l, _ := start(t, out, new(sink))
-				l.shares.bytes = share
+				l.shares = newShares(share)
 				const events = 1200
 				for i := range events {
 					c.log(l, i)
@@ -95,7 +95,7 @@ func TestFloodHidesLittle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		out, mirror := new(sink), new(sink)
 		l, stop := start(t, out, new(sink))
-		l.shares.bytes = minShareBytes
+		l.shares = newShares(minShareBytes)
 		changes := l.Changes(slog.NewJSONHandler(mirror, nil)).With("principal", "mallory", "client", hostileText)
 		for i := range 2 * maxDistinct {
 			l.Events().Info("denied", "principal", "mallory", "topic", fmt.Sprint(i))

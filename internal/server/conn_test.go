@@ -178,9 +178,13 @@ func TestRequestsWaitTheirTurnWithoutMemory(t *testing.T) {
 					_, _ = nc.Write(framed(r))
 				}
 			}()
-			for _, r := range requests {
+			for i, r := range requests {
 				synctest.Wait()
-				if n := s.stats.InFlightBytes.Load(); n != 0 {
+				var started int64
+				if i < 2 {
+					started = 8 << 10 // the second request overlaps with the first
+				}
+				if n := s.stats.InFlightBytes.Load(); n != started {
 					t.Errorf("size %d: waiting requests hold %d bytes", size, n)
 				}
 				expect(t, nc, r)
@@ -214,14 +218,14 @@ func TestWaitingStartDoesNotKeepMemory(t *testing.T) {
 			}),
 		}
 		inBubble(t, opt, func(t *testing.T, s *fixture, dial func() net.Conn) {
-			send(t, dial(), framed(serialRequest(1<<20)))
+			send(t, dial(), framed(serialRequest(2<<20)))
 			time.Sleep(time.Hour)
 			if n := s.closed(metrics.ClosedMemoryHeld); n != 0 {
 				t.Error("connection was closed although no request needed its memory")
 			}
 			other, begin := dial(), time.Now()
-			go other.Write(framed(request(1, 500_000)))
-			expect(t, other, request(1, 500_000))
+			go other.Write(framed(request(1, 2<<20)))
+			expect(t, other, request(1, 2<<20))
 			synctest.Wait()
 			took, closed := time.Since(begin), s.closed(metrics.ClosedMemoryHeld)
 			if releases && (took != 0 || closed != 0) || !releases && (took > 2*time.Second || closed != 1) {

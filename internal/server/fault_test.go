@@ -110,7 +110,7 @@ func TestTricklingRequestIsCapped(t *testing.T) {
 			if pressure {
 				want = limits.ReadTimeout
 				synctest.Wait()
-				go dial().Write(framed(request(2, 500_000)))
+				go dial().Write(framed(request(2, 2<<20)))
 			}
 			for err := error(nil); err == nil; time.Sleep(time.Second) {
 				_, err = slow.Write(make([]byte, 2*server.MinRate))

@@ -32,7 +32,7 @@ func newTestManager(t *testing.T, coordinator fakeCoordinator) *Manager {
 	}
 	store, cfg := coordtest.Store(1, img), config.NewBroker(config.Map{})
 	return NewManager(Options{
-		Store: store, Config: func() *config.Broker { return cfg }, State: share.NewClient(store, coordinator, nil),
+		MaxSessionBytes: 1 << 30, Store: store, Config: func() *config.Broker { return cfg }, State: share.NewClient(store, coordinator, nil),
 	})
 }
 

@@ -86,8 +86,8 @@ func DeleteUser(ctx context.Context, adm Client, user string) error {
 	return err
 }
 
-// orderMechanisms returns the SCRAM mechanisms with the client's own last, because a user who changes that credential
-// can send no further request.
+// orderMechanisms returns the SCRAM mechanisms with the client's own last, because a user who deletes that credential
+// can send no further request, and one who changes it cannot reconnect.
 func orderMechanisms(adm Client) []kadm.ScramMechanism {
 	own, _ := adm.Wire.OptValue(kgo.SASL).([]kgosasl.Mechanism)
 	if len(own) > 0 && own[0].Name() == sasl.SCRAMSHA256 {

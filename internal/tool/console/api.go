@@ -138,6 +138,9 @@ func (c *Console) executeCall(route route, s *session, charge *bufferCharge, w h
 	// session's other requests use.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), callTimeout)
 	defer cancel()
+	if route.class.isChange() && s.mechanism != nil && c.opt.WatchUser == nil {
+		s.verify(ctx) // a password that was changed elsewhere must not be able to change it back
+	}
 	adm, err := s.acquire(ctx)
 	if err != nil {
 		return nil, err

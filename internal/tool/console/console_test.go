@@ -181,9 +181,12 @@ func TestAdministratorRevokesOwnCredentials(t *testing.T) {
 				jockotest.Config("sasl.jaas.config", sasl.PlainLoginModule+" required;"))
 			c := newConsole(t, b.Addr(), Options{Mechanisms: mechanisms})
 			alice := logInAs(c, mechanism, "alice", "old")
+			other := newConsole(t, b.Addr(), Options{Mechanisms: mechanisms})
+			elsewhere := logInAs(other, mechanism, "alice", "old")
 			expect(t, send(c, "POST /api/users/set", `{"user":"alice"}`, "Cookie", alice), 400, "enter the new password")
 			expect(t, send(c, "POST /api/users/set", `{"user":"alice","password":"new"}`, "Cookie", alice), 200, "")
 			expect(t, send(c, "POST /api/users/set", `{"user":"bob"}`, "Cookie", alice), 401, "no longer valid")
+			expect(t, send(other, "POST /api/users/set", `{"user":"bob"}`, "Cookie", elsewhere), 401, "no longer valid")
 			if logInAs(c, "PLAIN", "alice", "old") != "" {
 				t.Error("a credential still has the old password")
 			}
@@ -199,7 +202,7 @@ func TestAdministratorRevokesOwnCredentials(t *testing.T) {
 	}
 }
 
-// Apache Kafka keeps the connections of a changed password open. Here, the session forgets its password instead.
+// A broker keeps the connections of a changed password open. Here, the session forgets its password instead.
 func TestSessionInUseVerifiesItsCredentials(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := jockotest.Start(t, jockotest.User("alice", "secret"))

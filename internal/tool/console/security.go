@@ -42,6 +42,9 @@ func setUser(ctx context.Context, c *call, in userChange) (*generatedPassword, e
 		generated = rand.Text()
 	}
 	_, err := client.SetUserPassword(ctx, c.adm, in.User, in.Password+generated)
+	if err == nil && !in.Create {
+		c.session.all.rejectPassword(in.User)
+	}
 	return &generatedPassword{generated}, err
 }
 

@@ -47,6 +47,7 @@ type session struct {
 	isRevoked func() bool       // from Options.WatchUser, or nil
 	started   time.Time
 	seeds     seedUpdater
+	all       *sessions   // that it was added to; nil without login
 	expiry    *time.Timer // guarded by sessions.mu
 
 	mu     sync.Mutex    // guards the fields below; never held while connecting or closing
@@ -134,10 +135,14 @@ func (s *session) verify(ctx context.Context) {
 	if err == nil {
 		adm.Close()
 	} else if errors.Is(err, kerr.SaslAuthenticationFailed) {
-		s.mu.Lock()
-		s.rejection = err
-		s.mu.Unlock()
+		s.reject(err)
 	}
+}
+
+func (s *session) reject(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.rejection = err
 }
 
 // retainClient counts a call if the session has a client or candidate is one, and returns the client to use.
@@ -260,6 +265,7 @@ func (all *sessions) add(s *session) string {
 	all.mu.Lock()
 	evicted := all.selectEvictedLocked(s.owner)
 	all.byKey[key] = s
+	s.all = all
 	s.expiry = time.AfterFunc(sessionLifetime, func() { all.end(key) })
 	all.mu.Unlock()
 	all.end(evicted) // the zero key has no session
@@ -280,6 +286,22 @@ func (all *sessions) selectEvictedLocked(owner string) sessionKey {
 		a, b := all.byKey[keyA], all.byKey[keyB]
 		return cmp.Or(cmp.Compare(counts[b.owner], counts[a.owner]), a.started.Compare(b.started))
 	})
+}
+
+// rejectPassword fails the further calls of the sessions that logged in with a user's password. all may be nil.
+func (all *sessions) rejectPassword(user string) {
+	if all == nil {
+		return
+	}
+	all.mu.Lock()
+	candidates := slices.Collect(maps.Values(all.byKey))
+	all.mu.Unlock()
+	for _, s := range candidates {
+		if s.user == user && s.tokens == nil {
+			s.reject(kerr.SaslAuthenticationFailed)
+			s.close()
+		}
+	}
 }
 
 // remove ends the request's session and reports whether it had one.

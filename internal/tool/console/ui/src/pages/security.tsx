@@ -129,7 +129,7 @@ function SetUser({ existing, close }: { existing?: string } & ChangeProps) {
           <strong>
             <Name text={form.user} />
           </strong>{" "}
-          are disconnected and need the new password. Its console sessions end.
+          stay connected, and need the new password to reconnect. Its console sessions end. If the password was stolen, delete the user instead.
         </p>
       )}
       <Field
