@@ -120,7 +120,7 @@ func TestPartitionedBrokerForwardsNoRevokedChange(t *testing.T) {
 	})
 }
 
-// TestRevocationReachesEveryBroker changes a password while one broker is partitioned, and sends that broker a change
+// TestRevocationReachesEveryBroker recreates a user while one broker is partitioned, and sends that broker a change
 // with the old password before it rejoins. There is no authorizer, so only the credential can stop the change.
 func TestRevocationReachesEveryBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -151,7 +151,7 @@ const (
 	ageBudget = 2 * time.Second
 )
 
-// lookupAges returns the age of the oldest record from each offset up to end. Each lookup takes its own turn, so that a
+// lookupAges returns the age of the oldest record from each offset up to end. Each lookup takes its own slot, so that a
 // long list delays no other tenant.
 func (b *Broker) lookupAges(rq *Request, part *replica.Partition, offsets []int64, end replica.OffsetAt) ([]int64, error) {
 	if len(offsets) > maxAgeOffsets {

@@ -106,7 +106,7 @@ func (rq *Request) authorized(a permission, name string) bool {
 	r := a.on(name)
 	d := rq.authorizer.Explain(rq.Image.ACLIndex(), rq.subject, a.op, r)
 	if d.Allowed {
-		rq.recordGrant(a, name)
+		rq.recordPermission(a, name)
 	} else {
 		rq.auditDenial(a, r.Name, d.ACL)
 	}
@@ -122,7 +122,7 @@ func (rq *Request) hasPermission(a permission, name string) bool {
 	}
 	allowed := rq.allows(a, name)
 	if allowed {
-		rq.recordGrant(a, name)
+		rq.recordPermission(a, name)
 	}
 	return allowed
 }

@@ -41,7 +41,7 @@ type api struct {
 // makesChanges reports whether the API can make administrative changes, which are those that the audit log records.
 func (a *api) makesChanges() bool { return a.auditing.unauditedReason == "" }
 
-// usesCoordinator reports whether the API's handler may wait for its turn at a group or transaction coordinator.
+// usesCoordinator reports whether the API's handler may wait for a slot at a group or transaction coordinator.
 func (a *api) usesCoordinator() bool {
 	return a.handle != nil && slices.ContainsFunc(a.auth.permissions, func(p permission) bool {
 		return p.resource == auth.Group || p.resource == auth.TransactionalID

@@ -69,14 +69,14 @@ func (rq *Request) fetchDeadline(maxWaitMs int32) time.Time {
 
 // newRequestContext returns the context of a handler. It ends after maxWait, or when the client disconnects. A change
 // that is sent to the controller with it is authorized again before each attempt, and a tenant's operation at a
-// coordinator when its turn has come.
+// coordinator when it has a slot.
 func (b *Broker) newRequestContext(rq *Request) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(rq.Conn.Context(), maxWait)
 	if (rq.authorizer != nil || rq.connection().sasl != nil) && rq.api.makesChanges() {
 		ctx = controller.WithAuthorization(ctx, func() error { return b.authorizeForwarding(rq) })
 	}
 	if rq.account != nil && rq.api.usesCoordinator() {
-		rq.change.awaitsTurns = true
+		rq.change.awaitsSlots = true
 		ctx = coordinator.WithAuthorization(ctx, func() error { return b.reauthorize(rq) })
 	}
 	return ctx, cancel
@@ -84,31 +84,31 @@ func (b *Broker) newRequestContext(rq *Request) (context.Context, context.Cancel
 
 // pendingChange is the admission state of a request that can make administrative changes or wait for a coordinator.
 type pendingChange struct {
-	granted     map[grant]struct{}
+	granted     map[usedPermission]struct{}
 	acls        *acl.Index // under which all of granted is known to hold
-	awaitsTurns bool       // it is a tenant's request to a coordinator
+	awaitsSlots bool       // it is a tenant's request to a coordinator
 	forwarded   bool       // an attempt to send it to the controller was authorized
 	interrupted bool       // it was abandoned, so a resource with an error may have been changed nonetheless
 }
 
-// A grant is a permission that a request was found to have on a resource.
-type grant struct {
+// A usedPermission is a permission that a request was found to have on a resource.
+type usedPermission struct {
 	permission permission
 	name       string
 }
 
-// recordGrant remembers a permission for reauthorize. In an administrative change, permissions to describe only shape
+// recordPermission remembers a permission for reauthorize. In an administrative change, permissions to describe only shape
 // the response.
-func (rq *Request) recordGrant(a permission, name string) {
+func (rq *Request) recordPermission(a permission, name string) {
 	describes := a.op == auth.Describe || a.op == auth.DescribeConfigs
-	if rq.api.makesChanges() && describes || !rq.api.makesChanges() && !rq.change.awaitsTurns {
+	if rq.api.makesChanges() && describes || !rq.api.makesChanges() && !rq.change.awaitsSlots {
 		return
 	}
 	if rq.change.granted == nil {
-		rq.change.granted = make(map[grant]struct{})
+		rq.change.granted = make(map[usedPermission]struct{})
 		rq.change.acls = rq.Image.ACLIndex()
 	}
-	rq.change.granted[grant{a, name}] = struct{}{}
+	rq.change.granted[usedPermission{a, name}] = struct{}{}
 }
 
 // authorizeForwarding returns an error if a change may no longer be sent to the controller.
@@ -157,7 +157,7 @@ func awaitRebalance[R any](ctx context.Context, b *Broker, rq *Request, group st
 	defer cancel()
 	// Each waiting member could otherwise keep a different image alive for minutes.
 	rq.Image = nil
-	if rq.change.awaitsTurns {
+	if rq.change.awaitsSlots {
 		ctx = coordinator.WithAuthorization(ctx, func() error {
 			defer func() { rq.Image = nil }()
 			return b.reauthorize(rq)

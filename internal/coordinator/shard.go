@@ -37,7 +37,7 @@ type Shard struct {
 	cancel   context.CancelFunc
 	ended    chan struct{} // closed when the goroutine exits
 	loaded   loadProgress
-	turns    turns
+	queues   tenantQueues
 
 	// The remaining fields are owned by the shard's goroutine.
 	machine        StateMachine // nil unless loaded; operations then fail with unavailableErr
@@ -68,7 +68,7 @@ type op struct {
 	decide  func() ([]Record, error)
 
 	owner *tenant.Account // on whose behalf it runs, or nil
-	turn  *turn           // set if it holds one of its owner's slots
+	queue *tenantQueue    // set if it holds one of its owner's slots
 
 	txn    *Txn    // set if the records are transactional
 	marker *Marker // set if the operation ends a transaction
@@ -111,17 +111,17 @@ func (s *Shard) Now() time.Time { return s.options.Now() }
 // post enqueues an operation.
 func (s *Shard) post(ctx context.Context, o *op) error {
 	o.owner = tenant.FromContext(ctx)
-	if err := s.takeTurn(ctx, o); err != nil {
+	if err := s.acquireSlot(ctx, o); err != nil {
 		return err
 	}
 	select {
 	case s.inbox <- o:
 		return nil
 	case <-s.ended:
-		s.endTurn(o, 0)
+		s.releaseSlot(o, 0)
 		return protocol.ErrNotCoordinator
 	case <-ctx.Done():
-		s.endTurn(o, 0)
+		s.releaseSlot(o, 0)
 		return protocol.ErrRequestTimedOut
 	}
 }
@@ -215,10 +215,10 @@ func (s *Shard) recoverPanic(f func()) {
 
 // runOp runs one operation.
 func (s *Shard) runOp(o *op) {
-	if o.turn != nil {
+	if o.queue != nil {
 		start := time.Now()
 		s.appendTime = 0
-		defer func() { s.endTurn(o, time.Since(start)-s.appendTime) }()
+		defer func() { s.releaseSlot(o, time.Since(start)-s.appendTime) }()
 	}
 	if s.machine == nil {
 		o.reject(s.unavailableErr)

@@ -41,8 +41,8 @@ const maxPause = time.Second
 
 type authorizationKey struct{}
 
-// WithAuthorization returns a context with which a tenant's operation calls authorize once its turn has come, on the
-// caller's goroutine. An error fails the operation. A tenant controls how long it waits for its turn, and could
+// WithAuthorization returns a context with which a tenant's operation calls authorize once it has a slot, on the
+// caller's goroutine. An error fails the operation. A tenant controls how long it waits for that, and could
 // otherwise use permissions that were revoked meanwhile (decision 0056).
 func WithAuthorization(ctx context.Context, authorize func() error) context.Context {
 	return context.WithValue(ctx, authorizationKey{}, authorize)
@@ -55,69 +55,69 @@ func reauthorize(ctx context.Context) error {
 	return nil
 }
 
-// turns holds a semaphore for each tenant that is using a shard. It is safe for concurrent use.
-type turns struct {
+// tenantQueues holds a semaphore for each tenant that is using a shard. It is safe for concurrent use.
+type tenantQueues struct {
 	mu       sync.Mutex
-	byTenant map[*tenant.Account]*turn
+	byTenant map[*tenant.Account]*tenantQueue
 }
 
-type turn struct {
+type tenantQueue struct {
 	slots chan struct{}
 	users int // hold a slot or wait for one
 }
 
-// takeTurn waits until the owner of an operation may enqueue it, and then authorizes it again.
-func (s *Shard) takeTurn(ctx context.Context, o *op) error {
+// acquireSlot waits until the owner of an operation may enqueue it, and then authorizes it again.
+func (s *Shard) acquireSlot(ctx context.Context, o *op) error {
 	if o.owner == nil {
 		return nil
 	}
-	t := s.turns.join(o.owner)
+	t := s.queues.join(o.owner)
 	select {
 	case t.slots <- struct{}{}:
-		o.turn = t
+		o.queue = t
 		err := reauthorize(ctx)
 		if err != nil {
-			s.endTurn(o, 0)
+			s.releaseSlot(o, 0)
 		}
 		return err
 	case <-s.ended:
-		s.turns.leave(o.owner, t)
+		s.queues.leave(o.owner, t)
 		return protocol.ErrNotCoordinator
 	case <-ctx.Done():
-		s.turns.leave(o.owner, t)
+		s.queues.leave(o.owner, t)
 		return protocol.ErrRequestTimedOut
 	}
 }
 
-// endTurn returns the slot of an operation that has run for the given time. The pause before that is as long as the
+// releaseSlot returns the slot of an operation that has run for the given time. The pause before that is as long as the
 // tenant's other slots may run, plus as much again for all of them, which leaves the others half of the shard's time.
-func (s *Shard) endTurn(o *op, ran time.Duration) {
-	t := o.turn
+func (s *Shard) releaseSlot(o *op, ran time.Duration) {
+	t := o.queue
 	if t == nil {
 		return
 	}
 	tenant.Pace(min((2*maxTenantOps-1)*ran, maxPause), func() {
 		<-t.slots
-		s.turns.leave(o.owner, t)
+		s.queues.leave(o.owner, t)
 	})
 }
 
-func (ts *turns) join(a *tenant.Account) *turn {
+func (ts *tenantQueues) join(a *tenant.Account) *tenantQueue {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	t := ts.byTenant[a]
 	if t == nil {
 		if ts.byTenant == nil {
-			ts.byTenant = make(map[*tenant.Account]*turn)
+			ts.byTenant = make(map[*tenant.Account]*tenantQueue)
 		}
-		t = &turn{slots: make(chan struct{}, maxTenantOps)}
+		t = &tenantQueue{slots: make(chan struct{}, maxTenantOps)}
 		ts.byTenant[a] = t
 	}
 	t.users++
 	return t
 }
 
-func (ts *turns) leave(a *tenant.Account, t *turn) {
+func (ts *tenantQueues) leave(a *tenant.Account, t *tenantQueue) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	t.users--

@@ -25,7 +25,7 @@ func commitError(response protocol.Message) protocol.Error {
 	return protocol.Error(response.(*protocol.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
 }
 
-func TestWaitForTurnIsFollowedByAuthorization(t *testing.T) {
+func TestWaitForSlotIsFollowedByAuthorization(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, admin := runTenants(t, nil)
 		shard, err := n.groups.Shard("g")
@@ -37,7 +37,7 @@ func TestWaitForTurnIsFollowedByAuthorization(t *testing.T) {
 			<-resume
 			return nil, nil
 		})
-		for range 4 { // take all of bob's turns
+		for range 4 { // take all of bob's slots
 			n.dialAs(t, "bob").pipeline(0, newCommit(n, "g", "", 1))
 		}
 		commit, deletion := n.dialAs(t, "bob"), n.dialAs(t, "bob")

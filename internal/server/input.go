@@ -121,7 +121,7 @@ func (in *input) admit(size int32) error {
 }
 
 // peekKey returns the API key of the frame whose length prefix is next in scratch, or -1 if it is too short to have one.
-// It first receives all of a frame that fits in scratch, so that nothing but its turn delays such a request.
+// It first receives all of a frame that fits in scratch, so that only earlier requests delay such a request.
 func (in *input) peekKey(size int) (protocol.Key, error) {
 	const keySize = 2
 	needed := sizePrefix + size

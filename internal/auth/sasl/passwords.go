@@ -26,7 +26,7 @@ const (
 // Passwords checks clear-text passwords against SCRAM credentials. Unlike in SCRAM, the broker must derive the key,
 // and for a peer that is not authenticated. It is safe for concurrent use.
 //
-//   - Derivations run one at a time, with pauses. Addresses take turns, so one cannot starve the others.
+//   - Derivations run one at a time, with pauses. Addresses alternate, so one cannot starve the others.
 //   - A password that was verified is cached, so a flood does not delay users who have logged in before.
 //   - Every failure takes the same work, whether or not the user exists and whatever its iteration count.
 type Passwords struct {
@@ -34,8 +34,8 @@ type Passwords struct {
 	cacheKey []byte
 	verified *lru.Cache // a credential's stored key -> the HMAC of its password
 
-	turn    *semaphore.Weighted // its queue has at most one attempt per network
-	idleEnd time.Time           // guarded by turn
+	slot    *semaphore.Weighted // its queue has at most one attempt per network
+	idleEnd time.Time           // guarded by slot
 
 	mu     sync.Mutex
 	queues map[netip.Prefix]*networkQueue
@@ -59,7 +59,7 @@ func NewPasswords() *Passwords {
 	verified, _ := lru.New(maxVerifiedPasswords) // fails only for a size that is not positive
 	return &Passwords{
 		derive: deriveStoredKey, cacheKey: []byte(rand.Text()), verified: verified,
-		turn: semaphore.NewWeighted(1), queues: make(map[netip.Prefix]*networkQueue),
+		slot: semaphore.NewWeighted(1), queues: make(map[netip.Prefix]*networkQueue),
 	}
 }
 
@@ -88,11 +88,11 @@ func (p *Passwords) verify(ctx context.Context, creds Credentials, mechanisms []
 	if c := p.findVerified(own, digest); c != nil {
 		return c, nil
 	}
-	endTurn, err := p.awaitTurn(ctx, a.peer)
+	release, err := p.acquireSlot(ctx, a.peer)
 	if err != nil {
 		return nil, err
 	}
-	defer endTurn()
+	defer release()
 	if c := p.findVerified(own, digest); c != nil { // a client opens several connections at once
 		return c, nil
 	}
@@ -144,8 +144,8 @@ func findMaxIterations(creds Credentials) map[int8]int32 {
 	return highest
 }
 
-// awaitTurn waits for the right to derive keys. Unless it fails with the error of ctx, the caller must call endTurn.
-func (p *Passwords) awaitTurn(ctx context.Context, peer netip.Addr) (endTurn func(), err error) {
+// acquireSlot waits for the right to derive keys. Unless it fails with the error of ctx, the caller must call release.
+func (p *Passwords) acquireSlot(ctx context.Context, peer netip.Addr) (release func(), err error) {
 	peer = peer.Unmap()
 	network, _ := peer.Prefix(min(peer.BitLen(), 64)) // the length is valid for the address
 	queue := p.joinQueue(network)
@@ -157,12 +157,12 @@ func (p *Passwords) awaitTurn(ctx context.Context, peer netip.Addr) (endTurn fun
 		queue.head.Release(1)
 		p.leaveQueue(network)
 	}
-	if err := p.turn.Acquire(ctx, 1); err != nil {
+	if err := p.slot.Acquire(ctx, 1); err != nil {
 		leave()
 		return nil, err
 	}
 	return func() {
-		p.turn.Release(1)
+		p.slot.Release(1)
 		leave()
 	}, nil
 }

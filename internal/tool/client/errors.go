@@ -2,11 +2,8 @@ package client
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -58,38 +55,4 @@ func WithMessage(err error, message string) error {
 		return err
 	}
 	return &brokerError{known, message}
-}
-
-// Plural returns "1 noun" or "N nouns".
-func Plural(n int64, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}
-
-// ShellQuote returns s as one word of a POSIX shell command.
-func ShellQuote(s string) string {
-	if s != "" && strings.Trim(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._:/=,@-") == "" {
-		return s
-	}
-	if IsPrintable(s) {
-		return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-	}
-	// The result has no quote of its own, so a shell that lacks $'...' also takes it as one literal word.
-	var escaped strings.Builder
-	for _, b := range []byte(s) {
-		if b < ' ' || b > '~' || b == '\'' || b == '\\' {
-			fmt.Fprintf(&escaped, `\x%02x`, b)
-		} else {
-			escaped.WriteByte(b)
-		}
-	}
-	return "$'" + escaped.String() + "'"
-}
-
-// IsPrintable reports whether s is UTF-8 without control or invisible characters, with which a name that a client has
-// chosen could forge output or control a terminal.
-func IsPrintable(s string) bool {
-	return utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) })
 }
