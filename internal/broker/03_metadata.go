@@ -61,10 +61,15 @@ func (b *Broker) metadata(ctx context.Context, rq *Request,
 	}
 	all := m.Topics == nil || rq.Version() == 0 && len(m.Topics) == 0
 	if all {
-		for t := range img.Topics() {
-			if rq.hasPermission(toDescribeTopic, t.Name) {
-				resp.Topics = append(resp.Topics, b.describeOpenTopic(ctx, rq, t))
-			}
+		visible := slices.DeleteFunc(slices.Collect(img.Topics()), func(t *metadata.Topic) bool {
+			return !rq.hasPermission(toDescribeTopic, t.Name)
+		})
+		if !rq.reserveResults(len(visible) / 2) { // a topic is smaller than a partition
+			return nil
+		}
+		resp.Topics = slices.Grow(resp.Topics, len(visible))
+		for _, t := range visible {
+			resp.Topics = append(resp.Topics, b.describeOpenTopic(ctx, rq, t))
 		}
 	} else {
 		b.describeRequestedTopics(ctx, rq, m, resp)
@@ -105,6 +110,7 @@ func (b *Broker) describeRequestedTopics(ctx context.Context, rq *Request, m *pr
 	tooMany := checkAutoCreation(b, rq, m)
 	creating, cancel := context.WithTimeout(ctx, autoCreateTimeout)
 	defer cancel()
+	created := 0
 	seen := make(map[string]bool, len(m.Topics))
 	unknown := make(map[protocol.UUID]bool)
 	byID := slices.ContainsFunc(m.Topics, func(q protocol.MetadataRequestTopic) bool {
@@ -138,7 +144,10 @@ func (b *Broker) describeRequestedTopics(ctx context.Context, rq *Request, m *pr
 			err = tooMany
 		}
 		if t == nil && err == nil {
-			t, err = b.autoCreate(creating, rq, *q.Name, create)
+			t, err = b.autoCreate(creating, rq, *q.Name, create && created < maxAutoCreations)
+			if err == nil {
+				created++
+			}
 		}
 		if err != nil {
 			resp.Topics = append(resp.Topics, unknownTopic(q, protocol.Error(b.code(err))))
@@ -151,6 +160,10 @@ func (b *Broker) describeRequestedTopics(ctx context.Context, rq *Request, m *pr
 // autoCreateTimeout bounds the time that one Metadata request spends creating topics.
 const autoCreateTimeout = 2 * time.Second
 
+// maxAutoCreations bounds the topics that one Metadata request creates, because each is a metadata change of its own. The
+// client's retry creates the next ones.
+const maxAutoCreations = 500
+
 // partitionOpenTimeout bounds how long a response waits for a topic's partitions to open.
 const partitionOpenTimeout = time.Second
 
@@ -158,7 +171,7 @@ const partitionOpenTimeout = time.Second
 func (b *Broker) describeOpenTopic(ctx context.Context, rq *Request,
 	t *metadata.Topic,
 ) protocol.MetadataResponseTopic {
-	if !rq.reserveResults(1 + len(t.Partitions)) {
+	if !rq.reserveResults(len(t.Partitions)) {
 		return protocol.MetadataResponseTopic{}
 	}
 	b.Replicas.Wait(ctx, t.ID, partitionOpenTimeout)

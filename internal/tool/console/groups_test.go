@@ -183,7 +183,7 @@ func TestLargeOffsetsAffectOnlyTheirGroups(t *testing.T) {
 	})
 }
 
-// The doctor has a line of evidence for each offset, which repeats the group ID.
+// The doctor has a line of evidence for each offset, which repeats the group ID. It skips very long IDs, and says so.
 func TestDoctorOmitsEvidenceEarly(t *testing.T) {
 	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -195,9 +195,12 @@ func TestDoctorOmitsEvidenceEarly(t *testing.T) {
 			trim.Offsets = append(trim.Offsets, partitionOffset{Topic: "t", Partition: p, Offset: 1})
 		}
 		for i := range 6 {
+			f.commit(fmt.Sprint(i, strings.Repeat("g", 250)), partitions, "")
 			f.commit(fmt.Sprint(i, strings.Repeat("g", 30_000)), partitions, "")
 		}
 		f.post("topics/trim", trim)
-		expect(t, f.getWithinMemory("doctor"), 200, "and 591 more")
+		report := f.getWithinMemory("doctor")
+		expect(t, report, 200, "and 591 more")
+		expect(t, report, 200, "bytes are not examined")
 	})
 }

@@ -117,5 +117,8 @@ func (c *Console) waitForRecords(ctx context.Context, call *call, in tailQuery) 
 		if c.sessions.find(call.request) == nil {
 			return struct{}{}, errNotLoggedIn
 		}
+		if err := call.session.checkCredentials(); err != nil {
+			return struct{}{}, err
+		}
 	}
 }

@@ -129,7 +129,8 @@ function SetUser({ existing, close }: { existing?: string } & ChangeProps) {
           <strong>
             <Name text={form.user} />
           </strong>{" "}
-          stay connected, and need the new password to reconnect. Its console sessions end. If the password was stolen, delete the user instead.
+          stay connected, and need the new password to reconnect. Its console sessions end. If the password was stolen,
+          delete the user instead.
         </p>
       )}
       <Field
