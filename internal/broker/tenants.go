@@ -45,6 +45,21 @@ func (b *Broker) assignTenant(conn *server.Conn, c *connection) error {
 	return conn.SetPrincipal(c.principal.String(), c.account)
 }
 
+// CheckLargeRequest implements server.Handler. Only records make a request huge, and such a request can take half of a small
+// broker's memory, so it needs the permission to write some.
+func (b *Broker) CheckLargeRequest(conn *server.Conn, size int) error {
+	if b.Authorizer == nil || int64(size) <= max(b.MaxRequestMemory/2, minRequestMemory) {
+		return nil
+	}
+	subject := (&Request{Conn: conn}).currentSubject()
+	if b.Authorizer.AllowsAny(b.image().ACLIndex(), subject, auth.Write, auth.Topic) {
+		return nil
+	}
+	err := fmt.Errorf("a request of %d MiB needs an ACL to write to some topic", size>>20)
+	b.Tenants.Report(subject.Principal().String(), tenant.RequestSize, err)
+	return err
+}
+
 // errACLsChanged closes the connection, so that the client sends its request again.
 var errACLsChanged = errors.New("ACLs changed while the response waited for memory")
 

@@ -14,10 +14,12 @@ import (
 func (n *Node) newTenantLedger() *tenant.Ledger {
 	limiter := throttle.NewLogLimiter(1, time.Minute)
 	ledger := tenant.NewLedger(func(v tenant.Violation) {
-		if suppressed, ok := limiter.Allow(v.Limit.String()+" "+v.Principal, time.Now()); ok {
-			n.env.Logger.Warn("client limit reached", "principal", v.Principal, "limit", v.Limit.String(),
-				"reason", v.Reason, "fix", v.Limit.Remedy(), "suppressed", suppressed)
+		suppressed, ok := limiter.Allow(v.Limit.String()+" "+v.Principal, time.Now())
+		if !ok {
+			return
 		}
+		n.env.Logger.Warn("client limit reached", "principal", v.Principal, "limit", v.Limit.String(),
+			"reason", v.Reason, "fix", v.Limit.Remedy(), "suppressed", suppressed)
 		if n.audit.events != nil && v.Principal != "" {
 			n.audit.events.Warn("tenant limit exceeded", "principal", v.Principal, "limit", v.Limit.String(), "reason", v.Reason)
 		}

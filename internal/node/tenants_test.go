@@ -292,3 +292,18 @@ func TestMemoryWaitIsFollowedByAuthorization(t *testing.T) {
 		}
 	})
 }
+
+func TestHugeRequestNeedsPermissionToWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, _ := runTenants(t, config.Map{"request.memory.max.bytes": "16777216"})
+		for user, wantClosed := range map[string]bool{"bob": false, "carol": true} {
+			c := n.dialAs(t, user)
+			if _, err := c.Write([]byte{4, 0, 0, 0, 0, 0}); err != nil { // the start of a Produce request of 64 MiB
+				t.Fatal(err)
+			}
+			if got := c.isClosed(); got != wantClosed {
+				t.Errorf("%s: closed: %v", user, got)
+			}
+		}
+	})
+}

@@ -17,7 +17,7 @@ func (c *Conn) chargeWork(n int64, allocated bool) (waited bool, err error) {
 	if c.unauthenticated.Load() {
 		return false, nil
 	}
-	work := charge{n: n, total: c.in.charged + c.workCharge + n, allocated: allocated}
+	work := charge{n: n, total: c.workCharge + n, allocated: allocated}
 	if !c.memory.tryAcquire(work) {
 		c.EndTurn() // the requests that hold the memory may be waiting for it
 		if err := c.memory.await(c.ctx, work); err != nil {

@@ -26,7 +26,7 @@ import (
 // goroutine, which exists only while there are such responses. A non-blocking response with none ahead of it is
 // finished by the reader, avoiding a goroutine switch.
 type Conn struct {
-	// State belongs to the handler and may only be accessed in Opened, Start and Closed.
+	// State belongs to the handler and may only be accessed in Opened, CheckLargeRequest, Start and Closed.
 	State any
 
 	srv      *Server
@@ -190,7 +190,7 @@ func (c *Conn) serve() {
 // panicked.
 func (c *Conn) stop(reason metrics.CloseReason, err error) {
 	switch reason {
-	case metrics.ClosedBadFrame, metrics.ClosedBadRequest, metrics.ClosedShutdown:
+	case metrics.ClosedBadFrame, metrics.ClosedBadRequest, metrics.ClosedMemoryHeld, metrics.ClosedShutdown:
 		c.log(reason, err)
 	default:
 		c.close(reason, err)
@@ -300,8 +300,10 @@ func readCloseReason(err error) metrics.CloseReason {
 	switch {
 	case errors.Is(err, errDraining), errors.Is(err, os.ErrDeadlineExceeded): // stopReading
 		return metrics.ClosedShutdown
-	case errors.As(err, new(frameError)), errors.Is(err, errMemoryWait):
+	case errors.As(err, new(frameError)), errors.Is(err, errTooLarge):
 		return metrics.ClosedBadFrame
+	case errors.Is(err, errMemoryWait):
+		return metrics.ClosedMemoryHeld
 	case errors.Is(err, errUnexpectedTLS):
 		return metrics.ClosedWrongProtocol
 	}

@@ -40,6 +40,8 @@ func (e frameError) Error() string {
 	return fmt.Sprintf("invalid request size %d: must be between %d and %s=%d", e.size, e.least, e.key, e.limit)
 }
 
+var errTooLarge = errors.New("request is too large")
+
 // errUnexpectedTLS reports a ClientHello where the first request was expected.
 var errUnexpectedTLS = errors.New("TLS handshake on a plaintext listener")
 
@@ -83,6 +85,11 @@ func (in *input) next() (*protocol.Frame, error) {
 	}
 	if err := in.c.awaitEarlierRequests(key); err != nil {
 		return nil, err
+	}
+	if size > ordinaryFrame {
+		if err := in.c.srv.opt.Handler.CheckLargeRequest(in.c, int(size)); err != nil {
+			return nil, fmt.Errorf("%w: %w", errTooLarge, err)
+		}
 	}
 	f, err := in.frame(int(size))
 	if err != nil {
@@ -209,7 +216,7 @@ func (in *input) grow(f *protocol.Frame, n, size int) (*protocol.Frame, error) {
 		held = len(f.Bytes())
 	}
 	in.c.slot.Charge(next - held)
-	err := in.acquire(charge{n: int64(next - held), total: int64(size)})
+	err := in.acquire(charge{n: int64(next - held), total: int64(size), isFrame: true})
 	if err == nil {
 		in.charged = int64(next)
 		grown := protocol.GetFrame(next)

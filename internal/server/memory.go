@@ -10,16 +10,17 @@ import (
 )
 
 const (
-	// minShare fits a request of the clients' default maximum size, however many principals are active.
-	minShare = 2 << 20
-	// smallCharge is the size up to which a request or response waits only if its principal holds twice its share, so
-	// that heartbeats pass while large requests wait.
+	// ordinaryFrame exceeds the clients' default maximum request size. It is also the least share.
+	ordinaryFrame = 2 << 20
+	// smallCharge is more than a heartbeat or the handling of a typical produce request needs.
 	smallCharge = 64 << 10
-	// notableMemoryWait is the wait for memory that is reported. Shorter ones are ordinary flow control.
-	notableMemoryWait = time.Second
 	// maxMemoryWait is the clients' default request timeout.
 	maxMemoryWait = 30 * time.Second
 )
+
+// memoryWaitReports are the times at which a wait is reported. A shorter one is ordinary flow control, and the second
+// report makes it persistent.
+var memoryWaitReports = []time.Duration{time.Second, 7 * time.Second}
 
 var (
 	errMemoryDelay   = errors.New("a request has waited for memory for over a second")
@@ -30,8 +31,8 @@ var (
 // memoryPool is the memory of the requests and responses in flight (decision 0057).
 //
 // Each principal has a share of it, and charges beyond that wait for the principal's own requests. Connections that each
-// hold some memory could then wait for each other, so one of them at a time may overdraw. There is no limit to how far,
-// but only one connection of the whole pool may hold more than a share by itself.
+// hold some memory could then wait for each other, so one of them at a time may overdraw. A request or response that is
+// larger than a share by itself is admitted outside the shares, but only for one connection of the pool at a time.
 type memoryPool struct {
 	limit  int64
 	used   *atomic.Int64 // written under mu
@@ -39,7 +40,7 @@ type memoryPool struct {
 
 	mu         sync.Mutex
 	principals map[string]*principalMemory
-	oversized  *claim // holds more than a share, which counts against nobody
+	oversized  *claim // needs more than a share; what it holds counts against nobody
 }
 
 // principalMemory is the state of the connections of one principal. memoryPool.mu guards it.
@@ -62,9 +63,10 @@ type claim struct {
 // A charge adds to a claim.
 type charge struct {
 	n         int64 // bytes
-	total     int64 // bytes of its request or response, including n
-	first     bool  // of its request, which must not prolong an earlier request's overdraft
-	allocated bool  // the memory is already in use
+	total     int64 // bytes of the whole frame, or of the handling or the response so far
+	isFrame   bool
+	first     bool // of its request, which must not prolong an earlier request's overdraft
+	allocated bool // the memory is already in use
 
 	// These are set only if it waits.
 	claim *claim
@@ -114,7 +116,7 @@ func (p *memoryPool) measureLocked(m *principalMemory) (used, share int64) {
 	default:
 		others -= p.oversized.held
 	}
-	return used, max((2*p.limit-others)/4, min(minShare, p.limit))
+	return used, max((2*p.limit-others)/4, min(ordinaryFrame, p.limit))
 }
 
 // tryAcquire adds a charge if it need not wait.
@@ -128,23 +130,38 @@ func (c *claim) admitLocked(ch *charge) bool {
 	p, m := c.pool, c.principal
 	used, share := p.measureLocked(m)
 	switch {
-	case ch.first && m.overdrawn == c:
+	case ch.first && c.isExceptionLocked():
 		return false
-	case ch.total <= smallCharge && used+ch.n <= 2*share:
+	case p.oversized == c, used+ch.n <= ch.findPriorityLimit(share):
+	case max(ch.total, c.held+ch.n) > share:
+		if p.oversized != nil || ch.first {
+			return false
+		}
+		p.oversized = c
 	case !m.isFull && used+ch.n <= share:
 	case ch.first && c.held > 0, m.overdrawn != nil && m.overdrawn != c:
 		return false
-	case c.held+ch.n <= share:
-		m.overdrawn = c
-	case p.oversized == nil, p.oversized == c:
-		m.overdrawn = c
-		p.oversized = c
 	default:
-		return false
+		m.overdrawn = c
 	}
 	c.addLocked(ch.n)
 	return true
 }
+
+// findPriorityLimit returns up to how many bytes of its principal a charge passes the queue. Large requests hold at most two
+// shares, with the overdraft, so they do not stop producers, and producers do not stop heartbeats.
+func (ch *charge) findPriorityLimit(share int64) int64 {
+	switch {
+	case ch.total <= smallCharge:
+		return 3 * share
+	case ch.isFrame && ch.total <= min(ordinaryFrame, share):
+		return 2*share + share/2
+	}
+	return 0
+}
+
+// isExceptionLocked reports whether the claim may exceed its principal's share.
+func (c *claim) isExceptionLocked() bool { return c.principal.overdrawn == c || c.pool.oversized == c }
 
 func (c *claim) addLocked(n int64) {
 	c.held += n
@@ -161,8 +178,10 @@ func (c *claim) await(ctx context.Context, ch charge) error {
 		c.pool.report(name, errMemoryBacklog)
 		return errMemoryBacklog
 	}
-	notice := time.AfterFunc(notableMemoryWait, func() { c.pool.report(name, errMemoryDelay) })
-	defer notice.Stop()
+	for _, after := range memoryWaitReports {
+		notice := time.AfterFunc(after, func() { c.pool.report(name, errMemoryDelay) })
+		defer notice.Stop()
+	}
 	select {
 	case <-ch.ready:
 		return nil
@@ -219,7 +238,7 @@ func (p *memoryPool) admitWaitersLocked(m *principalMemory) {
 			close(ch.ready)
 			return true
 		}
-		waitsForItself := ch.first && m.overdrawn == ch.claim
+		waitsForItself := ch.first && ch.claim.isExceptionLocked()
 		m.isFull = m.isFull || !waitsForItself && !p.isOversizedLocked(ch)
 		return false
 	})
@@ -228,7 +247,7 @@ func (p *memoryPool) admitWaitersLocked(m *principalMemory) {
 // isOversizedLocked reports whether a waiting charge would take its claim beyond a whole share.
 func (p *memoryPool) isOversizedLocked(ch *charge) bool {
 	_, share := p.measureLocked(ch.claim.principal)
-	return ch.claim.held+ch.n > share
+	return max(ch.total, ch.claim.held+ch.n) > share
 }
 
 // release returns n bytes.
@@ -243,7 +262,7 @@ func (c *claim) release(n int64) {
 	if m.overdrawn == c && c.held == 0 {
 		m.overdrawn = nil
 	}
-	if _, share := p.measureLocked(m); p.oversized == c && c.held <= share {
+	if p.oversized == c && c.held <= smallCharge {
 		p.oversized = nil
 		for _, other := range p.principals { // they go first, so that one principal cannot keep the place
 			if other != m {
@@ -268,18 +287,19 @@ func (c *claim) measurePressure() pressure {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := c.principal
-	isOther := func(ch *charge) bool { return ch.claim != c }
+	needsPlace := func(ch *charge) bool { return ch.claim != c && p.isOversizedLocked(ch) }
+	needsShare := func(ch *charge) bool { return ch.claim != c && !p.isOversizedLocked(ch) }
 	if p.oversized == c {
 		for _, other := range p.principals {
-			if other != m && slices.ContainsFunc(other.queue, p.isOversizedLocked) {
+			if slices.ContainsFunc(other.queue, needsPlace) {
 				return blocking
 			}
 		}
 	}
 	switch used, share := p.measureLocked(m); {
-	case c.held == 0 || !slices.ContainsFunc(m.queue, isOther):
+	case c.held == 0 || !slices.ContainsFunc(m.queue, needsShare):
 		return noPressure
-	case m.overdrawn == c || used >= 2*share:
+	case m.overdrawn == c || used >= 3*share:
 		return blocking
 	}
 	return delaying

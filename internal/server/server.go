@@ -45,6 +45,8 @@ type Handler interface {
 	// MayOverlap reports whether a request of an API may start while earlier such requests of its connection are
 	// pending. Any other request starts after all earlier ones have completed, and completes before the next starts.
 	MayOverlap(key protocol.Key) bool
+	// CheckLargeRequest is called before a request above 2 MiB is read. An error closes the connection.
+	CheckLargeRequest(c *Conn, size int) error
 	// Start performs the part of a request that must run in order. f is the request without its length prefix; the
 	// handler must retain f to use it after Start returns. A nil Finish means there is no response. An error closes
 	// the connection after all earlier responses are sent.

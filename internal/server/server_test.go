@@ -223,3 +223,5 @@ func putRecords(out *protocol.Encoder, ranges ...protocol.Range) {
 	}}}
 	rsp.Encode(out, 4)
 }
+
+func (handler) CheckLargeRequest(*server.Conn, int) error { return nil }

@@ -133,18 +133,19 @@ func TestTenantMemoryWaitIsLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, start := newTenantRig(t), time.Now()
 		holder, overdrawn := r.exhaust("mallory")
-		first := chargeAsync(r.connect("mallory").ChargeAllocated, 9*mebibyte)
+		first := chargeAsync(r.connect("mallory").ChargeAllocated, 5*mebibyte)
+		second := chargeAsync(r.connect("mallory").ChargeAllocated, 5*mebibyte)
 		if _, err := r.connect("mallory").ChargeAllocated(5 * mebibyte); !errors.Is(err, errMemoryBacklog) {
 			t.Errorf("waiting with more than the share allocated: got %v", err)
 		}
-		if err := <-first; !errors.Is(err, errMemoryWait) || time.Since(start) != maxMemoryWait {
+		if err := <-first; !errors.Is(err, errMemoryWait) || <-second == nil || time.Since(start) != maxMemoryWait {
 			t.Errorf("got %v after %v", err, time.Since(start))
 		}
 		holder.ReleaseCharges()
 		overdrawn.ReleaseCharges()
 		used, waiting := r.srv.memory.used.Load(), r.srv.memory.countWaiting()
-		if rejected := r.ledger.Count(tenant.RequestMemory); used != 0 || waiting != 0 || rejected != 3 {
-			t.Errorf("%d bytes in use, %d waiting and %d reports, want 0, 0 and 3", used, waiting, rejected)
+		if rejected := r.ledger.Count(tenant.RequestMemory); used != 0 || waiting != 0 || rejected != 7 {
+			t.Errorf("%d bytes in use, %d waiting and %d reports, want 0, 0 and 7", used, waiting, rejected)
 		}
 	})
 }
@@ -214,6 +215,27 @@ func TestOversizedRequestsRunOneAtATime(t *testing.T) {
 		first.memory.release(size)
 		if !granted(alices) || granted(second) {
 			t.Error("the place did not pass to the other principal")
+		}
+	})
+}
+
+// Requests that wait to become oversized can hold their principal's share and overdraft for as long as another user likes.
+func TestProducersPassLargeRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newTenantRig(t)
+		claimAsync(t.Context(), r.connect("mallory"), 100*mebibyte)
+		if r.connect("alice").memory.tryAcquire(charge{n: scratchSize, total: 20 * mebibyte, isFrame: true}) {
+			t.Error("an oversized frame took a part of the share")
+		}
+		holder, overdrawn := r.exhaust("alice")
+		claimAsync(t.Context(), holder, 7*mebibyte)
+		claimAsync(t.Context(), overdrawn, 7*mebibyte)
+		frames := 0
+		for frames < 100 && r.connect("alice").memory.tryAcquire(charge{n: mebibyte, total: mebibyte, isFrame: true}) {
+			frames++
+		}
+		if frames != 6 || !granted(claimAsync(t.Context(), r.connect("alice"), 1000)) {
+			t.Errorf("%d frames were admitted, want 6 and then a heartbeat", frames)
 		}
 	})
 }

@@ -195,7 +195,7 @@ func TestDoctorOmitsEvidenceEarly(t *testing.T) {
 			trim.Offsets = append(trim.Offsets, partitionOffset{Topic: "t", Partition: p, Offset: 1})
 		}
 		for i := range 6 {
-			f.commit(fmt.Sprint(i, strings.Repeat("g", 250)), partitions, "")
+			f.commit(fmt.Sprint(i, strings.Repeat("g", 1000)), partitions, "")
 			f.commit(fmt.Sprint(i, strings.Repeat("g", 30_000)), partitions, "")
 		}
 		f.post("topics/trim", trim)
