@@ -71,6 +71,9 @@ func getProduce() *produce {
 
 func (b *Broker) produce(rq *Request) (server.Finish, error) {
 	p := getProduce()
+	if rq.Conn.IsShortOfMemory() && isOversized(p.countCapacity(), 0) { // decoding may wait, and these arrays are not charged
+		*p = produce{finish: p.finish}
+	}
 	p.b, p.rq, p.failed = b, rq, false
 	err := b.decode(rq, &p.request)
 	if isOversized(p.countCapacity(), rq.decoder.Elements()) {

@@ -91,6 +91,9 @@ const (
 
 func (b *Broker) fetch(rq *Request) (server.Finish, error) {
 	f := getFetch()
+	if rq.Conn.IsShortOfMemory() && isOversized(f.countCapacity(), 0) { // decoding may wait, and these arrays are not charged
+		*f = fetch{finish: f.finish}
+	}
 	f.b, f.rq = b, rq
 	if err := b.decode(rq, &f.request); err != nil {
 		f.release()

@@ -277,13 +277,14 @@ func (b *builder) config(r *protocol.ConfigRecord) {
 	b.touched.configs[res] = true
 }
 
-// estimateConfig returns what one config adds to Image.ConfigBytes. A value is held as text and in parsed form.
+// estimateConfig returns what one config adds to Image.ConfigBytes. What a client chooses counts twice, for a parsed
+// copy and for the rounding of allocations.
 func estimateConfig(r Resource, name, value string) int64 {
 	const overhead = 256
 	if r.Type != TopicResource && r.Type != GroupResource {
 		return 0
 	}
-	return int64(overhead + len(r.Name) + len(name) + 2*len(value))
+	return int64(overhead + len(name) + 2*(len(r.Name)+len(value)))
 }
 
 func (b *builder) feature(name string, level int16) {

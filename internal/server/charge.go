@@ -75,5 +75,6 @@ func (c *Conn) addResponseCharge(ch charge) error {
 }
 
 // IsShortOfMemory reports whether the principal holds half of the largest share. Its responses should then not refer to
-// cached batches, so that slow consumers leave the rest to its producers. It may only be called in Start or a Finish.
+// cached batches, so that slow consumers leave the rest to its producers. Its charges may have to wait.
+// It may only be called in Start or a Finish.
 func (c *Conn) IsShortOfMemory() bool { return c.memory.principal.used.Load() > c.memory.pool.limit/4 }

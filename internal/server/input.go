@@ -216,7 +216,7 @@ func (in *input) grow(f *protocol.Frame, n, size int) (*protocol.Frame, error) {
 		held = len(f.Bytes())
 	}
 	in.c.slot.Charge(next - held)
-	err := in.acquire(charge{n: int64(next - held), total: int64(size), isFrame: true})
+	err := in.acquire(charge{n: int64(next - held), total: int64(size), isProduce: in.c.mayOverlap})
 	if err == nil {
 		in.charged = int64(next)
 		grown := protocol.GetFrame(next)

@@ -64,9 +64,9 @@ type claim struct {
 type charge struct {
 	n         int64 // bytes
 	total     int64 // bytes of the whole frame, or of the handling or the response so far
-	isFrame   bool
-	first     bool // of its request, which must not prolong an earlier request's overdraft
-	allocated bool // the memory is already in use
+	isProduce bool  // it is for the frame of a request that may overlap
+	first     bool  // of its request, which must not prolong an earlier request's overdraft
+	allocated bool  // the memory is already in use
 
 	// These are set only if it waits.
 	claim *claim
@@ -154,7 +154,7 @@ func (ch *charge) findPriorityLimit(share int64) int64 {
 	switch {
 	case ch.total <= smallCharge:
 		return 3 * share
-	case ch.isFrame && ch.total <= min(ordinaryFrame, share):
+	case ch.isProduce && ch.total <= min(ordinaryFrame, share):
 		return 2*share + share/2
 	}
 	return 0

@@ -224,14 +224,14 @@ func TestProducersPassLargeRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTenantRig(t)
 		claimAsync(t.Context(), r.connect("mallory"), 100*mebibyte)
-		if r.connect("alice").memory.tryAcquire(charge{n: scratchSize, total: 20 * mebibyte, isFrame: true}) {
+		if r.connect("alice").memory.tryAcquire(charge{n: scratchSize, total: 20 * mebibyte, isProduce: true}) {
 			t.Error("an oversized frame took a part of the share")
 		}
 		holder, overdrawn := r.exhaust("alice")
 		claimAsync(t.Context(), holder, 7*mebibyte)
 		claimAsync(t.Context(), overdrawn, 7*mebibyte)
 		frames := 0
-		for frames < 100 && r.connect("alice").memory.tryAcquire(charge{n: mebibyte, total: mebibyte, isFrame: true}) {
+		for frames < 100 && r.connect("alice").memory.tryAcquire(charge{n: mebibyte, total: mebibyte, isProduce: true}) {
 			frames++
 		}
 		if frames != 6 || !granted(claimAsync(t.Context(), r.connect("alice"), 1000)) {
