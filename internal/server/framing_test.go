@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"sync"
 	"testing"
 
 	"github.com/travisjeffery/jocko/internal/metrics"
@@ -170,8 +171,11 @@ func TestRandomlyFragmentedRequests(t *testing.T) {
 
 // echoRandomly echoes on the reader, on the writer, or with a Finish that blocks briefly, chosen at random.
 func echoRandomly(seed uint64) handler {
+	var mu sync.Mutex // connections share the generator
 	rng := rand.New(rand.NewPCG(seed, 1))
 	return func(c *server.Conn, f *protocol.Frame) (server.Finish, error) {
+		mu.Lock()
+		defer mu.Unlock()
 		switch rng.IntN(3) {
 		case 0:
 			return echo(c, f)
