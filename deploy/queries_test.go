@@ -214,9 +214,12 @@ func TestAlertRules(t *testing.T) {
 // firing holds, for each alert, the series that trigger it when they replace those in healthy. Values use
 // Prometheus' test notation with one sample per minute: 0+1x240 is 0, 1, 2 and so on.
 var firing = map[string]map[string]string{
-	"JockoDown":                {`up{job="jocko"}`: "0x240"},
+	"JockoDown":                {`up{job="pods"}`: "0x240"},
+	"JockoClusterDown":         {`jocko_build_info{job="pods"}`: "1x200 stale"},
+	"JockoAllReplicasCrashed":  {"jocko_crash_leader_elections_total": "0x230 112x10"},
+	"JockoRecordsLost":         {`jocko_health_faults{kind="records-lost"}`: "1x240"},
 	"JockoNotReady":            {"jocko_ready": "0x240"},
-	"JockoRestarts":            {`process_start_time_seconds{job="jocko"}`: "0x220 1 1 1 2 2 3 3 3"},
+	"JockoRestarts":            {`process_start_time_seconds{job="pods"}`: "0x220 1 1 1 2 2 3 3 3"},
 	"JockoPartitionsOffline":   {`jocko_health_partitions{condition="offline"}`: "2x240"},
 	"JockoPartitionsFailing":   {`jocko_health_partitions{condition="unwritable"}`: "2x240"},
 	"JockoHealthUnknown":       {`jocko_health_status{status="unknown"}`: "1x240"},
@@ -253,8 +256,11 @@ var firing = map[string]map[string]string{
 
 // healthy holds the series of a healthy, busy broker whose logs grow slowly.
 var healthy = map[string]string{
-	`up{job="jocko"}`: "1x240", "jocko_ready": "1x240",
-	`process_start_time_seconds{job="jocko"}`:                                "1000x240",
+	`up{job="pods"}`: "1x240", "jocko_ready": "1x240", `jocko_build_info{job="pods"}`: "1x240",
+	// Another program in the same job is down, and another cluster is up.
+	`up{job="pods",instance="other"}`: "0x240", `jocko_build_info{job="pods",namespace="other",instance="b"}`: "1x240",
+	"jocko_crash_leader_elections_total": "0x240", `jocko_health_faults{kind="records-lost"}`: "0x240",
+	`process_start_time_seconds{job="pods"}`:                                 "1000x240",
 	`jocko_health_status{status="unknown"}`:                                  "0x240",
 	`jocko_health_faults{kind="quorum-fragile"}`:                             "0x240",
 	`jocko_health_partitions{condition="offline"}`:                           "0x240",

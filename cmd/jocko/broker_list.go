@@ -18,7 +18,8 @@ func newBrokerList() *cobra.Command {
 		Short: "List brokers with their state, partitions and disk usage",
 		Long: `List the registered brokers. STATE is up, fenced, maintenance, decommissioning or unknown, or the
 broker's most severe fault, such as disk-full. LEADERS and REPLICAS count the partitions of the topics
-that you may describe. SIZE is the size of all logs on a broker, and FREE the free space of its disks.`,
+that you may describe. SIZE is the size of all logs on a broker, and FREE the free space of its disks.
+RELEASE is its version of Jocko.`,
 		Example: `  jocko broker list
   jocko broker list --watch`,
 		Args: maxArgs(0),
@@ -43,11 +44,11 @@ func printBrokers(out io.Writer, brokers []client.BrokerListing) error {
 		}
 		rows = append(rows, []string{
 			strconv.Itoa(int(b.ID)), net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), orDash(oneLine(b.Rack)), role, b.State,
-			strconv.Itoa(b.Leaders), strconv.Itoa(b.Replicas), sizeText(b.Size), sizeText(b.Free),
+			strconv.Itoa(b.Leaders), strconv.Itoa(b.Replicas), sizeText(b.Size), sizeText(b.Free), orDash(oneLine(b.Release)),
 		})
 		replicas += b.Replicas
 		sizes = append(sizes, b.Size)
 	}
-	return writeTotals(out, []string{"BROKER", "ADDRESS", "RACK", "ROLE", "STATE", "LEADERS", "REPLICAS", "SIZE", "FREE"}, rows,
+	return writeTotals(out, []string{"BROKER", "ADDRESS", "RACK", "ROLE", "STATE", "LEADERS", "REPLICAS", "SIZE", "FREE", "RELEASE"}, rows,
 		count(len(brokers), "broker"), count(replicas, "replica"), totalSize(sizes))
 }

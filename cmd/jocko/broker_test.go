@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,9 +33,11 @@ func TestDoctorResolvesSkewAfterRestart(t *testing.T) {
 		s.Machines[1].Stop()
 		s.Machines[1].Start()
 		time.Sleep(20 * time.Second)
-		s.expect("doctor", exitError, "[skew]", "To fix it:\n    $ jocko partition elect --all")
+		s.expect("doctor", exitOK, "[skew]", "To fix it:\n    $ jocko partition elect --all")
 		s.expect("partition elect --all", exitOK)
 		time.Sleep(time.Second)
-		s.expect("doctor", exitOK)
+		if _, output := s.run("doctor"); strings.Contains(output, "[skew]") {
+			t.Errorf("the skew remains:\n%s", output)
+		}
 	})
 }

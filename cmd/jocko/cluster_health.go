@@ -114,7 +114,11 @@ func describeMembers(total int, down []int32) string {
 const maxPrintedSubjects = 5
 
 func printCause(w io.Writer, c *health.Cause) {
-	fmt.Fprintf(w, "\n%s: %s\n", paintState(w, string(c.Status)), c.Summary)
+	label := paintState(w, string(c.Status))
+	if c.Status == health.Healthy {
+		label = "notice"
+	}
+	fmt.Fprintf(w, "\n%s: %s\n", label, c.Summary)
 	subjects := c.Subjects[:min(len(c.Subjects), maxPrintedSubjects)]
 	for _, s := range subjects {
 		fmt.Fprintf(w, "  %s\n", s)

@@ -36,6 +36,7 @@ func TestCluster(t *testing.T) {
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			// shut-down N stops a broker and waits until it is fenced. The name "stop" is a testscript builtin that
 			// ends the script successfully.
+			"await-output": awaitOutput,
 			"shut-down": func(s *testscript.TestScript, _ bool, args []string) {
 				id := parseIntArg(s, args[0])
 				clusterOf(s).Brokers[id-1].Stop()

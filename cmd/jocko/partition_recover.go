@@ -2,14 +2,18 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
@@ -19,34 +23,36 @@ type partitionRecover struct {
 	consent consent
 	broker  int32
 	force   bool
+	all     bool
 }
 
 func newPartitionRecover() *cobra.Command {
 	var c partitionRecover
 	cmd := &cobra.Command{
-		Use:   "recover PARTITION",
-		Short: "Salvage a corrupt replica that no other copy can repair",
-		Long: `Salvage a replica whose corrupt records no other copy has. The broker reads the whole log and
-repairs what it can from other replicas and quarantined directories. The command shows the offsets
-that would still be lost and prompts for confirmation.
+		Use:   "recover [TOPIC|PARTITION...]",
+		Short: "Bring back partitions that are corrupt or offline, giving up what no replica has",
+		Long: `Bring back the partitions that are corrupt or have no leader. Their brokers read the logs and
+repair what they can from other copies. The command shows what would still be lost, and prompts for
+confirmation. If it selects a single partition, that is read even if it appears intact.
 
-The broker then takes the partition offline, reads the log again and rewrites the corrupt segments.
-Every valid record keeps its offset, consumers skip the lost offsets, and none is reused. Copies of
-the original segments are quarantined, with zeros in place of unreadable blocks: image a failing
-disk first. An interrupt before the rewrite ends changes nothing.
+It then salvages the corrupt replicas. Every valid record keeps its offset, and consumers skip the
+lost ones. The original segments are quarantined, with zeros in place of unreadable blocks: image a
+failing disk first. A partition without a leader gets the replica with the longest log, or starts
+empty if there is none.
 
-The command is rejected if another copy has some of those offsets, or if the broker of another
-replica is down. --force accepts the loss anyway, unless that replica is in the ISR and may have all
-of them. The command requires Jocko and ALTER on the cluster.`,
-		Example: `  jocko partition recover orders-3 --dry-run
-  jocko partition recover orders-3
-  jocko partition recover orders-3 --broker 2 --yes --json`,
-		Args:              cobra.MatchAll(requireArgs("PARTITION"), maxArgs(2)),
+A partition is left alone if a replica's broker is down, or another copy has records that would be
+lost. --force accepts the loss anyway, unless that replica is in the ISR and may have all of them.
+The command requires Jocko, and DESCRIBE and ALTER on the cluster.`,
+		Example: `  jocko partition recover orders --dry-run
+  jocko partition recover orders
+  jocko partition recover orders-3 --yes --json
+  jocko partition recover --all`,
 		ValidArgsFunction: completeTopics(&c.conn, 1),
 		RunE:              c.run,
 	}
-	cmd.Flags().Int32Var(&c.broker, "broker", -1, "`id` of the replica's broker; needed only without a leader or a sole replica")
-	cmd.Flags().BoolVar(&c.force, "force", false, "salvage even if a copy outside the ISR may have the lost records")
+	cmd.Flags().Int32Var(&c.broker, "broker", -1, "only salvage the replicas on the broker with this `id`, and elect no leader")
+	cmd.Flags().BoolVar(&c.all, "all", false, "select the partitions of all topics")
+	cmd.Flags().BoolVar(&c.force, "force", false, "continue even if a copy outside the ISR may have the lost records")
 	c.consent.addFlags(cmd)
 	c.conn.addFlags(cmd)
 	c.format.addFlag(cmd)
@@ -54,76 +60,114 @@ of them. The command requires Jocko and ALTER on the cluster.`,
 }
 
 func (c *partitionRecover) run(cmd *cobra.Command, args []string) error {
-	tp, err := parseOnePartition(args)
-	if err != nil {
-		return err
+	if c.all == (len(args) > 0) {
+		return usagef("give either TOPIC or --all")
 	}
-	topic, partition, out := tp.Topic, tp.Partition, cmd.OutOrStdout()
+	selection, err := parseSelectionOrNumbers(args)
+	if err != nil {
+		return &usageError{err}
+	}
 	return c.conn.adminWithoutDeadline(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-		broker, err := c.findBroker(ctx, adm, topic, partition)
-		if err != nil {
-			return err
-		}
-		stop := showElapsed(cmd.ErrOrStderr(), "reading the log")
-		plan, err := client.PlanSalvage(ctx, adm, broker, topic, partition, c.force)
+		stop := showElapsed(cmd.ErrOrStderr(), "reading the logs")
+		recovery, err := c.plan(ctx, adm, selection)
 		stop()
 		if err != nil {
 			return err
 		}
-		if c.consent.dryRun || !plan.IsNeeded() {
-			return c.print(out, plan)
+		out := cmd.OutOrStdout()
+		if c.consent.dryRun || recovery.CountDue() == 0 {
+			return errors.Join(printResult(out, c.format, recovery, printRecoveryPlan), recovery.Err())
 		}
 		if !c.format.json() {
-			printSalvagePlan(out, plan)
+			_ = printRecoveryPlan(out, recovery)
 		} else if !c.consent.yes {
-			printSalvagePlan(cmd.ErrOrStderr(), plan)
+			_ = printRecoveryPlan(cmd.ErrOrStderr(), recovery)
 		}
-		if err := c.consent.require(cmd, "Recover the partition and accept this loss?"); err != nil {
+		prompt := fmt.Sprintf("Recover %s and accept this loss?", client.Plural(recovery.CountDue(), "partition"))
+		if err := c.consent.require(cmd, prompt); err != nil {
 			return err
 		}
-		stop = showElapsed(cmd.ErrOrStderr(), "rewriting the log")
-		done, err := client.ExecuteSalvage(ctx, adm, plan)
+		stop = showElapsed(cmd.ErrOrStderr(), "recovering")
+		recovery.Execute(ctx, adm)
 		stop()
-		if err != nil {
-			return err
-		}
-		return c.print(out, done)
+		return errors.Join(printResult(out, c.format, recovery, printRecovered), recovery.Err())
 	})
 }
 
-// findBroker returns the broker whose replica to salvage.
-func (c *partitionRecover) findBroker(ctx context.Context, adm client.Client, topic string, partition int32) (int32, error) {
-	if _, _, err := client.LookupTopic(ctx, adm, topic, []int32{partition}); err != nil || c.broker >= 0 {
-		return c.broker, err
-	}
-	meta, err := adm.Metadata(ctx, topic)
+func (c *partitionRecover) plan(ctx context.Context, adm client.Client, selection partitionSelection) (*client.Recovery, error) {
+	listing, cancel := context.WithTimeout(ctx, c.conn.timeout)
+	defer cancel()
+	partitions, err := selection.listPartitions(listing, adm)
 	if err != nil {
-		return -1, err
+		return nil, err
 	}
-	switch p := meta.Topics[topic].Partitions[partition]; {
-	case p.Leader >= 0:
-		return p.Leader, nil
-	case len(p.Replicas) == 1:
-		return p.Replicas[0], nil
-	default:
-		return -1, fmt.Errorf("%s has no leader: select one of the brokers %s with --broker", client.PartitionName(topic, partition),
-			client.ListIDs(p.Replicas))
+	opt := client.RecoveryOptions{Force: c.force, ReadLeaders: len(partitions) == 1}
+	if c.broker >= 0 {
+		opt.Broker = &c.broker
 	}
+	return client.PlanRecovery(ctx, adm, partitions, opt)
 }
 
-func (c *partitionRecover) print(out io.Writer, s *client.Salvage) error {
-	switch {
-	case c.format.json():
-		return writeJSON(out, s)
-	case !s.Recovered:
-		printSalvagePlan(out, s)
-		return nil
+func printRecoveryPlan(out io.Writer, r *client.Recovery) error {
+	if len(r.Partitions) == 0 {
+		fmt.Fprintln(out, "No partition is offline or known to be corrupt.")
 	}
-	_, err := fmt.Fprintf(out, "\nRecovered %s with %s lost.\n", client.PartitionName(s.Topic, s.Partition), client.Plural(s.LostOffsets, "offset"))
-	if s.Quarantined != "" {
-		_, err = fmt.Fprintf(out, "The original segments are in %s; see `jocko quarantine list`.\n", s.Quarantined)
+	for i := range r.Partitions {
+		p := &r.Partitions[i]
+		if i > 0 {
+			fmt.Fprintln(out)
+		}
+		if p.Error != "" {
+			fmt.Fprintf(out, "%s cannot be recovered: %s\n", p.Name(), p.Error)
+			continue
+		}
+		for _, s := range p.Replicas {
+			printSalvagePlan(out, s)
+		}
+		if p.NeedsElection {
+			fmt.Fprintf(out, "%s has no leader. %s\n", p.Name(), describeElection(p))
+		}
 	}
-	return err
+	return nil
+}
+
+func describeElection(p *client.PartitionRecovery) string {
+	if len(p.Replicas) == 0 {
+		return "No replica has a log, so it would lose all records and start again at offset 0."
+	}
+	var ends []string
+	for _, s := range p.Replicas {
+		ends = append(ends, fmt.Sprintf("%d on broker %d", s.End, s.Broker))
+	}
+	text := "The most recent log would lead; the end offset is " + strings.Join(ends, ", ") + "."
+	if len(p.Unavailable) > 0 {
+		text += " Any later records, which only " + health.NameBrokers(p.Unavailable) + " had, would be lost."
+	}
+	return text
+}
+
+func printRecovered(out io.Writer, r *client.Recovery) error {
+	fmt.Fprintln(out)
+	hasQuarantined := false
+	for i := range r.Partitions {
+		p := &r.Partitions[i]
+		switch {
+		case p.Error != "":
+			fmt.Fprintf(out, "%s was not recovered: %s\n", p.Name(), p.Error)
+		case !p.Recovered:
+		case len(p.Replicas) == 0:
+			fmt.Fprintf(out, "Recovered %s without records.\n", p.Name())
+		case len(p.Unavailable) > 0:
+			fmt.Fprintf(out, "Recovered %s without the records that only %s had.\n", p.Name(), health.NameBrokers(p.Unavailable))
+		default:
+			fmt.Fprintf(out, "Recovered %s with %s lost.\n", p.Name(), client.Plural(p.Replicas[0].LostOffsets, "offset"))
+		}
+		hasQuarantined = hasQuarantined || slices.ContainsFunc(p.Replicas, func(s *client.Salvage) bool { return s.Quarantined != "" })
+	}
+	if hasQuarantined {
+		fmt.Fprintln(out, "The original segments are quarantined; see `jocko quarantine list`.")
+	}
+	return nil
 }
 
 func printSalvagePlan(out io.Writer, s *client.Salvage) {

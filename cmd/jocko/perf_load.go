@@ -132,7 +132,7 @@ func (l *perfLoad) openProducer(cmd *cobra.Command, topic string, opts []kgo.Opt
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), l.conn.timeout)
 	defer cancel()
-	if _, err := records.EnsureTopic(ctx, cl, topic, announceTopic(cmd, topic)); err != nil {
+	if _, err := records.EnsureTopic(ctx, cl, topic, -1, announceTopic(cmd, topic)); err != nil {
 		cl.Close()
 		return nil, fmt.Errorf("topic %s: %w", topic, err)
 	}

@@ -39,17 +39,7 @@ func TestRepair(t *testing.T) {
 			"halt":    func(s *testscript.TestScript, _ bool, _ []string) { s.Value("server").(*server).Stop() },
 			"corrupt": corruptFile,
 			// await-output TEXT COMMAND... repeats a command until its output contains TEXT.
-			"await-output": func(s *testscript.TestScript, _ bool, args []string) {
-				for deadline := time.Now().Add(time.Minute); ; {
-					_ = s.Exec(args[1], args[2:]...) // only the output matters
-					if strings.Contains(s.ReadFile("stdout"), args[0]) {
-						return
-					}
-					if time.Now().After(deadline) {
-						s.Fatalf("timed out waiting for %s", args[0])
-					}
-				}
-			},
+			"await-output": awaitOutput,
 		},
 	})
 }
@@ -65,4 +55,17 @@ func corruptFile(s *testscript.TestScript, _ bool, args []string) {
 	defer f.Close()
 	_, err = f.WriteAt([]byte{^args[1][0]}, int64(at))
 	s.Check(err)
+}
+
+// awaitOutput implements `await-output TEXT COMMAND...`, which repeats a command until it prints TEXT.
+func awaitOutput(s *testscript.TestScript, _ bool, args []string) {
+	for deadline := time.Now().Add(time.Minute); ; {
+		_ = s.Exec(args[1], args[2:]...) // only the output matters
+		if strings.Contains(s.ReadFile("stdout"), args[0]) {
+			return
+		}
+		if time.Now().After(deadline) {
+			s.Fatalf("timed out waiting for %s", args[0])
+		}
+	}
 }

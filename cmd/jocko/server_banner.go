@@ -10,6 +10,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 // reportReady logs that the broker is ready and prints the startup banner.
@@ -52,6 +53,11 @@ func (s *serverRun) reportReady(n *node.Node) {
 	}
 	if unencrypted != "" {
 		fmt.Fprintf(&b, "Warning: traffic to %s is not encrypted.\n", unencrypted)
+	}
+	if len(r.LostTopics) > 0 {
+		fmt.Fprintf(&b, "Warning: partitions of %s are offline, because their files are missing or corrupt.\n"+
+			"If the files cannot be restored, the next command shows what is lost and offers to continue without it.\n",
+			client.Plural(int64(len(r.LostTopics)), "topic"))
 	}
 	fmt.Fprintf(&b, "Next: %s\n", nextCommand(r))
 	fmt.Fprint(s.out, b.String())
@@ -123,10 +129,15 @@ func exposedAddrs(listeners []node.ListenerReport, selected func(node.ListenerRe
 	return strings.Join(exposed, ", ")
 }
 
-// nextCommand suggests a command to run next: creating a topic if the broker has none.
+// nextCommand suggests a command to run next: recovering lost topics, or creating one if the broker has none.
 func nextCommand(r node.Report) string {
 	command := "jocko topic list"
-	if r.Partitions == 0 {
+	switch {
+	case len(r.LostTopics) == 1:
+		command = "jocko partition recover " + r.LostTopics[0]
+	case len(r.LostTopics) > 1:
+		command = "jocko partition recover --all"
+	case r.Partitions == 0:
 		command = "jocko topic create greetings --partitions 3"
 	}
 	defaultAddr := cmp.Or(os.Getenv(bootstrapEnv), defaultBootstrap)

@@ -76,11 +76,8 @@ func buildVersion() versionInfo {
 // versionOf combines the build info with the linker flags, which take precedence.
 func versionOf(info *debug.BuildInfo) versionInfo {
 	v := versionInfo{
-		Version: node.Version, Kafka: kafkaVersion, Go: runtime.Version(),
+		Version: node.VersionOf(info), Kafka: kafkaVersion, Go: runtime.Version(),
 		OS: runtime.GOOS, Arch: runtime.GOARCH,
-	}
-	if tag := info.Main.Version; v.Version == "dev" && tag != "" && tag != "(devel)" {
-		v.Version = tag
 	}
 	for _, s := range info.Settings {
 		switch s.Key {

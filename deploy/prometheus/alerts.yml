@@ -5,13 +5,25 @@ groups:
   - name: jocko
     rules:
       - alert: JockoDown
-        expr: up{job="jocko"} == 0
+        # In a job that also scrapes other programs, a broker is a target that has had Jocko's metrics.
+        expr: up{job="jocko"} == 0 or (up == 0 and on (job, instance) last_over_time(jocko_build_info[1d]))
         for: 2m
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} is down"
           description: "Prometheus has been unable to scrape {{ $labels.instance }} for two minutes."
           runbook_url: docs/operations/runbook.md#jockodown
+      - alert: JockoClusterDown
+        # Service discovery may drop the targets, and with them the series that JockoDown needs.
+        expr: >-
+          (group by (job, namespace) (last_over_time(jocko_build_info[1d])) unless on (job, namespace) jocko_build_info)
+          or on () absent(jocko_build_info)
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "No broker is up {{ with $labels.job }}in {{ . }} {{ $labels.namespace }}{{ end }}"
+          description: "Prometheus has had no metrics from any broker for two minutes, so no other alert can fire."
+          runbook_url: docs/operations/runbook.md#jockoclusterdown
       - alert: JockoNotReady
         expr: jocko_ready == 0
         for: 10m
@@ -21,7 +33,7 @@ groups:
           description: "The readiness check of {{ $labels.instance }} has failed for ten minutes. /readyz returns the reason."
           runbook_url: docs/operations/runbook.md#jockonotready
       - alert: JockoRestarts
-        expr: changes(process_start_time_seconds{job="jocko"}[30m]) > 2
+        expr: changes(process_start_time_seconds[30m]) > 2 and on (job, instance) last_over_time(jocko_build_info[30m])
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} is restarting repeatedly"
@@ -52,7 +64,7 @@ groups:
           description: "No broker can examine the whole cluster, so other alerts may be missing."
           runbook_url: docs/operations/runbook.md#jockohealthunknown
       - alert: JockoUnhealthy
-        expr: max by (job, kind) (jocko_health_faults) > 0
+        expr: max by (job, kind) (jocko_health_faults{kind!="records-lost"}) > 0
         for: 1h
         labels: {severity: ticket}
         annotations:
@@ -237,6 +249,22 @@ groups:
           summary: "Unclean leader election by {{ $labels.instance }}"
           description: "Acknowledged records may be lost. The log of {{ $labels.instance }} lists the partitions."
           runbook_url: docs/operations/runbook.md#jockouncleanelection
+      - alert: JockoAllReplicasCrashed
+        expr: >-
+          increase(jocko_crash_leader_elections_total[1h]) > 0
+          or (jocko_crash_leader_elections_total > 0 and on (job, instance) time() - process_start_time_seconds < 3600)
+        labels: {severity: ticket}
+        annotations:
+          summary: "All in-sync replicas of some partitions have crashed"
+          description: "The longest logs were elected. Nothing is lost if only the processes died; after a power failure, the last records may be."
+          runbook_url: docs/operations/runbook.md#jockoallreplicascrashed
+      - alert: JockoRecordsLost
+        expr: max by (job) (jocko_health_faults{kind="records-lost"}) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Old records in {{ $labels.job }} are lost"
+          description: "Their segment files were deleted on all replicas. jocko cluster health lists the offsets."
+          runbook_url: docs/operations/runbook.md#jockorecordslost
       - alert: JockoQuarantinedLogs
         expr: jocko_log_dir_quarantined_bytes > 0
         for: 1h

@@ -49,6 +49,9 @@ func (b *Broker) describeCluster(ctx context.Context, rq *Request,
 		}
 		resp.History = append(resp.History, series)
 	}
+	if m.IncludeRelease && rq.check(toDescribeCluster, "") == nil {
+		resp.Release = b.Release
+	}
 	resp.ClusterId, resp.ControllerId = rq.Image.ClusterID(), int32(b.controllerID())
 	if m.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = authorizedClusterOperations(rq)

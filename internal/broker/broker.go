@@ -41,8 +41,9 @@ import (
 
 // Options configures a Broker.
 type Options struct {
-	Store  *metadata.Store
-	Config func(*metadata.Image) *config.Broker // effective broker config under an image
+	Release string // the version of the binary
+	Store   *metadata.Store
+	Config  func(*metadata.Image) *config.Broker // effective broker config under an image
 	// CheckTLS, if set, validates a change of this broker's configs against the TLS listeners. It reads files.
 	CheckTLS   func(before, after *config.Broker) error
 	Quorum     func() metadata.Quorum // status of the metadata quorum

@@ -61,6 +61,7 @@ func (b *Broker) quarantinedDirs(img *metadata.Image, path string, logs []*commi
 	for _, q := range b.Dirs.Quarantined(path) {
 		found = append(found, quarantinedDir{
 			Name: q.Name, Topic: q.TP.Topic, Partition: q.TP.Partition, Bytes: q.Bytes, KeepReason: keepReason(img, q.TP),
+			Retired: b.Dirs.IsRetired(path, q.Name),
 		})
 	}
 	for _, l := range logs {

@@ -41,19 +41,14 @@ var checkpointFiles = [...]checkpointFile{
 	}},
 }
 
-// startCheckpoint returns the log start offset to checkpoint, or -1 if the first segment's file name implies it. The
-// name is not sufficient for an offline log, whose segments may not all be known, or for an empty log, whose first
-// batch may start below the log start offset and rename the segment.
+// startCheckpoint returns the log start offset to checkpoint, or -1 if the log has had no records or could not be loaded
+// and knows no start. Startup takes any offset from there to the first segment for lost; see missing_prefix.go.
 func startCheckpoint(l *Log) record.Offset {
-	if l.Start() == 0 {
+	if l.Start() == 0 && l.End() == 0 {
 		return -1
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if start := l.Start(); start > l.segments[0].base || start > 0 && (l.err != nil || start == l.End()) {
-		return start
-	}
-	return -1
+	// A follower's first segment may begin after a gap that its leader's compaction has left.
+	return max(l.Start(), record.Offset(l.firstBase.Load()))
 }
 
 // Two background writes of the recovery points or log start offsets are at least minCheckpointInterval apart. A file
@@ -119,11 +114,7 @@ func (c *checkpointer) run(ctx context.Context, interval time.Duration) {
 			_ = c.writeNow(allCheckpoints)
 			_ = c.purgeStaleIf(func(stale map[TP]bool) bool { return len(stale) >= maxStaleEntries })
 		case <-c.wake:
-			kinds := recoveryPoints | inventory
-			if c.savedStartChanges.Load() < c.startChanges.Load() {
-				kinds |= logStarts
-			}
-			_ = c.writeNow(kinds)
+			_ = c.writeNow(recoveryPoints | logStarts | inventory)
 			backoff := time.NewTimer(max(minCheckpointInterval, time.Duration(c.dir.logCount.Load())*checkpointIntervalPerLog))
 			select {
 			case <-ctx.Done():
@@ -259,8 +250,7 @@ func (c *checkpointer) replaceFile(f checkpointFile, contents []byte) error {
 	return vfs.WriteAtomic(c.dir.env.fs, filepath.Join(c.dir.path, f.file), contents)
 }
 
-// appendFutures appends the log start offsets of future logs, even if a segment name currently implies them: the
-// first batch of an empty future log may start below its log start offset.
+// appendFutures appends the log start offsets of future logs.
 func (c *checkpointer) appendFutures(lines []tpOffset) []tpOffset {
 	for _, l := range c.dir.futures() {
 		if l.Err() == nil {

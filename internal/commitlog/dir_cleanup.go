@@ -135,12 +135,71 @@ func (t *dirCleanup) removeSwapped(swaps []string) error {
 		}
 		hi = max(hi, next, base+1) // an empty segment still replaces the one with its base offset
 	}
-	replaced := slices.DeleteFunc(parseManifest(t.files), func(e manifestEntry) bool { return e.base < lo || e.base >= hi })
-	if err := t.env.removeManifestEntries(t.logPath, replaced); err != nil {
+	return t.removeSegments(lo, hi)
+}
+
+// cleanManifest removes all manifest entries if they are stale. Otherwise it removes what an earlier copy of the
+// directory has left, as after rsync without --delete: a segment that was compacted since then has a second entry, and
+// the segments that were merged into it still exist.
+func (t *dirCleanup) cleanManifest(isStale bool) error {
+	entries := parseManifest(t.files)
+	if isStale {
+		return t.removeEntries(func(manifestEntry) bool { return true })
+	}
+	for i := 1; i < len(entries); i++ {
+		base := entries[i].base
+		if base == entries[i-1].base && t.files[offsetFile(base, logSuffix)] {
+			if err := t.removeEarlierCopy(base); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// removeEarlierCopy keeps the entry that matches a segment, if it has one, and removes the segments that it covers.
+func (t *dirCleanup) removeEarlierCopy(base record.Offset) error {
+	name := filepath.Join(t.logPath, offsetFile(base, logSuffix))
+	info, err := t.env.fs.Stat(name)
+	current := manifestEntry{base, info.Size}
+	if err != nil || !t.files[current.fileName()] {
+		return nil // loading reports it
+	}
+	end, err := t.readEndOffset(name, base)
+	if err != nil {
 		return err
 	}
-	for _, e := range replaced {
+	if t.hasSegmentFrom(end) { // otherwise the last offset is corrupt
+		if err := t.removeSegments(base+1, end); err != nil {
+			return err
+		}
+	}
+	t.env.opt.Logger.Info("removing leftovers of an earlier copy of a segment", "file", name)
+	return t.removeEntries(func(e manifestEntry) bool { return e.base == base && e != current })
+}
+
+func (t *dirCleanup) hasSegmentFrom(o record.Offset) bool {
+	for name := range t.files {
+		if base, suffix, ok := parseOffsetFile(name); ok && suffix == logSuffix && base >= o {
+			return true
+		}
+	}
+	return false
+}
+
+// removeEntries durably removes the selected manifest entries.
+func (t *dirCleanup) removeEntries(selected func(manifestEntry) bool) error {
+	entries := slices.DeleteFunc(parseManifest(t.files), func(e manifestEntry) bool { return !selected(e) })
+	for _, e := range entries {
 		delete(t.files, e.fileName())
+	}
+	return t.env.removeManifestEntries(t.logPath, entries)
+}
+
+// removeSegments removes the segments with base offsets in [lo, hi), and their manifest entries.
+func (t *dirCleanup) removeSegments(lo, hi record.Offset) error {
+	if err := t.removeEntries(func(e manifestEntry) bool { return lo <= e.base && e.base < hi }); err != nil {
+		return err
 	}
 	for name := range t.files {
 		base, suffix, ok := parseOffsetFile(name)

@@ -429,6 +429,7 @@ func (d *Dirs) Run(ctx context.Context) error {
 		wg.Go(func() { dir.trash.run(ctx, d.env.fs, d.opt.Logger, dir.pollSpace) })
 		wg.Go(func() { every(ctx, d.opt.RetentionInterval, dir.enforceRetention) })
 		wg.Go(func() { every(ctx, d.opt.ExpiryInterval, dir.expireProducers) })
+		wg.Go(func() { every(ctx, prefixCheckInterval, dir.checkPrefixes) })
 		wg.Go(func() { dir.watchSpace(ctx) })
 		wg.Go(func() { dir.watchStalls(ctx) })
 		wg.Go(func() { (&scrubber{dirs: d, dir: dir}).run(ctx) })
@@ -458,7 +459,14 @@ func every(ctx context.Context, interval time.Duration, fn func(context.Context)
 
 // enforceRetention runs one retention pass over all claimed logs and logs any failures.
 func (d *logDir) enforceRetention(ctx context.Context) {
-	for _, l := range d.list() {
+	var due []*Log
+	for _, l := range d.list() { // first, so that one write of the checkpoint covers all logs
+		if ctx.Err() == nil && l.mayHaveDeletableSegments() {
+			due = append(due, l)
+			_ = l.expireSegments() // EnforceRetention reports the error
+		}
+	}
+	for _, l := range due {
 		if ctx.Err() != nil {
 			return
 		}

@@ -68,7 +68,7 @@ type Extent struct {
 	// batches prove that compaction has removed its records.
 	Online     bool
 	LogStart   record.Offset
-	Epochs     []epochs.Entry // the leader epochs of the range
+	Epochs     []epochs.Entry // the leader epochs up to the end of the range
 	Compaction CompactionState
 	CleanedTo  record.Offset // the range's records were compacted against all records below this offset
 }
@@ -230,7 +230,6 @@ func (c *logCopy) readExtent(q ExtentQuery) (Extent, error) {
 	if c.online {
 		known := c.epochs
 		known.TruncateEnd(e.To)
-		known.TruncateStart(e.From)
 		e.Online = true
 		e.LogStart = c.start
 		e.Epochs = known.Entries

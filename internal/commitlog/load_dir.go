@@ -222,8 +222,8 @@ func (d *Dirs) loadLog(dir *logDir, f foundLog, points *checkpoints, recoveries 
 	if !f.future {
 		o.points = openPoints{
 			clean: dir.clean, recovery: points.recovery[f.tp], high: points.high[f.tp],
-			start: points.start[f.tp],
 		}
+		o.points.start, o.points.hasStart = points.start[f.tp]
 	}
 	o.points.staleManifest = points.staleManifests
 	if c, ok := points.cleaner[f.tp]; ok && !f.future {

@@ -47,6 +47,8 @@ type Log struct {
 
 	corruptTail *corruptTail // set if recovery took the log offline for corruption above the recovery point
 
+	lostPrefix *LostPrefix // see Log.LostPrefix
+
 	verifications uint64 // number of transaction verifications started
 
 	// Written under mu, read without.
@@ -63,6 +65,7 @@ type Log struct {
 	repairs     atomic.Int64 // number of repairs that have changed its files
 	truncations atomic.Int64 // number of truncations
 	cleanedTo   atomic.Int64 // cleaner checkpoint offset, or -1 if never compacted
+	firstBase   atomic.Int64 // the base offset of the first segment, once that has changed
 	startSaved  atomic.Int64 // the log start offset when its checkpoint was last written
 
 	compaction atomic.Pointer[CompactionState] // written under flushMu; nil is the zero state
@@ -370,6 +373,9 @@ func (l *Log) setSegmentsLocked(s segmentList) {
 		l.generation.Add(1)
 	}
 	l.segments = s
+	if len(s) > 0 {
+		l.firstBase.Store(int64(s[0].base))
+	}
 }
 
 // setEndLocked moves the log end offset.

@@ -37,6 +37,7 @@ type logCopy struct {
 	durableEnd   record.Offset // the recovery point
 	committedEnd record.Offset // the high watermark
 	corruptEnd   record.Offset // see corruptTail.end; 0 if there is none
+	prefixEnd    record.Offset // the end of the missing prefix; see missing_prefix.go
 	compacted    bool          // gaps between offsets are normal
 	compaction   CompactionState
 	cleanedTo    record.Offset // see Log.cleanedTo
@@ -54,6 +55,7 @@ type segmentFile struct {
 	wantSize   int64    // what fileSize should be at least; 0 if unknown
 	seg        *segment // nil unless the log is online
 	suspect    bool     // corruption was reported in it
+	missing    bool     // see segment.missing; only if the log is online
 	incomplete bool     // batches are known to be missing at its end
 }
 
@@ -70,11 +72,14 @@ func listLog(ctx context.Context, l *Log) (*logCopy, error) {
 		compacted: l.cfg.Compact, compaction: Compaction(l), cleanedTo: record.Offset(l.cleanedTo.Load()),
 		epochs: epochs.Cache{Entries: l.epochs.Entries},
 	}
+	if n := l.countMissingPrefixLocked(); n > 0 {
+		c.prefixEnd = l.segments[n].base
+	}
 	if c.online {
 		for _, s := range l.segments {
 			c.files = append(c.files, &segmentFile{
 				base: s.base, fileSize: s.size, wantSize: s.size, seg: s,
-				suspect: s.corruption != nil, incomplete: s.incomplete,
+				suspect: s.corruption != nil, incomplete: s.incomplete, missing: s.missing,
 			})
 		}
 	}

@@ -22,10 +22,13 @@ import (
 //   - An entry is added only after its segment is durable. It need not be durable itself, because startup adds it again.
 //   - An entry is durably removed before its segment is deleted, shortened or replaced.
 //
-// Finding a loss changes no entry. See manifest_load.go for how it is reported.
+// Finding a loss removes no entry, and adds one for a lost segment that has none. See manifest_load.go.
 const manifestPrefix = "jocko-segment-"
 
-// manifestEntry is a segment's base offset and the size of its .log file, in bytes. The size is positive.
+// unknownSize is the size in the entry of a lost segment whose own entry was lost too.
+const unknownSize = 1
+
+// manifestEntry is a segment's base offset and the size of its .log file, in bytes.
 type manifestEntry struct {
 	base record.Offset
 	size int64
@@ -45,7 +48,7 @@ func parseManifestEntry(name string) (e manifestEntry, ok bool) {
 	base, baseErr := parseNumber([]byte(baseText), math.MaxInt64)
 	size, sizeErr := parseNumber([]byte(sizeText), math.MaxInt64)
 	e = manifestEntry{record.Offset(base), size}
-	return e, baseErr == nil && sizeErr == nil && size > 0 && e.fileName() == name
+	return e, baseErr == nil && sizeErr == nil && e.fileName() == name
 }
 
 // parseManifest returns the entries among the files of a partition directory, in offset order.
@@ -73,7 +76,7 @@ func addManifestEntriesFlushLocked(l *Log) error {
 	var unlisted []*segment
 	l.mu.Lock()
 	for _, s := range l.segments {
-		if s.synced && s.size > 0 && !s.inManifest {
+		if s.synced && !s.inManifest {
 			unlisted = append(unlisted, s)
 		}
 	}
@@ -127,4 +130,28 @@ func (e *env) removeManifestEntries(logPath string, entries []manifestEntry) err
 		}
 	}
 	return e.fs.SyncDir(logPath)
+}
+
+// createPlaceholders durably gives each lost segment its entry and, unless it has one, an empty .log file. The entries
+// come first, because an empty segment is otherwise a valid result of compaction.
+func (e *env) createPlaceholders(logPath string, lost []manifestEntry) error {
+	if len(lost) == 0 {
+		return nil
+	}
+	logName := func(entry manifestEntry) string { return offsetFile(entry.base, logSuffix) }
+	for _, nameOf := range []func(manifestEntry) string{manifestEntry.fileName, logName} {
+		for _, entry := range lost {
+			file, err := e.fs.CreateNew(filepath.Join(logPath, nameOf(entry)))
+			if err == nil {
+				err = file.Close()
+			}
+			if err != nil && !errors.Is(err, fs.ErrExist) {
+				return err
+			}
+		}
+		if err := e.fs.SyncDir(logPath); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -21,60 +22,55 @@ var manifestsCurrent = TP{Topic: "@jocko-segment-manifests"}
 // legacySegmentsFile, in a log directory, listed the segments at a clean shutdown before there were manifests.
 const legacySegmentsFile = "jocko-segments"
 
-// loadManifest sets o.manifest from the files of the partition directory. It discards a stale manifest.
-func (o *logLoader) loadManifest(files map[string]bool) error {
-	l := o.log
-	entries := parseManifest(files)
-	if o.points.staleManifest {
-		return l.env.removeManifestEntries(l.path, entries)
-	}
-	o.manifest = entries
-	return nil
-}
-
-// recreateSegments creates an empty file for each listed segment of which nothing remains, and adds it to files. The loss
-// of the first would otherwise pass for a higher log start offset, which the other replicas would adopt.
+// recreateSegments creates a placeholder for each sealed segment that has no file, and adds it to files and o.manifest.
 func (o *logLoader) recreateSegments(files map[string]bool) error {
-	l := o.log
-	last := record.Offset(-1) // the recovery point covers a loss after this segment
-	for name := range files {
-		if base, suffix, ok := parseOffsetFile(name); ok && suffix == logSuffix {
-			last = max(last, base)
+	known := o.listKnownSegments(files)
+	for len(known) > 0 && !files[offsetFile(known[len(known)-1].base, logSuffix)] {
+		known = known[:len(known)-1] // the recovery point covers a loss at the end
+	}
+	var lost []manifestEntry
+	for i, e := range known {
+		if name := offsetFile(e.base, logSuffix); !files[name] && known[i+1].base > o.points.start {
+			lost = append(lost, e)
+			files[name] = true
+			files[e.fileName()] = true
 		}
 	}
-	created := false
-	for i, e := range o.manifest {
-		next := last
-		if i+1 < len(o.manifest) {
-			next = min(next, o.manifest[i+1].base)
-		}
-		name := offsetFile(e.base, logSuffix)
-		if files[name] || e.base >= last || next <= o.points.start || o.hasIndexEntries(e.base) {
-			continue
-		}
-		if err := l.env.writeFile(filepath.Join(l.path, name), nil, true); err != nil {
-			return err
-		}
-		files[name] = true
-		created = true
-	}
-	if !created {
-		return nil
-	}
-	return l.env.fs.SyncDir(l.path)
+	o.manifest = parseManifest(files)
+	return o.log.env.createPlaceholders(o.log.path, lost)
 }
 
-// hasIndexEntries reports whether a segment without a .log file has an index that removeOrphans will report.
-func (o *logLoader) hasIndexEntries(base record.Offset) bool {
-	return slices.ContainsFunc(segmentSuffixes, func(suffix string) bool {
-		b, err := readIndexFile(o.log.env.fs, filepath.Join(o.log.path, offsetFile(base, suffix)))
-		return err != nil || !allZero(b)
-	})
+// listKnownSegments returns the segments of which there is any trace, in offset order: a file, an index that is not
+// empty, a manifest entry, or the log start offset.
+func (o *logLoader) listKnownSegments(files map[string]bool) []manifestEntry {
+	known := parseManifest(files)
+	for name := range files {
+		base, suffix, ok := parseOffsetFile(name)
+		isOrphan := ok && slices.Contains(segmentSuffixes, suffix) && !files[offsetFile(base, logSuffix)]
+		if ok && suffix == logSuffix || isOrphan && o.hasIndexEntries(name) {
+			known = append(known, manifestEntry{base, unknownSize})
+		}
+	}
+	// A stable sort keeps the manifest's entry of each segment, which has its size.
+	slices.SortStableFunc(known, func(a, b manifestEntry) int { return cmp.Compare(a.base, b.base) })
+	known = slices.CompactFunc(known, func(a, b manifestEntry) bool { return a.base == b.base })
+	// Kafka deletes segments before it stores their end as the start, and a crash may lose any that were not flushed.
+	p := &o.points
+	if p.hasStart && !p.staleManifest && len(known) > 0 && p.start < min(known[0].base, p.recovery) {
+		known = slices.Insert(known, 0, manifestEntry{p.start, unknownSize})
+	}
+	return known
+}
+
+// hasIndexEntries reports whether an index file shows that its segment had records.
+func (o *logLoader) hasIndexEntries(name string) bool {
+	b, err := readIndexFile(o.log.env.fs, filepath.Join(o.log.path, name))
+	return err != nil || !allZero(b)
 }
 
 // detectMissingBatches marks each sealed segment as corrupt that is shorter than its entry.
 func (o *logLoader) detectMissingBatches() {
-	for _, e := range o.manifest {
+	for _, e := range slices.Backward(o.manifest) {
 		if s := o.findSealed(e.base); s != nil && s.size < e.size {
 			o.markIncomplete(s, e.size)
 		}
@@ -94,19 +90,19 @@ func (o *logLoader) findSealed(base record.Offset) *segment {
 // markIncomplete marks a sealed segment as corrupt, and gives it the size that its file should have.
 func (o *logLoader) markIncomplete(s *segment, size int64) {
 	l := o.log
+	next := l.segments[l.segments.floor(s.base)+1]
 	remaining := s.size
 	s.size = size
 	// The segment was durable, even if the checkpoint lags. Recovery must not take the loss for a lost write.
-	o.points.recovery = max(o.points.recovery, l.segments[l.segments.floor(s.base)+1].base)
+	o.points.recovery = max(o.points.recovery, next.base)
 	name := offsetFile(s.base, logSuffix)
 	if remaining > 0 {
 		markCorruptLocked(l, s, "log segment truncated",
 			fmt.Errorf("%w: %s ends early, at position %d: %w", protocol.ErrKafkaStorageError, name, remaining, errMissingBatches))
 		return
 	}
-	s.txns.corrupt = !s.txns.onDisk // it may have had an index, so the outcome of its transactions is unknown
-	markCorruptLocked(l, s, "log segment missing",
-		fmt.Errorf("%w: %s is missing: %w", protocol.ErrKafkaStorageError, name, errMissingBatches))
+	s.modified = next.modified
+	markMissingLocked(l, s)
 }
 
 // reconcileManifest makes the manifest match the segments after a successful load. An incomplete segment keeps its entry,

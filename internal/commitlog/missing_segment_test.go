@@ -39,24 +39,138 @@ func writeSegmentedLog(t *testing.T, clean bool) (*vfs.Mem, DirsOptions) {
 	return fs, opt
 }
 
-// TestMissingOldestSegmentIsDetected checks that the leftover files of a manually removed first segment are
-// detected. Otherwise the log would silently start later, and as leader would make followers delete those records.
-func TestMissingOldestSegmentIsDetected(t *testing.T) {
-	for _, clean := range []bool{true, false} {
-		t.Run(fmt.Sprintf("clean=%v", clean), func(t *testing.T) {
-			fs, opt := writeSegmentedLog(t, clean)
-			if err := fs.Remove(oldest + logSuffix); err != nil {
-				t.Fatal(err)
-			}
-			for range 2 { // the next startup detects it too
-				fs = fs.Crash(vfs.Written, 0)
-				l := openDirs(t, fs, opt).Get(TP{Topic: "orders", Partition: 0})
-				if err := l.Err(); !errors.Is(err, protocol.ErrKafkaStorageError) ||
-					!strings.Contains(err.Error(), "00000000000000000000.log is missing") || l.Corruption() == nil {
-					t.Fatalf("log starting at %d: got %v, want a missing segment error", l.Start(), err)
+// deleteOldFiles deletes the files of the segments below an offset of the log of writeSegmentedLog, and all other files
+// of that age. It spares those without the suffix.
+func deleteOldFiles(t *testing.T, fs *vfs.Mem, below record.Offset, suffix string) {
+	entries, err := fs.ReadDir("/data/orders-0")
+	must(t, err)
+	for _, e := range entries {
+		base, kind, _ := parseOffsetFile(e.Name)
+		if entry, ok := parseManifestEntry(e.Name); ok {
+			base = entry.base
+		}
+		isOld := base < below || base == below && kind == snapshotSuffix
+		if isOld && strings.HasSuffix(e.Name, suffix) && e.Name != metadataFile {
+			must(t, fs.Remove("/data/orders-0/"+e.Name))
+		}
+	}
+	must(t, fs.SyncDir("/data/orders-0"))
+}
+
+// TestMissingPrefixIsRepaired deletes three segments, and fails the power at each step of their detection and repair.
+func TestMissingPrefixIsRepaired(t *testing.T) {
+	tp := TP{Topic: "orders", Partition: 0}
+	for _, state := range []string{"stopped", "killed", "running"} {
+		for _, suffix := range []string{"", logSuffix} {
+			t.Run(state+suffix, func(t *testing.T) {
+				intact, opt := writeSegmentedLog(t, state != "killed")
+				peer := openDirs(t, intact.Crash(vfs.Written, 0), opt)
+				repair := func(d *Dirs) {
+					l := d.Get(tp)
+					must(t, l.Err())
+					_, err := d.Repair(t.Context(), l, []Source{sourceOf(t, peer)})
+					must(t, errors.Join(err, l.Corruption()))
+					if l.Start() != 0 || len(l.Segments()) != 4 || !slices.Equal(readAll(t, l), readAll(t, peer.Get(tp))) {
+						t.Fatalf("the log differs from its source: it starts at %d and has %v", l.Start(), l.Segments())
+					}
 				}
-			}
-		})
+				fs := intact.Crash(vfs.Written, 0)
+				var d *Dirs
+				if state == "running" {
+					d = openDirs(t, fs, opt)
+					readAll(t, d.Get(tp)) // its files are open
+				}
+				deleteOldFiles(t, fs, 30, suffix)
+				begun := fs.Ops()
+				if d == nil {
+					d = openDirs(t, fs, opt)
+				}
+				repair(d)
+				for op := begun; op <= fs.Ops(); op++ {
+					repair(openDirs(t, fs.CrashAt(op, vfs.Written, 0), opt))
+					repair(openDirs(t, fs.CrashAt(op, vfs.Synced, 0), opt))
+				}
+			})
+		}
+	}
+}
+
+// TestPrefixIsAbandoned has a source that lacks a shorter prefix.
+func TestPrefixIsAbandoned(t *testing.T) {
+	tp := TP{Topic: "orders", Partition: 0}
+	intact, opt := writeSegmentedLog(t, true)
+	fs, other := intact.Crash(vfs.Written, 0), intact.Crash(vfs.Written, 0)
+	deleteOldFiles(t, fs, 30, "")
+	deleteOldFiles(t, other, 10, "")
+	d := openDirs(t, fs, opt)
+	l := d.Get(tp)
+	report, err := d.Repair(t.Context(), l, []Source{sourceOf(t, openDirs(t, other, opt))})
+	if err != nil || report.MissingPrefix != (OffsetRange{0, 10}) || l.Start() != 0 {
+		t.Fatalf("got %+v, log start offset %d and error %v", report, l.Start(), err)
+	}
+	if lost, _ := l.AbandonPrefix(20); lost != (OffsetRange{}) {
+		t.Fatalf("gave up %v, which includes intact records", lost)
+	}
+	_, err = l.AbandonPrefix(10)
+	must(t, err)
+	for _, l := range []*Log{l, openDirs(t, fs.Crash(vfs.Synced, 0), opt).Get(tp)} {
+		readAll(t, l)
+		if l.Start() != 10 || l.Corruption() != nil {
+			t.Errorf("got log start offset %d and corruption %v", l.Start(), l.Corruption())
+		}
+	}
+}
+
+// TestMissingPrefixStartsInsideBatch restores a batch that begins below the log start offset.
+func TestMissingPrefixStartsInsideBatch(t *testing.T) {
+	fs, opt := vfs.NewMem(), testOptions("/data")
+	d := openDirs(t, fs, opt)
+	l := createLog(t, d, "orders", opt.Config)
+	for range 2 {
+		must(t, l.Roll())
+		appendCommitted(t, l, batch(10, 30, 1_700_000_000_000))
+	}
+	must(t, errors.Join(l.SetStart(5), d.Close()))
+	peer := openDirs(t, fs.Crash(vfs.Written, 0), opt)
+	deleteOldFiles(t, fs, 10, "")
+	d = openDirs(t, fs, opt)
+	l = d.Get(l.tp)
+	_, err := d.Repair(t.Context(), l, []Source{sourceOf(t, peer)})
+	must(t, errors.Join(err, l.Corruption()))
+	if l.Start() != 5 || !slices.Equal(readAll(t, l), readAll(t, peer.Get(l.tp))) {
+		t.Errorf("the log differs from its source: it starts at %d and has %v", l.Start(), l.Segments())
+	}
+}
+
+// TestLeftoversOfEarlierCopy copies a log over a copy from before its segments were compacted and merged.
+func TestLeftoversOfEarlierCopy(t *testing.T) {
+	fs, opt := vfs.NewMem(), testOptions("/data")
+	cfg := compactConfig()
+	cfg.SegmentBytes = 2000
+	d := openDirs(t, fs, opt)
+	l := createLog(t, d, "orders", cfg)
+	for i := range 60 {
+		appendCommitted(t, l, keyedBatch(record.None, i, 1, 3, 200))
+	}
+	must(t, errors.Join(l.Roll(), l.Flush()))
+	earlier := fs.Crash(vfs.Written, 0)
+	cfg.SegmentBytes = 1 << 20
+	l.SetConfig(cfg)
+	must(t, d.CleanNow(t.Context(), l))
+	want := readAll(t, l)
+	must(t, d.Close())
+	entries, err := earlier.ReadDir(l.path)
+	must(t, err)
+	for _, e := range entries {
+		name := l.path + "/" + e.Name
+		if _, err := fs.Stat(name); err != nil {
+			b, err := vfs.ReadFile(earlier, name)
+			must(t, errors.Join(err, vfs.WriteAtomic(fs, name, b)))
+		}
+	}
+	l = openDirs(t, fs, opt).Get(l.tp)
+	if !slices.Equal(readAll(t, l), want) || l.Corruption() != nil {
+		t.Errorf("got segments %v and corruption %v", l.Segments(), l.Corruption())
 	}
 }
 

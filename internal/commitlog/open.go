@@ -24,6 +24,7 @@ func newLog(e *env, dir *logDir, tp TP, logPath string, cfg LogConfig) *Log {
 type openPoints struct {
 	clean                 bool
 	recovery, high, start record.Offset
+	hasStart              bool // the checkpoint has an entry for start
 	staleManifest         bool // Kafka or an older version has run since; see manifestsCurrent
 }
 
@@ -44,7 +45,7 @@ func (o *logLoader) run() (err error) {
 		return err
 	}
 	l.hasLinks = t.links
-	if err := o.loadManifest(t.files); err != nil {
+	if err := t.cleanManifest(o.points.staleManifest); err != nil {
 		return err
 	}
 	if l.topicID, err = readPartitionMetadata(l.env.fs, l.path); err != nil {
@@ -94,6 +95,7 @@ func (o *logLoader) setBounds() {
 	l, p := o.log, &o.points
 	end := l.segments.active().next
 	start := min(max(p.start, l.segments[0].base), end)
+	p.start = max(p.start, start) // for markOffline
 	l.start.Store(int64(start))
 	l.end.Store(int64(end))
 	l.highWatermark.Store(int64(min(max(p.high, start), end)))
@@ -149,7 +151,6 @@ func (o *logLoader) requestFlush() {
 // findSegments builds the segment list from the file names, and removes indexes that have no .log file.
 func (o *logLoader) findSegments(files map[string]bool) error {
 	l := o.log
-	var orphans []string
 	for name := range files {
 		base, suffix, ok := parseOffsetFile(name)
 		if !ok {
@@ -176,8 +177,11 @@ func (o *logLoader) findSegments(files map[string]bool) error {
 		case snapshotSuffix:
 			l.snapshots = append(l.snapshots, base)
 		case indexSuffix, timeIndexSuffix, txnIndexSuffix:
-			if !files[offsetFile(base, logSuffix)] {
-				orphans = append(orphans, name)
+			if files[offsetFile(base, logSuffix)] {
+				continue
+			}
+			if err := l.env.fs.Remove(filepath.Join(l.path, name)); err != nil {
+				return err
 			}
 		}
 	}
@@ -186,9 +190,6 @@ func (o *logLoader) findSegments(files map[string]bool) error {
 	})
 	slices.Sort(l.snapshots)
 	o.measureSnapshots()
-	if err := o.removeOrphans(orphans); err != nil {
-		return err
-	}
 	if start := o.points.start; len(l.segments) == 0 && start > 0 {
 		return l.createSegmentLocked(start)
 	}
@@ -211,32 +212,6 @@ func (o *logLoader) measureSnapshots() {
 			rolled.snapshotSize = info.Size
 		}
 	}
-}
-
-// removeOrphans removes indexes that have no .log file. An interrupted removal can leave them after the last
-// segment, but never before another segment (see dirCleanup). A non-empty orphan there means that records are
-// missing, which is an error unless they are all below the log start offset.
-func (o *logLoader) removeOrphans(names []string) error {
-	l := o.log
-	for _, name := range names {
-		path := filepath.Join(l.path, name)
-		base, _, _ := parseOffsetFile(name)
-		next := l.segments.floor(base) + 1
-		if next < len(l.segments) && o.points.start < l.segments[next].base {
-			entries, err := readIndexFile(l.env.fs, path)
-			if err != nil {
-				return err
-			}
-			if !allZero(entries) {
-				return fmt.Errorf("%w: %s is missing, but %s exists", protocol.ErrKafkaStorageError,
-					offsetFile(base, logSuffix), name)
-			}
-		}
-		if err := l.env.fs.Remove(path); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // loadEpochs reads the leader epochs.

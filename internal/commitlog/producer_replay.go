@@ -25,7 +25,16 @@ type producerLoader struct {
 // rebuilds the transaction indexes of unsynced segments.
 func (p *producerLoader) load(limit record.Offset, txns bool) error {
 	l := p.log
-	from, err := p.loadSnapshot(limit)
+	// A missing segment cannot be replayed, and must not keep the log offline.
+	l.mu.Lock()
+	start := l.segments[0].base
+	for i, s := range l.segments {
+		if s.missing {
+			start = l.segmentEndLocked(i)
+		}
+	}
+	l.mu.Unlock()
+	from, err := p.loadSnapshot(start, limit)
 	if err != nil {
 		return err
 	}
@@ -61,13 +70,11 @@ func (l *Log) segmentsSnapshot() segmentList {
 	return l.segments
 }
 
-// loadSnapshot loads the newest intact snapshot at or below limit, and returns the offset from which to replay
-// batches.
-func (p *producerLoader) loadSnapshot(limit record.Offset) (record.Offset, error) {
+// loadSnapshot loads the newest intact snapshot in [start, limit], and returns the offset from which to replay batches.
+func (p *producerLoader) loadSnapshot(start, limit record.Offset) (record.Offset, error) {
 	l := p.log
 	l.mu.Lock()
 	snapshots := l.snapshots
-	start := l.segments[0].base
 	logPath := l.path
 	l.mu.Unlock()
 	expired := l.env.nowMs() - l.env.producerExpiryMs.Load()

@@ -24,7 +24,9 @@ type RepairReport struct {
 	Repaired []OffsetRange // the holes that were filled, in part or completely
 	Bytes    int64         // written to fill them
 	Missing  []OffsetRange // the holes that remain, in offset order
-	ScanTime time.Duration // spent on finding holes
+	// MissingPrefix is the part of Missing with which the log begins, if whole segments are lost; see Log.AbandonPrefix.
+	MissingPrefix OffsetRange
+	ScanTime      time.Duration // spent on finding holes
 	// Unconfirmed is set if a segment that was reported as corrupt had no hole.
 	Unconfirmed bool
 	// NeedsReload is set if the log is offline, and Dirs.Reload may now succeed.
@@ -54,6 +56,9 @@ func (d *Dirs) Repair(ctx context.Context, l *Log, sources []Source) (RepairRepo
 		}
 	}
 	defer l.repairing.Store(false)
+	if err := l.checkPrefix(); err != nil {
+		return RepairReport{}, repairError(err)
+	}
 	r := repairer{dirs: d, sources: sources}
 	err := errSegmentsChanged
 	for attempt := 0; attempt < maxCopyAttempts && errors.Is(err, errSegmentsChanged); attempt++ {
@@ -68,10 +73,15 @@ func (d *Dirs) Repair(ctx context.Context, l *Log, sources []Source) (RepairRepo
 	}
 	r.report.History = r.history()
 	r.report.NeedsReload = err == nil && !r.online && len(r.report.Missing) == 0 && l.repairs.Load() > 0
+	r.report.MissingPrefix = l.missingPrefix()
+	return r.report, repairError(err)
+}
+
+func repairError(err error) error {
 	if vfs.IsNoSpace(err) {
-		return r.report, ErrNoSpaceForRepair
+		return ErrNoSpaceForRepair
 	}
-	return r.report, storageError(err)
+	return storageError(err)
 }
 
 // checkSpaceToReload is Repair for a log that could not be loaded on a full disk. Another attempt rescans the log, so it
@@ -104,15 +114,27 @@ func (r *repairer) repairFiles() (err error) {
 	if !r.online {
 		r.addMissingFiles()
 	}
-	for _, f := range r.files {
-		if r.online && !f.suspect || !r.online && f.limit <= r.start {
+	r.restoreEpochs()
+	for i := 0; i < len(r.files); i++ { // divideMissing adds files
+		f := r.files[i]
+		if r.online && !f.suspect || !r.online && f.limit <= r.start || r.isDeferred(f) {
 			continue
+		}
+		if f.missing && vfs.IsNoSpace(err) { // there may be many, and each attempt would read all of them from a source
+			r.report.Missing = AppendRange(r.report.Missing, OffsetRange{f.base, f.limit})
+			continue
+		}
+		if err := r.divideMissing(i); err != nil {
+			return err
 		}
 		holes, fileErr := r.repairFile(f)
 		if errors.Is(fileErr, errSegmentsChanged) {
 			return fileErr
 		}
 		for _, h := range holes {
+			if h.size == 0 {
+				h.from = max(h.from, r.start)
+			}
 			r.report.Missing = AppendRange(r.report.Missing, OffsetRange{h.from, h.to})
 		}
 		if fileErr == nil && len(holes) == 0 {
@@ -212,6 +234,7 @@ func (r *repairer) clearCorruption(f *segmentFile) {
 	defer r.log.mu.Unlock()
 	f.seg.corruption = nil
 	f.seg.incomplete = false
+	f.seg.missing = false
 }
 
 // patchFile overwrites as much of each hole as the sources allow.
@@ -242,7 +265,8 @@ func (r *repairer) patchHole(f *segmentFile, h span) error {
 	// Without gaps, the position of each batch follows from those before it, so the hole is filled from its start.
 	// Only an offline log may grow, because it does not know the sizes of its segments yet.
 	end := h.pos + h.size
-	grows := !r.online && end == f.fileSize
+	// A segment of unknown size would then pass for complete.
+	grows := !r.online && end == f.fileSize && f.wantSize != unknownSize
 	if grows {
 		end = math.MaxInt32
 	}

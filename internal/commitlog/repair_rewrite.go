@@ -21,11 +21,15 @@ var errNoSource = errors.New("no source has the missing batches")
 func (r *repairer) rewriteFile(f *segmentFile, holes []span) error {
 	l := r.log
 	size := f.fileSize
+	base := f.base
 	lacksAborts := false
 	planned := r.currentState()
 	for _, h := range holes { // a dry run, because most attempts fail again and copying a segment is expensive
 		size -= h.size
 		err := r.fillHole(f, h, &planned, func(batches []byte) error {
+			if size == 0 && len(batches) > 0 && r.isFirstMissing(f) {
+				base = min(record.Batch(batches).BaseOffset(), r.start)
+			}
 			size += int64(len(batches))
 			lacksAborts = lacksAborts || !r.hasAborts(f, batches)
 			return nil
@@ -44,7 +48,7 @@ func (r *repairer) rewriteFile(f *segmentFile, holes []span) error {
 		return err
 	}
 	defer r.dirs.cleaner.release(l)
-	w, err := newSegmentWriter(l, f.base)
+	w, err := newSegmentWriter(l, base)
 	if err != nil {
 		return err
 	}
@@ -150,6 +154,11 @@ func (r *repairer) writeReplacement(w *segmentWriter, f *segmentFile, holes []sp
 			if f.fileSize+filled > math.MaxInt32 { // positions in an index are 31 bits
 				return errNoSource
 			}
+			for b := range (&Extent{Batches: batches}).batches() {
+				if !w.seg.accepts(b) { // the sources have changed since the dry run
+					return errNoSource
+				}
+			}
 			return w.append(batches)
 		})
 		if err != nil {
@@ -200,7 +209,11 @@ func (r *repairer) fillHole(f *segmentFile, h span, merged *mergedState, write f
 		return write(batches)
 	}
 	// floor bounds the next batch, which may start below the log start offset. Earlier ones are not needed.
-	for floor, next := h.from, max(h.from, r.start); next < h.to; floor = next {
+	floor := h.from
+	if h.pos == 0 && r.isFirstMissing(f) {
+		floor = 0
+	}
+	for next := max(h.from, r.start); next < h.to; floor = next {
 		e, state, err := r.fetchMergeable(f, floor, OffsetRange{next, h.to}, *merged)
 		if err != nil {
 			return err

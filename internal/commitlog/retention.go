@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,8 +13,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// Retention selects and unlists segments with Log.mu and Log.flushMu held, and renames their files with only
-// flushMu held.
+// Retention has two steps: it advances the log start offset, and once that is stored, it removes the segments below.
+// It unlists them with Log.mu and Log.flushMu held, and renames their files with only flushMu held.
 
 // SetStart advances the log start offset, for DeleteRecords or to follow the leader. Lower offsets become
 // unreadable, and the next retention pass removes the segments entirely below it. An offset at or below the current
@@ -28,13 +29,29 @@ func (l *Log) SetStart(o record.Offset) error {
 		return fmt.Errorf("%w: new start offset %d is above the high watermark %d",
 			protocol.ErrOffsetOutOfRange, o, l.HighWatermark())
 	}
+	l.advanceStartLocked(o)
+	return nil
+}
+
+// advanceStartLocked raises the log start offset to at least o, and reports whether that has changed it.
+func (l *Log) advanceStartLocked(o record.Offset) bool {
 	if o <= l.Start() {
-		return nil
+		return false
 	}
 	l.start.Store(int64(o))
 	l.epochs.TruncateStart(o)
 	l.dir.checkpointer.notifyChanged(logStarts)
-	return nil
+	return true
+}
+
+// notifyRetained tells the log's owner that the log has advanced its start offset. No lock may be held.
+func (l *Log) notifyRetained() {
+	l.mu.Lock()
+	retained := l.watch.owner.Retained
+	l.mu.Unlock()
+	if retained != nil {
+		retained()
+	}
 }
 
 // FlushStart blocks until the log start offset set by SetStart is durable. One checkpoint write covers all logs in
@@ -82,13 +99,12 @@ func (l *Log) FlushedStart() record.Offset {
 // It stops at a segment whose timestamps cannot be read or that cannot be removed, and returns CORRUPT_MESSAGE or a
 // storage error. Segments removed before that stay removed. A log that was deleted is not an error.
 func (l *Log) EnforceRetention() (int, error) {
-	if !l.claimed.Load() {
-		return 0, nil
-	}
 	if !l.mayHaveDeletableSegments() {
 		return 0, nil
 	}
-	n, err := l.removeDueSegments()
+	expireErr := l.expireSegments()
+	n, err := l.removeBelowStart()
+	err = cmp.Or(err, expireErr)
 	if errors.Is(err, errDeleted) {
 		return n, nil // the log was deleted after the caller listed it
 	}
@@ -103,6 +119,10 @@ func (l *Log) mayHaveDeletableSegments() bool {
 	s := l.segments[0]
 	c := l.cfg
 	switch {
+	case !l.claimed.Load():
+		return false
+	case l.salvaging.Load(): // waiting for flushMu would delay retention of the directory's other logs
+		return false
 	case l.checkLocked() != nil: // the pass returns the error
 		return true
 	case len(l.segments) == 1 && s.size == 0:
@@ -113,20 +133,38 @@ func (l *Log) mayHaveDeletableSegments() bool {
 		c.RetentionAge >= 0 && l.env.nowMs()-s.largestTimestamp() > c.RetentionAge.Milliseconds()
 }
 
-// removeDueSegments removes segments by each rule of retention in turn.
-func (l *Log) removeDueSegments() (int, error) {
-	n, err := l.removeWhile(l.belowStart())
-	if err != nil || !l.Config().Delete {
-		return n, err
-	}
-	for _, expired := range []expiry{l.exceedsRetentionBytes(), l.exceedsRetentionAge()} {
-		m, err := l.removeWhile(expired)
-		n += m
-		if err != nil {
-			return n, err
+// expireSegments advances the log start offset past the segments that exceed retention.bytes or retention.ms.
+func (l *Log) expireSegments() error {
+	segments := l.segmentsSnapshot()
+	for _, s := range segments[max(segments.floor(l.Start()), 0):] {
+		if l.loadIndexedTimestamp(s) {
+			continue
+		}
+		if _, err := l.maxTimestampOf(s); err != nil {
+			return l.readError(err)
 		}
 	}
-	return n, nil
+	l.mu.Lock()
+	advanced := false
+	if l.cfg.Delete && l.checkAppendLocked() == nil { // during a truncation, the segments are not final
+		n := l.countExpiredLocked(0, l.belowStart())
+		n = l.countExpiredLocked(n, l.exceedsRetentionBytesLocked(l.segments[n:]))
+		n = l.countExpiredLocked(n, l.exceedsRetentionAgeLocked())
+		advanced = n > 0 && l.advanceStartLocked(l.segmentEndLocked(n-1))
+	}
+	l.mu.Unlock()
+	if advanced {
+		l.notifyRetained()
+	}
+	return nil
+}
+
+// segmentEndLocked returns the exclusive bound of the offsets of segment i.
+func (l *Log) segmentEndLocked(i int) record.Offset {
+	if i+1 < len(l.segments) {
+		return l.segments[i+1].base
+	}
+	return l.End()
 }
 
 // expiry reports whether a segment may be removed. next is the base offset of the following segment. It is called
@@ -138,10 +176,13 @@ func (l *Log) belowStart() expiry {
 	return func(_ *segment, next record.Offset) bool { return next <= start }
 }
 
-// exceedsRetentionBytes expires a segment only if at least retention.bytes remain without it.
-func (l *Log) exceedsRetentionBytes() expiry {
-	limit := l.Config().RetentionBytes
-	excess := l.Size() - limit
+// exceedsRetentionBytesLocked expires one of the retained segments only if at least retention.bytes remain without it.
+func (l *Log) exceedsRetentionBytesLocked(retained []*segment) expiry {
+	limit := l.cfg.RetentionBytes
+	excess := -limit
+	for _, s := range retained {
+		excess += s.size
+	}
 	return func(s *segment, _ record.Offset) bool {
 		if limit < 0 || excess-s.size < 0 {
 			return false
@@ -151,8 +192,8 @@ func (l *Log) exceedsRetentionBytes() expiry {
 	}
 }
 
-func (l *Log) exceedsRetentionAge() expiry {
-	age := l.Config().RetentionAge
+func (l *Log) exceedsRetentionAgeLocked() expiry {
+	age := l.cfg.RetentionAge
 	now := l.env.nowMs()
 	return func(s *segment, _ record.Offset) bool {
 		// A segment that has lost batches may have lost its time index too, so it waits for the next complete one.
@@ -165,30 +206,13 @@ func (l *Log) exceedsRetentionAge() expiry {
 	}
 }
 
-// removeWhile removes segments, oldest first, while they are expired. An expired active segment is rolled first, and
-// never removed if it is empty.
-func (l *Log) removeWhile(expired expiry) (int, error) {
-	if l.salvaging.Load() { // waiting for flushMu would delay retention of the directory's other logs
-		return 0, nil
-	}
-	for _, s := range l.segmentsSnapshot() {
-		if l.loadIndexedTimestamp(s) {
-			continue
-		}
-		if _, err := l.maxTimestampOf(s); err != nil {
-			return 0, l.readError(err)
-		}
-	}
+// removeBelowStart removes the segments below the log start offset, and returns their number. The active segment is
+// rolled first, and never removed if it is empty.
+func (l *Log) removeBelowStart() (int, error) {
 	l.flushMu.Lock()
-	n, after, err := l.removeExpiredFlushLocked(expired)
+	n, after, err := l.removeBelowStartFlushLocked()
 	l.flushMu.Unlock()
 	after()
-	l.mu.Lock()
-	retained := l.watch.owner.Retained
-	l.mu.Unlock()
-	if n > 0 && retained != nil {
-		retained()
-	}
 	return n, err
 }
 
@@ -211,12 +235,12 @@ func (l *Log) loadIndexedTimestamp(s *segment) (incomplete bool) {
 	return true
 }
 
-// removeExpiredFlushLocked implements removeWhile with flushMu held. The caller must invoke after with no lock held.
-func (l *Log) removeExpiredFlushLocked(expired expiry) (n int, after func(), err error) {
+// removeBelowStartFlushLocked implements removeBelowStart. The caller must invoke after with no lock held.
+func (l *Log) removeBelowStartFlushLocked() (n int, after func(), err error) {
 	after = func() {}
 	l.mu.Lock()
 	if err = l.checkLocked(); err == nil {
-		n = l.countExpiredLocked(expired)
+		n = l.countExpiredLocked(0, l.belowStart())
 	}
 	if n > 0 && n == len(l.segments) {
 		l.rollLocked(l.End())
@@ -262,20 +286,15 @@ func (l *Log) prepareRemovalWithoutSpace(n int) (int, error) {
 	return n, l.env.fs.SyncDir(logPath)
 }
 
-func (l *Log) countExpiredLocked(expired expiry) int {
-	hw := l.HighWatermark()
-	for i, s := range l.segments {
-		next := l.End()
-		if i+1 < len(l.segments) {
-			next = l.segments[i+1].base
-		} else if s.size == 0 {
-			return i
-		}
-		if next > hw || !expired(s, next) {
-			return i
+// countExpiredLocked returns the number of oldest segments that are expired, given that n of them are.
+func (l *Log) countExpiredLocked(n int, expired expiry) int {
+	for ; n < len(l.segments); n++ {
+		s, next := l.segments[n], l.segmentEndLocked(n)
+		if s == l.segments.active() && s.size == 0 || next > l.HighWatermark() || !expired(s, next) {
+			break
 		}
 	}
-	return len(l.segments)
+	return n
 }
 
 // dropSegments removes the n oldest segments from the log. Their files are renamed now and deleted after
@@ -284,18 +303,19 @@ func (l *Log) dropSegments(n int) error {
 	if n == 0 {
 		return nil
 	}
-	removed := l.segmentsSnapshot()[:n]
+	segments := l.segmentsSnapshot()
+	removed, first := segments[:n], segments[n].base
+	if int64(first) > l.startSaved.Load() {
+		// A full disk needs the space first. After a crash just then, the segments are reported as a missing prefix.
+		if err := l.logDir().checkpointer.flushStarts(); err != nil && !vfs.IsNoSpace(err) {
+			return err
+		}
+	}
 	if err := removeFromManifestFlushLocked(l, removed); err != nil {
 		return err
 	}
 	l.mu.Lock()
 	l.setSegmentsLocked(slices.Clone(l.segments[n:]))
-	first := l.segments[0].base
-	if first > l.Start() {
-		l.start.Store(int64(first))
-		l.epochs.TruncateStart(first)
-		l.dir.checkpointer.notifyChanged(logStarts)
-	}
 	if int64(first) > l.recoveryPoint.Load() {
 		l.recoveryPoint.Store(int64(first))
 	}

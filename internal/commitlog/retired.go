@@ -43,6 +43,12 @@ func (d *Dirs) MarkRetired(l *Log) (RetiredLog, error) {
 	return r, file.Close()
 }
 
+// IsRetired reports whether MarkRetired has marked a quarantined directory of a log directory.
+func (d *Dirs) IsRetired(dir, name string) bool {
+	_, isMarked := d.readRetiredMark(filepath.Join(dir, name))
+	return isMarked
+}
+
 // Retired returns the quarantined directories that MarkRetired has marked. It skips those that it cannot read.
 func (d *Dirs) Retired() (retired []RetiredLog) {
 	for _, dir := range d.dirs {

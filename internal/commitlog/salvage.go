@@ -126,6 +126,9 @@ func (s *salvager) rewriteSegments() (writers []*segmentWriter, err error) {
 		if err != nil {
 			return writers, err
 		}
+		if info, err := l.env.fs.Stat(s.fileName(seg, logSuffix)); err == nil {
+			w.seg.modified = info.ModTime.UnixMilli()
+		}
 		writers = append(writers, w)
 		if err := s.rewriteSegment(seg, w); err != nil {
 			return writers, err
@@ -313,11 +316,6 @@ func (s *salvager) swapSegments(writers []*segmentWriter) error {
 		if err := s.finishSwap(); err != nil {
 			return err
 		}
-	}
-	// The first segments have no replacement if they are missing.
-	missing := slices.DeleteFunc(s.manifest, func(entry manifestEntry) bool { return entry.base >= s.files[0].base })
-	if err := e.removeManifestEntries(s.path, missing); err != nil {
-		return err
 	}
 	for _, name := range s.orphans {
 		base, _, _ := parseOffsetFile(name)

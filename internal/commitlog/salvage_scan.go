@@ -78,18 +78,13 @@ func (s *salvager) findLosses(ctx context.Context, l *Log) (err error) {
 	if s.logCopy, err = listLog(ctx, l); err != nil {
 		return err
 	}
-	start := s.start
-	first := s.files[0].base
-	s.report.Start = max(start, first)
-	if len(s.orphans) > 0 { // the first segments may be missing
-		if base, _, _ := parseOffsetFile(s.orphans[0]); max(base, start) < first {
-			s.report.Start = max(base, start)
-			s.report.Losses = []Loss{{From: s.report.Start, To: first, Previous: -1, Next: -1}}
-		}
-	}
+	s.report.Start = max(s.start, s.files[0].base)
 	for _, f := range s.files {
 		if f.limit <= l.Start() {
 			continue // retention removes it
+		}
+		if s.isDeferred(f) {
+			continue
 		}
 		if err := s.scanSegment(f); err != nil {
 			return err

@@ -51,6 +51,7 @@ type segment struct {
 
 	corruption error // the first evidence that it is corrupt, until it is repaired
 	incomplete bool  // batches are missing at its end
+	missing    bool  // all of its batches are, so its file is an empty placeholder
 	// indexedTimestamp is the largest timestamp in the time index of an incomplete segment, or 0 if unknown.
 	indexedTimestamp int64
 	inManifest       bool // it has a manifest entry; guarded by Log.flushMu

@@ -3,6 +3,7 @@ package commitlog
 import (
 	"cmp"
 	"fmt"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
@@ -72,6 +73,8 @@ func (w *segmentWriter) finish() error {
 	err = cmp.Or(err, w.file.Close())
 	w.file = nil
 	e := w.log.env
+	// As in Kafka, a replacement has the age of the original, so deleting files by age takes the oldest segments.
+	_ = e.fs.SetModTime(w.name(logSuffix), time.UnixMilli(s.modified)) // some file systems do not allow it
 	if err == nil {
 		err = e.writeTail(w.name(indexSuffix), 0, encodeOffsetEntries(nil, s.index.entries),
 			true, true)

@@ -434,12 +434,9 @@ func (t *truncation) truncateFully(at record.Offset) error {
 	l.mu.Lock()
 	err = errors.Join(err, t.restartSegmentLocked(segments[0], at))
 	l.setEndLocked(at)
-	for _, o := range []interface{ Store(int64) }{
-		&l.start, &l.highWatermark, &l.flushed,
-		&l.recoveryPoint,
-	} {
-		o.Store(int64(at))
-	}
+	l.start.Store(int64(at))
+	l.highWatermark.Store(int64(at))
+	l.flushed.Store(int64(at))
 	l.epochs.Clear()
 	l.producers.reset(at)
 	l.dirty = 0
@@ -449,10 +446,14 @@ func (t *truncation) truncateFully(at record.Offset) error {
 	if err != nil {
 		return t.markOffline(err)
 	}
+	// With the old start and the new recovery point, the removed records would appear to be lost.
+	if err := dir.checkpointer.writeNow(logStarts); err != nil {
+		return err
+	}
 	if err := t.flush(); err != nil {
 		return err
 	}
-	return dir.checkpointer.writeNow(recoveryPoints | logStarts | highWatermarks)
+	return dir.checkpointer.writeNow(recoveryPoints | highWatermarks)
 }
 
 // flush makes a truncation durable, including leader epochs, directory entries and the remaining records.

@@ -109,7 +109,7 @@ func (v *txnVerifier) scan(checked bool) error {
 	v.found = nil
 	v.emptyAborts = make(map[record.Offset]AbortedTxn)
 	p := producerLoader{log: v.log, wrap: v.wrap}
-	from, err := p.loadSnapshot(v.seg.base)
+	from, err := p.loadSnapshot(v.upToSeg[0].base, v.seg.base)
 	if err != nil {
 		return err
 	}

@@ -100,6 +100,9 @@ type Controller struct {
 
 	// UncleanElections counts the unclean leader elections that this node has proposed.
 	UncleanElections atomic.Int64
+	// CrashElections counts those after a crash of all in-sync replicas instead, which lose nothing unless the machines
+	// have crashed too.
+	CrashElections atomic.Int64
 
 	mu      sync.Mutex
 	active  *activeController // nil unless this node is the leader

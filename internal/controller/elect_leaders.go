@@ -138,8 +138,8 @@ func electLeader(img *metadata.Image, s *diskStates, topic string, index int32,
 			fmt.Sprintf("No such partition as %s-%d", topic, index))
 	}
 	p := t.Partitions[index]
-	if kind == uncleanElection && allLost(img, t, p, logs) { // the partition restarts empty
-		return uncleanLeaderRecord(img, t, p, p.Replicas[0]), nil
+	if kind == uncleanElection && allLost(img, t, p, logs) {
+		return electEmpty(img, t, p, logs)
 	}
 	if kind == uncleanElection {
 		return electUnclean(img, t, p, logs)
@@ -216,6 +216,18 @@ func liveBrokers(img *metadata.Image, ids []metadata.BrokerID) []metadata.Broker
 func allLost(img *metadata.Image, t *metadata.Topic, p *metadata.Partition, logs replicaLogs) bool {
 	return p.Leader == metadata.NoLeader && !slices.ContainsFunc(p.Replicas, func(b metadata.BrokerID) bool {
 		dir, _ := p.DirOf(b)
-		return !alive(img, b) || dir != metadata.LostDir && !logs[replicaLog{t.ID, p.ID, b}].missing
+		key := replicaLog{t.ID, p.ID, b}
+		return !alive(img, b) || logs.has(key) || dir != metadata.LostDir && !logs[key].missing
 	})
+}
+
+// electEmpty restarts a partition without records. It fails if a replica has a log that a salvage could make usable.
+func electEmpty(img *metadata.Image, t *metadata.Topic, p *metadata.Partition, logs replicaLogs) (metadata.Record, error) {
+	for _, id := range p.Replicas {
+		if logs[replicaLog{t.ID, p.ID, id}].unusable {
+			return nil, protocol.Reject(protocol.ErrEligibleLeadersNotAvailable, fmt.Sprintf(
+				"The log on broker %d cannot be opened. `jocko partition recover %s:%d` salvages it.", id, t.Name, p.ID))
+		}
+	}
+	return uncleanLeaderRecord(img, t, p, p.Replicas[0]), nil
 }

@@ -28,6 +28,8 @@ type logEnd struct {
 	end   int64
 	// missing means that the broker found no log in any of its directories. epoch and end are then -1.
 	missing bool
+	// unusable means that the broker has a log, but cannot open it. epoch and end are then -1.
+	unusable bool
 }
 
 // replicaLogs holds the known log ends.
@@ -59,7 +61,7 @@ func (r replicaLogs) longest(topic metadata.TopicID, partition int32, ids []meta
 // has reports whether a replica is known to have a log.
 func (r replicaLogs) has(key replicaLog) bool {
 	end, ok := r[key]
-	return ok && !end.missing
+	return ok && !end.missing && !end.unusable
 }
 
 func (r replicaLogs) end(key replicaLog) logEnd {
@@ -125,15 +127,17 @@ func logInfoRequests(img *metadata.Image) map[metadata.BrokerID]*protocol.GetRep
 	return requests
 }
 
-// parseLogInfo returns the log ends in a response, skipping logs that exist but are unavailable.
+// parseLogInfo returns the log ends in a response, skipping logs that are not open yet.
 func parseLogInfo(m *protocol.GetReplicaLogInfoResponse, broker metadata.BrokerID) replicaLogs {
 	logs := make(replicaLogs)
 	for _, t := range m.TopicPartitionLogInfoList {
 		for _, p := range t.PartitionLogInfo {
-			if p.ErrorCode == 0 || p.Missing {
-				logs[replicaLog{t.TopicId, p.Partition, broker}] = logEnd{
-					epoch: p.LastWrittenLeaderEpoch, end: p.LogEndOffset, missing: p.Missing,
-				}
+			key := replicaLog{t.TopicId, p.Partition, broker}
+			switch {
+			case p.ErrorCode == 0 || p.Missing:
+				logs[key] = logEnd{epoch: p.LastWrittenLeaderEpoch, end: p.LogEndOffset, missing: p.Missing}
+			case protocol.Error(p.ErrorCode) == protocol.ErrKafkaStorageError:
+				logs[key] = logEnd{epoch: -1, end: -1, unusable: true}
 			}
 		}
 	}

@@ -41,6 +41,10 @@ func (c *Controller) reportUncleanElections(elections []uncleanResult, commitErr
 		default:
 			logger.Error("unclean leader election; acknowledged records may be lost")
 		}
-		c.UncleanElections.Add(1)
+		if e.allCrashed {
+			c.CrashElections.Add(1)
+		} else {
+			c.UncleanElections.Add(1)
+		}
 	}
 }

@@ -127,6 +127,9 @@ func (a *assessor) addFault(f Fault) {
 	if f.Partition != nil {
 		replicas = []PartitionID{*f.Partition}
 	}
+	if f.Kind.rule().status == Healthy { // a notice explains no symptom
+		return
+	}
 	for _, p := range replicas {
 		id := replicaID{p, f.Broker}
 		a.replicaFaults[id] = append(a.replicaFaults[id], f.Kind)

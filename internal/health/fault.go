@@ -36,6 +36,7 @@ const (
 	ReplicaLagging        Kind = "replica-lagging" // a follower is outside the ISR, for no other known reason
 	NoEligibleLeader      Kind = "no-eligible-leader"
 	ClientLimit           Kind = "client-limit" // a limit keeps rejecting or delaying a client
+	RecordsLost           Kind = "records-lost" // the oldest files of a log were deleted, and no replica had their records
 )
 
 // Patience is how long a replica may take to open or to replicate a write, and a coordinator to load, before that is a
@@ -55,7 +56,7 @@ type Fault struct {
 // A kindRule says what the faults of a kind mean.
 type kindRule struct {
 	kind   Kind
-	status Status // without symptoms
+	status Status // without symptoms; Healthy for a notice, which needs no action
 	// wholeBroker is set if a fault affects all replicas of its broker.
 	wholeBroker bool
 	// asLeader and inISR are the conditions of a partition whose leader, or another member of whose ISR, has the fault.
@@ -152,6 +153,7 @@ var kindRules = []kindRule{
 	{kind: ReplicaLagging, status: Degraded, one: "%s has not caught up", many: "%s have not caught up"},
 	{kind: NoEligibleLeader, status: Critical, one: "no live replica is known to have all committed records"},
 	{kind: ClientLimit, status: Degraded, one: "clients keep reaching a limit of %s", many: "clients keep reaching limits of %s"},
+	{kind: RecordsLost, status: Healthy, one: "old records are lost, because their files on %s were deleted"},
 }
 
 // Kinds returns all kinds, in causal order.

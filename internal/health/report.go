@@ -153,7 +153,7 @@ func (s Subject) String() string {
 // A Symptom is the partitions that a cause has put into one condition.
 type Symptom struct {
 	Condition  Condition     `json:"condition"`
-	Partitions []PartitionID `json:"partitions"` // all of them, sorted
+	Partitions []PartitionID `json:"partitions"` // all of them, in the order of CompareTopics
 }
 
 // Has reports whether p is among the symptom's partitions.
@@ -191,8 +191,20 @@ type PartitionID struct {
 // String returns the partition's name, such as "orders-3".
 func (p PartitionID) String() string { return protocol.TopicPartition(p).String() }
 
+// comparePartitionIDs puts users' topics before internal ones, because reports name only the first few partitions.
 func comparePartitionIDs(a, b PartitionID) int {
-	return protocol.TopicPartition(a).Compare(protocol.TopicPartition(b))
+	return cmp.Or(CompareTopics(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+}
+
+// CompareTopics orders topics by name, with the internal ones last.
+func CompareTopics(a, b string) int {
+	switch isInternal := strings.HasPrefix(a, "__"); {
+	case isInternal == strings.HasPrefix(b, "__"):
+		return cmp.Compare(a, b)
+	case isInternal:
+		return 1
+	}
+	return -1
 }
 
 // Find returns the cause of a kind, or nil.
@@ -232,7 +244,7 @@ func (r *Report) ConditionOf(p PartitionID) Condition {
 // CauseOn returns the most severe cause that has a fault on a broker, or nil.
 func (r *Report) CauseOn(broker int32) *Cause {
 	for i := range r.Causes {
-		if slices.ContainsFunc(r.Causes[i].Subjects, func(s Subject) bool { return s.Broker == broker }) {
+		if r.Causes[i].Status != Healthy && slices.ContainsFunc(r.Causes[i].Subjects, func(s Subject) bool { return s.Broker == broker }) {
 			return &r.Causes[i]
 		}
 	}

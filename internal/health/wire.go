@@ -1,6 +1,10 @@
 package health
 
-import "github.com/travisjeffery/jocko/internal/protocol"
+import (
+	"slices"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
 
 type (
 	wireReport = protocol.DescribeClusterResponseHealthReport
@@ -71,6 +75,7 @@ func decodeCause(in *protocol.DescribeClusterResponseHealthCause) Cause {
 		for _, p := range s.Partitions {
 			symptom.Partitions = append(symptom.Partitions, PartitionID(p))
 		}
+		slices.SortFunc(symptom.Partitions, comparePartitionIDs) // the order is not part of the protocol
 		c.Symptoms = append(c.Symptoms, symptom)
 	}
 	return c

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -22,6 +23,8 @@ const (
 	// maxInspections bounds the inspections in progress. One blocks if it needs the lock of a write whose disk has
 	// stalled but has not been detected yet, so there must be enough for the polls until then.
 	maxInspections = 64
+	// lossNotice is how long a loss is reported that nothing can undo.
+	lossNotice = 24 * time.Hour
 )
 
 func (m *Monitor) handleDescribeFaults(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
@@ -96,7 +99,7 @@ func (m *Monitor) inspect() []health.Fault {
 		in.faults = append(in.faults, health.Fault{Kind: health.LeaderIsolated, Subject: subject, Replicas: in.isolated})
 	}
 	for _, id := range slices.Sorted(maps.Keys(in.slow)) {
-		detail := fmt.Sprintf("broker %d has been waiting for it for more than %v", in.self, health.Patience)
+		detail := fmt.Sprintf("broker %d has been waiting for it for more than %s", in.self, config.HumanDuration(health.Patience))
 		subject := health.Subject{Broker: int32(id), Detail: detail}
 		in.faults = append(in.faults, health.Fault{Kind: health.ReplicaSlow, Subject: subject, Replicas: in.slow[id]})
 	}
@@ -173,6 +176,9 @@ func (in *inspection) inspectReplica(p *replica.Partition) {
 }
 
 func (in *inspection) inspectCorruption(id health.PartitionID, log *commitlog.Log) {
+	if lost := log.LostPrefix(); lost != nil && time.Since(lost.Time) < lossNotice {
+		in.addReplicaFault(health.RecordsLost, id, log, fmt.Sprintf("no replica had offsets %d-%d", lost.From, lost.To-1))
+	}
 	err := log.Corruption()
 	if err == nil {
 		return
@@ -199,7 +205,7 @@ func (in *inspection) inspectCoordinators() {
 			if elapsed <= health.Patience && o.Err == nil {
 				continue
 			}
-			detail := fmt.Sprintf("it has been loading for %v", elapsed.Round(time.Second))
+			detail := "it has been loading for " + config.HumanDuration(elapsed)
 			if o.Err != nil {
 				detail = "loading fails: " + protocol.Detail(o.Err)
 			}

@@ -134,7 +134,7 @@ func (m *Monitor) pollFencedBroker(ctx context.Context, id metadata.BrokerID) []
 func describeCallError(caller metadata.BrokerID, err error) string {
 	switch {
 	case errors.Is(err, rpc.ErrUnreachable):
-		return fmt.Sprintf("broker %d cannot connect to it", caller)
+		return fmt.Sprintf("broker %d cannot connect to it: %s", caller, protocol.Detail(err))
 	case errors.Is(err, protocol.ErrNotController):
 		return "it has resigned"
 	}

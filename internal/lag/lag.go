@@ -56,7 +56,9 @@ func New(o Options) *Meter {
 func (m *Meter) Register(h rpc.Handlers) { h.Handle(protocol.ListOffsets, m.handleListOffsets) }
 
 // Measure returns the lag of every group that this broker coordinates, in each existing partition in which the group has
-// an offset. Without withAges it reads no log, and the ages of unread records are Unknown. It returns within
+// an offset, unless its members have left the topic.
+//
+// Without withAges it reads no log, and the ages of unread records are Unknown. It returns within
 // measureTimeout.
 func (m *Meter) Measure(ctx context.Context, withAges bool) metrics.Lags {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
@@ -117,7 +119,7 @@ func (m *Meter) listCommitted(ctx context.Context, img *metadata.Image) (result 
 			result.UnknownShards = append(result.UnknownShards, shard.Shard)
 		}
 		for _, o := range shard.Committed {
-			if topic := img.Topic(o.Topic); topic != nil && partitionExists(topic, o.Partition) && o.Offset >= 0 {
+			if topic := img.Topic(o.Topic); topic != nil && partitionExists(topic, o.Partition) && o.Offset >= 0 && !o.Abandoned {
 				result.Partitions = append(result.Partitions, metrics.Lag{
 					Group: o.Group, Topic: o.Topic, Partition: o.Partition, Committed: o.Offset,
 				})

@@ -88,6 +88,8 @@ var (
 	UncleanElections = replication.counter("jocko_unclean_leader_elections_total",
 		"kafka.controller:type=ControllerStats,name=UncleanLeaderElectionsPerSec",
 		"Unclean leader elections while this node was the controller. The new leader may lack acknowledged records.")
+	CrashElections = replication.counter("jocko_crash_leader_elections_total", "",
+		"Elections of the longest log after all in-sync replicas had crashed. Records may be lost only if their machines did too.")
 	ReplicaRebuilds = replication.counter("jocko_stale_replica_rebuilds_total", "",
 		"Stale replicas of compacted topics that this broker quarantined to rebuild them from the leader.")
 	Failover = replication.histogram("jocko_failover_duration_seconds", "",

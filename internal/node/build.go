@@ -14,6 +14,7 @@ func buildInfo() metrics.Build {
 	if !ok {
 		return b
 	}
+	b.Version = VersionOf(info)
 	for _, s := range info.Settings {
 		switch s.Key {
 		case "vcs.revision":
@@ -23,4 +24,12 @@ func buildInfo() metrics.Build {
 		}
 	}
 	return b
+}
+
+// VersionOf returns Version or, if the linker has not set it, the version of the main module.
+func VersionOf(info *debug.BuildInfo) string {
+	if tag := info.Main.Version; Version == "dev" && tag != "" && tag != "(devel)" {
+		return tag
+	}
+	return Version
 }

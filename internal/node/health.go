@@ -14,6 +14,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/healthmonitor"
 	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/redact"
 	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
@@ -45,8 +46,8 @@ func (n *Node) listServiceFaults() []health.Fault {
 		add(health.ClientLimit, v.String())
 	}
 	for _, name := range slices.Sorted(maps.Keys(n.sasl.servers)) {
-		if n.sasl.servers[name].HasStaleKeys() {
-			add(health.OAuthKeysStale, "listener "+name+" uses its previous keys")
+		if err := n.sasl.servers[name].KeysError(); err != nil {
+			add(health.OAuthKeysStale, fmt.Sprintf("listener %s uses its previous keys: %v", name, redact.Error(err)))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(n.certs.byName)) {

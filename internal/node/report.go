@@ -15,6 +15,8 @@ type Report struct {
 	Partitions int      // number of partition logs in Dirs
 	Bytes      int64    // total size of their segments
 	Clean      bool     // the previous run shut down cleanly
+	// LostTopics have a partition whose log is missing or cannot be opened, and that no other broker leads. They are sorted.
+	LostTopics []string
 	Listeners  []ListenerReport
 	AdminTLS   bool // the admin endpoint uses TLS
 	// Ceiling is the effective log.retention.disk.usage.percent; 100 disables deletion for disk space.
@@ -43,7 +45,7 @@ type ListenerReport struct {
 
 // Report returns the startup summary. It is valid once Ready is closed.
 func (n *Node) Report() Report {
-	r := Report{Memory: n.env.Memory}
+	r := Report{Memory: n.env.Memory, LostTopics: n.replicas.ListLostTopics()}
 	for _, d := range n.dirs.List() {
 		r.Dirs = append(r.Dirs, d.Path)
 		if d.Err != nil {

@@ -48,6 +48,7 @@ func (n *Node) seriesLimits() metrics.Limits {
 // registerNodeMetrics exports the node's identity, its startup time and its request queues.
 func (n *Node) registerNodeMetrics(start time.Duration) {
 	n.registerCounter(metrics.UncleanElections, &n.controller.UncleanElections)
+	n.registerCounter(metrics.CrashElections, &n.controller.CrashElections)
 	n.registerCounter(metrics.ReplicaRebuilds, &n.replicas.Rebuilds)
 	n.metrics.Collect(func(emit metrics.Emit) {
 		rack := config.BrokerRack.In(n.static)

@@ -520,6 +520,8 @@ type DescribeLogDirsResponseQuarantinedDir struct {
 	Unclaimed bool // v2+
 	// Why its records cannot be compared with the replicas. If it is empty, a removal compares them.
 	KeepReason string // v2+
+	// The broker deletes it once the in-sync replicas have confirmed its records.
+	Retired bool // v2+, tag 1000, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -534,7 +536,16 @@ func (m *DescribeLogDirsResponseQuarantinedDir) encode(e *Encoder, _ int16) {
 	e.Int64(m.Bytes)
 	e.Bool(m.Unclaimed)
 	e.string(true, m.KeepReason)
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.Retired {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.Retired {
+		at := e.beginTag(1000)
+		e.Bool(m.Retired)
+		e.endTag(at)
+	}
 }
 
 func (m *DescribeLogDirsResponseQuarantinedDir) decode(d *Decoder, _ int16) {
@@ -544,5 +555,15 @@ func (m *DescribeLogDirsResponseQuarantinedDir) decode(d *Decoder, _ int16) {
 	m.Bytes = d.Int64()
 	m.Unclaimed = d.Bool()
 	m.KeepReason = d.string(true, m.KeepReason)
-	d.skipTags()
+	m.Retired = false
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 1000:
+			m.Retired = d.Bool()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }

@@ -13,6 +13,8 @@ type DescribeClusterRequest struct {
 	HistoryScope int8 // v0+, tag 1001, Jocko extension
 	// The topic or the group of HistoryScope.
 	HistoryName string // v0+, tag 1002, Jocko extension
+	// Requests Release.
+	IncludeRelease bool // v0+, tag 1003, Jocko extension
 	// Between brokers: the sender cannot reach the controller, and asks the receiver to forward the request.
 	Relay bool // v0+, tag 10000, Jocko extension
 }
@@ -75,6 +77,9 @@ func (m *DescribeClusterRequest) encode(e *Encoder, version int16) {
 	if m.HistoryName != "" {
 		tags++
 	}
+	if m.IncludeRelease {
+		tags++
+	}
 	if m.Relay {
 		tags++
 	}
@@ -92,6 +97,11 @@ func (m *DescribeClusterRequest) encode(e *Encoder, version int16) {
 	if m.HistoryName != "" {
 		at := e.beginTag(1002)
 		e.string(true, m.HistoryName)
+		e.endTag(at)
+	}
+	if m.IncludeRelease {
+		at := e.beginTag(1003)
+		e.Bool(m.IncludeRelease)
 		e.endTag(at)
 	}
 	if m.Relay {
@@ -116,6 +126,7 @@ func (m *DescribeClusterRequest) decode(d *Decoder, version int16) {
 	m.IncludeHealth = false
 	m.HistoryScope = 0
 	m.HistoryName = ""
+	m.IncludeRelease = false
 	m.Relay = false
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
@@ -126,6 +137,8 @@ func (m *DescribeClusterRequest) decode(d *Decoder, version int16) {
 			m.HistoryScope = d.Int8()
 		case tag == 1002:
 			m.HistoryName = d.string(true, m.HistoryName)
+		case tag == 1003:
+			m.IncludeRelease = d.Bool()
 		case tag == 10000:
 			m.Relay = d.Bool()
 		default:
@@ -150,6 +163,8 @@ type DescribeClusterResponse struct {
 	// One history, if it was requested and understood. Each series is empty or has SampleCount values, oldest first. A value is
 	// -1 if it is unknown.
 	History []DescribeClusterResponseHistory // v0+, tag 1001, Jocko extension
+	// The version of this broker's binary. It is empty without DESCRIBE on the cluster.
+	Release string // v0+, tag 1002, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -203,6 +218,9 @@ func (m *DescribeClusterResponse) encode(e *Encoder, version int16) {
 	if len(m.History) > 0 {
 		tags++
 	}
+	if m.Release != "" {
+		tags++
+	}
 	e.UVarint(tags)
 	if len(m.Health) > 0 {
 		at := e.beginTag(1000)
@@ -218,6 +236,11 @@ func (m *DescribeClusterResponse) encode(e *Encoder, version int16) {
 		for i := range m.History {
 			m.History[i].encode(e, version)
 		}
+		e.endTag(at)
+	}
+	if m.Release != "" {
+		at := e.beginTag(1002)
+		e.string(true, m.Release)
 		e.endTag(at)
 	}
 }
@@ -237,6 +260,7 @@ func (m *DescribeClusterResponse) decode(d *Decoder, version int16) {
 	m.ClusterAuthorizedOperations = d.Int32()
 	m.Health = m.Health[:0]
 	m.History = m.History[:0]
+	m.Release = ""
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
@@ -244,6 +268,8 @@ func (m *DescribeClusterResponse) decode(d *Decoder, version int16) {
 			m.Health = decodeStructs(d, m.Health, d.arrayLen(true, false, 27), version)
 		case tag == 1001:
 			m.History = decodeStructs(d, m.History, d.arrayLen(true, false, 27), version)
+		case tag == 1002:
+			m.Release = d.string(true, m.Release)
 		default:
 			d.skipRest()
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 // maxFormattedRanges bounds the length of messages.
@@ -37,13 +38,16 @@ func (o *outcome) describe() Status {
 	case errors.Is(o.err, commitlog.ErrNoSpaceForRepair):
 		return Status{Stuck: true, Detail: "its repair needs free space for one segment"}
 	case o.err != nil:
-		return Status{Stuck: true, Detail: "its files cannot be read or written"}
+		return Status{Stuck: true, Detail: "its files cannot be read or written: " + protocol.Detail(o.err)}
 	case o.unusable:
 		return Status{Stuck: true, Lost: true, Detail: "it cannot be opened, although no flushed batch is corrupt"}
 	}
 	failures := o.peers.describeFailures()
 	causes := slices.Concat(failures, o.peers.describeHoldings())
 	detail := "offsets " + FormatRanges(o.Missing) + " are unreadable"
+	if o.awaitsPeers && len(failures) == 0 {
+		return Status{} // the broker is starting, or another one is about to be fenced
+	}
 	if len(causes) == 0 {
 		return Status{Stuck: true, Lost: true, Detail: detail + ", and no other copy has them"}
 	}

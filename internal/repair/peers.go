@@ -25,6 +25,8 @@ type peer struct {
 	inSync    bool  // of another broker, and in the ISR
 	err       error // of the first failed call; no further call is made
 
+	isOnline bool // its replica's log is open, so a response lists all that it has
+
 	holdings []holding // set by findHoldings
 	hasAll   bool      // its replica has all of the missing offsets
 }
@@ -101,6 +103,7 @@ func (p *peer) read(ctx context.Context, q commitlog.ExtentQuery) []commitlog.Ex
 	for _, m := range resp.Message.(*protocol.ReadExtentsResponse).Extents {
 		if e := decodeExtent(&m); q.From <= e.From && e.From <= e.To && e.To <= q.To {
 			extents = append(extents, e)
+			p.isOnline = p.isOnline || e.Online
 		}
 	}
 	return extents

@@ -215,6 +215,8 @@ type outcome struct {
 	peers peers // with their errors, and what they have of the missing offsets
 	// unusable is set if the log is offline for a reason other than missing batches.
 	unusable bool
+	// awaitsPeers is set if a missing prefix is given up unless a broker that has not responded has it.
+	awaitsPeers bool
 	// needsRebuild is set if the replica cannot be repaired, but a member of the ISR can replace it.
 	needsRebuild bool
 }
@@ -230,10 +232,12 @@ func (r *Repairer) attempt(ctx context.Context, p *replica.Partition, mp *metada
 		return o
 	}
 	defer release()
-	o.RepairReport, o.err = r.Dirs.Repair(ctx, l, o.peers.sources())
-	if len(o.Repaired) > 0 {
-		r.Logger.Warn("corrupt batches repaired", "topic", p.Topic, "partition", p.Index, "dir", l.Dir(),
-			"offsets", FormatRanges(o.Repaired), "bytes", o.Bytes)
+	for again := true; again; again = r.abandonLostPrefix(ctx, l, &o) {
+		o.RepairReport, o.err = r.Dirs.Repair(ctx, l, o.peers.sources())
+		if len(o.Repaired) > 0 {
+			r.Logger.Warn("corrupt batches repaired", "topic", p.Topic, "partition", p.Index, "dir", l.Dir(),
+				"offsets", FormatRanges(commitlog.MergeRanges(o.Repaired)), "bytes", o.Bytes)
+		}
 	}
 	if o.NeedsReload {
 		r.Replicas.Reload(p, l)
@@ -287,7 +291,10 @@ func (r *Repairer) publish(w *worker, p *replica.Partition, o *outcome, neededRe
 	}
 	p.SetRepairState(w.log, state)
 	if r.setStatus(w, status) && status.Detail != "" {
-		r.Logger.Error("failed to repair corrupt replica", "topic", p.Topic, "partition", p.Index, "dir", w.log.Dir(),
-			"cause", status.Detail, "error", o.err)
+		logger := r.Logger.With("topic", p.Topic, "partition", p.Index, "dir", w.log.Dir(), "cause", status.Detail)
+		if status.Lost {
+			logger = logger.With("remedy", replica.RecoverCommand(p.Topic))
+		}
+		logger.Error("failed to repair corrupt replica")
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 )
 
@@ -40,7 +41,7 @@ func (o *offline) describe(patience time.Duration) string {
 	switch o.reason {
 	case opening:
 		if elapsed := time.Since(o.since); elapsed > patience {
-			return fmt.Sprintf("the log has been opening for %v", elapsed.Round(time.Second))
+			return "the log has been opening for " + config.HumanDuration(elapsed)
 		}
 	case failed:
 		return "the log could not be opened"

@@ -1,8 +1,10 @@
 package replica
 
 import (
+	"slices"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -85,3 +87,20 @@ func (p *Partition) Offline() bool { return p.isOffline.Load() }
 // Removed reports whether the replica was permanently stopped or deleted, even if its log is still open. If the
 // partition is assigned to this broker again, it gets a new Partition. Removed does not block.
 func (p *Partition) Removed() bool { return p.removed.Load() }
+
+// RecoverCommand returns the command that brings back a topic whose records are lost.
+func RecoverCommand(topic string) string { return "jocko partition recover " + topic }
+
+// ListLostTopics returns the sorted topics of the replicas with FaultLost that no other broker leads.
+func (r *Replicas) ListLostTopics() (topics []string) {
+	r.All(func(p *Partition) bool {
+		mp := p.applied.Load()
+		isLedElsewhere := mp != nil && mp.Leader != metadata.NoLeader && mp.Leader != r.store.Self()
+		if p.Offline() && !isLedElsewhere && p.Fault() == FaultLost {
+			topics = append(topics, p.Topic)
+		}
+		return true
+	})
+	slices.Sort(topics)
+	return slices.Compact(topics)
+}

@@ -3,6 +3,7 @@ package replica
 import (
 	"cmp"
 	"fmt"
+	"log/slog"
 	"slices"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
@@ -161,13 +162,20 @@ func (r *Replicas) markOffline(p *Partition, reason offlineReason, msg string, e
 	next := newOffline(reason)
 	next.cause = err
 	p.setRoleLocked(p.state.Epoch, next)
-	r.logger.Error(msg, "topic", p.Topic, "partition", p.Index, "error", err)
+	detail := slog.Any("error", err)
+	if reason == lost {
+		detail = slog.String("remedy", "unless another replica takes over, restore the directory or run: "+RecoverCommand(p.Topic))
+	}
+	r.logger.Error(msg, "topic", p.Topic, "partition", p.Index, detail)
 }
 
 // prepareRecoveredLog prepares a log from an earlier run. In durable mode it flushes the log, whose tail may not be
 // on disk after an unclean shutdown. Otherwise the high watermark would stay below previously acknowledged records
 // until the next append.
 func (r *Replicas) prepareRecoveredLog(p *Partition, log *commitlog.Log, cfg *topicConfig) {
+	if log.TopicID() == (metadata.TopicID{}) && log.Err() == nil {
+		r.restoreTopicID(log, p)
+	}
 	log.SetOwner(logOwner(p))
 	log.SetConfig(cfg.log)
 	if !cfg.log.Durable() || log.FlushedOffset() >= log.End() {
@@ -246,8 +254,7 @@ func (r *Replicas) findLog(p *Partition, mp *metadata.Partition) *commitlog.Log 
 			}
 			return kept
 		}
-		if log.TopicID() == (metadata.TopicID{}) {
-			r.restoreTopicID(log, p)
+		if log.TopicID() == (metadata.TopicID{}) { // see restoreTopicID
 			return log
 		}
 		r.removeOrphanLog(log)
@@ -280,7 +287,7 @@ func (r *Replicas) assignedDir(mp *metadata.Partition) protocol.UUID {
 }
 
 // restoreTopicID sets the topic ID of a log whose partition.metadata was lost or corrupt, since the directory is all
-// that remains of the partition. If the ID cannot be written, the log is used without it or is already offline.
+// that remains of the partition. If the ID cannot be written, the log is used without it.
 func (r *Replicas) restoreTopicID(log *commitlog.Log, p *Partition) {
 	r.logger.Warn("partition directory has no topic ID; assuming the current topic of that name",
 		"topic", log.TP().Topic, "partition", log.TP().Partition, "id", p.TopicID)

@@ -20,7 +20,7 @@ type salvageRequest struct {
 }
 
 // ErrNoLog means that a replica has no log to salvage.
-var ErrNoLog = protocol.Reject(protocol.ErrKafkaStorageError, "this broker has no log of the partition")
+var ErrNoLog = protocol.Reject(protocol.ErrResourceNotFound, "this broker has no log of the partition")
 
 // PlanSalvage reports what Salvage would lose, while the partition keeps serving. It returns ErrNoLog, and the errors of
 // commitlog.Dirs.PlanSalvage. The caller must check that no other copy has the lost records.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"time"
 )
 
 // OpKind names an operation of FS or File.
@@ -116,6 +117,8 @@ func (f *faultFS) RemoveAll(name string) error { return f.do(OpRemoveAll, name, 
 func (f *faultFS) MkdirAll(name string) error  { return f.do(OpMkdirAll, name, f.fs.MkdirAll) }
 func (f *faultFS) Mkdir(name string) error     { return f.do(OpMkdirAll, name, f.fs.Mkdir) }
 func (f *faultFS) SyncDir(name string) error   { return f.do(OpSyncDir, name, f.fs.SyncDir) }
+
+func (f *faultFS) SetModTime(name string, t time.Time) error { return f.fs.SetModTime(name, t) }
 
 func (f *faultFS) Restrict(name string) error { return f.fs.Restrict(name) }
 

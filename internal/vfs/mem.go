@@ -352,6 +352,20 @@ func (m *Mem) ReadDir(name string) ([]DirEntry, error) {
 	return out, nil
 }
 
+// SetModTime implements FS.SetModTime. A crash loses the change.
+func (m *Mem) SetModTime(name string, t time.Time) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	n, err := m.lookupLocked(name)
+	if err != nil {
+		return pathError("chtimes", name, err)
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.mod = t
+	return nil
+}
+
 // Stat implements FS.Stat.
 func (m *Mem) Stat(name string) (Info, error) {
 	m.mu.Lock()

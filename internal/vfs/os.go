@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"time"
 )
 
 // OS returns the real file system. Files are created with mode 0600, directories with 0700, before
@@ -45,6 +46,8 @@ func (osFS) Rename(oldName, newName string) error { return os.Rename(oldName, ne
 func (osFS) MkdirAll(name string) error { return os.MkdirAll(name, 0o700) }
 
 func (osFS) Mkdir(name string) error { return os.Mkdir(name, 0o700) }
+
+func (osFS) SetModTime(name string, t time.Time) error { return os.Chtimes(name, time.Time{}, t) }
 
 func (osFS) Restrict(name string) error {
 	st, err := os.Stat(name)

@@ -46,6 +46,8 @@ type FS interface {
 	// Restrict removes all permissions of group and others from a file or directory. It fails if this process may
 	// not change them, or for a directory with the sticky bit.
 	Restrict(name string) error
+	// SetModTime sets the modification time of a file. The change may be lost in a crash.
+	SetModTime(name string, t time.Time) error
 	// ReadDir lists a directory, sorted by name. It returns fs.ErrNotExist if name does not exist. The real file
 	// system omits what ReadOSDir omits.
 	ReadDir(name string) ([]DirEntry, error)

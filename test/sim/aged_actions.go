@@ -27,6 +27,7 @@ func (h *aged) chooseActions() []func() {
 		{h.corruptBatch, h.corruptBatch, h.corruptBatch, h.loseSegment, h.loseSegment, h.salvage, h.removeQuarantined, h.movePartition},
 		{h.grow, h.decommission, h.decommission, h.retire, h.retire, h.rebalance},
 		{h.changeReplicationFactor, h.movePartition, h.cancelOperation, h.toggleMaintenance, h.moveLogDir},
+		{h.deleteOldFiles, h.deleteOldFiles, h.deleteOldFiles},
 		{h.addRack, h.addRack},
 		{h.fillVolume, h.fillVolume},
 		{h.backUpOrRestore, h.backUpOrRestore},
@@ -289,6 +290,43 @@ func (h *aged) loseSegment() {
 			c.loseRest(h.t, copies)
 			h.tampered[b.tp] = true
 			return
+		}
+	})
+}
+
+// deleteOldFiles deletes the files of a partition by age, as `find -mtime` does, on one node or on all. Each node is
+// running or stopped meanwhile.
+func (h *aged) deleteOldFiles() {
+	// The groups must be able to read every record of jobsTopic in the end.
+	batches := slices.DeleteFunc(h.ledger.list(), func(b *committedBatch) bool { return b.tp.Topic == jobsTopic })
+	if len(batches) == 0 {
+		return
+	}
+	b := batches[h.r.IntN(len(batches))]
+	findReplicas := func() []batchCopy {
+		return slices.DeleteFunc(h.findCopies()[b], func(c batchCopy) bool { return !c.isLive(b.tp) || hasExited(c.machine) })
+	}
+	replicas := findReplicas()
+	if len(replicas) > 1 && h.r.IntN(2) == 0 {
+		replicas = []batchCopy{replicas[h.r.IntN(len(replicas))]}
+	}
+	chosen := make(map[*Machine]bool)
+	for _, c := range replicas {
+		chosen[c.machine] = true
+		if c.machine.Up() && h.r.IntN(2) == 0 {
+			h.stop(c.machine)
+			defer h.start(c.machine)
+		}
+	}
+	suffix := []string{"", ".log"}[h.r.IntN(2)]
+	h.changeDisks(func() {
+		copies := h.findCopies()
+		for _, c := range findReplicas() {
+			if chosen[c.machine] && c.isInManifest(h.t) {
+				h.Note("the files *%s up to the age of %s are deleted on machine %d", suffix, c.path, c.machine.Number)
+				c.deleteUpToAge(h.t, suffix, copies)
+				h.tampered[b.tp] = true
+			}
 		}
 	})
 }

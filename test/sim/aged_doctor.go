@@ -27,8 +27,8 @@ type remedy struct {
 	prepare func(h *aged, match []string) (record func())
 }
 
-// remedies has no entry that consents to a loss, apart from the unclean election. `partition recover` gives up only
-// records of which no intact copy exists, and the ledger does not require those.
+// remedies has no entry that consents to a loss, apart from the election of `partition recover`. Its salvage gives up
+// only records of which no intact copy exists, and the ledger does not require those.
 var remedies = []remedy{
 	{
 		pattern: regexp.MustCompile(`^broker decommission (\d+)$`), effect: doctor.IfPermanent, subject: `^broker $1\b`, moves: true,
@@ -46,17 +46,25 @@ var remedies = []remedy{
 	{pattern: regexp.MustCompile(`^config unset broker (\d+) (\S+)$`), effect: doctor.Fixes, subject: `^$2 is .*"2000000" on brokers? [^"]*\b$1\b`},
 	{pattern: regexp.MustCompile(`^group reset-offsets (\S+) --topic (\S+)`), effect: doctor.Fixes, subject: `^group "$1" .* of $2,`},
 	{pattern: regexp.MustCompile(`^quarantine remove (\S+) --broker (\d+)$`), effect: doctor.Fixes, subject: `^broker $2: $1 in`},
-	{pattern: regexp.MustCompile(`^partition recover (\S+) --broker (\d+)$`), effect: doctor.LosesData, subject: `^$1 .*on broker $2\b`},
 	{
-		pattern: regexp.MustCompile(`^partition elect (\S+)-(\d+) --unclean$`), effect: doctor.LosesData, subject: `^partitions-offline $1-$2$$`,
-		prepare: func(h *aged, match []string) func() {
-			tp := parsePartition(match[1], match[2])
-			if !h.tampered[tp] { // no loss is necessary, so the operator would not expect one
-				return func() {}
-			}
-			return h.prepareUncleanElection(tp)
-		},
+		pattern: regexp.MustCompile(`^partition recover (\S+)$`), effect: doctor.LosesData,
+		subject: `^partitions-offline $1-\d+$$|^$1-\d+ .*no other copy has them`, prepare: (*aged).prepareRecovery,
 	},
+}
+
+func (h *aged) prepareRecovery(match []string) func() {
+	var records []func()
+	for _, p := range h.latestImage().Topic(match[1]).Partitions {
+		// Unless the test has tampered with it, no loss is necessary, so the operator would not expect one.
+		if tp := chaos.TP(match[1], p.ID); p.Leader < 0 && h.tampered[tp] {
+			records = append(records, h.prepareUncleanElection(tp))
+		}
+	}
+	return func() {
+		for _, record := range records {
+			record()
+		}
+	}
 }
 
 // makeMistake runs commands that give the doctor something to find. The faults may make them fail.

@@ -244,6 +244,39 @@ func (c batchCopy) loseRest(t *testing.T, copies map[*committedBatch][]batchCopy
 	chaos.Must(t, c.disk.SyncDir(filepath.Dir(c.path)))
 }
 
+// deleteUpToAge deletes the files with a suffix beside the copy that are not newer than its segment. The segments' files
+// are selected by name, because the test's own changes and restores do not keep their times.
+func (c batchCopy) deleteUpToAge(t *testing.T, suffix string, copies map[*committedBatch][]batchCopy) {
+	dir := filepath.Dir(c.path)
+	for b, all := range copies {
+		b.corrupted = b.corrupted || slices.ContainsFunc(all, func(other batchCopy) bool {
+			return other.disk == c.disk && filepath.Dir(other.path) == dir && other.path <= c.path
+		})
+	}
+	baseOf := func(name string) (int, error) {
+		number, _, _ := strings.Cut(strings.TrimPrefix(name, "jocko-segment-"), "-")
+		return strconv.Atoi(strings.TrimSuffix(number, filepath.Ext(number)))
+	}
+	last, err := baseOf(filepath.Base(c.path))
+	chaos.Must(t, err)
+	newest, err := c.disk.Stat(c.path)
+	chaos.Must(t, err)
+	entries, err := c.disk.ReadDir(dir)
+	chaos.Must(t, err)
+	for _, e := range entries {
+		info, err := c.disk.Stat(dir + "/" + e.Name)
+		chaos.Must(t, err)
+		isOld := !info.ModTime.After(newest.ModTime)
+		if base, err := baseOf(e.Name); err == nil && filepath.Ext(e.Name) != ".snapshot" {
+			isOld = base <= last
+		}
+		if isOld && strings.HasSuffix(e.Name, suffix) {
+			chaos.Must(t, c.disk.Remove(dir+"/"+e.Name))
+		}
+	}
+	chaos.Must(t, c.disk.SyncDir(dir))
+}
+
 // summarizeBatches lists batches as offset ranges by partition.
 func summarizeBatches(batches []*committedBatch) string {
 	offsets := make(map[string][]int64)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/test/chaos"
@@ -81,8 +82,10 @@ func (m mounts) OpenWrite(name string) (vfs.File, error) { return m.diskOf(name)
 func (m mounts) Remove(name string) error                { return m.diskOf(name).Remove(name) }
 func (m mounts) RemoveAll(name string) error             { return m.diskOf(name).RemoveAll(name) }
 
-func (m mounts) MkdirAll(name string) error                  { return m.diskOf(name).MkdirAll(name) }
-func (m mounts) Mkdir(name string) error                     { return m.diskOf(name).Mkdir(name) }
+func (m mounts) MkdirAll(name string) error                { return m.diskOf(name).MkdirAll(name) }
+func (m mounts) Mkdir(name string) error                   { return m.diskOf(name).Mkdir(name) }
+func (m mounts) SetModTime(name string, t time.Time) error { return m.diskOf(name).SetModTime(name, t) }
+
 func (m mounts) Restrict(name string) error                  { return m.diskOf(name).Restrict(name) }
 func (m mounts) ReadDir(name string) ([]vfs.DirEntry, error) { return m.diskOf(name).ReadDir(name) }
 func (m mounts) Stat(name string) (vfs.Info, error)          { return m.diskOf(name).Stat(name) }

@@ -38,8 +38,8 @@ type keySet struct {
 	interval time.Duration
 
 	keys     atomic.Pointer[[]jose.JSONWebKey]
-	failing  atomic.Bool        // the last refresh failed
-	requests chan chan struct{} // refresh requests; run closes each when it has been processed
+	failure  atomic.Pointer[error] // of the last refresh; nil before the first
+	requests chan chan struct{}    // refresh requests; run closes each when it has been processed
 }
 
 // loadKeySet downloads the JWKS. As in Kafka, it retries with exponential backoff until the backoffs add up to
@@ -104,7 +104,7 @@ func (s *keySet) run(ctx context.Context) {
 		}
 		next := s.interval
 		err := s.refresh(ctx)
-		s.failing.Store(err != nil)
+		s.failure.Store(&err)
 		if err != nil && ctx.Err() == nil {
 			s.Logger.Warn("JWKS refresh failed; keeping the previous keys", "url", redact.Text(s.url.String()),
 				"error", redact.Error(err))

@@ -100,9 +100,14 @@ type Server struct {
 	keys       *keySet // nil without OAUTHBEARER
 }
 
-// HasStaleKeys reports whether the last download of the OAuth provider's keys failed, so that tokens signed with a new
-// key are rejected.
-func (s *Server) HasStaleKeys() bool { return s.keys != nil && s.keys.failing.Load() }
+// KeysError returns why the last download of the OAuth provider's keys failed, or nil. Tokens signed with a new key are
+// rejected meanwhile. The text may contain the credentials in the URL.
+func (s *Server) KeysError() error {
+	if s.keys == nil || s.keys.failure.Load() == nil {
+		return nil
+	}
+	return *s.keys.failure.Load()
+}
 
 // NewServer validates the SASL configuration of a listener and, for OAUTHBEARER, downloads the JWKS. An error names
 // the config key. The caller must call Run.

@@ -14,6 +14,8 @@ type CommittedOffset struct {
 	Group, Topic string
 	Partition    int32
 	Offset       int64
+	// Abandoned is set if the group is stable, and none of its members subscribes to the topic.
+	Abandoned bool
 }
 
 // Committed yields the committed offsets of all groups coordinated by this broker, shard by shard, until ctx ends.
@@ -70,8 +72,10 @@ func (c *Coordinator) ListPositions(ctx context.Context) []Positions {
 func (m *StateMachine) committed() []CommittedOffset {
 	out := make([]CommittedOffset, 0, m.offsets.count)
 	for group, offsets := range m.offsets.byGroup {
+		g := m.groups[group]
+		knowsTopics := g != nil && g.state() == "Stable" && g.checkOffsetDelete() == nil
 		for p, o := range offsets {
-			out = append(out, CommittedOffset{group, p.Topic, p.Partition, o.offset})
+			out = append(out, CommittedOffset{group, p.Topic, p.Partition, o.offset, knowsTopics && !g.subscribed(p.Topic)})
 		}
 	}
 	return out

@@ -208,6 +208,11 @@ func (g *Group) checkOffsetsDeletable(scopes []TopicScope) error {
 	return nil
 }
 
+// HasLeft reports whether the group is stable, and none of its members consumes the topic.
+func (g *Group) HasLeft(topic string) bool {
+	return g.State == "Stable" && g.checkOffsetsDeletable(nil) == nil && !g.subscribesTo(topic)
+}
+
 // subscribesTo reports whether a member names the topic in its subscription, or has a partition of it.
 func (g *Group) subscribesTo(topic string) bool {
 	return slices.ContainsFunc(g.Members, func(m GroupMember) bool {

@@ -104,3 +104,6 @@ func findCommonLevels(supported map[int32]map[string]int16) (map[string]int16, e
 	}
 	return highest, nil
 }
+
+// jockoVersionFeature is the feature that only Jocko has.
+const jockoVersionFeature = "jocko.version"

@@ -48,7 +48,9 @@ func CheckHealth(ctx context.Context, adm Client) (*Health, error) {
 	h.UnderMinISR = h.Count(health.UnderMinISR)
 	h.UnderReplicated = h.Count(health.UnderReplicated)
 	for _, c := range h.Causes {
-		h.Problems = append(h.Problems, c.Summary)
+		if c.Status != health.Healthy {
+			h.Problems = append(h.Problems, c.Summary)
+		}
 		for _, s := range c.Symptoms {
 			h.Problems = append(h.Problems, s.String())
 		}

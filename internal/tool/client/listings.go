@@ -137,6 +137,8 @@ type BrokerListing struct {
 	Broker
 	State      string `json:"state"`
 	Controller bool   `json:"controller"`
+	// Release is its version of Jocko. It is empty for Apache Kafka, if it is down, and without DESCRIBE on the cluster.
+	Release string `json:"release"`
 	// Leaders and Replicas count the partitions of the topics that the client may describe.
 	Leaders  int    `json:"leaders"`
 	Replicas int    `json:"replicas"`
@@ -164,13 +166,16 @@ func ListBrokerUsage(ctx context.Context, adm Client) ([]BrokerListing, error) {
 			replicas[id]++
 		}
 	})
+	releases := start(func() (map[int32]string, error) { return describeReleases(ctx, adm, cluster.Brokers), nil })
 	operations := describeOperations(ctx, adm, cluster)
 	var incomplete Incomplete
 	sizes := DescribeSizes(ctx, adm, nil, &incomplete)
 
+	releaseOf := (<-releases).value
 	brokers := []BrokerListing{}
 	for _, b := range cluster.Brokers {
 		l := BrokerListing{Broker: b, State: BrokerUp, Controller: b.ID == cluster.Controller, Leaders: leaders[b.ID], Replicas: replicas[b.ID]}
+		l.Release = releaseOf[b.ID]
 		size := sizes.brokers[b.ID]
 		if size != nil {
 			l.Size, l.Free = &size.logs, size.free

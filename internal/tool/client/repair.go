@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -37,6 +36,8 @@ type QuarantinedDir struct {
 	Size      int64  `json:"size"` // bytes
 	// KeepReason explains why its records cannot be compared with the replicas. If it is empty, a removal does that.
 	KeepReason string `json:"keep_reason"`
+	// Retired is set if its broker removes it once the in-sync replicas have confirmed its records.
+	Retired bool `json:"retired"`
 }
 
 // DescribeRepairs returns the corrupt replicas and the quarantined directories of a broker. It fails with
@@ -82,7 +83,7 @@ func describeRepairsAt(ctx context.Context, to kmsg.Requestor, broker int32) (co
 			corrupt = append(corrupt, CorruptLog{broker, d.LogDir, l.Topic, l.Partition, l.Reason, l.RepairState, l.RepairDetail})
 		}
 		for _, q := range d.QuarantinedDirs {
-			dirs = append(dirs, QuarantinedDir{broker, d.LogDir, q.Name, q.Topic, q.Partition, q.Bytes, q.KeepReason})
+			dirs = append(dirs, QuarantinedDir{broker, d.LogDir, q.Name, q.Topic, q.Partition, q.Bytes, q.KeepReason, q.Retired})
 		}
 	}
 	return corrupt, dirs, nil
@@ -126,7 +127,7 @@ func countLost(losses []Loss) (offsets int64) {
 	return offsets
 }
 
-// Salvage is the output of `partition recover --format json`.
+// Salvage is the plan or the result of the salvage of one replica.
 type Salvage struct {
 	Topic       string `json:"topic"`
 	Partition   int32  `json:"partition"`
@@ -169,28 +170,10 @@ func (s *Salvage) IsNeeded() bool { return len(s.Losses) > 0 || s.Corruption != 
 
 // PlanSalvage makes a broker read its whole replica of a partition and report what a salvage would lose. With force,
 // the plan and its execution disregard the copies outside the ISR. It fails if the request does or the broker rejects
-// the salvage. Without force, it also fails if offsets would be lost and the broker is too old to check other copies.
+// the salvage, and in the latter case also returns as much of the plan as is known.
 func PlanSalvage(ctx context.Context, adm Client, broker int32, topic string, partition int32, force bool) (*Salvage, error) {
-	plan, err := salvage(ctx, adm, &Salvage{Topic: topic, Partition: partition, Broker: broker, force: force}, true)
-	if err != nil || force || plan.LostOffsets == 0 {
-		return plan, err
-	}
-	supported, err := describeSupportedFeatures(ctx, adm, []Broker{{ID: broker}})
-	if err != nil {
-		return nil, err
-	}
-	if supported[broker][jockoVersionFeature] < rangeRepairLevel {
-		return nil, fmt.Errorf("broker %d runs a version that does not check whether other copies have the %s that would "+
-			"be lost: upgrade it, or add --force to accept the loss", broker, Plural(plan.LostOffsets, "offset"))
-	}
-	return plan, nil
+	return salvage(ctx, adm, &Salvage{Topic: topic, Partition: partition, Broker: broker, force: force}, true)
 }
-
-// A broker that supports this level of the feature repairs from other copies before it salvages.
-const (
-	jockoVersionFeature = "jocko.version"
-	rangeRepairLevel    = 3
-)
 
 // ExecuteSalvage carries out a plan. It fails without changing anything if more offsets would be lost by now.
 func ExecuteSalvage(ctx context.Context, adm Client, plan *Salvage) (*Salvage, error) {
@@ -202,7 +185,7 @@ func salvage(ctx context.Context, adm Client, plan *Salvage, validate bool) (*Sa
 		Action: protocol.RepairSalvage, Topic: plan.Topic, Partition: plan.Partition, MaxLostOffsets: plan.LostOffsets,
 		ValidateOnly: validate, Force: plan.force,
 	})
-	if err != nil {
+	if r == nil {
 		return nil, err
 	}
 	s := &Salvage{
@@ -214,7 +197,7 @@ func salvage(ctx context.Context, adm Client, plan *Salvage, validate bool) (*Sa
 		s.UnknownTransactions = append(s.UnknownTransactions, UnknownTransaction{t.ProducerId, t.FirstOffset, t.EndOffset, t.Aborted})
 	}
 	s.LostOffsets = countLost(s.Losses)
-	return s, nil
+	return s, err
 }
 
 func sendRepair(ctx context.Context, adm Client, broker int32, r protocol.AlterReplicaLogDirsRequestRepair,

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 
 	"github.com/travisjeffery/jocko/internal/balance"
@@ -77,18 +78,23 @@ var adviceByKind = map[health.Kind]advice{
 	health.DiskThrottled: {check: "disks", id: "disk-filling", show: "jocko explain disk", fix: relieveDisk},
 	health.ReplicaCorrupt: {
 		check: "corruption",
-		fix:   "Check the disk. If you have no backup of the unreadable records, accept their loss and salvage the others.",
+		fix:   "Unless the files were deleted by hand, check the disk. " + lastResort,
 	},
 	health.RepairStuck: {
 		check: "corruption", show: "jocko explain disk",
-		fix: "Check the disk. Start the brokers or free the space that the evidence names; the repair then resumes. " +
-			"If it names only copies that the repair cannot use, read them with `jocko dump-log`, and then run " +
-			"`jocko partition recover --force`.",
+		fix: "Start the brokers that the evidence names; the repair then resumes. If they are permanently lost, or it names " +
+			"only copies that the repair cannot use, `jocko partition recover --force` continues without them.",
 	},
-	health.ReplicaRepairing: {check: "corruption", fix: "Check the disk. The brokers restore the records from other copies."},
+	health.ReplicaRepairing: {
+		check: "corruption", fix: "The brokers restore the records from other copies. Unless the files were deleted by hand, check the disk.",
+	},
+	health.RecordsLost: {
+		check: "corruption", show: "jocko records trim --help",
+		fix: "The partitions continue with their remaining records. To free space, trim topics or lower their retention instead.",
+	},
 	health.ReplicaUnavailable: {
 		check: "partitions", isOutage: true,
-		fix: "Check the broker's log, and restart it with the volumes and partition directories that it last used. " + lastResort,
+		fix: "Restart the broker with the volumes and partition directories that it last used. " + lastResort,
 	},
 	health.NoEligibleLeader: {
 		check: "partitions", isOutage: true, show: showOffline,
@@ -104,8 +110,46 @@ var adviceByKind = map[health.Kind]advice{
 
 const (
 	relieveDisk = "Grow the disk, add a broker, or lower the retention of its largest topics."
-	lastResort  = "If those are permanently lost, an unclean election resumes from another replica, and loses the records that it lacks."
+	lastResort  = "If the records cannot be restored, `jocko partition recover` lists what is lost and continues without it."
 )
+
+// storageFixes holds the remedies for errors of a file system. A health report has only their text.
+var storageFixes = []struct {
+	pattern *regexp.Regexp
+	fix     string
+}{
+	{
+		regexp.MustCompile(`permission denied|operation not permitted|Access is denied`),
+		"Give the broker's user read and write access to the files that the evidence names, and restart the broker.",
+	},
+	{
+		regexp.MustCompile(`read-only file system`),
+		"Mount the volume read-write, and restart the broker. If the kernel has made it read-only, check the disk first.",
+	},
+	{
+		regexp.MustCompile(`no space|free space|quota exceeded`),
+		"Free some space, for example with `jocko records trim`, or grow the disk. Then restart the broker if a log directory is offline.",
+	},
+	{
+		regexp.MustCompile(`dangling symlink|not a directory|is offline: .*no such file`),
+		"Mount the volume or put back the path that the evidence names, and restart the broker.",
+	},
+	{regexp.MustCompile(`written by a newer version`), "Start the version of Jocko that has last used these files."},
+}
+
+// findStorageFix returns the remedy for the error of all subjects of a storage fault, or "" if none applies.
+func findStorageFix(cause *health.Cause) string {
+	kinds := []health.Kind{health.DirOffline, health.ReplicaUnavailable, health.ReplicaCorrupt, health.RepairStuck}
+	if !slices.Contains(kinds, cause.Kind) || len(cause.Subjects) == 0 {
+		return ""
+	}
+	for _, known := range storageFixes {
+		if !slices.ContainsFunc(cause.Subjects, func(s health.Subject) bool { return !known.pattern.MatchString(s.Detail) }) {
+			return known.fix
+		}
+	}
+	return ""
+}
 
 // adviceFor returns the advice for a kind, which may be one of a later version.
 func adviceFor(kind health.Kind) advice {
@@ -115,7 +159,7 @@ func adviceFor(kind health.Kind) advice {
 	return advice{check: "brokers", fix: "Run the doctor of the brokers' version."}
 }
 
-var severityByStatus = map[health.Status]Severity{health.Critical: Critical, health.Degraded: Warning}
+var severityByStatus = map[health.Status]Severity{health.Critical: Critical, health.Degraded: Warning, health.Healthy: Info}
 
 var symptomIDs = map[health.Condition]string{
 	health.UnderMinISR: "partitions-under-min-isr", health.UnderReplicated: "partitions-under-replicated",
@@ -134,7 +178,9 @@ func reportCauses(ctx context.Context, c *cluster, r *result) error {
 		}
 		if check == r.check {
 			f := describeCause(cause)
-			f.rank = i - len(c.health.Causes)
+			if f.Severity != Info {
+				f.rank = i - len(c.health.Causes)
+			}
 			c.addCommands(ctx, &f, cause)
 			r.addFinding(f)
 		}
@@ -146,7 +192,7 @@ func describeCause(cause *health.Cause) Finding {
 	a := adviceFor(cause.Kind)
 	f := Finding{
 		ID: cmp.Or(a.id, string(cause.Kind)), Severity: cmp.Or(severityByStatus[cause.Status], Unknown),
-		Summary: cause.Summary, Fix: a.fix, isOutage: a.isOutage, omitted: cause.Faults - len(cause.Subjects),
+		Summary: cause.Summary, Fix: cmp.Or(findStorageFix(cause), a.fix), isOutage: a.isOutage, omitted: cause.Faults - len(cause.Subjects),
 	}
 	for _, s := range cause.Subjects {
 		subject := Subject{Dir: s.Dir}
@@ -184,41 +230,62 @@ func (c *cluster) addCommands(ctx context.Context, f *Finding, cause *health.Cau
 		}
 	case health.DiskFull, health.DiskThrottled:
 		c.explainDisk(f, cause.Subjects)
-	case health.ReplicaCorrupt:
-		for _, s := range cause.Subjects {
-			if p := s.Partition; p != nil {
-				c.suggestRepair(f, LosesData, "partition recover", s.Broker, p.String(), func() error {
-					if c.hasFault(health.DiskFull, s.Broker, s.Dir) { // the dry run writes nothing, so it would pass
-						return fmt.Errorf("free some space in %s first, because the log must be rewritten", s.Dir)
-					}
-					_, err := client.PlanSalvage(ctx, c.adm, s.Broker, p.Topic, p.Partition, false) // rejected while a replica is down
-					return err
-				})
-			}
+	case health.ReplicaCorrupt, health.ReplicaUnavailable, health.NoEligibleLeader:
+		if findStorageFix(cause) != "" { // no record needs to be given up
+			return
 		}
-	case health.ReplicaUnavailable, health.NoEligibleLeader:
-		for i := range c.partitions {
-			if p := &c.partitions[i]; p.leader < 0 && isSymptom(cause, p) {
-				command := formatCommand("partition elect", "--unclean", c.partitionArgument(p.TopicPartition))
-				f.suggest(LosesData, command, func() error { return c.checkUncleanElection(ctx, p) })
-			}
+		for _, topic := range listLostTopics(cause) {
+			c.suggestRepair(f, LosesData, "partition recover", "", topicArgument(topic), func() error { return c.checkRecovery(ctx, topic) })
 		}
 	}
 }
 
-// hasFault reports whether the health report names a log directory as a subject of a kind of cause.
-func (c *cluster) hasFault(kind health.Kind, broker int32, dir string) bool {
-	return slices.ContainsFunc(c.health.Causes, func(cause health.Cause) bool {
-		return cause.Kind == kind && slices.ContainsFunc(cause.Subjects, func(s health.Subject) bool {
-			return s.Broker == broker && s.Dir == dir
-		})
-	})
+// listLostTopics returns the topics in which a cause has left a partition corrupt or offline.
+func listLostTopics(cause *health.Cause) (topics []string) {
+	for _, s := range cause.Subjects {
+		if cause.Kind == health.ReplicaCorrupt && s.Partition != nil {
+			topics = append(topics, s.Partition.Topic)
+		}
+	}
+	for _, s := range cause.Symptoms {
+		for _, p := range s.Partitions {
+			if s.Condition == health.Offline {
+				topics = append(topics, p.Topic)
+			}
+		}
+	}
+	slices.SortFunc(topics, health.CompareTopics)
+	return slices.Compact(topics)
 }
 
-func isSymptom(cause *health.Cause, p *partition) bool {
-	return slices.ContainsFunc(cause.Symptoms, func(s health.Symptom) bool {
-		return s.Has(health.PartitionID(p.TopicPartition))
-	})
+// checkRecovery dry-runs the recovery of a topic.
+func (c *cluster) checkRecovery(ctx context.Context, topic string) error {
+	var partitions []client.PartitionState
+	for i := range c.partitions {
+		if c.partitions[i].Topic == topic {
+			partitions = append(partitions, c.partitions[i].state())
+		}
+	}
+	recovery, err := client.PlanRecovery(ctx, c.adm, partitions, client.RecoveryOptions{})
+	if err != nil {
+		return err
+	}
+	for i := range recovery.Partitions {
+		for _, s := range recovery.Partitions[i].Replicas {
+			if s.IsNeeded() && c.hasFullDisk(s.Broker) { // the dry run writes nothing, so it has passed
+				return fmt.Errorf("free some space on broker %d first, because the log must be rewritten", s.Broker)
+			}
+		}
+	}
+	if recovery.CountDue() == 0 {
+		return cmp.Or(recovery.Err(), errors.New("no replica is corrupt, and every partition has a leader"))
+	}
+	return recovery.Err()
+}
+
+func (c *cluster) hasFullDisk(broker int32) bool {
+	full := c.health.Find(health.DiskFull)
+	return full != nil && slices.ContainsFunc(full.Subjects, func(s health.Subject) bool { return s.Broker == broker })
 }
 
 // addVoterSymptom adds the effect of the brokers that are down on a quorum that still has a leader.
@@ -233,22 +300,9 @@ func (c *cluster) addVoterSymptom(f *Finding) {
 	})
 }
 
-// checkUncleanElection fails if the election would, or if a broker that may have the records is merely down.
-func (c *cluster) checkUncleanElection(ctx context.Context, p *partition) error {
-	if c.controller < 0 {
-		return client.ErrNoController
-	}
-	for _, id := range p.replicas {
-		if c.isDown(id) {
-			return fmt.Errorf("start broker %d first, because it may have the records", id)
-		}
-	}
-	return c.checkElections(ctx, []client.PartitionState{p.state()}, true)
-}
-
-// checkElections dry-runs elections, and returns the first failure.
-func (c *cluster) checkElections(ctx context.Context, partitions []client.PartitionState, unclean bool) error {
-	elections, err := client.ElectLeaders(ctx, c.adm, partitions, unclean, true)
+// checkElections dry-runs preferred elections, and returns the first failure.
+func (c *cluster) checkElections(ctx context.Context, partitions []client.PartitionState) error {
+	elections, err := client.ElectLeaders(ctx, c.adm, partitions, false, true)
 	for _, e := range elections {
 		if e.Error != "" {
 			return errors.New(e.Error)

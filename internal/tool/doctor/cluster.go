@@ -71,6 +71,14 @@ func (c *cluster) partitionArgument(tp protocol.TopicPartition) string {
 	return tp.Topic + ":" + strconv.Itoa(int(tp.Partition))
 }
 
+// topicArgument returns a topic as the argument of a command that also accepts a partition there.
+func topicArgument(topic string) string {
+	if _, isAmbiguous := client.ParsePartitionName(topic); isAmbiguous {
+		return topic + ":all"
+	}
+	return topic
+}
+
 // loadCluster reads the metadata from the first seed broker that responds, because the advertised addresses may be
 // wrong. Each seed gets an equal part of the timeout, so one that hangs does not use up the time of the others.
 func loadCluster(ctx context.Context, adm client.Client, opt Options) (c *cluster, err error) {

@@ -52,9 +52,8 @@ func (f *Finding) suggest(effect Effect, command string, dryRun func() error) {
 	f.Actions = append(f.Actions, Action{command, effect})
 }
 
-// suggestRepair is like suggest for a command on a broker's replica or directory, whose dry run reads all of it.
-func (c *cluster) suggestRepair(f *Finding, effect Effect, command string, broker int32, argument string, dryRun func() error) {
-	flags := fmt.Sprint("--broker ", broker)
+// suggestRepair is like suggest for a command whose dry run reads whole logs.
+func (c *cluster) suggestRepair(f *Finding, effect Effect, command, flags, argument string, dryRun func() error) {
 	if c.opt.AvoidLogScans {
 		f.show(formatCommand(command, flags+" --dry-run", argument))
 		return

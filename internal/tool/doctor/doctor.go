@@ -31,7 +31,7 @@ const (
 	Critical Severity = "critical" // clients are failing or data is being lost
 	Warning  Severity = "warning"  // the cluster is degraded, or will be without action
 	Unknown  Severity = "unknown"  // a part of the cluster did not report
-	Info     Severity = "info"     // the cluster is healthy nonetheless
+	Info     Severity = "info"     // nobody needs to act
 )
 
 var severities = []Severity{Critical, Warning, Unknown, Info}

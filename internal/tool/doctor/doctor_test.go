@@ -225,6 +225,8 @@ func TestDiskFillsUp(t *testing.T) {
 		p.createTopic("growing", onBroker1, "retention.min.ms=86400000")
 		p.produce("growing", 2, 500<<10, 0)
 		p.expect("disk-filling", "reaches its limit in about", "jocko explain broker 1")
+		time.Sleep(90 * time.Second)
+		p.expect("") // it is idle
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		for range 40 { // the last ones are rejected
@@ -243,7 +245,7 @@ func TestOfflineLogDir(t *testing.T) {
 			t.Fatal(err)
 		}
 		p := standalone(t, jockotest.Dir(filepath.Join(dir, "a")+","+broken))
-		p.expect("log-dir-offline", broken+" on broker 1")
+		p.expect("log-dir-offline", broken+" on broker 1", "not a directory", "Mount the volume")
 	})
 }
 
@@ -286,6 +288,25 @@ func TestGroupLostRecords(t *testing.T) {
 		_, err := p.adm.DeleteRecords(t.Context(), offsets)
 		p.must(err)
 		p.expect("group-lost-records", "at offset 2 of t-0, which starts at 6", "jocko group reset-offsets 'a group' --topic t-0")
+	})
+}
+
+func TestGroupLeftTopic(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := jockotest.Start(t, jockotest.Config("offsets.topic.num.partitions", "1"))
+		p := connect(t, b)
+		p.createTopic("old", onBroker1)
+		p.createTopic("new", onBroker1)
+		p.produce("old", 10, 10, 0)
+		p.commit("app", "old", 2)
+		var offsets kadm.Offsets
+		offsets.AddOffset("old", 0, 6, -1)
+		_, err := p.adm.DeleteRecords(t.Context(), offsets)
+		p.must(err)
+		p.expect("group-lost-records")
+		connect(t, b, kgo.ConsumerGroup("app"), kgo.ConsumeTopics("new"))
+		p.expect("", `group "app" has left topic old`, "jocko group delete-offsets app --topic old")
 	})
 }
 
@@ -355,9 +376,9 @@ func TestCorruptSoleReplica(t *testing.T) {
 		p.createTopic("t", onBroker1)
 		p.produce("t", 3, 100, 0)
 		p.corrupt(dir)
-		p.expect("replica-corrupt", "checksum mismatch", "jocko partition recover t-0 --broker 1")
+		p.expect("replica-corrupt", "checksum mismatch", "\njocko partition recover t")
 		p.options.AvoidLogScans = true
-		if actions := p.expect("replica-corrupt", "t-0 --broker 1 --dry-run").Findings[0].Actions; actions[len(actions)-1].Effect != doctor.Shows {
+		if actions := p.expect("replica-corrupt", "recover t --dry-run").Findings[0].Actions; actions[len(actions)-1].Effect != doctor.Shows {
 			t.Errorf("a change is suggested without a dry run: %+v", actions)
 		}
 		p.options.AvoidLogScans = false
@@ -421,7 +442,7 @@ func TestClusterLayout(t *testing.T) {
 		p.createTopic("single", onBroker1)
 		p.expect("single-replica", "jocko topic alter single --replication-factor 3")
 		p.createTopic("lopsided", slices.Repeat([][]int32{{1, 2}}, 60))
-		p.expect("single-replica skew", "broker 3 has 60 replicas", "jocko cluster rebalance")
+		p.expect("single-replica", "broker 3 has 60 replicas", "jocko cluster rebalance")
 
 		p.options.Skip = []string{"balance", "replication-factor"}
 		voters, err := client.DescribeVoters(t.Context(), p.adm)

@@ -3,7 +3,9 @@ package doctor
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -53,7 +55,7 @@ func checkReset(ctx context.Context, c *cluster, p position) error {
 // checkGroups reports consumer groups whose unread records were deleted or soon will be.
 func checkGroups(ctx context.Context, c *cluster, r *result) error {
 	r.skip(c.limited)
-	positions := laggingPositions(ctx, c, r)
+	positions := reportAbandoned(ctx, c, r, laggingPositions(ctx, c, r))
 	if len(positions) == 0 {
 		return nil
 	}
@@ -79,6 +81,52 @@ func checkGroups(ctx context.Context, c *cluster, r *result) error {
 		return nil
 	}
 	return reportExpiring(ctx, c, r, positions, starts)
+}
+
+// reportAbandoned reports the positions in topics that their groups have left, and returns the others.
+func reportAbandoned(ctx context.Context, c *cluster, r *result, positions []position) []position {
+	topics := make(map[string][]string)
+	for _, p := range positions {
+		topics[p.group] = append(topics[p.group], p.Topic)
+	}
+	f := Finding{
+		ID: "group-left-topic", Severity: Info, Summary: "consumer groups have offsets in topics that they no longer consume",
+		Fix: "The offsets expire by themselves. Delete them to remove their lag from listings.",
+	}
+	left := make(map[Subject]bool)
+	lookup := func(names []string) ([]client.Group, error) {
+		found, _, err := client.LookupGroups(ctx, c.adm, names)
+		return found, err
+	}
+	// A group that cannot be described counts as consuming all of its topics.
+	for groups := range client.InBatches(slices.Sorted(maps.Keys(topics)), lookup) {
+		for i := range groups {
+			g := &groups[i]
+			for _, topic := range slices.Compact(topics[g.Group]) {
+				if g.HasLeft(topic) {
+					left[Subject{Group: g.Group, Topic: topic}] = true
+					c.addAbandoned(ctx, &f, g.Group, topic)
+				}
+			}
+		}
+	}
+	r.addFinding(f)
+	return slices.DeleteFunc(positions, func(p position) bool { return left[Subject{Group: p.group, Topic: p.Topic}] })
+}
+
+func (c *cluster) addAbandoned(ctx context.Context, f *Finding, group, topic string) {
+	if f.omitIfFull() {
+		return
+	}
+	f.addEvidence(Subject{Group: group, Topic: topic}, fmt.Sprintf("group %q has left topic %s", group, topic))
+	f.show(formatCommand("group describe", "", group))
+	f.suggest(Fixes, formatCommand("group delete-offsets", "--topic "+topicArgument(topic), group), func() error {
+		deletions, err := client.PlanOffsetDeletions(ctx, c.adm, group, []client.TopicScope{{Topic: topic}})
+		if len(deletions) > 0 && deletions[0].Error != "" {
+			return errors.New(deletions[0].Error)
+		}
+		return err
+	})
 }
 
 // laggingPositions returns the committed offsets that are behind in online partitions. It ignores a lag of one,
@@ -162,7 +210,7 @@ func reportExpiring(ctx context.Context, c *cluster, r *result, positions []posi
 		capacity := part.Rate * predicted.Retention.Seconds() // bytes
 		switch {
 		case t.Age >= 0 && known && (firstRecent < 0 || firstRecent > p.committed+1):
-			limit = fmt.Sprintf("the retention time of %v", t.Age)
+			limit = "the retention time of " + config.HumanDuration(t.Age)
 			raise = client.ConfigChange{Key: "retention.ms", Value: fmt.Sprint(2 * t.Age.Milliseconds())}
 		case t.Bytes >= 0 && unread > retentionNotice*float64(t.Bytes):
 			limit = "the retention size of " + config.HumanBytes(t.Bytes)

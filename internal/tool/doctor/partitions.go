@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/travisjeffery/jocko/internal/balance"
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
@@ -21,6 +22,7 @@ func checkReplicationFactor(ctx context.Context, c *cluster, r *result) error {
 		}
 	}
 	topics = slices.Compact(topics)
+	slices.SortFunc(topics, health.CompareTopics)
 	f := Finding{
 		ID: "single-replica", Severity: Warning, Summary: count(topics, "topic") + " with a single replica",
 		Fix: "Raise the replication factor. Until then, a restart makes them unavailable and a disk failure loses them.",
@@ -57,7 +59,8 @@ const (
 )
 
 // checkBalance reports brokers with too many or too few replicas or leaders. Replicas are compared within each rack,
-// because rack-aware placement fills small racks more.
+// because rack-aware placement fills small racks more. Skew is only a note: every restart and every new broker causes it,
+// and no client fails.
 func checkBalance(ctx context.Context, c *cluster, r *result) error {
 	if c.limited != nil {
 		return c.limited
@@ -93,7 +96,7 @@ func (c *cluster) findSkew(partitions []partition) Finding {
 			replicas[id]++
 		}
 	}
-	f := Finding{ID: "skew", Severity: Warning, Summary: "replicas or leaders are unevenly distributed", Fix: "Rebalance the cluster."}
+	f := Finding{ID: "skew", Severity: Info, Summary: "replicas or leaders are unevenly distributed", Fix: "Rebalance the cluster."}
 	active := slices.DeleteFunc(slices.Clone(c.brokers), func(b broker) bool { return c.isDraining(b.id) })
 	for _, b := range active {
 		peers := slices.DeleteFunc(slices.Clone(active), func(other broker) bool { return other.rack != b.rack })
@@ -160,7 +163,7 @@ func (c *cluster) suggestElection(ctx context.Context, f *Finding) {
 	}
 	hasRebalance := slices.ContainsFunc(f.Actions, func(a Action) bool { return a.Effect == Fixes })
 	if len(displaced) > 0 && (hasRebalance || c.wouldBeEven(nil)) {
-		f.suggest(Fixes, "jocko partition elect --all", func() error { return c.checkElections(ctx, displaced, false) })
+		f.suggest(Fixes, "jocko partition elect --all", func() error { return c.checkElections(ctx, displaced) })
 	}
 }
 

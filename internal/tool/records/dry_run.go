@@ -28,7 +28,7 @@ type Preview struct {
 // record and does not create the topic.
 //
 // It returns connect's error, or fails if the client may not write to the topic, if the topic is missing and would not be
-// created, or if a partition has no leader. It also fails at the first record that is invalid or that the topic would reject,
+// created, or if its partition has no leader. It also fails at the first record that is invalid or that the topic would reject,
 // and the preview then counts those before it.
 func PreviewProduce(ctx context.Context, connect Connect, plan *Plan, inputs []io.Reader, names []string) (Preview, error) {
 	var preview Preview
@@ -39,7 +39,7 @@ func PreviewProduce(ctx context.Context, connect Connect, plan *Plan, inputs []i
 	defer wire.Close()
 	lookupCtx, cancel := context.WithTimeout(ctx, plan.Timeout)
 	defer cancel()
-	partitions, err := preview.checkTopic(lookupCtx, client.Wrap(wire), plan.Topic)
+	partitions, err := preview.checkTopic(lookupCtx, client.Wrap(wire), plan.Topic, plan.Parser.Partition)
 	if err != nil {
 		return preview, err
 	}
@@ -65,7 +65,7 @@ func PreviewProduce(ctx context.Context, connect Connect, plan *Plan, inputs []i
 }
 
 // checkTopic returns the number of partitions that the topic has or would be created with. It sets NewTopic in the latter case.
-func (p *Preview) checkTopic(ctx context.Context, adm client.Client, topic string) (partitions int, err error) {
+func (p *Preview) checkTopic(ctx context.Context, adm client.Client, topic string, partition int32) (partitions int, err error) {
 	err = client.CheckTopic(ctx, adm, topic, kmsg.ACLOperationWrite)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) && !client.BrokerConfigIs(ctx, adm, config.AutoCreateTopicsEnable.Name, "false") {
 		// Auto-creation needs the same permission and has the same defaults as an explicit creation.
@@ -85,7 +85,7 @@ func (p *Preview) checkTopic(ctx context.Context, adm client.Client, topic strin
 	if err != nil {
 		return 0, err
 	}
-	return len(found.Partitions), checkLeaders(topic, found)
+	return len(found.Partitions), checkLeader(topic, found, partition)
 }
 
 // parseInputs calls f for each record of the inputs, which is valid only during the call.

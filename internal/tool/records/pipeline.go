@@ -61,7 +61,7 @@ type Pipeline struct {
 }
 
 // OpenPipeline looks up the plan's topic, which may auto-create it, and connects a producer. The caller must close the
-// pipeline. It returns connect's error, or fails if the topic or the plan's partition does not exist, if a partition has
+// pipeline. It returns connect's error, or fails if the topic or the plan's partition does not exist, if that partition has
 // no leader within the timeout, or if an idempotent producer gets no producer ID.
 func OpenPipeline(ctx context.Context, connect Connect, plan *Plan) (*Pipeline, error) {
 	t, err := findTarget(ctx, connect, plan)

@@ -7,6 +7,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"regexp"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -237,6 +238,10 @@ func (p *producer) choosePartition(r *kgo.Record, size int) int {
 		p.roundRobin.advance(p.target.partitions)
 	}
 	next := p.roundRobin.next(p.target.partitions)
+	for slices.Contains(p.target.offline, int32(next)) {
+		p.roundRobin.advance(p.target.partitions)
+		next = p.roundRobin.next(p.target.partitions)
+	}
 	p.batchBytes[next] += size
 	return next
 }

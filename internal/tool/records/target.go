@@ -26,7 +26,8 @@ const (
 // target describes the topic to produce to.
 type target struct {
 	partitions int
-	maxBytes   int // maximum batch size
+	offline    []int32 // the partitions without a leader at the start, which records without a key avoid
+	maxBytes   int     // maximum batch size
 }
 
 // check returns an error if the topic would reject the record, which is number count of the input and has the given
@@ -54,11 +55,13 @@ func findTarget(ctx context.Context, connect Connect, plan *Plan) (target, error
 	defer wire.Close()
 	ctx, cancel := context.WithTimeout(ctx, plan.Timeout)
 	defer cancel()
-	topic, err := EnsureTopic(ctx, wire, plan.Topic, plan.OnTopicCreated)
+	topic, err := EnsureTopic(ctx, wire, plan.Topic, plan.Parser.Partition, plan.OnTopicCreated)
 	if err != nil {
 		return target{}, err
 	}
-	return newTarget(ctx, wire, plan, len(topic.Partitions))
+	t, err := newTarget(ctx, wire, plan, len(topic.Partitions))
+	t.offline = listOffline(topic)
+	return t, err
 }
 
 // TopicShape is the size of a topic that the cluster creates with its defaults.
@@ -82,14 +85,15 @@ func newTarget(ctx context.Context, wire *kgo.Client, plan *Plan, partitions int
 // autoCreateTimeout is how long to wait for the cluster to auto-create an unknown topic.
 const autoCreateTimeout = 2 * time.Second
 
-// EnsureTopic returns a topic's metadata once every partition has a leader. If the cluster auto-creates the topic, it
-// calls onCreated, unless that is nil. It returns the last error if that is not retriable, if ctx is done, or if the
-// topic is still unknown after 2 seconds.
-func EnsureTopic(ctx context.Context, wire *kgo.Client, name string, onCreated func(TopicShape)) (*kmsg.MetadataResponseTopic, error) {
+// EnsureTopic returns a topic's metadata once the given partition has a leader, or any if that is negative. If the cluster
+// auto-creates the topic, it calls onCreated, unless that is nil. It returns the last error if that is not retriable, if
+// ctx is done, or if the topic is still unknown after 2 seconds.
+func EnsureTopic(ctx context.Context, wire *kgo.Client, name string, partition int32, onCreated func(TopicShape),
+) (*kmsg.MetadataResponseTopic, error) {
 	// The response does not say whether the request has created the topic, so the first one must not.
 	_, err := requestTopic(ctx, wire, name, false)
 	wasMissing := errors.Is(err, kerr.UnknownTopicOrPartition)
-	topic, err := awaitTopic(ctx, wire, name)
+	topic, err := awaitTopic(ctx, wire, name, partition)
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +103,7 @@ func EnsureTopic(ctx context.Context, wire *kgo.Client, name string, onCreated f
 	return topic, nil
 }
 
-func awaitTopic(ctx context.Context, wire *kgo.Client, topic string) (*kmsg.MetadataResponseTopic, error) {
+func awaitTopic(ctx context.Context, wire *kgo.Client, topic string, partition int32) (*kmsg.MetadataResponseTopic, error) {
 	began := time.Now()
 	var last error
 	for {
@@ -108,7 +112,7 @@ func awaitTopic(ctx context.Context, wire *kgo.Client, topic string) (*kmsg.Meta
 			slices.SortFunc(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int {
 				return int(a.Partition - b.Partition)
 			})
-			if err = checkLeaders(topic, t); err == nil {
+			if err = checkLeader(topic, t, partition); err == nil {
 				return t, nil
 			}
 		}
@@ -128,14 +132,25 @@ func awaitTopic(ctx context.Context, wire *kgo.Client, topic string) (*kmsg.Meta
 	}
 }
 
-// checkLeaders returns kerr.LeaderNotAvailable for the first partition of a topic that has no leader.
-func checkLeaders(topic string, t *kmsg.MetadataResponseTopic) error {
-	for _, p := range t.Partitions {
-		if p.Leader < 0 {
-			return fmt.Errorf("%s: %w", client.PartitionName(topic, p.Partition), kerr.LeaderNotAvailable)
-		}
+// checkLeader returns kerr.LeaderNotAvailable if a partition of a topic has no leader, or if none has.
+func checkLeader(topic string, t *kmsg.MetadataResponseTopic, partition int32) error {
+	offline := listOffline(t)
+	if partition < 0 && len(offline) == len(t.Partitions) {
+		partition = 0
+	}
+	if slices.Contains(offline, partition) {
+		return fmt.Errorf("%s: %w", client.PartitionName(topic, partition), kerr.LeaderNotAvailable)
 	}
 	return nil
+}
+
+func listOffline(t *kmsg.MetadataResponseTopic) (offline []int32) {
+	for _, p := range t.Partitions {
+		if p.Leader < 0 {
+			offline = append(offline, p.Partition)
+		}
+	}
+	return offline
 }
 
 // maxMessageBytes returns the topic's maximum batch size, or the default if it cannot be described, for example

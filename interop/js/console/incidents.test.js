@@ -35,13 +35,22 @@ function seeBanner(tab, pattern) {
   return eventually(async () => assert.match(await banner.textContent(), pattern));
 }
 
+/** Checks that the overview names its first cause once, and with the doctor's remedy. */
+async function seeIncidentOnce(tab) {
+  const cause = tab.page.locator(".cause").first();
+  await cause.locator(".remedy").waitFor();
+  const summary = await cause.locator("h3").evaluate((heading) => heading.lastChild.textContent);
+  const headlines = await tab.page.locator(".banner, h3, summary").allInnerTexts();
+  assert.equal(headlines.filter((text) => text.toLowerCase().includes(summary.toLowerCase())).length, 1);
+}
+
 /** Checks that every page has the banner and its own content, which fits a phone, and returns to the overview. */
 async function checkPages(t, tab, banner) {
-  await seeBanner(tab, banner);
   for (const [name, [fragment, text]] of Object.entries(pages)) {
     await t.test(name, async () => {
       await tab.go(fragment);
-      await seeBanner(tab, banner);
+      if (fragment === "") await seeIncidentOnce(tab);
+      else await seeBanner(tab, banner);
       await tab.see(text);
       assert.doesNotMatch(await tab.page.locator("main").innerText(), /\bNOT_[A-Z_]+: /); // a library's error text
       assert.deepEqual(await tab.check(`${STATE}-${name}`), []);

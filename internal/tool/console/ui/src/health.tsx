@@ -1,5 +1,5 @@
 // The cluster's health report, which the frame polls once for all pages, and the views of it.
-import { createContext } from "preact";
+import { createContext, type ComponentChildren } from "preact";
 import { useContext, useMemo } from "preact/hooks";
 import { get, usePoll, type Resource } from "./api";
 import { Badge, BrokerLink, describeError, GroupLink, PartitionLink, TopicLink, type Tone } from "./components";
@@ -100,11 +100,16 @@ export function capitalize(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
-function summarize(health: Health): string {
-  if (health.causes.length === 0) return "Every broker has reported, and none has a fault.";
-  const [first, ...others] = health.causes;
-  const sentences = [capitalize(first.summary) + "."];
-  if (others.length > 0) sentences.push(plural(others.length, "further problem") + ".");
+/** Returns the causes without the notices, which need no action. */
+export function listProblems(health?: Health): HealthCause[] {
+  return health?.causes.filter((cause) => cause.status !== "healthy") ?? [];
+}
+
+function summarize(health: Health, namesCause: boolean): string {
+  const [first, ...others] = listProblems(health);
+  if (!first) return "Every broker has reported, and none has a fault.";
+  const sentences = namesCause ? [capitalize(first.summary) + "."] : [];
+  if (namesCause && others.length > 0) sentences.push(plural(others.length, "further problem") + ".");
   if (isStale(health)) {
     const age = Number(health.metadata_age_ms);
     sentences.push(`Pages show the last known state${age > 0 ? `, from ${formatDuration(age / 1000)} ago` : ""}.`);
@@ -112,12 +117,12 @@ function summarize(health: Health): string {
   return escapeText(sentences.join(" "));
 }
 
-/** Shows the cluster's status at the top of every page. */
-export function HealthBanner() {
+/** Shows the cluster's status at the top of every page. The overview lists the causes itself. */
+export function HealthBanner({ isOverview }: { isOverview: boolean }) {
   const { data, error } = useContext(HealthContext);
   const health = useHealth();
   let text = "Checking the cluster…";
-  if (health) text = summarize(health);
+  if (health) text = summarize(health, !isOverview);
   else if (error?.status === 403) text = "You may not see the cluster's health.";
   else if (error) text = `The health check failed: ${describeError(error)}.`;
   if (error && data?.causes.length) text += ` At the last check, ${escapeText(data.causes[0].summary)}.`;
@@ -127,7 +132,7 @@ export function HealthBanner() {
       {/* Only the status is announced, because the age in the text changes with every poll. */}
       <strong role="status">{title}</strong>
       <span>{text}</span>
-      {!!health?.causes.length && <a href={href([""])}>Show causes</a>}
+      {!isOverview && listProblems(health).length > 0 && <a href={href([""])}>Show causes</a>}
     </section>
   );
 }
@@ -164,12 +169,13 @@ const maxFaults = 5;
 const maxExamples = 3;
 
 /** Shows a root cause with its faults and its effects on partitions. */
-export function Cause({ cause }: { cause: HealthCause }) {
+export function Cause({ cause, children }: { cause: HealthCause; children?: ComponentChildren }) {
   const faults = cause.subjects.filter((s) => s.broker >= 0 || s.partition || s.detail).slice(0, maxFaults);
   return (
     <div class="cause">
       <h3>
-        <StatusBadge status={cause.status} /> {escapeText(capitalize(cause.summary))}
+        {cause.status === "healthy" ? <Badge tone="info">Notice</Badge> : <StatusBadge status={cause.status} />}{" "}
+        {escapeText(capitalize(cause.summary))}
       </h3>
       <ul>
         {faults.map((subject) => (
@@ -189,6 +195,7 @@ export function Cause({ cause }: { cause: HealthCause }) {
           </li>
         ))}
       </ul>
+      {children}
     </div>
   );
 }

@@ -142,7 +142,7 @@ function Frame({ session, reload }: { session: SessionState; reload(): void }) {
         </header>
         <main ref={main} tabIndex={-1}>
           <HealthContext.Provider value={health}>
-            <HealthBanner />
+            <HealthBanner isOverview={path[0] === ""} />
             <PermissionsContext.Provider value={permissions}>
               <CurrentPage key={view} path={path} />
             </PermissionsContext.Provider>

@@ -140,6 +140,7 @@ export interface BrokerListing {
   fenced: boolean;
   state: string;
   controller: boolean;
+  release: string;
   leaders: number;
   replicas: number;
   size: Int64 | null;
@@ -147,6 +148,7 @@ export interface BrokerListing {
 }
 
 export interface BrokerVersion {
+  release: string;
   protocol: string;
   jocko_level: number | null;
 }

@@ -25,6 +25,7 @@ import {
   ConditionBadge,
   HealthContext,
   isStale,
+  listProblems,
   useHealth,
   useMetadataTitle,
   useUnhealthy,
@@ -43,7 +44,7 @@ const states: Record<string, [title: string, tone?: Tone]> = {
 
 /** Returns the causes that name a broker, with only its own faults. */
 function useCausesOf(broker: number): HealthCause[] {
-  return (useHealth()?.causes ?? [])
+  return listProblems(useHealth())
     .map((cause) => {
       const subjects = cause.subjects.filter((s) => s.broker === broker);
       return { ...cause, subjects, faults: subjects.length };
@@ -113,6 +114,7 @@ export function Brokers() {
                 { title: "Free", kind: "number", sort: (b) => Number(b.free), cell: (b) => formatBytes(b.free) },
                 { title: "Address", cell: (b) => `${b.host}:${b.port}` },
                 { title: "Rack", sort: (b) => b.rack, cell: (b) => b.rack || "–" },
+                { title: "Release", sort: (b) => b.release, cell: (b) => b.release || "–" },
               ]}
             />
           )}
@@ -185,6 +187,7 @@ function BrokerStats({ broker, operations }: { broker: BrokerView; operations?: 
             <ReplicasLink broker={id} count={replicas.filter((r) => r.leader === id).length} leaders />,
           ],
           ["Replicas", <ReplicasLink broker={id} count={replicas.length} />],
+          ["Release", version?.release || "–"],
           ["Kafka protocol", version?.protocol ?? "–"],
           ["Supported jocko.version", version?.jocko_level ?? "–"],
         ]}

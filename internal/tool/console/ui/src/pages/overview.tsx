@@ -1,5 +1,5 @@
-import { useContext, useRef } from "preact/hooks";
-import { get, useApi, usePoll } from "../api";
+import { useContext, useEffect, useRef } from "preact/hooks";
+import { get, useApi, usePoll, type Resource } from "../api";
 import { HistoryCard, HistoryGaps, LiveChart, lacksHistory, useHistory } from "../chart";
 import {
   Badge,
@@ -19,27 +19,36 @@ import { escapeText, formatBytes, formatCount } from "../format";
 import { Cause, HealthContext, isStale, listUnhealthy, StatusBadge, SubjectLinks } from "../health";
 import { Moves, useMoves } from "../operations";
 import { href } from "../route";
-import type { Broker, DoctorSubject, Health, NodeView } from "../types";
+import type { Broker, DoctorFinding, DoctorReport, DoctorSubject, Health, HealthCause, NodeView } from "../types";
 import { BrokerState } from "./brokers";
 import { Connect } from "./connect";
 
 export function Overview() {
   const health = useContext(HealthContext).data;
   const isEmpty = health?.partitions === 0;
-  // In an incident, the remedy comes first. The keys keep the state of both when they swap.
-  const [charts, findings] = [<Charts key="charts" />, <Findings key="findings" />];
+  const diagnosis = useApi("doctor", 30_000);
+  const kinds = health?.causes.map((cause) => cause.kind).join();
+  useEffect(() => {
+    if (diagnosis.data) diagnosis.reload(); // a new cause needs its remedy now
+  }, [kinds]);
   return (
     <Page title="Overview">
-      <HealthSummary />
+      <HealthSummary findings={diagnosis.data?.findings ?? []} />
       {isEmpty && <Connect />}
-      {health?.causes.length ? [findings, charts] : [charts, findings]}
+      <Charts />
+      <Findings diagnosis={diagnosis} causes={health?.causes ?? []} />
       <Brokers />
       <Moves moves={useMoves()} />
     </Page>
   );
 }
 
-function HealthSummary() {
+/** Reports whether a finding of the doctor is about a cause in the health report. */
+function isAbout(finding: DoctorFinding, cause: HealthCause): boolean {
+  return finding.id === cause.kind || finding.summary === cause.summary;
+}
+
+function HealthSummary({ findings }: { findings: DoctorFinding[] }) {
   const health = useContext(HealthContext);
   return (
     <Card>
@@ -48,7 +57,9 @@ function HealthSummary() {
           <>
             <HealthStats health={h} failed={health.error !== undefined} />
             {h.causes.map((cause) => (
-              <Cause key={cause.kind} cause={cause} />
+              <Cause key={cause.kind} cause={cause}>
+                {findings.map((f) => isAbout(f, cause) && <Remedy finding={f} />)}
+              </Cause>
             ))}
           </>
         )}
@@ -204,8 +215,28 @@ function Subjects({ subjects }: { subjects: DoctorSubject[] }) {
   );
 }
 
-function Findings() {
-  const diagnosis = useApi("doctor", 30_000);
+function Remedy({ finding: f }: { finding: DoctorFinding }) {
+  return (
+    <div class="stack remedy">
+      <p>{f.fix}</p>
+      {f.obstacles?.map((line) => (
+        <p class="muted">{escapeText(line)}</p>
+      ))}
+      {f.actions.map((a) => (
+        <>
+          {a.effect === "if-permanent" && <Badge tone="warning">If the failure is permanent:</Badge>}
+          {a.effect === "loses-data" && <Badge tone="critical">This loses data:</Badge>}
+          <Snippet text={a.command} />
+        </>
+      ))}
+      {f.actions.length > 0 && <p class="muted">Add your connection flags, such as --bootstrap.</p>}
+    </div>
+  );
+}
+
+/** Shows what the doctor has found besides the causes. */
+function Findings({ diagnosis, causes }: { diagnosis: Resource<DoctorReport>; causes: HealthCause[] }) {
+  const isFurther = (f: DoctorFinding) => !causes.some((cause) => isAbout(f, cause));
   const isDenied = (skipped: { reason: string }) => skipped.reason === "unauthorized";
   return (
     <Card
@@ -224,7 +255,7 @@ function Findings() {
                 <Badge tone="good">No problems found</Badge>
               </p>
             )}
-            {d.findings.map((f, i) => (
+            {d.findings.filter(isFurther).map((f, i) => (
               <details class="finding" key={f.id + i} open={i === 0 && f.severity === "critical"}>
                 <summary>
                   <Badge tone={f.severity as Tone}>{f.severity}</Badge> {escapeText(f.summary)}
@@ -241,18 +272,7 @@ function Findings() {
                     ))}
                   </ul>
                   <Subjects subjects={f.subjects} />
-                  <p>{f.fix}</p>
-                  {f.obstacles?.map((line) => (
-                    <p class="muted">{escapeText(line)}</p>
-                  ))}
-                  {f.actions.map((a) => (
-                    <>
-                      {a.effect === "if-permanent" && <Badge tone="warning">If the failure is permanent:</Badge>}
-                      {a.effect === "loses-data" && <Badge tone="critical">This loses data:</Badge>}
-                      <Snippet text={a.command} />
-                    </>
-                  ))}
-                  {f.actions.length > 0 && <p class="muted">Add your connection flags, such as --bootstrap.</p>}
+                  <Remedy finding={f} />
                 </div>
               </details>
             ))}
@@ -264,8 +284,8 @@ function Findings() {
               </p>
             )}
             {d.skipped.some((s) => !isDenied(s)) && (
-              <div class="muted">
-                Not checked:
+              <details class="muted">
+                <summary>Not checked</summary>
                 <ul>
                   {d.skipped
                     .filter((s) => !isDenied(s))
@@ -275,7 +295,7 @@ function Findings() {
                       </li>
                     ))}
                 </ul>
-              </div>
+              </details>
             )}
           </>
         )}
