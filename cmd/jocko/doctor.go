@@ -31,7 +31,7 @@ The checks are brokers, listeners, quorum, partitions, replication-factor, balan
 corruption, groups, transactions, certificates and configs. Those that cannot run, for example for
 lack of a permission, are listed with the reason.
 
-The exit code is 1 if somebody must act: there is a warning or a critical finding. Otherwise it is 3
+The exit code is 1 if you must act: there is a warning or a critical finding. Otherwise it is 3
 if a check that --skip does not exclude lacks a permission or fails, and 0 if none does.`,
 		Example: `  jocko doctor
   jocko doctor --skip balance,configs

@@ -37,7 +37,9 @@ func TestSchemas(t *testing.T) {
 			Findings: []doctor.Finding{{Evidence: []string{"e"}, Commands: []string{"c"}}}, Passed: []string{"p"},
 			Skipped: []doctor.Skipped{{}},
 		}},
-		{"partition recover", client.Salvage{Losses: []client.Loss{{}}, UnknownTransactions: []client.UnknownTransaction{{}}}},
+		{"partition recover", client.Recovery{Partitions: []client.PartitionRecovery{{
+			Replicas: []*client.Salvage{{Losses: []client.Loss{{}}, UnknownTransactions: []client.UnknownTransaction{{}}}},
+		}}}},
 		{"partition move-dir", []client.LogDirMove{{}}},
 		{"quarantine list", []client.QuarantinedDir{{}}},
 		{"quarantine remove", []quarantineRemoval{{Error: "why"}}},

@@ -1,4 +1,4 @@
-# Prometheus configuration for deploy/compose.yml. The alert rules and the dashboard expect the job name "jocko".
+# Prometheus configuration for deploy/compose.yml. The alert rules work with any job name.
 global:
   scrape_interval: 15s
 rule_files:

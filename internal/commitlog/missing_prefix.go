@@ -179,7 +179,7 @@ func (l *Log) AbandonPrefix(to record.Offset) (lost OffsetRange, err error) {
 	return lost, err
 }
 
-// checkPlaceholders returns an error if somebody has put a file of the missing prefix back.
+// checkPlaceholders returns an error if an operator has put a file of the missing prefix back.
 func (l *Log) checkPlaceholders() error {
 	var names []string
 	l.mu.Lock()

@@ -174,7 +174,8 @@ func electUnclean(img *metadata.Image, t *metadata.Topic, p *metadata.Partition,
 		return nil, protocol.ErrElectionNotNeeded
 	}
 	candidates := slices.DeleteFunc(liveBrokers(img, uncleanOrder(p)), func(id metadata.BrokerID) bool {
-		return !inOnlineDirOf(img.Broker(id))(p) && !logs.has(replicaLog{t.ID, p.ID, id})
+		key := replicaLog{t.ID, p.ID, id}
+		return logs[key].unusable || !inOnlineDirOf(img.Broker(id))(p) && !logs.has(key)
 	})
 	if len(candidates) == 0 {
 		return nil, protocol.ErrEligibleLeadersNotAvailable

@@ -13,11 +13,11 @@ func TestLongestLog(t *testing.T) {
 		want metadata.BrokerID
 	}{
 		"no log info":                         {nil, 1},
-		"tie picks the first replica":         {[]logEnd{{1, 4, false}, {1, 5, false}, {1, 5, false}}, 2},
-		"epoch takes precedence over offset":  {[]logEnd{{1, 9, false}, {2, 5, false}}, 2},
-		"one replica lost its log":            {[]logEnd{{-1, 0, false}, {0, 1, false}}, 2},
-		"one replica deleted all its records": {[]logEnd{{1, 5, false}, {-1, 9, false}, {2, 9, false}}, 2},
-		"another replica has later records":   {[]logEnd{{1, 5, false}, {-1, 9, false}, {2, 10, false}}, 3},
+		"tie picks the first replica":         {[]logEnd{{epoch: 1, end: 4}, {epoch: 1, end: 5}, {epoch: 1, end: 5}}, 2},
+		"epoch takes precedence over offset":  {[]logEnd{{epoch: 1, end: 9}, {epoch: 2, end: 5}}, 2},
+		"one replica lost its log":            {[]logEnd{{epoch: -1, end: 0}, {epoch: 0, end: 1}}, 2},
+		"one replica deleted all its records": {[]logEnd{{epoch: 1, end: 5}, {epoch: -1, end: 9}, {epoch: 2, end: 9}}, 2},
+		"another replica has later records":   {[]logEnd{{epoch: 1, end: 5}, {epoch: -1, end: 9}, {epoch: 2, end: 10}}, 3},
 	} {
 		logs := replicaLogs{}
 		for i, end := range c.ends {

@@ -248,7 +248,9 @@ func (r *Repairer) attempt(ctx context.Context, p *replica.Partition, mp *metada
 	// A follower that lacks the space for one segment has none for a second log either. A leader must make way.
 	hindered := o.err != nil && (!errors.Is(o.err, commitlog.ErrNoSpaceForRepair) || mp.Leader == r.Store.Self())
 	o.needsRebuild = o.failed() && (o.err == nil || hindered) && slices.ContainsFunc(o.peers, func(other *peer) bool {
-		return other.inSync && (other.hasAll || offline && other.err == nil ||
+		// After the same mistake on all brokers, a member of the ISR may not have reported yet that its log is offline too.
+		mayServe := other.err == nil && (other.isOnline || len(o.Missing) == 0)
+		return other.inSync && (other.hasAll || offline && mayServe ||
 			errors.Is(other.err, protocol.ErrUnsupportedVersion))
 	})
 	return o

@@ -6,6 +6,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 // A Diagnosis lists what keeps a replica from working. The zero value means that nothing does.
@@ -23,7 +24,7 @@ func (p *Partition) Diagnose(patience time.Duration) (d Diagnosis) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.log != nil && p.log.Err() != nil && !p.Removed() {
-		d.Unavailable = fmt.Sprint("the log has failed: ", p.log.Err())
+		d.Unavailable = "the log has failed: " + protocol.Detail(p.log.Err())
 		return d
 	}
 	switch r := p.role.(type) {

@@ -39,9 +39,11 @@ func logInfoOf(p *replica.Partition, index int32,
 	switch {
 	case err != nil:
 		info.ErrorCode = protocol.CodeOf(err)
+	case p.Log() == nil && p.Fault() != replica.FaultLost:
+		info.ErrorCode = int16(protocol.ErrReplicaNotAvailable)
 	case p.Log() == nil || p.Offline():
 		info.ErrorCode = int16(protocol.ErrKafkaStorageError)
-		info.Missing = p.Log() == nil && p.Fault() == replica.FaultLost
+		info.Missing = p.Log() == nil
 	default:
 		end := p.Log().End()
 		info.LogEndOffset = int64(end)

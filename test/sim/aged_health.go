@@ -153,6 +153,9 @@ func (h *aged) checkNoFalseAlarm() error {
 			return fmt.Errorf("machine %d does not report", m.Number)
 		}
 		for _, c := range r.Causes {
+			if c.Kind == health.RecordsLost && !slices.ContainsFunc(c.Subjects, h.isUntampered) {
+				continue
+			}
 			isExpected := len(c.Symptoms) == 1 && !slices.ContainsFunc(c.Symptoms[0].Partitions, func(p health.PartitionID) bool {
 				return !slices.Contains(destroyed, p)
 			})
@@ -162,4 +165,8 @@ func (h *aged) checkNoFalseAlarm() error {
 		}
 	}
 	return nil
+}
+
+func (h *aged) isUntampered(s health.Subject) bool {
+	return !h.tampered[chaos.TP(s.Partition.Topic, s.Partition.Partition)]
 }

@@ -119,7 +119,10 @@ func (r *recoveryPlanner) findCorruptReplicas(ctx context.Context) error {
 	}
 	reports, err := QueryBrokers(ctx, r.adm, "corrupt replicas", brokers, func(ctx context.Context, b Broker) ([]report, error) {
 		logs, _, err := describeRepairsAt(ctx, r.adm.ToBroker(b), b.ID)
-		return []report{{b.ID, logs}}, err
+		if err != nil {
+			return nil, err
+		}
+		return []report{{b.ID, logs}}, nil
 	})
 	for _, found := range reports {
 		r.live = append(r.live, found.broker)
