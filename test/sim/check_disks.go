@@ -52,6 +52,9 @@ type committedBatch struct {
 	// It must still keep a copy that it has or that returns.
 	mayBeUnserved bool
 	corrupted     bool // the test has corrupted one of its copies
+	// deletedByAge is set if a copy was deleted with all older ones. While no other is attached, the log start offset may
+	// pass the batch, and a copy that returns is then deleted.
+	deletedByAge bool
 }
 
 func (b *committedBatch) String() string { return fmt.Sprintf("%v@%d", b.tp, b.offset) }
@@ -185,7 +188,7 @@ func (b *committedBatch) matches(data []byte) bool {
 // findDestroyed returns the batches that have no copy although the test has not taken the last one.
 func (l *diskLedger) findDestroyed(copies map[*committedBatch][]batchCopy) (destroyed []*committedBatch) {
 	for _, b := range l.list() {
-		if len(copies[b]) == 0 && !b.unattached {
+		if len(copies[b]) == 0 && !b.unattached && (!b.deletedByAge || !b.mayBeUnserved) {
 			destroyed = append(destroyed, b)
 		}
 	}
@@ -249,9 +252,10 @@ func (c batchCopy) loseRest(t *testing.T, copies map[*committedBatch][]batchCopy
 func (c batchCopy) deleteUpToAge(t *testing.T, suffix string, copies map[*committedBatch][]batchCopy) {
 	dir := filepath.Dir(c.path)
 	for b, all := range copies {
-		b.corrupted = b.corrupted || slices.ContainsFunc(all, func(other batchCopy) bool {
+		b.deletedByAge = b.deletedByAge || slices.ContainsFunc(all, func(other batchCopy) bool {
 			return other.disk == c.disk && filepath.Dir(other.path) == dir && other.path <= c.path
 		})
+		b.corrupted = b.corrupted || b.deletedByAge
 	}
 	baseOf := func(name string) (int, error) {
 		number, _, _ := strings.Cut(strings.TrimPrefix(name, "jocko-segment-"), "-")

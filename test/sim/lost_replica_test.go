@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"testing"
@@ -11,7 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/chaos"
 	"github.com/travisjeffery/jocko/test/tier"
 )
 
@@ -21,8 +24,10 @@ var removals = []struct {
 	lose func(*vfs.Mem, []string) error
 }{
 	{"no directory", func(disk *vfs.Mem, _ []string) error { return disk.RemoveAll(testLogDir) }},
-	// In loseOnlyInSync, this segment has records that the other replicas lack, so they cannot repair it.
-	{"no last sealed segment", func(disk *vfs.Mem, segments []string) error { return disk.Remove(segments[len(segments)-2]) }},
+	// In loseOnlyInSync, these have flushed records that the other replicas lack, so no repair succeeds.
+	{"no last segments", func(disk *vfs.Mem, segments []string) error {
+		return errors.Join(disk.Remove(segments[len(segments)-2]), disk.Remove(segments[len(segments)-1]))
+	}},
 	{"another topic's id", func(disk *vfs.Mem, _ []string) error {
 		return vfs.WriteAtomic(disk, testLogDir+"/partition.metadata", []byte("version: 0\ntopic_id: 4EwWRZuyTByTyNtwtwJLoA\n"))
 	}},
@@ -244,4 +249,34 @@ func TestSoleReplicaLosesLog(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestOnlyISRMemberLosesMiddleSegment removes a segment of which the other replicas have only the first records. They must
+// keep those, and one recovery gives up the rest.
+func TestOnlyISRMemberLosesMiddleSegment(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		d, first := newPartitionFixture(t, 5, config.Map{"min.insync.replicas": "1"}, 100)
+		others := []*Machine{d.replica(1), d.replica(2)}
+		for _, m := range others {
+			m.Kill()
+		}
+		d.produce(100, 110)
+		first.lose(t, (*Machine).Stop, func(disk *vfs.Mem, segments []string) error { return disk.Remove(segments[len(segments)-2]) })
+		for _, m := range append(others, first) {
+			m.Start()
+		}
+		time.Sleep(30 * time.Second)
+		partitions, err := client.ListPartitions(t.Context(), d.admin(), "corrupt")
+		chaos.Must(t, err)
+		recovery, err := client.PlanRecovery(t.Context(), d.admin(), partitions, client.RecoveryOptions{})
+		chaos.Must(t, err)
+		recovery.Execute(t.Context(), d.admin())
+		chaos.Must(t, recovery.Err())
+		if losses := recovery.Partitions[0].Replicas[0].Losses; len(losses) != 1 || losses[0].From != 100 {
+			t.Errorf("got the losses %+v, want one from offset 100", losses)
+		}
+		d.awaitFullISR()
+		d.checkLogsIdentical(append(others, first))
+	})
 }
