@@ -47,6 +47,11 @@ func TestDoctorPassesRoutineOperations(t *testing.T) {
 		s.expect("cluster rebalance", exitOK)
 		s.expect("doctor", exitOK)
 
+		s.expect("broker decommission 4", exitOK)
+		added.Stop()
+		time.Sleep(5 * time.Second)
+		s.expect("doctor", exitOK)
+
 		for range 12 {
 			s.expect("perf produce orders --records 1000 --size 10000", exitOK)
 			time.Sleep(5 * time.Second)

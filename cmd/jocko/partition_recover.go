@@ -131,9 +131,13 @@ func printRecoveryPlan(out io.Writer, r *client.Recovery) error {
 	return nil
 }
 
+func isEmpty(p *client.PartitionRecovery) bool {
+	return !slices.ContainsFunc(p.Replicas, func(s *client.Salvage) bool { return s.End > 0 })
+}
+
 func describeElection(p *client.PartitionRecovery) string {
-	if len(p.Replicas) == 0 {
-		return "No replica has a log, so it would lose all records and start again at offset 0."
+	if isEmpty(p) {
+		return "No replica has records, so it would lose all of them and start again at offset 0."
 	}
 	var ends []string
 	for _, s := range p.Replicas {
@@ -155,7 +159,7 @@ func printRecovered(out io.Writer, r *client.Recovery) error {
 		case p.Error != "":
 			fmt.Fprintf(out, "%s was not recovered: %s\n", p.Name(), p.Error)
 		case !p.Recovered:
-		case len(p.Replicas) == 0:
+		case isEmpty(p):
 			fmt.Fprintf(out, "Recovered %s without records.\n", p.Name())
 		case len(p.Unavailable) > 0:
 			fmt.Fprintf(out, "Recovered %s without the records that only %s had.\n", p.Name(), health.NameBrokers(p.Unavailable))
@@ -173,6 +177,9 @@ func printRecovered(out io.Writer, r *client.Recovery) error {
 func printSalvagePlan(out io.Writer, s *client.Salvage) {
 	replica := fmt.Sprintf("%s on broker %d", client.PartitionName(s.Topic, s.Partition), s.Broker)
 	switch {
+	case !s.IsNeeded() && s.End == 0:
+		fmt.Fprintf(out, "%s is empty.\n", replica)
+		return
 	case !s.IsNeeded():
 		fmt.Fprintf(out, "%s is intact.\n", replica)
 		return

@@ -233,6 +233,10 @@ func (c *checkpointer) writeFileLocked(f checkpointFile, logs []*Log, version in
 		if err := c.replaceFile(f, b); err != nil {
 			return c.dir.ioError("write "+f.file, err)
 		}
+		if f.kind == recoveryPoints {
+			// The start offsets may never change, and must outlast the deletion of old files. A failure only ages them.
+			_ = c.dir.env.fs.SetModTime(filepath.Join(c.dir.path, logStartFile), c.dir.env.now())
+		}
 	}
 	if !hasOthers {
 		next.offsets, c.offsets = c.offsets, last.offsets

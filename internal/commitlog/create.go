@@ -198,7 +198,7 @@ func (d *Dirs) unregister(l *Log) {
 
 // renameDirFlushLocked renames the partition directory to the given kind. All later operations on the log fail.
 func (l *Log) renameDirFlushLocked(kind dirKind) error {
-	quarantined := errors.Is(l.Err(), errDeleted)
+	isOutOfService := l.Err() != nil
 	dir, logPath := l.retireFlushLocked()
 	l.retireMoveSourceFlushLocked(kind)
 	if dir.Err() != nil {
@@ -208,8 +208,8 @@ func (l *Log) renameDirFlushLocked(kind dirKind) error {
 	if err == nil {
 		err = l.env.fs.Rename(logPath, name)
 	}
-	if quarantined && errors.Is(err, fs.ErrNotExist) {
-		return nil // an operator has removed the quarantined directory
+	if isOutOfService && errors.Is(err, fs.ErrNotExist) {
+		return nil // an operator has removed the directory
 	}
 	if kind == dirDeleted && vfs.IsNoSpace(err) {
 		// The longer name needs another directory block. The oldest segments are removed first, so a crash leaves a

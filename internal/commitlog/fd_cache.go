@@ -178,8 +178,8 @@ func openSegment(fsys vfs.FS, name string, created bool, size int64) (vfs.File, 
 	}
 	actual, err := f.Size()
 	if err == nil && actual < size {
-		err = fmt.Errorf("%w: %s has %d bytes, expected %d", protocol.ErrKafkaStorageError, name, actual,
-			size)
+		err = fmt.Errorf("%w: %s has %d bytes, expected %d: %w", protocol.ErrKafkaStorageError, name, actual,
+			size, errMissingBatches)
 	}
 	if err != nil {
 		_ = f.Close() // nothing was written

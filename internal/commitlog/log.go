@@ -57,16 +57,17 @@ type Log struct {
 	// knownTopicID copies topicID once that is set, so that the checkpointer does not wait for an append.
 	knownTopicID atomic.Pointer[protocol.UUID]
 
-	claimed     atomic.Bool  // a topic owns the log
-	compact     atomic.Bool  // equals cfg.Compact
-	salvaging   atomic.Bool  // a salvage holds flushMu, possibly for a long time
-	appended    atomic.Int64 // see AppendedBytes
-	repairing   atomic.Bool  // Dirs.Repair is running
-	repairs     atomic.Int64 // number of repairs that have changed its files
-	truncations atomic.Int64 // number of truncations
-	cleanedTo   atomic.Int64 // cleaner checkpoint offset, or -1 if never compacted
-	firstBase   atomic.Int64 // the base offset of the first segment, once that has changed
-	startSaved  atomic.Int64 // the log start offset when its checkpoint was last written
+	claimed        atomic.Bool  // a topic owns the log
+	compact        atomic.Bool  // equals cfg.Compact
+	salvaging      atomic.Bool  // a salvage holds flushMu, possibly for a long time
+	appended       atomic.Int64 // see AppendedBytes
+	checkedAppends atomic.Int64 // appended at the last checkPrefix
+	repairing      atomic.Bool  // Dirs.Repair is running
+	repairs        atomic.Int64 // number of repairs that have changed its files
+	truncations    atomic.Int64 // number of truncations
+	cleanedTo      atomic.Int64 // cleaner checkpoint offset, or -1 if never compacted
+	firstBase      atomic.Int64 // the base offset of the first segment, once that has changed
+	startSaved     atomic.Int64 // the log start offset when its checkpoint was last written
 
 	compaction atomic.Pointer[CompactionState] // written under flushMu; nil is the zero state
 

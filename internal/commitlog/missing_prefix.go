@@ -25,8 +25,11 @@ const prefixCheckInterval = 10 * time.Second
 func markMissingLocked(l *Log, s *segment) {
 	s.missing = true
 	s.txns.corrupt = s.txns.corrupt || !s.txns.onDisk // it may have had an index, so its aborts are unknown
-	markCorruptLocked(l, s, "log segment missing",
-		fmt.Errorf("%w: %s is missing: %w", protocol.ErrKafkaStorageError, offsetFile(s.base, logSuffix), errMissingBatches))
+	markCorruptLocked(l, s, "log segment missing", missingError(s))
+}
+
+func missingError(s *segment) error {
+	return fmt.Errorf("%w: %s is missing: %w", protocol.ErrKafkaStorageError, offsetFile(s.base, logSuffix), errMissingBatches)
 }
 
 // countMissingPrefixLocked returns the number of oldest segments that hold no record of the log, up to the last missing
@@ -78,8 +81,14 @@ func (d *logDir) checkPrefixes(ctx context.Context) {
 // checkPrefix marks the oldest segments as missing whose files were deleted or emptied while the log was open. It removes
 // the placeholders below the log start offset.
 func (l *Log) checkPrefix() error {
-	if len(l.findDeletedPrefix()) == 0 { // without flushMu, this is only a hint
+	// Without flushMu, these are only hints. An idle log with one segment costs no system call.
+	appended := l.appended.Load()
+	isWritten := l.checkedAppends.Swap(appended) != appended
+	if len(l.findDeletedPrefix()) == 0 && (!isWritten && l.Corruption() == nil || l.findDeletedActive() == nil) {
 		return nil
+	}
+	if err := l.sealDeletedActive(); err != nil {
+		return err
 	}
 	if err := l.markDeletedPrefix(); err != nil {
 		return err
@@ -96,19 +105,72 @@ func (l *Log) findDeletedPrefix() (deleted []*segment) {
 		name, size := s.file(l.path, logSuffix), s.size
 		// The target of a symlink may be on a disk that is only unmounted.
 		isCheckable := s.synced && !l.hasLinks && l.checkLocked() == nil
+		// Followers get a moment to fetch the last records from a file that is still open.
+		isReplicating := s.next > l.HighWatermark() && l.env.nowMs()-s.modified < prefixCheckInterval.Milliseconds()
 		l.mu.Unlock()
-		if !isCheckable {
+		if !isCheckable || isReplicating {
 			break
 		}
-		switch info, err := l.env.failFastFS.Stat(name); {
+		switch {
 		case size == 0:
-		case errors.Is(err, fs.ErrNotExist), err == nil && info.Size == 0:
+		case l.env.isDeletedOrEmpty(name):
 			deleted = append(deleted, s)
 		case segments[i+1].base > l.Start():
 			return deleted
 		}
 	}
 	return deleted
+}
+
+func (e *env) isDeletedOrEmpty(name string) bool {
+	info, err := e.failFastFS.Stat(name)
+	return errors.Is(err, fs.ErrNotExist) || err == nil && info.Size == 0
+}
+
+// findDeletedActive returns the active segment if it has lost all batches, or nil.
+func (l *Log) findDeletedActive() *segment {
+	l.mu.Lock()
+	if l.checkAppendLocked() != nil || l.hasLinks || l.segments.active().size == 0 {
+		l.mu.Unlock()
+		return nil
+	}
+	s := l.segments.active()
+	name := s.file(l.path, logSuffix)
+	l.mu.Unlock()
+	if !l.env.isDeletedOrEmpty(name) {
+		return nil
+	}
+	return s
+}
+
+// sealDeletedActive starts a new segment if the file of the active one was deleted, because appends to that would be lost.
+// The old one is then like any other lost segment. If the whole directory is gone, the log goes offline instead.
+func (l *Log) sealDeletedActive() error {
+	op := flushOp{log: l}
+	return op.run(func() (after func(), err error) {
+		after = func() {}
+		s := l.findDeletedActive()
+		if s == nil {
+			return after, nil
+		}
+		l.mu.Lock()
+		file, err := l.env.failFastFS.OpenWrite(s.file(l.path, logSuffix)) // for the flush
+		if errors.Is(err, fs.ErrNotExist) {
+			l.failLocked(fmt.Errorf("%w: %s was removed while the broker was running", protocol.ErrKafkaStorageError, l.path))
+		}
+		l.mu.Unlock()
+		if err != nil {
+			return after, err
+		}
+		if err := errors.Join(file.Close(), l.Roll()); err != nil {
+			return after, err
+		}
+		after, err = op.allFlushLocked()
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		markCorruptLocked(l, s, "log segment missing", missingError(s))
+		return after, err
+	})
 }
 
 func (l *Log) markDeletedPrefix() error {

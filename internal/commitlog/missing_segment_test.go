@@ -432,3 +432,28 @@ func TestTruncatedSegmentKeepsItsRetention(t *testing.T) {
 		t.Errorf("got log start offset %d, corruption %v and error %v", l.Start(), l.Corruption(), err)
 	}
 }
+
+// TestActiveSegmentDeletedWhileRunning deletes all segments, with and without the last one being open for writing.
+func TestActiveSegmentDeletedWhileRunning(t *testing.T) {
+	tp := TP{Topic: "orders", Partition: 0}
+	for _, isOpen := range []bool{false, true} {
+		fs, opt := writeSegmentedLog(t, true)
+		d := openDirs(t, fs, opt)
+		l := d.Get(tp)
+		if isOpen {
+			appendCommitted(t, l, batch(1, 10, 1_700_000_000_000))
+		}
+		peer := openDirs(t, fs.Crash(vfs.Written, 0), opt)
+		deleteOldFiles(t, fs, l.End(), "")
+		_, err := d.Repair(t.Context(), l, []Source{sourceOf(t, peer)})
+		must(t, errors.Join(err, l.Corruption()))
+		for _, l := range []*Log{l, peer.Get(tp)} {
+			appendCommitted(t, l, batch(1, 10, 1_700_000_000_000))
+		}
+		must(t, d.Close())
+		l = openDirs(t, fs, opt).Get(tp)
+		if len(readAll(t, l)) != len(readAll(t, peer.Get(tp))) || l.Corruption() != nil {
+			t.Errorf("open=%v: got segments %v and corruption %v", isOpen, l.Segments(), l.Corruption())
+		}
+	}
+}

@@ -26,7 +26,9 @@ type RepairReport struct {
 	Missing  []OffsetRange // the holes that remain, in offset order
 	// MissingPrefix is the part of Missing with which the log begins, if whole segments are lost; see Log.AbandonPrefix.
 	MissingPrefix OffsetRange
-	ScanTime      time.Duration // spent on finding holes
+	// DeferredPrefix is the missing prefix of an offline log. Neither a repair nor a salvage changes it until that is loaded.
+	DeferredPrefix OffsetRange
+	ScanTime       time.Duration // spent on finding holes
 	// Unconfirmed is set if a segment that was reported as corrupt had no hole.
 	Unconfirmed bool
 	// NeedsReload is set if the log is offline, and Dirs.Reload may now succeed.
@@ -74,6 +76,9 @@ func (d *Dirs) Repair(ctx context.Context, l *Log, sources []Source) (RepairRepo
 	r.report.History = r.history()
 	r.report.NeedsReload = err == nil && !r.online && len(r.report.Missing) == 0 && l.repairs.Load() > 0
 	r.report.MissingPrefix = l.missingPrefix()
+	if !r.online && r.prefixEnd > r.start {
+		r.report.DeferredPrefix = OffsetRange{r.start, r.prefixEnd}
+	}
 	return r.report, repairError(err)
 }
 

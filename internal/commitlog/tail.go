@@ -22,6 +22,9 @@ func (s *segment) fits(o record.Offset) bool {
 // writeFileLocked performs the single write of an append. If the write fails, it truncates any partial data.
 func (l *Log) writeFileLocked(s *segment, buf []byte) error {
 	h, err := l.env.fds.writer(l.env.failFastFS, s, l.path)
+	if errors.Is(err, errMissingBatches) {
+		markCorruptLocked(l, s, "log segment truncated", err)
+	}
 	if err != nil {
 		return l.dir.ioError("open segment", err)
 	}

@@ -32,6 +32,7 @@ func (r *Repairer) PlanSalvage(ctx context.Context, p *replica.Partition, force 
 	// A salvage also loses the unflushed batches of an offline log, which a repair leaves to recovery.
 	losses := listLostRanges(report)
 	o.peers.findHoldings(ctx, commitlog.ExtentQuery{TP: o.tp, TopicID: p.TopicID}, &o.History, losses)
+	report.Losses = append(o.predictPrefixLoss(ctx, p.TopicID), report.Losses...)
 	return report, o.peers.checkLoss(losses, force)
 }
 
@@ -53,7 +54,13 @@ func (r *Repairer) Salvage(ctx context.Context, p *replica.Partition, maxLost in
 	if err != nil {
 		return commitlog.SalvageReport{}, err
 	}
-	return r.Replicas.Salvage(ctx, p, maxLost)
+	prefix := commitlog.SalvageReport{Losses: o.predictPrefixLoss(ctx, p.TopicID)}
+	report, err := r.Replicas.Salvage(ctx, p, maxLost-prefix.LostOffsets())
+	report.Losses = append(prefix.Losses, report.Losses...)
+	if err == nil && len(prefix.Losses) > 0 {
+		_, _ = r.repairNow(ctx, p) // the log's worker would do so too, but only after consumers have seen the old start
+	}
+	return report, err
 }
 
 // repairNow runs one attempt, and waits until a log that it has repaired is loaded again.

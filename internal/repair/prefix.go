@@ -43,6 +43,18 @@ func (r *Repairer) abandonLostPrefix(ctx context.Context, l *commitlog.Log, o *o
 	return err == nil
 }
 
+// predictPrefixLoss returns what abandonLostPrefix will give up once a salvage has brought the log online, if anything.
+func (o *outcome) predictPrefixLoss(ctx context.Context, topicID protocol.UUID) []commitlog.Loss {
+	q := commitlog.ExtentQuery{TP: o.tp, TopicID: topicID, OffsetRange: o.DeferredPrefix, HeadersOnly: true}
+	for _, p := range o.peers {
+		q.To = p.findFirstHeld(ctx, q, &o.History)
+	}
+	if q.From == q.To {
+		return nil
+	}
+	return []commitlog.Loss{{From: q.From, To: q.To, Previous: record.NoTimestamp, Next: record.NoTimestamp}}
+}
+
 // findFirstHeld returns the lowest offset from which on the broker has records of a query, or q.To. As in findHoldings,
 // those that contradict the local history count only in an in-sync replica.
 func (p *peer) findFirstHeld(ctx context.Context, q commitlog.ExtentQuery, local *commitlog.History) record.Offset {

@@ -73,6 +73,7 @@ func (p *Partition) Read(out protocol.Records, r ReadParams) (ReadResult, error)
 		LastStable: p.lastStableLocked(), LogStart: log.Start(),
 	}
 	end := log.End()
+	isLeaderless := p.state.Leader == metadata.NoLeader
 	if res.PreferredReplica, res.HasPreferredReplica = p.preferredReadReplicaLocked(r); res.HasPreferredReplica {
 		p.mu.Unlock()
 		return res, nil
@@ -83,9 +84,10 @@ func (p *Partition) Read(out protocol.Records, r ReadParams) (ReadResult, error)
 	if r.ReadCommitted {
 		maxOffset = res.LastStable
 	}
-	// Without a lease, a position beyond this log may come from a later leader. The client must not reset it.
+	// Without a lease, a position beyond this log may come from a later leader, and without a leader from the last one. The
+	// client must not reset it.
 	beyond := r.Offset > end || r.LastFetchedEpoch >= 0 && r.LastFetchedEpoch > log.LatestEpoch()
-	if isolated && r.Offset >= maxOffset || beyond && !p.replicas.Leased() {
+	if isolated && r.Offset >= maxOffset || beyond && (isLeaderless || !p.replicas.Leased()) {
 		return ReadResult{}, protocol.ErrNotLeaderOrFollower
 	}
 	if r.LastFetchedEpoch >= 0 {

@@ -171,8 +171,11 @@ func (r *recoveryPlanner) plan(ctx context.Context, p *PartitionRecovery, broker
 		case errors.Is(err, kerr.InvalidRequest) && s != nil && len(s.Losses) > 0: // another copy has some of them
 			rejection = err
 			rejectedEnd = max(rejectedEnd, s.End)
-		case p.NeedsElection && (errors.Is(err, kerr.ResourceNotFound) || r.Force && errors.Is(err, kerr.KafkaStorageError)):
+		case p.NeedsElection && errors.Is(err, kerr.ResourceNotFound):
 			p.Unavailable = append(p.Unavailable, id)
+		case p.NeedsElection && r.Force && errors.Is(err, kerr.KafkaStorageError): // another replica must lead
+			p.Unavailable = append(p.Unavailable, id)
+			rejection = cmp.Or(rejection, err)
 		default:
 			return err
 		}

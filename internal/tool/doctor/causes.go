@@ -134,6 +134,10 @@ var storageFixes = []struct {
 		regexp.MustCompile(`dangling symlink|not a directory|is offline: .*no such file`),
 		"Mount the volume or put back the path that the evidence names, and restart the broker.",
 	},
+	{
+		regexp.MustCompile(`was removed while`),
+		"Put the directory back if you can, and restart the broker. Without it or another replica, then run `jocko partition recover`.",
+	},
 	{regexp.MustCompile(`written by a newer version`), "Start the version of Jocko that has last used these files."},
 }
 
@@ -227,6 +231,11 @@ func (c *cluster) addCommands(ctx context.Context, f *Finding, cause *health.Cau
 		for _, s := range cause.Subjects {
 			op := balance.Operation{Kind: balance.Decommission, Broker: s.Broker}
 			c.suggestOperation(ctx, f, IfPermanent, fmt.Sprint("jocko broker decommission ", s.Broker), op)
+		}
+	case health.RecordsLost:
+		if slices.ContainsFunc(f.Subjects, func(s Subject) bool { return client.IsInternalTopic(s.Topic) }) {
+			f.Fix = "An internal topic has lost records, so groups may have lost their committed offsets: check them. " + f.Fix
+			f.show("jocko group list")
 		}
 	case health.DiskFull, health.DiskThrottled:
 		c.explainDisk(f, cause.Subjects)

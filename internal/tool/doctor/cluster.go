@@ -192,6 +192,13 @@ func (c *cluster) isDown(id int32) bool {
 	return !found || c.health != nil && slices.Contains(c.health.BrokersDown, id)
 }
 
+// listDismissed returns the fenced brokers whose absence is no fault, because they are decommissioned.
+func (c *cluster) listDismissed() []int32 {
+	return slices.DeleteFunc(slices.Clone(c.fenced), func(id int32) bool {
+		return c.health == nil || slices.Contains(c.health.BrokersDown, id)
+	})
+}
+
 // onlinePartitions returns the partitions that have a leader, by topic.
 func (c *cluster) onlinePartitions() kadm.TopicsSet {
 	var set kadm.TopicsSet

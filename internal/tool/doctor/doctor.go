@@ -186,6 +186,7 @@ func Run(ctx context.Context, adm client.Client, opt Options) (*Report, error) {
 	for i, ch := range checks {
 		r := &results[i]
 		r.check = ch.name
+		r.dismissed = c.listDismissed()
 		if slices.Contains(opt.Skip, ch.name) {
 			r.skipped = []Skipped{{Check: ch.name, Reason: Excluded, Detail: "excluded on request"}}
 			continue
@@ -248,9 +249,10 @@ func (r *Report) deriveStatus() health.Status {
 
 // result is the outcome of one check.
 type result struct {
-	check    string
-	findings []Finding
-	skipped  []Skipped
+	check     string
+	dismissed []int32 // see cluster.listDismissed
+	findings  []Finding
+	skipped   []Skipped
 }
 
 // maxItems bounds the evidence and the commands of a finding.
@@ -302,7 +304,11 @@ func (r *result) skip(err error) {
 	detail, _, _ := strings.Cut(client.ErrorText(err), "\n") // the first of joined errors
 	incomplete, isIncomplete := errors.AsType[*client.Incomplete](err)
 	if isIncomplete {
-		detail = incomplete.Missing[0].Text
+		i := slices.IndexFunc(incomplete.Missing, func(m client.Missing) bool { return !slices.Contains(r.dismissed, m.Broker) })
+		if i < 0 {
+			return
+		}
+		detail = incomplete.Missing[i].Text
 	}
 	isUnavailable := isIncomplete || client.IsConnectionError(err) || errors.Is(err, context.DeadlineExceeded)
 	if !slices.ContainsFunc(r.skipped, func(s Skipped) bool { return s.Reason == reason }) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,7 +40,7 @@ func PreviewProduce(ctx context.Context, connect Connect, plan *Plan, inputs []i
 	defer wire.Close()
 	lookupCtx, cancel := context.WithTimeout(ctx, plan.Timeout)
 	defer cancel()
-	partitions, err := preview.checkTopic(lookupCtx, client.Wrap(wire), plan.Topic, plan.Parser.Partition)
+	partitions, offline, err := preview.checkTopic(lookupCtx, client.Wrap(wire), plan)
 	if err != nil {
 		return preview, err
 	}
@@ -48,6 +49,7 @@ func PreviewProduce(ctx context.Context, connect Connect, plan *Plan, inputs []i
 		return preview, err
 	}
 	needsKeys := strings.Contains(client.CleanupPolicy(lookupCtx, client.Wrap(wire), plan.Topic), "compact")
+	byKey := kgo.StickyKeyPartitioner(nil).ForTopic(plan.Topic)
 
 	err = parseInputs(ctx, plan, t.maxBytes, inputs, names, func(r *kgo.Record) error {
 		number := preview.Records + 1
@@ -57,6 +59,12 @@ func PreviewProduce(ctx context.Context, connect Connect, plan *Plan, inputs []i
 		if needsKeys && r.Key == nil {
 			return fmt.Errorf("record %d has no key: %w", number, kerr.InvalidRecord)
 		}
+		if r.Partition < 0 && r.Key != nil {
+			r.Partition = int32(byKey.Partition(r, partitions))
+		}
+		if slices.Contains(offline, r.Partition) {
+			return fmt.Errorf("record %d is for %s: %w", number, client.PartitionName(plan.Topic, r.Partition), kerr.LeaderNotAvailable)
+		}
 		preview.Records++
 		preview.Bytes += int64(len(r.Key) + len(r.Value))
 		return nil
@@ -64,8 +72,10 @@ func PreviewProduce(ctx context.Context, connect Connect, plan *Plan, inputs []i
 	return preview, err
 }
 
-// checkTopic returns the number of partitions that the topic has or would be created with. It sets NewTopic in the latter case.
-func (p *Preview) checkTopic(ctx context.Context, adm client.Client, topic string, partition int32) (partitions int, err error) {
+// checkTopic returns the number of partitions that the plan's topic has or would be created with, and those without a
+// leader. It sets NewTopic if the topic would be created.
+func (p *Preview) checkTopic(ctx context.Context, adm client.Client, plan *Plan) (partitions int, offline []int32, err error) {
+	topic := plan.Topic
 	err = client.CheckTopic(ctx, adm, topic, kmsg.ACLOperationWrite)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) && !client.BrokerConfigIs(ctx, adm, config.AutoCreateTopicsEnable.Name, "false") {
 		// Auto-creation needs the same permission and has the same defaults as an explicit creation.
@@ -73,19 +83,19 @@ func (p *Preview) checkTopic(ctx context.Context, adm client.Client, topic strin
 		validated, err := adm.ValidateCreateTopics(ctx, useDefault, useDefault, nil, topic)
 		v := validated[topic]
 		if err := cmp.Or(err, client.WithMessage(v.Err, v.ErrMessage)); err != nil {
-			return 0, fmt.Errorf("topic %s does not exist and cannot be created: %w", topic, err)
+			return 0, nil, fmt.Errorf("topic %s does not exist and cannot be created: %w", topic, err)
 		}
 		p.NewTopic = &TopicShape{Partitions: int(v.NumPartitions), Replicas: int(v.ReplicationFactor)}
-		return p.NewTopic.Partitions, nil
+		return p.NewTopic.Partitions, nil, nil
 	}
 	if err != nil {
-		return 0, fmt.Errorf("topic %s: %w", topic, err)
+		return 0, nil, fmt.Errorf("topic %s: %w", topic, err)
 	}
 	found, err := requestTopic(ctx, adm.Wire, topic, false)
 	if err != nil {
-		return 0, err
+		return 0, nil, err
 	}
-	return len(found.Partitions), checkLeader(topic, found, partition)
+	return len(found.Partitions), listOffline(found), checkLeader(topic, found, plan.Parser.Partition)
 }
 
 // parseInputs calls f for each record of the inputs, which is valid only during the call.
