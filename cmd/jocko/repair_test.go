@@ -36,9 +36,8 @@ func TestRepair(t *testing.T) {
 				s.Setenv(bootstrapEnv, b.Addr())
 			},
 			// halt stops the broker.
-			"halt":    func(s *testscript.TestScript, _ bool, _ []string) { s.Value("server").(*server).Stop() },
-			"corrupt": corruptFile,
-			// await-output TEXT COMMAND... repeats a command until its output contains TEXT.
+			"halt":         func(s *testscript.TestScript, _ bool, _ []string) { s.Value("server").(*server).Stop() },
+			"corrupt":      corruptFile,
 			"await-output": awaitOutput,
 		},
 	})

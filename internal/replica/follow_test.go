@@ -193,3 +193,18 @@ func TestFollowerGoesOfflineOnDiskFailure(t *testing.T) {
 	}
 	<-f.offline
 }
+
+// TestLeaderlessReplicaKeepsClientPosition checks that an outdated replica does not make a consumer reset its offset.
+func TestLeaderlessReplicaKeepsClientPosition(t *testing.T) {
+	f := newFixture(t, fixtureOptions{})
+	f.createOn("t", 1, []int32{1, 2}, 2)
+	p := f.partition("t", 0)
+	beyond := ReadParams{Offset: 5, CurrentEpoch: -1, LastFetchedEpoch: -1, AllowFollower: true}
+	if _, err := p.Read(nil, beyond); !errors.Is(err, protocol.ErrOffsetOutOfRange) {
+		t.Errorf("with a leader: %v", err)
+	}
+	f.lead(p, -1)
+	if _, err := p.Read(nil, beyond); !errors.Is(err, protocol.ErrNotLeaderOrFollower) {
+		t.Errorf("without a leader: %v", err)
+	}
+}

@@ -250,7 +250,7 @@ func (h *aged) corruptBatch() {
 		copies := slices.DeleteFunc(h.findCopies()[b], func(c batchCopy) bool { return !c.isLive(b.tp) })
 		from := 0
 		if b.tp.Topic == jobsTopic {
-			if b.corrupted {
+			if b.corrupted || len(copies) < 2 { // the groups must be able to read every record in the end
 				return
 			}
 			from = record.LengthOverhead + leaderEpochSize // until it is detected, a wrong offset would confuse the groups

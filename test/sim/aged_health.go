@@ -57,7 +57,8 @@ func (p *healthProbe) checkOutage(name string, operation func(*chaos.Client) err
 	}
 	// The outage may have ended since the last attempt, and another may have begun. Only a report that is wrong twice,
 	// between three failures, is a violation.
-	if p.tryLeaders(operation) == nil {
+	// The wait makes the second report a new one, because brokers reuse a recent poll.
+	if p.tryLeaders(operation) == nil || !wait(p.produceCtx, time.Second) {
 		return
 	}
 	again := p.h.requestReports()

@@ -114,7 +114,6 @@ export function Brokers() {
                 { title: "Free", kind: "number", sort: (b) => Number(b.free), cell: (b) => formatBytes(b.free) },
                 { title: "Address", cell: (b) => `${b.host}:${b.port}` },
                 { title: "Rack", sort: (b) => b.rack, cell: (b) => b.rack || "–" },
-                { title: "Release", sort: (b) => b.release, cell: (b) => b.release || "–" },
               ]}
             />
           )}
