@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/health"
 )
 
@@ -122,6 +123,15 @@ var unavailabilityReasons = map[*kerr.Error]string{
 	kerr.CoordinatorLoadInProgress: "the coordinator is loading its state",
 }
 
+// UnavailabilityText is like ErrorText, but has plain words for the error codes of a broker that cannot serve a request now.
+func UnavailabilityText(err error) string {
+	text := ErrorText(err)
+	if code, ok := errors.AsType[*kerr.Error](err); ok && unavailabilityReasons[code] != "" {
+		return strings.Replace(text, ErrorText(code), unavailabilityReasons[code], 1)
+	}
+	return text
+}
+
 // isUnavailable reports whether err means that a broker cannot serve a request now, rather than that it rejects it.
 func isUnavailable(err error) bool {
 	if err == nil || IsRejected(err) || IsUnsupported(err) || errors.Is(err, ErrRepairUnsupported) || errors.Is(err, context.Canceled) {
@@ -163,7 +173,7 @@ func checkStaleness(ctx context.Context, adm Client) *Incomplete {
 	if report := requestOwnReport(ctx, adm); report != nil && report.MetadataAgeMs > 0 {
 		stale.MetadataAgeMs = report.MetadataAgeMs
 		age := time.Duration(report.MetadataAgeMs) * time.Millisecond
-		cause = fmt.Errorf("%w, from %v ago", cause, age.Round(time.Second))
+		cause = fmt.Errorf("%w, from %s ago", cause, config.HumanDuration(age))
 	}
 	stale.add(Missing{What: "recent metadata changes", Broker: health.None}, cause)
 	return stale

@@ -159,7 +159,7 @@ func (s *selector) newList(ctx context.Context, page *records.Page, decodeTime t
 func groupUnavailable(errs map[int32]error) []unavailablePartitions {
 	var groups []unavailablePartitions
 	for _, id := range slices.Sorted(maps.Keys(errs)) {
-		reason := client.ErrorText(errs[id])
+		reason := client.UnavailabilityText(errs[id])
 		i := slices.IndexFunc(groups, func(g unavailablePartitions) bool { return g.Reason == reason })
 		if i < 0 {
 			i = len(groups)

@@ -126,6 +126,7 @@ export function HealthBanner({ isOverview }: { isOverview: boolean }) {
   else if (error?.status === 403) text = "You may not see the cluster's health.";
   else if (error) text = `The health check failed: ${describeError(error)}.`;
   if (error && data?.causes.length) text += ` At the last check, ${escapeText(data.causes[0].summary)}.`;
+  if (text === "") return null;
   const [title, tone] = describeStatus(health?.status);
   return (
     <section class={"banner " + (tone ?? "neutral")} aria-label="Cluster health">
