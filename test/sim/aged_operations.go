@@ -378,7 +378,8 @@ var causePatterns = []struct {
 	isTrue  func(f facts, tp chaos.Partition, match []string) bool
 }{
 	{regexp.MustCompile(`^broker (\d+) is down`), func(f facts, _ chaos.Partition, match []string) bool {
-		return !isServing(f.machine(match[1]))
+		m := f.machine(match[1])
+		return !isServing(m) || m.Volumes[f.dirs[0]].full // it is fenced until its metadata log has space again
 	}},
 	{regexp.MustCompile(`^broker (\d+) is in maintenance`), func(f facts, _ chaos.Partition, match []string) bool {
 		_, requested := f.maintained[f.machine(match[1])]

@@ -274,11 +274,33 @@ func (c batchCopy) deleteUpToAge(t *testing.T, suffix string, copies map[*commit
 		if base, err := baseOf(e.Name); err == nil && filepath.Ext(e.Name) != ".snapshot" {
 			isOld = base <= last
 		}
+		// Without the epochs, nothing shows that a shorter copy has not diverged, so only a forced recovery would help.
+		if e.Name == "leader-epoch-checkpoint" && c.hasShorterCopy(copies) {
+			continue
+		}
 		if isOld && strings.HasSuffix(e.Name, suffix) {
 			chaos.Must(t, c.disk.Remove(dir+"/"+e.Name))
 		}
 	}
 	chaos.Must(t, c.disk.SyncDir(dir))
+}
+
+// hasShorterCopy reports whether a disk has records of the copy's partition, but none that follow the copy's segment.
+func (c batchCopy) hasShorterCopy(copies map[*committedBatch][]batchCopy) bool {
+	var segmentLast int64
+	diskLast := make(map[*vfs.Mem]int64)
+	for b, all := range copies {
+		if !c.isLive(b.tp) {
+			continue
+		}
+		for _, other := range all {
+			diskLast[other.disk] = max(diskLast[other.disk], b.offset)
+			if other.disk == c.disk && other.path == c.path {
+				segmentLast = max(segmentLast, b.offset)
+			}
+		}
+	}
+	return slices.Min(slices.Collect(maps.Values(diskLast))) <= segmentLast
 }
 
 // summarizeBatches lists batches as offset ranges by partition.
