@@ -47,7 +47,7 @@ func TestDoctorPassesRoutineOperations(t *testing.T) {
 		s.expect("cluster rebalance", exitOK)
 		s.expect("doctor", exitOK)
 
-		s.expect("broker decommission 4", exitOK)
+		s.expect("broker decommission 4 --shorten-retention", exitOK)
 		added.Stop()
 		time.Sleep(5 * time.Second)
 		s.expect("doctor", exitOK)

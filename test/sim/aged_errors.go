@@ -32,6 +32,9 @@ var errorCauses = []errorCause{
 	{regexp.MustCompile(`broker (\d+), which has the fault disk-full`), func(h *aged, match []string) bool {
 		return h.allMachines(match[1], hasFullVolume)
 	}},
+	{regexp.MustCompile(`start broker (\d+) first`), func(h *aged, match []string) bool {
+		return len(h.disconnected) > 0 || h.allMachines(match[1], h.isImpaired)
+	}},
 	{regexp.MustCompile(`would depend on broker`), func(h *aged, _ []string) bool { return h.hasFault() }},
 	{regexp.MustCompile(`^broker (\d+) does not exist or has no usable disk`), func(h *aged, match []string) bool {
 		return h.allMachines(match[1], h.isImpaired)
@@ -64,7 +67,7 @@ var errorCauses = []errorCause{
 	// The details of these are on the standard output. checkOperations judges those of moves.
 	{regexp.MustCompile(`^the cluster is (unhealthy|degraded)|elections? failed$`), func(h *aged, _ []string) bool { return h.hasFault() }},
 	{regexp.MustCompile(`is not possible: \d+ moves? blocked$`), func(h *aged, _ []string) bool {
-		return h.hasFault() || len(h.maintained)+len(h.decommissioned) > 0
+		return h.hasFault() || len(h.maintained)+len(h.decommissioned) > 0 || len(h.members) <= 3 // each has a replica of jobs
 	}},
 }
 
