@@ -127,7 +127,7 @@ func (h *aged) swapVolumes(m *Machine, volumes map[string]*Volume) (replaced map
 }
 
 func (h *aged) recordTampered(v *Volume, dir string) {
-	for _, topic := range h.topics {
+	for _, topic := range append(slices.Clip(h.topics), agedTopic{name: "scratch", partitions: 1}) { // see createScratch
 		for index := range topic.partitions {
 			if _, err := v.disk.Stat(fmt.Sprintf("%s/%s-%d", dir, topic.name, index)); err == nil {
 				h.tampered[chaos.TP(topic.name, index)] = true
