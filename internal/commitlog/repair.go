@@ -191,11 +191,45 @@ func (r *repairer) repairFile(f *segmentFile) ([]span, error) {
 	// This also helps if the file could not be written, because the replacement uses other blocks.
 	switch err := r.rewriteFile(f, holes); {
 	case errors.Is(err, errNoSource):
-		return holes, nil
+		return r.extendFile(f, holes)
 	case err != nil:
 		return holes, err
 	}
 	return nil, nil
+}
+
+// extendFile appends what the sources have to a truncated segment of an online log that cannot be restored completely,
+// so that a salvage loses only the rest. It returns the holes that remain.
+func (r *repairer) extendFile(f *segmentFile, holes []span) ([]span, error) {
+	h := holes[len(holes)-1]
+	isTruncated := f.fileSize < f.wantSize && h.pos+h.size == f.fileSize
+	if !isTruncated || f.missing || r.isCompacted(f) {
+		return holes, nil
+	}
+	from := h.from
+	// The last batch is left to a rewrite, because the indexes may cover only what remained of the file.
+	for to := h.to - 1; h.from < to; {
+		batches, next := r.fetchOriginals(h.from, to)
+		end := h.pos + int64(len(batches))
+		if len(batches) == 0 || end >= f.wantSize || !r.hasAborts(f, batches) {
+			break
+		}
+		err := r.overwrite(f, h.pos, batches)
+		if errors.Is(err, errHardLinked) {
+			break
+		}
+		if err != nil {
+			return holes, err
+		}
+		f.fileSize = max(f.fileSize, end)
+		h.pos = end
+		h.from = next
+	}
+	if h.from == from {
+		return holes, nil
+	}
+	r.report.Repaired = append(r.report.Repaired, OffsetRange{from, h.from})
+	return r.findHoles(f)
 }
 
 // findHoles scans a file on the device. If that is intact, it scans the page cache, from which reads are served.

@@ -179,6 +179,38 @@ func (f *repairFixture) zero(t *testing.T, from, to int) {
 	})
 }
 
+// A follower that is behind has only some of the batches that a truncated segment lacks. A salvage must not lose those.
+func TestRepairExtendsTruncatedSegment(t *testing.T) {
+	const truncatedAt, followerEnd = 4, 10
+	for _, then := range []string{"repair", "salvage"} {
+		t.Run(then, func(t *testing.T) {
+			f := newRepairFixture(t)
+			follower := (&repairFixture{batches: f.batches[:followerEnd]}).newPeer(t, nil)
+			f.rewrite(t, f.files[0], func(b []byte) []byte { return b[:f.batches[truncatedAt].pos] })
+			d := openDirs(t, f.fs, f.opt)
+			_, report := scanAndRepair(t, d, sourceOf(t, follower))
+			if want := f.batches[followerEnd].BaseOffset(); len(report.Missing) != 1 || report.Missing[0].From != want {
+				t.Fatalf("offsets %v are missing, want those from %d", report.Missing, want)
+			}
+			if then == "repair" {
+				d = openDirs(t, f.fs.Crash(vfs.Synced, 0), f.opt)
+				l, _ := scanAndRepair(t, d, sourceOf(t, f.newPeer(t, nil)))
+				f.check(t, l, nil)
+				return
+			}
+			var lost []record.Batch
+			for _, b := range f.batches[followerEnd:] {
+				if b.file == f.files[0] {
+					lost = append(lost, b.Batch)
+				}
+			}
+			l, _, err := d.Salvage(t.Context(), d.Get(repairTP), CountOffsets(report.Missing))
+			must(t, err)
+			f.check(t, l, lost)
+		})
+	}
+}
+
 func TestRepairChoosesSources(t *testing.T) {
 	f := newRepairFixture(t)
 	offset := func(i int) record.Offset { return f.batches[i].BaseOffset() }
