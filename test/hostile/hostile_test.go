@@ -211,8 +211,7 @@ func (b *broker) check(user string, a hostile.Attack) {
 		m := b.measure(user, a)
 		defer m.Close()
 		b.checkBystander(name)
-		awaitIdle()
-		if grown := measureHeap() - before; grown > maxRequestHeap {
+		if grown := measureIdleHeap() - before; grown > maxRequestHeap {
 			b.t.Errorf("%s: the heap grew by %d MiB, want at most %d", name, grown/mib, maxRequestHeap/mib)
 		}
 	case hostile.Churn:
@@ -260,13 +259,16 @@ func (b *broker) checkWork(user string, a hostile.Attack, m measurement) {
 	b.t.Errorf("%s as %s: %d bytes took %v of CPU time, and an eighth of the entries %v", a.Name, user, m.Bytes, m.work, small.work)
 }
 
-// awaitIdle waits until the broker has handled what it is willing to. Returning too early only weakens the test.
-func awaitIdle() {
-	for range 100 {
+// measureIdleHeap returns the live bytes once the broker has handled what it is willing to. A collection counts all
+// that is allocated while it runs as live, so the broker must be idle during the measurement too.
+func measureIdleHeap() int64 {
+	deadline := time.Now().Add(10 * time.Second)
+	for {
 		before := readAllocated()
 		time.Sleep(20 * time.Millisecond)
-		if readAllocated()-before < 64<<10 {
-			return
+		heap := measureHeap()
+		if readAllocated()-before < 256<<10 || time.Now().After(deadline) {
+			return heap
 		}
 	}
 }
