@@ -76,7 +76,7 @@ type Process struct {
 	t                 *testing.T
 	Addr              string
 	DowngradedFeature string // feature that the next start does not support, or ""
-	Binary            string // jocko binary that the next start runs, or "" for this version
+	TestBinary        string // another revision's test binary that the next start runs, or "" for this one
 	RPCFaultSeed      string // seed for inter-node RPC faults, or "" for none
 	hostFaults        bool   // see hostFaultsVariable
 	network           string // network namespace, or "" for the test's own
@@ -116,7 +116,7 @@ func (p *Process) Start() time.Duration {
 
 // isBinary reports whether the process runs a jocko binary instead of the test binary.
 func (p *Process) isBinary() bool {
-	return p.Binary != "" || *jockoFlag != "" && p.DowngradedFeature == "" && p.RPCFaultSeed == ""
+	return *jockoFlag != "" && p.TestBinary == "" && p.DowngradedFeature == "" && p.RPCFaultSeed == ""
 }
 
 // TryStart is like Start but returns an error if the broker fails to start.
@@ -142,7 +142,7 @@ func (p *Process) launch() <-chan time.Duration {
 		for k, v := range p.configs {
 			args = append(args, "--override", k+"="+v)
 		}
-		p.cmd = exec.Command(cmp.Or(p.Binary, *jockoFlag), args...)
+		p.cmd = exec.Command(*jockoFlag, args...)
 	} else {
 		self, err := os.Executable()
 		Must(p.t, err)
@@ -150,7 +150,7 @@ func (p *Process) launch() <-chan time.Duration {
 		for k, v := range p.configs {
 			fmt.Fprintf(&env, "%s=%s\n", k, v)
 		}
-		p.cmd = exec.Command(self)
+		p.cmd = exec.Command(cmp.Or(p.TestBinary, self))
 		p.cmd.Env = append(os.Environ(), childVariable+"="+env.String(), downgradeVariable+"="+p.DowngradedFeature,
 			rpcFaultsVariable+"="+p.RPCFaultSeed)
 		if p.hostFaults {

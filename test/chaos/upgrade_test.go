@@ -75,7 +75,7 @@ func TestRollingUpgrade(t *testing.T) {
 }
 
 var previousFlag = flag.String("faults.previous", "",
-	"jocko `binary` to upgrade from, which runs with jocko.version disabled; by default, this build")
+	"this package's test `binary` of an earlier revision, which runs with jocko.version disabled; by default, this build")
 
 // TestSecurityMetadataDuringUpgrade checks that no broker writes a security record while a node of the previous version
 // is registered, that a rollback is possible until the first one is written, and that no command is needed to enable
@@ -84,9 +84,9 @@ func TestSecurityMetadataDuringUpgrade(t *testing.T) {
 	tier.Integration(t)
 	c := newCluster(t, t.TempDir(), 3, config.Map{"default.replication.factor": "3", "min.insync.replicas": "2"})
 	install := func(p *Process, previous bool) {
-		p.Binary, p.DowngradedFeature = "", ""
+		p.TestBinary, p.DowngradedFeature = "", ""
 		if previous {
-			p.Binary, p.DowngradedFeature = *previousFlag, controller.JockoVersion
+			p.TestBinary, p.DowngradedFeature = *previousFlag, controller.JockoVersion
 		}
 	}
 	restart := func(p *Process, previous bool) {
