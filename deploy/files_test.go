@@ -87,6 +87,10 @@ func TestSystemdUnit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// The tests cannot apply the sandbox. Without netlink, net.InterfaceAddrs fails.
+	if !regexp.MustCompile(`(?m)^RestrictAddressFamilies=.*AF_NETLINK`).Match(unit) {
+		t.Error("the unit does not let the broker list the host's addresses")
+	}
 	requirePrograms(t, "systemd-analyze")
 	text := strings.Replace(string(unit), "ExecStart=/usr/bin/jocko", "ExecStart=/bin/true", 1)
 	text = regexp.MustCompile(`man:\S+ ?`).ReplaceAllString(text, "") // not installed here
