@@ -65,6 +65,11 @@ func TestChartRejectsBadValues(t *testing.T) {
 		{external + "host: a, type: NodePort, loadBalancerSourceRanges: [10.0.0.0/8]}", "requires external.type"},
 		{"config: {node.id: 7}", "the chart sets node.id"},
 		{"config: {broker.rack: zürich}", "not ASCII"},
+		{"{racks: {enabled: true}, config: {broker.rack: a}}", "the chart sets broker.rack"},
+		{"networkPolicy: {clients: [{podSelector: {}}]}", "require networkPolicy.enabled"},
+		// The API server would drop the unknown field, and an empty selector allows every pod.
+		{"networkPolicy: {enabled: true, clients: [{podSelector: {app: orders}}]}", "/networkPolicy/clients/0/podSelector"},
+		{"serviceAccount: {existingName: own, annotations: {a: b}}", "annotate that account"},
 		{"podLabels: {app.kubernetes.io/name: kafka}", "the chart sets app.kubernetes.io/name"},
 	} {
 		_, err := render(t, ownSecret, c.values)
@@ -100,6 +105,45 @@ config: {log.retention.bytes: 10737418240, auto.create.topics.enable: false, ssl
 	}
 }
 
+// TestChartServiceMonitor checks that the monitor scrapes each broker through exactly one Service.
+func TestChartServiceMonitor(t *testing.T) {
+	requirePrograms(t, "helm")
+	text, err := render(t, ownSecret, `
+external: {enabled: true, allowUnauthenticated: true, host: "kafka-{id}"}
+config: {admin.ssl.enable: true}
+serviceMonitor: {enabled: true, labels: {release: prometheus}, endpoint: {interval: 10s, relabelings: [{action: keep}]}}`)
+	must(t, err)
+	file := t.TempDir() + "/objects.yaml"
+	writeFile(t, file, text, 0o600)
+	byKind := make(map[any][]object)
+	for _, doc := range documents(t, file) {
+		byKind[doc["kind"]] = append(byKind[doc["kind"]], doc)
+	}
+	monitor := byKind["ServiceMonitor"][0]
+	at(t, monitor, "metadata", "labels", "release")
+	endpoint := at(t, monitor, "spec", "endpoints", 0)
+	const want = "map[interval:10s port:admin relabelings:[map[action:replace replacement:default/jocko targetLabel:job] " +
+		"map[action:keep]] scheme:https]"
+	if got := fmt.Sprint(endpoint); got != want {
+		t.Errorf("got the endpoint %s, want %s", got, want)
+	}
+	var scraped []any
+	for _, s := range byKind["Service"] {
+		selected := slices.ContainsFunc(at(t, s, "spec", "ports").([]any), func(port any) bool {
+			return at(t, port, "name") == at(t, endpoint, "port")
+		})
+		for key, value := range at(t, monitor, "spec", "selector", "matchLabels").(object) {
+			selected = selected && at(t, s, "metadata", "labels").(object)[key] == value
+		}
+		if selected {
+			scraped = append(scraped, at(t, s, "metadata", "name"))
+		}
+	}
+	if !slices.Equal(scraped, []any{"jocko-nodes"}) {
+		t.Errorf("the monitor scrapes the Services %v", scraped)
+	}
+}
+
 // TestChart installs the chart with Helm on a real API server and runs the pods that the StatefulSet controller creates.
 func TestChart(t *testing.T) {
 	requirePrograms(t, "helm", "etcd", "kube-apiserver", "kube-controller-manager")
@@ -115,6 +159,7 @@ func TestChart(t *testing.T) {
 	t.Run("objects", func(t *testing.T) { testObjects(t, k.newNamespace(t, "objects")) })
 	t.Run("secrets", func(t *testing.T) { testSecrets(t, &namespace{kubernetes: k, t: t, name: "secrets"}) })
 	t.Run("scaling", func(t *testing.T) { testScaling(t, k.newNamespace(t, "scaling")) })
+	t.Run("racks", func(t *testing.T) { testRacks(t, k.newNamespace(t, "racks")) })
 	t.Run("security", func(t *testing.T) { testSecurity(t, k.newNamespace(t, "security")) })
 }
 
@@ -181,6 +226,9 @@ config: {admin.ssl.enable: true}
 persistence: {size: 1Ti, storageClass: fast}
 imagePullSecrets: [{name: registry}]
 podLabels: {team: data}
+racks: {enabled: true}
+networkPolicy: {enabled: true, clients: [{podSelector: {matchLabels: {app: orders}}}], monitoring: [{podSelector: {matchLabels: {app: prometheus}}}]}
+serviceAccount: {annotations: {role: kafka}}
 nodeSelector: {disk: ssd}
 tolerations: [{key: dedicated, operator: Exists}]
 topologySpreadConstraints: [{maxSkew: 1, topologyKey: zone, whenUnsatisfiable: DoNotSchedule}]
@@ -217,6 +265,88 @@ extraVolumeMounts: [{name: tmp, mountPath: /tmp}]`})...)...)
 			t.Errorf("%s has the load balancers %+v", name, balancers)
 		}
 	}
+	account := get[struct{ Metadata metadata }](n, "serviceaccounts/"+pods[0].Spec.ServiceAccountName)
+	if account.Metadata.Annotations["role"] != "kafka" {
+		t.Errorf("the pods have the service account %+v", account)
+	}
+	checkNetworkPolicy(t, n, pods[0])
+}
+
+// checkNetworkPolicy evaluates the policy of testObjects for each kind of source.
+func checkNetworkPolicy(t *testing.T, n *namespace, broker *pod) {
+	type selector struct{ MatchLabels map[string]string }
+	type peer struct{ PodSelector selector }
+	policy := list[struct {
+		Spec struct {
+			PodSelector selector
+			Ingress     []struct {
+				From  []peer
+				Ports []struct {
+					Port     int
+					Protocol string
+				}
+			}
+		}
+	}](n, "networkpolicies")[0].Spec
+	if !matchLabels(policy.PodSelector.MatchLabels, broker) {
+		t.Errorf("the policy does not apply to the brokers: %+v", policy)
+	}
+	app := func(name string) *pod { return &pod{Metadata: metadata{Labels: map[string]string{"app": name}}} }
+	for source, want := range map[*pod]string{
+		broker:            "7946/TCP 7946/UDP 9092/TCP 9093/TCP 9094/TCP",
+		app("orders"):     "9092/TCP 9094/TCP",
+		app("prometheus"): "9094/TCP 9680/TCP",
+		app("other"):      "9094/TCP",
+	} {
+		var open []string
+		for _, rule := range policy.Ingress {
+			matches := func(p peer) bool { return matchLabels(p.PodSelector.MatchLabels, source) }
+			if len(rule.From) > 0 && !slices.ContainsFunc(rule.From, matches) {
+				continue
+			}
+			for _, port := range rule.Ports {
+				open = append(open, fmt.Sprint(port.Port, "/", port.Protocol))
+			}
+		}
+		slices.Sort(open)
+		if got := strings.Join(open, " "); got != want {
+			t.Errorf("a pod with the labels %v reaches %s, want %s", source.Metadata.Labels, got, want)
+		}
+	}
+}
+
+// testRacks binds four pods to nodes in two zones, and checks that each partition has a replica in both.
+func testRacks(t *testing.T, n *namespace) {
+	zones := []string{"east", "east", "west", "west"}
+	values := []string{"replicas: 4", "racks: {enabled: true}", "config: {min.insync.replicas: 1}"}
+	_, err := n.upgrade(values...)
+	must(t, err)
+	for id, zone := range zones {
+		name := fmt.Sprint("jocko-", id)
+		var p pod
+		eventually(t, func() error { return n.call("GET", n.path("pods/"+name), nil, &p) })
+		wantError(t, p.runInitContainers(), "Upgrade Kubernetes") // Until it is bound, the pod has no zone.
+		node := object{"name": fmt.Sprint("node-", id), "labels": object{"topology.kubernetes.io/zone": zone}}
+		must(t, n.call("POST", "/api/v1/nodes", object{"metadata": node}, nil))
+		binding := object{"metadata": object{"name": name}, "target": object{"kind": "Node", "name": node["name"]}}
+		must(t, n.call("POST", n.path("pods/"+name+"/binding"), binding, nil))
+	}
+	jocko := n.deploy(values...)
+	n.wantBrokers(jocko, 4)
+	mustOutput(t, jocko("topic", "create", "orders", "--partitions=12", "--replication-factor=2", "--timeout=1m"))
+	eventually(t, func() error {
+		var partitions []struct{ Replicas []int }
+		out, err := output(jocko("partition", "list", "orders", "--json"))
+		if err = errors.Join(err, json.Unmarshal([]byte(out), &partitions)); err != nil || len(partitions) != 12 {
+			return fmt.Errorf("listing the partitions: %s (%v)", out, err)
+		}
+		for _, p := range partitions {
+			if zones[p.Replicas[0]] == zones[p.Replicas[1]] {
+				t.Errorf("the replicas %v are in one zone", p.Replicas)
+			}
+		}
+		return nil
+	})
 }
 
 // testSecrets checks that generated secrets are never replaced. Helm creates the namespace.

@@ -45,7 +45,8 @@ func startKubernetes(t *testing.T, dir string) *kubernetes {
 	start(t, inDir(dir, "kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", "--cert-dir=/run/apiserver",
 		"--advertise-address="+hostIP, "--service-cluster-ip-range=10.1.0.0/24", "--token-auth-file=tokens.csv",
 		"--service-account-issuer=test", "--service-account-key-file=key.pem",
-		"--service-account-signing-key-file=key.pem", "--disable-admission-plugins=ServiceAccount"))
+		"--service-account-signing-key-file=key.pem",
+		"--feature-gates=PodTopologyLabelsAdmission=true")) // the default from Kubernetes 1.35
 	eventually(t, func() error { return k.call("GET", "/readyz", nil, nil) })
 	start(t, inDir(dir, "kube-controller-manager", "--kubeconfig=kubeconfig", "--controllers=statefulset",
 		"--leader-elect=false", "--secure-port=0"))
@@ -96,13 +97,15 @@ type pod struct {
 		Hostname, Subdomain string
 		EnableServiceLinks  bool
 		SecurityContext     struct{ RunAsUser, RunAsGroup, FSGroup int }
-		Containers          []struct {
+		ServiceAccountName  string
+		InitContainers      []struct {
+			Command []string
+			Env     []envVar
+		}
+		Containers []struct {
 			Command, Args []string
-			Env           []struct {
-				Name, Value string
-				ValueFrom   struct{ FieldRef struct{ FieldPath string } }
-			}
-			Ports []struct {
+			Env           []envVar
+			Ports         []struct {
 				Name          string
 				ContainerPort int
 			}
@@ -117,6 +120,35 @@ type pod struct {
 	env             []string
 	process         *process
 	ready           bool
+}
+
+type envVar struct {
+	Name, Value string
+	ValueFrom   struct{ FieldRef struct{ FieldPath string } }
+}
+
+// environment resolves a container's variables to NAME=value. As in Kubernetes, a missing label is empty.
+func (p *pod) environment(vars []envVar) (env []string) {
+	fields := map[string]string{"metadata.name": p.Metadata.Name}
+	for key, value := range p.Metadata.Labels {
+		fields["metadata.labels['"+key+"']"] = value
+	}
+	for _, v := range vars {
+		env = append(env, v.Name+"="+cmp.Or(v.Value, fields[v.ValueFrom.FieldRef.FieldPath]))
+	}
+	return env
+}
+
+// runInitContainers runs the commands of the init containers with the host's programs, until one fails.
+func (p *pod) runInitContainers() error {
+	for _, c := range p.Spec.InitContainers {
+		cmd := exec.Command(c.Command[0], c.Command[1:]...)
+		cmd.Env = p.environment(c.Env)
+		if _, err := output(cmd); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 type probe struct {
@@ -183,6 +215,8 @@ func (n *namespace) path(resource string) string {
 		group = "/apis/apps/v1"
 	case "poddisruptionbudgets":
 		group = "/apis/policy/v1"
+	case "networkpolicies":
+		group = "/apis/networking.k8s.io/v1"
 	}
 	return group + "/namespaces/" + n.name + "/" + resource
 }
@@ -313,11 +347,8 @@ func (n *namespace) createPod(p *pod) {
 	if p.Spec.EnableServiceLinks {
 		t.Error("service links would be read as configs")
 	}
-	p.env = instruction(t, "ENV")
-	for _, v := range c.Env {
-		fields := map[string]string{"metadata.name": p.Metadata.Name}
-		p.env = append(p.env, v.Name+"="+cmp.Or(v.Value, fields[v.ValueFrom.FieldRef.FieldPath]))
-	}
+	p.env = append(instruction(t, "ENV"), p.environment(c.Env)...)
+	must(t, p.runInitContainers())
 }
 
 // command returns a command that runs in the pod's container. It expands $(NAME) as Kubernetes does.

@@ -68,6 +68,34 @@ external:
   # Allow external access without SASL or required client certificates.
   allowUnauthenticated: false
 
+# Spread the brokers over zones, and each partition's replicas too. A broker's rack is its pod's label
+# topology.kubernetes.io/zone, which Kubernetes 1.35 and later copies from the node.
+racks:
+  enabled: false
+
+# Accept inter-node traffic only from the brokers. Each list holds NetworkPolicy peers, such as
+# {namespaceSelector: {matchLabels: {team: orders}}}. An empty list allows every source.
+networkPolicy:
+  enabled: false
+  # Sources of port 9092.
+  clients: []
+  # Sources of port 9680: metrics, health checks and the web console.
+  monitoring: []
+
+# Scraping by the Prometheus Operator, whose CRDs must be installed.
+serviceMonitor:
+  enabled: false
+  # The labels by which your Prometheus selects ServiceMonitors, such as "release: prometheus".
+  labels: {}
+  # Further fields of the endpoint, such as interval, basicAuth and tlsConfig.
+  endpoint: {}
+
+# The brokers do not call the Kubernetes API, so the account has no permissions and its token is not mounted.
+serviceAccount:
+  # Name of an account to use. If empty, the chart creates one.
+  existingName: ""
+  annotations: {}
+
 # Broker configs, such as "log.retention.hours: 72". They are stored in a ConfigMap, so pass passwords in extraEnv.
 # A full volume rejects writes. With "log.retention.disk.usage.percent: 85", new records displace the oldest ones instead.
 config: {}

@@ -24,6 +24,11 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{ if .Values.sasl.enabled }}SASL_{{ end }}{{ ternary "SSL" "PLAINTEXT" .Values.tls.enabled }}
 {{- end -}}
 
+{{/* The scheme of the admin endpoint: http or https. */}}
+{{- define "jocko.adminScheme" -}}
+{{ eq (dig "admin.ssl.enable" false (.Values.config | default dict) | toString | lower) "true" | ternary "https" "http" }}
+{{- end -}}
+
 {{/* Not empty if the cluster has a first SCRAM user. */}}
 {{- define "jocko.scram" -}}
 {{ if and .Values.sasl.enabled (join "," .Values.sasl.mechanisms | contains "SCRAM") }}true{{ end }}
@@ -85,6 +90,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end -}}
 {{- $reserved := concat (keys $own) (list "node.id" "broker.id" "advertised.listeners" "admin.listener"
   "log.dir" "cluster.advertised.host" "cluster.join" "cluster.bootstrap.expect" "cluster.secret") -}}
+{{- if .Values.racks.enabled }}{{ $reserved = append $reserved "broker.rack" }}{{ end -}}
 {{- /* A default, which config may override. */ -}}
 {{- $_ := set $own "audit.log.file" "/var/lib/jocko/audit.log" -}}
 {{- range $key, $value := .Values.config -}}

@@ -1,5 +1,16 @@
 {{- $name := include "jocko.name" . -}}
-{{- $scheme := eq (dig "admin.ssl.enable" false (.Values.config | default dict) | toString | lower) "true" | ternary "HTTPS" "HTTP" -}}
+{{- $scheme := include "jocko.adminScheme" . | upper -}}
+{{- $zoneLabel := "topology.kubernetes.io/zone" -}}
+{{- $zone := dict "fieldRef" (dict "fieldPath" (printf "metadata.labels['%s']" $zoneLabel)) -}}
+{{- $spread := .Values.topologySpreadConstraints | default list -}}
+{{- $spreadKeys := list -}}
+{{- range $spread }}{{ $spreadKeys = append $spreadKeys .topologyKey }}{{ end -}}
+{{- if and .Values.racks.enabled (not (has $zoneLabel $spreadKeys)) -}}
+  {{- /* DoNotSchedule also excludes the nodes that have no zone. */ -}}
+  {{- $spread = append $spread (dict "topologyKey" $zoneLabel "maxSkew" 1 "whenUnsatisfiable" "DoNotSchedule"
+    "labelSelector" (dict "matchLabels" (include "jocko.selector" . | fromYaml))) -}}
+{{- end -}}
+{{- $image := printf "%s:%s" .Values.image.repository .Values.image.tag -}}
 {{- $restartOn := list (include "jocko.properties" .) .Values.clusterDomain -}}
 {{- if .Values.external.enabled -}}
   {{- $restartOn = append $restartOn (pick .Values.external "type" "host" "hosts" "port" "firstNodePort") -}}
@@ -29,13 +40,17 @@ spec:
     spec:
       # Service links would set JOCKO_* environment variables, which the broker reads as configs.
       enableServiceLinks: false
+      serviceAccountName: {{ .Values.serviceAccount.existingName | default $name | quote }}
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
       securityContext: {{ toJson .Values.podSecurityContext }}
-      {{- range $key := list "affinity" "imagePullSecrets" "nodeSelector" "priorityClassName" "tolerations" "topologySpreadConstraints" }}
+      {{- range $key := list "affinity" "imagePullSecrets" "nodeSelector" "priorityClassName" "tolerations" }}
       {{- with get $.Values $key }}
       {{ $key }}: {{ toJson . }}
       {{- end }}
+      {{- end }}
+      {{- with $spread }}
+      topologySpreadConstraints: {{ toJson . }}
       {{- end }}
       {{- if not .Values.affinity }}
       affinity:
@@ -47,9 +62,29 @@ spec:
                 labelSelector:
                   matchLabels: {{- include "jocko.selector" . | nindent 20 }}
       {{- end }}
+      {{- if .Values.racks.enabled }}
+      # A missing label becomes an empty variable, with which the broker would silently run without a rack.
+      initContainers:
+        - name: check-zone
+          image: {{ quote $image }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          command:
+            - /bin/sh
+            - -c
+            - |
+              [ -z "$ZONE" ] || exit 0
+              echo "racks.enabled is set, but this pod has no label {{ $zoneLabel }}. Kubernetes 1.35 and later" \
+                "copies it from the node. Upgrade Kubernetes, or set racks.enabled=false." >&2
+              exit 1
+          env:
+            - {name: ZONE, valueFrom: {{ toJson $zone }}}
+          terminationMessagePolicy: FallbackToLogsOnError
+          resources: {{ toJson .Values.resources }}
+          securityContext: {{ toJson .Values.securityContext }}
+      {{- end }}
       containers:
         - name: jocko
-          image: {{ printf "%s:%s" .Values.image.repository .Values.image.tag | quote }}
+          image: {{ quote $image }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: [/usr/bin/jocko]
           args: [server, /etc/jocko/config/$(POD_NAME).properties]
@@ -57,6 +92,9 @@ spec:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             # The image sets this variable, which would override the properties file.
             - {name: JOCKO_ADMIN_LISTENER, value: ":9680"}
+            {{- if .Values.racks.enabled }}
+            - {name: JOCKO_BROKER_RACK, valueFrom: {{ toJson $zone }}}
+            {{- end }}
             {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:
             - {name: kafka, containerPort: 9092}

@@ -39,6 +39,18 @@
 {{- end -}}
 {{- end -}}
 
+{{- with .Values.networkPolicy -}}
+  {{- if and (not .enabled) (or .clients .monitoring) -}}
+    {{- fail "networkPolicy.clients and networkPolicy.monitoring require networkPolicy.enabled" -}}
+  {{- end -}}
+{{- end -}}
+
+{{- with .Values.serviceAccount -}}
+  {{- if and .existingName .annotations -}}
+    {{- fail "serviceAccount.annotations cannot be used with serviceAccount.existingName: annotate that account instead" -}}
+  {{- end -}}
+{{- end -}}
+
 {{- range $label := list "app.kubernetes.io/name" "app.kubernetes.io/instance" -}}
   {{- if hasKey ($.Values.podLabels | default dict) $label -}}
     {{- fail (printf "podLabels: the chart sets %s; remove it" $label) -}}

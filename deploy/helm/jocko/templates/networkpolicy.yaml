@@ -1,0 +1,31 @@
+{{- if .Values.networkPolicy.enabled -}}
+# Outgoing traffic is not restricted, because the brokers need DNS and may need an identity provider.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "jocko.name" . }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "jocko.labels" . | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels: {{- include "jocko.selector" . | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    # The console and the CLI in a broker's pod are clients of the other brokers, so this includes port 9092.
+    - ports: [{port: 9092}, {port: 9093}, {port: 7946}, {port: 7946, protocol: UDP}]
+      from:
+        - podSelector:
+            matchLabels: {{- include "jocko.selector" . | nindent 14 }}
+    - ports: [{port: 9092}]
+      {{- with .Values.networkPolicy.clients }}
+      from: {{ toJson . }}
+      {{- end }}
+    - ports: [{port: 9680}]
+      {{- with .Values.networkPolicy.monitoring }}
+      from: {{ toJson . }}
+      {{- end }}
+    {{- if .Values.external.enabled }}
+    # Services usually replace the client's address. external.loadBalancerSourceRanges restricts these clients.
+    - ports: [{port: 9094}]
+    {{- end }}
+{{- end }}
