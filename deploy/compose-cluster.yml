@@ -3,7 +3,8 @@
 #
 #   docker compose -f deploy/compose-cluster.yml up --build
 #
-# The brokers listen on localhost:9092, localhost:9192 and localhost:9292.
+# The brokers listen on localhost:9092, localhost:9192 and localhost:9292. The web console is on localhost:9680,
+# localhost:9780 and localhost:9880, without login.
 x-jocko: &jocko
   build:
     context: ..
@@ -19,6 +20,9 @@ x-environment: &environment
   JOCKO_CLUSTER_JOIN: jocko-1,jocko-2,jocko-3
   JOCKO_CLUSTER_BOOTSTRAP_EXPECT: "3"
   JOCKO_CLUSTER_SECRET: only-for-trying-it-on-one-machine
+  JOCKO_CONSOLE_ENABLE: "true"
+  # From inside a container, the other brokers are not at localhost.
+  JOCKO_CONSOLE_LISTENER_NAME: INSIDE
 services:
   jocko-1:
     <<: *jocko
@@ -30,6 +34,7 @@ services:
       JOCKO_NODE_ID: "1"
     ports:
       - 127.0.0.1:9092:9092
+      - 127.0.0.1:9680:9680
     volumes:
       - jocko-1:/var/lib/jocko
   jocko-2:
@@ -42,6 +47,7 @@ services:
       JOCKO_NODE_ID: "2"
     ports:
       - 127.0.0.1:9192:9192
+      - 127.0.0.1:9780:9680
     volumes:
       - jocko-2:/var/lib/jocko
   jocko-3:
@@ -54,6 +60,7 @@ services:
       JOCKO_NODE_ID: "3"
     ports:
       - 127.0.0.1:9292:9292
+      - 127.0.0.1:9880:9680
     volumes:
       - jocko-3:/var/lib/jocko
 volumes:

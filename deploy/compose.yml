@@ -2,7 +2,8 @@
 #
 #   docker compose -f deploy/compose.yml up --build
 #
-# Kafka is on localhost:9092, Prometheus on localhost:9090, Grafana on localhost:3000 (anonymous admin access).
+# Kafka is on localhost:9092, the web console on localhost:9680, Prometheus on localhost:9090 and Grafana on
+# localhost:3000. None of them requires a login.
 services:
   jocko:
     build:
@@ -12,8 +13,10 @@ services:
       JOCKO_LISTENERS: PLAINTEXT://:9092,INSIDE://:29092
       JOCKO_ADVERTISED_LISTENERS: PLAINTEXT://localhost:9092,INSIDE://jocko:29092
       JOCKO_LISTENER_SECURITY_PROTOCOL_MAP: PLAINTEXT:PLAINTEXT,INSIDE:PLAINTEXT
+      JOCKO_CONSOLE_ENABLE: "true"
     ports:
       - 127.0.0.1:9092:9092
+      - 127.0.0.1:9680:9680
     volumes:
       - jocko:/var/lib/jocko
     stop_grace_period: 2m

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -32,13 +33,9 @@ func TestImage(t *testing.T) {
 	for _, name := range files {
 		t.Run(filepath.Base(name), func(t *testing.T) { checkComposeFile(t, dir, readCompose(t, name)) })
 	}
-	t.Run("compose-cluster.yml", func(t *testing.T) {
-		f := readCompose(t, "compose-cluster.yml")
-		f.Client = map[string]string{"bootstrap.servers": "localhost:9092"}
-		createContainers(t, dir, f)
-		f.up()
-		f.wantTopic(t, dir, 1)
-	})
+	for _, name := range []string{"compose.yml", "compose-cluster.yml"} {
+		t.Run(name, func(t *testing.T) { checkShippedFile(t, dir, readCompose(t, name)) })
+	}
 	t.Run("new node with another cluster ID", func(t *testing.T) { checkJoiningClusterID(t, dir) })
 	t.Run("no configuration", func(t *testing.T) {
 		c := &container{Ports: []string{"9092:9092"}}
@@ -47,9 +44,8 @@ func TestImage(t *testing.T) {
 		f.up()
 		f.wantTopic(t, dir, 1)
 		readFile(t, filepath.Join(dir, "volumes/a-anonymous/meta.properties"))
-		_, err := output(c.command("kafka-topics", "--delete", "--topic", "orders"))
-		wantError(t, err, "--delete is not supported")
 	})
+	t.Run("tools", func(t *testing.T) { checkTools(t, dir) })
 	t.Run("one bootstrap address", func(t *testing.T) { checkBootstrapAddress(t, dir) })
 	t.Run("volume of another user", func(t *testing.T) {
 		c := &container{User: "65532:65532"}
@@ -187,6 +183,58 @@ func checkComposeFile(t *testing.T, dir string, f *composeFile) {
 		}
 		return err
 	})
+}
+
+// checkShippedFile starts the brokers of one of Jocko's own files, and uses the console at each published port.
+func checkShippedFile(t *testing.T, dir string, f *composeFile) {
+	maps.DeleteFunc(f.Services, func(name string, _ *container) bool { return !strings.HasPrefix(name, "jocko") })
+	f.Client = map[string]string{"bootstrap.servers": "localhost:9092"}
+	createContainers(t, dir, f)
+	f.up()
+	f.wantTopic(t, dir, 1)
+	for _, c := range f.Services {
+		port := strings.Split(c.Ports[len(c.Ports)-1], ":")[1]
+		eventually(t, func() error {
+			// This call reaches every broker, and lists those that do not respond as incomplete.
+			resp, err := http.Get("http://localhost:" + port + "/api/disks")
+			if err != nil {
+				return err
+			}
+			defer resp.Body.Close()
+			var body struct{ Result, Incomplete any }
+			if err := json.NewDecoder(resp.Body).Decode(&body); err != nil || body.Result == nil || body.Incomplete != nil {
+				return fmt.Errorf("the console of %s responded with %s: %+v (%v)", c.name, resp.Status, body, err)
+			}
+			return nil
+		})
+	}
+}
+
+// checkTools runs the commands of init containers and health checks.
+func checkTools(t *testing.T, dir string) {
+	c := &container{Environment: variables{
+		"KAFKA_NODE_ID": "1", "KAFKA_SUPER_USERS": "User:ANONYMOUS", "KAFKA_LOG_DIRS": "/opt/kafka/data",
+		"KAFKA_AUTHORIZER_CLASS_NAME": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+	}}
+	createContainers(t, dir, &composeFile{Services: map[string]*container{"a": c}})
+	c.up()
+	mustOutput(t, c.command("cub", "kafka-ready", "-b", "PLAINTEXT://a:9092", "1", "120"))
+	writeFile(t, c.root+"/tools.sh", readFile(t, "testdata/tools.sh"), 0o755)
+	mustOutput(t, c.command("/tools.sh", "localhost:9092"))
+	for command, want := range map[string]string{
+		"cub kafka-ready -b a:9092 2 1":                                 "1 of 2 brokers",
+		"kafka-topics --zookeeper z:2181 --list":                        "does not use ZooKeeper",
+		"kafka-topics --describe --unavailable-partitions":              "--unavailable-partitions is not supported",
+		"kafka-topics --create --delete --topic orders":                 "cannot be combined",
+		"kafka-configs --alter --user= --add-config a=1":                "--user needs a value",
+		"kafka-configs --alter --topic orders --add-config a=1,b":       "must have the form",
+		"kafka-acls --remove --topic private":                           "--remove is not supported",
+		"kafka-console-consumer --topic orders --property print.x=true": "print.x is not supported",
+		"kafka-console-consumer --topic a/b --timeout-ms 60000":         "a/b",
+	} {
+		_, err := output(c.command(strings.Fields(command)...))
+		wantError(t, err, want)
+	}
 }
 
 // checkJoiningClusterID adds a fourth node, whose CLUSTER_ID is wrong at first.

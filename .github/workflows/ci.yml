@@ -48,6 +48,31 @@ jobs:
       - name: Test storage on the host's file system
         run: go test -run "OnHostFileSystem|OpenFileSurvives" ./internal/vfs ./jockotest
 
+  compose:
+    strategy:
+      fail-fast: false
+      matrix:
+        file: [compose.yml, compose-cluster.yml]
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    env:
+      COMPOSE_FILE: deploy/${{ matrix.file }}
+    steps:
+      - uses: actions/checkout@v5
+      - name: Install kcat
+        run: sudo apt-get update -q && sudo apt-get install -q -y kcat
+      - name: Build the image and start the services
+        run: docker compose up --build --wait --wait-timeout 300
+      - name: Write and read a record, and use the console
+        shell: bash
+        run: |
+          echo first | timeout 60 kcat -b localhost:9092 -P -t orders
+          timeout 60 kcat -b localhost:9092 -C -t orders -c 1 | grep -x first
+          curl --fail-with-body --max-time 60 http://localhost:9680/api/topics | grep orders
+      - name: Print the logs
+        if: failure()
+        run: docker compose logs
+
   govulncheck:
     runs-on: ubuntu-latest
     steps:
