@@ -46,6 +46,15 @@ func TestImage(t *testing.T) {
 		readFile(t, filepath.Join(dir, "volumes/a-anonymous/meta.properties"))
 	})
 	t.Run("tools", func(t *testing.T) { checkTools(t, dir) })
+	t.Run("address that only the host can reach", func(t *testing.T) {
+		c := &container{Environment: variables{
+			"KAFKA_LISTENERS": "PLAINTEXT://:9092", "KAFKA_ADVERTISED_LISTENERS": "PLAINTEXT://localhost:29092",
+		}}
+		c.Healthcheck.Test = "kafka-broker-api-versions --bootstrap-server localhost:9092"
+		createContainers(t, dir, &composeFile{Services: map[string]*container{"a": c}})
+		c.up()
+		c.awaitHealthy()
+	})
 	t.Run("one bootstrap address", func(t *testing.T) { checkBootstrapAddress(t, dir) })
 	t.Run("volume of another user", func(t *testing.T) {
 		c := &container{User: "65532:65532"}

@@ -44,6 +44,8 @@ kafka-acls "${at[@]}" --add --deny-principal User:bob --deny-host 192.0.2.1 --to
 prints '192.0.2.1.*ALL|ALL.*192.0.2.1' kafka-acls --list --topic private
 kafka-acls "${at[@]}" --add --allow-principal User:carol --consumer --topic public --group '*'
 prints 'User:carol' kafka-acls --list
+kafka-acls "${at[@]}" --add --allow-principal User:dave --operation Describe --cluster kafka-cluster
+prints 'User:dave' kafka-acls --list --cluster
 
 printf 'a:1\nb:2\n' | kafka-console-producer "${at[@]}" --topic orders --property parse.key=true --property key.separator=:
 echo 3 | kafka-console-producer "${at[@]}" --topic orders
