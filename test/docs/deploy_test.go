@@ -77,7 +77,7 @@ func TestDeployedVariables(t *testing.T) {
 	image = image[1:]
 	loadConfig(t, config.Input{Environ: image})
 	for _, overrides := range [][]string{
-		variables(t, "deploy/compose.yml", `JOCKO_([A-Z_]+): (\S+)`),
+		variables(t, "deploy/compose.yml", `JOCKO_([A-Z_]+): "?([^"\s]+)"?`),
 		variables(t, "deploy/systemd/cluster.env", `(?m)^JOCKO_([A-Z_]+)=(\S+)$`),
 		variables(t, "deploy/compose-cluster.yml", `JOCKO_([A-Z_]+): "?([^"\s]+)"?`),
 	} {
