@@ -71,16 +71,6 @@ transactional IDs. --consumer grants READ and DESCRIBE on the topics, and READ o
 	return cmd
 }
 
-// The operations of --producer and --consumer, as in kafka-acls.
-var (
-	producerOperations = map[auth.ResourceType][]auth.Operation{
-		auth.Topic: {auth.Write, auth.Describe, auth.Create}, auth.TransactionalID: {auth.Write, auth.Describe},
-	}
-	consumerOperations = map[auth.ResourceType][]auth.Operation{
-		auth.Topic: {auth.Read, auth.Describe}, auth.Group: {auth.Read},
-	}
-)
-
 // acls returns the ACLs that the flags describe.
 func (c *aclCreate) acls() (acls []acl.ACL, err error) {
 	given, err := c.parseOperations()
@@ -95,10 +85,10 @@ func (c *aclCreate) acls() (acls []acl.ACL, err error) {
 	for _, r := range c.resources() {
 		ops := slices.Clone(given)
 		if c.producer {
-			ops = append(ops, producerOperations[r.Type]...)
+			ops = append(ops, client.ProducerOperations[r.Type]...)
 		}
 		if c.consumer {
-			ops = append(ops, consumerOperations[r.Type]...)
+			ops = append(ops, client.ConsumerOperations[r.Type]...)
 		}
 		if len(ops) == 0 {
 			return nil, usagef("no operation for %v %s: add --operation, --producer or --consumer", r.Type, r.Name)

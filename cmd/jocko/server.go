@@ -31,9 +31,9 @@ the web console and metrics on 127.0.0.1:9680, and stores data in ./jocko-data.
 FILE is a Kafka server.properties file. In increasing order of precedence, configs come from FILE,
 environment variables (JOCKO_LOG_DIRS for log.dirs), --override key=value, and these flags: --port
 sets listeners, --data sets log.dirs, --join sets cluster.join, --bootstrap-expect sets
-cluster.bootstrap.expect, --retain sets log.retention.disk.usage.percent, --log-format sets
-logger.format, and --log-level sets logger.level. Setting a key with both a flag and --override is
-an error. The configuration reference lists all keys.
+cluster.bootstrap.expect, --retain sets log.retention.disk.usage.percent, --apply sets apply.file,
+--log-format sets logger.format, and --log-level sets logger.level. Setting a key with both a flag
+and --override is an error. The configuration reference lists all keys.
 
 A full disk throttles and then rejects writes. With --retain, new records displace the oldest ones
 instead. In a cluster, set it on every node.
@@ -154,8 +154,16 @@ func (s *serverRun) run(ctx context.Context, loaded kafkaenv.Result) error {
 	if jockoKeys := config.JockoOnlyKeys(s.static); len(jockoKeys) > 0 {
 		s.logger.Info("configs specific to Jocko are set", "keys", strings.Join(jockoKeys, ","))
 	}
+	env := node.Env{FirstUsers: loaded.Users}
+	resources, err := loadDeclared(loaded)
+	if err != nil {
+		return err
+	}
+	if resources != nil {
+		env.Provision = (&provisioner{resources: resources, logger: s.logger}).provision
+	}
 	node.TuneRuntime()
-	n, err := s.newNode(node.Env{FirstUsers: loaded.Users})
+	n, err := s.newNode(env)
 	if err != nil {
 		return err
 	}

@@ -20,6 +20,7 @@ type serverFlags struct {
 	join      []string
 	expect    countFlag
 	retain    percentFlag
+	apply     string
 	logFormat enumFlag
 	logLevel  enumFlag
 }
@@ -36,6 +37,7 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 		"bootstrap a new cluster once `N` nodes have discovered each other")
 	flags.Var(&f.retain, "retain",
 		"delete the oldest records before their retention ends once logs use `PERCENT` of a disk, such as 85%")
+	flags.StringVar(&f.apply, "apply", "", "apply the topics, users, ACLs and quotas of `FILE` at startup; see jocko apply")
 	flags.Var(&f.logFormat, "log-format", "log format: `text` or json")
 	flags.Var(&f.logLevel, "log-level", "minimum log `level`: debug, info, warn or error")
 	flags.StringArrayVar(&f.overrides, "override", nil, "set a config as `key=value`; may be repeated")
@@ -60,6 +62,7 @@ func (f *serverFlags) configs() []config.Flag {
 			Value: f.expect.digits,
 		},
 		{Name: "--retain", Key: config.LogRetentionDiskUsagePercent.Name, Value: f.retain.digits},
+		{Name: "--apply", Key: config.ApplyFile.Name, Value: f.apply},
 		{Name: "--log-format", Key: config.LoggerFormat.Name, Value: f.logFormat.value},
 		{Name: "--log-level", Key: config.LoggerLevel.Name, Value: f.logLevel.value},
 	}

@@ -263,9 +263,20 @@ type connection struct {
 	rejected  rejectedBatches
 }
 
+// ownPrincipal names the broker's own process in the audit log. Only the kind of connection makes it a super user, so
+// a client that logs in under this name gains nothing.
+var ownPrincipal = auth.Principal{Type: "Broker", Name: "self"}
+
+// ownAuthorizer authorizes the requests of the broker's own process.
+var ownAuthorizer = &acl.Authorizer{SuperUsers: []auth.Principal{ownPrincipal}}
+
 // Opened creates the state of a connection, and charges it to its principal unless that depends on SASL. It implements
 // server.Handler, and fails if the principal has too many connections.
 func (b *Broker) Opened(conn *server.Conn) error {
+	if conn.IsInProcess() {
+		conn.State = &connection{principal: ownPrincipal}
+		return conn.SetPrincipal(ownPrincipal.String(), nil)
+	}
 	c := b.newConnection(conn)
 	conn.State = c
 	if c.sasl != nil {

@@ -33,6 +33,9 @@ func (b *Broker) admit(rq *Request, a *api) error {
 	rq.authorizer = b.Authorizer
 	if b.Authorizer != nil {
 		rq.subject, rq.audit = rq.currentSubject(), b.audit
+		if rq.Conn.IsInProcess() {
+			rq.authorizer = ownAuthorizer
+		}
 	}
 	if s := rq.connection().sasl; s != nil {
 		rq.sessionEnd = s.expires

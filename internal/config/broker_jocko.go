@@ -15,6 +15,10 @@ var (
 		Name: "admin.credentials.file", Type: TypeString, Null: true, JockoOnly: true,
 		Doc: "File with the credentials that the admin endpoint requires, except for health checks. Each line is a bearer token or user:password. It is reloaded when it changes.",
 	})}
+	ApplyFile = Text{declare(Brokers, Key{
+		Name: "apply.file", Type: TypeString, Null: true, JockoOnly: true,
+		Doc: "File of topics, users, ACLs and quotas that `jocko server` applies at each start, as `jocko apply` does. The broker is not ready until the cluster has them.",
+	})}
 	AdminPprofEnable = Bool{declare(Brokers, Key{
 		Name: "admin.pprof.enable", Type: TypeBoolean, Default: "false", JockoOnly: true,
 		Doc: "Whether the admin endpoint serves Go's profiles under /debug/pprof.",

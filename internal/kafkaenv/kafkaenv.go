@@ -22,6 +22,12 @@ import (
 // ImageVariable is set to "true" in Jocko's container image. It is not a config.
 const ImageVariable = "JOCKO_CONTAINER"
 
+// TopicsVariable lists the topics to create at startup.
+const TopicsVariable = "KAFKA_CREATE_TOPICS"
+
+// mountedApplyFile is the default of apply.file in the image, if it exists.
+const mountedApplyFile = "/etc/jocko/apply.yaml"
+
 const (
 	prefix        = "KAFKA_"
 	bitnamiPrefix = "KAFKA_CFG_"
@@ -39,6 +45,8 @@ type Result struct {
 	Notices []config.Notice
 	Ignored []string          // sorted names of the JVM, Kubernetes service and image variables that were skipped
 	Users   map[string]string // passwords of the SCRAM users to create in a cluster that has none
+	// Topics and TopicSeparator are the values of TopicsVariable and its separator variable.
+	Topics, TopicSeparator string
 }
 
 // Load is like config.Load, but also applies the Kafka images' variables in in.Environ. It writes nothing.
@@ -115,7 +123,8 @@ func (l *loader) reportUnapplied() {
 		key := keyOf(name)
 		shared := key != config.SASLEnabledMechanisms.Name && key != "ssl.client.auth" &&
 			(strings.HasPrefix(key, "ssl.") || strings.HasPrefix(key, "sasl."))
-		if strings.HasPrefix(name, prefix) && l.vars[name] != "" && config.BrokerKey(key) != nil && !shared {
+		isConfig := config.BrokerKey(key) != nil || name == TopicsVariable
+		if strings.HasPrefix(name, prefix) && l.vars[name] != "" && isConfig && !shared {
 			l.Notices = append(l.Notices, config.Notice{
 				Key: key, From: name, Text: "Outside the container image, KAFKA_ variables " +
 					"apply only if one of them defines a broker, such as KAFKA_NODE_ID. Set that, or use the JOCKO_ prefix.",
@@ -176,6 +185,10 @@ func (l *loader) translateVariables() error {
 		key := keyOf(name)
 		switch {
 		case !strings.HasPrefix(name, prefix) && aliases[name] == "": // not Kafka's
+		case name == TopicsVariable:
+			l.Topics = value
+		case name == TopicsVariable+"_SEPARATOR":
+			l.TopicSeparator = value
 		case secretVariable.MatchString(name): // see deriveTLS
 		case bitnamiVariable.MatchString(name):
 			l.bitnami = true
@@ -253,6 +266,9 @@ func (l *loader) complete(values config.Map) ([]config.Setting, error) {
 	if len(l.settings) > 0 {
 		// This selects Kafka's behavior where Jocko's defaults differ, such as automatic balancing.
 		l.setDefault("process.roles", "broker,controller", "the image's default")
+	}
+	if l.inImage {
+		l.setDefault(config.ApplyFile.Name, findFile([]string{l.Root}, mountedApplyFile), "the image's default")
 	}
 	if server := l.values["controller.quorum.bootstrap.servers"]; !strings.Contains(server, ",") {
 		// A single node often lists its own host name here, while its listeners bind to all interfaces.

@@ -23,6 +23,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
+// DialFunc opens a connection, like net.Dialer.DialContext.
+type DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
+
 // Env holds the node's dependencies on the outside world. Nil fields default to the real implementation.
 type Env struct {
 	FS     vfs.FS
@@ -30,7 +33,7 @@ type Env struct {
 	// Bind reserves the address of a client listener, which refuses connections until the broker can
 	// serve. If it is nil and Listen is set, client listeners use Listen and never refuse connections.
 	Bind func(addr string) (server.Socket, error)
-	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
+	Dial DialFunc
 	// LookupIP resolves the host names in configs, like net.Resolver.LookupNetIP.
 	LookupIP func(ctx context.Context, network, host string) ([]netip.Addr, error)
 	// Calls wraps the caller that components use for inter-node RPCs.
@@ -49,6 +52,10 @@ type Env struct {
 	Mount map[string]http.Handler
 	// FirstUsers maps names to passwords. These SCRAM users are created together with sasl.bootstrap.user.
 	FirstUsers map[string]string
+	// Provision, if not nil, creates the resources that clients expect, such as topics. It is called before the client
+	// listeners open and, if it fails, again while the node serves, until it succeeds. /readyz fails until then.
+	// dial connects to this broker as a super user, whatever the address.
+	Provision func(ctx context.Context, n *Node, dial DialFunc) error
 	// Level is the level of Logger. Broker logger configs change it.
 	Level *slog.LevelVar
 	// Memory is the process's memory limit in bytes, used to size buffers. If 0, it is detected.

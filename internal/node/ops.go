@@ -127,6 +127,9 @@ func (n *Node) checkReady() error {
 		}
 		return errors.New("broker is fenced: heartbeats to the controller are failing")
 	}
+	if n.unprovisioned.Load() {
+		return errors.New("declared resources are not applied yet: see the log")
+	}
 	if n.peers == nil {
 		return nil
 	}

@@ -323,6 +323,7 @@ func (n *Node) serve(ctx context.Context, comps *components) error {
 	n.logAuthorizerProblems()
 	n.updateOverrides(ctx) // a name in a dynamic config must not keep the broker from starting
 	comps.add("connection limit overrides", n.watchOverrides, nil)
+	retryProvision := n.provision(ctx)
 	n.serving.Store(true)
 	if err := n.server.Open(); err != nil {
 		return err
@@ -336,5 +337,6 @@ func (n *Node) serve(ctx context.Context, comps *components) error {
 	comps.add("transaction coordinator", n.txns.Run, nil)
 	comps.add("history", n.history.Run, nil)
 	comps.add("leadership", nil, n.leave)
+	comps.add("declared resources", retryProvision, nil)
 	return nil
 }

@@ -120,6 +120,9 @@ func newConn(s *Server, l *listener, nc net.Conn) *Conn {
 // Listener returns the name of the listener that accepted the connection.
 func (c *Conn) Listener() string { return c.listener.Name }
 
+// IsInProcess reports whether the connection is from Server.DialInProcess.
+func (c *Conn) IsInProcess() bool { return c.listener.isInProcess }
+
 // RemoteAddr returns the client's address.
 func (c *Conn) RemoteAddr() net.Addr { return c.nc.RemoteAddr() }
 

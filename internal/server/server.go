@@ -25,7 +25,6 @@ import (
 	"net"
 	"net/netip"
 	"runtime"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -187,7 +186,8 @@ type listener struct {
 	net    net.Listener // nil while connections are refused
 	stats  *metrics.Listener
 
-	logLimiter *throttle.LogLimiter
+	logLimiter  *throttle.LogLimiter
+	isInProcess bool // see Server.DialInProcess
 }
 
 // Listen binds all listeners, so that their ports are known before anything is served. Open starts accepting
@@ -239,7 +239,7 @@ func (l *listener) bind(opt *Options) (err error) {
 // addresses of a listener together. It must be called before Open. If addr cannot be bound, it returns the cause and
 // changes nothing.
 func (s *Server) AddAddress(name, addr string) error {
-	first := s.listeners[slices.IndexFunc(s.listeners, func(l *listener) bool { return l.Name == name })]
+	first := s.findListener(name)
 	added := &listener{Listener: first.Listener, stats: first.stats, logLimiter: first.logLimiter}
 	added.Addr = addr
 	if err := added.bind(&s.opt); err != nil {
@@ -378,18 +378,36 @@ var errStopped = errors.New("server is shutting down")
 // listener. Connection limits do not apply. It fails, and closes nc, only if the server is shutting down. Errors on the
 // connection itself are not returned.
 func (s *Server) ServeConn(name string, nc net.Conn) error {
+	return s.serveConn(s.findListener(name), nc)
+}
+
+// DialInProcess returns a connection from the server's own process to the named listener, without that listener's TLS
+// and login. It works before Open. The caller must close it. See Conn.IsInProcess.
+func (s *Server) DialInProcess(name string) net.Conn {
+	named := s.findListener(name)
+	l := &listener{Listener: Listener{Name: name}, stats: named.stats, logLimiter: named.logLimiter, isInProcess: true}
+	clientEnd, serverEnd := net.Pipe()
+	go func() { _ = s.serveConn(l, serverEnd) }() // the client sees a closed connection
+	return clientEnd
+}
+
+func (s *Server) findListener(name string) *listener {
 	for _, l := range s.listeners {
 		if l.Name == name {
-			c := newConn(s, l, nc)
-			if err := s.add(c); err != nil {
-				_ = nc.Close()
-				return err
-			}
-			c.serve()
-			return nil
+			return l
 		}
 	}
 	panic("BUG: no listener is named " + name)
+}
+
+func (s *Server) serveConn(l *listener, nc net.Conn) error {
+	c := newConn(s, l, nc)
+	if err := s.add(c); err != nil {
+		_ = nc.Close()
+		return err
+	}
+	c.serve()
+	return nil
 }
 
 // add registers a connection for sweeping and draining, and starts its timeouts.

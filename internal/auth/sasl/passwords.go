@@ -63,6 +63,12 @@ func NewPasswords() *Passwords {
 	}
 }
 
+// HasPassword reports whether a credential was made from password. It has none of the limits of a login, and is only
+// for passwords that the operator supplies.
+func HasPassword(c *protocol.UserScramCredentialRecord, password string) bool {
+	return hmac.Equal(deriveStoredKey(password, c), c.StoredKey)
+}
+
 // deriveStoredKey returns the stored key that c would have with the password, or nil in FIPS 140-only mode if that
 // rejects its parameters.
 func deriveStoredKey(password string, c *protocol.UserScramCredentialRecord) []byte {

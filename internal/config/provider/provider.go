@@ -132,12 +132,30 @@ func Resolve(values config.Map, environ []string) (config.Map, error) {
 			return value
 		})
 		if value != values[key] {
-			// A file often ends in a line break. As in Kafka, a Unicode space is part of the value.
-			resolved[key] = strings.Trim(value, " \t\n\v\f\r")
+			resolved[key] = trimValue(value)
 		}
 	}
 	return resolved, errors.Join(errs...)
 }
+
+// ResolveReference returns the value of a reference to a provider with a conventional name, which needs no declaration:
+// ${env:VARIABLE}, ${file:PATH:KEY} or ${dir:PATH:FILE}. Like Resolve, it is for a file that the operator wrote. It
+// fails for any other text, and if the reference cannot be resolved.
+func ResolveReference(text string, environ []string) (string, error) {
+	s := &Set{environ: environ, byName: map[string]*provider{
+		"env": {class: envClass}, "file": {class: fileClass}, "dir": {class: directoryClass}, "directory": {class: directoryClass},
+	}}
+	m := config.Reference.FindStringSubmatch(text)
+	if m == nil || m[0] != text || s.byName[m[1]] == nil {
+		return "", errors.New("want ${env:VARIABLE}, ${file:PATH:KEY} or ${dir:PATH:FILE}")
+	}
+	value, err := s.lookUp(m[1], m[2], m[3])
+	return trimValue(value), err
+}
+
+// trimValue removes surrounding space, because a file often ends in a line break. As in Kafka, a Unicode space is part
+// of the value.
+func trimValue(value string) string { return strings.Trim(value, " \t\n\v\f\r") }
 
 // RestoreReferences returns a copy of values for writing to a file. Wherever it still has the value that Resolve
 // returned for original, the copy has the reference instead of the secret.

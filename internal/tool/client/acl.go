@@ -17,6 +17,16 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
+// The operations that a producer and a consumer need, as in kafka-acls.
+var (
+	ProducerOperations = map[auth.ResourceType][]auth.Operation{
+		auth.Topic: {auth.Write, auth.Describe, auth.Create}, auth.TransactionalID: {auth.Write, auth.Describe},
+	}
+	ConsumerOperations = map[auth.ResourceType][]auth.Operation{
+		auth.Topic: {auth.Read, auth.Describe}, auth.Group: {auth.Read},
+	}
+)
+
 // CreateACLs creates ACLs and returns those that succeeded, along with the errors of the others. Creating an existing
 // ACL succeeds.
 func CreateACLs(ctx context.Context, c Client, acls []acl.ACL) (created []acl.ACL, err error) {
@@ -157,21 +167,21 @@ func NewACLEntry(a acl.ACL) ACLEntry {
 }
 
 // CheckCanMatch rejects an ACL that brokers accept but that cannot mean what its author intends. A DENY would fail
-// silently. Errors name the flags of `acl create`.
+// silently.
 func CheckCanMatch(a acl.ACL) error {
 	_, addrErr := netip.ParseAddr(a.Host)
 	_, prefixErr := netip.ParsePrefix(a.Host)
 	switch {
 	case a.Host != acl.Wildcard && addrErr != nil && prefixErr != nil:
-		return fmt.Errorf("--host %s: want an IP address or a CIDR block; host names never match", a.Host)
+		return fmt.Errorf("host %s: want an IP address or a CIDR block; host names never match", a.Host)
 	case strings.HasSuffix(a.Name, acl.Wildcard) && (a.Name != acl.Wildcard || a.Pattern == acl.Prefixed):
-		return fmt.Errorf("%s: * is a wildcard only on its own; for a prefix, omit it and add --prefixed", a.Name)
+		return fmt.Errorf("%s: * is a wildcard only on its own; for a prefix, omit it and add --prefixed, or prefixed: true in a file", a.Name)
 	case a.Type == auth.Topic && strings.Contains(a.Name, ","):
-		return fmt.Errorf("--topic %s: repeat the flag for several topics", a.Name)
+		return fmt.Errorf("topic %s: give each topic separately", a.Name)
 	case strings.HasPrefix(a.Principal, "user:"):
 		return fmt.Errorf("%s: the principal type is case-sensitive; use %s", a.Principal, "User:")
 	case strings.Contains(a.Principal, ",") && !strings.Contains(a.Principal, "="): // not a distinguished name
-		return fmt.Errorf("%s: repeat the flag for several principals", a.Principal)
+		return fmt.Errorf("%s: give each principal separately", a.Principal)
 	}
 	return nil
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // Options configures the connection to a cluster.
@@ -86,6 +87,11 @@ func Open(ctx context.Context, o Options, extra ...kgo.Opt) (Client, error) {
 // Wrap returns a Client that uses an existing franz-go client.
 func Wrap(wire *kgo.Client) Client {
 	return Client{Client: kadm.NewClient(wire), Wire: wire, liveness: new(liveness)}
+}
+
+// Timeout returns how long the client retries a request.
+func (c Client) Timeout() time.Duration {
+	return c.Wire.OptValue(kgo.RetryTimeoutFn).(func(int16) time.Duration)(int16(kmsg.Metadata))
 }
 
 // ListBrokers returns the live brokers, sorted by ID. It replaces kadm's method, which requests the metadata of every

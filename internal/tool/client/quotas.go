@@ -92,7 +92,7 @@ func ParseQuota(arg string) (op kadm.AlterClientQuotaOp, err error) {
 func CheckQuotaChange(entry kadm.AlterClientQuotaEntry) error {
 	for _, c := range entry.Entity {
 		if c.Type == quota.UserType && c.Name != nil && strings.HasPrefix(*c.Name, "User:") {
-			return fmt.Errorf("--user %s: give the name without the principal type", *c.Name)
+			return fmt.Errorf("user %s: give the name without the principal type", *c.Name)
 		}
 	}
 	for _, op := range entry.Ops {

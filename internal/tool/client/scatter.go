@@ -12,7 +12,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/health"
@@ -21,7 +20,7 @@ import (
 // withStepDeadline bounds one step of a call by the client's retry timeout. The step leaves a quarter of the time of ctx
 // to the following ones, so that a slow broker costs only its own part of the result.
 func (c Client) withStepDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
-	timeout := c.Wire.OptValue(kgo.RetryTimeoutFn).(func(int16) time.Duration)(int16(kmsg.Metadata))
+	timeout := c.Timeout()
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = min(timeout, time.Until(deadline)/4*3)
 	}

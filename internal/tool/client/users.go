@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -73,6 +74,46 @@ func SetUserPassword(ctx context.Context, adm Client, user, password string) (ch
 		changed = true
 	}
 	return true, nil
+}
+
+// SetUserPasswords is like SetUserPassword for several users, whose passwords are given by name. It returns the errors of
+// the users that the broker rejects, and fails if a request does.
+func SetUserPasswords(ctx context.Context, adm Client, passwords map[string]string) (rejected map[string]error, err error) {
+	rejected = make(map[string]error)
+	for _, mechanism := range orderMechanisms(adm) {
+		var set []kadm.UpsertSCRAM
+		for user, password := range passwords {
+			set = append(set, kadm.UpsertSCRAM{User: user, Mechanism: mechanism, Iterations: scramIterations, Password: password})
+		}
+		altered, err := adm.AlterUserSCRAMs(ctx, nil, set)
+		if err != nil {
+			return nil, err
+		}
+		for user, result := range altered {
+			rejected[user] = cmp.Or(rejected[user], WithMessage(result.Err, result.ErrMessage))
+		}
+	}
+	return rejected, nil
+}
+
+// TryLogin logs in with a password on the listener of adm, and disconnects. It fails with kerr.SaslAuthenticationFailed
+// for a wrong password, with kerr.UnsupportedSaslMechanism if the listener lacks the mechanism, and with
+// kerr.IllegalSaslState if it has no SASL. Otherwise it fails like Open.
+func TryLogin(ctx context.Context, adm Client, mechanism, user, password string) error {
+	if own, _ := adm.Wire.OptValue(kgo.SASL).([]kgosasl.Mechanism); len(own) == 0 {
+		return kerr.IllegalSaslState
+	}
+	login, err := NewPasswordMechanism(mechanism, user, password, false)
+	if err != nil {
+		return err
+	}
+	dial := adm.Wire.OptValue(kgo.Dialer).(func(context.Context, string, string) (net.Conn, error)) // includes TLS
+	o := Options{Seeds: adm.Wire.OptValue(kgo.SeedBrokers).([]string), Timeout: adm.Timeout(), Name: softwareName, Version: KafkaRelease}
+	c, err := Open(ctx, o, kgo.Dialer(dial), kgo.SASL(login))
+	if err == nil {
+		c.Close()
+	}
+	return err
 }
 
 // DeleteUser deletes all of a user's SCRAM credentials. It fails if there are none.

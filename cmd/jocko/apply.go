@@ -1,0 +1,168 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/declared"
+)
+
+// applyCommand holds the flags of apply.
+type applyCommand struct {
+	conn                 connection
+	format               outputFormat
+	dryRun, setPasswords bool
+}
+
+func newApply() *cobra.Command {
+	var a applyCommand
+	cmd := &cobra.Command{
+		Use:   "apply FILE",
+		Short: "Create and alter the topics, users, ACLs and quotas of a file",
+		Long: `Make the cluster have what a YAML file declares, and print the changes. Nothing is ever deleted.
+The cluster validates all changes before the first is made. For FILE, - is standard input.
+
+  topics:
+    - name: orders
+      partitions: 12
+      replicas: 3
+      configs:
+        retention.ms: 7d
+  users:
+    - name: alice
+      password: ${env:ALICE_PASSWORD}
+  acls:
+    - principal: alice
+      operations: [consumer]
+      topic: orders
+      group: billing
+  quotas:
+    - user: alice
+      limits:
+        consumer_byte_rate: 10MB
+
+A password is ${env:VARIABLE}, ${file:PATH:KEY} or ${dir:PATH:FILE}. To see whether it has changed,
+the command logs in as that user. If the listener has no SCRAM, it warns and leaves the password
+of an existing user as it is, unless you add --set-passwords.
+
+--timeout applies to each request.`,
+		Example: `  jocko apply cluster.yaml --dry-run
+  jocko apply cluster.yaml
+  jocko export --bootstrap kafka:9092 | jocko apply -`,
+		Args: cobra.MatchAll(requireArgs("FILE"), maxArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error { return a.run(cmd, args[0]) },
+	}
+	cmd.Flags().BoolVar(&a.setPasswords, "set-passwords", false, "set all passwords without comparing them")
+	addDryRunFlag(cmd, &a.dryRun)
+	a.conn.addFlags(cmd)
+	a.format.addFlag(cmd)
+	return cmd
+}
+
+// applyResult is the output of apply with --format json.
+type applyResult struct {
+	Result  string            `json:"result"` // applied or planned
+	Changes []declared.Change `json:"changes"`
+}
+
+func (a *applyCommand) run(cmd *cobra.Command, path string) error {
+	resources, err := readDeclared(path, cmd.InOrStdin())
+	if err != nil {
+		return err
+	}
+	ctx := cmd.Context()
+	wire, err := a.conn.open(ctx)
+	if err != nil {
+		return err
+	}
+	defer wire.Close()
+	adm := client.Wrap(wire)
+	compare := declared.CompareByLogin(adm)
+	if a.setPasswords {
+		compare = func(context.Context, declared.User, string) (bool, error) { return false, nil }
+	}
+	plan, err := declared.NewPlan(ctx, adm, resources, compare)
+	if err != nil {
+		return err
+	}
+	changes, err := plan.Validate(ctx)
+	if err := errors.Join(append(plan.Conflicts, err)...); err != nil {
+		return fmt.Errorf("nothing was changed:\n%w", err)
+	}
+	if len(plan.Uncompared) > 0 {
+		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: this listener has no SCRAM login with which to compare the passwords of %s. "+
+			"If they have changed, add --set-passwords.\n", strings.Join(plan.Uncompared, ", "))
+	}
+	if !a.dryRun {
+		changes, err = plan.Apply(ctx)
+	}
+	if err != nil {
+		err = fmt.Errorf("not all changes were made; apply the file again to make the rest:\n%w", err)
+	}
+	result := applyResult{resultOf(a.dryRun, "applied"), append([]declared.Change{}, changes...)}
+	return errors.Join(printResult(cmd.OutOrStdout(), a.format, result, printApplyResult), err)
+}
+
+func printApplyResult(out io.Writer, r applyResult) error {
+	var text strings.Builder
+	for _, c := range r.Changes {
+		fmt.Fprintln(&text, escapeControls(c.String()))
+	}
+	fmt.Fprintln(&text, count(len(r.Changes), "change"), r.Result)
+	_, err := io.WriteString(out, text.String())
+	return err
+}
+
+// readDeclared reads a file of declared resources, or stdin if path is "-".
+func readDeclared(path string, stdin io.Reader) (*declared.Resources, error) {
+	var text []byte
+	var err error
+	if path == "-" {
+		path = "standard input"
+		text, err = io.ReadAll(stdin)
+	} else {
+		text, err = os.ReadFile(path)
+	}
+	if err != nil {
+		return nil, err
+	}
+	resources, err := declared.Parse(text, os.Environ())
+	if err != nil {
+		return nil, fmt.Errorf("%s is invalid:\n%w", path, err)
+	}
+	return resources, nil
+}
+
+func newExport() *cobra.Command {
+	var conn connection
+	cmd := &cobra.Command{
+		Use:   "export",
+		Short: "Write a cluster's topics, users, ACLs and quotas as a file for jocko apply",
+		Long: `Write the topics, users, ACLs and quotas of any Kafka cluster to standard output, in the format
+of jocko apply. It omits internal topics, inherited configs, and passwords, which no cluster reveals.
+If the cluster hides one of the four kinds, it writes the others and exits with 3.`,
+		Example: "  jocko export > cluster.yaml",
+		Args:    maxArgs(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			wire, err := conn.open(cmd.Context())
+			if err != nil {
+				return err
+			}
+			defer wire.Close()
+			file, missing := declared.Export(cmd.Context(), client.Wrap(wire))
+			if _, err := cmd.OutOrStdout().Write(file.Encode()); err != nil || missing == nil {
+				return err
+			}
+			return &unknownError{missing}
+		},
+	}
+	conn.addFlags(cmd)
+	return cmd
+}

@@ -1,0 +1,124 @@
+package declared
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/auth/acl"
+	"github.com/travisjeffery/jocko/internal/tool/client"
+)
+
+// Export returns the file that declares a cluster's resources, without internal topics and passwords. The file is valid
+// despite an error, which names the kinds of resources that could not be read: managed services often hide some.
+func Export(ctx context.Context, adm client.Client) (File, error) {
+	var f File
+	var errs []error
+	for _, section := range []struct {
+		name string
+		read func(context.Context, client.Client) error
+	}{{"topics", f.readTopics}, {"users", f.readUsers}, {"ACLs", f.readACLs}, {"quotas", f.readQuotas}} {
+		if err := section.read(ctx, adm); err != nil {
+			errs = append(errs, fmt.Errorf("the %s are missing: %w", section.name, err))
+		}
+	}
+	return f, errors.Join(errs...)
+}
+
+func (f *File) readTopics(ctx context.Context, adm client.Client) error {
+	topics, err := client.ListTopics(ctx, adm, "*", false)
+	if err != nil {
+		return err
+	}
+	var names []string
+	for _, t := range topics {
+		names = append(names, t.Topic)
+	}
+	overrides, err := readOverrides(ctx, adm, names)
+	if err != nil {
+		return err
+	}
+	for _, t := range topics {
+		f.Topics = append(f.Topics, Topic{t.Topic, new(int32(t.Partitions)), new(int16(t.Replicas)), overrides[t.Topic]})
+	}
+	return nil
+}
+
+func (f *File) readUsers(ctx context.Context, adm client.Client) error {
+	users, err := client.ListUsers(ctx, adm)
+	for _, u := range users {
+		f.Users = append(f.Users, User{Name: u.User})
+	}
+	return err
+}
+
+func (f *File) readACLs(ctx context.Context, adm client.Client) error {
+	acls, err := client.DescribeACLs(ctx, adm, anyACL)
+	if errors.Is(err, kerr.SecurityDisabled) {
+		return nil
+	}
+	entries := make(map[acl.ACL]int) // indexes in f.ACLs, by ACL without its operation
+	for _, a := range acls {
+		operation := strings.ToLower(a.Operation.String())
+		a.Operation = 0
+		if _, ok := entries[a]; !ok {
+			entries[a] = len(f.ACLs)
+			f.ACLs = append(f.ACLs, newACLEntry(a))
+		}
+		entry := &f.ACLs[entries[a]]
+		entry.Operations = append(entry.Operations, operation)
+	}
+	return err
+}
+
+// newACLEntry returns the entry of an ACL, without operations.
+func newACLEntry(a acl.ACL) ACL {
+	entry := ACL{Principal: a.Principal, Cluster: a.Type == auth.Cluster, Prefixed: a.Pattern == acl.Prefixed}
+	if name := entry.resourceNames()[a.Type]; name != nil {
+		*name = a.Name
+	}
+	if a.Permission == acl.Deny {
+		entry.Permission = "deny"
+	}
+	if a.Host != acl.Wildcard {
+		entry.Host = a.Host
+	}
+	return entry
+}
+
+func (f *File) readQuotas(ctx context.Context, adm client.Client) error {
+	described, err := adm.DescribeClientQuotas(ctx, false, nil)
+	for _, d := range described {
+		q := Quota{Limits: formatLimits(d.Values)}
+		for _, c := range d.Entity {
+			if name := q.entityNames()[c.Type]; name != nil {
+				*name = *cmp.Or(c.Name, new(defaultEntity))
+			}
+		}
+		f.Quotas = append(f.Quotas, q)
+	}
+	slices.SortFunc(f.Quotas, func(a, b Quota) int { return cmp.Compare(describeEntity(a.entity()), describeEntity(b.entity())) })
+	return err
+}
+
+// Encode returns the file as YAML.
+func (f *File) Encode() []byte {
+	var text bytes.Buffer
+	if len(f.Users) > 0 {
+		text.WriteString("# Passwords cannot be exported. To create a user, add a line such as password: ${env:ALICE_PASSWORD}\n")
+	}
+	encoder := yaml.NewEncoder(&text)
+	encoder.SetIndent(2)
+	if err := cmp.Or(encoder.Encode(f), encoder.Close()); err != nil {
+		panic("BUG: a File cannot be encoded: " + err.Error())
+	}
+	return text.Bytes()
+}

@@ -1,0 +1,128 @@
+package declared
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/travisjeffery/jocko/internal/tool/client"
+)
+
+// The actions of a Change.
+const (
+	Create = "create"
+	Alter  = "alter"
+)
+
+// Change is one difference between a file and a cluster, as printed with --format json.
+type Change struct {
+	Action string `json:"action"`
+	Kind   string `json:"kind"` // topic, user, acl or quota
+	Name   string `json:"name"`
+	Detail string `json:"detail,omitempty"` // the new values, each after the old one if there is one
+}
+
+// String returns the change as a line of a diff.
+func (c Change) String() string {
+	line := "+ "
+	if c.Action == Alter {
+		line = "~ "
+	}
+	line += c.Kind + " " + c.Name
+	if c.Detail != "" {
+		line += ": " + c.Detail
+	}
+	return line
+}
+
+// Plan holds the requests that give a cluster the declared resources.
+type Plan struct {
+	// Conflicts are the differences that no request of the plan removes, such as a topic with too many partitions. Each
+	// names the next step.
+	Conflicts []error
+	// Uncompared lists the existing users whose passwords could not be compared, and are left as they are.
+	Uncompared []string
+
+	adm     client.Client
+	batches []batch
+}
+
+// A batch is a list of changes that fit in one request.
+type batch struct {
+	changes []Change
+	// send returns the errors of the changes that the cluster rejects, by Change.Name, or the error of the request.
+	send func(ctx context.Context, validateOnly bool) (rejected map[string]error, err error)
+}
+
+// batchSize is the number of changes in a request. It keeps a request well within its timeout, and within the 10,000
+// metadata records that a controller accepts.
+const batchSize = 200
+
+// addBatches splits items into batches.
+func addBatches[T any](p *Plan, items []T, size int, describe func(T) Change,
+	send func(ctx context.Context, items []T, validateOnly bool) (map[string]error, error),
+) {
+	for chunk := range slices.Chunk(items, size) {
+		b := batch{send: func(ctx context.Context, validateOnly bool) (map[string]error, error) {
+			return send(ctx, chunk, validateOnly)
+		}}
+		for _, item := range chunk {
+			b.changes = append(b.changes, describe(item))
+		}
+		p.batches = append(p.batches, b)
+	}
+}
+
+// NewPlan compares r with a cluster, and changes nothing. It reads only the kinds of resources that r has, and fails if
+// one of them cannot be read.
+func NewPlan(ctx context.Context, adm client.Client, r *Resources, compare ComparePassword) (*Plan, error) {
+	p := &Plan{adm: adm}
+	if err := p.addTopics(ctx, r.Topics); err != nil {
+		return nil, fmt.Errorf("reading the topics: %w", err)
+	}
+	if err := p.addQuotas(ctx, r.Quotas); err != nil {
+		return nil, fmt.Errorf("reading the quotas: %w", err)
+	}
+	if err := p.addACLs(ctx, r.ACLs); err != nil {
+		return nil, fmt.Errorf("reading the ACLs: %w", err)
+	}
+	// Users are last, because a client that changes its own password cannot connect again.
+	if err := p.addUsers(ctx, r.Users, compare); err != nil {
+		return nil, fmt.Errorf("reading the users: %w", err)
+	}
+	return p, nil
+}
+
+// Validate has the cluster check the changes without making them, and returns those that it would accept. The error
+// joins the reasons for the others.
+func (p *Plan) Validate(ctx context.Context) ([]Change, error) { return p.run(ctx, true) }
+
+// Apply makes the changes and returns those that succeeded. The error joins the reasons for the others. It continues
+// after a rejected change, and stops after a failed request, whose changes may or may not have been made.
+func (p *Plan) Apply(ctx context.Context) ([]Change, error) { return p.run(ctx, false) }
+
+// maxReportedErrors keeps one cause, such as a missing permission, from being reported for thousands of changes.
+const maxReportedErrors = 20
+
+func (p *Plan) run(ctx context.Context, validateOnly bool) (accepted []Change, _ error) {
+	var errs []error
+	var requestErr error
+	for _, b := range p.batches {
+		var rejected map[string]error
+		if rejected, requestErr = b.send(ctx, validateOnly); requestErr != nil {
+			break
+		}
+		for _, c := range b.changes {
+			if err := rejected[c.Name]; err != nil {
+				errs = append(errs, fmt.Errorf("%s %s: %w", c.Kind, c.Name, err))
+			} else {
+				accepted = append(accepted, c)
+			}
+		}
+	}
+	if omitted := len(errs) - maxReportedErrors; omitted > 0 {
+		errs = append(errs[:maxReportedErrors], fmt.Errorf("and %d more", omitted))
+	}
+	return accepted, errors.Join(append(errs, requestErr)...)
+}
