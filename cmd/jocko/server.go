@@ -162,6 +162,13 @@ func (s *serverRun) run(ctx context.Context, loaded kafkaenv.Result) error {
 	if resources != nil {
 		env.Provision = (&provisioner{resources: resources, logger: s.logger}).provision
 	}
+	if loaded.ZooKeeper != nil {
+		return loaded.ZooKeeper.RunAlone(ctx, s.logger, func(ctx context.Context) error { return s.runNode(ctx, env) })
+	}
+	return s.runNode(ctx, env)
+}
+
+func (s *serverRun) runNode(ctx context.Context, env node.Env) error {
 	node.TuneRuntime()
 	n, err := s.newNode(env)
 	if err != nil {

@@ -25,7 +25,7 @@ type Input struct {
 	Resolve func(values Map) (Map, error)
 
 	// Complete, if not nil, receives the values from all sources before they are validated, and returns further
-	// settings. It must not modify values.
+	// settings. One with an empty value removes its key. It must not modify values.
 	Complete func(values Map) ([]Setting, error)
 }
 
@@ -108,6 +108,9 @@ func Load(in Input) (Map, []Notice, error) {
 	}
 	for _, v := range derived {
 		s.set(v.Key, v.Value, cmp.Or(v.From, s.from[v.Key]))
+		if v.Value == "" {
+			delete(s.values, v.Key)
+		}
 	}
 	notices, err := checkSettings(s.values, s.from)
 	notices = slices.DeleteFunc(notices, func(n Notice) bool { // The user did not set these keys.

@@ -47,6 +47,8 @@ type Result struct {
 	Users   map[string]string // passwords of the SCRAM users to create in a cluster that has none
 	// Topics and TopicSeparator are the values of TopicsVariable and its separator variable.
 	Topics, TopicSeparator string
+	// ZooKeeper is not nil if the broker must run under its RunAlone.
+	ZooKeeper *ZooKeeper
 }
 
 // Load is like config.Load, but also applies the Kafka images' variables in in.Environ. It writes nothing.
@@ -194,7 +196,7 @@ func (l *loader) translateVariables() error {
 			l.bitnami = true
 		case isIgnored(name, value):
 			l.Ignored = append(l.Ignored, name)
-		case value == "" && (key == config.ClusterID.Name || key == "zookeeper.connect" || slices.Contains(brokerKeys, key)):
+		case value == "" && (key == config.ClusterID.Name || key == zooKeeperKey || slices.Contains(brokerKeys, key)):
 			// An empty value means unset.
 		case strings.HasSuffix(name, "_COMMAND"): // some images run it to compute the value
 			errs = append(errs, fmt.Errorf("%s is not supported: set the value itself", name))
@@ -262,6 +264,10 @@ func (l *loader) readMountedFile(in *config.Input) (err error) {
 // complete returns the settings that the images derive from the others. It implements config.Input.Complete.
 func (l *loader) complete(values config.Map) ([]config.Setting, error) {
 	l.values = maps.Clone(values)
+	if err := l.replaceZooKeeper(); err != nil {
+		return nil, err
+	}
+	l.deriveLegacyListeners()
 	l.deriveListeners()
 	if len(l.settings) > 0 {
 		// This selects Kafka's behavior where Jocko's defaults differ, such as automatic balancing.
@@ -296,6 +302,12 @@ func (l *loader) setDefault(key, value, from string) {
 	}
 }
 
+// unset removes a key that has been replaced.
+func (l *loader) unset(key string) {
+	delete(l.values, key)
+	l.derived = append(l.derived, config.Setting{Key: key})
+}
+
 var listenerHost = regexp.MustCompile(`://[^,]*:`)
 
 // deriveListeners sets the defaults of the listener keys. As in Confluent's image, the listeners default to the
@@ -309,8 +321,7 @@ func (l *loader) deriveListeners() {
 	}
 	if l.inImage && !config.Listeners.IsSet(l.values) {
 		l.setDefault(config.Listeners.Name, "PLAINTEXT://:9092", "the image's default")
-		if !config.ClusterJoin.IsSet(l.values) && !config.ClusterBootstrapExpect.IsSet(l.values) &&
-			!config.QuorumVoters.IsSet(l.values) && !config.QuorumBootstrapServers.IsSet(l.values) {
+		if !l.hasClusterConfigs() && l.ZooKeeper == nil { // a file for ZooKeeper expects Kafka's default, the host name
 			l.setDefault(config.AdvertisedListeners.Name, "PLAINTEXT://localhost:9092", "the image's default")
 		}
 	}

@@ -3,6 +3,7 @@ package kafkaenv
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -14,7 +15,9 @@ import (
 const jockoDataDir = "/var/lib/jocko"
 
 // kafkaDataDirs are the paths at which Compose files mount a volume for the data of the Kafka images.
-var kafkaDataDirs = []string{"/var/lib/kafka/data", "/bitnami/kafka/data", "/tmp/kraft-combined-logs", "/tmp/kafka-logs"}
+var kafkaDataDirs = []string{
+	"/var/lib/kafka/data", "/bitnami/kafka/data", "/tmp/kraft-combined-logs", "/tmp/kafka-logs", "/kafka/kafka-logs",
+}
 
 // selectLogDir sets log.dirs, unless it is configured: to the well-known directory that has this node's data, else to
 // one that is on a volume. It rejects starting without data while another directory holds Jocko's or Apache Kafka's.
@@ -23,7 +26,10 @@ func (l *loader) selectLogDir() error {
 	var formatted []string // those of own that have a meta.properties
 	var mounted []string   // hold no data, and are on a volume
 	var kafkaErr error
-	for _, dir := range append(slices.Clone(kafkaDataDirs), jockoDataDir) {
+	// The image wurstmeister/kafka appends the container's host name.
+	perHost, _ := filepath.Glob(l.Root + "/kafka/kafka-logs-*")
+	for _, dir := range slices.Concat(kafkaDataDirs, []string{jockoDataDir}, perHost) {
+		dir = strings.TrimPrefix(dir, l.Root)
 		c, err := commitlog.InspectDir(vfs.OS(), l.Root+dir)
 		switch {
 		case c.Kafka != "":
