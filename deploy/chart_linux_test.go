@@ -63,6 +63,8 @@ func TestChartRejectsBadValues(t *testing.T) {
 		{external + "host: kafka}", "its own external address"},
 		{external + "hosts: [a, b]}", "2 entries for 3 brokers"},
 		{external + "host: a, type: NodePort, loadBalancerSourceRanges: [10.0.0.0/8]}", "requires external.type"},
+		{"apply: {topic: [{name: orders}]}", "'topic'"},
+		{"apply: {users: [{name: alice, password: secret}]}", "/apply/users/0/password"},
 		{"config: {node.id: 7}", "the chart sets node.id"},
 		{"config: {broker.rack: zürich}", "not ASCII"},
 		{"{racks: {enabled: true}, config: {broker.rack: a}}", "the chart sets broker.rack"},
@@ -439,9 +441,16 @@ func testSecurity(t *testing.T, n *namespace) {
 tls: {enabled: true, existingSecret: tls, clientAuth: requested}
 sasl: {enabled: true}
 authorization: {enabled: true}
+extraEnv: [{name: BOB_PASSWORD, value: bob-secret}]
+apply:
+  topics: [{name: orders, replicas: 3, configs: {retention.ms: 2592000000}}]
+  users: [{name: bob, password: "${env:BOB_PASSWORD}"}]
+  acls: [{principal: bob, operations: [read], topic: orders}]
 external: {enabled: true, type: NodePort, host: ` + hostIP + `}`)
 	n.wantBrokers(jocko, 3)
-	mustOutput(t, jocko("topic", "create", "orders", "--timeout=1m"))
+	if out := mustOutput(t, jocko("export", "--timeout=1m")); !strings.Contains(out, `retention.ms: "2592000000"`) {
+		t.Errorf("the declared topic is missing:\n%s", out)
+	}
 	jocko.produce(t, "orders", "inside")
 
 	n.stopPod("jocko-1")
@@ -465,6 +474,8 @@ external: {enabled: true, type: NodePort, host: ` + hostIP + `}`)
 	admin := external("--tls-ca=ca.crt --sasl-user=admin --sasl-password-file=password")
 	admin.produce(t, "orders", "outside")
 	admin.wantRecords(t, "orders", "inside", "outside")
+	writeFile(t, files+"/bob", "bob-secret", 0o600)
+	external("--tls-ca=ca.crt --sasl-user=bob --sasl-password-file=bob").wantRecords(t, "orders", "inside", "outside")
 	mustOutput(t, admin("log-dirs", "--timeout=1m")) // connects to every broker
 	_, err := output(external("--tls-ca=ca.crt --sasl-user=admin --sasl-password-file=wrong")("topic", "list", "--timeout=1m"))
 	wantError(t, err, "SASL_AUTHENTICATION_FAILED")

@@ -27,7 +27,7 @@ var commandsWithoutDryRun = []string{
 	"acl check", "acl list", "api-versions", "backup verify", "broker list", "broker safe-to-stop", "cluster describe",
 	"cluster health", "cluster moves", "config describe", "config get", "console", "debug bundle", "dev", "doctor",
 	"dump-log", "dump-metadata",
-	"explain broker", "explain disk", "explain topic", "group describe", "group lag", "group list", "health", "log-dirs",
+	"explain broker", "explain disk", "explain topic", "export", "group describe", "group lag", "group list", "health", "log-dirs",
 	"partition list", "partition offsets", "perf consume", "profile list", "quarantine list", "quota list", "server",
 	"simulate", "token list", "topic describe", "topic list", "txn describe", "txn describe-producers", "txn find-hanging",
 	"txn list", "user list", "version",
@@ -81,6 +81,7 @@ var dryRunCases = []dryRunCase{
 	{command: "acl delete", accepted: "--principal carol"},
 	{command: "quota set", accepted: "--user bob producer_byte_rate=1MB", rejected: []string{"--ip 10.0.0.1 producer_byte_rate=1"}},
 	{command: "quota unset", accepted: "--user carol producer_byte_rate"},
+	{command: "apply", accepted: "valid.yaml", rejected: []string{"invalid.yaml", "input"}},
 	{command: "user create", accepted: "bob --write-config bob.properties", rejected: []string{"carol", "dave --write-config input"}},
 	{command: "user set-password", accepted: "carol", rejected: []string{"none"}},
 	{command: "user delete", accepted: "carol", rejected: []string{"none"}},
@@ -191,6 +192,12 @@ func newDryRunFixture(t *testing.T) *dryRunFixture {
 	f := &dryRunFixture{t, client.Wrap(connect())}
 
 	files := map[string]string{"input": strings.Repeat("x", 200) + "\n"}
+	files["invalid.yaml"] = "topics: [{name: declared}, {name: wide, replicas: 3}]"
+	files["valid.yaml"] = `
+topics: [{name: declared}, {name: compacted, partitions: 2, configs: {segment.ms: 1d}}]
+users: [{name: erin, password: "${env:WORK}"}]
+acls: [{principal: erin, operations: [producer], topic: declared}]
+quotas: [{user: erin, limits: {producer_byte_rate: 1MB}}]`
 	for _, user := range []string{"admin", "reader"} {
 		files[user] = "security.protocol=SASL_PLAINTEXT\nsasl.username=" + user + "\nsasl.password=secret\n"
 	}

@@ -127,12 +127,26 @@ func TestLoad(t *testing.T) {
 		{"invalid cluster ID", image + "CLUSTER_ID=$(kafka-storage+random-uuid)", nil, "error: (set by CLUSTER_ID)"},
 		{"invalid value", image + "KAFKA_NUM_PARTITIONS=x", nil, "error: (set by KAFKA_NUM_PARTITIONS)"},
 		{
-			"unknown keys", image + "KAFKA_CREATE_TOPICS=a KAFKA_SECURITY_PROTOCOL=SSL KAFKA_ADVERTISED_PORT=1", nil,
-			"notice: KAFKA_CREATE_TOPICS\nnotice: KAFKA_SECURITY_PROTOCOL\nnotice: KAFKA_ADVERTISED_PORT",
+			"unknown keys", image + "KAFKA_MAKE_TOPICS=a KAFKA_SECURITY_PROTOCOL=SSL", nil,
+			"notice: KAFKA_MAKE_TOPICS\nnotice: KAFKA_SECURITY_PROTOCOL",
 		},
 		{"command", image + "KAFKA_NODE_ID_COMMAND=hostname", nil, "error: KAFKA_NODE_ID_COMMAND is not supported"},
 		{"separate controller", "KAFKA_PROCESS_ROLES=controller", nil, "error: both broker and controller"},
-		{"ZooKeeper", image + "KAFKA_ZOOKEEPER_CONNECT=z:2181", nil, "error: zookeeper.connect"},
+		{"ZooKeeper", image + "KAFKA_ZOOKEEPER_CONNECT=z:2181", nil, "notice: KAFKA_ZOOKEEPER_CONNECT\nlisteners=PLAINTEXT://:9092"},
+		{"ZooKeeper outside the image", "KAFKA_NODE_ID=1 KAFKA_ZOOKEEPER_CONNECT=z:2181", nil, "error: zookeeper.connect"},
+		{
+			"ZooKeeper with replication", image + "KAFKA_ZOOKEEPER_CONNECT=z KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=3", nil,
+			"error: needs several brokers",
+		},
+		{
+			"advertised host and port", image + "KAFKA_ADVERTISED_HOST_NAME=a KAFKA_ADVERTISED_PORT=1 KAFKA_PORT=2", nil,
+			"listeners=PLAINTEXT://:2\nadvertised.listeners=PLAINTEXT://a:1",
+		},
+		{
+			"advertised host", image + "KAFKA_ADVERTISED_HOST_NAME=a KAFKA_LISTENERS=PLAINTEXT://:3", nil,
+			"advertised.listeners=PLAINTEXT://a:3",
+		},
+		{"topics outside the image", "KAFKA_CREATE_TOPICS=a:1:1", nil, "notice: KAFKA_CREATE_TOPICS"},
 		{"empty ZooKeeper variable", "KAFKA_NODE_ID=1 KAFKA_ZOOKEEPER_CONNECT=", nil, "node.id=1"},
 		{
 			"mounted file", image + "KAFKA_NODE_ID=2",

@@ -24,8 +24,14 @@ func (l *loader) replaceZooKeeper() error {
 		return nil
 	}
 	l.unset(zooKeeperKey)
+	from := "server.properties"
+	for _, s := range l.settings {
+		if s.Key == zooKeeperKey {
+			from = s.From
+		}
+	}
 	if l.hasClusterConfigs() {
-		l.Notices = append(l.Notices, config.Notice{Key: zooKeeperKey, From: address, Text: "ZooKeeper is not used."})
+		l.Notices = append(l.Notices, config.Notice{Key: zooKeeperKey, From: from, Text: "ZooKeeper is not used."})
 		return nil
 	}
 	for _, key := range []string{"offsets.topic.replication.factor", "default.replication.factor", "min.insync.replicas"} {
@@ -34,7 +40,7 @@ func (l *loader) replaceZooKeeper() error {
 		}
 	}
 	l.Notices = append(l.Notices, config.Notice{
-		Key: zooKeeperKey, From: address, Text: "This broker runs standalone, and stores nothing in ZooKeeper. " +
+		Key: zooKeeperKey, From: from, Text: "This broker runs standalone, and stores nothing in ZooKeeper. " +
 			"If it is the only one, remove this setting and the ZooKeeper service.",
 	})
 	servers, chroot, _ := strings.Cut(address, "/")

@@ -91,6 +91,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- $reserved := concat (keys $own) (list "node.id" "broker.id" "advertised.listeners" "admin.listener"
   "log.dir" "cluster.advertised.host" "cluster.join" "cluster.bootstrap.expect" "cluster.secret") -}}
 {{- if .Values.racks.enabled }}{{ $reserved = append $reserved "broker.rack" }}{{ end -}}
+{{- if include "jocko.apply" . }}{{ $reserved = append $reserved "apply.file" }}{{ end -}}
 {{- /* A default, which config may override. */ -}}
 {{- $_ := set $own "audit.log.file" "/var/lib/jocko/audit.log" -}}
 {{- range $key, $value := .Values.config -}}
@@ -132,4 +133,9 @@ metadata:
     helm.sh/resource-policy: keep
 data:
   {{ .key }}: {{ $value | quote }}
+{{- end -}}
+
+{{/* The file of declared resources, or nothing if there are none. */}}
+{{- define "jocko.apply" -}}
+{{- if .Values.apply | default dict | values | compact }}{{ toYaml .Values.apply }}{{ end -}}
 {{- end -}}

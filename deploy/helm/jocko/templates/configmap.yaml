@@ -9,6 +9,9 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "jocko.labels" . | nindent 4 }}
 data:
+{{- with include "jocko.apply" . }}
+  apply.yaml: | {{- . | nindent 4 }}
+{{- end }}
 {{- range $id := until $replicas }}
   {{ $name }}-{{ $id }}.properties: |
     node.id={{ $id }}
@@ -19,6 +22,9 @@ data:
     {{- /* With cluster.join and cluster.bootstrap.expect=1, a node only joins and never bootstraps. */}}
     {{- if gt $replicas 1 }}
     cluster.join={{ $domain }}
+    {{- end }}
+    {{- if include "jocko.apply" $ }}
+    apply.file=/etc/jocko/config/apply.yaml
     {{- end }}
     {{- include "jocko.properties" $ | trimSuffix "\n" | nindent 4 }}
 {{- end }}

@@ -12,6 +12,7 @@
 {{- end -}}
 {{- $image := printf "%s:%s" .Values.image.repository .Values.image.tag -}}
 {{- $restartOn := list (include "jocko.properties" .) .Values.clusterDomain -}}
+{{- with include "jocko.apply" . }}{{ $restartOn = append $restartOn . }}{{ end -}}
 {{- if .Values.external.enabled -}}
   {{- $restartOn = append $restartOn (pick .Values.external "type" "host" "hosts" "port" "firstNodePort") -}}
 {{- end -}}

@@ -1,0 +1,127 @@
+package declared_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/declared"
+	"github.com/travisjeffery/jocko/jockotest"
+	"github.com/travisjeffery/jocko/test/tier"
+)
+
+func TestParseRejectsMistakes(t *testing.T) {
+	for text, want := range map[string]string{
+		"topic: []":                                                    "line 1: unknown field topic: want topics",
+		"topics:\n- name: a\n  partitons: 3":                           "line 3: unknown field partitons",
+		"topics: {name: a}":                                            "line 1: want a list",
+		"topics: [{name: a, partitions: many}]":                        "want a whole number",
+		"topics: [{name: a, partitions: 0}]":                           "topic a: partitions must be at least 1",
+		"topics: [{partitions: 1}]":                                    "topic number 1 has no name",
+		"topics: [{name: a}, {name: a}]":                               "topic a is declared twice",
+		"topics: [{name: __consumer_offsets}]":                         "the brokers create it",
+		"topics: [{name: a, configs: {retention.ms: 7 weeks}}]":        "retention.ms: invalid duration",
+		"topics: []\ntopics: []":                                       "already defined",
+		"topics: []\n---\nusers: []":                                   "several YAML documents",
+		"users: [{name: a, password: hunter2}]":                        "user a: password: want ${env:VARIABLE}",
+		"users: [hunter2]":                                             "want lines of the form key: value",
+		"users: [{name: a, password: '${env:UNSET}'}]":                 "variable UNSET is not set",
+		"users: [{name: a, password: '${env:EMPTY}'}]":                 "is empty",
+		"acls: [{operations: [read], topic: a}]":                       "ACL number 1: principal is missing",
+		"acls: [{principal: a, operations: [read]}]":                   "the resource is missing",
+		"acls: [{principal: a, operations: [raed], topic: a}]":         "unknown operation raed",
+		"acls: [{principal: a, operations: [producer], group: g}]":     "none for GROUP g",
+		"acls: [{principal: a, operations: [read], topic: 'a*'}]":      "prefixed: true",
+		"acls: [{principal: a, permission: no, topic: a}]":             "want allow or deny",
+		"quotas: [{user: a}]":                                          "quota user=a: limits is missing",
+		"quotas: [{user: a, limits: {producer_rate: 1}}]":              "unknown quota",
+		"quotas: [{user: a, limits: {producer_byte_rate: very fast}}]": "producer_byte_rate: invalid byte count",
+	} {
+		_, err := declared.Parse([]byte(text), []string{"EMPTY="})
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%q: got %v, want %q", text, err, want)
+		}
+	}
+}
+
+func TestAddTopicList(t *testing.T) {
+	for _, c := range []struct{ list, separator, want string }{
+		{`"a:3:1, b,"`, "", "topics: - name: a partitions: 3 replicas: 1 - name: b"},
+		{"a::2\nb:1:1:compact,delete", `$'\n'`, "- name: a replicas: 2 - name: b partitions: 1 replicas: 1 configs: cleanup.policy: compact,delete"},
+		{"a:1:1:delete --config=retention.ms=5 --config segment.ms=6", "", `cleanup.policy: delete retention.ms: "5" segment.ms: "6"`},
+		{"a:x:1", "", `"a:x:1": want NAME:PARTITIONS:REPLICAS`},
+		{"a:1:65537", "", "want NAME"},
+		{"a:1:1 b:1:1", "", "want NAME"},
+		{"a,a:2", "", "declared twice"},
+	} {
+		var r declared.Resources
+		err := r.AddTopicList(c.list, c.separator)
+		got := strings.Join(strings.Fields(string((&declared.File{Topics: r.Topics}).Encode())), " ")
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%q: got %q, want %q", c.list, got, c.want)
+		}
+	}
+}
+
+// connect returns a client of three new brokers.
+func connect(tb testing.TB) client.Client {
+	cluster := jockotest.StartCluster(tb, 3, jockotest.Authorizer("User:ANONYMOUS"))
+	adm, err := client.Open(tb.Context(), client.Options{Seeds: cluster.Addrs(), Timeout: time.Minute, Name: "test", Version: "1"})
+	if err != nil {
+		tb.Fatal(err)
+	}
+	tb.Cleanup(adm.Close)
+	return adm
+}
+
+// applyMany does what jocko apply does for count topics and count ACLs, and returns the number of changes.
+func applyMany(tb testing.TB, adm client.Client, count int) int {
+	var f declared.File
+	for i := range count {
+		name := fmt.Sprint("topic-", i)
+		f.Topics = append(f.Topics, declared.Topic{Name: name, Configs: map[string]string{"retention.ms": "1d"}})
+		f.ACLs = append(f.ACLs, declared.ACL{Principal: "alice", Operations: []string{"read"}, Topic: name})
+	}
+	resources, err := declared.Parse(f.Encode(), nil)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	plan, err := declared.NewPlan(tb.Context(), adm, resources, declared.CompareByLogin(adm))
+	if err != nil {
+		tb.Fatal(err)
+	}
+	if _, err := plan.Validate(tb.Context()); err != nil {
+		tb.Fatal(err)
+	}
+	changes, err := plan.Apply(tb.Context())
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return len(changes)
+}
+
+func TestApplyInSeveralRequests(t *testing.T) {
+	tier.Integration(t)
+	adm := connect(t)
+	if changes := applyMany(t, adm, 450); changes != 900 {
+		t.Errorf("the first apply made %d changes, want 900", changes)
+	}
+	if changes := applyMany(t, adm, 450); changes != 0 {
+		t.Errorf("the second apply made %d changes", changes)
+	}
+}
+
+// BenchmarkApply applies 1,000 topics and 1,000 ACLs to three brokers.
+func BenchmarkApply(b *testing.B) {
+	for b.Loop() {
+		b.StopTimer()
+		adm := connect(b)
+		b.StartTimer()
+		applyMany(b, adm, 1000)
+	}
+}
