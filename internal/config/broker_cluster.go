@@ -27,7 +27,7 @@ var (
 	})}
 	SerfListener = Text{declare(Brokers, Key{
 		Name: "serf.listener", Type: TypeString, Null: true, Importance: Medium, JockoOnly: true,
-		Doc: "Address (host:port) to listen on for Serf node discovery, over TCP and UDP. Defaults to the host of cluster.listener and its port minus 1147 (7946).",
+		Doc: "Address (host:port) to listen on for Serf node discovery, over TCP and UDP. Defaults to the host of cluster.listener and its port minus 1147 (7946). Nodes that discover each other through controller.quorum.voters gossip on the controller port instead, unless this key or cluster.listener is set.",
 	})}
 	ClusterJoin = List{declare(Brokers, Key{
 		Name: "cluster.join", Type: TypeList, Importance: High, JockoOnly: true,
@@ -79,6 +79,8 @@ type Cluster struct {
 	Gossip     Endpoint // Serf; Name is empty
 	Advertised string   // host advertised to other nodes; if empty, that of the inter-broker listener
 	Join       []string
+	// Tunnel is set if gossip reaches this node through Listen. Join then has the Listen addresses of the seeds.
+	Tunnel bool
 	// Expect is the number of nodes that bootstrap a cluster, or 0 if this node only joins.
 	Expect int
 }
@@ -93,6 +95,7 @@ func ParseCluster(l Lookup, clients *Endpoints) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+	tunnel := derived != nil && canTunnel(l)
 	l = withDefaults{l, derived}
 	if !slices.ContainsFunc([]*Key{
 		ClusterListener.Key, SerfListener.Key, ClusterJoin.Key, ClusterBootstrapExpect.Key,
@@ -102,7 +105,7 @@ func ParseCluster(l Lookup, clients *Endpoints) (*Cluster, error) {
 	}
 	c := &Cluster{
 		Join: ClusterJoin.In(l), Expect: ClusterBootstrapExpect.In(l),
-		Advertised: ClusterAdvertisedHost.In(l),
+		Advertised: ClusterAdvertisedHost.In(l), Tunnel: tunnel,
 	}
 	if c.Expect == 1 && len(c.Join) > 0 {
 		c.Expect = 0
@@ -116,7 +119,7 @@ func ParseCluster(l Lookup, clients *Endpoints) (*Cluster, error) {
 	if c.Listen, err = parseAddress(l, ClusterListener, inter, 1); err != nil {
 		return nil, err
 	}
-	if c.Gossip, err = parseAddress(l, SerfListener, c.Listen, serfPortOffset); err != nil {
+	if c.Gossip, err = parseAddress(l, SerfListener, c.Listen, SerfPortOffset); err != nil {
 		return nil, err
 	}
 	if ClusterListener.In(l) == "" {

@@ -25,8 +25,8 @@ var (
 	})}
 )
 
-// serfPortOffset is the default distance from the port of cluster.listener to that of serf.listener: 9093 to 7946.
-const serfPortOffset = -1147
+// SerfPortOffset is the default distance from the port of cluster.listener to that of serf.listener: 9093 to 7946.
+const SerfPortOffset = -1147
 
 // checkCluster rejects a configuration for a KRaft topology that Jocko cannot reproduce.
 func checkCluster(l Lookup) error {
@@ -89,7 +89,7 @@ func parseHostPort(s string) (Endpoint, error) {
 }
 
 // deriveDiscovery returns the values of the cluster keys that correspond to a KRaft quorum of several nodes. Inter-node
-// RPC takes over the controller listener, and each node's Serf port follows from its controller port. The result is nil
+// traffic takes over the controller listener, and each node's Serf port follows from its controller port. The result is nil
 // for a single node, and if cluster.join is set.
 func deriveDiscovery(l Lookup) (Map, error) {
 	q, err := parseQuorum(l)
@@ -126,8 +126,11 @@ func deriveDiscovery(l Lookup) (Map, error) {
 			join = append(join, e.Host)
 			continue
 		}
-		if e.Port += serfPortOffset; e.Port <= 0 {
-			return nil, fmt.Errorf("%s has a port below %d, so there is no default for serf.listener: set it", q.key, 1-serfPortOffset)
+		if e.Port+SerfPortOffset <= 0 {
+			return nil, fmt.Errorf("%s has a port below %d, so there is no default for serf.listener: set it", q.key, 1-SerfPortOffset)
+		}
+		if !canTunnel(l) {
+			e.Port += SerfPortOffset
 		}
 		join = append(join, e.Addr())
 	}
@@ -135,10 +138,14 @@ func deriveDiscovery(l Lookup) (Map, error) {
 		ClusterJoin.Name: strings.Join(join, ","), ClusterBootstrapExpect.Name: strconv.Itoa(len(join)),
 		ClusterListener.Name: listen.Addr(), ClusterAdvertisedHost.Name: q.self.Host,
 	}
-	listen.Port += serfPortOffset
+	listen.Port += SerfPortOffset
 	derived[SerfListener.Name] = listen.Addr()
 	return derived, nil
 }
+
+// canTunnel reports whether gossip can use the controller listeners of a KRaft quorum, because no key moves inter-node
+// traffic to other ports.
+func canTunnel(l Lookup) bool { return !SerfListener.IsSet(l) && !ClusterListener.IsSet(l) }
 
 // withDefaults is a Lookup with additional values for the keys that it does not set.
 type withDefaults struct {

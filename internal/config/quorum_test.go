@@ -13,16 +13,17 @@ func TestDiscoveryFromQuorum(t *testing.T) {
 	const servers = "controller.quorum.bootstrap.servers=a:9093,b:9093,a:9093\n"
 	for in, want := range map[string]string{
 		"controller.quorum.voters=2@b:9093": "standalone",
-		voters:                              "rpc :9093 serf :7946 host b join [a:7946 b:7946 c:17946] expect 3",
-		voters + servers:                    "rpc :9093 serf :7946 host b join [a:7946 b:7946 c:17946] expect 3",
+		voters:                              "rpc :9093 serf :7946 host b join [a:9093 b:9093 c:19093] expect 3 tunnel true",
+		voters + servers:                    "rpc :9093 serf :7946 host b join [a:9093 b:9093 c:19093] expect 3 tunnel true",
 		voters + "listeners=PLAINTEXT://:9092,CONTROLLER://b:9093":                      "rpc b:9093 serf b:7946 host b",
 		voters + "listeners=PLAINTEXT://:9092":                                          "rpc :9093 serf :7946 host b",
-		voters + "serf.listener=:8000\ncluster.advertised.host=x":                       "rpc :9093 serf :8000 host x join [a b c] expect 3",
-		voters + "cluster.join=z":                                                       "host  join [z] expect 0",
+		voters + "serf.listener=:8000\ncluster.advertised.host=x":                       "rpc :9093 serf :8000 host x join [a b c] expect 3 tunnel false",
+		voters + "cluster.join=z":                                                       "host  join [z] expect 0 tunnel false",
+		voters + "cluster.listener=:9000":                                               "rpc :9000 serf :7946 host b join [a:7946 b:7946 c:17946] expect 3 tunnel false",
 		voters + "cluster.secret=":                                                      "cluster.secret is missing",
-		servers + "advertised.listeners=PLAINTEXT://b:9092":                             "host b join [a:7946 b:7946] expect 2",
-		servers + "advertised.listeners=PLAINTEXT://localhost:9092,CONTROLLER://d:9093": "host d join [a:7946 b:7946] expect 2",
-		"controller.quorum.voters=1@[::1]:9193,2@[::1]:9093":                            "host ::1 join [[::1]:8046 [::1]:7946]",
+		servers + "advertised.listeners=PLAINTEXT://b:9092":                             "host b join [a:9093 b:9093] expect 2 tunnel true",
+		servers + "advertised.listeners=PLAINTEXT://localhost:9092,CONTROLLER://d:9093": "host d join [a:9093 b:9093] expect 2 tunnel true",
+		"controller.quorum.voters=1@[::1]:9193,2@[::1]:9093":                            "host ::1 join [[::1]:9193 [::1]:9093]",
 	} {
 		static, _, err := Load(Input{File: []byte(base + in)})
 		if err != nil {
@@ -33,7 +34,8 @@ func TestDiscoveryFromQuorum(t *testing.T) {
 		if c, err := ParseCluster(static, endpoints); err != nil {
 			got = err.Error()
 		} else if c != nil {
-			got = fmt.Sprintf("rpc %s serf %s host %s join %v expect %d", c.Listen.Addr(), c.Gossip.Addr(), c.Advertised, c.Join, c.Expect)
+			got = fmt.Sprintf("rpc %s serf %s host %s join %v expect %d tunnel %t", c.Listen.Addr(), c.Gossip.Addr(), c.Advertised,
+				c.Join, c.Expect, c.Tunnel)
 		}
 		if !strings.Contains(got, want) {
 			t.Errorf("%s:\n got %s\nwant %s", in, got, want)

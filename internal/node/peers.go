@@ -221,14 +221,14 @@ func (p *peers) startMembership(comps *components) error {
 	}
 	ip := serf.AdvertiseIP(host, p.gossip, p.n.env.Logger)
 	p.serf, err = serf.Start(serf.Options{
-		Transport: p.gossip, AdvertiseIP: ip, Keys: gossipKeys(p.secrets),
+		Transport: p.gossip, Streams: p.transport.GossipStreams(), AdvertiseIP: ip, Keys: gossipKeys(p.secrets),
 		Join: p.conf.Join, MaxConnections: unauthenticatedPeers(p.n.env.Files, 256), Reporter: p.n.newReporter(),
 		Self: serf.Node{
 			Directory: p.self.Directory, ID: int32(p.n.store.Self()),
 			// A restarted member must be recognizable as one even while its cluster has no quorum.
 			Cluster: cmp.Or(p.n.store.Image().ClusterID(), p.formerClusterID),
 			Rack:    config.BrokerRack.In(p.n.static), Address: p.self.Address, Expect: p.conf.Expect,
-			Import: p.n.imported.position(),
+			Import: p.n.imported.position(), Tunnel: p.conf.Tunnel,
 		},
 		OnChange:  func() { p.member.Wake() },
 		OnFailure: func(node serf.Node) { p.suspect(metadata.BrokerID(node.ID)) },

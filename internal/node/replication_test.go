@@ -34,6 +34,8 @@ type testCluster struct {
 	disks   []*vfs.Mem
 	nodes   []*runningNode
 	killed  []*atomic.Bool // by node; set when its current run is killed
+	// customize, if not nil, changes what node i starts with.
+	customize func(i int, env *Env, conf config.Map)
 }
 
 // hostAddress returns the IP address of node i.
@@ -97,6 +99,9 @@ func (s *testCluster) start(i int) {
 	}
 	conf := maps.Clone(s.conf)
 	conf["listeners"] = "PLAINTEXT://" + hostAddress(i) + ":9092"
+	if s.customize != nil {
+		s.customize(i, &env, conf)
+	}
 	s.killed[i] = killed
 	s.nodes[i] = launch(s, env, conf)
 	s.nodes[i].dial = s.network.Host("10.0.1.1").Dial

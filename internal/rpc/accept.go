@@ -82,9 +82,10 @@ func (p *Transport) handleConn(socket *bufferedConn) {
 	}
 	p.stats.Accepted.Add(1)
 	defer p.stats.Accepted.Add(-1)
-	if conn.ConnectionState().NegotiatedProtocol == raftProtocol {
-		p.serveStream(conn)
-	} else {
+	switch name := conn.ConnectionState().NegotiatedProtocol; name {
+	case raftProtocol, gossipProtocol:
+		p.serveStream(conn, name)
+	default:
 		p.serve(conn)
 	}
 }

@@ -3,14 +3,17 @@ package rpc
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"net"
 	"sync"
 	"time"
 )
 
-// Streams provides raw inter-node connections for Raft's own protocol. It is a net.Listener that can also dial.
+// Streams provides raw inter-node connections for the protocol of Raft or of gossip. It is a net.Listener that can
+// also dial.
 type Streams struct {
 	transport *Transport
+	protocols []string // offered in ALPN; only the first is usable
 	accepted  chan *stream
 	closed    chan struct{}
 	once      sync.Once
@@ -19,15 +22,21 @@ type Streams struct {
 	open map[*stream]struct{} // nil once closed
 }
 
-// Streams returns a new set of streams. Only the newest set receives incoming connections.
-func (p *Transport) Streams() *Streams {
+// Streams returns a new set of streams for Raft. Only the newest set receives incoming connections.
+func (p *Transport) Streams() *Streams { return p.newStreams(raftProtocol) }
+
+// GossipStreams is like Streams, for gossip. It also offers callProtocol, so that a build without gossipProtocol
+// completes the handshake instead of reporting a rejection.
+func (p *Transport) GossipStreams() *Streams { return p.newStreams(gossipProtocol, callProtocol) }
+
+func (p *Transport) newStreams(protocols ...string) *Streams {
 	s := &Streams{
-		transport: p, accepted: make(chan *stream), closed: make(chan struct{}),
+		transport: p, protocols: protocols, accepted: make(chan *stream), closed: make(chan struct{}),
 		open: make(map[*stream]struct{}),
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.streams = s
+	p.streams[protocols[0]] = s
 	return s
 }
 
@@ -92,13 +101,18 @@ func (s *Streams) Close() error {
 }
 
 // Dial opens a stream to the node at an address. It fails with the error of Options.Dial or of the TLS handshake, which
-// must both complete within timeout, or with net.ErrClosed once the Streams or the Transport is closed.
+// must both complete within timeout, or with net.ErrClosed once the Streams or the Transport is closed. The error
+// is errors.ErrUnsupported if the node's build does not have the protocol.
 func (s *Streams) Dial(addr string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(s.transport.base, timeout)
 	defer cancel()
-	conn, err := s.transport.connect(ctx, addr, raftProtocol)
+	conn, err := s.transport.connect(ctx, addr, s.protocols...)
 	if err != nil {
 		return nil, err
+	}
+	if conn.ConnectionState().NegotiatedProtocol != s.protocols[0] {
+		s.transport.closeDialed(conn.NetConn())
+		return nil, errors.ErrUnsupported
 	}
 	c := s.add(conn)
 	if c == nil || !s.transport.spawn(func() {
@@ -111,13 +125,13 @@ func (s *Streams) Dial(addr string, timeout time.Duration) (net.Conn, error) {
 	return c, nil
 }
 
-// serveStream passes an incoming connection to Raft and blocks until it is closed.
-func (p *Transport) serveStream(conn *tls.Conn) {
+// serveStream passes an incoming connection to the Streams of its protocol and blocks until it is closed.
+func (p *Transport) serveStream(conn *tls.Conn, protocol string) {
 	p.mu.Lock()
-	s := p.streams
+	s := p.streams[protocol]
 	p.mu.Unlock()
 	if s == nil {
-		return // Raft is not running yet; the peer will retry
+		return // Raft or gossip is not running yet; the peer will retry
 	}
 	c := s.add(conn)
 	if c == nil {

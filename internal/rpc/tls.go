@@ -17,8 +17,9 @@ import (
 
 // ALPN protocol names, which identify a connection's protocol and version.
 const (
-	raftProtocol = "jocko-raft/1"
-	callProtocol = "jocko-call/1"
+	raftProtocol   = "jocko-raft/1"
+	callProtocol   = "jocko-call/1"
+	gossipProtocol = "jocko-gossip/1"
 	// unencryptedProtocol is callProtocol for Fetch requests only, without TLS after the ApiVersions exchange.
 	unencryptedProtocol = "jocko-fetch-unencrypted/1"
 )
@@ -26,7 +27,7 @@ const (
 // serverConfig returns the TLS config for incoming connections. TLS verifies that the peer holds the certificate's
 // key, and Credentials verifies the certificate.
 func (p *Transport) serverConfig() *tls.Config {
-	protocols := []string{raftProtocol, callProtocol}
+	protocols := []string{raftProtocol, gossipProtocol, callProtocol}
 	if p.opt.UnencryptedFetch {
 		protocols = slices.Insert(protocols, 0, unencryptedProtocol) // the server's order decides
 	}

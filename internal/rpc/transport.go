@@ -23,7 +23,7 @@ import (
 // Transport connects this node to its peers over TLS on a single port.
 //
 // For each direction in use, a pair of nodes has one connection for calls and one for Fetch requests, in
-// addition to those that Raft opens. Handshakes, memory and connections have their own limits, so neither clients
+// addition to those that Raft and gossip open. Handshakes, memory and connections have their own limits, so neither clients
 // nor unauthenticated peers can starve inter-node traffic.
 type Transport struct {
 	opt         Options
@@ -46,7 +46,7 @@ type Transport struct {
 	conns   map[net.Conn]*x509.Certificate // all open connections, with the peer's certificate after the handshake
 	links   map[route]*link
 	nodes   map[metadata.BrokerID]string // the address at which each node was last called
-	streams *Streams                     // the newest; nil before the first
+	streams map[string]*Streams          // the newest of each ALPN protocol
 }
 
 // apiHandler is the handler of an API and its supported version range.
@@ -63,6 +63,7 @@ func New(opt Options) *Transport {
 		conns:    make(map[net.Conn]*x509.Certificate),
 		links:    make(map[route]*link),
 		nodes:    make(map[metadata.BrokerID]string),
+		streams:  make(map[string]*Streams),
 	}
 	p.memory = semaphore.NewWeighted(p.limits.InFlightBytes)
 	p.limiter = admission.NewLimiter(admission.Limits{

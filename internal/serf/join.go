@@ -69,11 +69,16 @@ func (s *Serf) ContactSeeds() <-chan struct{} {
 	return s.requested
 }
 
-// liveAddresses returns the gossip addresses of all live nodes, including this one. It does not resolve names.
+// liveAddresses returns the addresses of all live nodes, including this one, with the kind of port that Options.Join has.
+// It does not resolve names.
 func (s *Serf) liveAddresses() map[string]bool {
 	out := make(map[string]bool)
 	for _, m := range s.serf.Members() {
-		if m.Status == hserf.StatusAlive {
+		switch {
+		case m.Status != hserf.StatusAlive:
+		case s.opt.Self.Tunnel:
+			out[m.Tags[tagAddress]] = true
+		default:
 			out[net.JoinHostPort(m.Addr.String(), strconv.Itoa(int(m.Port)))] = true
 		}
 	}
@@ -82,13 +87,16 @@ func (s *Serf) liveAddresses() map[string]bool {
 
 // joinOne tries all addresses of one seed. A failure is logged once until the seed recovers.
 func (s *Serf) joinOne(address string, targets []string, failing map[string]bool) {
+	if s.opt.Self.Tunnel {
+		targets = []string{tunnelSeed + "/" + address}
+	}
 	_, err := s.serf.Join(targets, true)
 	switch {
 	case err == nil && failing[address]:
 		s.opt.Log.Info("seed node reachable", "address", address)
 	case err != nil && !failing[address]:
 		s.opt.Log.Warn("seed node unreachable; retrying", "address", address,
-			"error", joinErrorText(err))
+			"error", s.joinErrorText(err))
 	}
 	failing[address] = err != nil
 }
@@ -121,11 +129,15 @@ func joinTargets(seed, self string, alive map[string]bool) []string {
 }
 
 // joinErrorText formats a join error as one line.
-func joinErrorText(err error) string {
+func (s *Serf) joinErrorText(err error) string {
 	text := strings.Join(strings.Fields(err.Error()), " ")
 	text = strings.TrimPrefix(text, "1 error occurred: * ")
+	port := "serf.listener (7946)"
+	if s.opt.Self.Tunnel {
+		port = "controller listener"
+	}
 	if errors.Is(err, io.EOF) || strings.HasSuffix(text, "EOF") {
-		text += ": connection closed by peer. Check that the port is a node's serf.listener (7946); that node's log " +
+		text += ": connection closed by peer. Check that the port is a node's " + port + "; that node's log " +
 			"shows whether cluster.secret or the cluster ID differs"
 	}
 	return text

@@ -20,6 +20,8 @@ type Node struct {
 	Expect int
 	// Import is the position of the metadata that it imported from Apache Kafka, until it has joined the cluster.
 	Import string
+	// Tunnel is set if gossip must be sent to Address, because the node's Serf port may be unreachable.
+	Tunnel bool
 	Alive  bool // according to gossip
 }
 
@@ -31,6 +33,7 @@ const (
 	tagAddress = "addr"
 	tagExpect  = "expect"
 	tagImport  = "import"
+	tagTunnel  = "tunnel"
 )
 
 // maxRack truncates the rack so that it fits in the tags. The tag is informational; the broker registration is
@@ -46,13 +49,16 @@ func (n Node) tags() map[string]string {
 	if n.Import != "" {
 		tags[tagImport] = n.Import
 	}
+	if n.Tunnel {
+		tags[tagTunnel] = "1"
+	}
 	return tags
 }
 
 func nodeOf(m hserf.Member) (Node, error) {
 	n := Node{
 		Cluster: m.Tags[tagCluster], Rack: m.Tags[tagRack], Address: m.Tags[tagAddress],
-		Import: m.Tags[tagImport], Alive: m.Status == hserf.StatusAlive,
+		Import: m.Tags[tagImport], Tunnel: m.Tags[tagTunnel] != "", Alive: m.Status == hserf.StatusAlive,
 	}
 	var err error
 	if n.Directory, err = protocol.ParseUUID(m.Name); err != nil {

@@ -33,6 +33,8 @@ const DefaultPort = 7946
 type Options struct {
 	// Transport carries gossip and is closed by Serf. See Listen.
 	Transport memberlist.Transport
+	// Streams carries the gossip for nodes with Node.Tunnel, and is closed by Serf.
+	Streams Streams
 	// AdvertiseIP is the address at which peers reach this node. If nil, it is Transport's listen address or the
 	// host's private address.
 	AdvertiseIP net.IP
@@ -41,7 +43,8 @@ type Options struct {
 	Keys [][]byte
 	// Self is the state published for this node.
 	Self Node
-	// Join lists the seeds, as host or host:port. A name may resolve to several addresses.
+	// Join lists the seeds, as host or host:port. A name may resolve to several addresses. With Self.Tunnel, they
+	// are the host:port of cluster listeners.
 	Join []string
 	// OnChange is called when a node joins, leaves, fails or updates its tags. OnFailure is called with each failed
 	// node. Neither may block.
@@ -115,7 +118,7 @@ func CloseUnused(t memberlist.Transport) error {
 
 // Start starts responding to gossip. Seeds are not contacted until Run. It fails if a key is not a valid AES key or the
 // gossip library rejects the configuration, for example because there is no address to advertise. It then shuts down
-// Options.Transport.
+// Options.Transport and Options.Streams.
 func Start(o Options) (*Serf, error) {
 	s := &Serf{opt: o, self: o.Self, events: make(chan hserf.Event, 256), wake: make(chan struct{}, 1)}
 	c := hserf.DefaultConfig()
@@ -135,11 +138,12 @@ func Start(o Options) (*Serf, error) {
 	var err error
 	if len(o.Keys) > 0 {
 		if s.keyring, err = memberlist.NewKeyring(o.Keys, o.Keys[0]); err != nil {
-			return nil, errors.Join(fmt.Errorf("gossip: %w", err), CloseUnused(o.Transport))
+			return nil, errors.Join(fmt.Errorf("gossip: %w", err), CloseUnused(o.Transport), o.Streams.Close())
 		}
 		m.Keyring = s.keyring
 	}
-	m.Transport = newGuard(o, s.keyring, c.Logger)
+	transport := newTunnel(newGuard(o, s.keyring, c.Logger), o.Streams)
+	m.Transport = transport
 	m.TCPTimeout = streamTimeout
 	m.EnableCompression = false // messages are only a few bytes long
 	m.LogOutput, m.Logger = nil, c.Logger
@@ -155,6 +159,7 @@ func Start(o Options) (*Serf, error) {
 		m.Transport.Shutdown()
 		return nil, fmt.Errorf("gossip: %w", err)
 	}
+	transport.members.Store(s.serf)
 	self := s.serf.LocalMember()
 	s.addr = net.JoinHostPort(self.Addr.String(), strconv.Itoa(int(self.Port)))
 	return s, nil

@@ -106,9 +106,15 @@ func (v *testCluster) start(id int32, o Options, join ...int) *testNode {
 	n := &testNode{log: &logRecorder{Handler: slog.DiscardHandler}}
 	o.Transport = dialCounter{v.openTransport(int(id)), &v.dials}
 	o.Self.ID, o.Self.Directory = id, protocol.UUID{byte(id)}
+	o.Streams = v.openStreams(int(id))
 	o.Self.Address = fmt.Sprintf("host%d:9093", id)
+	seedAddress := address
+	if o.Self.Tunnel {
+		o.Self.Address = clusterAddress(int(id))
+		seedAddress = clusterAddress
+	}
 	for _, j := range join {
-		o.Join = append(o.Join, address(j))
+		o.Join = append(o.Join, seedAddress(j))
 	}
 	o.OnChange = func() {}
 	o.OnFailure = func(failed Node) {
