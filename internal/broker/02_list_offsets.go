@@ -43,7 +43,9 @@ func (b *Broker) listOffsets(ctx context.Context, rq *Request,
 		authErr := rq.check(toDescribeTopic, t.Name)
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
-			result := protocol.ListOffsetsResponseListOffsetsPartitionResponse{PartitionIndex: p.PartitionIndex, Timestamp: -1, Offset: -1, LeaderEpoch: -1}
+			result := protocol.ListOffsetsResponseListOffsetsPartitionResponse{
+				PartitionIndex: p.PartitionIndex, Timestamp: -1, Offset: -1, LeaderEpoch: -1, LogStartOffset: -1,
+			}
 			err := error(protocol.ErrInvalidRequest)
 			if authErr != nil {
 				err = authErr

@@ -25,6 +25,7 @@ type Query struct {
 // An End is the result of a Query.
 type End struct {
 	Offset int64 // the high watermark
+	Start  int64 // the log start offset; Unknown if the leader runs an earlier version
 	AgeMs  int64 // see Meter.LookupAge; Unknown if it was not requested, or the leader runs an earlier version
 	Err    error // the leader's error, or LEADER_NOT_AVAILABLE if there is no leader or it did not respond
 }
@@ -43,7 +44,7 @@ func (m *Meter) RequestEnds(ctx context.Context, img *metadata.Image, queries []
 	calls := make(map[metadata.BrokerID]*leaderCall)
 	requested := make(map[*metadata.Partition]int, len(queries)) // the index in Topics
 	for i, q := range queries {
-		ends[i] = End{Offset: Unknown, AgeMs: Unknown, Err: protocol.ErrLeaderNotAvailable}
+		ends[i] = End{Offset: Unknown, Start: Unknown, AgeMs: Unknown, Err: protocol.ErrLeaderNotAvailable}
 		p := img.Topic(q.Topic).Partitions[q.Partition]
 		if p.Leader == metadata.NoLeader {
 			continue
@@ -92,9 +93,9 @@ func (m *Meter) RequestEnds(ctx context.Context, img *metadata.Image, queries []
 // decodeEnd converts a leader's result. age is an index into its ages, or negative.
 func decodeEnd(p *partitionResult, age int) End {
 	if p.ErrorCode != 0 {
-		return End{Offset: Unknown, AgeMs: Unknown, Err: protocol.Error(p.ErrorCode)}
+		return End{Offset: Unknown, Start: Unknown, AgeMs: Unknown, Err: protocol.Error(p.ErrorCode)}
 	}
-	end := End{Offset: p.Offset, AgeMs: Unknown}
+	end := End{Offset: p.Offset, Start: p.LogStartOffset, AgeMs: Unknown}
 	if age >= 0 && age < len(p.AgesMs) {
 		end.AgeMs = p.AgesMs[age]
 	}

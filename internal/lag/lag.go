@@ -52,8 +52,11 @@ func New(o Options) *Meter {
 	return &Meter{Options: o, endLookups: make(chan struct{}, maxEndLookups), ageLookups: make(chan struct{}, maxAgeLookups)}
 }
 
-// Register registers the handler for the requests of RequestEnds.
-func (m *Meter) Register(h rpc.Handlers) { h.Handle(protocol.ListOffsets, m.handleListOffsets) }
+// Register registers the handlers for the requests of RequestEnds and DescribeCluster.
+func (m *Meter) Register(h rpc.Handlers) {
+	h.Handle(protocol.ListOffsets, m.handleListOffsets)
+	h.Handle(protocol.ListGroupOffsets, m.handleListGroupOffsets)
+}
 
 // Measure returns the lag of every group that this broker coordinates, in each existing partition in which the group has
 // an offset, unless its members have left the topic.

@@ -43,7 +43,7 @@ func requestsAges(t topicQuery) bool {
 	return slices.ContainsFunc(t.Partitions, func(p partitionQuery) bool { return len(p.AgeOffsets) > 0 })
 }
 
-// lookupEnds returns the high watermarks, in the order of the request.
+// lookupEnds returns the log start offsets and high watermarks, in the order of the request.
 func (m *Meter) lookupEnds(ctx context.Context, topics []topicQuery) []topicResult {
 	// A former leader that has not learned of its successor would return a high watermark that is too low.
 	checks := make(map[*partitionResult]replica.LeadershipCheck)
@@ -53,6 +53,7 @@ func (m *Meter) lookupEnds(ctx context.Context, topics []topicQuery) []topicResu
 		for j, p := range t.Partitions {
 			result := &results[i].Partitions[j]
 			result.PartitionIndex = p.PartitionIndex
+			result.LogStartOffset = Unknown
 			part, err := m.Replicas.ByName(t.Name, p.PartitionIndex)
 			if err != nil {
 				result.ErrorCode = protocol.CodeOf(err)
@@ -60,6 +61,9 @@ func (m *Meter) lookupEnds(ctx context.Context, topics []topicQuery) []topicResu
 			}
 			if check := part.CheckLeadership(record.NoLeaderEpoch); check != (replica.LeadershipCheck{}) {
 				checks[result] = check
+			}
+			if log := part.Log(); log != nil {
+				result.LogStartOffset = int64(log.Start())
 			}
 			end, err := part.ListOffset(-1, record.NoLeaderEpoch, false) // the latest offset
 			result.ErrorCode = protocol.CodeOf(err)

@@ -8,6 +8,7 @@
 //   - Every metric is declared once, in list_*.go, together with its documentation.
 //   - Cardinality is bounded. Labels are either small sets (APIs, error codes, listeners, log directories, states)
 //     or are capped by Limits (topics, groups, partitions). No label is taken directly from a client.
+//     ExporterHandler is the exception: it has series for every partition and group.
 package metrics
 
 //go:generate go run ./gen ../../docs/reference/metrics.md

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/coordinator"
@@ -97,6 +98,18 @@ func (n *Node) measureLag() metrics.Lags {
 		return metrics.Lags{}
 	}
 	return meter.Measure(context.Background(), true)
+}
+
+// describeCluster collects the state for kafka_exporter's metrics. It fails if this node's metadata cannot be trusted.
+func (n *Node) describeCluster(ctx context.Context) (*metrics.Cluster, error) {
+	switch {
+	case !n.serving.Load():
+		return nil, errors.New("broker is starting")
+	case n.metadataOutdated():
+		return nil, errors.New("the cluster continues without this node, which does not receive its metadata")
+	}
+	listener := n.endpoints.Listen[n.endpoints.InterBrokerIndex()]
+	return n.lag.Load().DescribeCluster(ctx, listener.Name), nil
 }
 
 // newHistory creates the recorder of the history. Its lag has no ages, so sampling reads no log.

@@ -21,7 +21,7 @@ func (n *Node) serveOps(comps *components) error {
 		return nil
 	}
 	opt := ops.Options{
-		Listen: n.env.Listen, Metrics: n.metrics.Handler(), Ready: n.checkReady,
+		Listen: n.env.Listen, Metrics: n.metrics.Handler(), Exporter: n.metrics.ExporterHandler(n.describeCluster), Ready: n.checkReady,
 		Pprof: config.AdminPprofEnable.In(n.static), Log: n.env.Logger, Mount: n.env.Mount,
 		MaxConnections: unauthenticatedPeers(n.env.Files, 256), Reporter: n.newReporter(),
 	}

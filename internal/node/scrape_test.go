@@ -36,8 +36,13 @@ func scrape(t *testing.T, n *runningNode) samples {
 	if timing.IsVirtual() {
 		synctest.Wait()
 	}
+	return parseSamples(t, get(t, n, "/metrics"))
+}
+
+func parseSamples(t *testing.T, text string) samples {
+	t.Helper()
 	out := make(samples)
-	for line := range strings.Lines(get(t, n, "/metrics")) {
+	for line := range strings.Lines(text) {
 		series, value, _ := strings.Cut(strings.TrimSpace(line), "} ")
 		series += "}"
 		if value == "" {

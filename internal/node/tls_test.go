@@ -197,6 +197,7 @@ func TestSecuredAdminEndpoint(t *testing.T) {
 			{anonymous, "/readyz", "", 200},
 			{anonymous, "/metrics", "Bearer token", 403},
 			{known, "/metrics", "", 401},
+			{known, exporterPath, "", 401},
 			{known, "/debug/pprof/cmdline", "", 401},
 			{known, "/healthz/../metrics", "", 401},
 			{known, "/metrics", "Bearer toke", 401},

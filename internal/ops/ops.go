@@ -40,6 +40,7 @@ type Options struct {
 	AddrName string                                           // the setting that errors name for Addr; admin.listener by default
 	Listen   func(network, addr string) (net.Listener, error) // net.Listen, except in tests
 	Metrics  http.Handler                                     // served at /metrics, unless nil
+	Exporter http.Handler                                     // served at /metrics/kafka-exporter, unless nil
 	// Ready returns nil if the broker is ready, and otherwise the reason.
 	Ready func() error
 	Pprof bool // serve /debug/pprof
@@ -138,6 +139,9 @@ func handler(opt Options) http.Handler {
 	mux := http.NewServeMux()
 	if opt.Metrics != nil {
 		mux.Handle("GET /metrics", opt.Metrics)
+	}
+	if opt.Exporter != nil {
+		mux.Handle("GET /metrics/kafka-exporter", opt.Exporter)
 	}
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
 		writeText(w, http.StatusOK, "ok")

@@ -274,11 +274,13 @@ type ListOffsetsResponseListOffsetsPartitionResponse struct {
 	// For each of AgeOffsets, the age of the oldest record from there up to Offset, by the leader's clock. It is 0 if there
 	// is none, and -1 if it is unknown.
 	AgesMs []int64 // v6+, tag 1000, Jocko extension
+	// Between brokers: the leader's log start offset.
+	LogStartOffset int64 // v6+, tag 10000, Jocko extension, default -1
 }
 
 // Default sets every field to Kafka's default.
 func (m *ListOffsetsResponseListOffsetsPartitionResponse) Default() {
-	*m = ListOffsetsResponseListOffsetsPartitionResponse{Timestamp: -1, Offset: -1, LeaderEpoch: -1}
+	*m = ListOffsetsResponseListOffsetsPartitionResponse{Timestamp: -1, Offset: -1, LeaderEpoch: -1, LogStartOffset: -1}
 }
 
 func (m *ListOffsetsResponseListOffsetsPartitionResponse) encode(e *Encoder, version int16) {
@@ -295,11 +297,19 @@ func (m *ListOffsetsResponseListOffsetsPartitionResponse) encode(e *Encoder, ver
 		if len(m.AgesMs) > 0 {
 			tags++
 		}
+		if m.LogStartOffset != -1 {
+			tags++
+		}
 		e.UVarint(tags)
 		if len(m.AgesMs) > 0 {
 			at := e.beginTag(1000)
 			e.arrayLen(true, len(m.AgesMs), false)
 			e.int64s(m.AgesMs)
+			e.endTag(at)
+		}
+		if m.LogStartOffset != -1 {
+			at := e.beginTag(10000)
+			e.Int64(m.LogStartOffset)
 			e.endTag(at)
 		}
 	}
@@ -317,12 +327,15 @@ func (m *ListOffsetsResponseListOffsetsPartitionResponse) decode(d *Decoder, ver
 		m.LeaderEpoch = -1
 	}
 	m.AgesMs = m.AgesMs[:0]
+	m.LogStartOffset = -1
 	if flex {
 		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 			tag, rest := d.beginTag()
 			switch {
 			case tag == 1000:
 				m.AgesMs = d.int64s(m.AgesMs, d.arrayLen(true, false, 8))
+			case tag == 10000:
+				m.LogStartOffset = d.Int64()
 			default:
 				d.skipRest()
 			}

@@ -29,6 +29,7 @@ const (
 	DescribeReplicaUsage                  Key = 206
 	ReadExtents                           Key = 207
 	DescribeFaults                        Key = 208
+	ListGroupOffsets                      Key = 209
 	DeleteTopics                          Key = 20
 	DeleteRecords                         Key = 21
 	InitProducerId                        Key = 22
@@ -153,6 +154,8 @@ var keys = [...]keyInfo{
 		func() Message { return NewReadExtentsRequest() }, func() Message { return NewReadExtentsResponse() }},
 	DescribeFaults: {"DescribeFaults", 0, 0, 0,
 		func() Message { return NewDescribeFaultsRequest() }, func() Message { return NewDescribeFaultsResponse() }},
+	ListGroupOffsets: {"ListGroupOffsets", 0, 0, 0,
+		func() Message { return NewListGroupOffsetsRequest() }, func() Message { return NewListGroupOffsetsResponse() }},
 	DeleteTopics: {"DeleteTopics", 1, 6, 4,
 		func() Message { return NewDeleteTopicsRequest() }, func() Message { return NewDeleteTopicsResponse() }},
 	DeleteRecords: {"DeleteRecords", 0, 2, 2,

@@ -171,6 +171,7 @@ func (g *classicGroup) kind() kind           { return classicKind }
 func (g *classicGroup) state() string        { return string(g.status) }
 func (g *classicGroup) protocolType() string { return g.typ }
 func (g *classicGroup) empty() bool          { return g.status == classicEmpty }
+func (g *classicGroup) memberCount() int     { return len(g.members) }
 
 // checkMember returns the member that sent a request. It fails with UNKNOWN_MEMBER_ID, or with FENCED_INSTANCE_ID if
 // another member has taken over the instance ID.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
+	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 // CommittedOffset is an offset that a group has committed.
@@ -95,4 +96,42 @@ func (m *StateMachine) listShareKeys() (keys []share.Key) {
 		}
 	}
 	return keys
+}
+
+// Summary is a group with its number of members and its committed offsets.
+type Summary = protocol.ListGroupOffsetsResponseGroup
+
+// ListGroupOffsets returns the groups in each shard of this broker. It reads the shards concurrently, and omits those that
+// are not loaded or cannot be read before ctx ends.
+func (c *Coordinator) ListGroupOffsets(ctx context.Context) *protocol.ListGroupOffsetsResponse {
+	resp := new(protocol.ListGroupOffsetsResponse)
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for _, sh := range c.Shards() {
+		wg.Go(func() {
+			groups, err := coordinator.Read(ctx, sh, func() []Summary { return sh.StateMachine().(*StateMachine).summarize() })
+			if err != nil {
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			resp.Shards = append(resp.Shards, protocol.ListGroupOffsetsResponseShard{Partition: sh.Index, Groups: groups})
+		})
+	}
+	wg.Wait()
+	return resp
+}
+
+func (m *StateMachine) summarize() []Summary {
+	groups := make([]Summary, 0, len(m.groups))
+	for id, g := range m.groups {
+		summary := Summary{GroupId: id, Members: int32(g.memberCount())}
+		for p, o := range m.offsets.byGroup[id] {
+			summary.Offsets = append(summary.Offsets, protocol.ListGroupOffsetsResponseOffset{
+				Topic: p.Topic, Partition: p.Partition, CommittedOffset: o.offset,
+			})
+		}
+		groups = append(groups, summary)
+	}
+	return groups
 }

@@ -118,7 +118,9 @@ func (g *membership[V, M, T]) init(id string, typ *groupType, encode *memberEnco
 }
 
 func (g *membership[V, M, T]) empty() bool { return len(g.members) == 0 }
-func (g *membership[V, M, T]) size() int   { return len(g.members) }
+
+func (g *membership[V, M, T]) memberCount() int { return len(g.members) }
+func (g *membership[V, M, T]) size() int        { return len(g.members) }
 
 func (g *membership[V, M, T]) memberIDs() []string { return slices.Sorted(maps.Keys(g.members)) }
 

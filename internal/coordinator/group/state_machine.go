@@ -50,6 +50,7 @@ type group interface {
 	state() string        // Kafka's name: Empty, Stable, PreparingRebalance, Assigning, ...
 	protocolType() string // "" where the group has none
 	empty() bool          // no members
+	memberCount() int
 
 	// checkCommit validates a commit and returns an additional per-partition check, or nil.
 	checkCommit(c committer) (partitionCheck, error)

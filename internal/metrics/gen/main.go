@@ -25,15 +25,21 @@ func main() {
 //go:embed intro.txt
 var intro string
 
+var sectionIntros = map[string]string{
+	"kafka_exporter": "These metrics describe the whole cluster, and are served only at " +
+		"[`/metrics/kafka-exporter`](../operations/monitoring.md#kafka_exporters-metrics).\n\n",
+}
+
 // page returns the whole document.
 func page() string {
 	var b strings.Builder
 	b.WriteString(intro)
 	section := ""
-	for _, m := range metrics.All() {
+	for _, m := range append(metrics.All(), metrics.ExporterMetrics()...) {
 		if m.Section != section {
 			section = m.Section
 			fmt.Fprintf(&b, "\n## %s\n\n", section)
+			b.WriteString(sectionIntros[section])
 			b.WriteString("| metric | type | labels | unit | meaning | Kafka |\n")
 			b.WriteString("|---|---|---|---|---|---|\n")
 		}
