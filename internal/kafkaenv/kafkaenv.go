@@ -168,7 +168,9 @@ var (
 	ignored = regexp.MustCompile(`^KAFKA_((.*_)?OPTS|(JMX|LOG4J|TOOLS_LOG4J|REST)_.*|HOME|VERSION|DEBUG|DATA_DIRS|` +
 		`ENABLE_KRAFT|INITIAL_CONTROLLERS|SKIP_KRAFT_STORAGE_INIT|CLIENT_(LISTENER(_NAME)?|SASL_MECHANISM)|` +
 		`CONTROLLER_(USER|PASSWORD)(_FILE)?|PORT|(.*_)?(SERVICE_(HOST|PORT(_.*)?)|PORT_\d+_(TCP|UDP|SCTP)(_.*)?))$`)
-	serviceURL = regexp.MustCompile(`^(tcp|udp|sctp)://`)
+	// commandVariable matches the commands with which wurstmeister/kafka computes configs.
+	commandVariable = regexp.MustCompile(`^(HOSTNAME|PORT|BROKER_ID|RACK)_COMMAND$`)
+	serviceURL      = regexp.MustCompile(`^(tcp|udp|sctp)://`)
 )
 
 // isIgnored reports whether a variable has the prefix but is not meant for the broker. The value distinguishes a
@@ -186,6 +188,8 @@ func (l *loader) translateVariables() error {
 		value := l.vars[name]
 		key := keyOf(name)
 		switch {
+		case l.inImage && value != "" && commandVariable.MatchString(name):
+			errs = append(errs, fmt.Errorf("%s is not supported: set the value itself", name))
 		case !strings.HasPrefix(name, prefix) && aliases[name] == "": // not Kafka's
 		case name == TopicsVariable:
 			l.Topics = value

@@ -131,6 +131,7 @@ func TestLoad(t *testing.T) {
 			"notice: KAFKA_MAKE_TOPICS\nnotice: KAFKA_SECURITY_PROTOCOL",
 		},
 		{"command", image + "KAFKA_NODE_ID_COMMAND=hostname", nil, "error: KAFKA_NODE_ID_COMMAND is not supported"},
+		{"command without the prefix", image + "HOSTNAME_COMMAND=hostname", nil, "error: HOSTNAME_COMMAND is not supported"},
 		{"separate controller", "KAFKA_PROCESS_ROLES=controller", nil, "error: both broker and controller"},
 		{"ZooKeeper", image + "KAFKA_ZOOKEEPER_CONNECT=z:2181", nil, "notice: KAFKA_ZOOKEEPER_CONNECT\nlisteners=PLAINTEXT://:9092"},
 		{"ZooKeeper outside the image", "KAFKA_NODE_ID=1 KAFKA_ZOOKEEPER_CONNECT=z:2181", nil, "error: zookeeper.connect"},

@@ -107,7 +107,7 @@ type Node struct {
 	registered     chan struct{} // closed when the broker can send requests to the controller
 	ready          chan struct{}
 	notReadyReason atomic.Pointer[string] // "" once the node is ready
-	unprovisioned  atomic.Bool // Env.Provision has not succeeded yet
+	unprovisioned  atomic.Bool            // Env.Provision has not succeeded yet
 	serving        atomic.Bool            // set when the client listeners open
 }
 
