@@ -7,8 +7,10 @@ import (
 	"io"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/declared"
@@ -77,37 +79,61 @@ func (a *applyCommand) run(cmd *cobra.Command, path string) error {
 	if err != nil {
 		return err
 	}
-	ctx := cmd.Context()
-	wire, err := a.conn.open(ctx)
+	wire, err := a.conn.open(cmd.Context())
 	if err != nil {
 		return err
 	}
 	defer wire.Close()
 	adm := client.Wrap(wire)
+	result := applyResult{Result: resultOf(a.dryRun, "applied"), Changes: []declared.Change{}}
+	// A broker's metadata can lag behind the controller's, and another client can create the same topics.
+	for began := time.Now(); ; time.Sleep(replanDelay) {
+		var changes []declared.Change
+		changes, err = a.apply(cmd, adm, resources)
+		result.Changes = append(result.Changes, changes...)
+		if !errors.Is(err, kerr.TopicAlreadyExists) || time.Since(began) > max(a.conn.timeout, replanTimeout) {
+			break
+		}
+	}
+	if err != nil && len(result.Changes) == 0 {
+		return err
+	}
+	return errors.Join(printResult(cmd.OutOrStdout(), a.format, result, printApplyResult), err)
+}
+
+// The backoff and the limit of retries after a plan that was based on outdated metadata. A Kafka broker does not update
+// its metadata while it creates the logs of many partitions.
+const (
+	replanDelay   = 200 * time.Millisecond
+	replanTimeout = 30 * time.Second
+)
+
+// apply compares, validates and applies once. It returns the changes that were made or, in a dry run, planned.
+func (a *applyCommand) apply(cmd *cobra.Command, adm client.Client, resources *declared.Resources) ([]declared.Change, error) {
+	ctx := cmd.Context()
 	compare := declared.CompareByLogin(adm)
 	if a.setPasswords {
 		compare = func(context.Context, declared.User, string) (bool, error) { return false, nil }
 	}
 	plan, err := declared.NewPlan(ctx, adm, resources, compare)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	changes, err := plan.Validate(ctx)
 	if err := errors.Join(append(plan.Conflicts, err)...); err != nil {
-		return fmt.Errorf("nothing was changed:\n%w", err)
+		return nil, fmt.Errorf("the file was not applied:\n%w", err)
 	}
 	if len(plan.Uncompared) > 0 {
 		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: this listener has no SCRAM login with which to compare the passwords of %s. "+
 			"If they have changed, add --set-passwords.\n", strings.Join(plan.Uncompared, ", "))
 	}
-	if !a.dryRun {
-		changes, err = plan.Apply(ctx)
+	if a.dryRun {
+		return changes, nil
 	}
-	if err != nil {
-		err = fmt.Errorf("not all changes were made; apply the file again to make the rest:\n%w", err)
+	if changes, err = plan.Apply(ctx); err != nil {
+		return changes, fmt.Errorf("not all changes were made; apply the file again to make the rest:\n%w", err)
 	}
-	result := applyResult{resultOf(a.dryRun, "applied"), append([]declared.Change{}, changes...)}
-	return errors.Join(printResult(cmd.OutOrStdout(), a.format, result, printApplyResult), err)
+	return changes, nil
 }
 
 func printApplyResult(out io.Writer, r applyResult) error {
