@@ -65,6 +65,8 @@ func TestChartRejectsBadValues(t *testing.T) {
 		{external + "host: a, type: NodePort, loadBalancerSourceRanges: [10.0.0.0/8]}", "requires external.type"},
 		{"apply: {topic: [{name: orders}]}", "'topic'"},
 		{"apply: {users: [{name: alice, password: secret}]}", "/apply/users/0/password"},
+		{"apply: {users: [{name: alice}]}", "requires sasl.enabled"},
+		{"apply: {acls: [{principal: alice}]}", "requires authorization.enabled"},
 		{"config: {node.id: 7}", "the chart sets node.id"},
 		{"config: {broker.rack: zürich}", "not ASCII"},
 		{"{racks: {enabled: true}, config: {broker.rack: a}}", "the chart sets broker.rack"},

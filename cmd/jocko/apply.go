@@ -173,7 +173,8 @@ func newExport() *cobra.Command {
 		Short: "Write a cluster's topics, users, ACLs and quotas as a file for jocko apply",
 		Long: `Write the topics, users, ACLs and quotas of any Kafka cluster to standard output, in the format
 of jocko apply. It omits internal topics, inherited configs, and passwords, which no cluster reveals.
-If the cluster hides one of the four kinds, it writes the others and exits with 3.`,
+If the cluster hides one of the four kinds, or has an ACL that can never match, it writes the rest,
+names what is missing, and exits with 3.`,
 		Example: "  jocko export > cluster.yaml",
 		Args:    maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -72,11 +72,15 @@ func (p *provisioner) provision(ctx context.Context, n *node.Node, dial node.Dia
 		return err
 	}
 	defer adm.Close()
-	if p.apply(ctx, n, adm) == nil {
-		return nil
+	// ACLs are first, because the broker may have to serve clients before it has created thousands of partitions.
+	rest := *p.resources
+	rest.ACLs = nil
+	aclErr := p.apply(ctx, n, adm, &declared.Resources{ACLs: p.resources.ACLs})
+	if err = p.apply(ctx, n, adm, &rest); err != nil {
+		// The nodes of a new cluster all create the same topics at once. By now, these exist.
+		err = p.apply(ctx, n, adm, &rest)
 	}
-	// The nodes of a new cluster all create the same topics at once. By now, these exist.
-	if err := p.apply(ctx, n, adm); err != nil {
+	if err := errors.Join(aclErr, err); err != nil {
 		return errors.New(client.ErrorText(err))
 	}
 	return nil
@@ -84,7 +88,7 @@ func (p *provisioner) provision(ctx context.Context, n *node.Node, dial node.Dia
 
 // apply makes all changes that the cluster accepts. A conflict is only logged, because a topic that an operator has
 // changed since must not keep a restarted broker from being ready.
-func (p *provisioner) apply(ctx context.Context, n *node.Node, adm client.Client) error {
+func (p *provisioner) apply(ctx context.Context, n *node.Node, adm client.Client, resources *declared.Resources) error {
 	compare := func(_ context.Context, u declared.User, mechanism string) (bool, error) {
 		scramType := sasl.SCRAMSHA256Type
 		if mechanism == sasl.SCRAMSHA512 {
@@ -93,11 +97,11 @@ func (p *provisioner) apply(ctx context.Context, n *node.Node, adm client.Client
 		credential := n.Image().SCRAMCredential(u.Name, scramType)
 		return credential != nil && sasl.HasPassword(credential, u.Password), nil
 	}
-	plan, err := declared.NewPlan(ctx, adm, p.resources, compare)
+	plan, err := declared.NewPlan(ctx, adm, resources, compare)
 	if err != nil {
 		return err
 	}
-	if !p.hasWarned {
+	if !p.hasWarned && len(plan.Conflicts) > 0 {
 		p.hasWarned = true
 		for _, conflict := range plan.Conflicts {
 			p.logger.Warn("declared resource differs from the cluster; left as it is", "reason", conflict)

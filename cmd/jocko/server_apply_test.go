@@ -59,6 +59,7 @@ func TestServerAppliesFile(t *testing.T) {
 	const access = `
 users: [{name: alice, password: "${env:PASSWORD}"}]
 acls: [{principal: alice, operations: [describe], topic: "*"}]
+quotas: [{user: <default>, limits: {controller_mutation_rate: 0.001}}]
 `
 	s := f.start(access+"topics: [{name: orders, configs: {retention.mss: 1}}]", "first")
 	if code := s.wait(); code != exitError {
@@ -78,7 +79,7 @@ acls: [{principal: alice, operations: [describe], topic: "*"}]
 		t.Errorf("a restart made changes:\n%s", s.stderr.text())
 	}
 
-	s = f.start(access+"topics: [{name: wide, replicas: 3}, {name: narrow}]", "second")
-	f.check(s, "declared resources are not applied", "narrow")
+	s = f.start(access+"topics: [{name: wide, replicas: 3}, {name: narrow, partitions: 20}, {name: z}]", "second")
+	f.check(s, "declared resources are not applied", "narrow\norders\nz")
 	s.assertLogged("topic wide: INVALID_REPLICATION_FACTOR")
 }

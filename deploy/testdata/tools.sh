@@ -50,6 +50,8 @@ prints 'User:dave' kafka-acls --list --cluster
 printf 'a:1\nb:2\n' | kafka-console-producer "${at[@]}" --topic orders --property parse.key=true --property key.separator=:
 echo 3 | kafka-console-producer "${at[@]}" --topic orders
 prints $'^null\t3$' kafka-console-consumer --topic orders --from-beginning --max-messages 3 --property print.key=true
+lacks '^[123]$' kafka-console-consumer --topic later --timeout-ms 3000
+kafka-topics "${at[@]}" --alter --if-exists --topic absent --partitions 2
 lacks '^[123]$' kafka-console-consumer --topic orders --timeout-ms 3000
 prints '^2$' kafka-console-consumer --topic orders --from-beginning --group readers --timeout-ms 10000
 

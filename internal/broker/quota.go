@@ -29,7 +29,7 @@ func (b *Broker) findQuotas(rq *Request) {
 	if s := rq.connection().sasl; s != nil && !s.established {
 		return
 	}
-	if rq.api.quotaExempt {
+	if rq.api.quotaExempt || rq.Conn.IsInProcess() {
 		return
 	}
 	q := &rq.quotas

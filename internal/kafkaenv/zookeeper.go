@@ -48,8 +48,7 @@ func (l *loader) replaceZooKeeper() error {
 	for server := range strings.SplitSeq(servers, ",") {
 		l.ZooKeeper.Servers = append(l.ZooKeeper.Servers, strings.TrimSpace(server))
 	}
-	id := strings.TrimSpace(cmp.Or(l.values[config.NodeID.Name], l.values[config.BrokerID.Name], "-1"))
-	l.ZooKeeper.SuspectsPeers = id != "-1" && id != "0" && id != "1"
+	l.ZooKeeper.BrokerID = strings.TrimSpace(cmp.Or(l.values[config.NodeID.Name], l.values[config.BrokerID.Name], "-1"))
 	return nil
 }
 

@@ -7,7 +7,9 @@ import (
 	"io"
 	"log"
 	"log/slog"
+	"net"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,10 +19,14 @@ import (
 // ZooKeeper is the ensemble of a broker that was configured for ZooKeeper and runs standalone. A broker's configs do
 // not show whether it has peers, but all brokers of a cluster name the same ensemble (decision 0072).
 type ZooKeeper struct {
-	Servers []string // host[:port]
-	Chroot  string   // "" or a path
-	// SuspectsPeers is set if the broker's ID is not that of a first broker. It then starts only with the claim.
-	SuspectsPeers bool
+	Servers  []string // host[:port]
+	Chroot   string   // "" or a path
+	BrokerID string   // as configured, or -1
+}
+
+// suspectsPeers reports whether the broker's ID is not that of a first broker. It then starts only with the claim.
+func (z *ZooKeeper) suspectsPeers() bool {
+	return !slices.Contains([]string{"-1", "0", "1"}, z.BrokerID)
 }
 
 const (
@@ -28,8 +34,9 @@ const (
 	claimInterval       = time.Second
 	// staleClaimTimeout outlasts the session of a broker that was killed.
 	staleClaimTimeout = 15 * time.Second
-	// firstResponseTimeout is how long a broker that is probably the only one waits for ZooKeeper.
-	firstResponseTimeout = 3 * time.Second
+	releaseTimeout    = 3 * time.Second
+	// firstResponseTimeout is how long a broker that is probably the only one waits for ZooKeeper to start.
+	firstResponseTimeout = 10 * time.Second
 	// requiredClaimTimeout is how long any other broker waits, as in Confluent's image.
 	requiredClaimTimeout = 40 * time.Second
 )
@@ -39,7 +46,7 @@ var ErrSeveralBrokers = errors.New(clusterAdvice)
 
 // RunAlone calls run while it holds an ephemeral node in ZooKeeper, and returns its error. If another broker, of Jocko
 // or Kafka, uses the ensemble, it does not call run, or cancels it, and fails with ErrSeveralBrokers. ZooKeeper need not
-// respond unless SuspectsPeers is set: the claim is then made as soon as it does.
+// respond unless the broker ID is above 1: the claim is then made as soon as it does.
 func (z *ZooKeeper) RunAlone(ctx context.Context, logger *slog.Logger, run func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	attempts := make(chan error, 1)
@@ -55,7 +62,7 @@ func (z *ZooKeeper) RunAlone(ctx context.Context, logger *slog.Logger, run func(
 	cancel(nil)
 	select {
 	case <-released: // so that a restart need not wait for the session to expire
-	case <-time.After(firstResponseTimeout):
+	case <-time.After(releaseTimeout):
 	}
 	if cause := context.Cause(ctx); errors.Is(cause, ErrSeveralBrokers) {
 		return errors.Join(cause, err)
@@ -64,15 +71,19 @@ func (z *ZooKeeper) RunAlone(ctx context.Context, logger *slog.Logger, run func(
 }
 
 // otherBrokerError means that another broker uses the ensemble, or did so until a moment ago.
-type otherBrokerError struct{ name string }
+type otherBrokerError struct {
+	name string
+	// mayBeSelf is set if it has the same ID, as a killed process of this broker would.
+	mayBeSelf bool
+}
 
 func (e *otherBrokerError) Error() string { return e.name + " has the same zookeeper.connect" }
 
 // awaitClaim returns nil when the broker may start, or ctx has ended.
 func (z *ZooKeeper) awaitClaim(ctx context.Context, logger *slog.Logger, attempts <-chan error) error {
 	timeout := time.After(firstResponseTimeout)
-	if z.SuspectsPeers {
-		logger.Info("waiting for ZooKeeper to confirm that this is the only broker", "servers", strings.Join(z.Servers, ","))
+	logger.Info("waiting for ZooKeeper to confirm that this is the only broker", "servers", strings.Join(z.Servers, ","))
+	if z.suspectsPeers() {
 		timeout = time.After(requiredClaimTimeout)
 	}
 	last := errors.New("no response")
@@ -81,11 +92,11 @@ func (z *ZooKeeper) awaitClaim(ctx context.Context, logger *slog.Logger, attempt
 		case last = <-attempts:
 			if errors.As(last, new(*otherBrokerError)) {
 				timeout = nil // holdClaim decides
-			} else if last == nil || !z.SuspectsPeers {
-				return nil
+			} else if last == nil || errors.As(last, new(*net.DNSError)) && !z.suspectsPeers() {
+				return nil // An unknown name means that the file has no such service.
 			}
 		case <-timeout:
-			if !z.SuspectsPeers {
+			if !z.suspectsPeers() {
 				return nil
 			}
 			return fmt.Errorf("the broker ID suggests several brokers, and ZooKeeper at %s cannot confirm that this is the only "+
@@ -97,7 +108,7 @@ func (z *ZooKeeper) awaitClaim(ctx context.Context, logger *slog.Logger, attempt
 }
 
 // holdClaim makes and renews the claim until ctx ends, and offers the result of each attempt. It fails if another broker
-// is present for staleClaimTimeout.
+// is present, and waits for staleClaimTimeout first if that may be an earlier process of this one.
 func (z *ZooKeeper) holdClaim(ctx context.Context, attempts chan<- error) error {
 	var conn *zk.Conn
 	lastAlone := time.Now()
@@ -113,14 +124,14 @@ func (z *ZooKeeper) holdClaim(ctx context.Context, attempts chan<- error) error 
 		case attempts <- err:
 		default:
 		}
-		isAlone := !errors.As(err, new(*otherBrokerError))
-		if isAlone {
+		other, hasPeer := errors.AsType[*otherBrokerError](err)
+		if !hasPeer {
 			lastAlone = time.Now()
-		} else if time.Since(lastAlone) > staleClaimTimeout {
+		} else if !other.mayBeSelf || time.Since(lastAlone) > staleClaimTimeout {
 			conn.Close()
 			return fmt.Errorf("%w, and each would become a cluster of its own. %w", err, ErrSeveralBrokers)
 		}
-		if isAlone && err != nil && conn != nil && conn.State() != zk.StateHasSession {
+		if !hasPeer && err != nil && conn != nil && conn.State() != zk.StateHasSession {
 			conn.Close() // its container may get another address
 			conn = nil
 		}
@@ -139,7 +150,7 @@ func (z *ZooKeeper) holdClaim(ctx context.Context, attempts chan<- error) error 
 func (z *ZooKeeper) claim(conn *zk.Conn) error {
 	ids, _, err := conn.Children(z.Chroot + "/brokers/ids")
 	if len(ids) > 0 {
-		return &otherBrokerError{"Apache Kafka broker " + ids[0]}
+		return &otherBrokerError{"Apache Kafka broker " + ids[0], len(ids) == 1 && (ids[0] == z.BrokerID || z.BrokerID == "-1")}
 	}
 	if err != nil && !errors.Is(err, zk.ErrNoNode) {
 		return err
@@ -148,11 +159,12 @@ func (z *ZooKeeper) claim(conn *zk.Conn) error {
 	owner, stat, err := conn.Get(path)
 	if errors.Is(err, zk.ErrNoNode) {
 		host, _ := os.Hostname() // only for the other broker's error
-		if _, err = conn.Create(path, []byte(host), zk.FlagEphemeral, zk.WorldACL(zk.PermRead)); errors.Is(err, zk.ErrNodeExists) {
-			return &otherBrokerError{"another broker"}
+		if _, err = conn.Create(path, []byte(z.BrokerID+"@"+host), zk.FlagEphemeral, zk.WorldACL(zk.PermRead)); errors.Is(err, zk.ErrNodeExists) {
+			return &otherBrokerError{"another broker", true}
 		}
 	} else if err == nil && stat.EphemeralOwner != conn.SessionID() {
-		return &otherBrokerError{fmt.Sprintf("the broker on host %q", owner)}
+		id, host, _ := strings.Cut(string(owner), "@")
+		return &otherBrokerError{fmt.Sprintf("the broker on host %q", host), id == z.BrokerID}
 	}
 	return err
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"net"
 	"time"
 )
@@ -39,6 +40,9 @@ func (n *Node) provision(ctx context.Context) (retry func(context.Context) error
 	defer cancel()
 	if attempt(first) {
 		return nil
+	}
+	if errors.Is(first.Err(), context.DeadlineExceeded) {
+		n.env.Logger.Error("declared resources are not applied; retrying", "error", "timed out after "+firstProvisionTimeout.String())
 	}
 	return func(ctx context.Context) error {
 		for {

@@ -120,6 +120,7 @@ func (n *Node) ensureFirstUsers(ctx context.Context, comps *components) error {
 
 func (n *Node) createFirstUsers(ctx context.Context) error {
 	if n.hasSCRAMUsers() {
+		n.logMissingFirstUsers()
 		return nil
 	}
 	created, err := n.controllerClient.CreateFirstUsers(ctx, n.sasl.firstUsers)
@@ -132,6 +133,15 @@ func (n *Node) createFirstUsers(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// logMissingFirstUsers explains why a configured user cannot log in.
+func (n *Node) logMissingFirstUsers() {
+	for _, u := range n.sasl.firstUsers {
+		if u.Mechanism == sasl.SCRAMSHA256Type && n.store.Image().SCRAMCredential(u.Name, u.Mechanism) == nil {
+			n.env.Logger.Warn("first SCRAM user not created; the cluster has other users", "user", u.Name)
+		}
+	}
 }
 
 func (n *Node) hasSCRAMUsers() bool { return n.store.Image().SCRAMCredentialCount() > 0 }

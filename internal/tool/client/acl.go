@@ -180,6 +180,8 @@ func CheckCanMatch(a acl.ACL) error {
 		return fmt.Errorf("topic %s: give each topic separately", a.Name)
 	case strings.HasPrefix(a.Principal, "user:"):
 		return fmt.Errorf("%s: the principal type is case-sensitive; use %s", a.Principal, "User:")
+	case strings.HasPrefix(a.Principal, "User: "):
+		return fmt.Errorf("%s: remove the space after the colon", a.Principal)
 	case strings.Contains(a.Principal, ",") && !strings.Contains(a.Principal, "="): // not a distinguished name
 		return fmt.Errorf("%s: give each principal separately", a.Principal)
 	}

@@ -114,6 +114,12 @@ func (o *Options) awaitBroker(ctx context.Context, wire *kgo.Client) error {
 	defer o.WatchNoResponse()()
 	if len(o.Seeds) > 1 {
 		preferResponsiveSeed(attemptCtx, wire, o.Seeds)
+		// Ping tries every seed and returns the last error, so a seed that is down would hide a wrong password.
+		req := kmsg.NewPtrMetadataRequest()
+		req.Topics = []kmsg.MetadataRequestTopic{}
+		if _, err := req.RequestWith(attemptCtx, wire.SeedBrokers()[0]); isLoginRejected(err) {
+			return err
+		}
 	}
 	last := error(context.DeadlineExceeded)
 	for {
@@ -216,7 +222,11 @@ func isTimeout(err error) bool {
 func IsRejected(err error) bool {
 	var op *net.OpError
 	return errors.As(err, new(*tls.CertificateVerificationError)) || errors.As(err, &op) && op.Op == "remote error" ||
-		errors.Is(err, kerr.SaslAuthenticationFailed) || errors.Is(err, kerr.UnsupportedSaslMechanism) ||
+		isLoginRejected(err)
+}
+
+func isLoginRejected(err error) bool {
+	return errors.Is(err, kerr.SaslAuthenticationFailed) || errors.Is(err, kerr.UnsupportedSaslMechanism) ||
 		errors.Is(err, kerr.IllegalSaslState)
 }
 

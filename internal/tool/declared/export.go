@@ -18,7 +18,7 @@ import (
 )
 
 // Export returns the file that declares a cluster's resources, without internal topics and passwords. The file is valid
-// despite an error, which names the kinds of resources that could not be read: managed services often hide some.
+// despite an error, which names what it lacks: managed services often hide some kinds of resources.
 func Export(ctx context.Context, adm client.Client) (File, error) {
 	var f File
 	var errs []error
@@ -27,7 +27,7 @@ func Export(ctx context.Context, adm client.Client) (File, error) {
 		read func(context.Context, client.Client) error
 	}{{"topics", f.readTopics}, {"users", f.readUsers}, {"ACLs", f.readACLs}, {"quotas", f.readQuotas}} {
 		if err := section.read(ctx, adm); err != nil {
-			errs = append(errs, fmt.Errorf("the %s are missing: %w", section.name, err))
+			errs = append(errs, fmt.Errorf("not all %s were exported: %w", section.name, err))
 		}
 	}
 	return f, errors.Join(errs...)
@@ -67,6 +67,10 @@ func (f *File) readACLs(ctx context.Context, adm client.Client) error {
 	}
 	entries := make(map[acl.ACL]int) // indexes in f.ACLs, by ACL without its operation
 	for _, a := range acls {
+		if reason := client.CheckCanMatch(a); reason != nil { // Parse would reject the whole file
+			err = errors.Join(err, fmt.Errorf("%v is omitted, because it is ineffective: %w", a, reason))
+			continue
+		}
 		operation := strings.ToLower(a.Operation.String())
 		a.Operation = 0
 		if _, ok := entries[a]; !ok {

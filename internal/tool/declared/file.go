@@ -22,6 +22,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/auth/acl"
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/config/provider"
 	"github.com/travisjeffery/jocko/internal/quota"
 	"github.com/travisjeffery/jocko/internal/tool/client"
@@ -97,8 +98,15 @@ type Resources struct {
 }
 
 // Parse reads a file. environ holds NAME=value for its passwords. The error joins all mistakes, names their lines or
-// entries, and contains no password.
+// entries, and contains no resolved password.
 func Parse(text []byte, environ []string) (*Resources, error) {
+	var tree yaml.Node
+	if err := yaml.Unmarshal(text, &tree); err != nil && bytes.Contains(text, []byte("${")) {
+		return nil, fmt.Errorf("%w (within braces, ${...} needs quotes)", err)
+	}
+	if err := checkValues(&tree, true); err != nil {
+		return nil, err
+	}
 	var f File
 	decoder := yaml.NewDecoder(bytes.NewReader(text))
 	decoder.KnownFields(true)
@@ -129,6 +137,24 @@ func Parse(text []byte, environ []string) (*Resources, error) {
 	slices.SortFunc(r.ACLs, func(a, b acl.ACL) int { return cmp.Or(cmp.Compare(a.Permission, b.Permission), acl.Compare(a, b)) })
 	r.ACLs = slices.Compact(r.ACLs)
 	return r, nil
+}
+
+// checkValues rejects the values that would silently mean something else: a missing one would select the default, such as
+// any host, and a reference would be taken literally. A section of the file may be empty.
+func checkValues(n *yaml.Node, isTop bool) error {
+	var errs []error
+	for i, child := range n.Content {
+		if n.Kind == yaml.MappingNode && i%2 == 1 && !isTop {
+			switch key := n.Content[i-1].Value; {
+			case child.ShortTag() == "!!null" && key != "configs":
+				errs = append(errs, fmt.Errorf("line %d: %s has no value", n.Content[i-1].Line, key))
+			case key != "password" && config.Reference.MatchString(child.Value):
+				errs = append(errs, fmt.Errorf("line %d: %s: only a password can refer to a config provider", child.Line, key))
+			}
+		}
+		errs = append(errs, checkValues(child, n.Kind == yaml.DocumentNode))
+	}
+	return errors.Join(errs...)
 }
 
 var (
@@ -338,6 +364,9 @@ func describeEntity(entity kadm.ClientQuotaEntity) string {
 }
 
 func (r *Resources) addQuota(q Quota) error {
+	if q.User == acl.Wildcard || q.ClientID == acl.Wildcard {
+		return errors.New("* is not a wildcard here: write " + defaultEntity)
+	}
 	if len(q.Limits) == 0 {
 		return errors.New("limits is missing")
 	}

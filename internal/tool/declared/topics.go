@@ -21,7 +21,7 @@ const maxBatchRecords = 5000
 
 // topicBatchSize returns how many of the topics fit in any request.
 func topicBatchSize(topics []Topic) int {
-	const assumedPartitions = 25 // of a topic with the cluster's default
+	const assumedPartitions = 250 // of a topic with the cluster's default
 	largest := 1
 	for _, t := range topics {
 		largest = max(largest, int(*cmp.Or(t.Partitions, new(int32(assumedPartitions))))+len(t.Configs))

@@ -19,6 +19,12 @@
   {{- if and .superUsers (not .enabled) }}{{ fail "authorization.superUsers requires authorization.enabled" }}{{ end -}}
 {{- end -}}
 
+{{- with .Values.apply -}}
+  {{- if and .acls (not $.Values.authorization.enabled) }}{{ fail "apply.acls requires authorization.enabled" }}{{ end -}}
+  {{- /* The administrator is created only in a cluster without users. */ -}}
+  {{- if and .users (not (include "jocko.scram" $)) }}{{ fail "apply.users requires sasl.enabled and a SCRAM mechanism" }}{{ end -}}
+{{- end -}}
+
 {{- with .Values.external -}}
 {{- if .enabled -}}
   {{- if not (or $.Values.sasl.enabled (eq $.Values.tls.clientAuth "required") .allowUnauthenticated) -}}
