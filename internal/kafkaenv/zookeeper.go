@@ -12,7 +12,7 @@ import (
 const zooKeeperKey = "zookeeper.connect"
 
 // clusterAdvice is the next step for the brokers of a ZooKeeper cluster.
-const clusterAdvice = "Jocko does not form a cluster through ZooKeeper. On every broker, set JOCKO_CLUSTER_JOIN to the " +
+const clusterAdvice = "to form one cluster without ZooKeeper, set these on every broker: JOCKO_CLUSTER_JOIN to the " +
 	"brokers' host names, JOCKO_CLUSTER_BOOTSTRAP_EXPECT to their number, and JOCKO_CLUSTER_SECRET. " +
 	"See docs/getting-started/containers.md"
 
@@ -36,7 +36,7 @@ func (l *loader) replaceZooKeeper() error {
 	}
 	for _, key := range []string{"offsets.topic.replication.factor", "default.replication.factor", "min.insync.replicas"} {
 		if value := strings.TrimSpace(l.values[key]); value != "" && value != "1" {
-			return fmt.Errorf("%s is set, and %s is %s, which needs several brokers. %s", zooKeeperKey, key, value, clusterAdvice)
+			return fmt.Errorf("%s is set, and %s is %s, which needs several brokers; %s", zooKeeperKey, key, value, clusterAdvice)
 		}
 	}
 	l.Notices = append(l.Notices, config.Notice{

@@ -100,7 +100,7 @@ func (z *ZooKeeper) awaitClaim(ctx context.Context, logger *slog.Logger, attempt
 				return nil
 			}
 			return fmt.Errorf("the broker ID suggests several brokers, and ZooKeeper at %s cannot confirm that this is the only "+
-				"one (%v). If it is, remove zookeeper.connect. %w", strings.Join(z.Servers, ","), last, ErrSeveralBrokers)
+				"one (%v). If it is, remove zookeeper.connect. Otherwise, %w", strings.Join(z.Servers, ","), last, ErrSeveralBrokers)
 		case <-ctx.Done():
 			return nil
 		}
@@ -129,7 +129,7 @@ func (z *ZooKeeper) holdClaim(ctx context.Context, attempts chan<- error) error 
 			lastAlone = time.Now()
 		} else if !other.mayBeSelf || time.Since(lastAlone) > staleClaimTimeout {
 			conn.Close()
-			return fmt.Errorf("%w, and each would become a cluster of its own. %w", err, ErrSeveralBrokers)
+			return fmt.Errorf("%w, and each would become a cluster of its own; %w", err, ErrSeveralBrokers)
 		}
 		if !hasPeer && err != nil && conn != nil && conn.State() != zk.StateHasSession {
 			conn.Close() // its container may get another address

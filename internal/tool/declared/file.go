@@ -159,7 +159,7 @@ func checkValues(n *yaml.Node, isTop bool) error {
 
 var (
 	unknownField = regexp.MustCompile(`field (\S+) not found in type declared\.(\w+)`)
-	wrongType    = regexp.MustCompile("cannot unmarshal .* into (\\S+)")
+	wrongType    = regexp.MustCompile(`cannot unmarshal .* into (\S+)`)
 
 	fieldsByType = map[string]string{
 		"File":  "topics, users, acls or quotas",
