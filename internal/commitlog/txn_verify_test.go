@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -227,10 +228,10 @@ func TestTxnIndexScansAreRare(t *testing.T) {
 		mustAppend(t, plain, batch(5, 100, 1))
 	}
 	f.stop(t)
-	reads := 0
+	var reads atomic.Int64 // OpenDirs loads the logs concurrently
 	d := openDirs(t, vfs.NewFault(f.fs, func(op vfs.Op) error {
 		if op.Kind == vfs.OpReadAt && strings.HasSuffix(op.Path, logSuffix) {
-			reads++
+			reads.Add(1)
 		}
 		return nil
 	}), f.opt)
@@ -240,9 +241,9 @@ func TestTxnIndexScansAreRare(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		reads = 0
-		if _, err := l.AbortedTxnsOfRead(from, next); err != nil || reads > 0 {
-			t.Errorf("%v at offset %d: %d reads of segments, error %v", l.TP(), from, reads, err)
+		reads.Store(0)
+		if _, err := l.AbortedTxnsOfRead(from, next); err != nil || reads.Load() > 0 {
+			t.Errorf("%v at offset %d: %d reads of segments, error %v", l.TP(), from, reads.Load(), err)
 		}
 	}
 	checkNoScan(d.Get(plain.TP()), 0)
