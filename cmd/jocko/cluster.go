@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -43,6 +44,13 @@ func printCluster(w io.Writer, d *client.Cluster) error {
 	}
 	fmt.Fprintf(w, "cluster     %s\nprotocol    Kafka %s\ncontroller  %s\n", d.ClusterID,
 		d.Protocol, controller)
+	var dedicated []string
+	for _, c := range d.Controllers {
+		dedicated = append(dedicated, fmt.Sprintf("%d (%s)", c.ID, describeNodeState(d, c.Fenced)))
+	}
+	if len(dedicated) > 0 {
+		fmt.Fprintf(w, "            dedicated controllers: %s\n", strings.Join(dedicated, ", "))
+	}
 	if q := d.Quorum; q != nil {
 		fmt.Fprintf(w, "quorum      led by node %d in epoch %d, voters %s, observers %s\n", q.Leader,
 			q.LeaderEpoch, client.ListIDs(q.Voters), client.ListIDs(q.Observers))
@@ -54,17 +62,20 @@ func printCluster(w io.Writer, d *client.Cluster) error {
 	fmt.Fprintf(w, "features    %s\n", orDash(joinConfigs(features)))
 	var rows [][]string
 	for _, b := range d.Brokers {
-		state := "up"
-		switch {
-		case b.Fenced:
-			state = "fenced"
-		case d.Controller < 0:
-			state = "unknown" // There is no controller to fence it.
-		}
 		rows = append(rows, []string{
 			strconv.Itoa(int(b.ID)), b.Host, strconv.Itoa(int(b.Port)),
-			orDash(b.Rack), state,
+			orDash(b.Rack), describeNodeState(d, b.Fenced),
 		})
 	}
 	return writeTable(w, []string{"BROKER", "HOST", "PORT", "RACK", "STATE"}, rows)
+}
+
+func describeNodeState(d *client.Cluster, fenced bool) string {
+	switch {
+	case fenced:
+		return "fenced"
+	case d.Controller < 0:
+		return "unknown" // There is no controller to fence it.
+	}
+	return "up"
 }

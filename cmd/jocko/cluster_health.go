@@ -81,12 +81,12 @@ func printHealth(w io.Writer, h *client.Health) error {
 	}
 	controller := "none"
 	if h.Controller != health.None {
-		controller = health.NameBrokers([]int32{h.Controller})
+		controller = nameNodes(h, h.Controller)
 	}
 	fmt.Fprintf(w, "controller   %s\n", controller)
-	fmt.Fprintf(w, "brokers      %s\n", describeMembers(len(h.Brokers)+len(h.BrokersDown), h.BrokersDown))
+	fmt.Fprintf(w, "brokers      %s\n", describeMembers(h, len(h.Brokers)+len(h.BrokersDown), h.BrokersDown))
 	if len(h.Voters) > 0 {
-		fmt.Fprintf(w, "voters       %s\n", describeMembers(len(h.Voters), h.VotersDown))
+		fmt.Fprintf(w, "voters       %s\n", describeMembers(h, len(h.Voters), h.VotersDown))
 	}
 	unhealthy := 0
 	for _, condition := range health.Conditions {
@@ -101,7 +101,7 @@ func printHealth(w io.Writer, h *client.Health) error {
 }
 
 // describeMembers returns text such as "2 of 3 up; down: broker 1". An ID of health.None is counted, but not named.
-func describeMembers(total int, down []int32) string {
+func describeMembers(h *client.Health, total int, down []int32) string {
 	text := fmt.Sprintf("%d of %d up", total-len(down), total)
 	named := slices.DeleteFunc(slices.Clone(down), func(id int32) bool { return id == health.None })
 	if len(named) == 0 {
@@ -185,4 +185,14 @@ func (c *connection) retryUntil(cmd *cobra.Command, wait time.Duration,
 			return cmd.Context().Err()
 		}
 	}
+}
+
+// nameNodes returns "brokers 1 and 2", or "nodes 1 and 2" if one of them is not a broker.
+func nameNodes(h *client.Health, ids ...int32) string {
+	for _, id := range ids {
+		if !h.IsBroker(id) {
+			return health.NameIDs("node", ids...)
+		}
+	}
+	return health.NameBrokers(ids)
 }

@@ -31,12 +31,14 @@ func (s *serverRun) reportReady(n *node.Node) {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "Jocko %s is ready after %.1f s.\n", buildVersion().Version, took.Seconds())
-	fmt.Fprintf(&b, "  clients  %s\n", advertisedAddrs(r.Listeners))
+	fmt.Fprintf(&b, "  clients  %s\n", cmp.Or(advertisedAddrs(r.Listeners), "none: this node is a dedicated controller"))
 	fmt.Fprintf(&b, "  data     %s: %s\n", absolutePaths(r.Dirs), describeLogs(r))
 	for _, dir := range r.Offline {
 		fmt.Fprintf(&b, "           %s is offline: see the log\n", dir)
 	}
-	fmt.Fprintf(&b, "  disk     %s\n", describeDiskPolicy(r.Ceiling))
+	if r.Role != config.ControllerOnly {
+		fmt.Fprintf(&b, "  disk     %s\n", describeDiskPolicy(r.Ceiling))
+	}
 	if admin := n.AdminAddr(); admin != "" {
 		scheme := adminScheme(r)
 		fmt.Fprintf(&b, "  console  %s\n", s.console.Describe(scheme, admin))
@@ -90,6 +92,8 @@ func absolutePaths(dirs []string) string {
 // describeLogs summarizes the contents of the log directories at startup.
 func describeLogs(r node.Report) string {
 	switch {
+	case r.Role == config.ControllerOnly:
+		return "metadata only"
 	case r.Partitions == 0:
 		return "no partitions yet"
 	case r.Clean:
@@ -133,6 +137,8 @@ func exposedAddrs(listeners []node.ListenerReport, selected func(node.ListenerRe
 func nextCommand(r node.Report) string {
 	command := "jocko topic list"
 	switch {
+	case r.Role == config.ControllerOnly:
+		return "jocko cluster health --bootstrap BROKER:PORT"
 	case len(r.LostTopics) == 1:
 		command = "jocko partition recover " + r.LostTopics[0]
 	case len(r.LostTopics) > 1:

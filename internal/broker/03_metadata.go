@@ -42,7 +42,7 @@ func (b *Broker) metadata(ctx context.Context, rq *Request,
 	rq.memory.unlimited = true // a repeated topic is described once
 	img := rq.Image
 	resp := &protocol.MetadataResponse{
-		ControllerId:                int32(b.controllerID()),
+		ControllerId:                int32(b.controllerID(rq)),
 		ClusterAuthorizedOperations: noOperations, Topics: []protocol.MetadataResponseTopic{},
 	}
 	id := img.ClusterID()
@@ -255,6 +255,22 @@ func omitUnreachableReplicas(rq *Request, p *protocol.MetadataResponsePartition)
 	p.IsrNodes = slices.DeleteFunc(p.IsrNodes, unreachable)
 }
 
+// newAutoCreatedTopic leaves a topic's size to the controller, except for the defaults that a node without the controller
+// role sets itself (KAFKA-19655).
+func newAutoCreatedTopic(name string, cfg config.Lookup) protocol.CreateTopicsRequestCreatableTopic {
+	t := protocol.CreateTopicsRequestCreatableTopic{Name: name, NumPartitions: -1, ReplicationFactor: -1}
+	if config.RoleOf(cfg) != config.BrokerOnly {
+		return t
+	}
+	if config.NumPartitions.IsSet(cfg) {
+		t.NumPartitions = int32(config.NumPartitions.In(cfg))
+	}
+	if config.DefaultReplicationFactor.IsSet(cfg) {
+		t.ReplicationFactor = int16(config.DefaultReplicationFactor.In(cfg))
+	}
+	return t
+}
+
 // autoCreate creates a topic with the broker's defaults and returns it. A recently deleted topic is reported as
 // unknown, as it always is in Kafka, because clients use Metadata to confirm a deletion.
 func (b *Broker) autoCreate(ctx context.Context, rq *Request, name string,
@@ -283,9 +299,7 @@ func (b *Broker) autoCreate(ctx context.Context, rq *Request, name string,
 	deleted := b.deletions.recent(name)
 	req := &protocol.CreateTopicsRequest{
 		TimeoutMs: 30_000,
-		Topics: []protocol.CreateTopicsRequestCreatableTopic{
-			{Name: name, NumPartitions: -1, ReplicationFactor: -1},
-		},
+		Topics:    []protocol.CreateTopicsRequestCreatableTopic{newAutoCreatedTopic(name, b.config(rq))},
 	}
 	resp := b.Controller.CreateTopics(ctx, req)
 	budget.refundRejected(name, resp.Topics[0].ErrorCode)

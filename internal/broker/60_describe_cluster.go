@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -52,7 +53,11 @@ func (b *Broker) describeCluster(ctx context.Context, rq *Request,
 	if m.IncludeRelease && rq.check(toDescribeCluster, "") == nil {
 		resp.Release = b.Release
 	}
-	resp.ClusterId, resp.ControllerId = rq.Image.ClusterID(), int32(b.controllerID())
+	if m.IncludeNodes {
+		resp.Nodes = b.listDedicatedNodes(rq)
+	}
+	resp.ClusterId = rq.Image.ClusterID()
+	resp.ControllerId = int32(b.controllerID(rq))
 	if m.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = authorizedClusterOperations(rq)
 	}
@@ -66,6 +71,22 @@ func (b *Broker) describeCluster(ctx context.Context, rq *Request,
 		})
 	}
 	return resp
+}
+
+// listDedicatedNodes returns the members that have only one role.
+func (b *Broker) listDedicatedNodes(rq *Request) (nodes []protocol.DescribeClusterResponseDedicatedNode) {
+	active := b.Controller.Active()
+	for n := range rq.Image.Nodes() {
+		if n.Role == config.Combined {
+			continue
+		}
+		registration := rq.Image.Broker(n.ID)
+		nodes = append(nodes, protocol.DescribeClusterResponseDedicatedNode{
+			NodeId: int32(n.ID), IsController: n.Role == config.ControllerOnly,
+			IsFenced: registration == nil || registration.Fenced, IsActive: n.ID == active,
+		})
+	}
+	return nodes
 }
 
 func (b *Broker) checkHealth(ctx context.Context, rq *Request) (*health.Report, error) {

@@ -63,7 +63,7 @@ func resourceNames(img *metadata.Image, kind int8) []string {
 			names = append(names, t.Name)
 		}
 	case metadata.BrokerResource, metadata.BrokerLoggerResource:
-		for br := range img.Brokers() {
+		for br := range img.DataBrokers() {
 			names = append(names, strconv.Itoa(int(br.ID)))
 		}
 	default:

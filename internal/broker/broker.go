@@ -183,8 +183,22 @@ func (b *Broker) image() *metadata.Image { return b.Store.Image() }
 // config returns the broker's configuration under the request's image.
 func (b *Broker) config(rq *Request) *config.Broker { return b.Config(rq.Image) }
 
-// controllerID returns the ID of the active controller.
-func (b *Broker) controllerID() metadata.BrokerID { return b.Controller.Active() }
+// controllerID returns the broker to which a client should send admin requests, or -1 if there is no controller. Clients
+// cannot reach a dedicated controller, so they get a broker that forwards to it, as in Kafka.
+func (b *Broker) controllerID(rq *Request) metadata.BrokerID {
+	active := b.Controller.Active()
+	if !rq.Image.IsDedicatedController(active) {
+		return active
+	}
+	id := metadata.NoLeader
+	for br := range rq.Image.Brokers() {
+		_, isReachable := br.Listener(rq.Conn.Listener())
+		if isReachable && !br.Fenced && id != b.Store.Self() { // this broker is known to be alive
+			id = br.ID
+		}
+	}
+	return id
+}
 
 // lookupPartition finds a partition by topic ID or name.
 func (b *Broker) lookupPartition(key topicKey, byID bool, index int32) (*replica.Partition, error) {

@@ -27,5 +27,5 @@ func AutoBalance(l Lookup) bool {
 	if AutoBalanceEnable.IsSet(l) {
 		return AutoBalanceEnable.In(l)
 	}
-	return !Brokers.Get("process.roles").IsSet(l)
+	return !ProcessRoles.IsSet(l)
 }

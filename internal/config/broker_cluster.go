@@ -19,7 +19,7 @@ var (
 	})}
 	ClusterListener = Text{declare(Brokers, Key{
 		Name: "cluster.listener", Type: TypeString, Null: true, Importance: Medium, JockoOnly: true,
-		Doc: "Address (host:port) to listen on for inter-node RPC. Defaults to the host of the inter-broker listener and the next port that no client listener uses (9093).",
+		Doc: "Address (host:port) to listen on for inter-node RPC. Defaults to the host of the inter-broker listener and the next port that no client listener uses (9093). With controller.quorum.voters it is the controller listener; a node that is only a broker takes the controllers' port or, on a controller's host, its inter-broker port plus 1000.",
 	})}
 	ClusterAdvertisedHost = Text{declare(Brokers, Key{
 		Name: "cluster.advertised.host", Type: TypeString, Null: true, Importance: Medium, JockoOnly: true,
@@ -36,7 +36,7 @@ var (
 	ClusterBootstrapExpect = Int{declare(Brokers, Key{
 		Name: "cluster.bootstrap.expect", Type: TypeInt, Default: "1", Rule: between(1, 100),
 		Importance: High, JockoOnly: true,
-		Doc: "Number of nodes that must discover each other to bootstrap a new cluster. A node that finds an existing cluster joins it instead. With the value 1 and cluster.join set, the node only joins. Also set by --bootstrap-expect.",
+		Doc: "Number of nodes with the controller role that must discover each other to bootstrap a new cluster. A node that finds an existing cluster joins it instead. With the value 1 and cluster.join set, the node only joins. Also set by --bootstrap-expect.",
 	})}
 	ClusterSecret = Text{declare(Brokers, Key{
 		Name: "cluster.secret", Type: TypePassword, Null: true, Importance: High, JockoOnly: true,
@@ -97,7 +97,7 @@ func ParseCluster(l Lookup, clients *Endpoints) (*Cluster, error) {
 	}
 	tunnel := derived != nil && canTunnel(l)
 	l = withDefaults{l, derived}
-	if !slices.ContainsFunc([]*Key{
+	if RoleOf(l) == Combined && !slices.ContainsFunc([]*Key{
 		ClusterListener.Key, SerfListener.Key, ClusterJoin.Key, ClusterBootstrapExpect.Key,
 		ClusterAdvertisedHost.Key,
 	}, func(k *Key) bool { return k.IsSet(l) }) {
@@ -107,7 +107,7 @@ func ParseCluster(l Lookup, clients *Endpoints) (*Cluster, error) {
 		Join: ClusterJoin.In(l), Expect: ClusterBootstrapExpect.In(l),
 		Advertised: ClusterAdvertisedHost.In(l), Tunnel: tunnel,
 	}
-	if c.Expect == 1 && len(c.Join) > 0 {
+	if c.Expect == 1 && len(c.Join) > 0 || RoleOf(l) == BrokerOnly {
 		c.Expect = 0
 	}
 	for _, node := range c.Join {
@@ -115,8 +115,7 @@ func ParseCluster(l Lookup, clients *Endpoints) (*Cluster, error) {
 			return nil, &Error{Key: ClusterJoin.Name, Value: node, Reason: "Want host or host:port"}
 		}
 	}
-	inter := clients.Listen[clients.InterBrokerIndex()]
-	if c.Listen, err = parseAddress(l, ClusterListener, inter, 1); err != nil {
+	if c.Listen, err = parseClusterListener(l, clients); err != nil {
 		return nil, err
 	}
 	if c.Gossip, err = parseAddress(l, SerfListener, c.Listen, SerfPortOffset); err != nil {
@@ -134,16 +133,33 @@ func ParseCluster(l Lookup, clients *Endpoints) (*Cluster, error) {
 	return c, c.checkSecret(l)
 }
 
+// parseClusterListener parses cluster.listener. Its default follows from the inter-broker listener, or is the controller
+// listener of a dedicated controller.
+func parseClusterListener(l Lookup, clients *Endpoints) (Endpoint, error) {
+	if len(clients.Listen) > 0 {
+		return parseAddress(l, ClusterListener, clients.Listen[clients.InterBrokerIndex()], 1)
+	}
+	controller, found := findControllerEndpoint(l, Listeners)
+	if !found && ClusterListener.In(l) == "" {
+		return Endpoint{}, errors.New("process.roles is controller, but this node has no address: set cluster.listener")
+	}
+	return parseAddress(l, ClusterListener, controller, 0)
+}
+
+// offsetPort returns port plus offset, or 0 (any free port) if port is 0 or the sum is out of range.
+func offsetPort(port, offset int) int {
+	if sum := port + offset; port != 0 && sum > 0 && sum < 1<<16 {
+		return sum
+	}
+	return 0
+}
+
 // parseAddress parses the host:port in key. If it is empty, the result has the host of base and its port plus
 // portOffset, or port 0 if the base port is 0.
 func parseAddress(l Lookup, key Text, base Endpoint, portOffset int) (Endpoint, error) {
 	value := key.In(l)
 	if value == "" {
-		e := Endpoint{Host: base.Host}
-		if port := base.Port + portOffset; base.Port != 0 && port > 0 && port < 1<<16 {
-			e.Port = port
-		}
-		return normalizeWildcard(e), nil
+		return normalizeWildcard(Endpoint{Host: base.Host, Port: offsetPort(base.Port, portOffset)}), nil
 	}
 	host, port, err := net.SplitHostPort(value)
 	n, portErr := strconv.ParseUint(port, 10, 16)
@@ -183,13 +199,12 @@ func (c *Cluster) checkSecret(l Lookup) error {
 			files++
 		}
 	}
-	secret := ClusterSecret.In(l) != "" || ClusterSecretFile.In(l) != ""
 	switch {
 	case ClusterSecret.In(l) != "" && ClusterSecretFile.In(l) != "":
 		return errors.New("cluster.secret and cluster.secret.file are both set: set one of them")
 	case files != 0 && files != 3:
 		return errors.New("cluster.certificate.file, cluster.key.file and cluster.authorities.file must be set together")
-	case secret || c.isOnLoopback():
+	case hasClusterSecret(l) || c.isOnLoopback():
 		return nil
 	case files == 3:
 		return errors.New("cluster.secret is missing: certificates protect only cluster.listener, so serf.listener " +
@@ -199,6 +214,10 @@ func (c *Cluster) checkSecret(l Lookup) error {
 		"and could join the cluster. Set the same long random secret on all nodes, with cluster.secret.file "+
 		"or JOCKO_CLUSTER_SECRET",
 		c.Listen.Addr(), c.Gossip.Addr())
+}
+
+func hasClusterSecret(l Lookup) bool {
+	return ClusterSecret.In(l) != "" || ClusterSecretFile.In(l) != ""
 }
 
 // isOnLoopback reports whether only this host can reach the inter-node ports.

@@ -12,7 +12,7 @@ var (
 	BrokerSessionTimeoutMs = Millis{declare(Brokers, Key{
 		Name: "broker.session.timeout.ms", Type: TypeInt, Default: "3000", Importance: Medium,
 		DefaultNote: "3000; Kafka's is 9000.",
-		Doc:         "Time without a heartbeat after which a broker loses its lease and the controller fences it. Values below 1000 are raised to 1000. It must be the same on all brokers. A broker whose process has exited is fenced immediately.",
+		Doc:         "Time without a heartbeat after which a broker loses its lease and the controller fences it. Values below 1000 are raised to 1000. The active controller's value decides the fencing, and limits the lease. A broker whose process has exited is fenced immediately.",
 	})}
 )
 

@@ -134,12 +134,6 @@ var _ = []*Key{
 		Doc: "Age at which old files of a KRaft metadata log are deleted.",
 	}),
 	declare(Brokers, Key{
-		Name: "process.roles", Type: TypeList, Null: true, Rule: listOf("broker", "controller"),
-		Importance: High,
-		Status:     NotNeeded, Reason: noKRaft,
-		Doc: "Roles of a KRaft node.",
-	}),
-	declare(Brokers, Key{
 		Name: "server.max.startup.time.ms", Type: TypeLong, Default: "9223372036854775807",
 		Rule: atLeast(0), Importance: Medium, Internal: true,
 		Status: NotNeeded, Reason: noKRaft,

@@ -20,7 +20,7 @@ type Endpoint struct {
 // Addr returns the endpoint as host:port.
 func (e Endpoint) Addr() string { return net.JoinHostPort(e.Host, strconv.Itoa(e.Port)) }
 
-// Endpoints are the addresses of a broker.
+// Endpoints are the addresses at which a node serves clients. A dedicated controller has none.
 type Endpoints struct {
 	Listen []Endpoint
 	// Advertised holds the addresses advertised to clients, with the same names and order as Listen. A listener
@@ -45,6 +45,15 @@ func ParseEndpoints(l Lookup) (*Endpoints, error) {
 	listen, err := parseEndpointList(l, Listeners)
 	if err != nil {
 		return nil, err
+	}
+	if RoleOf(l) == ControllerOnly {
+		if len(listen) > 0 && Listeners.IsSet(l) {
+			return nil, &Error{
+				Key: Listeners.Name, Value: listen[0].Name + "://" + listen[0].Addr(),
+				Reason: "A node with process.roles=controller serves no clients, so each of its listeners must be in controller.listener.names",
+			}
+		}
+		return &Endpoints{}, nil
 	}
 	if len(listen) == 0 {
 		return nil, &Error{

@@ -133,7 +133,7 @@ func checkListenerPrefixes(values Map) error {
 
 // checkListenerPrefix is checkListenerPrefixes for one name, which need not be in values.
 func checkListenerPrefix(values Map, name string) error {
-	if listenerKey(name) == nil {
+	if listenerKey(name) == nil || RoleOf(values) == ControllerOnly { // which does not know the brokers' listeners
 		return nil
 	}
 	var listeners []string

@@ -208,6 +208,7 @@ func checkSettings(values Map, from map[string]string) ([]Notice, error) {
 			notices = append(notices, Notice{k.Name, from[k.Name], "cluster.join overrides it."})
 		}
 	}
+	notices = append(notices, unusedControllerKeys(values, from)...)
 	if len(errs) == 0 {
 		endpoints, err := ParseEndpoints(values)
 		if err == nil {
@@ -406,6 +407,9 @@ func ID(l Lookup) int32 {
 func Dirs(l Lookup) []string {
 	if dirs := LogDirs.In(l); len(dirs) > 0 {
 		return dirs
+	}
+	if dir := MetadataLogDir.In(l); dir != "" && !LogDir.IsSet(l) && RoleOf(l) == ControllerOnly {
+		return []string{dir} // Kafka's controllers need no other directory
 	}
 	return LogDir.In(l)
 }

@@ -1,9 +1,11 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,7 +15,7 @@ import (
 var (
 	QuorumVoters = List{declare(Brokers, Key{
 		Name: "controller.quorum.voters", Type: TypeList, Importance: High,
-		Doc: "The nodes of the cluster, as id@host:port of their controller listeners. If it lists several nodes and cluster.join is not set, it provides the defaults of cluster.join, cluster.bootstrap.expect, cluster.listener and cluster.advertised.host. Jocko selects the voters itself, and cannot join a KRaft quorum.",
+		Doc: "The nodes with the controller role, as id@host:port of their controller listeners. Unless cluster.join is set, it provides the defaults of cluster.join, cluster.bootstrap.expect, cluster.listener and cluster.advertised.host. Jocko selects the voters itself, and cannot join a KRaft quorum.",
 	})}
 	QuorumBootstrapServers = List{declare(Brokers, Key{
 		Name: "controller.quorum.bootstrap.servers", Type: TypeList, Importance: High,
@@ -30,12 +32,6 @@ const SerfPortOffset = -1147
 
 // checkCluster rejects a configuration for a KRaft topology that Jocko cannot reproduce.
 func checkCluster(l Lookup) error {
-	roles := List{Brokers.Get("process.roles")}
-	if set := roles.In(l); roles.IsSet(l) && (!slices.Contains(set, "broker") ||
-		!slices.Contains(set, "controller")) {
-		return fmt.Errorf("process.roles is %s: every Jocko node is both broker and controller. See the guide to "+
-			"migrating from Apache Kafka", strings.Join(set, ","))
-	}
 	_, err := deriveDiscovery(l)
 	return err
 }
@@ -88,42 +84,145 @@ func parseHostPort(s string) (Endpoint, error) {
 	return Endpoint{Host: host, Port: int(n)}, nil
 }
 
-// deriveDiscovery returns the values of the cluster keys that correspond to a KRaft quorum of several nodes. Inter-node
-// traffic takes over the controller listener, and each node's Serf port follows from its controller port. The result is nil
-// for a single node, and if cluster.join is set.
+// deriveDiscovery returns the values of the cluster keys that correspond to a KRaft quorum. Inter-node traffic takes over
+// the controller listener, and each node's Serf port follows from its controller port. The result is nil for a standalone
+// node, and if cluster.join is set.
 func deriveDiscovery(l Lookup) (Map, error) {
 	q, err := parseQuorum(l)
-	if err != nil || len(q.members) == 0 || ClusterJoin.IsSet(l) {
+	if err != nil || ClusterJoin.IsSet(l) {
 		return nil, err
 	}
-	listen, hasListener := findControllerEndpoint(l, Listeners)
-	switch voters := q.key == QuorumVoters.Name; {
-	case voters && q.self == Endpoint{}:
-		return nil, fmt.Errorf("%s does not list this node, %d: list every node, or use cluster.join. Jocko cannot join a "+
-			"KRaft quorum", q.key, ID(l))
-	case len(q.members) == 1 && (voters || hasListener && listen.Port == q.members[0].Port && isOwnHost(l, q.members[0].Host)):
+	role := RoleOf(l)
+	if len(q.members) == 0 {
+		if role == BrokerOnly {
+			return nil, fmt.Errorf("process.roles is broker, but no controller is given: set %s or %s",
+				QuorumBootstrapServers.Name, ClusterJoin.Name)
+		}
 		return nil, nil
-	case len(q.members) == 1:
-		return nil, fmt.Errorf("%s lists %s, which is not a listener of this node: list every node, or use cluster.join. "+
+	}
+	isSole := q.isSoleMember(l)
+	if isSole && !expectsPeers(l) {
+		return nil, nil
+	}
+	locate := q.locateController
+	if role == BrokerOnly {
+		locate = q.locateBroker
+	}
+	listen, advertised, err := locate(l)
+	if err != nil {
+		return nil, err
+	}
+	// Kafka's sample files bind to all interfaces, but no other host could use their quorum. Loopback needs no secret.
+	isLocal := q.isOnLoopback() && (advertised == "" || IsLoopback(advertised))
+	if isLocal && normalizeWildcard(listen).Host == "" && !hasClusterSecret(l) {
+		listen.Host = cmp.Or(advertised, q.members[0].Host)
+	}
+	seeds, err := q.listSeeds(l)
+	if err != nil {
+		return nil, err
+	}
+	derived := Map{
+		ClusterBootstrapExpect.Name: strconv.Itoa(len(seeds)), ClusterListener.Name: listen.Addr(),
+		ClusterAdvertisedHost.Name: advertised,
+	}
+	if !isSole {
+		derived[ClusterJoin.Name] = strings.Join(seeds, ",")
+	}
+	if role != BrokerOnly { // the other nodes derive the same port from their list
+		listen.Port += SerfPortOffset
+		derived[SerfListener.Name] = listen.Addr()
+	}
+	return derived, nil
+}
+
+// expectsPeers reports whether a node is meant for a cluster even if its quorum has one member. Kafka's file for a single
+// node does not differ from that of the only voter among several brokers, so a key that only clusters need decides.
+func expectsPeers(l Lookup) bool {
+	return RoleOf(l) != Combined || hasClusterSecret(l) || ClusterBootstrapExpect.IsSet(l)
+}
+
+func (q quorum) isOnLoopback() bool {
+	return !slices.ContainsFunc(q.members, func(e Endpoint) bool { return !IsLoopback(e.Host) })
+}
+
+// isSoleMember reports whether the quorum consists of this node.
+func (q quorum) isSoleMember(l Lookup) bool {
+	if len(q.members) != 1 {
+		return false
+	}
+	if q.key == QuorumVoters.Name {
+		return q.self == q.members[0]
+	}
+	listen, hasListener := findControllerEndpoint(l, Listeners)
+	return hasListener && listen.Port == q.members[0].Port && isOwnHost(l, q.members[0].Host)
+}
+
+// locateController returns the inter-node address of a node with the controller role, and its advertised host or "".
+func (q quorum) locateController(l Lookup) (listen Endpoint, advertised string, err error) {
+	listen, hasListener := findControllerEndpoint(l, Listeners)
+	if q.key == QuorumVoters.Name {
+		switch {
+		case q.self == Endpoint{}:
+			err = fmt.Errorf("%s does not list this node, %d: list every node with the controller role, or set "+
+				"process.roles=broker. Jocko cannot join a KRaft quorum", q.key, ID(l))
+		case !hasListener:
+			listen = Endpoint{Port: q.self.Port}
+		case listen.Port != q.self.Port:
+			err = fmt.Errorf("%s lists this node as %s, but its controller listener has port %d", q.key, q.self.Addr(), listen.Port)
+		}
+		return listen, q.self.Host, err
+	}
+	switch {
+	case len(q.members) == 1 && !expectsPeers(l):
+		err = fmt.Errorf("%s lists %s, which is not a listener of this node: list every node, or use cluster.join. "+
 			"Jocko cannot join a KRaft quorum", q.key, q.members[0].Addr())
-	case voters && !hasListener:
-		listen = Endpoint{Port: q.self.Port}
 	case !hasListener:
-		return nil, fmt.Errorf("%s is set, but listeners has no listener of controller.listener.names", q.key)
-	case voters && listen.Port != q.self.Port:
-		return nil, fmt.Errorf("%s lists this node as %s, but its controller listener has port %d", q.key, q.self.Addr(), listen.Port)
-	case !voters:
-		q.self, _ = findControllerEndpoint(l, AdvertisedListeners)
-		for _, e := range q.members {
-			if q.self.Host == "" && e.Port == listen.Port && isOwnHost(l, e.Host) {
-				q.self = e
-			}
+		err = fmt.Errorf("%s is set, but listeners has no listener of controller.listener.names", q.key)
+	}
+	self, _ := findControllerEndpoint(l, AdvertisedListeners)
+	for _, e := range q.members {
+		if self.Host == "" && e.Port == listen.Port && isOwnHost(l, e.Host) {
+			self = e
 		}
 	}
-	var join []string
+	return listen, self.Host, err
+}
+
+// SharedHostPortOffset is the distance from a broker's inter-broker port to that of its cluster.listener, if it has no
+// controller listener and shares its host. A port next to its own is often that of another node.
+const SharedHostPortOffset = 1000
+
+// locateBroker is like locateController for a BrokerOnly node, to which Kafka gives no controller listener. It takes the
+// controllers' port, which firewalls tend to allow, unless that is needed on this host.
+func (q quorum) locateBroker(l Lookup) (listen Endpoint, advertised string, err error) {
+	if q.self != (Endpoint{}) {
+		return listen, "", fmt.Errorf("%s lists this node, %d, but process.roles is broker: brokers and controllers need "+
+			"different IDs", q.key, ID(l))
+	}
+	clients, err := ParseEndpoints(l)
+	if err != nil {
+		return listen, "", err
+	}
+	inter := clients.Listen[clients.InterBrokerIndex()]
+	local := slices.DeleteFunc(slices.Clone(q.members), func(e Endpoint) bool { return !isOwnHost(l, e.Host) })
+	port := q.members[0].Port
+	if len(local) > 0 {
+		port = offsetPort(inter.Port, SharedHostPortOffset)
+	}
+	listen = Endpoint{Host: inter.Host, Port: nextUnusedPort(port, slices.Concat(clients.Listen, local))}
+	// Kafka's controllers never connect to a broker, so a sole broker may advertise only localhost.
+	if IsLoopback(clients.Advertised[clients.InterBrokerIndex()].Host) && !q.isOnLoopback() {
+		listen.Host = ""
+		advertised, err = os.Hostname()
+	}
+	return listen, advertised, err
+}
+
+// listSeeds returns the members as entries of cluster.join.
+func (q quorum) listSeeds(l Lookup) (seeds []string, err error) {
 	for _, e := range q.members {
 		if SerfListener.IsSet(l) {
-			join = append(join, e.Host)
+			seeds = append(seeds, e.Host)
 			continue
 		}
 		if e.Port+SerfPortOffset <= 0 {
@@ -132,20 +231,16 @@ func deriveDiscovery(l Lookup) (Map, error) {
 		if !canTunnel(l) {
 			e.Port += SerfPortOffset
 		}
-		join = append(join, e.Addr())
+		seeds = append(seeds, e.Addr())
 	}
-	derived := Map{
-		ClusterJoin.Name: strings.Join(join, ","), ClusterBootstrapExpect.Name: strconv.Itoa(len(join)),
-		ClusterListener.Name: listen.Addr(), ClusterAdvertisedHost.Name: q.self.Host,
-	}
-	listen.Port += SerfPortOffset
-	derived[SerfListener.Name] = listen.Addr()
-	return derived, nil
+	return seeds, nil
 }
 
-// canTunnel reports whether gossip can use the controller listeners of a KRaft quorum, because no key moves inter-node
-// traffic to other ports.
-func canTunnel(l Lookup) bool { return !SerfListener.IsSet(l) && !ClusterListener.IsSet(l) }
+// canTunnel reports whether gossip can use the controller listeners of a KRaft quorum, because no key moves their
+// inter-node traffic to other ports.
+func canTunnel(l Lookup) bool {
+	return !SerfListener.IsSet(l) && (!ClusterListener.IsSet(l) || RoleOf(l) == BrokerOnly)
+}
 
 // withDefaults is a Lookup with additional values for the keys that it does not set.
 type withDefaults struct {
@@ -172,9 +267,13 @@ func findControllerEndpoint(l Lookup, key List) (_ Endpoint, ok bool) {
 	return Endpoint{}, false
 }
 
-// isOwnHost reports whether host is loopback, or appears in listeners or advertised.listeners.
+// isOwnHost reports whether host is loopback or this host's name, or appears in listeners or advertised.listeners.
 func isOwnHost(l Lookup, host string) bool {
-	return IsLoopback(host) || slices.ContainsFunc(slices.Concat(Listeners.In(l), AdvertisedListeners.In(l)), func(e string) bool {
+	name, _ := os.Hostname() // "" matches no host
+	if IsLoopback(host) || host == name {
+		return true
+	}
+	return slices.ContainsFunc(slices.Concat(Listeners.In(l), AdvertisedListeners.In(l)), func(e string) bool {
 		m := endpointPattern.FindStringSubmatch(e)
 		return m != nil && m[2] == host
 	})

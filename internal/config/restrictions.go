@@ -117,7 +117,7 @@ func checkClientAuthEnforced(values Map, e *Endpoints) error {
 				"without a certificate", name)
 		}
 	}
-	if SSLClientAuth.In(values) == "required" && !anyTLS {
+	if SSLClientAuth.In(values) == "required" && !anyTLS && len(e.Listen) > 0 {
 		return fmt.Errorf("%s is required, but no client listener uses TLS, so clients would be admitted without a "+
 			"certificate", SSLClientAuth.Name)
 	}

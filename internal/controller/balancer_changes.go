@@ -25,6 +25,8 @@ func (b *balancer) observeJoining(img *metadata.Image, now time.Time) {
 	for n := range img.Nodes() {
 		since, known := b.joiningSince[n.ID]
 		switch {
+		case img.IsDedicatedController(n.ID): // it will receive no replicas
+			continue
 		case alive(img, n.ID), img.Load(n.ID).Replicas > 0: // it has joined, perhaps under an earlier controller
 			since = time.Time{}
 		case !known:

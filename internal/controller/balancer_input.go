@@ -40,7 +40,7 @@ func (c *Controller) queryUsage(ctx context.Context, img *metadata.Image) diskUs
 	defer cancel()
 	var calls sync.WaitGroup
 	var mu sync.Mutex
-	for b := range img.Brokers() {
+	for b := range img.DataBrokers() {
 		if c.Nodes == nil || !alive(img, b.ID) {
 			continue
 		}
@@ -133,7 +133,7 @@ func describeCluster(img *metadata.Image, cfg config.Lookup, s *diskStates, u *d
 // knownBrokers returns the IDs of the brokers that are registered or have replicas, in ascending order.
 func knownBrokers(img *metadata.Image) []metadata.BrokerID {
 	ids := img.BrokersWithReplicas()
-	for b := range img.Brokers() {
+	for b := range img.DataBrokers() {
 		ids = append(ids, b.ID)
 	}
 	slices.Sort(ids)
@@ -212,7 +212,7 @@ func defaultFactor(img *metadata.Image, t *metadata.Topic, cfg config.Lookup) in
 // internalTopicsNeedReplicas reports whether an internal topic can gain replicas.
 func internalTopicsNeedReplicas(img *metadata.Image, cfg config.Lookup, s *diskStates) bool {
 	available := 0
-	for b := range img.Brokers() {
+	for b := range img.DataBrokers() {
 		if isInService(img, b.ID) && !s.isFull(b) {
 			available++
 		}

@@ -79,6 +79,7 @@ func (c *Controller) handleHeartbeat(ctx context.Context, _ metadata.BrokerID,
 	if err := t.confirmLeadership(ctx); err != nil {
 		return nil, err
 	}
+	timeoutMs := int32(c.Session.Milliseconds())
 	switch {
 	case regErr != nil:
 		return rejectHeartbeat(regErr), nil
@@ -88,12 +89,14 @@ func (c *Controller) handleHeartbeat(ctx context.Context, _ metadata.BrokerID,
 		caughtUp = false
 	case nextAction(img, b, m, caughtUp) == actionNone:
 		return &protocol.BrokerHeartbeatResponse{
-			IsCaughtUp: caughtUp, IsFenced: b.Fenced, ShouldShutDown: m.WantShutDown &&
+			SessionTimeoutMs: timeoutMs, IsCaughtUp: caughtUp, IsFenced: b.Fenced, ShouldShutDown: m.WantShutDown &&
 				(b.Fenced || t.sessions.canShutDown(img, b, arrived)),
 		}, nil
 	}
 	return submitTo(ctx, t, t.priority, func(img *metadata.Image) ([]metadata.Record, protocol.Message) {
-		return brokerHeartbeat(img, m, caughtUp)
+		records, resp := brokerHeartbeat(img, m, caughtUp)
+		resp.SessionTimeoutMs = timeoutMs
+		return records, resp
 	})
 }
 

@@ -236,7 +236,7 @@ func submitTo[R any](ctx context.Context, t *activeController, queue chan<- *ope
 // Register registers the controller's RPC handlers.
 func (c *Controller) Register(h rpc.Handlers) {
 	handle(c, h, c.decideCreateTopics)
-	handle(c, h, deleteTopics)
+	handle(c, h, c.decideDeleteTopics)
 	handle(c, h, c.decideCreatePartitions)
 	handle(c, h, c.decideAlterConfigs)
 	handle(c, h, c.decideIncrementalAlterConfigs)

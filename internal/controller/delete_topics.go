@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -17,7 +18,11 @@ func (c *Client) DeleteTopics(ctx context.Context,
 	if err == nil {
 		return resp
 	}
-	resp = &protocol.DeleteTopicsResponse{}
+	return rejectDeletions(topics, err)
+}
+
+func rejectDeletions(topics []protocol.DeleteTopicsRequestDeleteTopicState, err error) *protocol.DeleteTopicsResponse {
+	resp := &protocol.DeleteTopicsResponse{}
 	code, text := protocol.CodeAndText(err)
 	for i := range topics {
 		resp.Responses = append(resp.Responses, protocol.DeleteTopicsResponseDeletableTopicResult{
@@ -34,6 +39,16 @@ func topicsToDelete(m *protocol.DeleteTopicsRequest) []protocol.DeleteTopicsRequ
 		topics = append(topics, protocol.DeleteTopicsRequestDeleteTopicState{Name: &m.TopicNames[i]})
 	}
 	return topics
+}
+
+// decideDeleteTopics enforces this node's delete.topic.enable, because Kafka reads that key on the controller.
+func (c *Controller) decideDeleteTopics(img *metadata.Image,
+	m *protocol.DeleteTopicsRequest,
+) ([]metadata.Record, *protocol.DeleteTopicsResponse) {
+	if !config.DeleteTopicEnable.In(c.Broker(img)) {
+		return nil, rejectDeletions(topicsToDelete(m), protocol.ErrTopicDeletionDisabled)
+	}
+	return deleteTopics(img, m)
 }
 
 // deleteTopics processes a DeleteTopics request. A topic listed twice, even once by name and once by ID, is

@@ -20,6 +20,7 @@ const (
 	intentLevel     = 2 // adds the balancer's intents
 	generationLevel = 3 // adds the generations of directories and of the cluster
 	tenantLevel     = 4 // adds restrictions that an older node would ignore (needsTenantLevel)
+	roleLevel       = 5 // adds nodes that have only one role
 )
 
 // StampsDirs reports whether a registration was made by a version that first records it in the log directories (see
@@ -95,6 +96,8 @@ func unregisteredNode(img *metadata.Image) (id metadata.BrokerID, found bool) {
 func withRequiredLevel(img *metadata.Image, records []metadata.Record) []metadata.Record {
 	var level int16
 	switch current := img.Feature(JockoVersion); {
+	case current < roleLevel && slices.ContainsFunc(records, needsRoleLevel):
+		level = roleLevel
 	case current < tenantLevel && slices.ContainsFunc(records, needsTenantLevel):
 		level = tenantLevel
 	case current < intentLevel && slices.ContainsFunc(records, metadata.IsIntentRecord):
@@ -105,6 +108,11 @@ func withRequiredLevel(img *metadata.Image, records []metadata.Record) []metadat
 		return records
 	}
 	return append([]metadata.Record{&protocol.FeatureLevelRecord{Name: JockoVersion, FeatureLevel: level}}, records...)
+}
+
+func needsRoleLevel(r metadata.Record) bool {
+	node, isNode := r.(*protocol.NodeRecord)
+	return isNode && config.Role(node.Role) != config.Combined
 }
 
 // needsTenantLevel reports whether an older node would apply r without enforcing it. An operation must call

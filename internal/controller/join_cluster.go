@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -55,10 +56,37 @@ func joinCluster(img *metadata.Image, m *protocol.JoinClusterRequest, local bool
 	if err != nil {
 		return nil, nil, err
 	}
+	if err := checkRole(img, node); err != nil {
+		return nil, nil, err
+	}
 	if before := img.Node(node.ID); before == nil || *before != *node {
 		records = append(records, node.Record())
 	}
 	return records, &protocol.JoinClusterResponse{ClusterId: id, NodeId: int32(node.ID), Generation: img.Generation().ID}, nil
+}
+
+// checkRole returns INVALID_REGISTRATION if a node cannot take the role that it requests.
+func checkRole(img *metadata.Image, node *metadata.Node) error {
+	before := img.Node(node.ID)
+	if node.Role == config.Combined || before != nil && before.Role == node.Role {
+		return nil
+	}
+	outdated, hasOutdated := nodeWithoutLevel(img, roleLevel)
+	hasOtherController := slices.ContainsFunc(slices.Collect(img.Nodes()), func(n *metadata.Node) bool {
+		return n.ID != node.ID && n.MayVote()
+	})
+	var reason string
+	switch replicas := img.Load(node.ID).Replicas; {
+	case img.Feature(JockoVersion) < roleLevel && hasOutdated:
+		reason = fmt.Sprintf("that needs %s %d: first upgrade node %d, and start it with both roles", JockoVersion, roleLevel, outdated)
+	case node.Role == config.ControllerOnly && replicas > 0:
+		reason = fmt.Sprintf("broker %d has %d replicas: start it as a broker and move them first, or use another node.id", node.ID, replicas)
+	case node.Role == config.BrokerOnly && before != nil && !hasOtherController:
+		reason = "no other node can be the controller: add one first"
+	default:
+		return nil
+	}
+	return protocol.Reject(protocol.ErrInvalidRegistration, fmt.Sprintf("process.roles is %v, but %s", node.Role, reason))
 }
 
 // admitNode returns the member entry for a joining node. A node that lost its metadata log returns with a new
@@ -67,7 +95,7 @@ func joinCluster(img *metadata.Image, m *protocol.JoinClusterRequest, local bool
 // standalone broker is never fenced.
 func admitNode(img *metadata.Image, m *protocol.JoinClusterRequest, local bool) (*metadata.Node, error) {
 	node := &metadata.Node{
-		ID: metadata.BrokerID(m.NodeId), Directory: m.DirectoryId, Address: m.Address,
+		ID: metadata.BrokerID(m.NodeId), Directory: m.DirectoryId, Address: m.Address, Role: config.Role(m.Role),
 	}
 	if known := img.NodeOf(m.DirectoryId); known != nil {
 		if node.ID >= 0 && node.ID != known.ID {

@@ -205,6 +205,10 @@ func checkOperation(img *metadata.Image, op *balance.Operation) error {
 	case op.Kind == balance.Decommission, op.Kind == balance.Maintenance:
 		// The intent outlives a removed broker, so that its decommissioning can still be described or canceled.
 		intent := img.BrokerIntent(id)
+		if img.IsDedicatedController(id) && op.Action == balance.Start {
+			return protocol.Reject(protocol.ErrInvalidRequest, fmt.Sprintf("Node %d is a dedicated controller, and has no "+
+				"partitions to move. To retire it, stop it and run `jocko cluster remove %[1]d`.", id))
+		}
 		if !slices.Contains(knownBrokers(img), id) && !intent.Decommission && !intent.Maintenance {
 			return protocol.Reject(protocol.ErrBrokerIdNotRegistered, fmt.Sprintf("The cluster has no broker %d.", id))
 		}

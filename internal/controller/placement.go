@@ -37,8 +37,8 @@ type candidate struct {
 func newPlacer(img *metadata.Image, r *rand.Rand, s *diskStates) *placer {
 	p := &placer{spaces: s}
 	var full, fenced []*candidate
-	hasRacks := slices.ContainsFunc(slices.Collect(img.Brokers()), func(b *metadata.Broker) bool { return b.Rack != nil })
-	for b := range img.Brokers() {
+	hasRacks := slices.ContainsFunc(slices.Collect(img.DataBrokers()), func(b *metadata.Broker) bool { return b.Rack != nil })
+	for b := range img.DataBrokers() {
 		c := &candidate{id: b.ID, all: img.Load(b.ID)}
 		if b.Rack != nil {
 			c.rack = *b.Rack
@@ -293,7 +293,7 @@ func checkReplicas(img *metadata.Image, ids []int32, current []metadata.BrokerID
 				fmt.Sprintf("The manual partition assignment includes the broker %d more than once.", id))
 		}
 		known := img.Broker(b)
-		if known == nil {
+		if known == nil || img.IsDedicatedController(b) {
 			return nil, protocol.Reject(protocol.ErrInvalidReplicaAssignment,
 				fmt.Sprintf("The manual partition assignment includes broker %d, but no such broker is registered.", id))
 		}

@@ -53,6 +53,7 @@ type Session struct {
 	once             sync.Once     // closes unfenced
 	unfenced         chan struct{} // closed when the broker is first unfenced
 	shutdownApproved chan struct{} // closed by Run when the controller approves the shutdown
+	granted          time.Duration // Timeout, or the controller's if that is shorter; owned by Run
 	approved         bool          // shutdownApproved is closed; owned by Run
 	loggedServing    bool          // last logged lease state; owned by Run
 	loggedError      string        // last logged error; owned by Run
@@ -69,7 +70,7 @@ const (
 // NewSession returns a Session. Call Run to start it.
 func NewSession(o SessionOptions) *Session {
 	return &Session{
-		SessionOptions: o, base: time.Now(), sendNow: make(chan struct{}, 1),
+		SessionOptions: o, granted: o.Timeout, base: time.Now(), sendNow: make(chan struct{}, 1),
 		unfenced: make(chan struct{}), shutdownApproved: make(chan struct{}),
 	}
 }
@@ -143,7 +144,7 @@ func (s *Session) Run(ctx context.Context) error {
 		sent := time.Now()
 		if s.doHeartbeat(ctx, sent) {
 			backoff = minHeartbeatBackoff
-			next = timing.UntilNextTick(s.Interval)
+			next = timing.UntilNextTick(min(s.Interval, s.granted/3))
 		} else {
 			next = backoff
 			backoff = timing.Backoff{Min: minHeartbeatBackoff, Max: maxHeartbeatBackoff}.Next(backoff)
@@ -172,6 +173,9 @@ func (s *Session) doHeartbeat(ctx context.Context, sent time.Time) bool {
 		s.approved = true
 		close(s.shutdownApproved)
 	}
+	if resp.SessionTimeoutMs > 0 { // dedicated controllers have their own configuration
+		s.granted = min(s.Timeout, time.Duration(resp.SessionTimeoutMs)*time.Millisecond)
+	}
 	s.contact.Store(int64(time.Since(s.base)))
 	s.fenced.Store(resp.IsFenced)
 	if resp.IsFenced {
@@ -181,7 +185,7 @@ func (s *Session) doHeartbeat(ctx context.Context, sent time.Time) bool {
 	if !s.awaitCaughtUp(ctx, applied) {
 		return false
 	}
-	s.leaseEnd.Store(int64(sent.Add(s.Timeout).Sub(s.base)))
+	s.leaseEnd.Store(int64(sent.Add(s.granted).Sub(s.base)))
 	s.once.Do(func() { close(s.unfenced) })
 	return s.approved || !s.shuttingDown.Load()
 }
@@ -219,7 +223,7 @@ func (s *Session) sendHeartbeat(ctx context.Context, m *protocol.BrokerHeartbeat
 	if active < 0 {
 		return nil, 0, protocol.ErrNotController
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.Timeout/3)
+	ctx, cancel := context.WithTimeout(ctx, s.granted/3)
 	defer cancel()
 	result, err := s.Client.call(ctx, active, m)
 	if err != nil {
@@ -232,7 +236,7 @@ func (s *Session) sendHeartbeat(ctx context.Context, m *protocol.BrokerHeartbeat
 // reports whether that happened in time. A broker without a lease may have lost leaderships, so it also waits for
 // its partitions to change roles, but only briefly: a hung disk must not cost the whole broker its lease.
 func (s *Session) awaitCaughtUp(ctx context.Context, applied uint64) bool {
-	ctx, cancel := context.WithTimeout(ctx, s.Timeout/3)
+	ctx, cancel := context.WithTimeout(ctx, s.granted/3)
 	defer cancel()
 	if s.Client.store.WaitApplied(ctx, applied) != nil {
 		return false

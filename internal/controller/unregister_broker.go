@@ -36,7 +36,7 @@ func decideUnregisterBroker(img *metadata.Image,
 // unregisterBroker removes the broker from all leaderships and ISRs, and then unregisters it.
 func unregisterBroker(img *metadata.Image, id metadata.BrokerID) ([]metadata.Record, error) {
 	broker := img.Broker(id)
-	if broker == nil {
+	if broker == nil || img.IsDedicatedController(id) {
 		return nil, protocol.Reject(protocol.ErrBrokerIdNotRegistered,
 			fmt.Sprintf("Broker ID %d is not currently registered", id))
 	}

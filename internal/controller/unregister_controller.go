@@ -63,7 +63,11 @@ func removeNode(img *metadata.Image, id metadata.BrokerID) ([]metadata.Record, e
 	if err := checkRemovable(img, id); err != nil {
 		return nil, err
 	}
-	return []metadata.Record{&protocol.RemoveNodeRecord{NodeId: int32(id)}}, nil
+	var records []metadata.Record
+	if b := img.Broker(id); b != nil && img.IsDedicatedController(id) { // its registration alone would be taken for a broker's
+		records = append(records, &protocol.UnregisterBrokerRecord{BrokerId: int32(id), BrokerEpoch: b.Epoch})
+	}
+	return append(records, &protocol.RemoveNodeRecord{NodeId: int32(id)}), nil
 }
 
 // checkRemovable rejects unknown and live nodes. A live node would keep running without being a member.

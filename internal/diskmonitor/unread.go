@@ -29,7 +29,7 @@ func (m *Monitor) trackUnreadOffsets(ctx context.Context) {
 		}
 		req, entries := m.history.drainUncheckedRanges()
 		var wg sync.WaitGroup
-		for b := range m.Store.Image().Brokers() {
+		for b := range m.Store.Image().DataBrokers() {
 			if !b.Fenced && len(entries) > 0 {
 				wg.Go(func() { m.countUnreadOffsets(ctx, b.ID, req, entries) })
 			}

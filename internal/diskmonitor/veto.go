@@ -14,7 +14,7 @@ func listVetoes(img *metadata.Image, self metadata.BrokerID, local *config.Broke
 	if !config.DeletesEarly(local) {
 		vetoes = append(vetoes, self)
 	}
-	for b := range img.Brokers() {
+	for b := range img.DataBrokers() {
 		if b.ID != self && !deletesEarly(img, b) {
 			vetoes = append(vetoes, b.ID)
 		}

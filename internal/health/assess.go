@@ -31,6 +31,7 @@ type Broker struct {
 	Fenced bool
 	// Decommissioned brokers may be down once they have no replicas.
 	Decommissioned bool
+	IsController   bool // it is a dedicated controller
 }
 
 // Voter is a voter of the metadata quorum.
@@ -112,6 +113,10 @@ func (a *assessor) cause(kind Kind) *causeBuilder {
 }
 
 func (a *assessor) addFault(f Fault) {
+	f.IsController = a.registered[f.Broker].IsController
+	if f.IsController && f.Kind == BrokerDown {
+		f.Kind = ControllerDown
+	}
 	c := a.cause(f.Kind)
 	// Each leader reports a slow follower, and that is one fault.
 	if f.Kind != ReplicaSlow || !c.brokers[f.Broker] {
@@ -248,18 +253,18 @@ func (a *assessor) diagnoseLeaderless(p *Partition) diagnosis {
 
 func (a *assessor) isDown(broker int32) bool {
 	kind := a.brokerFaults[broker]
-	return kind == BrokerDown || kind == BrokerUnresponsive
+	return kind == BrokerDown || kind == ControllerDown || kind == BrokerUnresponsive
 }
 
 func (a *assessor) listBrokers() (up, down []int32) {
 	up, down = []int32{}, []int32{}
 	for _, b := range a.Brokers {
-		if !b.Fenced && !a.isDown(b.ID) {
+		if !b.Fenced && !a.isDown(b.ID) && !b.IsController {
 			up = append(up, b.ID)
 		}
 	}
 	for id := range a.brokerFaults {
-		if a.isDown(id) {
+		if a.isDown(id) && !a.registered[id].IsController {
 			down = append(down, id)
 		}
 	}
@@ -334,7 +339,14 @@ func (c *causeBuilder) build(kind Kind) Cause {
 	if len(c.subjects) > 1 {
 		out.Summary = cmp.Or(rule.many, rule.one)
 	}
-	out.Summary = strings.Replace(out.Summary, "%s", NameBrokers(slices.Sorted(maps.Keys(c.brokers))), 1)
+	noun := "broker"
+	switch {
+	case kind == ControllerDown:
+		noun = "controller"
+	case slices.ContainsFunc(c.subjects, func(s Subject) bool { return s.IsController }):
+		noun = "node"
+	}
+	out.Summary = strings.Replace(out.Summary, "%s", NameIDs(noun, slices.Sorted(maps.Keys(c.brokers))...), 1)
 	for _, condition := range Conditions {
 		if partitions := c.symptoms[condition]; len(partitions) > 0 {
 			slices.SortFunc(partitions, comparePartitionIDs)

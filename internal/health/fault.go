@@ -12,6 +12,7 @@ type Kind string
 const (
 	NoController          Kind = "no-controller"
 	ControllerUnreachable Kind = "controller-unreachable" // the reporting broker knows one, which does not respond
+	ControllerDown        Kind = "controller-down"        // a dedicated controller
 	BrokerDown            Kind = "broker-down"
 	BrokerUnresponsive    Kind = "broker-unresponsive" // it is not fenced, and did not report in time
 	BrokerOutdated        Kind = "broker-outdated"     // it runs a version that cannot report
@@ -69,6 +70,7 @@ type kindRule struct {
 var kindRules = []kindRule{
 	{kind: NoController, status: Critical, one: "the cluster has no controller"},
 	{kind: ControllerUnreachable, status: Unknown, one: "the controller, %s, does not respond"},
+	{kind: ControllerDown, status: Degraded, wholeBroker: true, one: "%s is down", many: "%s are down"},
 	{
 		kind: BrokerDown, status: Degraded, wholeBroker: true, asLeader: Offline, inISR: Unwritable,
 		one: "%s is down", many: "%s are down",

@@ -99,7 +99,7 @@ type Report struct {
 	// MetadataAgeMs is how long ago ReportedBy was last in contact with a controller, or 0 if it still is. The brokers,
 	// leaders and ISRs are the last known ones of that time.
 	MetadataAgeMs int64   `json:"metadata_age_ms"`
-	Brokers       []int32 `json:"brokers"` // those that are up
+	Brokers       []int32 `json:"brokers"` // those that are up, without dedicated controllers
 	// BrokersDown lists the brokers that are down or do not respond, except decommissioned ones without replicas.
 	BrokersDown []int32 `json:"brokers_down"`
 	Voters      []int32 `json:"voters"` // None for a voter whose metadata directory belongs to no node
@@ -127,6 +127,8 @@ type Subject struct {
 	Dir       string       `json:"dir,omitempty"`
 	Partition *PartitionID `json:"partition,omitempty"`
 	Detail    string       `json:"detail,omitempty"` // for operators
+	// IsController is set by Assess if Broker is a dedicated controller.
+	IsController bool `json:"is_controller,omitempty"`
 }
 
 // String returns a line such as "orders-3 on broker 2: the log is missing".
@@ -135,6 +137,9 @@ func (s Subject) String() string {
 		return s.Detail
 	}
 	name := fmt.Sprint("broker ", s.Broker)
+	if s.IsController {
+		name = fmt.Sprint("controller ", s.Broker)
+	}
 	if s.Dir != "" {
 		name = s.Dir + " on " + name
 	}
@@ -205,6 +210,11 @@ func CompareTopics(a, b string) int {
 		return 1
 	}
 	return -1
+}
+
+// IsBroker reports whether a node is a broker, as opposed to a dedicated controller.
+func (r *Report) IsBroker(id int32) bool {
+	return slices.Contains(r.Brokers, id) || slices.Contains(r.BrokersDown, id)
 }
 
 // Find returns the cause of a kind, or nil.

@@ -31,7 +31,7 @@ func (c *Cause) encode() protocol.DescribeClusterResponseHealthCause {
 	for _, s := range c.Subjects {
 		topic, partition := encodePartition(s.Partition)
 		out.Subjects = append(out.Subjects, protocol.DescribeClusterResponseHealthSubject{
-			BrokerId: s.Broker, LogDir: s.Dir, Topic: topic, Partition: partition, Detail: s.Detail,
+			BrokerId: s.Broker, LogDir: s.Dir, Topic: topic, Partition: partition, Detail: s.Detail, IsController: s.IsController,
 		})
 	}
 	for _, s := range c.Symptoms {
@@ -68,7 +68,7 @@ func decodeCause(in *protocol.DescribeClusterResponseHealthCause) Cause {
 		Subjects: []Subject{}, Symptoms: []Symptom{},
 	}
 	for _, s := range in.Subjects {
-		c.Subjects = append(c.Subjects, Subject{s.BrokerId, s.LogDir, decodePartition(s.Topic, s.Partition), s.Detail})
+		c.Subjects = append(c.Subjects, Subject{s.BrokerId, s.LogDir, decodePartition(s.Topic, s.Partition), s.Detail, s.IsController})
 	}
 	for _, s := range in.Symptoms {
 		symptom := Symptom{Condition: Condition(s.Condition)}
@@ -99,7 +99,9 @@ func EncodeFaults(faults []Fault) *protocol.DescribeFaultsResponse {
 func DecodeFaults(resp *protocol.DescribeFaultsResponse) (faults []Fault) {
 	for i := range resp.Faults {
 		in := &resp.Faults[i]
-		f := Fault{Kind: Kind(in.Kind), Subject: Subject{in.BrokerId, in.LogDir, decodePartition(in.Topic, in.Partition), in.Detail}}
+		f := Fault{Kind: Kind(in.Kind), Subject: Subject{
+			Broker: in.BrokerId, Dir: in.LogDir, Partition: decodePartition(in.Topic, in.Partition), Detail: in.Detail,
+		}}
 		for _, p := range in.Replicas {
 			f.Replicas = append(f.Replicas, PartitionID(p))
 		}

@@ -196,6 +196,7 @@ func (m *Monitor) assess(ctx context.Context, known ...health.Fault) (*health.Re
 	for b := range img.Brokers() {
 		state.Brokers = append(state.Brokers, health.Broker{
 			ID: int32(b.ID), Fenced: b.Fenced, Decommissioned: img.BrokerIntent(b.ID).Decommission,
+			IsController: img.IsDedicatedController(b.ID),
 		})
 	}
 	state.AwaitsPromotion = slices.ContainsFunc(quorum.Observers, func(o metadata.QuorumMember) bool {

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -280,12 +281,7 @@ func (l *loader) complete(values config.Map) ([]config.Setting, error) {
 	if l.inImage {
 		l.setDefault(config.ApplyFile.Name, findFile([]string{l.Root}, mountedApplyFile), "the image's default")
 	}
-	if server := l.values["controller.quorum.bootstrap.servers"]; !strings.Contains(server, ",") {
-		// A single node often lists its own host name here, while its listeners bind to all interfaces.
-		if host, port, ok := strings.Cut(server, ":"); ok && l.IsLocal(host) {
-			l.derived = append(l.derived, config.Setting{Key: "controller.quorum.bootstrap.servers", Value: "localhost:" + port})
-		}
-	}
+	l.recognizeOwnController()
 	endpoints, err := config.ParseEndpoints(l.values)
 	if err != nil {
 		return l.derived, nil // config.Load reports it.
@@ -295,6 +291,21 @@ func (l *loader) complete(values config.Map) ([]config.Setting, error) {
 		err = l.selectLogDir()
 	}
 	return l.derived, err
+}
+
+// recognizeOwnController handles a sole controller that lists its own host name in controller.quorum.bootstrap.servers,
+// while its listeners bind to all interfaces. It advertises that address, which shows that the entry is this node.
+func (l *loader) recognizeOwnController() {
+	servers := config.QuorumBootstrapServers.In(l.values)
+	names := config.ControllerListenerNames.In(l.values)
+	if len(servers) != 1 || len(names) == 0 || config.RoleOf(l.values) == config.BrokerOnly {
+		return
+	}
+	if host, _, err := net.SplitHostPort(servers[0]); err != nil || config.IsLoopback(host) || !l.IsLocal(host) {
+		return
+	}
+	advertised := append(config.AdvertisedListeners.In(l.values), names[0]+"://"+servers[0])
+	l.derived = append(l.derived, config.Setting{Key: config.AdvertisedListeners.Name, Value: strings.Join(advertised, ",")})
 }
 
 // setDefault sets a key that has no value yet, unless value is empty. The first call for a key therefore wins. from
@@ -323,7 +334,7 @@ func (l *loader) deriveListeners() {
 			l.setDefault(config.Listeners.Name, listenerHost.ReplaceAllString(l.values[s.Key], "://:"), s.From)
 		}
 	}
-	if l.inImage && !config.Listeners.IsSet(l.values) {
+	if l.inImage && !config.Listeners.IsSet(l.values) && config.RoleOf(l.values) != config.ControllerOnly {
 		l.setDefault(config.Listeners.Name, "PLAINTEXT://:9092", "the image's default")
 		if !l.hasClusterConfigs() && l.ZooKeeper == nil { // a file for ZooKeeper expects Kafka's default, the host name
 			l.setDefault(config.AdvertisedListeners.Name, "PLAINTEXT://localhost:9092", "the image's default")

@@ -23,7 +23,7 @@ const clusterCallTimeout = 3 * time.Second
 func (m *Meter) DescribeCluster(ctx context.Context, listener string) *metrics.Cluster {
 	img := m.Store.Image()
 	c := new(metrics.Cluster)
-	for b := range img.Brokers() {
+	for b := range img.DataBrokers() {
 		if b.Fenced {
 			continue
 		}

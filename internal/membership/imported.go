@@ -15,7 +15,7 @@ import (
 // lowest ID among equals. The others join it (decision 0045).
 //
 // It returns false as soon as it discovers a better candidate or a member of the cluster, and true once it has
-// discovered Expect nodes, including this one, without either. A node that only joins (Expect is 0) never wins.
+// discovered Expect nodes, including this one, without either. A node that only joins (Expect is 0) neither wins nor counts.
 // Positions never change, so at most one node wins.
 //
 // It fails only if ctx is done, with the context's cause.
@@ -43,7 +43,8 @@ func (m *Membership) ElectImported(ctx context.Context, id metadata.BrokerID, po
 func compareImports(self serf.Node, nodes []serf.Node) (found int, lost bool) {
 	ids := map[int32]bool{self.ID: true}
 	for _, n := range nodes {
-		if n.Cluster != self.Cluster || n.ID == self.ID {
+		onlyJoins := n.Import != "" && n.Expect == 0
+		if n.Cluster != self.Cluster || n.ID == self.ID || onlyJoins {
 			continue
 		}
 		ids[n.ID] = true

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/rpc"
@@ -182,7 +183,7 @@ func (m *Membership) requestJoin(ctx context.Context, address string,
 ) (JoinResult, error) {
 	request := &protocol.JoinClusterRequest{
 		ClusterId: m.clusterID(), DirectoryId: m.Self.Directory, NodeId: int32(id),
-		Address: m.Self.Address,
+		Address: m.Self.Address, Role: int8(m.Role),
 	}
 	m.describeGeneration(request)
 	for range 2 {
@@ -378,6 +379,9 @@ func (m *Membership) waitReason() string {
 	case slices.ContainsFunc(m.Gossip.Nodes(), isMember):
 		return "found an existing cluster but cannot reach its controller: start a majority of its voters, " +
 			"or see `jocko cluster recover` if they are permanently lost"
+	case m.Role == config.BrokerOnly:
+		return "no controller has formed a cluster yet: start all of them. A sole controller that is also a broker needs " +
+			"cluster.secret or cluster.bootstrap.expect=1 to accept other nodes"
 	case m.Expect > 0:
 		all := m.candidates()
 		if len(all) >= m.Expect {

@@ -19,6 +19,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/rpc"
@@ -79,6 +80,7 @@ type Options struct {
 	Dir string // existing metadata log directory; holds the bootstrap promise
 
 	Self Member
+	Role config.Role
 	// Expect is the number of nodes, including this one, required to bootstrap a cluster. 0 disables bootstrap.
 	Expect int
 	// BootstrapDelay is how long the node waits to be contacted by an existing cluster before it

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 )
 
@@ -60,12 +61,13 @@ func (v *view) nextForShutdown() (c change, ok bool) {
 	return change{}, v.stopping // the successor keeps its vote
 }
 
-// successor returns the server that is to take over the vote, if the leader is the only voter and is stopping
-// or has been decommissioned.
+// successor returns the server that is to take over the vote, if the leader is the only voter and is stopping,
+// has been decommissioned, or is only a broker, as after a recovery from the loss of all controllers.
 func (v *view) successor() (s metadata.QuorumMember, ok bool) {
 	self := v.image.NodeOf(v.self)
 	decommissioned := self != nil && self.NoVote && v.image.BrokerIntent(self.ID).Decommission
-	if !v.stopping && !decommissioned || len(v.quorum.Voters) != 1 {
+	isBrokerOnly := self != nil && self.Role == config.BrokerOnly
+	if !v.stopping && !decommissioned && !isBrokerOnly || len(v.quorum.Voters) != 1 {
 		return s, false
 	}
 	i := slices.IndexFunc(v.quorum.Observers, func(s metadata.QuorumMember) bool {

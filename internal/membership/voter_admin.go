@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/rpc"
@@ -52,13 +53,15 @@ func (m *Membership) addVoter(ctx context.Context, r *protocol.AddRaftVoterReque
 	case node == nil || node.ID != metadata.BrokerID(r.VoterId):
 		return protocol.Reject(protocol.ErrInvalidRequest, fmt.Sprintf("the cluster has no node %d with directory ID %s: "+
 			"a node joins through its own cluster.join setting", r.VoterId, r.VoterDirectoryId))
+	case node.Role == config.BrokerOnly:
+		return protocol.Reject(protocol.ErrInvalidRequest, fmt.Sprintf("node %d has process.roles=broker, so it cannot vote", node.ID))
 	case containsServer(status.Voters, node.Directory) && !node.NoVote:
 		return protocol.Reject(protocol.ErrDuplicateVoter, fmt.Sprintf("node %d is already a voter", node.ID))
 	}
 	if err := m.Controller.SetVoterEligibility(ctx, node.Directory, true); err != nil || !r.AckWhenCommitted {
 		return err
 	}
-	all := len(status.Voters) + len(status.Observers)
+	all := countControllers(m.Store.Image(), status)
 	if !containsServer(status.Voters, node.Directory) && len(status.Voters) >= targetVoters(all) {
 		return protocol.Reject(protocol.ErrInvalidRequest, fmt.Sprintf("%d of %d nodes are voters, and another would not "+
 			"improve fault tolerance. Node %d will be promoted when a voter is demoted", len(status.Voters),
@@ -137,7 +140,7 @@ func containsServer(servers []metadata.QuorumMember, directory protocol.UUID) bo
 // mayVote reports whether a server belongs to a member that is eligible to vote.
 func (v *view) mayVote(s metadata.QuorumMember) bool {
 	n := v.image.NodeOf(s.Directory)
-	return n != nil && !n.NoVote
+	return n != nil && n.MayVote()
 }
 
 // nextForBarredVoter returns the step that is due to take the vote from a barred voter. ok is false if there is none.
@@ -157,12 +160,12 @@ func (v *view) nextForBarredVoter() (c change, ok bool) {
 	return change{demote, Member{Directory: barred.Directory}}, true
 }
 
-// barredVoter returns a voter that an operator has barred from voting. It picks the leader last, because demoting it
+// barredVoter returns a voter that its role or an operator has barred from voting. It picks the leader last, because demoting it
 // forces an election.
 func (v *view) barredVoter() (barredVoter metadata.QuorumMember, ok bool) {
 	for _, s := range v.quorum.Voters {
 		n := v.image.NodeOf(s.Directory)
-		if n != nil && n.NoVote && v.hasQuorumWithout(s) && (!ok || barredVoter.Directory == v.self) {
+		if n != nil && !n.MayVote() && v.hasQuorumWithout(s) && (!ok || barredVoter.Directory == v.self) {
 			barredVoter, ok = s, true
 		}
 	}

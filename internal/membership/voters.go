@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/serf"
@@ -32,6 +33,17 @@ const (
 // targetVoters returns the voter count for n members: 1, 3 or 5. An even count tolerates no more failures than the
 // odd count below it.
 func targetVoters(n int) int { return min(n-1+n%2, metadata.MaxVoters) }
+
+// countControllers returns the number of servers that vote or have the controller role.
+func countControllers(img *metadata.Image, q metadata.Quorum) int {
+	count := len(q.Voters)
+	for _, s := range q.Observers {
+		if n := img.NodeOf(s.Directory); n == nil || n.Role != config.BrokerOnly {
+			count++
+		}
+	}
+	return count
+}
 
 // Run reconciles the quorum's servers with the cluster's members, one change at a time, while this node is the
 // leader. It returns nil when ctx is done. A failed change is logged and retried.
@@ -158,7 +170,7 @@ type view struct {
 //
 //  1. A member that is not in the quorum is added as a non-voter.
 //  2. A dead server that is not a member is removed.
-//  3. A voter barred by an operator is replaced or demoted, and one of two voters that is shutting down is demoted.
+//  3. A voter barred by its role or an operator is replaced or demoted, and one of two voters that is shutting down is demoted.
 //     An only voter that is shutting down promotes a successor (shutdown.go).
 //  4. With too many voters, one is demoted, preferably a dead one. An even count that
 //     includes a dead voter is too many if no candidate can make it odd.
@@ -186,7 +198,7 @@ func nextChange(v view) change {
 	if c, ok := v.nextForShutdown(); ok {
 		return c
 	}
-	have, want := len(v.quorum.Voters), targetVoters(len(all))
+	have, want := len(v.quorum.Voters), targetVoters(countControllers(v.image, v.quorum))
 	best, candidates := v.bestCandidate(v.isStable)
 	hasDead := slices.ContainsFunc(v.quorum.Voters, v.isDead)
 	if have > want || have%2 == 0 && hasDead && candidates == 0 {
@@ -304,11 +316,17 @@ func (v *view) voterToDemote() (worst metadata.QuorumMember, ok bool) {
 	return worst, ok
 }
 
-// compare orders servers by the voter count of their rack and then by directory ID, so that every leader makes the
-// same choice.
+// compare orders servers by the voter count of their rack, then with dedicated controllers first, and then by directory
+// ID, so that every leader makes the same choice.
 func (v *view) compare(a, b metadata.QuorumMember) int {
 	if d := v.votersInRack(a) - v.votersInRack(b); d != 0 {
 		return d
+	}
+	if isDedicated := v.image.IsDedicatedController(a.ID); isDedicated != v.image.IsDedicatedController(b.ID) {
+		if isDedicated {
+			return -1
+		}
+		return 1
 	}
 	return bytes.Compare(a.Directory[:], b.Directory[:])
 }

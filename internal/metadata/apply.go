@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 )
@@ -75,7 +76,7 @@ func (b *builder) apply(r Record) error {
 	case *protocol.NodeRecord:
 		b.image.nodes = b.image.nodes.Set(r.NodeId, &Node{
 			ID: BrokerID(r.NodeId), Directory: r.DirectoryId, Address: r.Address, NoVote: r.NoVote,
-			BackupDirectory: r.BackupDirectoryId,
+			BackupDirectory: r.BackupDirectoryId, Role: config.Role(r.Role),
 		})
 		b.touched.nodes = true
 		return nil

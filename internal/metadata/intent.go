@@ -51,12 +51,11 @@ func (i *Image) TopicIntents() iter.Seq[*protocol.TopicIntentRecord] { return va
 // Rebalance returns the state of the last requested rebalance.
 func (i *Image) Rebalance() protocol.RebalanceRecord { return i.rebalance }
 
-// RemainingBrokerCount returns the number of registered brokers that are not decommissioned, including fenced ones.
-func (i *Image) RemainingBrokerCount() int {
-	n := i.BrokerCount()
-	for r := range i.BrokerIntents() {
-		if r.Decommission && i.Broker(BrokerID(r.BrokerId)) != nil {
-			n--
+// RemainingBrokerCount returns the number of DataBrokers that are not decommissioned, including fenced ones.
+func (i *Image) RemainingBrokerCount() (n int) {
+	for b := range i.DataBrokers() {
+		if !i.BrokerIntent(b.ID).Decommission {
+			n++
 		}
 	}
 	return n

@@ -32,7 +32,7 @@ const MaxVoters = 5
 func (q Quorum) AwaitsPromotion(img *Image, directory protocol.UUID) bool {
 	n := img.NodeOf(directory)
 	isObserver := slices.ContainsFunc(q.Observers, func(s QuorumMember) bool { return s.Directory == directory })
-	return isObserver && n != nil && !n.NoVote && len(q.Voters)%2 == 0 && len(q.Voters) < MaxVoters
+	return isObserver && n != nil && n.MayVote() && len(q.Voters)%2 == 0 && len(q.Voters) < MaxVoters
 }
 
 // QuorumMember is a node that replicates the metadata log.

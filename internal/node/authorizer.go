@@ -17,6 +17,7 @@ func newAuthorizer(cfg config.Lookup) (*acl.Authorizer, error) {
 // logAuthorizerProblems warns about a configuration that is valid but probably unintended.
 func (n *Node) logAuthorizerProblems() {
 	switch acls := n.store.Image().ACLCount(); {
+	case n.role == config.ControllerOnly: // brokers authorize the requests that they forward
 	case n.authorizer == nil && acls > 0:
 		n.env.Logger.Warn("cluster has ACLs, but this broker has no authorizer and allows everything", "acls", acls)
 	case n.authorizer != nil && acls == 0 && len(n.authorizer.SuperUsers) == 0 && !n.authorizer.AllowIfNoACL:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
@@ -103,6 +104,8 @@ func (n *Node) measureLag() metrics.Lags {
 // describeCluster collects the state for kafka_exporter's metrics. It fails if this node's metadata cannot be trusted.
 func (n *Node) describeCluster(ctx context.Context) (*metrics.Cluster, error) {
 	switch {
+	case n.role == config.ControllerOnly:
+		return nil, errors.New("this node is a dedicated controller: scrape a broker")
 	case !n.serving.Load():
 		return nil, errors.New("broker is starting")
 	case n.metadataOutdated():

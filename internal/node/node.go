@@ -54,6 +54,7 @@ type transport interface {
 // Node is a broker together with its member of the metadata quorum.
 type Node struct {
 	static     *config.Broker // as started, without dynamic configs
+	role       config.Role
 	endpoints  *config.Endpoints
 	authorizer *acl.Authorizer // nil allows everything
 	env        Env
@@ -117,7 +118,7 @@ func New(static config.Map, env Env) (*Node, error) {
 	n := &Node{
 		static: config.NewBroker(static), env: env.withDefaults(),
 		registered: make(chan struct{}), ready: make(chan struct{}), reconfigured: make(chan struct{}, 1),
-		store: metadata.NewStore(), properties: static,
+		store: metadata.NewStore(), properties: static, role: config.RoleOf(static),
 	}
 	n.random = newRandom(n.env.Rand)
 	n.connections.unresolved = make(chan struct{}, 1)
@@ -143,7 +144,7 @@ func New(static config.Map, env Env) (*Node, error) {
 // Ready is closed when the broker serves clients. /readyz may fail for longer, while replicas catch up.
 func (n *Node) Ready() <-chan struct{} { return n.ready }
 
-// Addr returns the host:port of the first listener. It is valid once Ready is closed.
+// Addr returns the host:port of the first listener. It is valid once Ready is closed, except on a dedicated controller.
 func (n *Node) Addr() string { return n.server.Addr(n.endpoints.Listen[0].Name).String() }
 
 // AdminAddr returns the host:port of the admin endpoint, or "" if it is disabled. It is valid once Ready is closed.

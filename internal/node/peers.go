@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -92,15 +93,26 @@ func (p *peers) credentials() (rpc.Credentials, error) {
 	return rpc.FromFiles(files, read, p.n.env.Now, p.n.env.Logger)
 }
 
+// advertisedHost returns the host at which other nodes reach this one.
+func (p *peers) advertisedHost() (string, error) {
+	if p.conf.Advertised != "" {
+		return p.conf.Advertised, nil
+	}
+	if p.n.role == config.ControllerOnly {
+		return os.Hostname()
+	}
+	advertised, err := p.n.advertised()
+	if err != nil {
+		return "", err
+	}
+	return advertised[p.n.endpoints.InterBrokerIndex()].Host, nil
+}
+
 // open creates the inter-node transport. It does not serve requests yet.
 func (p *peers) open(comps *components, directory protocol.UUID) error {
-	host := p.conf.Advertised
-	if host == "" {
-		advertised, err := p.n.advertised()
-		if err != nil {
-			return err
-		}
-		host = advertised[p.n.endpoints.InterBrokerIndex()].Host
+	host, err := p.advertisedHost()
+	if err != nil {
+		return err
 	}
 	_, port, err := net.SplitHostPort(p.listener.Addr().String())
 	if err != nil {
@@ -210,6 +222,9 @@ func (p *peers) join(ctx context.Context, comps *components) error {
 	if err := p.n.store.WaitApplied(ctx, joined.Applied); err != nil {
 		return fmt.Errorf("catching up with the cluster: %w", err)
 	}
+	if self := p.n.store.Image().Node(joined.ID); self != nil && self.Role != p.n.role {
+		return fmt.Errorf("process.roles is %v, which the active controller's version does not support: upgrade all nodes first", p.n.role)
+	}
 	return nil
 }
 
@@ -242,7 +257,7 @@ func (p *peers) startMembership(comps *components) error {
 		FS: vfs.Private(p.n.env.FS), Dir: p.n.raftDir(), Self: p.self, Expect: p.conf.Expect, ClusterID: p.formerClusterID,
 		Store: p.n.store, Quorum: quorum{p.n}, Transport: p.transport, Gossip: p.serf,
 		Controller: p.n.controller, Session: session, NewID: p.n.newID, Logger: p.n.env.Logger,
-		Generation: &p.n.generation, BootstrapDelay: p.bootstrapDelay(ip),
+		Role: p.n.role, Generation: &p.n.generation, BootstrapDelay: p.bootstrapDelay(ip),
 	})
 	if err != nil {
 		return errors.Join(err, p.serf.Close())

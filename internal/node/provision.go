@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net"
 	"time"
+
+	"github.com/travisjeffery/jocko/internal/config"
 )
 
 const (
@@ -20,6 +22,10 @@ const (
 // A failure never stops the node: it may depend on the state of the cluster, and all nodes would fail alike.
 func (n *Node) provision(ctx context.Context) (retry func(context.Context) error) {
 	if n.env.Provision == nil {
+		return nil
+	}
+	if n.role == config.ControllerOnly {
+		n.env.Logger.Info("declared resources skipped; only brokers apply them")
 		return nil
 	}
 	dial := func(context.Context, string, string) (net.Conn, error) {

@@ -24,6 +24,7 @@ type Report struct {
 	// Memory is the process's memory limit in bytes, or 0 if it is unknown.
 	Memory int64
 
+	Role config.Role
 	// Node is this node's ID. Nodes is the size of the cluster, including this node.
 	Node, Nodes int
 	// Cluster is this node's inter-node RPC address, or "" if it is standalone.
@@ -45,7 +46,7 @@ type ListenerReport struct {
 
 // Report returns the startup summary. It is valid once Ready is closed.
 func (n *Node) Report() Report {
-	r := Report{Memory: n.env.Memory, LostTopics: n.replicas.ListLostTopics()}
+	r := Report{Role: n.role, Memory: n.env.Memory, LostTopics: n.replicas.ListLostTopics()}
 	for _, d := range n.dirs.List() {
 		r.Dirs = append(r.Dirs, d.Path)
 		if d.Err != nil {

@@ -44,7 +44,7 @@ func (n *Node) loadSASL(ctx context.Context, comps *components) (err error) {
 		}
 		comps.add("SASL on listener "+e.Name, s.Run, nil)
 	}
-	if len(n.sasl.servers) == 0 && config.SASLEnabledMechanisms.IsSet(n.static) {
+	if len(n.sasl.servers) == 0 && config.SASLEnabledMechanisms.IsSet(n.static) && n.role != config.ControllerOnly {
 		n.env.Logger.Warn("SASL is configured but no listener uses it; use SASL_SSL or SASL_PLAINTEXT in listeners")
 	}
 	n.sasl.firstUsers, err = loadFirstUsers(n.static, n.env.FirstUsers)

@@ -83,7 +83,7 @@ func (n *Node) scrapeQuorum(emit metrics.Emit) {
 	emit(metrics.MetadataApplied, float64(s.Applied))
 	emit(metrics.MetadataRecords, float64(n.metadata.records.Load()))
 	active, fenced := 0, 0
-	for b := range n.raft.Image().Brokers() {
+	for b := range n.raft.Image().DataBrokers() {
 		if b.Fenced {
 			fenced++
 		} else {

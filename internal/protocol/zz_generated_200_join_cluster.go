@@ -22,6 +22,8 @@ type JoinClusterRequest struct {
 	Restored bool // v0+, tag 2
 	// With Restored, the highest broker epoch in the backup.
 	BackupBrokerEpoch int64 // v0+, tag 3
+	// As in NodeRecord.
+	Role int8 // v0+, tag 4
 }
 
 // Default sets every field to Kafka's default.
@@ -72,6 +74,9 @@ func (m *JoinClusterRequest) encode(e *Encoder, _ int16) {
 	if m.BackupBrokerEpoch != 0 {
 		tags++
 	}
+	if m.Role != 0 {
+		tags++
+	}
 	e.UVarint(tags)
 	if m.Generation != (UUID{}) {
 		at := e.beginTag(0)
@@ -93,6 +98,11 @@ func (m *JoinClusterRequest) encode(e *Encoder, _ int16) {
 		e.Int64(m.BackupBrokerEpoch)
 		e.endTag(at)
 	}
+	if m.Role != 0 {
+		at := e.beginTag(4)
+		e.Int8(m.Role)
+		e.endTag(at)
+	}
 }
 
 func (m *JoinClusterRequest) decode(d *Decoder, _ int16) {
@@ -104,6 +114,7 @@ func (m *JoinClusterRequest) decode(d *Decoder, _ int16) {
 	m.EmptyLog = false
 	m.Restored = false
 	m.BackupBrokerEpoch = 0
+	m.Role = 0
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
@@ -115,6 +126,8 @@ func (m *JoinClusterRequest) decode(d *Decoder, _ int16) {
 			m.Restored = d.Bool()
 		case tag == 3:
 			m.BackupBrokerEpoch = d.Int64()
+		case tag == 4:
+			m.Role = d.Int8()
 		default:
 			d.skipRest()
 		}

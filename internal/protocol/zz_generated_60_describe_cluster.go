@@ -15,6 +15,8 @@ type DescribeClusterRequest struct {
 	HistoryName string // v0+, tag 1002, Jocko extension
 	// Requests Release.
 	IncludeRelease bool // v0+, tag 1003, Jocko extension
+	// Requests Nodes.
+	IncludeNodes bool // v0+, tag 1004, Jocko extension
 	// Between brokers: the sender cannot reach the controller, and asks the receiver to forward the request.
 	Relay bool // v0+, tag 10000, Jocko extension
 }
@@ -80,6 +82,9 @@ func (m *DescribeClusterRequest) encode(e *Encoder, version int16) {
 	if m.IncludeRelease {
 		tags++
 	}
+	if m.IncludeNodes {
+		tags++
+	}
 	if m.Relay {
 		tags++
 	}
@@ -102,6 +107,11 @@ func (m *DescribeClusterRequest) encode(e *Encoder, version int16) {
 	if m.IncludeRelease {
 		at := e.beginTag(1003)
 		e.Bool(m.IncludeRelease)
+		e.endTag(at)
+	}
+	if m.IncludeNodes {
+		at := e.beginTag(1004)
+		e.Bool(m.IncludeNodes)
 		e.endTag(at)
 	}
 	if m.Relay {
@@ -127,6 +137,7 @@ func (m *DescribeClusterRequest) decode(d *Decoder, version int16) {
 	m.HistoryScope = 0
 	m.HistoryName = ""
 	m.IncludeRelease = false
+	m.IncludeNodes = false
 	m.Relay = false
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
@@ -139,6 +150,8 @@ func (m *DescribeClusterRequest) decode(d *Decoder, version int16) {
 			m.HistoryName = d.string(true, m.HistoryName)
 		case tag == 1003:
 			m.IncludeRelease = d.Bool()
+		case tag == 1004:
+			m.IncludeNodes = d.Bool()
 		case tag == 10000:
 			m.Relay = d.Bool()
 		default:
@@ -165,6 +178,8 @@ type DescribeClusterResponse struct {
 	History []DescribeClusterResponseHistory // v0+, tag 1001, Jocko extension
 	// The version of this broker's binary. It is empty without DESCRIBE on the cluster.
 	Release string // v0+, tag 1002, Jocko extension
+	// The members that have only one of the two roles. ControllerId is never a dedicated controller, because clients connect to it.
+	Nodes []DescribeClusterResponseDedicatedNode // v0+, tag 1003, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -221,6 +236,9 @@ func (m *DescribeClusterResponse) encode(e *Encoder, version int16) {
 	if m.Release != "" {
 		tags++
 	}
+	if len(m.Nodes) > 0 {
+		tags++
+	}
 	e.UVarint(tags)
 	if len(m.Health) > 0 {
 		at := e.beginTag(1000)
@@ -243,6 +261,14 @@ func (m *DescribeClusterResponse) encode(e *Encoder, version int16) {
 		e.string(true, m.Release)
 		e.endTag(at)
 	}
+	if len(m.Nodes) > 0 {
+		at := e.beginTag(1003)
+		e.arrayLen(true, len(m.Nodes), false)
+		for i := range m.Nodes {
+			m.Nodes[i].encode(e, version)
+		}
+		e.endTag(at)
+	}
 }
 
 func (m *DescribeClusterResponse) decode(d *Decoder, version int16) {
@@ -261,6 +287,7 @@ func (m *DescribeClusterResponse) decode(d *Decoder, version int16) {
 	m.Health = m.Health[:0]
 	m.History = m.History[:0]
 	m.Release = ""
+	m.Nodes = m.Nodes[:0]
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
@@ -270,6 +297,8 @@ func (m *DescribeClusterResponse) decode(d *Decoder, version int16) {
 			m.History = decodeStructs(d, m.History, d.arrayLen(true, false, 27), version)
 		case tag == 1002:
 			m.Release = d.string(true, m.Release)
+		case tag == 1003:
+			m.Nodes = decodeStructs(d, m.Nodes, d.arrayLen(true, false, 8), version)
 		default:
 			d.skipRest()
 		}
@@ -418,6 +447,8 @@ type DescribeClusterResponseHealthSubject struct {
 	// -1 unless the subject is a partition or a replica.
 	Partition int32  // v0+
 	Detail    string // v0+
+	// Set if BrokerId is a dedicated controller.
+	IsController bool // v0+, tag 0
 }
 
 // Default sets every field to Kafka's default.
@@ -431,7 +462,16 @@ func (m *DescribeClusterResponseHealthSubject) encode(e *Encoder, _ int16) {
 	e.string(true, m.Topic)
 	e.Int32(m.Partition)
 	e.string(true, m.Detail)
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.IsController {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.IsController {
+		at := e.beginTag(0)
+		e.Bool(m.IsController)
+		e.endTag(at)
+	}
 }
 
 func (m *DescribeClusterResponseHealthSubject) decode(d *Decoder, _ int16) {
@@ -440,7 +480,17 @@ func (m *DescribeClusterResponseHealthSubject) decode(d *Decoder, _ int16) {
 	m.Topic = d.string(true, m.Topic)
 	m.Partition = d.Int32()
 	m.Detail = d.string(true, m.Detail)
-	d.skipTags()
+	m.IsController = false
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.IsController = d.Bool()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // DescribeClusterResponseHealthSymptom is part of DescribeClusterResponse.
@@ -590,5 +640,36 @@ func (m *DescribeClusterResponseHistoryRank) decode(d *Decoder, _ int16) {
 	m.IsGroup = d.Bool()
 	m.Name = d.string(true, m.Name)
 	m.Value = d.Int64()
+	d.skipTags()
+}
+
+// DescribeClusterResponseDedicatedNode is part of DescribeClusterResponse.
+type DescribeClusterResponseDedicatedNode struct {
+	NodeId int32 // v0+
+	// Otherwise it is only a broker.
+	IsController bool // v0+
+	IsFenced     bool // v0+
+	// Set if it is the active controller.
+	IsActive bool // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *DescribeClusterResponseDedicatedNode) Default() {
+	*m = DescribeClusterResponseDedicatedNode{}
+}
+
+func (m *DescribeClusterResponseDedicatedNode) encode(e *Encoder, _ int16) {
+	e.Int32(m.NodeId)
+	e.Bool(m.IsController)
+	e.Bool(m.IsFenced)
+	e.Bool(m.IsActive)
+	e.UVarint(0)
+}
+
+func (m *DescribeClusterResponseDedicatedNode) decode(d *Decoder, _ int16) {
+	m.NodeId = d.Int32()
+	m.IsController = d.Bool()
+	m.IsFenced = d.Bool()
+	m.IsActive = d.Bool()
 	d.skipTags()
 }

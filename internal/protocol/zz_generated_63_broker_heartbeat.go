@@ -155,6 +155,8 @@ type BrokerHeartbeatResponse struct {
 	IsCaughtUp     bool  // v0+
 	IsFenced       bool  // v0+, default true
 	ShouldShutDown bool  // v0+
+	// The controller's broker.session.timeout.ms, which limits the lease; 0 if it is unknown.
+	SessionTimeoutMs int32 // v0+, tag 1000, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -193,7 +195,16 @@ func (m *BrokerHeartbeatResponse) encode(e *Encoder, _ int16) {
 	e.Bool(m.IsCaughtUp)
 	e.Bool(m.IsFenced)
 	e.Bool(m.ShouldShutDown)
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.SessionTimeoutMs != 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.SessionTimeoutMs != 0 {
+		at := e.beginTag(1000)
+		e.Int32(m.SessionTimeoutMs)
+		e.endTag(at)
+	}
 }
 
 func (m *BrokerHeartbeatResponse) decode(d *Decoder, _ int16) {
@@ -202,5 +213,15 @@ func (m *BrokerHeartbeatResponse) decode(d *Decoder, _ int16) {
 	m.IsCaughtUp = d.Bool()
 	m.IsFenced = d.Bool()
 	m.ShouldShutDown = d.Bool()
-	d.skipTags()
+	m.SessionTimeoutMs = 0
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 1000:
+			m.SessionTimeoutMs = d.Int32()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }

@@ -110,6 +110,8 @@ type NodeRecord struct {
 	// The node's DirectoryId in the backup that began the cluster generation, if that directory was replaced before it ran
 	// in this generation. It may then still be restored.
 	BackupDirectoryId UUID // v0+, tag 0
+	// 1 if the node is only a broker, and 2 if it is only a controller. Needs jocko.version 5.
+	Role int8 // v0+, tag 1
 }
 
 // Default sets every field to Kafka's default.
@@ -151,10 +153,18 @@ func (m *NodeRecord) encode(e *Encoder, _ int16) {
 	if m.BackupDirectoryId != (UUID{}) {
 		tags++
 	}
+	if m.Role != 0 {
+		tags++
+	}
 	e.UVarint(tags)
 	if m.BackupDirectoryId != (UUID{}) {
 		at := e.beginTag(0)
 		e.UUID(m.BackupDirectoryId)
+		e.endTag(at)
+	}
+	if m.Role != 0 {
+		at := e.beginTag(1)
+		e.Int8(m.Role)
 		e.endTag(at)
 	}
 }
@@ -165,11 +175,14 @@ func (m *NodeRecord) decode(d *Decoder, _ int16) {
 	m.Address = d.string(true, m.Address)
 	m.NoVote = d.Bool()
 	m.BackupDirectoryId = UUID{}
+	m.Role = 0
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
 		case tag == 0:
 			m.BackupDirectoryId = d.UUID()
+		case tag == 1:
+			m.Role = d.Int8()
 		default:
 			d.skipRest()
 		}

@@ -64,7 +64,7 @@ func (r *Repairer) listPeers(mp *metadata.Partition) (list peers) {
 	for _, id := range mp.Replicas {
 		add(id)
 	}
-	for b := range img.Brokers() {
+	for b := range img.DataBrokers() {
 		if !b.Fenced {
 			add(b.ID)
 		}

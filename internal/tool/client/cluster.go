@@ -21,6 +21,37 @@ type Cluster struct {
 	Brokers  []Broker         `json:"brokers"`
 	Features map[string]int16 `json:"features"`
 	Quorum   *Quorum          `json:"quorum"` // null if the cluster does not report it
+	// Controllers lists the nodes that are only controllers. Apache Kafka does not report them.
+	Controllers []Controller `json:"dedicated_controllers,omitempty"`
+
+	brokersOnly []int32 // the nodes that cannot vote because of their role
+}
+
+// Controller describes a dedicated controller.
+type Controller struct {
+	ID     int32 `json:"id"`
+	Fenced bool  `json:"fenced"`
+}
+
+// findNode reports whether a broker or dedicated controller exists, and whether it is fenced.
+func (d *Cluster) findNode(id int32) (fenced, found bool) {
+	for _, b := range d.Brokers {
+		if b.ID == id {
+			return b.Fenced, true
+		}
+	}
+	for _, c := range d.Controllers {
+		if c.ID == id {
+			return c.Fenced, true
+		}
+	}
+	return false, false
+}
+
+// IsFenced reports whether a node is a fenced broker or dedicated controller.
+func (d *Cluster) IsFenced(id int32) bool {
+	fenced, _ := d.findNode(id)
+	return fenced
 }
 
 // Broker describes a registered broker.
@@ -70,25 +101,36 @@ func describeBrokers(ctx context.Context, adm Client) (*Cluster, error) {
 
 // describeRegistrations returns a Cluster with only its ID, controller and brokers.
 func describeRegistrations(ctx context.Context, adm Client) (*Cluster, error) {
-	req := kmsg.NewPtrDescribeClusterRequest()
+	req := protocol.NewDescribeClusterRequest()
 	req.IncludeFencedBrokers = true
-	resp, err := req.RequestWith(ctx, adm.AnyBroker())
-	if err != nil {
+	req.IncludeNodes = true
+	var resp protocol.DescribeClusterResponse
+	if err := sendExtended(ctx, adm.AnyBroker(), req, &resp); err != nil {
 		return nil, err
 	}
 	if err := CodeError(resp.ErrorCode, resp.ErrorMessage); err != nil {
 		return nil, err
 	}
 	d := &Cluster{
-		ClusterID: resp.ClusterID, Controller: resp.ControllerID,
+		ClusterID: resp.ClusterId, Controller: resp.ControllerId,
 		Features: map[string]int16{}, Brokers: []Broker{},
 	}
 	for _, b := range resp.Brokers {
-		bd := Broker{ID: b.NodeID, Host: b.Host, Port: b.Port, Fenced: b.IsFenced}
+		bd := Broker{ID: b.BrokerId, Host: b.Host, Port: b.Port, Fenced: b.IsFenced}
 		if b.Rack != nil {
 			bd.Rack = *b.Rack
 		}
 		d.Brokers = append(d.Brokers, bd)
+	}
+	for _, n := range resp.Nodes {
+		if n.IsActive {
+			d.Controller = n.NodeId
+		}
+		if n.IsController {
+			d.Controllers = append(d.Controllers, Controller{ID: n.NodeId, Fenced: n.IsFenced})
+		} else {
+			d.brokersOnly = append(d.brokersOnly, n.NodeId)
+		}
 	}
 	slices.SortFunc(d.Brokers, func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
 	return d, nil

@@ -352,11 +352,19 @@ const maxVoters = 5
 // PlanAddVoter is the dry run of AddVoter.
 func PlanAddVoter(ctx context.Context, adm Client, node int32) (*VoteChange, error) {
 	isVoter, voters, nodes, err := checkVoteChange(ctx, adm, node)
+	if err != nil {
+		return nil, err
+	}
+	cluster, err := describeRegistrations(ctx, adm)
+	if err != nil {
+		return nil, err
+	}
+	nodes -= len(cluster.brokersOnly)
 	// The quorum keeps an odd size, because an even one tolerates no more failures than the one below.
 	wanted := min(nodes-1+nodes%2, maxVoters)
 	switch {
-	case err != nil:
-		return nil, err
+	case slices.Contains(cluster.brokersOnly, node):
+		return nil, WithMessage(kerr.InvalidRequest, fmt.Sprintf("node %d has process.roles=broker, so it cannot vote", node))
 	case isVoter:
 		return nil, WithMessage(kerr.DuplicateVoter, fmt.Sprintf("node %d is already a voter", node))
 	case voters >= wanted:

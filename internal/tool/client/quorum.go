@@ -252,10 +252,10 @@ func RemoveNode(ctx context.Context, adm Client, node int32, force bool) (*NodeR
 	return out, err
 }
 
-// checkStopped returns kerr.InvalidRequest if node is a live Jocko broker. Apache Kafka permits the removal of a live one.
+// checkStopped returns kerr.InvalidRequest if node is a live Jocko node. Apache Kafka permits the removal of a live one.
 func (d *Cluster) checkStopped(node int32) error {
 	_, isJocko := d.Features[jockoVersionFeature]
-	if isJocko && slices.ContainsFunc(d.Brokers, func(b Broker) bool { return b.ID == node && !b.Fenced }) {
+	if fenced, found := d.findNode(node); isJocko && found && !fenced {
 		return WithMessage(kerr.InvalidRequest, fmt.Sprintf("node %d is alive: stop it before removing it", node))
 	}
 	return nil

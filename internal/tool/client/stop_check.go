@@ -47,7 +47,7 @@ func (s *clusterState) listNodes(voters bool) (all, down []int32) {
 			continue
 		}
 		all = append(all, n.Node)
-		if n.IsDown(s.nodes, slices.ContainsFunc(s.Brokers, func(b Broker) bool { return b.ID == n.Node && b.Fenced })) {
+		if n.IsDown(s.nodes, s.IsFenced(n.Node)) {
 			down = append(down, n.Node)
 		}
 	}
@@ -72,7 +72,7 @@ func CheckStop(ctx context.Context, adm Client, brokers []int32, ignoreUnreplica
 		return nil, err
 	}
 	for _, id := range brokers {
-		if !slices.ContainsFunc(s.Brokers, func(b Broker) bool { return b.ID == id }) {
+		if _, found := s.findNode(id); !found {
 			return nil, fmt.Errorf("the cluster has no broker %d", id)
 		}
 	}
@@ -143,6 +143,7 @@ func (s *clusterState) checkQuorumWithout(stopping, reportedDown []int32) string
 	down = append(down, reportedDown...)
 	remaining := without(without(voters, down), stopping)
 	observers, observersDown := s.listNodes(false)
+	observers = without(observers, s.brokersOnly)
 	_, transfersVote := s.Features[jockoVersionFeature] // the sole voter does so when it shuts down cleanly
 	transfersVote = transfersVote && len(voters) == 1 && len(without(without(observers, observersDown), stopping)) > 0
 	if 2*len(remaining) > len(voters) || transfersVote || len(without(stopping, down)) == 0 {

@@ -34,8 +34,7 @@ func describeCluster(ctx context.Context, c *call) (*clusterView, error) {
 			return nil, err
 		}
 		for _, n := range quorum {
-			fenced := slices.ContainsFunc(cluster.Brokers, func(b client.Broker) bool { return b.ID == n.Node && b.Fenced })
-			nodes = append(nodes, nodeView{n, n.IsDown(quorum, fenced)})
+			nodes = append(nodes, nodeView{n, n.IsDown(quorum, cluster.IsFenced(n.Node))})
 		}
 	}
 	return &clusterView{Cluster: *cluster, Nodes: nodes}, incomplete.Err()

@@ -50,6 +50,11 @@ type EmbeddedOptions struct {
 // NewEmbedded decides from a broker's configs whether to serve the console, and to whom. The caller must close the
 // result. It fails if the listeners or the console's configs are invalid, or if console.client.config is unreadable.
 func NewEmbedded(cfg *config.Broker, o EmbeddedOptions) (*Embedded, error) {
+	if config.RoleOf(cfg) == config.ControllerOnly {
+		s := new(Embedded)
+		s.disabled.Store(new("this node is a dedicated controller; the brokers serve it"))
+		return s, nil
+	}
 	listener, err := selectListener(cfg)
 	if err != nil {
 		return nil, err

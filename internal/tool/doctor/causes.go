@@ -35,6 +35,10 @@ var adviceByKind = map[health.Kind]advice{
 		fix: "Start a majority of the voters. Only if they are permanently lost, recover the quorum from a surviving node.",
 	},
 	health.ControllerUnreachable: {check: "quorum", isOutage: true, fix: "Check the controller and the network between the nodes."},
+	health.ControllerDown: {
+		check: "quorum", show: "jocko cluster voters",
+		fix: "Start the controller, and do not stop another until then. If it will not return, replace it or run jocko cluster remove.",
+	},
 	health.QuorumFragile: {
 		check: "quorum", show: "jocko cluster voters",
 		fix: "Start or replace the unhealthy voters, and do not stop another node until then.",
@@ -200,7 +204,7 @@ func describeCause(cause *health.Cause) Finding {
 	}
 	for _, s := range cause.Subjects {
 		subject := Subject{Dir: s.Dir}
-		if s.Broker != health.None {
+		if s.Broker != health.None && !s.IsController {
 			subject.Broker = &s.Broker
 		}
 		if s.Partition != nil {
@@ -226,8 +230,12 @@ func describeCause(cause *health.Cause) Finding {
 // addCommands adds the commands that resolve a cause, for the kinds that have any.
 func (c *cluster) addCommands(ctx context.Context, f *Finding, cause *health.Cause) {
 	switch cause.Kind {
-	case health.BrokerDown:
+	case health.ControllerDown:
 		c.addVoterSymptom(f)
+	case health.BrokerDown:
+		if slices.ContainsFunc(c.health.VotersDown, c.health.IsBroker) {
+			c.addVoterSymptom(f)
+		}
 		for _, s := range cause.Subjects {
 			op := balance.Operation{Kind: balance.Decommission, Broker: s.Broker}
 			c.suggestOperation(ctx, f, IfPermanent, fmt.Sprint("jocko broker decommission ", s.Broker), op)

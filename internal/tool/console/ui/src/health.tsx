@@ -156,7 +156,8 @@ export function SubjectLinks({ subject: { broker, dir, topic, partition, group }
   );
 }
 
-function Fault({ broker, dir, partition, detail }: HealthSubject) {
+function Fault({ broker, dir, partition, detail, is_controller }: HealthSubject) {
+  if (is_controller) return <>{escapeText([`Controller ${broker}`, dir, detail].filter(Boolean).join(": "))}</>;
   if (broker < 0 && !partition) return <>{escapeText(detail ?? "")}</>;
   return (
     <>

@@ -19,7 +19,7 @@ import { escapeText, formatBytes, formatCount } from "../format";
 import { Cause, HealthContext, isStale, listUnhealthy, StatusBadge, SubjectLinks } from "../health";
 import { Moves, useMoves } from "../operations";
 import { href } from "../route";
-import type { Broker, DoctorFinding, DoctorReport, DoctorSubject, Health, HealthCause, NodeView } from "../types";
+import type { Broker, Controller, DoctorFinding, DoctorReport, DoctorSubject, Health, HealthCause, NodeView } from "../types";
 import { BrokerState } from "./brokers";
 import { Connect } from "./connect";
 
@@ -72,6 +72,8 @@ function HealthSummary({ findings }: { findings: DoctorFinding[] }) {
 function HealthStats({ health: h, failed }: { health: Health; failed: boolean }) {
   const up = `${h.brokers.length} of ${h.brokers.length + h.brokers_down.length}`;
   const unhealthy = listUnhealthy(h).length;
+  const isBroker = [...h.brokers, ...h.brokers_down].includes(h.controller);
+  const controller = isBroker ? <BrokerLink id={h.controller}>Broker {h.controller}</BrokerLink> : `Node ${h.controller}`;
   const linkPartitions = (count: number, condition?: string) =>
     count === 0 && isStale(h) ? "unknown" : <a href={href(["partitions"], { condition })}>{formatCount(count)}</a>;
   return (
@@ -79,7 +81,7 @@ function HealthStats({ health: h, failed }: { health: Health; failed: boolean })
       items={[
         ["Health", <StatusBadge status={failed ? undefined : h.status} />],
         ["Brokers up", <a href={href(["brokers"])}>{up}</a>],
-        ["Controller", h.controller < 0 ? "none" : <BrokerLink id={h.controller}>Broker {h.controller}</BrokerLink>],
+        ["Controller", h.controller < 0 ? "none" : controller],
         ["Partitions", <a href={href(["topics"], { internal: 1 })}>{formatCount(h.partitions)}</a>],
         ["Impaired", linkPartitions(unhealthy)],
         ["Offline", linkPartitions(h.offline_partitions, "offline")],
@@ -309,6 +311,7 @@ function Findings({ diagnosis, causes }: { diagnosis: Resource<DoctorReport>; ca
 interface NodeRow {
   id: number;
   broker?: Broker;
+  controller?: Controller;
   node?: NodeView;
 }
 
@@ -317,8 +320,9 @@ function NodeName({ id, broker }: NodeRow) {
   return <>{id < 0 ? "Voter without a node" : `Controller ${id}`}</>;
 }
 
-function NodeStatus({ id, broker, node, hasController }: NodeRow & { hasController: boolean }) {
+function NodeStatus({ id, broker, controller, node, hasController }: NodeRow & { hasController: boolean }) {
   if (id < 0) return <Badge tone="warning">Missing</Badge>;
+  if (controller?.fenced) return <Badge tone="critical">Down</Badge>;
   if (broker?.fenced) return <BrokerState id={id} state="fenced" />;
   if (hasController && node?.down) return <Badge tone="warning">Lagging</Badge>;
   if (broker) return <BrokerState id={id} state={hasController ? "up" : "unknown"} />;
@@ -330,12 +334,14 @@ function Brokers() {
     <Card title="Brokers and quorum">
       <Load resource={useApi("cluster", 3000)}>
         {({ cluster, nodes }) => {
-          const ids = [...new Set([...cluster.brokers.map((b) => b.id), ...nodes.map((n) => n.node)])].sort(
+          const controllers = cluster.dedicated_controllers ?? [];
+          const ids = [...new Set([...cluster.brokers.map((b) => b.id), ...controllers.map((c) => c.id), ...nodes.map((n) => n.node)])].sort(
             (a, b) => a - b,
           );
           const rows = ids.map((id) => ({
             id,
             broker: cluster.brokers.find((b) => b.id === id),
+            controller: controllers.find((c) => c.id === id),
             node: nodes.find((n) => n.node === id),
           }));
           return (
