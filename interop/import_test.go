@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -81,7 +82,8 @@ func TestImportKafka39(t *testing.T) {
 type migration struct {
 	t           *testing.T
 	ctx         context.Context
-	options     []brokers.Options // of Kafka's nodes
+	options     []brokers.Options // of Kafka's brokers
+	controllers []brokers.Options // of Kafka's dedicated controllers
 	nodes       []*brokers.Broker // currently running
 	addrs, sasl []string
 	cl          *kgo.Client // a super user
@@ -95,12 +97,16 @@ type migration struct {
 // migrationTimeout bounds each wait; JVMs on a busy machine are slow.
 const migrationTimeout = 3 * time.Minute
 
-func startMigration(t *testing.T, jars brokers.Jars, n int) *migration {
+func newMigration(t *testing.T) *migration {
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	t.Cleanup(cancel)
-	m := &migration{t: t, ctx: ctx, topics: []string{"orders", "compacted", "payments"}}
+	return &migration{t: t, ctx: ctx, topics: []string{"orders", "compacted", "payments"}}
+}
+
+func startMigration(t *testing.T, jars brokers.Jars, n int) *migration {
+	m := newMigration(t)
 	factor := strconv.Itoa(n)
-	nodes, err := brokers.StartCluster(ctx, brokers.Kafka, n, brokers.Options{
+	nodes, err := brokers.StartCluster(m.ctx, brokers.Kafka, n, brokers.Options{
 		Dir: t.TempDir(), Jars: jars, Heap: "384m", Java: []string{"-XX:TieredStopAtLevel=1"},
 		Config: map[string]string{
 			"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS",
@@ -130,20 +136,33 @@ func startMigration(t *testing.T, jars brokers.Jars, n int) *migration {
 		},
 	})
 	m.setNodes(nodes, err)
-	m.cl = m.client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	m.adm = kadm.NewClient(m.cl)
+	m.connect()
 	return m
 }
 
-// portWithFreeGossipPort returns a port such that it and the Serf port derived from it are free, and outside the range
+func (m *migration) connect() {
+	m.cl = m.client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	m.adm = kadm.NewClient(m.cl)
+}
+
+// reservedPorts holds the ports of portWithFreeGossipPort, which are bound only later.
+var reservedPorts sync.Map
+
+// portWithFreeGossipPort returns a port such that it and the inter-node ports derived from it are free, and outside the range
 // of ports.Find.
 func portWithFreeGossipPort(t *testing.T) int {
-	isFree := func(port int) bool {
-		l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port))
-		return err == nil && l.Close() == nil
+	areFree := func(ports ...int) bool {
+		return !slices.ContainsFunc(ports, func(port int) bool {
+			_, isReserved := reservedPorts.LoadOrStore(port, true)
+			if isReserved {
+				return true
+			}
+			l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port))
+			return err != nil || l.Close() != nil
+		})
 	}
 	for range 100 {
-		if port := 22_000 + 4*rand.IntN(2500); isFree(port) && isFree(port-1146) {
+		if port := 22_000 + 4*rand.IntN(2400); areFree(port, port-1146, port-1147, port+1000, port+1000-1147) {
 			return port
 		}
 	}
@@ -159,6 +178,10 @@ func (m *migration) setNodes(nodes []*brokers.Broker, err error) {
 	m.t.Helper()
 	m.must(err)
 	m.nodes = nodes
+	m.killAtEnd(nodes...)
+}
+
+func (m *migration) killAtEnd(nodes ...*brokers.Broker) {
 	m.t.Cleanup(func() {
 		for _, b := range nodes {
 			b.Kill()
@@ -566,9 +589,19 @@ func (m *migration) checkTruncatedCopy() {
 func (m *migration) switchToJocko(running ...*brokers.Broker) {
 	binary, err := brokers.BuildJocko(m.ctx)
 	m.must(err)
-	command := func(o brokers.Options) *exec.Cmd {
-		return exec.CommandContext(m.ctx, binary, "import", "kafka", "--from", logDirs(o.Dir, "data"), "--to", logDirs(o.Dir, "jocko"),
-			"--override", "admin.listener=")
+	command := func(o brokers.Options, flags ...string) *exec.Cmd {
+		from := o.Config["log.dirs"]
+		to := strings.ReplaceAll(from, filepath.Join(o.Dir, "data"), filepath.Join(o.Dir, "jocko"))
+		args := []string{"import", "kafka", "--from", from, "--to", to, "--override", "admin.listener="}
+		return exec.CommandContext(m.ctx, binary, append(args, flags...)...)
+	}
+	for _, o := range slices.Concat(m.options[:1], m.controllers) {
+		var out string
+		retryFor(m.t, time.Minute, func() (err error) { // the end of a migration takes a moment to reach a broker
+			out, err = tryOutput(command(o, "--dry-run"), "")
+			return err
+		})
+		contains(m.t, out, "Kafka is running")
 	}
 	if _, err := tryOutput(command(m.options[0]), ""); err == nil || !strings.Contains(err.Error(), "in use by a running broker") {
 		m.t.Fatalf("import of a running broker: got %v", err)
@@ -577,6 +610,10 @@ func (m *migration) switchToJocko(running ...*brokers.Broker) {
 		m.must(b.Stop())
 	}
 	m.source = m.listSource()
+	for _, o := range m.controllers {
+		m.t.Log(output(m.t, command(o), ""))
+		m.start(brokers.Jocko, importedOptions(o))
+	}
 	var options []brokers.Options
 	for _, o := range m.options {
 		out := output(m.t, command(o), "")
@@ -584,11 +621,15 @@ func (m *migration) switchToJocko(running ...*brokers.Broker) {
 		if strings.Contains(out, "hard-linked: 0 B") {
 			m.t.Error("no segment was hard-linked")
 		}
-		options = append(options, brokers.Options{
-			Dir: filepath.Join(o.Dir, "process"), Port: o.Port, Properties: filepath.Join(o.Dir, "jocko", "server.properties"),
-		})
+		options = append(options, importedOptions(o))
 	}
 	m.setNodes(brokers.StartAll(m.ctx, brokers.Jocko, options))
+}
+
+func importedOptions(kafka brokers.Options) brokers.Options {
+	return brokers.Options{
+		Dir: filepath.Join(kafka.Dir, "process"), Port: kafka.Port, Properties: filepath.Join(kafka.Dir, "jocko", "server.properties"),
+	}
 }
 
 // resume continues the work of fill, and makes Jocko delete and compact imported segments.
@@ -620,18 +661,26 @@ func (m *migration) resume() {
 
 // switchBack stops Jocko, checks that Kafka's files are unchanged, and starts Kafka.
 func (m *migration) switchBack() {
+	m.stopBrokers()
+	m.checkSource()
+	m.setNodes(brokers.StartAll(m.ctx, brokers.Kafka, m.options))
+}
+
+func (m *migration) stopBrokers() {
 	for _, b := range m.nodes {
 		m.must(b.Stop())
 	}
+}
+
+func (m *migration) checkSource() {
 	if now := m.listSource(); !slices.Equal(now, m.source) {
 		m.t.Fatalf("Kafka's files changed from\n%s\nto\n%s", strings.Join(m.source, "\n"), strings.Join(now, "\n"))
 	}
-	m.setNodes(brokers.StartAll(m.ctx, brokers.Kafka, m.options))
 }
 
 // listSource returns a line for everything in Kafka's log directories, with its mode, time and checksum.
 func (m *migration) listSource() (lines []string) {
-	for _, o := range m.options {
+	for _, o := range slices.Concat(m.options, m.controllers) {
 		for dir := range strings.SplitSeq(o.Config["log.dirs"], ",") {
 			m.must(filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
 				var data []byte

@@ -107,7 +107,7 @@ func describeMembers(h *client.Health, total int, down []int32) string {
 	if len(named) == 0 {
 		return text
 	}
-	return text + "; down: " + health.NameBrokers(named)
+	return text + "; down: " + nameNodes(h, named...)
 }
 
 // maxPrintedSubjects bounds the lines about a cause's faults. JSON output has more.

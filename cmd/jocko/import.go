@@ -28,21 +28,22 @@ func newImportKafka() *cobra.Command {
 	var opt kafkaimport.Options
 	var overrides []string
 	var format outputFormat
-	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "kafka --from DIR --to DIR",
 		Short: "Convert a stopped Apache Kafka node",
-		Long: `Convert the log directories of a cleanly stopped Apache Kafka broker (3.9 to 4.4, in KRaft mode) to
+		Long: `Convert the log directories of a cleanly stopped Apache Kafka node (3.9 to 4.4, in KRaft mode) to
 new Jocko directories, and write a server.properties into the first. All IDs, records, offsets,
 configs, groups, transactions, ACLs, SCRAM users and quotas are kept. Anything that would be lost or
-not enforced is rejected before the first write.
+not enforced is rejected before the first write, and so is a configuration that would not start.
+--dry-run also works while Kafka is running.
 
 Kafka's directories are not modified, so you can go back. Within one file system, closed segments
 are hard-linked instead of copied. If the command is interrupted, the node does not start until it
 is run again.
 
 Run it as the user that ran Kafka. As root, it copies the segments of other users instead of linking
-them. For a cluster, stop all nodes, run the command on each broker, and then start all of them.`,
+them. For a cluster, stop all nodes, run the command on each broker and controller, and then start
+all of them. To do without separate controllers, import only the brokers, with --metadata.`,
 		Example: `  jocko import kafka --from /var/lib/kafka --to /var/lib/jocko --dry-run
   jocko import kafka --from /a/kafka,/b/kafka --to /a/jocko,/b/jocko --config server.properties
   jocko import kafka --from /var/lib/kafka --to /var/lib/jocko --secret-file cluster.secret`,
@@ -59,14 +60,14 @@ them. For a cluster, stop all nodes, run the command on each broker, and then st
 				}
 				opt.Overrides[key] = value
 			}
-			plan, err := runImport(cmd, opt, dryRun)
+			plan, err := runImport(cmd, opt)
 			if err != nil {
 				return err
 			}
 			if format.json() {
-				return writeJSON(cmd.OutOrStdout(), importResult{plan.Summary, dryRun})
+				return writeJSON(cmd.OutOrStdout(), importResult{plan.Summary, opt.DryRun})
 			}
-			printImport(cmd.OutOrStdout(), &plan.Summary, dryRun)
+			printImport(cmd.OutOrStdout(), &plan.Summary, opt.DryRun)
 			return nil
 		},
 	}
@@ -74,20 +75,24 @@ them. For a cluster, stop all nodes, run the command on each broker, and then st
 	flags.StringSliceVar(&opt.From, "from", nil, "Kafka's log directories, `DIR,...`")
 	flags.StringSliceVar(&opt.To, "to", nil, "a new directory for each of them, `DIR,...`")
 	flags.StringVar(&opt.Config, "config", "", "Kafka's properties `file` (default: searched for near --from and in the usual locations)")
-	flags.StringSliceVar(&opt.Metadata, "metadata", nil, "copies of the separate controllers' metadata directories, `DIR,...`")
+	flags.StringSliceVar(&opt.Metadata, "metadata", nil, "copies of the metadata directories of controllers that the brokers replace, `DIR,...`")
+	flags.StringVar(&opt.ControllerConfig, "controller-config", "", "with --metadata, the properties `file` of one of those controllers")
 	flags.StringVar(&opt.SecretFile, "secret-file", "", "`file` with the cluster secret, the same on all nodes")
 	flags.StringArrayVar(&overrides, "override", nil, "set `key=value` in the new server.properties; repeatable")
 	flags.BoolVar(&opt.Copy, "copy", false, "copy all files instead of creating hard links")
-	addDryRunFlag(cmd, &dryRun)
+	addDryRunFlag(cmd, &opt.DryRun)
 	format.addFlag(cmd)
 	return cmd
 }
 
-func runImport(cmd *cobra.Command, opt kafkaimport.Options, dryRun bool) (*kafkaimport.Plan, error) {
+func runImport(cmd *cobra.Command, opt kafkaimport.Options) (*kafkaimport.Plan, error) {
 	stop := showElapsed(cmd.ErrOrStderr(), "checking Kafka's directories")
 	plan, err := kafkaimport.NewPlan(cmd.Context(), opt)
 	stop()
-	if err != nil || dryRun {
+	if err == nil {
+		err = checkServerConfig(plan.Static())
+	}
+	if err != nil || opt.DryRun {
 		return plan, err
 	}
 	var done atomic.Int64
@@ -110,12 +115,19 @@ func printImport(w io.Writer, s *kafkaimport.Summary, dryRun bool) {
 	fmt.Fprintf(w, "  Node      replicas: %d, hard-linked: %s, copied: %s\n", s.Replicas, config.HumanBytes(s.LinkedBytes),
 		config.HumanBytes(s.CopiedBytes))
 	fmt.Fprintf(w, "  Config    %s, from %s\n", s.Config, s.KafkaConfig)
+	nodes := health.NameBrokers(s.Brokers)
+	if len(s.Controllers) > 0 {
+		nodes += ", as well as " + health.NameIDs("controller", s.Controllers...)
+		fmt.Fprintf(w, "  Roles     kept for %s\n", nodes)
+	}
 	switch {
+	case s.Running:
+		fmt.Fprintln(w, "Nothing was written. Kafka is running: stop it cleanly before the import.")
 	case dryRun:
 		fmt.Fprintln(w, "Nothing was written.")
-	case len(s.Brokers) > 1:
+	case len(s.Brokers)+len(s.Controllers) > 1:
 		fmt.Fprintf(w, "Import %s, and then start each of them. On this one:\n  jocko server %s\n",
-			health.NameIDs("broker", s.Brokers...), s.Config)
+			nodes, s.Config)
 	default:
 		fmt.Fprintf(w, "Start it with:\n  jocko server %s\n", s.Config)
 	}

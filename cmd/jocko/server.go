@@ -201,6 +201,19 @@ func (s *serverRun) newNode(env node.Env) (*node.Node, error) {
 	return node.New(s.static, env)
 }
 
+// checkServerConfig validates what this command adds to a node: the declared resources and the console.
+func checkServerConfig(static config.Map) error {
+	if _, err := loadDeclared(kafkaenv.Result{Static: static}); err != nil {
+		return err
+	}
+	s := newServerRun(static, io.Discard, io.Discard)
+	if _, err := s.newNode(node.Env{}); err != nil {
+		return err
+	}
+	s.console.Close()
+	return nil
+}
+
 // watch reports when the broker becomes ready and when it starts to shut down. After the broker exits, it returns
 // the time at which shutdown started.
 func (s *serverRun) watch(ctx context.Context, n *node.Node, ended <-chan struct{}) time.Time {

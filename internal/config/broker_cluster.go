@@ -19,7 +19,7 @@ var (
 	})}
 	ClusterListener = Text{declare(Brokers, Key{
 		Name: "cluster.listener", Type: TypeString, Null: true, Importance: Medium, JockoOnly: true,
-		Doc: "Address (host:port) to listen on for inter-node RPC. Defaults to the host of the inter-broker listener and the next port that no client listener uses (9093). With controller.quorum.voters it is the controller listener; a node that is only a broker takes the controllers' port or, on a controller's host, its inter-broker port plus 1000.",
+		Doc: "Address (host:port) to listen on for inter-node RPC. Defaults to the host of the inter-broker listener and the next port that no client listener uses (9093). With controller.quorum.voters it is the controller listener; a node that is only a broker takes the controllers' port or, if it may share a controller's host, its inter-broker port plus 1000.",
 	})}
 	ClusterAdvertisedHost = Text{declare(Brokers, Key{
 		Name: "cluster.advertised.host", Type: TypeString, Null: true, Importance: Medium, JockoOnly: true,
@@ -72,6 +72,9 @@ func checkClusterID(_ string, _ any, text string) (shown, reason string) {
 	}
 	return "", ""
 }
+
+// OwnHostname is the value of Cluster.Advertised that stands for the host's name.
+const OwnHostname = "0.0.0.0"
 
 // Cluster holds a node's inter-node addresses and bootstrap settings.
 type Cluster struct {
@@ -129,6 +132,9 @@ func ParseCluster(l Lookup, clients *Endpoints) (*Cluster, error) {
 	}
 	if c.Advertised == "" {
 		c.Advertised = c.Listen.Host
+	}
+	if c.Advertised == "" && len(clients.Listen) == 0 {
+		c.Advertised = OwnHostname
 	}
 	return c, c.checkSecret(l)
 }
@@ -191,6 +197,9 @@ func normalizeWildcard(e Endpoint) Endpoint {
 	return e
 }
 
+// ErrNoClusterSecret is wrapped by the error of ParseCluster if other hosts could join without authentication.
+var ErrNoClusterSecret = errors.New("cluster.secret is missing")
+
 // checkSecret rejects a configuration in which other hosts could connect as peers without authentication.
 func (c *Cluster) checkSecret(l Lookup) error {
 	files := 0
@@ -210,10 +219,10 @@ func (c *Cluster) checkSecret(l Lookup) error {
 		return errors.New("cluster.secret is missing: certificates protect only cluster.listener, so serf.listener " +
 			"still requires the secret")
 	}
-	return fmt.Errorf("cluster.secret is missing: other hosts can reach cluster.listener (%s) or serf.listener (%s) "+
+	return fmt.Errorf("%w: other hosts can reach cluster.listener (%s) or serf.listener (%s) "+
 		"and could join the cluster. Set the same long random secret on all nodes, with cluster.secret.file "+
 		"or JOCKO_CLUSTER_SECRET",
-		c.Listen.Addr(), c.Gossip.Addr())
+		ErrNoClusterSecret, c.Listen.Addr(), c.Gossip.Addr())
 }
 
 func hasClusterSecret(l Lookup) bool {

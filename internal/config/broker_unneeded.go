@@ -1,7 +1,7 @@
 package config
 
 const (
-	noKRaft     = "Every node embeds Raft for its metadata; there is no separate controller to configure."
+	noKRaft     = "Jocko keeps its metadata in its own Raft log, not in KRaft."
 	noReporters = "Metrics are served at /metrics on the admin listener."
 	noOffload   = "Assignments are always computed by the goroutine of the group's coordinator shard."
 	noThreads   = "Jocko uses goroutines instead of thread pools and purgatories, so there is nothing to size."

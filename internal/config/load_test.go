@@ -39,8 +39,7 @@ listener.name.plaintext.num.network.threads=5
 		t.Fatal(err)
 	}
 	want := map[string]string{
-		"process.roles": "embeds Raft",
-		"retention.ms":  "log.retention.ms", "flush.me": "Unknown key",
+		"retention.ms": "log.retention.ms", "flush.me": "Unknown key",
 		"transaction.two.phase.commit.enable":         "Two-phase commit",
 		"listener.name.plaintext.num.network.threads": "can be set per listener",
 	}
@@ -142,7 +141,9 @@ func TestLoadRejectsExternalQuorum(t *testing.T) {
 	const base = "node.id=1\nlisteners=PLAINTEXT://:9092,CONTROLLER://:9093\ncontroller.listener.names=CONTROLLER\n" +
 		"advertised.listeners=PLAINTEXT://kafka-1:9092\n"
 	for in, want := range map[string]string{
-		"process.roles=broker": "process.roles is broker: every Jocko node is both broker and controller",
+		"process.roles=broker": "no controller is given",
+		"process.roles=broker\ncontroller.quorum.voters=1@a:9093":                     "need different IDs",
+		"process.roles=controller\nlisteners=PLAINTEXT://:9092":                       "serves no clients",
 		"process.roles=broker,controller\ncontroller.quorum.voters=1@a:9093,2@b:9093": "",
 		"controller.quorum.voters=2@a:9093":                                           "does not list this node, 1",
 		"controller.quorum.voters=2@a:9093,3@b:9093":                                  "does not list this node, 1",

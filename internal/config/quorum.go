@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -193,7 +192,7 @@ func (q quorum) locateController(l Lookup) (listen Endpoint, advertised string, 
 const SharedHostPortOffset = 1000
 
 // locateBroker is like locateController for a BrokerOnly node, to which Kafka gives no controller listener. It takes the
-// controllers' port, which firewalls tend to allow, unless that is needed on this host.
+// controllers' port, which firewalls tend to allow, unless a controller may run on this host.
 func (q quorum) locateBroker(l Lookup) (listen Endpoint, advertised string, err error) {
 	if q.self != (Endpoint{}) {
 		return listen, "", fmt.Errorf("%s lists this node, %d, but process.roles is broker: brokers and controllers need "+
@@ -206,16 +205,17 @@ func (q quorum) locateBroker(l Lookup) (listen Endpoint, advertised string, err 
 	inter := clients.Listen[clients.InterBrokerIndex()]
 	local := slices.DeleteFunc(slices.Clone(q.members), func(e Endpoint) bool { return !isOwnHost(l, e.Host) })
 	port := q.members[0].Port
-	if len(local) > 0 {
+	host := clients.Advertised[clients.InterBrokerIndex()].Host
+	if len(local) > 0 || host == "" {
 		port = offsetPort(inter.Port, SharedHostPortOffset)
 	}
 	listen = Endpoint{Host: inter.Host, Port: nextUnusedPort(port, slices.Concat(clients.Listen, local))}
 	// Kafka's controllers never connect to a broker, so a sole broker may advertise only localhost.
-	if IsLoopback(clients.Advertised[clients.InterBrokerIndex()].Host) && !q.isOnLoopback() {
+	if IsLoopback(host) && !q.isOnLoopback() {
 		listen.Host = ""
-		advertised, err = os.Hostname()
+		advertised = OwnHostname
 	}
-	return listen, advertised, err
+	return listen, advertised, nil
 }
 
 // listSeeds returns the members as entries of cluster.join.
@@ -267,13 +267,9 @@ func findControllerEndpoint(l Lookup, key List) (_ Endpoint, ok bool) {
 	return Endpoint{}, false
 }
 
-// isOwnHost reports whether host is loopback or this host's name, or appears in listeners or advertised.listeners.
+// isOwnHost reports whether host is loopback, or appears in listeners or advertised.listeners.
 func isOwnHost(l Lookup, host string) bool {
-	name, _ := os.Hostname() // "" matches no host
-	if IsLoopback(host) || host == name {
-		return true
-	}
-	return slices.ContainsFunc(slices.Concat(Listeners.In(l), AdvertisedListeners.In(l)), func(e string) bool {
+	return IsLoopback(host) || slices.ContainsFunc(slices.Concat(Listeners.In(l), AdvertisedListeners.In(l)), func(e string) bool {
 		m := endpointPattern.FindStringSubmatch(e)
 		return m != nil && m[2] == host
 	})

@@ -73,6 +73,21 @@ func TestLeaseStartsWhenHeartbeatIsSent(t *testing.T) {
 	})
 }
 
+// A controller with a shorter session timeout fences the broker sooner than the broker's own config says.
+func TestLeaseFollowsShorterTimeoutOfController(t *testing.T) {
+	const timeout = testInterval / 2
+	withSession(t, func() *protocol.BrokerHeartbeatResponse {
+		return &protocol.BrokerHeartbeatResponse{IsCaughtUp: true, SessionTimeoutMs: int32(timeout.Milliseconds())}
+	}, nil, func(t *testing.T, _ *twoNodes, s *Session) {
+		for range 100 {
+			time.Sleep(timeout / 7)
+			if lease := s.Lease(); lease <= 0 || lease > timeout {
+				t.Fatalf("got a lease of %v, want one of at most %v", lease, timeout)
+			}
+		}
+	})
+}
+
 // TestUnfencedBrokerWaitsForRoles checks that a broker does not serve with the leaderships of a stale image.
 func TestUnfencedBrokerWaitsForRoles(t *testing.T) {
 	var rolesApplied atomic.Bool

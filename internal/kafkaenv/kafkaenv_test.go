@@ -132,7 +132,7 @@ func TestLoad(t *testing.T) {
 		},
 		{"command", image + "KAFKA_NODE_ID_COMMAND=hostname", nil, "error: KAFKA_NODE_ID_COMMAND is not supported"},
 		{"command without the prefix", image + "HOSTNAME_COMMAND=hostname", nil, "error: HOSTNAME_COMMAND is not supported"},
-		{"separate controller", "KAFKA_PROCESS_ROLES=controller", nil, "error: both broker and controller"},
+		{"separate controller", image + "KAFKA_PROCESS_ROLES=controller KAFKA_LISTENERS=CONTROLLER://:9093", nil, "process.roles=controller"},
 		{"ZooKeeper", image + "KAFKA_ZOOKEEPER_CONNECT=z:2181", nil, "notice: KAFKA_ZOOKEEPER_CONNECT\nlisteners=PLAINTEXT://:9092"},
 		{"ZooKeeper outside the image", "KAFKA_NODE_ID=1 KAFKA_ZOOKEEPER_CONNECT=z:2181", nil, "error: zookeeper.connect"},
 		{
@@ -157,7 +157,7 @@ func TestLoad(t *testing.T) {
 		{"init scripts", image, files{"docker-entrypoint-initdb.d/a.sh": ""}, "notice: /docker-entrypoint-initdb.d"},
 		{
 			"own bootstrap server", "KAFKA_LISTENERS=PLAINTEXT://:1,CONTROLLER://:2 KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=self:2",
-			nil, "controller.quorum.bootstrap.servers=localhost:2",
+			nil, "advertised.listeners=CONTROLLER://self:2",
 		},
 		{
 			"other bootstrap server", "KAFKA_LISTENERS=PLAINTEXT://:1,CONTROLLER://:2 KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=other:2",

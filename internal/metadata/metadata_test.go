@@ -75,6 +75,7 @@ func randomRecord(t *rapid.T, img *Image) Record {
 		return &protocol.NodeRecord{
 			NodeId: id, DirectoryId: protocol.UUID{rapid.Byte().Draw(t, "directory")},
 			Address: rapid.SampledFrom([]string{"", "a:1"}).Draw(t, "address"),
+			Role:    rapid.Int8Range(0, 2).Draw(t, "role"),
 			NoVote:  rapid.Bool().Draw(t, "no vote"),
 
 			BackupDirectoryId: protocol.UUID{rapid.ByteRange(0, 1).Draw(t, "backup directory")},

@@ -104,7 +104,10 @@ func (n *Node) finishImport() error {
 	}
 	self := n.store.Self()
 	switch own, latest := seed.Image.Broker(self), n.store.Image().Broker(self); {
-	case own == nil || latest == nil:
+	case own == nil:
+	case latest == nil:
+		return fmt.Errorf("the cluster has no record of broker %d, so it was removed, or the controllers were not imported with "+
+			"it: run `jocko import kafka` on every controller and broker, with new directories", self)
 	case latest.Epoch > own.Epoch:
 		return fmt.Errorf("broker %d ran again after it was imported to %s, so the logs there are outdated: run `jocko import "+
 			"kafka` again with new directories", self, n.metadataDir())

@@ -51,9 +51,6 @@ func (p *peers) bind(comps *components) (err error) {
 	if p.n.peers == nil {
 		return nil
 	}
-	if err := p.loadSecrets(); err != nil {
-		return err
-	}
 	if p.listener, err = p.n.env.Listen("tcp", p.conf.Listen.Addr()); err != nil {
 		return fmt.Errorf("cluster.listener: %w", err)
 	}
@@ -95,11 +92,11 @@ func (p *peers) credentials() (rpc.Credentials, error) {
 
 // advertisedHost returns the host at which other nodes reach this one.
 func (p *peers) advertisedHost() (string, error) {
+	if p.conf.Advertised == config.OwnHostname {
+		return os.Hostname()
+	}
 	if p.conf.Advertised != "" {
 		return p.conf.Advertised, nil
-	}
-	if p.n.role == config.ControllerOnly {
-		return os.Hostname()
 	}
 	advertised, err := p.n.advertised()
 	if err != nil {

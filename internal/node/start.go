@@ -28,17 +28,8 @@ import (
 //   - Nothing acts on stale metadata from an earlier run. Logs open without roles, and no partition is led until the
 //     node has caught up with the cluster and registered.
 func (n *Node) start(ctx context.Context, comps *components) error {
-	if err := n.loadCertificates(comps); err != nil {
-		return err
-	}
 	createAuditFile := n.openAuditLog(comps)
-	if err := n.serveOps(comps); err != nil {
-		return err
-	}
-	if err := n.loadSASL(ctx, comps); err != nil {
-		return err
-	}
-	if err := n.lookUpOverrides(ctx, n.static); err != nil {
+	if err := n.loadConfig(ctx, comps, n.serveOps); err != nil {
 		return err
 	}
 	if err := n.bind(comps); err != nil {
@@ -317,7 +308,7 @@ func (n *Node) serve(ctx context.Context, comps *components) error {
 	if err := n.ensureFirstUsers(ctx, comps); err != nil {
 		return err
 	}
-	if err := n.loadDynamicCertificates(); err != nil {
+	if err := n.loadDynamicCertificates(n.store.Image()); err != nil {
 		return err
 	}
 	n.logAuthorizerProblems()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/metrics"
 )
 
@@ -122,12 +123,12 @@ func (n *Node) reloadCertificates() {
 
 // loadDynamicCertificates applies the dynamic ssl.* configs before the listeners open. An error stops startup, because
 // the static configs may be less strict.
-func (n *Node) loadDynamicCertificates() error {
+func (n *Node) loadDynamicCertificates(img *metadata.Image) error {
 	n.certs.reloading.Lock()
 	defer n.certs.reloading.Unlock()
 	n.certs.dynamic = true
 	for _, s := range n.certs.all {
-		if err := s.Load(n.tlsConfigLocked()); err != nil {
+		if err := s.Load(n.brokerConfig(img)); err != nil {
 			return fmt.Errorf("applying this broker's dynamic configs: %w", err)
 		}
 	}

@@ -2,6 +2,7 @@ package raft
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -25,21 +26,24 @@ type Seed struct {
 	Source   SeedSource // zero if SeedSourceFile was deleted
 }
 
-// SeedSource identifies the shutdown of the Kafka broker that a seed was imported from.
+// SeedSource identifies the shutdown of the Kafka node that a seed was imported from.
 type SeedSource struct {
-	Dir    string `json:"dir"`    // one of its log directories
-	Marker string `json:"marker"` // contents of the clean shutdown marker in Dir, which has the broker epoch
+	Dir string `json:"dir"` // one of its log directories
+	// File is a file below Dir that changes when the node runs again. The default is the clean shutdown marker, which has
+	// the broker epoch.
+	File   string `json:"file,omitempty"`
+	Marker string `json:"marker"` // contents of File
 }
 
 // SeedSourceFile is the file in the Raft directory that holds a SeedSource as JSON.
 const SeedSourceFile = "seed-source.json"
 
-// Restarted reports whether the Kafka broker has started since the import. It is false if Dir is gone or unreadable.
+// Restarted reports whether the Kafka node has started since the import. It is false if Dir is gone or unreadable.
 func (s SeedSource) Restarted(fsys vfs.FS) bool {
 	if _, err := fsys.Stat(filepath.Join(s.Dir, "meta.properties")); err != nil || s.Dir == "" {
 		return false
 	}
-	marker, err := vfs.ReadFile(fsys, filepath.Join(s.Dir, ".kafka_cleanshutdown"))
+	marker, err := vfs.ReadFile(fsys, filepath.Join(s.Dir, cmp.Or(s.File, ".kafka_cleanshutdown")))
 	return errors.Is(err, fs.ErrNotExist) || err == nil && string(marker) != s.Marker
 }
 

@@ -48,7 +48,7 @@ type Options struct {
 	Memory int64             // limit in bytes, enforced by a cgroup, which needs Linux and root; 0 means none
 	Jars   Jars              // Kafka's version; default ServerJars
 
-	Properties string                     // an existing server.properties for Jocko, used instead of Config
+	Properties string                     // an existing server.properties, used instead of Config; Kafka's storage is not formatted
 	PerNode    func(node int, o *Options) // StartCluster calls it last for each node, numbered from 1
 
 	// StartCluster sets these, so that the brokers can connect to each other's TLS listeners.

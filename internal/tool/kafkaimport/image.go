@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,20 +18,13 @@ import (
 
 // readMetadata reads all available copies of the metadata log and returns the most up to date one. A broker's own copy
 // may lack the last records, because it only follows the quorum. It fails if a committed record could be missed; see
-// checkQuorum.
+// selectTopology.
 func (p *Plan) readMetadata(kafka config.Map) (*kraftLog, error) {
-	dirs := p.opt.Metadata
-	if dir := kafka[config.MetadataLogDir.Name]; dir != "" && hasMetadataLog(dir) {
-		dirs = append([]string{dir}, dirs...)
-	}
-	for _, from := range p.opt.From {
-		if hasMetadataLog(from) {
-			dirs = append([]string{from}, dirs...)
-		}
-	}
+	own := slices.DeleteFunc(slices.Clone(p.opt.From), func(dir string) bool { return !hasMetadataLog(dir) })
 	var best *kraftLog
-	var nodes []int32
-	for _, dir := range dirs {
+	hasOwn := false
+	p.replaced = make(map[int32]string)
+	for _, dir := range slices.Concat(own, p.opt.Metadata) {
 		meta, err := readMeta(dir)
 		if err != nil {
 			return nil, err
@@ -38,53 +32,50 @@ func (p *Plan) readMetadata(kafka config.Map) (*kraftLog, error) {
 		if meta.cluster != p.Cluster {
 			return nil, fmt.Errorf("%s belongs to cluster %s, not %s", dir, meta.cluster, p.Cluster)
 		}
-		if isLocked(dir) {
-			return nil, fmt.Errorf("%s is in use by a running controller: stop it first", dir)
-		}
-		l, err := readKRaftLog(metadataLogPath(dir))
+		l, err := p.readLog(dir, kafka)
 		if err != nil {
 			return nil, err
 		}
-		nodes = append(nodes, meta.node)
+		if meta.node == p.Node {
+			hasOwn = true
+		} else {
+			p.replaced[meta.node] = dir
+		}
 		if best == nil || l.position() > best.position() {
-			best, p.MetadataFrom = l, dir
+			best = l
+			p.MetadataFrom = dir
 		}
 	}
-	switch {
-	case !slices.Contains(nodes, p.Node):
+	switch self := metadata.BrokerID(p.Node); {
+	case !hasOwn:
 		return nil, fmt.Errorf("node %d's %s was not found: add its metadata.log.dir with --metadata", p.Node, metadataLogName)
 	case best.zkMigration != zkMigrationNone && best.zkMigration != zkPostMigration:
-		return nil, errors.New("the migration from ZooKeeper is not finalized: finalize it with Kafka first")
-	case best.image.Broker(metadata.BrokerID(p.Node)) == nil:
+		return nil, errors.New("the migration from ZooKeeper is not finalized: finalize it with Kafka first, while the brokers run")
+	case p.role != config.ControllerOnly && best.image.Broker(self) == nil:
 		return nil, fmt.Errorf("node %d is not a registered broker", p.Node)
+	case p.role == config.ControllerOnly && best.image.Load(self).Replicas > 0:
+		return nil, fmt.Errorf("node %d is only a controller, but still has replicas: reassign them with Kafka first", p.Node)
 	}
 	p.MetadataOffset = best.end
-	return best, checkQuorum(best, kafka["controller.quorum.voters"], nodes)
+	return best, p.selectTopology(best, kafka)
 }
 
-// checkQuorum returns an error if committed metadata could be missed. A majority of the voters has all of it. The
-// logs of the given nodes have been compared, and those of the brokers will be when the cluster starts.
-func checkQuorum(l *kraftLog, staticVoters string, nodes []int32) error {
-	// A dynamic quorum records its voters in the log (KIP-853). A static one has them only in the configuration.
-	voters := l.voters
-	if len(voters) == 0 {
-		for voter := range strings.SplitSeq(staticVoters, ",") {
-			id, _, _ := strings.Cut(strings.TrimSpace(voter), "@")
-			n, err := strconv.ParseInt(id, 10, 32)
-			if err != nil {
-				return fmt.Errorf("the quorum's voters are unknown: controller.quorum.voters is %q", staticVoters)
-			}
-			voters = append(voters, int32(n))
-		}
+// readLog reads the metadata log in a directory. Like Kafka, it discards a write that a crash interrupted.
+func (p *Plan) readLog(dir string, kafka config.Map) (*kraftLog, error) {
+	isRunning := isLocked(dir)
+	if isRunning && !p.opt.DryRun {
+		return nil, fmt.Errorf("%s is in use by a running controller: stop it first", dir)
 	}
-	missing := slices.DeleteFunc(slices.Clone(voters), func(id int32) bool {
-		return slices.Contains(nodes, id) || l.image.Broker(metadata.BrokerID(id)) != nil
-	})
-	if 2*len(missing) < len(voters) {
-		return nil
+	listener, _, _ := strings.Cut(kafka[config.ControllerListenerNames.Name], ",")
+	l, err := readKRaftLog(metadataLogPath(dir), strings.TrimSpace(listener))
+	switch {
+	case err != nil || !l.isTorn || isRunning:
+	case exists(filepath.Join(dir, cleanShutdownFile)):
+		err = fmt.Errorf("%s is corrupt: it ends in a partial batch despite a clean shutdown", metadataLogPath(dir))
+	default:
+		p.notef("skipping a partial batch at the end of %s, at offset %d", metadataLogPath(dir), l.end)
 	}
-	return fmt.Errorf("separate controllers %v may have newer metadata than this broker: stop them, copy their metadata "+
-		"directories to this host, and add each with --metadata (a majority of the %d voters is enough)", missing, len(voters))
+	return l, err
 }
 
 // convertImage returns the metadata of a stopped Jocko cluster that is equivalent to Kafka's. The result depends only
@@ -100,9 +91,11 @@ func (p *Plan) convertImage(kafka *metadata.Image) (*metadata.Image, error) {
 		for _, partition := range t.Partitions {
 			records = append(records, fencedPartition(t.ID, partition))
 		}
-		for _, key := range obsoleteTopicKeys {
-			if value, ok := kafka.Config(metadata.Resource{Type: metadata.TopicResource, Name: t.Name})[key]; ok {
-				p.notef("topic %s: dropping %s=%s, which Kafka 4.0 removed", t.Name, key, value)
+		// Kafka validates a config only when it is set, so old topics keep keys that have since been removed.
+		configs := kafka.Config(metadata.Resource{Type: metadata.TopicResource, Name: t.Name})
+		for _, key := range slices.Sorted(maps.Keys(configs)) {
+			if config.Topics.Get(key) == nil {
+				p.notef("topic %s: dropping %s, which Kafka 4.4 ignores", t.Name, key)
 				records = append(records, &protocol.ConfigRecord{ResourceType: metadata.TopicResource, ResourceName: t.Name, Name: key})
 			}
 		}
@@ -110,10 +103,6 @@ func (p *Plan) convertImage(kafka *metadata.Image) (*metadata.Image, error) {
 	img, _, err := kafka.Apply(records)
 	return img, err
 }
-
-// obsoleteTopicKeys are the topic configs that Kafka 4.0 removed. They are dropped, because checkImage would reject
-// them.
-var obsoleteTopicKeys = []string{"message.downconversion.enable", "message.format.version", "message.timestamp.difference.max.ms"}
 
 // kafkaLostDir is Kafka's DirectoryId.LOST, which differs from metadata.LostDir. Its other reserved IDs mean that no
 // directory is assigned.
@@ -168,12 +157,21 @@ func (p *Plan) checkImage(img *metadata.Image) (errs []error) {
 	var configErrs []error
 	broker := config.NewBroker(p.static).WithDynamic(nil, img.Config(metadata.Resource{Type: metadata.BrokerResource}))
 	for resource, values := range img.Configs() {
-		configErrs = append(configErrs, checkConfigs(resource, values, broker))
+		if p.isInUse(img, resource) {
+			configErrs = append(configErrs, checkConfigs(resource, values, broker))
+		}
 	}
 	if errors.Join(configErrs...) == nil { // otherwise the same values would be reported twice
 		configErrs = p.checkDynamicConfigs(img)
 	}
 	return slices.Concat(errs, configErrs, checkSecurity(img, p.static))
+}
+
+// isInUse reports whether a resource's configs apply to anything. ZooKeeper kept those of former brokers, and Kafka's tools
+// cannot delete them.
+func (p *Plan) isInUse(img *metadata.Image, r metadata.Resource) bool {
+	id, err := strconv.ParseInt(r.Name, 10, 32)
+	return r.Type != metadata.BrokerResource || err != nil || int32(id) == p.Node || img.Broker(metadata.BrokerID(id)) != nil
 }
 
 // deleteConfigHint is the advice for an unusable dynamic config, which --override cannot change.
@@ -225,13 +223,13 @@ func checkConfigs(r metadata.Resource, values map[string]string, broker config.L
 // checkSecurity returns an error for each ACL or quota that would not be enforced. Dropping one silently could grant
 // access that Kafka denied.
 func checkSecurity(img *metadata.Image, static config.Map) (errs []error) {
-	if _, set := static[config.AuthorizerClassName.Name]; !set && img.ACLCount() > 0 {
+	if _, set := static[config.AuthorizerClassName.Name]; !set && img.ACLCount() > 0 && config.RoleOf(static) != config.ControllerOnly {
 		errs = append(errs, fmt.Errorf("the cluster's %d ACLs would not be enforced, because %s is not set: set it with "+
 			"--override, to an empty value if that is intended", img.ACLCount(), config.AuthorizerClassName.Name))
 	}
 	for r := range img.ACLs() {
 		if err := metadata.ACLOf(r).Validate(); err != nil {
-			errs = append(errs, fmt.Errorf("ACL %s: %w", metadata.ACLOf(r), err))
+			errs = append(errs, fmt.Errorf("ACL %s: %w. Start Kafka, and remove it with kafka-acls.sh", metadata.ACLOf(r), err))
 		}
 	}
 	for r := range img.Quotas() {
@@ -240,7 +238,7 @@ func checkSecurity(img *metadata.Image, static config.Map) (errs []error) {
 			err = quota.CheckValue(r.Entity, r.Key, r.Value)
 		}
 		if err != nil {
-			errs = append(errs, fmt.Errorf("quota %s of %s: %w", r.Key, metadata.QuotaEntityName(r.Entity), err))
+			errs = append(errs, fmt.Errorf("quota %s of %s: %w. %s", r.Key, metadata.QuotaEntityName(r.Entity), err, deleteConfigHint))
 		}
 	}
 	return errs

@@ -164,7 +164,7 @@ func brokerConfig(broker, key, value string) []byte {
 
 // addMetadata appends a batch for each value to the controller's metadata log.
 func (f *fixture) addMetadata(values ...[]byte) {
-	l, err := readKRaftLog(f.path(controllerLog))
+	l, err := readKRaftLog(f.path(controllerLog), "")
 	f.ok(err)
 	for i, value := range values {
 		b := record.NewBuilder(record.None, 0)
@@ -198,7 +198,7 @@ func TestRejections(t *testing.T) {
 	add := func(value []byte) func(*fixture) { return func(f *fixture) { f.addMetadata(value) } }
 	for want, prepare := range map[string]func(f *fixture){
 		"topic orders uses tiered storage":     add(topicConfig("remote.storage.enable", "true")),
-		"Unknown topic config name: x":         add(topicConfig("x", "y")),
+		"dynamic config of topic":              add(topicConfig("retention.ms", "y")),
 		"unknown metadata record of type 30":   add(kraftRecord(30, nil)),
 		"unknown metadata record of type 13":   add(kraftRecord(13, nil)),
 		"version 3: Kafka versions after":      add([]byte{1, 3, 3, 0}),
@@ -213,11 +213,16 @@ func TestRejections(t *testing.T) {
 			change.PartitionId = 0
 			f.addMetadata(kraftRecord(partitionChangeType, change))
 		},
-		"corrupt batch at position": func(f *fixture) { f.flip(f.last(controllerLog+"/*.log"), -1, 1) },
-		"the footer is missing":     func(f *fixture) { f.write(f.last(controllerLog+"/*.checkpoint"), "") },
-		"separate controllers [9]":  func(f *fixture) { f.opt.Metadata = nil },
-		"belongs to cluster other":  func(f *fixture) { f.append("9/data/meta.properties", "cluster.id=other\n") },
-		"node 9 is not a broker":    func(f *fixture) { f.opt.From = f.opt.Metadata },
+		"corrupt batch at position":  func(f *fixture) { f.flip(f.last(controllerLog+"/*.log"), -1, 1) },
+		"the footer is missing":      func(f *fixture) { f.write(f.last(controllerLog+"/*.checkpoint"), "") },
+		"separate controllers [9]":   func(f *fixture) { f.opt.Metadata = []string{f.path("2/data")} },
+		"with --controller-config":   func(f *fixture) { f.ok(os.Remove(f.path("9/server.properties"))) },
+		"not the configuration of a": func(f *fixture) { f.opt.ControllerConfig = f.path("1/server.properties") },
+		"alter.config.policy":        func(f *fixture) { f.append("9/server.properties", "alter.config.policy.class.name=a.Policy\n") },
+		"no record of partition 1":   func(f *fixture) { f.addTopic("gap", 2, 0) },
+		"despite a clean shutdown":   func(f *fixture) { f.append(f.last("1/data/"+metadataLogName+"/*.log"), "torn") },
+		"belongs to cluster other":   func(f *fixture) { f.append("9/data/meta.properties", "cluster.id=other\n") },
+		"omit --metadata":            func(f *fixture) { f.opt.From, f.opt.Metadata = f.opt.Metadata, f.opt.From },
 
 		"ZooKeeper mode":           func(f *fixture) { f.write("1/data/meta.properties", "version=0\nbroker.id=1\n") },
 		"not a Kafka directory":    func(f *fixture) { f.opt.From[0] = f.path("1") },
@@ -233,9 +238,13 @@ func TestRejections(t *testing.T) {
 			f.Cleanup(func() { lock.Close() })
 		},
 
-		"com.example.Authorizer":  configure("authorizer.class.name=com.example.Authorizer"),
-		"create.topic.policy":     configure("create.topic.policy.class.name=com.example.Policy"),
-		"Kerberos":                configure("listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT"),
+		"com.example.Authorizer": configure("authorizer.class.name=com.example.Authorizer"),
+		"create.topic.policy":    configure("create.topic.policy.class.name=com.example.Policy"),
+		"Kerberos":               configure("listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT"),
+		"missing.jks":            configure("listener.security.protocol.map=PLAINTEXT:SSL\nssl.keystore.location=missing.jks\nssl.keystore.password=p"),
+		"missing.users":          configure("admin.credentials.file=missing.users"),
+		"missing.jwks": configure("listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT\nsasl.enabled.mechanisms=OAUTHBEARER\n" +
+			"sasl.oauthbearer.jwks.endpoint.url=file:/missing.jwks\nsasl.oauthbearer.expected.audience=a\nsasl.oauthbearer.expected.issuer=i"),
 		"give it with --config":   configure("node.id=7"),
 		"a cluster needs a secre": configure("listeners=PLAINTEXT://:29091"),
 		"1 ACLs would not be enforced": func(f *fixture) {
@@ -437,7 +446,8 @@ func TestInterruptedImport(t *testing.T) {
 
 // start starts a node on the host of its listener, without waiting for it.
 func (f *fixture) start(static config.Map) *node.Running {
-	address, _, err := net.SplitHostPort(strings.TrimPrefix(static["listeners"], "PLAINTEXT://"))
+	_, listener, _ := strings.Cut(static["listeners"], "://")
+	address, _, err := net.SplitHostPort(listener)
 	f.ok(err)
 	host := f.network.Host(address)
 	n, err := node.New(static, node.Env{
@@ -598,7 +608,8 @@ func TestClusterUsesNewestMetadata(t *testing.T) {
 }
 
 func (f *fixture) consumeOrders(addr string, n int) {
-	cl, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.Dialer(f.network.Host("10.0.1.1").Dial),
+	host, _, _ := strings.Cut(addr, ":")
+	cl, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.Dialer(f.network.Host(host).Dial),
 		kgo.ConsumeTopics("orders"), kgo.MetadataMinAge(50*time.Millisecond))
 	f.ok(err)
 	defer cl.Close()

@@ -9,9 +9,11 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/travisjeffery/jocko/internal/metadata"
@@ -29,9 +31,16 @@ type kraftLog struct {
 	image  *metadata.Image // without the records of an open metadata transaction
 	epoch  int32           // of the last record
 	end    int64           // offset after the last record
-	voters []int32         // nil for a static quorum, whose voters are in controller.quorum.voters
+	voters []voter         // nil for a static quorum, whose voters are in controller.quorum.voters
 	// zkMigration is the state of a migration from ZooKeeper (KIP-866).
 	zkMigration int8
+	isTorn      bool // a partial batch follows end
+}
+
+// voter is a member of KRaft's quorum.
+type voter struct {
+	id      int32
+	address string // host:port of its controller listener
 }
 
 // The values of Kafka's ZkMigrationState in which ZooKeeper is not used.
@@ -46,13 +55,14 @@ func (l *kraftLog) position() string { return fmt.Sprintf("%010d-%020d", l.epoch
 // kraftReader replays KRaft records. Uncommitted ones count, as they would if their node won the next election.
 type kraftReader struct {
 	kraftLog
+	listener  string            // the name of the controller listener
 	pending   []metadata.Record // not yet applied to image
 	beforeTxn *metadata.Image   // nil outside a metadata transaction (KIP-868)
 	hasFooter bool              // a snapshot footer was read
 }
 
-// readKRaftLog reads the newest snapshot in dir, and then the rest of the log.
-func readKRaftLog(dir string) (*kraftLog, error) {
+// readKRaftLog reads the newest snapshot in dir, and then the rest of the log. listener selects the voters' addresses.
+func readKRaftLog(dir, listener string) (*kraftLog, error) {
 	entries, err := vfs.ReadOSDir(dir)
 	if err != nil {
 		return nil, err
@@ -67,7 +77,7 @@ func readKRaftLog(dir string) (*kraftLog, error) {
 			segments = append(segments, e.Name())
 		}
 	}
-	r := &kraftReader{kraftLog: kraftLog{image: metadata.Empty()}}
+	r := &kraftReader{kraftLog: kraftLog{image: metadata.Empty()}, listener: listener}
 	if snapshot != "" {
 		if err := r.readSnapshot(filepath.Join(dir, snapshot)); err != nil {
 			return nil, withPath(filepath.Join(dir, snapshot), err)
@@ -77,12 +87,19 @@ func readKRaftLog(dir string) (*kraftLog, error) {
 	for len(segments) > 1 && segments[1] <= fmt.Sprintf("%020d.log", r.end) {
 		segments = segments[1:]
 	}
-	for _, name := range segments {
-		if err := readBatches(filepath.Join(dir, name), r.replayLogBatch); err != nil {
+	for i, name := range segments {
+		err := readBatches(filepath.Join(dir, name), r.replayLogBatch)
+		r.isTorn = errors.Is(err, errPartialBatch) && i == len(segments)-1
+		if err != nil && !r.isTorn {
 			return nil, withPath(filepath.Join(dir, name), err)
 		}
 	}
 	r.image = cmp.Or(r.beforeTxn, r.image) // Kafka's next controller would abort an open transaction
+	for t := range r.image.Topics() {
+		if i := slices.IndexFunc(t.Partitions, func(p *metadata.Partition) bool { return len(p.Replicas) == 0 }); i >= 0 {
+			return nil, fmt.Errorf("%s: corrupt metadata: topic %s has no record of partition %d", dir, t.Name, i)
+		}
+	}
 	return &r.kraftLog, nil
 }
 
@@ -112,8 +129,9 @@ func (r *kraftReader) readSnapshot(name string) error {
 	return nil
 }
 
-// readBatches calls fn for each batch of a file, after checking its CRC. The batch is valid only during the call. A
-// partial batch at the end is an error, because a clean shutdown leaves none.
+var errPartialBatch = errors.New("the file ends inside it")
+
+// readBatches calls fn for each batch of a file, after checking its CRC. The batch is valid only during the call.
 func readBatches(name string, fn func(record.Batch) error) error {
 	f, err := os.Open(name)
 	if err != nil {
@@ -128,6 +146,9 @@ func readBatches(name string, fn func(record.Batch) error) error {
 			return nil
 		}
 		b, err := readBatch(in, &buf)
+		if errors.Is(err, io.EOF) {
+			err = errPartialBatch
+		}
 		if err != nil {
 			return fmt.Errorf("corrupt batch at position %d: %w", pos, err)
 		}
@@ -211,8 +232,17 @@ func (r *kraftReader) replayControl(rec *record.Record) error {
 			return fmt.Errorf("corrupt voters record: %w", err)
 		}
 		r.voters = nil // each record lists all voters (KIP-853)
-		for _, voter := range v.Voters {
-			r.voters = append(r.voters, voter.VoterId)
+		for _, member := range v.Voters {
+			if len(member.Endpoints) == 0 {
+				return fmt.Errorf("corrupt voters record: voter %d has no endpoint", member.VoterId)
+			}
+			e := member.Endpoints[0]
+			for _, other := range member.Endpoints {
+				if strings.EqualFold(other.Name, r.listener) {
+					e = other
+				}
+			}
+			r.voters = append(r.voters, voter{member.VoterId, net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port)))})
 		}
 	}
 	return nil
@@ -223,13 +253,37 @@ func (r *kraftReader) applyPending() error {
 	if len(r.pending) == 0 {
 		return nil
 	}
-	next, _, err := r.image.Apply(r.pending)
+	next, _, err := r.image.Apply(fillPartitionGaps(r.image, r.pending))
 	if err != nil {
 		return fmt.Errorf("corrupt metadata: %w", err)
 	}
 	r.image = next
 	r.pending = nil
 	return nil
+}
+
+// maxPartitionGap bounds what a corrupt record can allocate. Kafka creates far fewer partitions at once.
+const maxPartitionGap = 1 << 20
+
+// fillPartitionGaps returns records with a placeholder, which has no replicas, for each partition that a higher one
+// precedes. Kafka accepts partitions in any order, and a migration from ZooKeeper writes them in that of a hash table,
+// but an image grows by one at a time.
+func fillPartitionGaps(img *metadata.Image, records []metadata.Record) (filled []metadata.Record) {
+	counts := make(map[metadata.TopicID]int32)
+	for _, rec := range records {
+		if p, ok := rec.(*protocol.PartitionRecord); ok {
+			count := counts[p.TopicId]
+			if t := img.TopicByID(p.TopicId); t != nil {
+				count = max(count, int32(len(t.Partitions)))
+			}
+			for id := count; id < p.PartitionId && p.PartitionId-count < maxPartitionGap; id++ {
+				filled = append(filled, &protocol.PartitionRecord{TopicId: p.TopicId, PartitionId: id})
+			}
+			counts[p.TopicId] = max(count, p.PartitionId+1)
+		}
+		filled = append(filled, rec)
+	}
+	return filled
 }
 
 // The KRaft record types that Jocko's metadata log does not have in the same form.

@@ -11,8 +11,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
@@ -21,25 +21,30 @@ import (
 
 // Options describes the import of one node.
 type Options struct {
-	From []string // all of the Kafka broker's log directories
+	From []string // all of the Kafka broker's log directories, or a controller's metadata directory
 	To   []string // a missing or empty directory for each; the first also gets the metadata and server.properties
 	// Config is Kafka's server.properties. If empty, it is searched for next to From and in the usual locations.
 	Config string
 	// Metadata lists further directories with a meta.properties and a metadata log: the broker's metadata.log.dir,
-	// or copies of separate controllers' directories.
-	Metadata   []string
-	SecretFile string     // cluster.secret.file; required for a cluster that is not bound to loopback
-	Overrides  config.Map // configs to set in the new server.properties
-	Copy       bool       // never create hard links
+	// or copies of separate controllers' directories. With the latter, the brokers replace those controllers.
+	Metadata []string
+	// ControllerConfig is the configuration of a controller that the brokers replace. It is searched for like Config.
+	ControllerConfig string
+	SecretFile       string     // cluster.secret.file; required for a cluster that is not bound to loopback
+	Overrides        config.Map // configs to set in the new server.properties
+	Copy             bool       // never create hard links
+	DryRun           bool       // Kafka may be running, and Plan.Run will not be called
 }
 
 // Summary describes what an import converts. The counts of topics, ACLs, credentials and quotas are cluster-wide.
 type Summary struct {
 	Cluster        string   `json:"cluster_id"`
 	Node           int32    `json:"node"`
-	Brokers        []int32  `json:"brokers"`      // all registered brokers, including this one
-	KafkaConfig    string   `json:"kafka_config"` // path of the configuration read
-	Config         string   `json:"config"`       // path of the configuration written
+	Brokers        []int32  `json:"brokers"`                 // all registered brokers
+	Controllers    []int32  `json:"controllers,omitempty"`   // the dedicated ones that must be imported too
+	Running        bool     `json:"kafka_running,omitempty"` // in a dry run
+	KafkaConfig    string   `json:"kafka_config"`            // path of the configuration read
+	Config         string   `json:"config"`                  // path of the configuration written
 	MetadataFrom   string   `json:"metadata_from"`
 	MetadataOffset int64    `json:"metadata_offset"` // end offset of the KRaft log in MetadataFrom
 	Topics         int      `json:"topics"`
@@ -55,20 +60,25 @@ type Summary struct {
 // Plan is an import that has passed all checks and has not written anything.
 type Plan struct {
 	Summary
-	opt     Options // with absolute paths
-	dirs    []*logDir
-	deleted []commitlog.TP // skipped directories of deleted topics
-	seed    raft.Seed
-	static  config.Map // the new server.properties
+	opt  Options     // with absolute paths
+	role config.Role // of the Kafka node
+	// voters is KRaft's quorum if the nodes keep their roles, and nil if every broker becomes a controller too.
+	voters   []voter
+	replaced map[int32]string // the metadata directories of other nodes, by ID
+	dirs     []*logDir
+	deleted  []commitlog.TP // skipped directories of deleted topics
+	seed     raft.Seed
+	static   config.Map // the new server.properties
 	// restoreReferences keeps the values of config providers out of the new configuration file.
 	restoreReferences func(static config.Map) config.Map
 }
 
 // NewPlan examines the source and the target without changing either.
 //
-// It fails if Kafka is running or was not shut down cleanly, if a target overlaps a source, has data or is too small,
-// if committed metadata could be missed, or if anything would be lost or not enforced. If the metadata is readable, the
-// error lists all reasons of the last kind, one per line. The plan must not be used after an error.
+// It fails if Kafka was not shut down cleanly or, except in a dry run, is running, if a target overlaps a source, has data
+// or is too small, if committed metadata could be missed, if the node would not start, or if anything would be lost or
+// not enforced. If the metadata is readable, the error lists all reasons of the last kind, one per line.
+// The plan must not be used after an error.
 func NewPlan(ctx context.Context, opt Options) (*Plan, error) {
 	if len(opt.From) == 0 || len(opt.From) != len(opt.To) {
 		return nil, fmt.Errorf("each log directory needs its own target: got %d with --from and %d with --to", len(opt.From), len(opt.To))
@@ -78,10 +88,10 @@ func NewPlan(ctx context.Context, opt Options) (*Plan, error) {
 		opt.SecretFile = absolutePaths([]string{opt.SecretFile})[0]
 	}
 	for _, key := range []string{
-		config.LogDirs.Name, config.LogDir.Name, config.MetadataLogDir.Name, config.NodeID.Name, config.BrokerID.Name,
+		config.LogDirs.Name, config.LogDir.Name, config.MetadataLogDir.Name, config.NodeID.Name, config.BrokerID.Name, config.ProcessRoles.Name,
 	} {
 		if _, ok := opt.Overrides[key]; ok {
-			return nil, fmt.Errorf("--override cannot set %s: the directories are those of --to, and the node ID is Kafka's", key)
+			return nil, fmt.Errorf("--override cannot set %s: the directories are those of --to, and the ID and roles are Kafka's", key)
 		}
 	}
 	p := &Plan{opt: opt, Summary: Summary{Config: filepath.Join(opt.To[0], config.ImportedFile), Notes: []string{}}}
@@ -92,10 +102,9 @@ func NewPlan(ctx context.Context, opt Options) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, d := range p.dirs {
-		if d.stopped, err = checkCleanShutdown(d.from); err != nil {
-			return nil, err
-		}
+	source, err := p.readShutdown()
+	if err != nil {
+		return nil, err
 	}
 	if err := p.checkTargets(); err != nil {
 		return nil, err
@@ -108,13 +117,10 @@ func NewPlan(ctx context.Context, opt Options) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The first start compares the marker with the source's, to detect that Kafka ran again after the import.
-	marker, err := os.ReadFile(filepath.Join(opt.From[0], cleanShutdownFile))
-	if err != nil {
+	p.seed = raft.Seed{Position: log.position(), Image: img, Source: source}
+	if err := p.adoptControllerConfig(kafka); err != nil {
 		return nil, err
 	}
-	source := raft.SeedSource{Dir: opt.From[0], Marker: string(marker)}
-	p.seed = raft.Seed{Position: log.position(), Image: img, Source: source}
 	p.static, err = p.convertConfig(ctx, kafka, img)
 	errs := []error{err}
 	errs = append(errs, p.checkImage(img)...) // needs p.static
@@ -125,6 +131,9 @@ func NewPlan(ctx context.Context, opt Options) (*Plan, error) {
 	p.summarize()
 	return p, p.checkFreeSpace()
 }
+
+// Static returns the configuration of the new node.
+func (p *Plan) Static() config.Map { return p.static }
 
 // readIDs reads the cluster, node and directory IDs.
 func (p *Plan) readIDs() error {
@@ -140,7 +149,7 @@ func (p *Plan) readIDs() error {
 		case m.cluster != p.Cluster || m.node != p.Node:
 			return fmt.Errorf("%s and %s belong to different nodes: import each node separately", p.opt.From[0], from)
 		}
-		p.dirs = append(p.dirs, &logDir{from: from, to: p.opt.To[i], id: m.directory})
+		p.dirs = append(p.dirs, &logDir{from: from, to: p.opt.To[i], meta: m})
 	}
 	return nil
 }
@@ -156,6 +165,11 @@ func (p *Plan) summarize() {
 	}
 	for b := range img.Brokers() {
 		p.Brokers = append(p.Brokers, int32(b.ID))
+	}
+	for _, v := range p.voters {
+		if !slices.Contains(p.Brokers, v.id) {
+			p.Controllers = append(p.Controllers, v.id)
+		}
 	}
 	for _, d := range p.dirs {
 		linked, copied := d.sizes()

@@ -12,12 +12,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
-	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/config/provider"
 	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/node"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -27,6 +26,9 @@ func (p *Plan) readKafkaConfig() (config.Map, error) {
 	p.KafkaConfig = p.opt.Config
 	if p.KafkaConfig == "" {
 		p.KafkaConfig = findKafkaConfig(p.opt.From[0], p.Node)
+	}
+	if p.KafkaConfig == "" && p.dirs[0].meta.isLegacy && !slices.ContainsFunc(p.opt.From, hasMetadataLog) {
+		return nil, fmt.Errorf("%w. If it was migrated, give its configuration with --config", zooKeeperModeError(p.opt.From[0]))
 	}
 	if p.KafkaConfig == "" {
 		return nil, fmt.Errorf("no Kafka configuration with node.id=%d and log directory %s was found: give it with --config", p.Node, p.opt.From[0])
@@ -47,14 +49,19 @@ func (p *Plan) readKafkaConfig() (config.Map, error) {
 	}
 	p.opt.Overrides = provider.RestoreReferences(p.opt.Overrides, kafka, original) // the reverse: it resolves them
 	p.restoreReferences = func(static config.Map) config.Map { return provider.RestoreReferences(static, original, kafka) }
+	p.role = config.RoleOf(kafka)
 	switch id := kafkaNodeID(kafka); {
+	case !config.ProcessRoles.IsSet(kafka) && kafka["zookeeper.connect"] != "":
+		return nil, zooKeeperModeError(p.KafkaConfig)
 	case id != strconv.Itoa(int(p.Node)):
 		return nil, fmt.Errorf("%s has node.id %q, but %s belongs to node %d", p.KafkaConfig, id, p.opt.From[0], p.Node)
-	case !strings.Contains(kafka["process.roles"], "broker"):
-		return nil, fmt.Errorf("node %d is not a broker, and Jocko has no separate controllers: import the brokers, and "+
-			"pass this directory to each with --metadata", p.Node)
-	case len(config.Dirs(kafka)) != len(p.opt.From):
+	case !config.ProcessRoles.IsSet(kafka):
+		return nil, fmt.Errorf("%s has no process.roles: give the file that Kafka ran with", p.KafkaConfig)
+	case p.role != config.ControllerOnly && len(config.Dirs(kafka)) != len(p.opt.From):
 		return nil, fmt.Errorf("%s lists the log directories %v: give each with --from", p.KafkaConfig, config.Dirs(kafka))
+	}
+	if dir := config.MetadataLogDir.In(kafka); dir != "" && hasMetadataLog(dir) && !slices.Contains(p.opt.From, dir) {
+		p.opt.Metadata = append([]string{dir}, p.opt.Metadata...)
 	}
 	return kafka, nil
 }
@@ -76,8 +83,9 @@ func findKafkaConfig(logDir string, node int32) string {
 			names, _ := filepath.Glob(filepath.Join(home, pattern)) // on error, --config is required
 			names = slices.DeleteFunc(names, func(name string) bool {
 				kafka, err := readProperties(name)
+				dirs := append(config.Dirs(kafka), config.MetadataLogDir.In(kafka))
 				return err != nil || kafka["process.roles"] == "" || kafkaNodeID(kafka) != strconv.Itoa(int(node)) ||
-					!slices.ContainsFunc(config.Dirs(kafka), func(dir string) bool { return vfs.Resolve(dir) == vfs.Resolve(logDir) })
+					!slices.ContainsFunc(dirs, func(dir string) bool { return dir != "" && vfs.Resolve(dir) == vfs.Resolve(logDir) })
 			})
 			if len(names) > 1 {
 				return "" // ambiguous
@@ -105,7 +113,13 @@ func readProperties(name string) (config.Map, error) {
 // convertConfig returns Jocko's static configuration. It is returned even with an error.
 func (p *Plan) convertConfig(ctx context.Context, kafka config.Map, img *metadata.Image) (config.Map, error) {
 	static := maps.Clone(kafka)
-	controllerPort := removeKRaftKeys(static)
+	removeKRaftKeys(static)
+	var controllerPort string
+	if p.voters == nil {
+		controllerPort = removeRoles(static)
+	} else {
+		p.addQuorumKeys(static)
+	}
 	static[config.LogDirs.Name] = strings.Join(p.opt.To, ",")
 	if cordoned := config.CordonedLogDirs.In(kafka); len(cordoned) > 0 {
 		for i, dir := range cordoned {
@@ -115,16 +129,7 @@ func (p *Plan) convertConfig(ctx context.Context, kafka config.Map, img *metadat
 		}
 		static[config.CordonedLogDirs.Name] = strings.Join(cordoned, ",")
 	}
-	// Keep Kafka's behavior where Jocko's default differs.
-	clusterDefaults := img.Config(metadata.Resource{Type: metadata.BrokerResource})
-	for key, value := range map[string]string{
-		config.AutoBalanceEnable.Name:        "false",
-		config.DefaultReplicationFactor.Name: "1", config.MinInsyncReplicas.Name: "1", config.Listeners.Name: "PLAINTEXT://:9092",
-	} {
-		if static[key] == "" && clusterDefaults[key] == "" {
-			static[key] = value
-		}
-	}
+	p.addKafkaDefaults(static, img)
 	// Make the configs match the existing topics, whose partition counts determine the coordinator of each key.
 	for topic, key := range map[string]config.Int{
 		"__consumer_offsets": config.OffsetsTopicNumPartitions, "__transaction_state": config.TransactionStateLogNumPartitions,
@@ -134,22 +139,69 @@ func (p *Plan) convertConfig(ctx context.Context, kafka config.Map, img *metadat
 			static[key.Name] = strconv.Itoa(len(t.Partitions))
 		}
 	}
+	isCluster := p.voters != nil || img.BrokerCount() > 1
+	switch {
+	case p.opt.SecretFile == "":
+	case isCluster:
+		static[config.ClusterSecretFile.Name] = p.opt.SecretFile
+	default:
+		p.notef("--secret-file has no effect, because the cluster has only one broker")
+	}
 	maps.Copy(static, p.opt.Overrides)
 	endpoints, err := config.ParseEndpoints(static)
-	if err == nil && img.BrokerCount() > 1 {
+	switch {
+	case err != nil:
+	case p.voters == nil && isCluster:
 		err = p.addClusterKeys(static, endpoints, img, controllerPort)
-	} else if p.opt.SecretFile != "" {
-		p.notef("--secret-file has no effect, because the cluster has only one broker")
+	case p.voters != nil && p.role == config.BrokerOnly:
+		p.avoidSharedPort(static, endpoints, img)
 	}
 	if err != nil {
 		return static, err
 	}
-	return static, p.checkStaticConfig(ctx, static, endpoints)
+	return static, p.checkStartup(ctx, static, img)
 }
 
-// removeKRaftKeys removes the KRaft quorum, its listeners and the leftovers of a migration from ZooKeeper. It returns
-// the port of such a listener, or "".
-func removeKRaftKeys(static config.Map) (controllerPort string) {
+// addKafkaDefaults keeps Kafka's behavior where Jocko's default differs. A key goes only to the role that decides it,
+// because it would otherwise override the value of the other role.
+func (p *Plan) addKafkaDefaults(static config.Map, img *metadata.Image) {
+	clusterDefaults := img.Config(metadata.Resource{Type: metadata.BrokerResource})
+	setDefault := func(key, value string) {
+		if static[key] == "" && clusterDefaults[key] == "" {
+			static[key] = value
+		}
+	}
+	role := config.RoleOf(static)
+	if role != config.BrokerOnly {
+		setDefault(config.AutoBalanceEnable.Name, "false")
+		setDefault(config.DefaultReplicationFactor.Name, "1")
+	}
+	if role != config.ControllerOnly {
+		setDefault(config.MinInsyncReplicas.Name, "1")
+		setDefault(config.Listeners.Name, "PLAINTEXT://:9092")
+	} else if key := config.MinInsyncReplicas.Name; static[key] != "" && clusterDefaults[key] == "" {
+		p.notef("dropping the controller's %s, because Kafka applied the brokers' value", key)
+		delete(static, key)
+	}
+}
+
+// removeKRaftKeys removes the KRaft quorum, the security settings of its listeners, and the leftovers of a migration from
+// ZooKeeper.
+func removeKRaftKeys(static config.Map) {
+	prefixes := []string{"controller.quorum.", "zookeeper.", "password.encoder."}
+	for _, name := range config.ControllerListenerNames.In(static) {
+		prefixes = append(prefixes, "listener.name."+strings.ToLower(name)+".")
+	}
+	maps.DeleteFunc(static, func(key, _ string) bool {
+		return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
+	})
+	for _, key := range []string{"sasl.mechanism.controller.protocol", "early.start.listeners", config.MetadataLogDir.Name, config.LogDir.Name} {
+		delete(static, key)
+	}
+}
+
+// removeRoles removes process.roles and the controller listeners. It returns the port of such a listener, or "".
+func removeRoles(static config.Map) (controllerPort string) {
 	controllers := strings.Split(strings.ToLower(strings.ReplaceAll(static["controller.listener.names"], " ", "")), ",")
 	for _, key := range []config.List{config.AdvertisedListeners, config.Listeners} {
 		if !key.IsSet(static) {
@@ -169,12 +221,8 @@ func removeKRaftKeys(static config.Map) (controllerPort string) {
 			static[key.Name] = strings.Join(kept, ",")
 		}
 	}
-	maps.DeleteFunc(static, func(key, _ string) bool {
-		return strings.HasPrefix(key, "controller.quorum.") || strings.HasPrefix(key, "zookeeper.") || slices.Contains([]string{
-			"process.roles", "controller.listener.names", "sasl.mechanism.controller.protocol", "early.start.listeners",
-			config.MetadataLogDir.Name, config.LogDir.Name,
-		}, key) || slices.ContainsFunc(controllers, func(name string) bool { return strings.HasPrefix(key, "listener.name."+name+".") })
-	})
+	delete(static, config.ProcessRoles.Name)
+	delete(static, config.ControllerListenerNames.Name)
 	return controllerPort
 }
 
@@ -214,74 +262,38 @@ func (p *Plan) addClusterKeys(static config.Map, endpoints *config.Endpoints, im
 	case controllerPort != "": // firewalls already allow it
 		static[config.ClusterListener.Name] = net.JoinHostPort(listener.Host, controllerPort)
 	case len(hosts) < len(join): // the default, the next port, may be another broker's
-		static[config.ClusterListener.Name] = net.JoinHostPort(listener.Host, strconv.Itoa(int(self.Port)+1000))
-	}
-	if p.opt.SecretFile != "" {
-		if _, err := os.Stat(p.opt.SecretFile); err != nil {
-			return fmt.Errorf("cluster secret: %w", err)
-		}
-		static[config.ClusterSecretFile.Name] = p.opt.SecretFile
+		static[config.ClusterListener.Name] = net.JoinHostPort(listener.Host, strconv.Itoa(int(self.Port)+config.SharedHostPortOffset))
 	}
 	maps.Copy(static, p.opt.Overrides)
-	hasSecret := config.ClusterSecretFile.IsSet(static) || config.ClusterSecret.IsSet(static)
-	if !hasSecret && !config.IsLoopback(listener.Host) {
-		return errors.New("a cluster needs a secret: put the same long random string in a file on every node " +
-			"(openssl rand -base64 32), and give it with --secret-file")
-	}
 	return nil
 }
 
-// checkStaticConfig validates the configuration like a starting node, and notes the keys that have no effect.
-func (p *Plan) checkStaticConfig(ctx context.Context, static config.Map, endpoints *config.Endpoints) error {
+// checkStartup runs the validation of a starting node, and notes its warnings and the keys that have no effect.
+func (p *Plan) checkStartup(ctx context.Context, static config.Map, img *metadata.Image) error {
 	in := config.Input{File: config.FormatProperties(static), FileName: p.KafkaConfig}
 	for key, value := range p.opt.Overrides { // Load rejects an unknown key only as an override
 		in.Overrides = append(in.Overrides, key+"="+value)
 	}
-	_, notices, err := config.Load(in)
+	loaded, notices, err := config.Load(in)
 	if err != nil {
 		return err
 	}
 	for _, n := range notices {
 		p.notef("%s has no effect. %s", n.Key, n.Text)
 	}
-	return errors.Join(checkCluster(static, endpoints), config.CheckAuthorizer(static), checkSASL(ctx, static, endpoints))
-}
-
-// checkCluster validates the inter-node configs and the cluster secret. A secret file that only the broker's user can
-// read is checked when the broker starts.
-func checkCluster(static config.Map, endpoints *config.Endpoints) error {
-	cluster, err := config.ParseCluster(static, endpoints)
-	if cluster == nil {
-		return err
+	var warnings strings.Builder
+	handler := slog.NewTextHandler(&warnings, &slog.HandlerOptions{Level: slog.LevelWarn})
+	err = node.Check(ctx, loaded, img, node.Env{Logger: slog.New(handler)})
+	for line := range strings.Lines(warnings.String()) {
+		_, text, _ := strings.Cut(strings.TrimSpace(line), slog.MessageKey+"=")
+		p.notef("the node will log %s", text)
 	}
-	source, text := config.ClusterSecret.Name, config.ClusterSecret.In(static)
-	if path := config.ClusterSecretFile.In(static); path != "" {
-		contents, err := os.ReadFile(path)
-		if err != nil {
-			return nil
-		}
-		source, text = path, string(contents)
-	} else if text == "" {
-		return nil
-	}
-	if _, err := cluster.ParseSecrets(text); err != nil {
-		return fmt.Errorf("%s %w", source, err)
-	}
-	return nil
-}
-
-// checkSASL rejects SASL listeners that Jocko cannot serve, such as those with Kerberos. It skips listeners that
-// would download OAuth keys.
-func checkSASL(ctx context.Context, static config.Map, endpoints *config.Endpoints) error {
-	for _, e := range endpoints.Listen {
-		mechanisms := config.SASLEnabledMechanisms.In(config.ForListener(static, e.Name))
-		if !e.Protocol.UsesSASL() || slices.Contains(mechanisms, sasl.OAuthBearer) && !slices.Contains(mechanisms, "GSSAPI") {
-			continue
-		}
-		opt := sasl.Options{Now: time.Now, ReadFile: os.ReadFile, Logger: slog.New(slog.DiscardHandler)}
-		if _, err := sasl.NewServer(ctx, static, e.Name, opt); err != nil {
-			return fmt.Errorf("listener %s: %w", e.Name, err)
-		}
+	switch {
+	case errors.Is(err, config.ErrNoClusterSecret):
+		return errors.New("a cluster needs a secret: put the same long random string in a file on every node " +
+			"(openssl rand -base64 32), and give it with --secret-file")
+	case err != nil:
+		return fmt.Errorf("the node would not start (--override changes a key of %s): %w", p.KafkaConfig, err)
 	}
 	return nil
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/raft"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
@@ -27,26 +28,30 @@ import (
 const (
 	metaFile          = "meta.properties"
 	cleanShutdownFile = ".kafka_cleanshutdown"
+	quorumStateFile   = metadataLogName + "/quorum-state"
 	recoveryPointFile = "recovery-point-offset-checkpoint"
 )
 
 // rootFiles are copied from each log directory, unless they are empty.
 var rootFiles = []string{
-	metaFile, cleanShutdownFile, recoveryPointFile, "replication-offset-checkpoint", "log-start-offset-checkpoint",
+	cleanShutdownFile, recoveryPointFile, "replication-offset-checkpoint", "log-start-offset-checkpoint",
 	"cleaner-offset-checkpoint",
 }
 
-// kraftFiles are replaced by the imported metadata, or hold no data.
-var kraftFiles = []string{metadataLogName, "bootstrap.checkpoint", ".lock"}
+// kraftFiles are converted, or hold no data.
+var kraftFiles = []string{metaFile, metadataLogName, "bootstrap.checkpoint", ".lock"}
 
 // meta is the contents of a meta.properties.
 type meta struct {
-	cluster   string
-	node      int32
-	directory protocol.UUID // zero if there is none
+	cluster string
+	node    int32
+	// directory is zero if there is none. The target keeps it, so the metadata's assignments stay valid (KIP-858).
+	directory protocol.UUID
+	// isLegacy is set for version 0, which ZooKeeper mode writes. Kafka keeps it after a migration to KRaft.
+	isLegacy bool
 }
 
-// readMeta reads a directory's meta.properties. Version 0 is ZooKeeper mode's format, and version 1 is KRaft's.
+// readMeta reads a directory's meta.properties.
 func readMeta(dir string) (meta, error) {
 	properties, err := readProperties(filepath.Join(dir, metaFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -55,18 +60,31 @@ func readMeta(dir string) (meta, error) {
 	if err != nil {
 		return meta{}, err
 	}
-	if properties["version"] == "0" {
-		return meta{}, fmt.Errorf("%s belongs to a broker in ZooKeeper mode: migrate the cluster to KRaft first, or use MirrorMaker 2", dir)
-	}
-	node, err := strconv.ParseInt(properties["node.id"], 10, 32)
-	m := meta{cluster: properties["cluster.id"], node: int32(node)}
+	node, err := strconv.ParseInt(kafkaNodeID(properties), 10, 32)
+	m := meta{cluster: properties["cluster.id"], node: int32(node), isLegacy: properties["version"] == "0"}
 	if id := properties["directory.id"]; err == nil && id != "" {
 		m.directory, err = protocol.ParseUUID(id)
 	}
-	if err != nil || properties["version"] != "1" || m.cluster == "" {
+	switch {
+	case m.isLegacy && m.cluster == "":
+		return m, zooKeeperModeError(dir)
+	case err != nil || properties["version"] != "1" && !m.isLegacy || m.cluster == "":
 		return m, fmt.Errorf("%s is corrupt or has an unknown version", filepath.Join(dir, metaFile))
 	}
 	return m, nil
+}
+
+// encode returns the file in version 1. A node takes version 0 for a directory of Kafka's.
+func (m meta) encode() []byte {
+	properties := config.Map{"version": "1", "cluster.id": m.cluster, "node.id": strconv.Itoa(int(m.node))}
+	if m.directory != (protocol.UUID{}) {
+		properties["directory.id"] = m.directory.String()
+	}
+	return config.FormatProperties(properties)
+}
+
+func zooKeeperModeError(path string) error {
+	return fmt.Errorf("%s belongs to a broker in ZooKeeper mode: migrate the cluster to KRaft first, or use MirrorMaker 2", path)
 }
 
 func metadataLogPath(dir string) string { return filepath.Join(dir, metadataLogName) }
@@ -90,13 +108,41 @@ func isLocked(dir string) bool {
 	return errors.Is(err, vfs.ErrLocked)
 }
 
-// checkCleanShutdown returns the time of a log directory's clean shutdown, or an error if there was none. Without one,
-// the logs may end in torn writes, and verifyTargets could not require that every byte is valid.
-func checkCleanShutdown(dir string) (time.Time, error) {
-	if isLocked(dir) {
-		return time.Time{}, fmt.Errorf("%s is in use by a running broker: stop it first", dir)
+// readShutdown records when the node stopped. The first start uses the result to detect that Kafka ran again.
+func (p *Plan) readShutdown() (source raft.SeedSource, err error) {
+	if p.opt.DryRun && isLocked(p.opt.From[0]) {
+		p.Running = true
+		return source, nil
 	}
-	info, err := os.Stat(filepath.Join(dir, cleanShutdownFile))
+	for _, d := range p.dirs {
+		if d.stopped, err = p.checkStopped(d.from); err != nil {
+			return source, err
+		}
+	}
+	marker, err := os.ReadFile(filepath.Join(p.opt.From[0], p.shutdownFile()))
+	return raft.SeedSource{Dir: p.opt.From[0], File: p.shutdownFile(), Marker: string(marker)}, err
+}
+
+// shutdownFile returns the file that identifies the node's last run. A controller leaves no marker, but a quorum that
+// starts again elects its leader in a new epoch.
+func (p *Plan) shutdownFile() string {
+	if p.role == config.ControllerOnly {
+		return quorumStateFile
+	}
+	return cleanShutdownFile
+}
+
+// checkStopped returns the time of a directory's shutdownFile. It fails if the node is running, or is a broker that did
+// not shut down cleanly: the logs may then end in torn writes, and verifyTargets could not require that every byte is valid.
+func (p *Plan) checkStopped(dir string) (time.Time, error) {
+	if isLocked(dir) {
+		noun, _, _ := strings.Cut(p.role.String(), ",")
+		return time.Time{}, fmt.Errorf("%s is in use by a running %s: stop it first, or check it with --dry-run", dir, noun)
+	}
+	info, err := os.Stat(filepath.Join(dir, p.shutdownFile()))
+	if errors.Is(err, fs.ErrNotExist) && p.role == config.ControllerOnly {
+		return time.Time{}, fmt.Errorf("%s has no %s: give only the controller's metadata directory with --from", dir, quorumStateFile)
+	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return time.Time{}, fmt.Errorf("%s has no %s: the broker is running or had an unclean shutdown. Start Kafka "+
 			"if necessary, and stop it cleanly", dir, cleanShutdownFile)
@@ -110,10 +156,10 @@ func checkCleanShutdown(dir string) (time.Time, error) {
 // logDir is a source log directory and its target.
 type logDir struct {
 	from, to string
-	id       protocol.UUID // directory.id, which the target keeps, so the metadata's assignments stay valid (KIP-858)
-	stopped  time.Time     // of the clean shutdown
-	canLink  bool          // the target is on the same file system, and Options.Copy is not set
-	files    []file        // in the directory itself
+	meta     meta
+	stopped  time.Time // of the clean shutdown
+	canLink  bool      // the target is on the same file system, and Options.Copy is not set
+	files    []file    // in the directory itself
 	replicas []*replica
 	// foreignBytes is the size of the closed segments that are copied only because they belong to another user.
 	foreignBytes int64
@@ -155,18 +201,26 @@ func (p *Plan) scanDirs(ctx context.Context, img *metadata.Image) (errs []error)
 			if err := ctx.Err(); err != nil {
 				return []error{err}
 			}
-			errs = append(errs, p.scanEntry(d, e.Name(), img, found))
+			if err := p.scanEntry(d, e.Name(), img, found); !p.hasVanished(err) {
+				errs = append(errs, err)
+			}
 		}
 		if d.foreignBytes > 0 {
 			p.notef("copying %s of closed segments in %s, which belong to another user. To hard-link them, run the import and "+
 				"Jocko as that user", config.HumanBytes(d.foreignBytes), d.from)
 		}
 	}
+	if p.role == config.ControllerOnly {
+		return errs
+	}
 	self := metadata.BrokerID(p.Node)
 	for _, id := range img.Broker(self).Dirs {
-		if !slices.ContainsFunc(p.dirs, func(d *logDir) bool { return d.id == id }) {
+		if !slices.ContainsFunc(p.dirs, func(d *logDir) bool { return d.meta.directory == id }) {
 			errs = append(errs, fmt.Errorf("the broker's log directory with directory.id %s is missing: add it with --from", id))
 		}
+	}
+	if p.Running { // topics may have been deleted since the metadata was read
+		return errs
 	}
 	// A replica may have no directory because its topic was created during the shutdown. It then has no checkpoint.
 	var checkpoints []byte
@@ -185,6 +239,9 @@ func (p *Plan) scanDirs(ctx context.Context, img *metadata.Image) (errs []error)
 	}
 	return errs
 }
+
+// hasVanished reports whether err is about a file that a running Kafka has deleted or renamed since it was listed.
+func (p *Plan) hasVanished(err error) bool { return p.Running && errors.Is(err, fs.ErrNotExist) }
 
 // scanEntry examines one entry of a log directory, and adds the partitions to import to found. It notes each partition
 // or unknown file that it skips.
@@ -258,6 +315,8 @@ func (p *Plan) scanReplica(d *logDir, tp commitlog.TP) error {
 	for _, e := range slices.Backward(entries) {
 		name := e.Name()
 		switch {
+		case p.Running && !strings.HasSuffix(name, ".log"): // the shutdown completes swaps, and trims preallocated indexes
+			continue
 		case strings.HasSuffix(name, ".swap"):
 			return fmt.Errorf("partition %s has an interrupted compaction (%s): start Kafka and stop it cleanly", tp, name)
 		case obsoleteFile.MatchString(name):
@@ -267,13 +326,16 @@ func (p *Plan) scanReplica(d *logDir, tp commitlog.TP) error {
 			continue
 		}
 		f, err := statFile(path, name)
+		if err == nil && strings.HasSuffix(name, ".log") {
+			err = checkFormat(filepath.Join(path, name), p.Running && active)
+		}
+		if p.hasVanished(err) {
+			continue
+		}
 		if err != nil {
-			return err
+			return fmt.Errorf("partition %s: %w", tp, err)
 		}
 		if strings.HasSuffix(name, ".log") {
-			if err := checkFormat(filepath.Join(path, name)); err != nil {
-				return fmt.Errorf("partition %s: %w", tp, err)
-			}
 			// Kafka appends to the active segment if it is started again. Another user's file is copied too, because a
 			// later chown of the target would also apply to Kafka's file.
 			linkable := d.canLink && !active && f.size > 0 && e.Type().IsRegular()
@@ -292,7 +354,8 @@ func (p *Plan) scanReplica(d *logDir, tp commitlog.TP) error {
 }
 
 // checkFormat rejects a segment with an old message format. The first batch is the oldest, and formats only increase.
-func checkFormat(name string) error {
+// A segment that isOpen in Kafka may be preallocated, or in the middle of its first write.
+func checkFormat(name string, isOpen bool) error {
 	f, err := os.Open(name)
 	if err != nil {
 		return err
@@ -301,7 +364,7 @@ func checkFormat(name string) error {
 	var header [17]byte // the last byte is the magic, in all formats
 	n, err := io.ReadFull(f, header[:])
 	switch magic := header[16]; {
-	case n == 0 && errors.Is(err, io.EOF):
+	case n == 0 && errors.Is(err, io.EOF), isOpen && (errors.Is(err, io.ErrUnexpectedEOF) || header == [17]byte{}):
 		return nil
 	case err != nil:
 		return fmt.Errorf("%s is corrupt: %w", name, err)

@@ -181,6 +181,7 @@ func (p *Plan) writeTargets(ctx context.Context, locks []vfs.Lock, done *atomic.
 	group.SetLimit(workers)
 	for _, d := range p.dirs {
 		group.Go(func() error { return importFiles(ctx, d.to, d.from, d.files, new(atomic.Int64)) })
+		group.Go(func() error { return vfs.WriteAtomic(vfs.OS(), filepath.Join(d.to, metaFile), d.meta.encode()) })
 		for _, r := range d.replicas {
 			group.Go(func() error {
 				to := filepath.Join(d.to, r.tp.String())
@@ -308,7 +309,7 @@ func (p *Plan) verifyTargets() error {
 				errs = append(errs, fmt.Errorf("verification of partition %s failed: %w", r.tp, err))
 			}
 		}
-		if stopped, err := checkCleanShutdown(d.from); err != nil || !stopped.Equal(d.stopped) {
+		if stopped, err := p.checkStopped(d.from); err != nil || !stopped.Equal(d.stopped) {
 			errs = append(errs, fmt.Errorf("%s was used by Kafka during the import", d.from))
 		}
 	}

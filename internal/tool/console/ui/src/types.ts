@@ -174,6 +174,7 @@ export interface Cluster {
   brokers: Broker[];
   features: Record<string, number>;
   quorum: Quorum | null;
+  dedicated_controllers?: Controller[];
 }
 
 export interface ClusterView {
@@ -197,6 +198,11 @@ export interface ConfigView {
   synonyms: ConfigSynonym[];
   doc?: string;
   readable?: string;
+}
+
+export interface Controller {
+  id: number;
+  fenced: boolean;
 }
 
 export interface Credentials {
@@ -470,6 +476,7 @@ export interface HealthSubject {
   dir?: string;
   partition?: HealthPartitionID;
   detail?: string;
+  is_controller?: boolean;
 }
 
 export interface HealthSymptom {

@@ -19,7 +19,16 @@ import { escapeText, formatBytes, formatCount } from "../format";
 import { Cause, HealthContext, isStale, listUnhealthy, StatusBadge, SubjectLinks } from "../health";
 import { Moves, useMoves } from "../operations";
 import { href } from "../route";
-import type { Broker, Controller, DoctorFinding, DoctorReport, DoctorSubject, Health, HealthCause, NodeView } from "../types";
+import type {
+  Broker,
+  Controller,
+  DoctorFinding,
+  DoctorReport,
+  DoctorSubject,
+  Health,
+  HealthCause,
+  NodeView,
+} from "../types";
 import { BrokerState } from "./brokers";
 import { Connect } from "./connect";
 
@@ -73,7 +82,11 @@ function HealthStats({ health: h, failed }: { health: Health; failed: boolean })
   const up = `${h.brokers.length} of ${h.brokers.length + h.brokers_down.length}`;
   const unhealthy = listUnhealthy(h).length;
   const isBroker = [...h.brokers, ...h.brokers_down].includes(h.controller);
-  const controller = isBroker ? <BrokerLink id={h.controller}>Broker {h.controller}</BrokerLink> : `Node ${h.controller}`;
+  const controller = isBroker ? (
+    <BrokerLink id={h.controller}>Broker {h.controller}</BrokerLink>
+  ) : (
+    `Node ${h.controller}`
+  );
   const linkPartitions = (count: number, condition?: string) =>
     count === 0 && isStale(h) ? "unknown" : <a href={href(["partitions"], { condition })}>{formatCount(count)}</a>;
   return (
@@ -335,9 +348,13 @@ function Brokers() {
       <Load resource={useApi("cluster", 3000)}>
         {({ cluster, nodes }) => {
           const controllers = cluster.dedicated_controllers ?? [];
-          const ids = [...new Set([...cluster.brokers.map((b) => b.id), ...controllers.map((c) => c.id), ...nodes.map((n) => n.node)])].sort(
-            (a, b) => a - b,
-          );
+          const ids = [
+            ...new Set([
+              ...cluster.brokers.map((b) => b.id),
+              ...controllers.map((c) => c.id),
+              ...nodes.map((n) => n.node),
+            ]),
+          ].sort((a, b) => a - b);
           const rows = ids.map((id) => ({
             id,
             broker: cluster.brokers.find((b) => b.id === id),
