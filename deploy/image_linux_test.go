@@ -45,6 +45,7 @@ func TestImage(t *testing.T) {
 		f.wantTopic(t, dir, 1)
 		readFile(t, filepath.Join(dir, "volumes/a-anonymous/meta.properties"))
 	})
+	t.Run("dedicated controller", func(t *testing.T) { checkDedicatedController(t, dir) })
 	t.Run("tools", func(t *testing.T) { checkTools(t, dir) })
 	t.Run("address that only the host can reach", func(t *testing.T) {
 		c := &container{Environment: variables{
@@ -192,6 +193,31 @@ func checkComposeFile(t *testing.T, dir string, f *composeFile) {
 		}
 		return err
 	})
+}
+
+// checkDedicatedController starts a controller that knows its name only from the bootstrap servers, and a broker that
+// advertises only localhost. Both work with Kafka, whose controllers never connect to a broker.
+func checkDedicatedController(t *testing.T, dir string) {
+	controller := &container{Environment: variables{
+		"KAFKA_NODE_ID": "1", "KAFKA_PROCESS_ROLES": "controller", "KAFKA_LISTENERS": "CONTROLLER://:9093", "KAFKA_NUM_PARTITIONS": "4",
+	}}
+	broker := &container{Ports: []string{"9092:9092"}, Environment: variables{
+		"KAFKA_NODE_ID": "2", "KAFKA_PROCESS_ROLES": "broker", "KAFKA_ADVERTISED_LISTENERS": "PLAINTEXT://localhost:9092",
+	}}
+	f := &composeFile{
+		Services: map[string]*container{"controller": controller, "broker": broker},
+		Client:   map[string]string{"bootstrap.servers": "localhost:9092"},
+	}
+	for _, c := range f.Services {
+		maps.Copy(c.Environment, variables{
+			"KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS": "controller:9093", "KAFKA_CONTROLLER_LISTENER_NAMES": "CONTROLLER",
+			"KAFKA_INTER_BROKER_LISTENER_NAME": "PLAINTEXT", "JOCKO_CLUSTER_SECRET": "a-secret-for-this-test-only",
+		})
+	}
+	createContainers(t, dir, f)
+	f.up()
+	delete(f.Services, "controller") // clients must not see it
+	f.wantTopic(t, dir, 4)
 }
 
 // checkShippedFile starts the brokers of one of Jocko's own files, and uses the console at each published port.
