@@ -19,7 +19,7 @@ import (
 type internalTopic struct {
 	name              string
 	partitions        int
-	replicationFactor int
+	replicationFactor config.Int
 	configs           [][2]string
 }
 
@@ -28,7 +28,7 @@ func offsetsTopic(cfg config.Lookup) internalTopic {
 	return internalTopic{
 		name:              group.Topic,
 		partitions:        config.OffsetsTopicNumPartitions.In(cfg),
-		replicationFactor: config.OffsetsTopicReplicationFactor.In(cfg),
+		replicationFactor: config.OffsetsTopicReplicationFactor,
 		configs: [][2]string{
 			{"cleanup.policy", "compact"},
 			{"compression.type", "producer"},
@@ -41,7 +41,7 @@ func transactionTopic(cfg config.Lookup) internalTopic {
 	return internalTopic{
 		name:              txn.Topic,
 		partitions:        config.TransactionStateLogNumPartitions.In(cfg),
-		replicationFactor: config.TransactionStateLogReplicationFactor.In(cfg),
+		replicationFactor: config.TransactionStateLogReplicationFactor,
 		configs: [][2]string{
 			{"cleanup.policy", "compact"},
 			{"compression.type", "uncompressed"},
@@ -58,7 +58,7 @@ func shareStateTopic(cfg config.Lookup) internalTopic {
 	return internalTopic{
 		name:              share.Topic,
 		partitions:        config.ShareCoordinatorStateTopicNumPartitions.In(cfg),
-		replicationFactor: config.ShareCoordinatorStateTopicReplicationFactor.In(cfg),
+		replicationFactor: config.ShareCoordinatorStateTopicReplicationFactor,
 		configs: [][2]string{
 			{"cleanup.policy", "delete"},
 			{"compression.type", "producer"},
@@ -70,11 +70,21 @@ func shareStateTopic(cfg config.Lookup) internalTopic {
 	}
 }
 
+// initialFactor returns the replication factor, capped at the number of registered brokers, because the controller adds
+// replicas as the cluster grows. It does so by its own configuration, so a node that is only a broker and sets the factor
+// waits for enough brokers instead, like Kafka.
+func (t internalTopic) initialFactor(cfg config.Lookup, img *metadata.Image) int16 {
+	factor := t.replicationFactor.In(cfg)
+	if config.RoleOf(cfg) == config.BrokerOnly && t.replicationFactor.IsSet(cfg) {
+		return int16(factor)
+	}
+	return int16(max(1, min(factor, img.RemainingBrokerCount())))
+}
+
 // internalTopicTimeout bounds the creation of a coordinator's topic, which blocks the first client that needs it.
 const internalTopicTimeout = 30_000 // ms
 
-// createInternal creates a coordinator's topic and returns it. The replication factor is capped at the number of
-// registered brokers, live or not, whereas Kafka would wait for more brokers.
+// createInternal creates a coordinator's topic and returns it.
 func (b *Broker) createInternal(ctx context.Context, rq *Request,
 	t internalTopic,
 ) (*metadata.Topic, error) {
@@ -82,7 +92,7 @@ func (b *Broker) createInternal(ctx context.Context, rq *Request,
 		TimeoutMs: internalTopicTimeout,
 		Topics: []protocol.CreateTopicsRequestCreatableTopic{{
 			Name: t.name, NumPartitions: int32(t.partitions),
-			ReplicationFactor: int16(max(1, min(t.replicationFactor, rq.Image.RemainingBrokerCount()))),
+			ReplicationFactor: t.initialFactor(b.config(rq), rq.Image),
 		}},
 	}
 	for _, kv := range t.configs {

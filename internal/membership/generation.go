@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/metadata"
@@ -34,7 +35,11 @@ func (m *Membership) describeGeneration(r *protocol.JoinClusterRequest) {
 		r.BackupBrokerEpoch = img.LastBrokerEpoch()
 		return
 	}
-	r.EmptyLog = img.ClusterID() == "" && !m.Quorum.Status().HasVoters()
+	status := m.Quorum.Status()
+	r.EmptyLog = img.ClusterID() == "" && !status.HasVoters()
+	for _, s := range slices.Concat(status.Voters, status.Observers) {
+		r.Servers = append(r.Servers, s.Directory)
+	}
 }
 
 // advanceRestore starts the next generation if this node is restored and leads, and adopts it once it is committed. It
@@ -72,7 +77,8 @@ func (m *Membership) adoptGeneration(id protocol.UUID) error {
 func (m *Membership) checkGeneration(r *protocol.JoinClusterRequest) *protocol.JoinClusterResponse {
 	own, restored := m.Generation.Current()
 	img, status := m.Store.Image(), m.Quorum.Status()
-	if !restored && (r.EmptyLog || !r.Restored && r.Generation == own || r.ClusterId != img.ClusterID()) {
+	hasSameHistory := !r.Restored && r.Generation == own && !isNamesake(img, status, r)
+	if !restored && (r.EmptyLog || hasSameHistory || r.ClusterId != img.ClusterID()) {
 		return nil // the controller reports another cluster ID
 	}
 	resp := &protocol.JoinClusterResponse{ErrorCode: int16(protocol.ErrNotController), NodeId: -1}
@@ -88,6 +94,16 @@ func (m *Membership) checkGeneration(r *protocol.JoinClusterRequest) *protocol.J
 		resp.OtherGeneration = true
 	}
 	return resp
+}
+
+// isNamesake reports whether a node's metadata log has no server in common with this cluster. Controllers that lose their
+// directories bootstrap such a cluster, which has the same ID if cluster.id is set. Raft would mix the two logs, because
+// their terms and indexes coincide.
+func isNamesake(img *metadata.Image, q metadata.Quorum, r *protocol.JoinClusterRequest) bool {
+	isKnown := func(directory protocol.UUID) bool {
+		return img.NodeOf(directory) != nil || containsServer(q.Voters, directory)
+	}
+	return len(r.Servers) > 0 && !isKnown(r.DirectoryId) && !slices.ContainsFunc(r.Servers, isKnown)
 }
 
 // isPartOfRestore reports whether a node has the backup that began the current generation, or an older one, and has not
@@ -110,6 +126,11 @@ func explainMismatch(img *metadata.Image, r *protocol.JoinClusterRequest) string
 		return "this node was restored from a backup, but its cluster is running and is not part of that restore. To " +
 			"restore the cluster, stop all its nodes and restore each from the same set of backups. To add only this " +
 			"node to the running cluster, start it with empty directories. " + keep
+	case img.Generation().ID == r.Generation:
+		return "the running cluster has this node's cluster ID, but none of its members, as if the controllers had started " +
+			"with empty directories. Stop them, and restore their directories or recover the metadata from a broker: see " +
+			"\"Recovering from quorum loss\" in docs/operations/cluster.md. To join the running cluster instead, start this " +
+			"node with empty directories"
 	case img.Generation().Follows(r.Generation):
 		return "the cluster was restored from a backup, and this node was not, so its data is from a history that the " +
 			"restore discarded. Restore this node's backup from the same set or, if there is none, start it with " +

@@ -45,6 +45,9 @@ func (m *Membership) Join(ctx context.Context, id metadata.BrokerID) (JoinResult
 	if m.isNew() {
 		warnAfter += m.BootstrapDelay
 	}
+	if m.isNew() && m.Role == config.BrokerOnly {
+		warnAfter += BootstrapDelay // that of the controllers
+	}
 	logged := make(map[string]bool) // messages already logged
 	policy := timing.Backoff{Min: minBackoff, Max: maxBackoff}
 	for backoff := policy.Min; ; backoff = policy.Next(backoff) {

@@ -24,6 +24,8 @@ type JoinClusterRequest struct {
 	BackupBrokerEpoch int64 // v0+, tag 3
 	// As in NodeRecord.
 	Role int8 // v0+, tag 4
+	// The directory IDs of the Raft servers in the node's metadata log.
+	Servers []UUID // v0+, tag 5
 }
 
 // Default sets every field to Kafka's default.
@@ -77,6 +79,9 @@ func (m *JoinClusterRequest) encode(e *Encoder, _ int16) {
 	if m.Role != 0 {
 		tags++
 	}
+	if len(m.Servers) > 0 {
+		tags++
+	}
 	e.UVarint(tags)
 	if m.Generation != (UUID{}) {
 		at := e.beginTag(0)
@@ -103,6 +108,12 @@ func (m *JoinClusterRequest) encode(e *Encoder, _ int16) {
 		e.Int8(m.Role)
 		e.endTag(at)
 	}
+	if len(m.Servers) > 0 {
+		at := e.beginTag(5)
+		e.arrayLen(true, len(m.Servers), false)
+		e.uuids(m.Servers)
+		e.endTag(at)
+	}
 }
 
 func (m *JoinClusterRequest) decode(d *Decoder, _ int16) {
@@ -115,6 +126,7 @@ func (m *JoinClusterRequest) decode(d *Decoder, _ int16) {
 	m.Restored = false
 	m.BackupBrokerEpoch = 0
 	m.Role = 0
+	m.Servers = m.Servers[:0]
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
@@ -128,6 +140,8 @@ func (m *JoinClusterRequest) decode(d *Decoder, _ int16) {
 			m.BackupBrokerEpoch = d.Int64()
 		case tag == 4:
 			m.Role = d.Int8()
+		case tag == 5:
+			m.Servers = d.uuids(m.Servers, d.arrayLen(true, false, 16))
 		default:
 			d.skipRest()
 		}

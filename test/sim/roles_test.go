@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/balance"
 	"github.com/travisjeffery/jocko/internal/config"
@@ -25,6 +26,19 @@ func (m *Machine) makeController() {
 	})
 }
 
+func (m *Machine) expectStartError(want string) {
+	m.c.t.Helper()
+	ctx, cancel := context.WithTimeout(m.c.t.Context(), time.Minute)
+	defer cancel()
+	m.MayFail = true
+	m.Start()
+	m.MayFail = false
+	if err := m.process.node.AwaitReady(ctx); err == nil || !strings.Contains(err.Error(), want) {
+		m.c.t.Fatalf("start of node %d: got %v, want %q", m.Number, err, want)
+	}
+	m.Kill()
+}
+
 // withRoles runs a test on the brokers 1 to 3 and the controllers 4 to 6.
 func withRoles(t *testing.T, test func(t *testing.T, c *Cluster, brokers, controllers []*Machine)) {
 	t.Parallel()
@@ -35,7 +49,7 @@ func withRoles(t *testing.T, test func(t *testing.T, c *Cluster, brokers, contro
 			m.makeController()
 		}
 	}
-	withBrokers(t, 6, config.Map{"cluster.bootstrap.expect": "3"}, configure, func(t *testing.T, c *Cluster) {
+	withBrokers(t, 6, config.Map{"cluster.bootstrap.expect": "3", "cluster.id": "configured"}, configure, func(t *testing.T, c *Cluster) {
 		test(t, c, c.Machines[:3], c.Machines[3:])
 	})
 }
@@ -106,6 +120,17 @@ func TestRecoveryFromLossOfAllControllers(t *testing.T) {
 		for _, m := range c.Machines {
 			m.Kill()
 		}
+		for _, m := range controllers {
+			m.Wipe()
+			m.Start()
+		}
+		time.Sleep(time.Minute) // they bootstrap another cluster with the same ID
+		brokers[0].expectStartError("none of its members")
+		for _, m := range controllers {
+			m.Kill()
+			m.Wipe()
+		}
+
 		_, err := node.Recover(brokers[0].disk, "/data/__raft", true)
 		chaos.Must(t, err)
 		brokers[0].Start()
@@ -126,13 +151,8 @@ func TestRolesChangeInRollingRestart(t *testing.T) {
 		c.createFilled("t", 3, 3, 1)
 		first := c.Machines[0]
 		first.Stop()
-		first.MayFail = true
 		first.makeController()
-		first.Start()
-		if err := first.process.node.AwaitReady(t.Context()); err == nil || !strings.Contains(err.Error(), "has 3 replicas") {
-			t.Fatalf("a broker with replicas became a controller: %v", err)
-		}
-		first.Kill()
+		first.expectStartError("has 3 replicas")
 		first.Configs = config.Map{}
 		first.Start()
 		for number := 4; number <= 6; number++ {
@@ -148,5 +168,25 @@ func TestRolesChangeInRollingRestart(t *testing.T) {
 			m.Start()
 		}
 		c.expectQuorum([]int32{4, 5, 6})
+	})
+}
+
+// The controllers' factor of 1, as in Kafka's sample file, would never let a smaller topic grow.
+func TestOffsetsTopicWaitsForBrokers(t *testing.T) {
+	t.Parallel()
+	const factor = "offsets.topic.replication.factor"
+	withBrokers(t, 1, config.Map{factor: "1"}, nil, func(t *testing.T, c *Cluster) {
+		broker := config.Map{"process.roles": "broker", factor: "3"}
+		wire := c.Client([]*Machine{c.addBroker(broker)})
+		defer wire.Close()
+		findCoordinator := func() {
+			_, err := wire.SeedBrokers()[0].Request(t.Context(), &kmsg.FindCoordinatorRequest{CoordinatorKeys: []string{"g"}})
+			chaos.Must(t, err)
+			time.Sleep(time.Minute)
+		}
+		findCoordinator()
+		c.addBroker(broker)
+		findCoordinator()
+		c.expectCounts("__consumer_offsets", map[int32]int{1: 50, 2: 50, 3: 50}, nil)
 	})
 }
