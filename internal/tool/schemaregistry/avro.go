@@ -39,11 +39,11 @@ func compileAvro(text string, refs []source) (decodeFunc, error) {
 			continue
 		}
 		parsed[ref.text] = true
-		if _, err := types.Parse(ref.text, lax); err != nil {
+		if _, err := types.Parse(simplifyAvro(ref.text), lax); err != nil {
 			return nil, fmt.Errorf("reference %.200q: %w", ref.name, err)
 		}
 	}
-	root, err := types.Parse(text, lax)
+	root, err := types.Parse(simplifyAvro(text), lax)
 	if err != nil {
 		return nil, err
 	}

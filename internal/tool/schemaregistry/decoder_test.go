@@ -146,7 +146,7 @@ func TestDecodeConfluentVectors(t *testing.T) {
 
 func TestDecodeEdgeCases(t *testing.T) {
 	local := filepath.Join(t.TempDir(), "local.proto")
-	if err := os.WriteFile(local, []byte(`syntax = "proto3";`), 0o600); err != nil {
+	if err := os.WriteFile(local, []byte(`syntax = "proto3"; message Local {}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	t.Chdir(filepath.Dir(local))
@@ -218,7 +218,8 @@ func TestDecodeEdgeCases(t *testing.T) {
 		{"Protobuf Any URL", holder, "\x00" + field(1, field(1, "http://other.test/T")), "", "not in the schema"},
 		{"Protobuf empty messages", tree, "\x00" + strings.Repeat(field(1, ""), 4<<20), "", "exceeds"},
 		{"Protobuf packed values", tree, "\x00" + field(2, strings.Repeat("\x01", 8<<20)), "", "exceeds"},
-		{"Protobuf local import", protoText(`import "local.proto"; message M {}`), "\x00", "", "not among"},
+		{"Protobuf local import", protoText(`import "local.proto"; message M { Local l = 1; }`), "\x00", "", "not among"},
+		{"Protobuf name conflict", protoText(`message M {} enum E { X = 0; } enum F { X = 0; }`), "\x00", "", `"X" already defined`},
 		{"Protobuf deep schema", protoText("option (a) = " + strings.Repeat("{a", 1<<20)), "\x00", "", "blocks"},
 		{"JSON whitespace", jsonSchema, "{ \"n\":\n18446744073709551616.0 }", `{"n":18446744073709551616.0}`, ""},
 		{"JSON empty", jsonSchema, "", "", "invalid json payload"},
@@ -239,6 +240,70 @@ func TestDecodeEdgeCases(t *testing.T) {
 				t.Errorf("allocated %d MiB and sent %d requests", n>>20, requests.Load())
 			}
 		})
+	}
+}
+
+func TestProtobufMessageIndexes(t *testing.T) {
+	const siblings = `message A { string a = 1; } enum E { X = 0; } message B { string b = 1; } }`
+	const entry = `message TagsEntry { option map_entry = true; string key = 1; string value = 2; }`
+	for text, want := range map[string][]string{
+		`package p; message M { map<string, string> tags = 1; `: {`{"a":"x"}`, `{"b":"x"}`, ""},
+		`message M { repeated TagsEntry tags = 1; ` + entry:     {"", `{"a":"x"}`, `{"b":"x"}`},
+	} {
+		d, _ := newTestDecoder(t, serveSchema(protoText(text+siblings)))
+		for i, want := range want {
+			got, err := d.Decode(t.Context(), encode(1, long(2)+long(0)+long(int64(i))+field(1, "x")))
+			if string(got.JSON) != want {
+				t.Errorf("%s: index %d: got %s, %v; want %s", text, i, got.JSON, err, want)
+			}
+		}
+	}
+}
+
+func TestProtobufThatProtocRejects(t *testing.T) {
+	for _, text := range []string{
+		`import "validate/validate.proto"; message M { string s = 1 [(validate.rules).string.min_len = 1]; }`,
+		`option (a) = 1; option b = 2; message M { option (c) = 3; oneof o { option (d) = 4; string s = 1; } }`,
+		`message M { string s = 1 [packed = true, default = "y", deprecated = true, deprecated = true]; }`,
+		`message M { string s = 1; } service S { rpc Get(Missing) returns (M); }`,
+		`message M { string s = 1; } enum E { option (a) = 1; X = 0 [(b) = 2]; }`,
+		`import "google/protobuf/any.proto"; import "google/protobuf/any.proto"; message M { string s = 1; }`,
+	} {
+		d, _ := newTestDecoder(t, serveSchema(protoText(text)))
+		if got, err := d.Decode(t.Context(), encode(1, "\x00"+field(1, "x"))); string(got.JSON) != `{"s":"x"}` {
+			t.Errorf("%s: got %s, %v", text, got.JSON, err)
+		}
+	}
+}
+
+// Java's parser accepts each of these fields, with the settings of Confluent's deserializer.
+func TestAvroThatJavaAccepts(t *testing.T) {
+	for _, c := range []struct{ field, payload, want string }{
+		{`"type":"int","default":null`, "\x02", `1`},
+		{`"type":["null","int"],"default":"null"`, "\x02\x02", `1`},
+		{`"type":{"type":"array","items":"int"},"default":"[]"`, "\x00", `[]`},
+		{`"type":"int" /* a "comment" */, "doc":"http://a/*b" // another` + "\n", "\x02", `1`},
+		{`"type":"int","order":"ASCENDING"`, "\x02", `1`},
+		{`"type":"int","doc":["a"]`, "\x02", `1`},
+		{`"type":"int","aliases":["f","a b"]`, "\x02", `1`},
+		{`"type":"int","Type":"string","size":"big","symbols":1`, "\x02", `1`},
+		{`"type":"string","type":"int"`, "\x02", `1`},
+		{`"type":{"type":"int","name":1,"items":"x","fields":2}`, "\x02", `1`},
+		{`"type":{"type":"int","logicalType":7}`, "\x02", `1`},
+		{`"type":{"type":"int","logicalType":"decimal","precision":4}`, "\x02", `1`},
+		{`"type":{"type":"bytes","logicalType":"decimal"}`, "\x02a", `"YQ=="`},
+		{`"type":{"type":"bytes","logicalType":"decimal","precision":"4","scale":"2"}`, "\x02a", `"YQ=="`},
+		{`"type":{"type":"bytes","logicalType":"decimal","precision":1,"scale":2}`, "\x02a", `"YQ=="`},
+		{`"type":{"type":"fixed","name":"F","size":0}`, "", `""`},
+		{`"type":{"type":"enum","name":"E","namespace":null,"symbols":["é"],"default":null}`, "\x00", `"é"`},
+		{`"type":["int",{"type":"enum","name":"E","symbols":[]}]`, "\x00\x02", `1`},
+		{`"type":["null",{"type":"R"}]`, "\x02\x00", `{"f":null}`},
+		{`"type":{"type":"array","items":[]}`, "\x00", `[]`},
+	} {
+		d, _ := newTestDecoder(t, serveSchema(avroText(`{"type":"record","name":"R","fields":[{"name":"f",`+c.field+`}]}`)))
+		if got, err := d.Decode(t.Context(), encode(1, c.payload)); string(got.JSON) != `{"f":`+c.want+`}` {
+			t.Errorf("%s: got %s, %v; want %s", c.field, got.JSON, err, c.want)
+		}
 	}
 }
 

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 
 	"github.com/bufbuild/protocompile"
+	"github.com/bufbuild/protocompile/ast"
 	"github.com/bufbuild/protocompile/parser"
 	"github.com/bufbuild/protocompile/reporter"
 	"github.com/twmb/franz-go/pkg/sr"
@@ -36,6 +38,8 @@ const (
 type protobufSchema struct {
 	file  protoreflect.FileDescriptor
 	types *dynamicpb.Types // of the file and its imports, for extensions and google.protobuf.Any
+	// implicit has the entry messages of the text's map fields, which Confluent's message indexes do not count.
+	implicit map[protoreflect.FullName]bool
 }
 
 func compileProtobuf(ctx context.Context, text string, refs []source) (decodeFunc, error) {
@@ -44,18 +48,40 @@ func compileProtobuf(ctx context.Context, text string, refs []source) (decodeFun
 		texts[ref.name] = ref.text
 	}
 	texts[rootFile] = text
+	s := &protobufSchema{implicit: make(map[protoreflect.FullName]bool)}
+	standardImports := protocompile.WithStandardImports(protocompile.CompositeResolver{})
+	var missing atomic.Pointer[string] // the compiler resolves imports concurrently
 	resolve := func(name string) (protocompile.SearchResult, error) {
 		text, ok := texts[name]
 		if !ok {
-			if text, ok = builtinImport(name); !ok {
-				return protocompile.SearchResult{}, fmt.Errorf("import %.200q is not among the schema's references", name)
-			}
+			text, ok = builtinImport(name)
 		}
-		file, err := parseProtobuf(name, text)
-		return protocompile.SearchResult{Proto: file}, err
+		if !ok {
+			if standard, err := standardImports.FindFileByPath(name); err == nil {
+				return standard, nil
+			}
+			// It may define only options. If a field needs it, linking fails.
+			missing.Store(&name)
+			text = ""
+		}
+		result, err := parseProtobuf(name, text)
+		if err != nil {
+			return protocompile.SearchResult{}, err
+		}
+		file := result.FileDescriptorProto()
+		if name == rootFile {
+			s.findImplicit(result, protoreflect.FullName(file.GetPackage()), file.MessageType)
+		}
+		simplifyFile(file)
+		return protocompile.SearchResult{Proto: file}, nil
 	}
-	compiler := protocompile.Compiler{Resolver: protocompile.WithStandardImports(protocompile.ResolverFunc(resolve))}
+	compiler := protocompile.Compiler{
+		Resolver: protocompile.WithStandardImports(protocompile.ResolverFunc(resolve)),
+	}
 	compiled, err := compiler.Compile(ctx, rootFile)
+	if name := missing.Load(); err != nil && name != nil {
+		return nil, fmt.Errorf("import %.200q is not among the schema's references: %w", *name, err)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -63,17 +89,43 @@ func compileProtobuf(ctx context.Context, text string, refs []source) (decodeFun
 	if err := registerFiles(&files, compiled[0]); err != nil {
 		return nil, err
 	}
-	return (&protobufSchema{compiled[0], dynamicpb.NewTypes(&files)}).decode, nil
+	s.file = compiled[0]
+	s.types = dynamicpb.NewTypes(&files)
+	return s.decode, nil
+}
+
+func (s *protobufSchema) findImplicit(file parser.Result, scope protoreflect.FullName, messages []*descriptorpb.DescriptorProto) {
+	for _, m := range messages {
+		name := scope.Append(protoreflect.Name(m.GetName()))
+		if _, ok := file.MessageNode(m).(*ast.SyntheticMapEntryNode); ok {
+			s.implicit[name] = true
+		}
+		s.findImplicit(file, name, m.NestedType)
+	}
+}
+
+// findMessage returns the message with an index among those that the schema declares, or nil.
+func (s *protobufSchema) findMessage(messages protoreflect.MessageDescriptors, index int) protoreflect.MessageDescriptor {
+	for i := range messages.Len() {
+		m := messages.Get(i)
+		if s.implicit[m.FullName()] {
+			continue
+		}
+		if index == 0 {
+			return m
+		}
+		index--
+	}
+	return nil
 }
 
 // parseProtobuf parses a .proto file, or a base64 FileDescriptorProto, which is what some clients register.
-func parseProtobuf(name, text string) (*descriptorpb.FileDescriptorProto, error) {
+func parseProtobuf(name, text string) (parser.Result, error) {
 	if raw, err := base64.StdEncoding.DecodeString(text); err == nil {
 		file := new(descriptorpb.FileDescriptorProto)
 		err := proto.UnmarshalOptions{RecursionLimit: maxDepth}.Unmarshal(raw, file)
 		file.Name = &name
-		setJSONNames(file.MessageType)
-		return file, err
+		return parser.ResultWithoutAST(file), err
 	}
 	if strings.Count(text, "{")+strings.Count(text, "[")+strings.Count(text, "<") > maxBrackets {
 		return nil, fmt.Errorf("%.200s has more than %d blocks", name, maxBrackets)
@@ -84,21 +136,7 @@ func parseProtobuf(name, text string) (*descriptorpb.FileDescriptorProto, error)
 		return nil, err
 	}
 	// Confluent's registry prints maps as messages with the map_entry option, which validation would reject.
-	result, err := parser.ResultFromAST(tree, false, handler)
-	if err != nil {
-		return nil, err
-	}
-	return result.FileDescriptorProto(), nil
-}
-
-// setJSONNames gives each field a JSON name, which the compiler requires and generated descriptors omit.
-func setJSONNames(messages []*descriptorpb.DescriptorProto) {
-	for _, m := range messages {
-		for _, f := range m.Field {
-			f.JsonName = f.Name
-		}
-		setJSONNames(m.NestedType)
-	}
+	return parser.ResultFromAST(tree, false, handler)
 }
 
 func registerFiles(files *protoregistry.Files, file protoreflect.FileDescriptor) error {
@@ -127,10 +165,10 @@ func (s *protobufSchema) decode(payload []byte, maxBytes int) (text []byte, err 
 	var descriptor protoreflect.MessageDescriptor
 	messages := s.file.Messages()
 	for _, i := range indexes {
-		if i < 0 || i >= messages.Len() || messages.Get(i).IsMapEntry() {
+		descriptor = s.findMessage(messages, i)
+		if descriptor == nil || descriptor.IsMapEntry() {
 			return nil, fmt.Errorf("schema has no message at indexes %v", indexes)
 		}
-		descriptor = messages.Get(i)
 		messages = descriptor.Messages()
 	}
 	check := protobufChecker{types: s.types, maxCost: maxBytes}
