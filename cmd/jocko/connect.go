@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
@@ -34,6 +36,8 @@ type connection struct {
 	rawProperties config.Map // of the file or profile, with their references to config providers
 	profile       string     // the saved profile that the properties are from; "" if there is none
 	watch         watchState
+
+	warned []string // by warnOnce
 }
 
 // propertiesError reports client properties that cannot be read or used.
@@ -73,11 +77,23 @@ func (c *connection) options() ([]kgo.Opt, error) {
 		}
 		c.properties = p
 	}
-	opts, err := client.ConnectionOptions(c.properties)
+	opts, err := client.ConnectionOptions(c.properties, c.timeout, c.warnOnce)
 	if err != nil {
 		return nil, &propertiesError{err}
 	}
 	return opts, nil
+}
+
+// warnOnce prints a warning unless it has done so before, because a command may connect several times.
+func (c *connection) warnOnce(note string) {
+	if c.cmd != nil && !slices.Contains(c.warned, note) {
+		c.warned = append(c.warned, note)
+		printWarnings(c.cmd)(note)
+	}
+}
+
+func printWarnings(cmd *cobra.Command) certs.Warn {
+	return func(note string) { fmt.Fprintln(cmd.ErrOrStderr(), "Warning:", note) }
 }
 
 // addresses returns the bootstrap addresses in the order they are tried.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/ops"
@@ -99,11 +100,12 @@ func (c *consoleCommand) run(cmd *cobra.Command, _ []string) error {
 		Mount: mountConsole(handler),
 	}
 	if c.cert != "" {
-		pair, err := tls.LoadX509KeyPair(c.cert, cmp.Or(c.key, c.cert))
+		files := config.Map{config.SSLKeystoreLocation.Name: c.cert, config.SSLKeyLocation.Name: c.key}
+		pairs, err := certs.LoadKeystore(files, printWarnings(cmd))
 		if err != nil {
 			return fmt.Errorf("--listen-cert: %w", err)
 		}
-		scheme, serve.TLS = "https", &tls.Config{Certificates: []tls.Certificate{pair}}
+		scheme, serve.TLS = "https", &tls.Config{Certificates: pairs}
 	}
 	server, err := ops.Listen(serve)
 	if err != nil {
@@ -145,6 +147,7 @@ func (c *consoleCommand) options(cmd *cobra.Command) (opt console.Options, err e
 	} else if err := c.conn.admin(cmd.Context(), func(context.Context, client.Client) error { return nil }); err != nil {
 		return opt, err
 	}
+	c.oidc.Warn = printWarnings(cmd)
 	if opt.Provider, err = c.newProvider(opt.Mechanisms); err != nil {
 		return opt, err
 	}

@@ -141,7 +141,7 @@ func newProfileSave() *cobra.Command {
 			}
 			p, err := registry.loadProperties()
 			if err == nil {
-				_, err = newSchemaDecoder(p)
+				_, err = newSchemaDecoder(p, printWarnings(cmd))
 			}
 			if err != nil {
 				return err

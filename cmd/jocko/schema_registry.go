@@ -62,11 +62,11 @@ func (s *schemaRegistryFlags) decoder() (*schemaregistry.Decoder, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newSchemaDecoder(p)
+	return newSchemaDecoder(p, printWarnings(s.cmd))
 }
 
 // newSchemaDecoder returns a decoder for schema.registry.* properties, or nil if they have no URL.
-func newSchemaDecoder(p config.Map) (_ *schemaregistry.Decoder, err error) {
+func newSchemaDecoder(p config.Map, warn certs.Warn) (_ *schemaregistry.Decoder, err error) {
 	if p[registryURL] == "" {
 		return nil, nil
 	}
@@ -78,9 +78,11 @@ func newSchemaDecoder(p config.Map) (_ *schemaregistry.Decoder, err error) {
 			ssl["ssl."+name] = value
 		}
 	}
-	if c.TLS, err = certs.ClientConfig(ssl); err != nil {
+	secure, err := certs.NewClient(ssl, warn)
+	if err != nil {
 		return nil, fmt.Errorf("schema registry: %w", err)
 	}
+	c.Transport = secure.Transport(nil)
 	d, err := schemaregistry.New(c)
 	if err != nil {
 		return nil, &usageError{err}

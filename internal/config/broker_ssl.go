@@ -33,7 +33,7 @@ var (
 	SSLKeyPassword = Text{declare(Brokers, Key{
 		Name: "ssl.key.password", Type: TypePassword, Null: true, Importance: Medium,
 		Mode: PerBroker,
-		Doc:  "Password of an encrypted PEM key, or of the key in a JKS keystore if it differs from ssl.keystore.password.",
+		Doc:  "Password of an encrypted PEM key, or of the key in a keystore if it differs from ssl.keystore.password.",
 	})}
 	SSLKeystoreCertificateChain = Text{declare(Brokers, Key{
 		Name: "ssl.keystore.certificate.chain", Type: TypePassword, Null: true, Importance: Medium,
@@ -48,16 +48,16 @@ var (
 	SSLKeystoreLocation = Text{declare(Brokers, Key{
 		Name: "ssl.keystore.location", Type: TypeString, Null: true, Importance: Medium,
 		Mode: PerBroker,
-		Doc:  "PEM, PKCS12 or JKS file with the private key and its certificate chain. It is reloaded when it changes.",
+		Doc:  "PEM, PKCS12, JKS or JCEKS file with the private key and its certificate chain. It is reloaded when it changes.",
 	})}
 	SSLKeystorePassword = Text{declare(Brokers, Key{
 		Name: "ssl.keystore.password", Type: TypePassword, Null: true, Importance: Medium,
 		Mode: PerBroker,
-		Doc:  "Password of a PKCS12 or JKS keystore.",
+		Doc:  "Password of a PKCS12, JKS or JCEKS keystore.",
 	})}
 	SSLPrincipalMappingRules = Text{declare(Brokers, Key{
 		Name: "ssl.principal.mapping.rules", Type: TypeString, Default: "DEFAULT",
-		Doc: "Rules that map a client certificate's distinguished name to a principal: DEFAULT or RULE:pattern/replacement/[LU], separated by commas. Patterns use RE2 syntax.",
+		Doc: "Rules that map a client certificate's distinguished name to a principal: DEFAULT or RULE:pattern/replacement/[LU], separated by commas. Patterns use Java's syntax.",
 	})}
 	SSLTruststoreCertificates = Text{declare(Brokers, Key{
 		Name: "ssl.truststore.certificates", Type: TypePassword, Null: true, Importance: Medium,
@@ -67,12 +67,12 @@ var (
 	SSLTruststoreLocation = Text{declare(Brokers, Key{
 		Name: "ssl.truststore.location", Type: TypeString, Null: true, Importance: Medium,
 		Mode: PerBroker,
-		Doc:  "PEM, PKCS12 or JKS file with the certificates that client certificates are verified against. It is reloaded when it changes.",
+		Doc:  "PEM, PKCS12, JKS or JCEKS file with the certificates that client certificates are verified against. It is reloaded when it changes.",
 	})}
 	SSLTruststorePassword = Text{declare(Brokers, Key{
 		Name: "ssl.truststore.password", Type: TypePassword, Null: true, Importance: Medium,
 		Mode: PerBroker,
-		Doc:  "Password of a PKCS12 or JKS truststore.",
+		Doc:  "Password of a PKCS12, JKS or JCEKS truststore.",
 	})}
 )
 

@@ -164,7 +164,7 @@ func handler(opt Options) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case r.URL.EscapedPath() == "/healthz" || r.URL.EscapedPath() == "/readyz": // probes have no credentials
-		case opt.RequireCertificate != nil && opt.RequireCertificate() && (r.TLS == nil || len(r.TLS.VerifiedChains) == 0):
+		case opt.RequireCertificate != nil && opt.RequireCertificate() && (r.TLS == nil || len(r.TLS.PeerCertificates) == 0):
 			ReportRejection(r, "certificate")
 			writeText(w, http.StatusForbidden, "a client certificate is required")
 			return
@@ -173,7 +173,7 @@ func handler(opt Options) http.Handler {
 			w.Header()["Www-Authenticate"] = []string{`Basic realm="jocko"`, `Bearer realm="jocko"`}
 			writeText(w, http.StatusUnauthorized, "missing or invalid credentials")
 			return
-		case opt.Credentials != nil || r.TLS != nil && len(r.TLS.VerifiedChains) > 0:
+		case opt.Credentials != nil || r.TLS != nil && len(r.TLS.PeerCertificates) > 0:
 			SetAuthenticated(r)
 		}
 		mux.ServeHTTP(w, r)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"regexp"
 	"sync"
 
 	"github.com/travisjeffery/jocko/internal/metrics"
@@ -29,6 +30,9 @@ const (
 )
 
 var errHandshakeTooLarge = fmt.Errorf("client sent more than %d bytes during the handshake", maxHandshakeBytes)
+
+// unusableCertificate matches the errors for certificates that Java may accept. Package tls has no types for them.
+var unusableCertificate = regexp.MustCompile(`^tls: (failed to parse client certificate|client certificate contains an unsupported)`)
 
 var ciphertextPool = pool.NewPool(nil, func(b *[ciphertextSize]byte) { pool.PoisonBytes(b[:]) })
 
@@ -127,6 +131,9 @@ func (t *tlsSession) handshakeFailed(err error) metrics.CloseReason {
 		return metrics.ClosedWrongProtocol
 	}
 	if suppressed, ok := l.allowLog(handshakeLog); ok {
+		if unusableCertificate.MatchString(err.Error()) {
+			err = fmt.Errorf("the client's certificate must be reissued: %w", err)
+		}
 		c.srv.opt.Log.Warn("TLS handshake failed", "listener", l.Name, "address", c.nc.RemoteAddr(),
 			"error", fmt.Sprintf("%.500s", err), "suppressed", suppressed) // the error can quote the client
 	}

@@ -1,10 +1,9 @@
 // Package certs builds TLS configurations from Kafka's ssl.* configs.
 //
-// Keystores and truststores may be PEM, PKCS12 or JKS. The format is detected from the content.
+// Keystores and truststores may be PEM, PKCS12, JKS or JCEKS. An unusable entry is skipped and reported by name.
 //
 //   - Server is the configuration of a listener. It reloads changed files and maps client certificates to principals.
-//   - ClientConfig returns a client's *tls.Config from Kafka's client properties, for example
-//     ClientConfig(config.Map{"ssl.truststore.location": "ca.pem"}).
+//   - Client opens connections with Kafka's client properties.
 //   - NewAuthority generates a CA that issues server and client certificates as PEM.
 //
 // Errors name the config at fault and never contain a password or key.
@@ -14,7 +13,6 @@ import (
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -30,7 +28,8 @@ const maxFileSize = 8 << 20
 // source is a set of ssl.* configs with the contents of the files that they name.
 type source struct {
 	cfg                       config.Lookup
-	keystore, key, truststore []byte // nil if not configured
+	keystore, key, truststore []byte   // nil if not configured
+	notes                     []string // about the entries of the stores that have been parsed
 }
 
 // readSource reads the files that cfg names.
@@ -125,8 +124,9 @@ func (s *source) digest() [sha256.Size]byte {
 	return [sha256.Size]byte(h.Sum(nil))
 }
 
-// keyPairs returns the keystore's private keys with their certificate chains, or nil if there is no keystore.
-func (s *source) keyPairs() ([]tls.Certificate, error) {
+// keyPairs returns the keystore's private keys with their certificate chains, or nil if there is no keystore. Those that
+// permit usage come first.
+func (s *source) keyPairs(usage x509.ExtKeyUsage) ([]tls.Certificate, error) {
 	if s.keystore == nil {
 		if s.key != nil {
 			return nil, fmt.Errorf("%s is set without a certificate: set %s or %s",
@@ -135,15 +135,30 @@ func (s *source) keyPairs() ([]tls.Certificate, error) {
 		}
 		return nil, nil
 	}
-	pairs, err := parseKeystore(s.keystore, s.key, config.SSLKeystorePassword.In(s.cfg), config.SSLKeyPassword.In(s.cfg))
+	origin := s.origin(config.SSLKeystoreLocation, config.SSLKeystoreCertificateChain)
+	if s.key != nil {
+		origin += " with " + s.origin(config.SSLKeyLocation, config.SSLKeystoreKey)
+	}
+	pairs, notes, err := parseKeystore(s.keystore, s.key, config.SSLKeystorePassword.In(s.cfg), config.SSLKeyPassword.In(s.cfg))
 	if err != nil {
-		origin := s.origin(config.SSLKeystoreLocation, config.SSLKeystoreCertificateChain)
-		if s.key != nil {
-			origin += " with " + s.origin(config.SSLKeyLocation, config.SSLKeystoreKey)
-		}
 		return nil, fmt.Errorf("%s: %w", origin, err)
 	}
-	return pairs, nil
+	s.addNotes(origin, notes)
+	var suitable, others []tls.Certificate
+	for _, pair := range pairs {
+		if permitted := pair.Leaf.ExtKeyUsage; len(permitted) == 0 || slices.Contains(permitted, usage) {
+			suitable = append(suitable, pair)
+		} else {
+			others = append(others, pair)
+		}
+	}
+	return append(suitable, others...), nil
+}
+
+func (s *source) addNotes(origin string, notes []string) {
+	for _, note := range notes {
+		s.notes = append(s.notes, origin+": "+note)
+	}
 }
 
 // trusted returns the truststore's certificates, or nil if there is no truststore.
@@ -151,13 +166,12 @@ func (s *source) trusted() ([]*x509.Certificate, error) {
 	if s.truststore == nil {
 		return nil, nil
 	}
-	trusted, err := parseTruststore(s.truststore, config.SSLTruststorePassword.In(s.cfg))
-	if err == nil && len(trusted) == 0 {
-		err = errNoCertificate
-	}
+	origin := s.origin(config.SSLTruststoreLocation, config.SSLTruststoreCertificates)
+	trusted, notes, err := parseTruststore(s.truststore, config.SSLTruststorePassword.In(s.cfg))
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", s.origin(config.SSLTruststoreLocation, config.SSLTruststoreCertificates), err)
+		return nil, fmt.Errorf("%s: %w", origin, err)
 	}
+	s.addNotes(origin, notes)
 	return trusted, nil
 }
 
@@ -232,55 +246,13 @@ func (s *source) baseConfig() (c *tls.Config, warnings []string, err error) {
 	return c, warnings, nil
 }
 
-// ClientConfig returns the TLS configuration for Kafka's client properties: ssl.truststore.*, ssl.keystore.*,
-// ssl.key.password, ssl.key.location, ssl.enabled.protocols, ssl.protocol, ssl.cipher.suites and
-// ssl.endpoint.identification.algorithm. Without a truststore it trusts the system's CAs.
-//
-// ServerName is empty. tls.Dial and tls.Dialer derive it from the address; a caller of tls.Client must set it on a
-// clone.
-//
-// It fails if a property is invalid, or if a keystore or truststore cannot be read, decrypted or parsed.
-func ClientConfig(properties config.Lookup) (*tls.Config, error) {
+// LoadKeystore returns the key pairs of a server that ssl.keystore.* and ssl.key.* configure. It fails like NewClient.
+func LoadKeystore(properties config.Lookup, warn Warn) ([]tls.Certificate, error) {
 	s, err := readSource(properties)
 	if err != nil {
 		return nil, err
 	}
-	c, _, err := s.baseConfig()
-	if err != nil {
-		return nil, err
-	}
-	if protocol, _ := properties.Lookup(config.Brokers.Get("ssl.protocol")); strings.TrimSpace(protocol) == "TLSv1.2" {
-		c.MaxVersion = tls.VersionTLS12
-	}
-	if c.Certificates, err = s.keyPairs(); err != nil {
-		return nil, err
-	}
-	trusted, err := s.trusted()
-	if err != nil {
-		return nil, err
-	}
-	c.RootCAs = newPool(trusted)
-
-	identification := config.Text{Key: config.Brokers.Get("ssl.endpoint.identification.algorithm")}
-	switch algorithm := identification.In(properties); strings.ToLower(algorithm) {
-	case "https":
-	case "", "none": // Java's and librdkafka's values
-		c.InsecureSkipVerify = true // replaced by VerifyConnection
-		c.VerifyConnection = func(state tls.ConnectionState) error { return verifyChain(state.PeerCertificates, c.RootCAs) }
-	default:
-		return nil, fmt.Errorf("%s: unknown algorithm %q: use https, or an empty value to skip host name verification",
-			identification.Name, algorithm)
-	}
-	return c, nil
-}
-
-// verifyChain verifies a server's certificate chain, but not its host name.
-func verifyChain(chain []*x509.Certificate, roots *x509.CertPool) error {
-	if len(chain) == 0 {
-		return errors.New("server presented no certificate")
-	}
-	if _, err := chain[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: newPool(chain[1:])}); err != nil {
-		return &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: err}
-	}
-	return nil
+	pairs, err := s.keyPairs(x509.ExtKeyUsageServerAuth)
+	warn.report(s.notes)
+	return pairs, err
 }

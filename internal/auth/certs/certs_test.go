@@ -3,7 +3,6 @@ package certs
 import (
 	"bytes"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"io"
 	"log/slog"
@@ -109,7 +108,7 @@ func TestTruststoreFormats(t *testing.T) {
 		{"keytool.p12", "store-secret", "broker root"},
 		{"openssl.p12", "store-secret", "broker"},
 	} {
-		trusted, err := parseTruststore(readTestdata(t, tc.file), tc.password)
+		trusted, _, err := parseTruststore(readTestdata(t, tc.file), tc.password)
 		var names []string
 		for _, c := range trusted {
 			names = append(names, c.Subject.CommonName)
@@ -135,7 +134,7 @@ func TestInvalidConfigsNameTheKey(t *testing.T) {
 		"keystore.location=@chain.pem key.location=@key-aes.pem":                          "ssl.key.password is not set",
 		"keystore.location=@chain.pem key.location=@key-aes.pem key.password=bad-secret":  "ssl.key.password is wrong",
 		"keystore.location=@chain.pem key.location=@key-legacy.pem key.password=a-secret": "legacy PEM encryption",
-		"keystore.location=@openssl.p12 keystore.password=bad-secret":                     "ssl.keystore.password is missing or wrong",
+		"keystore.location=@openssl.p12 keystore.password=bad-secret":                     "ssl.keystore.password is wrong",
 		"keystore.location=@keystore.jks keystore.password=bad-secret":                    "ssl.keystore.password is wrong",
 		"keystore.location=@keystore.jks keystore.password=store-secret":                  "ssl.key.password",
 
@@ -381,14 +380,14 @@ func TestCheck(t *testing.T) {
 
 // A corrupt file that replaces a good one must not crash the broker.
 func FuzzStores(f *testing.F) {
-	for _, name := range []string{"chain.pem", "key-pkcs1.pem", "keystore.jks", "truststore.jks"} {
+	for _, name := range []string{"chain.pem", "key-pkcs1.pem", "keystore.jks", "truststore.jks", "legacy.p12", "openssl.p12"} {
 		f.Add(readTestdata(f, name))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		_, _ = parseTruststore(data, "")
-		pairs, _ := parseKeystore(data, nil, "", "key-secret")
+		_, _, _ = parseTruststore(data, "")
+		pairs, _, _ := parseKeystore(data, nil, "", "key-secret")
 		for _, pair := range pairs {
-			if _, err := x509.ParseCertificate(pair.Certificate[0]); err != nil {
+			if _, err := parseCertificate(pair.Certificate[0]); err != nil {
 				t.Error(err)
 			}
 		}

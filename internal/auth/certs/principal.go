@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"unicode/utf8"
 )
 
 // keywords are the attribute types that RFC 2253 names.
@@ -20,6 +19,10 @@ var keywords = map[string]string{
 var stringTags = []int{
 	asn1.TagUTF8String, asn1.TagPrintableString, asn1.TagT61String, asn1.TagIA5String, asn1.TagGeneralString,
 	asn1.TagBMPString,
+}
+
+func isString(v asn1.RawValue) bool {
+	return v.Class == asn1.ClassUniversal && !v.IsCompound && slices.Contains(stringTags, v.Tag)
 }
 
 // attributeSET is a relative distinguished name. Package asn1 requires the suffix.
@@ -48,7 +51,7 @@ func DistinguishedName(der []byte) (string, error) {
 			switch keyword, ok := keywords[a.Type.String()]; {
 			case !ok:
 				fmt.Fprintf(&b, "%s=#%x", a.Type, a.Value.FullBytes)
-			case a.Value.Class != asn1.ClassUniversal || a.Value.IsCompound || !slices.Contains(stringTags, a.Value.Tag):
+			case !isString(a.Value):
 				fmt.Fprintf(&b, "%s=#%x", keyword, a.Value.FullBytes)
 			default:
 				b.WriteString(keyword + "=")
@@ -79,11 +82,10 @@ func writeValue(b *strings.Builder, value string) {
 type mappingRules []mappingRule
 
 type mappingRule struct {
-	pattern     *regexp.Regexp // nil for DEFAULT
-	whole       *regexp.Regexp // pattern, anchored at both ends
-	emptyAtEnd  *regexp.Regexp // matches one character if pattern matches the empty string after it
-	replacement string         // in the syntax of regexp.Regexp.Expand
-	letterCase  string         // "L", "U" or ""
+	pattern     pattern // nil for DEFAULT
+	ignoresCase bool
+	replacement string // in the syntax of regexp.Regexp.Expand
+	letterCase  string // "L", "U" or ""
 }
 
 // ruleSyntax matches the first rule of a list.
@@ -118,22 +120,17 @@ func parseMappingRules(text string) (mappingRules, error) {
 
 func (r *mappingRule) compile(pattern, replacement, letterCase string) (err error) {
 	r.letterCase = letterCase
-	if r.pattern, err = regexp.Compile(pattern); err != nil {
+	r.ignoresCase = ignoreCaseFlag.MatchString(pattern)
+	if r.pattern, err = compilePattern(pattern); err != nil {
 		return err
 	}
-	if r.whole, err = regexp.Compile(`\A(?:` + pattern + `)\z`); err != nil {
-		return err
-	}
-	if r.emptyAtEnd, err = regexp.Compile(`\A(?s:.)(?:` + pattern + `)\z`); err != nil {
-		return err
-	}
-	r.replacement, err = translateReplacement(replacement, r.pattern)
+	r.replacement, err = translateReplacement(replacement, r.pattern.groupNames())
 	return err
 }
 
 // translateReplacement converts from the syntax of Java's Matcher.replaceAll. As in Kafka, a reference to a group
 // number that does not exist is literal text.
-func translateReplacement(java string, pattern *regexp.Regexp) (string, error) {
+func translateReplacement(java string, groups []string) (string, error) {
 	isDigit := func(i int) bool { return i < len(java) && '0' <= java[i] && java[i] <= '9' }
 	var b strings.Builder
 	for i := 0; i < len(java); i++ {
@@ -147,17 +144,17 @@ func translateReplacement(java string, pattern *regexp.Regexp) (string, error) {
 			b.WriteByte(java[i])
 		case isDigit(i + 1):
 			group := int(java[i+1] - '0')
-			if group > pattern.NumSubexp() {
+			if group >= len(groups) {
 				b.WriteString("$$")
 				continue
 			}
-			for i++; isDigit(i+1) && group*10+int(java[i+1]-'0') <= pattern.NumSubexp(); i++ {
+			for i++; isDigit(i+1) && group*10+int(java[i+1]-'0') < len(groups); i++ {
 				group = group*10 + int(java[i+1]-'0')
 			}
 			fmt.Fprintf(&b, "${%d}", group)
 		default:
 			reference, _, closed := strings.Cut(java[i:], "}")
-			if name, ok := strings.CutPrefix(reference, "${"); !ok || !closed || pattern.SubexpIndex(name) < 0 {
+			if name, ok := strings.CutPrefix(reference, "${"); !ok || !closed || name == "" || !slices.Contains(groups, name) {
 				return "", errors.New("$ must be followed by a group number or {name}")
 			}
 			b.WriteString(reference + "}")
@@ -186,27 +183,22 @@ func (rules mappingRules) apply(name string) (string, error) {
 		if r.pattern == nil {
 			return name, nil
 		}
-		if !r.whole.MatchString(name) {
+		result, matched, err := r.pattern.rewrite(name, r.replacement)
+		if err != nil {
+			return "", fmt.Errorf("ssl.principal.mapping.rules: %w for %q", err, name)
+		}
+		if !matched {
 			continue
 		}
-		if strings.ContainsAny(name, foldsToASCII) && ignoreCaseFlag.MatchString(r.pattern.String()) {
+		if strings.ContainsAny(name, foldsToASCII) && r.ignoresCase {
 			return "", fmt.Errorf("%+q has a character that a case-insensitive rule would take for an ASCII letter", name)
 		}
-		return r.replace(name), nil
+		return r.convertCase(result), nil
 	}
 	return "", fmt.Errorf("no rule in ssl.principal.mapping.rules matches %q", name)
 }
 
-func (r *mappingRule) replace(name string) string {
-	result := r.pattern.ReplaceAllString(name, r.replacement)
-	// Unlike Go, Java also replaces an empty match right after another match: RULE:.*/x/ yields "xx".
-	matches := r.pattern.FindAllStringIndex(name, -1)
-	if last := matches[len(matches)-1]; last[0] < last[1] && last[1] == len(name) {
-		_, size := utf8.DecodeLastRuneInString(name)
-		if tail := name[len(name)-size:]; r.emptyAtEnd.MatchString(tail) {
-			result += r.emptyAtEnd.ReplaceAllString(tail, r.replacement)
-		}
-	}
+func (r *mappingRule) convertCase(result string) string {
 	switch r.letterCase {
 	case "L":
 		// Go alone would turn a capital I with a dot into a plain i, and so into another user.

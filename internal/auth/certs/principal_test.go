@@ -58,6 +58,9 @@ func TestMappingDoesNotFoldNamesIntoASCII(t *testing.T) {
 	for _, c := range []struct{ rule, name string }{
 		{"RULE:^CN=(.*)$/$1/L", "CN=adm\u0130n"},
 		{"RULE:(?i)^cn=kafka$/admin/", "CN=\u212aafka"},
+		{"RULE:(?i)^(?!x)cn=kafka$/admin/", "CN=\u212aafka"},
+		{"RULE:(?i)^(?!x)cn=admin$/admin/", "CN=adm\u0130n"},
+		{"RULE:(?i)^(?!x)cn=admin$/admin/", "CN=adm\u0131n"},
 	} {
 		rules, err := parseMappingRules(c.rule)
 		if err != nil {
@@ -69,9 +72,17 @@ func TestMappingDoesNotFoldNamesIntoASCII(t *testing.T) {
 	}
 }
 
+func TestBacktrackingIsBounded(t *testing.T) {
+	rules := must(parseMappingRules(`RULE:^(?!x)(a|aa)+\1$/b/,DEFAULT`))
+	if name, err := rules.apply(strings.Repeat("a", 200) + "!"); err == nil {
+		t.Errorf("a later rule mapped the name to %s", name)
+	}
+}
+
 func TestInvalidMappingRules(t *testing.T) {
 	for _, text := range []string{
-		"", "default", "DEFAULTS", "RULE:a/b", "RULE:a/b/L/", "RULE:(/b/", "RULE:(?=a)a/b/", "RULE:a/$/", "RULE:a/${b}/", "DEFAULT,RUL:a/b/",
+		"", "default", "DEFAULTS", "RULE:a/b", "RULE:a/b/L/", "RULE:(/b/", "RULE:a/$/", "RULE:a/${b}/", "DEFAULT,RUL:a/b/",
+		"RULE:[a-z&&[^b]]/b/", "RULE:[a[b]]/b/", `RULE:\h/b/`,
 	} {
 		if _, err := parseMappingRules(text); err == nil {
 			t.Errorf("%q was accepted", text)

@@ -54,12 +54,13 @@ type serverState struct {
 	rules    mappingRules
 	required bool // ssl.client.auth=required
 	warnings []string
+	notes    []string // about entries of the stores
 	leaves   []*x509.Certificate
 	known    []*x509.Certificate // of the keystore and the truststore
 	expiry   Expiry
 }
 
-// Expiry holds the times at which a listener stops working.
+// Expiry holds the times at which a listener's certificates expire.
 type Expiry struct {
 	// Keystore is when the first certificate of the listener's own chain expires.
 	Keystore time.Time
@@ -76,7 +77,8 @@ func NewServer(opt ServerOptions, broker config.Lookup) (*Server, error) {
 	return s, nil
 }
 
-// TLSConfig returns a configuration whose handshakes use the most recently loaded state.
+// TLSConfig returns a configuration whose handshakes use the most recently loaded state. After a handshake, any
+// PeerCertificates have been verified, although VerifiedChains is empty.
 func (s *Server) TLSConfig() *tls.Config {
 	return &tls.Config{
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return s.current.Load().config, nil },
@@ -91,19 +93,6 @@ func (s *Server) PrincipalName(c *x509.Certificate) (string, error) {
 // RequiresClientCertificate reports whether ssl.client.auth is required.
 func (s *Server) RequiresClientCertificate() bool {
 	return s.current.Load().required
-}
-
-// PeerRoots returns the roots with which a client in the same process verifies this listener on any broker: the
-// system's CAs, the truststore and the listener's own certificate chain.
-func (s *Server) PeerRoots() *x509.CertPool {
-	pool, err := x509.SystemCertPool()
-	if err != nil {
-		pool = x509.NewCertPool()
-	}
-	for _, c := range s.current.Load().known {
-		pool.AddCert(c)
-	}
-	return pool
 }
 
 // Expiry returns the expiry of the certificates in use.
@@ -162,6 +151,7 @@ func (s *Server) loadLocked(broker config.Lookup) error {
 	for _, warning := range next.warnings {
 		log.Warn("TLS setting partly ignored", "reason", warning)
 	}
+	LogTo(log).report(next.notes)
 	if err := next.checkValidity(); err != nil {
 		log.Warn("TLS certificate is expired or not yet valid; clients will reject it", "error", err)
 	}
@@ -244,6 +234,7 @@ func (s *Server) build(broker config.Lookup, previous *serverState) (*serverStat
 	if err := s.loadTruststore(src, next); err != nil {
 		return nil, err
 	}
+	next.notes = src.notes
 	if err := next.checkValidity(); err != nil && previous != nil && previous.checkValidity() == nil {
 		return nil, fmt.Errorf("%s: %w", src.origin(config.SSLKeystoreLocation, config.SSLKeystoreCertificateChain), err)
 	}
@@ -284,7 +275,7 @@ func (s *Server) resolveSecrets(cfg config.Scoped) (config.Lookup, error) {
 }
 
 func (s *Server) loadKeystore(src *source, state *serverState) error {
-	pairs, err := src.keyPairs()
+	pairs, err := src.keyPairs(x509.ExtKeyUsageServerAuth)
 	if err != nil {
 		return err
 	}
@@ -296,7 +287,7 @@ func (s *Server) loadKeystore(src *source, state *serverState) error {
 	for _, pair := range pairs {
 		state.leaves = append(state.leaves, pair.Leaf)
 		for _, der := range pair.Certificate {
-			c, err := x509.ParseCertificate(der)
+			c, err := parseCertificate(der)
 			if err != nil {
 				return err
 			}
@@ -323,11 +314,13 @@ func (s *Server) loadTruststore(src *source, state *serverState) error {
 		return fmt.Errorf("%s is %s, but there is no truststore: set %s or %s", key, mode,
 			config.SSLTruststoreLocation.Name, config.SSLTruststoreCertificates.Name)
 	case mode == "requested" || s.opt.DeferClientAuth:
-		state.config.ClientAuth = tls.VerifyClientCertIfGiven
+		state.config.ClientAuth = tls.RequestClientCert
 	default:
-		state.config.ClientAuth = tls.RequireAndVerifyClientCert
+		state.config.ClientAuth = tls.RequireAnyClientCert
 	}
-	state.config.ClientCAs, state.required = newPool(trusted), mode == "required"
+	state.config.VerifyConnection = newVerifier(trusted).verifyClient
+	state.config.ClientCAs = newPool(trusted) // only for the names that clients select a certificate by
+	state.required = mode == "required"
 	state.expiry.Truststore = slices.MaxFunc(trusted, func(a, b *x509.Certificate) int {
 		return a.NotAfter.Compare(b.NotAfter)
 	}).NotAfter
@@ -336,11 +329,9 @@ func (s *Server) loadTruststore(src *source, state *serverState) error {
 
 // checkValidity returns an error if one of the listener's certificates is expired or not yet valid.
 func (state *serverState) checkValidity() error {
-	now := time.Now()
 	for _, c := range state.leaves {
-		if now.Before(c.NotBefore) || now.After(c.NotAfter) {
-			return fmt.Errorf("certificate %q is valid only from %s to %s", subjectOf(c),
-				c.NotBefore.Format(time.RFC3339), c.NotAfter.Format(time.RFC3339))
+		if err := checkDates(c); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -6,322 +6,253 @@ import (
 	"crypto"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/base64"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+	"time"
 
-	"github.com/pavlo-v-chernykh/keystore-go/v4"
-	"software.sslmate.com/src/go-pkcs12"
+	"github.com/travisjeffery/jocko/internal/auth/keystore"
 )
 
-var (
-	errNoCertificate = errors.New("contains no certificate")
-	errNoKey         = errors.New("contains no private key")
-	errKeyMismatch   = errors.New("no certificate matches the private key")
-	errUnknownFormat = errors.New("not in PEM, PKCS12 or JKS format")
-)
+// store is a keystore or truststore with its certificates parsed.
+type store struct {
+	*keystore.Store
+	parsed map[*keystore.Certificate]*x509.Certificate // lacks those that cannot be parsed
+	notes  []string                                    // each names an entry that is skipped or needs attention
+}
 
-// format is the file format of a keystore or truststore.
-type format int
-
-const (
-	formatUnknown format = iota
-	formatPEM
-	formatPKCS12
-	formatJKS
-)
-
-// detectFormat ignores ssl.keystore.type and ssl.truststore.type, because Java also reads a PKCS12 file that is
-// declared as JKS, and the reverse.
-func detectFormat(data []byte) format {
+func openStore(data []byte, password, passwordKey string) (*store, error) {
+	file, err := keystore.Parse(data, password)
 	switch {
-	case bytes.HasPrefix(data, []byte{0xfe, 0xed, 0xfe, 0xed}):
-		return formatJKS
-	case len(data) > 1 && data[0] == 0x30 && data[1] >= 0x80: // a long ASN.1 sequence
-		return formatPKCS12
-	case bytes.Contains(data, []byte("-----BEGIN ")):
-		return formatPEM
+	case errors.Is(err, keystore.ErrPassword) && password == "":
+		return nil, fmt.Errorf("%s is missing or wrong", passwordKey)
+	case errors.Is(err, keystore.ErrPassword):
+		return nil, fmt.Errorf("%s is wrong, or the file is corrupt", passwordKey)
+	case err != nil:
+		return nil, err
 	}
-	return formatUnknown
+	s := &store{Store: file, parsed: make(map[*keystore.Certificate]*x509.Certificate)}
+	for _, err := range file.Skipped {
+		s.notef("skipped %v", err)
+	}
+	for _, entry := range file.Certificates {
+		c, err := parseCertificate(entry.DER)
+		if err != nil {
+			s.notef("skipped %s: %v: reissue or remove it", entry.Name, err)
+			continue
+		}
+		s.parsed[entry] = c
+	}
+	return s, nil
+}
+
+func (s *store) notef(format string, args ...any) {
+	s.notes = append(s.notes, fmt.Sprintf(format, args...))
+}
+
+// newError returns the error for a store without a usable entry, with the first reasons.
+func (s *store) newError(problem string) error {
+	const maxReasons = 10
+	reasons := s.notes[:min(len(s.notes), maxReasons)]
+	return errors.New(strings.Join(append([]string{problem}, reasons...), "; "))
+}
+
+// parseTruststore returns at least one certificate. It also accepts a keystore.
+func parseTruststore(data []byte, password string) (trusted []*x509.Certificate, notes []string, err error) {
+	s, err := openStore(data, password, "ssl.truststore.password")
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, entry := range s.Certificates {
+		if c := s.parsed[entry]; c != nil && entry.Trusted {
+			trusted = append(trusted, c)
+		}
+	}
+	for _, entry := range s.Certificates {
+		c := s.parsed[entry]
+		if c == nil {
+			continue
+		}
+		if !slices.ContainsFunc(trusted, c.Equal) {
+			s.notef("skipped %s: %q is not marked as trusted: to trust it, add it with 'keytool -importcert'", entry.Name, subjectOf(c))
+		} else if err := checkDates(c); err != nil {
+			s.notef("%s: %v: renew or remove it", entry.Name, err)
+		}
+	}
+	if len(trusted) == 0 {
+		return nil, nil, s.newError("contains no certificate to trust")
+	}
+	return trusted, s.notes, nil
 }
 
 // parseKeystore returns at least one key pair. key, if set, is a PEM private key for the PEM certificates in data.
-func parseKeystore(data, key []byte, storePassword, keyPassword string) ([]tls.Certificate, error) {
-	var pair tls.Certificate
-	var err error
-	switch f := detectFormat(data); {
-	case f == formatUnknown:
-		err = errUnknownFormat
-	case f == formatPEM:
-		pair, err = parsePEMKeystore(data, key, keyPassword)
-	case key != nil:
-		err = errors.New("a separate private key requires certificates in PEM format")
-	case f == formatPKCS12:
-		pair, err = parsePKCS12Keystore(data, cmp.Or(storePassword, keyPassword))
-	default:
-		return parseJKSKeystore(data, storePassword, cmp.Or(keyPassword, storePassword))
+func parseKeystore(data, key []byte, storePassword, keyPassword string) (pairs []tls.Certificate, notes []string, err error) {
+	s, err := openStore(data, storePassword, "ssl.keystore.password")
+	if err != nil && storePassword == "" {
+		s, err = openStore(data, keyPassword, "ssl.keystore.password")
 	}
-	if err != nil {
-		return nil, err
+	if err == nil && key != nil {
+		err = s.replaceKeys(key)
 	}
-	return []tls.Certificate{pair}, nil
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case len(s.Keys) == 0 && s.Format == keystore.PEM:
+		return nil, nil, s.newError("contains no private key: add it to the file, or set ssl.key.location or ssl.keystore.key")
+	case len(s.Keys) == 0:
+		return nil, nil, s.newError("contains no private key")
+	}
+	if pairs = s.loadKeyPairs(storePassword, keyPassword); len(pairs) == 0 {
+		return nil, nil, s.newError("contains no usable private key")
+	}
+	s.noteUnusedCertificates(pairs)
+	return pairs, s.notes, nil
 }
 
-func parseTruststore(data []byte, password string) ([]*x509.Certificate, error) {
-	switch detectFormat(data) {
-	case formatPEM:
-		certificates, _, err := parsePEM(data)
-		return certificates, err
-	case formatPKCS12:
-		return parsePKCS12Truststore(data, password)
-	case formatJKS:
-		return parseJKSTruststore(data, password)
+// replaceKeys uses the keys of another PEM file.
+func (s *store) replaceKeys(data []byte) error {
+	other, err := openStore(data, "", "ssl.key.password")
+	if err != nil {
+		return err
 	}
-	return nil, errUnknownFormat
+	if s.Format != keystore.PEM || other.Format != keystore.PEM {
+		return errors.New("a separate private key and its certificates must be in PEM format")
+	}
+	s.notes = append(s.notes, other.notes...)
+	s.Keys = other.Keys
+	for i := range s.Keys {
+		s.Keys[i].Certificates = s.Certificates
+	}
+	return nil
 }
 
-// newKeyPair returns key with its certificate chain, which it assembles from certificates in any order.
-func newKeyPair(key any, certificates []*x509.Certificate) (tls.Certificate, error) {
-	chain, err := buildChain(key, certificates)
-	if err != nil {
-		return tls.Certificate{}, err
+// loadKeyPairs returns the usable keys in Java's order of preference, since that decides a client's principal. It
+// returns expired ones only if there are no others.
+func (s *store) loadKeyPairs(storePassword, keyPassword string) []tls.Certificate {
+	var valid, expired []tls.Certificate
+	var expiredNotes []string
+	slices.SortStableFunc(s.Keys, func(a, b keystore.Key) int { return javaBucket(a.Alias) - javaBucket(b.Alias) })
+	for _, key := range s.Keys {
+		pair, err := s.loadKeyPair(key, storePassword, keyPassword)
+		if err != nil {
+			s.notef("skipped %s: %v", key.Name, err)
+		} else if err := checkDates(pair.Leaf); err != nil {
+			expired = append(expired, pair)
+			expiredNotes = append(expiredNotes, fmt.Sprintf("skipped %s: %v", key.Name, err))
+		} else {
+			valid = append(valid, pair)
+		}
 	}
-	pair := tls.Certificate{PrivateKey: key, Leaf: chain[0]}
+	if len(valid) == 0 {
+		return expired
+	}
+	s.notes = append(s.notes, expiredNotes...)
+	preferred := []x509.PublicKeyAlgorithm{x509.ECDSA, x509.Ed25519, x509.RSA}
+	slices.SortStableFunc(valid, func(a, b tls.Certificate) int {
+		return slices.Index(preferred, a.Leaf.PublicKeyAlgorithm) - slices.Index(preferred, b.Leaf.PublicKeyAlgorithm)
+	})
+	return valid
+}
+
+// javaBucket returns the position of an alias in the HashMap that Java's default key manager iterates over.
+func javaBucket(alias string) int {
+	const buckets = 16
+	var hash uint32
+	for _, r := range strings.ToLower(alias) {
+		hash = 31*hash + uint32(r)
+	}
+	return int((hash ^ hash>>16) % buckets)
+}
+
+func (s *store) loadKeyPair(entry keystore.Key, storePassword, keyPassword string) (pair tls.Certificate, err error) {
+	key, err := entry.Decrypt(cmp.Or(keyPassword, storePassword))
+	if errors.Is(err, keystore.ErrPassword) && s.Format == keystore.PKCS12 { // keytool ignores -keypass for this format
+		key, err = entry.Decrypt(storePassword)
+	}
+	switch {
+	case errors.Is(err, keystore.ErrPassword) && keyPassword == "":
+		return pair, errors.New("it has a password of its own, but ssl.key.password is not set")
+	case errors.Is(err, keystore.ErrPassword):
+		return pair, errors.New("ssl.key.password is wrong")
+	case err != nil:
+		return pair, err
+	}
+	var candidates []*x509.Certificate
+	for _, c := range entry.Certificates {
+		if s.parsed[c] != nil {
+			candidates = append(candidates, s.parsed[c])
+		}
+	}
+	chain, err := buildChain(key, candidates)
+	if err != nil {
+		return pair, err
+	}
+	pair = tls.Certificate{PrivateKey: key, Leaf: chain[0]}
 	for _, c := range chain {
 		pair.Certificate = append(pair.Certificate, c.Raw)
 	}
 	return pair, nil
 }
 
-// buildChain returns the certificate of key followed by its issuers.
-func buildChain(key any, certificates []*x509.Certificate) ([]*x509.Certificate, error) {
+func (s *store) noteUnusedCertificates(pairs []tls.Certificate) {
+	used := make(map[string]bool)
+	for _, pair := range pairs {
+		for _, der := range pair.Certificate {
+			used[string(der)] = true
+		}
+	}
+	for _, entry := range s.Certificates {
+		forTruststore := entry.Trusted && s.Format != keystore.PEM
+		if c := s.parsed[entry]; c != nil && !used[string(c.Raw)] && !forTruststore {
+			s.notef("skipped %s: %q is not in the chain of a usable key", entry.Name, subjectOf(c))
+		}
+	}
+}
+
+// buildChain returns the certificate of key followed by its issuers, which it selects from candidates in any order.
+func buildChain(key any, candidates []*x509.Certificate) ([]*x509.Certificate, error) {
 	signer, ok := key.(crypto.Signer)
 	if !ok {
 		return nil, fmt.Errorf("unsupported private key type %T", key)
 	}
 	public := signer.Public().(interface{ Equal(crypto.PublicKey) bool })
 	var chain []*x509.Certificate
-	next := slices.IndexFunc(certificates, func(c *x509.Certificate) bool { return public.Equal(c.PublicKey) })
-	for next >= 0 {
-		last := certificates[next]
+	last := findCurrent(candidates, func(c *x509.Certificate) bool { return public.Equal(c.PublicKey) })
+	for last != nil {
 		chain = append(chain, last)
-		next = slices.IndexFunc(certificates, func(c *x509.Certificate) bool {
-			return bytes.Equal(c.RawSubject, last.RawIssuer) && !slices.ContainsFunc(chain, c.Equal) &&
+		issuer := canonicalName(last.RawIssuer)
+		last = findCurrent(candidates, func(c *x509.Certificate) bool {
+			return bytes.Equal(canonicalName(c.RawSubject), issuer) && !slices.ContainsFunc(chain, c.Equal) &&
 				(len(c.SubjectKeyId) == 0 || len(last.AuthorityKeyId) == 0 || bytes.Equal(c.SubjectKeyId, last.AuthorityKeyId))
 		})
 	}
 	if len(chain) == 0 {
-		return nil, errKeyMismatch
+		return nil, errors.New("no certificate matches the private key")
 	}
 	return chain, nil
 }
 
-// pemBlock matches a block with any line structure. Package pem requires line breaks, which the continuation lines of
-// a properties file remove.
-var pemBlock = regexp.MustCompile(`(?s)-----BEGIN ([A-Z0-9 ]+)-----(.*?)-----END ([A-Z0-9 ]+)-----`)
-
-// pemKey is an undecoded private key.
-type pemKey struct {
-	label string
-	der   []byte
-}
-
-// parsePEM returns the certificates and private keys in data. It rejects a truncated block, which indicates a file
-// that is still being written.
-func parsePEM(data []byte) (certificates []*x509.Certificate, keys []pemKey, err error) {
-	blocks := pemBlock.FindAllSubmatch(data, -1)
-	if len(blocks) != bytes.Count(data, []byte("-----BEGIN")) {
-		return nil, nil, errors.New("incomplete PEM block")
-	}
-	for _, block := range blocks {
-		label, body := string(block[1]), string(block[2])
-		if strings.Contains(body, "Proc-Type:") {
-			return nil, nil, errors.New("legacy PEM encryption is not supported: " + convertKeyHint)
-		}
-		der, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(body), ""))
-		switch {
-		case err != nil || label != string(block[3]):
-			return nil, nil, fmt.Errorf("invalid PEM block %s", label)
-		case label == "CERTIFICATE":
-			c, err := x509.ParseCertificate(der)
-			if err != nil {
-				return nil, nil, fmt.Errorf("certificate %d: %w", len(certificates)+1, err)
-			}
-			certificates = append(certificates, c)
-		case strings.HasSuffix(label, "PRIVATE KEY"):
-			keys = append(keys, pemKey{label, der})
-		}
-	}
-	return certificates, keys, nil
-}
-
-func parsePEMKeystore(data, separateKey []byte, password string) (tls.Certificate, error) {
-	certificates, keys, err := parsePEM(data)
-	if err == nil && separateKey != nil {
-		_, keys, err = parsePEM(separateKey)
-	}
-	switch {
-	case err != nil:
-		return tls.Certificate{}, err
-	case len(certificates) == 0:
-		return tls.Certificate{}, errNoCertificate
-	case len(keys) == 0:
-		return tls.Certificate{}, fmt.Errorf("%w: add it to the file, or set ssl.key.location or ssl.keystore.key", errNoKey)
-	case len(keys) > 1:
-		return tls.Certificate{}, fmt.Errorf("contains %d private keys instead of one", len(keys))
-	}
-	var key any
-	switch der := keys[0].der; keys[0].label {
-	case "RSA PRIVATE KEY":
-		key, err = x509.ParsePKCS1PrivateKey(der)
-	case "EC PRIVATE KEY":
-		key, err = x509.ParseECPrivateKey(der)
-	case "ENCRYPTED PRIVATE KEY":
-		key, err = decryptPKCS8(der, password, certificates[0])
-	default:
-		key, err = x509.ParsePKCS8PrivateKey(der)
-	}
-	if err != nil {
-		return tls.Certificate{}, fmt.Errorf("private key: %w", err)
-	}
-	return newKeyPair(key, certificates)
-}
-
-func parsePKCS12Keystore(data []byte, password string) (tls.Certificate, error) {
-	key, first, others, err := pkcs12.DecodeChain(data, password)
-	if err != nil {
-		return tls.Certificate{}, describePKCS12Error(err, "ssl.keystore.password")
-	}
-	return newKeyPair(key, append([]*x509.Certificate{first}, others...))
-}
-
-// javaTrustedAttribute is the OID with which Java marks the trusted certificate entries of a PKCS12 file.
-const javaTrustedAttribute = "2.16.840.1.113894.746875.1.1"
-
-// parsePKCS12Truststore also accepts a keystore. As in Java, the key's own certificate is then trusted, but its
-// issuers only if they are also stored as separate entries.
-func parsePKCS12Truststore(data []byte, password string) ([]*x509.Certificate, error) {
-	trusted, err := pkcs12.DecodeTrustStore(data, password)
-	if err == nil {
-		return trusted, nil
-	}
-	key, first, others, keystoreErr := pkcs12.DecodeChain(data, password)
-	if keystoreErr != nil {
-		return nil, describePKCS12Error(err, "ssl.truststore.password")
-	}
-	trusted = append([]*x509.Certificate{first}, others...)
-	chain, err := buildChain(key, trusted)
-	if err != nil {
-		return nil, err
-	}
-	last := trusted[len(trusted)-1]
-	for _, issuer := range chain[1:] {
-		i := slices.IndexFunc(trusted, issuer.Equal)
-		trusted = slices.Delete(trusted, i, i+1)
-	}
-	// Package pkcs12 does not report which certificates are entries. If there are any, Java wrote them last.
-	_, err = pkcs12.ToPEM(data, password) //lint:ignore SA1019 only its error is used
-	if err != nil && strings.Contains(err.Error(), javaTrustedAttribute) && !slices.Contains(trusted, last) {
-		trusted = append(trusted, last)
-	}
-	return trusted, nil
-}
-
-func describePKCS12Error(err error, passwordKey string) error {
-	if errors.Is(err, pkcs12.ErrIncorrectPassword) {
-		return fmt.Errorf("%s is missing or wrong", passwordKey)
-	}
-	return err
-}
-
-// jksPassword converts a password for package keystore, which widens each byte to one of Java's chars.
-func jksPassword(password string) []byte {
-	var latin1 []byte
-	for _, r := range password {
-		latin1 = append(latin1, byte(r))
-	}
-	return latin1
-}
-
-// loadJKS decodes a JKS file. As in Java, an empty password skips the integrity check.
-func loadJKS(data []byte, password, passwordKey string) (keystore.KeyStore, error) {
-	store := keystore.New(keystore.WithOrderedAliases(), keystore.WithCaseExactAliases())
-	err := store.Load(bytes.NewReader(data), jksPassword(password))
-	switch {
-	case err == nil:
-	case !strings.Contains(err.Error(), "invalid digest"): // the last check; all entries are loaded
-		return store, fmt.Errorf("invalid JKS file: %w", err)
-	case password != "":
-		return store, fmt.Errorf("%s is wrong, or the file is corrupt", passwordKey)
-	}
-	return store, nil
-}
-
-func parseJKSKeystore(data []byte, storePassword, keyPassword string) ([]tls.Certificate, error) {
-	store, err := loadJKS(data, storePassword, "ssl.keystore.password")
-	if err != nil {
-		return nil, err
-	}
-	var pairs []tls.Certificate
-	for _, alias := range store.Aliases() {
-		if !store.IsPrivateKeyEntry(alias) {
+// findCurrent returns a certificate that matches, or nil. It prefers a valid one, because a store may still have the
+// predecessor of a renewed certificate.
+func findCurrent(candidates []*x509.Certificate, matches func(*x509.Certificate) bool) (found *x509.Certificate) {
+	for _, c := range candidates {
+		if !matches(c) {
 			continue
 		}
-		pair, err := parseJKSKey(store, alias, keyPassword)
-		if err != nil {
-			return nil, fmt.Errorf("entry %q: %w", alias, err)
+		if checkDates(c) == nil {
+			return c
 		}
-		pairs = append(pairs, pair)
+		found = cmp.Or(found, c)
 	}
-	if len(pairs) == 0 {
-		return nil, errNoKey
-	}
-	return pairs, nil
+	return found
 }
 
-func parseJKSKey(store keystore.KeyStore, alias, password string) (tls.Certificate, error) {
-	entry, err := store.GetPrivateKeyEntry(alias, jksPassword(password))
-	if err != nil {
-		return tls.Certificate{}, errors.New("ssl.key.password, which defaults to ssl.keystore.password, is missing or wrong")
+// checkDates returns an error if a certificate is expired or not yet valid.
+func checkDates(c *x509.Certificate) error {
+	if now := time.Now(); now.Before(c.NotBefore) || now.After(c.NotAfter) {
+		return fmt.Errorf("certificate %q is valid only from %s to %s", subjectOf(c),
+			c.NotBefore.Format(time.RFC3339), c.NotAfter.Format(time.RFC3339))
 	}
-	key, err := x509.ParsePKCS8PrivateKey(entry.PrivateKey)
-	if err != nil {
-		return tls.Certificate{}, err
-	}
-	certificates, err := parseJKSCertificates(entry.CertificateChain)
-	if err != nil {
-		return tls.Certificate{}, err
-	}
-	return newKeyPair(key, certificates)
-}
-
-// parseJKSTruststore returns the trusted certificates and, as Java does, the certificate of each private key.
-func parseJKSTruststore(data []byte, password string) ([]*x509.Certificate, error) {
-	store, err := loadJKS(data, password, "ssl.truststore.password")
-	if err != nil {
-		return nil, err
-	}
-	var trusted []keystore.Certificate
-	for _, alias := range store.Aliases() {
-		if entry, err := store.GetTrustedCertificateEntry(alias); err == nil {
-			trusted = append(trusted, entry.Certificate)
-		} else if chain, _ := store.GetPrivateKeyEntryCertificateChain(alias); len(chain) > 0 {
-			trusted = append(trusted, chain[0])
-		}
-	}
-	return parseJKSCertificates(trusted)
-}
-
-func parseJKSCertificates(encoded []keystore.Certificate) ([]*x509.Certificate, error) {
-	certificates := make([]*x509.Certificate, len(encoded))
-	for i, c := range encoded {
-		var err error
-		if certificates[i], err = x509.ParseCertificate(c.Content); err != nil {
-			return nil, fmt.Errorf("certificate %d: %w", i+1, err)
-		}
-	}
-	return certificates, nil
+	return nil
 }

@@ -3,7 +3,6 @@ package sasl
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -27,6 +27,7 @@ const (
 	minRefreshInterval = 10 * time.Second
 	jwksTimeout        = 10 * time.Second
 	maxJWKSBytes       = 1 << 20
+	maxReportedKeys    = 100
 	maxRedirects       = 5
 )
 
@@ -40,11 +41,12 @@ type keySet struct {
 	keys     atomic.Pointer[[]jose.JSONWebKey]
 	failure  atomic.Pointer[error] // of the last refresh; nil before the first
 	requests chan chan struct{}    // refresh requests; run closes each when it has been processed
+	skipped  []string              // what the last refresh skipped, and why
 }
 
 // loadKeySet downloads the JWKS. As in Kafka, it retries with exponential backoff until the backoffs add up to
 // their configured maximum.
-func loadKeySet(ctx context.Context, cfg config.Scoped, tlsConfig *tls.Config, o Options) (*keySet, error) {
+func loadKeySet(ctx context.Context, cfg config.Scoped, transport http.RoundTripper, o Options) (*keySet, error) {
 	u, err := url.Parse(config.OAuthJWKSEndpointURL.In(cfg))
 	if err != nil || !slices.Contains([]string{"https", "http", "file"}, u.Scheme) || u.User != nil {
 		return nil, errors.New("must be an https, http or file URL without credentials")
@@ -53,10 +55,8 @@ func loadKeySet(ctx context.Context, cfg config.Scoped, tlsConfig *tls.Config, o
 		Options: o, url: u, interval: max(config.OAuthJWKSRefreshMs.In(cfg), time.Second),
 		requests: make(chan chan struct{}),
 		client: &http.Client{
-			Transport: &http.Transport{
-				DialContext: o.Dial, Proxy: http.ProxyFromEnvironment, TLSClientConfig: tlsConfig, DisableKeepAlives: true,
-			},
-			Timeout: jwksTimeout,
+			Transport: transport,
+			Timeout:   jwksTimeout,
 			CheckRedirect: func(next *http.Request, via []*http.Request) error {
 				if len(via) > maxRedirects || via[len(via)-1].URL.Scheme == "https" && next.URL.Scheme != "https" {
 					return errors.New("too many redirects, or a redirect from https to http")
@@ -146,7 +146,7 @@ func (s *keySet) findCached(keyID, algorithm string) (keys []any) {
 	return keys[:min(len(keys), maxCandidateKeys)]
 }
 
-// refresh replaces the keys. It skips keys that are not public signature keys of a known type.
+// refresh replaces the keys. It skips those that are not public signature keys, and logs each of them once.
 func (s *keySet) refresh(ctx context.Context) error {
 	text, err := s.download(ctx)
 	if err != nil {
@@ -157,14 +157,25 @@ func (s *keySet) refresh(ctx context.Context) error {
 		return errors.New("document is not a JWKS")
 	}
 	var keys []jose.JSONWebKey
-	for _, raw := range set.Keys {
-		var k jose.JSONWebKey
-		if k.UnmarshalJSON(raw) == nil && k.IsPublic() && (k.Use == "" || k.Use == "sig") {
-			keys = append(keys, k)
+	var skipped []string
+	for i, raw := range set.Keys {
+		key, err := parseJWK(raw)
+		if err == nil {
+			keys = append(keys, key)
+			continue
 		}
+		reason := fmt.Sprintf("key %d with kid %.200q: %.200s", i+1, key.KeyID, err)
+		if len(skipped) == maxReportedKeys {
+			continue
+		}
+		if !slices.Contains(s.skipped, reason) {
+			s.Logger.Warn("JWKS key skipped; tokens signed with it are rejected", "url", redact.Text(s.url.String()), "reason", reason)
+		}
+		skipped = append(skipped, reason)
 	}
+	s.skipped = skipped
 	if len(keys) == 0 {
-		return errors.New("JWKS has no public signature key")
+		return errors.New(strings.Join(append([]string{"JWKS has no public signature key"}, skipped...), "; "))
 	}
 	s.keys.Store(&keys)
 	return nil

@@ -54,11 +54,11 @@ func newJWTValidator(ctx context.Context, cfg config.Scoped, options map[string]
 			cfg.NameOf(config.OAuthJWTValidatorClass.Key))
 	}
 	// As in Kafka, the login module's ssl.* options configure the connection to the JWKS endpoint.
-	tlsConfig, err := certs.ClientConfig(config.Map(options))
+	secure, err := certs.NewClient(config.Map(options), certs.LogTo(o.Logger))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", cfg.NameOf(config.SASLJAASConfig.Key), err)
 	}
-	if v.keys, err = loadKeySet(ctx, cfg, tlsConfig, o); err != nil {
+	if v.keys, err = loadKeySet(ctx, cfg, secure.Transport(o.Dial), o); err != nil {
 		return nil, fmt.Errorf("%s: %w", cfg.NameOf(config.OAuthJWKSEndpointURL.Key), redact.Error(err))
 	}
 	return v, nil
@@ -120,7 +120,7 @@ func (v *jwtValidator) validate(ctx context.Context, text string) (id Identity, 
 	}
 	keys := v.keys.find(ctx, token.Headers[0].KeyID, token.Headers[0].Algorithm)
 	if len(keys) == 0 {
-		return id, errors.New("token's signing key is not in the JWKS")
+		return id, errors.New("token's signing key is not in the JWKS, or has another alg there")
 	}
 	var claims jwt.Claims
 	var all map[string]any

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -171,7 +173,7 @@ func ParseProtocol(p config.Map) (config.SecurityProtocol, error) {
 
 // ConnectionOptions returns the client options for Kafka's client properties: TLS, SASL and client.id. Errors name the
 // property and contain no secret. It fails for an invalid or incomplete setting, and for a file that it cannot read.
-func ConnectionOptions(p config.Map) (opts []kgo.Opt, err error) {
+func ConnectionOptions(p config.Map, dialTimeout time.Duration, warn certs.Warn) (opts []kgo.Opt, err error) {
 	protocol, err := ParseProtocol(p)
 	if err != nil {
 		return nil, err
@@ -180,11 +182,16 @@ func ConnectionOptions(p config.Map) (opts []kgo.Opt, err error) {
 		opts = append(opts, kgo.ClientID(id))
 	}
 	if protocol.UsesTLS() {
-		tlsConfig, err := certs.ClientConfig(p)
+		secure, err := certs.NewClient(p, warn)
 		if err != nil {
 			return nil, err
 		}
-		opts = append(opts, kgo.DialTLSConfig(tlsConfig))
+		opts = append(opts, kgo.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
+			ctx, cancel := context.WithTimeout(ctx, dialTimeout) // kgo.DialTimeout applies only to kgo's own dialer
+			defer cancel()
+			host, _, _ := net.SplitHostPort(addr) // Dial rejects an invalid address
+			return secure.Dial(ctx, network, addr, host)
+		}))
 	}
 	if protocol.UsesSASL() {
 		mechanism, err := newMechanism(p)

@@ -3,7 +3,6 @@ package console
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"fmt"
 	"log/slog"
 	"net"
@@ -29,8 +28,8 @@ import (
 type Embedded struct {
 	opt      Options
 	listener config.Endpoint
-	tls      *tls.Config // from console.client.config
-	exposed  bool        // the admin endpoint is reachable from other hosts
+	tls      *certs.Client // from console.client.config
+	exposed  bool          // the admin endpoint is reachable from other hosts
 	// disabled is the reason why there is no console, or nil.
 	disabled atomic.Pointer[string]
 	running  atomic.Pointer[Console]
@@ -44,7 +43,7 @@ type EmbeddedOptions struct {
 	Version string // of Jocko
 	Log     *slog.Logger
 	// NewRegistry returns a decoder for schema.registry.* client properties, or nil if they have no URL.
-	NewRegistry func(properties config.Map) (*schemaregistry.Decoder, error)
+	NewRegistry func(properties config.Map, warn certs.Warn) (*schemaregistry.Decoder, error)
 }
 
 // NewEmbedded decides from a broker's configs whether to serve the console, and to whom. The caller must close the
@@ -75,7 +74,7 @@ func NewEmbedded(cfg *config.Broker, o EmbeddedOptions) (*Embedded, error) {
 	case enable == "auto" && !listener.Protocol.UsesSASL(): // a proxy may already publish the port for its metrics
 		s.opt.RejectProxied = "The console has no login, so it rejects requests from a proxy unless console.enable is true."
 	}
-	if s.opt.Provider, err = newEmbeddedProvider(cfg, listener); err != nil {
+	if s.opt.Provider, err = newEmbeddedProvider(cfg, listener, o.Log); err != nil {
 		return nil, fmt.Errorf("console single sign-on (console.oidc.*): %w", err)
 	}
 	if usesTLS(cfg) && !s.opt.BehindProxy {
@@ -105,21 +104,22 @@ func (s *Embedded) loadClientConfig(cfg *config.Broker, o EmbeddedOptions) (err 
 			return fmt.Errorf("%s has SASL credentials, but users log in with their own", path)
 		}
 	}
-	if s.tls, err = certs.ClientConfig(p); err != nil {
+	if s.tls, err = certs.NewClient(p, certs.LogTo(o.Log)); err != nil {
 		return err
 	}
 	const registryURL = client.SchemaRegistryPrefix + "url"
 	p[registryURL] = cmp.Or(config.ConsoleSchemaRegistryURL.In(cfg), p[registryURL])
-	s.opt.Registry, err = o.NewRegistry(p)
+	s.opt.Registry, err = o.NewRegistry(p, certs.LogTo(o.Log))
 	return err
 }
 
 // newEmbeddedProvider returns the provider for single sign-on, or nil if that is not configured.
-func newEmbeddedProvider(cfg *config.Broker, listener config.Endpoint) (*Provider, error) {
+func newEmbeddedProvider(cfg *config.Broker, listener config.Endpoint, log *slog.Logger) (*Provider, error) {
 	opt := ProviderOptions{
 		Issuer: config.ConsoleOIDCIssuerURL.In(cfg), ClientID: config.ConsoleOIDCClientID.In(cfg),
 		ClientSecret: config.ConsoleOIDCClientSecret.In(cfg), Scopes: config.ConsoleOIDCScopes.In(cfg),
 		Parameters: config.ConsoleOIDCParameters.In(cfg), Truststore: config.ConsoleOIDCTruststoreLocation.In(cfg),
+		Warn: certs.LogTo(log),
 	}
 	mechanisms := config.SASLEnabledMechanisms.In(config.ForListener(cfg, listener.Name))
 	switch {
@@ -159,7 +159,7 @@ func (s *Embedded) Start(n *node.Node, r node.Report) {
 		return
 	}
 	own := r.Listeners[slices.IndexFunc(r.Listeners, func(l node.ListenerReport) bool { return l.Name == s.listener.Name })]
-	if own.TLS != nil && own.TLS.RequiresClientCertificate() && len(s.tls.Certificates) == 0 {
+	if own.TLS != nil && own.TLS.RequiresClientCertificate() && !s.tls.HasCertificate() {
 		s.disabled.Store(new("listener " + own.Name + " requires a client certificate; set console.client.config"))
 		return
 	}
@@ -235,12 +235,7 @@ func (s *Embedded) newDialer(own node.ListenerReport) func(ctx context.Context, 
 		if own.TLS == nil {
 			return new(net.Dialer).DialContext(ctx, network, addr)
 		}
-		dialer := tls.Dialer{Config: s.tls.Clone()}
-		if s.tls.RootCAs == nil {
-			dialer.Config.RootCAs = own.TLS.PeerRoots()
-		}
-		dialer.Config.ServerName = host
-		return dialer.DialContext(ctx, network, addr)
+		return s.tls.ForPeersOf(own.TLS).Dial(ctx, network, addr, host)
 	}
 }
 

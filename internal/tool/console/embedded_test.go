@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -45,7 +46,7 @@ func TestEmbeddedIsEnabledOnlyWhereSafe(t *testing.T) {
 		got := "error"
 		s, err := NewEmbedded(config.NewBroker(static), EmbeddedOptions{
 			Log:         slog.New(slog.DiscardHandler),
-			NewRegistry: func(config.Map) (*schemaregistry.Decoder, error) { return nil, nil },
+			NewRegistry: func(config.Map, certs.Warn) (*schemaregistry.Decoder, error) { return nil, nil },
 		})
 		if err == nil && s.disabled.Load() != nil {
 			got = "disabled"
@@ -79,7 +80,7 @@ func TestClusterWithTLSRejectsPlainHTTP(t *testing.T) {
 		key, value, _ := strings.Cut(c.setting, "=")
 		static[key] = value
 		s, err := NewEmbedded(config.NewBroker(static), EmbeddedOptions{
-			NewRegistry: func(config.Map) (*schemaregistry.Decoder, error) { return nil, nil },
+			NewRegistry: func(config.Map, certs.Warn) (*schemaregistry.Decoder, error) { return nil, nil },
 		})
 		if err != nil {
 			t.Fatal(err)

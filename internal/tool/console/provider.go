@@ -40,8 +40,9 @@ type ProviderOptions struct {
 	ClientID     string
 	ClientSecret string // empty for a public client
 	Scopes       []string
-	Parameters   []string // name=value, added to authorization and token requests
-	Truststore   string   // path; empty for the system's CAs
+	Parameters   []string   // name=value, added to authorization and token requests
+	Truststore   string     // path; empty for the system's CAs
+	Warn         certs.Warn // for entries of the truststore
 }
 
 // Provider is an OpenID Connect provider from which users get access tokens. It is safe for concurrent use.
@@ -82,12 +83,12 @@ func NewProvider(opt ProviderOptions) (*Provider, error) {
 		}
 		p.parameters.Set(name, value)
 	}
-	tlsConfig, err := certs.ClientConfig(config.Map{config.SSLTruststoreLocation.Name: opt.Truststore})
+	secure, err := certs.NewClient(config.Map{config.SSLTruststoreLocation.Name: opt.Truststore}, opt.Warn)
 	if err != nil {
 		return nil, err
 	}
 	p.client = &http.Client{
-		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: tlsConfig, DisableKeepAlives: true},
+		Transport: secure.Transport(nil),
 		Timeout:   providerTimeout,
 		// A redirect would send the client secret and the code to another address.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },

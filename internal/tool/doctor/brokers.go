@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -83,14 +84,16 @@ const certificateNotice = 14 * 24 * time.Hour
 // checkCertificates examines the certificate chains of this client's TLS connections to all brokers.
 func checkCertificates(ctx context.Context, c *cluster, r *result) error {
 	dial := c.adm.Wire.OptValue(kgo.Dialer).(func(context.Context, string, string) (net.Conn, error))
+	var plaintext atomic.Bool
 	chains, errs := queryBrokers(c, func(b broker) ([]*x509.Certificate, error) {
 		conn, err := dial(ctx, "tcp", b.address)
 		if err != nil {
 			return nil, fmt.Errorf("broker %d: %w", b.id, err)
 		}
 		defer conn.Close()
-		secure, ok := conn.(*tls.Conn) // the client may have a dialer of its own
+		secure, ok := conn.(interface{ ConnectionState() tls.ConnectionState })
 		if !ok {
+			plaintext.Store(true)
 			return nil, nil
 		}
 		state := secure.ConnectionState()
@@ -99,7 +102,7 @@ func checkCertificates(ctx context.Context, c *cluster, r *result) error {
 		}
 		return state.PeerCertificates, nil
 	})
-	if cfg, _ := c.adm.Wire.OptValue(kgo.DialTLSConfig).(*tls.Config); cfg == nil && len(slices.Concat(chains...)) == 0 {
+	if plaintext.Load() {
 		return inapplicable("the connection does not use TLS")
 	}
 	r.skipAll(errs)

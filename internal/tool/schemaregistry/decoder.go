@@ -8,11 +8,11 @@ package schemaregistry
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
+	"net/http"
 	"strconv"
 	"unicode/utf8"
 
@@ -47,8 +47,8 @@ type Config struct {
 	// Username and Password are for HTTP basic authentication, and optional.
 	URL, Username, Password string
 
-	// TLS applies to https addresses. Nil trusts the system's CAs.
-	TLS *tls.Config
+	// Transport sends the requests. Nil trusts the system's CAs.
+	Transport http.RoundTripper
 }
 
 // Value is a decoded key or value.

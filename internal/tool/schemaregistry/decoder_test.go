@@ -3,8 +3,6 @@ package schemaregistry
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -438,11 +436,10 @@ func TestTLSAndCredentials(t *testing.T) {
 	registry.SeedSchema("a", 1, 1, avroText(`"null"`))
 	server := httptest.NewTLSServer(registry.Handler())
 	defer server.Close()
-	trust := &tls.Config{RootCAs: x509.NewCertPool()}
-	trust.RootCAs.AddCert(server.Certificate())
+	trust := server.Client().Transport
 	for want, c := range map[string]Config{
 		"<nil>":       {"http://127.0.0.1:1, " + server.URL, "alice", "secret", trust},
-		"HTTP 40":     {URL: strings.Replace(server.URL, "//", "//bob:secret@", 1), TLS: trust},
+		"HTTP 40":     {URL: strings.Replace(server.URL, "//", "//bob:secret@", 1), Transport: trust},
 		"certificate": {server.URL, "alice", "secret", nil},
 		"invalid":     {URL: "file://bob:secret@host/schemas"},
 	} {

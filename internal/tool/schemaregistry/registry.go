@@ -32,8 +32,11 @@ func newClient(c Config) (*sr.Client, error) {
 		}
 		urls = append(urls, u.String())
 	}
-	// Requests are rare, and without idle connections a Decoder needs no Close method.
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: c.TLS, DisableKeepAlives: true}
+	transport := c.Transport
+	if transport == nil {
+		// Requests are rare, and without idle connections a Decoder needs no Close method.
+		transport = &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
+	}
 	opts := []sr.ClientOpt{
 		sr.URLs(urls...), sr.UserAgent("jocko"),
 		sr.HTTPClient(&http.Client{Transport: limitedTransport{transport}, Timeout: requestTimeout}),

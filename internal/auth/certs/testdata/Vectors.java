@@ -49,7 +49,10 @@ public class Vectors {
                     "RULE:.*/x/", "RULE:(.*)/<$1>/", "RULE:^(.*)$/<$1>/", "RULE:CN=(.*?)/$1/", "RULE:.*CN=([^,]+).*/$1/L",
                     "RULE:^CN=([^,]*).*/$1@$4/", "RULE:^CN=([^,]*).*/$12a$0/", "RULE:^CN=(?<user>[^,]*).*/${user}\\$\\/x/",
                     "RULE:^CN=a\\/b.*$/slash/,DEFAULT", "RULE:^CN=(\\w{1,5}),.*/$1/L ,,DEFAULT", "RULE:CN=Duke|CN=Duke,.*/y/",
-                    "RULE:^CN=((\\\\,|[^,])+).*$/$1/"))
+                    "RULE:^CN=((\\\\,|[^,])+).*$/$1/",
+                    "RULE:^(?=.*OU=ServiceUsers)CN=([^,]+).*$/$1/L", "RULE:^CN=(?!Duke)(.*)$/$1/,DEFAULT", "RULE:(?!x).*/x/",
+                    "RULE:^CN=(.*?)(?<!\\\\),.*$/$1/", "RULE:^(?<type>\\w++)=(?>([^,]*)).*/$2\\$${type}$1$3/",
+                    "RULE:.*(\\w).*\\1.*/$1/", "RULE:^CN=(\\p{Alpha}+)\\P{Alnum}.*/$1/", "RULE:^(?=C)\\QCN=\\E([\\p{Lower}\\/]+)\\Z/$1/"))
                 for (var name : List.of("CN=Duke,OU=ServiceUsers,O=Org", "CN=Duke", "OU=x,CN=a.b", "CN=a/b", "CN=Doe\\, J,O=x", "O=none")) {
                     String principal;
                     try {
