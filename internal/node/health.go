@@ -51,13 +51,9 @@ func (n *Node) listServiceFaults() []health.Fault {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(n.certs.byName)) {
-		expiry := n.certs.byName[name].Expiry()
-		store, at := "keystore", expiry.Keystore
-		if !expiry.Truststore.IsZero() && expiry.Truststore.Before(at) {
-			store, at = "truststore", expiry.Truststore
-		}
-		if time.Now().After(at) {
-			add(health.CertificateExpired, fmt.Sprintf("the %s of listener %s expired at %s", store, name, at.UTC().Format(time.RFC3339)))
+		// An expired CA is still trusted, as in Kafka.
+		if at := n.certs.byName[name].Expiry().Keystore; time.Now().After(at) {
+			add(health.CertificateExpired, fmt.Sprintf("the keystore of listener %s expired at %s", name, at.UTC().Format(time.RFC3339)))
 		}
 	}
 	return faults

@@ -34,7 +34,7 @@ func (m *Machine) expectStartError(want string) {
 	m.Start()
 	m.MayFail = false
 	if err := m.process.node.AwaitReady(ctx); err == nil || !strings.Contains(err.Error(), want) {
-		m.c.t.Fatalf("start of node %d: got %v, want %q", m.Number, err, want)
+		m.c.t.Fatalf("start of node %d: got %v, want %q\n%s", m.Number, err, want, chaos.Tail(m.c.Log()))
 	}
 	m.Kill()
 }
@@ -120,6 +120,7 @@ func TestRecoveryFromLossOfAllControllers(t *testing.T) {
 		for _, m := range c.Machines {
 			m.Kill()
 		}
+		time.Sleep(time.Minute) // gossip in flight would reveal the old cluster
 		for _, m := range controllers {
 			m.Wipe()
 			m.Start()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -18,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
+	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
 
 	"github.com/travisjeffery/jocko/internal/auth/certs"
@@ -194,7 +196,7 @@ func ConnectionOptions(p config.Map, dialTimeout time.Duration, warn certs.Warn)
 		}))
 	}
 	if protocol.UsesSASL() {
-		mechanism, err := newMechanism(p)
+		mechanism, err := newMechanism(p, warn)
 		if err != nil {
 			return nil, err
 		}
@@ -208,7 +210,7 @@ func MechanismName(p config.Map) string {
 	return strings.ToUpper(cmp.Or(strings.TrimSpace(p[SASLMechanism]), DefaultMechanism))
 }
 
-func newMechanism(p config.Map) (kgosasl.Mechanism, error) {
+func newMechanism(p config.Map, warn certs.Warn) (kgosasl.Mechanism, error) {
 	var jaas sasl.JAAS
 	if text := p[SASLJAASConfig]; text != "" {
 		var err error
@@ -218,7 +220,7 @@ func newMechanism(p config.Map) (kgosasl.Mechanism, error) {
 	}
 	name := MechanismName(p)
 	if name == sasl.OAuthBearer {
-		return newOAuthMechanism(p, jaas.Options)
+		return newOAuthMechanism(p, jaas.Options, warn)
 	}
 	token := strings.EqualFold(jaas.Options["tokenauth"], "true")
 	return NewPasswordMechanism(name, jaas.Options["username"], jaas.Options["password"], token)
@@ -272,8 +274,9 @@ func (tokenSession) Challenge(challenge []byte) (done bool, response []byte, err
 	return true, nil, nil
 }
 
-// newOAuthMechanism returns OAUTHBEARER with tokens from a file: URL or from the client credentials grant (KIP-768).
-func newOAuthMechanism(p config.Map, jaas map[string]string) (kgosasl.Mechanism, error) {
+// newOAuthMechanism returns OAUTHBEARER with tokens from a file: URL or from the client credentials grant (KIP-768). As in
+// Java, the login module's ssl.* options configure the connection to the token endpoint.
+func newOAuthMechanism(p config.Map, jaas map[string]string, warn certs.Warn) (kgosasl.Mechanism, error) {
 	endpoint := strings.TrimSpace(p[OAuthTokenEndpoint])
 	if endpoint == "" {
 		return nil, errors.New("OAUTHBEARER needs " + OAuthTokenEndpoint)
@@ -284,6 +287,11 @@ func newOAuthMechanism(p config.Map, jaas map[string]string) (kgosasl.Mechanism,
 			extensions[name] = value
 		}
 	}
+	secure, err := certs.NewClient(config.Map(jaas), warn)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", SASLJAASConfig, err)
+	}
+	httpClient := &http.Client{Transport: secure.Transport(nil)}
 	grant := clientcredentials.Config{
 		TokenURL: endpoint, ClientID: cmp.Or(p[oauthClientID], jaas["clientId"]),
 		ClientSecret: cmp.Or(p[oauthClientSecret], jaas["clientSecret"]),
@@ -294,7 +302,7 @@ func newOAuthMechanism(p config.Map, jaas map[string]string) (kgosasl.Mechanism,
 			token, err := os.ReadFile(strings.TrimPrefix(path, "//"))
 			return oauth.Auth{Token: strings.TrimSpace(string(token)), Extensions: extensions}, err
 		}
-		token, err := grant.Token(ctx)
+		token, err := grant.Token(context.WithValue(ctx, oauth2.HTTPClient, httpClient))
 		if err != nil {
 			return oauth.Auth{}, fmt.Errorf("requesting an access token: %w", err)
 		}
