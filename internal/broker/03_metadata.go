@@ -12,7 +12,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/quota"
 )
 
 // Metadata (key 3)
@@ -274,7 +273,7 @@ func (b *Broker) autoCreate(ctx context.Context, rq *Request, name string,
 	if ctx.Err() != nil || b.Controller.Active() == metadata.NoLeader {
 		return nil, protocol.ErrUnknownTopicOrPartition
 	}
-	budget := mutations{bucket: b.Quotas.Find(quota.Mutation, rq.connection().principal.Name, rq.ClientID()), strict: true}
+	budget := b.automaticMutations(rq)
 	if !budget.admit(name, config.NumPartitions.In(b.config(rq))) {
 		return nil, protocol.ErrUnknownTopicOrPartition // the client retries
 	}

@@ -22,7 +22,7 @@ import (
 func (b *Broker) createTopics(ctx context.Context, rq *Request,
 	m *protocol.CreateTopicsRequest,
 ) *protocol.CreateTopicsResponse {
-	resp := b.createPermittedTopics(ctx, rq, m, rq.Version() >= 6)
+	resp := b.createPermittedTopics(ctx, rq, m, rq.requestedMutations(rq.Version() >= 6))
 	hideConfigs(rq, resp)
 	if rq.Version() < 5 {
 		for i := range resp.Topics {
@@ -32,10 +32,9 @@ func (b *Broker) createTopics(ctx context.Context, rq *Request,
 	return resp
 }
 
-// createPermittedTopics creates the topics that the client's permissions and mutation quota allow. If strictQuota is
-// set, topics beyond the quota are rejected instead of only throttling the client.
+// createPermittedTopics creates the topics that the client's permissions and mutation quota allow.
 func (b *Broker) createPermittedTopics(ctx context.Context, rq *Request, m *protocol.CreateTopicsRequest,
-	strictQuota bool,
+	budget *mutations,
 ) *protocol.CreateTopicsResponse {
 	var denied []protocol.CreateTopicsResponseCreatableTopicResult
 	for _, name := range removeDuplicateTopics(&m.Topics,
@@ -43,8 +42,7 @@ func (b *Broker) createPermittedTopics(ctx context.Context, rq *Request, m *prot
 		denied = append(denied, failedCreate(name, errDuplicateTopic))
 	}
 	denied = append(denied, filterUnauthorizedCreates(rq, m)...)
-	budget := mutations{bucket: rq.quotas.usage, strict: strictQuota}
-	denied = append(denied, b.filterThrottledCreates(rq, m, &budget)...)
+	denied = append(denied, b.filterThrottledCreates(rq, m, budget)...)
 	resp := &protocol.CreateTopicsResponse{}
 	if len(m.Topics) > 0 || len(denied) == 0 {
 		resp = b.Controller.CreateTopics(ctx, m)

@@ -19,8 +19,8 @@ func (b *Broker) deleteTopics(ctx context.Context, rq *Request,
 		return deletionDisabled(rq, m)
 	}
 	denied := filterUnauthorizedDeletes(rq, m)
-	budget := mutations{bucket: rq.quotas.usage, strict: rq.Version() >= 5}
-	denied = append(denied, filterThrottledDeletes(rq, m, &budget)...)
+	budget := rq.requestedMutations(rq.Version() >= 5)
+	denied = append(denied, filterThrottledDeletes(rq, m, budget)...)
 	resp := &protocol.DeleteTopicsResponse{}
 	if len(m.Topics)+len(m.TopicNames) > 0 || len(denied) == 0 {
 		resp = b.Controller.DeleteTopics(ctx, m)

@@ -35,7 +35,7 @@ func (b *Broker) createPartitions(ctx context.Context, rq *Request,
 			})
 			return true
 		})
-	budget := mutations{bucket: rq.quotas.usage, strict: rq.Version() >= 3}
+	budget := rq.requestedMutations(rq.Version() >= 3)
 	m.Topics = slices.DeleteFunc(m.Topics, func(t protocol.CreatePartitionsRequestCreatePartitionsTopic) bool {
 		topic := rq.Image.Topic(t.Name)
 		if m.ValidateOnly || topic == nil {

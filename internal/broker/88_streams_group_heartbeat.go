@@ -104,7 +104,7 @@ func (b *Broker) createStreamsTopics(ctx context.Context, rq *Request,
 	m := &protocol.CreateTopicsRequest{Topics: topics, TimeoutMs: max(1, heartbeatIntervalMs/2)}
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(m.TimeoutMs)*time.Millisecond)
 	defer cancel()
-	resp := b.createPermittedTopics(ctx, rq, m, true)
+	resp := b.createPermittedTopics(ctx, rq, m, b.automaticMutations(rq))
 	b.logTopicsCreated(rq, m, resp)
 	var denied, failed []string
 	for _, t := range resp.Topics {

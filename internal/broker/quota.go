@@ -18,6 +18,8 @@ type requestQuotas struct {
 	// usage is the quota that is specific to the API, and kind its kind.
 	usage *quota.Bucket
 	kind  quota.Kind
+	// mutations is what the request has charged to usage, if that is a mutation quota.
+	mutations mutations
 }
 
 // findQuotas sets the quotas of a request. It runs in Start.
@@ -68,6 +70,9 @@ const metadataThrottle = 100 * time.Millisecond
 func (b *Broker) throttleMs(rq *Request) int32 {
 	q := &rq.quotas
 	d, kind := q.usage.Throttle(), q.kind
+	if kind == quota.Mutation && !q.mutations.isThrottled() {
+		d = 0
+	}
 	if t := q.time.Throttle(); t > d {
 		d, kind = t, quota.Request
 	}
@@ -116,10 +121,27 @@ func (b *Broker) collectQuotas(emit metrics.Emit) {
 
 // mutations charges the partitions that one request creates or deletes to controller_mutation_rate (KIP-599).
 type mutations struct {
-	bucket  *quota.Bucket
-	strict  bool           // the client understands THROTTLING_QUOTA_EXCEEDED; older ones are only throttled
-	charged map[string]int // by topic
+	bucket   *quota.Bucket
+	strict   bool           // the client understands THROTTLING_QUOTA_EXCEEDED; older ones are only throttled
+	charged  map[string]int // by topic
+	rejected bool           // admit has returned false
 }
+
+// requestedMutations returns the budget of a request that asks for its changes, and is throttled for them.
+func (rq *Request) requestedMutations(strict bool) *mutations {
+	rq.quotas.mutations = mutations{bucket: rq.quotas.usage, strict: strict}
+	return &rq.quotas.mutations
+}
+
+// automaticMutations returns the budget for topics that a request creates as a side effect. The request is not throttled
+// for them, because its connection also carries heartbeats or fetches.
+func (b *Broker) automaticMutations(rq *Request) *mutations {
+	return &mutations{bucket: b.Quotas.Find(quota.Mutation, rq.connection().principal.Name, rq.ClientID()), strict: true}
+}
+
+// isThrottled reports whether the client must wait until it is within its quota. A strict client need not after an
+// accepted change, because its next one can be rejected.
+func (m *mutations) isThrottled() bool { return m.rejected || !m.strict && len(m.charged) > 0 }
 
 // admit charges a topic's partitions and reports whether the operation may proceed. A client within its quota may
 // exceed it by any amount.
@@ -128,6 +150,7 @@ func (m *mutations) admit(topic string, partitions int) bool {
 		return true
 	}
 	if m.strict && m.bucket.Throttle() > 0 {
+		m.rejected = true
 		return false
 	}
 	if m.charged == nil {

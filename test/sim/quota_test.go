@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 )
 
 // quotaClient returns a client of the first machine, which is closed at the end of the test.
@@ -153,6 +154,19 @@ func TestMutationQuota(t *testing.T) {
 		time.Sleep(9 * time.Second)
 		if _, err := app().DeleteTopic(t.Context(), "a"); err != nil {
 			t.Errorf("DeleteTopics after the throttle time: %v", err)
+		}
+		time.Sleep(time.Minute)
+		if resp := create(20, 1, "c"); resp.Topics[0].ErrorCode != 0 || resp.ThrottleMillis != 0 {
+			t.Errorf("a topic that exceeds the burst: got %+v, want neither an error nor a throttle time", resp)
+		}
+		// A client that does not know THROTTLING_QUOTA_EXCEEDED can only be delayed.
+		req := kmsg.NewPtrDeleteTopicsRequest()
+		req.TopicNames = []string{"c"}
+		for _, exists := range []bool{true, false} {
+			resp, err := req.RequestWith(t.Context(), c.quotaClient(kgo.ClientID("app"), kgo.MaxVersions(kversion.V2_6_0())))
+			if err != nil || (resp.Topics[0].ErrorCode == 0) != exists || (resp.ThrottleMillis > 0) != exists {
+				t.Errorf("DeleteTopics v4: got %+v, %v, want deleted and throttled: %v", resp, err, exists)
+			}
 		}
 	})
 }
