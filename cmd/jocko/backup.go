@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"time"
@@ -44,16 +43,7 @@ func (f *nodeFlags) layout() (l backup.Layout, err error) {
 		return l, err
 	}
 	cfg := config.NewBroker(loaded.Static)
-	dirs := slices.Clone(config.Dirs(cfg))
-	if dir := config.MetadataLogDir.In(cfg); dir != "" {
-		dirs = append(dirs, dir)
-	} else {
-		dirs = append(dirs, dirs[0])
-	}
-	for _, dir := range dirs { // the last one holds the metadata log
-		if dir, err = filepath.Abs(dir); err != nil {
-			return l, err
-		}
+	for _, dir := range append(config.Dirs(cfg), config.MetadataDir(cfg)) { // the last one holds the metadata log
 		if l.Metadata = slices.Index(l.Dirs, dir); l.Metadata < 0 {
 			l.Metadata, l.Dirs = len(l.Dirs), append(l.Dirs, dir)
 		}

@@ -402,8 +402,32 @@ func ID(l Lookup) int32 {
 	return int32(NodeID.In(l))
 }
 
-// Dirs returns log.dirs, or log.dir if log.dirs is not set.
+// Dirs returns log.dirs, or log.dir if log.dirs is not set, as absolute paths. Those identify them in the protocol.
 func Dirs(l Lookup) []string {
+	dirs := configuredDirs(l)
+	for i, dir := range dirs {
+		dirs[i] = absolutePath(dir)
+	}
+	return dirs
+}
+
+// MetadataDir returns the absolute path of metadata.log.dir, or of the first log directory if it is not set.
+func MetadataDir(l Lookup) string {
+	if dir := MetadataLogDir.In(l); dir != "" {
+		return absolutePath(dir)
+	}
+	return Dirs(l)[0]
+}
+
+func absolutePath(path string) string {
+	absolute, err := filepath.Abs(path)
+	if err != nil { // the working directory is gone, which opening the path will report
+		return path
+	}
+	return absolute
+}
+
+func configuredDirs(l Lookup) []string {
 	if dirs := LogDirs.In(l); len(dirs) > 0 {
 		return dirs
 	}
@@ -411,7 +435,7 @@ func Dirs(l Lookup) []string {
 }
 
 func checkLogDirs(l Lookup) error {
-	dirs := Dirs(l)
+	dirs := configuredDirs(l)
 	if len(dirs) == 0 {
 		return errors.New("log.dirs is empty")
 	}
@@ -420,7 +444,7 @@ func checkLogDirs(l Lookup) error {
 	}
 	for i, dir := range dirs {
 		for _, other := range dirs[:i] {
-			if filepath.Clean(dir) == filepath.Clean(other) {
+			if absolutePath(dir) == absolutePath(other) {
 				return fmt.Errorf("log.dirs lists directory %s twice, as %s and as %s", filepath.Clean(dir), other, dir)
 			}
 		}

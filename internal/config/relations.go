@@ -201,16 +201,16 @@ func checkLists(l Lookup) error {
 	return nil
 }
 
-// IsCordoned reports whether a log directory is excluded from new partitions (KIP-1066).
+// IsCordoned reports whether one of Dirs is excluded from new partitions (KIP-1066).
 func IsCordoned(l Lookup, dir string) bool {
-	return slices.ContainsFunc(CordonedLogDirs.In(l), func(d string) bool { return d == "*" || d == dir })
+	return slices.ContainsFunc(CordonedLogDirs.In(l), func(d string) bool { return d == "*" || absolutePath(d) == dir })
 }
 
 // checkCordoned returns an error if a cordoned path is not a log directory.
 func checkCordoned(l Lookup) error {
 	dirs := Dirs(l)
 	for _, d := range CordonedLogDirs.In(l) {
-		if d != "*" && !slices.Contains(dirs, d) {
+		if d != "*" && !slices.Contains(dirs, absolutePath(d)) {
 			return fmt.Errorf("cordoned.log.dirs lists %s, which is not in log.dirs", d)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 
@@ -79,6 +80,34 @@ func TestCordonTakesEffectBeforeResponse(t *testing.T) {
 			resp, err := adm.CreateTopic(testContext(t), 1, left+1, nil, fmt.Sprint("t", i))
 			if !errors.Is(err, kerr.InvalidReplicationFactor) {
 				t.Errorf("%d replicas on %d remaining brokers: got %v (%s), want INVALID_REPLICATION_FACTOR", left+1, left, err, resp.ErrMessage)
+			}
+		}
+	})
+}
+
+// The protocol identifies a log dir by its absolute path, however the configs spell it.
+func TestRelativeLogDirs(t *testing.T) {
+	root := t.TempDir()
+	t.Chdir(root)
+	synctest.Test(t, func(t *testing.T) {
+		n := run(t, Env{FS: vfs.NewMem()}, config.Map{
+			"log.dirs": "./one,two/", "metadata.log.dir": "one", "cordoned.log.dirs": "two",
+		})
+		createTopic(t, n, "t")
+		adm := kadm.NewClient(client(t, n))
+		described, err := adm.DescribeBrokerLogDirs(t.Context(), int32(n.store.Self()), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for name, want := range map[string]error{"one": nil, "two": kerr.InvalidReplicaAssignment} {
+			dir := filepath.Join(root, name)
+			if _, ok := described[dir]; !ok {
+				t.Errorf("got log dirs %v, want %s among them", described, dir)
+			}
+			moved, err := adm.AlterBrokerReplicaLogDirs(t.Context(), int32(n.store.Self()),
+				kadm.AlterReplicaLogDirsReq{dir: {"t": {0: {}}}})
+			if err != nil || !errors.Is(moved["t"][0].Err, want) {
+				t.Errorf("move to %s: got %v, %v, want %v", dir, moved, err, want)
 			}
 		}
 	})

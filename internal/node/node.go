@@ -299,13 +299,7 @@ func (n *Node) brokerConfig(img *metadata.Image) *config.Broker {
 }
 
 // metadataDir returns the parent of the metadata log's directory: metadata.log.dir, or the first log dir.
-func (n *Node) metadataDir() string {
-	dir := config.MetadataLogDir.In(n.static)
-	if dir == "" {
-		dir = config.Dirs(n.static)[0]
-	}
-	return filepath.Clean(dir)
-}
+func (n *Node) metadataDir() string { return config.MetadataDir(n.static) }
 
 func (n *Node) raftDir() string { return filepath.Join(n.metadataDir(), raft.DirName) }
 

@@ -126,10 +126,8 @@ func idForDirs(n *Node) metadata.BrokerID {
 
 // inspectDirs reads the log dirs and the metadata directory. It skips unreadable ones, which will be offline.
 func (n *Node) inspectDirs() (dirs []commitlog.Contents, err error) {
-	paths := slices.Clone(config.Dirs(n.static))
-	if !slices.ContainsFunc(paths, func(p string) bool {
-		return filepath.Clean(p) == n.metadataDir()
-	}) {
+	paths := config.Dirs(n.static)
+	if !slices.Contains(paths, n.metadataDir()) {
 		paths = append(paths, n.metadataDir())
 	}
 	for _, path := range paths {
