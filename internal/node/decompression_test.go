@@ -26,23 +26,29 @@ type compressingProducer struct {
 
 func newCompressingProducer(t *testing.T, n *runningNode, c kgo.CompressionCodec) compressingProducer {
 	return compressingProducer{t, client(t, n, kgo.RecordRetries(0), kgo.ProducerBatchCompression(c),
-		kgo.ProducerBatchMaxBytes(90<<20), kgo.MaxBufferedBytes(200<<20))}
+		kgo.ProducerBatchMaxBytes(90<<20), kgo.MaxBufferedBytes(200<<20), kgo.ManualFlushing())}
 }
 
-// send expects a value to be accepted, or else rejected as too large.
-func (p compressingProducer) send(topic string, value []byte, wantAccepted bool, when string) {
+// produce sends values in one batch.
+func (p compressingProducer) produce(topic string, values ...[]byte) error {
+	ctx := testContext(p.T)
+	var result kgo.FirstErrPromise
+	for _, value := range values {
+		p.cl.Produce(ctx, &kgo.Record{Topic: topic, Key: []byte("k"), Value: value}, result.Promise())
+	}
+	return errors.Join(p.cl.Flush(ctx), result.Err())
+}
+
+// send expects a value to be rejected with want, or accepted if that is nil.
+func (p compressingProducer) send(topic string, value []byte, want error, when string) {
 	p.Helper()
-	err := p.cl.ProduceSync(testContext(p.T), &kgo.Record{
-		Topic: topic, Key: []byte("k"),
-		Value: value,
-	}).FirstErr()
-	if wantAccepted && err != nil || !wantAccepted && !errors.Is(err, kerr.MessageTooLarge) {
-		p.Errorf("%s: value of %d bytes: %v, want accepted=%v", when, len(value), err, wantAccepted)
+	if err := p.produce(topic, value); !errors.Is(err, want) {
+		p.Errorf("%s: value of %d bytes: %v, want %v", when, len(value), err, want)
 	}
 }
 
-// max.decompressed.message.bytes applies to every codec and every topic compression.type as soon as it is set, on
-// the topic or as the cluster default.
+// max.decompressed.message.bytes applies to each record, with every codec and topic compression.type, as soon as it is
+// set on the topic or as the cluster default.
 func TestDecompressionIsCapped(t *testing.T) {
 	n := run(t, Env{}, nil)
 	adm := kadm.NewClient(client(t, n))
@@ -59,12 +65,15 @@ func TestDecompressionIsCapped(t *testing.T) {
 			set(kadm.SetConfig, "compression.type", topicCodec)
 			set(kadm.SetConfig, "max.message.bytes", "4194304")
 			p := newCompressingProducer(t, n, codec)
-			p.send(topic, large, true, topic+" without a cap")
+			p.send(topic, large, nil, topic+" without a cap")
 			set(kadm.SetConfig, "max.decompressed.message.bytes", "1048576")
-			p.send(topic, large, false, topic+" over the topic's cap")
-			p.send(topic, small, true, topic+" below the topic's cap")
+			p.send(topic, large, kerr.InvalidRecord, topic+" over the topic's cap")
+			p.send(topic, small, nil, topic+" below the topic's cap")
+			if err := p.produce(topic, small, small, small); err != nil {
+				t.Errorf("%s: a batch above the cap, of records below it: %v", topic, err)
+			}
 			set(kadm.DeleteConfig, "max.decompressed.message.bytes", "")
-			p.send(topic, large, true, topic+" after the cap")
+			p.send(topic, large, nil, topic+" after the cap")
 		}
 	}
 	checkAltered(t)(adm.AlterBrokerConfigs(testContext(t), []kadm.AlterConfig{{
@@ -72,9 +81,10 @@ func TestDecompressionIsCapped(t *testing.T) {
 		Value: kadm.StringPtr("1048576"),
 	}}))
 	for name, codec := range codecs {
-		newCompressingProducer(t, n, codec).send(name+"-producer", large, false,
+		newCompressingProducer(t, n, codec).send(name+"-producer", large, kerr.InvalidRecord,
 			name+" over the cluster's cap")
 	}
+	newCompressingProducer(t, n, kgo.NoCompression()).send("gzip-zstd", large, nil, "without compression")
 }
 
 // By default a batch may decompress to at most 64 MiB and 128 times its compressed size. Batches accepted under a
@@ -92,10 +102,14 @@ func TestDecompressionIsCappedByDefault(t *testing.T) {
 	set("max.message.bytes", "20000000")
 	p := newCompressingProducer(t, n, codecs["zstd"])
 	dense := sparseRandomBytes(70 << 20)
-	p.send("t", dense, false, "over 64 MiB")
-	p.send("t", make([]byte, 20<<20), false, "over 128 times")
+	p.send("t", dense, kerr.MessageTooLarge, "over 64 MiB")
+	p.send("t", make([]byte, 20<<20), kerr.MessageTooLarge, "over 128 times")
 	set("max.decompressed.message.bytes", "104857600")
-	p.send("t", dense, true, "under a higher cap")
+	p.send("t", dense, nil, "under a higher cap")
+	set("compression.type", "lz4")
+	p.send("t", make([]byte, 20<<20), kerr.MessageTooLarge, "over 128 times, with recompression")
+	set("max.message.bytes", "0")
+	p.send("t", nil, kerr.MessageTooLarge, "with max.message.bytes=0")
 	offsets, err := adm.ListOffsetsAfterMilli(testContext(t), 1, "t")
 	if o, _ := offsets.Lookup("t", 0); err != nil || o.Err != nil || o.Offset != 0 {
 		t.Errorf("ListOffsets by the first record's timestamp: got %+v, %v, want offset 0", o, err)

@@ -24,6 +24,11 @@ const (
 // NoLimits is for batches that were validated before they were stored.
 var NoLimits = Limits{MaxBytes: math.MaxInt64, MaxRatio: math.MaxInt32}
 
+// LimitsForRecord returns the default limits, with the size raised if necessary for a batch of one such record.
+func LimitsForRecord(bytes int32) Limits {
+	return Limits{MaxBytes: max(DefaultMaxBytes, int64(bytes)+maxVarint32Size)}
+}
+
 // maxDecompressed returns the decompressed size limit for n compressed bytes.
 func (l Limits) maxDecompressed(n int) int64 {
 	maxBytes, ratio := l.MaxBytes, l.MaxRatio

@@ -24,6 +24,9 @@ type Rules struct {
 	// MaxBatchBytes is the maximum batch size after compression, including the header (max.message.bytes); 0 means
 	// no limit.
 	MaxBatchBytes int
+	// MaxRecordBytes is the maximum size of a record in a compressed batch, without its length prefix
+	// (max.decompressed.message.bytes); 0 means no limit.
+	MaxRecordBytes int32
 	// Compacted requires every record to have a key.
 	Compacted bool
 	// AllowControl admits control batches and skips validation of the producer fields. It is for the broker's own

@@ -12,6 +12,7 @@ type recordValidator struct {
 	checkTime    bool
 	base         int64 // base timestamp, ms
 	lo, hi       int64 // allowed timestamps, ms
+	maxSize      int32 // of a record, without its length prefix
 	count        int32 // record count in the header
 	next         int32 // expected next offset delta, which equals the records seen
 	maxTimestamp int64
@@ -24,7 +25,10 @@ const maxRecordErrors = 1000
 func (w *recordValidator) init(b Batch, r *Rules) {
 	*w = recordValidator{
 		needKey: r.Compacted, checkTime: r.TimestampType == CreateTime,
-		base: b.BaseTimestamp(), count: b.Count(), maxTimestamp: NoTimestamp,
+		base: b.BaseTimestamp(), count: b.Count(), maxTimestamp: NoTimestamp, maxSize: math.MaxInt32,
+	}
+	if r.MaxRecordBytes > 0 && b.Codec() != None {
+		w.maxSize = r.MaxRecordBytes
 	}
 	if w.checkTime {
 		now := r.Now.UnixMilli()
@@ -59,6 +63,9 @@ func (w *recordValidator) records(p []byte) (n int, err error) {
 		}
 		if size < minBodySize {
 			return n, w.malformed()
+		}
+		if size > w.maxSize {
+			return n, w.oversized(size)
 		}
 		if int(size) > len(p)-i {
 			return n, nil
@@ -124,4 +131,8 @@ func (w *recordValidator) reject(k Kind, format string, args ...any) {
 
 func (w *recordValidator) malformed() error {
 	return errorf(InvalidRecord, "record %d is malformed", w.next)
+}
+
+func (w *recordValidator) oversized(size int32) error {
+	return errorf(InvalidRecord, "record %d has %d bytes, but max.decompressed.message.bytes is %d", w.next, size, w.maxSize)
 }

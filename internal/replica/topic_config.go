@@ -30,11 +30,12 @@ func (r *Replicas) newTopicConfig(img *metadata.Image, name string) *topicConfig
 		TimestampType: record.CreateTime,
 		BeforeMax:     timestampBound(config.MessageTimestampBeforeMaxMs.In(l)),
 		AfterMax:      timestampBound(config.MessageTimestampAfterMaxMs.In(l)),
-		MaxBatchBytes: c.log.MaxMessageBytes,
+		MaxBatchBytes: max(c.log.MaxMessageBytes, 1), // max.message.bytes=0 rejects every batch
 		Compacted:     c.log.Compact,
 	}
 	if config.MaxDecompressedMessageBytes.IsSet(l) {
-		c.rules.Limits.MaxBytes = config.MaxDecompressedMessageBytes.In(l)
+		c.rules.MaxRecordBytes = int32(config.MaxDecompressedMessageBytes.In(l))
+		c.rules.Limits = record.LimitsForRecord(c.rules.MaxRecordBytes)
 	}
 	if config.MessageTimestampType.In(l) == "LogAppendTime" {
 		c.rules.TimestampType = record.LogAppendTime
@@ -80,7 +81,7 @@ func logConfig(l config.Lookup) commitlog.LogConfig {
 	c := commitlog.LogConfig{
 		SegmentBytes:      segmentBytes,
 		SegmentAge:        config.SegmentMs.In(l),
-		SegmentJitter:     config.SegmentJitterMs.In(l),
+		SegmentJitter:     min(config.SegmentJitterMs.In(l), config.SegmentMs.In(l)),
 		IndexBytes:        int(config.SegmentIndexBytes.In(l)),
 		IndexInterval:     int(config.IndexIntervalBytes.In(l)),
 		Delete:            slices.Contains(policy, "delete"),
