@@ -550,6 +550,9 @@ func (f *fetch) buildResponse() {
 			continue
 		}
 		hw, start := int64(r.HighWatermark), int64(r.LogStart)
+		if r.err != nil {
+			hw = -1 // as in the response, so that the recovery is a change
+		}
 		unread := r.err != nil || r.Diverging != nil || r.HasPreferredReplica
 		if unread || r.Bytes > 0 || hw != p.sentHW || start != p.sentLogStart || f.full {
 			f.add(p, r)
@@ -622,7 +625,7 @@ func (f *fetch) addError(p *fetchPartition, out *protocol.FetchResponsePartition
 	}
 	out.HighWatermark, out.LastStableOffset, out.LogStartOffset = -1, -1, -1
 	out.Records = nil
-	if f.rq.Version() < 12 || f.isFromReplica() {
+	if f.rq.Version() < 16 || f.isFromReplica() {
 		return
 	}
 	at, moved := f.rq.currentLeader(r.err, p.topic.key, f.session.usesIDs, p.index, r.partition)
