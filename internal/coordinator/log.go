@@ -23,7 +23,7 @@ type Log interface {
 	// one batch, allocating if buf is too small. next is the offset after the last batch.
 	ReadInternal(buf []byte, from record.Offset) (batches []byte, next record.Offset, err error)
 	// BoundsAsLeader returns the log start and end offsets while this broker leads in epoch. Before and after that
-	// it fails with UNKNOWN_LEADER_EPOCH or NOT_LEADER_OR_FOLLOWER.
+	// it fails with UNKNOWN_LEADER_EPOCH, FENCED_LEADER_EPOCH or NOT_LEADER_OR_FOLLOWER.
 	BoundsAsLeader(epoch record.LeaderEpoch) (start, end record.Offset, err error)
 	// HighWatermarkIn returns the high watermark in epoch, or its final value if the epoch has ended. It fails with
 	// UNKNOWN_LEADER_EPOCH if the epoch has not begun on this broker, and with NOT_LEADER_OR_FOLLOWER if this replica

@@ -87,7 +87,7 @@ func (p *Partition) Bounds() (start, end record.Offset) {
 }
 
 // BoundsAsLeader returns the log start and end offsets if this broker leads in the given epoch. It returns
-// UNKNOWN_LEADER_EPOCH if it does not lead yet and NOT_LEADER_OR_FOLLOWER if it no longer does.
+// the errors listed at Partition otherwise.
 func (p *Partition) BoundsAsLeader(epoch record.LeaderEpoch) (start, end record.Offset, err error) {
 	log, err := p.leaderLog(epoch)
 	if err != nil {

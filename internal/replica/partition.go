@@ -169,7 +169,7 @@ func (p *Partition) leaderLog(current record.LeaderEpoch) (*commitlog.Log, error
 		return nil, err
 	}
 	defer p.mu.Unlock()
-	if _, err := p.localLeaderLocked(current); err != nil {
+	if _, err := p.readableLocked(ReadParams{CurrentEpoch: current}); err != nil {
 		return nil, err
 	}
 	return p.log, nil

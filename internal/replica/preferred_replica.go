@@ -19,7 +19,7 @@ type ClientLocation struct {
 // is an isolated leader, which serves only the committed records that it has.
 func (p *Partition) readableLocked(r ReadParams) (isolated bool, err error) {
 	f, ok := p.role.(*follower)
-	if !ok || !r.AllowFollower {
+	if !ok {
 		l, err := p.localLeaderLocked(r.CurrentEpoch)
 		return err == nil && p.isolatedLocked(l), err
 	}
@@ -27,6 +27,9 @@ func (p *Partition) readableLocked(r ReadParams) (isolated bool, err error) {
 	case !p.replicas.Leased(): // it may be far behind and not know the current leader
 		return false, protocol.ErrNotLeaderOrFollower
 	case r.CurrentEpoch == -1 || r.CurrentEpoch == f.epoch:
+		if !r.AllowFollower { // a wrong epoch takes precedence, because it shows whose metadata is stale (KIP-320)
+			return false, protocol.ErrNotLeaderOrFollower
+		}
 		return false, nil
 	case r.CurrentEpoch < f.epoch:
 		return false, protocol.ErrFencedLeaderEpoch

@@ -1,10 +1,12 @@
 package replica
 
 import (
+	"errors"
 	"testing"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
@@ -66,6 +68,23 @@ func TestPreferredReadReplica(t *testing.T) {
 		r := ReadParams{Offset: c.at, Client: &ClientLocation{Rack: c.rack, Listener: "L"}}
 		if got, ok := p.preferredReadReplicaLocked(r); got != c.want || ok != (c.want >= 0) {
 			t.Errorf("from rack %s at %d: %d, %t, want %d", c.rack, c.at, got, ok, c.want)
+		}
+	}
+}
+
+func TestFollowerChecksEpochBeforeRole(t *testing.T) {
+	p := &Partition{replicas: &Replicas{}, role: &follower{epoch: 5}}
+	for epoch, want := range map[record.LeaderEpoch]error{
+		-1: protocol.ErrNotLeaderOrFollower,
+		4:  protocol.ErrFencedLeaderEpoch,
+		5:  protocol.ErrNotLeaderOrFollower,
+		6:  protocol.ErrUnknownLeaderEpoch,
+	} {
+		_, readErr := p.Read(nil, ReadParams{CurrentEpoch: epoch})
+		_, listErr := p.ListOffset(-1, epoch, false)
+		_, endErr := p.EpochEnd(epoch, 0)
+		if !errors.Is(readErr, want) || !errors.Is(listErr, want) || !errors.Is(endErr, want) {
+			t.Errorf("epoch %d: got %v, %v and %v, want %v", epoch, readErr, listErr, endErr, want)
 		}
 	}
 }

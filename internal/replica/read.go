@@ -189,11 +189,11 @@ func (p *Partition) ListOffset(timestamp int64, current record.LeaderEpoch, read
 	if err := p.lockForRead(); err != nil {
 		return OffsetAt{}, err
 	}
-	l, err := p.localLeaderLocked(current)
-	if err != nil {
+	if _, err := p.readableLocked(ReadParams{CurrentEpoch: current}); err != nil {
 		p.mu.Unlock()
 		return OffsetAt{}, err
 	}
+	l := p.role.(*leader) // no other role is readable without AllowFollower
 	log := p.log
 	v := visibleRange{end: p.log.HighWatermark(), epoch: l.Epoch}
 	v.highWatermarkLags = v.end < l.Start
