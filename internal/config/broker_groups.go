@@ -106,7 +106,7 @@ var (
 		Rule: atLeast(1), Importance: High,
 		Doc: "How often to check for expired committed offsets.",
 	})}
-	OffsetsRetentionMinutes = Int{declare(Brokers, Key{
+	OffsetsRetentionMinutes = Minutes{declare(Brokers, Key{
 		Name: "offsets.retention.minutes", Type: TypeInt, Default: "10080", Rule: atLeast(1),
 		Importance: High,
 		Doc:        "How long committed offsets are kept once their group is empty.",

@@ -9,7 +9,7 @@ var (
 		Name: "auto.leader.rebalance.enable", Type: TypeBoolean, Default: "true", Importance: High,
 		Doc: "Whether leadership is automatically moved back to preferred replicas.",
 	})}
-	LeaderImbalanceCheckIntervalSeconds = Int{declare(Brokers, Key{
+	LeaderImbalanceCheckIntervalSeconds = Seconds{declare(Brokers, Key{
 		Name: "leader.imbalance.check.interval.seconds", Type: TypeLong, Default: "300",
 		Rule: atLeast(1), Importance: High,
 		Doc: "How often the controller moves leadership back to in-sync preferred replicas. Each check moves all such partitions, in batches of 500.",

@@ -196,6 +196,10 @@ type (
 	Bytes struct{ *Key }
 	// Millis is a number of milliseconds, of type INT or LONG.
 	Millis struct{ *Key }
+	// Seconds is a number of seconds, of type INT or LONG.
+	Seconds struct{ *Key }
+	// Minutes is a number of minutes, of type INT.
+	Minutes struct{ *Key }
 	// Double is a key of type DOUBLE.
 	Double struct{ *Key }
 	// Text is a key of type STRING, CLASS or PASSWORD.
@@ -218,12 +222,20 @@ func (k Bytes) In(l Lookup) int64 { return k.number(l) }
 
 // In returns the effective value. A value that overflows a Duration, such as the maximum LONG used for "never",
 // saturates at 292 years. Negative values stay negative.
-func (k Millis) In(l Lookup) time.Duration {
-	ms := k.number(l)
-	if ms > math.MaxInt64/int64(time.Millisecond) {
+func (k Millis) In(l Lookup) time.Duration { return k.duration(l, time.Millisecond) }
+
+// In returns the effective value, which saturates like that of Millis.
+func (k Seconds) In(l Lookup) time.Duration { return k.duration(l, time.Second) }
+
+// In returns the effective value, which saturates like that of Millis.
+func (k Minutes) In(l Lookup) time.Duration { return k.duration(l, time.Minute) }
+
+func (k *Key) duration(l Lookup, unit time.Duration) time.Duration {
+	n, limit := k.number(l), math.MaxInt64/int64(unit)
+	if n > limit {
 		return math.MaxInt64
 	}
-	return time.Duration(ms) * time.Millisecond
+	return time.Duration(max(n, -limit)) * unit
 }
 
 // In returns the effective value.

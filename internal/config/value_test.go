@@ -81,3 +81,16 @@ func TestBrokerKeysPerListener(t *testing.T) {
 		t.Errorf("%d keys are rejected, want 11", rejected)
 	}
 }
+
+func TestDurationsSaturate(t *testing.T) {
+	l := Map{
+		"leader.imbalance.check.interval.seconds": "18446744074",          // wraps around to 0.3 s
+		"connections.max.idle.ms":                 "-9223372036854775807", // wraps around to 1 ms
+	}
+	if d := LeaderImbalanceCheckIntervalSeconds.In(l); d != math.MaxInt64 {
+		t.Errorf("got %v, want the longest duration", d)
+	}
+	if d := ConnectionsMaxIdleMs.In(l); d >= 0 {
+		t.Errorf("got %v, want a negative duration", d)
+	}
+}

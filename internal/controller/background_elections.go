@@ -190,7 +190,7 @@ func balanceInterval(broker config.Lookup) time.Duration {
 	if !config.AutoLeaderRebalanceEnable.In(broker) {
 		return 0
 	}
-	return time.Duration(config.LeaderImbalanceCheckIntervalSeconds.In(broker)) * time.Second
+	return config.LeaderImbalanceCheckIntervalSeconds.In(broker)
 }
 
 // enqueue queues an operation. If the queue is full, the next check retries.

@@ -29,7 +29,7 @@ func (m *StateMachine) expireOffsets(id string, limit int) (records []coordinato
 	if g == nil || g.kind() == shareKind { // as in Kafka, share groups do not expire
 		return nil, 0
 	}
-	retention := time.Duration(config.OffsetsRetentionMinutes.In(m.options.Config())) * time.Minute
+	retention := config.OffsetsRetentionMinutes.In(m.options.Config())
 	now := m.sh.Now().UnixMilli()
 	kept := len(m.offsets.producers[id]) > 0
 	for p, o := range m.offsets.byGroup[id] {

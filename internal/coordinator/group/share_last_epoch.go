@@ -3,7 +3,6 @@ package group
 import (
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator"
@@ -60,7 +59,7 @@ func (m *StateMachine) scheduleLastEpochExpiry() {
 // expireLastEpochs replaces the last epochs that are older than offsets.retention.minutes with their maximum, so that
 // deleted groups do not accumulate.
 func (m *StateMachine) expireLastEpochs() []coordinator.Record {
-	retention := time.Duration(config.OffsetsRetentionMinutes.In(m.options.Config())) * time.Minute
+	retention := config.OffsetsRetentionMinutes.In(m.options.Config())
 	cutoff := m.sh.Now().Add(-retention).UnixMilli()
 	highest := m.lastEpochs[expiredGroups]
 	var tombstones []coordinator.Record
