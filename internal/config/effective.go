@@ -1,5 +1,7 @@
 package config
 
+import "time"
+
 // Effective values of the keys whose defaults differ from Kafka's. The controller and the brokers both compute them
 // from the same layers: topic overrides, cluster defaults, and the static config of the deciding node. A node
 // started with min.insync.replicas makes it the cluster default.
@@ -32,4 +34,10 @@ func ReplicationFactor(l Lookup, brokers int) int {
 		return DefaultReplicationFactor.In(l)
 	}
 	return max(min(3, brokers), 1)
+}
+
+// ShareInitializeRetryInterval returns the effective group.share.initialize.retry.interval.ms. An attempt gets at least
+// as long as one write of the coordinator, or it might never complete.
+func ShareInitializeRetryInterval(l Lookup) time.Duration {
+	return max(GroupShareInitializeRetryIntervalMs.In(l), OffsetsCommitTimeoutMs.In(l))
 }

@@ -63,3 +63,28 @@ func TestBrokerSession(t *testing.T) {
 		}
 	}
 }
+
+func TestGroupOverridesStayWithinBounds(t *testing.T) {
+	broker := config.Map{"group.consumer.max.session.timeout.ms": "50000"}
+	for _, test := range []struct{ name, stored, want string }{
+		{"consumer.session.timeout.ms", "60000", "50000"},
+		{"consumer.session.timeout.ms", "46000", "46000"},
+		{"consumer.session.timeout.ms", "1000", "45000"},
+		{"streams.num.standby.replicas", "9", "2"},
+		{"streams.task.offset.interval.ms", "1", "15000"},
+		{"share.auto.offset.reset", "earliest", "earliest"},
+	} {
+		got, _ := config.Group{Overrides: config.Map{test.name: test.stored}, Broker: broker}.Lookup(config.Groups.Get(test.name))
+		if got != test.want {
+			t.Errorf("%s=%s: got %s, want %s", test.name, test.stored, got, test.want)
+		}
+	}
+}
+
+func TestShareInitializeRetryInterval(t *testing.T) {
+	for ms, want := range map[string]int64{"1": 5000, "6000": 6000} {
+		if got := config.ShareInitializeRetryInterval(config.Map{config.GroupShareInitializeRetryIntervalMs.Name: ms}); got.Milliseconds() != want {
+			t.Errorf("configured as %s ms: got %v, want %d ms", ms, got, want)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -136,4 +137,30 @@ func (b groupBound) check(overrides map[string]string, broker Lookup) error {
 		}
 	}
 	return nil
+}
+
+// Group is the effective configuration of a group. The broker's bounds may have changed since an override was
+// validated, so it is moved to the nearest value within them.
+type Group Inherited
+
+// Lookup returns the value of a group key.
+func (g Group) Lookup(k *Key) (string, bool) {
+	if _, set := g.Overrides[k.Name]; set {
+		for _, b := range groupBounds {
+			if b.key == k {
+				return strconv.FormatInt(b.clamp(k.number(Map(g.Overrides)), g.Broker), 10), true
+			}
+		}
+	}
+	return Inherited(g).Lookup(k)
+}
+
+func (b groupBound) clamp(n int64, broker Lookup) int64 {
+	if b.low != "" {
+		n = max(n, Brokers.Get(b.low).number(broker))
+	}
+	if b.high != "" {
+		n = min(n, Brokers.Get(b.high).number(broker))
+	}
+	return n
 }

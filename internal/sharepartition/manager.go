@@ -122,7 +122,7 @@ type groupConfig struct {
 }
 
 func groupLookup(img *metadata.Image, broker *config.Broker, group string) config.Lookup {
-	return config.Inherited{Overrides: img.Config(metadata.Resource{Type: metadata.GroupResource, Name: group}), Broker: broker}
+	return config.Group{Overrides: img.Config(metadata.Resource{Type: metadata.GroupResource, Name: group}), Broker: broker}
 }
 
 // lookupOf returns a group's current configuration, for the rarely used keys that groupConfig lacks.

@@ -46,7 +46,7 @@ type Options struct {
 // groupConfig returns a group's effective config: its overrides on top of the broker config.
 func (o *Options) groupConfig(id string) config.Lookup {
 	own := o.Store.Image().Config(metadata.Resource{Type: metadata.GroupResource, Name: id})
-	return config.Inherited{Overrides: own, Broker: o.Config()}
+	return config.Group{Overrides: own, Broker: o.Config()}
 }
 
 // Client identifies the sender of a request.

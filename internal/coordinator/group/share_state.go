@@ -208,7 +208,7 @@ func (c *Coordinator) startShareInitialization(sh *coordinator.Shard, id string)
 	owner := sh.Tenant()
 	c.background.Go(func() {
 		defer c.shareLocks.unlock(id)
-		ctx, cancel := context.WithTimeout(c.ctx, config.GroupShareInitializeRetryIntervalMs.In(c.options.Config()))
+		ctx, cancel := context.WithTimeout(c.ctx, config.ShareInitializeRetryInterval(c.options.Config()))
 		defer cancel()
 		pass, err := owner.Enter(ctx, tenant.ShareState)
 		if err != nil {
