@@ -2,6 +2,8 @@
 
 package interop
 
+import "slices"
+
 // acceptedDifference is an intentional difference from Apache Kafka, with its reason. Patterns are regular
 // expressions that must match the whole text. An empty pattern matches anything.
 type acceptedDifference struct {
@@ -9,6 +11,27 @@ type acceptedDifference struct {
 	path         string
 	theirs, ours string
 	reason       string
+}
+
+// acceptedForTarget returns the accepted differences between the target and a single Kafka broker.
+func acceptedForTarget() []acceptedDifference {
+	if isCluster() {
+		return slices.Concat(accepted, acceptedInCluster)
+	}
+	return accepted
+}
+
+// acceptedBetweenClusters are the only differences that TestDifferentialClusters accepts. The other lists would hide a
+// missing NOT_LEADER_OR_FOLLOWER.
+var acceptedBetweenClusters = []acceptedDifference{
+	{
+		api: "Fetch", path: `.*\.ErrorCode`, theirs: `3|103`, ours: `100`,
+		reason: "the ID of a deleted topic is unknown with and without a session; Kafka's session remembers its name",
+	},
+	{
+		api: "WriteTxnMarkers", path: `.*\.ErrorCode`, theirs: `3`, ours: `6`,
+		reason: "a broker without a replica returns NOT_LEADER_OR_FOLLOWER, as in every other API",
+	},
 }
 
 // acceptedInCluster are the differences that follow from comparing three brokers with one.

@@ -38,7 +38,7 @@ var (
 func TestDifferentialCoordinators(t *testing.T) {
 	d := &differential{
 		t: t, found: map[string]*difference{}, took: map[int16]time.Duration{},
-		minRequests: *coordinatorRequests,
+		minRequests: *coordinatorRequests, accepted: acceptedForTarget(),
 	}
 	d.theirs = startCoordinators(t, "kafka", brokers.Kafka)
 	d.ours = startCoordinators(t, "ours", kind())

@@ -48,7 +48,7 @@ var (
 func TestDifferential(t *testing.T) {
 	d := &differential{
 		t: t, found: map[string]*difference{}, took: map[int16]time.Duration{},
-		minRequests: min(2000, *differentialRequests),
+		minRequests: min(2000, *differentialRequests), accepted: acceptedForTarget(),
 	}
 	d.theirs = startSide(t, "kafka", brokers.Kafka)
 	d.ours = startSide(t, "ours", kind())
@@ -121,6 +121,7 @@ type differential struct {
 	t            *testing.T
 	theirs, ours *side
 	apis         map[int16][2]int16 // what Kafka serves: lowest and highest version
+	accepted     []acceptedDifference
 	found        map[string]*difference
 	sent         int
 	minRequests  int // minimum number of requests to send
@@ -497,7 +498,7 @@ func (d *differential) recordDifference(api string, version int16, corrupted boo
 	}
 	f := d.found[id]
 	if f == nil {
-		f = &difference{reason: acceptedReason(c), first: label}
+		f = &difference{reason: acceptedReason(d.accepted, c), first: label}
 		if req != nil {
 			if text, err := json.Marshal(req); err == nil {
 				f.first += " " + string(text[:min(len(text), 600)])

@@ -267,11 +267,7 @@ type mismatch struct {
 }
 
 // acceptedReason returns the reason why a difference is accepted, or "" if it is not.
-func acceptedReason(c mismatch) string {
-	table := accepted
-	if isCluster() {
-		table = slices.Concat(accepted, acceptedInCluster)
-	}
+func acceptedReason(table []acceptedDifference, c mismatch) string {
 	for _, a := range table {
 		if a.api != "" && a.api != c.api {
 			continue
