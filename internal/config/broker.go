@@ -20,7 +20,7 @@ var (
 	})}
 	ConnectionsMaxIdleMs = Millis{declare(Brokers, Key{
 		Name: "connections.max.idle.ms", Type: TypeLong, Default: "600000", Importance: Medium,
-		Doc: "Idle time after which a connection is closed.",
+		Doc: "Idle time after which a connection is closed. A negative value means no limit.",
 	})}
 	DefaultReplicationFactor = Int{declare(Brokers, Key{
 		Name: "default.replication.factor", Type: TypeInt, Default: "1", Importance: Medium,
@@ -135,7 +135,7 @@ var (
 	LogFlushSchedulerIntervalMs = Millis{declare(Brokers, Key{
 		Name: "log.flush.scheduler.interval.ms", Type: TypeLong, Default: "9223372036854775807",
 		Importance: High,
-		Doc:        "How often logs are checked for data to flush.",
+		Doc:        "Default of log.flush.interval.ms. Each log is flushed when it is due, without a periodic check.",
 	})}
 	LogIndexIntervalBytes = Bytes{declare(Brokers, Key{
 		Name: "log.index.interval.bytes", Type: TypeInt, Default: "4096", Rule: atLeast(0),
@@ -288,7 +288,7 @@ var (
 	})}
 	QueuedMaxRequestBytes = Bytes{declare(Brokers, Key{
 		Name: "queued.max.request.bytes", Type: TypeLong, Default: "-1", Importance: Medium,
-		Doc: "Maximum total size of queued requests. -1 means no limit.",
+		Doc: "If positive, replaces request.memory.max.bytes.",
 	})}
 	ReplicaHighWatermarkCheckpointIntervalMs = Millis{declare(Brokers, Key{
 		Name: "replica.high.watermark.checkpoint.interval.ms", Type: TypeLong, Default: "5000",
@@ -297,7 +297,7 @@ var (
 	})}
 	SocketReceiveBufferBytes = Bytes{declare(Brokers, Key{
 		Name: "socket.receive.buffer.bytes", Type: TypeInt, Default: "102400", Importance: High,
-		Doc: "Receive buffer size (SO_RCVBUF) of client connections. -1 uses the OS default.",
+		Doc: "Receive buffer size (SO_RCVBUF) of client connections. If it is -1 or not set, the OS sizes the buffer.",
 	})}
 	SocketRequestMaxBytes = Bytes{declare(Brokers, Key{
 		Name: "socket.request.max.bytes", Type: TypeInt, Default: "104857600", Rule: atLeast(1),
@@ -306,7 +306,7 @@ var (
 	})}
 	SocketSendBufferBytes = Bytes{declare(Brokers, Key{
 		Name: "socket.send.buffer.bytes", Type: TypeInt, Default: "102400", Importance: High,
-		Doc: "Send buffer size (SO_SNDBUF) of client connections. -1 uses the OS default.",
+		Doc: "Send buffer size (SO_SNDBUF) of client connections. If it is -1 or not set, the OS sizes the buffer.",
 	})}
 	TelemetryMaxBytes = Bytes{declare(Brokers, Key{
 		Name: "telemetry.max.bytes", Type: TypeInt, Default: "1048576", Rule: atLeast(1),
@@ -339,7 +339,7 @@ var _ = []*Key{
 	declare(Brokers, Key{
 		Name: "max.decompressed.message.bytes", Type: TypeInt, Default: "2147483639",
 		Rule: between(1, 2147483639), Importance: Medium, Mode: ClusterWide,
-		Doc: "Maximum decompressed size of a batch. Larger batches are rejected.",
+		Doc: "Maximum decompressed size of one record in a compressed batch that is produced. The whole batch may decompress to 64 MiB, or to this size if it is set and larger.",
 	}),
 	declare(Brokers, Key{
 		Name: "min.insync.replicas", Type: TypeInt, Default: "1", Rule: atLeast(1),

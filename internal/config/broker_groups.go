@@ -109,7 +109,7 @@ var (
 	OffsetsRetentionMinutes = Minutes{declare(Brokers, Key{
 		Name: "offsets.retention.minutes", Type: TypeInt, Default: "10080", Rule: atLeast(1),
 		Importance: High,
-		Doc:        "How long committed offsets are kept once their group is empty.",
+		Doc:        "How long committed offsets are kept once their group is empty. Without a subscription to the topic, the time counts from the commit.",
 	})}
 	OffsetsTopicCompressionCodec = Int{declare(Brokers, Key{
 		Name: "offsets.topic.compression.codec", Type: TypeInt, Default: "0", Importance: High,
@@ -123,7 +123,7 @@ var (
 	OffsetsTopicReplicationFactor = Int{declare(Brokers, Key{
 		Name: "offsets.topic.replication.factor", Type: TypeShort, Default: "3", Rule: atLeast(1),
 		Importance: High,
-		Doc:        "Replication factor of __consumer_offsets.",
+		Doc:        "Replication factor of __consumer_offsets. Capped at the number of brokers, and increased as more join.",
 	})}
 	OffsetsTopicSegmentBytes = Bytes{declare(Brokers, Key{
 		Name: "offsets.topic.segment.bytes", Type: TypeInt, Default: "104857600", Rule: atLeast(1),
@@ -152,7 +152,7 @@ var (
 	GroupShareInitializeRetryIntervalMs = Millis{declare(Brokers, Key{
 		Name: "group.share.initialize.retry.interval.ms", Type: TypeInt, Default: "30000",
 		Rule: atLeast(1), Internal: true,
-		Doc: "Time after which an unfinished initialization of a share group's state is retried.",
+		Doc: "Time after which an unfinished initialization of a share group's state is retried. At least offsets.commit.timeout.ms is used.",
 	})}
 	GroupShareMaxAssignmentIntervalMs = Millis{declare(Brokers, Key{
 		Name: "group.share.max.assignment.interval.ms", Type: TypeInt, Default: "15000",

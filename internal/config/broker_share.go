@@ -50,7 +50,7 @@ var (
 	ShareCoordinatorStateTopicReplicationFactor = Int{declare(Brokers, Key{
 		Name: "share.coordinator.state.topic.replication.factor", Type: TypeShort, Default: "3",
 		Rule: atLeast(1), Importance: High,
-		Doc: "Replication factor of __share_group_state.",
+		Doc: "Replication factor of __share_group_state. Capped at the number of brokers, and increased as more join.",
 	})}
 	ShareCoordinatorStateTopicSegmentBytes = Bytes{declare(Brokers, Key{
 		Name: "share.coordinator.state.topic.segment.bytes", Type: TypeInt, Default: "104857600",

@@ -30,7 +30,7 @@ var (
 	TransactionStateLogReplicationFactor = Int{declare(Brokers, Key{
 		Name: "transaction.state.log.replication.factor", Type: TypeShort, Default: "3",
 		Rule: atLeast(1), Importance: High,
-		Doc: "Replication factor of __transaction_state.",
+		Doc: "Replication factor of __transaction_state. Capped at the number of brokers, and increased as more join.",
 	})}
 	TransactionStateLogSegmentBytes = Bytes{declare(Brokers, Key{
 		Name: "transaction.state.log.segment.bytes", Type: TypeInt, Default: "104857600",

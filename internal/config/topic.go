@@ -98,7 +98,7 @@ var (
 		Name: "max.decompressed.message.bytes", Type: TypeInt, Default: "2147483639",
 		Rule: between(1, 2147483639), Importance: Medium,
 		Synonyms: []Synonym{{Name: "max.decompressed.message.bytes"}},
-		Doc:      "Maximum decompressed size of a batch. Larger batches are rejected.",
+		Doc:      "Maximum decompressed size of one record in a compressed batch that is produced. The whole batch may decompress to 64 MiB, or to this size if it is set and larger.",
 	})}
 	MaxMessageBytes = Bytes{declare(Topics, Key{
 		Name: "max.message.bytes", Type: TypeInt, Default: "1048588", Rule: atLeast(0),
@@ -203,7 +203,7 @@ var (
 			{Name: "log.roll.jitter.ms"},
 			{Name: "log.roll.jitter.hours", Factor: 3600000},
 		},
-		Doc: "Maximum random jitter subtracted from segment.ms, so that segments do not all roll at once.",
+		Doc: "Maximum random jitter subtracted from segment.ms, so that segments do not all roll at once. Capped at segment.ms.",
 	})}
 	SegmentMs = Millis{declare(Topics, Key{
 		Name: "segment.ms", Type: TypeLong, Default: "604800000", Rule: atLeast(1),
