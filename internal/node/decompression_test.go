@@ -102,7 +102,9 @@ func TestDecompressionIsCappedByDefault(t *testing.T) {
 	set("max.message.bytes", "20000000")
 	p := newCompressingProducer(t, n, codecs["zstd"])
 	dense := sparseRandomBytes(70 << 20)
-	p.send("t", dense, kerr.MessageTooLarge, "over 64 MiB")
+	for name, codec := range codecs {
+		newCompressingProducer(t, n, codec).send("t", dense, kerr.MessageTooLarge, name+" over 64 MiB")
+	}
 	p.send("t", make([]byte, 20<<20), kerr.MessageTooLarge, "over 128 times")
 	set("max.decompressed.message.bytes", "104857600")
 	p.send("t", dense, nil, "under a higher cap")
