@@ -121,6 +121,7 @@ func TestRecoveryFromLossOfAllControllers(t *testing.T) {
 			m.Kill()
 		}
 		time.Sleep(time.Minute) // gossip in flight would reveal the old cluster
+		c.epochs.forget()       // the second cluster counts from the start
 		for _, m := range controllers {
 			m.Wipe()
 			m.Start()
@@ -131,6 +132,7 @@ func TestRecoveryFromLossOfAllControllers(t *testing.T) {
 			m.Kill()
 			m.Wipe()
 		}
+		c.epochs.forget()
 
 		_, err := node.Recover(brokers[0].disk, "/data/__raft", true)
 		chaos.Must(t, err)
