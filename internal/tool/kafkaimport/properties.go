@@ -63,7 +63,7 @@ func (p *Plan) readKafkaConfig() (config.Map, error) {
 	if dir := config.MetadataLogDir.In(kafka); dir != "" && hasMetadataLog(dir) && !slices.Contains(p.opt.From, dir) {
 		p.opt.Metadata = append([]string{dir}, p.opt.Metadata...)
 	}
-	return kafka, nil
+	return maps.Clone(kafka), nil // restoreReferences would take a change for a resolved reference
 }
 
 // kafkaNodeID returns node.id, or else its older name broker.id.
@@ -270,7 +270,11 @@ func (p *Plan) addClusterKeys(static config.Map, endpoints *config.Endpoints, im
 
 // checkStartup runs the validation of a starting node, and notes its warnings and the keys that have no effect.
 func (p *Plan) checkStartup(ctx context.Context, static config.Map, img *metadata.Image) error {
-	in := config.Input{File: config.FormatProperties(static), FileName: p.KafkaConfig}
+	written, err := provider.Resolve(p.restoreReferences(static), os.Environ()) // as the node will read it
+	if err != nil {
+		return err
+	}
+	in := config.Input{File: config.FormatProperties(written), FileName: p.KafkaConfig}
 	for key, value := range p.opt.Overrides { // Load rejects an unknown key only as an override
 		in.Overrides = append(in.Overrides, key+"="+value)
 	}

@@ -89,12 +89,14 @@ func TestBrokerReplacesControllers(t *testing.T) {
 	f := newFixture(t)
 	f.append("9/server.properties", "num.partitions=1\ndefault.replication.factor=2\ndelete.topic.enable=false\nlog.retention.ms=1\n")
 	f.append("1/server.properties", "num.partitions=6\nunclean.leader.election.enable=true\n")
-	p := f.plan(f.opt)
+	p := f.run(f.opt)
+	written, err := readProperties(p.Config)
+	f.ok(err)
 	for key, want := range map[string]string{
 		"num.partitions": "6", "default.replication.factor": "2", "delete.topic.enable": "false",
 		"unclean.leader.election.enable": "", "log.retention.ms": "-1",
 	} {
-		if got := p.static[key]; got != want {
+		if got := written[key]; got != want {
 			t.Errorf("%s is %q, want %q", key, got, want)
 		}
 	}
