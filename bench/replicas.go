@@ -73,9 +73,13 @@ func measureCatchUp(ctx context.Context, e *env, follower *brokers.Broker, probe
 	}
 	v, began, first := values{}, time.Now(), fetched
 	during, err := measureAcksDuring(ctx, e.broker.Addr, probe, func() error {
-		err := awaitBytes(total)
+		for fetched < total { // a slow catch-up times out only if it stalls
+			if err := awaitBytes(min(total, fetched+64*mib)); err != nil {
+				return err
+			}
+		}
 		v["MB/s"] = float64(total-first) / mb / time.Since(began).Seconds()
-		return err
+		return nil
 	})
 	if err != nil {
 		return nil, err

@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"runtime"
+	"runtime/debug"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -23,22 +26,43 @@ func newEagerProducer(addr, topic string) (*kgo.Client, error) {
 	)...)
 }
 
-// recordSource creates the stamped 1 KiB records of one producer.
+// recordSource creates the stamped 1 KiB records of one producer. It reuses them, so that the client's allocations do
+// not show up as latency.
 type recordSource struct {
 	producer uint32
 	body     []byte
 	sent     [partitions]int64
+	free     chan *kgo.Record
 }
 
-func newRecordSource(producer int) *recordSource {
-	return &recordSource{producer: uint32(producer), body: randomBody(1024, uint64(producer))}
+// newRecordSource returns a source that allocates only while more than inFlight records are unacknowledged.
+func newRecordSource(producer, inFlight int) *recordSource {
+	s := &recordSource{producer: uint32(producer), body: randomBody(1024, uint64(producer)), free: make(chan *kgo.Record, inFlight)}
+	for range inFlight {
+		s.free <- &kgo.Record{Value: slices.Clone(s.body)}
+	}
+	return s
 }
 
 func (s *recordSource) next(partition int) *kgo.Record {
-	value := append([]byte(nil), s.body...)
-	stamp(value, s.producer, uint64(s.sent[partition]))
+	var r *kgo.Record
+	select {
+	case r = <-s.free:
+	default:
+		r = &kgo.Record{Value: slices.Clone(s.body)}
+	}
+	*r = kgo.Record{Partition: int32(partition), Value: r.Value}
+	stamp(r.Value, s.producer, uint64(s.sent[partition]))
 	s.sent[partition]++
-	return &kgo.Record{Partition: int32(partition), Value: value}
+	return r
+}
+
+// recycle takes back an acknowledged record. It may run concurrently with next.
+func (s *recordSource) recycle(r *kgo.Record) {
+	select {
+	case s.free <- r:
+	default:
+	}
 }
 
 // verifySources reads the run's topic back and checks that it holds exactly the records of the sources.
@@ -70,7 +94,7 @@ func syncProducers(n int) func(context.Context, *env) (values, error) {
 				return nil, err
 			}
 			defer cl.Close()
-			clients[i], sources[i] = cl, newRecordSource(i)
+			clients[i], sources[i] = cl, newRecordSource(i, 1)
 		}
 		hists, errs := make([]histogram, n), make([]error, n)
 		produceUntil := func(end time.Time) error {
@@ -80,7 +104,9 @@ func syncProducers(n int) func(context.Context, *env) (values, error) {
 				wg.Go(func() {
 					for more := true; more; more = errs[i] == nil && time.Now().Before(end) {
 						began := time.Now()
-						errs[i] = cl.ProduceSync(ctx, sources[i].next(i%partitions)).FirstErr()
+						r := sources[i].next(i % partitions)
+						errs[i] = cl.ProduceSync(ctx, r).FirstErr()
+						sources[i].recycle(r)
 						hists[i].add(int64(time.Since(began)))
 					}
 				})
@@ -124,7 +150,7 @@ func fixedRates(rates ...int) func(context.Context, *env) (values, error) {
 			return nil, err
 		}
 		defer cl.Close()
-		source := newRecordSource(0)
+		source := newRecordSource(0, slices.Max(rates)/4)
 		for p := range partitions { // connects and gets the producer ID
 			if err := cl.ProduceSync(ctx, source.next(p)).FirstErr(); err != nil {
 				return nil, err
@@ -150,13 +176,16 @@ func fixedRates(rates ...int) func(context.Context, *env) (values, error) {
 }
 
 // offeredRates are the rates, in records/s, at which latency is measured against load.
-var offeredRates = []int{1000, 5000, 20_000, 40_000, 80_000}
+var offeredRates = []int{5000, 20_000, 40_000, 80_000}
 
 func atRate(value string, rate int) string { return fmt.Sprintf("%s at %d/s", value, rate) }
 
 // produceAtRate sends records round-robin to the partitions, and measures the latency from each record's scheduled
 // send time to its acknowledgement. It wakes up at most once per millisecond.
 func produceAtRate(ctx context.Context, e *env, cl *kgo.Client, source *recordSource, rate int) (values, error) {
+	// A collection in the client would delay more than 1% of the records.
+	runtime.GC()
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	defer preciseSleep()()
 	m, err := e.meter()
 	if err != nil {
@@ -171,11 +200,12 @@ func produceAtRate(ctx context.Context, e *env, cl *kgo.Client, source *recordSo
 		if d := time.Until(due); d > 0 {
 			sleepPrecisely(d)
 		}
-		acked := func(_ *kgo.Record, err error) {
+		acked := func(r *kgo.Record, err error) {
 			if err != nil {
 				failed = err
 			}
 			h.add(int64(time.Since(due)))
+			source.recycle(r)
 		}
 		for i := range perTick {
 			cl.Produce(ctx, source.next((tick*perTick+i)%partitions), acked)

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"time"
@@ -133,10 +132,13 @@ func (e *env) meter() (*meter, error) {
 
 func totalCPU(all []*brokers.Broker) (sum time.Duration, err error) {
 	for _, b := range all {
-		cpu, e := b.CPU()
-		sum, err = sum+cpu, errors.Join(err, e)
+		cpu, err := processCPU(b.PID())
+		if err != nil {
+			return 0, fmt.Errorf("read the CPU time of the broker at %s: %w", b.Addr, err)
+		}
+		sum += cpu
 	}
-	return sum, err
+	return sum, nil
 }
 
 // stop returns the CPU time and wall time, in seconds, since the meter was created.

@@ -94,7 +94,7 @@ var workloads = []*workload{
 		name: "replicated-perf-tools", title: "kafka-producer-perf-test and kafka-consumer-perf-test; three replicas, acks=all",
 		placement: free, brokers: 3, noWarmUp: true, run: perfTools,
 	},
-	cluster("replicated-load", "acknowledgement latency at 1,000 to 80,000 records/s without linger", nil,
+	cluster("replicated-load", "acknowledgement latency at 5,000 to 80,000 records/s without linger", nil,
 		fixedRates(offeredRates...), lower("broker CPU %", 0, 0)),
 	cluster("replicated-fsync", "fsync-produce", nil, unbatched(64, 16, -1, map[string]string{"flush.messages": "1"}),
 		higher("records/s", 2, 5), lower("p99 ms", 0.5, 0.2)),
