@@ -23,7 +23,7 @@ func withACLs(base string, run func(context.Context, *env) (values, error), goal
 			"allow.everyone.if.no.acl.found": "true",
 		},
 		run: func(ctx context.Context, e *env) (values, error) {
-			if err := createACLs(ctx, e.broker.Addr); err != nil {
+			if err := createACLs(ctx, e.broker.Addr, "User:ANONYMOUS"); err != nil {
 				return nil, fmt.Errorf("create ACLs: %w", err)
 			}
 			return run(ctx, e)
@@ -31,8 +31,8 @@ func withACLs(base string, run func(context.Context, *env) (values, error), goal
 	}
 }
 
-// createACLs creates the ACLs unless they exist.
-func createACLs(ctx context.Context, addr string) error {
+// createACLs creates the ACLs unless they exist. One of them allows principal the topics of all runs.
+func createACLs(ctx context.Context, addr, principal string) error {
 	req := kmsg.NewPtrCreateACLsRequest()
 	req.SetVersion(3)
 	for i := range aclCount {
@@ -45,7 +45,7 @@ func createACLs(ctx context.Context, addr string) error {
 			c.ResourcePatternType = kmsg.ACLResourcePatternTypePrefixed
 		}
 		if i == 0 {
-			c.ResourceName, c.Principal = "bench-", "User:ANONYMOUS"
+			c.ResourceName, c.Principal = runTopicPrefix, principal
 		}
 		req.Creations = append(req.Creations, c)
 	}

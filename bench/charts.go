@@ -28,7 +28,7 @@ var charts = []struct {
 }{
 	{"throughput.svg", "Throughput with three replicas", resultSet.throughputPanels},
 	{"latency.svg", "Acknowledgement latency against offered load, with three replicas", resultSet.latencyPanels},
-	{"partitions.svg", "Restart time, memory and idle CPU against the number of partitions", resultSet.growthPanels},
+	{"footprint.svg", "CPU, memory and restart time", resultSet.footprintPanels},
 }
 
 // The background is transparent, and these colors have a contrast of at least 3:1 on both white and near-black.
@@ -85,29 +85,43 @@ func newPanel(title, xLabel string) *plot.Plot {
 	return p
 }
 
-func (set resultSet) throughputPanels() (panels []*plot.Plot) {
-	labels := map[string]string{jockoPlaintext: "Jocko,\nno TLS", kafkaSSL: "Kafka,\nTLS", jocko: "Jocko", kafka: "Kafka"}
-	for _, c := range []struct{ title, workload, value string }{
-		{"Idempotent produce, MB/s", "replicated-produce", "MB/s"},
+func (set resultSet) throughputPanels() []*plot.Plot {
+	return set.barPanels([]barPanel{
+		{"Sustained produce, MB/s", "replicated-sustained", "MB/s"},
 		{"32 unbatched producers, records/s", "replicated-unbatched", "records/s"},
-		{"Catch-up consume, MB/s", "replicated-consume", "MB/s"},
-	} {
+		{"Reading older records, MB/s", "replicated-consume", "MB/s"},
+	})
+}
+
+func (set resultSet) footprintPanels() []*plot.Plot {
+	return set.barPanels([]barPanel{
+		{"Bulk produce, CPU s/GB", "replicated-produce", "CPU s/GB"},
+		{"Memory per loaded broker, MiB", "loaded-memory", "peak RSS MiB"},
+		{"Restart with 10,000 partitions, s", "restart-partitions-10000", "restart s"},
+	})
+}
+
+// barPanel compares the brokers' medians of one value.
+type barPanel struct{ title, workload, value string }
+
+func (set resultSet) barPanels(all []barPanel) (panels []*plot.Plot) {
+	for _, c := range all {
 		p := newPanel(c.title, "")
 		var names []string
-		for _, variant := range []string{jocko, jockoPlaintext, kafka, kafkaSSL} {
-			x, y := float64(len(names)), set[c.workload].median(variant, c.value)
+		for _, variant := range []string{jocko, kafka} {
+			x, y := float64(len(names)), set[c.workload].spread(variant, c.value).median
 			bar, err := plotter.NewBarChart(plotter.Values{y}, 28)
 			if err != nil { // not measured
 				continue
 			}
-			bar.XMin, bar.Color, bar.LineStyle.Width = x, brokerColor[string(brokerVariants[variant].kind)], 0
+			bar.XMin, bar.Color, bar.LineStyle.Width = x, brokerColor[variant], 0
 			label := &plotter.Labels{
 				XYs: plotter.XYs{{X: x, Y: y}}, Labels: []string{formatFigure(y)},
 				TextStyle: []text.Style{p.X.Tick.Label}, Offset: vg.Point{Y: 14},
 			}
 			p.Add(bar, label)
 			p.Y.Max = max(p.Y.Max, 1.12*y)
-			names = append(names, labels[variant])
+			names = append(names, brokerVariants[variant].title)
 		}
 		if len(names) > 0 {
 			p.NominalX(names...)
@@ -120,7 +134,7 @@ func (set resultSet) throughputPanels() (panels []*plot.Plot) {
 
 // addLine adds a series to a panel whose axes are both logarithmic. It leaves out points that were not measured or are
 // zero, and reports whether any remain.
-func addLine(p *plot.Plot, variant, label string, dashed bool, xs []int, y func(x int) float64) bool {
+func addLine(p *plot.Plot, variant string, xs []int, y func(x int) float64) bool {
 	var points plotter.XYs
 	var ticks plot.ConstantTicks
 	for _, x := range xs {
@@ -137,13 +151,8 @@ func addLine(p *plot.Plot, variant, label string, dashed bool, xs []int, y func(
 	if variant == kafka {
 		marks.Shape = draw.BoxGlyph{}
 	}
-	if dashed {
-		line.Dashes = []vg.Length{4, 3}
-	}
 	p.Add(line, marks)
-	if label != "" {
-		p.Legend.Add(label, line, marks)
-	}
+	p.Legend.Add(brokerVariants[variant].title, line, marks)
 	p.X.Scale, p.X.Tick.Marker, p.X.Min, p.X.Max = plot.LogScale{}, ticks, float64(slices.Min(xs)), float64(slices.Max(xs))
 	return true
 }
@@ -168,35 +177,12 @@ func (set resultSet) latencyPanels() (panels []*plot.Plot) {
 	for _, quantile := range []string{"p50", "p99"} {
 		p, drawn := newPanel(quantile+" acknowledgement latency, ms", "Offered records/s of 1 KiB"), false
 		for _, variant := range []string{kafka, jocko} {
-			drawn = addLine(p, variant, brokerVariants[variant].title, false, offeredRates, func(rate int) float64 {
-				return set["replicated-load"].median(variant, atRate(quantile+" ms", rate))
+			drawn = addLine(p, variant, offeredRates, func(rate int) float64 {
+				return set["replicated-load"].spread(variant, atRate(quantile+" ms", rate)).median
 			}) || drawn
 		}
 		if drawn {
 			panels = append(panels, scaleLogY(p, 1.1))
-		}
-	}
-	return panels
-}
-
-func (set resultSet) growthPanels() (panels []*plot.Plot) {
-	for _, c := range []struct{ title, value string }{
-		{"Clean restart, s", "restart s"}, {"Idle RSS, MiB", "RSS MiB"}, {"Idle CPU, % of a core", "idle CPU %"},
-	} {
-		p, drawn, headroom := newPanel(c.title, "Partitions (dashed: empty)"), false, 1.1
-		for _, variant := range []string{kafka, jocko} {
-			for _, prefix := range []string{"data ", ""} {
-				label := ""
-				if len(panels) == 0 && prefix != "" {
-					label, headroom = brokerVariants[variant].title, 3
-				}
-				drawn = addLine(p, variant, label, prefix == "", []int{1000, 10_000, 100_000}, func(n int) float64 {
-					return set["scale-partitions-"+itoa(n)].median(variant, prefix+c.value)
-				}) || drawn
-			}
-		}
-		if drawn {
-			panels = append(panels, scaleLogY(p, headroom))
 		}
 	}
 	return panels

@@ -190,7 +190,7 @@ func (r *reader) readToEnds(ctx context.Context, ends []int64) error {
 				return fmt.Errorf("VOID: partition %d: read to %d past the end %d", p, r.offsets[p],
 					end)
 			}
-			done = done && r.offsets[p] == end
+			done = done && (r.skipped[p] || r.offsets[p] == end)
 		}
 		if done {
 			return nil

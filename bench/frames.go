@@ -165,6 +165,7 @@ type reader struct {
 	bytes   int64
 	records atomic.Int64 // read
 	waitMs  int32
+	skipped map[int]bool                                // partitions that another broker leads
 	batch   func(partition int32, s *wire.Stored) error // may be nil
 }
 
@@ -199,7 +200,9 @@ func (r *reader) readTo(ctx context.Context, end int64) error {
 func (r *reader) fetch() error {
 	offsets := make(map[int32]int64, len(r.offsets))
 	for p, o := range r.offsets {
-		offsets[int32(p)] = o
+		if !r.skipped[p] {
+			offsets[int32(p)] = o
+		}
 	}
 	req := wire.FetchRequest(12, r.topic, offsets, r.waitMs, 1, mib)
 	resp, err := r.c.Do(req)

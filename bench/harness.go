@@ -2,14 +2,12 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"math"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -22,187 +20,218 @@ type harness struct {
 	machine machine
 	results []*result
 	topics  int
-	runners map[string]*runner // the running clusters, by job.clusterKey
 }
 
 // job is one workload with the settings of its runs.
 type job struct {
-	w          *workload
-	placement  string
-	variants   []string
-	pairs      int
-	extraPairs int // limits the pairs of the variants other than Kafka and Jocko; 0 for no limit
-	seconds    time.Duration
-	bytes      int64
+	w         *workload
+	placement string
+	variants  []string
+	runs      int // per variant, over all of its blocks
+	seconds   time.Duration
+	bytes     int64
 }
 
-// clusterKey is equal for jobs that can share a variant's brokers.
-func (j job) clusterKey(variant string) string {
-	if j.w.ownBrokers {
-		return variant + " " + j.w.name
+// clusterKey is equal for jobs that can share their brokers.
+func (j job) clusterKey() string {
+	if j.w.ownBrokers || j.w.smallHeap || j.w.configure != nil {
+		return j.w.name + " " + j.placement
 	}
-	return fmt.Sprint(variant, " ", j.placement, j.w.brokers, j.w.tls, j.w.config)
+	return fmt.Sprint(j.placement, j.variants, j.w.brokers, j.w.tls, j.w.config)
 }
 
-// maxFailures is the number of failed runs after which a variant is left out of a workload's remaining pairs.
+// groupJobs returns the sets of jobs that share their brokers.
+func groupJobs(jobs []job) (groups [][]job) {
+	for _, j := range jobs {
+		i := slices.IndexFunc(groups, func(g []job) bool { return g[0].clusterKey() == j.clusterKey() })
+		if i < 0 {
+			groups = append(groups, []job{j})
+			continue
+		}
+		at := len(groups[i])
+		for at > 0 && groups[i][at-1].w.restartsBroker {
+			at--
+		}
+		groups[i] = slices.Insert(groups[i], at, j)
+	}
+	return groups
+}
+
+// block is the lifetime of one cluster. Blocks never overlap: an idle JVM takes CPU time from the other cluster, and a
+// suspended one is slow for minutes afterwards.
+type block struct {
+	variant   string
+	firstHalf bool // a later block makes the other half of the runs
+}
+
+// planBlocks puts Jocko before and after the other variants, so that a drift of the machine widens Jocko's range
+// instead of shifting the ratio.
+func planBlocks(variants []string) (blocks []block) {
+	for _, variant := range variants {
+		if variant != jocko {
+			blocks = append(blocks, block{variant: variant})
+		}
+	}
+	if !slices.Contains(variants, jocko) {
+		return blocks
+	}
+	if len(blocks) > 0 {
+		blocks = slices.Insert(blocks, 0, block{variant: jocko, firstHalf: true})
+	}
+	return append(blocks, block{variant: jocko})
+}
+
+// maxFailures is the number of failures after which a variant's remaining runs of a workload are skipped.
 const maxFailures = 2
 
-// maxSuspension is how long brokers may wait for the warm-up of other variants without being warmed up again. After
-// five minutes, Kafka's first two runs were up to 40% slower than its later ones.
-const maxSuspension = 2 * time.Minute
-
-// runJob runs the pairs of one job. A variant that fails does not stop the others; its errors are in the result.
-func (h *harness) runJob(ctx context.Context, j job) (*result, error) {
-	fmt.Printf("== %s %s (%s)\n", j.w.name, j.w.title, j.placement)
-	res := &result{
-		Workload: j.w.name, Placement: j.placement, Machine: h.machine, Heap: h.opt.heap, Config: h.opt.config,
-		Seconds: j.seconds.Seconds(), Bytes: j.bytes, Short: h.opt.short, WarmUps: map[string][]warmUp{},
+// needsRun reports whether the block has another run of the job to make.
+func (b block) needsRun(j job, res *result) bool {
+	want := j.runs
+	if b.firstHalf {
+		want = (want + 1) / 2
 	}
-	restore, err := place(j.placement)
+	return len(res.Runs[b.variant]) < want && len(res.Errors[b.variant]) < maxFailures
+}
+
+// runGroup runs jobs that share their brokers, and returns a result for each. Failed runs are recorded in the results.
+func (h *harness) runGroup(ctx context.Context, jobs []job) ([]*result, error) {
+	restore, err := place(jobs[0].placement)
 	if err != nil {
-		return res, err
+		return nil, err
 	}
 	defer restore()
-	var runners []*runner
-	for _, name := range j.variants {
-		r := h.runnerFor(j, name)
-		err := r.open(ctx)
-		if err != nil { // retry with the same brokers, whose warm-up is expensive
-			res.addError(name, err)
-			err = r.open(ctx)
-		}
-		if err != nil {
-			res.addError(name, err)
-			r.close()
-			continue
-		}
-		runners = append(runners, r)
+	heap, trials, err := h.selectHeap(ctx, jobs[0])
+	if err != nil {
+		return nil, err
 	}
-	for _, r := range slices.Backward(runners) {
-		if time.Since(r.suspended) > maxSuspension {
-			if err := r.open(ctx); err != nil {
-				res.addError(r.variant, err)
+	results := make([]*result, len(jobs))
+	for i, j := range jobs {
+		results[i] = &result{
+			Workload: j.w.name, Placement: j.placement, Machine: h.machine, Heap: heap, HeapTrials: trials,
+			Seconds: j.seconds.Seconds(), Bytes: j.bytes, Flags: h.opt.overrides, Runs: map[string][]values{},
+		}
+	}
+	for _, b := range planBlocks(jobs[0].variants) {
+		for i, j := range jobs {
+			if !j.w.diskLimit || b.variant != jocko {
+				continue
 			}
+			limit, err := probeDiskLimit(h.opt.dir, j.w.brokers, j.bytes)
+			if err != nil {
+				return results, err
+			}
+			results[i].DiskLimits = append(results[i].DiskLimits, limit)
 		}
-		res.WarmUps[r.variant] = slices.Clone(r.warmUps)
-	}
-	last, err := probe(h.opt.dir)
-	for i := 0; i < j.pairs && err == nil && len(runners) > 0; i++ {
-		p := pair{Before: last}
-		err = h.runPair(ctx, j, runners, res, &p)
-		last = p.After
-		if h.opt.strict && p.noisy() {
-			fmt.Printf("   pair dropped: the machine's probes differ by %.0f %%\n", 100*p.Before.maxDifference(p.After))
-		} else if err == nil && len(p.Runs) > 0 {
-			res.Pairs = append(res.Pairs, p)
+		r := h.newRunner(b.variant, heap)
+		for i, j := range jobs {
+			r.job = j
+			r.runJob(ctx, b, results[i])
 		}
-		runners = slices.DeleteFunc(runners, func(r *runner) bool {
-			extra := r.variant != kafka && r.variant != jocko
-			return len(res.Errors[r.variant]) >= maxFailures || extra && i+1 == j.extraPairs
-		})
-		slices.Reverse(runners)
+		r.close()
 	}
-	return res, err
+	return results, nil
 }
 
-// runPair runs each variant once.
-func (h *harness) runPair(ctx context.Context, j job, runners []*runner, res *result, p *pair) (err error) {
-	if j.w.diskLimit {
-		if p.Disk, err = probeDiskLimit(h.opt.dir, j.w.brokers, j.bytes); err != nil {
-			return err
-		}
-		fmt.Printf("   %d %-15s %s\n", len(res.Pairs)+1, "disk limit", p.Disk)
-	}
-	p.Runs = map[string]values{}
-	for _, r := range runners {
-		v, err := r.runOnce(ctx)
-		if err != nil {
-			res.addError(r.variant, err)
-			continue
-		}
-		if p.Disk != nil {
-			v[ofDiskLimit] = 100 * v["MB/s"] / p.Disk["MB/s"]
-		}
-		maps.DeleteFunc(v, func(_ string, x float64) bool { return math.IsNaN(x) || math.IsInf(x, 0) })
-		fmt.Printf("   %d %-15s %s\n", len(res.Pairs)+1, r.variant, v)
-		p.Runs[r.variant] = v
-	}
-	p.After, err = probe(h.opt.dir)
-	return errors.Join(err, ctx.Err())
-}
-
-// runnerFor returns the runner of a variant, which keeps the brokers of an earlier job if they match.
-func (h *harness) runnerFor(j job, variant string) *runner {
-	key := j.clusterKey(variant)
-	if h.runners[key] == nil {
-		h.runners[key] = &runner{
-			h: h, variant: variant, kind: brokerVariants[variant].kind,
-			dir: filepath.Join(h.opt.dir, j.w.name+"-"+j.placement+"-"+variant),
-		}
-	}
-	h.runners[key].job = j
-	return h.runners[key]
-}
-
-// closeUnused stops the brokers that none of the remaining jobs needs.
-func (h *harness) closeUnused(remaining []job) {
-	for key, r := range h.runners {
-		if !slices.ContainsFunc(remaining, func(j job) bool {
-			return slices.Contains(j.variants, r.variant) && j.clusterKey(r.variant) == key
-		}) {
-			r.close()
-			delete(h.runners, key)
-		}
-	}
-}
-
-// String lists the values by name.
-func (v values) String() string {
-	var parts []string
-	for _, k := range slices.Sorted(maps.Keys(v)) {
-		parts = append(parts, fmt.Sprintf("%s=%s", k, formatNumber(v[k])))
-	}
-	return strings.Join(parts, "  ")
-}
-
-// runner runs jobs on the brokers of one variant. The brokers are suspended between its calls.
+// runner runs the jobs of one block.
 type runner struct {
 	job     // the current one
 	h       *harness
 	variant string
 	kind    brokers.Kind
+	heap    string
 	dir     string
 	brokers []*brokers.Broker // nil if the workload starts its own
-	warmUps []warmUp          // since the brokers started
-	runs    int
-
-	suspended time.Time // when the brokers were last suspended
 }
 
-// open starts the brokers, unless they are running or the workload starts its own, and warms them up.
+func (h *harness) newRunner(variant, heap string) *runner {
+	return &runner{h: h, variant: variant, kind: brokerVariants[variant].kind, heap: heap, dir: filepath.Join(h.opt.dir, variant)}
+}
+
+// runJob adds the block's runs of the current job to res.
+func (r *runner) runJob(ctx context.Context, b block, res *result) {
+	for ctx.Err() == nil && b.needsRun(r.job, res) {
+		fmt.Printf("== %s on %s: %s (%s)\n", r.w.name, r.variant, r.w.title, r.placement)
+		err := r.open(ctx)
+		for err == nil && b.needsRun(r.job, res) {
+			err = r.runOnce(ctx, res)
+		}
+		if err != nil {
+			res.addError(r.variant, err)
+		}
+		if slices.ContainsFunc(r.brokers, func(b *brokers.Broker) bool { return !b.Running() }) {
+			r.close()
+		}
+	}
+}
+
+// open starts the brokers, unless they are running or the workload starts its own, and warms them up for the job.
 func (r *runner) open(ctx context.Context) error {
 	if r.w.ownBrokers {
 		return nil
 	}
+	warm := r.h.opt.warm
+	if r.kind == brokers.Jocko {
+		warm /= 24 // only pools and the heap have to grow
+	}
 	if r.brokers == nil {
-		var err error
-		if r.w.brokers > 1 {
-			r.brokers, err = r.cluster(ctx, r.dir)
-		} else {
-			r.brokers = make([]*brokers.Broker, 1)
-			r.brokers[0], err = r.start(ctx, r.dir)
-		}
-		if err != nil {
-			r.brokers = nil
-		} else {
-			err = checkConfig(ctx, r.brokers[0].Addr, brokerVariants[r.variant].config)
+		err := r.startShared(ctx)
+		if err == nil {
+			err = r.warmNewBrokers(ctx, warm)
 		}
 		if err != nil {
 			r.close()
 			return err
 		}
 	}
-	return r.whileResumed(ctx, func() error { return r.warmUp(ctx) })
+	if r.w.noWarmUp {
+		return nil
+	}
+	return r.warmUp(ctx, warm/16, r.w)
+}
+
+// startShared starts the block's brokers. The caller must close the runner, even after an error.
+func (r *runner) startShared(ctx context.Context) error {
+	if r.w.brokers > 1 {
+		all, err := r.cluster(ctx, r.dir)
+		if err != nil {
+			return err
+		}
+		r.brokers = all
+	} else {
+		b, err := r.start(ctx, r.dir)
+		if err != nil {
+			return err
+		}
+		r.brokers = []*brokers.Broker{b}
+	}
+	if err := prepareRun(ctx, r.brokers); err != nil {
+		return err
+	}
+	return checkConfig(ctx, r.brokers[0].Addr, brokerVariants[r.variant].config)
+}
+
+// warmNewBrokers gives a cluster the same load whichever workloads are selected. It includes small requests, because
+// the JVM compiles a method after a number of calls.
+func (r *runner) warmNewBrokers(ctx context.Context, length time.Duration) error {
+	switch {
+	case len(r.brokers) == 1:
+		return r.warmUp(ctx, length/3, r.w) // one JVM compiles instead of three
+	case r.w.tls:
+		return r.warmUp(ctx, length, r.w, replicatedUnbatched)
+	}
+	return r.warmUp(ctx, length, replicatedProduce, replicatedUnbatched)
+}
+
+// warmUp cycles through the workloads for a fixed time. Runs that agree are no reason to stop earlier, because the JVM
+// reaches several plateaus before its full speed.
+func (r *runner) warmUp(ctx context.Context, length time.Duration, cycle ...*workload) error {
+	began := time.Now()
+	for i := 0; time.Since(began) < length; i++ {
+		if _, err := r.measure(ctx, cycle[i%len(cycle)], true); err != nil {
+			return fmt.Errorf("warm up: %w", err)
+		}
+	}
+	return nil
 }
 
 func (r *runner) start(ctx context.Context, dir string) (*brokers.Broker, error) {
@@ -214,7 +243,7 @@ func (r *runner) cluster(ctx context.Context, dir string) ([]*brokers.Broker, er
 }
 
 func (r *runner) options(dir string) brokers.Options {
-	opt := brokers.Options{Dir: dir, Heap: r.h.opt.heap, TLS: r.w.tls, Config: map[string]string{
+	opt := brokers.Options{Dir: dir, Heap: r.heap, TLS: r.w.tls, Config: map[string]string{
 		"auto.create.topics.enable":            "false",
 		"log.segment.delete.delay.ms":          "1000",
 		"log.retention.check.interval.ms":      "30000",
@@ -229,13 +258,8 @@ func (r *runner) options(dir string) brokers.Options {
 	if !r.w.ownBrokers {
 		opt.Config["log.segment.delete.delay.ms"] = "200" // each run waits for the removal of its topics
 	}
-	switch {
-	case r.kind == brokers.Jocko:
+	if r.kind == brokers.Jocko {
 		maps.Copy(opt.Config, r.h.opt.config)
-	case !r.w.ownBrokers:
-		// A suspended broker sends no heartbeats to its controller. Workloads that restart a broker need the
-		// default, because the broker waits for its previous session to expire.
-		opt.Config["broker.session.timeout.ms"] = "3600000"
 	}
 	maps.Copy(opt.Config, r.w.config)
 	maps.Copy(opt.Config, brokerVariants[r.variant].config)
@@ -249,47 +273,31 @@ func (r *runner) options(dir string) brokers.Options {
 	return opt
 }
 
-// runOnce measures the workload once.
-func (r *runner) runOnce(ctx context.Context) (v values, err error) {
-	if r.brokers == nil {
-		defer syscall.Sync()
-		return r.measure(ctx, r.w, false)
-	}
-	if r.w.restartsBroker {
-		r.warmUps = nil
-	}
-	err = r.whileResumed(ctx, func() (err error) {
-		v, err = r.measure(ctx, r.w, false)
-		return err
-	})
-	return v, err
-}
-
-// whileResumed calls f once the brokers have recovered from their suspension. It then removes f's topics and suspends
-// the brokers again, so that their background work does not affect the other variants.
-func (r *runner) whileResumed(ctx context.Context, f func() error) (err error) {
-	if err := r.signal(syscall.SIGCONT); err != nil {
-		return err
-	}
-	defer func() {
-		err = errors.Join(err, r.signal(syscall.SIGSTOP))
-		r.suspended = time.Now()
+// runOnce measures the workload and adds the run to res.
+func (r *runner) runOnce(ctx context.Context, res *result) error {
+	began := time.Now()
+	if r.w.ownBrokers {
 		syscall.Sync()
-	}()
-	if err := awaitRecovery(ctx, r.brokers); err != nil {
-		return fmt.Errorf("recover from suspension: %w", err)
+	} else if err := prepareRun(ctx, r.brokers); err != nil {
+		return err
 	}
-	return errors.Join(f(), removeRunTopics(ctx, r.brokers))
+	v, err := r.measure(ctx, r.w, false)
+	if err != nil {
+		return err
+	}
+	maps.DeleteFunc(v, func(_ string, x float64) bool { return math.IsNaN(x) || math.IsInf(x, 0) }) // JSON has neither
+	res.Runs[r.variant] = append(res.Runs[r.variant], v)
+	fmt.Printf("   %d (%s)  %s\n", len(res.Runs[r.variant]), time.Since(began).Round(time.Second), v)
+	return nil
 }
 
 func (r *runner) measure(ctx context.Context, w *workload, warming bool) (values, error) {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Minute)
 	defer cancel()
-	r.runs++
 	r.h.topics++
 	e := &env{
 		kind: r.kind, brokers: r.brokers, start: r.start, cluster: r.cluster, placement: r.placement, warming: warming,
-		dir:   filepath.Join(r.dir, fmt.Sprintf("run-%d", r.runs)),
+		dir:   filepath.Join(r.dir, fmt.Sprintf("run-%d", r.h.topics)),
 		topic: runTopicPrefix + itoa(r.h.topics),
 		short: r.h.opt.short, seconds: r.seconds, bytes: r.bytes,
 		steady: r.h.opt.steady, logBytes: r.h.opt.logBytes,
@@ -301,22 +309,11 @@ func (r *runner) measure(ctx context.Context, w *workload, warming bool) (values
 	return w.run(ctx, e)
 }
 
-func (r *runner) signal(s syscall.Signal) error {
-	var errs []error
-	for _, b := range r.brokers {
-		if b.Running() {
-			errs = append(errs, syscall.Kill(b.PID(), s))
-		} else {
-			errs = append(errs, fmt.Errorf("the broker at %s has exited", b.Addr))
-		}
-	}
-	return errors.Join(errs...)
-}
-
 func (r *runner) close() {
 	for _, b := range r.brokers {
 		b.Kill()
 	}
-	r.brokers, r.warmUps = nil, nil
+	r.brokers = nil
 	_ = os.RemoveAll(r.dir)
+	syscall.Sync()
 }

@@ -1,14 +1,12 @@
-// Command bench runs Jocko and Apache Kafka alternately with the same workload and client. It prints the ratios with
-// their 95% confidence intervals, along with the machine's baseline performance.
+// Command bench runs Jocko and Apache Kafka with the same workloads and client, and prints the median and range of each
+// value. docs/benchmarks.md describes the method.
 //
 //	go run . -list
 //	go run . -publish                                # the published set; updates the results and the documentation
-//	go run . -only produce-1kib,unbatched-produce -pairs 3 -short
-//	go run . -only produce-1kib -brokers jocko -config admin.listener=127.0.0.1:9680   # to take a profile
+//	go run . -only produce-1kib,unbatched-produce -short
+//	go run . -only produce-1kib -brokers jocko -warm 0 -config admin.listener=127.0.0.1:9680   # to take a profile
 //
-// Both brokers run on the same machine and file system, with a new topic for each run. The machine is probed before
-// and after every pair of runs, and the brokers are warmed up until their runs agree. Every run reads back its records
-// and verifies count, order and checksums. Any mismatch invalidates the run.
+// JOCKO_BINARY names a prebuilt broker. Without it, the command builds one from this repository.
 package main
 
 import (
@@ -31,7 +29,7 @@ import (
 
 type options struct {
 	only      string
-	pairs     int
+	runs      int
 	short     bool
 	placement string
 	variants  []string
@@ -43,11 +41,12 @@ type options struct {
 	dir       string
 	out       string
 	heap      string
+	smallHeap string
 	config    map[string]string
-	strict    bool
 	publish   bool
 	generate  bool
 	set       map[string]bool // the flags given on the command line
+	overrides []string        // those of them that change a measurement, with their values
 }
 
 func main() {
@@ -88,23 +87,21 @@ func run() error {
 	}
 	defer os.RemoveAll(opt.dir)
 	ctx := exitOnSignal(opt.dir)
-	h := &harness{opt: opt, machine: describeMachine(ctx), runners: map[string]*runner{}}
+	h := &harness{opt: opt, machine: describeMachine(ctx)}
 	began := time.Now()
 	var errs []error
-	for i, j := range jobs {
-		res, err := h.runJob(ctx, j)
+	for _, group := range groupJobs(jobs) {
+		results, err := h.runGroup(ctx, group)
 		if ctx.Err() != nil {
 			select {} // until exitOnSignal has cleaned up
 		}
-		h.closeUnused(jobs[i+1:])
-		if len(res.Pairs) > 0 {
-			h.results = append(h.results, res)
-			if opt.publish {
-				err = errors.Join(err, publish(root, res))
+		errs = append(errs, err)
+		h.results = append(h.results, results...)
+		for i, res := range results {
+			errs = append(errs, res.err())
+			if opt.publish && res.completes(group[i]) {
+				errs = append(errs, publish(root, res))
 			}
-		}
-		if err := errors.Join(err, res.err()); err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", j.w.name, err))
 		}
 		fmt.Printf("   %s since the start\n", time.Since(began).Round(time.Second))
 	}
@@ -116,7 +113,7 @@ func run() error {
 }
 
 // exitOnSignal makes SIGINT, SIGTERM and SIGHUP kill the child processes, remove dir and exit. It does not wait for the
-// current run, whose requests may be blocked on a suspended broker. The returned context ends first.
+// current run, which may take minutes. The returned context ends first.
 func exitOnSignal(dir string) context.Context {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
@@ -161,14 +158,22 @@ func planJobs(opt options) ([]job, error) {
 	if err != nil {
 		return nil, err
 	}
-	if opt.publish {
-		return publishedJobs(opt, picked)
-	}
 	var jobs []job
 	for _, w := range picked {
-		for _, p := range placements(w, opt.placement) {
-			jobs = append(jobs, job{w: w, placement: p, variants: opt.variants, pairs: opt.pairs, seconds: opt.seconds, bytes: opt.bytes})
+		settings, isPublished := published[w.name]
+		if opt.publish && !isPublished {
+			continue
 		}
+		for _, p := range placements(w, opt.placement) {
+			j := job{w: w, placement: p, variants: opt.variants, runs: opt.runs, seconds: opt.seconds, bytes: opt.bytes}
+			if !opt.short {
+				settings.apply(&j, opt.set)
+			}
+			jobs = append(jobs, j)
+		}
+	}
+	if len(jobs) == 0 {
+		return nil, errors.New("none of the selected workloads is published")
 	}
 	return jobs, nil
 }
@@ -177,30 +182,29 @@ func parse() (opt options, list bool, err error) {
 	opt.config = map[string]string{}
 	var variantList string
 	flag.BoolVar(&opt.publish, "publish", false,
-		"run the published set, and update "+resultsFile+" and the documentation after each workload")
+		"run the published set, and update "+resultsFile+" and the documentation after each set of blocks")
 	flag.BoolVar(&opt.generate, "generate", false, "only regenerate the documentation from "+resultsFile)
 	flag.BoolVar(&list, "list", false, "list the workloads")
 	flag.StringVar(&opt.only, "only", "", "run these comma-separated workloads or name prefixes, such as produce-1kib,fanout")
-	flag.IntVar(&opt.pairs, "pairs", 7, "pairs of runs")
-	flag.BoolVar(&opt.short, "short", false, "3 pairs, less data, a short warm-up, one placement")
+	flag.IntVar(&opt.runs, "runs", 4, "runs per kind of broker; a published workload may have its own default")
+	flag.BoolVar(&opt.short, "short", false, "2 runs, less data, a short warm-up, one placement")
 	flag.StringVar(&opt.placement, "placement", "",
 		"pinned (broker on CPU 0, client on CPU 1), free, or both; each workload has its own default")
-	flag.StringVar(&variantList, "brokers", "kafka,jocko",
+	flag.StringVar(&variantList, "brokers", "jocko,kafka",
 		"which of kafka, jocko, kafka-ssl and jocko-plaintext to run; with one there are no ratios")
-	flag.DurationVar(&opt.warm, "warm", 3*time.Minute,
-		"minimum warm-up of a Kafka cluster; the other warm-up limits are fractions of it, and 0 disables them")
-	flag.DurationVar(&opt.seconds, "time", 20*time.Second, "duration of a time-based run")
-	flag.Int64Var(&opt.bytes, "bytes", 2<<30, "bytes written by a size-based run")
+	flag.DurationVar(&opt.warm, "warm", 4*time.Minute,
+		"warm-up of a Kafka cluster; the other warm-ups are fractions of it, and 0 disables them")
+	flag.DurationVar(&opt.seconds, "time", 20*time.Second, "duration of a time-based run; a published workload has its own default")
+	flag.Int64Var(&opt.bytes, "bytes", 2<<30, "bytes written by a size-based run; a published workload has its own default")
 	flag.Int64Var(&opt.steady, "steady-bytes", 20e9,
 		"bytes written by each steady-* workload")
 	flag.Int64Var(&opt.logBytes, "log-bytes", 5e9, "bytes of the internal topic in the load-offsets-* workloads")
 	flag.StringVar(&opt.dir, "dir", "",
 		"directory for broker data (default: the system's temporary directory)")
 	flag.StringVar(&opt.out, "out", "",
-		"append the table to this file; default bench/results/history.md when all pairs have both brokers, - for none")
+		"append the table to this file; default bench/results/history.md with several kinds of broker, - for none")
 	flag.StringVar(&opt.heap, "heap", "1g", "JVM heap size for Kafka")
-	flag.BoolVar(&opt.strict, "strict", false,
-		"drop a pair when the probes around it differ by more than 15 %")
+	flag.StringVar(&opt.smallHeap, "small-heap", "", "JVM heap size for Kafka in loaded-memory (default: search for the smallest)")
 	flag.Func("config", "Jocko config as key=value; may be repeated",
 		func(s string) error {
 			k, v, ok := strings.Cut(s, "=")
@@ -208,11 +212,17 @@ func parse() (opt options, list bool, err error) {
 				return errors.New("want key=value")
 			}
 			opt.config[k] = v
+			opt.overrides = append(opt.overrides, "-config="+s)
 			return nil
 		})
 	flag.Parse()
 	opt.set = map[string]bool{}
-	flag.Visit(func(f *flag.Flag) { opt.set[f.Name] = true })
+	flag.Visit(func(f *flag.Flag) {
+		opt.set[f.Name] = true
+		if slices.Contains([]string{"short", "placement", "brokers", "warm", "time", "bytes", "heap"}, f.Name) {
+			opt.overrides = append(opt.overrides, fmt.Sprintf("-%s=%s", f.Name, f.Value))
+		}
+	})
 	if opt.short {
 		applyShortDefaults(&opt, opt.set)
 	}
@@ -232,16 +242,16 @@ func parse() (opt options, list bool, err error) {
 		}
 		opt.out = filepath.Join(root, "bench", "results", "history.md")
 	}
-	if opt.pairs < 1 {
-		return opt, list, errors.New("-pairs must be 1 or more")
+	if opt.runs < 1 {
+		return opt, list, errors.New("-runs must be 1 or more")
 	}
 	return opt, list, nil
 }
 
 // applyShortDefaults applies the -short defaults to the options not set on the command line.
 func applyShortDefaults(opt *options, set map[string]bool) {
-	if !set["pairs"] {
-		opt.pairs = 3
+	if !set["runs"] {
+		opt.runs = 2
 	}
 	if !set["warm"] {
 		opt.warm = 20 * time.Second
@@ -272,10 +282,8 @@ func selectWorkloads(only string, short bool) ([]*workload, error) {
 				continue
 			}
 			found = true
-			for _, needed := range append(slices.Clone(w.after), w.name) {
-				if w := findWorkload(needed); !slices.Contains(picked, w) {
-					picked = append(picked, w)
-				}
+			if !slices.Contains(picked, w) {
+				picked = append(picked, w)
 			}
 		}
 		if !found {

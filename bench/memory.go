@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strconv"
 	"syscall"
 	"time"
 
@@ -52,4 +53,13 @@ func selfCPU() time.Duration {
 		return 0
 	}
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+}
+
+// diskReadMB returns how much the brokers have read from the disk, which shows whether a run had a cold page cache.
+func diskReadMB(all ...*brokers.Broker) (sum float64) {
+	for _, b := range all {
+		n, _ := strconv.ParseFloat(lineValue("/proc/"+itoa(b.PID())+"/io", "read_bytes"), 64) // 0 if unknown
+		sum += n / mb
+	}
+	return sum
 }

@@ -2,7 +2,7 @@ package main
 
 import (
 	"fmt"
-	"math"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -39,165 +39,170 @@ func (set resultSet) renderPages(root string) (map[string]string, error) {
 	return pages, nil
 }
 
-// renderResults returns the conditions, charts and table of the benchmarks page.
-func (set resultSet) renderResults() string {
-	var table strings.Builder
-	var results []*result
-	for _, p := range published {
-		if res := set[p.workload]; res != nil {
-			results = append(results, res)
-			p.writeRows(&table, res)
-		}
+// row is one figure of the benchmarks page.
+type row struct {
+	title, unit     string
+	workload, value string
+	flags           rowFlags
+}
+
+type rowFlags int
+
+const (
+	higherIsBetter rowFlags = 1 << iota
+	inReadme
+)
+
+var mainRows = []row{
+	{"Bulk produce", "MB/s", "replicated-produce", "MB/s", higherIsBetter},
+	{"Bulk produce: broker CPU", "s/GB", "replicated-produce", "CPU s/GB", inReadme},
+	{"Bulk produce with lz4: broker CPU", "s/GB", "replicated-lz4", "CPU s/GB", 0},
+	{"Bulk produce with TLS, SASL and ACLs", "MB/s", "secure-produce", "MB/s", higherIsBetter},
+	{"Sustained produce", "MB/s", "replicated-sustained", "MB/s", higherIsBetter | inReadme},
+	{"32 unbatched producers", "records/s", "replicated-unbatched", "records/s", higherIsBetter | inReadme},
+	{"1,000 records/s: broker CPU", "% of a core", "replicated-low-rate", "broker CPU %", 0},
+	{"1,000 records/s: p99 latency", "ms", "replicated-low-rate", "p99 ms", 0},
+	{"80,000 records/s: p99 latency", "ms", "replicated-load", atRate("p99 ms", 80_000), inReadme},
+	{"Reading older records", "MB/s", "replicated-consume", "MB/s", higherIsBetter | inReadme},
+	{"Reading older records: broker CPU", "s/GB", "replicated-consume", "CPU s/GB", 0},
+	{"Follower catch-up", "MB/s", "replica-catchup", "MB/s", higherIsBetter},
+	{"Follower catch-up: p99 produce latency", "ms", "replica-catchup", "ack p99 ms", 0},
+	{"Memory per loaded broker", "MiB", "loaded-memory", "peak RSS MiB", inReadme},
+	{"Memory of an idle broker", "MiB", "idle-memory", "RSS MiB", 0},
+	{"Startup", "ms", "startup-standalone", "start ms", inReadme},
+	{"Restart with 10,000 partitions", "s", "restart-partitions-10000", "restart s", 0},
+	{"Restart with 100,000 partitions", "s", "restart-partitions-100000", "restart s", 0},
+}
+
+var crossCheckRows = []row{
+	{"`kafka-producer-perf-test`", "MB/s", "replicated-perf-tools", "produce MB/s", higherIsBetter},
+	{"`kafka-producer-perf-test`: broker CPU", "s/GB", "replicated-perf-tools", "produce CPU s/GB", 0},
+	{"`kafka-consumer-perf-test`", "MB/s", "replicated-perf-tools", "consume MB/s", higherIsBetter},
+}
+
+// How Jocko compares with Kafka in a row.
+const (
+	ahead  = "ahead"
+	level  = "level"
+	behind = "behind"
+)
+
+// levelMargin is the factor within which two medians count as level.
+const levelMargin = 1.1
+
+// compare returns ahead, level or behind, or "" unless both brokers were measured. Noise never counts in Jocko's
+// favor: overlapping ranges cancel a lead, but not a deficit.
+func (r row) compare(res *result) string {
+	j, k := res.spread(jocko, r.value), res.spread(kafka, r.value)
+	lead := k.over(j)
+	if r.flags&higherIsBetter != 0 {
+		lead = j.over(k)
 	}
-	if len(results) == 0 {
+	switch {
+	case !lead.measured():
+		return ""
+	case lead.median < 1/levelMargin:
+		return behind
+	case lead.median > levelMargin && lead.low > 1:
+		return ahead
+	}
+	return level
+}
+
+// renderResults returns the generated section of the benchmarks page.
+func (set resultSet) renderResults() string {
+	if len(set) == 0 {
 		return noResults
 	}
-	var b strings.Builder
-	writeConditions(&b, results)
+	sections := []string{set.renderTable(mainRows), set.renderConditions()}
 	for _, c := range charts {
 		if len(c.panels(set)) > 0 {
-			fmt.Fprintf(&b, "\n![%s](%s/%s)\n", c.description, filepath.Base(chartDir), c.file)
+			sections = append(sections, fmt.Sprintf("![%s](%s/%s)\n", c.description, filepath.Base(chartDir), c.file))
 		}
 	}
-	b.WriteString("\n| Workload | Metric | Jocko | Kafka | Ratio | Goal | Runs | Kafka warm-up |\n|---|---|---|---|---|---|---|---|\n")
-	b.WriteString(table.String())
-	for _, p := range published {
-		if res := set[p.workload]; res == nil {
-			fmt.Fprintf(&b, "| %s | Not measured | | | | | | |\n", p.title)
+	if table := set.renderTable(crossCheckRows); table != "" {
+		sections = append(sections, "### Cross-check with Kafka's tools\n", table)
+	}
+	sections = append(sections, "### Where Jocko is level or slower\n", set.renderDeficits())
+	return strings.Join(sections, "\n")
+}
+
+// renderTable returns a table of the rows that were measured, or "" if none was.
+func (set resultSet) renderTable(rows []row) string {
+	var b strings.Builder
+	for _, r := range rows {
+		res := set[r.workload]
+		j, k := res.spread(jocko, r.value), res.spread(kafka, r.value)
+		if j.measured() {
+			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s | %d |\n",
+				r.title, r.unit, j, k, formatFigure(j.over(k).median), r.compare(res), len(res.Runs[jocko]))
 		}
+	}
+	if b.Len() == 0 {
+		return ""
+	}
+	return "| Workload | Unit | Jocko | Kafka | Ratio | Jocko is | Runs |\n|---|---|---|---|---|---|---|\n" + b.String()
+}
+
+// renderDeficits lists the rows in which Jocko is not ahead.
+func (set resultSet) renderDeficits() string {
+	var b strings.Builder
+	for _, verdict := range []string{behind, level} {
+		for _, r := range slices.Concat(mainRows, crossCheckRows) {
+			if res := set[r.workload]; r.compare(res) == verdict {
+				fmt.Fprintf(&b, "- %s is **%s**, at %s against Kafka's %s.\n", r.title, verdict, r.quote(res, jocko), r.quote(res, kafka))
+			}
+		}
+	}
+	if b.Len() == 0 {
+		return "Jocko is ahead in every comparison above.\n"
 	}
 	return b.String()
 }
 
-// writeConditions lists the machines, commits, limits and deviations from the published settings.
-func writeConditions(b *strings.Builder, results []*result) {
-	var machines, commits, notes []string
-	var diskRates, diskCPU []float64
-	add := func(list *[]string, s string) {
-		if !slices.Contains(*list, s) {
-			*list = append(*list, s)
-		}
-	}
-	for _, res := range results {
+// quote returns a variant's median with its unit.
+func (r row) quote(res *result, variant string) string {
+	return formatFigure(res.spread(variant, r.value).median) + " " + r.unit
+}
+
+// renderConditions lists the machines, commits, limits and deviations from the published settings.
+func (set resultSet) renderConditions() string {
+	machines, commits := map[string]bool{}, map[string]bool{}
+	var notes strings.Builder
+	for _, name := range slices.Sorted(maps.Keys(set)) {
+		res := set[name]
 		m := res.Machine
-		add(&machines, fmt.Sprintf("%s, %s CPUs, %s of memory, %s, Kafka heap %s", m.CPU, m.Cores, m.Memory, m.Java, res.Heap))
-		add(&commits, "`"+m.Commit+"`")
-		for _, p := range res.Pairs {
-			if p.Disk != nil {
-				diskRates, diskCPU = append(diskRates, p.Disk["MB/s"]), append(diskCPU, p.Disk["CPU s/GB"])
-			}
+		machines[fmt.Sprintf("%s, %s CPUs, %s of memory, %s", m.CPU, m.Cores, m.Memory, m.Java)] = true
+		commits["`"+m.Commit+"`"] = true
+		if limit := spreadOf(res.DiskLimits); limit.measured() {
+			fmt.Fprintf(&notes, "- The disk limit is %s MB/s. In sustained produce, Jocko reaches %.0f%% of it and Kafka %.0f%%.\n",
+				limit, 100*res.spread(jocko, "MB/s").over(limit).median, 100*res.spread(kafka, "MB/s").over(limit).median)
+		}
+		if name == "loaded-memory" {
+			fmt.Fprintf(&notes, "- Kafka's memory under load is for `-Xmx%s`, with which its bulk produce reaches %s MB/s.\n",
+				res.Heap, res.spread(kafka, "MB/s"))
 		}
 		if len(res.Errors) > 0 {
-			add(&notes, fmt.Sprintf("- **Some runs of `%s` failed.** The raw results have the errors.\n", res.Workload))
+			fmt.Fprintf(&notes, "- **A run of `%s` failed and was repeated.** The raw results have the error.\n", name)
 		}
-		if res.Note != "" {
-			add(&notes, "- "+res.Note+"\n")
-		}
-		if res.Short || len(res.Config) > 0 {
-			add(&notes, fmt.Sprintf("- **`%s` was run with `-short` or `-config`.**\n", res.Workload))
+		if len(res.Flags) > 0 {
+			fmt.Fprintf(&notes, "- **`%s` was run with `%s`.**\n", name, strings.Join(res.Flags, " "))
 		}
 	}
-	fmt.Fprintf(b, "- Machine: %s.\n- Jocko commit: %s.\n", strings.Join(machines, "; "), strings.Join(commits, ", "))
-	if len(diskRates) > 0 {
-		fmt.Fprintf(b, "- Disk limit: %s MB/s for each of three writers (range %s-%s), at %s CPU s/GB.\n",
-			formatFigure(median(diskRates)), formatFigure(slices.Min(diskRates)), formatFigure(slices.Max(diskRates)),
-			formatFigure(median(diskCPU)))
-	}
-	fmt.Fprintf(b, "- Loopback limit: %s MB/s on one connection.\n", formatFigure(medianProbes(results).Loopback*gb/mb))
-	b.WriteString(strings.Join(notes, ""))
+	return fmt.Sprintf("- Machine: %s.\n- Jocko commit: %s.\n%s", strings.Join(slices.Sorted(maps.Keys(machines)), "; "),
+		strings.Join(slices.Sorted(maps.Keys(commits)), ", "), &notes)
 }
 
-func (p publication) writeRows(b *strings.Builder, res *result) {
-	names := p.values
-	if names == nil {
-		names = res.names()
-	}
-	for _, c := range res.comparisons() {
-		title := p.title
-		if c.extra != "" {
-			title += "; " + brokerVariants[c.extra].title
-		}
-		for i, name := range names {
-			r := res.row(c, name)
-			runs, warmUp := itoa(r.pairs), res.describeWarmUp(c)
-			if i > 0 {
-				title, runs, warmUp = "", "", ""
-			}
-			fmt.Fprintf(b, "| %s | %s | %s | %s | %s | %s | %s | %s |\n", title, strings.Replace(name, "us/", "µs/", 1),
-				formatFigure(r.jocko), formatFigure(r.kafka), r.describeRatio(), r.describeGoal(), runs, warmUp)
-		}
-	}
-}
-
-func (r row) describeRatio() string {
-	switch {
-	case math.IsNaN(r.ratio):
-		return ""
-	case r.pairs == 1:
-		return formatFigure(r.ratio)
-	}
-	return fmt.Sprintf("%s (%s-%s)", formatFigure(r.ratio), formatFigure(r.lo), formatFigure(r.hi))
-}
-
-// describeGoal returns the row's goals with their verdicts. The floor stands in for a missing goal.
-func (r row) describeGoal() string {
-	var parts []string
-	bound := r.goal.goal
-	if bound == 0 {
-		bound = r.goal.floor
-	}
-	if bound != 0 && !math.IsNaN(r.ratio) {
-		text := fmt.Sprintf("%s %gx", map[bool]string{false: "≥", true: "≤"}[r.goal.lowerIsBetter], bound)
-		if r.goal.ofDisk > 0 {
-			text += fmt.Sprintf(" or %g%% of the disk limit", r.goal.ofDisk)
-		}
-		parts = append(parts, text+": "+r.verdict(bound))
-	}
-	if r.goal.abs != 0 && !math.IsNaN(r.jocko) {
-		parts = append(parts, fmt.Sprintf("≤ %g: %s", r.goal.abs, map[bool]string{false: "missed", true: "met"}[r.jocko <= r.goal.abs]))
-	}
-	return strings.ReplaceAll(strings.Join(parts, "; "), "missed", "**missed**")
-}
-
-// formatFigure is formatNumber with thousands separators.
-func formatFigure(x float64) string {
-	s := formatNumber(x)
-	if x >= 100 {
-		for i := len(s) - 3; i > 0; i -= 3 {
-			s = s[:i] + "," + s[i:]
-		}
-	}
-	return s
-}
-
-// summary lists the figures that the README quotes.
-var summary = []struct{ title, workload, value, unit string }{
-	{"Startup time", "startup-standalone", "start ms", "ms"},
-	{"Memory when idle", "idle-memory", "PSS MiB", "MiB"},
-	{"Produce throughput, one broker", "produce-1kib", "MB/s", "MB/s"},
-	{"Produce throughput, three replicas, `acks=all`", "replicated-produce", "MB/s", "MB/s"},
-	{"Broker CPU for that workload", "replicated-produce", "CPU s/GB", "s/GB"},
-	{"32 unbatched producers, three replicas", "replicated-unbatched", "records/s", "records/s"},
-	{"Median latency at 1,000 records per second, three replicas", "replicated-low-rate", "p50 ms", "ms"},
-	{"Catch-up consume, three replicas", "replicated-consume", "MB/s", "MB/s"},
-	{"Memory per broker after the replicated workloads", "replicated-memory", "RSS MiB", "MiB"},
-}
-
-// renderSummary returns the README's table.
+// renderSummary returns the README's table, which is an excerpt of the page's.
 func (set resultSet) renderSummary() string {
 	var b strings.Builder
-	var notes []string
-	for _, s := range summary {
-		j, k := set[s.workload].median(jocko, s.value), set[s.workload].median(kafka, s.value)
-		if !math.IsNaN(j + k) {
-			fmt.Fprintf(&b, "| %s | %s %s | %s %s |\n", s.title, formatFigure(j), s.unit, formatFigure(k), s.unit)
-			if note := set[s.workload].Note; note != "" {
-				notes = append(notes, "\n"+note+"\n")
-			}
+	for _, r := range mainRows {
+		if res := set[r.workload]; r.flags&inReadme != 0 && r.compare(res) != "" {
+			fmt.Fprintf(&b, "| %s | %s | %s |\n", r.title, r.quote(res, jocko), r.quote(res, kafka))
 		}
 	}
 	if b.Len() == 0 {
 		return noResults
 	}
-	return "| | Jocko | Kafka 4.4 |\n|---|---|---|\n" + b.String() + strings.Join(slices.Compact(notes), "")
+	return "| | Jocko | Kafka 4.4 |\n|---|---|---|\n" + b.String()
 }

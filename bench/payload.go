@@ -46,6 +46,25 @@ func textBody(n int, seed uint64) []byte {
 	return p[:n]
 }
 
+// eventBodies returns n different bodies of JSON events, with the usual mix of repeated keys and unique IDs.
+func eventBodies(n, size int) [][]byte {
+	rnd := rand.New(rand.NewPCG(1, 9))
+	actions := []string{"page_view", "search", "add_to_cart", "checkout", "login"}
+	regions := []string{"us-east", "us-west", "eu-central", "ap-south"}
+	bodies := make([][]byte, n)
+	for i := range bodies {
+		p := make([]byte, valueHeader, size+256)
+		for len(p) < size {
+			p = fmt.Appendf(p, `{"event_id":"%016x","timestamp":%d,"user_id":%d,"action":%q,"region":%q,`,
+				rnd.Uint64(), 1_800_000_000_000+rnd.Int64N(60_000), rnd.IntN(1_000_000),
+				actions[rnd.IntN(len(actions))], regions[rnd.IntN(len(regions))])
+			p = fmt.Appendf(p, `"path":"/products/%d","status":200,"duration_ms":%d}`, rnd.IntN(5000), rnd.IntN(900))
+		}
+		bodies[i] = p[:size]
+	}
+	return bodies
+}
+
 // stamp writes the header of a value whose body is already filled in.
 func stamp(value []byte, producer uint32, seq uint64) {
 	binary.BigEndian.PutUint32(value, producer)

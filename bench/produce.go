@@ -1,9 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -24,6 +25,8 @@ type bulk struct {
 	batchBytes  int32
 	rate        float64 // bytes per second; 0 is unlimited
 	ackMode     ackMode
+	lz4         bool // compressed JSON events instead of random bytes
+	security    []kgo.Opt
 }
 
 // ackMode is a producer's delivery guarantee.
@@ -56,9 +59,15 @@ func (s ackMode) options() []kgo.Opt {
 // produce sends n bytes, stopping early if ctx ends, and returns the number of acknowledged records per partition.
 // It fails if any record fails.
 func (b bulk) produce(ctx context.Context, n int64) ([]int64, error) {
-	cl, err := kgo.NewClient(append(b.ackMode.options(),
+	codec := kgo.NoCompression()
+	bodies := [][]byte{randomBody(b.valueSize, 1)}
+	if b.lz4 {
+		codec = kgo.Lz4Compression()
+		bodies = eventBodies(4096, b.valueSize) // enough that a batch rarely has the same one twice
+	}
+	cl, err := kgo.NewClient(append(slices.Concat(b.ackMode.options(), b.security),
 		kgo.SeedBrokers(b.addr), kgo.DefaultProduceTopic(b.topic),
-		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(b.batchBytes),
+		kgo.ProducerBatchCompression(codec), kgo.ProducerBatchMaxBytes(b.batchBytes),
 		kgo.ProducerLinger(5*time.Millisecond), kgo.MaxBufferedRecords(1<<20),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordRetries(3),
 	)...)
@@ -68,7 +77,7 @@ func (b bulk) produce(ctx context.Context, n int64) ([]int64, error) {
 	defer cl.Close()
 	perBatch := max(1, int(b.batchBytes)/(b.valueSize+16))
 	p := &bulkRun{cl: cl, free: make(chan []*kgo.Record, 1<<14), sent: make([]int64, partitions)}
-	p.fill(b.valueSize)
+	p.fill(bodies)
 	return p.sent, p.run(ctx, b, n/int64(b.valueSize), perBatch)
 }
 
@@ -83,18 +92,16 @@ type bulkRun struct {
 }
 
 // fill allocates about 48 MiB of records, and at least 4 chunks unless the values are large.
-func (r *bulkRun) fill(valueSize int) {
-	body := randomBody(valueSize, 1)
+func (r *bulkRun) fill(bodies [][]byte) {
+	valueSize := len(bodies[0])
 	chunks := max(4, 48*mib/(valueSize+200)/chunk)
 	if valueSize > 64<<10 {
 		chunks = 1
 	}
-	for range chunks {
+	for c := range chunks {
 		list := make([]*kgo.Record, chunk)
 		for i := range list {
-			v := make([]byte, valueSize)
-			copy(v, body)
-			list[i] = &kgo.Record{Value: v}
+			list[i] = &kgo.Record{Value: slices.Clone(bodies[(c*chunk+i)%len(bodies)])}
 		}
 		r.free <- list
 	}
@@ -214,41 +221,49 @@ func readBack(ctx context.Context, addr, topic string, n int32, sent []int64) (*
 	return c, nil
 }
 
-// produceRun measures producing a fixed number of bytes, and verifies them by reading them back.
 func produceRun(valueSize int, batchBytes int32, acks ackMode) func(context.Context, *env) (values, error) {
-	return func(ctx context.Context, e *env) (values, error) {
-		addr := e.broker.Addr
-		if err := e.create(ctx, partitions, map[string]string{"max.message.bytes": "4194304"}); err != nil {
-			return nil, err
-		}
-		defer wire.DeleteTopic(context.WithoutCancel(ctx), addr, e.topic) //nolint:errcheck // the next run has its own topic
-		m, err := e.meter()
-		if err != nil {
-			return nil, err
-		}
-		mem := sampleMemory(e.brokers)
-		client := selfCPU()
-		b := bulk{addr: addr, topic: e.topic, valueSize: valueSize, batchBytes: batchBytes, ackMode: acks}
-		sent, err := b.produce(ctx, e.size())
-		peak := mem.stop()
-		if err != nil {
-			return nil, err
-		}
-		var n int64
-		for _, s := range sent {
-			n += s
-		}
-		v, err := perSize(m, n*int64(valueSize), n)
-		if err != nil {
-			return nil, err
-		}
-		v["client CPU s/GB"] = (selfCPU() - client).Seconds() / (float64(n) * float64(
-			valueSize) / gb)
-		v["PSS MiB"] = peak
-		if e.warming {
-			return v, nil
-		}
-		_, err = readBack(ctx, addr, e.topic, partitions, sent)
-		return v, errors.Join(err)
+	return bulk{valueSize: valueSize, batchBytes: batchBytes, ackMode: acks}.run
+}
+
+// run measures producing a fixed number of bytes to a new topic, and verifies them by reading them back.
+func (b bulk) run(ctx context.Context, e *env) (values, error) {
+	b.addr = cmp.Or(b.addr, e.broker.Addr)
+	b.topic = e.topic
+	if err := e.create(ctx, partitions, map[string]string{"max.message.bytes": "4194304"}); err != nil {
+		return nil, err
 	}
+	defer wire.DeleteTopic(context.WithoutCancel(ctx), e.broker.Addr, e.topic) //nolint:errcheck // the next run has its own topic
+	m, err := e.meter()
+	if err != nil {
+		return nil, err
+	}
+	sent, err := b.produce(ctx, e.size())
+	if err != nil {
+		return nil, err
+	}
+	records := sumOf(sent)
+	bytes := records * int64(b.valueSize)
+	v, err := perSize(m, bytes, records)
+	if err != nil || e.warming {
+		return v, err
+	}
+	v["client CPU s/GB"] = (selfCPU() - m.client).Seconds() / (float64(bytes) / gb)
+	if b.lz4 {
+		v["compression ratio"] = float64(bytes) / float64(logBytes(e.broker, e.topic))
+	}
+	// Not sampled during the run, because walking a JVM's page tables takes CPU time from it.
+	usage, err := e.broker.Usage()
+	if err != nil {
+		return nil, err
+	}
+	v["PSS MiB"] = float64(usage.PSS) / mib
+	_, err = readBack(ctx, e.broker.Addr, e.topic, partitions, sent)
+	return v, err
+}
+
+func sumOf(counts []int64) (sum int64) {
+	for _, n := range counts {
+		sum += n
+	}
+	return sum
 }

@@ -7,120 +7,54 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 )
 
 // resultsFile holds the results of the published set, by workload.
 const resultsFile = "bench/results/published.json"
 
-// publication is one workload of the published set.
-type publication struct {
-	workload, title string
-	values          []string // shown on the page; nil shows all
-	variants        []string // nil means Kafka and Jocko
-	pairs           int
-	seconds         time.Duration // 0 means 3 s
-	bytes           int64         // 0 means 512 MiB
+// settings are the defaults of a published workload. Zero fields select the defaults of the flags.
+type settings struct {
+	runs      int
+	seconds   time.Duration
+	bytes     int64
+	jockoOnly bool
 }
 
-var jockoOnly = []string{jocko}
-
-// published lists the workloads of the benchmarks page in the order in which they run. Those that share brokers are
-// adjacent.
-var published = []publication{
-	{
-		workload: "replicated-produce", title: "RF 3: idempotent produce", pairs: 6,
-		variants: []string{kafka, jocko, kafkaSSL, jockoPlaintext},
-		values:   []string{"MB/s", ofDiskLimit, "CPU s/GB", "client CPU s/GB"},
-	},
-	{
-		workload: "replicated-unbatched", title: "RF 3: 32 unbatched producers", pairs: 6,
-		values: []string{"records/s", "CPU us/record", "p99 ms", "client CPU %"},
-	},
-	{
-		workload: "replicated-low-rate", title: "RF 3: 1,000 records/s, no linger", pairs: 6,
-		values: []string{"broker CPU %", "p50 ms", "p99 ms", "client CPU %"},
-	},
-	{
-		workload: "replicated-consume", title: "RF 3: catch-up consume", pairs: 6, bytes: 384 * mib,
-		values: []string{"MB/s", "CPU s/GB", "client CPU %"},
-	},
-	{workload: "replicated-memory", title: "RF 3: largest broker after the workloads above", pairs: 1, seconds: 15 * time.Second},
-	{
-		workload: "replicated-load", title: "RF 3: latency against load", pairs: 3, seconds: 1500 * time.Millisecond,
-		values: []string{atRate("p99 ms", 5000), atRate("p99 ms", 20_000), atRate("p99 ms", 40_000), atRate("p99 ms", 80_000)},
-	},
-	{
-		workload: "replicated-perf-tools", title: "RF 3: Kafka's perf tools", pairs: 3, bytes: 384 * mib,
-		values: []string{"produce MB/s", "produce CPU s/GB", "produce client CPU s/GB", "consume MB/s", "consume CPU s/GB"},
-	},
-	{
-		workload: "replica-catchup", title: "RF 3: follower catch-up", pairs: 3, variants: jockoOnly,
-		values: []string{"MB/s", "usual p99 ms", "ack p99 ms", "ack p99 over usual", "ack samples"},
-	},
-	{workload: "scale-partitions-1000", title: "1,000 partitions", pairs: 1},
-	{workload: "scale-partitions-10000", title: "10,000 partitions", pairs: 1},
-	{workload: "scale-partitions-100000", title: "100,000 partitions", pairs: 1, variants: jockoOnly},
-	{
-		workload: "produce-1kib", title: "Produce, `acks=1`", pairs: 3, bytes: 1 << 30,
-		values: []string{"MB/s", "CPU s/GB", "PSS MiB", "client CPU s/GB"},
-	},
-	{workload: "unbatched-produce", title: "64 unbatched producers", pairs: 3, values: []string{"records/s", "CPU us/record"}},
-	{
-		workload: "consumer-catchup-4", title: "Catch-up consume, 4 consumers", pairs: 3, bytes: 1 << 30,
-		values: []string{"MB/s", "CPU s/GB"},
-	},
-	{workload: "startup-standalone", title: "Startup to first acknowledgement", pairs: 3},
-	{workload: "import-kafka", title: "Import from Kafka, 1,000 partitions", pairs: 1, variants: jockoOnly},
-	{workload: "idle-memory", title: "Idle broker, 10 topics", pairs: 3, seconds: 4 * time.Second, values: []string{"PSS MiB"}},
-	{workload: "scale-connections", title: "10,000 connections", pairs: 1, variants: jockoOnly},
-	{workload: "scale-brokers-3", title: "3 brokers", pairs: 1, variants: jockoOnly},
-	{workload: "scale-brokers-9", title: "9 brokers", pairs: 1, variants: jockoOnly},
-	{workload: "scale-brokers-25", title: "25 brokers", pairs: 1, variants: jockoOnly},
-	{workload: "scale-replicas-30000", title: "RF 3: 30,000 partitions", pairs: 1, variants: jockoOnly},
-	{workload: "console", title: "Console: 10,000 partitions, 1,000 groups", pairs: 1, variants: jockoOnly},
-	{workload: "hostile-tenant", title: "A tenant during an attack by two others", pairs: 2, seconds: 20 * time.Second},
+// published holds the workloads of the benchmarks page.
+var published = map[string]settings{
+	"replicated-produce":       {bytes: 1e9},
+	"replicated-lz4":           {bytes: 1e9},
+	"replicated-unbatched":     {seconds: 5 * time.Second},
+	"replicated-low-rate":      {seconds: 6 * time.Second},
+	"replicated-load":          {seconds: 3 * time.Second},
+	"replicated-consume":       {bytes: 1e9},
+	"replicated-perf-tools":    {bytes: 1e9, runs: 2},
+	"replicated-sustained":     {bytes: 5e9, runs: 2},
+	"replica-catchup":          {bytes: 2.5e9, seconds: 4 * time.Second},
+	"secure-produce":           {bytes: 1e9},
+	"loaded-memory":            {bytes: 1e9, seconds: 3 * time.Second, runs: 2},
+	"idle-memory":              {seconds: 4 * time.Second, runs: 2},
+	"startup-standalone":       {},
+	"restart-partitions-10000": {runs: 2},
+	// Kafka would need more file descriptors and memory mappings than the usual limits allow.
+	"restart-partitions-100000": {runs: 2, jockoOnly: true},
 }
 
-// publishedJobs returns the jobs of the picked workloads that are published. Flags on the command line override the
-// published settings.
-func publishedJobs(opt options, picked []*workload) ([]job, error) {
-	var jobs []job
-	for _, p := range published {
-		w := findWorkload(p.workload)
-		if w == nil && opt.only == "" {
-			return nil, fmt.Errorf("unknown workload %q in the published set; select the others with -only", p.workload)
-		}
-		if !slices.Contains(picked, w) {
-			continue
-		}
-		j := job{
-			w: w, placement: w.placement, variants: slices.Clone(p.variants), pairs: p.pairs,
-			seconds: cmp.Or(p.seconds, 3*time.Second), bytes: cmp.Or(p.bytes, 512*mib),
-			extraPairs: 3,
-		}
-		if j.variants == nil {
-			j.variants = []string{kafka, jocko}
-		}
-		if opt.set["brokers"] {
-			j.variants = slices.DeleteFunc(j.variants, func(name string) bool { return !slices.Contains(opt.variants, name) })
-		}
-		if opt.set["pairs"] {
-			j.pairs = opt.pairs
-		}
-		if opt.set["time"] {
-			j.seconds = opt.seconds
-		}
-		if opt.set["bytes"] {
-			j.bytes = opt.bytes
-		}
-		jobs = append(jobs, j)
+// apply changes the settings of j that were not given on the command line.
+func (s settings) apply(j *job, given map[string]bool) {
+	if !given["runs"] {
+		j.runs = cmp.Or(s.runs, j.runs)
 	}
-	if len(jobs) == 0 {
-		return nil, errors.New("none of the selected workloads is published")
+	if !given["time"] {
+		j.seconds = cmp.Or(s.seconds, j.seconds)
 	}
-	return jobs, nil
+	if !given["bytes"] {
+		j.bytes = cmp.Or(s.bytes, j.bytes)
+	}
+	if !given["brokers"] && s.jockoOnly {
+		j.variants = []string{jocko}
+	}
 }
 
 // resultSet holds the published results by workload.

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 )
 
 const repoRoot = ".."
@@ -27,6 +25,11 @@ func TestPagesMatchResults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	for _, r := range slices.Concat(mainRows, crossCheckRows) {
+		if res := set[r.workload]; res != nil && !res.spread(jocko, r.value).measured() {
+			t.Errorf("the results of %s lack %q", r.workload, r.value)
+		}
+	}
 	pages, err := set.renderPages(repoRoot)
 	if err != nil {
 		t.Fatal(err)
@@ -38,21 +41,29 @@ func TestPagesMatchResults(t *testing.T) {
 	}
 }
 
-// The README's figures are generated, and each is a value that the benchmarks page shows.
-func TestReadmeQuotesOnlyPublishedFigures(t *testing.T) {
-	for _, s := range summary {
-		if !slices.ContainsFunc(published, func(p publication) bool {
-			return p.workload == s.workload && (p.values == nil || slices.Contains(p.values, s.value))
-		}) {
-			t.Errorf("the README quotes %q of %s, which is not on the benchmarks page", s.value, s.workload)
+func TestRowsMatchPublishedWorkloads(t *testing.T) {
+	shown := map[string]bool{}
+	for _, r := range slices.Concat(mainRows, crossCheckRows) {
+		shown[r.workload] = true
+		if _, ok := published[r.workload]; !ok {
+			t.Errorf("row %q needs %s, which is not published", r.title, r.workload)
 		}
 	}
+	for name := range published {
+		if findWorkload(name) == nil || !shown[name] {
+			t.Errorf("%s is published, but lacks a workload or a row", name)
+		}
+	}
+}
+
+// The README has no figures except those that are generated from the rows of the benchmarks page.
+func TestReadmeQuotesOnlyPublishedFigures(t *testing.T) {
 	before, rest, _ := strings.Cut(readFile(t, repoRoot, readmePage), beginMarker)
 	_, after, _ := strings.Cut(rest, endMarker)
 	prose := regexp.MustCompile("(?s)```.*?```").ReplaceAllString(before+after, "")
 	figure := regexp.MustCompile(`\b\d[\d.,]*\s?([MG]B/s|records/s|s/GB|MiB|ms|s|x|times)\b`)
 	for _, found := range figure.FindAllString(prose, -1) {
-		t.Errorf("the README quotes %q outside its generated section; add it to summary instead", found)
+		t.Errorf("the README quotes %q outside its generated section; mark its row inReadme instead", found)
 	}
 }
 
@@ -69,21 +80,24 @@ func TestPublishMergesResults(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	unbatched := func(rates ...float64) *result {
-		res := &result{Workload: "replicated-unbatched"}
-		for _, rate := range rates {
-			res.Pairs = append(res.Pairs, pair{Runs: map[string]values{jocko: {"records/s": rate}, kafka: {"records/s": 1000}}})
+	// Kafka's only run has the value 1,000.
+	measured := func(workload, value string, runs ...float64) *result {
+		res := &result{Workload: workload, Runs: map[string][]values{kafka: {{value: 1000}}}}
+		for _, x := range runs {
+			res.Runs[jocko] = append(res.Runs[jocko], values{value: x})
 		}
 		return res
 	}
-	produce := &result{
-		Workload: "replicated-produce",
-		WarmUps:  map[string][]warmUp{kafkaSSL: {{Workload: "replicated-produce", Seconds: 225}}},
-		Pairs: []pair{{Runs: map[string]values{
-			jocko: {"MB/s": 150, ofDiskLimit: 85, "CPU s/GB": 5}, kafka: {"MB/s": 100, "CPU s/GB": 10}, kafkaSSL: {"MB/s": 50},
-		}}},
-	}
-	for _, res := range []*result{unbatched(9000), produce, unbatched(3000, 3500, 5000)} {
+	sustained := measured("replicated-sustained", "MB/s", 1050)
+	sustained.DiskLimits = []float64{2100}
+	sustained.Flags = []string{"-warm=0s"}
+	for _, res := range []*result{
+		measured("replicated-unbatched", "records/s", 9000),
+		sustained,
+		measured("replicated-unbatched", "records/s", 3000, 3500, 5000),
+		measured("replicated-produce", "CPU s/GB", 900, 1500, 1600),
+		measured("replicated-lz4", "CPU s/GB", 400, 500, 1100),
+	} {
 		if err := publish(root, res); err != nil {
 			t.Fatal(err)
 		}
@@ -91,14 +105,20 @@ func TestPublishMergesResults(t *testing.T) {
 	page := readFile(t, root, benchmarksPage)
 	for _, want := range []string{
 		"above\n", "below\n", "(charts/throughput.svg)",
-		"| MB/s | 150 | 100 | 1.50 | ≥ 2x or 80% of the disk limit: met |",
-		"| CPU s/GB | 5.00 | 10.0 | 0.500 | ≤ 0.35x: **missed** |",
-		"| MB/s | 150 | 50.0 | 3.00 |  | 1 | 225 s, **Kafka with SSL replication not converged** |",
-		"| records/s | 3,500 | 1,000 | 3.50 (3.00-5.00) | ≥ 4x: unclear | 3 |",
-		"| RF 3: catch-up consume | Not measured |",
+		"| records/s | 3,500 (3,000-5,000) | 1,000 | 3.50 | ahead | 3 |",
+		"- Bulk produce: broker CPU is **behind**, at 1,500 s/GB against Kafka's 1,000 s/GB.",
+		"- Bulk produce with lz4: broker CPU is **level**", // the ranges overlap
+		"- Sustained produce is **level**",                 // within the margin
+		"Jocko reaches 50% of it and Kafka 48%",
+		"was run with `-warm=0s`",
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %q:\n%s", want, page)
+		}
+	}
+	for _, unwanted := range []string{"Startup", "- 32 unbatched", "latency.svg"} {
+		if strings.Contains(page, unwanted) {
+			t.Errorf("the page contains %q:\n%s", unwanted, page)
 		}
 	}
 	if readme := readFile(t, root, readmePage); !strings.Contains(readme, "| 3,500 records/s | 1,000 records/s |") {
@@ -106,31 +126,5 @@ func TestPublishMergesResults(t *testing.T) {
 	}
 	if svg := readFile(t, root, chartDir, "throughput.svg"); !strings.Contains(svg, ">3,500<") {
 		t.Error("the chart lacks the latest result")
-	}
-}
-
-func TestWarmUpConvergence(t *testing.T) {
-	for _, tc := range []struct {
-		name      string
-		runs      []float64 // of 10 s each; the warm-up must use all of them
-		converged bool
-	}{
-		{"a plateau before the minimum", []float64{30, 30, 30, 49, 90, 95, 99}, true},
-		{"steady", []float64{90, 90, 90, 90}, true},
-		{"rising by less than 10 % per run", []float64{50, 53, 57, 61, 65, 70, 75, 80}, false},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				n := 0
-				u, err := repeatUntilConverged(40*time.Second, 80*time.Second, func() (float64, error) {
-					time.Sleep(10 * time.Second)
-					n++
-					return tc.runs[min(n, len(tc.runs))-1], nil
-				})
-				if err != nil || u.Converged != tc.converged || !slices.Equal(u.Runs, tc.runs) || u.Seconds != float64(10*n) {
-					t.Errorf("got %+v, %v; want runs %v and converged %t", u, err, tc.runs, tc.converged)
-				}
-			})
-		})
 	}
 }

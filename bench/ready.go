@@ -12,12 +12,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/interop/brokers"
-	"github.com/travisjeffery/jocko/interop/wire"
 )
 
 // runTopicPrefix starts the names of the topics that are removed after each run.
@@ -42,12 +39,8 @@ func withAdmin(addr string, f func(*kadm.Client) error) error {
 	return f(kadm.NewClient(cl))
 }
 
-// awaitRecovery waits until resumed brokers are fit for a run. Their sessions may have expired during the suspension,
-// so they may elect a controller, register again and change partition leaders.
-func awaitRecovery(ctx context.Context, all []*brokers.Broker) error {
-	if err := poll(ctx, 100*time.Millisecond, func() error { return awaitReady(ctx, all) }); err != nil {
-		return err
-	}
+// prepareRun waits until nothing remains of the previous run: no topics, dirty pages, background work or lagging replicas.
+func prepareRun(ctx context.Context, all []*brokers.Broker) error {
 	if err := removeRunTopics(ctx, all); err != nil {
 		return err
 	}
@@ -143,42 +136,4 @@ func checkConfig(ctx context.Context, addr string, want map[string]string) error
 		}
 		return err
 	})
-}
-
-// awaitReady waits until every broker lists all the others and can replicate a record to them.
-func awaitReady(ctx context.Context, all []*brokers.Broker) error {
-	req := kmsg.NewPtrMetadataRequest()
-	req.SetVersion(9)
-	req.Topics = []kmsg.MetadataRequestTopic{}
-	for _, b := range all {
-		if err := wire.Retry(ctx, b.Addr, func(c *wire.Conn) (bool, error) {
-			resp, err := c.Do(req)
-			if err == nil && len(resp.(*kmsg.MetadataResponse).Brokers) < len(all) {
-				err = errors.New("metadata does not list all brokers yet")
-			}
-			return true, err
-		}); err != nil {
-			return err
-		}
-	}
-	addr, topic := all[0].Addr, fmt.Sprintf("%sready-%d", runTopicPrefix, time.Now().UnixNano())
-	err := wire.CreateReplicated(ctx, addr, topic, int32(len(all)), int16(len(all)), nil)
-	if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) { // Kafka may retry the request to its controller
-		return err
-	}
-	leaders, err := wire.Leaders(ctx, addr, topic, int32(len(all)))
-	if err != nil {
-		return err
-	}
-	for p, leader := range leaders {
-		s, err := newSingleProducer(leader, topic, int32(p), -1, 1024, 0)
-		if err != nil {
-			return err
-		}
-		defer s.close()
-		if err := errors.Join(s.send(), s.ack()); err != nil {
-			return err
-		}
-	}
-	return wire.DeleteTopic(ctx, addr, topic)
 }

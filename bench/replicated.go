@@ -222,10 +222,11 @@ func produceAtRate(ctx context.Context, e *env, cl *kgo.Client, source *recordSo
 	return v, nil
 }
 
-// replicatedCatchUp measures a franz-go consumer that reads a replicated topic from the page cache. It reads the topic
-// several times, because CPU time has a resolution of 10 ms.
-func replicatedCatchUp(ctx context.Context, e *env) (values, error) {
-	const passes = 4
+// recordAge exceeds the 10 s for which Jocko serves records without verifying their checksums again.
+const recordAge = 12 * time.Second
+
+// readAged measures the first pass over records that have been at rest. A second pass would find them verified.
+func readAged(ctx context.Context, e *env) (values, error) {
 	addr := e.broker.Addr
 	if err := e.create(ctx, partitions, nil); err != nil {
 		return nil, err
@@ -236,39 +237,69 @@ func replicatedCatchUp(ctx context.Context, e *env) (values, error) {
 	if err != nil {
 		return nil, err
 	}
-	syscall.Sync() // otherwise the measurement includes the writeback of these records
+	leaders, err := wire.Leaders(ctx, addr, e.topic, partitions)
+	if err != nil {
+		return nil, err
+	}
+	if !e.warming {
+		aged := time.Now().Add(recordAge)
+		syscall.Sync() // otherwise the measurement includes the writeback of these records
+		sleepUntil(ctx, aged)
+	}
+	diskBefore := diskReadMB(e.brokers...)
 	m, err := e.meter()
 	if err != nil {
 		return nil, err
 	}
-	var bytes, records int64
-	for range passes {
-		c, err := readBack(ctx, addr, e.topic, partitions, sent)
+	errs := make([]error, len(e.brokers))
+	var wg sync.WaitGroup
+	for i, b := range e.brokers {
+		wg.Go(func() { errs[i] = readFromLeader(ctx, b.Addr, e.topic, leaders, sent) })
+	}
+	wg.Wait()
+	v, err := perSize(m, sumOf(sent)*1024, sumOf(sent))
+	if err := errors.Join(append(errs, err)...); err != nil {
+		return nil, err
+	}
+	v["disk read MB"] = diskReadMB(e.brokers...) - diskBefore
+	return v, nil
+}
+
+// readFromLeader reads the partitions that the broker at addr leads, up to ends.
+func readFromLeader(ctx context.Context, addr, topic string, leaders []string, ends []int64) error {
+	r, err := newReader(addr, topic, partitions)
+	if err != nil {
+		return err
+	}
+	defer r.close()
+	r.skipped = map[int]bool{}
+	for p, leader := range leaders {
+		r.skipped[p] = leader != addr
+	}
+	return r.readToEnds(ctx, ends)
+}
+
+// loadedMemory measures the largest broker's resident memory after small and large requests, and its peak since the
+// start. The throughputs show whether Kafka's heap was large enough.
+func loadedMemory(ctx context.Context, e *env) (values, error) {
+	own := *e
+	own.topic += "-unbatched"
+	small, err := replicatedUnbatched.run(ctx, &own)
+	if err != nil {
+		return nil, err
+	}
+	large, err := replicatedProduce.run(ctx, e)
+	if err != nil {
+		return nil, err
+	}
+	v := values{"MB/s": large["MB/s"], "CPU s/GB": large["CPU s/GB"], "unbatched records/s": small["records/s"]}
+	for _, b := range e.brokers {
+		u, err := b.Usage()
 		if err != nil {
 			return nil, err
 		}
-		bytes, records = bytes+c.bytes, records+c.count
+		v["RSS MiB"] = max(v["RSS MiB"], float64(u.RSS)/mib)
+		v["peak RSS MiB"] = max(v["peak RSS MiB"], float64(u.Peak)/mib)
 	}
-	return perSize(m, bytes, records)
-}
-
-// residentMemory measures the largest broker's resident memory: at once, after an idle period, and at its peak.
-func residentMemory(ctx context.Context, e *env) (values, error) {
-	v := values{}
-	measure := func(name string) error {
-		for _, b := range e.brokers {
-			u, err := b.Usage()
-			if err != nil {
-				return err
-			}
-			v[name] = max(v[name], float64(u.RSS)/mib)
-			v["peak RSS MiB"] = max(v["peak RSS MiB"], float64(u.Peak)/mib)
-		}
-		return nil
-	}
-	if err := measure("RSS MiB"); err != nil {
-		return nil, err
-	}
-	sleepUntil(ctx, time.Now().Add(e.length()))
-	return v, measure("idle RSS MiB")
+	return v, nil
 }

@@ -41,7 +41,41 @@ func scalePartitionsRow(n int, goals ...goal) *workload {
 	}
 }
 
-// partitionScale is one run of scalePartitionsRow.
+// restartPartitionsRow returns a workload that measures only the clean restart of n partitions that hold data.
+func restartPartitionsRow(n int, goals ...goal) *workload {
+	return &workload{
+		name: "restart-partitions-" + itoa(n), title: "clean restart of one node with records in " + itoa(n) + " partitions",
+		placement: free, ownBrokers: true, goals: goals,
+		run: func(ctx context.Context, e *env) (values, error) {
+			b, err := startDedicated(ctx, e)
+			if err != nil {
+				return nil, err
+			}
+			defer b.Kill()
+			s := &partitionScale{broker: b, values: values{}}
+			if s.topics, err = createTopics(ctx, b.Addr, e.scaled(n), scaleTopicSize); err != nil {
+				return nil, err
+			}
+			if err := s.writeAll(ctx); err != nil {
+				return nil, err
+			}
+			began := time.Now()
+			if err := b.Stop(); err != nil {
+				return nil, err
+			}
+			s.values["shutdown s"] = time.Since(began).Seconds()
+			if err := s.measureStart(ctx, "restart s"); err != nil {
+				return nil, err
+			}
+			cpu, err := b.CPU()
+			s.values["restart CPU s"] = cpu.Seconds()
+			s.values["disk read MB"] = diskReadMB(b)
+			return s.values, err
+		},
+	}
+}
+
+// partitionScale is one run of scalePartitionsRow or restartPartitionsRow.
 type partitionScale struct {
 	broker *brokers.Broker
 	topics []string

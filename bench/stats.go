@@ -3,7 +3,6 @@ package main
 import (
 	"math"
 	"math/bits"
-	"math/rand/v2"
 	"slices"
 	"strconv"
 )
@@ -20,24 +19,41 @@ func median(xs []float64) float64 {
 	return (s[n/2-1] + s[n/2]) / 2
 }
 
-// interval returns the bootstrap 95 % interval of the median: the middle 95 % of the medians of
-// resamples. The random source is fixed, so the same runs give the same interval.
-func interval(xs []float64) (lo, hi float64) {
-	const resamples = 10_000
+// spread summarizes the runs of one value. Without runs, its fields are NaN.
+type spread struct{ median, low, high float64 }
+
+func spreadOf(xs []float64) spread {
 	if len(xs) == 0 {
-		return math.NaN(), math.NaN()
+		return spread{math.NaN(), math.NaN(), math.NaN()}
 	}
-	rnd := rand.New(rand.NewPCG(1, 2))
-	medians := make([]float64, resamples)
-	sample := make([]float64, len(xs))
-	for i := range medians {
-		for j := range sample {
-			sample[j] = xs[rnd.IntN(len(xs))]
+	return spread{median(xs), slices.Min(xs), slices.Max(xs)}
+}
+
+func (s spread) measured() bool { return !math.IsNaN(s.median) }
+
+// over returns the ratio of the medians, and the range of the ratios of any two runs.
+func (s spread) over(o spread) spread {
+	return spread{s.median / o.median, s.low / o.high, s.high / o.low}
+}
+
+// String returns the median, with the range if the runs differ.
+func (s spread) String() string {
+	low, high := formatFigure(s.low), formatFigure(s.high)
+	if low == high {
+		return low
+	}
+	return formatFigure(s.median) + " (" + low + "-" + high + ")"
+}
+
+// formatFigure is formatNumber with thousands separators.
+func formatFigure(x float64) string {
+	s := formatNumber(x)
+	if x >= 100 {
+		for i := len(s) - 3; i > 0; i -= 3 {
+			s = s[:i] + "," + s[i:]
 		}
-		medians[i] = median(sample)
 	}
-	slices.Sort(medians)
-	return medians[resamples*25/1000], medians[resamples*975/1000-1]
+	return s
 }
 
 // formatNumber formats x with three or four significant digits.

@@ -41,11 +41,3 @@ func TestBucketsAreContiguous(t *testing.T) {
 		last = i
 	}
 }
-
-func TestIntervalContainsMedian(t *testing.T) {
-	xs := []float64{1.0, 1.1, 1.2, 1.3, 1.4, 1.5, 9}
-	lo, hi := interval(xs)
-	if m := median(xs); m != 1.3 || lo > m || hi < m || lo == hi {
-		t.Errorf("median %v in [%v, %v]", m, lo, hi)
-	}
-}

@@ -32,11 +32,3 @@ var brokerVariants = map[string]brokerVariant{
 		"cluster.replication.encryption": "false",
 	}},
 }
-
-// comparison names the two variants of a table row.
-type comparison struct {
-	jocko, kafka string
-	extra        string // the one that is not a default, or ""
-}
-
-var comparisons = []comparison{{jocko, kafka, ""}, {jocko, kafkaSSL, kafkaSSL}, {jockoPlaintext, kafka, jockoPlaintext}}

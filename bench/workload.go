@@ -19,8 +19,7 @@ const (
 // values holds the measurements of one run by name, such as "MB/s", "CPU s/GB" or "p99 ms".
 type values map[string]float64
 
-// workload is one benchmark with its goals. run measures it once. The harness repeats it, alternating between the
-// brokers.
+// workload is one benchmark with its goals. run measures it once.
 type workload struct {
 	name, title string
 	placement   string            // the default
@@ -30,14 +29,14 @@ type workload struct {
 	long        bool              // skipped by -short unless selected explicitly
 	ownBrokers  bool              // run starts and stops its own brokers
 	run         func(ctx context.Context, e *env) (values, error)
-	goals       []goal // the warm-up waits for the first goal's value to converge
+	goals       []goal // for development; the benchmarks page does not show them
 
 	configure func(brokers.Kind, *brokers.Options) // if set, has the last word on each broker's options
 
-	after          []string // workloads that must run first on the same brokers
-	noWarmUp       bool     // needs warmed brokers, but no warm-up runs of its own
-	restartsBroker bool     // leaves a broker that is not warmed up
-	diskLimit      bool     // "MB/s" is also reported as ofDiskLimit
+	smallHeap      bool // Kafka gets the heap that findSmallestHeap returns
+	noWarmUp       bool // needs warmed brokers, but no warm-up runs of its own
+	restartsBroker bool // leaves a broker that is not warmed up, so it runs last in its block
+	diskLimit      bool // "MB/s" is compared with probeDiskLimit
 }
 
 // goal is a target for a value, either as a ratio to Kafka's or absolute.
@@ -47,11 +46,7 @@ type goal struct {
 	floor         float64 // ratio, 0 for none
 	goal          float64 // ratio, 0 for none
 	abs           float64 // upper bound on Jocko's value, 0 for none
-	ofDisk        float64 // ofDiskLimit at which the goal is met regardless of the ratio, 0 for none
 }
-
-// ofDiskLimit names a run's throughput relative to probeDiskLimit.
-const ofDiskLimit = "% of disk limit"
 
 func higher(value string, floor, target float64) goal {
 	return goal{value: value, floor: floor, goal: target}
@@ -62,8 +57,6 @@ func lower(value string, floor, target float64) goal {
 }
 
 func (g goal) atMost(abs float64) goal { g.abs = abs; return g }
-
-func (g goal) orOfDisk(percent float64) goal { g.ofDisk = percent; return g }
 
 // env is the environment of one run.
 type env struct {
@@ -93,14 +86,14 @@ func (e *env) scaled(full int) int {
 
 func (e *env) size() int64 {
 	if e.warming {
-		return e.bytes / 2
+		return min(e.bytes/2, 512*mib)
 	}
 	return e.bytes
 }
 
 func (e *env) length() time.Duration {
 	if e.warming {
-		return e.seconds / 2
+		return min(e.seconds/2, 3*time.Second)
 	}
 	return e.seconds
 }

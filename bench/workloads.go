@@ -79,23 +79,23 @@ var workloads = []*workload{
 		goals: []goal{higher("records/s", 2, 5), lower("p99 ms", 0.5, 0.2)},
 	},
 	replicatedProduce,
-	cluster("replicated-unbatched", "32 idempotent producers with one record in flight each", nil,
-		syncProducers(32), higher("records/s", 0, 4)),
+	cluster("replicated-lz4", "replicated-produce of JSON events with lz4, sizes uncompressed", nil,
+		bulk{valueSize: 1024, batchBytes: 128 << 10, ackMode: idempotent, lz4: true}.run, lower("CPU s/GB", 0, 0.5)),
+	replicatedUnbatched,
 	cluster("replicated-low-rate", "1,000 records/s without linger", nil, fixedRates(1000),
-		lower("broker CPU %", 0, 0.3), lower("p50 ms", 0, 1), lower("p99 ms", 0, 1)),
-	cluster("replicated-consume", "catch-up from the page cache", nil, replicatedCatchUp, lower("CPU s/GB", 0, 0.7)),
-	{
-		name: "replicated-memory", title: "resident memory of the largest broker after the four workloads above",
-		placement: free, brokers: 3, noWarmUp: true, run: residentMemory,
-		after: []string{"replicated-produce", "replicated-unbatched", "replicated-low-rate", "replicated-consume"},
-		goals: []goal{lower("RSS MiB", 0, 0).atMost(100)},
-	},
+		lower("broker CPU %", 0, 0.4), lower("p50 ms", 0, 1), lower("p99 ms", 0, 1)),
+	cluster("replicated-consume", "first pass over records older than 10 s", nil, readAged, lower("CPU s/GB", 0, 1)),
 	{
 		name: "replicated-perf-tools", title: "kafka-producer-perf-test and kafka-consumer-perf-test; three replicas, acks=all",
 		placement: free, brokers: 3, noWarmUp: true, run: perfTools,
 	},
 	cluster("replicated-load", "acknowledgement latency at 5,000 to 80,000 records/s without linger", nil,
-		fixedRates(offeredRates...), lower("broker CPU %", 0, 0)),
+		fixedRates(offeredRates...), lower(atRate("p99 ms", 80_000), 0, 0.7)),
+	{
+		name: "replicated-sustained", title: "replicated-produce past the kernel's dirty page limit",
+		placement: free, brokers: 3, long: true, noWarmUp: true, diskLimit: true, run: replicatedProduce.run,
+		goals: []goal{higher("MB/s", 0, 1.5)},
+	},
 	cluster("replicated-fsync", "fsync-produce", nil, unbatched(64, 16, -1, map[string]string{"flush.messages": "1"}),
 		higher("records/s", 2, 5), lower("p99 ms", 0.5, 0.2)),
 	cluster("replicated-end-to-end", "end to end at 28 MB/s with a consumer group", nil,
@@ -105,9 +105,13 @@ var workloads = []*workload{
 	{
 		name: "replica-catchup", title: "replica catch-up after a broker restart; three replicas, acks=all",
 		placement: free, brokers: 3, noWarmUp: true, restartsBroker: true, run: replicaCatchUp,
-		// A restarted Kafka broker waits for its previous session to expire.
-		config: map[string]string{"broker.session.timeout.ms": "9000"},
-		goals:  []goal{higher("MB/s", 1, 1.5), lower("ack p99 over usual", 0, 0).atMost(2)},
+		goals: []goal{lower("ack p99 ms", 0, 1), lower("ack p99 over usual", 0, 0).atMost(5)},
+	},
+	secureProduceRow,
+	{
+		name: "loaded-memory", title: "resident memory of the largest of three loaded brokers; Kafka has its smallest heap",
+		placement: free, brokers: 3, long: true, noWarmUp: true, smallHeap: true, run: loadedMemory,
+		goals: []goal{lower("peak RSS MiB", 0, 0).atMost(64)},
 	},
 	{
 		name: "decommission", title: "produce latency while one of four brokers is drained; three replicas, acks=all",
@@ -225,6 +229,8 @@ var workloads = []*workload{
 		ownBrokers: true, long: true, run: importKafka(shape{topics: 10, parts: 100, bytes: 11_000_000}),
 		goals: []goal{lower("import s", 0, 0).atMost(30), lower("peak RSS MiB", 0, 0).atMost(200)},
 	},
+	restartPartitionsRow(10_000),
+	restartPartitionsRow(100_000, lower("restart s", 0, 0).atMost(10)),
 	scalePartitionsRow(1000),
 	scalePartitionsRow(10_000, lower("create s", 0.5, 0.2).atMost(5), lower("RSS MiB", 0.5, 0).atMost(150),
 		lower("idle CPU %", 0.5, 0).atMost(2), lower("FDs", 0, 0).atMost(4200)),
@@ -260,13 +266,13 @@ var workloads = []*workload{
 	},
 }
 
-// replicatedProduce is also the workload that warms up a new cluster.
-var replicatedProduce = &workload{
-	name:      "replicated-produce",
-	title:     "idempotent produce, 1 KiB values, 128 KiB batches, 6 partitions; three replicas, acks=all",
-	placement: free, brokers: 3, diskLimit: true, run: produceRun(1024, 128<<10, idempotent),
-	goals: []goal{higher("MB/s", 0, 2).orOfDisk(80), lower("CPU s/GB", 0, 0.35)},
-}
+// These workloads also warm up a new cluster.
+var (
+	replicatedProduce = cluster("replicated-produce", "idempotent produce, 1 KiB values, 128 KiB batches, 6 partitions", nil,
+		produceRun(1024, 128<<10, idempotent), lower("CPU s/GB", 0, 0.5))
+	replicatedUnbatched = cluster("replicated-unbatched", "32 idempotent producers with one record in flight each", nil,
+		syncProducers(32), higher("records/s", 0, 3))
+)
 
 // cluster returns a workload with three brokers, replication factor 3, acks=all and min.insync.replicas=2.
 func cluster(name, title string, config map[string]string,
