@@ -107,7 +107,7 @@ func (h *harness) runGroup(ctx context.Context, jobs []job) ([]*result, error) {
 	results := make([]*result, len(jobs))
 	for i, j := range jobs {
 		results[i] = &result{
-			Workload: j.w.name, Placement: j.placement, Machine: h.machine, Heap: heap, HeapTrials: trials,
+			Workload: j.w.name, Placement: j.placement, Machine: h.machine, Heap: heap, HeapTrials: trials, WarmUp: h.opt.warm.Seconds(),
 			Seconds: j.seconds.Seconds(), Bytes: j.bytes, Flags: h.opt.overrides, Runs: map[string][]values{},
 		}
 	}
@@ -281,9 +281,13 @@ func (r *runner) runOnce(ctx context.Context, res *result) error {
 	} else if err := prepareRun(ctx, r.brokers); err != nil {
 		return err
 	}
+	before := readJVMTimes(r.brokers)
 	v, err := r.measure(ctx, r.w, false)
 	if err != nil {
 		return err
+	}
+	if r.kind == brokers.Kafka && !r.w.ownBrokers && !r.w.restartsBroker {
+		v[jitPercent] = readJVMTimes(r.brokers).jitPercentSince(before)
 	}
 	maps.DeleteFunc(v, func(_ string, x float64) bool { return math.IsNaN(x) || math.IsInf(x, 0) }) // JSON has neither
 	res.Runs[r.variant] = append(res.Runs[r.variant], v)

@@ -44,8 +44,9 @@ func TestBlocksRunOneClusterAtATime(t *testing.T) {
 
 func TestFindSmallestHeap(t *testing.T) {
 	for want, gc := range map[string]map[string]float64{
-		"512m": {"1g": 1, "512m": 1.4, "384m": 1.6, "256m": 1},
+		"512m": {"1g": 1, "640m": 1.1, "512m": 1.4, "384m": 1.6, "256m": 3},
 		"384m": {"1g": 1, "512m": 1, "384m": 1},
+		"1g":   {"1g": 1, "768m": 2},
 		"":     {},
 	} {
 		got, _, err := findSmallestHeap(func(heap string) (heapTrial, error) {

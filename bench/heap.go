@@ -7,14 +7,18 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sort"
 	"strings"
 	"time"
 
 	"github.com/travisjeffery/jocko/interop/brokers"
 )
 
-// heaps are the sizes that findSmallestHeap tries, starting with Kafka's default.
-var heaps = []string{"1g", "512m", "384m", "256m", "192m"}
+// defaultHeap is that of Kafka's start script.
+const defaultHeap = "1g"
+
+// heaps are the sizes that findSmallestHeap bisects. The log cleaner alone allocates 128 MiB.
+var heaps = []string{"192m", "256m", "320m", "384m", "512m", "640m", "768m", defaultHeap}
 
 // maxAddedGC is the fraction of the brokers' CPU time that a smaller heap may add in garbage collection.
 const maxAddedGC = 0.05
@@ -37,31 +41,31 @@ func (h *harness) selectHeap(ctx context.Context, j job) (string, []heapTrial, e
 	return findSmallestHeap(func(heap string) (heapTrial, error) {
 		r := h.newRunner(kafka, heap)
 		r.job = j
-		return r.tryHeap(ctx)
+		trial, err := r.tryHeap(ctx)
+		trial.Heap = heap
+		fmt.Printf("   heap %s: CPU s/GB=%s  GC s/GB=%s  error: %v\n", heap, formatNumber(trial.CPU), formatNumber(trial.GC), err)
+		return trial, err
 	})
 }
 
-// findSmallestHeap returns the smallest of heaps at which Kafka keeps its speed. Comparing throughput would take a full
+// findSmallestHeap returns the smallest heap at which Kafka keeps its speed. Comparing throughput would take a full
 // warm-up for each size. But a small heap costs speed through garbage collection, whose work per byte can be measured
 // at once. The throughput of loadedMemory, after a full warm-up, confirms the choice.
-func findSmallestHeap(try func(heap string) (heapTrial, error)) (smallest string, trials []heapTrial, err error) {
-	for _, heap := range heaps {
-		trial, err := try(heap)
-		if err != nil && smallest == "" {
-			return "", nil, err
-		}
-		trial.Heap = heap
+func findSmallestHeap(try func(heap string) (heapTrial, error)) (string, []heapTrial, error) {
+	base, err := try(defaultHeap)
+	if err != nil {
+		return "", nil, err
+	}
+	trials := []heapTrial{base}
+	smallest := sort.Search(len(heaps)-1, func(i int) bool {
+		trial, err := try(heaps[i])
 		if err != nil {
 			trial.Error = firstLine(err)
 		}
-		fmt.Printf("   heap %s: CPU s/GB=%s  GC s/GB=%s  %s\n", heap, formatNumber(trial.CPU), formatNumber(trial.GC), trial.Error)
 		trials = append(trials, trial)
-		if err != nil || trial.GC-trials[0].GC > maxAddedGC*trials[0].CPU {
-			break
-		}
-		smallest = heap
-	}
-	return smallest, trials, nil
+		return err == nil && trial.GC-base.GC <= maxAddedGC*base.CPU
+	})
+	return heaps[smallest], trials, nil
 }
 
 func (r *runner) tryHeap(ctx context.Context) (heapTrial, error) {
@@ -87,7 +91,15 @@ func (r *runner) tryHeap(ctx context.Context) (heapTrial, error) {
 }
 
 // jvmTimes holds CPU times. The total excludes the JIT compilers, which are idle in a warm JVM.
-type jvmTimes struct{ total, gc time.Duration }
+type jvmTimes struct{ total, gc, jit time.Duration }
+
+// jitPercent names the compilers' part of Kafka's CPU time in a run, which shows whether the warm-up was long enough.
+const jitPercent = "JIT % of CPU"
+
+func (t jvmTimes) jitPercentSince(before jvmTimes) float64 {
+	jit := t.jit - before.jit
+	return 100 * jit.Seconds() / (jit + t.total - before.total).Seconds()
+}
 
 func readJVMTimes(all []*brokers.Broker) (t jvmTimes) {
 	for _, b := range all {
@@ -96,7 +108,11 @@ func readJVMTimes(all []*brokers.Broker) (t jvmTimes) {
 			name := lineValue(filepath.Join(dir, "status"), "Name")
 			stat, _ := os.ReadFile(filepath.Join(dir, "schedstat")) // empty if the thread has exited
 			var cpu time.Duration
-			if _, err := fmt.Sscan(string(stat), &cpu); err != nil || strings.Contains(name, "Compiler") {
+			if _, err := fmt.Sscan(string(stat), &cpu); err != nil {
+				continue
+			}
+			if strings.Contains(name, "Compiler") {
+				t.jit += cpu
 				continue
 			}
 			t.total += cpu

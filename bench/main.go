@@ -27,6 +27,8 @@ import (
 	"github.com/travisjeffery/jocko/interop/brokers"
 )
 
+const defaultWarmUp = 4 * time.Minute
+
 type options struct {
 	only      string
 	runs      int
@@ -192,7 +194,7 @@ func parse() (opt options, list bool, err error) {
 		"pinned (broker on CPU 0, client on CPU 1), free, or both; each workload has its own default")
 	flag.StringVar(&variantList, "brokers", "jocko,kafka",
 		"which of kafka, jocko, kafka-ssl and jocko-plaintext to run; with one there are no ratios")
-	flag.DurationVar(&opt.warm, "warm", 4*time.Minute,
+	flag.DurationVar(&opt.warm, "warm", defaultWarmUp,
 		"warm-up of a Kafka cluster; the other warm-ups are fractions of it, and 0 disables them")
 	flag.DurationVar(&opt.seconds, "time", 20*time.Second, "duration of a time-based run; a published workload has its own default")
 	flag.Int64Var(&opt.bytes, "bytes", 2<<30, "bytes written by a size-based run; a published workload has its own default")
@@ -203,7 +205,7 @@ func parse() (opt options, list bool, err error) {
 		"directory for broker data (default: the system's temporary directory)")
 	flag.StringVar(&opt.out, "out", "",
 		"append the table to this file; default bench/results/history.md with several kinds of broker, - for none")
-	flag.StringVar(&opt.heap, "heap", "1g", "JVM heap size for Kafka")
+	flag.StringVar(&opt.heap, "heap", defaultHeap, "JVM heap size for Kafka")
 	flag.StringVar(&opt.smallHeap, "small-heap", "", "JVM heap size for Kafka in loaded-memory (default: search for the smallest)")
 	flag.Func("config", "Jocko config as key=value; may be repeated",
 		func(s string) error {
@@ -219,7 +221,8 @@ func parse() (opt options, list bool, err error) {
 	opt.set = map[string]bool{}
 	flag.Visit(func(f *flag.Flag) {
 		opt.set[f.Name] = true
-		if slices.Contains([]string{"short", "placement", "brokers", "warm", "time", "bytes", "heap"}, f.Name) {
+		shortWarmUp := f.Name == "warm" && opt.warm < defaultWarmUp // a slow machine may need a longer one
+		if shortWarmUp || slices.Contains([]string{"short", "placement", "brokers", "time", "bytes", "heap"}, f.Name) {
 			opt.overrides = append(opt.overrides, fmt.Sprintf("-%s=%s", f.Name, f.Value))
 		}
 	})

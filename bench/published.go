@@ -23,17 +23,17 @@ type settings struct {
 
 // published holds the workloads of the benchmarks page.
 var published = map[string]settings{
-	"replicated-produce":       {bytes: 1e9},
-	"replicated-lz4":           {bytes: 1e9},
+	"replicated-produce":       {bytes: 5e8},
+	"replicated-lz4":           {bytes: 5e8},
 	"replicated-unbatched":     {seconds: 5 * time.Second},
 	"replicated-low-rate":      {seconds: 6 * time.Second},
 	"replicated-load":          {seconds: 3 * time.Second},
 	"replicated-consume":       {bytes: 1e9},
 	"replicated-perf-tools":    {bytes: 1e9, runs: 2},
 	"replicated-sustained":     {bytes: 5e9, runs: 2},
-	"replica-catchup":          {bytes: 2.5e9, seconds: 4 * time.Second},
-	"secure-produce":           {bytes: 1e9},
-	"loaded-memory":            {bytes: 1e9, seconds: 3 * time.Second, runs: 2},
+	"replica-catchup":          {bytes: 1.5e9, seconds: 4 * time.Second},
+	"secure-produce":           {bytes: 5e8},
+	"loaded-memory":            {bytes: 5e8, seconds: 3 * time.Second, runs: 2},
 	"idle-memory":              {seconds: 4 * time.Second, runs: 2},
 	"startup-standalone":       {},
 	"restart-partitions-10000": {runs: 2},

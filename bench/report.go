@@ -16,6 +16,7 @@ type result struct {
 	Machine             machine
 	Heap                string              // Kafka's
 	HeapTrials          []heapTrial         `json:",omitempty"`
+	WarmUp              float64             // of a new Kafka cluster, in seconds
 	Seconds             float64             // length of a time-based run
 	Bytes               int64               // size of a size-based run
 	Flags               []string            `json:",omitempty"` // those that changed the default settings
