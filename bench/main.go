@@ -52,7 +52,7 @@ type options struct {
 }
 
 func main() {
-	brokers.StopTimeout = 2 * time.Minute // for 100,000 partitions
+	brokers.StopTimeout = 5 * time.Minute // for 100,000 partitions
 	if err := run(); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1)

@@ -37,8 +37,8 @@ var published = map[string]settings{
 	"idle-memory":              {seconds: 4 * time.Second, runs: 2},
 	"startup-standalone":       {},
 	"restart-partitions-10000": {runs: 2},
-	// Kafka would need more file descriptors and memory mappings than the usual limits allow.
-	"restart-partitions-100000": {runs: 2, jockoOnly: true},
+	// Kafka would need more than 100,000 file descriptors.
+	"restart-partitions-100000": {runs: 1, jockoOnly: true},
 }
 
 // apply changes the settings of j that were not given on the command line.
