@@ -157,6 +157,10 @@ func (d *lz4Decoder) block(n int) ([]byte, error) {
 func (d *lz4Decoder) uncompress(s *stream, block []byte) ([]byte, error) {
 	dst := s.reserve(0)
 	if size := min(d.maxBlock, maxLZ4Ratio*len(block)+maxLZ4Ratio); size > len(dst) {
+		// A pooled window usually has room, and lz4Size costs half as much as decoding.
+		if n, err := lz4.UncompressBlock(block, dst); err == nil && uint64(n) <= uint64(d.maxSize)-d.total {
+			return dst[:n], nil
+		}
 		if size = lz4Size(block); size < 0 || size > d.maxBlock {
 			return nil, errLZ4Block
 		}
