@@ -254,13 +254,14 @@ func (rq *Request) authError(a permission) (int16, *string) {
 
 // connection is the broker's per-connection State. Only Start accesses it.
 type connection struct {
-	principal auth.Principal
-	groups    []string        // of the principal, from its token; replaced, never modified
-	account   *tenant.Account // nil before authentication, and for a trusted principal
-	subject   acl.Subject     // cached by currentSubject
-	software  software        // as reported in ApiVersions
-	sasl      *saslSession    // nil if the listener does not use SASL
-	rejected  rejectedBatches
+	principal  auth.Principal
+	groups     []string        // of the principal, from its token; replaced, never modified
+	account    *tenant.Account // nil before authentication, and for a trusted principal
+	subject    acl.Subject     // cached by currentSubject
+	software   software        // as reported in ApiVersions
+	sasl       *saslSession    // nil if the listener does not use SASL
+	rejected   rejectedBatches
+	groupWaits sharedTimeout
 }
 
 // ownPrincipal names the broker's own process in the audit log. Only the kind of connection makes it a super user, so

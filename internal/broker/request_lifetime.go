@@ -73,8 +73,13 @@ func (rq *Request) fetchDeadline(maxWaitMs int32) time.Time {
 // newRequestContext returns the context of a handler. It ends after maxWait, or when the client disconnects. A change
 // that is sent to the controller with it is authorized again before each attempt, and a tenant's operation at a
 // coordinator when it has a slot.
-func (b *Broker) newRequestContext(rq *Request) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithTimeout(rq.Conn.Context(), maxWait)
+func (b *Broker) newRequestContext(rq *Request) (ctx context.Context, cancel context.CancelFunc) {
+	if key := rq.api.key; key == protocol.Heartbeat || key == protocol.OffsetCommit {
+		ctx = rq.connection().groupWaits.context(rq)
+		cancel = func() {}
+	} else {
+		ctx, cancel = context.WithTimeout(rq.Conn.Context(), maxWait)
+	}
 	if (rq.authorizer != nil || rq.connection().sasl != nil) && rq.api.makesChanges() {
 		ctx = controller.WithAuthorization(ctx, func() error { return b.authorizeForwarding(rq) })
 	}
@@ -83,6 +88,26 @@ func (b *Broker) newRequestContext(rq *Request) (context.Context, context.Cancel
 		ctx = coordinator.WithAuthorization(ctx, func() error { return b.reauthorize(rq) })
 	}
 	return ctx, cancel
+}
+
+// sharedTimeout limits the waits of a connection's most frequent requests, which run one at a time. A context for each
+// would be a third of what they allocate.
+type sharedTimeout struct {
+	ctx     context.Context
+	cancel  context.CancelFunc
+	created time.Time
+}
+
+// context returns a context that ends with the connection, or after 90 to 100% of maxWait.
+func (s *sharedTimeout) context(rq *Request) context.Context {
+	if rq.Started.Sub(s.created) > maxWait/10 {
+		if s.cancel != nil {
+			s.cancel()
+		}
+		s.ctx, s.cancel = context.WithTimeout(rq.Conn.Context(), maxWait)
+		s.created = rq.Started
+	}
+	return s.ctx
 }
 
 // pendingChange is the admission state of a request that can make administrative changes or wait for a coordinator.
