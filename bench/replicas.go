@@ -104,10 +104,14 @@ func createLedElsewhere(ctx context.Context, e *env, b *brokers.Broker) (string,
 	return "", fmt.Errorf("the broker at %s leads every new topic", b.Addr)
 }
 
+func segmentFiles(b *brokers.Broker, topic string) []string {
+	names, _ := filepath.Glob(filepath.Join(b.DataDir, topic+"-[0-9]*", "*.log")) // the pattern is valid
+	return names
+}
+
 // logBytes returns the size of a broker's segments of a topic.
 func logBytes(b *brokers.Broker, topic string) (n int64) {
-	names, _ := filepath.Glob(filepath.Join(b.DataDir, topic+"-[0-9]*", "*.log")) // the pattern is valid
-	for _, name := range names {
+	for _, name := range segmentFiles(b, topic) {
 		if info, err := os.Stat(name); err == nil {
 			n += info.Size()
 		}

@@ -222,11 +222,27 @@ func produceAtRate(ctx context.Context, e *env, cl *kgo.Client, source *recordSo
 	return v, nil
 }
 
-// recordAge exceeds the 10 s for which Jocko serves records without verifying their checksums again.
+// recordAge exceeds the 10 s for which Jocko serves records without checking that they are still cached.
 const recordAge = 12 * time.Second
 
-// readAged measures the first pass over records that have been at rest. A second pass would find them verified.
-func readAged(ctx context.Context, e *env) (values, error) {
+// readAged measures the first pass over records that have been at rest in the page cache. "disk read MB" shows whether
+// they stayed there.
+func readAged(ctx context.Context, e *env) (values, error) { return readAtRest(ctx, e, false) }
+
+// readEvicted is like readAged for records that are only on the disk.
+func readEvicted(ctx context.Context, e *env) (values, error) { return readAtRest(ctx, e, true) }
+
+// evictTopic removes the synced segments of the run's topic from the page cache.
+func evictTopic(e *env) (err error) {
+	for _, b := range e.brokers {
+		for _, name := range segmentFiles(b, e.topic) {
+			err = errors.Join(err, evict(name))
+		}
+	}
+	return err
+}
+
+func readAtRest(ctx context.Context, e *env, fromDisk bool) (values, error) {
 	addr := e.broker.Addr
 	if err := e.create(ctx, partitions, nil); err != nil {
 		return nil, err
@@ -245,6 +261,11 @@ func readAged(ctx context.Context, e *env) (values, error) {
 		aged := time.Now().Add(recordAge)
 		syscall.Sync() // otherwise the measurement includes the writeback of these records
 		sleepUntil(ctx, aged)
+	}
+	if fromDisk {
+		if err := evictTopic(e); err != nil {
+			return nil, err
+		}
 	}
 	diskBefore := diskReadMB(e.brokers...)
 	m, err := e.meter()

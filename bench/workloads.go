@@ -85,6 +85,7 @@ var workloads = []*workload{
 	cluster("replicated-low-rate", "1,000 records/s without linger", nil, fixedRates(1000),
 		lower("broker CPU %", 0, 0.4), lower("p50 ms", 0, 1), lower("p99 ms", 0, 1)),
 	cluster("replicated-consume", "first pass over records older than 10 s", nil, readAged, lower("CPU s/GB", 0, 1)),
+	cluster("replicated-disk-read", "first pass over records that are not cached", nil, readEvicted, lower("CPU s/GB", 0, 1)),
 	{
 		name: "replicated-perf-tools", title: "kafka-producer-perf-test and kafka-consumer-perf-test; three replicas, acks=all",
 		placement: free, brokers: 3, noWarmUp: true, run: perfTools,
