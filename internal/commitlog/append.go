@@ -87,7 +87,10 @@ func (l *Log) AppendLeader(buf []byte, epoch record.LeaderEpoch,
 		return Appended{}, err
 	}
 	a.Throttle = l.space.policy.Throttle
-	return a, p.writeLocked(l, buf, &a)
+	l.isReplicating = false
+	err = p.writeLocked(l, buf, &a)
+	l.env.pacer.RecordProduce(l.segments.active().writtenAt)
+	return a, err
 }
 
 // AppendedBytes returns the bytes appended since the log was opened, as leader or follower. It does not block.
@@ -206,6 +209,7 @@ func (l *Log) AppendFollower(buf []byte) (Appended, error) {
 			protocol.ErrCorruptMessage, a.First, l.End())
 	}
 	a.LogStart = l.Start()
+	l.isReplicating = true
 	for len(buf) > 0 {
 		n := runLength(buf, a, l.space.policy.RollBytes)
 		if err := l.appender.appendReplicatedLocked(l, buf[:n], &a); err != nil {
@@ -306,6 +310,9 @@ func (p *appender) writeLocked(l *Log, buf []byte, a *Appended) error {
 	a.Generation = l.Generation()
 	l.dir.recordAppend(int64(len(buf)))
 	l.appended.Add(int64(len(buf)))
+	if l.cfg.Compact {
+		l.env.compactableBytes.Add(int64(len(buf)))
+	}
 	l.dirty += int64(len(buf))
 	l.scheduleFlushesLocked()
 	return nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/throttle"
 )
 
 // cleanJob is the compaction of one log.
@@ -22,10 +23,14 @@ type cleanJob struct {
 
 	truncations int64 // Log.truncations at the start
 
-	producers   map[record.ProducerID]producerLastWrite
-	buf         []byte // for reading
-	out         []byte // for writing
-	unthrottled int64  // bytes not yet reported to the throttle
+	producers map[record.ProducerID]producerLastWrite
+	buf       []byte // for reading
+	out       []byte // for writing
+
+	ioBytes     int64 // read and written
+	unthrottled int64 // the part of ioBytes not yet reported to the throttle
+	pace        *throttle.Job
+	backlog     throttle.Backlog
 }
 
 // producerLastWrite is the last write of an active producer.
@@ -42,7 +47,7 @@ func newCleanJob(ctx context.Context, c *cleaner, l *Log, opt CleanerOptions) *c
 	j := &cleanJob{
 		ctx: ctx, c: c, log: l, opt: opt, cfg: l.Config(), now: l.env.nowMs(), truncations: l.truncations.Load(),
 		producers: make(map[record.ProducerID]producerLastWrite),
-		buf:       make([]byte, size), out: make([]byte, 0, size),
+		buf:       make([]byte, size), out: make([]byte, 0, size), pace: l.env.pacer.NewJob(),
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -245,18 +250,6 @@ func (j *cleanJob) eachBatch(s cleanSource, fn func(b record.Batch, pos int64,
 
 // maxKeptBuffer is the size of the largest read buffer that is reused.
 const maxKeptBuffer = 16 << 20
-
-// throttleStep is the number of bytes read or written between calls to the throttle.
-const throttleStep = 64 << 10
-
-func (j *cleanJob) throttleIO(n int64) error {
-	if j.unthrottled += n; j.unthrottled < throttleStep {
-		return nil
-	}
-	n = j.unthrottled
-	j.unthrottled = 0
-	return j.c.awaitThrottle(j.ctx, n)
-}
 
 // groupSize returns how many leading segments can be merged into one, assuming that no record is removed.
 func (j *cleanJob) groupSize(sources []cleanSource) int {

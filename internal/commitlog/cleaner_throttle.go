@@ -19,12 +19,29 @@ func (c *cleaner) resetThrottle(limit float64) {
 	c.throttle.Reset(limit)
 }
 
-// awaitThrottle blocks until the limit allows n more bytes. It returns an error if ctx ends.
-func (c *cleaner) awaitThrottle(ctx context.Context, n int64) error {
-	if delay := c.throttle.Reserve(int(n), throttleBurst); delay > 0 {
-		return sleep(ctx, delay)
+// cleanerAmplification is about the bytes that the cleaner reads and writes for each appended byte, at the default
+// min.cleanable.dirty.ratio.
+const cleanerAmplification = 4
+
+// throttleStep is the number of bytes read or written between calls to the throttle.
+const throttleStep = 64 << 10
+
+// throttleIO records n bytes of I/O, and pauses for the configured limit and for producers. It returns an error if the
+// job is canceled.
+func (j *cleanJob) throttleIO(n int64) error {
+	j.ioBytes += n
+	j.unthrottled += n
+	if j.unthrottled < throttleStep {
+		return nil
 	}
-	return ctx.Err()
+	delay := j.c.throttle.Reserve(int(j.unthrottled), throttleBurst)
+	j.unthrottled = 0
+	isGaining := j.backlog.AllowsPause(cleanerAmplification*j.log.env.compactableBytes.Load() - j.ioBytes)
+	needsSpace := j.log.currentDir.Load().space.compact.Load()
+	if isGaining && !needsSpace {
+		return j.pace.Yield(j.ctx, delay)
+	}
+	return j.pace.Pause(j.ctx, delay)
 }
 
 // sleep returns early, with an error, when ctx ends.

@@ -564,3 +564,6 @@ func newRuntimeRand() *rand.Rand { return rand.New(runtimeSource{}) }
 type runtimeSource struct{}
 
 func (runtimeSource) Uint64() uint64 { return rand.Uint64() }
+
+// Pacer returns the pacer of the broker's background work. Log.AppendLeader reports its appends to it.
+func (d *Dirs) Pacer() *throttle.Pacer { return &d.env.pacer }

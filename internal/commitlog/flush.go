@@ -71,6 +71,7 @@ func (s *flushOp) allFlushLocked() (after func(), err error) {
 	if err := s.collect(); err != nil {
 		return func() {}, err
 	}
+	defer s.endFlushing()
 	err = s.write()
 	if err == nil {
 		err = s.syncEntries(s.takeUnsynced())
@@ -92,7 +93,15 @@ func (s *flushOp) collect() error {
 		return err
 	}
 	s.collectLocked()
+	l.flushingBytes = s.dirty
 	return nil
+}
+
+// endFlushing makes the bytes that are still dirty count toward the next flush.
+func (s *flushOp) endFlushing() {
+	s.log.mu.Lock()
+	defer s.log.mu.Unlock()
+	s.log.flushingBytes = 0
 }
 
 // takeUnsynced returns and clears the log's unsynced directory entries. The caller must sync them or call
@@ -457,7 +466,13 @@ func (s *flushOp) releaseExcess(p *segmentFlush) error {
 	if err != nil {
 		return err
 	}
+	s.log.mu.Lock()
+	p.seg.detectOtherWriter(f)
+	s.log.mu.Unlock()
 	err = f.Truncate(p.size)
+	s.log.mu.Lock()
+	p.seg.writtenAt = time.Now()
+	s.log.mu.Unlock()
 	return cmp.Or(err, f.Close())
 }
 

@@ -13,8 +13,9 @@ import (
 type flushKind uint8
 
 const (
-	flushData flushKind = 1 << iota // sync the records, because a caller is waiting
-	flushAll                        // flush all state and advance the recovery point
+	flushData   flushKind = 1 << iota // sync the records, because a caller is waiting
+	flushAll                          // flush all state and advance the recovery point
+	flushBehind                       // see writeBehind
 )
 
 const (
@@ -138,6 +139,9 @@ func (f *flusher) serve(l *Log, kind flushKind) {
 	}
 	if kind&flushAll != 0 {
 		_ = l.Flush()
+	}
+	if kind&flushBehind != 0 {
+		writeBehind(l)
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 // that locks a log can block, because an append holds the lock while it writes. See [Isolate].
 type Isolator struct {
 	Timeout time.Duration // how long the loop waits for one call
+	// Always isolates even the broker's only directory, for calls that the loop's other work should overtake.
+	Always bool
 
 	mu      sync.Mutex
 	blocked map[*DirHealth]*blockedDir
@@ -53,9 +55,9 @@ func (c *LateCall[R]) Wait() R {
 // Whenever ok is false, w, if not nil, is marked once dir accepts calls again.
 //
 // f must not access state that the caller modifies. If dir is nil or the broker's only directory,
-// there is nothing to protect, and f is called directly without allocating.
+// there is nothing to protect, and f is called directly without allocating, unless in.Always is set.
 func Isolate[A, R any](in *Isolator, dir *DirHealth, w Waiter, f func(A) R, arg A) (result R, late *LateCall[R], ok bool) {
-	if !dir.NeedsIsolation() {
+	if !in.Always && !dir.NeedsIsolation() {
 		return f(arg), nil, true
 	}
 	if in.addWaiterIfBlocked(dir, w) {

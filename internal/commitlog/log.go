@@ -11,6 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/commitlog/epochs"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/throttle"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -44,6 +45,10 @@ type Log struct {
 	appender   appender
 	space      LogSpace
 	dirty      int64 // bytes appended since the recovery point
+
+	flushingBytes int64 // the part of dirty that a running flush covers
+	lastReadMs    int64 // when a file was last read, in Unix ms
+	isReplicating bool  // the last append was a follower's
 
 	corruptTail *corruptTail // set if recovery took the log offline for corruption above the recovery point
 
@@ -112,6 +117,9 @@ type env struct {
 	opt        *DirsOptions
 	counters   Counters
 	flusherMu  sync.Mutex // shared by all flushers
+
+	pacer            throttle.Pacer
+	compactableBytes atomic.Int64 // appended to compacted logs since startup
 
 	producerExpiryMs atomic.Int64              // see Dirs.SetProducerExpiry
 	lastConfig       atomic.Pointer[LogConfig] // see internConfig

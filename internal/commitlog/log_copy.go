@@ -13,6 +13,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/commitlog/epochs"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/throttle"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -45,6 +46,7 @@ type logCopy struct {
 
 	buffer   vfs.DirectBuffer
 	buffered bool // read through the page cache instead of from the device
+	isPaced  bool // reads give way to producers; no lock may be held during them
 }
 
 // segmentFile is a .log file of a logCopy.
@@ -222,6 +224,9 @@ func (c *logCopy) openNamed(f *segmentFile, name string) (*cursor, error) {
 		}
 		if !c.buffered {
 			file = c.buffer.Wrap(file)
+		}
+		if c.isPaced {
+			file = &pacedFile{file, c.ctx, c.env.pacer.NewJob()}
 		}
 		file = &zeroFillFile{file, c.ctx}
 	}
@@ -459,6 +464,20 @@ func readValidBatch(sc *scan, pos int64, next, limit record.Offset) (record.Batc
 		return nil, 0, errTorn
 	}
 	return b, size, nil
+}
+
+// pacedFile gives way to producers before each read.
+type pacedFile struct {
+	vfs.File
+	ctx  context.Context
+	pace *throttle.Job
+}
+
+func (f *pacedFile) ReadAt(p []byte, off int64) (int, error) {
+	if err := f.pace.Yield(f.ctx, 0); err != nil {
+		return 0, err
+	}
+	return f.File.ReadAt(p, off)
 }
 
 // zeroFillFile reads unreadable blocks as zeros, so that only their batches are lost. Its reads fail once ctx ends.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/throttle"
 )
 
 // move copies a log to another log directory (AlterReplicaLogDirs). The future log, in a -future directory, follows
@@ -299,6 +300,8 @@ func (d *Dirs) dropMove(m *move) {
 // deleted.
 func (m *move) run(ctx context.Context) error {
 	var buf []byte
+	var backlog throttle.Backlog
+	pace := m.dirs.Pacer().NewJob()
 	for ctx.Err() == nil {
 		if m.log.pendingMoveSource() != nil {
 			return m.finish()
@@ -332,7 +335,7 @@ func (m *move) run(ctx context.Context) error {
 		}
 		if err == nil && len(buf) > 0 {
 			_, err = m.future.AppendFollower(buf)
-			m.dirs.throttleMove(ctx, len(buf))
+			m.throttle(ctx, pace, &backlog, len(buf))
 			if errors.Is(err, protocol.ErrCorruptMessage) {
 				m.log.Reverify(m.future.End()) // the read relied on an earlier verification
 			}
@@ -349,11 +352,17 @@ func (m *move) fits() bool {
 	return m.log.space.LiveBytes()-m.future.Size() <= m.to.space.copyBudget.Load()
 }
 
-// throttleMove sleeps as long as the move throttle requires for n copied bytes.
-func (d *Dirs) throttleMove(ctx context.Context, n int) {
-	d.Moves.Record(n)
-	for wait := d.Moves.Delay(); wait > 0 && sleep(ctx, wait) == nil; {
-		wait = d.Moves.Delay()
+// throttle pauses after n copied bytes, for producers and for the configured limit. It returns early if ctx ends.
+func (m *move) throttle(ctx context.Context, pace *throttle.Job, backlog *throttle.Backlog, n int) {
+	limit := &m.dirs.Moves
+	limit.Record(n)
+	pause := pace.Pause
+	if backlog.AllowsPause(int64(m.log.End() - m.future.End())) {
+		pause = pace.Yield
+	}
+	err := pause(ctx, limit.Delay())
+	for err == nil && limit.Delay() > 0 {
+		err = pace.Pause(ctx, limit.Delay())
 	}
 }
 

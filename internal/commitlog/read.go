@@ -23,7 +23,7 @@ type Fetched struct {
 
 // Read appends to dst a file range of complete batches from one segment. The range starts with the batch that
 // contains from, ends below until, and has at most maxBytes. If minOne is set, the first batch may exceed maxBytes.
-// The caller must unpin the range. Read verifies its batches, unless that was done within checkLifetime.
+// The caller must unpin the range. Read verifies its batches, unless an earlier check is still valid.
 //
 // It returns OFFSET_OUT_OF_RANGE if from is outside the log, CORRUPT_MESSAGE if the first batch is corrupt, and a
 // storage error if the segment cannot be read. A range ends before a later corrupt batch. An error pins nothing.
@@ -185,6 +185,7 @@ func (r *readOp) readSegment(f *Fetched, v *view, from, until record.Offset) (fo
 	if err != nil {
 		return false, err
 	}
+	v.expireChecks(h.file)
 	var at fileRange
 	err = v.withIndex(func() error {
 		at, err = v.locate(h, from, until, r.maxBytes, r.minOne)
@@ -335,9 +336,7 @@ func (v *view) corruptError(pos int64, err error) error {
 // r to end before the corruption.
 func (v *view) checkRange(h *handle, r *fileRange) error {
 	l := v.log
-	now := l.env.nowMs()
 	l.mu.Lock()
-	v.seg.expireChecks(now)
 	covered := v.seg.checked.covers(r.from, r.to)
 	l.mu.Unlock()
 	if covered {

@@ -65,6 +65,7 @@ func (d *Dirs) Repair(ctx context.Context, l *Log, sources []Source) (RepairRepo
 	err := errSegmentsChanged
 	for attempt := 0; attempt < maxCopyAttempts && errors.Is(err, errSegmentsChanged); attempt++ {
 		if r.logCopy, err = listLog(ctx, l); err == nil {
+			r.isPaced = r.online // otherwise the replica is unavailable until the repair ends
 			err = r.repairFiles()
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/throttle"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -56,11 +57,6 @@ const (
 	scrubStartDelay = 10 * time.Minute
 	// scrubSaveInterval is how often the progress of a pass is saved.
 	scrubSaveInterval = time.Minute
-	// scrubIdleFactor is the ratio of sleep to CPU time. It holds the scrubbers to 3% of a core, which leaves 2% for
-	// timers and scheduling; see BenchmarkScrub.
-	scrubIdleFactor = 33
-	// maxReadCPUPerKiB bounds the part of a read's duration that counts as CPU time. The rest is a wait for the disk.
-	maxReadCPUPerKiB = time.Microsecond
 	// scrubFileCost is the number of bytes charged for opening a segment, which bounds the seeks on small logs.
 	scrubFileCost = 64 << 10
 )
@@ -84,8 +80,8 @@ type scrubber struct {
 	state scrubState
 	saved time.Time // when state was last written
 
-	buffer  vfs.DirectBuffer
-	resumed time.Time // the end of the last sleep or read; the time since then is CPU time
+	buffer vfs.DirectBuffer
+	pace   *throttle.Job
 }
 
 // run scrubs until ctx ends. Between passes it waits on a single timer. A change of the options restarts the work
@@ -194,8 +190,8 @@ func (s *scrubber) saveState() {
 func (s *scrubber) scrubLog(ctx context.Context, l *Log, from record.Offset, progress func(next record.Offset)) error {
 	var previous *segment // the segment of the last attempt, and the bytes of it that are valid
 	var valid int64
+	s.pace = s.dirs.Pacer().NewJob()
 	for end := l.End(); from < end && l.logDir() == s.dir && l.Err() == nil; {
-		s.resumed = time.Now()
 		v, file, err := openForScrub(l, from)
 		if v.seg != previous {
 			previous = v.seg
@@ -204,7 +200,7 @@ func (s *scrubber) scrubLog(ctx context.Context, l *Log, from record.Offset, pro
 		if err == nil {
 			valid, err = s.scrubSegment(ctx, &v, file, min(valid, v.size)) // a retry skips the verified prefix
 		}
-		if s.throttle(ctx, scrubFileCost, 0) != nil {
+		if s.throttle(ctx, scrubFileCost) != nil {
 			return ctx.Err()
 		}
 		if err != nil && !s.handleError(&v, err) {
@@ -290,14 +286,9 @@ func (s *scrubber) handleError(v *view, err error) (done bool) {
 	return !changed
 }
 
-// throttle sleeps long enough to pay for the given bytes, and for readCPU and the CPU time since s.resumed. The CPU
-// limit is for the whole broker, so it is divided among the log directories.
-func (s *scrubber) throttle(ctx context.Context, bytes int, readCPU time.Duration) error {
-	cpu := min(time.Since(s.resumed)+readCPU, time.Second) // more than that was a wait for a lock or the disk
-	err := sleep(ctx, max(cpu*scrubIdleFactor*time.Duration(len(s.dirs.dirs)),
-		time.Duration(bytes)*time.Second/time.Duration(s.opt.BytesPerSecond)))
-	s.resumed = time.Now()
-	return err
+// throttle pauses after a read of the given bytes, for the configured limit and for producers.
+func (s *scrubber) throttle(ctx context.Context, bytes int) error {
+	return s.pace.Yield(ctx, time.Duration(bytes)*time.Second/time.Duration(s.opt.BytesPerSecond))
 }
 
 // throttledFile sleeps after each read, to hold the scrubber to its limits.
@@ -310,14 +301,11 @@ type throttledFile struct {
 
 func (f *throttledFile) ReadAt(p []byte, off int64) (int, error) {
 	s := f.scrubber
-	begin := time.Now()
 	n, err := f.File.ReadAt(p, off)
-	took := time.Since(begin)
-	s.resumed = s.resumed.Add(took) // the read is charged separately, and only in part
 	if !f.reread {
 		s.dir.env.counters.ScrubbedBytes.Add(int64(n))
 	}
-	if err := s.throttle(f.ctx, n, min(took, time.Duration(n>>10)*maxReadCPUPerKiB)); err != nil {
+	if err := s.throttle(f.ctx, n); err != nil {
 		return 0, err
 	}
 	return n, err

@@ -111,36 +111,21 @@ func fillLog(t *testing.T, fsys vfs.FS, opt DirsOptions, mebibytes int) (bytes i
 	return bytes
 }
 
-// TestScrubLimits checks the byte rate, and the CPU limit with reads that take time, in virtual time.
-func TestScrubLimits(t *testing.T) {
-	for name, tt := range map[string]struct {
-		rate     int64
-		readTime time.Duration
-	}{"bytes": {rate: 1 << 20}, "CPU": {rate: 1 << 40, readTime: 100 * time.Microsecond}} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				mem, opt := vfs.NewMem(), testOptions("/d")
-				size := fillLog(t, mem, opt, 4)
-				var busy atomic.Int64
-				d, stop := startScrubber(t, vfs.NewFault(mem, func(op vfs.Op) error {
-					if op.Kind == vfs.OpReadAt && op.Len > 100<<10 {
-						time.Sleep(tt.readTime)
-						busy.Add(int64(tt.readTime))
-					}
-					return nil
-				}), opt, ScrubOptions{Interval: time.Hour, BytesPerSecond: tt.rate})
-				defer stop()
-				time.Sleep(scrubStartDelay)
-				began := time.Now()
-				for d.Counters().ScrubPasses.Load() == 0 {
-					time.Sleep(time.Millisecond)
-				}
-				if took := time.Since(began); took.Seconds() < float64(size)/float64(tt.rate) || took < 20*time.Duration(busy.Load()) {
-					t.Errorf("a pass over %d bytes took %v, of which %v was busy", size, took, time.Duration(busy.Load()))
-				}
-			})
-		})
-	}
+func TestScrubRateLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem, opt := vfs.NewMem(), testOptions("/d")
+		size := fillLog(t, mem, opt, 4)
+		d, stop := startScrubber(t, mem, opt, dailyScrub)
+		defer stop()
+		time.Sleep(scrubStartDelay)
+		began := time.Now()
+		for d.Counters().ScrubPasses.Load() == 0 {
+			time.Sleep(time.Millisecond)
+		}
+		if took := time.Since(began); took.Seconds() < float64(size)/float64(dailyScrub.BytesPerSecond) {
+			t.Errorf("a pass over %d bytes took %v", size, took)
+		}
+	})
 }
 
 // TestScrubSurvivesRestarts restarts the broker more often than a pass takes.

@@ -40,6 +40,7 @@ type segment struct {
 	onDisk       bool  // the .log file was created
 
 	syncedSize   int64 // durable bytes of the .log file, or -1 if unknown
+	writeback    writeback
 	preallocated int64 // preallocated size of the file
 	// snapshot is the producer snapshot at base until it is written, and nil otherwise.
 	snapshot []byte
@@ -47,7 +48,11 @@ type segment struct {
 	snapshotSize int64
 
 	checked   checkedRanges
-	checkedAt int64 // when checked was last emptied, in Unix ms; see checkLifetime
+	checkedAt int64 // when checked last expired, in Unix ms
+	renewedAt int64 // when checked last expired or was renewed, in Unix ms
+	// writtenAt is when this process last wrote to the file, or when checked expired if that was later. It is by the
+	// system clock, like the file's own times.
+	writtenAt time.Time
 
 	corruption error // the first evidence that it is corrupt, until it is repaired
 	incomplete bool  // batches are missing at its end
@@ -84,7 +89,8 @@ const timestampUnknown = math.MinInt64
 func newSegment(base record.Offset, now int64) *segment {
 	return &segment{
 		base: base, next: base, maxTimestamp: record.NoTimestamp, maxTimestampAt: base,
-		firstTimestamp: timestampUnknown, modified: now, checkedAt: now, times: newTimeIndex(), loaded: true,
+		firstTimestamp: timestampUnknown, modified: now, checkedAt: now, renewedAt: now,
+		times: newTimeIndex(), loaded: true,
 	}
 }
 
@@ -174,77 +180,3 @@ func (s *segment) file(logPath, suffix string) string {
 
 // batchSize returns the size of a batch from its header.
 func batchSize(b record.Batch) int { return int(b.Length()) + record.LengthOverhead }
-
-// checkLifetime is how long bytes count as verified. Readers of the same recent records share one check, but data
-// that has been at rest is verified again before it is served.
-const checkLifetime = 10 * time.Second
-
-// forgetChecks makes reads verify all existing batches again.
-func (s *segment) forgetChecks() { s.checked = checkedRanges{from: s.size, to: s.size} }
-
-// expireChecks calls forgetChecks once per checkLifetime. now is in Unix ms, and may have been set back.
-func (s *segment) expireChecks(now int64) {
-	if now < s.checkedAt || now-s.checkedAt > checkLifetime.Milliseconds() {
-		s.checkedAt = now
-		s.forgetChecks()
-	}
-}
-
-// checkedRanges tracks the byte ranges of a segment that were verified recently, by an append, recovery or an earlier
-// read. Ranges are aligned to batch boundaries.
-type checkedRanges struct {
-	from, to int64 // the range that grows with appends: [from, to)
-	others   [][2]int64
-}
-
-// maxCheckedRanges bounds the memory used under random reads. Beyond it, the oldest range is dropped and must be
-// verified again.
-const maxCheckedRanges = 16
-
-func (c *checkedRanges) covers(from, to int64) bool {
-	if c.from <= from && to <= c.to {
-		return true
-	}
-	for _, r := range c.others {
-		if r[0] <= from && to <= r[1] {
-			return true
-		}
-	}
-	return false
-}
-
-// add records a verified range, merging adjacent and overlapping ranges.
-func (c *checkedRanges) add(from, to int64) {
-	kept := c.others[:0]
-	for _, r := range c.others {
-		if r[1] < from || to < r[0] {
-			kept = append(kept, r)
-			continue
-		}
-		from, to = min(from, r[0]), max(to, r[1])
-	}
-	c.others = kept
-	if c.from < c.to && from <= c.to && c.from <= to {
-		c.from, c.to = min(from, c.from), max(to, c.to)
-		return
-	}
-	if len(c.others) == maxCheckedRanges {
-		c.others = append(c.others[:0], c.others[1:]...)
-	}
-	c.others = append(c.others, [2]int64{from, to})
-}
-
-// truncate drops all ranges at or above position to.
-func (c *checkedRanges) truncate(to int64) {
-	c.to = min(c.to, to)
-	if c.to <= c.from {
-		c.from, c.to = to, to
-	}
-	kept := c.others[:0]
-	for _, r := range c.others {
-		if r[0] < to {
-			kept = append(kept, [2]int64{r[0], min(r[1], to)})
-		}
-	}
-	c.others = kept
-}

@@ -57,6 +57,8 @@ func (w *segmentWriter) append(buf []byte) error {
 		w.seg.addBatch(b, w.interval)
 		buf = rest
 	}
+	from, to := w.seg.writeback.advance(w.seg.size)
+	vfs.StartWriteback(w.file, from, to)
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
@@ -33,6 +34,7 @@ func (l *Log) writeFileLocked(s *segment, buf []byte) error {
 		s.onDisk = true
 		l.unsynced.contents = true
 	}
+	s.detectOtherWriter(h.file)
 	l.preallocateLocked(s, h.file, int64(len(buf)))
 	if _, err := h.file.WriteAt(buf, s.size); err != nil {
 		if terr := h.file.Truncate(s.size); terr != nil && !vfs.IsNoSpace(err) {
@@ -41,6 +43,7 @@ func (l *Log) writeFileLocked(s *segment, buf []byte) error {
 		}
 		return l.dir.ioError("append to segment", err)
 	}
+	s.writtenAt = time.Now()
 	return nil
 }
 
@@ -175,8 +178,11 @@ func (l *Log) scheduleFlushesLocked() {
 	switch {
 	case l.unflushed() >= l.cfg.FlushMessages:
 		l.dir.flusher.request(l, flushData)
-	case l.dirty >= flushBytes:
+	case l.dirty-l.flushingBytes >= flushBytes:
 		l.dir.flusher.request(l, flushAll)
+	}
+	if s := l.segments.active(); s.writeback.isDue(s.size) {
+		l.dir.flusher.request(l, flushBehind)
 	}
 	if l.cfg.FlushAge != Never {
 		l.dir.flusher.requestAfter(l, l.cfg.FlushAge)

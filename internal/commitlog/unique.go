@@ -24,6 +24,7 @@ func (d *Dirs) FindUniqueOffsets(ctx context.Context, path, name string, q Exten
 	if err != nil {
 		return nil, storageError(err)
 	}
+	c.isPaced = true
 	q.HeadersOnly = true
 	q.ReplicaOnly = true
 	entries, err := d.env.fs.ReadDir(c.path)

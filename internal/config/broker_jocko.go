@@ -37,7 +37,7 @@ var (
 		Doc: "Minimum log level. Also set by --log-level. The dynamic config of the broker's root logger overrides it at runtime.",
 	})}
 	LogTailCacheBytes = Bytes{declare(Brokers, Key{
-		Name: "log.tail.cache.bytes", Type: TypeLong, Default: "33554432", Rule: atLeast(0),
+		Name: "log.tail.cache.bytes", Type: TypeLong, Default: "8388608", Rule: atLeast(0),
 		JockoOnly: true,
 		Doc:       "Size of the cache of recent batches, shared by all partitions. It serves caught-up followers and consumers without file reads, and keeps a batch for up to four seconds. If not set, the default is capped at 1/32 of the host's or container's memory.",
 	})}

@@ -42,7 +42,7 @@ var (
 	LogScrubBytesPerSecond = Bytes{declare(Brokers, Key{
 		Name: "log.scrub.bytes.per.second", Type: TypeLong, Default: "8388608", Rule: atLeast(65536), Mode: ClusterWide,
 		JockoOnly: true,
-		Doc:       "Maximum rate at which the scrubber reads each log directory. It slows down further to stay below 5 percent of one CPU core.",
+		Doc:       "Maximum rate at which the scrubber reads each log directory. Like all background work, it also gives way to producers.",
 	})}
 
 	RetentionPercent = Double{declare(Topics, Key{

@@ -19,7 +19,7 @@ func newReplication(n *Node) *replication.Replication {
 		) {
 			return n.controllerClient.AlterPartition(ctx, m)
 		},
-		Limits: replicationLimits(n.env.Memory, n.static),
+		Limits: replicationLimits(n.env.Memory, n.static), Pacer: n.dirs.Pacer(),
 	})
 }
 

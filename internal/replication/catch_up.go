@@ -1,6 +1,11 @@
 package replication
 
-import "time"
+import (
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/throttle"
+)
 
 const (
 	// minCatchUpBytes takes a follower about half a millisecond to receive and append.
@@ -9,25 +14,25 @@ const (
 	catchUpRate = 128 << 20
 	// maxLargeResponses is the number of consecutive large responses after which the round trip is measured again.
 	maxLargeResponses = 8
-	// catchUpLimitDuration is how long catch-up stays limited after the last uncommitted records.
-	catchUpLimitDuration = 10 * time.Second
+	// catchUpReadTimeout is how long new records wait for old ones that must be read from the device.
+	catchUpReadTimeout = time.Millisecond
 )
 
 // catchUpLimit limits the already committed records in the responses of one session. All partitions share the
 // follower's connection, so producers of its in-sync partitions wait while it receives and appends those records.
-// The limit at most doubles their wait, unless that is below a millisecond, and does not apply without such producers.
+// The limit at most doubles their wait, unless that is below a millisecond, and applies only while the broker has
+// producers. It sets the size of the steps between which the follower pauses; see fetcher.pace.
 type catchUpLimit struct {
-	lastUncommittedSend time.Time
-	uncommittedBytes    int           // in the last response that had any
-	smallResponseSent   time.Time     // zero unless the last response was small enough to measure the round trip
-	roundTrip           time.Duration // shortest time from a small response to the next long poll; 0 if unknown
-	largeResponses      int           // since the last small one
+	uncommittedBytes  int           // in the last response that had any
+	smallResponseSent time.Time     // zero unless the last response was small enough to measure the round trip
+	roundTrip         time.Duration // shortest time from a small response to the next long poll; 0 if unknown
+	largeResponses    int           // since the last small one
 }
 
 // recordResponse records a response with the given bytes of records, of which uncommitted were not committed yet.
 func (c *catchUpLimit) recordResponse(now time.Time, bytes, uncommitted int) {
 	if uncommitted > 0 {
-		c.lastUncommittedSend, c.uncommittedBytes = now, uncommitted
+		c.uncommittedBytes = uncommitted
 	}
 	if bytes <= 2*minCatchUpBytes {
 		c.smallResponseSent = now
@@ -49,10 +54,7 @@ func (c *catchUpLimit) recordPoll(now time.Time) {
 }
 
 // computeLimit returns the limit for a response of at most maxBytes.
-func (c *catchUpLimit) computeLimit(now time.Time, maxBytes int) int {
-	if now.Sub(c.lastUncommittedSend) > catchUpLimitDuration {
-		return maxBytes
-	}
+func (c *catchUpLimit) computeLimit(maxBytes int) int {
 	perRoundTrip := int(min(c.roundTrip, time.Second).Seconds() * catchUpRate)
 	if c.largeResponses >= maxLargeResponses {
 		perRoundTrip = 0
@@ -89,4 +91,28 @@ func (a *responseBuilder) chargeRead(sp *sessionPartition, res *readResult) {
 		sp.extraBytes += max(res.LogBytes-sp.logBytes, 0)
 	}
 	sp.logBytes = res.LogBytes
+}
+
+// pace follows an append that started at began. It suspends a replica that is catching up for as long as the pacer
+// requires. A member of the ISR is never suspended, because it has all records below the leader's high watermark.
+func (f *fetcher) pace(fs *fetchState, highWatermark record.Offset, began time.Time) {
+	log := fs.partition.Log()
+	if log == nil { // quarantined since the append
+		return
+	}
+	lag := int64(highWatermark - log.End())
+	if lag < 0 { // a producer may be waiting for these records
+		f.Pacer.RecordProduce(began)
+	}
+	if lag <= 0 {
+		fs.backlog = throttle.Backlog{}
+		return
+	}
+	if !fs.backlog.AllowsPause(lag) {
+		return
+	}
+	if pause := f.catchUpJob.Charge(time.Since(began)); pause > 0 {
+		fs.busy.Store(true)
+		time.AfterFunc(pause, fs.resume)
+	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/throttle"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -74,6 +75,7 @@ func TestCatchUpLimit(t *testing.T) {
 					t.Errorf("round trip %v, %s: got %d bytes, want about %d", roundTrip, when, got, want)
 				}
 			}
+			time.Sleep(throttle.ProducerWindow)
 			want("without producers", f.bytesFrom(0), 1<<20)
 
 			// The same partition stands in for one that is in sync: the follower is at its end when a record arrives.
@@ -87,7 +89,7 @@ func TestCatchUpLimit(t *testing.T) {
 			want("after the log has grown", f.bytesFrom(0), limit+300<<10)
 			want("once it has stopped growing", f.bytesFrom(0), limit)
 
-			time.Sleep(catchUpLimitDuration)
+			time.Sleep(throttle.ProducerWindow)
 			want("after the producer has stopped", f.bytesFrom(0), 1<<20)
 		})
 	}
@@ -104,13 +106,13 @@ func TestCatchUpLimitIgnoresTransferTime(t *testing.T) {
 		c.recordResponse(now, limit, 1000)
 		now = now.Add(100*time.Microsecond + time.Duration(limit)*4) // 250 MB/s
 		c.recordPoll(now)
-		if limit = c.computeLimit(now, 10<<20); i >= maxLargeResponses && limit != minCatchUpBytes {
+		if limit = c.computeLimit(10 << 20); i >= maxLargeResponses && limit != minCatchUpBytes {
 			t.Fatalf("got a limit of %d bytes, want %d", limit, minCatchUpBytes)
 		}
 	}
 	c.recordResponse(now, 3<<20, 3<<20)
-	if c.computeLimit(now, 10<<20) != 3<<20 {
-		t.Errorf("got a limit of %d bytes beside 3 MiB of new records, want as much", c.computeLimit(now, 10<<20))
+	if c.computeLimit(10<<20) != 3<<20 {
+		t.Errorf("got a limit of %d bytes beside 3 MiB of new records, want as much", c.computeLimit(10<<20))
 	}
 }
 
@@ -134,6 +136,59 @@ func TestCatchUpWithLargeBatches(t *testing.T) {
 				t.Errorf("got %d bytes, want one batch", p.Records.Size())
 			}
 			p.Records.Unpin()
+		}
+	})
+}
+
+// A session must stay free to send new records while old ones are read from a slow device.
+func TestCatchUpReadDoesNotHoldSession(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newScriptedFollower(t, 0)
+		f.commitBytes(1 << 20)
+		f.bytesFrom(0)
+		session := f.moves.sessions.byFollower[2]
+		f.readTime.Store(int64(50 * time.Millisecond))
+		defer f.readTime.Store(0)
+		time.AfterFunc(10*time.Millisecond, func() {
+			if len(session.owner) > 0 {
+				t.Error("the session waits for the read")
+			}
+		})
+		began := time.Now()
+		if n := f.bytesFrom(0); n == 0 || time.Since(began) < 50*time.Millisecond {
+			t.Errorf("got %d bytes after %v, want the records of the slow read", n, time.Since(began))
+		}
+	})
+}
+
+func TestCatchUpGivesWayToProducers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFetcherFixtureOn(t, vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
+			if op.Kind == vfs.OpWriteAt && op.Len > 5000 {
+				time.Sleep(time.Millisecond)
+			}
+			return nil
+		}))
+		for _, step := range []struct {
+			name          string
+			partition     int32
+			highWatermark int64
+			wantPause     bool
+		}{
+			{"behind, without producers", 0, 50_000, false},
+			{"in sync", 1, 0, false},
+			{"behind", 0, 50_000, true},
+			{"still in sync", 1, 1000, false},
+			{"losing ground", 0, 51_500, false},
+			{"regaining it", 0, 51_500, false},
+			{"gaining again", 0, 51_500, true},
+		} {
+			state := f.stateOf(step.partition)
+			f.deliver(partitionData(step.partition, batch(1000, state.partition.Log().End(), 3), step.highWatermark))
+			if got := state.busy.Load(); got != step.wantPause {
+				t.Errorf("%s: got pause=%v, want %v", step.name, got, step.wantPause)
+			}
+			time.Sleep(10 * time.Millisecond)
 		}
 	})
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/replica/isr"
+	"github.com/travisjeffery/jocko/internal/throttle"
 	"github.com/travisjeffery/jocko/internal/timing"
 )
 
@@ -76,12 +77,13 @@ type fetchState struct {
 	partition *replica.Partition
 	watch     *replica.Watch
 	epoch     record.LeaderEpoch
-	reported  bool          // the leader has the current position and has not responded yet
-	queued    bool          // in fetcher.dirty
-	noSpace   bool          // paused for lack of disk space; see checkSpace
-	rejected  bool          // the last response had a corrupt batch
-	backoff   time.Duration // backoff after the last error, or 0
-	busy      atomic.Bool   // truncating, backing off or throttled
+	reported  bool             // the leader has the current position and has not responded yet
+	queued    bool             // in fetcher.dirty
+	noSpace   bool             // paused for lack of disk space; see checkSpace
+	rejected  bool             // the last response had a corrupt batch
+	backoff   time.Duration    // backoff after the last error, or 0
+	backlog   throttle.Backlog // in offsets, while the replica is catching up
+	busy      atomic.Bool      // truncating, backing off or throttled
 }
 
 // call is a running rpc.Fetcher.Fetch.
@@ -295,9 +297,9 @@ type position struct {
 
 // readPosition may block on the replica's disk.
 func readPosition(r localReplica) position {
-	throttle, throttled := r.partition.ReplicationThrottle(r.broker)
+	kind, throttled := r.partition.ReplicationThrottle(r.broker)
 	at, ready, err := r.partition.NextFetch(r.epoch)
-	return position{at, ready && err == nil, throttle, throttled}
+	return position{at, ready && err == nil, kind, throttled}
 }
 
 // start sends m and its successors in the background. The call is stored in slot, which is f.poll or f.update, until
@@ -432,6 +434,7 @@ func (f *fetcher) handlePartition(fs *fetchState, data *protocol.FetchResponsePa
 	if frame != nil {
 		frame.Retain() // for appendFetched
 	}
+	began := time.Now()
 	// If the disk is blocked, the result is dropped. The next fetch starts wherever the log then ends.
 	res, late, ok := commitlog.Isolate(&f.disks, p.Health(), fs.watch, appendFetched, appendRequest{
 		localReplica{p, epoch, f.Store.Self()}, fetched, frame, data.LeaderLogBytes, fs.noSpace, &f.Throttles,
@@ -447,6 +450,9 @@ func (f *fetcher) handlePartition(fs *fetchState, data *protocol.FetchResponsePa
 	switch err := res.err; {
 	case err == nil:
 		fs.backoff = 0
+		if len(fetched.Records) > 0 {
+			f.pace(fs, fetched.HighWatermark, began)
+		}
 	case res.rejected:
 		f.backOffPartition(fs, err)
 	case errors.Is(err, replica.ErrCompactionChanged):
@@ -487,8 +493,8 @@ func appendFetched(r appendRequest) appendResult {
 	}
 	if size > 0 {
 		p.Traffic.ReplicaBytesIn.Add(size)
-		if throttle, enforced := p.ReplicationThrottle(r.broker); throttle != replica.NoThrottle {
-			charge(r.throttles.fetched(throttle), size, enforced)
+		if kind, enforced := p.ReplicationThrottle(r.broker); kind != replica.NoThrottle {
+			charge(r.throttles.fetched(kind), size, enforced)
 		}
 	}
 	return appendResult{err: p.AppendAsFollower(r.epoch, r.fetched)}

@@ -25,8 +25,12 @@ type fetcherFixture struct {
 }
 
 func newFetcherFixture(t *testing.T) *fetcherFixture {
+	return newFetcherFixtureOn(t, vfs.NewVolatile())
+}
+
+func newFetcherFixtureOn(t *testing.T, fsys vfs.FS) *fetcherFixture {
 	logger := slog.New(slog.DiscardHandler)
-	dirs, err := commitlog.OpenDirs(vfs.NewVolatile(), commitlog.DirsOptions{
+	dirs, err := commitlog.OpenDirs(fsys, commitlog.DirsOptions{
 		Paths: []string{"/d"}, NodeID: 1, Logger: logger,
 	})
 	if err != nil {
@@ -59,7 +63,7 @@ func newFetcherFixture(t *testing.T) *fetcherFixture {
 		t.Fatal(err)
 	}
 	f := newFetcher(New(Options{
-		Store: store, Logger: logger, Limits: Limits{Backoff: time.Second},
+		Store: store, Logger: logger, Limits: Limits{Backoff: time.Second}, Pacer: dirs.Pacer(),
 	}), 2, &tasks)
 	for i := range int32(2) {
 		p, err := replicas.ByName("t", i)

@@ -29,6 +29,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/rpc"
+	"github.com/travisjeffery/jocko/internal/throttle"
 	"github.com/travisjeffery/jocko/internal/timing"
 )
 
@@ -44,6 +45,8 @@ type Options struct {
 	AlterPartition func(context.Context, *protocol.AlterPartitionRequest) (
 		*protocol.AlterPartitionResponse, error)
 	Limits Limits
+	// Pacer paces catch-up, and is told of the appends of replicas that have caught up.
+	Pacer  *throttle.Pacer
 	Logger *slog.Logger
 }
 
@@ -64,6 +67,7 @@ type Replication struct {
 
 	roleChanges roleChanges
 	sessions    sessions
+	catchUpJob  *throttle.Job // shared by all local replicas that are catching up
 	// proposers is set by Run before it accepts fetches, and not modified afterwards.
 	proposers map[*commitlog.DirHealth]*proposer
 
@@ -79,7 +83,7 @@ type Counters struct {
 // New returns a Replication. It rejects fetches until Run is called.
 func New(o Options) *Replication {
 	return &Replication{
-		Options: o, roleChanges: roleChanges{wake: make(chan struct{}, 1)},
+		Options: o, roleChanges: roleChanges{wake: make(chan struct{}, 1)}, catchUpJob: o.Pacer.NewJob(),
 	}
 }
 

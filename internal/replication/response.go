@@ -209,8 +209,6 @@ func readForFollower(r readRequest) (res readResult) {
 	if enforced {
 		if res.throttleDelay = res.throttle.Delay(); res.throttleDelay > 0 {
 			r.minOne, r.maxBytes = false, 0
-		} else if kind == replica.ReassignmentThrottle {
-			r.maxBytes = min(r.maxBytes, r.throttles.reassignmentChunk())
 		}
 	}
 	res.ReadResult, res.err = r.partition.ReadForFollower(nil, r.report, r.maxBytes, r.minOne)
@@ -244,7 +242,11 @@ func (a *responseBuilder) readIsolated(sp *sessionPartition) (res readResult, ok
 	first := len(a.topics) == 0
 	if sp.late == nil {
 		minOne := (first || sp.catchingUp && !a.sentCatchUp) && !sp.Paused // a batch may exceed either limit
-		res, sp.late, ok = commitlog.Isolate(a.disks, sp.partition.Health(), sp.watch, readForFollower,
+		isolator := a.disks
+		if sp.catchingUp && a.Pacer.HasProducers() {
+			isolator = a.catchUpReads
+		}
+		res, sp.late, ok = commitlog.Isolate(isolator, sp.partition.Health(), sp.watch, readForFollower,
 			readRequest{followerPosition{sp.partition, sp.FollowerFetch}, a.maxBytesFor(sp), minOne, &a.Throttles})
 		return res, ok
 	}

@@ -97,9 +97,11 @@ func (r *Replication) findSession(from metadata.BrokerID, m *protocol.FetchReque
 	if old == nil {
 		next.owner = make(chan struct{}, 1)
 		next.disks = &commitlog.Isolator{Timeout: diskTimeout}
+		next.catchUpReads = &commitlog.Isolator{Timeout: catchUpReadTimeout, Always: true}
 	} else {
 		next.owner = old.owner
 		next.disks = old.disks
+		next.catchUpReads = old.catchUpReads
 		old.close()
 	}
 	s.byFollower[from] = next
@@ -160,10 +162,11 @@ type session struct {
 	// brokerEpoch is the follower's broker epoch. Session IDs start over when it changes.
 	brokerEpoch int64
 
-	// owner and disks are passed on to the follower's next session, so that a blocked call cannot overwrite a newer
-	// fetch position.
-	owner chan struct{} // semaphore held by the goroutine that processes the session
-	disks *commitlog.Isolator
+	// owner and the isolators are passed on to the follower's next session, so that a blocked call cannot overwrite a
+	// newer fetch position.
+	owner        chan struct{} // semaphore held by the goroutine that processes the session
+	disks        *commitlog.Isolator
+	catchUpReads *commitlog.Isolator // replaces disks for committed records while there are producers
 
 	replicas *replica.Replicas
 	watcher  *replica.Watcher // muted unless a long poll is waiting
@@ -221,7 +224,7 @@ type sessionPartition struct {
 	logBytes   int64 // size of the log at the last read while catching up, or 0
 	extraBytes int64 // bytes that the next read may exceed catchUpLimit by
 
-	late       *commitlog.LateCall[readResult]   // a read that exceeded diskTimeout, or nil
+	late       *commitlog.LateCall[readResult]   // a read that exceeded its timeout, or nil
 	lateUpdate *commitlog.LateCall[updateResult] // likewise for recording the fetch position
 }
 
@@ -396,7 +399,10 @@ func (s *session) serveLocked(poll *longPoll, now time.Time) (resp *protocol.Fet
 		}
 	}()
 	s.catchUp.recordPoll(now)
-	b := responseBuilder{session: s, remainingBytes: poll.maxBytes, catchUpBytes: s.catchUp.computeLimit(now, poll.maxBytes)}
+	b := responseBuilder{session: s, remainingBytes: poll.maxBytes, catchUpBytes: poll.maxBytes}
+	if s.Pacer.HasProducers() {
+		b.catchUpBytes = s.catchUp.computeLimit(poll.maxBytes)
+	}
 	b.collect()
 	due := poll.deadline
 	if len(s.offsetUpdates) > 0 && s.offsetsDue.Before(due) {

@@ -1,8 +1,6 @@
 package replication
 
 import (
-	"math"
-	"sync/atomic"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/replica"
@@ -16,20 +14,12 @@ type Throttles struct {
 	Follower throttle.Rate // follower.replication.throttled.rate: bytes fetched
 
 	reassignmentSent, reassignmentFetched throttle.Rate
-	reassignmentRate                      atomic.Int64 // of both, in bytes per second
 }
 
 // SetReassignmentRate sets reassignment.throttled.rate, in bytes per second.
 func (t *Throttles) SetReassignmentRate(rate int64) {
-	t.reassignmentRate.Store(rate)
 	t.reassignmentSent.Set(rate)
 	t.reassignmentFetched.Set(rate)
-}
-
-// reassignmentChunk returns the most bytes to read at once for a replica that is being added: 2.5 ms at the rate limit,
-// and at least 128 KiB. The other partitions of the same follower wait while it receives and appends them.
-func (t *Throttles) reassignmentChunk() int {
-	return int(min(max(t.reassignmentRate.Load()/400, minCatchUpBytes), math.MaxInt32))
 }
 
 // sent returns the limit for bytes sent under a throttle, or nil for replica.NoThrottle.

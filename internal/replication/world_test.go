@@ -49,6 +49,8 @@ type testCluster struct {
 // broker is one process of a broker.
 type broker struct {
 	*testCluster
+	readTime atomic.Int64 // of each file read, in nanoseconds
+
 	id       metadata.BrokerID
 	fs       *vfs.Mem
 	store    *metadata.Store
@@ -198,7 +200,13 @@ func (w *testCluster) start(id metadata.BrokerID, fs *vfs.Mem) *broker {
 	b.images.last = metadata.Empty()
 	b.base, b.stop = context.WithCancel(w.Context())
 	var err error
-	b.dirs, err = commitlog.OpenDirs(fs, commitlog.DirsOptions{
+	slowReads := func(op vfs.Op) error {
+		if op.Kind == vfs.OpReadAt {
+			time.Sleep(time.Duration(b.readTime.Load()))
+		}
+		return nil
+	}
+	b.dirs, err = commitlog.OpenDirs(vfs.NewFault(fs, slowReads), commitlog.DirsOptions{
 		Paths: []string{"/d"}, NodeID: int32(id), Logger: w.logger,
 		Rand: rand.New(&lockedSource{source: rand.NewPCG(uint64(w.n(1<<30)), 3)}), CheckpointInterval: time.Second,
 	})
@@ -215,7 +223,7 @@ func (w *testCluster) start(id metadata.BrokerID, fs *vfs.Mem) *broker {
 	})
 	b.moves = New(Options{
 		Store: b.store, Transport: b, Epoch: b.client.BrokerEpoch, AlterPartition: b.client.AlterPartition,
-		Logger: w.logger.With("broker", id), Limits: Limits{
+		Pacer: b.dirs.Pacer(), Logger: w.logger.With("broker", id), Limits: Limits{
 			Wait: 500 * time.Millisecond, Backoff: time.Second, PartitionBytes: 1 << 20, Bytes: 10 << 20,
 		},
 	})

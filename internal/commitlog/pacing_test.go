@@ -1,0 +1,58 @@
+package commitlog
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/throttle"
+	"github.com/travisjeffery/jocko/internal/vfs"
+)
+
+// Each kind of background work runs on a disk whose large reads take time, first alone and then after a produce.
+func TestBackgroundWorkGivesWayToProducers(t *testing.T) {
+	for name, work := range map[string]func(*testing.T, *Dirs, *Log){
+		"scrub": func(t *testing.T, d *Dirs, l *Log) {
+			s := &scrubber{dirs: d, dir: l.logDir(), opt: ScrubOptions{BytesPerSecond: 1 << 40}}
+			must(t, s.runPass(t.Context()))
+		},
+		"move": func(t *testing.T, d *Dirs, l *Log) {
+			must(t, d.Move(l, "/b"))
+			must(t, d.nextMove().run(t.Context()))
+		},
+		"compaction": func(t *testing.T, d *Dirs, l *Log) {
+			must(t, d.CleanNow(t.Context(), l))
+		},
+		"repair": func(t *testing.T, d *Dirs, l *Log) {
+			l.segments[0].corruption = errTorn
+			_, err := d.Repair(t.Context(), l, nil)
+			must(t, err)
+		},
+	} {
+		measure := func(sinceProduce time.Duration) (took time.Duration) {
+			synctest.Test(t, func(t *testing.T) {
+				d := openDirs(t, vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
+					if op.Kind == vfs.OpReadAt && op.Len > 50<<10 {
+						time.Sleep(time.Millisecond)
+					}
+					return nil
+				}), testOptions("/a", "/b"))
+				defer d.Close()
+				l := createLog(t, d, "t", compactConfig())
+				for i := range 100 {
+					appendCommitted(t, l, keyedBatch(record.None, i, 1, 10, 65_000))
+				}
+				must(t, l.Roll())
+				time.Sleep(sinceProduce)
+				began := time.Now()
+				work(t, d, l)
+				took = time.Since(began)
+			})
+			return took
+		}
+		if alone, paced := measure(throttle.ProducerWindow), measure(0); alone == 0 || paced < 4*alone || paced > 7*alone {
+			t.Errorf("%s took %v alone and %v beside a producer, want about six times as long", name, alone, paced)
+		}
+	}
+}
