@@ -20,6 +20,8 @@ const (
 	writerCheckInterval = time.Second
 	// minRenewedBytes is the size below which a segment is simply verified again.
 	minRenewedBytes = 4 << 20
+	// maxReadahead is how far beyond a read the kernel is assumed to load pages, in bytes.
+	maxReadahead = 16 << 20
 )
 
 // forgetChecks makes reads verify all existing batches again.
@@ -38,38 +40,53 @@ func isRecent(now, since int64, d time.Duration) bool {
 	return since <= now && now-since <= d.Milliseconds()
 }
 
-// expireChecks renews or forgets the checks of the segment, whose file is f, once per checkLifetime. It must precede a
-// read, which would bring evicted pages back.
-func (v *view) expireChecks(f vfs.File) {
+// expireChecks renews or forgets the checks of the segment, whose file is f, once per checkLifetime. It also forgets
+// those of evicted bytes in and after [from, to). It must precede every read of that range, which would bring them back.
+func (v *view) expireChecks(f vfs.File, from, to int64) {
 	l, s := v.log, v.seg
+	var evicted [][2]int64
+	if v.size >= minRenewedBytes {
+		evicted = findEvicted(f, from, min(to+maxReadahead, v.size))
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.env.nowMs()
 	l.lastReadMs = now
-	if isRecent(now, s.renewedAt, checkLifetime) {
-		return
-	}
-	if s.size < minRenewedBytes || !isRecent(now, s.checkedAt, maxCheckLifetime) || !vfs.IsUnmodifiedSince(f, s.writtenAt) {
-		s.forgetChecks()
-		s.checkedAt = now
-		s.writtenAt = time.Now()
-	} else {
-		size := s.size
-		l.mu.Unlock() // a large segment takes a few milliseconds
-		evicted := findEvicted(f, size)
-		l.mu.Lock()
-		for _, r := range evicted {
-			s.checked.remove(r[0], r[1])
+	if !isRecent(now, s.renewedAt, checkLifetime) {
+		s.renewedAt = now
+		if !s.canRenewChecks(f, now) {
+			s.forgetChecks()
+			s.checkedAt = now
+			s.writtenAt = time.Now()
+			s.wasEvicted = false
 		}
 	}
-	s.renewedAt = now
+	// Until their first renewal the checks stand, because some systems report everything as evicted.
+	if s.renewedAt == s.checkedAt {
+		s.wasEvicted = s.wasEvicted || len(evicted) > 0
+		return
+	}
+	for _, r := range evicted {
+		s.checked.remove(r[0], r[1])
+	}
 }
 
-// findEvicted returns ranges that include all of the first size bytes of f that are not in the page cache.
-func findEvicted(f vfs.File, size int64) (ranges [][2]int64) {
+// canRenewChecks reports whether the cached bytes of the segment's file f are those that were checked.
+func (s *segment) canRenewChecks(f vfs.File, now int64) bool {
+	if s.size < minRenewedBytes || s.wasEvicted || !isRecent(now, s.checkedAt, maxCheckLifetime) {
+		return false
+	}
+	return vfs.IsUnmodifiedSince(f, s.writtenAt) && vfs.IsCached(f, s.size-1, s.size)
+}
+
+// findEvicted returns ranges that include all of the bytes [begin, end) of f that are not in the page cache.
+func findEvicted(f vfs.File, begin, end int64) (ranges [][2]int64) {
+	if vfs.IsCached(f, begin, end) {
+		return nil
+	}
 	const step = 1 << 20
-	for from := int64(0); from < size; from += step {
-		to := min(from+step, size)
+	for from := begin; from < end; from += step {
+		to := min(from+step, end)
 		switch last := len(ranges) - 1; {
 		case vfs.IsCached(f, from, to):
 		case last >= 0 && ranges[last][1] == from:

@@ -43,7 +43,8 @@ func TestCheckedRangesRemove(t *testing.T) {
 // realLog is a log on the real file system, with a clock that the test sets.
 type realLog struct {
 	*Log
-	now time.Time
+	now         time.Time
+	wasReadBack bool
 }
 
 func newRealLog(t *testing.T) *realLog {
@@ -58,11 +59,25 @@ func newRealLog(t *testing.T) *realLog {
 
 func (l *realLog) file() vfs.File { return l.segments[0].handle.Load().file }
 
+func (l *realLog) readFirst(t *testing.T) {
+	_, _, err := l.ReadBytes(nil, 0, 1, l.End(), true)
+	must(t, err)
+}
+
+// evictAndReadBack evicts the start of the log, and reads the first batch with 1 MiB of readahead.
+func (l *realLog) evictAndReadBack(t *testing.T) {
+	vfs.Evict(l.file(), 0, writebackStep)
+	l.wasReadBack = !vfs.IsCached(l.file(), 0, 1<<20)
+	l.readFirst(t)
+	_, err := l.file().ReadAt(make([]byte, 1<<20), 0)
+	must(t, err)
+}
+
 // The system may evict pages at any time, or be unable to, so the test compares with what it reports.
 func TestChecksLastWhileBytesAreCached(t *testing.T) {
 	overwrite := func(t *testing.T, l *realLog) {
 		time.Sleep(20 * time.Millisecond) // the resolution of file times
-		flipByte(t, vfs.OS(), l.file().Name(), 1000)
+		flipByte(t, vfs.OS(), l.file().Name(), 500_000)
 	}
 	for name, tt := range map[string]struct {
 		change  func(*testing.T, *realLog)
@@ -78,6 +93,16 @@ func TestChecksLastWhileBytesAreCached(t *testing.T) {
 			must(t, l.Flush())
 			vfs.Evict(l.file(), 0, writebackStep)
 		}, false},
+		"evicted after a renewal, and read back": {func(t *testing.T, l *realLog) {
+			must(t, l.Flush())
+			l.now = l.now.Add(2 * checkLifetime)
+			l.readFirst(t)
+			l.evictAndReadBack(t)
+		}, false},
+		"evicted before a renewal, and read back": {func(t *testing.T, l *realLog) {
+			must(t, l.Flush())
+			l.evictAndReadBack(t)
+		}, false},
 		"old":         {func(_ *testing.T, l *realLog) { l.now = l.now.Add(maxCheckLifetime) }, true},
 		"overwritten": {overwrite, true},
 		"overwritten before an append": {func(t *testing.T, l *realLog) {
@@ -91,16 +116,14 @@ func TestChecksLastWhileBytesAreCached(t *testing.T) {
 			for l.Size() < 2*minRenewedBytes {
 				mustAppend(t, l.Log, batch(1, 65_000, 1))
 			}
-			last := l.End() - 1
 			tt.change(t, l)
 			l.now = l.now.Add(2 * checkLifetime)
-			wasCached := vfs.IsCached(l.file(), 0, 1<<20)
-			_, _, err := l.ReadBytes(nil, last, 1, l.End(), true)
-			must(t, err)
+			wasCached := !l.wasReadBack && vfs.IsCached(l.file(), 0, 1<<20)
+			l.readFirst(t)
 			switch isChecked := l.segments[0].checked.covers(0, 1<<20); {
 			case isChecked && (tt.forgets || !wasCached):
 				t.Error("the first records still count as verified")
-			case !isChecked && !tt.forgets && vfs.IsCached(l.file(), 0, 1<<20):
+			case !isChecked && !tt.forgets && wasCached && vfs.IsCached(l.file(), 0, l.Size()):
 				t.Error("cached records must be verified again")
 			}
 		})

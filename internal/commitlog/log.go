@@ -74,6 +74,8 @@ type Log struct {
 	firstBase      atomic.Int64 // the base offset of the first segment, once that has changed
 	startSaved     atomic.Int64 // the log start offset when its checkpoint was last written
 
+	hasBlockedReader atomic.Bool // a read has failed at corruption since the last repair
+
 	compaction atomic.Pointer[CompactionState] // written under flushMu; nil is the zero state
 
 	queued   flushKind // guarded by flusher.mu

@@ -226,7 +226,7 @@ func (c *logCopy) openNamed(f *segmentFile, name string) (*cursor, error) {
 			file = c.buffer.Wrap(file)
 		}
 		if c.isPaced {
-			file = &pacedFile{file, c.ctx, c.env.pacer.NewJob()}
+			file = &pacedFile{file, c, c.env.pacer.NewJob()}
 		}
 		file = &zeroFillFile{file, c.ctx}
 	}
@@ -466,16 +466,18 @@ func readValidBatch(sc *scan, pos int64, next, limit record.Offset) (record.Batc
 	return b, size, nil
 }
 
-// pacedFile gives way to producers before each read.
+// pacedFile gives way to producers before each read, unless a reader is waiting for the log's repair.
 type pacedFile struct {
 	vfs.File
-	ctx  context.Context
+	copy *logCopy
 	pace *throttle.Job
 }
 
 func (f *pacedFile) ReadAt(p []byte, off int64) (int, error) {
-	if err := f.pace.Yield(f.ctx, 0); err != nil {
-		return 0, err
+	if l := f.copy.log; l == nil || !l.hasBlockedReader.Load() {
+		if err := f.pace.Yield(f.copy.ctx, 0); err != nil {
+			return 0, err
+		}
 	}
 	return f.File.ReadAt(p, off)
 }

@@ -97,7 +97,7 @@ func (l *Log) maxTimestampFrom(s *segment, from record.Offset) (_ int64, err err
 		return largest, err
 	}
 	defer h.Unpin()
-	v.expireChecks(h.file)
+	v.expireChecks(h.file, 0, v.size)
 	sc := newScan(h.file, v.size)
 	defer sc.close()
 	var first record.Batch
@@ -182,7 +182,7 @@ func (l *Log) searchSegment(s *segment, timestamp int64) (
 		return found, false, err
 	}
 	defer h.Unpin()
-	v.expireChecks(h.file)
+	v.expireChecks(h.file, 0, v.size)
 	var pos int64
 	err = v.withIndex(func() (err error) {
 		pos, err = v.timePosition(h, times, timestamp)

@@ -12,6 +12,7 @@ import (
 
 // Each kind of background work runs on a disk whose large reads take time, first alone and then after a produce.
 func TestBackgroundWorkGivesWayToProducers(t *testing.T) {
+	const awaitedRepair = "a repair that a reader waits for"
 	for name, work := range map[string]func(*testing.T, *Dirs, *Log){
 		"scrub": func(t *testing.T, d *Dirs, l *Log) {
 			s := &scrubber{dirs: d, dir: l.logDir(), opt: ScrubOptions{BytesPerSecond: 1 << 40}}
@@ -26,6 +27,15 @@ func TestBackgroundWorkGivesWayToProducers(t *testing.T) {
 		},
 		"repair": func(t *testing.T, d *Dirs, l *Log) {
 			l.segments[0].corruption = errTorn
+			_, err := d.Repair(t.Context(), l, nil)
+			must(t, err)
+		},
+		awaitedRepair: func(t *testing.T, d *Dirs, l *Log) {
+			corruptBatch(t, l, 0)
+			l.Reverify(0)
+			if _, _, err := l.ReadBytes(nil, 0, 1, 1, true); err == nil {
+				t.Fatal("a corrupt batch was served")
+			}
 			_, err := d.Repair(t.Context(), l, nil)
 			must(t, err)
 		},
@@ -51,8 +61,13 @@ func TestBackgroundWorkGivesWayToProducers(t *testing.T) {
 			})
 			return took
 		}
-		if alone, paced := measure(throttle.ProducerWindow), measure(0); alone == 0 || paced < 4*alone || paced > 7*alone {
-			t.Errorf("%s took %v alone and %v beside a producer, want about six times as long", name, alone, paced)
+		want := 6.0
+		if name == awaitedRepair {
+			want = 1
+		}
+		alone, paced := measure(throttle.ProducerWindow), measure(0)
+		if ratio := float64(paced) / float64(alone); alone == 0 || ratio < want*2/3 || ratio > want*7/6 {
+			t.Errorf("%s took %v alone and %v beside a producer, want about %v times as long", name, alone, paced, want)
 		}
 	}
 }

@@ -57,6 +57,9 @@ func (r *readOp) retry(dst protocol.Records) (Fetched, error) {
 		if err != nil && l.generation.Load() != generation {
 			continue // the segment was truncated, removed or replaced concurrently
 		}
+		if errors.Is(err, protocol.ErrCorruptMessage) {
+			l.hasBlockedReader.Store(true)
+		}
 		if err != nil {
 			return Fetched{Records: dst, Next: from}, l.readError(err)
 		}
@@ -185,7 +188,6 @@ func (r *readOp) readSegment(f *Fetched, v *view, from, until record.Offset) (fo
 	if err != nil {
 		return false, err
 	}
-	v.expireChecks(h.file)
 	var at fileRange
 	err = v.withIndex(func() error {
 		at, err = v.locate(h, from, until, r.maxBytes, r.minOne)
@@ -222,6 +224,11 @@ type fileRange struct {
 func (v *view) locate(h *handle, from, until record.Offset, maxBytes int,
 	minOne bool,
 ) (fileRange, error) {
+	var begin int64
+	if e, ok := floorOffset(v.entries, v.seg.clampRelative(from)); ok {
+		begin = int64(e.pos())
+	}
+	v.expireChecks(h.file, begin, begin+min(int64(maxBytes), v.size))
 	sc := newScan(h.file, v.size)
 	defer sc.close()
 	first, size, pos, err := v.find(&sc, from)

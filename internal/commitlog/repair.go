@@ -58,6 +58,7 @@ func (d *Dirs) Repair(ctx context.Context, l *Log, sources []Source) (RepairRepo
 		}
 	}
 	defer l.repairing.Store(false)
+	defer l.hasBlockedReader.Store(false)
 	if err := l.checkPrefix(); err != nil {
 		return RepairReport{}, repairError(err)
 	}

@@ -52,7 +52,8 @@ type segment struct {
 	renewedAt int64 // when checked last expired or was renewed, in Unix ms
 	// writtenAt is when this process last wrote to the file, or when checked expired if that was later. It is by the
 	// system clock, like the file's own times.
-	writtenAt time.Time
+	writtenAt  time.Time
+	wasEvicted bool // checked may include bytes that were read back from the device, so it cannot be renewed
 
 	corruption error // the first evidence that it is corrupt, until it is repaired
 	incomplete bool  // batches are missing at its end
