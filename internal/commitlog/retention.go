@@ -55,9 +55,8 @@ func (l *Log) notifyRetained() {
 }
 
 // FlushStart blocks until the log start offset set by SetStart is durable. One checkpoint write covers all logs in
-// the directory. It returns a storage error if the checkpoint cannot be written, even after freeing the deleted
-// segments on a full disk, or while a move of the log is not yet durable. The offset then stays in effect, but may be
-// lost in a crash.
+// the directory. If space is scarce, it also frees the deleted segments. It returns a storage error if either fails, or
+// while a move of the log is not yet durable. The offset then stays in effect, but may be lost in a crash.
 func (l *Log) FlushStart() error {
 	if l.pendingMoveSource() != nil {
 		l.flushMu.Lock() // wait until the move is durable
@@ -70,10 +69,13 @@ func (l *Log) FlushStart() error {
 	}
 	dir := l.logDir()
 	err := dir.checkpointer.flushStarts()
-	if !vfs.IsNoSpace(err) {
+	if err != nil && !vfs.IsNoSpace(err) {
 		return err
 	}
-	// The checkpoint needs a free block, which the deleted records provide.
+	if err == nil && !dir.isSpaceScarce() {
+		return nil
+	}
+	// Producers, and perhaps the checkpoint itself, need the space before the next retention pass.
 	if _, err := l.EnforceRetention(); err != nil {
 		return err
 	}

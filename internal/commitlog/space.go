@@ -278,6 +278,12 @@ func (d *logDir) measureSpace() {
 	d.setFull(exhausted && !awaitsTrash)
 }
 
+// isSpaceScarce measures the free space, and reports whether deleted files must be removed without delay.
+func (d *logDir) isSpaceScarce() bool {
+	d.measureSpace()
+	return d.trash.urgent.Load()
+}
+
 // inodeCount describes the inodes of a file system. The zero value stands for one without a known limit.
 type inodeCount struct{ total, free int64 }
 

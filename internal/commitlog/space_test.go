@@ -307,3 +307,28 @@ func TestOverheadEstimateSurvivesRestart(t *testing.T) {
 		t.Errorf("the estimate was %d bytes, and is %d after a restart", before, after)
 	}
 }
+
+// TestFlushStartFreesScarceSpace covers a disk with room for nothing, for only the checkpoint, and for much more.
+func TestFlushStartFreesScarceSpace(t *testing.T) {
+	for spare, wantFreed := range map[int64]bool{0: true, 4 * blockSize: true, 10 << 20: false} {
+		fs, opt := vfs.NewVolatile(), testOptions("/data")
+		opt.Config.SegmentBytes = 100_000
+		l := createLog(t, openDirs(t, fs, opt), "t", opt.Config)
+		for range 50 {
+			mustAppend(t, l, batch(10, 4000, 1))
+		}
+		l.UpdateHighWatermark(l.End())
+		if err := l.Flush(); err != nil {
+			t.Fatal(err)
+		}
+		total, free, _ := fs.Usage("/data")
+		fs.SetCapacity(total - free + spare)
+		if err := errors.Join(l.SetStart(l.End()), l.FlushStart()); err != nil {
+			t.Fatal(err)
+		}
+		_, free, _ = fs.Usage("/data")
+		if freed := free - spare; freed > 1<<20 != wantFreed {
+			t.Errorf("%d spare bytes: freed %d bytes; want the segments removed: %t", spare, freed, wantFreed)
+		}
+	}
+}
