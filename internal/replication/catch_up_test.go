@@ -1,6 +1,8 @@
 package replication
 
 import (
+	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -244,4 +246,13 @@ func TestSessionsForgetDeletedTopics(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestPanicFailsOnlyTheRead(t *testing.T) {
+	var log strings.Builder
+	withoutPartition := readRequest{logger: slog.New(slog.NewTextHandler(&log, nil))}
+	res := readForFollower(withoutPartition)
+	if res.err == nil || !strings.Contains(log.String(), "nil pointer") {
+		t.Errorf("got error %v and log %q, want an error and the panic", res.err, log.String())
+	}
 }

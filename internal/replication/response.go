@@ -3,6 +3,7 @@ package replication
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
@@ -191,6 +192,7 @@ type readRequest struct {
 	maxBytes  int
 	minOne    bool // return the first batch even if it exceeds maxBytes
 	throttles *Throttles
+	logger    *slog.Logger
 }
 
 type readResult struct {
@@ -201,8 +203,15 @@ type readResult struct {
 	throttleDelay time.Duration  // until the throttle admits more records
 }
 
-// readForFollower reads the records that a follower lacks. It may block on the leader's disk.
+// readForFollower reads the records that a follower lacks. It may block on the leader's disk. A panic fails only the
+// read, which may run on a goroutine of its own.
 func readForFollower(r readRequest) (res readResult) {
+	defer func() {
+		if v := recover(); v != nil {
+			logPanic(r.logger, r.report.Follower, v)
+			res = readResult{err: protocol.ErrUnknownServerError}
+		}
+	}()
 	kind, enforced := r.partition.ReplicationThrottle(r.report.Follower)
 	res.throttle = r.throttles.sent(kind)
 	res.enforced = enforced
@@ -246,8 +255,9 @@ func (a *responseBuilder) readIsolated(sp *sessionPartition) (res readResult, ok
 		if sp.catchingUp && a.Pacer.HasProducers() {
 			isolator = a.catchUpReads
 		}
+		position := followerPosition{sp.partition, sp.FollowerFetch}
 		res, sp.late, ok = commitlog.Isolate(isolator, sp.partition.Health(), sp.watch, readForFollower,
-			readRequest{followerPosition{sp.partition, sp.FollowerFetch}, a.maxBytesFor(sp), minOne, &a.Throttles})
+			readRequest{position, a.maxBytesFor(sp), minOne, &a.Throttles, a.Logger})
 		return res, ok
 	}
 	if !sp.late.Done() {

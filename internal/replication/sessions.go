@@ -2,6 +2,7 @@ package replication
 
 import (
 	"cmp"
+	"log/slog"
 	"runtime/debug"
 	"sync"
 	"time"
@@ -387,13 +388,16 @@ func (s *session) serveAndUnlock() {
 	}
 }
 
+func logPanic(logger *slog.Logger, follower metadata.BrokerID, v any) {
+	logger.Error("panic while serving follower fetch", "follower", follower, "panic", v, "stack", string(debug.Stack()))
+}
+
 // serveLocked returns the response to poll, or requeues poll and returns nil if there is nothing to send yet. A panic
 // ends only the session.
 func (s *session) serveLocked(poll *longPoll, now time.Time) (resp *protocol.FetchResponse) {
 	defer func() {
 		if v := recover(); v != nil {
-			s.Logger.Error("panic while serving follower fetch; closing session", "follower", s.follower, "panic", v,
-				"stack", string(debug.Stack()))
+			logPanic(s.Logger, s.follower, v)
 			s.close()
 			resp = errorResponse(protocol.ErrUnknownServerError)
 		}
