@@ -2,8 +2,10 @@ package commitlog
 
 import (
 	"slices"
+	"sort"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -41,12 +43,12 @@ func isRecent(now, since int64, d time.Duration) bool {
 }
 
 // expireChecks renews or forgets the checks of the segment, whose file is f, once per checkLifetime. It also forgets
-// those of evicted bytes in and after [from, to). It must precede every read of that range, which would bring them back.
+// those of the evicted bytes that a read of [from, to) may bring back, so it must precede every such read.
 func (v *view) expireChecks(f vfs.File, from, to int64) {
 	l, s := v.log, v.seg
 	var evicted [][2]int64
 	if v.size >= minRenewedBytes {
-		evicted = findEvicted(f, from, min(to+maxReadahead, v.size))
+		evicted = v.findEvictedChecks(f, from, to)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -69,6 +71,44 @@ func (v *view) expireChecks(f vfs.File, from, to int64) {
 	for _, r := range evicted {
 		s.checked.remove(r[0], r[1])
 	}
+}
+
+// findEvictedChecks returns the checked bytes of the segment's file f that a read of [from, to) may load again.
+func (v *view) findEvictedChecks(f vfs.File, from, to int64) (evicted [][2]int64) {
+	var buf [2][2]int64
+	v.log.mu.Lock()
+	isChecked := v.seg.checked.covers(from, to)
+	candidates := v.seg.checked.appendWithin(buf[:0], from, min(to+maxReadahead, v.size))
+	v.log.mu.Unlock()
+	// The kernel reads ahead when it misses a page, and at the first use of a page that it read ahead, which is not yet
+	// checked.
+	if isChecked && vfs.IsCached(f, from, to) {
+		return nil
+	}
+	for _, r := range candidates {
+		evicted = append(evicted, findEvicted(f, r[0], r[1])...)
+	}
+	return evicted
+}
+
+// readBounds returns file positions that enclose all that a read of maxBytes at offset from touches, even if its first
+// batch is larger. It uses only the index.
+func (v *view) readBounds(from record.Offset, maxBytes int) (begin, end int64) {
+	if e, ok := floorOffset(v.entries, v.seg.clampRelative(from)); ok {
+		begin = int64(e.pos())
+	}
+	latestStart := v.indexedPositionAfter(begin)
+	end = v.indexedPositionAfter(latestStart + min(max(int64(maxBytes), 0), v.size))
+	return begin, min(end+scanBufferSize, v.size)
+}
+
+// indexedPositionAfter returns the position of the first indexed batch after pos, or the size of the segment.
+func (v *view) indexedPositionAfter(pos int64) int64 {
+	i := sort.Search(len(v.entries), func(i int) bool { return int64(v.entries[i].pos()) > pos })
+	if i == len(v.entries) {
+		return v.size
+	}
+	return int64(v.entries[i].pos())
 }
 
 // canRenewChecks reports whether the cached bytes of the segment's file f are those that were checked.
@@ -119,6 +159,20 @@ func (c *checkedRanges) covers(from, to int64) bool {
 		}
 	}
 	return false
+}
+
+// appendWithin appends the checked parts of [from, to) to dst.
+func (c *checkedRanges) appendWithin(dst [][2]int64, from, to int64) [][2]int64 {
+	clip := func(begin, end int64) {
+		if begin < to && from < end {
+			dst = append(dst, [2]int64{max(begin, from), min(end, to)})
+		}
+	}
+	clip(c.from, c.to)
+	for _, r := range c.others {
+		clip(r[0], r[1])
+	}
+	return dst
 }
 
 // add records a verified range, merging adjacent and overlapping ranges.

@@ -32,7 +32,8 @@ func TestCheckedRangesRemove(t *testing.T) {
 			}
 			set(from, to, adds)
 			for i := range int64(size) {
-				if c.covers(i, i+1) != want[i] {
+				isWithin := len(c.appendWithin(nil, i, i+1)) > 0
+				if c.covers(i, i+1) != want[i] || isWithin != want[i] {
 					t.Fatalf("byte %d of %+v: want checked=%v", i, c, want[i])
 				}
 			}
@@ -127,6 +128,29 @@ func TestChecksLastWhileBytesAreCached(t *testing.T) {
 				t.Error("cached records must be verified again")
 			}
 		})
+	}
+}
+
+// A read that starts in the cache must notice an eviction in its last bytes, whatever its size limit.
+func TestReadBoundsEncloseTheRead(t *testing.T) {
+	l := newRealLog(t)
+	for i := range 40 {
+		mustAppend(t, l.Log, batch(1, []int{10, 3000, 65_000, 65_000, 500}[i%5], 1))
+	}
+	s := l.segments[0]
+	l.mu.Lock()
+	v := l.timeIndexViewLocked(s)
+	l.mu.Unlock()
+	must(t, v.loadEntries())
+	for from := range l.End() {
+		for _, maxBytes := range []int{0, 1, 4000, 70_000, 200_000, 1 << 30} {
+			r, err := v.locate(s.handle.Load(), from, l.End(), maxBytes, true)
+			must(t, err)
+			begin, end := v.readBounds(from, maxBytes)
+			if begin > r.from || end < r.to || end > r.to+4*65_000 {
+				t.Errorf("%d bytes at offset %d: got bounds [%d, %d) for the range [%d, %d)", maxBytes, from, begin, end, r.from, r.to)
+			}
+		}
 	}
 }
 

@@ -224,11 +224,8 @@ type fileRange struct {
 func (v *view) locate(h *handle, from, until record.Offset, maxBytes int,
 	minOne bool,
 ) (fileRange, error) {
-	var begin int64
-	if e, ok := floorOffset(v.entries, v.seg.clampRelative(from)); ok {
-		begin = int64(e.pos())
-	}
-	v.expireChecks(h.file, begin, begin+min(int64(maxBytes), v.size))
+	begin, end := v.readBounds(from, maxBytes)
+	v.expireChecks(h.file, begin, end)
 	sc := newScan(h.file, v.size)
 	defer sc.close()
 	first, size, pos, err := v.find(&sc, from)
