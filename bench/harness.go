@@ -186,7 +186,30 @@ func (r *runner) open(ctx context.Context) error {
 	if r.w.noWarmUp {
 		return nil
 	}
-	return r.warmUp(ctx, warm/16, r.w)
+	return r.warmUntilCompiled(ctx, warm/16)
+}
+
+// maxWarmUpRounds bounds the warm-up for one job.
+const maxWarmUpRounds = 10
+
+// warmUntilCompiled runs the job in rounds of the given length, until one in which the JIT compilers are nearly idle.
+// Each new kind of load makes the JVM compile again, for longer on a slower machine.
+func (r *runner) warmUntilCompiled(ctx context.Context, round time.Duration) error {
+	for range maxWarmUpRounds {
+		before := readJVMTimes(r.brokers)
+		if err := r.warmUp(ctx, round, r.w); err != nil {
+			return err
+		}
+		if r.kind != brokers.Kafka || r.h.opt.warm < defaultWarmUp {
+			return nil
+		}
+		percent := readJVMTimes(r.brokers).jitPercentSince(before)
+		fmt.Printf("   warm-up  %s=%s\n", jitPercent, formatNumber(percent))
+		if percent <= maxJITPercent/2 {
+			return nil
+		}
+	}
+	return nil // the page marks the result if the compilers stay busy
 }
 
 // startShared starts the block's brokers. The caller must close the runner, even after an error.

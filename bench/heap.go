@@ -96,6 +96,9 @@ type jvmTimes struct{ total, gc, jit time.Duration }
 // jitPercent names the compilers' part of Kafka's CPU time in a run, which shows whether the warm-up was long enough.
 const jitPercent = "JIT % of CPU"
 
+// maxJITPercent is the median jitPercent above which a comparison is unfair to Kafka.
+const maxJITPercent = 10
+
 func (t jvmTimes) jitPercentSince(before jvmTimes) float64 {
 	jit := t.jit - before.jit
 	return 100 * jit.Seconds() / (jit + t.total - before.total).Seconds()

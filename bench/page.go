@@ -183,6 +183,9 @@ func (set resultSet) renderConditions() string {
 			fmt.Fprintf(&notes, "- Kafka's memory under load is for `-Xmx%s`, with which its bulk produce reaches %s MB/s.\n",
 				res.Heap, res.spread(kafka, "MB/s"))
 		}
+		if res.spread(kafka, jitPercent).median > maxJITPercent {
+			fmt.Fprintf(&notes, "- **Kafka was still warming up in `%s`.**\n", name)
+		}
 		if len(res.Errors) > 0 {
 			fmt.Fprintf(&notes, "- **A run of `%s` failed and was repeated.** The raw results have the error.\n", name)
 		}

@@ -244,7 +244,7 @@ func (b bulk) run(ctx context.Context, e *env) (values, error) {
 	records := sumOf(sent)
 	bytes := records * int64(b.valueSize)
 	v, err := perSize(m, bytes, records)
-	if err != nil || e.warming {
+	if err != nil {
 		return v, err
 	}
 	v["client CPU s/GB"] = (selfCPU() - m.client).Seconds() / (float64(bytes) / gb)

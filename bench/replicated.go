@@ -67,9 +67,6 @@ func (s *recordSource) recycle(r *kgo.Record) {
 
 // verifySources reads the run's topic back and checks that it holds exactly the records of the sources.
 func verifySources(ctx context.Context, e *env, sources ...*recordSource) error {
-	if e.warming {
-		return nil
-	}
 	sent := make([]int64, partitions)
 	for _, s := range sources {
 		for p, n := range s.sent {

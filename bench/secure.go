@@ -16,7 +16,7 @@ import (
 // plaintext listener.
 var secureProduceRow = &workload{
 	name: "secure-produce", title: "replicated-produce with TLS 1.3, SASL/PLAIN, 10,000 ACLs and encrypted replication",
-	placement: free, brokers: 3, tls: true, noWarmUp: true, run: secureProduce,
+	placement: free, brokers: 3, tls: true, run: secureProduce,
 	config: map[string]string{
 		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:SASL_SSL",
 		"ssl.cipher.suites":              tlsConfig["ssl.cipher.suites"],

@@ -88,7 +88,7 @@ var workloads = []*workload{
 	cluster("replicated-disk-read", "first pass over records that are not cached", nil, readEvicted, lower("CPU s/GB", 0, 1)),
 	{
 		name: "replicated-perf-tools", title: "kafka-producer-perf-test and kafka-consumer-perf-test; three replicas, acks=all",
-		placement: free, brokers: 3, noWarmUp: true, run: perfTools,
+		placement: free, brokers: 3, run: perfTools,
 	},
 	cluster("replicated-load", "acknowledgement latency at 5,000 to 80,000 records/s without linger", nil,
 		fixedRates(offeredRates...), lower(atRate("p99 ms", 80_000), 0, 0.7)),
