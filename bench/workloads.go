@@ -111,7 +111,7 @@ var workloads = []*workload{
 	secureProduceRow,
 	{
 		name: "loaded-memory", title: "resident memory of the largest of three loaded brokers; Kafka has its smallest heap",
-		placement: free, brokers: 3, long: true, noWarmUp: true, smallHeap: true, run: loadedMemory,
+		placement: free, brokers: 3, long: true, smallHeap: true, run: loadedMemory,
 		goals: []goal{lower("peak RSS MiB", 0, 0).atMost(64)},
 	},
 	{
