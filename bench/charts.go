@@ -75,6 +75,7 @@ func newPanel(title, xLabel string) *plot.Plot {
 	p.BackgroundColor = nil
 	p.Title.Text, p.Title.Padding, p.X.Label.Text = title, 8, xLabel
 	p.Legend.Top, p.Legend.Left, p.Legend.XOffs = true, true, 4
+	p.Legend.Padding = 4
 	restyle(12, &p.Title.TextStyle)
 	restyle(10, &p.Legend.TextStyle)
 	for _, axis := range []*plot.Axis{&p.X, &p.Y} {
@@ -125,6 +126,7 @@ func (set resultSet) barPanels(all []barPanel) (panels []*plot.Plot) {
 		}
 		if len(names) > 0 {
 			p.NominalX(names...)
+			p.HideY() // each bar carries its value
 			p.X.Min, p.X.Max = -0.5, float64(len(names))-0.5
 			panels = append(panels, p)
 		}
