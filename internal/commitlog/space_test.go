@@ -332,3 +332,26 @@ func TestFlushStartFreesScarceSpace(t *testing.T) {
 		}
 	}
 }
+
+// TestPreallocation checks that only a topic with preallocate=true takes more space than its records.
+func TestPreallocation(t *testing.T) {
+	const segmentMiB, writtenMiB = 16, 5
+	for preallocate, wantMiB := range map[bool]int64{false: writtenMiB, true: segmentMiB} {
+		mem := vfs.NewMem()
+		d := openDirs(t, mem, testOptions("/data"))
+		cfg := d.opt.Config
+		cfg.SegmentBytes = segmentMiB << 20
+		cfg.Preallocate = preallocate
+		l := createLog(t, d, "t", cfg)
+		for range 2 * writtenMiB {
+			mustAppend(t, l, batch(1, 512<<10, 0))
+		}
+		total, free, err := mem.Usage("/data")
+		if err := errors.Join(err, d.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if got := (total - free) >> 20; got != wantMiB {
+			t.Errorf("preallocate=%v: %d MiB in use, want %d", preallocate, got, wantMiB)
+		}
+	}
+}

@@ -115,27 +115,19 @@ func (l *Log) replaceEmptyLocked(old *segment, base record.Offset) *segment {
 	return s
 }
 
-const (
-	// preallocationStep and preallocationMin are the largest and smallest number of bytes preallocated at once.
-	preallocationStep = 16 << 20
-	preallocationMin  = 256 << 10
-	// preallocationBudget limits the unused preallocated space of all logs combined.
-	preallocationBudget = 1 << 30
-)
+// preallocationMin is the smallest number of bytes preallocated at once.
+const preallocationMin = 256 << 10
 
-// preallocateLocked preallocates space ahead of a growing segment, up to doubling its size. This makes writes
-// cheaper and reduces fragmentation. Errors are ignored.
+// preallocateLocked reserves the rest of a segment, as far as free space allows, if the topic sets preallocate. Other
+// topics reserve nothing, because allocating blocks can wait for a busy disk, whereas a buffered write defers it.
 func (l *Log) preallocateLocked(s *segment, f vfs.File, n int64) {
-	if s.size+n <= s.preallocated {
+	if !l.cfg.Preallocate || s.size+n <= s.preallocated {
 		return
 	}
 	// The measurement interval is at most an eighth of the space above the reserve.
 	logs := max(l.dir.logCount.Load(), 1)
 	budget := l.dir.space.interval.Load()
-	step := min(s.size, preallocationStep, min(budget, preallocationBudget)/logs)
-	if l.cfg.Preallocate {
-		step = min(l.cfg.SegmentBytes-s.size-n, budget/logs)
-	}
+	step := min(l.cfg.SegmentBytes-s.size-n, budget/logs)
 	if roll := l.space.policy.RollBytes; roll > 0 {
 		step = min(step, roll-s.size-n)
 	}
