@@ -309,7 +309,8 @@ func (r *runner) runOnce(ctx context.Context, res *result) error {
 	if err != nil {
 		return err
 	}
-	if r.kind == brokers.Kafka && !r.w.ownBrokers && !r.w.restartsBroker {
+	_, hasJIT := v[jitPercent]
+	if r.kind == brokers.Kafka && !hasJIT && !r.w.ownBrokers && !r.w.restartsBroker {
 		v[jitPercent] = readJVMTimes(r.brokers).jitPercentSince(before)
 	}
 	maps.DeleteFunc(v, func(_ string, x float64) bool { return math.IsNaN(x) || math.IsInf(x, 0) }) // JSON has neither

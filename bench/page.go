@@ -179,6 +179,11 @@ func (set resultSet) renderConditions() string {
 			fmt.Fprintf(&notes, "- The disk limit is %s MB/s. In sustained produce, Jocko reaches %.0f%% of it and Kafka %.0f%%.\n",
 				limit, 100*res.spread(jocko, "MB/s").over(limit).median, 100*res.spread(kafka, "MB/s").over(limit).median)
 		}
+		if name == "replicated-load" {
+			reached := atRate("records/s", 80_000)
+			fmt.Fprintf(&notes, "- Offered 80,000 records/s, Jocko acknowledges %s per second and Kafka %s.\n",
+				res.spread(jocko, reached), res.spread(kafka, reached))
+		}
 		if name == "loaded-memory" {
 			fmt.Fprintf(&notes, "- Kafka's memory under load is for `-Xmx%s`, with which its bulk produce reaches %s MB/s.\n",
 				res.Heap, res.spread(kafka, "MB/s"))

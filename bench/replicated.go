@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/travisjeffery/jocko/interop/brokers"
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
@@ -254,17 +255,32 @@ func readAtRest(ctx context.Context, e *env, fromDisk bool) (values, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !e.warming {
-		aged := time.Now().Add(recordAge)
-		syscall.Sync() // otherwise the measurement includes the writeback of these records
-		sleepUntil(ctx, aged)
+	if e.warming {
+		for range warmUpPasses {
+			if _, err := readPass(ctx, e, leaders, sent, fromDisk); err != nil {
+				return nil, err
+			}
+		}
+		return values{}, nil
 	}
+	aged := time.Now().Add(recordAge)
+	syscall.Sync() // otherwise the measurement includes the writeback of these records
+	sleepUntil(ctx, aged)
+	return readPass(ctx, e, leaders, sent, fromDisk)
+}
+
+// warmUpPasses is how often a warm-up reads its records. One pass has too few requests for the JVM to compile their path.
+const warmUpPasses = 20
+
+// readPass measures one read of the run's topic, whose partitions hold the given numbers of records.
+func readPass(ctx context.Context, e *env, leaders []string, sent []int64, fromDisk bool) (values, error) {
 	if fromDisk {
 		if err := evictTopic(e); err != nil {
 			return nil, err
 		}
 	}
 	diskBefore := diskReadMB(e.brokers...)
+	jvmBefore := readJVMTimes(e.brokers)
 	m, err := e.meter()
 	if err != nil {
 		return nil, err
@@ -280,6 +296,9 @@ func readAtRest(ctx context.Context, e *env, fromDisk bool) (values, error) {
 		return nil, err
 	}
 	v["disk read MB"] = diskReadMB(e.brokers...) - diskBefore
+	if e.kind == brokers.Kafka {
+		v[jitPercent] = readJVMTimes(e.brokers).jitPercentSince(jvmBefore) // most of the run is preparation
+	}
 	return v, nil
 }
 
