@@ -155,6 +155,9 @@ func (r *runner) runJob(ctx context.Context, b block, res *result) {
 		for err == nil && b.needsRun(r.job, res) {
 			err = r.runOnce(ctx, res)
 		}
+		if err == nil && r.needsWarmJVM() {
+			err = r.repeatColdRuns(ctx, res)
+		}
 		if err != nil {
 			res.addError(r.variant, err)
 		}
@@ -162,6 +165,31 @@ func (r *runner) runJob(ctx context.Context, b block, res *result) {
 			r.close()
 		}
 	}
+}
+
+// needsWarmJVM reports whether the brokers are Kafka's, and the warm-up was not shortened for a quick run.
+func (r *runner) needsWarmJVM() bool { return r.kind == brokers.Kafka && r.h.opt.warm >= defaultWarmUp }
+
+// maxRepeats bounds the runs of one job that repeatColdRuns replaces.
+const maxRepeats = 10
+
+// repeatColdRuns replaces the run with the busiest JIT compilers until the median is fair to Kafka. Even a warm JVM
+// compiles in bursts, and one burst can dominate a short run.
+func (r *runner) repeatColdRuns(ctx context.Context, res *result) error {
+	for i := 0; i < maxRepeats && res.spread(r.variant, jitPercent).median > maxJITPercent; i++ {
+		runs := res.Runs[r.variant]
+		coldest := 0
+		for j, run := range runs {
+			if run[jitPercent] > runs[coldest][jitPercent] {
+				coldest = j
+			}
+		}
+		res.Runs[r.variant] = slices.Delete(runs, coldest, coldest+1)
+		if err := r.runOnce(ctx, res); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // open starts the brokers, unless they are running or the workload starts its own, and warms them up for the job.
@@ -200,7 +228,7 @@ func (r *runner) warmUntilCompiled(ctx context.Context, round time.Duration) err
 		if err := r.warmUp(ctx, round, r.w); err != nil {
 			return err
 		}
-		if r.kind != brokers.Kafka || r.h.opt.warm < defaultWarmUp {
+		if !r.needsWarmJVM() {
 			return nil
 		}
 		percent := readJVMTimes(r.brokers).jitPercentSince(before)
