@@ -65,6 +65,7 @@ var mainRows = []row{
 	{"80,000 records/s: p99 latency", "ms", "replicated-load", atRate("p99 ms", 80_000), inReadme},
 	{"Reading older records", "MB/s", "replicated-consume", "MB/s", higherIsBetter | inReadme},
 	{"Reading older records: broker CPU", "s/GB", "replicated-consume", "CPU s/GB", 0},
+	{"Reading from disk", "MB/s", "replicated-disk-read", "MB/s", higherIsBetter | inReadme},
 	{"Reading from disk: broker CPU", "s/GB", "replicated-disk-read", "CPU s/GB", 0},
 	{"Follower catch-up", "MB/s", "replica-catchup", "MB/s", higherIsBetter},
 	{"Follower catch-up: p99 produce latency", "ms", "replica-catchup", "ack p99 ms", 0},
