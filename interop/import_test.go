@@ -230,7 +230,26 @@ func (m *migration) createTopic(name string, partitions int32, configs ...string
 		k, v, _ := strings.Cut(c, "=")
 		all[k] = v
 	}
-	m.must(wire.CreateReplicated(m.ctx, m.addrs[0], name, partitions, -1, all))
+	m.must(wire.CreateReplicated(m.ctx, m.findController(), name, partitions, -1, all))
+}
+
+// findController returns the address of the broker that takes admin requests. In ZooKeeper mode, the others do not forward them.
+func (m *migration) findController() (addr string) {
+	m.t.Helper()
+	retryFor(m.t, migrationTimeout, func() error {
+		cluster, err := kmsg.NewPtrMetadataRequest().RequestWith(m.ctx, m.cl)
+		if err != nil {
+			return err
+		}
+		for _, b := range cluster.Brokers {
+			if b.NodeID == cluster.ControllerID {
+				addr = net.JoinHostPort(b.Host, fmt.Sprint(b.Port))
+				return nil
+			}
+		}
+		return fmt.Errorf("controller %d is not among the brokers", cluster.ControllerID)
+	})
+	return addr
 }
 
 // createTopicOn creates a topic with one partition on the given brokers.
@@ -286,7 +305,7 @@ func (m *migration) write(cl *kgo.Client, topic string, partition int32, from, n
 // fill creates topics, transactions, a group and security settings.
 func (m *migration) fill() {
 	m.createTopic("deleted", 2)
-	m.must(wire.DeleteTopic(m.ctx, m.addrs[0], "deleted"))
+	m.must(wire.DeleteTopic(m.ctx, m.findController(), "deleted"))
 	m.createTopic("orders", 3, "segment.ms="+rollBySegmentRecords, "retention.ms=-1")
 	for p := range int32(3) {
 		m.write(m.cl, "orders", p, 0, 35)
