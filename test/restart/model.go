@@ -48,6 +48,7 @@ type logModel struct {
 	epochs     []epochStart
 	last       map[int64]lastBatch // of idempotent producers
 	dir        string
+	wasMoved   bool // a move records dir in the metadata before it completes
 }
 
 // epochStart says where a leader epoch began.

@@ -102,6 +102,9 @@ func (h *Run) restart(mode StopMode) {
 	}
 	h.restarts++
 	h.adoptLeaderEpochs()
+	if mode == powerLost {
+		h.do(h.w.relearnEmptyLogDirs)
+	}
 	after, differences := h.compareAfterRestart(before)
 	if len(differences) > 0 {
 		h.fail(formatDifferences(differences))

@@ -104,6 +104,18 @@ func leaderEpochs(s *rawConn) (map[chaos.Partition]int32, error) {
 	return out, nil
 }
 
+// relearnEmptyLogDirs records where the empty logs are after a power loss. See dirMayChange.
+func (w *Workload) relearnEmptyLogDirs() error {
+	for _, t := range w.m.topics {
+		for _, l := range t.parts {
+			if l.end == 0 && !l.wasMoved {
+				l.dir = ""
+			}
+		}
+	}
+	return w.learnDirs()
+}
+
 // learnDirs records the log directory that the broker chose for each new partition.
 func (w *Workload) learnDirs() error {
 	o := &observer{s: w.s, d: newObservation(), parts: map[chaos.Partition]*observedLog{}}
@@ -433,6 +445,7 @@ func (w *Workload) move() error {
 		return fmt.Errorf("move %v to %s: %w", tp, to, err)
 	}
 	l.dir = to
+	l.wasMoved = true
 	o := &observer{s: w.s, parts: map[chaos.Partition]*observedLog{tp: {}}}
 	for deadline := time.Now().Add(retryTimeout); ; {
 		o.d = newObservation()
