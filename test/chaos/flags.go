@@ -17,7 +17,7 @@ var (
 	waysFlag       = flag.String("faults.ways", "", "how brokers leave in TestManyPartitions: kill, stop or pause (default all)")
 	idleFlag       = flag.Duration("faults.idle", 0, "duration of TestIdleCluster")
 	busyFlag       = flag.Duration("faults.busy", 0, "duration of TestBusyCluster")
-	soakFlag       = flag.Duration("faults.soak", 0, "duration of TestSoak, including its warm-up")
+	soakFlag       = flag.Duration("faults.soak", 0, "duration of TestSoak after its warm-up")
 	timesFlag      = flag.Int("faults.times", 4, "load in TestBusyCluster, as a multiple of the machine's capacity")
 	ClustersFlag   = flag.Int("faults.clusters", 0, "seeds of TestClusterCampaign")
 	QuorumFlag     = flag.Int("faults.quorum", 0, "faults of TestQuorumCampaign")

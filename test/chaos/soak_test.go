@@ -19,8 +19,12 @@ import (
 	"github.com/travisjeffery/jocko/test/ports"
 )
 
-// soakConfig makes all state expire within about a minute and all caches fill during the warm-up, so that the brokers
-// have a steady state.
+// soakWarmUp outlasts the ten minutes for which the share coordinator keeps a deletion in its log. No config changes
+// that time.
+const soakWarmUp = 11 * time.Minute
+
+// soakConfig makes all other state expire within about a minute and all caches fill during the warm-up, so that the
+// brokers have a steady state.
 var soakConfig = config.Map{
 	"admin.pprof.enable": "true", "auto.create.topics.enable": "false",
 	"default.replication.factor": "3", "min.insync.replicas": "2",
@@ -102,11 +106,12 @@ func TestSoak(t *testing.T) {
 	}()
 	load := startChurn(t, c)
 	defer load.stop()
-	began, warmUp := time.Now(), min(*soakFlag/3, 10*time.Minute)
-	time.Sleep(warmUp)
+	began := time.Now()
+	duration := soakWarmUp + *soakFlag
+	time.Sleep(soakWarmUp)
 	c.saveProfiles("first")
 	samples := make([][]map[string]float64, len(c.Brokers))
-	for n := 0; time.Since(began) < *soakFlag; n++ {
+	for n := 0; time.Since(began) < duration; n++ {
 		for i := range c.Brokers {
 			s := c.sample(i)
 			samples[i] = append(samples[i], s)
@@ -125,7 +130,7 @@ func TestSoak(t *testing.T) {
 	load.stop()
 	completed, failed := load.completed.Load(), load.failed.Load()
 	t.Logf("%d rounds completed, %d failed", completed, failed)
-	if planned := int64(*soakFlag / churnInterval); completed < planned/4 || failed > completed/10 {
+	if planned := int64(duration / churnInterval); completed < planned/4 || failed > completed/10 {
 		t.Errorf("%d of %d rounds completed and %d failed: too little churn to find a leak", completed, planned, failed)
 	}
 	c.awaitExpiration()
