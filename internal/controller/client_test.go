@@ -307,3 +307,31 @@ func TestAllAPIsTimeOutWithoutController(t *testing.T) {
 		}
 	})
 }
+
+// TestClientAuthorizesWithCurrentMetadata sends a change from a node that has not applied the revocation of the sender's
+// ACLs yet. In a real cluster, replication usually wins this race.
+func TestClientAuthorizesWithCurrentMetadata(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const revocationIndex = 7
+		n := newTwoNodes()
+		n.leader.Store(2)
+		n.applied.Store(revocationIndex)
+		n.handlers[2] = func(_ context.Context, _ metadata.BrokerID, m protocol.Message) (protocol.Message, error) {
+			if _, isChange := m.(*protocol.CreateTopicsRequest); isChange {
+				t.Error("the change reached the controller")
+			}
+			return m.Key().NewResponse(), nil
+		}
+		time.AfterFunc(time.Second, func() { n.store.Advance(revocationIndex) })
+		ctx := WithAuthorization(t.Context(), func() error {
+			if n.store.Applied() >= revocationIndex {
+				return protocol.ErrTopicAuthorizationFailed
+			}
+			return nil
+		})
+		_, err := send[*protocol.CreateTopicsResponse](ctx, n.Client, &protocol.CreateTopicsRequest{}, defaultTimeoutMs)
+		if !errors.Is(err, protocol.ErrTopicAuthorizationFailed) {
+			t.Errorf("got %v, want TOPIC_AUTHORIZATION_FAILED", err)
+		}
+	})
+}
