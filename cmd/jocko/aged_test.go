@@ -28,7 +28,7 @@ var agedOnlineCommands = []sim.Command{
 	{Line: "acl list", Rejection: noAuthorizer},
 	{Line: "api-versions"},
 	{Line: "apply testdata/aged.yaml --dry-run"},
-	{Line: "broker decommission $BROKER --dry-run"},
+	{Line: "broker decommission $BROKER --allow-fewer-racks --dry-run"},
 	{Line: "broker list"},
 	{Line: "broker maintenance $BROKER --dry-run"},
 	{Line: "broker safe-to-stop $BROKER", Rejection: `would (go offline|fall below|lose its majority)`},

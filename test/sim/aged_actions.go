@@ -463,6 +463,9 @@ func (h *aged) backUpOrRestore() {
 // backUp stops all nodes, and backs each of them up with the real command. That needs the operating system's files.
 func (h *aged) backUp() {
 	h.settle()
+	if h.cli != nil {
+		h.awaitRemovals() // backup verify requires a backup of every registered broker
+	}
 	for _, m := range h.members {
 		m.Stop()
 	}
@@ -483,6 +486,23 @@ func (h *aged) backUp() {
 		h.runOfflineCommands(filepath.Dir(dir), dir)
 	}
 	h.reviveMembers()
+}
+
+// awaitRemovals waits until no member lists a retired node as a broker. The cluster removes one ten seconds after it stops.
+func (h *aged) awaitRemovals() {
+	h.await("retired nodes are removed", func() error {
+		for _, m := range h.members {
+			if !isServing(m) {
+				continue
+			}
+			for b := range m.process.node.Image().Brokers() {
+				if !slices.Contains(h.members, h.pool[b.ID-1]) {
+					return fmt.Errorf("machine %d lists broker %d", m.Number, b.ID)
+				}
+			}
+		}
+		return nil
+	})
 }
 
 // createBackup backs up the log directories below root to dir.

@@ -13,7 +13,7 @@ import (
 )
 
 // errorFraming matches the lines of an error that name no cause: headings, hints and warnings.
-var errorFraming = regexp.MustCompile(`^$|:$|^(See|To find the cause|Set|List|The broker's disk is full or has failed)\b|` +
+var errorFraming = regexp.MustCompile(`^$|:$|^(See|To find the cause|Set|List|That broker is down|The broker's disk is full or has failed)\b|` +
 	`^no response from .* yet, retrying|^\.\.\. and \d+ more|holds records that no in-sync replica has|^\d+-\d+$`)
 
 // errorCause is a cause that a command may name. match holds the submatches of pattern.
@@ -60,12 +60,21 @@ var errorCauses = []errorCause{
 	{regexp.MustCompile(`(?i)broker (\d+)(, but it)? is being decommissioned`), func(h *aged, match []string) bool {
 		return h.allMachines(match[1], h.mayBeDecommissioned)
 	}},
+	{regexp.MustCompile(`broker (\d+), but no such broker is registered`), func(h *aged, match []string) bool {
+		// The cluster removes a decommissioned node once it is down.
+		return h.allMachines(match[1], h.mayBeDecommissioned) && h.allMachines(match[1], h.isImpaired)
+	}},
 	{regexp.MustCompile(`node (\d+) is alive`), func(h *aged, match []string) bool { return h.allMachines(match[1], (*Machine).Up) }},
 	{regexp.MustCompile(`timed out|cannot connect|no coordinator is available`), func(h *aged, _ []string) bool {
 		return len(h.listImpaired()) > 0
 	}},
 	// The details of these are on the standard output. checkOperations judges those of moves.
-	{regexp.MustCompile(`^the cluster is (unhealthy|degraded)|elections? failed$`), func(h *aged, _ []string) bool { return h.hasFault() }},
+	{regexp.MustCompile(`^the cluster is (unhealthy|degraded)`), func(h *aged, _ []string) bool { return h.hasFault() }},
+	{regexp.MustCompile(`elections? failed$`), func(h *aged, _ []string) bool {
+		// The preferred leader can be a replica that is still being copied. Its move may have ended during the command.
+		before := h.image
+		return h.hasFault() || len(h.maintained) > 0 || isAddingReplicas(before) || isAddingReplicas(h.latestImage())
+	}},
 	{regexp.MustCompile(`is not possible: \d+ moves? blocked$`), func(h *aged, _ []string) bool {
 		return h.hasFault() || len(h.maintained)+len(h.decommissioned) > 0 || len(h.members) <= 3 // each has a replica of jobs
 	}},
@@ -86,6 +95,20 @@ func (h *aged) allPartitions(text string, f func(chaos.Partition) bool) bool {
 func parsePartition(topic, digits string) chaos.Partition {
 	index, _ := strconv.Atoi(digits)
 	return chaos.TP(topic, int32(index))
+}
+
+func isAddingReplicas(img *metadata.Image) bool {
+	if img == nil {
+		return false
+	}
+	for topic := range img.Topics() {
+		for _, p := range topic.Partitions {
+			if len(p.Adding) > 0 {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (h *aged) isTampered(tp chaos.Partition) bool { return h.tampered[tp] }
