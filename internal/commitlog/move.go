@@ -466,6 +466,9 @@ func (m *move) swapFlushLocked() (done bool, err error) {
 	// A recovery point for the new files must not be written to the source's checkpoint.
 	from.checkpointer.mu.Lock()
 	defer from.checkpointer.mu.Unlock()
+	// The destination's checkpoint must list the log start offset, for the future log or for the log.
+	m.to.checkpointer.mu.Lock()
+	defer m.to.checkpointer.mu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.checkLocked(); err != nil {

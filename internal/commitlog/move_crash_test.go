@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -305,6 +306,61 @@ func TestMoveCrashKeepsLogStartOffset(t *testing.T) {
 			}
 		}
 	}
+}
+
+// TestMoveDuringCheckpointKeepsLogStartOffset switches over while the destination writes its checkpoints, after it has
+// listed its logs and before it lists its future logs.
+func TestMoveDuringCheckpointKeepsLogStartOffset(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var pause atomic.Bool
+		resume := make(chan struct{})
+		mem, opt := vfs.NewMem(), testOptions("/a", "/b")
+		d := openDirs(t, vfs.NewFault(mem, func(op vfs.Op) error {
+			if op.To == "/b/"+recoveryPointFile && pause.CompareAndSwap(true, false) {
+				<-resume
+			}
+			return nil
+		}), opt)
+		l := createLog(t, d, "t", opt.Config)
+		for i := range 10 {
+			mustAppend(t, l, batch(1, 100, int64(i)))
+		}
+		l.UpdateHighWatermark(l.End())
+		if err := errors.Join(l.SetStart(7), l.FlushStart(), d.Move(l, "/b")); err != nil {
+			t.Fatal(err)
+		}
+		m := d.nextMove()
+		if err := m.future.TruncateFully(0); err != nil {
+			t.Fatal(err)
+		}
+		m.truncations = l.truncations.Load()
+		if _, err := m.future.AppendFollower(readAll(t, l)); err != nil {
+			t.Fatal(err)
+		}
+		if err := m.flushFuture(); err != nil {
+			t.Fatal(err)
+		}
+
+		clear(m.to.checkpointer.written) // makes it write every file
+		pause.Store(true)
+		results := make(chan error, 2)
+		go func() { results <- m.to.checkpointer.writeNow(allCheckpoints) }()
+		synctest.Wait()
+		go func() {
+			_, err := m.swapFlushLocked()
+			results <- err
+		}()
+		synctest.Wait()
+		close(resume)
+		if err := errors.Join(<-results, <-results, m.finish()); err != nil {
+			t.Fatal(err)
+		}
+
+		moved := openDirs(t, mem.CrashAt(mem.Ops(), vfs.Written, 0), opt).Get(l.tp)
+		if moved.Dir() != "/b" || moved.Start() != 7 {
+			t.Errorf("after a crash, the log is in %s and starts at %d, want /b and 7", moved.Dir(), moved.Start())
+		}
+	})
 }
 
 // TestMoveCrashKeepsLogStartInsideBatch checks that no crash restores deleted records if the future log's first
