@@ -33,7 +33,8 @@ type testBroker struct {
 	b    *Broker
 	conn net.Conn
 
-	broken atomic.Bool // makes disk writes fail
+	broken   atomic.Bool // makes disk writes fail
+	outdated atomic.Bool // the answer of Options.Outdated
 }
 
 func newTestBroker(t *testing.T, records ...metadata.Record) *testBroker {
@@ -71,7 +72,7 @@ func newTestBroker(t *testing.T, records ...metadata.Record) *testBroker {
 	o.b = New(Options{
 		Quotas: quota.NewManager(time.Second, time.Second),
 		Store:  store, Config: cfg, Controller: controller.NewClient(transport, store, active, nil),
-		Replicas: replicas, Dirs: dirs, Metrics: m, Logger: logger, Now: time.Now,
+		Replicas: replicas, Dirs: dirs, Metrics: m, Logger: logger, Now: time.Now, Outdated: o.outdated.Load,
 	})
 	o.serve(m, logger)
 	return o

@@ -42,6 +42,7 @@ func (b *Broker) admit(rq *Request, a *api) error {
 	}
 	b.findQuotas(rq)
 	if a.needsCurrentMetadata && b.Outdated != nil && b.Outdated() {
+		rq.Conn.Close(metrics.ClosedOutdated)
 		return errOutdated
 	}
 	return nil
@@ -211,8 +212,7 @@ func (b *Broker) Closed(conn *server.Conn, reason metrics.CloseReason, err error
 	default:
 		return
 	}
-	if errors.Is(err, errOutdated) || errors.Is(err, errACLsChanged) || errors.Is(err, errSessionExpired) ||
-		errors.Is(err, errAuthenticationFailed) {
+	if errors.Is(err, errACLsChanged) || errors.Is(err, errSessionExpired) || errors.Is(err, errAuthenticationFailed) {
 		return // not the client's fault, or already recorded
 	}
 	var fields []any

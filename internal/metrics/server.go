@@ -30,6 +30,7 @@ const (
 	ClosedEvicted                          // unauthenticated, and closed in favor of a new connection
 	ClosedMemoryHeld                       // a waiting request held memory that other requests needed
 	ClosedRevoked                          // the credential that authenticated it was changed or deleted
+	ClosedOutdated                         // the client asked for metadata, and the broker's is out of date
 	closeReasons
 )
 
@@ -38,7 +39,7 @@ var closeNames = [closeReasons]string{
 	"handler", "panic", "short_file", "shutdown", "disk_stall", "max_connections_per_ip",
 	"connection_creation_rate", "max_connections",
 	"tls_handshake", "wrong_protocol", "authentication_timeout", "unauthenticated_evicted",
-	"request_memory_held", "credential_revoked",
+	"request_memory_held", "credential_revoked", "metadata_outdated",
 }
 
 // String returns the name used in metric labels and logs.

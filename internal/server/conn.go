@@ -513,10 +513,18 @@ func (c *Conn) markClosed(reason metrics.CloseReason) bool {
 
 func (c *Conn) closeSocket(reason metrics.CloseReason, err error) {
 	c.log(reason, err)
-	if tcp, ok := c.nc.(*net.TCPConn); ok && reason == metrics.ClosedStalled {
-		_ = tcp.SetLinger(0) // discard unsent data
-	} else if ok && reason == metrics.ClosedDiskStall {
-		_ = tcp.CloseWrite() // see Server.CloseBlocked
+	if tcp, ok := c.nc.(*net.TCPConn); ok {
+		switch reason {
+		case metrics.ClosedStalled:
+			_ = tcp.SetLinger(0) // discard unsent data
+		case metrics.ClosedOutdated:
+			// Clients retry after a reset. franz-go takes an orderly close before the first response for a missing SASL
+			// configuration, and fails its buffered records.
+			_ = tcp.SetLinger(0)
+		case metrics.ClosedDiskStall:
+			_ = tcp.CloseWrite() // see Server.CloseBlocked
+		default:
+		}
 	}
 	c.cancel()
 	_ = c.nc.Close()
