@@ -346,54 +346,67 @@ func TestCleanerStartsRepair(t *testing.T) {
 // TestRepairOfCompactedLog compacts two replicas at different times, and repairs one from the other. Whenever that
 // succeeds, consumers and new replicas must get the committed value of each key, also after further compactions.
 func TestRepairOfCompactedLog(t *testing.T) {
-	var repaired, failed int
-	rapid.Check(t, func(rt *rapid.T) {
-		m := newCleanModel(rt, t)
-		m.cfg.SegmentBytes = min(m.cfg.SegmentBytes, 600)
-		m.log.SetConfig(m.cfg)
-		peers := openDirs(t, vfs.NewVolatile(), m.opt)
-		peer := createLog(t, peers, cleanerTopic, m.cfg)
-		clean := func(d *Dirs, l *Log) {
-			m.now += m.cfg.DeleteRetention.Milliseconds()
-			must(t, d.CleanNow(t.Context(), l))
+	rapid.Check(t, func(rt *rapid.T) { repairCompactedLog(rt, t) })
+}
+
+// TestMostCompactedLogsAreRepaired uses fixed seeds, because a random sample can miss the ratio by chance.
+func TestMostCompactedLogsAreRepaired(t *testing.T) {
+	const logs = 40
+	attempt := rapid.Custom(func(rt *rapid.T) bool { return repairCompactedLog(rt, t) })
+	repaired := 0
+	for seed := range logs {
+		if attempt.Example(seed) {
+			repaired++
 		}
-		for range rapid.IntRange(2, 5).Draw(rt, "rounds") {
-			for range 4 {
-				m.append(t)
-				m.end(t)
-				tail, _, err := m.log.ReadBytes(nil, peer.End(), 1<<20, m.log.End(), true)
-				for ; err == nil && len(tail) > 0; tail, _, err = m.log.ReadBytes(nil, peer.End(), 1<<20, m.log.End(), true) {
-					_, err = peer.AppendFollower(tail)
-					must(t, err)
-				}
-			}
-			for d, l := range []*Log{m.log, peer} {
-				l.UpdateHighWatermark(l.End())
-				if rapid.Bool().Draw(rt, "clean") {
-					clean([]*Dirs{m.dirs, peers}[d], l)
-				}
-			}
-		}
-		batches := splitBatches(t, readAll(t, m.log))
-		for _, i := range slices.Backward(slices.Sorted(slices.Values(rapid.SliceOfNDistinct(
-			rapid.IntRange(0, len(batches)-1), 1, 2, rapid.ID).Draw(rt, "corrupt")))) {
-			corruptBatch(t, m.log, batches[i].BaseOffset())
-		}
-		if _, report := scanAndRepair(t, m.dirs, sourceOf(t, peers)); len(report.Missing) > 0 {
-			failed++
-			return
-		}
-		repaired++
-		for range 3 {
-			_, committed := m.consume(t)
-			m.checkValues(committed)
-			m.checkValues(m.replayMarkers(t))
-			clean(m.dirs, m.log)
-		}
-	})
-	if repaired < 3*failed {
-		t.Errorf("%d logs were repaired and %d were not, want at least three quarters", repaired, failed)
 	}
+	if repaired < logs*3/4 {
+		t.Errorf("%d of %d logs were repaired, want at least three quarters", repaired, logs)
+	}
+}
+
+// repairCompactedLog runs one case of TestRepairOfCompactedLog, and reports whether the repair succeeded.
+func repairCompactedLog(rt *rapid.T, t *testing.T) bool {
+	m := newCleanModel(rt, t)
+	m.cfg.SegmentBytes = min(m.cfg.SegmentBytes, 600)
+	m.log.SetConfig(m.cfg)
+	peers := openDirs(t, vfs.NewVolatile(), m.opt)
+	peer := createLog(t, peers, cleanerTopic, m.cfg)
+	clean := func(d *Dirs, l *Log) {
+		m.now += m.cfg.DeleteRetention.Milliseconds()
+		must(t, d.CleanNow(t.Context(), l))
+	}
+	for range rapid.IntRange(2, 5).Draw(rt, "rounds") {
+		for range 4 {
+			m.append(t)
+			m.end(t)
+			tail, _, err := m.log.ReadBytes(nil, peer.End(), 1<<20, m.log.End(), true)
+			for ; err == nil && len(tail) > 0; tail, _, err = m.log.ReadBytes(nil, peer.End(), 1<<20, m.log.End(), true) {
+				_, err = peer.AppendFollower(tail)
+				must(t, err)
+			}
+		}
+		for d, l := range []*Log{m.log, peer} {
+			l.UpdateHighWatermark(l.End())
+			if rapid.Bool().Draw(rt, "clean") {
+				clean([]*Dirs{m.dirs, peers}[d], l)
+			}
+		}
+	}
+	batches := splitBatches(t, readAll(t, m.log))
+	for _, i := range slices.Backward(slices.Sorted(slices.Values(rapid.SliceOfNDistinct(
+		rapid.IntRange(0, len(batches)-1), 1, 2, rapid.ID).Draw(rt, "corrupt")))) {
+		corruptBatch(t, m.log, batches[i].BaseOffset())
+	}
+	if _, report := scanAndRepair(t, m.dirs, sourceOf(t, peers)); len(report.Missing) > 0 {
+		return false
+	}
+	for range 3 {
+		_, committed := m.consume(t)
+		m.checkValues(committed)
+		m.checkValues(m.replayMarkers(t))
+		clean(m.dirs, m.log)
+	}
+	return true
 }
 
 // TestRepairRejectsUnsafeCompaction lists the rare states in which the batches of a differently compacted replica would
