@@ -112,6 +112,22 @@ func TestCorruptBaseOffsetAfterCrash(t *testing.T) {
 	}
 }
 
+// If the checkpoint of the high watermark lags, only the recovery point can expose the base offset of the last batch.
+func TestCorruptBaseOffsetOfLastDurableBatch(t *testing.T) {
+	for name, f := range map[string]*repairFixture{"stopped": newRepairFixture(t), "killed": newUnflushedFixture(t)} {
+		t.Run(name, func(t *testing.T) {
+			last := len(f.batches) - 1
+			durable := fmt.Appendf(nil, "0\n1\nt 0 %d\n", f.batches[last].NextOffset())
+			must(t, vfs.WriteAtomic(f.fs, "/d/"+recoveryPointFile, durable))
+			must(t, vfs.WriteAtomic(f.fs, "/d/"+highWatermarkFile, []byte("0\n1\nt 0 0\n")))
+			f.flip(t, last, 6, 2)
+			l, _ := scanAndRepair(t, openDirs(t, f.fs, f.opt))
+			l.UpdateHighWatermark(l.End()) // a transaction stays unstable until its marker is committed
+			f.check(t, l, nil)
+		})
+	}
+}
+
 // A power failure has lost a write, and the disk has no space to quarantine the batches after it.
 func TestRecoveryOnFullDisk(t *testing.T) {
 	for _, failing := range []vfs.OpKind{vfs.OpMkdirAll, vfs.OpWriteAt} {

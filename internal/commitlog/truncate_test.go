@@ -185,6 +185,27 @@ func TestTruncateMinimizesIO(t *testing.T) {
 	}
 }
 
+// TestTruncateLowersCheckpoints truncates committed and deleted records, as after an unclean election. After a crash,
+// the records that have replaced them must count as neither.
+func TestTruncateLowersCheckpoints(t *testing.T) {
+	fs, opt := vfs.NewMem(), testOptions("/data")
+	opt.Config.RetentionAge = Unlimited
+	l := createLog(t, openDirs(t, fs, opt), "t", opt.Config)
+	mustAppend(t, l, batch(2, 50, 5))
+	mustAppend(t, l, batch(4, 50, 6))
+	l.UpdateHighWatermark(l.End())
+	must(t, l.SetStart(3))
+	must(t, l.logDir().checkpointer.writeNow(allCheckpoints))
+
+	must(t, l.Truncate(4)) // removes the whole second batch
+	mustAppend(t, l, batch(5, 50, 7))
+	l = openDirs(t, fs.Crash(vfs.Written, 0), opt).Get(l.tp)
+	if l.Start() != 2 || l.HighWatermark() != 2 || l.End() != 7 {
+		t.Errorf("got start offset %d, high watermark %d and end offset %d, want 2, 2 and 7",
+			l.Start(), l.HighWatermark(), l.End())
+	}
+}
+
 // TestTruncateKeepsProducers checks that a truncation writes a producer snapshot, like a roll, so that a later
 // truncation keeps the producers whose records retention has removed.
 func TestTruncateKeepsProducers(t *testing.T) {
