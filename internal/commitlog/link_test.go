@@ -144,6 +144,9 @@ func TestDanglingSymlink(t *testing.T) {
 				if _, err := d.Create(TP{Topic: "t", Partition: 0}, protocol.UUID{1}, f.opt.Config); err == nil {
 					t.Error("Create replaced the offline log, want an error")
 				}
+				if usage := l.Space().Measure(); usage.Bytes != 0 { // the disk monitor also measures offline logs
+					t.Errorf("got usage %+v, want no bytes", usage)
+				}
 				f.ok(d.Close())
 			}
 			f.ok(os.RemoveAll(f.disk + "/moved"))
