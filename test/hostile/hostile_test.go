@@ -79,9 +79,9 @@ func TestHostileTenantSample(t *testing.T) {
 	for _, api := range b.apis {
 		attacks := b.users["mallory"].Attacks(hostile.API{Key: api.Key, Min: api.Max, Max: api.Max}, 20)
 		for i, a := range attacks {
-			isSampledList := a.Kind == hostile.Oversized && api.Key == protocol.DescribeProducers && strings.HasSuffix(a.Name, "Indexes")
+			isSampledList := a.Kind == hostile.Oversized && api.Key == protocol.DescribeProducers && strings.HasSuffix(a.Name, ".Topics")
 			if isSampledList {
-				a.Entries = 2_000_000
+				a.Entries = 1_000_000 // the decoder rejects a longer list before it charges anything
 			}
 			if i < 2 && a.Kind == hostile.Shape || strings.Contains(a.Name, " pattern ") || isSampledList {
 				b.checkAllocation("mallory", a)
