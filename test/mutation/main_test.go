@@ -14,5 +14,9 @@ func TestMain(m *testing.M) {
 	if err := os.Setenv(tier.IntegrationEnv, "1"); err != nil {
 		log.Fatal(err)
 	}
+	// A property test that catches a mutant would otherwise save its failing case in the source tree.
+	if err := os.Setenv("RAPID_NOFAILFILE", "true"); err != nil {
+		log.Fatal(err)
+	}
 	m.Run()
 }
