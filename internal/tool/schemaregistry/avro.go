@@ -15,83 +15,25 @@ import (
 	"unicode/utf8"
 
 	"github.com/twmb/avro"
+
+	"github.com/travisjeffery/jocko/internal/registry/schema"
 )
 
 // maxDecimalDigits bounds the size in bytes and the scale of a decimal, since printing one takes superlinear time.
 const maxDecimalDigits = 1000
 
-// avroSchema is a parsed Avro schema.
+// avroSchema decodes Avro payloads.
 //
-// The library parses schemas, but payloads are transcoded here. Its generic decoder loses the order of fields, and
-// cannot bound the memory of a whole value: each nested array of nulls turns three bytes into thousands of elements.
-type avroSchema struct {
-	root *avro.SchemaNode
-	// definitions maps each reference to a named type to the node that defines the type.
-	definitions map[*avro.SchemaNode]*avro.SchemaNode
-}
+// The library's generic decoder loses the order of fields, and cannot bound the memory of a whole value: each nested
+// array of nulls turns three bytes into thousands of elements.
+type avroSchema struct{ *schema.AvroSchema }
 
-func compileAvro(text string, refs []source) (decodeFunc, error) {
-	var types avro.SchemaCache
-	lax := avro.WithLaxNames(nil) // Registries accept names that the specification does not, such as with hyphens.
-	parsed := make(map[string]bool)
-	for _, ref := range refs {
-		if parsed[ref.text] {
-			continue
-		}
-		parsed[ref.text] = true
-		if _, err := types.Parse(simplifyAvro(ref.text), lax); err != nil {
-			return nil, fmt.Errorf("reference %.200q: %w", ref.name, err)
-		}
-	}
-	root, err := types.Parse(simplifyAvro(text), lax)
-	if err != nil {
-		return nil, err
-	}
-	s := &avroSchema{root: root.Root(), definitions: make(map[*avro.SchemaNode]*avro.SchemaNode)}
-	s.resolveNames(s.root, "", make(map[string]*avro.SchemaNode))
-	return s.decode, nil
-}
-
-// resolveNames fills s.definitions for the tree at n. named holds the types defined so far, by full name.
-func (s *avroSchema) resolveNames(n *avro.SchemaNode, namespace string, named map[string]*avro.SchemaNode) {
-	switch n.Type {
-	case "record", "error", "enum", "fixed":
-		name := qualifyName(n.Namespace, n.Name)
-		named[name] = n
-		for i := range n.Fields {
-			s.resolveNames(&n.Fields[i].Type, name[:strings.LastIndexByte(name, '.')], named)
-		}
-	case "array":
-		s.resolveNames(n.Items, namespace, named)
-	case "map":
-		s.resolveNames(n.Values, namespace, named)
-	case "null", "boolean", "int", "long", "float", "double", "bytes", "string":
-	default:
-		for i := range n.Branches {
-			s.resolveNames(&n.Branches[i], namespace, named)
-		}
-		for _, name := range []string{qualifyName("", n.Type), qualifyName(namespace, n.Type)} {
-			if definition := named[name]; definition != nil && n.Branches == nil {
-				s.definitions[n] = definition
-			}
-		}
-	}
-}
-
-// qualifyName returns a full name, which starts with a dot in the null namespace.
-func qualifyName(namespace, name string) string {
-	if strings.Contains(name, ".") {
-		return name
-	}
-	return namespace + "." + name
-}
-
-func (s *avroSchema) decode(payload []byte, maxBytes int) ([]byte, error) {
+func (s avroSchema) decode(payload []byte, maxBytes int) ([]byte, error) {
 	t := avroTranscoder{schema: s, in: payload, maxBytes: maxBytes}
-	if s.root.Type == "bytes" { // Confluent's serializers omit the length of a top-level bytes value.
-		t.writeBytes(s.root, t.read(int64(len(payload))))
+	if s.Root.Type == "bytes" { // Confluent's serializers omit the length of a top-level bytes value.
+		t.writeBytes(s.Root, t.read(int64(len(payload))))
 	} else {
-		t.transcode(s.root, 0)
+		t.transcode(s.Root, 0)
 	}
 	if len(t.in) > 0 {
 		t.fail(fmt.Errorf("%d trailing bytes", len(t.in)))
@@ -102,7 +44,7 @@ func (s *avroSchema) decode(payload []byte, maxBytes int) ([]byte, error) {
 // avroTranscoder converts Avro's binary encoding to JSON. Every value adds to the output, so the limit on its size also
 // bounds the time. After the first error, reads return zero values.
 type avroTranscoder struct {
-	schema   *avroSchema
+	schema   avroSchema
 	in, out  []byte
 	maxBytes int // of out
 	err      error
@@ -164,7 +106,7 @@ func (t *avroTranscoder) transcode(n *avro.SchemaNode, depth int) {
 	case "record", "error":
 		t.transcodeRecord(n, depth)
 	default:
-		if definition := t.schema.definitions[n]; definition != nil {
+		if definition := t.schema.Definition(n); definition != nil {
 			t.transcode(definition, depth)
 		} else if n.Type != "union" {
 			t.fail(fmt.Errorf("undefined type %.200q", n.Type))

@@ -31,7 +31,7 @@ var errLookupSkipped = fmt.Errorf("%w (lookup skipped after %d unknown IDs in th
 //     tracked per order of magnitude, and such data rarely delays a real schema.
 type cache struct {
 	mu       sync.Mutex
-	schemas  *simplelru.LRU // ID to *schema
+	schemas  *simplelru.LRU // ID to *compiledSchema
 	bytes    int            // sum of the schemas' sizes
 	failures *simplelru.LRU // ID to failure
 	outage   failure
@@ -54,17 +54,17 @@ func (f failure) active() bool { return time.Now().Before(f.expires) }
 func newCache() *cache {
 	c := new(cache)
 	// NewLRU fails only if the size is not positive.
-	c.schemas, _ = simplelru.NewLRU(maxSchemas, func(_, s any) { c.bytes -= s.(*schema).size })
+	c.schemas, _ = simplelru.NewLRU(maxSchemas, func(_, s any) { c.bytes -= s.(*compiledSchema).size })
 	c.failures, _ = simplelru.NewLRU(maxFailures, nil)
 	return c
 }
 
 // get returns a cached schema or error. If both are nil, the caller should request the schema.
-func (c *cache) get(id int) (*schema, error) {
+func (c *cache) get(id int) (*compiledSchema, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if s, ok := c.schemas.Get(id); ok {
-		return s.(*schema), nil
+		return s.(*compiledSchema), nil
 	}
 	if f, ok := c.failures.Get(id); ok && f.(failure).active() {
 		return nil, f.(failure).err
@@ -79,7 +79,7 @@ func (c *cache) get(id int) (*schema, error) {
 }
 
 // put records the result of a load.
-func (c *cache) put(id int, s *schema, err error) {
+func (c *cache) put(id int, s *compiledSchema, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if errors.Is(err, errUnavailable) {

@@ -68,8 +68,8 @@ type Decoder struct {
 	loads    singleflight.Group
 }
 
-// schema is a compiled schema.
-type schema struct {
+// compiledSchema decodes the payloads of one schema ID.
+type compiledSchema struct {
 	format string
 	size   int // bytes of source text, including references
 	decode decodeFunc
@@ -116,7 +116,7 @@ func (d *Decoder) DecodeWithin(ctx context.Context, data []byte, maxBytes int) (
 
 // findSchema returns a schema from the cache or the registry. Concurrent callers share one load, which continues if ctx
 // is canceled so that its result is cached.
-func (d *Decoder) findSchema(ctx context.Context, id int) (*schema, error) {
+func (d *Decoder) findSchema(ctx context.Context, id int) (*compiledSchema, error) {
 	if s, err := d.cache.get(id); s != nil || err != nil {
 		return s, err
 	}
@@ -133,7 +133,7 @@ func (d *Decoder) findSchema(ctx context.Context, id int) (*schema, error) {
 	})
 	select {
 	case r := <-loaded:
-		return r.Val.(*schema), r.Err
+		return r.Val.(*compiledSchema), r.Err
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}

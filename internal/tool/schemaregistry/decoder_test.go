@@ -422,7 +422,7 @@ func TestCacheIsBounded(t *testing.T) {
 	for size, want := range map[int]int{1: maxSchemas, maxSchemaBytes: maxCachedBytes / maxSchemaBytes} {
 		c := newCache()
 		for id := range 5000 {
-			c.put(id, &schema{size: size}, nil)
+			c.put(id, &compiledSchema{size: size}, nil)
 			c.put(id+5000, nil, ErrUnknownSchema)
 		}
 		if c.schemas.Len() != want || c.bytes != want*size || c.failures.Len() != maxFailures {

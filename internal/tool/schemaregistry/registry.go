@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/travisjeffery/jocko/internal/registry/schema"
 )
 
 const (
@@ -58,11 +60,8 @@ func (t limitedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
-// source is the text of a referenced schema, and the name by which it is imported.
-type source struct{ name, text string }
-
 // loadSchema requests a schema and its references, and compiles them.
-func (d *Decoder) loadSchema(ctx context.Context, id int) (*schema, error) {
+func (d *Decoder) loadSchema(ctx context.Context, id int) (*compiledSchema, error) {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
 	root, err := d.registry.SchemaByID(ctx, id)
@@ -74,22 +73,21 @@ func (d *Decoder) loadSchema(ctx context.Context, id int) (*schema, error) {
 		return nil, describeRequestError(err)
 	case root.Type == sr.TypeJSON:
 		// JSON describes itself. It is not validated against the schema, so references are not needed.
-		return &schema{format: "json", decode: decodeJSON}, nil
+		return &compiledSchema{format: "json", decode: decodeJSON}, nil
 	}
 	refs := references{registry: d.registry, seen: make(map[sr.SchemaReference]bool), size: len(root.Schema)}
 	if err := refs.load(ctx, root); err != nil {
 		return nil, err
 	}
-	s := &schema{size: refs.size}
-	if root.Type == sr.TypeProtobuf {
-		s.format = "protobuf"
-		s.decode, err = compileProtobuf(ctx, root.Schema, refs.sources)
-	} else {
-		s.format = "avro"
-		s.decode, err = compileAvro(root.Schema, refs.sources)
-	}
+	s := &compiledSchema{format: strings.ToLower(root.Type.String()), size: refs.size}
+	parsed, err := schema.Parse(ctx, schema.Type(root.Type.String()), root.Schema, refs.sources)
 	if err != nil {
 		return nil, fmt.Errorf("invalid %s schema: %w", s.format, err)
+	}
+	if root.Type == sr.TypeProtobuf {
+		s.decode = protobufSchema{parsed.Protobuf()}.decode
+	} else {
+		s.decode = avroSchema{parsed.Avro()}.decode
 	}
 	return s, nil
 }
@@ -119,7 +117,7 @@ func describeRequestError(err error) error {
 type references struct {
 	registry *sr.Client
 	seen     map[sr.SchemaReference]bool
-	sources  []source // each follows those that it refers to
+	sources  []schema.Source // each follows those that it refers to
 	size     int
 }
 
@@ -143,7 +141,7 @@ func (r *references) load(ctx context.Context, s sr.Schema) error {
 		if err := r.load(ctx, found.Schema); err != nil {
 			return err
 		}
-		r.sources = append(r.sources, source{ref.Name, found.Schema.Schema})
+		r.sources = append(r.sources, schema.Source{Name: ref.Name, Text: found.Schema.Schema})
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package schemaregistry
+package schema
 
 import (
 	"slices"
