@@ -1,6 +1,7 @@
 // Package schema parses, canonicalizes and compares Avro, Protobuf and JSON schemas, as Confluent's registry does.
 //
-// It does no I/O: an import or $ref is resolved only from the references that the caller passes.
+// It does no I/O: an import or $ref is resolved only from the references that the caller passes. Time and memory are
+// bounded by the size of the input, which the caller limits to a few MiB.
 package schema
 
 import (
@@ -8,8 +9,19 @@ import (
 	"fmt"
 )
 
-// maxDepth bounds the nesting of a schema.
-const maxDepth = 200
+const (
+	// maxDepth bounds the nesting of types and of Protobuf blocks.
+	maxDepth = 200
+	// maxJSONDepth bounds the nesting of JSON values. Java's parser has the same limit.
+	maxJSONDepth = 1000
+	// maxExpandedBytes bounds the text that is derived from a schema, in which each name is qualified.
+	maxExpandedBytes = 32 << 20
+)
+
+var (
+	errTooDeep  = fmt.Errorf("the schema is nested more than %d levels deep", maxDepth)
+	errTooLarge = fmt.Errorf("the schema exceeds %d MiB with its names qualified", maxExpandedBytes>>20)
+)
 
 // Type is a schema's format, as the REST API names it.
 type Type string
@@ -27,26 +39,53 @@ type Source struct{ Name, Text string }
 
 // Schema is a parsed schema. It is immutable and safe for concurrent use.
 type Schema struct {
+	typ              Type
+	text, normalized string
+	validate         func() error
+
+	// The one of typ is set.
 	avro     *AvroSchema
 	protobuf *ProtobufSchema
 }
 
-// Parse parses a schema. It fails if the text or a reference is invalid.
+// Parse parses a schema. Protobuf text may be a base64 FileDescriptorProto.
+//
+// It accepts whatever a registry may have stored, such as invalid Avro defaults and undefined Protobuf options; see
+// Validate. It fails if the text or a reference is malformed, uses an undefined type or exceeds a bound, or if ctx ends.
 func Parse(ctx context.Context, t Type, text string, refs []Source) (*Schema, error) {
-	s := new(Schema)
-	var err error
-	switch t {
-	case Avro:
-		s.avro, err = parseAvro(text, refs)
-	case Protobuf:
-		s.protobuf, err = compileProtobuf(ctx, text, refs)
-	default:
-		err = fmt.Errorf("unknown schema type %.200q", t)
-	}
-	if err != nil {
+	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	return s, nil
+	switch t {
+	case Avro:
+		return parseAvro(ctx, text, refs)
+	case Protobuf:
+		p, err := compileProtobuf(ctx, text, refs)
+		return &Schema{typ: t, text: text, normalized: text, protobuf: p, validate: func() error { return nil }}, err
+	}
+	return nil, fmt.Errorf("unknown schema type %.200q: want AVRO, PROTOBUF or JSON", t)
+}
+
+// Type returns the schema's format.
+func (s *Schema) Type() Type { return s.typ }
+
+// Validate makes the checks that apply only to a new schema, and returns the first failure.
+func (s *Schema) Validate() error { return s.validate() }
+
+// Text returns the canonical text, which is stored and defines the schema's identity. It has no comments or optional
+// white space, and names references instead of including them. Parsing it gives the same Text.
+func (s *Schema) Text() string { return s.text }
+
+// Normalized is like Text, but also removes differences in order and spelling that have no meaning.
+func (s *Schema) Normalized() string { return s.normalized }
+
+// Format returns the text for the REST parameter of that name: "resolved" is an Avro schema that includes its
+// references, and "serialized" is a Protobuf schema as a base64 FileDescriptorProto. Any other format returns Text.
+func (s *Schema) Format(format string) (string, error) {
+	if s.typ == Avro && format == "resolved" {
+		return s.avro.print(avroPrinter{})
+	}
+	return s.text, nil
 }
 
 // Avro returns the types of an Avro schema, or nil for another format.

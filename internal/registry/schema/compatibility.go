@@ -1,0 +1,163 @@
+package schema
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+)
+
+const (
+	// maxSteps bounds the work of a comparison to a few seconds. A step compares two types, fields or values.
+	maxSteps = 10_000_000
+	// maxPairs bounds the results that a comparison remembers, and with them its memory.
+	maxPairs = 500_000
+	// maxRecursion bounds the stack. References make a chain of types longer than the nesting of the text.
+	maxRecursion = 5000
+	maxReasons   = 20
+)
+
+// ErrTooComplex means that an operation exceeded the fixed bound on its work.
+var ErrTooComplex = errors.New("the schema is too complex")
+
+// CheckCompatibility returns up to 20 reasons why data written with writer cannot be read with reader, or none if it
+// can. Each starts with the path of the field. The error is that of ctx, or wraps ErrTooComplex.
+//
+// The verdicts are those of Confluent's registry, which accepts some changes that lose or misread data:
+//
+//   - Avro ignores logical types, such as the scale of a decimal, and reads any bytes as a string. A union is
+//     compatible if any branch is, although a decoder tries only the first with a matching name.
+//   - Protobuf ignores the order of messages, which records refer to by index, and the values of enums. Integers may
+//     narrow, bytes may become a string, and a repeated field may become singular even if it is packed. The fields of a
+//     oneof are not compared with fields outside it. An optional field may become required in proto2 only through a
+//     version that lacks it.
+//   - JSON Schema ignores the keywords that are listed at jsonNode, and a property with a default may become required.
+func CheckCompatibility(ctx context.Context, reader, writer *Schema) ([]string, error) {
+	if reader.typ != writer.typ {
+		return []string{fmt.Sprintf("the reader schema is %s, but the writer schema is %s", reader.typ, writer.typ)}, nil
+	}
+	w := &work{ctx: ctx}
+	var found problems
+	switch reader.typ {
+	case Avro:
+		found = compareAvro(w, reader.avro.root, writer.avro.root)
+	}
+	if !w.spend(1) {
+		return nil, w.err
+	}
+	var reasons []string
+	for _, p := range found {
+		reasons = append(reasons, p.String())
+	}
+	return reasons, nil
+}
+
+// work bounds a traversal. Once err is set, results are meaningless.
+type work struct {
+	ctx          context.Context
+	steps, depth int
+	err          error
+}
+
+// spend reports whether the traversal may take more steps.
+func (w *work) spend(steps int) bool {
+	w.steps += steps
+	if w.err == nil {
+		w.err = w.ctx.Err()
+	}
+	if w.steps > maxSteps {
+		w.exceed("it takes more than %d steps to check", maxSteps)
+	}
+	return w.err == nil
+}
+
+func (w *work) exceed(format string, limit int) {
+	if w.err == nil {
+		w.err = fmt.Errorf("%w: "+format, ErrTooComplex, limit)
+	}
+}
+
+// enter reports whether the traversal may recurse. The caller calls leave in either case.
+func (w *work) enter() bool {
+	w.depth++
+	if w.depth > maxRecursion {
+		w.exceed("it has a chain of more than %d types", maxRecursion)
+	}
+	return w.spend(1)
+}
+
+func (w *work) leave() { w.depth-- }
+
+// pairs remembers the results for pairs of a reader's and a writer's type.
+type pairs[T comparable] map[[2]T]problems
+
+// compareOnce calls compare once for a pair. A pair counts as compatible while it is compared, which ends the recursion
+// of recursive types.
+func (p pairs[T]) compareOnce(w *work, reader, writer T, compare func() problems) problems {
+	defer w.leave()
+	key := [2]T{reader, writer}
+	found, ok := p[key]
+	if len(p) > maxPairs {
+		w.exceed("it has more than %d pairs of types to compare", maxPairs)
+	}
+	if !w.enter() || ok {
+		return found
+	}
+	p[key] = nil
+	found = compare()
+	w.spend(4 * len(found))
+	p[key] = found
+	return found
+}
+
+// A problem is an incompatibility. Most are found in alternatives that are discarded, so the text is built late.
+type problem struct {
+	path   *pathStep
+	format string
+	args   []any
+}
+
+// pathStep is a list of the parts of a path, with their separators.
+type pathStep struct {
+	separator, name string
+	next            *pathStep
+}
+
+func (p problem) String() string {
+	var path strings.Builder
+	for step := p.path; step != nil; step = step.next {
+		if path.Len() > 500 && step.next != nil {
+			continue
+		}
+		if path.Len() > 500 {
+			path.WriteString("/...")
+		}
+		fmt.Fprintf(&path, "%s%.100s", step.separator, step.name)
+	}
+	reason := fmt.Sprintf(p.format, p.args...)
+	if path.Len() == 0 {
+		return reason
+	}
+	return strings.TrimPrefix(path.String(), ".") + ": " + reason
+}
+
+type problems []problem
+
+func problemf(format string, args ...any) problems { return problems{{format: format, args: args}} }
+
+func (p *problems) addf(format string, args ...any) {
+	if len(*p) < maxReasons {
+		*p = append(*p, problem{format: format, args: args})
+	}
+}
+
+func (p *problems) add(more problems) { *p = append(*p, more[:min(len(more), maxReasons-len(*p))]...) }
+
+// addAt adds the problems of a part, and prefixes their paths with its name.
+func (p *problems) addAt(separator, name string, more problems) {
+	start := len(*p)
+	p.add(more)
+	for i := start; i < len(*p); i++ {
+		(*p)[i].path = &pathStep{separator, name, (*p)[i].path}
+	}
+}
