@@ -105,6 +105,10 @@ func (c *Cluster) forEachBroker(f func(*Broker) error) error {
 	return errors.Join(errs...)
 }
 
+// SchemaRegistryURL returns the URL of the first broker's schema registry; see Broker.SchemaRegistryURL. Every broker
+// serves the same schemas.
+func (c *Cluster) SchemaRegistryURL() string { return c.Brokers[0].SchemaRegistryURL() }
+
 // Addrs returns the client host:port of every broker.
 func (c *Cluster) Addrs() []string {
 	var out []string

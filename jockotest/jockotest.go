@@ -71,11 +71,12 @@ type Broker struct {
 	host      *brokerHost       // nil for a standalone broker
 	authority *authority        // nil without TLS
 
-	mu         sync.Mutex
-	addr       string        // set by the first start
-	run        *node.Running // the current or last run; nil before the first start
-	killSwitch *killSwitch   // of run; nil if it cannot be killed
-	running    bool          // run has not been stopped or killed
+	mu          sync.Mutex
+	addr        string // set by the first start
+	registryURL string
+	run         *node.Running // the current or last run; nil before the first start
+	killSwitch  *killSwitch   // of run; nil if it cannot be killed
+	running     bool          // run has not been stopped or killed
 }
 
 // An Option configures a broker.
@@ -129,6 +130,10 @@ func Authorizer(superUsers ...string) Option {
 		Config(config.SuperUsers.Name, strings.Join(superUsers, ";"))(o)
 	}
 }
+
+// SchemaRegistry serves a schema registry with Confluent's REST API on every broker; see Broker.SchemaRegistryURL. It
+// has the broker's TLS settings and users.
+func SchemaRegistry() Option { return Config(config.SchemaRegistryListener.Name, "0") }
 
 // Logger sets the broker's logger. By default logs are discarded.
 func Logger(l *slog.Logger) Option { return func(o *options) { o.logger = l } }
@@ -248,7 +253,19 @@ func (b *Broker) startIfStopped() error {
 	first, others, _ := strings.Cut(b.config["listeners"], ",")
 	name, _, _ := strings.Cut(first, "://")
 	b.config["listeners"] = strings.TrimSuffix(name+"://"+b.addr+","+others, ",")
+	if registry := n.Report().SchemaRegistry; registry != nil {
+		b.config[config.SchemaRegistryListener.Name] = registry.Addr
+		b.registryURL = registry.Advertised
+	}
 	return nil
+}
+
+// SchemaRegistryURL returns the URL of the broker's schema registry, or "" without the option SchemaRegistry. On an
+// in-memory network, an HTTP client must connect with Dial.
+func (b *Broker) SchemaRegistryURL() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.registryURL
 }
 
 // Addr returns the broker's client host:port. On an in-memory network, only Dial can connect to it.

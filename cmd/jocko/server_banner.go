@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,8 +22,12 @@ func (s *serverRun) reportReady(n *node.Node) {
 		"admin", n.AdminAddr(), "dirs", strings.Join(r.Dirs, ","), "partitions", r.Partitions,
 		"bytes", r.Bytes, "recovered", !r.Clean && r.Partitions > 0, "disk_ceiling_percent", r.Ceiling,
 		"cluster", n.ClusterID(), "node", r.Node, "nodes", r.Nodes)
-	exposed := exposedAddrs(r.Listeners, func(l node.ListenerReport) bool { return l.Open })
-	unencrypted := exposedAddrs(r.Listeners, func(l node.ListenerReport) bool { return !l.Open && !l.Protocol.UsesTLS() })
+	endpoints := slices.Clone(r.Listeners)
+	if r.SchemaRegistry != nil {
+		endpoints = append(endpoints, *r.SchemaRegistry)
+	}
+	exposed := exposedAddrs(endpoints, func(l node.ListenerReport) bool { return l.Open })
+	unencrypted := exposedAddrs(endpoints, func(l node.ListenerReport) bool { return !l.Open && !l.Protocol.UsesTLS() })
 	if unencrypted != "" {
 		s.logger.Warn("plaintext listener is exposed; records and credentials are not encrypted", "listeners", unencrypted)
 	}
@@ -39,6 +44,9 @@ func (s *serverRun) reportReady(n *node.Node) {
 	}
 	if r.Role != config.ControllerOnly {
 		fmt.Fprintf(&b, "  disk     %s\n", describeDiskPolicy(r.Ceiling))
+	}
+	if r.SchemaRegistry != nil {
+		fmt.Fprintf(&b, "  schemas  %s\n", r.SchemaRegistry.Advertised)
 	}
 	if admin := n.AdminAddr(); admin != "" {
 		scheme := adminScheme(r)

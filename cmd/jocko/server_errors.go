@@ -65,6 +65,9 @@ func listenText(err error, listen *net.OpError) string {
 	if strings.HasPrefix(err.Error(), "admin.listener") {
 		setting, flag = "admin.listener", "--override admin.listener=host:port, or disable it with --override admin.listener="
 	}
+	if strings.HasPrefix(err.Error(), "schema.registry.listener") {
+		setting, flag = "schema.registry.listener", "--schema-registry=PORT"
+	}
 	addr := listen.Addr.String()
 	switch {
 	case server.IsAddrInUse(err):

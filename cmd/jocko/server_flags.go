@@ -21,6 +21,7 @@ type serverFlags struct {
 	expect    countFlag
 	retain    percentFlag
 	apply     string
+	registry  string
 	logFormat enumFlag
 	logLevel  enumFlag
 }
@@ -38,6 +39,8 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	flags.Var(&f.retain, "retain",
 		"delete the oldest records before their retention ends once logs use `PERCENT` of a disk, such as 85%")
 	flags.StringVar(&f.apply, "apply", "", "apply the topics, users, ACLs and quotas of `FILE` at startup; see jocko apply")
+	flags.StringVar(&f.registry, "schema-registry", "", "serve a schema registry, on another `[HOST:]PORT` if one follows =")
+	flags.Lookup("schema-registry").NoOptDefVal = "8081"
 	flags.Var(&f.logFormat, "log-format", "log format: `text` or json")
 	flags.Var(&f.logLevel, "log-level", "minimum log `level`: debug, info, warn or error")
 	flags.StringArrayVar(&f.overrides, "override", nil, "set a config as `key=value`; may be repeated")
@@ -63,6 +66,7 @@ func (f *serverFlags) configs() []config.Flag {
 		},
 		{Name: "--retain", Key: config.LogRetentionDiskUsagePercent.Name, Value: f.retain.digits},
 		{Name: "--apply", Key: config.ApplyFile.Name, Value: f.apply},
+		{Name: "--schema-registry", Key: config.SchemaRegistryListener.Name, Value: f.registry},
 		{Name: "--log-format", Key: config.LoggerFormat.Name, Value: f.logFormat.value},
 		{Name: "--log-level", Key: config.LoggerLevel.Name, Value: f.logLevel.value},
 	}

@@ -282,7 +282,7 @@ func (b *Broker) autoCreate(ctx context.Context, rq *Request, name string,
 	if err := metadata.CheckTopicName(name); err != nil {
 		return nil, protocol.ErrInvalidTopicException
 	}
-	if metadata.IsInternal(name) || !allowed {
+	if metadata.IsInternal(name) || b.isRegistryTopic(name) || !allowed {
 		// Coordinators create their own topics, with their own settings.
 		return nil, protocol.ErrUnknownTopicOrPartition
 	}

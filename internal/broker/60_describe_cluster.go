@@ -15,6 +15,7 @@ import (
 //   - A Jocko-specific tagged field requests the cluster's health. Like DescribeLogDirs, that names topics without
 //     checking their ACLs.
 //   - Another requests this broker's history of itself, a topic or a group; see describeHistory.
+//   - Others carry a request of the schema registry's REST API; see callRegistry.
 //
 // v1 endpoint type (KIP-919). v2 fenced brokers on request (KIP-1073).
 func (b *Broker) describeCluster(ctx context.Context, rq *Request,
@@ -49,6 +50,11 @@ func (b *Broker) describeCluster(ctx context.Context, rq *Request,
 			return resp
 		}
 		resp.History = append(resp.History, series)
+	}
+	if m.RegistryMethod != "" && b.Registry.Enabled() {
+		result := b.callRegistry(ctx, rq, m)
+		resp.RegistryStatus = result.Status
+		resp.RegistryBody = result.Body
 	}
 	if m.IncludeRelease && rq.check(toDescribeCluster, "") == nil {
 		resp.Release = b.Release

@@ -32,7 +32,7 @@ func init() {
 		protocol.JoinCluster, protocol.BootstrapCluster, protocol.AllocateProducerIds,
 		protocol.AssignReplicasToDirs, protocol.AlterPartition, protocol.GetReplicaLogInfo,
 		protocol.CountUnreadOffsets, protocol.CreateFirstUsers, protocol.AlterDelegationToken, protocol.DescribeReplicaUsage,
-		protocol.ReadExtents, protocol.DescribeFaults, protocol.ListGroupOffsets)
+		protocol.ReadExtents, protocol.DescribeFaults, protocol.ListGroupOffsets, protocol.CallSchemaRegistry)
 }
 
 func TestEveryAPIIsServedOrExcluded(t *testing.T) {

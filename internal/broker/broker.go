@@ -32,6 +32,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/quota"
+	"github.com/travisjeffery/jocko/internal/registry"
 	"github.com/travisjeffery/jocko/internal/repair"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/rpc"
@@ -89,6 +90,7 @@ type Options struct {
 	Outdated func() bool
 	Lag      *lag.Meter
 	History  *history.Recorder
+	Registry *registry.Registry
 	// CheckHealth returns the health of the cluster; see healthmonitor.Monitor.Check.
 	CheckHealth func(context.Context) (*health.Report, error)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/registry"
 )
 
 // internalTopic is the specification of a coordinator's topic.
@@ -128,7 +129,7 @@ const failureMemory = 15 * time.Second
 
 // Faults returns a fault for each internal topic that clients need and that could not be created. It does not block.
 func (b *Broker) Faults() (faults []health.Fault) {
-	for _, name := range []string{group.Topic, txn.Topic, share.Topic} {
+	for _, name := range []string{group.Topic, txn.Topic, share.Topic, registry.Topic} {
 		value, hasFailed := b.failedCreations.Load(name)
 		if !hasFailed || b.Store.Image().Topic(name) != nil {
 			continue

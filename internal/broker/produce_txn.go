@@ -211,5 +211,8 @@ func (p *produce) checkInternal(part *replica.Partition) error {
 	if metadata.IsInternal(part.Topic) && p.rq.ClientID() != adminClient {
 		return protocol.ErrInvalidTopicException
 	}
+	if p.b.isRegistryTopic(part.Topic) {
+		return errRegistryTopic
+	}
 	return nil
 }

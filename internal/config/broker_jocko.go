@@ -23,6 +23,14 @@ var (
 		Name: "admin.pprof.enable", Type: TypeBoolean, Default: "false", JockoOnly: true,
 		Doc: "Whether the admin endpoint serves Go's profiles under /debug/pprof.",
 	})}
+	SchemaRegistryListener = Text{declare(Brokers, Key{
+		Name: "schema.registry.listener", Type: TypeString, Default: "", Importance: Medium, JockoOnly: true,
+		Doc: "Port or host:port of the schema registry's REST API, usually 8081. Without a host, it uses that of its security listener. An empty value disables the registry.",
+	})}
+	SchemaRegistrySecurityListenerName = Text{declare(Brokers, Key{
+		Name: "schema.registry.security.listener.name", Type: TypeString, Null: true, JockoOnly: true,
+		Doc: "Name of the Kafka listener whose TLS settings and users the schema registry has. By default it is the strictest one: first by authentication, then by encryption.",
+	})}
 	ClientTelemetryOTLPEndpoint = Text{declare(Brokers, Key{
 		Name: "client.telemetry.otlp.endpoint", Type: TypeString, Null: true, Rule: httpURL,
 		JockoOnly: true,

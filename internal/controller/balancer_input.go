@@ -185,6 +185,7 @@ var internalFactors = map[string]config.Int{
 	"__consumer_offsets":  config.OffsetsTopicReplicationFactor,
 	"__transaction_state": config.TransactionStateLogReplicationFactor,
 	"__share_group_state": config.ShareCoordinatorStateTopicReplicationFactor,
+	"_schemas":            config.OffsetsTopicReplicationFactor, // records cannot be read without it
 }
 
 // resolveFactor returns a requested replication factor, with -1 replaced by the topic's default.

@@ -279,6 +279,14 @@ func (r *replayer) batch(b record.Batch) error {
 
 // record applies one record. As in Kafka, unknown types are skipped, since a newer version may have written them.
 func (r *replayer) record(at Position, rec *record.Record) error {
+	if r.shard.options.RawRecords {
+		var value protocol.Record
+		if rec.Value != nil {
+			value = Raw(rec.Value)
+		}
+		r.machine.Replay(at, Raw(rec.Key), value)
+		return nil
+	}
 	key, value, err := decode(&r.decoder, r.machine.RecordFor, rec.Key, rec.Value)
 	if errors.Is(err, errUnknownType) {
 		if r.unknown++; r.unknown == 1 {

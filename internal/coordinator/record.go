@@ -12,11 +12,28 @@ import (
 //
 //	key    type (2), body
 //	value  version (2), body
+//
+// A Raw key and value have no such prefix.
 type Record struct {
 	Key     protocol.Record
 	Value   protocol.Record // nil for a tombstone, which deletes the key
 	Version int16           // of Value
 }
+
+// Raw is a key or a value in a topic whose format is not Kafka's; see Options.RawRecords. Replay must not retain it.
+type Raw []byte
+
+// RecordType implements protocol.Record. A Raw has no type.
+func (Raw) RecordType() int16 { return -1 }
+
+// Versions implements protocol.Record.
+func (Raw) Versions() (lo, hi int16) { return 0, 0 }
+
+// Encode implements protocol.Record.
+func (r Raw) Encode(e *protocol.Encoder, _ int16) { _, _ = e.Write(r) } // never fails
+
+// Decode implements protocol.Record. It always fails, because the state machine receives the bytes as they are.
+func (Raw) Decode(*protocol.Decoder, int16) error { return errUnknownType }
 
 // New returns a Record that uses the highest version of value.
 func New(key, value protocol.Record) Record {
@@ -30,6 +47,10 @@ func Tombstone(key protocol.Record) Record { return Record{Key: key} }
 // encode resets e and returns the encoded key and value, which are valid until e is used again. value is nil for a
 // tombstone.
 func (r *Record) encode(e *protocol.Encoder) (key, value []byte) {
+	if key, ok := r.Key.(Raw); ok {
+		value, _ := r.Value.(Raw)
+		return key, value
+	}
 	e.Reset()
 	_, version := r.Key.Versions()
 	e.Int16(r.Key.RecordType())

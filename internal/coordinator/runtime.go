@@ -18,7 +18,9 @@ import (
 // Options configures a Runtime.
 type Options struct {
 	Topic string // the internal topic
-	Store *metadata.Store
+	// RawRecords makes every key and value a Raw. StateMachine.RecordFor is then not called.
+	RawRecords bool
+	Store      *metadata.Store
 	// Log returns this broker's replica of a partition.
 	Log    func(index int32) (Log, error)
 	New    func(*Shard) StateMachine

@@ -28,6 +28,7 @@ const (
 	ReplicaRepairing      Kind = "replica-repairing"
 	CoordinatorFailed     Kind = "coordinator-unavailable" // it cannot load its state, or takes long
 	InternalTopicMissing  Kind = "internal-topic-missing"  // a coordinator is needed, and its topic cannot be created
+	SchemasTopicInvalid   Kind = "schemas-topic-invalid"   // the schema registry rejects changes, because _schemas could lose them
 	CertificateExpired    Kind = "certificate-expired"
 	ConnectionLimit       Kind = "connection-limit"
 	OAuthKeysStale        Kind = "oauth-keys-stale"
@@ -126,6 +127,10 @@ var kindRules = []kindRule{
 	{
 		kind: InternalTopicMissing, status: Critical,
 		one: "%s cannot create the topic of a coordinator", many: "%s cannot create the topics of coordinators",
+	},
+	{
+		kind: SchemasTopicInvalid, status: Critical,
+		one: "the schema registry of %s cannot use _schemas", many: "the schema registries of %s cannot use _schemas",
 	},
 	{
 		kind: CertificateExpired, status: Critical, wholeBroker: true, asLeader: Unwritable,

@@ -204,7 +204,7 @@ var (
 		"Connections closed or rejected, by reason.", "listener", "reason")
 	AdmissionRejections = requests.counter("jocko_admission_rejections_total", "",
 		"Connections that were rejected or evicted, or that failed before authentication, on any port. The listener "+
-			"is a client listener, cluster, serf or admin. A series appears with its first rejection.", "listener", "reason")
+			"is a client listener, cluster, serf, admin or schema-registry. A series appears with its first rejection.", "listener", "reason")
 	Authentications = requests.counter("jocko_sasl_authentications_total",
 		"kafka.server:type=socket-server-metrics,successful-authentication-total and failed-authentication-total",
 		"SASL authentications, by result: success or failure. The mechanism is none if the client selected no enabled one.",

@@ -74,6 +74,18 @@ var (
 		"Age of the oldest open transaction, or 0 if there is none.")
 )
 
+const schemaRegistry section = "Schema registry"
+
+// The schema registry's state and traffic. A broker without it has no series.
+var (
+	SchemaRegistryRequests = schemaRegistry.counter("jocko_schema_registry_requests_total", "",
+		"Requests that this broker accepted for the schema registry, by HTTP status: 2xx, 4xx or 5xx.", "status")
+	SchemaRegistrySchemas = schemaRegistry.gauge("jocko_schema_registry_schemas", "",
+		"Schema IDs in use, including those of soft-deleted versions. Only the leader of _schemas has it.")
+	SchemaRegistrySubjects = schemaRegistry.gauge("jocko_schema_registry_subjects", "",
+		"Subjects, including soft-deleted ones. Only the leader of _schemas has it.")
+)
+
 const perPartition section = "Series for each partition"
 
 // Per-partition series, enabled by metrics.partitions.max.

@@ -15,6 +15,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/healthmonitor"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/redact"
+	"github.com/travisjeffery/jocko/internal/registry"
 	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
@@ -26,6 +27,7 @@ func (n *Node) newHealthMonitor() *healthmonitor.Monitor {
 		Dirs: n.dirs, Replicas: n.replicas, Repairs: n.repairs, Disks: n.disks,
 		Coordinators: map[string]*coordinator.Runtime{
 			group.Topic: n.groups.Runtime, txn.Topic: n.txns.Runtime, share.Topic: n.shares.Runtime,
+			registry.Topic: n.registry.Runtime,
 		},
 	})
 	m.Register(n.transport)
@@ -35,7 +37,7 @@ func (n *Node) newHealthMonitor() *healthmonitor.Monitor {
 
 // listServiceFaults returns the faults of the Kafka listeners, and the broker's own.
 func (n *Node) listServiceFaults() []health.Fault {
-	faults := n.broker.Faults()
+	faults := append(n.broker.Faults(), n.registry.Faults()...)
 	add := func(kind health.Kind, detail string) {
 		faults = append(faults, health.Fault{Kind: kind, Subject: health.Subject{Broker: int32(n.store.Self()), Detail: detail}})
 	}

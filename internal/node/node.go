@@ -33,6 +33,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/quota"
 	"github.com/travisjeffery/jocko/internal/raft"
+	"github.com/travisjeffery/jocko/internal/registry"
 	"github.com/travisjeffery/jocko/internal/repair"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/replication"
@@ -84,6 +85,8 @@ type Node struct {
 	shares           *share.Coordinator
 	shareState       *share.Client // sends requests to any share coordinator
 	sharePartitions  *sharepartition.Manager
+	registry         *registry.Registry
+	registryEndpoint *registryEndpoint // nil unless the schema registry is enabled
 	broker           *broker.Broker
 	disks            *diskmonitor.Monitor // keeps the log dirs from filling up
 	server           *server.Server

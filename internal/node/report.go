@@ -18,7 +18,9 @@ type Report struct {
 	// LostTopics have a partition whose log is missing or cannot be opened, and that no other broker leads. They are sorted.
 	LostTopics []string
 	Listeners  []ListenerReport
-	AdminTLS   bool // the admin endpoint uses TLS
+	// SchemaRegistry is nil if that is disabled. Its Name is that of its security listener, and Advertised is a URL.
+	SchemaRegistry *ListenerReport
+	AdminTLS       bool // the admin endpoint uses TLS
 	// Ceiling is the effective log.retention.disk.usage.percent; 100 disables deletion for disk space.
 	Ceiling int
 	// Memory is the process's memory limit in bytes, or 0 if it is unknown.
@@ -80,5 +82,6 @@ func (n *Node) Report() Report {
 		}
 		r.Listeners = append(r.Listeners, l)
 	}
+	r.SchemaRegistry = n.reportRegistry(r.Listeners)
 	return r
 }

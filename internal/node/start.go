@@ -35,6 +35,9 @@ func (n *Node) start(ctx context.Context, comps *components) error {
 	if err := n.bind(comps); err != nil {
 		return err
 	}
+	if err := n.bindRegistry(comps); err != nil {
+		return err
+	}
 	if n.peers != nil {
 		if err := n.peers.bind(comps); err != nil {
 			return err
@@ -217,6 +220,7 @@ func (n *Node) build(comps *components) {
 		Store: n.store, Dirs: n.dirs, Replicas: n.replicas, Nodes: n.transport, Logger: logger,
 	})
 	n.repairs.Register(afterRegistration{n.transport, n.registered})
+	n.registry = n.newRegistry()
 	monitor := n.newHealthMonitor()
 	n.broker = broker.New(broker.Options{
 		Store: n.store, Config: n.brokerConfig, CheckTLS: n.certs.check, Quorum: quorum{n}.Status, Controller: n.controllerClient,
@@ -226,7 +230,7 @@ func (n *Node) build(comps *components) {
 		Groups: n.groups, Transactions: n.txns, Quotas: n.quotas, Tenants: n.tenants,
 		MaxSessionBytes: n.sessionMemory(), MaxRequestMemory: bufferSize(n.env.Memory, 8, config.RequestMemoryMaxBytes, n.static),
 		ShareCoordinator: n.shares, ShareState: n.shareState, Nodes: n.transport,
-		Shares: n.sharePartitions, Lag: n.lag.Load(), History: n.history,
+		Shares: n.sharePartitions, Lag: n.lag.Load(), History: n.history, Registry: n.registry,
 		Authorizer: n.authorizer,
 		Metrics:    n.metrics, Logger: logger, LogLevel: n.logLevel, Now: n.env.Now,
 		NewID: n.newID, Rand: n.random.sessions, Telemetry: n.startTelemetryForwarder(comps), Derived: n.disks.Derived,
@@ -248,6 +252,7 @@ func (n *Node) build(comps *components) {
 	n.store.Subscribe(n.broker.Apply)
 	n.store.Subscribe(n.txns.Apply)
 	n.store.Subscribe(n.shares.Apply)
+	n.store.Subscribe(n.registry.Apply)
 	if n.peers != nil {
 		n.store.Subscribe(func(_, next *metadata.Image, _ *metadata.Delta) { n.rejoin.apply(next, n.store.Self()) })
 	}
@@ -314,6 +319,7 @@ func (n *Node) serve(ctx context.Context, comps *components) error {
 	n.logAuthorizerProblems()
 	n.updateOverrides(ctx) // a name in a dynamic config must not keep the broker from starting
 	comps.add("connection limit overrides", n.watchOverrides, nil)
+	comps.add("schema registry", n.registry.Run, nil) // declared resources include schemas
 	retryProvision := n.provision(ctx)
 	n.serving.Store(true)
 	if err := n.server.Open(); err != nil {
@@ -326,6 +332,9 @@ func (n *Node) serve(ctx context.Context, comps *components) error {
 	// its shutdown.
 	comps.add("group coordinator", n.groups.Run, nil)
 	comps.add("transaction coordinator", n.txns.Run, nil)
+	if n.registryEndpoint != nil {
+		comps.add("schema registry endpoint", n.registryEndpoint.Run, nil)
+	}
 	comps.add("history", n.history.Run, nil)
 	comps.add("leadership", nil, n.leave)
 	comps.add("declared resources", retryProvision, nil)

@@ -25,6 +25,7 @@ const (
 // evicted until a request on it has presented credentials.
 type admittingListener struct {
 	net.Listener
+	name    string
 	limiter *admission.Limiter
 }
 
@@ -45,7 +46,7 @@ func (l admittingListener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		if conn, err := l.limiter.AdmitConn(context.Background(), ListenerName, nc); err == nil {
+		if conn, err := l.limiter.AdmitConn(context.Background(), l.name, nc); err == nil {
 			return conn, nil
 		}
 	}

@@ -1,4 +1,5 @@
-// Package ops implements the admin HTTP endpoint: metrics, health checks, profiles and mounted handlers.
+// Package ops implements the admin HTTP endpoint: metrics, health checks, profiles and mounted handlers. The schema
+// registry uses the same server on another port.
 //
 // Only a mounted handler may change state. Connections are bounded without delaying health checks, and stalled ones
 // time out.
@@ -46,6 +47,10 @@ type Options struct {
 	Pprof bool // serve /debug/pprof
 	Log   *slog.Logger
 	Mount map[string]http.Handler // additional http.ServeMux patterns, such as the console's
+	// Handler, if set, serves every request instead of all of the above, and authenticates its clients itself. Name then
+	// replaces ListenerName.
+	Handler http.Handler
+	Name    string
 	// MaxConnections limits the connections without credentials; default 256. Half as many more may have credentials.
 	MaxConnections int
 	Reporter       *admission.Reporter // may be nil
@@ -96,7 +101,7 @@ func (s *Server) AddAddress(addr string) error {
 	if err != nil {
 		return err
 	}
-	l = admittingListener{l, s.limiter}
+	l = admittingListener{l, cmp.Or(s.opt.Name, ListenerName), s.limiter}
 	if s.opt.TLS != nil {
 		l = tls.NewListener(l, s.opt.TLS)
 	}
@@ -121,7 +126,7 @@ func (s *Server) Run(ctx context.Context) error {
 		_ = s.http.Close() // timed out on a profile or a stuck reader
 	}
 	if err := serving.Wait(); !errors.Is(err, http.ErrServerClosed) {
-		return fmt.Errorf("admin listener: %w", err)
+		return fmt.Errorf("%s listener: %w", cmp.Or(s.opt.Name, ListenerName), err)
 	}
 	return nil
 }
@@ -136,6 +141,9 @@ func (s *Server) Close() (err error) {
 }
 
 func handler(opt Options) http.Handler {
+	if opt.Handler != nil {
+		return opt.Handler
+	}
 	mux := http.NewServeMux()
 	if opt.Metrics != nil {
 		mux.Handle("GET /metrics", opt.Metrics)

@@ -17,6 +17,13 @@ type DescribeClusterRequest struct {
 	IncludeRelease bool // v0+, tag 1003, Jocko extension
 	// Requests Nodes.
 	IncludeNodes bool // v0+, tag 1004, Jocko extension
+	// The HTTP method of a request to the schema registry, which is served as the connection's principal. The registry's
+	// permissions apply. Empty for none.
+	RegistryMethod string // v0+, tag 1005, Jocko extension
+	// The escaped path and the query of that request.
+	RegistryTarget string // v0+, tag 1006, Jocko extension
+	// The body of that request.
+	RegistryBody []byte // v0+, tag 1007, Jocko extension
 	// Between brokers: the sender cannot reach the controller, and asks the receiver to forward the request.
 	Relay bool // v0+, tag 10000, Jocko extension
 }
@@ -85,6 +92,15 @@ func (m *DescribeClusterRequest) encode(e *Encoder, version int16) {
 	if m.IncludeNodes {
 		tags++
 	}
+	if m.RegistryMethod != "" {
+		tags++
+	}
+	if m.RegistryTarget != "" {
+		tags++
+	}
+	if len(m.RegistryBody) > 0 {
+		tags++
+	}
 	if m.Relay {
 		tags++
 	}
@@ -114,6 +130,21 @@ func (m *DescribeClusterRequest) encode(e *Encoder, version int16) {
 		e.Bool(m.IncludeNodes)
 		e.endTag(at)
 	}
+	if m.RegistryMethod != "" {
+		at := e.beginTag(1005)
+		e.string(true, m.RegistryMethod)
+		e.endTag(at)
+	}
+	if m.RegistryTarget != "" {
+		at := e.beginTag(1006)
+		e.string(true, m.RegistryTarget)
+		e.endTag(at)
+	}
+	if len(m.RegistryBody) > 0 {
+		at := e.beginTag(1007)
+		e.bytes(true, false, m.RegistryBody)
+		e.endTag(at)
+	}
 	if m.Relay {
 		at := e.beginTag(10000)
 		e.Bool(m.Relay)
@@ -138,6 +169,9 @@ func (m *DescribeClusterRequest) decode(d *Decoder, version int16) {
 	m.HistoryName = ""
 	m.IncludeRelease = false
 	m.IncludeNodes = false
+	m.RegistryMethod = ""
+	m.RegistryTarget = ""
+	m.RegistryBody = nil
 	m.Relay = false
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
@@ -152,6 +186,12 @@ func (m *DescribeClusterRequest) decode(d *Decoder, version int16) {
 			m.IncludeRelease = d.Bool()
 		case tag == 1004:
 			m.IncludeNodes = d.Bool()
+		case tag == 1005:
+			m.RegistryMethod = d.string(true, m.RegistryMethod)
+		case tag == 1006:
+			m.RegistryTarget = d.string(true, m.RegistryTarget)
+		case tag == 1007:
+			m.RegistryBody = d.bytes(true, false)
 		case tag == 10000:
 			m.Relay = d.Bool()
 		default:
@@ -180,6 +220,10 @@ type DescribeClusterResponse struct {
 	Release string // v0+, tag 1002, Jocko extension
 	// The members that have only one of the two roles. ControllerId is never a dedicated controller, because clients connect to it.
 	Nodes []DescribeClusterResponseDedicatedNode // v0+, tag 1003, Jocko extension
+	// The HTTP status of the schema registry's response, or 0 if this broker has no registry.
+	RegistryStatus int16 // v0+, tag 1004, Jocko extension
+	// The body of that response.
+	RegistryBody []byte // v0+, tag 1005, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -239,6 +283,12 @@ func (m *DescribeClusterResponse) encode(e *Encoder, version int16) {
 	if len(m.Nodes) > 0 {
 		tags++
 	}
+	if m.RegistryStatus != 0 {
+		tags++
+	}
+	if len(m.RegistryBody) > 0 {
+		tags++
+	}
 	e.UVarint(tags)
 	if len(m.Health) > 0 {
 		at := e.beginTag(1000)
@@ -269,6 +319,16 @@ func (m *DescribeClusterResponse) encode(e *Encoder, version int16) {
 		}
 		e.endTag(at)
 	}
+	if m.RegistryStatus != 0 {
+		at := e.beginTag(1004)
+		e.Int16(m.RegistryStatus)
+		e.endTag(at)
+	}
+	if len(m.RegistryBody) > 0 {
+		at := e.beginTag(1005)
+		e.bytes(true, false, m.RegistryBody)
+		e.endTag(at)
+	}
 }
 
 func (m *DescribeClusterResponse) decode(d *Decoder, version int16) {
@@ -288,6 +348,8 @@ func (m *DescribeClusterResponse) decode(d *Decoder, version int16) {
 	m.History = m.History[:0]
 	m.Release = ""
 	m.Nodes = m.Nodes[:0]
+	m.RegistryStatus = 0
+	m.RegistryBody = nil
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
@@ -299,6 +361,10 @@ func (m *DescribeClusterResponse) decode(d *Decoder, version int16) {
 			m.Release = d.string(true, m.Release)
 		case tag == 1003:
 			m.Nodes = decodeStructs(d, m.Nodes, d.arrayLen(true, false, 8), version)
+		case tag == 1004:
+			m.RegistryStatus = d.Int16()
+		case tag == 1005:
+			m.RegistryBody = d.bytes(true, false)
 		default:
 			d.skipRest()
 		}

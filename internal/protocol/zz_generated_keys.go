@@ -31,6 +31,7 @@ const (
 	DescribeFaults                        Key = 208
 	ListGroupOffsets                      Key = 209
 	DeleteTopics                          Key = 20
+	CallSchemaRegistry                    Key = 210
 	DeleteRecords                         Key = 21
 	InitProducerId                        Key = 22
 	OffsetForLeaderEpoch                  Key = 23
@@ -158,6 +159,8 @@ var keys = [...]keyInfo{
 		func() Message { return NewListGroupOffsetsRequest() }, func() Message { return NewListGroupOffsetsResponse() }},
 	DeleteTopics: {"DeleteTopics", 1, 6, 4,
 		func() Message { return NewDeleteTopicsRequest() }, func() Message { return NewDeleteTopicsResponse() }},
+	CallSchemaRegistry: {"CallSchemaRegistry", 0, 0, 0,
+		func() Message { return NewCallSchemaRegistryRequest() }, func() Message { return NewCallSchemaRegistryResponse() }},
 	DeleteRecords: {"DeleteRecords", 0, 2, 2,
 		func() Message { return NewDeleteRecordsRequest() }, func() Message { return NewDeleteRecordsResponse() }},
 	InitProducerId: {"InitProducerId", 0, 5, 2,

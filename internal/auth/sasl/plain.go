@@ -53,6 +53,14 @@ func newPlainUsers(cfg config.Scoped, options map[string]string, passwords *Pass
 	return users, nil
 }
 
+func (users *plainUsers) addSCRAMTypes(types ...int8) {
+	for _, t := range types {
+		if !slices.Contains(users.scramTypes, t) {
+			users.scramTypes = append(users.scramTypes, t)
+		}
+	}
+}
+
 // verify returns the credential that a password matches, or else the reason why it is rejected. A user of the login
 // module has only that password, and the zero Credential.
 func (users *plainUsers) verify(ctx context.Context, creds Credentials, attempt passwordAttempt,

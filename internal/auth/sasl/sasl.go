@@ -98,6 +98,12 @@ type Mechanism struct {
 type Server struct {
 	mechanisms []*Mechanism
 	keys       *keySet // nil without OAUTHBEARER
+
+	// The remaining fields are for HTTP clients.
+	users  plainUsers    // of PLAIN and SCRAM
+	jwt    *jwtValidator // nil without OAUTHBEARER
+	tokens *Tokens       // nil without SCRAM or delegation tokens
+	now    func() time.Time
 }
 
 // KeysError returns why the last download of the OAuth provider's keys failed, or nil. Tokens signed with a new key are
@@ -128,7 +134,7 @@ func NewServer(ctx context.Context, broker config.Lookup, listener string, o Opt
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", cfg.NameOf(config.SASLJAASFile.Key), err)
 	}
-	s := &Server{}
+	s := &Server{users: plainUsers{passwords: o.Passwords}, now: o.Now}
 	for _, name := range names {
 		if _, ok := javaClasses[name]; !ok {
 			return nil, fmt.Errorf("%s: unknown mechanism %q: use %s", key, name, supported)
@@ -156,18 +162,23 @@ func (s *Server) addMechanism(ctx context.Context, cfg config.Scoped, listener, 
 			return fmt.Errorf("listener.name.%s.plain.%s: %w", strings.ToLower(listener), config.SASLJAASConfig.Name, err)
 		}
 		m.NewExchange = func(peer netip.Addr) Exchange { return plainExchange{users, peer} }
+		s.users.digests = users.digests
+		s.users.addSCRAMTypes(users.scramTypes...)
 	case OAuthBearer:
 		v, err := newJWTValidator(ctx, cfg, options, o)
 		if err != nil {
 			return err
 		}
 		s.keys, m.NewExchange = v.keys, func(netip.Addr) Exchange { return v }
+		s.jwt = v
 	default:
 		hash := SCRAMSHA256Type
 		if name == SCRAMSHA512 {
 			hash = SCRAMSHA512Type
 		}
 		m.NewExchange = func(netip.Addr) Exchange { return &scramExchange{mechanism: hash, tokens: o.Tokens, now: o.Now} }
+		s.users.addSCRAMTypes(hash)
+		s.tokens = o.Tokens
 	}
 	s.mechanisms = append(s.mechanisms, m)
 	return nil

@@ -1,0 +1,157 @@
+package registry
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/netip"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/auth/certs"
+	"github.com/travisjeffery/jocko/internal/auth/sasl"
+	brokerconfig "github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/ops"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// ListenerName identifies the HTTP endpoint in metrics and in the audit log.
+const ListenerName = "schema-registry"
+
+const (
+	// Bodies above smallBodyBytes share maxLargeBodyBytes. The limit on connections bounds the others.
+	smallBodyBytes    = 64 << 10
+	maxLargeBodyBytes = 8 * maxRequestBytes
+)
+
+// Security is how a Kafka listener authenticates its clients. The zero value makes every client anonymous.
+type Security struct {
+	SASL *sasl.Server  // nil if the listener does not use SASL
+	TLS  *certs.Server // nil if it does not use TLS
+}
+
+type handler struct {
+	registry    *Registry
+	security    Security
+	largeBodies *semaphore.Weighted
+	origins     http.CrossOriginProtection
+}
+
+// Handler returns the REST API, for an ops.Server.
+func (r *Registry) Handler(s Security) http.Handler {
+	return &handler{registry: r, security: s, largeBodies: semaphore.NewWeighted(maxLargeBodyBytes)}
+}
+
+func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	resp, err := h.serve(w, r)
+	if err != nil {
+		resp = toAPIError(err).response()
+		h.registry.countResponse(int(resp.Status))
+	}
+	if resp.Status == http.StatusUnauthorized {
+		w.Header().Set("Www-Authenticate", `Basic realm="jocko"`)
+	}
+	w.Header().Set("Content-Type", "application/vnd.schemaregistry.v1+json")
+	w.Header().Set("Content-Length", strconv.Itoa(len(resp.Body)))
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	w.WriteHeader(int(resp.Status))
+	_, _ = w.Write(resp.Body) // fails only if the client has disconnected
+}
+
+func (h *handler) serve(w http.ResponseWriter, r *http.Request) (*protocol.CallSchemaRegistryResponse, error) {
+	if h.origins.Check(r) != nil {
+		return nil, forbidden.errorf("A web page of another origin may not change schemas.")
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
+	defer cancel()
+	identity, failure := h.authenticate(ctx, r)
+	if failure != nil {
+		return nil, h.rejectLogin(r, failure)
+	}
+	ops.SetAuthenticated(r)
+	size := r.ContentLength
+	switch {
+	case size > maxRequestBytes:
+		return nil, errRequestTooLarge
+	case size < 0:
+		size = maxRequestBytes
+	case size <= smallBodyBytes:
+		size = 0
+	}
+	if size > 0 {
+		if h.largeBodies.Acquire(ctx, size) != nil {
+			return nil, unavailable.errorf("The schema registry is busy with other large requests. Retry the request.")
+		}
+		defer h.largeBodies.Release(size)
+	}
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxRequestBytes))
+	if errors.As(err, new(*http.MaxBytesError)) {
+		return nil, errRequestTooLarge
+	}
+	if err != nil {
+		return nil, badRequest.errorf("The request's body could not be read: %v", err)
+	}
+	method := r.Method
+	if method == http.MethodHead {
+		method = http.MethodGet
+	}
+	return h.registry.Call(ctx, &protocol.CallSchemaRegistryRequest{
+		Method: method, Target: r.URL.RequestURI(), Body: body,
+		Principal: identity.Principal.String(), Groups: identity.Groups, Address: r.RemoteAddr,
+	}), nil
+}
+
+// errNoCredentials is not a failed login: some clients send credentials only after a 401 response.
+var errNoCredentials = &sasl.Error{Reason: "no credentials"}
+
+// authenticate identifies the client as the Kafka listener would.
+func (h *handler) authenticate(ctx context.Context, r *http.Request) (*sasl.Identity, *sasl.Error) {
+	server := h.security.SASL
+	if server == nil {
+		return h.identifyByCertificate(r)
+	}
+	img := h.registry.opt.Store.Image()
+	if user, password, ok := r.BasicAuth(); ok {
+		peer, _ := netip.ParseAddrPort(r.RemoteAddr) // the zero value stands for an unknown address
+		return server.CheckPassword(ctx, img, user, password, peer.Addr())
+	}
+	if scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") {
+		return server.CheckBearerToken(ctx, token)
+	}
+	return nil, errNoCredentials
+}
+
+func (h *handler) identifyByCertificate(r *http.Request) (*sasl.Identity, *sasl.Error) {
+	identity := &sasl.Identity{Principal: auth.Anonymous}
+	if r.TLS == nil || len(r.TLS.PeerCertificates) == 0 { // the handshake has enforced ssl.client.auth
+		return identity, nil
+	}
+	name, err := h.security.TLS.PrincipalName(r.TLS.PeerCertificates[0])
+	if err != nil {
+		return nil, &sasl.Error{Reason: err.Error()}
+	}
+	identity.Principal.Name = name
+	return identity, nil
+}
+
+// rejectLogin records a failed login, and returns its error after connection.failed.authentication.delay.ms.
+func (h *handler) rejectLogin(r *http.Request, failure *sasl.Error) error {
+	if failure == errNoCredentials {
+		return unauthorized.errorf("Unauthorized: send the name and password of a Kafka user, or a bearer token.")
+	}
+	o := &h.registry.opt
+	o.Metrics.Admission.CountRejection(ListenerName, "credentials")
+	o.Audit.Warn("authentication failed", "address", r.RemoteAddr, "listener", ListenerName,
+		"user", fmt.Sprintf("%.256s", failure.User), "reason", failure.Reason)
+	select {
+	case <-time.After(brokerconfig.FailedAuthenticationDelayMs.In(o.Config(o.Store.Image()))):
+	case <-r.Context().Done():
+	}
+	return unauthorized.errorf("Unauthorized: the credentials are not valid.")
+}

@@ -1,0 +1,232 @@
+package registry
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/registry/schema"
+)
+
+// parseTimeout bounds the parsing and comparing of schemas for one request.
+const parseTimeout = 10 * time.Second
+
+// withParser runs work, which parses or compares schemas, in one of the registry's slots and within parseTimeout.
+func (c *call) withParser(work func(context.Context) error) error {
+	if c.registry.parsers.Acquire(c.ctx, 1) != nil {
+		return unavailable.errorf("The schema registry is busy with other schemas. Retry the request.")
+	}
+	defer c.registry.parsers.Release(1)
+	ctx, cancel := context.WithTimeout(c.ctx, parseTimeout)
+	defer cancel()
+	err := work(ctx)
+	if err != nil && ctx.Err() != nil && c.ctx.Err() == nil {
+		return invalidSchema.errorf("The schema is too complex: checking it takes more than %v.", parseTimeout)
+	}
+	return err
+}
+
+// parse parses a definition with its references. It fails with invalidSchema, or with the coordinator's error.
+func (c *call) parse(ctx context.Context, d *definition) (*schema.Schema, error) {
+	var sources []schema.Source
+	if len(d.References) > 0 {
+		var err error
+		sources, err = view(c, func(s *state) ([]schema.Source, error) { return s.resolve(d.References) })
+		if err != nil {
+			return nil, err
+		}
+	}
+	parsed, err := schema.Parse(ctx, d.Type, d.Text, sources)
+	if err != nil {
+		return nil, newInvalidSchema(d.Type, err)
+	}
+	return parsed, nil
+}
+
+func newInvalidSchema(t schema.Type, cause error) error {
+	return invalidSchema.errorf("Invalid schema of type %s: %v", t, cause)
+}
+
+// applyFormat converts a definition's text to the query's format, if it has one.
+func (c *call) applyFormat(d *definition) error {
+	format := c.query.Get("format")
+	if format == "" {
+		return nil
+	}
+	return c.withParser(func(ctx context.Context) error {
+		parsed, err := c.parse(ctx, d)
+		if err != nil {
+			return err
+		}
+		if d.Text, err = parsed.Format(format); err != nil {
+			return newInvalidSchema(d.Type, err)
+		}
+		return nil
+	})
+}
+
+// schemaMetadata is what a client may attach to a schema. It is part of the schema's identity.
+type schemaMetadata struct {
+	Tags       map[string][]string `json:"tags,omitempty"`
+	Properties map[string]string   `json:"properties,omitempty"`
+	Sensitive  []string            `json:"sensitive,omitempty"`
+}
+
+// A candidate is the schema in a request.
+type candidate struct {
+	definition
+	ID           int32           `json:"id"`      // requested, if positive
+	Version      int32           `json:"version"` // likewise
+	TagsToAdd    json.RawMessage `json:"schemaTagsToAdd"`
+	TagsToRemove json.RawMessage `json:"schemaTagsToRemove"`
+	parsed       *schema.Schema  // nil until it is needed
+}
+
+// decodeCandidate reads the request's body, without parsing the schema in it.
+func (c *call) decodeCandidate() (*candidate, error) {
+	n := new(candidate)
+	if err := c.decodeBody(n); err != nil {
+		return nil, err
+	}
+	n.Type = cmp.Or(n.Type, schema.Avro)
+	switch {
+	case n.Type != schema.Avro && n.Type != schema.Protobuf && n.Type != schema.JSON:
+		return nil, invalidSchema.errorf("Invalid schema type '%s'. Use AVRO, PROTOBUF or JSON.", n.Type)
+	case strings.TrimSpace(n.Text) == "":
+		return nil, invalidSchema.errorf(`Empty schema. The body must be {"schema": TEXT}, with the schema as a JSON string.`)
+	case !isEmpty(n.RuleSet):
+		return nil, invalidRuleSet.errorf("Rule sets (ruleSet) are not supported.")
+	case !isEmpty(n.TagsToAdd) || !isEmpty(n.TagsToRemove):
+		return nil, notPermitted.errorf("Editing tags (schemaTagsToAdd, schemaTagsToRemove) is not supported.")
+	case len(n.References) > maxReferences:
+		return nil, invalidSchema.errorf("A schema may refer to at most %d schemas.", maxReferences)
+	}
+	n.RuleSet = nil
+	var err error
+	if n.Metadata, err = canonicalizeMetadata(n.Metadata); err != nil {
+		return nil, invalidSchema.errorf("Invalid metadata: %v", err)
+	}
+	if len(n.References) == 0 {
+		return n, nil
+	}
+	n.References, err = view(c, func(s *state) ([]reference, error) { return c.bindReferences(s, n.References) })
+	return n, err
+}
+
+// canonicalizeMetadata returns the same bytes for equal metadata, and nil for none.
+func canonicalizeMetadata(text json.RawMessage) (json.RawMessage, error) {
+	if isEmpty(text) {
+		return nil, nil
+	}
+	var m schemaMetadata
+	if err := json.Unmarshal(text, &m); err != nil {
+		return nil, err
+	}
+	for _, tags := range m.Tags {
+		slices.Sort(tags)
+	}
+	slices.Sort(m.Sensitive)
+	return marshal(m), nil
+}
+
+// bindReferences checks that the client may read the versions that references name, and replaces latest with a number.
+func (c *call) bindReferences(s *state, references []reference) ([]reference, error) {
+	bound := slices.Clone(references)
+	for i := range bound {
+		r := &bound[i]
+		var err error
+		if r.Subject, err = parseSubject(r.Subject); err != nil {
+			return nil, err
+		}
+		v := s.find(r.Subject, r.Version)
+		if r.Version == latest {
+			v, _ = s.lookUp(r.Subject, latest, liveOnly) // nil is handled next
+		}
+		if v == nil || !c.mayRead(s, v) {
+			return nil, cmp.Or(c.authorize(auth.Describe, r.Subject), newUnknownReference(*r))
+		}
+		r.Version = v.number
+	}
+	return bound, nil
+}
+
+// parseCandidate sets n.parsed.
+func (c *call) parseCandidate(ctx context.Context, n *candidate) (err error) {
+	if n.parsed == nil {
+		n.parsed, err = c.parse(ctx, &n.definition)
+	}
+	return err
+}
+
+func sortReferences(references []reference) []reference {
+	return slices.SortedFunc(slices.Values(references), func(a, b reference) int { return strings.Compare(a.Name, b.Name) })
+}
+
+// mayMatch reports whether a version can be the candidate, judging by everything but the text. A candidate without
+// metadata matches any, because it would inherit it.
+func (n *candidate) mayMatch(v *version, normalize bool) bool {
+	if n.Type != v.Type || n.Metadata != nil && !bytes.Equal(n.Metadata, v.Metadata) {
+		return false
+	}
+	if normalize {
+		return slices.Equal(sortReferences(n.References), sortReferences(v.References))
+	}
+	return slices.Equal(n.References, v.References)
+}
+
+// findSameText returns the latest of the versions that has exactly the candidate's text, or nil.
+func (n *candidate) findSameText(versions []*version) *version {
+	for _, v := range slices.Backward(versions) {
+		if v.Text == n.Text && n.mayMatch(v, false) {
+			return v
+		}
+	}
+	return nil
+}
+
+// findEquivalent returns the latest of the versions that has the candidate's canonical or normalized text, or nil.
+func (c *call) findEquivalent(ctx context.Context, n *candidate, versions []*version, normalize bool) (*version, error) {
+	if err := c.parseCandidate(ctx, n); err != nil {
+		return nil, err
+	}
+	want := computeDigests(n.parsed)
+	for _, v := range slices.Backward(versions) {
+		if !n.mayMatch(v, normalize) {
+			continue
+		}
+		got, err := c.digestsOf(ctx, v.entry)
+		if err != nil {
+			return nil, err
+		}
+		if got.canonical == want.canonical || normalize && got.normalized == want.normalized {
+			return v, nil
+		}
+	}
+	return nil, nil
+}
+
+func computeDigests(s *schema.Schema) *digests {
+	return &digests{canonical: sha256.Sum256([]byte(s.Text())), normalized: sha256.Sum256([]byte(s.Normalized()))}
+}
+
+func (c *call) digestsOf(ctx context.Context, e *entry) (*digests, error) {
+	if d := e.digests.Load(); d != nil {
+		return d, nil
+	}
+	parsed, err := c.parse(ctx, &e.definition)
+	switch {
+	case err == nil:
+		e.digests.Store(computeDigests(parsed))
+		return e.digests.Load(), nil
+	case errors.As(err, new(*apiError)) && ctx.Err() == nil:
+		return new(digests), nil // another registry accepted it, and it equals no schema that this one can parse
+	}
+	return nil, err
+}

@@ -1,0 +1,222 @@
+package registry
+
+import (
+	"context"
+	"errors"
+	"math"
+	"slices"
+
+	"github.com/travisjeffery/jocko/internal/coordinator"
+)
+
+// A subjectState is what a registration depends on, apart from its references.
+type subjectState struct {
+	versions []*version // including soft-deleted ones
+	config   config     // in effect
+	mode     mode       // in effect
+}
+
+func (s *state) describeSubject(subject string) subjectState {
+	return subjectState{slices.Clone(s.subjects[subject]), s.effectiveConfig(subject), s.effectiveMode(subject)}
+}
+
+func (a *subjectState) equal(b subjectState) bool {
+	return slices.Equal(a.versions, b.versions) && a.config.equal(b.config) && a.mode == b.mode
+}
+
+func (c *call) readSubject() (subjectState, error) {
+	return view(c, func(s *state) (subjectState, error) { return s.describeSubject(c.subject), nil })
+}
+
+func (c *call) normalizes(subject *subjectState) bool {
+	return c.flag("normalize") || subject.config.normalizes()
+}
+
+// findVersion returns the version of a subject that has the schema in the request.
+func (c *call) findVersion() (any, error) {
+	n, err := c.decodeCandidate()
+	if err != nil {
+		return nil, err
+	}
+	subject, err := c.readSubject()
+	if err != nil {
+		return nil, err
+	}
+	versions := c.visibility().filter(subject.versions)
+	if len(versions) == 0 {
+		return nil, newSubjectNotFound(c.subject)
+	}
+	v := n.findSameText(versions)
+	if v == nil {
+		err = c.withParser(func(ctx context.Context) (err error) {
+			v, err = c.findEquivalent(ctx, n, versions, c.normalizes(&subject))
+			return err
+		})
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case v == nil:
+		return nil, schemaNotFound.errorf("Schema not found")
+	}
+	return c.formatVersion(v)
+}
+
+// errSubjectChanged means that a registration was checked against versions or settings that are no longer current.
+var errSubjectChanged = errors.New("the subject has changed")
+
+// register adds the schema in the request as the next version of a subject, unless the subject has it already.
+func (c *call) register() (any, error) {
+	n, err := c.decodeCandidate()
+	if err != nil {
+		return nil, err
+	}
+	for {
+		v, err := c.tryRegister(n)
+		if err == nil {
+			return c.formatVersion(v)
+		}
+		if !errors.Is(err, errSubjectChanged) {
+			return nil, err
+		}
+	}
+}
+
+func (c *call) tryRegister(n *candidate) (*version, error) {
+	subject, err := c.readSubject()
+	if err != nil {
+		return nil, err
+	}
+	// Serializers register their schema whenever they start, so an existing one is returned in every mode.
+	requested := slices.DeleteFunc(liveOnly.filter(subject.versions), func(v *version) bool {
+		return n.ID > 0 && n.ID != v.id || n.Version > 0 && n.Version != v.number
+	})
+	existing := n.findSameText(requested)
+	if existing != nil {
+		return existing, nil
+	}
+	var d definition
+	err = c.withParser(func(ctx context.Context) (err error) {
+		existing, err = c.findEquivalent(ctx, n, requested, c.normalizes(&subject))
+		if existing == nil && err == nil {
+			d, err = c.checkNewVersion(ctx, n, &subject)
+		}
+		return err
+	})
+	if existing != nil || err != nil {
+		return existing, err
+	}
+	v, err := update(c, func(s *state) (*version, []coordinator.Record, error) {
+		if !subject.equal(s.describeSubject(c.subject)) {
+			return nil, nil, errSubjectChanged
+		}
+		v, err := s.planVersion(c.subject, n, &d)
+		if err != nil {
+			return nil, nil, err
+		}
+		return v, []coordinator.Record{newRecord(v.key(), v.value())}, nil
+	})
+	if err == nil {
+		c.logChange("schema registered", "version", v.number, "id", v.id, "type", string(v.Type))
+	}
+	return v, err
+}
+
+// checkNewVersion returns what to store for a parsed candidate, or the reason why the subject cannot take it.
+func (c *call) checkNewVersion(ctx context.Context, n *candidate, subject *subjectState) (definition, error) {
+	d := n.definition
+	switch {
+	case subject.mode == importMode && n.ID <= 0:
+		return d, notPermitted.errorf("Subject %s is in IMPORT mode, in which a schema needs an id.", c.subject)
+	case subject.mode == importMode:
+		return d, nil // the other registry has checked it, and the unchanged text keeps its GUID
+	case subject.mode != readWrite:
+		return d, newReadOnly(c.subject)
+	case n.ID > 0:
+		return d, notPermitted.errorf("Subject %s is not in IMPORT mode, so a schema cannot choose its id.", c.subject)
+	case n.Version > 0 && n.Version != nextNumber(subject.versions):
+		return d, invalidSchema.errorf("Version %d is not the subject's next version, %d.", n.Version, nextNumber(subject.versions))
+	}
+	if name := subject.config.findUnsupported(); name != "" {
+		return d, notPermitted.errorf("The config of subject %s, or the global one, sets %s, which is not supported. "+
+			"Delete that config to register schemas without it.", c.subject, name)
+	}
+	if err := n.parsed.Validate(); err != nil {
+		return d, newInvalidSchema(n.Type, err)
+	}
+	live := liveOnly.filter(subject.versions)
+	level := subject.config.level()
+	reasons, err := c.findIncompatibilities(ctx, n, level, level.selectVersions(live))
+	if err != nil {
+		return d, err
+	}
+	if len(reasons) > 0 {
+		return d, newIncompatible(c.subject, level, reasons)
+	}
+	d.Text = n.parsed.Text()
+	if c.normalizes(subject) {
+		d.Text = n.parsed.Normalized()
+		d.References = sortReferences(d.References)
+	}
+	if len(live) > 0 { // as in Confluent's registry; dropping a rule set could stop the encryption of a field
+		previous := live[len(live)-1]
+		d.RuleSet = previous.RuleSet
+		if d.Metadata == nil {
+			d.Metadata = previous.Metadata
+		}
+	}
+	return d, nil
+}
+
+// nextNumber returns the number after those of the versions. It is negative if there is none.
+func nextNumber(versions []*version) int32 {
+	if len(versions) == 0 {
+		return 1
+	}
+	return versions[len(versions)-1].number + 1
+}
+
+// planVersion assigns a number and an ID to a definition, unless the candidate requests them.
+func (s *state) planVersion(subject string, n *candidate, d *definition) (*version, error) {
+	for _, r := range d.References {
+		if v := s.find(r.Subject, r.Version); v == nil || v.deleted {
+			return nil, newUnknownReference(r)
+		}
+	}
+	e, err := s.assignID(n.ID, d)
+	if err != nil {
+		return nil, err
+	}
+	number := n.Version
+	if number <= 0 {
+		number = nextNumber(s.subjects[subject])
+	}
+	if number < 0 {
+		return nil, notPermitted.errorf("Subject %s has reached the highest version number.", subject)
+	}
+	if taken := s.find(subject, number); taken != nil && taken.id != e.id {
+		return nil, notPermitted.errorf("Version %d of subject %s already has the schema with id %d.", number, subject, taken.id)
+	}
+	return &version{subject: subject, number: number, entry: e}, nil
+}
+
+// assignID returns the entry for a definition. requested is the ID that it must have, if positive.
+func (s *state) assignID(requested int32, d *definition) (*entry, error) {
+	e := &entry{id: requested, guid: d.computeGUID(), definition: *d}
+	if requested > 0 {
+		if taken := s.entry(requested); taken != nil && !taken.equal(d) {
+			return nil, notPermitted.errorf("Overwrite new schema with id %d is not permitted: another schema has it.", requested)
+		}
+		return e, nil
+	}
+	for _, v := range s.byGUID[e.guid] {
+		if v.equal(d) {
+			return v.entry, nil
+		}
+	}
+	if s.highestID == math.MaxInt32 {
+		return nil, notPermitted.errorf("No schema id is left, because the id %d was imported.", s.highestID)
+	}
+	e.id = s.highestID + 1
+	return e, nil
+}

@@ -1,0 +1,372 @@
+package registry
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+
+	"github.com/travisjeffery/jocko/internal/coordinator"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/registry/schema"
+)
+
+// state is the content of _schemas. It implements coordinator.StateMachine.
+type state struct {
+	shard  *coordinator.Shard
+	logger *slog.Logger
+
+	// The lists include soft-deleted versions, and are never empty.
+	subjects  map[string][]*version // ascending
+	byID      map[int32][]*version
+	byGUID    map[guid][]*version
+	referrers map[recordKey][]*version // by the version that they refer to
+
+	configs map[string]config // by subject, or "" for the global one
+	modes   map[string]mode   // likewise
+
+	// highestID is the highest ID that was ever assigned, and recordedID the value of highestIDKey.
+	highestID, recordedID int32
+	// spellings has the other encodings of a key that other registries wrote. Each needs its own tombstone.
+	spellings map[recordKey][]string
+	skipped   int // records that could not be applied
+}
+
+func newState(shard *coordinator.Shard, logger *slog.Logger) *state {
+	return &state{
+		shard: shard, logger: logger,
+		subjects: make(map[string][]*version), byID: make(map[int32][]*version), byGUID: make(map[guid][]*version),
+		referrers: make(map[recordKey][]*version), configs: make(map[string]config), modes: make(map[string]mode),
+		spellings: make(map[recordKey][]string),
+	}
+}
+
+// RecordFor implements coordinator.StateMachine. It is not called, because the records are raw.
+func (s *state) RecordFor(int16) (key, value protocol.Record) { return nil, nil }
+
+// EndTxn implements coordinator.StateMachine. Like Confluent's registry, the state includes uncommitted records.
+func (s *state) EndTxn(coordinator.Position, bool) {}
+
+// Unloaded implements coordinator.StateMachine.
+func (s *state) Unloaded() {}
+
+// Loaded implements coordinator.StateMachine. It saves the highest ID if another registry deleted that schema, because
+// compaction is about to remove the last trace of it.
+func (s *state) Loaded() {
+	if s.byID[s.highestID] == nil {
+		s.shard.Submit(func() ([]coordinator.Record, error) { return s.recordHighestID(), nil })
+	}
+}
+
+// recordHighestID returns the record, if any, that must precede the tombstone of a schema.
+func (s *state) recordHighestID() []coordinator.Record {
+	if s.recordedID == s.highestID {
+		return nil
+	}
+	return []coordinator.Record{newRecord(highestIDKey, highestIDValue{s.highestID})}
+}
+
+// Replay implements coordinator.StateMachine. A record that it cannot apply stays in the log.
+func (s *state) Replay(at coordinator.Position, key, value protocol.Record) {
+	rawValue, _ := value.(coordinator.Raw)
+	err := s.apply(key.(coordinator.Raw), rawValue)
+	if err == nil {
+		return
+	}
+	s.skipped++
+	if s.skipped <= maxSkippedLogged {
+		s.logger.Warn("skipping schema registry record", "offset", at.Offset, "error", err)
+	}
+}
+
+const maxSkippedLogged = 10
+
+// contextPrefix begins the subjects of a context other than the default one. Each context numbers its schemas separately.
+const contextPrefix = ":."
+
+func (s *state) apply(rawKey, value []byte) error {
+	var key recordKey
+	if err := json.Unmarshal(rawKey, &key); err != nil {
+		return err
+	}
+	if strings.HasPrefix(key.Subject, contextPrefix) {
+		return errors.New("contexts are not supported")
+	}
+	switch key.Type {
+	case schemaKey:
+		s.trackSpelling(key, rawKey, value)
+		return s.applySchema(key, value)
+	case configKey:
+		s.trackSpelling(key, rawKey, value)
+		return s.applyConfig(key.Subject, value)
+	case modeKey:
+		s.trackSpelling(key, rawKey, value)
+		return s.applyMode(key.Subject, value)
+	case deleteSubjectKey:
+		return s.applyDeleteSubject(key.Subject, value)
+	case clearSubjectKey:
+		s.applyClearSubject(key.Subject, value)
+	case noopKey:
+		return s.applyNoop(key, value)
+	}
+	return nil
+}
+
+func (s *state) trackSpelling(key recordKey, rawKey, value []byte) {
+	if value != nil && !bytes.Equal(rawKey, key.encode()) && !slices.Contains(s.spellings[key], string(rawKey)) {
+		s.spellings[key] = append(s.spellings[key], string(rawKey))
+	}
+}
+
+// tombstones returns the records that delete a key.
+func (s *state) tombstones(key recordKey) []coordinator.Record {
+	records := []coordinator.Record{coordinator.Tombstone(coordinator.Raw(key.encode()))}
+	for _, spelling := range s.spellings[key] {
+		records = append(records, coordinator.Tombstone(coordinator.Raw(spelling)))
+	}
+	return records
+}
+
+func (s *state) applySchema(key recordKey, text []byte) error {
+	if text == nil {
+		s.remove(s.find(key.Subject, key.Version))
+		return nil
+	}
+	var value schemaValue
+	if err := json.Unmarshal(text, &value); err != nil {
+		return err
+	}
+	s.highestID = max(s.highestID, value.ID)
+	s.put(&version{subject: key.Subject, number: key.Version, deleted: value.Deleted, entry: s.entryOf(&value)})
+	return nil
+}
+
+// entryOf returns the entry for a record, which is an existing one if possible.
+func (s *state) entryOf(value *schemaValue) *entry {
+	value.Type = cmp.Or(value.Type, schema.Avro)
+	if isEmpty(value.Metadata) {
+		value.Metadata = nil
+	}
+	if isEmpty(value.RuleSet) {
+		value.RuleSet = nil
+	}
+	if existing := s.entry(value.ID); existing != nil && existing.equal(&value.definition) {
+		return existing
+	}
+	g, ok := parseGUID(value.GUID)
+	if !ok {
+		g = value.computeGUID()
+	}
+	return &entry{id: value.ID, guid: g, definition: value.definition}
+}
+
+func (s *state) applyDeleteSubject(subject string, text []byte) error {
+	if text == nil {
+		return nil
+	}
+	var value deleteSubjectValue
+	if err := json.Unmarshal(text, &value); err != nil {
+		return err
+	}
+	for _, v := range slices.Clone(s.subjects[subject]) {
+		if v.number <= value.Version && !v.deleted {
+			s.put(&version{subject: v.subject, number: v.number, deleted: true, entry: v.entry})
+		}
+	}
+	return nil
+}
+
+// applyClearSubject drops the soft-deleted versions of one subject or of all. Confluent's registry does that when it
+// enters IMPORT mode.
+func (s *state) applyClearSubject(subject string, text []byte) {
+	if text == nil {
+		return
+	}
+	for name, versions := range s.subjects {
+		if subject != "" && name != subject {
+			continue
+		}
+		for _, v := range slices.Clone(versions) {
+			if v.deleted {
+				s.remove(v)
+			}
+		}
+	}
+}
+
+func (s *state) applyConfig(subject string, text []byte) error {
+	if text == nil {
+		delete(s.configs, subject)
+		return nil
+	}
+	var c config
+	if err := json.Unmarshal(text, &c); err != nil {
+		return err
+	}
+	delete(c, "subject")
+	s.configs[subject] = config{}.merge(c)
+	return nil
+}
+
+func (s *state) applyMode(subject string, text []byte) error {
+	if text == nil {
+		delete(s.modes, subject)
+		return nil
+	}
+	var value modeValue
+	if err := json.Unmarshal(text, &value); err != nil {
+		return err
+	}
+	s.modes[subject] = value.Mode
+	return nil
+}
+
+func (s *state) applyNoop(key recordKey, text []byte) error {
+	if key != highestIDKey || text == nil {
+		return nil
+	}
+	var value highestIDValue
+	if err := json.Unmarshal(text, &value); err != nil {
+		return err
+	}
+	s.recordedID = value.ID
+	s.highestID = max(s.highestID, value.ID)
+	return nil
+}
+
+// put adds a version, or replaces the one with its number.
+func (s *state) put(v *version) {
+	versions := s.subjects[v.subject]
+	i, found := searchVersions(versions, v.number)
+	if found {
+		s.unindex(versions[i])
+		versions[i] = v
+	} else {
+		s.subjects[v.subject] = slices.Insert(versions, i, v)
+	}
+	s.byID[v.id] = append(s.byID[v.id], v)
+	s.byGUID[v.guid] = append(s.byGUID[v.guid], v)
+	for _, r := range v.References {
+		s.referrers[r.key()] = append(s.referrers[r.key()], v)
+	}
+}
+
+// remove deletes a version, which may be nil.
+func (s *state) remove(v *version) {
+	if v != nil {
+		removeFrom(s.subjects, v.subject, v)
+		s.unindex(v)
+	}
+}
+
+func (s *state) unindex(v *version) {
+	removeFrom(s.byID, v.id, v)
+	removeFrom(s.byGUID, v.guid, v)
+	for _, r := range v.References {
+		removeFrom(s.referrers, r.key(), v)
+	}
+}
+
+func removeFrom[K comparable](index map[K][]*version, key K, v *version) {
+	index[key] = slices.DeleteFunc(index[key], func(other *version) bool { return other == v })
+	if len(index[key]) == 0 {
+		delete(index, key)
+	}
+}
+
+func (r reference) key() recordKey {
+	return recordKey{Type: schemaKey, Subject: r.Subject, Version: r.Version}
+}
+
+func searchVersions(versions []*version, number int32) (index int, found bool) {
+	return slices.BinarySearchFunc(versions, number, func(v *version, number int32) int { return cmp.Compare(v.number, number) })
+}
+
+// find returns a version, even if it is soft-deleted, or nil.
+func (s *state) find(subject string, number int32) *version {
+	if i, found := searchVersions(s.subjects[subject], number); found {
+		return s.subjects[subject][i]
+	}
+	return nil
+}
+
+// entry returns the schema with an ID, or nil.
+func (s *state) entry(id int32) *entry {
+	if versions := s.byID[id]; versions != nil {
+		return versions[len(versions)-1].entry
+	}
+	return nil
+}
+
+// A visibility selects versions by whether they are soft-deleted.
+type visibility struct{ live, deleted bool }
+
+var (
+	liveOnly    = visibility{live: true}
+	withDeleted = visibility{live: true, deleted: true}
+)
+
+func (w visibility) includes(v *version) bool { return v.deleted && w.deleted || !v.deleted && w.live }
+
+// filter returns the selected versions in a new slice.
+func (w visibility) filter(versions []*version) []*version {
+	return slices.DeleteFunc(slices.Clone(versions), func(v *version) bool { return !w.includes(v) })
+}
+
+// latest is the version number that stands for a subject's highest one.
+const latest = -1
+
+// lookUp returns a version of a subject. It fails with subjectNotFound or versionNotFound.
+func (s *state) lookUp(subject string, number int32, w visibility) (*version, error) {
+	versions := s.subjects[subject]
+	if !slices.ContainsFunc(versions, w.includes) {
+		return nil, newSubjectNotFound(subject)
+	}
+	for _, v := range slices.Backward(versions) {
+		if w.includes(v) && (number == latest || number == v.number) {
+			return v, nil
+		}
+	}
+	return nil, versionNotFound.errorf("Version %d not found.", number)
+}
+
+// Limits on a schema together with everything that it refers to, directly or indirectly.
+const (
+	maxReferences      = 1000
+	maxReferencedBytes = 4 << 20
+)
+
+// resolve returns the texts that references stand for, each after those that it refers to. It fails with invalidSchema.
+func (s *state) resolve(references []reference) ([]schema.Source, error) {
+	var sources []schema.Source
+	seen := make(map[reference]bool)
+	size := 0
+	var visit func([]reference) error
+	visit = func(references []reference) error {
+		for _, r := range references {
+			if seen[r] {
+				continue
+			}
+			seen[r] = true
+			v := s.find(r.Subject, r.Version)
+			if v == nil {
+				return newUnknownReference(r)
+			}
+			size += len(v.Text)
+			if len(seen) > maxReferences || size > maxReferencedBytes {
+				return invalidSchema.errorf("A schema may refer to at most %d schemas with %d MiB in total.",
+					maxReferences, maxReferencedBytes>>20)
+			}
+			if err := visit(v.References); err != nil {
+				return err
+			}
+			sources = append(sources, schema.Source{Name: r.Name, Text: v.Text})
+		}
+		return nil
+	}
+	err := visit(references)
+	return sources, err
+}
