@@ -45,7 +45,7 @@ func (t registryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 func (t registryTransport) send(ctx context.Context, req *protocol.DescribeClusterRequest) (*protocol.DescribeClusterResponse, error) {
 	var cluster protocol.DescribeClusterResponse
 	err := sendExtended(ctx, t.adm.Wire, &protocol.DescribeClusterRequest{EndpointType: 1}, &cluster)
-	if IsUnsupported(err) { // Kafka before 2.8 lacks the API
+	if err != nil && IsUnsupported(err) { // Kafka before 2.8 lacks the API
 		return nil, ErrNoRegistry
 	}
 	if err := cmp.Or(err, CodeError(cluster.ErrorCode, cluster.ErrorMessage)); err != nil {
