@@ -41,6 +41,8 @@ func CheckCompatibility(ctx context.Context, reader, writer *Schema) ([]string, 
 	switch reader.typ {
 	case Avro:
 		found = compareAvro(w, reader.avro.root, writer.avro.root)
+	case Protobuf:
+		found = compareProtobuf(w, reader.protobuf, writer.protobuf)
 	}
 	if !w.spend(1) {
 		return nil, w.err

@@ -40,7 +40,7 @@ func TestConfluentVerdicts(t *testing.T) {
 		if err := json.Unmarshal([]byte(line), &v); err != nil {
 			t.Fatal(err)
 		}
-		if v.Type != Avro {
+		if v.Type == JSON {
 			continue
 		}
 		reasons := mustCompare(t, mustParse(t, v.Type, v.New), mustParse(t, v.Type, v.Old))

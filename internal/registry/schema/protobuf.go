@@ -3,159 +3,229 @@ package schema
 import (
 	"context"
 	"encoding/base64"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
-	"sync/atomic"
 
-	"github.com/bufbuild/protocompile"
-	"github.com/bufbuild/protocompile/ast"
+	"github.com/bufbuild/protocompile/linker"
 	"github.com/bufbuild/protocompile/parser"
-	"github.com/bufbuild/protocompile/reporter"
+	"github.com/bufbuild/protocompile/walk"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
 	"google.golang.org/protobuf/types/dynamicpb"
 )
 
-const (
-	// rootFile names the schema itself, which has no name in the registry.
-	rootFile = "<schema>"
-
-	// maxBrackets bounds the nesting in a .proto file, and with it the compiler's recursion.
-	maxBrackets = 20_000
-)
+// rootFile names the schema itself, which has no name in the registry.
+const rootFile = "<schema>"
 
 // ProtobufSchema is a compiled .proto file. Callers must not modify it.
 type ProtobufSchema struct {
-	// File lacks the services and options that do not affect encoding.
+	// File lacks the options and services that protoc would reject.
 	File protoreflect.FileDescriptor
 	// Types has the types of the file and its imports, for extensions and google.protobuf.Any.
 	Types *dynamicpb.Types
 
-	// implicit has the entry messages of the text's map fields, which Confluent's message indexes do not count.
+	descriptor *descriptorpb.FileDescriptorProto // of File
+	// implicit has the messages that the text's map and group fields declare, which message indexes do not count.
 	implicit map[protoreflect.FullName]bool
 }
 
 // Message returns the message that the indexes of Confluent's wire format select, or an error if there is none.
 func (s *ProtobufSchema) Message(indexes []int) (protoreflect.MessageDescriptor, error) {
-	var descriptor protoreflect.MessageDescriptor
+	var m protoreflect.MessageDescriptor
 	messages := s.File.Messages()
 	for _, i := range indexes {
-		descriptor = s.findMessage(messages, i)
-		if descriptor == nil || descriptor.IsMapEntry() {
-			return nil, fmt.Errorf("schema has no message at indexes %v", indexes)
+		if i < 0 || i >= messages.Len() {
+			m = nil
+			break
 		}
-		messages = descriptor.Messages()
+		m = messages.Get(i)
+		messages = m.Messages()
 	}
-	return descriptor, nil
+	if m == nil || m.IsMapEntry() || s.implicit[m.FullName()] {
+		return nil, fmt.Errorf("schema has no message at indexes %v", indexes)
+	}
+	return m, nil
 }
 
-func compileProtobuf(ctx context.Context, text string, refs []Source) (*ProtobufSchema, error) {
-	texts := make(map[string]string)
-	for _, ref := range refs {
-		texts[ref.Name] = ref.Text
+// Indexes is the inverse of Message. It returns nil for an imported message, a map entry or a group.
+func (s *ProtobufSchema) Indexes(m protoreflect.MessageDescriptor) []int {
+	if m.ParentFile().Path() != rootFile || m.IsMapEntry() || s.implicit[m.FullName()] {
+		return nil
 	}
-	texts[rootFile] = text
-	s := &ProtobufSchema{implicit: make(map[protoreflect.FullName]bool)}
-	standardImports := protocompile.WithStandardImports(protocompile.CompositeResolver{})
-	var missing atomic.Pointer[string] // the compiler resolves imports concurrently
-	resolve := func(name string) (protocompile.SearchResult, error) {
-		text, ok := texts[name]
-		if !ok {
-			text, ok = builtinImport(name)
+	var indexes []int
+	for d := protoreflect.Descriptor(m); d.Parent() != nil; d = d.Parent() {
+		indexes = append(indexes, d.Index())
+	}
+	slices.Reverse(indexes)
+	return indexes
+}
+
+func (s *ProtobufSchema) serialize() (string, error) {
+	file := proto.CloneOf(s.descriptor)
+	file.Name = new("default")
+	raw, err := proto.MarshalOptions{Deterministic: true, AllowPartial: true}.Marshal(file)
+	return base64.StdEncoding.EncodeToString(raw), err
+}
+
+func parseProtobuf(ctx context.Context, text string, refs []Source) (s *Schema, err error) {
+	l := newProtoLinker(ctx, refs)
+	defer func() {
+		// The linker is stopped with a panic, and the libraries panic on some descriptors that protoc would reject.
+		if r := recover(); r != nil {
+			err = fmt.Errorf("unsupported schema: %v", r)
 		}
-		if !ok {
-			if standard, err := standardImports.FindFileByPath(name); err == nil {
-				return standard, nil
-			}
-			// It may define only options. If a field needs it, linking fails.
-			missing.Store(&name)
-			text = ""
+		if l.work.err != nil {
+			err = l.work.err
 		}
-		result, err := parseProtobuf(name, text)
 		if err != nil {
-			return protocompile.SearchResult{}, err
+			s = nil
 		}
-		file := result.FileDescriptorProto()
-		if name == rootFile {
-			s.findImplicit(result, protoreflect.FullName(file.GetPackage()), file.MessageType)
+		l.work = nil
+	}()
+	isEmpty := strings.TrimSpace(text) == ""
+	if file, ok, err := decodeDescriptor(rootFile, text); ok {
+		if err != nil {
+			return nil, err
 		}
-		simplifyFile(file)
-		return protocompile.SearchResult{Proto: file}, nil
+		// Going through text gives a descriptor the same meaning as the text that is stored for it.
+		if text, err = l.printDescriptor(file); err != nil {
+			return nil, err
+		}
 	}
-	compiler := protocompile.Compiler{
-		Resolver: protocompile.WithStandardImports(protocompile.ResolverFunc(resolve)),
-	}
-	compiled, err := compiler.Compile(ctx, rootFile)
-	if name := missing.Load(); err != nil && name != nil {
-		return nil, fmt.Errorf("import %.200q is not among the schema's references: %w", *name, err)
-	}
+	parsed, err := parseProtoText(rootFile, text)
 	if err != nil {
 		return nil, err
 	}
-	var files protoregistry.Files
-	if err := registerFiles(&files, compiled[0]); err != nil {
+	file := parsed.FileDescriptorProto()
+	s = &Schema{typ: Protobuf, protobuf: &ProtobufSchema{implicit: moveImplicitLast(file)}}
+	if s.text, err = printProto(file, protoPrinter{source: parsed, mapFields: true}); err != nil {
 		return nil, err
 	}
-	s.File = compiled[0]
-	s.Types = dynamicpb.NewTypes(&files)
+	linked, level, err := l.linkRoot(file)
+	if err != nil {
+		return nil, err
+	}
+	if s.normalized, err = printNormalized(parsed, linked, level); err != nil {
+		return nil, err
+	}
+	files := new(protoregistry.Files)
+	if err := registerFiles(files, linked); err != nil {
+		return nil, err
+	}
+	s.protobuf.File = linked
+	s.protobuf.Types = dynamicpb.NewTypes(files)
+	s.protobuf.descriptor = linked.FileDescriptorProto()
+	missing := l.missing
+	s.validate = func() error {
+		if isEmpty {
+			return errors.New("the schema is empty")
+		}
+		if missing != nil {
+			return missing
+		}
+		return validateDescriptor(linked)
+	}
 	return s, nil
 }
 
-func (s *ProtobufSchema) findImplicit(file parser.Result, scope protoreflect.FullName, messages []*descriptorpb.DescriptorProto) {
-	for _, m := range messages {
-		name := scope.Append(protoreflect.Name(m.GetName()))
-		if _, ok := file.MessageNode(m).(*ast.SyntheticMapEntryNode); ok {
-			s.implicit[name] = true
+// validateDescriptor makes the checks of a client that loads the serialized schema.
+func validateDescriptor(linked linker.Result) (err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			err = fmt.Errorf("unsupported schema: %v", r)
 		}
-		s.findImplicit(file, name, m.NestedType)
+	}()
+	imports := new(protoregistry.Files)
+	if err := registerImports(imports, linked); err != nil {
+		return err
 	}
+	_, err = protodesc.NewFile(linked.FileDescriptorProto(), imports)
+	return err
 }
 
-// findMessage returns the message with an index among those that the schema declares, or nil.
-func (s *ProtobufSchema) findMessage(messages protoreflect.MessageDescriptors, index int) protoreflect.MessageDescriptor {
-	for i := range messages.Len() {
-		m := messages.Get(i)
-		if s.implicit[m.FullName()] {
-			continue
-		}
-		if index == 0 {
-			return m
-		}
-		index--
+// printNormalized prints the linked file, in which all ways to write an option look alike. If that lacks options, it
+// prints the parsed file with the linked file's type names instead.
+func printNormalized(parsed parser.Result, linked linker.Result, level optionLevel) (string, error) {
+	p := protoPrinter{source: parsed, mapFields: true, normalize: true}
+	if level == allOptions {
+		return printProto(linked.FileDescriptorProto(), p)
 	}
-	return nil
+	resolved := make(map[protoreflect.FullName]proto.Message)
+	forEachElement(linked.FileDescriptorProto(), func(name protoreflect.FullName, m proto.Message) { resolved[name] = m })
+	forEachElement(parsed.FileDescriptorProto(), func(name protoreflect.FullName, m proto.Message) {
+		switch r := resolved[name].(type) {
+		case *descriptorpb.FieldDescriptorProto:
+			if f, ok := m.(*descriptorpb.FieldDescriptorProto); ok {
+				f.TypeName = r.TypeName
+				f.Extendee = r.Extendee
+			}
+		case *descriptorpb.DescriptorProto:
+			if d, ok := m.(*descriptorpb.DescriptorProto); ok && r.GetOptions().GetMapEntry() {
+				d.Options = r.Options
+			}
+		}
+	})
+	return printProto(parsed.FileDescriptorProto(), p)
 }
 
-// parseProtobuf parses a .proto file, or a base64 FileDescriptorProto, which is what some clients register.
-func parseProtobuf(name, text string) (parser.Result, error) {
-	if raw, err := base64.StdEncoding.DecodeString(text); err == nil {
-		file := new(descriptorpb.FileDescriptorProto)
-		err := proto.UnmarshalOptions{RecursionLimit: maxDepth}.Unmarshal(raw, file)
-		file.Name = &name
-		return parser.ResultWithoutAST(file), err
+// forEachElement visits the messages, fields, oneofs, enums, values, services and methods of a file.
+func forEachElement(file *descriptorpb.FileDescriptorProto, visit func(protoreflect.FullName, proto.Message)) {
+	_ = walk.DescriptorProtos(file, func(name protoreflect.FullName, m proto.Message) error { // only visit can fail
+		visit(name, m)
+		return nil
+	})
+}
+
+// moveImplicitLast returns the messages that the map and group fields of a parsed text declare. It moves them behind
+// their siblings, so that the position of every other message is its index in Confluent's wire format.
+func moveImplicitLast(file *descriptorpb.FileDescriptorProto) map[protoreflect.FullName]bool {
+	implicit := make(map[protoreflect.FullName]bool)
+	move := func(scope protoreflect.FullName, messages []*descriptorpb.DescriptorProto, fields []*descriptorpb.FieldDescriptorProto) {
+		for _, f := range fields {
+			if f.GetType() == descriptorpb.FieldDescriptorProto_TYPE_GROUP {
+				implicit[scope.Append(protoreflect.Name(f.GetTypeName()))] = true
+			}
+		}
+		var declared, others []*descriptorpb.DescriptorProto
+		for _, m := range messages {
+			if name := scope.Append(protoreflect.Name(m.GetName())); implicit[name] || m.GetOptions().GetMapEntry() {
+				implicit[name] = true
+				others = append(others, m)
+			} else {
+				declared = append(declared, m)
+			}
+		}
+		copy(messages, append(declared, others...))
 	}
-	if strings.Count(text, "{")+strings.Count(text, "[")+strings.Count(text, "<") > maxBrackets {
-		return nil, fmt.Errorf("%.200s has more than %d blocks", name, maxBrackets)
-	}
-	handler := reporter.NewHandler(nil)
-	tree, err := parser.Parse(name, strings.NewReader(text), handler)
-	if err != nil {
-		return nil, err
-	}
-	// Confluent's registry prints maps as messages with the map_entry option, which validation would reject.
-	return parser.ResultFromAST(tree, false, handler)
+	move(protoreflect.FullName(file.GetPackage()), file.MessageType, file.Extension)
+	forEachElement(file, func(name protoreflect.FullName, element proto.Message) {
+		if m, ok := element.(*descriptorpb.DescriptorProto); ok {
+			move(name, m.NestedType, slices.Concat(m.Field, m.Extension))
+		}
+	})
+	return implicit
 }
 
 func registerFiles(files *protoregistry.Files, file protoreflect.FileDescriptor) error {
 	if _, err := files.FindFileByPath(file.Path()); err == nil {
 		return nil
 	}
+	if err := registerImports(files, file); err != nil {
+		return err
+	}
+	return files.RegisterFile(file)
+}
+
+func registerImports(files *protoregistry.Files, file protoreflect.FileDescriptor) error {
 	for i := range file.Imports().Len() {
 		if err := registerFiles(files, file.Imports().Get(i).FileDescriptor); err != nil {
 			return err
 		}
 	}
-	return files.RegisterFile(file)
+	return nil
 }

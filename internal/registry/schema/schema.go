@@ -60,8 +60,7 @@ func Parse(ctx context.Context, t Type, text string, refs []Source) (*Schema, er
 	case Avro:
 		return parseAvro(ctx, text, refs)
 	case Protobuf:
-		p, err := compileProtobuf(ctx, text, refs)
-		return &Schema{typ: t, text: text, normalized: text, protobuf: p, validate: func() error { return nil }}, err
+		return parseProtobuf(ctx, text, refs)
 	}
 	return nil, fmt.Errorf("unknown schema type %.200q: want AVRO, PROTOBUF or JSON", t)
 }
@@ -84,6 +83,9 @@ func (s *Schema) Normalized() string { return s.normalized }
 func (s *Schema) Format(format string) (string, error) {
 	if s.typ == Avro && format == "resolved" {
 		return s.avro.print(avroPrinter{})
+	}
+	if s.typ == Protobuf && format == "serialized" {
+		return s.protobuf.serialize()
 	}
 	return s.text, nil
 }

@@ -1,0 +1,191 @@
+package schema
+
+import (
+	"fmt"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+// protoEncodings maps each kind to the representative of the kinds that can replace it.
+var protoEncodings = map[protoreflect.Kind]protoreflect.Kind{
+	protoreflect.Int64Kind:    protoreflect.Int32Kind,
+	protoreflect.Uint32Kind:   protoreflect.Int32Kind,
+	protoreflect.Uint64Kind:   protoreflect.Int32Kind,
+	protoreflect.BoolKind:     protoreflect.Int32Kind,
+	protoreflect.EnumKind:     protoreflect.Int32Kind,
+	protoreflect.Sint64Kind:   protoreflect.Sint32Kind,
+	protoreflect.Sfixed32Kind: protoreflect.Fixed32Kind,
+	protoreflect.Sfixed64Kind: protoreflect.Fixed64Kind,
+	protoreflect.StringKind:   protoreflect.BytesKind,
+}
+
+func encodingOf(f protoreflect.FieldDescriptor) protoreflect.Kind {
+	if kind, ok := protoEncodings[f.Kind()]; ok {
+		return kind
+	}
+	return f.Kind()
+}
+
+// protoComparison matches messages and oneofs by name, and fields by number.
+type protoComparison struct {
+	*work
+	results pairs[protoreflect.MessageDescriptor]
+}
+
+func compareProtobuf(w *work, reader, writer *ProtobufSchema) problems {
+	if r, w := reader.File.Package(), writer.File.Package(); r != w {
+		return problemf("the package is %q in the reader schema, but %q in the writer schema", r, w)
+	}
+	c := protoComparison{w, make(pairs[protoreflect.MessageDescriptor])}
+	return c.compareDeclared(reader.File.Messages(), writer.File.Messages(), writer)
+}
+
+// compareDeclared compares the messages of a file or message, and those that are nested in them.
+func (c protoComparison) compareDeclared(readers, writers protoreflect.MessageDescriptors, writer *ProtobufSchema) (found problems) {
+	byName := make(map[protoreflect.Name]protoreflect.MessageDescriptor)
+	for i := range readers.Len() {
+		byName[readers.Get(i).Name()] = readers.Get(i)
+	}
+	for i := range writers.Len() {
+		w := writers.Get(i)
+		name := string(w.Name())
+		switch r := byName[w.Name()]; {
+		case w.IsMapEntry(): // compared with its field
+		case r != nil:
+			found.addAt(".", name, c.compareMessages(r, w))
+			found.addAt(".", name, c.compareDeclared(r.Messages(), w.Messages(), writer))
+		case !writer.implicit[w.FullName()]:
+			found.addAt(".", name, problemf("the writer schema's message is missing from the reader schema"))
+		}
+	}
+	return found
+}
+
+func fieldsByNumber(m protoreflect.MessageDescriptor) map[protoreflect.FieldNumber]protoreflect.FieldDescriptor {
+	fields := make(map[protoreflect.FieldNumber]protoreflect.FieldDescriptor)
+	for i := range m.Fields().Len() {
+		fields[m.Fields().Get(i).Number()] = m.Fields().Get(i)
+	}
+	return fields
+}
+
+// oneofName returns the name of the oneof in which a field is declared, or "".
+func oneofName(f protoreflect.FieldDescriptor) protoreflect.Name {
+	if oneof := f.ContainingOneof(); oneof != nil && !oneof.IsSynthetic() {
+		return oneof.Name()
+	}
+	return ""
+}
+
+func isRequired(f protoreflect.FieldDescriptor) bool { return f.Cardinality() == protoreflect.Required }
+
+func (c protoComparison) compareMessages(reader, writer protoreflect.MessageDescriptor) problems {
+	return c.results.compareOnce(c.work, reader, writer, func() (found problems) {
+		readers := fieldsByNumber(reader)
+		writers := fieldsByNumber(writer)
+		c.spend(len(readers) + len(writers))
+		readerOneofs := make(map[protoreflect.Name]bool)
+		for i := range reader.Fields().Len() {
+			r := reader.Fields().Get(i)
+			readerOneofs[oneofName(r)] = true
+			if w := writers[r.Number()]; isRequired(r) && (w == nil || !isRequired(w)) {
+				found.addAt(".", string(r.Name()),
+					problemf("field %d is required in the reader schema, but the writer schema does not require it", r.Number()))
+			}
+		}
+		for i := range writer.Fields().Len() {
+			w := writer.Fields().Get(i)
+			var more problems
+			switch r, oneof := readers[w.Number()], oneofName(w); {
+			case r != nil && oneofName(r) == oneof:
+				more = c.compareFields(r, w)
+			case oneof != "" && readerOneofs[oneof]:
+				more.addf("field %d of the writer schema's oneof %s is missing from that oneof in the reader schema", w.Number(), oneof)
+			case r == nil && isRequired(w):
+				more.addf("field %d is required in the writer schema, but missing from the reader schema", w.Number())
+			}
+			found.addAt(".", string(w.Name()), more)
+		}
+		for i := range reader.Oneofs().Len() {
+			oneof := reader.Oneofs().Get(i)
+			found.addAt(".", string(oneof.Name()), checkMovedFields(oneof, writers))
+		}
+		return found
+	})
+}
+
+// checkMovedFields rejects a reader's oneof of which the writer can set two fields, because the reader would keep one.
+func checkMovedFields(oneof protoreflect.OneofDescriptor, writers map[protoreflect.FieldNumber]protoreflect.FieldDescriptor) problems {
+	var moved, other protoreflect.FieldDescriptor
+	for i := range oneof.Fields().Len() {
+		switch w := writers[oneof.Fields().Get(i).Number()]; {
+		case w == nil:
+		case moved == nil && oneofName(w) == "":
+			moved = w
+		default:
+			other = w
+		}
+	}
+	if moved == nil || other == nil {
+		return nil
+	}
+	return problemf("the reader schema's oneof has the fields %s and %s, but the writer schema can set both; "+
+		"move only a single field, and into a new oneof", moved.Name(), other.Name())
+}
+
+func (c protoComparison) compareFields(reader, writer protoreflect.FieldDescriptor) problems {
+	found, ok := c.compareTypes(reader, writer)
+	if !ok {
+		return problemf("field %d is %s in the reader schema, which cannot read the writer schema's %s; use a new field number",
+			reader.Number(), describeType(reader), describeType(writer))
+	}
+	// Confluent compares labels only if both are written, so a plain proto3 field may become repeated.
+	isLabeled := func(f protoreflect.FieldDescriptor) bool {
+		return f.IsList() || f.HasOptionalKeyword() || isRequired(f)
+	}
+	isNumeric := reader.Message() == nil && encodingOf(reader) != protoreflect.BytesKind
+	if isNumeric && reader.IsList() != writer.IsList() && isLabeled(reader) && isLabeled(writer) {
+		return problemf("the numeric field %d is %s in the reader schema, but %s in the writer schema; use a new field number",
+			reader.Number(), reader.Cardinality(), writer.Cardinality())
+	}
+	return found
+}
+
+// compareTypes reports whether two fields have matching types, and returns the problems inside an imported message.
+func (c protoComparison) compareTypes(reader, writer protoreflect.FieldDescriptor) (found problems, ok bool) {
+	r := reader.Message()
+	w := writer.Message()
+	switch {
+	case encodingOf(reader) != encodingOf(writer) || reader.IsMap() != writer.IsMap():
+		return nil, false
+	case r == nil:
+		return nil, true
+	case reader.IsMap() && isValidEntry(r) && isValidEntry(w):
+		found, ok = c.compareTypes(reader.MapValue(), writer.MapValue())
+		return found, ok && encodingOf(reader.MapKey()) == encodingOf(writer.MapKey())
+	case r.FullName() != w.FullName():
+		return nil, false
+	case r.ParentFile().Path() == rootFile && w.ParentFile().Path() == rootFile: // compareDeclared reports these
+		return nil, true
+	}
+	return c.compareMessages(r, w), true
+}
+
+// isValidEntry reports whether a map entry has a key and a value that are not maps. Only Validate requires that.
+func isValidEntry(entry protoreflect.MessageDescriptor) bool {
+	key := entry.Fields().ByNumber(1)
+	value := entry.Fields().ByNumber(2)
+	return key != nil && !key.IsMap() && value != nil && !value.IsMap()
+}
+
+func describeType(f protoreflect.FieldDescriptor) string {
+	switch {
+	case f.IsMap() && isValidEntry(f.Message()):
+		return fmt.Sprintf("map<%s, %s>", describeType(f.MapKey()), describeType(f.MapValue()))
+	case f.Message() != nil:
+		return fmt.Sprintf("%s %s", f.Kind(), f.Message().FullName())
+	case f.Enum() != nil:
+		return fmt.Sprintf("enum %s", f.Enum().FullName())
+	}
+	return f.Kind().String()
+}

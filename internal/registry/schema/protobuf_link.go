@@ -1,0 +1,204 @@
+package schema
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/bufbuild/protocompile"
+	"github.com/bufbuild/protocompile/linker"
+	"github.com/bufbuild/protocompile/options"
+	"github.com/bufbuild/protocompile/parser"
+	"github.com/bufbuild/protocompile/reporter"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protodesc"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+	"google.golang.org/protobuf/types/descriptorpb"
+	"google.golang.org/protobuf/types/dynamicpb"
+)
+
+// protoLinker resolves the imports and the names of a schema. Unlike the library's compiler, it starts no goroutine that
+// could outlive the context.
+type protoLinker struct {
+	work    *work // nil once the schema is parsed
+	texts   map[string]string
+	files   map[string]linker.File // nil while a file's imports are loaded
+	symbols *linker.Symbols        // of files
+	missing error                  // about the first import that has no text
+}
+
+func newProtoLinker(ctx context.Context, refs []Source) *protoLinker {
+	l := &protoLinker{
+		work: &work{ctx: ctx}, texts: make(map[string]string), symbols: new(linker.Symbols),
+		files: map[string]linker.File{rootFile: nil},
+	}
+	for _, ref := range refs {
+		l.texts[ref.Name] = ref.Text
+	}
+	return l
+}
+
+// meteredFile stops the linker when its work is spent. It searches the imports for each name, and public imports can
+// make that exponential.
+type meteredFile struct {
+	linker.File
+	linker *protoLinker
+}
+
+func (f *meteredFile) FindDescriptorByName(name protoreflect.FullName) protoreflect.Descriptor {
+	if w := f.linker.work; w != nil && !w.spend(1) {
+		panic(w.err)
+	}
+	return f.File.FindDescriptorByName(name)
+}
+
+// linkRoot links a copy of the schema's file with as many options as are valid.
+func (l *protoLinker) linkRoot(file *descriptorpb.FileDescriptorProto) (linked linker.Result, level optionLevel, err error) {
+	for _, level = range []optionLevel{allOptions, standardOptions, encodingOptions} {
+		if linked, err = l.link(proto.CloneOf(file), level, nil); err == nil {
+			return linked, level, nil
+		}
+	}
+	if l.missing != nil {
+		err = fmt.Errorf("%w: %w", l.missing, err)
+	}
+	return nil, level, err
+}
+
+func (l *protoLinker) link(file *descriptorpb.FileDescriptorProto, level optionLevel, symbols *linker.Symbols) (linker.Result, error) {
+	simplifyFile(file, level)
+	imports, err := l.loadImports(file)
+	if err != nil {
+		return nil, err
+	}
+	handler := reporter.NewHandler(nil)
+	linked, err := linker.Link(parser.ResultWithoutAST(file), imports, symbols, handler)
+	if err != nil {
+		return nil, err
+	}
+	_, err = options.InterpretOptions(linked, handler)
+	return linked, err
+}
+
+func (l *protoLinker) loadImports(file *descriptorpb.FileDescriptorProto) (imports linker.Files, err error) {
+	defer l.work.leave()
+	if !l.work.enter() {
+		return nil, l.work.err
+	}
+	removeRepeatedImports(file)
+	for _, name := range file.Dependency {
+		imported, seen := l.files[name]
+		if seen && imported == nil {
+			return nil, fmt.Errorf("the imports of %.200q form a cycle", name)
+		}
+		if !seen {
+			l.files[name] = nil
+			if imported, err = l.load(name); err != nil {
+				delete(l.files, name)
+				l.work.err = err // Another attempt with fewer options would fail too.
+				return nil, err
+			}
+			l.files[name] = imported
+		}
+		imports = append(imports, imported)
+	}
+	return imports, nil
+}
+
+var standardImports = protocompile.WithStandardImports(protocompile.CompositeResolver{})
+
+func (l *protoLinker) load(name string) (linker.File, error) {
+	text, ok := l.texts[name]
+	if !ok {
+		text, ok = builtinImport(name)
+	}
+	if !ok {
+		if standard := findStandardImport(name); standard != nil {
+			return linker.NewFileRecursive(standard)
+		}
+		// It may define only options. If a field needs it, linking fails.
+		if l.missing == nil {
+			l.missing = fmt.Errorf("import %.200q is not among the schema's references", name)
+		}
+		text = ""
+	}
+	file, isDescriptor, err := decodeDescriptor(name, text)
+	if !isDescriptor {
+		var parsed parser.Result
+		if parsed, err = parseProtoText(name, text); err == nil {
+			file = parsed.FileDescriptorProto()
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("reference %.200q: %w", name, err)
+	}
+	linked, err := l.link(file, encodingOptions, l.symbols)
+	if err != nil {
+		return nil, err
+	}
+	return &meteredFile{linked, l}, nil
+}
+
+func findStandardImport(name string) protoreflect.FileDescriptor {
+	if found, err := standardImports.FindFileByPath(name); err == nil {
+		return found.Desc
+	}
+	if file, err := protoregistry.GlobalFiles.FindFileByPath(name); err == nil && strings.HasPrefix(name, "google/protobuf/") {
+		return file
+	}
+	return nil
+}
+
+// removeRepeatedImports keeps the first import of each file, which is public if any of them is. Weak imports become
+// ordinary ones, since few runtimes support them.
+func removeRepeatedImports(file *descriptorpb.FileDescriptorProto) {
+	public := publicImports(file)
+	file.Dependency = distinct(file.Dependency)
+	file.PublicDependency = nil
+	file.WeakDependency = nil
+	for i, name := range file.Dependency {
+		if public[name] {
+			file.PublicDependency = append(file.PublicDependency, int32(i))
+		}
+	}
+}
+
+func publicImports(file *descriptorpb.FileDescriptorProto) map[string]bool {
+	public := make(map[string]bool)
+	for _, i := range file.PublicDependency {
+		if 0 <= i && int(i) < len(file.Dependency) {
+			public[file.Dependency[i]] = true
+		}
+	}
+	return public
+}
+
+// printDescriptor converts a descriptor to text. Its custom options are unknown fields until its imports define them.
+func (l *protoLinker) printDescriptor(file *descriptorpb.FileDescriptorProto) (string, error) {
+	imports, err := l.loadImports(file)
+	if err != nil {
+		return "", err
+	}
+	files := new(protoregistry.Files)
+	for _, imported := range imports {
+		if err := registerFiles(files, imported); err != nil {
+			return "", err
+		}
+	}
+	checked, err := protodesc.FileOptions{AllowUnresolvable: true}.New(file, files)
+	if err != nil {
+		return "", err
+	}
+	if err := files.RegisterFile(checked); err != nil {
+		return "", err
+	}
+	raw, err := proto.Marshal(file)
+	if err != nil {
+		return "", err
+	}
+	if err := (proto.UnmarshalOptions{Resolver: dynamicpb.NewTypes(files), RecursionLimit: maxDepth}).Unmarshal(raw, file); err != nil {
+		return "", fmt.Errorf("invalid option: %w", err)
+	}
+	return printProto(file, protoPrinter{})
+}
