@@ -1,14 +1,13 @@
 package certs
 
 import (
-	"errors"
-	"fmt"
 	"regexp"
-	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/dlclark/regexp2/v2"
+
+	"github.com/travisjeffery/jocko/internal/regex"
 )
 
 // pattern is a regular expression of Java.
@@ -21,7 +20,7 @@ type pattern interface {
 
 // compilePattern backtracks only if the syntax requires it, because clients may choose parts of their names.
 func compilePattern(java string) (pattern, error) {
-	text, err := translatePattern(java)
+	text, err := regex.TranslateJava(java)
 	if err != nil {
 		return nil, err
 	}
@@ -29,40 +28,6 @@ func compilePattern(java string) (pattern, error) {
 		return p, nil
 	}
 	return compileBacktracking(text)
-}
-
-var (
-	patternToken = regexp.MustCompile(`(?s)\\Q.*?(?:\\E|$)|\\[pP]\{\w+\}|\\.|\[:\^?[a-z]+:\]|\[\^?\]?|&&|.`)
-	posixClass   = regexp.MustCompile(`^\\([pP])\{(Lower|Upper|ASCII|Alpha|Digit|Alnum|Punct|Graph|Print|Blank|Cntrl|XDigit|Space)\}$`)
-	javaEscape   = regexp.MustCompile(`^\\[hHNRVX]$`)
-)
-
-// translatePattern converts Java's POSIX classes, and rejects syntax that would compile with another meaning.
-func translatePattern(java string) (string, error) {
-	var b strings.Builder
-	inClass := false
-	for _, token := range patternToken.FindAllString(java, -1) {
-		opensClass := token[0] == '[' && !strings.HasPrefix(token, "[:")
-		switch posix := posixClass.FindStringSubmatch(token); {
-		case inClass && (opensClass || token == "&&"):
-			return "", errors.New("nested character classes and && are not supported: list the characters in one class")
-		case javaEscape.MatchString(token):
-			return "", fmt.Errorf("%s is not supported: list the characters in a class", token)
-		case opensClass || token == "]":
-			inClass = opensClass
-		case posix != nil:
-			name := strings.ToLower(posix[2])
-			if posix[1] == "P" {
-				name = "^" + name
-			}
-			token = "[:" + name + ":]"
-			if !inClass {
-				token = "[" + token + "]"
-			}
-		}
-		b.WriteString(token)
-	}
-	return b.String(), nil
 }
 
 // linearPattern matches in linear time.
