@@ -43,6 +43,8 @@ func CheckCompatibility(ctx context.Context, reader, writer *Schema) ([]string, 
 		found = compareAvro(w, reader.avro.root, writer.avro.root)
 	case Protobuf:
 		found = compareProtobuf(w, reader.protobuf, writer.protobuf)
+	case JSON:
+		found = compareJSON(w, reader.json.root, writer.json.root)
 	}
 	if !w.spend(1) {
 		return nil, w.err

@@ -40,9 +40,6 @@ func TestConfluentVerdicts(t *testing.T) {
 		if err := json.Unmarshal([]byte(line), &v); err != nil {
 			t.Fatal(err)
 		}
-		if v.Type == JSON {
-			continue
-		}
 		reasons := mustCompare(t, mustParse(t, v.Type, v.New), mustParse(t, v.Type, v.Old))
 		if v.Backward != (len(reasons) == 0) {
 			t.Errorf("%s %s: want compatible = %v, got %q", v.Type, v.Name, v.Backward, reasons)

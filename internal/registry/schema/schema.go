@@ -46,6 +46,7 @@ type Schema struct {
 	// The one of typ is set.
 	avro     *AvroSchema
 	protobuf *ProtobufSchema
+	json     *jsonSchema
 }
 
 // Parse parses a schema. Protobuf text may be a base64 FileDescriptorProto.
@@ -61,6 +62,8 @@ func Parse(ctx context.Context, t Type, text string, refs []Source) (*Schema, er
 		return parseAvro(ctx, text, refs)
 	case Protobuf:
 		return parseProtobuf(ctx, text, refs)
+	case JSON:
+		return parseJSON(ctx, text, refs)
 	}
 	return nil, fmt.Errorf("unknown schema type %.200q: want AVRO, PROTOBUF or JSON", t)
 }

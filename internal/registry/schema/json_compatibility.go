@@ -1,0 +1,426 @@
+package schema
+
+import (
+	"encoding/json"
+	"math/big"
+	"slices"
+	"strconv"
+)
+
+// jsonBound is a keyword that limits a value or its size.
+type jsonBound struct {
+	keyword  string
+	stricter int // the result of comparing a stricter limit with another
+}
+
+var jsonBounds = map[string][]jsonBound{
+	"string": {{"minLength", 1}, {"maxLength", -1}},
+	"number": {{"minimum", 1}, {"maximum", -1}, {"exclusiveMinimum", 1}, {"exclusiveMaximum", -1}},
+	"array":  {{"minItems", 1}, {"maxItems", -1}},
+	"object": {{"minProperties", 1}, {"maxProperties", -1}},
+}
+
+// jsonComparison compares two schemas keyword by keyword, as Confluent does. It does not decide whether the reader
+// accepts every value of the writer, so it rejects some changes that rewrite a constraint in another form.
+type jsonComparison struct {
+	*work
+	results      pairs[*jsonNode]
+	patterns     map[string]*jsonPattern
+	alternatives map[*jsonNode][]*jsonNode
+}
+
+func compareJSON(w *work, reader, writer *jsonNode) problems {
+	c := jsonComparison{w, make(pairs[*jsonNode]), make(map[string]*jsonPattern), make(map[*jsonNode][]*jsonNode)}
+	return c.compare(reader, writer)
+}
+
+func (n *jsonNode) target() *jsonNode {
+	if n.kind == "$ref" {
+		return n.parts[0]
+	}
+	return n
+}
+
+func (n *jsonNode) isCombination() bool {
+	return n.kind == "allOf" || n.kind == "anyOf" || n.kind == "oneOf"
+}
+
+// String describes the node for a message.
+func (n *jsonNode) String() string {
+	switch {
+	case n.integer:
+		return "integer"
+	case n.isCombination() && len(n.parts) <= 5:
+		text := n.kind + "("
+		for i, part := range n.parts {
+			if i > 0 {
+				text += ", "
+			}
+			if part = part.target(); part.isCombination() {
+				text += part.kind
+			} else {
+				text += part.String()
+			}
+		}
+		return text + ")"
+	}
+	return n.kind
+}
+
+func (c jsonComparison) compare(reader, writer *jsonNode) problems {
+	reader = reader.target()
+	writer = writer.target()
+	if !c.spend(1) || reader.kind == anyValue || writer.kind == noValue {
+		return nil
+	}
+	if reader.kind == "const" && writer.kind == "const" { // There can be thousands in a oneOf, too many to remember.
+		return c.compareValues([]any{reader.keywords.get("const")}, []any{writer.keywords.get("const")})
+	}
+	return c.results.compareOnce(c.work, reader, writer, func() problems {
+		switch {
+		case reader.isCombination() && writer.isCombination():
+			return c.compareCombinations(reader, writer)
+		case reader.isCombination() && (reader.kind != "allOf" || len(reader.parts) == 1):
+			return c.compareAny(reader, writer, reader.parts, []*jsonNode{writer})
+		case writer.isCombination() && (writer.kind == "allOf" || len(writer.parts) == 1):
+			return c.compareAny(reader, writer, []*jsonNode{reader}, writer.parts)
+		case reader.kind != writer.kind:
+			return newTypeProblem(reader, writer)
+		}
+		found := c.compareBounds(reader, writer)
+		found.add(c.compareKeywords(reader, writer))
+		return found
+	})
+}
+
+func newTypeProblem(reader, writer *jsonNode) problems {
+	return problemf("the type is %s in the reader schema, but %s in the writer schema", reader, writer)
+}
+
+// compareAny requires one compatible pair of parts. Otherwise it explains a pair of the same kind, if there is one.
+func (c jsonComparison) compareAny(reader, writer *jsonNode, readers, writers []*jsonNode) problems {
+	closest := newTypeProblem(reader, writer)
+	for _, r := range readers {
+		for _, w := range writers {
+			found := c.compare(r, w)
+			if found == nil {
+				return nil
+			}
+			if r.target().kind == w.target().kind {
+				closest = found
+			}
+		}
+	}
+	return closest
+}
+
+// distinctParts returns the parts of a combination without those that are written twice.
+func (c jsonComparison) distinctParts(n *jsonNode) []*jsonNode {
+	if parts, ok := c.alternatives[n]; ok {
+		return parts
+	}
+	seen := make(map[string]bool)
+	c.alternatives[n] = slices.DeleteFunc(slices.Clone(n.parts), func(part *jsonNode) bool {
+		if part.keywords == n.keywords { // It stands for some of the keywords of n.
+			return false
+		}
+		key := part.kind + c.formatValue(part.keywords)
+		repeated := seen[key]
+		seen[key] = true
+		return repeated
+	})
+	return c.alternatives[n]
+}
+
+func (c jsonComparison) compareCombinations(reader, writer *jsonNode) problems {
+	readers := c.distinctParts(reader)
+	writers := c.distinctParts(writer)
+	widens := reader.kind == "anyOf" || len(writers) == 1 && (len(readers) == 1 || reader.kind == "oneOf") ||
+		len(readers) == 1 && writer.kind == "allOf"
+	switch {
+	case reader.kind != writer.kind && !widens:
+		return newTypeProblem(reader, writer)
+	case len(readers) > len(writers) && reader.kind == "allOf":
+		return problemf("the reader schema's %s has more constraints than the writer schema's %s", reader, writer)
+	case len(readers) < len(writers) && writer.kind != "allOf":
+		return problemf("the reader schema's %s has fewer alternatives than the writer schema's %s", reader, writer)
+	}
+	// Each part of the shorter list needs a part of its own in the other.
+	shorter, longer := writers, readers
+	compare := func(i, j int) problems { return c.compare(readers[j], writers[i]) }
+	if len(readers) < len(writers) {
+		shorter, longer = readers, writers
+		compare = func(i, j int) problems { return c.compare(readers[i], writers[j]) }
+	}
+	m := matching{work: c.work, partners: make([]int, len(longer)), visited: make([]int, len(longer))}
+	m.fits = func(i, j int) bool { return compare(i, j) == nil }
+	for i, part := range shorter {
+		if m.assign(i, i+1) {
+			continue
+		}
+		found := problemf("the reader schema's %s and the writer schema's %s have no compatible counterpart for subschema %d (%s)",
+			reader, writer, i+1, part.target())
+		for j, other := range longer {
+			if m.partners[j] == 0 && other.target().kind == part.target().kind {
+				found.add(compare(i, j))
+				break
+			}
+		}
+		return found
+	}
+	return nil
+}
+
+// matching finds a maximum bipartite matching with augmenting paths.
+type matching struct {
+	*work
+	fits     func(i, j int) bool
+	partners []int // by j: i+1, or 0
+	visited  []int // by j: the last round that tried to reassign its partner
+	last     int   // the j of the last assignment
+}
+
+// assign finds a partner for i. It tries the free ones first, from the last assignment on, so that lists in the same
+// order take linear time.
+func (m *matching) assign(i, round int) bool {
+	defer m.leave()
+	if !m.enter() {
+		return false
+	}
+	for offset := range m.partners {
+		j := (m.last + offset) % len(m.partners)
+		if m.spend(1) && m.partners[j] == 0 && m.fits(i, j) {
+			m.partners[j] = i + 1
+			m.last = j
+			return true
+		}
+	}
+	for j, partner := range m.partners {
+		if !m.spend(1) || partner == 0 || m.visited[j] == round || !m.fits(i, j) {
+			continue
+		}
+		m.visited[j] = round
+		if m.assign(partner-1, round) {
+			m.partners[j] = i + 1
+			return true
+		}
+	}
+	return false
+}
+
+// numberOf returns the value of a keyword, or nil if it is not a number.
+func (c jsonComparison) numberOf(n *jsonNode, keyword string) (json.Number, *big.Rat) {
+	text, ok := n.keywords.get(keyword).(json.Number)
+	if !ok {
+		return "", nil
+	}
+	c.spend(len(text))
+	value, _ := new(big.Rat).SetString(string(text))
+	return text, value
+}
+
+func (c jsonComparison) compareBounds(reader, writer *jsonNode) (found problems) {
+	for _, b := range jsonBounds[reader.kind] {
+		readerText, r := c.numberOf(reader, b.keyword)
+		writerText, w := c.numberOf(writer, b.keyword)
+		if r != nil && w == nil {
+			found.addf("the reader schema has %s %.40s, but the writer schema has none", b.keyword, readerText)
+		} else if r != nil && r.Cmp(w) == b.stricter {
+			found.addf("%s is %.40s in the reader schema, which is stricter than %.40s in the writer schema", b.keyword, readerText, writerText)
+		}
+	}
+	return found
+}
+
+func (c jsonComparison) compareKeywords(reader, writer *jsonNode) (found problems) {
+	switch reader.kind {
+	case "string":
+		if pattern, ok := reader.keywords.get("pattern").(string); ok && writer.keywords.get("pattern") != pattern {
+			found.addf("the reader schema has the pattern %.200q, but the writer schema has another or none", pattern)
+		}
+	case "number":
+		if reader.integer && !writer.integer {
+			found = newTypeProblem(reader, writer)
+		}
+		text, r := c.numberOf(reader, "multipleOf")
+		_, w := c.numberOf(writer, "multipleOf")
+		if r != nil && (w == nil || r.Cmp(w) != 0 && (r.Sign() == 0 || !w.Quo(w, r).IsInt())) {
+			found.addf("the reader schema requires a multiple of %.40s, but the writer schema does not", text)
+		}
+	case "enum":
+		return c.compareValues(valueOf[[]any](reader.keywords, "enum"), valueOf[[]any](writer.keywords, "enum"))
+	case "not":
+		if c.compare(writer.parts[0], reader.parts[0]) != nil {
+			found.addf(`the reader schema's "not" excludes values that the writer schema's does not`)
+		}
+	case opaque:
+		if ref := valueOf[string](reader.keywords, "$ref"); ref != valueOf[string](writer.keywords, "$ref") {
+			found.addf("the reader schema's $ref %.200q is not resolved, and differs from the writer schema's", ref)
+		}
+	case "array":
+		return c.compareArrays(reader, writer)
+	case "object":
+		found = c.compareProperties(reader.object, writer.object)
+		found.add(c.compareContent("properties", reader.object.additional, writer.object.additional))
+		found.add(c.compareDependencies(reader.object, writer.object))
+	}
+	return found
+}
+
+// formatValue returns the same text for equal values.
+func (c jsonComparison) formatValue(v any) string {
+	if c.err != nil {
+		return ""
+	}
+	text := jsonStyle{sorted: true, number: func(n json.Number) string {
+		value, _ := new(big.Rat).SetString(string(n)) // decodeJSON has checked it
+		return value.RatString()
+	}}.format(v)
+	c.spend(1 + len(text)/16)
+	return text
+}
+
+func (c jsonComparison) compareValues(readers, writers []any) (found problems) {
+	allowed := make(map[string]bool)
+	for _, v := range readers {
+		allowed[c.formatValue(v)] = true
+	}
+	for _, v := range writers {
+		if !allowed[c.formatValue(v)] && c.err == nil {
+			found.addf("the writer schema allows the value %.100s, but the reader schema does not", jsonStyle{}.format(v))
+		}
+	}
+	return found
+}
+
+func (c jsonComparison) compareContent(what string, reader, writer content) (found problems) {
+	switch {
+	case writer.closed || reader == content{}:
+	case reader.closed:
+		found.addf("the writer schema allows additional %s, but the reader schema does not", what)
+	case writer.node == nil:
+		found.addf("the writer schema allows any additional %s, but the reader schema has a schema for them", what)
+	default:
+		found.addAt(".", "(additional "+what+")", c.compare(reader.node, writer.node))
+	}
+	return found
+}
+
+// contentFor returns what an object allows for a property that it does not list.
+func (c jsonComparison) contentFor(o *jsonObject, name string) content {
+	for _, p := range o.patterns {
+		if !c.spend(1 + len(p.pattern)/64) {
+			break
+		}
+		if c.patterns[p.pattern] == nil {
+			c.patterns[p.pattern] = &jsonPattern{source: p.pattern}
+		}
+		if c.patterns[p.pattern].matches(c.work, name) {
+			return content{node: p.node}
+		}
+	}
+	if len(o.patterns) > 0 && o.additional.node == nil { // Confluent does not consider such an object open.
+		return content{closed: true}
+	}
+	return o.additional
+}
+
+// compareRemoved checks a property or item that only the writer lists.
+func (c jsonComparison) compareRemoved(what string, reader content, writer *jsonNode) problems {
+	if reader.node != nil {
+		return c.compare(reader.node, writer)
+	}
+	if reader.closed && writer.target().kind != noValue {
+		return problemf("the writer schema has this %s, but the reader schema lacks it and has a closed content model", what)
+	}
+	return nil
+}
+
+// compareAdded checks a property or item that only the reader lists. closing is the keyword that closes the content.
+func (c jsonComparison) compareAdded(what, closing string, reader *jsonNode, writer content) problems {
+	if writer.node != nil {
+		return c.compare(reader, writer.node)
+	}
+	if !writer.closed && reader.target().kind != anyValue {
+		return problemf("the reader schema adds this %s, but the writer schema has an open content model, so its data may "+
+			`already have a value of any type there; only a writer schema with "%s": false allows adding one`, what, closing)
+	}
+	return nil
+}
+
+func (c jsonComparison) compareProperties(reader, writer *jsonObject) (found problems) {
+	for _, name := range sortedKeys(reader.properties) {
+		c.spend(2 + len(name)/64)
+		r := reader.properties[name]
+		w := writer.properties[name]
+		var more problems
+		newlyRequired := reader.required[name] && !writer.required[name]
+		if w != nil {
+			more.add(c.compare(r, w))
+		} else {
+			allowed := c.contentFor(writer, name)
+			more.add(c.compareAdded("property", "additionalProperties", r, allowed))
+			newlyRequired = reader.required[name] && allowed != content{}
+		}
+		if newlyRequired && !r.hasDefault {
+			more.addf("the reader schema requires the property, but the writer schema does not; make it optional or give it a default")
+		}
+		found.addAt(".", name, more)
+	}
+	for _, name := range sortedKeys(writer.properties) {
+		if c.spend(2+len(name)/64) && reader.properties[name] == nil {
+			found.addAt(".", name, c.compareRemoved("property", c.contentFor(reader, name), writer.properties[name]))
+		}
+	}
+	return found
+}
+
+func (c jsonComparison) compareDependencies(reader, writer *jsonObject) (found problems) {
+	for _, name := range sortedKeys(reader.dependentNames) {
+		writers, ok := writer.dependentNames[name]
+		c.spend(2 + len(writers) + len(reader.dependentNames[name]))
+		writers = slices.Sorted(slices.Values(writers))
+		isAdded := func(other string) bool {
+			_, ok := slices.BinarySearch(writers, other)
+			return !ok
+		}
+		if !ok || slices.ContainsFunc(reader.dependentNames[name], isAdded) {
+			found.addAt(".", name, problemf("the property depends on properties in the reader schema on which it does not in the writer schema"))
+		}
+	}
+	for _, name := range sortedKeys(reader.dependentSchemas) {
+		if w := writer.dependentSchemas[name]; c.spend(2) && w == nil {
+			found.addAt(".", name, problemf("the property has a dependent schema in the reader schema, but none in the writer schema"))
+		} else if w != nil {
+			found.addAt(".", "(dependency of "+name+")", c.compare(reader.dependentSchemas[name], w))
+		}
+	}
+	return found
+}
+
+func (c jsonComparison) compareArrays(reader, writer *jsonNode) (found problems) {
+	r := reader.array
+	w := writer.array
+	if r.items != nil && w.items == nil {
+		found.addf(`the reader schema has a schema for all "items", but the writer schema has none`)
+	} else if r.items != nil {
+		found.addAt("", "[]", c.compare(r.items, w.items))
+	}
+	for i := 0; i < max(len(r.tuple), len(w.tuple)) && c.spend(1); i++ {
+		var more problems
+		switch {
+		case i >= len(r.tuple):
+			more = c.compareRemoved("item", r.additional, w.tuple[i])
+		case i >= len(w.tuple):
+			more = c.compareAdded("item", "additionalItems", r.tuple[i], w.additional)
+		default:
+			more = c.compare(r.tuple[i], w.tuple[i])
+		}
+		found.addAt("", "["+strconv.Itoa(i)+"]", more)
+	}
+	found.add(c.compareContent("items", r.additional, w.additional))
+	if reader.keywords.get("uniqueItems") == true && writer.keywords.get("uniqueItems") != true {
+		found.addf("the reader schema requires unique items, but the writer schema does not")
+	}
+	return found
+}

@@ -1,0 +1,90 @@
+package schema
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+const (
+	draft4    = `"$schema":"http://json-schema.org/draft-04/schema#",`
+	draft2019 = `"$schema":"https://json-schema.org/draft/2019-09/schema",`
+	draft2020 = `"$schema":"https://json-schema.org/draft/2020-12/schema",`
+)
+
+func TestValidateJSON(t *testing.T) {
+	refs := []Source{
+		{"unit.json", `{"enum":["kg"]}`},
+		{"common.json", `{"definitions":{"a/b":{"type":"integer"},"unit":{"$ref":"unit.json"}}}`},
+		{"money", `{"$id":"https://acme.test/money","type":"number"}`},
+	}
+	for _, c := range []struct{ schema, valid, invalid, reason string }{
+		{`{"properties":{"a":{"type":"string"}}}`, `{"a":""}`, `{"a":1}`, "'/a': got number, want string"},
+		{`{"$schema":"https://acme.test/meta","type":"null"}`, `null`, `1`, "want null"},
+		{`{` + draft4 + `"maximum":1,"exclusiveMaximum":true}`, `0`, `1`, "exclusiveMaximum"},
+		{`{` + draft2020 + `"prefixItems":[{"$ref":"#n"}],"items":false,"$defs":{"n":{"$anchor":"n","const":1}}}`, `[1]`, `[1,1]`, "false"},
+		{`{` + draft2019 + `"properties":{"a":true},"unevaluatedProperties":false}`, `{"a":1}`, `{"b":1}`, "/b"},
+		{`{"$ref":"common.json#/definitions/a~1b"}`, `1`, `1.5`, "want integer"},
+		{`{"$id":"https://acme.test/a/b.json","items":{"$ref":"./common.json#/definitions/unit"}}`, `["kg"]`, `["g"]`, "kg"},
+		{`{"$ref":"https://acme.test/money"}`, `1`, `"1"`, "want number"},
+		{`{"pattern":"^\\p{Alpha}+$"}`, `"ab"`, `"a1"`, "does not match"},
+		{`{"pattern":"(?<!x)a(?=b)"}`, `"cab"`, `"xab"`, "does not match"},
+		{`{"pattern":"b"}`, `"a\nbc"`, `"a"`, "does not match"},
+		{`true`, `1`, `1 2`, "invalid JSON"},
+	} {
+		s := mustParseNew(t, JSON, c.schema, refs...)
+		if err := s.ValidateJSON([]byte(c.valid)); err != nil {
+			t.Errorf("%s rejects %s: %v", c.schema, c.valid, err)
+		}
+		if err := s.ValidateJSON([]byte(c.invalid)); !strings.Contains(fmt.Sprint(err), c.reason) {
+			t.Errorf("%s with %s: got %v, want %s", c.schema, c.invalid, err, c.reason)
+		}
+	}
+}
+
+// doublingJSON returns a schema that applies its last definition 2^levels times.
+func doublingJSON(draft, keyword string, levels int, last string) string {
+	definitions := join(levels, func(i int) string {
+		return fmt.Sprintf(`"d%d":{%q:[{"$ref":"#/definitions/d%[3]d"},{"title":"t","$ref":"#/definitions/d%[3]d"}]}`, i, keyword, i+1)
+	})
+	return fmt.Sprintf(`{%s"$ref":"#/definitions/d0","definitions":{%s,"d%d":%s}}`, draft, definitions, levels, last)
+}
+
+func join(n int, element func(int) string) string {
+	elements := make([]string, n)
+	for i := range elements {
+		elements[i] = element(i)
+	}
+	return strings.Join(elements, ",")
+}
+
+func TestValidateJSONIsBounded(t *testing.T) {
+	for _, c := range [][2]string{
+		{doublingJSON("", "oneOf", 60, `{"type":"string"}`), `1`},
+		{doublingJSON(draft2020, "allOf", 60, `{"type":"integer"}`), `1`},
+		{`{"pattern":"^(?=a)(a|aa|a+)*\\1$"}`, `"` + strings.Repeat("a", 100) + `!"`},
+	} {
+		if err := mustParseNew(t, JSON, c[0]).ValidateJSON([]byte(c[1])); !errors.Is(err, ErrTooComplex) {
+			t.Errorf("%.100s: got %v", c[0], err)
+		}
+	}
+}
+
+func TestFilesAreNeverRead(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "local.json")
+	if err := os.WriteFile(file, []byte(`{}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Chdir(filepath.Dir(file))
+	for _, ref := range []string{"local.json", "file://" + filepath.ToSlash(file)} {
+		s := mustParse(t, JSON, fmt.Sprintf(`{"$ref":%q}`, ref))
+		for _, err := range []error{s.Validate(), s.ValidateJSON([]byte("1"))} {
+			if !strings.Contains(fmt.Sprint(err), "not among the schema's references") {
+				t.Errorf("%s: got %v", ref, err)
+			}
+		}
+	}
+}
