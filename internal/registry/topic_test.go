@@ -1,0 +1,244 @@
+package registry_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/jockotest"
+)
+
+// compactEagerly makes brokers compact _schemas, and drop its tombstones, within seconds.
+var compactEagerly = []jockotest.Option{
+	jockotest.Config("log.roll.ms", "1000"), jockotest.Config("log.cleaner.min.cleanable.ratio", "0"),
+	jockotest.Config("log.cleaner.delete.retention.ms", "5000"), jockotest.Config("log.cleaner.backoff.ms", "500"),
+}
+
+// startOnForeignLog starts a registry on the records that another one wrote while it was disabled. Each line has a key
+// and, after a space, a value.
+func startOnForeignLog(t *testing.T, lines string, opts ...jockotest.Option) *jockotest.Broker {
+	t.Helper()
+	opts = append(opts, jockotest.Dir(t.TempDir()))
+	b := jockotest.Start(t, opts...)
+	b.CreateTopic("_schemas", 1, jockotest.TopicConfig("cleanup.policy", "compact"))
+	cl := newKafkaClient(t, b)
+	for line := range strings.SplitSeq(strings.TrimSpace(lines), "\n") {
+		key, value, hasValue := strings.Cut(line, " ")
+		r := &kgo.Record{Topic: "_schemas", Key: []byte(key)}
+		if hasValue {
+			r.Value = []byte(value)
+		}
+		if err := cl.ProduceSync(t.Context(), r).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cl.Close()
+	b.Stop()
+	return jockotest.Start(t, append(opts, jockotest.SchemaRegistry())...)
+}
+
+// readTopic returns the records of _schemas in the form that startOnForeignLog takes.
+func readTopic(t *testing.T, b *jockotest.Broker) string {
+	var lines strings.Builder
+	cl := newKafkaClient(t, b, kgo.ConsumeTopics("_schemas"))
+	defer cl.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	for ctx.Err() == nil {
+		cl.PollFetches(ctx).EachRecord(func(r *kgo.Record) { fmt.Fprintf(&lines, "%s %s\n", r.Key, r.Value) })
+	}
+	return lines.String()
+}
+
+// awaitCompaction lets the cleaner reach everything that has been written so far.
+func awaitCompaction(e endpoint) {
+	for range 4 {
+		time.Sleep(10 * time.Second)
+		e.expect("PUT /config/filler", `{"compatibility":"NONE"}`) // the active segment rolls at a write
+	}
+}
+
+const foreignLog = `
+{"keytype":"NOOP","magic":0}
+{"keytype":"SCHEMA","subject":"a","version":1,"magic":1} {"subject":"a","version":1,"id":10,"schema":"{\"type\": \"string\"}","deleted":false}
+{"keytype":"CONFIG","subject":null,"magic":0} {"compatibilityLevel":"FULL"}
+{"keytype":"MODE","subject":"a","magic":0} {"subject":"a","mode":"READONLY"}
+{"keytype":"SCHEMA","subject":"b","version":1,"magic":1} {"subject":"b","version":1,"id":11,"schema":"\"int\"","deleted":false}
+{"keytype":"DELETE_SUBJECT","subject":"b","magic":0} {"subject":"b","version":1}
+{"keytype":"CLEAR_SUBJECT","subject":"b","magic":0} {"subject":"b"}
+{"keytype":"SCHEMA","subject":"c","version":1,"magic":1} {"subject":"c","version":1,"id":12,"schema":"\"int\"","deleted":false}
+{"keytype":"DELETE_SUBJECT","subject":"c","magic":0} {"subject":"c","version":1}
+{"keytype":"SCHEMA","subject":":.other:a","version":1,"magic":1} {"subject":":.other:a","version":1,"id":10,"schema":"\"null\""}
+{"keytype":"ASSOC","magic":0} {"kept":true}
+garbage {}
+{"keytype":"SCHEMA","subject":"ruled","version":1,"magic":1} {"id":13,"schema":"\"int\"","ruleSet":{"domainRules":[{"name":"encrypt"}]}}
+{"keytype":"CONFIG","subject":"grouped","magic":0} {"subject":"grouped","compatibilityGroup":"major"}
+{"subject":"respelled","version":1,"magic":1,"keytype":"SCHEMA"} {"id":14,"schema":"\"bytes\""}
+{"keytype":"SCHEMA","subject":"gone","version":1,"magic":1} {"subject":"gone","version":1,"id":99,"schema":"\"long\"","deleted":true}
+{"keytype":"SCHEMA","subject":"gone","version":1,"magic":1}
+`
+
+func TestAnotherRegistrysLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startOnForeignLog(t, foreignLog, jockotest.Config("log.cleaner.enable", "false"))
+		e := newEndpoint(t, b)
+		e.expect("GET /subjects?deleted=true", "", `["a","c","respelled","ruled"]`)
+		e.expect("GET /subjects", "", `["a","respelled","ruled"]`)
+		e.expect("GET /config", "", "FULL")
+		e.expect("GET /mode/a", "", "READONLY")
+		e.expect("GET /schemas/ids/10", "", `"schemaType":"AVRO"`, "string")
+		e.expect("POST /subjects/a/versions", body(`"string"`), `"id":10`) // although the stored text is not canonical
+		e.expectError("POST /subjects/grouped/versions", orderV1, 42205, "compatibilityGroup")
+		e.expect("PUT /config", `{"compatibility":"BACKWARD"}`)
+		e.expect("POST /subjects/ruled/versions", body(`"long"`), `"id":100`, "encrypt")
+		e.expect("DELETE /subjects/respelled", "")
+		e.expect("DELETE /subjects/respelled?permanent=true", "")
+		e.expect("POST /subjects/<new>/versions", body(`"int"`), `"id":12`)
+
+		log := readTopic(t, b)
+		for _, want := range []string{
+			`{"keytype":"CONFIG","subject":null,"magic":0} {"compatibilityLevel":"BACKWARD"}`,
+			`{"keytype":"DELETE_SUBJECT","subject":"respelled","magic":0} {"subject":"respelled","version":1}`,
+			`{"subject":"respelled","version":1,"magic":1,"keytype":"SCHEMA"} ` + "\n",
+			`{"keytype":"SCHEMA","subject":"<new>","version":1,"magic":1} {"subject":"<new>","version":1,"id":12,`,
+			`"__jocko_highest_id","magic":0} {"id":99}`,
+		} {
+			if !strings.Contains(log, want) {
+				t.Errorf("_schemas lacks %s:\n%s", want, log)
+			}
+		}
+	})
+}
+
+func TestIDIsNotReusedAfterCompaction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := jockotest.Start(t, append(compactEagerly, jockotest.SchemaRegistry())...)
+		e := newEndpoint(t, b)
+		e.expect("POST /subjects/orders/versions", orderV1, `"id":1`)
+		e.expect("DELETE /subjects/orders", "")
+		e.expect("DELETE /subjects/orders?permanent=true", "")
+		awaitCompaction(e)
+		if log := readTopic(t, b); strings.Contains(log, `"SCHEMA"`) {
+			t.Fatalf("the schema was not compacted away:\n%s", log)
+		}
+		b.Restart()
+		newEndpoint(t, b).expect("POST /subjects/orders/versions", orderV2, `"id":2`)
+	})
+}
+
+func TestTopicIsProtected(t *testing.T) {
+	b := jockotest.Start(t, jockotest.SchemaRegistry())
+	e := newEndpoint(t, b)
+	e.expect("POST /subjects/orders/versions", orderV1)
+	cl := newKafkaClient(t, b)
+	err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: "_schemas", Key: []byte("k")}).FirstErr()
+	if !errors.Is(err, kerr.InvalidTopicException) {
+		t.Errorf("a client's write returned %v", err)
+	}
+	change := []kadm.AlterConfig{{Name: "cleanup.policy", Value: new("compact,delete")}}
+	if _, err := kadm.NewClient(cl).AlterTopicConfigs(t.Context(), change, "_schemas"); err != nil {
+		t.Fatal(err)
+	}
+	e.expectError("POST /subjects/orders/versions", orderV2, 50001, "cleanup.policy=compact")
+	e.expect("GET /schemas/ids/1", "")
+}
+
+// A ledger records the registrations that were acknowledged.
+type ledger struct {
+	mu       sync.Mutex
+	byID     map[int]string
+	versions map[string]int // IDs, by path
+}
+
+// register registers a schema, and checks the response against the earlier ones. It returns "" after a failure.
+func (l *ledger) register(e endpoint, subject, schema string, isKept bool) (path string) {
+	status, response, err := e.send("POST /subjects/"+subject+"/versions", body(schema))
+	if err != nil || status >= http.StatusInternalServerError {
+		return ""
+	}
+	var got struct{ ID, Version int }
+	if err := json.Unmarshal([]byte(response), &got); err != nil || got.ID == 0 {
+		e.t.Errorf("registration failed: %s", response)
+		return ""
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if other, ok := l.byID[got.ID]; ok && other != schema {
+		e.t.Errorf("ID %d was given to %s and to %s", got.ID, other, schema)
+	}
+	l.byID[got.ID] = schema
+	path = fmt.Sprintf("/subjects/%s/versions/%d", subject, got.Version)
+	if other, ok := l.versions[path]; ok && other != got.ID {
+		e.t.Errorf("%s was given to IDs %d and %d", path, other, got.ID)
+	}
+	if isKept {
+		l.versions[path] = got.ID
+	}
+	return path
+}
+
+func TestConcurrentRegistrationsSurviveKills(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := jockotest.StartCluster(t, 3, append(compactEagerly, jockotest.SchemaRegistry())...)
+		l := ledger{byID: make(map[int]string), versions: make(map[string]int)}
+		ctx, stop := context.WithCancel(t.Context())
+		var clients sync.WaitGroup
+		for i := range 6 {
+			e := newEndpoint(t, c.Brokers[i%3])
+			clients.Go(func() {
+				for n := 0; ctx.Err() == nil; n++ {
+					// The clients act at the same instants, on the same subjects, and often with the same schemas.
+					time.Sleep(time.Until(time.Now().Truncate(time.Second / 2).Add(time.Second / 2)))
+					field := fmt.Sprintf(`{"name":"f%d_%d","type":"int","default":0}`, time.Now().Unix(), rand.IntN(3))
+					l.register(e, fmt.Sprint("shared", rand.IntN(8)), avroRecord(field), true)
+					temporary := fmt.Sprint("temporary", i, "_", n)
+					if path := l.register(e, temporary, `{"type":"fixed","name":"`+temporary+`","size":1}`, false); path != "" {
+						_, _, _ = e.send("DELETE "+path, "")
+						_, _, _ = e.send("DELETE "+path+"?permanent=true", "")
+					}
+				}
+			})
+		}
+		adm := kadm.NewClient(newKafkaClient(t, c.Brokers[0], kgo.SeedBrokers(c.Addrs()...), kgo.MetadataMinAge(10*time.Millisecond)))
+		for range 6 {
+			time.Sleep(10 * time.Second)
+			topics, err := adm.ListTopics(t.Context(), "_schemas")
+			if err != nil {
+				t.Fatal(err)
+			}
+			leader := c.Brokers[topics["_schemas"].Partitions[0].Leader-1]
+			leader.Kill()
+			time.Sleep(3 * time.Second)
+			leader.Start()
+		}
+		stop()
+		clients.Wait()
+
+		if strings.Contains(readTopic(t, c.Brokers[0]), `"temporary0_0"`) {
+			t.Error("_schemas was not compacted")
+		}
+		c.Stop()
+		c.Start()
+		if len(l.versions) < 300 {
+			t.Errorf("only %d versions were acknowledged", len(l.versions))
+		}
+		e := newEndpoint(t, c.Brokers[0])
+		for path, id := range l.versions {
+			e.expect("GET "+path, "", fmt.Sprintf(`"id":%d,`, id))
+			e.expect(fmt.Sprintf("GET /schemas/ids/%d/schema", id), "", l.byID[id])
+		}
+		l.register(e, "last", `"boolean"`, false)
+	})
+}
