@@ -230,6 +230,11 @@ var workloads = []*workload{
 		ownBrokers: true, long: true, run: importKafka(shape{topics: 10, parts: 100, bytes: 11_000_000}),
 		goals: []goal{lower("import s", 0, 0).atMost(30), lower("peak RSS MiB", 0, 0).atMost(200)},
 	},
+	{
+		name: "schema-registry", title: "start with 100,000 Avro schemas of 12 fields, and lookups by ID (Jocko only)", placement: free,
+		ownBrokers: true, run: loadSchemas,
+		goals: []goal{lower("load s", 0, 0).atMost(3), lower("peak RSS MiB", 0, 0).atMost(150), lower("lookup p99 ms", 0, 0).atMost(1)},
+	},
 	restartPartitionsRow(10_000),
 	restartPartitionsRow(100_000, lower("restart s", 0, 0).atMost(10)),
 	scalePartitionsRow(1000),

@@ -87,6 +87,7 @@ func TestChartTemplate(t *testing.T) {
 	run(t, "helm", "lint", "--strict", chart, "--set=clusterSecret.existingSecret=own")
 	values := `
 sasl: {enabled: true, admin: {existingSecret: admin}}
+schemaRegistry: {enabled: true}
 external: {enabled: true, port: 443, hosts: [a.example.com, 192.0.2.1, "2001:db8::1"]}
 config: {log.retention.bytes: 10737418240, auto.create.topics.enable: false, ssl.principal.mapping.rules: "a\\.b\nc"}`
 	first, err := render(t, ownSecret, values)
@@ -97,6 +98,7 @@ config: {log.retention.bytes: 10737418240, auto.create.topics.enable: false, ssl
 	for _, line := range []string{
 		"log.retention.bytes=10737418240", "auto.create.topics.enable=false", `ssl.principal.mapping.rules=a\\.b\nc`,
 		",EXTERNAL://a.example.com:443", ",EXTERNAL://[2001:db8::1]:443", "audit.log.file=/var/lib/jocko/audit.log",
+		"schema.registry.listener=:8081", "{name: schemas, port: 8081}",
 	} {
 		if !strings.Contains(first, line+"\n") {
 			t.Errorf("the configuration lacks %s", line)
@@ -224,6 +226,7 @@ func (n *namespace) wantBrokers(jocko cli, count int) {
 func testObjects(t *testing.T, n *namespace) {
 	_, err := n.helm(append([]string{"install", strings.Repeat("x", 53), chart}, valuesFlags(t, []string{`
 replicas: 11
+schemaRegistry: {enabled: true}
 tls: {enabled: true, existingSecret: tls, clientAuth: required}
 external: {enabled: true, host: "kafka-{id}.example.com", annotations: {dns: "kafka-{id}"}, loadBalancerSourceRanges: [192.0.2.0/24]}
 config: {admin.ssl.enable: true}

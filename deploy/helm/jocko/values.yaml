@@ -48,6 +48,10 @@ authorization:
   # Principals that ACLs do not restrict, such as User:ops. The first SCRAM user is added.
   superUsers: []
 
+# A schema registry on port 8081 of the Service. It has the same TLS and SASL settings as the internal listener.
+schemaRegistry:
+  enabled: false
+
 # A second listener for clients outside Kubernetes, with one Service per broker. It has the same TLS and SASL
 # settings as the internal listener. In host and annotations, {id} is replaced with the broker's ID.
 external:
@@ -77,7 +81,7 @@ racks:
 # {namespaceSelector: {matchLabels: {team: orders}}}. An empty list allows every source.
 networkPolicy:
   enabled: false
-  # Sources of port 9092.
+  # Sources of the ports 9092 and 8081.
   clients: []
   # Sources of port 9680: metrics, health checks and the web console.
   monitoring: []

@@ -26,5 +26,8 @@ data:
     {{- if include "jocko.apply" $ }}
     apply.file=/etc/jocko/config/apply.yaml
     {{- end }}
+    {{- if $.Values.schemaRegistry.enabled }}
+    schema.registry.listener=:8081
+    {{- end }}
     {{- include "jocko.properties" $ | trimSuffix "\n" | nindent 4 }}
 {{- end }}

@@ -16,7 +16,7 @@ spec:
       from:
         - podSelector:
             matchLabels: {{- include "jocko.selector" . | nindent 14 }}
-    - ports: [{port: 9092}]
+    - ports: [{port: 9092}{{ if .Values.schemaRegistry.enabled }}, {port: 8081}{{ end }}]
       {{- with .Values.networkPolicy.clients }}
       from: {{ toJson . }}
       {{- end }}

@@ -11,6 +11,9 @@ spec:
   selector: {{- include "jocko.selector" . | nindent 4 }}
   ports:
     - {name: kafka, port: 9092}
+    {{- if .Values.schemaRegistry.enabled }}
+    - {name: schemas, port: 8081}
+    {{- end }}
 ---
 apiVersion: v1
 kind: Service

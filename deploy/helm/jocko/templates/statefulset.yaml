@@ -102,6 +102,9 @@ spec:
             {{- if .Values.external.enabled }}
             - {name: external, containerPort: 9094}
             {{- end }}
+            {{- if .Values.schemaRegistry.enabled }}
+            - {name: schemas, containerPort: 8081}
+            {{- end }}
             - {name: admin, containerPort: 9680}
             - {name: cluster, containerPort: 9093}
             - {name: serf, containerPort: 7946}

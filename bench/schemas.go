@@ -1,0 +1,119 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/travisjeffery/jocko/interop/brokers"
+)
+
+const (
+	schemaCount       = 100_000
+	versionsOfSubject = 10
+	schemaClients     = 8
+)
+
+// loadSchemas registers schemas, and restarts the broker. It measures the time from process start until a schema can be
+// read, peak memory, and the latency of lookups by one client. It has no values for Kafka.
+func loadSchemas(ctx context.Context, e *env) (values, error) {
+	if e.kind != brokers.Jocko {
+		return values{}, nil
+	}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return nil, err
+	}
+	l.Close()
+	b, err := brokers.Start(ctx, e.kind, brokers.Options{Dir: e.dir, Config: map[string]string{"schema.registry.listener": l.Addr().String()}})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { b.Kill() }()
+	registry := registryClient{"http://" + l.Addr().String(), &http.Transport{MaxIdleConnsPerHost: schemaClients}}
+	defer registry.transport.CloseIdleConnections()
+	count := e.scaled(schemaCount)
+	began := time.Now()
+	if err := registry.fill(ctx, count); err != nil {
+		return nil, err
+	}
+	v := values{"registrations/s": float64(count) / time.Since(began).Seconds()}
+	if err := b.Stop(); err != nil {
+		return nil, err
+	}
+	if err := b.Restart(ctx); err != nil {
+		return nil, err
+	}
+	if err := registry.send(ctx, http.MethodGet, "/schemas/ids/"+itoa(count), ""); err != nil {
+		return nil, err
+	}
+	v["load s"] = time.Since(b.Started).Seconds()
+	var latencies histogram
+	for range count {
+		began := time.Now()
+		if err := registry.send(ctx, http.MethodGet, "/schemas/ids/"+itoa(1+rand.IntN(count)), ""); err != nil {
+			return nil, err
+		}
+		latencies.add(int64(time.Since(began)))
+	}
+	latencies.fill(v, "lookup ")
+	u, err := b.Usage()
+	v["peak RSS MiB"] = float64(u.Peak) / mib
+	return v, err
+}
+
+type registryClient struct {
+	url       string
+	transport *http.Transport
+}
+
+// fill registers count different schemas of about 600 bytes, each compatible with its subject's previous one.
+func (r registryClient) fill(ctx context.Context, count int) error {
+	var next atomic.Int64
+	clients, ctx := errgroup.WithContext(ctx)
+	for range schemaClients {
+		clients.Go(func() error {
+			for i := int(next.Add(1)); i <= count; i = int(next.Add(1)) {
+				subject := i % (count / versionsOfSubject)
+				var fields []string
+				for f := range 11 {
+					fields = append(fields, fmt.Sprintf(`{"name":"attribute_%d","type":"string"}`, f))
+				}
+				fields = append(fields, fmt.Sprintf(`{"name":"added_%d","type":["null","long"],"default":null,"doc":"An optional field."}`, i))
+				body, _ := json.Marshal(map[string]string{"schema": fmt.Sprintf(
+					`{"type":"record","name":"Event%d","namespace":"com.example.events","fields":[%s]}`, subject, strings.Join(fields, ","))})
+				if err := r.send(ctx, http.MethodPost, fmt.Sprintf("/subjects/events-%d-value/versions", subject), string(body)); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	return clients.Wait()
+}
+
+func (r registryClient) send(ctx context.Context, method, path, body string) error {
+	req, err := http.NewRequestWithContext(ctx, method, r.url+path, strings.NewReader(body))
+	if err != nil {
+		return err
+	}
+	resp, err := r.transport.RoundTrip(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	if err == nil && resp.StatusCode != http.StatusOK {
+		err = fmt.Errorf("%s %s: %s", method, path, text)
+	}
+	return err
+}
