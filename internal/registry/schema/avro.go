@@ -3,7 +3,6 @@ package schema
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -14,6 +13,9 @@ import (
 
 	"github.com/twmb/avro"
 )
+
+// maxAvroTypes bounds the memory of the library, which takes kilobytes for each. A nullable field has three.
+const maxAvroTypes = 100_000
 
 // AvroSchema is a parsed Avro schema. Callers must not modify it.
 type AvroSchema struct {
@@ -173,6 +175,7 @@ type avroResolver struct {
 	named     map[avroName]*avroType
 	imported  bool
 	forward   []*avroType // used before their definitions
+	types     int         // definitions and uses
 	nameBytes int
 
 	// For validate.
@@ -236,6 +239,10 @@ func (r *avroResolver) chargeName(namespace string) error {
 func (r *avroResolver) resolve(v any, namespace string, depth int) (*avroType, error) {
 	if depth > maxDepth {
 		return nil, errTooDeep
+	}
+	r.types++
+	if r.types > maxAvroTypes {
+		return nil, fmt.Errorf("the schema and its references have more than %d types", maxAvroTypes)
 	}
 	switch v := v.(type) {
 	case string:
@@ -399,9 +406,6 @@ func (r *avroResolver) resolveField(o *object, namespace string, depth int) (*av
 	r.checkName(f.name)
 	var err error
 	f.typ, err = r.resolve(o.get("type"), namespace, depth+1)
-	if errors.Is(err, errTooDeep) {
-		return nil, err
-	}
 	if err != nil {
 		return nil, fmt.Errorf("field %.50q: %w", f.name, err)
 	}

@@ -11,7 +11,7 @@ const (
 	// maxSteps bounds the work of a comparison to a few seconds. A step compares two types, fields or values.
 	maxSteps = 10_000_000
 	// maxPairs bounds the results that a comparison remembers, and with them its memory.
-	maxPairs = 500_000
+	maxPairs = 250_000
 	// maxRecursion bounds the stack. References make a chain of types longer than the nesting of the text.
 	maxRecursion = 5000
 	maxReasons   = 20
@@ -25,13 +25,15 @@ var ErrTooComplex = errors.New("the schema is too complex")
 //
 // The verdicts are those of Confluent's registry, which accepts some changes that lose or misread data:
 //
-//   - Avro ignores logical types, such as the scale of a decimal, and reads any bytes as a string. A union is
-//     compatible if any branch is, although a decoder tries only the first with a matching name.
-//   - Protobuf ignores the order of messages, which records refer to by index, and the values of enums. Integers may
-//     narrow, bytes may become a string, and a repeated field may become singular even if it is packed. The fields of a
-//     oneof are not compared with fields outside it. An optional field may become required in proto2 only through a
-//     version that lacks it.
-//   - JSON Schema ignores the keywords that are listed at jsonNode, and a property with a default may become required.
+//   - Avro: logical types, such as the scale of a decimal, are ignored. Bytes may become a string. Two fields may read
+//     one through an alias. A union is compatible if any branch is, although a decoder tries only the first that matches.
+//   - Protobuf: the order of messages, the values of enums and extensions are ignored. Integers may narrow, and bytes may
+//     become a string. A repeated field may become singular, even a packed one if the reader has no label. A field that
+//     moves into, out of or between oneofs may change its type, and those of different oneofs may be merged.
+//   - JSON Schema: format, contains, propertyNames, if, then, else, the unevaluated keywords and draft 4's exclusive
+//     bounds are ignored, as are the patternProperties and required names that match no listed property. The
+//     alternatives of a oneOf may overlap. A property may become required if it has a default, or is new in an open
+//     object and accepts any value.
 func CheckCompatibility(ctx context.Context, reader, writer *Schema) ([]string, error) {
 	if reader.typ != writer.typ {
 		return []string{fmt.Sprintf("the reader schema is %s, but the writer schema is %s", reader.typ, writer.typ)}, nil

@@ -149,7 +149,7 @@ func (p *jsonPath) String() string {
 
 func (l *jsonLoader) rejectIfNew(at *jsonPath, format string, args ...any) {
 	if l.invalid == nil {
-		l.invalid = fmt.Errorf("%.1000s: %s", at, fmt.Sprintf(format, args...))
+		l.invalid = fmt.Errorf("%s: %s", at, fmt.Sprintf(format, args...))
 	}
 }
 

@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"crypto/sha256"
 	"encoding/json"
 	"math/big"
 	"slices"
@@ -26,11 +27,11 @@ type jsonComparison struct {
 	*work
 	results      pairs[*jsonNode]
 	patterns     map[string]*jsonPattern
-	alternatives map[*jsonNode][]*jsonNode
+	alternatives map[*jsonNode][]jsonPart
 }
 
 func compareJSON(w *work, reader, writer *jsonNode) problems {
-	c := jsonComparison{w, make(pairs[*jsonNode]), make(map[string]*jsonPattern), make(map[*jsonNode][]*jsonNode)}
+	c := jsonComparison{w, make(pairs[*jsonNode]), make(map[string]*jsonPattern), make(map[*jsonNode][]jsonPart)}
 	return c.compare(reader, writer)
 }
 
@@ -73,9 +74,6 @@ func (c jsonComparison) compare(reader, writer *jsonNode) problems {
 	if !c.spend(1) || reader.kind == anyValue || writer.kind == noValue {
 		return nil
 	}
-	if reader.kind == "const" && writer.kind == "const" { // There can be thousands in a oneOf, too many to remember.
-		return c.compareValues([]any{reader.keywords.get("const")}, []any{writer.keywords.get("const")})
-	}
 	return c.results.compareOnce(c.work, reader, writer, func() problems {
 		switch {
 		case reader.isCombination() && writer.isCombination():
@@ -114,22 +112,31 @@ func (c jsonComparison) compareAny(reader, writer *jsonNode, readers, writers []
 	return closest
 }
 
+// jsonPart is a part of a combination.
+type jsonPart struct {
+	*jsonNode
+	digest [sha256.Size]byte // of its text
+}
+
 // distinctParts returns the parts of a combination without those that are written twice.
-func (c jsonComparison) distinctParts(n *jsonNode) []*jsonNode {
-	if parts, ok := c.alternatives[n]; ok {
+func (c jsonComparison) distinctParts(n *jsonNode) []jsonPart {
+	parts, ok := c.alternatives[n]
+	if ok {
 		return parts
 	}
-	seen := make(map[string]bool)
-	c.alternatives[n] = slices.DeleteFunc(slices.Clone(n.parts), func(part *jsonNode) bool {
-		if part.keywords == n.keywords { // It stands for some of the keywords of n.
-			return false
+	seen := make(map[[sha256.Size]byte]bool)
+	for _, part := range n.parts {
+		text := part.String()
+		if part.keywords != n.keywords { // Otherwise it stands for some of the keywords of n, and its kind is unique.
+			text += c.formatValue(part.keywords)
 		}
-		key := part.kind + c.formatValue(part.keywords)
-		repeated := seen[key]
-		seen[key] = true
-		return repeated
-	})
-	return c.alternatives[n]
+		if digest := sha256.Sum256([]byte(text)); !seen[digest] {
+			seen[digest] = true
+			parts = append(parts, jsonPart{part, digest})
+		}
+	}
+	c.alternatives[n] = parts
+	return parts
 }
 
 func (c jsonComparison) compareCombinations(reader, writer *jsonNode) problems {
@@ -147,17 +154,32 @@ func (c jsonComparison) compareCombinations(reader, writer *jsonNode) problems {
 	}
 	// Each part of the shorter list needs a part of its own in the other.
 	shorter, longer := writers, readers
-	compare := func(i, j int) problems { return c.compare(readers[j], writers[i]) }
+	compare := func(i, j int) problems { return c.compare(readers[j].jsonNode, writers[i].jsonNode) }
 	if len(readers) < len(writers) {
 		shorter, longer = readers, writers
-		compare = func(i, j int) problems { return c.compare(readers[i], writers[j]) }
+		compare = func(i, j int) problems { return c.compare(readers[i].jsonNode, writers[j].jsonNode) }
 	}
 	m := matching{work: c.work, partners: make([]int, len(longer)), visited: make([]int, len(longer))}
 	m.fits = func(i, j int) bool { return compare(i, j) == nil }
+	// Unchanged parts are paired first, so that long lists take linear time in any order.
+	positions := make(map[[sha256.Size]byte]int)
+	for j, part := range longer {
+		positions[part.digest] = j
+	}
+	c.spend(len(longer))
+	var changed []int
 	for i, part := range shorter {
+		if j, ok := positions[part.digest]; ok && m.fits(i, j) {
+			m.partners[j] = i + 1
+		} else {
+			changed = append(changed, i)
+		}
+	}
+	for _, i := range changed {
 		if m.assign(i, i+1) {
 			continue
 		}
+		part := shorter[i]
 		found := problemf("the reader schema's %s and the writer schema's %s have no compatible counterpart for subschema %d (%s)",
 			reader, writer, i+1, part.target())
 		for j, other := range longer {
@@ -180,8 +202,8 @@ type matching struct {
 	last     int   // the j of the last assignment
 }
 
-// assign finds a partner for i. It tries the free ones first, from the last assignment on, so that lists in the same
-// order take linear time.
+// assign finds a partner for i. It tries the free ones first, from the last assignment on, which suits lists in the
+// same order.
 func (m *matching) assign(i, round int) bool {
 	defer m.leave()
 	if !m.enter() {
@@ -249,6 +271,8 @@ func (c jsonComparison) compareKeywords(reader, writer *jsonNode) (found problem
 		}
 	case "enum":
 		return c.compareValues(valueOf[[]any](reader.keywords, "enum"), valueOf[[]any](writer.keywords, "enum"))
+	case "const":
+		return c.compareValues([]any{reader.keywords.get("const")}, []any{writer.keywords.get("const")})
 	case "not":
 		if c.compare(writer.parts[0], reader.parts[0]) != nil {
 			found.addf(`the reader schema's "not" excludes values that the writer schema's does not`)

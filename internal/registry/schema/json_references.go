@@ -90,7 +90,7 @@ func joinURL(w *work, base *url.URL, ref string) (address *url.URL, fragment str
 	if decoded, err := url.PathUnescape(fragment); err == nil {
 		fragment = decoded
 	}
-	if !w.spend(1+(len(base.Host)+len(base.Path)+len(base.Opaque)+len(base.RawQuery)+len(base.Scheme)+len(base.User.String()))/8) || ref == "" {
+	if w.err != nil || !w.spend(1+len(base.String())/4) || ref == "" {
 		return base, fragment
 	}
 	relative, err := url.Parse(ref)

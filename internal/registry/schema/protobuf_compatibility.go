@@ -71,7 +71,7 @@ func fieldsByNumber(m protoreflect.MessageDescriptor) map[protoreflect.FieldNumb
 
 // oneofName returns the name of the oneof in which a field is declared, or "".
 func oneofName(f protoreflect.FieldDescriptor) protoreflect.Name {
-	if oneof := f.ContainingOneof(); oneof != nil && !oneof.IsSynthetic() {
+	if oneof := f.ContainingOneof(); oneof != nil && !f.HasOptionalKeyword() {
 		return oneof.Name()
 	}
 	return ""
@@ -84,10 +84,10 @@ func (c protoComparison) compareMessages(reader, writer protoreflect.MessageDesc
 		readers := fieldsByNumber(reader)
 		writers := fieldsByNumber(writer)
 		c.spend(len(readers) + len(writers))
-		readerOneofs := make(map[protoreflect.Name]bool)
+		readerOneofs := make(map[protoreflect.Name][]protoreflect.FieldNumber)
 		for i := range reader.Fields().Len() {
 			r := reader.Fields().Get(i)
-			readerOneofs[oneofName(r)] = true
+			readerOneofs[oneofName(r)] = append(readerOneofs[oneofName(r)], r.Number())
 			if w := writers[r.Number()]; isRequired(r) && (w == nil || !isRequired(w)) {
 				found.addAt(".", string(r.Name()),
 					problemf("field %d is required in the reader schema, but the writer schema does not require it", r.Number()))
@@ -99,7 +99,7 @@ func (c protoComparison) compareMessages(reader, writer protoreflect.MessageDesc
 			switch r, oneof := readers[w.Number()], oneofName(w); {
 			case r != nil && oneofName(r) == oneof:
 				more = c.compareFields(r, w)
-			case oneof != "" && readerOneofs[oneof]:
+			case oneof != "" && readerOneofs[oneof] != nil:
 				more.addf("field %d of the writer schema's oneof %s is missing from that oneof in the reader schema", w.Number(), oneof)
 			case r == nil && isRequired(w):
 				more.addf("field %d is required in the writer schema, but missing from the reader schema", w.Number())
@@ -107,18 +107,18 @@ func (c protoComparison) compareMessages(reader, writer protoreflect.MessageDesc
 			found.addAt(".", string(w.Name()), more)
 		}
 		for i := range reader.Oneofs().Len() {
-			oneof := reader.Oneofs().Get(i)
-			found.addAt(".", string(oneof.Name()), checkMovedFields(oneof, writers))
+			oneof := reader.Oneofs().Get(i).Name()
+			found.addAt(".", string(oneof), checkMovedFields(readerOneofs[oneof], writers))
 		}
 		return found
 	})
 }
 
 // checkMovedFields rejects a reader's oneof of which the writer can set two fields, because the reader would keep one.
-func checkMovedFields(oneof protoreflect.OneofDescriptor, writers map[protoreflect.FieldNumber]protoreflect.FieldDescriptor) problems {
+func checkMovedFields(oneof []protoreflect.FieldNumber, writers map[protoreflect.FieldNumber]protoreflect.FieldDescriptor) problems {
 	var moved, other protoreflect.FieldDescriptor
-	for i := range oneof.Fields().Len() {
-		switch w := writers[oneof.Fields().Get(i).Number()]; {
+	for _, number := range oneof {
+		switch w := writers[number]; {
 		case w == nil:
 		case moved == nil && oneofName(w) == "":
 			moved = w

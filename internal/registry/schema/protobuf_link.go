@@ -26,6 +26,11 @@ type protoLinker struct {
 	files   map[string]linker.File // nil while a file's imports are loaded
 	symbols *linker.Symbols        // of files
 	missing error                  // about the first import that has no text
+
+	// The library searches these lists linearly, such as for the field or value that an option names.
+	widest      int // the most fields of a message or values of an enum, in the files so far
+	ranges      int // the most extension ranges of a message
+	comparisons int // that the searches for options may have made
 }
 
 func newProtoLinker(ctx context.Context, refs []Source) *protoLinker {
@@ -44,10 +49,11 @@ func newProtoLinker(ctx context.Context, refs []Source) *protoLinker {
 type meteredFile struct {
 	linker.File
 	linker *protoLinker
+	steps  int // of a lookup
 }
 
 func (f *meteredFile) FindDescriptorByName(name protoreflect.FullName) protoreflect.Descriptor {
-	if w := f.linker.work; w != nil && !w.spend(1) {
+	if w := f.linker.work; w != nil && !w.spend(f.steps) {
 		panic(w.err)
 	}
 	return f.File.FindDescriptorByName(name)
@@ -72,6 +78,12 @@ func (l *protoLinker) link(file *descriptorpb.FileDescriptorProto, level optionL
 	if err != nil {
 		return nil, err
 	}
+	if err := l.chargeDeclarations(file); err != nil {
+		return nil, err
+	}
+	if err := l.chargeOptions(file); err != nil {
+		return nil, err
+	}
 	handler := reporter.NewHandler(nil)
 	linked, err := linker.Link(parser.ResultWithoutAST(file), imports, symbols, handler)
 	if err != nil {
@@ -79,6 +91,54 @@ func (l *protoLinker) link(file *descriptorpb.FileDescriptorProto, level optionL
 	}
 	_, err = options.InterpretOptions(linked, handler)
 	return linked, err
+}
+
+// chargeDeclarations spends the work of linking a file. The library scans a message's fields for each oneof, converts
+// their names for each map, and copies its ranges for each extension. The divisors make a step about 300 ns.
+func (l *protoLinker) chargeDeclarations(file *descriptorpb.FileDescriptorProto) error {
+	extensions := len(file.Extension)
+	forEachElement(file, func(_ protoreflect.FullName, element proto.Message) {
+		switch e := element.(type) {
+		case *descriptorpb.DescriptorProto:
+			l.widest = max(l.widest, len(e.Field))
+			l.ranges = max(l.ranges, len(e.ExtensionRange))
+			extensions += len(e.Extension)
+			l.work.spend(len(e.Field) / 16 * len(e.OneofDecl))
+			nameBytes := 0
+			for _, f := range e.Field {
+				nameBytes += len(f.GetName())
+			}
+			for _, nested := range e.NestedType {
+				if nested.GetOptions().GetMapEntry() {
+					l.work.spend(len(e.Field)/2 + nameBytes/32)
+				}
+			}
+		case *descriptorpb.EnumDescriptorProto:
+			l.widest = max(l.widest, len(e.Value))
+		}
+	})
+	l.work.spend(extensions / 4 * l.ranges)
+	return l.work.err
+}
+
+// chargeOptions fails if interpreting a file's options could take more than about a second. The linker can still try
+// fewer options.
+func (l *protoLinker) chargeOptions(file *descriptorpb.FileDescriptorProto) error {
+	const maxComparisons = 100_000_000
+	var comparisons int64
+	forEachOptions(file, func(options optionsMessage) {
+		written := options.GetUninterpretedOption()
+		names := len(options.ProtoReflect().GetUnknown()) / 2
+		for _, o := range written {
+			names += len(o.Name) + strings.Count(o.GetAggregateValue(), " ")/2
+		}
+		comparisons += int64(names) * int64(l.widest+len(written))
+	})
+	if comparisons > int64(maxComparisons-l.comparisons) {
+		return fmt.Errorf("%w: %.200q has too many options for the size of its types", ErrTooComplex, file.GetName())
+	}
+	l.comparisons += int(comparisons)
+	return nil
 }
 
 func (l *protoLinker) loadImports(file *descriptorpb.FileDescriptorProto) (imports linker.Files, err error) {
@@ -137,7 +197,7 @@ func (l *protoLinker) load(name string) (linker.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &meteredFile{linked, l}, nil
+	return &meteredFile{linked, l, 1 + 16*len(file.PublicDependency)}, nil
 }
 
 func findStandardImport(name string) protoreflect.FileDescriptor {
@@ -178,6 +238,9 @@ func publicImports(file *descriptorpb.FileDescriptorProto) map[string]bool {
 func (l *protoLinker) printDescriptor(file *descriptorpb.FileDescriptorProto) (string, error) {
 	imports, err := l.loadImports(file)
 	if err != nil {
+		return "", err
+	}
+	if err := l.chargeOptions(file); err != nil {
 		return "", err
 	}
 	files := new(protoregistry.Files)

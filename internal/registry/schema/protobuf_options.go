@@ -41,36 +41,42 @@ type optionsMessage interface {
 	GetUninterpretedOption() []*descriptorpb.UninterpretedOption
 }
 
-// simplifyFile removes what the level excludes.
-func simplifyFile(file *descriptorpb.FileDescriptorProto, level optionLevel) {
-	if level == encodingOptions {
-		file.Service = nil
+// forEachOptions visits the options of a file and of all that it declares.
+func forEachOptions(file *descriptorpb.FileDescriptorProto, visit func(optionsMessage)) {
+	visitElement := func(element proto.Message) {
+		m := element.ProtoReflect()
+		if field := m.Descriptor().Fields().ByName("options"); m.Has(field) {
+			visit(m.Mutable(field).Message().Interface().(optionsMessage))
+		}
 	}
-	simplifyOptions(file, level)
+	visitElement(file)
 	forEachElement(file, func(_ protoreflect.FullName, element proto.Message) {
-		simplifyOptions(element, level)
-		switch e := element.(type) {
-		case *descriptorpb.FieldDescriptorProto:
-			if e.JsonName == nil { // the linker requires one, and generated descriptors omit it
-				e.JsonName = new(camelCase(e.GetName()))
-			}
-		case *descriptorpb.DescriptorProto:
-			for _, extensions := range e.ExtensionRange {
-				simplifyOptions(extensions, level)
+		visitElement(element)
+		if m, ok := element.(*descriptorpb.DescriptorProto); ok {
+			for _, extensions := range m.ExtensionRange {
+				visitElement(extensions)
 			}
 		}
 	})
 }
 
-func simplifyOptions(element proto.Message, level optionLevel) {
-	m := element.ProtoReflect()
-	field := m.Descriptor().Fields().ByName("options")
-	if !m.Has(field) {
-		return
+// simplifyFile removes what the level excludes, and adapts the rest to the linker.
+func simplifyFile(file *descriptorpb.FileDescriptorProto, level optionLevel) {
+	if level == encodingOptions {
+		file.Service = nil
 	}
-	options := m.Mutable(field).Message()
+	forEachOptions(file, func(options optionsMessage) { simplifyOptions(options, level) })
+	forEachElement(file, func(_ protoreflect.FullName, element proto.Message) {
+		if f, ok := element.(*fieldProto); ok && f.JsonName == nil { // The linker requires one, and generated descriptors omit it.
+			f.JsonName = new(camelCase(f.GetName()))
+		}
+	})
+}
+
+func simplifyOptions(m optionsMessage, level optionLevel) {
+	options := m.ProtoReflect()
 	list := options.Mutable(options.Descriptor().Fields().ByName("uninterpreted_option")).List()
-	written := slices.Clone(options.Interface().(optionsMessage).GetUninterpretedOption())
+	written := slices.Clone(m.GetUninterpretedOption())
 	list.Truncate(0)
 	for _, o := range slices.DeleteFunc(written, level.excludes) {
 		if o.AggregateValue != nil {

@@ -15,9 +15,10 @@ import (
 
 // Limits on a .proto file. The compiler cannot be interrupted, and its work grows with the square of some sizes.
 const (
-	maxTokens    = 1_000_000 // a field takes five
-	maxMembers   = 20_000    // fields of a message, values of an enum
-	maxNameBytes = 1024      // of a full name
+	maxTokens    = 500_000 // a field takes five
+	maxMembers   = 20_000  // fields of a message, values of an enum
+	maxImports   = 1000
+	maxNameBytes = 1024 // of a full name
 	maxNameParts = 64
 )
 
@@ -108,12 +109,13 @@ func isWordCharacter(c rune) bool {
 }
 
 func checkSizes(file *descriptorpb.FileDescriptorProto) error {
+	if len(file.Dependency) > maxImports {
+		return fmt.Errorf("the schema has more than %d imports", maxImports)
+	}
 	var elements, nameBytes int
 	check := func(name protoreflect.FullName, element proto.Message) error {
 		members := 0
 		switch e := element.(type) {
-		case *descriptorpb.FileDescriptorProto:
-			members = len(e.Dependency)
 		case *descriptorpb.DescriptorProto:
 			members = max(len(e.Field), len(e.OneofDecl), len(e.ExtensionRange), len(e.ReservedRange))
 		case *descriptorpb.EnumDescriptorProto:
@@ -123,7 +125,7 @@ func checkSizes(file *descriptorpb.FileDescriptorProto) error {
 		nameBytes += len(name)
 		switch {
 		case members > maxMembers:
-			return fmt.Errorf("%.200q has more than %d fields, values, ranges or imports", name, maxMembers)
+			return fmt.Errorf("%.200q has more than %d fields, values or ranges", name, maxMembers)
 		case len(name) > maxNameBytes || strings.Count(string(name), ".") >= maxNameParts:
 			return fmt.Errorf("the name %.200q has more than %d bytes or %d parts", name, maxNameBytes, maxNameParts)
 		case elements > maxTokens/4:
@@ -136,5 +138,16 @@ func checkSizes(file *descriptorpb.FileDescriptorProto) error {
 	if err := check(protoreflect.FullName(file.GetPackage()), file); err != nil {
 		return err
 	}
-	return walk.DescriptorProtos(file, check)
+	err := walk.DescriptorProtos(file, check)
+	if err != nil {
+		return err
+	}
+	forEachOptions(file, func(options optionsMessage) {
+		for _, o := range options.GetUninterpretedOption() {
+			if len(o.Name) > maxNameParts {
+				err = fmt.Errorf("the name of an option has more than %d parts", maxNameParts)
+			}
+		}
+	})
+	return err
 }

@@ -7,6 +7,7 @@ package schema
 import (
 	"context"
 	"fmt"
+	"strings"
 )
 
 const (
@@ -54,6 +55,11 @@ type Schema struct {
 // It accepts whatever a registry may have stored, such as invalid Avro defaults and undefined Protobuf options; see
 // Validate. It fails if the text or a reference is malformed, uses an undefined type or exceeds a bound, or if ctx ends.
 func Parse(ctx context.Context, t Type, text string, refs []Source) (*Schema, error) {
+	s, err := parse(ctx, t, text, refs)
+	return s, shorten(err)
+}
+
+func parse(ctx context.Context, t Type, text string, refs []Source) (*Schema, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -68,11 +74,32 @@ func Parse(ctx context.Context, t Type, text string, refs []Source) (*Schema, er
 	return nil, fmt.Errorf("unknown schema type %.200q: want AVRO, PROTOBUF or JSON", t)
 }
 
+// shortError omits the middle of a long message. The libraries quote names of any length.
+type shortError struct{ error }
+
+func shorten(err error) error {
+	if err == nil {
+		return nil
+	}
+	return shortError{err}
+}
+
+func (e shortError) Error() string {
+	const kept = 600 // bytes at each end
+	text := e.error.Error()
+	if len(text) <= 2*kept {
+		return text
+	}
+	return strings.ToValidUTF8(text[:kept]+" ... "+text[len(text)-kept:], "")
+}
+
+func (e shortError) Unwrap() error { return e.error }
+
 // Type returns the schema's format.
 func (s *Schema) Type() Type { return s.typ }
 
 // Validate makes the checks that apply only to a new schema, and returns the first failure.
-func (s *Schema) Validate() error { return s.validate() }
+func (s *Schema) Validate() error { return shorten(s.validate()) }
 
 // Text returns the canonical text, which is stored and defines the schema's identity. It has no comments or optional
 // white space, and names references instead of including them. Parsing it gives the same Text.
