@@ -53,6 +53,18 @@ func TestLargeSchemas(t *testing.T) {
 	}
 }
 
+func TestManyProtobufReferences(t *testing.T) {
+	refs := []Source{{"f300", proto3 + "message M300 {}"}}
+	for i := 299; i >= 0; i-- {
+		text := fmt.Sprintf(`import "f%d"; message M%d { M%[1]d next = 1; string text = 2; }`, i+1, i)
+		refs = append(refs, Source{fmt.Sprint("f", i), proto3 + text})
+	}
+	s := mustParse(t, Protobuf, proto3+repeat(300, `import "f<i>"; message N<i> { M<i> m = 1; }`), refs...)
+	if err := s.Validate(); err != nil || mustCompare(t, s, s) != nil {
+		t.Errorf("invalid or incompatible: %v", err)
+	}
+}
+
 func TestManyAlternativesCanBeReordered(t *testing.T) {
 	events := func(n int, index func(int) int) *Schema {
 		event := func(i int) string { return fmt.Sprintf(`{"properties":{"kind":{"const":%d}}}`, index(i)) }

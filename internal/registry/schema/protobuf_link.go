@@ -24,7 +24,6 @@ type protoLinker struct {
 	work    *work // nil once the schema is parsed
 	texts   map[string]string
 	files   map[string]linker.File // nil while a file's imports are loaded
-	symbols *linker.Symbols        // of files
 	missing error                  // about the first import that has no text
 
 	// The library searches these lists linearly, such as for the field or value that an option names.
@@ -35,7 +34,7 @@ type protoLinker struct {
 
 func newProtoLinker(ctx context.Context, refs []Source) *protoLinker {
 	l := &protoLinker{
-		work: &work{ctx: ctx}, texts: make(map[string]string), symbols: new(linker.Symbols),
+		work: &work{ctx: ctx}, texts: make(map[string]string),
 		files: map[string]linker.File{rootFile: nil},
 	}
 	for _, ref := range refs {
@@ -44,25 +43,35 @@ func newProtoLinker(ctx context.Context, refs []Source) *protoLinker {
 	return l
 }
 
-// meteredFile stops the linker when its work is spent. It searches the imports for each name, and public imports can
-// make that exponential.
+// meteredFile is an import that stops the linker when its work is spent.
 type meteredFile struct {
 	linker.File
-	linker *protoLinker
-	steps  int // of a lookup
+	linker                      *protoLinker
+	publicImports, declarations int
 }
 
-func (f *meteredFile) FindDescriptorByName(name protoreflect.FullName) protoreflect.Descriptor {
-	if w := f.linker.work; w != nil && !w.spend(f.steps) {
+func (f *meteredFile) spend(steps int) {
+	if w := f.linker.work; w != nil && !w.spend(steps) {
 		panic(w.err)
 	}
+}
+
+// FindDescriptorByName is called for each name and each path of public imports, of which there can be exponentially many.
+func (f *meteredFile) FindDescriptorByName(name protoreflect.FullName) protoreflect.Descriptor {
+	f.spend(1 + 16*f.publicImports)
 	return f.File.FindDescriptorByName(name)
+}
+
+// Messages is called to collect the symbols for each file that imports this one, directly or indirectly.
+func (f *meteredFile) Messages() protoreflect.MessageDescriptors {
+	f.spend(f.declarations)
+	return f.File.Messages()
 }
 
 // linkRoot links a copy of the schema's file with as many options as are valid.
 func (l *protoLinker) linkRoot(file *descriptorpb.FileDescriptorProto) (linked linker.Result, level optionLevel, err error) {
 	for _, level = range []optionLevel{allOptions, standardOptions, encodingOptions} {
-		if linked, err = l.link(proto.CloneOf(file), level, nil); err == nil {
+		if linked, err = l.link(proto.CloneOf(file), level); err == nil {
 			return linked, level, nil
 		}
 	}
@@ -72,7 +81,7 @@ func (l *protoLinker) linkRoot(file *descriptorpb.FileDescriptorProto) (linked l
 	return nil, level, err
 }
 
-func (l *protoLinker) link(file *descriptorpb.FileDescriptorProto, level optionLevel, symbols *linker.Symbols) (linker.Result, error) {
+func (l *protoLinker) link(file *descriptorpb.FileDescriptorProto, level optionLevel) (linker.Result, error) {
 	simplifyFile(file, level)
 	imports, err := l.loadImports(file)
 	if err != nil {
@@ -85,7 +94,7 @@ func (l *protoLinker) link(file *descriptorpb.FileDescriptorProto, level optionL
 		return nil, err
 	}
 	handler := reporter.NewHandler(nil)
-	linked, err := linker.Link(parser.ResultWithoutAST(file), imports, symbols, handler)
+	linked, err := linker.Link(parser.ResultWithoutAST(file), imports, nil, handler)
 	if err != nil {
 		return nil, err
 	}
@@ -174,8 +183,12 @@ func (l *protoLinker) load(name string) (linker.File, error) {
 		text, ok = builtinImport(name)
 	}
 	if !ok {
-		if standard := findStandardImport(name); standard != nil {
+		standard := findStandardImport(name)
+		if standard != nil && standard.Imports().Len() == 0 {
 			return linker.NewFileRecursive(standard)
+		}
+		if standard != nil { // A reference may replace one of its imports.
+			return l.linkImport(protodesc.ToFileDescriptorProto(standard))
 		}
 		// It may define only options. If a field needs it, linking fails.
 		if l.missing == nil {
@@ -193,11 +206,17 @@ func (l *protoLinker) load(name string) (linker.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reference %.200q: %w", name, err)
 	}
-	linked, err := l.link(file, encodingOptions, l.symbols)
+	return l.linkImport(file)
+}
+
+func (l *protoLinker) linkImport(file *descriptorpb.FileDescriptorProto) (linker.File, error) {
+	linked, err := l.link(file, encodingOptions)
 	if err != nil {
 		return nil, err
 	}
-	return &meteredFile{linked, l, 1 + 16*len(file.PublicDependency)}, nil
+	f := &meteredFile{File: linked, linker: l, publicImports: len(file.PublicDependency)}
+	forEachElement(file, func(protoreflect.FullName, proto.Message) { f.declarations++ })
+	return f, nil
 }
 
 func findStandardImport(name string) protoreflect.FileDescriptor {

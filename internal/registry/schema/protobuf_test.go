@@ -197,6 +197,21 @@ func TestMessageIndexesSurviveStorage(t *testing.T) {
 	}
 }
 
+func TestProtobufReferencesImportEachOther(t *testing.T) {
+	refs := []Source{
+		{"google/protobuf/any.proto", proto3 + `package google.protobuf; message Any { string type_url = 1; bytes value = 2; }`},
+		{"a.proto", encodeDescriptor(t, compileDescriptor(t, proto3+`import "google/protobuf/any.proto"; message A { google.protobuf.Any a = 1; }`))},
+		{"b.proto", proto3 + `import public "a.proto"; message B { A a = 1; }`},
+		{"c.proto", proto3 + `import "a.proto"; import "b.proto"; message C { A a = 1; B b = 2; }`},
+	}
+	s := mustParseNew(t, Protobuf, proto3+`import "b.proto"; import "c.proto"; import "google/protobuf/api.proto";
+		message M { A a = 1; C c = 2; google.protobuf.Api api = 3; }`, refs...)
+	serialized, _ := s.Format("serialized")
+	if got := mustParseNew(t, Protobuf, serialized, refs...).Normalized(); got != s.Normalized() {
+		t.Errorf("got\n%s\nwant\n%s", got, s.Normalized())
+	}
+}
+
 func TestUndefinedProtobufOptionsAreKept(t *testing.T) {
 	s := mustParseNew(t, Protobuf, `message M { map<int32, M> m = 2; optional M a = 1 [(confluent.field_meta) = { tags: ["PII"] }];
 		optional int32 n = 3 [default = 7]; }`)
