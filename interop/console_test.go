@@ -84,6 +84,22 @@ func TestWebConsoleAgainstKafka(t *testing.T) {
 	f.runBrowser("kafka.test.js", "CONSOLE_URL="+f.startConsole())
 }
 
+// TestWebConsoleSchemas manages and uses the schemas of a broker's own registry.
+func TestWebConsoleSchemas(t *testing.T) {
+	t.Parallel()
+	f := newConsoleFixture(t)
+	b, err := brokers.Start(t.Context(), brokers.Jocko, brokers.Options{
+		Dir: t.TempDir(), Admin: true, Config: map[string]string{"schema.registry.listener": "127.0.0.1:0"},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(b.Kill)
+	f.connect(b.Addr)
+	f.runBrowser("schemas.test.js", "CONSOLE_URL=http://"+b.AdminAddr+"/", "READ_ONLY_URL="+f.startConsole("--read-only"),
+		"HOSTILE="+hostileText)
+}
+
 // TestWebConsoleSingleSignOn logs in through oidc-provider, in a broker's console and in `jocko console`. The provider's
 // host name differs from theirs, so that its redirects are cross-site.
 func TestWebConsoleSingleSignOn(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 const (
 	noAuthorizer = `^SECURITY_DISABLED`
 	noTokens     = `^DELEGATION_TOKEN_REQUEST_NOT_ALLOWED`
+	noRegistry   = `^the cluster has no schema registry|^Enable it with`
 )
 
 // agedOnlineCommands has a line for each command that works on a running cluster, or on no cluster. See sim.CLI for the
@@ -82,6 +83,13 @@ var agedOnlineCommands = []sim.Command{
 	{Line: "quota set --user bob producer_byte_rate=1MB --dry-run"},
 	{Line: "quota unset --user bob producer_byte_rate --dry-run"},
 	{Line: "records trim $TOPIC --before latest --dry-run"},
+	{Line: "schema check jobs-value testdata/aged.avsc", Rejection: noRegistry},
+	{Line: "schema config jobs-value --compatibility full --dry-run", Rejection: noRegistry},
+	{Line: "schema delete jobs-value --dry-run", Rejection: noRegistry},
+	{Line: "schema diff jobs-value", Rejection: noRegistry},
+	{Line: "schema get jobs-value", Rejection: noRegistry},
+	{Line: "schema list", Rejection: noRegistry},
+	{Line: "schema register jobs-value testdata/aged.avsc --dry-run", Rejection: noRegistry},
 	{Line: "security init localhost --dir $WORK/security --dry-run"},
 	{Line: "security issue bob --dir $WORK --out $WORK/bob.pem --dry-run", Rejection: `^file not found: .*ca.pem$`},
 	{Line: "simulate --add-brokers 1"},

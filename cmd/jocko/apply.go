@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -14,11 +15,13 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/declared"
+	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )
 
 // applyCommand holds the flags of apply.
 type applyCommand struct {
 	conn                 connection
+	registry             schemaRegistryFlags
 	format               outputFormat
 	dryRun, setPasswords bool
 }
@@ -27,7 +30,7 @@ func newApply() *cobra.Command {
 	var a applyCommand
 	cmd := &cobra.Command{
 		Use:   "apply FILE",
-		Short: "Create and alter the topics, users, ACLs and quotas of a file",
+		Short: "Create and alter the topics, schemas, users, ACLs and quotas of a file",
 		Long: `Make the cluster have what a YAML file declares, and print the changes. Nothing is ever deleted.
 The cluster validates all changes before the first is made. For FILE, - is standard input.
 
@@ -37,6 +40,10 @@ The cluster validates all changes before the first is made. For FILE, - is stand
       replicas: 3
       configs:
         retention.ms: 7d
+  schemas:
+    - subject: orders-value
+      file: order.avsc
+      compatibility: full
   users:
     - name: alice
       password: ${env:ALICE_PASSWORD}
@@ -64,6 +71,7 @@ of an existing user as it is, unless you add --set-passwords.
 	cmd.Flags().BoolVar(&a.setPasswords, "set-passwords", false, "set all passwords without comparing them")
 	addDryRunFlag(cmd, &a.dryRun)
 	a.conn.addFlags(cmd)
+	a.registry.register(cmd)
 	a.format.addFlag(cmd)
 	return cmd
 }
@@ -85,11 +93,15 @@ func (a *applyCommand) run(cmd *cobra.Command, path string) error {
 	}
 	defer wire.Close()
 	adm := client.Wrap(wire)
+	registry, err := a.registry.forCluster(adm)
+	if err != nil {
+		return err
+	}
 	result := applyResult{Result: resultOf(a.dryRun, "applied"), Changes: []declared.Change{}}
 	// A broker's metadata can lag behind the controller's, and another client can create the same topics.
 	for began := time.Now(); ; time.Sleep(replanDelay) {
 		var changes []declared.Change
-		changes, err = a.apply(cmd, adm, resources)
+		changes, err = a.apply(cmd, adm, registry, resources)
 		result.Changes = append(result.Changes, changes...)
 		if !errors.Is(err, kerr.TopicAlreadyExists) || time.Since(began) > max(a.conn.timeout, replanTimeout) {
 			break
@@ -109,13 +121,14 @@ const (
 )
 
 // apply compares, validates and applies once. It returns the changes that were made or, in a dry run, planned.
-func (a *applyCommand) apply(cmd *cobra.Command, adm client.Client, resources *declared.Resources) ([]declared.Change, error) {
+func (a *applyCommand) apply(cmd *cobra.Command, adm client.Client, registry *schemaregistry.Client, resources *declared.Resources,
+) ([]declared.Change, error) {
 	ctx := cmd.Context()
 	compare := declared.CompareByLogin(adm)
 	if a.setPasswords {
 		compare = func(context.Context, declared.User, string) (bool, error) { return false, nil }
 	}
-	plan, err := declared.NewPlan(ctx, adm, resources, compare)
+	plan, err := declared.NewPlan(ctx, adm, registry, resources, compare)
 	if err != nil {
 		return nil, err
 	}
@@ -148,18 +161,15 @@ func printApplyResult(out io.Writer, r applyResult) error {
 
 // readDeclared reads a file of declared resources, or stdin if path is "-".
 func readDeclared(path string, stdin io.Reader) (*declared.Resources, error) {
-	var text []byte
-	var err error
-	if path == "-" {
-		path = "standard input"
-		text, err = io.ReadAll(stdin)
-	} else {
-		text, err = os.ReadFile(path)
-	}
+	text, err := readFileOrStdin(path, stdin)
 	if err != nil {
 		return nil, err
 	}
-	resources, err := declared.Parse(text, os.Environ())
+	dir := filepath.Dir(path)
+	if path == "-" {
+		path = "standard input"
+	}
+	resources, err := declared.Parse(text, dir, os.Environ())
 	if err != nil {
 		return nil, fmt.Errorf("%s is invalid:\n%w", path, err)
 	}
@@ -168,13 +178,14 @@ func readDeclared(path string, stdin io.Reader) (*declared.Resources, error) {
 
 func newExport() *cobra.Command {
 	var conn connection
+	var registryFlags schemaRegistryFlags
 	cmd := &cobra.Command{
 		Use:   "export",
-		Short: "Write a cluster's topics, users, ACLs and quotas as a file for jocko apply",
-		Long: `Write the topics, users, ACLs and quotas of any Kafka cluster to standard output, in the format
-of jocko apply. It omits internal topics, inherited configs, and passwords, which no cluster reveals.
-If the cluster hides one of the four kinds, or has an ACL that can never match, it writes the rest,
-names what is missing, and exits with 3.`,
+		Short: "Write a cluster's topics, schemas, users, ACLs and quotas as a file for jocko apply",
+		Long: `Write the topics, schemas, users, ACLs and quotas of any Kafka cluster to standard output, in the
+format of jocko apply. It omits internal topics, inherited configs, and passwords, which no cluster
+reveals. If the cluster hides one of these kinds, or has an ACL that can never match, it writes the
+rest, names what is missing, and exits with 3.`,
 		Example: "  jocko export > cluster.yaml",
 		Args:    maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -183,7 +194,12 @@ names what is missing, and exits with 3.`,
 				return err
 			}
 			defer wire.Close()
-			file, missing := declared.Export(cmd.Context(), client.Wrap(wire))
+			adm := client.Wrap(wire)
+			registry, err := registryFlags.forCluster(adm)
+			if err != nil {
+				return err
+			}
+			file, missing := declared.Export(cmd.Context(), adm, registry)
 			if _, err := cmd.OutOrStdout().Write(file.Encode()); err != nil || missing == nil {
 				return err
 			}
@@ -191,5 +207,6 @@ names what is missing, and exits with 3.`,
 		},
 	}
 	conn.addFlags(cmd)
+	registryFlags.register(cmd)
 	return cmd
 }

@@ -241,6 +241,10 @@ var hints = map[*kerr.Error]string{
 
 // hintFor returns a suggested next step for err, or "".
 func hintFor(err error) string {
+	if errors.Is(err, client.ErrNoRegistry) {
+		return "Enable it with `jocko server --schema-registry` or the broker config schema.registry.listener, or name an " +
+			"external one with --schema-registry URL."
+	}
 	var unreachable *client.UnreachableError
 	if errors.As(err, &unreachable) && unreachable.ProtocolMismatch() || errors.As(err, new(*kgo.ErrFirstReadEOF)) {
 		return "For TLS and SASL settings, see `jocko help connection`."

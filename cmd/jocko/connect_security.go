@@ -55,7 +55,8 @@ The address is the first of: --bootstrap, the bootstrap.servers of -X, --command
 $` + bootstrapEnv + `, the current profile's, and ` + defaultBootstrap + `. The current profile's
 credentials are sent only to its own address.
 
-Commands with --schema-registry (or $` + registryEnv + `) also accept:
+The cluster's own schema registry is reached through the same connection. For an external one,
+commands with --schema-registry (or $` + registryEnv + `) also accept:
 
 ` + registryFlags.FlagUsages() + `
 Without a file, the password is $` + registryPasswordEnv + ` or is prompted for. The

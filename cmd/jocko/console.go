@@ -162,7 +162,7 @@ func (c *consoleCommand) options(cmd *cobra.Command) (opt console.Options, err e
 	if protocol.UsesSASL() {
 		opt.ClientMechanism = client.MechanismName(c.conn.properties)
 	}
-	opt.Registry, err = c.registry.decoder()
+	opt.Registry, err = c.registry.external(0)
 	return opt, err
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/records"
+	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 	"github.com/travisjeffery/jocko/internal/tool/serde"
 )
 
@@ -42,16 +43,16 @@ With --share-group, the command acquires records from a share group and accepts 
 printing it. The group's configs decide where it starts and whether it reads uncommitted records;
 by default a new group receives only records produced after it first fetches.
 
-With a schema registry, keys and values in Confluent's wire format (Avro, Protobuf or JSON Schema)
-are printed as JSON, except with --raw. Data that fails to decode is printed unchanged, with a
-warning, and the exit status is 1. --schema-registry "" overrides a profile's registry.
+Keys and values in Confluent's wire format (Avro, Protobuf or JSON Schema) are printed as JSON if the
+cluster has a schema registry, or if --schema-registry names one. Data that fails to decode is printed
+unchanged, with a warning, and the exit status is 1. --raw and --schema-registry "" turn this off.
 
 --key-format and --value-format print other data as JSON in the same way: integer (Kafka's Short,
 Integer and Long serializers), msgpack or cbor. auto tries the registry and then guesses, as the
 web console does. none prints the data unchanged.
 
---format json prints one object per line and is lossless: data that is not UTF-8 is base64-encoded,
-for example in key_base64 instead of key. Other formats do not escape bytes, so a record may itself
+--format json prints one object per line, and is lossless for data that it does not decode: what is
+not UTF-8 is base64-encoded, as in key_base64. Other formats do not escape bytes, so a record may
 contain a delimiter, a comma or the null text. Any other --format value is a template:
 ` + records.FormatHelp
 
@@ -191,12 +192,11 @@ func (c *consume) run(cmd *cobra.Command, args []string) error {
 	if c.raw {
 		return c.runConsumer(cmd, args, format)
 	}
-	d, err := c.deserializer()
-	switch {
-	case err != nil:
+	cluster := lazyConnection{conn: &c.conn}
+	defer cluster.close()
+	d, err := c.deserializer(cmd.Context(), &cluster)
+	if err != nil {
 		return err
-	case d == serde.Deserializer{Key: serde.Schema, Value: serde.Schema}: // without a registry, nothing is decoded
-		return c.runConsumer(cmd, args, format)
 	}
 	f := decodingFormatter{deserializer: d, next: format, stderr: cmd.ErrOrStderr()}
 	if err := c.runConsumer(cmd, args, f.format); err != nil {
@@ -206,15 +206,22 @@ func (c *consume) run(cmd *cobra.Command, args []string) error {
 }
 
 // deserializer returns the decoding selected by the flags.
-func (c *consume) deserializer() (d serde.Deserializer, err error) {
+func (c *consume) deserializer(ctx context.Context, cluster *lazyConnection) (d serde.Deserializer, err error) {
 	if d.Key, err = serde.ParseFormat(c.keyFormat); err != nil {
 		return d, usagef("--key-format: %w", err)
 	}
 	if d.Value, err = serde.ParseFormat(c.valueFormat); err != nil {
 		return d, usagef("--value-format: %w", err)
 	}
-	d.Registry, err = c.registry.decoder()
-	return d, err
+	registry, err := c.registry.external(c.conn.timeout)
+	if err != nil || c.registry.isDisabled() {
+		return d, err
+	}
+	if registry == nil {
+		registry = schemaregistry.ForConnector(cluster.connector(ctx))
+	}
+	d.Registry = schemaregistry.NewDecoder(registry)
+	return d, nil
 }
 
 func (c *consume) runConsumer(cmd *cobra.Command, args []string, format records.Formatter) error {

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 
+	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/records"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 	"github.com/travisjeffery/jocko/internal/tool/serde"
@@ -24,6 +26,9 @@ type decodingFormatter struct {
 }
 
 func (f *decodingFormatter) format(dst []byte, r *records.Record) ([]byte, error) {
+	if !f.deserializer.MayDecode(r) { // Decode would copy the record to the heap
+		return f.next(dst, r)
+	}
 	// An interrupt must not turn the records in flight into failures. The registry's client has its own timeout.
 	decoded := f.deserializer.Decode(context.Background(), r)
 	f.reportFailure(r, "key", decoded.KeyDecoding.Err)
@@ -56,4 +61,36 @@ func (f *decodingFormatter) err() error {
 		return nil
 	}
 	return fmt.Errorf("keys and values that failed to decode and were printed unchanged: %d", f.failures)
+}
+
+// lazyConnection connects at its first use, because most topics need no schema.
+type lazyConnection struct {
+	conn *connection
+	mu   sync.Mutex
+	adm  client.Client // zero until it has connected
+}
+
+// connector returns the argument of schemaregistry.ForConnector. ctx provides only its values, so that the records in flight
+// are still decoded after an interrupt.
+func (l *lazyConnection) connector(ctx context.Context) func(context.Context) (client.Client, func(), error) {
+	return func(context.Context) (client.Client, func(), error) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if l.adm.Wire == nil {
+			wire, err := l.conn.open(context.WithoutCancel(ctx))
+			if err != nil {
+				return client.Client{}, nil, err
+			}
+			l.adm = client.Wrap(wire)
+		}
+		return l.adm, func() {}, nil
+	}
+}
+
+func (l *lazyConnection) close() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.adm.Wire != nil {
+		l.adm.Close()
+	}
 }

@@ -10,9 +10,12 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 	"github.com/twmb/franz-go/pkg/sr"
 	"github.com/twmb/franz-go/pkg/sr/srfake"
+
+	"github.com/travisjeffery/jocko/jockotest"
 )
 
-// TestSchemaRegistry runs scripts against a broker and a registry at $REGISTRY, which requires TLS and alice's password.
+// TestSchemaRegistry runs scripts against brokers with and without their own registry, and an external one at $REGISTRY,
+// which requires TLS and alice's password.
 func TestSchemaRegistry(t *testing.T) {
 	registry := srfake.NewRegistry(srfake.WithAuth("Basic YWxpY2U6c2VjcmV0"))
 	registry.SeedSchema("orders-key", 1, 1, sr.Schema{
@@ -24,10 +27,16 @@ func TestSchemaRegistry(t *testing.T) {
 	server := httptest.NewTLSServer(registry.Handler())
 	t.Cleanup(server.Close)
 	addr := testCluster(t)
+	withRegistry := jockotest.Start(t, jockotest.SchemaRegistry()).Addr()
+	withoutRegistry := jockotest.Start(t).Addr()
+	forApply := jockotest.Start(t, jockotest.SchemaRegistry()).Addr()
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata/registry",
 		Setup: func(e *testscript.Env) error {
 			e.Setenv(bootstrapEnv, addr)
+			e.Setenv("BOOTSTRAP_WITH_REGISTRY", withRegistry)
+			e.Setenv("BOOTSTRAP_WITHOUT_REGISTRY", withoutRegistry)
+			e.Setenv("BOOTSTRAP_FOR_APPLY", forApply)
 			e.Setenv("REGISTRY", server.URL)
 			e.Setenv("HOME", e.WorkDir)
 			ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})

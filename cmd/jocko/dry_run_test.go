@@ -28,7 +28,8 @@ var commandsWithoutDryRun = []string{
 	"cluster health", "cluster moves", "config describe", "config get", "console", "debug bundle", "dev", "doctor",
 	"dump-log", "dump-metadata",
 	"explain broker", "explain disk", "explain topic", "export", "group describe", "group lag", "group list", "health", "log-dirs",
-	"partition list", "partition offsets", "perf consume", "profile list", "quarantine list", "quota list", "server",
+	"partition list", "partition offsets", "perf consume", "profile list", "quarantine list", "quota list",
+	"schema check", "schema diff", "schema get", "schema list", "server",
 	"simulate", "token list", "topic describe", "topic list", "txn describe", "txn describe-producers", "txn find-hanging",
 	"txn list", "user list", "version",
 }
@@ -81,6 +82,9 @@ var dryRunCases = []dryRunCase{
 	{command: "acl delete", accepted: "--principal carol"},
 	{command: "quota set", accepted: "--user bob producer_byte_rate=1MB", rejected: []string{"--ip 10.0.0.1 producer_byte_rate=1"}},
 	{command: "quota unset", accepted: "--user carol producer_byte_rate"},
+	{command: "schema register", accepted: "orders-value long.avsc", rejected: []string{"orders-value string.avsc", "new input --type avro"}},
+	{command: "schema config", accepted: "orders-value --compatibility full", rejected: []string{"orders-value --mode import"}},
+	{command: "schema delete", accepted: "orders-value --version 1", rejected: []string{"none", "orders-value --version 9"}},
 	{command: "apply", accepted: "valid.yaml", rejected: []string{"invalid.yaml", "input"}},
 	{command: "user create", accepted: "bob --write-config bob.properties", rejected: []string{"carol", "dave --write-config input"}},
 	{command: "user set-password", accepted: "carol", rejected: []string{"none"}},
@@ -175,7 +179,7 @@ func newDryRunFixture(t *testing.T) *dryRunFixture {
 	}
 	jockotest.Start(t, jockotest.Dir(filepath.Join(work, "stopped"))).Stop()
 	b := jockotest.Start(t, jockotest.Dir(filepath.Join(work, "data", "a")+","+filepath.Join(work, "data", "b")),
-		jockotest.Authorizer("User:admin"), jockotest.User("admin", "secret"), jockotest.User("reader", "secret"),
+		jockotest.SchemaRegistry(), jockotest.Authorizer("User:admin"), jockotest.User("admin", "secret"), jockotest.User("reader", "secret"),
 		jockotest.Config("delegation.token.secret.key", "a key for the tokens of this test"),
 		jockotest.Config("offsets.topic.num.partitions", "1"), jockotest.Config("transaction.state.log.num.partitions", "1"),
 		jockotest.Config("group.initial.rebalance.delay.ms", "0"))
@@ -192,9 +196,13 @@ func newDryRunFixture(t *testing.T) *dryRunFixture {
 	f := &dryRunFixture{t, client.Wrap(connect())}
 
 	files := map[string]string{"input": strings.Repeat("x", 200) + "\n"}
+	for _, kind := range []string{"int", "long", "string"} {
+		files[kind+".avsc"] = `"` + kind + `"`
+	}
 	files["invalid.yaml"] = "topics: [{name: declared}, {name: wide, replicas: 3}]"
 	files["valid.yaml"] = `
 topics: [{name: declared}, {name: compacted, partitions: 2, configs: {segment.ms: 1d}}]
+schemas: [{subject: declared-value, file: int.avsc, compatibility: none}]
 users: [{name: erin, password: "${env:WORK}"}]
 acls: [{principal: erin, operations: [producer], topic: declared}]
 quotas: [{user: erin, limits: {producer_byte_rate: 1MB}}]`
@@ -210,6 +218,7 @@ quotas: [{user: erin, limits: {producer_byte_rate: 1MB}}]`
 		"group reset-offsets idle --topic orders --to-offset 1 --execute",
 		"acl create --allow-principal reader --operation describe,describe-configs --cluster --topic * --group * --transactional-id *",
 		"acl create --allow-principal carol --producer --topic orders", "quota set --user carol producer_byte_rate=1MB",
+		"schema register orders-value int.avsc",
 		"user create carol", "profile save saved", "security init localhost", "backup create first --data stopped",
 	} {
 		if r := f.run("admin", line); r.code != exitOK {

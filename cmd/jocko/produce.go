@@ -25,6 +25,11 @@ least a key or a value. An invalid line or an unknown field ends the input: the 
 are sent and that line is not. A record goes to the partition in its partition field, if it has one.
 --partition overrides that field, and --partition -1 ignores it.
 
+With --value-format schema, each value is JSON as jocko consume prints it, and is encoded in
+Confluent's wire format with the latest schema of the subject TOPIC-value. --value-schema,
+--value-schema-id and --value-message imply that and select another. Keys have the same flags. A
+record that does not match its schema ends the input like an invalid line. Null is not encoded.
+
 A topic that does not exist is created if the cluster allows that, and the command says so.
 
 Records with a key are partitioned as in Kafka's own clients. Records without a key are assigned
@@ -56,6 +61,9 @@ type produce struct {
 	quiet        bool
 	dryRun       bool
 	force        force
+
+	registry                   schemaRegistryFlags
+	keyEncoding, valueEncoding encodingFlags
 }
 
 func newProduce() *cobra.Command {
@@ -66,8 +74,9 @@ func newProduce() *cobra.Command {
 		Long:  produceLong,
 		Example: `  echo hello | jocko produce greetings
   jocko produce orders --key-delimiter : --codec zstd < orders.txt
+  echo '{"id": 7}' | jocko produce orders --value-format schema
   jocko produce images --whole *.png
-  jocko consume orders --exit --format json | jocko produce copy --format json`,
+  jocko consume orders --exit --json --key-format none --value-format none | jocko produce copy --json`,
 		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: c.complete,
 		RunE:              c.run,
@@ -83,6 +92,9 @@ func newProduce() *cobra.Command {
 	addDryRunFlag(cmd, &c.dryRun)
 	c.force.addFlag(cmd)
 	c.conn.addFlags(cmd)
+	c.keyEncoding.addFlags(cmd, "key")
+	c.valueEncoding.addFlags(cmd, "value")
+	c.registry.register(cmd)
 	return cmd
 }
 
@@ -233,6 +245,9 @@ func (c *produce) run(cmd *cobra.Command, args []string) error {
 	plan, err := c.plan(cmd, args[0])
 	if err != nil {
 		return &usageError{err}
+	}
+	if err := c.loadEncoders(cmd, plan); err != nil {
+		return err
 	}
 	inputs, closeInputs, err := openInputs(cmd.InOrStdin(), args[1:])
 	if err != nil {

@@ -141,7 +141,7 @@ func newProfileSave() *cobra.Command {
 			}
 			p, err := registry.loadProperties()
 			if err == nil {
-				_, err = newSchemaDecoder(p, printWarnings(cmd))
+				_, err = newExternalRegistry(p, conn.timeout, printWarnings(cmd))
 			}
 			if err != nil {
 				return err

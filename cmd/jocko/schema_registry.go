@@ -2,10 +2,12 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -38,7 +40,7 @@ type schemaRegistryFlags struct {
 func (s *schemaRegistryFlags) register(cmd *cobra.Command) {
 	s.cmd = cmd
 	cmd.Flags().StringVar(&s.url, "schema-registry", "",
-		"decode Avro, Protobuf and JSON Schema records with the registry at `URL`; see jocko help connection")
+		"use the schema registry at `URL` instead of the cluster's own; see jocko help connection")
 	_ = cmd.RegisterFlagCompletionFunc("schema-registry", cobra.NoFileCompletions)
 	details := pflag.NewFlagSet("", pflag.ContinueOnError)
 	s.addDetailFlags(details)
@@ -56,21 +58,47 @@ func (s *schemaRegistryFlags) addDetailFlags(f *pflag.FlagSet) {
 	f.StringVar(&s.key, "schema-registry-key", "", "`FILE` with the client's private key")
 }
 
-// decoder returns a decoder for the selected registry, or nil if there is none.
-func (s *schemaRegistryFlags) decoder() (*schemaregistry.Decoder, error) {
+// external returns a client of the registry that the flags or the client properties name, or nil if they name none.
+func (s *schemaRegistryFlags) external(timeout time.Duration) (*schemaregistry.Client, error) {
 	p, err := s.loadProperties()
 	if err != nil {
 		return nil, err
 	}
-	return newSchemaDecoder(p, printWarnings(s.cmd))
+	return newExternalRegistry(p, timeout, printWarnings(s.cmd))
 }
 
-// newSchemaDecoder returns a decoder for schema.registry.* properties, or nil if they have no URL.
-func newSchemaDecoder(p config.Map, warn certs.Warn) (_ *schemaregistry.Decoder, err error) {
+// use calls f with the external registry, which needs no broker, or else with the cluster's own.
+func (s *schemaRegistryFlags) use(ctx context.Context, conn *connection, f func(*schemaregistry.Client) error) error {
+	registry, err := s.external(conn.timeout)
+	if err != nil {
+		return err
+	}
+	if registry != nil {
+		return f(registry)
+	}
+	return conn.adminWithoutDeadline(ctx, func(_ context.Context, adm client.Client) error {
+		return f(schemaregistry.ForCluster(adm))
+	})
+}
+
+// forCluster is like use for a command that is already connected.
+func (s *schemaRegistryFlags) forCluster(adm client.Client) (*schemaregistry.Client, error) {
+	registry, err := s.external(adm.Timeout())
+	return cmp.Or(registry, schemaregistry.ForCluster(adm)), err
+}
+
+// isDisabled reports whether --schema-registry is given as empty, which turns decoding off.
+func (s *schemaRegistryFlags) isDisabled() bool {
+	return s.cmd.Flags().Changed("schema-registry") && s.url == ""
+}
+
+// newExternalRegistry returns a client for schema.registry.* properties, or nil if they have no URL. A timeout of 0
+// selects the default.
+func newExternalRegistry(p config.Map, timeout time.Duration, warn certs.Warn) (*schemaregistry.Client, error) {
 	if p[registryURL] == "" {
 		return nil, nil
 	}
-	c := schemaregistry.Config{URL: p[registryURL]}
+	c := schemaregistry.Config{URL: p[registryURL], Timeout: timeout}
 	c.Username, c.Password, _ = strings.Cut(p[registryUserInfo], ":")
 	ssl := make(config.Map)
 	for name, value := range p {
@@ -83,11 +111,11 @@ func newSchemaDecoder(p config.Map, warn certs.Warn) (_ *schemaregistry.Decoder,
 		return nil, fmt.Errorf("schema registry: %w", err)
 	}
 	c.Transport = secure.Transport(nil)
-	d, err := schemaregistry.New(c)
+	registry, err := schemaregistry.NewClient(c)
 	if err != nil {
 		return nil, &usageError{err}
 	}
-	return d, nil
+	return registry, nil
 }
 
 // loadProperties returns the schema.registry.* properties. The URL has the same precedence as the bootstrap address,

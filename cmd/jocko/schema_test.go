@@ -8,6 +8,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/doctor"
 	"github.com/travisjeffery/jocko/internal/tool/perf"
+	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )
 
 const schemasFile = "testdata/schemas.golden"
@@ -40,6 +41,15 @@ func TestSchemas(t *testing.T) {
 		{"partition recover", client.Recovery{Partitions: []client.PartitionRecovery{{
 			Replicas: []*client.Salvage{{Losses: []client.Loss{{}}, UnknownTransactions: []client.UnknownTransaction{{}}}},
 		}}}},
+		{"schema register", schemaRegistration{"s", 1, 1, "registered"}},
+		{"schema get", schemaregistry.Version{
+			Subject: "s", Version: 1, Definition: schemaregistry.Definition{References: []schemaregistry.Reference{{}}},
+		}},
+		{"schema list", []subjectListing{{Versions: []int{1}}}},
+		{"schema diff", schemaDiff{To: 2}},
+		{"schema check", schemaVerdict{Verdict: schemaregistry.Verdict{Reasons: []string{"why"}}}},
+		{"schema delete", schemaDeletion{Versions: []int{1}}},
+		{"schema config", []schemaSetting{{Result: "altered"}}},
 		{"partition move-dir", []client.LogDirMove{{}}},
 		{"quarantine list", []client.QuarantinedDir{{}}},
 		{"quarantine remove", []quarantineRemoval{{Error: "why"}}},

@@ -190,7 +190,7 @@ func (s *serverRun) runNode(ctx context.Context, env node.Env) error {
 func (s *serverRun) newNode(env node.Env) (*node.Node, error) {
 	var err error
 	s.console, err = console.NewEmbedded(config.NewBroker(s.static), console.EmbeddedOptions{
-		Version: buildVersion().Version, Log: s.logger, NewRegistry: newSchemaDecoder,
+		Version: buildVersion().Version, Log: s.logger, NewRegistry: newExternalRegistry,
 	})
 	if err != nil {
 		return nil, err

@@ -20,6 +20,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/node"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/declared"
+	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )
 
 // loadDeclared returns the resources of apply.file and KAFKA_CREATE_TOPICS, or nil if neither is set. It fails for the
@@ -48,6 +49,9 @@ func loadDeclared(loaded kafkaenv.Result) (resources *declared.Resources, err er
 	if len(resources.ACLs) > 0 && config.AuthorizerClassName.In(cfg) == "" {
 		errs = append(errs, fmt.Errorf("%s has ACLs, which need %s", path, config.AuthorizerClassName.Name))
 	}
+	if len(resources.Schemas) > 0 && config.SchemaRegistryListener.In(cfg) == "" {
+		errs = append(errs, fmt.Errorf("%s has schemas, which need %s", path, config.SchemaRegistryListener.Name))
+	}
 	return resources, errors.Join(errs...)
 }
 
@@ -75,12 +79,15 @@ func (p *provisioner) provision(ctx context.Context, n *node.Node, dial node.Dia
 	// ACLs are first, because the broker may have to serve clients before it has created thousands of partitions.
 	rest := *p.resources
 	rest.ACLs = nil
+	rest.Schemas = nil
 	aclErr := p.apply(ctx, n, adm, &declared.Resources{ACLs: p.resources.ACLs})
 	if err = p.apply(ctx, n, adm, &rest); err != nil {
 		// The nodes of a new cluster all create the same topics at once. By now, these exist.
 		err = p.apply(ctx, n, adm, &rest)
 	}
-	if err := errors.Join(aclErr, err); err != nil {
+	// Schemas are last and separate, because the registry may need brokers that have not started yet.
+	schemaErr := p.apply(ctx, n, adm, &declared.Resources{Schemas: p.resources.Schemas})
+	if err := errors.Join(aclErr, err, schemaErr); err != nil {
 		return errors.New(client.ErrorText(err))
 	}
 	return nil
@@ -97,7 +104,7 @@ func (p *provisioner) apply(ctx context.Context, n *node.Node, adm client.Client
 		credential := n.Image().SCRAMCredential(u.Name, scramType)
 		return credential != nil && sasl.HasPassword(credential, u.Password), nil
 	}
-	plan, err := declared.NewPlan(ctx, adm, resources, compare)
+	plan, err := declared.NewPlan(ctx, adm, schemaregistry.ForCluster(adm), resources, compare)
 	if err != nil {
 		return err
 	}

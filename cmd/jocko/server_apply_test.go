@@ -17,17 +17,17 @@ type applyFixture struct {
 	dir string
 }
 
-func (f applyFixture) start(file, password string) *serverProcess {
+func (f applyFixture) start(file, password string, flags ...string) *serverProcess {
 	f.t.Setenv("PASSWORD", password)
 	for name, text := range map[string]string{"apply.yaml": file, "password": password} {
 		if err := os.WriteFile(filepath.Join(f.dir, name), []byte(text), 0o600); err != nil {
 			f.t.Fatal(err)
 		}
 	}
-	return newServerProcess(f.t, "exec", "--data", f.dir+"/data", "--apply", f.dir+"/apply.yaml",
+	return newServerProcess(f.t, "exec", append(flags, "--data", f.dir+"/data", "--apply", f.dir+"/apply.yaml",
 		"--override", "listeners=SASL_PLAINTEXT://127.0.0.1:0", "--override", "sasl.enabled.mechanisms=SCRAM-SHA-512",
 		"--override", "admin.listener=127.0.0.1:0",
-		"--override", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+		"--override", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")...)
 }
 
 // expect runs a command and checks that its output contains want.
@@ -82,4 +82,26 @@ quotas: [{user: <default>, limits: {controller_mutation_rate: 0.001}}]
 	s = f.start(access+"topics: [{name: wide, replicas: 3}, {name: narrow, partitions: 20}, {name: z}]", "second")
 	f.check(s, "declared resources are not applied", "narrow\norders\nz")
 	s.assertLogged("topic wide: INVALID_REPLICATION_FACTOR")
+}
+
+func TestServerAppliesSchemas(t *testing.T) {
+	f := applyFixture{t, t.TempDir()}
+	const file = `
+users: [{name: alice, password: "${env:PASSWORD}"}]
+schemas: [{subject: orders-value, type: avro, schema: '"long"'}]
+`
+	s := f.start(file, "first")
+	if code := s.wait(); code != exitError {
+		t.Errorf("exit code %d without a registry", code)
+	}
+	s.assertLogged("has schemas, which need schema.registry.listener")
+
+	const change = "+ schema orders-value"
+	for _, wantsChange := range []bool{true, false} {
+		s = f.start(file, "first", "--override", "schema.registry.listener=127.0.0.1:0")
+		f.check(s, "ok", "")
+		if log := s.stderr.text(); strings.Contains(log, change) != wantsChange || strings.Contains(log, "not applied") {
+			t.Errorf("want a change only at the first start, and no retry:\n%s", log)
+		}
+	}
 }

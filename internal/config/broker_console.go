@@ -53,6 +53,6 @@ var (
 	})}
 	ConsoleSchemaRegistryURL = Text{declare(Brokers, Key{
 		Name: "console.schema.registry.url", Type: TypeString, Null: true, Rule: httpURL, JockoOnly: true,
-		Doc: "URL of a Confluent-compatible schema registry, with which the console decodes Avro, Protobuf and JSON Schema records.",
+		Doc: "URL of an external schema registry, which the console uses instead of the cluster's own.",
 	})}
 )

@@ -63,6 +63,16 @@ func CheckAlterCluster(ctx context.Context, adm Client) error {
 	return cmp.Or(allowed.check(kmsg.ACLOperationAlter, kerr.ClusterAuthorizationFailed), CheckController(ctx, adm))
 }
 
+// CheckAlterClusterConfigs returns kerr.ClusterAuthorizationFailed if the client is known to lack ALTER_CONFIGS on the
+// cluster. It also fails if the request does.
+func CheckAlterClusterConfigs(ctx context.Context, adm Client) error {
+	allowed, err := clusterOperations(ctx, adm)
+	if err != nil || !allowed.allows(kmsg.ACLOperationDescribe) { // without which brokers report no operations
+		return err
+	}
+	return allowed.check(kmsg.ACLOperationAlterConfigs, kerr.ClusterAuthorizationFailed)
+}
+
 // CheckTopic returns kerr.TopicAuthorizationFailed unless the client may perform op on a topic, and otherwise the topic's
 // error, such as kerr.UnknownTopicOrPartition. It never creates the topic. It also fails if the request does.
 func CheckTopic(ctx context.Context, adm Client, topic string, op kmsg.ACLOperation) error {

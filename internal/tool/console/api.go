@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/travisjeffery/jocko/internal/ops"
 	"github.com/travisjeffery/jocko/internal/tool/client"
@@ -254,7 +255,7 @@ var (
 // errorResponse is the body of every failed API call.
 type errorResponse struct {
 	Error string `json:"error"`
-	Code  string `json:"code,omitempty"` // Kafka's name of the error, if a broker returned it
+	Code  string `json:"code,omitempty"` // Kafka's name of the error, if a broker returned it, or NO_SCHEMA_REGISTRY
 }
 
 // writeError sends err as an errorResponse. An error with neither a status nor a Kafka error code is a failure to reach
@@ -270,6 +271,11 @@ func writeError(w http.ResponseWriter, err error) {
 	} else if code, ok := errors.AsType[*kerr.Error](err); ok {
 		status = statusOf(code)
 		response.Code = code.Message
+	} else if errors.Is(err, client.ErrNoRegistry) {
+		status = http.StatusNotFound
+		response.Code = "NO_SCHEMA_REGISTRY"
+	} else if rejection, ok := errors.AsType[*sr.ResponseError](err); ok {
+		status = statusOfRegistry(rejection)
 	} else if errors.As(err, new(*tls.CertificateVerificationError)) {
 		response.Error += ". The console needs a truststore with the CA of the brokers' certificates"
 	}

@@ -66,9 +66,11 @@ type Options struct {
 	RejectPlainHTTP string
 	// BehindProxy declares that every request comes from a proxy that appends its client's address to X-Forwarded-For.
 	BehindProxy bool
-	Registry    *schemaregistry.Decoder // nil shows encoded records as bytes
-	Version     string                  // of Jocko
-	Log         *slog.Logger
+	// Registry is an external schema registry, whose credentials all users share. If it is nil, each user reaches the
+	// cluster's own, if there is one.
+	Registry *schemaregistry.Client
+	Version  string // of Jocko
+	Log      *slog.Logger
 	// Memory is the process's memory limit in bytes. The limits on sizes are in proportion to it. 0 selects the highest.
 	Memory int64
 }
@@ -79,6 +81,7 @@ type Console struct {
 	mux      *http.ServeMux
 	sessions *sessions
 	sizes    sizes
+	decoder  *schemaregistry.Decoder // of Options.Registry; without that, only for sessions to fork
 
 	classes      map[routeClass]*classLimits
 	limitsByPath map[string]*classLimits // of the routes, by URL path
@@ -101,6 +104,7 @@ func New(opt Options) *Console {
 		kgo.BrokerMaxReadBytes(int32(c.sizes.kafkaResponse)),
 		kgo.FetchMaxBytes(int32(c.sizes.kafkaResponse))) // unused, but kgo rejects a value above BrokerMaxReadBytes
 	c.sessions = newSessions(&c.opt)
+	c.decoder = schemaregistry.NewDecoder(opt.Registry)
 	c.initLimits()
 	c.scanRate.Set(scanBytesPerSec)
 	assets, _ := fs.Sub(embedded, "assets") // the name is valid

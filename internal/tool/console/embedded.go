@@ -42,8 +42,8 @@ const dialTimeout = 5 * time.Second
 type EmbeddedOptions struct {
 	Version string // of Jocko
 	Log     *slog.Logger
-	// NewRegistry returns a decoder for schema.registry.* client properties, or nil if they have no URL.
-	NewRegistry func(properties config.Map, warn certs.Warn) (*schemaregistry.Decoder, error)
+	// NewRegistry returns a client for schema.registry.* client properties, or nil if they have no URL.
+	NewRegistry func(properties config.Map, timeout time.Duration, warn certs.Warn) (*schemaregistry.Client, error)
 }
 
 // NewEmbedded decides from a broker's configs whether to serve the console, and to whom. The caller must close the
@@ -114,7 +114,7 @@ func (s *Embedded) loadClientConfig(cfg *config.Broker, o EmbeddedOptions) (err 
 	}
 	const registryURL = client.SchemaRegistryPrefix + "url"
 	p[registryURL] = cmp.Or(config.ConsoleSchemaRegistryURL.In(cfg), p[registryURL])
-	s.opt.Registry, err = o.NewRegistry(p, certs.LogTo(o.Log))
+	s.opt.Registry, err = o.NewRegistry(p, brokerTimeout, certs.LogTo(o.Log))
 	return err
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -46,7 +47,7 @@ func TestEmbeddedIsEnabledOnlyWhereSafe(t *testing.T) {
 		got := "error"
 		s, err := NewEmbedded(config.NewBroker(static), EmbeddedOptions{
 			Log:         slog.New(slog.DiscardHandler),
-			NewRegistry: func(config.Map, certs.Warn) (*schemaregistry.Decoder, error) { return nil, nil },
+			NewRegistry: func(config.Map, time.Duration, certs.Warn) (*schemaregistry.Client, error) { return nil, nil },
 		})
 		if err == nil && s.disabled.Load() != nil {
 			got = "disabled"
@@ -80,7 +81,7 @@ func TestClusterWithTLSRejectsPlainHTTP(t *testing.T) {
 		key, value, _ := strings.Cut(c.setting, "=")
 		static[key] = value
 		s, err := NewEmbedded(config.NewBroker(static), EmbeddedOptions{
-			NewRegistry: func(config.Map, certs.Warn) (*schemaregistry.Decoder, error) { return nil, nil },
+			NewRegistry: func(config.Map, time.Duration, certs.Warn) (*schemaregistry.Client, error) { return nil, nil },
 		})
 		if err != nil {
 			t.Fatal(err)

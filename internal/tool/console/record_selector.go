@@ -31,8 +31,9 @@ type selector struct {
 	undecoded         int64 // see recordList.Undecoded
 }
 
-// newSelector validates a selection. The error has status 400. ctx interrupts the scan.
-func (c *Console) newSelector(ctx context.Context, in recordSelection) (*selector, error) {
+// newSelector validates a selection. The error has status 400. call.attended interrupts the scan.
+func (c *Console) newSelector(call *call, in recordSelection) (*selector, error) {
+	ctx := call.attended
 	if len(in.Search) > maxSearchSize {
 		return nil, invalidf("the search text is longer than %d bytes", maxSearchSize)
 	}
@@ -40,7 +41,7 @@ func (c *Console) newSelector(ctx context.Context, in recordSelection) (*selecto
 	if err != nil {
 		return nil, invalidf("%v", err)
 	}
-	deserializer, err := c.newDeserializer(in.KeyFormat, in.ValueFormat)
+	deserializer, err := c.newDeserializer(call, in.KeyFormat, in.ValueFormat)
 	if err != nil {
 		return nil, err
 	}

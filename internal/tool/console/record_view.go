@@ -55,13 +55,13 @@ type payload struct {
 }
 
 // newDeserializer parses the names of two formats, each auto by default. The error has status 400.
-func (c *Console) newDeserializer(keyFormat, valueFormat string) (serde.Deserializer, error) {
+func (c *Console) newDeserializer(call *call, keyFormat, valueFormat string) (serde.Deserializer, error) {
 	key, keyErr := serde.ParseFormat(cmp.Or(keyFormat, string(serde.Auto)))
 	value, valueErr := serde.ParseFormat(cmp.Or(valueFormat, string(serde.Auto)))
 	if err := cmp.Or(keyErr, valueErr); err != nil {
 		return serde.Deserializer{}, invalidf("%v", err)
 	}
-	return serde.Deserializer{Key: key, Value: value, Registry: c.opt.Registry, MaxBytes: c.sizes.decoded}, nil
+	return serde.Deserializer{Key: key, Value: value, Registry: c.decoderFor(call.session), MaxBytes: c.sizes.decoded}, nil
 }
 
 // newRecordView converts a record for a list or, if detailed is set, for its own page. If the headers are malformed, it

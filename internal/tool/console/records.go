@@ -15,6 +15,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/records"
+	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )
 
 const (
@@ -58,7 +59,7 @@ type recordPage struct {
 }
 
 // parseQuery validates and converts the body of a call.
-func (c *Console) parseQuery(ctx context.Context, in recordQuery) (*selector, records.PageQuery, error) {
+func (c *Console) parseQuery(call *call, in recordQuery) (*selector, records.PageQuery, error) {
 	var q records.PageQuery
 	start, ok := map[string]records.Start{
 		"newest": {At: client.AtLatest}, "oldest": {At: client.AtEarliest},
@@ -70,7 +71,7 @@ func (c *Console) parseQuery(ctx context.Context, in recordQuery) (*selector, re
 	case in.At < 0:
 		return nil, q, invalidf("the offset or time must not be negative")
 	}
-	s, err := c.newSelector(ctx, in.recordSelection)
+	s, err := c.newSelector(call, in.recordSelection)
 	if err != nil {
 		return nil, q, err
 	}
@@ -121,7 +122,7 @@ func (c *Console) readPage(ctx context.Context, call *call, q records.PageQuery)
 
 // readRecords returns one page of a topic's records.
 func (c *Console) readRecords(ctx context.Context, call *call, in recordQuery) (*recordPage, error) {
-	s, q, err := c.parseQuery(call.attended, in)
+	s, q, err := c.parseQuery(call, in)
 	if err != nil {
 		return nil, err
 	}
@@ -190,7 +191,7 @@ var errTooLargeForJSON = invalidf("the record is too large for JSON: download it
 
 // exportRecords returns records in the format of `jocko consume --format json`.
 func (c *Console) exportRecords(ctx context.Context, call *call, in recordExport) (*attachment, error) {
-	s, q, err := c.parseQuery(call.attended, in.recordQuery)
+	s, q, err := c.parseQuery(call, in.recordQuery)
 	if err != nil {
 		return nil, err
 	}
@@ -258,7 +259,7 @@ func (c *Console) readRecord(ctx context.Context, call *call) (*records.Record, 
 
 // describeRecord returns one record, decoded as the parameters key_format and value_format select.
 func (c *Console) describeRecord(ctx context.Context, call *call) (*recordView, error) {
-	d, err := c.newDeserializer(call.param("key_format"), call.param("value_format"))
+	d, err := c.newDeserializer(call, call.param("key_format"), call.param("value_format"))
 	if err != nil {
 		return nil, err
 	}
@@ -273,7 +274,7 @@ func (c *Console) describeRecord(ctx context.Context, call *call) (*recordView, 
 // downloadRecord returns the original bytes of a record's key or value, as the parameter part selects. Otherwise it
 // returns the record as JSON, decoded as by describeRecord.
 func (c *Console) downloadRecord(ctx context.Context, call *call) (*attachment, error) {
-	d, err := c.newDeserializer(call.param("key_format"), call.param("value_format"))
+	d, err := c.newDeserializer(call, call.param("key_format"), call.param("value_format"))
 	if err != nil {
 		return nil, err
 	}
@@ -300,6 +301,9 @@ type newRecord struct {
 	Topic     string          `json:"topic"`
 	Partition *int32          `json:"partition"` // null selects one by key, as Kafka's producer does
 	Record    json.RawMessage `json:"record"`    // as for `jocko produce --format json`
+	// KeySchema and ValueSchema, unless null, encode the key or the value of Record, whose text is then JSON.
+	KeySchema   *schemaregistry.Selector `json:"key_schema"`
+	ValueSchema *schemaregistry.Selector `json:"value_schema"`
 }
 
 type recordPosition struct {
@@ -315,6 +319,12 @@ func produceRecord(ctx context.Context, c *call, in newRecord) (*recordPosition,
 	r, err := records.ParseRecord(in.Record)
 	if err != nil {
 		return nil, invalidf("%v", err)
+	}
+	if r.Key, err = encodeData(ctx, c, "key", in.KeySchema, r.Key); err != nil {
+		return nil, err
+	}
+	if r.Value, err = encodeData(ctx, c, "value", in.ValueSchema, r.Value); err != nil {
+		return nil, err
 	}
 	r.Topic = in.Topic
 	partitioner := kgo.StickyKeyPartitioner(nil)

@@ -165,7 +165,7 @@ func TestFiltersAndDownloadsUseDecodedRecords(t *testing.T) {
 	fake.SeedSchema("t-value", 1, 2, sr.Schema{Schema: `{"type":"record","name":"R","fields":[{"name":"id","type":"long"}]}`})
 	server := httptest.NewServer(fake.Handler())
 	defer server.Close()
-	registry, err := schemaregistry.New(schemaregistry.Config{URL: server.URL})
+	registry, err := schemaregistry.NewClient(schemaregistry.Config{URL: server.URL})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -52,6 +52,13 @@ func (c *Console) routes() []route {
 		get("records/download", recordScan, c.downloadRecord),
 		post("records/produce", recordChange, produceRecord),
 
+		get("schemas", adminRead, listSubjects),
+		get("schemas/describe", adminRead, describeSubject),
+		post("schemas/check", adminRead, checkSchema),
+		post("schemas/register", change, registerSchema),
+		post("schemas/configure", change, setCompatibility),
+		post("schemas/delete", change, deleteSchemas),
+
 		getPartial("groups", c.listGroups),
 		getPartial("groups/describe", describeGroup),
 		post("groups/plan-reset", adminRead, planReset),

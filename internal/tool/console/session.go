@@ -24,6 +24,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )
 
 const (
@@ -49,6 +50,9 @@ type session struct {
 	seeds     seedUpdater
 	all       *sessions   // that it was added to; nil without login
 	expiry    *time.Timer // guarded by sessions.mu
+
+	decoder     *schemaregistry.Decoder // see Console.decoderFor
+	decoderOnce sync.Once
 
 	mu     sync.Mutex    // guards the fields below; never held while connecting or closing
 	adm    client.Client // zero if closed

@@ -45,9 +45,9 @@ type tailStep struct {
 }
 
 // parseTailQuery validates and converts the body of a call.
-func (c *Console) parseTailQuery(ctx context.Context, in tailQuery) (*selector, records.TailPosition, error) {
+func (c *Console) parseTailQuery(call *call, in tailQuery) (*selector, records.TailPosition, error) {
 	var position records.TailPosition
-	s, err := c.newSelector(ctx, in.recordSelection)
+	s, err := c.newSelector(call, in.recordSelection)
 	if err != nil {
 		return nil, position, err
 	}
@@ -60,7 +60,7 @@ func (c *Console) parseTailQuery(ctx context.Context, in tailQuery) (*selector, 
 
 // readTail starts a live tail or returns its next step.
 func (c *Console) readTail(ctx context.Context, call *call, in tailQuery) (*tailStep, error) {
-	s, position, err := c.parseTailQuery(call.attended, in)
+	s, position, err := c.parseTailQuery(call, in)
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +96,7 @@ func tailInterval(position records.TailPosition) time.Duration {
 // waitForRecords returns when a live tail has something to read, or after maxWaitTime. It fails as soon as the session
 // ends. It polls the end offsets, because a fetch that waits would block the session's other fetches on its connection.
 func (c *Console) waitForRecords(ctx context.Context, call *call, in tailQuery) (struct{}, error) {
-	s, position, err := c.parseTailQuery(call.attended, in)
+	s, position, err := c.parseTailQuery(call, in)
 	if err != nil {
 		return struct{}{}, err
 	}

@@ -149,7 +149,7 @@ func (g *typeGenerator) describeStruct(typ reflect.Type) string {
 		return "{" + strings.Join(g.describeFields(typ), " ") + "}"
 	}
 	name := capitalize(typ.Name())
-	if pkg := path.Base(typ.PkgPath()); pkg != "console" && pkg != "client" {
+	if pkg := path.Base(typ.PkgPath()); pkg != "console" && pkg != "client" && pkg != "schemaregistry" {
 		name = capitalize(pkg) + name
 	}
 	if earlier, declared := g.types[name]; declared {

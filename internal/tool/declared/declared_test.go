@@ -39,11 +39,17 @@ func TestParseRejectsMistakes(t *testing.T) {
 		"acls: [{topic: '${env:T}'}]":                                  "only a password can refer",
 		"users: [{name: a, password: ${env:P}}]":                       "needs quotes",
 		"quotas: [{user: '*'}]":                                        "write <default>",
+		"schemas: [{file: a.avsc}]":                                    "schema number 1: subject is missing",
+		"schemas: [{subject: a}]":                                      "give either file or schema",
+		"schemas: [{subject: a, schema: x}]":                           "type: it is required",
+		"schemas: [{subject: a, file: none.avsc}]":                     "none.avsc",
+		"schemas: [{subject: a, references: [{nmae: b}]}]":             "unknown field nmae: want name, subject",
+		"schemas: [{subject: a, file: a.json, compatibility: all}]":    "compatibility: want backward",
 		"quotas: [{user: a}]":                                          "quota user=a: limits is missing",
 		"quotas: [{user: a, limits: {producer_rate: 1}}]":              "unknown quota",
 		"quotas: [{user: a, limits: {producer_byte_rate: very fast}}]": "producer_byte_rate: invalid byte count",
 	} {
-		_, err := declared.Parse([]byte(text), []string{"EMPTY="})
+		_, err := declared.Parse([]byte(text), "", []string{"EMPTY="})
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%q: got %v, want %q", text, err, want)
 		}
@@ -91,11 +97,11 @@ func applyMany(tb testing.TB, adm client.Client, count int) int {
 		f.Topics = append(f.Topics, declared.Topic{Name: name, Configs: map[string]string{"retention.ms": "1d"}})
 		f.ACLs = append(f.ACLs, declared.ACL{Principal: "alice", Operations: []string{"read"}, Topic: name})
 	}
-	resources, err := declared.Parse(f.Encode(), nil)
+	resources, err := declared.Parse(f.Encode(), "", nil)
 	if err != nil {
 		tb.Fatal(err)
 	}
-	plan, err := declared.NewPlan(tb.Context(), adm, resources, declared.CompareByLogin(adm))
+	plan, err := declared.NewPlan(tb.Context(), adm, nil, resources, declared.CompareByLogin(adm))
 	if err != nil {
 		tb.Fatal(err)
 	}

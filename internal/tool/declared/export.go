@@ -15,17 +15,19 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )
 
 // Export returns the file that declares a cluster's resources, without internal topics and passwords. The file is valid
 // despite an error, which names what it lacks: managed services often hide some kinds of resources.
-func Export(ctx context.Context, adm client.Client) (File, error) {
+func Export(ctx context.Context, adm client.Client, registry *schemaregistry.Client) (File, error) {
 	var f File
 	var errs []error
+	readSchemas := func(ctx context.Context, _ client.Client) error { return f.readSchemas(ctx, registry) }
 	for _, section := range []struct {
 		name string
 		read func(context.Context, client.Client) error
-	}{{"topics", f.readTopics}, {"users", f.readUsers}, {"ACLs", f.readACLs}, {"quotas", f.readQuotas}} {
+	}{{"topics", f.readTopics}, {"schemas", readSchemas}, {"users", f.readUsers}, {"ACLs", f.readACLs}, {"quotas", f.readQuotas}} {
 		if err := section.read(ctx, adm); err != nil {
 			errs = append(errs, fmt.Errorf("not all %s were exported: %w", section.name, err))
 		}

@@ -1,5 +1,5 @@
-// Package declared makes a Kafka cluster have the topics, users, ACLs and quotas that a YAML file declares, and writes
-// that file from a cluster. It uses only the Kafka protocol.
+// Package declared makes a Kafka cluster have the topics, schemas, users, ACLs and quotas that a YAML file declares, and
+// writes that file from a cluster. It uses only the Kafka protocol and the REST API of a schema registry.
 //
 // Parse turns a file into Resources, NewPlan compares those with a cluster, and Plan.Apply makes the changes. Nothing is
 // ever deleted: what the file omits is left as it is, down to a single config of a topic.
@@ -30,10 +30,11 @@ import (
 
 // File is the format of the file.
 type File struct {
-	Topics []Topic `yaml:"topics,omitempty"`
-	Users  []User  `yaml:"users,omitempty"`
-	ACLs   []ACL   `yaml:"acls,omitempty"`
-	Quotas []Quota `yaml:"quotas,omitempty"`
+	Topics  []Topic  `yaml:"topics,omitempty"`
+	Schemas []Schema `yaml:"schemas,omitempty"`
+	Users   []User   `yaml:"users,omitempty"`
+	ACLs    []ACL    `yaml:"acls,omitempty"`
+	Quotas  []Quota  `yaml:"quotas,omitempty"`
 }
 
 // Topic declares a topic. A nil count is the cluster's default for a new topic, and matches any existing one.
@@ -91,15 +92,16 @@ func (q *Quota) entityNames() map[string]*string {
 
 // Resources is a valid file, with its units converted and its passwords resolved.
 type Resources struct {
-	Topics []Topic
-	Users  []User
-	ACLs   []acl.ACL // without duplicates
-	Quotas []kadm.AlterClientQuotaEntry
+	Topics  []Topic
+	Schemas []Schema
+	Users   []User
+	ACLs    []acl.ACL // without duplicates
+	Quotas  []kadm.AlterClientQuotaEntry
 }
 
-// Parse reads a file. environ holds NAME=value for its passwords. The error joins all mistakes, names their lines or
-// entries, and contains no resolved password.
-func Parse(text []byte, environ []string) (*Resources, error) {
+// Parse reads a file. dir is the directory of the schema files that it names, and environ holds NAME=value for its passwords.
+// The error joins all mistakes, names their lines or entries, and contains no resolved password.
+func Parse(text []byte, dir string, environ []string) (*Resources, error) {
 	var tree yaml.Node
 	if err := yaml.Unmarshal(text, &tree); err != nil && bytes.Contains(text, []byte("${")) {
 		return nil, fmt.Errorf("%w (within braces, ${...} needs quotes)", err)
@@ -126,6 +128,7 @@ func Parse(text []byte, environ []string) (*Resources, error) {
 	r := new(Resources)
 	err := errors.Join(
 		addAll("topic", f.Topics, func(t Topic) string { return t.Name }, r.addTopic),
+		r.addSchemas(f.Schemas, dir),
 		addAll("user", f.Users, func(u User) string { return u.Name }, func(u User) error { return r.addUser(u, environ) }),
 		addAll("ACL", f.ACLs, nil, r.addACL),
 		addAll("quota", f.Quotas, func(q Quota) string { return describeEntity(q.entity()) }, r.addQuota),
@@ -148,7 +151,7 @@ func checkValues(n *yaml.Node, isTop bool) error {
 			switch key := n.Content[i-1].Value; {
 			case child.ShortTag() == "!!null" && key != "configs":
 				errs = append(errs, fmt.Errorf("line %d: %s has no value", n.Content[i-1].Line, key))
-			case key != "password" && config.Reference.MatchString(child.Value):
+			case key != "password" && key != "schema" && config.Reference.MatchString(child.Value):
 				errs = append(errs, fmt.Errorf("line %d: %s: only a password can refer to a config provider", child.Line, key))
 			}
 		}
@@ -162,12 +165,15 @@ var (
 	wrongType    = regexp.MustCompile(`cannot unmarshal .* into (\S+)`)
 
 	fieldsByType = map[string]string{
-		"File":  "topics, users, acls or quotas",
+		"File":  "topics, schemas, users, acls or quotas",
 		"Topic": "name, partitions, replicas or configs",
 		"User":  "name or password",
 		"ACL": "principal, permission, operations, topic, group, transactional_id, delegation_token, user_principal, " +
 			"cluster, prefixed or host",
 		"Quota": "user, client_id, ip or limits",
+
+		"Schema":          "subject, file, schema, type, references or compatibility",
+		"SchemaReference": "name, subject or version",
 	}
 )
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )
 
 // The actions of a Change.
@@ -18,7 +19,7 @@ const (
 // Change is one difference between a file and a cluster, as printed with --format json.
 type Change struct {
 	Action string `json:"action"`
-	Kind   string `json:"kind"` // topic, user, acl or quota
+	Kind   string `json:"kind"` // topic, schema, user, acl or quota
 	Name   string `json:"name"`
 	Detail string `json:"detail,omitempty"` // the new values, each after the old one if there is one
 }
@@ -74,12 +75,16 @@ func addBatches[T any](p *Plan, items []T, size int, describe func(T) Change,
 	}
 }
 
-// NewPlan compares r with a cluster, and changes nothing. It reads only the kinds of resources that r has, and fails if
-// one of them cannot be read.
-func NewPlan(ctx context.Context, adm client.Client, r *Resources, compare ComparePassword) (*Plan, error) {
+// NewPlan compares r with a cluster and its registry, and changes nothing. It reads only the kinds of resources that r has,
+// and fails if one of them cannot be read.
+func NewPlan(ctx context.Context, adm client.Client, registry *schemaregistry.Client, r *Resources, compare ComparePassword,
+) (*Plan, error) {
 	p := &Plan{adm: adm}
 	if err := p.addTopics(ctx, r.Topics); err != nil {
 		return nil, fmt.Errorf("reading the topics: %w", err)
+	}
+	if err := p.addSchemas(ctx, registry, r.Schemas); err != nil {
+		return nil, fmt.Errorf("reading the schemas: %w", err)
 	}
 	if err := p.addQuotas(ctx, r.Quotas); err != nil {
 		return nil, fmt.Errorf("reading the quotas: %w", err)

@@ -25,6 +25,10 @@ var (
 		"key", "key_base64", "value", "value_base64",
 	}
 	jsonPairFields = jsonRecordFields[6:] // fields of a header
+
+	// The fields that describe how consume decoded a record are accepted for a part that is encoded again.
+	jsonKeyDecodingFields   = []string{"key_format", "key_schema_id"}
+	jsonValueDecodingFields = []string{"value_format", "value_schema_id"}
 )
 
 // ParseRecord parses one record in the JSON format of `produce`. Its timestamp defaults to the current time. It fails
@@ -46,13 +50,22 @@ func (p *LineParser) parseJSON(record []byte, r *kgo.Record) error {
 		return err
 	}
 	var pair jsonPair
-	err = c.object(jsonRecordFields, func(name string) error {
+	fields := jsonRecordFields
+	if p.EncodeKey != nil {
+		pair.encodesKey = true
+		fields = slices.Concat(fields, jsonKeyDecodingFields)
+	}
+	if p.EncodeValue != nil {
+		pair.encodesValue = true
+		fields = slices.Concat(fields, jsonValueDecodingFields)
+	}
+	err = c.object(fields, func(name string) error {
 		switch name {
-		case "topic", "timestamp_type":
+		case "topic", "timestamp_type", "key_format", "value_format":
 			return c.skipText()
 		case "partition":
 			return p.readPartition(c, r)
-		case "offset":
+		case "offset", "key_schema_id", "value_schema_id":
 			_, _, err := c.integer()
 			return err
 		case "timestamp":
@@ -68,7 +81,7 @@ func (p *LineParser) parseJSON(record []byte, r *kgo.Record) error {
 	})
 	switch {
 	case err != nil:
-		return err
+		return p.explainDecoded(record, err)
 	case !pair.hasKey && !pair.hasValue:
 		return errors.New("the record has neither key nor value")
 	}
@@ -77,6 +90,23 @@ func (p *LineParser) parseJSON(record []byte, r *kgo.Record) error {
 		r.Key = p.Key
 	}
 	return nil
+}
+
+// explainDecoded returns err, unless its likely cause is that consume has decoded a part which is not encoded again.
+func (p *LineParser) explainDecoded(record []byte, err error) error {
+	var fields map[string]json.RawMessage
+	_ = json.Unmarshal(record, &fields) // it is a valid object
+	part := ""
+	if p.EncodeKey == nil && fields["key_schema_id"] != nil {
+		part = "key"
+	} else if p.EncodeValue == nil && fields["value_schema_id"] != nil {
+		part = "value"
+	}
+	if part == "" {
+		return err
+	}
+	return fmt.Errorf("the %s was decoded with a schema: produce it with --%[1]s-format schema or, to copy its bytes, "+
+		"consume it with --%[1]s-format none", part)
 }
 
 // readPartition reads the partition field. Null and -1 leave the choice to the producer.
@@ -116,19 +146,28 @@ func (c *jsonCursor) headers(r *kgo.Record) error {
 type jsonPair struct {
 	key, value       []byte // nil: null
 	hasKey, hasValue bool
+	// If a part is encoded, it is the text of any JSON value instead of the contents of a string.
+	encodesKey, encodesValue bool
 }
 
 // readField reads key, key_base64, value or value_base64.
 func (p *jsonPair) readField(c *jsonCursor, name string) error {
-	plain, to, has := "key", &p.key, &p.hasKey
+	plain, to, has, encodes := "key", &p.key, &p.hasKey, p.encodesKey
 	if strings.HasPrefix(name, "value") {
-		plain, to, has = "value", &p.value, &p.hasValue
+		plain, to, has, encodes = "value", &p.value, &p.hasValue, p.encodesValue
 	}
 	if *has {
 		return fmt.Errorf("%s and %s_base64 are mutually exclusive", plain, plain)
 	}
 	*has = true
 	if c.null() {
+		return nil
+	}
+	if encodes {
+		if name != plain {
+			return fmt.Errorf("a schema encodes only JSON, in the field %s", plain)
+		}
+		*to = c.verbatim()
 		return nil
 	}
 	text, err := c.text()
@@ -222,6 +261,27 @@ func (c *jsonCursor) token() []byte {
 	}
 	for c.at < len(c.b) && !bytes.ContainsRune([]byte(",]} \t\r\n"), rune(c.b[c.at])) {
 		c.at++
+	}
+	return c.b[from:c.at]
+}
+
+// verbatim returns the text of the next value, of any type.
+func (c *jsonCursor) verbatim() []byte {
+	c.kind()
+	from := c.at
+	for depth := 0; depth > 0 || c.at == from; {
+		switch c.kind() {
+		case '{', '[':
+			depth++
+			c.at++
+		case '}', ']':
+			depth--
+			c.at++
+		case ',', ':':
+			c.at++
+		default:
+			c.token()
+		}
 	}
 	return c.b[from:c.at]
 }

@@ -19,13 +19,35 @@ type LineParser struct {
 	JSON         bool
 	// UseJSONPartition makes the partition field of a JSON record take precedence over Partition.
 	UseJSONPartition bool
-	now              time.Time // default timestamp
+	// EncodeKey and EncodeValue, if not nil, convert what is not null. With JSON, their field may then be any JSON value.
+	EncodeKey, EncodeValue EncodeFunc
+
+	now time.Time // default timestamp
 }
 
-func (p *LineParser) parse(text []byte, r *kgo.Record) error {
-	if p.JSON {
-		return p.parseJSON(text, r)
+// An EncodeFunc converts a JSON text to the bytes to send, which must not alias it.
+type EncodeFunc func(text []byte) ([]byte, error)
+
+func (p *LineParser) parse(text []byte, r *kgo.Record) (err error) {
+	if !p.JSON {
+		p.parseLine(text, r)
+	} else if err := p.parseJSON(text, r); err != nil {
+		return err
 	}
+	if p.EncodeKey != nil && r.Key != nil {
+		if r.Key, err = p.EncodeKey(r.Key); err != nil {
+			return fmt.Errorf("key: %w", err)
+		}
+	}
+	if p.EncodeValue != nil && r.Value != nil {
+		if r.Value, err = p.EncodeValue(r.Value); err != nil {
+			return fmt.Errorf("value: %w", err)
+		}
+	}
+	return nil
+}
+
+func (p *LineParser) parseLine(text []byte, r *kgo.Record) {
 	*r = kgo.Record{Key: p.Key, Value: text, Headers: p.Headers, Partition: p.Partition, Timestamp: p.now}
 	if len(p.KeyDelimiter) > 0 {
 		if at := bytes.Index(text, p.KeyDelimiter); at >= 0 {
@@ -35,7 +57,6 @@ func (p *LineParser) parse(text []byte, r *kgo.Record) error {
 	if p.Null != nil {
 		r.Key, r.Value = p.orNull(r.Key), p.orNull(r.Value)
 	}
-	return nil
 }
 
 func (p *LineParser) orNull(b []byte) []byte {

@@ -165,14 +165,16 @@ func (p inputPosition) String() string {
 
 // newReader returns a reader that splits inputs for a topic whose batches have at most maxBytes.
 func (p *Plan) newReader(maxBytes int) *chunkReader {
+	if p.Parser.JSON || p.Parser.EncodeKey != nil || p.Parser.EncodeValue != nil {
+		maxBytes *= 4 // JSON can be longer than the data it encodes
+	}
 	switch {
 	case p.Raw > 0:
 		return newChunkReader(nil, p.Raw)
 	case p.Whole:
 		return newWholeReader(maxBytes)
 	case p.Parser.JSON:
-		// JSON can be longer than the data it encodes.
-		return newChunkReader([]byte("\n"), 4*maxBytes)
+		return newChunkReader([]byte("\n"), maxBytes)
 	}
 	return newChunkReader(p.Delimiter, maxBytes)
 }

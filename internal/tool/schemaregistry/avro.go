@@ -218,7 +218,7 @@ func (t *avroTranscoder) writeFloat(v float64, bits int) {
 // writeBytes writes a decimal as a number, a UUID as text, and other bytes in base64.
 func (t *avroTranscoder) writeBytes(n *avro.SchemaNode, b []byte) {
 	switch {
-	case n.LogicalType == "decimal" && n.Precision > 0 && n.Scale >= 0:
+	case isDecimal(n):
 		if len(b) > maxDecimalDigits || n.Scale > maxDecimalDigits {
 			t.fail(errors.New("decimal is too large"))
 			return

@@ -30,13 +30,23 @@ var errLookupSkipped = fmt.Errorf("%w (lookup skipped after %d unknown IDs in th
 //     less than failureTTL between them, lookups stop for failureTTL. Registries assign IDs sequentially, so this is
 //     tracked per order of magnitude, and such data rarely delays a real schema.
 type cache struct {
+	*store  // its mutex also guards the fields below
+	outage  failure
+	backoff time.Duration
+	misses  [32]missCount // by the bit length of the ID
+}
+
+// store holds the entries of one or more caches within a common bound.
+type store struct {
 	mu       sync.Mutex
-	schemas  *simplelru.LRU // ID to *compiledSchema
+	schemas  *simplelru.LRU // cacheKey to *compiledSchema
 	bytes    int            // sum of the schemas' sizes
-	failures *simplelru.LRU // ID to failure
-	outage   failure
-	backoff  time.Duration
-	misses   [32]missCount // by the bit length of the ID
+	failures *simplelru.LRU // cacheKey to failure
+}
+
+type cacheKey struct {
+	owner *cache
+	id    int
 }
 
 type failure struct {
@@ -51,8 +61,8 @@ type missCount struct {
 
 func (f failure) active() bool { return time.Now().Before(f.expires) }
 
-func newCache() *cache {
-	c := new(cache)
+func newStore() *store {
+	c := new(store)
 	// NewLRU fails only if the size is not positive.
 	c.schemas, _ = simplelru.NewLRU(maxSchemas, func(_, s any) { c.bytes -= s.(*compiledSchema).size })
 	c.failures, _ = simplelru.NewLRU(maxFailures, nil)
@@ -63,10 +73,10 @@ func newCache() *cache {
 func (c *cache) get(id int) (*compiledSchema, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if s, ok := c.schemas.Get(id); ok {
+	if s, ok := c.schemas.Get(cacheKey{c, id}); ok {
 		return s.(*compiledSchema), nil
 	}
-	if f, ok := c.failures.Get(id); ok && f.(failure).active() {
+	if f, ok := c.failures.Get(cacheKey{c, id}); ok && f.(failure).active() {
 		return nil, f.(failure).err
 	}
 	if c.outage.active() {
@@ -88,19 +98,19 @@ func (c *cache) put(id int, s *compiledSchema, err error) {
 			c.outage = failure{err, time.Now().Add(c.backoff)}
 		}
 		// The registry may fail for this ID only, so another ID gets the first retry.
-		c.failures.Add(id, failure{err, c.outage.expires.Add(time.Second)})
+		c.failures.Add(cacheKey{c, id}, failure{err, c.outage.expires.Add(time.Second)})
 		return
 	}
 	c.backoff = 0
 	if err == nil {
-		c.schemas.Add(id, s)
+		c.schemas.Add(cacheKey{c, id}, s)
 		for c.bytes += s.size; c.bytes > maxCachedBytes; {
 			c.schemas.RemoveOldest()
 		}
 		return
 	}
 	expires := time.Now().Add(failureTTL)
-	c.failures.Add(id, failure{err, expires})
+	c.failures.Add(cacheKey{c, id}, failure{err, expires})
 	m := &c.misses[bits.Len(uint(id))]
 	if !m.active() {
 		m.count = 0

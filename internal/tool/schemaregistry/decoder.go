@@ -1,5 +1,5 @@
-// Package schemaregistry converts records in Confluent's wire format to JSON, with schemas from an external registry
-// that implements Confluent's REST API.
+// Package schemaregistry is a client of Confluent's REST API, for a cluster's own registry or an external one. It manages
+// subjects, and converts records between Confluent's wire format and JSON.
 //
 // The wire format is a zero byte, a big-endian 32-bit schema ID, for Protobuf a list of message indexes, and the
 // payload. Schemas come only from the registry: an import or $ref is never resolved from a file or a URL.
@@ -12,7 +12,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"net/http"
 	"strconv"
 	"unicode/utf8"
 
@@ -41,16 +40,6 @@ func newTooLargeError(maxBytes int) error {
 	return fmt.Errorf("decoded value exceeds %d MiB", maxBytes>>20)
 }
 
-// Config describes the connection to a registry.
-type Config struct {
-	// URL is the registry's http or https address, or several separated by commas, which are tried in order.
-	// Username and Password are for HTTP basic authentication, and optional.
-	URL, Username, Password string
-
-	// Transport sends the requests. Nil trusts the system's CAs.
-	Transport http.RoundTripper
-}
-
 // Value is a decoded key or value.
 type Value struct {
 	Format   string // "avro", "protobuf" or "json"
@@ -63,7 +52,7 @@ type Value struct {
 
 // Decoder decodes records and caches their schemas. It is safe for concurrent use and needs no cleanup.
 type Decoder struct {
-	registry *sr.Client
+	registry *Client
 	cache    *cache
 	loads    singleflight.Group
 }
@@ -78,19 +67,27 @@ type compiledSchema struct {
 // A decodeFunc converts a payload to JSON. It fails if that needs more than roughly maxBytes.
 type decodeFunc func(payload []byte, maxBytes int) ([]byte, error)
 
-// New returns a Decoder, or an error if the URL is invalid. It does no I/O and starts no goroutine.
-func New(c Config) (*Decoder, error) {
-	registry, err := newClient(c)
-	if err != nil {
-		return nil, err
-	}
-	return &Decoder{registry: registry, cache: newCache()}, nil
+// NewDecoder returns a Decoder. It does no I/O and starts no goroutine.
+func NewDecoder(registry *Client) *Decoder {
+	return &Decoder{registry: registry, cache: &cache{store: newStore()}}
+}
+
+// Fork returns a Decoder for a client with other permissions. The two share no schemas, only the bound on their memory.
+func (d *Decoder) Fork(registry *Client) *Decoder {
+	return &Decoder{registry: registry, cache: &cache{store: d.cache.store}}
+}
+
+// HasHeader reports whether data is long enough for the wire format and starts like it.
+func HasHeader(data []byte) bool {
+	const magicByte, headerBytes = 0, 5
+	return len(data) >= headerBytes && data[0] == magicByte
 }
 
 // Decode converts a record's key or value to JSON.
 //
 // The error wraps ErrNotEncoded if data is null, is empty, has no header, or has a schema ID that the registry does not
-// know. Any other error means that the schema is unavailable or that the payload does not match it.
+// know, and if the cluster has no registry. Any other error means that the schema is unavailable or that the payload does
+// not match it.
 //
 // The first use of a schema ID waits for the registry, for at most 10 seconds. Failures are cached; see cache.
 func (d *Decoder) Decode(ctx context.Context, data []byte) (Value, error) {
@@ -104,6 +101,9 @@ func (d *Decoder) DecodeWithin(ctx context.Context, data []byte, maxBytes int) (
 		return Value{}, ErrNotEncoded
 	}
 	s, err := d.findSchema(ctx, id)
+	if errors.Is(err, errNoRegistry) {
+		return Value{}, ErrNotEncoded
+	}
 	if err != nil {
 		return Value{}, fmt.Errorf("schema %d: %w", id, err)
 	}

@@ -72,12 +72,8 @@ func (f transportFunc) RoundTrip(r *http.Request) (*http.Response, error) { retu
 
 // newTestDecoder returns a decoder that calls h without a network, and the number of its requests.
 func newTestDecoder(t testing.TB, h http.Handler) (*Decoder, *atomic.Int64) {
-	d, err := New(Config{URL: "http://registry.test"})
-	if err != nil {
-		t.Fatal(err)
-	}
 	requests := new(atomic.Int64)
-	d.registry.OptValue(sr.HTTPClient).(*http.Client).Transport = limitedTransport{transportFunc(
+	registry, err := NewClient(Config{URL: "http://registry.test", Transport: transportFunc(
 		func(r *http.Request) (*http.Response, error) {
 			requests.Add(1)
 			w := httptest.NewRecorder()
@@ -86,8 +82,11 @@ func newTestDecoder(t testing.TB, h http.Handler) (*Decoder, *atomic.Int64) {
 				return nil, err
 			}
 			return w.Result(), nil
-		})}
-	return d, requests
+		})})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return NewDecoder(registry), requests
 }
 
 // serveSchema responds to every request with s.
@@ -420,7 +419,7 @@ func TestConcurrentCallersShareOneRequest(t *testing.T) {
 
 func TestCacheIsBounded(t *testing.T) {
 	for size, want := range map[int]int{1: maxSchemas, maxSchemaBytes: maxCachedBytes / maxSchemaBytes} {
-		c := newCache()
+		c := &cache{store: newStore()}
 		for id := range 5000 {
 			c.put(id, &compiledSchema{size: size}, nil)
 			c.put(id+5000, nil, ErrUnknownSchema)
@@ -438,14 +437,14 @@ func TestTLSAndCredentials(t *testing.T) {
 	defer server.Close()
 	trust := server.Client().Transport
 	for want, c := range map[string]Config{
-		"<nil>":       {"http://127.0.0.1:1, " + server.URL, "alice", "secret", trust},
+		"<nil>":       {"http://127.0.0.1:1, " + server.URL, "alice", "secret", trust, 0},
 		"HTTP 40":     {URL: strings.Replace(server.URL, "//", "//bob:secret@", 1), Transport: trust},
-		"certificate": {server.URL, "alice", "secret", nil},
+		"certificate": {server.URL, "alice", "secret", nil, 0},
 		"invalid":     {URL: "file://bob:secret@host/schemas"},
 	} {
-		d, err := New(c)
+		registry, err := NewClient(c)
 		if err == nil {
-			_, err = d.Decode(t.Context(), encode(1, ""))
+			_, err = NewDecoder(registry).Decode(t.Context(), encode(1, ""))
 		}
 		if got := fmt.Sprint(err); !strings.Contains(got, want) || strings.Contains(got, "secret") {
 			t.Errorf("got %s, want %s", got, want)

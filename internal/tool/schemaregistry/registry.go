@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/travisjeffery/jocko/internal/registry/schema"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 const (
@@ -24,58 +24,27 @@ const (
 // errUnavailable marks a failure that would affect any schema ID.
 var errUnavailable = errors.New("schema registry request failed")
 
-func newClient(c Config) (*sr.Client, error) {
-	var urls []string
-	for address := range strings.SplitSeq(c.URL, ",") {
-		u, err := url.Parse(strings.TrimSpace(address))
-		if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-			// The address is not quoted, because it may contain a password.
-			return nil, errors.New("invalid schema registry URL: want http://host:port or https://host:port")
-		}
-		urls = append(urls, u.String())
-	}
-	transport := c.Transport
-	if transport == nil {
-		// Requests are rare, and without idle connections a Decoder needs no Close method.
-		transport = &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
-	}
-	opts := []sr.ClientOpt{
-		sr.URLs(urls...), sr.UserAgent("jocko"),
-		sr.HTTPClient(&http.Client{Transport: limitedTransport{transport}, Timeout: requestTimeout}),
-	}
-	if c.Username != "" || c.Password != "" {
-		opts = append(opts, sr.BasicAuth(c.Username, c.Password))
-	}
-	return sr.NewClient(opts...)
-}
-
-// limitedTransport limits response bodies to maxSchemaBytes.
-type limitedTransport struct{ http.RoundTripper }
-
-func (t limitedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
-	resp, err := t.RoundTripper.RoundTrip(req)
-	if err == nil {
-		resp.Body = http.MaxBytesReader(nil, resp.Body, maxSchemaBytes)
-	}
-	return resp, err
-}
+// errNoRegistry is cached like an outage, because the registry may be enabled later.
+var errNoRegistry = fmt.Errorf("%w: %w", errUnavailable, ErrNotEncoded)
 
 // loadSchema requests a schema and its references, and compiles them.
 func (d *Decoder) loadSchema(ctx context.Context, id int) (*compiledSchema, error) {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
-	root, err := d.registry.SchemaByID(ctx, id)
+	root, err := d.registry.loader.SchemaByID(ctx, id)
 	var response *sr.ResponseError
 	switch {
 	case errors.As(err, &response) && isNotFound(response):
 		return nil, ErrUnknownSchema
+	case errors.Is(err, client.ErrNoRegistry):
+		return nil, errNoRegistry
 	case err != nil:
 		return nil, describeRequestError(err)
 	case root.Type == sr.TypeJSON:
 		// JSON describes itself. It is not validated against the schema, so references are not needed.
 		return &compiledSchema{format: "json", decode: decodeJSON}, nil
 	}
-	refs := references{registry: d.registry, seen: make(map[sr.SchemaReference]bool), size: len(root.Schema)}
+	refs := references{registry: d.registry.loader, seen: make(map[sr.SchemaReference]bool), size: len(root.Schema)}
 	if err := refs.load(ctx, root); err != nil {
 		return nil, err
 	}
@@ -104,7 +73,7 @@ func describeRequestError(err error) error {
 	case errors.As(err, new(*http.MaxBytesError)):
 		return fmt.Errorf("response exceeds %d MiB", maxSchemaBytes>>20)
 	case !errors.As(err, &r):
-		return fmt.Errorf("%w: %s", errUnavailable, err.Error()) // A timeout here is not the caller's.
+		return fmt.Errorf("%w: %s", errUnavailable, strings.TrimPrefix(describeError(err).Error(), "schema registry: ")) // A timeout here is not the caller's.
 	}
 	err = fmt.Errorf("GET %s: HTTP %d: %.200q", r.URL, r.StatusCode, r.Error())
 	if isNotFound(r) || r.StatusCode == http.StatusForbidden {

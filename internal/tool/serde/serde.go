@@ -64,6 +64,18 @@ func (d Deserializer) Decode(ctx context.Context, r *records.Record) records.Rec
 	return decoded
 }
 
+// MayDecode returns false if Decode would certainly leave r unchanged. It is much cheaper than Decode.
+func (d Deserializer) MayDecode(r *records.Record) bool {
+	return d.mayDecodeData(d.Key, r.Key) || d.mayDecodeData(d.Value, r.Value)
+}
+
+func (d Deserializer) mayDecodeData(format Format, data []byte) bool {
+	if format == Schema {
+		return d.Registry != nil && schemaregistry.HasHeader(data)
+	}
+	return format != None
+}
+
 // decodeData returns data as JSON or, if it is not decoded, unchanged.
 func (d Deserializer) decodeData(ctx context.Context, format Format, data []byte) ([]byte, records.Decoding) {
 	switch {
@@ -93,8 +105,7 @@ func (d Deserializer) decodeAny(ctx context.Context, data []byte) ([]byte, recor
 }
 
 func (d Deserializer) decodeWithSchema(ctx context.Context, data []byte) ([]byte, records.Decoding) {
-	const magicByte = 0
-	if d.Registry == nil || data[0] != magicByte {
+	if !d.mayDecodeData(Schema, data) {
 		return data, records.Decoding{}
 	}
 	if err := ctx.Err(); err != nil { // decoding with a cached schema does not check ctx

@@ -151,6 +151,13 @@ function Failure({ error, retry, needs }: { error: ApiError; retry(): void; need
   if (error.code === "SECURITY_DISABLED") {
     return <Empty title="Authorization is not enabled">Set authorizer.class.name on the brokers to use ACLs.</Empty>;
   }
+  if (error.code === "NO_SCHEMA_REGISTRY") {
+    return (
+      <Empty title="The schema registry is not enabled">
+        Start the brokers with --schema-registry, or configure the console with an external registry.
+      </Empty>
+    );
+  }
   if (error.status === 403)
     return <Empty title="You do not have access to this">{needs ?? describeError(error)}</Empty>;
   if (error.status === 404)

@@ -24,6 +24,7 @@ interface FieldProps extends Binding<string> {
   options?: [value: string, title: string][];
   placeholder?: string;
   pattern?: string;
+  rows?: number;
   min?: number;
   max?: number;
   required?: boolean;

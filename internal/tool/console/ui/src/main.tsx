@@ -11,6 +11,7 @@ import { Disks } from "./pages/disks";
 import { Group, Groups } from "./pages/groups";
 import { Overview } from "./pages/overview";
 import { UnhealthyPartitions } from "./pages/partitions";
+import { Subject, Subjects } from "./pages/schemas";
 import { Security } from "./pages/security";
 import { Topic, Topics } from "./pages/topics";
 import { Transactions } from "./pages/transactions";
@@ -23,6 +24,7 @@ const sections: [path: string, title: string, icon: string][] = [
   ["", "Overview", "M3 12h4l3-8 4 16 3-8h4"],
   ["brokers", "Brokers", "M4 4h16v6H4zM4 14h16v6H4zM8 7h.01M8 17h.01"],
   ["topics", "Topics", "M4 6h16M4 12h16M4 18h10"],
+  ["schemas", "Schemas", "M9 4H7v6l-3 2 3 2v6h2M15 4h2v6l3 2-3 2v6h-2"],
   [
     "groups",
     "Groups",
@@ -48,6 +50,8 @@ function CurrentPage({ path: [section, name, tab] }: { path: string[] }) {
       return name ? <Broker id={name} tab={tab} /> : <Brokers />;
     case "topics":
       return name ? <Topic topic={name} tab={tab} /> : <Topics />;
+    case "schemas":
+      return name ? <Subject subject={name} /> : <Subjects />;
     case "partitions":
       return <UnhealthyPartitions />;
     case "groups":

@@ -11,6 +11,7 @@ export const PermissionsContext = createContext<Resource<Permissions>>(null!);
 export function usePagePermissions([section, name]: string[]): Resource<Permissions> {
   let subject: Record<string, string> = {};
   if (section === "topics" && name) subject = { topic: name };
+  if (section === "schemas" && name) subject = { topic: name.replace(/-(key|value)$/, "") };
   if (section === "groups" && name !== undefined) subject = { group: name };
   return useApi("permissions", 0, subject);
 }

@@ -30,6 +30,8 @@ export interface GetRoutes {
   "topics/sizes": PartialResponse<TopicSizes>;
   "records/describe": RecordView;
   "records/download": Blob;
+  "schemas": SubjectList;
+  "schemas/describe": SubjectView;
   "groups": PartialResponse<GroupView[]>;
   "groups/describe": PartialResponse<Group>;
   "transactions": PartialResponse<TransactionList>;
@@ -57,6 +59,10 @@ export interface PostRoutes {
   "records/wait": { request: TailQuery; response: {} };
   "records/export": { request: RecordExport; response: Blob };
   "records/produce": { request: NewRecord; response: RecordPosition };
+  "schemas/check": { request: NewSchema; response: Verdict };
+  "schemas/register": { request: NewSchema; response: RegisteredSchema };
+  "schemas/configure": { request: CompatibilityChange; response: {} };
+  "schemas/delete": { request: Deletion; response: {} };
   "groups/plan-reset": { request: ResetQuery; response: OffsetReset[] };
   "groups/reset": { request: GroupOffsets; response: OffsetReset[] };
   "groups/delete": { request: GroupName; response: ChangeResult };
@@ -182,6 +188,11 @@ export interface ClusterView {
   nodes: NodeView[];
 }
 
+export interface CompatibilityChange {
+  subject: string;
+  level: string;
+}
+
 export interface ConfigSynonym {
   key: string;
   value: string | null;
@@ -209,6 +220,12 @@ export interface Credentials {
   mechanism: string;
   user: string;
   password: string;
+}
+
+export interface Deletion {
+  subject: string;
+  version: number;
+  permanent: boolean;
 }
 
 export interface DiskView {
@@ -538,6 +555,15 @@ export interface NewRecord {
   topic: string;
   partition: number | null;
   record: unknown;
+  key_schema: Selector | null;
+  value_schema: Selector | null;
+}
+
+export interface NewSchema {
+  subject: string;
+  type: string;
+  schema: string;
+  references: string[];
 }
 
 export interface NodeView {
@@ -710,6 +736,17 @@ export interface RecordsMarker {
   outcome: string;
 }
 
+export interface Reference {
+  name: string;
+  subject: string;
+  version: number;
+}
+
+export interface RegisteredSchema {
+  version: number;
+  id: number;
+}
+
 export interface ReplicaView {
   topic: string;
   partition: number;
@@ -767,6 +804,13 @@ export interface RetentionView {
   text: string;
 }
 
+export interface Selector {
+  subject: string;
+  version: number;
+  id: number;
+  message: string;
+}
+
 export interface Series {
   values: (number | null)[];
   partial: boolean[];
@@ -782,6 +826,11 @@ export interface SessionState {
   tls: boolean;
   mechanism: string;
   version: string;
+}
+
+export interface SettingValue {
+  value: string;
+  inherited: boolean;
 }
 
 export interface SignOnFinish {
@@ -806,6 +855,21 @@ export interface StreamsMember {
   standby: string[];
   target_active: string[];
   target_standby: string[];
+}
+
+export interface SubjectList {
+  subjects: string[];
+  total: number;
+  changeable: boolean;
+}
+
+export interface SubjectView {
+  versions: number[];
+  selected: Version;
+  compatibility: SettingValue;
+  mode: SettingValue;
+  diff: string;
+  changeable: boolean;
 }
 
 export interface TailQuery {
@@ -936,4 +1000,18 @@ export interface UserChange {
 export interface UserDeletion {
   user: string;
   force: boolean;
+}
+
+export interface Verdict {
+  compatible: boolean;
+  reasons: string[];
+}
+
+export interface Version {
+  subject?: string;
+  version?: number;
+  id: number;
+  type: string;
+  references: Reference[];
+  schema: string;
 }

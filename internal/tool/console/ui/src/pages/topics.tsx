@@ -35,6 +35,7 @@ import { href, hrefWith, useParam } from "../route";
 import { Connect } from "./connect";
 import { Consumers } from "./groups";
 import { Produce, Records } from "./records";
+import { TopicSubjects } from "./schemas";
 import { MovePartition } from "./topics/move";
 import { TrimRecords } from "./topics/trim";
 
@@ -227,6 +228,7 @@ export function Topic({ topic, tab = "records" }: { topic: string; tab?: string 
               partitions: "Partitions",
               consumers: "Consumers",
               traffic: "Traffic",
+              schemas: "Schemas",
               configs: "Configs",
             }}
           />
@@ -234,6 +236,7 @@ export function Topic({ topic, tab = "records" }: { topic: string; tab?: string 
           {tab === "partitions" && <Partitions topic={topic} detail={detail} sizes={sizes.data} />}
           {tab === "consumers" && <Consumers topic={topic} />}
           {tab === "traffic" && <HistoryCharts topic={topic} fallback={<Empty title="No history is available" />} />}
+          {tab === "schemas" && <TopicSubjects topic={topic} />}
           {tab === "configs" && <Configs topic={topic} editable={detail.data?.internal === false} />}
         </>
       )}

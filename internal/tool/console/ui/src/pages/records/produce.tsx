@@ -2,7 +2,8 @@
 import { getOriginalRecord, post, usePoll } from "../../api";
 import { Load } from "../../components";
 import { splitLines } from "../../format";
-import { ChangeForm, Dialog, Field, useForm, type ChangeProps } from "../../forms";
+import { ChangeForm, Dialog, Field, useForm, type Binding, type ChangeProps } from "../../forms";
+import type { Selector } from "../../types";
 import type { RecordAddress } from "./dialog";
 
 /** A key and a value in the JSON format of jocko produce. Data that is not UTF-8 is in the _base64 field. */
@@ -27,6 +28,7 @@ type Form = typeof blankForm;
 
 const encodings: [string, string][] = [
   ["text", "Text"],
+  ["schema", "JSON, with a schema"],
   ["base64", "Base64"],
   ["null", "Null"],
 ];
@@ -67,6 +69,57 @@ function parseHeaders(form: Form): Pair[] | undefined {
   }
 }
 
+/** The schema of a key or a value. A positive number is an ID, and anything else is SUBJECT[:VERSION]. */
+interface SchemaChoice {
+  schema: string;
+  message: string;
+}
+
+function toSelector({ schema, message }: SchemaChoice, defaultSubject: string): Selector {
+  if (/^[1-9]\d*$/.test(schema)) return { subject: "", version: 0, id: +schema, message };
+  const [, subject, version] = /^(.*?)(?::([1-9]\d*|latest))?$/.exec(schema || defaultSubject)!;
+  return { subject, version: +version || 0, id: 0, message };
+}
+
+/** Returns the flags of jocko produce that select a schema. */
+function toSchemaFlags(part: string, selector: Selector | null) {
+  if (!selector) return {};
+  const { subject, version, id, message } = selector;
+  return {
+    [part + "-schema"]: subject + (version ? ":" + version : ""),
+    [part + "-schema-id"]: id > 0 && String(id),
+    [part + "-message"]: message,
+  };
+}
+
+function SchemaFields({ label, subject, value, set }: { label: string; subject: string } & Binding<SchemaChoice>) {
+  return (
+    <div class="fields">
+      <Field
+        label={label + " schema"}
+        placeholder={subject}
+        hint="SUBJECT, SUBJECT:VERSION or an ID"
+        value={value.schema}
+        set={(schema) => set({ ...value, schema })}
+      />
+      <Field
+        label={label + " message"}
+        placeholder="The first"
+        hint="Only for Protobuf"
+        value={value.message}
+        set={(message) => set({ ...value, message })}
+      />
+    </div>
+  );
+}
+
+/** Returns a line for jocko produce, which takes the JSON for a schema as it is. Parsing that would round numbers. */
+function toInputLine(record: object, verbatim: Record<string, boolean>): string {
+  const format = ([name, value]: [string, unknown]) =>
+    `"${name}":` + (verbatim[name] ? String(value).replace(/\s*\n\s*/g, " ") : JSON.stringify(value));
+  return "{" + Object.entries(record).map(format).join(",") + "}";
+}
+
 export function Produce({ topic, initial = blankForm, close }: { topic: string; initial?: Form } & ChangeProps) {
   const [form, bind] = useForm(initial);
   const headers = parseHeaders(form);
@@ -75,14 +128,23 @@ export function Produce({ topic, initial = blankForm, close }: { topic: string; 
     ...encodePayload("value", form.valueAs, form.value),
     ...(headers?.length && { headers }),
   };
-  const input = JSON.stringify(record);
+  const [schemas, bindSchema] = useForm({ key: { schema: "", message: "" }, value: { schema: "", message: "" } });
+  const keySchema = form.keyAs === "schema" ? toSelector(schemas.key, topic + "-key") : null;
+  const valueSchema = form.valueAs === "schema" ? toSelector(schemas.value, topic + "-value") : null;
+  const input = toInputLine(record, { key: !!keySchema, value: !!valueSchema });
   function setKey(key: string) {
     bind("key").set(key);
     if (form.keyAs === "null") bind("keyAs").set("text");
   }
   async function apply() {
     const partition = form.partition === "" ? null : +form.partition;
-    const sent = await post("records/produce", { topic, record, partition });
+    const sent = await post("records/produce", {
+      topic,
+      record,
+      partition,
+      key_schema: keySchema,
+      value_schema: valueSchema,
+    });
     return `Written to partition ${sent.partition} at offset ${sent.offset}.`;
   }
   return (
@@ -94,7 +156,12 @@ export function Produce({ topic, initial = blankForm, close }: { topic: string; 
       command={{
         name: "produce",
         args: [topic],
-        flags: { json: true, partition: form.partition },
+        flags: {
+          json: true,
+          partition: form.partition,
+          ...toSchemaFlags("key", keySchema),
+          ...toSchemaFlags("value", valueSchema),
+        },
         input: input.length <= maxCommandInput ? input : undefined,
       }}
     >
@@ -102,11 +169,13 @@ export function Produce({ topic, initial = blankForm, close }: { topic: string; 
         <Field label="Key" value={form.keyAs === "null" ? "" : form.key} set={setKey} />
         <Field label="Key encoding" options={encodings} {...bind("keyAs")} />
       </div>
+      {keySchema && <SchemaFields label="Key" subject={topic + "-key"} {...bindSchema("key")} />}
       <Field label="Value" type="textarea" disabled={form.valueAs === "null"} {...bind("value")} />
       <div class="fields">
         <Field label="Value encoding" options={encodings} {...bind("valueAs")} />
         <Field label="Partition" type="number" min={0} placeholder="By key" {...bind("partition")} />
       </div>
+      {valueSchema && <SchemaFields label="Value" subject={topic + "-value"} {...bindSchema("value")} />}
       <Field
         label="Headers"
         type="textarea"

@@ -1,0 +1,284 @@
+package declared
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
+)
+
+// Schema declares that a subject has a schema. Several entries for one subject are its versions, oldest first.
+type Schema struct {
+	Subject       string            `yaml:"subject"`
+	Type          string            `yaml:"type,omitempty"` // the default follows from the name of File
+	Compatibility string            `yaml:"compatibility,omitempty"`
+	References    []SchemaReference `yaml:"references,omitempty"`
+	File          string            `yaml:"file,omitempty"`   // relative to the YAML file
+	Text          string            `yaml:"schema,omitempty"` // in Resources, also the contents of File
+}
+
+// SchemaReference is a reference of a schema. Without a version, it refers to the subject's last entry above it or, if there
+// is none, to the subject's latest version.
+type SchemaReference struct {
+	Name    string `yaml:"name"`
+	Subject string `yaml:"subject"`
+	Version int    `yaml:"version,omitempty"`
+}
+
+// addSchemas adds the entries of a file in dir, and returns their mistakes.
+func (r *Resources) addSchemas(entries []Schema, dir string) error {
+	levels := make(map[string]string)
+	return addAll("schema", entries, nil, func(s Schema) error {
+		if s.Subject == "" {
+			return errors.New("subject is missing")
+		}
+		if err := s.load(dir); err != nil {
+			return fmt.Errorf("subject %s: %w", s.Subject, err)
+		}
+		levels[s.Subject] = cmp.Or(levels[s.Subject], s.Compatibility)
+		if s.Compatibility != "" && s.Compatibility != levels[s.Subject] {
+			return fmt.Errorf("subject %s has two compatibility levels", s.Subject)
+		}
+		r.Schemas = append(r.Schemas, s)
+		return nil
+	})
+}
+
+// load validates an entry, and completes its type and its text.
+func (s *Schema) load(dir string) (err error) {
+	if (s.File == "") == (s.Text == "") {
+		return errors.New("give either file or schema")
+	}
+	if s.Type, err = schemaregistry.ParseType(s.Type, s.File); err != nil {
+		return fmt.Errorf("type: %w", err)
+	}
+	if s.Compatibility != "" {
+		if s.Compatibility, err = schemaregistry.Compatibility.Parse(s.Compatibility); err != nil {
+			return fmt.Errorf("compatibility: %w", err)
+		}
+	}
+	for _, ref := range s.References {
+		if ref.Name == "" || ref.Subject == "" || ref.Version < 0 {
+			return errors.New("a reference needs a name and a subject, and its version must be at least 1")
+		}
+	}
+	if s.File == "" {
+		return nil
+	}
+	if !filepath.IsAbs(s.File) {
+		s.File = filepath.Join(dir, s.File)
+	}
+	text, err := os.ReadFile(s.File)
+	s.Text = string(text)
+	return err
+}
+
+// plannedSchema is an entry together with its state in the registry.
+type plannedSchema struct {
+	Schema
+	version  int              // 0 until it is registered
+	previous *plannedSchema   // the entry before it for the same subject, or nil
+	targets  []*plannedSchema // for each reference, the last entry above it for that subject, or nil
+}
+
+// definition returns the schema, and whether all entries that it may refer to are registered.
+func (s *plannedSchema) definition() (d schemaregistry.Definition, isResolved bool) {
+	d = schemaregistry.Definition{Type: s.Type, Text: s.Text}
+	isResolved = true
+	for i, ref := range s.References {
+		if target := s.targets[i]; target != nil {
+			ref.Version = cmp.Or(ref.Version, target.version)
+			isResolved = isResolved && target.version != 0
+		}
+		d.References = append(d.References, schemaregistry.Reference(ref))
+	}
+	return d, isResolved
+}
+
+// addSchemas plans the compatibility levels first, so that they apply to the new versions.
+func (p *Plan) addSchemas(ctx context.Context, registry *schemaregistry.Client, entries []Schema) error {
+	changesLevel, err := p.addLevels(ctx, registry, entries)
+	if err != nil {
+		return err
+	}
+	last := make(map[string]*plannedSchema)
+	for _, entry := range entries {
+		s := &plannedSchema{Schema: entry, previous: last[entry.Subject]}
+		for _, ref := range s.References {
+			target := last[ref.Subject]
+			if target != nil && ref.Version != 0 {
+				if _, err := registry.Get(ctx, ref.Subject, ref.Version); err == nil {
+					target = nil // it needs no entry
+				}
+			}
+			s.targets = append(s.targets, target)
+		}
+		last[s.Subject] = s
+		if d, isResolved := s.definition(); isResolved {
+			existing, err := registry.Lookup(ctx, s.Subject, d)
+			if err != nil && !isRejection(err) { // a rejection is reported with the change
+				return fmt.Errorf("subject %s: %w", s.Subject, err)
+			}
+			if existing != nil {
+				s.version = existing.Version
+				continue
+			}
+		}
+		change := Change{Action: Create, Kind: "schema", Name: s.Subject, Detail: "new " + s.Type + " version"}
+		p.addSchemaChange(change, func(ctx context.Context, validateOnly bool) error {
+			if validateOnly {
+				return s.validate(ctx, registry, changesLevel[s.Subject])
+			}
+			return s.register(ctx, registry)
+		})
+	}
+	return nil
+}
+
+// addLevels plans the compatibility levels, and returns the subjects whose level changes.
+func (p *Plan) addLevels(ctx context.Context, registry *schemaregistry.Client, entries []Schema) (map[string]bool, error) {
+	changesLevel := make(map[string]bool)
+	for _, s := range entries {
+		if s.Compatibility == "" || changesLevel[s.Subject] {
+			continue
+		}
+		current, err := registry.GetSetting(ctx, schemaregistry.Compatibility, s.Subject)
+		if err != nil {
+			return nil, fmt.Errorf("subject %s: %w", s.Subject, err)
+		}
+		if current.Inherited {
+			current.Value = schemaregistry.Default
+		}
+		if current.Value == s.Compatibility {
+			continue
+		}
+		changesLevel[s.Subject] = true
+		change := Change{Action: Alter, Kind: "schema", Name: s.Subject, Detail: "compatibility=" + current.Value + " -> " + s.Compatibility}
+		p.addSchemaChange(change, func(ctx context.Context, validateOnly bool) error {
+			if validateOnly {
+				return registry.CheckSet(ctx, schemaregistry.Compatibility, s.Subject, s.Compatibility, false)
+			}
+			return registry.Set(ctx, schemaregistry.Compatibility, s.Subject, s.Compatibility, false)
+		})
+	}
+	return changesLevel, nil
+}
+
+// addSchemaChange adds a batch of one change, because a registry has no requests for several.
+func (p *Plan) addSchemaChange(c Change, send func(ctx context.Context, validateOnly bool) error) {
+	p.batches = append(p.batches, batch{[]Change{c}, func(ctx context.Context, validateOnly bool) (map[string]error, error) {
+		err := send(ctx, validateOnly)
+		if err == nil || isRejection(err) {
+			return map[string]error{c.Name: err}, nil
+		}
+		return nil, fmt.Errorf("schema %s: %w", c.Name, err)
+	}})
+}
+
+// isRejection reports whether an error is about one subject or schema, so that others may still succeed.
+func isRejection(err error) bool {
+	r, ok := errors.AsType[*sr.ResponseError](err)
+	return ok && r.StatusCode < 500 || errors.Is(err, schemaregistry.ErrIncompatible)
+}
+
+// validate checks as much as the registry can before the plan's earlier changes are made.
+func (s *plannedSchema) validate(ctx context.Context, registry *schemaregistry.Client, changesLevel bool) error {
+	d, isResolved := s.definition()
+	if !isResolved {
+		return registry.CheckWritable(ctx, s.Subject)
+	}
+	err := registry.CheckRegister(ctx, s.Subject, d)
+	if errors.Is(err, schemaregistry.ErrIncompatible) && (changesLevel || s.followsUnregistered()) {
+		return nil
+	}
+	return err
+}
+
+func (s *plannedSchema) followsUnregistered() bool {
+	return s.previous != nil && s.previous.version == 0
+}
+
+func (s *plannedSchema) register(ctx context.Context, registry *schemaregistry.Client) error {
+	d, isResolved := s.definition()
+	if !isResolved || s.followsUnregistered() {
+		return errors.New("it depends on an entry that was rejected")
+	}
+	registered, err := registry.Register(ctx, s.Subject, d)
+	s.version = registered.Version
+	return err
+}
+
+// registryTopic holds the state of a registry.
+const registryTopic = "_schemas"
+
+// readSchemas reads all versions. Each follows those that it refers to. The topics must have been read.
+func (f *File) readSchemas(ctx context.Context, registry *schemaregistry.Client) error {
+	subjects, err := registry.Subjects(ctx)
+	if errors.Is(err, client.ErrNoRegistry) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if registry.IsBuiltIn() { // it creates its own topic
+		f.Topics = slices.DeleteFunc(f.Topics, func(t Topic) bool { return t.Name == registryTopic })
+	}
+	e := schemaExport{remaining: make(map[string][]schemaregistry.Version), levels: make(map[string]string), last: make(map[string]int)}
+	for _, subject := range subjects {
+		if e.remaining[subject], err = registry.GetAll(ctx, subject); err != nil {
+			return fmt.Errorf("subject %s: %w", subject, err)
+		}
+		level, err := registry.GetSetting(ctx, schemaregistry.Compatibility, subject)
+		if err != nil {
+			return fmt.Errorf("subject %s: %w", subject, err)
+		}
+		if !level.Inherited {
+			e.levels[subject] = strings.ToLower(level.Value)
+		}
+	}
+	for _, subject := range subjects {
+		if versions := e.remaining[subject]; len(versions) > 0 {
+			e.addUpTo(subject, versions[len(versions)-1].Version)
+		}
+	}
+	f.Schemas = e.entries
+	return nil
+}
+
+// schemaExport orders the versions of a registry.
+type schemaExport struct {
+	remaining map[string][]schemaregistry.Version // by subject, oldest first
+	levels    map[string]string                   // the overrides that are not in an entry yet
+	last      map[string]int                      // the version of each subject's last entry
+	entries   []Schema
+}
+
+// addUpTo adds the remaining versions of a subject up to and including a version.
+func (e *schemaExport) addUpTo(subject string, version int) {
+	for len(e.remaining[subject]) > 0 && e.remaining[subject][0].Version <= version {
+		v := e.remaining[subject][0]
+		e.remaining[subject] = e.remaining[subject][1:]
+		for _, ref := range v.References {
+			e.addUpTo(ref.Subject, ref.Version)
+		}
+		entry := Schema{Subject: subject, Type: v.Type, Compatibility: e.levels[subject], Text: v.Format()}
+		for _, ref := range v.References {
+			if ref.Version == e.last[ref.Subject] { // another registry may give that entry another number
+				ref.Version = 0
+			}
+			entry.References = append(entry.References, SchemaReference(ref))
+		}
+		delete(e.levels, subject)
+		e.last[subject] = v.Version
+		e.entries = append(e.entries, entry)
+	}
+}

@@ -1,0 +1,76 @@
+// Tests the schema pages against the broker of TestWebConsoleSchemas. The command line is the oracle.
+const assert = require("node:assert/strict");
+const { test } = require("node:test");
+const { Tab, jocko, shell } = require("./browser");
+
+const { CONSOLE_URL: url, READ_ONLY_URL, HOSTILE } = process.env;
+const order = (...fields) =>
+  JSON.stringify({ type: "record", name: "Order", doc: HOSTILE, fields: [{ name: "id", type: "long" }, ...fields] });
+
+test("a subject from its registration to its deletion", async (t) => {
+  await shell("jocko topic create orders --partitions 1");
+  const tab = await Tab.open(t, url);
+  await tab.go("topics/orders/schemas");
+  await tab.see("This topic has no subjects");
+  await tab.click("Register schema");
+  await tab.fill({ Schema: order() });
+  await tab.click("Register schema");
+  await tab.see("The schema is version 1");
+  await tab.click("Close");
+  await tab.click("orders-value");
+  await tab.see("backward (global)", '"name": "Order"');
+
+  await tab.click("New version");
+  await tab.fill({ Schema: order({ name: "note", type: "string" }) });
+  await tab.click("Check compatibility");
+  await tab.see("The schema is not compatible", /note: /);
+  await tab.check("schema-check");
+  await tab.fill({ Schema: order({ name: "note", type: "string", default: "-" }) });
+  await tab.click("Register schema");
+  await tab.see("The schema is version 2");
+  await tab.click("Close");
+  await tab.page.locator("pre", { hasText: "note" }).waitFor();
+  await tab.fill({ "Changes since": "Version 1" });
+  await tab.see(/^\+ +"name": "note",$/);
+  await tab.check("schema-diff");
+  await tab.runCommands();
+
+  await tab.click("Set compatibility");
+  await tab.fill({ Level: "full" });
+  await tab.click("Set compatibility");
+  await tab.page.locator("dd", { hasText: /^full$/ }).waitFor();
+  assert.equal((await jocko("schema config orders-value"))[0].value, "FULL");
+
+  await tab.go("topics/orders");
+  await tab.click("Produce");
+  await tab.fill({ "Value encoding": "JSON, with a schema", Value: '{"id": "x"}' });
+  await tab.click("Produce record");
+  await tab.see("field id: want long");
+  await tab.fill({ Value: '{"id":\n 9007199254740993}' });
+  await tab.check("produce-with-schema");
+  await tab.runCommands();
+  await tab.click("Produce record");
+  await tab.see("at offset 1");
+  const value = '{"id":9007199254740993,"note":"-"}';
+  assert.equal(await shell("jocko consume orders --exit"), `${value}\n${value}\n`);
+  await tab.click("Close");
+  await tab.see(value);
+
+  const reader = await Tab.open(t, READ_ONLY_URL);
+  await reader.go("schemas");
+  await reader.check("schemas");
+  await reader.click("orders-value");
+  await reader.see("Schema ID");
+  assert.equal(await reader.page.getByRole("button", { name: /New version|Delete/ }).count(), 0);
+
+  await tab.go("schemas/orders-value");
+  await tab.click("Delete");
+  await tab.click("Delete schema");
+  await tab.page.locator("pre", { hasNotText: "note" }).waitFor();
+  assert.deepEqual((await jocko("schema list"))[0].versions, [1]);
+  await tab.click("Delete");
+  await tab.fill({ Versions: "All versions", "Delete permanently": true, "Type orders-value to confirm": "orders-value" });
+  await tab.click("Delete schema");
+  await tab.see("No subjects yet");
+  assert.deepEqual(await jocko("schema list --deleted"), []);
+});
