@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -137,5 +138,34 @@ func TestGroupACLs(t *testing.T) {
 		if dials.Load() != before {
 			t.Error("the client reconnected instead of re-authenticating")
 		}
+	})
+}
+
+// The groups in a bearer token reach the leader of _schemas, which one of the brokers is not.
+func TestSchemaRegistryAcceptsBearerTokens(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		options, issue := newIssuer(t)
+		c := jockotest.StartCluster(t, 2, append(options, jockotest.Authorizer("Group:admins"), jockotest.SchemaRegistry())...)
+		expect := func(token oauth.Auth, want int) {
+			t.Helper()
+			for _, b := range c.Brokers {
+				req, _ := http.NewRequest(http.MethodDelete, b.SchemaRegistryURL()+"/config", nil)
+				req.Header.Set("Authorization", "Bearer "+token.Token)
+				resp, err := (&http.Transport{DialContext: b.Dial, DisableKeepAlives: true}).RoundTrip(req)
+				if err != nil {
+					t.Fatal(err)
+				}
+				resp.Body.Close()
+				if resp.StatusCode != want {
+					t.Errorf("got status %d, want %d", resp.StatusCode, want)
+				}
+			}
+		}
+		admin := issue("root", "admins")
+		expect(admin, http.StatusOK)
+		expect(issue("root", "developers"), http.StatusForbidden)
+		time.Sleep(2 * time.Minute)
+		expect(admin, http.StatusUnauthorized)
 	})
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
+	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/travisjeffery/jocko/jockotest"
 )
@@ -87,7 +88,8 @@ func startBroker(t *testing.T, dir string, opts ...jockotest.Option) *broker {
 	} {
 		opts = append(opts, jockotest.Config(key, value))
 	}
-	opts = append(opts, jockotest.Dir(dir), jockotest.User("admin", "admin-password"), jockotest.Authorizer("User:admin"))
+	opts = append(opts, jockotest.Dir(dir), jockotest.User("admin", "admin-password"), jockotest.Authorizer("User:admin"),
+		jockotest.SchemaRegistry())
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	t.Cleanup(cancel)
 	b := &broker{Broker: jockotest.Start(t, opts...), t: t, ctx: ctx}
@@ -288,6 +290,13 @@ func (b *broker) describe() (string, error) {
 			add("quota %s %s=%.0f", q.Entity, v.Key, v.Value)
 		}
 	}
+	if cluster.Topics.Has("_schemas") { // a request would create it
+		schemas, err := b.registry().AllSchemas(sr.WithParams(b.ctx, sr.ShowDeleted))
+		check(err)
+		for _, s := range schemas {
+			add("schema %s version=%d id=%d %s %s", s.Subject, s.Version, s.ID, s.Type, s.Schema.Schema)
+		}
+	}
 	slices.Sort(lines)
 	return strings.Join(lines, ""), errors.Join(errs...)
 }
@@ -307,6 +316,7 @@ func addFixture(t *testing.T, version string) {
 	b.fillTopics()
 	b.fillGroups()
 	b.fillSecurity()
+	b.fillSchemas()
 	var contents string
 	b.eventually(func() (err error) {
 		if contents, err = b.describe(); err == nil && !strings.Contains(contents, "state=CompleteCommit") {
@@ -405,6 +415,23 @@ func (b *broker) fillSecurity() {
 		{Entity: kadm.ClientQuotaEntity{{Type: "client-id"}}, Ops: []kadm.AlterClientQuotaOp{{Key: "consumer_byte_rate", Value: 5e7}}},
 	})
 	must(b.t, err)
+}
+
+func (b *broker) registry() *sr.Client {
+	registry, err := sr.NewClient(sr.URLs(b.SchemaRegistryURL()), sr.BasicAuth("admin", "admin-password"))
+	must(b.t, err)
+	return registry
+}
+
+func (b *broker) fillSchemas() {
+	registry := b.registry()
+	for _, text := range []string{`"int"`, `"long"`, `"double"`} {
+		_, err := registry.CreateSchema(b.ctx, "numbers-value", sr.Schema{Schema: text})
+		must(b.t, err)
+	}
+	must(b.t, registry.DeleteSchema(b.ctx, "numbers-value", 2, sr.SoftDelete))
+	must(b.t, registry.DeleteSchema(b.ctx, "numbers-value", 3, sr.SoftDelete))
+	must(b.t, registry.DeleteSchema(b.ctx, "numbers-value", 3, sr.HardDelete))
 }
 
 func compress(dir, archive string) error {
