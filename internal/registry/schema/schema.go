@@ -98,14 +98,20 @@ func (e shortError) Unwrap() error { return e.error }
 // Type returns the schema's format.
 func (s *Schema) Type() Type { return s.typ }
 
-// Validate makes the checks that apply only to a new schema, and returns the first failure.
+// Validate makes the checks that apply only to a new schema, and returns the first failure:
+//
+//   - Avro: names, and that each default is a value of its type.
+//   - Protobuf: that each import exists, and that a client can load the descriptor. Options may be undefined.
+//   - JSON: the types of keywords, the syntax of patterns, and that each $ref has a target.
 func (s *Schema) Validate() error { return shorten(s.validate()) }
 
 // Text returns the canonical text, which is stored and defines the schema's identity. It has no comments or optional
 // white space, and names references instead of including them. Parsing it gives the same Text.
 func (s *Schema) Text() string { return s.text }
 
-// Normalized is like Text, but also removes differences in order and spelling that have no meaning.
+// Normalized is like Text, but also removes differences in order and spelling that have no meaning. A Protobuf file
+// has the same result as text and as a descriptor. Its messages keep their order, but as in Confluent's registry a map is
+// written as map<K, V>, so message indexes no longer count the entry messages of a descriptor.
 func (s *Schema) Normalized() string { return s.normalized }
 
 // Format returns the text for the REST parameter of that name: "resolved" is an Avro schema that includes its
