@@ -229,7 +229,8 @@ func FuzzParse(f *testing.F) {
 			if err != nil {
 				continue
 			}
-			if reasons, _ := CheckCompatibility(t.Context(), s, s); s.Validate() == nil {
+			reasons, _ := CheckCompatibility(t.Context(), s, s)
+			if s.Validate() == nil {
 				mustParseNew(t, typ, text, refs...)
 				if reasons != nil {
 					t.Errorf("incompatible with itself: %q", reasons)
