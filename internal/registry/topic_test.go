@@ -242,3 +242,21 @@ func TestConcurrentRegistrationsSurviveKills(t *testing.T) {
 		l.register(e, "last", `"boolean"`, false)
 	})
 }
+
+// Each schema is compatible with the first version, and with none of the others.
+func TestConcurrentRegistrationsAreChecked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEndpoint(t, jockotest.StartCluster(t, 3, jockotest.SchemaRegistry()).Brokers[0])
+		for round := range 20 {
+			versions := fmt.Sprintf("/subjects/orders%d/versions", round)
+			e.expect("POST "+versions, orderV1)
+			var clients sync.WaitGroup
+			for i := range 16 {
+				field := fmt.Sprintf(`{"name":"kind","type":{"type":"enum","name":"Kind","symbols":["K%d"]},"default":"K%[1]d"}`, i)
+				clients.Go(func() { _, _, _ = e.send("POST "+versions, body(avroRecord(idField, field))) })
+			}
+			clients.Wait()
+			e.expect("GET "+versions, "", "[1,2]")
+		}
+	})
+}
