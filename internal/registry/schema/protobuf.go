@@ -102,6 +102,7 @@ func parseProtobuf(ctx context.Context, text string, refs []Source) (s *Schema, 
 		return nil, err
 	}
 	file := parsed.FileDescriptorProto()
+	interpretTrailingEntries(file)
 	s = &Schema{typ: Protobuf, protobuf: &ProtobufSchema{implicit: moveImplicitLast(file)}}
 	if s.text, err = printProto(file, protoPrinter{source: parsed, mapFields: true}); err != nil {
 		return nil, err
@@ -178,6 +179,22 @@ func forEachElement(file *descriptorpb.FileDescriptorProto, visit func(protorefl
 	_ = walk.DescriptorProtos(file, func(name protoreflect.FullName, m proto.Message) error { // only visit can fail
 		visit(name, m)
 		return nil
+	})
+}
+
+// interpretTrailingEntries turns messages with the map_entry option, as a descriptor is printed, into those of map fields.
+// Confluent's Go deserializer cannot parse the option. An entry before a declared message stays, or that one's index
+// would change.
+func interpretTrailingEntries(file *descriptorpb.FileDescriptorProto) {
+	forEachElement(file, func(_ protoreflect.FullName, element proto.Message) {
+		parent, _ := element.(*descriptorpb.DescriptorProto)
+		for _, m := range slices.Backward(parent.GetNestedType()) {
+			options := m.GetOptions().GetUninterpretedOption()
+			if len(options) != 1 || options[0].Name[0].GetNamePart() != "map_entry" || options[0].GetIdentifierValue() != "true" {
+				return
+			}
+			m.Options = &descriptorpb.MessageOptions{MapEntry: new(true)}
+		}
 	})
 }
 

@@ -149,7 +149,7 @@ func TestProtobufLayout(t *testing.T) {
   message N {}
 `,
 		fromDescriptor.Text(): `message M {
-  repeated .p.M.MEntry m = 2;
+  map<string, .p.M.N> m = 2;
   int32 a = 1 [deprecated = true];
 
   oneof o {
@@ -157,12 +157,6 @@ func TestProtobufLayout(t *testing.T) {
   }
 
   message N {}
-  message MEntry {
-    option map_entry = true;
-
-    string key = 1;
-    .p.M.N value = 2;
-  }
 `,
 		fromDescriptor.Normalized(): `message M {
   int32 a = 1 [deprecated = true];
