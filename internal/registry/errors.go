@@ -73,4 +73,7 @@ func newUnknownReference(r reference) error {
 		r.Name, r.Version, r.Subject)
 }
 
-var errContexts = notPermitted.errorf("Schema contexts are not supported. Use subjects in the default context.")
+var (
+	errContexts       = notPermitted.errorf("Schema contexts are not supported. Use subjects in the default context.")
+	errSchemaTooLarge = schemaTooLarge.errorf("The schema is too large for max.message.bytes of the topic %s.", Topic)
+)

@@ -12,18 +12,26 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/auth"
+	brokerconfig "github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/registry/schema"
 )
 
-// parseTimeout bounds the parsing and comparing of schemas for one request.
-const parseTimeout = 10 * time.Second
+const (
+	// parseTimeout bounds the parsing and comparing of schemas for one request.
+	parseTimeout = 10 * time.Second
+	// A request takes one of parserSlots, and another for each bytesPerSlot of its body, because parsing can need 200
+	// times as much memory. It leaves one for the others.
+	parserSlots  = 4
+	bytesPerSlot = 256 << 10
+)
 
-// withParser runs work, which parses or compares schemas, in one of the registry's slots and within parseTimeout.
+// withParser runs work, which parses or compares schemas, in some of the parserSlots and within parseTimeout.
 func (c *call) withParser(work func(context.Context) error) error {
-	if c.registry.parsers.Acquire(c.ctx, 1) != nil {
+	slots := min(1+int64(len(c.request.Body))/bytesPerSlot, parserSlots-1)
+	if c.registry.parsers.Acquire(c.ctx, slots) != nil {
 		return unavailable.errorf("The schema registry is busy with other schemas. Retry the request.")
 	}
-	defer c.registry.parsers.Release(1)
+	defer c.registry.parsers.Release(slots)
 	ctx, cancel := context.WithTimeout(c.ctx, parseTimeout)
 	defer cancel()
 	err := work(ctx)
@@ -101,6 +109,8 @@ func (c *call) decodeCandidate() (*candidate, error) {
 		return nil, invalidSchema.errorf("Invalid schema type '%s'. Use AVRO, PROTOBUF or JSON.", n.Type)
 	case strings.TrimSpace(n.Text) == "":
 		return nil, invalidSchema.errorf(`Empty schema. The body must be {"schema": TEXT}, with the schema as a JSON string.`)
+	case len(n.Text) > int(brokerconfig.MaxMessageBytes.In(c.registry.topicConfigs())):
+		return nil, errSchemaTooLarge
 	case !isEmpty(n.RuleSet):
 		return nil, invalidRuleSet.errorf("Rule sets (ruleSet) are not supported.")
 	case !isEmpty(n.TagsToAdd) || !isEmpty(n.TagsToRemove):

@@ -17,7 +17,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -86,7 +85,7 @@ var statusClasses = [...]string{"2xx", "4xx", "5xx"}
 
 // New returns a Registry. The caller must subscribe Apply to the metadata, and call Register and Run.
 func New(o Options) *Registry {
-	r := &Registry{opt: o, needed: make(chan struct{}), parsers: semaphore.NewWeighted(int64(max(2, runtime.GOMAXPROCS(0)/2)))}
+	r := &Registry{opt: o, needed: make(chan struct{}), parsers: semaphore.NewWeighted(parserSlots)}
 	r.start = sync.OnceFunc(func() { close(r.needed) })
 	r.Runtime = coordinator.NewRuntime(coordinator.Options{
 		Topic: Topic, RawRecords: true, Store: o.Store, Log: o.Log, Now: o.Now, Logger: o.Logger,
@@ -196,21 +195,24 @@ func (r *Registry) callLeader(ctx context.Context, req *protocol.CallSchemaRegis
 
 // checkTopic returns an error if _schemas exists and cannot keep schemas safely.
 func (r *Registry) checkTopic() error {
-	img := r.opt.Store.Image()
-	t := img.Topic(Topic)
+	t := r.opt.Store.Image().Topic(Topic)
 	if t == nil {
 		return nil
 	}
 	if len(t.Partitions) > 1 {
 		return fmt.Errorf("it has %d partitions instead of one; if it holds no schemas, delete it", len(t.Partitions))
 	}
-	configs := brokerconfig.Inherited{
-		Overrides: img.Config(metadata.Resource{Type: metadata.TopicResource, Name: Topic}), Broker: r.opt.Config(img),
-	}
-	if !slices.Equal(brokerconfig.CleanupPolicy.In(configs), []string{"compact"}) {
+	if !slices.Equal(brokerconfig.CleanupPolicy.In(r.topicConfigs()), []string{"compact"}) {
 		return fmt.Errorf("retention would delete schemas; run `jocko topic alter %s --config cleanup.policy=compact`", Topic)
 	}
 	return nil
+}
+
+func (r *Registry) topicConfigs() brokerconfig.Inherited {
+	img := r.opt.Store.Image()
+	return brokerconfig.Inherited{
+		Overrides: img.Config(metadata.Resource{Type: metadata.TopicResource, Name: Topic}), Broker: r.opt.Config(img),
+	}
 }
 
 // Faults returns a fault if _schemas is misconfigured. It does not block.

@@ -332,7 +332,7 @@ func (c *call) checkWrite(records []coordinator.Record) error {
 	}
 	for _, r := range records {
 		if !c.shard.Fits(r) {
-			return schemaTooLarge.errorf("The schema is too large for max.message.bytes of the topic %s.", Topic)
+			return errSchemaTooLarge
 		}
 	}
 	return c.shard.Check(records)
