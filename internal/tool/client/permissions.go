@@ -73,6 +73,28 @@ func CheckAlterClusterConfigs(ctx context.Context, adm Client) error {
 	return allowed.check(kmsg.ACLOperationAlterConfigs, kerr.ClusterAuthorizationFailed)
 }
 
+// FindHiddenTopics returns those of the names that the client may not describe, whether or not the topics exist. It fails if
+// the request does.
+func FindHiddenTopics(ctx context.Context, adm Client, names []string) (map[string]bool, error) {
+	hidden := make(map[string]bool)
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics = []kmsg.MetadataRequestTopic{} // nil would request all topics
+	for _, name := range names {
+		hidden[name] = true
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+	resp, err := req.RequestWith(ctx, adm.AnyBroker())
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range resp.Topics {
+		if t.Topic != nil && t.ErrorCode != kerr.TopicAuthorizationFailed.Code {
+			delete(hidden, *t.Topic)
+		}
+	}
+	return hidden, nil
+}
+
 // CheckTopic returns kerr.TopicAuthorizationFailed unless the client may perform op on a topic, and otherwise the topic's
 // error, such as kerr.UnknownTopicOrPartition. It never creates the topic. It also fails if the request does.
 func CheckTopic(ctx context.Context, adm Client, topic string, op kmsg.ACLOperation) error {

@@ -44,6 +44,34 @@ func (c *call) mayChangeSchemas() bool {
 	return c.session.opt.Registry == nil || c.session.mechanism == nil
 }
 
+// keepReadable removes the subjects whose topics the user may not describe, unless the registry checks that itself.
+func (c *call) keepReadable(ctx context.Context, subjects []string) ([]string, error) {
+	if c.mayChangeSchemas() {
+		return subjects, nil
+	}
+	var topics []string
+	for _, subject := range subjects {
+		topics = append(topics, schemaregistry.TopicOf(subject))
+	}
+	hidden, err := client.FindHiddenTopics(ctx, c.adm, topics)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(subjects, func(subject string) bool { return hidden[schemaregistry.TopicOf(subject)] }), nil
+}
+
+// checkSchemaRead fails if a subject is missing, or keepReadable would remove it.
+func (c *call) checkSchemaRead(ctx context.Context, subject string) error {
+	if subject == "" {
+		return invalidf("the subject is missing")
+	}
+	readable, err := c.keepReadable(ctx, []string{subject})
+	if err == nil && len(readable) == 0 {
+		return statusErrorf(http.StatusForbidden, "you may not describe the topic of this subject")
+	}
+	return err
+}
+
 // checkSchemaChange fails unless the user may attempt to change a subject.
 func (c *call) checkSchemaChange(subject string) error {
 	switch {
@@ -75,11 +103,15 @@ type subjectList struct {
 // listSubjects returns the subjects that contain the parameter search, in any case, or those of the parameter topic.
 func listSubjects(ctx context.Context, c *call) (*subjectList, error) {
 	subjects, err := c.registry().Subjects(ctx)
+	if err != nil {
+		return nil, err
+	}
 	search := strings.ToLower(c.param("search"))
 	topic := c.param("topic")
 	subjects = slices.DeleteFunc(subjects, func(subject string) bool {
 		return !strings.Contains(strings.ToLower(subject), search) || topic != "" && schemaregistry.TopicOf(subject) != topic
 	})
+	subjects, err = c.keepReadable(ctx, subjects)
 	return &subjectList{subjects[:min(len(subjects), maxListedSubjects)], len(subjects), c.mayChangeSchemas()}, err
 }
 
@@ -97,8 +129,8 @@ type subjectView struct {
 func describeSubject(ctx context.Context, c *call) (_ *subjectView, err error) {
 	registry := c.registry()
 	subject := c.param("subject")
-	if subject == "" {
-		return nil, invalidf("the subject is missing")
+	if err := c.checkSchemaRead(ctx, subject); err != nil {
+		return nil, err
 	}
 	get := func(param string) (_ schemaregistry.Version, err error) {
 		version := schemaregistry.Latest
@@ -157,6 +189,9 @@ func (in newSchema) parse() (d schemaregistry.Definition, err error) {
 func checkSchema(ctx context.Context, c *call, in newSchema) (schemaregistry.Verdict, error) {
 	d, err := in.parse()
 	if err != nil {
+		return schemaregistry.Verdict{}, err
+	}
+	if err := c.checkSchemaRead(ctx, in.Subject); err != nil {
 		return schemaregistry.Verdict{}, err
 	}
 	return c.registry().Check(ctx, in.Subject, d)

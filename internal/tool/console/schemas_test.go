@@ -105,6 +105,8 @@ func TestSchemasHaveTheUsersPermissions(t *testing.T) {
 	}
 	c = newConsole(t, b.Addr(), Options{Mechanisms: []string{"SCRAM-SHA-256"}, Registry: external})
 	bob = logIn(c, "bob")
-	expect(t, send(c, "GET /api/schemas", "", "Cookie", bob), 200, `"changeable":false`)
+	expect(t, send(c, "GET /api/schemas", "", "Cookie", bob), 200, `"subjects":[],"total":0,"changeable":false`)
+	expect(t, send(c, "GET /api/schemas/describe?subject=private", "", "Cookie", bob), 403, "may not describe")
+	expect(t, send(c, "GET /api/schemas", "", "Cookie", logIn(c, "admin")), 200, `"subjects":["private"]`)
 	expect(t, send(c, "POST /api/schemas/delete", `{"subject":"private"}`, "Cookie", bob), 403, "only reads")
 }

@@ -2,6 +2,7 @@ package schemaregistry
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/hex"
@@ -232,6 +233,10 @@ func (e *avroEncoder) encodeUnion(n *avro.SchemaNode, v any, depth int) error {
 			}
 		}
 	}
+	if i, wrapped, ok := e.findNamedBranch(n, v); ok {
+		e.writeLong(int64(i))
+		return e.encode(&n.Branches[i], wrapped, depth+1)
+	}
 	var names []string
 	for i := range n.Branches[:min(len(n.Branches), 10)] {
 		names = append(names, describeAvroType(e.resolve(&n.Branches[i])))
@@ -243,6 +248,23 @@ func (e *avroEncoder) encodeUnion(n *avro.SchemaNode, v any, depth int) error {
 		return err
 	}
 	return mismatch{strings.Join(names, " or "), v}
+}
+
+// findNamedBranch recognizes the union of Avro's own JSON encoding, {"TYPE": VALUE}, which Confluent's console producer takes.
+func (e *avroEncoder) findNamedBranch(union *avro.SchemaNode, v any) (index int, wrapped any, ok bool) {
+	object, _ := v.(map[string]any)
+	if len(object) != 1 {
+		return 0, nil, false
+	}
+	for i := range union.Branches {
+		branch := e.resolve(&union.Branches[i])
+		for _, name := range []string{cmp.Or(branch.Name, branch.Type), branch.Namespace + "." + branch.Name} {
+			if wrapped, ok := object[name]; ok {
+				return i, wrapped, true
+			}
+		}
+	}
+	return 0, nil, false
 }
 
 // holdsExactly returns false if a type would round a number, or would read a string as something else.

@@ -70,6 +70,8 @@ func TestEncode(t *testing.T) {
 		{schema: avroText(`"float"`), text: "1e39", wantText: "want float"},
 		{schema: avroText(`"string"`), text: "plain", wantText: "invalid JSON"},
 		{schema: avroText(`"string"`), message: "A", wantText: "only in Protobuf"},
+		{schema: avroText(`["null","int","long"]`), text: `{"long":5}`, want: long(2) + long(5)},
+		{schema: avroText(`["null",{"type":"enum","name":"E","namespace":"a.b","symbols":["X"]}]`), text: `{"a.b.E":"X"}`, want: long(1) + long(0)},
 		{schema: avroText(`["double","long"]`), text: "9007199254740993", want: long(1) + long(9007199254740993)},
 		{schema: avroText(`["float","double"]`), text: "0.5", want: long(0) + "\x00\x00\x00\x3f"},
 		{schema: avroText(`["float","double"]`), text: "16777217", want: long(1) + "\x00\x00\x00\x10\x00\x00\x70\x41"},
