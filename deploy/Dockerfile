@@ -27,8 +27,8 @@ USER 1000:0
 ENV JOCKO_CONTAINER=true \
     JOCKO_ADMIN_LISTENER=:9680
 # 9092: Kafka clients. 9680: metrics and health checks. By default, neither is authenticated. 9680 also serves the web
-# console if there is a SASL listener or JOCKO_CONSOLE_ENABLE is true. 8081: the schema registry, with
-# JOCKO_SCHEMA_REGISTRY_LISTENER=:8081.
+# console if there is a SASL listener or JOCKO_CONSOLE_ENABLE is true. 8081: the schema registry, if
+# JOCKO_SCHEMA_REGISTRY_LISTENER enables it.
 EXPOSE 9092 9680 8081
 VOLUME /var/lib/jocko
 # Log recovery at startup can take minutes, during which the broker is live but not ready.

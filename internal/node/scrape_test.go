@@ -22,6 +22,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metrics"
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/timing"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
@@ -190,6 +191,9 @@ func TestScrapeHasEveryMetric(t *testing.T) {
 
 		exposed := scrape(t, n).names()
 		maps.Copy(exposed, scrape(t, runWithSASLSSL(t)).names())
+		withRegistry := run(t, Env{}, config.Map{"admin.listener": "127.0.0.1:0", "schema.registry.listener": "0"})
+		withRegistry.registry.Call(t.Context(), &protocol.CallSchemaRegistryRequest{Method: "GET", Target: "/subjects"})
+		maps.Copy(exposed, scrape(t, withRegistry).names())
 		for _, m := range metrics.All() {
 			if !exposed[m.Name] {
 				t.Errorf("%s is declared but not exposed", m.Name)
