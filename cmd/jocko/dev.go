@@ -34,6 +34,7 @@ type devCommand struct {
 	nodes           int
 	port            portFlag
 	sample, traffic bool
+	registry        string
 	overrides       []string
 }
 
@@ -71,6 +72,7 @@ variables do not apply.`,
 	f.Var(&d.port, "port", "listen for Kafka clients at port `N` and those after it (default 9092; 0: any free ports)")
 	f.BoolVar(&d.sample, "sample", false, "create the topics customers and orders, with JSON records")
 	f.BoolVar(&d.traffic, "traffic", false, "like --sample, and keep producing orders and consuming them as the group billing")
+	addRegistryFlag(cmd, &d.registry)
 	f.StringArrayVar(&d.overrides, "override", nil, "set a config as `key=value`; may be repeated")
 	return cmd
 }
@@ -147,10 +149,15 @@ func (d *devCommand) configureNode(c *devCluster, id int) config.Input {
 	fixed := func(key *config.Key, value string, supersedes ...string) config.Flag {
 		return config.Flag{Name: source, Key: key.Name, Value: value, Supersedes: supersedes}
 	}
+	registry := d.registry
+	if registry != "" && id > 1 { // the brokers cannot share its port, and one address is enough
+		registry = "0"
+	}
 	return config.Input{
 		Settings: []config.Setting{
 			{Key: config.LoggerLevel.Name, Value: "warn", From: source},
 			{Key: config.GroupInitialRebalanceDelayMs.Name, Value: "0", From: source},
+			{Key: config.SchemaRegistryListener.Name, Value: registry, From: source},
 		},
 		Overrides: d.overrides,
 		Flags: []config.Flag{
@@ -187,6 +194,9 @@ func (d *devCommand) printBanner(out io.Writer, c *devCluster, took time.Duratio
 	fmt.Fprintf(out, "  clients  %s\n", strings.Join(c.addrs(), ","))
 	if admin := first.AdminAddr(); admin != "" {
 		fmt.Fprintf(out, "  console  %s\n", first.server.console.Describe(adminScheme(report), admin))
+	}
+	if report.SchemaRegistry != nil {
+		fmt.Fprintf(out, "  schemas  %s\n", report.SchemaRegistry.Advertised)
 	}
 	fmt.Fprintf(out, "  data     %s, deleted on Ctrl-C\n", c.dir)
 	if d.sample || d.traffic {

@@ -31,10 +31,10 @@ func newDevProcess(t *testing.T, args ...string) *serverProcess {
 }
 
 func TestDevServesReplicatedTraffic(t *testing.T) {
-	p := newDevProcess(t, "--port", "0", "--nodes", "3", "--traffic")
+	p := newDevProcess(t, "--port", "0", "--nodes", "3", "--traffic", "--schema-registry=0")
 	banner := p.awaitReady()
 	printed := regexp.MustCompile(`clients +(\S+)\n +console +(\S+)`).FindStringSubmatch(banner)
-	if printed == nil {
+	if printed == nil || !strings.Contains(banner, "schemas  http://127.0.0.1:") {
 		t.Fatalf("no addresses in the banner:\n%s", banner)
 	}
 	cl, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(printed[1], ",")...), kgo.ConsumeTopics(ordersTopic))

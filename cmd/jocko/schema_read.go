@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/sr"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
@@ -181,6 +182,7 @@ func newSchemaDiff() *cobra.Command {
 		Use:   "diff SUBJECT [FILE]",
 		Short: "Show the differences between two versions, or between a version and a file",
 		Long: `Show what the latest version of a subject changed or, with FILE, what that file would change.
+Without --reference, the file has the references of the old version.
 
 ` + schemaFileHelp,
 		Example: `  jocko schema diff orders-value
@@ -208,6 +210,9 @@ func newSchemaDiff() *cobra.Command {
 				old, err := registry.Get(ctx, args[0], int(from))
 				if err != nil {
 					return schemaDiff{}, err
+				}
+				if !flags.Changed("reference") && d.Type == old.Type {
+					d.References = old.References
 				}
 				stored, err := registry.Canonicalize(ctx, args[0], d)
 				diff := schemaregistry.Diff(describeVersion(args[0], old.Version), old.Definition, oneLine(args[1]), stored)
@@ -257,6 +262,7 @@ func printDiff(out io.Writer, d schemaDiff) error {
 // schemaVerdict is the output of schema check with --format json.
 type schemaVerdict struct {
 	Subject string `json:"subject"`
+	IsNew   bool   `json:"new_subject"`
 	schemaregistry.Verdict
 }
 
@@ -279,7 +285,14 @@ print the reasons and exit with 1. Any valid schema is compatible with a new sub
 			}
 			result := schemaVerdict{Subject: args[0]}
 			check := func(ctx context.Context, registry *schemaregistry.Client) (_ schemaVerdict, err error) {
-				result.Verdict, err = registry.Check(ctx, result.Subject, d)
+				if result.Verdict, err = registry.Check(ctx, result.Subject, d); err != nil {
+					return result, err
+				}
+				_, err = registry.Versions(ctx, result.Subject)
+				if r, ok := errors.AsType[*sr.ResponseError](err); ok && r.SchemaError() == sr.ErrSubjectNotFound {
+					result.IsNew = true
+					return result, nil
+				}
 				return result, err
 			}
 			if err := querySchemas(cmd, &s, check, printVerdict); err != nil || result.Compatible {
@@ -295,7 +308,9 @@ print the reasons and exit with 1. Any valid schema is compatible with a new sub
 
 func printVerdict(out io.Writer, v schemaVerdict) error {
 	var text strings.Builder
-	if v.Compatible {
+	if v.IsNew {
+		fmt.Fprintln(&text, "the schema is valid, and", oneLine(v.Subject), "is a new subject")
+	} else if v.Compatible {
 		fmt.Fprintln(&text, "the schema is compatible with", oneLine(v.Subject))
 	}
 	for _, reason := range v.Reasons {

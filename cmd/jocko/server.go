@@ -77,6 +77,9 @@ func (f *serverFlags) load(args []string) (kafkaenv.Result, error) {
 	in := config.Input{Environ: serverEnviron(), Overrides: f.overrides, Flags: f.configs()}
 	if len(args) == 1 {
 		file, err := os.ReadFile(args[0])
+		if err != nil && f.registry != "" && strings.TrimRight(args[0], "0123456789") != args[0] {
+			return kafkaenv.Result{}, usagef("%w; to set the registry's address, use --schema-registry=%s", err, args[0])
+		}
 		if err != nil {
 			return kafkaenv.Result{}, err
 		}

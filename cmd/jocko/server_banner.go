@@ -20,7 +20,7 @@ func (s *serverRun) reportReady(n *node.Node) {
 	s.console.Start(n, r)
 	s.logger.Info("broker ready", "seconds", inSeconds(took), "listeners", advertisedAddrs(r.Listeners),
 		"admin", n.AdminAddr(), "dirs", strings.Join(r.Dirs, ","), "partitions", r.Partitions,
-		"bytes", r.Bytes, "recovered", !r.Clean && r.Partitions > 0, "disk_ceiling_percent", r.Ceiling,
+		"bytes", r.Bytes, "recovered", !r.Clean && !r.AllNew && r.Partitions > 0, "disk_ceiling_percent", r.Ceiling,
 		"cluster", n.ClusterID(), "node", r.Node, "nodes", r.Nodes)
 	endpoints := slices.Clone(r.Listeners)
 	if r.SchemaRegistry != nil {
@@ -105,6 +105,8 @@ func describeLogs(r node.Report) string {
 		return "metadata only"
 	case r.Partitions == 0:
 		return "no partitions yet"
+	case r.AllNew:
+		return partitionCount(r.Partitions) + ", just created"
 	case r.Clean:
 		return fmt.Sprintf("%s, %s, loaded after a clean shutdown", partitionCount(r.Partitions),
 			config.HumanBytes(r.Bytes))

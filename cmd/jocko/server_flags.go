@@ -39,13 +39,18 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	flags.Var(&f.retain, "retain",
 		"delete the oldest records before their retention ends once logs use `PERCENT` of a disk, such as 85%")
 	flags.StringVar(&f.apply, "apply", "", "apply the topics, users, ACLs and quotas of `FILE` at startup; see jocko apply")
-	flags.StringVar(&f.registry, "schema-registry", "", "serve a schema registry, on another `[HOST:]PORT` if one follows =")
-	flags.Lookup("schema-registry").NoOptDefVal = "8081"
+	addRegistryFlag(cmd, &f.registry)
 	flags.Var(&f.logFormat, "log-format", "log format: `text` or json")
 	flags.Var(&f.logLevel, "log-level", "minimum log `level`: debug, info, warn or error")
 	flags.StringArrayVar(&f.overrides, "override", nil, "set a config as `key=value`; may be repeated")
 	completeValues(cmd, "log-format", f.logFormat.values...)
 	completeValues(cmd, "log-level", f.logLevel.values...)
+}
+
+// addRegistryFlag adds the flag that sets schema.registry.listener.
+func addRegistryFlag(cmd *cobra.Command, listener *string) {
+	cmd.Flags().StringVar(listener, "schema-registry", "", "serve a schema registry, on another `[HOST:]PORT` if one follows =")
+	cmd.Flags().Lookup("schema-registry").NoOptDefVal = "8081"
 }
 
 // configs returns the configs set by the flags.

@@ -22,7 +22,7 @@ func (b *Broker) alterConfigs(ctx context.Context, rq *Request,
 	m.Resources = slices.DeleteFunc(m.Resources, func(r resource) bool {
 		configs := make([]configValue, len(r.Configs))
 		for i, c := range r.Configs {
-			configs[i] = configValue{c.Name, c.Value}
+			configs[i] = configValue{name: c.Name, value: c.Value}
 		}
 		err := b.admitConfigs(rq, alteration, metadata.Resource{Type: r.ResourceType, Name: r.ResourceName}, configs)
 		if err != nil {
@@ -45,20 +45,22 @@ func (b *Broker) alterConfigs(ctx context.Context, rq *Request,
 
 // A configAlteration is what the resources of one AlterConfigs or IncrementalAlterConfigs request have in common.
 type configAlteration struct {
-	invalid map[metadata.Resource]error // the broker resources that would get an invalid configuration
-	next    *config.Broker              // this broker's configuration afterwards; nil if it is unknown
+	invalid     map[metadata.Resource]error // the broker resources that would get an invalid configuration
+	next        *config.Broker              // this broker's configuration afterwards; nil if it is unknown
+	replacesAll bool                        // the configs that the request omits are deleted
 }
 
 // A configValue is a config that a request sets. The value is nil if the request deletes it.
 type configValue struct {
-	name  string
-	value *string
+	name      string
+	value     *string
+	isRemoval bool // the value is deleted or subtracted
 }
 
 // newConfigAlteration validates the broker configs in m, but only for a client that may change them. Any other is
 // rejected without that work.
 func (b *Broker) newConfigAlteration(rq *Request, m protocol.Message) configAlteration {
-	var a configAlteration
+	a := configAlteration{replacesAll: m.Key() == protocol.AlterConfigs}
 	if rq.allows(toAlterClusterConfigs, "") {
 		a.invalid, a.next = controller.ValidateBrokerConfigs(rq.Image, m, b.Store.Self(), b.config(rq))
 	}
@@ -74,6 +76,9 @@ func (b *Broker) admitConfigs(rq *Request, a configAlteration, r metadata.Resour
 		if err := b.checkDeadLetterQueue(rq, r.Type, c.name, c.value); err != nil {
 			return err
 		}
+	}
+	if err := b.checkRegistryConfigs(r, configs, a.replacesAll); err != nil {
+		return err
 	}
 	if err := b.checkTargetBroker(r.Type, r.Name); err != nil {
 		return err

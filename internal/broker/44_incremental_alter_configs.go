@@ -8,6 +8,12 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
+// Values of ConfigOperation.
+const (
+	deleteConfig   = 1
+	subtractConfig = 3
+)
+
 // IncrementalAlterConfigs (key 44, KIP-339) sets, deletes, appends to and subtracts from individual configs. It is
 // forwarded to the controller; see controller.alterConfigs.
 func (b *Broker) incrementalAlterConfigs(ctx context.Context, rq *Request,
@@ -20,7 +26,7 @@ func (b *Broker) incrementalAlterConfigs(ctx context.Context, rq *Request,
 	m.Resources = slices.DeleteFunc(m.Resources, func(r resource) bool {
 		configs := make([]configValue, len(r.Configs))
 		for i, c := range r.Configs {
-			configs[i] = configValue{c.Name, c.Value}
+			configs[i] = configValue{c.Name, c.Value, c.ConfigOperation == deleteConfig || c.ConfigOperation == subtractConfig}
 		}
 		err := b.admitConfigs(rq, alteration, metadata.Resource{Type: r.ResourceType, Name: r.ResourceName}, configs)
 		if err != nil {

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/registry"
 	"github.com/travisjeffery/jocko/internal/tenant"
@@ -17,6 +19,44 @@ var errRegistryTopic = protocol.Reject(protocol.ErrInvalidTopicException,
 // isRegistryTopic reports whether a topic is reserved for the built-in schema registry.
 func (b *Broker) isRegistryTopic(name string) bool {
 	return name == registry.Topic && b.Registry.OwnsTopic()
+}
+
+// checkRegistryConfigs rejects a change that would let retention delete schemas. replacesAll is set for AlterConfigs.
+func (b *Broker) checkRegistryConfigs(r metadata.Resource, configs []configValue, replacesAll bool) error {
+	if r.Type != metadata.TopicResource || !b.isRegistryTopic(r.Name) {
+		return nil
+	}
+	staysCompacted := !replacesAll
+	for _, c := range configs {
+		if c.name == config.CleanupPolicy.Name {
+			staysCompacted = !c.isRemoval && c.value != nil && *c.value == "compact"
+		}
+	}
+	if staysCompacted {
+		return nil
+	}
+	return protocol.Reject(protocol.ErrPolicyViolation, "The built-in schema registry needs cleanup.policy=compact on _schemas.")
+}
+
+// filterRegistryTopic removes _schemas from a DeleteTopics request and returns its results. A new topic would assign the
+// IDs in existing records to other schemas.
+func (b *Broker) filterRegistryTopic(rq *Request, m *protocol.DeleteTopicsRequest,
+) (rejected []protocol.DeleteTopicsResponseDeletableTopicResult) {
+	t := rq.Image.Topic(registry.Topic)
+	if t == nil || !b.Registry.OwnsTopic() {
+		return nil
+	}
+	requested := len(m.Topics) + len(m.TopicNames)
+	m.TopicNames = slices.DeleteFunc(m.TopicNames, func(name string) bool { return name == t.Name })
+	m.Topics = slices.DeleteFunc(m.Topics, func(e protocol.DeleteTopicsRequestDeleteTopicState) bool {
+		return e.TopicId == t.ID || e.Name != nil && *e.Name == t.Name
+	})
+	if len(m.Topics)+len(m.TopicNames) == requested {
+		return nil
+	}
+	code, text := protocol.CodeAndText(protocol.Reject(protocol.ErrPolicyViolation,
+		"The built-in schema registry owns _schemas. To delete every schema, first remove schema.registry.listener from every broker."))
+	return append(rejected, protocol.DeleteTopicsResponseDeletableTopicResult{Name: new(t.Name), TopicId: t.ID, ErrorCode: code, ErrorMessage: text})
 }
 
 // CreateSchemasTopic creates the schema registry's topic, unless it exists, and waits until it is in the local image. It

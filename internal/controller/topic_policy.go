@@ -28,9 +28,12 @@ func newTopicPolicy(img *metadata.Image, broker config.Lookup) *topicPolicy {
 	return &topicPolicy{img, broker, config.TopicPolicyIn(broker), make(map[string]*partitionTotal)}
 }
 
+// isExemptFromPolicy reports whether a topic is a coordinator's or a schema registry's, whose settings are not a choice.
+func isExemptFromPolicy(topic string) bool { return metadata.IsInternal(topic) || topic == "_schemas" }
+
 // checkNewTopic returns POLICY_VIOLATION unless a topic may be created with the given overrides and replicas.
 func (p *topicPolicy) checkNewTopic(topic string, own config.Map, assignment [][]metadata.BrokerID, isManual bool) error {
-	if metadata.IsInternal(topic) {
+	if isExemptFromPolicy(topic) {
 		return nil
 	}
 	replicas := len(assignment[0])
@@ -42,7 +45,7 @@ func (p *topicPolicy) checkNewTopic(topic string, own config.Map, assignment [][
 
 // checkGrowth returns POLICY_VIOLATION unless partitions may be added to a topic.
 func (p *topicPolicy) checkGrowth(topic string, existing, added int, isManual bool) error {
-	if metadata.IsInternal(topic) {
+	if isExemptFromPolicy(topic) {
 		return nil
 	}
 	total := func(pattern string, matches func(string) bool) int {
@@ -53,7 +56,7 @@ func (p *topicPolicy) checkGrowth(topic string, existing, added int, isManual bo
 
 // checkConfigChange returns POLICY_VIOLATION unless a resource that exists may have the given overrides.
 func (p *topicPolicy) checkConfigChange(r metadata.Resource, after config.Map) error {
-	if r.Type != metadata.TopicResource || metadata.IsInternal(r.Name) {
+	if r.Type != metadata.TopicResource || isExemptFromPolicy(r.Name) {
 		return nil
 	}
 	before := config.Map(p.img.Config(r))
@@ -67,7 +70,7 @@ func (p *topicPolicy) countPartitions(pattern string, matches func(topic string)
 	if total == nil {
 		total = &partitionTotal{matches: matches}
 		for t := range p.img.Topics() {
-			if matches(t.Name) && !metadata.IsInternal(t.Name) {
+			if matches(t.Name) && !isExemptFromPolicy(t.Name) {
 				total.partitions += len(t.Partitions)
 			}
 		}
@@ -80,7 +83,7 @@ func (p *topicPolicy) countPartitions(pattern string, matches func(topic string)
 func (p *topicPolicy) addPartitions(topic string, records []metadata.Record) {
 	added := distributionOf(nil).with(records).partitions
 	for _, total := range p.totals {
-		if total.matches(topic) && !metadata.IsInternal(topic) {
+		if total.matches(topic) && !isExemptFromPolicy(topic) {
 			total.partitions += added
 		}
 	}

@@ -62,6 +62,7 @@ type Node struct {
 	metrics          *metrics.Metrics
 	metadata         metadataCounts
 	dirs             *commitlog.Dirs
+	startedEmpty     bool // dirs had no logs when they were opened
 	raft             *raft.Node
 	connect          func(*raft.Options) // set by tests to connect Raft without peers; otherwise nil
 	controller       *controller.Controller
@@ -232,6 +233,7 @@ func (n *Node) openLogs(comps *components) error {
 		return err
 	}
 	n.dirs = dirs
+	n.startedEmpty = len(dirs.Logs()) == 0
 	comps.add("log dirs", dirs.Run, dirs.Close)
 	comps.add("disk stalls", func(ctx context.Context) error { return redirectClients(ctx, n, stalls) }, nil)
 	n.registerLogMetrics(time.Since(start))

@@ -15,6 +15,7 @@ type Report struct {
 	Partitions int      // number of partition logs in Dirs
 	Bytes      int64    // total size of their segments
 	Clean      bool     // the previous run shut down cleanly
+	AllNew     bool     // every log was created during startup
 	// LostTopics have a partition whose log is missing or cannot be opened, and that no other broker leads. They are sorted.
 	LostTopics []string
 	Listeners  []ListenerReport
@@ -48,7 +49,7 @@ type ListenerReport struct {
 
 // Report returns the startup summary. It is valid once Ready is closed.
 func (n *Node) Report() Report {
-	r := Report{Role: n.role, Memory: n.env.Memory, LostTopics: n.replicas.ListLostTopics()}
+	r := Report{Role: n.role, AllNew: n.startedEmpty, Memory: n.env.Memory, LostTopics: n.replicas.ListLostTopics()}
 	for _, d := range n.dirs.List() {
 		r.Dirs = append(r.Dirs, d.Path)
 		if d.Err != nil {

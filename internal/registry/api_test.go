@@ -202,7 +202,8 @@ func TestConfig(t *testing.T) {
 	e.expect("DELETE /config", "", `"FULL"`)
 	e.expect("GET /config", "", `"BACKWARD"`)
 	e.expectError("PUT /config", `{"compatibility":"SIDEWAYS"}`, 42203, "FULL_TRANSITIVE")
-	e.expectError("PUT /config", `{"level":"NONE"}`, 42203)
+	e.expectError("PUT /config", `{}`, 42203)
+	e.expectError("PUT /config", `{"compatibility":"NONE","validateRules":true}`, 42205, "validateRules")
 }
 
 func TestDeletion(t *testing.T) {
@@ -251,6 +252,25 @@ func TestReferences(t *testing.T) {
 	e.expectError("DELETE "+moneyPath+"?permanent=true", "", 42206)
 	e.expect("DELETE /subjects/orders?permanent=true", "")
 	e.expect("DELETE "+moneyPath+"?permanent=true", "")
+}
+
+// A shared type evolves, while another referenced schema still names its first version.
+func TestOwnReferenceWins(t *testing.T) {
+	e := startRegistry(t)
+	e.expect("PUT /config/common%2Fmoney.avsc", `{"compatibility":"NONE"}`)
+	e.expect("POST "+moneyPath+"/versions", body(moneySchema))
+	e.expect("POST "+moneyPath+"/versions", body(strings.Replace(moneySchema, "long", "string", 1)))
+	e.expect("POST /subjects/item/versions", body(`{"type":"record","name":"Item","fields":[`+moneyField+`]}`, refersToMoney))
+	const item = `{"name":"Item","subject":"item","version":1}`
+	for i, references := range []string{`"references":[%s,` + item + `]`, `"references":[` + item + `,%s]`} {
+		order := func(version int) string {
+			money := fmt.Sprintf(`{"name":"Money","subject":"common/money.avsc","version":%d}`, version)
+			return body(avroRecord(moneyField, `{"name":"item","type":"Item"}`), fmt.Sprintf(references, money))
+		}
+		register := fmt.Sprintf("POST /subjects/orders%d/versions", i)
+		e.expect(register, order(1))
+		e.expectError(register, order(2), 409, "cents")
+	}
 }
 
 func TestModes(t *testing.T) {

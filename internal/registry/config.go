@@ -89,8 +89,10 @@ func (c *call) decodeConfig() (config, error) {
 	if err := cmp.Or(c.decodeBody(&all), c.decodeBody(&known)); err != nil {
 		return nil, err
 	}
-	if name := all.findUnsupported(); name != "" {
-		return nil, notPermitted.errorf("The setting %s is not supported.", name)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if name != "compatibility" && name != levelSetting && name != normalizeSetting && !isEmpty(all[name]) {
+			return nil, notPermitted.errorf("The setting %s is not supported. Only compatibility and normalize are.", name)
+		}
 	}
 	changes := make(config)
 	if known.Normalize != nil {

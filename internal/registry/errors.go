@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/registry/schema"
 )
 
 // An errorCode is the error_code of Confluent's REST API. Its first three digits are the HTTP status.
@@ -68,12 +69,13 @@ func newSubjectNotFound(subject string) error {
 	return subjectNotFound.errorf("Subject '%s' not found.", subject)
 }
 
-func newUnknownReference(r reference) error {
+func newUnknownReference(r schema.Reference) error {
 	return invalidSchema.errorf("Invalid schema: reference '%s' names version %d of subject '%s', which does not exist.",
 		r.Name, r.Version, r.Subject)
 }
 
 var (
-	errContexts       = notPermitted.errorf("Schema contexts are not supported. Use subjects in the default context.")
-	errSchemaTooLarge = schemaTooLarge.errorf("The schema is too large for max.message.bytes of the topic %s.", Topic)
+	errContexts          = notPermitted.errorf("Schema contexts are not supported. Use subjects in the default context.")
+	errTooManyReferences = invalidSchema.errorf("Invalid schema: %v.", schema.ErrTooManyReferences)
+	errSchemaTooLarge    = schemaTooLarge.errorf("The schema is too large for max.message.bytes of the topic %s.", Topic)
 )

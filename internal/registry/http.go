@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -65,7 +67,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *handler) serve(w http.ResponseWriter, r *http.Request) (*protocol.CallSchemaRegistryResponse, error) {
-	if h.origins.Check(r) != nil {
+	if h.origins.Check(r) != nil || isRebinding(r) {
 		return nil, forbidden.errorf("A web page of another origin may not change schemas.")
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
@@ -105,6 +107,17 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request) (*protocol.CallS
 		Method: method, Target: r.URL.RequestURI(), Body: body,
 		Principal: identity.Principal.String(), Groups: identity.Groups, Address: r.RemoteAddr,
 	}), nil
+}
+
+// isRebinding reports whether a web page reaches this host's loopback interface under a domain name of its own (DNS
+// rebinding), which makes the browser treat the registry as the same origin.
+func isRebinding(r *http.Request) bool {
+	if r.Header.Get("Origin") == "" || r.TLS != nil {
+		return false
+	}
+	peer, _ := netip.ParseAddrPort(r.RemoteAddr) // the zero value is not loopback
+	host := (&url.URL{Host: r.Host}).Hostname()
+	return peer.Addr().IsLoopback() && host != "localhost" && net.ParseIP(host) == nil
 }
 
 // errNoCredentials is not a failed login: some clients send credentials only after a 401 response.

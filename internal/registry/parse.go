@@ -115,8 +115,8 @@ func (c *call) decodeCandidate() (*candidate, error) {
 		return nil, invalidRuleSet.errorf("Rule sets (ruleSet) are not supported.")
 	case !isEmpty(n.TagsToAdd) || !isEmpty(n.TagsToRemove):
 		return nil, notPermitted.errorf("Editing tags (schemaTagsToAdd, schemaTagsToRemove) is not supported.")
-	case len(n.References) > maxReferences:
-		return nil, invalidSchema.errorf("A schema may refer to at most %d schemas.", maxReferences)
+	case len(n.References) > schema.MaxReferences:
+		return nil, errTooManyReferences
 	}
 	n.RuleSet = nil
 	var err error
@@ -126,7 +126,7 @@ func (c *call) decodeCandidate() (*candidate, error) {
 	if len(n.References) == 0 {
 		return n, nil
 	}
-	n.References, err = view(c, func(s *state) ([]reference, error) { return c.bindReferences(s, n.References) })
+	n.References, err = view(c, func(s *state) ([]schema.Reference, error) { return c.bindReferences(s, n.References) })
 	return n, err
 }
 
@@ -147,7 +147,7 @@ func canonicalizeMetadata(text json.RawMessage) (json.RawMessage, error) {
 }
 
 // bindReferences checks that the client may read the versions that references name, and replaces latest with a number.
-func (c *call) bindReferences(s *state, references []reference) ([]reference, error) {
+func (c *call) bindReferences(s *state, references []schema.Reference) ([]schema.Reference, error) {
 	bound := slices.Clone(references)
 	for i := range bound {
 		r := &bound[i]
@@ -175,8 +175,8 @@ func (c *call) parseCandidate(ctx context.Context, n *candidate) (err error) {
 	return err
 }
 
-func sortReferences(references []reference) []reference {
-	return slices.SortedFunc(slices.Values(references), func(a, b reference) int { return strings.Compare(a.Name, b.Name) })
+func sortReferences(references []schema.Reference) []schema.Reference {
+	return slices.SortedFunc(slices.Values(references), func(a, b schema.Reference) int { return strings.Compare(a.Name, b.Name) })
 }
 
 // mayMatch reports whether a version can be the candidate, judging by everything but the text. A candidate without

@@ -44,20 +44,13 @@ func (k recordKey) encode() []byte {
 	return fmt.Appendf(nil, `{"keytype":"%s","subject":%s,"magic":0}`, k.Type, subject)
 }
 
-// A reference names the version that an import, a $ref or an Avro type name stands for.
-type reference struct {
-	Name    string `json:"name"`
-	Subject string `json:"subject"`
-	Version int32  `json:"version"`
-}
-
 // A definition is everything that a schema ID identifies.
 type definition struct {
-	Type       schema.Type     `json:"schemaType"`
-	References []reference     `json:"references,omitempty"`
-	Metadata   json.RawMessage `json:"metadata,omitempty"`
-	RuleSet    json.RawMessage `json:"ruleSet,omitempty"` // only from another registry's records
-	Text       string          `json:"schema"`
+	Type       schema.Type        `json:"schemaType"`
+	References []schema.Reference `json:"references,omitempty"`
+	Metadata   json.RawMessage    `json:"metadata,omitempty"`
+	RuleSet    json.RawMessage    `json:"ruleSet,omitempty"` // only from another registry's records
+	Text       string             `json:"schema"`
 }
 
 // A schemaValue is the value of a schemaKey. It is also how the REST API describes a version.

@@ -102,7 +102,7 @@ func New(o Options) *Registry {
 // Enabled reports whether this broker accepts requests.
 func (r *Registry) Enabled() bool { return r.opt.Enabled }
 
-// OwnsTopic reports whether clients must not create or write to _schemas, since the registry must be its only writer.
+// OwnsTopic reports whether clients must not create, write to or delete _schemas, or let its records expire.
 func (r *Registry) OwnsTopic() bool {
 	last := r.lastServed.Load()
 	return r.opt.Enabled || last != nil && time.Since(*last) < ownershipTime
@@ -161,15 +161,18 @@ func (r *Registry) forward(ctx context.Context, req *protocol.CallSchemaRegistry
 		if cause == nil || ctx.Err() == nil {
 			cause = err
 		}
-		// Repeating a deletion of the latest version could delete another one.
-		mayHaveRun := errors.Is(err, protocol.ErrNetworkException) && !errors.Is(err, rpc.ErrUnreachable)
-		return rpc.IsRetriable(err) && (req.Method != http.MethodDelete || !mayHaveRun), err
+		// The leader may hang, or the connection may break. Repeating a deletion of the latest version could delete another.
+		isInterrupted := errors.Is(err, protocol.ErrNetworkException) || errors.Is(err, protocol.ErrRequestTimedOut)
+		if isInterrupted && !errors.Is(err, rpc.ErrUnreachable) {
+			return req.Method != http.MethodDelete, err
+		}
+		return rpc.IsRetriable(err), err
 	})
 	switch {
 	case err == nil:
 		return resp.Message.(*protocol.CallSchemaRegistryResponse), nil
 	case errors.Is(err, protocol.ErrRequestTimedOut):
-		return nil, timedOut.errorf("The topic %s is not available, and a change may or may not have been made: %v "+
+		return nil, timedOut.errorf("The topic %s is not available (%v). A change may or may not have been made. "+
 			"Run `jocko cluster health` for the cause.", Topic, cause)
 	case errors.Is(err, protocol.ErrUnsupportedVersion):
 		return nil, unavailable.errorf("The leader of %s runs a release without a schema registry. Upgrade every broker.", Topic)
@@ -184,23 +187,16 @@ func (r *Registry) callLeader(ctx context.Context, req *protocol.CallSchemaRegis
 		}
 	}
 	t := r.opt.Store.Image().Topic(Topic)
-	switch {
-	case t == nil || t.Partitions[0].Leader == metadata.NoLeader:
+	if t == nil || t.Partitions[0].Leader == metadata.NoLeader { // further partitions stay empty
 		return rpc.Response{}, protocol.ErrLeaderNotAvailable
-	case len(t.Partitions) > 1:
-		return rpc.Response{}, r.checkTopic()
 	}
 	return r.opt.Nodes.Call(ctx, t.Partitions[0].Leader, req)
 }
 
 // checkTopic returns an error if _schemas exists and cannot keep schemas safely.
 func (r *Registry) checkTopic() error {
-	t := r.opt.Store.Image().Topic(Topic)
-	if t == nil {
+	if r.opt.Store.Image().Topic(Topic) == nil {
 		return nil
-	}
-	if len(t.Partitions) > 1 {
-		return fmt.Errorf("it has %d partitions instead of one; if it holds no schemas, delete it", len(t.Partitions))
 	}
 	if !slices.Equal(brokerconfig.CleanupPolicy.In(r.topicConfigs()), []string{"compact"}) {
 		return fmt.Errorf("retention would delete schemas; run `jocko topic alter %s --config cleanup.policy=compact`", Topic)

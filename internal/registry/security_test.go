@@ -52,7 +52,7 @@ func allow(t *testing.T, admin *kadm.Client, user, topic string, ops ...kmsg.ACL
 
 // tunnel returns a registry client that uses a Kafka client's connections.
 func tunnel(t *testing.T, cl *kgo.Client) *sr.Client {
-	transport := client.Client{Client: kadm.NewClient(cl), Wire: cl}.RegistryTransport()
+	transport := client.Wrap(cl).RegistryTransport()
 	registry, err := sr.NewClient(sr.HTTPClient(&http.Client{Transport: transport}))
 	if err != nil {
 		t.Fatal(err)
@@ -177,13 +177,19 @@ func TestStrictestListenerSecuresTheRegistry(t *testing.T) {
 
 func TestWebPagesCannotChangeSchemas(t *testing.T) {
 	e := startRegistry(t)
-	req, _ := http.NewRequest(http.MethodPost, e.url+"/subjects/orders/versions", strings.NewReader(orderV1))
-	req.Header.Set("Sec-Fetch-Site", "cross-site")
-	resp, err := e.client.Do(req)
-	if err != nil {
-		t.Fatal(err)
+	for _, site := range []string{"cross-site", "same-origin"} { // the latter after DNS rebinding
+		req, _ := http.NewRequest(http.MethodPost, e.url+"/subjects/orders/versions", strings.NewReader(orderV1))
+		req.Header.Set("Sec-Fetch-Site", site)
+		req.Header.Set("Origin", "http://evil.example:8081")
+		if site == "same-origin" {
+			req.Host = "evil.example:8081"
+		}
+		resp, err := e.client.Do(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		resp.Body.Close()
 	}
-	resp.Body.Close()
 	e.expect("GET /subjects", "", "[]")
 }
 

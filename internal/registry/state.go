@@ -250,7 +250,7 @@ func (s *state) put(v *version) {
 	s.byID[v.id] = append(s.byID[v.id], v)
 	s.byGUID[v.guid] = append(s.byGUID[v.guid], v)
 	for _, r := range v.References {
-		s.referrers[r.key()] = append(s.referrers[r.key()], v)
+		s.referrers[keyOf(r)] = append(s.referrers[keyOf(r)], v)
 	}
 }
 
@@ -266,7 +266,7 @@ func (s *state) unindex(v *version) {
 	removeFrom(s.byID, v.id, v)
 	removeFrom(s.byGUID, v.guid, v)
 	for _, r := range v.References {
-		removeFrom(s.referrers, r.key(), v)
+		removeFrom(s.referrers, keyOf(r), v)
 	}
 }
 
@@ -277,7 +277,7 @@ func removeFrom[K comparable](index map[K][]*version, key K, v *version) {
 	}
 }
 
-func (r reference) key() recordKey {
+func keyOf(r schema.Reference) recordKey {
 	return recordKey{Type: schemaKey, Subject: r.Subject, Version: r.Version}
 }
 
@@ -333,40 +333,17 @@ func (s *state) lookUp(subject string, number int32, w visibility) (*version, er
 	return nil, versionNotFound.errorf("Version %d not found.", number)
 }
 
-// Limits on a schema together with everything that it refers to, directly or indirectly.
-const (
-	maxReferences      = 1000
-	maxReferencedBytes = 4 << 20
-)
-
-// resolve returns the texts that references stand for, each after those that it refers to. It fails with invalidSchema.
-func (s *state) resolve(references []reference) ([]schema.Source, error) {
-	var sources []schema.Source
-	seen := make(map[reference]bool)
-	size := 0
-	var visit func([]reference) error
-	visit = func(references []reference) error {
-		for _, r := range references {
-			if seen[r] {
-				continue
-			}
-			seen[r] = true
-			v := s.find(r.Subject, r.Version)
-			if v == nil {
-				return newUnknownReference(r)
-			}
-			size += len(v.Text)
-			if len(seen) > maxReferences || size > maxReferencedBytes {
-				return invalidSchema.errorf("A schema may refer to at most %d schemas with %d MiB in total.",
-					maxReferences, maxReferencedBytes>>20)
-			}
-			if err := visit(v.References); err != nil {
-				return err
-			}
-			sources = append(sources, schema.Source{Name: r.Name, Text: v.Text})
+// resolve returns the texts that references stand for. It fails with invalidSchema.
+func (s *state) resolve(references []schema.Reference) ([]schema.Source, error) {
+	sources, err := schema.Resolve(references, func(r schema.Reference) (string, []schema.Reference, error) {
+		v := s.find(r.Subject, r.Version)
+		if v == nil {
+			return "", nil, newUnknownReference(r)
 		}
-		return nil
+		return v.Text, v.References, nil
+	})
+	if errors.Is(err, schema.ErrTooManyReferences) {
+		return nil, errTooManyReferences
 	}
-	err := visit(references)
 	return sources, err
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/travisjeffery/jocko/jockotest"
 )
@@ -147,12 +148,66 @@ func TestTopicIsProtected(t *testing.T) {
 	if !errors.Is(err, kerr.InvalidTopicException) {
 		t.Errorf("a client's write returned %v", err)
 	}
-	change := []kadm.AlterConfig{{Name: "cleanup.policy", Value: new("compact,delete")}}
-	if _, err := kadm.NewClient(cl).AlterTopicConfigs(t.Context(), change, "_schemas"); err != nil {
+	adm := kadm.NewClient(cl)
+	for _, change := range []kadm.AlterConfig{
+		{Name: "cleanup.policy", Value: new("compact,delete")}, {Op: kadm.DeleteConfig, Name: "cleanup.policy"},
+		{Op: kadm.AppendConfig, Name: "cleanup.policy", Value: new("delete")},
+		{Op: kadm.SubtractConfig, Name: "cleanup.policy", Value: new("compact")},
+	} {
+		if r, err := adm.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{change}, "_schemas"); err != nil || !errors.Is(r[0].Err, kerr.PolicyViolation) {
+			t.Errorf("%+v returned %v, %v", change, r, err)
+		}
+	}
+	larger := []kadm.AlterConfig{{Name: "max.message.bytes", Value: new("3000000")}}
+	if r, err := adm.AlterTopicConfigsState(t.Context(), larger, "_schemas"); err != nil || !errors.Is(r[0].Err, kerr.PolicyViolation) {
+		t.Errorf("replacing all configs returned %v, %v", r, err)
+	}
+	if _, err := adm.DeleteTopic(t.Context(), "_schemas"); !errors.Is(err, kerr.PolicyViolation) {
+		t.Errorf("the deletion returned %v", err)
+	}
+	if _, err := adm.AlterTopicConfigs(t.Context(), larger, "_schemas"); err != nil {
 		t.Fatal(err)
 	}
-	e.expectError("POST /subjects/orders/versions", orderV2, 50001, "cleanup.policy=compact")
-	e.expect("GET /schemas/ids/1", "")
+	if _, err := adm.CreatePartitions(t.Context(), 2, "_schemas"); err != nil {
+		t.Fatal(err)
+	}
+	e.expect("POST /subjects/large/versions", body(`{"type":"string","note":"`+strings.Repeat("x", 2<<20)+`"}`), `"id":2`)
+}
+
+func TestTopicWithRetentionTakesNoSchemas(t *testing.T) {
+	b := jockotest.Start(t, jockotest.SchemaRegistry())
+	b.CreateTopic("_schemas", 1)
+	newEndpoint(t, b).expectError("POST /subjects/orders/versions", orderV1, 50001, "cleanup.policy=compact")
+}
+
+func TestTopicPolicyDoesNotApply(t *testing.T) {
+	startRegistry(t, jockotest.Config("topic.policy", "*: cleanup.policy=delete")).expect("POST /subjects/orders/versions", orderV1)
+}
+
+// Requests through a healthy broker wait for the next leader, and tools avoid the broker that hangs.
+func TestPausedBroker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := jockotest.StartCluster(t, 3, jockotest.SchemaRegistry())
+		newEndpoint(t, c.Brokers[0]).expect("POST /subjects/orders/versions", orderV1)
+		for i, b := range c.Brokers { // one of them is the leader
+			healthy := c.Brokers[(i+1)%3]
+			cl := newKafkaClient(t, healthy)
+			if _, err := kadm.NewClient(cl).ListBrokers(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			b.Pause()
+			newEndpoint(t, healthy).expect("GET /schemas/ids/1", "")
+			for range 10 {
+				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+				if _, err := tunnel(t, cl).LookupSchema(ctx, "orders", sr.Schema{Schema: avroRecord(idField)}); err != nil {
+					t.Errorf("with broker %d paused: %v", i+1, err)
+				}
+				cancel()
+			}
+			b.Resume()
+			time.Sleep(time.Minute)
+		}
+	})
 }
 
 // A ledger records the registrations that were acknowledged.

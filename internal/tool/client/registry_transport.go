@@ -2,12 +2,13 @@ package client
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"io"
-	"math/rand/v2"
 	"net/http"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -41,31 +42,38 @@ func (t registryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}, nil
 }
 
-// send tries each broker, because the registry need not be enabled on all of them.
+// send tries further brokers if the first has no registry, which need not be enabled on all of them.
 func (t registryTransport) send(ctx context.Context, req *protocol.DescribeClusterRequest) (*protocol.DescribeClusterResponse, error) {
-	var cluster protocol.DescribeClusterResponse
-	err := sendExtended(ctx, t.adm.Wire, &protocol.DescribeClusterRequest{EndpointType: 1}, &cluster)
+	first := new(protocol.DescribeClusterResponse)
+	err := sendExtended(ctx, t.selectBroker(ctx, req.RegistryMethod), req, first)
 	if err != nil && IsUnsupported(err) { // Kafka before 2.8 lacks the API
 		return nil, ErrNoRegistry
 	}
-	if err := cmp.Or(err, CodeError(cluster.ErrorCode, cluster.ErrorMessage)); err != nil {
-		return nil, err
+	if err != nil || first.RegistryStatus != 0 {
+		return first, err
 	}
-	var failure error
-	for _, i := range rand.Perm(len(cluster.Brokers)) {
-		id := cluster.Brokers[i].BrokerId
+	for _, b := range first.Brokers {
+		to := t.adm.ToBroker(Broker{ID: b.BrokerId, Host: b.Host, Port: b.Port})
+		isDeletion := req.RegistryMethod == http.MethodDelete
+		if isDeletion { // a second attempt could delete another version
+			to = t.adm.Wire.Broker(int(b.BrokerId))
+		}
 		resp := new(protocol.DescribeClusterResponse)
-		err := sendExtended(ctx, withoutTimeout{t.adm.Wire.Broker(int(id))}, req, resp)
-		switch {
-		case err != nil && req.RegistryMethod == http.MethodDelete: // a second attempt could delete another version
-			return nil, wrapBrokerError(id, err)
-		case err != nil:
-			failure = cmp.Or(failure, wrapBrokerError(id, err))
-		case resp.RegistryStatus == 0:
-			failure = ErrNoRegistry
-		default:
-			return resp, nil
+		err := sendExtended(ctx, to, req, resp)
+		if err == nil && resp.RegistryStatus != 0 || err != nil && (isDeletion || ctx.Err() != nil) {
+			return resp, err
 		}
 	}
-	return nil, cmp.Or(failure, errors.New("the cluster lists no broker"))
+	return nil, ErrNoRegistry
+}
+
+// selectBroker avoids a broker that hangs. Only a GET request may reach two brokers.
+func (t registryTransport) selectBroker(ctx context.Context, method string) kmsg.Requestor {
+	if method == http.MethodGet {
+		return t.adm.AnyBroker()
+	}
+	if b := findResponsiveBroker(ctx, t.adm); b != nil {
+		return withoutTimeout{b}
+	}
+	return withoutTimeout{slices.Concat(t.adm.Wire.DiscoveredBrokers(), t.adm.Wire.SeedBrokers())[0]}
 }

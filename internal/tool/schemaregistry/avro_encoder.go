@@ -445,7 +445,10 @@ func parseBytes(n *avro.SchemaNode, v any) ([]byte, error) {
 // parseDecimal returns the unscaled value of a number in two's complement. It never rounds.
 func parseDecimal(n *avro.SchemaNode, v any) ([]byte, error) {
 	invalid := mismatch{fmt.Sprintf("a decimal with at most %d digits before the point and %d after it", n.Precision-n.Scale, n.Scale), v}
-	number, _ := v.(json.Number)
+	number, isNumber := v.(json.Number)
+	if !isNumber {
+		return nil, mismatch{"a number without quotes", v}
+	}
 	_, exponent, _ := strings.Cut(strings.ToLower(string(number)), "e")
 	if len(number) > 3*maxDecimalDigits || len(exponent) > len("+999") || max(n.Scale, n.Size) > maxDecimalDigits {
 		return nil, errors.New("decimal is too large")

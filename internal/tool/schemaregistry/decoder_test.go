@@ -315,7 +315,7 @@ func TestDataWithoutHeader(t *testing.T) {
 
 func TestReferenceFailures(t *testing.T) {
 	endless := func(w http.ResponseWriter, r *http.Request) {
-		refs := []sr.SchemaReference{{Name: "n", Subject: fmt.Sprint(rand.Uint64()), Version: 1}}
+		refs := []sr.SchemaReference{{Name: fmt.Sprint(rand.Uint64()), Subject: "s", Version: 1}}
 		serveSchema(sr.Schema{Schema: `"null"`, References: refs})(w, r)
 	}
 	missing := func(w http.ResponseWriter, r *http.Request) {
@@ -327,7 +327,7 @@ func TestReferenceFailures(t *testing.T) {
 	}
 	cycle := protoText(`import "a.proto"; message M {}`)
 	cycle.References = []sr.SchemaReference{{Name: "a.proto", Subject: "a", Version: 1}}
-	for want, h := range map[string]http.HandlerFunc{"500 references": endless, "HTTP 404": missing, "cycle": serveSchema(cycle)} {
+	for want, h := range map[string]http.HandlerFunc{"1000 schemas": endless, "HTTP 404": missing, "cycle": serveSchema(cycle)} {
 		d, _ := newTestDecoder(t, h)
 		if _, err := d.Decode(t.Context(), encode(1, "")); !strings.Contains(fmt.Sprint(err), want) || errors.Is(err, ErrNotEncoded) {
 			t.Errorf("got %v, want %s", err, want)

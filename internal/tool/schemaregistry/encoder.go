@@ -94,11 +94,11 @@ func (c *Client) parse(ctx context.Context, d Definition) (*schema.Schema, error
 	if err != nil {
 		return nil, err
 	}
-	refs := references{registry: c.loader, seen: make(map[sr.SchemaReference]bool)}
-	if err := refs.load(ctx, s); err != nil {
+	sources, err := c.loadReferences(ctx, s)
+	if err != nil {
 		return nil, err
 	}
-	parsed, err := schema.Parse(ctx, schema.Type(s.Type.String()), d.Text, refs.sources)
+	parsed, err := schema.Parse(ctx, schema.Type(s.Type.String()), d.Text, sources)
 	if err != nil {
 		return nil, fmt.Errorf("invalid %s schema: %w", d.Type, err)
 	}

@@ -17,8 +17,7 @@ import (
 const (
 	requestTimeout = 5 * time.Second
 	loadTimeout    = 10 * time.Second // for a schema and its references
-	maxSchemaBytes = 4 << 20          // of a response, and of a schema with its references
-	maxReferences  = 500
+	maxSchemaBytes = 4 << 20          // of a response
 )
 
 // errUnavailable marks a failure that would affect any schema ID.
@@ -44,12 +43,15 @@ func (d *Decoder) loadSchema(ctx context.Context, id int) (*compiledSchema, erro
 		// JSON describes itself. It is not validated against the schema, so references are not needed.
 		return &compiledSchema{format: "json", decode: decodeJSON}, nil
 	}
-	refs := references{registry: d.registry.loader, seen: make(map[sr.SchemaReference]bool), size: len(root.Schema)}
-	if err := refs.load(ctx, root); err != nil {
+	sources, err := d.registry.loadReferences(ctx, root)
+	if err != nil {
 		return nil, err
 	}
-	s := &compiledSchema{format: strings.ToLower(root.Type.String()), size: refs.size}
-	parsed, err := schema.Parse(ctx, schema.Type(root.Type.String()), root.Schema, refs.sources)
+	s := &compiledSchema{format: strings.ToLower(root.Type.String()), size: len(root.Schema)}
+	for _, source := range sources {
+		s.size += len(source.Text)
+	}
+	parsed, err := schema.Parse(ctx, schema.Type(root.Type.String()), root.Schema, sources)
 	if err != nil {
 		return nil, fmt.Errorf("invalid %s schema: %w", s.format, err)
 	}
@@ -82,35 +84,20 @@ func describeRequestError(err error) error {
 	return fmt.Errorf("%w: %w", errUnavailable, err)
 }
 
-// references collects the schemas that a schema refers to, directly or indirectly.
-type references struct {
-	registry *sr.Client
-	seen     map[sr.SchemaReference]bool
-	sources  []schema.Source // each follows those that it refers to
-	size     int
-}
-
-func (r *references) load(ctx context.Context, s sr.Schema) error {
-	for _, ref := range s.References {
-		if r.seen[ref] {
-			continue
+// loadReferences requests the schemas that s refers to, directly or indirectly.
+func (c *Client) loadReferences(ctx context.Context, s sr.Schema) ([]schema.Source, error) {
+	convert := func(references []sr.SchemaReference) (converted []schema.Reference) {
+		for _, r := range references {
+			converted = append(converted, schema.Reference{Name: r.Name, Subject: r.Subject, Version: int32(r.Version)})
 		}
-		r.seen[ref] = true
-		if len(r.seen) > maxReferences {
-			return fmt.Errorf("more than %d references", maxReferences)
-		}
-		// Records outlive the soft deletion of their schemas.
-		found, err := r.registry.SchemaByVersion(sr.WithParams(ctx, sr.ShowDeleted), ref.Subject, ref.Version)
-		if err != nil {
-			return fmt.Errorf("reference %.200q: %w", ref.Name, describeRequestError(err))
-		}
-		if r.size += len(found.Schema.Schema); r.size > maxSchemaBytes {
-			return fmt.Errorf("schema and references exceed %d MiB", maxSchemaBytes>>20)
-		}
-		if err := r.load(ctx, found.Schema); err != nil {
-			return err
-		}
-		r.sources = append(r.sources, schema.Source{Name: ref.Name, Text: found.Schema.Schema})
+		return converted
 	}
-	return nil
+	return schema.Resolve(convert(s.References), func(r schema.Reference) (string, []schema.Reference, error) {
+		// Records outlive the soft deletion of their schemas.
+		found, err := c.loader.SchemaByVersion(sr.WithParams(ctx, sr.ShowDeleted), r.Subject, int(r.Version))
+		if err != nil {
+			return "", nil, fmt.Errorf("reference %.200q: %w", r.Name, describeRequestError(err))
+		}
+		return found.Schema.Schema, convert(found.References), nil
+	})
 }
