@@ -300,6 +300,8 @@ func TestModes(t *testing.T) {
 	for range 2 {
 		e.expect("POST /subjects/orders/versions", body(`"int"`, `"id":50,"version":7`), `"version":7,"id":50`)
 	}
+	e.expect("POST /subjects/copy/versions", body(`"int"`, `"id":40`), `"guid":"ef524ea1-b91e-7317-3d93-8ade36c1db32"`)
+	e.expect("GET /schemas/guids/ef524ea1-b91e-7317-3d93-8ade36c1db32/ids", "", `"id":40`, `"id":50`)
 	e.expect("DELETE /mode", "", "IMPORT")
 	e.expect("POST /subjects/orders/versions", body(`"long"`), `"version":8,"id":51`)
 }

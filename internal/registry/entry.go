@@ -11,15 +11,52 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+
+	"github.com/klauspost/compress/s2"
+
+	"github.com/travisjeffery/jocko/internal/registry/schema"
 )
 
 // An entry is a registered schema. The versions that have its ID share it.
 type entry struct {
 	id   int32
 	guid guid
-	definition
+	Type schema.Type
+	*attachments
+	packed packedText
 	// digests caches the identity of a text that may not be canonical, because another registry or release wrote it.
 	digests atomic.Pointer[digests]
+}
+
+var noAttachments = new(attachments)
+
+func newEntry(id int32, g guid, d *definition) *entry {
+	e := &entry{id: id, guid: g, Type: d.Type, attachments: noAttachments, packed: pack(d.Text)}
+	if len(d.References)+len(d.Metadata)+len(d.RuleSet) > 0 {
+		e.attachments = new(d.attachments)
+	}
+	return e
+}
+
+func (e *entry) definition() *definition {
+	return &definition{Type: e.Type, attachments: *e.attachments, Text: e.packed.unpack()}
+}
+
+// hasSameDefinition ignores the IDs.
+func (e *entry) hasSameDefinition(other *entry) bool {
+	return e.Type == other.Type && e.packed == other.packed && slices.Equal(e.References, other.References) &&
+		bytes.Equal(e.Metadata, other.Metadata) && bytes.Equal(e.RuleSet, other.RuleSet)
+}
+
+// packedText is a compressed schema. Texts are most of the registry's memory, and repeat their keywords. Equal texts have
+// equal packedTexts.
+type packedText string
+
+func pack(text string) packedText { return packedText(s2.Encode(nil, []byte(text))) }
+
+func (p packedText) unpack() string {
+	text, _ := s2.Decode(nil, []byte(p)) // pack has made it
+	return string(text)
 }
 
 // digests has the hashes of a schema's canonical and normalized text.
@@ -39,13 +76,8 @@ func (v *version) key() recordKey {
 
 func (v *version) value() schemaValue {
 	return schemaValue{
-		Subject: v.subject, Version: v.number, ID: v.id, GUID: v.guid.String(), definition: v.definition, Deleted: v.deleted,
+		Subject: v.subject, Version: v.number, ID: v.id, GUID: v.guid.String(), definition: *v.definition(), Deleted: v.deleted,
 	}
-}
-
-func (d *definition) equal(other *definition) bool {
-	return d.Type == other.Type && d.Text == other.Text && slices.Equal(d.References, other.References) &&
-		bytes.Equal(d.Metadata, other.Metadata) && bytes.Equal(d.RuleSet, other.RuleSet)
 }
 
 // A guid identifies a schema by its content, in every registry.
@@ -75,4 +107,39 @@ func parseGUID(text string) (g guid, ok bool) {
 		return g, false
 	}
 	return guid(raw), true
+}
+
+// guidIndex maps GUIDs to IDs. Only an import gives a GUID a second ID, so most need no slice. The garbage collector skips
+// a map without pointers, and therefore needs less headroom.
+type guidIndex struct {
+	first  map[guid]int32
+	others map[guid][]int32
+}
+
+func (x guidIndex) list(g guid) []int32 {
+	if id, ok := x.first[g]; ok {
+		return append([]int32{id}, x.others[g]...)
+	}
+	return nil
+}
+
+func (x guidIndex) add(g guid, id int32) {
+	if ids := x.list(g); !slices.Contains(ids, id) {
+		x.set(g, append(ids, id))
+	}
+}
+
+func (x guidIndex) remove(g guid, id int32) {
+	x.set(g, slices.DeleteFunc(x.list(g), func(other int32) bool { return other == id }))
+}
+
+func (x guidIndex) set(g guid, ids []int32) {
+	delete(x.first, g)
+	delete(x.others, g)
+	if len(ids) > 0 {
+		x.first[g] = ids[0]
+	}
+	if len(ids) > 1 {
+		x.others[g] = ids[1:]
+	}
 }

@@ -193,8 +193,9 @@ func (n *candidate) mayMatch(v *version, normalize bool) bool {
 
 // findSameText returns the latest of the versions that has exactly the candidate's text, or nil.
 func (n *candidate) findSameText(versions []*version) *version {
+	packed := pack(n.Text)
 	for _, v := range slices.Backward(versions) {
-		if v.Text == n.Text && n.mayMatch(v, false) {
+		if v.packed == packed && n.mayMatch(v, false) {
 			return v
 		}
 	}
@@ -230,7 +231,7 @@ func (c *call) digestsOf(ctx context.Context, e *entry) (*digests, error) {
 	if d := e.digests.Load(); d != nil {
 		return d, nil
 	}
-	parsed, err := c.parse(ctx, &e.definition)
+	parsed, err := c.parse(ctx, e.definition())
 	switch {
 	case err == nil:
 		e.digests.Store(computeDigests(parsed))

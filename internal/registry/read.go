@@ -32,7 +32,7 @@ func (c *call) selectByGUID(s *state) ([]*version, error) {
 	if !ok {
 		return nil, c.newSchemaNotFound()
 	}
-	return c.checkReadable(s, s.byGUID[g])
+	return c.checkReadable(s, s.findByGUID(g))
 }
 
 func (c *call) newSchemaNotFound() error { return schemaNotFound.errorf("Schema %s not found", c.id) }
@@ -55,7 +55,7 @@ func (c *call) describeSchema(selectVersions func(*state) ([]*version, error)) (
 			return resp, err
 		}
 		e := versions[len(versions)-1].entry
-		resp = schemaResponse{GUID: e.guid.String(), definition: e.definition}
+		resp = schemaResponse{GUID: e.guid.String(), definition: *e.definition()}
 		if c.flag("fetchMaxId") {
 			resp.MaxID = s.highestID
 		}
@@ -176,16 +176,18 @@ func (c *call) listSchemas() (any, error) {
 		versions = slices.CompactFunc(versions, func(a, b *version) bool { return a.subject == b.subject })
 		slices.Reverse(versions)
 	}
-	versions = paginate(c, versions)
+	values := []schemaValue{}
 	size := 0
-	for _, v := range versions {
-		size += len(v.Text)
+	for _, v := range paginate(c, versions) {
+		if size > maxListedBytes {
+			return nil, notPermitted.errorf("The schemas exceed %d MiB. List them in parts, with the parameters offset and limit.",
+				maxListedBytes>>20)
+		}
+		value := v.value()
+		size += len(value.Text)
+		values = append(values, value)
 	}
-	if size > maxListedBytes && len(versions) > 1 {
-		return nil, notPermitted.errorf("The %d schemas exceed %d MiB. List them in parts, with the parameters offset and limit.",
-			len(versions), maxListedBytes>>20)
-	}
-	return project(versions, (*version).value), nil
+	return values, nil
 }
 
 func (c *call) listVersions() (any, error) {

@@ -2,8 +2,13 @@ package registry
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"unique"
+
+	"github.com/tidwall/gjson"
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/registry/schema"
@@ -46,11 +51,16 @@ func (k recordKey) encode() []byte {
 
 // A definition is everything that a schema ID identifies.
 type definition struct {
-	Type       schema.Type        `json:"schemaType"`
+	Type schema.Type `json:"schemaType"`
+	attachments
+	Text string `json:"schema"`
+}
+
+// attachments are the parts of a definition that most schemas lack.
+type attachments struct {
 	References []schema.Reference `json:"references,omitempty"`
 	Metadata   json.RawMessage    `json:"metadata,omitempty"`
 	RuleSet    json.RawMessage    `json:"ruleSet,omitempty"` // only from another registry's records
-	Text       string             `json:"schema"`
 }
 
 // A schemaValue is the value of a schemaKey. It is also how the REST API describes a version.
@@ -61,6 +71,60 @@ type schemaValue struct {
 	GUID    string `json:"guid,omitempty"`
 	definition
 	Deleted bool `json:"deleted"`
+}
+
+var errInvalidJSON = errors.New("the key or the value is not a JSON object")
+
+// parseObject uses gjson, with which a load takes half the time that encoding/json needs. The strings in the result
+// share the memory of one copy of text.
+func parseObject(text []byte) (gjson.Result, error) {
+	object := gjson.ParseBytes(text)
+	if !object.IsObject() || !gjson.Valid(object.Raw) {
+		return object, errInvalidJSON
+	}
+	return object, nil
+}
+
+func decodeKey(text []byte) (recordKey, error) {
+	object, err := parseObject(text)
+	return recordKey{Type: object.Get("keytype").Str, Subject: object.Get("subject").Str, Version: int32(object.Get("version").Int())}, err
+}
+
+// decodeSchemaValue omits the subject and the version, which the key has. Only GUID and Text share memory with the value.
+func decodeSchemaValue(text []byte) (v schemaValue, _ error) {
+	object, err := parseObject(text)
+	if err != nil {
+		return v, err
+	}
+	v.Type = schema.Avro
+	for name, member := range object.ForEach {
+		switch name.Str {
+		case "id":
+			v.ID = int32(member.Int())
+		case "guid":
+			v.GUID = member.Str
+		case "schemaType":
+			v.Type = unique.Make(cmp.Or(schema.Type(member.Str), schema.Avro)).Value()
+		case "references":
+			err = json.Unmarshal([]byte(member.Raw), &v.References)
+		case "metadata":
+			v.Metadata = omitEmpty([]byte(member.Raw))
+		case "ruleSet":
+			v.RuleSet = omitEmpty([]byte(member.Raw))
+		case "schema":
+			v.Text = member.Str
+		case "deleted":
+			v.Deleted = member.Bool()
+		}
+	}
+	return v, err
+}
+
+func omitEmpty(text json.RawMessage) json.RawMessage {
+	if isEmpty(text) {
+		return nil
+	}
+	return text
 }
 
 // A deleteSubjectValue soft-deletes the versions of a subject up to Version.

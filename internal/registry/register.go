@@ -202,15 +202,15 @@ func (s *state) planVersion(subject string, n *candidate, d *definition) (*versi
 
 // assignID returns the entry for a definition. requested is the ID that it must have, if positive.
 func (s *state) assignID(requested int32, d *definition) (*entry, error) {
-	e := &entry{id: requested, guid: d.computeGUID(), definition: *d}
+	e := newEntry(requested, d.computeGUID(), d)
 	if requested > 0 {
-		if taken := s.entry(requested); taken != nil && !taken.equal(d) {
+		if taken := s.entry(requested); taken != nil && !taken.hasSameDefinition(e) {
 			return nil, notPermitted.errorf("Overwrite new schema with id %d is not permitted: another schema has it.", requested)
 		}
 		return e, nil
 	}
-	for _, v := range s.byGUID[e.guid] {
-		if v.equal(d) {
+	for _, v := range s.findByGUID(e.guid) {
+		if v.hasSameDefinition(e) {
 			return v.entry, nil
 		}
 	}

@@ -22,8 +22,8 @@ type state struct {
 	// The lists include soft-deleted versions, and are never empty.
 	subjects  map[string][]*version // ascending
 	byID      map[int32][]*version
-	byGUID    map[guid][]*version
 	referrers map[recordKey][]*version // by the version that they refer to
+	guids     guidIndex
 
 	configs map[string]config // by subject, or "" for the global one
 	modes   map[string]mode   // likewise
@@ -38,7 +38,8 @@ type state struct {
 func newState(shard *coordinator.Shard, logger *slog.Logger) *state {
 	return &state{
 		shard: shard, logger: logger,
-		subjects: make(map[string][]*version), byID: make(map[int32][]*version), byGUID: make(map[guid][]*version),
+		subjects: make(map[string][]*version), byID: make(map[int32][]*version),
+		guids:     guidIndex{first: make(map[guid]int32), others: make(map[guid][]int32)},
 		referrers: make(map[recordKey][]*version), configs: make(map[string]config), modes: make(map[string]mode),
 		spellings: make(map[recordKey][]string),
 	}
@@ -88,9 +89,12 @@ const maxSkippedLogged = 10
 const contextPrefix = ":."
 
 func (s *state) apply(rawKey, value []byte) error {
-	var key recordKey
-	if err := json.Unmarshal(rawKey, &key); err != nil {
+	key, err := decodeKey(rawKey)
+	if err != nil {
 		return err
+	}
+	if versions := s.subjects[key.Subject]; versions != nil {
+		key.Subject = versions[0].subject // the versions share one string
 	}
 	if strings.HasPrefix(key.Subject, contextPrefix) {
 		return errors.New("contexts are not supported")
@@ -135,8 +139,8 @@ func (s *state) applySchema(key recordKey, text []byte) error {
 		s.remove(s.find(key.Subject, key.Version))
 		return nil
 	}
-	var value schemaValue
-	if err := json.Unmarshal(text, &value); err != nil {
+	value, err := decodeSchemaValue(text)
+	if err != nil {
 		return err
 	}
 	s.highestID = max(s.highestID, value.ID)
@@ -146,21 +150,15 @@ func (s *state) applySchema(key recordKey, text []byte) error {
 
 // entryOf returns the entry for a record, which is an existing one if possible.
 func (s *state) entryOf(value *schemaValue) *entry {
-	value.Type = cmp.Or(value.Type, schema.Avro)
-	if isEmpty(value.Metadata) {
-		value.Metadata = nil
-	}
-	if isEmpty(value.RuleSet) {
-		value.RuleSet = nil
-	}
-	if existing := s.entry(value.ID); existing != nil && existing.equal(&value.definition) {
-		return existing
-	}
 	g, ok := parseGUID(value.GUID)
 	if !ok {
 		g = value.computeGUID()
 	}
-	return &entry{id: value.ID, guid: g, definition: value.definition}
+	e := newEntry(value.ID, g, &value.definition)
+	if existing := s.entry(value.ID); existing != nil && existing.hasSameDefinition(e) {
+		return existing
+	}
+	return e
 }
 
 func (s *state) applyDeleteSubject(subject string, text []byte) error {
@@ -248,7 +246,7 @@ func (s *state) put(v *version) {
 		s.subjects[v.subject] = slices.Insert(versions, i, v)
 	}
 	s.byID[v.id] = append(s.byID[v.id], v)
-	s.byGUID[v.guid] = append(s.byGUID[v.guid], v)
+	s.guids.add(v.guid, v.id)
 	for _, r := range v.References {
 		s.referrers[keyOf(r)] = append(s.referrers[keyOf(r)], v)
 	}
@@ -264,7 +262,9 @@ func (s *state) remove(v *version) {
 
 func (s *state) unindex(v *version) {
 	removeFrom(s.byID, v.id, v)
-	removeFrom(s.byGUID, v.guid, v)
+	if !slices.ContainsFunc(s.byID[v.id], func(other *version) bool { return other.guid == v.guid }) {
+		s.guids.remove(v.guid, v.id)
+	}
 	for _, r := range v.References {
 		removeFrom(s.referrers, keyOf(r), v)
 	}
@@ -299,6 +299,18 @@ func (s *state) entry(id int32) *entry {
 		return versions[len(versions)-1].entry
 	}
 	return nil
+}
+
+// findByGUID returns the versions that have a GUID, or nil.
+func (s *state) findByGUID(g guid) (found []*version) {
+	for _, id := range s.guids.list(g) {
+		for _, v := range s.byID[id] {
+			if v.guid == g {
+				found = append(found, v)
+			}
+		}
+	}
+	return found
 }
 
 // A visibility selects versions by whether they are soft-deleted.
@@ -340,7 +352,7 @@ func (s *state) resolve(references []schema.Reference) ([]schema.Source, error) 
 		if v == nil {
 			return "", nil, newUnknownReference(r)
 		}
-		return v.Text, v.References, nil
+		return v.packed.unpack(), v.References, nil
 	})
 	if errors.Is(err, schema.ErrTooManyReferences) {
 		return nil, errTooManyReferences
