@@ -150,7 +150,8 @@ func TestTopicIsProtected(t *testing.T) {
 	}
 	adm := kadm.NewClient(cl)
 	for _, change := range []kadm.AlterConfig{
-		{Name: "cleanup.policy", Value: new("compact,delete")}, {Op: kadm.DeleteConfig, Name: "cleanup.policy"},
+		{Name: "cleanup.policy", Value: new("compact,delete")},
+		{Op: kadm.DeleteConfig, Name: "cleanup.policy"},
 		{Op: kadm.AppendConfig, Name: "cleanup.policy", Value: new("delete")},
 		{Op: kadm.SubtractConfig, Name: "cleanup.policy", Value: new("compact")},
 	} {
