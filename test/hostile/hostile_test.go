@@ -262,7 +262,7 @@ func (b *broker) checkWork(user string, a hostile.Attack, m measurement) {
 // measureIdleHeap returns the live bytes once the broker has handled what it is willing to. A collection counts all
 // that is allocated while it runs as live, so the broker must be idle during the measurement too.
 func measureIdleHeap() int64 {
-	deadline := time.Now().Add(10 * time.Second)
+	deadline := time.Now().Add(time.Minute) // a flood of DescribeConfigs takes up to 20 s on two CPUs
 	for {
 		before := readAllocated()
 		time.Sleep(20 * time.Millisecond)
