@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"regexp"
@@ -301,7 +302,7 @@ func checkNetworkPolicy(t *testing.T, n *namespace, broker *pod) {
 	app := func(name string) *pod { return &pod{Metadata: metadata{Labels: map[string]string{"app": name}}} }
 	for source, want := range map[*pod]string{
 		broker:            "7946/TCP 7946/UDP 9092/TCP 9093/TCP 9094/TCP",
-		app("orders"):     "9092/TCP 9094/TCP",
+		app("orders"):     "8081/TCP 9092/TCP 9094/TCP",
 		app("prometheus"): "9094/TCP 9680/TCP",
 		app("other"):      "9094/TCP",
 	} {
@@ -449,6 +450,7 @@ func testSecurity(t *testing.T, n *namespace) {
 tls: {enabled: true, existingSecret: tls, clientAuth: requested}
 sasl: {enabled: true}
 authorization: {enabled: true}
+schemaRegistry: {enabled: true}
 extraEnv: [{name: BOB_PASSWORD, value: bob-secret}]
 apply:
   topics: [{name: orders, replicas: 3, configs: {retention.ms: 2592000000}}]
@@ -460,6 +462,7 @@ external: {enabled: true, type: NodePort, host: ` + hostIP + `}`)
 		t.Errorf("the declared topic is missing:\n%s", out)
 	}
 	jocko.produce(t, "orders", "inside")
+	n.wantSchemaStatus("jocko-1", "POST", "admin:"+n.secret("jocko-admin", "password"), http.StatusOK)
 
 	n.stopPod("jocko-1")
 	must(t, os.RemoveAll(n.roots+"/jocko-1"))
@@ -467,6 +470,12 @@ external: {enabled: true, type: NodePort, host: ` + hostIP + `}`)
 	n.awaitRollout()
 	mustOutput(t, jocko("cluster", "health", "--wait=5m"))
 	n.wantBrokers(jocko, 3)
+
+	for name := range n.pods {
+		n.wantSchemaStatus(name, "GET", "bob:bob-secret", http.StatusOK)
+		n.wantSchemaStatus(name, "POST", "bob:bob-secret", http.StatusForbidden)
+		n.wantSchemaStatus(name, "GET", "bob:wrong", http.StatusUnauthorized)
+	}
 
 	// The names of the pods do not resolve outside them, so these clients must use the external addresses.
 	n.forwardNodePorts()
@@ -508,6 +517,22 @@ external: {enabled: true, type: NodePort, host: ` + hostIP + `}`)
 		}
 		return nil
 	})
+}
+
+// wantSchemaStatus lists (GET) or registers (POST) versions of orders-value at a pod's registry, with a login as user:password.
+func (n *namespace) wantSchemaStatus(pod, method, login string, want int) {
+	n.t.Helper()
+	url := "https://" + n.pods[pod].ip + ":8081/subjects/orders-value/versions"
+	req, err := http.NewRequest(method, url, strings.NewReader(`{"schema":"\"string\""}`))
+	must(n.t, err)
+	user, password, _ := strings.Cut(login, ":")
+	req.SetBasicAuth(user, password)
+	resp, err := n.client.Do(req)
+	must(n.t, err)
+	defer resp.Body.Close()
+	if resp.StatusCode != want {
+		n.t.Errorf("%s to the registry of %s as %s: got %s, want %d", method, pod, user, resp.Status, want)
+	}
 }
 
 // newCertificate returns a self-signed certificate for a DNS name and hostIP, and its key, as PEM.
