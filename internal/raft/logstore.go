@@ -3,6 +3,7 @@ package raft
 import (
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 
 	hraft "github.com/hashicorp/raft"
@@ -29,6 +30,12 @@ type logStore struct {
 	// writer serializes appends and deletions; capacity 1. raft-wal does so too, but with a mutex that it holds
 	// across fsyncs, which would stop virtual time on a slow simulated disk.
 	writer chan struct{}
+
+	// close waits for readers. raft-wal panics if it is closed during a read, and Raft's shutdown does not wait for the
+	// goroutine that reads the log for metrics. Waiting for an RWMutex would stop virtual time.
+	mu      sync.Mutex
+	closed  bool
+	readers sync.WaitGroup
 }
 
 // preloadedLog caches the entries after the last snapshot during startup, when they are read three times: by the
@@ -103,9 +110,34 @@ func openLogStore(s *storage, w *wal.WAL, o storageOptions) (*logStore, error) {
 	return ls, nil
 }
 
-func (ls *logStore) FirstIndex() (uint64, error) { return ls.wal.FirstIndex() }
-func (ls *logStore) LastIndex() (uint64, error)  { return ls.wal.LastIndex() }
-func (ls *logStore) IsMonotonic() bool           { return true }
+// beginRead adds a reader, or returns wal.ErrClosed.
+func (ls *logStore) beginRead() error {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	if ls.closed {
+		return wal.ErrClosed
+	}
+	ls.readers.Add(1)
+	return nil
+}
+
+func (ls *logStore) FirstIndex() (uint64, error) {
+	if err := ls.beginRead(); err != nil {
+		return 0, err
+	}
+	defer ls.readers.Done()
+	return ls.wal.FirstIndex()
+}
+
+func (ls *logStore) LastIndex() (uint64, error) {
+	if err := ls.beginRead(); err != nil {
+		return 0, err
+	}
+	defer ls.readers.Done()
+	return ls.wal.LastIndex()
+}
+
+func (ls *logStore) IsMonotonic() bool { return true }
 
 // GetLog reads an entry. It returns hraft.ErrLogNotFound if the entry is missing. A corrupt entry stops the node.
 func (ls *logStore) GetLog(index uint64, l *hraft.Log) error {
@@ -122,6 +154,10 @@ func (ls *logStore) GetLog(index uint64, l *hraft.Log) error {
 }
 
 func (ls *logStore) read(index uint64, l *hraft.Log) (t trailer, err error) {
+	if err := ls.beginRead(); err != nil {
+		return t, err
+	}
+	defer ls.readers.Done()
 	defer func() {
 		if recover() != nil { // raft-wal does not validate lengths
 			err = fmt.Errorf("%w: cannot decode entry %d", ErrCorrupt, index)
@@ -218,4 +254,10 @@ func (ls *logStore) StageCommitIndex(index uint64) error {
 // would skip the configuration entries among them, and deadlock if there were more than its queue holds.
 func (ls *logStore) GetCommitIndex() (uint64, error) { return 0, nil }
 
-func (ls *logStore) close() error { return ls.wal.Close() }
+func (ls *logStore) close() error {
+	ls.mu.Lock()
+	ls.closed = true
+	ls.mu.Unlock()
+	ls.readers.Wait()
+	return ls.wal.Close()
+}
