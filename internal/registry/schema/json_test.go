@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 )
 
 const (
@@ -19,6 +20,8 @@ func TestValidateJSON(t *testing.T) {
 	refs := []Source{
 		{"unit.json", `{"enum":["kg"]}`},
 		{"common.json", `{"definitions":{"a/b":{"type":"integer"},"unit":{"$ref":"unit.json"}}}`},
+		{"tree.json", `{"$recursiveAnchor":true,"items":{"$recursiveRef":"#"}}`},
+		{"list.json", `{"items":{"$dynamicRef":"#e"},"$defs":{"e":{"$dynamicAnchor":"e"}}}`},
 		{"money", `{"$id":"https://acme.test/money","type":"number"}`},
 	}
 	for _, c := range []struct{ schema, valid, invalid, reason string }{
@@ -33,6 +36,20 @@ func TestValidateJSON(t *testing.T) {
 		{`{"pattern":"^\\p{Alpha}+$"}`, `"ab"`, `"a1"`, "does not match"},
 		{`{"pattern":"(?<!x)a(?=b)"}`, `"cab"`, `"xab"`, "does not match"},
 		{`{"pattern":"b"}`, `"a\nbc"`, `"a"`, "does not match"},
+		{`{"$ref":"money","const":1}`, `2`, `"1"`, "want number"},
+		{`{"required":["a"]}`, `{"a":null}`, `{}`, `missing property "a"`},
+		{`{"items":{"multipleOf":0.01}}`, `[19.99]`, `[1,0.001]`, "'/1': got 0.001, want a multiple of 0.01"},
+		{`{"$ref":"http://json-schema.org/draft-07/schema#"}`, `{}`, `1`, "want object or boolean"},
+		{`{"$ref":"tree.json","$recursiveAnchor":true,"maxItems":1,` + draft2019 + `"title":"t"}`, `[[1]]`, `[[1,2]]`, "'/0': got 2, but maxItems"},
+		{`{"$ref":"list.json",` + draft2020 + `"$defs":{"e":{"$dynamicAnchor":"e","const":1}}}`, `[1]`, `[2]`, "'/0': want 1"},
+		{`{"format":"date-time"}`, `"2016-12-31t23:59:60.5z"`, `"2016-12-31 23:59:59"`, "not a valid date-time"},
+		{`{"format":"date"}`, `"2024-02-29"`, `"2023-02-29"`, "not a valid date"},
+		{`{"format":"time"}`, `"08:30:00+01:00"`, `"08:30"`, "not a valid time"},
+		{`{"format":"email"}`, `"a@acme.test"`, `"A <a@acme.test>"`, "not a valid email"},
+		{`{"format":"ipv4"}`, `"127.0.0.1"`, `"::1"`, "not a valid ipv4"},
+		{`{"format":"ipv6"}`, `"::1"`, `"127.0.0.1"`, "not a valid ipv6"},
+		{`{"format":"uri"}`, `"urn:a"`, `"https://acme.test/a b"`, "not a valid uri"},
+		{`{"format":"uuid"}`, `"2eb8aa08-aa98-11ea-b4aa-73b441d16380"`, `"2eb8aa08"`, "not a valid uuid"},
 		{`true`, `1`, `1 2`, "invalid JSON"},
 	} {
 		s := mustParseNew(t, JSON, c.schema, refs...)
@@ -65,12 +82,26 @@ func TestValidateJSONIsBounded(t *testing.T) {
 	for _, c := range [][2]string{
 		{doublingJSON("", "oneOf", 60, `{"type":"string"}`), `1`},
 		{doublingJSON(draft2020, "allOf", 60, `{"type":"integer"}`), `1`},
+		{`{"allOf":[{"$ref":"#"}]}`, `1`},
 		{`{"pattern":"^(?=a)(a|aa|a+)*\\1$"}`, `"` + strings.Repeat("a", 100) + `!"`},
 	} {
 		if err := mustParseNew(t, JSON, c[0]).ValidateJSON([]byte(c[1])); !errors.Is(err, ErrTooComplex) {
 			t.Errorf("%.100s: got %v", c[0], err)
 		}
 	}
+}
+
+func TestValidateJSONAcceptsLargeValue(t *testing.T) {
+	alternatives := join(10, func(i int) string {
+		return fmt.Sprintf(`{"type":"object","required":["kind"],"properties":{"kind":{"const":%d},"price":{"minimum":0}}}`, i)
+	})
+	items := join(10_000, func(i int) string { return fmt.Sprintf(`{"kind":%d,"price":%d.25}`, i%10, i) })
+	s := mustParseNew(t, JSON, `{"uniqueItems":true,"items":{"oneOf":[`+alternatives+`]}}`)
+	synctest.Test(t, func(t *testing.T) { // so that only the steps are limited
+		if err := s.ValidateJSON([]byte("[" + items + "]")); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestFilesAreNeverRead(t *testing.T) {
