@@ -129,8 +129,9 @@ func addVoters(t *testing.T, network *raftNetwork, n *Node, first raft.Voter) <-
 	leads := make(chan *raft.Node, 8)
 	for i, addr := range []string{"two", "three"} {
 		v := raft.Voter{ID: raft.ServerID(protocol.UUID{byte(i + 2)}), Address: addr}
+		store := metadata.NewStore()
 		r, err := raft.Open(raft.Options{
-			FS: vfs.NewVolatile(), Dir: "/raft", DirectoryID: protocol.UUID{byte(i + 2)},
+			Store: store, FS: vfs.NewVolatile(), Dir: "/raft", DirectoryID: protocol.UUID{byte(i + 2)},
 			Transport: network.open(addr), Voters: []raft.Voter{first},
 			Log: slog.New(slog.DiscardHandler),
 		})
@@ -152,7 +153,7 @@ func addVoters(t *testing.T, network *raftNetwork, n *Node, first raft.Voter) <-
 		if err := n.raft.AddVoter(testContext(t), v); err != nil {
 			t.Fatal(err)
 		}
-		if err := r.WaitReady(testContext(t)); err != nil {
+		if err := store.WaitApplied(testContext(t), n.raft.Applied()); err != nil {
 			t.Fatal(err)
 		}
 	}

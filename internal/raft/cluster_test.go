@@ -311,6 +311,14 @@ func (q *quorum) leader(out ...*member) *member {
 	}
 }
 
+// catchUp waits until m has applied an entry that is proposed after the call.
+func (q *quorum) catchUp(m *member) {
+	q.t.Helper()
+	index, err := q.leader().node.Propose(q.t.Context(), []metadata.Record{setting("catch-up", "")})
+	ok(q.t, err)
+	ok(q.t, m.node.opt.Store.WaitApplied(q.t.Context(), index))
+}
+
 // followers returns the running servers other than leader.
 func (q *quorum) followers(leader *member) (out []*member) {
 	for _, m := range q.members {

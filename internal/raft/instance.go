@@ -96,7 +96,7 @@ func (n *Node) connect(i *instance) error {
 			return fmt.Errorf("connecting to the metadata quorum: %w", err)
 		}
 	}
-	i.link = newLink(t, &n.opt, i.storage, n.recordLeaderCommit)
+	i.link = newLink(t, &n.opt, i.storage)
 	return nil
 }
 

@@ -36,11 +36,10 @@ type Transport interface {
 // commit before making the next.
 type link struct {
 	Transport
-	maxBytes       int
-	lastIndex      func() (uint64, error) // index of the last entry of this server's log
-	onLeaderCommit func(term, commit uint64)
-	evicted        []protocol.UUID // voters evicted by Recover; see isFromEvictedVoter
-	log            *slog.Logger
+	maxBytes  int
+	lastIndex func() (uint64, error) // index of the last entry of this server's log
+	evicted   []protocol.UUID        // voters evicted by Recover; see isFromEvictedVoter
+	log       *slog.Logger
 
 	raft            atomic.Pointer[hraft.Raft] // nil until Raft has started
 	retryInterval   time.Duration              // between attempts to reach an unresponsive server
@@ -84,10 +83,9 @@ type peer struct {
 
 var errMuted = errors.New("metadata leader is stalled and has stopped sending heartbeats")
 
-// newLink wraps t. onLeaderCommit receives the term and commit index of each append before Raft does.
-func newLink(t Transport, o *Options, s *storage, onLeaderCommit func(term, commit uint64)) *link {
+func newLink(t Transport, o *Options, s *storage) *link {
 	l := &link{
-		Transport: t, maxBytes: o.AppendBytes, lastIndex: s.logs.LastIndex, onLeaderCommit: onLeaderCommit, evicted: s.evictedVoters(),
+		Transport: t, maxBytes: o.AppendBytes, lastIndex: s.logs.LastIndex, evicted: s.evictedVoters(),
 		log: o.Log, writing: &s.writing,
 		retryInterval: o.Timing.HeartbeatInterval / 2, electionTimeout: o.Timing.Election, rpcs: make(chan hraft.RPC),
 		stopping: make(chan struct{}), closing: make(chan struct{}),
@@ -111,7 +109,6 @@ func (l *link) receive() {
 				continue
 			}
 			if a, ok := rpc.Command.(*hraft.AppendEntriesRequest); ok && a.LeaderCommitIndex > 0 {
-				l.onLeaderCommit(a.Term, a.LeaderCommitIndex)
 				// Raft would commit local entries up to that index even if the leader has not matched them yet.
 				a.LeaderCommitIndex = min(a.LeaderCommitIndex, a.PrevLogEntry+uint64(len(a.Entries)))
 			}
@@ -157,26 +154,9 @@ func (l *link) AppendEntries(id hraft.ServerID, to hraft.ServerAddress,
 		if err := l.awaitContact(id, args.Term); err != nil {
 			return err
 		}
-		l.refreshCommitIndex(args)
 		if err := l.send(id, to, args, resp); err == nil || retried {
 			return err
 		}
-	}
-}
-
-// refreshCommitIndex updates the commit index of a delayed append. A starting server treats that index as the
-// latest; see Node.WaitReady.
-//
-// The term is checked last. If a new term has begun, the commit index may be the new leader's and does not apply to
-// this append's entries.
-func (l *link) refreshCommitIndex(args *hraft.AppendEntriesRequest) {
-	r := l.raft.Load()
-	if r == nil {
-		return
-	}
-	committed := r.CommitIndex()
-	if r.CurrentTerm() == args.Term {
-		args.LeaderCommitIndex = committed
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	hraft "github.com/hashicorp/raft"
 
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -54,6 +55,7 @@ func TestDialUsesCurrentAddress(t *testing.T) {
 func TestBootstrapOverTCP(t *testing.T) {
 	var voters []Voter
 	var nodes []*Node
+	leaders := make(chan *Node, 8)
 	for i := range 3 {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		ok(t, err)
@@ -68,14 +70,23 @@ func TestBootstrapOverTCP(t *testing.T) {
 		n, err := Open(o)
 		ok(t, err)
 		t.Cleanup(func() { n.Close() })
+		n.OnLeadership(func(isLeader bool, _ uint64) {
+			if isLeader {
+				leaders <- n
+			}
+		})
 		ok(t, n.Start())
 		nodes = append(nodes, n)
 	}
 	if err := nodes[0].Bootstrap(t.Context(), voters); err != nil {
 		t.Fatal(err)
 	}
+	leader := <-leaders
+	ok(t, leader.WaitReady(t.Context()))
+	index, err := leader.Propose(t.Context(), []metadata.Record{setting("k", "v")})
+	ok(t, err)
 	for _, n := range nodes {
-		ok(t, n.WaitReady(t.Context()))
+		ok(t, n.opt.Store.WaitApplied(t.Context(), index))
 	}
 	if len(nodes[2].Status().Voters) != 3 {
 		t.Errorf("%+v", nodes[2].Status())

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/ports"
 )
 
 // TestLeaderWithFullDiskRejoins checks that a leader with a full disk steps down and later rejoins over a new
@@ -46,7 +46,7 @@ func TestLeaderWithFullDiskRejoins(t *testing.T) {
 		q.propose(second, "without it", second)
 		ok(t, fill.Close())
 		ok(t, first.disk.Remove("/data/fill"))
-		ok(t, first.node.WaitReady(t.Context()))
+		q.catchUp(first)
 		q.propose(second, "with it", q.members...)
 		if n := q.net.opened[first.addr]; n != 2 {
 			t.Errorf("opened %d connections, want 2", n)
@@ -111,7 +111,7 @@ func TestLeaderWithHungWriteIsReplaced(t *testing.T) {
 		delete(hold, first)
 		q.mu.Unlock()
 		close(release)
-		ok(t, first.node.WaitReady(t.Context()))
+		q.catchUp(first)
 		q.propose(second, "after", q.members...)
 		for _, m := range q.members {
 			if got := q.history[m.id]; slices.Contains(got, "lost?") {
@@ -207,74 +207,6 @@ func TestAppendsAreBoundedByBytes(t *testing.T) {
 			t.Errorf("largest send: got %d bytes, want 30,000 to 31,000", q.net.largest)
 		}
 	})
-}
-
-// TestReadyMeansCaughtUp starts a server with a stale image. Contact with the leader is not enough: it must not be
-// ready until it has applied the entries committed meanwhile.
-func TestReadyMeansCaughtUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		q := newQuorum(t, 3, nil)
-		q.start()
-		leader := q.leader()
-		q.propose(leader, "old", q.members...)
-		late := q.followers(leader)[0]
-		late.stop()
-		for i := range 100 {
-			q.propose(leader, fmt.Sprint("new", i))
-		}
-		q.net.isolate(late.addr)
-		late.start()
-		short, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		if err := late.node.WaitReady(short); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("ready without contact with a leader: %v", err)
-		}
-		if got := settings(late.node.Image())["k"]; strings.HasPrefix(got, "new") {
-			t.Errorf("invalid test setup: the image already has %q", got)
-		}
-		q.net.setDrop(nil)
-		ok(t, late.node.WaitReady(t.Context()))
-		if got := settings(late.node.Image())["k"]; got != "new99" {
-			t.Errorf("ready with %q", got)
-		}
-		if late.node.IsLeader() {
-			t.Error("invalid test setup: the server is the leader")
-		}
-		q.net.isolate(late.addr)
-		synctest.Wait()
-		again, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-		defer cancel()
-		if err := late.node.WaitReady(again); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("ready based on an earlier commit index: %v", err)
-		}
-	})
-}
-
-// TestReadyRequiresCommitInCurrentTerm checks that a new leader's commit index does not count until an entry of its
-// term is committed, because it may not know all earlier commits.
-func TestReadyRequiresCommitInCurrentTerm(t *testing.T) {
-	n := start(t, options(memory(t), testDir))
-	set(t, n, "k", "v")
-	inst, term := n.instance, n.Term()
-	last := n.Applied()
-	hasApplied := func(notice commitNotice) bool {
-		index, ok := inst.storage.readyIndex(notice, n.Applied())
-		return ok && index <= n.Applied()
-	}
-	for notice, want := range map[commitNotice]bool{
-		{term: term, commit: last}:         true,
-		{term: term + 1, commit: last}:     false, // of an earlier term
-		{term: term, commit: last + 1}:     false, // not in the log
-		{term: term, commit: last + 1<<40}: false,
-	} {
-		if got := hasApplied(notice); got != want {
-			t.Errorf("%+v: %v", notice, got)
-		}
-	}
-	ok(t, inst.raft.Snapshot().Error())
-	if !hasApplied(commitNotice{term: term, commit: last}) {
-		t.Error("commit is not reported as applied after a snapshot")
-	}
 }
 
 // TestStatusOfFollowers checks the leader's view of follower progress and last contact.
@@ -408,9 +340,9 @@ func TestMembershipChanges(t *testing.T) {
 			m.opt.Voters = []Voter{first.voter()}
 			m.start()
 			ok(t, first.node.AddNonvoter(t.Context(), m.voter()))
-			ok(t, m.node.WaitReady(t.Context()))
+			q.catchUp(m)
 			if got := settings(m.node.Image())["k"]; got != "standalone" {
-				t.Errorf("server %d became ready with value %q, want \"standalone\"", m.id, got)
+				t.Errorf("server %d caught up with value %q, want \"standalone\"", m.id, got)
 			}
 			ok(t, first.node.AddVoter(t.Context(), m.voter()))
 		}
@@ -442,7 +374,7 @@ func TestVoterChangeNeedsLiveMajority(t *testing.T) {
 		observer.opt.Voters = []Voter{leader.voter()}
 		observer.start()
 		ok(t, leader.node.AddNonvoter(t.Context(), observer.voter()))
-		ok(t, observer.node.WaitReady(t.Context()))
+		q.catchUp(observer)
 		time.Sleep(time.Millisecond) // a response must be older than the request
 		silent.stop()
 		observer.stop()
@@ -478,7 +410,7 @@ func TestLostDiskRejoinsAsNewServer(t *testing.T) {
 		ok(t, leader.node.RemoveServer(t.Context(), gone))
 		lost.start()
 		ok(t, leader.node.AddNonvoter(t.Context(), lost.voter()))
-		ok(t, lost.node.WaitReady(t.Context()))
+		q.catchUp(lost)
 		ok(t, leader.node.AddVoter(t.Context(), lost.voter()))
 		q.propose(leader, "w", q.members...)
 		for _, v := range leader.node.Status().Voters {
@@ -591,7 +523,7 @@ func TestUncommittedSuffixIsTruncated(t *testing.T) {
 					q.history[first.id] = nil
 					q.mu.Unlock()
 					first.start()
-					ok(t, first.node.WaitReady(t.Context()))
+					q.catchUp(first)
 					if got := settings(first.node.Image())["k"]; got != "end" {
 						t.Errorf("operation %d, %s: %q", op, p, got)
 					}
@@ -647,11 +579,10 @@ func TestSnapshotInstallOnRunningServer(t *testing.T) {
 			slices.Contains(got, "lost") {
 			t.Errorf("published: %v", got)
 		}
-		want := leader.node.Image()
 		away.stop()
 		away.start()
-		ok(t, away.node.WaitReady(t.Context()))
-		if d := metadata.Diff(want, away.node.Image()); !d.Empty() {
+		q.catchUp(away)
+		if d := metadata.Diff(leader.node.Image(), away.node.Image()); !d.Empty() {
 			t.Errorf("after a restart: %+v", d)
 		}
 	})
@@ -659,20 +590,13 @@ func TestSnapshotInstallOnRunningServer(t *testing.T) {
 
 // TestOverTCP runs the servers over real sockets and restarts one of them.
 func TestOverTCP(t *testing.T) {
-	var reserved []net.Listener // held until all ports are chosen, so that they differ
 	q := newQuorum(t, 3, func(m *member) {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		ok(t, err)
-		m.addr = hraft.ServerAddress(l.Addr().String())
-		reserved = append(reserved, l)
+		m.addr = hraft.ServerAddress(ports.FreeAddr(t))
 		m.opt.Transport = func() (Transport, error) {
 			return hraft.NewTCPTransportWithLogger(string(m.addr), nil, 3, 10*time.Second,
 				newLogger(quiet))
 		}
 	})
-	for _, l := range reserved {
-		ok(t, l.Close())
-	}
 	var voters []Voter
 	for _, m := range q.members {
 		voters = append(voters, m.voter())
@@ -687,9 +611,9 @@ func TestOverTCP(t *testing.T) {
 	away.stop()
 	q.propose(leader, "two")
 	away.start()
-	ok(t, away.node.WaitReady(t.Context()))
+	q.catchUp(away)
 	if got := settings(away.node.Image())["k"]; got != "two" {
-		t.Errorf("ready with %q", got)
+		t.Errorf("caught up with %q", got)
 	}
 	ok(t, leader.node.TransferLeadership(t.Context()))
 	q.propose(q.leader(leader), "three", q.members...)

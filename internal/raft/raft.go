@@ -122,19 +122,18 @@ type Node struct {
 	stopped chan struct{} // run has ended
 	done    chan error
 
-	mu           sync.Mutex
-	storage      *storage // opened, but not yet given to an instance
-	instance     *instance
-	started      bool
-	closed       bool
-	full         bool // the disk is full: no instance runs
-	leader       bool
-	term         uint64       // in which this node leads, or last led
-	barrierTerm  uint64       // the term of the last Barrier
-	stalled      bool         // this node is the leader, but its disk or state machine is hung
-	leaderCommit commitNotice // latest commit index received from the leader
+	mu          sync.Mutex
+	storage     *storage // opened, but not yet given to an instance
+	instance    *instance
+	started     bool
+	closed      bool
+	full        bool // the disk is full: no instance runs
+	leader      bool
+	term        uint64 // in which this node leads, or last led
+	barrierTerm uint64 // the term of the last Barrier
+	stalled     bool   // this node is the leader, but its disk or state machine is hung
 
-	changed signal // fires when leadership, the instance or leaderCommit changes
+	changed signal // fires when leadership or the instance changes
 }
 
 // Open opens the storage and loads the image as of the last entry known to be committed. Nothing
