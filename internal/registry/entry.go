@@ -14,6 +14,7 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
+	"github.com/travisjeffery/jocko/internal/pool"
 	"github.com/travisjeffery/jocko/internal/registry/schema"
 )
 
@@ -52,7 +53,18 @@ func (e *entry) hasSameDefinition(other *entry) bool {
 // equal packedTexts.
 type packedText string
 
-func pack(text string) packedText { return packedText(s2.Encode(nil, []byte(text))) }
+// packBuffers are pooled because a load packs every schema.
+type packBuffers struct{ text, packed []byte }
+
+var packPool = pool.NewPool(nil, func(b *packBuffers) { pool.PoisonBytes(b.packed) })
+
+func pack(text string) packedText {
+	b := packPool.Get()
+	defer packPool.Put(b)
+	b.text = append(b.text[:0], text...)
+	b.packed = s2.Encode(b.packed, b.text)
+	return packedText(b.packed)
+}
 
 func (p packedText) unpack() string {
 	text, _ := s2.Decode(nil, []byte(p)) // pack has made it

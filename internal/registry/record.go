@@ -6,7 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strconv"
 	"unique"
+	"unsafe"
 
 	"github.com/tidwall/gjson"
 
@@ -39,14 +41,15 @@ var highestIDKey = recordKey{Type: noopKey, Subject: "__jocko_highest_id"}
 
 // encode returns the bytes that Confluent's registry writes for the key.
 func (k recordKey) encode() []byte {
-	subject := []byte("null")
+	subject := "null"
 	if k.Subject != "" {
-		subject = marshal(k.Subject)
+		subject = string(marshal(k.Subject))
 	}
+	rest := `"magic":0`
 	if k.Type == schemaKey {
-		return fmt.Appendf(nil, `{"keytype":"%s","subject":%s,"version":%d,"magic":1}`, k.Type, subject, k.Version)
+		rest = `"version":` + strconv.Itoa(int(k.Version)) + `,"magic":1`
 	}
-	return fmt.Appendf(nil, `{"keytype":"%s","subject":%s,"magic":0}`, k.Type, subject)
+	return []byte(`{"keytype":"` + k.Type + `","subject":` + subject + "," + rest + "}")
 }
 
 // A definition is everything that a schema ID identifies.
@@ -76,9 +79,9 @@ type schemaValue struct {
 var errInvalidJSON = errors.New("the key or the value is not a JSON object")
 
 // parseObject uses gjson, with which a load takes half the time that encoding/json needs. The strings in the result
-// share the memory of one copy of text.
-func parseObject(text []byte) (gjson.Result, error) {
-	object := gjson.ParseBytes(text)
+// share the memory of text.
+func parseObject(text string) (gjson.Result, error) {
+	object := gjson.Parse(text)
 	if !object.IsObject() || !gjson.Valid(object.Raw) {
 		return object, errInvalidJSON
 	}
@@ -86,13 +89,14 @@ func parseObject(text []byte) (gjson.Result, error) {
 }
 
 func decodeKey(text []byte) (recordKey, error) {
-	object, err := parseObject(text)
+	object, err := parseObject(string(text))
 	return recordKey{Type: object.Get("keytype").Str, Subject: object.Get("subject").Str, Version: int32(object.Get("version").Int())}, err
 }
 
-// decodeSchemaValue omits the subject and the version, which the key has. Only GUID and Text share memory with the value.
+// decodeSchemaValue omits the subject and the version, which the key has. GUID and Text share memory with text, so
+// they are valid only as long as it is.
 func decodeSchemaValue(text []byte) (v schemaValue, _ error) {
-	object, err := parseObject(text)
+	object, err := parseObject(unsafe.String(unsafe.SliceData(text), len(text)))
 	if err != nil {
 		return v, err
 	}
