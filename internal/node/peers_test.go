@@ -87,10 +87,11 @@ func TestRestartedNodeIgnoresStaleMetadata(t *testing.T) {
 	if err := leader.Barrier(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := leader.Propose(testContext(t), []metadata.Record{&protocol.PartitionChangeRecord{
+	moved, err := leader.Propose(testContext(t), []metadata.Record{&protocol.PartitionChangeRecord{
 		TopicId: topic.ID, Isr: []int32{2}, Replicas: []int32{1, 2}, Leader: 2,
 		LeaderRecoveryState: -1,
-	}}); err != nil {
+	}})
+	if err != nil {
 		t.Fatal(err)
 	}
 	epochs, err := vfs.ReadFile(fs, epochsFile)
@@ -98,16 +99,19 @@ func TestRestartedNodeIgnoresStaleMetadata(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	registers := newLogWatcher("broker is starting: registering")
-	again := newNode(t, Env{FS: fs, Logger: slog.New(registers)}, nil)
+	catchingUp := newLogWatcher("broker is starting: catching up with the cluster")
+	again := newNode(t, Env{FS: fs, Logger: slog.New(catchingUp)}, nil)
 	again.connect = connected
 	running = launchNode(t, again)
 	select {
-	case <-registers.seen:
+	case <-catchingUp.seen:
 	case <-running.Done():
 		t.Fatalf("node exited unexpectedly: %v", running.Wait())
 	case <-again.Ready():
 		t.Fatal("the node is ready without being registered")
+	}
+	if err := again.store.WaitApplied(testContext(t), moved); err != nil {
+		t.Fatal(err)
 	}
 	if got := again.store.Image().Topic("t").Partitions[0].Leader; got != 2 {
 		t.Errorf("leader after catching up: got %d, want 2", got)
@@ -115,8 +119,13 @@ func TestRestartedNodeIgnoresStaleMetadata(t *testing.T) {
 	if p, err := again.replicas.ByName("t", 0); err == nil {
 		t.Errorf("unregistered node has a replica of the partition: %+v", p)
 	}
-	if err := running.Stop(); err == nil {
-		t.Error("node registered, want an error")
+	if err := running.Stop(); err != nil {
+		t.Error(err)
+	}
+	select {
+	case <-again.registered:
+		t.Error("the node registered")
+	default:
 	}
 	if b, err := vfs.ReadFile(fs, epochsFile); err != nil || string(b) != string(epochs) {
 		t.Errorf("leader epoch file changed from %q to %q, error %v", epochs, b, err)
