@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/auth/certs"
+	"github.com/travisjeffery/jocko/internal/clientconfig"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
@@ -72,12 +73,12 @@ func (c *connection) options() ([]kgo.Opt, error) {
 		if err != nil {
 			return nil, &propertiesError{err}
 		}
-		if ignored := client.IgnoredProperties(p); len(ignored) > 0 && c.cmd != nil {
+		if ignored := clientconfig.IgnoredProperties(p); len(ignored) > 0 && c.cmd != nil {
 			fmt.Fprintf(c.cmd.ErrOrStderr(), "Warning: ignoring client properties: %s\n", strings.Join(ignored, ", "))
 		}
 		c.properties = p
 	}
-	opts, err := client.ConnectionOptions(c.properties, c.timeout, c.warnOnce)
+	opts, err := clientconfig.ConnectionOptions(c.properties, c.timeout, c.warnOnce)
 	if err != nil {
 		return nil, &propertiesError{err}
 	}
@@ -98,7 +99,7 @@ func printWarnings(cmd *cobra.Command) certs.Warn {
 
 // addresses returns the bootstrap addresses in the order they are tried.
 func (c *connection) addresses() []string {
-	return splitAddresses(c.properties[client.BootstrapServers])
+	return splitAddresses(c.properties[clientconfig.BootstrapServers])
 }
 
 func splitAddresses(s string) []string {

@@ -17,8 +17,8 @@ import (
 	"golang.org/x/term"
 
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
+	"github.com/travisjeffery/jocko/internal/clientconfig"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 const (
@@ -117,7 +117,7 @@ func (c *connection) loadProperties() (config.Map, error) {
 // loadSavedProperties is like loadProperties, but does not apply the TLS and SASL flags. explicit is true if the user
 // selected a file or a profile, and false for the current profile or none.
 func (c *connection) loadSavedProperties() (p config.Map, explicit bool, err error) {
-	overrides, err := client.ParseOverrides(c.security.overrides)
+	overrides, err := clientconfig.ParseOverrides(c.security.overrides)
 	if err != nil {
 		return nil, false, usagef("-X: %w", err)
 	}
@@ -129,9 +129,9 @@ func (c *connection) loadSavedProperties() (p config.Map, explicit bool, err err
 	}
 
 	// An unresolvable reference is reported below, unless the profile turns out to be for another cluster.
-	resolved, _ := client.ResolveProperties(raw)
-	saved := cmp.Or(resolved[client.BootstrapServers], raw[client.BootstrapServers])
-	given := cmp.Or(c.bootstrap, overrides.Get(client.BootstrapServers))
+	resolved, _ := clientconfig.ResolveProperties(raw)
+	saved := cmp.Or(resolved[clientconfig.BootstrapServers], raw[clientconfig.BootstrapServers])
+	given := cmp.Or(c.bootstrap, overrides.Get(clientconfig.BootstrapServers))
 	address := cmp.Or(given, os.Getenv(bootstrapEnv))
 	switch {
 	case explicit:
@@ -146,10 +146,10 @@ func (c *connection) loadSavedProperties() (p config.Map, explicit bool, err err
 	if c.rawProperties, err = overrides.Apply(raw); err != nil {
 		return nil, false, err
 	}
-	if p, err = client.ResolveProperties(c.rawProperties); err != nil {
+	if p, err = clientconfig.ResolveProperties(c.rawProperties); err != nil {
 		return nil, false, err
 	}
-	p[client.BootstrapServers] = cmp.Or(address, defaultBootstrap)
+	p[clientconfig.BootstrapServers] = cmp.Or(address, defaultBootstrap)
 	return p, explicit, nil
 }
 
@@ -177,7 +177,7 @@ func (s *securityFlags) selectSource() (path, profile string, explicit bool) {
 func readProperties(path, profile string) (config.Map, error) {
 	switch {
 	case path != "":
-		return client.ReadRawProperties(path)
+		return clientconfig.ReadRawProperties(path)
 	case profile != "":
 		return readProfile(profile)
 	}
@@ -186,17 +186,17 @@ func readProperties(path, profile string) (config.Map, error) {
 
 // apply overrides p with the flags. cmd is used for a password prompt, and may be nil.
 func (s *securityFlags) apply(cmd *cobra.Command, p config.Map) error {
-	protocol, err := client.ParseProtocol(p)
+	protocol, err := clientconfig.ParseProtocol(p)
 	if err != nil {
 		return err
 	}
 	useTLS, useSASL := s.tls || s.ca+s.cert+s.key != "", s.user+s.oauthTokenFile != ""
 	if useTLS || useSASL {
-		client.SetProtocol(p, useTLS || protocol.UsesTLS(), useSASL || protocol.UsesSASL())
+		clientconfig.SetProtocol(p, useTLS || protocol.UsesTLS(), useSASL || protocol.UsesSASL())
 	}
 	applyTLSFiles(p, "ssl.", s.ca, s.cert, s.key)
 	if s.mechanism != "" {
-		p[client.SASLMechanism] = strings.ToUpper(s.mechanism)
+		p[clientconfig.SASLMechanism] = strings.ToUpper(s.mechanism)
 	}
 	switch {
 	case s.user != "" && s.oauthTokenFile != "":
@@ -205,12 +205,12 @@ func (s *securityFlags) apply(cmd *cobra.Command, p config.Map) error {
 		return usagef("--sasl-user is missing")
 	case s.oauthTokenFile != "":
 		path, err := filepath.Abs(s.oauthTokenFile)
-		p[client.SASLMechanism], p[client.OAuthTokenEndpoint] = sasl.OAuthBearer, "file:"+path
+		p[clientconfig.SASLMechanism], p[clientconfig.OAuthTokenEndpoint] = sasl.OAuthBearer, "file:"+path
 		return err
 	case s.user != "":
 		password, err := readPassword(cmd, "sasl", s.user, s.passwordFile, passwordEnv)
-		p[client.SASLMechanism] = cmp.Or(p[client.SASLMechanism], client.DefaultMechanism)
-		client.SetPassword(p, s.user, password, s.delegationToken)
+		p[clientconfig.SASLMechanism] = cmp.Or(p[clientconfig.SASLMechanism], clientconfig.DefaultMechanism)
+		clientconfig.SetPassword(p, s.user, password, s.delegationToken)
 		return err
 	case s.mechanism != "" && !protocol.UsesSASL():
 		return usagef("--sasl-user is missing")
@@ -221,11 +221,11 @@ func (s *securityFlags) apply(cmd *cobra.Command, p config.Map) error {
 // applyTLSFiles replaces the TLS properties that start with prefix with the given PEM files, which may be "".
 func applyTLSFiles(p config.Map, prefix, ca, cert, key string) {
 	if ca != "" {
-		client.DeleteProperties(p, prefix+"truststore.")
+		clientconfig.DeleteProperties(p, prefix+"truststore.")
 		p[prefix+"truststore.location"], p[prefix+"truststore.type"] = ca, "PEM"
 	}
 	if cert != "" {
-		client.DeleteProperties(p, prefix+"key")
+		clientconfig.DeleteProperties(p, prefix+"key")
 		p[prefix+"keystore.location"], p[prefix+"keystore.type"] = cert, "PEM"
 	}
 	if key != "" {

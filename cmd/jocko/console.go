@@ -16,6 +16,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
+	"github.com/travisjeffery/jocko/internal/clientconfig"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/ops"
 	"github.com/travisjeffery/jocko/internal/tool/client"
@@ -122,7 +123,7 @@ func (c *consoleCommand) checkTLS() error {
 	if c.cert != "" || c.behindProxy || console.IsLoopback(c.listen) {
 		return nil
 	}
-	protocol, err := client.ParseProtocol(c.conn.properties)
+	protocol, err := clientconfig.ParseProtocol(c.conn.properties)
 	if err == nil && protocol.UsesTLS() {
 		return usagef("the cluster uses TLS, but --listen %s does not: add --listen-cert, or --behind-proxy if a "+
 			"proxy terminates TLS", c.listen)
@@ -154,13 +155,13 @@ func (c *consoleCommand) options(cmd *cobra.Command) (opt console.Options, err e
 	if opt.Client, err = c.conn.options(); err != nil {
 		return opt, err
 	}
-	protocol, err := client.ParseProtocol(c.conn.properties)
+	protocol, err := clientconfig.ParseProtocol(c.conn.properties)
 	if err != nil {
 		return opt, err
 	}
 	opt.TLS = protocol.UsesTLS()
 	if protocol.UsesSASL() {
-		opt.ClientMechanism = client.MechanismName(c.conn.properties)
+		opt.ClientMechanism = clientconfig.MechanismName(c.conn.properties)
 	}
 	opt.Registry, err = c.registry.external(0)
 	return opt, err
@@ -196,13 +197,13 @@ func (c *consoleCommand) removeCredentials() (mechanisms []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	protocol, err := client.ParseProtocol(p)
-	p[client.SecurityProtocol] = config.ProtocolPlaintext.String()
+	protocol, err := clientconfig.ParseProtocol(p)
+	p[clientconfig.SecurityProtocol] = config.ProtocolPlaintext.String()
 	if protocol.UsesTLS() {
-		p[client.SecurityProtocol] = config.ProtocolSSL.String()
+		p[clientconfig.SecurityProtocol] = config.ProtocolSSL.String()
 	}
 	c.conn.properties, mechanisms = p, []string{sasl.SCRAMSHA256, sasl.SCRAMSHA512, sasl.Plain, sasl.OAuthBearer}
-	if mechanism = strings.ToUpper(cmp.Or(mechanism, p[client.SASLMechanism])); slices.Contains(mechanisms, mechanism) {
+	if mechanism = strings.ToUpper(cmp.Or(mechanism, p[clientconfig.SASLMechanism])); slices.Contains(mechanisms, mechanism) {
 		mechanisms = []string{mechanism}
 	} else if mechanism != "" {
 		err = usagef("SASL mechanism %s: want one of %s", mechanism, strings.Join(mechanisms, ", "))

@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/travisjeffery/jocko/internal/clientconfig"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -51,7 +51,7 @@ func readProfile(name string) (config.Map, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, err := client.ReadRawProperties(path)
+	p, err := clientconfig.ReadRawProperties(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, missingProfileError(name)
 	}
@@ -146,9 +146,9 @@ func newProfileSave() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			client.DeleteProperties(conn.properties, client.SchemaRegistryPrefix)
+			clientconfig.DeleteProperties(conn.properties, clientconfig.SchemaRegistryPrefix)
 			maps.Copy(conn.properties, p)
-			saved, err := client.RestoreReferences(conn.properties, conn.rawProperties)
+			saved, err := clientconfig.RestoreReferences(conn.properties, conn.rawProperties)
 			if err != nil {
 				return err
 			}
@@ -224,15 +224,15 @@ func newProfileList() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				protocol := p[client.SecurityProtocol]
+				protocol := p[clientconfig.SecurityProtocol]
 				if !config.Reference.MatchString(protocol) {
-					parsed, err := client.ParseProtocol(p)
+					parsed, err := clientconfig.ParseProtocol(p)
 					if err != nil {
 						return fmt.Errorf("profile %s: %w", name, err)
 					}
 					protocol = parsed.String()
 				}
-				s := profileSummary{name, name == currentProfile(), p[client.BootstrapServers], protocol}
+				s := profileSummary{name, name == currentProfile(), p[clientconfig.BootstrapServers], protocol}
 				if s.Current {
 					name += " (current)"
 				}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/travisjeffery/jocko/internal/auth/certs"
+	"github.com/travisjeffery/jocko/internal/clientconfig"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
@@ -23,9 +24,9 @@ const (
 	registryPasswordEnv = "JOCKO_SCHEMA_REGISTRY_PASSWORD"
 
 	// The client properties of Confluent's serializers.
-	registryURL      = client.SchemaRegistryPrefix + "url"
-	registryUserInfo = client.SchemaRegistryPrefix + "basic.auth.user.info"
-	registrySSL      = client.SchemaRegistryPrefix + "ssl."
+	registryURL      = clientconfig.SchemaRegistryPrefix + "url"
+	registryUserInfo = clientconfig.SchemaRegistryPrefix + "basic.auth.user.info"
+	registrySSL      = clientconfig.SchemaRegistryPrefix + "ssl."
 )
 
 // schemaRegistryFlags holds the flags that select a schema registry.
@@ -151,7 +152,7 @@ func (s *schemaRegistryFlags) loadProperties() (config.Map, error) {
 	}
 	if sharesAddress(address, saved[registryURL]) || explicit && saved[registryURL] == "" {
 		for name, value := range saved {
-			if strings.HasPrefix(name, client.SchemaRegistryPrefix) {
+			if strings.HasPrefix(name, clientconfig.SchemaRegistryPrefix) {
 				p[name] = value
 			}
 		}

@@ -22,6 +22,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/travisjeffery/jocko/internal/auth/certs"
+	"github.com/travisjeffery/jocko/internal/clientconfig"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
@@ -223,11 +224,11 @@ func (s *securityInit) generate(nodes []nodeAddress) (files map[string][]byte, a
 		bootstrap = append(bootstrap, n.withOffset(0))
 	}
 	admin = config.Map{
-		client.BootstrapServers: strings.Join(bootstrap, ","), client.SecurityProtocol: config.ProtocolSASLSSL.String(),
-		client.SASLMechanism:  client.DefaultMechanism,
-		"ssl.truststore.type": "PEM", "ssl.truststore.certificates": string(ca.Certificate),
+		clientconfig.BootstrapServers: strings.Join(bootstrap, ","), clientconfig.SecurityProtocol: config.ProtocolSASLSSL.String(),
+		clientconfig.SASLMechanism: clientconfig.DefaultMechanism,
+		"ssl.truststore.type":      "PEM", "ssl.truststore.certificates": string(ca.Certificate),
 	}
-	client.SetPassword(admin, adminUser, password, false)
+	clientconfig.SetPassword(admin, adminUser, password, false)
 	files["admin.properties"] = config.FormatProperties(admin)
 	return files, admin, nil
 }

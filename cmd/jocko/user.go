@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/travisjeffery/jocko/internal/clientconfig"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
@@ -128,22 +129,22 @@ func (u *userUpsert) writeConfig(user, password string) error {
 	if u.configFile == "" {
 		return nil
 	}
-	protocol, err := client.ParseProtocol(u.conn.properties)
+	protocol, err := clientconfig.ParseProtocol(u.conn.properties)
 	if err != nil {
 		return err
 	}
 	p := make(config.Map)
 	for name, value := range u.conn.properties { // any other property may hold a secret of the administrator
 		if strings.HasPrefix(name, "ssl.truststore.") || slices.Contains([]string{
-			client.BootstrapServers, "ssl.enabled.protocols", "ssl.protocol", "ssl.cipher.suites",
+			clientconfig.BootstrapServers, "ssl.enabled.protocols", "ssl.protocol", "ssl.cipher.suites",
 			"ssl.endpoint.identification.algorithm",
 		}, name) {
 			p[name] = value
 		}
 	}
-	client.SetProtocol(p, protocol.UsesTLS(), true)
-	p[client.SASLMechanism] = client.DefaultMechanism
-	client.SetPassword(p, user, password, false)
+	clientconfig.SetProtocol(p, protocol.UsesTLS(), true)
+	p[clientconfig.SASLMechanism] = clientconfig.DefaultMechanism
+	clientconfig.SetPassword(p, user, password, false)
 	text, err := encodeClientProperties(p)
 	if err != nil {
 		return err

@@ -16,6 +16,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
+	"github.com/travisjeffery/jocko/internal/clientconfig"
 )
 
 // scramIterations is the iteration count of new credentials, which is kafka-configs' default and Kafka's minimum.
@@ -103,7 +104,7 @@ func TryLogin(ctx context.Context, adm Client, mechanism, user, password string)
 	if own, _ := adm.Wire.OptValue(kgo.SASL).([]kgosasl.Mechanism); len(own) == 0 {
 		return kerr.IllegalSaslState
 	}
-	login, err := NewPasswordMechanism(mechanism, user, password, false)
+	login, err := clientconfig.NewPasswordMechanism(mechanism, user, password, false)
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
+	"github.com/travisjeffery/jocko/internal/clientconfig"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/node"
 	"github.com/travisjeffery/jocko/internal/tool/client"
@@ -102,17 +103,17 @@ func usesTLS(cfg *config.Broker) bool {
 func (s *Embedded) loadClientConfig(cfg *config.Broker, o EmbeddedOptions) (err error) {
 	p := make(config.Map)
 	if path := config.ConsoleClientConfig.In(cfg); path != "" {
-		if p, err = client.ReadProperties(path); err != nil {
+		if p, err = clientconfig.ReadProperties(path); err != nil {
 			return err
 		}
-		if p[client.SASLJAASConfig] != "" {
+		if p[clientconfig.SASLJAASConfig] != "" {
 			return fmt.Errorf("%s has SASL credentials, but users log in with their own", path)
 		}
 	}
 	if s.tls, err = certs.NewClient(p, certs.LogTo(o.Log)); err != nil {
 		return err
 	}
-	const registryURL = client.SchemaRegistryPrefix + "url"
+	const registryURL = clientconfig.SchemaRegistryPrefix + "url"
 	p[registryURL] = cmp.Or(config.ConsoleSchemaRegistryURL.In(cfg), p[registryURL])
 	s.opt.Registry, err = o.NewRegistry(p, brokerTimeout, certs.LogTo(o.Log))
 	return err

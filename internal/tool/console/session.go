@@ -23,6 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
+	"github.com/travisjeffery/jocko/internal/clientconfig"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )
@@ -415,11 +416,11 @@ func (c *Console) authenticate(w http.ResponseWriter, r *http.Request) (*session
 		if !bearerToken.MatchString(token) {
 			return nil, invalidf("this is not an access token")
 		}
-		s.mechanism = client.NewTokenMechanism(func(context.Context) (oauth.Auth, error) { return oauth.Auth{Token: token}, nil })
+		s.mechanism = clientconfig.NewTokenMechanism(func(context.Context) (oauth.Auth, error) { return oauth.Auth{Token: token}, nil })
 		s.owner = tokenSubject(token)
 	default:
 		s.user, s.owner = in.User, in.User
-		if s.mechanism, err = client.NewPasswordMechanism(in.Mechanism, in.User, in.Password, false); err != nil {
+		if s.mechanism, err = clientconfig.NewPasswordMechanism(in.Mechanism, in.User, in.Password, false); err != nil {
 			return nil, invalidf("enter a user name and a password")
 		}
 		if c.opt.WatchUser != nil {

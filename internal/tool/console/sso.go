@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
-	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/clientconfig"
 )
 
 // Single sign-on is the authorization code flow with PKCE (decision 0061). The provider redirects to the application
@@ -93,7 +93,7 @@ func (c *Console) finishSignOn(w http.ResponseWriter, r *http.Request) {
 	}
 	user := tokenSubject(tokens.current.Load().AccessToken)
 	s := &session{opt: &c.opt, started: time.Now(), user: user, owner: user, tokens: tokens}
-	s.mechanism = client.NewTokenMechanism(tokens.authenticate)
+	s.mechanism = clientconfig.NewTokenMechanism(tokens.authenticate)
 	if err := c.verifySession(r, s, sasl.OAuthBearer); err != nil {
 		writeError(w, err)
 		return

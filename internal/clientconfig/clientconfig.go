@@ -1,4 +1,5 @@
-package client
+// Package clientconfig reads Kafka's client properties, and turns them into the TLS and SASL options of a client.
+package clientconfig
 
 import (
 	"cmp"
