@@ -32,7 +32,8 @@ func init() {
 		protocol.JoinCluster, protocol.BootstrapCluster, protocol.AllocateProducerIds,
 		protocol.AssignReplicasToDirs, protocol.AlterPartition, protocol.GetReplicaLogInfo,
 		protocol.CountUnreadOffsets, protocol.CreateFirstUsers, protocol.AlterDelegationToken, protocol.DescribeReplicaUsage,
-		protocol.ReadExtents, protocol.DescribeFaults, protocol.ListGroupOffsets, protocol.CallSchemaRegistry)
+		protocol.ReadExtents, protocol.DescribeFaults, protocol.ListGroupOffsets, protocol.CallSchemaRegistry,
+		protocol.ManageMirror, protocol.InspectMirror, protocol.CopyGroupOffsets, protocol.ReportMirrorIncidents)
 }
 
 func TestEveryAPIIsServedOrExcluded(t *testing.T) {

@@ -7,6 +7,8 @@ type UpdateFeaturesRequest struct {
 	TimeoutMs      int32                                   // v0+, default 60000
 	FeatureUpdates []UpdateFeaturesRequestFeatureUpdateKey // v0+
 	ValidateOnly   bool                                    // v1+
+	// A ManageMirrorRequest of version 0, which is served instead of FeatureUpdates.
+	Mirror []byte // v0+, tag 1000, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -48,7 +50,16 @@ func (m *UpdateFeaturesRequest) encode(e *Encoder, version int16) {
 	if version >= 1 {
 		e.Bool(m.ValidateOnly)
 	}
-	e.UVarint(0)
+	tags := uint32(0)
+	if len(m.Mirror) > 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if len(m.Mirror) > 0 {
+		at := e.beginTag(1000)
+		e.bytes(true, false, m.Mirror)
+		e.endTag(at)
+	}
 }
 
 func (m *UpdateFeaturesRequest) decode(d *Decoder, version int16) {
@@ -59,7 +70,17 @@ func (m *UpdateFeaturesRequest) decode(d *Decoder, version int16) {
 	} else {
 		m.ValidateOnly = false
 	}
-	d.skipTags()
+	m.Mirror = nil
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 1000:
+			m.Mirror = d.bytes(true, false)
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // UpdateFeaturesRequestFeatureUpdateKey is part of UpdateFeaturesRequest.
@@ -109,6 +130,8 @@ type UpdateFeaturesResponse struct {
 	ErrorCode      int16                                          // v0+
 	ErrorMessage   *string                                        // v0+, nullable
 	Results        []UpdateFeaturesResponseUpdatableFeatureResult // v0-1
+	// The ManageMirrorResponse, if one was requested and understood.
+	Mirror []byte // v0+, tag 1000, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -151,7 +174,16 @@ func (m *UpdateFeaturesResponse) encode(e *Encoder, version int16) {
 			m.Results[i].encode(e, version)
 		}
 	}
-	e.UVarint(0)
+	tags := uint32(0)
+	if len(m.Mirror) > 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if len(m.Mirror) > 0 {
+		at := e.beginTag(1000)
+		e.bytes(true, false, m.Mirror)
+		e.endTag(at)
+	}
 }
 
 func (m *UpdateFeaturesResponse) decode(d *Decoder, version int16) {
@@ -163,7 +195,17 @@ func (m *UpdateFeaturesResponse) decode(d *Decoder, version int16) {
 	} else {
 		m.Results = m.Results[:0]
 	}
-	d.skipTags()
+	m.Mirror = nil
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 1000:
+			m.Mirror = d.bytes(true, false)
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // UpdateFeaturesResponseUpdatableFeatureResult is part of UpdateFeaturesResponse.

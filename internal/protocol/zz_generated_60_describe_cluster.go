@@ -24,6 +24,10 @@ type DescribeClusterRequest struct {
 	RegistryTarget string // v0+, tag 1006, Jocko extension
 	// The body of that request.
 	RegistryBody []byte // v0+, tag 1007, Jocko extension
+	// Requests Mirrors, which needs DESCRIBE on the cluster.
+	IncludeMirrors bool // v0+, tag 1008, Jocko extension
+	// The mirror to describe with its partitions. Empty for all mirrors.
+	MirrorName string // v0+, tag 1009, Jocko extension
 	// Between brokers: the sender cannot reach the controller, and asks the receiver to forward the request.
 	Relay bool // v0+, tag 10000, Jocko extension
 }
@@ -101,6 +105,12 @@ func (m *DescribeClusterRequest) encode(e *Encoder, version int16) {
 	if len(m.RegistryBody) > 0 {
 		tags++
 	}
+	if m.IncludeMirrors {
+		tags++
+	}
+	if m.MirrorName != "" {
+		tags++
+	}
 	if m.Relay {
 		tags++
 	}
@@ -145,6 +155,16 @@ func (m *DescribeClusterRequest) encode(e *Encoder, version int16) {
 		e.bytes(true, false, m.RegistryBody)
 		e.endTag(at)
 	}
+	if m.IncludeMirrors {
+		at := e.beginTag(1008)
+		e.Bool(m.IncludeMirrors)
+		e.endTag(at)
+	}
+	if m.MirrorName != "" {
+		at := e.beginTag(1009)
+		e.string(true, m.MirrorName)
+		e.endTag(at)
+	}
 	if m.Relay {
 		at := e.beginTag(10000)
 		e.Bool(m.Relay)
@@ -172,6 +192,8 @@ func (m *DescribeClusterRequest) decode(d *Decoder, version int16) {
 	m.RegistryMethod = ""
 	m.RegistryTarget = ""
 	m.RegistryBody = nil
+	m.IncludeMirrors = false
+	m.MirrorName = ""
 	m.Relay = false
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
@@ -192,6 +214,10 @@ func (m *DescribeClusterRequest) decode(d *Decoder, version int16) {
 			m.RegistryTarget = d.string(true, m.RegistryTarget)
 		case tag == 1007:
 			m.RegistryBody = d.bytes(true, false)
+		case tag == 1008:
+			m.IncludeMirrors = d.Bool()
+		case tag == 1009:
+			m.MirrorName = d.string(true, m.MirrorName)
 		case tag == 10000:
 			m.Relay = d.Bool()
 		default:
@@ -224,6 +250,8 @@ type DescribeClusterResponse struct {
 	RegistryStatus int16 // v0+, tag 1004, Jocko extension
 	// The body of that response.
 	RegistryBody []byte // v0+, tag 1005, Jocko extension
+	// The ManageMirrorResponse of version 0 for MirrorDescribe, if it was requested and understood.
+	Mirrors []byte // v0+, tag 1006, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -289,6 +317,9 @@ func (m *DescribeClusterResponse) encode(e *Encoder, version int16) {
 	if len(m.RegistryBody) > 0 {
 		tags++
 	}
+	if len(m.Mirrors) > 0 {
+		tags++
+	}
 	e.UVarint(tags)
 	if len(m.Health) > 0 {
 		at := e.beginTag(1000)
@@ -329,6 +360,11 @@ func (m *DescribeClusterResponse) encode(e *Encoder, version int16) {
 		e.bytes(true, false, m.RegistryBody)
 		e.endTag(at)
 	}
+	if len(m.Mirrors) > 0 {
+		at := e.beginTag(1006)
+		e.bytes(true, false, m.Mirrors)
+		e.endTag(at)
+	}
 }
 
 func (m *DescribeClusterResponse) decode(d *Decoder, version int16) {
@@ -350,6 +386,7 @@ func (m *DescribeClusterResponse) decode(d *Decoder, version int16) {
 	m.Nodes = m.Nodes[:0]
 	m.RegistryStatus = 0
 	m.RegistryBody = nil
+	m.Mirrors = nil
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
@@ -365,6 +402,8 @@ func (m *DescribeClusterResponse) decode(d *Decoder, version int16) {
 			m.RegistryStatus = d.Int16()
 		case tag == 1005:
 			m.RegistryBody = d.bytes(true, false)
+		case tag == 1006:
+			m.Mirrors = d.bytes(true, false)
 		default:
 			d.skipRest()
 		}

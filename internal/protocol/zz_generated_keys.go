@@ -32,6 +32,10 @@ const (
 	ListGroupOffsets                      Key = 209
 	DeleteTopics                          Key = 20
 	CallSchemaRegistry                    Key = 210
+	ManageMirror                          Key = 211
+	InspectMirror                         Key = 212
+	CopyGroupOffsets                      Key = 213
+	ReportMirrorIncidents                 Key = 214
 	DeleteRecords                         Key = 21
 	InitProducerId                        Key = 22
 	OffsetForLeaderEpoch                  Key = 23
@@ -161,6 +165,14 @@ var keys = [...]keyInfo{
 		func() Message { return NewDeleteTopicsRequest() }, func() Message { return NewDeleteTopicsResponse() }},
 	CallSchemaRegistry: {"CallSchemaRegistry", 0, 0, 0,
 		func() Message { return NewCallSchemaRegistryRequest() }, func() Message { return NewCallSchemaRegistryResponse() }},
+	ManageMirror: {"ManageMirror", 0, 0, 0,
+		func() Message { return NewManageMirrorRequest() }, func() Message { return NewManageMirrorResponse() }},
+	InspectMirror: {"InspectMirror", 0, 0, 0,
+		func() Message { return NewInspectMirrorRequest() }, func() Message { return NewInspectMirrorResponse() }},
+	CopyGroupOffsets: {"CopyGroupOffsets", 0, 0, 0,
+		func() Message { return NewCopyGroupOffsetsRequest() }, func() Message { return NewCopyGroupOffsetsResponse() }},
+	ReportMirrorIncidents: {"ReportMirrorIncidents", 0, 0, 0,
+		func() Message { return NewReportMirrorIncidentsRequest() }, func() Message { return NewReportMirrorIncidentsResponse() }},
 	DeleteRecords: {"DeleteRecords", 0, 2, 2,
 		func() Message { return NewDeleteRecordsRequest() }, func() Message { return NewDeleteRecordsResponse() }},
 	InitProducerId: {"InitProducerId", 0, 5, 2,

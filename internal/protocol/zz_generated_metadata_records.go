@@ -37,6 +37,10 @@ func NewMetadataRecord(recordType int16) Record {
 		return NewTopicIntentRecord()
 	case 105:
 		return NewRebalanceRecord()
+	case 107:
+		return NewMirrorRecord()
+	case 108:
+		return NewMirroredTopicRecord()
 	case 106:
 		return NewOwnershipRecord()
 	case 3:

@@ -36,6 +36,8 @@ var records = []func() body{
 	func() body { return protocol.NewBrokerIntentRecord() },
 	func() body { return protocol.NewTopicIntentRecord() },
 	func() body { return protocol.NewRebalanceRecord() },
+	func() body { return protocol.NewMirrorRecord() },
+	func() body { return protocol.NewMirroredTopicRecord() },
 	func() body { return protocol.NewOwnershipRecord() },
 	func() body { return protocol.NewPartitionRecord() },
 	func() body { return protocol.NewPartitionChangeRecord() },
