@@ -37,10 +37,7 @@ func StartCluster(tb testing.TB, n int, opts ...Option) *Cluster {
 	o := newOptions(tb, opts)
 	c := &Cluster{tb: tb}
 	network := &clusterNetwork{links: virtualnet.New()}
-	var loopback *virtualnet.Host
-	if o.inMemoryNetwork {
-		loopback = newLoopback()
-	}
+	loopback := o.selectLoopback()
 	var join []string
 	for id := 1; id <= n; id++ {
 		s := network.addHost(fmt.Sprintf("10.0.%d.%d", id/250, id%250+1))

@@ -90,6 +90,7 @@ type options struct {
 	authority *authority        // nil without TLS
 
 	inMemoryNetwork bool
+	neighbor        *Broker // whose network to use, or nil
 }
 
 // newOptions applies opts to the defaults. It fails the test if a config key is unknown or its value is invalid.
@@ -148,9 +149,7 @@ func Start(tb testing.TB, opts ...Option) *Broker {
 	tb.Helper()
 	o := newOptions(tb, opts)
 	b := newBroker(tb, o)
-	if o.inMemoryNetwork {
-		b.loopback = newLoopback()
-	}
+	b.loopback = o.selectLoopback()
 	b.Start()
 	tb.Cleanup(b.Stop)
 	return b
@@ -193,7 +192,7 @@ func (b *Broker) Start() {
 
 // env returns the environment for one run, and its kill switch if it has one.
 func (b *Broker) env() (node.Env, *killSwitch) {
-	env := node.Env{Logger: b.logger, FirstUsers: b.users}
+	env := node.Env{Logger: b.logger, FirstUsers: b.users, DialSource: b.Dial}
 	if b.memory == nil && b.host == nil && b.loopback == nil {
 		return env, nil // unwrapped OS files allow sendfile
 	}

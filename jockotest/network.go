@@ -13,6 +13,21 @@ import (
 // implied, because a goroutine that waits on a real socket stops the bubble's clock.
 func InMemoryNetwork() Option { return func(o *options) { o.inMemoryNetwork = true } }
 
+// SameNetworkAs puts the client listeners on the network of a broker of another cluster, so that one can mirror the other. It
+// is needed only for an in-memory network.
+func SameNetworkAs(b *Broker) Option { return func(o *options) { o.neighbor = b } }
+
+// selectLoopback returns the network of the client listeners, or nil for the operating system's.
+func (o *options) selectLoopback() *virtualnet.Host {
+	switch {
+	case o.neighbor != nil:
+		return o.neighbor.loopback
+	case o.inMemoryNetwork:
+		return newLoopback()
+	}
+	return nil
+}
+
 // newLoopback returns an in-memory replacement for the operating system's loopback interface. It keeps the address
 // 127.0.0.1, so certificates, ACLs and listener configs are the same on both, and a client that does not use Dial gets
 // a refused connection instead of waiting for an unreachable host.

@@ -6,12 +6,16 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// UpdateFeatures (key 57, KIP-584) is forwarded to the controller; see controller.updateFeatures.
+// UpdateFeatures (key 57, KIP-584) is forwarded to the controller; see controller.updateFeatures. A Jocko-specific tagged
+// field carries a change to a mirror instead, which needs the same permission.
 func (b *Broker) updateFeatures(ctx context.Context, rq *Request,
 	m *protocol.UpdateFeaturesRequest,
 ) *protocol.UpdateFeaturesResponse {
 	if code, text := rq.authError(toAlterCluster); code != 0 {
 		return &protocol.UpdateFeaturesResponse{ErrorCode: code, ErrorMessage: text}
+	}
+	if len(m.Mirror) > 0 {
+		return b.manageMirror(ctx, rq, m)
 	}
 	return b.Controller.UpdateFeatures(ctx, m, rq.Version())
 }

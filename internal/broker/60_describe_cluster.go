@@ -16,6 +16,7 @@ import (
 //     checking their ACLs.
 //   - Another requests this broker's history of itself, a topic or a group; see describeHistory.
 //   - Others carry a request of the schema registry's REST API; see callRegistry.
+//   - Another requests the status of mirrors, which also names topics.
 //
 // v1 endpoint type (KIP-919). v2 fenced brokers on request (KIP-1073).
 func (b *Broker) describeCluster(ctx context.Context, rq *Request,
@@ -55,6 +56,13 @@ func (b *Broker) describeCluster(ctx context.Context, rq *Request,
 		result := b.callRegistry(ctx, rq, m)
 		resp.RegistryStatus = result.Status
 		resp.RegistryBody = result.Body
+	}
+	if m.IncludeMirrors {
+		if err := rq.check(toDescribeCluster, ""); err != nil {
+			resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(err)
+			return resp
+		}
+		resp.Mirrors = protocol.EncodeEmbedded(b.describeMirrors(ctx, rq, m.MirrorName))
 	}
 	if m.IncludeRelease && rq.check(toDescribeCluster, "") == nil {
 		resp.Release = b.Release

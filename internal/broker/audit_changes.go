@@ -186,7 +186,7 @@ func (b *Broker) logMarkers(rq *Request, m *protocol.WriteTxnMarkersRequest, res
 }
 
 func (b *Broker) logFeatures(rq *Request, m *protocol.UpdateFeaturesRequest, resp *protocol.UpdateFeaturesResponse) {
-	if m.ValidateOnly || resp.ErrorCode != 0 {
+	if m.ValidateOnly || resp.ErrorCode != 0 || len(m.Mirror) > 0 {
 		return
 	}
 	for _, f := range m.FeatureUpdates {

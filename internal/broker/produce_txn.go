@@ -206,7 +206,7 @@ func unverifiedError(err error) error {
 // adminClient is the client id that may write to internal topics.
 const adminClient = "__admin_client"
 
-// checkInternal rejects client writes to coordinator topics.
+// checkInternal rejects client writes to the topics of coordinators and mirrors, before they can join a transaction.
 func (p *produce) checkInternal(part *replica.Partition) error {
 	if metadata.IsInternal(part.Topic) && p.rq.ClientID() != adminClient {
 		return protocol.ErrInvalidTopicException
@@ -214,5 +214,5 @@ func (p *produce) checkInternal(part *replica.Partition) error {
 	if p.b.isRegistryTopic(part.Topic) {
 		return errRegistryTopic
 	}
-	return nil
+	return part.CheckNotMirrored()
 }

@@ -43,7 +43,7 @@ func (b *Broker) checkRegistryConfigs(r metadata.Resource, configs []configValue
 func (b *Broker) filterRegistryTopic(rq *Request, m *protocol.DeleteTopicsRequest,
 ) (rejected []protocol.DeleteTopicsResponseDeletableTopicResult) {
 	t := rq.Image.Topic(registry.Topic)
-	if t == nil || !b.Registry.OwnsTopic() {
+	if t == nil || !b.Registry.OwnsTopic() || rq.Image.MirroredTopic(t.ID) != nil { // a mirror copies the IDs again
 		return nil
 	}
 	requested := len(m.Topics) + len(m.TopicNames)

@@ -96,6 +96,14 @@ func (l *Log) AppendLeader(buf []byte, epoch record.LeaderEpoch,
 // AppendedBytes returns the bytes appended since the log was opened, as leader or follower. It does not block.
 func (l *Log) AppendedBytes() int64 { return l.appended.Load() }
 
+// LastWriteTime returns when the active segment was last written to or, if it is empty, created.
+func (l *Log) LastWriteTime() time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s := l.segments.active()
+	return time.UnixMilli(max(s.modified, s.writtenAt.UnixMilli()))
+}
+
 // appender holds the parsed batches of the append in progress. A log runs one append at a time and reuses the slice.
 // Log.mu must be held.
 type appender struct{ batches []parsedBatch }

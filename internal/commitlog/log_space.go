@@ -54,6 +54,14 @@ func (s *LogSpace) RejectsWrites() bool {
 	return s.policy.Reject || s.log.dir.full.Load()
 }
 
+// AdmitWrite subjects a mirror's write to the limits of a producer's. It returns how long the writer must pause afterwards, or
+// an error that wraps KAFKA_STORAGE_ERROR if there is no space.
+func (s *LogSpace) AdmitWrite() (throttle time.Duration, err error) {
+	s.log.mu.Lock()
+	defer s.log.mu.Unlock()
+	return s.policy.Throttle, s.admitWriteLocked()
+}
+
 // admitWriteLocked returns an error that wraps KAFKA_STORAGE_ERROR if there is no space for a producer's write.
 func (s *LogSpace) admitWriteLocked() error {
 	s.writeAttempted = true

@@ -57,7 +57,7 @@ func (c *Controller) decideCreateACLs(img *metadata.Image,
 	for i := range m.Creations {
 		r := creationRecord(&m.Creations[i])
 		a := metadata.ACLOf(r)
-		if err := checkNewACL(img, a); err != nil {
+		if err := CheckNewACL(img, a); err != nil {
 			resp.Results[i].ErrorCode, resp.Results[i].ErrorMessage = protocol.CodeAndText(err)
 		} else if !created[a] && !img.ACLIndex().Contains(a) {
 			r.Id = c.NewID()
@@ -74,7 +74,8 @@ func (c *Controller) decideCreateACLs(img *metadata.Image,
 // cidrLevel is the level of MetadataVersion that allows CIDR hosts: 4.4-IV1 (KIP-1276).
 const cidrLevel = 32
 
-func checkNewACL(img *metadata.Image, a acl.ACL) error {
+// CheckNewACL returns INVALID_REQUEST for an invalid ACL, and UNSUPPORTED_VERSION for one that needs a later metadata.version.
+func CheckNewACL(img *metadata.Image, a acl.ACL) error {
 	if err := a.Validate(); err != nil {
 		return protocol.Reject(protocol.ErrInvalidRequest, err.Error())
 	}

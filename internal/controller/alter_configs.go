@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -117,7 +118,7 @@ func alterConfigs(img *metadata.Image, changes []resourceChange,
 			after, err = alteredConfigs(img, ch, broker)
 		}
 		if err == nil {
-			err = policy.checkConfigChange(ch.resource, after)
+			err = cmp.Or(checkMirroredConfigs(img, ch.resource, after), policy.checkConfigChange(ch.resource, after))
 		}
 		if err == nil {
 			rs := configRecords(ch.resource, img.Config(ch.resource), after)

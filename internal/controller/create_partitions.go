@@ -74,7 +74,11 @@ func createPartitions(img *metadata.Image, m *protocol.CreatePartitionsRequest,
 		case 0: // already rejected as a duplicate
 			continue
 		case 1:
-			rs, err := growTopic(img, t, place, policy)
+			var rs []metadata.Record
+			err := img.CheckNotMirrored(t.Name)
+			if err == nil {
+				rs, err = growTopic(img, t, place, policy)
+			}
 			text := ""
 			if err == nil {
 				text, err = budget.admit(t.Name, rs)

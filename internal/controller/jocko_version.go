@@ -21,6 +21,7 @@ const (
 	generationLevel = 3 // adds the generations of directories and of the cluster
 	tenantLevel     = 4 // adds restrictions that an older node would ignore (needsTenantLevel)
 	roleLevel       = 5 // adds nodes that have only one role
+	mirrorLevel     = 6 // adds mirrors
 )
 
 // StampsDirs reports whether a registration was made by a version that first records it in the log directories (see
@@ -42,6 +43,11 @@ func requireSecurityRecords(img *metadata.Image) error {
 // requireIntentRecords is like requireSecurityRecords for intent records.
 func requireIntentRecords(img *metadata.Image) error {
 	return requireLevel(img, intentLevel, "Decommissioning, maintenance, rebalancing and replication factor changes")
+}
+
+// requireMirrorRecords is like requireSecurityRecords for the records of mirrors.
+func requireMirrorRecords(img *metadata.Image) error {
+	return requireLevel(img, mirrorLevel, "Mirrors")
 }
 
 // requireConnectionLimitSupport returns UNSUPPORTED_VERSION if a change sets a connection limit that one of the cluster's
@@ -96,6 +102,8 @@ func unregisteredNode(img *metadata.Image) (id metadata.BrokerID, found bool) {
 func withRequiredLevel(img *metadata.Image, records []metadata.Record) []metadata.Record {
 	var level int16
 	switch current := img.Feature(JockoVersion); {
+	case current < mirrorLevel && slices.ContainsFunc(records, needsMirrorLevel):
+		level = mirrorLevel
 	case current < roleLevel && slices.ContainsFunc(records, needsRoleLevel):
 		level = roleLevel
 	case current < tenantLevel && slices.ContainsFunc(records, needsTenantLevel):
@@ -108,6 +116,11 @@ func withRequiredLevel(img *metadata.Image, records []metadata.Record) []metadat
 		return records
 	}
 	return append([]metadata.Record{&protocol.FeatureLevelRecord{Name: JockoVersion, FeatureLevel: level}}, records...)
+}
+
+func needsMirrorLevel(r metadata.Record) bool {
+	_, isMirror := r.(*protocol.MirrorRecord)
+	return isMirror
 }
 
 func needsRoleLevel(r metadata.Record) bool {

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -180,6 +181,32 @@ func (s *Shard) replay(ctx context.Context, m StateMachine) (record.Offset, erro
 		s.rejectQueued()
 	}
 	return end, ctx.Err()
+}
+
+// followMirror replays the records that the shard did not write. A failure discards the state machine.
+func (s *Shard) followMirror() {
+	s.writeErr = cmp.Or(s.writeErr, s.options.CheckNotMirrored()) // first, because a promotion fixes the end
+	start, end, err := s.log.BoundsAsLeader(s.Epoch)
+	if err != nil || s.next >= end {
+		return
+	}
+	bufs := loadPool.Get()
+	defer loadPool.Put(bufs)
+	r := newReplayer(s, s.machine)
+	for s.next = max(s.next, start); s.next < end; {
+		batches, next, err := s.read(bufs[0][:], s.next)
+		if err == nil {
+			err = r.batches(batches)
+		}
+		if err != nil {
+			s.discardState(err)
+			return
+		}
+		if next <= s.next { // compaction removed the last records
+			next = end
+		}
+		s.next = next
+	}
 }
 
 // chunk is a contiguous part of the log.

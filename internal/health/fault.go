@@ -38,7 +38,12 @@ const (
 	ReplicaLagging        Kind = "replica-lagging" // a follower is outside the ISR, for no other known reason
 	NoEligibleLeader      Kind = "no-eligible-leader"
 	ClientLimit           Kind = "client-limit" // a limit keeps rejecting or delaying a client
-	RecordsLost           Kind = "records-lost" // the oldest files of a log were deleted, and no replica had their records
+	MirrorSourceDown      Kind = "mirror-source-unavailable"
+	MirrorIncomplete      Kind = "mirror-incomplete" // a topic, a partition, offsets or ACLs are not copied
+	MirrorLagging         Kind = "mirror-lagging"
+	MirrorPaused          Kind = "mirror-paused"
+	MirrorSkipped         Kind = "mirror-skipped-records" // the source deleted them before they were copied
+	RecordsLost           Kind = "records-lost"           // the oldest files of a log were deleted, and no replica had their records
 )
 
 // Patience is how long a replica may take to open or to replicate a write, and a coordinator to load, before that is a
@@ -160,6 +165,11 @@ var kindRules = []kindRule{
 	{kind: ReplicaLagging, status: Degraded, one: "%s has not caught up", many: "%s have not caught up"},
 	{kind: NoEligibleLeader, status: Critical, one: "no live replica is known to have all committed records"},
 	{kind: ClientLimit, status: Degraded, one: "clients keep reaching a limit of %s", many: "clients keep reaching limits of %s"},
+	{kind: MirrorSourceDown, status: Degraded, one: "%s cannot use the source of a mirror", many: "%s cannot use the source of a mirror"},
+	{kind: MirrorIncomplete, status: Degraded, one: "a mirror does not copy everything"},
+	{kind: MirrorLagging, status: Degraded, one: "a mirror is behind its source, and is not catching up"},
+	{kind: MirrorPaused, status: Healthy, one: "a mirror is paused"},
+	{kind: MirrorSkipped, status: Healthy, one: "the source of a mirror deleted records before they were copied"},
 	{kind: RecordsLost, status: Healthy, one: "old records are lost, because their files on %s were deleted"},
 }
 

@@ -87,6 +87,11 @@ func (b *builder) apply(r Record) error {
 	case *protocol.FeatureLevelRecord:
 		b.feature(r.Name, r.FeatureLevel)
 		return nil
+	case *protocol.MirrorRecord:
+		b.mirror(r)
+		return nil
+	case *protocol.MirroredTopicRecord:
+		return b.mirroredTopic(r)
 	case *protocol.ProducerIdsRecord:
 		b.image.nextProducerID = max(b.image.nextProducerID, r.NextProducerId)
 		return nil
@@ -150,6 +155,7 @@ func (b *builder) removeTopic(r *protocol.RemoveTopicRecord) error {
 	b.image.topics = b.image.topics.Delete(t.Name)
 	b.image.byID = b.image.byID.Delete(t.ID)
 	b.image.topicIntents = b.image.topicIntents.Delete(t.ID)
+	b.image.mirroredTopics = b.image.mirroredTopics.Delete(t.ID)
 	if res := (Resource{TopicResource, t.Name}); b.image.Config(res) != nil {
 		for name, value := range b.image.Config(res) {
 			b.image.configBytes -= estimateConfig(res, name, value)

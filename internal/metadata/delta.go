@@ -23,6 +23,8 @@ type Delta struct {
 	ChangedConfigs []Resource
 	Features       bool
 	Nodes          bool // cluster members or their addresses changed
+	Mirrors        bool
+	MirroredTopics []TopicID // those whose MirroredTopicRecord changed
 	SecurityDelta
 	removedCredentials map[string]bool // by credentialKey
 }
@@ -36,7 +38,7 @@ func (d *Delta) RemovesCredential(user string, mechanism int8) bool {
 // Empty reports whether nothing changed.
 func (d *Delta) Empty() bool {
 	return len(d.DeletedTopics) == 0 && len(d.ChangedTopics) == 0 && len(d.ChangedBrokers) == 0 &&
-		len(d.ChangedConfigs) == 0 && !d.Features && !d.Nodes &&
+		len(d.ChangedConfigs) == 0 && !d.Features && !d.Nodes && !d.Mirrors && len(d.MirroredTopics) == 0 &&
 		d.SecurityDelta == SecurityDelta{}
 }
 
@@ -48,6 +50,9 @@ type touched struct {
 	feature  bool
 	nodes    bool
 	security SecurityDelta
+
+	mirrors        bool
+	mirroredTopics []TopicID
 
 	removedCredentials map[string]bool
 }
@@ -74,7 +79,10 @@ func (t *touched) topic(id TopicID, before *Topic) {
 
 // delta builds the Delta that leads to next, in a deterministic order.
 func (t *touched) delta(next *Image) *Delta {
-	d := &Delta{Features: t.feature, Nodes: t.nodes, SecurityDelta: t.security, removedCredentials: t.removedCredentials}
+	d := &Delta{
+		Features: t.feature, Nodes: t.nodes, SecurityDelta: t.security, removedCredentials: t.removedCredentials,
+		Mirrors: t.mirrors, MirroredTopics: t.mirroredTopics,
+	}
 	for id, before := range t.topics {
 		after := next.TopicByID(id)
 		switch {
@@ -131,6 +139,7 @@ func Diff(a, b *Image) *Delta {
 	}
 	diffBrokers(t, a, b)
 	diffConfigs(t, a, b)
+	diffMirrors(t, a, b)
 	t.security = diffSecurity(a, b)
 	for c := range a.SCRAMCredentials() {
 		if next := b.SCRAMCredential(c.Name, c.Mechanism); next == nil || !bytes.Equal(next.StoredKey, c.StoredKey) {

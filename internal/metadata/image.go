@@ -187,6 +187,7 @@ type Image struct {
 	configBytes    int64
 	security
 	intents
+	mirrors
 }
 
 // Load counts the partitions assigned to a broker.
@@ -216,6 +217,7 @@ func Empty() *Image {
 		featuresEpoch: -1,
 		security:      emptySecurity(),
 		intents:       emptyIntents(),
+		mirrors:       emptyMirrors(),
 	}
 }
 

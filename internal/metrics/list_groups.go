@@ -86,6 +86,20 @@ var (
 		"Subjects, including soft-deleted ones. Only the leader of _schemas has it.")
 )
 
+const mirrors section = "Mirrors"
+
+// The progress of the mirrored partitions that a broker leads.
+var (
+	MirrorLagRecords = mirrors.gauge("jocko_mirror_lag_records", "",
+		"Offsets that the source is known to have and that are not copied yet, in the partitions that this broker leads.", "mirror")
+	MirrorLagSeconds = mirrors.gauge("jocko_mirror_lag_seconds", "",
+		"Longest time since one of those partitions was known to be complete. It grows while the source is unavailable.", "mirror")
+	MirrorBytes = mirrors.counter("jocko_mirror_copied_bytes_total", "",
+		"Bytes of records that this broker has copied from the source.", "mirror")
+	MirrorFailedPartitions = mirrors.gauge("jocko_mirror_failed_partitions", "",
+		"Partitions that this broker leads and cannot copy.", "mirror")
+)
+
 const perPartition section = "Series for each partition"
 
 // Per-partition series, enabled by metrics.partitions.max.

@@ -34,6 +34,8 @@ type Env struct {
 	// serve. If it is nil and Listen is set, client listeners use Listen and never refuse connections.
 	Bind func(addr string) (server.Socket, error)
 	Dial DialFunc
+	// DialSource connects to the source of a mirror, unless that uses TLS. The default is Dial.
+	DialSource DialFunc
 	// LookupIP resolves the host names in configs, like net.Resolver.LookupNetIP.
 	LookupIP func(ctx context.Context, network, host string) ([]netip.Addr, error)
 	// Calls wraps the caller that components use for inter-node RPCs.
@@ -88,6 +90,9 @@ func (e Env) withDefaults() Env {
 	}
 	if e.Dial == nil {
 		e.Dial = (&rpc.Dialer{LookupHost: net.LookupHost, DialIP: new(net.Dialer).DialContext}).Dial
+	}
+	if e.DialSource == nil {
+		e.DialSource = e.Dial
 	}
 	if e.LookupIP == nil {
 		e.LookupIP = net.DefaultResolver.LookupNetIP

@@ -37,7 +37,7 @@ func (n *Node) newHealthMonitor() *healthmonitor.Monitor {
 
 // listServiceFaults returns the faults of the Kafka listeners, and the broker's own.
 func (n *Node) listServiceFaults() []health.Fault {
-	faults := append(n.broker.Faults(), n.registry.Faults()...)
+	faults := slices.Concat(n.broker.Faults(), n.registry.Faults(), n.mirrors.Faults())
 	add := func(kind health.Kind, detail string) {
 		faults = append(faults, health.Fault{Kind: kind, Subject: health.Subject{Broker: int32(n.store.Self()), Detail: detail}})
 	}

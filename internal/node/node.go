@@ -29,6 +29,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/lag"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/metrics"
+	"github.com/travisjeffery/jocko/internal/mirror"
 	"github.com/travisjeffery/jocko/internal/ops"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/quota"
@@ -87,6 +88,7 @@ type Node struct {
 	shareState       *share.Client // sends requests to any share coordinator
 	sharePartitions  *sharepartition.Manager
 	registry         *registry.Registry
+	mirrors          *mirror.Manager
 	registryEndpoint *registryEndpoint // nil unless the schema registry is enabled
 	broker           *broker.Broker
 	disks            *diskmonitor.Monitor // keeps the log dirs from filling up

@@ -13,6 +13,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
@@ -209,8 +210,10 @@ func (n *Node) registeredDirs() (ids []protocol.UUID) {
 func previousState(dirs *commitlog.Dirs, store *metadata.Store) controller.PreviousRun {
 	b := controller.PreviousRun{LastProducerID: -1}
 	for _, log := range dirs.Logs() {
-		if known := log.Producers(); len(known) > 0 {
-			b.LastProducerID = max(b.LastProducerID, int64(known[len(known)-1].ID))
+		for _, p := range log.Producers() {
+			if p.ID < record.MinMirroredProducerID {
+				b.LastProducerID = max(b.LastProducerID, int64(p.ID))
+			}
 		}
 		tp, epoch := log.TP(), log.LatestEpoch()
 		t := store.Image().TopicByID(log.TopicID()) // loaded after the epoch, so at least as recent

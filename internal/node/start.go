@@ -221,6 +221,7 @@ func (n *Node) build(comps *components) {
 	})
 	n.repairs.Register(afterRegistration{n.transport, n.registered})
 	n.registry = n.newRegistry()
+	n.mirrors = n.newMirrors()
 	monitor := n.newHealthMonitor()
 	n.broker = broker.New(broker.Options{
 		Store: n.store, Config: n.brokerConfig, CheckTLS: n.certs.check, Quorum: quorum{n}.Status, Controller: n.controllerClient,
@@ -253,6 +254,7 @@ func (n *Node) build(comps *components) {
 	n.store.Subscribe(n.txns.Apply)
 	n.store.Subscribe(n.shares.Apply)
 	n.store.Subscribe(n.registry.Apply)
+	n.store.Subscribe(n.mirrors.Apply)
 	if n.peers != nil {
 		n.store.Subscribe(func(_, next *metadata.Image, _ *metadata.Delta) { n.rejoin.apply(next, n.store.Self()) })
 	}
@@ -335,6 +337,7 @@ func (n *Node) serve(ctx context.Context, comps *components) error {
 	if n.registryEndpoint != nil {
 		comps.add("schema registry endpoint", n.registryEndpoint.Run, nil)
 	}
+	comps.add("mirrors", n.mirrors.Run, nil)
 	comps.add("history", n.history.Run, nil)
 	comps.add("leadership", nil, n.leave)
 	comps.add("declared resources", retryProvision, nil)

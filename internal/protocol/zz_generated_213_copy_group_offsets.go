@@ -5,8 +5,10 @@ package protocol
 // CopyGroupOffsetsRequest is the request of API key 213, versions 0, flexible 0+.
 // The active controller sends the offsets that a group has committed in a mirror's source to the group's local coordinator.
 type CopyGroupOffsetsRequest struct {
-	GroupId string                          // v0+
-	Offsets []CopyGroupOffsetsRequestOffset // v0+
+	// The coordinator first applies the metadata log up to this entry.
+	MetadataOffset int64                           // v0+
+	GroupId        string                          // v0+
+	Offsets        []CopyGroupOffsetsRequestOffset // v0+
 }
 
 // Default sets every field to Kafka's default.
@@ -40,6 +42,7 @@ func (m *CopyGroupOffsetsRequest) Decode(d *Decoder, version int16) error {
 }
 
 func (m *CopyGroupOffsetsRequest) encode(e *Encoder, version int16) {
+	e.Int64(m.MetadataOffset)
 	e.string(true, m.GroupId)
 	e.arrayLen(true, len(m.Offsets), false)
 	for i := range m.Offsets {
@@ -49,6 +52,7 @@ func (m *CopyGroupOffsetsRequest) encode(e *Encoder, version int16) {
 }
 
 func (m *CopyGroupOffsetsRequest) decode(d *Decoder, version int16) {
+	m.MetadataOffset = d.Int64()
 	m.GroupId = d.string(true, m.GroupId)
 	m.Offsets = decodeStructs(d, m.Offsets, d.arrayLen(true, false, 31), version)
 	d.skipTags()

@@ -108,7 +108,7 @@ type MirroredTopicRecord struct {
 	Mirror string // v0+
 	// Zero if the source has no topic IDs.
 	SourceTopicId UUID // v0+
-	// The source's log start offsets when the copy began, by partition. Lower offsets were never expected.
+	// Where the copy began, by partition: at the source's log start offset, or at the end of an adopted log.
 	FirstOffsets []int64 // v0+
 	// A promotion is in progress, so nothing more is copied.
 	Promoting bool // v0+
@@ -186,6 +186,8 @@ const (
 	MirrorSkipped int8 = 2
 	// The source may have purged tombstones or markers after Offset before they were copied.
 	MirrorStale int8 = 3
+	// An adopted log could not be compared with the source, which has compacted the batch before Offset.
+	MirrorUnverified int8 = 4
 )
 
 // Default sets every field to Kafka's default.

@@ -90,6 +90,9 @@ type LeaderEpoch int32
 // ProducerID identifies an idempotent or transactional producer; -1 is none.
 type ProducerID int64
 
+// MinMirroredProducerID is the lowest ID that a mirror gives to a producer of its source. No cluster allocates that many.
+const MinMirroredProducerID ProducerID = 1 << 62
+
 // ProducerEpoch fences older incarnations of a producer; -1 is none.
 type ProducerEpoch int16
 
@@ -303,3 +306,9 @@ func (b Batch) setMaxTimestamp(t TimestampType, ms int64) {
 
 // seal writes the checksum.
 func (b Batch) seal() { binary.BigEndian.PutUint32(b[posCRC:], b.Checksum()) }
+
+// SetProducerID replaces the producer ID and recomputes the CRC, which the caller must have checked.
+func (b Batch) SetProducerID(id ProducerID) {
+	b.put64(posProducerID, int64(id))
+	b.seal()
+}

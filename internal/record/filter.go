@@ -127,6 +127,15 @@ func EmptyBatch(first, last Offset) Batch {
 	return headerOnly(h)
 }
 
+// GapBatch is like EmptyBatch for offsets whose records were removed on purpose. It has a timestamp in ms, which must not be
+// negative, and so is no placeholder.
+func GapBatch(first, last Offset, timestamp int64) Batch {
+	b := EmptyBatch(first, last)
+	b.put64(posMaxTimestamp, timestamp)
+	b.seal()
+	return b
+}
+
 // IsPlaceholder reports whether b was made by EmptyBatch. It needs only the header. A batch that compaction has emptied
 // differs in that it keeps its producer and its timestamp.
 func (b Batch) IsPlaceholder() bool {

@@ -327,6 +327,9 @@ func (c *call) checkWrite(records []coordinator.Record) error {
 	if err := c.authorizeRoute(); err != nil {
 		return err
 	}
+	if err := c.registry.opt.Store.Image().CheckNotMirrored(Topic); err != nil {
+		return notPermitted.errorf("%s", protocol.Detail(err))
+	}
 	if err := c.registry.checkTopic(); err != nil {
 		return toAPIError(err)
 	}

@@ -57,6 +57,7 @@ type AppendOptions struct {
 // offset assignment and a single write run under the lock.
 //
 // Invalid records yield a *record.Error. The other errors are those of a replica that does not lead (see Partition),
+// POLICY_VIOLATION for a mirrored topic,
 // NOT_ENOUGH_REPLICAS for acks=all while the ISR is below min.insync.replicas, and those of commitlog.Log.AppendLeader.
 // Nothing was appended after an error, unless the log directory stalled during the write: the records may then survive,
 // and only an idempotent producer's retry avoids a duplicate.
@@ -84,6 +85,9 @@ func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOption
 	defer p.mu.Unlock()
 	l, err := p.leaderLocked(-1)
 	if err != nil {
+		return Appended{}, err
+	}
+	if err := p.CheckNotMirrored(); err != nil {
 		return Appended{}, err
 	}
 	if o.AllISR && len(p.state.ISRState.ISR) < p.minISRLocked() {

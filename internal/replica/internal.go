@@ -45,13 +45,16 @@ func (p *Partition) Writable(epoch record.LeaderEpoch) (record.Offset, error) {
 // is large enough again.
 //
 // It fails, and appends nothing, if this replica does not lead in that epoch (see Partition), and with the errors of
-// commitlog.Log.AppendLeader.
+// CheckNotMirrored and commitlog.Log.AppendLeader.
 func (p *Partition) AppendInternal(b record.Batch, epoch record.LeaderEpoch, opt InternalAppend,
 ) (Appended, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	l, err := p.localLeaderLocked(epoch)
 	if err != nil {
+		return Appended{}, err
+	}
+	if err := p.CheckNotMirrored(); err != nil {
 		return Appended{}, err
 	}
 	a, err := p.log.AppendLeader(b, l.Epoch, commitlog.AppendOptions{

@@ -375,6 +375,11 @@ func (r *Replicas) affectedTopics(delta *metadata.Delta) []*topic {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	var out []*topic
+	for _, id := range delta.MirroredTopics {
+		if t := r.byID[id]; t != nil {
+			out = append(out, t)
+		}
+	}
 	for _, res := range delta.ChangedConfigs {
 		if res.Type == metadata.BrokerResource {
 			out = out[:0]

@@ -21,6 +21,9 @@ type topicConfig struct {
 	unclean bool
 	// leaderThrottled and followerThrottled are the replicas throttled on the leader and follower side.
 	leaderThrottled, followerThrottled throttledReplicas
+	// mirroredErr rejects all writes but those of the topic's mirror. It is nil for an ordinary topic.
+	mirroredErr error
+	isPromoting bool
 }
 
 func (r *Replicas) newTopicConfig(img *metadata.Image, name string) *topicConfig {
@@ -45,6 +48,9 @@ func (r *Replicas) newTopicConfig(img *metadata.Image, name string) *topicConfig
 	c.unclean = config.UncleanLeaderElectionEnable.In(l)
 	c.leaderThrottled = parseThrottled(config.LeaderReplicationThrottledReplicas.In(l), r.store.Self())
 	c.followerThrottled = parseThrottled(config.FollowerReplicationThrottledReplicas.In(l), r.store.Self())
+	if c.mirroredErr = img.CheckNotMirrored(name); c.mirroredErr != nil {
+		c.isPromoting = img.MirroredTopic(img.Topic(name).ID).Promoting
+	}
 	return c
 }
 

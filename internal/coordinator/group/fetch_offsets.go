@@ -83,6 +83,9 @@ func (m *StateMachine) fetchOffset(g group, r *FetchRequest, p FetchPartition) F
 		return out
 	}
 	out.Offset, out.LeaderEpoch, out.Metadata = o.offset, o.leaderEpoch, o.metadata
+	if o.leaderEpoch == copiedEpoch {
+		out.LeaderEpoch = -1
+	}
 	return out
 }
 

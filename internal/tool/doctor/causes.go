@@ -26,6 +26,7 @@ type advice struct {
 const (
 	showHealth  = "jocko cluster health"
 	showLagging = "jocko partition list --under-replicated"
+	showMirrors = "jocko mirror status"
 	showOffline = "jocko partition list --offline"
 )
 
@@ -91,6 +92,16 @@ var adviceByKind = map[health.Kind]advice{
 	},
 	health.ReplicaRepairing: {
 		check: "corruption", fix: "The brokers restore the records from other copies. Unless the files were deleted by hand, check the disk.",
+	},
+	health.MirrorSourceDown: {
+		check: "mirrors", show: showMirrors,
+		fix: "Restore the source, the route to it or the credentials, and the mirror resumes. If the source is lost, promote with --force.",
+	},
+	health.MirrorIncomplete: {check: "mirrors", show: showMirrors, fix: "Remove the cause that the evidence names. The rest is still copied."},
+	health.MirrorLagging:    {check: "mirrors", show: showMirrors, fix: "Raise the mirror's rate limit, its quota in the source, or the bandwidth."},
+	health.MirrorPaused:     {check: "mirrors", show: showMirrors, fix: "Resume it before the source deletes records that are not copied yet."},
+	health.MirrorSkipped: {
+		check: "mirrors", show: showMirrors, fix: "Neither cluster has those records. `jocko mirror dismiss` removes this notice.",
 	},
 	health.RecordsLost: {
 		check: "corruption", show: "jocko records trim --help",

@@ -1,0 +1,60 @@
+package broker
+
+import (
+	"context"
+	"strings"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// describeMirrorsTimeoutMs is below the time for which Jocko's tools wait, so that they receive the reason.
+const describeMirrorsTimeoutMs = 9000
+
+// describeMirrors returns the status of the named mirror or, for an empty name, of all.
+func (b *Broker) describeMirrors(ctx context.Context, rq *Request, name string) *protocol.ManageMirrorResponse {
+	if name == "" && rq.Image.MirrorCount() == 0 {
+		return new(protocol.ManageMirrorResponse)
+	}
+	return b.Controller.ManageMirror(ctx, &protocol.ManageMirrorRequest{Action: protocol.MirrorDescribe, Name: name}, describeMirrorsTimeoutMs)
+}
+
+// manageMirror serves the ManageMirrorRequest inside an authorized UpdateFeatures.
+func (b *Broker) manageMirror(ctx context.Context, rq *Request, m *protocol.UpdateFeaturesRequest) *protocol.UpdateFeaturesResponse {
+	var request protocol.ManageMirrorRequest
+	if err := protocol.DecodeEmbedded(m.Mirror, &request); err != nil {
+		return &protocol.UpdateFeaturesResponse{ErrorCode: int16(protocol.ErrInvalidRequest), ErrorMessage: new("Malformed mirror request.")}
+	}
+	resp := b.Controller.ManageMirror(ctx, &request, m.TimeoutMs)
+	b.logMirrorChange(rq, &request, resp)
+	return &protocol.UpdateFeaturesResponse{Mirror: protocol.EncodeEmbedded(resp)}
+}
+
+var mirrorActions = map[int8]string{
+	protocol.MirrorCreate: "create", protocol.MirrorAlter: "alter", protocol.MirrorPause: "pause", protocol.MirrorResume: "resume",
+	protocol.MirrorPromote: "promote", protocol.MirrorDismiss: "dismiss", protocol.MirrorDelete: "delete",
+}
+
+func (b *Broker) logMirrorChange(rq *Request, m *protocol.ManageMirrorRequest, resp *protocol.ManageMirrorResponse) {
+	code := protocol.Error(resp.ErrorCode)
+	switch {
+	case m.DryRun, m.Action == protocol.MirrorDescribe:
+	case code == protocol.ErrRequestTimedOut, rq.change.interrupted:
+		b.logTimedOutChange(rq, "mirror "+m.Name)
+	case code != 0, m.Action == protocol.MirrorPromote && len(resp.Blockers) > 0:
+	default:
+		fields := []any{"mirror", m.Name, "action", mirrorActions[m.Action], "force", m.Force, "topics", strings.Join(resp.Topics, " ")}
+		if r := b.image().Mirror(m.Name); r != nil {
+			fields = append(fields, "source", strings.Join(r.Bootstrap, ","), "config_file", r.ConfigFile,
+				"include", r.IncludeTopics, "exclude", r.ExcludeTopics, "skip_acls", r.SkipAcls, "adopt", r.Adopt)
+		}
+		b.changeLogger(rq).Info("mirror changed", fields...)
+	}
+}
+
+// CreateOffsetsTopic creates the group coordinator's topic, unless it exists, and waits until it is in the local image. It
+// fails with COORDINATOR_NOT_AVAILABLE, and can be retried.
+func (b *Broker) CreateOffsetsTopic(ctx context.Context) error {
+	rq := &Request{Image: b.image()}
+	_, err := b.createInternal(ctx, rq, offsetsTopic(b.config(rq)))
+	return err
+}

@@ -1,0 +1,112 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// Package mirror decides what a mirror needs, on the active controller's node. It calls the methods in this file directly,
+// so they fail once that node is deposed.
+
+// ManageMirror sends an operator's request to the active controller's node. Every failure is a response.
+func (c *Client) ManageMirror(ctx context.Context, m *protocol.ManageMirrorRequest, timeoutMs int32) *protocol.ManageMirrorResponse {
+	var resp *protocol.ManageMirrorResponse
+	err := requireMirrorRecords(c.store.Image()) // an older controller could not give the reason
+	if err == nil {
+		resp, err = send[*protocol.ManageMirrorResponse](ctx, c, m, timeoutMs)
+	}
+	if err != nil {
+		resp = new(protocol.ManageMirrorResponse)
+		resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(err)
+	}
+	return resp
+}
+
+// ReportMirrorIncidents returns when the incidents are in this node's image. After an error they may or may not be recorded.
+func (c *Client) ReportMirrorIncidents(ctx context.Context, m *protocol.ReportMirrorIncidentsRequest) error {
+	_, err := send[*protocol.ReportMirrorIncidentsResponse](ctx, c, m, defaultTimeoutMs)
+	return err
+}
+
+// UpdateMirrors commits the records that decide returns for the latest image. decide runs on the controller's goroutine. It
+// returns the error of decide, UNSUPPORTED_VERSION if a node cannot apply mirror records, NOT_CONTROLLER, or REQUEST_TIMED_OUT,
+// after which the outcome is unknown.
+func (c *Controller) UpdateMirrors(ctx context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error {
+	rejection, err := submit(ctx, c, func(img *metadata.Image) ([]metadata.Record, error) {
+		if err := requireMirrorRecords(img); err != nil {
+			return nil, err
+		}
+		records, err := decide(img)
+		if err != nil {
+			return nil, err
+		}
+		return records, nil
+	})
+	return cmp.Or(err, rejection)
+}
+
+// DecideTopicCopy returns the ID of the named topic, and the records that create it or extend it to the given partitions, and
+// that replace its configs. It may be called only from the function passed to UpdateMirrors. It fails like CreateTopics,
+// CreatePartitions and AlterConfigs.
+func (c *Controller) DecideTopicCopy(img *metadata.Image, name string, partitions int, configs config.Map,
+) (metadata.TopicID, []metadata.Record, error) {
+	t := img.Topic(name)
+	if t == nil {
+		return c.decideNewTopicCopy(img, name, partitions, configs)
+	}
+	broker := c.Broker(img)
+	policy := newTopicPolicy(img, broker)
+	resource := metadata.Resource{Type: metadata.TopicResource, Name: name}
+	if err := config.CheckTopic(configs, broker); err != nil {
+		return t.ID, nil, configError(err)
+	}
+	if err := policy.checkConfigChange(resource, configs); err != nil {
+		return t.ID, nil, err
+	}
+	records := configRecords(resource, img.Config(resource), configs)
+	if partitions <= len(t.Partitions) {
+		return t.ID, records, nil
+	}
+	growth := &protocol.CreatePartitionsRequestCreatePartitionsTopic{Name: name, Count: int32(partitions)}
+	added, err := growTopic(img, growth, newPlacer(img, c.Rand, c.diskStates(img)), policy)
+	return t.ID, append(records, added...), err
+}
+
+func (c *Controller) decideNewTopicCopy(img *metadata.Image, name string, partitions int, configs config.Map,
+) (metadata.TopicID, []metadata.Record, error) {
+	t := protocol.CreateTopicsRequestCreatableTopic{Name: name, NumPartitions: int32(partitions), ReplicationFactor: -1}
+	for key, value := range configs {
+		t.Configs = append(t.Configs, protocol.CreateTopicsRequestCreatableTopicConfig{Name: key, Value: &value})
+	}
+	request := &protocol.CreateTopicsRequest{Topics: []protocol.CreateTopicsRequestCreatableTopic{t}}
+	records, resp := createTopics(img, request, c.Broker(img), c.NewID, newPlacer(img, c.Rand, c.diskStates(img)), c.IgnoresCase)
+	result := resp.Topics[0]
+	if code := protocol.Error(result.ErrorCode); code != 0 {
+		return result.TopicId, nil, protocol.Reject(code, *cmp.Or(result.ErrorMessage, new(code.Error())))
+	}
+	return result.TopicId, records, nil
+}
+
+// checkMirroredConfigs rejects a client's change that the topic's mirror would undo.
+func checkMirroredConfigs(img *metadata.Image, r metadata.Resource, after map[string]string) error {
+	if r.Type != metadata.TopicResource {
+		return nil
+	}
+	err := img.CheckNotMirrored(r.Name)
+	if err == nil {
+		return nil
+	}
+	before := img.Config(r)
+	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(after)) {
+		if config.FollowsSource(name) && (before[name] != after[name] || has(before, name) != has(after, name)) {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,61 @@
+package group
+
+import (
+	"context"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/coordinator"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// copiedEpoch is stored as the leader epoch of an offset that a mirror copied, to distinguish it from local commits. Clients
+// receive -1: with one of the source's epochs, they would detect a truncation (KIP-320) and stall or rewind.
+const copiedEpoch = -1000
+
+// copyRenewal is the age at which an unchanged copy is written again, so that it does not expire soon after a promotion.
+const copyRenewal = time.Hour
+
+// CopyOffsets stores the offsets that a group has in a mirror's source. It never moves a group that has members, nor one back
+// from an offset that was committed in this cluster. kept counts the offsets that differ for those reasons. Errors are from
+// coordinator.Do.
+func (c *Coordinator) CopyOffsets(ctx context.Context, r *protocol.CopyGroupOffsetsRequest) (kept int32, err error) {
+	sh, err := c.Shard(r.GroupId)
+	if err != nil {
+		return 0, err
+	}
+	return coordinator.Do(ctx, sh, func(a *coordinator.Response[int32]) ([]coordinator.Record, error) {
+		records, kept := sh.StateMachine().(*StateMachine).copyOffsets(r)
+		a.Set(kept)
+		return records, nil
+	})
+}
+
+func (m *StateMachine) copyOffsets(r *protocol.CopyGroupOffsetsRequest) (records []coordinator.Record, kept int32) {
+	_, inUse := m.checkCommit(Client{Version: protocol.OffsetCommit.MaxVersion()}, &CommitRequest{Group: r.GroupId, Epoch: -1})
+	img := m.options.Store.Image()
+	now := m.sh.Now().UnixMilli()
+	for _, o := range r.Offsets {
+		current, exists := m.offsets.byGroup[r.GroupId][protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}]
+		exists = exists && !isStaleTopicID(current.topicID, o.TopicId)
+		isLocal := exists && current.leaderEpoch != copiedEpoch
+		isSame := exists && current.offset == o.CommittedOffset
+		switch {
+		case img.MirroredTopic(o.TopicId) == nil: // the request was delayed past the promotion
+		case inUse != nil, isLocal && current.offset >= o.CommittedOffset:
+			if !isSame {
+				kept++
+			}
+		case isSame && current.metadata == o.Metadata && now-current.committed < copyRenewal.Milliseconds():
+		default:
+			records = append(records, coordinator.Record{
+				Key: &protocol.OffsetCommitKey{Group: r.GroupId, Topic: o.Topic, Partition: o.Partition},
+				Value: &protocol.OffsetCommitValue{
+					Offset: o.CommittedOffset, LeaderEpoch: copiedEpoch, Metadata: o.Metadata, TopicId: o.TopicId,
+					CommitTimestamp: now, ExpireTimestamp: -1,
+				},
+				Version: 4,
+			})
+		}
+	}
+	return records, kept
+}

@@ -1,0 +1,363 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/zeebo/xxh3"
+
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/throttle"
+	"github.com/travisjeffery/jocko/internal/timing"
+)
+
+const (
+	// sampleInterval is how often a copier measures its rates, and the lag of the partitions that it does not fetch.
+	sampleInterval = 3 * time.Second
+	// assignInterval is the shortest time between two requests for the source's leaders.
+	assignInterval = 50 * time.Millisecond
+)
+
+var retryPolicy = timing.Backoff{Min: 100 * time.Millisecond, Max: 3 * time.Second}
+
+// A copier assigns the mirrored partitions that this broker leads to fetchers.
+type copier struct {
+	*link
+	changed     signal
+	rate        throttle.Rate
+	fetchBytes  atomic.Int32
+	copiedBytes atomic.Int64
+	partitions  atomic.Pointer[map[*replica.Partition]*partition] // replaced, never modified
+	lastSample  atomic.Pointer[sample]
+
+	fetchers map[route]*fetcher
+	wg       sync.WaitGroup
+}
+
+// A sample is a copier's progress at one time, and its rates since the previous one.
+type sample struct {
+	at             time.Time
+	copiedBytes    int64
+	lagRecords     int64
+	bytesPerSecond int64
+	// catchUpRate is the smoothed decrease of lagRecords per second.
+	catchUpRate float64
+	// gainedAt is when the copy was last recent or catching up.
+	gainedAt time.Time
+}
+
+func newCopier(l *link) *copier {
+	c := &copier{link: l, changed: newSignal(), fetchers: make(map[route]*fetcher)}
+	c.partitions.Store(new(map[*replica.Partition]*partition))
+	c.lastSample.Store(&sample{at: time.Now(), gainedAt: time.Now()})
+	return c
+}
+
+func (c *copier) run(ctx context.Context) {
+	defer c.wg.Wait()
+	for ctx.Err() == nil {
+		img := c.Store.Image()
+		r := c.record(img)
+		if r == nil {
+			return
+		}
+		isSettled := c.updatePartitions(img, r)
+		idle := c.listIdle()
+		if !c.reportIncidents(ctx, idle) {
+			c.assign(ctx, img, r, idle)
+		}
+		if time.Since(c.lastSample.Load().at) >= sampleInterval {
+			c.measureIdle(ctx, r)
+			c.takeSample()
+		}
+		sleep(ctx, assignInterval)
+		if isSettled {
+			c.changed.wait(ctx, sampleInterval)
+		} else {
+			c.changed.wait(ctx, 4*assignInterval)
+		}
+	}
+}
+
+// updatePartitions applies the metadata. It reports whether every partition that should be fetched is assigned.
+func (c *copier) updatePartitions(img *metadata.Image, r *protocol.MirrorRecord) (isSettled bool) {
+	isSettled = true
+	previous := *c.partitions.Load()
+	current := make(map[*replica.Partition]*partition, len(previous))
+	leaders := map[metadata.BrokerID]bool{c.Store.Self(): true}
+	for t, mirrored := range img.MirroredTopics(c.name) {
+		for _, mp := range t.Partitions {
+			leaders[mp.Leader] = true
+			if mp.Leader != c.Store.Self() {
+				continue
+			}
+			local, err := c.Replicas.ByID(t.ID, mp.ID)
+			if err != nil {
+				isSettled = false
+				continue
+			}
+			p := previous[local]
+			if p == nil || p.epoch != mp.LeaderEpoch || p.log != local.Log() {
+				p = newPartition(local, mp.LeaderEpoch, r, mirrored)
+			}
+			if p == nil {
+				isSettled = false
+				continue
+			}
+			p.isWanted.Store(!r.Paused && !mirrored.Promoting && !hasDiverged(mirrored, mp.ID))
+			isSettled = isSettled && p.isAssigned.Load() == p.isWanted.Load()
+			current[local] = p
+		}
+	}
+	for local, p := range previous {
+		if current[local] != p {
+			p.isWanted.Store(false)
+		}
+	}
+	c.partitions.Store(&current)
+	delete(leaders, metadata.NoLeader)
+	c.setRateLimit(r.RateLimit, len(leaders))
+	return isSettled
+}
+
+// setRateLimit gives each broker that leads partitions an equal part, which needs no protocol between them.
+func (c *copier) setRateLimit(total int64, brokers int) {
+	limit := int64(throttle.Unbounded)
+	if total > 0 {
+		limit = max(total/int64(brokers), 1)
+	}
+	c.rate.Set(limit)
+	c.fetchBytes.Store(int32(min(max(limit/4, minFetchBytes), maxFetchBytes)))
+}
+
+// newPartition returns nil if the replica does not lead in the epoch yet.
+func newPartition(local *replica.Partition, epoch record.LeaderEpoch, r *protocol.MirrorRecord, mirrored *protocol.MirroredTopicRecord,
+) *partition {
+	log := local.Log()
+	if _, _, err := local.BoundsAsLeader(epoch); err != nil || log == nil {
+		return nil
+	}
+	written := log.LastWriteTime()
+	p := &partition{
+		TopicPartition: protocol.TopicPartition{Topic: local.Topic, Partition: local.Index},
+		replica:        local, log: log, epoch: epoch, seed: xxh3.HashString(r.SourceClusterId),
+		position: position{purgesFrom: written},
+		progress: progress{source: bounds{-1, -1}, completeAt: written, targetAt: written},
+	}
+	if int(local.Index) < len(mirrored.FirstOffsets) {
+		p.first = record.Offset(mirrored.FirstOffsets[local.Index])
+	}
+	return p
+}
+
+// listIdle returns the partitions that no fetcher owns.
+func (c *copier) listIdle() (idle []*partition) {
+	for _, p := range *c.partitions.Load() {
+		if !p.isAssigned.Load() {
+			idle = append(idle, p)
+		}
+	}
+	return idle
+}
+
+// recordFailure schedules the next attempt for a partition that the caller owns. err may be nil.
+func (c *copier) recordFailure(p *partition, err error) {
+	if i, ok := errors.AsType[incident](err); ok {
+		p.unreported = &i
+		return
+	}
+	if err == nil || errors.Is(err, errStopped) {
+		return
+	}
+	p.backoff = retryPolicy.Next(p.backoff)
+	p.retryAt = time.Now().Add(p.backoff)
+	if p.setProblem(err) {
+		c.logger.Warn("cannot copy mirrored partition; retrying", "topic", p.Topic, "partition", p.Partition, "error", err)
+	}
+}
+
+// reportIncidents records the partitions' incidents in the metadata, and reports whether that has changed it.
+func (c *copier) reportIncidents(ctx context.Context, idle []*partition) bool {
+	var req protocol.ReportMirrorIncidentsRequest
+	var affected []*partition
+	for _, p := range idle {
+		if i := p.unreported; i != nil {
+			affected = append(affected, p)
+			req.Incidents = append(req.Incidents, protocol.ReportMirrorIncidentsRequestIncident{
+				TopicId: p.replica.TopicID, Partition: p.Partition, Kind: i.Kind, Offset: i.Offset, EndOffset: i.EndOffset,
+			})
+		}
+	}
+	if len(affected) == 0 {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if c.ControllerClient.ReportMirrorIncidents(ctx, &req) != nil {
+		return false // the partitions wait for the next attempt, and the health report shows that there is no controller
+	}
+	for _, p := range affected {
+		c.logger.Warn("mirrored partition has an incident", "topic", p.Topic, "partition", p.Partition, "incident", p.unreported.Error())
+		p.unreported = nil
+		p.setProblem(nil)
+	}
+	return true
+}
+
+func listTopics(partitions []*partition) []string {
+	names := make(map[string]bool)
+	for _, p := range partitions {
+		names[p.Topic] = true
+	}
+	return sortedKeys(names)
+}
+
+// assign gives the idle partitions that are due to the fetchers of their leaders in the source.
+func (c *copier) assign(ctx context.Context, img *metadata.Image, r *protocol.MirrorRecord, idle []*partition) {
+	due := slices.DeleteFunc(idle, func(p *partition) bool {
+		return !p.isWanted.Load() || p.unreported != nil || time.Now().Before(p.retryAt)
+	})
+	if len(due) == 0 {
+		return
+	}
+	view, err := c.source.describe(ctx, r, listTopics(due))
+	if err != nil {
+		for _, p := range due {
+			c.recordFailure(p, err)
+		}
+		return
+	}
+	routed := make(map[route][]*partition)
+	for _, p := range due {
+		to, err := p.prepare(view, img.MirroredTopic(p.replica.TopicID))
+		if err != nil {
+			c.recordFailure(p, err)
+			continue
+		}
+		p.isAssigned.Store(true)
+		routed[to] = append(routed[to], p)
+	}
+	maps.DeleteFunc(c.fetchers, func(to route, _ *fetcher) bool { return to.client != view.client }) // they end with their client
+	for to, partitions := range routed {
+		if f := c.fetchers[to]; f != nil && f.add(partitions) {
+			continue
+		}
+		f := &fetcher{copier: c, route: to, inbox: partitions, assigned: make(map[fetchKey]*partition)}
+		c.fetchers[to] = f
+		c.wg.Go(func() { f.run(ctx) })
+	}
+}
+
+// prepare resets the position for an assignment, and returns the route to the source's leader.
+func (p *partition) prepare(view *sourceView, mirrored *protocol.MirroredTopicRecord) (route, error) {
+	t, err := view.findTopic(p.Topic, mirrored.SourceTopicId)
+	if err != nil {
+		return route{}, err
+	}
+	if int(p.Partition) >= len(t.Partitions) || t.Partitions[p.Partition].Leader < 0 {
+		return route{}, explainCode(kerr.LeaderNotAvailable.Code)
+	}
+	p.end = p.log.End()
+	if p.log.HighWatermark() < p.end {
+		return route{}, errUnreplicated
+	}
+	leader := &t.Partitions[p.Partition]
+	p.sourceID = t.TopicID
+	p.sourceEpoch = leader.LeaderEpoch
+	p.isVerified = p.end == 0 || p.skipTo > p.end
+	p.isStale = findIncident(mirrored, p.Partition, protocol.MirrorStale) >= 0
+	p.sent = -1
+	p.advancedAt = time.Now()
+	p.pending = replica.Appended{Committed: true}
+	return route{client: view.client, broker: leader.Leader, byName: !view.fetchesByID || p.sourceID == protocol.UUID{}}, nil
+}
+
+// measureIdle keeps the lag of paused and failed partitions current. It also notices the return of a source that no
+// assignment is waiting for.
+func (c *copier) measureIdle(ctx context.Context, r *protocol.MirrorRecord) {
+	idle := c.listIdle()
+	if len(idle) == 0 && c.source.problem() == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, sampleInterval)
+	defer cancel()
+	if view, err := c.source.describe(ctx, r, listTopics(idle)); err == nil {
+		updateBounds(ctx, view.client, idle)
+	}
+}
+
+// updateBounds is listBounds, and records the results in the partitions.
+func updateBounds(ctx context.Context, client *kgo.Client, partitions []*partition) map[protocol.TopicPartition]bounds {
+	var ids []protocol.TopicPartition
+	for _, p := range partitions {
+		ids = append(ids, p.TopicPartition)
+	}
+	at := time.Now()
+	listed := listBounds(ctx, client, ids)
+	for _, p := range partitions {
+		if b, ok := listed[p.TopicPartition]; ok {
+			p.setSource(b, at)
+		}
+	}
+	return listed
+}
+
+func (c *copier) takeSample() {
+	previous := c.lastSample.Load()
+	current := c.summarize()
+	s := &sample{at: time.Now(), copiedBytes: c.copiedBytes.Load(), lagRecords: current.lagRecords, gainedAt: previous.gainedAt}
+	seconds := s.at.Sub(previous.at).Seconds()
+	s.bytesPerSecond = int64(float64(s.copiedBytes-previous.copiedBytes) / seconds)
+	s.catchUpRate = float64(previous.lagRecords-s.lagRecords) / seconds
+	if previous.catchUpRate > 0 && s.bytesPerSecond > 0 {
+		s.catchUpRate = (s.catchUpRate + 3*previous.catchUpRate) / 4
+	}
+	if s.catchUpRate > 0 || current.lag < maxHealthyLag {
+		s.gainedAt = s.at
+	}
+	c.lastSample.Store(s)
+}
+
+// A summary is the state of all of a copier's partitions.
+type summary struct {
+	lagRecords int64
+	lag        time.Duration
+	etaMs      int64 // -1 if the lag does not decrease
+	failed     int
+	problems   findings
+}
+
+// summarize does not block.
+func (c *copier) summarize() summary {
+	img := c.Store.Image()
+	s := summary{problems: findings{}}
+	for _, p := range *c.partitions.Load() {
+		state := p.readProgress()
+		s.lagRecords += state.source.countMissing(int64(p.log.HighWatermark()))
+		s.lag = max(s.lag, state.lag())
+		if text := state.problem.describe(); text != "" && p.isWanted.Load() {
+			s.failed++
+			s.problems.add(partitionName(p.Topic, p.Partition), text)
+		} else if mirrored := img.MirroredTopic(p.replica.TopicID); mirrored != nil && hasDiverged(mirrored, p.Partition) {
+			s.failed++
+		}
+	}
+	switch rate := c.lastSample.Load().catchUpRate; {
+	case s.lag == 0:
+	case rate > 0:
+		s.etaMs = int64(1000 * float64(s.lagRecords) / rate)
+	default:
+		s.etaMs = -1
+	}
+	return s
+}

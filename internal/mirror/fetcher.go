@@ -1,0 +1,321 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/redact"
+)
+
+const (
+	maxFetchWait  = 500 * time.Millisecond
+	maxFetchBytes = 2 << 20
+	minFetchBytes = 16 << 10
+	// linger is the interval between fetches that are not full. Without it, each produced batch would cost a round trip.
+	linger = 10 * time.Millisecond
+	// commitWait is how long the slow follower of one partition may delay the others.
+	commitWait = time.Second
+	// stallTime is how long a partition may receive nothing, although it is not complete, before it is examined.
+	stallTime = 2 * time.Second
+)
+
+// A fetcher copies the partitions that one broker of the source leads, in one fetch session (KIP-227). It returns a partition
+// to the copier after any error.
+type fetcher struct {
+	*copier
+	route
+
+	inboxMu  sync.Mutex
+	inbox    []*partition
+	hasEnded bool
+
+	assigned     map[fetchKey]*partition
+	forgotten    []fetchKey
+	sessionID    int32
+	sessionEpoch int32
+}
+
+// A route identifies a fetcher.
+type route struct {
+	client *kgo.Client
+	broker int32
+	byName bool // the source has no topic IDs, or its Fetch does not support them
+}
+
+// A fetchKey identifies a partition in a Fetch. Either name or id is set.
+type fetchKey struct {
+	name  string
+	id    protocol.UUID
+	index int32
+}
+
+func (f *fetcher) keyOf(p *partition) fetchKey {
+	if f.byName {
+		return fetchKey{name: p.Topic, index: p.Partition}
+	}
+	return fetchKey{id: p.sourceID, index: p.Partition}
+}
+
+// add assigns partitions, unless the fetcher has ended.
+func (f *fetcher) add(partitions []*partition) bool {
+	f.inboxMu.Lock()
+	defer f.inboxMu.Unlock()
+	if !f.hasEnded {
+		f.inbox = append(f.inbox, partitions...)
+	}
+	return !f.hasEnded
+}
+
+// updateAssignment reports whether any partition remains. Otherwise the fetcher has ended.
+func (f *fetcher) updateAssignment() bool {
+	f.inboxMu.Lock()
+	defer f.inboxMu.Unlock()
+	for _, p := range f.inbox {
+		f.assigned[f.keyOf(p)] = p
+	}
+	f.inbox = nil
+	for _, p := range f.assigned {
+		if !p.isWanted.Load() {
+			f.remove(p, nil)
+		}
+	}
+	f.hasEnded = len(f.assigned) == 0
+	return !f.hasEnded
+}
+
+func (f *fetcher) remove(p *partition, err error) {
+	delete(f.assigned, f.keyOf(p))
+	f.forgotten = append(f.forgotten, f.keyOf(p))
+	f.recordFailure(p, err)
+	p.release()
+	f.changed.notify()
+}
+
+func (f *fetcher) run(ctx context.Context) {
+	for ctx.Err() == nil && f.updateAssignment() {
+		if delay := f.rate.Delay(); delay > 0 {
+			sleep(ctx, delay)
+			continue
+		}
+		if err := f.fetch(ctx); err != nil {
+			for _, p := range f.assigned {
+				f.remove(p, fmt.Errorf("cannot fetch from broker %d of the source: %w", f.broker, redact.Error(err)))
+			}
+			f.sessionEpoch = 0
+		}
+	}
+}
+
+// fetchByName is a Fetch of a version before topic IDs (KIP-516).
+type fetchByName struct{ *kmsg.FetchRequest }
+
+func (fetchByName) MaxVersion() int16 { return 12 }
+
+func (f *fetcher) send(ctx context.Context, req *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
+	var wire kmsg.Request = req
+	if f.byName {
+		wire = fetchByName{req}
+	}
+	resp, err := f.client.Broker(int(f.broker)).Request(ctx, wire)
+	if err != nil {
+		return nil, err
+	}
+	fetched := resp.(*kmsg.FetchResponse)
+	return fetched, kerr.ErrorForCode(fetched.ErrorCode)
+}
+
+// newFetch returns a request without a session. It reads uncommitted records, because the last stable offset can lie between a
+// committed transaction and its marker.
+func newFetch(partitions []*partition) *kmsg.FetchRequest {
+	req := kmsg.NewPtrFetchRequest()
+	positions := make(map[string]int)
+	for _, p := range partitions {
+		at, isListed := positions[p.Topic]
+		if !isListed {
+			at = len(req.Topics)
+			positions[p.Topic] = at
+			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: p.Topic, TopicID: p.sourceID})
+		}
+		entry := kmsg.NewFetchRequestTopicPartition()
+		entry.Partition = p.Partition
+		entry.CurrentLeaderEpoch = p.sourceEpoch // so that an election, which may truncate the source, causes a verification
+		entry.FetchOffset = p.fetchOffset()
+		entry.PartitionMaxBytes = maxFetchBytes
+		req.Topics[at].Partitions = append(req.Topics[at].Partitions, entry)
+	}
+	return req
+}
+
+// nextRequest returns the session's next request. If the source grants no session, the random order of the map keeps any
+// partition from starving.
+func (f *fetcher) nextRequest() *kmsg.FetchRequest {
+	var changed []*partition
+	for _, p := range f.assigned {
+		if f.sessionEpoch == 0 || p.sent != p.fetchOffset() {
+			p.sent = p.fetchOffset()
+			changed = append(changed, p)
+		}
+	}
+	req := newFetch(changed)
+	req.SessionID = f.sessionID
+	req.SessionEpoch = f.sessionEpoch
+	req.MaxWaitMillis = int32(maxFetchWait.Milliseconds())
+	req.MinBytes = 1
+	req.MaxBytes = f.fetchBytes.Load()
+	for _, key := range f.forgotten {
+		if f.sessionEpoch > 0 && f.assigned[key] == nil {
+			req.ForgottenTopics = append(req.ForgottenTopics,
+				kmsg.FetchRequestForgottenTopic{Topic: key.name, TopicID: key.id, Partitions: []int32{key.index}})
+		}
+	}
+	f.forgotten = nil
+	return req
+}
+
+// fetch sends one request and handles its response. An error ends the session.
+func (f *fetcher) fetch(ctx context.Context) error {
+	req := f.nextRequest()
+	sentAt := time.Now()
+	resp, err := f.send(ctx, req)
+	if err != nil {
+		return err
+	}
+	if !f.isRunning(f.Store.Image()) {
+		return errStopped
+	}
+	f.sessionID = resp.SessionID
+	f.sessionEpoch = f.sessionEpoch%math.MaxInt32 + 1
+	if f.sessionID == 0 {
+		f.sessionEpoch = 0
+	}
+	if resp.ThrottleMillis > 0 && len(resp.Topics) == 0 { // it shows nothing of the partitions, and kgo delays the next request
+		return nil
+	}
+	received, pause := f.copyResponse(ctx, resp, sentAt)
+	f.rate.Record(received)
+	if received < int(req.MaxBytes)/2 { // otherwise a partition may just be waiting for space in a response
+		f.examineStalled(ctx)
+		pause = max(pause, linger-time.Since(sentAt))
+	}
+	sleep(ctx, pause)
+	return nil
+}
+
+var errStopped = errors.New("the mirror has been paused, promoted or deleted")
+
+// copyResponse returns the bytes of records in a response, and the pause that a nearly full disk requires.
+func (f *fetcher) copyResponse(ctx context.Context, resp *kmsg.FetchResponse, sentAt time.Time) (received int, pause time.Duration) {
+	var outOfRange []*partition
+	deadline := time.Now().Add(commitWait)
+	now := f.Now()
+	for _, t := range resp.Topics {
+		for i := range t.Partitions {
+			data := &t.Partitions[i]
+			received += len(data.RecordBatches)
+			p := f.assigned[fetchKey{t.Topic, t.TopicID, data.Partition}]
+			switch {
+			case p == nil:
+			case data.ErrorCode == kerr.OffsetOutOfRange.Code:
+				outOfRange = append(outOfRange, p)
+			case data.ErrorCode != 0:
+				f.remove(p, explainCode(data.ErrorCode))
+			case len(data.RecordBatches) == 0:
+				p.setSource(bounds{data.LogStartOffset, data.HighWatermark}, sentAt)
+			default:
+				p.setSource(bounds{data.LogStartOffset, data.HighWatermark}, sentAt)
+				copied, err := p.copyBatches(ctx, data.RecordBatches, deadline, now)
+				f.copiedBytes.Add(int64(copied))
+				pause = max(pause, p.pending.Throttle)
+				if err != nil {
+					f.remove(p, err)
+				}
+			}
+		}
+	}
+	f.checkBounds(ctx, outOfRange)
+	for _, p := range f.assigned {
+		if !p.isVerified {
+			continue
+		}
+		if err := p.followStart(p.confirm(sentAt), now); err != nil {
+			f.remove(p, err)
+		}
+	}
+	return received, pause
+}
+
+var errNoBounds = errors.New("the source does not return the partition's offsets")
+
+// checkBounds compares the partitions' positions with the source's bounds, and returns those that remain assigned.
+func (f *fetcher) checkBounds(ctx context.Context, partitions []*partition) (remaining []*partition) {
+	listed := updateBounds(ctx, f.client, partitions)
+	for _, p := range partitions {
+		err := errNoBounds
+		if b, ok := listed[p.TopicPartition]; ok {
+			err = p.checkBounds(b)
+		}
+		if err != nil {
+			f.remove(p, err)
+			continue
+		}
+		remaining = append(remaining, p)
+	}
+	return remaining
+}
+
+// examineStalled handles the partitions for which the source returns neither records nor an error: it has lost the last batch,
+// or compaction has removed everything up to its end.
+func (f *fetcher) examineStalled(ctx context.Context) {
+	var stalled []*partition
+	now := time.Now()
+	for _, p := range f.assigned {
+		if now.Sub(p.advancedAt) > stallTime {
+			p.advancedAt = now
+			stalled = append(stalled, p)
+		}
+	}
+	for _, p := range f.checkBounds(ctx, stalled) {
+		if err := f.skipCompactedTail(ctx, p); err != nil {
+			f.remove(p, err)
+		}
+	}
+}
+
+// skipCompactedTail advances to the source's end if no batch is left before it. Only a fetch of that one partition shows that.
+// In a topic that is not compacted, an empty response may also mean that tiered storage was slow.
+func (f *fetcher) skipCompactedTail(ctx context.Context, p *partition) error {
+	cfg := p.log.Config()
+	end := p.readProgress().source.end
+	if !cfg.Compact || p.fetchOffset() >= end {
+		return nil
+	}
+	req := newFetch([]*partition{p})
+	req.MaxBytes = minFetchBytes
+	resp, err := f.send(ctx, req)
+	if err != nil || resp.ThrottleMillis > 0 || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return redact.Error(err)
+	}
+	data := &resp.Topics[0].Partitions[0]
+	if data.ErrorCode != 0 || len(data.RecordBatches) > 0 || data.HighWatermark != end {
+		return nil
+	}
+	if !p.isVerified {
+		if err := p.skipVerification(); err != nil {
+			return err
+		}
+	}
+	if int64(p.end) < end && p.mayMissPurges(&cfg) {
+		return p.newIncident(protocol.MirrorStale, p.end, p.end)
+	}
+	return p.fillGap(record.Offset(end), 0, f.Now())
+}

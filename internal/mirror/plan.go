@@ -1,0 +1,263 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/redact"
+)
+
+// maxListed is the number of names in a note that an operator has to act on.
+const maxListed = 100
+
+// A planner finds out what a new mirror would copy. It changes nothing.
+type planner struct {
+	*link
+	set    *settings
+	view   *sourceView
+	img    *metadata.Image
+	topics []string
+	response
+}
+
+func (l *link) plan(ctx context.Context, set *settings, view *sourceView) *response {
+	p := &planner{link: l, set: set, view: view, img: l.Store.Image()}
+	p.topics = set.selectTopics(p.img, view)
+	p.Plan.SourceClusterId = view.clusterID
+	p.checkSelection()
+	p.checkTopics(ctx)
+	p.measureTopics(ctx)
+	p.checkSpace(ctx)
+	p.checkGroups(ctx)
+	p.checkACLs(ctx)
+	p.checkUsers(ctx)
+	p.checkQuotas(ctx)
+	return &p.response
+}
+
+func (p *planner) note(format string, args ...any) {
+	p.Notes = append(p.Notes, fmt.Sprintf(format, args...))
+}
+
+// noteList does nothing for an empty list.
+func (p *planner) noteList(text string, names []string) {
+	if len(names) > 0 {
+		p.note("%s: %s", text, abbreviate(names, maxListed))
+	}
+}
+
+func (p *planner) block(err error) {
+	if err != nil {
+		p.Blockers = append(p.Blockers, err.Error())
+	}
+}
+
+func (p *planner) checkSelection() {
+	all := sortedKeys(p.view.topics)
+	for _, re := range slices.Concat(p.set.topics.include, p.set.topics.exclude) {
+		if !slices.ContainsFunc(all, func(name string) bool { return matchesWhole(re, name) }) {
+			p.note("%q matches no topic; a pattern is a regular expression for the whole name, such as 'orders.*'", re)
+		}
+	}
+	reserved := slices.DeleteFunc(all, func(name string) bool {
+		return metadata.IsInternal(name) || !p.set.topics.selects(name) || !p.set.isReserved(name)
+	})
+	p.noteList("topics that begin with __ are copied only for an --include that does too", reserved)
+	if p.set.ConfigFile != "" || len(p.topics) == 0 {
+		p.note("the source hides the topics on which the mirror's user lacks DESCRIBE, so check that none is missing")
+	}
+	if len(p.set.Bootstrap) == 1 && len(p.view.brokers) > 1 {
+		p.note("give --from the addresses of several brokers, or a node that restarts cannot connect while %s is down", p.set.Bootstrap[0])
+	}
+}
+
+func (p *planner) checkTopics(ctx context.Context) {
+	blockers := findings{}
+	notes := findings{}
+	for chunk := range slices.Chunk(p.planTopics(ctx, p.set, p.view), maxConcurrency) {
+		rejections := make([]error, len(chunk))
+		err := p.Controller.UpdateMirrors(ctx, func(img *metadata.Image) ([]metadata.Record, error) {
+			for i, c := range chunk {
+				if rejections[i] = c.err; c.err == nil {
+					_, rejections[i] = p.decideTopic(img, c)
+				}
+			}
+			return nil, nil
+		})
+		if err != nil {
+			p.block(err)
+			return
+		}
+		for i, c := range chunk {
+			if rejections[i] != nil {
+				blockers.add(c.name, rejections[i].Error())
+			} else if c.local != nil {
+				notes.add(c.name, "the local topic becomes the copy, and read-only")
+			}
+			for _, name := range c.dropped {
+				notes.add(c.name, "the config "+name+" is not copied")
+			}
+			if slices.Contains(c.dropped, config.RemoteStorageEnable.Name) {
+				notes.add(c.name, "records in tiered storage are copied too, but their size is not counted")
+			}
+		}
+	}
+	for _, name := range p.listUnreadable(ctx) {
+		blockers.add(name, errReadDenied.Error())
+	}
+	p.Blockers = append(p.Blockers, blockers.lines()...)
+	p.Notes = append(p.Notes, notes.lines()...)
+}
+
+// listUnreadable returns the selected topics whose authorized operations (KIP-430) are known, and lack READ.
+func (p *planner) listUnreadable(ctx context.Context) (names []string) {
+	req := kmsg.NewPtrMetadataRequest()
+	req.IncludeTopicAuthorizedOperations = true
+	resp, err := req.RequestWith(ctx, p.view.client)
+	if err != nil {
+		p.block(explainConnection(p.set.MirrorRecord, err))
+		return nil
+	}
+	for _, t := range resp.Topics {
+		if t.Topic != nil && t.AuthorizedOperations > 0 && t.AuthorizedOperations&(1<<kmsg.ACLOperationRead) == 0 && p.set.selectsTopic(p.img, *t.Topic) {
+			names = append(names, *t.Topic)
+		}
+	}
+	return names
+}
+
+func (p *planner) measureTopics(ctx context.Context) {
+	sizes := make(map[protocol.TopicPartition]int64)
+	dirs, _ := kadm.NewClient(p.view.client).DescribeAllLogDirs(ctx, nil) // other brokers have replicas too
+	dirs.Each(func(d kadm.DescribedLogDir) {
+		d.Topics.Each(func(replica kadm.DescribedLogDirPartition) {
+			tp := protocol.TopicPartition{Topic: replica.Topic, Partition: replica.Partition}
+			sizes[tp] = max(sizes[tp], replica.Size)
+		})
+	})
+	source := listBounds(ctx, p.view.client, p.view.listPartitions(p.topics))
+	factor := int64(config.ReplicationFactor(p.Config(p.img), p.img.RemainingBrokerCount()))
+	var weaker []string
+	for _, name := range p.topics {
+		t := protocol.ManageMirrorResponsePlannedTopic{Name: name, PartitionCount: int32(len(p.view.topics[name].Partitions))}
+		for _, tp := range p.view.listPartitions([]string{name}) {
+			t.Records += source[tp].countMissing(0)
+			t.Bytes += sizes[tp]
+		}
+		if p.img.Topic(name) == nil || !p.set.Adopt {
+			p.Plan.RequiredBytes += t.Bytes * factor
+		}
+		if len(sizes) == 0 {
+			t.Bytes = -1
+		}
+		if t.PartitionCount > 0 && len(p.view.topics[name].Partitions[0].Replicas) > int(factor) {
+			weaker = append(weaker, name)
+		}
+		p.Plan.Topics = append(p.Plan.Topics, t)
+	}
+	if len(weaker) > 0 {
+		p.note("%s: the copy gets this cluster's default replication factor, %d, which is lower than the source's", abbreviate(weaker, 8), factor)
+	}
+	if len(sizes) == 0 && len(p.topics) > 0 {
+		p.Plan.RequiredBytes = -1
+		p.note("the source does not report sizes, which needs DESCRIBE on the cluster")
+	}
+}
+
+// checkSpace compares the total size with the space up to which the brokers accept new replicas.
+func (p *planner) checkSpace(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	for b := range p.img.DataBrokers() {
+		resp, err := p.Nodes.Call(ctx, b.ID, new(protocol.DescribeReplicaUsageRequest))
+		if err != nil {
+			p.Plan.AvailableBytes = -1
+			p.note("the free space is unknown, because broker %d does not respond", b.ID)
+			return
+		}
+		usage := resp.Message.(*protocol.DescribeReplicaUsageResponse)
+		available := usage.CopyLimitBytes
+		for _, r := range usage.Replicas {
+			available -= r.Bytes
+		}
+		p.Plan.AvailableBytes += max(available, 0)
+	}
+	if p.Plan.RequiredBytes > p.Plan.AvailableBytes {
+		p.block(fmt.Errorf("the copy does not fit: its replicas need %s, and the brokers have %s",
+			config.HumanBytes(p.Plan.RequiredBytes), config.HumanBytes(p.Plan.AvailableBytes)))
+	}
+}
+
+func (p *planner) checkGroups(ctx context.Context) {
+	groups, err := readGroups(ctx, p.set, p.view, p.topics, nil)
+	p.block(err)
+	p.Plan.GroupCount = int32(len(groups))
+	listed, _ := kadm.NewClient(p.view.client).ListGroups(ctx) // readGroups has reported an error
+	shareGroups := slices.DeleteFunc(listed.Groups(), func(id string) bool { return listed[id].ProtocolType != shareProtocolType })
+	p.noteList("the positions of share groups are not copied", shareGroups)
+	if p.Plan.RequiredBytes < 0 {
+		p.note("without DESCRIBE on the cluster, the source also hides the groups on which the mirror's user lacks DESCRIBE")
+	}
+}
+
+func (p *planner) checkACLs(ctx context.Context) {
+	source, err := readACLs(ctx, p.set, p.view)
+	p.block(err)
+	changes, err := p.set.planACLs(p.img, source, p.topics)
+	p.block(err)
+	p.Plan.AclCount = int32(len(changes))
+	var principals, local, exposed []string
+	for a := range source {
+		if !isPortable(a.Type) {
+			principals = append(principals, a.Principal)
+		}
+	}
+	for t := range p.img.Topics() {
+		if !metadata.IsInternal(t.Name) {
+			local = append(local, t.Name)
+		}
+	}
+	for _, c := range changes {
+		if c.Type == auth.Topic && coversAny(c.ACL, local) {
+			exposed = append(exposed, c.Principal)
+		}
+	}
+	p.noteList("ACLs on the cluster, on users and on tokens are not copied; grant these principals what they need", principals)
+	p.noteList("the wildcard or prefixed ACLs of these principals also apply to topics that this cluster already has", exposed)
+	if len(changes) > 0 && !p.HasAuthorizer {
+		p.note("this cluster has no authorizer, so anyone can read the copies: ACLs take effect once %s is set", config.AuthorizerClassName.Name)
+	}
+}
+
+func (p *planner) checkUsers(ctx context.Context) {
+	users, err := kadm.NewClient(p.view.client).DescribeUserSCRAMs(ctx)
+	if err != nil {
+		p.note("SCRAM users are not copied, and the source does not list them: %v", redact.Error(err))
+		return
+	}
+	for c := range p.img.SCRAMCredentials() {
+		delete(users, c.Name)
+	}
+	p.noteList("SCRAM users cannot be copied; run `jocko user create` for these before the promotion", sortedKeys(users))
+}
+
+func (p *planner) checkQuotas(ctx context.Context) {
+	quotas, err := kadm.NewClient(p.view.client).DescribeClientQuotas(ctx, false, nil)
+	if err != nil {
+		p.note("quotas are not copied, and the source does not list them, which needs DESCRIBE_CONFIGS on the cluster")
+	}
+	var entities []string
+	for _, q := range quotas {
+		entities = append(entities, strings.Trim(q.Entity.String(), "{}"))
+	}
+	p.noteList("quotas are not copied", entities)
+}

@@ -1,0 +1,398 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+const (
+	// quietTime is how long the source must be unchanged. No API shows whether a producer is connected.
+	quietTime = 3 * time.Second
+	// settleTime is how long a promotion waits for the last batches to be copied or replicated.
+	settleTime = 8 * time.Second
+	// lastContactTime is how long a forced promotion waits for a source that is probably dead.
+	lastContactTime = 4 * time.Second
+)
+
+// A promotion makes mirrored topics ordinary ones. It marks them as being promoted, which fixes their log end offsets, then checks
+// or aborts what is incomplete, copies the offsets, and removes them from the mirror. If it stops earlier for any reason, the
+// next round removes the marks, and the copy continues.
+type promotion struct {
+	*syncer
+	req    *request
+	set    *settings
+	topics []*metadata.Topic
+	theirs sourceState
+	local  *inspection
+	response
+}
+
+// sourceState is what must not change during a promotion.
+type sourceState struct {
+	bounds map[protocol.TopicPartition]bounds
+	groups sourceGroups
+}
+
+func (m *Manager) promote(ctx context.Context, req *request) (*response, error) {
+	r, err := findMirror(m.Store.Image(), req)
+	if err != nil {
+		return nil, err
+	}
+	l := m.findLink(r)
+	if l == nil {
+		return nil, protocol.ErrNotController // the node is starting, and the sender retries
+	}
+	p := &promotion{syncer: l.syncer, req: req}
+	if interrupt := p.interrupt.Load(); interrupt != nil {
+		(*interrupt)()
+	}
+	if err := p.acquire(ctx); err != nil {
+		return nil, err
+	}
+	defer p.due.notify()
+	defer p.release()
+	if err := p.selectTopics(); err != nil {
+		return nil, err
+	}
+	if req.Force {
+		err = p.force(ctx)
+	} else {
+		err = p.drain(ctx)
+	}
+	if err != nil || len(p.Blockers) > 0 {
+		return &response{Blockers: p.Blockers}, err
+	}
+	err = p.finish(ctx)
+	return &p.response, err
+}
+
+func (p *promotion) selectTopics() error {
+	img := p.Store.Image()
+	r, err := findMirror(img, p.req)
+	if err != nil {
+		return err
+	}
+	if p.set, err = compileSettings(r); err != nil {
+		return err
+	}
+	p.topics, err = p.set.resolveTopics(img, p.req.Topics)
+	return err
+}
+
+// block adds blockers, and reports whether there are any.
+func (p *promotion) block(lines ...string) bool {
+	p.Blockers = append(p.Blockers, lines...)
+	return len(p.Blockers) > 0
+}
+
+// drain fixes the topics' ends at those of the source, or adds blockers.
+func (p *promotion) drain(ctx context.Context) error {
+	if p.set.Paused {
+		p.block("the mirror is paused: run `jocko mirror resume " + p.name + "`")
+		return nil
+	}
+	if err := p.cancelPromotions(ctx); err != nil {
+		return err
+	}
+	if _, err := p.sync(ctx); err != nil {
+		p.block(err.Error() + "; if the source is lost, use --force")
+		return nil
+	}
+	if err := p.selectTopics(); err != nil { // there may be new topics and partitions
+		return err
+	}
+	before, unreadable := p.readSource(ctx)
+	if p.block(p.listUncopied()...) || p.block(unreadable...) {
+		return nil
+	}
+	sleep(ctx, quietTime)
+	if p.block(p.compareSource(ctx, before)...) || p.block(p.awaitPartitions(ctx, false, p.checkCaughtUp)...) || p.req.DryRun {
+		return nil
+	}
+	if err := p.mark(ctx); err != nil {
+		return err
+	}
+	if !p.block(p.awaitPartitions(ctx, false, p.checkComplete)...) {
+		p.block(p.compareSource(ctx, before)...)
+	}
+	return nil
+}
+
+// listUncopied returns the problems of the last round, and the incidents that put the copy in doubt.
+func (p *promotion) listUncopied() []string {
+	state := p.state.Load()
+	found := findings{}
+	for name, problem := range state.topicProblems {
+		if len(p.req.Topics) == 0 || slices.Contains(p.req.Topics, name) {
+			found.add(name, problem.err.Error())
+		}
+	}
+	for _, t := range p.topics {
+		if r := p.Store.Image().MirroredTopic(t.ID); r != nil {
+			found.addIncidents(findings{}, t.Name, r)
+		}
+	}
+	if err := state.aclProblem.err; err != nil {
+		return append(found.lines(), err.Error())
+	}
+	return found.lines()
+}
+
+// readSource returns what the source has now, and why any of it is missing.
+func (p *promotion) readSource(ctx context.Context) (state sourceState, failures []string) {
+	state.groups = p.state.Load().groups
+	view, err := p.source.describe(ctx, p.set.MirrorRecord, namesOf(p.topics))
+	if err != nil {
+		return state, []string{err.Error()}
+	}
+	intact := p.listIntact(view, p.topics)
+	state.bounds = listBounds(ctx, view.client, view.listPartitions(intact))
+	found := findings{}
+	for _, t := range p.topics {
+		if r := p.Store.Image().MirroredTopic(t.ID); r != nil {
+			if original, err := view.findTopic(t.Name, r.SourceTopicId); err != nil {
+				found.add(t.Name, err.Error())
+			} else if len(original.Partitions) > len(t.Partitions) {
+				found.add(t.Name, "the source has partitions that are not copied")
+			}
+		}
+	}
+	for _, tp := range view.listPartitions(intact) {
+		if _, ok := state.bounds[tp]; !ok {
+			found.add(partitionName(tp.Topic, tp.Partition), errNoBounds.Error())
+		}
+	}
+	if !p.req.Force {
+		ctx = kadm.RequireStable(ctx) // a transaction's offsets may become visible after its records
+	}
+	if state.groups, err = readGroups(ctx, p.set, view, intact, state.groups); err != nil {
+		return state, append(found.lines(), err.Error())
+	}
+	return state, found.lines()
+}
+
+// compareSource reads the source again, and returns the signs that it is still in use.
+func (p *promotion) compareSource(ctx context.Context, before sourceState) (blockers []string) {
+	if p.theirs, blockers = p.readSource(ctx); len(blockers) > 0 {
+		return blockers
+	}
+	found := findings{}
+	for tp, b := range p.theirs.bounds {
+		if b.end != before.bounds[tp].end {
+			found.add(tp.Topic, "the source still receives records: stop its producers")
+		}
+	}
+	for id, g := range p.theirs.groups {
+		if g.hasMembers {
+			found.add("group "+id, "it still has members in the source: stop them, and wait for their sessions to expire")
+		} else if !maps.Equal(g.offsets, before.groups[id].offsets) {
+			found.add("group "+id, "it still commits offsets in the source: stop its consumers")
+		}
+	}
+	return append(found.lines(), p.listUncopied()...)
+}
+
+type partitionCheck func(protocol.TopicPartition, *protocol.InspectMirrorResponsePartition) (objection string)
+
+// awaitPartitions inspects the topics until check accepts every partition or settleTime has passed, and returns the objections.
+func (p *promotion) awaitPartitions(ctx context.Context, abort bool, check partitionCheck) []string {
+	var found findings
+	poll(ctx, settleTime, func() bool {
+		found = findings{}
+		p.local = p.inspect(ctx, p.topics, abort)
+		for _, tp := range listLocalPartitions(p.topics) {
+			objection := errNoLocalLeader.Error()
+			if state := p.local.partitions[tp]; state != nil {
+				objection = check(tp, state)
+			}
+			found.add(partitionName(tp.Topic, tp.Partition), objection)
+		}
+		return len(found) == 0
+	})
+	return found.lines()
+}
+
+func listLocalPartitions(topics []*metadata.Topic) (partitions []protocol.TopicPartition) {
+	for _, t := range topics {
+		for _, p := range t.Partitions {
+			partitions = append(partitions, protocol.TopicPartition{Topic: t.Name, Partition: p.ID})
+		}
+	}
+	return partitions
+}
+
+const notCaughtUp = "the copy has not caught up with the source: see `jocko mirror status`"
+
+func (p *promotion) checkCaughtUp(tp protocol.TopicPartition, state *protocol.InspectMirrorResponsePartition) string {
+	switch {
+	case state.Problem != "":
+		return state.Problem
+	case !state.IsVerified, state.Start < p.theirs.bounds[tp].start:
+		return notCaughtUp
+	}
+	return p.checkComplete(tp, state)
+}
+
+func (p *promotion) checkComplete(tp protocol.TopicPartition, state *protocol.InspectMirrorResponsePartition) string {
+	switch {
+	case state.End != p.theirs.bounds[tp].end:
+		return notCaughtUp
+	case len(state.OpenTransactions) > 0:
+		return "a transaction is open in the source: end it, or wait for its timeout"
+	}
+	return checkReplicated(tp, state)
+}
+
+// checkReplicated objects while an election could still change the log end offset.
+func checkReplicated(_ protocol.TopicPartition, state *protocol.InspectMirrorResponsePartition) string {
+	if state.HighWatermark < state.End {
+		return errUnreplicated.Error() + ": see `jocko cluster health`"
+	}
+	return ""
+}
+
+// force fixes the topics' ends where they are, and aborts their open transactions. Only local failures are blockers.
+func (p *promotion) force(ctx context.Context) error {
+	check := checkReplicated
+	if p.req.DryRun { // the copy continues
+		check = func(protocol.TopicPartition, *protocol.InspectMirrorResponsePartition) string { return "" }
+	} else if err := p.mark(ctx); err != nil {
+		return err
+	}
+	if p.block(p.awaitPartitions(ctx, false, check)...) {
+		return nil
+	}
+	sourceCtx, cancel := context.WithTimeout(ctx, lastContactTime)
+	defer cancel()
+	var failures []string
+	p.theirs, failures = p.readSource(sourceCtx)
+	p.Notes = slices.Compact(slices.Sorted(slices.Values(append(failures, p.listUncopied()...))))
+	if len(p.theirs.bounds) == 0 {
+		p.Notes = append(p.Notes, describeOffsetsAge(p.state.Load().offsetsAt))
+	}
+	for _, tp := range listLocalPartitions(p.topics) {
+		state := p.local.partitions[tp]
+		cut := protocol.ManageMirrorResponseCut{
+			Topic: tp.Topic, Partition: tp.Partition, End: state.End, SourceEnd: state.SourceEnd, SourceAgeMs: state.SourceAgeMs,
+			AbortedOffsets: state.OpenTransactions,
+		}
+		if b, ok := p.theirs.bounds[tp]; ok {
+			cut.SourceEnd = b.end
+			cut.SourceAgeMs = 0
+		}
+		p.Cuts = append(p.Cuts, cut)
+	}
+	return nil
+}
+
+func describeOffsetsAge(at time.Time) string {
+	age := "before the controller was elected"
+	if !at.IsZero() {
+		age = config.HumanDuration(time.Since(at)) + " ago"
+	}
+	return "group offsets were last read from the source " + age + ", so consumers repeat what they processed since"
+}
+
+// finish copies the offsets and makes the topics writable.
+func (p *promotion) finish(ctx context.Context) error {
+	p.Topics = namesOf(p.topics)
+	p.noteMissingRecords()
+	if p.req.DryRun {
+		_, planned := planOffsets(p.theirs.groups, p.local)
+		p.CappedOffsets = planned.capped
+		return nil
+	}
+	copied, err := p.copyOffsets(ctx, p.theirs.groups, p.local)
+	if err != nil {
+		p.response = response{Blockers: []string{err.Error()}}
+		return nil
+	}
+	p.CappedOffsets = copied.capped
+	if len(copied.kept) > 0 {
+		p.Notes = append(p.Notes, "these groups already consume in this cluster, and keep their own offsets: "+abbreviate(copied.kept, maxListed))
+	}
+	if p.req.Force { // last, because a copy with its own markers cannot continue
+		if failed := p.awaitPartitions(ctx, true, checkReplicated); len(failed) > 0 {
+			p.response = response{Blockers: failed}
+			return nil
+		}
+	}
+	if err := p.Controller.UpdateMirrors(ctx, p.decideRelease); err != nil {
+		return err
+	}
+	p.inspect(ctx, p.topics, false) // a leader that had not applied the change would reject the first writes for good
+	return nil
+}
+
+// noteMissingRecords reports old records that one side has deleted. They do not block, because they cannot be copied any more.
+func (p *promotion) noteMissingRecords() {
+	notes := findings{}
+	for _, t := range p.topics {
+		if r := p.local.img.MirroredTopic(t.ID); r != nil {
+			findings{}.addIncidents(notes, t.Name, r)
+		}
+	}
+	for tp, b := range p.theirs.bounds {
+		if state := p.local.partitions[tp]; state != nil && state.Start > b.start {
+			notes.add(partitionName(tp.Topic, tp.Partition),
+				fmt.Sprintf("this cluster's retention has deleted offsets %d-%d, which the source still has", b.start, state.Start-1))
+		}
+	}
+	p.Notes = append(p.Notes, notes.lines()...)
+}
+
+var errPromotionOvertaken = rejectf("The mirror or one of its topics changed during the promotion. Run the command again.")
+
+func (p *promotion) mark(ctx context.Context) error {
+	return p.Controller.UpdateMirrors(ctx, func(img *metadata.Image) (records []metadata.Record, _ error) {
+		for _, t := range p.topics {
+			if img.MirroredTopic(t.ID) == nil || len(img.TopicByID(t.ID).Partitions) != len(t.Partitions) {
+				return nil, errPromotionOvertaken
+			}
+			r := *img.MirroredTopic(t.ID)
+			r.Promoting = true
+			records = append(records, &r)
+		}
+		return records, nil
+	})
+}
+
+func (p *promotion) decideRelease(img *metadata.Image) (records []metadata.Record, _ error) {
+	isWhole := len(p.req.Topics) == 0
+	if p.record(img) == nil || isWhole && len(p.set.listMirrored(img)) != len(p.topics) {
+		return nil, errPromotionOvertaken
+	}
+	for _, t := range p.topics {
+		if r := img.MirroredTopic(t.ID); r == nil || !r.Promoting {
+			return nil, errPromotionOvertaken
+		}
+		records = append(records, &protocol.MirroredTopicRecord{TopicId: t.ID})
+	}
+	r := *p.record(img)
+	r.Promoted = isWhole
+	r.PromotedTopics = slices.Sorted(slices.Values(slices.Concat(r.PromotedTopics, namesOf(p.topics))))
+	return append(records, &r), nil
+}
+
+// cancelPromotions removes the marks of a promotion that did not finish. The lock must be held.
+func (s *syncer) cancelPromotions(ctx context.Context) error {
+	return s.Controller.UpdateMirrors(ctx, func(img *metadata.Image) (records []metadata.Record, _ error) {
+		for _, marked := range img.MirroredTopics(s.name) {
+			if marked.Promoting {
+				r := *marked
+				r.Promoting = false
+				records = append(records, &r)
+			}
+		}
+		return records, nil
+	})
+}

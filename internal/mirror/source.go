@@ -1,0 +1,278 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/clientconfig"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/redact"
+)
+
+const (
+	dialTimeout = 4 * time.Second
+	// retryTimeout lets a request outlast kgo's ten seconds of waiting for one broker that hangs.
+	retryTimeout = 12 * time.Second
+	// reloadInterval is how often a client that fails is replaced, because its keystores may have been renewed.
+	reloadInterval = 30 * time.Second
+	// maxResponseBytes allows any batch that a source is likely to have accepted.
+	maxResponseBytes = 256 << 20
+)
+
+// A source is a node's connection to the cluster that a mirror copies. It is safe for concurrent use.
+type source struct {
+	dial    func(ctx context.Context, network, addr string) (net.Conn, error)
+	logger  *slog.Logger
+	failure atomic.Pointer[sourceFailure] // of the last describe, or nil
+
+	mu         sync.Mutex
+	client     *kgo.Client // nil before the first use
+	properties config.Map
+	addrs      []string
+	created    time.Time
+	isClosed   bool
+}
+
+type sourceFailure struct {
+	reason string
+	since  time.Time
+}
+
+// A sourceView is the source's metadata at one time, with the client that requested it.
+type sourceView struct {
+	client    *kgo.Client
+	clusterID string
+	brokers   []kmsg.MetadataResponseBroker
+	// fetchesByID is set from Kafka 3.1 on, which added topic IDs to Fetch together with Metadata v12 (KIP-516).
+	fetchesByID bool
+	topics      map[string]*kmsg.MetadataResponseTopic // partitions are in order
+}
+
+// connect returns a client for the mirror's settings and the current contents of its properties file.
+func (s *source) connect(r *protocol.MirrorRecord) (*kgo.Client, error) {
+	properties, addrs, err := clientconfig.ReadSourceProperties(r.ConfigFile, r.Bootstrap)
+	if err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.isClosed {
+		return nil, kgo.ErrClientClosed
+	}
+	needsReload := s.failure.Load() != nil && time.Since(s.created) > reloadInterval
+	if s.client != nil && !needsReload && maps.Equal(properties, s.properties) && slices.Equal(addrs, s.addrs) {
+		return s.client, nil
+	}
+	client, err := s.newClient(r.Name, properties, addrs)
+	if err != nil {
+		return nil, err
+	}
+	if s.client != nil {
+		s.client.Close()
+	}
+	s.client = client
+	s.properties = properties
+	s.addrs = addrs
+	s.created = time.Now()
+	return client, nil
+}
+
+func (s *source) newClient(name string, properties config.Map, addrs []string) (*kgo.Client, error) {
+	warn := func(note string) { s.logger.Warn("keystore of mirror source needs attention", "note", note) }
+	security, err := clientconfig.ConnectionOptions(properties, dialTimeout, warn)
+	if err != nil {
+		return nil, err
+	}
+	options := []kgo.Opt{
+		kgo.SeedBrokers(addrs...), kgo.ClientID("jocko-mirror-" + name), kgo.DisableClientMetrics(),
+		kgo.BrokerMaxReadBytes(maxResponseBytes), kgo.MetadataMinAge(time.Second),
+		kgo.RetryTimeout(retryTimeout), kgo.RequestRetries(4), kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
+		kgo.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
+			ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+			defer cancel()
+			return s.dial(ctx, network, addr)
+		}),
+	}
+	return kgo.NewClient(append(options, security...)...)
+}
+
+func (s *source) close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.isClosed = true
+	if s.client != nil {
+		s.client.Close()
+	}
+}
+
+// problem returns why the source cannot be used, or "".
+func (s *source) problem() string {
+	if f := s.failure.Load(); f != nil {
+		return f.reason
+	}
+	return ""
+}
+
+// describe is requestMetadata, and records its outcome for problem.
+func (s *source) describe(ctx context.Context, r *protocol.MirrorRecord, topics []string) (*sourceView, error) {
+	view, err := s.requestMetadata(ctx, r, topics)
+	switch {
+	case err == nil:
+		if s.failure.Swap(nil) != nil {
+			s.logger.Info("mirror source is available again")
+		}
+	case ctx.Err() == nil && !errors.Is(err, kgo.ErrClientClosed):
+		failure := &sourceFailure{reason: err.Error(), since: time.Now()}
+		if previous := s.failure.Load(); previous != nil {
+			failure.since = previous.since
+		} else {
+			s.logger.Warn("mirror source is unavailable; retrying", "error", err)
+		}
+		s.failure.Store(failure)
+	}
+	return view, err
+}
+
+// requestMetadata returns the given topics or, for nil, all. It fails if the source cannot be used or is another cluster than
+// before. The error contains no secret.
+func (s *source) requestMetadata(ctx context.Context, r *protocol.MirrorRecord, topics []string) (*sourceView, error) {
+	client, err := s.connect(r)
+	if err != nil {
+		return nil, fmt.Errorf("cannot use the source's settings: %w", redact.Error(err))
+	}
+	req := kmsg.NewPtrMetadataRequest()
+	for _, name := range topics {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+	resp, err := req.RequestWith(ctx, client)
+	if err != nil {
+		return nil, explainConnection(r, err)
+	}
+	view := &sourceView{
+		client: client, brokers: resp.Brokers, fetchesByID: resp.Version >= 12,
+		topics: make(map[string]*kmsg.MetadataResponseTopic, len(resp.Topics)),
+	}
+	if resp.ClusterID != nil {
+		view.clusterID = *resp.ClusterID
+	}
+	if r.SourceClusterId != "" && view.clusterID != r.SourceClusterId {
+		return nil, fmt.Errorf("%s is cluster %s, but the mirror copies cluster %s", strings.Join(r.Bootstrap, ","), view.clusterID, r.SourceClusterId)
+	}
+	for i := range resp.Topics {
+		t := &resp.Topics[i]
+		if t.Topic == nil {
+			continue
+		}
+		t.Partitions = slices.SortedFunc(slices.Values(t.Partitions), func(a, b kmsg.MetadataResponseTopicPartition) int {
+			return int(a.Partition) - int(b.Partition)
+		})
+		view.topics[*t.Topic] = t
+	}
+	return view, nil
+}
+
+func explainConnection(r *protocol.MirrorRecord, err error) error {
+	err = redact.Error(err)
+	if errors.Is(err, kerr.SaslAuthenticationFailed) {
+		return fmt.Errorf("the source rejects the credentials in %s: %w", r.ConfigFile, err)
+	}
+	addrs := strings.Join(r.Bootstrap, ",")
+	if op, ok := errors.AsType[*net.OpError](err); r.ConfigFile == "" && (!ok || op.Op != "dial") {
+		return fmt.Errorf("the source at %s does not respond (if it needs TLS or SASL, use --source-config): %w", addrs, err)
+	}
+	return fmt.Errorf("cannot connect to the source at %s: %w", addrs, err)
+}
+
+// findTopic returns the source of a mirrored topic. It fails if that is gone or is another topic now.
+func (v *sourceView) findTopic(name string, id protocol.UUID) (*kmsg.MetadataResponseTopic, error) {
+	t := v.topics[name]
+	switch {
+	case t == nil, t.ErrorCode == kerr.UnknownTopicOrPartition.Code:
+		return nil, errSourceDeleted
+	case t.ErrorCode != 0:
+		return nil, explainCode(t.ErrorCode)
+	case id != protocol.UUID{} && t.TopicID != id:
+		return nil, errSourceRecreated
+	}
+	return t, nil
+}
+
+// listPartitions returns the partitions of those of the topics that the source has.
+func (v *sourceView) listPartitions(topics []string) (partitions []protocol.TopicPartition) {
+	for _, name := range topics {
+		if t := v.topics[name]; t != nil {
+			for _, p := range t.Partitions {
+				partitions = append(partitions, protocol.TopicPartition{Topic: name, Partition: p.Partition})
+			}
+		}
+	}
+	return partitions
+}
+
+// bounds are a source partition's log start offset and high watermark.
+type bounds struct{ start, end int64 }
+
+// The timestamps with which ListOffsets returns them.
+const (
+	earliest = -2
+	latest   = -1
+)
+
+// listBounds omits the partitions for which the source returns an error, or nothing before ctx ends.
+func listBounds(ctx context.Context, client *kgo.Client, partitions []protocol.TopicPartition) map[protocol.TopicPartition]bounds {
+	if len(partitions) == 0 {
+		return nil
+	}
+	starts := listOffsets(ctx, client, partitions, earliest)
+	all := make(map[protocol.TopicPartition]bounds, len(starts))
+	for tp, end := range listOffsets(ctx, client, partitions, latest) {
+		if start, ok := starts[tp]; ok {
+			all[tp] = bounds{start, end}
+		}
+	}
+	return all
+}
+
+func listOffsets(ctx context.Context, client *kgo.Client, partitions []protocol.TopicPartition, timestamp int64,
+) map[protocol.TopicPartition]int64 {
+	byTopic := make(map[string][]kmsg.ListOffsetsRequestTopicPartition)
+	for _, tp := range partitions {
+		p := kmsg.NewListOffsetsRequestTopicPartition()
+		p.Partition = tp.Partition
+		p.Timestamp = timestamp
+		byTopic[tp.Topic] = append(byTopic[tp.Topic], p)
+	}
+	req := kmsg.NewPtrListOffsetsRequest()
+	for name, listed := range byTopic {
+		req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: name, Partitions: listed})
+	}
+	offsets := make(map[protocol.TopicPartition]int64, len(partitions))
+	for _, shard := range client.RequestSharded(ctx, req) {
+		resp, ok := shard.Resp.(*kmsg.ListOffsetsResponse)
+		if !ok {
+			continue
+		}
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				if p.ErrorCode == 0 && p.Offset >= 0 {
+					offsets[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = p.Offset
+				}
+			}
+		}
+	}
+	return offsets
+}

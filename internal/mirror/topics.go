@@ -1,0 +1,260 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/redact"
+)
+
+// A topicCopy is the state that a local topic should have.
+type topicCopy struct {
+	name       string
+	sourceID   protocol.UUID
+	partitions int
+	local      *metadata.Topic // nil if there is none
+	configs    config.Map      // the source's
+	dropped    []string        // its overrides that do not carry over
+	// firstOffsets is set if the topic is not in the mirror yet.
+	firstOffsets  []int64
+	adoptsRecords bool
+	err           error // why it cannot be copied
+}
+
+// inheritedConfigs decide which records a topic accepts and keeps. If the source's brokers have other defaults for them than
+// ours, the copy gets overrides. Otherwise it could delete at once what the source keeps forever.
+var inheritedConfigs = []string{
+	config.CleanupPolicy.Name, config.RetentionMs.Name, config.RetentionBytes.Name, config.DeleteRetentionMs.Name,
+	config.MinCompactionLagMs.Name, config.MaxCompactionLagMs.Name, config.MaxMessageBytes.Name, config.MessageTimestampType.Name,
+	config.MessageTimestampAfterMaxMs.Name, config.MessageTimestampBeforeMaxMs.Name, config.CompressionType.Name,
+}
+
+// topicsPerRequest bounds the memory of a DescribeConfigs response.
+const topicsPerRequest = 200
+
+// planTopics returns a topicCopy for each selected topic of the source.
+func (l *link) planTopics(ctx context.Context, set *settings, view *sourceView) (copies []*topicCopy) {
+	img := l.Store.Image()
+	var valid, joining []*topicCopy
+	for _, name := range set.selectTopics(img, view) {
+		t := view.topics[name]
+		c := &topicCopy{name: name, sourceID: t.TopicID, partitions: len(t.Partitions), local: img.Topic(name)}
+		copies = append(copies, c)
+		mirrored := set.findMirrored(img, name)
+		if mirrored != nil {
+			c.sourceID = mirrored.SourceTopicId
+		}
+		if _, c.err = view.findTopic(name, c.sourceID); c.err != nil {
+			continue
+		}
+		valid = append(valid, c)
+		if mirrored == nil {
+			joining = append(joining, c)
+		}
+	}
+	defaults := make(config.Map)
+	for _, e := range config.DescribeTopic(nil, l.Config(img), 1) {
+		if e.Value != nil && slices.Contains(inheritedConfigs, e.Name) {
+			defaults[e.Name] = *e.Value
+		}
+	}
+	for chunk := range slices.Chunk(valid, topicsPerRequest) {
+		readConfigs(ctx, view, chunk, defaults)
+	}
+	l.findFirstOffsets(ctx, set, view, joining)
+	return copies
+}
+
+// readConfigs sets the configs or the error of each copy. defaults has the local values of inheritedConfigs.
+func readConfigs(ctx context.Context, view *sourceView, copies []*topicCopy, defaults config.Map) {
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	for _, c := range copies {
+		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: c.name})
+	}
+	resp, err := req.RequestWith(ctx, view.client)
+	for _, c := range copies {
+		if err != nil {
+			c.err = fmt.Errorf("cannot read its configs: %w", redact.Error(err))
+			continue
+		}
+		at := slices.IndexFunc(resp.Resources, func(r kmsg.DescribeConfigsResponseResource) bool { return r.ResourceName == c.name })
+		switch {
+		case at < 0:
+			c.err = errors.New("the source does not return its configs")
+		case resp.Resources[at].ErrorCode == kerr.TopicAuthorizationFailed.Code:
+			c.err = lastingf("the mirror's user needs DESCRIBE_CONFIGS on the topic in the source")
+		case resp.Resources[at].ErrorCode != 0:
+			c.err = explainCode(resp.Resources[at].ErrorCode)
+		default:
+			c.selectConfigs(resp.Resources[at].Configs, defaults)
+		}
+	}
+}
+
+func (c *topicCopy) selectConfigs(described []kmsg.DescribeConfigsResponseResourceConfig, defaults config.Map) {
+	c.configs = make(config.Map)
+	for _, e := range described {
+		local, isInherited := defaults[e.Name]
+		if e.Value == nil || e.Source != kmsg.ConfigSourceDynamicTopicConfig && (!isInherited || local == *e.Value) {
+			continue
+		}
+		k := config.Topics.Get(e.Name)
+		isCopied := k != nil && (config.FollowsSource(e.Name) || k.JockoOnly || e.Name == config.MinInsyncReplicas.Name)
+		if isCopied && k.Check(*e.Value) == nil {
+			c.configs[e.Name] = *e.Value
+		} else {
+			c.dropped = append(c.dropped, e.Name)
+		}
+	}
+}
+
+// findFirstOffsets sets the firstOffsets or the error of topics that are not in the mirror yet.
+func (l *link) findFirstOffsets(ctx context.Context, set *settings, view *sourceView, joining []*topicCopy) {
+	var names []string
+	var existing []*metadata.Topic
+	for _, c := range joining {
+		names = append(names, c.name)
+		if c.local != nil {
+			existing = append(existing, c.local)
+		}
+	}
+	local := l.inspect(ctx, existing, false)
+	source := listBounds(ctx, view.client, view.listPartitions(names))
+	for _, c := range joining {
+		for index := 0; index < c.partitions && c.err == nil; index++ {
+			b, ok := source[protocol.TopicPartition{Topic: c.name, Partition: int32(index)}]
+			if !ok {
+				c.err = errNoBounds
+			}
+			c.firstOffsets = append(c.firstOffsets, b.start)
+		}
+		if c.err == nil && c.local != nil {
+			c.err = c.planAdoption(set, local, source)
+		}
+	}
+}
+
+// planAdoption returns an error unless the local topic can continue as the copy. Its leaders then compare the last batches.
+func (c *topicCopy) planAdoption(set *settings, local *inspection, source map[protocol.TopicPartition]bounds) error {
+	const advice = "delete it, or leave it out with --exclude"
+	if other := local.img.MirroredTopic(c.local.ID); other != nil {
+		return lastingf("the local topic belongs to mirror %s: leave it out with --exclude", other.Mirror)
+	}
+	if len(c.local.Partitions) > c.partitions {
+		return lastingf("a local topic of that name has more partitions than the source's: " + advice)
+	}
+	for index := range c.local.Partitions {
+		tp := protocol.TopicPartition{Topic: c.name, Partition: int32(index)}
+		switch p := local.partitions[tp]; {
+		case p == nil:
+			return errNoLocalLeader
+		case p.End == 0:
+		case !set.Adopt:
+			return lastingf("a local topic of that name has records: " + advice + "; if the source began as its copy, use --adopt")
+		case len(p.OpenTransactions) > 0:
+			return lastingf("the local topic has an open transaction, and is adopted when that ends")
+		case p.End > source[tp].end:
+			return lastingf("the local topic has records beyond the source's end: save what you need of them, and " + advice)
+		case p.End <= source[tp].start && p.Start < p.End:
+			return lastingf("the local topic has no record in common with the source: " + advice)
+		default:
+			c.firstOffsets[index] = p.End
+			c.adoptsRecords = true
+		}
+	}
+	return nil
+}
+
+// mergeConfigs returns the configs that the local topic should have. One that may not be a copy of the source keeps its own,
+// because the source's retention could delete its records.
+func (c *topicCopy) mergeConfigs(img *metadata.Image) config.Map {
+	if c.local == nil {
+		return c.configs
+	}
+	own := img.Config(metadata.Resource{Type: metadata.TopicResource, Name: c.name})
+	isDoubtful := func(i protocol.MirroredTopicRecordIncident) bool {
+		return i.Kind == protocol.MirrorDiverged || i.Kind == protocol.MirrorUnverified
+	}
+	if r := img.MirroredTopic(c.local.ID); c.adoptsRecords || r != nil && slices.ContainsFunc(r.Incidents, isDoubtful) {
+		return own
+	}
+	merged := make(config.Map)
+	for name, value := range own {
+		if !config.FollowsSource(name) {
+			merged[name] = value
+		}
+	}
+	for name, value := range c.configs {
+		if config.FollowsSource(name) {
+			merged[name] = value
+		}
+	}
+	return merged
+}
+
+func (c *topicCopy) isCurrent(img *metadata.Image) bool {
+	return c.local != nil && c.firstOffsets == nil && len(c.local.Partitions) >= c.partitions &&
+		maps.Equal(c.mergeConfigs(img), img.Config(metadata.Resource{Type: metadata.TopicResource, Name: c.name}))
+}
+
+var errTopicChanged = errors.New("the local topic was changed at the same time")
+
+// decideTopic returns the records that bring a local topic up to date. It runs on the controller's goroutine.
+func (l *link) decideTopic(img *metadata.Image, c *topicCopy) ([]metadata.Record, error) {
+	isJoining := c.firstOffsets != nil
+	t := img.Topic(c.name)
+	if (t == nil) != (c.local == nil) || t != nil && (t.ID != c.local.ID || isJoining != (img.MirroredTopic(t.ID) == nil)) {
+		return nil, errTopicChanged
+	}
+	id, records, err := l.Controller.DecideTopicCopy(img, c.name, c.partitions, c.mergeConfigs(img))
+	if err != nil {
+		return nil, lastingf("this cluster rejects the topic: %s", protocol.Detail(err))
+	}
+	if isJoining {
+		records = append(records, &protocol.MirroredTopicRecord{TopicId: id, Mirror: l.name, SourceTopicId: c.sourceID, FirstOffsets: c.firstOffsets})
+	}
+	return records, nil
+}
+
+// syncTopics creates, extends and configures the local topics, and returns the errors by topic.
+func (s *syncer) syncTopics(ctx context.Context, set *settings, view *sourceView) map[string]error {
+	copies := s.planTopics(ctx, set, view)
+	img := s.Store.Image()
+	var g errgroup.Group
+	g.SetLimit(maxConcurrency)
+	for _, c := range copies {
+		if c.err == nil && !c.isCurrent(img) {
+			g.Go(func() error {
+				c.err = s.applyTopic(ctx, c)
+				return nil
+			})
+		}
+	}
+	_ = g.Wait() // each copy has its error
+	failed := make(map[string]error)
+	for _, c := range copies {
+		if c.err != nil {
+			failed[c.name] = c.err
+		}
+	}
+	return failed
+}
+
+func (s *syncer) applyTopic(ctx context.Context, c *topicCopy) error {
+	err := s.update(ctx, func(img *metadata.Image) ([]metadata.Record, error) { return s.decideTopic(img, c) })
+	if err == nil {
+		s.Changes.Info("mirrored topic updated", "mirror", s.name, "topic", c.name, "new", c.firstOffsets != nil, "partitions", c.partitions,
+			"configs", fmt.Sprint(c.configs), "dropped_configs", c.dropped)
+	}
+	return err
+}
