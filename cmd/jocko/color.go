@@ -90,11 +90,12 @@ func paint(w io.Writer, s style, text string) string {
 
 // stateStyles holds the styles of the states and results that commands print, in lower case. Others are plain.
 var stateStyles = map[string]style{
-	"ok": styleGood, "up": styleGood, "online": styleGood, "healthy": styleGood, "stable": styleGood,
+	"ok": styleGood, "up": styleGood, "online": styleGood, "healthy": styleGood, "stable": styleGood, "mirroring": styleGood,
 
 	"under-replicated": styleWarning, "reassigning": styleWarning, "unknown": styleWarning, "warning": styleWarning,
 	"preparingrebalance": styleWarning, "completingrebalance": styleWarning, "assigning": styleWarning,
 	"degraded": styleWarning, "reconciling": styleWarning, "notready": styleWarning, "maintenance": styleWarning, "decommissioning": styleWarning,
+	"waiting": styleWarning, "paused": styleWarning, "promoting": styleWarning,
 
 	"offline": styleBad, "under-min-isr": styleBad, "no leader": styleBad, "unavailable": styleBad, "fenced": styleBad,
 	"unhealthy": styleBad, "critical": styleBad, "failed": styleBad, "kept": styleBad,

@@ -13,7 +13,7 @@ const dryRunHelp = `Every command that changes a cluster or a file takes --dry-r
 changes nothing, and exits with 1 if the command would be rejected. With --json, the result of a change
 is "planned", or "valid" if the cluster has validated the request itself.
 
-The cluster validates changes of topics, configs, quotas and features, and plans moves and repairs.
+The cluster validates changes of topics, configs, quotas, features and mirrors, and plans moves and repairs.
 For other changes, the command checks that their subjects exist and are in a suitable state, and that
 you have the permissions. A dry run needs DESCRIBE on what it checks. It cannot foresee a later change
 of the cluster, a full disk or an exceeded quota or limit, and brokers do not report permissions on

@@ -23,7 +23,7 @@ error, 3 the result is incomplete or unknown.`
 	addSection(root, "Run a broker", newServer(), newDev(), newHealth(), newImport())
 	addSection(root, "Produce and consume", newProduce(), newConsume(), newPerf())
 	addSection(root, "Manage a cluster", newConsole(), newTopic(), newPartition(), newRecords(), newSchema(), newGroup(), newTxn(),
-		newConfig(), newCluster(), newBroker(), newApply(), newExport())
+		newConfig(), newCluster(), newBroker(), newMirror(), newApply(), newExport())
 	addSection(root, "Secure a cluster", newSecurity(), newUser(), newACL(), newQuota(), newToken(), newProfile())
 	addSection(root, "Plan disk usage", newLogDirs(), newExplain(), newSimulate())
 	addSection(root, "Troubleshoot and repair", newDoctor(), newDebug(), newQuarantine(), newBackup(), newAPIVersions(), newDumpLog(),

@@ -1,0 +1,245 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// ErrNoMirroring means that the cluster ignored a request about mirrors.
+var ErrNoMirroring = errors.New("the cluster does not support mirrors: it is Apache Kafka, or has nodes of an older Jocko version")
+
+// MirrorPromoted is the state of a mirror or a topic that no longer follows its source.
+const MirrorPromoted = "promoted"
+
+// mirrorChangeTimeout covers a promotion, which waits for the source and for every broker.
+const mirrorChangeTimeout = time.Minute
+
+// Mirror is one element of `mirror status --format json`. In it and in the other types of this file, a number is -1 if
+// it is unknown. schema/211_manage_mirror.txt in package protocol describes the fields.
+type Mirror struct {
+	Name            string        `json:"name"`
+	SourceClusterID string        `json:"source_cluster_id"`
+	Bootstrap       []string      `json:"bootstrap"`
+	SourceConfig    string        `json:"source_config"`
+	IncludeTopics   []string      `json:"include_topics"`
+	ExcludeTopics   []string      `json:"exclude_topics"`
+	IncludeGroups   []string      `json:"include_groups"`
+	ExcludeGroups   []string      `json:"exclude_groups"`
+	SkipACLs        bool          `json:"skip_acls"`
+	Adopt           bool          `json:"adopt"`
+	RateLimit       int64         `json:"rate_limit"`
+	State           string        `json:"state"`
+	Problems        []string      `json:"problems"`
+	Percent         int           `json:"percent"` // of TotalRecords, rounded down
+	TotalRecords    int64         `json:"total_records"`
+	LagRecords      int64         `json:"lag_records"`
+	LagMs           int64         `json:"lag_ms"`
+	BytesPerSecond  int64         `json:"bytes_per_second"`
+	EtaMs           int64         `json:"eta_ms"`
+	GroupCount      int32         `json:"group_count"`
+	OffsetsAgeMs    int64         `json:"offsets_age_ms"`
+	Topics          []MirrorTopic `json:"topics"`
+}
+
+// MirrorTopic is the status of a topic of a Mirror.
+type MirrorTopic struct {
+	Name           string            `json:"name"`
+	State          string            `json:"state"`
+	PartitionCount int32             `json:"partition_count"`
+	LagRecords     int64             `json:"lag_records"`
+	LagMs          int64             `json:"lag_ms"`
+	Problems       []string          `json:"problems"`
+	Partitions     []MirrorPartition `json:"partitions,omitempty"`
+}
+
+// MirrorPartition holds the offsets of a partition in both clusters.
+type MirrorPartition struct {
+	Partition   int32 `json:"partition"`
+	Start       int64 `json:"start"`
+	End         int64 `json:"end"`
+	SourceStart int64 `json:"source_start"`
+	SourceEnd   int64 `json:"source_end"`
+	LagMs       int64 `json:"lag_ms"`
+}
+
+// MirrorChange is the outcome of a change to a mirror, or of its dry run.
+type MirrorChange struct {
+	Plan          *MirrorPlan          `json:"plan,omitempty"` // only for a creation
+	Blockers      []string             `json:"blockers"`
+	Notes         []string             `json:"notes"`
+	Topics        []string             `json:"topics"` // promoted or deleted
+	Cuts          []MirrorCut          `json:"cuts,omitempty"`
+	CappedOffsets []MirrorCappedOffset `json:"capped_offsets,omitempty"`
+}
+
+// MirrorPlan is what a new mirror has to copy.
+type MirrorPlan struct {
+	SourceClusterID string               `json:"source_cluster_id"`
+	Topics          []MirrorPlannedTopic `json:"topics"`
+	RequiredBytes   int64                `json:"required_bytes"` // of all replicas
+	AvailableBytes  int64                `json:"available_bytes"`
+	GroupCount      int32                `json:"group_count"`
+	ACLCount        int32                `json:"acl_count"`
+}
+
+// MirrorPlannedTopic is a topic of a MirrorPlan.
+type MirrorPlannedTopic struct {
+	Name           string `json:"name"`
+	PartitionCount int32  `json:"partition_count"`
+	Records        int64  `json:"records"`
+	Bytes          int64  `json:"bytes"` // of one replica
+}
+
+// MirrorCut is where a forced promotion ended the copy of a partition.
+type MirrorCut struct {
+	Topic          string  `json:"topic"`
+	Partition      int32   `json:"partition"`
+	End            int64   `json:"end"`
+	SourceEnd      int64   `json:"source_end"`
+	SourceAgeMs    int64   `json:"source_age_ms"`
+	AbortedOffsets []int64 `json:"aborted_offsets,omitempty"`
+}
+
+// MirrorCappedOffset is a committed offset that was beyond the end of the copy.
+type MirrorCappedOffset struct {
+	Group        string `json:"group"`
+	Topic        string `json:"topic"`
+	Partition    int32  `json:"partition"`
+	SourceOffset int64  `json:"source_offset"`
+	Offset       int64  `json:"offset"`
+}
+
+// ListMirrors returns all mirrors without their partitions. It fails with ErrNoMirroring, or if the client lacks
+// DESCRIBE on the cluster or no controller responds.
+func ListMirrors(ctx context.Context, adm Client) ([]Mirror, error) {
+	return requestMirrors(ctx, adm, "")
+}
+
+// DescribeMirror returns a mirror with its partitions. It fails if that does not exist, and like ListMirrors.
+func DescribeMirror(ctx context.Context, adm Client, name string) (Mirror, error) {
+	mirrors, err := requestMirrors(ctx, adm, name)
+	if err != nil {
+		return Mirror{}, err
+	}
+	if len(mirrors) != 1 || mirrors[0].Name != name {
+		return Mirror{}, fmt.Errorf("mirror %q does not exist", name)
+	}
+	return mirrors[0], nil
+}
+
+func requestMirrors(ctx context.Context, adm Client, name string) ([]Mirror, error) {
+	req := protocol.NewDescribeClusterRequest()
+	req.IncludeMirrors = true
+	req.MirrorName = name
+	var outer protocol.DescribeClusterResponse
+	if err := sendExtended(ctx, adm.AnyBroker(), req, &outer); err != nil {
+		return nil, err
+	}
+	if err := CodeError(outer.ErrorCode, outer.ErrorMessage); err != nil {
+		return nil, err
+	}
+	resp, err := decodeMirrorResponse(outer.Mirrors)
+	if err != nil {
+		return nil, err
+	}
+	mirrors := []Mirror{}
+	for i := range resp.Mirrors {
+		mirrors = append(mirrors, convertMirror(&resp.Mirrors[i]))
+	}
+	return mirrors, nil
+}
+
+func decodeMirrorResponse(embedded []byte) (*protocol.ManageMirrorResponse, error) {
+	if len(embedded) == 0 {
+		return nil, ErrNoMirroring
+	}
+	resp := new(protocol.ManageMirrorResponse)
+	if err := protocol.DecodeEmbedded(embedded, resp); err != nil {
+		return nil, fmt.Errorf("malformed mirror response: %w", err)
+	}
+	return resp, CodeError(resp.ErrorCode, resp.ErrorMessage)
+}
+
+func convertMirror(m *protocol.ManageMirrorResponseMirror) Mirror {
+	mirror := Mirror{
+		Name: m.Name, SourceClusterID: m.SourceClusterId, Bootstrap: emptyIfNil(m.Bootstrap), SourceConfig: m.ConfigFile,
+		IncludeTopics: emptyIfNil(m.IncludeTopics), ExcludeTopics: emptyIfNil(m.ExcludeTopics),
+		IncludeGroups: emptyIfNil(m.IncludeGroups), ExcludeGroups: emptyIfNil(m.ExcludeGroups),
+		SkipACLs: m.SkipAcls, Adopt: m.Adopt, RateLimit: m.RateLimit, State: m.State, Problems: emptyIfNil(m.Problems),
+		Percent: percentCopied(m.TotalRecords, m.LagRecords), TotalRecords: m.TotalRecords, LagRecords: m.LagRecords,
+		LagMs: m.LagMs, BytesPerSecond: m.BytesPerSecond, EtaMs: m.EtaMs, GroupCount: m.GroupCount,
+		OffsetsAgeMs: m.OffsetsAgeMs, Topics: []MirrorTopic{},
+	}
+	for _, t := range m.Topics {
+		topic := MirrorTopic{
+			Name: t.Name, State: t.State, PartitionCount: t.PartitionCount, LagRecords: t.LagRecords, LagMs: t.LagMs,
+			Problems: emptyIfNil(t.Problems),
+		}
+		for _, p := range t.Partitions {
+			topic.Partitions = append(topic.Partitions, MirrorPartition(p))
+		}
+		mirror.Topics = append(mirror.Topics, topic)
+	}
+	return mirror
+}
+
+func percentCopied(total, lag int64) int {
+	switch {
+	case total < 0 || lag < 0:
+		return -1
+	case lag == 0:
+		return 100
+	}
+	return int(100 * max(total-lag, 0) / max(total, 1))
+}
+
+// emptyIfNil keeps a list from being null in JSON.
+func emptyIfNil(list []string) []string { return append([]string{}, list...) }
+
+// ChangeMirror sends any action but protocol.MirrorDescribe, and waits for up to a minute beyond the client's timeout.
+// Blockers are not an error. It fails with ErrNoMirroring, or if the client lacks ALTER on the cluster or the controller
+// rejects the change. After a timeout or a connection error, the change may have been applied.
+func ChangeMirror(ctx context.Context, adm Client, change *protocol.ManageMirrorRequest) (MirrorChange, error) {
+	ctx, cancel := context.WithTimeout(ctx, mirrorChangeTimeout+adm.Timeout())
+	defer cancel()
+	req := &protocol.UpdateFeaturesRequest{
+		TimeoutMs: int32(mirrorChangeTimeout.Milliseconds()), Mirror: protocol.EncodeEmbedded(change),
+	}
+	var outer protocol.UpdateFeaturesResponse
+	if err := sendExtended(ctx, adm.Wire, req, &outer); err != nil {
+		return MirrorChange{}, err
+	}
+	if err := CodeError(outer.ErrorCode, outer.ErrorMessage); err != nil {
+		return MirrorChange{}, err
+	}
+	resp, err := decodeMirrorResponse(outer.Mirror)
+	if err != nil {
+		return MirrorChange{}, err
+	}
+	result := MirrorChange{Blockers: emptyIfNil(resp.Blockers), Notes: emptyIfNil(resp.Notes), Topics: emptyIfNil(resp.Topics)}
+	if change.Action == protocol.MirrorCreate {
+		result.Plan = convertMirrorPlan(&resp.Plan)
+	}
+	for _, c := range resp.Cuts {
+		result.Cuts = append(result.Cuts, MirrorCut(c))
+	}
+	for _, o := range resp.CappedOffsets {
+		result.CappedOffsets = append(result.CappedOffsets, MirrorCappedOffset{o.GroupId, o.Topic, o.Partition, o.SourceOffset, o.Offset})
+	}
+	return result, nil
+}
+
+func convertMirrorPlan(p *protocol.ManageMirrorResponsePlan) *MirrorPlan {
+	plan := &MirrorPlan{
+		SourceClusterID: p.SourceClusterId, Topics: []MirrorPlannedTopic{}, RequiredBytes: p.RequiredBytes,
+		AvailableBytes: p.AvailableBytes, GroupCount: p.GroupCount, ACLCount: p.AclCount,
+	}
+	for _, t := range p.Topics {
+		plan.Topics = append(plan.Topics, MirrorPlannedTopic(t))
+	}
+	return plan
+}
