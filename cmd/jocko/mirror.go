@@ -13,7 +13,7 @@ import (
 
 func newMirror() *cobra.Command {
 	cmd := commandGroup("mirror", "Copy a running Kafka or Jocko cluster with identical offsets",
-		newMirrorCreate(), newMirrorList(), newMirrorStatus(), newMirrorPromote(), newMirrorAlter(),
+		newMirrorCreate(), newMirrorList(), newMirrorStatus(), newMirrorVerify(), newMirrorPromote(), newMirrorAlter(),
 		newMirrorPause(), newMirrorResume(), newMirrorDismiss(), newMirrorDelete())
 	cmd.Long = `A mirror continuously copies topics, their configs, ACLs and group offsets from a source cluster to
 the Jocko cluster at --bootstrap. Every record keeps its offset. Consumers can read a mirrored topic

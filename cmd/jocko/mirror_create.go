@@ -6,7 +6,6 @@ import (
 	"io"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -122,8 +121,8 @@ func (s *mirrorSettings) apply(cmd *cobra.Command, req *protocol.ManageMirrorReq
 		req.Adopt = boolToInt8(s.adopt)
 	}
 	if given("rate-limit") {
-		req.RateLimit, err = client.ParseBytes(strings.TrimSuffix(s.rateLimit, "/s"))
-		if err != nil || req.RateLimit < 0 {
+		req.RateLimit, err = client.ParseBytes(s.rateLimit)
+		if err != nil {
 			return usagef("--rate-limit %s: want bytes per second, such as 50MB, or 0", s.rateLimit)
 		}
 	}
