@@ -28,8 +28,8 @@ that fix it. Root causes come first, each with its effects. A command is suggest
 run succeeds. Nothing is changed. It also works against Apache Kafka.
 
 The checks are brokers, listeners, quorum, partitions, replication-factor, balance, disks,
-corruption, groups, transactions, certificates and configs. Those that cannot run, for example for
-lack of a permission, are listed with the reason.
+corruption, groups, transactions, mirrors, certificates and configs. Those that cannot run, for
+example for lack of a permission, are listed with the reason.
 
 The exit code is 1 if you must act: there is a warning or a critical finding. Otherwise it is 3
 if a check that --skip does not exclude lacks a permission or fails, and 0 if none does.`,

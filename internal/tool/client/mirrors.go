@@ -119,6 +119,15 @@ func ListMirrors(ctx context.Context, adm Client) ([]Mirror, error) {
 	return requestMirrors(ctx, adm, "")
 }
 
+// ListMirrorsIfSupported is like ListMirrors and fails like it, but returns an empty list in place of ErrNoMirroring.
+func ListMirrorsIfSupported(ctx context.Context, adm Client) ([]Mirror, error) {
+	mirrors, err := ListMirrors(ctx, adm)
+	if errors.Is(err, ErrNoMirroring) {
+		return []Mirror{}, nil
+	}
+	return mirrors, err
+}
+
 // DescribeMirror returns a mirror with its partitions. It fails if that does not exist, and like ListMirrors.
 func DescribeMirror(ctx context.Context, adm Client, name string) (Mirror, error) {
 	mirrors, err := requestMirrors(ctx, adm, name)

@@ -108,3 +108,7 @@ func sumEndOffsets(ctx context.Context, c *call) ([]endOffsetSum, error) {
 	}
 	return sums, err
 }
+
+func listMirrors(ctx context.Context, c *call) ([]client.Mirror, error) {
+	return client.ListMirrorsIfSupported(ctx, c.adm)
+}

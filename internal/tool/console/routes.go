@@ -68,6 +68,8 @@ func (c *Console) routes() []route {
 		getPartial("transactions", listTransactions),
 		post("transactions/terminate", change, terminateTransaction),
 
+		get("mirrors", adminRead, listMirrors),
+
 		get("users", adminRead, listUsers),
 		post("users/set", change, setUser),
 		post("users/delete", change, deleteUser),

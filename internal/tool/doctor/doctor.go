@@ -155,6 +155,7 @@ var checks = []check{
 	{"corruption", checkCorruption},
 	{"groups", checkGroups},
 	{"transactions", checkTransactions},
+	{"mirrors", checkMirrors},
 	{"certificates", checkCertificates},
 	{"configs", checkConfigs},
 }

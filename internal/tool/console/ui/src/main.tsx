@@ -9,6 +9,7 @@ import { HealthBanner, HealthContext, usePollHealth } from "./health";
 import { Broker, Brokers } from "./pages/brokers";
 import { Disks } from "./pages/disks";
 import { Group, Groups } from "./pages/groups";
+import { Mirrors, MirrorsContext } from "./pages/mirrors";
 import { Overview } from "./pages/overview";
 import { UnhealthyPartitions } from "./pages/partitions";
 import { Subject, Subjects } from "./pages/schemas";
@@ -31,6 +32,7 @@ const sections: [path: string, title: string, icon: string][] = [
     "M9 11a3.5 3.5 0 1 0 0-7 3.5 3.5 0 0 0 0 7M3 20a6 6 0 0 1 12 0M16 4.5a3.5 3.5 0 0 1 0 6M18 14.5a6 6 0 0 1 3 5.5",
   ],
   ["transactions", "Transactions", "M4 8h15l-4-4M20 16H5l4 4"],
+  ["mirrors", "Mirrors", "M9 9h11v11H9zM5 15H4V4h11v1"],
   ["disks", "Disks", "M4 6c0-4 16-4 16 0v12c0 4-16 4-16 0zM4 6c0 4 16 4 16 0M4 12c0 4 16 4 16 0"],
   ["security", "Security", "M12 3l8 3v6c0 5-4 8-8 9-4-1-8-4-8-9V6z"],
 ];
@@ -58,6 +60,8 @@ function CurrentPage({ path: [section, name, tab] }: { path: string[] }) {
       return name !== undefined ? <Group group={name} /> : <Groups />;
     case "transactions":
       return <Transactions />;
+    case "mirrors":
+      return <Mirrors />;
     case "disks":
       return <Disks />;
     case "security":
@@ -102,6 +106,8 @@ function Frame({ session, reload }: { session: SessionState; reload(): void }) {
   const { path } = useRoute();
   const health = usePollHealth();
   const permissions = usePagePermissions(path);
+  const mirrors = useApi("mirrors", 30_000).data ?? [];
+  const visibleSections = sections.filter(([id]) => id !== "mirrors" || mirrors.length > 0);
   const main = useRef<HTMLElement>(null);
   const view = JSON.stringify(path[0] === "security" ? path.slice(0, 1) : path.slice(0, 2));
   const first = useRef(view);
@@ -120,7 +126,7 @@ function Frame({ session, reload }: { session: SessionState; reload(): void }) {
           </button>
           <Brand />
           <nav aria-label="Main">
-            {sections.map(([id, title, icon]) => (
+            {visibleSections.map(([id, title, icon]) => (
               <a href={href([id])} aria-current={id === path[0] ? "page" : undefined}>
                 <svg viewBox="0 0 24 24" aria-hidden="true">
                   <path d={icon} />
@@ -148,7 +154,9 @@ function Frame({ session, reload }: { session: SessionState; reload(): void }) {
           <HealthContext.Provider value={health}>
             <HealthBanner isOverview={path[0] === ""} />
             <PermissionsContext.Provider value={permissions}>
-              <CurrentPage key={view} path={path} />
+              <MirrorsContext.Provider value={mirrors}>
+                <CurrentPage key={view} path={path} />
+              </MirrorsContext.Provider>
             </PermissionsContext.Provider>
           </HealthContext.Provider>
         </main>

@@ -35,6 +35,7 @@ export interface GetRoutes {
   "groups": PartialResponse<GroupView[]>;
   "groups/describe": PartialResponse<Group>;
   "transactions": PartialResponse<TransactionList>;
+  "mirrors": Mirror[];
   "users": User[];
   "acls": ACLEntry[];
   "quotas": Quotas[];
@@ -540,6 +541,50 @@ export interface LogDirView {
   total: Int64 | null;
   usable: Int64 | null;
   error?: string;
+}
+
+export interface Mirror {
+  name: string;
+  source_cluster_id: string;
+  bootstrap: string[];
+  source_config: string;
+  include_topics: string[];
+  exclude_topics: string[];
+  include_groups: string[];
+  exclude_groups: string[];
+  skip_acls: boolean;
+  adopt: boolean;
+  rate_limit: Int64;
+  state: string;
+  problems: string[];
+  percent: number;
+  total_records: Int64;
+  lag_records: Int64;
+  lag_ms: Int64;
+  bytes_per_second: Int64;
+  eta_ms: Int64;
+  group_count: number;
+  offsets_age_ms: Int64;
+  topics: MirrorTopic[];
+}
+
+export interface MirrorPartition {
+  partition: number;
+  start: Int64;
+  end: Int64;
+  source_start: Int64;
+  source_end: Int64;
+  lag_ms: Int64;
+}
+
+export interface MirrorTopic {
+  name: string;
+  state: string;
+  partition_count: number;
+  lag_records: Int64;
+  lag_ms: Int64;
+  problems: string[];
+  partitions?: MirrorPartition[];
 }
 
 export interface Missing {

@@ -34,6 +34,7 @@ import { useMayChange } from "../permissions";
 import { href, hrefWith, useParam } from "../route";
 import { Connect } from "./connect";
 import { Consumers } from "./groups";
+import { MirroredNotice } from "./mirrors";
 import { Produce, Records } from "./records";
 import { TopicSubjects } from "./schemas";
 import { MovePartition } from "./topics/move";
@@ -215,6 +216,7 @@ export function Topic({ topic, tab = "records" }: { topic: string; tab?: string 
   );
   return (
     <Page title={topic} parent={["Topics", "topics"]} actions={actions}>
+      <MirroredNotice topic={topic} />
       <Card>
         <Load resource={detail}>{(d) => <TopicStats topic={topic} partitions={d.partitions} sizes={sizes} />}</Load>
       </Card>
