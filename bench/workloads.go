@@ -235,6 +235,15 @@ var workloads = []*workload{
 		ownBrokers: true, run: loadSchemas,
 		goals: []goal{lower("load s", 0, 0).atMost(3), lower("peak RSS MiB", 0, 0).atMost(150), lower("lookup p99 ms", 0, 0).atMost(1)},
 	},
+	{
+		name: "mirror-backlog", title: "copy 1 KiB records from a Kafka broker, with a mirror or with MirrorMaker 2", placement: free,
+		ownBrokers: true, long: true, run: copyBacklog,
+		goals: []goal{higher("MB/s", 0, 2), lower("CPU s/GB", 0, 0.25), lower("lag max ms", 0, 0).atMost(1000)},
+	},
+	{
+		name: "mirror-partitions", title: "memory of a mirror with 1,000 partitions (Jocko only)", placement: free,
+		ownBrokers: true, run: mirrorPartitions, goals: []goal{lower("extra peak RSS MiB", 0, 0).atMost(30)},
+	},
 	restartPartitionsRow(10_000),
 	restartPartitionsRow(100_000, lower("restart s", 0, 0).atMost(10)),
 	scalePartitionsRow(1000),

@@ -242,7 +242,11 @@ func (f *fetcher) copyResponse(ctx context.Context, resp *kmsg.FetchResponse, se
 			}
 		}
 	}
-	f.checkBounds(ctx, outOfRange)
+	for _, p := range f.checkBounds(ctx, outOfRange) {
+		if p.fetchOffset() == p.sent { // the bounds do not explain the error
+			f.remove(p, explainCode(kerr.OffsetOutOfRange.Code))
+		}
+	}
 	for _, p := range f.assigned {
 		if !p.isVerified {
 			continue

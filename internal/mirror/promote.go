@@ -290,6 +290,10 @@ func (p *promotion) force(ctx context.Context) error {
 			cut.SourceAgeMs = 0
 		}
 		p.Cuts = append(p.Cuts, cut)
+		if !p.req.DryRun && (cut.End != cut.SourceEnd || len(cut.AbortedOffsets) > 0) { // the response may be lost
+			p.logger.Warn("forcing promotion of incomplete partition", "topic", tp.Topic, "partition", tp.Partition,
+				"end", cut.End, "source_end", cut.SourceEnd, "aborted_offsets", cut.AbortedOffsets)
+		}
 	}
 	return nil
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/timing"
@@ -193,6 +194,12 @@ func TestScrapeHasEveryMetric(t *testing.T) {
 		maps.Copy(exposed, scrape(t, runWithSASLSSL(t)).names())
 		withRegistry := run(t, Env{}, config.Map{"admin.listener": "127.0.0.1:0", "schema.registry.listener": "0"})
 		withRegistry.registry.Call(t.Context(), &protocol.CallSchemaRegistryRequest{Method: "GET", Target: "/subjects"})
+		if err := withRegistry.controller.UpdateMirrors(t.Context(), func(*metadata.Image) ([]metadata.Record, error) {
+			return []metadata.Record{&protocol.MirrorRecord{Name: "m", Id: protocol.UUID{1}, Paused: true}}, nil
+		}); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
 		maps.Copy(exposed, scrape(t, withRegistry).names())
 		for _, m := range metrics.All() {
 			if !exposed[m.Name] {

@@ -59,6 +59,7 @@ type aged struct {
 	topics  []agedTopic
 	ledger  *diskLedger
 	clients *agedClients
+	source  *agedSource
 	names   int
 	failed  sync.Once
 
@@ -111,6 +112,8 @@ func runAgedHistory(t *testing.T, seed uint64, trace io.Writer, cli *CLI) {
 	h.cli = cli
 	defer h.traced(trace)()
 	h.create()
+	defer func() { h.source.close() }()
+	h.startMirror()
 	h.startClients()
 	defer func() { h.clients.stop() }()
 	actions := h.chooseActions()
@@ -454,6 +457,7 @@ func (h *aged) finish() {
 	h.checkDisks()
 	h.await("all records are served", h.checkServed)
 	h.await("the brokers report no problem", h.checkNoFalseAlarm)
+	h.promoteMirror()
 	h.checkLag()
 	if h.cli != nil {
 		h.runOnlineCommandsAtRest()

@@ -29,6 +29,7 @@ func (h *aged) chooseActions() []func() {
 		{h.changeReplicationFactor, h.movePartition, h.cancelOperation, h.toggleMaintenance, h.moveLogDir},
 		{h.deleteOldFiles, h.deleteOldFiles, h.deleteOldFiles},
 		{h.addRack, h.addRack},
+		{h.restartSource},
 		{h.fillVolume, h.fillVolume},
 		{h.backUpOrRestore, h.backUpOrRestore},
 	} {
@@ -127,7 +128,7 @@ func (h *aged) swapVolumes(m *Machine, volumes map[string]*Volume) (replaced map
 }
 
 func (h *aged) recordTampered(v *Volume, dir string) {
-	for _, topic := range append(slices.Clip(h.topics), agedTopic{name: "scratch", partitions: 1}) { // see createScratch
+	for _, topic := range append(slices.Clip(h.topics), mirroredTopic, agedTopic{name: "scratch", partitions: 1}) { // see createScratch
 		for index := range topic.partitions {
 			if _, err := v.disk.Stat(fmt.Sprintf("%s/%s-%d", dir, topic.name, index)); err == nil {
 				h.tampered[chaos.TP(topic.name, index)] = true

@@ -1,0 +1,207 @@
+package mirror_test
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/jockotest"
+)
+
+func TestTopicsAndConfigsFollow(t *testing.T) {
+	withPair(t, func(t *testing.T, source, local *side) {
+		source.mustDo(source.adm.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: "log.retention.ms", Value: new("-1")}}))
+		for _, topic := range []string{"a1", "a2", "a22", "ba"} {
+			source.CreateTopic(topic, 1, jockotest.TopicConfig("segment.ms", "5000"))
+		}
+		local.CreateTopic("a1", 1) // as a client does that connects too early
+		local.mirror(source, func(r *request) {
+			r.IncludeTopics = []string{"a.*"}
+			r.ExcludeTopics = []string{"a2"}
+		})
+		expect(t, "the source's default", local.config("a1", "retention.ms"), "-1")
+		expect(t, "override", local.config("a1", "segment.ms"), "5000")
+		source.CreateTopic("a3", 1)
+		source.mustDo(source.adm.CreatePartitions(t.Context(), 1, "a1"))
+		source.must(source.newClient().ProduceSync(t.Context(), &kgo.Record{Topic: "a1", Partition: 1}).FirstErr())
+		source.mustDo(source.adm.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Op: kadm.DeleteConfig, Name: "segment.ms"}}, "a1"))
+		settle()
+		local.expectCopy(source, "a1")
+		expect(t, "deleted override", local.config("a1", "segment.ms"), "604800000")
+		deleted := local.do(protocol.MirrorDelete, func(r *request) { r.DeleteTopics = true })
+		expect(t, "topics", fmt.Sprint(deleted.Topics), "[a1 a22 a3]")
+		settle()
+		topics, err := local.adm.ListTopics(t.Context())
+		local.must(err)
+		expect(t, "remaining topics", len(topics), 0)
+	})
+}
+
+func TestGroupOffsetsFollow(t *testing.T) {
+	withPair(t, func(t *testing.T, source, local *side) {
+		source.CreateTopic("t", 1)
+		source.produce("t", "a", "b", "c", "d")
+		for _, group := range []string{"reset", "moved", "excluded"} {
+			source.commit(group, "t", 2)
+		}
+		local.mirror(source, func(r *request) { r.ExcludeGroups = []string{"ex.*"} })
+		expectText(t, local.committed("reset", "t"), "At:2 LeaderEpoch:-1 Metadata:m")
+		source.commit("reset", "t", 1)
+		local.commit("moved", "t", 4)
+		local.Restart()
+		expectText(t, local.do(protocol.MirrorPromote).Notes, "keep their own offsets: moved")
+		source.commit("reset", "t", 3)
+		settle()
+		for group, want := range map[string]int64{"reset": 1, "moved": 4, "excluded": 0} {
+			expect(t, group, local.committed(group, "t").At, want)
+		}
+	})
+}
+
+func (s *side) callRegistry(method, path, body string) string {
+	s.t.Helper()
+	req, err := http.NewRequest(method, s.SchemaRegistryURL()+path, strings.NewReader(body))
+	s.must(err)
+	req.Header.Set("Content-Type", "application/json")
+	resp, err := (&http.Transport{DialContext: s.Dial, DisableKeepAlives: true}).RoundTrip(req)
+	s.must(err)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	s.must(err)
+	return string(text)
+}
+
+func TestSchemasFollow(t *testing.T) {
+	withPair(t, func(t *testing.T, source, local *side) {
+		register := func(s *side, name string) string {
+			return s.callRegistry("POST", "/subjects/"+name+"/versions", `{"schema":"\"`+name+`\""}`)
+		}
+		register(source, "int")
+		expectText(t, local.callRegistry("GET", "/subjects", ""), "[]") // this creates _schemas
+		local.mirror(source)
+		expectText(t, register(local, "int"), `"id":1`)
+		expectText(t, register(local, "string"), "read-only copy in mirror m")
+		register(source, "long")
+		local.do(protocol.MirrorPromote)
+		expectText(t, register(local, "string"), `"id":3`)
+		expectText(t, local.callRegistry("GET", "/schemas/ids/2", ""), "long")
+	}, jockotest.SchemaRegistry())
+}
+
+func login(user string) kgo.Opt {
+	return kgo.SASL(scram.Auth{User: user, Pass: user + "-secret"}.AsSha256Mechanism())
+}
+
+func startSecured(t *testing.T, opts ...jockotest.Option) *side {
+	opts = append(opts, jockotest.User("admin", "admin-secret"), jockotest.User("app", "app-secret"), jockotest.Authorizer("User:admin"))
+	return newSide(t, []*jockotest.Broker{jockotest.Start(t, opts...)}, login("admin"))
+}
+
+func allow(user string, operations ...kadm.ACLOperation) *kadm.ACLBuilder {
+	return kadm.NewACLs().Allow("User:" + user).AllowHosts("*").Operations(operations...).ResourcePatternType(kadm.ACLPatternLiteral)
+}
+
+// listACLs returns the sorted names of the resources on which a user may do something.
+func (s *side) listACLs(user string) string {
+	results, err := s.adm.DescribeACLs(s.t.Context(), allow(user, kadm.OpAny).AnyResource())
+	s.must(err)
+	var names []string
+	for _, a := range results[0].Described {
+		names = append(names, a.Name)
+	}
+	return fmt.Sprint(slices.Sorted(slices.Values(names)))
+}
+
+func TestSecuredClusters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source := startSecured(t, jockotest.User("mirror", "mirror-secret"))
+		local := startSecured(t, jockotest.SameNetworkAs(source.Broker))
+		path := filepath.Join(t.TempDir(), "source.properties")
+		setPassword := func(password string) {
+			text := fmt.Sprintf("bootstrap.servers=%s\nsecurity.protocol=SASL_PLAINTEXT\nsasl.username=mirror\nsasl.password=%s\n", source.Addr(), password)
+			local.must(os.WriteFile(path, []byte(text), 0o600))
+		}
+		withFile := func(r *request) { r.ConfigFile = &path }
+		setPassword("mirror-secret")
+		source.CreateTopic("t", 1)
+		local.CreateTopic("private", 1)
+		source.mustDo(source.adm.CreateACLs(t.Context(), allow("mirror", kadm.OpDescribe).Topics("*")))
+		source.mustDo(source.adm.CreateACLs(t.Context(), allow("app", kadm.OpAll).Topics("t", "private").Groups("g").Clusters()))
+		local.mustDo(local.adm.CreateACLs(t.Context(), allow("app", kadm.OpAll).Topics("own")))
+
+		_, err := local.try(protocol.MirrorCreate, withFile, from(local))
+		expectText(t, err, "only for the addresses that it lists")
+		_, err = local.try(protocol.MirrorCreate, from(source))
+		expectText(t, err, "--source-config")
+		plan, err := local.try(protocol.MirrorCreate, withFile, dryRun)
+		local.must(err)
+		expectText(t, plan.Blockers, "needs READ", "needs DESCRIBE_CONFIGS", "needs DESCRIBE on the source cluster")
+		source.mustDo(source.adm.CreateACLs(t.Context(), allow("mirror", kadm.OpRead, kadm.OpDescribeConfigs).Topics("t")))
+		source.mustDo(source.adm.CreateACLs(t.Context(), allow("mirror", kadm.OpDescribe).Clusters()))
+		expectText(t, local.do(protocol.MirrorCreate, withFile).Notes, "before the promotion: mirror", "what they need: User:app")
+		expect(t, "ACLs", local.listACLs("app"), "[g own t]")
+
+		app := newSide(t, local.brokers, login("app"))
+		_, err = client.ListMirrors(t.Context(), client.Wrap(app.wire))
+		expect(t, "status is denied", errors.Is(err, kerr.ClusterAuthorizationFailed), true)
+		for action := range protocol.MirrorDelete + 1 {
+			_, err := app.try(action)
+			expect(t, fmt.Sprint("action ", action, " is denied"), errors.Is(err, kerr.ClusterAuthorizationFailed), true)
+		}
+
+		setPassword("wrong")
+		settle()
+		source.produce("t", "a")
+		source.mustDo(source.adm.DeleteACLs(t.Context(), allow("app", kadm.OpAll).Groups("g")))
+		local.expectState("waiting", "rejects the credentials", health.MirrorSourceDown)
+		setPassword("mirror-secret")
+		settle()
+		local.expectState("mirroring", "")
+		app.expectRecords("t", "0:a")
+		expect(t, "ACLs after a revocation", local.listACLs("app"), "[own t]")
+
+		local.do(protocol.MirrorPromote, only("t"))
+		source.mustDo(source.adm.DeleteACLs(t.Context(), allow("app", kadm.OpAll).Topics("t")))
+		settle()
+		app.produce("t", "b")
+	})
+}
+
+func TestInvalidMirrors(t *testing.T) {
+	withPair(t, func(t *testing.T, source, local *side) {
+		for want, edit := range map[string]func(*request){
+			"is this cluster":             from(local),
+			"refused":                     func(r *request) { r.Bootstrap = []string{"127.0.0.1:1"} },
+			"must be HOST:PORT":           func(r *request) { r.Bootstrap = []string{"user:password@host:9092"} },
+			"is not a regular expression": func(r *request) { r.IncludeTopics = []string{"*"} },
+			"end in .properties":          func(r *request) { r.ConfigFile = new("/data/t-0/00000000000000000000.log") },
+			"A mirror's name":             func(r *request) { r.Name = "a b" },
+		} {
+			_, err := local.try(protocol.MirrorCreate, from(source), edit)
+			expectText(t, err, want)
+		}
+		local.mirror(source)
+		_, err := local.try(protocol.MirrorCreate, from(source))
+		expectText(t, err, "already exists")
+		source.Stop()
+		source.LoseDisk()
+		source.Start()
+		settle()
+		local.expectState("waiting", "but the mirror copies cluster", health.MirrorSourceDown)
+	})
+}
