@@ -79,13 +79,13 @@ var dryRunCases = []dryRunCase{
 	{command: "cluster remove", accepted: "-", rejected: []string{"1 --force", "7"}},
 	{command: "broker maintenance", accepted: "1 --end", rejected: []string{"7"}},
 	{command: "broker decommission", accepted: "-", rejected: []string{"1", "7"}},
-	{command: "mirror create", accepted: "-", rejected: []string{"new --source-config none.properties"}},
-	{command: "mirror alter", accepted: "-", rejected: []string{"none --adopt"}},
-	{command: "mirror pause", accepted: "-", rejected: []string{"none"}},
-	{command: "mirror resume", accepted: "-", rejected: []string{"none"}},
-	{command: "mirror dismiss", accepted: "-", rejected: []string{"none"}},
-	{command: "mirror promote", accepted: "-", rejected: []string{"none"}},
-	{command: "mirror delete", accepted: "-", rejected: []string{"none"}},
+	{command: "mirror create", accepted: "new --from $SOURCE --include later", rejected: []string{"old --from $SOURCE", "new --source-config none.properties"}},
+	{command: "mirror alter", accepted: "old --rate-limit 1MB", rejected: []string{"old --include (", "none --adopt"}},
+	{command: "mirror pause", accepted: "old", rejected: []string{"none"}},
+	{command: "mirror resume", accepted: "old", rejected: []string{"none"}},
+	{command: "mirror dismiss", accepted: "old", rejected: []string{"none"}},
+	{command: "mirror promote", accepted: "old --force --yes", rejected: []string{"none"}},
+	{command: "mirror delete", accepted: "old --delete-topics --yes", rejected: []string{"old", "none"}},
 	{command: "acl create", accepted: "--allow-principal bob --producer --topic orders", rejected: []string{"--allow-principal bob --producer --topic="}},
 	{command: "acl delete", accepted: "--principal carol"},
 	{command: "quota set", accepted: "--user bob producer_byte_rate=1MB", rejected: []string{"--ip 10.0.0.1 producer_byte_rate=1"}},
@@ -192,6 +192,8 @@ func newDryRunFixture(t *testing.T) *dryRunFixture {
 		jockotest.Config("offsets.topic.num.partitions", "1"), jockotest.Config("transaction.state.log.num.partitions", "1"),
 		jockotest.Config("group.initial.rebalance.delay.ms", "0"))
 	t.Setenv(bootstrapEnv, b.Addr())
+	source := jockotest.Start(t)
+	t.Setenv("SOURCE", source.Addr())
 	connect := func(opts ...kgo.Opt) *kgo.Client {
 		login := kgo.SASL(scram.Auth{User: "admin", Pass: "secret"}.AsSha256Mechanism())
 		wire, err := kgo.NewClient(append(opts, kgo.SeedBrokers(b.Addr()), login)...)
@@ -220,13 +222,16 @@ quotas: [{user: erin, limits: {producer_byte_rate: 1MB}}]`
 	for name, text := range files {
 		f.check(os.WriteFile(name, []byte(text), 0o600))
 	}
+	if r := f.run("", "topic create mirrored later -b $SOURCE"); r.code != exitOK {
+		t.Fatal(r)
+	}
 	for _, line := range []string{
 		"topic create orders -p 2 -c max.message.bytes=100000", "topic create hanging", "topic create small -c max.message.bytes=150",
 		"topic create compacted -c cleanup.policy=compact", "produce orders input input -p 0",
 		"group reset-offsets idle --topic orders --to-offset 1 --execute",
 		"acl create --allow-principal reader --operation describe,describe-configs --cluster --topic * --group * --transactional-id *",
 		"acl create --allow-principal carol --producer --topic orders", "quota set --user carol producer_byte_rate=1MB",
-		"schema register orders-value int.avsc",
+		"schema register orders-value int.avsc", "mirror create old --from $SOURCE --include mirrored",
 		"user create carol", "profile save saved", "security init localhost", "backup create first --data stopped",
 	} {
 		if r := f.run("admin", line); r.code != exitOK {

@@ -51,6 +51,9 @@ func describeFailure(cmd *cobra.Command, err error) failure {
 	}
 	err = client.FlattenShardErrors(err) // they do not expose their causes to errors.As
 	f.Hint = hintFor(err)
+	if cmd.Name() == "produce" && errors.Is(err, kerr.PolicyViolation) { // kgo drops the broker's message
+		f.Hint = "A mirrored topic is read-only until it is promoted: see `jocko mirror status`."
+	}
 	if code, ok := errors.AsType[*kerr.Error](err); ok {
 		f.Code = code.Message
 	}

@@ -112,17 +112,14 @@ func (c *mirrorChange) printText(w io.Writer, r mirrorResult) error {
 		return nil
 	}
 	outcome := describeResult(r.Result, c.participle)
-	for _, topic := range r.Topics[:min(len(r.Topics), maxPrintedRows)] {
-		fmt.Fprintf(w, "topic %s: %s\n", oneLine(topic), outcome)
-	}
-	if omitted := len(r.Topics) - maxPrintedRows; omitted > 0 {
-		fmt.Fprintf(w, "... and %d more (see --json)\n", omitted)
-	}
+	printPhrases(w, "Topics", r.Topics)
 	switch c.req.Action {
 	case protocol.MirrorPromote:
 		outcome = count(len(r.Topics), "topic") + " " + outcome
 	case protocol.MirrorDismiss:
-		outcome = count(len(r.Notes), "incident") + " " + outcome
+		outcome = "the incidents of " + count(len(r.Topics), "topic") + " " + outcome
+	case protocol.MirrorDelete:
+		outcome += " with " + count(len(r.Topics), "topic")
 	}
 	_, err := fmt.Fprintf(w, "mirror %s: %s\n", oneLine(r.Mirror), outcome)
 	return err

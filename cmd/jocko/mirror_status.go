@@ -147,7 +147,10 @@ func printMirrorSummary(w io.Writer, m *client.Mirror) {
 	problems := slices.Clone(m.Problems)
 	for _, t := range m.Topics {
 		for _, problem := range t.Problems {
-			problems = append(problems, "topic "+t.Name+": "+problem)
+			if !strings.HasPrefix(problem, t.Name+"-") && !strings.HasPrefix(problem, t.Name+":") {
+				problem = t.Name + ": " + problem
+			}
+			problems = append(problems, problem)
 		}
 	}
 	printPhrases(w, "Problems", problems)

@@ -52,3 +52,16 @@ func TestBroker(t *testing.T) {
 		},
 	})
 }
+
+// TestMirror runs each script with a cluster of its own, and a second one at $SOURCE.
+func TestMirror(t *testing.T) {
+	testscript.Run(t, testscript.Params{
+		Dir: "testdata/mirror",
+		Setup: func(e *testscript.Env) error {
+			for _, variable := range []string{bootstrapEnv, "SOURCE"} {
+				e.Setenv(variable, jockotest.Start(t).Addr())
+			}
+			return nil
+		},
+	})
+}

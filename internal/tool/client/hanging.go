@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/record"
 )
 
 // HangingTransaction is one element of `txn find-hanging --format json`.
@@ -105,7 +107,8 @@ func openTransactions(responses []PartitionProducers, before int64) ([]HangingTr
 	for _, a := range responses {
 		errs = append(errs, a.Failure())
 		for _, p := range a.Producers {
-			if p.CurrentTxnStartOffset >= 0 && p.LastTimestamp < before {
+			isMirrored := p.ProducerID >= int64(record.MinMirroredProducerID) // its coordinator is in the source
+			if !isMirrored && p.CurrentTxnStartOffset >= 0 && p.LastTimestamp < before {
 				open = append(open, HangingTransaction{
 					a.Topic, a.Partition, p.ProducerID, p.ProducerEpoch, p.CoordinatorEpoch,
 					p.CurrentTxnStartOffset, p.LastTimestamp,
