@@ -100,6 +100,17 @@ func TestWebConsoleSchemas(t *testing.T) {
 		"HOSTILE="+hostileText)
 }
 
+// TestWebConsoleMirrors shows a mirror between two Jocko brokers.
+func TestWebConsoleMirrors(t *testing.T) {
+	t.Parallel()
+	f := newConsoleFixture(t)
+	source := startMirrorTarget(t, 1).addrs[0]
+	f.connect(source)
+	f.addNumbers()
+	f.connect(startMirrorTarget(t, 1).addrs[0])
+	f.runBrowser("mirrors.test.js", "CONSOLE_URL="+f.startConsole(), "SOURCE="+source)
+}
+
 // TestWebConsoleSingleSignOn logs in through oidc-provider, in a broker's console and in `jocko console`. The provider's
 // host name differs from theirs, so that its redirects are cross-site.
 func TestWebConsoleSingleSignOn(t *testing.T) {

@@ -27,7 +27,7 @@ type groupClient interface {
 }
 
 // settings choose how a member joins: protocol (classic, consumer), assignor, instance (the static
-// member's id), pattern (true: the topic is a regular expression).
+// member's id), pattern (true: the topic is a regular expression), isolation (only in Java).
 type settings map[string]string
 
 // consumedRecord is a record's value and position.

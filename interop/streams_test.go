@@ -97,15 +97,26 @@ type wordCount struct {
 func newWordCount(t *testing.T, addr, in, out string) *wordCount {
 	t.Helper()
 	w := &wordCount{
-		t: t, addr: addr, id: topicName(t), state: t.TempDir(), input: in, output: out,
+		t: t, id: topicName(t), state: t.TempDir(), input: in, output: out,
 		classes: t.TempDir(),
-		want:    map[string]int{}, got: map[string][]int{},
+		want:    map[string]int{},
 	}
 	var err error
 	if w.jars, err = brokers.StreamsJars.ClassPath(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	output(t, exec.Command("javac", "-cp", w.jars, "-d", w.classes, "java/WordCount.java"), "")
+	w.connect(addr)
+	return w
+}
+
+// connect selects the cluster for the application's next start, and reads its output from the beginning.
+func (w *wordCount) connect(addr string) {
+	w.t.Helper()
+	w.addr = addr
+	w.got = map[string][]int{}
+	w.records = 0
+	var err error
 	w.cl, err = kgo.NewClient(kgo.SeedBrokers(strings.Split(addr, ",")...), retryEOF, kgo.ConsumeTopics(w.output),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		// franz-go validates its position with the leader epoch of the last record that it returned. If it had skipped
@@ -113,10 +124,9 @@ func newWordCount(t *testing.T, addr, in, out string) *wordCount {
 		kgo.KeepControlRecords(),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	if err != nil {
-		t.Fatal(err)
+		w.t.Fatal(err)
 	}
-	t.Cleanup(w.cl.Close)
-	return w
+	w.t.Cleanup(w.cl.Close)
 }
 
 // start starts the application, with settings of Kafka Streams as KEY=VALUE.

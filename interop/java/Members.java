@@ -88,6 +88,7 @@ class Members {
             p.put("value.deserializer", Client.STRINGS + "Deserializer");
             p.put("auto.offset.reset", "earliest");
             p.put("enable.auto.commit", "false");
+            p.put("isolation.level", settings.getOrDefault("isolation", "read_uncommitted"));
             p.put("fetch.max.wait.ms", "200");
             p.put("metadata.max.age.ms", "1000");
             String protocol = settings.getOrDefault("protocol", "classic");
