@@ -99,7 +99,12 @@ function MirrorCard({ mirror: m }: { mirror: Mirror }) {
           m.topics.some((t) => t.problems.length > 0) && {
             title: "Problems",
             wide: true,
-            cell: (t) => t.problems.map((problem) => <div>{escapeText(problem)}</div>),
+            cell: (t) =>
+              t.problems.map((problem) => (
+                <div>
+                  <Name text={problem} />
+                </div>
+              )),
           },
         ]}
       />
