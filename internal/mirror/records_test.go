@@ -228,6 +228,10 @@ func TestSourceEndsWithGap(t *testing.T) {
 		source.must(os.WriteFile(filepath.Join(dir, "t-0", "00000000000000000003.log"), nil, 0o600))
 		source.Start()
 		time.Sleep(5 * time.Minute)
+		source.Stop()
+		source.must(os.Remove(filepath.Join(dir, "cleaner-offset-checkpoint"))) // a second pass purges the tombstone
+		source.Start()
+		time.Sleep(time.Minute)
 		source.expectRecords("t", "0:a=1")
 		local.mirror(source)
 		local.Restart()
