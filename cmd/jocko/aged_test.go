@@ -18,6 +18,7 @@ const (
 	noAuthorizer = `^SECURITY_DISABLED`
 	noTokens     = `^DELEGATION_TOKEN_REQUEST_NOT_ALLOWED`
 	noRegistry   = `^the cluster has no schema registry|^Enable it with`
+	promoted     = `has already been promoted`
 )
 
 // agedOnlineCommands has a line for each command that works on a running cluster, or on no cluster. See sim.CLI for the
@@ -62,6 +63,16 @@ var agedOnlineCommands = []sim.Command{
 	{Line: "group seek idle --to end --dry-run"},
 	{Line: "health --admin $ADMIN"},
 	{Line: "log-dirs"},
+	{Line: "mirror alter standby --rate-limit 1MB --dry-run", Rejection: promoted},
+	{Line: "mirror create standby --from source:9092 --dry-run", Rejection: `already exists`},
+	{Line: "mirror delete standby --delete-topics --dry-run"},
+	{Line: "mirror dismiss standby --dry-run", Rejection: promoted},
+	{Line: "mirror list"},
+	{Line: "mirror pause standby --dry-run", Rejection: promoted},
+	{Line: "mirror promote standby --dry-run", Rejection: promoted + `|^nothing was promoted because of`},
+	{Line: "mirror resume standby --dry-run", Rejection: promoted},
+	{Line: "mirror status standby --partitions"},
+	{Line: "mirror verify standby"},
 	{Line: "partition elect --all --dry-run"},
 	{Line: "partition elect --all --unclean --dry-run"},
 	{Line: "partition list"},

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/clientconfig"
 	"github.com/travisjeffery/jocko/internal/config"
@@ -97,6 +98,9 @@ func (v *mirrorVerification) openSource(ctx context.Context, m *client.Mirror) (
 	security, err := clientconfig.ConnectionOptions(properties, v.conn.timeout, v.conn.warnOnce)
 	if err != nil {
 		return client.Client{}, err
+	}
+	if dial, ok := ctx.Value(dialerKey{}).(dialFunc); ok {
+		security = append(security, kgo.Dialer(dial))
 	}
 	source, err := client.Open(ctx, client.Options{Seeds: seeds, Timeout: v.conn.timeout, Name: "jocko-cli", Version: kafkaVersion}, security...)
 	if err != nil {
