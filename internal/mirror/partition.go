@@ -254,7 +254,8 @@ func (p *partition) copyBatches(ctx context.Context, data []byte, deadline, now 
 			return copied, stopErr
 		}
 		// Recovery and repair expect gaps only inside a compacted log.
-		if first := record.Batch(run); !cfg.Compact || p.skipTo > p.end {
+		if !cfg.Compact || p.skipTo > p.end {
+			first := record.Batch(run)
 			if err := p.fillGap(first.BaseOffset(), max(first.MaxTimestamp()-1, 0), now); err != nil {
 				return copied, err
 			}

@@ -87,7 +87,8 @@ func (p *planner) checkTopics(ctx context.Context) {
 		rejections := make([]error, len(chunk))
 		err := p.Controller.UpdateMirrors(ctx, func(img *metadata.Image) ([]metadata.Record, error) {
 			for i, c := range chunk {
-				if rejections[i] = c.err; c.err == nil {
+				rejections[i] = c.err
+				if c.err == nil {
 					_, rejections[i] = p.decideTopic(img, c)
 				}
 			}

@@ -333,7 +333,7 @@ func (p *promotion) finish(ctx context.Context) error {
 	if err := p.Controller.UpdateMirrors(ctx, p.decideRelease); err != nil {
 		return err
 	}
-	p.inspect(ctx, p.topics, false) // a leader that had not applied the change would reject the first writes for good
+	p.inspect(ctx, p.topics, false) // a leader that had not applied the change would reject the first writes permanently
 	return nil
 }
 
