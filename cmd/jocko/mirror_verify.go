@@ -137,7 +137,7 @@ func (v *mirrorVerification) readSourceProperties(m *client.Mirror) (properties 
 func printVerification(w io.Writer, results []mirrorverify.Result) error {
 	var total mirrorverify.Result
 	var differing [][]string
-	var failed []string
+	compared := 0
 	for _, r := range results {
 		total.Identical += r.Identical
 		total.Differences += r.Differences
@@ -150,12 +150,11 @@ func printVerification(w io.Writer, results []mirrorverify.Result) error {
 				r.Topic, fmt.Sprint(r.Partition), fmt.Sprint(r.Differences), fmt.Sprint(r.First.Offset), r.First.Reason,
 			})
 		}
-		if r.Error != "" {
-			failed = append(failed, client.PartitionName(r.Topic, r.Partition)+": "+r.Error)
+		if r.Error == "" {
+			compared++
 		}
 	}
 	err := printRows(w, []string{"TOPIC", "PARTITION", "DIFFERENCES", "FIRST OFFSET", "REASON"}, differing, len(differing))
-	printPhrases(w, "Errors", failed)
 	var skipped []string
 	addSkipped := func(n int64, noun, why string) {
 		if n > 0 {
@@ -167,17 +166,28 @@ func printVerification(w io.Writer, results []mirrorverify.Result) error {
 	addSkipped(total.OnlyInSource, "old offset", "that only the source still retains")
 	addSkipped(total.Compacted, "record", "that only one cluster has compacted")
 	printPhrases(w, "Not compared", skipped)
-	fmt.Fprintf(w, "%s compared: %s, %s\n", count(len(results)-len(failed), "partition"),
+	fmt.Fprintf(w, "%s compared: %s, %s\n", count(compared, "partition"),
 		client.Plural(total.Identical, "identical record"), client.Plural(total.Differences, "difference"))
 	return err
 }
 
+// checkVerification returns an error unless every partition was compared and has no difference.
 func checkVerification(results []mirrorverify.Result) error {
+	var failed []error
+	for _, r := range results {
+		if r.Error != "" {
+			failed = append(failed, fmt.Errorf("%s: %s", client.PartitionName(r.Topic, r.Partition), r.Error))
+		}
+	}
+	if omitted := len(failed) - maxPrintedRows; omitted > 0 {
+		failed = append(failed[:maxPrintedRows], fmt.Errorf("... and %d more (see --json)", omitted))
+	}
+	err := errors.Join(failed...)
 	switch {
 	case slices.ContainsFunc(results, func(r mirrorverify.Result) bool { return r.Differences > 0 }):
-		return errors.New("the mirror differs from its source")
-	case slices.ContainsFunc(results, func(r mirrorverify.Result) bool { return r.Error != "" }):
-		return &unknownError{errors.New("some partitions could not be compared")}
+		return errors.Join(errors.New("the mirror differs from its source"), err)
+	case err != nil:
+		return &unknownError{fmt.Errorf("some partitions could not be compared:\n%w", err)}
 	}
 	return nil
 }
