@@ -116,7 +116,22 @@ func printMirrorCuts(w io.Writer, cuts []client.MirrorCut) error {
 		when = fmt.Sprintf(", up to %s ago,", millisOrUnknown(oldestMs))
 	}
 	_, err := fmt.Fprintf(w, "Anything written to the source after that contact%s is unknown and not copied.\n", when)
+	if oldestMs > 0 {
+		printCopyEnds(w, cuts)
+	}
 	return err
+}
+
+// printCopyEnds prints one line per topic, from which the missing records can be read if the source returns.
+func printCopyEnds(w io.Writer, cuts []client.MirrorCut) {
+	fmt.Fprint(w, "It would begin at these offsets (partition:offset):")
+	for i, c := range cuts {
+		if i == 0 || cuts[i-1].Topic != c.Topic {
+			fmt.Fprint(w, "\n  ", c.Topic)
+		}
+		fmt.Fprintf(w, " %d:%d", c.Partition, c.End)
+	}
+	fmt.Fprintln(w)
 }
 
 func printCappedOffsets(w io.Writer, offsets []client.MirrorCappedOffset) error {

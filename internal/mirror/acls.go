@@ -67,29 +67,65 @@ func coversAny(a acl.ACL, names []string) bool {
 	return at < len(names) && strings.HasPrefix(names[at], a.Name)
 }
 
-// selectsACL reports whether the mirror copies an ACL, given the sorted topics that it copies.
-func (s *settings) selectsACL(img *metadata.Image, a acl.ACL, topics []string) bool {
-	namesOne := a.Pattern == acl.Literal && a.Name != acl.Wildcard
-	switch {
-	case a.Type == auth.Topic && namesOne: // an unrelated local topic of that name must not become accessible
-		return s.selectsTopic(img, a.Name) && (img.Topic(a.Name) == nil || s.findMirrored(img, a.Name) != nil)
-	case a.Type == auth.Topic:
-		return len(s.IncludeTopics) == 0 || coversAny(a, topics)
-	case a.Type == auth.Group && namesOne:
-		return s.groups.selects(a.Name)
+// listOwnTopics returns the sorted local topics that did not come from this mirror.
+func (s *settings) listOwnTopics(img *metadata.Image) (names []string) {
+	for t := range img.Topics() {
+		if !metadata.IsInternal(t.Name) && s.findMirrored(img, t.Name) == nil && !s.hasPromoted(t.Name) {
+			names = append(names, t.Name)
+		}
 	}
-	return isPortable(a.Type)
+	return names
 }
 
-// aclID returns the ID of an ACL that this mirror has created. That tells it from local ones, without any other state.
-func (s *settings) aclID(a acl.ACL) protocol.UUID {
-	key := fmt.Appendf(nil, "%x %d %q %d %q %q %d %d", s.Id[:], a.Type, a.Name, a.Pattern, a.Principal, a.Host, a.Operation, a.Permission)
+// selectACLs returns the ACLs that the copy should have, given the sorted topics that the mirror selects. They open none of this
+// cluster's own topics: a pattern that would is replaced by an ACL for each copied topic, and its principal is in narrowed.
+func (s *settings) selectACLs(img *metadata.Image, source map[acl.ACL]bool, topics []string) (wanted map[acl.ACL]bool, narrowed []string) {
+	own := s.listOwnTopics(img)
+	wanted = make(map[acl.ACL]bool)
+	for a := range source {
+		namesOne := a.Pattern == acl.Literal && a.Name != acl.Wildcard
+		switch {
+		case !isPortable(a.Type), a.Type == auth.Group && namesOne && !s.groups.selects(a.Name):
+		case a.Type != auth.Topic:
+			wanted[a] = true
+		case namesOne && (!s.selectsTopic(img, a.Name) || coversAny(a, own)):
+		case !namesOne && len(s.IncludeTopics) > 0 && !coversAny(a, topics):
+		case a.Permission == acl.Allow && coversAny(a, own) && !img.ACLIndex().Contains(a):
+			narrowed = append(narrowed, a.Principal)
+			for i, name := range topics {
+				literal := a
+				literal.Name, literal.Pattern = name, acl.Literal
+				if coversAny(a, topics[i:i+1]) && !coversAny(literal, own) {
+					wanted[literal] = true
+				}
+			}
+		default:
+			wanted[a] = true
+		}
+	}
+	return wanted, narrowed
+}
+
+// aclID returns the ID of an ACL that follows a mirror's source. That tells it from local ones, without any other state.
+func aclID(mirror protocol.UUID, a acl.ACL) protocol.UUID {
+	key := fmt.Appendf(nil, "%x %d %q %d %q %q %d %d", mirror[:], a.Type, a.Name, a.Pattern, a.Principal, a.Host, a.Operation, a.Permission)
 	return xxh3.Hash128(key).Bytes()
 }
 
-// An aclChange is the addition or the removal of an ACL.
+// followsAnySource reports whether an ACL belongs to a mirror that is not promoted.
+func followsAnySource(img *metadata.Image, r *protocol.AccessControlEntryRecord) bool {
+	for mirror := range img.Mirrors() {
+		if !mirror.Promoted && r.Id == aclID(mirror.Id, metadata.ACLOf(r)) {
+			return true
+		}
+	}
+	return false
+}
+
+// An aclChange removes an ACL, or stores it under the mirror's ID.
 type aclChange struct {
 	acl.ACL
+	current   protocol.UUID // the ID that it has, or zero
 	isRemoval bool
 }
 
@@ -101,25 +137,25 @@ func (c aclChange) rank() int {
 	return 1
 }
 
-// planACLs returns the changes that make the local ACLs follow the source's. If one is invalid here it may be a denial, so the
-// result then has only the changes that restrict access, and an error.
+// planACLs returns the changes that make the local ACLs follow the source's. That includes those that both sides already have, as
+// after a failback, so that they can be revoked. If one is invalid here it may be a denial, so the result then has only the
+// changes that restrict access, and an error.
 func (s *settings) planACLs(img *metadata.Image, source map[acl.ACL]bool, topics []string) (changes []aclChange, err error) {
-	for _, a := range slices.SortedFunc(maps.Keys(source), acl.Compare) {
-		if !s.selectsACL(img, a, topics) || img.ACLIndex().Contains(a) {
-			continue
-		}
+	wanted, _ := s.selectACLs(img, source, topics)
+	for _, a := range slices.SortedFunc(maps.Keys(wanted), acl.Compare) {
 		if invalid := controller.CheckNewACL(img, a); invalid != nil {
 			err = lastingf("no permissions are copied, because this cluster rejects the ACL %s: %s", a, protocol.Detail(invalid))
-			continue
+		} else if !img.ACLIndex().Contains(a) {
+			changes = append(changes, aclChange{ACL: a})
 		}
-		changes = append(changes, aclChange{ACL: a})
 	}
+	hasMoved := s.findMoved(img, topics)
 	for r := range img.ACLs() {
-		a := metadata.ACLOf(r)
-		// Cleaning up the source after a promotion must not lock out the clients that have moved.
-		hasMoved := a.Type == auth.Topic && coversAny(a, s.PromotedTopics) && !coversAny(a, topics)
-		if !source[a] && !hasMoved && r.Id == s.aclID(a) {
-			changes = append(changes, aclChange{a, true})
+		switch a := metadata.ACLOf(r); {
+		case wanted[a] && !followsAnySource(img, r):
+			changes = append(changes, aclChange{ACL: a, current: r.Id})
+		case !wanted[a] && !source[a] && !hasMoved(a) && r.Id == aclID(s.Id, a):
+			changes = append(changes, aclChange{ACL: a, current: r.Id, isRemoval: true})
 		}
 	}
 	if err != nil {
@@ -127,6 +163,21 @@ func (s *settings) planACLs(img *metadata.Image, source map[acl.ACL]bool, topics
 	}
 	slices.SortStableFunc(changes, func(a, b aclChange) int { return a.rank() - b.rank() })
 	return changes, err
+}
+
+// findMoved returns a test for the ACLs that stay when the source is cleaned up after a promotion: those only on promoted topics,
+// and those of the same principals on groups and transactional IDs.
+func (s *settings) findMoved(img *metadata.Image, topics []string) func(acl.ACL) bool {
+	isPromoted := func(a acl.ACL) bool {
+		return a.Type == auth.Topic && coversAny(a, s.PromotedTopics) && !coversAny(a, topics)
+	}
+	principals := make(map[string]bool)
+	for r := range img.ACLs() {
+		if isPromoted(metadata.ACLOf(r)) {
+			principals[r.Principal] = true
+		}
+	}
+	return func(a acl.ACL) bool { return isPromoted(a) || a.Type != auth.Topic && principals[a.Principal] }
 }
 
 // aclsPerUpdate bounds one entry of the metadata log.
@@ -151,14 +202,19 @@ func (s *syncer) syncACLs(ctx context.Context, set *settings, view *sourceView) 
 	return planErr
 }
 
+// decideACLs skips an ACL that a client has created or deleted since the plan.
 func (s *settings) decideACLs(img *metadata.Image, changes []aclChange) (records []metadata.Record) {
 	for _, c := range changes {
-		switch exists := img.ACLIndex().Contains(c.ACL); {
-		case c.isRemoval && exists:
-			records = append(records, &protocol.RemoveAccessControlEntryRecord{Id: s.aclID(c.ACL)})
-		case !c.isRemoval && !exists:
+		existed := c.current != protocol.UUID{}
+		if existed != img.ACLIndex().Contains(c.ACL) {
+			continue
+		}
+		if existed {
+			records = append(records, &protocol.RemoveAccessControlEntryRecord{Id: c.current})
+		}
+		if !c.isRemoval {
 			records = append(records, &protocol.AccessControlEntryRecord{
-				Id: s.aclID(c.ACL), ResourceType: int8(c.Type), ResourceName: c.Name, PatternType: int8(c.Pattern),
+				Id: aclID(s.Id, c.ACL), ResourceType: int8(c.Type), ResourceName: c.Name, PatternType: int8(c.Pattern),
 				Principal: c.Principal, Host: c.Host, Operation: int8(c.Operation), PermissionType: int8(c.Permission),
 			})
 		}

@@ -50,7 +50,7 @@ func readGroups(ctx context.Context, set *settings, view *sourceView, topics []s
 	var denied []string
 	for chunk := range slices.Chunk(ids, groupsPerRequest) {
 		for id, fetched := range admin.FetchManyOffsets(ctx, chunk...) {
-			g := sourceGroup{hasMembers: !slices.Contains([]string{"Empty", "Dead", ""}, listed[id].State)}
+			g := sourceGroup{hasMembers: hasMembers(listed[id])}
 			var groupErr error
 			if g.offsets, groupErr = selectOffsets(fetched, topics); groupErr != nil {
 				g.offsets = known[id].offsets
@@ -71,6 +71,10 @@ func readGroups(ctx context.Context, set *settings, view *sourceView, topics []s
 		return groups, fmt.Errorf("cannot read the source's group offsets: %w", redact.Error(err))
 	}
 	return groups, nil
+}
+
+func hasMembers(g kadm.ListedGroup) bool {
+	return g.State != "Empty" && g.State != "Dead" && g.State != ""
 }
 
 func selectOffsets(fetched kadm.FetchOffsetsResponse, topics []string) (map[protocol.TopicPartition]sourceOffset, error) {
@@ -100,6 +104,15 @@ type copiedOffsets struct {
 	kept   []string // groups with local progress
 }
 
+// describeKept returns a line if any group has local progress.
+func (c copiedOffsets) describeKept() []string {
+	if len(c.kept) == 0 {
+		return nil
+	}
+	return []string{"these groups have consumed in this cluster, and keep their own offsets: " + abbreviate(c.kept, maxListed) +
+		"; if that was a trial, `jocko group delete` before the promotion restores the source's"}
+}
+
 // planOffsets returns a request for each group that has offsets in the inspected partitions. An offset beyond the copy is
 // lowered to its end, where a consumer would otherwise reset its position or, after a promotion, skip new records.
 func planOffsets(groups sourceGroups, local *inspection) (requests []*protocol.CopyGroupOffsetsRequest, result copiedOffsets) {
@@ -110,7 +123,7 @@ func planOffsets(groups sourceGroups, local *inspection) (requests []*protocol.C
 			if p == nil {
 				continue
 			}
-			if r := local.img.MirroredTopic(p.TopicId); r == nil || hasDiverged(r, tp.Partition) {
+			if r := local.img.MirroredTopic(p.TopicId); r == nil || hasDiverged(r, tp.Partition) || awaitsAdoption(r, p) {
 				continue
 			}
 			o := groups[id].offsets[tp]
@@ -128,6 +141,11 @@ func planOffsets(groups sourceGroups, local *inspection) (requests []*protocol.C
 		}
 	}
 	return requests, result
+}
+
+// awaitsAdoption reports whether a partition has only its own records, which may yet turn out to differ from the source's.
+func awaitsAdoption(r *protocol.MirroredTopicRecord, p *protocol.InspectMirrorResponsePartition) bool {
+	return !r.Promoting && !p.IsVerified && p.Start < p.End && int(p.Partition) < len(r.FirstOffsets) && p.End == r.FirstOffsets[p.Partition]
 }
 
 // copyOffsets stores the groups' offsets in the inspected partitions. It stops at a coordinator that fails.

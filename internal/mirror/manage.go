@@ -155,7 +155,37 @@ func (l *link) checkSource(ctx context.Context, r *protocol.MirrorRecord) (*sour
 	if l.isOwnCluster(view) {
 		return nil, rejectf("%s is this cluster. Send the command to the cluster that is to hold the copy.", strings.Join(r.Bootstrap, ","))
 	}
+	if !r.Adopt {
+		return view, nil
+	}
+	if other := l.findReverseMirror(ctx, view); other != "" {
+		return nil, rejectf("The source still copies this cluster in its mirror %s, so --adopt would make both read-only. Promote that one first.", other)
+	}
 	return view, nil
+}
+
+// findReverseMirror returns the name of an unpromoted mirror of this cluster, if the source is Jocko and shows one.
+func (l *link) findReverseMirror(ctx context.Context, view *sourceView) string {
+	req := kmsg.NewPtrDescribeClusterRequest()
+	if req.ReadFrom(protocol.EncodeEmbedded(&protocol.DescribeClusterRequest{IncludeMirrors: true})) != nil {
+		return ""
+	}
+	wire, err := req.RequestWith(ctx, view.client)
+	if err != nil {
+		return ""
+	}
+	wire.SetVersion(0)
+	var described protocol.DescribeClusterResponse
+	var status response
+	if protocol.DecodeEmbedded(wire.AppendTo(nil), &described) != nil || protocol.DecodeEmbedded(described.Mirrors, &status) != nil {
+		return ""
+	}
+	for _, m := range status.Mirrors {
+		if m.SourceClusterId == l.Store.Image().ClusterID() && m.State != statePromoted {
+			return m.Name
+		}
+	}
+	return ""
 }
 
 // isOwnCluster needs more than the cluster ID, which an import keeps and Compose files share.
@@ -231,7 +261,7 @@ func (m *Manager) alter(ctx context.Context, req *request) (*response, error) {
 	if _, err := compileSettings(r); err != nil {
 		return nil, rejectf("%v", err)
 	}
-	if req.Bootstrap != nil || req.ConfigFile != nil {
+	if req.Bootstrap != nil || req.ConfigFile != nil || req.Adopt > 0 {
 		trial := m.newLink(r)
 		defer trial.source.close()
 		if _, err := trial.checkSource(ctx, r); err != nil {

@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -216,24 +215,16 @@ func (p *planner) checkACLs(ctx context.Context) {
 	changes, err := p.set.planACLs(p.img, source, p.topics)
 	p.block(err)
 	p.Plan.AclCount = int32(len(changes))
-	var principals, local, exposed []string
+	var principals []string
 	for a := range source {
 		if !isPortable(a.Type) {
 			principals = append(principals, a.Principal)
 		}
 	}
-	for t := range p.img.Topics() {
-		if !metadata.IsInternal(t.Name) {
-			local = append(local, t.Name)
-		}
-	}
-	for _, c := range changes {
-		if c.Type == auth.Topic && coversAny(c.ACL, local) {
-			exposed = append(exposed, c.Principal)
-		}
-	}
+	_, narrowed := p.set.selectACLs(p.img, source, p.topics)
 	p.noteList("ACLs on the cluster, on users and on tokens are not copied; grant these principals what they need", principals)
-	p.noteList("the wildcard or prefixed ACLs of these principals also apply to topics that this cluster already has", exposed)
+	p.noteList("while this cluster has topics of its own that match them, the wildcard or prefixed ACLs of these principals are "+
+		"copied only as one ACL per mirrored topic", narrowed)
 	if len(changes) > 0 && !p.HasAuthorizer {
 		p.note("this cluster has no authorizer, so anyone can read the copies: ACLs take effect once %s is set", config.AuthorizerClassName.Name)
 	}

@@ -20,7 +20,7 @@ const (
 	// settleTime is how long a promotion waits for the last batches to be copied or replicated.
 	settleTime = 8 * time.Second
 	// lastContactTime is how long a forced promotion waits for a source that is probably dead.
-	lastContactTime = 4 * time.Second
+	lastContactTime = 5 * time.Second
 )
 
 // A promotion makes mirrored topics ordinary ones. It marks them as being promoted, which fixes their log end offsets, then checks
@@ -38,8 +38,9 @@ type promotion struct {
 
 // sourceState is what must not change during a promotion.
 type sourceState struct {
-	bounds map[protocol.TopicPartition]bounds
-	groups sourceGroups
+	bounds   map[protocol.TopicPartition]bounds
+	groups   sourceGroups
+	failures []string // why some of it is missing
 }
 
 func (m *Manager) promote(ctx context.Context, req *request) (*response, error) {
@@ -55,7 +56,13 @@ func (m *Manager) promote(ctx context.Context, req *request) (*response, error) 
 	if interrupt := p.interrupt.Load(); interrupt != nil {
 		(*interrupt)()
 	}
-	if err := p.acquire(ctx); err != nil {
+	unblock := time.AfterFunc(time.Second, p.source.disconnect) // see within
+	if !req.Force {
+		unblock.Stop()
+	}
+	err = p.acquire(ctx)
+	unblock.Stop()
+	if err != nil {
 		return nil, err
 	}
 	defer p.due.notify()
@@ -103,17 +110,19 @@ func (p *promotion) drain(ctx context.Context) error {
 	if err := p.cancelPromotions(ctx); err != nil {
 		return err
 	}
-	if _, err := p.sync(ctx); err != nil {
+	view, err := p.sync(ctx)
+	if err != nil {
 		p.block(err.Error() + "; if the source is lost, use --force")
 		return nil
 	}
 	if err := p.selectTopics(); err != nil { // there may be new topics and partitions
 		return err
 	}
-	before, unreadable := p.readSource(ctx)
-	if p.block(p.listUncopied()...) || p.block(unreadable...) {
+	before := p.readSource(ctx)
+	if p.block(p.listUncopied()...) || p.block(before.failures...) {
 		return nil
 	}
+	p.noteOtherConsumers(ctx, view, before.groups)
 	sleep(ctx, quietTime)
 	if p.block(p.compareSource(ctx, before)...) || p.block(p.awaitPartitions(ctx, false, p.checkCaughtUp)...) || p.req.DryRun {
 		return nil
@@ -125,6 +134,20 @@ func (p *promotion) drain(ctx context.Context) error {
 		p.block(p.compareSource(ctx, before)...)
 	}
 	return nil
+}
+
+// noteOtherConsumers reports the active groups that may read the topics, but have no offsets to copy.
+func (p *promotion) noteOtherConsumers(ctx context.Context, view *sourceView, copied sourceGroups) {
+	listed, _ := kadm.NewClient(view.client).ListGroups(ctx) // readSource reports an error
+	var active []string
+	for id, g := range listed {
+		if hasMembers(g) && copied[id].offsets == nil && p.set.groups.selects(id) {
+			active = append(active, id)
+		}
+	}
+	if len(active) > 0 {
+		p.Notes = append(p.Notes, "these groups are still active in the source, and no position of theirs in these topics is copied: "+abbreviate(active, 20))
+	}
 }
 
 // listUncopied returns the problems of the last round, and the incidents that put the copy in doubt.
@@ -147,12 +170,13 @@ func (p *promotion) listUncopied() []string {
 	return found.lines()
 }
 
-// readSource returns what the source has now, and why any of it is missing.
-func (p *promotion) readSource(ctx context.Context) (state sourceState, failures []string) {
+// readSource returns what the source has now.
+func (p *promotion) readSource(ctx context.Context) (state sourceState) {
 	state.groups = p.state.Load().groups
 	view, err := p.source.describe(ctx, p.set.MirrorRecord, namesOf(p.topics))
 	if err != nil {
-		return state, []string{err.Error()}
+		state.failures = []string{err.Error()}
+		return state
 	}
 	intact := p.listIntact(view, p.topics)
 	state.bounds = listBounds(ctx, view.client, view.listPartitions(intact))
@@ -174,16 +198,17 @@ func (p *promotion) readSource(ctx context.Context) (state sourceState, failures
 	if !p.req.Force {
 		ctx = kadm.RequireStable(ctx) // a transaction's offsets may become visible after its records
 	}
+	state.failures = found.lines()
 	if state.groups, err = readGroups(ctx, p.set, view, intact, state.groups); err != nil {
-		return state, append(found.lines(), err.Error())
+		state.failures = append(state.failures, err.Error())
 	}
-	return state, found.lines()
+	return state
 }
 
 // compareSource reads the source again, and returns the signs that it is still in use.
 func (p *promotion) compareSource(ctx context.Context, before sourceState) (blockers []string) {
-	if p.theirs, blockers = p.readSource(ctx); len(blockers) > 0 {
-		return blockers
+	if p.theirs = p.readSource(ctx); len(p.theirs.failures) > 0 {
+		return p.theirs.failures
 	}
 	found := findings{}
 	for tp, b := range p.theirs.bounds {
@@ -271,11 +296,9 @@ func (p *promotion) force(ctx context.Context) error {
 	if p.block(p.awaitPartitions(ctx, false, check)...) {
 		return nil
 	}
-	sourceCtx, cancel := context.WithTimeout(ctx, lastContactTime)
-	defer cancel()
-	var failures []string
-	p.theirs, failures = p.readSource(sourceCtx)
-	p.Notes = slices.Compact(slices.Sorted(slices.Values(append(failures, p.listUncopied()...))))
+	lastKnown := sourceState{groups: p.state.Load().groups, failures: []string{"the source does not respond"}}
+	p.theirs = within(ctx, lastContactTime, lastKnown, p.readSource)
+	p.Notes = slices.Compact(slices.Sorted(slices.Values(append(p.listUncopied(), p.theirs.failures...))))
 	if len(p.theirs.bounds) == 0 {
 		p.Notes = append(p.Notes, describeOffsetsAge(p.state.Load().offsetsAt))
 	}
@@ -313,6 +336,7 @@ func (p *promotion) finish(ctx context.Context) error {
 	if p.req.DryRun {
 		_, planned := planOffsets(p.theirs.groups, p.local)
 		p.CappedOffsets = planned.capped
+		p.Notes = append(p.Notes, p.state.Load().notices...)
 		return nil
 	}
 	copied, err := p.copyOffsets(ctx, p.theirs.groups, p.local)
@@ -321,9 +345,7 @@ func (p *promotion) finish(ctx context.Context) error {
 		return nil
 	}
 	p.CappedOffsets = copied.capped
-	if len(copied.kept) > 0 {
-		p.Notes = append(p.Notes, "these groups already consume in this cluster, and keep their own offsets: "+abbreviate(copied.kept, maxListed))
-	}
+	p.Notes = append(p.Notes, copied.describeKept()...)
 	if p.req.Force { // last, because a copy with its own markers cannot continue
 		if failed := p.awaitPartitions(ctx, true, checkReplicated); len(failed) > 0 {
 			p.response = response{Blockers: failed}

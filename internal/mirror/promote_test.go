@@ -88,6 +88,27 @@ func TestUnfinishedPromotionResumesTheCopy(t *testing.T) {
 	})
 }
 
+func TestSourceHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source := newSide(t, jockotest.StartCluster(t, 1).Brokers)
+		local := newSide(t, []*jockotest.Broker{jockotest.Start(t, jockotest.SameNetworkAs(source.Broker))})
+		source.CreateTopic("t", 1)
+		local.mirror(source)
+		source.Pause()
+		defer source.Resume()
+		for range 20 {
+			began := time.Now()
+			local.status()
+			expect(t, "the status is prompt", time.Since(began) < 3*time.Second, true)
+			time.Sleep(2 * time.Second)
+		}
+		local.expectState("waiting", "", health.MirrorSourceDown)
+		began := time.Now()
+		local.do(protocol.MirrorPromote, force)
+		expect(t, "the promotion is prompt", time.Since(began) < 8*time.Second, true)
+	})
+}
+
 func startClusters(t *testing.T) (source, local *side) {
 	small := []jockotest.Option{jockotest.Config("offsets.topic.num.partitions", "2"), jockotest.Config("transaction.state.log.num.partitions", "1")}
 	source = newSide(t, jockotest.StartCluster(t, 3, small...).Brokers)
@@ -163,7 +184,10 @@ func TestFailoverAndBack(t *testing.T) {
 			primary.produce(topic, "a", "b")
 		}
 		primary.commit("g", "whole", 1)
+		primary.commit("rewound", "whole", 2)
 		standby.mirror(primary)
+		_, err := primary.try(protocol.MirrorCreate, from(standby), adopt)
+		expectText(t, err, "would make both read-only")
 		standby.Stop()
 		primary.produce("cut", "lost")
 		primary.Kill()
@@ -177,6 +201,7 @@ func TestFailoverAndBack(t *testing.T) {
 		standby.produce("whole", "c")
 		standby.produce("cut", "c")
 		standby.commit("g", "whole", 3)
+		standby.commit("rewound", "whole", 1)
 
 		primary.Start()
 		plan, err := primary.try(protocol.MirrorCreate, from(standby), dryRun)
@@ -189,6 +214,7 @@ func TestFailoverAndBack(t *testing.T) {
 		settle()
 		primary.do(protocol.MirrorPromote)
 		expect(t, "offset after the failback", primary.committed("g", "whole").At, 3)
+		expect(t, "rewound offset", primary.committed("rewound", "whole").At, 1)
 		for _, topic := range []string{"whole", "cut"} {
 			primary.produce(topic, "d")
 			primary.expectRecords(topic, "0:a 1:b 2:c 3:d")

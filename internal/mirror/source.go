@@ -112,10 +112,33 @@ func (s *source) newClient(name string, properties config.Map, addrs []string) (
 
 func (s *source) close() {
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	s.isClosed = true
+	s.mu.Unlock()
+	s.disconnect()
+}
+
+// disconnect fails all requests in progress. The next one connects again.
+func (s *source) disconnect() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if s.client != nil {
 		s.client.Close()
+		s.client = nil
+	}
+}
+
+// within returns the result of read or, after the timeout, fallback. A context is not enough: kgo ignores it while a request is
+// queued behind another, to a broker that hangs. read then continues for a while, and must not modify the caller's state.
+func within[T any](ctx context.Context, timeout time.Duration, fallback T, read func(context.Context) T) T {
+	ctx, cancel := context.WithTimeout(ctx, timeout*3/4) // the rest is for a partial result
+	defer cancel()
+	result := make(chan T, 1)
+	go func() { result <- read(ctx) }()
+	select {
+	case r := <-result:
+		return r
+	case <-time.After(timeout):
+		return fallback
 	}
 }
 
@@ -191,7 +214,7 @@ func explainConnection(r *protocol.MirrorRecord, err error) error {
 		return fmt.Errorf("the source rejects the credentials in %s: %w", r.ConfigFile, err)
 	}
 	addrs := strings.Join(r.Bootstrap, ",")
-	if op, ok := errors.AsType[*net.OpError](err); r.ConfigFile == "" && (!ok || op.Op != "dial") {
+	if op, ok := errors.AsType[*net.OpError](err); r.ConfigFile == "" && r.SourceClusterId == "" && (!ok || op.Op != "dial") {
 		return fmt.Errorf("the source at %s does not respond (if it needs TLS or SASL, use --source-config): %w", addrs, err)
 	}
 	return fmt.Errorf("cannot connect to the source at %s: %w", addrs, err)

@@ -27,7 +27,7 @@ const (
 )
 
 // statusSourceTime is how long a status waits for the source's offsets, before it uses the last known ones.
-const statusSourceTime = 1500 * time.Millisecond
+const statusSourceTime = 2 * time.Second
 
 func (m *Manager) describe(ctx context.Context, name string) (*response, error) {
 	img := m.Store.Image()
@@ -134,17 +134,21 @@ func (l *link) describeProgress(ctx context.Context, r *protocol.MirrorRecord, o
 	default:
 		out.State = stateMirroring
 	}
+	out.Problems = append(out.Problems, synced.notices...)
 }
 
 // sampleSource returns the bounds that the source reports in time. A lag of 0 then covers everything written before the request.
 func (l *link) sampleSource(ctx context.Context, r *protocol.MirrorRecord, topics []*metadata.Topic) map[protocol.TopicPartition]bounds {
-	ctx, cancel := context.WithTimeout(ctx, statusSourceTime)
-	defer cancel()
-	view, err := l.source.describe(ctx, r, namesOf(topics))
-	if err != nil {
+	if l.source.problem() != "" {
 		return nil
 	}
-	return listBounds(ctx, view.client, view.listPartitions(l.listIntact(view, topics)))
+	return within(ctx, statusSourceTime, nil, func(ctx context.Context) map[protocol.TopicPartition]bounds {
+		view, err := l.source.describe(ctx, r, namesOf(topics))
+		if err != nil {
+			return nil
+		}
+		return listBounds(ctx, view.client, view.listPartitions(l.listIntact(view, topics)))
+	})
 }
 
 func describeTopic(t *metadata.Topic, local *inspection, source map[protocol.TopicPartition]bounds, syncProblem string,

@@ -142,7 +142,7 @@ func TestSecuredClusters(t *testing.T) {
 		local.CreateTopic("private", 1)
 		source.mustDo(source.adm.CreateACLs(t.Context(), allow("mirror", kadm.OpDescribe).Topics("*")))
 		source.mustDo(source.adm.CreateACLs(t.Context(), allow("app", kadm.OpAll).Topics("t", "private").Groups("g").Clusters()))
-		local.mustDo(local.adm.CreateACLs(t.Context(), allow("app", kadm.OpAll).Topics("own")))
+		local.mustDo(local.adm.CreateACLs(t.Context(), allow("app", kadm.OpAll).Topics("own").Groups("g")))
 
 		_, err := local.try(protocol.MirrorCreate, withFile, from(local))
 		expectText(t, err, "only for the addresses that it lists")
@@ -155,6 +155,7 @@ func TestSecuredClusters(t *testing.T) {
 		source.mustDo(source.adm.CreateACLs(t.Context(), allow("mirror", kadm.OpDescribe).Clusters()))
 		expectText(t, local.do(protocol.MirrorCreate, withFile).Notes, "before the promotion: mirror", "what they need: User:app")
 		expect(t, "ACLs", local.listACLs("app"), "[g own t]")
+		expect(t, "the wildcard ACL", local.listACLs("mirror"), "[t t t]")
 
 		app := newSide(t, local.brokers, login("app"))
 		_, err = client.ListMirrors(t.Context(), client.Wrap(app.wire))
@@ -175,9 +176,11 @@ func TestSecuredClusters(t *testing.T) {
 		app.expectRecords("t", "0:a")
 		expect(t, "ACLs after a revocation", local.listACLs("app"), "[own t]")
 
+		source.mustDo(source.adm.CreateACLs(t.Context(), allow("app", kadm.OpAll).Groups("moved")))
 		local.do(protocol.MirrorPromote, only("t"))
-		source.mustDo(source.adm.DeleteACLs(t.Context(), allow("app", kadm.OpAll).Topics("t")))
+		source.mustDo(source.adm.DeleteACLs(t.Context(), allow("app", kadm.OpAll).AnyResource()))
 		settle()
+		expect(t, "ACLs after the move", local.listACLs("app"), "[moved own t]")
 		app.produce("t", "b")
 	})
 }

@@ -34,6 +34,7 @@ type syncState struct {
 	aclProblem    problem
 	groupProblem  problem
 	groups        sourceGroups
+	notices       []string
 	offsetsAt     time.Time // when all offsets were last copied, or zero
 }
 
@@ -118,7 +119,8 @@ func (s *syncer) sync(ctx context.Context) (*sourceView, error) {
 	topics := set.listMirrored(s.Store.Image())
 	var readErr error
 	next.groups, readErr = readGroups(ctx, set, view, s.listIntact(view, topics), previous.groups)
-	_, copyErr := s.copyOffsets(ctx, next.groups, s.inspect(ctx, topics, false))
+	copied, copyErr := s.copyOffsets(ctx, next.groups, s.inspect(ctx, topics, false))
+	next.notices = copied.describeKept()
 	next.groupProblem = previous.groupProblem.update(cmp.Or(readErr, copyErr))
 	if next.groupProblem.err == nil {
 		next.offsetsAt = readAt

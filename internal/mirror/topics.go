@@ -146,12 +146,15 @@ func (l *link) findFirstOffsets(ctx context.Context, set *settings, view *source
 
 // planAdoption returns an error unless the local topic can continue as the copy. Its leaders then compare the last batches.
 func (c *topicCopy) planAdoption(set *settings, local *inspection, source map[protocol.TopicPartition]bounds) error {
-	const advice = "delete it, or leave it out with --exclude"
+	advice := "delete it, or leave it out with --exclude"
+	if c.name == "_schemas" {
+		advice = "delete it while no broker has schema.registry.listener, or the copied records will refer to the wrong schemas"
+	}
 	if other := local.img.MirroredTopic(c.local.ID); other != nil {
 		return lastingf("the local topic belongs to mirror %s: leave it out with --exclude", other.Mirror)
 	}
 	if len(c.local.Partitions) > c.partitions {
-		return lastingf("a local topic of that name has more partitions than the source's: " + advice)
+		return lastingf("a local topic of that name has more partitions than the source's: %s", advice)
 	}
 	for index := range c.local.Partitions {
 		tp := protocol.TopicPartition{Topic: c.name, Partition: int32(index)}
@@ -160,13 +163,13 @@ func (c *topicCopy) planAdoption(set *settings, local *inspection, source map[pr
 			return errNoLocalLeader
 		case p.End == 0:
 		case !set.Adopt:
-			return lastingf("a local topic of that name has records: " + advice + "; if the source began as its copy, use --adopt")
+			return lastingf("a local topic of that name has records: %s; if the source began as its copy, use --adopt", advice)
 		case len(p.OpenTransactions) > 0:
 			return lastingf("the local topic has an open transaction, and is adopted when that ends")
 		case p.End > source[tp].end:
-			return lastingf("the local topic has records beyond the source's end: save what you need of them, and " + advice)
+			return lastingf("the local topic has records beyond the source's end: save what you need of them, and %s", advice)
 		case p.End <= source[tp].start && p.Start < p.End:
-			return lastingf("the local topic has no record in common with the source: " + advice)
+			return lastingf("the local topic has no record in common with the source: %s", advice)
 		default:
 			c.firstOffsets[index] = p.End
 			c.adoptsRecords = true
@@ -221,7 +224,9 @@ func (l *link) decideTopic(img *metadata.Image, c *topicCopy) ([]metadata.Record
 		return nil, lastingf("this cluster rejects the topic: %s", protocol.Detail(err))
 	}
 	if isJoining {
-		records = append(records, &protocol.MirroredTopicRecord{TopicId: id, Mirror: l.name, SourceTopicId: c.sourceID, FirstOffsets: c.firstOffsets})
+		records = append(records, &protocol.MirroredTopicRecord{
+			TopicId: id, Mirror: l.name, SourceTopicId: c.sourceID, FirstOffsets: c.firstOffsets, SinceMs: l.Now().UnixMilli(),
+		})
 	}
 	return records, nil
 }

@@ -110,6 +110,8 @@ type MirroredTopicRecord struct {
 	SourceTopicId UUID // v0+
 	// Where the copy began, by partition: at the source's log start offset, or at the end of an adopted log.
 	FirstOffsets []int64 // v0+
+	// When the copy began, in Unix ms. Local group offsets from before then give way to those of the source.
+	SinceMs int64 // v0+
 	// A promotion is in progress, so nothing more is copied.
 	Promoting bool // v0+
 	// At most one for each partition and kind. They stay until an operator dismisses them.
@@ -152,6 +154,7 @@ func (m *MirroredTopicRecord) encode(e *Encoder, version int16) {
 	e.UUID(m.SourceTopicId)
 	e.arrayLen(true, len(m.FirstOffsets), false)
 	e.int64s(m.FirstOffsets)
+	e.Int64(m.SinceMs)
 	e.Bool(m.Promoting)
 	e.arrayLen(true, len(m.Incidents), false)
 	for i := range m.Incidents {
@@ -165,6 +168,7 @@ func (m *MirroredTopicRecord) decode(d *Decoder, version int16) {
 	m.Mirror = d.string(true, m.Mirror)
 	m.SourceTopicId = d.UUID()
 	m.FirstOffsets = d.int64s(m.FirstOffsets, d.arrayLen(true, false, 8))
+	m.SinceMs = d.Int64()
 	m.Promoting = d.Bool()
 	m.Incidents = decodeStructs(d, m.Incidents, d.arrayLen(true, false, 22), version)
 	d.skipTags()

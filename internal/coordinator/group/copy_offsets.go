@@ -16,7 +16,7 @@ const copiedEpoch = -1000
 const copyRenewal = time.Hour
 
 // CopyOffsets stores the offsets that a group has in a mirror's source. It never moves a group that has members, nor one back
-// from an offset that was committed in this cluster. kept counts the offsets that differ for those reasons. Errors are from
+// from an offset that was committed to the copy. kept counts the offsets that differ for those reasons. Errors are from
 // coordinator.Do.
 func (c *Coordinator) CopyOffsets(ctx context.Context, r *protocol.CopyGroupOffsetsRequest) (kept int32, err error) {
 	sh, err := c.Shard(r.GroupId)
@@ -35,12 +35,15 @@ func (m *StateMachine) copyOffsets(r *protocol.CopyGroupOffsetsRequest) (records
 	img := m.options.Store.Image()
 	now := m.sh.Now().UnixMilli()
 	for _, o := range r.Offsets {
+		mirrored := img.MirroredTopic(o.TopicId)
+		if mirrored == nil { // the request was delayed past the promotion
+			continue
+		}
 		current, exists := m.offsets.byGroup[r.GroupId][protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}]
 		exists = exists && !isStaleTopicID(current.topicID, o.TopicId)
-		isLocal := exists && current.leaderEpoch != copiedEpoch
+		isLocal := exists && current.leaderEpoch != copiedEpoch && current.committed >= mirrored.SinceMs
 		isSame := exists && current.offset == o.CommittedOffset
 		switch {
-		case img.MirroredTopic(o.TopicId) == nil: // the request was delayed past the promotion
 		case inUse != nil, isLocal && current.offset >= o.CommittedOffset:
 			if !isSame {
 				kept++
