@@ -65,7 +65,14 @@ func (c *mirrorChange) sendUntilUnblocked(cmd *cobra.Command, args []string, dea
 	var printed string
 	for {
 		result, err := c.send(cmd, args, c.consent.dryRun)
-		if err != nil || result.Result != resultBlocked || !time.Now().Before(deadline) {
+		isInterrupted := err != nil && client.IsConnectionError(err) && !c.consent.dryRun
+		switch mayRetry := time.Now().Before(deadline); {
+		case isInterrupted && mayRetry:
+			result.Blockers = []string{"the connection to this cluster failed"}
+		case isInterrupted:
+			fmt.Fprintln(cmd.ErrOrStderr(), "The connection failed. `jocko mirror status` shows whether the topics were promoted.")
+			return result, &unknownError{err}
+		case err != nil, result.Result != resultBlocked, !mayRetry:
 			return result, err
 		}
 		if result.Blockers[0] != printed {

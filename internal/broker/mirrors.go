@@ -8,7 +8,7 @@ import (
 )
 
 // describeMirrorsTimeoutMs is below the time for which Jocko's tools wait, so that they receive the reason.
-const describeMirrorsTimeoutMs = 9000
+const describeMirrorsTimeoutMs = 4500
 
 // describeMirrors returns the status of the named mirror or, for an empty name, of all.
 func (b *Broker) describeMirrors(ctx context.Context, rq *Request, name string) *protocol.ManageMirrorResponse {

@@ -67,35 +67,39 @@ func coversAny(a acl.ACL, names []string) bool {
 	return at < len(names) && strings.HasPrefix(names[at], a.Name)
 }
 
-// listOwnTopics returns the sorted local topics that did not come from this mirror.
-func (s *settings) listOwnTopics(img *metadata.Image) (names []string) {
+// listOwnTopics returns the sorted local topics that neither came from this mirror nor are among the sorted copies.
+func (s *settings) listOwnTopics(img *metadata.Image, copies []string) (names []string) {
 	for t := range img.Topics() {
-		if !metadata.IsInternal(t.Name) && s.findMirrored(img, t.Name) == nil && !s.hasPromoted(t.Name) {
+		_, isCopy := slices.BinarySearch(copies, t.Name)
+		if !isCopy && !metadata.IsInternal(t.Name) && s.findMirrored(img, t.Name) == nil && !s.hasPromoted(t.Name) {
 			names = append(names, t.Name)
 		}
 	}
 	return names
 }
 
-// selectACLs returns the ACLs that the copy should have, given the sorted topics that the mirror selects. They open none of this
+// selectACLs returns the ACLs that the copy should have, given the sorted topics that the mirror copies. They open none of this
 // cluster's own topics: a pattern that would is replaced by an ACL for each copied topic, and its principal is in narrowed.
 func (s *settings) selectACLs(img *metadata.Image, source map[acl.ACL]bool, topics []string) (wanted map[acl.ACL]bool, narrowed []string) {
-	own := s.listOwnTopics(img)
+	own := s.listOwnTopics(img, topics)
 	wanted = make(map[acl.ACL]bool)
 	for a := range source {
 		namesOne := a.Pattern == acl.Literal && a.Name != acl.Wildcard
 		switch {
-		case !isPortable(a.Type), a.Type == auth.Group && namesOne && !s.groups.selects(a.Name):
+		case !isPortable(a.Type):
+		case a.Permission == acl.Deny: // whatever the selection, because a copied pattern may cover its resource
+			wanted[a] = true
+		case a.Type == auth.Group && namesOne && !s.groups.selects(a.Name):
 		case a.Type != auth.Topic:
 			wanted[a] = true
 		case namesOne && (!s.selectsTopic(img, a.Name) || coversAny(a, own)):
 		case !namesOne && len(s.IncludeTopics) > 0 && !coversAny(a, topics):
-		case a.Permission == acl.Allow && coversAny(a, own) && !img.ACLIndex().Contains(a):
+		case coversAny(a, own) && !img.ACLIndex().Contains(a):
 			narrowed = append(narrowed, a.Principal)
 			for i, name := range topics {
 				literal := a
 				literal.Name, literal.Pattern = name, acl.Literal
-				if coversAny(a, topics[i:i+1]) && !coversAny(literal, own) {
+				if coversAny(a, topics[i:i+1]) {
 					wanted[literal] = true
 				}
 			}
@@ -183,13 +187,13 @@ func (s *settings) findMoved(img *metadata.Image, topics []string) func(acl.ACL)
 // aclsPerUpdate bounds one entry of the metadata log.
 const aclsPerUpdate = 1000
 
-func (s *syncer) syncACLs(ctx context.Context, set *settings, view *sourceView) error {
+func (s *syncer) syncACLs(ctx context.Context, set *settings, view *sourceView, copies []*topicCopy) error {
 	source, err := readACLs(ctx, set, view)
 	if source == nil {
 		return err
 	}
 	img := s.Store.Image()
-	changes, planErr := set.planACLs(img, source, set.selectTopics(img, view))
+	changes, planErr := set.planACLs(img, source, set.listCopied(img, copies))
 	for chunk := range slices.Chunk(changes, aclsPerUpdate) {
 		err := s.update(ctx, func(img *metadata.Image) ([]metadata.Record, error) { return set.decideACLs(img, chunk), nil })
 		if err != nil {

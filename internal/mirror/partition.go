@@ -189,8 +189,12 @@ func (p *partition) verify(data []byte) ([]byte, error) {
 			return nil, err
 		}
 	}
-	if theirs.NextOffset() != p.end || len(ours) > 0 && ours.Count() > 0 && !haveSameOrigin(ours, theirs) {
+	common, differ := compareBatches(ours, theirs)
+	if differ || theirs.NextOffset() != p.end {
 		return nil, p.newIncident(protocol.MirrorDiverged, p.end, p.end)
+	}
+	if common == 0 {
+		return rest, p.skipVerification()
 	}
 	p.isVerified = true
 	return rest, nil
@@ -207,21 +211,29 @@ func (p *partition) skipVerification() error {
 	return p.newIncident(protocol.MirrorUnverified, p.end, p.end)
 }
 
-// haveSameOrigin reports whether two batches are copies of one. Compaction may have removed different records from each.
-func haveSameOrigin(a, b record.Batch) bool {
-	if a.BaseOffset() != b.BaseOffset() || a.ProducerEpoch() != b.ProducerEpoch() || a.BaseSequence() != b.BaseSequence() {
-		return false
+// compareBatches counts the records that two batches have in common, unless they cannot be copies of one. Compaction may have
+// removed different records from each. ours may be nil, or fill a gap.
+func compareBatches(ours, theirs record.Batch) (common int32, differ bool) {
+	switch {
+	case len(ours) == 0 || ours.Count() == 0:
+		return 0, false
+	case ours.BaseOffset() != theirs.BaseOffset(), ours.ProducerEpoch() != theirs.ProducerEpoch(), ours.BaseSequence() != theirs.BaseSequence():
+		return 0, true
+	case ours.MaxTimestamp() == theirs.MaxTimestamp() && bytes.Equal(ours.Payload(), theirs.Payload()):
+		return ours.Count(), false
 	}
-	if a.MaxTimestamp() == b.MaxTimestamp() && bytes.Equal(a.Payload(), b.Payload()) {
-		return true
-	}
-	ours := hashRecords(a)
-	for offset, theirs := range hashRecords(b) {
-		if hash, found := ours[offset]; found && hash != theirs {
-			return false
+	hashes := hashRecords(ours)
+	for offset, want := range hashRecords(theirs) {
+		hash, found := hashes[offset]
+		if !found {
+			continue
 		}
+		if hash != want {
+			return 0, true
+		}
+		common++
 	}
-	return true
+	return common, false
 }
 
 // hashRecords omits the records that cannot be decoded.

@@ -33,11 +33,12 @@ func (l *link) plan(ctx context.Context, set *settings, view *sourceView) *respo
 	p.topics = set.selectTopics(p.img, view)
 	p.Plan.SourceClusterId = view.clusterID
 	p.checkSelection()
-	p.checkTopics(ctx)
+	copies := p.planTopics(ctx, set, view)
+	p.checkTopics(ctx, copies)
 	p.measureTopics(ctx)
 	p.checkSpace(ctx)
 	p.checkGroups(ctx)
-	p.checkACLs(ctx)
+	p.checkACLs(ctx, set.listCopied(p.img, copies))
 	p.checkUsers(ctx)
 	p.checkQuotas(ctx)
 	return &p.response
@@ -79,10 +80,10 @@ func (p *planner) checkSelection() {
 	}
 }
 
-func (p *planner) checkTopics(ctx context.Context) {
+func (p *planner) checkTopics(ctx context.Context, copies []*topicCopy) {
 	blockers := findings{}
 	notes := findings{}
-	for chunk := range slices.Chunk(p.planTopics(ctx, p.set, p.view), maxConcurrency) {
+	for chunk := range slices.Chunk(copies, maxConcurrency) {
 		rejections := make([]error, len(chunk))
 		err := p.Controller.UpdateMirrors(ctx, func(img *metadata.Image) ([]metadata.Record, error) {
 			for i, c := range chunk {
@@ -209,10 +210,10 @@ func (p *planner) checkGroups(ctx context.Context) {
 	}
 }
 
-func (p *planner) checkACLs(ctx context.Context) {
+func (p *planner) checkACLs(ctx context.Context, topics []string) {
 	source, err := readACLs(ctx, p.set, p.view)
 	p.block(err)
-	changes, err := p.set.planACLs(p.img, source, p.topics)
+	changes, err := p.set.planACLs(p.img, source, topics)
 	p.block(err)
 	p.Plan.AclCount = int32(len(changes))
 	var principals []string
@@ -221,7 +222,7 @@ func (p *planner) checkACLs(ctx context.Context) {
 			principals = append(principals, a.Principal)
 		}
 	}
-	_, narrowed := p.set.selectACLs(p.img, source, p.topics)
+	_, narrowed := p.set.selectACLs(p.img, source, topics)
 	p.noteList("ACLs on the cluster, on users and on tokens are not copied; grant these principals what they need", principals)
 	p.noteList("while this cluster has topics of its own that match them, the wildcard or prefixed ACLs of these principals are "+
 		"copied only as one ACL per mirrored topic", narrowed)

@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -296,6 +297,7 @@ func (p *promotion) force(ctx context.Context) error {
 	if p.block(p.awaitPartitions(ctx, false, check)...) {
 		return nil
 	}
+	inspectedAt := time.Now()
 	lastKnown := sourceState{groups: p.state.Load().groups, failures: []string{"the source does not respond"}}
 	p.theirs = within(ctx, lastContactTime, lastKnown, p.readSource)
 	p.Notes = slices.Compact(slices.Sorted(slices.Values(append(p.listUncopied(), p.theirs.failures...))))
@@ -308,9 +310,14 @@ func (p *promotion) force(ctx context.Context) error {
 			Topic: tp.Topic, Partition: tp.Partition, End: state.End, SourceEnd: state.SourceEnd, SourceAgeMs: state.SourceAgeMs,
 			AbortedOffsets: state.OpenTransactions,
 		}
-		if b, ok := p.theirs.bounds[tp]; ok {
+		switch b, isCurrent := p.theirs.bounds[tp]; {
+		case isCurrent:
 			cut.SourceEnd = b.end
 			cut.SourceAgeMs = 0
+		case errors.Is(p.state.Load().topicProblems[tp.Topic].err, errSourceRecreated): // the last known end is another topic's
+			cut.SourceEnd = -1
+		case cut.SourceAgeMs > 0:
+			cut.SourceAgeMs += time.Since(inspectedAt).Milliseconds()
 		}
 		p.Cuts = append(p.Cuts, cut)
 		if !p.req.DryRun && (cut.End != cut.SourceEnd || len(cut.AbortedOffsets) > 0) { // the response may be lost

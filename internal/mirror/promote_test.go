@@ -90,12 +90,14 @@ func TestUnfinishedPromotionResumesTheCopy(t *testing.T) {
 
 func TestSourceHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		source := newSide(t, jockotest.StartCluster(t, 1).Brokers)
+		source := newSide(t, jockotest.StartCluster(t, 2).Brokers)
 		local := newSide(t, []*jockotest.Broker{jockotest.Start(t, jockotest.SameNetworkAs(source.Broker))})
 		source.CreateTopic("t", 1)
 		local.mirror(source)
-		source.Pause()
-		defer source.Resume()
+		for _, b := range source.brokers {
+			b.Pause()
+			defer b.Resume()
+		}
 		for range 20 {
 			began := time.Now()
 			local.status()

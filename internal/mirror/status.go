@@ -27,7 +27,7 @@ const (
 )
 
 // statusSourceTime is how long a status waits for the source's offsets, before it uses the last known ones.
-const statusSourceTime = 2 * time.Second
+const statusSourceTime = 1500 * time.Millisecond
 
 func (m *Manager) describe(ctx context.Context, name string) (*response, error) {
 	img := m.Store.Image()
@@ -122,6 +122,9 @@ func (l *link) describeProgress(ctx context.Context, r *protocol.MirrorRecord, o
 				Name: name, State: stateFailed, LagRecords: -1, LagMs: -1, Problems: []string{problem.err.Error()},
 			})
 		}
+	}
+	if out.LagRecords < 0 {
+		out.TotalRecords = -1
 	}
 	slices.SortFunc(out.Topics, func(a, b protocol.ManageMirrorResponseTopic) int { return strings.Compare(a.Name, b.Name) })
 	switch {

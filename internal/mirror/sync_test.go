@@ -208,3 +208,31 @@ func TestInvalidMirrors(t *testing.T) {
 		local.expectState("waiting", "but the mirror copies cluster", health.MirrorSourceDown)
 	})
 }
+
+func TestDenialsPrecedeRecords(t *testing.T) {
+	withPair(t, func(t *testing.T, source, local *side) {
+		source.CreateTopic("t", 1)
+		local.CreateTopic("t", 1)
+		denials := kadm.NewACLs().Deny("User:eve").DenyHosts("*").Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternLiteral).Topics("t").Groups("g")
+		source.mustDo(source.adm.CreateACLs(t.Context(), denials))
+		source.mustDo(source.adm.CreateACLs(t.Context(), allow("eve", kadm.OpRead).Topics("*").Groups("*")))
+		local.do(protocol.MirrorCreate, from(source), func(r *request) { r.ExcludeGroups = []string{"g"} })
+		expect(t, "permissions", local.listACLs("eve"), "[* *]")
+		results, err := local.adm.DescribeACLs(t.Context(), denials)
+		local.must(err)
+		expect(t, "denials", len(results[0].Described)+len(results[1].Described), 2)
+	}, jockotest.Authorizer("User:ANONYMOUS"))
+}
+
+func TestGroupMovesOneTopicAtATime(t *testing.T) {
+	withPair(t, func(t *testing.T, source, local *side) {
+		source.CreateTopic("t", 1)
+		source.produce("t", "a", "b")
+		local.CreateTopic("own", 1)
+		local.newClient(kgo.ConsumerGroup("g"), kgo.ConsumeTopics("own"), kgo.DisableAutoCommit())
+		local.mirror(source)
+		source.commit("g", "t", 2)
+		local.do(protocol.MirrorPromote)
+		expect(t, "offset", local.committed("g", "t").At, 2)
+	})
+}

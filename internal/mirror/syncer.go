@@ -111,8 +111,9 @@ func (s *syncer) sync(ctx context.Context) (*sourceView, error) {
 	}
 	previous := s.state.Load()
 	next := &syncState{topicProblems: make(map[string]problem), offsetsAt: previous.offsetsAt}
-	next.aclProblem = previous.aclProblem.update(s.syncACLs(ctx, set, view)) // before the records that they protect
-	for name, err := range s.syncTopics(ctx, set, view) {
+	copies := s.planTopics(ctx, set, view)
+	next.aclProblem = previous.aclProblem.update(s.syncACLs(ctx, set, view, copies)) // before the records that they protect
+	for name, err := range s.syncTopics(ctx, copies, next.aclProblem.err == nil) {
 		next.topicProblems[name] = previous.topicProblems[name].update(err)
 	}
 	readAt := time.Now()

@@ -75,6 +75,16 @@ func (l *link) planTopics(ctx context.Context, set *settings, view *sourceView) 
 	return copies
 }
 
+// listCopied returns the names of the planned topics, except where a local topic is in the way.
+func (s *settings) listCopied(img *metadata.Image, copies []*topicCopy) (names []string) {
+	for _, c := range copies {
+		if c.err == nil || c.local == nil || s.findMirrored(img, c.name) != nil {
+			names = append(names, c.name)
+		}
+	}
+	return names
+}
+
 // readConfigs sets the configs or the error of each copy. defaults has the local values of inheritedConfigs.
 func readConfigs(ctx context.Context, view *sourceView, copies []*topicCopy, defaults config.Map) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
@@ -231,13 +241,16 @@ func (l *link) decideTopic(img *metadata.Image, c *topicCopy) ([]metadata.Record
 	return records, nil
 }
 
-// syncTopics creates, extends and configures the local topics, and returns the errors by topic.
-func (s *syncer) syncTopics(ctx context.Context, set *settings, view *sourceView) map[string]error {
-	copies := s.planTopics(ctx, set, view)
+// syncTopics creates, extends and configures the local topics, and returns the errors by topic. Without the source's current
+// ACLs it begins no copy, which could lack a denial.
+func (s *syncer) syncTopics(ctx context.Context, copies []*topicCopy, hasACLs bool) map[string]error {
 	img := s.Store.Image()
 	var g errgroup.Group
 	g.SetLimit(maxConcurrency)
 	for _, c := range copies {
+		if c.err == nil && c.firstOffsets != nil && s.HasAuthorizer && !hasACLs {
+			c.err = errors.New("the copy begins once the source's ACLs are copied")
+		}
 		if c.err == nil && !c.isCurrent(img) {
 			g.Go(func() error {
 				c.err = s.applyTopic(ctx, c)

@@ -92,7 +92,7 @@ func (m *CopyGroupOffsetsRequestOffset) decode(d *Decoder, _ int16) {
 
 // CopyGroupOffsetsResponse is the response of API key 213, versions 0, flexible 0+.
 type CopyGroupOffsetsResponse struct {
-	// The offsets that differ and were not copied, because the group has members or has advanced further in this cluster.
+	// The offsets that differ and were not copied, because the group has committed its own in this cluster.
 	KeptCount int32 // v0+
 }
 

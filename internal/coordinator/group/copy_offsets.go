@@ -2,6 +2,7 @@ package group
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
@@ -15,8 +16,8 @@ const copiedEpoch = -1000
 // copyRenewal is the age at which an unchanged copy is written again, so that it does not expire soon after a promotion.
 const copyRenewal = time.Hour
 
-// CopyOffsets stores the offsets that a group has in a mirror's source. It never moves a group that has members, nor one back
-// from an offset that was committed to the copy. kept counts the offsets that differ for those reasons. Errors are from
+// CopyOffsets stores the offsets that a group has in a mirror's source. An offset that was committed to the copy stays if
+// it is further or the group has members. kept counts those that differ from the source's. Errors are from
 // coordinator.Do.
 func (c *Coordinator) CopyOffsets(ctx context.Context, r *protocol.CopyGroupOffsetsRequest) (kept int32, err error) {
 	sh, err := c.Shard(r.GroupId)
@@ -32,6 +33,7 @@ func (c *Coordinator) CopyOffsets(ctx context.Context, r *protocol.CopyGroupOffs
 
 func (m *StateMachine) copyOffsets(r *protocol.CopyGroupOffsetsRequest) (records []coordinator.Record, kept int32) {
 	_, inUse := m.checkCommit(Client{Version: protocol.OffsetCommit.MaxVersion()}, &CommitRequest{Group: r.GroupId, Epoch: -1})
+	isShareGroup := errors.Is(inUse, protocol.ErrGroupIdNotFound)
 	img := m.options.Store.Image()
 	now := m.sh.Now().UnixMilli()
 	for _, o := range r.Offsets {
@@ -44,7 +46,7 @@ func (m *StateMachine) copyOffsets(r *protocol.CopyGroupOffsetsRequest) (records
 		isLocal := exists && current.leaderEpoch != copiedEpoch && current.committed >= mirrored.SinceMs
 		isSame := exists && current.offset == o.CommittedOffset
 		switch {
-		case inUse != nil, isLocal && current.offset >= o.CommittedOffset:
+		case isShareGroup, isLocal && (inUse != nil || current.offset >= o.CommittedOffset):
 			if !isSame {
 				kept++
 			}
