@@ -190,11 +190,11 @@ func (s *Shard) followMirror() {
 	if err != nil || s.next >= end {
 		return
 	}
-	bufs := loadPool.Get()
-	defer loadPool.Put(bufs)
+	buffers := loadPool.Get()
+	defer loadPool.Put(buffers)
 	r := newReplayer(s, s.machine)
 	for s.next = max(s.next, start); s.next < end; {
-		batches, next, err := s.read(bufs[0][:], s.next)
+		batches, next, err := s.read(buffers[0][:], s.next)
 		if err == nil {
 			err = r.batches(batches)
 		}

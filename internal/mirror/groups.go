@@ -101,16 +101,23 @@ func selectOffsets(fetched kadm.FetchOffsetsResponse, topics []string) (map[prot
 // copiedOffsets lists what copyOffsets did not copy as it was.
 type copiedOffsets struct {
 	capped []protocol.ManageMirrorResponseCappedOffset
-	kept   []string // groups with local progress
+	// The groups with local progress. Those that are only ahead have no members, and may have been run as a trial.
+	moved, ahead []string
 }
 
-// describeKept returns a line if any group has local progress.
-func (c copiedOffsets) describeKept() []string {
-	if len(c.kept) == 0 {
+func describeMoved(groups []string) []string {
+	if len(groups) == 0 {
 		return nil
 	}
-	return []string{"these groups have consumed in this cluster, and keep their own offsets: " + abbreviate(c.kept, maxListed) +
-		"; if that was a trial, `jocko group delete` before the promotion restores the source's"}
+	return []string{"these groups have consumed in this cluster, and keep their own offsets: " + abbreviate(groups, maxListed)}
+}
+
+func describeAhead(groups []string) []string {
+	if len(groups) == 0 {
+		return nil
+	}
+	return []string{"these idle groups are further in this cluster than in the source: " + abbreviate(groups, maxListed) +
+		"; after a trial, `jocko group delete` restores the source's offsets, and if they have moved, start them or use --exclude-group"}
 }
 
 // planOffsets returns a request for each group that has offsets in the inspected partitions. An offset beyond the copy is
@@ -161,14 +168,18 @@ func (l *link) copyOffsets(ctx context.Context, groups sourceGroups, local *insp
 	g.SetLimit(maxConcurrency)
 	for _, req := range requests {
 		g.Go(func() error {
-			kept, err := l.sendOffsets(ctx, req)
+			resp, err := l.sendOffsets(ctx, req)
 			if err != nil {
 				return fmt.Errorf("cannot store the offsets of group %s: %w", req.GroupId, err)
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			if kept > 0 {
-				result.kept = append(result.kept, req.GroupId)
+			switch {
+			case resp.KeptCount == 0:
+			case resp.IsActive:
+				result.moved = append(result.moved, req.GroupId)
+			default:
+				result.ahead = append(result.ahead, req.GroupId)
 			}
 			return nil
 		})
@@ -177,7 +188,7 @@ func (l *link) copyOffsets(ctx context.Context, groups sourceGroups, local *insp
 	return result, err
 }
 
-func (l *link) sendOffsets(ctx context.Context, req *protocol.CopyGroupOffsetsRequest) (kept int32, err error) {
+func (l *link) sendOffsets(ctx context.Context, req *protocol.CopyGroupOffsetsRequest) (result *protocol.CopyGroupOffsetsResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	err = rpc.Retry(ctx, func() (retry bool, err error) {
@@ -187,11 +198,11 @@ func (l *link) sendOffsets(ctx context.Context, req *protocol.CopyGroupOffsetsRe
 		}
 		resp, err := l.Nodes.Call(ctx, t.Partitions[coordinator.PartitionFor(req.GroupId, len(t.Partitions))].Leader, req)
 		if err == nil {
-			kept = resp.Message.(*protocol.CopyGroupOffsetsResponse).KeptCount
+			result = resp.Message.(*protocol.CopyGroupOffsetsResponse)
 		}
 		return rpc.IsRetriable(err), err
 	})
-	return kept, err
+	return result, err
 }
 
 func (m *Manager) handleCopyOffsets(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
@@ -199,6 +210,5 @@ func (m *Manager) handleCopyOffsets(ctx context.Context, _ metadata.BrokerID, re
 	if m.Store.WaitApplied(ctx, uint64(req.MetadataOffset)) != nil {
 		return nil, protocol.ErrRequestTimedOut
 	}
-	kept, err := m.Groups.CopyOffsets(ctx, req)
-	return &protocol.CopyGroupOffsetsResponse{KeptCount: kept}, err
+	return m.Groups.CopyOffsets(ctx, req)
 }

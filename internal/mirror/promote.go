@@ -123,6 +123,10 @@ func (p *promotion) drain(ctx context.Context) error {
 	if p.block(p.listUncopied()...) || p.block(before.failures...) {
 		return nil
 	}
+	ahead := slices.DeleteFunc(slices.Clone(p.state.Load().groupsAhead), func(id string) bool { return before.groups[id].offsets == nil })
+	if p.block(describeAhead(ahead)...) {
+		return nil
+	}
 	p.noteOtherConsumers(ctx, view, before.groups)
 	sleep(ctx, quietTime)
 	if p.block(p.compareSource(ctx, before)...) || p.block(p.awaitPartitions(ctx, false, p.checkCaughtUp)...) || p.req.DryRun {
@@ -343,7 +347,7 @@ func (p *promotion) finish(ctx context.Context) error {
 	if p.req.DryRun {
 		_, planned := planOffsets(p.theirs.groups, p.local)
 		p.CappedOffsets = planned.capped
-		p.Notes = append(p.Notes, p.state.Load().notices...)
+		p.Notes = append(p.Notes, describeAhead(p.state.Load().groupsAhead)...)
 		return nil
 	}
 	copied, err := p.copyOffsets(ctx, p.theirs.groups, p.local)
@@ -352,7 +356,7 @@ func (p *promotion) finish(ctx context.Context) error {
 		return nil
 	}
 	p.CappedOffsets = copied.capped
-	p.Notes = append(p.Notes, copied.describeKept()...)
+	p.Notes = append(p.Notes, describeMoved(append(copied.moved, copied.ahead...))...)
 	if p.req.Force { // last, because a copy with its own markers cannot continue
 		if failed := p.awaitPartitions(ctx, true, checkReplicated); len(failed) > 0 {
 			p.response = response{Blockers: failed}

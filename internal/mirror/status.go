@@ -137,7 +137,7 @@ func (l *link) describeProgress(ctx context.Context, r *protocol.MirrorRecord, o
 	default:
 		out.State = stateMirroring
 	}
-	out.Problems = append(out.Problems, synced.notices...)
+	out.Problems = append(out.Problems, describeAhead(synced.groupsAhead)...)
 }
 
 // sampleSource returns the bounds that the source reports in time. A lag of 0 then covers everything written before the request.

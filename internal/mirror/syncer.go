@@ -34,7 +34,7 @@ type syncState struct {
 	aclProblem    problem
 	groupProblem  problem
 	groups        sourceGroups
-	notices       []string
+	groupsAhead   []string  // see copiedOffsets
 	offsetsAt     time.Time // when all offsets were last copied, or zero
 }
 
@@ -121,7 +121,7 @@ func (s *syncer) sync(ctx context.Context) (*sourceView, error) {
 	var readErr error
 	next.groups, readErr = readGroups(ctx, set, view, s.listIntact(view, topics), previous.groups)
 	copied, copyErr := s.copyOffsets(ctx, next.groups, s.inspect(ctx, topics, false))
-	next.notices = copied.describeKept()
+	next.groupsAhead = copied.ahead
 	next.groupProblem = previous.groupProblem.update(cmp.Or(readErr, copyErr))
 	if next.groupProblem.err == nil {
 		next.offsetsAt = readAt

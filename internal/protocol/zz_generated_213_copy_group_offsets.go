@@ -94,6 +94,8 @@ func (m *CopyGroupOffsetsRequestOffset) decode(d *Decoder, _ int16) {
 type CopyGroupOffsetsResponse struct {
 	// The offsets that differ and were not copied, because the group has committed its own in this cluster.
 	KeptCount int32 // v0+
+	// The group has members in this cluster.
+	IsActive bool // v0+
 }
 
 // Default sets every field to Kafka's default.
@@ -128,10 +130,12 @@ func (m *CopyGroupOffsetsResponse) Decode(d *Decoder, version int16) error {
 
 func (m *CopyGroupOffsetsResponse) encode(e *Encoder, _ int16) {
 	e.Int32(m.KeptCount)
+	e.Bool(m.IsActive)
 	e.UVarint(0)
 }
 
 func (m *CopyGroupOffsetsResponse) decode(d *Decoder, _ int16) {
 	m.KeptCount = d.Int32()
+	m.IsActive = d.Bool()
 	d.skipTags()
 }

@@ -17,23 +17,23 @@ const copiedEpoch = -1000
 const copyRenewal = time.Hour
 
 // CopyOffsets stores the offsets that a group has in a mirror's source. An offset that was committed to the copy stays if
-// it is further or the group has members. kept counts those that differ from the source's. Errors are from
-// coordinator.Do.
-func (c *Coordinator) CopyOffsets(ctx context.Context, r *protocol.CopyGroupOffsetsRequest) (kept int32, err error) {
+// it is further or the group has members. Errors are from coordinator.Do.
+func (c *Coordinator) CopyOffsets(ctx context.Context, r *protocol.CopyGroupOffsetsRequest) (*protocol.CopyGroupOffsetsResponse, error) {
 	sh, err := c.Shard(r.GroupId)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	return coordinator.Do(ctx, sh, func(a *coordinator.Response[int32]) ([]coordinator.Record, error) {
-		records, kept := sh.StateMachine().(*StateMachine).copyOffsets(r)
-		a.Set(kept)
+	return coordinator.Do(ctx, sh, func(a *coordinator.Response[*protocol.CopyGroupOffsetsResponse]) ([]coordinator.Record, error) {
+		records, resp := sh.StateMachine().(*StateMachine).copyOffsets(r)
+		a.Set(resp)
 		return records, nil
 	})
 }
 
-func (m *StateMachine) copyOffsets(r *protocol.CopyGroupOffsetsRequest) (records []coordinator.Record, kept int32) {
+func (m *StateMachine) copyOffsets(r *protocol.CopyGroupOffsetsRequest) (records []coordinator.Record, resp *protocol.CopyGroupOffsetsResponse) {
 	_, inUse := m.checkCommit(Client{Version: protocol.OffsetCommit.MaxVersion()}, &CommitRequest{Group: r.GroupId, Epoch: -1})
 	isShareGroup := errors.Is(inUse, protocol.ErrGroupIdNotFound)
+	resp = &protocol.CopyGroupOffsetsResponse{IsActive: inUse != nil}
 	img := m.options.Store.Image()
 	now := m.sh.Now().UnixMilli()
 	for _, o := range r.Offsets {
@@ -46,9 +46,9 @@ func (m *StateMachine) copyOffsets(r *protocol.CopyGroupOffsetsRequest) (records
 		isLocal := exists && current.leaderEpoch != copiedEpoch && current.committed >= mirrored.SinceMs
 		isSame := exists && current.offset == o.CommittedOffset
 		switch {
-		case isShareGroup, isLocal && (inUse != nil || current.offset >= o.CommittedOffset):
+		case isShareGroup, isLocal && (resp.IsActive || current.offset >= o.CommittedOffset):
 			if !isSame {
-				kept++
+				resp.KeptCount++
 			}
 		case isSame && current.metadata == o.Metadata && now-current.committed < copyRenewal.Milliseconds():
 		default:
@@ -62,5 +62,5 @@ func (m *StateMachine) copyOffsets(r *protocol.CopyGroupOffsetsRequest) (records
 			})
 		}
 	}
-	return records, kept
+	return records, resp
 }
