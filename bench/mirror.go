@@ -51,7 +51,7 @@ func copyBacklog(ctx context.Context, e *env) (values, error) {
 	if m.target, err = brokers.Start(ctx, e.kind, brokers.Options{Dir: filepath.Join(e.dir, "target"), Config: config}); err != nil {
 		return nil, err
 	}
-	if err := m.prepare(ctx); err != nil {
+	if err := m.prepare(ctx, m.source, m.target); err != nil {
 		return nil, err
 	}
 	if e.kind == brokers.Jocko {
@@ -77,8 +77,8 @@ func copyBacklog(ctx context.Context, e *env) (values, error) {
 	return v, m.measureLag(ctx, v)
 }
 
-// mirrorPartitions measures the memory of a broker that copies a backlog in 1,000 partitions from three others, beyond what it
-// needs while it has the same partitions and is idle. It has no values for Kafka.
+// mirrorPartitions measures the memory of a broker that copies a backlog in 1,000 partitions from three others. The extra peak is
+// relative to produceDirectly. It has no values for Kafka.
 func mirrorPartitions(ctx context.Context, e *env) (values, error) {
 	if e.kind != brokers.Jocko {
 		return values{}, nil
@@ -95,7 +95,7 @@ func mirrorPartitions(ctx context.Context, e *env) (values, error) {
 	if m.target, err = brokers.Start(ctx, e.kind, brokers.Options{Dir: filepath.Join(e.dir, "target")}); err != nil {
 		return nil, err
 	}
-	if err := m.prepare(ctx); err != nil {
+	if err := m.prepare(ctx, m.source, m.target); err != nil {
 		return nil, err
 	}
 	const idleTime = 20 * time.Second // an idle broker returns memory within it
@@ -115,17 +115,39 @@ func mirrorPartitions(ctx context.Context, e *env) (values, error) {
 	time.Sleep(idleTime)
 	idleCPU, _ := m.readCPU()
 	after, err := m.target.Usage()
-	v["base RSS MiB"] = float64(before.RSS) / mib
-	v["extra RSS MiB"] = float64(after.RSS-before.RSS) / mib
-	v["extra peak RSS MiB"] = float64(after.Peak-before.RSS) / mib
+	if err != nil {
+		return nil, err
+	}
+	direct, err := m.produceDirectly(ctx)
+	v["empty RSS MiB"] = float64(before.RSS) / mib
+	v["idle RSS MiB"] = float64(after.RSS) / mib
+	v["peak RSS MiB"] = float64(after.Peak) / mib
+	v["extra peak RSS MiB"] = float64(after.Peak-direct.Peak) / mib
 	v["idle CPU %"] = 100 * (idleCPU - cpu).Seconds() / idleTime.Seconds()
 	return v, err
 }
 
-// prepare creates the topic on both sides, and the producer.
-func (m *mirrorRun) prepare(ctx context.Context) (err error) {
+// produceDirectly returns the usage of a broker that receives the same records from a producer. Like a mirror, it does not cache them.
+func (m *mirrorRun) produceDirectly(ctx context.Context) (u brokers.Usage, err error) {
+	direct := &mirrorRun{env: m.env, partitions: m.partitions}
+	defer direct.close()
+	options := brokers.Options{Dir: filepath.Join(m.dir, "direct"), Config: map[string]string{"log.tail.cache.bytes": "0"}}
+	if direct.source, err = brokers.Start(ctx, m.kind, options); err != nil {
+		return u, err
+	}
+	if err := direct.prepare(ctx, direct.source); err != nil {
+		return u, err
+	}
+	if err := direct.produce(ctx, m.bytes/mirrorRecordBytes, 0); err != nil {
+		return u, err
+	}
+	return direct.source.Usage()
+}
+
+// prepare creates the topic on the given brokers, and the producer.
+func (m *mirrorRun) prepare(ctx context.Context, sides ...*brokers.Broker) (err error) {
 	config := map[string]string{"retention.bytes": fmt.Sprint(m.bytes / 8), "segment.bytes": itoa(64 * mib), "max.message.bytes": itoa(8 * mib)}
-	for _, b := range []*brokers.Broker{m.source, m.target} {
+	for _, b := range sides {
 		if err := wire.CreateReplicated(ctx, b.Addr, m.topic, m.partitions, 1, config); err != nil {
 			return err
 		}
