@@ -51,7 +51,7 @@ func copyBacklog(ctx context.Context, e *env) (values, error) {
 	if m.target, err = brokers.Start(ctx, e.kind, brokers.Options{Dir: filepath.Join(e.dir, "target"), Config: config}); err != nil {
 		return nil, err
 	}
-	if err := m.prepare(ctx, m.source, m.target); err != nil {
+	if err := m.prepare(ctx); err != nil {
 		return nil, err
 	}
 	if e.kind == brokers.Jocko {
@@ -77,8 +77,8 @@ func copyBacklog(ctx context.Context, e *env) (values, error) {
 	return v, m.measureLag(ctx, v)
 }
 
-// mirrorPartitions measures the memory of a broker that copies a backlog in 1,000 partitions from three others. The extra peak is
-// relative to produceDirectly. It has no values for Kafka.
+// mirrorPartitions measures the memory of a broker that copies a backlog in 1,000 partitions from three others, beyond what it
+// needs while it has the same partitions and is idle. It has no values for Kafka.
 func mirrorPartitions(ctx context.Context, e *env) (values, error) {
 	if e.kind != brokers.Jocko {
 		return values{}, nil
@@ -95,7 +95,7 @@ func mirrorPartitions(ctx context.Context, e *env) (values, error) {
 	if m.target, err = brokers.Start(ctx, e.kind, brokers.Options{Dir: filepath.Join(e.dir, "target")}); err != nil {
 		return nil, err
 	}
-	if err := m.prepare(ctx, m.source, m.target); err != nil {
+	if err := m.prepare(ctx); err != nil {
 		return nil, err
 	}
 	const idleTime = 20 * time.Second // an idle broker returns memory within it
@@ -115,39 +115,17 @@ func mirrorPartitions(ctx context.Context, e *env) (values, error) {
 	time.Sleep(idleTime)
 	idleCPU, _ := m.readCPU()
 	after, err := m.target.Usage()
-	if err != nil {
-		return nil, err
-	}
-	direct, err := m.produceDirectly(ctx)
-	v["empty RSS MiB"] = float64(before.RSS) / mib
-	v["idle RSS MiB"] = float64(after.RSS) / mib
-	v["peak RSS MiB"] = float64(after.Peak) / mib
-	v["extra peak RSS MiB"] = float64(after.Peak-direct.Peak) / mib
+	v["base RSS MiB"] = float64(before.RSS) / mib
+	v["extra RSS MiB"] = float64(after.RSS-before.RSS) / mib
+	v["extra peak RSS MiB"] = float64(after.Peak-before.RSS) / mib
 	v["idle CPU %"] = 100 * (idleCPU - cpu).Seconds() / idleTime.Seconds()
 	return v, err
 }
 
-// produceDirectly returns the usage of a broker that receives the same records from a producer. Like a mirror, it does not cache them.
-func (m *mirrorRun) produceDirectly(ctx context.Context) (u brokers.Usage, err error) {
-	direct := &mirrorRun{env: m.env, partitions: m.partitions}
-	defer direct.close()
-	options := brokers.Options{Dir: filepath.Join(m.dir, "direct"), Config: map[string]string{"log.tail.cache.bytes": "0"}}
-	if direct.source, err = brokers.Start(ctx, m.kind, options); err != nil {
-		return u, err
-	}
-	if err := direct.prepare(ctx, direct.source); err != nil {
-		return u, err
-	}
-	if err := direct.produce(ctx, m.bytes/mirrorRecordBytes, 0); err != nil {
-		return u, err
-	}
-	return direct.source.Usage()
-}
-
-// prepare creates the topic on the given brokers, and the producer.
-func (m *mirrorRun) prepare(ctx context.Context, sides ...*brokers.Broker) (err error) {
+// prepare creates the topic on both sides, and the producer.
+func (m *mirrorRun) prepare(ctx context.Context) (err error) {
 	config := map[string]string{"retention.bytes": fmt.Sprint(m.bytes / 8), "segment.bytes": itoa(64 * mib), "max.message.bytes": itoa(8 * mib)}
-	for _, b := range sides {
+	for _, b := range []*brokers.Broker{m.source, m.target} {
 		if err := wire.CreateReplicated(ctx, b.Addr, m.topic, m.partitions, 1, config); err != nil {
 			return err
 		}
@@ -195,6 +173,7 @@ func (m *mirrorRun) startMirrorMaker(ctx context.Context) error {
 		"plugin.discovery=service_load", "emit.heartbeats.enabled=false", "emit.checkpoints.enabled=false", "offset.lag.max=100000",
 		"a.consumer.isolation.level=read_committed", "a.consumer.max.poll.records=5000", "a.consumer.receive.buffer.bytes=-1",
 		"b.producer.batch.size=524288", "b.producer.linger.ms=10", "b.producer.max.request.size=4194304", "b.producer.send.buffer.bytes=-1",
+		"b.producer.enable.idempotence=true", "b.producer.max.in.flight.requests.per.connection=5",
 	}
 	for _, topic := range []string{"checkpoints.topic", "heartbeats.topic", "offset-syncs.topic", "offset.storage", "status.storage", "config.storage"} {
 		lines = append(lines, topic+".replication.factor=1")
