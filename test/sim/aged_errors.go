@@ -45,17 +45,20 @@ var errorCauses = []errorCause{
 	{regexp.MustCompile(`^(\S+-\d+) on broker \d+: KAFKA_STORAGE_ERROR`), func(h *aged, match []string) bool {
 		return h.countFullMachines() > 0 || h.allPartitions(match[1], h.isTampered) // the replica may have lost its log
 	}},
-	{regexp.MustCompile(`KAFKA_STORAGE_ERROR|available$`), func(h *aged, _ []string) bool { return h.countFullMachines() > 0 }},
+	{regexp.MustCompile(`KAFKA_STORAGE_ERROR|B available$`), func(h *aged, _ []string) bool { return h.countFullMachines() > 0 }},
 	{regexp.MustCompile(`^(.*): (no leader|LEADER_NOT_AVAILABLE)`), func(h *aged, match []string) bool {
 		return h.allPartitions(match[1], h.mayBeOffline)
 	}},
 	{regexp.MustCompile(`^` + busyTopic + `-\d+ has no offset`), func(*aged, []string) bool { return true }}, // its records expire
-	{regexp.MustCompile(`is not acting as the leader`), func(h *aged, _ []string) bool { return h.hasFault() }},
+	{regexp.MustCompile(`is not acting as the (leader|coordinator)`), func(h *aged, _ []string) bool { return h.hasFault() }},
 	{regexp.MustCompile(`^(.*): CORRUPT_MESSAGE`), func(h *aged, match []string) bool {
 		return h.allPartitions(match[1], h.isTampered)
 	}},
 	{regexp.MustCompile(`on broker (\d+): (timed out|cannot connect)`), func(h *aged, match []string) bool {
 		return h.mayLackController() || h.allMachines(match[1], h.isImpaired)
+	}},
+	{regexp.MustCompile(`connection refused by 10\.0\.0\.(\d+):`), func(h *aged, match []string) bool {
+		return h.allMachines(match[1], h.isImpaired)
 	}},
 	{regexp.MustCompile(`(?i)broker (\d+)(, but it)? is being decommissioned`), func(h *aged, match []string) bool {
 		return h.allMachines(match[1], h.mayBeDecommissioned)

@@ -104,6 +104,7 @@ var phraseReplacer = strings.NewReplacer(
 	context.Canceled.Error(), "interrupted",
 	// The library's description claims that an election is in progress, but the partition may be offline indefinitely.
 	kerr.LeaderNotAvailable.Description, "The partition has no leader.",
+	kerr.NotCoordinator.Description, "The broker is not acting as the coordinator.",
 	kerr.UnknownTopicOrPartition.Description, "The topic or partition does not exist.",
 	path.ErrBadPattern.Error(), "a bracket is not closed, or a backslash has no character after it",
 )
