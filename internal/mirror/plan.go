@@ -41,6 +41,7 @@ func (l *link) plan(ctx context.Context, set *settings, view *sourceView) *respo
 	p.checkACLs(ctx, set.listCopied(p.img, copies))
 	p.checkUsers(ctx)
 	p.checkQuotas(ctx)
+	p.checkTiered(copies)
 	return &p.response
 }
 
@@ -106,9 +107,6 @@ func (p *planner) checkTopics(ctx context.Context, copies []*topicCopy) {
 			}
 			for _, name := range c.dropped {
 				notes.add(c.name, "the config "+name+" is not copied")
-			}
-			if slices.Contains(c.dropped, config.RemoteStorageEnable.Name) {
-				notes.add(c.name, "records in tiered storage are copied too, but their size is not counted")
 			}
 		}
 	}
@@ -196,6 +194,26 @@ func (p *planner) checkSpace(ctx context.Context) {
 		p.block(fmt.Errorf("the copy does not fit: its replicas need %s, and the brokers have %s",
 			config.HumanBytes(p.Plan.RequiredBytes), config.HumanBytes(p.Plan.AvailableBytes)))
 	}
+}
+
+// checkTiered marks the sizes of tiered topics as unknown, because Kafka reports only their local part. The total stays if that
+// part alone does not fit.
+func (p *planner) checkTiered(copies []*topicCopy) {
+	tiered := make(map[string]bool)
+	for _, c := range copies {
+		if c.isTiered {
+			tiered[c.name] = true
+		}
+	}
+	for i, t := range p.Plan.Topics {
+		if tiered[t.Name] {
+			p.Plan.Topics[i].Bytes = -1
+		}
+	}
+	if len(tiered) > 0 && (p.Plan.AvailableBytes < 0 || p.Plan.RequiredBytes <= p.Plan.AvailableBytes) {
+		p.Plan.RequiredBytes = -1
+	}
+	p.noteList("records in tiered storage are copied to local disks, and the source does not report their size", sortedKeys(tiered))
 }
 
 func (p *planner) checkGroups(ctx context.Context) {

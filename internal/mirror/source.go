@@ -162,10 +162,10 @@ func (s *source) describe(ctx context.Context, r *protocol.MirrorRecord, topics 
 		failure := &sourceFailure{reason: err.Error(), since: time.Now()}
 		if previous := s.failure.Load(); previous != nil {
 			failure.since = previous.since
-		} else {
+		}
+		if s.failure.Swap(failure) == nil {
 			s.logger.Warn("mirror source is unavailable; retrying", "error", err)
 		}
-		s.failure.Store(failure)
 	}
 	return view, err
 }

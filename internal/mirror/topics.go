@@ -25,6 +25,7 @@ type topicCopy struct {
 	local      *metadata.Topic // nil if there is none
 	configs    config.Map      // the source's
 	dropped    []string        // its overrides that do not carry over
+	isTiered   bool
 	// firstOffsets is set if the topic is not in the mirror yet.
 	firstOffsets  []int64
 	adoptsRecords bool
@@ -117,6 +118,9 @@ func (c *topicCopy) selectConfigs(described []kmsg.DescribeConfigsResponseResour
 		local, isInherited := defaults[e.Name]
 		if e.Value == nil || e.Source != kmsg.ConfigSourceDynamicTopicConfig && (!isInherited || local == *e.Value) {
 			continue
+		}
+		if e.Name == config.RemoteStorageEnable.Name {
+			c.isTiered = *e.Value == "true"
 		}
 		k := config.Topics.Get(e.Name)
 		isCopied := k != nil && (config.FollowsSource(e.Name) || k.JockoOnly || e.Name == config.MinInsyncReplicas.Name)
