@@ -212,39 +212,42 @@ func TestDirectoryOfAnotherServerIsRejected(t *testing.T) {
 }
 
 func TestSnapshotsCompactTheLog(t *testing.T) {
-	m := memory(t)
-	o := options(m, testDir)
-	o.SegmentBytes, o.SnapshotBytes, o.TrailingEntries, o.SnapshotEntries = 16<<10, 20<<10, 5, 1
-	n := start(t, o)
-	value := string(make([]byte, 1000))
-	for i := range 200 {
-		set(t, n, fmt.Sprint(i%30), value+fmt.Sprint(i))
-	}
-	ok(t, n.instance.raft.Snapshot().Error())
-	first, err := n.instance.storage.logs.FirstIndex()
-	ok(t, err)
-	if first < 100 {
-		t.Fatalf("log starts at %d after %d entries, want at least 100", first, n.Applied())
-	}
-	set(t, n, "after", "snapshot")
-	want := n.Image()
-	ok(t, n.Close())
-
-	snapshots := 0
-	entries, err := m.ReadDir(testDir)
-	ok(t, err)
-	for _, e := range entries {
-		if filepath.Ext(e.Name) == snapshotSuffix {
-			snapshots++
+	synctest.Test(t, func(t *testing.T) {
+		m := memory(t)
+		o := options(m, testDir)
+		o.SegmentBytes, o.SnapshotBytes, o.TrailingEntries, o.SnapshotEntries = 16<<10, 20<<10, 5, 1
+		n := start(t, o)
+		value := string(make([]byte, 1000))
+		for i := range 200 {
+			set(t, n, fmt.Sprint(i%30), value+fmt.Sprint(i))
+			synctest.Wait() // snapshots are taken in the background, and requests for them coalesce
 		}
-	}
-	if snapshots != retainSnapshots {
-		t.Fatalf("got %d snapshots, want retainSnapshots: %v", snapshots, entries)
-	}
-	n = start(t, o)
-	if d := metadata.Diff(want, n.Image()); !d.Empty() {
-		t.Fatalf("the image differs after a restart from a snapshot: %+v", d)
-	}
+		ok(t, n.instance.raft.Snapshot().Error())
+		first, err := n.instance.storage.logs.FirstIndex()
+		ok(t, err)
+		if first < 100 {
+			t.Fatalf("log starts at %d after %d entries, want at least 100", first, n.Applied())
+		}
+		set(t, n, "after", "snapshot")
+		want := n.Image()
+		ok(t, n.Close())
+
+		snapshots := 0
+		entries, err := m.ReadDir(testDir)
+		ok(t, err)
+		for _, e := range entries {
+			if filepath.Ext(e.Name) == snapshotSuffix {
+				snapshots++
+			}
+		}
+		if snapshots != retainSnapshots {
+			t.Fatalf("got %d snapshots, want retainSnapshots: %v", snapshots, entries)
+		}
+		n = start(t, o)
+		if d := metadata.Diff(want, n.Image()); !d.Empty() {
+			t.Fatalf("the image differs after a restart from a snapshot: %+v", d)
+		}
+	})
 }
 
 // TestProducerIDsAreNeverReused tracks every allocated block across restarts and snapshots that replace the whole
