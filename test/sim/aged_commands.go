@@ -125,6 +125,8 @@ func (h *aged) runOnlineCommands() {
 
 // runOnlineCommandsAtRest runs them when the cluster has no clients and no work, so that nothing at all may change.
 func (h *aged) runOnlineCommandsAtRest() {
+	// As in Kafka, looking up a coordinator creates its topic, which a restored backup may lack.
+	h.execute("txn describe none")
 	time.Sleep(reactionTime)
 	h.checkOperations()
 	h.checkOnlineCommands(func() []string { return append(h.describeSettings(), h.describeLogs()...) })
