@@ -291,9 +291,14 @@ func (c *copier) measureIdle(ctx context.Context, r *protocol.MirrorRecord) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, sampleInterval)
 	defer cancel()
-	if view, err := c.source.describe(ctx, r, listTopics(idle)); err == nil {
-		updateBounds(ctx, view.client, idle)
+	view, err := c.source.describe(ctx, r, listTopics(idle))
+	if err != nil {
+		return
 	}
+	// Offsets are listed by name, and those of a recreated topic are unrelated to the copy.
+	img := c.Store.Image()
+	intact := slices.DeleteFunc(idle, func(p *partition) bool { return !view.isIntact(p.Topic, img.MirroredTopic(p.replica.TopicID)) })
+	updateBounds(ctx, view.client, intact)
 }
 
 // updateBounds is listBounds, and records the results in the partitions.

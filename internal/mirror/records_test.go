@@ -185,6 +185,7 @@ func TestSourceTopicIsDeletedAndRecreated(t *testing.T) {
 		settle()
 		local.expectState("degraded", "created another", health.MirrorIncomplete)
 		local.expectBlocked("created another")
+		expect(t, "lag", local.status().LagRecords, 0) // the new topic's offsets are unrelated
 		local.expectRecords("t", "0:old")
 		expect(t, "retention", local.config("t", "retention.ms"), "604800000")
 		expect(t, "offset", local.committed("g", "t").At, 0)

@@ -234,6 +234,15 @@ func (v *sourceView) findTopic(name string, id protocol.UUID) (*kmsg.MetadataRes
 	return t, nil
 }
 
+// isIntact reports whether the source still has the topic that is mirrored. mirrored is nil after a promotion or a deletion.
+func (v *sourceView) isIntact(name string, mirrored *protocol.MirroredTopicRecord) bool {
+	if mirrored == nil {
+		return false
+	}
+	_, err := v.findTopic(name, mirrored.SourceTopicId)
+	return err == nil
+}
+
 // listPartitions returns the partitions of those of the topics that the source has.
 func (v *sourceView) listPartitions(topics []string) (partitions []protocol.TopicPartition) {
 	for _, name := range topics {

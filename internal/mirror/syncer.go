@@ -137,10 +137,8 @@ func (s *syncer) sync(ctx context.Context) (*sourceView, error) {
 func (l *link) listIntact(view *sourceView, topics []*metadata.Topic) (names []string) {
 	img := l.Store.Image()
 	for _, t := range topics {
-		if r := img.MirroredTopic(t.ID); r != nil {
-			if _, err := view.findTopic(t.Name, r.SourceTopicId); err == nil {
-				names = append(names, t.Name)
-			}
+		if view.isIntact(t.Name, img.MirroredTopic(t.ID)) {
+			names = append(names, t.Name)
 		}
 	}
 	return names
