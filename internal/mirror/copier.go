@@ -247,12 +247,14 @@ func (c *copier) assign(ctx context.Context, img *metadata.Image, r *protocol.Mi
 		p.isAssigned.Store(true)
 		routed[to] = append(routed[to], p)
 	}
-	maps.DeleteFunc(c.fetchers, func(to route, _ *fetcher) bool { return to.client != view.client }) // they end with their client
+	maps.DeleteFunc(c.fetchers, func(to route, _ *fetcher) bool { // these end with their client or their connection
+		return to.client != view.client || to.addr != view.findAddr(to.broker)
+	})
 	for to, partitions := range routed {
 		if f := c.fetchers[to]; f != nil && f.add(partitions) {
 			continue
 		}
-		f := &fetcher{copier: c, route: to, inbox: partitions, assigned: make(map[fetchKey]*partition)}
+		f := newFetcher(c, to, partitions)
 		c.fetchers[to] = f
 		c.wg.Go(func() { f.run(ctx) })
 	}
@@ -264,7 +266,7 @@ func (p *partition) prepare(view *sourceView, mirrored *protocol.MirroredTopicRe
 	if err != nil {
 		return route{}, err
 	}
-	if int(p.Partition) >= len(t.Partitions) || t.Partitions[p.Partition].Leader < 0 {
+	if int(p.Partition) >= len(t.Partitions) || view.findAddr(t.Partitions[p.Partition].Leader) == "" {
 		return route{}, explainCode(kerr.LeaderNotAvailable.Code)
 	}
 	p.end = p.log.End()
@@ -279,7 +281,8 @@ func (p *partition) prepare(view *sourceView, mirrored *protocol.MirroredTopicRe
 	p.sent = -1
 	p.advancedAt = time.Now()
 	p.pending = replica.Appended{Committed: true}
-	return route{client: view.client, broker: leader.Leader, byName: !view.fetchesByID || p.sourceID == protocol.UUID{}}, nil
+	byName := !view.fetchesByID || p.sourceID == protocol.UUID{}
+	return route{client: view.client, broker: leader.Leader, addr: view.findAddr(leader.Leader), byName: byName}, nil
 }
 
 // measureIdle keeps the lag of paused and failed partitions current. It also notices the return of a source that no

@@ -39,6 +39,7 @@ type fetcher struct {
 	inbox    []*partition
 	hasEnded bool
 
+	conn         fetchConn
 	assigned     map[fetchKey]*partition
 	forgotten    []fetchKey
 	sessionID    int32
@@ -49,6 +50,7 @@ type fetcher struct {
 type route struct {
 	client *kgo.Client
 	broker int32
+	addr   string
 	byName bool // the source has no topic IDs, or its Fetch does not support them
 }
 
@@ -57,6 +59,13 @@ type fetchKey struct {
 	name  string
 	id    protocol.UUID
 	index int32
+}
+
+func newFetcher(c *copier, to route, partitions []*partition) *fetcher {
+	return &fetcher{
+		copier: c, route: to, inbox: partitions,
+		conn: fetchConn{client: to.client, addr: to.addr}, assigned: make(map[fetchKey]*partition),
+	}
 }
 
 func (f *fetcher) keyOf(p *partition) fetchKey {
@@ -102,6 +111,7 @@ func (f *fetcher) remove(p *partition, err error) {
 }
 
 func (f *fetcher) run(ctx context.Context) {
+	defer f.conn.close()
 	for ctx.Err() == nil && f.updateAssignment() {
 		if delay := f.rate.Delay(); delay > 0 {
 			sleep(ctx, delay)
@@ -121,17 +131,17 @@ type fetchByName struct{ *kmsg.FetchRequest }
 
 func (fetchByName) MaxVersion() int16 { return 12 }
 
+// send returns a response whose records are valid until the next call.
 func (f *fetcher) send(ctx context.Context, req *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
 	var wire kmsg.Request = req
 	if f.byName {
 		wire = fetchByName{req}
 	}
-	resp, err := f.client.Broker(int(f.broker)).Request(ctx, wire)
+	resp, err := f.conn.fetch(ctx, wire)
 	if err != nil {
 		return nil, err
 	}
-	fetched := resp.(*kmsg.FetchResponse)
-	return fetched, kerr.ErrorForCode(fetched.ErrorCode)
+	return resp, kerr.ErrorForCode(resp.ErrorCode)
 }
 
 // newFetch returns a request without a session. It reads uncommitted records, because the last stable offset can lie between a
@@ -198,7 +208,7 @@ func (f *fetcher) fetch(ctx context.Context) error {
 	if f.sessionID == 0 {
 		f.sessionEpoch = 0
 	}
-	if resp.ThrottleMillis > 0 && len(resp.Topics) == 0 { // it shows nothing of the partitions, and kgo delays the next request
+	if resp.ThrottleMillis > 0 && len(resp.Topics) == 0 { // it shows nothing of the partitions, and the connection delays the next request
 		return nil
 	}
 	received, pause := f.copyResponse(ctx, resp, sentAt)

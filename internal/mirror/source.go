@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -232,6 +233,16 @@ func (v *sourceView) findTopic(name string, id protocol.UUID) (*kmsg.MetadataRes
 		return nil, errSourceRecreated
 	}
 	return t, nil
+}
+
+// findAddr returns a broker's host:port, or "" if it is not alive.
+func (v *sourceView) findAddr(id int32) string {
+	for _, b := range v.brokers {
+		if b.NodeID == id {
+			return net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+		}
+	}
+	return ""
 }
 
 // isIntact reports whether the source still has the topic that is mirrored. mirrored is nil after a promotion or a deletion.
