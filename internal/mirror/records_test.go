@@ -29,6 +29,7 @@ func TestFirstWritesAfterPromotion(t *testing.T) {
 		local.Restart() // mapped IDs must not raise the next local one
 		source.must(aborted.EndTransaction(t.Context(), kgo.TryAbort))
 		source.must(committed.EndTransaction(t.Context(), kgo.TryCommit))
+		synctest.Wait() // the markers follow the response, and would look like a running producer
 		local.do(protocol.MirrorPromote)
 		local.expectCopy(source, "t")
 		local.produce("t", "b") // with the producer ID and the sequence of "a"
