@@ -139,7 +139,7 @@ func (p *planner) chooseBroker(q *partition, leaving *broker, shorten bool) (bes
 	}
 	if largest == nil {
 		return nil, fmt.Sprintf("too few brokers: all %d that are up and not cordoned, decommissioned or in maintenance "+
-			"already have a replica", len(p.available))
+			"have or will get a replica", len(p.available))
 	}
 	return nil, fmt.Sprintf("no space: it needs %s, but no other broker has more than %s",
 		config.HumanBytes(q.Bytes), largest.describeAvailable(shorten)+afterOtherMoves)

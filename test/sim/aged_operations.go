@@ -350,7 +350,7 @@ func (h *aged) checkCauses(status *balance.Status, partitions []client.Partition
 	if len(causes) == 0 {
 		return errors.New("no cause is named")
 	}
-	f := facts{h, partitions}
+	f := facts{h, partitions, status.Moves}
 	for _, c := range causes {
 		if !f.confirm(c) {
 			return fmt.Errorf("the cause %q for %v is not true", c.text, c.tp)
@@ -369,6 +369,7 @@ type statedCause struct {
 type facts struct {
 	*aged
 	partitions []client.PartitionState
+	moves      []balance.Move
 }
 
 // causePatterns lists the causes that can be true in an aged cluster. Any other is false: for example, no partition is
@@ -405,7 +406,7 @@ var causePatterns = []struct {
 	{regexp.MustCompile(`^too few brokers`), func(f facts, tp chaos.Partition, _ []string) bool {
 		return !slices.ContainsFunc(f.members, func(m *Machine) bool {
 			_, maintained := f.maintained[m]
-			return isServing(m) && !maintained && !f.mayBeDecommissioned(m) && !slices.Contains(f.find(tp).Replicas, int32(m.Number))
+			return isServing(m) && !maintained && !f.mayBeDecommissioned(m) && !f.hasOrGetsReplica(tp, m)
 		})
 	}},
 }
@@ -431,6 +432,14 @@ func (f facts) find(tp chaos.Partition) (found client.PartitionState) {
 		}
 	}
 	return found
+}
+
+// hasOrGetsReplica reports whether a machine is a replica of a partition, or the destination of its move.
+func (f facts) hasOrGetsReplica(tp chaos.Partition, m *Machine) bool {
+	id := int32(m.Number)
+	return slices.Contains(f.find(tp).Replicas, id) || slices.ContainsFunc(f.moves, func(move balance.Move) bool {
+		return chaos.TP(move.Topic, move.Partition) == tp && slices.Contains(move.To, id)
+	})
 }
 
 // cannotSync reports whether the test has done something that keeps a replica out of the ISR.
