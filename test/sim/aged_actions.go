@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/node"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/tool/backup"
@@ -311,6 +312,7 @@ func (h *aged) deleteOldFiles() {
 	if len(replicas) > 1 && h.r.IntN(2) == 0 {
 		replicas = []batchCopy{replicas[h.r.IntN(len(replicas))]}
 	}
+	img := h.latestImage() // before the nodes are stopped
 	chosen := make(map[*Machine]bool)
 	for _, c := range replicas {
 		chosen[c.machine] = true
@@ -330,6 +332,22 @@ func (h *aged) deleteOldFiles() {
 			}
 		}
 	})
+	if img != nil {
+		h.recordAbandoned(b.tp, img.Topic(b.tp.Topic).Partitions[b.tp.Index])
+	}
+}
+
+// recordAbandoned accepts that a partition goes on without the deleted batches that only unreachable former replicas
+// have. The brokers wait for the current replicas alone (decision 0070).
+func (h *aged) recordAbandoned(tp chaos.Partition, p *metadata.Partition) {
+	isAwaited := func(c batchCopy) bool {
+		return p.HasReplica(metadata.BrokerID(c.machine.Number)) || !h.isImpaired(c.machine)
+	}
+	for b, copies := range h.findCopies() {
+		if b.tp == tp && b.deletedByAge && !slices.ContainsFunc(copies, isAwaited) {
+			b.mayBeUnserved = true
+		}
+	}
 }
 
 // salvage runs `jocko partition recover` without --force for each corrupt replica, as the doctor advises. That consents
