@@ -61,8 +61,13 @@ func (p *healthProbe) checkOutage(name string, operation func(*chaos.Client) err
 	if p.tryLeaders(operation) == nil || !wait(p.produceCtx, time.Second) {
 		return
 	}
-	again := p.h.requestReports()
-	err := p.tryLeaders(operation)
+	// The last attempt coincides with the reports. Asking an absent machine takes a second, in which an outage can begin.
+	leaders := p.findLeaders()
+	var again []*health.Report
+	var wg sync.WaitGroup
+	wg.Go(func() { again = p.h.requestReports() })
+	err := p.tryBrokers(leaders, operation)
+	wg.Wait()
 	for _, i := range healthyAt {
 		r := again[i]
 		if err != nil && p.produceCtx.Err() == nil && r != nil &&
@@ -75,10 +80,19 @@ func (p *healthProbe) checkOutage(name string, operation func(*chaos.Client) err
 
 // tryLeaders runs an operation on each broker that any machine names as the leader, until it succeeds on one.
 func (p *healthProbe) tryLeaders(operation func(*chaos.Client) error) error {
+	return p.tryBrokers(p.findLeaders(), operation)
+}
+
+// findLeaders returns the brokers that any machine names as the leader. It includes 0 if a machine does not respond.
+func (p *healthProbe) findLeaders() []int32 {
 	leaders := askMachines(p.h.pool, 2*time.Second, func(conn *chaos.Client) (int32, error) { return findLeader(conn, p.tp) })
 	slices.Sort(leaders)
+	return slices.Compact(leaders)
+}
+
+func (p *healthProbe) tryBrokers(ids []int32, operation func(*chaos.Client) error) error {
 	var err error = protocol.ErrLeaderNotAvailable
-	for _, id := range slices.Compact(leaders) {
+	for _, id := range ids {
 		if id == 0 {
 			continue
 		}
