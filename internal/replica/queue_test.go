@@ -263,6 +263,28 @@ func TestTopicRecreatedWhileDeletionIsBlocked(t *testing.T) {
 	})
 }
 
+// TestWaitCoversUnappliedImage calls Wait while the store's image has a topic that Apply has not added yet.
+func TestWaitCoversUnappliedImage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, fixtureOptions{})
+		id, records := f.topicRecords("t", 1, []int32{self}, self)
+		next, delta, err := f.image.Apply(records)
+		if err != nil {
+			t.Fatal(err)
+		}
+		store := f.replicas.store
+		store.Subscribe(func(*metadata.Image, *metadata.Image, *metadata.Delta) {
+			time.Sleep(time.Millisecond)
+			f.replicas.Apply(f.image, next, delta)
+		})
+		go store.Publish(next, delta, store.Applied()+1)
+		synctest.Wait()
+		f.replicas.Wait(t.Context(), id, time.Second)
+		f.mustAppend(f.partition("t", 0), 1, 10)
+		f.shutdown()
+	})
+}
+
 // TestWaitHonorsContext checks that Wait returns when its context is done.
 func TestWaitHonorsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -425,6 +425,7 @@ func (r *Replicas) DirHasSpace(string) {
 // partition was queued. Callers use it before reporting a new topic to a client, because a partition returns
 // NOT_LEADER_OR_FOLLOWER until it is open.
 func (r *Replicas) Wait(ctx context.Context, id metadata.TopicID, timeout time.Duration) {
+	r.awaitAdded(ctx, id, timeout)
 	if r.queue.unopened.Load() == 0 {
 		return
 	}
@@ -439,4 +440,22 @@ func (r *Replicas) Wait(ctx context.Context, id metadata.TopicID, timeout time.D
 			return
 		}
 	}
+}
+
+// awaitAdded waits for at most timeout until Apply has added a topic's new partitions. The store's image has them earlier.
+func (r *Replicas) awaitAdded(ctx context.Context, id metadata.TopicID, timeout time.Duration) {
+	img := r.store.Image()
+	if r.store.Applied() >= img.Index() {
+		return
+	}
+	r.mu.RLock()
+	t := r.byID[id]
+	r.mu.RUnlock()
+	mt := img.TopicByID(id)
+	if mt == nil || t != nil && len(t.partitions) >= len(mt.Partitions) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	_ = r.store.WaitApplied(ctx, img.Index()) // after a timeout, clients get a retriable error
 }
