@@ -51,12 +51,12 @@ type dryRunCase struct {
 // dryRunCases are ordered so that the accepted arguments of all of them can be applied in sequence.
 var dryRunCases = []dryRunCase{
 	{command: "topic create", accepted: "new", rejected: []string{"orders", "big -r 3", "bad/name"}},
-	{command: "topic alter", accepted: "orders -p 4 -c retention.ms=1d", rejected: []string{"orders -p 1", "orders -r 3"}},
-	{command: "config set", accepted: "topic orders segment.ms=1d", rejected: []string{"topic orders segment.ms=x"}},
+	{command: "topic alter", accepted: "orders -p 4 -c retention.ms=1d", rejected: []string{"orders -p 1", "orders -r 3", "mirrored -p 9"}},
+	{command: "config set", accepted: "topic orders segment.ms=1d", rejected: []string{"topic orders segment.ms=x", "topic mirrored retention.ms=1h"}},
 	{command: "config unset", accepted: "topic orders max.message.bytes", rejected: []string{"topic none retention.ms"}},
-	{command: "produce", accepted: "created input", rejected: []string{"small input", "compacted input", "orders input -p 9", "a/b input"}},
+	{command: "produce", accepted: "created input", rejected: []string{"small input", "compacted input", "orders input -p 9", "a/b input", "mirrored input"}},
 	{command: "topic produce", accepted: "orders input"},
-	{command: "perf produce", accepted: "orders -n 1", rejected: []string{"small -n 1"}},
+	{command: "perf produce", accepted: "orders -n 1", rejected: []string{"small -n 1", "mirrored -n 1"}},
 	{command: "perf latency", accepted: "orders -n 1"},
 	{command: "consume", accepted: "orders --exit -g new", rejected: []string{"none --exit -g new"}},
 	{command: "topic consume", accepted: "orders --exit -g idle"},
@@ -66,7 +66,9 @@ var dryRunCases = []dryRunCase{
 	{command: "group delete", accepted: "idle", rejected: []string{"busy", "none"}},
 	{command: "txn abort", accepted: "hanging-0 --start-offset 0", rejected: []string{"hanging-0 --start-offset 5"}},
 	{command: "txn force-terminate", accepted: "open", rejected: []string{"none"}, readerMay: true},
-	{command: "records trim", accepted: "orders-0 --before 1", rejected: []string{"orders-0 --before 99", "compacted --before 0", "__consumer_offsets --before 0 --force"}},
+	{command: "records trim", accepted: "orders-0 --before 1", rejected: []string{
+		"orders-0 --before 99", "compacted --before 0", "mirrored --before 0", "__consumer_offsets --before 0 --force",
+	}},
 	{command: "partition move", accepted: "orders-0 --to 1", rejected: []string{"orders-0 --to 7"}},
 	{command: "partition move-dir", accepted: "orders --broker 1 --to $WORK/data/b", rejected: []string{"orders --broker 1 --to /none"}},
 	{command: "partition elect", accepted: "--all", rejected: []string{"none"}, readerMay: true},

@@ -255,10 +255,11 @@ func CheckTrims(ctx context.Context, adm Client, plan []Trim) (failed, err error
 	for _, line := range plan {
 		partitions[line.Topic] = append(partitions[line.Topic], line.Partition)
 	}
+	mirrored, _ := ListMirroredTopics(ctx, adm) // the trim itself needs no permission on the cluster
 	rejections := make(map[string]error)
 	ends := make(map[string]map[int32]int64)
 	for topic, ids := range partitions {
-		rejections[topic] = checkTrimmable(ctx, adm, topic)
+		rejections[topic] = checkTrimmable(ctx, adm, topic, mirrored)
 		if ends[topic], err = offsetsAt(ctx, adm, topic, ids, AtLatest); err != nil {
 			return nil, err
 		}
@@ -277,15 +278,18 @@ func CheckTrims(ctx context.Context, adm Client, plan []Trim) (failed, err error
 }
 
 // checkTrimmable returns the error with which DeleteRecords would fail for every partition of a topic.
-func checkTrimmable(ctx context.Context, adm Client, topic string) error {
+func checkTrimmable(ctx context.Context, adm Client, topic string, mirrored MirroredTopics) error {
 	if err := CheckTopic(ctx, adm, topic, kmsg.ACLOperationDelete); err != nil {
 		return err
 	}
 	if IsInternalTopic(topic) {
 		return kerr.InvalidTopicException
 	}
+	if err := mirrored.CheckWritable(topic); err != nil {
+		return err
+	}
 	if policy := CleanupPolicy(ctx, adm, topic); policy != "" && !strings.Contains(policy, "delete") {
-		return kerr.PolicyViolation
+		return WithMessage(kerr.PolicyViolation, noDeletePolicy)
 	}
 	return nil
 }

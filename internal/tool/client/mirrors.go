@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -126,6 +128,36 @@ func ListMirrorsIfSupported(ctx context.Context, adm Client) ([]Mirror, error) {
 		return []Mirror{}, nil
 	}
 	return mirrors, err
+}
+
+// MirroredTopics maps each topic that is a read-only copy to the name of its mirror.
+type MirroredTopics map[string]string
+
+// ListMirroredTopics returns the topics that are not promoted yet. It fails like ListMirrorsIfSupported.
+func ListMirroredTopics(ctx context.Context, adm Client) (MirroredTopics, error) {
+	mirrors, err := ListMirrorsIfSupported(ctx, adm)
+	if err != nil {
+		return nil, err
+	}
+	topics := MirroredTopics{}
+	for _, m := range mirrors {
+		for _, t := range m.Topics {
+			// A topic that the mirror could not create has no partitions. A local topic of that name is an ordinary one.
+			if t.State != MirrorPromoted && t.PartitionCount > 0 {
+				topics[t.Name] = m.Name
+			}
+		}
+	}
+	return topics, nil
+}
+
+// CheckWritable returns kerr.PolicyViolation, with the name of the mirror, if topic is in m.
+func (m MirroredTopics) CheckWritable(topic string) error {
+	mirror, isMirrored := m[topic]
+	if !isMirrored {
+		return nil
+	}
+	return WithMessage(kerr.PolicyViolation, "the topic is a read-only copy in mirror "+mirror)
 }
 
 // DescribeMirror returns a mirror with its partitions. It fails if that does not exist, and like ListMirrors.

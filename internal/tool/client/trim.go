@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -114,6 +115,7 @@ func ExecuteTrims(ctx context.Context, adm Client, plan []Trim) (failed, err err
 	if err != nil && len(responses) == 0 {
 		return nil, err
 	}
+	listMirrored := sync.OnceValues(func() (MirroredTopics, error) { return ListMirroredTopics(ctx, adm) })
 	var errs []error
 	for i := range plan {
 		line := &plan[i]
@@ -126,9 +128,23 @@ func ExecuteTrims(ctx context.Context, adm Client, plan []Trim) (failed, err err
 			line.Start = r.LowWatermark
 			continue
 		}
+		if errors.Is(r.Err, kerr.PolicyViolation) {
+			r.Err = explainTrimPolicy(line.Topic, listMirrored)
+		}
 		errs = append(errs, line.fail(r.Err))
 	}
 	return errors.Join(errs...), nil
+}
+
+const noDeletePolicy = "the topic's cleanup.policy doesn't include delete"
+
+// explainTrimPolicy returns POLICY_VIOLATION with its cause, for which a DeleteRecords response has no field.
+func explainTrimPolicy(topic string, listMirrored func() (MirroredTopics, error)) error {
+	mirrored, err := listMirrored()
+	if err != nil {
+		return WithMessage(kerr.PolicyViolation, noDeletePolicy+", or the topic is a read-only copy in a mirror")
+	}
+	return cmp.Or(mirrored.CheckWritable(topic), WithMessage(kerr.PolicyViolation, noDeletePolicy))
 }
 
 // findTrimError returns why a partition has no response. kgo sends no request for a partition whose leader it cannot
@@ -153,9 +169,6 @@ func findTrimError(err error, t *Trim) error {
 
 // fail records the partition's error in t, and returns it with the partition's name.
 func (t *Trim) fail(err error) error {
-	if errors.Is(err, kerr.PolicyViolation) {
-		err = WithMessage(err, "the topic's cleanup.policy doesn't include delete")
-	}
 	t.Result, t.Error = "failed", ErrorText(err)
 	return fmt.Errorf("%s: %w", PartitionName(t.Topic, t.Partition), err)
 }

@@ -28,9 +28,9 @@ type Preview struct {
 // PreviewProduce is the dry run of a Pipeline. It reads and checks the inputs, whose display names are names, but sends no
 // record and does not create the topic.
 //
-// It returns connect's error, or fails if the client may not write to the topic, if the topic is missing and would not be
-// created, or if its partition has no leader. It also fails at the first record that is invalid or that the topic would reject,
-// and the preview then counts those before it.
+// It returns connect's error, or fails if the client may not write to the topic, if the topic is mirrored, if it is missing
+// and would not be created, or if its partition has no leader. It also fails at the first record that is invalid or that the
+// topic would reject, and the preview then counts those before it.
 func PreviewProduce(ctx context.Context, connect Connect, plan *Plan, inputs []io.Reader, names []string) (Preview, error) {
 	var preview Preview
 	wire, err := connect(ctx)
@@ -49,6 +49,12 @@ func PreviewProduce(ctx context.Context, connect Connect, plan *Plan, inputs []i
 		return preview, err
 	}
 	needsKeys := strings.Contains(client.CleanupPolicy(lookupCtx, client.Wrap(wire), plan.Topic), "compact")
+	// This lookup needs the controller and DESCRIBE on the cluster. A producer needs neither, so its failure is no rejection,
+	// and it comes last in case it uses up the time.
+	mirrored, _ := client.ListMirroredTopics(lookupCtx, client.Wrap(wire))
+	if err := mirrored.CheckWritable(plan.Topic); err != nil {
+		return preview, fmt.Errorf("topic %s: %w", plan.Topic, err)
+	}
 	byKey := kgo.StickyKeyPartitioner(nil).ForTopic(plan.Topic)
 
 	err = parseInputs(ctx, plan, t.maxBytes, inputs, names, func(r *kgo.Record) error {
