@@ -2,7 +2,7 @@
 // provided that it runs with GOMAXPROCS=1, GOGC=off and the same environment, and does no external I/O. Use it as
 // .ci/seeds does:
 //
-//	CGO_ENABLED=0 go test -c -overlay "$(go run ./test/sim/replay/overlay DIR)" ...
+//	CGO_ENABLED=0 go test -c -overlay "$(go run ./test/overlay DIR)" ...
 //
 // It copies a few toolchain files to DIR, patches them, and prints the path of the overlay file for go build and go
 // test. It fails if a patch does not apply, which means that the toolchain needs different patches.
