@@ -1,13 +1,16 @@
-// Command overlay makes the Go runtime deterministic. A program built with it behaves identically on every run,
-// provided that it runs with GOMAXPROCS=1, GOGC=off and the same environment, and does no external I/O. Use it as
-// .ci/seeds does:
+// Command overlay patches the Go toolchain for tests:
 //
-//	CGO_ENABLED=0 go test -c -overlay "$(go run ./test/overlay DIR)" ...
+//	go test -overlay "$(go run ./test/overlay SET DIR)" ...
 //
-// It copies a few toolchain files to DIR, patches them, and prints the path of the overlay file for go build and go
-// test. It fails if a patch does not apply, which means that the toolchain needs different patches.
+// It copies a few toolchain files to DIR, applies a set of patches, and prints the path of the overlay file for go
+// build and go test. It fails if a patch does not apply, which means that the toolchain needs different patches.
 //
-// Use it only for simulations: the program accepts every signature and its TLS provides no secrecy.
+// The set "simulation", which .ci/seeds uses, makes the runtime deterministic. A program built with it behaves
+// identically on every run, provided that it is built with CGO_ENABLED=0, runs with GOMAXPROCS=1, GOGC=off and the
+// same environment, and does no external I/O. Use it only for simulations: the program accepts every signature and its
+// TLS provides no secrecy.
+//
+// The set "race", which .ci/steps uses, keeps the race detector from crashing in tests that use virtual time.
 package main
 
 import (
@@ -22,6 +25,12 @@ import (
 
 // patch replaces text in a toolchain file.
 type patch struct{ file, old, new string }
+
+// patchSets holds the patches for each value of SET.
+var patchSets = map[string][]patch{
+	"simulation": slices.Concat(determinismPatches, speedPatches),
+	"race":       racePatches,
+}
 
 // determinismPatches remove the runtime's sources of nondeterminism.
 var determinismPatches = []patch{
@@ -80,12 +89,41 @@ var speedPatches = []patch{
 	{"runtime/stack.go", "\tstartingStackSize = uint32(round2(int32(avg)))\n", ""},
 }
 
+// racePatches work around golang/go#78156, which testdata/timers reproduces. The timers of a synctest bubble share one
+// race context, and the detector corrupts its own state when two threads use that context at once. A lock keeps them
+// apart. The detector does not see runtime locks, so this one adds no happens-before edge.
+var racePatches = []patch{
+	// The context is first used under the locks of the timer and its heap, which must not be held while waiting for
+	// the new lock. For a bubble, that use moves to the next patch.
+	{
+		"runtime/time.go",
+		"\tif raceenabled {\n\t\t// Note that we are running on a system stack,\n",
+		"\tif raceenabled && bubble == nil {\n\t\t// Note that we are running on a system stack,\n",
+	},
+	{"runtime/time.go", "\t\tgp.bubble = bubble\n", `		if raceenabled {
+			lock(&bubble.raceCtxLock)
+			if bubble.timers.raceCtx == 0 {
+				bubble.timers.raceCtx = racegostart(abi.FuncPCABIInternal((*timers).run) + sys.PCQuantum)
+			}
+			gp.racectx = bubble.timers.raceCtx
+			raceacquirectx(gp.racectx, unsafe.Pointer(t))
+		}
+		gp.bubble = bubble
+`},
+	{
+		"runtime/time.go",
+		"\t\t\tracereleasemergeg(gp, bubble.raceaddr())\n",
+		"\t\t\tracereleasemergeg(gp, bubble.raceaddr())\n\t\t\tunlock(&bubble.raceCtxLock)\n",
+	},
+	{"runtime/synctest.go", "type synctestBubble struct {\n", "type synctestBubble struct {\n\traceCtxLock mutex\n"},
+}
+
 func main() {
-	if len(os.Args) != 2 {
-		fmt.Fprintln(os.Stderr, "usage: overlay DIR")
+	if len(os.Args) != 3 || patchSets[os.Args[1]] == nil {
+		fmt.Fprintln(os.Stderr, "usage: overlay simulation|race DIR")
 		os.Exit(2)
 	}
-	list, err := write(os.Args[1])
+	list, err := write(patchSets[os.Args[1]], os.Args[2])
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "overlay:", err)
 		os.Exit(1)
@@ -94,7 +132,7 @@ func main() {
 }
 
 // write writes the patched files to dir and returns the path of the overlay file.
-func write(dir string) (string, error) {
+func write(patches []patch, dir string) (string, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return "", err
@@ -107,7 +145,7 @@ func write(dir string) (string, error) {
 		return "", err
 	}
 	replace := make(map[string]string) // original path to patched path
-	for _, c := range slices.Concat(determinismPatches, speedPatches) {
+	for _, c := range patches {
 		original := filepath.Join(strings.TrimSpace(string(root)), "src", c.file)
 		changed := filepath.Join(dir, strings.ReplaceAll(c.file, "/", "-"))
 		from := original

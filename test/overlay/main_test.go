@@ -14,7 +14,9 @@ func TestOverlay(t *testing.T) {
 	if !strings.HasPrefix(runtime.Version(), "go1.26") {
 		tier.Missing(t, "requires Go 1.26, got %s", runtime.Version())
 	}
-	if _, err := write(t.TempDir()); err != nil {
-		t.Error(err)
+	for name, patches := range patchSets {
+		if _, err := write(patches, t.TempDir()); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }

@@ -1,7 +1,7 @@
 // Package replay runs fault histories in virtual time so that a seed reproduces the same execution.
 //
 // Its main function is Test. The first history of a process is fully determined by its seed, provided that the test
-// is built with the overlay command and runs on one processor, as .ci/seeds does. Otherwise the faults are the same
+// is built with test/overlay and runs on one processor, as .ci/seeds does. Otherwise the faults are the same
 // but simultaneous events may be ordered differently.
 package replay
 
