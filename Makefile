@@ -1,5 +1,8 @@
 # make help prints the ## comment of each target.
 
+# Use the installed Go, and never download another.
+export GOTOOLCHAIN := local
+
 version := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' internal/node/build.go)
 
 .PHONY: help build test integration race fuzz lint gen console rewrite docs site interop bench benchmarks campaign dist upgrade-fixture ci full
@@ -58,7 +61,7 @@ campaign: ## run the long-running test NAME=...; without NAME, list them
 
 # See docs/internals/releasing.md.
 dist: ## build archives, packages, SBOMs and checksums in dist/; SNAPSHOT=1 allows an untagged commit
-	SOURCE_VERSION=$(version) GOTOOLCHAIN=$$(sed -n 's/^toolchain //p' go.mod) goreleaser release --clean $(if $(SNAPSHOT),--snapshot)
+	SOURCE_VERSION=$(version) goreleaser release --clean $(if $(SNAPSHOT),--snapshot)
 
 upgrade-fixture: ## save a data directory of this version for the upgrade test
 	go test -count=1 ./test/upgrade -run TestFixtures -add=$(version)

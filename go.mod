@@ -2,8 +2,6 @@ module github.com/travisjeffery/jocko
 
 go 1.26.0
 
-toolchain go1.26.12
-
 // Java accepts certificates with negative serial numbers, and package tls parses those of a peer itself.
 godebug x509negativeserial=1
 

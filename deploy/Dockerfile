@@ -5,14 +5,13 @@
 #   docker run -p 9092:9092 -v jocko:/var/lib/jocko jocko
 
 # Go cross-compiles, so this stage needs no emulation. A builder without BuildKit does not set BUILDPLATFORM.
-FROM --platform=${BUILDPLATFORM:-linux} golang:1.26 AS build
+FROM --platform=${BUILDPLATFORM:-linux} golang:1.26.12 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
-# The image sets GOTOOLCHAIN=local. With auto, Go switches to the patch release that go.mod pins if it is newer.
-RUN GOTOOLCHAIN=auto go mod download
+RUN go mod download
 COPY . .
 ARG TARGETARCH
-RUN GOTOOLCHAIN=auto CGO_ENABLED=0 GOARCH=$TARGETARCH go build -trimpath -ldflags "-s -w" -o /out/jocko ./cmd/jocko
+RUN CGO_ENABLED=0 GOARCH=$TARGETARCH go build -trimpath -ldflags "-s -w" -o /out/jocko ./cmd/jocko
 
 # Health checks in Compose files and Testcontainers' startup scripts need sh, bash and nc.
 FROM alpine:3.22

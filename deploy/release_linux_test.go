@@ -84,6 +84,13 @@ func TestWorkflows(t *testing.T) {
 	mustOutput(t, inDir("..", "actionlint"))
 }
 
+func TestImageAndArchivesUseSameGo(t *testing.T) {
+	want := "golang:" + strings.TrimSpace(readFile(t, "../.go-version"))
+	if from := instruction(t, "FROM"); !slices.Contains(from, want) {
+		t.Errorf("the Dockerfile builds with %q, want %s", from, want)
+	}
+}
+
 func inDir(dir, name string, args ...string) *exec.Cmd {
 	cmd := exec.Command(name, args...)
 	cmd.Dir = dir

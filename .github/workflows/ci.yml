@@ -15,7 +15,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version-file: .go-version
           cache-dependency-path: "**/go.sum"
       - uses: actions/setup-java@v5
         with:
@@ -37,7 +37,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version-file: .go-version
       - name: Start a cluster
         shell: bash
         run: |
@@ -79,5 +79,5 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version-file: .go-version
       - run: go run golang.org/x/vuln/cmd/govulncheck@v1.9.0 ./...

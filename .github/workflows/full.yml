@@ -33,7 +33,7 @@ jobs:
           fetch-depth: 0 # the stress step and the upgrade campaign read the history
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version-file: .go-version
           cache: false # the step runs as root, with its own caches
       - uses: actions/setup-java@v5
         with:

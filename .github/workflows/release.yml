@@ -38,7 +38,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version-file: .go-version
           cache: false # a release must not depend on what other jobs have cached
       - uses: mamba-org/setup-micromamba@v2
         with:
