@@ -1,13 +1,23 @@
-# Runs each step of .ci/full as its own job: every night, on demand, and before a release.
+# Runs each step of .ci/full as its own job: every night and on demand. A release runs only its gate.
 name: full
 on:
   schedule:
     - cron: "17 2 * * *"
   workflow_dispatch:
+    inputs:
+      release:
+        description: Run only the release gate, with fixed seeds
+        type: boolean
   workflow_call:
+    inputs:
+      release:
+        type: boolean
 
 permissions:
   contents: read
+
+env:
+  RELEASE: ${{ inputs.release && 'true' || '' }}
 
 jobs:
   list:
@@ -17,7 +27,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - id: list
-        run: echo "steps=$(bash .ci/full --list | jq -R . | jq -sc .)" >>"$GITHUB_OUTPUT"
+        run: echo "steps=$(bash .ci/full ${RELEASE:+--release} --list | jq -R . | jq -sc .)" >>"$GITHUB_OUTPUT"
 
   step:
     needs: list
@@ -48,7 +58,7 @@ jobs:
           STEP: ${{ matrix.step }}
         run: |
           sudo git config --system --add safe.directory "$PWD"
-          sudo env "PATH=$PATH" CI=true SEED=$((GITHUB_RUN_NUMBER * 100000)) bash .ci/full "$STEP"
+          sudo env "PATH=$PATH" CI=true SEED=$((GITHUB_RUN_NUMBER * 100000)) bash .ci/full ${RELEASE:+--release} "$STEP"
       - name: Make the evidence readable
         if: failure()
         run: sudo chown -R "$USER" .

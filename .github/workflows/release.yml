@@ -1,4 +1,4 @@
-# Publishes a tagged commit after it has passed every check. See docs/internals/releasing.md.
+# Publishes a tagged commit after it has passed the release gate. See docs/internals/releasing.md.
 name: release
 on:
   push:
@@ -21,6 +21,8 @@ jobs:
   checks:
     needs: version
     uses: ./.github/workflows/full.yml
+    with:
+      release: true
 
   publish:
     needs: checks
