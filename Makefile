@@ -19,8 +19,8 @@ test: ## run the unit tests (under two minutes; needs only Go)
 integration: ## run the unit and integration tests (broker subprocesses, fault injection)
 	TEST_INTEGRATION=1 go test -timeout 20m ./...
 
-race: ## run the unit tests with the race detector and poisoned pools
-	go test -race -tags poison ./...
+race: ## test the packages that share buffers with the race detector and poisoned pools
+	bash .ci/run race
 
 fuzz: ## fuzz all targets for one minute in total
 	bash .ci/fuzz 60

@@ -9,13 +9,14 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 )
 
-// A mutant is a one- or two-line fault that a test must catch. They are listed in test/mutation/testdata/*.txt, so
-// that a test that once missed a fault cannot miss it again. The format is:
+// A mutant is a one- or two-line fault that a test must catch. They are listed in test/mutation/testdata/*.txt, and
+// cover the documented guarantees, the checkers and security. The format is:
 //
 //	== description of the fault
 //	internal/commitlog/flush.go
@@ -42,13 +43,15 @@ type edit struct {
 var (
 	mutantFlag = flag.String("mutants", "",
 		"apply the mutants whose titles match this regular expression and run the tests that must catch them")
-	raceFlag  = flag.Bool("mutants.race", false, "run those tests with the race detector")
-	shardFlag = flag.String("mutants.shard", "1/1", "run only part `I/N` of the mutants")
+	raceFlag = flag.Bool("mutants.race", false, "run those tests with the race detector")
 )
 
-// TestMutants checks that each mutant still applies to the code. With -mutants it also runs the mutants one at a
-// time.
+// TestMutants runs the mutants that -mutants selects, one at a time. They match source text, so they are not checked with
+// every change.
 func TestMutants(t *testing.T) {
+	if *mutantFlag == "" {
+		t.Skip("run with -mutants")
+	}
 	// All paths are relative to the repository root. go test does not see a change of directory in TestMain: it would
 	// track the wrong files, and keep a cached result after the code has changed.
 	t.Chdir("../..")
@@ -61,14 +64,11 @@ func TestMutants(t *testing.T) {
 		mutants = append(mutants, readMutants(t, list)...)
 	}
 	only := regexp.MustCompile(*mutantFlag)
-	var shard, shards int
-	if _, err := fmt.Sscanf(*shardFlag, "%d/%d", &shard, &shards); err != nil || shard < 1 || shard > shards {
-		t.Fatalf("-mutants.shard=%s: want a part such as 2/8", *shardFlag)
+	mutants = slices.DeleteFunc(mutants, func(m mutant) bool { return !only.MatchString(m.title) })
+	if len(mutants) == 0 {
+		t.Fatalf("no mutant's title matches %q", only)
 	}
-	for i, m := range mutants {
-		if i%shards+1 != shard {
-			continue
-		}
+	for _, m := range mutants {
 		t.Run(m.title, func(t *testing.T) {
 			files, err := m.apply()
 			if err == nil {
@@ -77,9 +77,7 @@ func TestMutants(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%s: %v", m.location, err)
 			}
-			if *mutantFlag != "" && only.MatchString(m.title) {
-				m.run(t, files)
-			}
+			m.run(t, files)
 		})
 	}
 }

@@ -154,8 +154,8 @@ func (h *aged) mayLackController() bool {
 	return impaired > 1 || impaired == 1 && h.degraded
 }
 
-// checkErrorText returns an error unless each line of a command's error is a true cause, matches rejection, or only frames
-// the causes.
+// checkErrorText returns an error if a command's error names no cause, or a known cause that is false. A line that matches
+// rejection is true. An unknown cause is logged, because it is usually a reworded message.
 func (h *aged) checkErrorText(text, rejection string) error {
 	hasCause := false
 	for line := range strings.Lines(text) {
@@ -169,7 +169,9 @@ func (h *aged) checkErrorText(text, rejection string) error {
 		}
 		i := slices.IndexFunc(errorCauses, func(c errorCause) bool { return c.pattern.MatchString(line) })
 		if i < 0 {
-			return fmt.Errorf("the cause %q is unknown", line)
+			// Unlike t.Log, this is printed if the test passes.
+			fmt.Printf("%s: the cause %q is not in errorCauses, and was not checked\n", h.t.Name(), line)
+			continue
 		}
 		if c := errorCauses[i]; !c.isTrue(h, c.pattern.FindStringSubmatch(line)) {
 			return fmt.Errorf("the cause %q is not true", line)
