@@ -85,7 +85,7 @@ func TestDoctorAgainstKafka(t *testing.T) {
 		t.Errorf("lagging groups: %s", got)
 	}
 	for _, command := range []string{"quarantine list", "partition recover t:0 --yes"} {
-		if out, err := jocko(command).CombinedOutput(); err == nil || !strings.Contains(string(out), "it is Apache Kafka or an older version") {
+		if out, err := jocko(command).CombinedOutput(); err == nil || !strings.Contains(string(out), "it is Apache Kafka") {
 			t.Errorf("%s returned %v and printed %s", command, err, out)
 		}
 	}

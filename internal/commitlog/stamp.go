@@ -62,7 +62,7 @@ func (d *logDir) readStamp() (s Stamp, ok bool) {
 
 // ReplaceRolledBack gives a new ID to each directory that was part of the broker's last registration but does not have
 // its stamp, because it was rolled back to an earlier copy. The cluster then treats it as a replacement whose logs may
-// lack committed records. It must be called before Stamp, and only if that registration followed a call of Stamp.
+// lack committed records. It must be called before Stamp.
 //
 // It returns a storage error if an ID cannot be written. The broker must then not register.
 func (d *Dirs) ReplaceRolledBack(last Registration) error {

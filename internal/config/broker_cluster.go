@@ -121,7 +121,7 @@ func ParseCluster(l Lookup, clients *Endpoints) (*Cluster, error) {
 	if c.Listen, err = parseClusterListener(l, clients); err != nil {
 		return nil, err
 	}
-	if c.Gossip, err = parseAddress(l, SerfListener, c.Listen, SerfPortOffset); err != nil {
+	if c.Gossip, err = parseAddress(l, SerfListener, c.Listen, serfPortOffset); err != nil {
 		return nil, err
 	}
 	if ClusterListener.In(l) == "" {

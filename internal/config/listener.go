@@ -101,11 +101,6 @@ func isConnectionLimit(name string) bool {
 	return strings.HasSuffix("."+name, ".max.connections") || strings.HasSuffix("."+name, ".max.connection.creation.rate")
 }
 
-// IsScopedConnectionLimit reports whether a broker key limits the connections of particular addresses or of one listener.
-func IsScopedConnectionLimit(name string) bool {
-	return name == MaxConnectionsPerIPOverrides.Name || strings.HasPrefix(name, listenerPrefix) && isConnectionLimit(name)
-}
-
 // BrokerKey returns the declaration of a broker key, which may have a listener prefix, or nil if it is unknown.
 func BrokerKey(name string) *Key {
 	if k := Brokers.Get(name); k != nil {

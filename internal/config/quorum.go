@@ -26,8 +26,8 @@ var (
 	})}
 )
 
-// SerfPortOffset is the default distance from the port of cluster.listener to that of serf.listener: 9093 to 7946.
-const SerfPortOffset = -1147
+// serfPortOffset is the default distance from the port of cluster.listener to that of serf.listener: 9093 to 7946.
+const serfPortOffset = -1147
 
 // checkCluster rejects a configuration for a KRaft topology that Jocko cannot reproduce.
 func checkCluster(l Lookup) error {
@@ -128,7 +128,7 @@ func deriveDiscovery(l Lookup) (Map, error) {
 		derived[ClusterJoin.Name] = strings.Join(seeds, ",")
 	}
 	if role != BrokerOnly { // the other nodes derive the same port from their list
-		listen.Port += SerfPortOffset
+		listen.Port += serfPortOffset
 		derived[SerfListener.Name] = listen.Addr()
 	}
 	return derived, nil
@@ -225,11 +225,11 @@ func (q quorum) listSeeds(l Lookup) (seeds []string, err error) {
 			seeds = append(seeds, e.Host)
 			continue
 		}
-		if e.Port+SerfPortOffset <= 0 {
-			return nil, fmt.Errorf("%s has a port below %d, so there is no default for serf.listener: set it", q.key, 1-SerfPortOffset)
+		if e.Port+serfPortOffset <= 0 {
+			return nil, fmt.Errorf("%s has a port below %d, so there is no default for serf.listener: set it", q.key, 1-serfPortOffset)
 		}
 		if !canTunnel(l) {
-			e.Port += SerfPortOffset
+			e.Port += serfPortOffset
 		}
 		seeds = append(seeds, e.Addr())
 	}

@@ -48,9 +48,6 @@ func creationRecord(c *protocol.CreateAclsRequestAclCreation) *protocol.AccessCo
 func (c *Controller) decideCreateACLs(img *metadata.Image,
 	m *protocol.CreateAclsRequest,
 ) ([]metadata.Record, *protocol.CreateAclsResponse) {
-	if err := requireSecurityRecords(img); err != nil {
-		return nil, RejectACLCreations(m, err)
-	}
 	resp := RejectACLCreations(m, nil)
 	var records []metadata.Record
 	created := make(map[acl.ACL]bool)

@@ -12,10 +12,6 @@ import (
 // AlterClientQuotas sets and removes client quotas (KIP-546). Each entity succeeds or fails as a whole.
 func (c *Client) AlterClientQuotas(ctx context.Context, m *protocol.AlterClientQuotasRequest,
 ) *protocol.AlterClientQuotasResponse {
-	// An older controller does not know the request, so the version is checked here too.
-	if err := requireSecurityRecords(c.store.Image()); err != nil {
-		return RejectClientQuotas(m, err)
-	}
 	resp, err := send[*protocol.AlterClientQuotasResponse](ctx, c, m, defaultTimeoutMs)
 	if err != nil {
 		return RejectClientQuotas(m, err)
@@ -35,9 +31,6 @@ func RejectClientQuotas(m *protocol.AlterClientQuotasRequest, err error) *protoc
 // alterClientQuotas processes an AlterClientQuotas request. An entity that is listed twice is rejected.
 func alterClientQuotas(img *metadata.Image, m *protocol.AlterClientQuotasRequest,
 ) ([]metadata.Record, *protocol.AlterClientQuotasResponse) {
-	if err := requireSecurityRecords(img); err != nil {
-		return nil, RejectClientQuotas(m, err)
-	}
 	entities := make([]quota.Entity, len(m.Entries))
 	errs := make([]error, len(m.Entries))
 	counts := make(map[string]int)

@@ -126,7 +126,7 @@ func (b *balancer) run(ctx context.Context) {
 		switch {
 		case b.hasWork(img, cfg): // requested operations proceed even with automation off
 			due = start
-		case !config.AutoBalance(cfg) || img.Feature(JockoVersion) < intentLevel || len(b.epochs) < 2:
+		case !config.AutoBalance(cfg) || len(b.epochs) < 2:
 			b.stats.Store(nil)
 		case img != lastImage || len(b.downSince) > 0 || lastRound.Before(b.settleTime(cfg)):
 			// The plan may differ from the last one: the metadata has changed, or a timer may have expired.

@@ -65,11 +65,7 @@ func (r rateMeter) measure(img *metadata.Image, u *diskUsage) rateMeter {
 func newAppendSample(at time.Time, report *protocol.DescribeReplicaUsageResponse) appendSample {
 	sample := appendSample{at, make(map[protocol.TopicIDPartition]int64, len(report.Replicas))}
 	for _, r := range report.Replicas {
-		appended := r.AppendedBytes
-		if appended < 0 { // an earlier version reports only the size, which is the same until a segment is deleted
-			appended = r.Bytes
-		}
-		sample.appended[protocol.TopicIDPartition{TopicID: r.TopicId, Partition: r.Partition}] = appended
+		sample.appended[protocol.TopicIDPartition{TopicID: r.TopicId, Partition: r.Partition}] = r.AppendedBytes
 	}
 	return sample
 }

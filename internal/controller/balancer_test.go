@@ -1,9 +1,7 @@
 package controller
 
 import (
-	"errors"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -77,40 +75,6 @@ func TestControllerRaisesInternalTopicRFPromptly(t *testing.T) {
 	})
 }
 
-// TestIntentsNeedUpgradedNodes checks that no record which the previous version cannot apply is written on its own, or
-// while a broker of that version is registered.
-func TestIntentsNeedUpgradedNodes(t *testing.T) {
-	register := func(id int32, level int16) metadata.Record {
-		return &protocol.RegisterBrokerRecord{BrokerId: id, Features: []protocol.RegisterBrokerRecordBrokerFeature{
-			{Name: JockoVersion, MaxSupportedVersion: level},
-		}}
-	}
-	img := mustApply(t, metadata.Empty(), []metadata.Record{
-		&protocol.FeatureLevelRecord{Name: JockoVersion, FeatureLevel: securityLevel}, register(1, intentLevel), register(2, securityLevel),
-	})
-	if err := requireIntentRecords(img); !errors.Is(err, protocol.ErrUnsupportedVersion) {
-		t.Errorf("with an old broker: got %v, want UNSUPPORTED_VERSION", err)
-	}
-	img = mustApply(t, img, []metadata.Record{register(2, intentLevel)})
-	records, _ := createTopics(img, &protocol.CreateTopicsRequest{Topics: []protocol.CreateTopicsRequestCreatableTopic{
-		{Name: "t", NumPartitions: 1, ReplicationFactor: -1, TopicId: protocol.UUID{1}},
-	}}, config.NewBroker(nil), nil, newPlacer(img, rand.New(rand.NewPCG(1, 2)), nil), false)
-	img = mustApply(t, img, withRequiredLevel(img, records))
-	records, _ = alterPartitionReassignments(img, &protocol.AlterPartitionReassignmentsRequest{
-		AllowReplicationFactorChange: true,
-		Topics: []protocol.AlterPartitionReassignmentsRequestReassignableTopic{{
-			Name: "t", Partitions: []protocol.AlterPartitionReassignmentsRequestReassignablePartition{{Replicas: []int32{1}}},
-		}},
-	}, config.Map{})
-	if img = mustApply(t, img, withRequiredLevel(img, records)); len(records) == 0 || img.Feature(JockoVersion) != securityLevel {
-		t.Errorf("Kafka's requests raised the level to %d, or changed nothing", img.Feature(JockoVersion))
-	}
-	records, err := startOperation(img, config.Map{}, &balance.Operation{Kind: balance.Maintenance, Broker: 1})
-	if img = mustApply(t, img, withRequiredLevel(img, records)); err != nil || img.Feature(JockoVersion) != intentLevel {
-		t.Errorf("after the first operation: got level %d and %v, want %d", img.Feature(JockoVersion), err, intentLevel)
-	}
-}
-
 func TestAutomaticGoalsWaitForUnfinishedChanges(t *testing.T) {
 	register := func(id int32, level int16) metadata.Record {
 		return &protocol.RegisterBrokerRecord{BrokerId: id, Features: []protocol.RegisterBrokerRecordBrokerFeature{
@@ -131,9 +95,9 @@ func TestAutomaticGoalsWaitForUnfinishedChanges(t *testing.T) {
 	member := func(id byte) metadata.Record {
 		return (&metadata.Node{ID: metadata.BrokerID(id), Directory: protocol.UUID{id}}).Record()
 	}
-	expect("node 2 is a member", 0, member(1), member(2), register(1, intentLevel))
-	expect("broker 2 runs an older version", 0, register(2, securityLevel))
-	expect("", 0, register(2, intentLevel))
+	expect("node 2 is a member", 0, member(1), member(2), register(1, mirrorLevel))
+	expect("broker 2 runs an older version", 0, register(2, baseLevel))
+	expect("", 0, register(2, mirrorLevel))
 	expect("", time.Hour, member(3)) // it may never come up
 }
 

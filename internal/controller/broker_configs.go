@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"errors"
 	"strconv"
 
 	"github.com/travisjeffery/jocko/internal/config"
@@ -37,9 +36,6 @@ func ValidateBrokerConfigs(img *metadata.Image, request protocol.Message, self m
 		}
 		ch := &changes[r][0]
 		after, err := alteredConfigs(img, ch, cfg)
-		if errors.Is(err, protocol.ErrUnsupportedVersion) { // the controller may be the node that is too old
-			errs[r] = err
-		}
 		if err != nil {
 			continue
 		}

@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -73,7 +72,7 @@ func brokerKind(img *metadata.Image, name string) *resourceKind {
 			if err != nil {
 				return err
 			}
-			return cmp.Or(requirePolicySupport(img, set), requireConnectionLimitSupport(img, set), checkMinISR(img, after, ch))
+			return checkMinISR(img, after, ch)
 		},
 	}
 }

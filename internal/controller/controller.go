@@ -273,7 +273,7 @@ func handle[M, R protocol.Message](c *Controller, h rpc.Handlers,
 	h.Handle(kind.Key(), func(ctx context.Context, _ metadata.BrokerID,
 		request protocol.Message,
 	) (protocol.Message, error) {
-		if err := CheckRequestSize(request); err != nil { // an older broker forwards it unchecked
+		if err := CheckRequestSize(request); err != nil { // the limits of the forwarding broker may differ
 			return nil, err
 		}
 		return submit(ctx, c, func(img *metadata.Image) ([]metadata.Record, protocol.Message) {

@@ -242,7 +242,7 @@ func createTopic(img *metadata.Image, t *protocol.CreateTopicsRequestCreatableTo
 		return nil, zero, err
 	}
 	id := deriveTopicID(t.TopicId, img)
-	if t.TopicId == (protocol.UUID{}) { // sent by a node of an earlier version
+	if t.TopicId == (protocol.UUID{}) { // a mirror's topic, which does not come from a Client
 		id = newID()
 	}
 	records := []metadata.Record{&protocol.TopicRecord{Name: t.Name, TopicId: id}}
@@ -252,7 +252,7 @@ func createTopic(img *metadata.Image, t *protocol.CreateTopicsRequestCreatableTo
 	for p, replicas := range assignment {
 		records = append(records, newPartition(img, id, int32(p), replicas))
 	}
-	records = append(records, newTopicIntent(img, id, t)...)
+	records = append(records, newTopicIntent(id, t)...)
 	return records, createdTopic(t.Name, id, len(assignment), len(assignment[0]),
 		createdConfigs(values(configs), broker, len(assignment[0]))), nil
 }

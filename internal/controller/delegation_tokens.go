@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -31,10 +30,6 @@ func (c *Client) AlterDelegationToken(ctx context.Context, m *protocol.AlterDele
 	if size > maxTokenBytes || len(m.Renewers) > maxRenewers || sumLengths(m.Groups) > maxTokenGroupBytes {
 		return tokenError(protocol.ErrPolicyViolation)
 	}
-	// An older controller would create the token without its groups.
-	if err := requireTokenGroups(c.store.Image(), m); err != nil {
-		return tokenError(err)
-	}
 	resp, err := send[*protocol.AlterDelegationTokenResponse](ctx, c, m, defaultTimeoutMs)
 	if err != nil {
 		return tokenError(err)
@@ -50,15 +45,6 @@ func sumLengths(names []string) (size int) {
 	return size
 }
 
-// requireTokenGroups returns UNSUPPORTED_VERSION if m has groups and the cluster has a node that would ignore them.
-// With that node, the token would escape the DENY ACLs of its owner's groups.
-func requireTokenGroups(img *metadata.Image, m *protocol.AlterDelegationTokenRequest) error {
-	if len(m.Groups) == 0 {
-		return nil
-	}
-	return requireLevel(img, tenantLevel, "Delegation tokens of users with groups")
-}
-
 func tokenError(err error) *protocol.AlterDelegationTokenResponse {
 	return &protocol.AlterDelegationTokenResponse{ErrorCode: protocol.CodeOf(err)}
 }
@@ -71,9 +57,6 @@ func (c *Controller) decideAlterToken(img *metadata.Image, m *protocol.AlterDele
 // alterToken processes an AlterDelegationToken request.
 func alterToken(img *metadata.Image, m *protocol.AlterDelegationTokenRequest, at time.Time,
 ) ([]metadata.Record, *protocol.AlterDelegationTokenResponse) {
-	if err := cmp.Or(requireSecurityRecords(img), requireTokenGroups(img, m)); err != nil {
-		return nil, tokenError(err)
-	}
 	now := at.UnixMilli()
 	t := img.DelegationToken(m.TokenId)
 	after := func(ms int64) int64 { return now + min(ms, math.MaxInt64-now) }

@@ -32,36 +32,6 @@ func TestTokenLimitIsPerRequester(t *testing.T) {
 	}
 }
 
-// upgradedImage returns the image of a cluster at generationLevel whose broker supports the given level.
-func upgradedImage(t *testing.T, supported int16) *metadata.Image {
-	return mustApply(t, metadata.Empty(), []metadata.Record{
-		&protocol.FeatureLevelRecord{Name: JockoVersion, FeatureLevel: generationLevel},
-		&protocol.RegisterBrokerRecord{BrokerId: 1, Features: []protocol.RegisterBrokerRecordBrokerFeature{
-			{Name: JockoVersion, MaxSupportedVersion: supported},
-		}},
-	})
-}
-
-func TestTokenGroupsNeedUpgradedNodes(t *testing.T) {
-	for _, c := range []struct {
-		groups           []string
-		supported, level int16
-		code             protocol.Error
-	}{
-		{nil, generationLevel, generationLevel, 0},
-		{nil, tenantLevel, generationLevel, 0},
-		{[]string{"g"}, generationLevel, generationLevel, protocol.ErrUnsupportedVersion},
-		{[]string{"g"}, tenantLevel, tenantLevel, 0},
-	} {
-		img := upgradedImage(t, c.supported)
-		records, resp := alterToken(img, &protocol.AlterDelegationTokenRequest{TokenId: "id", Groups: c.groups}, time.Now())
-		img = mustApply(t, img, withRequiredLevel(img, records))
-		if protocol.Error(resp.ErrorCode) != c.code || img.Feature(JockoVersion) != c.level {
-			t.Errorf("%+v: got %v and level %d", c, protocol.Error(resp.ErrorCode), img.Feature(JockoVersion))
-		}
-	}
-}
-
 // A request that the broker forwarded before it saw the deletion of its user must not leave a token behind.
 func TestDeletedUserCreatesNoToken(t *testing.T) {
 	img := mustApply(t, metadata.Empty(), []metadata.Record{&protocol.UserScramCredentialRecord{Name: "alice", Mechanism: 2}})

@@ -34,7 +34,7 @@ func (c *Client) ElectLeaders(ctx context.Context,
 func (c *Controller) handleElectLeaders(ctx context.Context, _ metadata.BrokerID,
 	request protocol.Message,
 ) (protocol.Message, error) {
-	if err := CheckRequestSize(request); err != nil { // an older broker forwards it unchecked
+	if err := CheckRequestSize(request); err != nil { // the limits of the forwarding broker may differ
 		return nil, err
 	}
 	if _, err := c.requireActive(ctx); err != nil {

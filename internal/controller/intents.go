@@ -16,9 +16,9 @@ import (
 // must clone a slice before they modify it, because images are immutable.
 
 // newTopicIntent returns the record that lets the balancer manage a new topic. It returns nil for an explicit
-// assignment, and in a cluster that an older version may still have to read.
-func newTopicIntent(img *metadata.Image, id metadata.TopicID, t *protocol.CreateTopicsRequestCreatableTopic) []metadata.Record {
-	if len(t.Assignments) > 0 || img.Feature(JockoVersion) < intentLevel {
+// assignment.
+func newTopicIntent(id metadata.TopicID, t *protocol.CreateTopicsRequestCreatableTopic) []metadata.Record {
+	if len(t.Assignments) > 0 {
 		return nil
 	}
 	// Only -1 is stored: a topic that was created with the default replication factor grows with the cluster.

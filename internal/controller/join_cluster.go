@@ -71,14 +71,11 @@ func checkRole(img *metadata.Image, node *metadata.Node) error {
 	if node.Role == config.Combined || before != nil && before.Role == node.Role {
 		return nil
 	}
-	outdated, hasOutdated := nodeWithoutLevel(img, roleLevel)
 	hasOtherController := slices.ContainsFunc(slices.Collect(img.Nodes()), func(n *metadata.Node) bool {
 		return n.ID != node.ID && n.MayVote()
 	})
 	var reason string
 	switch replicas := img.Load(node.ID).Replicas; {
-	case img.Feature(JockoVersion) < roleLevel && hasOutdated:
-		reason = fmt.Sprintf("that needs %s %d: first upgrade node %d, and start it with both roles", JockoVersion, roleLevel, outdated)
 	case node.Role == config.ControllerOnly && replicas > 0:
 		reason = fmt.Sprintf("broker %d has %d replicas: start it as a broker and move them first, or use another node.id", node.ID, replicas)
 	case node.Role == config.BrokerOnly && before != nil && !hasOtherController:

@@ -43,7 +43,7 @@ func (c *Controller) handleListReassignments(ctx context.Context, _ metadata.Bro
 func (c *Controller) handleAlterReassignments(ctx context.Context, _ metadata.BrokerID, request protocol.Message,
 ) (protocol.Message, error) {
 	m := request.(*protocol.AlterPartitionReassignmentsRequest)
-	if err := CheckRequestSize(m); err != nil { // an older broker forwards it unchecked
+	if err := CheckRequestSize(m); err != nil { // the limits of the forwarding broker may differ
 		return nil, err
 	}
 	if len(m.Operation) == 0 {
@@ -144,9 +144,6 @@ func (b *balancer) performOperation(ctx context.Context, op *balance.Operation,
 			return nil, err
 		}
 		records, err := change(img)
-		if err == nil && slices.ContainsFunc(records, metadata.IsIntentRecord) {
-			err = requireIntentRecords(img)
-		}
 		if err != nil {
 			return nil, err
 		}
@@ -234,9 +231,6 @@ func (b *balancer) previewOperation(img *metadata.Image, cfg config.Lookup, op *
 	assumed := *op
 	assumed.ShortenRetention = op.ShortenRetention || op.Kind != balance.Rebalance
 	records, err := startOperation(img, cfg, &assumed)
-	if err == nil && op.Kind != balance.Assignment {
-		err = requireIntentRecords(img)
-	}
 	if err == nil {
 		err = checkUsageKnown(op, b.usage.missing)
 	}
@@ -286,7 +280,7 @@ func checkUsageKnown(op *balance.Operation, missing []metadata.BrokerID) error {
 	}
 	return protocol.Reject(protocol.ErrPolicyViolation, fmt.Sprintf(
 		"The moves cannot be checked because broker %d does not report its disk usage. "+
-			"It may be stopping, overloaded or of an older version.", missing[0]))
+			"It may be stopping or overloaded.", missing[0]))
 }
 
 // checkPlan returns INVALID_REPLICA_ASSIGNMENT if an operation has a blocked move, and POLICY_VIOLATION if it shortens

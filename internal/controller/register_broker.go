@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -215,7 +216,11 @@ func checkRegistration(img *metadata.Image, m *protocol.BrokerRegistrationReques
 	if id := img.ClusterID(); id != "" && id != m.ClusterId {
 		return protocol.ErrInconsistentClusterId
 	}
-	for name, level := range img.Features() {
+	levels := maps.Collect(img.Features())
+	if img.ClusterID() != "" {
+		levels[JockoVersion] = max(levels[JockoVersion], baseLevel) // the registration would raise it
+	}
+	for name, level := range levels {
 		at := slices.IndexFunc(m.Features,
 			func(f protocol.BrokerRegistrationRequestFeature) bool { return f.Name == name })
 		if at < 0 || level < m.Features[at].MinSupportedVersion ||

@@ -84,14 +84,10 @@ func (c *Controller) StartGeneration(ctx context.Context, parent protocol.UUID) 
 	return err
 }
 
-// generationRecords raises JockoVersion regardless of the registered brokers. Those registrations are from the backup,
-// and a node of an earlier version cannot connect to a restored one.
+// generationRecords returns the records that start generation id, or nil unless the current one is parent.
 func generationRecords(img *metadata.Image, parent, id protocol.UUID) (records []metadata.Record) {
 	if img.Generation().ID != parent {
 		return nil
-	}
-	if img.Feature(JockoVersion) < generationLevel {
-		records = append(records, &protocol.FeatureLevelRecord{Name: JockoVersion, FeatureLevel: generationLevel})
 	}
 	for n := range img.Nodes() {
 		if n.BackupDirectory != (protocol.UUID{}) { // it refers to an earlier restore

@@ -43,9 +43,6 @@ func RejectCredentialChanges(m *protocol.AlterUserScramCredentialsRequest, err e
 // alterCredentials processes an AlterUserScramCredentials request.
 func alterCredentials(img *metadata.Image, m *protocol.AlterUserScramCredentialsRequest,
 ) ([]metadata.Record, *protocol.AlterUserScramCredentialsResponse) {
-	if err := requireSecurityRecords(img); err != nil {
-		return nil, RejectCredentialChanges(m, err)
-	}
 	var changes credentialChanges
 	for _, d := range m.Deletions {
 		err := checkUserAndMechanism(d.Name, d.Mechanism)
@@ -182,7 +179,7 @@ func createFirstUsers(img *metadata.Image, m *protocol.CreateFirstUsersRequest,
 	if img.SCRAMCredentialCount() > 0 {
 		return nil, resp
 	}
-	err := requireSecurityRecords(img)
+	var err error
 	for i := 0; i < len(m.Credentials) && err == nil; i++ {
 		u := sasl.Upsertion(m.Credentials[i])
 		records = append(records, sasl.NewCredential(&u))

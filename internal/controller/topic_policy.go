@@ -95,12 +95,3 @@ func toPolicyViolation(err error) error {
 	}
 	return protocol.Reject(protocol.ErrPolicyViolation, err.Error())
 }
-
-// requirePolicySupport returns UNSUPPORTED_VERSION if a change sets topic.policy while the cluster has a node that would
-// not enforce it as the controller.
-func requirePolicySupport(img *metadata.Image, set map[string]string) error {
-	if !has(set, config.TopicPolicy.Name) {
-		return nil
-	}
-	return requireLevel(img, tenantLevel, "Topic policies")
-}

@@ -132,7 +132,6 @@ func (m *Monitor) takeSnapshot() *snapshot {
 		}
 	}
 	for i, d := range s.disks {
-		m.logFormerDefault(d, broker)
 		d.update(&totals[i], settingsOf(broker))
 		d.model.FairShare = config.LogRetentionDiskFairSharePercent.In(broker)
 		disk := d.plannerInput(s.topics)
@@ -143,16 +142,6 @@ func (m *Monitor) takeSnapshot() *snapshot {
 	}
 	m.assignShares(s, max(budgetOf(disks), 0))
 	return s
-}
-
-// logFormerDefault warns once if the previous run deleted early, and this one does not because the config is not set.
-// The operator may have relied on the default of an older version.
-func (m *Monitor) logFormerDefault(d *diskState, broker *config.Broker) {
-	wasEnabled := d.settings.Ceiling > 0 && d.settings.Ceiling < 100
-	if wasEnabled && d.measured.IsZero() && !config.LogRetentionDiskUsagePercent.IsSet(broker) {
-		m.Logger.Warn("early deletion is now off; set log.retention.disk.usage.percent to keep it",
-			"dir", d.Dirs[0], "previous_percent", d.settings.Ceiling)
-	}
 }
 
 type measurement struct {

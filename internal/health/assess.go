@@ -204,10 +204,10 @@ func (a *assessor) diagnose(p *Partition) (d diagnosis) {
 		case slices.Contains(p.ISR, id):
 			// Whatever else is wrong with a slow follower is why it is slow.
 			for _, kind := range kinds {
-				d.consider(kind.rule().inISR, findReplicationFault(kinds, kind))
+				d.consider(kind.rule().inISR, kinds[0])
 			}
 		case slices.Contains(kinds, ReplicaSlow): // its addition to the ISR is pending
-			d.consider(Unwritable, findReplicationFault(kinds, ReplicaSlow))
+			d.consider(Unwritable, kinds[0])
 		case !slices.Contains(p.Adding, id):
 			d.consider(outOfSync, a.explainOutOfSync(id, kinds))
 		}
@@ -215,19 +215,12 @@ func (a *assessor) diagnose(p *Partition) (d diagnosis) {
 	return d
 }
 
-// findReplicationFault returns the first of kinds that can keep a follower from replicating, or else fallback.
-func findReplicationFault(kinds []Kind, fallback Kind) Kind {
-	for _, kind := range kinds {
-		if kind != BrokerOutdated {
-			return kind
-		}
-	}
-	return fallback
-}
-
 // explainOutOfSync returns why a follower with the given faults is outside the ISR. It adds a fault if it has none.
 func (a *assessor) explainOutOfSync(broker int32, kinds []Kind) Kind {
-	kind := findReplicationFault(kinds, ReplicaLagging)
+	kind := ReplicaLagging
+	if len(kinds) > 0 {
+		kind = kinds[0]
+	}
 	if kind == ReplicaLagging && !a.cause(kind).brokers[broker] {
 		a.addFault(Fault{Kind: kind, Subject: Subject{Broker: broker, Detail: "it is up, and has replicas outside the ISR"}})
 	}

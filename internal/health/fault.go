@@ -15,7 +15,6 @@ const (
 	ControllerDown        Kind = "controller-down"        // a dedicated controller
 	BrokerDown            Kind = "broker-down"
 	BrokerUnresponsive    Kind = "broker-unresponsive" // it is not fenced, and did not report in time
-	BrokerOutdated        Kind = "broker-outdated"     // it runs a version that cannot report
 	QuorumFragile         Kind = "quorum-fragile"
 	MetadataStale         Kind = "metadata-stale" // a broker does not apply the metadata log
 	DirOffline            Kind = "log-dir-offline"
@@ -84,11 +83,6 @@ var kindRules = []kindRule{
 	{
 		kind: BrokerUnresponsive, status: Unknown, wholeBroker: true, asLeader: Unexamined, inISR: Unexamined,
 		one: "%s does not respond", many: "%s do not respond",
-	},
-	{
-		kind: BrokerOutdated, status: Unknown, wholeBroker: true, asLeader: Unexamined,
-		one:  "%s runs an earlier version, which does not report its health",
-		many: "%s run an earlier version, which does not report their health",
 	},
 	{kind: QuorumFragile, status: Degraded, one: "the metadata quorum tolerates fewer failures than usual"},
 	{

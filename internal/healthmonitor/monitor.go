@@ -88,9 +88,6 @@ func (m *Monitor) Check(ctx context.Context) (*health.Report, error) {
 		if errors.Is(err, errControllerReplaced) {
 			return m.Check(ctx)
 		}
-		if errors.Is(err, protocol.ErrUnsupportedVersion) { // the poll reports that the controller is outdated
-			return m.assess(ctx)
-		}
 		subject := health.Subject{Broker: int32(controller), Detail: describeCallError(m.Store.Self(), err)}
 		known = append(known, health.Fault{Kind: health.ControllerUnreachable, Subject: subject})
 	}

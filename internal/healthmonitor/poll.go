@@ -103,8 +103,6 @@ func (m *Monitor) pollBroker(ctx context.Context, id metadata.BrokerID, index ui
 	}
 	f := health.Fault{Subject: health.Subject{Broker: int32(id)}}
 	switch {
-	case errors.Is(err, protocol.ErrUnsupportedVersion):
-		f.Kind = health.BrokerOutdated
 	case errors.Is(err, rpc.ErrUnreachable) && errors.Is(m.Probe(ctx, id), rpc.ErrDead):
 		f.Kind = health.BrokerDown
 		f.Detail = "its process is not running"

@@ -25,8 +25,8 @@ type Query struct {
 // An End is the result of a Query.
 type End struct {
 	Offset int64 // the high watermark
-	Start  int64 // the log start offset; Unknown if the leader runs an earlier version
-	AgeMs  int64 // see Meter.LookupAge; Unknown if it was not requested, or the leader runs an earlier version
+	Start  int64 // the log start offset
+	AgeMs  int64 // see Meter.LookupAge; Unknown if it was not requested
 	Err    error // the leader's error, or LEADER_NOT_AVAILABLE if there is no leader or it did not respond
 }
 

@@ -198,7 +198,7 @@ func (m *Membership) requestJoin(ctx context.Context, address string,
 		code := protocol.Error(resp.ErrorCode)
 		switch {
 		case code == 0 && !request.EmptyLog && (request.Restored || resp.Generation != request.Generation):
-			return JoinResult{}, fmt.Errorf("%w: the controller at %s runs an earlier version and is not part of this "+
+			return JoinResult{}, fmt.Errorf("%w: the controller at %s is not part of this "+
 				"node's restore. See docs/operations/backup.md", errOtherGeneration, address)
 		case code == 0:
 			result := JoinResult{metadata.BrokerID(resp.NodeId), resp.ClusterId, applied, address}

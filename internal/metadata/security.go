@@ -97,17 +97,6 @@ func QuotaEntityName(entity []protocol.ClientQuotaRecordEntityData) string {
 	return strings.Join(parts, ",")
 }
 
-// IsSecurityRecord reports whether r changes an ACL, SCRAM credential, delegation token or client quota.
-func IsSecurityRecord(r Record) bool {
-	switch r.(type) {
-	case *protocol.AccessControlEntryRecord, *protocol.RemoveAccessControlEntryRecord,
-		*protocol.UserScramCredentialRecord, *protocol.RemoveUserScramCredentialRecord,
-		*protocol.DelegationTokenRecord, *protocol.RemoveDelegationTokenRecord, *protocol.ClientQuotaRecord:
-		return true
-	}
-	return false
-}
-
 // applySecurity applies a security record. It stores a copy, because the record may alias a pooled buffer.
 func (b *builder) applySecurity(r Record) error {
 	s := &b.image.security

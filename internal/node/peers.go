@@ -219,9 +219,6 @@ func (p *peers) join(ctx context.Context, comps *components) error {
 	if err := p.n.store.WaitApplied(ctx, joined.Applied); err != nil {
 		return fmt.Errorf("catching up with the cluster: %w", err)
 	}
-	if self := p.n.store.Image().Node(joined.ID); self != nil && self.Role != p.n.role {
-		return fmt.Errorf("process.roles is %v, which the active controller's version does not support: upgrade all nodes first", p.n.role)
-	}
 	return nil
 }
 

@@ -174,9 +174,6 @@ func (n *Node) compareDirs(last *metadata.Broker) error {
 			n.env.Logger.Error("previously registered log directory is missing", "id", id)
 		}
 	}
-	if !controller.StampsDirs(last) {
-		return nil
-	}
 	return n.dirs.ReplaceRolledBack(commitlog.Registration{
 		Epoch: last.Epoch, Incarnation: last.Incarnation, Dirs: last.Dirs,
 	})

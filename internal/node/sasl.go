@@ -2,17 +2,14 @@ package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 // authentication is a node's SASL configuration.
@@ -86,36 +83,15 @@ func loadFirstUsers(cfg config.Lookup, others map[string]string) (credentials []
 	return credentials, nil
 }
 
-// firstUsersRetryInterval is the interval between attempts to create the first users during a rolling upgrade.
-const firstUsersRetryInterval = 2 * time.Second
-
-// ensureFirstUsers creates the first SCRAM users if the cluster has none. If it has a node that cannot store them
-// yet, startup continues and they are created in the background.
-func (n *Node) ensureFirstUsers(ctx context.Context, comps *components) error {
+// ensureFirstUsers creates the first SCRAM users if the cluster has none.
+func (n *Node) ensureFirstUsers(ctx context.Context) error {
 	if len(n.sasl.firstUsers) == 0 {
 		if n.hasSCRAMListener() && !n.hasSCRAMUsers() {
 			n.env.Logger.Warn("SCRAM is enabled but the cluster has no SCRAM user; set sasl.bootstrap.password.file")
 		}
 		return nil
 	}
-	err := n.peers.retryStartupStep(ctx, n.createFirstUsers)
-	if !errors.Is(err, protocol.ErrUnsupportedVersion) {
-		return err
-	}
-	n.env.Logger.Warn("first SCRAM user will be created when all nodes are upgraded", "error", err)
-	comps.add("first SCRAM user", func(ctx context.Context) error {
-		for {
-			select {
-			case <-ctx.Done():
-				return nil
-			case <-time.After(firstUsersRetryInterval):
-			}
-			if n.createFirstUsers(ctx) == nil {
-				return nil
-			}
-		}
-	}, nil)
-	return nil
+	return n.peers.retryStartupStep(ctx, n.createFirstUsers)
 }
 
 func (n *Node) createFirstUsers(ctx context.Context) error {

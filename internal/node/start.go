@@ -312,7 +312,7 @@ func (n *Node) serve(ctx context.Context, comps *components) error {
 	if n.peers != nil || len(n.dirs.List()) > 1 || !n.replicas.AllLogsOpen() { // an unclean election replaces a lost log
 		comps.add("assignments", n.runDirAssignments, nil)
 	}
-	if err := n.ensureFirstUsers(ctx, comps); err != nil {
+	if err := n.ensureFirstUsers(ctx); err != nil {
 		return err
 	}
 	if err := n.loadDynamicCertificates(n.store.Image()); err != nil {

@@ -16,7 +16,6 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/metadata"
-	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/timing"
@@ -250,8 +249,7 @@ func (r *Repairer) attempt(ctx context.Context, p *replica.Partition, mp *metada
 	o.needsRebuild = o.failed() && (o.err == nil || hindered) && slices.ContainsFunc(o.peers, func(other *peer) bool {
 		// After the same mistake on all brokers, a member of the ISR may not have reported yet that its log is offline too.
 		mayServe := other.err == nil && (other.isOnline || len(o.Missing) == 0)
-		return other.inSync && (other.hasAll || offline && mayServe ||
-			errors.Is(other.err, protocol.ErrUnsupportedVersion))
+		return other.inSync && (other.hasAll || offline && mayServe)
 	})
 	return o
 }

@@ -28,11 +28,11 @@ const (
 const sessionIdleTimeout = time.Minute
 
 // maxResponseBytes caps the records in a response, except for its first batch. The follower buffers the
-// whole response, and older nodes reject frames above 100 MiB.
+// whole response.
 const maxResponseBytes = 64 << 20
 
 // clampResponseBytes returns the effective MaxBytes of a fetch. A limit of 0 still admits one batch (KIP-74).
-// Leader and follower both apply it, because either may be the older node.
+// Leader and follower both apply it, so that neither depends on the other's limit.
 func clampResponseBytes(n int32) int32 { return min(max(n, 1), maxResponseBytes) }
 
 // sessions holds the fetch sessions of this broker's followers, one per follower.

@@ -18,7 +18,7 @@ import (
 // authenticated, it sends the real certificate as the first application data: a 16-bit length and the DER encoding
 // (decision 0059).
 const (
-	// disclosureProtocol is offered in ALPN by clients that expect this. It is never selected, but earlier builds need it.
+	// disclosureProtocol is offered in ALPN by clients that expect this. It is never selected.
 	disclosureProtocol = "jocko-late-certificate/1"
 	// placeholderIssuer identifies a placeholder. Nodes compare the text, so it cannot change.
 	placeholderIssuer = "a newer jocko version; expected once during an upgrade"

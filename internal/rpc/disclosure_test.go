@@ -63,7 +63,7 @@ func TestUnauthenticatedPeerHasNothingToGuessAgainst(t *testing.T) {
 	})
 }
 
-// A server is accepted with the real certificate in the handshake, as earlier versions present it, but not with a
+// A server is accepted with the real certificate in the handshake, as a node without a secret presents it, but not with a
 // placeholder and a copy of another node's certificate.
 func TestServerMustHoldTheCertificatesKey(t *testing.T) {
 	inBubble(t, func(t *testing.T, tn *testNetwork) {

@@ -4,8 +4,7 @@ import "context"
 
 type tenantKey struct{}
 
-// WithTenant returns a context whose calls are made on behalf of a tenant, given as Type:name, or "" for none. A node of
-// an earlier version ignores it.
+// WithTenant returns a context whose calls are made on behalf of a tenant, given as Type:name, or "" for none.
 func WithTenant(ctx context.Context, principal string) context.Context {
 	if principal == "" {
 		return ctx

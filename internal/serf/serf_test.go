@@ -100,6 +100,20 @@ func (l *logRecorder) count(text string) (n int) {
 	return n
 }
 
+// unusedStreams is the Streams of a node that gossips on its Serf port. Package node tests the tunnel.
+type unusedStreams struct{ net.Listener }
+
+func (unusedStreams) Dial(string, time.Duration) (net.Conn, error) { return nil, net.ErrClosed }
+
+func (v *testCluster) openStreams(id int) Streams {
+	v.t.Helper()
+	listener, err := v.net.Host(host(id)).Listen("tcp", host(id)+":9093")
+	if err != nil {
+		v.t.Fatal(err)
+	}
+	return unusedStreams{listener}
+}
+
 // start starts node id on its own host, with the given seeds.
 func (v *testCluster) start(id int32, o Options, join ...int) *testNode {
 	v.t.Helper()
@@ -108,13 +122,8 @@ func (v *testCluster) start(id int32, o Options, join ...int) *testNode {
 	o.Self.ID, o.Self.Directory = id, protocol.UUID{byte(id)}
 	o.Streams = v.openStreams(int(id))
 	o.Self.Address = fmt.Sprintf("host%d:9093", id)
-	seedAddress := address
-	if o.Self.Tunnel {
-		o.Self.Address = clusterAddress(int(id))
-		seedAddress = clusterAddress
-	}
 	for _, j := range join {
-		o.Join = append(o.Join, seedAddress(j))
+		o.Join = append(o.Join, address(j))
 	}
 	o.OnChange = func() {}
 	o.OnFailure = func(failed Node) {

@@ -5,22 +5,18 @@ import (
 	"errors"
 	"io"
 	"net"
-	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
 	hserf "github.com/hashicorp/serf/serf"
-
-	"github.com/travisjeffery/jocko/internal/config"
 )
 
 // Streams provides authenticated connections between the cluster listeners of nodes. rpc.Streams implements it.
 type Streams interface {
 	// Listener's Close closes all connections too.
 	net.Listener
-	// Dial fails with errors.ErrUnsupported if the node's build accepts gossip only on its Serf port.
 	Dial(addr string, timeout time.Duration) (net.Conn, error)
 }
 
@@ -92,20 +88,7 @@ func (t *tunnel) DialAddressTimeout(to memberlist.Address, timeout time.Duration
 	if address == "" {
 		return t.DialTimeout(to.Addr, timeout)
 	}
-	conn, err := t.dial(address, kindStream, timeout)
-	if errors.Is(err, errors.ErrUnsupported) {
-		return t.DialTimeout(serfAddress(to), timeout)
-	}
-	return conn, err
-}
-
-// serfAddress returns the address of a node's Serf port.
-func serfAddress(node memberlist.Address) string {
-	seed, err := netip.ParseAddrPort(node.Addr)
-	if err != nil || node.Name != tunnelSeed {
-		return node.Addr
-	}
-	return netip.AddrPortFrom(seed.Addr(), uint16(int(seed.Port())+config.SerfPortOffset)).String()
+	return t.dial(address, kindStream, timeout)
 }
 
 func (t *tunnel) dial(address string, kind byte, timeout time.Duration) (net.Conn, error) {

@@ -252,8 +252,7 @@ func (p *partition) verifyStateEpoch() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.verifying--
-		// A group coordinator of an earlier version can repeat a state epoch, but initialization also resets the leader
-		// epoch.
+		// An initialization also resets the leader epoch.
 		e := &entries[0]
 		if e.Err != nil || e.StateEpoch != p.stateEpoch || e.LeaderEpoch != int32(p.epoch) || e.StartOffset < 0 {
 			p.closeLocked(errReload)

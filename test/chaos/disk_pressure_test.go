@@ -161,9 +161,6 @@ func TestEnablingCeilingFreesFullDisk(t *testing.T) {
 		if d := f.diskStatus().Deletions; len(d) != 1 || d[0].Partitions[0] != want {
 			t.Errorf("got history %+v, want offsets %v", d, want)
 		}
-		if !strings.Contains(f.b.Log.String(), "early deletion is now off") {
-			t.Error("the change was not logged")
-		}
 	})
 }
 

@@ -24,7 +24,7 @@ import (
 // childVariable is the environment variable that holds a child's configuration, one key=value per line.
 const childVariable = "JOCKO_SIM_SERVE"
 
-// downgradeVariable names a feature that the child does not support, to simulate an earlier release.
+// downgradeVariable names a feature whose highest level the child lacks, to simulate an earlier release.
 const downgradeVariable = "JOCKO_SIM_LACKS"
 
 // hostFaultsVariable is set if the parent controls the child's disk and clock. Such a child does not use sendfile.
@@ -41,7 +41,8 @@ func serveAsChild() int {
 	}
 	for i := range controller.Features {
 		if f := &controller.Features[i]; f.Name == os.Getenv(downgradeVariable) {
-			f.Max, f.New = 0, 0
+			f.Max--
+			f.New = min(f.New, f.Max)
 		}
 	}
 	node.TuneRuntime()
@@ -75,8 +76,8 @@ func serveAsChild() int {
 type Process struct {
 	t                 *testing.T
 	Addr              string
-	DowngradedFeature string // feature that the next start does not support, or ""
-	TestBinary        string // another revision's test binary that the next start runs, or "" for this one
+	DowngradedFeature string // feature whose highest level the next start lacks, or ""
+	Binary            string // another revision's jocko binary that the next start runs, or "" for this one
 	RPCFaultSeed      string // seed for inter-node RPC faults, or "" for none
 	hostFaults        bool   // see hostFaultsVariable
 	network           string // network namespace, or "" for the test's own
@@ -116,7 +117,7 @@ func (p *Process) Start() time.Duration {
 
 // isBinary reports whether the process runs a jocko binary instead of the test binary.
 func (p *Process) isBinary() bool {
-	return *jockoFlag != "" && p.TestBinary == "" && p.DowngradedFeature == "" && p.RPCFaultSeed == ""
+	return p.Binary != "" || *jockoFlag != "" && p.DowngradedFeature == "" && p.RPCFaultSeed == ""
 }
 
 // TryStart is like Start but returns an error if the broker fails to start.
@@ -142,7 +143,7 @@ func (p *Process) launch() <-chan time.Duration {
 		for k, v := range p.configs {
 			args = append(args, "--override", k+"="+v)
 		}
-		p.cmd = exec.Command(*jockoFlag, args...)
+		p.cmd = exec.Command(cmp.Or(p.Binary, *jockoFlag), args...)
 	} else {
 		self, err := os.Executable()
 		Must(p.t, err)
@@ -150,7 +151,7 @@ func (p *Process) launch() <-chan time.Duration {
 		for k, v := range p.configs {
 			fmt.Fprintf(&env, "%s=%s\n", k, v)
 		}
-		p.cmd = exec.Command(cmp.Or(p.TestBinary, self))
+		p.cmd = exec.Command(self)
 		p.cmd.Env = append(os.Environ(), childVariable+"="+env.String(), downgradeVariable+"="+p.DowngradedFeature,
 			rpcFaultsVariable+"="+p.RPCFaultSeed)
 		if p.hostFaults {

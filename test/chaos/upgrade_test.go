@@ -75,18 +75,24 @@ func TestRollingUpgrade(t *testing.T) {
 }
 
 var previousFlag = flag.String("faults.previous", "",
-	"this package's test `binary` of an earlier revision, which runs with jocko.version disabled; by default, this build")
+	"a jocko `binary` that supports jocko.version 5; by default, this build without its highest level")
 
-// TestSecurityMetadataDuringUpgrade checks that no broker writes a security record while a node of the previous version
-// is registered, that a rollback is possible until the first one is written, and that no command is needed to enable
-// them.
-func TestSecurityMetadataDuringUpgrade(t *testing.T) {
+// TestMirrorDuringUpgrade checks the gate of a level of jocko.version: no broker writes a mirror's record while a node of
+// the previous version is registered, a rollback is possible until the first one is written, and no command is needed to
+// enable them.
+func TestMirrorDuringUpgrade(t *testing.T) {
 	tier.Integration(t)
+	source := NewProcess(t, t.TempDir(), nil)
+	source.Start()
 	c := newCluster(t, t.TempDir(), 3, config.Map{"default.replication.factor": "3", "min.insync.replicas": "2"})
 	install := func(p *Process, previous bool) {
-		p.TestBinary, p.DowngradedFeature = "", ""
-		if previous {
-			p.TestBinary, p.DowngradedFeature = *previousFlag, controller.JockoVersion
+		switch {
+		case !previous:
+			p.Binary, p.DowngradedFeature = "", ""
+		case *previousFlag != "":
+			p.Binary = *previousFlag
+		default:
+			p.DowngradedFeature = controller.JockoVersion
 		}
 	}
 	restart := func(p *Process, previous bool) {
@@ -105,15 +111,18 @@ func TestSecurityMetadataDuringUpgrade(t *testing.T) {
 	acked := c.write(at[0], stop)
 
 	expectRejected := func(state string) {
-		for name, code := range c.writeSecurityMetadata(0) {
-			if code != protocol.ErrUnsupportedVersion {
-				t.Errorf("%s: %s returned %v, want UNSUPPORTED_VERSION", state, name, code)
-			}
+		if code := c.createMirror(0, source); code != protocol.ErrUnsupportedVersion {
+			t.Errorf("%s: creating a mirror returned %v, want UNSUPPORTED_VERSION", state, code)
 		}
 	}
 	for _, p := range c.Brokers[:2] {
 		restart(p, false)
 		expectRejected("during the upgrade")
+		for name, code := range c.writeSecurityMetadata(0) {
+			if code != 0 {
+				t.Errorf("during the upgrade: %s returned %v", name, code)
+			}
+		}
 	}
 	last := c.Brokers[2]
 	restart(last, false)
@@ -124,10 +133,8 @@ func TestSecurityMetadataDuringUpgrade(t *testing.T) {
 	install(last, false)
 	last.Start()
 	c.awaitInSync("t")
-	for name, code := range c.writeSecurityMetadata(2) {
-		if code != 0 {
-			t.Errorf("after the upgrade: %s returned %v", name, code)
-		}
+	if code := c.createMirror(2, source); code != 0 {
+		t.Errorf("after the upgrade: creating a mirror returned %v", code)
 	}
 	c.awaitInSync("t")
 	close(stop)
@@ -136,10 +143,24 @@ func TestSecurityMetadataDuringUpgrade(t *testing.T) {
 	last.Stop()
 	install(last, true)
 	if _, err := last.TryStart(); err == nil {
-		t.Error("the previous version started although the metadata has security records")
+		t.Error("the previous version started although the metadata has a mirror")
 	}
 	install(last, false)
 	last.Start()
+}
+
+// createMirror creates a mirror of source through a broker of this version.
+func (c *Cluster) createMirror(at int, source *Process) protocol.Error {
+	c.t.Helper()
+	client, err := c.Brokers[at].dial()
+	Must(c.t, err)
+	defer client.Close()
+	request := &protocol.ManageMirrorRequest{Action: protocol.MirrorCreate, Name: "m", Bootstrap: []string{source.Addr}}
+	var outer protocol.UpdateFeaturesResponse
+	Must(c.t, client.Call(&protocol.UpdateFeaturesRequest{TimeoutMs: 10_000, Mirror: protocol.EncodeEmbedded(request)}, 2, &outer))
+	var resp protocol.ManageMirrorResponse
+	Must(c.t, protocol.DecodeEmbedded(outer.Mirror, &resp))
+	return protocol.Error(resp.ErrorCode)
 }
 
 // writeSecurityMetadata sets a quota and a SCRAM credential through a broker, and returns the error codes by API.

@@ -23,7 +23,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/node"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/test/chaos"
@@ -109,48 +108,6 @@ func TestReplicasRepairEachOther(t *testing.T) {
 		d.awaitFullISR()
 		d.consume(120)
 		d.checkNothingQuarantined()
-	})
-}
-
-// withoutRangeRepair makes the other brokers look like a version that cannot serve ranges.
-type withoutRangeRepair struct {
-	rpc.Caller
-	self metadata.BrokerID
-}
-
-func (c withoutRangeRepair) Call(ctx context.Context, to metadata.BrokerID, m protocol.Message) (rpc.Response, error) {
-	if m.Key() == protocol.ReadExtents && to != c.self {
-		return rpc.Response{}, protocol.ErrUnsupportedVersion
-	}
-	return c.Caller.Call(ctx, to, m)
-}
-
-// TestReplicaIsRebuiltFromOlderBrokers corrupts a leader whose peers cannot repair it.
-func TestReplicaIsRebuiltFromOlderBrokers(t *testing.T) {
-	tier.Integration(t)
-	synctest.Test(t, func(t *testing.T) {
-		d, first := newPartitionFixture(t, 3, config.Map{}, 20)
-		d.c.configureEnv = func(_ *nodeProcess, env *node.Env) {
-			env.Calls = func(c rpc.Caller) rpc.Caller { return withoutRangeRepair{c, metadata.BrokerID(first.Number)} }
-		}
-		first.Stop()
-		first.corruptRecord(t, 5)
-		first.Start()
-		time.Sleep(10 * time.Second) // no broker reports the ISR from before the restart any more
-		d.awaitFullISR()
-		d.elect(kadm.ElectPreferredReplica)
-		time.Sleep(time.Second) // the consumer must read from the new leader
-		d.consume(20)
-		time.Sleep(30 * time.Second)
-		d.awaitFullISR()
-		_, dirs, err := client.DescribeRepairs(t.Context(), d.admin(), int32(first.Number))
-		if err != nil || len(dirs) != 1 {
-			t.Fatalf("got quarantined directories %v and error %v\n%s", dirs, err, d.c.Log())
-		}
-		if err := client.RemoveQuarantined(t.Context(), d.admin(), &dirs[0], false, nil); err != nil {
-			t.Fatal(err)
-		}
-		d.checkLogsIdentical(d.c.Machines)
 	})
 }
 

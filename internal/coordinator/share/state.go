@@ -96,7 +96,7 @@ type Entry struct {
 	Key
 	State
 	// CoordinatorEpoch is the epoch of the group coordinator that sends an Initialize or a Delete, or -1 if the sender
-	// is a client or a broker of an earlier version.
+	// is a client.
 	CoordinatorEpoch int32
 	Err              error
 }

@@ -77,7 +77,7 @@ func DescribeVersions(ctx context.Context, adm Client, broker int32) (*Versions,
 }
 
 // DescribePrincipal returns the principal that a broker has authenticated for the client, as Type:name. It returns "" for
-// Apache Kafka and earlier versions of Jocko. It fails if the request does.
+// Apache Kafka. It fails if the request does.
 func DescribePrincipal(ctx context.Context, adm Client) (string, error) {
 	req := &protocol.ApiVersionsRequest{
 		ClientSoftwareName: softwareName, ClientSoftwareVersion: KafkaRelease, NodeId: -1, IncludePrincipal: true,

@@ -220,7 +220,7 @@ func newConfigDescription(r ConfigResource,
 	return d
 }
 
-// redactValue hides the secrets within a value, which Kafka and earlier versions return.
+// redactValue hides the secrets within a value, which Kafka returns.
 func redactValue(value *string) *string {
 	if value == nil {
 		return nil

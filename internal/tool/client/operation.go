@@ -17,7 +17,7 @@ import (
 )
 
 // ErrNoBalancer means that the cluster ignored an operation.
-var ErrNoBalancer = errors.New("the cluster has no balancer: it is Apache Kafka, or has nodes of an older Jocko version")
+var ErrNoBalancer = errors.New("the cluster has no balancer: it is Apache Kafka")
 
 // SendOperation sends an operation to the controller. Without a balancer it returns ErrNoBalancer, except for an assignment,
 // which it then performs with Kafka's requests.
@@ -67,9 +67,6 @@ func requestOperation(ctx context.Context, adm Client, op *balance.Operation) (s
 	var resp protocol.ListPartitionReassignmentsResponse
 	if err := sendExtended(ctx, adm.Wire, req, &resp); err != nil {
 		return nil, err
-	}
-	if resp.ErrorCode == kerr.UnsupportedVersion.Code && resp.ErrorMessage == nil {
-		return nil, nil // the controller is older than the broker
 	}
 	return resp.Status, CodeError(resp.ErrorCode, resp.ErrorMessage)
 }

@@ -52,7 +52,6 @@ var adviceByKind = map[health.Kind]advice{
 	health.BrokerUnresponsive: {
 		check: "brokers", isOutage: true, fix: "Check that the broker runs, and that the other brokers can reach it.",
 	},
-	health.BrokerOutdated: {check: "brokers", fix: "Finish the upgrade."},
 	health.MetadataStale:  {check: "brokers", fix: "Check the broker's log, its metadata disk and its connection to the controller."},
 	health.LeaderIsolated: {check: "brokers", fix: "Restore the network between the broker and the others."},
 	health.CertificateExpired: {
