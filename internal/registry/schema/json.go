@@ -19,6 +19,8 @@ type jsonSchema struct {
 
 // jsonNode is a subschema as Confluent's comparison models it: one kind of constraint. A subschema with several, such as
 // a type and an enum, is an allOf of them, and a list of types is an anyOf.
+//
+// The library's compiled form is not used for this. It rejects schemas that Confluent stores, and takes quadratic time.
 type jsonNode struct {
 	kind       string // a type other than integer, a keyword such as enum or oneOf, or one of the constants
 	keywords   *object
@@ -77,10 +79,7 @@ var typeKeywords = map[string][]string{
 var keywordDrafts = map[string]int{
 	"const": 6, "contains": 6, "propertyNames": 6, "if": 7, "then": 7, "else": 7,
 	"dependentRequired": 2019, "dependentSchemas": 2019, "$recursiveRef": 2019, "$dynamicRef": 2020, "prefixItems": 2020,
-	"minContains": 2019, "maxContains": 2019, "unevaluatedItems": 2019, "unevaluatedProperties": 2019,
 }
-
-func (s jsonScope) defines(keyword string) bool { return keywordDrafts[keyword] <= s.draft }
 
 func parseJSON(ctx context.Context, text string, refs []Source) (*Schema, error) {
 	document, err := decodeJSON(text)
@@ -103,7 +102,7 @@ func parseJSON(ctx context.Context, text string, refs []Source) (*Schema, error)
 	invalid := l.invalid
 	return &Schema{
 		typ: JSON, text: jsonStyle{}.format(document), normalized: jsonStyle{sorted: true}.format(document),
-		json:     &jsonSchema{root: root, validator: &jsonValidator{jsonIndex: l.jsonIndex, root: jsonLocation{document, scope}}},
+		json:     &jsonSchema{root: root, validator: &jsonValidator{document: document, references: l.references}},
 		validate: func() error { return invalid },
 	}, nil
 }
@@ -218,7 +217,7 @@ type jsonReader struct {
 }
 
 func (r jsonReader) has(keyword string) bool {
-	return r.o.has(keyword) && r.scope.defines(keyword)
+	return r.o.has(keyword) && keywordDrafts[keyword] <= r.scope.draft
 }
 
 // readKeyword returns the value of a keyword, or zero if it is absent or not a T, which want describes.

@@ -236,7 +236,9 @@ func (c jsonComparison) numberOf(n *jsonNode, keyword string) (json.Number, *big
 	if !ok {
 		return "", nil
 	}
-	return text, c.exactValue(text)
+	c.spend(len(text))
+	value, _ := new(big.Rat).SetString(string(text))
+	return text, value
 }
 
 func (c jsonComparison) compareBounds(reader, writer *jsonNode) (found problems) {
@@ -287,6 +289,19 @@ func (c jsonComparison) compareKeywords(reader, writer *jsonNode) (found problem
 		found.add(c.compareDependencies(reader.object, writer.object))
 	}
 	return found
+}
+
+// formatValue returns the same text for equal values.
+func (c jsonComparison) formatValue(v any) string {
+	if c.err != nil {
+		return ""
+	}
+	text := jsonStyle{sorted: true, number: func(n json.Number) string {
+		value, _ := new(big.Rat).SetString(string(n)) // decodeJSON has checked it
+		return value.RatString()
+	}}.format(v)
+	c.spend(1 + len(text)/16)
+	return text
 }
 
 func (c jsonComparison) compareValues(readers, writers []any) (found problems) {

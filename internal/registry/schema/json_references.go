@@ -25,9 +25,10 @@ type jsonLocation struct {
 
 // jsonIndex resolves a $ref within a schema and its references.
 type jsonIndex struct {
-	resources map[string]jsonLocation // by URL, with a fragment for an anchor
-	byName    map[string]jsonLocation // the references
-	scopes    map[*object]jsonScope   // of the subschemas that have an $id
+	resources  map[string]jsonLocation // by URL, with a fragment for an anchor
+	byName     map[string]jsonLocation // the references
+	scopes     map[*object]jsonScope   // of the subschemas that have an $id
+	references map[string]any          // the documents of references, by each URL that is known to name one
 }
 
 var jsonDrafts = map[string]int{
@@ -60,7 +61,7 @@ func draftIn(document any, fallback int) int {
 func (l *jsonLoader) indexDocuments(root any, refs []Source) (jsonScope, error) {
 	l.jsonIndex = jsonIndex{
 		resources: make(map[string]jsonLocation), byName: make(map[string]jsonLocation),
-		scopes: make(map[*object]jsonScope),
+		scopes: make(map[*object]jsonScope), references: make(map[string]any),
 	}
 	base, _ := url.Parse(rootURL) // a constant
 	scope := jsonScope{base, draftIn(root, 7)}
@@ -76,6 +77,7 @@ func (l *jsonLoader) indexDocuments(root any, refs []Source) (jsonScope, error) 
 		address, _ := joinURL(&l.work, base, ref.Name)
 		location := jsonLocation{document, jsonScope{address, draftIn(document, scope.draft)}}
 		l.byName[path.Clean(strings.TrimSuffix(ref.Name, "#"))] = location
+		l.references[address.String()] = document
 		l.register(address.String(), location)
 		l.indexValue(document, location.scope)
 	}
@@ -170,6 +172,9 @@ func (x *jsonIndex) resolve(w *work, ref string, scope jsonScope) (jsonLocation,
 		if found, ok = x.byName[path.Clean(name)]; !ok {
 			return found, fmt.Errorf("%.200q is not among the schema's references, and files and URLs are not read", name)
 		}
+	}
+	if address.String() != scope.base.String() {
+		x.references[address.String()] = found.value
 	}
 	o, _ := found.value.(*object)
 	found.scope = x.scopeOf(o, found.scope)

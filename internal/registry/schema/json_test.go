@@ -37,19 +37,19 @@ func TestValidateJSON(t *testing.T) {
 		{`{"pattern":"(?<!x)a(?=b)"}`, `"cab"`, `"xab"`, "does not match"},
 		{`{"pattern":"b"}`, `"a\nbc"`, `"a"`, "does not match"},
 		{`{"$ref":"money","const":1}`, `2`, `"1"`, "want number"},
-		{`{"required":["a"]}`, `{"a":null}`, `{}`, `missing property "a"`},
-		{`{"items":{"multipleOf":0.01}}`, `[19.99]`, `[1,0.001]`, "'/1': got 0.001, want a multiple of 0.01"},
-		{`{"$ref":"http://json-schema.org/draft-07/schema#"}`, `{}`, `1`, "want object or boolean"},
-		{`{"$ref":"tree.json","$recursiveAnchor":true,"maxItems":1,` + draft2019 + `"title":"t"}`, `[[1]]`, `[[1,2]]`, "'/0': got 2, but maxItems"},
-		{`{"$ref":"list.json",` + draft2020 + `"$defs":{"e":{"$dynamicAnchor":"e","const":1}}}`, `[1]`, `[2]`, "'/0': want 1"},
-		{`{"format":"date-time"}`, `"2016-12-31t23:59:60.5z"`, `"2016-12-31 23:59:59"`, "not a valid date-time"},
-		{`{"format":"date"}`, `"2024-02-29"`, `"2023-02-29"`, "not a valid date"},
-		{`{"format":"time"}`, `"08:30:00+01:00"`, `"08:30"`, "not a valid time"},
-		{`{"format":"email"}`, `"a@acme.test"`, `"A <a@acme.test>"`, "not a valid email"},
-		{`{"format":"ipv4"}`, `"127.0.0.1"`, `"::1"`, "not a valid ipv4"},
-		{`{"format":"ipv6"}`, `"::1"`, `"127.0.0.1"`, "not a valid ipv6"},
-		{`{"format":"uri"}`, `"urn:a"`, `"https://acme.test/a b"`, "not a valid uri"},
-		{`{"format":"uuid"}`, `"2eb8aa08-aa98-11ea-b4aa-73b441d16380"`, `"2eb8aa08"`, "not a valid uuid"},
+		{`{"required":["a"]}`, `{"a":null}`, `{}`, "missing property 'a'"},
+		{`{"items":{"multipleOf":0.01}}`, `[19.99]`, `[1,0.001]`, "'/1': multipleOf: got 0.001, want 0.01"},
+		{`{"$ref":"http://json-schema.org/draft-07/schema#"}`, `{}`, `1`, "want boolean or object"},
+		{`{"$ref":"tree.json","$recursiveAnchor":true,"maxItems":1,` + draft2019 + `"title":"t"}`, `[[1]]`, `[[1,2]]`, "'/0': maxItems: got 2, want 1"},
+		{`{"$ref":"list.json",` + draft2020 + `"$defs":{"e":{"$dynamicAnchor":"e","const":1}}}`, `[1]`, `[2]`, "'/0': value must be 1"},
+		{`{"format":"date-time"}`, `"2016-12-31t23:59:60.5z"`, `"2016-12-31 23:59:59"`, "not valid date-time"},
+		{`{"format":"date"}`, `"2024-02-29"`, `"2023-02-29"`, "not valid date"},
+		{`{"format":"time"}`, `"08:30:00+01:00"`, `"08:30"`, "not valid time"},
+		{`{"format":"email"}`, `"a@acme.test"`, `"A <a@acme.test>"`, "not valid email"},
+		{`{"format":"ipv4"}`, `"127.0.0.1"`, `"::1"`, "not valid ipv4"},
+		{`{"format":"ipv6"}`, `"::1"`, `"127.0.0.1"`, "not valid ipv6"},
+		{`{"format":"uri"}`, `"urn:a"`, `"https://acme.test/a b"`, "not valid uri"},
+		{`{"format":"uuid"}`, `"2eb8aa08-aa98-11ea-b4aa-73b441d16380"`, `"2eb8aa08"`, "not valid uuid"},
 		{`true`, `1`, `1 2`, "invalid JSON"},
 	} {
 		s := mustParseNew(t, JSON, c.schema, refs...)
@@ -82,12 +82,18 @@ func TestValidateJSONIsBounded(t *testing.T) {
 	for _, c := range [][2]string{
 		{doublingJSON("", "oneOf", 60, `{"type":"string"}`), `1`},
 		{doublingJSON(draft2020, "allOf", 60, `{"type":"integer"}`), `1`},
-		{`{"allOf":[{"$ref":"#"}]}`, `1`},
 		{`{"pattern":"^(?=a)(a|aa|a+)*\\1$"}`, `"` + strings.Repeat("a", 100) + `!"`},
 	} {
 		if err := mustParseNew(t, JSON, c[0]).ValidateJSON([]byte(c[1])); !errors.Is(err, ErrTooComplex) {
 			t.Errorf("%.100s: got %v", c[0], err)
 		}
+	}
+}
+
+func TestValidateJSONStopsAtCycle(t *testing.T) {
+	err := mustParseNew(t, JSON, `{"allOf":[{"$ref":"#"}]}`).ValidateJSON([]byte(`1`))
+	if err == nil || !strings.Contains(err.Error(), "reference cycle") {
+		t.Errorf("got %v, want a reference cycle", err)
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/big"
 	"slices"
 	"strconv"
 	"strings"
@@ -146,23 +145,6 @@ func isBoundedNumber(n json.Number) bool {
 	}
 	exponent, err := strconv.Atoi(string(n[i+1:]))
 	return err == nil && len(n) <= 1000 && -400 <= exponent && exponent <= 400
-}
-
-// exactValue converts a number that decodeJSON has checked.
-func (w *work) exactValue(n json.Number) *big.Rat {
-	w.spend(len(n))
-	value, _ := new(big.Rat).SetString(string(n))
-	return value
-}
-
-// formatValue returns the same text for equal values.
-func (w *work) formatValue(v any) string {
-	if w.err != nil {
-		return ""
-	}
-	text := jsonStyle{sorted: true, number: func(n json.Number) string { return w.exactValue(n).RatString() }}.format(v)
-	w.spend(1 + len(text)/16)
-	return text
 }
 
 // jsonStyle says how to print a value. The output is always compact, with the escapes that Java writes.
