@@ -15,7 +15,7 @@ func (b *Broker) updateFeatures(ctx context.Context, rq *Request,
 		return &protocol.UpdateFeaturesResponse{ErrorCode: code, ErrorMessage: text}
 	}
 	if len(m.Mirror) > 0 {
-		return b.manageMirror(ctx, rq, m)
+		return b.manageMirror(ctx, m)
 	}
 	return b.Controller.UpdateFeatures(ctx, m, rq.Version())
 }

@@ -183,12 +183,13 @@ func table() []api {
 			unaudited(readOnly),
 		serve((*Broker).updateFeatures, requires(toAlterCluster)).
 			limitedByController().
-			audit((*Broker).logFeatures),
+			auditOrLog((*Broker).logFeaturesOrMirror),
 		serve((*Broker).describeCluster,
 			requires(toDescribeCluster, toDescribeTopic, toDescribeGroup).
-				filtered("only needed for authorized operations, and for the health and the history that Jocko's tools request")).
-			unlimited(noArrays).
-			unaudited(readOnly),
+				filtered("only needed for authorized operations, and for the health, history and mirrors that Jocko's tools request. "+
+					"Their schema registry requests need the ACLs of each subject's topic")).
+			limitedInHandler("the schema registry limits the request that it may carry").
+			auditedInHandler(), // by the schema registry
 		serve((*Broker).describeProducers, requires(toReadTopic)).
 			limitDuplicates(trimDescribeProducers).
 			unaudited(readOnly).

@@ -185,8 +185,12 @@ func (b *Broker) logMarkers(rq *Request, m *protocol.WriteTxnMarkersRequest, res
 	}
 }
 
-func (b *Broker) logFeatures(rq *Request, m *protocol.UpdateFeaturesRequest, resp *protocol.UpdateFeaturesResponse) {
-	if m.ValidateOnly || resp.ErrorCode != 0 || len(m.Mirror) > 0 {
+func (b *Broker) logFeaturesOrMirror(rq *Request, m *protocol.UpdateFeaturesRequest, resp *protocol.UpdateFeaturesResponse) {
+	if len(resp.Mirror) > 0 {
+		b.logMirrorChange(rq, m.Mirror, resp.Mirror)
+		return
+	}
+	if m.ValidateOnly || resp.ErrorCode != 0 {
 		return
 	}
 	for _, f := range m.FeatureUpdates {

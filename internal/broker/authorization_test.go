@@ -364,6 +364,34 @@ func TestAuditLog(t *testing.T) {
 	})
 }
 
+// The row of UpdateFeatures also limits and audits the changes to mirrors that it carries. In virtual time, the two
+// brokers would have separate networks.
+func TestMirrorChangesAreLimitedAndAudited(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "audit.log")
+	source := jockotest.Start(t)
+	b := startSecured(t, jockotest.Config("audit.log.file", path))
+	admin := login(t, b, "admin")
+	change := func(m *protocol.ManageMirrorRequest) protocol.Error {
+		request := &protocol.UpdateFeaturesRequest{TimeoutMs: 60_000, Mirror: protocol.EncodeEmbedded(m)}
+		return protocol.Error(admin.send(request, 2).(*protocol.UpdateFeaturesResponse).ErrorCode)
+	}
+	change(&protocol.ManageMirrorRequest{Action: protocol.MirrorCreate, Name: "m", Bootstrap: []string{source.Addr()}})
+	change(&protocol.ManageMirrorRequest{Action: protocol.MirrorPause, Name: "missing"})
+	oversized := &protocol.ManageMirrorRequest{Action: protocol.MirrorPause, Name: "m", Topics: make([]string, 4<<20)}
+	if code := change(oversized); code != protocol.ErrPolicyViolation {
+		t.Errorf("an oversized request returned %v, want POLICY_VIOLATION", code)
+	}
+	b.Stop()
+
+	created := "action:create adopt:false config_file: exclude:[] force:false include:[] mirror:m msg:mirror changed " +
+		"principal:User:admin skip_acls:false source:" + source.Addr() + " topics:"
+	wantAuditEvents(t, path, map[string]int{
+		"listener:SASL_PLAINTEXT mechanism:PLAIN msg:authentication succeeded principal:User:admin": 1,
+		created: 1,
+	})
+}
+
 // Each API that changes a share group's offsets or state is recorded, unless it fails.
 func TestShareGroupChangesAreAudited(t *testing.T) {
 	t.Parallel()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -19,13 +20,16 @@ func (b *Broker) describeMirrors(ctx context.Context, rq *Request, name string) 
 }
 
 // manageMirror serves the ManageMirrorRequest inside an authorized UpdateFeatures.
-func (b *Broker) manageMirror(ctx context.Context, rq *Request, m *protocol.UpdateFeaturesRequest) *protocol.UpdateFeaturesResponse {
+func (b *Broker) manageMirror(ctx context.Context, m *protocol.UpdateFeaturesRequest) *protocol.UpdateFeaturesResponse {
+	if err := controller.CheckRequestSize(m); err != nil { // m itself is not forwarded, so nothing else checks it
+		code, text := protocol.CodeAndText(err)
+		return &protocol.UpdateFeaturesResponse{ErrorCode: code, ErrorMessage: text}
+	}
 	var request protocol.ManageMirrorRequest
 	if err := protocol.DecodeEmbedded(m.Mirror, &request); err != nil {
 		return &protocol.UpdateFeaturesResponse{ErrorCode: int16(protocol.ErrInvalidRequest), ErrorMessage: new("Malformed mirror request.")}
 	}
 	resp := b.Controller.ManageMirror(ctx, &request, m.TimeoutMs)
-	b.logMirrorChange(rq, &request, resp)
 	return &protocol.UpdateFeaturesResponse{Mirror: protocol.EncodeEmbedded(resp)}
 }
 
@@ -34,7 +38,12 @@ var mirrorActions = map[int8]string{
 	protocol.MirrorPromote: "promote", protocol.MirrorDismiss: "dismiss", protocol.MirrorDelete: "delete",
 }
 
-func (b *Broker) logMirrorChange(rq *Request, m *protocol.ManageMirrorRequest, resp *protocol.ManageMirrorResponse) {
+// logMirrorChange logs the embedded messages of a request that manageMirror has served.
+func (b *Broker) logMirrorChange(rq *Request, request, response []byte) {
+	var m protocol.ManageMirrorRequest
+	var resp protocol.ManageMirrorResponse
+	_ = protocol.DecodeEmbedded(request, &m) // manageMirror has decoded one, and encoded the other
+	_ = protocol.DecodeEmbedded(response, &resp)
 	code := protocol.Error(resp.ErrorCode)
 	switch {
 	case m.DryRun, m.Action == protocol.MirrorDescribe:
