@@ -91,6 +91,27 @@ func TestImageAndArchivesUseSameGo(t *testing.T) {
 	}
 }
 
+func TestSetModulePath(t *testing.T) {
+	requirePrograms(t, "git", "perl")
+	const path = "example.com/Team/broker"
+	clone := commitWorkingTree(t)
+	old := strings.TrimSpace(mustOutput(t, inDir(clone, "go", "list", "-m")))
+	_, err := output(exec.Command(clone+"/tools/set-module-path", "https://"+path))
+	wantError(t, err, "is not a module path")
+	run(t, clone+"/tools/set-module-path", path)
+
+	if files, _ := output(inDir(clone, "git", "grep", "-lF", old)); files != "" {
+		t.Errorf("these files still have the old path:\n%s", files)
+	}
+	if files := mustOutput(t, inDir(clone, "gofmt", "-l", ".")); files != "" {
+		t.Errorf("these files are not formatted:\n%s", files)
+	}
+	for file := range strings.FieldsSeq(mustOutput(t, inDir(clone, "git", "ls-files", "go.mod", "*/go.mod"))) {
+		mustOutput(t, inDir(filepath.Join(clone, filepath.Dir(file)), "go", "mod", "tidy", "-diff"))
+	}
+	mustOutput(t, inDir(clone, "go", "run", path+"/cmd/jocko", "version"))
+}
+
 func inDir(dir, name string, args ...string) *exec.Cmd {
 	cmd := exec.Command(name, args...)
 	cmd.Dir = dir
