@@ -551,6 +551,8 @@ func (m *move) swapLocked() {
 	// Data that is durable only in the future log does not count as flushed until the directory is renamed.
 	l.flushed.Store(min(l.flushed.Load(), f.flushed.Load()))
 	f.err = errDeleted
+	// The flusher or a status report may still hold f, whose lock no longer guards these segments.
+	f.setSegmentsLocked(segmentList{newSegment(f.End(), l.env.nowMs())})
 	m.to.mu.Lock()
 	delete(m.to.future, l.tp)
 	m.to.mu.Unlock()

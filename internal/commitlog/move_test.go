@@ -126,6 +126,20 @@ func TestMoveOfADeletedLog(t *testing.T) {
 	}
 }
 
+// The flusher and DescribeLogDirs may use a future log after the switchover, with only its own lock.
+func TestFutureLogSharesNoSegmentAfterMove(t *testing.T) {
+	_, _, d, l := moveFixture(t)
+	must(t, d.Move(l, "/b"))
+	m := d.nextMove()
+	must(t, m.run(t.Context()))
+	m.to.flusher.serve(m.future, flushData|flushAll|flushBehind)
+	before := m.future.Size()
+	mustAppend(t, l, batch(1, 100, 10))
+	if got := m.future.Size(); got != before {
+		t.Errorf("an append to the moved log changed the size of its future log from %d to %d", before, got)
+	}
+}
+
 // TestMoveCanceledAfterCatchUp cancels a move that has copied everything, and checks that the log stays in place.
 func TestMoveCanceledAfterCatchUp(t *testing.T) {
 	fs, _, d, l := moveFixture(t)
