@@ -83,6 +83,7 @@ func (p *Partition) ReadForFollower(out protocol.Records, r isr.FollowerFetch, m
 		Offset: r.Position.Offset, MaxBytes: maxBytes, MinOne: minOne,
 	}, end)
 	if catchingUp {
+		p.recordRead(l, r.Follower, max(res.next, r.Position.Offset))
 		res.LogBytes = log.Space().LiveBytes()
 	}
 	// The state is loaded after the read, so it covers everything that the records lack.
@@ -92,6 +93,16 @@ func (p *Partition) ReadForFollower(out protocol.Records, r isr.FollowerFetch, m
 		res.Compaction = limitCompaction(log, s, committed)
 	}
 	return res, err
+}
+
+// recordRead records how far the response to a follower outside the ISR reaches, unless the role l has ended.
+func (p *Partition) recordRead(l *leader, follower metadata.BrokerID, next record.Offset) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.role == role(l) {
+		l.RecordRead(follower, next)
+		p.advanceHighWatermarkLocked(l)
+	}
 }
 
 // ISRChange is an ISR change proposed by the leader.
@@ -109,6 +120,7 @@ func (p *Partition) ProposeISRChange() (c ISRChange, needed bool) {
 	if !ok {
 		return ISRChange{}, false
 	}
+	p.advanceHighWatermarkLocked(l) // no event signals that a joining follower has stalled or was fenced
 	proposal, needed := l.Propose(&p.state, p.log, &l.rules)
 	return ISRChange{proposal, p}, needed
 }

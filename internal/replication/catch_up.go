@@ -3,7 +3,6 @@ package replication
 import (
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/throttle"
 )
 
@@ -95,12 +94,7 @@ func (a *responseBuilder) chargeRead(sp *sessionPartition, res *readResult) {
 
 // pace follows an append that started at began. It suspends a replica that is catching up for as long as the pacer
 // requires. A member of the ISR is never suspended, because it has all records below the leader's high watermark.
-func (f *fetcher) pace(fs *fetchState, highWatermark record.Offset, began time.Time) {
-	log := fs.partition.Log()
-	if log == nil { // quarantined since the append
-		return
-	}
-	lag := int64(highWatermark - log.End())
+func (f *fetcher) pace(fs *fetchState, lag int64, began time.Time) {
 	if lag < 0 { // a producer may be waiting for these records
 		f.Pacer.RecordProduce(began)
 	}

@@ -81,6 +81,7 @@ type fetchState struct {
 	queued    bool             // in fetcher.dirty
 	noSpace   bool             // paused for lack of disk space; see checkSpace
 	rejected  bool             // the last response had a corrupt batch
+	awaited   bool             // the last response reached the leader's high watermark, so producers wait for the next position
 	backoff   time.Duration    // backoff after the last error, or 0
 	backlog   throttle.Backlog // in offsets, while the replica is catching up
 	busy      atomic.Bool      // truncating, backing off or throttled
@@ -242,6 +243,7 @@ func (f *fetcher) addDirtyPartitions(m *protocol.FetchRequest) {
 			continue
 		}
 		fs.reported = true
+		fs.awaited = false
 		p := protocol.FetchRequestFetchPartition{
 			Partition: fs.partition.Index, CurrentLeaderEpoch: int32(fs.epoch),
 			FetchOffset: int64(at.Offset), LastFetchedEpoch: int32(at.LastEpoch),
@@ -275,7 +277,7 @@ func (f *fetcher) nextPosition(fs *fetchState) (isr.FetchPosition, bool) {
 	}
 	next, _, ok := commitlog.Isolate(&f.disks, fs.partition.Health(), fs.watch, readPosition,
 		localReplica{fs.partition, fs.epoch, f.Store.Self()})
-	if !ok || next.throttled && f.delayIfThrottled(fs, next.throttle) {
+	if !ok || next.throttled && !fs.awaited && f.delayIfThrottled(fs, next.throttle) {
 		return isr.FetchPosition{}, false
 	}
 	return next.at, next.ready
@@ -450,8 +452,9 @@ func (f *fetcher) handlePartition(fs *fetchState, data *protocol.FetchResponsePa
 	switch err := res.err; {
 	case err == nil:
 		fs.backoff = 0
+		fs.awaited = res.lag <= 0
 		if len(fetched.Records) > 0 {
-			f.pace(fs, fetched.HighWatermark, began)
+			f.pace(fs, res.lag, began)
 		}
 	case res.rejected:
 		f.backOffPartition(fs, err)
@@ -476,8 +479,9 @@ type appendRequest struct {
 
 type appendResult struct {
 	err      error
-	rejected bool // for lack of space
-	paused   bool // the new value of fetchState.noSpace
+	rejected bool  // for lack of space
+	paused   bool  // the new value of fetchState.noSpace
+	lag      int64 // the leader's high watermark minus the new log end offset
 }
 
 // appendFetched writes fetched records if there is space. It may block on the replica's disk.
@@ -489,7 +493,7 @@ func appendFetched(r appendRequest) appendResult {
 	}
 	if paused, err := checkSpace(p, int64(size), r.leaderBytes, r.paused); err != nil {
 		r.fetched.Records = nil // apply only the offsets
-		return appendResult{cmp.Or(p.AppendAsFollower(r.epoch, r.fetched), err), true, paused}
+		return appendResult{err: cmp.Or(p.AppendAsFollower(r.epoch, r.fetched), err), rejected: true, paused: paused}
 	}
 	if size > 0 {
 		p.Traffic.ReplicaBytesIn.Add(size)
@@ -497,7 +501,11 @@ func appendFetched(r appendRequest) appendResult {
 			charge(r.throttles.fetched(kind), size, enforced)
 		}
 	}
-	return appendResult{err: p.AppendAsFollower(r.epoch, r.fetched)}
+	res := appendResult{err: p.AppendAsFollower(r.epoch, r.fetched)}
+	if log := p.Log(); log != nil { // nil if it was quarantined since the append
+		res.lag = int64(r.fetched.HighWatermark - log.End())
+	}
+	return res
 }
 
 // truncateFully deletes a partition's records and restarts its log at the leader's log start offset.

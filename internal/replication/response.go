@@ -54,7 +54,7 @@ func (a *responseBuilder) collect() {
 			if sp.partition != nil && sp.partition.Removed() {
 				s.remove(sp) // the follower may never report it again
 			}
-		case a.remainingBytes <= 0, a.catchUpBytes <= 0 && sp.catchingUp && sp.positionRecorded:
+		case a.remainingBytes <= 0, a.catchUpBytes <= 0 && sp.catchingUp && sp.positionRecorded && sp.late == nil:
 			wt.Mark() // defer to the next fetch
 		default:
 			a.collectPartition(sp, false)
@@ -213,6 +213,7 @@ func readForFollower(r readRequest) (res readResult) {
 		}
 	}()
 	kind, enforced := r.partition.ReplicationThrottle(r.report.Follower)
+	enforced = enforced && r.report.Position.Offset < r.partition.HighWatermark() // otherwise producers wait for the follower
 	res.throttle = r.throttles.sent(kind)
 	res.enforced = enforced
 	if enforced {

@@ -119,11 +119,13 @@ func (c *stickyClient) recordCommitted(batches []byte, from int64) (next int64) 
 func (c *stickyClient) produceAcksOne(ctx context.Context) {
 	defer c.close()
 	for wait(ctx, c.upTo(time.Second)) {
-		_ = c.try(func(conn *chaos.Client) error { // acks=1 guarantees nothing
-			_, err := conn.Produce(c.tp, c.batch(-1, 0), 1)
-			return err
-		})
+		_ = c.try(c.sendAcksOne) // acks=1 guarantees nothing
 	}
+}
+
+func (c *stickyClient) sendAcksOne(conn *chaos.Client) error {
+	_, err := conn.Produce(c.tp, c.batch(-1, 0), 1)
+	return err
 }
 
 // consume reads from leaders and followers at both isolation levels, occasionally restarting from the beginning.

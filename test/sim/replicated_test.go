@@ -96,6 +96,12 @@ func replicatedHistory(t *testing.T, seed uint64, trace io.Writer) {
 	h.heal()
 	h.awaitServing(t)
 	h.await("all replicas are in sync", h.fullyReplicated)
+	h.checkClients()
+	h.checkProgressWhileSlow(r)
+}
+
+// checkClients checks that all clients make progress, and that all transactions complete.
+func (h *replicated) checkClients() {
 	for name, count := range h.successes {
 		before := count.Load()
 		h.await(name+" makes progress", func() bool { return count.Load() > before })
@@ -103,7 +109,6 @@ func replicatedHistory(t *testing.T, seed uint64, trace io.Writer) {
 	for _, i := range txnPartitions {
 		h.readEverywhere(i)
 	}
-	h.checkProgressWhileSlow(r)
 }
 
 func (h *replicated) startClients(ctx context.Context, running *sync.WaitGroup) {
@@ -166,7 +171,7 @@ func (h *replicated) create() {
 	h.await("the topics are there", func() bool {
 		h.Note("the topics are created: %v", c.try(func(conn *chaos.Client) error {
 			return errors.Join(
-				conn.CreateTopic(replicatedTopic, replicatedPartitions, map[string]string{"min.insync.replicas": "2"}),
+				conn.CreateTopic(replicatedTopic, replicatedPartitions, map[string]string{"min.insync.replicas": h.configs["min.insync.replicas"]}),
 				conn.Call(&protocol.FindCoordinatorRequest{CoordinatorKeys: []string{"a"}}, 4, &protocol.FindCoordinatorResponse{}),
 				conn.Call(&protocol.FindCoordinatorRequest{CoordinatorKeys: []string{"a"}, KeyType: 1}, 4, &protocol.FindCoordinatorResponse{}))
 		}))
@@ -186,9 +191,14 @@ func (h *replicated) randomizeLatency() {
 
 func (h *replicated) await(what string, cond func() bool) {
 	h.t.Helper()
+	h.awaitWithin(time.Minute, what, cond)
+}
+
+func (h *replicated) awaitWithin(limit time.Duration, what string, cond func() bool) {
+	h.t.Helper()
 	for began := time.Now(); !cond(); time.Sleep(100 * time.Millisecond) {
-		if time.Since(began) > time.Minute {
-			h.t.Fatalf("timed out after a minute waiting until %s", what)
+		if time.Since(began) > limit {
+			h.t.Fatalf("timed out after %v waiting until %s", limit, what)
 		}
 	}
 }

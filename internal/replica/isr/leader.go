@@ -51,16 +51,24 @@ func raiseHighWatermark(log Log, to record.Offset) (raised bool) {
 }
 
 // minJoiningEndOffset returns the minimum of leaderEnd and the end offsets of followers that are about to join the
-// ISR. The high watermark waits for them; otherwise it would stay slightly ahead under load and they could never
-// join.
+// ISR. The high watermark waits for them; otherwise it would stay a round trip ahead under load and they could never
+// join (KAFKA-4485).
+//
+// Kafka waits for every follower that was caught up within the maximum lag. Here the follower must also have all
+// committed records, or get them with the response in flight. So producers do not wait while it works off a backlog.
 func (l *Leader) minJoiningEndOffset(s *State, log Log, leaderEnd record.Offset, rules *Rules) record.Offset {
 	low := leaderEnd
 	for _, r := range l.Followers {
-		if s.ISRState.InMaximalISR(r.ID) || !r.canJoinISR(log.HighWatermark(), l.Start) {
+		if s.ISRState.InMaximalISR(r.ID) {
 			continue
 		}
-		if !r.isLagging(log.End(), rules.Now(), rules.MaxLag) && rules.Alive(r.ID, r.BrokerEpoch) {
-			low = min(low, r.End)
+		required := max(log.HighWatermark(), l.Start)
+		end := r.End
+		if end < required {
+			end = r.expected
+		}
+		if end >= required && !r.isLagging(log.End(), rules.Now(), rules.MaxLag) && rules.Alive(r.ID, r.BrokerEpoch) {
+			low = min(low, end)
 		}
 	}
 	return low
@@ -140,9 +148,15 @@ func (l *Leader) CanJoinISR(s *State, log Log, r *Progress) bool {
 	return !s.ISRState.InMaximalISR(r.ID) && r.canJoinISR(log.HighWatermark(), l.Start)
 }
 
-// RecordResponse records that a follower was sent a fetch response when the log ended at end.
+// RecordResponse records that a fetch response is being read for a follower, while the log ends at end. For a follower
+// outside the maximal ISR, RecordRead must follow.
 func (l *Leader) RecordResponse(id metadata.BrokerID, end record.Offset, now time.Time) {
 	l.followerProgress(id).recordResponse(end, now)
+}
+
+// RecordRead records the offset after the records of that response. The high watermark may then be able to advance.
+func (l *Leader) RecordRead(id metadata.BrokerID, next record.Offset) {
+	l.followerProgress(id).expected = next
 }
 
 // RecordAppend records that the leader appended at offset from.

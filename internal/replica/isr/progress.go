@@ -28,11 +28,13 @@ type Progress struct {
 	// that reaches sent was caught up at sentAt.
 	sent   record.Offset
 	sentAt time.Time
+	// expected is the log end offset that the response in flight gives the follower, or -1.
+	expected record.Offset
 }
 
 // NewProgress returns the progress of a follower that has not fetched in this epoch.
 func NewProgress(id metadata.BrokerID, caughtUp time.Time) *Progress {
-	return &Progress{ID: id, BrokerEpoch: -1, End: -1, LogStart: -1, LastCaughtUp: caughtUp, sent: -1}
+	return &Progress{ID: id, BrokerEpoch: -1, End: -1, LogStart: -1, LastCaughtUp: caughtUp, sent: -1, expected: -1}
 }
 
 // recordFetch records that the follower has all records below end.
@@ -43,11 +45,20 @@ func (p *Progress) recordFetch(brokerEpoch int64, end, leaderEnd record.Offset, 
 	case p.sent >= 0 && end >= p.sent && p.sentAt.After(p.LastCaughtUp):
 		p.LastCaughtUp = p.sentAt
 	}
+	if brokerEpoch != p.BrokerEpoch {
+		p.sent = -1 // what the previous process received does not show that this one keeps up
+	}
 	p.BrokerEpoch, p.End = brokerEpoch, end
+	p.expected = -1
 }
 
-// recordResponse records that the follower was sent a fetch response.
+// recordResponse records that a fetch response is being read for the follower.
 func (p *Progress) recordResponse(leaderEnd record.Offset, now time.Time) {
+	// A busy leader commits further records even during the read. So if the last response reached the log end, this one
+	// is expected to, until the read shows otherwise.
+	if p.sent >= 0 && p.End >= p.sent {
+		p.expected = leaderEnd
+	}
 	p.sent, p.sentAt = leaderEnd, now
 }
 
