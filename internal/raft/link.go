@@ -76,7 +76,11 @@ type peer struct {
 
 	to       hraft.ServerAddress
 	last     hraft.AppendEntriesRequest // template for an empty append after index match
-	caughtUp time.Time                  // when its log last matched the leader's; zero if never
+	caughtUp time.Time                  // the latest time at which the leader had no entry that it lacks; zero if never
+
+	// The leader's log ended at target at the time targetAt.
+	target   uint64
+	targetAt time.Time
 
 	rival *hraft.RequestPreVoteRequest // its latest pre-vote request, or nil
 }
@@ -226,8 +230,8 @@ func (l *link) recordResponse(id hraft.ServerID, to hraft.ServerAddress, args *h
 	}
 	match := args.PrevLogEntry + uint64(len(args.Entries))
 	if match == 0 {
-		if p.match > 0 && err == nil && p.match >= last {
-			p.caughtUp = now
+		if p.match > 0 && err == nil {
+			p.updateCaughtUp(last, now)
 		}
 		l.sendCommitLocked(id, p)
 		return
@@ -239,10 +243,24 @@ func (l *link) recordResponse(id hraft.ServerID, to hraft.ServerAddress, args *h
 		p.last.PrevLogEntry, p.last.PrevLogTerm = match, args.Entries[n-1].Term
 	}
 	p.match = match
-	if err == nil && match >= last {
-		p.caughtUp = now
+	if err == nil {
+		p.updateCaughtUp(last, now)
 	}
 	l.sendCommitLocked(id, p)
+}
+
+// updateCaughtUp follows a response, when the leader's log ends at last. While entries keep arriving, a distant peer
+// is always a round trip behind that, so an earlier end counts too.
+func (p *peer) updateCaughtUp(last uint64, now time.Time) {
+	switch {
+	case p.match >= last:
+		p.caughtUp = now
+	case p.match >= p.target:
+		p.caughtUp = p.targetAt
+	default:
+		return
+	}
+	p.target, p.targetAt = last, now
 }
 
 // resetPeers discards the follower state of an earlier term.

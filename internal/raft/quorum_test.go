@@ -282,6 +282,23 @@ func TestLaggingFollowerProgress(t *testing.T) {
 	}
 }
 
+// A follower that is always one append behind the leader's log keeps up.
+func TestDistantFollowerIsCaughtUp(t *testing.T) {
+	last := uint64(10)
+	l := &link{lastIndex: func() (uint64, error) { return last, nil }, peers: make(map[hraft.ServerID]*peer)}
+	var previous time.Time
+	for range 5 {
+		sent := time.Now()
+		args := hraft.AppendEntriesRequest{PrevLogEntry: last - 1, Entries: []*hraft.Log{{}}}
+		last++
+		l.recordResponse("s", "there", &args, &hraft.AppendEntriesResponse{Success: true}, sent)
+		if got := l.follower("s").caughtUp; got.Before(previous) {
+			t.Fatalf("caught up at %v, want at least %v", got, previous)
+		}
+		previous = sent
+	}
+}
+
 // TestPipeline checks that redundant appends are dropped and that Close stops the response reader.
 func TestPipeline(t *testing.T) {
 	sent := 0
