@@ -27,6 +27,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/config/provider"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // Names of Kafka's client properties.
@@ -189,7 +190,7 @@ func ConnectionOptions(p config.Map, dialTimeout time.Duration, warn certs.Warn)
 		if err != nil {
 			return nil, err
 		}
-		opts = append(opts, kgo.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
+		opts = append(opts, WithDialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
 			ctx, cancel := context.WithTimeout(ctx, dialTimeout) // kgo.DialTimeout applies only to kgo's own dialer
 			defer cancel()
 			host, _, _ := net.SplitHostPort(addr) // Dial rejects an invalid address
@@ -204,6 +205,18 @@ func ConnectionOptions(p config.Map, dialTimeout time.Duration, warn certs.Warn)
 		opts = append(opts, kgo.SASL(mechanism))
 	}
 	return opts, nil
+}
+
+// WithDialer is like kgo.Dialer, but the client's request timeout then limits only the time without progress, so that
+// large requests and responses succeed on a slow link. Each connection is a *timing.ProgressConn.
+func WithDialer(dial func(ctx context.Context, network, addr string) (net.Conn, error)) kgo.Opt {
+	return kgo.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, network, addr)
+		if err != nil {
+			return nil, err
+		}
+		return &timing.ProgressConn{Conn: conn, WriteStep: 128 << 10}, nil
+	})
 }
 
 // MechanismName returns the SASL mechanism that client properties select, in upper case. It does not validate it.

@@ -36,7 +36,7 @@ func (c *Controller) queryUsage(ctx context.Context, img *metadata.Image) diskUs
 		replicas: make(map[replicaLog]*protocol.DescribeReplicaUsageResponseReplicaUsage),
 		largest:  make(map[protocol.TopicIDPartition]*protocol.DescribeReplicaUsageResponseReplicaUsage),
 	}
-	ctx, cancel := context.WithTimeout(ctx, usageTimeout)
+	ctx, cancel := context.WithTimeout(ctx, usageTimeout+reportTransferTime(img))
 	defer cancel()
 	var calls sync.WaitGroup
 	var mu sync.Mutex

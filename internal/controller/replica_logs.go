@@ -15,6 +15,11 @@ import (
 // logInfoTimeout limits how long an unclean election waits for brokers to report their log end offsets.
 const logInfoTimeout = time.Second
 
+// reportTransferTime is how long a broker's report on all partitions may be in transit: 50 bytes each at 4 Mbit/s.
+func reportTransferTime(img *metadata.Image) time.Duration {
+	return time.Duration(img.PartitionCount()) * 100 * time.Microsecond
+}
+
 // replicaLog identifies a replica's log.
 type replicaLog struct {
 	topic     metadata.TopicID
@@ -76,7 +81,7 @@ func (c *Controller) queryLogEnds(ctx context.Context, img *metadata.Image) repl
 	if c.Nodes == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, logInfoTimeout)
+	ctx, cancel := context.WithTimeout(ctx, logInfoTimeout+reportTransferTime(img))
 	defer cancel()
 	var (
 		calls sync.WaitGroup

@@ -14,8 +14,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
-// callTimeout bounds the wait for one extent, after which the next broker is tried.
-const callTimeout = 10 * time.Second
+// readTimeout bounds the reading of one extent, after which the next broker is tried. Its transfer may take longer.
+const readTimeout = 10 * time.Second
 
 // peer is a broker, possibly this one, that may have a copy of a partition. It is used by one goroutine.
 type peer struct {
@@ -89,8 +89,6 @@ func (p *peer) read(ctx context.Context, q commitlog.ExtentQuery) []commitlog.Ex
 	if p.err != nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
 	resp, err := p.nodes.Call(ctx, p.id, &protocol.ReadExtentsRequest{
 		Topic: q.TP.Topic, TopicId: q.TopicID, Partition: q.TP.Partition,
 		FirstOffset: int64(q.From), EndOffset: int64(q.To), HeadersOnly: q.HeadersOnly, ReplicaOnly: q.ReplicaOnly,
@@ -186,6 +184,8 @@ func (r *Repairer) Register(h rpc.Handlers) { h.Handle(protocol.ReadExtents, r.h
 func (r *Repairer) handleReadExtents(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (
 	protocol.Message, error,
 ) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
 	m := request.(*protocol.ReadExtentsRequest)
 	extents, err := r.Dirs.ReadExtents(ctx, commitlog.ExtentQuery{
 		TP: commitlog.TP{Topic: m.Topic, Partition: m.Partition}, TopicID: m.TopicId,

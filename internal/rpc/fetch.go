@@ -43,7 +43,7 @@ func (p *Transport) HandleFetch(h FetchHandler) {
 // Fetch implements Fetcher. It uses a separate connection to each node, so that large responses do not delay
 // heartbeats. It fails as described at Fetcher.Fetch.
 func (p *Transport) Fetch(ctx context.Context, to metadata.BrokerID, request *protocol.FetchRequest, next NextFetch) error {
-	l, err := p.linkToNode(to, true)
+	l, err := p.linkToNode(to, forFetches)
 	if err != nil {
 		return err
 	}

@@ -21,11 +21,20 @@ const reconnectWait = 500 * time.Millisecond
 // closed.
 const unknownPeerIdleIntervals = 60
 
-// route identifies one of the two RPC connections to an address.
+// route identifies one of the RPC connections to an address.
 type route struct {
 	address string
-	fetch   bool // the connection for Fetch requests
+	kind    routeKind
 }
+
+// routeKind separates the responses that carry records, so that heartbeats do not wait behind them on a slow link.
+type routeKind int
+
+const (
+	forCalls routeKind = iota
+	forFetches
+	forExtents // ReadExtents
+)
 
 // link manages the connection for one route, which is dialed on demand and shared by all callers. A failed dial
 // starts a backoff during which calls fail immediately.
@@ -57,7 +66,7 @@ func (p *Transport) linkTo(id metadata.BrokerID, w route) *link {
 	old := p.nodes[id]
 	p.nodes[id] = w.address
 	if old != w.address && !p.isKnownAddressLocked(old) {
-		for _, stale := range [...]route{{old, false}, {old, true}} {
+		for _, stale := range [...]route{{old, forCalls}, {old, forFetches}, {old, forExtents}} {
 			if l := p.links[stale]; l != nil {
 				l.retired.Store(true)
 				delete(p.links, stale)
@@ -107,13 +116,16 @@ func (l *link) idle() bool {
 }
 
 // isUnneeded reports whether a connection that has been idle for the given number of intervals should be closed.
-// Connections to known nodes stay open.
+// Connections to known nodes stay open, except those of a repair.
 func (l *link) isUnneeded(idle int) bool {
 	if l.retired.Load() {
 		return true
 	}
 	if idle%unknownPeerIdleIntervals != 0 {
 		return false
+	}
+	if l.route.kind == forExtents {
+		return true
 	}
 	l.transport.mu.Lock()
 	defer l.transport.mu.Unlock()
@@ -217,13 +229,17 @@ func (l *link) clearConn(o *outgoing) {
 func (p *Transport) callLink(ctx context.Context, l *link, to metadata.BrokerID,
 	request protocol.Message,
 ) (Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, p.limits.CallTimeout)
+	limited, cancel := context.WithTimeout(ctx, p.limits.CallTimeout)
 	defer cancel()
 	p.beginCall()
-	conn, err := l.get(ctx)
+	conn, err := l.get(limited)
+	if err == nil && l.route.kind == forExtents {
+		limited, cancel = conn.withStallTimeout(ctx)
+		defer cancel()
+	}
 	var response Response
 	if err == nil {
-		response, err = conn.roundTrip(ctx, to, request)
+		response, err = conn.roundTrip(limited, to, request)
 	}
 	p.endCall(err)
 	return response, err

@@ -72,7 +72,7 @@ func (l *link) open() (*outgoing, error) {
 	if err != nil {
 		return nil, err
 	}
-	if l.route.fetch {
+	if l.route.kind == forFetches {
 		conn.socket.enableReadBuffer()
 	}
 	return &outgoing{
@@ -128,7 +128,7 @@ func (o *outgoing) Read(b []byte) (int, error) {
 
 func (o *outgoing) read() error {
 	limit := o.transport.limits.FrameBytes
-	if o.link.route.fetch {
+	if o.link.route.kind == forFetches {
 		limit = maxFetchFrame
 	}
 	for {

@@ -1,10 +1,9 @@
 package rpc
 
 import (
-	"crypto/tls"
-	"errors"
+	"context"
+	"fmt"
 	"net"
-	"sync"
 	"time"
 )
 
@@ -28,58 +27,20 @@ func (r stallReader) Read(b []byte) (int, error) {
 	return r.conn.Read(b)
 }
 
-// progressConn postpones its deadlines by the time spent writing each full TLS record. Raft sets one
-// deadline for a whole AppendEntries exchange, which a large request on a slow link could never meet.
-type progressConn struct {
-	*tls.Conn
+var errStalled = fmt.Errorf("no progress for %v", stallTimeout)
 
-	mu          sync.Mutex
-	read, write time.Time // deadlines; zero means none
-}
-
-func (c *progressConn) SetDeadline(t time.Time) error {
-	return errors.Join(c.SetReadDeadline(t), c.SetWriteDeadline(t))
-}
-
-func (c *progressConn) SetReadDeadline(t time.Time) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.read = t
-	return c.Conn.SetReadDeadline(t)
-}
-
-func (c *progressConn) SetWriteDeadline(t time.Time) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.write = t
-	return c.Conn.SetWriteDeadline(t)
-}
-
-func (c *progressConn) Write(b []byte) (written int, err error) {
-	for written < len(b) {
-		start := time.Now()
-		n, err := c.Conn.Write(b[written:min(len(b), written+maxRecord)])
-		written += n
-		if err != nil {
-			return written, err
+// withStallTimeout returns a context that ends after stallTimeout in which no part of a large response has arrived.
+func (o *outgoing) withStallTimeout(parent context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(parent)
+	go func() {
+		for left := stallTimeout; left > 0; left = stallTimeout - time.Duration(o.now()-o.lastTransfer.Load()) {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(left):
+			}
 		}
-		if n == maxRecord {
-			c.postponeDeadlines(time.Since(start))
-		}
-	}
-	return written, nil
-}
-
-// postponeDeadlines ignores errors: the next Read or Write reports a closed connection.
-func (c *progressConn) postponeDeadlines(d time.Duration) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !c.read.IsZero() {
-		c.read = c.read.Add(d)
-		_ = c.Conn.SetReadDeadline(c.read)
-	}
-	if !c.write.IsZero() {
-		c.write = c.write.Add(d)
-		_ = c.Conn.SetWriteDeadline(c.write)
-	}
+		cancel(errStalled)
+	}()
+	return ctx, func() { cancel(nil) }
 }

@@ -41,6 +41,34 @@ func slowLink(o *rpc.Options) {
 	}
 }
 
+// A repair's read takes as long as the link needs, and delays no other call. It times out only without progress.
+func TestReadExtentsOnSlowLink(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *testNetwork) {
+		one := ps.start(1, "secret", slowLink)
+		ps.handlers[protocol.ReadExtents] = func(ctx context.Context, _ metadata.BrokerID, m protocol.Message) (protocol.Message, error) {
+			if m.(*protocol.ReadExtentsRequest).Topic == "stalled" {
+				<-ctx.Done()
+			}
+			return &protocol.ReadExtentsResponse{Extents: []protocol.ReadExtentsResponseExtent{{Batches: make([]byte, 1<<20)}}}, nil
+		}
+		ps.start(2, "secret")
+		began := time.Now()
+		time.AfterFunc(5*time.Second, func() {
+			if err := checkCall(t, one, 2, 1); err != nil || time.Since(began) > 7*time.Second {
+				t.Errorf("call during the read: %v after %v", err, time.Since(began))
+			}
+		})
+		if _, err := one.Call(t.Context(), 2, &protocol.ReadExtentsRequest{}); err != nil {
+			t.Error(err)
+		}
+		stalled := time.Now()
+		_, err := one.Call(t.Context(), 2, &protocol.ReadExtentsRequest{Topic: "stalled"})
+		if took := time.Since(stalled); err == nil || took != 10*time.Second {
+			t.Errorf("stalled read: %v after %v, want a timeout after 10s", err, took)
+		}
+	})
+}
+
 func TestLargeRequestOnSlowLink(t *testing.T) {
 	inBubble(t, func(t *testing.T, ps *testNetwork) {
 		one := ps.start(1, "secret", slowLink)

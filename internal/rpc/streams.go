@@ -7,6 +7,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // Streams provides raw inter-node connections for the protocol of Raft or of gossip. It is a net.Listener that can
@@ -42,7 +44,8 @@ func (p *Transport) newStreams(protocols ...string) *Streams {
 
 // stream is one connection. Unlike a TLS connection, its Close does not wait for the peer.
 type stream struct {
-	*progressConn
+	*timing.ProgressConn
+	socket net.Conn // below TLS
 	owner  *Streams
 	closed chan struct{}
 	once   sync.Once
@@ -53,7 +56,7 @@ func (c *stream) Close() error {
 		c.owner.mu.Lock()
 		delete(c.owner.open, c)
 		c.owner.mu.Unlock()
-		_ = c.NetConn().Close()
+		_ = c.socket.Close()
 		close(c.closed)
 	})
 	return nil
@@ -61,7 +64,10 @@ func (c *stream) Close() error {
 
 // add wraps and registers a connection. It returns nil if s is closed.
 func (s *Streams) add(conn *tls.Conn) *stream {
-	c := &stream{progressConn: &progressConn{Conn: conn}, owner: s, closed: make(chan struct{})}
+	c := &stream{
+		ProgressConn: &timing.ProgressConn{Conn: conn, WriteStep: maxRecord},
+		socket:       conn.NetConn(), owner: s, closed: make(chan struct{}),
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.open == nil {

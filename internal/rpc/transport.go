@@ -183,14 +183,18 @@ func (p *Transport) closeConn(nc net.Conn) {
 }
 
 // Call implements Caller. Requests to this node go directly to its handlers. It fails as described at Caller.Call. A
-// remote call is also limited by Limits.CallTimeout.
+// remote call is also limited by Limits.CallTimeout, or for ReadExtents by ten seconds without progress.
 func (p *Transport) Call(ctx context.Context, to metadata.BrokerID,
 	request protocol.Message,
 ) (Response, error) {
 	if to >= 0 && to == p.opt.Store.Self() {
 		return p.callSelf(ctx, request)
 	}
-	l, err := p.linkToNode(to, false)
+	kind := forCalls
+	if request.Key() == protocol.ReadExtents {
+		kind = forExtents
+	}
+	l, err := p.linkToNode(to, kind)
 	if err != nil {
 		return Response{}, err
 	}
@@ -202,7 +206,7 @@ func (p *Transport) Call(ctx context.Context, to metadata.BrokerID,
 }
 
 // linkToNode returns a link to a node, or an error wrapping ErrUnreachable if its address is unknown.
-func (p *Transport) linkToNode(to metadata.BrokerID, fetch bool) (*link, error) {
+func (p *Transport) linkToNode(to metadata.BrokerID, kind routeKind) (*link, error) {
 	if to < 0 {
 		return nil, fmt.Errorf("node %d: %w", to, ErrUnreachable)
 	}
@@ -210,7 +214,7 @@ func (p *Transport) linkToNode(to metadata.BrokerID, fetch bool) (*link, error) 
 	if addr == "" {
 		return nil, fmt.Errorf("node %d has no known address: %w", to, ErrUnreachable)
 	}
-	return p.linkTo(to, route{addr, fetch}), nil
+	return p.linkTo(to, route{addr, kind}), nil
 }
 
 // CallAddress is like Call but sends to whichever node is at addr, for use before node IDs are known. It fails as

@@ -36,7 +36,7 @@ func (vs versions) negotiate(key protocol.Key) (int16, error) {
 // connectCalls opens an RPC connection and fetches the peer's API versions. Close it with closeDialed.
 func (p *Transport) connectCalls(ctx context.Context, to route) (*frameConn, versions, error) {
 	protocols := []string{callProtocol}
-	if to.fetch && p.opt.UnencryptedFetch {
+	if to.kind == forFetches && p.opt.UnencryptedFetch {
 		protocols = []string{unencryptedProtocol, callProtocol}
 	}
 	secure, err := p.connect(ctx, to.address, protocols...)

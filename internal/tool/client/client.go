@@ -24,6 +24,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/clientconfig"
 )
 
 // Options configures the connection to a cluster.
@@ -66,7 +68,7 @@ func Open(ctx context.Context, o Options, extra ...kgo.Opt) (Client, error) {
 		kgo.SeedBrokers(o.Seeds...),
 		kgo.ClientID(o.Name),
 		kgo.SoftwareNameAndVersion(o.Name, o.Version),
-		kgo.DialTimeout(o.Timeout),
+		clientconfig.WithDialer((&net.Dialer{Timeout: o.Timeout}).DialContext),
 		kgo.RetryTimeout(o.Timeout),
 		kgo.RequestTimeoutOverhead(max(o.Timeout, 100*time.Millisecond)),
 		kgo.MetadataMinAge(100 * time.Millisecond),

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/timing"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
@@ -91,6 +92,9 @@ func checkCertificates(ctx context.Context, c *cluster, r *result) error {
 			return nil, fmt.Errorf("broker %d: %w", b.id, err)
 		}
 		defer conn.Close()
+		if wrapper, ok := conn.(*timing.ProgressConn); ok {
+			conn = wrapper.Conn
+		}
 		secure, ok := conn.(interface{ ConnectionState() tls.ConnectionState })
 		if !ok {
 			plaintext.Store(true)

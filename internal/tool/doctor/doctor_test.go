@@ -23,6 +23,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/balance"
+	"github.com/travisjeffery/jocko/internal/clientconfig"
 	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/timing"
@@ -188,7 +189,7 @@ func TestExpiringCertificate(t *testing.T) {
 				jockotest.Config("ssl.keystore.certificate.chain", string(pair.Certificate)))
 			roots := x509.NewCertPool()
 			roots.AppendCertsFromPEM(ca.Certificate)
-			r := connect(t, b, kgo.DialTLSConfig(&tls.Config{RootCAs: roots})).expect(tt.ids, tt.evidence)
+			r := connect(t, b, clientconfig.WithDialer((&tls.Dialer{Config: &tls.Config{RootCAs: roots}}).DialContext)).expect(tt.ids, tt.evidence)
 			if len(r.Skipped) > 0 {
 				t.Errorf("skipped %v", r.Skipped)
 			}
