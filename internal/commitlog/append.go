@@ -88,8 +88,9 @@ func (l *Log) AppendLeader(buf []byte, epoch record.LeaderEpoch,
 	}
 	a.Throttle = l.space.policy.Throttle
 	l.isReplicating = false
+	began := time.Now()
 	err = p.writeLocked(l, buf, &a)
-	l.env.pacer.RecordProduce(l.segments.active().writtenAt)
+	l.env.pacer.RecordProduce(began)
 	return a, err
 }
 

@@ -135,7 +135,14 @@ func (f *flusher) work(ctx context.Context) {
 // serve performs the requested flushes. It ignores errors, which the flush has already handled.
 func (f *flusher) serve(l *Log, kind flushKind) {
 	if kind&flushData != 0 {
+		began := time.Now()
 		_ = l.flushData()
+		l.mu.Lock()
+		isLeader := !l.isReplicating
+		l.mu.Unlock()
+		if isLeader { // a follower may be flushing its own catch-up
+			l.env.pacer.RecordProduce(began)
+		}
 	}
 	if kind&flushAll != 0 {
 		_ = l.Flush()

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/throttle"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// Each kind of background work runs on a disk whose large reads take time, first alone and then after a produce.
+// Each kind of background work runs on a disk whose large reads take time, beside quick appends and then beside
+// slow ones.
 func TestBackgroundWorkGivesWayToProducers(t *testing.T) {
 	const awaitedRepair = "a repair that a reader waits for"
 	for name, work := range map[string]func(*testing.T, *Dirs, *Log){
@@ -40,11 +40,13 @@ func TestBackgroundWorkGivesWayToProducers(t *testing.T) {
 			must(t, err)
 		},
 	} {
-		measure := func(sinceProduce time.Duration) (took time.Duration) {
+		measure := func(appendTime time.Duration) (took time.Duration) {
 			synctest.Test(t, func(t *testing.T) {
-				d := openDirs(t, vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
+				var d *Dirs
+				d = openDirs(t, vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
 					if op.Kind == vfs.OpReadAt && op.Len > 50<<10 {
 						time.Sleep(time.Millisecond)
+						d.Pacer().RecordProduce(time.Now().Add(-appendTime))
 					}
 					return nil
 				}), testOptions("/a", "/b"))
@@ -54,7 +56,6 @@ func TestBackgroundWorkGivesWayToProducers(t *testing.T) {
 					appendCommitted(t, l, keyedBatch(record.None, i, 1, 10, 65_000))
 				}
 				must(t, l.Roll())
-				time.Sleep(sinceProduce)
 				began := time.Now()
 				work(t, d, l)
 				took = time.Since(began)
@@ -65,9 +66,29 @@ func TestBackgroundWorkGivesWayToProducers(t *testing.T) {
 		if name == awaitedRepair {
 			want = 1
 		}
-		alone, paced := measure(throttle.ProducerWindow), measure(0)
-		if ratio := float64(paced) / float64(alone); alone == 0 || ratio < want*2/3 || ratio > want*7/6 {
-			t.Errorf("%s took %v alone and %v beside a producer, want about %v times as long", name, alone, paced, want)
+		unpaced, paced := measure(time.Microsecond), measure(10*time.Millisecond)
+		if ratio := float64(paced) / float64(unpaced); unpaced == 0 || ratio < want*2/3 || ratio > want*7/6 {
+			t.Errorf("%s took %v beside quick appends and %v beside slow ones, want about %v times as long", name, unpaced, paced, want)
 		}
 	}
+}
+
+func TestSlowAppendPausesBackgroundWork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := openDirs(t, vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
+			if op.Kind == vfs.OpWriteAt && op.Len > 50<<10 {
+				time.Sleep(10 * time.Millisecond)
+			}
+			return nil
+		}), testOptions("/a"))
+		defer d.Close()
+		l := createLog(t, d, "t", compactConfig())
+		job := d.Pacer().NewJob()
+		for i, size := range []int{100, 65_000} {
+			appendCommitted(t, l, keyedBatch(record.None, i, 1, 10, size))
+			if pause := job.Charge(time.Millisecond); (pause > 0) != (i > 0) {
+				t.Errorf("got a pause of %v after an append of %d bytes", pause, size)
+			}
+		}
+	})
 }

@@ -366,6 +366,7 @@ func (v *view) checkRange(h *handle, r *fileRange) error {
 func (v *view) verifyBatches(file vfs.File, r *fileRange) error {
 	sc := newCheckedScan(file, v.size)
 	defer sc.close()
+	sc.chunk = int(min(r.to-r.from+record.HeaderSize, checkBufferSize)) // the copy costs more than the checksum
 	end := r.to
 	last := fileRange{to: r.from, next: v.seg.base} // excludes the most recent batch
 	valid := last

@@ -48,6 +48,13 @@ const (
 	ReassignmentThrottle          // a reassignment is adding the replica
 )
 
+// IsBelowMinISR reports whether the ISR is smaller than min.insync.replicas, so that nothing can be committed.
+func (p *Partition) IsBelowMinISR() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.state.ISRState.ISR) < p.minISRLocked()
+}
+
 // ReplicationThrottle returns this broker's throttle for the bytes replicated to a broker, and whether it is enforced. It
 // is never enforced for ISR members. to is either this broker, as follower, or one of its followers.
 func (p *Partition) ReplicationThrottle(to metadata.BrokerID) (throttle Throttle, enforced bool) {

@@ -61,11 +61,51 @@ func (c *catchUpLimit) computeLimit(maxBytes int) int {
 	return min(max(minCatchUpBytes, perRoundTrip, c.uncommittedBytes), maxBytes)
 }
 
+// catchUpQueue holds the partitions of a session that are catching up, in the order in which they are read. They get
+// the space that new records leave in a response.
+type catchUpQueue struct {
+	urgent, others []*sessionPartition // see sessionPartition.urgent
+	wasSkipped     bool                // new records filled the last response, so the queue comes first in the next
+}
+
+func (q *catchUpQueue) len() int { return len(q.urgent) + len(q.others) }
+
+func (q *catchUpQueue) push(sp *sessionPartition) {
+	switch {
+	case sp.queued:
+	case sp.urgent:
+		q.urgent = append(q.urgent, sp)
+	default:
+		q.others = append(q.others, sp)
+	}
+	sp.queued = true
+}
+
+// collectQueued adds queued partitions until the response is full. Urgent ones are exempt from catchUpLimit.
+func (a *responseBuilder) collectQueued() {
+	for len(a.queue.urgent) > 0 && a.remainingBytes > 0 && !a.isFull {
+		a.collectFirst(&a.queue.urgent)
+	}
+	for len(a.queue.others) > 0 && a.remainingBytes > 0 && a.catchUpBytes > 0 && !a.isFull {
+		a.collectFirst(&a.queue.others)
+	}
+}
+
+func (a *responseBuilder) collectFirst(list *[]*sessionPartition) {
+	sp := (*list)[0]
+	(*list)[0] = nil
+	*list = (*list)[1:]
+	sp.queued = false
+	if sp.awaitingResponse {
+		a.collectPartition(sp, onDequeue)
+	}
+}
+
 // maxBytesFor returns the most bytes to read for a partition. One that is catching up also gets as much as its log
 // has grown, so that the limit cannot keep it out of the ISR.
 func (a *responseBuilder) maxBytesFor(sp *sessionPartition) int {
 	n := min(sp.maxBytes, a.remainingBytes)
-	if sp.catchingUp {
+	if sp.catchingUp && !sp.urgent {
 		return int(min(int64(n), int64(max(a.catchUpBytes, 0))+sp.extraBytes))
 	}
 	return n
@@ -84,7 +124,7 @@ func (a *responseBuilder) chargeRead(sp *sessionPartition, res *readResult) {
 		sp.extraBytes = max(sp.extraBytes-res.Bytes, 0)
 		a.sentCatchUp = true
 	} else if res.More && res.throttleDelay == 0 && !sp.Paused && len(a.topics) > 0 {
-		a.catchUpBytes = 0 // the next batch did not fit; do not try thousands of other partitions
+		a.isFull = true // do not try thousands of other partitions
 	}
 	if sp.logBytes > 0 {
 		sp.extraBytes += max(res.LogBytes-sp.logBytes, 0)
@@ -93,16 +133,16 @@ func (a *responseBuilder) chargeRead(sp *sessionPartition, res *readResult) {
 }
 
 // pace follows an append that started at began. It suspends a replica that is catching up for as long as the pacer
-// requires. A member of the ISR is never suspended, because it has all records below the leader's high watermark.
-func (f *fetcher) pace(fs *fetchState, lag int64, began time.Time) {
-	if lag < 0 { // a producer may be waiting for these records
+// requires. One that has reached the leader's high watermark is never suspended, because producers wait for it.
+func (f *fetcher) pace(fs *fetchState, res appendResult, began time.Time) {
+	if res.lag < 0 { // a producer may be waiting for these records
 		f.Pacer.RecordProduce(began)
 	}
-	if lag <= 0 {
+	if res.lag <= 0 {
 		fs.backlog = throttle.Backlog{}
 		return
 	}
-	if !fs.backlog.AllowsPause(lag) {
+	if res.urgent || !fs.backlog.AllowsPause(res.lag) {
 		return
 	}
 	if pause := f.catchUpJob.Charge(time.Since(began)); pause > 0 {

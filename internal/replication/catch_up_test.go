@@ -93,6 +93,10 @@ func TestCatchUpLimit(t *testing.T) {
 
 			time.Sleep(throttle.ProducerWindow)
 			want("after the producer has stopped", f.bytesFrom(0), 1<<20)
+
+			f.configure(f.broker, "min.insync.replicas", "3")
+			f.moves.Pacer.RecordProduce(time.Now())
+			want("below min.insync.replicas", f.bytesFrom(0), 1<<20)
 		})
 	}
 }
@@ -163,14 +167,18 @@ func TestCatchUpReadDoesNotHoldSession(t *testing.T) {
 	})
 }
 
-func TestCatchUpGivesWayToProducers(t *testing.T) {
+func TestCatchUpGivesWayToProducers(t *testing.T) { testCatchUpPauses(t, "2", true) }
+
+func TestCatchUpBelowMinISRDoesNotPause(t *testing.T) { testCatchUpPauses(t, "3", false) }
+
+func testCatchUpPauses(t *testing.T, minISR string, mayPause bool) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFetcherFixtureOn(t, vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
 			if op.Kind == vfs.OpWriteAt && op.Len > 5000 {
-				time.Sleep(time.Millisecond)
+				time.Sleep(5 * time.Millisecond)
 			}
 			return nil
-		}))
+		}), minISR)
 		for _, step := range []struct {
 			name          string
 			partition     int32
@@ -187,12 +195,45 @@ func TestCatchUpGivesWayToProducers(t *testing.T) {
 		} {
 			state := f.stateOf(step.partition)
 			f.deliver(partitionData(step.partition, batch(1000, state.partition.Log().End(), 3), step.highWatermark))
-			if got := state.busy.Load(); got != step.wantPause {
-				t.Errorf("%s: got pause=%v, want %v", step.name, got, step.wantPause)
+			if got, want := state.busy.Load(), mayPause && step.wantPause; got != want {
+				t.Errorf("%s: got pause=%v, want %v", step.name, got, want)
 			}
-			time.Sleep(10 * time.Millisecond)
+			time.Sleep(50 * time.Millisecond)
 		}
 	})
+}
+
+// A follower that was in sync a moment ago, and that now has a backlog or no quota, delays no commit.
+func TestProducersDoNotWaitForCatchUp(t *testing.T) {
+	for _, rate := range []int64{0, 100_000} {
+		for _, side := range []string{"leader", "follower"} {
+			synctest.Test(t, func(t *testing.T) {
+				w := newTestCluster(t, 1)
+				leader := w.startThreeBrokers()
+				w.configure(leader, side+".replication.throttled.replicas", "*")
+				leader.write(1)
+				id := leader.id%3 + 1
+				disk := w.kill(id, vfs.Written)
+				w.waitFor("without it", func() bool { return len(w.partition(0).ISR) == 2 })
+				for range 6 {
+					leader.commit(batch(30_000, 0, 0))
+				}
+				leader.moves.Leader.Set(rate)
+				w.start(id, disk).moves.Follower.Set(rate)
+				for range 600 {
+					began := time.Now()
+					leader.write(1)
+					if took := time.Since(began); took > 100*time.Millisecond {
+						t.Fatalf("%s throttled to %d: a write took %v", side, rate, took)
+					}
+					time.Sleep(100 * time.Millisecond)
+				}
+				if rate > 0 && !w.fullyReplicated(1) {
+					t.Errorf("%s throttled to %d: the follower has not rejoined", side, rate)
+				}
+			})
+		}
+	}
 }
 
 // TestHighWatermarkDelay checks how long a high watermark waits for records to be sent with.

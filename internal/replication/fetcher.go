@@ -454,7 +454,7 @@ func (f *fetcher) handlePartition(fs *fetchState, data *protocol.FetchResponsePa
 		fs.backoff = 0
 		fs.awaited = res.lag <= 0
 		if len(fetched.Records) > 0 {
-			f.pace(fs, res.lag, began)
+			f.pace(fs, res, began)
 		}
 	case res.rejected:
 		f.backOffPartition(fs, err)
@@ -482,6 +482,7 @@ type appendResult struct {
 	rejected bool  // for lack of space
 	paused   bool  // the new value of fetchState.noSpace
 	lag      int64 // the leader's high watermark minus the new log end offset
+	urgent   bool  // it lags while the ISR is below min.insync.replicas
 }
 
 // appendFetched writes fetched records if there is space. It may block on the replica's disk.
@@ -505,6 +506,7 @@ func appendFetched(r appendRequest) appendResult {
 	if log := p.Log(); log != nil { // nil if it was quarantined since the append
 		res.lag = int64(r.fetched.HighWatermark - log.End())
 	}
+	res.urgent = res.lag > 0 && p.IsBelowMinISR()
 	return res
 }
 

@@ -25,10 +25,10 @@ type fetcherFixture struct {
 }
 
 func newFetcherFixture(t *testing.T) *fetcherFixture {
-	return newFetcherFixtureOn(t, vfs.NewVolatile())
+	return newFetcherFixtureOn(t, vfs.NewVolatile(), "1")
 }
 
-func newFetcherFixtureOn(t *testing.T, fsys vfs.FS) *fetcherFixture {
+func newFetcherFixtureOn(t *testing.T, fsys vfs.FS, minISR string) *fetcherFixture {
 	logger := slog.New(slog.DiscardHandler)
 	dirs, err := commitlog.OpenDirs(fsys, commitlog.DirsOptions{
 		Paths: []string{"/d"}, NodeID: 1, Logger: logger,
@@ -47,10 +47,13 @@ func newFetcherFixtureOn(t *testing.T, fsys vfs.FS) *fetcherFixture {
 			APIName: func(int16) string { return "" }, ErrorName: func(int16) string { return "" },
 		}),
 	})
-	records := []metadata.Record{&protocol.TopicRecord{Name: "t", TopicId: protocol.UUID{1}}}
+	records := []metadata.Record{
+		&protocol.TopicRecord{Name: "t", TopicId: protocol.UUID{1}},
+		&protocol.ConfigRecord{ResourceType: int8(metadata.TopicResource), ResourceName: "t", Name: "min.insync.replicas", Value: &minISR},
+	}
 	for i := range int32(2) {
 		records = append(records, &protocol.PartitionRecord{
-			TopicId: protocol.UUID{1}, PartitionId: i, Replicas: []int32{2, 1}, Isr: []int32{2, 1},
+			TopicId: protocol.UUID{1}, PartitionId: i, Replicas: []int32{2, 1, 3}, Isr: []int32{2, 1},
 			Leader: 2, LeaderEpoch: 3,
 		})
 	}

@@ -20,6 +20,7 @@ type responseBuilder struct {
 	remainingBytes   int  // remaining byte budget for records
 	catchUpBytes     int  // the part of it that partitions that are catching up may use; see catchUpLimit
 	sentCatchUp      bool // it has records of such a partition
+	isFull           bool // the next batch of such a partition did not fit
 	uncommittedBytes int  // of the records of all other partitions
 }
 
@@ -46,6 +47,9 @@ func (a *responseBuilder) collect() {
 		sp.positionRecorded = false
 		sp.watch.Mark()
 	}
+	if s.queue.wasSkipped {
+		a.collectQueued()
+	}
 	s.marked = s.watcher.Drain(s.marked[:0])
 	defer clear(s.marked)
 	for _, wt := range s.marked {
@@ -54,12 +58,14 @@ func (a *responseBuilder) collect() {
 			if sp.partition != nil && sp.partition.Removed() {
 				s.remove(sp) // the follower may never report it again
 			}
-		case a.remainingBytes <= 0, a.catchUpBytes <= 0 && sp.catchingUp && sp.positionRecorded && sp.late == nil:
+		case a.remainingBytes <= 0:
 			wt.Mark() // defer to the next fetch
 		default:
-			a.collectPartition(sp, false)
+			a.collectPartition(sp, onChange)
 		}
 	}
+	a.collectQueued()
+	s.queue.wasSkipped = s.queue.len() > 0 && !a.sentCatchUp
 }
 
 // flushOffsetUpdates adds the partitions whose only change is the high watermark or log start offset.
@@ -67,16 +73,24 @@ func (a *responseBuilder) flushOffsetUpdates() {
 	for _, sp := range a.offsetUpdates {
 		sp.offsetUpdateQueued = false
 		if sp.awaitingResponse {
-			a.collectPartition(sp, true)
+			a.collectPartition(sp, onOffsetsDue)
 		}
 	}
 	clear(a.offsetUpdates)
 	a.offsetUpdates = a.offsetUpdates[:0]
 }
 
-// collectPartition adds a partition to the response if there is anything to report. If offsetsOnly is set, it is
-// added even without records.
-func (a *responseBuilder) collectPartition(sp *sessionPartition, offsetsOnly bool) {
+// trigger is the reason for which a partition is collected.
+type trigger int
+
+const (
+	onChange     trigger = iota // its watch was marked
+	onDequeue                   // it has left the catchUpQueue
+	onOffsetsDue                // it is added even without records
+)
+
+// collectPartition adds a partition to the response if there is anything to report, or queues it if it is catching up.
+func (a *responseBuilder) collectPartition(sp *sessionPartition, why trigger) {
 	p := protocol.FetchResponsePartitionData{}
 	p.Default()
 	p.PartitionIndex = sp.key.Partition
@@ -90,8 +104,11 @@ func (a *responseBuilder) collectPartition(sp *sessionPartition, offsetsOnly boo
 	case err != nil:
 		p.ErrorCode = protocol.CodeOf(err)
 	case p.DivergingEpoch.EndOffset >= 0:
+	case why == onChange && sp.catchingUp && sp.late == nil:
+		a.queue.push(sp)
+		return
 	default:
-		if !a.read(sp, &p, offsetsOnly) {
+		if !a.read(sp, &p, why == onOffsetsDue) {
 			return
 		}
 	}
@@ -146,6 +163,7 @@ func (a *responseBuilder) recordPosition(sp *sessionPartition, p *protocol.Fetch
 	}
 	sp.positionRecorded = true
 	sp.catchingUp = res.catchingUp
+	sp.urgent = res.urgent
 	if pr := a.proposers[dir]; res.changesISR && pr != nil {
 		pr.enqueue(sp.partition)
 	}
@@ -163,6 +181,7 @@ type followerPosition struct {
 type updateResult struct {
 	changesISR bool
 	catchingUp bool
+	urgent     bool
 	diverging  *isr.EpochEnd
 	err        error
 }
@@ -171,6 +190,7 @@ type updateResult struct {
 func updateFollower(f followerPosition) (res updateResult) {
 	res.changesISR, res.diverging, res.err = f.partition.UpdateFollowerState(f.report)
 	res.catchingUp = f.report.Position.Offset < f.partition.HighWatermark()
+	res.urgent = res.catchingUp && f.partition.IsBelowMinISR()
 	return res
 }
 

@@ -128,24 +128,25 @@ func (r *Replication) handleFetch(from metadata.BrokerID, m *protocol.FetchReque
 	if m.MaxWaitMs == 0 {
 		respond(protocol.NewFetchResponse())
 	}
-	if s.hasLittleWork() {
-		select {
-		case s.owner <- struct{}{}:
+	select {
+	case s.owner <- struct{}{}:
+		if s.hasLittleWork() {
 			s.serveAndUnlock()
 			return
-		default:
 		}
+		<-s.owner
+	default:
 	}
 	s.watcher.Signal()
 }
 
 // hasLittleWork reports whether the connection's reader may process the session. It cannot respond to keepalives
-// meanwhile, and each partition may need a disk read.
+// meanwhile, and each partition may need a disk read. owner must be held.
 func (s *session) hasLittleWork() bool {
 	const maxPartitions = 16
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.pending)+s.watcher.Marked() <= maxPartitions
+	return len(s.pending)+s.watcher.Marked()+s.queue.len() <= maxPartitions
 }
 
 func errorResponse(err error) *protocol.FetchResponse {
@@ -191,6 +192,7 @@ type session struct {
 	timerDue      time.Time
 	lastResponse  time.Time // or the start of the session
 	catchUp       catchUpLimit
+	queue         catchUpQueue
 	reports       []report         // reused by drainPending
 	marked        []*replica.Watch // reused by responseBuilder.collect
 }
@@ -222,6 +224,8 @@ type sessionPartition struct {
 	sentRound          isr.Round // of the last response; the follower's next fetch acknowledges it
 
 	catchingUp bool  // the fetch position was below the high watermark
+	urgent     bool  // it is catching up while the ISR is below min.insync.replicas
+	queued     bool  // in session.queue
 	logBytes   int64 // size of the log at the last read while catching up, or 0
 	extraBytes int64 // bytes that the next read may exceed catchUpLimit by
 
@@ -366,6 +370,7 @@ func (s *session) cleanUp() {
 	}
 	s.watcher.Drain(nil)
 	s.partitions, s.offsetUpdates, s.reports, s.marked = nil, nil, nil, nil
+	s.queue = catchUpQueue{}
 }
 
 // serveAndUnlock processes the session, releases owner, and then sends the response if there is one.

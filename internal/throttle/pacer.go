@@ -2,6 +2,8 @@ package throttle
 
 import (
 	"context"
+	"runtime"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -9,8 +11,8 @@ import (
 const (
 	// ProducerWindow is how long after its last produced record a broker paces its background work.
 	ProducerWindow = time.Second
-	// slowdown is the factor by which a paced job takes longer, so it leaves a core or a disk idle most of the time.
-	slowdown = 6
+	// maxSlowdown bounds the factor by which a paced job takes longer.
+	maxSlowdown = 6
 	// maxStep bounds the work that one step is charged for. More than that was a wait for a lock, a peer or an fsync.
 	maxStep = 100 * time.Millisecond
 	// maxPause bounds a pause if many workers share a job.
@@ -19,18 +21,26 @@ const (
 	timerResolution = time.Millisecond
 )
 
+// producerWeight returns the factor by which a pause exceeds the producers' writes. An append is about an eighth of the
+// CPU time that its records cost, so a job pauses for the share of all CPUs that producers need. The lower bound is for
+// a busy disk, which more CPUs do not relieve.
+func producerWeight() time.Duration { return time.Duration(max(8/runtime.GOMAXPROCS(0), 1)) }
+
 // Pacer makes a broker's background work give way to its producers: replica catch-up, moves, compaction, scrubbing and
-// repair. While there are producers, each Job pauses after every step, in proportion to the time that the step took.
-// That needs no setting, because a busy disk or CPU makes the steps longer. Without producers, nothing pauses.
+// repair. Each Job pauses between its steps, in proportion to the time that the producers' appends take. That needs no
+// setting: a light load takes almost none, and a disk or CPU that the job overloads makes the appends longer.
 //
 // The zero value is ready for use. It is safe for concurrent use.
 type Pacer struct {
 	lastProduce atomic.Pointer[time.Time]
+	produceTime atomic.Int64 // total of all appends, in nanoseconds
 }
 
-// RecordProduce records an append for which a producer may be waiting.
-func (p *Pacer) RecordProduce(now time.Time) {
-	// Most calls only read, so that cores do not contend for the cache line.
+// RecordProduce records a write that has just ended, and for which a producer may have waited since began.
+func (p *Pacer) RecordProduce(began time.Time) {
+	took := time.Since(began)
+	p.produceTime.Add(int64(took))
+	now := began.Add(took)
 	if last := p.lastProduce.Load(); last == nil || now.Sub(*last) > ProducerWindow/10 {
 		p.lastProduce.Store(new(now))
 	}
@@ -45,25 +55,39 @@ func (p *Pacer) HasProducers() bool {
 // Job is one piece of background work. Jobs do not wait for each other, so none can starve another.
 type Job struct {
 	pacer   *Pacer
-	work    Rate      // in microseconds per second
-	resumed time.Time // the start of the current step
+	weight  time.Duration // see producerWeight
+	resumed time.Time     // the start of the current step
+
+	mu          sync.Mutex
+	produceTime int64         // Pacer.produceTime at the last step
+	owed        time.Duration // the pause that the producers have earned and the job has not yet made
+	busyUntil   time.Time     // the end of the steps and pauses so far, if they were made in turn
 }
 
 // NewJob returns a job whose first step starts now.
 func (p *Pacer) NewJob() *Job {
-	j := &Job{pacer: p, resumed: time.Now()}
-	j.work.Set(time.Second.Microseconds() / slowdown)
-	return j
+	return &Job{pacer: p, weight: producerWeight(), resumed: time.Now(), produceTime: p.produceTime.Load()}
 }
 
 // Charge records a step that has just ended, and returns how long its worker must pause. Unlike the other methods, it
 // may be called concurrently, by workers that then take turns.
 func (j *Job) Charge(step time.Duration) time.Duration {
-	if !j.pacer.HasProducers() {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	total := j.pacer.produceTime.Load()
+	j.owed = min(j.owed+j.weight*time.Duration(total-j.produceTime), (maxSlowdown-1)*maxStep)
+	j.produceTime = total
+	if j.owed == 0 || !j.pacer.HasProducers() {
 		return 0
 	}
 	step = min(step, maxStep)
-	return max(j.work.addDebt(int(step.Microseconds()), -step-timerResolution, maxPause), 0)
+	pause := min(j.owed, (maxSlowdown-1)*step)
+	j.owed -= pause
+	now := time.Now()
+	debt := max(j.busyUntil.Sub(now), -step-timerResolution)
+	debt = min(debt+step+pause, maxPause)
+	j.busyUntil = now.Add(debt)
+	return max(debt, 0)
 }
 
 // Yield ends a step and pauses as long as the pacer requires, but at least for minPause, which serves a configured rate

@@ -2,7 +2,7 @@
 // between log directories, and of clients that have a quota.
 //
 // The main type is Rate. Recorded bytes are repaid with a delay before more work proceeds, so the limit holds on
-// average regardless of chunk size. Pacer slows background work down while there are producers, and LogLimiter
+// average regardless of chunk size. Pacer slows background work down as far as producers need, and LogLimiter
 // limits the rate of log lines.
 package throttle
 

@@ -99,6 +99,52 @@ func TestLaggingFollowerDoesNotRejoin(t *testing.T) {
 	}
 }
 
+// TestKafka4485 follows the high watermark while a follower outside the ISR catches up and the log keeps growing.
+func TestKafka4485(t *testing.T) {
+	two, log, now := NewProgress(2, at(0)), &stubLog{end: 100, highWatermark: 100}, at(1)
+	rules := &Rules{
+		MaxLag: 30 * time.Second, Alive: func(metadata.BrokerID, int64) bool { return true },
+		Now: func() time.Time { return now },
+	}
+	l, s := &Leader{Followers: []*Progress{two}}, State{Leader: 1, ISRState: ISRState{ISR: []metadata.BrokerID{1}}}
+	fetch := func(from record.Offset) {
+		two.recordFetch(7, from, log.end, now)
+		l.RecordResponse(2, log.end, now)
+	}
+	appendTen := func(when string, want record.Offset) {
+		t.Helper()
+		log.end += 10
+		l.AdvanceHighWatermark(&s, log, log.end, 1, rules)
+		if log.highWatermark != want {
+			t.Fatalf("%s: got high watermark %d, want %d", when, log.highWatermark, want)
+		}
+	}
+	fetch(0)
+	l.RecordRead(2, 50)
+	appendTen("it was recently in sync, but has a backlog", 110)
+
+	fetch(50)
+	appendTen("during the read of the rest", 120)
+	l.RecordRead(2, 110)
+	appendTen("that response is outdated", 130)
+
+	fetch(110)
+	appendTen("during a read for a follower that keeps up", 130)
+	l.RecordRead(2, 110)
+	appendTen("that read was throttled", 150)
+
+	fetch(110)
+	l.RecordRead(2, 150)
+	appendTen("the response in flight reaches the high watermark", 150)
+
+	fetch(150)
+	l.RecordRead(2, 160)
+	appendTen("until it is proposed", 150)
+
+	now = at(32)
+	appendTen("it has stalled for the maximum lag time", 180)
+}
+
 // TestProposals follows leader 1's ISR through proposals and their outcomes.
 func TestProposals(t *testing.T) {
 	two, three := NewProgress(2, at(0)), NewProgress(3, time.Time{})
@@ -169,6 +215,8 @@ type stubLog struct {
 	Log
 	start, end, highWatermark record.Offset
 }
+
+func (l *stubLog) UpdateHighWatermark(o record.Offset) { l.highWatermark = o }
 
 func (l *stubLog) Start() record.Offset         { return l.start }
 func (l *stubLog) End() record.Offset           { return l.end }
