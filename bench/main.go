@@ -90,9 +90,19 @@ func run() error {
 	defer os.RemoveAll(opt.dir)
 	ctx := exitOnSignal(opt.dir)
 	h := &harness{opt: opt, machine: describeMachine(ctx)}
+	hasOwnNetwork := os.Getenv(namespaceVariable) != ""
+	if hasOwnNetwork {
+		if err := startDelay(); err != nil {
+			return err
+		}
+	}
 	began := time.Now()
 	var errs []error
 	for _, group := range groupJobs(jobs) {
+		if group[0].w.distant && !hasOwnNetwork {
+			errs = append(errs, runInNamespace(ctx, opt.dir, group))
+			continue
+		}
 		results, err := h.runGroup(ctx, group)
 		if ctx.Err() != nil {
 			select {} // until exitOnSignal has cleaned up
@@ -106,6 +116,9 @@ func run() error {
 			}
 		}
 		fmt.Printf("   %s since the start\n", time.Since(began).Round(time.Second))
+	}
+	if len(h.results) == 0 {
+		return errors.Join(errs...)
 	}
 	h.print(os.Stdout)
 	if opt.out != "" {

@@ -21,6 +21,7 @@ const chunk = 256
 // bulk is a closed-loop kgo producer that always has records queued.
 type bulk struct {
 	addr, topic string
+	parts       int // 0 means partitions
 	valueSize   int
 	batchBytes  int32
 	rate        float64 // bytes per second; 0 is unlimited
@@ -76,7 +77,7 @@ func (b bulk) produce(ctx context.Context, n int64) ([]int64, error) {
 	}
 	defer cl.Close()
 	perBatch := max(1, int(b.batchBytes)/(b.valueSize+16))
-	p := &bulkRun{cl: cl, free: make(chan []*kgo.Record, 1<<14), sent: make([]int64, partitions)}
+	p := &bulkRun{cl: cl, free: make(chan []*kgo.Record, 1<<14), sent: make([]int64, cmp.Or(b.parts, partitions))}
 	p.fill(bodies)
 	return p.sent, p.run(ctx, b, n/int64(b.valueSize), perBatch)
 }
@@ -127,7 +128,7 @@ func (r *bulkRun) run(ctx context.Context, b bulk, records int64, perBatch int) 
 			continue
 		}
 		for _, rec := range list {
-			p := i / int64(perBatch) % partitions
+			p := i / int64(perBatch) % int64(len(r.sent))
 			*rec = kgo.Record{Partition: int32(p), Value: rec.Value}
 			stamp(rec.Value, 0, uint64(r.sent[p]))
 			r.sent[p]++

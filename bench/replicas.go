@@ -23,13 +23,13 @@ import (
 // replicaCatchUp measures how fast a restarted broker catches up on records written while it was stopped, from its
 // first fetched byte to its last. It also measures the acknowledgement latency of another topic, whose
 // leader stays up: before the shutdown, and during the catch-up.
-func replicaCatchUp(ctx context.Context, e *env) (values, error) {
+func replicaCatchUp(ctx context.Context, e *env, parts int) (values, error) {
 	addr, last := e.broker.Addr, e.brokers[len(e.brokers)-1]
 	probe, err := createLedElsewhere(ctx, e, last)
 	if err != nil {
 		return nil, err
 	}
-	if err := e.create(ctx, partitions, nil); err != nil {
+	if err := e.create(ctx, int32(parts), nil); err != nil {
 		return nil, err
 	}
 	before, err := measureAcksDuring(ctx, addr, probe, func() error { sleepUntil(ctx, time.Now().Add(e.length())); return nil })
@@ -39,28 +39,28 @@ func replicaCatchUp(ctx context.Context, e *env) (values, error) {
 	if err := last.Stop(); err != nil {
 		return nil, errors.Join(err, last.Restart(ctx))
 	}
-	b := bulk{addr: addr, topic: e.topic, valueSize: 1024, batchBytes: 128 << 10, ackMode: acksAll}
+	b := bulk{addr: addr, topic: e.topic, valueSize: 1024, batchBytes: 128 << 10, ackMode: acksAll, parts: parts}
 	_, err = b.produce(ctx, e.size())
 	syscall.Sync() // otherwise the latency includes the writeback of these records
 	restarted := make(chan error, 1)
 	go func() { restarted <- last.Restart(ctx) }() // Kafka starts to fetch before it listens
 	var v values
 	if err == nil {
-		v, err = measureCatchUp(ctx, e, last, probe)
+		v, err = measureCatchUp(ctx, e, last, probe, parts)
 	}
 	if err := errors.Join(err, <-restarted); err != nil {
 		return nil, err
 	}
 	before.fill(v, "usual ")
-	v["ack p99 over usual"] = v["ack p99 ms"] / v["usual p99 ms"]
 	return v, awaitInSync(ctx, addr, e.topic, len(e.brokers))
 }
 
 // measureCatchUp watches a follower's segments of the run's topic grow to the size of the first broker's.
-func measureCatchUp(ctx context.Context, e *env, follower *brokers.Broker, probe string) (values, error) {
+func measureCatchUp(ctx context.Context, e *env, follower *brokers.Broker, probe string, parts int) (values, error) {
+	interval := max(10*time.Millisecond, time.Duration(parts)*time.Millisecond/2) // listing the segments takes CPU time
 	var fetched int64
 	awaitBytes := func(n int64) error {
-		return poll(ctx, 10*time.Millisecond, func() error {
+		return poll(ctx, interval, func() error {
 			if fetched = logBytes(follower, e.topic); fetched < n {
 				return fmt.Errorf("the restarted broker has %d bytes, want at least %d", fetched, n)
 			}

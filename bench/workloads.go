@@ -103,11 +103,10 @@ var workloads = []*workload{
 		paced{perSecond: 28_000, topics: 1, parts: partitions, valueSize: 1000}.run, lower("p99 ms", 0.8, 0.4)),
 	cluster("create-topics", "create 1,000 topics of three partitions",
 		nil, manyTopics(1000), lower("create s", 0.5, 0.2)),
-	{
-		name: "replica-catchup", title: "replica catch-up after a broker restart; three replicas, acks=all",
-		placement: free, brokers: 3, noWarmUp: true, restartsBroker: true, run: replicaCatchUp,
-		goals: []goal{lower("ack p99 ms", 0, 1), lower("ack p99 over usual", 0, 0).atMost(5)},
-	},
+	replicaCatchUpRow("replica-catchup", partitions),
+	replicaCatchUpRow("replica-catchup-600", 600),
+	distant("distant-produce", "replicated-produce", replicatedProduce.run, higher("MB/s", 0, 1.1)),
+	distant("distant-low-rate", "replicated-low-rate", fixedRates(1000), lower("p50 ms", 0, 0.9)),
 	secureProduceRow,
 	{
 		name: "loaded-memory", title: "resident memory of the largest of three loaded brokers; Kafka has its smallest heap",
@@ -298,6 +297,15 @@ func cluster(name, title string, config map[string]string,
 		title: title + "; three brokers, three replicas, acks=all", placement: free, brokers: 3, config: config,
 		run: run, goals: goals,
 	}
+}
+
+func replicaCatchUpRow(name string, parts int) *workload {
+	run := func(ctx context.Context, e *env) (values, error) { return replicaCatchUp(ctx, e, parts) }
+	w := cluster(name, "catch-up of "+itoa(parts)+" partitions after a broker restart", nil, run,
+		higher("MB/s", 0, 1), lower("ack p99 ms", 0, 1).atMost(100))
+	w.noWarmUp = true
+	w.restartsBroker = true
+	return w
 }
 
 func compressed(name, codec string, number int8) *workload {
