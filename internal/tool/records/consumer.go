@@ -74,10 +74,11 @@ func (o *ConsumeOptions) notifyWait(cause error) {
 type Consumer struct {
 	opt ConsumeOptions
 	// lookup lists offsets and probes partitions. It is separate from wire, whose options depend on its results.
-	lookup *kgo.Client
-	wire   *kgo.Client
-	budget decodeBudget
-	faults faultFlag
+	lookup    *kgo.Client
+	wire      *kgo.Client
+	budget    decodeBudget
+	faults    faultFlag
+	transfers transferMonitor
 
 	// mu guards the following fields against the group's callbacks. Run releases it only to poll.
 	mu         sync.Mutex
@@ -168,6 +169,7 @@ func (c *Consumer) fetchOptions() []kgo.Opt {
 		kgo.RetryBackoffFn(func(tries int) time.Duration { return time.Duration(min(tries, 5)) * retryBackoff }),
 		kgo.WithDecompressor(&c.budget),
 		kgo.WithHooks(&c.budget, &c.faults),
+		c.transfers.dialLike(c.lookup),
 	}
 }
 
@@ -208,7 +210,8 @@ func (c *Consumer) consume(ctx context.Context, sink Sink) error {
 		if err := cmp.Or(ctx.Err(), c.checkErrors(ctx, fetches)); err != nil {
 			return err
 		}
-		if !fetches.Empty() {
+		isReceiving := c.transfers.check()
+		if isReceiving || !fetches.Empty() {
 			idleSince = time.Now()
 		}
 		if time.Since(lastCheck) >= idleInterval {

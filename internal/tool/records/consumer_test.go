@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/travisjeffery/jocko/internal/clientconfig"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/jockotest"
@@ -76,6 +77,47 @@ func TestConsumeEndsAfterAbortedRecords(t *testing.T) {
 		}
 		if got := sumCommitted(t, connect); got != 2 {
 			t.Errorf("committed offset %d, want 2", got)
+		}
+	})
+}
+
+// slowReadConn receives 100 kB/s, and counts the bytes.
+type slowReadConn struct {
+	net.Conn
+	received *atomic.Int64
+}
+
+func (c slowReadConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b[:min(len(b), 10_000)])
+	c.received.Add(int64(n))
+	time.Sleep(time.Duration(n) * 10 * time.Microsecond)
+	return n, err
+}
+
+// A response that takes longer than the timeout is downloaded once.
+func TestConsumeOnSlowLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 900_000
+		_, connect := startBroker(t, 1)
+		wire := mustConnect(t, connect, kgo.ProducerBatchCompression(kgo.NoCompression())).Wire
+		if err := wire.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: make([]byte, size)}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		var received atomic.Int64
+		dial := wire.OptValue(kgo.Dialer).(func(context.Context, string, string) (net.Conn, error))
+		slowLink := clientconfig.WithDialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := dial(ctx, network, addr)
+			return slowReadConn{conn, &received}, err
+		})
+		connectSlowly := func(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
+			return connect(ctx, append([]kgo.Opt{slowLink, kgo.RequestTimeoutOverhead(time.Second)}, opts...)...)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		var sink testSink
+		err := runConsumer(ctx, connectSlowly, newConsumeOptions(), &sink)
+		if err != nil || len(sink.flushed) != 1 || received.Load() > size*11/10 {
+			t.Errorf("read %v in %d bytes: %v", sink.flushed, received.Load(), err)
 		}
 	})
 }

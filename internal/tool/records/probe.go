@@ -102,3 +102,45 @@ func (f *faultFlag) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ net
 
 // OnBrokerDisconnect implements kgo.HookBrokerDisconnect.
 func (f *faultFlag) OnBrokerDisconnect(kgo.BrokerMetadata, net.Conn) { f.raised.Store(true) }
+
+// kgoReadBuffer is the size of the reads with which kgo waits for a response. A larger read is for the rest of one.
+const kgoReadBuffer = 4 << 10
+
+// transferMonitor detects responses in transit, because kgo is silent until one is complete. On a slow link, a probe
+// would download their records again.
+type transferMonitor struct {
+	started, finished atomic.Int64 // reads above kgoReadBuffer
+	checked           int64        // finished, at the last check
+}
+
+// check reports whether a large response has been in transit since the last call.
+func (m *transferMonitor) check() bool {
+	previous := m.checked
+	m.checked = m.finished.Load()
+	return m.started.Load() > previous
+}
+
+// dialLike returns the option that makes a client connect as wire does, but through the monitor.
+func (m *transferMonitor) dialLike(wire *kgo.Client) kgo.Opt {
+	dial := wire.OptValue(kgo.Dialer).(func(context.Context, string, string) (net.Conn, error))
+	return kgo.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, network, addr)
+		if err != nil {
+			return nil, err
+		}
+		return monitoredConn{conn, m}, nil
+	})
+}
+
+type monitoredConn struct {
+	net.Conn
+	monitor *transferMonitor
+}
+
+func (c monitoredConn) Read(b []byte) (int, error) {
+	if len(b) > kgoReadBuffer {
+		c.monitor.started.Add(1)
+		defer c.monitor.finished.Add(1)
+	}
+	return c.Conn.Read(b)
+}
