@@ -138,9 +138,9 @@ func (f *flusher) serve(l *Log, kind flushKind) {
 		began := time.Now()
 		_ = l.flushData()
 		l.mu.Lock()
-		isLeader := !l.isReplicating
+		isAwaited := l.cfg.Durable() && !l.isReplicating // a follower may be flushing its own catch-up
 		l.mu.Unlock()
-		if isLeader { // a follower may be flushing its own catch-up
+		if isAwaited {
 			l.env.pacer.RecordProduce(began)
 		}
 	}

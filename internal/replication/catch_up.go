@@ -81,23 +81,25 @@ func (q *catchUpQueue) push(sp *sessionPartition) {
 	sp.queued = true
 }
 
-// collectQueued adds queued partitions until the response is full. Urgent ones are exempt from catchUpLimit.
-func (a *responseBuilder) collectQueued() {
-	for len(a.queue.urgent) > 0 && a.remainingBytes > 0 && !a.isFull {
-		a.collectFirst(&a.queue.urgent)
+// pop removes and returns the next partition. The queue must not be empty.
+func (q *catchUpQueue) pop() *sessionPartition {
+	list := &q.others
+	if len(q.urgent) > 0 {
+		list = &q.urgent
 	}
-	for len(a.queue.others) > 0 && a.remainingBytes > 0 && a.catchUpBytes > 0 && !a.isFull {
-		a.collectFirst(&a.queue.others)
-	}
-}
-
-func (a *responseBuilder) collectFirst(list *[]*sessionPartition) {
 	sp := (*list)[0]
 	(*list)[0] = nil
 	*list = (*list)[1:]
 	sp.queued = false
-	if sp.awaitingResponse {
-		a.collectPartition(sp, onDequeue)
+	return sp
+}
+
+// collectQueued adds queued partitions up to the response's limits.
+func (a *responseBuilder) collectQueued() {
+	for a.queue.len() > 0 && a.remainingBytes > 0 && a.catchUpBytes > 0 {
+		if sp := a.queue.pop(); sp.awaitingResponse {
+			a.collectPartition(sp, onDequeue)
+		}
 	}
 }
 
@@ -105,7 +107,7 @@ func (a *responseBuilder) collectFirst(list *[]*sessionPartition) {
 // has grown, so that the limit cannot keep it out of the ISR.
 func (a *responseBuilder) maxBytesFor(sp *sessionPartition) int {
 	n := min(sp.maxBytes, a.remainingBytes)
-	if sp.catchingUp && !sp.urgent {
+	if sp.catchingUp {
 		return int(min(int64(n), int64(max(a.catchUpBytes, 0))+sp.extraBytes))
 	}
 	return n
@@ -124,7 +126,7 @@ func (a *responseBuilder) chargeRead(sp *sessionPartition, res *readResult) {
 		sp.extraBytes = max(sp.extraBytes-res.Bytes, 0)
 		a.sentCatchUp = true
 	} else if res.More && res.throttleDelay == 0 && !sp.Paused && len(a.topics) > 0 {
-		a.isFull = true // do not try thousands of other partitions
+		a.catchUpBytes = 0 // the next batch did not fit; do not try thousands of other partitions
 	}
 	if sp.logBytes > 0 {
 		sp.extraBytes += max(res.LogBytes-sp.logBytes, 0)

@@ -93,10 +93,6 @@ func TestCatchUpLimit(t *testing.T) {
 
 			time.Sleep(throttle.ProducerWindow)
 			want("after the producer has stopped", f.bytesFrom(0), 1<<20)
-
-			f.configure(f.broker, "min.insync.replicas", "3")
-			f.moves.Pacer.RecordProduce(time.Now())
-			want("below min.insync.replicas", f.bytesFrom(0), 1<<20)
 		})
 	}
 }
@@ -142,6 +138,25 @@ func TestCatchUpWithLargeBatches(t *testing.T) {
 				t.Errorf("got %d bytes, want one batch", p.Records.Size())
 			}
 			p.Records.Unpin()
+		}
+	})
+}
+
+func TestCatchUpBelowMinISRGoesFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newScriptedFollower(t, 0)
+		f.write(1)
+		for minISR, want := range map[string]bool{"2": false, "3": true} {
+			f.configure(f.broker, "min.insync.replicas", minISR)
+			f.bytesFrom(0)
+			synctest.Wait()
+			sp := *f.moves.sessions.byFollower[2].partitions[keyOf(f.replica())]
+			var q catchUpQueue
+			q.push(&sessionPartition{})
+			q.push(&sp)
+			if got := q.pop() == &sp; got != want {
+				t.Errorf("min.insync.replicas=%s: got first=%v, want %v", minISR, got, want)
+			}
 		}
 	})
 }

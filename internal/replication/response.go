@@ -20,7 +20,6 @@ type responseBuilder struct {
 	remainingBytes   int  // remaining byte budget for records
 	catchUpBytes     int  // the part of it that partitions that are catching up may use; see catchUpLimit
 	sentCatchUp      bool // it has records of such a partition
-	isFull           bool // the next batch of such a partition did not fit
 	uncommittedBytes int  // of the records of all other partitions
 }
 
