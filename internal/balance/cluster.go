@@ -81,7 +81,9 @@ type Topic struct {
 	// DefaultReplicationFactor is the replication factor to grow to as brokers become available, or 0. It is a requested goal if
 	// Internal is set, and otherwise an automatic one.
 	DefaultReplicationFactor int
-	Internal                 bool
+	// AlwaysGrows enables that automatic goal even without Cluster.Rebalance.
+	AlwaysGrows bool
+	Internal    bool
 	// ShortenRetention lets the topic's requested moves displace records on their new brokers.
 	ShortenRetention bool
 	// HasOwnThrottle reports whether the topic lists throttled replicas (KIP-73), for which other rate limits apply.

@@ -328,10 +328,10 @@ func (p *planner) restoreRedundancy() {
 			continue
 		}
 		p.drainReplicas(q, Dead)
-		if !p.Rebalance || q.Pinned || q.Moving {
+		if q.Pinned || q.Moving {
 			continue
 		}
-		if t := q.topic; t.ReplicationFactor == 0 && !t.Internal {
+		if t := q.topic; t.ReplicationFactor == 0 && !t.Internal && (p.Rebalance || t.AlwaysGrows) {
 			p.addReplicas(q, min(t.DefaultReplicationFactor, len(p.available)), p.ShortenRetention)
 		}
 		if spreads {

@@ -4,7 +4,7 @@ package config
 var (
 	AutoBalanceEnable = Bool{declare(Brokers, Key{
 		Name: "auto.balance.enable", Type: TypeBoolean, Null: true, Importance: High, Mode: ClusterWide, JockoOnly: true,
-		Doc: "Whether the controller moves replicas on its own: to new brokers, across racks, off full disks, and to give topics with the default replication factor more replicas as the cluster grows. Explicit assignments are not changed. Defaults to true, or to false if process.roles is set, as it is in Kafka's configuration files.",
+		Doc: "Whether the controller moves replicas on its own: to new brokers, across racks, off full disks, and to follow a raised default.replication.factor. Explicit assignments are not changed. If default.replication.factor is not set, topics with the default grow to three replicas regardless. Defaults to true, or to false if process.roles is set, as it is in Kafka's configuration files.",
 	})}
 	AutoBalanceDelayMs = Millis{declare(Brokers, Key{
 		Name: "auto.balance.delay.ms", Type: TypeLong, Default: "30000", Rule: atLeast(0), Mode: ClusterWide, JockoOnly: true,

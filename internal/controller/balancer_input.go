@@ -157,6 +157,7 @@ func describeTopic(img *metadata.Image, t *metadata.Topic, cfg config.Lookup, u 
 		Name: t.Name, Internal: internal, ShortenRetention: intent.ShortenRetention, DefaultReplicationFactor: defaultFactor(img, t, cfg),
 		Policy: retention.TopicOf(internal, configs, cfg), Rules: retention.RulesOf(configs),
 		MaxAge: config.RetentionMs.In(configs), MaxBytes: config.RetentionBytes.In(configs),
+		AlwaysGrows:    growsWithoutBalancing(t, cfg),
 		HasOwnThrottle: hasOwnThrottle(img, t), Partitions: make([]balance.Partition, len(t.Partitions)),
 	}
 	if intent.ChangingReplicationFactor {
@@ -210,20 +211,33 @@ func defaultFactor(img *metadata.Image, t *metadata.Topic, cfg config.Lookup) in
 	return resolveFactor(img, t, cfg, -1)
 }
 
-// internalTopicsNeedReplicas reports whether an internal topic can gain replicas.
-func internalTopicsNeedReplicas(img *metadata.Image, cfg config.Lookup, s *diskStates) bool {
+// growsWithoutBalancing reports whether automatic balancing is off, and t should still reach its default replication factor.
+// That holds if the factor depends on the number of brokers, which must not freeze the order in which they started. As in
+// Kafka, a configured default.replication.factor affects only new topics then.
+func growsWithoutBalancing(t *metadata.Topic, cfg config.Lookup) bool {
+	return !config.AutoBalance(cfg) && (hasInternalFactor(t, cfg) || !config.DefaultReplicationFactor.IsSet(cfg))
+}
+
+func hasInternalFactor(t *metadata.Topic, _ config.Lookup) bool {
+	_, internal := internalFactors[t.Name]
+	return internal
+}
+
+// needsReplicas reports whether a matching topic can gain replicas.
+func (b *balancer) needsReplicas(img *metadata.Image, cfg config.Lookup, match func(*metadata.Topic, config.Lookup) bool) bool {
 	available := 0
-	for b := range img.DataBrokers() {
-		if isInService(img, b.ID) && !s.isFull(b) {
+	for broker := range img.DataBrokers() {
+		if isInService(img, broker.ID) && !b.t.disks.Load().isFull(broker) {
 			available++
 		}
 	}
-	for name := range internalFactors {
-		if t := img.Topic(name); t != nil {
-			want := min(defaultFactor(img, t, cfg), available)
-			if slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return len(targetOf(p)) < want }) {
-				return true
-			}
+	for t := range img.Topics() {
+		if !match(t, cfg) {
+			continue
+		}
+		want := min(defaultFactor(img, t, cfg), available)
+		if slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return len(targetOf(p)) < want }) {
+			return true
 		}
 	}
 	return false

@@ -193,3 +193,29 @@ func TestOffsetsTopicWaitsForBrokers(t *testing.T) {
 		c.expectCounts("__consumer_offsets", map[int32]int{1: 50, 2: 50, 3: 50}, nil)
 	})
 }
+
+func TestTopicOfFirstBrokerGrows(t *testing.T) {
+	for factor, want := range map[string]map[int32]int{"": {1: 2, 3: 2, 4: 2}, "1": {1: 2}} {
+		configure := func(m *Machine) {
+			m.Configs["process.roles"] = "broker"
+			if factor != "" {
+				m.Configs["default.replication.factor"] = factor
+			}
+			if m.Number == 2 {
+				m.makeController()
+				m.Configs["cluster.join"] = ""
+			}
+		}
+		withBrokers(t, 2, config.Map{"cluster.bootstrap.expect": "1"}, configure, func(t *testing.T, c *Cluster) {
+			c.createFilled("default", 2, -1, 1)
+			c.createFilled("single", 2, 1, 1)
+			for range 2 {
+				c.addBroker(config.Map{"process.roles": "broker"})
+				time.Sleep(2 * time.Second)
+			}
+			time.Sleep(time.Minute)
+			c.expectCounts("default", want, nil)
+			c.expectCounts("single", map[int32]int{1: 2}, nil)
+		})
+	}
+}
