@@ -208,7 +208,7 @@ func checkSettings(values Map, from map[string]string) ([]Notice, error) {
 			notices = append(notices, Notice{k.Name, from[k.Name], "cluster.join overrides it."})
 		}
 	}
-	notices = append(notices, unusedControllerKeys(values, from)...)
+	notices = append(notices, keysOfOtherRole(values, from)...)
 	if len(errs) == 0 {
 		endpoints, err := ParseEndpoints(values)
 		if err == nil {

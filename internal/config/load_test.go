@@ -375,3 +375,24 @@ func TestLoadEmptyFile(t *testing.T) {
 		t.Errorf("no file: %v, %v", notices, err)
 	}
 }
+
+func TestKeysOfOtherRole(t *testing.T) {
+	values := Map{
+		"log.retention.ms": "-1", "message.max.bytes": "1", "auto.create.topics.enable": "false", "num.partitions": "2",
+		"unclean.leader.election.enable": "true", "log.dirs": "/a", "delete.topic.enable": "false", "num.io.threads": "8",
+	}
+	for roles, want := range map[string]string{
+		"broker,controller": "",
+		"broker":            "num.partitions unclean.leader.election.enable",
+		"controller":        "auto.create.topics.enable log.retention.ms message.max.bytes",
+	} {
+		values["process.roles"] = roles
+		var keys []string
+		for _, n := range keysOfOtherRole(values, nil) {
+			keys = append(keys, n.Key)
+		}
+		if got := strings.Join(keys, " "); got != want {
+			t.Errorf("%s: got notices for %q, want %q", roles, got, want)
+		}
+	}
+}

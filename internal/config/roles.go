@@ -1,6 +1,10 @@
 package config
 
-import "slices"
+import (
+	"maps"
+	"slices"
+	"strings"
+)
 
 // ProcessRoles selects a node's Role.
 var ProcessRoles = List{declare(Brokers, Key{
@@ -42,18 +46,34 @@ func RoleOf(l Lookup) Role {
 	return ControllerOnly
 }
 
-// unusedControllerKeys returns a notice for each key of a BrokerOnly node that only the active controller reads.
-func unusedControllerKeys(values Map, from map[string]string) (notices []Notice) {
-	if RoleOf(values) != BrokerOnly {
-		return nil
+// The prefixes of the keys that take effect only on controllers, and on both roles. All others are the brokers'.
+var (
+	controllerKeyPrefixes = []string{
+		"auto.balance.", "auto.leader.rebalance.enable", "cluster.bootstrap.expect", "delegation.token.expiry.check.interval.ms",
+		"disk.budget.check", "leader.imbalance.", "metadata.configs.max.bytes", "topic.policy", "unclean.leader.election.enable",
 	}
-	for _, k := range []*Key{
-		AutoBalanceEnable.Key, AutoBalanceDelayMs.Key, AutoBalanceDeadBrokerTimeoutMs.Key, AutoLeaderRebalanceEnable.Key,
-		LeaderImbalanceCheckIntervalSeconds.Key, DiskBudgetCheck.Key, MetadataConfigsMaxBytes.Key, TopicPolicy.Key,
-		ClusterBootstrapExpect.Key,
-	} {
-		if k.IsSet(values) {
-			notices = append(notices, Notice{k.Name, from[k.Name], "This node is only a broker, so the controllers' value applies."})
+	sharedKeyPrefixes = []string{
+		"admin.", "advertised.listeners", "broker.", "cluster.", "config.providers", "controller.listener.", "controller.quorum.",
+		"default.replication.factor", "delete.topic.enable", "disk.", "listener", "log.dir", "log.scrub.", "logger.", "metadata.",
+		"min.insync.replicas", "node.id", "num.partitions", "offsets.topic.replication.factor", "process.roles", "reassignment.",
+		"sasl.bootstrap.", "serf.", "share.coordinator.state.topic.replication.factor", "ssl.", "transaction.state.log.replication.factor",
+	}
+)
+
+// keysOfOtherRole returns a notice for each key that would take effect only on a node with the role that this one lacks.
+func keysOfOtherRole(values Map, from map[string]string) (notices []Notice) {
+	role := RoleOf(values)
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		matches := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
+		isForControllers := slices.ContainsFunc(controllerKeyPrefixes, matches)
+		// A broker uses its own defaults only for the topics that it auto-creates.
+		isUnusedDefault := (name == NumPartitions.Name || name == DefaultReplicationFactor.Name) && !AutoCreateTopicsEnable.In(values)
+		switch {
+		case NoEffectReason(name) != "":
+		case role == BrokerOnly && (isForControllers || isUnusedDefault):
+			notices = append(notices, Notice{name, from[name], "This node is only a broker, so the controllers' value applies."})
+		case role == ControllerOnly && !isForControllers && !slices.ContainsFunc(sharedKeyPrefixes, matches):
+			notices = append(notices, Notice{name, from[name], "This node is only a controller, so the brokers' value applies."})
 		}
 	}
 	return notices

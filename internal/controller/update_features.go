@@ -215,7 +215,8 @@ func unsupportedByBrokerReason(img *metadata.Image, u *protocol.UpdateFeaturesRe
 	}
 	needsAllNodes := u.Feature == JockoVersion || u.Feature == shareFeature || u.Feature == streamsFeature
 	if id, found := unregisteredNode(img); found && needsAllNodes && level > img.Feature(u.Feature) {
-		return fmt.Sprintf("Invalid update version %d for feature %s. Node %d has not registered.", level, u.Feature, id)
+		return fmt.Sprintf("Invalid update version %d for feature %s. Node %d has not registered. "+
+			"Start it, or run `jocko cluster remove %[3]d`.", level, u.Feature, id)
 	}
 	return ""
 }
