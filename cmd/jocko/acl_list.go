@@ -106,6 +106,11 @@ func newACLDelete() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			for _, name := range []string{"principal", "host"} {
+				if flag := cmd.Flag(name); flag.Changed && flag.Value.String() == "" { // as from an unset variable
+					return usagef("--%s is empty: omit it to select every %[1]s", name)
+				}
+			}
 			if filter.principal == "" && filter.resources() == nil && !all {
 				return usagef("give --principal or a resource, or --all to select the ACLs of every principal and resource")
 			}

@@ -31,7 +31,8 @@ func newApply() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "apply FILE",
 		Short: "Create and alter the topics, schemas, users, ACLs and quotas of a file",
-		Long: `Make the cluster have what a YAML file declares, and print the changes. Nothing is ever deleted.
+		Long: `Make the cluster have what a YAML file declares, and print the changes. No resource is deleted.
+A change that deletes records, such as a shorter retention, has a warning.
 The cluster validates all changes before the first is made. For FILE, - is standard input.
 
   topics:

@@ -115,12 +115,22 @@ func changeConfigs(
 		for _, err := range failed {
 			return configResult{}, fmt.Errorf("%s: %w", r, err)
 		}
+		if dryRun && r.Kind == kmsg.ConfigResourceTypeTopic {
+			warnOfDeletions(ctx, cmd, adm, r.Name, changes)
+		}
 		return newConfigResult(r, changes, dryRun), nil
 	}
 	return query(cmd, conn, format, alter, func(out io.Writer, result configResult) error {
 		_, err := fmt.Fprintf(out, "%s %s\n", r, describeResult(result.Result, "altered"))
 		return err
 	})
+}
+
+// warnOfDeletions prints a warning if the changes would make a topic keep fewer records.
+func warnOfDeletions(ctx context.Context, cmd *cobra.Command, adm client.Client, topic string, changes []client.ConfigChange) {
+	for _, warning := range client.PredictDeletions(ctx, adm, map[string][]client.ConfigChange{topic: changes}) {
+		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: in topic %s, %s\n", topic, warning)
+	}
 }
 
 // configResult is what `config set` and `config unset` print with --format json.

@@ -78,6 +78,11 @@ func (c *topicAlter) run(cmd *cobra.Command, topics []string) error {
 				c.dryRun); err != nil {
 				return err
 			}
+			for _, t := range topics {
+				if c.dryRun && failed[t] == nil {
+					warnOfDeletions(ctx, cmd, adm, t, client.ConfigChanges(set, c.unset))
+				}
+			}
 		}
 		return c.addPartitions(ctx, adm, topics, failed, warnings)
 	})

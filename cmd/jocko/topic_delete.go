@@ -1,25 +1,32 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 func newTopicDelete() *cobra.Command {
 	var conn connection
 	var format outputFormat
-	var ifExists, dryRun bool
+	var ifExists bool
+	var confirmation consent
 	var force force
 	cmd := &cobra.Command{
-		Use:               "delete TOPIC...",
-		Short:             "Delete topics and all of their records",
+		Use:   "delete TOPIC...",
+		Short: "Delete topics and all of their records",
+		Long: `Delete topics and all of their records. On a terminal, it first shows their sizes and the groups
+that are reading them, and prompts for confirmation.`,
 		Example:           `  jocko topic delete orders refunds`,
 		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: completeTopics(&conn, 0),
@@ -28,8 +35,10 @@ func newTopicDelete() *cobra.Command {
 				return err
 			}
 			remove := client.DeleteTopics
-			if dryRun {
+			if confirmation.dryRun {
 				remove = client.CheckTopicDeletions
+			} else if err := confirmTopicDeletion(cmd, &conn, confirmation, topics); err != nil {
+				return err
 			}
 			var changes topicChanges
 			err := conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
@@ -39,7 +48,7 @@ func newTopicDelete() *cobra.Command {
 						changes.add(topicChange{Topic: topic, Result: "missing"}, nil)
 						continue
 					}
-					changes.add(topicChange{Topic: topic, Result: resultOf(dryRun, "deleted")}, failed[topic])
+					changes.add(topicChange{Topic: topic, Result: resultOf(confirmation.dryRun, "deleted")}, failed[topic])
 				}
 				return err
 			})
@@ -51,9 +60,73 @@ func newTopicDelete() *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&ifExists, "if-exists", false,
 		"ignore topics that do not exist")
-	addDryRunFlag(cmd, &dryRun)
+	confirmation.addFlags(cmd)
 	force.addFlag(cmd)
 	conn.addFlags(cmd)
 	format.addFlag(cmd)
 	return cmd
+}
+
+// confirmTopicDeletion prompts only if all three streams are a terminal, so that a script that redirects any of them goes on.
+func confirmTopicDeletion(cmd *cobra.Command, conn *connection, confirmation consent, topics []string) error {
+	if confirmation.yes || !isTerminal(cmd.InOrStdin()) || !isTerminal(cmd.OutOrStdout()) || !isTerminal(cmd.ErrOrStderr()) {
+		return nil
+	}
+	var rows [][]string
+	err := conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+		listed, err := client.ListTopicSizes(ctx, adm, "*", true)
+		if listed == nil { // a broker that is down only leaves sizes unknown
+			return err
+		}
+		readers, readersErr := listReaders(ctx, adm)
+		for _, t := range listed {
+			if !slices.Contains(topics, t.Topic) {
+				continue
+			}
+			size := "unknown"
+			if t.Size != nil {
+				size = config.HumanBytes(*t.Size)
+			}
+			groups := readers[t.Topic]
+			if readersErr != nil {
+				groups = append(groups, "(some are unknown)")
+			}
+			rows = append(rows, []string{t.Topic, size, cmp.Or(oneLine(strings.Join(groups, ", ")), "none")})
+		}
+		return nil
+	})
+	if err != nil || len(rows) == 0 {
+		return err
+	}
+	if err := writeTable(cmd.ErrOrStderr(), []string{"TOPIC", "SIZE", "ACTIVE GROUPS"}, rows); err != nil {
+		return err
+	}
+	return confirmation.require(cmd, fmt.Sprintf("Delete %s with all records?", count(len(rows), "topic")))
+}
+
+// listReaders returns the groups with a member that reads each topic. After an error, the result may lack some.
+func listReaders(ctx context.Context, adm client.Client) (map[string][]string, error) {
+	listed, listErr := client.ListGroups(ctx, adm, nil, nil)
+	var names []string
+	for _, g := range listed {
+		if g.State != "Empty" {
+			names = append(names, g.Group)
+		}
+	}
+	groups, failed, err := client.LookupGroups(ctx, adm, names)
+	readers := make(map[string][]string)
+	for _, g := range groups {
+		var topics []string
+		for _, m := range g.Members {
+			topics = append(topics, m.Topics...)
+			for _, assigned := range m.Assignment {
+				topics = append(topics, assigned.Topic)
+			}
+		}
+		slices.Sort(topics)
+		for _, topic := range slices.Compact(topics) {
+			readers[topic] = append(readers[topic], g.Group)
+		}
+	}
+	return readers, cmp.Or(listErr, err, client.JoinGroupErrors(names, failed))
 }

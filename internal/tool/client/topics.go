@@ -24,7 +24,11 @@ func TopicID(id [16]byte) string {
 func AlterTopicConfigs(ctx context.Context, adm Client, topics []string, set map[string]string,
 	unset []string, validate bool,
 ) (map[string]error, error) {
-	var changes []ConfigChange
+	return AlterConfigs(ctx, adm, topicResources(topics), ConfigChanges(set, unset), validate)
+}
+
+// ConfigChanges returns the operations that set and unset configs.
+func ConfigChanges(set map[string]string, unset []string) (changes []ConfigChange) {
 	for _, key := range slices.Sorted(maps.Keys(set)) {
 		changes = append(changes, ConfigChange{
 			Op: kmsg.IncrementalAlterConfigOpSet, Key: key,
@@ -34,11 +38,7 @@ func AlterTopicConfigs(ctx context.Context, adm Client, topics []string, set map
 	for _, key := range unset {
 		changes = append(changes, ConfigChange{Op: kmsg.IncrementalAlterConfigOpDelete, Key: key})
 	}
-	var resources []ConfigResource
-	for _, t := range topics {
-		resources = append(resources, ConfigResource{kmsg.ConfigResourceTypeTopic, t})
-	}
-	return AlterConfigs(ctx, adm, resources, changes, validate)
+	return changes
 }
 
 // DeleteTopics deletes topics. The result has an entry for each: its error, or nil. It fails if the request does.
