@@ -89,7 +89,7 @@ func redactRecord(r metadata.Record) metadata.Record {
 		redacted.Salt, redacted.StoredKey, redacted.ServerKey = nil, nil, nil
 		return &redacted
 	case *protocol.ConfigRecord:
-		if r.ResourceType == metadata.BrokerResource && r.Value != nil {
+		if (r.ResourceType == metadata.BrokerResource || r.ResourceType == metadata.DeclaredResource) && r.Value != nil {
 			redacted := *r
 			redacted.Value = new(config.BrokerKey(r.Name).Redact(*r.Value))
 			return &redacted

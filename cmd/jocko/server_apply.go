@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -55,68 +56,102 @@ func loadDeclared(loaded kafkaenv.Result) (resources *declared.Resources, err er
 	return resources, errors.Join(errs...)
 }
 
-// provisioner applies declared resources when a broker starts.
+// provisioner is a node.Provisioner that applies each value of a file once per cluster (decision 0078).
 type provisioner struct {
 	resources *declared.Resources
 	logger    *slog.Logger
-	hasWarned bool
+	digests   map[string]string // nil until the cluster ID is known
+	applied   map[string]bool   // the keys that are done, until the controller has recorded that
+	passwords sync.Map          // whether a credential has its user's declared password, which is slow to compute
 }
 
 // provisionTimeout bounds one request of a provisioner.
 const provisionTimeout = 30 * time.Second
 
-// provision implements node.Env.Provision.
-func (p *provisioner) provision(ctx context.Context, n *node.Node, dial node.DialFunc) error {
+func openInProcess(ctx context.Context, dial node.DialFunc) (client.Client, error) {
 	// Every connection leads to this broker, which would reject one that names another broker (KIP-1242).
 	versions := kversion.Stable()
 	versions.SetMaxKeyVersion(int16(kmsg.ApiVersions), 4)
 	options := client.Options{Seeds: []string{"localhost"}, Timeout: provisionTimeout, Name: "jocko-apply", Version: kafkaVersion}
-	adm, err := client.Open(ctx, options, kgo.Dialer(dial), kgo.MaxVersions(versions))
+	return client.Open(ctx, options, kgo.Dialer(dial), kgo.MaxVersions(versions))
+}
+
+func (p *provisioner) Apply(ctx context.Context, n *node.Node, dial node.DialFunc) (err error) {
+	if p.digests == nil {
+		if p.digests, err = p.resources.Digests(n.Image().ClusterID()); err != nil {
+			return err
+		}
+	}
+	if len(p.digests) == 0 { // otherwise a file that was empty by mistake would afterwards be new
+		return nil
+	}
+	due, err := p.declare(ctx, n)
+	if err != nil || len(due) == 0 {
+		return err
+	}
+	adm, err := openInProcess(ctx, dial)
 	if err != nil {
 		return err
 	}
 	defer adm.Close()
-	// ACLs are first, because the broker may have to serve clients before it has created thousands of partitions.
-	rest := *p.resources
-	rest.ACLs = nil
-	rest.Schemas = nil
-	aclErr := p.apply(ctx, n, adm, &declared.Resources{ACLs: p.resources.ACLs})
-	if err = p.apply(ctx, n, adm, &rest); err != nil {
-		// The nodes of a new cluster all create the same topics at once. By now, these exist.
-		err = p.apply(ctx, n, adm, &rest)
+	// The nodes of a new cluster all create the same topics at once. At the second attempt, these exist.
+	var rejection error
+	for attempt := 0; attempt < 2 && len(due) > 0; attempt++ {
+		var changes []declared.Change
+		changes, p.applied, rejection = p.resources.ApplySettings(ctx, adm, due, p.comparePasswords(n))
+		p.logChanges(changes)
+		due, err = p.declare(ctx, n)
 	}
-	// Schemas are last and separate, because the registry may need brokers that have not started yet.
-	schemaErr := p.apply(ctx, n, adm, &declared.Resources{Schemas: p.resources.Schemas})
-	if err := errors.Join(aclErr, err, schemaErr); err != nil {
+	if err := cmp.Or(rejection, err); err != nil {
 		return errors.New(client.ErrorText(err))
 	}
 	return nil
 }
 
-// apply makes all changes that the cluster accepts. A conflict is only logged, because a topic that an operator has
-// changed since must not keep a restarted broker from being ready.
-func (p *provisioner) apply(ctx context.Context, n *node.Node, adm client.Client, resources *declared.Resources) error {
-	compare := func(_ context.Context, u declared.User, mechanism string) (bool, error) {
+// declare returns the keys of the settings to apply.
+func (p *provisioner) declare(ctx context.Context, n *node.Node) (due map[string]bool, err error) {
+	due, err = n.DeclareSettings(ctx, p.digests, p.applied)
+	if err == nil {
+		p.applied = nil
+	}
+	return due, err
+}
+
+func (p *provisioner) logChanges(changes []declared.Change) {
+	for _, c := range changes {
+		if c.Warning != "" {
+			p.logger.Warn("declared resource applied; it deletes records", "change", c.String())
+		} else {
+			p.logger.Info("declared resource applied", "change", c.String())
+		}
+	}
+}
+
+func (p *provisioner) Compare(ctx context.Context, n *node.Node, dial node.DialFunc) ([]string, error) {
+	adm, err := openInProcess(ctx, dial)
+	if err != nil {
+		return nil, err
+	}
+	defer adm.Close()
+	plan, err := declared.NewPlan(ctx, adm, schemaregistry.ForCluster(adm), p.resources, p.comparePasswords(n))
+	if err != nil {
+		return nil, err
+	}
+	return plan.Differences(), nil
+}
+
+func (p *provisioner) comparePasswords(n *node.Node) declared.ComparePassword {
+	return func(_ context.Context, u declared.User, mechanism string) (bool, error) {
 		scramType := sasl.SCRAMSHA256Type
 		if mechanism == sasl.SCRAMSHA512 {
 			scramType = sasl.SCRAMSHA512Type
 		}
 		credential := n.Image().SCRAMCredential(u.Name, scramType)
-		return credential != nil && sasl.HasPassword(credential, u.Password), nil
-	}
-	plan, err := declared.NewPlan(ctx, adm, schemaregistry.ForCluster(adm), resources, compare)
-	if err != nil {
-		return err
-	}
-	if !p.hasWarned && len(plan.Conflicts) > 0 {
-		p.hasWarned = true
-		for _, conflict := range plan.Conflicts {
-			p.logger.Warn("declared resource differs from the cluster; left as it is", "reason", conflict)
+		matches, isKnown := p.passwords.Load(credential)
+		if !isKnown {
+			matches = credential != nil && sasl.HasPassword(credential, u.Password)
+			p.passwords.Store(credential, matches)
 		}
+		return matches.(bool), nil
 	}
-	changes, err := plan.Apply(ctx)
-	for _, c := range changes {
-		p.logger.Info("declared resource applied", "change", c.String())
-	}
-	return err
 }

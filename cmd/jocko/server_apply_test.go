@@ -73,8 +73,8 @@ quotas: [{user: <default>, limits: {controller_mutation_rate: 0.001}}]
 	f.check(f.start(access+"topics: [{name: orders, partitions: 2}]", "first"), "ok", "orders")
 
 	s = f.start(access+"topics: [{name: orders, partitions: 1}]", "first")
+	s.awaitLog("cannot be reduced")
 	f.check(s, "ok", "orders")
-	s.assertLogged("cannot be reduced")
 	if strings.Contains(s.stderr.text(), "declared resource applied") {
 		t.Errorf("a restart made changes:\n%s", s.stderr.text())
 	}

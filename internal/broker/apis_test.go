@@ -33,7 +33,7 @@ func init() {
 		protocol.AssignReplicasToDirs, protocol.AlterPartition, protocol.GetReplicaLogInfo,
 		protocol.CountUnreadOffsets, protocol.CreateFirstUsers, protocol.AlterDelegationToken, protocol.DescribeReplicaUsage,
 		protocol.ReadExtents, protocol.DescribeFaults, protocol.ListGroupOffsets, protocol.CallSchemaRegistry,
-		protocol.ManageMirror, protocol.InspectMirror, protocol.CopyGroupOffsets, protocol.ReportMirrorIncidents)
+		protocol.ManageMirror, protocol.InspectMirror, protocol.CopyGroupOffsets, protocol.ReportMirrorIncidents, protocol.DeclareSettings)
 }
 
 func TestEveryAPIIsServedOrExcluded(t *testing.T) {

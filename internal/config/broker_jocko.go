@@ -17,7 +17,7 @@ var (
 	})}
 	ApplyFile = Text{declare(Brokers, Key{
 		Name: "apply.file", Type: TypeString, Null: true, JockoOnly: true,
-		Doc: "File of topics, users, ACLs and quotas that `jocko server` applies at each start, as `jocko apply` does. The broker is not ready until the cluster has them.",
+		Doc: "File of topics, users, ACLs and quotas that `jocko server` reads at each start. It applies the values that are new or have changed in the file, and is not ready until then.",
 	})}
 	AdminPprofEnable = Bool{declare(Brokers, Key{
 		Name: "admin.pprof.enable", Type: TypeBoolean, Default: "false", JockoOnly: true,

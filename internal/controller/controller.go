@@ -244,6 +244,7 @@ func (c *Controller) Register(h rpc.Handlers) {
 	handle(c, h, decideUnregisterBroker)
 	handle(c, h, alterCredentials)
 	handle(c, h, createFirstUsers)
+	handle(c, h, declareSettings)
 	handle(c, h, c.decideAlterToken)
 	handle(c, h, c.decideCreateACLs)
 	handle(c, h, decideDeleteACLs)

@@ -40,6 +40,8 @@ const (
 	MirrorSourceDown      Kind = "mirror-source-unavailable"
 	MirrorIncomplete      Kind = "mirror-incomplete" // a topic, a partition, offsets or ACLs are not copied
 	MirrorLagging         Kind = "mirror-lagging"
+	DeclaredNotApplied    Kind = "declared-resources-not-applied"
+	DeclaredDiffers       Kind = "declared-resources-differ"
 	MirrorPaused          Kind = "mirror-paused"
 	MirrorSkipped         Kind = "mirror-skipped-records" // the source deleted them before they were copied
 	RecordsLost           Kind = "records-lost"           // the oldest files of a log were deleted, and no replica had their records
@@ -162,6 +164,8 @@ var kindRules = []kindRule{
 	{kind: MirrorSourceDown, status: Degraded, one: "%s cannot use the source of a mirror", many: "%s cannot use the source of a mirror"},
 	{kind: MirrorIncomplete, status: Degraded, one: "a mirror does not copy everything"},
 	{kind: MirrorLagging, status: Degraded, one: "a mirror is behind its source, and is not catching up"},
+	{kind: DeclaredNotApplied, status: Degraded, one: "%s cannot apply a declared resource", many: "%s cannot apply declared resources"},
+	{kind: DeclaredDiffers, status: Healthy, one: "the cluster differs from its declared resources"},
 	{kind: MirrorPaused, status: Healthy, one: "a mirror is paused"},
 	{kind: MirrorSkipped, status: Healthy, one: "the source of a mirror deleted records before they were copied"},
 	{kind: RecordsLost, status: Healthy, one: "old records are lost, because their files on %s were deleted"},

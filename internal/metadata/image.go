@@ -160,6 +160,7 @@ const (
 	BrokerLoggerResource  int8 = 8
 	ClientMetricsResource int8 = 16
 	GroupResource         int8 = 32
+	DeclaredResource      int8 = 100 // Jocko's own, which no client can read or alter
 )
 
 // Resource identifies an entity that has configs.

@@ -54,10 +54,8 @@ type Env struct {
 	Mount map[string]http.Handler
 	// FirstUsers maps names to passwords. These SCRAM users are created together with sasl.bootstrap.user.
 	FirstUsers map[string]string
-	// Provision, if not nil, creates the resources that clients expect, such as topics. It is called before the client
-	// listeners open and, if it fails, again while the node serves, until it succeeds. /readyz fails until then.
-	// dial connects to this broker as a super user, whatever the address.
-	Provision func(ctx context.Context, n *Node, dial DialFunc) error
+	// Provisioner may be nil. A dedicated controller does not use it.
+	Provisioner Provisioner
 	// Level is the level of Logger. Broker logger configs change it.
 	Level *slog.LevelVar
 	// Memory is the process's memory limit in bytes, used to size buffers. If 0, it is detected.

@@ -38,6 +38,9 @@ func (n *Node) newHealthMonitor() *healthmonitor.Monitor {
 // listServiceFaults returns the faults of the Kafka listeners, and the broker's own.
 func (n *Node) listServiceFaults() []health.Fault {
 	faults := slices.Concat(n.broker.Faults(), n.registry.Faults(), n.mirrors.Faults())
+	if declared := n.provisionFaults.Load(); declared != nil {
+		faults = append(faults, *declared...)
+	}
 	add := func(kind health.Kind, detail string) {
 		faults = append(faults, health.Fault{Kind: kind, Subject: health.Subject{Broker: int32(n.store.Self()), Detail: detail}})
 	}

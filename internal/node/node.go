@@ -25,6 +25,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
 	"github.com/travisjeffery/jocko/internal/diskmonitor"
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/history"
 	"github.com/travisjeffery/jocko/internal/lag"
 	"github.com/travisjeffery/jocko/internal/metadata"
@@ -101,18 +102,19 @@ type Node struct {
 	sasl             authentication
 	audit            auditLoggers
 
-	properties     config.Map                    // the source of static
-	rebound        atomic.Pointer[config.Broker] // static with the actual admin.listener; nil if that is the same
-	resolved       configCache
-	providers      *provider.Set                    // for dynamic configs
-	current        atomic.Pointer[config.Broker]    // effective config under the latest image
-	activeReplicas atomic.Pointer[replica.Replicas] // nil until replicas follow the metadata
-	rejoin         isrRejoin
-	registered     chan struct{} // closed when the broker can send requests to the controller
-	ready          chan struct{}
-	notReadyReason atomic.Pointer[string] // "" once the node is ready
-	unprovisioned  atomic.Bool            // Env.Provision has not succeeded yet
-	serving        atomic.Bool            // set when the client listeners open
+	properties      config.Map                    // the source of static
+	rebound         atomic.Pointer[config.Broker] // static with the actual admin.listener; nil if that is the same
+	resolved        configCache
+	providers       *provider.Set                    // for dynamic configs
+	current         atomic.Pointer[config.Broker]    // effective config under the latest image
+	activeReplicas  atomic.Pointer[replica.Replicas] // nil until replicas follow the metadata
+	rejoin          isrRejoin
+	registered      chan struct{} // closed when the broker can send requests to the controller
+	ready           chan struct{}
+	notReadyReason  atomic.Pointer[string] // "" once the node is ready
+	unprovisioned   atomic.Bool            // Provisioner.Apply has not succeeded yet
+	provisionFaults atomic.Pointer[[]health.Fault]
+	serving         atomic.Bool // set when the client listeners open
 }
 
 // New parses the configuration and returns a node. It starts nothing and opens no files until Run. It fails if the

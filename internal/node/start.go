@@ -322,7 +322,7 @@ func (n *Node) serve(ctx context.Context, comps *components) error {
 	n.updateOverrides(ctx) // a name in a dynamic config must not keep the broker from starting
 	comps.add("connection limit overrides", n.watchOverrides, nil)
 	comps.add("schema registry", n.registry.Run, nil) // declared resources include schemas
-	retryProvision := n.provision(ctx)
+	watchDeclared := n.provision(ctx)
 	n.serving.Store(true)
 	if err := n.server.Open(); err != nil {
 		return err
@@ -340,6 +340,6 @@ func (n *Node) serve(ctx context.Context, comps *components) error {
 	comps.add("mirrors", n.mirrors.Run, nil)
 	comps.add("history", n.history.Run, nil)
 	comps.add("leadership", nil, n.leave)
-	comps.add("declared resources", retryProvision, nil)
+	comps.add("declared resources", watchDeclared, nil)
 	return nil
 }

@@ -36,6 +36,7 @@ const (
 	InspectMirror                         Key = 212
 	CopyGroupOffsets                      Key = 213
 	ReportMirrorIncidents                 Key = 214
+	DeclareSettings                       Key = 215
 	DeleteRecords                         Key = 21
 	InitProducerId                        Key = 22
 	OffsetForLeaderEpoch                  Key = 23
@@ -173,6 +174,8 @@ var keys = [...]keyInfo{
 		func() Message { return NewCopyGroupOffsetsRequest() }, func() Message { return NewCopyGroupOffsetsResponse() }},
 	ReportMirrorIncidents: {"ReportMirrorIncidents", 0, 0, 0,
 		func() Message { return NewReportMirrorIncidentsRequest() }, func() Message { return NewReportMirrorIncidentsResponse() }},
+	DeclareSettings: {"DeclareSettings", 0, 0, 0,
+		func() Message { return NewDeclareSettingsRequest() }, func() Message { return NewDeclareSettingsResponse() }},
 	DeleteRecords: {"DeleteRecords", 0, 2, 2,
 		func() Message { return NewDeleteRecordsRequest() }, func() Message { return NewDeleteRecordsResponse() }},
 	InitProducerId: {"InitProducerId", 0, 5, 2,

@@ -108,6 +108,8 @@ type Machine struct {
 	syncLatency atomic.Int64
 	// MayFail allows nodes started from now on to exit with an error.
 	MayFail bool
+	// Provisioner is that of the next process, or nil.
+	Provisioner node.Provisioner
 }
 
 // nodeProcess is one run of a node.
@@ -197,10 +199,11 @@ func (m *Machine) env(r *nodeProcess) node.Env {
 			t, err := host.Gossip(addr)
 			return gossipTransport{t, r, m.c.OnGossip}, err
 		},
-		Now:    func() time.Time { return time.Now().Add(m.ClockSkew) },
-		Rand:   rand.New(rand.NewPCG(m.c.seed, uint64(m.Number)<<32|uint64(m.starts))),
-		Logger: slog.New(&logHandler{m: m, process: r}),
-		Memory: 1 << 30,
+		Now:         func() time.Time { return time.Now().Add(m.ClockSkew) },
+		Rand:        rand.New(rand.NewPCG(m.c.seed, uint64(m.Number)<<32|uint64(m.starts))),
+		Logger:      slog.New(&logHandler{m: m, process: r}),
+		Memory:      1 << 30,
+		Provisioner: m.Provisioner,
 	}
 }
 

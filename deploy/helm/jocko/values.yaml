@@ -103,7 +103,7 @@ serviceAccount:
 # Broker configs, such as "log.retention.hours: 72". They are stored in a ConfigMap, so pass passwords in extraEnv.
 # A full volume rejects writes. With "log.retention.disk.usage.percent: 85", new records displace the oldest ones instead.
 config: {}
-# Topics, users, ACLs and quotas, in the format of "jocko apply". Each broker applies them before it is ready, so a change
+# Topics, users, ACLs and quotas, in the format of "jocko apply". A broker applies what has changed before it is ready, so a change
 # restarts the brokers one at a time. Nothing is deleted. A password such as ${env:ALICE_PASSWORD} needs extraEnv.
 apply:
   topics: []

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -28,9 +29,11 @@ func (p *Plan) addACLs(ctx context.Context, acls []acl.ACL) error {
 	}
 	missing := slices.DeleteFunc(slices.Clone(acls), func(a acl.ACL) bool {
 		_, found := slices.BinarySearchFunc(existing, a, acl.Compare)
-		return found
+		return found || !p.includes(aclSetting(a))
 	})
-	describe := func(a acl.ACL) Change { return Change{Action: Create, Kind: "acl", Name: a.String()} }
+	describe := func(a acl.ACL) Change {
+		return Change{Action: Create, Kind: "acl", Name: a.String(), fields: []string{existenceField}}
+	}
 	addBatches(p, missing, maxBatchRecords, describe, func(ctx context.Context, acls []acl.ACL, validateOnly bool) (map[string]error, error) {
 		if validateOnly {
 			return nil, client.CheckCreateACLs(ctx, p.adm, acls)
@@ -57,7 +60,7 @@ func (p *Plan) addQuotas(ctx context.Context, entries []kadm.AlterClientQuotaEnt
 	var changed []kadm.AlterClientQuotaEntry
 	for _, e := range entries {
 		e.Ops = slices.DeleteFunc(slices.Clone(e.Ops), func(op kadm.AlterClientQuotaOp) bool {
-			return existing[describeEntity(e.Entity)][op.Key] == formatFloat(op.Value)
+			return existing[describeEntity(e.Entity)][op.Key] == formatFloat(op.Value) || !p.includes(quotaSetting(e, op.Key))
 		})
 		if len(e.Ops) > 0 {
 			changed = append(changed, e)
@@ -69,7 +72,10 @@ func (p *Plan) addQuotas(ctx context.Context, entries []kadm.AlterClientQuotaEnt
 			limits[op.Key] = formatFloat(op.Value)
 		}
 		name := describeEntity(e.Entity)
-		return Change{actionFor(existing[name] != nil), "quota", name, describeValues(existing[name], limits)}
+		return Change{
+			Action: actionFor(existing[name] != nil), Kind: "quota", Name: name, Detail: describeValues(existing[name], limits),
+			fields: slices.Sorted(maps.Keys(limits)),
+		}
 	}, p.setQuotas)
 	return nil
 }
@@ -129,6 +135,7 @@ const concurrentComparisons = 8
 
 // addUsers plans the creation of the missing users, and the changes of the passwords that differ.
 func (p *Plan) addUsers(ctx context.Context, users []User, compare ComparePassword) error {
+	users = slices.DeleteFunc(slices.Clone(users), func(u User) bool { return !p.includes(u.setting()) })
 	if len(users) == 0 {
 		return nil
 	}
@@ -166,7 +173,7 @@ func (p *Plan) addUsers(ctx context.Context, users []User, compare ComparePasswo
 		}
 	}
 	addBatches(p, changed, batchSize, func(u User) Change {
-		return Change{actionFor(mechanisms[u.Name] != nil), "user", u.Name, "password"}
+		return Change{Action: actionFor(mechanisms[u.Name] != nil), Kind: "user", Name: u.Name, Detail: "password", fields: []string{passwordField}}
 	}, p.setPasswords)
 	return nil
 }

@@ -2,6 +2,7 @@ package declared_test
 
 import (
 	"fmt"
+	"hash/crc32"
 	"strings"
 	"testing"
 	"time"
@@ -36,6 +37,8 @@ func TestParseRejectsMistakes(t *testing.T) {
 		"acls: [{principal: a, operations: [read], topic: 'a*'}]":      "prefixed: true",
 		"acls: [{principal: a, permission: no, topic: a}]":             "want allow or deny",
 		"acls:\n- principal: a\n  host:":                               "line 3: host has no value",
+		"acls: [{principal: a, host: ''}]":                             "host has no value",
+		"acls: [{principal: a, permission: ''}]":                       "permission has no value",
 		"acls: [{topic: '${env:T}'}]":                                  "only a password can refer",
 		"users: [{name: a, password: ${env:P}}]":                       "needs quotes",
 		"quotas: [{user: '*'}]":                                        "write <default>",
@@ -133,5 +136,25 @@ func BenchmarkApply(b *testing.B) {
 		adm := connect(b)
 		b.StartTimer()
 		applyMany(b, adm, 1000)
+	}
+}
+
+// Clusters store the digests. If they changed, an upgrade would apply every file again.
+func TestDigestsAreStable(t *testing.T) {
+	resources, err := declared.Parse([]byte(`
+topics: [{name: a, partitions: 2, configs: {retention.ms: 1d, cleanup.policy: "compact, delete"}}]
+schemas:
+  - {subject: a, type: avro, schema: '"long"', compatibility: full}
+  - {subject: b, type: avro, schema: '"int"', references: [{name: a, subject: a}]}
+users: [{name: a, password: "${env:P}"}]
+acls: [{principal: a, operations: [read], topic: a}]
+quotas: [{user: a, client_id: <default>, limits: {producer_byte_rate: 1MB}}]
+`), "", []string{"P=password"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	digests, err := resources.Digests("cluster")
+	if sum := crc32.ChecksumIEEE(fmt.Append(nil, digests)); err != nil || sum != 0xb91396cb {
+		t.Errorf("got checksum %#x of %v, and %v", sum, digests, err)
 	}
 }

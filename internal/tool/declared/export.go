@@ -49,7 +49,9 @@ func (f *File) readTopics(ctx context.Context, adm client.Client) error {
 		return err
 	}
 	for _, t := range topics {
-		f.Topics = append(f.Topics, Topic{t.Topic, new(int32(t.Partitions)), new(int16(t.Replicas)), overrides[t.Topic]})
+		f.Topics = append(f.Topics, Topic{
+			Name: t.Topic, Partitions: new(int32(t.Partitions)), Replicas: new(int16(t.Replicas)), Configs: overrides[t.Topic],
+		})
 	}
 	return nil
 }

@@ -43,6 +43,8 @@ type Topic struct {
 	Partitions *int32            `yaml:"partitions,omitempty"`
 	Replicas   *int16            `yaml:"replicas,omitempty"`
 	Configs    map[string]string `yaml:"configs,omitempty"` // in a File, sizes and durations may have units
+
+	createOnly bool
 }
 
 // User declares a SCRAM user. One without a password must already exist.
@@ -106,7 +108,7 @@ func Parse(text []byte, dir string, environ []string) (*Resources, error) {
 	if err := yaml.Unmarshal(text, &tree); err != nil && bytes.Contains(text, []byte("${")) {
 		return nil, fmt.Errorf("%w (within braces, ${...} needs quotes)", err)
 	}
-	if err := checkValues(&tree, true); err != nil {
+	if err := checkValues(&tree, ""); err != nil {
 		return nil, err
 	}
 	var f File
@@ -142,20 +144,27 @@ func Parse(text []byte, dir string, environ []string) (*Resources, error) {
 	return r, nil
 }
 
-// checkValues rejects the values that would silently mean something else: a missing one would select the default, such as
-// any host, and a reference would be taken literally. A section of the file may be empty.
-func checkValues(n *yaml.Node, isTop bool) error {
+// checkValues rejects the values that would silently mean something else: a missing or empty one would select the default, such
+// as any host, and a reference would be taken literally. A section of the file may be empty, and so may a config. parent is the
+// key whose value contains n, or "" at the top.
+func checkValues(n *yaml.Node, parent string) error {
 	var errs []error
 	for i, child := range n.Content {
-		if n.Kind == yaml.MappingNode && i%2 == 1 && !isTop {
-			switch key := n.Content[i-1].Value; {
-			case child.ShortTag() == "!!null" && key != "configs":
-				errs = append(errs, fmt.Errorf("line %d: %s has no value", n.Content[i-1].Line, key))
-			case key != "password" && key != "schema" && config.Reference.MatchString(child.Value):
-				errs = append(errs, fmt.Errorf("line %d: %s: only a password can refer to a config provider", child.Line, key))
-			}
+		if n.Kind != yaml.MappingNode || i%2 == 0 {
+			errs = append(errs, checkValues(child, parent))
+			continue
 		}
-		errs = append(errs, checkValues(child, n.Kind == yaml.DocumentNode))
+		key := n.Content[i-1]
+		value := cmp.Or(child.Alias, child)
+		isEmpty := value.ShortTag() == "!!str" && value.Value == ""
+		switch {
+		case parent == "":
+		case value.ShortTag() == "!!null" && key.Value != "configs", isEmpty && parent != "configs":
+			errs = append(errs, fmt.Errorf("line %d: %s has no value", key.Line, key.Value))
+		case key.Value != "password" && key.Value != "schema" && config.Reference.MatchString(value.Value):
+			errs = append(errs, fmt.Errorf("line %d: %s: only a password can refer to a config provider", child.Line, key.Value))
+		}
+		errs = append(errs, checkValues(child, key.Value))
 	}
 	return errors.Join(errs...)
 }
@@ -205,7 +214,7 @@ func describeType(goType string) string {
 	case goType == "bool":
 		return "true or false"
 	case goType == "string":
-		return "a single value"
+		return "a single value; write a config's list as a,b"
 	}
 	return "lines of the form key: value"
 }

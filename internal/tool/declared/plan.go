@@ -22,6 +22,10 @@ type Change struct {
 	Kind   string `json:"kind"` // topic, schema, user, acl or quota
 	Name   string `json:"name"`
 	Detail string `json:"detail,omitempty"` // the new values, each after the old one if there is one
+	// Warning says which records the change makes the brokers delete.
+	Warning string `json:"warning,omitempty"`
+
+	fields []string // of the settings that it changes
 }
 
 // String returns the change as a line of a diff.
@@ -33,6 +37,9 @@ func (c Change) String() string {
 	line += c.Kind + " " + c.Name
 	if c.Detail != "" {
 		line += ": " + c.Detail
+	}
+	if c.Warning != "" {
+		line += " (WARNING: " + c.Warning + ")"
 	}
 	return line
 }
@@ -46,7 +53,21 @@ type Plan struct {
 	Uncompared []string
 
 	adm     client.Client
+	only    settings // nil for all
 	batches []batch
+}
+
+// includes reports whether the plan may change a setting.
+func (p *Plan) includes(s setting) bool {
+	_, isSelected := p.only[s]
+	return isSelected || p.only == nil
+}
+
+func (p *Plan) changes() (all []Change) {
+	for _, b := range p.batches {
+		all = append(all, b.changes...)
+	}
+	return all
 }
 
 // A batch is a list of changes that fit in one request.
@@ -80,23 +101,30 @@ func addBatches[T any](p *Plan, items []T, size int, describe func(T) Change,
 func NewPlan(ctx context.Context, adm client.Client, registry *schemaregistry.Client, r *Resources, compare ComparePassword,
 ) (*Plan, error) {
 	p := &Plan{adm: adm}
+	if err := p.add(ctx, registry, r, compare); err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
+func (p *Plan) add(ctx context.Context, registry *schemaregistry.Client, r *Resources, compare ComparePassword) error {
 	if err := p.addTopics(ctx, r.Topics); err != nil {
-		return nil, fmt.Errorf("reading the topics: %w", err)
+		return fmt.Errorf("reading the topics: %w", err)
 	}
 	if err := p.addSchemas(ctx, registry, r.Schemas); err != nil {
-		return nil, fmt.Errorf("reading the schemas: %w", err)
+		return fmt.Errorf("reading the schemas: %w", err)
 	}
 	if err := p.addQuotas(ctx, r.Quotas); err != nil {
-		return nil, fmt.Errorf("reading the quotas: %w", err)
+		return fmt.Errorf("reading the quotas: %w", err)
 	}
 	if err := p.addACLs(ctx, r.ACLs); err != nil {
-		return nil, fmt.Errorf("reading the ACLs: %w", err)
+		return fmt.Errorf("reading the ACLs: %w", err)
 	}
 	// Users are last, because a client that changes its own password cannot connect again.
 	if err := p.addUsers(ctx, r.Users, compare); err != nil {
-		return nil, fmt.Errorf("reading the users: %w", err)
+		return fmt.Errorf("reading the users: %w", err)
 	}
-	return p, nil
+	return nil
 }
 
 // Validate has the cluster check the changes without making them, and returns those that it would accept. The error

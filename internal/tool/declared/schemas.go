@@ -24,6 +24,8 @@ type Schema struct {
 	References    []SchemaReference `yaml:"references,omitempty"`
 	File          string            `yaml:"file,omitempty"`   // relative to the YAML file
 	Text          string            `yaml:"schema,omitempty"` // in Resources, also the contents of File
+
+	digest string // of the schema, and of the entries that it refers to
 }
 
 // SchemaReference is a reference of a schema. Without a version, it refers to the subject's last entry above it or, if there
@@ -37,6 +39,7 @@ type SchemaReference struct {
 // addSchemas adds the entries of a file in dir, and returns their mistakes.
 func (r *Resources) addSchemas(entries []Schema, dir string) error {
 	levels := make(map[string]string)
+	lastDigests := make(map[string]string)
 	return addAll("schema", entries, nil, func(s Schema) error {
 		if s.Subject == "" {
 			return errors.New("subject is missing")
@@ -48,6 +51,15 @@ func (r *Resources) addSchemas(entries []Schema, dir string) error {
 		if s.Compatibility != "" && s.Compatibility != levels[s.Subject] {
 			return fmt.Errorf("subject %s has two compatibility levels", s.Subject)
 		}
+		s.digest = digest(s.Type, s.Text)
+		for _, ref := range s.References {
+			target := lastDigests[ref.Subject]
+			if ref.Version != 0 {
+				target = fmt.Sprint(ref.Version)
+			}
+			s.digest = digest(s.digest, ref.Name, ref.Subject, target)
+		}
+		lastDigests[s.Subject] = s.digest
 		r.Schemas = append(r.Schemas, s)
 		return nil
 	})
@@ -133,7 +145,11 @@ func (p *Plan) addSchemas(ctx context.Context, registry *schemaregistry.Client, 
 				continue
 			}
 		}
-		change := Change{Action: Create, Kind: "schema", Name: s.Subject, Detail: "new " + s.Type + " version"}
+		if !p.includes(s.setting(s.digest)) { // it has been deleted since it was applied
+			last[s.Subject] = s.previous
+			continue
+		}
+		change := Change{Action: Create, Kind: "schema", Name: s.Subject, Detail: "new " + s.Type + " version", fields: []string{s.digest}}
 		p.addSchemaChange(change, func(ctx context.Context, validateOnly bool) error {
 			if validateOnly {
 				return s.validate(ctx, registry, changesLevel[s.Subject])
@@ -148,7 +164,7 @@ func (p *Plan) addSchemas(ctx context.Context, registry *schemaregistry.Client, 
 func (p *Plan) addLevels(ctx context.Context, registry *schemaregistry.Client, entries []Schema) (map[string]bool, error) {
 	changesLevel := make(map[string]bool)
 	for _, s := range entries {
-		if s.Compatibility == "" || changesLevel[s.Subject] {
+		if s.Compatibility == "" || changesLevel[s.Subject] || !p.includes(s.setting(compatibilityField)) {
 			continue
 		}
 		current, err := registry.GetSetting(ctx, schemaregistry.Compatibility, s.Subject)
@@ -162,7 +178,10 @@ func (p *Plan) addLevels(ctx context.Context, registry *schemaregistry.Client, e
 			continue
 		}
 		changesLevel[s.Subject] = true
-		change := Change{Action: Alter, Kind: "schema", Name: s.Subject, Detail: "compatibility=" + current.Value + " -> " + s.Compatibility}
+		change := Change{
+			Action: Alter, Kind: "schema", Name: s.Subject, Detail: "compatibility=" + current.Value + " -> " + s.Compatibility,
+			fields: []string{compatibilityField},
+		}
 		p.addSchemaChange(change, func(ctx context.Context, validateOnly bool) error {
 			if validateOnly {
 				return registry.CheckSet(ctx, schemaregistry.Compatibility, s.Subject, s.Compatibility, false)

@@ -11,7 +11,8 @@ import (
 
 // AddTopicList adds the topics of a KAFKA_CREATE_TOPICS variable, which the image wurstmeister/kafka introduced. Its
 // entries have the form NAME[:PARTITIONS[:REPLICAS[:CLEANUP_POLICY]]], and may be followed by --config KEY=VALUE. An
-// empty separator is a comma. It fails for an invalid entry, and for a topic that r already has.
+// empty separator is a comma. It fails for an invalid entry, and for a topic that r already has. As in that image,
+// a topic that exists is never altered.
 func (r *Resources) AddTopicList(list, separator string) error {
 	if separator == `$'\n'` { // the spelling in that image's documentation
 		separator = "\n"
@@ -44,7 +45,7 @@ func parseTopicEntry(entry string) (Topic, error) {
 		return Topic{}, errTopicEntry
 	}
 	fields = append(fields, "", "", "")
-	t := Topic{Name: fields[0], Configs: make(map[string]string)}
+	t := Topic{Name: fields[0], Configs: make(map[string]string), createOnly: true}
 	var partitionsErr, replicasErr error
 	t.Partitions, partitionsErr = parseCount[int32](fields[1])
 	t.Replicas, replicasErr = parseCount[int16](fields[2])

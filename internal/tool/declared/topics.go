@@ -44,13 +44,19 @@ func (p *Plan) addTopics(ctx context.Context, topics []Topic) error {
 	}
 	var missing, growing, configured []Topic
 	for _, t := range topics {
+		if !slices.ContainsFunc(slices.Collect(maps.Keys(t.settings())), p.includes) {
+			continue
+		}
 		current, exists := existing[t.Name]
 		if !exists {
 			missing = append(missing, t)
 			continue
 		}
+		if t.createOnly {
+			continue
+		}
 		p.addConflicts(t, current)
-		if t.Partitions != nil && int(*t.Partitions) > current.Partitions {
+		if t.Partitions != nil && int(*t.Partitions) > current.Partitions && p.includes(t.setting(partitionsField)) {
 			growing = append(growing, t)
 		}
 		if len(t.Configs) > 0 {
@@ -59,7 +65,8 @@ func (p *Plan) addTopics(ctx context.Context, topics []Topic) error {
 	}
 	addBatches(p, missing, topicBatchSize(missing), describeNewTopic, retryThrottled(p.createTopics))
 	addBatches(p, growing, topicBatchSize(growing), func(t Topic) Change {
-		return Change{Alter, "topic", t.Name, fmt.Sprintf("partitions=%d -> %d", existing[t.Name].Partitions, *t.Partitions)}
+		detail := fmt.Sprintf("partitions=%d -> %d", existing[t.Name].Partitions, *t.Partitions)
+		return Change{Action: Alter, Kind: "topic", Name: t.Name, Detail: detail, fields: []string{partitionsField}}
 	}, retryThrottled(p.createPartitions))
 	return p.addTopicConfigs(ctx, configured)
 }
@@ -84,7 +91,11 @@ func describeNewTopic(t Topic) Change {
 	if t.Replicas != nil {
 		values = append(values, fmt.Sprint("replicas=", *t.Replicas))
 	}
-	return Change{Create, "topic", t.Name, strings.Join(append(values, joinSettings(t.Configs)...), ", ")}
+	c := Change{Action: Create, Kind: "topic", Name: t.Name, Detail: strings.Join(append(values, joinSettings(t.Configs)...), ", ")}
+	for s := range t.settings() {
+		c.fields = append(c.fields, s.field)
+	}
+	return c
 }
 
 type sendTopics = func(ctx context.Context, topics []Topic, validateOnly bool) (rejected map[string]error, err error)
@@ -165,18 +176,24 @@ func (p *Plan) addTopicConfigs(ctx context.Context, topics []Topic) error {
 		return err
 	}
 	var changed []Topic
+	changes := make(map[string][]client.ConfigChange)
 	for _, t := range topics {
 		configs := maps.Clone(t.Configs)
 		maps.DeleteFunc(configs, func(key, value string) bool {
 			current, isSet := overrides[t.Name][key]
-			return isSet && isSameValue(current, value)
+			return isSet && canonicalValue(current) == canonicalValue(value) || !p.includes(t.setting(key))
 		})
 		if len(configs) > 0 {
 			changed = append(changed, Topic{Name: t.Name, Configs: configs})
+			changes[t.Name] = client.ConfigChanges(configs, nil)
 		}
 	}
+	warnings := client.PredictDeletions(ctx, p.adm, changes)
 	addBatches(p, changed, topicBatchSize(changed), func(t Topic) Change {
-		return Change{Alter, "topic", t.Name, describeValues(overrides[t.Name], t.Configs)}
+		return Change{
+			Action: Alter, Kind: "topic", Name: t.Name, Detail: describeValues(overrides[t.Name], t.Configs),
+			Warning: warnings[t.Name], fields: slices.Sorted(maps.Keys(t.Configs)),
+		}
 	}, p.setTopicConfigs)
 	return nil
 }
@@ -216,15 +233,12 @@ func readOverrides(ctx context.Context, adm client.Client, topics []string) (map
 	return overrides, nil
 }
 
-// isSameValue reports whether two texts are the same config value. Brokers return a value in its canonical form, such as
-// 0.5 for .50, or compact,delete for "compact, delete".
-func isSameValue(a, b string) bool {
-	return slices.EqualFunc(strings.Split(a, ","), strings.Split(b, ","), func(a, b string) bool {
-		return canonicalValue(a) == canonicalValue(b)
-	})
-}
-
+// canonicalValue returns one text for all spellings of a config value, such as 0.5 for .50, or compact,delete for
+// "compact, delete".
 func canonicalValue(text string) string {
+	if first, rest, isList := strings.Cut(text, ","); isList {
+		return canonicalValue(first) + "," + canonicalValue(rest)
+	}
 	text = strings.ToLower(strings.TrimSpace(text))
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
 		return strconv.FormatInt(n, 10)

@@ -102,6 +102,14 @@ var adviceByKind = map[health.Kind]advice{
 	health.MirrorSkipped: {
 		check: "mirrors", show: showMirrors, fix: "Neither cluster has those records. `jocko mirror dismiss` removes this notice.",
 	},
+	health.DeclaredNotApplied: {
+		check: "brokers",
+		fix:   "Remove the cause that the evidence names, or correct apply.file or KAFKA_CREATE_TOPICS and restart the brokers in turn.",
+	},
+	health.DeclaredDiffers: {
+		check: "brokers", show: "jocko apply --help",
+		fix: "A restart keeps these differences. Update the file and restart the brokers in turn, or enforce it with `jocko apply`.",
+	},
 	health.RecordsLost: {
 		check: "corruption", show: "jocko records trim --help",
 		fix: "The partitions continue with their remaining records. To free space, trim topics or lower their retention instead.",

@@ -1,0 +1,134 @@
+package main
+
+import (
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/tool/declared"
+	"github.com/travisjeffery/jocko/test/chaos"
+	"github.com/travisjeffery/jocko/test/tier"
+)
+
+// withDeclared runs a test on three brokers that have no file yet.
+func withDeclared(t *testing.T, test func(s *simulation)) {
+	tier.Integration(t)
+	synctest.Test(t, func(t *testing.T) {
+		s := startSimulation(t, 3, config.Map{
+			"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS",
+		})
+		defer s.Close()
+		test(s)
+	})
+}
+
+// restartWith kills the brokers in turn, and starts them with a file. Its passwords are ${env:A} and ${env:B}.
+func (s *simulation) restartWith(file string, brokers ...int) {
+	resources, err := declared.Parse([]byte(file), "", []string{"A=first", "B=second"})
+	chaos.Must(s.t, err)
+	s.restartWithResources(resources, brokers...)
+}
+
+func (s *simulation) restartWithResources(resources *declared.Resources, brokers ...int) {
+	for _, id := range brokers {
+		m := s.Machines[id-1]
+		m.Kill()
+		m.Provisioner = &provisioner{resources: resources, logger: slog.New(slog.DiscardHandler)}
+		m.Start()
+		<-m.Ready()
+		time.Sleep(10 * time.Second)
+	}
+}
+
+func (s *simulation) expectRetention(want string) {
+	s.t.Helper()
+	s.expect("config get topic orders retention.ms", exitOK, want)
+}
+
+const declaredFile = `
+topics: [{name: orders, configs: {retention.ms: 1111, segment.ms: 5555}}, {name: old}]
+users: [{name: alice, password: "${env:A}"}, {name: bob, password: "${env:A}"}]
+acls: [{principal: bob, operations: [read], topic: orders}]
+quotas: [{user: bob, limits: {producer_byte_rate: 1000}}]
+`
+
+func TestRestartKeepsOperatorChanges(t *testing.T) {
+	withDeclared(t, func(s *simulation) {
+		s.restartWith(declaredFile, 1, 2)
+		for _, line := range []string{
+			"config set topic orders retention.ms=9999", "topic delete old", "user delete alice", "user create alice",
+			"user delete bob", "acl delete --principal bob", "quota set --user bob producer_byte_rate=2000",
+		} {
+			s.expect(line, exitOK)
+		}
+		expectDifferences := func() {
+			s.expect("doctor", exitOK, "[declared-resources-differ]", "orders differs in retention.ms", "topic old is missing",
+				"alice differs in password", "user bob is missing", "from * is missing", "differs in producer_byte_rate")
+		}
+		s.Machines[1].Kill()
+		s.Machines[1].Wipe()
+		s.restartWith(declaredFile, 2, 1, 3) // with an empty disk, as before, and with the file for the first time
+		expectDifferences()
+
+		s.restartWith("", 1, 2, 3)
+		s.restartWith(strings.Replace(declaredFile, "5555", "6666", 1), 1, 2, 3)
+		s.expect("config get topic orders segment.ms", exitOK, "6666")
+		expectDifferences()
+
+		s.restartWith("topics: [{name: orders}]", 1, 2, 3)
+		s.restartWith(declaredFile, 1, 2, 3) // what was removed from the file is new
+		s.expectRetention("1111")
+		s.expect("acl list", exitOK, "User:bob")
+	})
+}
+
+func TestRolloutOfFile(t *testing.T) {
+	withDeclared(t, func(s *simulation) {
+		next := strings.NewReplacer("1111", "2222", "env:A", "env:B").Replace(declaredFile)
+		s.restartWith(declaredFile, 1, 2, 3)
+		s.restartWith(next, 1)
+		s.restartWith(declaredFile, 2)
+		s.expectRetention("2222")
+		s.expect("doctor", exitOK, "broker 2: topic orders differs in retention.ms; user alice differs in password")
+
+		s.expect("config set topic orders retention.ms=9999", exitOK)
+		s.restartWith(next, 2, 3)
+		s.restartWith(declaredFile, 1, 2)
+		s.expectRetention("9999")
+		s.restartWith(declaredFile, 3) // completes the rollback
+		s.expectRetention("1111")
+		if _, output := s.run("doctor"); strings.Contains(output, "declared") {
+			s.t.Errorf("differences after a rollback:\n%s", output)
+		}
+	})
+}
+
+func TestRejectedEntry(t *testing.T) {
+	withDeclared(t, func(s *simulation) {
+		file := strings.Replace(declaredFile, "{name: old}", "{name: wide, replicas: 4, configs: {retention.ms: 3333}}", 1)
+		s.restartWith(file, 1, 2)
+		s.expectRetention("1111")
+		s.expect("config set topic orders retention.ms=9999", exitOK)
+		time.Sleep(time.Minute)
+		s.expectRetention("9999")
+		s.expect("doctor", exitError, "[declared-resources-not-applied]", "topic wide: INVALID_REPLICATION_FACTOR")
+
+		// Broker 2 is still retrying, and could now apply its outdated retention.
+		s.restartWith(strings.NewReplacer("replicas: 4", "replicas: 3", "3333", "4444").Replace(file), 1)
+		s.expect("config get topic wide retention.ms", exitOK, "4444")
+		s.expect("cluster health", exitOK)
+	})
+}
+
+func TestTopicListOnlyCreates(t *testing.T) {
+	withDeclared(t, func(s *simulation) {
+		s.expect("topic create orders --partitions 1", exitOK)
+		var resources declared.Resources
+		chaos.Must(s.t, resources.AddTopicList("orders:2:3:compact,users:1:3:compact", ""))
+		s.restartWithResources(&resources, 1)
+		s.expect("export", exitOK, "orders\n    partitions: 1\n    replicas: 3\n  - name: users", "compact")
+	})
+}

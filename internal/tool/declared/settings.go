@@ -1,0 +1,172 @@
+package declared
+
+import (
+	"context"
+	"crypto/pbkdf2"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/travisjeffery/jocko/internal/auth/acl"
+	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
+)
+
+// A setting is the smallest part of a file that can change by itself, such as one config of a topic. Clusters store the keys
+// and digests of settings. If a version computed them differently, its first start would apply the whole file again.
+type setting struct {
+	kind, name string // as in a Change
+	field      string
+}
+
+// The fields other than the keys of configs and quotas, and the digests of schemas.
+const (
+	existenceField     = ""
+	partitionsField    = "partitions"
+	passwordField      = "password"
+	compatibilityField = "compatibility"
+)
+
+func (s setting) key() string { return digest(s.kind, s.name, s.field) }
+
+const digestBytes = 16
+
+func digest(parts ...string) string {
+	hash := sha256.New()
+	for _, part := range parts {
+		fmt.Fprintf(hash, "%d:%s", len(part), part)
+	}
+	return base64.RawStdEncoding.EncodeToString(hash.Sum(nil)[:digestBytes])
+}
+
+// settings maps settings to their values.
+type settings map[setting]string
+
+func (t Topic) setting(field string) setting { return setting{"topic", t.Name, field} }
+
+func (t Topic) settings() settings {
+	all := settings{t.setting(existenceField): ""}
+	if t.Partitions != nil {
+		all[t.setting(partitionsField)] = fmt.Sprint(*t.Partitions)
+	}
+	for key, value := range t.Configs {
+		all[t.setting(key)] = canonicalValue(value)
+	}
+	return all
+}
+
+func (u User) setting() setting { return setting{"user", u.Name, passwordField} }
+
+func aclSetting(a acl.ACL) setting { return setting{"acl", a.String(), existenceField} }
+
+func quotaSetting(e kadm.AlterClientQuotaEntry, key string) setting {
+	return setting{"quota", describeEntity(e.Entity), key}
+}
+
+func (s *Schema) setting(field string) setting { return setting{"schema", s.Subject, field} }
+
+func (r *Resources) settings() settings {
+	all := make(settings)
+	for _, t := range r.Topics {
+		maps.Copy(all, t.settings())
+	}
+	for _, s := range r.Schemas {
+		all[s.setting(s.digest)] = ""
+		if s.Compatibility != "" {
+			all[s.setting(compatibilityField)] = s.Compatibility
+		}
+	}
+	for _, u := range r.Users {
+		all[u.setting()] = u.Password
+	}
+	for _, a := range r.ACLs {
+		all[aclSetting(a)] = ""
+	}
+	for _, e := range r.Quotas {
+		for _, op := range e.Ops {
+			all[quotaSetting(e, op.Key)] = formatFloat(op.Value)
+		}
+	}
+	return all
+}
+
+// passwordIterations makes a guess against a digest cost as much as one against the user's SCRAM credential.
+const passwordIterations = 4096
+
+// Digests returns a key for each setting, with a digest of its value. Both have 22 characters. The digest of a password is
+// salted with the cluster ID and the user, and takes about a millisecond. It fails only if FIPS 140-only mode rejects that.
+func (r *Resources) Digests(clusterID string) (map[string]string, error) {
+	digests := make(map[string]string)
+	for s, value := range r.settings() {
+		if s.field == passwordField {
+			derived, err := pbkdf2.Key(sha256.New, value, []byte(digest(clusterID, s.name)), passwordIterations, digestBytes)
+			if err != nil {
+				return nil, fmt.Errorf("user %s: %w", s.name, err)
+			}
+			value = string(derived)
+		}
+		digests[s.key()] = digest(value)
+	}
+	return digests, nil
+}
+
+// ApplySettings gives the cluster the settings with the given keys. It changes no other setting, except that it creates a
+// missing topic with all of its configs. It returns the changes that it made, and the keys that need no further attempt,
+// which include those of conflicts. The error joins the reasons for the others.
+func (r *Resources) ApplySettings(ctx context.Context, adm client.Client, keys map[string]bool, compare ComparePassword,
+) (made []Change, done map[string]bool, _ error) {
+	done = make(map[string]bool)
+	var errs []error
+	// Each kind has its own plan, because a failed request ends a plan. Access is first, because the broker may have to serve
+	// clients before it has created thousands of partitions. The registry may need brokers that have not started yet.
+	for _, part := range []Resources{{ACLs: r.ACLs}, {Quotas: r.Quotas}, {Users: r.Users}, {Topics: r.Topics}, {Schemas: r.Schemas}} {
+		selected := part.settings()
+		maps.DeleteFunc(selected, func(s setting, _ string) bool { return !keys[s.key()] })
+		if len(selected) == 0 {
+			continue
+		}
+		p := &Plan{adm: adm, only: selected}
+		if err := p.add(ctx, schemaregistry.ForCluster(adm), &part, compare); err != nil {
+			errs = append(errs, err)
+			continue
+		}
+		changes, err := p.Apply(ctx)
+		made = append(made, changes...)
+		errs = append(errs, err)
+		for s := range selected {
+			done[s.key()] = true
+		}
+		markSettings(done, p.changes(), false)
+		markSettings(done, changes, true)
+	}
+	return made, done, errors.Join(errs...)
+}
+
+func markSettings(done map[string]bool, changes []Change, isDone bool) {
+	for _, c := range changes {
+		for _, field := range c.fields {
+			done[setting{c.Kind, c.Name, field}.key()] = isDone
+		}
+	}
+}
+
+// Differences describes where the cluster differs from the file. It omits the values of configs, which need other ACLs than
+// a health report does.
+func (p *Plan) Differences() (texts []string) {
+	for _, c := range p.changes() {
+		if c.Action == Create {
+			texts = append(texts, fmt.Sprintf("%s %s is missing", c.Kind, c.Name))
+		} else {
+			texts = append(texts, fmt.Sprintf("%s %s differs in %s", c.Kind, c.Name, strings.Join(c.fields, ", ")))
+		}
+	}
+	for _, conflict := range p.Conflicts {
+		texts = append(texts, conflict.Error())
+	}
+	return texts
+}
