@@ -126,7 +126,7 @@ func (b *balancer) run(ctx context.Context) {
 		switch {
 		case b.hasWork(img, cfg): // requested operations proceed even with automation off
 			due = start
-		case len(b.epochs) < 2, !config.AutoBalance(cfg) && !b.needsReplicas(img, cfg, growsWithoutBalancing):
+		case len(b.epochs) < 2, !config.AutoBalance(cfg) && !needsReplicas(img, cfg, b.t.disks.Load(), growsWithoutBalancing):
 			b.stats.Store(nil)
 		case img != lastImage || len(b.downSince) > 0 || lastRound.Before(b.settleTime(cfg)):
 			// The plan may differ from the last one: the metadata has changed, or a timer may have expired.
@@ -220,7 +220,7 @@ func (b *balancer) settleTime(cfg config.Lookup) time.Time {
 
 // hasWork reports whether a move is requested or running, or an intent needs an update.
 func (b *balancer) hasWork(img *metadata.Image, cfg config.Lookup) bool {
-	if b.electionDue || b.awaitsRates || img.Rebalance().Running || b.needsReplicas(img, cfg, hasInternalFactor) {
+	if b.electionDue || b.awaitsRates || img.Rebalance().Running || needsReplicas(img, cfg, b.t.disks.Load(), hasInternalFactor) {
 		return true
 	}
 	for r := range img.BrokerIntents() {

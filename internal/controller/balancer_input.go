@@ -224,10 +224,10 @@ func hasInternalFactor(t *metadata.Topic, _ config.Lookup) bool {
 }
 
 // needsReplicas reports whether a matching topic can gain replicas.
-func (b *balancer) needsReplicas(img *metadata.Image, cfg config.Lookup, match func(*metadata.Topic, config.Lookup) bool) bool {
+func needsReplicas(img *metadata.Image, cfg config.Lookup, s *diskStates, match func(*metadata.Topic, config.Lookup) bool) bool {
 	available := 0
-	for broker := range img.DataBrokers() {
-		if isInService(img, broker.ID) && !b.t.disks.Load().isFull(broker) {
+	for b := range img.DataBrokers() {
+		if isInService(img, b.ID) && !s.isFull(b) {
 			available++
 		}
 	}

@@ -49,7 +49,7 @@ func TestInternalTopicRFIsRaised(t *testing.T) {
 		if counts := slices.Sorted(maps.Values(has)); len(counts) > 0 && counts[len(counts)-1]-counts[0] > 1 {
 			t.Errorf("%s brokers: replicas are unbalanced across the other brokers: %v", c.brokers, has)
 		}
-		if internalTopicsNeedReplicas(img, cfg, nil) {
+		if needsReplicas(img, cfg, nil, hasInternalFactor) {
 			t.Errorf("%s brokers, replication factor %s: some topics still have too few replicas", c.brokers, c.factor)
 		}
 		if n := len(img.Topic("orders").Partitions[0].Replicas); n != 1 {
