@@ -44,7 +44,7 @@ func (f *File) readTopics(ctx context.Context, adm client.Client) error {
 	for _, t := range topics {
 		names = append(names, t.Topic)
 	}
-	overrides, err := readOverrides(ctx, adm, names)
+	overrides, err := readOverrides(ctx, adm, names, nil)
 	if err != nil {
 		return err
 	}

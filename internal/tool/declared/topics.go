@@ -167,11 +167,13 @@ func (p *Plan) createPartitions(ctx context.Context, topics []Topic, validateOnl
 // addTopicConfigs plans the changes of the configs of existing topics. A declared value that a topic only inherits is set
 // too, so that it does not follow the brokers' configs.
 func (p *Plan) addTopicConfigs(ctx context.Context, topics []Topic) error {
-	var names []string
+	var names, keys []string
 	for _, t := range topics {
 		names = append(names, t.Name)
+		keys = slices.AppendSeq(keys, maps.Keys(t.Configs))
 	}
-	overrides, err := readOverrides(ctx, p.adm, names)
+	slices.Sort(keys)
+	overrides, err := readOverrides(ctx, p.adm, names, slices.Compact(keys))
 	if err != nil {
 		return err
 	}
@@ -209,15 +211,15 @@ func describeValues(previous, next map[string]string) string {
 	return strings.Join(joinSettings(values), ", ")
 }
 
-// readOverrides returns the configs that are set on each of the topics.
-func readOverrides(ctx context.Context, adm client.Client, topics []string) (map[string]map[string]string, error) {
+// readOverrides returns the configs that are set on each of the topics. Nil keys select all.
+func readOverrides(ctx context.Context, adm client.Client, topics, keys []string) (map[string]map[string]string, error) {
 	overrides := make(map[string]map[string]string)
 	for chunk := range slices.Chunk(topics, batchSize) {
 		var resources []client.ConfigResource
 		for _, name := range chunk {
 			resources = append(resources, client.ConfigResource{Kind: kmsg.ConfigResourceTypeTopic, Name: name})
 		}
-		described, err := client.DescribeConfigs(ctx, adm, resources, nil, false)
+		described, err := client.DescribeConfigs(ctx, adm, resources, keys, false)
 		if err != nil {
 			return nil, err
 		}
