@@ -60,8 +60,10 @@ func StartCluster(tb testing.TB, n int, opts ...Option) *Cluster {
 		}
 		c.Brokers = append(c.Brokers, b)
 	}
-	for _, b := range c.Brokers {
-		b.config["cluster.join"] = strings.Join(join, ",")
+	if n > 1 { // a sole node that has seeds only joins
+		for _, b := range c.Brokers {
+			b.config["cluster.join"] = strings.Join(join, ",")
+		}
 	}
 	if timing.IsVirtual() {
 		tb.Cleanup(func() { time.Sleep(gossipDrainTime) }) // cleanups run in reverse order
