@@ -3,6 +3,8 @@ package jockotest_test
 import (
 	"context"
 	"fmt"
+	"net"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	tool "github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/jockotest"
 	"github.com/travisjeffery/jocko/test/tier"
 )
@@ -21,6 +24,45 @@ func testContext(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	t.Cleanup(cancel)
 	return ctx
+}
+
+func TestClusterOfOne(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := jockotest.StartCluster(t, 1)
+		c.CreateTopic("before", 1)
+		c.Brokers[0].Pause()
+		time.Sleep(settleTime)
+		c.Brokers[0].Resume()
+		c.Brokers[0].Restart()
+		c.CreateTopic("after", 1)
+	})
+}
+
+// In a container, a listener that advertises localhost leads to only one broker.
+func TestAdminWithOneReachableBroker(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := jockotest.StartCluster(t, 3, jockotest.Authorizer("User:ANONYMOUS"))
+		for i, b := range c.Brokers {
+			adm := tool.Wrap(client(t, b, kgo.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
+				if addr != b.Addr() {
+					return nil, &net.OpError{Op: "dial", Net: network, Err: syscall.ECONNREFUSED}
+				}
+				return b.Dial(ctx, network, addr)
+			})))
+			if _, err := adm.CreateTopic(testContext(t), 1, 3, nil, fmt.Sprint("topic-", i)); err != nil {
+				t.Errorf("broker %d: creating a topic: %v", i+1, err)
+			}
+			if _, known, err := tool.DescribeAuthorizer(testContext(t), adm); err != nil || !known {
+				t.Errorf("broker %d: the authorizer is unknown: %v", i+1, err)
+			}
+			if d, err := tool.DescribeCluster(testContext(t), adm); err != nil || d.Controller != d.Quorum.Leader {
+				t.Errorf("broker %d: want the quorum's leader as the controller, got %+v, %v", i+1, d, err)
+			}
+		}
+		time.Sleep(settleTime) // for the requests that lost a failover
+	})
 }
 
 // A client can bootstrap from any broker.

@@ -18,6 +18,7 @@ import (
 //
 //   - Returns the brokers, with their addresses on the request's listener, and the partitions of the requested
 //     topics. A null list (in v0, an empty one) means all topics, and an empty list none.
+//   - The controller ID is that of this broker; see adminBrokerID.
 //   - If the request contains a topic ID, topics given by name are neither returned nor created.
 //   - A missing topic is created with the broker's defaults if both the request and auto.create.topics.enable allow
 //     it. This happens before the response, whereas Kafka responds first and lets the client retry. The request
@@ -41,7 +42,7 @@ func (b *Broker) metadata(ctx context.Context, rq *Request,
 	rq.memory.unlimited = true // a repeated topic is described once
 	img := rq.Image
 	resp := &protocol.MetadataResponse{
-		ControllerId:                int32(b.controllerID(rq)),
+		ControllerId:                int32(b.adminBrokerID(rq)),
 		ClusterAuthorizedOperations: noOperations, Topics: []protocol.MetadataResponseTopic{},
 	}
 	id := img.ClusterID()

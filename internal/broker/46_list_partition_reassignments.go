@@ -39,5 +39,6 @@ func (b *Broker) listPartitionReassignments(ctx context.Context, rq *Request,
 	if len(m.Operation) > 0 {
 		return b.Controller.DescribeOperation(ctx, m)
 	}
-	return controller.ListPartitionReassignments(rq.Image, m)
+	b.Controller.TryCatchUp(ctx) // otherwise a reassignment that another broker has just accepted would appear complete
+	return controller.ListPartitionReassignments(b.image(), m)
 }

@@ -185,8 +185,18 @@ func (b *Broker) image() *metadata.Image { return b.Store.Image() }
 // config returns the broker's configuration under the request's image.
 func (b *Broker) config(rq *Request) *config.Broker { return b.Config(rq.Image) }
 
-// controllerID returns the broker to which a client should send admin requests, or -1 if there is no controller. Clients
-// cannot reach a dedicated controller, so they get a broker that forwards to it, as in Kafka.
+// adminBrokerID returns the broker to which a client should send admin requests, or -1 if there is no controller. Every
+// broker forwards them, and the client may be able to reach only this one.
+func (b *Broker) adminBrokerID(rq *Request) metadata.BrokerID {
+	self := rq.Image.Broker(b.Store.Self())
+	if self == nil || self.Fenced || b.Controller.Active() == metadata.NoLeader {
+		return b.controllerID(rq)
+	}
+	return self.ID
+}
+
+// controllerID returns the active controller, or -1 if there is none. Clients cannot reach a dedicated controller, so they
+// get a broker that forwards to it, as in Kafka.
 func (b *Broker) controllerID(rq *Request) metadata.BrokerID {
 	active := b.Controller.Active()
 	if !rq.Image.IsDedicatedController(active) {

@@ -137,6 +137,15 @@ func (c *Client) catchUp(ctx context.Context, active metadata.BrokerID) error {
 	return c.store.WaitApplied(ctx, resp.Applied)
 }
 
+// TryCatchUp waits for at most a second until the local image has all committed changes. It is for reads that must also
+// work without a controller.
+func (c *Client) TryCatchUp(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	tenant.EndTurn(ctx)
+	_ = c.catchUp(ctx, c.active()) // the caller then serves the last known state
+}
+
 // controllerPollInterval is how often a pending call checks for a controller change.
 const controllerPollInterval = 50 * time.Millisecond
 

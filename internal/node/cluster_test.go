@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/vfs"
@@ -84,4 +85,36 @@ func TestLogFailsDuringStart(t *testing.T) {
 	case <-time.After(testTimeout):
 		t.Error("node is still waiting")
 	}
+}
+
+// A client may start a reassignment on one broker and poll another, whose metadata lags.
+func TestLaggingBrokerListsNewReassignment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := runCluster(t, 3, nil)
+		time.Sleep(time.Minute)
+		controller := s.indexOf(s.nodes[0].controllerClient.Active())
+		lagging := (controller + 1) % 3
+		cl := client(t, s.nodes[controller])
+		if _, err := kadm.NewClient(cl).CreateTopic(testContext(t), 1, 1, nil, "t"); err != nil {
+			t.Fatal(err)
+		}
+		stopped := s.add()
+		s.start(stopped)
+		s.ready(stopped)
+		target := int32(s.nodes[stopped].store.Self())
+		s.kill(stopped, vfs.Written, 1)
+		s.network.Delay(hostAddress(controller), hostAddress(lagging), 100*time.Millisecond)
+		alter := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+		alter.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{
+			Topic: "t", Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{target}}},
+		}}
+		if _, err := alter.RequestWith(testContext(t), cl.SeedBrokers()[0]); err != nil {
+			t.Fatal(err)
+		}
+		to := client(t, s.nodes[lagging]).SeedBrokers()[0]
+		listed, err := kmsg.NewPtrListPartitionReassignmentsRequest().RequestWith(testContext(t), to)
+		if err != nil || len(listed.Topics) != 1 {
+			t.Errorf("got %+v, %v", listed, err)
+		}
+	})
 }

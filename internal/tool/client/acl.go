@@ -123,11 +123,11 @@ func sortACLs(acls []acl.ACL) []acl.ACL {
 // DescribeAuthorizer returns a broker's super.users and allow.everyone.if.no.acl.found. known is false if the client
 // may not read them or the broker hides them, as Apache Kafka does. It fails if a request fails for another reason.
 func DescribeAuthorizer(ctx context.Context, c Client) (a acl.Authorizer, known bool, err error) {
-	brokers, err := c.ListBrokers(ctx)
-	if err != nil || len(brokers) == 0 {
+	id, err := findAdminBroker(ctx, c)
+	if err != nil || id < 0 {
 		return a, false, err
 	}
-	described, err := c.DescribeBrokerConfigs(ctx, brokers[0].NodeID)
+	described, err := c.DescribeBrokerConfigs(ctx, id)
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) || err == nil && (len(described) == 0 || described[0].Err != nil) {
 		return a, false, nil
 	} else if err != nil {

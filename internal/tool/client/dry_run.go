@@ -28,11 +28,11 @@ const ResultPlanned = "planned"
 
 // BrokerConfigIs reports whether a broker has the given value for a config. It is false if the client cannot read it.
 func BrokerConfigIs(ctx context.Context, adm Client, key, value string) bool {
-	brokers, err := adm.ListBrokers(ctx)
-	if err != nil || len(brokers) == 0 {
+	id, err := findAdminBroker(ctx, adm)
+	if err != nil || id < 0 {
 		return false
 	}
-	broker := ConfigResource{kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(brokers[0].NodeID))}
+	broker := ConfigResource{kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(id))}
 	return configValue(ctx, adm, broker, key) == value
 }
 

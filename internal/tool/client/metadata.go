@@ -66,6 +66,20 @@ func requestBrokerMetadata(ctx context.Context, adm Client) (*kmsg.MetadataRespo
 	return req.RequestWith(ctx, adm.AnyBroker())
 }
 
+// findAdminBroker returns the ID of a live broker, or -1. It prefers the one that takes admin requests, which in Jocko
+// is the one that has just responded.
+func findAdminBroker(ctx context.Context, adm Client) (int32, error) {
+	resp, err := requestBrokerMetadata(ctx, adm)
+	if err != nil || len(resp.Brokers) == 0 {
+		return -1, err
+	}
+	ids := convertBrokers(resp).NodeIDs()
+	if slices.Contains(ids, resp.ControllerID) {
+		return resp.ControllerID, nil
+	}
+	return ids[0], nil
+}
+
 func convertBrokers(resp *kmsg.MetadataResponse) (brokers kadm.BrokerDetails) {
 	for _, b := range resp.Brokers {
 		brokers = append(brokers, kadm.BrokerDetail{NodeID: b.NodeID, Host: b.Host, Port: b.Port, Rack: b.Rack})

@@ -125,10 +125,25 @@ func requestQuorumOf(ctx context.Context, adm Client, cluster *Cluster) (*protoc
 	defer cancel()
 	for _, b := range cluster.Brokers {
 		if b.ID == cluster.Controller && !b.Fenced {
-			return requestQuorumFrom(ctx, adm.ToBroker(b))
+			return requestQuorumAt(ctx, adm, b)
 		}
 	}
 	return requestQuorum(ctx, adm) // the controller does not serve clients on this listener
+}
+
+// requestQuorumAt sends DescribeQuorum to the controller. If the connection fails, which it may for this client only,
+// another broker gets a short time to forward the request.
+func requestQuorumAt(ctx context.Context, adm Client, controller Broker) (*protocol.DescribeQuorumResponse, error) {
+	resp, err := requestQuorumFrom(ctx, adm.ToBroker(controller))
+	if !IsConnectionError(err) {
+		return resp, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, outageRetryWindow)
+	defer cancel()
+	if forwarded, forwardErr := requestQuorumFrom(ctx, adm.AnyBroker()); forwardErr == nil {
+		return forwarded, nil
+	}
+	return nil, err
 }
 
 func requestQuorumFrom(ctx context.Context, to kmsg.Requestor) (*protocol.DescribeQuorumResponse, error) {
