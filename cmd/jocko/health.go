@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/travisjeffery/jocko/internal/node"
 )
 
 // adminListenerEnv is the environment variable for admin.listener.
@@ -63,6 +65,10 @@ need no credentials.`,
 
 // adminAddress resolves an admin.listener value to an address to dial. An empty or wildcard host becomes localhost.
 func adminAddress(addr string) string {
+	if addr == "" && isInImage() {
+		moved, _ := os.ReadFile(node.AdminAddressFile) // it usually does not exist
+		addr = string(moved)
+	}
 	addr = cmp.Or(addr, os.Getenv(adminListenerEnv), "127.0.0.1:9680")
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {

@@ -93,6 +93,8 @@ func (f *serverFlags) load(args []string) (kafkaenv.Result, error) {
 	return loaded, err
 }
 
+func isInImage() bool { return os.Getenv(kafkaenv.ImageVariable) == "true" }
+
 // isLocalHost reports whether a host name resolves only to addresses of this host.
 func isLocalHost(name string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
@@ -157,7 +159,7 @@ func (s *serverRun) run(ctx context.Context, loaded kafkaenv.Result) error {
 	if jockoKeys := config.JockoOnlyKeys(s.static); len(jockoKeys) > 0 {
 		s.logger.Info("configs specific to Jocko are set", "keys", strings.Join(jockoKeys, ","))
 	}
-	env := node.Env{FirstUsers: loaded.Users}
+	env := node.Env{FirstUsers: loaded.Users, IsLocal: isLocalHost, InImage: isInImage()}
 	resources, err := loadDeclared(loaded)
 	if err != nil {
 		return err

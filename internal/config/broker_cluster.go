@@ -19,7 +19,7 @@ var (
 	})}
 	ClusterListener = Text{declare(Brokers, Key{
 		Name: "cluster.listener", Type: TypeString, Null: true, Importance: Medium, JockoOnly: true,
-		Doc: "Address (host:port) to listen on for inter-node RPC. Defaults to the host of the inter-broker listener and the next port that no client listener uses (9093). With controller.quorum.voters it is the controller listener; a node that is only a broker takes the controllers' port or, if it may share a controller's host, its inter-broker port plus 1000.",
+		Doc: "Address (host:port) to listen on for inter-node RPC. Defaults to the host of the inter-broker listener and the next port that no client listener uses (9093). With controller.quorum.voters it is the controller listener; a node that is only a broker takes the controllers' port or, if it may share a controller's host, its inter-broker port plus 1000. Such a broker, or a container, takes its inter-broker port plus 1234 if another node on its host needs the default.",
 	})}
 	ClusterAdvertisedHost = Text{declare(Brokers, Key{
 		Name: "cluster.advertised.host", Type: TypeString, Null: true, Importance: Medium, JockoOnly: true,
@@ -86,6 +86,9 @@ type Cluster struct {
 	Tunnel bool
 	// Expect is the number of nodes that bootstrap a cluster, or 0 if this node only joins.
 	Expect int
+	// SpareListen and SpareGossip replace Listen and Gossip where another node on the host needs those. They follow from the
+	// inter-broker port, which no other node has. Their ports are 0 if the address was configured.
+	SpareListen, SpareGossip Endpoint
 }
 
 // ParseCluster parses the cluster keys. It returns nil for a standalone node, which sets none of them and lists no
@@ -99,6 +102,7 @@ func ParseCluster(l Lookup, clients *Endpoints) (*Cluster, error) {
 		return nil, err
 	}
 	tunnel := derived != nil && canTunnel(l)
+	given := l
 	l = withDefaults{l, derived}
 	if RoleOf(l) == Combined && !slices.ContainsFunc([]*Key{
 		ClusterListener.Key, SerfListener.Key, ClusterJoin.Key, ClusterBootstrapExpect.Key,
@@ -130,6 +134,9 @@ func ParseCluster(l Lookup, clients *Endpoints) (*Cluster, error) {
 	if SerfListener.In(l) == "" {
 		c.Gossip.Port = nextUnusedPort(c.Gossip.Port, append(slices.Clip(clients.Listen), c.Listen))
 	}
+	if len(clients.Listen) > 0 && (derived == nil || RoleOf(l) == BrokerOnly) { // a quorum's list fixes its members' ports
+		c.deriveSpares(given, clients)
+	}
 	if c.Advertised == "" {
 		c.Advertised = c.Listen.Host
 	}
@@ -137,6 +144,21 @@ func ParseCluster(l Lookup, clients *Endpoints) (*Cluster, error) {
 		c.Advertised = OwnHostname
 	}
 	return c, c.checkSecret(l)
+}
+
+// sparePortOffset is the distance of the spare ports from the inter-broker port. It is not round, because the distances
+// between the client ports of one host are.
+const sparePortOffset = 1234
+
+// deriveSpares sets the spare of each inter-node address that l does not configure.
+func (c *Cluster) deriveSpares(l Lookup, clients *Endpoints) {
+	port := clients.Listen[clients.InterBrokerIndex()].Port
+	if ClusterListener.In(l) == "" {
+		c.SpareListen = Endpoint{Host: c.Listen.Host, Port: nextUnusedPort(offsetPort(port, sparePortOffset), clients.Listen)}
+	}
+	if SerfListener.In(l) == "" {
+		c.SpareGossip = Endpoint{Host: c.Gossip.Host, Port: nextUnusedPort(offsetPort(port, -sparePortOffset), clients.Listen)}
+	}
 }
 
 // parseClusterListener parses cluster.listener. Its default follows from the inter-broker listener, or is the controller

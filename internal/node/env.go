@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/replica"
@@ -38,6 +39,10 @@ type Env struct {
 	DialSource DialFunc
 	// LookupIP resolves the host names in configs, like net.Resolver.LookupNetIP.
 	LookupIP func(ctx context.Context, network, host string) ([]netip.Addr, error)
+	// IsLocal reports whether a host name resolves only to this host. By default, only loopback does.
+	IsLocal func(host string) bool
+	// InImage is set in Jocko's container image, whose configurations do not choose the ports that Kafka lacks.
+	InImage bool
 	// Calls wraps the caller that components use for inter-node RPCs.
 	Calls func(rpc.Caller) rpc.Caller
 	// Fetches wraps the fetcher that followers use.
@@ -94,6 +99,9 @@ func (e Env) withDefaults() Env {
 	}
 	if e.LookupIP == nil {
 		e.LookupIP = net.DefaultResolver.LookupNetIP
+	}
+	if e.IsLocal == nil {
+		e.IsLocal = config.IsLoopback
 	}
 	if e.Calls == nil {
 		e.Calls = func(caller rpc.Caller) rpc.Caller { return caller }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"net"
 	"strconv"
@@ -11,6 +12,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/ops"
 	"github.com/travisjeffery/jocko/internal/server"
+	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // serveOps starts the admin endpoint. It starts first and stops last, so that monitoring can tell a long recovery
@@ -51,6 +53,34 @@ func (n *Node) serveOps(comps *components) error {
 	}
 	n.addIPv6Loopback(n.ops.Addr(), n.ops.AddAddress)
 	comps.add("admin", n.ops.Run, nil)
+	return n.recordAdminAddress(addr)
+}
+
+const (
+	// imageAdminListener is the value of admin.listener in the container image's own environment.
+	imageAdminListener = ":9680"
+	// AdminAddressFile exists in a container whose admin endpoint has left the image's port, and holds its address.
+	// Without it, the container's health check would probe another node.
+	AdminAddressFile = "/tmp/jocko-admin-address"
+)
+
+func (n *Node) hasImageAdminListener() bool {
+	return n.env.InImage && config.AdminListener.In(n.static) == imageAdminListener
+}
+
+// recordAdminAddress updates AdminAddressFile in a container.
+func (n *Node) recordAdminAddress(addr string) error {
+	if !n.hasImageAdminListener() {
+		return nil
+	}
+	if addr == imageAdminListener {
+		_ = n.env.FS.Remove(AdminAddressFile) // it exists only if an earlier run could write it
+		return nil
+	}
+	if err := vfs.WriteAtomic(n.env.FS, AdminAddressFile, []byte(addr)); err != nil {
+		return fmt.Errorf("the default port of admin.listener is in use, and the health check cannot learn another: %w. "+
+			"Set JOCKO_ADMIN_LISTENER", err)
+	}
 	return nil
 }
 
@@ -83,7 +113,7 @@ func (n *Node) secureOps(comps *components, opt *ops.Options) error {
 // adminPortRetries returns how many ports after the default the admin endpoint may try. Nodes on one machine need a
 // port each. An explicit address is never replaced.
 func adminPortRetries(n *Node) int {
-	if config.AdminListener.IsSet(n.static) {
+	if config.AdminListener.IsSet(n.static) && !n.hasImageAdminListener() {
 		return 0
 	}
 	return 20

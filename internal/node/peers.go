@@ -32,6 +32,7 @@ type peers struct {
 	secretFile *secretFile // nil without cluster.secret.file
 	listener   net.Listener
 	gossip     memberlist.Transport
+	seedPort   net.Listener // see bindSeedPort; may be nil
 
 	formerClusterID string // cluster ID stored in the directories, or ""
 	noStoredID      bool   // no directory had a node ID at startup
@@ -44,32 +45,6 @@ type peers struct {
 	probeRequests chan struct{} // signaled when the metadata log's leader may be dead
 	stopTransport func() error  // nil before runTransport
 	session       atomic.Pointer[controller.Session]
-}
-
-// bind opens the inter-node RPC and gossip listeners.
-func (p *peers) bind(comps *components) (err error) {
-	if p.n.peers == nil {
-		return nil
-	}
-	if p.listener, err = p.n.env.Listen("tcp", p.conf.Listen.Addr()); err != nil {
-		return fmt.Errorf("cluster.listener: %w", err)
-	}
-	comps.add("cluster listener", nil, func() error {
-		if err := p.listener.Close(); !errors.Is(err, net.ErrClosed) {
-			return err
-		}
-		return nil
-	})
-	if p.gossip, err = p.n.env.Gossip(p.conf.Gossip.Addr()); err != nil {
-		return fmt.Errorf("serf.listener: %w", err)
-	}
-	comps.add("gossip", nil, func() error {
-		if p.serf != nil {
-			return nil // Serf has shut down the transport
-		}
-		return serf.CloseUnused(p.gossip)
-	})
-	return nil
 }
 
 // credentials returns the credentials for mutual authentication with other nodes.
@@ -231,7 +206,8 @@ func (p *peers) startMembership(comps *components) error {
 	ip := serf.AdvertiseIP(host, p.gossip, p.n.env.Logger)
 	p.serf, err = serf.Start(serf.Options{
 		Transport: p.gossip, Streams: p.transport.GossipStreams(), AdvertiseIP: ip, Keys: gossipKeys(p.secrets),
-		Join: p.conf.Join, MaxConnections: unauthenticatedPeers(p.n.env.Files, 256), Reporter: p.n.newReporter(),
+		Join: p.conf.Join, SeedListener: p.seedPort,
+		MaxConnections: unauthenticatedPeers(p.n.env.Files, 256), Reporter: p.n.newReporter(),
 		Self: serf.Node{
 			Directory: p.self.Directory, ID: int32(p.n.store.Self()),
 			// A restarted member must be recognizable as one even while its cluster has no quorum.

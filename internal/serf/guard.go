@@ -84,6 +84,9 @@ func newGuard(o Options, keyring *memberlist.Keyring, logger *log.Logger) *guard
 	g.ctx, g.stop = context.WithCancel(context.Background())
 	g.tasks.Go(g.forwardPackets)
 	g.tasks.Go(g.acceptStreams)
+	if o.SeedListener != nil {
+		g.tasks.Go(func() { g.acceptJoins(o.SeedListener) })
+	}
 	return g
 }
 
@@ -134,10 +137,27 @@ func (g *guard) acceptStreams() {
 		case <-g.ctx.Done():
 			return
 		case nc := <-g.Transport.StreamCh():
-			if conn, err := g.limiter.AdmitConn(g.ctx, ListenerName, nc); err == nil {
-				g.tasks.Go(func() { g.forwardStream(conn) })
-			}
+			g.admit(nc)
 		}
+	}
+}
+
+// acceptJoins serves Options.SeedListener until Shutdown.
+func (g *guard) acceptJoins(l net.Listener) {
+	context.AfterFunc(g.ctx, func() { _ = l.Close() })
+	for g.ctx.Err() == nil {
+		nc, err := l.Accept()
+		if err != nil {
+			time.Sleep(joinBackoff.Min) // the process may be out of file descriptors
+			continue
+		}
+		g.admit(nc)
+	}
+}
+
+func (g *guard) admit(nc net.Conn) {
+	if conn, err := g.limiter.AdmitConn(g.ctx, ListenerName, nc); err == nil {
+		g.tasks.Go(func() { g.forwardStream(conn) })
 	}
 }
 

@@ -35,6 +35,9 @@ type Options struct {
 	Transport memberlist.Transport
 	// Streams carries the gossip for nodes with Node.Tunnel, and is closed by Serf.
 	Streams Streams
+	// SeedListener, if not nil, accepts further streams for Transport, and is closed with it. A node that joins there learns
+	// Transport's address.
+	SeedListener net.Listener
 	// AdvertiseIP is the address at which peers reach this node. If nil, it is Transport's listen address or the
 	// host's private address.
 	AdvertiseIP net.IP
