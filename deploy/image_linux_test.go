@@ -263,6 +263,8 @@ func checkTools(t *testing.T, dir string) {
 		"kafka-topics --create --delete --topic orders":                 "cannot be combined",
 		"kafka-configs --alter --user= --add-config a=1":                "--user needs a value",
 		"kafka-configs --alter --topic orders --add-config a=1,b":       "must have the form",
+		"kafka-topics --describe --topic absent":                        "UNKNOWN_TOPIC_OR_PARTITION",
+		"kafka-storage format --add-scram x":                            "--add-scram is not supported",
 		"kafka-acls --remove --topic private":                           "--remove is not supported",
 		"kafka-console-consumer --topic orders --property print.x=true": "print.x is not supported",
 		"kafka-console-consumer --topic a/b --timeout-ms 60000":         "a/b",
@@ -342,7 +344,12 @@ func checkTestcontainers(t *testing.T, dir string) {
 	for name, module := range map[string]struct{ script, log string }{
 		"Java":           {"/etc/kafka/docker/run", "Transitioning from RECOVERY to RUNNING"},
 		"Java Confluent": {"/etc/confluent/docker/run", "Transitioning from RECOVERY to RUNNING"},
-		"Go and Python":  {"set -e; " + format, "Kafka Server started"},
+		".NET":           {"KAFKA_ADVERTISED_LISTENERS+=,; /etc/confluent/docker/run", "[KafkaServer id=1] started"},
+		"Kafka's scripts": {
+			`set -e; file=/opt/kafka/config/server.properties; kafka-storage.sh format -t "$(kafka-storage.sh random-uuid)" -c $file
+			/opt/kafka/bin/kafka-server-start.sh $file --override num.partitions=1`, "Kafka Server started",
+		},
+		"Go and Python": {"set -e; " + format, "Kafka Server started"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := &container{Ports: []string{"32768:9092"}, Environment: variables{

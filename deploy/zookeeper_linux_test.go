@@ -89,14 +89,23 @@ func checkSeveralZooKeeperBrokers(t *testing.T, dir string) {
 		t.Errorf("a second broker has served clients:\n%s", log)
 	}
 
-	// The advice of the error forms one cluster.
+	// The advice of the error forms one cluster, whatever the ports.
 	b.process.stop(t)
 	run(t, "sh", "-c", "rm -r $0/volumes/*/*", dir)
-	for _, c := range f.Services {
+	brokers := []*container{late, a, b}
+	for i, c := range brokers {
+		c.Environment["KAFKA_ADVERTISED_LISTENERS"] = fmt.Sprintf("PLAINTEXT://%s:%d9092,HOST://localhost:909%d", c.name, i+1, i)
+		c.Environment["KAFKA_LISTENER_SECURITY_PROTOCOL_MAP"] = "PLAINTEXT:PLAINTEXT,HOST:PLAINTEXT"
 		c.Environment["JOCKO_CLUSTER_JOIN"] = "a,b,late"
 		c.Environment["JOCKO_CLUSTER_BOOTSTRAP_EXPECT"] = "3"
 		c.Environment["JOCKO_CLUSTER_SECRET"] = "a-secret-for-this-test-only"
 	}
 	f.up()
-	mustOutput(t, late.command("cub", "kafka-ready", "-b", "a:9092", "3", "60"))
+	mustOutput(t, late.command("cub", "kafka-ready", "-b", "late:19092", "3", "60"))
+
+	// On the listener for the host, each container reaches only its own broker.
+	for i, c := range brokers {
+		topics := fmt.Sprintf("kafka-topics --bootstrap-server localhost:909%d --topic %s", i, c.name)
+		mustOutput(t, c.command("bash", "-ec", "set -o pipefail; $0 --create --partitions 3; $0 --describe | grep 'PartitionCount: 3'", topics))
+	}
 }

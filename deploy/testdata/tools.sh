@@ -18,10 +18,13 @@ lacks() {
 [[ $(kafka-broker-api-versions "${at[@]}" | grep -c 'id: ') == 1 ]]
 prints '^[a-z0-9.]+:[0-9]+ \(id: 1 rack: null' kafka-broker-api-versions
 
-kafka-topics "${at[@]}" --create --topic orders --replica-assignment 1
-kafka-topics "${at[@]}" --create --if-not-exists --topic orders --partitions 1 --replication-factor 1
+prints '^Created topic orders\.$' kafka-topics --create --topic orders --replica-assignment 1
+lacks 'Created' kafka-topics --create --if-not-exists --topic orders --partitions 1 --replication-factor 1
 kafka-topics "${at[@]}" --create --topic scratch --replica-assignment 1,1
 kafka-topics "${at[@]}" --alter --topic scratch --partitions 3
+prints $'^Topic: scratch\tTopicId: .*\tPartitionCount: 3\tReplicationFactor: 1\tConfigs: ' kafka-topics --describe --topic scratch
+prints $'^\tTopic: scratch\tPartition: 2\tLeader: 1\tReplicas: 1\tIsr: 1' kafka-topics --describe
+prints '[0-9]' kafka-topics --version
 kafka-topics "${at[@]}" --delete --if-exists --topic scratch
 
 kafka-configs "${at[@]}" --alter --entity-type topics --entity-name orders --add-config 'cleanup.policy=[compact,delete],retention.ms=7654321'
@@ -50,6 +53,8 @@ prints 'User:dave' kafka-acls --list --cluster
 printf 'a:1\nb:2\n' | kafka-console-producer "${at[@]}" --topic orders --property parse.key=true --property key.separator=:
 echo 3 | kafka-console-producer "${at[@]}" --topic orders
 prints $'^null\t3$' kafka-console-consumer --topic orders --from-beginning --max-messages 3 --property print.key=true
+prints $'^CreateTime:[0-9]+\tb\t2$' kafka-console-consumer --topic orders --partition 0 --offset 1 --max-messages 1 \
+  --property print.timestamp=true --property print.key=true
 lacks '^[123]$' kafka-console-consumer --topic later --timeout-ms 3000
 kafka-topics "${at[@]}" --alter --if-exists --topic absent --partitions 2
 lacks '^[123]$' kafka-console-consumer --topic orders --timeout-ms 3000

@@ -186,8 +186,8 @@ func (l *loader) translateVariables() error {
 	errs := []error{l.readFileVariables(), l.checkJavaOptions()}
 	var plain []config.Setting
 	for _, name := range l.sortedNames() {
-		value := l.vars[name]
 		key := keyOf(name)
+		value := trimValue(key, l.vars[name])
 		switch {
 		case l.inImage && value != "" && commandVariable.MatchString(name):
 			errs = append(errs, fmt.Errorf("%s is not supported: set the value itself", name))
@@ -218,6 +218,17 @@ func (l *loader) translateVariables() error {
 	}
 	l.settings = append(l.settings, plain...) // As in Bitnami's image, KAFKA_X overrides KAFKA_CFG_X.
 	return errors.Join(errs...)
+}
+
+// trimValue removes stray characters that some of the images tolerate.
+func trimValue(key, value string) string {
+	switch key {
+	case config.Listeners.Name, config.AdvertisedListeners.Name, "listener.security.protocol.map":
+		return strings.TrimRight(value, ", ") // Testcontainers for .NET appends a list that may be empty
+	case config.ClusterID.Name:
+		return strings.Trim(value, `"'`) // Compose keeps the quotes of NAME="value"
+	}
+	return value
 }
 
 // unescapeValue interprets backslashes as in a properties file, because that is where the images write the value.

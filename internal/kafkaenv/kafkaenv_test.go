@@ -104,6 +104,10 @@ func TestLoad(t *testing.T) {
 		want      string // lines of the outcome; one that starts with "error: " may be any part of the error
 	}{
 		{
+			"stray characters", image + `KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://a:1, CLUSTER_ID="abc"`, nil,
+			"advertised.listeners=PLAINTEXT://a:1\nlisteners=PLAINTEXT://:1\ncluster.id=abc",
+		},
+		{
 			"escapes", image + `KAFKA_LISTENERS=A_B-C://:1 KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=A_B-C:SSL ` +
 				`KAFKA_LISTENER_NAME_A__B___C_SSL_CLIENT_AUTH=required KAFKA_BROKER_RACK=a\\b\u0063`, nil,
 			"listener.name.a_b-c.ssl.client.auth=required\nbroker.rack=a\\bc",
