@@ -3,6 +3,9 @@ package certs
 import (
 	"bytes"
 	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
 	"errors"
 	"io"
 	"log/slog"
@@ -241,6 +244,35 @@ func writeFile(t *testing.T, path string, data []byte) {
 	t.Helper()
 	if err := os.WriteFile(path, data, 0o600); err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestClientCertificateMustPermitLogins(t *testing.T) {
+	p := newPKI(t)
+	s := must(newServer(p.cfg, io.Discard))
+	keyUsage := asn1.ObjectIdentifier{2, 5, 29, 15}
+	certType := asn1.ObjectIdentifier{2, 16, 840, 1, 113730, 1, 1}
+	for name, tc := range map[string]struct {
+		id       asn1.ObjectIdentifier
+		bits     byte
+		admitted bool
+	}{
+		"unrestricted":              {asn1.ObjectIdentifier{1, 2, 3}, 0, true},
+		"signatures and encryption": {keyUsage, 0xa0, true},
+		"encryption":                {keyUsage, 0x20, false},
+		"non-repudiation":           {keyUsage, 0x40, false},
+		"no usage":                  {keyUsage, 0, false},
+		"client and server":         {certType, 0xc0, true},
+		"server":                    {certType, 0x40, false},
+	} {
+		value := must(asn1.Marshal(asn1.BitString{Bytes: []byte{tc.bits}, BitLength: 8}))
+		issued := must(generate(&x509.Certificate{
+			Subject: pkix.Name{CommonName: "a"}, NotAfter: time.Now().Add(time.Hour),
+			ExtraExtensions: []pkix.Extension{{Id: tc.id, Value: value}},
+		}, p.Authority))
+		if _, err := connect(t, s, p.client(issued.KeyPair)); (err == nil) != tc.admitted {
+			t.Errorf("%s: got %v, want admitted=%v", name, err, tc.admitted)
+		}
 	}
 }
 

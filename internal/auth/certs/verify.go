@@ -111,8 +111,35 @@ func (v *verifier) verifyClient(state tls.ConnectionState) error {
 	if len(state.PeerCertificates) == 0 {
 		return nil
 	}
-	_, err := v.verify(state.PeerCertificates, x509.ExtKeyUsageClientAuth, "")
-	return err
+	presented := state.PeerCertificates
+	if _, err := v.verify(presented, x509.ExtKeyUsageClientAuth, ""); err != nil {
+		return err
+	}
+	if err := checkClientUsage(presented[0]); err != nil {
+		return &tls.CertificateVerificationError{UnverifiedCertificates: presented, Err: explainRejection(presented, err)}
+	}
+	return nil
+}
+
+// clientUsages are the extensions, by OID, that Java checks in a client's certificate and package x509 ignores. The first
+// bit of each permits authentication.
+var clientUsages = map[string]struct{ extension, firstBit string }{
+	"2.5.29.15":             {"keyUsage", "digitalSignature"},
+	"2.16.840.1.113730.1.1": {"nsCertType", "client"},
+}
+
+func checkClientUsage(leaf *x509.Certificate) error {
+	for _, e := range leaf.Extensions {
+		usage, restricts := clientUsages[e.Id.String()]
+		if !restricts {
+			continue
+		}
+		var bits asn1.BitString
+		if _, err := asn1.Unmarshal(e.Value, &bits); err != nil || bits.At(0) == 0 {
+			return fmt.Errorf("its %s does not permit client authentication: reissue it with %q", usage.extension, usage.firstBit)
+		}
+	}
+	return nil
 }
 
 // explainRejection adds the certificate's name and, for what Java would accept, the fix.
