@@ -1,9 +1,11 @@
 package sharepartition
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -68,11 +70,11 @@ func (w *deadLetterWriter) write(spans []span) error {
 	defer w.source.close()
 	for _, s := range spans {
 		for offset := s.first; offset <= s.last; offset++ {
-			key, value, err := w.readOriginal(&w.source, record.Offset(offset))
+			original, err := w.readOriginal(&w.source, record.Offset(offset))
 			if err != nil {
 				return err
 			}
-			if err := w.addRecord(key, value, w.buildHeaders(offset, s)); err != nil {
+			if err := w.addRecord(original, w.buildHeaders(offset, s)); err != nil {
 				return err
 			}
 		}
@@ -80,9 +82,9 @@ func (w *deadLetterWriter) write(spans []span) error {
 	return w.flushBatch()
 }
 
-// readOriginal returns the key and value for a dead letter. It retries a failed read until the partition is closed or
+// readOriginal returns the record that a dead letter copies. It retries a failed read until the partition is closed or
 // the group no longer copies records.
-func (w *deadLetterWriter) readOriginal(source *sourceReader, offset record.Offset) (key, value []byte, err error) {
+func (w *deadLetterWriter) readOriginal(source *sourceReader, offset record.Offset) (original record.Record, err error) {
 	p := w.partition
 	m := p.manager
 	logged := false
@@ -91,7 +93,7 @@ func (w *deadLetterWriter) readOriginal(source *sourceReader, offset record.Offs
 		if !config.GroupErrorsDeadletterqueueCopyRecordEnable.In(m.lookupOf(p.key.Group)) {
 			return false, nil
 		}
-		key, value, err = source.read(offset)
+		original, err = source.read(offset)
 		if err == nil || p.isClosed() {
 			return false, err
 		}
@@ -102,7 +104,7 @@ func (w *deadLetterWriter) readOriginal(source *sourceReader, offset record.Offs
 		}
 		return true, err
 	})
-	return key, value, err
+	return original, err
 }
 
 func (w *deadLetterWriter) topicConfig() config.Lookup {
@@ -134,8 +136,19 @@ func (w *deadLetterWriter) buildHeaders(offset int64, s span) (headers []record.
 }
 
 // addRecord adds a record to the batch, after sending that if it is full. A record that is too large for the queue
-// keeps only its headers.
-func (w *deadLetterWriter) addRecord(key, value []byte, headers []record.Header) error {
+// keeps only errorHeaders, which otherwise replace the original's headers of the same names (KAFKA-21197).
+func (w *deadLetterWriter) addRecord(original record.Record, errorHeaders []record.Header) error {
+	key, value := original.Key, original.Value
+	var headers []record.Header
+	for h := range original.Headers() {
+		if len(headers) > w.maxBytes/2 { // it cannot fit, and a compressed record can have millions more
+			break
+		}
+		if !slices.ContainsFunc(errorHeaders, func(e record.Header) bool { return bytes.Equal(e.Key, h.Key) }) {
+			headers = append(headers, h)
+		}
+	}
+	headers = append(headers, errorHeaders...)
 	if w.builder.SizeWith(key, value, headers...) > w.maxBytes {
 		if err := w.flushBatch(); err != nil {
 			return err
@@ -143,6 +156,7 @@ func (w *deadLetterWriter) addRecord(key, value []byte, headers []record.Header)
 	}
 	if w.builder.SizeWith(key, value, headers...) > w.maxBytes {
 		key, value = nil, nil
+		headers = errorHeaders
 	}
 	w.builder.Append(w.partition.manager.options.Now().UnixMilli(), key, value, headers...)
 	return nil
@@ -258,21 +272,21 @@ type sourceReader struct {
 	end     record.Offset                                                       // of the open batch, exclusive
 }
 
-// read returns a record's key and value, which are valid until the next call. They are nil if the record was deleted.
+// read returns a record, which is valid until the next call. It is empty if the record was deleted.
 // A failed read may be retried.
-func (r *sourceReader) read(offset record.Offset) (key, value []byte, err error) {
+func (r *sourceReader) read(offset record.Offset) (original record.Record, err error) {
 	if offset >= r.end {
 		r.close()
 		data, _, err := r.readLog(nil, offset) // one batch
 		if errors.Is(err, protocol.ErrOffsetOutOfRange) {
-			return nil, nil, nil
+			return record.Record{}, nil
 		}
 		if err != nil || len(data) == 0 {
-			return nil, nil, err
+			return record.Record{}, err
 		}
 		b, _, err := record.Next(data)
 		if err != nil || b.IsControl() {
-			return nil, nil, err
+			return record.Record{}, err
 		}
 		r.records = record.Read(b, record.NoLimits)
 		r.end = b.NextOffset()
@@ -281,14 +295,14 @@ func (r *sourceReader) read(offset record.Offset) (key, value []byte, err error)
 		if !r.records.Next() {
 			err := r.records.Err()
 			r.close()
-			return nil, nil, err
+			return record.Record{}, err
 		}
 		r.current = r.records.Record()
 	}
 	if r.current.Offset != offset {
-		return nil, nil, nil
+		return record.Record{}, nil
 	}
-	return r.current.Key, r.current.Value, nil
+	return *r.current, nil
 }
 
 func (r *sourceReader) close() {

@@ -78,7 +78,7 @@ func TestSourceReaderReportsErrors(t *testing.T) {
 		protocol.ErrOffsetOutOfRange: nil, protocol.ErrKafkaStorageError: protocol.ErrKafkaStorageError,
 	} {
 		r := sourceReader{readLog: func([]byte, record.Offset) ([]byte, record.Offset, error) { return nil, 0, readErr }}
-		if _, _, err := r.read(0); !errors.Is(err, want) {
+		if _, err := r.read(0); !errors.Is(err, want) {
 			t.Errorf("after %v: got %v, want %v", readErr, err, want)
 		}
 	}

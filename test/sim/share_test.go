@@ -325,6 +325,36 @@ func (f shareFixture) expectEnd(topic string, want int64) {
 	}
 }
 
+// A copy has the original's headers, unless they make it too large for the queue (KAFKA-21197).
+func TestDeadLettersKeepHeadersKafka21197(t *testing.T) {
+	t.Parallel()
+	withShareGroup(t, 1, 1, nil, func(t *testing.T, f shareFixture) {
+		f.configureGroup(config.Map{"errors.deadletterqueue.topic.name": "dlq.jobs", "errors.deadletterqueue.copy.record.enable": "true"})
+		topic := f.createTopic("jobs", 1, 1, nil)
+		f.createTopic("dlq.jobs", 1, 1, config.Map{"errors.deadletterqueue.group.enable": "true", "max.message.bytes": "1000"})
+		f.initialize(topic, 1, 0)
+		a := f.newMember("a", f.Machines[0], topic)
+		queue := f.Client(f.Machines, kgo.ConsumeTopics("dlq.jobs"))
+		defer queue.Close()
+		for i, want := range []string{"[{type order} {trace } {__dlq.errors.topic jobs}]", "[{__dlq.errors.topic jobs}]"} {
+			chaos.Must(t, f.client.ProduceSync(t.Context(), &kgo.Record{Topic: "jobs", Headers: []kgo.RecordHeader{
+				{Key: "type", Value: []byte("order")},
+				{Key: "__dlq.errors.topic", Value: []byte("earlier")},
+				{Key: "trace", Value: make([]byte, 1000*i)},
+			}}).FirstErr())
+			a.expect("[]", ackReject, a.expect(fmt.Sprintf("[{%d %d 1}]", i, i), 0, nil))
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			letters := queue.PollFetches(ctx)
+			cancel()
+			chaos.Must(t, letters.Err())
+			headers := letters.Records()[0].Headers
+			if got := fmt.Sprintf("%s", headers[:len(headers)-5]); got != want {
+				t.Errorf("the headers of dead letter %d start with %s, want %s", i, got, want)
+			}
+		}
+	})
+}
+
 // A group config must not grant writes to a topic that is not meant to be a dead-letter queue.
 func TestDeadLetterQueueNeedsPrefixAndOptIn(t *testing.T) {
 	t.Parallel()
