@@ -192,7 +192,7 @@ func (b *Broker) Start() {
 
 // env returns the environment for one run, and its kill switch if it has one.
 func (b *Broker) env() (node.Env, *killSwitch) {
-	env := node.Env{Logger: b.logger, FirstUsers: b.users, DialSource: b.Dial}
+	env := node.Env{Logger: b.logger, FirstUsers: b.users, DialSource: b.Dial, SkipTxnFlushes: true}
 	if b.memory == nil && b.host == nil && b.loopback == nil {
 		return env, nil // unwrapped OS files allow sendfile
 	}

@@ -44,6 +44,7 @@ func (c *devCluster) launch(ctx context.Context, static config.Map, notices []co
 	bound := make(chan string, 1)
 	n, err := s.newNode(node.Env{
 		SkipControlledShutdown: true,
+		SkipTxnFlushes:         true,
 		Gossip: func(addr string) (memberlist.Transport, error) {
 			transport, err := serf.Listen(addr, s.logger)
 			if err != nil {

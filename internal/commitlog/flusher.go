@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // flushKind is the set of flushes requested for a log.
@@ -24,6 +25,8 @@ const (
 	flushBytes = 32 << 20
 	// flushWorkers is the number of concurrent flushes per log directory.
 	flushWorkers = 4
+	// flushRetryDelay separates the attempts to flush a log whose disk has no space for its indexes.
+	flushRetryDelay = time.Second
 )
 
 // flusher flushes the logs of one log directory in the background. Requests for a queued log are coalesced, because
@@ -132,11 +135,13 @@ func (f *flusher) work(ctx context.Context) {
 	}
 }
 
-// serve performs the requested flushes. It ignores errors, which the flush has already handled.
+// serve performs the requested flushes. The flush itself reports its errors.
 func (f *flusher) serve(l *Log, kind flushKind) {
 	if kind&flushData != 0 {
 		began := time.Now()
-		_ = l.flushData()
+		if err := l.flushData(); vfs.IsNoSpace(err) && l.Err() == nil { // commits wait for it, and no append may follow
+			f.requestAfter(l, flushRetryDelay)
+		}
 		l.mu.Lock()
 		isAwaited := l.cfg.Durable() && !l.isReplicating // a follower may be flushing its own catch-up
 		l.mu.Unlock()
@@ -211,6 +216,13 @@ func (d *deadlines) Pop() any {
 type flushWaiter struct {
 	offset record.Offset
 	done   chan struct{} // closed when offset is flushed or the log fails
+}
+
+// RequestFlush starts to flush the records appended so far, without waiting. Owner.Flushed reports the completion.
+func (l *Log) RequestFlush() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.dir.flusher.request(l, flushData)
 }
 
 // WaitFlushed requests a flush and blocks until all records below o are durable. It returns ctx.Err() if ctx ends

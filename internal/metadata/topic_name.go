@@ -37,8 +37,11 @@ func isTopicNameByte(c byte) bool {
 // CollisionKey returns the same key for names that collide in Kafka's metric names. Two topics must not share a key.
 func CollisionKey(name string) string { return strings.ReplaceAll(name, ".", "_") }
 
+// TransactionTopic is the transaction coordinator's topic.
+const TransactionTopic = "__transaction_state"
+
 // IsInternal reports whether name is a coordinator's internal topic.
 func IsInternal(name string) bool {
-	return name == "__consumer_offsets" || name == "__transaction_state" ||
+	return name == "__consumer_offsets" || name == TransactionTopic ||
 		name == "__share_group_state"
 }

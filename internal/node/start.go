@@ -173,7 +173,7 @@ func (n *Node) build(comps *components) {
 	options := replica.Options{
 		Store: n.store, Dirs: n.dirs, Broker: n.brokerConfig, Metrics: n.metrics, Logger: logger,
 		TailRing: bufferSize(n.env.Memory, 32, config.LogTailCacheBytes, n.static),
-		MaxLag:   config.ReplicaLagTimeMaxMs.In(n.static),
+		MaxLag:   config.ReplicaLagTimeMaxMs.In(n.static), SkipTxnFlushes: n.env.SkipTxnFlushes,
 	}
 	_, session := config.BrokerSession(n.static)
 	if n.peers != nil {

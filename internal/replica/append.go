@@ -108,6 +108,9 @@ func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOption
 		out.AppendTime = a.MaxTimestamp // regardless of message.timestamp.type
 	} else {
 		p.replicas.ring.push(&p.tail, a.Generation, a.First, a.Last, v.Bytes, frame)
+		if record.Batch(v.Bytes).IsTransactional() {
+			l.txnEnd = a.Last + 1
+		}
 		l.recordAppend(p, a.First)
 		p.advanceHighWatermarkLocked(l)
 		p.Traffic.MessagesIn.Add(v.Records)

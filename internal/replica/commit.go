@@ -73,7 +73,7 @@ func (p *Partition) removeWaitLocked(w *wait) {
 }
 
 // AwaitCommitted blocks until an append with AllISR or Await set is committed in its leader epoch. With a single
-// replica it returns immediately. After an error the records may or may not survive: NOT_LEADER_OR_FOLLOWER means
+// replica it waits at most for a flush. After an error the records may or may not survive: NOT_LEADER_OR_FOLLOWER means
 // that the leadership ended first, and REQUEST_TIMED_OUT that the deadline passed or ctx was done.
 func (p *Partition) AwaitCommitted(ctx context.Context, a Appended, deadline time.Time) error {
 	if a.Committed {

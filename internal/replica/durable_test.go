@@ -2,12 +2,17 @@ package replica
 
 import (
 	"errors"
+	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // producerBatch returns an idempotent producer's batch of n records.
@@ -118,6 +123,7 @@ func TestReadCommittedBoundaries(t *testing.T) {
 			f.create("t", 1)
 			p := f.partition("t", 0)
 			aborted := f.interleave(p)
+			f.awaitTxnFlush(p)
 			one := len(producerBatch(1, 0, 1, true))
 			for _, maxBytes := range []int{1, 2 * one, 3*one + 10, 5 * one, 1 << 20} {
 				for from := record.Offset(0); from < p.HighWatermark(); from++ {
@@ -212,4 +218,59 @@ func (f *fixture) checkCommitted(p *Partition, from record.Offset, maxBytes int,
 			}
 		}
 	}
+}
+
+// TestTransactionsAreFlushedWithoutFollowers checks that no other append pays for a flush.
+func TestTransactionsAreFlushedWithoutFollowers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, fixtureOptions{})
+		f.createOn("t", 1, []int32{1, 2}, 1)
+		p := f.partition("t", 0)
+		expect := func(when string, flushed, committed record.Offset) {
+			t.Helper()
+			synctest.Wait()
+			if got := p.Log().FlushedOffset(); got != flushed || p.HighWatermark() != committed {
+				t.Errorf("%s: flushed %d and committed %d, want %d and %d", when, got, p.HighWatermark(), flushed, committed)
+			}
+		}
+		if _, err := f.produce(p, producerBatch(7, 0, 1, true)); err != nil {
+			t.Fatal(err)
+		}
+		expect("with a follower", 0, 0)
+		shrink := f.change(p)
+		shrink.Isr = []int32{1}
+		f.apply(shrink)
+		expect("after the ISR shrink", 1, 1)
+		f.mustAppend(p, 1, 10)
+		expect("outside the transaction", 1, 2)
+		f.shutdown()
+	})
+}
+
+// TestFlushIsRetriedAfterFullDisk fails the flush of a rolled segment, for which a commit waits.
+func TestFlushIsRetriedAfterFullDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var full atomic.Bool
+		f := newFixture(t, fixtureOptions{fs: vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
+			if full.Load() && op.Kind == vfs.OpWriteAt && strings.Contains(op.Path, ".snapshot") {
+				return syscall.ENOSPC
+			}
+			return nil
+		})})
+		f.create("t", 1)
+		f.config(metadata.TopicResource, "t", "internal.segment.bytes", "100")
+		p := f.partition("t", 0)
+		f.mustAppend(p, 1, 10)
+		full.Store(true)
+		a, err := f.produce(p, producerBatch(7, 0, 1, true))
+		synctest.Wait()
+		if err != nil || p.HighWatermark() != 1 {
+			t.Fatalf("got %v and the high watermark %d, want 1", err, p.HighWatermark())
+		}
+		full.Store(false)
+		if err := p.AwaitCommitted(t.Context(), a, time.Now().Add(2*time.Second)); err != nil {
+			t.Error(err)
+		}
+		f.shutdown()
+	})
 }

@@ -227,6 +227,16 @@ func (f *fixture) append(p *Partition, n, size int, allISR bool) (Appended, erro
 }
 
 // now is the wall clock of appends.
+// awaitTxnFlush waits until a partition without followers has committed the writes of transactions.
+func (f *fixture) awaitTxnFlush(p *Partition) {
+	if log := p.Log(); log.HighWatermark() < log.End() {
+		if err := log.WaitFlushed(f.Context(), log.End()); err != nil {
+			f.Error(err)
+		}
+		p.onFlush(log.End()) // the log wakes waiters before its owner
+	}
+}
+
 func (f *fixture) now() time.Time { return time.UnixMilli(2_000) }
 
 func (f *fixture) mustAppend(p *Partition, n, size int) Appended {

@@ -122,7 +122,7 @@ func (r *Replicas) openLog(p *Partition, t *target, dir protocol.UUID) (log *com
 	nextDir protocol.UUID, retry bool,
 ) {
 	if log := r.findLog(p, t.partition); log != nil {
-		r.prepareRecoveredLog(p, log, t.config)
+		r.prepareRecoveredLog(p, log, t)
 		if r.isAssignedDirAbsent(t.partition) {
 			p.displacedEnd.Store(int64(log.End()))
 			r.logger.Warn("partition log is not in its assigned log directory, which is absent; it may be outdated",
@@ -171,14 +171,17 @@ func (r *Replicas) markOffline(p *Partition, reason offlineReason, msg string, e
 
 // prepareRecoveredLog prepares a log from an earlier run. In durable mode it flushes the log, whose tail may not be
 // on disk after an unclean shutdown. Otherwise the high watermark would stay below previously acknowledged records
-// until the next append.
-func (r *Replicas) prepareRecoveredLog(p *Partition, log *commitlog.Log, cfg *topicConfig) {
+// until the next append. It also flushes what a transaction's next step may rely on; see flushesTxns.
+func (r *Replicas) prepareRecoveredLog(p *Partition, log *commitlog.Log, t *target) {
 	if log.TopicID() == (metadata.TopicID{}) && log.Err() == nil {
 		r.restoreTopicID(log, p)
 	}
 	log.SetOwner(logOwner(p))
-	log.SetConfig(cfg.log)
-	if !cfg.log.Durable() || log.FlushedOffset() >= log.End() {
+	log.SetConfig(t.config.log)
+	_, hasOpenTxn := log.FirstUnstable()
+	holdsTxns := hasOpenTxn || p.Topic == metadata.TransactionTopic
+	needsFlush := t.config.log.Durable() || holdsTxns && r.flushesTxns(t.partition.ISR)
+	if !needsFlush || log.FlushedOffset() >= log.End() {
 		return
 	}
 	if err := log.Flush(); err != nil { // the log dir is offline

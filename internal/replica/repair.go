@@ -49,7 +49,7 @@ func (r *Replicas) reloadIfRepaired(p *Partition, t *target) {
 	if log == old {
 		return
 	}
-	r.prepareRecoveredLog(p, log, t.config)
+	r.prepareRecoveredLog(p, log, t)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.log = log

@@ -80,7 +80,7 @@ func (s *salvageRequest) run(p *Partition, t *target) {
 	if log == old { // otherwise old is out of service, and must be replaced even after an error
 		return
 	}
-	r.prepareRecoveredLog(p, log, t.config)
+	r.prepareRecoveredLog(p, log, t)
 	p.mu.Lock()
 	p.log = log
 	p.sharedLog.Store(log)

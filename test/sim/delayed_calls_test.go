@@ -388,6 +388,11 @@ func (p *delayedProducer) write(groupOffset int64) (offset int64) {
 }
 
 func (p *delayedProducer) end(commit bool) {
+	p.requestEnd(commit)
+	time.Sleep(2 * time.Second) // for the markers
+}
+
+func (p *delayedProducer) requestEnd(commit bool) {
 	p.call(transactionsLog.Topic, &protocol.EndTxnRequest{
 		TransactionalId: delayedProducerName, ProducerId: p.id, ProducerEpoch: p.epoch, Committed: commit,
 	}, p.selectVersion(3, 5), func(m protocol.Message) int16 {
@@ -398,7 +403,6 @@ func (p *delayedProducer) end(commit bool) {
 		}
 		return r.ErrorCode
 	})
-	time.Sleep(2 * time.Second) // for the markers
 }
 
 // No request of an earlier transaction may end the one that is open. Before transaction version 2, both have the same
