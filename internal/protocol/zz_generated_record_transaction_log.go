@@ -58,11 +58,13 @@ type TransactionLogValue struct {
 	TransactionLastUpdateTimestampMs int64                                 // v0+
 	TransactionStartTimestampMs      int64                                 // v0+
 	ClientTransactionVersion         int16                                 // v1+, tag 2
+	// The epoch before the last bump, by which the next coordinator recognizes a retry of InitProducerId.
+	LastProducerEpoch int16 // v1+, tag 1000, Jocko extension, default -1
 }
 
 // Default sets every field to Kafka's default.
 func (m *TransactionLogValue) Default() {
-	*m = TransactionLogValue{PreviousProducerId: -1, NextProducerId: -1, NextProducerEpoch: -1, TransactionPartitions: []TransactionLogValuePartitionsSchema{}}
+	*m = TransactionLogValue{PreviousProducerId: -1, NextProducerId: -1, NextProducerEpoch: -1, TransactionPartitions: []TransactionLogValuePartitionsSchema{}, LastProducerEpoch: -1}
 }
 
 // NewTransactionLogValue returns a TransactionLogValue with Kafka's defaults.
@@ -116,6 +118,9 @@ func (m *TransactionLogValue) encode(e *Encoder, version int16) {
 		if m.NextProducerEpoch != -1 {
 			tags++
 		}
+		if m.LastProducerEpoch != -1 {
+			tags++
+		}
 		e.UVarint(tags)
 		if m.PreviousProducerId != -1 {
 			at := e.beginTag(0)
@@ -137,6 +142,11 @@ func (m *TransactionLogValue) encode(e *Encoder, version int16) {
 			e.Int16(m.NextProducerEpoch)
 			e.endTag(at)
 		}
+		if m.LastProducerEpoch != -1 {
+			at := e.beginTag(1000)
+			e.Int16(m.LastProducerEpoch)
+			e.endTag(at)
+		}
 	}
 }
 
@@ -153,6 +163,7 @@ func (m *TransactionLogValue) decode(d *Decoder, version int16) {
 	m.TransactionLastUpdateTimestampMs = d.Int64()
 	m.TransactionStartTimestampMs = d.Int64()
 	m.ClientTransactionVersion = 0
+	m.LastProducerEpoch = -1
 	if flex {
 		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 			tag, rest := d.beginTag()
@@ -165,6 +176,8 @@ func (m *TransactionLogValue) decode(d *Decoder, version int16) {
 				m.ClientTransactionVersion = d.Int16()
 			case tag == 3:
 				m.NextProducerEpoch = d.Int16()
+			case tag == 1000:
+				m.LastProducerEpoch = d.Int16()
 			default:
 				d.skipRest()
 			}

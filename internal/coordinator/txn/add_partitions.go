@@ -70,7 +70,7 @@ func (m *StateMachine) addPartitions(id string, p Producer, partitions []Partiti
 	if t.state != Ongoing {
 		next.startMs = m.now().UnixMilli()
 	}
-	records, err := m.put(t, next, t.lastEpoch)
+	records, err := m.put(t, next)
 	return step[struct{}]{records: records}, err
 }
 

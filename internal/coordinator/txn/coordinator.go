@@ -15,7 +15,7 @@ import (
 )
 
 // Topic is the internal topic that stores transaction state.
-const Topic = "__transaction_state"
+const Topic = metadata.TransactionTopic
 
 // Feature names the feature that selects the record format and client protocol. Level 1 adds record fields; level 2
 // bumps the epoch with every transaction (KIP-890).

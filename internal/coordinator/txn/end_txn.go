@@ -51,7 +51,7 @@ func (m *StateMachine) endV1(t *transaction, p Producer, commit bool) (step[Prod
 	case t.state == Ongoing:
 		next := t.persistedState
 		next.state, next.previous, next.next, next.version = prepareState(commit), t.producer.ID, -1, 0
-		records, err := m.putEnd(t, next, t.lastEpoch)
+		records, err := m.putEnd(t, next)
 		return step[Producer]{records: records, value: p}, err
 	case t.state == CompleteCommit && commit, t.state == CompleteAbort && !commit:
 		return step[Producer]{value: p}, nil
@@ -81,6 +81,9 @@ func (m *StateMachine) endV2(t *transaction, p Producer, commit bool,
 		return m.endStep(t, prepareState(commit), spare)
 	case isRetry && (t.state == CompleteCommit && commit || t.state == CompleteAbort && !commit):
 		return step[Producer]{value: t.producer}, nil
+	case isRetry && t.state == CompleteAbort:
+		// The coordinator has aborted it, as after a timeout. Applications recover only from this error (KAFKA-20785).
+		return step[Producer]{}, protocol.ErrProducerFenced
 	}
 	return step[Producer]{}, protocol.ErrInvalidTxnState
 }
@@ -113,15 +116,14 @@ func (m *StateMachine) prepareEnd(t *transaction, state State, version int16,
 		}
 		next.next = spare
 	}
-	records, err = m.putEnd(t, next, t.producer.Epoch)
+	next.lastEpoch = t.producer.Epoch
+	records, err = m.putEnd(t, next)
 	return records, false, err
 }
 
 // putEnd is like put for a prepare record, and sends the markers once the record is committed.
-func (m *StateMachine) putEnd(t *transaction, next persistedState,
-	lastEpoch record.ProducerEpoch,
-) ([]coordinator.Record, error) {
-	records, err := m.put(t, next, lastEpoch)
+func (m *StateMachine) putEnd(t *transaction, next persistedState) ([]coordinator.Record, error) {
+	records, err := m.put(t, next)
 	if err != nil {
 		return nil, err
 	}

@@ -71,8 +71,8 @@ func runFaulty(t *testing.T, file *script.Script, n int, written bool) int {
 	return s.log.Appends()
 }
 
-// mayDiffer reports whether the output of commands may change after a failure. The previous epoch is not persisted,
-// so a recovering producer's retry is not recognized after a reload, and retries consume producer IDs.
+// mayDiffer reports whether the output of commands may change after a failure. Retries consume epochs and
+// producer IDs.
 func mayDiffer(commands string) bool {
 	return strings.Contains(commands, " current=") || strings.Contains(commands, " pid=")
 }
@@ -83,6 +83,7 @@ func (s *scriptRig) asLogged(state map[string]persistedState) map[string]persist
 		f, ok := state[l.id]
 		if ok && l.fields != nil && l.version == 0 {
 			f.previous, f.next, f.version = -1, -1, 0
+			f.lastEpoch = -1
 			state[l.id] = f
 		}
 	}

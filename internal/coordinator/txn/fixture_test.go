@@ -98,7 +98,8 @@ func (r *rig) setEpoch(id string, epoch record.ProducerEpoch) error {
 			t := m.byID[id]
 			next := t.persistedState
 			next.producer.Epoch = epoch
-			records, err := m.put(t, next, -1)
+			next.lastEpoch = -1
+			records, err := m.put(t, next)
 			return step[int]{records: records}, err
 		})
 	return err

@@ -39,7 +39,7 @@ func (m *StateMachine) initProducerID(id string, timeoutMs int32, current Produc
 		return step[Producer]{needID: true}, nil
 	case t == nil:
 		// As in Kafka, a new ID's record has itself as the previous producer ID.
-		t = &transaction{id: id, lastEpoch: -1, persistedState: persistedState{
+		t = &transaction{id: id, persistedState: persistedState{
 			producer: Producer{spare, -1},
 			next:     -1,
 		}}
@@ -52,29 +52,28 @@ func (m *StateMachine) initProducerID(id string, timeoutMs int32, current Produc
 	}
 	next := persistedState{
 		producer: t.producer, previous: t.producer.ID, next: t.next, timeoutMs: timeoutMs,
-		state: Empty, startMs: -1, version: t.version,
+		state: Empty, startMs: -1, version: t.version, lastEpoch: -1,
 	}
-	last := record.ProducerEpoch(-1)
 	switch {
 	case current != NoProducer && t.producer.Epoch >= 0 && current.Epoch != t.producer.Epoch:
 		if current.Epoch != t.lastEpoch {
 			return step[Producer]{}, protocol.ErrProducerFenced
 		}
-		last = t.lastEpoch // a retry gets the same result as the original request
+		next.lastEpoch = t.lastEpoch // a retry gets the same result as the original request
 	case t.producer.exhausted() && spare < 0:
 		return step[Producer]{needID: true}, nil
 	case t.producer.exhausted():
 		next.producer = Producer{spare, 0}
 		if current != NoProducer {
-			last = t.producer.Epoch
+			next.lastEpoch = t.producer.Epoch
 		}
 	default:
 		next.producer = t.producer.next()
 		if current != NoProducer {
-			last = t.producer.Epoch
+			next.lastEpoch = t.producer.Epoch
 		}
 	}
-	records, err := m.put(t, next, last)
+	records, err := m.put(t, next)
 	return step[Producer]{records: records, value: next.producer}, err
 }
 
@@ -103,6 +102,7 @@ func (m *StateMachine) fence(t *transaction,
 	next := t.persistedState
 	next.state, next.producer, next.previous, next.next, next.version = PrepareAbort,
 		t.producer.next(), t.producer.ID, -1, 0
-	records, err = m.putEnd(t, next, -1)
+	next.lastEpoch = -1
+	records, err = m.putEnd(t, next)
 	return records, false, err
 }

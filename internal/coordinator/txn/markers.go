@@ -113,6 +113,6 @@ func (m *StateMachine) completeStep(id string, p Producer) (step[struct{}], erro
 	if t.version >= 2 && t.next >= 0 {
 		next.producer = Producer{t.next, 0}
 	}
-	records, err := m.put(t, next, t.lastEpoch)
+	records, err := m.put(t, next)
 	return step[struct{}]{records: records}, err
 }

@@ -90,7 +90,8 @@ func TestNoMarkersForTransactionStateTopic(t *testing.T) {
 				t := m.byID["a"]
 				next := t.persistedState
 				next.partitions = t.partitionsWith(partitions([]string{Topic + "-0"}))
-				records, err := m.put(t, next, -1)
+				next.lastEpoch = -1
+				records, err := m.put(t, next)
 				return step[int]{records: records}, err
 			})
 		if err == nil {

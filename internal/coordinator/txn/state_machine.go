@@ -9,7 +9,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
 )
 
 // StateMachine holds the transactional IDs of one partition of Topic. It implements coordinator.StateMachine.
@@ -58,7 +57,7 @@ func (m *StateMachine) Replay(_ coordinator.Position, key, value protocol.Record
 	}
 	next := decode(value.(*protocol.TransactionLogValue))
 	if t == nil {
-		t = &transaction{id: id, lastEpoch: -1}
+		t = &transaction{id: id}
 		m.byID[id] = t
 	} else {
 		m.c.gauges.leave(t)
@@ -143,17 +142,14 @@ func (m *StateMachine) Unloaded() {
 	}
 }
 
-// put returns the record for a state change. It checks the record before modifying soft state, so the result is
+// put returns the record for a state change. It checks the record, so the result is
 // either replayed immediately or the state machine is discarded.
-func (m *StateMachine) put(t *transaction, next persistedState,
-	lastEpoch record.ProducerEpoch,
-) ([]coordinator.Record, error) {
+func (m *StateMachine) put(t *transaction, next persistedState) ([]coordinator.Record, error) {
 	next.updateMs = m.now().UnixMilli()
 	records := []coordinator.Record{next.encode(t.id, m.c.feature())}
 	if err := m.sh.Check(records); err != nil {
 		return nil, err
 	}
-	t.lastEpoch = lastEpoch
 	return records, nil
 }
 

@@ -65,6 +65,8 @@ type persistedState struct {
 	updateMs       int64                  // of the record
 	// version is the transaction version of the client that made the last change.
 	version int16
+	// lastEpoch is the epoch before the last bump, or -1 if none or unknown. A request with this epoch is a retry.
+	lastEpoch record.ProducerEpoch
 }
 
 // transaction is the state of a transactional ID.
@@ -74,8 +76,6 @@ type transaction struct {
 
 	// Soft state, which is not persisted.
 
-	// lastEpoch is the epoch before the last bump, or -1 if none or unknown. A request with this epoch is a retry.
-	lastEpoch record.ProducerEpoch
 	// done is closed when the markers are written. It is nil if there are no waiters.
 	done chan struct{}
 }
@@ -113,7 +113,7 @@ func (f *persistedState) deadline() time.Time {
 }
 
 // encode returns the record for f. It uses value version 1 if transaction.version is at least 1. Version 0 lacks the
-// previous and next producer IDs and the client's transaction version.
+// previous and next producer IDs, the last epoch and the client's transaction version.
 func (f *persistedState) encode(id string, feature int16) coordinator.Record {
 	v := protocol.NewTransactionLogValue()
 	v.ProducerId, v.ProducerEpoch = int64(f.producer.ID), int16(f.producer.Epoch)
@@ -121,6 +121,7 @@ func (f *persistedState) encode(id string, feature int16) coordinator.Record {
 	v.TransactionTimeoutMs, v.TransactionStatus = f.timeoutMs, int8(f.state)
 	v.TransactionStartTimestampMs, v.TransactionLastUpdateTimestampMs = f.startMs, f.updateMs
 	v.ClientTransactionVersion = f.version
+	v.LastProducerEpoch = int16(f.lastEpoch)
 	v.TransactionPartitions = nil
 	if f.state != Empty {
 		v.TransactionPartitions = byTopic(f.sortedPartitions())
@@ -155,6 +156,7 @@ func decode(v *protocol.TransactionLogValue) persistedState {
 		producer:  Producer{record.ProducerID(v.ProducerId), record.ProducerEpoch(v.ProducerEpoch)},
 		previous:  record.ProducerID(v.PreviousProducerId),
 		next:      record.ProducerID(v.NextProducerId),
+		lastEpoch: record.ProducerEpoch(v.LastProducerEpoch),
 		timeoutMs: v.TransactionTimeoutMs, state: state, version: v.ClientTransactionVersion,
 		startMs: v.TransactionStartTimestampMs, updateMs: v.TransactionLastUpdateTimestampMs,
 	}
