@@ -49,6 +49,14 @@ var acceptedInCluster = []acceptedDifference{
 // accepted lists the intentional differences that apply to every target.
 var accepted = []acceptedDifference{
 	{
+		api: "EndTxn", path: `\.ErrorCode`, theirs: `48`, ours: `90`,
+		reason: "a commit in the epoch of an aborted transaction is fenced, as in Kafka after 4.4.0 (KAFKA-20785)",
+	},
+	{
+		api: "Fetch", path: `\.DeadLetter\d+\.CopiedHeaders`, theirs: `\[\]`, ours: `\[\{h v\}\]`,
+		reason: "a dead letter keeps the original's headers, as in Kafka after 4.4.0 (KAFKA-21197)",
+	},
+	{
 		api: "Fetch", path: `.*\.EndsInPart`, theirs: `true`, ours: `false`,
 		reason: "Kafka fills the size limit with a partial batch, which clients drop; Jocko sends only whole batches",
 	},

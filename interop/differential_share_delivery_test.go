@@ -440,9 +440,12 @@ func shareDeadLetters(p *runner) {
 	letters := map[string]string{"error": fmt.Sprint(err)}
 	if cl, err := kgo.NewClient(kgo.SeedBrokers(p.s.broker.Addr), kgo.ConsumeTopics(queue)); err == nil {
 		defer cl.Close()
-		for len(letters) < 3 && ctx.Err() == nil {
+		for len(letters) < 5 && ctx.Err() == nil {
 			cl.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
-				letters[fmt.Sprint(".DeadLetter", r.Offset)] = fmt.Sprintf("%d %q %q %s", r.Partition, r.Key, r.Value, r.Headers)
+				name := fmt.Sprint(".DeadLetter", r.Offset)
+				copied := max(len(r.Headers)-6, 0) // the last six describe the failure
+				letters[name+".CopiedHeaders"] = fmt.Sprintf("%s", r.Headers[:copied])
+				letters[name+".Record"] = fmt.Sprintf("%d %q %q %s", r.Partition, r.Key, r.Value, r.Headers[copied:])
 			})
 		}
 	}
