@@ -65,7 +65,7 @@ func (s *serverRun) reportReady(n *node.Node) {
 	if unencrypted != "" {
 		fmt.Fprintf(&b, "Warning: traffic to %s is not encrypted.\n", unencrypted)
 	}
-	if len(r.LostTopics) > 0 {
+	if len(r.LostTopics) > 0 && len(r.Offline) == 0 {
 		fmt.Fprintf(&b, "Warning: partitions of %s are offline, because their files are missing or corrupt.\n"+
 			"If the files cannot be restored, the next command shows what is lost and offers to continue without it.\n",
 			client.Plural(int64(len(r.LostTopics)), "topic"))
@@ -150,6 +150,8 @@ func nextCommand(r node.Report) string {
 	switch {
 	case r.Role == config.ControllerOnly:
 		return "jocko cluster health --bootstrap BROKER:PORT"
+	case len(r.Offline) > 0: // its partitions are not lost if the disk is merely not mounted
+		command = "jocko doctor"
 	case len(r.LostTopics) == 1:
 		command = "jocko partition recover " + r.LostTopics[0]
 	case len(r.LostTopics) > 1:

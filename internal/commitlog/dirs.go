@@ -391,6 +391,11 @@ func (d *Dirs) Failed() (ids []protocol.UUID) {
 	return ids
 }
 
+// Recovered reports whether any log was loaded after an unclean shutdown. A new or unreadable directory has none.
+func (d *Dirs) Recovered() bool {
+	return slices.ContainsFunc(d.dirs, func(dir *logDir) bool { return dir.recovered })
+}
+
 // CleanShutdown reports whether the previous run shut down cleanly in all directories, and returns its broker epoch,
 // or -1 if unknown.
 func (d *Dirs) CleanShutdown() (brokerEpoch int64, ok bool) {

@@ -182,6 +182,7 @@ const (
 )
 
 func (d *Dirs) loadLogs(dir *logDir, partitions []foundLog, points *checkpoints) error {
+	dir.recovered = !dir.clean && len(partitions) > 0
 	report := reportLoad(dir, len(partitions))
 	defer report.end()
 	var next atomic.Int64

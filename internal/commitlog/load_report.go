@@ -21,7 +21,7 @@ type loadReport struct {
 // reportLoad logs a warning after an unclean shutdown, and logs progress until end is called.
 func reportLoad(dir *logDir, partitions int) *loadReport {
 	r := &loadReport{dir: dir, total: partitions, done: make(chan struct{})}
-	if !dir.clean && partitions > 0 {
+	if dir.recovered {
 		dir.env.opt.Logger.Warn("unclean shutdown detected; recovering logs",
 			"dir", dir.path, "partitions", partitions)
 	}

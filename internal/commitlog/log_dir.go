@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/vfs"
@@ -50,6 +51,7 @@ type logDir struct {
 	space    dirSpace
 
 	clean       bool     // the previous run shut down cleanly
+	recovered   bool     // it had logs at startup, and was not clean
 	sameBoot    bool     // the previous run had the same kernel; see bootFile
 	brokerEpoch int64    // broker epoch at that shutdown, or -1 if unknown
 	quarantined sync.Map // path of each -stray directory to its size (int64), or nil if not yet measured
@@ -109,7 +111,12 @@ func (d *logDir) markOffline(cause error) {
 	if !first {
 		return
 	}
-	d.env.opt.Logger.Error("log directory is offline", "dir", d.path, "error", cause)
+	logger := d.env.opt.Logger
+	if errors.Is(cause, syscall.EROFS) || errors.Is(cause, fs.ErrPermission) {
+		logger = logger.With("remedy", "check that its disk is mounted and writable, and restart; "+
+			"under systemd, list the disk in RequiresMountsFor= and ReadWritePaths=")
+	}
+	logger.Error("log directory is offline", "dir", d.path, "error", cause)
 	if d.env.opt.OnOffline != nil {
 		go d.env.opt.OnOffline(d.path, cause) // the caller may hold any lock
 	}

@@ -272,6 +272,21 @@ func TestPanicDuringLoadUnloadsStateMachine(t *testing.T) {
 	}
 }
 
+func TestRepeatedLoadFailureIsLoggedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		logged := 0
+		rt := manyShards(t, []coordinator.Log{filledLog(t, 0, 3)},
+			func(*coordinator.Shard) coordinator.StateMachine { return &panickingMachine{panicIn: "Loaded"} },
+			slog.New(errorLogHandler{failed: func() { logged++ }}))
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+		defer cancel()
+		_ = rt.Run(ctx)
+		if logged != 1 {
+			t.Errorf("%d errors were logged, want 1", logged)
+		}
+	})
+}
+
 // panickingMachine panics in the method named by panicIn.
 type panickingMachine struct {
 	auditor

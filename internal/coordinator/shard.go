@@ -263,7 +263,12 @@ func (s *Shard) backOff(ctx context.Context, err error) {
 	if ctx.Err() != nil {
 		return
 	}
-	s.logger.Error("failed to load coordinator state", "error", err)
+	last := s.loaded.outage.Load()
+	isRepeated := last != nil && last.Err != nil && last.Err.Error() == err.Error()
+	_, _, replicaErr := s.log.BoundsAsLeader(s.Epoch)
+	if !isRepeated && replicaErr == nil { // an offline replica's cause has been logged
+		s.logger.Error("failed to load coordinator state", "error", err)
+	}
 	s.recordOutage(err)
 	s.unavailableErr = ClientError(err)
 	retry := time.NewTimer(s.options.ReloadBackoff)

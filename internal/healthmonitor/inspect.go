@@ -205,6 +205,9 @@ func (in *inspection) inspectCoordinators() {
 			if elapsed <= health.Patience && o.Err == nil {
 				continue
 			}
+			if p, err := in.Replicas.ByName(topic, o.Index); err == nil && p.Offline() { // inspectReplica reports the cause
+				continue
+			}
 			detail := "it has been loading for " + config.HumanDuration(elapsed)
 			if o.Err != nil {
 				detail = "loading fails: " + protocol.Detail(o.Err)

@@ -163,6 +163,15 @@ func TestLegacyServerIDFromFirstLogDir(t *testing.T) {
 	}
 }
 
+func TestAddedLogDirIsNoUncleanShutdown(t *testing.T) {
+	d := newDisk(t)
+	d.populate(config.Map{"log.dirs": "/a"})
+	n := run(t, Env{FS: d.Mem}, config.Map{"log.dirs": "/a,/b"})
+	if !n.Report().Clean {
+		t.Error("the report claims a recovery")
+	}
+}
+
 // The node starts repeatedly without the log dir that holds a partition. The partition stays offline and is not
 // recreated, and its records return with the directory.
 func TestMissingLogDir(t *testing.T) {

@@ -14,7 +14,7 @@ type Report struct {
 	Offline    []string // the unusable subset of Dirs
 	Partitions int      // number of partition logs in Dirs
 	Bytes      int64    // total size of their segments
-	Clean      bool     // the previous run shut down cleanly
+	Clean      bool     // no log needed recovery from an unclean shutdown
 	AllNew     bool     // every log was created during startup
 	// LostTopics have a partition whose log is missing or cannot be opened, and that no other broker leads. They are sorted.
 	LostTopics []string
@@ -60,7 +60,7 @@ func (n *Node) Report() Report {
 		r.Partitions++
 		r.Bytes += l.Size()
 	}
-	_, r.Clean = n.dirs.CleanShutdown()
+	r.Clean = !n.dirs.Recovered()
 	r.Ceiling = config.LogRetentionDiskUsagePercent.In(n.current.Load())
 	r.Node, r.Nodes = int(n.store.Self()), 1
 	if n.peers != nil {

@@ -162,6 +162,9 @@ func (r *Replicas) markOffline(p *Partition, reason offlineReason, msg string, e
 	next := newOffline(reason)
 	next.cause = err
 	p.setRoleLocked(p.state.Epoch, next)
+	if reason == lost && r.hasOfflineDir() { // a line for each partition would bury the directory's error
+		return
+	}
 	detail := slog.Any("error", err)
 	if reason == lost {
 		detail = slog.String("remedy", "unless another replica takes over, restore the directory or run: "+RecoverCommand(p.Topic))

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -66,4 +68,29 @@ func TestUnreadableLogDirKeepsPartitionsOffline(t *testing.T) {
 	}
 	served(broken, 3)
 	served(m, 6)
+}
+
+// TestUnmountedLogDirLogsOneError checks that the partitions and coordinators of a directory do not bury its error.
+func TestUnmountedLogDirLogsOneError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := config.Map{"log.dirs": "/data,/more", "offsets.topic.num.partitions": "4"}
+		m := vfs.NewMem()
+		b := MustStartBroker(t, m, cfg)
+		c := b.Client(t)
+		Must(t, c.Call(&protocol.FindCoordinatorRequest{CoordinatorKeys: []string{"g"}}, 4, new(protocol.FindCoordinatorResponse)))
+		c.Close()
+		Must(t, b.Stop())
+
+		b = MustStartBroker(t, vfs.NewFault(m, func(op vfs.Op) error {
+			if strings.HasPrefix(op.Path, "/more") {
+				return syscall.EROFS
+			}
+			return nil
+		}), cfg)
+		time.Sleep(time.Minute)
+		if log := b.Log.String(); strings.Count(log, "level=ERROR") != 1 || !strings.Contains(log, "ReadWritePaths=") {
+			t.Errorf("want one error, with its remedy:\n%s", Tail(log))
+		}
+		_ = b.Stop() // a failed directory cannot be closed cleanly
+	})
 }

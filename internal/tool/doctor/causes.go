@@ -142,11 +142,13 @@ var storageFixes = []struct {
 }{
 	{
 		regexp.MustCompile(`permission denied|operation not permitted|Access is denied`),
-		"Give the broker's user read and write access to the files that the evidence names, and restart the broker.",
+		"Check that the volume is mounted. " +
+			"Give the broker's user read and write access to the files that the evidence names, and restart the broker.",
 	},
 	{
 		regexp.MustCompile(`read-only file system`),
-		"Mount the volume read-write, and restart the broker. If the kernel has made it read-only, check the disk first.",
+		"Mount the volume read-write, and restart the broker. If the kernel has made it read-only, check the disk first. " +
+			"Under systemd, list the volume in the unit's `ReadWritePaths=`.",
 	},
 	{
 		regexp.MustCompile(`no space|free space|quota exceeded`),
