@@ -67,6 +67,7 @@ func (s *serverRun) reportReady(n *node.Node) {
 	}
 	if len(r.LostTopics) > 0 && len(r.Offline) == 0 {
 		fmt.Fprintf(&b, "Warning: partitions of %s are offline, because their files are missing or corrupt.\n"+
+			"Check that all disks are mounted.\n"+
 			"If the files cannot be restored, the next command shows what is lost and offers to continue without it.\n",
 			client.Plural(int64(len(r.LostTopics)), "topic"))
 	}

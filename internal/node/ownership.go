@@ -170,11 +170,11 @@ func (n *Node) checkUnowned(dirs []commitlog.Contents) error {
 		switch {
 		case d.Partitions > 0:
 			return fmt.Errorf("there is no metadata log in %s, but %s holds %d partitions, such as %s, which cannot "+
-				"be used without it. Restore %s, or set metadata.log.dir to its location; to create a new cluster, "+
+				"be used without it. Check that its disk is mounted. Restore %s, or set metadata.log.dir to its location; to create a new cluster, "+
 				"set log.dirs to new directories. If the partitions belong to Apache Kafka, see docs/getting-started/migrating.md. %s", n.raftDir(), d.Path, d.Partitions,
 				d.Example, n.raftDir(), unchangedHint)
 		case d.ClusterID != "":
-			return fmt.Errorf("there is no metadata log in %s, but %s belongs to cluster %s. Restore %s, or set "+
+			return fmt.Errorf("there is no metadata log in %s, but %s belongs to cluster %s. Check that its disk is mounted. Restore %s, or set "+
 				"metadata.log.dir to its location; to create a new cluster, set log.dirs to new directories. If the directory "+
 				"belongs to Apache Kafka, see docs/getting-started/migrating.md. %s",
 				n.raftDir(), d.Path, d.ClusterID, n.raftDir(), unchangedHint)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
@@ -165,30 +166,35 @@ func (n *Node) stampDirs() error {
 	return nil
 }
 
-// compareDirs logs the log dirs of the last registration that are missing but still have replicas, and gives new IDs to
-// those that were rolled back.
+// compareDirs logs one error if replicas are in log dirs that are missing, and gives new IDs to those that were rolled back.
 func (n *Node) compareDirs(last *metadata.Broker) error {
-	present := n.registeredDirs()
-	for _, id := range last.Dirs {
-		if !slices.Contains(present, id) && hasReplicaIn(n.store.Image(), last.ID, id) {
-			n.env.Logger.Error("previously registered log directory is missing", "id", id)
+	dirs := n.dirs.Statuses()
+	isExplained := n.dirs.Online() < len(dirs) // an offline directory has its own error
+	if replicas := countReplicasOutside(n.store.Image(), last.ID, n.registeredDirs()); replicas > 0 && !isExplained {
+		var empty []string
+		for _, d := range dirs {
+			if d.Logs == 0 {
+				empty = append(empty, d.Path)
+			}
 		}
+		n.env.Logger.Error("previously registered log directory is missing", "replicas", replicas, "empty_dirs", strings.Join(empty, ","),
+			"remedy", "if its disk is not mounted, mount it and restart; under systemd, list it in RequiresMountsFor=. Otherwise run: jocko doctor")
 	}
 	return n.dirs.ReplaceRolledBack(commitlog.Registration{
 		Epoch: last.Epoch, Incarnation: last.Incarnation, Dirs: last.Dirs,
 	})
 }
 
-// hasReplicaIn reports whether any replica of a broker is assigned to a log dir.
-func hasReplicaIn(image *metadata.Image, broker metadata.BrokerID, dir protocol.UUID) bool {
-	for t := range image.Topics() {
+// countReplicasOutside returns the number of a broker's replicas that are assigned to other log dirs than the given ones.
+func countReplicasOutside(img *metadata.Image, broker metadata.BrokerID, dirs []protocol.UUID) (count int) {
+	for t := range img.Topics() {
 		for _, p := range t.Partitions {
-			if assigned, _ := p.DirOf(broker); assigned == dir {
-				return true
+			if dir, ok := p.DirOf(broker); ok && !metadata.ReservedDir(dir) && !slices.Contains(dirs, dir) {
+				count++
 			}
 		}
 	}
-	return false
+	return count
 }
 
 // registeredDirs returns the IDs of the online log dirs. The controller elects no replica that is assigned to another.

@@ -132,7 +132,11 @@ func (r *Replicas) openLog(p *Partition, t *target, dir protocol.UUID) (log *com
 	}
 	gone := t.dirMissing || p.hadLog || p.Fault() == FaultLost
 	if gone && !r.canStartEmpty(t.partition) {
-		r.markOffline(p, lost, "partition log is missing; it was removed or its log directory is offline or missing", nil)
+		if r.hasOfflineDir() || r.isAssignedDirAbsent(t.partition) {
+			r.markOffline(p, lost, "", nil) // a line for each partition would bury the directory's error
+		} else {
+			r.markOffline(p, lost, "partition log is missing; it was removed or its log directory is offline or missing", nil)
+		}
 		return nil, dir, false
 	}
 	if candidate, ok := r.leastLoadedDir(t.tried); ok && !r.isDirUsable(dir) && candidate.ID != dir {
@@ -151,7 +155,7 @@ func (r *Replicas) openLog(p *Partition, t *target, dir protocol.UUID) (log *com
 	return nil, dir, false
 }
 
-// markOffline takes a partition without a log offline and logs the reason once.
+// markOffline takes a partition without a log offline and logs msg once, unless it is empty.
 func (r *Replicas) markOffline(p *Partition, reason offlineReason, msg string, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -162,7 +166,7 @@ func (r *Replicas) markOffline(p *Partition, reason offlineReason, msg string, e
 	next := newOffline(reason)
 	next.cause = err
 	p.setRoleLocked(p.state.Epoch, next)
-	if reason == lost && r.hasOfflineDir() { // a line for each partition would bury the directory's error
+	if msg == "" {
 		return
 	}
 	detail := slog.Any("error", err)

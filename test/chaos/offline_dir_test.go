@@ -79,6 +79,7 @@ func TestUnmountedLogDirLogsOneError(t *testing.T) {
 		c := b.Client(t)
 		Must(t, c.Call(&protocol.FindCoordinatorRequest{CoordinatorKeys: []string{"g"}}, 4, new(protocol.FindCoordinatorResponse)))
 		c.Close()
+		time.Sleep(time.Minute) // until the controller knows the replicas' directories
 		Must(t, b.Stop())
 
 		b = MustStartBroker(t, vfs.NewFault(m, func(op vfs.Op) error {
@@ -92,5 +93,13 @@ func TestUnmountedLogDirLogsOneError(t *testing.T) {
 			t.Errorf("want one error, with its remedy:\n%s", Tail(log))
 		}
 		_ = b.Stop() // a failed directory cannot be closed cleanly
+
+		cfg["log.dirs"] = "/data,/empty" // like a writable mount point
+		b = MustStartBroker(t, m, cfg)
+		time.Sleep(time.Minute)
+		if log := b.Log.String(); strings.Count(log, "level=ERROR") != 1 || !strings.Contains(log, "empty_dirs=/empty") {
+			t.Errorf("want one error, with the directory:\n%s", Tail(log))
+		}
+		Must(t, b.Stop())
 	})
 }
