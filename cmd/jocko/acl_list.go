@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -106,8 +107,8 @@ func newACLDelete() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			for _, name := range []string{"principal", "host"} {
-				if flag := cmd.Flag(name); flag.Changed && flag.Value.String() == "" { // as from an unset variable
+			for _, name := range []string{"principal", "host", "operation"} {
+				if flag := cmd.Flag(name); flag.Changed && strings.Trim(flag.Value.String(), "[]") == "" { // as from an unset variable
 					return usagef("--%s is empty: omit it to select every %[1]s", name)
 				}
 			}

@@ -118,6 +118,11 @@ func changeConfigs(
 		if dryRun && r.Kind == kmsg.ConfigResourceTypeTopic {
 			warnOfDeletions(ctx, cmd, adm, r.Name, changes)
 		}
+		if dryRun && r.Kind == kmsg.ConfigResourceTypeBroker {
+			if warning := client.PredictDefaultDeletions(ctx, adm, r.Name, changes); warning != "" {
+				fmt.Fprintf(cmd.ErrOrStderr(), "Warning: in the topics that use this default, %s\n", warning)
+			}
+		}
 		return newConfigResult(r, changes, dryRun), nil
 	}
 	return query(cmd, conn, format, alter, func(out io.Writer, result configResult) error {

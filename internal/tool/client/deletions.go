@@ -20,42 +20,80 @@ func PredictDeletions(ctx context.Context, adm Client, changes map[string][]Conf
 	for topics := range slices.Chunk(slices.Collect(maps.Keys(changes)), topicsPerRequest) {
 		described, _ := DescribeConfigs(ctx, adm, topicResources(topics), nil, false)
 		for _, topic := range described {
-			before, after := previewChanges(topic.Configs, changes[topic.Name])
-			if deleted := listDeletions(before, after); len(deleted) > 0 {
-				warnings[topic.Name] = "this deletes " + strings.Join(deleted, ", and ")
+			before, after := previewChanges(config.Topics, topic.Configs, changes[topic.Name])
+			var defaults config.Map
+			isUnset := func(k *config.Key) bool { return k.IsSet(before) && !k.IsSet(after) }
+			if isUnset(config.RetentionMs.Key) || isUnset(config.RetentionBytes.Key) || isUnset(config.CleanupPolicy.Key) {
+				// A topic's synonyms lack those with other units, such as log.retention.hours.
+				defaults, _ = previewChanges(config.Brokers, readBrokerConfigs(ctx, adm, ""), nil)
+			}
+			if defaults != nil && len(defaults) == 0 {
+				warnings[topic.Name] = "this may delete records, depending on the brokers' defaults, which could not be read"
+			} else if warning := describeDeletions(before, config.Inherited{Overrides: after, Broker: defaults}); warning != "" {
+				warnings[topic.Name] = warning
 			}
 		}
 	}
 	return warnings
 }
 
-// previewChanges returns a topic's effective configs before and after the valid changes.
-func previewChanges(entries []ConfigEntry, changes []ConfigChange) (before, after config.Lookup) {
-	values := make(config.Map)
-	inherited := make(config.Map)
+// PredictDefaultDeletions is like PredictDeletions for the topics that inherit their configs from a broker, or from the cluster
+// if the ID is empty. It returns "" for no warning.
+func PredictDefaultDeletions(ctx context.Context, adm Client, brokerID string, changes []ConfigChange) string {
+	before, after := previewChanges(config.Brokers, readBrokerConfigs(ctx, adm, brokerID), changes)
+	return describeDeletions(config.Inherited{Broker: before}, config.Inherited{Broker: after})
+}
+
+// readBrokerConfigs returns the configs of a broker, or of any one if the ID is empty. It returns nil if that fails.
+func readBrokerConfigs(ctx context.Context, adm Client, id string) []ConfigEntry {
+	if id == "" {
+		found, _ := findAdminBroker(ctx, adm) // the next request fails too
+		id = strconv.Itoa(int(found))
+	}
+	described, err := DescribeConfigs(ctx, adm, []ConfigResource{{kmsg.ConfigResourceTypeBroker, id}}, nil, false)
+	if err != nil {
+		return nil
+	}
+	return described[0].Configs
+}
+
+// previewChanges returns the values of a resource before and after the valid changes.
+func previewChanges(keys *config.Set, entries []ConfigEntry, changes []ConfigChange) (before, after config.Map) {
+	before = make(config.Map)
+	overridden := make(config.Map)
 	for _, e := range entries {
 		if e.Value != nil {
-			values[e.Key] = *e.Value
+			before[e.Key] = *e.Value
 		}
 		for _, s := range slices.Backward(e.Synonyms) { // the first has precedence
-			if s.Value != nil && s.Key != e.Key {
-				inherited[s.Key] = *s.Value
+			if s.Value != nil && s.Key == e.Key && s.Source != e.Source {
+				overridden[s.Key] = *s.Value
 			}
 		}
 	}
-	before = maps.Clone(values)
+	after = maps.Clone(before)
 	for _, c := range changes {
-		switch key := config.Topics.Get(c.Key); {
+		switch key := keys.Get(c.Key); {
+		case c.Op == kmsg.IncrementalAlterConfigOpDelete && overridden[c.Key] != "":
+			after[c.Key] = overridden[c.Key]
 		case c.Op == kmsg.IncrementalAlterConfigOpDelete:
-			delete(values, c.Key)
+			delete(after, c.Key)
 		case key == nil || key.Check(c.Value) != nil:
 		case c.Op == kmsg.IncrementalAlterConfigOpSet:
-			values[c.Key] = c.Value
+			after[c.Key] = c.Value
 		case c.Op == kmsg.IncrementalAlterConfigOpAppend && key.Type == config.TypeList:
-			values[c.Key] = key.Append(values, c.Value)
+			after[c.Key] = key.Append(after, c.Value)
 		}
 	}
-	return before, config.Inherited{Overrides: values, Broker: inherited}
+	return before, after
+}
+
+func describeDeletions(before, after config.Lookup) string {
+	deleted := listDeletions(before, after)
+	if len(deleted) == 0 {
+		return ""
+	}
+	return "this deletes " + strings.Join(deleted, ", and ")
 }
 
 // listDeletions describes the records that only the configs in after delete.
@@ -72,10 +110,10 @@ func listDeletions(before, after config.Lookup) (deleted []string) {
 		deleted = append(deleted, "the records older than "+formatMillis(float64(age.Milliseconds())))
 	}
 	if size := config.RetentionBytes.In(after); isLowered(float64(config.RetentionBytes.In(before)), float64(size)) {
-		deleted = append(deleted, "the oldest records beyond "+formatSize(size)+" per partition")
+		deleted = append(deleted, "the oldest records beyond "+config.HumanBytes(size)+" per partition")
 	}
 	if size := config.RetentionTopicBytes.In(after); isLowered(float64(config.RetentionTopicBytes.In(before)), float64(size)) {
-		deleted = append(deleted, "the oldest records beyond "+formatSize(size)+" in total")
+		deleted = append(deleted, "the oldest records beyond "+config.HumanBytes(size)+" in total")
 	}
 	if percent := config.RetentionPercent.In(after); isLowered(config.RetentionPercent.In(before), percent) {
 		deleted = append(deleted, "the oldest records beyond "+strconv.FormatFloat(percent, 'f', -1, 64)+"% of a broker's disks")
