@@ -165,7 +165,7 @@ func (s *serverRun) run(ctx context.Context, loaded kafkaenv.Result) error {
 		return err
 	}
 	if resources != nil {
-		env.Provisioner = &provisioner{resources: resources, logger: s.logger}
+		env.Provisioner = newProvisioner(loaded, resources, s.logger)
 	}
 	if loaded.ZooKeeper != nil {
 		return loaded.ZooKeeper.RunAlone(ctx, s.logger, func(ctx context.Context) error { return s.runNode(ctx, env) })

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"reflect"
 	"sync"
 	"time"
 
@@ -59,10 +60,19 @@ func loadDeclared(loaded kafkaenv.Result) (resources *declared.Resources, err er
 // provisioner is a node.Provisioner that applies each value of a file once per cluster (decision 0078).
 type provisioner struct {
 	resources *declared.Resources
+	reload    func() (*declared.Resources, error) // nil if the file cannot be read again
 	logger    *slog.Logger
 	digests   map[string]string // nil until the cluster ID is known
 	applied   map[string]bool   // the keys that are done, until the controller has recorded that
-	passwords sync.Map          // whether a credential has its user's declared password, which is slow to compute
+	passwords sync.Map          // whether a credential has a password, which is slow to compute
+}
+
+func newProvisioner(loaded kafkaenv.Result, resources *declared.Resources, logger *slog.Logger) *provisioner {
+	p := &provisioner{resources: resources, logger: logger}
+	if info, err := os.Stat(config.ApplyFile.In(loaded.Static)); err == nil && info.Mode().IsRegular() {
+		p.reload = func() (*declared.Resources, error) { return loadDeclared(loaded) }
+	}
+	return p
 }
 
 // provisionTimeout bounds one request of a provisioner.
@@ -81,9 +91,6 @@ func (p *provisioner) Apply(ctx context.Context, n *node.Node, dial node.DialFun
 		if p.digests, err = p.resources.Digests(n.Image().ClusterID()); err != nil {
 			return err
 		}
-	}
-	if len(p.digests) == 0 { // otherwise a file that was empty by mistake would afterwards be new
-		return nil
 	}
 	due, err := p.declare(ctx, n)
 	if err != nil || len(due) == 0 {
@@ -110,7 +117,8 @@ func (p *provisioner) Apply(ctx context.Context, n *node.Node, dial node.DialFun
 
 // declare returns the keys of the settings to apply.
 func (p *provisioner) declare(ctx context.Context, n *node.Node) (due map[string]bool, err error) {
-	due, err = n.DeclareSettings(ctx, p.digests, p.applied)
+	// A file that is missing or empty by mistake must not be new when it returns.
+	due, err = n.DeclareSettings(ctx, p.digests, p.applied, p.resources.HasFile())
 	if err == nil {
 		p.applied = nil
 	}
@@ -133,11 +141,28 @@ func (p *provisioner) Compare(ctx context.Context, n *node.Node, dial node.DialF
 		return nil, err
 	}
 	defer adm.Close()
-	plan, err := declared.NewPlan(ctx, adm, schemaregistry.ForCluster(adm), p.resources, p.comparePasswords(n))
+	latest := p.resources
+	if p.reload != nil {
+		if latest, err = p.reload(); err != nil {
+			return []string{"its file has become invalid, which `jocko apply --dry-run` explains, or needs variables that the broker lacks"}, nil
+		}
+	}
+	plan, err := declared.NewPlan(ctx, adm, schemaregistry.ForCluster(adm), latest, p.comparePasswords(n))
 	if err != nil {
 		return nil, err
 	}
-	return plan.Differences(), nil
+	differences := plan.Differences()
+	if reflect.DeepEqual(latest, p.resources) {
+		return differences, nil
+	}
+	if len(differences) > 0 {
+		return append([]string{"its file has been edited, and its next start applies the edits"}, differences...), nil
+	}
+	// The edits are in effect, as after jocko apply. Unless that is recorded, the next start would undo later changes.
+	p.resources = latest
+	p.digests = nil
+	p.applied = nil
+	return nil, p.Apply(ctx, n, dial)
 }
 
 func (p *provisioner) comparePasswords(n *node.Node) declared.ComparePassword {
@@ -147,10 +172,11 @@ func (p *provisioner) comparePasswords(n *node.Node) declared.ComparePassword {
 			scramType = sasl.SCRAMSHA512Type
 		}
 		credential := n.Image().SCRAMCredential(u.Name, scramType)
-		matches, isKnown := p.passwords.Load(credential)
+		key := [2]any{credential, u.Password}
+		matches, isKnown := p.passwords.Load(key)
 		if !isKnown {
 			matches = credential != nil && sasl.HasPassword(credential, u.Password)
-			p.passwords.Store(credential, matches)
+			p.passwords.Store(key, matches)
 		}
 		return matches.(bool), nil
 	}

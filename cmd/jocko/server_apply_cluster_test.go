@@ -3,6 +3,7 @@ package main
 import (
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,6 +20,7 @@ func withDeclared(t *testing.T, test func(s *simulation)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startSimulation(t, 3, config.Map{
 			"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS",
+			"log.retention.hours": "1",
 		})
 		defer s.Close()
 		test(s)
@@ -73,7 +75,9 @@ func TestRestartKeepsOperatorChanges(t *testing.T) {
 		s.restartWith(declaredFile, 2, 1, 3) // with an empty disk, as before, and with the file for the first time
 		expectDifferences()
 
-		s.restartWith("", 1, 2, 3)
+		var withoutFile declared.Resources
+		chaos.Must(s.t, withoutFile.AddTopicList("listed", ""))
+		s.restartWithResources(&withoutFile, 1, 2, 3)
 		s.restartWith(strings.Replace(declaredFile, "5555", "6666", 1), 1, 2, 3)
 		s.expect("config get topic orders segment.ms", exitOK, "6666")
 		expectDifferences()
@@ -120,6 +124,11 @@ func TestRejectedEntry(t *testing.T) {
 		s.restartWith(strings.NewReplacer("replicas: 4", "replicas: 3", "3333", "4444").Replace(file), 1)
 		s.expect("config get topic wide retention.ms", exitOK, "4444")
 		s.expect("cluster health", exitOK)
+
+		// Reverting an edit that was never applied changes nothing.
+		s.restartWith(strings.Replace(declaredFile, "1111", "-5", 1), 1)
+		s.restartWith(declaredFile, 1)
+		s.expectRetention("9999")
 	})
 }
 
@@ -130,5 +139,32 @@ func TestTopicListOnlyCreates(t *testing.T) {
 		chaos.Must(s.t, resources.AddTopicList("orders:2:3:compact,users:1:3:compact", ""))
 		s.restartWithResources(&resources, 1)
 		s.expect("export", exitOK, "orders\n    partitions: 1\n    replicas: 3\n  - name: users", "compact")
+		s.restartWith("topics: [{name: orders, configs: {cleanup.policy: compact}}]", 1)
+		s.expect("config get topic orders cleanup.policy", exitOK, "compact")
+	})
+}
+
+func TestEditThatIsAlreadyInEffect(t *testing.T) {
+	withDeclared(t, func(s *simulation) {
+		var file atomic.Value
+		file.Store("topics: [{name: orders}]")
+		load := func() (*declared.Resources, error) { return declared.Parse([]byte(file.Load().(string)), "", nil) }
+		resources, err := load()
+		chaos.Must(s.t, err)
+		m := s.Machines[0]
+		m.Kill()
+		m.Provisioner = &provisioner{resources: resources, reload: load, logger: slog.New(slog.DiscardHandler)}
+		m.Start()
+
+		const edited = "topics: [{name: orders, configs: {retention.ms: 1111}}]"
+		file.Store(edited)
+		time.Sleep(2 * time.Minute)
+		s.expect("doctor", exitOK, "its next start applies the edits")
+		s.expect("config set topic orders retention.ms=1111", exitOK)
+		time.Sleep(5 * time.Second)
+		s.expect("config set topic orders retention.ms=1d", exitOK)
+		s.restartWith(edited, 1)
+		s.expectRetention("86400000")
+		s.expect("config unset topic orders retention.ms --dry-run", exitOK, "older than 1 hour")
 	})
 }

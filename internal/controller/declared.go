@@ -17,8 +17,8 @@ var declaredResource = metadata.Resource{Type: metadata.DeclaredResource}
 type declaration struct {
 	Digest  string              `json:"digest,omitempty"`  // of the current value
 	Brokers []metadata.BrokerID `json:"brokers,omitempty"` // whose files have the current value
-	Applied bool                `json:"applied,omitempty"`
-	Former  []string            `json:"former,omitempty"` // the digests before it, oldest first
+	Applied string              `json:"applied,omitempty"` // the last digest that was applied
+	Former  []string            `json:"former,omitempty"`  // the digests before it, oldest first
 }
 
 // maxFormerDigests bounds declaration.Former. A value that is older counts as new.
@@ -42,17 +42,22 @@ func declare(img *metadata.Image, broker metadata.BrokerID, s protocol.DeclareSe
 		return id == broker || img.Broker(id) == nil || img.IsDedicatedController(id)
 	})
 	switch {
-	case isCurrent && hadCurrent && (d.Applied || !s.Applied):
+	case isCurrent && hadCurrent && (d.Applied == d.Digest || !s.Applied):
 		return nil
 	case isCurrent:
 		d.Brokers = append(others, broker)
-		d.Applied = d.Applied || s.Applied
+		if s.Applied {
+			d.Applied = d.Digest
+		}
 	case isNew || hadCurrent && len(others) == 0:
 		if d.Digest != "" {
 			d.Former = append(d.Former, d.Digest)
 		}
 		excess := max(len(d.Former)-maxFormerDigests, 0)
-		d = declaration{Digest: s.Digest, Brokers: []metadata.BrokerID{broker}, Former: d.Former[excess:]}
+		d = declaration{Digest: s.Digest, Brokers: []metadata.BrokerID{broker}, Applied: d.Applied, Former: d.Former[excess:]}
+		if s.Digest == "" { // so that it is new if it returns
+			d.Applied = ""
+		}
 	case hadCurrent:
 		d.Brokers = others
 	default:
@@ -72,12 +77,17 @@ func declareSettings(img *metadata.Image, m *protocol.DeclareSettingsRequest) (r
 }
 
 // DeclareSettings records the digests of all settings in this broker's apply.file, by key, and which of them it has just
-// applied. It returns the keys that it should apply. It sends no request if the metadata is up to date.
+// applied. If isComplete is set, other settings count as removed from the file. It returns the keys that the broker should
+// apply. It sends no request if the metadata is up to date.
 //
 // It fails with UNSUPPORTED_VERSION if the controller runs 1.0.0-rc.1. After any error, it can be called again.
-func (c *Client) DeclareSettings(ctx context.Context, digests map[string]string, applied map[string]bool) (due map[string]bool, _ error) {
+func (c *Client) DeclareSettings(ctx context.Context, digests map[string]string, applied map[string]bool, isComplete bool,
+) (due map[string]bool, _ error) {
 	img := c.store.Image()
-	keys := slices.AppendSeq(slices.Collect(maps.Keys(digests)), maps.Keys(img.Config(declaredResource)))
+	keys := slices.Collect(maps.Keys(digests))
+	if isComplete {
+		keys = slices.AppendSeq(keys, maps.Keys(img.Config(declaredResource)))
+	}
 	slices.Sort(keys)
 	var changed []protocol.DeclareSettingsRequestSetting
 	for _, key := range slices.Compact(keys) {
@@ -96,7 +106,7 @@ func (c *Client) DeclareSettings(ctx context.Context, digests map[string]string,
 	img = c.store.Image()
 	due = make(map[string]bool)
 	for key, digest := range digests {
-		if d := readDeclaration(img, key); d.Digest == digest && !d.Applied {
+		if d := readDeclaration(img, key); d.Digest == digest && d.Applied != digest {
 			due[key] = true
 		}
 	}

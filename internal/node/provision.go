@@ -37,8 +37,9 @@ type Provisioner interface {
 }
 
 // DeclareSettings is controller.Client.DeclareSettings, for a Provisioner.
-func (n *Node) DeclareSettings(ctx context.Context, digests map[string]string, applied map[string]bool) (due map[string]bool, _ error) {
-	return n.controllerClient.DeclareSettings(ctx, digests, applied)
+func (n *Node) DeclareSettings(ctx context.Context, digests map[string]string, applied map[string]bool, isComplete bool,
+) (due map[string]bool, _ error) {
+	return n.controllerClient.DeclareSettings(ctx, digests, applied, isComplete)
 }
 
 // provision makes the first attempt to apply the declared resources, and returns the component that continues, or nil.

@@ -359,8 +359,9 @@ func parseOperations(names []string, r auth.Resource) (operations []auth.Operati
 
 // entity returns the quota's subject.
 func (q *Quota) entity() (entity kadm.ClientQuotaEntity) {
-	for kind, name := range q.entityNames() {
-		if *name == defaultEntity {
+	names := q.entityNames()
+	for _, kind := range slices.Sorted(maps.Keys(names)) {
+		if name := names[kind]; *name == defaultEntity {
 			entity = append(entity, kadm.ClientQuotaEntityComponent{Type: kind})
 		} else if *name != "" {
 			entity = append(entity, kadm.ClientQuotaEntityComponent{Type: kind, Name: name})

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -27,6 +28,7 @@ type setting struct {
 // The fields other than the keys of configs and quotas, and the digests of schemas.
 const (
 	existenceField     = ""
+	listEntryField     = "list entry" // all of an entry of KAFKA_CREATE_TOPICS
 	partitionsField    = "partitions"
 	passwordField      = "password"
 	compatibilityField = "compatibility"
@@ -56,6 +58,9 @@ func (t Topic) settings() settings {
 	}
 	for key, value := range t.Configs {
 		all[t.setting(key)] = canonicalValue(value)
+	}
+	if t.createOnly {
+		return settings{t.setting(listEntryField): all[t.setting(partitionsField)] + " " + strings.Join(joinSettings(t.Configs), " ")}
 	}
 	return all
 }
@@ -93,6 +98,12 @@ func (r *Resources) settings() settings {
 		}
 	}
 	return all
+}
+
+// HasFile reports whether r has an entry that is not from AddTopicList.
+func (r *Resources) HasFile() bool {
+	hasTopic := slices.ContainsFunc(r.Topics, func(t Topic) bool { return !t.createOnly })
+	return hasTopic || len(r.Schemas)+len(r.Users)+len(r.ACLs)+len(r.Quotas) > 0
 }
 
 // passwordIterations makes a guess against a digest cost as much as one against the user's SCRAM credential.

@@ -108,7 +108,7 @@ var adviceByKind = map[health.Kind]advice{
 	},
 	health.DeclaredDiffers: {
 		check: "brokers", show: "jocko apply --help",
-		fix: "A restart keeps these differences. Update the file and restart the brokers in turn, or enforce it with `jocko apply`.",
+		fix: "A restart applies only what has changed in the file. Update the file, or enforce all of it with `jocko apply`.",
 	},
 	health.RecordsLost: {
 		check: "corruption", show: "jocko records trim --help",
