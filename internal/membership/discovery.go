@@ -56,10 +56,11 @@ func (m *Membership) checkNoCluster() error {
 	return nil
 }
 
-// advertiseCluster contacts the seeds in the background, at most twice per checkInterval.
-func (m *Membership) advertiseCluster() {
-	if time.Since(m.advertised) >= checkInterval/2 {
-		m.advertised = time.Now()
+// revisitSeeds contacts the seeds in the background, at most twice per checkInterval. They learn of this node's
+// cluster, and this node of peers whose announcement it missed, which gossip alone repairs only every 30 seconds.
+func (m *Membership) revisitSeeds() {
+	if time.Since(m.revisited) >= checkInterval/2 {
+		m.revisited = time.Now()
 		m.Gossip.ContactSeeds()
 	}
 }

@@ -59,8 +59,8 @@ func (m *Membership) Join(ctx context.Context, id metadata.BrokerID) (JoinResult
 			m.recordJoin(result)
 			return result, nil
 		}
-		if !m.isNew() && backoff == maxBackoff {
-			m.advertiseCluster()
+		if backoff == maxBackoff {
+			m.revisitSeeds()
 		}
 		err = m.checkPromisedAttempt(ctx)
 		if err == nil && m.shouldBootstrap() {

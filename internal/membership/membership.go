@@ -115,7 +115,7 @@ type Membership struct {
 	otherGenerationSince time.Time
 
 	seedsTried <-chan struct{} // closed once every seed has been tried; nil if Expect is 0
-	advertised time.Time       // of the last advertiseCluster; owned by Join, then by Run
+	revisited  time.Time       // of the last revisitSeeds; owned by Join, then by Run
 
 	converged chan metadata.Quorum // unbuffered: Run offers each quorum that needs no change
 

@@ -58,7 +58,7 @@ func (m *Membership) Run(ctx context.Context) error {
 		_ = m.CheckVotersRestored() // records success even if nothing probes readiness
 		status, now := m.Quorum.Status(), time.Now()
 		if isDegraded(status, m.Self.Directory, now) {
-			m.advertiseCluster()
+			m.revisitSeeds()
 		}
 		if !status.IsLeader {
 			clear(healthySince)
