@@ -239,6 +239,7 @@ func (f *consoleFixture) addRecords() {
 		f.produce("logs", &kgo.Record{Value: make([]byte, 600_000)})
 	}
 	f.produce("archive", &kgo.Record{Value: bytes.Repeat([]byte("0123456789"), 1_000_000)})
+	f.produce("archive", &kgo.Record{Value: []byte("end")}) // a throttle delays a move only after its first batch
 	hostile := []byte(hostileText)
 	avro := append(binary.AppendVarint([]byte{0, 0, 0, 0, 1}, 1<<53+1), "\x06Ada"...)
 	f.produce("formats",

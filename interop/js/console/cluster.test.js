@@ -150,7 +150,7 @@ test("record formats and hostile records", async (t) => {
 test("10 MB record", async (t) => {
   const tab = await Tab.open(t, url, "admin");
   await tab.go("topics/archive");
-  await tab.seeRows("Records", [5], [["10.0 MB"]]);
+  await tab.seeRows("Records", [5], [["3 B"], ["10.0 MB"]]);
   await tab.click("Open offset 0 of partition 0");
   await tab.see("Download the value to get all 10.0 MB");
   assert.ok(await tab.page.evaluate(() => document.body.textContent.length < 200_000));
