@@ -48,6 +48,7 @@ func (n *Node) reportCordon(ctx context.Context) error {
 		if failed = err != nil; failed {
 			select {
 			case <-ctx.Done():
+				return nil
 			case <-time.After(time.Second):
 			}
 		}

@@ -113,6 +113,21 @@ func TestRelativeLogDirs(t *testing.T) {
 	})
 }
 
+// Shutdown waits for reportCordon, so it must return even if the controller has not recorded a cordon.
+func TestShutdownWithUnreportedCordon(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := run(t, Env{FS: vfs.NewMem()}, config.Map{"log.dirs": "/data,/old"})
+		cordoned := run(t, Env{FS: vfs.NewMem()}, config.Map{"log.dirs": "/data,/old", "cordoned.log.dirs": "/old"})
+		synctest.Wait()
+		n.current.Store(cordoned.current.Load())
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if err := n.reportCordon(ctx); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 // A mistyped path is rejected, because it would cordon nothing.
 func TestCordonOfUnknownDir(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
