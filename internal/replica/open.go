@@ -139,7 +139,7 @@ func (r *Replicas) openLog(p *Partition, t *target, dir protocol.UUID) (log *com
 		}
 		return nil, dir, false
 	}
-	if candidate, ok := r.leastLoadedDir(t.tried); ok && !r.isDirUsable(dir) && candidate.ID != dir {
+	if candidate, ok := leastLoadedDir(r.dirLoads(), t.tried); ok && !r.isDirUsable(dir) && candidate.ID != dir {
 		return nil, candidate.ID, true
 	}
 	log, err := r.dirs.CreateIn(dir, p.tp(), p.TopicID, t.config.log)
@@ -148,7 +148,7 @@ func (r *Replicas) openLog(p *Partition, t *target, dir protocol.UUID) (log *com
 		return log, dir, false
 	}
 	isDiskFailure := vfs.IsNoSpace(err) || !r.isDirUsable(dir) // a concurrent check may have found free space again
-	if candidate, ok := r.leastLoadedDir(append(t.tried, dir)); ok && isDiskFailure {
+	if candidate, ok := leastLoadedDir(r.dirLoads(), append(t.tried, dir)); ok && isDiskFailure {
 		return nil, candidate.ID, true
 	}
 	r.markOffline(p, uncreated, "failed to create partition log", err)
@@ -200,7 +200,7 @@ func (r *Replicas) prepareRecoveredLog(p *Partition, log *commitlog.Log, t *targ
 // chooseLogDir returns the directory of the partition's log or, with placed set, the directory in which to create
 // it. It prefers the directory assigned in the metadata, for example after a power failure lost an empty log. It
 // does not block: a log of the same name that is being removed is not inspected.
-func (r *Replicas) chooseLogDir(tp commitlog.TP, mp *metadata.Partition) (dir protocol.UUID, placed bool) {
+func (r *Replicas) chooseLogDir(tp commitlog.TP, mp *metadata.Partition, loads []commitlog.DirStatus) (dir protocol.UUID, placed bool) {
 	if dir, ok := r.queue.removingDir(tp); ok {
 		return dir, true
 	}
@@ -210,20 +210,30 @@ func (r *Replicas) chooseLogDir(tp commitlog.TP, mp *metadata.Partition) (dir pr
 	if dir, _ := mp.DirOf(r.store.Self()); r.isDirUsable(dir) {
 		return dir, true
 	}
-	candidate, _ := r.leastLoadedDir(nil)
+	candidate, _ := leastLoadedDir(loads, nil)
 	return candidate.ID, true
 }
 
-// leastLoadedDir returns the online log directory with the fewest logs, excluding those in tried. It prefers
-// directories that have free space and are not cordoned.
-func (r *Replicas) leastLoadedDir(tried []protocol.UUID) (best commitlog.DirStatus, ok bool) {
+// dirLoads returns the statuses of the log directories for placing a log. Logs includes those yet to be created, and Full
+// is also set for a stalled or cordoned directory. A log that a worker is creating may be counted twice or not at all.
+func (r *Replicas) dirLoads() []commitlog.DirStatus {
 	self := r.store.Image().Broker(r.store.Self())
-	for _, candidate := range r.dirs.Statuses() {
+	loads := r.dirs.Statuses()
+	for i := range loads {
+		dir := &loads[i]
+		dir.Full = dir.Full || dir.Health.Stall() != 0 || self != nil && slices.Contains(self.Cordoned, dir.ID)
+		dir.Logs += r.queue.placed(dir.ID)
+	}
+	return loads
+}
+
+// leastLoadedDir returns the online log directory with the fewest logs, excluding those in tried. It prefers
+// directories that are not full.
+func leastLoadedDir(loads []commitlog.DirStatus, tried []protocol.UUID) (best commitlog.DirStatus, ok bool) {
+	for _, candidate := range loads {
 		if candidate.Err != nil || slices.Contains(tried, candidate.ID) {
 			continue
 		}
-		candidate.Full = candidate.Full || candidate.Health.Stall() != 0 || self != nil && slices.Contains(self.Cordoned, candidate.ID)
-		candidate.Logs += r.queue.placed(candidate.ID)
 		if !ok || compareLogDirs(candidate, best) < 0 {
 			best, ok = candidate, true
 		}

@@ -559,3 +559,16 @@ func restartWithoutDir(t *testing.T, failed bool) {
 		}
 	}
 }
+
+// Workers create a topic's first logs while its later ones are being placed, which must not skew the placement.
+func TestNewLogsAlternateBetweenDirs(t *testing.T) {
+	const partitions = 4000
+	paths := []string{"/a", "/b"}
+	f := newFixture(t, fixtureOptions{fs: vfs.NewVolatile(), paths: paths})
+	f.create("t", partitions)
+	for i := range int32(partitions) {
+		if got, want := f.partition("t", i).Log().Dir(), paths[i%2]; got != want {
+			t.Fatalf("partition %d is in %s, want %s", i, got, want)
+		}
+	}
+}

@@ -265,13 +265,14 @@ func (r *Replicas) end(p *Partition, action removalAction) {
 // update creates new partitions, ends those no longer assigned to this broker, and queues the changes to the others.
 func (r *Replicas) update(img *metadata.Image, mt *metadata.Topic, dirMissing bool) {
 	t := r.cloneTopic(img, mt)
+	loads := r.dirLoads() // read once, before workers start on this topic's logs
 	for i, mp := range mt.Partitions {
 		p := t.partitions[i]
 		assigned := mp.HasReplica(r.store.Self())
 		desired := &target{partition: mp, config: t.config, dirMissing: dirMissing}
 		switch {
 		case p == nil && assigned:
-			t.partitions[i] = r.add(t, desired)
+			t.partitions[i] = r.add(t, desired, loads)
 		case p != nil && !assigned:
 			t.partitions[i] = nil
 			r.end(p, r.chooseRemoval())
@@ -323,8 +324,8 @@ func (r *Replicas) put(t *topic) {
 	r.byID[t.id] = t
 }
 
-// add creates a partition and queues it to be opened.
-func (r *Replicas) add(t *topic, desired *target) *Partition {
+// add creates a partition and queues it to be opened. It counts a new log in loads.
+func (r *Replicas) add(t *topic, desired *target, loads []commitlog.DirStatus) *Partition {
 	p := &Partition{
 		Topic: t.name, TopicID: t.id, Index: desired.partition.ID, Traffic: t.traffic, replicas: r,
 		state: isr.State{Leader: metadata.NoLeader, Epoch: record.NoLeaderEpoch},
@@ -332,7 +333,12 @@ func (r *Replicas) add(t *topic, desired *target) *Partition {
 	}
 	p.hadLog = r.starting.Load() && r.logVanished(p, desired.partition)
 	p.config.Store(t.config)
-	dir, placed := r.chooseLogDir(p.tp(), desired.partition)
+	dir, placed := r.chooseLogDir(p.tp(), desired.partition, loads)
+	for i := range loads {
+		if placed && loads[i].ID == dir {
+			loads[i].Logs++
+		}
+	}
 	r.queue.add(p, desired, dir, placed)
 	return p
 }
