@@ -58,7 +58,8 @@ func (s *stallTest) create(topic string, replicas ...int32) {
 		Topic: topic, NumPartitions: -1, ReplicationFactor: -1,
 		ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: replicas}},
 	}}
-	if resp, err := req.RequestWith(s.Context(), s.client); err != nil || resp.Topics[0].ErrorCode != 0 {
+	// s.client may still be connected to a broker that has restarted, and franz-go does not retry a virtual reset.
+	if resp, err := req.RequestWith(s.Context(), s.newClient()); err != nil || resp.Topics[0].ErrorCode != 0 {
 		s.Fatal(resp, err)
 	}
 	s.await(topic, replicas[0], slices.Sorted(slices.Values(replicas))...)
