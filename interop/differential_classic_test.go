@@ -218,7 +218,10 @@ func classicProtocols(p *runner) {
 		req := c.joinRequest()
 		req.ProtocolType = kind
 		if c.handleJoinResponse(request[*kmsg.JoinGroupResponse](p, req)).ErrorCode != 79 {
-			p.send(p.describeGroupsRequest(c.group))
+			// Kafka rejects a join before it has committed the new group's record.
+			requestUntilReady(p, p.describeGroupsRequest(c.group), func(r *kmsg.DescribeGroupsResponse) bool {
+				return r.Groups[0].State != "Dead"
+			})
 		}
 	}
 	p.send(p.simpleCommitRequest(p.scoped("simple"), "alpha", 0, 4))
