@@ -290,6 +290,10 @@ func TestLiveMirrorFromSecuredKafka(t *testing.T) {
 	source.createTopic("orders", 1)
 	source.write(source.cl, "orders", 0, 0, 20)
 	source.consumeOrders(10)
+	retryFor(t, groupTimeout, func() error { // Kafka first creates the share coordinator's topic
+		altered, err := source.adm.AlterShareGroupOffsets(source.ctx, "workers", kadm.OffsetsList{{Topic: "orders", At: 7}}.Offsets())
+		return errors.Join(err, altered.Error())
+	})
 	for _, user := range []string{"copier", "alice"} {
 		source.check(source.adm.AlterUserSCRAMs(source.ctx, nil, []kadm.UpsertSCRAM{
 			{User: user, Mechanism: kadm.ScramSha256, Iterations: 4096, Password: password},
@@ -339,6 +343,11 @@ func TestLiveMirrorFromSecuredKafka(t *testing.T) {
 	target.mirror("promote", "--wait", "1m")
 	contains(t, target.mirror("verify"), "25 identical records")
 	contains(t, target.jocko("group", "list"), "billing")
+	shared, err := target.adm.DescribeShareGroupOffsets(target.ctx, "workers")
+	target.must(err)
+	if got := shared["workers"].Offsets["orders"][0]; got.StartOffset != 7 {
+		t.Errorf("got the share group's offset %+v, want 7", got)
+	}
 	target.must(target.nodes[0].Stop())
 	target.checkAbsent(password)
 }
@@ -352,6 +361,7 @@ func startSecuredSource(t *testing.T) *migration {
 		"listener.name.ssl.scram-sha-256.sasl.jaas.config": kafkaSecurity + "scram.ScramLoginModule required;",
 
 		"sasl.enabled.mechanisms": "SCRAM-SHA-256", "authorizer.class.name": standardAuthorizerClass, "super.users": "User:ANONYMOUS",
+		"share.coordinator.state.topic.num.partitions": "1",
 		"offsets.topic.num.partitions": "1", "group.initial.rebalance.delay.ms": "0",
 	}})
 	m.nodes = []*brokers.Broker{b}

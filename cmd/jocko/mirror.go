@@ -52,9 +52,10 @@ func newMirrorChange(cmd *cobra.Command, action int8, participle string) *mirror
 		cmd.Args = cobra.MatchAll(cmd.Args, maxArgs(1))
 	}
 	cmd.ValidArgsFunction = completeMirrors(&c.conn, takesTopics)
-	if action == protocol.MirrorPromote || action == protocol.MirrorDelete {
+	switch action {
+	case protocol.MirrorCreate, protocol.MirrorAlter, protocol.MirrorPromote, protocol.MirrorDelete:
 		c.consent.addFlags(cmd)
-	} else {
+	default:
 		addDryRunFlag(cmd, &c.consent.dryRun)
 	}
 	c.conn.addFlags(cmd)
@@ -112,8 +113,10 @@ func (c *mirrorChange) printText(w io.Writer, r mirrorResult) error {
 		return nil
 	}
 	outcome := describeResult(r.Result, c.participle)
-	printPhrases(w, "Topics", r.Topics)
+	heading := "Topics"
 	switch c.req.Action {
+	case protocol.MirrorCreate, protocol.MirrorAlter:
+		heading = adoptedHeading
 	case protocol.MirrorPromote:
 		outcome = count(len(r.Topics), "topic") + " " + outcome
 	case protocol.MirrorDismiss:
@@ -121,6 +124,7 @@ func (c *mirrorChange) printText(w io.Writer, r mirrorResult) error {
 	case protocol.MirrorDelete:
 		outcome += " with " + count(len(r.Topics), "topic")
 	}
+	printPhrases(w, heading, r.Topics)
 	_, err := fmt.Fprintf(w, "mirror %s: %s\n", oneLine(r.Mirror), outcome)
 	return err
 }
@@ -185,7 +189,9 @@ func newMirrorDismiss() *cobra.Command {
 		Short: "Acknowledge the incidents of mirrored topics",
 		Long: `Print and forget the incidents of the given topics, or of all. An incident is a reason why a copy may
 be incomplete, such as records that the source deleted before they were copied. It is reported until
-it is dismissed. Dismissing it repairs nothing.`,
+it is dismissed. Dismissing it repairs nothing.
+
+If you name a topic that was promoted and then deleted here, the mirror copies it again.`,
 		Example: `  jocko mirror dismiss legacy orders`,
 	}
 	cmd.RunE = newMirrorChange(cmd, protocol.MirrorDismiss, "dismissed").run

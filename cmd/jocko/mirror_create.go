@@ -25,7 +25,9 @@ For a source with TLS or SASL, put a file of client properties at the same path 
 and name it with --source-config. The name must end in .properties, and the file must list the
 source's addresses in bootstrap.servers. Only the path is sent and stored.
 
-Patterns are regular expressions that match whole names. An exclusion overrides an inclusion.`,
+Patterns are regular expressions that match whole names. An exclusion overrides an inclusion.
+
+--adopt lists the local topics that become read-only, and prompts for confirmation.`,
 		Example: `  jocko mirror create legacy --from kafka-1:9092
   jocko mirror create legacy --source-config /etc/jocko/legacy.properties --dry-run
   jocko mirror create shop --from kafka-1:9092 --include 'shop-.*' --rate-limit 50MB`,
@@ -36,6 +38,9 @@ Patterns are regular expressions that match whole names. An exclusion overrides 
 	cmd.ValidArgsFunction = cobra.NoFileCompletions
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := settings.apply(cmd, c.req); err != nil {
+			return err
+		}
+		if err := c.confirmAdoption(cmd, args); err != nil {
 			return err
 		}
 		result, err := c.send(cmd, args, c.consent.dryRun)
@@ -70,9 +75,32 @@ of that flag. An empty value removes the patterns, the addresses or the file.`,
 		if err := settings.apply(cmd, c.req); err != nil {
 			return err
 		}
+		if err := c.confirmAdoption(cmd, args); err != nil {
+			return err
+		}
 		return c.run(cmd, args)
 	}
 	return cmd
+}
+
+const adoptedHeading = "Local topics that --adopt makes read-only"
+
+// confirmAdoption returns nil if the change adopts no local topic, or if the user accepts that.
+func (c *mirrorChange) confirmAdoption(cmd *cobra.Command, args []string) error {
+	altersSelection := c.req.Action == protocol.MirrorAlter && (c.req.IncludeTopics != nil || c.req.ExcludeTopics != nil)
+	if c.consent.dryRun || c.consent.yes || c.req.Adopt <= 0 && !altersSelection {
+		return nil
+	}
+	preview, err := c.send(cmd, args, true)
+	if err != nil || len(preview.Topics) == 0 {
+		return err
+	}
+	w := cmd.ErrOrStderr()
+	printPhrases(w, adoptedHeading, preview.Topics)
+	printPhrases(w, "Blockers", preview.Blockers)
+	fmt.Fprintln(w, "Their producers will fail, and they take the source's configs, ACLs and group offsets.")
+	fmt.Fprintf(w, "`jocko mirror promote %s --force` makes them writable again.\n", oneLine(preview.Mirror))
+	return c.consent.require(cmd, "Is the cluster at --bootstrap the one that no application uses?")
 }
 
 // mirrorSettings holds the flags of create and alter that the request represents differently.

@@ -25,8 +25,9 @@ func newMirrorPromote() *cobra.Command {
 with this cluster's address afterwards.
 
 The controller checks that the source has stopped growing, that every record is copied, that no
-transaction is open and that the groups are empty. It then copies the group offsets and allows writes.
-If a check fails, nothing is promoted. This can take a minute, regardless of --timeout.
+transaction is open, and that the groups are empty and can read here what they have not read yet. It
+then copies the group offsets and allows writes. If a check fails, nothing is promoted. This can take
+a minute, regardless of --timeout. Fence the source afterwards, because ACLs are copied until then.
 
 --force is for a source that is lost. It promotes what has been copied, aborts open transactions, and
 lowers group offsets that are beyond the end of the copy. It prints all of that, and prompts for

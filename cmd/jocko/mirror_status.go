@@ -138,6 +138,9 @@ func printMirrorSummary(w io.Writer, m *client.Mirror) {
 		}
 		field("Progress", progress)
 		field("Lag", countOrUnknown(m.LagRecords, "record")+", "+millisOrUnknown(m.LagMs))
+		if m.DeletedRecords > 0 {
+			field("Deleted", client.Plural(m.DeletedRecords, "old record")+" that only the source still retains")
+		}
 		offsets := "not copied yet"
 		if m.OffsetsAgeMs >= 0 {
 			offsets = fmt.Sprintf("%s, copied %s ago", countOrUnknown(m.GroupCount, "group"), millisOrUnknown(m.OffsetsAgeMs))

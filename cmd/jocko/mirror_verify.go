@@ -33,11 +33,12 @@ checksum of their timestamp, key, value and headers. This works under load and a
 
 Only the offsets that both clusters have at the start are compared, and the others are counted. In a
 compacted topic, one cluster may lack a tombstone, or a record whose key has a later one. It is also a
-difference if a mirrored topic is ahead of its source, or if a promoted one lacks its last records.
+difference if a mirrored topic is ahead of its source, if a promoted one lacks its last records, or if
+the copy has deleted records that a group has yet to read in the source.
 
 The command connects to the source itself, with the mirror's addresses and properties file unless you
 give others. It needs READ and DESCRIBE_CONFIGS on the topics. It exits with 1 if there is a
-difference, and with 3 if a partition could not be read.`,
+difference, and with 3 if a partition could not be read or the copy has deleted everything.`,
 		Example: `  jocko mirror verify legacy
   jocko mirror verify legacy orders --source-config kafka.properties`,
 		Args:              requireArgs("NAME"),
@@ -174,7 +175,10 @@ func printVerification(w io.Writer, results []mirrorverify.Result) error {
 // checkVerification returns an error unless every partition was compared and has no difference.
 func checkVerification(results []mirrorverify.Result) error {
 	var failed []error
+	var identical, onlyInSource int64
 	for _, r := range results {
+		identical += r.Identical
+		onlyInSource += r.OnlyInSource
 		if r.Error != "" {
 			failed = append(failed, fmt.Errorf("%s: %s", client.PartitionName(r.Topic, r.Partition), r.Error))
 		}
@@ -188,6 +192,8 @@ func checkVerification(results []mirrorverify.Result) error {
 		return errors.Join(errors.New("the mirror differs from its source"), err)
 	case err != nil:
 		return &unknownError{fmt.Errorf("some partitions could not be compared:\n%w", err)}
+	case identical == 0 && onlyInSource > 0:
+		return &unknownError{errors.New("nothing was compared: the copy has deleted the records that the source retains")}
 	}
 	return nil
 }

@@ -66,7 +66,7 @@ func (c *Controller) DecideTopicCopy(img *metadata.Image, name string, partition
 	if err := config.CheckTopic(configs, broker); err != nil {
 		return t.ID, nil, configError(err)
 	}
-	if err := policy.checkConfigChange(resource, configs); err != nil {
+	if err := policy.checkConfigChange(resource, withoutDefaults(configs, broker)); err != nil {
 		return t.ID, nil, err
 	}
 	records := configRecords(resource, img.Config(resource), configs)
@@ -81,7 +81,8 @@ func (c *Controller) DecideTopicCopy(img *metadata.Image, name string, partition
 func (c *Controller) decideNewTopicCopy(img *metadata.Image, name string, partitions int, configs config.Map,
 ) (metadata.TopicID, []metadata.Record, error) {
 	t := protocol.CreateTopicsRequestCreatableTopic{Name: name, NumPartitions: int32(partitions), ReplicationFactor: -1}
-	for key, value := range configs {
+	chosen := withoutDefaults(configs, c.Broker(img))
+	for key, value := range chosen {
 		t.Configs = append(t.Configs, protocol.CreateTopicsRequestCreatableTopicConfig{Name: key, Value: &value})
 	}
 	request := &protocol.CreateTopicsRequest{Topics: []protocol.CreateTopicsRequestCreatableTopic{t}}
@@ -90,7 +91,19 @@ func (c *Controller) decideNewTopicCopy(img *metadata.Image, name string, partit
 	if code := protocol.Error(result.ErrorCode); code != 0 {
 		return result.TopicId, nil, protocol.Reject(code, *cmp.Or(result.ErrorMessage, new(code.Error())))
 	}
-	return result.TopicId, records, nil
+	rest := configRecords(metadata.Resource{Type: metadata.TopicResource, Name: name}, chosen, configs)
+	return result.TopicId, append(records, rest...), nil
+}
+
+// withoutDefaults returns the configs of a copy that a topic policy should count as overrides. A copy also stores its source's defaults.
+func withoutDefaults(configs config.Map, broker *config.Broker) config.Map {
+	chosen := maps.Clone(configs)
+	for _, e := range config.DescribeTopic(nil, broker, 1) {
+		if config.FollowsSource(e.Name) && e.Value != nil && *e.Value == chosen[e.Name] {
+			delete(chosen, e.Name)
+		}
+	}
+	return chosen
 }
 
 // checkMirroredConfigs rejects a client's change that the topic's mirror would undo.

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -26,6 +27,7 @@ type sourceGroups map[string]sourceGroup
 
 type sourceGroup struct {
 	hasMembers bool
+	isShare    bool // its offsets are start offsets
 	offsets    map[protocol.TopicPartition]sourceOffset
 }
 
@@ -45,25 +47,27 @@ func readGroups(ctx context.Context, set *settings, view *sourceView, topics []s
 	admin := kadm.NewClient(view.client)
 	listed, err := admin.ListGroups(ctx)
 	ids := slices.Compact(slices.Sorted(slices.Values(append(listed.Groups(), sortedKeys(known)...))))
-	ids = slices.DeleteFunc(ids, func(id string) bool { return !set.groups.selects(id) || listed[id].ProtocolType == shareProtocolType })
+	ids = slices.DeleteFunc(ids, func(id string) bool { return !set.groups.selects(id) })
+	isShare := func(id string) bool {
+		g, isListed := listed[id]
+		return g.ProtocolType == shareProtocolType || !isListed && known[id].isShare
+	}
 	groups := make(sourceGroups)
 	var denied []string
-	for chunk := range slices.Chunk(ids, groupsPerRequest) {
-		for id, fetched := range admin.FetchManyOffsets(ctx, chunk...) {
-			g := sourceGroup{hasMembers: hasMembers(listed[id])}
-			var groupErr error
-			if g.offsets, groupErr = selectOffsets(fetched, topics); groupErr != nil {
-				g.offsets = known[id].offsets
-				err = cmp.Or(err, fmt.Errorf("group %s: %w", id, groupErr))
-			}
-			if errors.Is(groupErr, kerr.GroupAuthorizationFailed) {
-				denied = append(denied, id)
-			}
-			if len(g.offsets) > 0 {
-				groups[id] = g
-			}
+	fetchOffsets(ctx, admin, ids, isShare, func(fetched kadm.FetchOffsetsResponse) {
+		id := fetched.Group
+		offsets, groupErr := selectOffsets(fetched, topics)
+		if groupErr != nil {
+			offsets = known[id].offsets
+			err = cmp.Or(err, fmt.Errorf("group %s: %w", id, groupErr))
 		}
-	}
+		if errors.Is(groupErr, kerr.GroupAuthorizationFailed) {
+			denied = append(denied, id)
+		}
+		if len(offsets) > 0 {
+			groups[id] = sourceGroup{hasMembers: hasMembers(listed[id]), isShare: isShare(id), offsets: offsets}
+		}
+	})
 	switch {
 	case len(denied) > 0:
 		return groups, lastingf("the mirror's user needs DESCRIBE on these groups in the source, or use --exclude-group: %s", abbreviate(denied, 8))
@@ -71,6 +75,48 @@ func readGroups(ctx context.Context, set *settings, view *sourceView, topics []s
 		return groups, fmt.Errorf("cannot read the source's group offsets: %w", redact.Error(err))
 	}
 	return groups, nil
+}
+
+// fetchOffsets passes each group's offsets to add, one at a time. The requests overlap, because the source may be distant.
+func fetchOffsets(ctx context.Context, admin *kadm.Client, ids []string, isShare func(string) bool, add func(kadm.FetchOffsetsResponse)) {
+	var mu sync.Mutex
+	var g errgroup.Group
+	g.SetLimit(maxConcurrency)
+	start := func(fetch func() kadm.FetchOffsetsResponses) {
+		g.Go(func() error {
+			responses := fetch()
+			mu.Lock()
+			defer mu.Unlock()
+			for _, fetched := range responses {
+				add(fetched)
+			}
+			return nil
+		})
+	}
+	var others []string
+	for _, id := range ids {
+		if isShare(id) {
+			start(func() kadm.FetchOffsetsResponses { return fetchShareOffsets(ctx, admin, id) })
+		} else {
+			others = append(others, id)
+		}
+	}
+	for chunk := range slices.Chunk(others, groupsPerRequest) {
+		start(func() kadm.FetchOffsetsResponses { return admin.FetchManyOffsets(ctx, chunk...) })
+	}
+	_ = g.Wait() // each group has its error
+}
+
+// fetchShareOffsets returns start offsets as if they were committed ones. It takes one group, because kadm fails all if one is denied.
+func fetchShareOffsets(ctx context.Context, admin *kadm.Client, id string) kadm.FetchOffsetsResponses {
+	described, err := admin.DescribeShareGroupOffsets(ctx, id)
+	fetched := kadm.FetchOffsetsResponse{Group: id, Err: cmp.Or(err, described[id].Err)}
+	for topic, partitions := range described[id].Offsets {
+		for index, o := range partitions {
+			fetched.Fetched.Add(kadm.OffsetResponse{Offset: kadm.Offset{Topic: topic, Partition: index, At: o.StartOffset}, Err: o.Err})
+		}
+	}
+	return kadm.FetchOffsetsResponses{id: fetched}
 }
 
 func hasMembers(g kadm.ListedGroup) bool {
@@ -120,11 +166,42 @@ func describeAhead(groups []string) []string {
 		"; after a trial, `jocko group delete` restores the source's offsets, and if they have moved, start them or use --exclude-group"}
 }
 
-// planOffsets returns a request for each group that has offsets in the inspected partitions. An offset beyond the copy is
-// lowered to its end, where a consumer would otherwise reset its position or, after a promotion, skip new records.
+// strandedGroups are the groups with unread records that this cluster has deleted and the source retains, by topic.
+type strandedGroups map[string][]string
+
+// findStranded counts a group that is also behind the source's log start only with withAbandoned. Those are common, and the two
+// clusters never apply the same retention at the same moment.
+func findStranded(groups sourceGroups, local *inspection, withAbandoned bool) strandedGroups {
+	stranded := make(strandedGroups)
+	for _, id := range sortedKeys(groups) {
+		topics := make(map[string]bool)
+		for tp, o := range groups[id].offsets {
+			p := local.partitions[tp]
+			if p != nil && p.SourceStart >= 0 && max(o.offset, p.SourceStart) < p.Start && (withAbandoned || o.offset >= p.SourceStart) {
+				topics[tp.Topic] = true
+			}
+		}
+		for topic := range topics {
+			stranded[topic] = append(stranded[topic], id)
+		}
+	}
+	return stranded
+}
+
+func (s strandedGroups) lines() []string {
+	found := findings{}
+	for topic, groups := range s {
+		found.add(topic, "this cluster has deleted records that only the source retains, and that these groups have not read: "+
+			abbreviate(groups, 8)+"; let them catch up there, or use --exclude-group")
+	}
+	return found.lines()
+}
+
+// planOffsets returns a request for each group that has offsets in the inspected partitions. An offset outside the copy is
+// moved to its start or end, because a consumer would otherwise reset its position or, after a promotion, skip new records.
 func planOffsets(groups sourceGroups, local *inspection) (requests []*protocol.CopyGroupOffsetsRequest, result copiedOffsets) {
 	for _, id := range sortedKeys(groups) {
-		req := &protocol.CopyGroupOffsetsRequest{MetadataOffset: int64(local.img.Index()), GroupId: id}
+		req := &protocol.CopyGroupOffsetsRequest{MetadataOffset: int64(local.img.Index()), GroupId: id, IsShareGroup: groups[id].isShare}
 		for _, tp := range slices.SortedFunc(maps.Keys(groups[id].offsets), protocol.TopicPartition.Compare) {
 			p := local.partitions[tp]
 			if p == nil {
@@ -140,7 +217,8 @@ func planOffsets(groups sourceGroups, local *inspection) (requests []*protocol.C
 				})
 			}
 			req.Offsets = append(req.Offsets, protocol.CopyGroupOffsetsRequestOffset{
-				Topic: tp.Topic, TopicId: p.TopicId, Partition: tp.Partition, CommittedOffset: min(o.offset, p.HighWatermark), Metadata: o.metadata,
+				Topic: tp.Topic, TopicId: p.TopicId, Partition: tp.Partition, Metadata: o.metadata,
+				CommittedOffset: min(max(o.offset, p.Start), p.HighWatermark),
 			})
 		}
 		if len(req.Offsets) > 0 {
@@ -155,7 +233,7 @@ func awaitsAdoption(r *protocol.MirroredTopicRecord, p *protocol.InspectMirrorRe
 	return !r.Promoting && !p.IsVerified && p.Start < p.End && int(p.Partition) < len(r.FirstOffsets) && p.End == r.FirstOffsets[p.Partition]
 }
 
-// copyOffsets stores the groups' offsets in the inspected partitions. It stops at a coordinator that fails.
+// copyOffsets stores the groups' offsets in the inspected partitions. One group's failure does not stop the others.
 func (l *link) copyOffsets(ctx context.Context, groups sourceGroups, local *inspection) (copiedOffsets, error) {
 	requests, result := planOffsets(groups, local)
 	if len(requests) > 0 && local.img.Topic(group.Topic) == nil {
@@ -164,12 +242,17 @@ func (l *link) copyOffsets(ctx context.Context, groups sourceGroups, local *insp
 		}
 	}
 	var mu sync.Mutex
-	g, ctx := errgroup.WithContext(ctx)
+	var failures atomic.Int32
+	var g errgroup.Group
 	g.SetLimit(maxConcurrency)
 	for _, req := range requests {
+		if failures.Load() > maxConcurrency { // a coordinator is down, and each of its groups would take callTimeout
+			break
+		}
 		g.Go(func() error {
 			resp, err := l.sendOffsets(ctx, req)
 			if err != nil {
+				failures.Add(1)
 				return fmt.Errorf("cannot store the offsets of group %s: %w", req.GroupId, err)
 			}
 			mu.Lock()
@@ -188,6 +271,33 @@ func (l *link) copyOffsets(ctx context.Context, groups sourceGroups, local *insp
 	return result, err
 }
 
+// raiseOffsets raises all local offsets to the starts of the inspected partitions. Deletions are copied sooner than commits, and
+// after an election this node does not know the groups of a source that is lost.
+func (l *link) raiseOffsets(ctx context.Context, local *inspection, isFailover bool) error {
+	var starts []protocol.CopyGroupOffsetsRequestLogStart
+	for tp, p := range local.partitions {
+		if p.Start > 0 || isFailover {
+			starts = append(starts, protocol.CopyGroupOffsetsRequestLogStart{Topic: tp.Topic, TopicId: p.TopicId, Partition: tp.Partition, Offset: p.Start})
+		}
+	}
+	t := l.Store.Image().Topic(group.Topic)
+	if t == nil || len(starts) == 0 {
+		return nil
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(maxConcurrency)
+	for _, p := range t.Partitions {
+		g.Go(func() error {
+			_, err := l.sendOffsets(ctx, &protocol.CopyGroupOffsetsRequest{OffsetsPartition: p.ID, LogStarts: starts, IsFailover: isFailover})
+			if err != nil {
+				return fmt.Errorf("cannot check the group offsets in %s (see `jocko cluster health`): %w", partitionName(t.Name, p.ID), err)
+			}
+			return nil
+		})
+	}
+	return g.Wait()
+}
+
 func (l *link) sendOffsets(ctx context.Context, req *protocol.CopyGroupOffsetsRequest) (result *protocol.CopyGroupOffsetsResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -196,7 +306,11 @@ func (l *link) sendOffsets(ctx context.Context, req *protocol.CopyGroupOffsetsRe
 		if t == nil {
 			return false, protocol.ErrCoordinatorNotAvailable
 		}
-		resp, err := l.Nodes.Call(ctx, t.Partitions[coordinator.PartitionFor(req.GroupId, len(t.Partitions))].Leader, req)
+		index := req.OffsetsPartition
+		if len(req.LogStarts) == 0 {
+			index = coordinator.PartitionFor(req.GroupId, len(t.Partitions))
+		}
+		resp, err := l.Nodes.Call(ctx, t.Partitions[index].Leader, req)
 		if err == nil {
 			result = resp.Message.(*protocol.CopyGroupOffsetsResponse)
 		}
@@ -209,6 +323,9 @@ func (m *Manager) handleCopyOffsets(ctx context.Context, _ metadata.BrokerID, re
 	req := request.(*protocol.CopyGroupOffsetsRequest)
 	if m.Store.WaitApplied(ctx, uint64(req.MetadataOffset)) != nil {
 		return nil, protocol.ErrRequestTimedOut
+	}
+	if len(req.LogStarts) > 0 {
+		return new(protocol.CopyGroupOffsetsResponse), m.Groups.RaiseOffsets(ctx, req)
 	}
 	return m.Groups.CopyOffsets(ctx, req)
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
@@ -62,6 +63,21 @@ func (l *link) inspect(ctx context.Context, topics []*metadata.Topic, abort bool
 	return in
 }
 
+// inspectAuthorizer returns a response with the authorization configs of a broker or, if none responds, the strictest ones.
+func (l *link) inspectAuthorizer(ctx context.Context) *protocol.InspectMirrorResponse {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	for b := range l.Store.Image().DataBrokers() {
+		if b.Fenced {
+			continue
+		}
+		if resp, err := l.Nodes.Call(ctx, b.ID, new(protocol.InspectMirrorRequest)); err == nil {
+			return resp.Message.(*protocol.InspectMirrorResponse)
+		}
+	}
+	return &protocol.InspectMirrorResponse{HasAuthorizer: true, DeniesByDefault: true}
+}
+
 func (in *inspection) add(broker metadata.BrokerID, resp *protocol.InspectMirrorResponse) {
 	in.brokers[broker] = resp
 	for i := range resp.Partitions {
@@ -79,7 +95,9 @@ func (m *Manager) handleInspect(ctx context.Context, _ metadata.BrokerID, reques
 		return nil, protocol.ErrRequestTimedOut
 	}
 	img := m.Store.Image()
-	resp := new(protocol.InspectMirrorResponse)
+	resp := &protocol.InspectMirrorResponse{
+		HasAuthorizer: m.HasAuthorizer, DeniesByDefault: m.HasAuthorizer && !config.AllowEveryoneIfNoACLFound.In(m.Config(img)),
+	}
 	var copied map[*replica.Partition]*partition
 	if l := m.findLink(img.Mirror(req.Name)); l != nil {
 		copied = *l.copier.partitions.Load()

@@ -258,21 +258,28 @@ func (m *Manager) alter(ctx context.Context, req *request) (*response, error) {
 	}
 	r := new(*current)
 	applySettings(r, req)
-	if _, err := compileSettings(r); err != nil {
+	set, err := compileSettings(r)
+	if err != nil {
 		return nil, rejectf("%v", err)
 	}
-	if req.Bootstrap != nil || req.ConfigFile != nil || req.Adopt > 0 {
+	var adoptable []string
+	mayAdoptMore := req.Adopt > 0 || r.Adopt && (req.IncludeTopics != nil || req.ExcludeTopics != nil)
+	if req.Bootstrap != nil || req.ConfigFile != nil || mayAdoptMore {
 		trial := m.newLink(r)
 		defer trial.source.close()
-		if _, err := trial.checkSource(ctx, r); err != nil {
+		view, err := trial.checkSource(ctx, r)
+		if err != nil {
 			return nil, err
 		}
 		req.Bootstrap = r.Bootstrap
+		if mayAdoptMore {
+			adoptable = set.listAdoptable(m.Store.Image(), view)
+		}
 	}
-	topics, _ := compileFilter(r.IncludeTopics, r.ExcludeTopics) // compileSettings has accepted them
 	return m.change(ctx, req, func(img *metadata.Image, s *settings, resp *response) ([]metadata.Record, error) {
 		applySettings(s.MirrorRecord, req)
-		if excluded := slices.DeleteFunc(namesOf(s.listMirrored(img)), topics.selects); len(excluded) > 0 {
+		resp.Topics = adoptable
+		if excluded := slices.DeleteFunc(namesOf(s.listMirrored(img)), set.topics.selects); len(excluded) > 0 {
 			resp.Notes = append(resp.Notes, "these excluded topics are copied until you delete or promote them: "+abbreviate(excluded, 20))
 		}
 		return []metadata.Record{s.MirrorRecord}, nil
@@ -281,8 +288,25 @@ func (m *Manager) alter(ctx context.Context, req *request) (*response, error) {
 
 func (m *Manager) dismiss(ctx context.Context, req *request) (*response, error) {
 	return m.change(ctx, req, func(img *metadata.Image, s *settings, resp *response) (records []metadata.Record, _ error) {
-		topics, err := s.resolveTopics(img, req.Topics)
 		dismissed := findings{}
+		var mirrored []string
+		for _, name := range req.Topics {
+			switch {
+			case !s.hasPromoted(name):
+				mirrored = append(mirrored, name)
+			case img.Topic(name) != nil:
+				return nil, rejectf("Topic %s has been promoted. To copy it again, first delete the local topic.", name)
+			default:
+				s.forgetPromotion(name)
+				records = []metadata.Record{s.MirrorRecord}
+				resp.Topics = append(resp.Topics, name)
+				dismissed.add(name, "it no longer counts as promoted, and is copied again if the mirror selects it")
+			}
+		}
+		topics, err := s.resolveTopics(img, mirrored)
+		if len(req.Topics) > 0 && len(mirrored) == 0 {
+			topics = nil
+		}
 		for _, t := range topics {
 			if r := *img.MirroredTopic(t.ID); len(r.Incidents) > 0 {
 				dismissed.addIncidents(dismissed, t.Name, &r)

@@ -1,12 +1,14 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/config"
@@ -32,6 +34,7 @@ func (l *link) plan(ctx context.Context, set *settings, view *sourceView) *respo
 	p := &planner{link: l, set: set, view: view, img: l.Store.Image()}
 	p.topics = set.selectTopics(p.img, view)
 	p.Plan.SourceClusterId = view.clusterID
+	p.Topics = set.listAdoptable(p.img, view)
 	p.checkSelection()
 	copies := p.planTopics(ctx, set, view)
 	p.checkTopics(ctx, copies)
@@ -220,9 +223,8 @@ func (p *planner) checkGroups(ctx context.Context) {
 	groups, err := readGroups(ctx, p.set, p.view, p.topics, nil)
 	p.block(err)
 	p.Plan.GroupCount = int32(len(groups))
-	listed, _ := kadm.NewClient(p.view.client).ListGroups(ctx) // readGroups has reported an error
-	shareGroups := slices.DeleteFunc(listed.Groups(), func(id string) bool { return listed[id].ProtocolType != shareProtocolType })
-	p.noteList("the positions of share groups are not copied", shareGroups)
+	shareGroups := slices.DeleteFunc(sortedKeys(groups), func(id string) bool { return !groups[id].isShare })
+	p.noteList("the start offsets of these share groups are copied, but not their configs, such as share.isolation.level", shareGroups)
 	if p.Plan.RequiredBytes < 0 {
 		p.note("without DESCRIBE on the cluster, the source also hides the groups on which the mirror's user lacks DESCRIBE")
 	}
@@ -231,22 +233,64 @@ func (p *planner) checkGroups(ctx context.Context) {
 func (p *planner) checkACLs(ctx context.Context, topics []string) {
 	source, err := readACLs(ctx, p.set, p.view)
 	p.block(err)
-	changes, err := p.set.planACLs(p.img, source, topics)
+	plan, err := p.set.planACLs(p.img, p.view, source, topics)
 	p.block(err)
-	p.Plan.AclCount = int32(len(changes))
+	p.Plan.AclCount = int32(len(plan.changes))
 	var principals []string
 	for a := range source {
 		if !isPortable(a.Type) {
 			principals = append(principals, a.Principal)
 		}
 	}
-	_, narrowed := p.set.selectACLs(p.img, source, topics)
 	p.noteList("ACLs on the cluster, on users and on tokens are not copied; grant these principals what they need", principals)
 	p.noteList("while this cluster has topics of its own that match them, the wildcard or prefixed ACLs of these principals are "+
-		"copied only as one ACL per mirrored topic", narrowed)
-	if len(changes) > 0 && !p.HasAuthorizer {
+		"copied only as one ACL per mirrored topic", plan.narrowed)
+	if local := p.inspectAuthorizer(ctx); local.HasAuthorizer {
+		p.checkDefaultAccess(ctx, local.DeniesByDefault)
+	} else if source != nil {
 		p.note("this cluster has no authorizer, so anyone can read the copies: ACLs take effect once %s is set", config.AuthorizerClassName.Name)
 	}
+}
+
+// checkDefaultAccess compares how the clusters treat a resource without ACLs.
+func (p *planner) checkDefaultAccess(ctx context.Context, denies bool) {
+	effect := "anyone can use the topics and groups that have no ACLs"
+	if denies {
+		effect = "clients are denied the topics and groups that have no ACLs"
+	}
+	ours := fmt.Sprintf("%s is %t here, so %s", config.AllowEveryoneIfNoACLFound.Name, !denies, effect)
+	theirs, isHidden, err := p.readAuthorizerConfigs(ctx)
+	switch {
+	case err != nil:
+		p.note("%s; compare that with the source, whose configs cannot be read: %v", ours, redact.Error(err))
+	case !config.HasAuthorizer(theirs):
+		if denies {
+			p.note("%s, but the source has no authorizer", ours)
+		}
+	case isHidden:
+		p.note("%s; compare that with the source, which sets the config and hides its value", ours)
+	case config.AllowEveryoneIfNoACLFound.In(theirs) == denies:
+		p.note("%s, but it is %t in the source", ours, denies)
+	}
+}
+
+// readAuthorizerConfigs reads them from one broker. Apache Kafka shows only whether allow.everyone.if.no.acl.found is set.
+func (p *planner) readAuthorizerConfigs(ctx context.Context) (configs config.Map, isHidden bool, err error) {
+	if len(p.view.brokers) == 0 {
+		return nil, false, kerr.BrokerNotAvailable
+	}
+	described, err := kadm.NewClient(p.view.client).DescribeBrokerConfigs(ctx, p.view.brokers[0].NodeID)
+	configs = make(config.Map)
+	for _, broker := range described {
+		err = cmp.Or(err, broker.Err)
+		for _, e := range broker.Configs {
+			isHidden = isHidden || e.Key == config.AllowEveryoneIfNoACLFound.Name && e.Sensitive
+			if e.Value != nil {
+				configs[e.Key] = *e.Value
+			}
+		}
+	}
+	return configs, isHidden, err
 }
 
 func (p *planner) checkUsers(ctx context.Context) {

@@ -26,7 +26,7 @@ type lastingError struct{ error }
 
 func lastingf(format string, args ...any) error { return lastingError{fmt.Errorf(format, args...)} }
 
-const recopyAdvice = "delete the local topic to copy it again, or keep it with `jocko mirror promote --force`"
+const recopyAdvice = "keep the local topic and allow writes with `jocko mirror promote --force`, or delete it to copy it again"
 
 var (
 	errSourceDeleted   = lastingf("the source no longer has the topic: delete the copy, or keep it with `jocko mirror promote --force`")

@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -96,16 +98,10 @@ func (p *promotion) selectTopics() error {
 	return err
 }
 
-// block adds blockers, and reports whether there are any.
-func (p *promotion) block(lines ...string) bool {
-	p.Blockers = append(p.Blockers, lines...)
-	return len(p.Blockers) > 0
-}
-
-// drain fixes the topics' ends at those of the source, or adds blockers.
+// drain fixes the topics' ends at those of the source, or sets blockers.
 func (p *promotion) drain(ctx context.Context) error {
 	if p.set.Paused {
-		p.block("the mirror is paused: run `jocko mirror resume " + p.name + "`")
+		p.Blockers = []string{"the mirror is paused: run `jocko mirror resume " + p.name + "`"}
 		return nil
 	}
 	if err := p.cancelPromotions(ctx); err != nil {
@@ -113,32 +109,51 @@ func (p *promotion) drain(ctx context.Context) error {
 	}
 	view, err := p.sync(ctx)
 	if err != nil {
-		p.block(err.Error() + "; if the source is lost, use --force")
+		p.Blockers = []string{err.Error() + "; if the source is lost, use --force"}
 		return nil
 	}
 	if err := p.selectTopics(); err != nil { // there may be new topics and partitions
 		return err
 	}
 	before := p.readSource(ctx)
-	if p.block(p.listUncopied()...) || p.block(before.failures...) {
-		return nil
-	}
-	ahead := slices.DeleteFunc(slices.Clone(p.state.Load().groupsAhead), func(id string) bool { return before.groups[id].offsets == nil })
-	if p.block(describeAhead(ahead)...) {
+	p.Blockers = p.checkCopied(before)
+	if len(p.Blockers) > 0 {
 		return nil
 	}
 	p.noteOtherConsumers(ctx, view, before.groups)
 	sleep(ctx, quietTime)
-	if p.block(p.compareSource(ctx, before)...) || p.block(p.awaitPartitions(ctx, false, p.checkCaughtUp)...) || p.req.DryRun {
+	p.Blockers = p.compareSource(ctx, before)
+	if len(p.Blockers) == 0 {
+		p.Blockers = p.awaitCopy(ctx, p.checkCaughtUp)
+	}
+	if len(p.Blockers) > 0 || p.req.DryRun {
 		return nil
 	}
 	if err := p.mark(ctx); err != nil {
 		return err
 	}
-	if !p.block(p.awaitPartitions(ctx, false, p.checkComplete)...) {
-		p.block(p.compareSource(ctx, before)...)
+	p.Blockers = p.awaitCopy(ctx, p.checkComplete)
+	if len(p.Blockers) == 0 {
+		p.Blockers = p.compareSource(ctx, before)
 	}
 	return nil
+}
+
+// checkCopied returns the blockers that waiting does not remove.
+func (p *promotion) checkCopied(theirs sourceState) []string {
+	if uncopied := p.listUncopied(); len(uncopied) > 0 {
+		return uncopied
+	}
+	if len(theirs.failures) > 0 {
+		return theirs.failures
+	}
+	return describeAhead(slices.DeleteFunc(slices.Clone(p.state.Load().groupsAhead), func(id string) bool { return theirs.groups[id].offsets == nil }))
+}
+
+// awaitCopy is awaitPartitions, and also objects if a group would lose records that it can read in the source.
+func (p *promotion) awaitCopy(ctx context.Context, check partitionCheck) []string {
+	objections := p.awaitPartitions(ctx, false, check)
+	return append(objections, findStranded(p.theirs.groups, p.local, true).lines()...)
 }
 
 // noteOtherConsumers reports the active groups that may read the topics, but have no offsets to copy.
@@ -298,13 +313,15 @@ func (p *promotion) force(ctx context.Context) error {
 	} else if err := p.mark(ctx); err != nil {
 		return err
 	}
-	if p.block(p.awaitPartitions(ctx, false, check)...) {
+	p.Blockers = p.awaitPartitions(ctx, false, check)
+	if len(p.Blockers) > 0 {
 		return nil
 	}
 	inspectedAt := time.Now()
 	lastKnown := sourceState{groups: p.state.Load().groups, failures: []string{"the source does not respond"}}
 	p.theirs = within(ctx, lastContactTime, lastKnown, p.readSource)
 	p.Notes = slices.Compact(slices.Sorted(slices.Values(append(p.listUncopied(), p.theirs.failures...))))
+	p.Notes = append(p.Notes, findStranded(p.theirs.groups, p.local, true).lines()...)
 	if len(p.theirs.bounds) == 0 {
 		p.Notes = append(p.Notes, describeOffsetsAge(p.state.Load().offsetsAt))
 	}
@@ -344,6 +361,8 @@ func describeOffsetsAge(at time.Time) string {
 func (p *promotion) finish(ctx context.Context) error {
 	p.Topics = namesOf(p.topics)
 	p.noteMissingRecords()
+	p.noteDeniedWrites()
+	p.Notes = append(p.Notes, describeWithheld(p.state.Load().withheldACLs)...)
 	if p.req.DryRun {
 		_, planned := planOffsets(p.theirs.groups, p.local)
 		p.CappedOffsets = planned.capped
@@ -351,6 +370,13 @@ func (p *promotion) finish(ctx context.Context) error {
 		return nil
 	}
 	copied, err := p.copyOffsets(ctx, p.theirs.groups, p.local)
+	if err != nil && p.req.Force { // one group must not prevent a failover
+		p.Notes = append(p.Notes, err.Error())
+		err = nil
+	}
+	if err == nil {
+		err = p.raiseOffsets(ctx, p.local, p.req.Force)
+	}
 	if err != nil {
 		p.response = response{Blockers: []string{err.Error()}}
 		return nil
@@ -370,7 +396,7 @@ func (p *promotion) finish(ctx context.Context) error {
 	return nil
 }
 
-// noteMissingRecords reports old records that one side has deleted. They do not block, because they cannot be copied any more.
+// noteMissingRecords reports old records that one side has deleted. They block only if a group needs them.
 func (p *promotion) noteMissingRecords() {
 	notes := findings{}
 	for _, t := range p.topics {
@@ -381,10 +407,26 @@ func (p *promotion) noteMissingRecords() {
 	for tp, b := range p.theirs.bounds {
 		if state := p.local.partitions[tp]; state != nil && state.Start > b.start {
 			notes.add(partitionName(tp.Topic, tp.Partition),
-				fmt.Sprintf("this cluster's retention has deleted offsets %d-%d, which the source still has", b.start, state.Start-1))
+				fmt.Sprintf("this cluster has deleted offsets %d-%d, which the source still has", b.start, state.Start-1))
 		}
 	}
 	p.Notes = append(p.Notes, notes.lines()...)
+}
+
+// noteDeniedWrites reports what may be a fence that was put up in the source too early.
+func (p *promotion) noteDeniedWrites() {
+	var denials []string
+	for r := range p.local.img.ACLs() {
+		a := metadata.ACLOf(r)
+		deniesWrites := a.Type == auth.Topic && a.Permission == acl.Deny && (a.Operation == auth.Write || a.Operation == auth.All)
+		if deniesWrites && r.Id == aclID(p.id, a) && coversAny(a, p.Topics) {
+			denials = append(denials, a.Principal+" on "+a.Name)
+		}
+	}
+	if len(denials) > 0 {
+		p.Notes = append(p.Notes, "the source's ACLs deny these writes here too; if they only fence the source, delete them here after the promotion: "+
+			abbreviate(denials, 20))
+	}
 }
 
 var errPromotionOvertaken = rejectf("The mirror or one of its topics changed during the promotion. Run the command again.")
@@ -417,7 +459,23 @@ func (p *promotion) decideRelease(img *metadata.Image) (records []metadata.Recor
 	r := *p.record(img)
 	r.Promoted = isWhole
 	r.PromotedTopics = slices.Sorted(slices.Values(slices.Concat(r.PromotedTopics, namesOf(p.topics))))
+	r.PromotedEnds = slices.Concat(r.PromotedEnds, p.listEnds())
+	if isWhole { // nothing contacts the source any more
+		r.PromotedEnds = nil
+	}
 	return append(records, &r), nil
+}
+
+// listEnds returns where the topics end, including what a forced promotion has reported as left behind.
+func (p *promotion) listEnds() (ends []protocol.MirrorRecordPromotedEnd) {
+	sums := make(map[string]int64)
+	for tp, state := range p.local.partitions {
+		sums[tp.Topic] += max(state.End, p.theirs.bounds[tp].end)
+	}
+	for _, name := range sortedKeys(sums) {
+		ends = append(ends, protocol.MirrorRecordPromotedEnd{Topic: name, End: sums[name]})
+	}
+	return ends
 }
 
 // cancelPromotions removes the marks of a promotion that did not finish. The lock must be held.

@@ -38,6 +38,8 @@ func TestPromotionLeavesNothingBehind(t *testing.T) {
 		_, err := local.try(protocol.MirrorDelete)
 		expectText(t, err, "still has read-only topics (t)")
 		local.mustDo(local.adm.DeleteTopic(t.Context(), "done"))
+		local.expectBlocked("done: it was promoted and then deleted")
+		local.do(protocol.MirrorAlter, func(r *request) { r.ExcludeTopics = []string{"done"} })
 		source.CreateTopic("late", 1)
 		source.produce("late", "a")
 		source.commit("g", "late", 1)
@@ -221,5 +223,38 @@ func TestFailoverAndBack(t *testing.T) {
 			primary.produce(topic, "d")
 			primary.expectRecords(topic, "0:a 1:b 2:c 3:d")
 		}
+	})
+}
+
+func TestRolledBackTopicIsNotForgotten(t *testing.T) {
+	withPair(t, func(t *testing.T, source, local *side) {
+		source.CreateTopic("t", 1)
+		source.CreateTopic("other", 1)
+		source.produce("t", "a")
+		local.mirror(source)
+		local.do(protocol.MirrorPromote, only("t"))
+		local.produce("t", "a trial", "that is longer")
+		settle()
+		local.expectState("mirroring", "Percent:100")
+
+		source.produce("t", "b")
+		local.Restart()
+		settle()
+		local.expectState("degraded", "Percent:-1", health.MirrorIncomplete)
+		local.expectBlocked("t: the source has records from after the promotion")
+		_, err := local.try(protocol.MirrorDismiss, only("t"))
+		expectText(t, err, "first delete the local topic")
+
+		local.mustDo(local.adm.DeleteTopic(t.Context(), "t"))
+		local.do(protocol.MirrorDismiss)
+		settle()
+		local.expectState("degraded", "Percent:-1", health.MirrorIncomplete)
+		expectText(t, local.do(protocol.MirrorPromote, force, dryRun).Notes, "t: it was promoted and then deleted")
+
+		local.do(protocol.MirrorDismiss, only("t"))
+		settle()
+		local.expectState("mirroring", "Percent:100")
+		local.do(protocol.MirrorPromote)
+		local.expectRecords("t", "0:a 1:b")
 	})
 }

@@ -186,7 +186,8 @@ func TestSourceTopicIsDeletedAndRecreated(t *testing.T) {
 		settle()
 		local.expectState("degraded", "created another", health.MirrorIncomplete)
 		local.expectBlocked("created another")
-		expect(t, "lag", local.status().LagRecords, 0) // the new topic's offsets are unrelated
+		expect(t, "lag", local.status().Topics[0].LagRecords, 0) // the new topic's offsets are unrelated
+		expect(t, "progress", local.status().Percent, -1)
 		local.expectRecords("t", "0:old")
 		expect(t, "retention", local.config("t", "retention.ms"), "604800000")
 		expect(t, "offset", local.committed("g", "t").At, 0)

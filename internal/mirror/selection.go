@@ -81,6 +81,19 @@ func (s *settings) selectTopics(img *metadata.Image, view *sourceView) []string 
 	return slices.DeleteFunc(sortedKeys(view.topics), func(name string) bool { return !s.selectsTopic(img, name) })
 }
 
+// listAdoptable returns the writable local topics that Adopt lets the mirror take over, now or when they match their source.
+func (s *settings) listAdoptable(img *metadata.Image, view *sourceView) []string {
+	return slices.DeleteFunc(s.selectTopics(img, view), func(name string) bool {
+		return !s.Adopt || img.Topic(name) == nil || img.CheckNotMirrored(name) != nil
+	})
+}
+
+// forgetPromotion lets the mirror copy a topic again. It does not modify the record's slices.
+func (s *settings) forgetPromotion(topic string) {
+	s.PromotedTopics = slices.DeleteFunc(slices.Clone(s.PromotedTopics), func(name string) bool { return name == topic })
+	s.PromotedEnds = slices.DeleteFunc(slices.Clone(s.PromotedEnds), func(e protocol.MirrorRecordPromotedEnd) bool { return e.Topic == topic })
+}
+
 // resolveTopics returns the named topics or, for none, all of the mirror's, in name order. It fails if one is not in the mirror.
 func (s *settings) resolveTopics(img *metadata.Image, names []string) (topics []*metadata.Topic, err error) {
 	for _, name := range names {

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -104,6 +105,7 @@ func (l *link) describeProgress(ctx context.Context, r *protocol.MirrorRecord, o
 	}
 	for _, t := range topics {
 		described := describeTopic(t, local, source, synced.topicProblems[t.Name].describe())
+		described.StrandedGroups = synced.stranded[t.Name]
 		for _, p := range described.Partitions {
 			out.TotalRecords += p.SourceEnd - p.SourceStart
 		}
@@ -116,12 +118,22 @@ func (l *link) describeProgress(ctx context.Context, r *protocol.MirrorRecord, o
 		}
 		out.Topics = append(out.Topics, described)
 	}
-	for name, problem := range synced.topicProblems {
-		if set.findMirrored(local.img, name) == nil && !set.hasPromoted(name) {
-			out.Topics = append(out.Topics, protocol.ManageMirrorResponseTopic{
-				Name: name, State: stateFailed, LagRecords: -1, LagMs: -1, Problems: []string{problem.err.Error()},
-			})
+	hasUncounted := false
+	for _, name := range sortedKeys(synced.topicProblems) {
+		problems := []string{synced.topicProblems[name].err.Error()}
+		switch at := slices.IndexFunc(out.Topics, func(t protocol.ManageMirrorResponseTopic) bool { return t.Name == name }); {
+		case at < 0:
+			out.Topics = append(out.Topics, protocol.ManageMirrorResponseTopic{Name: name, State: stateFailed, LagRecords: -1, LagMs: -1, Problems: problems})
+		case out.Topics[at].State == statePromoted:
+			out.Topics[at].Problems = problems
+			hasUncounted = true
 		}
+	}
+	isIncomplete := hasUncounted || slices.ContainsFunc(out.Topics, func(t protocol.ManageMirrorResponseTopic) bool { return t.State == stateFailed })
+	if out.LagRecords == 0 && (isIncomplete || synced.topicProblems == nil) { // before the first round, the source may have other topics
+		out.LagRecords = -1
+		out.EtaMs = -1
+		out.LagMs = cmp.Or(out.LagMs, -1)
 	}
 	if out.LagRecords < 0 {
 		out.TotalRecords = -1
@@ -132,12 +144,12 @@ func (l *link) describeProgress(ctx context.Context, r *protocol.MirrorRecord, o
 		out.State = statePaused
 	case len(outages) > 0:
 		out.State = stateWaiting
-	case len(out.Problems) > 0, slices.ContainsFunc(out.Topics, func(t protocol.ManageMirrorResponseTopic) bool { return t.State == stateFailed }):
+	case len(out.Problems) > 0, isIncomplete:
 		out.State = stateDegraded
 	default:
 		out.State = stateMirroring
 	}
-	out.Problems = append(out.Problems, describeAhead(synced.groupsAhead)...)
+	out.Problems = slices.Concat(out.Problems, describeAhead(synced.groupsAhead), describeWithheld(synced.withheldACLs))
 }
 
 // sampleSource returns the bounds that the source reports in time. A lag of 0 then covers everything written before the request.
@@ -170,11 +182,14 @@ func describeTopic(t *metadata.Topic, local *inspection, source map[protocol.Top
 			problems.add(partitionName(t.Name, mp.ID), state.Problem)
 		}
 		if b, ok := source[tp]; ok {
-			p.SourceStart, p.SourceEnd = b.start, b.end
+			p.SourceStart = min(max(b.start, p.SourceStart), b.end) // the leader may have followed a later deletion
+			p.SourceEnd = b.end
 		}
 		out.LagRecords = addKnown(out.LagRecords, bounds{p.SourceStart, p.SourceEnd}.countMissing(p.End))
 		if p.End < 0 || p.SourceEnd < 0 {
 			out.LagRecords = -1
+		} else {
+			out.DeletedRecords += max(min(p.Start, p.SourceEnd)-p.SourceStart, 0)
 		}
 		out.LagMs = maxKnown(out.LagMs, p.LagMs)
 		out.Partitions = append(out.Partitions, p)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -238,4 +239,19 @@ func TestGroupMovesOneTopicAtATime(t *testing.T) {
 		local.do(protocol.MirrorPromote)
 		expect(t, "offset", local.committed("g", "t").At, 2)
 	})
+}
+
+func TestCopyIgnoresLocalDefaults(t *testing.T) {
+	withPair(t, func(t *testing.T, source, local *side) {
+		source.CreateTopic("t", 1)
+		source.produce("t", "a")
+		local.mirror(source)
+		source.mustDo(source.adm.CreatePartitions(t.Context(), 1, "t"))
+		settle()
+		local.expectState("mirroring", "PartitionCount:2")
+		source.Stop() // so that no round can react
+		local.mustDo(local.adm.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: "log.retention.ms", Value: new("1000")}}))
+		time.Sleep(10 * time.Minute)
+		local.expectRecords("t", "0:a")
+	}, jockotest.Config("topic.policy", "*: configs=segment.ms")) // the stored defaults are no overrides to a policy
 }

@@ -3,6 +3,7 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"maps"
 	"sync/atomic"
 	"time"
 
@@ -14,7 +15,7 @@ const (
 	// Rounds take at most a tenth of the time, within these intervals.
 	minRoundInterval = 3 * time.Second
 	maxRoundInterval = 30 * time.Second
-	// maxConcurrency bounds a round's requests to the controller and to coordinators.
+	// maxConcurrency bounds a round's requests to the controller, and to the coordinators of each cluster.
 	maxConcurrency = 16
 )
 
@@ -32,7 +33,9 @@ type syncer struct {
 type syncState struct {
 	topicProblems map[string]problem // by topic
 	aclProblem    problem
+	withheldACLs  []string // see aclPlan
 	groupProblem  problem
+	stranded      strandedGroups
 	groups        sourceGroups
 	groupsAhead   []string  // see copiedOffsets
 	offsetsAt     time.Time // when all offsets were last copied, or zero
@@ -112,15 +115,21 @@ func (s *syncer) sync(ctx context.Context) (*sourceView, error) {
 	previous := s.state.Load()
 	next := &syncState{topicProblems: make(map[string]problem), offsetsAt: previous.offsetsAt}
 	copies := s.planTopics(ctx, set, view)
-	next.aclProblem = previous.aclProblem.update(s.syncACLs(ctx, set, view, copies)) // before the records that they protect
-	for name, err := range s.syncTopics(ctx, copies, next.aclProblem.err == nil) {
+	next.withheldACLs, err = s.syncACLs(ctx, set, view, copies) // before the records that they protect
+	next.aclProblem = previous.aclProblem.update(err)
+	lacksACLs := err != nil && s.inspectAuthorizer(ctx).HasAuthorizer
+	failed := s.syncTopics(ctx, copies, lacksACLs)
+	maps.Copy(failed, set.checkPromoted(ctx, s.Store.Image(), view))
+	for name, err := range failed {
 		next.topicProblems[name] = previous.topicProblems[name].update(err)
 	}
 	readAt := time.Now()
 	topics := set.listMirrored(s.Store.Image())
 	var readErr error
 	next.groups, readErr = readGroups(ctx, set, view, s.listIntact(view, topics), previous.groups)
-	copied, copyErr := s.copyOffsets(ctx, next.groups, s.inspect(ctx, topics, false))
+	local := s.inspect(ctx, topics, false)
+	next.stranded = findStranded(next.groups, local, false)
+	copied, copyErr := s.copyOffsets(ctx, next.groups, local)
 	next.groupsAhead = copied.ahead
 	next.groupProblem = previous.groupProblem.update(cmp.Or(readErr, copyErr))
 	if next.groupProblem.err == nil {
@@ -154,12 +163,12 @@ func (s *syncer) update(ctx context.Context, decide func(*metadata.Image) ([]met
 	})
 }
 
-// describeProblems returns the problems that do not belong to one topic.
+// describeProblems returns the problems of ACLs and groups.
 func (s *syncState) describeProblems() (lines []string) {
 	for _, p := range []problem{s.aclProblem, s.groupProblem} {
 		if text := p.describe(); text != "" {
 			lines = append(lines, text)
 		}
 	}
-	return lines
+	return append(lines, s.stranded.lines()...)
 }

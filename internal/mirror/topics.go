@@ -32,8 +32,8 @@ type topicCopy struct {
 	err           error // why it cannot be copied
 }
 
-// inheritedConfigs decide which records a topic accepts and keeps. If the source's brokers have other defaults for them than
-// ours, the copy gets overrides. Otherwise it could delete at once what the source keeps forever.
+// inheritedConfigs decide which records a topic accepts and keeps. The copy has overrides for them even if they are the source's
+// defaults, because each local broker has its own, which can change. It could otherwise delete what the source keeps forever.
 var inheritedConfigs = []string{
 	config.CleanupPolicy.Name, config.RetentionMs.Name, config.RetentionBytes.Name, config.DeleteRetentionMs.Name,
 	config.MinCompactionLagMs.Name, config.MaxCompactionLagMs.Name, config.MaxMessageBytes.Name, config.MessageTimestampType.Name,
@@ -63,14 +63,8 @@ func (l *link) planTopics(ctx context.Context, set *settings, view *sourceView) 
 			joining = append(joining, c)
 		}
 	}
-	defaults := make(config.Map)
-	for _, e := range config.DescribeTopic(nil, l.Config(img), 1) {
-		if e.Value != nil && slices.Contains(inheritedConfigs, e.Name) {
-			defaults[e.Name] = *e.Value
-		}
-	}
 	for chunk := range slices.Chunk(valid, topicsPerRequest) {
-		readConfigs(ctx, view, chunk, defaults)
+		readConfigs(ctx, view, chunk)
 	}
 	l.findFirstOffsets(ctx, set, view, joining)
 	return copies
@@ -86,8 +80,8 @@ func (s *settings) listCopied(img *metadata.Image, copies []*topicCopy) (names [
 	return names
 }
 
-// readConfigs sets the configs or the error of each copy. defaults has the local values of inheritedConfigs.
-func readConfigs(ctx context.Context, view *sourceView, copies []*topicCopy, defaults config.Map) {
+// readConfigs sets the configs or the error of each copy.
+func readConfigs(ctx context.Context, view *sourceView, copies []*topicCopy) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	for _, c := range copies {
 		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: c.name})
@@ -107,16 +101,15 @@ func readConfigs(ctx context.Context, view *sourceView, copies []*topicCopy, def
 		case resp.Resources[at].ErrorCode != 0:
 			c.err = explainCode(resp.Resources[at].ErrorCode)
 		default:
-			c.selectConfigs(resp.Resources[at].Configs, defaults)
+			c.selectConfigs(resp.Resources[at].Configs)
 		}
 	}
 }
 
-func (c *topicCopy) selectConfigs(described []kmsg.DescribeConfigsResponseResourceConfig, defaults config.Map) {
+func (c *topicCopy) selectConfigs(described []kmsg.DescribeConfigsResponseResourceConfig) {
 	c.configs = make(config.Map)
 	for _, e := range described {
-		local, isInherited := defaults[e.Name]
-		if e.Value == nil || e.Source != kmsg.ConfigSourceDynamicTopicConfig && (!isInherited || local == *e.Value) {
+		if e.Value == nil || e.Source != kmsg.ConfigSourceDynamicTopicConfig && !slices.Contains(inheritedConfigs, e.Name) {
 			continue
 		}
 		if e.Name == config.RemoteStorageEnable.Name {
@@ -245,14 +238,14 @@ func (l *link) decideTopic(img *metadata.Image, c *topicCopy) ([]metadata.Record
 	return records, nil
 }
 
-// syncTopics creates, extends and configures the local topics, and returns the errors by topic. Without the source's current
-// ACLs it begins no copy, which could lack a denial.
-func (s *syncer) syncTopics(ctx context.Context, copies []*topicCopy, hasACLs bool) map[string]error {
+// syncTopics creates, extends and configures the local topics, and returns the errors by topic. If it lacks ACLs that
+// would be enforced, it begins no copy, which could lack a denial.
+func (s *syncer) syncTopics(ctx context.Context, copies []*topicCopy, lacksACLs bool) map[string]error {
 	img := s.Store.Image()
 	var g errgroup.Group
 	g.SetLimit(maxConcurrency)
 	for _, c := range copies {
-		if c.err == nil && c.firstOffsets != nil && s.HasAuthorizer && !hasACLs {
+		if c.err == nil && c.firstOffsets != nil && lacksACLs {
 			c.err = errors.New("the copy begins once the source's ACLs are copied")
 		}
 		if c.err == nil && !c.isCurrent(img) {
@@ -279,4 +272,28 @@ func (s *syncer) applyTopic(ctx context.Context, c *topicCopy) error {
 			"configs", fmt.Sprint(c.configs), "dropped_configs", c.dropped)
 	}
 	return err
+}
+
+// checkPromoted returns an error for each promoted topic of which the source has something that this cluster lacks. Copying a
+// deleted one again needs consent, because an application that has moved may be about to recreate it.
+func (s *settings) checkPromoted(ctx context.Context, img *metadata.Image, view *sourceView) map[string]error {
+	selected := slices.DeleteFunc(slices.Clone(s.PromotedTopics), func(name string) bool { return view.topics[name] == nil || !s.topics.selects(name) })
+	ends := make(map[string]int64)
+	for tp, b := range listBounds(ctx, view.client, view.listPartitions(selected)) {
+		ends[tp.Topic] += b.end
+	}
+	advice := fmt.Sprintf("`jocko mirror dismiss %[1]s TOPIC` to copy it again, or leave it out with `jocko mirror alter %[1]s --exclude`", s.Name)
+	failed := make(map[string]error)
+	for _, promoted := range s.PromotedEnds {
+		if ends[promoted.Topic] > promoted.End {
+			failed[promoted.Topic] = lastingf("the source has records from after the promotion, which are not copied; "+
+				"if the local topic is unused, delete it and run %s", advice)
+		}
+	}
+	for _, name := range selected {
+		if img.Topic(name) == nil {
+			failed[name] = lastingf("it was promoted and then deleted here, but the source has it: run %s", advice)
+		}
+	}
+	return failed
 }

@@ -37,9 +37,10 @@ type ManageMirrorRequest struct {
 const (
 	// Returns Mirrors: the one with Name or, if that is empty, all of them without their Partitions.
 	MirrorDescribe int8 = 0
-	// Returns Plan, Blockers and Notes. Blockers do not prevent the creation.
+	// Returns Plan, Blockers and Notes. Blockers do not prevent the creation. With Adopt, Topics are the local ones
+	// that become read-only.
 	MirrorCreate int8 = 1
-	// Changes the settings that differ from their defaults in this request.
+	// Changes the settings that differ from their defaults in this request. Returns Topics like MirrorCreate.
 	MirrorAlter int8 = 2
 	// Stops copying records, topics, ACLs and offsets.
 	MirrorPause int8 = 3
@@ -47,7 +48,7 @@ const (
 	MirrorResume int8 = 4
 	// Returns Blockers and changes nothing, or returns Topics, Cuts, CappedOffsets and Notes.
 	MirrorPromote int8 = 5
-	// Forgets the incidents of Topics, and returns them as Notes.
+	// Forgets the incidents of Topics, and returns them as Notes. A promoted topic that was deleted is copied again.
 	MirrorDismiss int8 = 6
 	// Returns the deleted Topics.
 	MirrorDelete int8 = 7
@@ -319,6 +320,9 @@ type ManageMirrorResponseTopic struct {
 	// Including its incidents, and the problems of its partitions.
 	Problems   []string                        // v0+
 	Partitions []ManageMirrorResponsePartition // v0+
+	// The offsets that this cluster has deleted and the source retains, and the groups that have not read all of them.
+	DeletedRecords int64    // v0+, tag 0
+	StrandedGroups []string // v0+, tag 1
 }
 
 // Default sets every field to Kafka's default.
@@ -338,7 +342,25 @@ func (m *ManageMirrorResponseTopic) encode(e *Encoder, version int16) {
 	for i := range m.Partitions {
 		m.Partitions[i].encode(e, version)
 	}
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.DeletedRecords != 0 {
+		tags++
+	}
+	if len(m.StrandedGroups) > 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.DeletedRecords != 0 {
+		at := e.beginTag(0)
+		e.Int64(m.DeletedRecords)
+		e.endTag(at)
+	}
+	if len(m.StrandedGroups) > 0 {
+		at := e.beginTag(1)
+		e.arrayLen(true, len(m.StrandedGroups), false)
+		e.strings(true, m.StrandedGroups)
+		e.endTag(at)
+	}
 }
 
 func (m *ManageMirrorResponseTopic) decode(d *Decoder, version int16) {
@@ -349,7 +371,20 @@ func (m *ManageMirrorResponseTopic) decode(d *Decoder, version int16) {
 	m.LagMs = d.Int64()
 	m.Problems = d.strings(true, m.Problems, d.arrayLen(true, false, 1))
 	m.Partitions = decodeStructs(d, m.Partitions, d.arrayLen(true, false, 45), version)
-	d.skipTags()
+	m.DeletedRecords = 0
+	m.StrandedGroups = m.StrandedGroups[:0]
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.DeletedRecords = d.Int64()
+		case tag == 1:
+			m.StrandedGroups = d.strings(true, m.StrandedGroups, d.arrayLen(true, false, 1))
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // ManageMirrorResponsePartition is part of ManageMirrorResponse.

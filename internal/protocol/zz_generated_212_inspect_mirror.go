@@ -69,6 +69,9 @@ type InspectMirrorResponse struct {
 	EtaMs          int64  // v0+
 	// Those that the broker leads.
 	Partitions []InspectMirrorResponsePartition // v0+
+	// The broker enforces ACLs, and denies access to a resource that has none. A dedicated controller need not have those configs.
+	HasAuthorizer   bool // v0+, tag 0
+	DeniesByDefault bool // v0+, tag 1
 }
 
 // Default sets every field to Kafka's default.
@@ -109,7 +112,24 @@ func (m *InspectMirrorResponse) encode(e *Encoder, version int16) {
 	for i := range m.Partitions {
 		m.Partitions[i].encode(e, version)
 	}
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.HasAuthorizer {
+		tags++
+	}
+	if m.DeniesByDefault {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.HasAuthorizer {
+		at := e.beginTag(0)
+		e.Bool(m.HasAuthorizer)
+		e.endTag(at)
+	}
+	if m.DeniesByDefault {
+		at := e.beginTag(1)
+		e.Bool(m.DeniesByDefault)
+		e.endTag(at)
+	}
 }
 
 func (m *InspectMirrorResponse) decode(d *Decoder, version int16) {
@@ -117,7 +137,20 @@ func (m *InspectMirrorResponse) decode(d *Decoder, version int16) {
 	m.BytesPerSecond = d.Int64()
 	m.EtaMs = d.Int64()
 	m.Partitions = decodeStructs(d, m.Partitions, d.arrayLen(true, false, 80), version)
-	d.skipTags()
+	m.HasAuthorizer = false
+	m.DeniesByDefault = false
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.HasAuthorizer = d.Bool()
+		case tag == 1:
+			m.DeniesByDefault = d.Bool()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // InspectMirrorResponsePartition is part of InspectMirrorResponse.

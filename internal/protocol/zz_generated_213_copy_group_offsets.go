@@ -9,6 +9,13 @@ type CopyGroupOffsetsRequest struct {
 	MetadataOffset int64                           // v0+
 	GroupId        string                          // v0+
 	Offsets        []CopyGroupOffsetsRequestOffset // v0+
+	// Offsets are the start offsets of a share group.
+	IsShareGroup bool // v0+, tag 0
+	// In place of a group, a promotion names each partition of __consumer_offsets. Its offsets below LogStarts are raised to them.
+	OffsetsPartition int32                             // v0+, tag 1
+	LogStarts        []CopyGroupOffsetsRequestLogStart // v0+, tag 2
+	// A group with a copied offset in a topic also receives LogStarts where it has none, because its first commit may be lost.
+	IsFailover bool // v0+, tag 3
 }
 
 // Default sets every field to Kafka's default.
@@ -48,14 +55,69 @@ func (m *CopyGroupOffsetsRequest) encode(e *Encoder, version int16) {
 	for i := range m.Offsets {
 		m.Offsets[i].encode(e, version)
 	}
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.IsShareGroup {
+		tags++
+	}
+	if m.OffsetsPartition != 0 {
+		tags++
+	}
+	if len(m.LogStarts) > 0 {
+		tags++
+	}
+	if m.IsFailover {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.IsShareGroup {
+		at := e.beginTag(0)
+		e.Bool(m.IsShareGroup)
+		e.endTag(at)
+	}
+	if m.OffsetsPartition != 0 {
+		at := e.beginTag(1)
+		e.Int32(m.OffsetsPartition)
+		e.endTag(at)
+	}
+	if len(m.LogStarts) > 0 {
+		at := e.beginTag(2)
+		e.arrayLen(true, len(m.LogStarts), false)
+		for i := range m.LogStarts {
+			m.LogStarts[i].encode(e, version)
+		}
+		e.endTag(at)
+	}
+	if m.IsFailover {
+		at := e.beginTag(3)
+		e.Bool(m.IsFailover)
+		e.endTag(at)
+	}
 }
 
 func (m *CopyGroupOffsetsRequest) decode(d *Decoder, version int16) {
 	m.MetadataOffset = d.Int64()
 	m.GroupId = d.string(true, m.GroupId)
 	m.Offsets = decodeStructs(d, m.Offsets, d.arrayLen(true, false, 31), version)
-	d.skipTags()
+	m.IsShareGroup = false
+	m.OffsetsPartition = 0
+	m.LogStarts = m.LogStarts[:0]
+	m.IsFailover = false
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.IsShareGroup = d.Bool()
+		case tag == 1:
+			m.OffsetsPartition = d.Int32()
+		case tag == 2:
+			m.LogStarts = decodeStructs(d, m.LogStarts, d.arrayLen(true, false, 30), version)
+		case tag == 3:
+			m.IsFailover = d.Bool()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // CopyGroupOffsetsRequestOffset is part of CopyGroupOffsetsRequest.
@@ -87,6 +149,35 @@ func (m *CopyGroupOffsetsRequestOffset) decode(d *Decoder, _ int16) {
 	m.Partition = d.Int32()
 	m.CommittedOffset = d.Int64()
 	m.Metadata = d.string(true, m.Metadata)
+	d.skipTags()
+}
+
+// CopyGroupOffsetsRequestLogStart is part of CopyGroupOffsetsRequest.
+type CopyGroupOffsetsRequestLogStart struct {
+	Topic     string // v0+
+	TopicId   UUID   // v0+
+	Partition int32  // v0+
+	Offset    int64  // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *CopyGroupOffsetsRequestLogStart) Default() {
+	*m = CopyGroupOffsetsRequestLogStart{}
+}
+
+func (m *CopyGroupOffsetsRequestLogStart) encode(e *Encoder, _ int16) {
+	e.string(true, m.Topic)
+	e.UUID(m.TopicId)
+	e.Int32(m.Partition)
+	e.Int64(m.Offset)
+	e.UVarint(0)
+}
+
+func (m *CopyGroupOffsetsRequestLogStart) decode(d *Decoder, _ int16) {
+	m.Topic = d.string(true, m.Topic)
+	m.TopicId = d.UUID()
+	m.Partition = d.Int32()
+	m.Offset = d.Int64()
 	d.skipTags()
 }
 

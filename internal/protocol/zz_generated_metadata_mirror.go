@@ -22,8 +22,10 @@ type MirrorRecord struct {
 	Paused        bool     // v0+
 	// The whole mirror was promoted, and no longer contacts its source.
 	Promoted bool // v0+
-	// In ascending order. They are not mirrored again, even if they are deleted.
+	// In ascending order. One is mirrored again only after it is deleted and dismissed.
 	PromotedTopics []string // v0+
+	// Where each of them ended in the source, so that later writes there are noticed.
+	PromotedEnds []MirrorRecordPromotedEnd // v0+, tag 0
 }
 
 // Default sets every field to Kafka's default.
@@ -56,7 +58,7 @@ func (m *MirrorRecord) Decode(d *Decoder, version int16) error {
 	return d.Err()
 }
 
-func (m *MirrorRecord) encode(e *Encoder, _ int16) {
+func (m *MirrorRecord) encode(e *Encoder, version int16) {
 	e.string(true, m.Name)
 	e.UUID(m.Id)
 	e.string(true, m.SourceClusterId)
@@ -78,10 +80,22 @@ func (m *MirrorRecord) encode(e *Encoder, _ int16) {
 	e.Bool(m.Promoted)
 	e.arrayLen(true, len(m.PromotedTopics), false)
 	e.strings(true, m.PromotedTopics)
-	e.UVarint(0)
+	tags := uint32(0)
+	if len(m.PromotedEnds) > 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if len(m.PromotedEnds) > 0 {
+		at := e.beginTag(0)
+		e.arrayLen(true, len(m.PromotedEnds), false)
+		for i := range m.PromotedEnds {
+			m.PromotedEnds[i].encode(e, version)
+		}
+		e.endTag(at)
+	}
 }
 
-func (m *MirrorRecord) decode(d *Decoder, _ int16) {
+func (m *MirrorRecord) decode(d *Decoder, version int16) {
 	m.Name = d.string(true, m.Name)
 	m.Id = d.UUID()
 	m.SourceClusterId = d.string(true, m.SourceClusterId)
@@ -97,6 +111,40 @@ func (m *MirrorRecord) decode(d *Decoder, _ int16) {
 	m.Paused = d.Bool()
 	m.Promoted = d.Bool()
 	m.PromotedTopics = d.strings(true, m.PromotedTopics, d.arrayLen(true, false, 1))
+	m.PromotedEnds = m.PromotedEnds[:0]
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.PromotedEnds = decodeStructs(d, m.PromotedEnds, d.arrayLen(true, false, 10), version)
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
+}
+
+// MirrorRecordPromotedEnd is part of MirrorRecord.
+type MirrorRecordPromotedEnd struct {
+	Topic string // v0+
+	// The sum of its partitions' high watermarks.
+	End int64 // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *MirrorRecordPromotedEnd) Default() {
+	*m = MirrorRecordPromotedEnd{}
+}
+
+func (m *MirrorRecordPromotedEnd) encode(e *Encoder, _ int16) {
+	e.string(true, m.Topic)
+	e.Int64(m.End)
+	e.UVarint(0)
+}
+
+func (m *MirrorRecordPromotedEnd) decode(d *Decoder, _ int16) {
+	m.Topic = d.string(true, m.Topic)
+	m.End = d.Int64()
 	d.skipTags()
 }
 

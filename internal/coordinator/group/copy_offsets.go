@@ -1,11 +1,15 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
+	"github.com/travisjeffery/jocko/internal/coordinator/share"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -17,8 +21,11 @@ const copiedEpoch = -1000
 const copyRenewal = time.Hour
 
 // CopyOffsets stores the offsets that a group has in a mirror's source. An offset that was committed to the copy stays if
-// it is further or the group has members. Errors are from coordinator.Do.
+// it is further or the group has members. It fails like coordinator.Do or, for a share group, like AlterShareOffsets.
 func (c *Coordinator) CopyOffsets(ctx context.Context, r *protocol.CopyGroupOffsetsRequest) (*protocol.CopyGroupOffsetsResponse, error) {
+	if r.IsShareGroup {
+		return c.copyShareOffsets(ctx, r)
+	}
 	sh, err := c.Shard(r.GroupId)
 	if err != nil {
 		return nil, err
@@ -52,15 +59,147 @@ func (m *StateMachine) copyOffsets(r *protocol.CopyGroupOffsetsRequest) (records
 			}
 		case isSame && current.metadata == o.Metadata && now-current.committed < copyRenewal.Milliseconds():
 		default:
-			records = append(records, coordinator.Record{
-				Key: &protocol.OffsetCommitKey{Group: r.GroupId, Topic: o.Topic, Partition: o.Partition},
-				Value: &protocol.OffsetCommitValue{
-					Offset: o.CommittedOffset, LeaderEpoch: copiedEpoch, Metadata: o.Metadata, TopicId: o.TopicId,
-					CommitTimestamp: now, ExpireTimestamp: -1,
-				},
-				Version: 4,
-			})
+			records = append(records, copiedOffsetRecord(r.GroupId, o, now))
 		}
 	}
 	return records, resp
+}
+
+func copiedOffsetRecord(group string, o protocol.CopyGroupOffsetsRequestOffset, nowMs int64) coordinator.Record {
+	return coordinator.Record{
+		Key: &protocol.OffsetCommitKey{Group: group, Topic: o.Topic, Partition: o.Partition},
+		Value: &protocol.OffsetCommitValue{
+			Offset: o.CommittedOffset, LeaderEpoch: copiedEpoch, Metadata: o.Metadata, TopicId: o.TopicId,
+			CommitTimestamp: nowMs, ExpireTimestamp: -1,
+		},
+		Version: 4,
+	}
+}
+
+// copyShareOffsets is CopyOffsets for start offsets. It leaves the topics alone that members consume here.
+func (c *Coordinator) copyShareOffsets(ctx context.Context, r *protocol.CopyGroupOffsetsRequest) (*protocol.CopyGroupOffsetsResponse, error) {
+	change, err := c.beginShareChange(ctx, r.GroupId)
+	if err != nil {
+		return nil, err
+	}
+	defer c.shareLocks.unlock(r.GroupId)
+	entries := make([]share.Entry, len(r.Offsets))
+	for i, o := range r.Offsets {
+		entries[i].Key = share.Key{Group: r.GroupId, TopicID: o.TopicId, Partition: o.Partition}
+	}
+	change.state.ReadSummary(ctx, entries)
+	plan, err := view(ctx, c, r.GroupId, func(m *StateMachine) (*shareCopy, error) { return m.planShareCopy(r, entries) })
+	if err != nil {
+		return nil, err
+	}
+	if len(plan.changed) > 0 {
+		err = change.setOffsets(ctx, plan.changed, plan.checkUnsubscribed)
+	}
+	for _, o := range plan.changed {
+		err = cmp.Or(err, o.Err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return view(ctx, c, r.GroupId, func(m *StateMachine) (*protocol.CopyGroupOffsetsResponse, error) {
+		if g, ok := m.groups[r.GroupId].(*shareGroup); ok {
+			g.copiedStarts = plan.starts
+		}
+		return &plan.response, nil
+	})
+}
+
+// A shareCopy is the plan for one request of a mirror.
+type shareCopy struct {
+	changed  []*ShareOffset
+	topics   []string                          // of changed
+	starts   map[protocol.TopicPartition]int64 // the next copiedStarts
+	response protocol.CopyGroupOffsetsResponse
+}
+
+// planShareCopy compares each offset of r with the local state that has the same index.
+func (m *StateMachine) planShareCopy(r *protocol.CopyGroupOffsetsRequest, local []share.Entry) (*shareCopy, error) {
+	g, ok := m.groups[r.GroupId].(*shareGroup)
+	if !ok {
+		g = newShareGroup(r.GroupId)
+	}
+	img := m.options.Store.Image()
+	assignable := g.partitions.assignable() // the state of the others would be replaced when a member joins
+	plan := &shareCopy{starts: make(map[protocol.TopicPartition]int64)}
+	maps.Copy(plan.starts, g.copiedStarts)
+	for i, o := range r.Offsets {
+		tp := protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}
+		_, isInitialized := slices.BinarySearch(assignable[o.TopicId], o.Partition)
+		switch current := local[i].StartOffset; {
+		case img.MirroredTopic(o.TopicId) == nil: // the request was delayed past the promotion
+		case local[i].Err != nil:
+			return nil, local[i].Err
+		case isInitialized && current == o.CommittedOffset:
+			plan.starts[tp] = current
+		case g.subscribed(o.Topic), isInitialized && current > o.CommittedOffset && current != g.copiedStarts[tp]:
+			plan.response.KeptCount++
+			plan.response.IsActive = plan.response.IsActive || g.subscribed(o.Topic)
+		default:
+			plan.starts[tp] = o.CommittedOffset
+			plan.changed = append(plan.changed, &ShareOffset{TopicID: o.TopicId, Partition: o.Partition, Offset: o.CommittedOffset})
+			plan.topics = append(plan.topics, o.Topic)
+		}
+	}
+	return plan, nil
+}
+
+// checkUnsubscribed fails if a member has joined since the plan.
+func (p *shareCopy) checkUnsubscribed(g *shareGroup) error {
+	if slices.ContainsFunc(p.topics, g.subscribed) {
+		return protocol.ErrNonEmptyGroup
+	}
+	return nil
+}
+
+// RaiseOffsets serves a request with LogStarts. A consumer without an offset in the log would apply auto.offset.reset, and might
+// skip all of it. Share groups need no help. It fails like coordinator.Do, possibly after some groups.
+func (c *Coordinator) RaiseOffsets(ctx context.Context, r *protocol.CopyGroupOffsetsRequest) error {
+	sh, err := c.ByPartition(r.OffsetsPartition)
+	starts := make(logStarts)
+	for _, s := range r.LogStarts {
+		starts[s.Topic] = append(starts[s.Topic], s)
+	}
+	for isDone := false; !isDone && err == nil; {
+		isDone, err = coordinator.Do(ctx, sh, func(a *coordinator.Response[bool]) ([]coordinator.Record, error) {
+			records := sh.StateMachine().(*StateMachine).raiseOffsets(starts, r.IsFailover)
+			a.Set(len(records) < maxRaisedOffsets)
+			return records[:min(len(records), maxRaisedOffsets)], nil
+		})
+	}
+	return err
+}
+
+// maxRaisedOffsets keeps the records of one operation within a batch, even with 4 KiB of metadata each.
+const maxRaisedOffsets = 200
+
+type logStarts map[string][]protocol.CopyGroupOffsetsRequestLogStart // by topic
+
+// raiseOffsets stops after the group with which it reaches maxRaisedOffsets.
+func (m *StateMachine) raiseOffsets(starts logStarts, addsMissing bool) (records []coordinator.Record) {
+	now := m.sh.Now().UnixMilli()
+	for id, offsets := range m.offsets.byGroup {
+		isCopied := make(map[string]bool) // for each topic of the group
+		for tp, o := range offsets {
+			isCopied[tp.Topic] = isCopied[tp.Topic] || o.leaderEpoch == copiedEpoch
+		}
+		for topic := range isCopied {
+			for _, s := range starts[topic] {
+				current, exists := offsets[protocol.TopicPartition{Topic: topic, Partition: s.Partition}]
+				if exists && current.offset < s.Offset || !exists && addsMissing && isCopied[topic] {
+					records = append(records, copiedOffsetRecord(id, protocol.CopyGroupOffsetsRequestOffset{
+						Topic: topic, TopicId: s.TopicId, Partition: s.Partition, CommittedOffset: s.Offset, Metadata: current.metadata,
+					}, now))
+				}
+			}
+		}
+		if len(records) >= maxRaisedOffsets {
+			break
+		}
+	}
+	return records
 }

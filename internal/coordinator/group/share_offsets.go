@@ -41,8 +41,13 @@ func (c *Coordinator) AlterShareOffsets(ctx context.Context, id string, offsets 
 		return err
 	}
 	defer c.shareLocks.unlock(id)
-	entries, err := change.runStep(ctx, true, func(s *shareStep) (entries []share.Entry, _ error) {
-		if err := s.group.checkDelete(); err != nil {
+	return change.setOffsets(ctx, offsets, (*shareGroup).checkDelete)
+}
+
+// setOffsets implements AlterShareOffsets. check must reject a group whose members consume one of the partitions.
+func (c shareChange) setOffsets(ctx context.Context, offsets []*ShareOffset, check func(*shareGroup) error) error {
+	entries, err := c.runStep(ctx, true, func(s *shareStep) (entries []share.Entry, _ error) {
+		if err := check(s.group); err != nil {
 			return nil, err
 		}
 		if slices.ContainsFunc(offsets, func(o *ShareOffset) bool { return s.partitions.mayHaveState(o.TopicID, o.Partition) }) {
@@ -63,13 +68,13 @@ func (c *Coordinator) AlterShareOffsets(ctx context.Context, id string, offsets 
 	if err != nil || len(entries) == 0 {
 		return err
 	}
-	if err := change.send(ctx, change.state.Initialize, entries); err != nil {
+	if err := c.send(ctx, c.state.Initialize, entries); err != nil {
 		return err
 	}
 	for i, o := range offsets {
 		o.Err = entries[i].Err
 	}
-	return change.completeInitialization(ctx, entries)
+	return c.completeInitialization(ctx, entries)
 }
 
 // DeleteShareOffsets deletes an empty share group's state for the given topics. The first result has an entry for each

@@ -36,8 +36,9 @@ type Mirror struct {
 	RateLimit       int64         `json:"rate_limit"`
 	State           string        `json:"state"`
 	Problems        []string      `json:"problems"`
-	Percent         int           `json:"percent"` // of TotalRecords, rounded down
+	Percent         int           `json:"percent"` // of TotalRecords that the copy has, rounded down
 	TotalRecords    int64         `json:"total_records"`
+	DeletedRecords  int64         `json:"deleted_records"` // the sum of the topics'
 	LagRecords      int64         `json:"lag_records"`
 	LagMs           int64         `json:"lag_ms"`
 	BytesPerSecond  int64         `json:"bytes_per_second"`
@@ -55,6 +56,8 @@ type MirrorTopic struct {
 	LagRecords     int64             `json:"lag_records"`
 	LagMs          int64             `json:"lag_ms"`
 	Problems       []string          `json:"problems"`
+	DeletedRecords int64             `json:"deleted_records"`
+	StrandedGroups []string          `json:"stranded_groups,omitempty"`
 	Partitions     []MirrorPartition `json:"partitions,omitempty"`
 }
 
@@ -73,7 +76,7 @@ type MirrorChange struct {
 	Plan          *MirrorPlan          `json:"plan,omitempty"` // only for a creation
 	Blockers      []string             `json:"blockers"`
 	Notes         []string             `json:"notes"`
-	Topics        []string             `json:"topics"` // promoted or deleted
+	Topics        []string             `json:"topics"` // promoted, deleted or adopted
 	Cuts          []MirrorCut          `json:"cuts,omitempty"`
 	CappedOffsets []MirrorCappedOffset `json:"capped_offsets,omitempty"`
 }
@@ -211,31 +214,33 @@ func convertMirror(m *protocol.ManageMirrorResponseMirror) Mirror {
 		IncludeTopics: emptyIfNil(m.IncludeTopics), ExcludeTopics: emptyIfNil(m.ExcludeTopics),
 		IncludeGroups: emptyIfNil(m.IncludeGroups), ExcludeGroups: emptyIfNil(m.ExcludeGroups),
 		SkipACLs: m.SkipAcls, Adopt: m.Adopt, RateLimit: m.RateLimit, State: m.State, Problems: emptyIfNil(m.Problems),
-		Percent: percentCopied(m.TotalRecords, m.LagRecords), TotalRecords: m.TotalRecords, LagRecords: m.LagRecords,
+		TotalRecords: m.TotalRecords, LagRecords: m.LagRecords,
 		LagMs: m.LagMs, BytesPerSecond: m.BytesPerSecond, EtaMs: m.EtaMs, GroupCount: m.GroupCount,
 		OffsetsAgeMs: m.OffsetsAgeMs, Topics: []MirrorTopic{},
 	}
 	for _, t := range m.Topics {
 		topic := MirrorTopic{
 			Name: t.Name, State: t.State, PartitionCount: t.PartitionCount, LagRecords: t.LagRecords, LagMs: t.LagMs,
-			Problems: emptyIfNil(t.Problems),
+			Problems: emptyIfNil(t.Problems), DeletedRecords: t.DeletedRecords, StrandedGroups: t.StrandedGroups,
 		}
+		mirror.DeletedRecords += t.DeletedRecords
 		for _, p := range t.Partitions {
 			topic.Partitions = append(topic.Partitions, MirrorPartition(p))
 		}
 		mirror.Topics = append(mirror.Topics, topic)
 	}
+	mirror.Percent = percentCopied(m.TotalRecords, m.LagRecords+mirror.DeletedRecords)
 	return mirror
 }
 
-func percentCopied(total, lag int64) int {
+func percentCopied(total, missing int64) int {
 	switch {
-	case total < 0 || lag < 0:
+	case total < 0 || missing < 0:
 		return -1
-	case lag == 0:
+	case missing == 0:
 		return 100
 	}
-	return int(100 * max(total-lag, 0) / max(total, 1))
+	return int(100 * max(total-missing, 0) / max(total, 1))
 }
 
 // emptyIfNil keeps a list from being null in JSON.

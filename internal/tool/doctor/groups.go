@@ -146,6 +146,7 @@ func laggingPositions(ctx context.Context, c *cluster, r *result) (positions []p
 		r.skip(err)
 		positions = append(positions, fetched...)
 	}
+	positions = dropCopied(ctx, c, positions, groups)
 	// The end offsets are listed after the committed ones, so the lag is never underestimated. An unknown end is 0,
 	// which drops the position.
 	ends, err := listOffsets(ctx, c, positions, func(string) int64 { return client.AtLatest })
@@ -154,6 +155,20 @@ func laggingPositions(ctx context.Context, c *cluster, r *result) (positions []p
 		positions[i].end = ends[positions[i].TopicPartition]
 	}
 	return slices.DeleteFunc(positions, func(p position) bool { return p.end-p.committed <= 1 })
+}
+
+// dropCopied removes the positions of idle groups in mirrored topics. They trail the source's, and the mirror reports if a group
+// needs records that only the source has.
+func dropCopied(ctx context.Context, c *cluster, positions []position, groups []client.GroupSummary) []position {
+	if len(positions) == 0 {
+		return nil
+	}
+	mirrored, _ := client.ListMirroredTopics(ctx, c.adm) // checkMirrors reports an error
+	isIdle := make(map[string]bool)
+	for _, g := range groups {
+		isIdle[g.Group] = g.State == "Empty"
+	}
+	return slices.DeleteFunc(positions, func(p position) bool { return isIdle[p.group] && mirrored[p.Topic] != "" })
 }
 
 // fetchPositions returns the committed offsets of groups in the online partitions, without their ends. It records the errors

@@ -103,7 +103,7 @@ func planComparisons(ctx context.Context, source, mirror client.Client, topics [
 	}
 	var comparisons []comparison
 	for _, t := range topics {
-		c := comparison{isPromoted: t.State == client.MirrorPromoted, maxUnmatched: maxUnmatched}
+		c := comparison{isPromoted: t.State == client.MirrorPromoted, strandedGroups: t.StrandedGroups, maxUnmatched: maxUnmatched}
 		c.policies = sync.OnceValue(func() string {
 			return client.CleanupPolicy(ctx, mirror, t.Name) + client.CleanupPolicy(ctx, source, t.Name)
 		})
@@ -132,6 +132,7 @@ const (
 type comparison struct {
 	source, mirror cursor
 	isPromoted     bool
+	strandedGroups []string      // of the topic
 	policies       func() string // the cleanup policies of both clusters; "" if neither is readable
 	maxUnmatched   int
 
@@ -168,6 +169,9 @@ func (c *comparison) compare(ctx context.Context) error {
 	r.OnlyInSource = min(r.From, c.source.end) - c.source.start
 	r.Unstable = max(min(c.source.end, c.mirror.end)-r.To, 0)
 	r.Lag = max(c.source.end-max(c.mirror.end, c.source.start), 0)
+	if r.OnlyInSource > 0 && len(c.strandedGroups) > 0 {
+		r.addDifference(c.source.start, fmt.Sprintf("the mirror has deleted records of this topic that group %q has not read", c.strandedGroups[0]))
+	}
 	if c.isPromoted {
 		rest := c.source.slice(c.mirror.end, c.source.stable)
 		if e := rest.peek(ctx); e.offset != exhausted {

@@ -559,6 +559,7 @@ export interface Mirror {
   problems: string[];
   percent: number;
   total_records: Int64;
+  deleted_records: Int64;
   lag_records: Int64;
   lag_ms: Int64;
   bytes_per_second: Int64;
@@ -584,6 +585,8 @@ export interface MirrorTopic {
   lag_records: Int64;
   lag_ms: Int64;
   problems: string[];
+  deleted_records: Int64;
+  stranded_groups?: string[];
   partitions?: MirrorPartition[];
 }
 

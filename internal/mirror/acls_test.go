@@ -1,0 +1,131 @@
+package mirror_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/jockotest"
+)
+
+var withACLs = jockotest.Authorizer("User:ANONYMOUS")
+
+func deny(user string, operations ...kadm.ACLOperation) *kadm.ACLBuilder {
+	return kadm.NewACLs().Deny("User:" + user).DenyHosts("*").Operations(operations...).ResourcePatternType(kadm.ACLPatternLiteral)
+}
+
+func (s *side) createACLs(acls ...*kadm.ACLBuilder) {
+	s.t.Helper()
+	for _, b := range acls {
+		s.mustDo(s.adm.CreateACLs(s.t.Context(), b))
+	}
+}
+
+func (s *side) revoke(user string) {
+	s.t.Helper()
+	s.mustDo(s.adm.DeleteACLs(s.t.Context(), allow(user, kadm.OpAny).AnyResource()))
+}
+
+// expectACLs lets the mirror settle, and compares all ACLs with "user+allowed user-denied", in sorted order.
+func (s *side) expectACLs(want string) {
+	s.t.Helper()
+	settle()
+	all := kadm.NewACLs().Allow().AllowHosts().Deny().DenyHosts().AnyResource().Operations(kadm.OpAny).ResourcePatternType(kadm.ACLPatternAny)
+	results, err := s.adm.DescribeACLs(s.t.Context(), all)
+	s.must(err)
+	signs := map[string]string{"ALLOW": "+", "DENY": "-"}
+	var got []string
+	for _, a := range results[0].Described {
+		got = append(got, strings.TrimPrefix(a.Principal, "User:")+signs[a.Permission.String()]+a.Name)
+	}
+	slices.Sort(got)
+	expect(s.t, "ACLs", strings.Join(got, " "), want)
+}
+
+func TestEmptySourceLeavesTheACLs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source := newSide(t, []*jockotest.Broker{jockotest.Start(t, withACLs, jockotest.Config("cluster.id", "AAAAAAAAAAAAAAAAAAAAAQ"))})
+		local := newSide(t, []*jockotest.Broker{jockotest.Start(t, withACLs, jockotest.SameNetworkAs(source.Broker))})
+		source.CreateTopic("t", 1)
+		source.createACLs(allow("app", kadm.OpRead).Topics("t", "future").Groups("g"), allow("ops", kadm.OpRead).Topics("*"),
+			deny("eve", kadm.OpRead).Topics("*").Groups("g"))
+		local.mirror(source)
+		const original = "app+future app+g app+t eve-* eve-g ops+*"
+		local.expectACLs(original)
+
+		source.Stop()
+		source.LoseDisk()
+		source.Start()
+		local.expectACLs(original)
+
+		// The source governs what is new in it, but not the copy of a topic whose name it reuses.
+		source.CreateTopic("t", 1)
+		source.CreateTopic("new", 1)
+		source.createACLs(allow("stranger", kadm.OpRead).Topics("t", "*"), deny("app", kadm.OpRead).Topics("t").Groups("g"))
+		local.Restart()
+		local.expectACLs(original + " stranger+new")
+		source.revoke("stranger")
+		local.expectACLs(original)
+
+		local.mustDo(local.adm.DeleteTopic(t.Context(), "t"))
+		local.expectACLs("app-g app-t")
+	})
+}
+
+func TestSourceGovernsOnlyWhatItCopies(t *testing.T) {
+	for name, detach := range map[string]func(source, local *side){
+		"promoted": func(_, local *side) { local.do(protocol.MirrorPromote, only("moved")) },
+		"deleted":  func(source, _ *side) { source.mustDo(source.adm.DeleteTopic(source.t.Context(), "moved")) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withPair(t, func(t *testing.T, source, local *side) {
+				source.CreateTopic("moved", 1)
+				source.CreateTopic("t", 1)
+				source.createACLs(allow("app", kadm.OpAll).Topics("*").Groups("g"), allow("other", kadm.OpAll).Topics("t").Groups("h"))
+				local.mirror(source)
+				detach(source, local)
+
+				source.createACLs(deny("*", kadm.OpAll).Topics("moved", "*").Groups("g"), allow("late", kadm.OpRead).Topics("moved", "*"))
+				local.expectACLs("*-t app+* app+g late+t other+h other+t")
+				for _, user := range []string{"app", "other", "late"} {
+					source.revoke(user)
+				}
+				local.expectACLs("*-t app+g app+moved")
+				expectText(t, local.status().Problems, "are not copied: User:*, User:app")
+				expectText(t, local.do(protocol.MirrorPromote, only("t")).Notes, "deny these writes here too", "User:* on t")
+
+				local.mustDo(local.adm.DeleteACLs(t.Context(), deny("*", kadm.OpAll).Topics("t")))
+				local.expectACLs("app+g app+moved")
+			}, withACLs)
+		})
+	}
+}
+
+func TestDryRunComparesDefaultAccess(t *testing.T) {
+	closed := []jockotest.Option{withACLs}
+	open := []jockotest.Option{withACLs, jockotest.Config("allow.everyone.if.no.acl.found", "true")}
+	for _, tt := range []struct {
+		source, local []jockotest.Option
+		want          string
+	}{
+		{open, closed, "clients are denied the topics and groups that have no ACLs, but it is true in the source"},
+		{closed, open, "anyone can use the topics and groups that have no ACLs, but it is false in the source"},
+		{nil, closed, "the source has no authorizer"},
+		{closed, nil, "this cluster has no authorizer"},
+		{open, open, "[]"},
+		{closed, closed, "[]"},
+		{nil, open, "[]"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			source := newSide(t, []*jockotest.Broker{jockotest.Start(t, tt.source...)})
+			local := newSide(t, []*jockotest.Broker{jockotest.Start(t, append(tt.local, jockotest.SameNetworkAs(source.Broker))...)})
+			source.CreateTopic("t", 1)
+			expectText(t, fmt.Sprint(local.do(protocol.MirrorCreate, from(source), dryRun).Notes), tt.want)
+		})
+	}
+}

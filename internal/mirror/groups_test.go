@@ -1,0 +1,145 @@
+package mirror_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/doctor"
+	"github.com/travisjeffery/jocko/internal/tool/mirrorverify"
+	"github.com/travisjeffery/jocko/jockotest"
+)
+
+func TestFailoverSkipsNoRecord(t *testing.T) {
+	withPair(t, func(t *testing.T, source, local *side) {
+		source.CreateTopic("t", 1)
+		source.produce("t", "a", "b", "c", "d", "e")
+		const groups = 250 // more than one operation raises
+		for i := range groups {
+			source.commit(fmt.Sprint("g", i), "t", 0)
+		}
+		source.must(source.trim("t", 1))
+		local.mirror(source)
+		expect(t, "offset below the log start", local.committed("g0", "t").At, 1)
+
+		// A deletion and a new partition arrive and no commit does, as just before a crash.
+		local.do(protocol.MirrorAlter, func(r *request) { r.ExcludeGroups = []string{".*"} })
+		source.must(source.trim("t", 3))
+		source.mustDo(source.adm.CreatePartitions(t.Context(), 1, "t"))
+		source.must(source.newClient().ProduceSync(t.Context(), &kgo.Record{Topic: "t", Partition: 1, Value: []byte("f")}).FirstErr())
+		settle()
+		report, err := doctor.Run(t.Context(), client.Wrap(local.wire), doctor.Options{})
+		local.must(err)
+		expect(t, "the doctor reports a loss", strings.Contains(fmt.Sprint(report), "group-lost-records"), false)
+
+		source.Kill()
+		local.Restart()
+		local.do(protocol.MirrorPromote, force)
+		for i := range groups {
+			expect(t, "offset after the failover", local.committed(fmt.Sprint("g", i), "t").At, 3)
+		}
+		latest := local.newClient(kgo.ConsumerGroup("g0"), kgo.ConsumeTopics("t"), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
+		expect(t, "records", local.drain(latest), "[d e f]")
+	}, jockotest.Config("offsets.topic.num.partitions", "1"))
+}
+
+// drain returns the sorted values that a consumer receives within half a minute.
+func (s *side) drain(cl *kgo.Client) string {
+	ctx, cancel := context.WithTimeout(s.t.Context(), 30*time.Second)
+	defer cancel()
+	var values []string
+	for ctx.Err() == nil {
+		for r := range cl.PollFetches(ctx).RecordsAll() {
+			values = append(values, string(r.Value))
+		}
+	}
+	slices.Sort(values)
+	return fmt.Sprint(values)
+}
+
+func TestUnreadRecordsThatOnlyTheSourceHas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source := newSide(t, []*jockotest.Broker{jockotest.Start(t, jockotest.Config("log.retention.check.interval.ms", "86400000"))})
+		local := newSide(t, []*jockotest.Broker{jockotest.Start(t, jockotest.SameNetworkAs(source.Broker))})
+		source.CreateTopic("t", 1, jockotest.TopicConfig("retention.ms", "300000"))
+		source.produce("t", "a", "b", "c")
+		source.commit("g", "t", 1)
+		local.mirror(source)
+		time.Sleep(11 * time.Minute)
+		source.produce("t", "d")
+		settle()
+		countDifferences := func() int64 {
+			results, err := mirrorverify.Verify(t.Context(), client.Wrap(source.wire), client.Wrap(local.wire), local.status().Topics, new(mirrorverify.Progress))
+			local.must(err)
+			return results[0].Differences
+		}
+		local.expectState("degraded", "Percent:25", health.MirrorIncomplete)
+		expect(t, "differences", countDifferences(), 1)
+		local.expectBlocked("have not read: g")
+		expectText(t, local.do(protocol.MirrorPromote, force, dryRun).Notes, "have not read: g")
+
+		source.commit("g", "t", 3)
+		settle()
+		local.expectState("mirroring", "DeletedRecords:3")
+		expect(t, "differences", countDifferences(), 0)
+		expectText(t, local.do(protocol.MirrorPromote).Notes, "has deleted offsets 0-2")
+	})
+}
+
+func (s *side) setShareStart(topic string, offset int64) {
+	s.t.Helper()
+	altered, err := s.adm.AlterShareGroupOffsets(s.t.Context(), "workers", at(topic, offset))
+	s.must(err)
+	s.must(altered.Error())
+}
+
+func (s *side) newWorker(topic string) *kgo.Client {
+	return s.newClient(kgo.ShareGroup("workers"), kgo.ConsumeTopics(topic))
+}
+
+func TestShareGroupKeepsItsBacklog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source, local := startClusters(t)
+		for _, topic := range []string{"first", "second"} {
+			source.CreateTopic(topic, 1)
+			source.produce(topic, "a", "b", "c")
+			source.setShareStart(topic, 2)
+		}
+		local.mirror(source)
+		source.setShareStart("first", 1)
+		settle()
+
+		trial := local.newWorker("first")
+		expect(t, "jobs after a rewind", local.drain(trial), "[b c]")
+		trial.Close()
+		local.expectBlocked("further in this cluster than in the source: workers")
+		local.mustDo(local.adm.DeleteGroup(t.Context(), "workers"))
+		local.do(protocol.MirrorPromote, only("first"))
+		moved := local.newWorker("first")
+		expect(t, "jobs after the promotion", local.drain(moved), "[b c]")
+
+		// The group now has members in both clusters.
+		remaining := source.newWorker("second")
+		expect(t, "jobs in the source", source.drain(remaining), "[c]")
+		local.expectBlocked("group workers: it still has members")
+		remaining.Close()
+		source.produce("second", "d")
+		settle()
+		for _, b := range source.brokers {
+			b.Kill()
+		}
+		local.do(protocol.MirrorPromote, force)
+		expect(t, "jobs after the failover", local.drain(local.newWorker("second")), "[d]")
+		local.produce("first", "e")
+		expect(t, "jobs of the member that stayed", local.drain(moved), "[e]")
+	})
+}
