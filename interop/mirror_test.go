@@ -340,14 +340,20 @@ func TestLiveMirrorFromSecuredKafka(t *testing.T) {
 	source.write(source.cl, "orders", 0, 20, 5)
 	writeFile(password)
 	target.awaitState("mirroring")
+	target.awaitShareStart(7)
+	worker := source.client(kgo.ShareGroup("workers"), kgo.ConsumeTopics("orders"))
+	for remaining := 25 - 7; remaining > 0; {
+		fetches := worker.PollFetches(source.ctx)
+		source.must(fetches.Err())
+		fetches.EachRecord(func(r *kgo.Record) { r.Ack(kgo.AckAccept) })
+		remaining -= fetches.NumRecords()
+	}
+	source.must(worker.FlushAcks(source.ctx))
+	worker.Close()
 	target.mirror("promote", "--wait", "1m")
 	contains(t, target.mirror("verify"), "25 identical records")
 	contains(t, target.jocko("group", "list"), "billing")
-	shared, err := target.adm.DescribeShareGroupOffsets(target.ctx, "workers")
-	target.must(err)
-	if got := shared["workers"].Offsets["orders"][0]; got.StartOffset != 7 {
-		t.Errorf("got the share group's offset %+v, want 7", got)
-	}
+	target.awaitShareStart(25) // although Kafka's start offset trails the last acknowledgement
 	target.must(target.nodes[0].Stop())
 	target.checkAbsent(password)
 }
@@ -445,6 +451,17 @@ func (m *mirrorTarget) awaitState(state string) {
 			return fmt.Errorf("want the state %s:\n%s", state, out)
 		}
 		return nil
+	})
+}
+
+func (m *mirrorTarget) awaitShareStart(want int64) {
+	m.t.Helper()
+	retryFor(m.t, groupTimeout, func() error {
+		described, err := m.adm.DescribeShareGroupOffsets(m.ctx, "workers")
+		if got := described["workers"].Offsets["orders"][0]; err == nil && got.StartOffset != want {
+			return fmt.Errorf("got the share group's offset %+v, want %d", got, want)
+		}
+		return err
 	})
 }
 

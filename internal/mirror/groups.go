@@ -28,12 +28,17 @@ type sourceGroups map[string]sourceGroup
 type sourceGroup struct {
 	hasMembers bool
 	isShare    bool // its offsets are start offsets
-	offsets    map[protocol.TopicPartition]sourceOffset
+	offsets    sourceOffsets
 }
+
+type sourceOffsets map[protocol.TopicPartition]sourceOffset
 
 type sourceOffset struct {
 	offset   int64
 	metadata string
+	// Kafka stores a share group's start offset one acknowledgement late. So it may trail although no record is left, or be
+	// missing although records wait. offset is then 0.
+	isDrained, isMissing bool
 }
 
 const (
@@ -54,9 +59,7 @@ func readGroups(ctx context.Context, set *settings, view *sourceView, topics []s
 	}
 	groups := make(sourceGroups)
 	var denied []string
-	fetchOffsets(ctx, admin, ids, isShare, func(fetched kadm.FetchOffsetsResponse) {
-		id := fetched.Group
-		offsets, groupErr := selectOffsets(fetched, topics)
+	fetchOffsets(ctx, admin, ids, topics, isShare, func(id string, offsets sourceOffsets, groupErr error) {
 		if groupErr != nil {
 			offsets = known[id].offsets
 			err = cmp.Or(err, fmt.Errorf("group %s: %w", id, groupErr))
@@ -78,56 +81,78 @@ func readGroups(ctx context.Context, set *settings, view *sourceView, topics []s
 }
 
 // fetchOffsets passes each group's offsets to add, one at a time. The requests overlap, because the source may be distant.
-func fetchOffsets(ctx context.Context, admin *kadm.Client, ids []string, isShare func(string) bool, add func(kadm.FetchOffsetsResponse)) {
+func fetchOffsets(ctx context.Context, admin *kadm.Client, ids, topics []string, isShare func(string) bool, add func(string, sourceOffsets, error)) {
 	var mu sync.Mutex
 	var g errgroup.Group
 	g.SetLimit(maxConcurrency)
-	start := func(fetch func() kadm.FetchOffsetsResponses) {
+	var others []string
+	for _, id := range ids {
+		if !isShare(id) {
+			others = append(others, id)
+			continue
+		}
 		g.Go(func() error {
-			responses := fetch()
+			offsets, err := fetchShareOffsets(ctx, admin, id, topics)
 			mu.Lock()
 			defer mu.Unlock()
-			for _, fetched := range responses {
-				add(fetched)
+			add(id, offsets, err)
+			return nil
+		})
+	}
+	for chunk := range slices.Chunk(others, groupsPerRequest) {
+		g.Go(func() error {
+			responses := admin.FetchManyOffsets(ctx, chunk...)
+			mu.Lock()
+			defer mu.Unlock()
+			for id, fetched := range responses {
+				offsets, err := selectOffsets(fetched, topics)
+				add(id, offsets, err)
 			}
 			return nil
 		})
 	}
-	var others []string
-	for _, id := range ids {
-		if isShare(id) {
-			start(func() kadm.FetchOffsetsResponses { return fetchShareOffsets(ctx, admin, id) })
-		} else {
-			others = append(others, id)
-		}
-	}
-	for chunk := range slices.Chunk(others, groupsPerRequest) {
-		start(func() kadm.FetchOffsetsResponses { return admin.FetchManyOffsets(ctx, chunk...) })
-	}
 	_ = g.Wait() // each group has its error
 }
 
-// fetchShareOffsets returns start offsets as if they were committed ones. It takes one group, because kadm fails all if one is denied.
-func fetchShareOffsets(ctx context.Context, admin *kadm.Client, id string) kadm.FetchOffsetsResponses {
+// fetchShareOffsets takes one group, because kadm fails all if one is denied.
+func fetchShareOffsets(ctx context.Context, admin *kadm.Client, id string, topics []string) (sourceOffsets, error) {
 	described, err := admin.DescribeShareGroupOffsets(ctx, id)
-	fetched := kadm.FetchOffsetsResponse{Group: id, Err: cmp.Or(err, described[id].Err)}
-	for topic, partitions := range described[id].Offsets {
-		for index, o := range partitions {
-			fetched.Fetched.Add(kadm.OffsetResponse{Offset: kadm.Offset{Topic: topic, Partition: index, At: o.StartOffset}, Err: o.Err})
+	err = cmp.Or(err, described[id].Err)
+	if errors.Is(err, kerr.GroupIDNotFound) {
+		return nil, nil
+	}
+	offsets := make(sourceOffsets)
+	for _, topic := range topics {
+		for index, o := range described[id].Offsets[topic] {
+			err = cmp.Or(err, o.Err)
+			offsets[protocol.TopicPartition{Topic: topic, Partition: index}] = sourceOffset{
+				offset: max(o.StartOffset, 0), isDrained: o.StartOffset >= 0 && o.Lag == 0, isMissing: o.StartOffset < 0,
+			}
 		}
 	}
-	return kadm.FetchOffsetsResponses{id: fetched}
+	return offsets, err
+}
+
+// skipDrained moves the share groups without lag to the given ends, which must have been read before the groups.
+func (groups sourceGroups) skipDrained(earlier map[protocol.TopicPartition]bounds) {
+	for _, g := range groups {
+		for tp, o := range g.offsets {
+			if o.isDrained {
+				g.offsets[tp] = sourceOffset{offset: max(o.offset, earlier[tp].end)}
+			}
+		}
+	}
 }
 
 func hasMembers(g kadm.ListedGroup) bool {
 	return g.State != "Empty" && g.State != "Dead" && g.State != ""
 }
 
-func selectOffsets(fetched kadm.FetchOffsetsResponse, topics []string) (map[protocol.TopicPartition]sourceOffset, error) {
+func selectOffsets(fetched kadm.FetchOffsetsResponse, topics []string) (sourceOffsets, error) {
 	if errors.Is(fetched.Err, kerr.GroupIDNotFound) {
 		return nil, nil
 	}
-	offsets := make(map[protocol.TopicPartition]sourceOffset)
+	offsets := make(sourceOffsets)
 	for topic, partitions := range fetched.Fetched {
 		if _, isMirrored := slices.BinarySearch(topics, topic); !isMirrored {
 			continue
@@ -137,7 +162,7 @@ func selectOffsets(fetched kadm.FetchOffsetsResponse, topics []string) (map[prot
 				return nil, o.Err
 			}
 			if o.At >= 0 {
-				offsets[protocol.TopicPartition{Topic: topic, Partition: index}] = sourceOffset{o.At, o.Metadata}
+				offsets[protocol.TopicPartition{Topic: topic, Partition: index}] = sourceOffset{offset: o.At, metadata: o.Metadata}
 			}
 		}
 	}
@@ -177,7 +202,10 @@ func findStranded(groups sourceGroups, local *inspection, withAbandoned bool) st
 		topics := make(map[string]bool)
 		for tp, o := range groups[id].offsets {
 			p := local.partitions[tp]
-			if p != nil && p.SourceStart >= 0 && max(o.offset, p.SourceStart) < p.Start && (withAbandoned || o.offset >= p.SourceStart) {
+			if p == nil || p.SourceStart < 0 || o.isDrained {
+				continue
+			}
+			if max(o.offset, p.SourceStart) < p.Start && (withAbandoned || o.offset >= p.SourceStart) {
 				topics[tp.Topic] = true
 			}
 		}

@@ -143,3 +143,14 @@ func TestShareGroupKeepsItsBacklog(t *testing.T) {
 		expect(t, "jobs of the member that stayed", local.drain(moved), "[e]")
 	})
 }
+
+func TestShareGroupWithoutStartOffset(t *testing.T) {
+	withPair(t, func(t *testing.T, source, local *side) {
+		source.CreateTopic("t", 1)
+		source.setShareStart("t", -1)
+		source.produce("t", "a")
+		local.mirror(source)
+		expectText(t, local.do(protocol.MirrorPromote).Notes, "t-0: share group workers has no start offset")
+		expect(t, "jobs", local.drain(local.newWorker("t")), "[a]")
+	})
+}

@@ -221,7 +221,9 @@ func (p *promotion) readSource(ctx context.Context) (state sourceState) {
 	state.failures = found.lines()
 	if state.groups, err = readGroups(ctx, p.set, view, intact, state.groups); err != nil {
 		state.failures = append(state.failures, err.Error())
+		return state // some offsets are older than the bounds
 	}
+	state.groups.skipDrained(state.bounds)
 	return state
 }
 
@@ -361,6 +363,7 @@ func describeOffsetsAge(at time.Time) string {
 func (p *promotion) finish(ctx context.Context) error {
 	p.Topics = namesOf(p.topics)
 	p.noteMissingRecords()
+	p.noteMissingStarts()
 	p.noteDeniedWrites()
 	p.Notes = append(p.Notes, describeWithheld(p.state.Load().withheldACLs)...)
 	if p.req.DryRun {
@@ -408,6 +411,19 @@ func (p *promotion) noteMissingRecords() {
 		if state := p.local.partitions[tp]; state != nil && state.Start > b.start {
 			notes.add(partitionName(tp.Topic, tp.Partition),
 				fmt.Sprintf("this cluster has deleted offsets %d-%d, which the source still has", b.start, state.Start-1))
+		}
+	}
+	p.Notes = append(p.Notes, notes.lines()...)
+}
+
+func (p *promotion) noteMissingStarts() {
+	notes := findings{}
+	for id, g := range p.theirs.groups {
+		for tp, o := range g.offsets {
+			if state := p.local.partitions[tp]; o.isMissing && state != nil && state.Start < state.End {
+				notes.add(partitionName(tp.Topic, tp.Partition),
+					"share group "+id+" has no start offset in the source, and begins at the oldest record unless you run `jocko group reset-offsets`")
+			}
 		}
 	}
 	p.Notes = append(p.Notes, notes.lines()...)
