@@ -19,7 +19,7 @@ import (
 //     smallest log start offset among those replicas.
 //   - After timeout.ms it returns REQUEST_TIMED_OUT with the current low watermark. The replicas still delete the
 //     records when they learn the new offset.
-//   - Errors: OFFSET_OUT_OF_RANGE beyond the high watermark, POLICY_VIOLATION for a compact-only topic,
+//   - Errors: OFFSET_OUT_OF_RANGE beyond the high watermark, POLICY_VIOLATION for a compact-only or mirrored topic,
 //     INVALID_TOPIC_EXCEPTION for an internal topic.
 //
 // v2 flexible.
@@ -84,6 +84,9 @@ func (b *Broker) deletePartitionRecords(topic string,
 	}
 	if metadata.IsInternal(topic) {
 		return nil, -1, protocol.ErrInvalidTopicException
+	}
+	if err := part.CheckNotMirrored(); err != nil {
+		return nil, -1, err
 	}
 	offset, err := part.DeleteRecords(record.Offset(p.Offset))
 	return part, offset, err

@@ -12,7 +12,7 @@ import (
 // DeleteRecords advances the log start offset to offset, or to the high watermark if offset is -1 (KIP-107), and
 // returns the resolved offset. The new start is durable after FlushStart and replicated after AwaitDeleted.
 //
-// It returns POLICY_VIOLATION for a mirrored topic or unless cleanup.policy includes delete, OFFSET_OUT_OF_RANGE for an offset below -1 or
+// It returns POLICY_VIOLATION unless cleanup.policy includes delete, OFFSET_OUT_OF_RANGE for an offset below -1 or
 // above the high watermark, and the errors of a replica that does not lead (see Partition). An error changes nothing.
 func (p *Partition) DeleteRecords(offset record.Offset) (record.Offset, error) {
 	if err := p.checkStall(^commitlog.Stall(0)); err != nil {
@@ -21,9 +21,6 @@ func (p *Partition) DeleteRecords(offset record.Offset) (record.Offset, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if _, err := p.leaderLocked(-1); err != nil {
-		return -1, err
-	}
-	if err := p.CheckNotMirrored(); err != nil {
 		return -1, err
 	}
 	if !p.config.Load().log.Delete {
