@@ -270,8 +270,8 @@ func (p *partition) prepare(view *sourceView, mirrored *protocol.MirroredTopicRe
 		return route{}, explainCode(kerr.LeaderNotAvailable.Code)
 	}
 	p.end = p.log.End()
-	if p.log.HighWatermark() < p.end {
-		return route{}, errUnreplicated
+	if err := p.checkFetchable(); err != nil {
+		return route{}, err
 	}
 	leader := &t.Partitions[p.Partition]
 	p.sourceID = t.TopicID

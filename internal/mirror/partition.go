@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -256,6 +257,9 @@ func (p *partition) copyBatches(ctx context.Context, data []byte, deadline, now 
 			return 0, err
 		}
 	}
+	if err := p.advanceStart(p.readProgress().source); err != nil {
+		return 0, err
+	}
 	if p.replica.AwaitCommitted(ctx, p.pending, deadline) != nil {
 		return 0, errUnreplicated
 	}
@@ -349,7 +353,7 @@ func (p *partition) fillGap(to record.Offset, timestamp int64, now time.Time) er
 func (p *partition) append(batches []byte) error {
 	a, err := p.replica.AppendMirrored(batches, p.epoch, p.end)
 	if err != nil {
-		return fmt.Errorf("cannot append to the local log: %w", err)
+		return explainAppend(err)
 	}
 	p.advancedAt = time.Now()
 	if !p.hasRecords() {
@@ -379,15 +383,49 @@ func (p *partition) checkBounds(b bounds) error {
 	return nil
 }
 
-// followStart deletes what the source has deleted.
-func (p *partition) followStart(source bounds, now time.Time) error {
-	if p.skipTo > p.end && source.end == int64(p.skipTo) { // no batch will show where the log continues
-		if err := p.fillGap(p.skipTo, 0, now); err != nil {
-			return err
-		}
+// trailsStart reports whether the log has committed records that the source has deleted.
+func (p *partition) trailsStart(source bounds) bool {
+	return min(record.Offset(source.start), p.log.HighWatermark()) > p.log.Start()
+}
+
+// advanceStart deletes what the source has deleted. The partition must be verified. It must not depend on the success of an
+// append, which may need the space.
+func (p *partition) advanceStart(source bounds) error {
+	if !p.trailsStart(source) {
+		return nil
 	}
-	if start := record.Offset(source.start); min(start, p.log.HighWatermark()) > p.log.Start() {
-		return p.replica.AdvanceMirroredStart(p.epoch, start)
+	return p.replica.AdvanceMirroredStart(p.epoch, record.Offset(source.start))
+}
+
+// followStart is advanceStart, and extends the log to the start of an empty source.
+func (p *partition) followStart(source bounds, now time.Time) error {
+	var gapErr error
+	if p.skipTo > p.end && source.end == int64(p.skipTo) { // no batch will show where the log continues
+		gapErr = p.fillGap(p.skipTo, 0, now)
+	}
+	return cmp.Or(p.advanceStart(source), gapErr)
+}
+
+// checkFetchable returns the reason why a fetch would only download records that the log cannot take. A deletion in the source
+// always justifies one: it may free the space that this replica or its followers lack, and only a fetch verifies the partition.
+func (p *partition) checkFetchable() error {
+	source := p.readProgress().source
+	switch {
+	case p.trailsStart(source):
+		return nil
+	case p.log.HighWatermark() < p.end:
+		return errUnreplicated
+	case source.end <= int64(p.end):
+		return nil
+	}
+	_, err := p.replica.Writable(p.epoch)
+	if err == nil {
+		_, err = p.log.Space().AdmitWrite()
+	}
+	if err != nil {
+		return explainAppend(err)
 	}
 	return nil
 }
+
+func explainAppend(err error) error { return fmt.Errorf("cannot append to the local log: %w", err) }
