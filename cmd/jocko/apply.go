@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -81,6 +82,7 @@ of an existing user as it is, unless you add --set-passwords.
 type applyResult struct {
 	Result  string            `json:"result"` // applied or planned
 	Changes []declared.Change `json:"changes"`
+	Notes   []string          `json:"notes,omitempty"` // what was skipped because of a mirror
 }
 
 func (a *applyCommand) run(cmd *cobra.Command, path string) error {
@@ -99,11 +101,18 @@ func (a *applyCommand) run(cmd *cobra.Command, path string) error {
 		return err
 	}
 	result := applyResult{Result: resultOf(a.dryRun, "applied"), Changes: []declared.Change{}}
+	mirrored := client.MirroredTopics{}
+	if len(resources.Topics)+len(resources.Schemas) > 0 {
+		listed, _ := client.ListMirroredTopics(cmd.Context(), adm) // after a failure, rejections reveal the copies
+		maps.Copy(mirrored, listed)
+	}
 	// A broker's metadata can lag behind the controller's, and another client can create the same topics.
 	for began := time.Now(); ; time.Sleep(replanDelay) {
-		var changes []declared.Change
-		changes, err = a.apply(cmd, adm, registry, resources)
-		result.Changes = append(result.Changes, changes...)
+		knownCopies := len(mirrored)
+		err = a.apply(cmd, adm, registry, resources, mirrored, &result)
+		if len(mirrored) > knownCopies {
+			continue
+		}
 		if !errors.Is(err, kerr.TopicAlreadyExists) || time.Since(began) > max(a.conn.timeout, replanTimeout) {
 			break
 		}
@@ -121,39 +130,45 @@ const (
 	replanTimeout = 30 * time.Second
 )
 
-// apply compares, validates and applies once. It returns the changes that were made or, in a dry run, planned.
+// apply compares, validates and applies once. It adds the changes that were made or, in a dry run, planned to result.
 func (a *applyCommand) apply(cmd *cobra.Command, adm client.Client, registry *schemaregistry.Client, resources *declared.Resources,
-) ([]declared.Change, error) {
+	mirrored client.MirroredTopics, result *applyResult,
+) error {
 	ctx := cmd.Context()
 	compare := declared.CompareByLogin(adm)
 	if a.setPasswords {
 		compare = func(context.Context, declared.User, string) (bool, error) { return false, nil }
 	}
-	plan, err := declared.NewPlan(ctx, adm, registry, resources, compare)
+	plan, err := declared.NewPlan(ctx, adm, registry, resources, compare, mirrored)
 	if err != nil {
-		return nil, err
+		return err
 	}
+	result.Notes = plan.Notes
 	changes, err := plan.Validate(ctx)
 	if err := errors.Join(append(plan.Conflicts, err)...); err != nil {
-		return nil, fmt.Errorf("the file was not applied:\n%w", err)
+		return fmt.Errorf("the file was not applied:\n%w", err)
 	}
 	if len(plan.Uncompared) > 0 {
 		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: this listener has no SCRAM login with which to compare the passwords of %s. "+
 			"If they have changed, add --set-passwords.\n", strings.Join(plan.Uncompared, ", "))
 	}
-	if a.dryRun {
-		return changes, nil
+	if !a.dryRun {
+		changes, err = plan.Apply(ctx)
 	}
-	if changes, err = plan.Apply(ctx); err != nil {
-		return changes, fmt.Errorf("not all changes were made; apply the file again to make the rest:\n%w", err)
+	result.Changes = append(result.Changes, changes...)
+	if err != nil {
+		return fmt.Errorf("not all changes were made; apply the file again to make the rest:\n%w", err)
 	}
-	return changes, nil
+	return nil
 }
 
 func printApplyResult(out io.Writer, r applyResult) error {
 	var text strings.Builder
 	for _, c := range r.Changes {
 		fmt.Fprintln(&text, escapeControls(c.String()))
+	}
+	for _, note := range r.Notes {
+		fmt.Fprintln(&text, "Note:", escapeControls(note))
 	}
 	fmt.Fprintln(&text, count(len(r.Changes), "change"), r.Result)
 	_, err := io.WriteString(out, text.String())

@@ -104,9 +104,10 @@ func (p *provisioner) Apply(ctx context.Context, n *node.Node, dial node.DialFun
 	// The nodes of a new cluster all create the same topics at once. At the second attempt, these exist.
 	var rejection error
 	for attempt := 0; attempt < 2 && len(due) > 0; attempt++ {
-		var changes []declared.Change
-		changes, p.applied, rejection = p.resources.ApplySettings(ctx, adm, due, p.comparePasswords(n))
-		p.logChanges(changes)
+		var outcome declared.Outcome
+		outcome, rejection = p.resources.ApplySettings(ctx, adm, due, p.comparePasswords(n), listMirrored(n.Image()))
+		p.applied = outcome.Done
+		p.logOutcome(outcome)
 		due, err = p.declare(ctx, n)
 	}
 	if err := cmp.Or(rejection, err); err != nil {
@@ -125,8 +126,22 @@ func (p *provisioner) declare(ctx context.Context, n *node.Node) (due map[string
 	return due, err
 }
 
-func (p *provisioner) logChanges(changes []declared.Change) {
-	for _, c := range changes {
+// listMirrored is client.ListMirroredTopics without its requests to the controller and the sources.
+func listMirrored(img *metadata.Image) client.MirroredTopics {
+	topics := client.MirroredTopics{}
+	for m := range img.Mirrors() {
+		for t := range img.MirroredTopics(m.Name) {
+			topics[t.Name] = m.Name
+		}
+	}
+	return topics
+}
+
+func (p *provisioner) logOutcome(outcome declared.Outcome) {
+	for _, note := range outcome.Notes {
+		p.logger.Info("declared resource is mirrored; left as it is", "reason", note)
+	}
+	for _, c := range outcome.Changes {
 		if c.Warning != "" {
 			p.logger.Warn("declared resource applied; it deletes records", "change", c.String())
 		} else {
@@ -147,7 +162,7 @@ func (p *provisioner) Compare(ctx context.Context, n *node.Node, dial node.DialF
 			return []string{"its file has become invalid, which `jocko apply --dry-run` explains, or needs variables that the broker lacks"}, nil
 		}
 	}
-	plan, err := declared.NewPlan(ctx, adm, schemaregistry.ForCluster(adm), latest, p.comparePasswords(n))
+	plan, err := declared.NewPlan(ctx, adm, schemaregistry.ForCluster(adm), latest, p.comparePasswords(n), listMirrored(n.Image()))
 	if err != nil {
 		return nil, err
 	}

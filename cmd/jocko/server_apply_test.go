@@ -3,12 +3,16 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
+
+	"github.com/travisjeffery/jocko/jockotest"
 )
 
 // applyFixture starts secured brokers, one at a time, that have no super user and apply a file.
@@ -38,6 +42,19 @@ func (f applyFixture) expect(want string, args ...string) {
 	if !strings.Contains(out.String(), want) {
 		f.t.Errorf("%v printed %q, want %q", args, out.String(), want)
 	}
+}
+
+// await is expect for a command that may need to be repeated.
+func (f applyFixture) await(want string, args ...string) {
+	f.t.Helper()
+	for began := time.Now(); time.Since(began) < 20*time.Second; time.Sleep(100 * time.Millisecond) {
+		var out strings.Builder
+		run(args, strings.NewReader(""), &out, &out)
+		if strings.Contains(out.String(), want) {
+			return
+		}
+	}
+	f.expect(want, args...)
 }
 
 // check waits for the broker, checks its health and the topics that alice sees, and stops it.
@@ -104,4 +121,57 @@ schemas: [{subject: orders-value, type: avro, schema: '"long"'}]
 			t.Errorf("want a change only at the first start, and no retry:\n%s", log)
 		}
 	}
+}
+
+// TestStandbyAppliesFile follows a standby from its first start, which precedes the mirror, to a restart after the promotion.
+func TestStandbyAppliesFile(t *testing.T) {
+	f := applyFixture{t, t.TempDir()}
+	primary := jockotest.Start(t, jockotest.SchemaRegistry()).Addr()
+	path := f.dir + "/apply.yaml"
+	write := func(topic, subject, schema string) {
+		text := fmt.Sprintf("topics: [{name: orders, %s}]\nschemas: [{subject: %s, type: avro, schema: '%q'}]", topic, subject, schema)
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var s *serverProcess
+	restart := func() {
+		if s != nil {
+			s.signal(syscall.SIGTERM)
+			s.wait()
+		}
+		s = newServerProcess(t, "exec", "--data", f.dir+"/data", "--apply", path, "--override", "schema.registry.listener=127.0.0.1:0",
+			"--override", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+			"--override", "allow.everyone.if.no.acl.found=true")
+		t.Setenv(bootstrapEnv, regexp.MustCompile(`clients +(\S+)`).FindStringSubmatch(s.awaitReady())[1])
+	}
+	write("partitions: 2, configs: {retention.ms: 5d}", "first", "int")
+	f.expect("2 changes", "apply", path, "-b", primary)
+	write("partitions: 1, configs: {retention.ms: 3d}", "second", "long")
+	restart()
+	f.expect("POLICY_VIOLATION", "topic", "delete", "_schemas", "--yes")
+	f.expect("jocko topic delete _schemas", "mirror", "create", "dr", "--from", primary)
+	f.await("jocko topic delete _schemas", "mirror", "status", "dr")
+	f.expect("eleted", "topic", "delete", "_schemas", "--yes")
+	f.await("first", "schema", "list")
+	f.expect("skipped partitions of topic orders", "apply", path, "--dry-run")
+
+	write("partitions: 3, replicas: 2, configs: {retention.ms: 1d, retention.min.ms: 1234}", "third", "string")
+	restart()
+	f.expect("1234", "config", "get", "topic", "orders", "retention.min.ms")
+	f.expect("0 changes", "apply", path)
+	s.awaitLog("skipped the schemas")
+	if log := s.stderr.text(); strings.Contains(log, "not applied") || strings.Contains(log, "differs from") {
+		t.Errorf("the standby reports what the mirror owns:\n%s", log)
+	}
+	const denial = `acls: [{principal: "*", operations: [all], cluster: true},
+  {principal: "*", permission: deny, operations: [describe], cluster: true}]`
+	run([]string{"apply", "-"}, strings.NewReader(denial), t.Output(), t.Output())
+	f.expect("AUTHORIZATION_FAILED", "mirror", "status")
+	write("partitions: 3, configs: {retention.ms: 1d, retention.min.ms: 5678}", "third", "string")
+	f.expect("skipped the schemas, which follow the source of mirror dr\n1 change applied", "apply", path)
+
+	f.expect("romoted", "mirror", "promote", "dr", "--force", "--yes")
+	restart()
+	f.expect("432000000", "config", "get", "topic", "orders", "retention.ms")
 }

@@ -19,7 +19,7 @@ func (b *Broker) deleteTopics(ctx context.Context, rq *Request,
 		return deletionDisabled(rq, m)
 	}
 	denied := filterUnauthorizedDeletes(rq, m)
-	denied = append(denied, b.filterRegistryTopic(rq, m)...)
+	denied = append(denied, b.filterRegistryTopic(ctx, rq, m)...)
 	budget := rq.requestedMutations(rq.Version() >= 5)
 	denied = append(denied, filterThrottledDeletes(rq, m, budget)...)
 	resp := &protocol.DeleteTopicsResponse{}

@@ -19,6 +19,18 @@ func (b *Broker) describeMirrors(ctx context.Context, rq *Request, name string) 
 	return b.Controller.ManageMirror(ctx, &protocol.ManageMirrorRequest{Action: protocol.MirrorDescribe, Name: name}, describeMirrorsTimeoutMs)
 }
 
+// blocksMirror reports whether a mirror is known to select a topic of its source, and has not been able to begin that copy.
+func (b *Broker) blocksMirror(ctx context.Context, rq *Request, topic string) bool {
+	for _, m := range b.describeMirrors(ctx, rq, "").Mirrors {
+		for _, t := range m.Topics {
+			if t.Name == topic && t.PartitionCount == 0 {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // manageMirror serves the ManageMirrorRequest inside an authorized UpdateFeatures.
 func (b *Broker) manageMirror(ctx context.Context, m *protocol.UpdateFeaturesRequest) *protocol.UpdateFeaturesResponse {
 	if err := controller.CheckRequestSize(m); err != nil { // m itself is not forwarded, so nothing else checks it

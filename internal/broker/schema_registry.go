@@ -39,21 +39,23 @@ func (b *Broker) checkRegistryConfigs(r metadata.Resource, configs []configValue
 }
 
 // filterRegistryTopic removes _schemas from a DeleteTopics request and returns its results. A new topic would assign the
-// IDs in existing records to other schemas.
-func (b *Broker) filterRegistryTopic(rq *Request, m *protocol.DeleteTopicsRequest,
+// IDs in existing records to other schemas. The exception is a topic that a mirror is waiting to replace, as on a standby that
+// registered its declared schemas before it had the mirror.
+func (b *Broker) filterRegistryTopic(ctx context.Context, rq *Request, m *protocol.DeleteTopicsRequest,
 ) (rejected []protocol.DeleteTopicsResponseDeletableTopicResult) {
 	t := rq.Image.Topic(registry.Topic)
 	if t == nil || !b.Registry.OwnsTopic() || rq.Image.MirroredTopic(t.ID) != nil { // a mirror copies the IDs again
 		return nil
 	}
-	requested := len(m.Topics) + len(m.TopicNames)
-	m.TopicNames = slices.DeleteFunc(m.TopicNames, func(name string) bool { return name == t.Name })
-	m.Topics = slices.DeleteFunc(m.Topics, func(e protocol.DeleteTopicsRequestDeleteTopicState) bool {
+	matches := func(e protocol.DeleteTopicsRequestDeleteTopicState) bool {
 		return e.TopicId == t.ID || e.Name != nil && *e.Name == t.Name
-	})
-	if len(m.Topics)+len(m.TopicNames) == requested {
+	}
+	isRequested := slices.Contains(m.TopicNames, t.Name) || slices.ContainsFunc(m.Topics, matches)
+	if !isRequested || b.blocksMirror(ctx, rq, t.Name) {
 		return nil
 	}
+	m.TopicNames = slices.DeleteFunc(m.TopicNames, func(name string) bool { return name == t.Name })
+	m.Topics = slices.DeleteFunc(m.Topics, matches)
 	code, text := protocol.CodeAndText(protocol.Reject(protocol.ErrPolicyViolation,
 		"The built-in schema registry owns _schemas. To delete every schema, first remove schema.registry.listener from every broker."))
 	return append(rejected, protocol.DeleteTopicsResponseDeletableTopicResult{Name: new(t.Name), TopicId: t.ID, ErrorCode: code, ErrorMessage: text})

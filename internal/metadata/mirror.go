@@ -51,7 +51,8 @@ func (i *Image) MirroredTopics(mirror string) iter.Seq2[*Topic, *protocol.Mirror
 	}
 }
 
-// CheckNotMirrored returns POLICY_VIOLATION, which no client retries, if the named topic belongs to a mirror.
+// CheckNotMirrored returns POLICY_VIOLATION, which no client retries, if the named topic belongs to a mirror. jocko apply
+// parses the first sentence of its message.
 func (i *Image) CheckNotMirrored(topic string) error {
 	t := i.Topic(topic)
 	if t == nil {

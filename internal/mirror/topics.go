@@ -155,7 +155,8 @@ func (l *link) findFirstOffsets(ctx context.Context, set *settings, view *source
 func (c *topicCopy) planAdoption(set *settings, local *inspection, source map[protocol.TopicPartition]bounds) error {
 	advice := "delete it, or leave it out with --exclude"
 	if c.name == "_schemas" {
-		advice = "delete it while no broker has schema.registry.listener, or the copied records will refer to the wrong schemas"
+		advice = "the copied records need the source's schema IDs, so run `jocko topic delete _schemas` once the mirror exists, " +
+			"unless local records use the local schemas"
 	}
 	if other := local.img.MirroredTopic(c.local.ID); other != nil {
 		return lastingf("the local topic belongs to mirror %s: leave it out with --exclude", other.Mirror)

@@ -104,7 +104,7 @@ func applyMany(tb testing.TB, adm client.Client, count int) int {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	plan, err := declared.NewPlan(tb.Context(), adm, nil, resources, declared.CompareByLogin(adm))
+	plan, err := declared.NewPlan(tb.Context(), adm, nil, resources, declared.CompareByLogin(adm), client.MirroredTopics{})
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -51,10 +51,13 @@ type Plan struct {
 	Conflicts []error
 	// Uncompared lists the existing users whose passwords could not be compared, and are left as they are.
 	Uncompared []string
+	// Notes describe what is skipped because of a mirror. That is neither a change nor a difference.
+	Notes []string
 
-	adm     client.Client
-	only    settings // nil for all
-	batches []batch
+	adm      client.Client
+	mirrored client.MirroredTopics
+	only     settings // nil for all
+	batches  []batch
 }
 
 // includes reports whether the plan may change a setting.
@@ -98,9 +101,13 @@ func addBatches[T any](p *Plan, items []T, size int, describe func(T) Change,
 
 // NewPlan compares r with a cluster and its registry, and changes nothing. It reads only the kinds of resources that r has,
 // and fails if one of them cannot be read.
+//
+// The plan skips what the mirrors own. mirrored must not be nil: Validate and Apply add the copies that rejections reveal, so
+// that the next plan skips those too.
 func NewPlan(ctx context.Context, adm client.Client, registry *schemaregistry.Client, r *Resources, compare ComparePassword,
+	mirrored client.MirroredTopics,
 ) (*Plan, error) {
-	p := &Plan{adm: adm}
+	p := &Plan{adm: adm, mirrored: mirrored}
 	if err := p.add(ctx, registry, r, compare); err != nil {
 		return nil, err
 	}
@@ -148,6 +155,7 @@ func (p *Plan) run(ctx context.Context, validateOnly bool) (accepted []Change, _
 		}
 		for _, c := range b.changes {
 			if err := rejected[c.Name]; err != nil {
+				p.detectCopy(err)
 				errs = append(errs, fmt.Errorf("%s %s: %w", c.Kind, c.Name, err))
 			} else {
 				accepted = append(accepted, c)

@@ -126,12 +126,21 @@ func (r *Resources) Digests(clusterID string) (map[string]string, error) {
 	return digests, nil
 }
 
+// Outcome is the result of ApplySettings.
+type Outcome struct {
+	Changes []Change // those that were made
+	Notes   []string // see Plan.Notes
+	// Done holds the keys that need no further attempt. They include conflicts, and what a mirror owns: after a promotion, the
+	// file would otherwise undo the source's values.
+	Done map[string]bool
+}
+
 // ApplySettings gives the cluster the settings with the given keys. It changes no other setting, except that it creates a
-// missing topic with all of its configs. It returns the changes that it made, and the keys that need no further attempt,
-// which include those of conflicts. The error joins the reasons for the others.
+// missing topic with all of its configs. mirrored is as for NewPlan. The error joins the reasons for the keys that are not done.
 func (r *Resources) ApplySettings(ctx context.Context, adm client.Client, keys map[string]bool, compare ComparePassword,
-) (made []Change, done map[string]bool, _ error) {
-	done = make(map[string]bool)
+	mirrored client.MirroredTopics,
+) (Outcome, error) {
+	out := Outcome{Done: make(map[string]bool)}
 	var errs []error
 	// Each kind has its own plan, because a failed request ends a plan. Access is first, because the broker may have to serve
 	// clients before it has created thousands of partitions. The registry may need brokers that have not started yet.
@@ -141,21 +150,22 @@ func (r *Resources) ApplySettings(ctx context.Context, adm client.Client, keys m
 		if len(selected) == 0 {
 			continue
 		}
-		p := &Plan{adm: adm, only: selected}
+		p := &Plan{adm: adm, mirrored: mirrored, only: selected}
 		if err := p.add(ctx, schemaregistry.ForCluster(adm), &part, compare); err != nil {
 			errs = append(errs, err)
 			continue
 		}
 		changes, err := p.Apply(ctx)
-		made = append(made, changes...)
+		out.Changes = append(out.Changes, changes...)
+		out.Notes = append(out.Notes, p.Notes...)
 		errs = append(errs, err)
 		for s := range selected {
-			done[s.key()] = true
+			out.Done[s.key()] = true
 		}
-		markSettings(done, p.changes(), false)
-		markSettings(done, changes, true)
+		markSettings(out.Done, p.changes(), false)
+		markSettings(out.Done, changes, true)
 	}
-	return made, done, errors.Join(errs...)
+	return out, errors.Join(errs...)
 }
 
 func markSettings(done map[string]bool, changes []Change, isDone bool) {

@@ -55,6 +55,10 @@ func (p *Plan) addTopics(ctx context.Context, topics []Topic) error {
 		if t.createOnly {
 			continue
 		}
+		if p.isCopy(t.Name) && t.Partitions != nil && int(*t.Partitions) != current.Partitions {
+			p.noteSkipped(t.Name, partitionsField)
+			t.Partitions = nil
+		}
 		p.addConflicts(t, current)
 		if t.Partitions != nil && int(*t.Partitions) > current.Partitions && p.includes(t.setting(partitionsField)) {
 			growing = append(growing, t)
@@ -78,8 +82,13 @@ func (p *Plan) addConflicts(t Topic, current client.TopicSummary) {
 	}
 	// That would copy or delete replicas, which can take hours.
 	if t.Replicas != nil && int(*t.Replicas) != current.Replicas {
-		p.Conflicts = append(p.Conflicts, fmt.Errorf("topic %s has a replication factor of %d, not %d: declare %[2]d, "+
-			"or run `jocko topic alter %[1]s --replicas %[3]d`", t.Name, current.Replicas, *t.Replicas))
+		conflict := fmt.Errorf("topic %s has a replication factor of %d, not %d: declare %[2]d, "+
+			"or run `jocko topic alter %[1]s --replicas %[3]d`", t.Name, current.Replicas, *t.Replicas)
+		if p.isCopy(t.Name) { // its mirror may have created it, with the default
+			p.Notes = append(p.Notes, conflict.Error())
+		} else {
+			p.Conflicts = append(p.Conflicts, conflict)
+		}
 	}
 }
 
@@ -185,6 +194,9 @@ func (p *Plan) addTopicConfigs(ctx context.Context, topics []Topic) error {
 			current, isSet := overrides[t.Name][key]
 			return isSet && canonicalValue(current) == canonicalValue(value) || !p.includes(t.setting(key))
 		})
+		if p.isCopy(t.Name) {
+			p.skipCopiedConfigs(t.Name, configs)
+		}
 		if len(configs) > 0 {
 			changed = append(changed, Topic{Name: t.Name, Configs: configs})
 			changes[t.Name] = client.ConfigChanges(configs, nil)

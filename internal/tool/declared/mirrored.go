@@ -1,0 +1,43 @@
+package declared
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/travisjeffery/jocko/internal/config"
+)
+
+func (p *Plan) isCopy(topic string) bool { return p.mirrored[topic] != "" }
+
+// noteSkipped records the fields of a topic that differ from the file, and that its mirror owns.
+func (p *Plan) noteSkipped(topic string, fields ...string) {
+	if len(fields) > 0 {
+		p.Notes = append(p.Notes, fmt.Sprintf("skipped %s of topic %s, which follows the source of mirror %s",
+			strings.Join(fields, ", "), topic, p.mirrored[topic]))
+	}
+}
+
+// skipCopiedConfigs removes the configs that a copy takes from its source.
+func (p *Plan) skipCopiedConfigs(topic string, configs map[string]string) {
+	var skipped []string
+	for _, key := range slices.Sorted(maps.Keys(configs)) {
+		if config.FollowsSource(key) {
+			skipped = append(skipped, key)
+			delete(configs, key)
+		}
+	}
+	p.noteSkipped(topic, skipped...)
+}
+
+// copyRejection matches the message of metadata.Image.CheckNotMirrored. Its error code alone could also be a topic policy's.
+var copyRejection = regexp.MustCompile(`Topic (\S+) is a read-only copy in mirror (\S+)\. `)
+
+// detectCopy records the copy that a rejection names, if any. A client without DESCRIBE on the cluster cannot list them.
+func (p *Plan) detectCopy(rejection error) {
+	if match := copyRejection.FindStringSubmatch(rejection.Error()); match != nil {
+		p.mirrored[match[1]] = match[2]
+	}
+}
