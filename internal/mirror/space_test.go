@@ -140,3 +140,25 @@ func TestFullStandbyDownloadsNothing(t *testing.T) {
 		expect(t, "fetched bytes", readFetched(), before)
 	})
 }
+
+// Followers with full disks leave the ISR too, and return only after the deletion.
+func TestLogStartFollowsBelowMinISR(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source, local := startClusters(t)
+		source.CreateTopic("t", 1, jockotest.TopicConfig("min.insync.replicas", "3"))
+		source.produce("t", "a", "b")
+		local.mirror(source)
+		topics, err := local.adm.ListTopics(t.Context(), "t")
+		local.must(err)
+		follower := topics["t"].Partitions[0].Leader % 3 // IDs begin at 1
+		local.brokers[follower].Isolate()
+		defer local.brokers[follower].Rejoin()
+		source.produce("t", "uncommitted")
+		time.Sleep(time.Minute)
+		source.produce("t", "rejected")
+		settle()
+		source.must(source.trim("t", 1))
+		settle()
+		expect(t, "bounds", local.bounds(), [2]int64{1, 2})
+	})
+}
