@@ -4,6 +4,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -19,6 +20,7 @@ type conn struct {
 	local, remote net.Addr
 	in            *pipe // what the other end sends
 	out           *pipe
+	uplink        *uplink // nil unless this end is throttled
 	closed        bool
 	read, write   deadline
 }
@@ -29,7 +31,7 @@ func (n *Network) pairLocked(from string, fromPort int, to string, toPort int) (
 	back := &pipe{link: link{to, from}, changed: make(chan struct{})}
 	client, server := tcpAddr(from, fromPort), tcpAddr(to, toPort)
 	a = &conn{net: n, host: from, local: client, remote: server, in: back, out: forward}
-	b = &conn{net: n, host: to, local: server, remote: client, in: forward, out: back}
+	b = &conn{net: n, host: to, local: server, remote: client, in: forward, out: back, uplink: n.uplinks[server.String()]}
 	n.conns[a], n.conns[b] = struct{}{}, struct{}{}
 	return a, b
 }
@@ -176,11 +178,41 @@ func (c *conn) tryWrite(b []byte) (n int, changed chan struct{}, err error) {
 	n = min(len(b), window-p.size)
 	if n > 0 {
 		c.net.countLocked(p.link, b[:n])
-		p.sent = append(p.sent, segment{c.arrivalLocked(), append([]byte(nil), b[:n]...)})
+		c.sendLocked(slices.Clone(b[:n]))
 		p.size += n
 		p.notifyLocked()
 	}
 	return n, p.changed, nil
+}
+
+// An uplink is a queue that the connections of one listener share.
+type uplink struct {
+	perByte, delay time.Duration
+	idleAt         time.Time
+}
+
+// Throttle limits and delays what the listener that c has dialed sends on all its later connections together. c must come
+// from this package.
+func Throttle(c net.Conn, bytesPerSecond int, delay time.Duration) {
+	n := c.(*conn).net
+	n.set(func() {
+		n.uplinks[c.RemoteAddr().String()] = &uplink{perByte: time.Second / time.Duration(bytesPerSecond), delay: delay}
+	})
+}
+
+func (c *conn) sendLocked(data []byte) {
+	u := c.uplink
+	if u == nil {
+		c.out.sent = append(c.out.sent, segment{c.arrivalLocked(), data})
+		return
+	}
+	if u.idleAt.Before(time.Now()) {
+		u.idleAt = time.Now()
+	}
+	for part := range slices.Chunk(data, 16<<10) {
+		u.idleAt = u.idleAt.Add(time.Duration(len(part)) * u.perByte)
+		c.out.sent = append(c.out.sent, segment{u.idleAt.Add(u.delay), part})
+	}
 }
 
 // writeToClosedLocked handles a write to a closed peer. As in TCP, the first write succeeds and triggers a reset.

@@ -26,8 +26,9 @@ type Network struct {
 	cut     map[link]bool
 	stalled map[string]bool // by host
 	delay   map[link]time.Duration
-	loss    map[link]int    // one in n packets is dropped
-	sent    map[link]uint64 // packets
+	loss    map[link]int       // one in n packets is dropped
+	sent    map[link]uint64    // packets
+	uplinks map[string]*uplink // by the address of a listener; see Throttle
 	conns   map[*conn]struct{}
 	changed chan struct{} // closed and replaced when a link or listener changes
 
@@ -49,7 +50,7 @@ func New() *Network {
 		loss: make(map[link]int), sent: make(map[link]uint64), stalled: make(map[string]bool),
 		conns: make(map[*conn]struct{}), changed: make(chan struct{}),
 		wakeups: make(map[string]int), latest: make(map[string]time.Time), Trace: io.Discard,
-		traffic: make(map[string]Traffic),
+		traffic: make(map[string]Traffic), uplinks: make(map[string]*uplink),
 	}
 }
 
