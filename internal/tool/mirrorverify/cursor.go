@@ -152,10 +152,13 @@ func (c *cursor) pop() entry {
 	return e
 }
 
+// errPossibleGap is progress towards gapResponses, so it is retried however long the responses take.
+var errPossibleGap = errors.New("the response is empty")
+
 func (c *cursor) fetchWithRetries(ctx context.Context) error {
 	err := c.fetch(ctx)
 	deadline := time.Now().Add(c.side.adm.Timeout())
-	for err != nil && time.Now().Before(deadline) {
+	for errors.Is(err, errPossibleGap) || err != nil && time.Now().Before(deadline) {
 		if code, ok := errors.AsType[*kerr.Error](err); ok && !code.Retriable {
 			return err
 		}
@@ -191,7 +194,10 @@ func (c *cursor) fetch(ctx context.Context) error {
 	c.stable = max(c.stable, p.LastStableOffset)
 	if next <= c.next {
 		c.emptyResponses++
-		if c.emptyResponses < gapResponses || p.LastStableOffset < c.limit {
+		if c.emptyResponses < gapResponses {
+			return errPossibleGap
+		}
+		if p.LastStableOffset < c.limit {
 			return fmt.Errorf("the leader returns no records at offset %d", c.next)
 		}
 		next = c.limit

@@ -141,6 +141,16 @@ func TestVerify(t *testing.T) {
 		}
 	})
 
+	t.Run("empty responses that outlast the timeout", func(t *testing.T) {
+		source.fill(t, "tail", "delete", "a=1")
+		impatient := connect(t, source.addr, kgo.RetryTimeout(retryBackoff))
+		s, err := takeSnapshot(t.Context(), "source", impatient, []string{"tail"}, new(Progress))
+		must(t, err)
+		c := s.newCursor("tail", 0)
+		c = c.slice(c.end, c.end) // the responses are those for a tail that compaction has removed
+		must(t, c.fetchWithRetries(t.Context()))
+	})
+
 	t.Run("deleted source topic", func(t *testing.T) {
 		mirror.fill(t, "deleted", "delete", "a=1")
 		results, err := Verify(t.Context(), source.Client, mirror.Client, []client.MirrorTopic{{Name: "deleted"}}, new(Progress))
