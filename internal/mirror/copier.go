@@ -56,6 +56,8 @@ type sample struct {
 	gainedAt time.Time
 }
 
+func (s *sample) timeWithoutGain() time.Duration { return s.at.Sub(s.gainedAt) }
+
 func newCopier(l *link) *copier {
 	c := &copier{link: l, changed: newSignal(), fetchers: make(map[route]*fetcher)}
 	c.partitions.Store(new(map[*replica.Partition]*partition))
@@ -65,6 +67,12 @@ func newCopier(l *link) *copier {
 
 func (c *copier) run(ctx context.Context) {
 	defer c.wg.Wait()
+	c.wg.Go(func() { // a slow source must not delay the assignments
+		for ctx.Err() == nil {
+			sleep(ctx, sampleInterval)
+			c.measureIdle(ctx)
+		}
+	})
 	for ctx.Err() == nil {
 		img := c.Store.Image()
 		r := c.record(img)
@@ -76,8 +84,7 @@ func (c *copier) run(ctx context.Context) {
 		if !c.reportIncidents(ctx, idle) {
 			c.assign(ctx, img, r, idle)
 		}
-		if time.Since(c.lastSample.Load().at) >= sampleInterval {
-			c.measureIdle(ctx, r)
+		if c.isSampleDue() {
 			c.takeSample()
 		}
 		sleep(ctx, assignInterval)
@@ -287,13 +294,12 @@ func (p *partition) prepare(view *sourceView, mirrored *protocol.MirroredTopicRe
 
 // measureIdle keeps the lag of paused and failed partitions current. It also notices the return of a source that no
 // assignment is waiting for.
-func (c *copier) measureIdle(ctx context.Context, r *protocol.MirrorRecord) {
+func (c *copier) measureIdle(ctx context.Context) {
+	r := c.record(c.Store.Image())
 	idle := c.listIdle()
-	if len(idle) == 0 && c.source.problem() == "" {
+	if r == nil || len(idle) == 0 && c.source.problem() == "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, sampleInterval)
-	defer cancel()
 	view, err := c.source.describe(ctx, r, listTopics(idle))
 	if err != nil {
 		return
@@ -301,11 +307,12 @@ func (c *copier) measureIdle(ctx context.Context, r *protocol.MirrorRecord) {
 	// Offsets are listed by name, and those of a recreated topic are unrelated to the copy.
 	img := c.Store.Image()
 	intact := slices.DeleteFunc(idle, func(p *partition) bool { return !view.isIntact(p.Topic, img.MirroredTopic(p.replica.TopicID)) })
-	updateBounds(ctx, view.client, intact)
+	updateBounds(ctx, view.client, intact, false)
 }
 
-// updateBounds is listBounds, and records the results in the partitions.
-func updateBounds(ctx context.Context, client *kgo.Client, partitions []*partition) map[protocol.TopicPartition]bounds {
+// updateBounds is listBounds, and records the results in the partitions. Only its fetcher updates an assigned partition,
+// because a fetch session would not correct an outdated result.
+func updateBounds(ctx context.Context, client *kgo.Client, partitions []*partition, isFetcher bool) map[protocol.TopicPartition]bounds {
 	var ids []protocol.TopicPartition
 	for _, p := range partitions {
 		ids = append(ids, p.TopicPartition)
@@ -313,11 +320,23 @@ func updateBounds(ctx context.Context, client *kgo.Client, partitions []*partiti
 	at := time.Now()
 	listed := listBounds(ctx, client, ids)
 	for _, p := range partitions {
-		if b, ok := listed[p.TopicPartition]; ok {
+		if b, ok := listed[p.TopicPartition]; ok && (isFetcher || !p.isAssigned.Load()) {
 			p.setSource(b, at)
 		}
 	}
 	return listed
+}
+
+// isSampleDue waits for the fetches that were in progress at the last sample. On a slow link one can take minutes, and a shorter
+// interval would show no progress.
+func (c *copier) isSampleDue() bool {
+	last := c.lastSample.Load().at
+	for _, f := range c.fetchers {
+		if since := f.busySince.Load(); since != nil && !since.After(last) {
+			return false
+		}
+	}
+	return time.Since(last) >= sampleInterval
 }
 
 func (c *copier) takeSample() {

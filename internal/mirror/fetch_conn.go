@@ -19,7 +19,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// roundTripTimeout allows a long poll, and then as much time as kgo gives other requests.
+// roundTripTimeout allows a long poll, and then as much time as kgo gives other requests. The client's dialer makes it
+// a limit on the time without progress.
 const roundTripTimeout = maxFetchWait + 10*time.Second
 
 // A fetchConn sends Fetch requests to one broker of the source, one at a time, and reads the responses into pooled buffers. kgo

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -38,6 +39,8 @@ type fetcher struct {
 	inboxMu  sync.Mutex
 	inbox    []*partition
 	hasEnded bool
+
+	busySince atomic.Pointer[time.Time] // the start of the fetch in progress, or nil
 
 	conn         fetchConn
 	assigned     map[fetchKey]*partition
@@ -196,6 +199,8 @@ func (f *fetcher) nextRequest() *kmsg.FetchRequest {
 func (f *fetcher) fetch(ctx context.Context) error {
 	req := f.nextRequest()
 	sentAt := time.Now()
+	f.busySince.Store(&sentAt)
+	defer f.busySince.Store(nil)
 	resp, err := f.send(ctx, req)
 	if err != nil {
 		return err
@@ -272,7 +277,7 @@ var errNoBounds = errors.New("the source does not return the partition's offsets
 
 // checkBounds compares the partitions' positions with the source's bounds, and returns those that remain assigned.
 func (f *fetcher) checkBounds(ctx context.Context, partitions []*partition) (remaining []*partition) {
-	listed := updateBounds(ctx, f.client, partitions)
+	listed := updateBounds(ctx, f.client, partitions, true)
 	for _, p := range partitions {
 		err := errNoBounds
 		if b, ok := listed[p.TopicPartition]; ok {

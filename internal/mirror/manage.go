@@ -142,7 +142,7 @@ func (l *link) checkSource(ctx context.Context, r *protocol.MirrorRecord) (*sour
 		}
 	}
 	var err error
-	if _, r.Bootstrap, err = clientconfig.ReadSourceProperties(r.ConfigFile, r.Bootstrap); err != nil {
+	if r.Bootstrap, err = clientconfig.CheckSourceAddresses(r.ConfigFile, r.Bootstrap); err != nil {
 		return nil, rejectf("Node %d cannot use the file of --source-config, which every node needs: %v", l.Store.Self(), redact.Error(err))
 	}
 	if len(r.Bootstrap) == 0 {

@@ -43,7 +43,7 @@ type Options struct {
 	HasAuthorizer    bool
 	// CreateOffsetsTopic creates __consumer_offsets and waits until it is in the local image.
 	CreateOffsetsTopic func(context.Context) error
-	// Dial connects to a source that does not use TLS.
+	// Dial opens a TCP connection to a source.
 	Dial   func(ctx context.Context, network, addr string) (net.Conn, error)
 	NewID  func() protocol.UUID
 	Now    func() time.Time // wall clock

@@ -28,8 +28,6 @@ const (
 	dialTimeout = 4 * time.Second
 	// retryTimeout lets a request outlast kgo's ten seconds of waiting for one broker that hangs.
 	retryTimeout = 12 * time.Second
-	// reloadInterval is how often a client that fails is replaced, because its keystores may have been renewed.
-	reloadInterval = 30 * time.Second
 	// maxResponseBytes allows any batch that a source is likely to have accepted.
 	maxResponseBytes = 256 << 20
 )
@@ -40,12 +38,30 @@ type source struct {
 	logger  *slog.Logger
 	failure atomic.Pointer[sourceFailure] // of the last describe, or nil
 
-	mu         sync.Mutex
-	client     *kgo.Client // nil before the first use
+	mu      sync.Mutex
+	current *sourceClient // the last that has reached the source, or nil
+	// candidate has newer settings, or is nil. It must reach the source before it replaces current, so that a half-written
+	// file interrupts no fetch.
+	candidate *sourceClient
+	isClosed  bool
+}
+
+// A sourceClient is a client with the settings that it was made from. Its methods accept nil.
+type sourceClient struct {
+	wire       *kgo.Client
+	path       string
 	properties config.Map
 	addrs      []string
-	created    time.Time
-	isClosed   bool
+}
+
+func (c *sourceClient) hasSettings(path string, properties config.Map, addrs []string) bool {
+	return c != nil && path == c.path && maps.Equal(properties, c.properties) && slices.Equal(addrs, c.addrs)
+}
+
+func (c *sourceClient) close() {
+	if c != nil {
+		c.wire.Close()
+	}
 }
 
 type sourceFailure struct {
@@ -64,7 +80,7 @@ type sourceView struct {
 }
 
 // connect returns a client for the mirror's settings and the current contents of its properties file.
-func (s *source) connect(r *protocol.MirrorRecord) (*kgo.Client, error) {
+func (s *source) connect(r *protocol.MirrorRecord) (*sourceClient, error) {
 	properties, addrs, err := clientconfig.ReadSourceProperties(r.ConfigFile, r.Bootstrap)
 	if err != nil {
 		return nil, err
@@ -74,41 +90,61 @@ func (s *source) connect(r *protocol.MirrorRecord) (*kgo.Client, error) {
 	if s.isClosed {
 		return nil, kgo.ErrClientClosed
 	}
-	needsReload := s.failure.Load() != nil && time.Since(s.created) > reloadInterval
-	if s.client != nil && !needsReload && maps.Equal(properties, s.properties) && slices.Equal(addrs, s.addrs) {
-		return s.client, nil
+	if s.candidate.hasSettings(r.ConfigFile, properties, addrs) {
+		return s.candidate, nil
 	}
-	client, err := s.newClient(r.Name, properties, addrs)
-	if err != nil {
-		return nil, err
+	s.candidate.close()
+	s.candidate = nil
+	if s.current.hasSettings(r.ConfigFile, properties, addrs) {
+		return s.current, nil
 	}
-	if s.client != nil {
-		s.client.Close()
-	}
-	s.client = client
-	s.properties = properties
-	s.addrs = addrs
-	s.created = time.Now()
-	return client, nil
+	s.candidate, err = s.newClient(r, properties, addrs)
+	return s.candidate, err
 }
 
-func (s *source) newClient(name string, properties config.Map, addrs []string) (*kgo.Client, error) {
-	warn := func(note string) { s.logger.Warn("keystore of mirror source needs attention", "note", note) }
-	security, err := clientconfig.ConnectionOptions(properties, dialTimeout, warn)
+// accept records that a client has reached the source.
+func (s *source) accept(c *sourceClient) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c == s.candidate {
+		s.current.close()
+		s.current = c
+		s.candidate = nil
+	}
+}
+
+func (s *source) newClient(r *protocol.MirrorRecord, properties config.Map, addrs []string) (*sourceClient, error) {
+	c := &sourceClient{path: r.ConfigFile, properties: properties, addrs: addrs}
+	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+		properties, addrs, err := clientconfig.ReadSourceProperties(c.path, c.addrs)
+		if err != nil {
+			return nil, err
+		}
+		if !c.hasSettings(c.path, properties, addrs) { // every retry begins with connect, which applies them
+			return nil, fmt.Errorf("the settings in %s have changed", c.path)
+		}
+		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+		defer cancel()
+		return s.dial(ctx, network, addr)
+	}
+	var logged sync.Map
+	security, err := clientconfig.SourceOptions(properties, dial, func(note string) {
+		if _, isRepeated := logged.LoadOrStore(note, true); !isRepeated {
+			s.logger.Warn("keystore of mirror source needs attention", "note", note)
+		}
+	})
 	if err != nil {
 		return nil, err
 	}
 	options := []kgo.Opt{
-		kgo.SeedBrokers(addrs...), kgo.ClientID("jocko-mirror-" + name), kgo.DisableClientMetrics(),
+		kgo.SeedBrokers(addrs...), kgo.ClientID("jocko-mirror-" + r.Name), kgo.DisableClientMetrics(),
 		kgo.BrokerMaxReadBytes(maxResponseBytes), kgo.MetadataMinAge(time.Second),
 		kgo.RetryTimeout(retryTimeout), kgo.RequestRetries(4), kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
-		kgo.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
-			ctx, cancel := context.WithTimeout(ctx, dialTimeout)
-			defer cancel()
-			return s.dial(ctx, network, addr)
-		}),
 	}
-	return kgo.NewClient(append(options, security...)...)
+	if c.wire, err = kgo.NewClient(append(options, security...)...); err != nil {
+		return nil, err
+	}
+	return c, nil
 }
 
 func (s *source) close() {
@@ -122,10 +158,10 @@ func (s *source) close() {
 func (s *source) disconnect() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.client != nil {
-		s.client.Close()
-		s.client = nil
-	}
+	s.current.close()
+	s.candidate.close()
+	s.current = nil
+	s.candidate = nil
 }
 
 // within returns the result of read or, after the timeout, fallback. A context is not enough: kgo ignores it while a request is
@@ -159,7 +195,11 @@ func (s *source) describe(ctx context.Context, r *protocol.MirrorRecord, topics 
 		if s.failure.Swap(nil) != nil {
 			s.logger.Info("mirror source is available again")
 		}
-	case ctx.Err() == nil && !errors.Is(err, kgo.ErrClientClosed):
+	case errors.Is(err, kgo.ErrClientClosed):
+		if reason := s.problem(); reason != "" { // a concurrent request has found the cause
+			return nil, errors.New(reason)
+		}
+	case ctx.Err() == nil:
 		failure := &sourceFailure{reason: err.Error(), since: time.Now()}
 		if previous := s.failure.Load(); previous != nil {
 			failure.since = previous.since
@@ -182,20 +222,22 @@ func (s *source) requestMetadata(ctx context.Context, r *protocol.MirrorRecord, 
 	for _, name := range topics {
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
 	}
-	resp, err := req.RequestWith(ctx, client)
+	resp, err := req.RequestWith(ctx, client.wire)
 	if err != nil {
 		return nil, explainConnection(r, err)
 	}
 	view := &sourceView{
-		client: client, brokers: resp.Brokers, fetchesByID: resp.Version >= 12,
+		client: client.wire, brokers: resp.Brokers, fetchesByID: resp.Version >= 12,
 		topics: make(map[string]*kmsg.MetadataResponseTopic, len(resp.Topics)),
 	}
 	if resp.ClusterID != nil {
 		view.clusterID = *resp.ClusterID
 	}
 	if r.SourceClusterId != "" && view.clusterID != r.SourceClusterId {
+		s.disconnect() // the client would stay with that cluster's brokers after the address is corrected
 		return nil, fmt.Errorf("%s is cluster %s, but the mirror copies cluster %s", strings.Join(r.Bootstrap, ","), view.clusterID, r.SourceClusterId)
 	}
+	s.accept(client)
 	for i := range resp.Topics {
 		t := &resp.Topics[i]
 		if t.Topic == nil {

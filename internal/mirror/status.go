@@ -248,7 +248,7 @@ func (l *link) findFaults() map[health.Kind][]string {
 		return details
 	}
 	s := l.copier.summarize()
-	if s.failed == 0 && s.lag > maxHealthyLag && time.Since(l.copier.lastSample.Load().gainedAt) > time.Minute {
+	if s.failed == 0 && s.lag > maxHealthyLag && l.copier.lastSample.Load().timeWithoutGain() > time.Minute {
 		details[health.MirrorLagging] = []string{fmt.Sprintf("%d records and %s behind", s.lagRecords, config.HumanDuration(s.lag))}
 	}
 	synced := l.syncer.state.Load()

@@ -35,7 +35,7 @@ type Env struct {
 	// serve. If it is nil and Listen is set, client listeners use Listen and never refuse connections.
 	Bind func(addr string) (server.Socket, error)
 	Dial DialFunc
-	// DialSource connects to the source of a mirror, unless that uses TLS. The default is Dial.
+	// DialSource opens a TCP connection to the source of a mirror. The default is Dial.
 	DialSource DialFunc
 	// LookupIP resolves the host names in configs, like net.Resolver.LookupNetIP.
 	LookupIP func(ctx context.Context, network, host string) ([]netip.Addr, error)

@@ -187,6 +187,11 @@ func (c *Client) Dial(ctx context.Context, network, addr, host string) (net.Conn
 	return verified, nil
 }
 
+// Wrap returns TLS over conn. Its first read or write performs the handshake, and fails unless the server is host.
+func (c *Client) Wrap(conn net.Conn, host string) *tls.Conn {
+	return tls.Client(conn, c.configFor(host))
+}
+
 type verifiedConn struct {
 	*tls.Conn
 	chain []*x509.Certificate
