@@ -229,6 +229,9 @@ func listTopics(partitions []*partition) []string {
 	return sortedKeys(names)
 }
 
+// An outageError ends as soon as the source responds, which on a slow link is long before the next append.
+type outageError struct{ error }
+
 // assign gives the idle partitions that are due to the fetchers of their leaders in the source.
 func (c *copier) assign(ctx context.Context, img *metadata.Image, r *protocol.MirrorRecord, idle []*partition) {
 	due := slices.DeleteFunc(idle, func(p *partition) bool {
@@ -240,12 +243,15 @@ func (c *copier) assign(ctx context.Context, img *metadata.Image, r *protocol.Mi
 	view, err := c.source.describe(ctx, r, listTopics(due))
 	if err != nil {
 		for _, p := range due {
-			c.recordFailure(p, err)
+			c.recordFailure(p, outageError{err})
 		}
 		return
 	}
 	routed := make(map[route][]*partition)
 	for _, p := range due {
+		if _, isOver := errors.AsType[outageError](p.readProgress().problem.err); isOver {
+			p.setProblem(nil)
+		}
 		to, err := p.prepare(view, img.MirroredTopic(p.replica.TopicID))
 		if err != nil {
 			c.recordFailure(p, err)

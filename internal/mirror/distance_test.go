@@ -84,6 +84,21 @@ func TestLongFetchesAreProgress(t *testing.T) {
 	})
 }
 
+func TestErrorsEndBeforeTheNextLongFetch(t *testing.T) {
+	for _, outage := range []time.Duration{0, time.Minute} {
+		withPair(t, func(t *testing.T, source, local *side) {
+			source.fillTopic("t", 1, 10_000_000)
+			source.throttle(twoMegabits)
+			local.mirror(source)
+			source.Kill()
+			time.Sleep(outage)
+			source.Start()
+			settle()
+			local.awaitHealthy(time.Minute, func() bool { return local.countRecords("t") == 1 })
+		})
+	}
+}
+
 func TestSlowMetadata(t *testing.T) {
 	withPair(t, func(t *testing.T, source, local *side) {
 		source.CreateTopic("t", 1)

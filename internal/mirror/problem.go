@@ -49,6 +49,7 @@ func explainCode(code int16) error {
 type problem struct {
 	err      error
 	since    time.Time
+	lasted   time.Duration // until the last failure, because the next attempt can take minutes on a slow link
 	isLogged bool
 }
 
@@ -61,6 +62,7 @@ func (p problem) update(err error) problem {
 		return problem{err: err, since: time.Now()}
 	}
 	p.err = err
+	p.lasted = time.Since(p.since)
 	return p
 }
 
@@ -69,7 +71,7 @@ func (p problem) describe() string {
 	if p.err == nil {
 		return ""
 	}
-	if _, isLasting := errors.AsType[lastingError](p.err); !isLasting && time.Since(p.since) < failoverTime {
+	if _, isLasting := errors.AsType[lastingError](p.err); !isLasting && p.lasted < failoverTime {
 		return ""
 	}
 	return p.err.Error()
