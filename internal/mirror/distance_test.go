@@ -200,3 +200,30 @@ func TestEditedProperties(t *testing.T) {
 		local.expectState("waiting", "alter --from", health.MirrorSourceDown)
 	})
 }
+
+func TestLongFetchIsNotComplete(t *testing.T) {
+	withPair(t, func(t *testing.T, source, local *side) {
+		source.fillTopic("t", 1, 1)
+		source.throttle(twoMegabits / 2)
+		local.mirror(source)
+		cl := source.newClient(kgo.ProducerBatchMaxBytes(6_000_000))
+		source.must(source.send(cl, "t", strings.Repeat("x", 5_000_000)))
+		settle()
+		expect(t, "the status says 100%", local.status().Percent == 100, false)
+	})
+}
+
+func TestManyDistantGroups(t *testing.T) {
+	withPair(t, func(t *testing.T, source, local *side) {
+		source.CreateTopic("t", 1)
+		source.CreateTopic("other", 1)
+		for i := range 3000 {
+			source.commit(fmt.Sprint("g", i), "other", 0)
+		}
+		source.throttle(100_000_000)
+		local.mirror(source, func(r *request) { r.IncludeTopics = []string{"t"} })
+		began := time.Now()
+		local.do(protocol.MirrorPromote)
+		expect(t, "the requests overlap", time.Since(began) < 8*time.Second, true) // one at a time, they take ten seconds more
+	})
+}

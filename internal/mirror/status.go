@@ -130,7 +130,9 @@ func (l *link) describeProgress(ctx context.Context, r *protocol.MirrorRecord, o
 		}
 	}
 	isIncomplete := hasUncounted || slices.ContainsFunc(out.Topics, func(t protocol.ManageMirrorResponseTopic) bool { return t.State == stateFailed })
-	if out.LagRecords == 0 && (isIncomplete || synced.topicProblems == nil) { // before the first round, the source may have other topics
+	// Before the first round, the source may have other topics. During a long fetch, it may have other records.
+	isOutdated := synced.topicProblems == nil || len(source) == 0 && out.LagMs != 0 && len(outages) == 0
+	if out.LagRecords == 0 && (isIncomplete || isOutdated) {
 		out.LagRecords = -1
 		out.EtaMs = -1
 		out.LagMs = cmp.Or(out.LagMs, -1)
