@@ -368,7 +368,7 @@ func startSecuredSource(t *testing.T) *migration {
 
 		"sasl.enabled.mechanisms": "SCRAM-SHA-256", "authorizer.class.name": standardAuthorizerClass, "super.users": "User:ANONYMOUS",
 		"share.coordinator.state.topic.num.partitions": "1",
-		"offsets.topic.num.partitions": "1", "group.initial.rebalance.delay.ms": "0",
+		"offsets.topic.num.partitions":                 "1", "group.initial.rebalance.delay.ms": "0",
 	}})
 	m.nodes = []*brokers.Broker{b}
 	m.addrs = []string{b.Addr}

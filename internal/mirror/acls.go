@@ -70,7 +70,7 @@ func coversAny(a acl.ACL, names []string) bool {
 // narrow returns an ACL like a for each of the topics that its pattern matches.
 func narrow(a acl.ACL, topics []string) (literals []acl.ACL) {
 	for i, name := range topics {
-		if coversAny(a, topics[i:i+1]) {
+		if a.Type == auth.Topic && coversAny(a, topics[i:i+1]) {
 			literal := a
 			literal.Name, literal.Pattern = name, acl.Literal
 			literals = append(literals, literal)
@@ -79,32 +79,41 @@ func narrow(a acl.ACL, topics []string) (literals []acl.ACL) {
 	return literals
 }
 
-// An aclPlan makes the local ACLs follow the source's, without changing who may use a topic that the source no longer governs.
+// An aclPlan makes the local ACLs follow the source's, except for the detached topics: the promoted ones, and the orphans, whose
+// source is gone or has diverged.
 type aclPlan struct {
 	set *settings
 	img *metadata.Image
-	// The sorted topics that are being copied, that were promoted or have lost their source, and that never came from the mirror.
+	// The sorted topics that are being copied, that are detached, and that never came from the mirror.
 	governed, detached, own []string
-	// detachedUsers are the principals with a permission on a detached topic. They also need their groups and transactional IDs.
-	detachedUsers map[string]bool
-	// Some copies have lost their source, or all have.
-	hasOrphans, isSourceLost bool
+	// moved are the detached topics whose applications run here or soon will, so that a denial in the source is probably a fence.
+	// They include the orphans only after the source has lost everything.
+	moved []string
+	// The principals that use moved topics, and other orphans. They also need their groups and transactional IDs.
+	movedUsers, orphanUsers map[string]bool
+	isSourceLost            bool // all copies are orphans
 
-	changes []aclChange
-	// The principals whose patterns are replaced to protect own topics, and those whose restrictions are not followed in full.
-	narrowed, withheld []string
+	changes  []aclChange
+	narrowed []string  // the principals whose patterns are replaced to protect own topics
+	withheld []acl.ACL // those whose addition or removal is not followed in full
 }
 
 // planACLs returns the plan for the sorted topics that the mirror copies. It takes over the ACLs that both sides already have, as
 // after a failback, so that they can be revoked. If one is invalid here it may be a denial, so the plan then has only the
 // changes that grant nothing, and comes with an error.
 func (s *settings) planACLs(img *metadata.Image, view *sourceView, source map[acl.ACL]bool, topics []string) (p *aclPlan, err error) {
-	p = &aclPlan{set: s, img: img, detachedUsers: make(map[string]bool)}
+	p = &aclPlan{set: s, img: img}
 	p.classifyTopics(view, topics)
+	p.classifyUsers(source)
 	wanted := make(map[acl.ACL]bool)
-	for a := range source {
-		for _, selected := range p.selectACL(a) {
-			wanted[selected] = true
+	for _, permission := range []acl.Permission{acl.Deny, acl.Allow} { // a grant depends on the withheld denials
+		for a := range source {
+			if a.Permission != permission {
+				continue
+			}
+			for _, selected := range p.selectACL(a) {
+				wanted[selected] = true
+			}
 		}
 	}
 	for _, a := range slices.SortedFunc(maps.Keys(wanted), acl.Compare) {
@@ -135,7 +144,7 @@ func (p *aclPlan) classifyTopics(view *sourceView, copied []string) {
 	for t := range p.img.Topics() {
 		_, isCopied := slices.BinarySearch(copied, t.Name)
 		switch mirrored := p.set.findMirrored(p.img, t.Name); {
-		case view.isIntact(t.Name, mirrored):
+		case view.isIntact(t.Name, mirrored) && !slices.ContainsFunc(mirrored.Incidents, isDivergence):
 			hasIntact = true
 		case mirrored != nil:
 			orphans = append(orphans, t.Name)
@@ -143,57 +152,119 @@ func (p *aclPlan) classifyTopics(view *sourceView, copied []string) {
 			p.own = append(p.own, t.Name)
 		}
 	}
-	p.hasOrphans = len(orphans) > 0
-	p.isSourceLost = p.hasOrphans && !hasIntact
+	p.isSourceLost = len(orphans) > 0 && !hasIntact
 	p.detached = slices.Sorted(slices.Values(append(orphans, p.set.PromotedTopics...)))
 	p.governed = slices.DeleteFunc(slices.Clone(copied), func(name string) bool {
 		_, isDetached := slices.BinarySearch(p.detached, name)
 		return isDetached
 	})
+	p.moved = p.set.PromotedTopics
+	if p.isSourceLost || len(orphans) > 0 && p.hasSurvivors() {
+		p.moved = p.detached
+	}
+}
+
+func isDivergence(i protocol.MirroredTopicRecordIncident) bool {
+	return i.Kind == protocol.MirrorDiverged
+}
+
+func (p *aclPlan) hasSurvivors() bool {
 	for r := range p.img.ACLs() {
-		if a := metadata.ACLOf(r); a.Type == auth.Topic && a.Permission == acl.Allow && coversAny(a, p.detached) {
-			p.detachedUsers[a.Principal] = true
+		if r.Id == survivorID(p.set.Id, metadata.ACLOf(r)) {
+			return true
 		}
 	}
+	return false
 }
 
 const everyone = "User:" + acl.Wildcard
 
-// affectsDetached reports whether an ACL covers a detached topic, or may be needed to use one.
+func (p *aclPlan) classifyUsers(source map[acl.ACL]bool) {
+	p.movedUsers = make(map[string]bool)
+	p.orphanUsers = make(map[string]bool)
+	for r := range p.img.ACLs() {
+		switch a := metadata.ACLOf(r); {
+		case a.Type != auth.Topic, a.Permission != acl.Allow, !slices.Contains([]auth.Operation{auth.Read, auth.Write, auth.All}, a.Operation):
+		case coversAny(a, p.moved):
+			p.movedUsers[a.Principal] = true
+		case coversAny(a, p.detached) && !coversAny(a, p.governed):
+			p.orphanUsers[a.Principal] = true
+		}
+	}
+	for a := range source { // with allow.everyone.if.no.acl.found, only the fence names the user
+		if a.Type == auth.Topic && a.Permission == acl.Deny && a.Principal != everyone && coversAny(a, p.moved) && !coversAny(a, p.governed) {
+			p.movedUsers[a.Principal] = true
+		}
+	}
+}
+
+// affectsMoved reports whether an ACL covers a moved topic, or may decide whether its applications can run.
+func (p *aclPlan) affectsMoved(a acl.ACL) bool {
+	if a.Type == auth.Topic {
+		return coversAny(a, p.moved)
+	}
+	return p.movedUsers[a.Principal] || p.movedUsers[everyone] || a.Principal == everyone && len(p.moved) > 0
+}
+
+// affectsDetached is affectsMoved for all detached topics.
 func (p *aclPlan) affectsDetached(a acl.ACL) bool {
 	if a.Type == auth.Topic {
 		return coversAny(a, p.detached)
 	}
-	return p.detachedUsers[a.Principal] || p.detachedUsers[everyone] || a.Principal == everyone && len(p.detached) > 0
+	return p.affectsMoved(a) || p.orphanUsers[a.Principal] || a.Principal == everyone && a.Permission == acl.Deny && len(p.orphanUsers) > 0
 }
 
-// selectACL returns the local ACLs for one of the source. A new pattern that would open an own topic, or affect a detached one,
-// is replaced by an ACL for each governed topic.
-func (p *aclPlan) selectACL(a acl.ACL) []acl.ACL {
-	namesOne := a.Pattern == acl.Literal && a.Name != acl.Wildcard
-	isNew := !p.img.ACLIndex().Contains(a)
+func namesOne(a acl.ACL) bool { return a.Pattern == acl.Literal && a.Name != acl.Wildcard }
+
+// isWithheld reports whether a new ACL must not be copied as it is.
+func (p *aclPlan) isWithheld(a acl.ACL) bool {
+	switch {
+	case p.img.ACLIndex().Contains(a):
+		return false
+	case a.Permission == acl.Deny:
+		mayHide := a.Operation == auth.Describe || a.Operation == auth.All // the topic then only seems to be gone
+		return p.affectsMoved(a) || a.Type == auth.Topic && namesOne(a) && !mayHide && coversAny(a, p.detached)
+	case a.Type == auth.Topic:
+		return coversAny(a, p.detached)
+	}
+	return slices.ContainsFunc(p.withheld, func(denial acl.ACL) bool { return denial.Permission == acl.Deny && mayOverlap(a, denial) })
+}
+
+// mayOverlap reports whether two ACLs have a principal and a resource in common.
+func mayOverlap(a, b acl.ACL) bool {
+	sharesPrincipal := a.Principal == b.Principal || a.Principal == everyone || b.Principal == everyone
+	return a.Type == b.Type && sharesPrincipal && (coversAny(a, []string{b.Name}) || coversAny(b, []string{a.Name}))
+}
+
+// isSelected reports whether the mirror's patterns select the resources of an ACL.
+func (p *aclPlan) isSelected(a acl.ACL) bool {
 	switch {
 	case !isPortable(a.Type):
-		return nil
-	case a.Permission == acl.Deny && isNew && p.affectsDetached(a):
-		p.withheld = append(p.withheld, a.Principal)
-		if a.Type != auth.Topic {
-			return nil
-		}
-		return narrow(a, p.governed)
-	case a.Permission == acl.Deny: // whatever the selection, because a copied pattern may cover its resource
-	case a.Type == auth.Group && namesOne && !p.set.groups.selects(a.Name):
-		return nil
-	case a.Type != auth.Topic:
-	case namesOne && (!p.set.selectsTopic(p.img, a.Name) || coversAny(a, p.own)):
-		return nil
-	case !namesOne && len(p.set.IncludeTopics) > 0 && !coversAny(a, p.governed):
-		return nil
-	case isNew && (coversAny(a, p.own) || coversAny(a, p.detached)):
-		p.narrowed = append(p.narrowed, a.Principal)
-		return narrow(a, p.governed)
+		return false
+	case a.Permission == acl.Deny, a.Type == auth.TransactionalID: // a copied pattern may cover the resource of any denial
+		return true
+	case a.Type == auth.Group:
+		return !namesOne(a) || p.set.groups.selects(a.Name)
+	case namesOne(a):
+		return p.set.selectsTopic(p.img, a.Name) && !coversAny(a, p.own)
 	}
-	return []acl.ACL{a}
+	return len(p.set.IncludeTopics) == 0 || coversAny(a, p.governed)
+}
+
+// selectACL returns the local ACLs for one of the source. A new pattern that would open an own topic, or is withheld, is replaced by
+// an ACL for each governed topic.
+func (p *aclPlan) selectACL(a acl.ACL) []acl.ACL {
+	switch {
+	case !p.isSelected(a):
+		return nil
+	case p.isWithheld(a):
+		p.withheld = append(p.withheld, a)
+	case a.Type == auth.Topic && a.Permission == acl.Allow && coversAny(a, p.own) && !p.img.ACLIndex().Contains(a):
+		p.narrowed = append(p.narrowed, a.Principal)
+	default:
+		return []acl.ACL{a}
+	}
+	return narrow(a, p.governed)
 }
 
 // planRemoval handles a copied ACL that the source no longer has.
@@ -201,13 +272,12 @@ func (p *aclPlan) planRemoval(a acl.ACL, id protocol.UUID) {
 	removal := aclChange{ACL: a, current: id}
 	survivor := survivorID(p.set.Id, a)
 	isGoverned := a.Type == auth.Topic && coversAny(a, p.governed)
-	hasSurvived := p.isSourceLost || p.hasOrphans && id == survivor
-	isNeeded := p.affectsDetached(a) && (a.Type == auth.Topic || a.Permission == acl.Allow)
-	if !isNeeded && (isGoverned || !hasSurvived) {
+	hasSurvived := p.isSourceLost || len(p.detached) > 0 && id == survivor
+	if !p.affectsDetached(a) && (isGoverned || !hasSurvived) {
 		p.changes = append(p.changes, removal)
 		return
 	}
-	p.withheld = append(p.withheld, a.Principal)
+	p.withheld = append(p.withheld, a)
 	switch {
 	case hasSurvived && id != survivor:
 		p.changes = append(p.changes, aclChange{ACL: a, current: id, next: survivor, isNeutral: true})
@@ -219,12 +289,16 @@ func (p *aclPlan) planRemoval(a acl.ACL, id protocol.UUID) {
 	}
 }
 
-func describeWithheld(principals []string) []string {
-	if len(principals) == 0 {
+func describeWithheld(withheld []acl.ACL) []string {
+	if len(withheld) == 0 {
 		return nil
 	}
-	return []string{"the source no longer governs topics that are promoted or that it has lost, so some of its changes to the ACLs " +
-		"of these principals are not copied: " + abbreviate(principals, 20)}
+	var texts []string
+	for _, a := range withheld {
+		texts = append(texts, "["+a.String()+"]")
+	}
+	return []string{"the source no longer governs topics that are promoted or that it has lost, so these ACLs, which it has added or " +
+		"removed, differ here: " + abbreviate(texts, 20)}
 }
 
 // aclID returns the ID of an ACL that follows a mirror's source. That tells it from local ones, without any other state.
@@ -270,8 +344,8 @@ func (c aclChange) rank() int {
 // aclsPerUpdate bounds one entry of the metadata log.
 const aclsPerUpdate = 1000
 
-// syncACLs returns the principals of aclPlan.withheld.
-func (s *syncer) syncACLs(ctx context.Context, set *settings, view *sourceView, copies []*topicCopy) ([]string, error) {
+// syncACLs returns aclPlan.withheld.
+func (s *syncer) syncACLs(ctx context.Context, set *settings, view *sourceView, copies []*topicCopy) ([]acl.ACL, error) {
 	source, err := readACLs(ctx, set, view)
 	if source == nil {
 		return nil, err
@@ -279,11 +353,12 @@ func (s *syncer) syncACLs(ctx context.Context, set *settings, view *sourceView, 
 	img := s.Store.Image()
 	topics := set.listCopied(img, copies)
 	plan, planErr := set.planACLs(img, view, source, topics)
-	if len(plan.changes) > 0 { // the source may have lost its topics between the two requests
+	if len(plan.changes) > 0 { // the cause may be a disaster that is not known yet
+		s.awaitVerification(ctx, set, view)
 		if view, err = s.source.describe(ctx, set.MirrorRecord, nil); err != nil {
 			return nil, err
 		}
-		plan, planErr = set.planACLs(img, view, source, topics)
+		plan, planErr = set.planACLs(s.Store.Image(), view, source, topics)
 	}
 	for chunk := range slices.Chunk(plan.changes, aclsPerUpdate) {
 		err := s.update(ctx, func(img *metadata.Image) ([]metadata.Record, error) { return decideACLs(img, chunk), nil })
@@ -295,6 +370,20 @@ func (s *syncer) syncACLs(ctx context.Context, set *settings, view *sourceView, 
 		}
 	}
 	return plan.withheld, planErr
+}
+
+// awaitVerification gives the leaders up to settleTime to notice that a source which has just restarted has lost records.
+func (s *syncer) awaitVerification(ctx context.Context, set *settings, view *sourceView) {
+	poll(ctx, settleTime, func() bool {
+		local := s.inspect(ctx, set.listMirrored(s.Store.Image()), false)
+		for tp, p := range local.partitions {
+			r := local.img.MirroredTopic(p.TopicId)
+			if !p.IsVerified && p.End > 0 && p.Problem == "" && view.isIntact(tp.Topic, r) && !hasDiverged(r, tp.Partition) {
+				return false
+			}
+		}
+		return true
+	})
 }
 
 // decideACLs skips an ACL that has been created or deleted since the plan, or that two patterns have in common.

@@ -2,6 +2,7 @@ package mirror_test
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -77,33 +78,84 @@ func TestEmptySourceLeavesTheACLs(t *testing.T) {
 	})
 }
 
-func TestSourceGovernsOnlyWhatItCopies(t *testing.T) {
-	for name, detach := range map[string]func(source, local *side){
-		"promoted": func(_, local *side) { local.do(protocol.MirrorPromote, only("moved")) },
-		"deleted":  func(source, _ *side) { source.mustDo(source.adm.DeleteTopic(source.t.Context(), "moved")) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			withPair(t, func(t *testing.T, source, local *side) {
-				source.CreateTopic("moved", 1)
-				source.CreateTopic("t", 1)
-				source.createACLs(allow("app", kadm.OpAll).Topics("*").Groups("g"), allow("other", kadm.OpAll).Topics("t").Groups("h"))
-				local.mirror(source)
-				detach(source, local)
-
-				source.createACLs(deny("*", kadm.OpAll).Topics("moved", "*").Groups("g"), allow("late", kadm.OpRead).Topics("moved", "*"))
-				local.expectACLs("*-t app+* app+g late+t other+h other+t")
-				for _, user := range []string{"app", "other", "late"} {
-					source.revoke(user)
-				}
-				local.expectACLs("*-t app+g app+moved")
-				expectText(t, local.status().Problems, "are not copied: User:*, User:app")
-				expectText(t, local.do(protocol.MirrorPromote, only("t")).Notes, "deny these writes here too", "User:* on t")
-
-				local.mustDo(local.adm.DeleteACLs(t.Context(), deny("*", kadm.OpAll).Topics("t")))
-				local.expectACLs("app+g app+moved")
-			}, withACLs)
+func TestPromotionAfterLossKeepsDenials(t *testing.T) {
+	withPair(t, func(t *testing.T, source, local *side) {
+		source.CreateTopic("t", 1)
+		denial := deny("eve", kadm.OpRead).Groups("g")
+		source.createACLs(allow("*", kadm.OpRead).Groups("*"), denial)
+		local.mirror(source)
+		local.whilePaused(func() {
+			source.mustDo(source.adm.DeleteTopic(t.Context(), "t"))
+			source.mustDo(source.adm.DeleteACLs(t.Context(), denial))
 		})
-	}
+		local.do(protocol.MirrorPromote, force, only("t"))
+		local.expectACLs("*+* eve-g")
+	}, withACLs)
+}
+
+func TestRestoredSourceLeavesTheACLs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir, snapshot := t.TempDir(), t.TempDir()
+		source := newSide(t, []*jockotest.Broker{jockotest.Start(t, withACLs, jockotest.Dir(dir))})
+		local := newSide(t, []*jockotest.Broker{jockotest.Start(t, withACLs, jockotest.SameNetworkAs(source.Broker))})
+		source.CreateTopic("t", 1)
+		source.CreateTopic("idle", 1)
+		source.Stop()
+		source.must(os.CopyFS(snapshot, os.DirFS(dir)))
+		source.Start()
+		source.createACLs(deny("eve", kadm.OpRead).Topics("t"))
+		source.produce("t", "secret")
+		local.mirror(source)
+		source.Stop()
+		source.must(os.RemoveAll(dir))
+		source.must(os.CopyFS(dir, os.DirFS(snapshot)))
+		source.Start()
+		local.Restart() // its first round then precedes the first fetch
+		local.expectACLs("eve-t")
+		expectText(t, local.status(), "has diverged")
+	})
+}
+
+func TestFenceSparesPromotedTopic(t *testing.T) {
+	withPair(t, func(t *testing.T, source, local *side) {
+		source.CreateTopic("moved", 1)
+		source.CreateTopic("t", 1)
+		source.createACLs(allow("app", kadm.OpAll).Topics("*").Groups("g"), allow("other", kadm.OpAll).Topics("t").Groups("h"))
+		local.mirror(source)
+		local.do(protocol.MirrorPromote, only("moved"))
+
+		// Without the denial on g, the grant on all groups would allow more than the source does.
+		source.createACLs(deny("*", kadm.OpAll).Topics("moved", "*").Groups("g"), allow("late", kadm.OpRead).Topics("moved", "*").Groups("*", "h"),
+			deny("ungranted", kadm.OpAll).Topics("moved").Groups("i"))
+		local.expectACLs("*-t app+* app+g late+h late+t other+h other+t")
+		for _, user := range []string{"app", "other", "late"} {
+			source.revoke(user)
+		}
+		local.expectACLs("*-t app+g app+moved")
+		expectText(t, local.status().Problems, "differ here", "User:*", "User:app")
+		expectText(t, local.do(protocol.MirrorPromote, only("t")).Notes, "deny these writes here too", "User:* on t")
+
+		local.mustDo(local.adm.DeleteACLs(t.Context(), deny("*", kadm.OpAll).Topics("t")))
+		local.expectACLs("app+g app+moved")
+	}, withACLs)
+}
+
+func TestDeletedTopicHindersNoRevocation(t *testing.T) {
+	withPair(t, func(t *testing.T, source, local *side) {
+		source.CreateTopic("gone", 1)
+		source.CreateTopic("t", 1)
+		source.createACLs(allow("app", kadm.OpAll).Topics("gone").Groups("g"), allow("ops", kadm.OpAll).Topics("*").Groups("h"),
+			allow("*", kadm.OpDescribe).Topics("*"))
+		local.mirror(source)
+		source.mustDo(source.adm.DeleteTopic(t.Context(), "gone"))
+		source.revoke("app")
+		source.revoke("ops")
+		source.createACLs(deny("eve", kadm.OpRead).Topics("*"), deny("app", kadm.OpRead).Topics("gone").Groups("h"), allow("late", kadm.OpRead).Topics("*"))
+		local.expectACLs("*+* app+g app+gone app-h eve-* late+t ops+gone")
+
+		local.mustDo(local.adm.DeleteTopic(t.Context(), "gone"))
+		local.expectACLs("*+* app-gone app-h eve-* late+*")
+	}, withACLs)
 }
 
 func TestDryRunComparesDefaultAccess(t *testing.T) {

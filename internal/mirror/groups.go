@@ -194,23 +194,30 @@ func describeAhead(groups []string) []string {
 // strandedGroups are the groups with unread records that this cluster has deleted and the source retains, by topic.
 type strandedGroups map[string][]string
 
-// findStranded counts a group that is also behind the source's log start only with withAbandoned. Those are common, and the two
+// findStranded counts a missing offset, or one below the source's log start, only if isStrict. Those are common, and the two
 // clusters never apply the same retention at the same moment.
-func findStranded(groups sourceGroups, local *inspection, withAbandoned bool) strandedGroups {
+func findStranded(groups sourceGroups, local *inspection, isStrict bool) strandedGroups {
+	trimmed := make(map[string][]protocol.TopicPartition) // by topic
+	for tp, p := range local.partitions {
+		if p.SourceStart >= 0 && p.SourceStart < p.Start {
+			trimmed[tp.Topic] = append(trimmed[tp.Topic], tp)
+		}
+	}
 	stranded := make(strandedGroups)
 	for _, id := range sortedKeys(groups) {
-		topics := make(map[string]bool)
-		for tp, o := range groups[id].offsets {
+		isStranded := func(tp protocol.TopicPartition) bool {
+			o, exists := groups[id].offsets[tp]
 			p := local.partitions[tp]
-			if p == nil || p.SourceStart < 0 || o.isDrained {
-				continue
-			}
-			if max(o.offset, p.SourceStart) < p.Start && (withAbandoned || o.offset >= p.SourceStart) {
-				topics[tp.Topic] = true
-			}
+			return !o.isDrained && o.offset < p.Start && (isStrict || exists && o.offset >= p.SourceStart)
+		}
+		topics := make(map[string]bool)
+		for tp := range groups[id].offsets {
+			topics[tp.Topic] = true
 		}
 		for topic := range topics {
-			stranded[topic] = append(stranded[topic], id)
+			if slices.ContainsFunc(trimmed[topic], isStranded) {
+				stranded[topic] = append(stranded[topic], id)
+			}
 		}
 	}
 	return stranded
@@ -279,6 +286,9 @@ func (l *link) copyOffsets(ctx context.Context, groups sourceGroups, local *insp
 		}
 		g.Go(func() error {
 			resp, err := l.sendOffsets(ctx, req)
+			if errors.Is(err, protocol.ErrGroupIdNotFound) {
+				return lastingf("group %s is a share group only in the source: delete the local group, or use --exclude-group", req.GroupId)
+			}
 			if err != nil {
 				failures.Add(1)
 				return fmt.Errorf("cannot store the offsets of group %s: %w", req.GroupId, err)

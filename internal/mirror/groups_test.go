@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/health"
@@ -70,7 +71,7 @@ func TestUnreadRecordsThatOnlyTheSourceHas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		source := newSide(t, []*jockotest.Broker{jockotest.Start(t, jockotest.Config("log.retention.check.interval.ms", "86400000"))})
 		local := newSide(t, []*jockotest.Broker{jockotest.Start(t, jockotest.SameNetworkAs(source.Broker))})
-		source.CreateTopic("t", 1, jockotest.TopicConfig("retention.ms", "300000"))
+		source.CreateTopic("t", 2, jockotest.TopicConfig("retention.ms", "300000"))
 		source.produce("t", "a", "b", "c")
 		source.commit("g", "t", 1)
 		local.mirror(source)
@@ -91,6 +92,9 @@ func TestUnreadRecordsThatOnlyTheSourceHas(t *testing.T) {
 		settle()
 		local.expectState("mirroring", "DeletedRecords:3")
 		expect(t, "differences", countDifferences(), 0)
+		source.must(source.adm.CommitAllOffsets(t.Context(), "partial", kadm.OffsetsList{{Topic: "t", Partition: 1}}.Offsets()))
+		local.expectBlocked("have not read: partial")
+		local.do(protocol.MirrorAlter, func(r *request) { r.ExcludeGroups = []string{"partial"} })
 		expectText(t, local.do(protocol.MirrorPromote).Notes, "has deleted offsets 0-2")
 	})
 }
@@ -115,8 +119,14 @@ func TestShareGroupKeepsItsBacklog(t *testing.T) {
 			source.setShareStart(topic, 2)
 		}
 		local.mirror(source)
-		source.setShareStart("first", 1)
-		settle()
+		local.whilePaused(func() {
+			source.setShareStart("first", 1)
+			for _, b := range local.brokers {
+				b.Stop()
+				local.Start()
+				settle()
+			}
+		})
 
 		trial := local.newWorker("first")
 		expect(t, "jobs after a rewind", local.drain(trial), "[b c]")

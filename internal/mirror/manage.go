@@ -226,7 +226,9 @@ func (m *Manager) create(ctx context.Context, req *request) (*response, error) {
 		return nil, err
 	}
 	r.SourceClusterId = view.clusterID
+	adoptable := set.allowAdoption(m.Store.Image(), view)
 	resp := trial.plan(ctx, set, view)
+	resp.Topics = adoptable
 	if req.DryRun {
 		return resp, nil
 	}
@@ -263,8 +265,7 @@ func (m *Manager) alter(ctx context.Context, req *request) (*response, error) {
 		return nil, rejectf("%v", err)
 	}
 	var adoptable []string
-	mayAdoptMore := req.Adopt > 0 || r.Adopt && (req.IncludeTopics != nil || req.ExcludeTopics != nil)
-	if req.Bootstrap != nil || req.ConfigFile != nil || mayAdoptMore {
+	if req.Bootstrap != nil || req.ConfigFile != nil || req.Adopt > 0 {
 		trial := m.newLink(r)
 		defer trial.source.close()
 		view, err := trial.checkSource(ctx, r)
@@ -272,12 +273,13 @@ func (m *Manager) alter(ctx context.Context, req *request) (*response, error) {
 			return nil, err
 		}
 		req.Bootstrap = r.Bootstrap
-		if mayAdoptMore {
-			adoptable = set.listAdoptable(m.Store.Image(), view)
+		if req.Adopt > 0 {
+			adoptable = set.allowAdoption(m.Store.Image(), view)
 		}
 	}
 	return m.change(ctx, req, func(img *metadata.Image, s *settings, resp *response) ([]metadata.Record, error) {
 		applySettings(s.MirrorRecord, req)
+		s.AdoptableTopicIds = set.AdoptableTopicIds
 		resp.Topics = adoptable
 		if excluded := slices.DeleteFunc(namesOf(s.listMirrored(img)), set.topics.selects); len(excluded) > 0 {
 			resp.Notes = append(resp.Notes, "these excluded topics are copied until you delete or promote them: "+abbreviate(excluded, 20))

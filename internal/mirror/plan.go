@@ -34,7 +34,6 @@ func (l *link) plan(ctx context.Context, set *settings, view *sourceView) *respo
 	p := &planner{link: l, set: set, view: view, img: l.Store.Image()}
 	p.topics = set.selectTopics(p.img, view)
 	p.Plan.SourceClusterId = view.clusterID
-	p.Topics = set.listAdoptable(p.img, view)
 	p.checkSelection()
 	copies := p.planTopics(ctx, set, view)
 	p.checkTopics(ctx, copies)

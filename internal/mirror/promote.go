@@ -370,6 +370,9 @@ func (p *promotion) finish(ctx context.Context) error {
 		_, planned := planOffsets(p.theirs.groups, p.local)
 		p.CappedOffsets = planned.capped
 		p.Notes = append(p.Notes, describeAhead(p.state.Load().groupsAhead)...)
+		if err := p.state.Load().groupProblem.err; err != nil && !slices.Contains(p.Notes, err.Error()) {
+			p.Notes = append(p.Notes, err.Error())
+		}
 		return nil
 	}
 	copied, err := p.copyOffsets(ctx, p.theirs.groups, p.local)

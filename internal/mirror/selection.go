@@ -81,11 +81,16 @@ func (s *settings) selectTopics(img *metadata.Image, view *sourceView) []string 
 	return slices.DeleteFunc(sortedKeys(view.topics), func(name string) bool { return !s.selectsTopic(img, name) })
 }
 
-// listAdoptable returns the writable local topics that Adopt lets the mirror take over, now or when they match their source.
-func (s *settings) listAdoptable(img *metadata.Image, view *sourceView) []string {
-	return slices.DeleteFunc(s.selectTopics(img, view), func(name string) bool {
-		return !s.Adopt || img.Topic(name) == nil || img.CheckNotMirrored(name) != nil
-	})
+// allowAdoption lets the mirror take over the writable local topics that it selects now, and returns their names.
+func (s *settings) allowAdoption(img *metadata.Image, view *sourceView) (names []string) {
+	s.AdoptableTopicIds = nil
+	for _, name := range s.selectTopics(img, view) {
+		if t := img.Topic(name); s.Adopt && t != nil && img.MirroredTopic(t.ID) == nil {
+			s.AdoptableTopicIds = append(s.AdoptableTopicIds, t.ID)
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // forgetPromotion lets the mirror copy a topic again. It does not modify the record's slices.

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -33,7 +34,7 @@ type syncer struct {
 type syncState struct {
 	topicProblems map[string]problem // by topic
 	aclProblem    problem
-	withheldACLs  []string // see aclPlan
+	withheldACLs  []acl.ACL // see aclPlan
 	groupProblem  problem
 	stranded      strandedGroups
 	groups        sourceGroups

@@ -164,13 +164,14 @@ func (c *topicCopy) planAdoption(set *settings, local *inspection, source map[pr
 	if len(c.local.Partitions) > c.partitions {
 		return lastingf("a local topic of that name has more partitions than the source's: %s", advice)
 	}
+	isAdoptable := set.Adopt && slices.Contains(set.AdoptableTopicIds, c.local.ID)
 	for index := range c.local.Partitions {
 		tp := protocol.TopicPartition{Topic: c.name, Partition: int32(index)}
 		switch p := local.partitions[tp]; {
 		case p == nil:
 			return errNoLocalLeader
 		case p.End == 0:
-		case !set.Adopt:
+		case !isAdoptable:
 			return lastingf("a local topic of that name has records: %s; if the source began as its copy, use --adopt", advice)
 		case len(p.OpenTransactions) > 0:
 			return lastingf("the local topic has an open transaction, and is adopted when that ends")

@@ -26,6 +26,8 @@ type MirrorRecord struct {
 	PromotedTopics []string // v0+
 	// Where each of them ended in the source, so that later writes there are noticed.
 	PromotedEnds []MirrorRecordPromotedEnd // v0+, tag 0
+	// The local topics for which the operator has confirmed Adopt. It applies to no others.
+	AdoptableTopicIds []UUID // v0+, tag 1
 }
 
 // Default sets every field to Kafka's default.
@@ -84,6 +86,9 @@ func (m *MirrorRecord) encode(e *Encoder, version int16) {
 	if len(m.PromotedEnds) > 0 {
 		tags++
 	}
+	if len(m.AdoptableTopicIds) > 0 {
+		tags++
+	}
 	e.UVarint(tags)
 	if len(m.PromotedEnds) > 0 {
 		at := e.beginTag(0)
@@ -91,6 +96,12 @@ func (m *MirrorRecord) encode(e *Encoder, version int16) {
 		for i := range m.PromotedEnds {
 			m.PromotedEnds[i].encode(e, version)
 		}
+		e.endTag(at)
+	}
+	if len(m.AdoptableTopicIds) > 0 {
+		at := e.beginTag(1)
+		e.arrayLen(true, len(m.AdoptableTopicIds), false)
+		e.uuids(m.AdoptableTopicIds)
 		e.endTag(at)
 	}
 }
@@ -112,11 +123,14 @@ func (m *MirrorRecord) decode(d *Decoder, version int16) {
 	m.Promoted = d.Bool()
 	m.PromotedTopics = d.strings(true, m.PromotedTopics, d.arrayLen(true, false, 1))
 	m.PromotedEnds = m.PromotedEnds[:0]
+	m.AdoptableTopicIds = m.AdoptableTopicIds[:0]
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
 		case tag == 0:
 			m.PromotedEnds = decodeStructs(d, m.PromotedEnds, d.arrayLen(true, false, 10), version)
+		case tag == 1:
+			m.AdoptableTopicIds = d.uuids(m.AdoptableTopicIds, d.arrayLen(true, false, 16))
 		default:
 			d.skipRest()
 		}

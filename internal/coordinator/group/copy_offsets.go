@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"time"
 
@@ -92,28 +91,22 @@ func (c *Coordinator) copyShareOffsets(ctx context.Context, r *protocol.CopyGrou
 	if err != nil {
 		return nil, err
 	}
-	if len(plan.changed) > 0 {
-		err = change.setOffsets(ctx, plan.changed, plan.checkUnsubscribed)
+	if !plan.isDue {
+		return &plan.response, nil
 	}
-	for _, o := range plan.changed {
+	err = change.setOffsets(ctx, plan.offsets, plan.checkUnsubscribed)
+	for _, o := range plan.offsets {
 		err = cmp.Or(err, o.Err)
 	}
-	if err != nil {
-		return nil, err
-	}
-	return view(ctx, c, r.GroupId, func(m *StateMachine) (*protocol.CopyGroupOffsetsResponse, error) {
-		if g, ok := m.groups[r.GroupId].(*shareGroup); ok {
-			g.copiedStarts = plan.starts
-		}
-		return &plan.response, nil
-	})
+	return &plan.response, err
 }
 
-// A shareCopy is the plan for one request of a mirror.
+// A shareCopy is the plan for one request of a mirror. It sets all offsets that follow the source, even unchanged ones, so that
+// their state epochs equal the group epoch until a member joins. That distinguishes them from local progress.
 type shareCopy struct {
-	changed  []*ShareOffset
-	topics   []string                          // of changed
-	starts   map[protocol.TopicPartition]int64 // the next copiedStarts
+	offsets  []*ShareOffset
+	topics   []string // of the offsets
+	isDue    bool
 	response protocol.CopyGroupOffsetsResponse
 }
 
@@ -125,23 +118,22 @@ func (m *StateMachine) planShareCopy(r *protocol.CopyGroupOffsetsRequest, local 
 	}
 	img := m.options.Store.Image()
 	assignable := g.partitions.assignable() // the state of the others would be replaced when a member joins
-	plan := &shareCopy{starts: make(map[protocol.TopicPartition]int64)}
-	maps.Copy(plan.starts, g.copiedStarts)
+	plan := new(shareCopy)
 	for i, o := range r.Offsets {
-		tp := protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}
 		_, isInitialized := slices.BinarySearch(assignable[o.TopicId], o.Partition)
-		switch current := local[i].StartOffset; {
+		isSame := isInitialized && local[i].StartOffset == o.CommittedOffset
+		isLocal := isInitialized && local[i].StateEpoch != g.epoch
+		switch {
 		case img.MirroredTopic(o.TopicId) == nil: // the request was delayed past the promotion
 		case local[i].Err != nil:
 			return nil, local[i].Err
-		case isInitialized && current == o.CommittedOffset:
-			plan.starts[tp] = current
-		case g.subscribed(o.Topic), isInitialized && current > o.CommittedOffset && current != g.copiedStarts[tp]:
+		case g.subscribed(o.Topic) && isSame:
+		case g.subscribed(o.Topic), isLocal && local[i].StartOffset > o.CommittedOffset:
 			plan.response.KeptCount++
 			plan.response.IsActive = plan.response.IsActive || g.subscribed(o.Topic)
 		default:
-			plan.starts[tp] = o.CommittedOffset
-			plan.changed = append(plan.changed, &ShareOffset{TopicID: o.TopicId, Partition: o.Partition, Offset: o.CommittedOffset})
+			plan.isDue = plan.isDue || !isSame || isLocal && g.empty()
+			plan.offsets = append(plan.offsets, &ShareOffset{TopicID: o.TopicId, Partition: o.Partition, Offset: o.CommittedOffset})
 			plan.topics = append(plan.topics, o.Topic)
 		}
 	}

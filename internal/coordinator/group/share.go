@@ -20,9 +20,6 @@ type shareGroup struct {
 	// stateCheckedAt is when this coordinator last began restoreLostState, or zero if that must be repeated. It is not
 	// stored.
 	stateCheckedAt time.Time
-	// copiedStarts are the start offsets that a mirror last sent, by which local progress is recognized. It is replaced, never
-	// modified, and not stored.
-	copiedStarts map[protocol.TopicPartition]int64
 }
 
 // shareMember is a member of a share group. It is immutable; updates create a copy.
