@@ -339,6 +339,11 @@ func (c *cluster) addVoterSymptom(f *Finding) {
 
 // checkElections dry-runs preferred elections, and returns the first failure.
 func (c *cluster) checkElections(ctx context.Context, partitions []client.PartitionState) error {
+	for _, p := range partitions {
+		if c.health != nil && c.hasFullDisk(p.Replicas[0]) { // the dry run does not know that
+			return fmt.Errorf("a disk of broker %d is full", p.Replicas[0])
+		}
+	}
 	elections, err := client.ElectLeaders(ctx, c.adm, partitions, false, true)
 	for _, e := range elections {
 		if e.Error != "" {
