@@ -101,6 +101,8 @@ func TestUnreadRecordsThatOnlyTheSourceHas(t *testing.T) {
 
 func (s *side) setShareStart(topic string, offset int64) {
 	s.t.Helper()
+	// franz-go retries a description until the coordinator has loaded, but sends an alteration only once.
+	s.mustDo(s.adm.DescribeShareGroupOffsets(s.t.Context(), "workers"))
 	altered, err := s.adm.AlterShareGroupOffsets(s.t.Context(), "workers", at(topic, offset))
 	s.must(err)
 	s.must(altered.Error())
