@@ -70,7 +70,7 @@ var nonFinite = []string{"NaN", "Infinity", "-Infinity"}
 func parseQuotedDouble(text string) any {
 	f, err := strconv.ParseFloat(text, 64)
 	if err != nil || math.IsNaN(f) || math.IsInf(f, 0) {
-		return text
+		return strings.Replace(text, "+Infinity", "Infinity", 1)
 	}
 	return json.Number(formatJavaDouble(f))
 }

@@ -12,6 +12,7 @@ import (
 type avroPrinter struct {
 	omitImported bool            // refer to the types of references by name
 	sorted       bool            // properties and aliases
+	fractions    bool            // print numbers by their value, which is not JSON
 	minimal      bool            // only the attributes that affect decoding
 	defaults     *defaultChecker // with minimal, also the defaults that it accepts
 
@@ -121,7 +122,15 @@ func (p *avroPrinter) printField(f *avroField, namespace string, depth int) {
 	p.out = append(p.out, '}')
 }
 
-func (p *avroPrinter) style() jsonStyle { return jsonStyle{sorted: p.sorted, number: formatAvroNumber} }
+func (p *avroPrinter) style() jsonStyle { return jsonStyle{sorted: p.sorted, number: p.formatNumber} }
+
+func (p *avroPrinter) formatNumber(n json.Number) string {
+	text := formatAvroNumber(n)
+	if p.fractions && text != "-0.0" { // another double than 0.0
+		return formatFraction(json.Number(text))
+	}
+	return text
+}
 
 func (p *avroPrinter) printMember(key string, v any) {
 	p.out = p.style().append(appendKey(p.out, key), v)

@@ -30,7 +30,7 @@ var ErrTooComplex = errors.New("the schema is too complex")
 //   - Protobuf: the order of messages, the values of enums and extensions are ignored. Integers may narrow, and bytes may
 //     become a string. A repeated field may become singular, even a packed one if the reader has no label. A field that
 //     moves into, out of or between oneofs may change its type, and those of different oneofs may be merged.
-//   - JSON Schema: format, contains, propertyNames, if, then, else, the unevaluated keywords and draft 4's exclusive
+//   - JSON Schema: format, the subschema of contains, propertyNames, if, then, else and draft 4's exclusive
 //     bounds are ignored, as are the patternProperties and required names that match no listed property. The
 //     alternatives of a oneOf may overlap. A property may become required if it has a default, or is new in an open
 //     object and accepts any value.

@@ -43,7 +43,7 @@ type jsonObject struct {
 	properties map[string]*jsonNode
 	required   map[string]bool
 	patterns   []patternProperty
-	additional content
+	unlisted
 	// The dependencies of properties.
 	dependentNames   map[string][]string
 	dependentSchemas map[string]*jsonNode
@@ -55,9 +55,27 @@ type patternProperty struct {
 }
 
 type jsonArray struct {
-	items      *jsonNode // of every position, or nil
-	tuple      []*jsonNode
-	additional content
+	items    *jsonNode // of every position, or nil
+	tuple    []*jsonNode
+	contains *object // has the minContains and maxContains that apply
+	unlisted
+}
+
+// unlisted has the keywords for the properties or items that a subschema does not list.
+type unlisted struct {
+	additional  content
+	unevaluated *jsonNode // or nil
+}
+
+// allowed combines the keywords. Like Confluent, it disregards what sibling subschemas evaluate.
+func (u unlisted) allowed() content {
+	switch {
+	case u.additional != content{} || u.unevaluated == nil || u.unevaluated.kind == anyValue:
+		return u.additional
+	case u.unevaluated.kind == noValue:
+		return content{closed: true}
+	}
+	return content{node: u.unevaluated}
 }
 
 // content says which properties or items are allowed beyond those that are listed. The zero value allows any.
@@ -68,9 +86,9 @@ type content struct {
 
 // typeKeywords lists the keywords that constrain each type, and that imply it if there is no "type".
 var typeKeywords = map[string][]string{
-	"array": strings.Fields("items prefixItems additionalItems minItems maxItems uniqueItems contains"),
+	"array": strings.Fields("items prefixItems additionalItems minItems maxItems uniqueItems contains unevaluatedItems"),
 	"object": strings.Fields("properties required minProperties maxProperties dependencies dependentRequired " +
-		"dependentSchemas patternProperties additionalProperties propertyNames"),
+		"dependentSchemas patternProperties additionalProperties propertyNames unevaluatedProperties"),
 	"number": strings.Fields("minimum maximum exclusiveMinimum exclusiveMaximum multipleOf"),
 	"string": strings.Fields("minLength maxLength pattern format"),
 }
@@ -79,6 +97,7 @@ var typeKeywords = map[string][]string{
 var keywordDrafts = map[string]int{
 	"const": 6, "contains": 6, "propertyNames": 6, "if": 7, "then": 7, "else": 7,
 	"dependentRequired": 2019, "dependentSchemas": 2019, "$recursiveRef": 2019, "$dynamicRef": 2020, "prefixItems": 2020,
+	"unevaluatedItems": 2019, "unevaluatedProperties": 2019,
 }
 
 func parseJSON(ctx context.Context, text string, refs []Source) (*Schema, error) {
@@ -102,8 +121,9 @@ func parseJSON(ctx context.Context, text string, refs []Source) (*Schema, error)
 	invalid := l.invalid
 	return &Schema{
 		typ: JSON, text: jsonStyle{}.format(document), normalized: jsonStyle{sorted: true}.format(document),
-		json:     &jsonSchema{root: root, validator: &jsonValidator{document: document, references: l.references}},
-		validate: func() error { return invalid },
+		json:         &jsonSchema{root: root, validator: &jsonValidator{document: document, references: l.references}},
+		validate:     func() error { return invalid },
+		printMeaning: func() (string, error) { return byValue.format(document), nil },
 	}, nil
 }
 
@@ -364,11 +384,14 @@ func (r jsonReader) readContent(keyword string) content {
 
 func (r jsonReader) readArray() *jsonArray {
 	readKeyword[bool](r, "uniqueItems", "a boolean")
-	r.readSchema("contains")
+	a := &jsonArray{contains: r.readContains()}
+	a.unevaluated = r.readSchema("unevaluatedItems")
 	if r.has("prefixItems") {
-		return &jsonArray{tuple: r.readSchemas("prefixItems"), additional: r.readContent("items")}
+		a.tuple = r.readSchemas("prefixItems")
+		a.additional = r.readContent("items")
+		return a
 	}
-	a := &jsonArray{additional: r.readContent("additionalItems")}
+	a.additional = r.readContent("additionalItems")
 	if _, ok := r.o.get("items").([]any); ok {
 		a.tuple = r.readSchemas("items")
 	} else {
@@ -377,9 +400,23 @@ func (r jsonReader) readArray() *jsonArray {
 	return a
 }
 
+func (r jsonReader) readContains() *object {
+	contains := r.readSchema("contains")
+	switch {
+	case r.scope.draft < 2019: // Confluent compares the bounds although the draft lacks them.
+		return r.o
+	case contains == nil:
+		return nil
+	case r.o.has("minContains"):
+		return r.o
+	}
+	return &object{members: []member{{"minContains", json.Number("1")}, {"maxContains", r.o.get("maxContains")}}}
+}
+
 func (r jsonReader) readObject() *jsonObject {
 	o := &jsonObject{
-		properties: make(map[string]*jsonNode), required: make(map[string]bool), additional: r.readContent("additionalProperties"),
+		properties: make(map[string]*jsonNode), required: make(map[string]bool),
+		unlisted:       unlisted{r.readContent("additionalProperties"), r.readSchema("unevaluatedProperties")},
 		dependentNames: make(map[string][]string), dependentSchemas: make(map[string]*jsonNode),
 	}
 	r.readSchema("propertyNames")

@@ -21,6 +21,8 @@ var jsonBounds = map[string][]jsonBound{
 	"object": {{"minProperties", 1}, {"maxProperties", -1}},
 }
 
+var containsBounds = []jsonBound{{"minContains", 1}, {"maxContains", -1}}
+
 // jsonComparison compares two schemas keyword by keyword, as Confluent does. It does not decide whether the reader
 // accepts every value of the writer, so it rejects some changes that rewrite a constraint in another form.
 type jsonComparison struct {
@@ -45,6 +47,10 @@ func (n *jsonNode) target() *jsonNode {
 func (n *jsonNode) isCombination() bool {
 	return n.kind == "allOf" || n.kind == "anyOf" || n.kind == "oneOf"
 }
+
+// isConnectBytes reports whether Kafka Connect reads the value as bytes. Its converter has declared decimals both as
+// strings and as numbers, and reads either.
+func (n *jsonNode) isConnectBytes() bool { return n.keywords.get("connect.type") == "bytes" }
 
 // String describes the node for a message.
 func (n *jsonNode) String() string {
@@ -82,10 +88,12 @@ func (c jsonComparison) compare(reader, writer *jsonNode) problems {
 			return c.compareAny(reader, writer, reader.parts, []*jsonNode{writer})
 		case writer.isCombination() && (writer.kind == "allOf" || len(writer.parts) == 1):
 			return c.compareAny(reader, writer, []*jsonNode{reader}, writer.parts)
+		case reader.kind != writer.kind && reader.isConnectBytes() && writer.isConnectBytes():
+			return nil
 		case reader.kind != writer.kind:
 			return newTypeProblem(reader, writer)
 		}
-		found := c.compareBounds(reader, writer)
+		found := c.compareBounds(jsonBounds[reader.kind], reader.keywords, writer.keywords)
 		found.add(c.compareKeywords(reader, writer))
 		return found
 	})
@@ -231,8 +239,8 @@ func (m *matching) assign(i, round int) bool {
 }
 
 // numberOf returns the value of a keyword, or nil if it is not a number.
-func (c jsonComparison) numberOf(n *jsonNode, keyword string) (json.Number, *big.Rat) {
-	text, ok := n.keywords.get(keyword).(json.Number)
+func (c jsonComparison) numberOf(keywords *object, keyword string) (json.Number, *big.Rat) {
+	text, ok := keywords.get(keyword).(json.Number)
 	if !ok {
 		return "", nil
 	}
@@ -241,8 +249,8 @@ func (c jsonComparison) numberOf(n *jsonNode, keyword string) (json.Number, *big
 	return text, value
 }
 
-func (c jsonComparison) compareBounds(reader, writer *jsonNode) (found problems) {
-	for _, b := range jsonBounds[reader.kind] {
+func (c jsonComparison) compareBounds(bounds []jsonBound, reader, writer *object) (found problems) {
+	for _, b := range bounds {
 		readerText, r := c.numberOf(reader, b.keyword)
 		writerText, w := c.numberOf(writer, b.keyword)
 		if r != nil && w == nil {
@@ -264,8 +272,8 @@ func (c jsonComparison) compareKeywords(reader, writer *jsonNode) (found problem
 		if reader.integer && !writer.integer {
 			found = newTypeProblem(reader, writer)
 		}
-		text, r := c.numberOf(reader, "multipleOf")
-		_, w := c.numberOf(writer, "multipleOf")
+		text, r := c.numberOf(reader.keywords, "multipleOf")
+		_, w := c.numberOf(writer.keywords, "multipleOf")
 		if r != nil && (w == nil || r.Cmp(w) != 0 && (r.Sign() == 0 || !w.Quo(w, r).IsInt())) {
 			found.addf("the reader schema requires a multiple of %.40s, but the writer schema does not", text)
 		}
@@ -285,7 +293,7 @@ func (c jsonComparison) compareKeywords(reader, writer *jsonNode) (found problem
 		return c.compareArrays(reader, writer)
 	case "object":
 		found = c.compareProperties(reader.object, writer.object)
-		found.add(c.compareContent("properties", reader.object.additional, writer.object.additional))
+		found.add(c.compareUnlisted("properties", reader.object.unlisted, writer.object.unlisted))
 		found.add(c.compareDependencies(reader.object, writer.object))
 	}
 	return found
@@ -296,10 +304,7 @@ func (c jsonComparison) formatValue(v any) string {
 	if c.err != nil {
 		return ""
 	}
-	text := jsonStyle{sorted: true, number: func(n json.Number) string {
-		value, _ := new(big.Rat).SetString(string(n)) // decodeJSON has checked it
-		return value.RatString()
-	}}.format(v)
+	text := byValue.format(v)
 	c.spend(1 + len(text)/16)
 	return text
 }
@@ -313,6 +318,16 @@ func (c jsonComparison) compareValues(readers, writers []any) (found problems) {
 		if !allowed[c.formatValue(v)] && c.err == nil {
 			found.addf("the writer schema allows the value %.100s, but the reader schema does not", jsonStyle{}.format(v))
 		}
+	}
+	return found
+}
+
+func (c jsonComparison) compareUnlisted(what string, reader, writer unlisted) problems {
+	found := c.compareContent(what, reader.additional, writer.additional)
+	if reader.unevaluated != nil && writer.unevaluated == nil {
+		found.addf("the reader schema has a schema for unevaluated %s, but the writer schema has none", what)
+	} else if reader.unevaluated != nil {
+		found.addAt(".", "(unevaluated "+what+")", c.compare(reader.unevaluated, writer.unevaluated))
 	}
 	return found
 }
@@ -343,10 +358,10 @@ func (c jsonComparison) contentFor(o *jsonObject, name string) content {
 			return content{node: p.node}
 		}
 	}
-	if len(o.patterns) > 0 && o.additional.node == nil { // Confluent does not consider such an object open.
+	if len(o.patterns) > 0 && o.allowed().node == nil { // Confluent does not consider such an object open.
 		return content{closed: true}
 	}
-	return o.additional
+	return o.allowed()
 }
 
 // compareRemoved checks a property or item that only the writer lists.
@@ -434,15 +449,16 @@ func (c jsonComparison) compareArrays(reader, writer *jsonNode) (found problems)
 		var more problems
 		switch {
 		case i >= len(r.tuple):
-			more = c.compareRemoved("item", r.additional, w.tuple[i])
+			more = c.compareRemoved("item", r.allowed(), w.tuple[i])
 		case i >= len(w.tuple):
-			more = c.compareAdded("item", "additionalItems", r.tuple[i], w.additional)
+			more = c.compareAdded("item", "additionalItems", r.tuple[i], w.allowed())
 		default:
 			more = c.compare(r.tuple[i], w.tuple[i])
 		}
 		found.addAt("", "["+strconv.Itoa(i)+"]", more)
 	}
-	found.add(c.compareContent("items", r.additional, w.additional))
+	found.add(c.compareUnlisted("items", r.unlisted, w.unlisted))
+	found.add(c.compareBounds(containsBounds, r.contains, w.contains))
 	if reader.keywords.get("uniqueItems") == true && writer.keywords.get("uniqueItems") != true {
 		found.addf("the reader schema requires unique items, but the writer schema does not")
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/bufbuild/protocompile/parser"
 	"github.com/bufbuild/protocompile/walk"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
@@ -28,6 +27,8 @@ type ProtobufSchema struct {
 	File protoreflect.FileDescriptor
 	// Types has the types of the file and its imports, for extensions and google.protobuf.Any.
 	Types *dynamicpb.Types
+	// IsFromDescriptor reports whether the schema was given as a base64 FileDescriptorProto.
+	IsFromDescriptor bool
 
 	descriptor *descriptorpb.FileDescriptorProto // of File
 	// implicit has the messages that the text's map and group fields declare, which message indexes do not count.
@@ -88,12 +89,13 @@ func parseProtobuf(ctx context.Context, text string, refs []Source) (s *Schema, 
 		l.work = nil
 	}()
 	isEmpty := strings.TrimSpace(text) == ""
-	if file, ok, err := decodeDescriptor(rootFile, text); ok {
-		if err != nil {
-			return nil, err
-		}
+	descriptor, isDescriptor, err := decodeDescriptor(rootFile, text)
+	if err != nil {
+		return nil, err
+	}
+	if isDescriptor {
 		// Going through text gives a descriptor the same meaning as the text that is stored for it.
-		if text, err = l.printDescriptor(file); err != nil {
+		if text, err = l.printDescriptor(descriptor); err != nil {
 			return nil, err
 		}
 	}
@@ -103,7 +105,7 @@ func parseProtobuf(ctx context.Context, text string, refs []Source) (s *Schema, 
 	}
 	file := parsed.FileDescriptorProto()
 	interpretTrailingEntries(file)
-	s = &Schema{typ: Protobuf, protobuf: &ProtobufSchema{implicit: moveImplicitLast(file)}}
+	s = &Schema{typ: Protobuf, protobuf: &ProtobufSchema{IsFromDescriptor: isDescriptor, implicit: moveImplicitLast(file)}}
 	if s.text, err = printProto(file, protoPrinter{source: parsed, mapFields: true}); err != nil {
 		return nil, err
 	}
@@ -111,9 +113,14 @@ func parseProtobuf(ctx context.Context, text string, refs []Source) (s *Schema, 
 	if err != nil {
 		return nil, err
 	}
-	if s.normalized, err = printNormalized(parsed, linked, level); err != nil {
+	resolved := resolveFile(parsed, linked, level)
+	if s.normalized, err = printProto(resolved, protoPrinter{source: parsed, mapFields: true, normalize: true}); err != nil {
 		return nil, err
 	}
+	s.printMeaning = func() (string, error) {
+		return printProto(resolved, protoPrinter{source: parsed, mapFields: true, normalize: true, meaning: true})
+	}
+	s.shiftedIndexes = listShiftedIndexes(resolved)
 	files := new(protoregistry.Files)
 	if err := registerFiles(files, linked); err != nil {
 		return nil, err
@@ -145,16 +152,15 @@ func validateDescriptor(linked linker.Result) (err error) {
 	if err := registerImports(imports, linked); err != nil {
 		return err
 	}
-	_, err = protodesc.NewFile(linked.FileDescriptorProto(), imports)
+	_, err = loadDescriptor(linked.FileDescriptorProto(), imports)
 	return err
 }
 
-// printNormalized prints the linked file, in which all ways to write an option look alike. If that lacks options, it
-// prints the parsed file with the linked file's type names instead.
-func printNormalized(parsed parser.Result, linked linker.Result, level optionLevel) (string, error) {
-	p := protoPrinter{source: parsed, mapFields: true, normalize: true}
+// resolveFile returns the linked file, in which all ways to write an option look alike. If that lacks options, it
+// returns the parsed file with the linked file's type names instead.
+func resolveFile(parsed parser.Result, linked linker.Result, level optionLevel) *descriptorpb.FileDescriptorProto {
 	if level == allOptions {
-		return printProto(linked.FileDescriptorProto(), p)
+		return linked.FileDescriptorProto()
 	}
 	resolved := make(map[protoreflect.FullName]proto.Message)
 	forEachElement(linked.FileDescriptorProto(), func(name protoreflect.FullName, m proto.Message) { resolved[name] = m })
@@ -165,13 +171,38 @@ func printNormalized(parsed parser.Result, linked linker.Result, level optionLev
 				f.TypeName = r.TypeName
 				f.Extendee = r.Extendee
 			}
+		case *descriptorpb.MethodDescriptorProto:
+			if method, ok := m.(*descriptorpb.MethodDescriptorProto); ok {
+				method.InputType = r.InputType
+				method.OutputType = r.OutputType
+			}
 		case *descriptorpb.DescriptorProto:
 			if d, ok := m.(*descriptorpb.DescriptorProto); ok && r.GetOptions().GetMapEntry() {
 				d.Options = r.Options
 			}
 		}
 	})
-	return printProto(parsed.FileDescriptorProto(), p)
+	return parsed.FileDescriptorProto()
+}
+
+// listShiftedIndexes describes the messages that follow an entry message which normalization turns into map<K, V>.
+func listShiftedIndexes(file *descriptorpb.FileDescriptorProto) string {
+	var out strings.Builder
+	p := protoPrinter{file: file, mapFields: true}
+	forEachElement(file, func(name protoreflect.FullName, element proto.Message) {
+		parent, ok := element.(*messageProto)
+		if !ok {
+			return
+		}
+		index := 0
+		for normalIndex, m := range p.newScope("."+string(name), parent.NestedType, parent.Field, parent.Extension).messages {
+			index += slices.Index(parent.NestedType[index:], m)
+			if index != normalIndex {
+				fmt.Fprintf(&out, "%s.%s=%d\n", name, m.GetName(), index)
+			}
+		}
+	})
+	return out.String()
 }
 
 // forEachElement visits the messages, fields, oneofs, enums, values, services and methods of a file.

@@ -2,6 +2,7 @@ package schema
 
 import (
 	"fmt"
+	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
@@ -163,12 +164,17 @@ func (c protoComparison) compareTypes(reader, writer protoreflect.FieldDescripto
 	case reader.IsMap() && isValidEntry(r) && isValidEntry(w):
 		found, ok = c.compareTypes(reader.MapValue(), writer.MapValue())
 		return found, ok && encodingOf(reader.MapKey()) == encodingOf(writer.MapKey())
-	case r.FullName() != w.FullName():
+	case nameInPackage(r) != nameInPackage(w):
 		return nil, false
 	case r.ParentFile().Path() == rootFile && w.ParentFile().Path() == rootFile: // compareDeclared reports these
 		return nil, true
 	}
 	return c.compareMessages(r, w), true
+}
+
+// nameInPackage omits the package, because a message may move to another one.
+func nameInPackage(m protoreflect.MessageDescriptor) string {
+	return strings.TrimPrefix(string(m.FullName()), string(m.ParentFile().Package())+".")
 }
 
 // isValidEntry reports whether a map entry has a key and a value that are not maps. Only Validate requires that.

@@ -8,6 +8,9 @@ import (
 // builtinImport returns a file that Confluent's registry provides implicitly, so that schemas import it without a
 // reference. The compiler provides those in google/protobuf.
 func builtinImport(name string) (text string, ok bool) {
+	if name == "confluent/types/decimal.proto" { // its path in the clients for Python, Go and JavaScript
+		name = "confluent/type/decimal.proto"
+	}
 	text, ok = builtinImports[name]
 	return `syntax = "proto3"; package ` + strings.ReplaceAll(path.Dir(name), "/", ".") + "; " + text, ok
 }
@@ -21,6 +24,7 @@ var builtinImports = map[string]string{
 		extend google.protobuf.EnumOptions { Meta enum_meta = 1088; }
 		extend google.protobuf.EnumValueOptions { Meta enum_value_meta = 1088; }`,
 	"confluent/type/decimal.proto": `message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }`,
+	"confluent/type/variant.proto": `message Variant { bytes metadata = 1; bytes value = 2; }`,
 
 	"google/type/calendar_period.proto": `enum CalendarPeriod {
 		CALENDAR_PERIOD_UNSPECIFIED = 0; DAY = 1; WEEK = 2; FORTNIGHT = 3; MONTH = 4; QUARTER = 5; HALF = 6; YEAR = 7; }`,

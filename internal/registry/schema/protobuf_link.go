@@ -268,7 +268,7 @@ func (l *protoLinker) printDescriptor(file *descriptorpb.FileDescriptorProto) (s
 			return "", err
 		}
 	}
-	checked, err := protodesc.FileOptions{AllowUnresolvable: true}.New(file, files)
+	checked, err := loadDescriptor(file, files)
 	if err != nil {
 		return "", err
 	}

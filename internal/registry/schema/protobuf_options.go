@@ -130,11 +130,7 @@ func (p *protoPrinter) readOptions(m optionsMessage) (options []protoOption) {
 			continue
 		}
 		value := p.readField(f, m.ProtoReflect().Get(f))
-		list, isList := value.([]any)
-		if !isList {
-			list = []any{value}
-		}
-		for _, element := range list { // Only a message's value can have a list.
+		for _, element := range elementsOf(value) { // Only a message's value can have a list.
 			options = append(options, protoOption{name, element})
 		}
 	}
@@ -153,11 +149,49 @@ func (p *protoPrinter) readOptions(m optionsMessage) (options []protoOption) {
 		}
 		options = append(options, protoOption{strings.Join(parts, "."), p.readLiteral(p.source.OptionNode(o).GetValue())})
 	}
+	if p.meaning {
+		options = flattenOptions(nil, "", options)
+	}
 	return p.sortOptions(options)
 }
 
 func (p *protoPrinter) sortOptions(options []protoOption) []protoOption {
 	return sortedIf(p.normalize, options, func(o protoOption) string { return o.name })
+}
+
+// flattenOptions lists the fields of a message and the elements of a list one by one, so that a = {b: [1, 2]} becomes
+// a.b = 1, a.b = 2. The messages of a repeated option stay apart. It needs no definitions of the options.
+func flattenOptions(flat []protoOption, prefix string, options []protoOption) []protoOption {
+	values := make(map[string][]any)
+	for _, o := range options {
+		values[o.name] = append(values[o.name], elementsOf(o.value)...)
+	}
+	for _, name := range sortedKeys(values) {
+		path := prefix + name
+		for _, value := range values[name] {
+			fields, _ := value.([]protoOption)
+			switch {
+			case len(fields) == 0:
+				flat = append(flat, protoOption{path, value})
+			case len(values[name]) == 1 && len(path) < maxOptionPathBytes:
+				flat = flattenOptions(flat, path+".", fields)
+			default:
+				flat = append(flat, protoOption{path, flattenOptions(nil, "", fields)})
+			}
+		}
+	}
+	return flat
+}
+
+// maxOptionPathBytes bounds what flattenOptions adds to each value.
+const maxOptionPathBytes = 128
+
+// elementsOf returns the elements of a list, or else the value itself.
+func elementsOf(value any) []any {
+	if list, ok := value.([]any); ok {
+		return list
+	}
+	return []any{value}
 }
 
 // extensionName returns a full name, with a leading dot if a part of the file's package would hide it.
@@ -255,6 +289,9 @@ func (p *protoPrinter) readLiteral(node ast.ValueNode) any {
 	case string:
 		return quoteProto(value)
 	case float64:
+		if p.meaning && value != 0 && value == math.Trunc(value) && math.Abs(value) < math.MaxUint64 {
+			return strconv.FormatFloat(value, 'f', -1, 64) // like the equal integer
+		}
 		return formatProtoFloat(value, 64)
 	default:
 		return fmt.Sprint(value)

@@ -44,7 +44,8 @@ func parseProtoText(name, text string) (parser.Result, error) {
 		return nil, err
 	}
 	handler := reporter.NewHandler(nil)
-	tree, err := parser.Parse(name, strings.NewReader(text), handler)
+	escaped := escapePackages(text)
+	tree, err := parser.Parse(name, strings.NewReader(escaped), handler)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +54,13 @@ func parseProtoText(name, text string) (parser.Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	return parsed, checkSizes(parsed.FileDescriptorProto())
+	if err := checkSizes(parsed.FileDescriptorProto()); err != nil {
+		return nil, err
+	}
+	if escaped != text {
+		replaceNames(parsed.FileDescriptorProto(), nameUnescaper.Replace)
+	}
+	return parsed, nil
 }
 
 // checkTokens bounds the parser's memory and recursion.

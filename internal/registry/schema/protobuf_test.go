@@ -216,3 +216,18 @@ func TestUndefinedProtobufOptionsAreKept(t *testing.T) {
 		t.Errorf("the default is %v", n.Default())
 	}
 }
+
+func TestPackagesOfConnectors(t *testing.T) {
+	for _, name := range []string{"shop-db.public.orders", "shop.public.2024_sales", "1-a.2", "7"} {
+		key := Source{"key.proto", "package /* c */ " + name + "; message Key {}"}
+		s := mustParseNew(t, Protobuf, `package `+name+`; import "key.proto"; message Row { optional Key a = 1; map<int32, .`+name+`.Row> b = 2;
+			optional double c = 3 [default = -1.5e-3, json_name = "a-b.c"]; optional double d = 4 [default = 1.e+3]; }`, key)
+		serialized, _ := s.Format("serialized")
+		if got := mustParseNew(t, Protobuf, serialized, key).Normalized(); got != s.Normalized() || strings.Contains(got, "ESCAPED") {
+			t.Errorf("got\n%s\nwant\n%s", got, s.Normalized())
+		}
+		if m, _ := s.Protobuf().Message([]int{0}); string(m.Fields().Get(0).Message().FullName()) != name+".Key" {
+			t.Errorf("the field's type is %s", m.Fields().Get(0).Message().FullName())
+		}
+	}
+}

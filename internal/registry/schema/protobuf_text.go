@@ -23,6 +23,7 @@ type protoPrinter struct {
 	source    parser.Result // of the uninterpreted options, if any
 	mapFields bool          // print map<K, V> instead of an entry message
 	normalize bool          // sort imports, options, fields, values and ranges
+	meaning   bool          // also sort enums and services, and spell undefined options in one way; the result is only for comparing
 
 	file   *descriptorpb.FileDescriptorProto
 	out    []byte
@@ -61,7 +62,7 @@ func printProto(file *descriptorpb.FileDescriptorProto, p protoPrinter) (string,
 	}
 	p.printDeclarations(p.newScope(scope, file.MessageType, nil, file.Extension), file.EnumType)
 	p.gap = true
-	for _, service := range file.Service {
+	for _, service := range sortedIf(p.meaning, file.Service, (*descriptorpb.ServiceDescriptorProto).GetName) {
 		p.printService(service)
 	}
 	return string(p.out), p.err
@@ -228,7 +229,7 @@ func (p *protoPrinter) printDeclarations(s protoScope, enums []*descriptorpb.Enu
 		p.startf("message %s", m.GetName())
 		p.printMessageBody(s.name, m)
 	}
-	for _, e := range enums {
+	for _, e := range sortedIf(p.meaning, enums, (*descriptorpb.EnumDescriptorProto).GetName) {
 		p.printEnum(e)
 	}
 	p.gap = true
@@ -393,7 +394,7 @@ func (p *protoPrinter) printService(s *descriptorpb.ServiceDescriptorProto) {
 	p.startf("service %s", s.GetName())
 	p.block(func() {
 		p.printOptions(s.Options)
-		for _, m := range s.Method {
+		for _, m := range sortedIf(p.meaning, s.Method, (*descriptorpb.MethodDescriptorProto).GetName) {
 			p.startf("rpc %s(%s%s) returns (%s%s)", m.GetName(),
 				stream[m.GetClientStreaming()], m.GetInputType(), stream[m.GetServerStreaming()], m.GetOutputType())
 			if len(p.readOptions(m.Options)) == 0 {

@@ -43,6 +43,10 @@ type Schema struct {
 	typ              Type
 	text, normalized string
 	validate         func() error
+	// printMeaning returns the same text for all spellings of the normalized schema.
+	printMeaning func() (string, error)
+	// shiftedIndexes lists the Protobuf messages whose index in text differs from that in normalized.
+	shiftedIndexes string
 
 	// The one of typ is set.
 	avro     *AvroSchema

@@ -25,6 +25,12 @@ func mustParseNew(t testing.TB, typ Type, text string, refs ...Source) *Schema {
 			t.Fatalf("parsing changes\n%.4000s\nto\n%.4000s", c[1], c[0])
 		}
 	}
+	wantStored, wantNormalized, err := s.Identities()
+	gotStored, _, _ := stored.Identities()
+	gotNormalized, _, _ := normalized.Identities()
+	if err == nil && (gotStored != wantStored || gotNormalized != wantNormalized) {
+		t.Fatalf("storing changes the identity of %.4000s", text)
+	}
 	return s
 }
 
@@ -183,6 +189,7 @@ func TestUnusualSchemasAreValid(t *testing.T) {
 		Avro: {
 			record("db-1.public.é", ""),
 			oneField(`"type":"double","default":"NaN"`),
+			oneField(`"type":"double","default":"+Infinity"`),
 			oneField(`"type":"float","default":"1.5"`),
 			oneField(`"type":["null","string"],"default":"a"`),
 			oneField(`"type":{"type":"bytes","logicalType":"decimal","precision":4,"scale":2},"default":"0.00"`),
@@ -195,6 +202,8 @@ func TestUnusualSchemasAreValid(t *testing.T) {
 		Protobuf: {
 			proto3 + `import "google/type/money.proto"; import "confluent/type/decimal.proto"; import "google/protobuf/struct.proto";
 				message M { google.type.Money m = 1; confluent.type.Decimal d = 2; google.protobuf.Value v = 3; }`,
+			proto3 + `import "confluent/type/variant.proto"; import "confluent/types/decimal.proto";
+				message M { confluent.type.Variant v = 1; confluent.type.Decimal d = 2; }`,
 			proto3 + `message M { int32 foo_bar = 1; int32 fooBar = 2; optional int32 _a = 3; map<int32, bytes> _b_1 = 4; }`,
 			proto3 + `package message.option; message M { M map = 1; string string = 2; repeated .message.option.M l = 3; }`,
 			`edition = "2023"; import "google/protobuf/go_features.proto"; option features.(pb.go).legacy_unmarshal_json_enum = true;`,
