@@ -144,8 +144,8 @@ func TestNormalization(t *testing.T) {
 	first, second := body(`{"type":"string","a":1,"b":2}`), body(`{"type":"string","b":2,"a":1}`)
 	e.expect("POST /subjects/plain/versions", first, `"id":1`)
 	e.expect("POST /subjects/plain/versions?normalize=true", second, `"id":1`)
-	e.expectError("POST /subjects/plain", second, 40403)
-	e.expect("POST /subjects/plain/versions", second, `"id":2`)
+	e.expect("POST /subjects/plain/versions", second, `"id":1`)
+	e.expect("POST /subjects/other/versions", second, `"id":2`)
 	e.expect("PUT /config", `{"normalize":true}`, `{"normalize":true}`)
 	e.expect("POST /subjects/normalized/versions", second, `"id":1`)
 }

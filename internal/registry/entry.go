@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/fips140"
 	"crypto/md5"
-	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
@@ -25,8 +24,8 @@ type entry struct {
 	Type schema.Type
 	*attachments
 	packed packedText
-	// digests caches the identity of a text that may not be canonical, because another registry or release wrote it.
-	digests atomic.Pointer[digests]
+	// identity is nil until a lookup needs it, because parsing every schema would slow down a load.
+	identity atomic.Pointer[schema.Identity]
 }
 
 var noAttachments = new(attachments)
@@ -70,9 +69,6 @@ func (p packedText) unpack() string {
 	text, _ := s2.Decode(nil, []byte(p)) // pack has made it
 	return string(text)
 }
-
-// digests has the hashes of a schema's canonical and normalized text.
-type digests struct{ canonical, normalized [sha256.Size]byte }
 
 // A version is immutable, so it may be used outside the shard's goroutine.
 type version struct {

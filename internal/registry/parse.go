@@ -1,10 +1,8 @@
 package registry
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"slices"
@@ -35,7 +33,7 @@ func (c *call) withParser(work func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(c.ctx, parseTimeout)
 	defer cancel()
 	err := work(ctx)
-	if err != nil && ctx.Err() != nil && c.ctx.Err() == nil {
+	if err != nil && ctx.Err() != nil && c.ctx.Err() == nil && !errors.Is(err, errVersionsNotParsed) {
 		return invalidSchema.errorf("The schema is too complex: checking it takes more than %v.", parseTimeout)
 	}
 	return err
@@ -173,71 +171,4 @@ func (c *call) parseCandidate(ctx context.Context, n *candidate) (err error) {
 		n.parsed, err = c.parse(ctx, &n.definition)
 	}
 	return err
-}
-
-func sortReferences(references []schema.Reference) []schema.Reference {
-	return slices.SortedFunc(slices.Values(references), func(a, b schema.Reference) int { return strings.Compare(a.Name, b.Name) })
-}
-
-// mayMatch reports whether a version can be the candidate, judging by everything but the text. A candidate without
-// metadata matches any, because it would inherit it.
-func (n *candidate) mayMatch(v *version, normalize bool) bool {
-	if n.Type != v.Type || n.Metadata != nil && !bytes.Equal(n.Metadata, v.Metadata) {
-		return false
-	}
-	if normalize {
-		return slices.Equal(sortReferences(n.References), sortReferences(v.References))
-	}
-	return slices.Equal(n.References, v.References)
-}
-
-// findSameText returns the latest of the versions that has exactly the candidate's text, or nil.
-func (n *candidate) findSameText(versions []*version) *version {
-	packed := pack(n.Text)
-	for _, v := range slices.Backward(versions) {
-		if v.packed == packed && n.mayMatch(v, false) {
-			return v
-		}
-	}
-	return nil
-}
-
-// findEquivalent returns the latest of the versions that has the candidate's canonical or normalized text, or nil.
-func (c *call) findEquivalent(ctx context.Context, n *candidate, versions []*version, normalize bool) (*version, error) {
-	if err := c.parseCandidate(ctx, n); err != nil {
-		return nil, err
-	}
-	want := computeDigests(n.parsed)
-	for _, v := range slices.Backward(versions) {
-		if !n.mayMatch(v, normalize) {
-			continue
-		}
-		got, err := c.digestsOf(ctx, v.entry)
-		if err != nil {
-			return nil, err
-		}
-		if got.canonical == want.canonical || normalize && got.normalized == want.normalized {
-			return v, nil
-		}
-	}
-	return nil, nil
-}
-
-func computeDigests(s *schema.Schema) *digests {
-	return &digests{canonical: sha256.Sum256([]byte(s.Text())), normalized: sha256.Sum256([]byte(s.Normalized()))}
-}
-
-func (c *call) digestsOf(ctx context.Context, e *entry) (*digests, error) {
-	if d := e.digests.Load(); d != nil {
-		return d, nil
-	}
-	parsed, err := c.parse(ctx, e.definition())
-	switch {
-	case err == nil:
-		e.digests.Store(computeDigests(parsed))
-		return e.digests.Load(), nil
-	case errors.As(err, new(*apiError)) && ctx.Err() == nil:
-		return new(digests), nil // another registry accepted it, and it equals no schema that this one can parse
-	}
-	return nil, err
 }

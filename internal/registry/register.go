@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/coordinator"
 )
 
@@ -24,55 +25,38 @@ func (a *subjectState) equal(b subjectState) bool {
 	return slices.Equal(a.versions, b.versions) && a.config.equal(b.config) && a.mode == b.mode
 }
 
-func (c *call) readSubject() (subjectState, error) {
-	return view(c, func(s *state) (subjectState, error) { return s.describeSubject(c.subject), nil })
+// readSubject also returns the versions that the request may find. A client that lacks op may find those that it may
+// read, because serializers register or look up every import. If there are none, it fails with forbidden.
+func (c *call) readSubject(op auth.Operation) (_ subjectState, readable []*version, _ error) {
+	type result struct {
+		subject  subjectState
+		readable []*version
+	}
+	r, err := view(c, func(s *state) (result, error) {
+		subject := s.describeSubject(c.subject)
+		if c.decide(op, c.subject).Allowed {
+			return result{subject, subject.versions}, nil
+		}
+		readable := slices.DeleteFunc(slices.Clone(subject.versions), func(v *version) bool { return !c.mayRead(s, v) })
+		return result{subject, readable}, nil
+	})
+	if err == nil && len(r.readable) == 0 {
+		err = c.authorize(op, c.subject)
+	}
+	return r.subject, r.readable, err
 }
 
 func (c *call) normalizes(subject *subjectState) bool {
 	return c.flag("normalize") || subject.config.normalizes()
 }
 
-// findVersion returns the version of a subject that has the schema in the request.
-func (c *call) findVersion() (any, error) {
-	n, err := c.decodeCandidate()
-	if err != nil {
-		return nil, err
-	}
-	subject, err := c.readSubject()
-	if err != nil {
-		return nil, err
-	}
-	versions := c.visibility().filter(subject.versions)
-	if len(versions) == 0 {
-		return nil, newSubjectNotFound(c.subject)
-	}
-	v := n.findSameText(versions)
-	if v == nil {
-		err = c.withParser(func(ctx context.Context) (err error) {
-			v, err = c.findEquivalent(ctx, n, versions, c.normalizes(&subject))
-			return err
-		})
-	}
-	switch {
-	case err != nil:
-		return nil, err
-	case v == nil:
-		return nil, schemaNotFound.errorf("Schema not found")
-	}
-	return c.formatVersion(v)
-}
-
-// errSubjectChanged means that a registration was checked against versions or settings that are no longer current.
+// errSubjectChanged means that a registration was checked against versions, settings or ACLs that are no longer current.
 var errSubjectChanged = errors.New("the subject has changed")
 
 // register adds the schema in the request as the next version of a subject, unless the subject has it already.
 func (c *call) register() (any, error) {
-	n, err := c.decodeCandidate()
-	if err != nil {
-		return nil, err
-	}
 	for {
-		v, err := c.tryRegister(n)
+		v, err := c.tryRegister()
 		if err == nil {
 			return c.formatVersion(v)
 		}
@@ -82,32 +66,38 @@ func (c *call) register() (any, error) {
 	}
 }
 
-func (c *call) tryRegister(n *candidate) (*version, error) {
-	subject, err := c.readSubject()
+func (c *call) tryRegister() (*version, error) {
+	subject, readable, err := c.readSubject(auth.Write)
+	if err != nil {
+		return nil, err
+	}
+	n, err := c.decodeCandidate()
 	if err != nil {
 		return nil, err
 	}
 	// Serializers register their schema whenever they start, so an existing one is returned in every mode.
-	requested := slices.DeleteFunc(liveOnly.filter(subject.versions), func(v *version) bool {
+	requested := slices.DeleteFunc(liveOnly.filter(readable), func(v *version) bool {
 		return n.ID > 0 && n.ID != v.id || n.Version > 0 && n.Version != v.number
 	})
-	existing := n.findSameText(requested)
-	if existing != nil {
-		return existing, nil
-	}
-	var d definition
-	err = c.withParser(func(ctx context.Context) (err error) {
-		existing, err = c.findEquivalent(ctx, n, requested, c.normalizes(&subject))
-		if existing == nil && err == nil {
-			d, err = c.checkNewVersion(ctx, n, &subject)
-		}
-		return err
-	})
+	existing, err := c.findMatch(n, requested, c.normalizes(&subject))
 	if existing != nil || err != nil {
 		return existing, err
 	}
+	if err := c.authorize(auth.Write, c.subject); err != nil {
+		return nil, err
+	}
+	var d definition
+	err = c.withParser(func(ctx context.Context) (err error) {
+		d, err = c.checkNewVersion(ctx, n, &subject)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
 	v, err := update(c, func(s *state) (*version, []coordinator.Record, error) {
-		if !subject.equal(s.describeSubject(c.subject)) {
+		wasGranted := len(readable) < len(subject.versions)
+		wasRevoked := !c.decide(auth.Write, c.subject).Allowed
+		if wasGranted || wasRevoked || !subject.equal(s.describeSubject(c.subject)) {
 			return nil, nil, errSubjectChanged
 		}
 		v, err := s.planVersion(c.subject, n, &d)

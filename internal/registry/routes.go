@@ -28,7 +28,7 @@ type route struct {
 	handle func(*call) (any, error)
 }
 
-// noOperation marks a route that any authenticated client may use. Its handler omits what the client may not describe.
+// noOperation marks a route that any authenticated client may use. Its handler applies the ACLs.
 const noOperation auth.Operation = 0
 
 var routes = []route{
@@ -42,11 +42,11 @@ var routes = []route{
 	{"GET /schemas", noOperation, (*call).listSchemas},
 
 	{"GET /subjects", noOperation, (*call).listSubjects},
-	{"POST /subjects/{subject}", auth.Describe, (*call).findVersion},
+	{"POST /subjects/{subject}", noOperation, (*call).findVersion},
 	{"DELETE /subjects/{subject}", auth.Delete, (*call).deleteSubject},
 	{"GET /subjects/{subject}/metadata", auth.Describe, (*call).findVersionByMetadata},
 	{"GET /subjects/{subject}/versions", auth.Describe, (*call).listVersions},
-	{"POST /subjects/{subject}/versions", auth.Write, (*call).register},
+	{"POST /subjects/{subject}/versions", noOperation, (*call).register},
 	{"GET /subjects/{subject}/versions/{version}", noOperation, (*call).getVersion},
 	{"DELETE /subjects/{subject}/versions/{version}", auth.Delete, (*call).deleteVersion},
 	{"GET /subjects/{subject}/versions/{version}/schema", noOperation, (*call).getVersionText},

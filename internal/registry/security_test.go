@@ -75,6 +75,8 @@ func TestACLs(t *testing.T) {
 		admin.expect("POST "+moneyPath+"/versions", body(moneySchema), `"id":1`)
 		admin.expect("POST /subjects/salaries-value/versions", body(`"double"`), `"id":2`)
 		admin.expect("POST /subjects/orders-value/versions", body(avroRecord(moneyField), refersToMoney), `"id":3`)
+		unusedMoney := body(strings.Replace(moneySchema, "long", "float", 1))
+		admin.expect("POST "+moneyPath+"/versions", unusedMoney, `"version":2`)
 
 		for _, b := range c.Brokers { // whether or not it leads _schemas
 			e := newTLSEndpoint(t, b, c.TLSConfig())
@@ -86,6 +88,15 @@ func TestACLs(t *testing.T) {
 			producer.expect("POST /subjects/orders-value/versions", body(avroRecord(moneyField, optionalField), refersToMoney))
 			producer.expectError("POST /subjects/orders-value/versions",
 				body(`"int"`, `"references":[{"name":"x","subject":"salaries-value","version":1}]`), 40301, "TOPIC:salaries")
+			for _, request := range []string{"POST " + moneyPath, "POST " + moneyPath + "/versions"} { // as for a Protobuf import
+				producer.expect(request, body(" "+moneySchema), `"id":1`)
+				producer.expectError(request, unusedMoney, 40301)
+				producer.expectError(request, body(strings.Replace(moneySchema, "long", "double", 1)), 40301)
+				producer.expectError(request, body(moneySchema, `"metadata":{"properties":{"a":"b"}}`), 40301)
+				stranger.expectError(request, body(moneySchema), 40301)
+			}
+			producer.expectError("POST "+moneyPath+"/versions", body(moneySchema, `"version":3`), 40301)
+			producer.expectError("POST /subjects/salaries-value/versions", body(`"double"`), 40301, "DESCRIBE is enough")
 			producer.expectError("PUT /config/orders-value", `{"compatibility":"NONE"}`, 40301)
 			producer.expectError("DELETE /subjects/orders-value", "", 40301)
 
