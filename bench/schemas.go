@@ -29,17 +29,11 @@ func loadSchemas(ctx context.Context, e *env) (values, error) {
 	if e.kind != brokers.Jocko {
 		return values{}, nil
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return nil, err
-	}
-	l.Close()
-	b, err := brokers.Start(ctx, e.kind, brokers.Options{Dir: e.dir, Config: map[string]string{"schema.registry.listener": l.Addr().String()}})
+	b, registry, err := startRegistry(ctx, e)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { b.Kill() }()
-	registry := registryClient{"http://" + l.Addr().String(), &http.Transport{MaxIdleConnsPerHost: schemaClients}}
 	defer registry.transport.CloseIdleConnections()
 	count := e.scaled(schemaCount)
 	began := time.Now()
@@ -47,13 +41,7 @@ func loadSchemas(ctx context.Context, e *env) (values, error) {
 		return nil, err
 	}
 	v := values{"registrations/s": float64(count) / time.Since(began).Seconds()}
-	if err := b.Stop(); err != nil {
-		return nil, err
-	}
-	if err := b.Restart(ctx); err != nil {
-		return nil, err
-	}
-	if err := registry.send(ctx, http.MethodGet, "/schemas/ids/"+itoa(count), ""); err != nil {
+	if err := registry.restart(ctx, b, count); err != nil {
 		return nil, err
 	}
 	v["load s"] = time.Since(b.Started).Seconds()
@@ -71,9 +59,103 @@ func loadSchemas(ctx context.Context, e *env) (values, error) {
 	return v, err
 }
 
+// A spelledSchema is a template for a schema, as a user registers it and as a client sends it. %d is a field's number,
+// and %s the list of fields.
+type spelledSchema struct{ format, outer, separator, registeredField, sentField string }
+
+var spelledSchemas = []spelledSchema{
+	{
+		"AVRO", `{"type":"record","name":"Event","fields":[%s]}`, ",",
+		`{"name":"attribute_%d","type":"double","default":1}`, `{"name":"attribute_%d","type":"double","default":1.0}`,
+	},
+	{
+		"PROTOBUF", `syntax = "proto3"; message Event { %s } message Value {}`, " ",
+		"Value attribute_%d = %[1]d;", ".Value attribute_%d = %[1]d;",
+	},
+	{
+		"JSON", `{"type":"object","properties":{%s}}`, ",",
+		`"attribute_%d":{"type":"number","maximum":1e3}`, `"attribute_%d":{"maximum":1000,"type":"number"}`,
+	},
+}
+
+// body returns the request for a version, which has 12 fields.
+func (s spelledSchema) body(field string, version int) string {
+	var fields []string
+	for f := range 12 {
+		fields = append(fields, fmt.Sprintf(field, version+f))
+	}
+	body, _ := json.Marshal(map[string]string{"schemaType": s.format, "schema": fmt.Sprintf(s.outer, strings.Join(fields, s.separator))})
+	return string(body)
+}
+
+// findSchemas looks up each of 1,000 versions of a subject in another spelling, in each format. The first lookup after
+// a restart parses all versions, and is also reported separately. It has no values for Kafka.
+func findSchemas(ctx context.Context, e *env) (values, error) {
+	const versions = 1000
+	if e.kind != brokers.Jocko {
+		return values{}, nil
+	}
+	b, registry, err := startRegistry(ctx, e)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { b.Kill() }()
+	defer registry.transport.CloseIdleConnections()
+	if err := registry.send(ctx, http.MethodPut, "/config", `{"compatibility":"NONE"}`); err != nil {
+		return nil, err
+	}
+	for _, s := range spelledSchemas {
+		for i := range versions {
+			if err := registry.send(ctx, http.MethodPost, "/subjects/"+s.format+"/versions", s.body(s.registeredField, i+1)); err != nil {
+				return nil, err
+			}
+		}
+	}
+	if err := registry.restart(ctx, b, 1); err != nil {
+		return nil, err
+	}
+	v := values{}
+	var latencies histogram
+	for _, s := range spelledSchemas {
+		for i := range versions {
+			began := time.Now()
+			if err := registry.send(ctx, http.MethodPost, "/subjects/"+s.format, s.body(s.sentField, i+1)); err != nil {
+				return nil, err
+			}
+			latencies.add(int64(time.Since(began)))
+			if i == 0 {
+				v["first "+s.format+" ms"] = time.Since(began).Seconds() * 1000
+			}
+		}
+	}
+	latencies.fill(v, "lookup ")
+	return v, nil
+}
+
+func startRegistry(ctx context.Context, e *env) (*brokers.Broker, registryClient, error) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return nil, registryClient{}, err
+	}
+	l.Close()
+	b, err := brokers.Start(ctx, e.kind, brokers.Options{Dir: e.dir, Config: map[string]string{"schema.registry.listener": l.Addr().String()}})
+	return b, registryClient{"http://" + l.Addr().String(), &http.Transport{MaxIdleConnsPerHost: schemaClients}}, err
+}
+
 type registryClient struct {
 	url       string
 	transport *http.Transport
+}
+
+// restart returns once the restarted broker serves a schema.
+func (r registryClient) restart(ctx context.Context, b *brokers.Broker, id int) error {
+	if err := b.Stop(); err != nil {
+		return err
+	}
+	if err := b.Restart(ctx); err != nil {
+		return err
+	}
+	return r.send(ctx, http.MethodGet, "/schemas/ids/"+itoa(id), "")
 }
 
 // fill registers count different schemas of about 600 bytes, each compatible with its subject's previous one.

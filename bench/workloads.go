@@ -235,6 +235,10 @@ var workloads = []*workload{
 		goals: []goal{lower("load s", 0, 0).atMost(3), lower("peak RSS MiB", 0, 0).atMost(150), lower("lookup p99 ms", 0, 0).atMost(1)},
 	},
 	{
+		name: "schema-lookup", title: "find a schema by its meaning among 1,000 versions, in each format (Jocko only)", placement: free,
+		ownBrokers: true, run: findSchemas, goals: []goal{lower("lookup p99 ms", 0, 0).atMost(50)},
+	},
+	{
 		name: "mirror-backlog", title: "copy 1 KiB records from a Kafka broker, with a mirror or with MirrorMaker 2", placement: free,
 		ownBrokers: true, long: true, run: copyBacklog,
 		goals: []goal{higher("MB/s", 0, 2), lower("CPU s/GB", 0, 0.25), lower("lag max ms", 0, 0).atMost(1000)},
