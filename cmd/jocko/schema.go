@@ -105,7 +105,7 @@ func (f *schemaFileFlags) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.kind, "type", "", "`TYPE` of the schema: avro, protobuf or json (default: by the file's name)")
 	cmd.Flags().StringArrayVar(&f.references, "reference", nil,
 		"resolve a name in the schema with `NAME=SUBJECT[:VERSION]`; may be repeated")
-	cmd.Flags().BoolVar(&f.normalize, "normalize", false, "ignore differences such as the order of Protobuf fields or JSON keys")
+	cmd.Flags().BoolVar(&f.normalize, "normalize", false, "sort Protobuf fields, JSON keys and the like before the schema is stored or compared")
 	completeValues(cmd, "type", schemaregistry.Types...)
 }
 

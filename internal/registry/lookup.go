@@ -22,6 +22,7 @@ func (c *call) findVersion() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	n.isLookup = true
 	versions := c.visibility().filter(readable)
 	if len(versions) == 0 {
 		return nil, cmp.Or(c.authorize(auth.Describe, c.subject), newSubjectNotFound(c.subject))
@@ -96,37 +97,50 @@ func (n *candidate) findText(versions []*version, text string) *version {
 	return nil
 }
 
-// findEquivalent searches the ranked versions for the text that a registration would store.
+// findEquivalent searches the ranked versions for a form of the candidate.
 func (c *call) findEquivalent(ctx context.Context, n *candidate, versions []*version, normalize bool) (*version, error) {
 	if err := c.parseCandidate(ctx, n); err != nil {
 		return nil, err
 	}
-	plain, normalized, err := n.parsed.Identities()
-	if err != nil {
-		return nil, newInvalidSchema(n.Type, err)
-	}
-	find := func(text string, want schema.Identity) (*version, error) {
-		if v := n.findText(versions, text); v != nil { // saves parsing the versions
-			return v, nil
-		}
-		return c.findIdentity(ctx, versions, want)
-	}
-	if !normalize {
-		return find(n.parsed.Text(), plain)
-	}
-	// Normalization can renumber Protobuf messages. Only Java's serializer follows that, if it has requested it. A client
-	// that sends a descriptor, or is unaware of the subject's config, is better served by a version with its own numbers.
-	if plain.Meaning != normalized.Meaning && (n.parsed.Protobuf().IsFromDescriptor || !c.flag("normalize")) {
-		v, err := find(n.parsed.Text(), plain)
+	for _, form := range c.listForms(n, normalize) {
+		v, err := c.findForm(ctx, n, versions, form)
 		if v != nil || err != nil {
 			return v, err
 		}
 	}
-	return find(n.parsed.Normalized(), normalized)
+	return nil, nil
 }
 
-// findIdentity returns the first version with the wanted text and meaning, or else the first with the meaning, or nil.
-func (c *call) findIdentity(ctx context.Context, versions []*version, want schema.Identity) (found *version, _ error) {
+// listForms returns the forms in which a version may have the parsed candidate, the best one first.
+func (c *call) listForms(n *candidate, normalize bool) (forms []schema.Form) {
+	if !normalize {
+		return []schema.Form{schema.Canonical}
+	}
+	// Only Java's serializer renumbers its messages, and only if it requests normalization itself. A client that sends a
+	// descriptor, or is unaware of the subject's config, is better served by a version with its own numbers.
+	if n.parsed.IsRenumbered() && (n.parsed.Protobuf().IsFromDescriptor || !c.flag("normalize")) {
+		forms = append(forms, schema.Canonical)
+	}
+	forms = append(forms, schema.Normal)
+	if n.isLookup && n.Type == schema.Protobuf { // A registration must be able to change an enum's default.
+		forms = append(forms, schema.ConfluentNormal)
+	}
+	return forms
+}
+
+// findForm returns the first version with the text and meaning of a form, or else the first with its meaning, or nil.
+func (c *call) findForm(ctx context.Context, n *candidate, versions []*version, form schema.Form) (found *version, _ error) {
+	text := n.parsed.Normalized()
+	if form == schema.Canonical {
+		text = n.parsed.Text()
+	}
+	if v := n.findText(versions, text); v != nil || len(versions) == 0 { // saves parsing the versions
+		return v, nil
+	}
+	want, err := n.parsed.Identity(form)
+	if err != nil {
+		return nil, newInvalidSchema(n.Type, err)
+	}
 	for _, v := range versions {
 		got, err := c.identify(ctx, v.entry)
 		if err != nil {
@@ -154,7 +168,7 @@ func (c *call) identify(ctx context.Context, e *entry) (schema.Identity, error) 
 	parsed, err := c.parse(ctx, e.definition())
 	switch {
 	case err == nil:
-		identity, _, _ := parsed.Identities() // zero if it fails
+		identity, _ := parsed.Identity(schema.Canonical) // zero if it fails
 		e.identity.Store(&identity)
 		return identity, nil
 	case ctx.Err() != nil:

@@ -216,3 +216,25 @@ func TestNormalizingClientsGetTheirMessageIndexes(t *testing.T) {
 	e.expect("PUT /config", `{"normalize":true}`)
 	e.expect("POST /subjects/s/versions", java, `"id":1`)
 }
+
+// The second text of each pair is how Confluent's Java classes print the first.
+func TestJavaSpellingsOfProtobuf(t *testing.T) {
+	e := startRegistry(t)
+	const meta = `package io.confluent; import "confluent/meta.proto"; `
+	for i, pair := range [][2]string{
+		{`message M { optional bytes b = 1 [default = "none"]; }`, `message M { optional bytes b = 1 [default = none]; }`},
+		{meta + `option (.confluent.file_meta).tags = "PII";`, meta + `option (confluent.file_meta) = { tags: ["PII"] };`},
+	} {
+		e.expect(fmt.Sprintf("POST /subjects/s%d/versions", i), body(pair[0], isProtobuf))
+		e.expect(fmt.Sprintf("POST /subjects/s%d", i), body(pair[1], isProtobuf))
+	}
+	// Java cannot parse a plus sign.
+	e.expect("POST /subjects/large/versions", body(`message M { optional double d = 1 [default = 1e30]; }`, isProtobuf), "1e30")
+
+	// Confluent's registry has normalized this one.
+	e.expect("POST /subjects/sorted/versions", body(`enum E { option allow_alias = true; BAD = -1; NIL = 0; ZERO = 0; }`, isProtobuf))
+	original := body(`enum E { option allow_alias = true; ZERO = 0; NIL = 0; BAD = -1; }`, isProtobuf)
+	e.expectError("POST /subjects/sorted", original, 40403)
+	e.expect("POST /subjects/sorted?normalize=true", original, `"version":1`)
+	e.expect("POST /subjects/sorted/versions?normalize=true", original, `"version":2`)
+}

@@ -93,6 +93,7 @@ type candidate struct {
 	TagsToAdd    json.RawMessage `json:"schemaTagsToAdd"`
 	TagsToRemove json.RawMessage `json:"schemaTagsToRemove"`
 	parsed       *schema.Schema  // nil until it is needed
+	isLookup     bool            // the request cannot add a version
 }
 
 // decodeCandidate reads the request's body, without parsing the schema in it.

@@ -121,7 +121,7 @@ func parseAvro(ctx context.Context, text string, refs []Source) (*Schema, error)
 		return a.compile(avroPrinter{minimal: true, defaults: newDefaultChecker(true)})
 	})
 	s := &Schema{typ: Avro, avro: a, validate: r.validate}
-	s.printMeaning = func() (string, error) { return a.print(avroPrinter{sorted: true, fractions: true}) }
+	s.printMeaning = func(Form) (string, error) { return a.print(avroPrinter{sorted: true, fractions: true}) }
 	if s.text, err = a.print(avroPrinter{omitImported: true}); err != nil {
 		return nil, err
 	}

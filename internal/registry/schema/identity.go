@@ -17,17 +17,36 @@ type Identity struct {
 	Meaning [sha256.Size]byte
 }
 
-// Identities returns the identity of Text and that of Normalized. Their meanings differ only if normalization changes
-// the index of a Protobuf message. It fails if the schema is too large with its references written out.
-func (s *Schema) Identities() (plain, normalized Identity, _ error) {
-	meaning, err := s.printMeaning()
+// A Form is a way to store a schema. The forms differ in meaning only for some Protobuf schemas.
+type Form int
+
+// The forms.
+const (
+	// Canonical is the form of Text.
+	Canonical Form = iota
+	// Normal is the form of Normalized, in which map entries have no message indexes.
+	Normal
+	// ConfluentNormal is like Normal, but sorts all values of an enum, even if that changes its default.
+	ConfluentNormal
+)
+
+// Identity returns the identity that the schema has once it is stored in a form. It fails if the schema is too large
+// with its references written out.
+func (s *Schema) Identity(form Form) (Identity, error) {
+	meaning, err := s.printMeaning(form)
 	if err != nil {
-		return plain, normalized, err
+		return Identity{}, err
 	}
-	plain = Identity{Text: sha256.Sum256([]byte(s.text)), Meaning: sha256.Sum256([]byte(meaning + s.shiftedIndexes))}
-	normalized = Identity{Text: sha256.Sum256([]byte(s.normalized)), Meaning: sha256.Sum256([]byte(meaning))}
-	return plain, normalized, nil
+	text := s.normalized
+	if form == Canonical {
+		text = s.text
+		meaning += s.shiftedIndexes
+	}
+	return Identity{Text: sha256.Sum256([]byte(text)), Meaning: sha256.Sum256([]byte(meaning))}, nil
 }
+
+// IsRenumbered reports whether normalization changes the index of a Protobuf message.
+func (s *Schema) IsRenumbered() bool { return s.shiftedIndexes != "" }
 
 // byValue prints the same text for equal JSON values. The result is not JSON.
 var byValue = jsonStyle{sorted: true, number: formatFraction}

@@ -123,7 +123,7 @@ func parseJSON(ctx context.Context, text string, refs []Source) (*Schema, error)
 		typ: JSON, text: jsonStyle{}.format(document), normalized: jsonStyle{sorted: true}.format(document),
 		json:         &jsonSchema{root: root, validator: &jsonValidator{document: document, references: l.references}},
 		validate:     func() error { return invalid },
-		printMeaning: func() (string, error) { return byValue.format(document), nil },
+		printMeaning: func(Form) (string, error) { return byValue.format(document), nil },
 	}, nil
 }
 

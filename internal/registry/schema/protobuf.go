@@ -117,8 +117,9 @@ func parseProtobuf(ctx context.Context, text string, refs []Source) (s *Schema, 
 	if s.normalized, err = printProto(resolved, protoPrinter{source: parsed, mapFields: true, normalize: true}); err != nil {
 		return nil, err
 	}
-	s.printMeaning = func() (string, error) {
-		return printProto(resolved, protoPrinter{source: parsed, mapFields: true, normalize: true, meaning: true})
+	s.printMeaning = func(form Form) (string, error) {
+		p := protoPrinter{source: parsed, mapFields: true, normalize: true, meaning: true, sortAllValues: form == ConfluentNormal}
+		return printProto(resolved, p)
 	}
 	s.shiftedIndexes = listShiftedIndexes(resolved)
 	files := new(protoregistry.Files)

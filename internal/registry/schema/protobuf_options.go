@@ -164,7 +164,8 @@ func (p *protoPrinter) sortOptions(options []protoOption) []protoOption {
 func flattenOptions(flat []protoOption, prefix string, options []protoOption) []protoOption {
 	values := make(map[string][]any)
 	for _, o := range options {
-		values[o.name] = append(values[o.name], elementsOf(o.value)...)
+		name := strings.ReplaceAll(o.name, "(.", "(") // Java drops the dot.
+		values[name] = append(values[name], elementsOf(o.value)...)
 	}
 	for _, name := range sortedKeys(values) {
 		path := prefix + name
@@ -265,9 +266,9 @@ func (p *protoPrinter) readValue(f protoreflect.FieldDescriptor, v protoreflect.
 	case []byte:
 		return quoteProto(string(value))
 	case float32:
-		return formatProtoFloat(float64(value), 32)
+		return p.formatFloat(float64(value), 32)
 	case float64:
-		return formatProtoFloat(value, 64)
+		return p.formatFloat(value, 64)
 	}
 	return v.String()
 }
@@ -289,20 +290,21 @@ func (p *protoPrinter) readLiteral(node ast.ValueNode) any {
 	case string:
 		return quoteProto(value)
 	case float64:
-		if p.meaning && value != 0 && value == math.Trunc(value) && math.Abs(value) < math.MaxUint64 {
-			return strconv.FormatFloat(value, 'f', -1, 64) // like the equal integer
-		}
-		return formatProtoFloat(value, 64)
+		return p.formatFloat(value, 64)
 	default:
 		return fmt.Sprint(value)
 	}
 }
 
-func formatProtoFloat(f float64, bits int) string {
-	if f == 0 && math.Signbit(f) {
+func (p *protoPrinter) formatFloat(f float64, bits int) string {
+	switch {
+	case f == 0 && math.Signbit(f):
 		return "-0.0" // -0 is an integer
+	case p.meaning && f == math.Trunc(f) && math.Abs(f) < math.MaxUint64:
+		return strconv.FormatFloat(f, 'f', -1, bits) // like the equal integer
 	}
-	return strings.ToLower(strings.TrimPrefix(strconv.FormatFloat(f, 'g', -1, bits), "+"))
+	text := strings.ToLower(strconv.FormatFloat(f, 'g', -1, bits))
+	return strings.Replace(text, "+", "", 1) // which Java's parser rejects, also in an exponent
 }
 
 func quoteProto(s string) string {

@@ -24,6 +24,8 @@ type protoPrinter struct {
 	mapFields bool          // print map<K, V> instead of an entry message
 	normalize bool          // sort imports, options, fields, values and ranges
 	meaning   bool          // also sort enums and services, and spell undefined options in one way; the result is only for comparing
+	// sortAllValues includes the first value of an enum, and sorts aliases by name.
+	sortAllValues bool
 
 	file   *descriptorpb.FileDescriptorProto
 	out    []byte
@@ -339,6 +341,9 @@ func (p *protoPrinter) printField(s protoScope, f *fieldProto) {
 // omitted, because only some generators put it into descriptors.
 func (p *protoPrinter) readFieldOptions(f *fieldProto) []protoOption {
 	options := p.readOptions(f.Options)
+	if p.meaning && f.GetType() == descriptorpb.FieldDescriptorProto_TYPE_BYTES {
+		quoteDefault(options)
+	}
 	if f.DefaultValue != nil {
 		value := f.GetDefaultValue()
 		switch f.GetType() {
@@ -352,7 +357,7 @@ func (p *protoPrinter) readFieldOptions(f *fieldProto) []protoOption {
 			value = quoteProto(raw)
 		case descriptorpb.FieldDescriptorProto_TYPE_FLOAT, descriptorpb.FieldDescriptorProto_TYPE_DOUBLE:
 			if number, err := strconv.ParseFloat(value, 64); err == nil {
-				value = formatProtoFloat(number, 64)
+				value = p.formatFloat(number, 64)
 			}
 		}
 		options = append(options, protoOption{"default", value})
@@ -362,6 +367,15 @@ func (p *protoPrinter) readFieldOptions(f *fieldProto) []protoOption {
 	}
 	defaultName := quoteProto(camelCase(f.GetName()))
 	return p.sortOptions(slices.DeleteFunc(options, func(o protoOption) bool { return o.name == "json_name" && o.value == defaultName }))
+}
+
+// quoteDefault restores the quotes that Java omits around the default of a bytes field.
+func quoteDefault(options []protoOption) {
+	for i, o := range options {
+		if text, ok := o.value.(string); ok && o.name == "default" && !strings.HasPrefix(text, `"`) {
+			options[i].value = quoteProto(text)
+		}
+	}
 }
 
 func typeName(f *fieldProto) string {
@@ -380,7 +394,11 @@ func (p *protoPrinter) printEnum(e *descriptorpb.EnumDescriptorProto) {
 		p.printReservedNames(e.ReservedName)
 		p.printOptions(e.Options)
 		first := min(1, len(e.Value)) // It is the default, so it stays in place.
-		rest := sortedIf(p.normalize, e.Value[first:], (*descriptorpb.EnumValueDescriptorProto).GetNumber)
+		if p.sortAllValues {
+			first = 0
+		}
+		rest := sortedIf(p.sortAllValues, e.Value[first:], (*descriptorpb.EnumValueDescriptorProto).GetName)
+		rest = sortedIf(p.normalize, rest, (*descriptorpb.EnumValueDescriptorProto).GetNumber)
 		for _, v := range slices.Concat(e.Value[:first], rest) {
 			p.startf("%s = %d", v.GetName(), v.GetNumber())
 			p.printInlineOptions(p.readOptions(v.Options))

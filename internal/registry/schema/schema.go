@@ -44,7 +44,7 @@ type Schema struct {
 	text, normalized string
 	validate         func() error
 	// printMeaning returns the same text for all spellings of the normalized schema.
-	printMeaning func() (string, error)
+	printMeaning func(Form) (string, error)
 	// shiftedIndexes lists the Protobuf messages whose index in text differs from that in normalized.
 	shiftedIndexes string
 

@@ -25,11 +25,11 @@ func mustParseNew(t testing.TB, typ Type, text string, refs ...Source) *Schema {
 			t.Fatalf("parsing changes\n%.4000s\nto\n%.4000s", c[1], c[0])
 		}
 	}
-	wantStored, wantNormalized, err := s.Identities()
-	gotStored, _, _ := stored.Identities()
-	gotNormalized, _, _ := normalized.Identities()
-	if err == nil && (gotStored != wantStored || gotNormalized != wantNormalized) {
-		t.Fatalf("storing changes the identity of %.4000s", text)
+	for form, reparsed := range map[Form]*Schema{Canonical: stored, Normal: normalized} {
+		want, _ := s.Identity(form)
+		if got, _ := reparsed.Identity(Canonical); got != want {
+			t.Fatalf("storing in form %d changes the identity of %.4000s", form, text)
+		}
 	}
 	return s
 }
