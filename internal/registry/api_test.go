@@ -104,6 +104,31 @@ var (
 	orderV2 = body(avroRecord(idField, optionalField))
 )
 
+func TestContentNegotiation(t *testing.T) {
+	const v1, unversioned, plain = "application/vnd.schemaregistry.v1+json", "application/vnd.schemaregistry+json", "application/json"
+	e := startRegistry(t)
+	for want, headers := range map[string][]string{
+		v1:          {"", "*/*", "text/html", plain + ", " + v1, plain + ", */*", plain + ";q=0.5, application/*", plain + ";q=NaN"},
+		unversioned: {unversioned, plain + "," + unversioned},
+		plain:       {plain, "Application/JSON; charset=utf-8", v1 + "; q=0.9, " + plain, "*/*;q=.2, " + plain, "text/html\n" + plain},
+	} {
+		for _, accept := range headers {
+			for _, path := range []string{"/config", "/subjects/missing/versions"} {
+				req, _ := http.NewRequest(http.MethodGet, e.url+path, nil)
+				req.Header["Accept"] = strings.Split(accept, "\n")
+				resp, err := e.client.Do(req)
+				if err != nil {
+					t.Fatal(err)
+				}
+				resp.Body.Close()
+				if got := resp.Header.Get("Content-Type"); got != want {
+					t.Errorf("%s with Accept %q has the type %s, want %s", path, accept, got, want)
+				}
+			}
+		}
+	}
+}
+
 func TestRegisterAndRead(t *testing.T) {
 	e := startRegistry(t)
 	e.expect("GET /subjects", "", "[]")

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -59,11 +60,37 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if resp.Status == http.StatusUnauthorized {
 		w.Header().Set("Www-Authenticate", `Basic realm="jocko"`)
 	}
-	w.Header().Set("Content-Type", "application/vnd.schemaregistry.v1+json")
+	w.Header().Set("Content-Type", negotiateContentType(r.Header.Values("Accept")))
+	w.Header().Set("Vary", "Accept")
 	w.Header().Set("Content-Length", strconv.Itoa(len(resp.Body)))
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.WriteHeader(int(resp.Status))
 	_, _ = w.Write(resp.Body) // fails only if the client has disconnected
+}
+
+// contentTypes are names for the same JSON, in the order in which Confluent's registry prefers them.
+var contentTypes = [...]string{"application/vnd.schemaregistry.v1+json", "application/vnd.schemaregistry+json", "application/json"}
+
+// negotiateContentType returns the first of the contentTypes with the highest weight in the Accept headers. If they name
+// none, it disregards them, as RFC 9110 allows.
+func negotiateContentType(accept []string) string {
+	var weights [len(contentTypes)]float64
+	for element := range strings.SplitSeq(strings.ToLower(strings.Join(accept, ",")), ",") {
+		name, parameters, _ := strings.Cut(element, ";")
+		name = strings.TrimSpace(name)
+		weight := 1.0
+		for parameter := range strings.SplitSeq(parameters, ";") {
+			if q, ok := strings.CutPrefix(strings.TrimSpace(parameter), "q="); ok {
+				weight, _ = strconv.ParseFloat(q, 64) // an invalid weight is 0
+			}
+		}
+		for i, t := range contentTypes {
+			if weight > weights[i] && (name == t || name == "application/*" || name == "*/*") {
+				weights[i] = weight
+			}
+		}
+	}
+	return contentTypes[slices.Index(weights[:], slices.Max(weights[:]))]
 }
 
 func (h *handler) serve(w http.ResponseWriter, r *http.Request) (*protocol.CallSchemaRegistryResponse, error) {
