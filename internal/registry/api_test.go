@@ -129,6 +129,30 @@ func TestContentNegotiation(t *testing.T) {
 	}
 }
 
+func TestResponseDetails(t *testing.T) {
+	e := startRegistry(t)
+	e.expect("GET /v1/metadata/version", "", `"version":"1.`, `"commitId"`)
+	e.expect("GET /v1/metadata/deployment", "", `{"attributes":[]}`)
+	e.expect("POST /", "{}", "{}")
+	e.expectError("POST /compatibility/subjects/a/versions/1", orderV1, 40402)
+
+	e.expect("POST "+moneyPath+"/versions", body(moneySchema))
+	for _, subject := range []string{"a", "b", "c"} {
+		e.expect("POST /subjects/"+subject+"/versions", body(avroRecord(moneyField), refersToMoney))
+	}
+	e.expect("DELETE /subjects/a", "")
+	e.expect("GET /schemas/ids/2?subject=a", "", `"subject":"a","version":1,"deleted":true`)
+	e.expect("GET /schemas/ids/2?subject=c", "", `"subject":"c","version":1,"deleted":false`)
+	e.expect("GET /schemas/ids/2?subject=other", "", `"subject":"b"`)
+	e.expect("DELETE /subjects/b", "")
+	e.expect("DELETE /subjects/c", "")
+	e.expect("GET "+moneyPath+"/versions/1/referencedby?deleted=true", "", "[2]")
+
+	e.expect("PUT /config", `{"compatibility":"FULL"}`)
+	e.expect("PUT /config/a", `{"normalize":true}`)
+	e.expect("GET /config/a", "", `{"compatibilityLevel":"FULL","normalize":true}`)
+}
+
 func TestRegisterAndRead(t *testing.T) {
 	e := startRegistry(t)
 	e.expect("GET /subjects", "", "[]")
@@ -202,7 +226,7 @@ func TestCompatibilityLevels(t *testing.T) {
 			if want[i] {
 				e.expect("POST /subjects/"+subject+"/versions", candidate, `"version":3`)
 			} else {
-				e.expectError("POST /subjects/"+subject+"/versions", candidate, 409, level)
+				e.expectError("POST /subjects/"+subject+"/versions", candidate, 40901, level)
 			}
 		}
 	}
@@ -210,7 +234,7 @@ func TestCompatibilityLevels(t *testing.T) {
 	e.expect("POST /compatibility/subjects/BACKWARD2/versions/1", candidates[3], `"is_compatible":true`)
 	e.expect("POST /compatibility/subjects/new/versions/latest", orderV1, `"is_compatible":true`)
 	e.expectError("POST /compatibility/subjects/BACKWARD2/versions/7", orderV1, 40402)
-	e.expectError("POST /subjects/FULL1/versions", body(`{}`, `"schemaType":"JSON"`), 409, "type JSON")
+	e.expectError("POST /subjects/FULL1/versions", body(`{}`, `"schemaType":"JSON"`), 40901, "type JSON")
 }
 
 func TestConfig(t *testing.T) {
@@ -294,7 +318,7 @@ func TestOwnReferenceWins(t *testing.T) {
 		}
 		register := fmt.Sprintf("POST /subjects/orders%d/versions", i)
 		e.expect(register, order(1))
-		e.expectError(register, order(2), 409, "cents")
+		e.expectError(register, order(2), 40901, "cents")
 	}
 }
 

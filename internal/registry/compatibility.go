@@ -97,6 +97,9 @@ func (c *call) testCompatibility() (any, error) {
 		if c.version == 0 || c.version == latest && len(live) == 0 {
 			return l.selectVersions(live), nil
 		}
+		if len(live) == 0 {
+			return nil, newVersionNotFound(c.version)
+		}
 		v, err := s.lookUp(c.subject, c.version, liveOnly)
 		return []*version{v}, err
 	})

@@ -74,7 +74,8 @@ func (c *call) getConfig() (any, error) {
 		case !isSet:
 			return nil, configNotFound.errorf("Subject '%s' does not have subject-level compatibility configured", c.subject)
 		}
-		return own, nil
+		// Clients expect a level in every config.
+		return config{levelSetting: s.effectiveConfig(c.subject)[levelSetting]}.merge(own), nil
 	})
 }
 

@@ -26,7 +26,7 @@ const (
 	configNotFound        errorCode = 40408
 	modeNotFound          errorCode = 40409
 	methodNotAllowed      errorCode = 405
-	incompatibleSchema    errorCode = 409
+	incompatibleSchema    errorCode = 40901
 	requestTooLarge       errorCode = 413
 	invalidSchema         errorCode = 42201
 	invalidVersion        errorCode = 42202
@@ -67,6 +67,10 @@ func (e *apiError) response() *protocol.CallSchemaRegistryResponse {
 
 func newSubjectNotFound(subject string) error {
 	return subjectNotFound.errorf("Subject '%s' not found.", subject)
+}
+
+func newVersionNotFound(number int32) error {
+	return versionNotFound.errorf("Version %d not found.", number)
 }
 
 func newUnknownReference(r schema.Reference) error {

@@ -90,16 +90,29 @@ func (s *state) hasLiveVersions(subject string) bool {
 	return false
 }
 
-// deleteMode returns the mode that was set.
+// deleteMode returns the mode that was set. With the parameter recursive, deleting the global mode also deletes those of
+// the subjects, and fails unless the client may change them all.
 func (c *call) deleteMode() (any, error) {
+	recursive := c.subject == "" && c.flag("recursive")
 	previous, err := update(c, func(s *state) (modeValue, []coordinator.Record, error) {
 		if s.modes[c.subject] == "" && c.subject != "" {
 			return modeValue{}, nil, newSubjectNotFound(c.subject)
 		}
-		return modeValue{Mode: cmp.Or(s.modes[c.subject], readWrite)}, s.tombstones(recordKey{Type: modeKey, Subject: c.subject}), nil
+		records := s.tombstones(recordKey{Type: modeKey, Subject: c.subject})
+		for subject := range s.modes {
+			if !recursive || subject == "" {
+				continue
+			}
+			if c.authorize(auth.AlterConfigs, subject) != nil { // its error would reveal the subject
+				return modeValue{}, nil, forbidden.errorf("%s needs %v on the topic of every subject that has a mode.",
+					c.request.Principal, auth.AlterConfigs)
+			}
+			records = append(records, s.tombstones(recordKey{Type: modeKey, Subject: subject})...)
+		}
+		return modeValue{Mode: cmp.Or(s.modes[c.subject], readWrite)}, records, nil
 	})
 	if err == nil {
-		c.logChange("schema mode deleted")
+		c.logChange("schema mode deleted", "recursive", recursive)
 	}
 	return previous, err
 }

@@ -10,11 +10,35 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth"
 )
 
-// A schemaResponse describes a schema without naming a version.
+// A schemaResponse describes a schema.
 type schemaResponse struct {
+	*schemaUse
 	GUID string `json:"guid"`
 	definition
 	MaxID int32 `json:"maxId,omitempty"`
+}
+
+// A schemaUse names a version that has a schema.
+type schemaUse struct {
+	Subject string `json:"subject"`
+	Version int32  `json:"version"`
+	Deleted bool   `json:"deleted"`
+}
+
+// findUse returns one of the versions that the client may describe, or nil. It prefers the query's subject, and then a
+// version that is not deleted.
+func (c *call) findUse(versions []*version) *schemaUse {
+	requested, _ := trimContext(c.query.Get("subject")) // parseTarget has checked it
+	for _, subject := range []string{requested, ""} {
+		for _, deleted := range []bool{false, true} {
+			for _, v := range versions {
+				if v.deleted == deleted && (subject == "" || v.subject == subject) && c.mayDescribe(v.subject) {
+					return &schemaUse{v.subject, v.number, v.deleted}
+				}
+			}
+		}
+	}
+	return nil
 }
 
 // selectByID returns the versions that have the ID in the path, if the client may read one of them.
@@ -55,7 +79,7 @@ func (c *call) describeSchema(selectVersions func(*state) ([]*version, error)) (
 			return resp, err
 		}
 		e := versions[len(versions)-1].entry
-		resp = schemaResponse{GUID: e.guid.String(), definition: *e.definition()}
+		resp = schemaResponse{schemaUse: c.findUse(versions), GUID: e.guid.String(), definition: *e.definition()}
 		if c.flag("fetchMaxId") {
 			resp.MaxID = s.highestID
 		}
@@ -69,7 +93,11 @@ func (c *call) describeSchema(selectVersions func(*state) ([]*version, error)) (
 
 func (c *call) getSchema() (any, error) { return c.describeSchema(c.selectByID) }
 
-func (c *call) getSchemaByGUID() (any, error) { return c.describeSchema(c.selectByGUID) }
+func (c *call) getSchemaByGUID() (any, error) {
+	resp, err := c.describeSchema(c.selectByGUID)
+	resp.schemaUse = nil // as in Confluent's registry
+	return resp, err
+}
 
 func (c *call) getSchemaText() (any, error) {
 	resp, err := c.describeSchema(c.selectByID)
@@ -237,7 +265,7 @@ func (c *call) listReferrers() (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		return liveOnly.filter(s.referrers[v.key()]), nil
+		return c.visibility().filter(s.referrers[v.key()]), nil
 	})
 	return paginate(c, distinctIDs(referrers)), err
 }
@@ -272,6 +300,11 @@ func hasProperties(v *version, keys, values []string) bool {
 		}
 	}
 	return true
+}
+
+func (c *call) describeBuild() (any, error) {
+	build := c.registry.opt.Build
+	return map[string]string{"version": build.Version, "commitId": build.Commit}, nil
 }
 
 func (c *call) describeCluster() (any, error) {

@@ -53,6 +53,7 @@ type Options struct {
 	// Enabled is whether this broker accepts requests. Otherwise it does nothing until it leads _schemas and another
 	// broker forwards one.
 	Enabled bool
+	Build   metrics.Build
 	Store   *metadata.Store
 	Config  func(*metadata.Image) *brokerconfig.Broker
 	Nodes   rpc.Caller

@@ -70,8 +70,11 @@ var routes = []route{
 	{"DELETE /mode/{subject}", auth.AlterConfigs, (*call).deleteMode},
 
 	{"GET /", noOperation, constant(struct{}{})},
+	{"POST /", noOperation, constant(struct{}{})},
 	{"GET /contexts", noOperation, constant([]string{"."})},
 	{"GET /v1/metadata/id", noOperation, (*call).describeCluster},
+	{"GET /v1/metadata/version", noOperation, (*call).describeBuild},
+	{"GET /v1/metadata/deployment", noOperation, constant(map[string][]string{"attributes": {}})},
 	// Confluent's serializers request a topic's associations, and use the subject of its name if there are none.
 	{"GET /associations/resources/{id}/{id}", noOperation, constant([]string{})},
 }

@@ -60,6 +60,34 @@ func tunnel(t *testing.T, cl *kgo.Client) *sr.Client {
 	return registry
 }
 
+func TestGlobalRoutesObeyACLsOfSubjects(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := jockotest.Start(t, jockotest.SchemaRegistry(), jockotest.TLS(), jockotest.Authorizer("User:admin"),
+			jockotest.User("admin", "pw"), jockotest.User("operator", "pw"))
+		adm := kadm.NewClient(newKafkaClient(t, b, loginAs(b, "admin")...))
+		allow(t, adm, "operator", "orders", kadm.OpRead)
+		onCluster := kadm.NewACLs().Allow("User:operator").Clusters().Operations(kadm.OpAlterConfigs).ResourcePatternType(kadm.ACLPatternLiteral)
+		if _, err := adm.CreateACLs(t.Context(), onCluster); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		admin := newTLSEndpoint(t, b, b.TLSConfig()).as("admin", "pw")
+		operator := admin.as("operator", "pw")
+		admin.expect("POST "+moneyPath+"/versions", body(moneySchema))
+		admin.expect("POST /subjects/hidden/versions", body(avroRecord(moneyField), refersToMoney))
+		admin.expect("POST /subjects/orders-value/versions", body(avroRecord(moneyField), refersToMoney))
+		operator.expect("GET /schemas/ids/2?subject=hidden", "", `{"subject":"orders-value"`)
+		operator.expect("GET /schemas/ids/1", "", `{"guid"`)
+
+		admin.expect("PUT /mode/hidden", `{"mode":"READONLY"}`)
+		operator.expect("DELETE /mode", "")
+		operator.expectError("DELETE /mode?recursive=true", "", 40301, "every subject")
+		admin.expect("GET /mode/hidden", "", "READONLY")
+		admin.expect("DELETE /mode?recursive=true", "")
+		admin.expectError("GET /mode/hidden", "", 40409)
+	})
+}
+
 func TestACLs(t *testing.T) {
 	auditFile := filepath.Join(t.TempDir(), "audit.log")
 	synctest.Test(t, func(t *testing.T) {

@@ -342,7 +342,7 @@ func (s *state) lookUp(subject string, number int32, w visibility) (*version, er
 			return v, nil
 		}
 	}
-	return nil, versionNotFound.errorf("Version %d not found.", number)
+	return nil, newVersionNotFound(number)
 }
 
 // resolve returns the texts that references stand for. It fails with invalidSchema.
