@@ -3,6 +3,8 @@ package registry
 import (
 	"bytes"
 	"cmp"
+	"encoding/base64"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -107,14 +109,17 @@ func decodeSchemaValue(text []byte) (v schemaValue, _ error) {
 			v.ID = int32(member.Int())
 		case "guid":
 			v.GUID = member.Str
+		case "md5": // Confluent's registry stores the GUID if it encrypts metadata
+			sum, _ := base64.StdEncoding.DecodeString(member.Str) // an invalid GUID is computed again
+			v.GUID = hex.EncodeToString(sum)
 		case "schemaType":
 			v.Type = unique.Make(cmp.Or(schema.Type(member.Str), schema.Avro)).Value()
 		case "references":
 			err = json.Unmarshal([]byte(member.Raw), &v.References)
 		case "metadata":
-			v.Metadata = omitEmpty([]byte(member.Raw))
+			v.Metadata = []byte(member.Raw)
 		case "ruleSet":
-			v.RuleSet = omitEmpty([]byte(member.Raw))
+			v.RuleSet = []byte(member.Raw)
 		case "schema":
 			v.Text = member.Str
 		case "deleted":

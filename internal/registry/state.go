@@ -150,11 +150,20 @@ func (s *state) applySchema(key recordKey, text []byte) error {
 
 // entryOf returns the entry for a record, which is an existing one if possible.
 func (s *state) entryOf(value *schemaValue) *entry {
-	g, ok := parseGUID(value.GUID)
-	if !ok {
-		g = value.computeGUID()
+	former := value.computeFormerGUID()
+	g, isStored := parseGUID(value.GUID)
+	if !isStored {
+		g = former
+	}
+	if g == former && len(value.Metadata)+len(value.RuleSet) > 0 {
+		g = value.computeGUID() // even empty metadata changes it, so that is dropped only afterwards
+	}
+	value.RuleSet = omitEmpty(value.RuleSet)
+	if metadata, err := canonicalizeMetadata(value.Metadata); err == nil { // Java escapes other characters
+		value.Metadata = metadata
 	}
 	e := newEntry(value.ID, g, &value.definition)
+	e.formerGUID = former
 	if existing := s.entry(value.ID); existing != nil && existing.hasSameDefinition(e) {
 		return existing
 	}
@@ -247,6 +256,9 @@ func (s *state) put(v *version) {
 	}
 	s.byID[v.id] = append(s.byID[v.id], v)
 	s.guids.add(v.guid, v.id)
+	if v.formerGUID != v.guid {
+		s.guids.add(v.formerGUID, v.id)
+	}
 	for _, r := range v.References {
 		s.referrers[keyOf(r)] = append(s.referrers[keyOf(r)], v)
 	}
@@ -262,8 +274,10 @@ func (s *state) remove(v *version) {
 
 func (s *state) unindex(v *version) {
 	removeFrom(s.byID, v.id, v)
-	if !slices.ContainsFunc(s.byID[v.id], func(other *version) bool { return other.guid == v.guid }) {
-		s.guids.remove(v.guid, v.id)
+	for _, g := range []guid{v.guid, v.formerGUID} {
+		if !slices.ContainsFunc(s.byID[v.id], func(other *version) bool { return other.hasGUID(g) }) {
+			s.guids.remove(g, v.id)
+		}
 	}
 	for _, r := range v.References {
 		removeFrom(s.referrers, keyOf(r), v)
@@ -301,14 +315,17 @@ func (s *state) entry(id int32) *entry {
 	return nil
 }
 
-// findByGUID returns the versions that have a GUID, or nil.
+// findByGUID returns the versions that have a GUID or, if there are none, those that had it, or nil.
 func (s *state) findByGUID(g guid) (found []*version) {
 	for _, id := range s.guids.list(g) {
 		for _, v := range s.byID[id] {
-			if v.guid == g {
+			if v.hasGUID(g) {
 				found = append(found, v)
 			}
 		}
+	}
+	if slices.ContainsFunc(found, func(v *version) bool { return v.guid == g }) {
+		return slices.DeleteFunc(found, func(v *version) bool { return v.guid != g })
 	}
 	return found
 }

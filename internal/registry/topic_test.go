@@ -123,6 +123,49 @@ func TestAnotherRegistrysLog(t *testing.T) {
 	})
 }
 
+// The expected GUIDs are from Confluent's registry 8.2.3.
+func TestGUIDs(t *testing.T) {
+	const (
+		metadata = `"metadata":{"properties":{"a":"b"}}`
+		guid     = "8e0562da-2332-4679-d6fe-700f88a350ad"
+		former   = "d2126eb4-77e0-b5a6-2ba7-46f310488a27"
+		unsorted = `"metadata":{"tags":{"b":["y","x","x"],"a":["z"]},"properties":{"\uFF01":"1","\uD83D\uDE00":"2"},"sensitive":["q","p"]}`
+		ruleSet  = `"ruleSet":{"enableAt":"CLIENT","encodingRules":[{"name":"e","kind":"TRANSFORM","mode":"WRITE"}],` +
+			`"domainRules":[{"name":"d","kind":"TRANSFORM","mode":"WRITE","disabled":false}],` +
+			`"migrationRules":[{"name":"m","doc":"o","kind":"CONDITION","mode":"UPGRADE","type":"CEL","tags":["y","x"],` +
+			`"params":{"q":"1","p":"2"},"expr":"true","onSuccess":"NONE","onFailure":"DLQ","disabled":true}]}`
+	)
+	for name, c := range map[string]struct{ stored, registered, guid, former string }{
+		"metadata":       {metadata, metadata, guid, former},
+		"former GUID":    {metadata + `,"guid":"` + former + `"`, metadata, guid, former},
+		"empty metadata": {`"metadata":{}`, `"metadata":{}`, "cecc02e2-232b-87f1-1b0c-aa0e70dbb74d", "095d71cf-1255-6b9d-5e33-0ad575b3df5d"},
+		"order":          {unsorted, unsorted, "db862910-1c32-6529-4d71-900780aa9b46", ""},
+		"rule set":       {metadata + "," + ruleSet, "", "0d0eb4bd-a532-b606-2709-306ea403b035", ""},
+		"encrypted":      {metadata + `,"md5":"AAECAwQFBgcICQoLDA0ODw=="`, "", "00010203-0405-0607-0809-0a0b0c0d0e0f", former},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				const key = `{"keytype":"SCHEMA","subject":"a","version":1,"magic":1} `
+				b := startOnForeignLog(t, key+body(`"string"`, `"id":7`, c.stored), compactEagerly...)
+				e := newEndpoint(t, b)
+				e.expect("GET /schemas/ids/7", "", c.guid)
+				e.expect("DELETE /subjects/a/versions/1", "") // replaces the record
+				awaitCompaction(e)
+				b.Restart()
+				e = newEndpoint(t, b)
+				e.expect("GET /schemas/guids/"+c.guid, "", c.guid)
+				if c.former != "" {
+					e.expect("GET /schemas/guids/"+c.former+"/ids", "", `"id":7`)
+				}
+				if c.registered != "" {
+					e.expect("POST /subjects/b/versions", body(`"string"`, c.registered), `"id":7`, c.guid)
+				}
+			})
+		})
+	}
+	startRegistry(t).expect("POST /subjects/a/versions", body(`"string"`, metadata), guid)
+}
+
 func TestIDIsNotReusedAfterCompaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := jockotest.Start(t, append(compactEagerly, jockotest.SchemaRegistry())...)
