@@ -47,6 +47,9 @@ func (c *call) selectByID(s *state) ([]*version, error) {
 	if err != nil {
 		return nil, c.newSchemaNotFound()
 	}
+	if s.outOfSequence[int32(id)] && s.byID[int32(id)] == nil {
+		return nil, schemaNotFound.errorf("Schema %d not found. A record with this id in %s was skipped: %s.", id, Topic, outOfSequenceCauses)
+	}
 	return c.checkReadable(s, s.byID[int32(id)])
 }
 

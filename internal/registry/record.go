@@ -90,9 +90,17 @@ func parseObject(text string) (gjson.Result, error) {
 	return object, nil
 }
 
-func decodeKey(text []byte) (recordKey, error) {
+// noSeq is the seq of a key that Redpanda did not write.
+const noSeq = -1
+
+// decodeKey also returns seq, the offset at which Redpanda expected the record.
+func decodeKey(text []byte) (key recordKey, seq int64, _ error) {
 	object, err := parseObject(string(text))
-	return recordKey{Type: object.Get("keytype").Str, Subject: object.Get("subject").Str, Version: int32(object.Get("version").Int())}, err
+	key = recordKey{Type: object.Get("keytype").Str, Subject: object.Get("subject").Str, Version: int32(object.Get("version").Int())}
+	if member := object.Get("seq"); member.Type == gjson.Number {
+		return key, member.Int(), err
+	}
+	return key, noSeq, err
 }
 
 // decodeSchemaValue omits the subject and the version, which the key has. GUID and Text share memory with text, so

@@ -5,7 +5,9 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 	"strings"
 
@@ -33,6 +35,10 @@ type state struct {
 	// spellings has the other encodings of a key that other registries wrote. Each needs its own tombstone.
 	spellings map[recordKey][]string
 	skipped   int // records that could not be applied
+
+	lastSeq int64 // of the last record that Redpanda wrote and that was applied
+	// outOfSequence has the IDs in the records that were skipped because of their seq.
+	outOfSequence map[int32]bool
 }
 
 func newState(shard *coordinator.Shard, logger *slog.Logger) *state {
@@ -41,7 +47,7 @@ func newState(shard *coordinator.Shard, logger *slog.Logger) *state {
 		subjects: make(map[string][]*version), byID: make(map[int32][]*version),
 		guids:     guidIndex{first: make(map[guid]int32), others: make(map[guid][]int32)},
 		referrers: make(map[recordKey][]*version), configs: make(map[string]config), modes: make(map[string]mode),
-		spellings: make(map[recordKey][]string),
+		spellings: make(map[recordKey][]string), lastSeq: noSeq, outOfSequence: make(map[int32]bool),
 	}
 }
 
@@ -73,7 +79,10 @@ func (s *state) recordHighestID() []coordinator.Record {
 // Replay implements coordinator.StateMachine. A record that it cannot apply stays in the log.
 func (s *state) Replay(at coordinator.Position, key, value protocol.Record) {
 	rawValue, _ := value.(coordinator.Raw)
-	err := s.apply(key.(coordinator.Raw), rawValue)
+	if len(rawValue) == 0 { // Karapace deletes a key with an empty value
+		rawValue = nil
+	}
+	err := s.apply(int64(at.Offset), key.(coordinator.Raw), rawValue)
 	if err == nil {
 		return
 	}
@@ -88,8 +97,8 @@ const maxSkippedLogged = 10
 // contextPrefix begins the subjects of a context other than the default one. Each context numbers its schemas separately.
 const contextPrefix = ":."
 
-func (s *state) apply(rawKey, value []byte) error {
-	key, err := decodeKey(rawKey)
+func (s *state) apply(offset int64, rawKey, value []byte) error {
+	key, seq, err := decodeKey(rawKey)
 	if err != nil {
 		return err
 	}
@@ -99,15 +108,22 @@ func (s *state) apply(rawKey, value []byte) error {
 	if strings.HasPrefix(key.Subject, contextPrefix) {
 		return errors.New("contexts are not supported")
 	}
+	if key.Type == schemaKey || key.Type == configKey || key.Type == modeKey {
+		s.trackSpelling(key, rawKey, value)
+	}
+	if seq != noSeq && value != nil { // a tombstone repeats the key, and thus the seq, of the record that it deletes
+		if s.isOutOfSequence(seq, offset) {
+			s.reserveID(value)
+			return fmt.Errorf("its seq is %d: %s", seq, outOfSequenceCauses)
+		}
+		s.lastSeq = seq
+	}
 	switch key.Type {
 	case schemaKey:
-		s.trackSpelling(key, rawKey, value)
 		return s.applySchema(key, value)
 	case configKey:
-		s.trackSpelling(key, rawKey, value)
 		return s.applyConfig(key.Subject, value)
 	case modeKey:
-		s.trackSpelling(key, rawKey, value)
 		return s.applyMode(key.Subject, value)
 	case deleteSubjectKey:
 		return s.applyDeleteSubject(key.Subject, value)
@@ -117,6 +133,23 @@ func (s *state) apply(rawKey, value []byte) error {
 		return s.applyNoop(key, value)
 	}
 	return nil
+}
+
+const outOfSequenceCauses = "either Redpanda discarded the record after concurrent writes, or the topic was copied without its offsets"
+
+// isOutOfSequence reports whether a record lost a race between Redpanda's nodes. Redpanda requires that seq is the offset,
+// which would discard most of a copy that has closed the gaps of compaction. A record that lost has a higher offset than
+// its seq or, in such a copy, a seq that does not increase.
+func (s *state) isOutOfSequence(seq, offset int64) bool {
+	return seq < offset || seq <= s.lastSeq
+}
+
+// reserveID keeps the ID in a skipped record from being assigned. If a copy has moved the record, that ID is in use.
+func (s *state) reserveID(text []byte) {
+	if value, err := decodeSchemaValue(text); err == nil && value.ID > 0 {
+		s.highestID = max(s.highestID, value.ID)
+		s.outOfSequence[value.ID] = true
+	}
 }
 
 func (s *state) trackSpelling(key recordKey, rawKey, value []byte) {
@@ -174,7 +207,7 @@ func (s *state) applyDeleteSubject(subject string, text []byte) error {
 	if text == nil {
 		return nil
 	}
-	var value deleteSubjectValue
+	value := deleteSubjectValue{Version: math.MaxInt32} // Redpanda omits it
 	if err := json.Unmarshal(text, &value); err != nil {
 		return err
 	}

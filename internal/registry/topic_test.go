@@ -123,6 +123,69 @@ func TestAnotherRegistrysLog(t *testing.T) {
 	})
 }
 
+// Karapace's tombstones have an empty value instead of none.
+func TestKarapacesLog(t *testing.T) {
+	const schemaKey = `{"keytype":"SCHEMA","subject":"a","version":1,"magic":1} `
+	const configKey = `{"keytype":"CONFIG","subject":"a","magic":0} `
+	e := newEndpoint(t, startOnForeignLog(t, strings.Join([]string{
+		schemaKey + body(`"int"`, `"id":1`), configKey + `{"compatibilityLevel":"NONE"}`, schemaKey, configKey, `{"keytype":"NOOP"}`,
+	}, "\n")))
+	e.expect("GET /subjects?deleted=true", "", "[]")
+	e.expectError("GET /config/a", "", 40408)
+}
+
+// redpandaLog begins at offset 3. The records of node 1 lost a race. The one with seq 10 lost it to a tombstone.
+const redpandaLog = `{"keytype":"SCHEMA","subject":"a","version":1,"magic":1,"seq":3,"node":0} {"id":1,"schema":"\"int\""}
+{"keytype":"SCHEMA","subject":"a","version":1,"magic":1,"seq":3,"node":1} {"id":1,"schema":"\"null\""}
+{"keytype":"SCHEMA","subject":"b","version":1,"magic":1,"seq":5,"node":0} {"id":2,"schema":"\"long\""}
+{"keytype":"DELETE_SUBJECT","subject":"b","magic":0,"seq":6,"node":0} {"subject":"b"}
+{"keytype":"DELETE_SUBJECT","subject":"a","magic":0,"seq":5,"node":1} {"subject":"a"}
+{"keytype":"MODE","subject":null,"magic":0,"seq":6,"node":1} {"mode":"READONLY"}
+{"keytype":"CONFIG","subject":"b","magic":0,"seq":9,"node":0} {"compatibilityLevel":"NONE"}
+{"keytype":"CONFIG","subject":"b","magic":0,"seq":9,"node":0}
+{"keytype":"CONFIG","subject":"c","magic":0,"seq":10,"node":1} {"compatibilityLevel":"NONE"}
+{"keytype":"SCHEMA","subject":"b","version":2,"magic":1,"seq":12,"node":0} {"id":3,"schema":"\"bytes\""}
+{"keytype":"CONFIG","subject":null,"magic":0,"seq":13,"node":0} {"compatibilityLevel":"FULL"}`
+
+func startOnRedpandaLog(t *testing.T, firstOffset int) *jockotest.Broker {
+	return startOnForeignLog(t, strings.Repeat(`{"keytype":"NOOP"}`+"\n", firstOffset)+redpandaLog, compactEagerly...)
+}
+
+func TestRedpandasLog(t *testing.T) {
+	for firstOffset := range 4 { // below 3, it is a copy that has closed a gap
+		t.Run(fmt.Sprint(firstOffset), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := startOnRedpandaLog(t, firstOffset)
+				e := newEndpoint(t, b)
+				e.expect("GET /schemas/ids/1/schema", "", "int")
+				e.expect("GET /config", "", "FULL")
+				e.expect("DELETE /config", "")
+				e.expect("DELETE /subjects/a", "", "[1]")
+				e.expect("DELETE /subjects/a?permanent=true", "")
+				check := func(e endpoint) {
+					e.expect("GET /subjects?deleted=true", "", `["b"]`)
+					e.expect("GET /subjects/b/versions?deleted=true&deletedAsNegative=true", "", "[-1,2]")
+					e.expect("GET /config/b?defaultToGlobal=true", "", "BACKWARD")
+					e.expect("GET /mode", "", "READWRITE")
+					if firstOffset == 3 {
+						e.expectError("GET /config/c", "", 40408)
+					}
+				}
+				check(e)
+				awaitCompaction(e)
+				b.Restart()
+				check(newEndpoint(t, b))
+			})
+		})
+	}
+}
+
+func TestRedpandasLogAtHigherOffsets(t *testing.T) {
+	e := newEndpoint(t, startOnRedpandaLog(t, 4))
+	e.expectError("GET /schemas/ids/3", "", 40403, "copied without its offsets")
+	e.expect("POST /subjects/new/versions", orderV1, `"id":4`)
+}
+
 // The expected GUIDs are from Confluent's registry 8.2.3.
 func TestGUIDs(t *testing.T) {
 	const (
