@@ -364,6 +364,7 @@ func TestMetadata(t *testing.T) {
 	e.expect("POST /subjects/orders/versions", orderV2, `"id":3`)
 	e.expect("GET /subjects/orders/metadata?key=owner&value=sales", "", `"id":3`)
 	e.expectError("GET /subjects/orders/metadata?key=owner&value=legal", "", 40403)
+	e.expect("POST /subjects/blank/versions", body(`"int"`, `"metadata":{"properties":{"owner":""}}`), `"owner":""`)
 }
 
 func TestBadRequestsChangeNothing(t *testing.T) {

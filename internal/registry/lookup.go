@@ -65,7 +65,7 @@ func (n *candidate) rankByAttachments(versions []*version) []*version {
 	for _, v := range slices.Backward(versions) {
 		switch {
 		case n.Type != v.Type:
-		case n.Metadata != nil && !isSameMetadata(n.Metadata, v.Metadata):
+		case n.Metadata != nil && !bytes.Equal(n.Metadata, v.Metadata):
 		case len(references) > 0 && !slices.Equal(references, sortReferences(v.References)):
 		case slices.Equal(n.References, v.References) && (n.Metadata == nil) == (v.Metadata == nil) && v.RuleSet == nil:
 			exact = append(exact, v)
@@ -74,12 +74,6 @@ func (n *candidate) rankByAttachments(versions []*version) []*version {
 		}
 	}
 	return append(exact, others...)
-}
-
-// isSameMetadata compares canonical metadata with stored metadata, which another registry may have spelled differently.
-func isSameMetadata(canonical, stored []byte) bool {
-	stored, _ = canonicalizeMetadata(stored) // nil if it is invalid
-	return bytes.Equal(canonical, stored)
 }
 
 func sortReferences(references []schema.Reference) []schema.Reference {

@@ -131,17 +131,22 @@ func (c *call) decodeCandidate() (*candidate, error) {
 
 // canonicalizeMetadata returns the same bytes for equal metadata, and nil for none.
 func canonicalizeMetadata(text json.RawMessage) (json.RawMessage, error) {
-	if isEmpty(text) {
+	if len(text) == 0 {
 		return nil, nil
 	}
 	var m schemaMetadata
 	if err := json.Unmarshal(text, &m); err != nil {
 		return nil, err
 	}
-	for _, tags := range m.Tags {
+	if len(m.Tags)+len(m.Properties)+len(m.Sensitive) == 0 {
+		return nil, nil
+	}
+	for path, tags := range m.Tags {
 		slices.Sort(tags)
+		m.Tags[path] = slices.Compact(tags)
 	}
 	slices.Sort(m.Sensitive)
+	m.Sensitive = slices.Compact(m.Sensitive)
 	return marshal(m), nil
 }
 
