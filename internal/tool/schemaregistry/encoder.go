@@ -30,6 +30,7 @@ type Encoder struct {
 	header []byte
 	// appendPayload appends the encoding of compact JSON.
 	appendPayload func(dst, text []byte) ([]byte, error)
+	sample        func(*sampler) string
 }
 
 // NewEncoder loads a schema and its references. It fails if the schema or the message does not exist.
@@ -51,7 +52,7 @@ func (c *Client) newEncoder(ctx context.Context, s Selector) (_ *Encoder, err er
 	if err != nil {
 		return nil, err
 	}
-	parsed, err := c.parse(ctx, v.Definition)
+	parsed, sources, err := c.parse(ctx, v.Definition)
 	if err != nil {
 		return nil, err
 	}
@@ -63,16 +64,19 @@ func (c *Client) newEncoder(ctx context.Context, s Selector) (_ *Encoder, err er
 	switch parsed.Type() {
 	case schema.Avro:
 		e.appendPayload = newAvroEncoder(parsed.Avro()).appendPayload
+		e.sample = func(s *sampler) string { return s.sampleAvro(parsed.Avro(), parsed.Avro().Root) }
 	case schema.Protobuf:
 		p := protobufEncoder{schema: parsed.Protobuf()}
 		if p.message, indexes, err = findMessage(p.schema, s.Message); err != nil {
 			return nil, err
 		}
 		e.appendPayload = p.appendPayload
+		e.sample = func(s *sampler) string { return s.sampleMessage(p.message) }
 	default:
 		e.appendPayload = func(dst, text []byte) ([]byte, error) {
 			return append(dst, text...), parsed.ValidateJSON(text)
 		}
+		e.sample = func(s *sampler) string { return s.sampleJSON(sources, jsonNode{v.Text, v.Text}) }
 	}
 	e.header, err = new(sr.ConfluentHeader).AppendEncode(nil, v.ID, indexes)
 	return e, err
@@ -89,20 +93,20 @@ func (e *Encoder) Encode(text []byte) ([]byte, error) {
 }
 
 // parse loads the references of a schema and parses it.
-func (c *Client) parse(ctx context.Context, d Definition) (*schema.Schema, error) {
+func (c *Client) parse(ctx context.Context, d Definition) (*schema.Schema, []schema.Source, error) {
 	s, err := c.convert(ctx, d)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	sources, err := c.loadReferences(ctx, s)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	parsed, err := schema.Parse(ctx, schema.Type(s.Type.String()), d.Text, sources)
 	if err != nil {
-		return nil, fmt.Errorf("invalid %s schema: %w", d.Type, err)
+		return nil, nil, fmt.Errorf("invalid %s schema: %w", d.Type, err)
 	}
-	return parsed, nil
+	return parsed, sources, nil
 }
 
 // Canonicalize returns a schema as a subject stores it or would store it, so that a Diff does not show its formatting. It
@@ -118,7 +122,7 @@ func (c *Client) Canonicalize(ctx context.Context, subject string, d Definition)
 		return d, err
 	}
 	d = newVersion(sr.SubjectSchema{Schema: s}).Definition
-	parsed, err := c.parse(ctx, d)
+	parsed, _, err := c.parse(ctx, d)
 	if err != nil {
 		return d, err
 	}

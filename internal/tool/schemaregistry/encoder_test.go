@@ -25,13 +25,16 @@ func TestEncodeConfluentVectors(t *testing.T) {
 				indexes, payload, _ := new(sr.ConfluentHeader).DecodeIndex(v.Data[5:], maxDepth)
 				header = v.Data[:len(v.Data)-len(payload)]
 				registered, _ := d.registry.GetByID(t.Context(), want.SchemaID)
-				parsed, _ := d.registry.parse(t.Context(), registered.Definition)
+				parsed, _, _ := d.registry.parse(t.Context(), registered.Definition)
 				message, _ := parsed.Protobuf().Message(indexes)
 				selector.Message = string(message.FullName())
 			}
 			e, err := d.registry.NewEncoder(t.Context(), selector)
 			if err != nil {
 				t.Fatal(err)
+			}
+			if _, err := e.Sample(); err != nil {
+				t.Error(err)
 			}
 			data, err := e.Encode(want.JSON)
 			if err != nil {

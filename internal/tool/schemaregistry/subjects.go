@@ -16,6 +16,8 @@ import (
 	"github.com/rogpeppe/go-internal/diff"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 // Latest stands for the highest version of a subject, wherever a version is expected.
@@ -228,6 +230,26 @@ func (c *Client) GetAll(ctx context.Context, subject string) (versions []Version
 func (c *Client) GetByID(ctx context.Context, id int) (Version, error) {
 	found, err := c.api.SchemaByID(ctx, id)
 	return newVersion(sr.SubjectSchema{ID: id, Schema: found}), describeError(err)
+}
+
+// HasSubject reports whether a subject has a version, which it does not in a cluster without a registry. It fails if that
+// is unknown.
+func (c *Client) HasSubject(ctx context.Context, subject string) (bool, error) {
+	_, err := c.Get(ctx, subject, Latest)
+	if errors.Is(err, client.ErrNoRegistry) || hasCode(err, sr.ErrSubjectNotFound, sr.ErrVersionNotFound) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// FindVersions returns the version that has a schema ID in each subject. It fails if the ID does not exist.
+func (c *Client) FindVersions(ctx context.Context, id int) (map[string]int, error) {
+	found, err := c.api.SchemaVersionsByID(ctx, id)
+	versions := make(map[string]int)
+	for _, v := range found {
+		versions[v.Subject] = v.Version
+	}
+	return versions, describeError(err)
 }
 
 // Lookup returns the version of a subject that has a schema, or nil if there is none. It may fail for an invalid schema.
