@@ -258,7 +258,7 @@ func (f *consoleFixture) addRecords() {
 // serveAvroSchema is a schema registry with the schema of the Avro record in addRecords.
 func serveAvroSchema(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path != "/schemas/ids/1" {
-		http.NotFound(w, r)
+		http.Error(w, `{"error_code":40401,"message":"not found"}`, http.StatusNotFound)
 		return
 	}
 	_ = json.NewEncoder(w).Encode(map[string]string{

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
@@ -38,7 +40,15 @@ func describeBroker(ctx context.Context, c *call) (*brokerView, error) {
 		return nil, err
 	}
 	view := &brokerView{Broker: broker}
+	var ordinary, internal []kadm.TopicDetail
 	for _, t := range topics.Sorted() {
+		if isInternal(t.Topic) {
+			internal = append(internal, t)
+		} else {
+			ordinary = append(ordinary, t)
+		}
+	}
+	for _, t := range slices.Concat(ordinary, internal) {
 		for _, p := range t.Partitions.Sorted() {
 			if slices.Contains(p.Replicas, broker.ID) {
 				view.Replicas = append(view.Replicas, replicaView{

@@ -102,7 +102,7 @@ func sumEndOffsets(ctx context.Context, c *call) ([]endOffsetSum, error) {
 				known++
 			}
 		}
-		if known == len(t.Partitions) {
+		if known == len(t.Partitions) && !isInternal(name) {
 			sums = append(sums, endOffsetSum{name, total})
 		}
 	}

@@ -35,6 +35,8 @@ func (c *Console) routes() []route {
 		post("disks/simulate", adminRead, simulate),
 
 		getPartial("topics", listTopics),
+		post("topics/counts", adminRead, forRows(countRecords)),
+		post("topics/policies", adminRead, forRows(describeCleanupPolicies)),
 		getPartial("topics/partitions", describePartitions),
 		get("topics/configs", adminRead, describeTopicConfigs),
 		getPartial("topics/sizes", describeTopicSizes),
@@ -54,6 +56,10 @@ func (c *Console) routes() []route {
 
 		get("schemas", adminRead, listSubjects),
 		get("schemas/describe", adminRead, describeSubject),
+		post("schemas/summaries", adminRead, forRows(summarizeSubjects)),
+		get("schemas/locate", adminRead, locateSchema),
+		get("schemas/of-topic", adminRead, findTopicSchemas),
+		post("schemas/sample", adminRead, generateSample),
 		post("schemas/check", adminRead, checkSchema),
 		post("schemas/register", change, registerSchema),
 		post("schemas/configure", change, setCompatibility),
@@ -149,5 +155,24 @@ func post[In, Out any](path string, class routeClass, handle func(context.Contex
 			}
 			return handle(ctx, c, in)
 		},
+	}
+}
+
+// maxRows is above the size of a table's page.
+const maxRows = 100
+
+// rowNames selects the rows of a list that are on display.
+type rowNames struct {
+	Names []string `json:"names"`
+}
+
+// forRows returns the handler for details that would cost too much for a whole list. Its result is keyed by name.
+func forRows[T any](describe func(context.Context, *call, []string) (map[string]T, error),
+) func(context.Context, *call, rowNames) (map[string]T, error) {
+	return func(ctx context.Context, c *call, in rowNames) (map[string]T, error) {
+		if len(in.Names) == 0 || len(in.Names) > maxRows {
+			return nil, invalidf("want 1 to %d names, not %d", maxRows, len(in.Names))
+		}
+		return describe(ctx, c, in.Names)
 	}
 }

@@ -3,11 +3,14 @@ package console
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/sr"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
@@ -113,6 +116,115 @@ func listSubjects(ctx context.Context, c *call) (*subjectList, error) {
 	})
 	subjects, err = c.keepReadable(ctx, subjects)
 	return &subjectList{subjects[:min(len(subjects), maxListedSubjects)], len(subjects), c.mayChangeSchemas()}, err
+}
+
+// subjectSummary describes the latest version of a subject. If Error is set, other fields may be empty.
+type subjectSummary struct {
+	Type          string                      `json:"type"`
+	Version       int                         `json:"version"`
+	Compatibility schemaregistry.SettingValue `json:"compatibility"`
+	Error         string                      `json:"error,omitempty"`
+}
+
+// summarizeSubjects sends requests for each subject, because the REST API cannot list compatibility levels.
+func summarizeSubjects(ctx context.Context, c *call, subjects []string) (map[string]*subjectSummary, error) {
+	subjects, err := c.keepReadable(ctx, subjects)
+	if err != nil {
+		return nil, err
+	}
+	registry := c.registry()
+	summaries := make(map[string]*subjectSummary)
+	var requests errgroup.Group
+	requests.SetLimit(4)
+	for _, subject := range subjects {
+		summary := new(subjectSummary)
+		summaries[subject] = summary
+		requests.Go(func() error {
+			if err := c.attended.Err(); err != nil {
+				return err
+			}
+			latest, err := registry.Get(ctx, subject, schemaregistry.Latest)
+			if err == nil {
+				summary.Type, summary.Version = latest.Type, latest.Version
+				summary.Compatibility, err = registry.GetSetting(ctx, schemaregistry.Compatibility, subject)
+			}
+			if err != nil {
+				summary.Error = client.ErrorText(err)
+			}
+			return nil
+		})
+	}
+	return summaries, requests.Wait()
+}
+
+type schemaLocation struct {
+	Subject string `json:"subject"`
+	Version int    `json:"version"`
+}
+
+// locateSchema returns a version that has the parameter id, if possible in the parameter subject.
+func locateSchema(ctx context.Context, c *call) (*schemaLocation, error) {
+	id, err := strconv.Atoi(c.param("id"))
+	if err != nil {
+		return nil, invalidf("invalid schema ID %q", c.param("id"))
+	}
+	return c.findReadableVersion(ctx, id, c.param("subject"))
+}
+
+func (c *call) findReadableVersion(ctx context.Context, id int, preferred string) (*schemaLocation, error) {
+	versions, err := c.registry().FindVersions(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	subjects, err := c.keepReadable(ctx, slices.Sorted(maps.Keys(versions)))
+	if err != nil {
+		return nil, err
+	}
+	if len(subjects) == 0 {
+		return nil, statusErrorf(http.StatusNotFound, "the schema with ID %d was deleted, or you may not see its subjects", id)
+	}
+	subject := subjects[max(slices.Index(subjects, preferred), 0)]
+	return &schemaLocation{subject, versions[subject]}, nil
+}
+
+// topicSchemas reports which of the subjects TOPIC-key and TOPIC-value exist.
+type topicSchemas struct {
+	Key   bool `json:"key"`
+	Value bool `json:"value"`
+}
+
+// findTopicSchemas does not list the subjects, because a list silently omits those that the registry denies.
+func findTopicSchemas(ctx context.Context, c *call) (found topicSchemas, err error) {
+	topic := c.param("topic")
+	if err := c.checkSchemaRead(ctx, topic+"-value"); err != nil {
+		return found, err
+	}
+	if found.Key, err = c.registry().HasSubject(ctx, topic+"-key"); err != nil {
+		return found, err
+	}
+	found.Value, err = c.registry().HasSubject(ctx, topic+"-value")
+	return found, err
+}
+
+// generateSample returns JSON as a string, so that the browser does not round its numbers.
+func generateSample(ctx context.Context, c *call, in schemaregistry.Selector) (_ string, err error) {
+	if in.ID == 0 {
+		err = c.checkSchemaRead(ctx, in.Subject)
+	} else if !c.mayChangeSchemas() {
+		_, err = c.findReadableVersion(ctx, in.ID, "")
+	}
+	if err != nil {
+		return "", err
+	}
+	encoder, err := c.registry().NewEncoder(ctx, in)
+	if err != nil {
+		return "", err
+	}
+	sample, err := encoder.Sample()
+	if err != nil {
+		return "", invalidf("%v", err)
+	}
+	return sample, nil
 }
 
 type subjectView struct {

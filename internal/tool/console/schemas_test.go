@@ -35,6 +35,15 @@ func TestSchemas(t *testing.T) {
 		{"POST /api/schemas/check", breaking, 200, "coupon"},
 		{"POST /api/schemas/register", breaking, 400, "coupon"},
 		{"GET /api/schemas?topic=t", "", 200, `"subjects":["t-value"]`},
+		{"GET /api/schemas/of-topic?topic=t", "", 200, `{"key":false,"value":true}`},
+		{"POST /api/schemas/sample", `{"subject":"t-value"}`, 200, `{\"id\":0,\"n\":0}`},
+		{"POST /api/schemas/summaries", `{"names":["gone","t-value"]}`, 200, `"avro","version":2,"compatibility":{"value":"BACKWARD"`},
+		{"POST /api/schemas/summaries", `{"names":[]}`, 400, "want 1 to 100 names"},
+		{"GET /api/schemas/locate?id=1&subject=t-value", "", 200, `{"subject":"t-value","version":1}`},
+		{"GET /api/schemas/locate?id=1&subject=t-key", "", 200, `{"subject":"other","version":1}`},
+		{"GET /api/topics/partitions?topic=_schemas", "", 200, `"internal":true`},
+		{"GET /api/topics", "", 200, `"internal":true`},
+		{"POST /api/records/produce", `{"topic":"_schemas","record":{"key":"x"}}`, 400, "internal topic"},
 		{"GET /api/schemas?search=OTH", "", 200, `"subjects":["other"]`},
 		{"GET /api/schemas/describe?subject=t-value&from=1", "", 200, `\n+      \"name\": \"n\",`},
 		{"GET /api/schemas/describe?subject=t-value&version=9", "", 404, ""},
@@ -56,6 +65,7 @@ func TestSchemas(t *testing.T) {
 func TestSchemasWithoutRegistry(t *testing.T) {
 	c := newConsole(t, jockotest.Start(t).Addr(), Options{})
 	expect(t, send(c, "GET /api/schemas", ""), 404, "NO_SCHEMA_REGISTRY")
+	expect(t, send(c, "GET /api/schemas/of-topic?topic=t", ""), 200, `{"key":false,"value":false}`)
 	expect(t, send(c, "POST /api/topics/create", `{"topic":"t"}`), 200, "")
 	expect(t, send(c, "POST /api/records/produce", `{"topic":"t","record":{"value_base64":"AAAAAAEO"}}`), 200, "")
 	page := send(c, "POST /api/records/read", `{"topic":"t","from":"oldest"}`)
@@ -92,6 +102,12 @@ func TestSchemasHaveTheUsersPermissions(t *testing.T) {
 		{admin, "POST /api/records/produce", `{"topic":"t","value_schema":{"subject":"private"},"record":{"value":"{\"id\":7}"}}`, 200, ""},
 		{admin, "POST /api/records/read", read, 200, `"format":"avro"`},
 		{bob, "POST /api/records/read", read, 200, `"format":"binary"`},
+		{bob, "GET /api/schemas/of-topic?topic=t", "", 200, `"value":false`},
+		{bob, "GET /api/schemas/of-topic?topic=private", "", 403, ""},
+		{bob, "POST /api/topics/counts", `{"names":["t"]}`, 200, `{"t":1}`},
+		{bob, "POST /api/topics/policies", `{"names":["t"]}`, 200, `{}`},
+		{admin, "POST /api/topics/counts", `{"names":["t","gone"]}`, 200, `{"t":1}`},
+		{admin, "POST /api/topics/policies", `{"names":["t","gone"]}`, 200, `{"t":"delete"}`},
 		{bob, "GET /api/schemas", "", 200, `"subjects":[]`},
 		{bob, "GET /api/schemas/describe?subject=private", "", 403, ""},
 		{bob, "POST /api/schemas/register", newSchemaBody("t-value", idField), 403, ""},
@@ -109,4 +125,17 @@ func TestSchemasHaveTheUsersPermissions(t *testing.T) {
 	expect(t, send(c, "GET /api/schemas/describe?subject=private", "", "Cookie", bob), 403, "may not describe")
 	expect(t, send(c, "GET /api/schemas", "", "Cookie", logIn(c, "admin")), 200, `"subjects":["private"]`)
 	expect(t, send(c, "POST /api/schemas/delete", `{"subject":"private"}`, "Cookie", bob), 403, "only reads")
+	expect(t, send(c, "POST /api/schemas/summaries", `{"names":["private"]}`, "Cookie", bob), 200, "{}")
+	expect(t, send(c, "POST /api/schemas/sample", `{"subject":"private"}`, "Cookie", bob), 403, "may not describe")
+	expect(t, send(c, "POST /api/schemas/sample", `{"id":1}`, "Cookie", bob), 404, "may not see")
+	expect(t, send(c, "GET /api/schemas/locate?id=1", "", "Cookie", bob), 404, "may not see")
+	expect(t, send(c, "GET /api/schemas/of-topic?topic=private", "", "Cookie", bob), 403, "may not describe")
+
+	// A registry that rejects the console is not one without subjects.
+	external, err = schemaregistry.NewClient(schemaregistry.Config{URL: b.SchemaRegistryURL(), Username: "admin", Password: "wrong"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c = newConsole(t, b.Addr(), Options{Mechanisms: []string{"SCRAM-SHA-256"}, Registry: external})
+	expect(t, send(c, "GET /api/schemas/of-topic?topic=t", "", "Cookie", logIn(c, "bob")), 502, "")
 }

@@ -37,6 +37,7 @@ func listTopics(ctx context.Context, c *call) ([]topicView, error) {
 	var topics []topicView
 	for _, t := range details.Sorted() {
 		view := topicView{TopicSummary: client.SummarizeTopic(t)}
+		view.Internal = view.Internal || isInternal(t.Topic)
 		for _, p := range t.Partitions {
 			if slices.ContainsFunc(incomplete.Missing, func(m client.Missing) bool { return slices.Contains(p.Replicas, m.Broker) }) {
 				view.BytesPartial = true
@@ -55,11 +56,48 @@ func listTopics(ctx context.Context, c *call) ([]topicView, error) {
 	return topics, incomplete.Err()
 }
 
+// countRecords returns the number of offsets in each topic, which includes transaction markers and the gaps that
+// compaction leaves. It omits the topics that have an unavailable partition.
+func countRecords(ctx context.Context, c *call, topics []string) (map[string]int64, error) {
+	found, _, err := client.DescribeTopicPartitions(ctx, c.adm, topics)
+	counts := make(map[string]int64)
+	for _, t := range found {
+		for _, p := range t.Partitions {
+			if p.Start == nil || p.End == nil {
+				delete(counts, t.Topic)
+				break
+			}
+			counts[t.Topic] += *p.End - *p.Start
+		}
+	}
+	return counts, new(client.Incomplete).Absorb(err)
+}
+
+// describeCleanupPolicies omits the topics whose configs the user may not describe.
+func describeCleanupPolicies(ctx context.Context, c *call, topics []string) (map[string]string, error) {
+	var resources []client.ConfigResource
+	for _, topic := range topics {
+		resources = append(resources, client.ConfigResource{Kind: kmsg.ConfigResourceTypeTopic, Name: topic})
+	}
+	found, err := client.DescribeConfigs(ctx, c.adm, resources, []string{"cleanup.policy"}, false)
+	if found == nil {
+		return nil, err
+	}
+	policies := make(map[string]string)
+	for _, t := range found {
+		if len(t.Configs) > 0 && t.Configs[0].Value != nil {
+			policies[t.Name] = cmp.Or(*t.Configs[0].Value, "none")
+		}
+	}
+	return policies, nil
+}
+
 func describePartitions(ctx context.Context, c *call) (*client.Topic, error) {
 	found, failed, err := client.DescribeTopicPartitions(ctx, c.adm, []string{c.param("topic")})
 	if len(found) == 0 {
 		return nil, cmp.Or(err, failed)
 	}
+	found[0].Internal = found[0].Internal || isInternal(found[0].Topic)
 	return &found[0], err
 }
 
@@ -114,11 +152,14 @@ func parseTopicChange(in topicChange) (map[string]string, error) {
 	return configs, checkNotInternal(in.Topic)
 }
 
-// checkNotInternal rejects changes to internal topics. One can destroy the state of every group or transaction, and the
+// isInternal includes the schema registry's topic, which Metadata reports as an ordinary one.
+func isInternal(topic string) bool { return client.IsInternalTopic(topic) || topic == "_schemas" }
+
+// checkNotInternal rejects changes to internal topics. One can destroy every group, transaction or schema, and the
 // console has no equivalent of --force.
 func checkNotInternal(topic string) error {
-	if client.IsInternalTopic(topic) {
-		return invalidf("%s is an internal topic: changing it requires the command line and --force", topic)
+	if isInternal(topic) {
+		return invalidf("%s is an internal topic: changing it requires the command line", topic)
 	}
 	return nil
 }

@@ -266,7 +266,8 @@ test("restricted user", async (t) => {
   await tab.see("Cluster health needs DESCRIBE", "Not checked for lack of permissions");
   await tab.check("restricted");
   await tab.go("topics");
-  await tab.seeRows("Topics", [0], [["numbers"]]);
+  await tab.seeRows("Topics", [0, 4, 5], [["numbers", "–", "≤ 120"]]);
+  assert.equal(await tab.page.locator(".banner").count(), 0);
   await tab.click("numbers");
   await tab.seeRows("Records", [1], range(119, 69));
   assert.equal(await tab.page.getByRole("button", { name: /^(Produce|Add partitions|Trim|Delete)$/ }).count(), 0);

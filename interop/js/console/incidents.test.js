@@ -61,7 +61,8 @@ async function checkPages(t, tab, banner) {
 
 const states = {
   async empty(tab) {
-    await seeBanner(tab, /^Healthy/);
+    await tab.see("Healthy");
+    assert.equal(await tab.page.locator(".banner").count(), 0);
     await tab.see("Connect a client", `config.put("bootstrap.servers", "${process.env.JOCKO_BOOTSTRAP}")`);
     await tab.click("Node.js");
     await tab.see(`brokers: ["${process.env.JOCKO_BOOTSTRAP}"]`);
@@ -147,6 +148,11 @@ const states = {
     await tab.click("Records");
     await tab.see("No records could be read");
     await tab.check("lost-partition-subject-records");
+    await tab.go("topics");
+    await eventually(async () => {
+      const details = Object.fromEntries((await tab.rows("Topics")).map((row) => [row[0], row.slice(4, 6)]));
+      assert.deepEqual([details.lost, details.numbers], [["delete", "–"], ["delete", "120"]]);
+    });
     await tab.go("disks?q=lost");
     await tab.seeRows("Retention", [0, 2, 4], [["lost", "–", "There is no forecast while a partition is unavailable."]]);
   },

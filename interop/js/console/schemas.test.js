@@ -43,7 +43,7 @@ test("a subject from its registration to its deletion", async (t) => {
 
   await tab.go("topics/orders");
   await tab.click("Produce");
-  await tab.fill({ "Value encoding": "JSON, with a schema", Value: '{"id": "x"}' });
+  await tab.fill({ Value: '{"id": "x"}' });
   await tab.click("Produce record");
   await tab.see("field id: want long");
   await tab.fill({ Value: '{"id":\n 9007199254740993}' });
@@ -55,9 +55,14 @@ test("a subject from its registration to its deletion", async (t) => {
   assert.equal(await shell("jocko consume orders --exit"), `${value}\n${value}\n`);
   await tab.click("Close");
   await tab.see(value);
+  await tab.click("Open offset 1 of partition 0");
+  await tab.check("record-with-schema");
+  await tab.click("schema 2");
+  await tab.page.waitForURL(/schemas\/orders-value\?version=2$/);
 
   const reader = await Tab.open(t, READ_ONLY_URL);
   await reader.go("schemas");
+  await reader.seeRows("Subjects", [0, 1, 2, 3], [["orders-value", "Avro", "2", "full"]]);
   await reader.check("schemas");
   await reader.click("orders-value");
   await reader.see("Schema ID");
@@ -73,4 +78,67 @@ test("a subject from its registration to its deletion", async (t) => {
   await tab.click("Delete schema");
   await tab.see("No subjects yet");
   assert.deepEqual(await jocko("schema list --deleted"), []);
+});
+
+test("the produce form never falls back to text", async (t) => {
+  await shell("jocko topic create users --partitions 1 --config cleanup.policy=compact");
+  const tab = await Tab.open(t, url);
+  for (const data of [
+    { subject: "users-key", type: "json", schema: '{"type":"integer","minimum":1}' },
+    { subject: "users-value", type: "protobuf", schema: 'syntax = "proto3"; message User { string name = 1; }' },
+  ]) {
+    assert.ok((await tab.page.request.post(url + "api/schemas/register", { data })).ok());
+  }
+  const isBlocked = () => tab.scope.getByRole("button", { name: "Produce record" }).isDisabled();
+  async function submit() {
+    await tab.click("Produce record");
+    await tab.see("Written to");
+    await tab.click("Close");
+  }
+
+  let hold;
+  const lookup = new Promise((resolve) => (hold = resolve));
+  await tab.page.route("**/api/schemas/of-topic*", hold);
+  await tab.go("topics/users");
+  await tab.click("Produce");
+  await tab.fill({ Key: "7", Value: '{"name": "Ada"}' });
+  assert.ok(await isBlocked());
+  await (await lookup).abort();
+  await tab.see("This topic may have a schema");
+  assert.ok(await isBlocked());
+  await tab.check("produce-lookup-failed");
+  await tab.page.unrouteAll();
+  await tab.click("Retry");
+  await submit();
+
+  await tab.click("Produce");
+  await tab.click("Use a sample key");
+  await tab.see('"key":1');
+  await tab.click("Use a sample value");
+  await tab.see('"name": "text"');
+  await tab.check("produce-sample");
+  await submit();
+
+  await tab.click("Produce");
+  await tab.fill({ Key: "2", "Value encoding": "Text" });
+  await tab.see("This topic has the schema users-value");
+  await tab.fill({ "Value encoding": "Null" });
+  await submit();
+
+  await tab.click("Open offset 0 of partition 0");
+  await tab.click("Send again");
+  await submit();
+  const read = await tab.page.request.post(url + "api/records/read", { data: { topic: "users", from: "oldest" } });
+  const describe = (payload) => payload && `${payload.format} ${payload.text}`;
+  const ada = ["json-schema 7", 'protobuf {"name":"Ada"}'];
+  assert.deepEqual(
+    (await read.json()).records.map((r) => [describe(r.key), describe(r.value)]),
+    [ada, ["json-schema 1", 'protobuf {"name":"text"}'], ["json-schema 2", null], ada],
+  );
+
+  await tab.go("topics");
+  await tab.seeRows("Topics", [0, 4, 5], [["orders", "delete", "2"], ["users", "compact", "≤ 4"]]);
+  assert.deepEqual(await tab.check("topics-with-registry"), []);
+  await tab.fill({ "Show internal topics": true });
+  await tab.see("_schemas");
 });

@@ -1,6 +1,6 @@
 // Calls to the JSON API of package console. Paths are relative, so the console works behind a proxy's prefix.
 import { useEffect, useState } from "preact/hooks";
-import type { ErrorResponse, GetRoutes, Incomplete, PartialResponse, PostRoutes } from "./types";
+import type { ErrorResponse, GetRoutes, Incomplete, PartialResponse, PostRoutes, RowNames } from "./types";
 
 type Params = Record<string, string>;
 
@@ -139,6 +139,19 @@ export function usePoll<T>(key: string, intervalMs: number, load: (signal: Abort
     };
   }, [key, intervalMs, reloads]);
   return { ...(state.key === key ? state : {}), reload: () => setReloads((n) => n + 1) };
+}
+
+/** Polls the details of the rows that a table shows, which load returns by name. */
+export function useRowDetails<T>(
+  names: string[],
+  intervalMs: number,
+  load: (body: RowNames, signal: AbortSignal) => Promise<Record<string, T>>,
+): Resource<Map<string, T>> {
+  return usePoll(
+    JSON.stringify(names),
+    intervalMs,
+    async (signal) => new Map(names.length > 0 ? Object.entries(await load({ names }, signal)) : []),
+  );
 }
 
 /** The data of a response, without the envelope of a partial one. */

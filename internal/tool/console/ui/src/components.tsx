@@ -271,6 +271,8 @@ interface TableProps<T> {
   empty?: ComponentChildren;
   /** Identifies a row across updates, so that its open dialog stays with it. */
   id?(row: T): string;
+  /** Receives the IDs of the rows on the current page. It needs id. */
+  onShow?(ids: string[]): void;
   pageRows?: number;
   /** On a phone, shows each row as a block of labeled values. It is for tables whose essential columns do not fit. */
   stacked?: boolean;
@@ -281,9 +283,6 @@ export function Table<T>({ pageRows = 50, ...props }: TableProps<T>) {
   const [order, setOrder] = useState({ title: "", sign: 1 });
   const [wanted, setPage] = useState(0);
   const isIncomplete = useContext(IncompleteContext);
-  if (props.rows.length === 0) {
-    return isIncomplete && props.empty ? <Empty title="None found, but some data is missing" /> : <>{props.empty}</>;
-  }
   const columns = props.columns.filter((c) => c !== false);
   const key = columns.find((c) => c.title === order.title)?.sort;
   const rows = key
@@ -291,6 +290,15 @@ export function Table<T>({ pageRows = 50, ...props }: TableProps<T>) {
     : props.rows;
   const last = Math.ceil(rows.length / pageRows) - 1;
   const page = Math.min(wanted, last);
+  const shown = rows.slice(page * pageRows, (page + 1) * pageRows);
+  const ids = props.onShow && shown.map(props.id!).sort();
+  useEffect(() => {
+    const timer = ids && setTimeout(() => props.onShow!(ids), 150); // not for each keystroke of a search
+    return () => clearTimeout(timer);
+  }, [JSON.stringify(ids)]);
+  if (props.rows.length === 0) {
+    return isIncomplete && props.empty ? <Empty title="None found, but some data is missing" /> : <>{props.empty}</>;
+  }
   const sortBy = (c: Column<T>) => {
     setOrder({ title: c.title, sign: c.title === order.title ? -order.sign : c.kind === "number" ? -1 : 1 });
     setPage(0);
@@ -322,7 +330,7 @@ export function Table<T>({ pageRows = 50, ...props }: TableProps<T>) {
             </tr>
           </thead>
           <tbody>
-            {rows.slice(page * pageRows, (page + 1) * pageRows).map((row) => (
+            {shown.map((row) => (
               <tr key={props.id?.(row)}>
                 {columns.map((c) => (
                   <td class={classOf(c)} data-title={c.title}>

@@ -33,13 +33,14 @@ export function formatSize(bytes: Int64 | null, isPartial: boolean): string {
 /** Formats a duration rounded to its largest suitable unit, as the command line does. */
 export function formatDuration(seconds: number): string {
   const units = [
-    [365 * 86400, "years"],
-    [86400, "days"],
-    [3600, "hours"],
-    [60, "minutes"],
+    [365 * 86400, "year"],
+    [86400, "day"],
+    [3600, "hour"],
+    [60, "minute"],
   ] as const;
-  const [size, name] = units.find(([size]) => seconds >= 2 * size) ?? [1, "seconds"];
-  return `${Math.round(seconds / size)} ${name}`;
+  const [size, name] = units.find(([size]) => seconds >= 2 * size) ?? [1, "second"];
+  const count = Math.round(seconds / size);
+  return `${count} ${name}${count === 1 ? "" : "s"}`;
 }
 
 /** Formats a lag in seconds, which is null if it is unknown. */

@@ -107,7 +107,7 @@ export function listProblems(health?: Health): HealthCause[] {
 
 function summarize(health: Health, namesCause: boolean): string {
   const [first, ...others] = listProblems(health);
-  if (!first) return "Every broker has reported, and none has a fault.";
+  if (!first) return "";
   const sentences = namesCause ? [capitalize(first.summary) + "."] : [];
   if (namesCause && others.length > 0) sentences.push(plural(others.length, "further problem") + ".");
   if (isStale(health)) {
@@ -117,14 +117,13 @@ function summarize(health: Health, namesCause: boolean): string {
   return escapeText(sentences.join(" "));
 }
 
-/** Shows the cluster's status at the top of every page. The overview lists the causes itself. */
+/** Shows a problem or a failed check at the top of every page. The overview lists the causes itself. */
 export function HealthBanner({ isOverview }: { isOverview: boolean }) {
   const { data, error } = useContext(HealthContext);
   const health = useHealth();
-  let text = "Checking the cluster…";
+  let text = "";
   if (health) text = summarize(health, !isOverview);
-  else if (error?.status === 403) text = "You may not see the cluster's health.";
-  else if (error) text = `The health check failed: ${describeError(error)}.`;
+  else if (error && error.status !== 403) text = `The health check failed: ${describeError(error)}.`;
   if (error && data?.causes.length) text += ` At the last check, ${escapeText(data.causes[0].summary)}.`;
   if (text === "") return null;
   const [title, tone] = describeStatus(health?.status);

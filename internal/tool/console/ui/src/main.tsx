@@ -12,7 +12,7 @@ import { Group, Groups } from "./pages/groups";
 import { Mirrors, MirrorsContext } from "./pages/mirrors";
 import { Overview } from "./pages/overview";
 import { UnhealthyPartitions } from "./pages/partitions";
-import { Subject, Subjects } from "./pages/schemas";
+import { SchemaByID, Subject, Subjects } from "./pages/schemas";
 import { Security } from "./pages/security";
 import { Topic, Topics } from "./pages/topics";
 import { Transactions } from "./pages/transactions";
@@ -54,6 +54,8 @@ function CurrentPage({ path: [section, name, tab] }: { path: string[] }) {
       return name ? <Topic topic={name} tab={tab} /> : <Topics />;
     case "schemas":
       return name ? <Subject subject={name} /> : <Subjects />;
+    case "schema-ids":
+      return <SchemaByID id={name ?? ""} />;
     case "partitions":
       return <UnhealthyPartitions />;
     case "groups":

@@ -32,6 +32,8 @@ export interface GetRoutes {
   "records/download": Blob;
   "schemas": SubjectList;
   "schemas/describe": SubjectView;
+  "schemas/locate": SchemaLocation;
+  "schemas/of-topic": TopicSchemas;
   "groups": PartialResponse<GroupView[]>;
   "groups/describe": PartialResponse<Group>;
   "transactions": PartialResponse<TransactionList>;
@@ -50,6 +52,8 @@ export interface PostRoutes {
   "operations/plan": { request: OperationRequest; response: BalanceStatus };
   "operations/apply": { request: OperationRequest; response: BalanceStatus };
   "disks/simulate": { request: ExplainScenario; response: ExplainSimulation };
+  "topics/counts": { request: RowNames; response: Record<string, Int64> };
+  "topics/policies": { request: RowNames; response: Record<string, string> };
   "topics/plan-trim": { request: TrimQuery; response: Trim[] };
   "topics/trim": { request: TrimOffsets; response: Trim[] };
   "topics/create": { request: TopicChange; response: ChangeResult };
@@ -60,6 +64,8 @@ export interface PostRoutes {
   "records/wait": { request: TailQuery; response: {} };
   "records/export": { request: RecordExport; response: Blob };
   "records/produce": { request: NewRecord; response: RecordPosition };
+  "schemas/summaries": { request: RowNames; response: Record<string, SubjectSummary | null> };
+  "schemas/sample": { request: Selector; response: string };
   "schemas/check": { request: NewSchema; response: Verdict };
   "schemas/register": { request: NewSchema; response: RegisteredSchema };
   "schemas/configure": { request: CompatibilityChange; response: {} };
@@ -852,6 +858,15 @@ export interface RetentionView {
   text: string;
 }
 
+export interface RowNames {
+  names: string[];
+}
+
+export interface SchemaLocation {
+  subject: string;
+  version: number;
+}
+
 export interface Selector {
   subject: string;
   version: number;
@@ -911,6 +926,13 @@ export interface SubjectList {
   changeable: boolean;
 }
 
+export interface SubjectSummary {
+  type: string;
+  version: number;
+  compatibility: SettingValue;
+  error?: string;
+}
+
 export interface SubjectView {
   versions: number[];
   selected: Version;
@@ -964,6 +986,11 @@ export interface TopicChange {
 export interface TopicPartitions {
   topic: string;
   partitions: number[];
+}
+
+export interface TopicSchemas {
+  key: boolean;
+  value: boolean;
 }
 
 export interface TopicSizes {

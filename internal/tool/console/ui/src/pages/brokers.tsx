@@ -188,7 +188,6 @@ function BrokerStats({ broker, operations }: { broker: BrokerView; operations?: 
           ["Replicas", <ReplicasLink broker={id} count={replicas.length} />],
           ["Release", version?.release || "–"],
           ["Kafka protocol", version?.protocol ?? "–"],
-          ["Supported jocko.version", version?.jocko_level ?? "–"],
         ]}
       />
       {causes.map((cause) => (
@@ -197,6 +196,8 @@ function BrokerStats({ broker, operations }: { broker: BrokerView; operations?: 
       <p class="muted">
         Its address is {broker.host}:{broker.port}
         {broker.rack && `, in rack ${escapeText(broker.rack)}`}.
+        {!!version?.jocko_level &&
+          ` Its release supports cluster features up to level ${version.jocko_level} (jocko.version).`}
       </p>
     </>
   );

@@ -193,9 +193,9 @@ export function Group({ group }: { group: string }) {
                   [
                     "Assignor",
                     g.assignor ? (
-                      <Badge>
+                      <small>
                         <Name text={g.assignor} />
-                      </Badge>
+                      </small>
                     ) : (
                       "–"
                     ),

@@ -1,6 +1,6 @@
 // The subjects of the schema registry, and the versions of one.
-import { useState } from "preact/hooks";
-import { post, useApi, type Resource } from "../api";
+import { useEffect, useState } from "preact/hooks";
+import { post, useApi, useRowDetails, type Resource } from "../api";
 import type { SettingValue, SubjectList, SubjectView, Verdict } from "../types";
 import { Card, Command, CopyButton, Empty, Load, Name, Notice, Page, Stats, Table, useSearch } from "../components";
 import { escapeText, formatCount, splitLines } from "../format";
@@ -24,6 +24,10 @@ function SubjectLink({ subject, version }: { subject: string; version?: number }
 }
 
 function SubjectTable({ list, empty }: { list: Resource<SubjectList>; empty: string }) {
+  const [shown, setShown] = useState<string[]>([]);
+  const summaries = useRowDetails(shown, 30_000, (body, signal) => post("schemas/summaries", body, signal));
+  const summaryOf = (subject: string) => summaries.data?.get(subject);
+  const failure = summaries.error?.message ?? shown.map((s) => summaryOf(s)?.error).find(Boolean);
   return (
     <Load resource={list}>
       {({ subjects, total }) => (
@@ -37,20 +41,39 @@ function SubjectTable({ list, empty }: { list: Resource<SubjectList>; empty: str
             label="Subjects"
             rows={subjects}
             id={(s) => s}
+            onShow={setShown}
+            stacked
             empty={<Empty title={empty} />}
-            columns={[{ title: "Subject", kind: "fill", sort: (s) => s, cell: (s) => <SubjectLink subject={s} /> }]}
+            columns={[
+              { title: "Subject", kind: "fill", sort: (s) => s, cell: (s) => <SubjectLink subject={s} /> },
+              { title: "Type", cell: (s) => new Map(types).get(summaryOf(s)?.type ?? "") ?? "–" },
+              { title: "Latest version", kind: "number", cell: (s) => summaryOf(s)?.version || "–" },
+              { title: "Compatibility", wide: true, cell: (s) => describeSetting(summaryOf(s)?.compatibility) },
+            ]}
           />
+          {failure && <Notice tone="warning">Some details are missing: {escapeText(failure)}</Notice>}
         </>
       )}
     </Load>
   );
 }
 
+/** Polls a list of subjects. A new version does not change that, so changes counts the reloads for the table's details. */
+function useSubjects(params: Record<string, string>) {
+  const list = useApi("schemas", 10_000, params);
+  const [changes, setChanges] = useState(0);
+  function reload() {
+    list.reload();
+    setChanges(changes + 1);
+  }
+  return { list, changes, reload };
+}
+
 export function Subjects() {
   const [field, , search] = useSearch("Search subjects");
-  const list = useApi("schemas", 10_000, { search });
+  const { list, changes, reload } = useSubjects({ search });
   const register = list.data?.changeable && (
-    <ChangeButton label="Register schema" class="primary" done={list.reload}>
+    <ChangeButton label="Register schema" class="primary" done={reload}>
       {(close) => <Register subject="" close={close} />}
     </ChangeButton>
   );
@@ -58,7 +81,7 @@ export function Subjects() {
     <Page title="Schemas" actions={register}>
       <Card>
         <div class="actions">{field}</div>
-        <SubjectTable list={list} empty={search ? "No subject matches" : "No subjects yet"} />
+        <SubjectTable key={changes} list={list} empty={search ? "No subject matches" : "No subjects yet"} />
         <Command name="schema list" />
       </Card>
     </Page>
@@ -67,21 +90,37 @@ export function Subjects() {
 
 /** The tab of a topic that lists its subjects. */
 export function TopicSubjects({ topic }: { topic: string }) {
-  const list = useApi("schemas", 10_000, { topic });
+  const { list, changes, reload } = useSubjects({ topic });
   const register = list.data?.changeable && (
-    <ChangeButton label="Register schema" needs="produce" done={list.reload}>
+    <ChangeButton label="Register schema" needs="produce" done={reload}>
       {(close) => <Register subject={topic + "-value"} close={close} />}
     </ChangeButton>
   );
   return (
     <Card actions={register}>
-      <SubjectTable list={list} empty="This topic has no subjects" />
+      <SubjectTable key={changes} list={list} empty="This topic has no subjects" />
     </Card>
   );
 }
 
-function describeSetting({ value, inherited }: SettingValue): string {
-  return value.toLowerCase() + (inherited ? " (global)" : "");
+function describeSetting(setting?: SettingValue): string {
+  return setting?.value ? setting.value.toLowerCase() + (setting.inherited ? " (global)" : "") : "–";
+}
+
+/** Redirects to the version that has a schema ID, if possible in the subject that the URL names. */
+export function SchemaByID({ id }: { id: string }) {
+  const [subject] = useParam("subject");
+  const found = useApi("schemas/locate", 0, { id, subject });
+  useEffect(() => {
+    if (found.data) location.replace(href(["schemas", found.data.subject], { version: found.data.version }));
+  }, [found.data]);
+  return (
+    <Page title={"Schema " + id} parent={["Schemas", "schemas"]}>
+      <Card>
+        <Load resource={found}>{() => null}</Load>
+      </Card>
+    </Page>
+  );
 }
 
 export function Subject({ subject }: { subject: string }) {

@@ -1,5 +1,5 @@
 import { useContext, useState } from "preact/hooks";
-import { post, useApi, type Resource } from "../api";
+import { post, useApi, useRowDetails, type Resource } from "../api";
 import type { ConfigView, Partition, Topic, TopicChange, TopicSizes, TopicView } from "../types";
 import { HistoryCharts, useHistory } from "../chart";
 import {
@@ -8,8 +8,10 @@ import {
   BrokerList,
   Card,
   Command,
+  describeError,
   Empty,
   Load,
+  Notice,
   Page,
   Stats,
   Table,
@@ -94,6 +96,16 @@ export function Topics() {
   const [internal, setInternal] = useParam("internal");
   const unhealthy = useUnhealthy();
   const countsOf = (t: TopicView) => countConditions(unhealthy.get(t.topic), t.offline, t.under_replicated);
+  const [shown, setShown] = useState<string[]>([]);
+  const records = useRowDetails(shown, 10_000, (body, signal) => post("topics/counts", body, signal));
+  // This does not poll, because a denial adds to the audit log.
+  const policies = useRowDetails(shown, 0, (body, signal) => post("topics/policies", body, signal));
+  const detailsError = !topics.error && (records.error ?? policies.error);
+  function formatRecords({ topic }: TopicView) {
+    const count = records.error ? undefined : records.data?.get(topic);
+    const mayBeCompacted = policies.data?.get(topic)?.includes("compact") ?? true;
+    return (count && mayBeCompacted ? "≤ " : "") + formatCount(count);
+  }
   const create = (
     <ChangeButton label="Create topic" class="primary" done={topics.reload}>
       {(close) => <CreateTopic close={close} />}
@@ -112,6 +124,7 @@ export function Topics() {
               label="Topics"
               rows={all.filter((t) => matches(t.topic) && (internal || !t.internal))}
               id={(t) => t.topic}
+              onShow={setShown}
               empty={
                 text ? (
                   <Empty title="No topic matches" />
@@ -140,6 +153,8 @@ export function Topics() {
                   sort: (t) => t.replicas,
                   cell: (t) => t.replicas,
                 },
+                { title: "Cleanup", secondary: true, cell: (t) => policies.data?.get(t.topic) ?? "–" },
+                { title: "Records (estimate)", secondary: true, kind: "number", cell: formatRecords },
                 {
                   title: "Size on disk",
                   kind: "number",
@@ -150,6 +165,7 @@ export function Topics() {
             />
           )}
         </Load>
+        {detailsError && <Notice tone="warning">Some columns are missing. {describeError(detailsError)}</Notice>}
         <Command name="topic list" flags={{ internal: !!internal }} />
       </Card>
       {topics.data?.every((t) => t.internal) && <Connect />}

@@ -5,7 +5,7 @@ import { Command, Load, Notice, Stats, Table } from "../../components";
 import { escapeText, formatBytes, formatCount, formatHexDump, formatTime, indentJSON } from "../../format";
 import { Dialog, useAction } from "../../forms";
 import { useMayChange } from "../../permissions";
-import { hrefWith } from "../../route";
+import { href, hrefWith } from "../../route";
 import type { Payload, RecordView } from "../../types";
 import { formatFlags, type Formats } from "./selection";
 import { Preview, uncommittedStates } from "./table";
@@ -53,8 +53,13 @@ function RecordDetails({
     <>
       {uncommitted && <Notice tone={uncommitted.tone}>{uncommitted.explanation}</Notice>}
       <Stats items={stats} />
-      <PayloadView title="Key" payload={r.key} download={() => download("key")} />
-      <PayloadView title="Value" payload={r.value} download={() => download("value")} />
+      <PayloadView title="Key" subject={address.topic + "-key"} payload={r.key} download={() => download("key")} />
+      <PayloadView
+        title="Value"
+        subject={address.topic + "-value"}
+        payload={r.value}
+        download={() => download("value")}
+      />
       <h3>Headers</h3>
       <Table
         label="Headers"
@@ -91,10 +96,12 @@ function viewsOf(format: string): string[] {
 
 function PayloadView({
   title,
+  subject,
   payload: p,
   download,
 }: {
   title: string;
+  subject: string;
   payload: Payload | null;
   download: () => Promise<unknown>;
 }) {
@@ -114,7 +121,11 @@ function PayloadView({
         <h3>{title}</h3>
         <span class="muted">
           {formatBytes(p.size)}, {p.format}
-          {p.schema_id !== undefined && `, schema ${p.schema_id}`}
+          {p.schema_id !== undefined && (
+            <>
+              , <a href={href(["schema-ids", String(p.schema_id)], { subject })}>schema {p.schema_id}</a>
+            </>
+          )}
         </span>
         <span class="segments">
           {views.map((v) => (

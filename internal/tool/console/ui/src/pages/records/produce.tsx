@@ -1,8 +1,9 @@
 // The form that produces a record, either from scratch or as a copy of another.
-import { getOriginalRecord, post, usePoll } from "../../api";
-import { Load } from "../../components";
-import { splitLines } from "../../format";
-import { ChangeForm, Dialog, Field, useForm, type Binding, type ChangeProps } from "../../forms";
+import { useRef } from "preact/hooks";
+import { getOriginalRecord, post, useApi, usePoll } from "../../api";
+import { describeError, Load, Notice } from "../../components";
+import { indentJSON, splitLines } from "../../format";
+import { ChangeForm, Dialog, Field, useAction, useForm, type Binding, type ChangeProps } from "../../forms";
 import type { Selector } from "../../types";
 import type { RecordAddress } from "./dialog";
 
@@ -14,11 +15,12 @@ interface Pair {
   value_base64?: string;
 }
 
+/** An empty encoding follows the topic's schemas, until the user selects one. */
 const blankForm = {
   key: "",
-  keyAs: "null",
+  keyAs: "",
   value: "",
-  valueAs: "text",
+  valueAs: "",
   headers: "",
   headersAs: "lines",
   partition: "",
@@ -113,6 +115,45 @@ function SchemaFields({ label, subject, value, set }: { label: string; subject: 
   );
 }
 
+/** Replaces the text of a field with a value that matches its schema. */
+function SampleButton({ part, selector, value, set }: { part: string; selector: Selector } & Binding<string>) {
+  const current = useRef(value);
+  current.current = value;
+  const action = useAction(async () => {
+    const sample = await post("schemas/sample", selector);
+    if (current.current !== value) return; // the user has typed meanwhile
+    set(
+      part === "key"
+        ? sample
+        : indentJSON(sample)
+            .map((token) => token.text)
+            .join(""),
+    );
+  });
+  return (
+    <>
+      <div class="actions">
+        <button type="button" class="small" aria-busy={action.busy} onClick={action.start}>
+          Use a sample {part}
+        </button>
+      </div>
+      {action.error}
+    </>
+  );
+}
+
+function TextWarning({ subject }: { subject: string }) {
+  return (
+    <Notice tone="warning">This topic has the schema {subject}. Consumers that use it cannot read plain text.</Notice>
+  );
+}
+
+/** Returns "" while it is unknown whether there is a schema. */
+function selectEncoding(hasSchema?: boolean): string {
+  if (hasSchema === undefined) return "";
+  return hasSchema ? "schema" : "text";
+}
+
 /** Returns a line for jocko produce, which takes the JSON for a schema as it is. Parsing that would round numbers. */
 function toInputLine(record: object, verbatim: Record<string, boolean>): string {
   const format = ([name, value]: [string, unknown]) =>
@@ -121,7 +162,22 @@ function toInputLine(record: object, verbatim: Record<string, boolean>): string 
 }
 
 export function Produce({ topic, initial = blankForm, close }: { topic: string; initial?: Form } & ChangeProps) {
-  const [form, bind] = useForm(initial);
+  const [entered, bind] = useForm(initial);
+  const lookup = useApi("schemas/of-topic", 0, { topic });
+  const has = lookup.data;
+  const form = {
+    ...entered,
+    keyAs: entered.keyAs || (entered.key === "" && !has?.key ? "null" : selectEncoding(has?.key)),
+    valueAs: entered.valueAs || selectEncoding(has?.value),
+  };
+  // The user did not select the encodings of a copy, so its text waits for a possible warning.
+  const awaitsWarning = !has && !lookup.error && [initial.keyAs, initial.valueAs].includes("text");
+  const undecided: [string, string] = ["", lookup.error ? "Select an encoding" : "Checking for a schema…"];
+  const bindEncoding = (name: "keyAs" | "valueAs") => ({
+    ...bind(name),
+    value: form[name],
+    options: form[name] ? encodings : [undecided, ...encodings],
+  });
   const headers = parseHeaders(form);
   const record = {
     ...encodePayload("key", form.keyAs, form.key),
@@ -134,7 +190,7 @@ export function Produce({ topic, initial = blankForm, close }: { topic: string; 
   const input = toInputLine(record, { key: !!keySchema, value: !!valueSchema });
   function setKey(key: string) {
     bind("key").set(key);
-    if (form.keyAs === "null") bind("keyAs").set("text");
+    if (form.keyAs === "null") bind("keyAs").set("");
   }
   async function apply() {
     const partition = form.partition === "" ? null : +form.partition;
@@ -152,7 +208,7 @@ export function Produce({ topic, initial = blankForm, close }: { topic: string; 
       title="Produce record"
       close={close}
       apply={apply}
-      disabled={!headers}
+      disabled={!headers || !form.keyAs || !form.valueAs || awaitsWarning}
       command={{
         name: "produce",
         args: [topic],
@@ -162,19 +218,38 @@ export function Produce({ topic, initial = blankForm, close }: { topic: string; 
           ...toSchemaFlags("key", keySchema),
           ...toSchemaFlags("value", valueSchema),
         },
-        input: input.length <= maxCommandInput ? input : undefined,
+        input: form.keyAs && form.valueAs && input.length <= maxCommandInput ? input : undefined,
       }}
     >
+      {lookup.error && (
+        <Notice tone="warning">
+          <span>This topic may have a schema, but the check failed. {describeError(lookup.error)}</span>
+          <button type="button" onClick={lookup.reload}>
+            Retry
+          </button>
+        </Notice>
+      )}
       <div class="fields">
-        <Field label="Key" value={form.keyAs === "null" ? "" : form.key} set={setKey} />
-        <Field label="Key encoding" options={encodings} {...bind("keyAs")} />
+        <Field label="Key" required={!!keySchema} value={form.keyAs === "null" ? "" : form.key} set={setKey} />
+        <Field label="Key encoding" {...bindEncoding("keyAs")} />
       </div>
+      {has?.key && form.keyAs === "text" && <TextWarning subject={topic + "-key"} />}
+      {keySchema && <SampleButton part="key" selector={keySchema} {...bind("key")} />}
       {keySchema && <SchemaFields label="Key" subject={topic + "-key"} {...bindSchema("key")} />}
-      <Field label="Value" type="textarea" disabled={form.valueAs === "null"} {...bind("value")} />
+      <Field
+        label="Value"
+        type="textarea"
+        disabled={form.valueAs === "null"}
+        rows={valueSchema ? 7 : 3}
+        required={!!valueSchema}
+        {...bind("value")}
+      />
+      {valueSchema && <SampleButton part="value" selector={valueSchema} {...bind("value")} />}
       <div class="fields">
-        <Field label="Value encoding" options={encodings} {...bind("valueAs")} />
+        <Field label="Value encoding" {...bindEncoding("valueAs")} />
         <Field label="Partition" type="number" min={0} placeholder="By key" {...bind("partition")} />
       </div>
+      {has?.value && form.valueAs === "text" && <TextWarning subject={topic + "-value"} />}
       {valueSchema && <SchemaFields label="Value" subject={topic + "-value"} {...bindSchema("value")} />}
       <Field
         label="Headers"
