@@ -117,6 +117,7 @@ class Tab {
   /** Runs the commands that are shown as equivalent, with the credentials that a user would add. */
   async runCommands() {
     const env = { JOCKO_COMMAND_CONFIG: process.env.CLIENT_CONFIG, JOCKO_SASL_PASSWORD: "admin-secret" };
+    await this.scope.getByText("Checking for a schema").first().waitFor({ state: "detached" });
     const commands = await this.scope.locator(".command:not(details *) code").allTextContents();
     assert.notEqual(commands.length, 0);
     for (const command of commands) {

@@ -151,7 +151,7 @@ const states = {
     await tab.go("topics");
     await eventually(async () => {
       const details = Object.fromEntries((await tab.rows("Topics")).map((row) => [row[0], row.slice(4, 6)]));
-      assert.deepEqual([details.lost, details.numbers], [["delete", "–"], ["delete", "120"]]);
+      assert.deepEqual([details.lost, details.numbers], [["delete", "–"], ["delete", "110"]]); // after the trim
     });
     await tab.go("disks?q=lost");
     await tab.seeRows("Retention", [0, 2, 4], [["lost", "–", "There is no forecast while a partition is unavailable."]]);

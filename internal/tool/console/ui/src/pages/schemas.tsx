@@ -48,7 +48,7 @@ function SubjectTable({ list, empty }: { list: Resource<SubjectList>; empty: str
               { title: "Subject", kind: "fill", sort: (s) => s, cell: (s) => <SubjectLink subject={s} /> },
               { title: "Type", cell: (s) => new Map(types).get(summaryOf(s)?.type ?? "") ?? "–" },
               { title: "Latest version", kind: "number", cell: (s) => summaryOf(s)?.version || "–" },
-              { title: "Compatibility", wide: true, cell: (s) => describeSetting(summaryOf(s)?.compatibility) },
+              { title: "Compatibility", cell: (s) => describeSetting(summaryOf(s)?.compatibility) },
             ]}
           />
           {failure && <Notice tone="warning">Some details are missing: {escapeText(failure)}</Notice>}

@@ -165,7 +165,12 @@ export function Topics() {
             />
           )}
         </Load>
-        {detailsError && <Notice tone="warning">Some columns are missing. {describeError(detailsError)}</Notice>}
+        {detailsError && (
+          <Notice tone="warning">
+            <span>Some columns are missing. {describeError(detailsError)}</span>
+            <button onClick={() => [records, policies].forEach((column) => column.reload())}>Retry</button>
+          </Notice>
+        )}
         <Command name="topic list" flags={{ internal: !!internal }} />
       </Card>
       {topics.data?.every((t) => t.internal) && <Connect />}
