@@ -15,7 +15,7 @@ import (
 
 const isProtobuf = `"schemaType":"PROTOBUF"`
 
-// A speller writes a schema. Its choices decide what the schema means, and everything else is drawn anew for each text.
+// A speller writes a schema. Its choices decide what the schema means, and everything else is drawn again for each text.
 type speller struct {
 	t       *rapid.T
 	choices []int

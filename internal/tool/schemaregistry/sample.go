@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -145,12 +144,6 @@ func (s *sampler) sampleAvroScalar(n *avro.SchemaNode) string {
 		return `"text"`
 	case (n.Type == "bytes" || n.Type == "fixed") && !isDecimal(n):
 		return quote(make([]byte, min(max(n.Size, 0), maxSampleBytes)))
-	case n.Type == "int" && n.LogicalType == "date":
-		return strconv.FormatInt(s.now.Unix()/(24*60*60), 10)
-	case n.Type == "long":
-		_, unit, _ := strings.Cut(n.LogicalType, "timestamp-")
-		perSecond := map[string]int64{"millis": 1e3, "micros": 1e6, "nanos": 1e9}[unit]
-		return strconv.FormatInt(s.now.Unix()*perSecond, 10)
 	}
 	return "0"
 }
