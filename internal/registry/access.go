@@ -55,11 +55,7 @@ func (c *call) authorize(op auth.Operation, subject string) error {
 	resource := r.Type.String() + ":" + r.Name
 	c.registry.opt.Audit.Info("authorization denied", "principal", c.request.Principal, "address", c.request.Address,
 		"api", c.route.pattern, "operation", op.String(), "resource", resource, key, rule.String())
-	hint := ""
-	if op == auth.Write && !c.mayDescribe(subject) { // WRITE on a shared import would let every producer change it
-		hint = " DESCRIBE is enough to use a schema that is already registered."
-	}
-	return forbidden.errorf("%s is denied the operation %v on %s.%s", c.request.Principal, op, resource, hint)
+	return forbidden.errorf("%s is denied the operation %v on %s.", c.request.Principal, op, resource)
 }
 
 func (c *call) authorizeRoute() error {

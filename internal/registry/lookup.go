@@ -32,9 +32,17 @@ func (c *call) findVersion() (any, error) {
 		return nil, err
 	}
 	if v == nil {
-		return nil, cmp.Or[error](c.authorize(auth.Describe, c.subject), schemaNotFound.errorf("Schema not found"))
+		return nil, cmp.Or[error](c.authorizeAfterMiss(auth.Describe), schemaNotFound.errorf("Schema not found"))
 	}
 	return c.formatVersion(v)
+}
+
+// authorizeAfterMiss is authorize for a request that would have needed no permission if it had found a version.
+func (c *call) authorizeAfterMiss(op auth.Operation) error {
+	if err := c.authorize(op, c.subject); err != nil {
+		return forbidden.errorf("%v The schema differs from each version that this user may read.", err)
+	}
+	return nil
 }
 
 // findMatch returns the version that is closest to the candidate among those with its meaning, or nil.
@@ -108,11 +116,17 @@ func (c *call) findEquivalent(ctx context.Context, n *candidate, versions []*ver
 // listForms returns the forms in which a version may have the parsed candidate, the best one first.
 func (c *call) listForms(n *candidate, normalize bool) (forms []schema.Form) {
 	if !normalize {
-		return []schema.Form{schema.Canonical}
+		forms = append(forms, schema.Canonical)
+		// No record names a message of an import by its index, and this client cannot add the version that it lacks.
+		isImport := strings.HasSuffix(c.subject, ".proto")
+		if isImport && n.parsed.IsRenumbered() && !c.decide(auth.Write, c.subject).Allowed {
+			forms = append(forms, schema.Normal)
+		}
+		return forms
 	}
-	// Only Java's serializer renumbers its messages, and only if it requests normalization itself. A client that sends a
-	// descriptor, or is unaware of the subject's config, is better served by a version with its own numbers.
-	if n.parsed.IsRenumbered() && (n.parsed.Protobuf().IsFromDescriptor || !c.flag("normalize")) {
+	// Only Java's serializer renumbers its messages, and only if it requests normalization itself. Any other client
+	// is better served by a version with its own numbers.
+	if n.parsed.IsRenumbered() && (n.parsed.Protobuf().IsGenerated || !c.flag("normalize")) {
 		forms = append(forms, schema.Canonical)
 	}
 	forms = append(forms, schema.Normal)

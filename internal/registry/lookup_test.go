@@ -62,7 +62,7 @@ func (s *speller) avro() string {
 		money = s.object(`"type":"fixed"`, `"name":`+money, `"size":8`, `"doc":"`+version+`"`)
 		references = `"references":[]`
 	}
-	decimal := s.object(`"type":"bytes"`, `"logicalType":"decimal"`, `"precision":9`, `"scale":`+s.choose("2", "3"))
+	decimal := s.object(`"type":"bytes"`, `"logicalType":"decimal"`, `"precision":9`, `"scale":`+s.choose("2", "3", "2.0"))
 	state := s.object(`"type":"enum"`, `"name":"State"`, `"symbols":`+s.choose(`["A","B"]`, `["B","A"]`), `"default":`+s.choose(`"A"`, `"B"`))
 	a := field("a", s.spell(`"double"`, `{"type":"double"}`), `"default":`+s.number(), `"doc":`+s.text())
 	b := field("b", s.choose(`["null","Order"]`, `["Order","null"]`), `"aliases":[`+s.shuffle(",", `"x"`, s.choose(`"y"`, `"z"`))+"]")
@@ -186,10 +186,10 @@ func TestNewReferencesMakeAVersion(t *testing.T) {
 }
 
 // compileDescriptor returns what Python's serializer sends for a file.
-func compileDescriptor(t *testing.T, text string) string {
-	accessor := protocompile.SourceAccessorFromMap(map[string]string{"a.proto": text})
+func compileDescriptor(t *testing.T, name, text string) string {
+	accessor := protocompile.SourceAccessorFromMap(map[string]string{name: text})
 	compiler := protocompile.Compiler{Resolver: &protocompile.SourceResolver{Accessor: accessor}}
-	files, err := compiler.Compile(t.Context(), "a.proto")
+	files, err := compiler.Compile(t.Context(), name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -203,7 +203,7 @@ func compileDescriptor(t *testing.T, text string) string {
 func TestNormalizingClientsGetTheirMessageIndexes(t *testing.T) {
 	e := startRegistry(t)
 	const file = `syntax = "proto3"; message Order { map<string, string> tags = 1; message Refund {} message Payment {} }`
-	python := body(compileDescriptor(t, file), isProtobuf)
+	python := body(compileDescriptor(t, "order.proto", file), isProtobuf)
 	e.expect("POST /subjects/s/versions", python, `"id":1`, "message TagsEntry")
 	java := body(e.expect("GET /schemas/ids/1/schema", ""), isProtobuf)
 
@@ -213,6 +213,8 @@ func TestNormalizingClientsGetTheirMessageIndexes(t *testing.T) {
 	e.expect("POST /subjects/s/versions?normalize=true", java, `"id":2`, "map<string, string>")
 	e.expect("POST /subjects/s/versions", body(file, isProtobuf), `"id":2`)
 	e.expect("POST /subjects/s/versions?normalize=true", python, `"id":1`)
+	javaSerialized := body(compileDescriptor(t, "default", file), isProtobuf)
+	e.expect("POST /subjects/s/versions?normalize=true", javaSerialized, `"id":2`)
 	e.expect("PUT /config", `{"normalize":true}`)
 	e.expect("POST /subjects/s/versions", java, `"id":1`)
 }

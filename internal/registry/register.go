@@ -40,10 +40,14 @@ func (c *call) readSubject(op auth.Operation) (_ subjectState, readable []*versi
 		readable := slices.DeleteFunc(slices.Clone(subject.versions), func(v *version) bool { return !c.mayRead(s, v) })
 		return result{subject, readable}, nil
 	})
-	if err == nil && len(r.readable) == 0 {
-		err = c.authorize(op, c.subject)
+	if err != nil || len(r.readable) > 0 {
+		return r.subject, r.readable, err
 	}
-	return r.subject, r.readable, err
+	err = c.authorize(op, c.subject)
+	if err != nil && op == auth.Write { // WRITE on a shared import would let every producer change it
+		err = forbidden.errorf("%v DESCRIBE is enough to use a schema that is already registered.", err)
+	}
+	return r.subject, nil, err
 }
 
 func (c *call) normalizes(subject *subjectState) bool {
@@ -83,7 +87,7 @@ func (c *call) tryRegister() (*version, error) {
 	if existing != nil || err != nil {
 		return existing, err
 	}
-	if err := c.authorize(auth.Write, c.subject); err != nil {
+	if err := c.authorizeAfterMiss(auth.Write); err != nil {
 		return nil, err
 	}
 	var d definition

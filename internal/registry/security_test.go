@@ -118,7 +118,7 @@ func TestACLs(t *testing.T) {
 				body(`"int"`, `"references":[{"name":"x","subject":"salaries-value","version":1}]`), 40301, "TOPIC:salaries")
 			for _, request := range []string{"POST " + moneyPath, "POST " + moneyPath + "/versions"} { // as for a Protobuf import
 				producer.expect(request, body(" "+moneySchema), `"id":1`)
-				producer.expectError(request, unusedMoney, 40301)
+				producer.expectError(request, unusedMoney, 40301, "differs from each version")
 				producer.expectError(request, body(strings.Replace(moneySchema, "long", "double", 1)), 40301)
 				producer.expectError(request, body(moneySchema, `"metadata":{"properties":{"a":"b"}}`), 40301)
 				stranger.expectError(request, body(moneySchema), 40301)
@@ -237,4 +237,21 @@ func TestTunnelWithoutRegistry(t *testing.T) {
 	if !errors.Is(err, client.ErrNoRegistry) {
 		t.Errorf("got %v, want ErrNoRegistry", err)
 	}
+}
+
+func TestProducerFindsImportWithOtherMessageIndexes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := jockotest.Start(t, jockotest.SchemaRegistry(), jockotest.TLS(), jockotest.Authorizer("User:admin"),
+			jockotest.User("admin", "pw"), jockotest.User("producer", "pw"))
+		allow(t, kadm.NewClient(newKafkaClient(t, b, loginAs(b, "admin")...)), "producer", "orders", kadm.OpWrite)
+		time.Sleep(time.Second)
+		admin := newTLSEndpoint(t, b, b.TLSConfig()).as("admin", "pw")
+		const file = `syntax = "proto3"; message Item { map<string, string> tags = 1; message Price {} }`
+		admin.expect("POST /subjects/item.proto/versions", body(file, isProtobuf), `"id":1`)
+		admin.expect("POST /subjects/orders-value/versions",
+			body(`import "item.proto";`, isProtobuf, `"references":[{"name":"item.proto","subject":"item.proto","version":1}]`))
+		generated := body(compileDescriptor(t, "item.proto", file), isProtobuf)
+		admin.as("producer", "pw").expect("POST /subjects/item.proto/versions", generated, `"id":1`)
+		admin.expectError("POST /subjects/item.proto", generated, 40403)
+	})
 }

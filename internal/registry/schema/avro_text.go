@@ -40,6 +40,9 @@ func (p *avroPrinter) printType(t *avroType, namespace string, depth int) {
 	if p.minimal {
 		props = t.decodingProps()
 	}
+	if p.fractions && t.decodingProps() != nil { // A decimal is valid with the scale 2, but not with 2.0.
+		p.out = append(p.out, "valid"...)
+	}
 	switch {
 	case p.err != nil:
 	case p.defined[t] || t.imported && p.omitImported:

@@ -21,14 +21,17 @@ import (
 // rootFile names the schema itself, which has no name in the registry.
 const rootFile = "<schema>"
 
+// serializedFile is the name that Confluent's Java classes give a schema when they serialize it.
+const serializedFile = "default"
+
 // ProtobufSchema is a compiled .proto file. Callers must not modify it.
 type ProtobufSchema struct {
 	// File lacks the options and services that protoc would reject.
 	File protoreflect.FileDescriptor
 	// Types has the types of the file and its imports, for extensions and google.protobuf.Any.
 	Types *dynamicpb.Types
-	// IsFromDescriptor reports whether the schema was given as a base64 FileDescriptorProto.
-	IsFromDescriptor bool
+	// IsGenerated reports whether the schema was given as the descriptor in generated code, which Java's clients never send.
+	IsGenerated bool
 
 	descriptor *descriptorpb.FileDescriptorProto // of File
 	// implicit has the messages that the text's map and group fields declare, which message indexes do not count.
@@ -68,7 +71,7 @@ func (s *ProtobufSchema) Indexes(m protoreflect.MessageDescriptor) []int {
 
 func (s *ProtobufSchema) serialize() (string, error) {
 	file := proto.CloneOf(s.descriptor)
-	file.Name = new("default")
+	file.Name = new(serializedFile)
 	raw, err := proto.MarshalOptions{Deterministic: true, AllowPartial: true}.Marshal(file)
 	return base64.StdEncoding.EncodeToString(raw), err
 }
@@ -89,11 +92,13 @@ func parseProtobuf(ctx context.Context, text string, refs []Source) (s *Schema, 
 		l.work = nil
 	}()
 	isEmpty := strings.TrimSpace(text) == ""
-	descriptor, isDescriptor, err := decodeDescriptor(rootFile, text)
+	descriptor, isDescriptor, err := decodeDescriptor(text)
 	if err != nil {
 		return nil, err
 	}
+	isGenerated := isDescriptor && descriptor.GetName() != serializedFile
 	if isDescriptor {
+		descriptor.Name = new(rootFile)
 		// Going through text gives a descriptor the same meaning as the text that is stored for it.
 		if text, err = l.printDescriptor(descriptor); err != nil {
 			return nil, err
@@ -105,7 +110,7 @@ func parseProtobuf(ctx context.Context, text string, refs []Source) (s *Schema, 
 	}
 	file := parsed.FileDescriptorProto()
 	interpretTrailingEntries(file)
-	s = &Schema{typ: Protobuf, protobuf: &ProtobufSchema{IsFromDescriptor: isDescriptor, implicit: moveImplicitLast(file)}}
+	s = &Schema{typ: Protobuf, protobuf: &ProtobufSchema{IsGenerated: isGenerated, implicit: moveImplicitLast(file)}}
 	if s.text, err = printProto(file, protoPrinter{source: parsed, mapFields: true}); err != nil {
 		return nil, err
 	}

@@ -196,7 +196,7 @@ func (l *protoLinker) load(name string) (linker.File, error) {
 		}
 		text = ""
 	}
-	file, isDescriptor, err := decodeDescriptor(name, text)
+	file, isDescriptor, err := decodeDescriptor(text)
 	if !isDescriptor {
 		var parsed parser.Result
 		if parsed, err = parseProtoText(name, text); err == nil {
@@ -206,6 +206,7 @@ func (l *protoLinker) load(name string) (linker.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reference %.200q: %w", name, err)
 	}
+	file.Name = &name
 	return l.linkImport(file)
 }
 
@@ -275,6 +276,12 @@ func (l *protoLinker) printDescriptor(file *descriptorpb.FileDescriptorProto) (s
 	if err := files.RegisterFile(checked); err != nil {
 		return "", err
 	}
+	// Confluent's converter sets the options of this file without importing it.
+	meta, err := l.loadImports(&descriptorpb.FileDescriptorProto{Dependency: []string{"confluent/meta.proto"}})
+	if err != nil {
+		return "", err
+	}
+	_ = registerFiles(files, meta[0]) // fails only if the schema has its own copy
 	raw, err := proto.Marshal(file)
 	if err != nil {
 		return "", err

@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"errors"
 	"regexp"
 	"strings"
 
@@ -95,5 +96,9 @@ func replaceNames(file *descriptorpb.FileDescriptorProto, replace func(string) s
 func loadDescriptor(file *descriptorpb.FileDescriptorProto, imports protodesc.Resolver) (protoreflect.FileDescriptor, error) {
 	escaped := proto.CloneOf(file)
 	replaceNames(escaped, escapeName)
-	return protodesc.FileOptions{AllowUnresolvable: true}.New(escaped, imports)
+	loaded, err := protodesc.FileOptions{AllowUnresolvable: true}.New(escaped, imports)
+	if err != nil {
+		return nil, errors.New(nameUnescaper.Replace(err.Error()))
+	}
+	return loaded, nil
 }

@@ -24,7 +24,7 @@ const (
 
 // decodeDescriptor decodes a base64 FileDescriptorProto, which is what some clients register. ok is false if the text
 // is not base64.
-func decodeDescriptor(name, text string) (file *descriptorpb.FileDescriptorProto, ok bool, err error) {
+func decodeDescriptor(text string) (file *descriptorpb.FileDescriptorProto, ok bool, err error) {
 	raw, err := base64.StdEncoding.DecodeString(text)
 	if err != nil {
 		return nil, false, nil
@@ -33,7 +33,6 @@ func decodeDescriptor(name, text string) (file *descriptorpb.FileDescriptorProto
 	if err := (proto.UnmarshalOptions{RecursionLimit: maxDepth}).Unmarshal(raw, file); err != nil {
 		return nil, true, fmt.Errorf("the schema is neither a .proto file nor a base64 FileDescriptorProto: %w", err)
 	}
-	file.Name = &name
 	file.SourceCodeInfo = nil
 	return file, true, checkSizes(file)
 }

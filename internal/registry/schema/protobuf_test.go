@@ -231,3 +231,12 @@ func TestPackagesOfConnectors(t *testing.T) {
 		}
 	}
 }
+
+// ProtobufConverter sends such a descriptor, and needs the options for a decimal's scale.
+func TestDescriptorKeepsConfluentOptionsWithoutImport(t *testing.T) {
+	file := compileDescriptor(t, proto3+`import "confluent/meta.proto"; message M { bytes b = 1 [(confluent.field_meta).doc = "kept"]; }`)
+	file.Dependency = nil
+	if got := mustParseNew(t, Protobuf, encodeDescriptor(t, file)).Text(); !strings.Contains(got, "kept") {
+		t.Errorf("got\n%s", got)
+	}
+}
