@@ -204,7 +204,7 @@ func (s *sampler) sampleField(f protoreflect.FieldDescriptor) string {
 	case f.Kind() == protoreflect.StringKind:
 		value = `"text"`
 	case f.Kind() == protoreflect.BytesKind:
-		value = `""`
+		value = `"AA=="` // Kafka Connect cannot read a decimal without bytes.
 	case f.Kind() == protoreflect.BoolKind:
 		value = "false"
 	}
