@@ -35,13 +35,14 @@ func (f applyFixture) start(file, password string, flags ...string) *serverProce
 }
 
 // expect runs a command and checks that its output contains want.
-func (f applyFixture) expect(want string, args ...string) {
+func (f applyFixture) expect(want string, args ...string) (output string) {
 	f.t.Helper()
 	var out strings.Builder
 	run(args, strings.NewReader(""), &out, &out)
 	if !strings.Contains(out.String(), want) {
 		f.t.Errorf("%v printed %q, want %q", args, out.String(), want)
 	}
+	return out.String()
 }
 
 // await is expect for a command that may need to be repeated.
@@ -174,4 +175,30 @@ func TestStandbyAppliesFile(t *testing.T) {
 	f.expect("romoted", "mirror", "promote", "dr", "--force", "--yes")
 	restart()
 	f.expect("432000000", "config", "get", "topic", "orders", "retention.ms")
+}
+
+// A new registry numbers the versions without gaps, so an export cannot rely on the old numbers.
+func TestExportedReferencesSurviveRenumbering(t *testing.T) {
+	f := applyFixture{t, t.TempDir()}
+	path := f.dir + "/apply.yaml"
+	apply := func(want, text string) {
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		f.expect(want, "apply", path)
+	}
+	t.Setenv(bootstrapEnv, jockotest.Start(t, jockotest.SchemaRegistry()).Addr())
+	apply("4 changes", `schemas:
+- {subject: m, type: avro, schema: '{"type":"enum","name":"M","symbols":["A"]}'}
+- {subject: m, type: avro, schema: '{"type":"enum","name":"M","symbols":["A","B"]}'}
+- {subject: orders, type: avro, schema: '["M"]', references: [{name: M, subject: m}]}
+- {subject: m, type: avro, schema: '{"type":"enum","name":"M","symbols":["A","B","C"]}'}`)
+	f.expect("eleted", "schema", "delete", "m", "--version", "1", "--yes")
+	exported := f.expect("subject: m\n        version: 2", "export")
+	apply("0 changes", exported)
+
+	t.Setenv(bootstrapEnv, jockotest.Start(t, jockotest.SchemaRegistry()).Addr())
+	apply("3 changes", exported)
+	apply("0 changes", exported)
+	f.expect("subject: m\n        version: 1", "export")
 }

@@ -18,7 +18,9 @@ import (
 
 // Schema declares that a subject has a schema. Several entries for one subject are its versions, oldest first.
 type Schema struct {
-	Subject       string            `yaml:"subject"`
+	Subject string `yaml:"subject"`
+	// SourceVersion is the number by which references in the file name this entry. The registry may give it another.
+	SourceVersion int               `yaml:"source_version,omitempty"`
 	Type          string            `yaml:"type,omitempty"` // the default follows from the name of File
 	Compatibility string            `yaml:"compatibility,omitempty"`
 	References    []SchemaReference `yaml:"references,omitempty"`
@@ -36,10 +38,16 @@ type SchemaReference struct {
 	Version int    `yaml:"version,omitempty"`
 }
 
+type subjectVersion struct {
+	subject string
+	version int
+}
+
 // addSchemas adds the entries of a file in dir, and returns their mistakes.
 func (r *Resources) addSchemas(entries []Schema, dir string) error {
 	levels := make(map[string]string)
 	lastDigests := make(map[string]string)
+	numbered := make(map[subjectVersion]string) // digests by source version
 	return addAll("schema", entries, nil, func(s Schema) error {
 		if s.Subject == "" {
 			return errors.New("subject is missing")
@@ -55,11 +63,12 @@ func (r *Resources) addSchemas(entries []Schema, dir string) error {
 		for _, ref := range s.References {
 			target := lastDigests[ref.Subject]
 			if ref.Version != 0 {
-				target = fmt.Sprint(ref.Version)
+				target = cmp.Or(numbered[subjectVersion{ref.Subject, ref.Version}], fmt.Sprint(ref.Version))
 			}
 			s.digest = digest(s.digest, ref.Name, ref.Subject, target)
 		}
 		lastDigests[s.Subject] = s.digest
+		numbered[subjectVersion{s.Subject, s.SourceVersion}] = s.digest
 		r.Schemas = append(r.Schemas, s)
 		return nil
 	})
@@ -99,7 +108,7 @@ type plannedSchema struct {
 	Schema
 	version  int              // 0 until it is registered
 	previous *plannedSchema   // the entry before it for the same subject, or nil
-	targets  []*plannedSchema // for each reference, the last entry above it for that subject, or nil
+	targets  []*plannedSchema // for each reference, the entry with its source version, or its subject's last one above it, or nil
 }
 
 // definition returns the schema, and whether all entries that it may refer to are registered.
@@ -108,7 +117,9 @@ func (s *plannedSchema) definition() (d schemaregistry.Definition, isResolved bo
 	isResolved = true
 	for i, ref := range s.References {
 		if target := s.targets[i]; target != nil {
-			ref.Version = cmp.Or(ref.Version, target.version)
+			if ref.Version == 0 || ref.Version == target.SourceVersion {
+				ref.Version = target.version
+			}
 			isResolved = isResolved && target.version != 0
 		}
 		d.References = append(d.References, schemaregistry.Reference(ref))
@@ -127,11 +138,14 @@ func (p *Plan) addSchemas(ctx context.Context, registry *schemaregistry.Client, 
 		return err
 	}
 	last := make(map[string]*plannedSchema)
+	numbered := make(map[subjectVersion]*plannedSchema) // by source version
 	for _, entry := range entries {
 		s := &plannedSchema{Schema: entry, previous: last[entry.Subject]}
 		for _, ref := range s.References {
 			target := last[ref.Subject]
-			if target != nil && ref.Version != 0 {
+			if named := numbered[subjectVersion{ref.Subject, ref.Version}]; named != nil && ref.Version != 0 {
+				target = named
+			} else if target != nil && ref.Version != 0 {
 				if _, err := registry.Get(ctx, ref.Subject, ref.Version); err == nil {
 					target = nil // it needs no entry
 				}
@@ -139,6 +153,7 @@ func (p *Plan) addSchemas(ctx context.Context, registry *schemaregistry.Client, 
 			s.targets = append(s.targets, target)
 		}
 		last[s.Subject] = s
+		numbered[subjectVersion{s.Subject, s.SourceVersion}] = s
 		if d, isResolved := s.definition(); isResolved {
 			existing, err := registry.Lookup(ctx, s.Subject, d)
 			if err != nil && !isRejection(err) { // a rejection is reported with the change
@@ -255,7 +270,10 @@ func (f *File) readSchemas(ctx context.Context, registry *schemaregistry.Client)
 	if registry.IsBuiltIn() { // it creates its own topic
 		f.Topics = slices.DeleteFunc(f.Topics, func(t Topic) bool { return t.Name == registryTopic })
 	}
-	e := schemaExport{remaining: make(map[string][]schemaregistry.Version), levels: make(map[string]string), last: make(map[string]int)}
+	e := schemaExport{
+		remaining: make(map[string][]schemaregistry.Version), levels: make(map[string]string),
+		last: make(map[string]int), positions: make(map[subjectVersion]int),
+	}
 	for _, subject := range subjects {
 		if e.remaining[subject], err = registry.GetAll(ctx, subject); err != nil {
 			return fmt.Errorf("subject %s: %w", subject, err)
@@ -282,6 +300,7 @@ type schemaExport struct {
 	remaining map[string][]schemaregistry.Version // by subject, oldest first
 	levels    map[string]string                   // the overrides that are not in an entry yet
 	last      map[string]int                      // the version of each subject's last entry
+	positions map[subjectVersion]int              // in entries
 	entries   []Schema
 }
 
@@ -295,13 +314,17 @@ func (e *schemaExport) addUpTo(subject string, version int) {
 		}
 		entry := Schema{Subject: subject, Type: v.Type, Compatibility: e.levels[subject], Text: v.Format()}
 		for _, ref := range v.References {
-			if ref.Version == e.last[ref.Subject] { // another registry may give that entry another number
+			// Another registry numbers the versions differently if some were deleted, or have the same meaning.
+			if ref.Version == e.last[ref.Subject] {
 				ref.Version = 0
+			} else if i, ok := e.positions[subjectVersion{ref.Subject, ref.Version}]; ok {
+				e.entries[i].SourceVersion = ref.Version
 			}
 			entry.References = append(entry.References, SchemaReference(ref))
 		}
 		delete(e.levels, subject)
 		e.last[subject] = v.Version
+		e.positions[subjectVersion{subject, v.Version}] = len(e.entries)
 		e.entries = append(e.entries, entry)
 	}
 }
