@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -70,16 +71,20 @@ func inNamespaces(t *testing.T) bool {
 // hosts is a set of network namespaces joined by a bridge. Host 0 runs the test and its clients; broker i runs on
 // host i+1.
 type hosts struct {
-	t *testing.T
-	n int // beside the test's own
+	t   *testing.T
+	n   int      // beside the test's own
+	cut sync.Map // has the pairs of hosts, as [2]int, whose traffic link drops
 }
 
-func hostIP(host int) string { return fmt.Sprintf("10.0.0.%d", 100+host) }
+// firstHostByte ends the address of host 0.
+const firstHostByte = 100
+
+func hostIP(host int) string { return fmt.Sprintf("10.0.0.%d", firstHostByte+host) }
 
 // newHosts makes n hosts beside the test's own.
 func newHosts(t *testing.T, n int) *hosts {
 	t.Helper()
-	h := &hosts{t, n}
+	h := &hosts{t: t, n: n}
 	Must(t, syscall.Mount("tmpfs", "/run", "tmpfs", 0, "")) // where ip keeps the names of namespaces
 	h.ip("link set lo up")
 	h.ip("link add lan type bridge")
@@ -109,6 +114,14 @@ func hostMAC(host int) string { return fmt.Sprintf("02:00:00:00:00:%02x", host) 
 
 func (h *hosts) ip(args string) { h.t.Helper(); h.run("ip", args) }
 
+func (h *hosts) ipOn(host int, args string) {
+	h.t.Helper()
+	if host > 0 {
+		args = "-n " + hostName(host) + " " + args
+	}
+	h.ip(args)
+}
+
 func (h *hosts) run(name, args string) {
 	h.t.Helper()
 	if out, err := exec.Command(name, strings.Fields(args)...).CombinedOutput(); err != nil {
@@ -123,14 +136,13 @@ func (h *hosts) link(from, to int, arrives bool) {
 		return
 	}
 	mac := hostMAC(to)
-	if !arrives {
+	if arrives {
+		h.cut.Delete([2]int{from, to})
+	} else {
+		h.cut.Store([2]int{from, to}, true)
 		mac = hostMAC(255)
 	}
-	in := ""
-	if from > 0 {
-		in = "-n " + hostName(from) + " "
-	}
-	h.ip(in + "neighbour replace " + hostIP(to) + " lladdr " + mac + " dev lan nud permanent")
+	h.ipOn(from, "neighbour replace "+hostIP(to)+" lladdr "+mac+" dev lan nud permanent")
 }
 
 // slow sets or removes a 2 Mbit/s limit on a host's outbound traffic.

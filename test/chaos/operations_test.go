@@ -134,6 +134,7 @@ func buildJocko(t *testing.T) string {
 type operator struct {
 	*Cluster
 	binary string
+	flags  []string // added to every command
 }
 
 // try returns a command's output, or an error with its diagnostics.
@@ -147,6 +148,7 @@ func (o *operator) try(args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(o.t.Context(), 3*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, o.binary, append(args, "--bootstrap", strings.Join(seeds, ","), "--timeout", "30s")...)
+	cmd.Args = append(cmd.Args, o.flags...)
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()

@@ -81,6 +81,7 @@ type Process struct {
 	RPCFaultSeed      string // seed for inter-node RPC faults, or "" for none
 	hostFaults        bool   // see hostFaultsVariable
 	network           string // network namespace, or "" for the test's own
+	configFile        string // server.properties of a Binary, or "" for none
 	configs           config.Map
 	Log               *LogBuffer
 	cmd               *exec.Cmd
@@ -140,6 +141,9 @@ func (p *Process) launch() <-chan time.Duration {
 	p.t.Helper()
 	if p.isBinary() {
 		args := []string{"server"}
+		if p.configFile != "" {
+			args = append(args, p.configFile)
+		}
 		for k, v := range p.configs {
 			args = append(args, "--override", k+"="+v)
 		}

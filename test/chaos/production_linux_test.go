@@ -1,0 +1,220 @@
+package chaos
+
+import (
+	"flag"
+	"regexp"
+	"testing"
+	"time"
+)
+
+var eventsFlag = flag.String("faults.events", "", "run the events of TestProduction that match this `regexp`")
+
+// year lists what happens to the deployment. An event must also work alone.
+var year = []struct {
+	name string
+	run  func(*deployment)
+}{
+	{"rolling-restart", restartInTurn},
+	{"certificates", renewCertificates},
+	{"password", changePasswords},
+	{"revocation", revokeAccess},
+	{"config", changeConfigs},
+	{"crash", crashNodes},
+	{"replaced-disk", replaceDisks},
+	{"added-broker", addBroker},
+	{"removed-broker", removeBroker},
+	{"full-standby", func(d *deployment) { fillDisks(d, d.standby) }},
+	{"full-primary", func(d *deployment) { fillDisks(d, d.primary) }},
+	{"failover", failOver},
+	{"failback", failBack},
+}
+
+// TestProduction takes the deployment that the documentation recommends, with all features on, through a year's events. The
+// operator uses only documented procedures, the traffic continues, and deployment.check must pass after each event.
+func TestProduction(t *testing.T) {
+	if *eventsFlag == "" {
+		t.Skip("takes a quarter of an hour: -faults.events=.")
+	}
+	selected, err := regexp.Compile(*eventsFlag)
+	Must(t, err)
+	var events []int
+	for i, event := range year {
+		if selected.MatchString(event.name) {
+			events = append(events, i)
+		}
+	}
+	if len(events) == 0 {
+		t.Fatalf("no event matches %q", selected)
+	}
+	if !inNamespaces(t) {
+		return
+	}
+	d := newDeployment(t)
+	d.runEvent("installation", install)
+	for _, i := range events {
+		d.runEvent(year[i].name, year[i].run)
+	}
+}
+
+// See "Preparing" in docs/operations/disaster-recovery.md.
+func install(d *deployment) {
+	for _, s := range d.sites {
+		s.start()
+		s.jocko("cluster health --wait 1m")
+		s.jocko("config set group workers share.auto.offset.reset=earliest")
+	}
+	d.standby.jocko("mirror create dr --source-config %s", d.primary.mirrorFile())
+	d.standby.awaitReportedTopics("dr", "_schemas")
+	d.standby.jocko("topic delete _schemas")
+	d.traffic.start(d.primary)
+}
+
+// See docs/operations/upgrades.md.
+func restartInTurn(d *deployment) {
+	for _, s := range d.sites {
+		for _, n := range s.nodes {
+			s.jocko("broker safe-to-stop %d --wait 30s", n.id)
+			n.stop()
+			n.start()
+		}
+		s.jocko("cluster health --wait 30s")
+	}
+}
+
+// See "Renewing certificates" in docs/operations/tls.md.
+func renewCertificates(d *deployment) {
+	expiry := time.Now().Add(30 * time.Second)
+	for _, n := range d.brokers() {
+		n.ageCertificate(expiry)
+	}
+	for _, n := range d.brokers() {
+		n.awaitCertificate()
+	}
+	d.primary.awaitFinding("certificate-expiring")
+	for _, n := range d.brokers() {
+		n.issueCertificate()
+	}
+	for _, n := range d.brokers() {
+		n.awaitCertificate()
+	}
+	time.Sleep(time.Until(expiry))
+}
+
+// See "Stolen passwords" in SECURITY.md. The operator forgets to edit the apply file, here and below.
+func changePasswords(d *deployment) {
+	for _, s := range d.sites {
+		s.jocko("user delete office")
+		s.jocko("user create office --password-file %s", s.newPassword("office"))
+		s.jocko("user set-password mirror --password-file %s", s.newPassword("mirror"))
+		s.writeMirrorFile()
+	}
+	d.fromNowOn(cannotLogIn("office", firstPassword))
+	d.fromNowOn(cannotLogIn("mirror", firstPassword))
+}
+
+// See docs/operations/apply.md. The mirror copies the deletion of an ACL, but not that of a user.
+func revokeAccess(d *deployment) {
+	d.primary.jocko("acl delete --principal contractor")
+	d.primary.jocko("acl delete --principal office --topic logs")
+	for _, s := range d.sites {
+		s.jocko("user delete contractor")
+	}
+	d.fromNowOn(cannotLogIn("contractor", firstPassword))
+	d.fromNowOn(cannotRead("office", "logs"))
+	d.fromNowOn(prints("acl check --principal contractor --operation read --topic orders", "is denied"))
+}
+
+// The mirror copies a topic's configs, but neither quotas nor the cluster's configs.
+func changeConfigs(d *deployment) {
+	d.primary.jocko("config set topic payments retention.ms=365d")
+	for _, s := range d.sites {
+		s.jocko("quota set --user shop producer_byte_rate=8000000")
+		s.jocko("config set cluster max.connections.per.ip=750")
+	}
+	d.fromNowOn(prints("config get topic payments retention.ms", "31536000000"))
+	d.fromNowOn(prints("quota list --json", "8000000"))
+	d.fromNowOn(prints("config get cluster max.connections.per.ip", "750"))
+}
+
+func crashNodes(d *deployment) {
+	for _, n := range []*member{d.primary.activeController(), d.primary.node(11), d.standby.activeController()} {
+		n.crash()
+		d.traffic.awaitProgress()
+		n.start()
+		n.site.jocko("cluster health --wait 1m")
+	}
+}
+
+// See "Replacing a node" in docs/operations/cluster.md.
+func replaceDisks(d *deployment) {
+	for _, n := range []*member{d.primary.activeController(), d.primary.node(12), d.standby.node(22)} {
+		n.crash()
+		n.eraseDisk()
+		n.start()
+		n.site.jocko("cluster health --wait 2m")
+	}
+}
+
+// See docs/operations/scaling.md. With process.roles, balancing is not automatic.
+func addBroker(d *deployment) {
+	d.primary.addNode(14).start()
+	d.primary.jocko("cluster rebalance")
+	d.primary.await(prints("partition list --broker 14", "__consumer_offsets"))
+}
+
+// See "Removing a broker" in docs/operations/scaling.md.
+func removeBroker(d *deployment) {
+	if d.primary.node(14) == nil {
+		addBroker(d)
+	}
+	d.primary.jocko("broker decommission 13")
+	d.primary.node(13).retire()
+}
+
+// See "Disk full" in docs/operations/disks.md. First records fill all disks of the site, and then another program fills one.
+func fillDisks(d *deployment, s *site) {
+	d.primary.jocko("perf produce logs --size 10000 --rate 800 --buffered 800 --records %d", s.diskSize/10000)
+	s.await(prints("explain topic logs", "Deleted early"))
+
+	removeFile := s.brokers()[0].fillDisk()
+	s.awaitFinding("disk-full")
+	d.traffic.awaitProgress()
+	removeFile()
+}
+
+// See "Failing over" in docs/operations/disaster-recovery.md.
+func failOver(d *deployment) {
+	d.standby.jocko("mirror promote dr --force --dry-run")
+
+	// The link fails first, so that every topic has records which the standby lacks.
+	lostAt := time.Now()
+	d.linkSites(false)
+	d.traffic.awaitProgress()
+	d.primary.crash()
+
+	d.traffic.abandon(lostAt)
+	d.standby.jocko("mirror promote dr --force --yes")
+	d.traffic.start(d.standby)
+}
+
+// See "Failing back" in docs/operations/disaster-recovery.md.
+func failBack(d *deployment) {
+	if d.primary.isUp {
+		failOver(d)
+	}
+	d.linkSites(true)
+	d.primary.start()
+	d.primary.jocko("cluster health --wait 1m")
+	d.primary.jocko("mirror create back --source-config %s --adopt --yes", d.standby.mirrorFile())
+	d.primary.awaitReportedTopics("back", "clicks", "jobs", "orders", "payments", "profiles")
+	d.primary.jocko("topic delete clicks jobs orders payments profiles")
+	d.traffic.audit(d.primary)
+
+	d.traffic.drain()
+	d.primary.jocko("mirror verify back")
+	d.primary.jocko("mirror promote back --wait 2m")
+	d.primary.jocko("mirror delete back")
+	d.standby.jocko("mirror delete dr")
+	d.standby.jocko("mirror create dr --source-config %s --adopt --yes", d.primary.mirrorFile())
+	d.traffic.start(d.primary)
+}
