@@ -12,6 +12,8 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -26,6 +28,11 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/declared"
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
@@ -51,6 +58,12 @@ func TestFixtures(t *testing.T) {
 			b.Restart() // on the files that the current code has written
 			b.wantContents(string(want))
 			b.checkWrites()
+			b.Stop()
+			if strings.Contains(string(want), "feature jocko.version=") { // older versions did not record what they applied
+				if due := declareSettings(t, dir); due > 0 {
+					t.Errorf("%d settings of the apply file would be applied again", due)
+				}
+			}
 		})
 	}
 }
@@ -71,21 +84,23 @@ type broker struct {
 	*jockotest.Broker
 	t     *testing.T
 	ctx   context.Context
-	admin *kadm.Client
+	admin client.Client
+}
+
+var brokerConfig = config.Map{
+	// Nothing may expire, however old the fixture.
+	"log.retention.ms":          "-1",
+	"offsets.retention.minutes": "2147483647",
+	"transaction.remove.expired.transaction.cleanup.interval.ms": "2147483647",
+	"producer.id.expiration.check.interval.ms":                   "2147483647",
+
+	"offsets.topic.num.partitions":                 "2",
+	"transaction.state.log.num.partitions":         "2",
+	"share.coordinator.state.topic.num.partitions": "2",
 }
 
 func startBroker(t *testing.T, dir string, opts ...jockotest.Option) *broker {
-	for key, value := range map[string]string{
-		// Nothing may expire, however old the fixture.
-		"log.retention.ms":          "-1",
-		"offsets.retention.minutes": "2147483647",
-		"transaction.remove.expired.transaction.cleanup.interval.ms": "2147483647",
-		"producer.id.expiration.check.interval.ms":                   "2147483647",
-
-		"offsets.topic.num.partitions":                 "2",
-		"transaction.state.log.num.partitions":         "2",
-		"share.coordinator.state.topic.num.partitions": "2",
-	} {
+	for key, value := range brokerConfig {
 		opts = append(opts, jockotest.Config(key, value))
 	}
 	opts = append(opts, jockotest.Dir(dir), jockotest.User("admin", "admin-password"), jockotest.Authorizer("User:admin"),
@@ -93,13 +108,19 @@ func startBroker(t *testing.T, dir string, opts ...jockotest.Option) *broker {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	t.Cleanup(cancel)
 	b := &broker{Broker: jockotest.Start(t, opts...), t: t, ctx: ctx}
-	b.admin = kadm.NewClient(b.client("admin"))
+	var err error
+	b.admin, err = client.Open(ctx, client.Options{Seeds: []string{b.Addr()}, Timeout: time.Minute, Name: "test", Version: node.Version}, login("admin"))
+	must(t, err)
+	t.Cleanup(b.admin.Close)
 	return b
 }
 
+func login(user string) kgo.Opt {
+	return kgo.SASL(scram.Auth{User: user, Pass: user + "-password"}.AsSha512Mechanism())
+}
+
 func (b *broker) client(user string, opts ...kgo.Opt) *kgo.Client {
-	cl, err := kgo.NewClient(append(opts, kgo.SeedBrokers(b.Addr()), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.SASL(scram.Auth{User: user, Pass: user + "-password"}.AsSha512Mechanism()))...)
+	cl, err := kgo.NewClient(append(opts, kgo.SeedBrokers(b.Addr()), kgo.RecordPartitioner(kgo.ManualPartitioner()), login(user))...)
 	must(b.t, err)
 	b.t.Cleanup(cl.Close)
 	return cl
@@ -227,6 +248,9 @@ func (b *broker) describe() (string, error) {
 	for name, topic := range cluster.Topics {
 		add("topic %s id=%s partitions=%d", name, topic.ID, len(topic.Partitions))
 		addConfigs(b.admin.DescribeTopicConfigs(b.ctx, name))
+		if name == "_schemas" { // compaction may remove its records, so the registry lists them below
+			continue
+		}
 		for partition := range topic.Partitions {
 			committed, err := b.read(name, partition, kgo.ReadCommitted())
 			check(err)
@@ -297,6 +321,26 @@ func (b *broker) describe() (string, error) {
 			add("schema %s version=%d id=%d %s %s", s.Subject, s.Version, s.ID, s.Type, s.Schema.Schema)
 		}
 	}
+	mirrors, err := client.ListMirrors(b.ctx, b.admin)
+	check(err)
+	for _, m := range mirrors {
+		add("mirror %s source=%s %s exclude=%s rate=%d state=%s", m.Name, m.SourceClusterID, m.Bootstrap, m.ExcludeTopics, m.RateLimit, m.State)
+		for _, topic := range m.Topics {
+			add("mirror %s topic=%s state=%s", m.Name, topic.Name, topic.State)
+		}
+	}
+	versions, err := b.admin.ApiVersions(b.ctx)
+	check(err)
+	for _, v := range versions {
+		if v.Err != nil {
+			return "", v.Err
+		}
+		for _, f := range v.Raw().FinalizedFeatures {
+			if f.Name == "jocko.version" && f.MaxVersionLevel > 5 { // a mere start must not raise it further
+				add("feature %s=%d", f.Name, f.MaxVersionLevel)
+			}
+		}
+	}
 	slices.Sort(lines)
 	return strings.Join(lines, ""), errors.Join(errs...)
 }
@@ -317,6 +361,7 @@ func addFixture(t *testing.T, version string) {
 	b.fillGroups()
 	b.fillSecurity()
 	b.fillSchemas()
+	b.fillMirror()
 	var contents string
 	b.eventually(func() (err error) {
 		if contents, err = b.describe(); err == nil && !strings.Contains(contents, "state=CompleteCommit") {
@@ -325,6 +370,7 @@ func addFixture(t *testing.T, version string) {
 		return err
 	})
 	b.Stop()
+	declareSettings(t, dir)
 	must(t, os.WriteFile(name+".txt", []byte(contents), 0o644))
 	must(t, compress(dir, name+".tar.gz"))
 }
@@ -432,6 +478,74 @@ func (b *broker) fillSchemas() {
 	must(b.t, registry.DeleteSchema(b.ctx, "numbers-value", 2, sr.SoftDelete))
 	must(b.t, registry.DeleteSchema(b.ctx, "numbers-value", 3, sr.SoftDelete))
 	must(b.t, registry.DeleteSchema(b.ctx, "numbers-value", 3, sr.HardDelete))
+}
+
+// fillMirror copies two topics with a group's offset and an ACL, and promotes one. It then pauses the mirror, because the
+// fixture does not include the source.
+func (b *broker) fillMirror() {
+	t := b.t
+	source := jockotest.Start(t, jockotest.Authorizer("User:ANONYMOUS"))
+	cl, err := kgo.NewClient(kgo.SeedBrokers(source.Addr()))
+	must(t, err)
+	defer cl.Close()
+	for _, topic := range []string{"copied", "promoted"} {
+		source.CreateTopic(topic, 1, jockotest.TopicConfig("retention.ms", "-1")) // the copy takes the source's retention
+		must(t, cl.ProduceSync(b.ctx, &kgo.Record{Topic: topic, Value: []byte("from the source")}).FirstErr())
+	}
+	admin := kadm.NewClient(cl)
+	must(t, admin.CommitAllOffsets(b.ctx, "classic", kadm.Offsets{"copied": {0: {Topic: "copied", At: 1}}}))
+	_, err = admin.CreateACLs(b.ctx, kadm.NewACLs().Allow("User:alice").Topics("copied").Operations(kadm.OpRead))
+	must(t, err)
+
+	change := func(req protocol.ManageMirrorRequest) error {
+		req.Name = "standby"
+		result, err := client.ChangeMirror(b.ctx, b.admin, &req)
+		if len(result.Blockers) > 0 {
+			return fmt.Errorf("blocked: %q", result.Blockers)
+		}
+		return err
+	}
+	must(t, change(protocol.ManageMirrorRequest{
+		Action: protocol.MirrorCreate, Bootstrap: []string{source.Addr()}, ExcludeTopics: []string{"scratch-.*"}, RateLimit: 1e6,
+	}))
+	b.eventually(func() error {
+		contents, err := b.describe()
+		if err == nil && !strings.Contains(contents, "offset classic copied-0@1") {
+			err = errors.New("the group's offset is not copied")
+		}
+		return err
+	})
+	b.eventually(func() error {
+		return change(protocol.ManageMirrorRequest{Action: protocol.MirrorPromote, Topics: []string{"promoted"}})
+	})
+	must(t, change(protocol.ManageMirrorRequest{Action: protocol.MirrorPause}))
+}
+
+// declareSettings records an apply file as applied in a stopped broker's directory, and returns how many of its settings were
+// due. It starts its own node, because jockotest reads no apply file and no client can read this state.
+func declareSettings(t *testing.T, dir string) int {
+	resources, err := declared.Parse([]byte(`
+topics: [{name: orders, partitions: 3, configs: {max.message.bytes: 500000}}]
+users: [{name: alice, password: "${env:PASSWORD}"}]
+acls: [{principal: alice, operations: [read], topic: orders}]
+`), "", []string{"PASSWORD=alice-password"})
+	must(t, err)
+	cfg := config.Map{"log.dirs": dir, "listeners": "PLAINTEXT://127.0.0.1:0", "admin.listener": ""}
+	maps.Copy(cfg, brokerConfig)
+	n, err := node.New(cfg, node.Env{Logger: slog.New(slog.DiscardHandler)})
+	must(t, err)
+	run := n.Launch()
+	defer func() { must(t, run.Stop()) }()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	must(t, run.AwaitReady(ctx))
+	digests, err := resources.Digests(n.Image().ClusterID())
+	must(t, err)
+	due, err := n.DeclareSettings(ctx, digests, nil, true)
+	must(t, err)
+	_, err = n.DeclareSettings(ctx, digests, due, true)
+	must(t, err)
+	return len(due)
 }
 
 func compress(dir, archive string) error {
