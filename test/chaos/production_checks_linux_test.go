@@ -95,12 +95,12 @@ func (s *site) awaitReportedTopics(mirror string, want ...string) {
 	s.t.Helper()
 	s.await(func(*site) error {
 		out, failure := s.try("mirror", "status", mirror, "--json")
-		var status client.Mirror
-		if err := json.Unmarshal([]byte(out), &status); err != nil {
+		var mirrors []client.Mirror
+		if err := json.Unmarshal([]byte(out), &mirrors); err != nil {
 			return errors.Join(failure, err)
 		}
 		var got []string
-		for _, topic := range status.Topics {
+		for _, topic := range mirrors[0].Topics {
 			if len(topic.Problems) > 0 {
 				got = append(got, topic.Name)
 			}

@@ -143,6 +143,14 @@ func crashNodes(d *deployment) {
 		n.start()
 		n.site.jocko("cluster health --wait 1m")
 	}
+
+	// When a whole machine crashes, nothing closes its connections.
+	n := d.primary.node(12)
+	d.linkMachine(n, false)
+	n.crash()
+	time.Sleep(12 * time.Second)
+	d.linkMachine(n, true)
+	n.start()
 }
 
 // See "Replacing a node" in docs/operations/cluster.md.

@@ -94,6 +94,14 @@ func (d *deployment) linkSites(arrives bool) {
 	}
 }
 
+// linkMachine delivers or silently drops all packets to and from a node.
+func (d *deployment) linkMachine(n *member, arrives bool) {
+	for host := range machines {
+		d.hosts.link(n.host, host, arrives)
+		d.hosts.link(host, n.host, arrives)
+	}
+}
+
 // site is one cluster of the deployment, and its operator.
 type site struct {
 	*operator

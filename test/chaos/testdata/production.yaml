@@ -1,10 +1,10 @@
 # The apply file of every broker in TestProduction, on both sites.
 topics:
-  # A retention above the broker's default exempts a topic from early deletion.
-  - {name: clicks, configs: {retention.ms: 30d}}
-  - {name: jobs, configs: {retention.ms: 30d}}
-  - {name: orders, configs: {retention.ms: 30d}}
-  - {name: payments, configs: {retention.ms: 30d}}
+  # Early deletion must spare these three, because they stay within their fair share.
+  - {name: clicks}
+  - {name: jobs}
+  - {name: orders}
+  - {name: payments, configs: {retention.ms: 30d, retention.bytes: 8MB}}
   - {name: profiles, configs: {cleanup.policy: compact, segment.ms: 20s, min.cleanable.dirty.ratio: 0.01}}
   - {name: logs}
 schemas:
