@@ -289,6 +289,10 @@ func (l *link) copyOffsets(ctx context.Context, groups sourceGroups, local *insp
 			if errors.Is(err, protocol.ErrGroupIdNotFound) {
 				return lastingf("group %s is a share group only in the source: delete the local group, or use --exclude-group", req.GroupId)
 			}
+			if errors.Is(err, protocol.ErrNonEmptyGroup) {
+				return fmt.Errorf("share group %s has members in this cluster that may be gone: wait for their next heartbeat, or for their sessions to expire",
+					req.GroupId)
+			}
 			if err != nil {
 				failures.Add(1)
 				return fmt.Errorf("cannot store the offsets of group %s: %w", req.GroupId, err)

@@ -156,6 +156,29 @@ func TestShareGroupKeepsItsBacklog(t *testing.T) {
 	})
 }
 
+// A returning primary restores the members that it had, although their processes have since moved to the standby.
+func TestFailbackWaitsForRestoredShareMembers(t *testing.T) {
+	withPair(t, func(t *testing.T, primary, standby *side) {
+		primary.CreateTopic("t", 1)
+		primary.setShareStart("t", 0)
+		standby.mirror(primary)
+		worker := primary.newWorker("t")
+		settle()
+		primary.Kill()
+		worker.Close()
+		standby.do(protocol.MirrorPromote, force)
+		standby.produce("t", "done", "waiting")
+		standby.setShareStart("t", 1)
+
+		primary.Start()
+		primary.mirror(standby, adopt)
+		primary.expectBlocked("share group workers has members in this cluster that may be gone")
+		time.Sleep(time.Minute)
+		primary.do(protocol.MirrorPromote)
+		expect(t, "jobs after the failback", primary.drain(primary.newWorker("t")), "[waiting]")
+	})
+}
+
 func TestShareGroupWithoutStartOffset(t *testing.T) {
 	withPair(t, func(t *testing.T, source, local *side) {
 		source.CreateTopic("t", 1)

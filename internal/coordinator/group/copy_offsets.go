@@ -75,7 +75,8 @@ func copiedOffsetRecord(group string, o protocol.CopyGroupOffsetsRequestOffset, 
 	}
 }
 
-// copyShareOffsets is CopyOffsets for start offsets. It leaves the topics alone that members consume here.
+// copyShareOffsets is CopyOffsets for start offsets. It leaves the topics alone that members consume here, and fails with
+// NON_EMPTY_GROUP while it cannot tell whether they do.
 func (c *Coordinator) copyShareOffsets(ctx context.Context, r *protocol.CopyGroupOffsetsRequest) (*protocol.CopyGroupOffsetsResponse, error) {
 	change, err := c.beginShareChange(ctx, r.GroupId)
 	if err != nil {
@@ -128,6 +129,8 @@ func (m *StateMachine) planShareCopy(r *protocol.CopyGroupOffsetsRequest, local 
 		case local[i].Err != nil:
 			return nil, local[i].Err
 		case g.subscribed(o.Topic) && isSame:
+		case g.subscribed(o.Topic) && g.awaitsHeartbeat:
+			return nil, protocol.ErrNonEmptyGroup
 		case g.subscribed(o.Topic), isLocal && local[i].StartOffset > o.CommittedOffset:
 			plan.response.KeptCount++
 			plan.response.IsActive = plan.response.IsActive || g.subscribed(o.Topic)

@@ -114,6 +114,9 @@ func (m *StateMachine) onEpochGroupsLoaded() {
 			continue
 		}
 		m.updateGroupMetrics(g, counted{g.state(), g.size()})
+		if loaded, isShare := g.(*shareGroup); isShare {
+			loaded.awaitsHeartbeat = true
+		}
 		for mb := range g.baseMembers() {
 			timeout := m.sessionTimeout(g)
 			if mb.classic != nil {

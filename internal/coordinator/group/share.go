@@ -20,6 +20,8 @@ type shareGroup struct {
 	// stateCheckedAt is when this coordinator last began restoreLostState, or zero if that must be repeated. It is not
 	// stored.
 	stateCheckedAt time.Time
+	// awaitsHeartbeat is true from the loading of the group until its next heartbeat. Its members may be long gone.
+	awaitsHeartbeat bool
 }
 
 // shareMember is a member of a share group. It is immutable; updates create a copy.

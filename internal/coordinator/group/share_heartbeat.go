@@ -97,6 +97,7 @@ func (h *shareHeartbeat) run(cl Client) (err error) {
 		return err
 	}
 	h.g.checkedImage = weak.Make(h.img)
+	h.g.awaitsHeartbeat = false
 	h.m.touch(h.g.groupID, h.updated.id, h.m.sessionTimeout(h.g))
 	return nil
 }
