@@ -110,7 +110,7 @@ func (p *provisioning) apply(ctx context.Context) {
 		n.unprovisioned.Store(false)
 	case err.Error() != p.failure:
 		p.failure = err.Error()
-		n.env.Logger.Error("declared resources are not applied; retrying", "error", err)
+		n.env.Logger.Warn("declared resources are not applied; retrying", "error", err)
 	}
 	p.publish()
 }
