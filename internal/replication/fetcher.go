@@ -19,6 +19,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica/isr"
 	"github.com/travisjeffery/jocko/internal/throttle"
 	"github.com/travisjeffery/jocko/internal/timing"
+	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // initialBackoff is the backoff after the first error. It doubles up to Limits.Backoff.
@@ -447,9 +448,11 @@ func (f *fetcher) handlePartition(fs *fetchState, data *protocol.FetchResponsePa
 		}
 		return
 	}
+	wasPaused := fs.noSpace
 	fs.noSpace = res.paused
 	fs.rejected = errors.Is(res.err, protocol.ErrCorruptMessage)
 	switch err := res.err; {
+	case err == nil && wasPaused: // nothing was written, so the backoff must keep growing if the disk is still full
 	case err == nil:
 		fs.backoff = 0
 		fs.awaited = res.lag <= 0
@@ -503,6 +506,7 @@ func appendFetched(r appendRequest) appendResult {
 		}
 	}
 	res := appendResult{err: p.AppendAsFollower(r.epoch, r.fetched)}
+	res.paused = vfs.IsNoSpace(res.err)
 	if log := p.Log(); log != nil { // nil if it was quarantined since the append
 		res.lag = int64(r.fetched.HighWatermark - log.End())
 	}
@@ -533,6 +537,7 @@ func (f *fetcher) inheritAndAppend(fs *fetchState, fetched replica.FetchedData) 
 	f.tasks.Go(func() {
 		if err := replica.InheritCompaction(p, epoch, fetched.Compaction); err != nil {
 			f.log.Warn("failed to store compaction state", "topic", p.Topic, "partition", p.Index, "error", err)
+			fs.noSpace = vfs.IsNoSpace(err) // the fetcher does not read it while the partition is busy
 			time.AfterFunc(f.Limits.Backoff, fs.resume)
 			return
 		}

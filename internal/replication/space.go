@@ -13,7 +13,8 @@ import (
 //
 // A paused partition is fetched with PartitionMaxBytes 0, once per backoff. The leader then removes
 // it from the ISR without waiting for replica.lag.time.max.ms, and responds with offsets only, so
-// that DeleteRecords still frees space here. Internal topics may use all of the reserve.
+// that DeleteRecords still frees space here. Internal topics may use all of the reserve, and pause
+// only after a write has failed.
 func checkSpace(p *replica.Partition, size, leaderBytes int64, wasPaused bool) (paused bool, err error) {
 	log := p.Log() // if there is none, the append reports it
 	if log == nil || size == 0 && !wasPaused || metadata.IsInternal(p.Topic) {

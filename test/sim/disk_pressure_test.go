@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -128,6 +129,45 @@ func TestFullFollowerLeavesISR(t *testing.T) {
 		s.expect("orders", 0, 1, 2)
 		chaos.Must(s.t, disk.Remove(chaos.ForeignFile))
 		s.expect("orders", 0, 1, 2, 3)
+	})
+}
+
+// Internal topics may use the whole reserve, so their followers notice a full disk only when a write fails.
+func TestFullFollowerDoesNotDelayCommits(t *testing.T) {
+	runDiskScenario(t, [3]int64{64, 64, 64}, func(s *diskScenario) {
+		s.create("orders", 1, 2, 3)
+		commit := func() error {
+			offsets := kadm.OffsetsList{{Topic: "orders", Metadata: strings.Repeat("x", 4096)}}
+			return s.admin.CommitAllOffsets(s.t.Context(), "billing", offsets.Offsets())
+		}
+		chaos.Must(s.t, commit())
+		leader := int(s.admin.FindGroupCoordinators(s.t.Context(), "billing")["billing"].NodeID)
+		first, second := s.Machines[leader%3].disk, s.Machines[(leader+1)%3].disk
+
+		chaos.FillDisk(s.t, first, 0)
+		began := time.Now()
+		chaos.Must(s.t, commit())
+		if took := time.Since(began); took > 3*time.Second {
+			s.t.Errorf("the commit waited %v for the ISR to shrink, want at most 3s", took)
+		}
+
+		for range 3 { // a full broker frees what it can
+			chaos.FillDisk(s.t, first, 0)
+			chaos.FillDisk(s.t, second, 0)
+			time.Sleep(10 * time.Second)
+		}
+		if commit() == nil {
+			s.t.Error("a commit succeeded with one replica")
+		}
+		countChanges := func() int { return strings.Count(s.Log(), "ISR change proposed") }
+		before := countChanges()
+		time.Sleep(time.Minute)
+		if changes := countChanges() - before; changes > 0 {
+			s.t.Errorf("the ISR changed %d times while the disks stayed full\n%s", changes, s.Log())
+		}
+		chaos.Must(s.t, first.Remove(chaos.ForeignFile))
+		time.Sleep(20 * time.Second)
+		chaos.Must(s.t, commit())
 	})
 }
 
