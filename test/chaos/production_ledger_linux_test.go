@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/twmb/avro"
@@ -20,8 +21,9 @@ const (
 	roundSize = 3
 	// roundsPerKey is how often a key is written. Compaction must keep its last record.
 	roundsPerKey = 10
-	// maxWriteTime is the longest that a producer may wait for an acknowledgement, whatever the event.
-	maxWriteTime = 30 * time.Second
+	// maxWriteTime is the longest that a producer may wait for an acknowledgement, whatever the event. It is above the
+	// client's timeout for a silent broker, and below replica.lag.time.max.ms.
+	maxWriteTime = 25 * time.Second
 	// A failover may lose the records, and repeat the work, of this long before the loss. The documentation says "usually
 	// less than a second" and "up to 30 seconds".
 	maxLoss, maxRepetition = 5 * time.Second, 30 * time.Second
@@ -309,4 +311,33 @@ func (rr *recordReader) decode(ctx context.Context, value []byte) (string, error
 	var order map[string]any
 	_, err = rr.schemas[id].Decode(payload, &order)
 	return fmt.Sprint(order["text"]), err
+}
+
+func TestFlowFindsFaults(t *testing.T) {
+	for want, inject := range map[string]func(f *flow, served map[int]int64){
+		"<nil>":                 func(*flow, map[int]int64) {},
+		"is lost":               func(_ *flow, served map[int]int64) { clear(served) },
+		"is not atomic":         func(_ *flow, served map[int]int64) { delete(served, 1) },
+		"is at 7":               func(_ *flow, served map[int]int64) { served[1] = 7 },
+		"is served":             func(_ *flow, served map[int]int64) { served[3] = 2 },
+		"3 was delivered":       func(f *flow, _ map[int]int64) { f.deliver([]int{3}) },
+		"1 was delivered again": func(f *flow, _ map[int]int64) { f.deliver([]int{1}) },
+		"has not received":      func(f *flow, _ map[int]int64) { f.entries[2].isDelivered = false },
+	} {
+		f := &flow{isTransactional: true}
+		for _, outcome := range []txnResult{committed, aborted} {
+			first, _ := f.newRound(nil)
+			for i := range roundSize {
+				f.settle(first+i, outcome, 0)
+			}
+		}
+		f.deliver([]int{0, 1, 2})
+		f.confirm([]int{0, 1, 2})
+		served := map[int]int64{0: 0, 1: 0, 2: 0}
+		inject(f, served)
+		got := fmt.Sprint(cmp.Or(f.compare(served, f.count()), f.checkDelivered(f.count())))
+		if !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
 }

@@ -14,6 +14,7 @@ var year = []struct {
 	name string
 	run  func(*deployment)
 }{
+	{"apply", declareSchema},
 	{"rolling-restart", restartInTurn},
 	{"certificates", renewCertificates},
 	{"password", changePasswords},
@@ -64,9 +65,16 @@ func install(d *deployment) {
 		s.jocko("config set group workers share.auto.offset.reset=earliest")
 	}
 	d.standby.jocko("mirror create dr --source-config %s", d.primary.mirrorFile())
-	d.standby.awaitReportedTopics("dr", "_schemas")
-	d.standby.jocko("topic delete _schemas")
 	d.traffic.start(d.primary)
+}
+
+// See "At startup" and "On a standby" in docs/operations/apply.md.
+func declareSchema(d *deployment) {
+	for _, s := range d.sites {
+		s.writeApplyFile(`schemas: [{subject: refunds-value, type: avro, schema: '"long"'}]`)
+		s.jocko("apply %s", s.applyFile())
+	}
+	d.fromNowOn(prints("schema get refunds-value", "long"))
 }
 
 // See docs/operations/upgrades.md.
@@ -186,6 +194,7 @@ func fillDisks(d *deployment, s *site) {
 
 	removeFile := s.brokers()[0].fillDisk()
 	s.awaitFinding("disk-full")
+	time.Sleep(10 * time.Second) // until the internal topics have filled their last blocks too
 	d.traffic.awaitProgress()
 	removeFile()
 }

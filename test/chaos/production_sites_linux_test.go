@@ -125,6 +125,7 @@ func newSite(t *testing.T, name, binary string, diskSize int64, controllers, bro
 	for _, id := range slices.Concat(controllers, brokers) {
 		s.addNode(id)
 	}
+	s.writeApplyFile("")
 	s.writeMirrorFile()
 	return s
 }
@@ -202,6 +203,13 @@ func (s *site) newPassword(user string) string {
 	return path
 }
 
+func (s *site) applyFile() string { return s.path("cluster.yaml") }
+
+func (s *site) writeApplyFile(addition string) {
+	original := mustRead(s.t, "testdata/production.yaml")
+	Must(s.t, os.WriteFile(s.applyFile(), append(original, addition...), 0o600))
+}
+
 // mirrorFile returns the client properties with which the other site mirrors this one.
 func (s *site) mirrorFile() string { return s.path("mirror.properties") }
 
@@ -264,7 +272,7 @@ func (n *member) configure() config.Map {
 		configs["advertised.listeners"] = "SASL_SSL://" + n.process.Addr
 		configs["ssl.keystore.location"] = n.keystore
 		configs["audit.log.file"] = filepath.Join(n.disk, "audit.log")
-		configs["apply.file"] = "testdata/production.yaml"
+		configs["apply.file"] = s.applyFile()
 		configs["schema.registry.listener"] = "8081"
 	}
 	if n.roles != "" {

@@ -7,10 +7,6 @@ topics:
   - {name: payments, configs: {retention.ms: 30d, retention.bytes: 8MB}}
   - {name: profiles, configs: {cleanup.policy: compact, segment.ms: 20s, min.cleanable.dirty.ratio: 0.01}}
   - {name: logs}
-schemas:
-  - subject: orders-value
-    type: avro
-    schema: '{"type": "record", "name": "Order", "fields": [{"name": "text", "type": "string"}]}'
 users:
   - {name: shop, password: "${env:FIRST_PASSWORD}"}
   - {name: office, password: "${env:FIRST_PASSWORD}"}
