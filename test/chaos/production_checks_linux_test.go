@@ -40,20 +40,29 @@ func (d *deployment) runEvent(name string, run func(*deployment)) {
 
 // check verifies what must hold after every event. The audit of the standby shows that it catches up.
 func (d *deployment) check() {
+	defer d.checkConditions() // also if the traffic stands still, which a restored password would explain
 	d.traffic.evolveSchema()
 	d.traffic.awaitProgress()
 	var checks sync.WaitGroup
-	defer checks.Wait()
-	for _, s := range d.sites {
-		if !s.isUp {
-			continue
-		}
+	for _, s := range d.runningSites() {
 		checks.Go(func() { d.traffic.audit(s) })
 		checks.Go(func() { s.report(s.retry(passesDoctor)) })
+	}
+	checks.Wait()
+}
+
+func (d *deployment) checkConditions() {
+	var checks sync.WaitGroup
+	for _, s := range d.runningSites() {
 		for _, holds := range d.conditions {
 			checks.Go(func() { s.report(holds(s)) })
 		}
 	}
+	checks.Wait()
+}
+
+func (d *deployment) runningSites() []*site {
+	return slices.DeleteFunc(slices.Clone(d.sites), func(s *site) bool { return !s.isUp })
 }
 
 // fromNowOn waits until a condition holds on both sites. After each later event, it must hold at the first attempt.
