@@ -95,11 +95,11 @@ func (g *guard) PacketCh() <-chan *memberlist.Packet { return g.packets }
 func (g *guard) StreamCh() <-chan net.Conn { return g.streams }
 
 // Shutdown stops forwarding last, because the wrapped transport waits until its listeners have delivered what they
-// received.
+// received. It leaves waiting for the tasks to Serf.Close: a task can be in a dial or a backoff, and the library calls
+// Shutdown with a mutex that its message handlers need. Waiting for a mutex stops virtual time.
 func (g *guard) Shutdown() error {
 	err := g.Transport.Shutdown()
 	g.stop()
-	g.tasks.Wait()
 	return err
 }
 

@@ -63,6 +63,7 @@ type Options struct {
 type Serf struct {
 	opt     Options
 	serf    *hserf.Serf
+	guard   *guard
 	keyring *memberlist.Keyring // nil if gossip is unencrypted
 	addr    string              // cached: memberlist's LocalNode is not safe to read while tags change
 	events  chan hserf.Event
@@ -145,7 +146,8 @@ func Start(o Options) (*Serf, error) {
 		}
 		m.Keyring = s.keyring
 	}
-	transport := newTunnel(newGuard(o, s.keyring, c.Logger), o.Streams)
+	s.guard = newGuard(o, s.keyring, c.Logger)
+	transport := newTunnel(s.guard, o.Streams)
 	m.Transport = transport
 	m.TCPTimeout = streamTimeout
 	m.EnableCompression = false // messages are only a few bytes long
@@ -160,6 +162,7 @@ func Start(o Options) (*Serf, error) {
 	c.MemberlistConfig = m
 	if s.serf, err = hserf.Create(c); err != nil {
 		m.Transport.Shutdown()
+		s.guard.tasks.Wait()
 		return nil, fmt.Errorf("gossip: %w", err)
 	}
 	transport.members.Store(s.serf)
@@ -190,13 +193,18 @@ func (s *Serf) Run(ctx context.Context) error {
 	if err := s.serf.Leave(); err != nil {
 		s.opt.Log.Debug("gossip leave failed", "error", err)
 	}
-	err := s.serf.Shutdown()
+	err := s.Close()
 	wg.Wait()
 	return err
 }
 
-// Close shuts down a Serf whose Run was never called. The error is that of shutting down the gossip library.
-func (s *Serf) Close() error { return s.serf.Shutdown() }
+// Close shuts down without leaving. It is needed only if Run is never called. The error is that of shutting down the
+// gossip library.
+func (s *Serf) Close() error {
+	err := s.serf.Shutdown()
+	s.guard.tasks.Wait()
+	return err
+}
 
 // SetKeys replaces Options.Keys, which must not have been empty. It is not safe for concurrent use. It fails if a key
 // is not 16, 24 or 32 bytes long. The previous keys then stay in use, together with the new ones that precede it.

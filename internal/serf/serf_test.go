@@ -165,6 +165,48 @@ func (n *testNode) want(t *testing.T, ids ...int32) {
 	}
 }
 
+// slowListener is a listener whose Accept calls afterClose a second after Close, and only then returns.
+type slowListener struct {
+	net.Listener
+	afterClose func()
+}
+
+func (l slowListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		time.Sleep(time.Second)
+		l.afterClose()
+	}
+	return conn, err
+}
+
+// A message that arrives during the library's Shutdown waits for a mutex. If Shutdown in turn waited for a timer,
+// virtual time would stop.
+func TestLibraryShutdownDoesNotWaitForTasks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := newTestCluster(t)
+		listener, err := v.net.Host(host(1)).Listen("tcp", host(1)+":7947")
+		if err != nil {
+			t.Fatal(err)
+		}
+		var n *testNode
+		var ended bool
+		n = v.start(1, Options{SeedListener: slowListener{listener, func() {
+			ended = true
+			select {
+			case <-n.serf.ShutdownCh():
+			default:
+				t.Error("the library's Shutdown waits for a task")
+			}
+		}}})
+		synctest.Wait()
+		n.stop()
+		if !ended {
+			t.Error("a task outlives Run")
+		}
+	})
+}
+
 var secret = []byte("0123456789abcdef0123456789abcdef")
 
 // TestNodesFindEachOther starts the seed last. The other nodes must retry until it is up.
