@@ -462,7 +462,7 @@ external: {enabled: true, type: NodePort, host: ` + hostIP + `}`)
 		t.Errorf("the declared topic is missing:\n%s", out)
 	}
 	jocko.produce(t, "orders", "inside")
-	n.wantSchemaStatus("jocko-1", "POST", "admin:"+n.secret("jocko-admin", "password"), http.StatusOK)
+	n.wantSchemaStatus("jocko-1", "POST", "string", "admin:"+n.secret("jocko-admin", "password"), http.StatusOK)
 
 	n.stopPod("jocko-1")
 	must(t, os.RemoveAll(n.roots+"/jocko-1"))
@@ -472,9 +472,10 @@ external: {enabled: true, type: NodePort, host: ` + hostIP + `}`)
 	n.wantBrokers(jocko, 3)
 
 	for name := range n.pods {
-		n.wantSchemaStatus(name, "GET", "bob:bob-secret", http.StatusOK)
-		n.wantSchemaStatus(name, "POST", "bob:bob-secret", http.StatusForbidden)
-		n.wantSchemaStatus(name, "GET", "bob:wrong", http.StatusUnauthorized)
+		n.wantSchemaStatus(name, "GET", "", "bob:bob-secret", http.StatusOK)
+		n.wantSchemaStatus(name, "POST", "string", "bob:bob-secret", http.StatusOK) // finds the existing version
+		n.wantSchemaStatus(name, "POST", "bytes", "bob:bob-secret", http.StatusForbidden)
+		n.wantSchemaStatus(name, "GET", "", "bob:wrong", http.StatusUnauthorized)
 	}
 
 	// The names of the pods do not resolve outside them, so these clients must use the external addresses.
@@ -519,11 +520,12 @@ external: {enabled: true, type: NodePort, host: ` + hostIP + `}`)
 	})
 }
 
-// wantSchemaStatus lists (GET) or registers (POST) versions of orders-value at a pod's registry, with a login as user:password.
-func (n *namespace) wantSchemaStatus(pod, method, login string, want int) {
+// wantSchemaStatus lists (GET) the versions of orders-value at a pod's registry, or registers (POST) a primitive Avro
+// type as one. The login is user:password.
+func (n *namespace) wantSchemaStatus(pod, method, avroType, login string, want int) {
 	n.t.Helper()
 	url := "https://" + n.pods[pod].ip + ":8081/subjects/orders-value/versions"
-	req, err := http.NewRequest(method, url, strings.NewReader(`{"schema":"\"string\""}`))
+	req, err := http.NewRequest(method, url, strings.NewReader(`{"schema":"\"`+avroType+`\""}`))
 	must(n.t, err)
 	user, password, _ := strings.Cut(login, ":")
 	req.SetBasicAuth(user, password)
