@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // transactor is a client library with transactions. A value is one word.
@@ -132,19 +134,29 @@ func groupOffsets(t *testing.T, group, topic string) int64 {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	var offsets kadm.OffsetResponses
-	retryFor(t, time.Minute, func() (err error) { // markers are written after EndTxn has returned
-		offsets, err = kadm.NewClient(cl).FetchOffsets(kadm.RequireStable(t.Context()), group)
-		return cmp.Or(err, offsets.Error())
-	})
+	topics, err := kadm.NewClient(cl).ListTopics(t.Context(), topic)
+	if err := cmp.Or(err, topics.Error()); err != nil {
+		t.Fatal(err)
+	}
+	// As in Kafka, a request for all offsets omits a partition whose first commit is pending, so this one names them.
+	req := kmsg.NewPtrOffsetFetchRequest()
+	req.Group, req.RequireStable = group, true
+	req.Topics = []kmsg.OffsetFetchRequestTopic{{Topic: topic, Partitions: topics[topic].Partitions.Numbers()}}
 	var n int64
-	offsets.Each(func(r kadm.OffsetResponse) {
-		if r.Err != nil {
-			t.Error(r.Err)
+	retryFor(t, time.Minute, func() error { // markers are written after EndTxn has returned
+		resp, err := req.RequestWith(t.Context(), cl)
+		if err != nil {
+			return err
 		}
-		if r.Topic == topic {
-			n += max(r.At, 0)
+		n = 0
+		code := resp.ErrorCode
+		for _, fetched := range resp.Topics {
+			for _, p := range fetched.Partitions {
+				code = cmp.Or(code, p.ErrorCode)
+				n += max(p.Offset, 0)
+			}
 		}
+		return kerr.ErrorForCode(code)
 	})
 	return n
 }
