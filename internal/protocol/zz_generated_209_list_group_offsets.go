@@ -4,7 +4,10 @@ package protocol
 
 // ListGroupOffsetsRequest is the request of API key 209, versions 0, flexible 0+.
 // The broker that serves kafka_exporter's metrics requests the groups of every coordinator, with their committed offsets.
+// So does the active controller, for a checkpoint of the backup.
 type ListGroupOffsetsRequest struct {
+	// Requests Metadata and TopicId.
+	IncludeDetails bool // v0+, tag 0
 }
 
 // Default sets every field to Kafka's default.
@@ -38,11 +41,30 @@ func (m *ListGroupOffsetsRequest) Decode(d *Decoder, version int16) error {
 }
 
 func (m *ListGroupOffsetsRequest) encode(e *Encoder, _ int16) {
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.IncludeDetails {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.IncludeDetails {
+		at := e.beginTag(0)
+		e.Bool(m.IncludeDetails)
+		e.endTag(at)
+	}
 }
 
 func (m *ListGroupOffsetsRequest) decode(d *Decoder, _ int16) {
-	d.skipTags()
+	m.IncludeDetails = false
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.IncludeDetails = d.Bool()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // ListGroupOffsetsResponse is the response of API key 209, versions 0, flexible 0+.
@@ -154,6 +176,9 @@ type ListGroupOffsetsResponseOffset struct {
 	Topic           string // v0+
 	Partition       int32  // v0+
 	CommittedOffset int64  // v0+
+	Metadata        string // v0+, tag 0
+	// Zero if the commit has none.
+	TopicId UUID // v0+, tag 1
 }
 
 // Default sets every field to Kafka's default.
@@ -165,12 +190,42 @@ func (m *ListGroupOffsetsResponseOffset) encode(e *Encoder, _ int16) {
 	e.string(true, m.Topic)
 	e.Int32(m.Partition)
 	e.Int64(m.CommittedOffset)
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.Metadata != "" {
+		tags++
+	}
+	if m.TopicId != (UUID{}) {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.Metadata != "" {
+		at := e.beginTag(0)
+		e.string(true, m.Metadata)
+		e.endTag(at)
+	}
+	if m.TopicId != (UUID{}) {
+		at := e.beginTag(1)
+		e.UUID(m.TopicId)
+		e.endTag(at)
+	}
 }
 
 func (m *ListGroupOffsetsResponseOffset) decode(d *Decoder, _ int16) {
 	m.Topic = d.string(true, m.Topic)
 	m.Partition = d.Int32()
 	m.CommittedOffset = d.Int64()
-	d.skipTags()
+	m.Metadata = ""
+	m.TopicId = UUID{}
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.Metadata = d.string(true, m.Metadata)
+		case tag == 1:
+			m.TopicId = d.UUID()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }

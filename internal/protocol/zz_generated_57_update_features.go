@@ -9,6 +9,8 @@ type UpdateFeaturesRequest struct {
 	ValidateOnly   bool                                    // v1+
 	// A ManageMirrorRequest of version 0, which is served instead of FeatureUpdates.
 	Mirror []byte // v0+, tag 1000, Jocko extension
+	// One change to the online backup, which is served instead of FeatureUpdates. ValidateOnly applies to it.
+	Backup []UpdateFeaturesRequestBackupChange // v0+, tag 1001, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -54,10 +56,21 @@ func (m *UpdateFeaturesRequest) encode(e *Encoder, version int16) {
 	if len(m.Mirror) > 0 {
 		tags++
 	}
+	if len(m.Backup) > 0 {
+		tags++
+	}
 	e.UVarint(tags)
 	if len(m.Mirror) > 0 {
 		at := e.beginTag(1000)
 		e.bytes(true, false, m.Mirror)
+		e.endTag(at)
+	}
+	if len(m.Backup) > 0 {
+		at := e.beginTag(1001)
+		e.arrayLen(true, len(m.Backup), false)
+		for i := range m.Backup {
+			m.Backup[i].encode(e, version)
+		}
 		e.endTag(at)
 	}
 }
@@ -71,11 +84,14 @@ func (m *UpdateFeaturesRequest) decode(d *Decoder, version int16) {
 		m.ValidateOnly = false
 	}
 	m.Mirror = nil
+	m.Backup = m.Backup[:0]
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
 		case tag == 1000:
 			m.Mirror = d.bytes(true, false)
+		case tag == 1001:
+			m.Backup = decodeStructs(d, m.Backup, d.arrayLen(true, false, 25), version)
 		default:
 			d.skipRest()
 		}
@@ -124,6 +140,74 @@ func (m *UpdateFeaturesRequestFeatureUpdateKey) decode(d *Decoder, version int16
 	d.skipTags()
 }
 
+// UpdateFeaturesRequestBackupChange is part of UpdateFeaturesRequest.
+type UpdateFeaturesRequestBackupChange struct {
+	Action int8 // v0+
+	// Names or topic IDs. None restores all topics, and also ACLs, quotas and group configs.
+	Topics []string // v0+
+	// The bucket. Empty for remote.storage.url.
+	Url string // v0+
+	// Needed only if several of the bucket's backups qualify.
+	BackupId string // v0+
+	// Selects a checkpoint by its number, or the last one up to a time in Unix ms. Both are 0 for the newest.
+	Checkpoint int64 // v0+
+	AtMs       int64 // v0+
+	// Another name for the only one of Topics.
+	NewName string // v0+
+	// A topic that has records is skipped, and is no blocker.
+	SkipExisting bool // v0+
+	// Applies the original retention limits, which may delete restored records at once.
+	OriginalRetention bool // v0+
+	// A partition begins after its last missing or corrupt object.
+	AcceptLoss bool // v0+
+}
+
+// The values of UpdateFeaturesRequestBackupChange.Action.
+const (
+	// Writes a checkpoint now.
+	BackupCheckpoint int8 = 1
+	// Begins to restore Topics. Repeating it is harmless.
+	BackupRestore int8 = 2
+	// Deletes those of Topics that are being restored or, for none, all that are.
+	BackupCancel int8 = 3
+	// Leaves the backup as it is, and begins another.
+	BackupReset int8 = 4
+)
+
+// Default sets every field to Kafka's default.
+func (m *UpdateFeaturesRequestBackupChange) Default() {
+	*m = UpdateFeaturesRequestBackupChange{}
+}
+
+func (m *UpdateFeaturesRequestBackupChange) encode(e *Encoder, _ int16) {
+	e.Int8(m.Action)
+	e.arrayLen(true, len(m.Topics), false)
+	e.strings(true, m.Topics)
+	e.string(true, m.Url)
+	e.string(true, m.BackupId)
+	e.Int64(m.Checkpoint)
+	e.Int64(m.AtMs)
+	e.string(true, m.NewName)
+	e.Bool(m.SkipExisting)
+	e.Bool(m.OriginalRetention)
+	e.Bool(m.AcceptLoss)
+	e.UVarint(0)
+}
+
+func (m *UpdateFeaturesRequestBackupChange) decode(d *Decoder, _ int16) {
+	m.Action = d.Int8()
+	m.Topics = d.strings(true, m.Topics, d.arrayLen(true, false, 1))
+	m.Url = d.string(true, m.Url)
+	m.BackupId = d.string(true, m.BackupId)
+	m.Checkpoint = d.Int64()
+	m.AtMs = d.Int64()
+	m.NewName = d.string(true, m.NewName)
+	m.SkipExisting = d.Bool()
+	m.OriginalRetention = d.Bool()
+	m.AcceptLoss = d.Bool()
+	d.skipTags()
+}
+
 // UpdateFeaturesResponse is the response of API key 57, versions 0-2, flexible 0+.
 type UpdateFeaturesResponse struct {
 	ThrottleTimeMs int32                                          // v0+
@@ -132,6 +216,8 @@ type UpdateFeaturesResponse struct {
 	Results        []UpdateFeaturesResponseUpdatableFeatureResult // v0-1
 	// The ManageMirrorResponse, if one was requested and understood.
 	Mirror []byte // v0+, tag 1000, Jocko extension
+	// One result, if a change to the backup was requested and understood.
+	Backup []UpdateFeaturesResponseBackupResult // v0+, tag 1001, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -178,10 +264,21 @@ func (m *UpdateFeaturesResponse) encode(e *Encoder, version int16) {
 	if len(m.Mirror) > 0 {
 		tags++
 	}
+	if len(m.Backup) > 0 {
+		tags++
+	}
 	e.UVarint(tags)
 	if len(m.Mirror) > 0 {
 		at := e.beginTag(1000)
 		e.bytes(true, false, m.Mirror)
+		e.endTag(at)
+	}
+	if len(m.Backup) > 0 {
+		at := e.beginTag(1001)
+		e.arrayLen(true, len(m.Backup), false)
+		for i := range m.Backup {
+			m.Backup[i].encode(e, version)
+		}
 		e.endTag(at)
 	}
 }
@@ -196,11 +293,14 @@ func (m *UpdateFeaturesResponse) decode(d *Decoder, version int16) {
 		m.Results = m.Results[:0]
 	}
 	m.Mirror = nil
+	m.Backup = m.Backup[:0]
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
 		case tag == 1000:
 			m.Mirror = d.bytes(true, false)
+		case tag == 1001:
+			m.Backup = decodeStructs(d, m.Backup, d.arrayLen(true, false, 29), version)
 		default:
 			d.skipRest()
 		}
@@ -231,5 +331,106 @@ func (m *UpdateFeaturesResponseUpdatableFeatureResult) decode(d *Decoder, _ int1
 	m.Feature = d.string(true, m.Feature)
 	m.ErrorCode = d.Int16()
 	m.ErrorMessage = d.nullString(true, true, m.ErrorMessage)
+	d.skipTags()
+}
+
+// UpdateFeaturesResponseBackupResult is part of UpdateFeaturesResponse.
+type UpdateFeaturesResponseBackupResult struct {
+	BackupId string // v0+
+	// The checkpoint that was written, or the newest that is restored, and its time in Unix ms.
+	Checkpoint int64 // v0+
+	TimeMs     int64 // v0+
+	// What prevents a restore, which then changes nothing, or what a new checkpoint lacks.
+	Blockers []string // v0+
+	// What a restore does not bring back.
+	Notes      []string                              // v0+
+	Topics     []UpdateFeaturesResponseRestoredTopic // v0+
+	AclCount   int32                                 // v0+
+	QuotaCount int32                                 // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *UpdateFeaturesResponseBackupResult) Default() {
+	*m = UpdateFeaturesResponseBackupResult{}
+}
+
+func (m *UpdateFeaturesResponseBackupResult) encode(e *Encoder, version int16) {
+	e.string(true, m.BackupId)
+	e.Int64(m.Checkpoint)
+	e.Int64(m.TimeMs)
+	e.arrayLen(true, len(m.Blockers), false)
+	e.strings(true, m.Blockers)
+	e.arrayLen(true, len(m.Notes), false)
+	e.strings(true, m.Notes)
+	e.arrayLen(true, len(m.Topics), false)
+	for i := range m.Topics {
+		m.Topics[i].encode(e, version)
+	}
+	e.Int32(m.AclCount)
+	e.Int32(m.QuotaCount)
+	e.UVarint(0)
+}
+
+func (m *UpdateFeaturesResponseBackupResult) decode(d *Decoder, version int16) {
+	m.BackupId = d.string(true, m.BackupId)
+	m.Checkpoint = d.Int64()
+	m.TimeMs = d.Int64()
+	m.Blockers = d.strings(true, m.Blockers, d.arrayLen(true, false, 1))
+	m.Notes = d.strings(true, m.Notes, d.arrayLen(true, false, 1))
+	m.Topics = decodeStructs(d, m.Topics, d.arrayLen(true, false, 45), version)
+	m.AclCount = d.Int32()
+	m.QuotaCount = d.Int32()
+	d.skipTags()
+}
+
+// UpdateFeaturesResponseRestoredTopic is part of UpdateFeaturesResponse.
+type UpdateFeaturesResponseRestoredTopic struct {
+	Name       string // v0+
+	SourceName string // v0+
+	// new, resumed, restored (by an earlier request), skipped (it exists) or canceled.
+	State      string // v0+
+	Checkpoint int64  // v0+
+	// The backup has all records from before this time. 0 if it never had all.
+	CompleteMs     int64 // v0+
+	PartitionCount int32 // v0+
+	Offsets        int64 // v0+
+	// Of one replica, estimated.
+	Bytes      int64 // v0+
+	GroupCount int32 // v0+
+	// The original retention limits that the topic does not get, as name=value.
+	Retention []string // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *UpdateFeaturesResponseRestoredTopic) Default() {
+	*m = UpdateFeaturesResponseRestoredTopic{}
+}
+
+func (m *UpdateFeaturesResponseRestoredTopic) encode(e *Encoder, _ int16) {
+	e.string(true, m.Name)
+	e.string(true, m.SourceName)
+	e.string(true, m.State)
+	e.Int64(m.Checkpoint)
+	e.Int64(m.CompleteMs)
+	e.Int32(m.PartitionCount)
+	e.Int64(m.Offsets)
+	e.Int64(m.Bytes)
+	e.Int32(m.GroupCount)
+	e.arrayLen(true, len(m.Retention), false)
+	e.strings(true, m.Retention)
+	e.UVarint(0)
+}
+
+func (m *UpdateFeaturesResponseRestoredTopic) decode(d *Decoder, _ int16) {
+	m.Name = d.string(true, m.Name)
+	m.SourceName = d.string(true, m.SourceName)
+	m.State = d.string(true, m.State)
+	m.Checkpoint = d.Int64()
+	m.CompleteMs = d.Int64()
+	m.PartitionCount = d.Int32()
+	m.Offsets = d.Int64()
+	m.Bytes = d.Int64()
+	m.GroupCount = d.Int32()
+	m.Retention = d.strings(true, m.Retention, d.arrayLen(true, false, 1))
 	d.skipTags()
 }

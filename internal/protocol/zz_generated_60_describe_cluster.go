@@ -28,6 +28,10 @@ type DescribeClusterRequest struct {
 	IncludeMirrors bool // v0+, tag 1008, Jocko extension
 	// The mirror to describe with its partitions. Empty for all mirrors.
 	MirrorName string // v0+, tag 1009, Jocko extension
+	// Requests Backup, which needs DESCRIBE on the cluster.
+	IncludeBackup bool // v0+, tag 1010, Jocko extension
+	// The topics to describe in Backup.
+	BackupTopics []string // v0+, tag 1011, Jocko extension
 	// Between brokers: the sender cannot reach the controller, and asks the receiver to forward the request.
 	Relay bool // v0+, tag 10000, Jocko extension
 }
@@ -111,6 +115,12 @@ func (m *DescribeClusterRequest) encode(e *Encoder, version int16) {
 	if m.MirrorName != "" {
 		tags++
 	}
+	if m.IncludeBackup {
+		tags++
+	}
+	if len(m.BackupTopics) > 0 {
+		tags++
+	}
 	if m.Relay {
 		tags++
 	}
@@ -165,6 +175,17 @@ func (m *DescribeClusterRequest) encode(e *Encoder, version int16) {
 		e.string(true, m.MirrorName)
 		e.endTag(at)
 	}
+	if m.IncludeBackup {
+		at := e.beginTag(1010)
+		e.Bool(m.IncludeBackup)
+		e.endTag(at)
+	}
+	if len(m.BackupTopics) > 0 {
+		at := e.beginTag(1011)
+		e.arrayLen(true, len(m.BackupTopics), false)
+		e.strings(true, m.BackupTopics)
+		e.endTag(at)
+	}
 	if m.Relay {
 		at := e.beginTag(10000)
 		e.Bool(m.Relay)
@@ -194,6 +215,8 @@ func (m *DescribeClusterRequest) decode(d *Decoder, version int16) {
 	m.RegistryBody = nil
 	m.IncludeMirrors = false
 	m.MirrorName = ""
+	m.IncludeBackup = false
+	m.BackupTopics = m.BackupTopics[:0]
 	m.Relay = false
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
@@ -218,6 +241,10 @@ func (m *DescribeClusterRequest) decode(d *Decoder, version int16) {
 			m.IncludeMirrors = d.Bool()
 		case tag == 1009:
 			m.MirrorName = d.string(true, m.MirrorName)
+		case tag == 1010:
+			m.IncludeBackup = d.Bool()
+		case tag == 1011:
+			m.BackupTopics = d.strings(true, m.BackupTopics, d.arrayLen(true, false, 1))
 		case tag == 10000:
 			m.Relay = d.Bool()
 		default:
@@ -252,6 +279,8 @@ type DescribeClusterResponse struct {
 	RegistryBody []byte // v0+, tag 1005, Jocko extension
 	// The ManageMirrorResponse of version 0 for MirrorDescribe, if it was requested and understood.
 	Mirrors []byte // v0+, tag 1006, Jocko extension
+	// One status, if it was requested and understood. Times are in Unix ms, or 0 for never.
+	Backup []DescribeClusterResponseBackupStatus // v0+, tag 1007, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -320,6 +349,9 @@ func (m *DescribeClusterResponse) encode(e *Encoder, version int16) {
 	if len(m.Mirrors) > 0 {
 		tags++
 	}
+	if len(m.Backup) > 0 {
+		tags++
+	}
 	e.UVarint(tags)
 	if len(m.Health) > 0 {
 		at := e.beginTag(1000)
@@ -365,6 +397,14 @@ func (m *DescribeClusterResponse) encode(e *Encoder, version int16) {
 		e.bytes(true, false, m.Mirrors)
 		e.endTag(at)
 	}
+	if len(m.Backup) > 0 {
+		at := e.beginTag(1007)
+		e.arrayLen(true, len(m.Backup), false)
+		for i := range m.Backup {
+			m.Backup[i].encode(e, version)
+		}
+		e.endTag(at)
+	}
 }
 
 func (m *DescribeClusterResponse) decode(d *Decoder, version int16) {
@@ -387,6 +427,7 @@ func (m *DescribeClusterResponse) decode(d *Decoder, version int16) {
 	m.RegistryStatus = 0
 	m.RegistryBody = nil
 	m.Mirrors = nil
+	m.Backup = m.Backup[:0]
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
@@ -404,6 +445,8 @@ func (m *DescribeClusterResponse) decode(d *Decoder, version int16) {
 			m.RegistryBody = d.bytes(true, false)
 		case tag == 1006:
 			m.Mirrors = d.bytes(true, false)
+		case tag == 1007:
+			m.Backup = decodeStructs(d, m.Backup, d.arrayLen(true, false, 71), version)
 		default:
 			d.skipRest()
 		}
@@ -776,5 +819,121 @@ func (m *DescribeClusterResponseDedicatedNode) decode(d *Decoder, _ int16) {
 	m.IsController = d.Bool()
 	m.IsFenced = d.Bool()
 	m.IsActive = d.Bool()
+	d.skipTags()
+}
+
+// DescribeClusterResponseBackupStatus is part of DescribeClusterResponse.
+type DescribeClusterResponseBackupStatus struct {
+	// This broker's remote.storage.url.
+	Url      string // v0+
+	BackupId string // v0+
+	// off, starting (there is no complete checkpoint yet), ok or failing.
+	State string // v0+
+	// Why the last round failed or was incomplete. After a brief error, the state is still ok.
+	Problem      string // v0+
+	Checkpoint   int64  // v0+
+	CheckpointMs int64  // v0+
+	// The age of the most outdated partition's backup.
+	AgeMs          int64 // v0+
+	IntervalMs     int64 // v0+
+	RetentionMs    int64 // v0+
+	TopicCount     int32 // v0+
+	LateTopicCount int32 // v0+
+	// What a restore of everything would download, estimated.
+	Bytes int64 // v0+
+	// Writes and listings, at the recent rate.
+	RequestsPerMonth int64 // v0+
+	// For each of BackupTopics, the time up to which it can be restored.
+	TopicsCompleteMs []int64 // v0+
+	// The topics that are being restored, and those of BackupTopics that have been.
+	Restores []DescribeClusterResponseRestoreStatus // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *DescribeClusterResponseBackupStatus) Default() {
+	*m = DescribeClusterResponseBackupStatus{}
+}
+
+func (m *DescribeClusterResponseBackupStatus) encode(e *Encoder, version int16) {
+	e.string(true, m.Url)
+	e.string(true, m.BackupId)
+	e.string(true, m.State)
+	e.string(true, m.Problem)
+	e.Int64(m.Checkpoint)
+	e.Int64(m.CheckpointMs)
+	e.Int64(m.AgeMs)
+	e.Int64(m.IntervalMs)
+	e.Int64(m.RetentionMs)
+	e.Int32(m.TopicCount)
+	e.Int32(m.LateTopicCount)
+	e.Int64(m.Bytes)
+	e.Int64(m.RequestsPerMonth)
+	e.arrayLen(true, len(m.TopicsCompleteMs), false)
+	e.int64s(m.TopicsCompleteMs)
+	e.arrayLen(true, len(m.Restores), false)
+	for i := range m.Restores {
+		m.Restores[i].encode(e, version)
+	}
+	e.UVarint(0)
+}
+
+func (m *DescribeClusterResponseBackupStatus) decode(d *Decoder, version int16) {
+	m.Url = d.string(true, m.Url)
+	m.BackupId = d.string(true, m.BackupId)
+	m.State = d.string(true, m.State)
+	m.Problem = d.string(true, m.Problem)
+	m.Checkpoint = d.Int64()
+	m.CheckpointMs = d.Int64()
+	m.AgeMs = d.Int64()
+	m.IntervalMs = d.Int64()
+	m.RetentionMs = d.Int64()
+	m.TopicCount = d.Int32()
+	m.LateTopicCount = d.Int32()
+	m.Bytes = d.Int64()
+	m.RequestsPerMonth = d.Int64()
+	m.TopicsCompleteMs = d.int64s(m.TopicsCompleteMs, d.arrayLen(true, false, 8))
+	m.Restores = decodeStructs(d, m.Restores, d.arrayLen(true, false, 36), version)
+	d.skipTags()
+}
+
+// DescribeClusterResponseRestoreStatus is part of DescribeClusterResponse.
+type DescribeClusterResponseRestoreStatus struct {
+	Topic string // v0+
+	// restoring, failed (only missing or corrupt objects remain) or restored.
+	State string // v0+
+	// These three are 0 once the topic is restored.
+	Offsets         int64 // v0+
+	RestoredOffsets int64 // v0+
+	Bytes           int64 // v0+
+	// The offsets that the checkpoint has and the restored topic lacks.
+	LostOffsets int64    // v0+
+	Problems    []string // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *DescribeClusterResponseRestoreStatus) Default() {
+	*m = DescribeClusterResponseRestoreStatus{}
+}
+
+func (m *DescribeClusterResponseRestoreStatus) encode(e *Encoder, _ int16) {
+	e.string(true, m.Topic)
+	e.string(true, m.State)
+	e.Int64(m.Offsets)
+	e.Int64(m.RestoredOffsets)
+	e.Int64(m.Bytes)
+	e.Int64(m.LostOffsets)
+	e.arrayLen(true, len(m.Problems), false)
+	e.strings(true, m.Problems)
+	e.UVarint(0)
+}
+
+func (m *DescribeClusterResponseRestoreStatus) decode(d *Decoder, _ int16) {
+	m.Topic = d.string(true, m.Topic)
+	m.State = d.string(true, m.State)
+	m.Offsets = d.Int64()
+	m.RestoredOffsets = d.Int64()
+	m.Bytes = d.Int64()
+	m.LostOffsets = d.Int64()
+	m.Problems = d.strings(true, m.Problems, d.arrayLen(true, false, 1))
 	d.skipTags()
 }

@@ -37,6 +37,8 @@ const (
 	CopyGroupOffsets                      Key = 213
 	ReportMirrorIncidents                 Key = 214
 	DeclareSettings                       Key = 215
+	UploadPartitions                      Key = 216
+	InspectRestore                        Key = 217
 	DeleteRecords                         Key = 21
 	InitProducerId                        Key = 22
 	OffsetForLeaderEpoch                  Key = 23
@@ -176,6 +178,10 @@ var keys = [...]keyInfo{
 		func() Message { return NewReportMirrorIncidentsRequest() }, func() Message { return NewReportMirrorIncidentsResponse() }},
 	DeclareSettings: {"DeclareSettings", 0, 0, 0,
 		func() Message { return NewDeclareSettingsRequest() }, func() Message { return NewDeclareSettingsResponse() }},
+	UploadPartitions: {"UploadPartitions", 0, 0, 0,
+		func() Message { return NewUploadPartitionsRequest() }, func() Message { return NewUploadPartitionsResponse() }},
+	InspectRestore: {"InspectRestore", 0, 0, 0,
+		func() Message { return NewInspectRestoreRequest() }, func() Message { return NewInspectRestoreResponse() }},
 	DeleteRecords: {"DeleteRecords", 0, 2, 2,
 		func() Message { return NewDeleteRecordsRequest() }, func() Message { return NewDeleteRecordsResponse() }},
 	InitProducerId: {"InitProducerId", 0, 5, 2,

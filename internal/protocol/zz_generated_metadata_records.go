@@ -9,6 +9,12 @@ func NewMetadataRecord(recordType int16) Record {
 		return NewAccessControlEntryRecord()
 	case 19:
 		return NewRemoveAccessControlEntryRecord()
+	case 109:
+		return NewBackupRecord()
+	case 110:
+		return NewArchiveRecord()
+	case 111:
+		return NewRestoreRecord()
 	case 0:
 		return NewRegisterBrokerRecord()
 	case 1:

@@ -1,0 +1,114 @@
+// Package bucket stores immutable objects in an S3 bucket or a directory.
+package bucket
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"net"
+	"net/url"
+	"path/filepath"
+	"strings"
+
+	"github.com/travisjeffery/jocko/internal/vfs"
+)
+
+// A Store holds objects whose keys are relative paths with slashes. It is safe for concurrent use. No error contains a credential.
+type Store interface {
+	// Put writes an object of size bytes. It may read them several times, each time from a new result of open, but not after it
+	// has returned. After an error, the whole object may still appear at any time.
+	Put(ctx context.Context, key string, size int64, open func() io.Reader) error
+	// Get opens an object. It returns ErrNotFound only if the bucket exists and lacks it.
+	Get(ctx context.Context, key string) (io.ReadCloser, error)
+	// List yields the objects below dir, which ends in a slash, whose keys sort after the given one. Those of one directory
+	// are in order. An error is the last value.
+	List(ctx context.Context, dir, after string) iter.Seq2[Entry, error]
+	// Delete succeeds if the object does not exist.
+	Delete(ctx context.Context, key string) error
+	// Close releases idle connections.
+	Close()
+}
+
+// An Entry describes an object.
+type Entry struct {
+	Key  string
+	Size int64
+}
+
+// ErrNotFound means that an object does not exist.
+var ErrNotFound = errors.New("it is missing")
+
+// A SettingsError is caused by the URL, the credentials or their permissions, so retries alone do not end it.
+type SettingsError struct{ Err error }
+
+func (e SettingsError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the error that describes the cause.
+func (e SettingsError) Unwrap() error { return e.Err }
+
+func settingsErrorf(format string, args ...any) error {
+	return SettingsError{fmt.Errorf(format, args...)}
+}
+
+// Options configures Open.
+type Options struct {
+	FS   vfs.FS                                                            // for file URLs
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error) // for S3
+	// Create makes a missing directory whose parent exists.
+	Create bool
+}
+
+// IsURL reports whether text is meant as an argument of Open, as opposed to a path or a name.
+func IsURL(text string) bool { return strings.Contains(text, "://") }
+
+// Open returns the store at file:///DIRECTORY or s3://BUCKET/PREFIX. The latter takes the query parameters endpoint and region.
+// It sends no request. It returns a SettingsError for an invalid URL, and does not quote that, because it may hold a secret.
+func Open(rawURL string, o Options) (Store, error) {
+	u, err := parseURL(rawURL)
+	if err != nil {
+		return nil, err
+	}
+	if u.Scheme == "s3" {
+		return openS3(u, o)
+	}
+	path := u.Path
+	if filepath.VolumeName(path[1:]) != "" { // file:///C:/backup
+		path = path[1:]
+	}
+	return openDir(filepath.Clean(filepath.FromSlash(path)), o)
+}
+
+// Redact returns a URL that Open accepts, which has no secret, and otherwise a placeholder.
+func Redact(rawURL string) string {
+	if _, err := parseURL(rawURL); err != nil && rawURL != "" {
+		return "(invalid URL)"
+	}
+	return rawURL
+}
+
+func parseURL(rawURL string) (*url.URL, error) {
+	if strings.Contains(rawURL, "@") && !strings.HasPrefix(rawURL, "file:///") {
+		return nil, settingsErrorf("the URL must not contain credentials: %s", credentialAdvice)
+	}
+	u, err := url.Parse(rawURL)
+	switch {
+	case err != nil, u.Fragment != "":
+	case u.Scheme == "file" && u.Host == "" && u.Path != "" && u.RawQuery == "":
+		return u, nil
+	case u.Scheme == "s3" && u.Host != "" && u.Port() == "":
+		return u, checkQuery(u.RawQuery)
+	}
+	return nil, settingsErrorf("the URL must be file:///DIRECTORY, or s3://BUCKET/PREFIX with the optional query parameters endpoint and region")
+}
+
+func checkQuery(rawQuery string) error {
+	query, err := url.ParseQuery(rawQuery)
+	query.Del("endpoint")
+	query.Del("region")
+	if err != nil || len(query) > 0 {
+		return settingsErrorf("the URL's only query parameters are endpoint and region; for credentials, %s", credentialAdvice)
+	}
+	return nil
+}

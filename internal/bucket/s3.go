@@ -1,0 +1,278 @@
+package bucket
+
+import (
+	"cmp"
+	"context"
+	"crypto/md5"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/s3utils"
+
+	"github.com/travisjeffery/jocko/internal/redact"
+)
+
+const (
+	// stallTimeout limits the time without progress. A limit on a whole request would fail on a slow link.
+	stallTimeout = 20 * time.Second
+	// drainTimeout is added for each MiB of an upload, because the socket's buffer hides its progress.
+	drainTimeout = 2 * time.Second
+	// roleTimeout limits a request for the credentials of a role. Outside a cloud, nothing may respond.
+	roleTimeout = 5 * time.Second
+
+	credentialAdvice = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_SHARED_CREDENTIALS_FILE, or use an IAM role"
+)
+
+type s3Store struct {
+	client      *minio.Core
+	transport   *http.Transport
+	credentials *credentials.Credentials
+	bucket      string
+	prefix      string // empty, or ends in a slash
+}
+
+func openS3(u *url.URL, o Options) (Store, error) {
+	if err := s3utils.CheckValidBucketName(u.Host); err != nil {
+		return nil, SettingsError{err}
+	}
+	endpoint, err := url.Parse(cmp.Or(u.Query().Get("endpoint"), os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), "https://s3.amazonaws.com"))
+	if err != nil || endpoint.Scheme != "https" && endpoint.Scheme != "http" || strings.Trim(endpoint.Path, "/") != "" {
+		return nil, settingsErrorf("the endpoint must be https://HOST:PORT or http://HOST:PORT, without a path")
+	}
+	isSecure := endpoint.Scheme == "https"
+
+	s := &s3Store{bucket: u.Host, prefix: strings.TrimPrefix(strings.Trim(u.Path, "/")+"/", "/")}
+	if s.transport, err = minio.DefaultTransport(isSecure); err != nil {
+		return nil, err
+	}
+	s.transport.DialContext = o.Dial
+	s.transport.MaxIdleConnsPerHost = 64
+	s.transport.ResponseHeaderTimeout = 0 // see watchdog
+	s.credentials = credentials.New(&credentialChain{
+		Chain: credentials.Chain{Providers: []credentials.Provider{new(credentials.EnvAWS), new(credentials.FileAWSCredentials)}},
+		role:  credentials.IAM{Client: &http.Client{Transport: s.transport, Timeout: roleTimeout}},
+	})
+	s.client, err = minio.NewCore(endpoint.Host, &minio.Options{
+		Creds: s.credentials, Secure: isSecure, Transport: s.transport, MaxRetries: 3,
+		Region: cmp.Or(u.Query().Get("region"), os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
+	})
+	if err != nil {
+		return nil, SettingsError{err}
+	}
+	return s, nil
+}
+
+// A credentialChain falls back to the workload's role. Unlike the library's, it reports why that has failed, instead of sending
+// anonymous requests.
+type credentialChain struct {
+	credentials.Chain
+	role     credentials.IAM
+	usesRole bool
+}
+
+func (c *credentialChain) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
+	value, _ := c.Chain.RetrieveWithCredContext(cc) // it never fails
+	c.usesRole = value.AccessKeyID == ""
+	if !c.usesRole {
+		return value, nil
+	}
+	hasOwnRole := cmp.Or(os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE"), os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI"),
+		os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI")) != ""
+	if !hasOwnRole && strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "true") {
+		return value, settingsErrorf("found no credentials (%s)", credentialAdvice)
+	}
+	value, err := c.role.RetrieveWithCredContext(cc)
+	if err != nil {
+		return value, fmt.Errorf("found no credentials (%s), and cannot get those of a role: %w", credentialAdvice, err)
+	}
+	return value, nil
+}
+
+func (c *credentialChain) IsExpired() bool {
+	if c.usesRole {
+		return c.role.IsExpired()
+	}
+	return c.Chain.IsExpired()
+}
+
+// explain adds the bucket and the store's error code to the error of a request that had the context.
+func (s *s3Store) explain(ctx context.Context, operation string, err error) error {
+	if err == nil {
+		return nil
+	}
+	resp := minio.ToErrorResponse(err)
+	if resp.Code == minio.NoSuchKey {
+		return ErrNotFound
+	}
+	if request, ok := errors.AsType[*url.Error](err); ok && err == error(request) {
+		err = request.Err // without the key, many partitions have one error
+	}
+	if resp.StatusCode != 0 {
+		err = fmt.Errorf("%.200s (%s, status %d)", err, resp.Code, resp.StatusCode)
+	}
+	err = fmt.Errorf("cannot %s bucket %s at %s: %w", operation, s.bucket, s.client.EndpointURL(), redact.Error(cmp.Or(context.Cause(ctx), err)))
+
+	if resp.StatusCode/100 == 4 {
+		s.credentials.Expire() // their file may have changed
+	}
+	if resp.StatusCode == http.StatusForbidden || resp.Code == minio.NoSuchBucket {
+		return SettingsError{err}
+	}
+	return err
+}
+
+// A watchdog cancels a request that makes no progress.
+type watchdog struct {
+	timer   *time.Timer
+	timeout time.Duration
+	cancel  context.CancelCauseFunc
+}
+
+func startWatchdog(ctx context.Context, timeout time.Duration) (context.Context, watchdog) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	timer := time.AfterFunc(timeout, func() { cancel(errors.New("it does not respond")) })
+	return ctx, watchdog{timer, timeout, cancel}
+}
+
+func (w watchdog) pause()   { w.timer.Stop() }
+func (w watchdog) restart() { w.timer.Reset(w.timeout) }
+
+func (w watchdog) end() {
+	w.pause()
+	w.cancel(nil)
+}
+
+// Put sends a single request, which cannot leave a multipart upload behind. Every S3 server verifies Content-MD5.
+func (s *s3Store) Put(ctx context.Context, key string, size int64, open func() io.Reader) error {
+	digest := md5.New()
+	if _, err := io.Copy(digest, open()); err != nil {
+		return err
+	}
+
+	ctx, w := startWatchdog(ctx, stallTimeout+time.Duration(size>>20)*drainTimeout)
+	defer w.end()
+	body := &upload{open: open, watchdog: w, reader: open()}
+	_, err := s.client.PutObject(ctx, s.bucket, s.prefix+key, body, size, base64.StdEncoding.EncodeToString(digest.Sum(nil)), "",
+		minio.PutObjectOptions{DisableContentSha256: true})
+	return cmp.Or(body.detach(), s.explain(ctx, "write to", err))
+}
+
+// An upload is a request body. Package http may still read it after the request has failed.
+type upload struct {
+	open     func() io.Reader
+	watchdog watchdog
+
+	mu     sync.Mutex
+	reader io.Reader // nil once detached
+	err    error     // of the reader
+}
+
+func (u *upload) Read(b []byte) (int, error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.reader == nil {
+		return 0, io.ErrClosedPipe
+	}
+	u.watchdog.pause()
+	defer u.watchdog.restart()
+	n, err := u.reader.Read(b)
+	if !errors.Is(err, io.EOF) {
+		u.err = err
+	}
+	return n, err
+}
+
+// Seek rewinds the body, which is all that a retry needs.
+func (u *upload) Seek(int64, int) (int64, error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.reader = u.open()
+	return 0, u.err
+}
+
+func (u *upload) detach() error {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.reader = nil
+	return u.err
+}
+
+func (s *s3Store) Get(ctx context.Context, key string) (io.ReadCloser, error) {
+	ctx, w := startWatchdog(ctx, stallTimeout)
+	body, _, _, err := s.client.GetObject(ctx, s.bucket, s.prefix+key, minio.GetObjectOptions{})
+	if err != nil {
+		defer w.end()
+		return nil, s.explain(ctx, "read from", err)
+	}
+	w.pause()
+	return &download{body: body, watchdog: w, explain: func(err error) error { return s.explain(ctx, "read from", err) }}, nil
+}
+
+type download struct {
+	body     io.ReadCloser
+	watchdog watchdog
+	explain  func(error) error
+}
+
+func (d *download) Read(b []byte) (int, error) {
+	d.watchdog.restart()
+	defer d.watchdog.pause()
+	n, err := d.body.Read(b)
+	if err == io.EOF {
+		return n, err
+	}
+	return n, d.explain(err)
+}
+
+func (d *download) Close() error {
+	defer d.watchdog.end()
+	return d.body.Close()
+}
+
+func (s *s3Store) List(ctx context.Context, dir, after string) iter.Seq2[Entry, error] {
+	options := minio.ListObjectsOptions{Prefix: s.prefix + dir, Recursive: true}
+	if after != "" {
+		options.StartAfter = s.prefix + after
+	}
+	return func(yield func(Entry, error) bool) {
+		ctx, w := startWatchdog(ctx, stallTimeout)
+		defer w.end()
+		var err error
+		for o := range s.client.ListObjectsIter(ctx, s.bucket, options) {
+			if err = o.Err; err != nil {
+				break
+			}
+			w.pause()
+			if !yield(Entry{strings.TrimPrefix(o.Key, s.prefix), o.Size}, nil) {
+				return
+			}
+			w.restart()
+		}
+		if err = cmp.Or(err, ctx.Err()); err != nil { // the library ends a canceled listing as if it were complete
+			yield(Entry{}, s.explain(ctx, "list", err))
+		}
+	}
+}
+
+func (s *s3Store) Delete(ctx context.Context, key string) error {
+	ctx, w := startWatchdog(ctx, stallTimeout)
+	defer w.end()
+	err := s.explain(ctx, "delete from", s.client.RemoveObject(ctx, s.bucket, s.prefix+key, minio.RemoveObjectOptions{}))
+	if errors.Is(err, ErrNotFound) {
+		return nil
+	}
+	return err
+}
+
+func (s *s3Store) Close() { s.transport.CloseIdleConnections() }
