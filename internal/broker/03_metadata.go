@@ -26,6 +26,7 @@ import (
 //     UNKNOWN_TOPIC_OR_PARTITION.
 //   - A new topic is returned once its local partitions are open, or after a second, so that the client can produce
 //     immediately.
+//   - A topic that is being restored is reported as missing.
 //   - Without an authorizer, all operations are reported as authorized, even for a missing topic.
 //   - A topic with neither name nor ID, or identified in a way that the version lacks, fails the whole request with
 //     INVALID_REQUEST and no brokers.
@@ -62,7 +63,7 @@ func (b *Broker) metadata(ctx context.Context, rq *Request,
 	all := m.Topics == nil || rq.Version() == 0 && len(m.Topics) == 0
 	if all {
 		visible := slices.DeleteFunc(slices.Collect(img.Topics()), func(t *metadata.Topic) bool {
-			return !rq.hasPermission(toDescribeTopic, t.Name)
+			return !rq.hasPermission(toDescribeTopic, t.Name) || img.IsRestoring(t.ID)
 		})
 		if !rq.reserveResults(len(visible) / 2) { // a topic is smaller than a partition
 			return nil
@@ -120,6 +121,9 @@ func (b *Broker) describeRequestedTopics(ctx context.Context, rq *Request, m *pr
 		q := &m.Topics[i]
 		if q.TopicId != (protocol.UUID{}) {
 			t := rq.Image.TopicByID(q.TopicId)
+			if rq.Image.IsRestoring(q.TopicId) {
+				t = nil
+			}
 			switch {
 			case t == nil && !unknown[q.TopicId]:
 				unknown[q.TopicId] = true
@@ -148,6 +152,9 @@ func (b *Broker) describeRequestedTopics(ctx context.Context, rq *Request, m *pr
 			if err == nil {
 				created++
 			}
+		}
+		if err == nil && b.image().IsRestoring(t.ID) { // autoCreate may have found it in a later image
+			err = protocol.ErrUnknownTopicOrPartition
 		}
 		if err != nil {
 			resp.Topics = append(resp.Topics, unknownTopic(q, protocol.Error(b.code(err))))

@@ -6,8 +6,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// UpdateFeatures (key 57, KIP-584) is forwarded to the controller; see controller.updateFeatures. A Jocko-specific tagged
-// field carries a change to a mirror instead, which needs the same permission.
+// UpdateFeatures (key 57, KIP-584) is forwarded to the controller; see controller.updateFeatures. Jocko-specific tagged
+// fields carry a change to a mirror or to the backup instead, which needs the same permission.
 func (b *Broker) updateFeatures(ctx context.Context, rq *Request,
 	m *protocol.UpdateFeaturesRequest,
 ) *protocol.UpdateFeaturesResponse {

@@ -16,7 +16,7 @@ import (
 //     checking their ACLs.
 //   - Another requests this broker's history of itself, a topic or a group; see describeHistory.
 //   - Others carry a request of the schema registry's REST API; see callRegistry.
-//   - Another requests the status of mirrors, which also names topics.
+//   - Others request the status of mirrors and of the backup, which also names topics.
 //
 // v1 endpoint type (KIP-919). v2 fenced brokers on request (KIP-1073).
 func (b *Broker) describeCluster(ctx context.Context, rq *Request,
@@ -57,11 +57,16 @@ func (b *Broker) describeCluster(ctx context.Context, rq *Request,
 		resp.RegistryStatus = result.Status
 		resp.RegistryBody = result.Body
 	}
-	if m.IncludeMirrors {
+	if m.IncludeMirrors || m.IncludeBackup {
 		if err := rq.check(toDescribeCluster, ""); err != nil {
 			resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(err)
 			return resp
 		}
+	}
+	if m.IncludeBackup {
+		resp.Backup = append(resp.Backup, b.DescribeBackup(ctx, m.BackupTopics))
+	}
+	if m.IncludeMirrors {
 		resp.Mirrors = protocol.EncodeEmbedded(b.describeMirrors(ctx, rq, m.MirrorName))
 	}
 	if m.IncludeRelease && rq.check(toDescribeCluster, "") == nil {

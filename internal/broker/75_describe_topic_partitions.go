@@ -44,7 +44,7 @@ func (b *Broker) describeTopicPartitions(_ context.Context, rq *Request,
 		int32(config.MaxRequestPartitionSizeLimit.In(b.config(rq))))
 	for _, name := range names {
 		t, denied := rq.Image.Topic(name), all && !rq.hasPermission(toDescribeTopic, name) || !rq.authorized(toDescribeTopic, name)
-		if t == nil || denied {
+		if t == nil || denied || rq.Image.IsRestoring(t.ID) {
 			if !all {
 				resp.Topics = append(resp.Topics, topicErrorResult(rq, name, denied))
 			}

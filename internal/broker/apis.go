@@ -183,10 +183,10 @@ func table() []api {
 			unaudited(readOnly),
 		serve((*Broker).updateFeatures, requires(toAlterCluster)).
 			limitedByController().
-			auditOrLog((*Broker).logFeaturesOrMirror),
+			auditOrLog((*Broker).logFeatureUpdates),
 		serve((*Broker).describeCluster,
 			requires(toDescribeCluster, toDescribeTopic, toDescribeGroup).
-				filtered("only needed for authorized operations, and for the health, history and mirrors that Jocko's tools request. "+
+				filtered("only needed for authorized operations, and for the health, history, mirrors and backup that Jocko's tools request. "+
 					"Their schema registry requests need the ACLs of each subject's topic")).
 			limitedInHandler("the schema registry limits the request that it may carry").
 			auditedInHandler(), // by the schema registry

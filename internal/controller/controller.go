@@ -98,6 +98,8 @@ type Options struct {
 type Controller struct {
 	Options
 
+	// ChangeBackup serves an UpdateFeatures with a change to the backup. It must be set before the first request.
+	ChangeBackup func(context.Context, *protocol.UpdateFeaturesRequest) (protocol.Message, error)
 	// UncleanElections counts the unclean leader elections that this node has proposed.
 	UncleanElections atomic.Int64
 	// CrashElections counts those after a crash of all in-sync replicas instead, which lose nothing unless the machines
@@ -240,7 +242,6 @@ func (c *Controller) Register(h rpc.Handlers) {
 	handle(c, h, c.decideCreatePartitions)
 	handle(c, h, c.decideAlterConfigs)
 	handle(c, h, c.decideIncrementalAlterConfigs)
-	handle(c, h, c.decideUpdateFeatures)
 	handle(c, h, decideUnregisterBroker)
 	handle(c, h, alterCredentials)
 	handle(c, h, createFirstUsers)
@@ -254,6 +255,7 @@ func (c *Controller) Register(h rpc.Handlers) {
 	handle(c, h, alterClientQuotas)
 	h.Handle(protocol.AlterPartitionReassignments, c.handleAlterReassignments)
 	h.Handle(protocol.ListPartitionReassignments, c.handleListReassignments)
+	h.Handle(protocol.UpdateFeatures, c.handleUpdateFeatures)
 	h.Handle(protocol.ElectLeaders, c.handleElectLeaders)
 	h.Handle((*protocol.BrokerRegistrationRequest)(nil).Key(), c.handleRegistration)
 	if c.Standalone {

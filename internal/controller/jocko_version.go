@@ -17,6 +17,7 @@ const JockoVersion = "jocko.version"
 const (
 	baseLevel   = 5 // of 1.0.0-rc.1, the oldest supported peer; lower levels were never released
 	mirrorLevel = 6 // adds mirrors
+	backupLevel = 7 // adds the online backup
 )
 
 func supportsLevel(b *metadata.Broker, level int16) bool {
@@ -29,6 +30,12 @@ func supportsLevel(b *metadata.Broker, level int16) bool {
 // mirrors. An operation must call it before generating one.
 func requireMirrorRecords(img *metadata.Image) error {
 	return requireLevel(img, mirrorLevel, "Mirrors")
+}
+
+// RequireBackupRecords returns UNSUPPORTED_VERSION if the cluster has a node that may be unable to apply the records of a backup
+// or a restore.
+func RequireBackupRecords(img *metadata.Image) error {
+	return requireLevel(img, backupLevel, "Online backups")
 }
 
 func requireLevel(img *metadata.Image, level int16, features string) error {
@@ -75,6 +82,8 @@ func withRequiredLevel(img *metadata.Image, records []metadata.Record) []metadat
 	switch current := img.Feature(JockoVersion); {
 	case img.ClusterID() == "": // newCluster sets the level
 		return records
+	case current < backupLevel && slices.ContainsFunc(records, needsBackupLevel):
+		level = backupLevel
 	case current < mirrorLevel && slices.ContainsFunc(records, needsMirrorLevel):
 		level = mirrorLevel
 	case current < baseLevel && len(records) > 0:
@@ -88,4 +97,14 @@ func withRequiredLevel(img *metadata.Image, records []metadata.Record) []metadat
 func needsMirrorLevel(r metadata.Record) bool {
 	_, isMirror := r.(*protocol.MirrorRecord)
 	return isMirror
+}
+
+func needsBackupLevel(r metadata.Record) bool {
+	switch r := r.(type) {
+	case *protocol.BackupRecord:
+		return true
+	case *protocol.MirroredTopicRecord:
+		return r.Mirror == metadata.RestoreMirror
+	}
+	return false
 }

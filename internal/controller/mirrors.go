@@ -11,7 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// Package mirror decides what a mirror needs, on the active controller's node. It calls the methods in this file directly,
+// Packages mirror and archiver make their decisions on the active controller's node. They call the methods in this file directly,
 // so they fail once that node is deposed.
 
 // ManageMirror sends an operator's request to the active controller's node. Every failure is a response.
@@ -38,8 +38,17 @@ func (c *Client) ReportMirrorIncidents(ctx context.Context, m *protocol.ReportMi
 // returns the error of decide, UNSUPPORTED_VERSION if a node cannot apply mirror records, NOT_CONTROLLER, or REQUEST_TIMED_OUT,
 // after which the outcome is unknown.
 func (c *Controller) UpdateMirrors(ctx context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error {
+	return c.updateIf(ctx, requireMirrorRecords, decide)
+}
+
+// UpdateBackup is UpdateMirrors for the records of a backup or a restore, and fails like it.
+func (c *Controller) UpdateBackup(ctx context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error {
+	return c.updateIf(ctx, RequireBackupRecords, decide)
+}
+
+func (c *Controller) updateIf(ctx context.Context, require func(*metadata.Image) error, decide func(*metadata.Image) ([]metadata.Record, error)) error {
 	rejection, err := submit(ctx, c, func(img *metadata.Image) ([]metadata.Record, error) {
-		if err := requireMirrorRecords(img); err != nil {
+		if err := require(img); err != nil {
 			return nil, err
 		}
 		records, err := decide(img)
@@ -52,13 +61,13 @@ func (c *Controller) UpdateMirrors(ctx context.Context, decide func(*metadata.Im
 }
 
 // DecideTopicCopy returns the ID of the named topic, and the records that create it or extend it to the given partitions, and
-// that replace its configs. It may be called only from the function passed to UpdateMirrors. It fails like CreateTopics,
-// CreatePartitions and AlterConfigs.
-func (c *Controller) DecideTopicCopy(img *metadata.Image, name string, partitions int, configs config.Map,
+// that replace its configs. replicas is the replication factor of a new topic, or -1 for the default. It may be called only from the
+// function passed to UpdateMirrors or UpdateBackup. It fails like CreateTopics, CreatePartitions and AlterConfigs.
+func (c *Controller) DecideTopicCopy(img *metadata.Image, name string, partitions, replicas int, configs config.Map,
 ) (metadata.TopicID, []metadata.Record, error) {
 	t := img.Topic(name)
 	if t == nil {
-		return c.decideNewTopicCopy(img, name, partitions, configs)
+		return c.decideNewTopicCopy(img, name, partitions, replicas, configs)
 	}
 	broker := c.Broker(img)
 	policy := newTopicPolicy(img, broker)
@@ -78,9 +87,9 @@ func (c *Controller) DecideTopicCopy(img *metadata.Image, name string, partition
 	return t.ID, append(records, added...), err
 }
 
-func (c *Controller) decideNewTopicCopy(img *metadata.Image, name string, partitions int, configs config.Map,
+func (c *Controller) decideNewTopicCopy(img *metadata.Image, name string, partitions, replicas int, configs config.Map,
 ) (metadata.TopicID, []metadata.Record, error) {
-	t := protocol.CreateTopicsRequestCreatableTopic{Name: name, NumPartitions: int32(partitions), ReplicationFactor: -1}
+	t := protocol.CreateTopicsRequestCreatableTopic{Name: name, NumPartitions: int32(partitions), ReplicationFactor: int16(replicas)}
 	chosen := withoutDefaults(configs, c.Broker(img))
 	for key, value := range chosen {
 		t.Configs = append(t.Configs, protocol.CreateTopicsRequestCreatableTopicConfig{Name: key, Value: &value})

@@ -34,7 +34,7 @@ type Feature struct {
 var Features = []Feature{
 	{elrFeature, 0, 1, 1},
 	{"group.version", 0, 1, 1},
-	{JockoVersion, 0, mirrorLevel, mirrorLevel},
+	{JockoVersion, 0, backupLevel, backupLevel},
 	{"kraft.version", 0, 1, 1},
 	{MetadataVersion, 7, 33, 33},
 	{shareFeature, 0, 2, 2},
@@ -90,6 +90,18 @@ func setUpgradeTypes(m *protocol.UpdateFeaturesRequest) {
 			u.UpgradeType = unsafeDowngrade
 		}
 	}
+}
+
+// handleUpdateFeatures passes a change to the backup on, because that waits for the bucket.
+func (c *Controller) handleUpdateFeatures(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
+	if err := CheckRequestSize(request); err != nil {
+		return nil, err
+	}
+	m := request.(*protocol.UpdateFeaturesRequest)
+	if len(m.Backup) > 0 {
+		return c.ChangeBackup(ctx, m)
+	}
+	return submit(ctx, c, func(img *metadata.Image) ([]metadata.Record, protocol.Message) { return c.decideUpdateFeatures(img, m) })
 }
 
 // decideUpdateFeatures calls updateFeatures and logs the config changes that result from it.

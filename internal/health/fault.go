@@ -40,6 +40,8 @@ const (
 	MirrorSourceDown      Kind = "mirror-source-unavailable"
 	MirrorIncomplete      Kind = "mirror-incomplete" // a topic, a partition, offsets or ACLs are not copied
 	MirrorLagging         Kind = "mirror-lagging"
+	BackupFailing         Kind = "backup-failing" // it is outdated, or cannot continue without an operator
+	RestoreFailing        Kind = "restore-failing"
 	DeclaredNotApplied    Kind = "declared-resources-not-applied"
 	DeclaredDiffers       Kind = "declared-resources-differ"
 	MirrorPaused          Kind = "mirror-paused"
@@ -164,6 +166,8 @@ var kindRules = []kindRule{
 	{kind: MirrorSourceDown, status: Degraded, one: "%s cannot use the source of a mirror", many: "%s cannot use the source of a mirror"},
 	{kind: MirrorIncomplete, status: Degraded, one: "a mirror does not copy everything"},
 	{kind: MirrorLagging, status: Degraded, one: "a mirror is behind its source, and is not catching up"},
+	{kind: BackupFailing, status: Degraded, one: "the backup is failing"},
+	{kind: RestoreFailing, status: Degraded, one: "a restore cannot continue"},
 	{kind: DeclaredNotApplied, status: Degraded, one: "%s cannot apply a declared resource", many: "%s cannot apply declared resources"},
 	{kind: DeclaredDiffers, status: Healthy, one: "the cluster differs from its declared resources"},
 	{kind: MirrorPaused, status: Healthy, one: "a mirror is paused"},

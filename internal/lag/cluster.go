@@ -12,6 +12,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 // clusterCallTimeout bounds each of the two rounds of DescribeCluster. Together they stay well below Prometheus's default
@@ -34,21 +35,23 @@ func (m *Meter) DescribeCluster(ctx context.Context, listener string) *metrics.C
 		c.Brokers = append(c.Brokers, described)
 	}
 	// The high watermarks are read after the offsets, so the lag is never too low.
-	groups, unknownShards := m.requestGroups(ctx, img)
+	shards, unknownShards := RequestGroups(ctx, img, m.Nodes, false)
 	c.UnknownShards = unknownShards
 	c.Topics = m.describeTopics(ctx, img)
 	topics := make(map[string]*metrics.ClusterTopic, len(c.Topics))
 	for _, t := range c.Topics {
 		topics[t.Name] = t
 	}
-	for _, g := range groups {
-		c.Groups = append(c.Groups, describeGroup(g, topics))
+	for _, groups := range shards {
+		for _, g := range groups {
+			c.Groups = append(c.Groups, describeGroup(g, topics))
+		}
 	}
 	return c
 }
 
-// requestGroups returns the groups of all coordinators, and the number of shards that are missing.
-func (m *Meter) requestGroups(ctx context.Context, img *metadata.Image) (groups []group.Summary, unknownShards int) {
+// RequestGroups returns the groups of all coordinators by partition of __consumer_offsets, and the number of those that are missing.
+func RequestGroups(ctx context.Context, img *metadata.Image, nodes rpc.Caller, withDetails bool) (shards map[int32][]group.Summary, unknownShards int) {
 	topic := img.Topic(group.Topic)
 	if topic == nil {
 		return nil, 0
@@ -60,12 +63,12 @@ func (m *Meter) requestGroups(ctx context.Context, img *metadata.Image) (groups 
 		leaders[p.Leader] = true
 	}
 	delete(leaders, metadata.NoLeader)
-	unknownShards = len(topic.Partitions)
+	shards = make(map[int32][]group.Summary)
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for leader := range leaders {
 		wg.Go(func() {
-			resp, err := m.Nodes.Call(ctx, leader, new(protocol.ListGroupOffsetsRequest))
+			resp, err := nodes.Call(ctx, leader, &protocol.ListGroupOffsetsRequest{IncludeDetails: withDetails})
 			if err != nil {
 				return
 			}
@@ -74,21 +77,20 @@ func (m *Meter) requestGroups(ctx context.Context, img *metadata.Image) (groups 
 			for _, shard := range resp.Message.(*protocol.ListGroupOffsetsResponse).Shards {
 				// During a leader change, two brokers may return the same shard.
 				if partitionExists(topic, shard.Partition) && topic.Partitions[shard.Partition].Leader == leader {
-					groups = append(groups, shard.Groups...)
-					unknownShards--
+					shards[shard.Partition] = shard.Groups
 				}
 			}
 		})
 	}
 	wg.Wait()
-	return groups, unknownShards
+	return shards, len(topic.Partitions) - len(shards)
 }
 
-// handleListGroupOffsets serves requestGroups. A shard that is slow leaves time to return the others.
-func (m *Meter) handleListGroupOffsets(ctx context.Context, _ metadata.BrokerID, _ protocol.Message) (protocol.Message, error) {
+// handleListGroupOffsets serves RequestGroups. A shard that is slow leaves time to return the others.
+func (m *Meter) handleListGroupOffsets(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
 	ctx, cancel := context.WithTimeout(ctx, clusterCallTimeout/2)
 	defer cancel()
-	return m.Groups.ListGroupOffsets(ctx), nil
+	return m.Groups.ListGroupOffsets(ctx, request.(*protocol.ListGroupOffsetsRequest).IncludeDetails), nil
 }
 
 func (m *Meter) describeTopics(ctx context.Context, img *metadata.Image) (topics []*metrics.ClusterTopic) {

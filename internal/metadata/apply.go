@@ -41,6 +41,8 @@ type builder struct {
 	topics    map[TopicID]*Topic // mutable copies
 	created   map[string]bool    // names of new topics, not yet in the image
 	ownsLoads bool               // image.loads has been copied and is mutable
+
+	ownsArchives TopicID // its entry of image.archives has been copied and is mutable
 }
 
 func (b *builder) apply(r Record) error {
@@ -92,6 +94,13 @@ func (b *builder) apply(r Record) error {
 		return nil
 	case *protocol.MirroredTopicRecord:
 		return b.mirroredTopic(r)
+	case *protocol.BackupRecord:
+		b.backup(r)
+		return nil
+	case *protocol.ArchiveRecord:
+		return b.archive(r)
+	case *protocol.RestoreRecord:
+		return b.restore(r)
 	case *protocol.ProducerIdsRecord:
 		b.image.nextProducerID = max(b.image.nextProducerID, r.NextProducerId)
 		return nil
@@ -117,6 +126,10 @@ func (b *builder) edit(id TopicID) (*Topic, error) {
 	return t, nil
 }
 
+func (b *builder) hasTopic(id TopicID) bool {
+	return b.topics[id] != nil || b.image.TopicByID(id) != nil
+}
+
 func unknownTopicError(id TopicID) error { return fmt.Errorf("topic %v does not exist", id) }
 
 // flush inserts the edited topics into the image.
@@ -129,7 +142,7 @@ func (b *builder) flush() {
 
 func (b *builder) topic(r *protocol.TopicRecord) error {
 	id := r.TopicId
-	if b.topics[id] != nil || b.image.TopicByID(id) != nil {
+	if b.hasTopic(id) {
 		return fmt.Errorf("topic id %v exists", id)
 	}
 	if b.created[r.Name] || b.image.Topic(r.Name) != nil {
@@ -156,6 +169,8 @@ func (b *builder) removeTopic(r *protocol.RemoveTopicRecord) error {
 	b.image.byID = b.image.byID.Delete(t.ID)
 	b.image.topicIntents = b.image.topicIntents.Delete(t.ID)
 	b.image.mirroredTopics = b.image.mirroredTopics.Delete(t.ID)
+	b.image.archives = b.image.archives.Delete(t.ID)
+	b.image.restores = b.image.restores.Delete(t.ID)
 	if res := (Resource{TopicResource, t.Name}); b.image.Config(res) != nil {
 		for name, value := range b.image.Config(res) {
 			b.image.configBytes -= estimateConfig(res, name, value)

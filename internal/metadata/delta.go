@@ -24,7 +24,7 @@ type Delta struct {
 	Features       bool
 	Nodes          bool // cluster members or their addresses changed
 	Mirrors        bool
-	MirroredTopics []TopicID // those whose MirroredTopicRecord changed
+	MirroredTopics []TopicID // those whose MirroredTopicRecord or RestoreRecord changed
 	SecurityDelta
 	removedCredentials map[string]bool // by credentialKey
 }

@@ -189,6 +189,7 @@ type Image struct {
 	security
 	intents
 	mirrors
+	backups
 }
 
 // Load counts the partitions assigned to a broker.
@@ -219,6 +220,7 @@ func Empty() *Image {
 		security:      emptySecurity(),
 		intents:       emptyIntents(),
 		mirrors:       emptyMirrors(),
+		backups:       emptyBackups(),
 	}
 }
 

@@ -96,7 +96,7 @@ func (b *builder) applyIntent(r Record) error {
 			s.brokerIntents = s.brokerIntents.Delete(r.BrokerId)
 		}
 	case *protocol.TopicIntentRecord:
-		if b.topics[r.TopicId] == nil && b.image.TopicByID(r.TopicId) == nil {
+		if !b.hasTopic(r.TopicId) {
 			return unknownTopicError(r.TopicId)
 		}
 		c := *r

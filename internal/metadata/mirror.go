@@ -52,7 +52,7 @@ func (i *Image) MirroredTopics(mirror string) iter.Seq2[*Topic, *protocol.Mirror
 }
 
 // CheckNotMirrored returns POLICY_VIOLATION, which no client retries, if the named topic belongs to a mirror. jocko apply
-// parses the first sentence of its message.
+// parses the first sentence of its message. During a restore it returns UNKNOWN_TOPIC_OR_PARTITION, which clients retry.
 func (i *Image) CheckNotMirrored(topic string) error {
 	t := i.Topic(topic)
 	if t == nil {
@@ -61,6 +61,9 @@ func (i *Image) CheckNotMirrored(topic string) error {
 	r := i.MirroredTopic(t.ID)
 	if r == nil {
 		return nil
+	}
+	if r.Mirror == RestoreMirror {
+		return protocol.Reject(protocol.ErrUnknownTopicOrPartition, fmt.Sprintf("Topic %s is being restored: see `jocko backup status`.", topic))
 	}
 	return protocol.Reject(protocol.ErrPolicyViolation, fmt.Sprintf(
 		"Topic %[1]s is a read-only copy in mirror %[2]s. Change it in the source, or run `jocko mirror promote %[2]s %[1]s`.", topic, r.Mirror))
@@ -78,7 +81,7 @@ func (b *builder) mirror(r *protocol.MirrorRecord) {
 
 // mirroredTopic applies a MirroredTopicRecord. It retains the record's slices.
 func (b *builder) mirroredTopic(r *protocol.MirroredTopicRecord) error {
-	if b.topics[r.TopicId] == nil && b.image.TopicByID(r.TopicId) == nil {
+	if !b.hasTopic(r.TopicId) {
 		return unknownTopicError(r.TopicId)
 	}
 	b.touched.mirroredTopics = append(b.touched.mirroredTopics, r.TopicId)

@@ -14,7 +14,8 @@ import (
 func (i *Image) Records() iter.Seq[Record] {
 	return func(yield func(Record) bool) {
 		_ = i.yieldCluster(yield) && i.yieldNodes(yield) && i.yieldBrokers(yield) &&
-			i.yieldTopics(yield) && i.yieldConfigs(yield) && i.yieldSecurity(yield) && i.yieldIntents(yield) && i.yieldMirrors(yield)
+			i.yieldTopics(yield) && i.yieldConfigs(yield) && i.yieldSecurity(yield) && i.yieldIntents(yield) && i.yieldMirrors(yield) &&
+			i.yieldBackups(yield)
 	}
 }
 

@@ -100,6 +100,18 @@ var (
 		"Partitions that this broker leads and cannot copy.", "mirror")
 )
 
+const backup section = "Online backup"
+
+// The state of the online backup.
+var (
+	BackupAge = backup.gauge("jocko_backup_age_seconds", "",
+		"Age of the most outdated partition in the newest checkpoint. Every node with remote.storage.url reports it.")
+	BackupFailing = backup.gauge("jocko_backup_failing", "",
+		"1 if that age exceeds three intervals and 30 seconds, or if the backup cannot continue without an operator.")
+	BackupUploadedBytes = backup.counter("jocko_backup_uploaded_bytes_total", "", "Bytes of records that this broker has uploaded.")
+	BackupRestoredBytes = backup.counter("jocko_backup_restored_bytes_total", "", "Bytes of records that this broker has restored.")
+)
+
 const perPartition section = "Series for each partition"
 
 // Per-partition series, enabled by metrics.partitions.max.

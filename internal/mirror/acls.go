@@ -14,6 +14,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/controller"
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/redact"
@@ -298,7 +299,7 @@ func describeWithheld(withheld []acl.ACL) []string {
 		texts = append(texts, "["+a.String()+"]")
 	}
 	return []string{"the source no longer governs topics that are promoted or that it has lost, so these ACLs, which it has added or " +
-		"removed, differ here: " + abbreviate(texts, 20)}
+		"removed, differ here: " + health.Abbreviate(texts, 20)}
 }
 
 // aclID returns the ID of an ACL that follows a mirror's source. That tells it from local ones, without any other state.

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/zeebo/xxh3"
 
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
@@ -33,7 +34,7 @@ var retryPolicy = timing.Backoff{Min: 100 * time.Millisecond, Max: 3 * time.Seco
 // A copier assigns the mirrored partitions that this broker leads to fetchers.
 type copier struct {
 	*link
-	changed     signal
+	changed     timing.Signal
 	rate        throttle.Rate
 	fetchBytes  atomic.Int32
 	copiedBytes atomic.Int64
@@ -59,7 +60,7 @@ type sample struct {
 func (s *sample) timeWithoutGain() time.Duration { return s.at.Sub(s.gainedAt) }
 
 func newCopier(l *link) *copier {
-	c := &copier{link: l, changed: newSignal(), fetchers: make(map[route]*fetcher)}
+	c := &copier{link: l, changed: timing.NewSignal(), fetchers: make(map[route]*fetcher)}
 	c.partitions.Store(new(map[*replica.Partition]*partition))
 	c.lastSample.Store(&sample{at: time.Now(), gainedAt: time.Now()})
 	return c
@@ -69,7 +70,7 @@ func (c *copier) run(ctx context.Context) {
 	defer c.wg.Wait()
 	c.wg.Go(func() { // a slow source must not delay the assignments
 		for ctx.Err() == nil {
-			sleep(ctx, sampleInterval)
+			timing.Sleep(ctx, sampleInterval)
 			c.measureIdle(ctx)
 		}
 	})
@@ -87,11 +88,11 @@ func (c *copier) run(ctx context.Context) {
 		if c.isSampleDue() {
 			c.takeSample()
 		}
-		sleep(ctx, assignInterval)
+		timing.Sleep(ctx, assignInterval)
 		if isSettled {
-			c.changed.wait(ctx, sampleInterval)
+			c.changed.Wait(ctx, sampleInterval)
 		} else {
-			c.changed.wait(ctx, 4*assignInterval)
+			c.changed.Wait(ctx, 4*assignInterval)
 		}
 	}
 }
@@ -367,20 +368,20 @@ type summary struct {
 	lag        time.Duration
 	etaMs      int64 // -1 if the lag does not decrease
 	failed     int
-	problems   findings
+	problems   health.Findings
 }
 
 // summarize does not block.
 func (c *copier) summarize() summary {
 	img := c.Store.Image()
-	s := summary{problems: findings{}}
+	s := summary{problems: health.Findings{}}
 	for _, p := range *c.partitions.Load() {
 		state := p.readProgress()
 		s.lagRecords += state.source.countMissing(int64(p.log.HighWatermark()))
 		s.lag = max(s.lag, state.lag())
 		if text := state.problem.describe(); text != "" && p.isWanted.Load() {
 			s.failed++
-			s.problems.add(partitionName(p.Topic, p.Partition), text)
+			s.problems.Add(partitionName(p.Topic, p.Partition), text)
 		} else if mirrored := img.MirroredTopic(p.replica.TopicID); mirrored != nil && hasDiverged(mirrored, p.Partition) {
 			s.failed++
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // roundTripTimeout allows a long poll, and then as much time as kgo gives other requests. The client's dialer makes it
@@ -45,7 +46,7 @@ func (c *fetchConn) fetch(ctx context.Context, req kmsg.Request) (*kmsg.FetchRes
 	stop := context.AfterFunc(c.client.Context(), cancel)
 	defer stop()
 
-	sleep(ctx, time.Until(c.mutedUntil))
+	timing.Sleep(ctx, time.Until(c.mutedUntil))
 	if c.client.Context().Err() != nil {
 		return nil, kgo.ErrClientClosed
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/redact"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 const (
@@ -110,14 +111,14 @@ func (f *fetcher) remove(p *partition, err error) {
 	f.forgotten = append(f.forgotten, f.keyOf(p))
 	f.recordFailure(p, err)
 	p.release()
-	f.changed.notify()
+	f.changed.Notify()
 }
 
 func (f *fetcher) run(ctx context.Context) {
 	defer f.conn.close()
 	for ctx.Err() == nil && f.updateAssignment() {
 		if delay := f.rate.Delay(); delay > 0 {
-			sleep(ctx, delay)
+			timing.Sleep(ctx, delay)
 			continue
 		}
 		if err := f.fetch(ctx); err != nil {
@@ -222,7 +223,7 @@ func (f *fetcher) fetch(ctx context.Context) error {
 		f.examineStalled(ctx)
 		pause = max(pause, linger-time.Since(sentAt))
 	}
-	sleep(ctx, pause)
+	timing.Sleep(ctx, pause)
 	return nil
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/redact"
@@ -73,7 +74,7 @@ func readGroups(ctx context.Context, set *settings, view *sourceView, topics []s
 	})
 	switch {
 	case len(denied) > 0:
-		return groups, lastingf("the mirror's user needs DESCRIBE on these groups in the source, or use --exclude-group: %s", abbreviate(denied, 8))
+		return groups, lastingf("the mirror's user needs DESCRIBE on these groups in the source, or use --exclude-group: %s", health.Abbreviate(denied, 8))
 	case err != nil:
 		return groups, fmt.Errorf("cannot read the source's group offsets: %w", redact.Error(err))
 	}
@@ -180,14 +181,14 @@ func describeMoved(groups []string) []string {
 	if len(groups) == 0 {
 		return nil
 	}
-	return []string{"these groups have consumed in this cluster, and keep their own offsets: " + abbreviate(groups, maxListed)}
+	return []string{"these groups have consumed in this cluster, and keep their own offsets: " + health.Abbreviate(groups, maxListed)}
 }
 
 func describeAhead(groups []string) []string {
 	if len(groups) == 0 {
 		return nil
 	}
-	return []string{"these idle groups are further in this cluster than in the source: " + abbreviate(groups, maxListed) +
+	return []string{"these idle groups are further in this cluster than in the source: " + health.Abbreviate(groups, maxListed) +
 		"; after a trial, `jocko group delete` restores the source's offsets, and if they have moved, start them or use --exclude-group"}
 }
 
@@ -224,12 +225,12 @@ func findStranded(groups sourceGroups, local *inspection, isStrict bool) strande
 }
 
 func (s strandedGroups) lines() []string {
-	found := findings{}
+	found := health.Findings{}
 	for topic, groups := range s {
-		found.add(topic, "this cluster has deleted records that only the source retains, and that these groups have not read: "+
-			abbreviate(groups, 8)+"; let them catch up there, or use --exclude-group")
+		found.Add(topic, "this cluster has deleted records that only the source retains, and that these groups have not read: "+
+			health.Abbreviate(groups, 8)+"; let them catch up there, or use --exclude-group")
 	}
-	return found.lines()
+	return found.Lines()
 }
 
 // planOffsets returns a request for each group that has offsets in the inspected partitions. An offset outside the copy is
@@ -285,7 +286,7 @@ func (l *link) copyOffsets(ctx context.Context, groups sourceGroups, local *insp
 			break
 		}
 		g.Go(func() error {
-			resp, err := l.sendOffsets(ctx, req)
+			resp, err := SendOffsets(ctx, l.Store, l.Nodes, req)
 			if errors.Is(err, protocol.ErrGroupIdNotFound) {
 				return lastingf("group %s is a share group only in the source: delete the local group, or use --exclude-group", req.GroupId)
 			}
@@ -330,7 +331,7 @@ func (l *link) raiseOffsets(ctx context.Context, local *inspection, isFailover b
 	g.SetLimit(maxConcurrency)
 	for _, p := range t.Partitions {
 		g.Go(func() error {
-			_, err := l.sendOffsets(ctx, &protocol.CopyGroupOffsetsRequest{OffsetsPartition: p.ID, LogStarts: starts, IsFailover: isFailover})
+			_, err := SendOffsets(ctx, l.Store, l.Nodes, &protocol.CopyGroupOffsetsRequest{OffsetsPartition: p.ID, LogStarts: starts, IsFailover: isFailover})
 			if err != nil {
 				return fmt.Errorf("cannot check the group offsets in %s (see `jocko cluster health`): %w", partitionName(t.Name, p.ID), err)
 			}
@@ -340,11 +341,14 @@ func (l *link) raiseOffsets(ctx context.Context, local *inspection, isFailover b
 	return g.Wait()
 }
 
-func (l *link) sendOffsets(ctx context.Context, req *protocol.CopyGroupOffsetsRequest) (result *protocol.CopyGroupOffsetsResponse, err error) {
+// SendOffsets sends a request to its group coordinator, and retries for a few seconds. It returns the coordinator's error, or
+// REQUEST_TIMED_OUT. It can be repeated.
+func SendOffsets(ctx context.Context, store *metadata.Store, nodes rpc.Caller, req *protocol.CopyGroupOffsetsRequest,
+) (result *protocol.CopyGroupOffsetsResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	err = rpc.Retry(ctx, func() (retry bool, err error) {
-		t := l.Store.Image().Topic(group.Topic)
+		t := store.Image().Topic(group.Topic)
 		if t == nil {
 			return false, protocol.ErrCoordinatorNotAvailable
 		}
@@ -352,7 +356,7 @@ func (l *link) sendOffsets(ctx context.Context, req *protocol.CopyGroupOffsetsRe
 		if len(req.LogStarts) == 0 {
 			index = coordinator.PartitionFor(req.GroupId, len(t.Partitions))
 		}
-		resp, err := l.Nodes.Call(ctx, t.Partitions[index].Leader, req)
+		resp, err := nodes.Call(ctx, t.Partitions[index].Leader, req)
 		if err == nil {
 			result = resp.Message.(*protocol.CopyGroupOffsetsResponse)
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/clientconfig"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/redact"
@@ -104,7 +105,7 @@ func (m *Manager) change(ctx context.Context, req *request, decide func(*metadat
 		return nil, err
 	}
 	if l := m.findLink(m.Store.Image().Mirror(req.Name)); l != nil {
-		l.syncer.due.notify()
+		l.syncer.due.Notify()
 	}
 	return resp, nil
 }
@@ -282,7 +283,7 @@ func (m *Manager) alter(ctx context.Context, req *request) (*response, error) {
 		s.AdoptableTopicIds = set.AdoptableTopicIds
 		resp.Topics = adoptable
 		if excluded := slices.DeleteFunc(namesOf(s.listMirrored(img)), set.topics.selects); len(excluded) > 0 {
-			resp.Notes = append(resp.Notes, "these excluded topics are copied until you delete or promote them: "+abbreviate(excluded, 20))
+			resp.Notes = append(resp.Notes, "these excluded topics are copied until you delete or promote them: "+health.Abbreviate(excluded, 20))
 		}
 		return []metadata.Record{s.MirrorRecord}, nil
 	})
@@ -290,7 +291,7 @@ func (m *Manager) alter(ctx context.Context, req *request) (*response, error) {
 
 func (m *Manager) dismiss(ctx context.Context, req *request) (*response, error) {
 	return m.change(ctx, req, func(img *metadata.Image, s *settings, resp *response) (records []metadata.Record, _ error) {
-		dismissed := findings{}
+		dismissed := health.Findings{}
 		var mirrored []string
 		for _, name := range req.Topics {
 			switch {
@@ -302,7 +303,7 @@ func (m *Manager) dismiss(ctx context.Context, req *request) (*response, error) 
 				s.forgetPromotion(name)
 				records = []metadata.Record{s.MirrorRecord}
 				resp.Topics = append(resp.Topics, name)
-				dismissed.add(name, "it no longer counts as promoted, and is copied again if the mirror selects it")
+				dismissed.Add(name, "it no longer counts as promoted, and is copied again if the mirror selects it")
 			}
 		}
 		topics, err := s.resolveTopics(img, mirrored)
@@ -311,13 +312,13 @@ func (m *Manager) dismiss(ctx context.Context, req *request) (*response, error) 
 		}
 		for _, t := range topics {
 			if r := *img.MirroredTopic(t.ID); len(r.Incidents) > 0 {
-				dismissed.addIncidents(dismissed, t.Name, &r)
+				addIncidents(dismissed, dismissed, t.Name, &r)
 				r.Incidents = nil
 				records = append(records, &r)
 				resp.Topics = append(resp.Topics, t.Name)
 			}
 		}
-		resp.Notes = dismissed.lines()
+		resp.Notes = dismissed.Lines()
 		return records, err
 	})
 }
@@ -330,7 +331,7 @@ func (m *Manager) delete(ctx context.Context, req *request) (*response, error) {
 		case len(topics) == 0:
 		case !req.DeleteTopics:
 			return nil, rejectf("Mirror %[1]s still has read-only topics (%[2]s). Keep them with `jocko mirror promote %[1]s`, "+
-				"or delete them with --delete-topics.", s.Name, abbreviate(resp.Topics, 5))
+				"or delete them with --delete-topics.", s.Name, health.Abbreviate(resp.Topics, 5))
 		case !config.DeleteTopicEnable.In(m.Config(img)):
 			return nil, protocol.ErrTopicDeletionDisabled
 		}

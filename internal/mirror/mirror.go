@@ -28,6 +28,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/rpc"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // Options configures New. All fields are required.
@@ -55,7 +56,7 @@ type Options struct {
 // Manager runs this node's part of every mirror. It is safe for concurrent use.
 type Manager struct {
 	Options
-	changed signal
+	changed timing.Signal
 
 	mu    sync.Mutex
 	links map[protocol.UUID]*link // by mirror ID
@@ -75,7 +76,7 @@ type link struct {
 
 // New returns a Manager. The caller must subscribe Apply to the metadata, and call Register and Run.
 func New(o Options) *Manager {
-	return &Manager{Options: o, changed: newSignal(), links: make(map[protocol.UUID]*link)}
+	return &Manager{Options: o, changed: timing.NewSignal(), links: make(map[protocol.UUID]*link)}
 }
 
 // Register adds the handlers of other nodes' requests.
@@ -89,7 +90,7 @@ func (m *Manager) Register(h rpc.Handlers) {
 // Apply implements metadata.Publisher.
 func (m *Manager) Apply(_, next *metadata.Image, delta *metadata.Delta) {
 	if delta.Mirrors || next.MirrorCount() > 0 {
-		m.changed.notify()
+		m.changed.Notify()
 	}
 }
 
@@ -116,7 +117,7 @@ func (m *Manager) reconcile(ctx context.Context, wg *sync.WaitGroup) {
 			l.stop()
 			delete(m.links, id)
 		}
-		l.copier.changed.notify()
+		l.copier.changed.Notify()
 	}
 	for r := range img.Mirrors() {
 		if r.Promoted || m.links[r.Id] != nil {
@@ -178,31 +179,3 @@ func (l *link) isRunning(img *metadata.Image) bool {
 }
 
 func (o *Options) isController() bool { return o.ControllerClient.Active() == o.Store.Self() }
-
-// A signal wakes up one goroutine. Notifications coalesce.
-type signal chan struct{}
-
-func newSignal() signal { return make(signal, 1) }
-
-func (s signal) notify() {
-	select {
-	case s <- struct{}{}:
-	default:
-	}
-}
-
-// wait returns after a notification or the timeout, or when ctx ends.
-func (s signal) wait(ctx context.Context, timeout time.Duration) {
-	select {
-	case <-s:
-	case <-time.After(timeout):
-	case <-ctx.Done():
-	}
-}
-
-// sleep returns after d, or when ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	if d > 0 {
-		signal(nil).wait(ctx, d)
-	}
-}

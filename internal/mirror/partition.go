@@ -26,7 +26,7 @@ type partition struct {
 	replica *replica.Partition
 	log     *commitlog.Log
 	epoch   record.LeaderEpoch
-	seed    uint64        // of the source's producer IDs; see mapProducerID
+	seed    uint64        // of the source's producer IDs; see MapProducerID
 	first   record.Offset // where the copy began
 
 	isWanted   atomic.Bool // the metadata allows copying
@@ -147,10 +147,10 @@ func (p *partition) newIncident(kind int8, from, to record.Offset) incident {
 	return incident{Partition: p.Partition, Kind: kind, Offset: int64(from), EndOffset: int64(to)}
 }
 
-// mapProducerID returns the local ID of a source's producer. With its own ID, a new local producer that receives the same one
+// MapProducerID returns the local ID of a source's producer. With its own ID, a new local producer that receives the same one
 // would have its first batches acknowledged as duplicates, and dropped. The mapping is part of the data format, because a
 // transaction and its marker may be copied by different releases.
-func mapProducerID(seed uint64, id record.ProducerID) record.ProducerID {
+func MapProducerID(seed uint64, id record.ProducerID) record.ProducerID {
 	var b [8]byte
 	binary.BigEndian.PutUint64(b[:], uint64(id))
 	return record.MinMirroredProducerID | record.ProducerID(xxh3.HashSeed(b[:], seed)>>2)
@@ -306,7 +306,7 @@ func (p *partition) prepareRun(data []byte, cfg *commitlog.LogConfig) (run []byt
 			return run, records, p.newIncident(protocol.MirrorStale, next, next)
 		}
 		if b.HasProducerID() {
-			b.SetProducerID(mapProducerID(p.seed, b.ProducerID()))
+			b.SetProducerID(MapProducerID(p.seed, b.ProducerID()))
 		}
 		b.SetLeaderEpoch(p.epoch) // the source's epochs would look like those of a restored backup
 		run = data[:len(run)+len(b)]

@@ -36,7 +36,7 @@ func TestRunEndsBeforeInvalidBatch(t *testing.T) {
 }
 
 func TestProducerIDMappingNeverChanges(t *testing.T) {
-	if id := mapProducerID(xxh3.HashString("cluster"), 1000); id != 7242530116732441215 {
+	if id := MapProducerID(xxh3.HashString("cluster"), 1000); id != 7242530116732441215 {
 		t.Errorf("got %d", id)
 	}
 }

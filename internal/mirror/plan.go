@@ -12,9 +12,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/redact"
+	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 // maxListed is the number of names in a note that an operator has to act on.
@@ -54,7 +56,7 @@ func (p *planner) note(format string, args ...any) {
 // noteList does nothing for an empty list.
 func (p *planner) noteList(text string, names []string) {
 	if len(names) > 0 {
-		p.note("%s: %s", text, abbreviate(names, maxListed))
+		p.note("%s: %s", text, health.Abbreviate(names, maxListed))
 	}
 }
 
@@ -84,8 +86,8 @@ func (p *planner) checkSelection() {
 }
 
 func (p *planner) checkTopics(ctx context.Context, copies []*topicCopy) {
-	blockers := findings{}
-	notes := findings{}
+	blockers := health.Findings{}
+	notes := health.Findings{}
 	for chunk := range slices.Chunk(copies, maxConcurrency) {
 		rejections := make([]error, len(chunk))
 		err := p.Controller.UpdateMirrors(ctx, func(img *metadata.Image) ([]metadata.Record, error) {
@@ -103,20 +105,20 @@ func (p *planner) checkTopics(ctx context.Context, copies []*topicCopy) {
 		}
 		for i, c := range chunk {
 			if rejections[i] != nil {
-				blockers.add(c.name, rejections[i].Error())
+				blockers.Add(c.name, rejections[i].Error())
 			} else if c.local != nil {
-				notes.add(c.name, "the local topic becomes the copy, and read-only")
+				notes.Add(c.name, "the local topic becomes the copy, and read-only")
 			}
 			for _, name := range c.dropped {
-				notes.add(c.name, "the config "+name+" is not copied")
+				notes.Add(c.name, "the config "+name+" is not copied")
 			}
 		}
 	}
 	for _, name := range p.listUnreadable(ctx) {
-		blockers.add(name, errReadDenied.Error())
+		blockers.Add(name, errReadDenied.Error())
 	}
-	p.Blockers = append(p.Blockers, blockers.lines()...)
-	p.Notes = append(p.Notes, notes.lines()...)
+	p.Blockers = append(p.Blockers, blockers.Lines()...)
+	p.Notes = append(p.Notes, notes.Lines()...)
 }
 
 // listUnreadable returns the selected topics whose authorized operations (KIP-430) are known, and lack READ.
@@ -166,7 +168,7 @@ func (p *planner) measureTopics(ctx context.Context) {
 		p.Plan.Topics = append(p.Plan.Topics, t)
 	}
 	if len(weaker) > 0 {
-		p.note("%s: the copy gets this cluster's default replication factor, %d, which is lower than the source's", abbreviate(weaker, 8), factor)
+		p.note("%s: the copy gets this cluster's default replication factor, %d, which is lower than the source's", health.Abbreviate(weaker, 8), factor)
 	}
 	if len(sizes) == 0 && len(p.topics) > 0 {
 		p.Plan.RequiredBytes = -1
@@ -174,23 +176,30 @@ func (p *planner) measureTopics(ctx context.Context) {
 	}
 }
 
-// checkSpace compares the total size with the space up to which the brokers accept new replicas.
-func (p *planner) checkSpace(ctx context.Context) {
+// MeasureSpace returns the bytes up to which the brokers accept new replicas. It returns -1 and an error if one does not respond.
+func MeasureSpace(ctx context.Context, img *metadata.Image, nodes rpc.Caller) (total int64, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	for b := range p.img.DataBrokers() {
-		resp, err := p.Nodes.Call(ctx, b.ID, new(protocol.DescribeReplicaUsageRequest))
+	for b := range img.DataBrokers() {
+		resp, err := nodes.Call(ctx, b.ID, new(protocol.DescribeReplicaUsageRequest))
 		if err != nil {
-			p.Plan.AvailableBytes = -1
-			p.note("the free space is unknown, because broker %d does not respond", b.ID)
-			return
+			return -1, fmt.Errorf("the free space is unknown, because broker %d does not respond", b.ID)
 		}
 		usage := resp.Message.(*protocol.DescribeReplicaUsageResponse)
 		available := usage.CopyLimitBytes
 		for _, r := range usage.Replicas {
 			available -= r.Bytes
 		}
-		p.Plan.AvailableBytes += max(available, 0)
+		total += max(available, 0)
+	}
+	return total, nil
+}
+
+func (p *planner) checkSpace(ctx context.Context) {
+	var err error
+	if p.Plan.AvailableBytes, err = MeasureSpace(ctx, p.img, p.Nodes); err != nil {
+		p.note("%v", err)
+		return
 	}
 	if p.Plan.RequiredBytes > p.Plan.AvailableBytes {
 		p.block(fmt.Errorf("the copy does not fit: its replicas need %s, and the brokers have %s",

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -131,43 +131,15 @@ func (m *Manager) handleIncidents(ctx context.Context, _ metadata.BrokerID, requ
 	return new(protocol.ReportMirrorIncidentsResponse), err
 }
 
-// findings groups subjects by what is said of them, so that a thousand partitions with one cause take one line.
-type findings map[string][]string
-
-// add does nothing for an empty text.
-func (f findings) add(subject, text string) {
-	if text != "" {
-		f[text] = append(f[text], subject)
-	}
-}
-
 // addIncidents adds a topic's skipped records to notices, and its other incidents to f.
-func (f findings) addIncidents(notices findings, topic string, r *protocol.MirroredTopicRecord) {
+func addIncidents(f, notices health.Findings, topic string, r *protocol.MirroredTopicRecord) {
 	for _, i := range r.Incidents {
 		to := f
 		if i.Kind == protocol.MirrorSkipped {
 			to = notices
 		}
-		to.add(partitionName(topic, i.Partition), incident(i).Error())
+		to.Add(partitionName(topic, i.Partition), incident(i).Error())
 	}
-}
-
-// lines returns a sorted line for each text.
-func (f findings) lines() (lines []string) {
-	for text, subjects := range f {
-		lines = append(lines, abbreviate(subjects, 8)+": "+text)
-	}
-	slices.Sort(lines)
-	return lines
-}
-
-// abbreviate lists up to limit distinct names in order, and counts the rest.
-func abbreviate(names []string, limit int) string {
-	names = slices.Compact(slices.Sorted(slices.Values(names)))
-	if len(names) <= limit {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:limit], ", "), len(names)-limit)
 }
 
 func partitionName(topic string, index int32) string { return fmt.Sprintf("%s-%d", topic, index) }

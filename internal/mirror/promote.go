@@ -13,8 +13,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 const (
@@ -68,7 +70,7 @@ func (m *Manager) promote(ctx context.Context, req *request) (*response, error) 
 	if err != nil {
 		return nil, err
 	}
-	defer p.due.notify()
+	defer p.due.Notify()
 	defer p.release()
 	if err := p.selectTopics(); err != nil {
 		return nil, err
@@ -121,7 +123,7 @@ func (p *promotion) drain(ctx context.Context) error {
 		return nil
 	}
 	p.noteOtherConsumers(ctx, view, before.groups)
-	sleep(ctx, quietTime)
+	timing.Sleep(ctx, quietTime)
 	p.Blockers = p.compareSource(ctx, before)
 	if len(p.Blockers) == 0 {
 		p.Blockers = p.awaitCopy(ctx, p.checkCaughtUp)
@@ -166,28 +168,28 @@ func (p *promotion) noteOtherConsumers(ctx context.Context, view *sourceView, co
 		}
 	}
 	if len(active) > 0 {
-		p.Notes = append(p.Notes, "these groups are still active in the source, and no position of theirs in these topics is copied: "+abbreviate(active, 20))
+		p.Notes = append(p.Notes, "these groups are still active in the source, and no position of theirs in these topics is copied: "+health.Abbreviate(active, 20))
 	}
 }
 
 // listUncopied returns the problems of the last round, and the incidents that put the copy in doubt.
 func (p *promotion) listUncopied() []string {
 	state := p.state.Load()
-	found := findings{}
+	found := health.Findings{}
 	for name, problem := range state.topicProblems {
 		if len(p.req.Topics) == 0 || slices.Contains(p.req.Topics, name) {
-			found.add(name, problem.err.Error())
+			found.Add(name, problem.err.Error())
 		}
 	}
 	for _, t := range p.topics {
 		if r := p.Store.Image().MirroredTopic(t.ID); r != nil {
-			found.addIncidents(findings{}, t.Name, r)
+			addIncidents(found, health.Findings{}, t.Name, r)
 		}
 	}
 	if err := state.aclProblem.err; err != nil {
-		return append(found.lines(), err.Error())
+		return append(found.Lines(), err.Error())
 	}
-	return found.lines()
+	return found.Lines()
 }
 
 // readSource returns what the source has now.
@@ -200,25 +202,25 @@ func (p *promotion) readSource(ctx context.Context) (state sourceState) {
 	}
 	intact := p.listIntact(view, p.topics)
 	state.bounds = listBounds(ctx, view.client, view.listPartitions(intact))
-	found := findings{}
+	found := health.Findings{}
 	for _, t := range p.topics {
 		if r := p.Store.Image().MirroredTopic(t.ID); r != nil {
 			if original, err := view.findTopic(t.Name, r.SourceTopicId); err != nil {
-				found.add(t.Name, err.Error())
+				found.Add(t.Name, err.Error())
 			} else if len(original.Partitions) > len(t.Partitions) {
-				found.add(t.Name, "the source has partitions that are not copied")
+				found.Add(t.Name, "the source has partitions that are not copied")
 			}
 		}
 	}
 	for _, tp := range view.listPartitions(intact) {
 		if _, ok := state.bounds[tp]; !ok {
-			found.add(partitionName(tp.Topic, tp.Partition), errNoBounds.Error())
+			found.Add(partitionName(tp.Topic, tp.Partition), errNoBounds.Error())
 		}
 	}
 	if !p.req.Force {
 		ctx = kadm.RequireStable(ctx) // a transaction's offsets may become visible after its records
 	}
-	state.failures = found.lines()
+	state.failures = found.Lines()
 	if state.groups, err = readGroups(ctx, p.set, view, intact, state.groups); err != nil {
 		state.failures = append(state.failures, err.Error())
 		return state // some offsets are older than the bounds
@@ -232,40 +234,40 @@ func (p *promotion) compareSource(ctx context.Context, before sourceState) (bloc
 	if p.theirs = p.readSource(ctx); len(p.theirs.failures) > 0 {
 		return p.theirs.failures
 	}
-	found := findings{}
+	found := health.Findings{}
 	for tp, b := range p.theirs.bounds {
 		if b.end != before.bounds[tp].end {
-			found.add(tp.Topic, "the source still receives records: stop its producers")
+			found.Add(tp.Topic, "the source still receives records: stop its producers")
 		}
 	}
 	for id, g := range p.theirs.groups {
 		if g.hasMembers {
-			found.add("group "+id, "it still has members in the source: stop them, and wait for their sessions to expire")
+			found.Add("group "+id, "it still has members in the source: stop them, and wait for their sessions to expire")
 		} else if !maps.Equal(g.offsets, before.groups[id].offsets) {
-			found.add("group "+id, "it still commits offsets in the source: stop its consumers")
+			found.Add("group "+id, "it still commits offsets in the source: stop its consumers")
 		}
 	}
-	return append(found.lines(), p.listUncopied()...)
+	return append(found.Lines(), p.listUncopied()...)
 }
 
 type partitionCheck func(protocol.TopicPartition, *protocol.InspectMirrorResponsePartition) (objection string)
 
 // awaitPartitions inspects the topics until check accepts every partition or settleTime has passed, and returns the objections.
 func (p *promotion) awaitPartitions(ctx context.Context, abort bool, check partitionCheck) []string {
-	var found findings
+	var found health.Findings
 	poll(ctx, settleTime, func() bool {
-		found = findings{}
+		found = health.Findings{}
 		p.local = p.inspect(ctx, p.topics, abort)
 		for _, tp := range listLocalPartitions(p.topics) {
 			objection := errNoLocalLeader.Error()
 			if state := p.local.partitions[tp]; state != nil {
 				objection = check(tp, state)
 			}
-			found.add(partitionName(tp.Topic, tp.Partition), objection)
+			found.Add(partitionName(tp.Topic, tp.Partition), objection)
 		}
 		return len(found) == 0
 	})
-	return found.lines()
+	return found.Lines()
 }
 
 func listLocalPartitions(topics []*metadata.Topic) (partitions []protocol.TopicPartition) {
@@ -404,32 +406,32 @@ func (p *promotion) finish(ctx context.Context) error {
 
 // noteMissingRecords reports old records that one side has deleted. They block only if a group needs them.
 func (p *promotion) noteMissingRecords() {
-	notes := findings{}
+	notes := health.Findings{}
 	for _, t := range p.topics {
 		if r := p.local.img.MirroredTopic(t.ID); r != nil {
-			findings{}.addIncidents(notes, t.Name, r)
+			addIncidents(health.Findings{}, notes, t.Name, r)
 		}
 	}
 	for tp, b := range p.theirs.bounds {
 		if state := p.local.partitions[tp]; state != nil && state.Start > b.start {
-			notes.add(partitionName(tp.Topic, tp.Partition),
+			notes.Add(partitionName(tp.Topic, tp.Partition),
 				fmt.Sprintf("this cluster has deleted offsets %d-%d, which the source still has", b.start, state.Start-1))
 		}
 	}
-	p.Notes = append(p.Notes, notes.lines()...)
+	p.Notes = append(p.Notes, notes.Lines()...)
 }
 
 func (p *promotion) noteMissingStarts() {
-	notes := findings{}
+	notes := health.Findings{}
 	for id, g := range p.theirs.groups {
 		for tp, o := range g.offsets {
 			if state := p.local.partitions[tp]; o.isMissing && state != nil && state.Start < state.End {
-				notes.add(partitionName(tp.Topic, tp.Partition),
+				notes.Add(partitionName(tp.Topic, tp.Partition),
 					"share group "+id+" has no start offset in the source, and begins at the oldest record unless you run `jocko group reset-offsets`")
 			}
 		}
 	}
-	p.Notes = append(p.Notes, notes.lines()...)
+	p.Notes = append(p.Notes, notes.Lines()...)
 }
 
 // noteDeniedWrites reports what may be a fence that was put up in the source too early.
@@ -444,7 +446,7 @@ func (p *promotion) noteDeniedWrites() {
 	}
 	if len(denials) > 0 {
 		p.Notes = append(p.Notes, "the source's ACLs deny these writes here too; if they only fence the source, delete them here after the promotion: "+
-			abbreviate(denials, 20))
+			health.Abbreviate(denials, 20))
 	}
 }
 

@@ -91,14 +91,14 @@ func (l *link) describeProgress(ctx context.Context, r *protocol.MirrorRecord, o
 	local := l.inspect(ctx, topics, false)
 	synced := l.syncer.state.Load()
 
-	outages := findings{}
-	outages.add(fmt.Sprint("node ", l.Store.Self()), l.source.problem())
+	outages := health.Findings{}
+	outages.Add(fmt.Sprint("node ", l.Store.Self()), l.source.problem())
 	for id, b := range local.brokers {
-		outages.add(fmt.Sprint("node ", id), b.Problem)
+		outages.Add(fmt.Sprint("node ", id), b.Problem)
 		out.BytesPerSecond += b.BytesPerSecond
 		out.EtaMs = maxKnown(out.EtaMs, b.EtaMs)
 	}
-	out.Problems = append(outages.lines(), synced.describeProblems()...)
+	out.Problems = append(outages.Lines(), synced.describeProblems()...)
 	out.GroupCount = int32(len(synced.groups))
 	if !synced.offsetsAt.IsZero() {
 		out.OffsetsAgeMs = time.Since(synced.offsetsAt).Milliseconds()
@@ -171,17 +171,17 @@ func (l *link) sampleSource(ctx context.Context, r *protocol.MirrorRecord, topic
 func describeTopic(t *metadata.Topic, local *inspection, source map[protocol.TopicPartition]bounds, syncProblem string,
 ) protocol.ManageMirrorResponseTopic {
 	out := protocol.ManageMirrorResponseTopic{Name: t.Name, State: stateMirroring, PartitionCount: int32(len(t.Partitions))}
-	problems := findings{}
+	problems := health.Findings{}
 	for _, mp := range t.Partitions {
 		tp := protocol.TopicPartition{Topic: t.Name, Partition: mp.ID}
 		p := protocol.ManageMirrorResponsePartition{Partition: mp.ID, Start: -1, End: -1, SourceStart: -1, SourceEnd: -1, LagMs: -1}
 		if state := local.partitions[tp]; state == nil {
-			problems.add(partitionName(t.Name, mp.ID), errNoLocalLeader.Error())
+			problems.Add(partitionName(t.Name, mp.ID), errNoLocalLeader.Error())
 		} else {
 			p.Start, p.End = state.Start, state.HighWatermark
 			p.SourceStart, p.SourceEnd = state.SourceStart, state.SourceEnd
 			p.LagMs = state.LagMs
-			problems.add(partitionName(t.Name, mp.ID), state.Problem)
+			problems.Add(partitionName(t.Name, mp.ID), state.Problem)
 		}
 		if b, ok := source[tp]; ok {
 			p.SourceStart = min(max(b.start, p.SourceStart), b.end) // the leader may have followed a later deletion
@@ -197,11 +197,11 @@ func describeTopic(t *metadata.Topic, local *inspection, source map[protocol.Top
 		out.Partitions = append(out.Partitions, p)
 	}
 	if problems[syncProblem] == nil {
-		problems.add(t.Name, syncProblem)
+		problems.Add(t.Name, syncProblem)
 	}
-	notices := findings{}
+	notices := health.Findings{}
 	if r := local.img.MirroredTopic(t.ID); r != nil {
-		problems.addIncidents(notices, t.Name, r)
+		addIncidents(problems, notices, t.Name, r)
 		if r.Promoting {
 			out.State = statePromoting
 		}
@@ -209,7 +209,7 @@ func describeTopic(t *metadata.Topic, local *inspection, source map[protocol.Top
 	if len(problems) > 0 {
 		out.State = stateFailed
 	}
-	out.Problems = append(problems.lines(), notices.lines()...)
+	out.Problems = append(problems.Lines(), notices.Lines()...)
 	return out
 }
 
@@ -255,16 +255,16 @@ func (l *link) findFaults() map[health.Kind][]string {
 	}
 	synced := l.syncer.state.Load()
 	for name, problem := range synced.topicProblems {
-		s.problems.add(name, problem.describe())
+		s.problems.Add(name, problem.describe())
 	}
 	if l.isController() {
-		skipped := findings{}
+		skipped := health.Findings{}
 		for t, mirrored := range img.MirroredTopics(l.name) {
-			s.problems.addIncidents(skipped, t.Name, mirrored)
+			addIncidents(s.problems, skipped, t.Name, mirrored)
 		}
-		details[health.MirrorSkipped] = skipped.lines()
+		details[health.MirrorSkipped] = skipped.Lines()
 	}
-	details[health.MirrorIncomplete] = append(synced.describeProblems(), s.problems.lines()...)
+	details[health.MirrorIncomplete] = append(synced.describeProblems(), s.problems.Lines()...)
 	return details
 }
 

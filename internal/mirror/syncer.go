@@ -10,6 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 const (
@@ -23,7 +24,7 @@ const (
 // A syncer copies everything but records, in rounds, while its node is the active controller.
 type syncer struct {
 	*link
-	due   signal
+	due   timing.Signal
 	state atomic.Pointer[syncState]
 	// lock is held during a round or a promotion. interrupt ends the round, which may be waiting for a dead source.
 	lock      chan struct{}
@@ -43,7 +44,7 @@ type syncState struct {
 }
 
 func newSyncer(l *link) *syncer {
-	s := &syncer{link: l, due: newSignal(), lock: make(chan struct{}, 1)}
+	s := &syncer{link: l, due: timing.NewSignal(), lock: make(chan struct{}, 1)}
 	s.state.Store(new(syncState))
 	return s
 }
@@ -56,7 +57,7 @@ func (s *syncer) run(ctx context.Context) {
 		} else {
 			s.state.Store(new(syncState))
 		}
-		s.due.wait(ctx, min(max(10*elapsed, minRoundInterval), maxRoundInterval))
+		s.due.Wait(ctx, min(max(10*elapsed, minRoundInterval), maxRoundInterval))
 	}
 }
 

@@ -32,9 +32,9 @@ type topicCopy struct {
 	err           error // why it cannot be copied
 }
 
-// inheritedConfigs decide which records a topic accepts and keeps. The copy has overrides for them even if they are the source's
+// InheritedConfigs decide which records a topic accepts and keeps. The copy has overrides for them even if they are the source's
 // defaults, because each local broker has its own, which can change. It could otherwise delete what the source keeps forever.
-var inheritedConfigs = []string{
+var InheritedConfigs = []string{
 	config.CleanupPolicy.Name, config.RetentionMs.Name, config.RetentionBytes.Name, config.DeleteRetentionMs.Name,
 	config.MinCompactionLagMs.Name, config.MaxCompactionLagMs.Name, config.MaxMessageBytes.Name, config.MessageTimestampType.Name,
 	config.MessageTimestampAfterMaxMs.Name, config.MessageTimestampBeforeMaxMs.Name, config.CompressionType.Name,
@@ -109,7 +109,7 @@ func readConfigs(ctx context.Context, view *sourceView, copies []*topicCopy) {
 func (c *topicCopy) selectConfigs(described []kmsg.DescribeConfigsResponseResourceConfig) {
 	c.configs = make(config.Map)
 	for _, e := range described {
-		if e.Value == nil || e.Source != kmsg.ConfigSourceDynamicTopicConfig && !slices.Contains(inheritedConfigs, e.Name) {
+		if e.Value == nil || e.Source != kmsg.ConfigSourceDynamicTopicConfig && !slices.Contains(InheritedConfigs, e.Name) {
 			continue
 		}
 		if e.Name == config.RemoteStorageEnable.Name {
@@ -228,7 +228,7 @@ func (l *link) decideTopic(img *metadata.Image, c *topicCopy) ([]metadata.Record
 	if (t == nil) != (c.local == nil) || t != nil && (t.ID != c.local.ID || isJoining != (img.MirroredTopic(t.ID) == nil)) {
 		return nil, errTopicChanged
 	}
-	id, records, err := l.Controller.DecideTopicCopy(img, c.name, c.partitions, c.mergeConfigs(img))
+	id, records, err := l.Controller.DecideTopicCopy(img, c.name, c.partitions, -1, c.mergeConfigs(img))
 	if err != nil {
 		return nil, lastingf("this cluster rejects the topic: %s", protocol.Detail(err))
 	}

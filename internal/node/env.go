@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/travisjeffery/jocko/internal/bucket"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/fault"
 	"github.com/travisjeffery/jocko/internal/metadata"
@@ -36,8 +37,10 @@ type Env struct {
 	// serve. If it is nil and Listen is set, client listeners use Listen and never refuse connections.
 	Bind func(addr string) (server.Socket, error)
 	Dial DialFunc
-	// DialSource opens a TCP connection to the source of a mirror. The default is Dial.
+	// DialSource opens a TCP connection to the source of a mirror, or to a bucket. The default is Dial.
 	DialSource DialFunc
+	// OpenBucket is like bucket.Open. The default uses the real file system even if FS is another, because a backup outlives a node.
+	OpenBucket func(url string, create bool) (bucket.Store, error)
 	// LookupIP resolves the host names in configs, like net.Resolver.LookupNetIP.
 	LookupIP func(ctx context.Context, network, host string) ([]netip.Addr, error)
 	// IsLocal reports whether a host name resolves only to this host. By default, only loopback does.
@@ -101,6 +104,11 @@ func (e Env) withDefaults() Env {
 	}
 	if e.DialSource == nil {
 		e.DialSource = e.Dial
+	}
+	if e.OpenBucket == nil {
+		e.OpenBucket = func(url string, create bool) (bucket.Store, error) {
+			return bucket.Open(url, bucket.Options{FS: vfs.OS(), Dial: e.DialSource, Create: create})
+		}
 	}
 	if e.LookupIP == nil {
 		e.LookupIP = net.DefaultResolver.LookupNetIP

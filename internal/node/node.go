@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/archiver"
 	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/broker"
 	"github.com/travisjeffery/jocko/internal/commitlog"
@@ -90,6 +91,7 @@ type Node struct {
 	sharePartitions  *sharepartition.Manager
 	registry         *registry.Registry
 	mirrors          *mirror.Manager
+	archiver         *archiver.Archiver
 	registryEndpoint *registryEndpoint // nil unless the schema registry is enabled
 	broker           *broker.Broker
 	disks            *diskmonitor.Monitor // keeps the log dirs from filling up

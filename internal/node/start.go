@@ -222,6 +222,7 @@ func (n *Node) build(comps *components) {
 	n.repairs.Register(afterRegistration{n.transport, n.registered})
 	n.registry = n.newRegistry()
 	n.mirrors = n.newMirrors()
+	n.archiver = n.newArchiver()
 	monitor := n.newHealthMonitor()
 	n.broker = broker.New(broker.Options{
 		Store: n.store, Config: n.brokerConfig, CheckTLS: n.certs.check, Quorum: quorum{n}.Status, Controller: n.controllerClient,
@@ -232,7 +233,7 @@ func (n *Node) build(comps *components) {
 		MaxSessionBytes: n.sessionMemory(), MaxRequestMemory: bufferSize(n.env.Memory, 8, config.RequestMemoryMaxBytes, n.static),
 		ShareCoordinator: n.shares, ShareState: n.shareState, Nodes: n.transport,
 		Shares: n.sharePartitions, Lag: n.lag.Load(), History: n.history, Registry: n.registry,
-		Authorizer: n.authorizer, FaultRules: n.env.Faults,
+		Authorizer: n.authorizer, FaultRules: n.env.Faults, DescribeBackup: n.archiver.Describe,
 		Metrics: n.metrics, Logger: logger, LogLevel: n.logLevel, Now: n.env.Now,
 		NewID: n.newID, Rand: n.random.sessions, Telemetry: n.startTelemetryForwarder(comps), Derived: n.disks.Derived,
 		Audit: n.audit.events, AuditChanges: n.audit.changes,
@@ -255,6 +256,7 @@ func (n *Node) build(comps *components) {
 	n.store.Subscribe(n.shares.Apply)
 	n.store.Subscribe(n.registry.Apply)
 	n.store.Subscribe(n.mirrors.Apply)
+	n.store.Subscribe(n.archiver.Apply)
 	if n.peers != nil {
 		n.store.Subscribe(func(_, next *metadata.Image, _ *metadata.Delta) { n.rejoin.apply(next, n.store.Self()) })
 	}
@@ -338,6 +340,7 @@ func (n *Node) serve(ctx context.Context, comps *components) error {
 		comps.add("schema registry endpoint", n.registryEndpoint.Run, nil)
 	}
 	comps.add("mirrors", n.mirrors.Run, nil)
+	comps.add("backup", n.archiver.Run, nil)
 	comps.add("history", n.history.Run, nil)
 	comps.add("leadership", nil, n.leave)
 	comps.add("declared resources", watchDeclared, nil)

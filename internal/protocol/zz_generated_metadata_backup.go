@@ -9,7 +9,7 @@ type BackupRecord struct {
 	Id string // v0+
 	// The cluster generation that may write to the backup.
 	Generation UUID // v0+
-	// The last checkpoint that a controller was about to write, or -1, and the random part of its name.
+	// The last checkpoint that a controller was about to write, and the random part of its name.
 	ClaimedNumber int64 // v0+
 	ClaimedNonce  int64 // v0+
 	// The last checkpoint that is known to be written, or -1, and its time. Checkpoint 0 is empty.

@@ -30,6 +30,8 @@ type Partition struct {
 	Index   int32
 
 	Traffic *metrics.Topic // the topic's counters, resolved once
+	// IsUploading is set while the backup copies the log. The cleaner then purges nothing, as for a replica that catches up.
+	IsUploading atomic.Bool
 
 	hadLog bool // a log existed in an earlier run but was not found at startup
 	// displacedEnd is the end of the records that were found outside the assigned log directory and have not been
@@ -187,7 +189,7 @@ func (p *Partition) lastStableLocked() record.Offset {
 
 // logOwner returns the callbacks for the partition's log.
 func logOwner(p *Partition) commitlog.Owner {
-	catchingUp := func() bool { return hasCatchingUpReplica(p) }
+	catchingUp := func() bool { return p.IsUploading.Load() || hasCatchingUpReplica(p) }
 	return commitlog.Owner{Flushed: p.onFlush, CatchingUp: catchingUp, Retained: func() {
 		// A follower joins the ISR only once its log start offset reaches the leader's, so it must learn the new
 		// offset even if nothing more is appended.

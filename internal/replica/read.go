@@ -59,6 +59,9 @@ type ReadResult struct {
 // A follower's high watermark trails the leader's, so committed records may become readable there slightly later.
 // OFFSET_OUT_OF_RANGE from a follower sends the client back to the leader.
 func (p *Partition) Read(out protocol.Records, r ReadParams) (ReadResult, error) {
+	if c := p.config.Load(); c.isRestoring {
+		return ReadResult{}, c.mirroredErr
+	}
 	if err := p.lockForRead(); err != nil {
 		return ReadResult{}, err
 	}
@@ -186,6 +189,9 @@ type OffsetAt struct {
 func (p *Partition) ListOffset(timestamp int64, current record.LeaderEpoch, readCommitted bool) (
 	OffsetAt, error,
 ) {
+	if c := p.config.Load(); c.isRestoring {
+		return OffsetAt{}, c.mirroredErr
+	}
 	if err := p.lockForRead(); err != nil {
 		return OffsetAt{}, err
 	}

@@ -24,6 +24,7 @@ type topicConfig struct {
 	// mirroredErr rejects all writes but those of the topic's mirror. It is nil for an ordinary topic.
 	mirroredErr error
 	isPromoting bool
+	isRestoring bool // mirroredErr also rejects consumers
 }
 
 func (r *Replicas) newTopicConfig(img *metadata.Image, name string) *topicConfig {
@@ -50,6 +51,7 @@ func (r *Replicas) newTopicConfig(img *metadata.Image, name string) *topicConfig
 	c.followerThrottled = parseThrottled(config.FollowerReplicationThrottledReplicas.In(l), r.store.Self())
 	if c.mirroredErr = img.CheckNotMirrored(name); c.mirroredErr != nil {
 		c.isPromoting = img.MirroredTopic(img.Topic(name).ID).Promoting
+		c.isRestoring = img.IsRestoring(img.Topic(name).ID)
 	}
 	return c
 }

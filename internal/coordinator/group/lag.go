@@ -103,13 +103,13 @@ type Summary = protocol.ListGroupOffsetsResponseGroup
 
 // ListGroupOffsets returns the groups in each shard of this broker. It reads the shards concurrently, and omits those that
 // are not loaded or cannot be read before ctx ends.
-func (c *Coordinator) ListGroupOffsets(ctx context.Context) *protocol.ListGroupOffsetsResponse {
+func (c *Coordinator) ListGroupOffsets(ctx context.Context, withDetails bool) *protocol.ListGroupOffsetsResponse {
 	resp := new(protocol.ListGroupOffsetsResponse)
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, sh := range c.Shards() {
 		wg.Go(func() {
-			groups, err := coordinator.Read(ctx, sh, func() []Summary { return sh.StateMachine().(*StateMachine).summarize() })
+			groups, err := coordinator.Read(ctx, sh, func() []Summary { return sh.StateMachine().(*StateMachine).summarize(withDetails) })
 			if err != nil {
 				return
 			}
@@ -122,14 +122,17 @@ func (c *Coordinator) ListGroupOffsets(ctx context.Context) *protocol.ListGroupO
 	return resp
 }
 
-func (m *StateMachine) summarize() []Summary {
+func (m *StateMachine) summarize(withDetails bool) []Summary {
 	groups := make([]Summary, 0, len(m.groups))
 	for id, g := range m.groups {
 		summary := Summary{GroupId: id, Members: int32(g.memberCount())}
 		for p, o := range m.offsets.byGroup[id] {
-			summary.Offsets = append(summary.Offsets, protocol.ListGroupOffsetsResponseOffset{
-				Topic: p.Topic, Partition: p.Partition, CommittedOffset: o.offset,
-			})
+			listed := protocol.ListGroupOffsetsResponseOffset{Topic: p.Topic, Partition: p.Partition, CommittedOffset: o.offset}
+			if withDetails {
+				listed.Metadata = o.metadata
+				listed.TopicId = o.topicID
+			}
+			summary.Offsets = append(summary.Offsets, listed)
 		}
 		groups = append(groups, summary)
 	}

@@ -1,0 +1,116 @@
+package archiver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+type (
+	request = protocol.UpdateFeaturesRequestBackupChange
+	result  = protocol.UpdateFeaturesResponseBackupResult
+)
+
+// Change serves an operator's request, which the sender has authorized. It returns NOT_CONTROLLER, which the sender retries, and
+// every other failure in the response.
+func (a *Archiver) Change(ctx context.Context, m *protocol.UpdateFeaturesRequest) (protocol.Message, error) {
+	res, err := a.change(ctx, &m.Backup[0], m.ValidateOnly)
+	resp := new(protocol.UpdateFeaturesResponse)
+	if res != nil {
+		resp.Backup = append(resp.Backup, *res)
+	}
+	_, hasCode := errors.AsType[protocol.Error](err)
+	switch {
+	case err == nil:
+		return resp, nil
+	case errors.Is(err, protocol.ErrNotController):
+		return nil, protocol.ErrNotController
+	case ctx.Err() != nil:
+		err = protocol.ErrRequestTimedOut
+	case !hasCode:
+		err = protocol.Reject(protocol.ErrInvalidRequest, err.Error())
+	}
+	resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(err)
+	return resp, nil
+}
+
+func (a *Archiver) change(ctx context.Context, req *request, isDryRun bool) (*result, error) {
+	if a.startedAt.Load() == nil {
+		return nil, protocol.ErrNotController
+	}
+	if err := a.confirmController(ctx); err != nil {
+		return nil, err
+	}
+	if a.URL == "" && req.Action != protocol.BackupCancel && (req.Url == "" || req.Action != protocol.BackupRestore) {
+		return nil, fmt.Errorf("the backup is off, because node %d, the active controller, has no %s", a.Store.Self(), config.RemoteStorageURL.Name)
+	}
+
+	switch req.Action {
+	case protocol.BackupRestore:
+		return a.restore(ctx, req, isDryRun)
+	case protocol.BackupCancel:
+		return a.cancel(ctx, req.Topics, isDryRun)
+	case protocol.BackupCheckpoint, protocol.BackupReset:
+		if isDryRun {
+			return &result{BackupId: ownBackupID(a.Store.Image())}, nil
+		}
+		return a.checkpointNow(ctx, req.Action == protocol.BackupReset)
+	}
+	return nil, protocol.Reject(protocol.ErrUnsupportedVersion, "The controller runs a release that does not know this action.")
+}
+
+func ownBackupID(img *metadata.Image) string {
+	if b := img.Backup(); b != nil {
+		return b.Id
+	}
+	return ""
+}
+
+func (a *Archiver) checkpointNow(ctx context.Context, isReset bool) (res *result, _ error) {
+	if isReset {
+		if err := a.startBackup(ctx, true); err != nil {
+			return nil, err
+		}
+		res = &result{BackupId: ownBackupID(a.Store.Image())}
+	}
+	a.checkpointer.requests.Add(1)
+	defer a.checkpointer.requests.Add(-1)
+	a.collector.isOverdue.Store(true) // the operator may have deleted a corrupt object, or lowered the retention
+	r, err := a.checkpointer.takeCheckpoint(ctx)
+	if err != nil {
+		return res, err
+	}
+	return &result{BackupId: r.backup.Id, Checkpoint: r.backup.Number, TimeMs: r.backup.TimeMs, Blockers: r.problems.Lines()}, nil
+}
+
+// cancel deletes topics that no client has seen, so delete.topic.enable does not apply.
+func (a *Archiver) cancel(ctx context.Context, names []string, isDryRun bool) (*result, error) {
+	res := new(result)
+	err := a.Controller.UpdateBackup(ctx, func(img *metadata.Image) (records []metadata.Record, _ error) {
+		isNamed := make(map[string]bool)
+		for _, name := range names {
+			if t := img.Topic(name); t == nil || !img.IsRestoring(t.ID) {
+				return nil, fmt.Errorf("topic %s is not being restored", name)
+			}
+			isNamed[name] = true
+		}
+		for _, r := range listRestores(img) {
+			if t := img.TopicByID(r.TopicId); len(names) == 0 || isNamed[t.Name] {
+				res.Topics = append(res.Topics, restoredTopic{Name: t.Name, State: stateCanceled, Checkpoint: r.Checkpoint, PartitionCount: int32(len(t.Partitions))})
+				records = append(records, &protocol.RemoveTopicRecord{TopicId: t.ID})
+			}
+		}
+		if isDryRun {
+			return nil, nil
+		}
+		return records, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return res, nil
+}

@@ -1,0 +1,159 @@
+package archiver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/travisjeffery/jocko/internal/archive"
+	"github.com/travisjeffery/jocko/internal/bucket"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/timing"
+)
+
+// A checkpointer writes a checkpoint in each interval, while its node is the active controller.
+type checkpointer struct {
+	archiver *Archiver
+	requests atomic.Int32 // of operators, who do not wait for a long upload
+	failure  failure
+
+	lock     *semaphore.Weighted // held during a round, and guards previous
+	previous *archive.Checkpoint // a cache, or nil
+}
+
+func (c *checkpointer) run(ctx context.Context) {
+	a := c.archiver
+	var attemptedAt time.Time
+	var backoff time.Duration // 0 after a success
+	for ctx.Err() == nil {
+		wait := min(cmp.Or(backoff, forever), a.interval()) - time.Since(attemptedAt)
+		switch {
+		case !a.isController():
+			attemptedAt = time.Time{}
+			c.failure.update(nil)
+			timing.Sleep(ctx, time.Second)
+		case wait > 0:
+			timing.Sleep(ctx, min(wait, time.Second)) // the interval may change
+		default:
+			attemptedAt = time.Now()
+			backoff = retryPolicy.Next(backoff)
+			if _, err := c.takeCheckpoint(ctx); err == nil {
+				backoff = 0
+			}
+		}
+	}
+}
+
+// takeCheckpoint runs a round, and records its outcome in the metadata.
+func (c *checkpointer) takeCheckpoint(ctx context.Context) (*round, error) {
+	a := c.archiver
+	if err := c.lock.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer c.lock.Release(1)
+
+	r := &round{archiver: a, id: a.newNonce(), began: time.Now(), outcomes: make(map[partitionID]outcome)}
+	err := c.runRound(ctx, r)
+	if ctx.Err() != nil || errors.Is(err, protocol.ErrNotController) {
+		return r, err
+	}
+	if c.failure.update(err) {
+		a.Logger.Warn("cannot write a checkpoint of the backup; retrying", "error", err)
+	}
+	if err == nil || r.backup.Id == "" {
+		return r, err
+	}
+
+	err = fmt.Errorf("node %d: %w", a.Store.Self(), err)
+	isPersistent, _ := c.failure.get()
+	next := r.backup
+	next.Problem = err.Error()
+	next.IsLasting = next.IsLasting || isPersistent && (needsOperator(err) || next.Number < 0)
+	if next.Problem != r.backup.Problem || next.IsLasting != r.backup.IsLasting {
+		_ = r.commit(ctx, next) // the next attempt repeats it
+	}
+	return r, err
+}
+
+func (c *checkpointer) runRound(ctx context.Context, r *round) (err error) {
+	a := c.archiver
+	if err := a.startBackup(ctx, false); err != nil {
+		return err
+	}
+	r.backup = *a.Store.Image().Backup()
+	if r.backup.Generation != a.Store.Image().Generation().ID {
+		return newStopError("this cluster was restored or recovered from older files, so the backup may be another cluster's")
+	}
+	if r.store, err = a.getOwnBucket(); err != nil {
+		return err
+	}
+	if r.backup.Number < 0 {
+		if err := r.markBucket(ctx); err != nil {
+			return err
+		}
+	}
+	if r.previous, err = c.readPrevious(ctx, r); err != nil {
+		return err
+	}
+	if err := r.run(ctx); err != nil {
+		return err
+	}
+
+	c.previous = r.checkpoint
+	a.collector.schedule(r.previous.Name, r.checkpoint.Name)
+	return nil
+}
+
+// startBackup chooses a backup ID, unless the cluster has one and is not to replace it.
+func (a *Archiver) startBackup(ctx context.Context, replace bool) error {
+	return a.Controller.UpdateBackup(ctx, func(img *metadata.Image) ([]metadata.Record, error) {
+		if img.Backup() != nil && !replace {
+			return nil, nil
+		}
+		return []metadata.Record{&protocol.BackupRecord{
+			Id: fmt.Sprintf("%016x", a.newNonce()), Generation: img.Generation().ID,
+			ClaimedNonce: a.newNonce(), Number: -1, OldestMs: a.Now().UnixMilli(),
+		}}, nil
+	})
+}
+
+func newStopError(cause string) error {
+	return bucket.SettingsError{Err: fmt.Errorf("%s; `jocko backup reset` begins a new backup, and leaves the old one as it is", cause)}
+}
+
+// readPrevious checks that this cluster is the backup's only writer (rule 7), and returns the newest checkpoint that is intact.
+func (c *checkpointer) readPrevious(ctx context.Context, r *round) (*archive.Checkpoint, error) {
+	a := c.archiver
+	var names []archive.Name
+	for _, from := range []int64{r.backup.Number, 0} {
+		var err error
+		if names, err = archive.ListCheckpoints(ctx, r.store, r.backup.Id, from); err != nil {
+			return nil, err
+		}
+		if slices.ContainsFunc(names, r.isForeign) {
+			return nil, newStopError("a copy of this cluster, or its original, writes to backup " + r.backup.Id)
+		}
+		for _, name := range slices.Backward(names) {
+			if c.previous != nil && c.previous.Name.Key() == name.Key() {
+				return c.previous, nil
+			}
+			if previous, err := archive.ReadCheckpoint(ctx, r.store, name); !isCorrupt(err) {
+				return previous, err
+			}
+		}
+		if len(names) > 0 || from > 0 {
+			a.collector.isOverdue.Store(true) // other objects may be gone too
+		}
+	}
+	if len(names) == 0 {
+		return nil, newStopError(fmt.Sprintf("%s lacks this cluster's backup %s: correct the URL, or mount the directory", a.URL, r.backup.Id))
+	}
+	return &archive.Checkpoint{Name: names[len(names)-1]}, nil
+}

@@ -1,0 +1,181 @@
+package archiver
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/archive"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/coordinator"
+	"github.com/travisjeffery/jocko/internal/coordinator/group"
+	"github.com/travisjeffery/jocko/internal/lag"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/timing"
+)
+
+// groupOffsets are committed offsets by topic and group.
+type groupOffsets map[metadata.TopicID]map[string][]archive.Offset
+
+func (g groupOffsets) add(topic metadata.TopicID, group string, offsets ...archive.Offset) {
+	if g[topic] == nil {
+		g[topic] = make(map[string][]archive.Offset)
+	}
+	g[topic][group] = append(g[topic][group], offsets...)
+}
+
+// readOffsets returns the offsets of all groups. Those of an unavailable coordinator come from the previous checkpoint.
+func (r *round) readOffsets(ctx context.Context) groupOffsets {
+	a := r.archiver
+	var img *metadata.Image
+	var shards map[int32][]group.Summary
+	var missing int
+	for began := time.Now(); ; timing.Sleep(ctx, uploadWait/2) {
+		img = a.Store.Image()
+		shards, missing = lag.RequestGroups(ctx, img, a.Nodes, true)
+		if missing == 0 || time.Since(began) > failoverTime || ctx.Err() != nil {
+			break
+		}
+	}
+
+	offsets := make(groupOffsets)
+	for _, g := range slices.Concat(slices.Collect(maps.Values(shards))...) {
+		for _, o := range g.Offsets {
+			if t := img.Topic(o.Topic); t != nil && o.CommittedOffset >= 0 {
+				offsets.add(cmp.Or(o.TopicId, t.ID), g.GroupId, archive.Offset{Partition: o.Partition, Offset: o.CommittedOffset, Metadata: []byte(o.Metadata)})
+			}
+		}
+	}
+	r.checkpoint.OffsetsMs = r.checkpoint.Name.Time.UnixMilli()
+	if missing == 0 {
+		return offsets
+	}
+
+	r.checkpoint.OffsetsMs = r.previous.OffsetsMs
+	r.problems.Add("group offsets", "a group coordinator is unavailable")
+	for _, t := range r.previous.Topics {
+		for id, earlier := range t.Groups {
+			if _, isRead := shards[coordinator.PartitionFor(id, len(shards)+missing)]; !isRead {
+				offsets.add(t.ID.UUID, id, earlier...)
+			}
+		}
+	}
+	return offsets
+}
+
+func (r *round) addTopics(img *metadata.Image, offsets groupOffsets) {
+	c := r.checkpoint
+	c.ClusterID = img.ClusterID()
+	c.MetadataIndex = int64(img.Index())
+	previous := r.previous.TopicsByID()
+	for t := range img.Topics() {
+		if !r.archiver.isIncluded(img, t) {
+			continue
+		}
+		saved := &archive.Topic{
+			Name: t.Name, ID: archive.TopicID{UUID: t.ID}, ReplicationFactor: t.Partitions[0].EstablishedReplicas(),
+			Configs: withoutSecrets(config.Topics, img.Config(topicResource(t.Name))), Groups: offsets[t.ID],
+		}
+		for _, id := range listPartitions(t) {
+			saved.Partitions = append(saved.Partitions, r.describePartition(img, id, previous[t.ID]))
+		}
+		c.Topics = append(c.Topics, saved)
+	}
+
+	c.Removed = slices.Clone(r.previous.Removed)
+	for _, t := range r.previous.Topics {
+		c.Removed = append(c.Removed, archive.RemovedTopic{Name: t.Name, ID: t.ID, Checkpoint: r.previous.Name.Number})
+	}
+	current := c.TopicsByID()
+	oldest := r.archiver.collector.oldest.Load()
+	c.Removed = slices.DeleteFunc(c.Removed, func(t archive.RemovedTopic) bool {
+		return current[t.ID.UUID] != nil || oldest != nil && oldest.Backup == c.Name.Backup && t.Checkpoint < oldest.Number
+	})
+}
+
+// describePartition returns a partition of the checkpoint. earlier is its topic in the previous one, or nil.
+func (r *round) describePartition(img *metadata.Image, id partitionID, earlier *archive.Topic) archive.Partition {
+	p := archive.Partition{Chain: archive.Chain(img.Archive(id.TopicId, id.Partition).Chain), TimeMs: r.checkpoint.Name.Time.UnixMilli()}
+	result, wasRequested := r.outcomes[id]
+	if result.isComplete {
+		return p
+	}
+	if wasRequested {
+		r.problems.Add(partitionName(img.TopicByID(id.TopicId).Name, id.Partition), cmp.Or(result.problem, "the upload is still in progress"))
+	}
+
+	switch {
+	case earlier == nil:
+		p.IsPartial = true
+	case int(id.Partition) < len(earlier.Partitions):
+		p.TimeMs = earlier.Partitions[id.Partition].TimeMs
+		p.IsPartial = earlier.Partitions[id.Partition].IsPartial
+	default: // it had no records then
+		p.TimeMs = r.previous.Name.Time.UnixMilli()
+	}
+	return p
+}
+
+func (r *round) addSettings(img *metadata.Image) {
+	c := r.checkpoint
+	c.ACLs = slices.Collect(img.ACLs())
+	c.Quotas = slices.Collect(img.Quotas())
+	c.ClusterConfigs = withoutSecrets(config.Brokers, img.Config(metadata.Resource{Type: metadata.BrokerResource}))
+	c.GroupConfigs = make(map[string]map[string]string)
+	for resource, configs := range img.Configs() {
+		if resource.Type == metadata.GroupResource {
+			c.GroupConfigs[resource.Name] = withoutSecrets(config.Groups, configs)
+		}
+	}
+	for credential := range img.SCRAMCredentials() {
+		c.Users = append(c.Users, credential.Name)
+	}
+	slices.Sort(c.Users)
+	c.Users = slices.Compact(c.Users)
+}
+
+// withoutSecrets returns the configs that DescribeConfigs would show in full.
+func withoutSecrets(keys *config.Set, configs map[string]string) map[string]string {
+	shown := maps.Clone(configs)
+	maps.DeleteFunc(shown, func(name, value string) bool { return keys.Get(name).Redact(value) != value })
+	return shown
+}
+
+// maxProblems bounds the lines of a status. Others probably have the same cause.
+const maxProblems = 5
+
+// summarize returns the backup's record once the checkpoint is written.
+func (r *round) summarize() protocol.BackupRecord {
+	c := r.checkpoint
+	s := protocol.BackupRecord{
+		Id: r.backup.Id, Generation: r.backup.Generation, ClaimedNumber: c.Name.Number, ClaimedNonce: c.Name.Nonce,
+		Number: c.Name.Number, TimeMs: c.Name.Time.UnixMilli(), OldestMs: cmp.Or(c.OffsetsMs, r.backup.OldestMs), TopicCount: int32(len(c.Topics)),
+	}
+	for _, t := range c.Topics {
+		_, bytes := t.Size()
+		s.Bytes += bytes
+		if ms := t.CompleteMs(); ms != s.TimeMs {
+			s.LateTopics = append(s.LateTopics, protocol.BackupRecordLateTopic{TopicId: t.ID.UUID, CompleteMs: ms})
+		}
+		for _, p := range t.Partitions {
+			s.OldestMs = min(s.OldestMs, p.TimeMs)
+		}
+	}
+
+	const month = 30 * 24 * time.Hour
+	const ownRequests = 2 // the listing and the checkpoint
+	period := max(c.Name.Time.Sub(r.previous.Name.Time), r.archiver.interval())
+	s.RequestsPerMonth = (r.objectCount + ownRequests) * int64(month/period)
+
+	lines := r.problems.Lines()
+	if isPersistent, err := r.archiver.collector.failure.get(); isPersistent {
+		lines = append(lines, "cannot delete expired objects: "+err.Error())
+		s.IsLasting = needsOperator(err)
+	}
+	s.Problem = strings.Join(lines[:min(len(lines), maxProblems)], "; ")
+	return s
+}

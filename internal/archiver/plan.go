@@ -1,0 +1,390 @@
+package archiver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/travisjeffery/jocko/internal/archive"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/mirror"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/registry"
+	"github.com/travisjeffery/jocko/internal/rpc"
+)
+
+type restoredTopic = protocol.UpdateFeaturesResponseRestoredTopic
+
+// The states of a topic in a restore; see UpdateFeaturesResponse and DescribeClusterResponse.
+const (
+	stateNew       = "new"
+	stateResumed   = "resumed"
+	stateSkipped   = "skipped"
+	stateCanceled  = "canceled"
+	stateRestoring = "restoring"
+	stateFailed    = "failed"
+	stateRestored  = "restored"
+)
+
+// maxListed is the number of names in a note that an operator has to act on.
+const maxListed = 50
+
+// A plan is one request to restore.
+type plan struct {
+	archiver   *Archiver
+	req        *request
+	img        *metadata.Image
+	defaults   config.Map // of topic configs in this cluster
+	checkpoint *archive.Checkpoint
+	targets    []*target
+	settings   []metadata.Record
+
+	blockers, notes health.Findings
+	result
+}
+
+// A target is a topic to restore.
+type target struct {
+	restoredTopic
+	version  archive.Version
+	local    *metadata.Topic // nil if there is none
+	configs  config.Map
+	replicas int
+}
+
+// restore returns a result together with an error if it may have changed something.
+func (a *Archiver) restore(ctx context.Context, req *request, isDryRun bool) (*result, error) {
+	if req.NewName != "" && len(req.Topics) != 1 {
+		return nil, errors.New("a new name needs exactly one topic")
+	}
+	store, err := a.openBucket(req.Url, false)
+	if err != nil {
+		return nil, err
+	}
+	defer store.Close()
+	if err := a.planning.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer a.planning.Release(1)
+
+	img := a.Store.Image()
+	p := &plan{archiver: a, req: req, img: img, defaults: a.listTopicDefaults(img), blockers: health.Findings{}, notes: health.Findings{}}
+	if err := p.selectTopics(ctx, store); err != nil {
+		return nil, fmt.Errorf("node %d: %w", a.Store.Self(), err)
+	}
+	p.checkExisting(ctx)
+	if err := p.checkAccepted(ctx); err != nil {
+		return nil, err
+	}
+	p.checkSpace(ctx)
+	p.planSettings()
+
+	for _, t := range p.targets {
+		p.Topics = append(p.Topics, t.restoredTopic)
+	}
+	p.Blockers = append(p.Blockers, p.blockers.Lines()...)
+	p.Notes = append(p.notes.Lines(), p.Notes...)
+	if isDryRun || len(p.Blockers) > 0 {
+		return &p.result, nil
+	}
+	return &p.result, p.execute(ctx)
+}
+
+func (p *plan) note(format string, args ...any) {
+	p.Notes = append(p.Notes, fmt.Sprintf(format, args...))
+}
+
+func (p *plan) add(v archive.Version) {
+	name := cmp.Or(p.req.NewName, v.Topic.Name)
+	t := &target{version: v, local: p.img.Topic(name), restoredTopic: restoredTopic{
+		Name: name, SourceName: v.Topic.Name, State: stateNew, Checkpoint: v.Checkpoint.Name.Number, CompleteMs: v.Topic.CompleteMs(),
+		PartitionCount: int32(len(v.Topic.Partitions)), GroupCount: int32(len(v.Topic.Groups)),
+	}}
+	t.Offsets, t.Bytes = v.Topic.Size()
+	if metadata.IsInternal(name) || name == registry.Topic && v.Topic.Name != name {
+		p.blockers.Add(name, "the brokers own that topic")
+	}
+	p.chooseConfigs(t)
+	p.chooseReplicas(t)
+	p.targets = append(p.targets, t)
+
+	atMs := v.Checkpoint.Name.Time.UnixMilli()
+	if t.Checkpoint > p.Checkpoint {
+		p.Checkpoint = t.Checkpoint
+		p.TimeMs = atMs
+	}
+	switch t.CompleteMs {
+	case atMs:
+	case 0:
+		p.notes.Add(name, "its first upload had not finished, so it may lack records of any age")
+	default:
+		p.notes.Add(name, "its upload was behind, so it may lack records from "+formatTime(t.CompleteMs)+" on")
+	}
+	if v.Checkpoint.OffsetsMs != atMs {
+		p.notes.Add(name, "a group coordinator was unavailable, so the offsets of some groups are older, or missing")
+	}
+}
+
+// chooseConfigs gives the topic the behavior that it had, except that nothing expires before the operator has seen it.
+func (p *plan) chooseConfigs(t *target) {
+	saved := t.version
+	t.configs = make(config.Map)
+	for name, value := range saved.Checkpoint.TopicDefaults {
+		if value != p.defaults[name] {
+			t.configs[name] = value
+		}
+	}
+	maps.Copy(t.configs, saved.Topic.Configs)
+	delete(t.configs, config.LeaderReplicationThrottledReplicas.Name) // they name the old brokers
+	delete(t.configs, config.FollowerReplicationThrottledReplicas.Name)
+	maps.Copy(t.configs, p.listLocalConfigs(t))
+
+	if p.req.OriginalRetention || !strings.Contains(cmp.Or(t.configs[config.CleanupPolicy.Name], p.defaults[config.CleanupPolicy.Name]), "delete") {
+		return
+	}
+	for _, name := range []string{config.RetentionMs.Name, config.RetentionBytes.Name, config.RetentionTopicBytes.Name, config.RetentionPercent.Name} {
+		if limit := cmp.Or(t.configs[name], p.defaults[name], "-1"); !strings.HasPrefix(limit, "-") {
+			t.Retention = append(t.Retention, name+"="+limit)
+			t.configs[name] = "-1"
+		}
+	}
+}
+
+// listLocalConfigs returns the overrides of an existing topic, unless they come from a restore.
+func (p *plan) listLocalConfigs(t *target) config.Map {
+	if t.local == nil || p.img.Restore(t.local.ID) != nil {
+		return nil
+	}
+	return p.img.Config(topicResource(t.Name))
+}
+
+// chooseReplicas keeps the replication factor as far as there are brokers. Another cluster's may be lower only because it was smaller.
+func (p *plan) chooseReplicas(t *target) {
+	original := t.version.Topic.ReplicationFactor
+	t.replicas = original
+	if p.BackupId != ownBackupID(p.img) {
+		t.replicas = max(original, p.defaultReplicas())
+	}
+	t.replicas = min(t.replicas, p.img.RemainingBrokerCount())
+	if t.local != nil {
+		t.replicas = t.local.Partitions[0].EstablishedReplicas()
+	}
+	if t.replicas < original {
+		p.notes.Add(t.Name, fmt.Sprintf("the replication factor is %d instead of %d", t.replicas, original))
+	}
+}
+
+func (p *plan) defaultReplicas() int {
+	return config.ReplicationFactor(p.archiver.Config(p.img), p.img.RemainingBrokerCount())
+}
+
+// checkExisting decides about the targets whose names are taken.
+func (p *plan) checkExisting(ctx context.Context) {
+	var existing []*target
+	isTaken := make(map[string]bool)
+	for _, t := range p.targets {
+		if isTaken[t.Name] {
+			p.blockers.Add(t.Name, "several of the selected topics have that name: restore each with --as")
+		}
+		isTaken[t.Name] = true
+		if t.local != nil && !p.resume(t) {
+			existing = append(existing, t)
+		}
+	}
+
+	in := p.inspectLocal(ctx, existing)
+	for _, t := range existing {
+		switch obstacle := findObstacle(in, t); {
+		case obstacle == "":
+			p.notes.Add(t.Name, "the existing topic never had a record, and is filled")
+		case p.req.SkipExisting:
+			t.State = stateSkipped
+			t.Retention = nil
+		default:
+			p.blockers.Add(t.Name, obstacle)
+		}
+	}
+}
+
+// resume reports whether the local topic comes from an earlier request for the same one, and then sets the state.
+func (p *plan) resume(t *target) bool {
+	r := p.img.Restore(t.local.ID)
+	if r == nil || r.BackupId != p.BackupId || r.SourceTopicId != t.version.Topic.ID.UUID || p.hasPointInTime() && r.Checkpoint != t.Checkpoint {
+		return false
+	}
+	if len(r.Chains) == 0 && r.Checkpoint != t.Checkpoint && len(p.req.Topics) > 0 { // an old copy is not what was requested
+		return false
+	}
+	t.State = stateRestored
+	if len(r.Chains) > 0 {
+		t.State = stateResumed
+	}
+	if r.Checkpoint != t.Checkpoint {
+		p.notes.Add(t.Name, fmt.Sprintf("an earlier command chose checkpoint %d, so it lacks later records", r.Checkpoint))
+		t.Checkpoint = r.Checkpoint
+	}
+	return true
+}
+
+// inspectLocal waits for the leaders of the targets' local topics, which may have just been created.
+func (p *plan) inspectLocal(ctx context.Context, targets []*target) (in *inspection) {
+	waiting, cancel := context.WithTimeout(ctx, failoverTime)
+	defer cancel()
+	_ = rpc.Retry(waiting, func() (retry bool, _ error) { // the result shows what is missing
+		img := p.archiver.Store.Image()
+		var topics []metadata.TopicID
+		partitions := 0
+		for _, t := range targets {
+			if current := img.TopicByID(t.local.ID); current != nil {
+				topics = append(topics, current.ID)
+				partitions += len(current.Partitions)
+			}
+		}
+		in = p.archiver.inspect(ctx, img, topics)
+		return len(in.partitions) < partitions, nil
+	})
+	return in
+}
+
+// findObstacle returns why the local topic cannot take the restored records, or "".
+func findObstacle(in *inspection, t *target) string {
+	const advice = ": restore under another name with --as, delete it first, or use --skip-existing"
+	switch local := in.img.TopicByID(t.local.ID); {
+	case local == nil:
+		return "it has just been deleted: run the command again"
+	case in.img.IsRestoring(local.ID) && !isReserved(in.img, local.ID):
+		return "it is being restored from another checkpoint: use --cancel first"
+	case in.img.MirroredTopic(local.ID) != nil && !in.img.IsRestoring(local.ID):
+		return "the topic exists, and belongs to a mirror" + advice
+	case !in.all(local.ID, func(protocol.InspectRestoreResponsePartition) bool { return true }):
+		return "the topic exists, and a leader of it does not respond" + advice
+	case !in.all(local.ID, isUnused) && t.Name == registry.Topic:
+		return "this cluster has schemas, whose IDs may differ from those in the restored records: restore into a cluster " +
+			"without any (start it without apply.file) or, if they are the same, use --skip-existing"
+	case !in.all(local.ID, isUnused):
+		return "the topic exists, and has been written to" + advice
+	case len(local.Partitions) > int(t.PartitionCount):
+		return "the topic exists, and has more partitions" + advice
+	}
+	return ""
+}
+
+func (p *plan) listTargets(state string) []*target {
+	return slices.DeleteFunc(slices.Clone(p.targets), func(t *target) bool { return t.State != state })
+}
+
+// checkAccepted adds a blocker for each topic that the cluster's limits or policies reject.
+func (p *plan) checkAccepted(ctx context.Context) error {
+	for chunk := range slices.Chunk(p.listTargets(stateNew), maxTransfers) {
+		err := commitEach(ctx, p.archiver, chunk, func(img *metadata.Image, t *target) []metadata.Record {
+			_, err := p.decideTopic(img, t)
+			if err == nil {
+				return nil
+			}
+			reason := "this cluster rejects the topic: " + protocol.Detail(err)
+			if len(t.Retention) > 0 && strings.Contains(reason, "retention") {
+				reason += " (a restore lifts the retention limits, unless it has --original-retention)"
+			}
+			p.blockers.Add(t.Name, reason)
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkSpace blocks only what clearly does not fit, because the sizes are estimates.
+func (p *plan) checkSpace(ctx context.Context) {
+	var required int64
+	for _, t := range p.listTargets(stateNew) {
+		required += t.Bytes * int64(t.replicas)
+	}
+	available, err := mirror.MeasureSpace(ctx, p.img, p.archiver.Nodes)
+	sizes := fmt.Sprintf("the replicas need about %s, and the brokers have %s", config.HumanBytes(required), config.HumanBytes(max(available, 0)))
+	switch {
+	case err != nil:
+		p.note("%v", err)
+	case required > 2*available:
+		p.Blockers = append(p.Blockers, "the restore does not fit: "+sizes)
+	case required > available:
+		p.note("the restore may fill the disks: %s", sizes)
+	}
+}
+
+func hideTopic(id metadata.TopicID) metadata.Record {
+	// With this SinceMs, the restored offsets replace those of a consumer that still has its position in the deleted topic.
+	return &protocol.MirroredTopicRecord{TopicId: id, Mirror: metadata.RestoreMirror, SinceMs: math.MaxInt64}
+}
+
+// decideTopic returns the records that begin a target's restore. It runs on the controller's goroutine.
+func (p *plan) decideTopic(img *metadata.Image, t *target) ([]metadata.Record, error) {
+	replicas := t.replicas
+	if replicas == p.defaultReplicas() { // it then grows with the cluster
+		replicas = -1
+	}
+	id, records, err := p.archiver.Controller.DecideTopicCopy(img, t.Name, int(t.PartitionCount), replicas, t.configs)
+	restore := &protocol.RestoreRecord{
+		TopicId: id, Url: p.req.Url, BackupId: p.BackupId, Checkpoint: t.Checkpoint, SourceTopicId: t.version.Topic.ID.UUID, AcceptsLoss: p.req.AcceptLoss,
+	}
+	for _, saved := range t.version.Topic.Partitions {
+		restore.Chains = append(restore.Chains, protocol.RestoreRecordChain(saved.Chain))
+	}
+	return append(records, hideTopic(id), restore), err
+}
+
+// execute can be repeated after a failure.
+func (p *plan) execute(ctx context.Context) error {
+	if err := p.restoreSettings(ctx); err != nil { // ACLs come before the records that they protect
+		return err
+	}
+	if err := commitEach(ctx, p.archiver, p.listTargets(stateResumed), p.decideResumed); err != nil {
+		return err
+	}
+
+	// An existing topic is hidden first and inspected afterwards, so that no write can come in between.
+	fresh := p.listTargets(stateNew)
+	existing := slices.DeleteFunc(slices.Clone(fresh), func(t *target) bool { return t.local == nil })
+	err := commitEach(ctx, p.archiver, existing, func(img *metadata.Image, t *target) []metadata.Record {
+		if img.TopicByID(t.local.ID) == nil || img.MirroredTopic(t.local.ID) != nil {
+			return nil
+		}
+		return []metadata.Record{hideTopic(t.local.ID)}
+	})
+	if err != nil {
+		return err
+	}
+	in := p.inspectLocal(ctx, existing)
+
+	if at := slices.IndexFunc(fresh, func(t *target) bool { return t.Name == registry.Topic }); at > 0 { // the others wait for it
+		fresh[0], fresh[at] = fresh[at], fresh[0]
+	}
+	return forEach(ctx, fresh, func(ctx context.Context, t *target) error {
+		return p.archiver.Controller.UpdateBackup(ctx, func(img *metadata.Image) ([]metadata.Record, error) {
+			isFree := img.Topic(t.Name) == nil || t.local != nil && findObstacle(in, t) == "" && in.holdsIn(img, t.local.ID) && isReserved(img, t.local.ID)
+			if !isFree {
+				return nil, fmt.Errorf("%w: run the command again", newChangedError(t.Name))
+			}
+			return p.decideTopic(img, t)
+		})
+	})
+}
+
+// decideResumed applies the request's options to a restore in progress, and makes the leaders retry.
+func (p *plan) decideResumed(img *metadata.Image, t *target) []metadata.Record {
+	if !img.IsRestoring(t.local.ID) {
+		return nil
+	}
+	r := *img.Restore(t.local.ID)
+	r.Url = p.req.Url
+	r.AcceptsLoss = r.AcceptsLoss || p.req.AcceptLoss
+	return []metadata.Record{&r}
+}

@@ -1,0 +1,213 @@
+package archiver
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/archive"
+	"github.com/travisjeffery/jocko/internal/bucket"
+	"github.com/travisjeffery/jocko/internal/coordinator/group"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/mirror"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/registry"
+	"github.com/travisjeffery/jocko/internal/timing"
+)
+
+// A releaser stores the group offsets of the topics whose records are restored, and shows them to clients. It acts only on the
+// active controller's node.
+type releaser struct {
+	archiver *Archiver
+	changed  timing.Signal
+	failure  failure
+	cache    map[checkpointID]map[metadata.TopicID]*archive.Topic
+}
+
+type checkpointID struct {
+	backup string
+	number int64
+}
+
+func (r *releaser) run(ctx context.Context) {
+	a := r.archiver
+	var backoff time.Duration
+	for ctx.Err() == nil {
+		hidden := listHidden(a.Store.Image())
+		var err error
+		if len(hidden) > 0 && a.isController() {
+			err = cmp.Or(r.cancelReservations(ctx), r.releaseComplete(ctx))
+		} else {
+			clear(r.cache)
+		}
+		if r.failure.update(err) {
+			a.Logger.Warn("cannot complete restore; retrying", "error", err)
+		}
+
+		switch {
+		case len(hidden) == 0:
+			r.changed.Wait(ctx, forever)
+		case err != nil:
+			backoff = retryPolicy.Next(backoff)
+			r.changed.Wait(ctx, backoff)
+		default:
+			backoff = 0
+			timing.Sleep(ctx, restorePollInterval)
+		}
+	}
+}
+
+// listHidden returns the topics that are being restored, or are reserved for that.
+func listHidden(img *metadata.Image) (topics []*metadata.Topic) {
+	for t := range img.MirroredTopics(metadata.RestoreMirror) {
+		topics = append(topics, t)
+	}
+	return topics
+}
+
+// isReserved reports whether an existing topic is hidden while a request checks that it has no records.
+func isReserved(img *metadata.Image, topic metadata.TopicID) bool {
+	r := img.Restore(topic)
+	return img.IsRestoring(topic) && (r == nil || len(r.Chains) == 0)
+}
+
+// cancelReservations releases the topics of a request that has failed.
+func (r *releaser) cancelReservations(ctx context.Context) error {
+	a := r.archiver
+	if !a.planning.TryAcquire(1) {
+		return nil
+	}
+	defer a.planning.Release(1)
+	current := a.Store.Image()
+	reserved := slices.DeleteFunc(listHidden(current), func(t *metadata.Topic) bool { return !isReserved(current, t.ID) })
+	return commitEach(ctx, a, reserved, func(img *metadata.Image, t *metadata.Topic) []metadata.Record {
+		if !isReserved(img, t.ID) {
+			return nil
+		}
+		return []metadata.Record{&protocol.MirroredTopicRecord{TopicId: t.ID}}
+	})
+}
+
+func (r *releaser) releaseComplete(ctx context.Context) (firstErr error) {
+	in := r.archiver.inspectRestores(ctx, r.archiver.Store.Image())
+	if schemas := in.img.Topic(registry.Topic); schemas != nil && in.img.IsRestoring(schemas.ID) && !in.all(schemas.ID, hasEnded) {
+		return nil // consumers could not decode the other topics
+	}
+
+	var complete []*protocol.RestoreRecord
+	saved := make(map[metadata.TopicID]*archive.Topic)
+	for _, restore := range listRestores(in.img) {
+		if !in.all(restore.TopicId, isComplete) {
+			continue
+		}
+		t, err := r.readTopic(ctx, restore)
+		if err == nil {
+			saved[restore.TopicId] = t
+			complete = append(complete, restore)
+		}
+		firstErr = cmp.Or(firstErr, err)
+	}
+	return cmp.Or(firstErr, forEach(ctx, complete, func(ctx context.Context, restore *protocol.RestoreRecord) error {
+		if err := r.storeOffsets(ctx, in, restore, saved[restore.TopicId]); err != nil {
+			return err
+		}
+		return r.release(ctx, in, *restore)
+	}))
+}
+
+func findCheckpoint(ctx context.Context, store bucket.Store, r *protocol.RestoreRecord) (archive.Name, error) {
+	names, err := archive.ListCheckpoints(ctx, store, r.BackupId, r.Checkpoint)
+	if err != nil {
+		return archive.Name{}, err
+	}
+	if len(names) == 0 || names[0].Number != r.Checkpoint {
+		return archive.Name{}, fmt.Errorf("the node does not find checkpoint %d of backup %s: it has expired, or the nodes do not share the bucket",
+			r.Checkpoint, r.BackupId)
+	}
+	return names[0], nil
+}
+
+func (r *releaser) readTopic(ctx context.Context, restore *protocol.RestoreRecord) (*archive.Topic, error) {
+	id := checkpointID{restore.BackupId, restore.Checkpoint}
+	if r.cache[id] == nil {
+		store, err := r.archiver.restorer.getStore(restore.Url)
+		if err != nil {
+			return nil, err
+		}
+		name, err := findCheckpoint(ctx, store, restore)
+		if err != nil {
+			return nil, err
+		}
+		c, err := archive.ReadCheckpoint(ctx, store, name)
+		if err != nil {
+			return nil, err
+		}
+		r.cache[id] = c.TopicsByID()
+	}
+	if t := r.cache[id][restore.SourceTopicId]; t != nil {
+		return t, nil
+	}
+	return nil, fmt.Errorf("checkpoint %d of backup %s no longer has topic %s", id.number, id.backup, restore.SourceTopicId)
+}
+
+// storeOffsets gives each group an offset within every partition. It would otherwise apply auto.offset.reset, and might skip records.
+func (r *releaser) storeOffsets(ctx context.Context, in *inspection, restore *protocol.RestoreRecord, saved *archive.Topic) error {
+	a := r.archiver
+	if len(saved.Groups) > 0 && a.Store.Image().Topic(group.Topic) == nil {
+		if err := a.CreateOffsetsTopic(ctx); err != nil {
+			return fmt.Errorf("cannot create %s: %w", group.Topic, err)
+		}
+	}
+
+	t := in.img.TopicByID(restore.TopicId)
+	return forEach(ctx, slices.Collect(maps.Keys(saved.Groups)), func(ctx context.Context, id string) error {
+		var offsets []protocol.CopyGroupOffsetsRequestOffset
+		for _, p := range listPartitions(t) {
+			offsets = append(offsets, protocol.CopyGroupOffsetsRequestOffset{
+				Topic: t.Name, TopicId: t.ID, Partition: p.Partition, CommittedOffset: in.partitions[p].Start,
+			})
+		}
+		for _, o := range saved.Groups[id] {
+			if o.Partition >= 0 && int(o.Partition) < len(offsets) {
+				to := &offsets[o.Partition]
+				to.CommittedOffset = max(to.CommittedOffset, min(o.Offset, restore.Chains[o.Partition].End))
+				to.Metadata = string(o.Metadata)
+			}
+		}
+
+		const offsetsPerRequest = 200 // they fit in a batch, even with 4 KiB of metadata each
+		for chunk := range slices.Chunk(offsets, offsetsPerRequest) {
+			req := &protocol.CopyGroupOffsetsRequest{MetadataOffset: int64(in.img.Index()), GroupId: id, Offsets: chunk}
+			if _, err := mirror.SendOffsets(ctx, a.Store, a.Nodes, req); err != nil {
+				return fmt.Errorf("cannot store the offsets of group %s: %w", id, err)
+			}
+		}
+		return nil
+	})
+}
+
+func (r *releaser) release(ctx context.Context, in *inspection, restore protocol.RestoreRecord) error {
+	a := r.archiver
+	t := in.img.TopicByID(restore.TopicId)
+	for _, id := range listPartitions(t) {
+		chain := restore.Chains[id.Partition]
+		restore.LostOffsets += max(min(in.partitions[id].Start, chain.End)-chain.Start, 0)
+	}
+	restore.Chains = nil
+
+	err := a.Controller.UpdateBackup(ctx, func(img *metadata.Image) ([]metadata.Record, error) {
+		if !in.holdsIn(img, t.ID) {
+			return nil, newChangedError(t.Name)
+		}
+		return []metadata.Record{&restore, &protocol.MirroredTopicRecord{TopicId: t.ID}}, nil
+	})
+	if err == nil {
+		a.Changes.Info("topic restored", "topic", t.Name, "backup", restore.BackupId, "checkpoint", restore.Checkpoint, "lost_offsets", restore.LostOffsets)
+	}
+	return err
+}
+
+func newChangedError(topic string) error { return fmt.Errorf("topic %s has changed meanwhile", topic) }

@@ -1,0 +1,277 @@
+package archiver
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/travisjeffery/jocko/internal/bucket"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/throttle"
+	"github.com/travisjeffery/jocko/internal/timing"
+)
+
+// restorePollInterval is how often a node checks the restores in progress.
+const restorePollInterval = 200 * time.Millisecond
+
+// A restorer downloads the partitions that this broker leads of the topics that are being restored.
+type restorer struct {
+	archiver      *Archiver
+	job           *throttle.Job
+	changed       timing.Signal
+	slots         *semaphore.Weighted
+	restoredBytes atomic.Int64
+	stores        sync.Map                                  // bucket.Store by RestoreRecord.Url
+	downloads     atomic.Pointer[map[partitionID]*download] // replaced, never modified
+}
+
+// A download restores a partition during one leader epoch.
+type download struct {
+	restorer *restorer
+	id       partitionID
+	topic    string
+	epoch    record.LeaderEpoch
+	record   *protocol.RestoreRecord
+	stop     context.CancelFunc
+
+	isComplete atomic.Bool
+	failure    failure
+}
+
+// listRestores returns the records of the topics that are being restored.
+func listRestores(img *metadata.Image) (records []*protocol.RestoreRecord) {
+	for t := range img.MirroredTopics(metadata.RestoreMirror) {
+		if r := img.Restore(t.ID); r != nil && len(r.Chains) > 0 { // otherwise it is only reserved
+			records = append(records, r)
+		}
+	}
+	return records
+}
+
+func (r *restorer) listDownloads() map[partitionID]*download {
+	if all := r.downloads.Load(); all != nil {
+		return *all
+	}
+	return nil
+}
+
+func (r *restorer) run(ctx context.Context) {
+	var wg sync.WaitGroup
+	defer r.closeStores()
+	defer wg.Wait()
+	for ctx.Err() == nil {
+		img := r.archiver.Store.Image()
+		restores := listRestores(img)
+		r.reconcile(ctx, &wg, img, restores)
+		if len(restores) > 0 {
+			timing.Sleep(ctx, restorePollInterval)
+		} else {
+			r.closeStores()
+			r.changed.Wait(ctx, forever)
+		}
+	}
+}
+
+// reconcile also replaces a download whose record was written again, which retries it at once.
+func (r *restorer) reconcile(ctx context.Context, wg *sync.WaitGroup, img *metadata.Image, restores []*protocol.RestoreRecord) {
+	previous := r.listDownloads()
+	current := make(map[partitionID]*download)
+	for _, restore := range restores {
+		t := img.TopicByID(restore.TopicId)
+		for _, id := range listPartitions(t) {
+			mp := t.Partitions[id.Partition]
+			if d := previous[id]; d.isCurrent(img) {
+				current[id] = d
+			} else if mp.Leader == r.archiver.Store.Self() {
+				ctx, stop := context.WithCancel(ctx)
+				d := &download{restorer: r, id: id, topic: t.Name, epoch: mp.LeaderEpoch, record: restore, stop: stop}
+				current[id] = d
+				wg.Go(func() { d.run(ctx) })
+			}
+		}
+	}
+	for id, d := range previous {
+		if current[id] != d {
+			d.stop()
+		}
+	}
+	r.downloads.Store(&current)
+}
+
+func (r *restorer) getStore(url string) (bucket.Store, error) {
+	store, ok := r.stores.Load(url)
+	if !ok {
+		opened, err := r.archiver.openBucket(url, false)
+		if err != nil {
+			return nil, err
+		}
+		store, _ = r.stores.LoadOrStore(url, opened)
+	}
+	return store.(bucket.Store), nil
+}
+
+func (r *restorer) closeStores() {
+	for url, store := range r.stores.Range {
+		r.stores.Delete(url)
+		store.(bucket.Store).Close()
+	}
+}
+
+// isCurrent accepts nil.
+func (d *download) isCurrent(img *metadata.Image) bool {
+	return d != nil && isInEpoch(img, d.id, d.epoch) && img.Restore(d.id.TopicId) == d.record
+}
+
+func (d *download) run(ctx context.Context) {
+	r := d.restorer
+	r.archiver.Replicas.Wait(ctx, d.id.TopicId, failoverTime)
+	var backoff time.Duration
+	for r.slots.Acquire(ctx, 1) == nil {
+		l := &loader{download: d}
+		err := l.load(ctx)
+		r.slots.Release(1)
+		if ctx.Err() != nil {
+			return
+		}
+		if d.failure.update(err) {
+			r.archiver.Logger.Warn("cannot restore partition; retrying", "topic", d.topic, "partition", d.id.Partition, "error", err)
+		}
+		if err == nil {
+			d.isComplete.Store(true)
+			return
+		}
+		if l.hasAppended {
+			backoff = 0
+		}
+		backoff = retryPolicy.Next(backoff)
+		timing.Sleep(ctx, backoff)
+	}
+}
+
+// findProblem returns the error that an operator should know of, or nil.
+func (d *download) findProblem() error {
+	if isPersistent, err := d.failure.get(); isPersistent || isCorrupt(err) {
+		return err
+	}
+	return nil
+}
+
+func (r *restorer) handleInspect(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
+	a := r.archiver
+	req := request.(*protocol.InspectRestoreRequest)
+	if a.Store.WaitApplied(ctx, uint64(req.MetadataOffset)) != nil {
+		return nil, protocol.ErrRequestTimedOut
+	}
+	img := a.Store.Image()
+	resp := new(protocol.InspectRestoreResponse)
+	if isPersistent, err := a.releaser.failure.get(); isPersistent {
+		resp.Problem = err.Error()
+	}
+	for _, topic := range req.TopicIds {
+		t := img.TopicByID(topic)
+		if t == nil {
+			continue
+		}
+		for _, id := range listPartitions(t) {
+			if p, leads := r.inspectPartition(img, id); leads {
+				resp.Partitions = append(resp.Partitions, p)
+			}
+		}
+	}
+	return resp, nil
+}
+
+func (r *restorer) inspectPartition(img *metadata.Image, id partitionID) (p protocol.InspectRestoreResponsePartition, leads bool) {
+	local, err := r.archiver.Replicas.ByID(id.TopicId, id.Partition)
+	if err != nil {
+		return p, false
+	}
+	if d := r.listDownloads()[id]; d.isCurrent(img) { // first, so that a complete partition has its final bounds
+		problem := d.findProblem()
+		p = protocol.InspectRestoreResponsePartition{IsComplete: d.isComplete.Load(), Problem: describeError(problem), IsCorrupt: isCorrupt(problem)}
+	}
+	start, end, err := local.BoundsAsLeader(findPartition(img, id).LeaderEpoch) // it waits for an append in progress
+	p.TopicId, p.Partition = id.TopicId, id.Partition
+	p.Start, p.End = int64(start), int64(end)
+	return p, err == nil
+}
+
+// An inspection is what the leaders of some topics, and the controller, report.
+type inspection struct {
+	img        *metadata.Image // which they have applied
+	problem    string
+	partitions map[partitionID]protocol.InspectRestoreResponsePartition // without those whose leader did not respond
+}
+
+// inspect requires that the image has the topics.
+func (a *Archiver) inspect(ctx context.Context, img *metadata.Image, topics []metadata.TopicID) *inspection {
+	const timeout = 3 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	nodes := make(map[metadata.BrokerID]bool)
+	for _, id := range topics {
+		nodes[a.ActiveController()] = true
+		for _, p := range img.TopicByID(id).Partitions {
+			nodes[p.Leader] = true
+		}
+	}
+	delete(nodes, metadata.NoLeader)
+
+	in := &inspection{img: img, partitions: make(map[partitionID]protocol.InspectRestoreResponsePartition)}
+	var mu sync.Mutex
+	_ = forEach(ctx, slices.Collect(maps.Keys(nodes)), func(ctx context.Context, node metadata.BrokerID) error { // the result shows what is missing
+		if resp, err := a.Nodes.Call(ctx, node, &protocol.InspectRestoreRequest{MetadataOffset: int64(img.Index()), TopicIds: topics}); err == nil {
+			mu.Lock()
+			defer mu.Unlock()
+			in.add(node, resp.Message.(*protocol.InspectRestoreResponse))
+		}
+		return nil
+	})
+	return in
+}
+
+func (in *inspection) add(node metadata.BrokerID, resp *protocol.InspectRestoreResponse) {
+	in.problem = cmp.Or(in.problem, resp.Problem)
+	for _, p := range resp.Partitions {
+		id := partitionID{TopicId: p.TopicId, Partition: p.Partition}
+		if mp := findPartition(in.img, id); mp != nil && mp.Leader == node {
+			in.partitions[id] = p
+		}
+	}
+}
+
+// inspectRestores inspects all topics that are being restored.
+func (a *Archiver) inspectRestores(ctx context.Context, img *metadata.Image) *inspection {
+	var topics []metadata.TopicID
+	for _, r := range listRestores(img) {
+		topics = append(topics, r.TopicId)
+	}
+	return a.inspect(ctx, img, topics)
+}
+
+// all reports whether every partition of a topic was inspected and satisfies f.
+func (in *inspection) all(topic metadata.TopicID, f func(protocol.InspectRestoreResponsePartition) bool) bool {
+	return !slices.ContainsFunc(listPartitions(in.img.TopicByID(topic)), func(id partitionID) bool {
+		p, ok := in.partitions[id]
+		return !ok || !f(p)
+	})
+}
+
+func isComplete(p protocol.InspectRestoreResponsePartition) bool { return p.IsComplete }
+func hasEnded(p protocol.InspectRestoreResponsePartition) bool   { return p.IsComplete || p.IsCorrupt }
+func isUnused(p protocol.InspectRestoreResponsePartition) bool   { return p.End == 0 }
+
+// holdsIn reports whether a topic still has the leaders that were inspected. An election may have changed its logs.
+func (in *inspection) holdsIn(img *metadata.Image, topic metadata.TopicID) bool {
+	return img.IsRestoring(topic) && !slices.ContainsFunc(listPartitions(in.img.TopicByID(topic)), func(id partitionID) bool {
+		return !isInEpoch(img, id, findPartition(in.img, id).LeaderEpoch)
+	})
+}

@@ -1,0 +1,136 @@
+package archiver
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/travisjeffery/jocko/internal/archive"
+	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/auth/acl"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/controller"
+	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/registry"
+)
+
+// planSettings chooses the ACLs, quotas and group configs to restore, and notes what is left to the operator.
+func (p *plan) planSettings() {
+	isOwn := p.BackupId == ownBackupID(p.img)
+	c := p.checkpoint
+	if len(p.req.Topics) > 0 {
+		if len(c.ACLs) > 0 && (!isOwn || p.req.NewName != "") {
+			p.note("ACLs are restored only together with all topics, so check who may use the restored ones")
+		}
+		hasSchemas := slices.ContainsFunc(c.Topics, func(t *archive.Topic) bool { return t.Name == registry.Topic })
+		if hasSchemas && !isOwn && !slices.Contains(p.req.Topics, registry.Topic) {
+			p.note("records with a schema need the original schema IDs, which are in topic %s", registry.Topic)
+		}
+		return
+	}
+
+	p.planACLs()
+	for _, q := range c.Quotas {
+		p.planSetting(q)
+	}
+	for _, id := range slices.Sorted(maps.Keys(c.GroupConfigs)) {
+		p.planGroupConfigs(id)
+	}
+
+	users := slices.DeleteFunc(slices.Clone(c.Users), func(name string) bool {
+		return p.img.SCRAMCredential(name, 1) != nil || p.img.SCRAMCredential(name, 2) != nil
+	})
+	p.noteList("passwords are not in the backup; run `jocko user create` for", users)
+	var configs []string
+	for name, value := range c.ClusterConfigs {
+		if p.img.Config(metadata.Resource{Type: metadata.BrokerResource})[name] != value {
+			configs = append(configs, name+"="+value)
+		}
+	}
+	p.noteList("dynamic broker configs may not suit this cluster, and are not restored", configs)
+}
+
+func (p *plan) noteList(text string, names []string) {
+	if len(names) > 0 {
+		p.note("%s: %s", text, health.Abbreviate(names, maxListed))
+	}
+}
+
+// planACLs leaves out those on the cluster, which could lock the operator out, or make another cluster's administrators this one's.
+func (p *plan) planACLs() {
+	var administrators []string
+	for _, permission := range []acl.Permission{acl.Deny, acl.Allow} { // so that no prefix allows too much
+		for _, saved := range p.checkpoint.ACLs {
+			a := metadata.ACLOf(saved)
+			switch err := controller.CheckNewACL(p.img, a); {
+			case a.Permission != permission, p.img.ACLIndex().Contains(a):
+			case a.Type != auth.Topic && a.Type != auth.Group && a.Type != auth.TransactionalID:
+				administrators = append(administrators, a.Principal)
+			case err != nil:
+				p.blockers.Add("ACL "+a.String(), protocol.Detail(err))
+			default:
+				r := *saved
+				r.Id = p.archiver.NewID()
+				p.planSetting(&r)
+			}
+		}
+	}
+	p.noteList("ACLs on the cluster, on users and on tokens are not restored (see `jocko backup export`); they are for", administrators)
+}
+
+func (p *plan) planGroupConfigs(id string) {
+	configs := p.checkpoint.GroupConfigs[id]
+	if err := config.CheckGroup(configs, p.archiver.Config(p.img)); err != nil {
+		p.notes.Add("group "+id, "its configs are not restored: "+err.Error())
+		return
+	}
+	for name, value := range configs {
+		p.planSetting(&protocol.ConfigRecord{ResourceType: metadata.GroupResource, ResourceName: id, Name: name, Value: &value})
+	}
+}
+
+// planSetting does nothing in a request that only resumes, because the operator may have removed the setting since.
+func (p *plan) planSetting(r metadata.Record) {
+	isRepeated := len(p.targets) > 0 && !slices.ContainsFunc(p.targets, func(t *target) bool { return t.State == stateNew || t.State == stateSkipped })
+	if isRepeated || hasSetting(p.img, r) {
+		return
+	}
+	p.settings = append(p.settings, r)
+	switch r.(type) {
+	case *protocol.AccessControlEntryRecord:
+		p.AclCount++
+	case *protocol.ClientQuotaRecord:
+		p.QuotaCount++
+	}
+}
+
+// hasSetting reports whether a record would repeat or overwrite something.
+func hasSetting(img *metadata.Image, r metadata.Record) (exists bool) {
+	switch r := r.(type) {
+	case *protocol.AccessControlEntryRecord:
+		exists = img.ACLIndex().Contains(metadata.ACLOf(r))
+	case *protocol.ClientQuotaRecord:
+		_, exists = img.Quota(r.Entity, r.Key)
+	case *protocol.ConfigRecord:
+		_, exists = img.Config(metadata.Resource{Type: r.ResourceType, Name: r.ResourceName})[r.Name]
+	}
+	return exists
+}
+
+func (p *plan) restoreSettings(ctx context.Context) error {
+	err := commitEach(ctx, p.archiver, p.settings, func(img *metadata.Image, r metadata.Record) []metadata.Record {
+		if hasSetting(img, r) {
+			return nil
+		}
+		return []metadata.Record{r}
+	})
+	img := p.archiver.Store.Image()
+	for _, r := range p.settings {
+		if r, ok := r.(*protocol.AccessControlEntryRecord); ok && hasSetting(img, r) {
+			p.archiver.Changes.Info("ACL restored", "backup", p.BackupId, "acl", metadata.ACLOf(r).String())
+		}
+	}
+	return err
+}

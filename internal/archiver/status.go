@@ -1,0 +1,179 @@
+package archiver
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/bucket"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/controller"
+	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/metrics"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+type (
+	status        = protocol.DescribeClusterResponseBackupStatus
+	restoreStatus = protocol.DescribeClusterResponseRestoreStatus
+)
+
+// The states of the backup; see DescribeClusterResponse.
+const (
+	stateOff      = "off"
+	stateStarting = "starting"
+	stateOK       = "ok"
+	stateFailing  = "failing"
+)
+
+// minAlertAge keeps a failover from raising the alert if the interval is short. It is also the time that a node has after its start.
+const minAlertAge = 30 * time.Second
+
+// describeBackup needs neither the bucket nor the controller, and does not block.
+func (a *Archiver) describeBackup(img *metadata.Image) status {
+	s := status{Url: bucket.Redact(a.URL), State: stateOff, IntervalMs: a.interval().Milliseconds(), RetentionMs: a.collector.retention().Milliseconds()}
+	if a.URL == "" {
+		return s
+	}
+	var uptime time.Duration
+	if at := a.startedAt.Load(); at != nil {
+		uptime = time.Since(*at)
+	}
+	r := img.Backup()
+	if r == nil {
+		r = &protocol.BackupRecord{OldestMs: a.Now().Add(-uptime).UnixMilli()}
+		if err := controller.RequireBackupRecords(img); err != nil {
+			r.Problem = protocol.Detail(err)
+		}
+	}
+
+	age := max(a.Now().Sub(time.UnixMilli(r.OldestMs)), 0)
+	s.BackupId = r.Id
+	s.Problem = r.Problem
+	s.Checkpoint = max(r.Number, 0)
+	s.CheckpointMs = r.TimeMs
+	s.AgeMs = age.Milliseconds()
+	s.TopicCount = r.TopicCount
+	s.LateTopicCount = int32(len(r.LateTopics))
+	s.Bytes = r.Bytes
+	s.RequestsPerMonth = r.RequestsPerMonth
+
+	isOutdated := age > max(3*a.interval(), minAlertAge) && uptime > minAlertAge
+	if s.Problem == "" && (isOutdated || r.Id == "" && uptime > minAlertAge) {
+		s.Problem = fmt.Sprintf("no checkpoint is being completed: the bucket hangs, or the active controller is down or has no %s", config.RemoteStorageURL.Name)
+	}
+	isPersistent, probeErr := a.uploader.probeFailure.get()
+	switch {
+	case isOutdated, r.IsLasting, isPersistent && needsOperator(probeErr) && r.Problem != "":
+		s.State = stateFailing
+	case r.Number <= 0, r.Problem != "" && slices.ContainsFunc(r.LateTopics, func(t protocol.BackupRecordLateTopic) bool { return t.CompleteMs == 0 }):
+		s.State = stateStarting
+	default:
+		s.State = stateOK
+	}
+	return s
+}
+
+// Describe returns the status of the backup, of the restores in progress and of the named topics. It waits for a few seconds at most.
+func (a *Archiver) Describe(ctx context.Context, topics []string) protocol.DescribeClusterResponseBackupStatus {
+	img := a.Store.Image()
+	s := a.describeBackup(img)
+	in := a.inspectRestores(ctx, img)
+	for _, r := range listRestores(img) {
+		s.Restores = append(s.Restores, describeRestore(in, r))
+	}
+
+	completeMs := make(map[string]int64)
+	for _, name := range topics {
+		t := img.Topic(name)
+		if _, isRepeated := completeMs[name]; t != nil && !isRepeated {
+			completeMs[name] = findCompleteMs(img, t)
+			if r := img.Restore(t.ID); r != nil && !img.IsRestoring(t.ID) {
+				s.Restores = append(s.Restores, restoreStatus{Topic: name, State: stateRestored, LostOffsets: r.LostOffsets})
+			}
+		}
+		s.TopicsCompleteMs = append(s.TopicsCompleteMs, completeMs[name])
+	}
+	slices.SortFunc(s.Restores, func(a, b restoreStatus) int { return strings.Compare(a.Topic, b.Topic) })
+	return s
+}
+
+// findCompleteMs returns the time before which the newest checkpoint has all of a topic's records, or 0.
+func findCompleteMs(img *metadata.Image, t *metadata.Topic) int64 {
+	r := img.Backup()
+	if first := img.Archive(t.ID, 0).FirstCheckpoint; first == 0 || first > r.Number {
+		return 0
+	}
+	for _, late := range r.LateTopics {
+		if late.TopicId == t.ID {
+			return late.CompleteMs
+		}
+	}
+	return r.TimeMs
+}
+
+func describeRestore(in *inspection, r *protocol.RestoreRecord) restoreStatus {
+	t := in.img.TopicByID(r.TopicId)
+	s := restoreStatus{Topic: t.Name, State: stateRestoring}
+	problems := health.Findings{}
+	for _, id := range listPartitions(t) {
+		chain := r.Chains[id.Partition]
+		p := in.partitions[id]
+		s.Offsets += chain.End - chain.Start
+		s.RestoredOffsets += max(min(p.End, chain.End)-chain.Start, 0)
+		s.Bytes += chain.Bytes
+		if t.Partitions[id.Partition].Leader == metadata.NoLeader {
+			p.Problem = "it has no leader"
+		}
+		problems.Add(partitionName(t.Name, id.Partition), p.Problem)
+	}
+	if in.all(t.ID, isComplete) {
+		problems.Add(t.Name, in.problem)
+	} else if in.all(t.ID, hasEnded) {
+		s.State = stateFailed
+	}
+	s.Problems = problems.Lines()
+	return s
+}
+
+// Faults returns what this node knows to be wrong with the backup and with restores. It does not block.
+func (a *Archiver) Faults() (faults []health.Fault) {
+	add := func(kind health.Kind, detail string) {
+		faults = append(faults, health.Fault{Kind: kind, Subject: health.Subject{Broker: int32(a.Store.Self()), Detail: detail}})
+	}
+	if s := a.describeBackup(a.Store.Image()); s.State == stateFailing {
+		add(health.BackupFailing, s.Problem)
+	}
+
+	problems := health.Findings{}
+	for _, d := range a.restorer.listDownloads() {
+		problems.Add(partitionName(d.topic, d.id.Partition), describeError(d.findProblem()))
+	}
+	lines := problems.Lines()
+	for _, line := range lines[:min(len(lines), maxProblems)] {
+		add(health.RestoreFailing, line)
+	}
+	if isPersistent, err := a.releaser.failure.get(); isPersistent {
+		add(health.RestoreFailing, err.Error())
+	}
+	return faults
+}
+
+// Collect emits the metrics of the backup and of restores. It does not block.
+func (a *Archiver) Collect(emit metrics.Emit) {
+	emit(metrics.BackupUploadedBytes, float64(a.uploader.uploadedBytes.Load()))
+	emit(metrics.BackupRestoredBytes, float64(a.restorer.restoredBytes.Load()))
+	if a.URL == "" {
+		return
+	}
+	s := a.describeBackup(a.Store.Image())
+	failing := 0.0
+	if s.State == stateFailing {
+		failing = 1
+	}
+	emit(metrics.BackupAge, float64(s.AgeMs)/1000)
+	emit(metrics.BackupFailing, failing)
+}

@@ -1,0 +1,110 @@
+package metadata
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/benbjohnson/immutable"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// RestoreMirror is the mirror of the topics that are being restored. No other can have this name.
+const RestoreMirror = "(restore)"
+
+// backups holds the state of the online backup, each part as the record that last set it.
+type backups struct {
+	backup   *protocol.BackupRecord
+	archives *immutable.SortedMap[TopicID, []*protocol.ArchiveRecord] // by partition; may be short, and have nil
+	restores *immutable.SortedMap[TopicID, *protocol.RestoreRecord]
+}
+
+func emptyBackups() backups {
+	return backups{
+		archives: immutable.NewSortedMap[TopicID, []*protocol.ArchiveRecord](idComparer{}),
+		restores: immutable.NewSortedMap[TopicID, *protocol.RestoreRecord](idComparer{}),
+	}
+}
+
+// Backup returns the cluster's backup, or nil if it never had one.
+func (i *Image) Backup() *protocol.BackupRecord { return i.backup }
+
+// Archive returns how much of a partition is in the bucket. Only TopicId and Partition are set if nothing is.
+func (i *Image) Archive(topic TopicID, partition int32) protocol.ArchiveRecord {
+	if all, _ := i.archives.Get(topic); partition >= 0 && int(partition) < len(all) && all[partition] != nil {
+		return *all[partition]
+	}
+	return protocol.ArchiveRecord{TopicId: topic, Partition: partition}
+}
+
+// Archives yields the records of all partitions that have one.
+func (i *Image) Archives() iter.Seq[*protocol.ArchiveRecord] {
+	return func(yield func(*protocol.ArchiveRecord) bool) {
+		for partitions := range values(i.archives) {
+			for _, r := range partitions {
+				if r != nil && !yield(r) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Restore returns where a topic is or was restored from, or nil.
+func (i *Image) Restore(topic TopicID) *protocol.RestoreRecord {
+	r, _ := i.restores.Get(topic)
+	return r
+}
+
+// IsRestoring reports whether a topic is being restored. Clients must not see it yet.
+func (i *Image) IsRestoring(topic TopicID) bool {
+	r := i.MirroredTopic(topic)
+	return r != nil && r.Mirror == RestoreMirror
+}
+
+// backup applies a BackupRecord. It retains the record's slices.
+func (b *builder) backup(r *protocol.BackupRecord) {
+	if b.image.backup != nil && b.image.backup.Id != r.Id {
+		b.image.archives = emptyBackups().archives
+	}
+	b.image.backup = new(*r)
+}
+
+func (b *builder) archive(r *protocol.ArchiveRecord) error {
+	if !b.hasTopic(r.TopicId) || r.Partition < 0 {
+		return unknownTopicError(r.TopicId)
+	}
+	all, _ := b.image.archives.Get(r.TopicId)
+	if b.ownsArchives != r.TopicId { // the records of a topic are adjacent
+		all = slices.Clone(all)
+		b.ownsArchives = r.TopicId
+	}
+	for len(all) <= int(r.Partition) {
+		all = append(all, nil)
+	}
+	all[r.Partition] = new(*r)
+	b.image.archives = b.image.archives.Set(r.TopicId, all)
+	return nil
+}
+
+// restore applies a RestoreRecord. It retains the record's slices.
+func (b *builder) restore(r *protocol.RestoreRecord) error {
+	if !b.hasTopic(r.TopicId) {
+		return unknownTopicError(r.TopicId)
+	}
+	b.touched.mirroredTopics = append(b.touched.mirroredTopics, r.TopicId)
+	b.image.restores = b.image.restores.Set(r.TopicId, new(*r))
+	return nil
+}
+
+func (i *Image) yieldBackups(yield func(Record) bool) bool {
+	if i.backup != nil && !yield(i.backup) {
+		return false
+	}
+	for r := range i.Archives() {
+		if !yield(r) {
+			return false
+		}
+	}
+	return yieldValues(i.restores, yield)
+}

@@ -1,0 +1,24 @@
+package node
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/travisjeffery/jocko/internal/archiver"
+	"github.com/travisjeffery/jocko/internal/config"
+)
+
+// newArchiver creates this node's part of the online backup, and registers its handlers and metrics.
+func (n *Node) newArchiver() *archiver.Archiver {
+	a := archiver.New(archiver.Options{
+		URL: config.RemoteStorageURL.In(n.static), OpenBucket: n.env.OpenBucket,
+		Store: n.store, Config: n.brokerConfig, Replicas: n.replicas, Pacer: n.dirs.Pacer(), Nodes: n.transport,
+		Controller: n.controller, ActiveController: n.controllerClient.Active,
+		NewID: n.newID, Now: n.env.Now, Logger: n.env.Logger, Changes: cmp.Or(n.audit.changes, n.env.Logger),
+		CreateOffsetsTopic: func(ctx context.Context) error { return n.broker.CreateOffsetsTopic(ctx) },
+	})
+	a.Register(n.transport)
+	n.controller.ChangeBackup = a.Change
+	n.metrics.Collect(a.Collect)
+	return a
+}
