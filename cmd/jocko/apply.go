@@ -216,13 +216,18 @@ rest, names what is missing, and exits with 3.`,
 				return err
 			}
 			file, missing := declared.Export(cmd.Context(), adm, registry)
-			if _, err := cmd.OutOrStdout().Write(file.Encode()); err != nil || missing == nil {
-				return err
-			}
-			return &unknownError{missing}
+			return printExport(cmd, file, missing)
 		},
 	}
 	conn.addFlags(cmd)
 	registryFlags.register(cmd)
 	return cmd
+}
+
+// printExport prints a file, and then reports what it lacks.
+func printExport(cmd *cobra.Command, file declared.File, missing error) error {
+	if _, err := cmd.OutOrStdout().Write(file.Encode()); err != nil || missing == nil {
+		return err
+	}
+	return &unknownError{missing}
 }

@@ -1,13 +1,19 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
+	"github.com/travisjeffery/jocko/internal/bucket"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/tool/backup"
@@ -15,7 +21,35 @@ import (
 )
 
 func newBackup() *cobra.Command {
-	return commandGroup("backup", "Back up and restore a node's data", newBackupCreate(), newBackupVerify(), newBackupRestore())
+	commands := []*cobra.Command{
+		newBackupStatus(), newBackupCheckpoint(), newBackupList(), newBackupVerify(), newBackupRestore(), newBackupExport(), newBackupReset(),
+		newBackupCreate(),
+	}
+	for _, cmd := range commands {
+		cmd.Args = cobra.MatchAll(checkBucketArgs, cmd.Args)
+	}
+	return commandGroup("backup", "Back up and restore topics, clusters and nodes", commands...)
+}
+
+// selectsOnline reports whether a command line has a URL or a flag of the online backup. It fails if it also has an offline flag.
+func selectsOnline(cmd *cobra.Command, args []string, offlineFlags ...string) (bool, error) {
+	var online, offline string
+	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		switch {
+		case !f.Changed, f.Name == dryRunFlag, f.Name == "format", f.Name == "json":
+		case slices.Contains(offlineFlags, f.Name):
+			offline = "--" + f.Name
+		default:
+			online = "--" + f.Name
+		}
+	})
+	if slices.ContainsFunc(args, bucket.IsURL) {
+		online = "a URL"
+	}
+	if online != "" && offline != "" {
+		return false, usagef("%s is for an offline backup in a directory, and %s for the online backup", offline, online)
+	}
+	return online != "", nil
 }
 
 // nodeFlags selects the directories of a node on this host in the same way as `jocko server`.
@@ -119,6 +153,9 @@ run then copies only the files that have changed. An interrupted run resumes in 
   jocko backup create /backups/monday/node-1 --config server.properties --prepare`,
 		Args: cobra.MatchAll(requireArgs("BACKUP"), maxArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if bucket.IsURL(args[0]) {
+				return usagef("this command writes only to a directory: to back up to a bucket, set remote.storage.url on every node")
+			}
 			layout, err := node.layout()
 			if err != nil {
 				return err
@@ -154,15 +191,31 @@ run then copies only the files that have changed. An interrupted run resumes in 
 func newBackupVerify() *cobra.Command {
 	var format outputFormat
 	var partial bool
+	var selected checkpointFlags
+	var topics []string
 	cmd := &cobra.Command{
-		Use:   "verify BACKUP...",
-		Short: "Check that backups are intact and form a consistent set",
-		Long: `Check the size and checksum of every file in the backups, that they cover all brokers of one
-cluster, and that no node restarted between its own backup and another's.`,
-		Example: `  jocko backup verify /backups/monday/node-1 /backups/monday/node-2 /backups/monday/node-3
+		Use:   "verify URL | BACKUP...",
+		Short: "Check that a backup is intact",
+		Long: `With a URL, download a checkpoint of the online backup and the deleted topics before it, and check
+every checksum. A missing or corrupt object is an error. A partition that is late is only listed.
+
+` + bucketHelp + `
+
+With the directories of offline backups, check the size and checksum of every file, that they cover
+all brokers of one cluster, and that no node restarted between its own backup and another's.`,
+		Example: `  jocko backup verify s3://backups/prod
+  jocko backup verify /backups/monday/node-1 /backups/monday/node-2 /backups/monday/node-3
   jocko backup verify /backups/monday/node-1 --partial`,
-		Args: requireArgs("BACKUP"),
+		Args: requireArgs("URL or BACKUP"),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			switch isOnline, err := selectsOnline(cmd, args, "partial"); {
+			case err != nil:
+				return err
+			case isOnline && (len(args) > 1 || !bucket.IsURL(args[0])):
+				return usagef("to verify the online backup, give its URL as the only argument, and name topics with --topic")
+			case isOnline:
+				return verifyBucket(cmd, format, args[0], selected, topics)
+			}
 			var set []*backup.Manifest
 			var p backup.Progress
 			for _, dir := range args {
@@ -189,60 +242,81 @@ cluster, and that no node restarted between its own backup and another's.`,
 		},
 	}
 	cmd.Flags().BoolVar(&partial, "partial", false, "accept backups of only some of the cluster's brokers")
+	cmd.Flags().StringSliceVar(&topics, "topic", nil, "verify only the topic with this `name` or ID (repeatable)")
+	selected.add(cmd)
 	format.addFlag(cmd)
 	return cmd
 }
 
 func newBackupRestore() *cobra.Command {
 	var node nodeFlags
+	var online onlineRestore
 	var format outputFormat
-	var dryRun bool
 	cmd := &cobra.Command{
-		Use:   "restore BACKUP",
-		Short: "Copy a backup to a node's empty directories",
-		Long: `Copy a backup to the directories of a stopped node, and verify every file. The directories must be
-missing or empty. Their paths may differ from the original ones, but not their number. If the
-command is interrupted, the node does not start until it is run again.
+		Use:   "restore [URL | BACKUP]",
+		Short: "Restore topics from the online backup, or a node from an offline one",
+		Long: `With --topic or --all, restore topics and their group offsets from the online backup into a running
+cluster. Records keep their offsets, and nothing is overwritten. The brokers read URL, by default
+their remote.storage.url, with their own credentials. Clients do not see a topic until it is complete.
+Ctrl-C only stops waiting: run the same command to wait again, or add --cancel to stop the work.
 
+With the directory BACKUP, copy an offline backup to a stopped node, and verify every file. The node's
+directories must be missing or empty. Their paths may differ from the original ones, but not their
+number. If the command is interrupted, the node does not start until it is run again.
 In a cluster, restore all nodes before you start any. The restored nodes start a new generation of
 the cluster, which rejects every node that was not restored. A running cluster likewise rejects a
 restored node: start it with empty directories instead.
-
 ` + nodeFlagsHelp,
-		Example: `  jocko backup restore /backups/monday --data /var/lib/jocko
-  jocko backup restore /backups/monday/node-1 --config server.properties --dry-run`,
-		Args: cobra.MatchAll(requireArgs("BACKUP"), maxArgs(1)),
+		Example: `  jocko backup restore --topic orders
+  jocko backup restore --topic orders --as orders-before --at 2h
+  jocko backup restore s3://backups/prod --all --dry-run
+  jocko backup restore /backups/monday/node-1 --config server.properties`,
+		Args: maxArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			layout, err := node.layout()
-			if err != nil {
-				return err
-			}
-			m, err := backup.Read(args[0])
-			if err != nil {
-				return err
-			}
-			if err := node.checkID(m); err != nil {
-				return err
-			}
-			var p backup.Progress
-			stop, result := showByteProgress(cmd.ErrOrStderr(), &p.Done, m.Size), "restorable"
-			switch err = m.CheckTarget(args[0], layout); {
+			switch isOnline, err := selectsOnline(cmd, args, "config", "data"); {
 			case err != nil:
-			case dryRun:
-				err = m.Verify(cmd.Context(), args[0], &p)
-			default:
-				result = "restored"
-				err = m.Restore(cmd.Context(), args[0], layout, &p)
-			}
-			stop()
-			if err != nil {
 				return err
+			case isOnline || len(args) == 0:
+				return online.run(cmd, args, format)
 			}
-			return printBackups(cmd, format, args, []*backup.Manifest{m}, result)
+			if _, err := os.Stat(args[0]); errors.Is(err, fs.ErrNotExist) && args[0] == filepath.Base(args[0]) {
+				return fmt.Errorf("there is no directory %s: to restore a topic from the online backup, use --topic %[1]s", args[0])
+			}
+			return restoreNode(cmd, args, &node, format, online.confirmation.dryRun)
 		},
 	}
-	addDryRunFlag(cmd, &dryRun)
+	online.addFlags(cmd)
 	node.add(cmd)
 	format.addFlag(cmd)
 	return cmd
+}
+
+// restoreNode is the offline form of backup restore.
+func restoreNode(cmd *cobra.Command, args []string, node *nodeFlags, format outputFormat, dryRun bool) error {
+	layout, err := node.layout()
+	if err != nil {
+		return err
+	}
+	m, err := backup.Read(args[0])
+	if err != nil {
+		return err
+	}
+	if err := node.checkID(m); err != nil {
+		return err
+	}
+	var p backup.Progress
+	stop, result := showByteProgress(cmd.ErrOrStderr(), &p.Done, m.Size), "restorable"
+	switch err = m.CheckTarget(args[0], layout); {
+	case err != nil:
+	case dryRun:
+		err = m.Verify(cmd.Context(), args[0], &p)
+	default:
+		result = "restored"
+		err = m.Restore(cmd.Context(), args[0], layout, &p)
+	}
+	stop()
+	if err != nil {
+		return err
+	}
+	return printBackups(cmd, format, args, []*backup.Manifest{m}, result)
 }

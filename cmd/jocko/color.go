@@ -98,7 +98,7 @@ var stateStyles = map[string]style{
 	"waiting": styleWarning, "paused": styleWarning, "promoting": styleWarning,
 
 	"offline": styleBad, "under-min-isr": styleBad, "no leader": styleBad, "unavailable": styleBad, "fenced": styleBad,
-	"unhealthy": styleBad, "critical": styleBad, "failed": styleBad, "kept": styleBad,
+	"unhealthy": styleBad, "critical": styleBad, "failed": styleBad, "failing": styleBad, "kept": styleBad,
 }
 
 // paintState is like paint with the style of a state, such as "offline". A detail may follow the state after a colon.

@@ -24,6 +24,7 @@ type topicChange struct {
 	Result     string `json:"result"` // created, exists, altered, deleted, missing, valid, planned, failed
 	Error      string `json:"error,omitempty"`
 	Warning    string `json:"warning,omitempty"` // broker's message on success
+	Undo       string `json:"undo,omitempty"`    // whether and how the online backup can undo a deletion
 }
 
 // topicChanges collects the outcome for each topic on the command line.
@@ -35,6 +36,7 @@ type topicChanges struct {
 func (t *topicChanges) add(c topicChange, err error) {
 	if err != nil {
 		c.Result, c.Error, c.Warning = "failed", errorText(err), ""
+		c.Undo = ""
 		t.errs = append(t.errs, fmt.Errorf("topic %s: %w", c.Topic, err))
 	}
 	t.list = append(t.list, c)
@@ -58,6 +60,9 @@ func (t *topicChanges) print(cmd *cobra.Command, format outputFormat, participle
 		}
 		if _, err := fmt.Fprintf(cmd.OutOrStdout(), "%s %s%s\n", c.Topic, describeResult(c.Result, participle), detail); err != nil {
 			return err
+		}
+		if c.Undo != "" {
+			fmt.Fprintln(cmd.ErrOrStderr(), c.Undo)
 		}
 		if c.Warning != "" {
 			fmt.Fprintf(cmd.ErrOrStderr(), "Warning: %s\n", c.Warning)

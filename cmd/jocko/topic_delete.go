@@ -26,7 +26,8 @@ func newTopicDelete() *cobra.Command {
 		Use:   "delete TOPIC...",
 		Short: "Delete topics and all of their records",
 		Long: `Delete topics and all of their records. On a terminal, it first shows their sizes and the groups
-that are reading them, and prompts for confirmation.`,
+that are reading them, and prompts for confirmation. If the online backup is on, it shows up to when
+each topic can be restored.`,
 		Example:           `  jocko topic delete orders refunds`,
 		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: completeTopics(&conn, 0),
@@ -42,13 +43,14 @@ that are reading them, and prompts for confirmation.`,
 			}
 			var changes topicChanges
 			err := conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+				undo := client.DescribeUndo(ctx, adm, topics)
 				failed, err := remove(ctx, adm, topics)
 				for _, topic := range slices.Sorted(maps.Keys(failed)) {
 					if errors.Is(failed[topic], kerr.UnknownTopicOrPartition) && ifExists {
 						changes.add(topicChange{Topic: topic, Result: "missing"}, nil)
 						continue
 					}
-					changes.add(topicChange{Topic: topic, Result: resultOf(confirmation.dryRun, "deleted")}, failed[topic])
+					changes.add(topicChange{Topic: topic, Result: resultOf(confirmation.dryRun, "deleted"), Undo: undo[topic]}, failed[topic])
 				}
 				return err
 			})
@@ -73,11 +75,13 @@ func confirmTopicDeletion(cmd *cobra.Command, conn *connection, confirmation con
 		return nil
 	}
 	var rows [][]string
+	var undo map[string]string
 	err := conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
 		listed, err := client.ListTopicSizes(ctx, adm, "*", true)
 		if listed == nil { // a broker that is down only leaves sizes unknown
 			return err
 		}
+		undo = client.DescribeUndo(ctx, adm, topics)
 		readers, readersErr := listReaders(ctx, adm)
 		for _, t := range listed {
 			if !slices.Contains(topics, t.Topic) {
@@ -100,6 +104,11 @@ func confirmTopicDeletion(cmd *cobra.Command, conn *connection, confirmation con
 	}
 	if err := writeTable(cmd.ErrOrStderr(), []string{"TOPIC", "SIZE", "ACTIVE GROUPS"}, rows); err != nil {
 		return err
+	}
+	for _, row := range rows {
+		if sentence := undo[row[0]]; sentence != "" {
+			fmt.Fprintln(cmd.ErrOrStderr(), sentence)
+		}
 	}
 	return confirmation.require(cmd, fmt.Sprintf("Delete %s with all records?", count(len(rows), "topic")))
 }

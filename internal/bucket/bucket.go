@@ -80,6 +80,12 @@ func Open(rawURL string, o Options) (Store, error) {
 	return openDir(filepath.Clean(filepath.FromSlash(path)), o)
 }
 
+// CheckURL fails like Open for a URL that is invalid on every host.
+func CheckURL(rawURL string) error {
+	_, err := parseURL(rawURL)
+	return err
+}
+
 // Redact returns a URL that Open accepts, which has no secret, and otherwise a placeholder.
 func Redact(rawURL string) string {
 	if _, err := parseURL(rawURL); err != nil && rawURL != "" {

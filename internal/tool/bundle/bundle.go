@@ -64,6 +64,7 @@ func Write(ctx context.Context, adm client.Client, w io.Writer, opt Options) (*M
 	c.addState(ctx, "partitions.json", func(ctx context.Context) (any, error) { return client.ListPartitions(ctx, adm) })
 	c.addState(ctx, "log-dirs.json", func(ctx context.Context) (any, error) { return client.DescribeLogDirs(ctx, adm, nil, nil) })
 	c.addState(ctx, "mirrors.json", func(ctx context.Context) (any, error) { return client.ListMirrorsIfSupported(ctx, adm) })
+	c.addState(ctx, "backup.json", func(ctx context.Context) (any, error) { return client.ReadBackupStatusIfSupported(ctx, adm) })
 	c.addState(ctx, "groups.json", c.describeGroups)
 	c.addState(ctx, "configs/topics.json", c.describeTopicConfigs)
 	c.addState(ctx, "configs/brokers.json", func(ctx context.Context) (any, error) { return client.DescribeBrokerConfigs(ctx, adm) })

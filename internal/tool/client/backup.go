@@ -3,8 +3,10 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -54,4 +56,86 @@ func ChangeBackup(ctx context.Context, adm Client, change protocol.UpdateFeature
 		return nil, ErrNoBackup
 	}
 	return &resp.Backup[0], nil
+}
+
+// BackupStatus is the result of DescribeBackup in the form that tools print. Times are in Unix ms, or 0 for never.
+type BackupStatus struct {
+	State            string          `json:"state"` // off, starting, ok or failing
+	URL              string          `json:"url"`
+	BackupID         string          `json:"backup_id"`
+	Problem          string          `json:"problem,omitempty"`
+	Checkpoint       int64           `json:"checkpoint"`
+	CheckpointMs     int64           `json:"checkpoint_ms"`
+	AgeMs            int64           `json:"age_ms"` // of the most outdated partition
+	IntervalMs       int64           `json:"interval_ms"`
+	RetentionMs      int64           `json:"retention_ms"`
+	TopicCount       int32           `json:"topic_count"`
+	LateTopicCount   int32           `json:"late_topic_count"`
+	Size             int64           `json:"size"`
+	RequestsPerMonth int64           `json:"requests_per_month"`
+	Restores         []RestoreStatus `json:"restores"`
+}
+
+// RestoreStatus is protocol.DescribeClusterResponseRestoreStatus in the form that tools print.
+type RestoreStatus struct {
+	Topic           string   `json:"topic"`
+	State           string   `json:"state"` // restoring, failed or restored
+	Offsets         int64    `json:"offsets"`
+	RestoredOffsets int64    `json:"restored_offsets"`
+	Bytes           int64    `json:"size"`
+	LostOffsets     int64    `json:"lost_offsets"`
+	Problems        []string `json:"problems,omitempty"`
+}
+
+// States of a BackupStatus and of a RestoreStatus.
+const (
+	BackupOff     = "off"
+	RestoreFailed = "failed"
+	RestoreDone   = "restored"
+)
+
+// ReadBackupStatus returns the status of the backup and of the restores in progress. It fails like DescribeBackup.
+func ReadBackupStatus(ctx context.Context, adm Client) (*BackupStatus, error) {
+	s, err := DescribeBackup(ctx, adm)
+	if err != nil {
+		return nil, err
+	}
+	status := &BackupStatus{
+		State: s.State, URL: s.Url, BackupID: s.BackupId, Problem: s.Problem, Checkpoint: s.Checkpoint, CheckpointMs: s.CheckpointMs,
+		AgeMs: s.AgeMs, IntervalMs: s.IntervalMs, RetentionMs: s.RetentionMs, TopicCount: s.TopicCount, LateTopicCount: s.LateTopicCount,
+		Size: s.Bytes, RequestsPerMonth: s.RequestsPerMonth, Restores: []RestoreStatus{},
+	}
+	for _, r := range s.Restores {
+		status.Restores = append(status.Restores, RestoreStatus(r))
+	}
+	return status, nil
+}
+
+// ReadBackupStatusIfSupported is like ReadBackupStatus, but returns nil instead of failing with ErrNoBackup.
+func ReadBackupStatusIfSupported(ctx context.Context, adm Client) (*BackupStatus, error) {
+	status, err := ReadBackupStatus(ctx, adm)
+	if errors.Is(err, ErrNoBackup) {
+		return nil, nil
+	}
+	return status, err
+}
+
+// DescribeUndo returns for each topic a sentence on whether and how its deletion can be undone. It returns none if the backup is
+// off or its status is unavailable, which must not prevent a deletion.
+func DescribeUndo(ctx context.Context, adm Client, topics []string) map[string]string {
+	ctx, cancel := context.WithTimeout(ctx, adm.Timeout()/3)
+	defer cancel()
+	s, err := DescribeBackup(ctx, adm, topics...)
+	if err != nil || s.State == BackupOff || len(s.TopicsCompleteMs) != len(topics) {
+		return nil
+	}
+	sentences := make(map[string]string)
+	for i, topic := range topics {
+		sentences[topic] = fmt.Sprintf("The backup has no complete copy of %s.", topic)
+		if ms := s.TopicsCompleteMs[i]; ms > 0 {
+			sentences[topic] = fmt.Sprintf("For %s, `jocko backup restore --topic %s` brings back the records up to %s.",
+				config.HumanDuration(time.Duration(s.RetentionMs)*time.Millisecond), topic, time.UnixMilli(ms).UTC().Format(time.RFC3339))
+		}
+	}
+	return sentences
 }

@@ -6,14 +6,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/travisjeffery/jocko/internal/archive"
 	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/auth/acl"
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )
@@ -33,6 +37,38 @@ func Export(ctx context.Context, adm client.Client, registry *schemaregistry.Cli
 		}
 	}
 	return f, errors.Join(errs...)
+}
+
+// ExportCheckpoint is like Export for a backup. It omits schemas, which a restore brings back as records, and replication factors,
+// because the cluster may now be smaller. It fails only for ineffective ACLs.
+func ExportCheckpoint(c *archive.Checkpoint) (File, error) {
+	var f File
+	for _, t := range c.Topics {
+		if t.Name != registryTopic {
+			f.Topics = append(f.Topics, Topic{Name: t.Name, Partitions: new(int32(len(t.Partitions))), Configs: t.Configs})
+		}
+	}
+	for _, name := range c.Users {
+		f.Users = append(f.Users, User{Name: name})
+	}
+
+	quotas := make(map[string]kadm.DescribedClientQuota)
+	for _, r := range c.Quotas {
+		var entity kadm.ClientQuotaEntity
+		for _, e := range r.Entity {
+			entity = append(entity, kadm.ClientQuotaEntityComponent{Type: e.EntityType, Name: e.EntityName})
+		}
+		values := append(quotas[entity.String()].Values, kadm.ClientQuotaValue{Key: r.Key, Value: r.Value})
+		quotas[entity.String()] = kadm.DescribedClientQuota{Entity: entity, Values: values}
+	}
+	f.addQuotas(slices.Collect(maps.Values(quotas)))
+
+	var acls []acl.ACL
+	for _, r := range c.ACLs {
+		acls = append(acls, metadata.ACLOf(r))
+	}
+	err := f.addACLs(acls)
+	return f, err
 }
 
 func (f *File) readTopics(ctx context.Context, adm client.Client) error {
@@ -69,6 +105,10 @@ func (f *File) readACLs(ctx context.Context, adm client.Client) error {
 	if errors.Is(err, kerr.SecurityDisabled) {
 		return nil
 	}
+	return errors.Join(err, f.addACLs(acls))
+}
+
+func (f *File) addACLs(acls []acl.ACL) (err error) {
 	entries := make(map[acl.ACL]int) // indexes in f.ACLs, by ACL without its operation
 	for _, a := range acls {
 		if reason := client.CheckCanMatch(a); reason != nil { // Parse would reject the whole file
@@ -104,6 +144,11 @@ func newACLEntry(a acl.ACL) ACL {
 
 func (f *File) readQuotas(ctx context.Context, adm client.Client) error {
 	described, err := adm.DescribeClientQuotas(ctx, false, nil)
+	f.addQuotas(described)
+	return err
+}
+
+func (f *File) addQuotas(described kadm.DescribedClientQuotas) {
 	for _, d := range described {
 		q := Quota{Limits: formatLimits(d.Values)}
 		for _, c := range d.Entity {
@@ -114,7 +159,6 @@ func (f *File) readQuotas(ctx context.Context, adm client.Client) error {
 		f.Quotas = append(f.Quotas, q)
 	}
 	slices.SortFunc(f.Quotas, func(a, b Quota) int { return cmp.Compare(describeEntity(a.entity()), describeEntity(b.entity())) })
-	return err
 }
 
 // Encode returns the file as YAML.

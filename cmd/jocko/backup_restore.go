@@ -1,0 +1,344 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/travisjeffery/jocko/internal/bucket"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/tool/client"
+)
+
+// onlineRestore holds the flags of the online form of backup restore.
+type onlineRestore struct {
+	conn                connection
+	confirmation        consent
+	selected            checkpointFlags
+	change              protocol.UpdateFeaturesRequestBackupChange
+	all, noWait, cancel bool
+}
+
+func (o *onlineRestore) addFlags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.StringSliceVar(&o.change.Topics, "topic", nil, "restore the topic with this `name` or ID (repeatable)")
+	f.BoolVar(&o.all, "all", false, "restore all topics, and the ACLs, quotas and group configs")
+	f.StringVar(&o.change.NewName, "as", "", "restore the only topic under another `name`")
+	f.BoolVar(&o.change.SkipExisting, "skip-existing", false, "skip the topics that exist and have had records")
+	f.BoolVar(&o.change.OriginalRetention, "original-retention", false, "keep the retention limits, which may delete restored records at once")
+	f.BoolVar(&o.change.AcceptLoss, "accept-loss", false, "begin each partition after its last missing or corrupt object")
+	f.BoolVar(&o.noWait, "no-wait", false, "start the restore without waiting for it")
+	addFlagAliases(cmd, "no-wait", "detach")
+	f.BoolVar(&o.cancel, "cancel", false, "stop the restore, and delete the topics that it has not completed")
+	cmd.MarkFlagsMutuallyExclusive("topic", "all")
+	o.selected.add(cmd)
+	o.confirmation.addFlags(cmd)
+	o.conn.addFlags(cmd)
+}
+
+// restoreResult is the JSON output of the online form of backup restore.
+type restoreResult struct {
+	BackupID   string          `json:"backup_id"`
+	Checkpoint int64           `json:"checkpoint"`
+	TimeMs     int64           `json:"time_ms"`
+	Topics     []restoredTopic `json:"topics"`
+	ACLs       int32           `json:"acls"`
+	Quotas     int32           `json:"quotas"`
+	Notes      []string        `json:"notes,omitempty"`
+	Blockers   []string        `json:"blockers,omitempty"`
+}
+
+type restoredTopic struct {
+	Topic       string   `json:"topic"`
+	Source      string   `json:"source"`
+	Result      string   `json:"result"` // planned, restoring, restored, failed, skipped or canceled
+	CompleteMs  int64    `json:"complete_ms"`
+	Partitions  int32    `json:"partitions"`
+	Offsets     int64    `json:"offsets"`
+	Size        int64    `json:"size"`
+	Groups      int32    `json:"groups"`
+	Retention   []string `json:"original_retention,omitempty"`
+	LostOffsets int64    `json:"lost_offsets"`
+	Problems    []string `json:"problems,omitempty"`
+}
+
+const (
+	resultRestoring = "restoring"
+	resultSkipped   = "skipped"
+	resultCanceled  = "canceled"
+)
+
+func (o *onlineRestore) run(cmd *cobra.Command, args []string, format outputFormat) error {
+	switch {
+	case len(args) > 0 && !bucket.IsURL(args[0]):
+		return usagef("%s is not the URL of a bucket: name a topic with --topic, or restore an offline backup with only --config or --data", args[0])
+	case len(o.change.Topics) == 0 && !o.all:
+		return usagef("add --topic NAME or --all, or name the directory of an offline backup")
+	case cmd.Flags().Changed("as") && (len(o.change.Topics) != 1 || o.change.NewName == ""):
+		return usagef("--as needs a name, and exactly one --topic")
+	case o.cancel:
+		return o.cancelRestore(cmd, format)
+	case len(args) > 0:
+		o.change.Url = args[0]
+	}
+	o.change.Action = protocol.BackupRestore
+	o.change.BackupId, o.change.Checkpoint, o.change.AtMs = o.selected.backup, o.selected.number, o.selected.atMs
+	r, err := o.send(cmd, o.confirmation.dryRun)
+	if err != nil {
+		return err
+	}
+
+	out := cmd.OutOrStdout()
+	if format.json() {
+		out = io.Discard
+	}
+	err = cmp.Or(r.printPlan(out), listFailure("nothing was restored", r.Blockers))
+	switch {
+	case err != nil, o.confirmation.dryRun:
+	case o.noWait:
+		fmt.Fprintln(out, "The restore has started. Follow it with `jocko backup status`.")
+		r.printRetention(out)
+	default:
+		err = o.await(cmd, r)
+		if cmd.Context().Err() != nil {
+			return errors.New("detached; the restore continues. Run the same command to wait again, or add --cancel to stop it")
+		}
+		err = errors.Join(err, r.reportOutcome(out))
+	}
+	if format.json() {
+		return errors.Join(writeJSON(cmd.OutOrStdout(), r), err)
+	}
+	return err
+}
+
+func (o *onlineRestore) send(cmd *cobra.Command, dryRun bool) (*restoreResult, error) {
+	r, err := changeBackup(cmd, &o.conn, o.change, dryRun)
+	if err != nil && !dryRun && cmd.Context().Err() != nil {
+		return nil, errors.New("interrupted; the cluster may have applied the request: see `jocko backup status`")
+	}
+	if err != nil {
+		return nil, err
+	}
+	result := &restoreResult{r.BackupId, r.Checkpoint, r.TimeMs, []restoredTopic{}, r.AclCount, r.QuotaCount, r.Notes, r.Blockers}
+	for _, t := range r.Topics {
+		switch t.State {
+		case "new", "resumed":
+			t.State = resultOf(dryRun || len(r.Blockers) > 0, resultRestoring)
+		case resultCanceled:
+			t.State = resultOf(dryRun, t.State)
+		}
+		result.Topics = append(result.Topics, restoredTopic{
+			Topic: t.Name, Source: t.SourceName, Result: t.State, CompleteMs: t.CompleteMs, Partitions: t.PartitionCount,
+			Offsets: t.Offsets, Size: t.Bytes, Groups: t.GroupCount, Retention: t.Retention,
+		})
+	}
+	return result, nil
+}
+
+func (o *onlineRestore) cancelRestore(cmd *cobra.Command, format outputFormat) error {
+	if o.change.NewName != "" { // so that --cancel can be added to the command that began it
+		o.change.Topics = []string{o.change.NewName}
+	}
+	o.change = protocol.UpdateFeaturesRequestBackupChange{Action: protocol.BackupCancel, Topics: o.change.Topics}
+	r, err := o.send(cmd, true)
+	if err != nil {
+		return err
+	}
+	if len(r.Topics) > 0 && len(r.Blockers) == 0 && !o.confirmation.dryRun {
+		if err := o.confirmation.require(cmd, fmt.Sprintf("Delete %s?", count(len(r.Topics), "partly restored topic"))); err != nil {
+			return err
+		}
+		if r, err = o.send(cmd, false); err != nil {
+			return err
+		}
+	}
+	err = printResult(cmd.OutOrStdout(), format, r, func(w io.Writer, r *restoreResult) error {
+		if len(r.Topics) == 0 {
+			fmt.Fprintln(w, "no such restore is in progress")
+		}
+		for _, t := range r.Topics {
+			fmt.Fprintf(w, "restore of %s %s\n", t.Topic, describeResult(t.Result, "canceled"))
+		}
+		return nil
+	})
+	return cmp.Or(err, listFailure("nothing was canceled", r.Blockers))
+}
+
+func (r *restoreResult) printPlan(w io.Writer) error {
+	var rows [][]string
+	for _, t := range r.Topics {
+		name := t.Topic
+		if t.Source != t.Topic {
+			name += " (from " + t.Source + ")"
+		}
+		rows = append(rows, []string{
+			name, fmt.Sprint(t.Partitions), fmt.Sprint(t.Offsets), config.HumanBytes(t.Size), fmt.Sprint(t.Groups), formatCompleteTime(t.CompleteMs), t.Result,
+		})
+	}
+	if len(rows) > 0 {
+		fmt.Fprintf(w, "Backup %s, checkpoint %d at %s\n", r.BackupID, r.Checkpoint, timeOrDash(r.TimeMs))
+	}
+	err := printRows(w, []string{"TOPIC", "PARTITIONS", "OFFSETS", "SIZE", "GROUPS", "UP TO", "STATE"}, rows, len(rows))
+	if r.ACLs+r.Quotas > 0 {
+		fmt.Fprintf(w, "with %s and %s\n", count(int(r.ACLs), "ACL"), count(int(r.Quotas), "quota"))
+	}
+	printPhrases(w, "Notes", r.Notes)
+	return err
+}
+
+// await updates r until each topic is restored, has failed or is gone, and shows the progress. It outlasts restarts.
+func (o *onlineRestore) await(cmd *cobra.Command, r *restoreResult) error {
+	wire, err := o.conn.open(cmd.Context())
+	if err != nil {
+		return fmt.Errorf("the restore continues, but cannot be followed: %w", err)
+	}
+	defer wire.Close()
+	w := newRestoreWatch(cmd.ErrOrStderr(), r, o.conn.timeout)
+	defer showByteProgress(w.stderr, &w.done, func() int64 { return w.total })()
+	for delay := pollInterval / 5; len(w.pending) > 0; {
+		select {
+		case <-time.After(delay):
+		case <-cmd.Context().Done():
+			return cmd.Context().Err()
+		}
+		start := time.Now()
+		err := o.conn.call(cmd.Context(), wire, w.poll)
+		delay = min(max(pollInterval, 3*time.Since(start)), 10*pollInterval)
+		if code, ok := errors.AsType[*kerr.Error](err); ok && !code.Retriable {
+			return fmt.Errorf("the restore continues, but cannot be followed: %w", err)
+		}
+		if err != nil && cmd.Context().Err() == nil {
+			w.settledSince = time.Time{}
+			w.printOnce("retrying: " + errorText(err))
+		}
+	}
+	return nil
+}
+
+// A restoreWatch follows the topics of a restore.
+type restoreWatch struct {
+	stderr  io.Writer
+	pending map[string]*restoredTopic
+	// A broker may not know of the request yet, so a topic counts as failed or gone only after nothing was in progress for settleTime.
+	settleTime   time.Duration
+	settledSince time.Time
+
+	done     atomic.Int64 // bytes, estimated
+	total    int64
+	printed  map[string]bool
+	loggedAt time.Time
+}
+
+func newRestoreWatch(stderr io.Writer, r *restoreResult, settleTime time.Duration) *restoreWatch {
+	w := &restoreWatch{
+		stderr: stderr, pending: make(map[string]*restoredTopic), settleTime: settleTime, printed: make(map[string]bool), loggedAt: time.Now(),
+	}
+	for i, t := range r.Topics {
+		if t.Result != resultSkipped {
+			w.pending[t.Topic] = &r.Topics[i]
+			w.total += t.Size
+		}
+	}
+	return w
+}
+
+func (w *restoreWatch) poll(ctx context.Context, adm client.Client) error {
+	status, err := client.DescribeBackup(ctx, adm, slices.Collect(maps.Keys(w.pending))...)
+	if err != nil {
+		return err
+	}
+	for _, t := range w.pending {
+		t.Result = resultCanceled // unless the status has it
+	}
+	left, isRunning := int64(0), false
+	for _, s := range status.Restores {
+		t := w.pending[s.Topic]
+		if t == nil {
+			continue
+		}
+		t.Result, t.LostOffsets, t.Problems = s.State, s.LostOffsets, s.Problems
+		if s.State == client.RestoreDone {
+			delete(w.pending, s.Topic)
+			continue
+		}
+		isRunning = isRunning || s.State != client.RestoreFailed
+		left += int64(float64(t.Size) * (1 - float64(s.RestoredOffsets)/float64(max(s.Offsets, 1))))
+		for _, problem := range s.Problems {
+			w.printOnce("waiting: " + problem)
+		}
+	}
+	w.done.Store(max(w.total-left, 0))
+	if !isTerminal(w.stderr) && time.Since(w.loggedAt) >= logProgressInterval {
+		w.loggedAt = time.Now()
+		fmt.Fprintf(w.stderr, "%s of %s left\n", config.HumanBytes(left), config.HumanBytes(w.total))
+	}
+
+	if isRunning || w.settledSince.IsZero() {
+		w.settledSince = time.Now()
+	} else if time.Since(w.settledSince) >= w.settleTime {
+		clear(w.pending)
+	}
+	return nil
+}
+
+func (w *restoreWatch) printOnce(note string) {
+	if !w.printed[note] && len(w.printed) < maxPrintedRows {
+		w.printed[note] = true
+		printAboveProgress(w.stderr, oneLine(note))
+	}
+}
+
+const failedRestoreAdvice = `These topics stay hidden from clients. Do one of the following:
+  - Put the objects back, and the restore continues.
+  - Repeat the command with --accept-loss, which drops each partition's records up to its last bad object.
+  - Repeat it with --cancel, and then with --at and an earlier checkpoint.`
+
+// reportOutcome prints what was restored, and returns an error for the rest.
+func (r *restoreResult) reportOutcome(w io.Writer) error {
+	var restored int
+	var lost, failed, gone []string
+	for _, t := range r.Topics {
+		switch t.Result {
+		case client.RestoreDone:
+			restored++
+		case client.RestoreFailed:
+			failed = append(failed, t.Problems...)
+		case resultCanceled:
+			gone = append(gone, t.Topic)
+		}
+		if t.LostOffsets > 0 {
+			lost = append(lost, fmt.Sprintf("%s lacks %d of %s", t.Topic, t.LostOffsets, client.Plural(t.Offsets, "offset")))
+		}
+	}
+	if restored > 0 {
+		fmt.Fprintf(w, "%s restored. Restart the consumers that have kept a position from before.\n", count(restored, "topic"))
+		printPhrases(w, "Lost", lost)
+		r.printRetention(w)
+	}
+	err := listFailure("the restore has failed", failed)
+	if err != nil {
+		err = fmt.Errorf("%w\n%s", err, failedRestoreAdvice)
+	}
+	return errors.Join(err, listFailure("topics were canceled or deleted during the restore", gone))
+}
+
+func (r *restoreResult) printRetention(w io.Writer) {
+	var commands []string
+	for _, t := range r.Topics {
+		if len(t.Retention) > 0 && (t.Result == client.RestoreDone || t.Result == resultRestoring) {
+			commands = append(commands, fmt.Sprintf("jocko config set topic %s %s", t.Topic, strings.Join(t.Retention, " ")))
+		}
+	}
+	printPhrases(w, "Retention is unlimited. To set the original limits, which delete older records", commands)
+}

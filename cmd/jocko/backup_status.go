@@ -1,0 +1,184 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/tool/client"
+)
+
+func newBackupStatus() *cobra.Command {
+	var conn connection
+	var format outputFormat
+	cmd := &cobra.Command{
+		Use:   "status",
+		Short: "Show the online backup's age and cost, and running restores",
+		Long: `Show the state of the online backup (off, starting, ok or failing), and the restores in progress.
+The age is that of the most outdated partition: a restore may lack records that are more recent.
+The requests are the writes and listings of a month at the recent rate.`,
+		Example:           `  jocko backup status --watch`,
+		Args:              maxArgs(0),
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return query(cmd, &conn, format, client.ReadBackupStatus, printBackupStatus)
+		},
+	}
+	conn.addFlags(cmd)
+	conn.addWatchFlags(cmd)
+	format.addFlag(cmd)
+	return cmd
+}
+
+func printBackupStatus(w io.Writer, s *client.BackupStatus) error {
+	field := func(name, value string) {
+		if value != "" {
+			fmt.Fprintf(w, "%-12s%s\n", name+":", value)
+		}
+	}
+	duration := func(ms int64) string { return config.HumanDuration(time.Duration(ms) * time.Millisecond) }
+	field("State", paintState(w, s.State))
+	field("Problem", oneLine(s.Problem))
+	field("URL", oneLine(s.URL))
+	if s.State == client.BackupOff {
+		fmt.Fprintln(w, "To turn the backup on, set remote.storage.url on every node.")
+	} else {
+		field("Backup", s.BackupID)
+		field("Schedule", fmt.Sprintf("every %s, kept for %s", duration(s.IntervalMs), duration(s.RetentionMs)))
+	}
+	if s.State != client.BackupOff && s.Checkpoint > 0 {
+		field("Checkpoint", fmt.Sprintf("%d at %s", s.Checkpoint, timeOrDash(s.CheckpointMs)))
+		field("Age", millisOrUnknown(s.AgeMs))
+		field("Contents", fmt.Sprintf("%s (%d late), %s", count(int(s.TopicCount), "topic"), s.LateTopicCount, config.HumanBytes(s.Size)))
+		field("Requests", fmt.Sprintf("about %d per month", s.RequestsPerMonth))
+	}
+	if len(s.Restores) == 0 {
+		return nil
+	}
+
+	var rows [][]string
+	var problems []string
+	for _, r := range s.Restores {
+		rows = append(rows, []string{r.Topic, r.State, fmt.Sprintf("%d of %d", r.RestoredOffsets, r.Offsets), config.HumanBytes(r.Bytes)})
+		problems = append(problems, r.Problems...)
+	}
+	fmt.Fprintln(w)
+	err := writeTable(w, []string{"TOPIC", "STATE", "OFFSETS", "SIZE"}, rows)
+	printPhrases(w, "Problems", problems)
+	return err
+}
+
+// backupChange is the JSON output of backup checkpoint and reset.
+type backupChange struct {
+	BackupID   string   `json:"backup_id"`
+	Checkpoint int64    `json:"checkpoint,omitempty"`
+	TimeMs     int64    `json:"time_ms,omitempty"`
+	Result     string   `json:"result"` // planned, written or reset
+	Late       []string `json:"late,omitempty"`
+}
+
+func changeBackup(cmd *cobra.Command, conn *connection, change protocol.UpdateFeaturesRequestBackupChange, dryRun bool,
+) (result *protocol.UpdateFeaturesResponseBackupResult, err error) {
+	err = conn.adminWithoutDeadline(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+		defer showElapsed(cmd.ErrOrStderr(), "waiting for the controller")()
+		result, err = client.ChangeBackup(ctx, adm, change, dryRun)
+		return err
+	})
+	return result, err
+}
+
+// listFailure returns an error with a line for each of the first causes, or nil if there are none.
+func listFailure(summary string, causes []string) error {
+	if len(causes) == 0 {
+		return nil
+	}
+	var text strings.Builder
+	printPhrases(&text, summary, causes)
+	return errors.New(strings.TrimSpace(text.String()))
+}
+
+func newBackupCheckpoint() *cobra.Command {
+	var conn connection
+	var format outputFormat
+	var dryRun bool
+	cmd := &cobra.Command{
+		Use:   "checkpoint",
+		Short: "Bring the online backup up to date now",
+		Long: `Upload the newest records and write a checkpoint now, for example before a risky change. If some
+partitions are still late after about a minute, the command names them and exits with 1. Their
+upload continues, so you can repeat it.`,
+		Example:           `  jocko backup checkpoint`,
+		Args:              maxArgs(0),
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			r, err := changeBackup(cmd, &conn, protocol.UpdateFeaturesRequestBackupChange{Action: protocol.BackupCheckpoint}, dryRun)
+			if err != nil {
+				return err
+			}
+			text := fmt.Sprintf("checkpoint %d of backup %s written at %s", r.Checkpoint, r.BackupId, timeOrDash(r.TimeMs))
+			if dryRun {
+				text = "a checkpoint would be written"
+			}
+			change := backupChange{r.BackupId, r.Checkpoint, r.TimeMs, resultOf(dryRun, "written"), r.Blockers}
+			return cmp.Or(change.print(cmd, format, text), listFailure("the checkpoint is incomplete", r.Blockers))
+		},
+	}
+	addDryRunFlag(cmd, &dryRun)
+	conn.addFlags(cmd)
+	format.addFlag(cmd)
+	return cmd
+}
+
+func (c backupChange) print(cmd *cobra.Command, format outputFormat, text string) error {
+	if format.json() {
+		return writeJSON(cmd.OutOrStdout(), c)
+	}
+	_, err := fmt.Fprintln(cmd.OutOrStdout(), text)
+	return err
+}
+
+func newBackupReset() *cobra.Command {
+	var conn connection
+	var format outputFormat
+	var confirmation consent
+	cmd := &cobra.Command{
+		Use:   "reset",
+		Short: "Begin a new online backup beside the current one",
+		Long: `Begin a backup with a new ID, and upload everything again. This is needed after the bucket was
+emptied or replaced, and after the cluster was copied, recovered or restored from an offline backup.
+The previous backup can still be restored. It no longer expires, and stays until you delete it.`,
+		Example:           `  jocko backup reset --yes`,
+		Args:              maxArgs(0),
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			reset := protocol.UpdateFeaturesRequestBackupChange{Action: protocol.BackupReset}
+			if _, err := changeBackup(cmd, &conn, reset, true); err != nil {
+				return err
+			}
+			if confirmation.dryRun {
+				return backupChange{Result: client.ResultPlanned}.print(cmd, format, "a new backup would begin, and upload everything again")
+			}
+			if err := confirmation.require(cmd, "Begin a new backup, and upload everything again?"); err != nil {
+				return err
+			}
+			r, err := changeBackup(cmd, &conn, reset, false)
+			if err != nil {
+				return err
+			}
+			text := fmt.Sprintf("backup %s has begun; the previous one stays in the bucket until you delete it", r.BackupId)
+			return backupChange{BackupID: r.BackupId, Result: "reset"}.print(cmd, format, text)
+		},
+	}
+	confirmation.addFlags(cmd)
+	conn.addFlags(cmd)
+	format.addFlag(cmd)
+	return cmd
+}

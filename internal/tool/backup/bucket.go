@@ -1,0 +1,114 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/travisjeffery/jocko/internal/archive"
+	"github.com/travisjeffery/jocko/internal/bucket"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
+)
+
+// parallelRequests hides the latency of a bucket.
+const parallelRequests = 16
+
+// ListVersions returns the topics of checkpoint c, and then the last version of each one that was removed before it. If namesOrIDs
+// is not empty, it returns only those. Its error names those that it cannot find or read, and the others are still returned.
+func ListVersions(ctx context.Context, b *archive.Backup, c *archive.Checkpoint, namesOrIDs []string) (versions []archive.Version, err error) {
+	wanted := namesOrIDs
+	if len(namesOrIDs) == 0 {
+		for _, t := range c.Topics {
+			versions = append(versions, archive.Version{Topic: t, Checkpoint: c})
+		}
+		for _, removed := range c.Removed {
+			wanted = append(wanted, removed.ID.String())
+		}
+	}
+	for _, topic := range wanted {
+		found, findErr := b.FindTopic(ctx, c, topic)
+		switch {
+		case findErr != nil:
+			err = errors.Join(err, fmt.Errorf("topic %s: %w", topic, findErr))
+		case len(found) == 0 && len(namesOrIDs) > 0:
+			err = errors.Join(err, fmt.Errorf("backup %s has no topic %s up to checkpoint %d", b.ID, topic, c.Name.Number))
+		}
+		versions = append(versions, found...)
+	}
+
+	seen := make(map[protocol.UUID]bool)
+	return slices.DeleteFunc(versions, func(v archive.Version) bool {
+		isRepeated := seen[v.Topic.ID.UUID]
+		seen[v.Topic.ID.UUID] = true
+		return isRepeated
+	}), err
+}
+
+// VerifyVersions downloads all objects of the topics, and checks their blocks and batches. For each topic, it returns a description
+// of its missing and corrupt objects. It fails only with an error of the store or of ctx.
+func VerifyVersions(ctx context.Context, store bucket.Store, versions []archive.Version, p *Progress) ([][]string, error) {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	var mu sync.Mutex
+	problems := make([][]string, len(versions))
+	report := func(version, partition int, err error) {
+		if errors.As(err, new(*archive.CorruptError)) {
+			mu.Lock()
+			defer mu.Unlock()
+			problems[version] = append(problems[version], fmt.Sprintf("%s-%d: %v", versions[version].Topic.Name, partition, err))
+		} else if err != nil {
+			fail(err)
+		}
+	}
+
+	for _, v := range versions {
+		_, size := v.Topic.Size()
+		p.Total.Add(size)
+	}
+	var listings, downloads errgroup.Group // only for their limits
+	listings.SetLimit(parallelRequests)
+	downloads.SetLimit(parallelRequests)
+	for i, v := range versions {
+		for index, partition := range v.Topic.Partitions {
+			listings.Go(func() error {
+				objects, err := archive.ListObjects(ctx, store, v.ChainID(index), partition.Chain)
+				report(i, index, err)
+				for _, o := range objects {
+					downloads.Go(func() error {
+						report(i, index, verifyObject(ctx, store, o, p))
+						return nil
+					})
+				}
+				return nil
+			})
+		}
+	}
+	_ = listings.Wait()
+	_ = downloads.Wait()
+	for _, ofTopic := range problems {
+		slices.Sort(ofTopic)
+	}
+	return problems, context.Cause(ctx)
+}
+
+func verifyObject(ctx context.Context, store bucket.Store, o archive.Object, p *Progress) error {
+	return new(archive.Reader).Read(ctx, store, []archive.Object{o}, func(batches []byte) error {
+		p.Done.Add(int64(len(batches)))
+		for len(batches) > 0 {
+			batch, rest, err := record.Next(batches)
+			if err == nil {
+				err = batch.CheckCRC()
+			}
+			if err != nil {
+				return &archive.CorruptError{Key: o.Key(), End: o.End, Reason: "has a corrupt batch: " + err.Error()}
+			}
+			batches = rest
+		}
+		return nil
+	})
+}
