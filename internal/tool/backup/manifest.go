@@ -3,6 +3,8 @@
 //
 // The files are not interpreted, so a backup has everything that the node stored: records, transactions, group
 // offsets and the metadata log with its topics, configs, users and ACLs (decision 0042).
+//
+// It also verifies the online backup in a bucket (decision 0079).
 package backup
 
 import (
