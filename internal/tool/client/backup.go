@@ -111,11 +111,11 @@ func ReadBackupStatus(ctx context.Context, adm Client) (*BackupStatus, error) {
 	return status, nil
 }
 
-// ReadBackupStatusIfSupported is like ReadBackupStatus, but returns nil instead of failing with ErrNoBackup.
+// ReadBackupStatusIfSupported is like ReadBackupStatus, but returns the state off instead of failing with ErrNoBackup.
 func ReadBackupStatusIfSupported(ctx context.Context, adm Client) (*BackupStatus, error) {
 	status, err := ReadBackupStatus(ctx, adm)
 	if errors.Is(err, ErrNoBackup) {
-		return nil, nil
+		return &BackupStatus{State: BackupOff, Restores: []RestoreStatus{}}, nil
 	}
 	return status, err
 }

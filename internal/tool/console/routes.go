@@ -44,6 +44,7 @@ func (c *Console) routes() []route {
 		post("topics/trim", change, trimRecords),
 		post("topics/create", change, createTopic),
 		post("topics/alter", change, alterTopic),
+		get("topics/undo", adminRead, describeUndo),
 		post("topics/delete", change, deleteTopic),
 
 		post("records/read", pageScan, c.readRecords),
@@ -75,6 +76,7 @@ func (c *Console) routes() []route {
 		post("transactions/terminate", change, terminateTransaction),
 
 		get("mirrors", adminRead, listMirrors),
+		get("backup", adminRead, describeBackup),
 
 		get("users", adminRead, listUsers),
 		post("users/set", change, setUser),

@@ -28,6 +28,7 @@ export interface GetRoutes {
   "topics/partitions": PartialResponse<Topic>;
   "topics/configs": ConfigView[];
   "topics/sizes": PartialResponse<TopicSizes>;
+  "topics/undo": DeletionUndo;
   "records/describe": RecordView;
   "records/download": Blob;
   "schemas": SubjectList;
@@ -38,6 +39,7 @@ export interface GetRoutes {
   "groups/describe": PartialResponse<Group>;
   "transactions": PartialResponse<TransactionList>;
   "mirrors": Mirror[];
+  "backup": BackupStatus;
   "users": User[];
   "acls": ACLEntry[];
   "quotas": Quotas[];
@@ -89,6 +91,23 @@ export interface ACLEntry {
   resource_name: string;
   pattern_type: string;
   host: string;
+}
+
+export interface BackupStatus {
+  state: string;
+  url: string;
+  backup_id: string;
+  problem?: string;
+  checkpoint: Int64;
+  checkpoint_ms: Int64;
+  age_ms: Int64;
+  interval_ms: Int64;
+  retention_ms: Int64;
+  topic_count: number;
+  late_topic_count: number;
+  size: Int64;
+  requests_per_month: Int64;
+  restores: RestoreStatus[];
 }
 
 export interface BalanceBlocked {
@@ -233,6 +252,10 @@ export interface Deletion {
   subject: string;
   version: number;
   permanent: boolean;
+}
+
+export interface DeletionUndo {
+  text: string;
 }
 
 export interface DiskView {
@@ -814,6 +837,16 @@ export interface ResetQuery {
   topic: string;
   partition: number | null;
   value: string;
+}
+
+export interface RestoreStatus {
+  topic: string;
+  state: string;
+  offsets: Int64;
+  restored_offsets: Int64;
+  size: Int64;
+  lost_offsets: Int64;
+  problems?: string[];
 }
 
 export interface RetentionOffsetRange {

@@ -29,6 +29,7 @@ import type {
   HealthCause,
   NodeView,
 } from "../types";
+import { Backup } from "./backup";
 import { BrokerState } from "./brokers";
 import { Connect } from "./connect";
 
@@ -47,6 +48,7 @@ export function Overview() {
       <Charts />
       <Findings diagnosis={diagnosis} causes={health?.causes ?? []} />
       <Brokers />
+      <Backup />
       <Moves moves={useMoves()} />
     </Page>
   );

@@ -468,6 +468,7 @@ function AddPartitions({ topic, count, close }: { topic: string; count: number }
 }
 
 function DeleteTopic({ topic, close }: { topic: string } & ChangeProps) {
+  const undo = useApi("topics/undo", 0, { topic }).data?.text;
   return (
     <ChangeForm
       title="Delete topic"
@@ -477,7 +478,8 @@ function DeleteTopic({ topic, close }: { topic: string } & ChangeProps) {
       command={{ name: "topic delete", args: [topic] }}
       apply={() => changeTopic("delete", { topic }).then(() => location.assign(href(["topics"])))}
     >
-      <p>This permanently deletes the topic and all of its records.</p>
+      <p>This {undo ? "deletes" : "permanently deletes"} the topic and all of its records.</p>
+      {undo && <p>{undo.split("`").map((part, i) => (i % 2 ? <code>{part}</code> : part))}</p>}
     </ChangeForm>
   );
 }
