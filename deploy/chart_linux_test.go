@@ -68,6 +68,10 @@ func TestChartRejectsBadValues(t *testing.T) {
 		{"apply: {users: [{name: alice, password: secret}]}", "/apply/users/0/password"},
 		{"apply: {users: [{name: alice}]}", "requires sasl.enabled"},
 		{"apply: {acls: [{principal: alice}]}", "requires authorization.enabled"},
+		{"backup: {url: backups}", "backup.url must be"},
+		{"backup: {url: 's3://key:secret@backups'}", "put credentials in backup.existingSecret"},
+		{"backup: {url: 's3://backups?region=a&secret=b'}", "put credentials in backup.existingSecret"},
+		{"{backup: {url: 's3://a'}, config: {remote.storage.url: 's3://b'}}", "the chart sets remote.storage.url"},
 		{"config: {node.id: 7}", "the chart sets node.id"},
 		{"config: {broker.rack: zürich}", "not ASCII"},
 		{"{racks: {enabled: true}, config: {broker.rack: a}}", "the chart sets broker.rack"},
@@ -89,6 +93,7 @@ func TestChartTemplate(t *testing.T) {
 	values := `
 sasl: {enabled: true, admin: {existingSecret: admin}}
 schemaRegistry: {enabled: true}
+backup: {url: "s3://backups/prod?endpoint=http://s3:9000&region=a", existingSecret: s3}
 external: {enabled: true, port: 443, hosts: [a.example.com, 192.0.2.1, "2001:db8::1"]}
 config: {log.retention.bytes: 10737418240, auto.create.topics.enable: false, ssl.principal.mapping.rules: "a\\.b\nc"}`
 	first, err := render(t, ownSecret, values)
@@ -100,6 +105,8 @@ config: {log.retention.bytes: 10737418240, auto.create.topics.enable: false, ssl
 		"log.retention.bytes=10737418240", "auto.create.topics.enable=false", `ssl.principal.mapping.rules=a\\.b\nc`,
 		",EXTERNAL://a.example.com:443", ",EXTERNAL://[2001:db8::1]:443", "audit.log.file=/var/lib/jocko/audit.log",
 		"schema.registry.listener=:8081", "{name: schemas, port: 8081}",
+		"remote.storage.url=s3://backups/prod?endpoint=http://s3:9000&region=a",
+		`{name: AWS_SECRET_ACCESS_KEY, valueFrom: {secretKeyRef: {name: "s3", key: AWS_SECRET_ACCESS_KEY}}}`,
 	} {
 		if !strings.Contains(first, line+"\n") {
 			t.Errorf("the configuration lacks %s", line)

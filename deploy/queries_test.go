@@ -251,6 +251,7 @@ var firing = map[string]map[string]string{
 	"JockoReplicasPaused":           {"jocko_replicas_paused": "1x240"},
 	"JockoCertificateExpiresSoon":   {"jocko_tls_certificate_expiry_timestamp_seconds": "1000000x240"},
 	"JockoCertificateReloadFailing": {"jocko_tls_reload_failing": "1x240"},
+	"JockoBackupFailing":            {"jocko_backup_failing": "1x240", `jocko_health_faults{kind="backup-failing"}`: "1x240"},
 	"JockoPanics":                   {"jocko_handler_panics_total": "0x230 1x10"},
 }
 
@@ -293,6 +294,8 @@ var healthy = map[string]string{
 	`jocko_retention_early_bytes_total{reason="share"}`:                      "0+4096x240",
 	"jocko_tls_certificate_expiry_timestamp_seconds":                         "2000000x240",
 	"jocko_tls_reload_failing":                                               "0x240",
+	"jocko_backup_failing":                                                   "0x240",
+	`jocko_health_faults{kind="backup-failing"}`:                             "0x240",
 	"jocko_replicas_paused":                                                  "0x240",
 	"jocko_log_corrupt_recoveries_total":                                     "0x240",
 	"jocko_unclean_leader_elections_total":                                   "1x240",

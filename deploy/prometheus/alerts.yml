@@ -64,7 +64,7 @@ groups:
           description: "No broker can examine the whole cluster, so other alerts may be missing."
           runbook_url: docs/operations/runbook.md#jockohealthunknown
       - alert: JockoUnhealthy
-        expr: max by (job, kind) (jocko_health_faults{kind!="records-lost"}) > 0
+        expr: max by (job, kind) (jocko_health_faults{kind!~"records-lost|backup-failing"}) > 0
         for: 1h
         labels: {severity: ticket}
         annotations:
@@ -273,6 +273,14 @@ groups:
           summary: "Quarantined logs use {{ $value | humanize1024 }}B on {{ $labels.instance }}"
           description: "Retention does not delete the -stray directories in {{ $labels.dir }}."
           runbook_url: docs/operations/runbook.md#jockoquarantinedlogs
+      - alert: JockoBackupFailing
+        expr: max by (job) (jocko_backup_failing) > 0
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The backup of {{ $labels.job }} is outdated or has stopped"
+          description: "A restore would lack recent records. jocko backup status shows the cause."
+          runbook_url: docs/operations/runbook.md#jockobackupfailing
       - alert: JockoCertificateExpiresSoon
         expr: jocko_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: {severity: ticket}

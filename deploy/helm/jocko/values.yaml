@@ -52,6 +52,13 @@ authorization:
 schemaRegistry:
   enabled: false
 
+# The online backup, which is a preview.
+backup:
+  # The brokers' remote.storage.url, such as s3://backups/prod?region=eu-west-1. If empty, the backup is off.
+  url: ""
+  # Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. To use a role instead, set serviceAccount.annotations.
+  existingSecret: ""
+
 # A second listener for clients outside Kubernetes, with one Service per broker. It has the same TLS and SASL
 # settings as the internal listener. In host and annotations, {id} is replaced with the broker's ID.
 external:

@@ -88,6 +88,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
   {{- $_ := set $own "authorizer.class.name" "org.apache.kafka.metadata.authorizer.StandardAuthorizer" -}}
   {{- $_ = set $own "super.users" (join ";" $superUsers) -}}
 {{- end -}}
+{{- with (.Values.backup).url }}{{ $_ := set $own "remote.storage.url" . }}{{ end -}}
 {{- $reserved := concat (keys $own) (list "node.id" "broker.id" "advertised.listeners" "admin.listener"
   "log.dir" "cluster.advertised.host" "cluster.join" "cluster.bootstrap.expect" "cluster.secret") -}}
 {{- if .Values.racks.enabled }}{{ $reserved = append $reserved "broker.rack" }}{{ end -}}

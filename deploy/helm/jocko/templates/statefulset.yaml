@@ -96,6 +96,11 @@ spec:
             {{- if .Values.racks.enabled }}
             - {name: JOCKO_BROKER_RACK, valueFrom: {{ toJson $zone }}}
             {{- end }}
+            {{- with $secret := (.Values.backup).existingSecret }}
+            {{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}
+            - {name: {{ . }}, valueFrom: {secretKeyRef: {name: {{ quote $secret }}, key: {{ . }}}}}
+            {{- end }}
+            {{- end }}
             {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:
             - {name: kafka, containerPort: 9092}

@@ -45,6 +45,13 @@
 {{- end -}}
 {{- end -}}
 
+{{- /* The schema's error would repeat the URL, which may hold a secret. */ -}}
+{{- with (.Values.backup).url -}}
+  {{- if not (regexMatch "^(file:///.+|s3://[^@?&]+([?&](endpoint|region)=[^@&]+)*)$" .) -}}
+    {{- fail "backup.url must be file:///DIRECTORY, or s3://BUCKET/PREFIX with an optional endpoint and region; put credentials in backup.existingSecret" -}}
+  {{- end -}}
+{{- end -}}
+
 {{- with .Values.networkPolicy -}}
   {{- if and (not .enabled) (or .clients .monitoring) -}}
     {{- fail "networkPolicy.clients and networkPolicy.monitoring require networkPolicy.enabled" -}}
