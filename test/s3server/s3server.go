@@ -36,6 +36,8 @@ type Identity struct{ AccessKey, SecretKey string }
 var (
 	ReadWrite = Identity{"writer", "secret-of-the-writer"}
 	ReadOnly  = Identity{"reader", "secret-of-the-reader"}
+	// admin is separate, because its writes create a missing bucket.
+	admin = Identity{"admin", "secret-of-the-admin"}
 )
 
 // Env returns the environment variables that give a process the identity.
@@ -78,9 +80,10 @@ func Run(t testing.TB) *Server {
 // New starts a server that keeps its files in an existing directory. It fails like Start, or if it finds no free ports.
 func New(dir string) (*Server, error) {
 	identities := fmt.Appendf(nil, `{"identities": [
-		{"name": "writer", "credentials": [{"accessKey": %q, "secretKey": %q}], "actions": ["Admin", "Read", "List", "Write"]},
+		{"name": "admin", "credentials": [{"accessKey": %q, "secretKey": %q}], "actions": ["Admin"]},
+		{"name": "writer", "credentials": [{"accessKey": %q, "secretKey": %q}], "actions": ["Read", "List", "Write"]},
 		{"name": "reader", "credentials": [{"accessKey": %q, "secretKey": %q}], "actions": ["Read", "List"]}]}`,
-		ReadWrite.AccessKey, ReadWrite.SecretKey, ReadOnly.AccessKey, ReadOnly.SecretKey)
+		admin.AccessKey, admin.SecretKey, ReadWrite.AccessKey, ReadWrite.SecretKey, ReadOnly.AccessKey, ReadOnly.SecretKey)
 	if err := os.WriteFile(filepath.Join(dir, "s3.json"), identities, 0o600); err != nil {
 		return nil, err
 	}
@@ -149,11 +152,15 @@ func (s *Server) Start() error {
 	return fmt.Errorf("SeaweedFS is not ready (%w): %w\n%s", context.Cause(ctx), err, output[max(0, len(output)-4096):])
 }
 
+func (s *Server) connect() (*minio.Client, error) {
+	return minio.New(s.Addr, &minio.Options{
+		Creds: credentials.NewStaticV4(admin.AccessKey, admin.SecretKey, ""), Region: region, MaxRetries: 1,
+	})
+}
+
 // probe creates the bucket if necessary, and writes to it, because the API is up before the volumes are.
 func (s *Server) probe(ctx context.Context) error {
-	cl, err := minio.New(s.Addr, &minio.Options{
-		Creds: credentials.NewStaticV4(ReadWrite.AccessKey, ReadWrite.SecretKey, ""), Region: region, MaxRetries: 1,
-	})
+	cl, err := s.connect()
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,171 @@
+package bucket_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/iotest"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/travisjeffery/jocko/internal/bucket"
+	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/s3server"
+)
+
+func TestDirectoryContract(t *testing.T) {
+	root := "file:///" + filepath.ToSlash(t.TempDir())
+	checkContract(t, openStore(t, root))
+	checkUnavailable(t, openStore(t, root+"/unmounted"), "unmounted")
+}
+
+func TestS3Contract(t *testing.T) {
+	if os.Getenv(s3server.ProgramEnv) == "" {
+		t.Skip("bash .ci/full s3 runs this test")
+	}
+	server := s3server.Run(t)
+	s3server.ReadWrite.Setenv(t)
+	must(t, put(t, openStore(t, server.URL("a/prod2")), "many/neighbor", nil))
+	url := server.URL("a/prod")
+	store := openStore(t, url)
+	checkContract(t, store)
+	checkUnavailable(t, openStore(t, strings.Replace(url, s3server.Bucket, "missing", 1)), "bucket missing") // SeaweedFS has another code for writes
+
+	s3server.ReadOnly.Setenv(t)
+	reader := openStore(t, strings.Split(url, "&region")[0])
+	for _, err := range []error{put(t, reader, "new", nil), reader.Delete(t.Context(), "many/0000")} {
+		if !errors.As(err, new(bucket.SettingsError)) {
+			t.Errorf("a change with read access: got %v, want a SettingsError", err)
+		}
+	}
+	_, err := get(t, reader, "many/0000")
+	must(t, err)
+
+	s3server.Identity{AccessKey: s3server.ReadWrite.AccessKey, SecretKey: "wrong"}.Setenv(t)
+	checkUnavailable(t, openStore(t, url), "SignatureDoesNotMatch")
+	server.Stop()
+	checkUnavailable(t, store, "refused")
+	must(t, server.Start())
+	_, err = get(t, store, "many/0000")
+	must(t, err)
+}
+
+func checkContract(t *testing.T, store bucket.Store) {
+	t.Run("objects", func(t *testing.T) {
+		for _, size := range []int{0, 1, 65<<20 + 1} {
+			want := make([]byte, size)
+			_, _ = rand.NewChaCha8([32]byte{}).Read(want)
+			must(t, put(t, store, "one/_a-b/object", want))
+			if got, err := get(t, store, "one/_a-b/object"); err != nil || !bytes.Equal(got, want) {
+				t.Errorf("an object of %d bytes differs: got %d bytes, %v", size, len(got), err)
+			}
+			wantListing(t, store, "one/", "", []bucket.Entry{{Key: "one/_a-b/object", Size: int64(size)}})
+			for range 2 {
+				must(t, store.Delete(t.Context(), "one/_a-b/object"))
+			}
+			if _, err := get(t, store, "one/_a-b/object"); !errors.Is(err, bucket.ErrNotFound) {
+				t.Errorf("a deleted object: got %v", err)
+			}
+			wantListing(t, store, "one/", "", nil)
+		}
+	})
+	t.Run("failing body", func(t *testing.T) {
+		cause := errors.New("the log is corrupt")
+		open := func() io.Reader { return io.MultiReader(strings.NewReader("half"), iotest.ErrReader(cause)) }
+		if err := store.Put(t.Context(), "failed/object", 8, open); !errors.Is(err, cause) {
+			t.Errorf("got %v, want the body's error", err)
+		}
+		wantListing(t, store, "failed/", "", nil)
+	})
+	t.Run("listings", func(t *testing.T) {
+		var all []bucket.Entry
+		var puts errgroup.Group
+		puts.SetLimit(16)
+		for i := range 1100 { // a page has 1,000
+			key := fmt.Sprintf("many/%04d", i)
+			all = append(all, bucket.Entry{Key: key, Size: 1})
+			puts.Go(func() error { return put(t, store, key, []byte("x")) })
+		}
+		must(t, puts.Wait())
+		must(t, put(t, store, "many2/neighbor", nil))
+		for after, first := range map[string]int{"": 0, "many/0007": 8, "many/002": 20, "many/1099": 1100} {
+			wantListing(t, store, "many/", after, all[first:])
+		}
+
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		var last error
+		for _, last = range store.List(ctx, "many/", "") {
+			cancel()
+		}
+		if !errors.Is(last, context.Canceled) {
+			t.Errorf("a canceled listing ends with %v", last)
+		}
+	})
+}
+
+// checkUnavailable checks that a store that cannot be read does not appear to be empty.
+func checkUnavailable(t *testing.T, store bucket.Store, cause string) {
+	t.Helper()
+	_, getErr := get(t, store, "many/0000")
+	_, listErr := list(t, store, "many/", "")
+	for name, err := range map[string]error{"Get": getErr, "List": listErr, "Put": put(t, store, "many/new", []byte("x"))} {
+		if err == nil || errors.Is(err, bucket.ErrNotFound) || !strings.Contains(err.Error(), cause) {
+			t.Errorf("%s: got %v, want an error with %q", name, err, cause)
+		}
+	}
+}
+
+func openStore(t *testing.T, url string) bucket.Store {
+	t.Helper()
+	store, err := bucket.Open(url, bucket.Options{FS: vfs.OS(), Dial: new(net.Dialer).DialContext})
+	must(t, err)
+	t.Cleanup(store.Close)
+	return store
+}
+
+func put(t *testing.T, store bucket.Store, key string, body []byte) error {
+	return store.Put(t.Context(), key, int64(len(body)), func() io.Reader { return bytes.NewReader(body) })
+}
+
+func get(t *testing.T, store bucket.Store, key string) ([]byte, error) {
+	body, err := store.Get(t.Context(), key)
+	if err != nil {
+		return nil, err
+	}
+	defer body.Close()
+	return io.ReadAll(body)
+}
+
+func list(t *testing.T, store bucket.Store, dir, after string) (entries []bucket.Entry, _ error) {
+	for e, err := range store.List(t.Context(), dir, after) {
+		if err != nil {
+			return nil, err
+		}
+		entries = append(entries, e)
+	}
+	return entries, nil
+}
+
+func wantListing(t *testing.T, store bucket.Store, dir, after string, want []bucket.Entry) {
+	t.Helper()
+	if got, err := list(t, store, dir, after); err != nil || !slices.Equal(got, want) {
+		t.Errorf("%s after %q: got %d entries from %v, %v; want %d", dir, after, len(got), got[:min(len(got), 1)], err, len(want))
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

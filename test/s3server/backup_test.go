@@ -1,0 +1,92 @@
+package s3server
+
+import (
+	"compress/gzip"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/travisjeffery/jocko/test/ports"
+)
+
+// TestS3Backup runs the scripts with the jocko binary. Each has its own prefix in $URL, and a free $PORT for a broker.
+func TestS3Backup(t *testing.T) {
+	if os.Getenv(ProgramEnv) == "" {
+		t.Skip("bash .ci/full s3 runs this test")
+	}
+	bin := t.TempDir()
+	if output, err := exec.Command("go", "build", "-o", bin, "../../cmd/jocko").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, output)
+	}
+	server := Run(t)
+	t.Run("restore", func(t *testing.T) { server.runScript(t, bin, "restore") })
+	url := "URL=" + server.URL("mistake")
+	for _, c := range []struct{ name, setting, cause string }{
+		{"secret", "AWS_SECRET_ACCESS_KEY=secret-of-nobody", "SignatureDoesNotMatch"},
+		{"access key", "AWS_ACCESS_KEY_ID=nobody", "InvalidAccessKeyId"},
+		{"no credentials", "AWS_ACCESS_KEY_ID=", "found no credentials"},
+		{"bucket", strings.Replace(url, Bucket, "missing", 1), "NoSuchBucket"},
+		{"endpoint", strings.Replace(url, server.Addr, ports.FreeAddr(t), 1), "connection refused"},
+		{"secret in URL", strings.Replace(url, "//", "//writer:secret-of-the-writer@", 1), "must not contain credentials"},
+	} {
+		t.Run(c.name, func(t *testing.T) { server.runScript(t, bin, "mistake", c.setting, "CAUSE="+c.cause) })
+	}
+	t.Run("read-only", func(t *testing.T) {
+		server.runScript(t, bin, "mistake", append(ReadOnly.Env(), "CAUSE=AccessDenied")...)
+	})
+}
+
+func (s *Server) runScript(t *testing.T, bin, name string, env ...string) {
+	testscript.Run(t, testscript.Params{
+		Files: []string{"testdata/" + name + ".txtar"},
+		Setup: func(e *testscript.Env) error {
+			port := strconv.Itoa(ports.Free(t))
+			e.Vars = append(e.Vars, ReadWrite.Env()...)
+			e.Vars = append(e.Vars, "PATH="+bin, "URL="+s.URL(port),
+				"PORT="+port, "JOCKO_BOOTSTRAP=127.0.0.1:"+port, "JOCKO_ADMIN_LISTENER=", "AWS_EC2_METADATA_DISABLED=true")
+			e.Vars = append(e.Vars, env...)
+			return nil
+		},
+		Cmds: map[string]func(*testscript.TestScript, bool, []string){"await-status": awaitStatus, "print-bucket": s.printBucket},
+	})
+}
+
+// awaitStatus waits until the output of backup status contains its argument.
+func awaitStatus(ts *testscript.TestScript, _ bool, args []string) {
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(200 * time.Millisecond) {
+		if ts.Exec("jocko", "backup", "status") == nil && strings.Contains(ts.ReadFile("stdout"), args[0]) {
+			return
+		}
+	}
+	ts.Fatalf("the status lacks %q", args[0])
+}
+
+// printBucket prints the keys and decompressed contents of the script's objects.
+func (s *Server) printBucket(ts *testscript.TestScript, _ bool, _ []string) {
+	cl, err := s.connect()
+	ts.Check(err)
+	ctx := context.Background()
+	for o := range cl.ListObjectsIter(ctx, Bucket, minio.ListObjectsOptions{Prefix: ts.Getenv("PORT") + "/", Recursive: true}) {
+		ts.Check(o.Err)
+		fmt.Fprintln(ts.Stdout(), o.Key)
+		object, err := cl.GetObject(ctx, Bucket, o.Key, minio.GetObjectOptions{})
+		ts.Check(err)
+		var body io.Reader = object
+		if strings.HasSuffix(o.Key, ".gz") {
+			body, err = gzip.NewReader(object)
+			ts.Check(err)
+		}
+		_, err = io.Copy(ts.Stdout(), body)
+		ts.Check(err)
+		object.Close()
+	}
+}
