@@ -155,7 +155,7 @@ func (o *onlineRestore) cancelRestore(cmd *cobra.Command, format outputFormat) e
 	if err != nil {
 		return err
 	}
-	if len(r.Topics) > 0 && len(r.Blockers) == 0 && !o.confirmation.dryRun {
+	if len(r.Topics) > 0 && !o.confirmation.dryRun {
 		if err := o.confirmation.require(cmd, fmt.Sprintf("Delete %s?", count(len(r.Topics), "partly restored topic"))); err != nil {
 			return err
 		}
@@ -163,16 +163,15 @@ func (o *onlineRestore) cancelRestore(cmd *cobra.Command, format outputFormat) e
 			return err
 		}
 	}
-	err = printResult(cmd.OutOrStdout(), format, r, func(w io.Writer, r *restoreResult) error {
+	return printResult(cmd.OutOrStdout(), format, r, func(w io.Writer, r *restoreResult) error {
 		if len(r.Topics) == 0 {
-			fmt.Fprintln(w, "no such restore is in progress")
+			fmt.Fprintln(w, "no restore is in progress")
 		}
 		for _, t := range r.Topics {
 			fmt.Fprintf(w, "restore of %s %s\n", t.Topic, describeResult(t.Result, "canceled"))
 		}
 		return nil
 	})
-	return cmp.Or(err, listFailure("nothing was canceled", r.Blockers))
 }
 
 func (r *restoreResult) printPlan(w io.Writer) error {

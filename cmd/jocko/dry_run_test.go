@@ -24,7 +24,8 @@ import (
 
 // commandsWithoutDryRun are the commands that change nothing, apart from the services and man, which is for packagers.
 var commandsWithoutDryRun = []string{
-	"acl check", "acl list", "api-versions", "backup verify", "broker list", "broker safe-to-stop", "cluster describe",
+	"acl check", "acl list", "api-versions", "backup export", "backup list", "backup status", "backup verify",
+	"broker list", "broker safe-to-stop", "cluster describe",
 	"cluster health", "cluster moves", "config describe", "config get", "console", "debug bundle", "dev", "doctor",
 	"dump-log", "dump-metadata",
 	"explain broker", "explain disk", "explain topic", "export", "group describe", "group lag", "group list", "health", "log-dirs",
@@ -109,6 +110,9 @@ var dryRunCases = []dryRunCase{
 	{command: "security issue", accepted: "bob --out bob.pem", rejected: []string{"bob --out input", "bob --out none/bob.pem"}, readerMay: true},
 	{command: "backup create", accepted: "second --data stopped", rejected: []string{"first --data stopped", "third --data data/a"}, readerMay: true},
 	{command: "backup restore", accepted: "first --data restored", rejected: []string{"first --data stopped"}, readerMay: true},
+	{command: "backup checkpoint", accepted: ""},
+	{command: "backup restore", accepted: "--topic orders --as copy", rejected: []string{"--topic orders", "--topic none", "--topic orders --as a/b"}},
+	{command: "backup reset", accepted: "--yes"},
 	{command: "quarantine metadata", accepted: "-", rejected: []string{"--data stopped --force --yes"}},
 	{command: "cluster recover", accepted: "-", rejected: []string{"none"}, apply: "--force"},
 	{command: "import kafka", accepted: "-", rejected: []string{"--from stopped --to imported"}},
@@ -192,6 +196,7 @@ func newDryRunFixture(t *testing.T) *dryRunFixture {
 		jockotest.SchemaRegistry(), jockotest.Authorizer("User:admin"), jockotest.User("admin", "secret"), jockotest.User("reader", "secret"),
 		jockotest.Config("delegation.token.secret.key", "a key for the tokens of this test"),
 		jockotest.Config("offsets.topic.num.partitions", "1"), jockotest.Config("transaction.state.log.num.partitions", "1"),
+		jockotest.Config("remote.storage.url", fileURL(filepath.Join(work, "bucket"))),
 		jockotest.Config("group.initial.rebalance.delay.ms", "0"))
 	t.Setenv(bootstrapEnv, b.Addr())
 	source := jockotest.Start(t)
@@ -234,7 +239,7 @@ quotas: [{user: erin, limits: {producer_byte_rate: 1MB}}]`
 		"acl create --allow-principal reader --operation describe,describe-configs --cluster --topic * --group * --transactional-id *",
 		"acl create --allow-principal carol --producer --topic orders", "quota set --user carol producer_byte_rate=1MB",
 		"schema register orders-value int.avsc", "mirror create old --from $SOURCE --include mirrored",
-		"user create carol", "profile save saved", "security init localhost", "backup create first --data stopped",
+		"user create carol", "profile save saved", "security init localhost", "backup create first --data stopped", "backup checkpoint",
 	} {
 		if r := f.run("admin", line); r.code != exitOK {
 			t.Fatal(r)
