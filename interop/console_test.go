@@ -111,6 +111,17 @@ func TestWebConsoleMirrors(t *testing.T) {
 	f.runBrowser("mirrors.test.js", "CONSOLE_URL="+f.startConsole(), "SOURCE="+source)
 }
 
+// TestWebConsoleBackup shows an online backup in a directory.
+func TestWebConsoleBackup(t *testing.T) {
+	t.Parallel()
+	f := newConsoleFixture(t)
+	bucket := t.TempDir()
+	options := brokers.Options{Dir: t.TempDir(), Config: map[string]string{"remote.storage.url": "file://" + bucket}}
+	f.connect(newMigration(t).start(brokers.Jocko, options).Addr)
+	f.addNumbers()
+	f.runBrowser("backup.test.js", "CONSOLE_URL="+f.startConsole(), "BUCKET="+bucket)
+}
+
 // TestWebConsoleSingleSignOn logs in through oidc-provider, in a broker's console and in `jocko console`. The provider's
 // host name differs from theirs, so that its redirects are cross-site.
 func TestWebConsoleSingleSignOn(t *testing.T) {
