@@ -24,6 +24,7 @@ type advice struct {
 }
 
 const (
+	showBackup  = "jocko backup status"
 	showHealth  = "jocko cluster health"
 	showLagging = "jocko partition list --under-replicated"
 	showMirrors = "jocko mirror status"
@@ -101,6 +102,16 @@ var adviceByKind = map[health.Kind]advice{
 	health.MirrorPaused:     {check: "mirrors", show: showMirrors, fix: "Resume it before the source deletes records that are not copied yet."},
 	health.MirrorSkipped: {
 		check: "mirrors", show: showMirrors, fix: "Neither cluster has those records. `jocko mirror dismiss` removes this notice.",
+	},
+	health.BackupFailing: {
+		check: "brokers", show: showBackup,
+		fix: "Remove the cause that the evidence names, and the backup catches up. Every node needs the same remote.storage.url, " +
+			"and credentials for it. If the cluster was copied or restored, or the bucket was emptied, run `jocko backup reset`.",
+	},
+	health.RestoreFailing: {
+		check: "brokers", show: showBackup,
+		fix: "Remove the cause that the evidence names, and the restore continues. If an object is lost, repeat `jocko backup restore` " +
+			"with --accept-loss, or with --cancel and then with an earlier --at.",
 	},
 	health.DeclaredNotApplied: {
 		check: "brokers",
