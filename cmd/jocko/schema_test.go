@@ -31,7 +31,7 @@ func TestSchemas(t *testing.T) {
 		v       any
 	}{
 		{"topic create, alter, delete", []topicChange{
-			{"t", "id", 3, 1, "created", "", "why it may not be enough"},
+			{"t", "id", 3, 1, "created", "", "why it may not be enough", "how"},
 			{Topic: "u", Result: "failed", Error: "why"},
 		}},
 		{"doctor", doctor.Report{
