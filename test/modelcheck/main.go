@@ -21,7 +21,7 @@
 //	go run ./test/modelcheck -unknown 1 -stops 0 add a lost response, omit clean shutdowns
 //	go run ./test/modelcheck -without doubt      print a counterexample with a rule disabled
 //
-// The rule names are in rules.go.
+// The rule names are in rules.go. The tests also have a model of the online backup, in backup_test.go.
 package main
 
 import (

@@ -65,7 +65,7 @@ func newSeen() *seen {
 }
 
 // add inserts a state and returns false if it is already covered.
-func (s *seen) add(p *packed) bool {
+func (s *seen) add(hash uint64, left budget) bool {
 	if s.count*4 > len(s.hashes)*3 {
 		hashes, remaining := s.hashes, s.remaining
 		s.hashes, s.remaining = make([]uint64, 2*len(hashes)), make([]budget, 2*len(hashes))
@@ -75,7 +75,7 @@ func (s *seen) add(p *packed) bool {
 			}
 		}
 	}
-	if !s.put(max(maphash.Comparable(s.seed, p.core), 1), p.remaining) {
+	if !s.put(max(hash, 1), left) {
 		return false
 	}
 	s.count++
@@ -159,7 +159,7 @@ func (s *search) expand(at *state, from uint32) {
 // visit queues a state if it is new.
 func (s *search) visit(to *state, from uint32, step uint8) {
 	p := s.nodes.pack(to)
-	if s.seen.add(&p) {
+	if s.seen.add(maphash.Comparable(s.seen.seed, p.core), p.remaining) {
 		s.next = append(s.next, p)
 		s.parents, s.parentSteps = append(s.parents, from), append(s.parentSteps, step)
 		s.states++
