@@ -18,6 +18,7 @@ const (
 	noAuthorizer = `^SECURITY_DISABLED`
 	noTokens     = `^DELEGATION_TOKEN_REQUEST_NOT_ALLOWED`
 	noRegistry   = `^the cluster has no schema registry|^Enable it with`
+	noBackup     = `^there is no backup at this URL` // only the nodes can reach the simulated bucket
 	promoted     = `has already been promoted`
 )
 
@@ -30,6 +31,12 @@ var agedOnlineCommands = []sim.Command{
 	{Line: "acl list", Rejection: noAuthorizer},
 	{Line: "api-versions"},
 	{Line: "apply testdata/aged.yaml --dry-run"},
+	{Line: "backup checkpoint --dry-run"},
+	{Line: "backup export file://$WORK", Rejection: noBackup},
+	{Line: "backup list file://$WORK", Rejection: noBackup},
+	{Line: "backup reset --dry-run"},
+	{Line: "backup restore --topic $TOPIC --as copy --dry-run"},
+	{Line: "backup status"},
 	{Line: "broker decommission $BROKER --allow-fewer-racks --dry-run"},
 	{Line: "broker list"},
 	{Line: "broker maintenance $BROKER --dry-run"},

@@ -24,6 +24,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/node"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/test/chaos"
 )
 
@@ -60,6 +61,8 @@ type aged struct {
 	ledger  *diskLedger
 	clients *agedClients
 	source  *agedSource
+	bucket  *agedBucket
+	tokens  tokenLedger
 	names   int
 	failed  sync.Once
 
@@ -69,9 +72,10 @@ type aged struct {
 	image        *metadata.Image   // see latestImage
 	disconnected map[*Machine]bool // the machines with a link that is cut
 
-	clockJumps map[*Machine]*atomic.Int64 // nanoseconds
-	shelf      []shelvedVolumes
-	backup     *clusterBackup // the latest, or nil
+	clockJumps   map[*Machine]*atomic.Int64 // nanoseconds
+	maxClockJump time.Duration              // the furthest that any clock has been ahead
+	shelf        []shelvedVolumes
+	backup       *clusterBackup // the latest, or nil
 	agedState
 }
 
@@ -110,6 +114,7 @@ func RunAgedCampaign(t *testing.T, histories int, cli *CLI) {
 func runAgedHistory(t *testing.T, seed uint64, trace io.Writer, cli *CLI) {
 	h := newAged(t, seed)
 	h.cli = cli
+	defer h.bucket.late.Wait()
 	defer h.traced(trace)()
 	h.create()
 	defer func() { h.source.close() }()
@@ -124,6 +129,7 @@ func runAgedHistory(t *testing.T, seed uint64, trace io.Writer, cli *CLI) {
 	for step := range agedSteps {
 		time.Sleep(upTo(h.r, []time.Duration{time.Second, 5 * time.Second, 20 * time.Second}[h.r.IntN(3)]))
 		h.checkDisks()
+		h.checkBucket()
 		actions[h.r.IntN(len(actions))]()
 		if cli != nil {
 			h.useCLI(step)
@@ -167,6 +173,8 @@ func newAged(t *testing.T, seed uint64) *aged {
 		"offsets.topic.num.partitions": "1", "share.coordinator.state.topic.num.partitions": "1",
 		"transaction.state.log.num.partitions": "1",
 		"group.share.record.lock.duration.ms":  "15000", "group.share.delivery.count.limit": "10",
+		"remote.storage.url": bucketURL, "log.cleaner.backoff.ms": "4000",
+		"backup.interval.ms": fmt.Sprint(backupInterval.Milliseconds()), "backup.retention.ms": fmt.Sprint(backupRetention.Milliseconds()),
 	}
 	for _, prefix := range []string{"group.consumer.", "group.consumer.min.", "group.share.", "group.share.min."} {
 		configs[prefix+"session.timeout.ms"] = fmt.Sprint(agedSessionTimeout.Milliseconds())
@@ -178,6 +186,7 @@ func newAged(t *testing.T, seed uint64) *aged {
 		h.topics = append(h.topics, agedTopic{busyTopic, 6, 1})
 	}
 	h.Cluster = New(t, seed, 4+r.IntN(2), configs)
+	h.bucket = h.newBucket(vfs.NewMem())
 	h.pool = slices.Clone(h.Machines)
 	for len(h.pool) < agedMachines {
 		h.pool = append(h.pool, h.NewMachine(len(h.pool)+1))
@@ -278,7 +287,7 @@ func (h *aged) create() {
 		h.start(m)
 	}
 	h.awaitServing(h.t)
-	for _, topic := range h.topics {
+	for _, topic := range append(slices.Clip(h.topics), tokensTopic) {
 		rq := protocol.CreateTopicsRequestCreatableTopic{Name: topic.name, NumPartitions: topic.partitions, ReplicationFactor: topic.replicas}
 		configs := config.Map{"internal.segment.bytes": "8000"}
 		switch topic.name {
@@ -290,6 +299,8 @@ func (h *aged) create() {
 				})
 			}
 			configs["retention.bytes"] = "40000"
+		case tokensTopic.name:
+			configs = config.Map{"cleanup.policy": "compact", "delete.retention.ms": "2000", "internal.segment.bytes": "1500"}
 		case "double":
 			configs["min.insync.replicas"] = fmt.Sprint(1 + h.r.IntN(2))
 		}
@@ -310,7 +321,8 @@ func (h *aged) create() {
 // start starts a node whose wall clock can jump.
 func (h *aged) start(m *Machine) {
 	h.Note("machine %d starts", m.Number)
-	h.configureEnv = func(_ *nodeProcess, env *node.Env) {
+	h.configureEnv = func(p *nodeProcess, env *node.Env) {
+		env.OpenBucket = h.bucket.openFor(p)
 		jump := h.clockJumps[m]
 		env.Now = func() time.Time { return time.Now().Add(time.Duration(jump.Load())) }
 		h.injectLateCalls(env)
@@ -359,8 +371,8 @@ func (h *aged) reviveMembers() {
 	}
 }
 
-// settle ends all faults, and waits until the cluster can survive the loss of another volume: every member serves, and
-// the metadata, the coordinators' topics and jobsTopic are fully replicated.
+// settle ends the nodes' faults, and waits until the cluster can survive the loss of another volume: every member serves, and
+// the metadata, the coordinators' topics, jobsTopic and tokensTopic are fully replicated.
 func (h *aged) settle() {
 	h.healNetwork()
 	for _, m := range h.members {
@@ -395,7 +407,7 @@ func (h *aged) checkRedundancy(ctx context.Context, adm client.Client) error {
 	}
 	partitions, err := client.ListPartitions(ctx, adm)
 	for _, p := range partitions {
-		if (p.Topic == jobsTopic || client.IsInternalTopic(p.Topic)) && (p.IsUnderReplicated() || len(p.ISR) < 3) {
+		if (p.Topic == jobsTopic || p.Topic == tokensTopic.name || client.IsInternalTopic(p.Topic)) && (p.IsUnderReplicated() || len(p.ISR) < 3) {
 			return fmt.Errorf("%s is under-replicated: %+v", p.Name(), p)
 		}
 	}
@@ -433,6 +445,7 @@ func (h *aged) changeDisks(change func()) {
 // finish ends all faults, lets the operator repair what needs a decision, and checks the result.
 func (h *aged) finish() {
 	h.Note("the history ends")
+	h.bucket.heal()
 	h.settle()
 	h.endMaintenance()
 	h.checkOperations()
@@ -456,6 +469,7 @@ func (h *aged) finish() {
 	h.removeQuarantined()
 	h.checkDisks()
 	h.await("all records are served", h.checkServed)
+	h.checkBackup()
 	h.await("the brokers report no problem", h.checkNoFalseAlarm)
 	h.promoteMirror()
 	h.checkLag()
@@ -493,13 +507,15 @@ func (h *aged) checkServed() error {
 			h.ledger.search(data, func(b *committedBatch, _ int) { served[b] = true })
 		}
 	}
-	missing := slices.DeleteFunc(h.ledger.list(), func(b *committedBatch) bool {
-		return served[b] || b.mayBeUnserved || b.corrupted && h.dropped[b.tp.Topic]
-	})
+	missing := slices.DeleteFunc(h.ledger.list(), func(b *committedBatch) bool { return served[b] || h.mayBeMissing(b) })
 	if len(missing) > 0 {
 		return fmt.Errorf("%s are missing (%v)", summarizeBatches(missing), errors.Join(failures...))
 	}
 	return nil
+}
+
+func (h *aged) mayBeMissing(b *committedBatch) bool {
+	return b.mayBeUnserved || b.corrupted && h.dropped[b.tp.Topic]
 }
 
 // checkMetadata creates a topic, and waits until each machine lists it or does not respond.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/tool/backup"
 	"github.com/travisjeffery/jocko/internal/tool/client"
@@ -31,6 +32,8 @@ func (h *aged) chooseActions() []func() {
 		{h.deleteOldFiles, h.deleteOldFiles, h.deleteOldFiles},
 		{h.addRack, h.addRack},
 		{h.restartSource},
+		{h.disturbBucket, h.disturbBucket, h.rehearseRestore},
+		{h.rehearseRestore, h.restoreTokens, h.excludeTopic},
 		{h.fillVolume, h.fillVolume},
 		{h.backUpOrRestore, h.backUpOrRestore},
 	} {
@@ -92,6 +95,7 @@ func (h *aged) jumpClock() {
 	m, jump := h.pickMember(), upTo(h.r, 2*time.Minute)-time.Minute
 	h.Note("the clock of machine %d is off by %v", m.Number, jump)
 	h.clockJumps[m].Store(int64(jump))
+	h.maxClockJump = max(h.maxClockJump, jump)
 }
 
 // shelvedVolumes are volumes that were taken off a machine, by mount point.
@@ -575,6 +579,7 @@ func (h *aged) restore() {
 	h.image = nil
 	h.agedState = h.backup.state.clone()
 	h.backup.restoreLedger()
+	h.tokens.committed = nil
 	for _, m := range h.members {
 		root := h.t.TempDir()
 		h.restoreBackup(h.backup.dirs[m], root)
@@ -585,6 +590,7 @@ func (h *aged) restore() {
 		chaos.Must(h.t, os.RemoveAll(root))
 	}
 	h.settle()
+	h.changeBackup(h.Cluster, backupChange{Action: protocol.BackupReset})
 	h.startClients()
 	for _, m := range later {
 		h.freeVolumes(m)

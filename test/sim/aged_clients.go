@@ -44,6 +44,8 @@ func (h *aged) startClients() {
 			c.producing.Go(probe.run)
 		}
 	}
+	r := h.newRand()
+	c.producing.Go(func() { c.produceTokens(r) })
 	c.startGroup("classic")
 	c.startGroup("consumer", kgo.ServerSideBalancer(), kgo.Balancers(kgo.StickyBalancer()))
 	c.startShareGroup()

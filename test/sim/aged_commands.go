@@ -202,7 +202,7 @@ func (h *aged) describeSettings() (lines []string) {
 }
 
 // describeLogs returns the replicas of all partitions, whether they are online, and the size of the members' segments. It leaves out those of
-// busyTopic, which expire, and of the share state topic, whose coordinator writes snapshots periodically.
+// busyTopic and tokensTopic, which shrink, and of the share state topic, whose coordinator writes snapshots periodically.
 func (h *aged) describeLogs() (lines []string) {
 	for topic := range h.latestImage().Topics() {
 		for _, p := range topic.Partitions {
@@ -213,7 +213,7 @@ func (h *aged) describeLogs() (lines []string) {
 		for _, dir := range h.dirs {
 			walkTree(h.t, m.Volumes[dir].disk, dir, func(path string, data []byte) {
 				if strings.HasSuffix(path, ".log") && !strings.Contains(path, "/__raft/") && !strings.Contains(path, "/"+busyTopic+"-") &&
-					!strings.Contains(path, "-delete/") && !strings.Contains(path, "/__share_group_state-") {
+					!strings.Contains(path, "-delete/") && !strings.Contains(path, "/__share_group_state-") && !strings.Contains(path, "/"+tokensTopic.name+"-") {
 					lines = append(lines, fmt.Sprint(path, " on machine ", m.Number, ": ", len(data)))
 				}
 			})

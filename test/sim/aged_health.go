@@ -171,6 +171,9 @@ func (h *aged) checkNoFalseAlarm() error {
 			if c.Kind == health.RecordsLost && !slices.ContainsFunc(c.Subjects, h.isUntampered) {
 				continue
 			}
+			if c.Kind == health.BackupFailing && len(destroyed) > 0 {
+				continue
+			}
 			isExpected := len(c.Symptoms) == 1 && !slices.ContainsFunc(c.Symptoms[0].Partitions, func(p health.PartitionID) bool {
 				return !slices.Contains(destroyed, p)
 			})

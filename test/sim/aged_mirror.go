@@ -27,14 +27,20 @@ type agedSource struct {
 	producing     sync.WaitGroup
 }
 
-// startMirror starts the source and its producer, and creates the mirror.
-func (h *aged) startMirror() {
+// newStandalone returns a stopped machine in the same network, which is a cluster of its own.
+func (h *aged) newStandalone(number int) *Machine {
 	other := New(h.t, h.seed, 0, nil)
 	other.Net = h.Net
 	other.configs = config.Map{"admin.listener": "", "log.dirs": "/data"}
+	other.Machines = []*Machine{other.NewMachine(number)}
+	return other.Machines[0]
+}
+
+// startMirror starts the source and its producer, and creates the mirror.
+func (h *aged) startMirror() {
 	ctx, cancel := context.WithCancel(h.t.Context())
-	h.source = &agedSource{Machine: other.NewMachine(agedMachines + 1), stopProducing: cancel}
-	other.Machines = []*Machine{h.source.Machine}
+	h.source = &agedSource{Machine: h.newStandalone(agedMachines + 1), stopProducing: cancel}
+	other := h.source.c
 	h.source.Start()
 	other.awaitServing(h.t)
 	other.retry("create the source's topic", func(conn *chaos.Client) error {

@@ -18,6 +18,8 @@ import (
 //   - Every broker reports a partition that a client cannot write or read for ten seconds, and none reports a problem
 //     once the cluster has recovered.
 //   - The metrics and the client report the lag that the ledger has, for every kind of group.
+//   - Every retained checkpoint of the online backup has its objects. A restore has the records that were acknowledged before
+//     it, and no aborted record or deleted key.
 func TestAgedCampaign(t *testing.T) {
 	tier.Integration(t)
 	RunAgedCampaign(t, 4, nil)

@@ -42,10 +42,11 @@ type diskLedger struct {
 
 // committedBatch is a batch that was acknowledged with acks=all.
 type committedBatch struct {
-	tp       chaos.Partition
-	offset   int64
-	bytes    []byte // with the base offset and, once hasEpoch is set, the leader epoch
-	hasEpoch bool
+	tp           chaos.Partition
+	offset       int64
+	bytes        []byte // with the base offset and, once hasEpoch is set, the leader epoch
+	hasEpoch     bool
+	acknowledged time.Time
 
 	unattached bool // the test itself has removed or corrupted the last copy
 	// mayBeUnserved is set once the cluster may have gone on without the batch, as it does while the batch is unattached.
@@ -86,7 +87,7 @@ func (l *diskLedger) commit(number int, b record.Batch, tp chaos.Partition, offs
 	b.SetBaseOffset(record.Offset(offset))
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.batches[number] = &committedBatch{tp: tp, offset: offset, bytes: b}
+	l.batches[number] = &committedBatch{tp: tp, offset: offset, bytes: b, acknowledged: time.Now()}
 }
 
 // list returns the batches in the order of their creation.
