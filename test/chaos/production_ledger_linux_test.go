@@ -43,12 +43,12 @@ type flow struct {
 }
 
 type flowEntry struct {
-	sent        time.Time
-	outcome     txnResult // committed if it must be served, and aborted if it must not
-	offset      int64     // if committed
-	mayBeTorn   bool      // a failover may have kept only a part of its transaction
-	isDelivered bool
-	confirmed   time.Time // when the group's commit or acceptance of it succeeded
+	sent, settled time.Time
+	outcome       txnResult // committed if it must be served, and aborted if it must not
+	offset        int64     // if committed
+	mayBeTorn     bool      // a failover or restore may have kept only a part of its transaction
+	isDelivered   bool
+	confirmed     time.Time // when the group's commit or acceptance of it succeeded
 }
 
 func (f *flow) key(number int) string {
@@ -99,6 +99,7 @@ func (f *flow) settle(number int, outcome txnResult, offset int64) {
 	e := &f.entries[number]
 	e.outcome = outcome
 	e.offset = offset
+	e.settled = time.Now()
 	took := time.Since(e.sent)
 	f.slowestWrite = max(f.slowestWrite, took)
 	if took > maxWriteTime {
@@ -145,6 +146,22 @@ func (f *flow) acceptLoss(lostAt time.Time) {
 			e.mayBeTorn = true
 		}
 		if lostAt.Sub(e.confirmed) < maxRepetition {
+			e.confirmed = time.Time{}
+		}
+	}
+}
+
+// rewind withdraws the promises that were made after a checkpoint began. No backup has the positions of share groups.
+func (f *flow) rewind(checkpoint time.Time) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for i := range f.entries {
+		e := &f.entries[i]
+		if e.outcome == unknown || e.outcome == committed && e.settled.After(checkpoint) {
+			e.outcome = unknown
+			e.mayBeTorn = true
+		}
+		if e.confirmed.After(checkpoint) || f.protocol == "share" {
 			e.confirmed = time.Time{}
 		}
 	}

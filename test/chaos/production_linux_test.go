@@ -2,7 +2,11 @@ package chaos
 
 import (
 	"flag"
+	"os"
 	"regexp"
+	"slices"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 )
@@ -26,15 +30,18 @@ var year = []struct {
 	{"removed-broker", removeBroker},
 	{"full-standby", func(d *deployment) { fillDisks(d, d.standby) }},
 	{"full-primary", func(d *deployment) { fillDisks(d, d.primary) }},
+	{"bucket-outage", loseBucket},
+	{"deleted-topics", deleteTopics},
 	{"failover", failOver},
 	{"failback", failBack},
+	{"erased-disks", eraseAllDisks}, // leaves one node, so it comes last
 }
 
 // TestProduction takes the deployment that the documentation recommends, with all features on, through a year's events. The
 // operator uses only documented procedures, the traffic continues, and deployment.check must pass after each event.
 func TestProduction(t *testing.T) {
 	if *eventsFlag == "" {
-		t.Skip("takes a quarter of an hour: -faults.events=.")
+		t.Skip("takes twenty minutes: -faults.events=.")
 	}
 	selected, err := regexp.Compile(*eventsFlag)
 	Must(t, err)
@@ -197,6 +204,80 @@ func fillDisks(d *deployment, s *site) {
 	time.Sleep(10 * time.Second) // until the internal topics have filled their last blocks too
 	d.traffic.awaitProgress()
 	removeFile()
+}
+
+// The bucket stops responding for so long that the backup misses a tombstone.
+func loseBucket(d *deployment) {
+	const maxUndisturbedWrite = 3 * time.Second
+	s := d.primary
+	s.backUpSessions()
+	d.traffic.takeSlowestWrite()
+	d.store.outage.Lock()
+	endOutage := sync.OnceFunc(d.store.outage.Unlock)
+	defer endOutage()
+
+	s.jocko("config set topic sessions delete.retention.ms=1s")
+	s.deleteSession()
+	s.await(hasPurgedTombstone)
+	s.jocko("config unset topic sessions delete.retention.ms")
+	s.awaitFinding("backup-failing")
+	d.traffic.awaitProgress()
+	if slowest := d.traffic.takeSlowestWrite(); slowest > maxUndisturbedWrite {
+		d.t.Errorf("a write took %v during the outage", slowest)
+	}
+
+	endOutage()
+	s.writeCheckpoint()
+	deleteAndRestore(d, "sessions")
+	s.await(hasOnlyKeptSession)
+}
+
+// The checkpoint is written under full load, and the other applications continue throughout.
+func deleteTopics(d *deployment) {
+	topics := []string{"orders", "payments", "profiles"}
+	flows := slices.DeleteFunc(slices.Clone(d.traffic.flows), func(f *flow) bool { return !slices.Contains(topics, f.topic) })
+	checkpoint := d.primary.writeCheckpoint()
+	d.traffic.awaitProgress()
+	d.traffic.rewind(flows, checkpoint)
+	deleteAndRestore(d, topics...)
+	d.traffic.startFlows(flows)
+}
+
+// deleteAndRestore also has the standby copy the topics again, because they get new IDs.
+func deleteAndRestore(d *deployment, topics ...string) {
+	d.primary.jocko("topic delete %s", strings.Join(topics, " "))
+	d.primary.jocko("backup restore --topic %s --original-retention", strings.Join(topics, ","))
+	d.standby.awaitReportedTopics("dr", topics...)
+	d.standby.jocko("topic delete %s", strings.Join(topics, " "))
+}
+
+// Only the bucket survives. Without an apply file, the ACLs, quotas, schemas and topic configs must come from the backup.
+func eraseAllDisks(d *deployment) {
+	lost := d.traffic.site
+	lost.backUpSessions()
+	lost.deleteSession()
+	checkpoint := lost.writeCheckpoint()
+	d.traffic.awaitProgress()
+	for _, s := range d.runningSites() {
+		s.crash()
+		for _, n := range s.nodes {
+			n.eraseDisk()
+		}
+	}
+	d.traffic.rewind(d.traffic.flows, checkpoint)
+	lost.verifyBackup()
+
+	s := newSite(d.t, "replacement", lost.binary, lost.bucketURL, 1<<30, nil, []int{31})
+	d.sites = append(d.sites, s)
+	Must(d.t, os.WriteFile(s.applyFile(), []byte("topics: []"), 0o600))
+	s.start()
+	s.jocko("backup restore --all --original-retention")
+	for _, user := range []string{"shop", "office"} {
+		s.jocko("user create %s --password-file %s", user, s.newPassword(user))
+	}
+	s.jocko("config set cluster max.connections.per.ip=750") // a restore only names the cluster's configs
+	s.await(hasOnlyKeptSession)
+	d.traffic.start(s)
 }
 
 // See "Failing over" in docs/operations/disaster-recovery.md.

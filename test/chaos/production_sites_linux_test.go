@@ -41,6 +41,7 @@ var machines = []machine{
 	{21, "", "standby"},
 	{22, "", "standby"},
 	{23, "", "standby"},
+	{31, "", "a"}, // replaces both sites
 }
 
 // roundTrips has the distance between two racks, in alphabetical order.
@@ -60,6 +61,7 @@ const firstPassword = "the-password-in-the-file"
 type deployment struct {
 	t                *testing.T
 	hosts            *hosts
+	store            *objectStore
 	primary, standby *site
 	sites            []*site
 	traffic          *traffic
@@ -75,8 +77,9 @@ func newDeployment(t *testing.T) *deployment {
 		a, b := machines[from].rack, machines[to].rack
 		return roundTrips[[2]string{min(a, b), max(a, b)}] / 2
 	})
-	d.primary = newSite(t, "primary", binary, 384<<20, []int{1, 2, 3}, []int{11, 12, 13})
-	d.standby = newSite(t, "standby", binary, 256<<20, nil, []int{21, 22, 23})
+	d.store = startObjectStore(t)
+	d.primary = newSite(t, "primary", binary, d.store.url("primary"), 384<<20, []int{1, 2, 3}, []int{11, 12, 13})
+	d.standby = newSite(t, "standby", binary, d.store.url("standby"), 256<<20, nil, []int{21, 22, 23})
 	d.sites = []*site{d.primary, d.standby}
 	d.traffic = newTraffic(t)
 	return d
@@ -107,17 +110,18 @@ type site struct {
 	*operator
 	name      string
 	dir       string // the output of jocko security init
-	diskSize  int64  // bytes per node
-	quorum    []int  // the dedicated controllers
-	seeds     []int  // the first brokers, which stay in the clients' configuration
+	bucketURL string
+	diskSize  int64 // bytes per node
+	quorum    []int // the dedicated controllers
+	seeds     []int // the first brokers, which stay in the clients' configuration
 	nodes     []*member
 	isUp      bool
 	tls       *tls.Config
 	passwords sync.Map // by user, if it is not firstPassword
 }
 
-func newSite(t *testing.T, name, binary string, diskSize int64, controllers, brokers []int) *site {
-	s := &site{name: name, dir: filepath.Join(t.TempDir(), name), diskSize: diskSize, quorum: controllers, seeds: brokers}
+func newSite(t *testing.T, name, binary, bucketURL string, diskSize int64, controllers, brokers []int) *site {
+	s := &site{name: name, dir: filepath.Join(t.TempDir(), name), bucketURL: bucketURL, diskSize: diskSize, quorum: controllers, seeds: brokers}
 	s.operator = &operator{Cluster: &Cluster{t: t}, binary: binary, flags: []string{"--command-config", s.path("admin.properties")}}
 	s.runSecurity(append([]string{"init"}, formatAddresses("%s", brokers)...)...)
 	s.tls = &tls.Config{RootCAs: x509.NewCertPool()}
@@ -286,6 +290,9 @@ func (n *member) configure() config.Map {
 	}
 	configs["node.id"] = fmt.Sprint(n.id)
 	configs["log.dirs"] = n.disk
+	configs["remote.storage.url"] = s.bucketURL
+	configs["backup.interval.ms"] = "10000"
+	configs["backup.retention.ms"] = "120000"
 	return configs
 }
 

@@ -30,7 +30,7 @@ type traffic struct {
 }
 
 func newTraffic(t *testing.T) *traffic {
-	tr := &traffic{t: t, flows: []*flow{
+	tr := &traffic{t: t, producers: make(clientSet), consumers: make(clientSet), flows: []*flow{
 		// This producer never pauses for a round trip, which would let a distant follower catch up.
 		{topic: "clicks", interval: 10 * time.Millisecond, group: "analytics", protocol: "classic"},
 		{topic: "jobs", interval: 200 * time.Millisecond, group: "workers", protocol: "share"},
@@ -42,16 +42,18 @@ func newTraffic(t *testing.T) *traffic {
 	return tr
 }
 
-// clientSet runs clients, and replaces each one that ends.
-type clientSet struct {
-	cancels []context.CancelFunc
+// clientSet runs a client for each flow, and replaces each one that ends.
+type clientSet map[*flow]*runningClient
+
+type runningClient struct {
+	cancel  context.CancelFunc
 	running sync.WaitGroup
 }
 
-func (c *clientSet) start(t *testing.T, name string, run func(context.Context) error) {
+func (c clientSet) start(t *testing.T, f *flow, name string, run func(context.Context) error) {
 	ctx, cancel := context.WithCancel(t.Context())
-	c.cancels = append(c.cancels, cancel)
-	c.running.Go(func() {
+	c[f] = &runningClient{cancel: cancel}
+	c[f].running.Go(func() {
 		for ctx.Err() == nil {
 			err := run(ctx)
 			if err != nil && ctx.Err() == nil {
@@ -62,35 +64,53 @@ func (c *clientSet) start(t *testing.T, name string, run func(context.Context) e
 	})
 }
 
-func (c *clientSet) stop() {
-	for _, cancel := range c.cancels {
-		cancel()
+func (c clientSet) stop(flows []*flow) {
+	var stopped sync.WaitGroup
+	for _, f := range flows {
+		if client := c[f]; client != nil {
+			client.cancel()
+			stopped.Go(client.running.Wait)
+		}
 	}
-	c.running.Wait()
+	stopped.Wait()
 }
 
 func (tr *traffic) start(s *site) {
 	note(tr.t, "the clients start on the %s", s.name)
 	tr.site = s
 	tr.evolveSchema()
-	for _, f := range tr.flows {
-		tr.producers.start(tr.t, "the producer of "+f.topic, func(ctx context.Context) error { return tr.produce(ctx, f) })
-		tr.consumers.start(tr.t, "the consumer of "+f.topic, func(ctx context.Context) error { return tr.consume(ctx, f) })
+	tr.startFlows(tr.flows)
+}
+
+func (tr *traffic) startFlows(flows []*flow) {
+	for _, f := range flows {
+		tr.producers.start(tr.t, f, "the producer of "+f.topic, func(ctx context.Context) error { return tr.produce(ctx, f) })
+		tr.consumers.start(tr.t, f, "the consumer of "+f.topic, func(ctx context.Context) error { return tr.consume(ctx, f) })
 	}
 }
 
-func (tr *traffic) stop() {
-	tr.producers.stop()
-	tr.consumers.stop()
+func (tr *traffic) stop() { tr.stopFlows(tr.flows) }
+
+func (tr *traffic) stopFlows(flows []*flow) {
+	tr.producers.stop(flows)
+	tr.consumers.stop(flows)
+}
+
+// rewind stops the clients of flows that will be restored from a checkpoint, or from a later one.
+func (tr *traffic) rewind(flows []*flow, checkpoint time.Time) {
+	tr.stopFlows(flows)
+	for _, f := range flows {
+		f.rewind(checkpoint)
+	}
 }
 
 // drain stops the producers, and then the consumers once they have committed everything.
 func (tr *traffic) drain() {
-	tr.producers.stop()
+	tr.producers.stop(tr.flows)
 	for _, f := range tr.flows {
 		within(tr.t, settleTime, func() error { return f.checkDelivered(f.count()) })
 	}
-	tr.consumers.stop()
+	tr.consumers.stop(tr.flows)
 }
 
 // abandon stops the clients of a site that was lost at the given time.
