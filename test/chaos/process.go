@@ -39,9 +39,13 @@ func serveAsChild() int {
 		k, v, _ := strings.Cut(strings.TrimSpace(line), "=")
 		cfg[k] = v
 	}
+	name, level, hasLevel := strings.Cut(os.Getenv(downgradeVariable), "=")
 	for i := range controller.Features {
-		if f := &controller.Features[i]; f.Name == os.Getenv(downgradeVariable) {
+		if f := &controller.Features[i]; f.Name == name {
 			f.Max--
+			if hasLevel {
+				_, _ = fmt.Sscan(level, &f.Max) // the parent has formatted it
+			}
 			f.New = min(f.New, f.Max)
 		}
 	}
@@ -76,7 +80,7 @@ func serveAsChild() int {
 type Process struct {
 	t                 *testing.T
 	Addr              string
-	DowngradedFeature string // feature whose highest level the next start lacks, or ""
+	DowngradedFeature string // feature whose highest level the next start lacks, or NAME=LEVEL for its maximum, or ""
 	Binary            string // another revision's jocko binary that the next start runs, or "" for this one
 	RPCFaultSeed      string // seed for inter-node RPC faults, or "" for none
 	hostFaults        bool   // see hostFaultsVariable

@@ -1,8 +1,12 @@
 package chaos
 
 import (
+	"cmp"
 	"errors"
 	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -75,7 +79,30 @@ func TestRollingUpgrade(t *testing.T) {
 }
 
 var previousFlag = flag.String("faults.previous", "",
-	"a jocko `binary` that supports jocko.version 5; by default, this build without its highest level")
+	"a jocko `binary` that supports jocko.version 5; by default, this build with fewer levels")
+
+// The builds of an upgrade, as values of Process.DowngradedFeature. -faults.previous replaces the older ones.
+const (
+	beforeMirrors = controller.JockoVersion + "=5"
+	beforeBackups = controller.JockoVersion + "=6"
+	thisBuild     = ""
+)
+
+func installBuild(p *Process, build string) {
+	p.DowngradedFeature = build
+	p.Binary = ""
+	if build != thisBuild {
+		p.Binary = *previousFlag
+	}
+}
+
+func (c *Cluster) restartWithBuild(p *Process, build string) {
+	c.awaitInSync("t")
+	p.Stop()
+	installBuild(p, build)
+	p.Start()
+	c.awaitInSync("t")
+}
 
 // TestMirrorDuringUpgrade checks the gate of a level of jocko.version: no broker writes a mirror's record while a node of
 // the previous version is registered, a rollback is possible until the first one is written, and no command is needed to
@@ -85,25 +112,8 @@ func TestMirrorDuringUpgrade(t *testing.T) {
 	source := NewProcess(t, t.TempDir(), nil)
 	source.Start()
 	c := newCluster(t, t.TempDir(), 3, config.Map{"default.replication.factor": "3", "min.insync.replicas": "2"})
-	install := func(p *Process, previous bool) {
-		switch {
-		case !previous:
-			p.Binary, p.DowngradedFeature = "", ""
-		case *previousFlag != "":
-			p.Binary = *previousFlag
-		default:
-			p.DowngradedFeature = controller.JockoVersion
-		}
-	}
-	restart := func(p *Process, previous bool) {
-		c.awaitInSync("t")
-		p.Stop()
-		install(p, previous)
-		p.Start()
-		c.awaitInSync("t")
-	}
 	for _, p := range c.Brokers {
-		install(p, true)
+		installBuild(p, beforeMirrors)
 	}
 	c.StartAll()
 	at := c.createSpreadTopic("t")
@@ -116,7 +126,7 @@ func TestMirrorDuringUpgrade(t *testing.T) {
 		}
 	}
 	for _, p := range c.Brokers[:2] {
-		restart(p, false)
+		c.restartWithBuild(p, thisBuild)
 		expectRejected("during the upgrade")
 		for name, code := range c.writeSecurityMetadata(0) {
 			if code != 0 {
@@ -125,12 +135,12 @@ func TestMirrorDuringUpgrade(t *testing.T) {
 		}
 	}
 	last := c.Brokers[2]
-	restart(last, false)
-	restart(last, true)
+	c.restartWithBuild(last, thisBuild)
+	c.restartWithBuild(last, beforeMirrors)
 	expectRejected("after a rollback")
 	last.Stop()
 	expectRejected("while the old node is down")
-	install(last, false)
+	installBuild(last, thisBuild)
 	last.Start()
 	c.awaitInSync("t")
 	if code := c.createMirror(2, source); code != 0 {
@@ -141,12 +151,84 @@ func TestMirrorDuringUpgrade(t *testing.T) {
 	c.check(at[0], <-acked)
 
 	last.Stop()
-	install(last, true)
+	installBuild(last, beforeMirrors)
 	if _, err := last.TryStart(); err == nil {
 		t.Error("the previous version started although the metadata has a mirror")
 	}
-	install(last, false)
+	installBuild(last, thisBuild)
 	last.Start()
+}
+
+// TestBackupDuringUpgrade checks the gate of level 7. remote.storage.url has no effect while a node of the previous version is
+// registered, so a rollback is possible. The backup then starts without a command.
+func TestBackupDuringUpgrade(t *testing.T) {
+	tier.Integration(t)
+	bucketDir := t.TempDir()
+	c := newCluster(t, t.TempDir(), 3, config.Map{"default.replication.factor": "3", "min.insync.replicas": "2"})
+	for _, p := range c.Brokers {
+		installBuild(p, beforeBackups)
+	}
+	c.StartAll()
+	at := c.createSpreadTopic("t")
+	stop := make(chan struct{})
+	acked := c.write(at[0], stop)
+
+	for _, p := range c.Brokers {
+		p.configs["remote.storage.url"] = "file:///" + strings.TrimPrefix(filepath.ToSlash(bucketDir), "/")
+		p.configs["backup.interval.ms"] = "1000"
+	}
+	hasBackup := func() error {
+		_, err := os.Stat(filepath.Join(bucketDir, "checkpoints"))
+		return err
+	}
+	c.restartWithBuild(c.Brokers[0], thisBuild)
+	c.restartWithBuild(c.Brokers[1], thisBuild)
+	last := c.Brokers[2]
+	last.Stop() // so that the controller has this version
+	within(t, time.Minute, func() error {
+		if err := c.writeCheckpoint(); !errors.Is(err, protocol.ErrUnsupportedVersion) {
+			return fmt.Errorf("while the old node is down, a checkpoint returned %v, want UNSUPPORTED_VERSION", err)
+		}
+		return nil
+	})
+	last.Start()
+	c.restartWithBuild(c.Brokers[1], beforeBackups)
+	c.restartWithBuild(last, thisBuild)
+	if hasBackup() == nil {
+		t.Error("the backup has started during the upgrade")
+	}
+
+	c.restartWithBuild(c.Brokers[1], thisBuild)
+	within(t, time.Minute, hasBackup)
+	within(t, time.Minute, c.writeCheckpoint)
+	close(stop)
+	c.check(at[0], <-acked)
+
+	last.Stop()
+	installBuild(last, beforeBackups)
+	if _, err := last.TryStart(); err == nil {
+		t.Error("the previous version started although the metadata has a backup")
+	}
+	installBuild(last, thisBuild)
+	last.Start()
+}
+
+// writeCheckpoint requests a complete checkpoint through the first broker.
+func (c *Cluster) writeCheckpoint() error {
+	client, err := c.Brokers[0].dial()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	var resp protocol.UpdateFeaturesResponse
+	err = client.Call(&protocol.UpdateFeaturesRequest{
+		TimeoutMs: 10_000, Backup: []protocol.UpdateFeaturesRequestBackupChange{{Action: protocol.BackupCheckpoint}},
+	}, 2, &resp)
+	err = cmp.Or(err, CodeError(resp.ErrorCode))
+	if err == nil && (len(resp.Backup) == 0 || len(resp.Backup[0].Blockers) > 0) {
+		return fmt.Errorf("the result is %+v", resp.Backup)
+	}
+	return err
 }
 
 // createMirror creates a mirror of source through a broker of this version.

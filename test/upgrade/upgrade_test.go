@@ -1,7 +1,8 @@
 // Package upgrade_test starts the current code on a data directory of each release.
 //
 // A fixture is a pair of files in testdata: VERSION.tar.gz has the log directory of a standalone broker, and
-// VERSION.txt what a client saw before that broker shut down. Never change a fixture after its release.
+// VERSION.txt what a client saw before that broker shut down. From jocko.version 7 on, VERSION.bucket.tgz has its online backup.
+// Never change a fixture after its release.
 package upgrade_test
 
 import (
@@ -48,24 +49,74 @@ func TestFixtures(t *testing.T) {
 	}
 	for _, archive := range archives {
 		name := strings.TrimSuffix(archive, ".tar.gz")
-		t.Run(filepath.Base(name), func(t *testing.T) {
-			dir := t.TempDir()
-			must(t, extract(archive, dir))
-			want, err := os.ReadFile(name + ".txt")
-			must(t, err)
-			b := startBroker(t, dir)
-			b.wantContents(string(want))
-			b.Restart() // on the files that the current code has written
-			b.wantContents(string(want))
-			b.checkWrites()
-			b.Stop()
-			if strings.Contains(string(want), "feature jocko.version=") { // older versions did not record what they applied
-				if due := declareSettings(t, dir); due > 0 {
-					t.Errorf("%d settings of the apply file would be applied again", due)
-				}
+		t.Run(filepath.Base(name), func(t *testing.T) { checkFixture(t, name) })
+	}
+}
+
+// TestNextFixture covers the state that no release has yet.
+func TestNextFixture(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "next")
+	writeFixture(t, name)
+	checkFixture(t, name)
+}
+
+func checkFixture(t *testing.T, name string) {
+	dir := t.TempDir()
+	must(t, extract(name+".tar.gz", dir))
+	want, err := os.ReadFile(name + ".txt")
+	must(t, err)
+	b := startBroker(t, dir)
+	b.wantContents(string(want))
+	b.Restart() // on the files that the current code has written
+	b.wantContents(string(want))
+	b.checkWrites()
+	b.Stop()
+	if strings.Contains(string(want), "feature jocko.version=") { // older versions did not record what they applied
+		if due := declareSettings(t, dir); due > 0 {
+			t.Errorf("%d settings of the apply file would be applied again", due)
+		}
+	}
+	checkBackup(t, name, dir)
+}
+
+const bucketSuffix = ".bucket.tgz"
+
+func withBackup(dir string) jockotest.Option {
+	return jockotest.Config("remote.storage.url", "file:///"+strings.TrimPrefix(filepath.ToSlash(dir), "/"))
+}
+
+// checkBackup restores from the fixture's online backup and continues it, or begins one if the fixture has none.
+func checkBackup(t *testing.T, name, dir string) {
+	bucket := t.TempDir()
+	if err := extract(name+bucketSuffix, bucket); !errors.Is(err, os.ErrNotExist) {
+		must(t, err)
+	}
+	b := startBroker(t, dir, withBackup(bucket))
+	b.copyThroughBackup("payments", "payments-upgraded")
+}
+
+// copyThroughBackup writes a checkpoint, restores a topic under another name, and compares the committed records.
+func (b *broker) copyThroughBackup(topic, newName string) {
+	for _, change := range []protocol.UpdateFeaturesRequestBackupChange{
+		{Action: protocol.BackupCheckpoint}, {Action: protocol.BackupRestore, Topics: []string{topic}, NewName: newName},
+	} {
+		b.eventually(func() error {
+			result, err := client.ChangeBackup(b.ctx, b.admin, change, false)
+			if err == nil && len(result.Blockers) > 0 {
+				return fmt.Errorf("blocked: %q", result.Blockers)
 			}
+			return err
 		})
 	}
+	isSame := func(a, b *kgo.Record) bool { return a.Offset == b.Offset && slices.Equal(a.Value, b.Value) }
+	b.eventually(func() error {
+		want, wantErr := b.read(topic, 0, kgo.ReadCommitted())
+		got, err := b.read(newName, 0, kgo.ReadCommitted())
+		if err == nil && !slices.EqualFunc(got, want, isSame) {
+			err = fmt.Errorf("the %d records of %s differ from the %d of %s", len(got), newName, len(want), topic)
+		}
+		return errors.Join(wantErr, err)
+	})
 }
 
 // TestReleasesHaveFixtures checks that each release has one.
@@ -345,7 +396,6 @@ func (b *broker) describe() (string, error) {
 	return strings.Join(lines, ""), errors.Join(errs...)
 }
 
-// addFixture fills a new broker and saves it.
 func addFixture(t *testing.T, version string) {
 	name := "testdata/" + version
 	if !regexp.MustCompile(`^\d+\.\d+\.\d+(-[\w.]+)?$`).MatchString(version) {
@@ -354,14 +404,20 @@ func addFixture(t *testing.T, version string) {
 	if _, err := os.Stat(name + ".tar.gz"); err == nil {
 		t.Fatalf("%s.tar.gz exists; delete it first if the version is not released", name)
 	}
-	dir := t.TempDir()
-	b := startBroker(t, dir, jockotest.Config("log.cleaner.backoff.ms", "50"),
+	writeFixture(t, name)
+}
+
+// writeFixture fills a new broker and saves it.
+func writeFixture(t *testing.T, name string) {
+	dir, bucket := t.TempDir(), t.TempDir()
+	b := startBroker(t, dir, withBackup(bucket), jockotest.Config("log.cleaner.backoff.ms", "50"),
 		jockotest.Config("metadata.log.max.record.bytes.between.snapshots", "1000"))
 	b.fillTopics()
 	b.fillGroups()
 	b.fillSecurity()
 	b.fillSchemas()
 	b.fillMirror()
+	b.copyThroughBackup("payments", "payments-restored")
 	var contents string
 	b.eventually(func() (err error) {
 		if contents, err = b.describe(); err == nil && !strings.Contains(contents, "state=CompleteCommit") {
@@ -373,6 +429,7 @@ func addFixture(t *testing.T, version string) {
 	declareSettings(t, dir)
 	must(t, os.WriteFile(name+".txt", []byte(contents), 0o644))
 	must(t, compress(dir, name+".tar.gz"))
+	must(t, compress(bucket, name+bucketSuffix))
 }
 
 func (b *broker) fillTopics() {
