@@ -1,0 +1,196 @@
+package archiver_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/archive"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/jockotest"
+)
+
+func TestOnlyALongOutageIsAFault(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.CreateTopic("t", 1)
+		s.produce("t", "a")
+		time.Sleep(10 * interval)
+		s.expect(s.status().State, "ok")
+		s.expect(s.status().RequestsPerMonth, "518400")
+		s.duringOutage(func() {
+			time.Sleep(interval + interval/2)
+			s.expect(s.listCauses(), "[]")
+			s.produce("t", "b")
+			time.Sleep(2 * interval)
+			s.expect(s.listCauses(), "[backup-failing]")
+			s.expectText(s.status().Problem, s.dir)
+		})
+		time.Sleep(2 * interval)
+		s.expect(s.listCauses(), "[]")
+		s.expect(s.readCopy("t", 0), "[0:a 1:b]")
+	})
+}
+
+func TestWrongURLIsReportedWithoutItsSecret(t *testing.T) {
+	for url, cause := range map[string]string{
+		"s3://key:hunter2@bucket":      "must not contain credentials",
+		"s3://bucket?password=hunter2": "only query parameters",
+		"/var/backup":                  "must be file:///",
+		"file:///no/such/parent":       "parent",
+	} {
+		withSite(t, 1, func(s *site) {
+			s.CreateTopic("t", 1)
+			s.produce("t", "a")
+			time.Sleep(interval)
+			s.expect(s.listCauses(), "[backup-failing]")
+			s.expectText(s.status().Problem, cause)
+			s.expect(strings.Contains(fmt.Sprint(s.status()), "hunter2"), "false")
+		}, jockotest.Config("remote.storage.url", url))
+	}
+}
+
+func TestObjectsExpireByTheBackupsClock(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.CreateTopic("kept", 1)
+		s.produce("kept", "a")
+		s.checkpoint()
+		s.produce("kept", "b")
+		s.checkpoint()
+		needed := s.listObjects()[1]
+		orphan := filepath.Join(filepath.Dir(needed), fmt.Sprintf("%020d-%020d-%016x-%016x", 2, 1, 7, 0))
+		foreign := filepath.Join(filepath.Dir(needed), "README")
+		check(os.WriteFile(orphan, nil, 0o600))
+		check(os.WriteFile(foreign, nil, 0o600))
+		s.CreateTopic("deleted", 1)
+		s.produce("deleted", "c")
+		before := s.checkpoint()
+
+		s.deleteTopic("deleted")
+		must(s.adm.DeleteRecords(s.t.Context(), offsetIn("kept", 1)))
+		s.duringOutage(func() { time.Sleep(20 * interval) })
+		time.Sleep(3 * interval)
+		s.expect(s.readCopy("deleted", 0), "[0:c]")
+		s.expect(s.readCopy("kept", before), "[0:a 1:b]")
+
+		time.Sleep(10 * interval)
+		s.expect(s.listObjects(), fmt.Sprint([]string{needed, foreign}))
+		s.expectText(must(s.try(change{Topics: []string{"deleted"}})).Blockers, "no such topic")
+		s.expect(s.readCopy("kept", 0), "[1:b]")
+	}, jockotest.Config("backup.retention.ms", "70000"))
+}
+
+func TestPurgedTombstoneReplacesTheChain(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.CreateTopic("t", 1, jockotest.TopicConfig("cleanup.policy", "compact"), jockotest.TopicConfig("segment.ms", "1000"),
+			jockotest.TopicConfig("delete.retention.ms", "1000"), jockotest.TopicConfig("min.cleanable.dirty.ratio", "0.01"))
+		s.produce("t", "gone=1 kept=1")
+		s.checkpoint()
+		s.duringOutage(func() {
+			for _, records := range []string{"gone", "x=1", "y=1", "z=1"} {
+				s.produce("t", records)
+				time.Sleep(time.Minute)
+			}
+		})
+		s.checkpoint()
+		s.expect(s.readCopy("t", 0), "[1:kept 3:x 4:y 5:z]")
+	})
+}
+
+func TestDivergedLogReplacesTheChain(t *testing.T) {
+	withSite(t, 3, func(s *site) {
+		s.CreateTopic("t", 1, jockotest.ReplicationFactor(2), jockotest.TopicConfig("unclean.leader.election.enable", "true"),
+			jockotest.TopicConfig("min.insync.replicas", "1"))
+		replicas := must(s.adm.ListTopics(s.t.Context(), "t"))["t"].Partitions[0].Replicas
+		leader, follower := s.Brokers[replicas[0]-1], s.Brokers[replicas[1]-1]
+		s.produce("t", "a")
+		follower.Stop()
+		s.produce("t", "lost")
+		s.connect()
+		before := s.checkpoint()
+		s.duringOutage(func() {
+			leader.Kill()
+			follower.Start()
+			s.produce("t", "b c")
+		})
+		leader.Start()
+		s.connect()
+		s.checkpoint()
+		s.expect(s.readCopy("t", 0), "[0:a 1:b 2:c]")
+		s.expect(s.readCopy("t", before), "[0:a 1:lost]")
+	})
+}
+
+func TestExcludedTopicExpiresAndReturns(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.CreateTopic("t", 1)
+		s.produce("t", "a")
+		s.checkpoint()
+		s.configure("t", "backup.enable", "false")
+		time.Sleep(5 * interval)
+		s.expect(s.listObjects(), "[]")
+		s.expect(s.status("t").TopicsCompleteMs, "[0]")
+
+		s.configure("t", "backup.enable", "true")
+		s.checkpoint()
+		status := s.status("t")
+		s.expect(status.TopicsCompleteMs[0], fmt.Sprint(status.CheckpointMs))
+		s.expect(s.readCopy("t", 0), "[0:a]")
+	}, jockotest.Config("backup.retention.ms", "20000"))
+}
+
+func TestMissingObjectIsUploadedAgain(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.CreateTopic("t", 1)
+		s.produce("t", "a")
+		s.checkpoint()
+		check(os.Remove(s.listObjects()[0]))
+		s.checkpoint()
+		s.checkpoint()
+		s.expect(s.readCopy("t", 0), "[0:a]")
+	})
+}
+
+func TestBackupStopsUnlessItIsThisClusters(t *testing.T) {
+	for cause, interfere := range map[string]func(*site){
+		"lacks this cluster's backup": func(s *site) { check(os.RemoveAll(filepath.Join(s.dir, "checkpoints"))) },
+		"a copy of this cluster": func(s *site) {
+			theirs := archive.Name{Backup: s.status().BackupId, Number: s.status().Checkpoint, Time: time.Now().UTC(), Nonce: 2}
+			check(os.WriteFile(filepath.Join(s.dir, theirs.Key()), nil, 0o600))
+		},
+	} {
+		withSite(t, 1, func(s *site) {
+			s.CreateTopic("t", 1)
+			s.produce("t", "a")
+			s.checkpoint()
+			interfere(s)
+			s.produce("t", "b")
+			time.Sleep(2 * interval)
+			s.expect(s.listCauses(), "[backup-failing]")
+			s.expectText(s.status().Problem, cause)
+			s.expect(len(s.listObjects()), "1")
+
+			s.do(change{Action: protocol.BackupReset})
+			s.expect(s.listCauses(), "[]")
+			s.expect(len(s.listObjects()), "2")
+			s.expect(s.readCopy("t", 0), "[0:a 1:b]")
+		})
+	}
+}
+
+func TestRestartContinuesTheChain(t *testing.T) {
+	withSite(t, 3, func(s *site) {
+		s.CreateTopic("t", 1)
+		for _, b := range s.Brokers {
+			s.produce("t", "a")
+			b.Restart()
+			s.connect()
+			s.checkpoint()
+		}
+		objects := s.listObjects()
+		s.expect(filepath.Dir(objects[0]), filepath.Dir(objects[len(objects)-1]))
+		s.expect(s.readCopy("t", 0), "[0:a 1:a 2:a]")
+	})
+}

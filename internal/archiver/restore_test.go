@@ -1,0 +1,161 @@
+package archiver_test
+
+import (
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/internal/archive"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/jockotest"
+)
+
+func TestDeletedTopicReturns(t *testing.T) {
+	withSite(t, 3, func(s *site) {
+		ctx := s.t.Context()
+		s.CreateTopic("t", 2)
+		s.produce("t", "trimmed a")
+		must(s.adm.DeleteRecords(ctx, offsetIn("t", 1)))
+		check(s.beginTransaction("t", "aborted").EndTransaction(ctx, kgo.TryAbort))
+		time.Sleep(time.Second)
+		committed := s.beginTransaction("t", "b")
+		s.beginTransaction("t", "open") // the last stable offset stays between b and its marker
+		check(committed.EndTransaction(ctx, kgo.TryCommit))
+		check(s.adm.CommitAllOffsets(ctx, "g", offsetIn("t", 4)))
+		s.checkpoint()
+		s.deleteTopic("t")
+		time.Sleep(2 * interval)
+
+		result := s.do(change{Topics: []string{"t"}})
+		s.expect(result.Topics[0].Retention, "[retention.ms=604800000]")
+		s.produce("t", "c")
+		s.expect(s.read("t"), "[1:a 4:b 8:c]")
+		offsets := must(s.adm.FetchOffsets(ctx, "g"))["t"]
+		s.expect([]any{len(offsets), offsets[0].At, offsets[0].Metadata, offsets[1].At}, "[2 4 note 0]")
+
+		s.checkpoint()
+		s.expect(s.do(change{Topics: []string{"t"}}).Topics[0].State, "restored")
+		s.expect(s.readCopy("t", 0), "[1:a 4:b 8:c]")
+	})
+}
+
+func TestRestoreOverwritesNothing(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.CreateTopic("t", 2)
+		s.produce("t", "old")
+		s.checkpoint()
+		s.deleteTopic("t")
+		s.CreateTopic("t", 1)
+		s.CreateTopic("empty", 1)
+		s.produce("t", "new")
+		s.checkpoint()
+
+		s.expectText(must(s.try(change{Topics: []string{"t"}})).Blockers, "has been written to")
+		s.expect(s.do(change{Topics: []string{"t"}, SkipExisting: true}).Topics[0].State, "skipped")
+		s.expectText(s.do(change{Topics: []string{"t"}, NewName: "empty"}).Notes, "another topic of that name")
+		s.expect(s.read("t"), "[0:new]")
+		s.expect(s.read("empty"), "[0:old]")
+	})
+}
+
+func TestClusterIsRestoredOntoOneNode(t *testing.T) {
+	secured := []jockotest.Option{jockotest.Authorizer("User:ANONYMOUS")}
+	withSite(t, 3, func(s *site) {
+		ctx := s.t.Context()
+		s.CreateTopic("t", 1, jockotest.TopicConfig("min.insync.replicas", "2"))
+		s.produce("t", "a=1")
+		must(s.adm.CreateACLs(ctx, kadm.NewACLs().Topics("t").Clusters().Allow("User:alice").Operations(kadm.OpAll).ResourcePatternType(kadm.ACLPatternLiteral)))
+		must(s.adm.AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{{
+			Entity: kadm.ClientQuotaEntity{{Type: "user", Name: new("alice")}}, Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1000}},
+		}}))
+		s.checkpoint()
+		s.Stop()
+
+		replacement := startSite(s.t, 1, s.dir, secured...)
+		replacement.checkpoint()
+		s.expectText(replacement.do(change{}).Notes, "ACLs on the cluster")
+		replacement.produce("t", "b=1")
+		s.expect(replacement.read("t"), "[0:a 1:b]")
+		anyACL := kadm.NewACLs().AnyResource().Allow().AllowHosts().Operations(kadm.OpAny).ResourcePatternType(kadm.ACLPatternAny)
+		s.expect(must(replacement.adm.DescribeACLs(ctx, anyACL))[0].Described, "[{User:alice * TOPIC t LITERAL ALL ALLOW}]")
+		s.expectText(must(replacement.adm.DescribeClientQuotas(ctx, false, nil)), "producer_byte_rate=1000")
+		configs := must(replacement.adm.DescribeTopicConfigs(ctx, "t"))[0].Configs
+		s.expect(*configs[slices.IndexFunc(configs, func(c kadm.Config) bool { return c.Key == "cleanup.policy" })].Value, "compact")
+
+		replacement.checkpoint()
+		_, err := startSite(s.t, 1, "").try(change{Url: fileURL(s.dir)})
+		s.expectText(err, "several clusters")
+	}, append(secured, jockotest.Config("log.cleanup.policy", "compact"))...)
+}
+
+// withBadObject runs a test on a cluster whose restore of topic t has failed at the second of three objects.
+func withBadObject(t *testing.T, spoil func(path string, data []byte) error, test func(s *site, repair func())) {
+	withSite(t, 1, func(source *site) {
+		source.CreateTopic("t", 2)
+		for _, key := range []string{"a", "b", "c"} {
+			source.produce("t", key)
+			source.checkpoint()
+		}
+		source.Stop()
+		path := source.listObjects()[1]
+		data := must(os.ReadFile(path))
+		check(spoil(path, slices.Clone(data)))
+
+		s := startSite(source.t, 3, "")
+		s.dir = source.dir
+		s.do(change{Url: fileURL(s.dir)})
+		s.expect(s.status().Restores[0].State, "failed")
+		s.expectText(s.status().Restores[0].Problems, "t-0: object records/")
+		s.expect(s.listCauses(), "[restore-failing]")
+		s.expect(must(s.adm.ListTopics(s.t.Context())).Names(), "[]")
+		test(s, func() { check(os.WriteFile(path, data, 0o600)) })
+		s.expect(s.listCauses(), "[]")
+	})
+}
+
+func removeFile(path string, _ []byte) error      { return os.Remove(path) }
+func truncateFile(path string, data []byte) error { return os.Truncate(path, int64(len(data)-1)) }
+
+func changeOffset(path string, data []byte) error {
+	data[archive.BlockHeaderSize+7]++ // the batch's own checksum does not cover it
+	return os.WriteFile(path, data, 0o600)
+}
+
+func TestRestoreResumesAfterACrash(t *testing.T) {
+	withBadObject(t, changeOffset, func(s *site, repair func()) {
+		for _, b := range s.Brokers {
+			b.Kill()
+		}
+		repair()
+		s.Start()
+		s.connect()
+		time.Sleep(time.Minute)
+		s.expect(s.read("t"), "[0:a 1:b 2:c]")
+	})
+}
+
+func TestAcceptedLossLeavesNoHole(t *testing.T) {
+	for _, spoil := range []func(string, []byte) error{removeFile, truncateFile} {
+		withBadObject(t, spoil, func(s *site, _ func()) {
+			s.expect(s.do(change{Url: fileURL(s.dir), AcceptLoss: true}).Topics[0].State, "resumed")
+			time.Sleep(interval)
+			s.expect(s.read("t"), "[2:c]")
+			s.expect(s.status("t").Restores[0].LostOffsets, "2")
+		})
+	}
+}
+
+func TestCancelDeletesOnlyPartialTopics(t *testing.T) {
+	withBadObject(t, removeFile, func(s *site, _ func()) {
+		s.CreateTopic("other", 1)
+		_, err := s.try(change{Action: protocol.BackupCancel, Topics: []string{"other"}})
+		s.expectText(err, "not being restored")
+		s.do(change{Action: protocol.BackupCancel})
+		s.CreateTopic("t", 1)
+		s.expect(must(s.adm.ListTopics(s.t.Context())).Names(), "[other t]")
+	})
+}
