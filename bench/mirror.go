@@ -154,15 +154,7 @@ func (m *mirrorRun) close() {
 }
 
 func (m *mirrorRun) runCommand(ctx context.Context, action string, args ...string) error {
-	binary, err := brokers.BuildJocko(ctx)
-	if err != nil {
-		return err
-	}
-	out, err := exec.CommandContext(ctx, binary, append([]string{"mirror", action, "bench", "--bootstrap", m.target.Addr}, args...)...).CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("jocko mirror %s: %w: %s", action, err, out)
-	}
-	return nil
+	return runJocko(ctx, m.target.Addr, append([]string{"mirror", action, "bench"}, args...)...)
 }
 
 // startMirrorMaker starts MirrorMaker 2 with large batches and buffers, and without the connectors that copy no records.

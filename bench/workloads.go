@@ -257,6 +257,22 @@ var workloads = []*workload{
 		name: "mirror-partitions", title: "memory of a mirror with 1,000 partitions (Jocko only)", placement: free,
 		ownBrokers: true, run: mirrorPartitions, goals: []goal{lower("extra peak RSS MiB", 0, 0).atMost(30)},
 	},
+	{
+		name: "backup-copy", title: "back up to SeaweedFS and restore, against a plain copy (Jocko only)", placement: free,
+		ownBrokers: true, long: true, run: backupCopy(0),
+	},
+	{
+		name: "backup-copy-distant", title: "the same with 50 ms for each request (Jocko only)", placement: free,
+		ownBrokers: true, long: true, run: backupCopy(50 * time.Millisecond),
+	},
+	{
+		name: "backup-latency", title: "produce latency at half of the full load, without and with a backup (Jocko only)", placement: free,
+		ownBrokers: true, long: true, run: backupLatency, goals: []goal{lower("p99 ratio", 0, 0).atMost(2)},
+	},
+	{
+		name: "backup-partitions", title: "memory of a backup with 1,000 active partitions (Jocko only)", placement: free,
+		ownBrokers: true, long: true, run: backupPartitions, goals: []goal{lower("extra peak RSS MiB", 0, 0).atMost(50)},
+	},
 	restartPartitionsRow(10_000),
 	restartPartitionsRow(100_000, lower("restart s", 0, 0).atMost(10)),
 	scalePartitionsRow(1000),

@@ -89,7 +89,7 @@ func (c *checkpointer) runRound(ctx context.Context, r *round) (err error) {
 	}
 	r.backup = *a.Store.Image().Backup()
 	if r.backup.Generation != a.Store.Image().Generation().ID {
-		return newStopError("this cluster was restored or recovered from older files, so the backup may be another cluster's")
+		return newStopError("this cluster was restored from an offline backup, so the backup may be another cluster's")
 	}
 	if r.store, err = a.getOwnBucket(); err != nil {
 		return err

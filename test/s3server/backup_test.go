@@ -72,7 +72,7 @@ func awaitStatus(ts *testscript.TestScript, _ bool, args []string) {
 
 // printBucket prints the keys and decompressed contents of the script's objects.
 func (s *Server) printBucket(ts *testscript.TestScript, _ bool, _ []string) {
-	cl, err := s.connect()
+	cl, err := admin.Connect(s.Addr)
 	ts.Check(err)
 	ctx := context.Background()
 	for o := range cl.ListObjectsIter(ctx, Bucket, minio.ListObjectsOptions{Prefix: ts.Getenv("PORT") + "/", Recursive: true}) {

@@ -152,15 +152,14 @@ func (s *Server) Start() error {
 	return fmt.Errorf("SeaweedFS is not ready (%w): %w\n%s", context.Cause(ctx), err, output[max(0, len(output)-4096):])
 }
 
-func (s *Server) connect() (*minio.Client, error) {
-	return minio.New(s.Addr, &minio.Options{
-		Creds: credentials.NewStaticV4(admin.AccessKey, admin.SecretKey, ""), Region: region, MaxRetries: 1,
-	})
+// Connect returns a client of the server at an address. It fails if that is invalid.
+func (id Identity) Connect(addr string) (*minio.Client, error) {
+	return minio.New(addr, &minio.Options{Creds: credentials.NewStaticV4(id.AccessKey, id.SecretKey, ""), Region: region, MaxRetries: 1})
 }
 
 // probe creates the bucket if necessary, and writes to it, because the API is up before the volumes are.
 func (s *Server) probe(ctx context.Context) error {
-	cl, err := s.connect()
+	cl, err := admin.Connect(s.Addr)
 	if err != nil {
 		return err
 	}
