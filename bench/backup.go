@@ -114,6 +114,7 @@ func (r *backupRun) compareCopies(ctx context.Context) (values, error) {
 	if _, err := r.newLoad(e.topic, parts).produce(ctx, e.bytes); err != nil {
 		return nil, err
 	}
+	time.Sleep(10 * time.Second) // a new SeaweedFS does not add volumes yet, and rejects concurrent uploads
 	cl, err := s3server.ReadWrite.Connect(r.addr)
 	if err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
 	"time"
 
@@ -241,7 +242,6 @@ func (o *logObject) put(ctx context.Context, store bucket.Store) error {
 
 // readBlock returns a sealed block, which is valid until the next call.
 func (o *logObject) readBlock(planned block) ([]byte, error) {
-	o.pace(planned.size)
 	data, next, err := o.log.ReadBytes((*o.buffer)[:archive.BlockHeaderSize], planned.first, blockBytes, o.until, true)
 	*o.buffer = data
 	if err != nil {
@@ -266,7 +266,7 @@ func (o *logObject) readBlock(planned block) ([]byte, error) {
 	return data, nil
 }
 
-// A blockReader is one pass over a logObject.
+// A blockReader is one pass over a logObject, with either Read or WriteTo.
 type blockReader struct {
 	object *logObject
 	blocks []block // that follow unread
@@ -278,6 +278,7 @@ func (r *blockReader) Read(b []byte) (n int, err error) {
 		if len(r.blocks) == 0 {
 			return 0, io.EOF
 		}
+		r.object.pace(r.blocks[0].size)
 		if r.unread, err = r.object.readBlock(r.blocks[0]); err != nil {
 			return 0, err
 		}
@@ -286,4 +287,26 @@ func (r *blockReader) Read(b []byte) (n int, err error) {
 	n = copy(b, r.unread)
 	r.unread = r.unread[n:]
 	return n, nil
+}
+
+// WriteTo saves a copy.
+func (r *blockReader) WriteTo(w io.Writer) (written int64, _ error) {
+	_, isChecksum := w.(hash.Hash)
+	for _, b := range r.blocks {
+		cost := b.size
+		if isChecksum {
+			cost /= 4
+		}
+		r.object.pace(cost)
+		data, err := r.object.readBlock(b)
+		if err != nil {
+			return written, err
+		}
+		n, err := w.Write(data)
+		written += int64(n)
+		if err != nil {
+			return written, err
+		}
+	}
+	return written, nil
 }

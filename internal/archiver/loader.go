@@ -157,7 +157,8 @@ func (l *loader) append(ctx context.Context, batches []byte) error {
 	l.hasAppended = true
 	d.failure.update(nil)
 	d.restorer.restoredBytes.Add(int64(len(batches)))
-	timing.Sleep(ctx, max(a.Throttle, d.restorer.job.Charge(estimateWork(len(batches)))))
+	timing.Sleep(ctx, a.Throttle)
+	d.restorer.archiver.pace(ctx, &d.restorer.limit, len(batches), 0)
 
 	l.pendingBytes += len(batches)
 	if l.pendingBytes < commitBytes {

@@ -25,7 +25,7 @@ const restorePollInterval = 200 * time.Millisecond
 // A restorer downloads the partitions that this broker leads of the topics that are being restored.
 type restorer struct {
 	archiver      *Archiver
-	job           *throttle.Job
+	limit         throttle.Rate
 	changed       timing.Signal
 	slots         *semaphore.Weighted
 	restoredBytes atomic.Int64

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,7 +30,7 @@ const (
 // An uploader schedules the uploads of the partitions that this broker leads. They take turns, one object at a time.
 type uploader struct {
 	archiver      *Archiver
-	job           *throttle.Job
+	limit         throttle.Rate
 	queued        timing.Signal
 	probeFailure  failure
 	probedKey     atomic.Pointer[string]
@@ -232,7 +231,7 @@ func (u *uploader) watch(ctx context.Context) {
 	for ctx.Err() == nil {
 		timing.Sleep(ctx, period)
 		rate := u.scan() * int64(time.Second/period)
-		u.appendRate.Store((rate + 3*u.appendRate.Load()) / 4)
+		u.appendRate.Store((rate + u.appendRate.Load()*3/2) / 4)
 	}
 }
 
@@ -260,11 +259,7 @@ func (u *uploader) scan() (appended int64) {
 	return appended
 }
 
-// estimateWork returns the CPU time for a pass over some bytes. The elapsed time would include waits for the bucket.
-func estimateWork(bytes int) time.Duration { return 2 * time.Duration(bytes/runtime.GOMAXPROCS(0)) }
-
-// pace gives way to producers, but never so much that the upload, which may read its records twice, falls behind them.
+// pace gives way to producers, but lets the upload, including its pass for the checksum, gain on them.
 func (u *uploader) pace(ctx context.Context, bytes int) {
-	appendTime := time.Duration(bytes) * time.Second / time.Duration(u.appendRate.Load()+1)
-	timing.Sleep(ctx, u.job.Charge(min(estimateWork(bytes), appendTime/3/throttle.MaxSlowdown)))
+	u.archiver.pace(ctx, &u.limit, bytes, 3*u.appendRate.Load())
 }

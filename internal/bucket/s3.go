@@ -3,10 +3,10 @@ package bucket
 import (
 	"cmp"
 	"context"
-	"crypto/md5"
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"iter"
 	"net/http"
@@ -153,9 +153,10 @@ func (w watchdog) end() {
 	w.cancel(nil)
 }
 
-// Put sends a single request, which cannot leave a multipart upload behind. Every S3 server verifies Content-MD5.
+// Put sends a single request, which cannot leave a multipart upload behind. Its checksum is the one that Amazon's SDKs send.
+// MD5 would cost more CPU time than the broker needs for the records.
 func (s *s3Store) Put(ctx context.Context, key string, size int64, open func() io.Reader) error {
-	digest := md5.New()
+	digest := crc32.NewIEEE()
 	if _, err := io.Copy(digest, open()); err != nil {
 		return err
 	}
@@ -163,8 +164,9 @@ func (s *s3Store) Put(ctx context.Context, key string, size int64, open func() i
 	ctx, w := startWatchdog(ctx, stallTimeout+time.Duration(size>>20)*drainTimeout)
 	defer w.end()
 	body := &upload{open: open, watchdog: w, reader: open()}
-	_, err := s.client.PutObject(ctx, s.bucket, s.prefix+key, body, size, base64.StdEncoding.EncodeToString(digest.Sum(nil)), "",
-		minio.PutObjectOptions{DisableContentSha256: true})
+	_, err := s.client.PutObject(ctx, s.bucket, s.prefix+key, body, size, "", "", minio.PutObjectOptions{
+		DisableContentSha256: true, UserMetadata: map[string]string{minio.ChecksumCRC32.Key(): base64.StdEncoding.EncodeToString(digest.Sum(nil))},
+	})
 	return cmp.Or(body.detach(), s.explain(ctx, "write to", err))
 }
 

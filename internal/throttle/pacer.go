@@ -11,8 +11,8 @@ import (
 const (
 	// ProducerWindow is how long after its last produced record a broker paces its background work.
 	ProducerWindow = time.Second
-	// MaxSlowdown bounds the factor by which a paced job takes longer.
-	MaxSlowdown = 6
+	// maxSlowdown bounds the factor by which a paced job takes longer.
+	maxSlowdown = 6
 	// maxStep bounds the work that one step is charged for. More than that was a wait for a lock, a peer or an fsync.
 	maxStep = 100 * time.Millisecond
 	// maxPause bounds a pause if many workers share a job.
@@ -75,13 +75,13 @@ func (j *Job) Charge(step time.Duration) time.Duration {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	total := j.pacer.produceTime.Load()
-	j.owed = min(j.owed+j.weight*time.Duration(total-j.produceTime), (MaxSlowdown-1)*maxStep)
+	j.owed = min(j.owed+j.weight*time.Duration(total-j.produceTime), (maxSlowdown-1)*maxStep)
 	j.produceTime = total
 	if j.owed == 0 || !j.pacer.HasProducers() {
 		return 0
 	}
 	step = min(step, maxStep)
-	pause := min(j.owed, (MaxSlowdown-1)*step)
+	pause := min(j.owed, (maxSlowdown-1)*step)
 	j.owed -= pause
 	now := time.Now()
 	debt := max(j.busyUntil.Sub(now), -step-timerResolution)

@@ -12,9 +12,9 @@ func TestJobYieldsInProportionToProducers(t *testing.T) {
 		"without producers":       {step: step, want: step},
 		"with a light load":       {step: step, appends: 10 * time.Microsecond, want: step},
 		"with a moderate load":    {step: step, appends: 2 * time.Millisecond, want: step + producerWeight()*2*time.Millisecond},
-		"with stalled appends":    {step: step, appends: time.Second, want: MaxSlowdown * step},
+		"with stalled appends":    {step: step, appends: time.Second, want: maxSlowdown * step},
 		"with a lower rate limit": {step: step, appends: time.Millisecond, minPause: 5 * step, want: 6 * step},
-		"after a stalled step":    {step: time.Minute, appends: time.Second, want: time.Minute + (MaxSlowdown-1)*maxStep - timerResolution},
+		"after a stalled step":    {step: time.Minute, appends: time.Second, want: time.Minute + (maxSlowdown-1)*maxStep - timerResolution},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var p Pacer

@@ -154,7 +154,7 @@ func (s *Server) Start() error {
 
 // Connect returns a client of the server at an address. It fails if that is invalid.
 func (id Identity) Connect(addr string) (*minio.Client, error) {
-	return minio.New(addr, &minio.Options{Creds: credentials.NewStaticV4(id.AccessKey, id.SecretKey, ""), Region: region, MaxRetries: 1})
+	return minio.New(addr, &minio.Options{Creds: credentials.NewStaticV4(id.AccessKey, id.SecretKey, ""), Region: region})
 }
 
 // probe creates the bucket if necessary, and writes to it, because the API is up before the volumes are.
