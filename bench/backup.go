@@ -31,6 +31,7 @@ type backupRun struct {
 	addr   string // of the S3 API or its proxy
 	broker *brokers.Broker
 
+	share float64       // of the full load
 	delay time.Duration // of each request
 	// discards makes the proxy acknowledge records without storing them. A real store does not use the broker's CPUs and disk.
 	discards  bool
@@ -165,11 +166,13 @@ func (r *backupRun) forEachSegment(f func(key, path string) error) error {
 	return cmp.Or(err, g.Wait())
 }
 
-// backupLatency measures acknowledgements without and with the backup, at half of the rate at which the broker gets records
+// backupLatency measures acknowledgements without and with the backup, at a share of the rate at which the broker gets records
 // onto its disk without it.
-func backupLatency(ctx context.Context, e *env) (values, error) {
-	r := &backupRun{env: e, discards: true}
-	return r.run(ctx, 10*time.Second, r.compareLatencies)
+func backupLatency(share float64) func(context.Context, *env) (values, error) {
+	return func(ctx context.Context, e *env) (values, error) {
+		r := &backupRun{env: e, discards: true, share: share}
+		return r.run(ctx, 10*time.Second, r.compareLatencies)
+	}
 }
 
 func (r *backupRun) compareLatencies(ctx context.Context) (values, error) {
@@ -184,16 +187,16 @@ func (r *backupRun) compareLatencies(ctx context.Context) (values, error) {
 		return nil, err
 	}
 	syscall.Sync()
-	halfRate := float64(r.env.bytes) / time.Since(began).Seconds()
+	rate := r.share * float64(2*r.env.bytes) / time.Since(began).Seconds()
 
-	v := values{"load MB/s": halfRate / mb}
+	v := values{"load MB/s": rate / mb}
 	for _, step := range [][2]string{{"full", "off"}, {"off", "on"}} {
 		if err := wire.DeleteTopic(ctx, r.broker.Addr, step[0]); err != nil {
 			return nil, err
 		}
 		time.Sleep(settleTime)
 		syscall.Sync()
-		if err := r.probeLatency(ctx, step[1], halfRate, v); err != nil {
+		if err := r.probeLatency(ctx, step[1], rate, v); err != nil {
 			return nil, err
 		}
 	}

@@ -267,7 +267,11 @@ var workloads = []*workload{
 	},
 	{
 		name: "backup-latency", title: "produce latency at half of the full load, without and with a backup (Jocko only)", placement: free,
-		ownBrokers: true, long: true, run: backupLatency, goals: []goal{lower("p99 ratio", 0, 0).atMost(2)},
+		ownBrokers: true, long: true, run: backupLatency(0.5), goals: []goal{lower("p99 ratio", 0, 0).atMost(2)},
+	},
+	{
+		name: "backup-latency-light", title: "the same at a quarter of the full load (Jocko only)", placement: free,
+		ownBrokers: true, long: true, run: backupLatency(0.25),
 	},
 	{
 		name: "backup-partitions", title: "memory of a backup with 1,000 active partitions (Jocko only)", placement: free,

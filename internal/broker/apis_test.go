@@ -33,7 +33,8 @@ func init() {
 		protocol.AssignReplicasToDirs, protocol.AlterPartition, protocol.GetReplicaLogInfo,
 		protocol.CountUnreadOffsets, protocol.CreateFirstUsers, protocol.AlterDelegationToken, protocol.DescribeReplicaUsage,
 		protocol.ReadExtents, protocol.DescribeFaults, protocol.ListGroupOffsets, protocol.CallSchemaRegistry,
-		protocol.ManageMirror, protocol.InspectMirror, protocol.CopyGroupOffsets, protocol.ReportMirrorIncidents, protocol.DeclareSettings)
+		protocol.ManageMirror, protocol.InspectMirror, protocol.CopyGroupOffsets, protocol.ReportMirrorIncidents, protocol.DeclareSettings,
+		protocol.UploadPartitions, protocol.InspectRestore)
 }
 
 func TestEveryAPIIsServedOrExcluded(t *testing.T) {

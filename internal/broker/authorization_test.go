@@ -392,6 +392,34 @@ func TestMirrorChangesAreLimitedAndAudited(t *testing.T) {
 	})
 }
 
+func TestBackupNeedsClusterACLsAndIsAudited(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "audit.log")
+		b := startSecured(t, jockotest.Config("audit.log.file", path), jockotest.Config("remote.storage.url", "file:///"+filepath.ToSlash(t.TempDir())))
+		login(t, b, "admin").createTopic("t")
+		for user, want := range map[string]protocol.Error{"alice": protocol.ErrClusterAuthorizationFailed, "admin": 0} {
+			c := login(t, b, user)
+			for _, action := range []int8{protocol.BackupCheckpoint, protocol.BackupRestore, protocol.BackupReset} {
+				resp := c.sendJSON(protocol.UpdateFeatures, 2, `{"TimeoutMs": 60000, "Backup": [{"Action": %d, "Topics": ["t"], "NewName": "u"}]}`, action)
+				if code := protocol.Error(resp.(*protocol.UpdateFeaturesResponse).ErrorCode); code != want {
+					t.Errorf("action %d of %s returned %v, want %v", action, user, code, want)
+				}
+			}
+			status := c.send(&protocol.DescribeClusterRequest{EndpointType: 1, IncludeBackup: true}, 2).(*protocol.DescribeClusterResponse)
+			if isShown := len(status.Backup) > 0; isShown != (want == 0) {
+				t.Errorf("%s got the status %+v", user, status)
+			}
+		}
+		b.Stop()
+
+		events, err := os.ReadFile(path)
+		if n := strings.Count(string(events), `"backup changed"`); n != 3 {
+			t.Errorf("%d changes were audited, want 3: %s, %v", n, events, err)
+		}
+	})
+}
+
 // Each API that changes a share group's offsets or state is recorded, unless it fails.
 func TestShareGroupChangesAreAudited(t *testing.T) {
 	t.Parallel()

@@ -113,13 +113,16 @@ func (a *assessor) cause(kind Kind) *causeBuilder {
 }
 
 func (a *assessor) addFault(f Fault) {
+	if f.Kind == BackupFailing {
+		f.Broker = None
+	}
 	f.IsController = a.registered[f.Broker].IsController
 	if f.IsController && f.Kind == BrokerDown {
 		f.Kind = ControllerDown
 	}
 	c := a.cause(f.Kind)
-	// Each leader reports a slow follower, and that is one fault.
-	if f.Kind != ReplicaSlow || !c.brokers[f.Broker] {
+	// Each leader reports a slow follower, and each node the backup, and that is one fault.
+	if f.Kind != ReplicaSlow && f.Kind != BackupFailing || !c.brokers[f.Broker] {
 		c.subjects = append(c.subjects, f.Subject)
 	}
 	c.brokers[f.Broker] = true

@@ -192,7 +192,7 @@ func TestScrapeHasEveryMetric(t *testing.T) {
 
 		exposed := scrape(t, n).names()
 		maps.Copy(exposed, scrape(t, runWithSASLSSL(t)).names())
-		withRegistry := run(t, Env{}, config.Map{"admin.listener": "127.0.0.1:0", "schema.registry.listener": "0"})
+		withRegistry := run(t, Env{}, config.Map{"admin.listener": "127.0.0.1:0", "schema.registry.listener": "0", "remote.storage.url": "file:///bucket"})
 		withRegistry.registry.Call(t.Context(), &protocol.CallSchemaRegistryRequest{Method: "GET", Target: "/subjects"})
 		if err := withRegistry.controller.UpdateMirrors(t.Context(), func(*metadata.Image) ([]metadata.Record, error) {
 			return []metadata.Record{&protocol.MirrorRecord{Name: "m", Id: protocol.UUID{1}, Paused: true}}, nil

@@ -74,6 +74,7 @@ func TestPreferredReadReplica(t *testing.T) {
 
 func TestFollowerChecksEpochBeforeRole(t *testing.T) {
 	p := &Partition{replicas: &Replicas{}, role: &follower{epoch: 5}}
+	p.config.Store(new(topicConfig))
 	for epoch, want := range map[record.LeaderEpoch]error{
 		-1: protocol.ErrNotLeaderOrFollower,
 		4:  protocol.ErrFencedLeaderEpoch,

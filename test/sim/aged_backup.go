@@ -75,6 +75,12 @@ func (h *aged) checkBucket() {
 	}
 }
 
+// isBackupLate reports whether a node may have found the backup outdated since the image was last read.
+func (h *aged) isBackupLate() bool {
+	r := h.image.Backup()
+	return r == nil || time.Since(time.UnixMilli(r.OldestMs))+h.maxClockJump > 3*backupInterval
+}
+
 // changeBackup repeats a change until a cluster accepts it.
 func (h *aged) changeBackup(c *Cluster, change backupChange) (result *protocol.UpdateFeaturesResponseBackupResult) {
 	h.await(fmt.Sprintf("%+v is accepted", change), func() error {

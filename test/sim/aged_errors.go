@@ -72,7 +72,7 @@ var errorCauses = []errorCause{
 		return len(h.listImpaired()) > 0
 	}},
 	// The details of these are on the standard output. checkOperations judges those of moves.
-	{regexp.MustCompile(`^the cluster is (unhealthy|degraded)`), func(h *aged, _ []string) bool { return h.hasFault() || h.isBackupLate() }},
+	{regexp.MustCompile(`^the cluster is (unhealthy|degraded)`), func(h *aged, _ []string) bool { return h.isBackupLate() || h.hasFault() }},
 	{regexp.MustCompile(`elections? failed$`), func(h *aged, _ []string) bool {
 		// The preferred leader can be a replica that is still being copied. Its move may have ended during the command.
 		before := h.image
