@@ -38,6 +38,7 @@ func (o *onlineRestore) addFlags(cmd *cobra.Command) {
 	f.BoolVar(&o.change.SkipExisting, "skip-existing", false, "skip the topics that exist and have had records")
 	f.BoolVar(&o.change.OriginalRetention, "original-retention", false, "keep the retention limits, which may delete restored records at once")
 	f.BoolVar(&o.change.AcceptLoss, "accept-loss", false, "begin each partition after its last missing or corrupt object")
+	f.BoolVar(&o.change.IgnoreSpace, "ignore-space", false, "restore although the disks may fill up, or delete other topics' records early")
 	f.BoolVar(&o.noWait, "no-wait", false, "start the restore without waiting for it")
 	addFlagAliases(cmd, "no-wait", "detach")
 	f.BoolVar(&o.cancel, "cancel", false, "stop the restore, and delete the topics that it has not completed")

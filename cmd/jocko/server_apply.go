@@ -126,9 +126,13 @@ func (p *provisioner) declare(ctx context.Context, n *node.Node) (due map[string
 	return due, err
 }
 
-// listMirrored is client.ListMirroredTopics without its requests to the controller and the sources.
+// listMirrored is client.ListMirroredTopics without its requests to the controller and the sources. It adds the topics that are
+// being restored.
 func listMirrored(img *metadata.Image) client.MirroredTopics {
 	topics := client.MirroredTopics{}
+	for t := range img.MirroredTopics(metadata.RestoreMirror) {
+		topics[t.Name] = metadata.RestoreMirror
+	}
 	for m := range img.Mirrors() {
 		for t := range img.MirroredTopics(m.Name) {
 			topics[t.Name] = m.Name

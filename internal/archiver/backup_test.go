@@ -36,10 +36,11 @@ func TestOnlyALongOutageIsAFault(t *testing.T) {
 
 func TestWrongURLIsReportedWithoutItsSecret(t *testing.T) {
 	for url, cause := range map[string]string{
-		"s3://key:hunter2@bucket":      "must not contain credentials",
-		"s3://bucket?password=hunter2": "only query parameters",
-		"/var/backup":                  "must be file:///",
-		"file:///no/such/parent":       "parent",
+		"s3://key:hunter2@bucket":                      "must not contain credentials",
+		"s3://bucket?password=hunter2":                 "only query parameters",
+		"s3://bucket?endpoint=http://k:hunter2%40host": "for credentials",
+		"/var/backup":                                  "must be file:///",
+		"file:///no/such/parent":                       "parent",
 	} {
 		withSite(t, 1, func(s *site) {
 			s.CreateTopic("t", 1)
@@ -193,4 +194,33 @@ func TestRestartContinuesTheChain(t *testing.T) {
 		s.expect(filepath.Dir(objects[0]), filepath.Dir(objects[len(objects)-1]))
 		s.expect(s.readCopy("t", 0), "[0:a 1:a 2:a]")
 	})
+}
+
+// A node cannot tell a restart from a start on a snapshot of its disk.
+func TestCopyLetsItsOriginalWriteFirst(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.CreateTopic("t", 1)
+		s.produce("t", "a")
+		last := s.checkpoint()
+		s.Brokers[0].Restart()
+		s.connect()
+		time.Sleep(interval)
+		s.expect(s.status().Checkpoint, fmt.Sprint(last))
+
+		theirs := archive.Name{Backup: s.status().BackupId, Number: last + 1, Time: time.Now().UTC(), Nonce: 2}
+		check(os.WriteFile(filepath.Join(s.dir, theirs.Key()), nil, 0o600))
+		time.Sleep(3 * interval)
+		s.expectText(s.status().Problem, "a copy of this cluster")
+		s.expect(s.readCopy("t", 0), "[0:a]")
+	})
+}
+
+func TestSchemasIgnoreTheDefault(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.CreateTopic("t", 1)
+		s.CreateTopic("_schemas", 1, jockotest.TopicConfig("cleanup.policy", "compact"))
+		s.checkpoint()
+		status := s.status("t", "_schemas")
+		s.expect(status.TopicsCompleteMs, fmt.Sprint([]int64{0, status.CheckpointMs}))
+	}, jockotest.Config("log.backup.enable", "false"))
 }

@@ -79,7 +79,7 @@ func (a *Archiver) checkpointNow(ctx context.Context, isReset bool) (res *result
 	}
 	a.checkpointer.requests.Add(1)
 	defer a.checkpointer.requests.Add(-1)
-	a.collector.isOverdue.Store(true) // the operator may have deleted a corrupt object, or lowered the retention
+	a.collector.isOverdue.Store(true) // the operator may have deleted a corrupt object
 	r, err := a.checkpointer.takeCheckpoint(ctx)
 	if err != nil {
 		return res, err

@@ -39,13 +39,16 @@ func (c *checkpointer) run(ctx context.Context) {
 			attemptedAt = time.Time{}
 			c.failure.update(nil)
 			timing.Sleep(ctx, time.Second)
-		case wait > 0:
+		case wait > 0 && (backoff > 0 || a.hasSchedule(a.Store.Image().Backup())):
 			timing.Sleep(ctx, min(wait, time.Second)) // the interval may change
 		default:
 			attemptedAt = time.Now()
 			backoff = retryPolicy.Next(backoff)
-			if _, err := c.takeCheckpoint(ctx); err == nil {
+			switch _, err := c.takeCheckpoint(ctx); {
+			case err == nil:
 				backoff = 0
+			case errors.Is(err, errDeferred):
+				backoff = a.interval() / 10
 			}
 		}
 	}
@@ -61,7 +64,7 @@ func (c *checkpointer) takeCheckpoint(ctx context.Context) (*round, error) {
 
 	r := &round{archiver: a, id: a.newNonce(), began: time.Now(), outcomes: make(map[partitionID]outcome)}
 	err := c.runRound(ctx, r)
-	if ctx.Err() != nil || errors.Is(err, protocol.ErrNotController) {
+	if ctx.Err() != nil || errors.Is(err, protocol.ErrNotController) || errors.Is(err, errDeferred) {
 		return r, err
 	}
 	if c.failure.update(err) {
@@ -102,7 +105,11 @@ func (c *checkpointer) runRound(ctx context.Context, r *round) (err error) {
 	if r.previous, err = c.readPrevious(ctx, r); err != nil {
 		return err
 	}
+	if c.mustDefer(r) {
+		return errDeferred
+	}
 	if err := r.run(ctx); err != nil {
+		a.collector.schedule(r.previous.Name, r.previous.Name) // a lower retention must be able to relieve a full bucket
 		return err
 	}
 
@@ -111,16 +118,42 @@ func (c *checkpointer) runRound(ctx context.Context, r *round) (err error) {
 	return nil
 }
 
-// startBackup chooses a backup ID, unless the cluster has one and is not to replace it.
+var errDeferred = errors.New("the checkpoint is deferred")
+
+// mustDefer reports whether this node may have been started from a snapshot of a cluster that is about to write its next
+// checkpoint. That one must come first, so that the copy stops instead of the original.
+func (c *checkpointer) mustDefer(r *round) bool {
+	a := c.archiver
+	age := a.Now().Sub(time.UnixMilli(r.backup.TimeMs))
+	hasStartedSince := time.Since(*a.startedAt.Load()) < age
+	return hasStartedSince && age < 2*a.interval() && r.backup.Problem == "" && c.requests.Load() == 0
+}
+
+// hasSchedule reports whether a record, which may be nil, has this node's interval and retention.
+func (a *Archiver) hasSchedule(r *protocol.BackupRecord) bool {
+	return r != nil && r.IntervalMs == a.interval().Milliseconds() && r.RetentionMs == a.collector.retention().Milliseconds()
+}
+
+// startBackup chooses a backup ID, unless the cluster has one and is not to replace it. It also publishes the schedule, because
+// other nodes may have other static configs.
 func (a *Archiver) startBackup(ctx context.Context, replace bool) error {
 	return a.Controller.UpdateBackup(ctx, func(img *metadata.Image) ([]metadata.Record, error) {
-		if img.Backup() != nil && !replace {
+		var next protocol.BackupRecord
+		switch {
+		case img.Backup() == nil, replace:
+			next = protocol.BackupRecord{
+				Id: fmt.Sprintf("%016x", a.newNonce()), Generation: img.Generation().ID,
+				ClaimedNonce: a.newNonce(), Number: -1, OldestMs: a.Now().UnixMilli(),
+			}
+		case a.hasSchedule(img.Backup()):
 			return nil, nil
+		default:
+			next = *img.Backup()
+			a.collector.isOverdue.Store(true)
 		}
-		return []metadata.Record{&protocol.BackupRecord{
-			Id: fmt.Sprintf("%016x", a.newNonce()), Generation: img.Generation().ID,
-			ClaimedNonce: a.newNonce(), Number: -1, OldestMs: a.Now().UnixMilli(),
-		}}, nil
+		next.IntervalMs = a.interval().Milliseconds()
+		next.RetentionMs = a.collector.retention().Milliseconds()
+		return []metadata.Record{&next}, nil
 	})
 }
 
@@ -137,7 +170,7 @@ func (c *checkpointer) readPrevious(ctx context.Context, r *round) (*archive.Che
 		if names, err = archive.ListCheckpoints(ctx, r.store, r.backup.Id, from); err != nil {
 			return nil, err
 		}
-		if slices.ContainsFunc(names, r.isForeign) {
+		if slices.ContainsFunc(names, func(n archive.Name) bool { return isForeign(&r.backup, n) }) {
 			return nil, newStopError("a copy of this cluster, or its original, writes to backup " + r.backup.Id)
 		}
 		for _, name := range slices.Backward(names) {

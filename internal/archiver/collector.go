@@ -22,7 +22,7 @@ type collector struct {
 	archiver  *Archiver
 	due       timing.Signal
 	isOverdue atomic.Bool
-	newest    atomic.Pointer[archive.Name] // written by this node
+	newest    atomic.Pointer[archive.Name]
 	oldest    atomic.Pointer[archive.Name] // retained by the last collection, or nil
 	failure   failure
 }

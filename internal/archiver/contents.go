@@ -154,6 +154,7 @@ func (r *round) summarize() protocol.BackupRecord {
 	s := protocol.BackupRecord{
 		Id: r.backup.Id, Generation: r.backup.Generation, ClaimedNumber: c.Name.Number, ClaimedNonce: c.Name.Nonce,
 		Number: c.Name.Number, TimeMs: c.Name.Time.UnixMilli(), OldestMs: cmp.Or(c.OffsetsMs, r.backup.OldestMs), TopicCount: int32(len(c.Topics)),
+		IntervalMs: r.backup.IntervalMs, RetentionMs: r.backup.RetentionMs,
 	}
 	for _, t := range c.Topics {
 		_, bytes := t.Size()

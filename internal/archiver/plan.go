@@ -85,6 +85,9 @@ func (a *Archiver) restore(ctx context.Context, req *request, isDryRun bool) (*r
 	}
 	p.checkSpace(ctx)
 	p.planSettings()
+	if len(req.Topics)+len(p.targets)+len(p.settings) == 0 {
+		p.blockers.Add("backup "+p.BackupId, "the checkpoint has no topics: see `jocko backup list`")
+	}
 
 	for _, t := range p.targets {
 		p.Topics = append(p.Topics, t.restoredTopic)
@@ -222,9 +225,10 @@ func (p *plan) resume(t *target) bool {
 	if len(r.Chains) == 0 && r.Checkpoint != t.Checkpoint && len(p.req.Topics) > 0 { // an old copy is not what was requested
 		return false
 	}
-	t.State = stateRestored
-	if len(r.Chains) > 0 {
-		t.State = stateResumed
+	t.State = stateResumed
+	if len(r.Chains) == 0 {
+		t.State = stateRestored
+		p.notes.Add(t.Name, "an earlier command has restored it, so this one changes nothing; --as makes another copy")
 	}
 	if r.Checkpoint != t.Checkpoint {
 		p.notes.Add(t.Name, fmt.Sprintf("an earlier command chose checkpoint %d, so it lacks later records", r.Checkpoint))
@@ -255,7 +259,8 @@ func (p *plan) inspectLocal(ctx context.Context, targets []*target) (in *inspect
 
 // findObstacle returns why the local topic cannot take the restored records, or "".
 func findObstacle(in *inspection, t *target) string {
-	const advice = ": restore under another name with --as, delete it first, or use --skip-existing"
+	// After the deletion, the name would select the local topic's own backup.
+	advice := fmt.Sprintf(": restore under another name with --as, use --skip-existing, or delete it and use --topic %s", t.version.Topic.ID)
 	switch local := in.img.TopicByID(t.local.ID); {
 	case local == nil:
 		return "it has just been deleted: run the command again"
@@ -302,7 +307,7 @@ func (p *plan) checkAccepted(ctx context.Context) error {
 	return nil
 }
 
-// checkSpace blocks only what clearly does not fit, because the sizes are estimates.
+// checkSpace can be overridden, because the sizes are estimates.
 func (p *plan) checkSpace(ctx context.Context) {
 	var required int64
 	for _, t := range p.listTargets(stateNew) {
@@ -313,8 +318,9 @@ func (p *plan) checkSpace(ctx context.Context) {
 	switch {
 	case err != nil:
 		p.note("%v", err)
-	case required > 2*available:
-		p.Blockers = append(p.Blockers, "the restore does not fit: "+sizes)
+	case required > available && !p.req.IgnoreSpace:
+		p.Blockers = append(p.Blockers, "the restore does not fit: "+sizes+
+			"; with --ignore-space, the disks may fill up, or delete other topics' records early")
 	case required > available:
 		p.note("the restore may fill the disks: %s", sizes)
 	}

@@ -75,6 +75,7 @@ func TestClusterIsRestoredOntoOneNode(t *testing.T) {
 		s.checkpoint()
 		s.Stop()
 
+		time.Sleep(interval)
 		replacement := startSite(s.t, 1, s.dir, secured...)
 		replacement.checkpoint()
 		s.expectText(replacement.do(change{}).Notes, "ACLs on the cluster")
@@ -90,6 +91,33 @@ func TestClusterIsRestoredOntoOneNode(t *testing.T) {
 		_, err := startSite(s.t, 1, "").try(change{Url: fileURL(s.dir)})
 		s.expectText(err, "several clusters")
 	}, append(secured, jockotest.Config("log.cleanup.policy", "compact"))...)
+}
+
+func TestNeighborsBackupMustBeNamed(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		neighbor := startSite(s.t, 1, s.dir)
+		neighbor.CreateTopic("t", 1)
+		neighbor.produce("t", "theirs")
+		time.Sleep(2 * interval)
+
+		s.expectText(must(s.try(change{Topics: []string{"t"}})).Blockers, "no such topic")
+		_, err := s.try(change{})
+		s.expectText(err, "several clusters")
+		s.do(change{BackupId: neighbor.status().BackupId})
+		s.expect(s.read("t"), "[0:theirs]")
+	})
+}
+
+func TestRevokedACLDoesNotReturn(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.CreateTopic("t", 1)
+		grant := kadm.NewACLs().Topics("t").Allow("User:alice").AllowHosts("*").Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternLiteral)
+		must(s.adm.CreateACLs(s.t.Context(), grant))
+		before := s.checkpoint()
+		s.expect(len(must(s.adm.DeleteACLs(s.t.Context(), grant))[0].Deleted), "1")
+		s.deleteTopic("t")
+		s.expect(s.do(change{Checkpoint: before}).AclCount, "0")
+	}, jockotest.Authorizer("User:ANONYMOUS"))
 }
 
 // withBadObject runs a test on a cluster whose restore of topic t has failed at the second of three objects.

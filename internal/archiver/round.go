@@ -64,8 +64,9 @@ func (r *round) commit(ctx context.Context, next protocol.BackupRecord) error {
 	return err
 }
 
-func (r *round) isForeign(n archive.Name) bool {
-	return n.Number > r.backup.ClaimedNumber || n.Number == r.backup.ClaimedNumber && n.Nonce != r.backup.ClaimedNonce
+// isForeign reports whether another cluster has written a checkpoint of a backup.
+func isForeign(b *protocol.BackupRecord, n archive.Name) bool {
+	return n.Number > b.ClaimedNumber || n.Number == b.ClaimedNumber && n.Nonce != b.ClaimedNonce
 }
 
 // markBucket writes checkpoint 0, by which the leaders recognize the bucket. Until then, the URL may change.
@@ -129,8 +130,12 @@ func (r *round) run(ctx context.Context) error {
 
 // isIncluded reports whether a topic is backed up. A partial restore would hide the complete topic in earlier checkpoints.
 func (a *Archiver) isIncluded(img *metadata.Image, t *metadata.Topic) bool {
-	configs := config.Inherited{Overrides: img.Config(topicResource(t.Name)), Broker: a.Config(img)}
-	return !metadata.IsInternal(t.Name) && !img.IsRestoring(t.ID) && config.BackupEnable.In(configs)
+	overrides := config.Map(img.Config(topicResource(t.Name)))
+	isEnabled := config.BackupEnable.In(config.Inherited{Overrides: overrides, Broker: a.Config(img)})
+	if t.Name == registry.Topic { // any other topic may need it, so it ignores the brokers' default
+		isEnabled = config.BackupEnable.In(overrides)
+	}
+	return isEnabled && !metadata.IsInternal(t.Name) && !img.IsRestoring(t.ID)
 }
 
 // uploadTopics has the leaders upload the selected topics, and commits their positions. It gives up on those that fail for longer

@@ -2,6 +2,7 @@ package archiver
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -62,58 +63,73 @@ func (p *plan) selectAll(backup *archive.Backup) {
 	}
 }
 
-// chooseBackup does not guess between other clusters. A replacement of a lost cluster has a backup of its own, which has
-// nothing to offer.
+// chooseBackup prefers the cluster's own backup, and does not guess between those of other clusters. But to restore everything,
+// the replacement of a lost cluster needs its predecessor's, which ended before its own began.
 func (p *plan) chooseBackup(ctx context.Context, store bucket.Store) (*archive.Backup, error) {
 	all, err := archive.ListBackups(ctx, store)
 	if err != nil {
 		return nil, err
 	}
-	if p.req.BackupId != "" || len(all) < 2 {
+	at := slices.IndexFunc(all, func(b *archive.Backup) bool { return b.ID == ownBackupID(p.img) })
+	if p.req.BackupId != "" || at < 0 {
 		return archive.ChooseBackup(all, p.req.BackupId)
 	}
 
-	own := ownBackupID(p.img)
-	useful := slices.DeleteFunc(slices.Clone(all), func(b *archive.Backup) bool { return !p.mayBeUseful(ctx, b) })
-	if len(useful) == 0 {
-		useful = all
+	own := all[at]
+	if len(p.req.Topics) == 0 {
+		useful := slices.DeleteFunc(slices.Clone(all), func(b *archive.Backup) bool { return !p.mayBeUseful(ctx, b) })
+		switch {
+		case len(useful) == 0, len(useful) == 1 && useful[0] == own:
+		case len(useful) == 1 && useful[0].Newest().Time.Before(own.Checkpoints[0].Time):
+			p.note("this is the backup of another cluster, or from before a reset")
+			return useful[0], nil
+		default:
+			return archive.ChooseBackup(all, "")
+		}
 	}
-	if b, err := archive.ChooseBackup(useful, own); err == nil && len(useful) > 1 && len(p.req.Topics) > 0 {
-		p.note("this is the cluster's own backup; --backup selects that of another cluster at the same URL")
-		return b, nil
+	if len(all) > 1 {
+		p.note("this is the cluster's own backup; --backup selects another one at the same URL: see `jocko backup list`")
 	}
-	return archive.ChooseBackup(useful, "")
+	return own, p.dropForeignCheckpoints(own)
 }
 
-// mayBeUseful reports whether a backup has something that the request asks for. One that cannot be read might.
+func (p *plan) dropForeignCheckpoints(own *archive.Backup) error {
+	claim := p.archiver.Store.Image().Backup() // at least as recent as the listing
+	listed := len(own.Checkpoints)
+	own.Checkpoints = slices.DeleteFunc(own.Checkpoints, func(n archive.Name) bool { return isForeign(claim, n) })
+	text := fmt.Sprintf("a copy of this cluster, or its original, has written the newest checkpoints; --backup %s selects them", own.ID)
+	switch len(own.Checkpoints) {
+	case listed:
+	case 0:
+		return errors.New(text)
+	default:
+		p.note("%s", text)
+	}
+	return nil
+}
+
+// mayBeUseful reports whether a backup has a topic that this cluster lacks. One that cannot be read might.
 func (p *plan) mayBeUseful(ctx context.Context, b *archive.Backup) bool {
 	c, err := b.Read(ctx, 0, 0)
 	if err != nil {
 		return true
 	}
 	isOwn := b.ID == ownBackupID(p.img)
-	if len(p.req.Topics) == 0 {
-		hasDeleted := slices.ContainsFunc(c.Removed, func(t archive.RemovedTopic) bool { return p.img.TopicByID(t.ID.UUID) == nil })
-		return hasDeleted || slices.ContainsFunc(c.Topics, func(t *archive.Topic) bool { return !isOwn || !p.isLive(t) })
-	}
-	versions, err := b.FindTopic(ctx, c, p.req.Topics[0])
-	return err != nil || slices.ContainsFunc(versions, func(v archive.Version) bool {
-		return !isOwn || hasRecords(v.Topic) && (!p.isLive(v.Topic) || p.req.NewName != "")
-	})
+	hasDeleted := slices.ContainsFunc(c.Removed, func(t archive.RemovedTopic) bool { return p.img.TopicByID(t.ID.UUID) == nil })
+	return hasDeleted || slices.ContainsFunc(c.Topics, func(t *archive.Topic) bool { return !isOwn || !p.isLive(t) })
 }
 
 func (p *plan) isLive(t *archive.Topic) bool { return p.img.TopicByID(t.ID.UUID) != nil }
 
-func hasRecords(t *archive.Topic) bool {
-	offsets, _ := t.Size()
-	return offsets > 0
+func wasWrittenTo(t *archive.Topic) bool {
+	return slices.ContainsFunc(t.Partitions, func(p archive.Partition) bool { return p.Chain.End > 0 })
 }
 
 // chooseVersion prefers a deleted topic to its successor, because producers often create a topic again at once.
 func (p *plan) chooseVersion(versions []archive.Version) archive.Version {
 	chosen := max(0, slices.IndexFunc(versions, func(v archive.Version) bool {
 		isRepaired := p.img.Restore(v.Topic.ID.UUID) != nil && p.req.NewName != "" // the deletion has been undone
-		return p.hasPointInTime() || hasRecords(v.Topic) && (!p.isLive(v.Topic) || isRepaired)
+		return p.hasPointInTime() || wasWrittenTo(v.Topic) && (!p.isLive(v.Topic) || isRepaired)
 	}))
 	for i, v := range versions {
 		if offsets, _ := v.Topic.Size(); i != chosen && offsets > 0 {

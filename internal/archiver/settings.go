@@ -31,6 +31,11 @@ func (p *plan) planSettings() {
 		return
 	}
 
+	if isOwn { // they outlive topics, so an operator has removed the missing ones
+		p.note("this cluster keeps its ACLs and quotas; `jocko backup export` has those of the checkpoint")
+		return
+	}
+
 	p.planACLs()
 	for _, q := range c.Quotas {
 		p.planSetting(q)

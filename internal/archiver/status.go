@@ -1,6 +1,7 @@
 package archiver
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -52,6 +53,8 @@ func (a *Archiver) describeBackup(img *metadata.Image) status {
 
 	age := max(a.Now().Sub(time.UnixMilli(r.OldestMs)), 0)
 	s.BackupId = r.Id
+	s.IntervalMs = cmp.Or(r.IntervalMs, s.IntervalMs)
+	s.RetentionMs = cmp.Or(r.RetentionMs, s.RetentionMs)
 	s.Problem = r.Problem
 	s.Checkpoint = max(r.Number, 0)
 	s.CheckpointMs = r.TimeMs
@@ -61,7 +64,7 @@ func (a *Archiver) describeBackup(img *metadata.Image) status {
 	s.Bytes = r.Bytes
 	s.RequestsPerMonth = r.RequestsPerMonth
 
-	isOutdated := age > max(3*a.interval(), minAlertAge) && uptime > minAlertAge
+	isOutdated := s.AgeMs > 3*s.IntervalMs && age > minAlertAge && uptime > minAlertAge
 	if s.Problem == "" && (isOutdated || r.Id == "" && uptime > minAlertAge) {
 		s.Problem = fmt.Sprintf("no checkpoint is being completed: the bucket hangs, or the active controller is down or has no %s", config.RemoteStorageURL.Name)
 	}
@@ -105,6 +108,9 @@ func (a *Archiver) Describe(ctx context.Context, topics []string) protocol.Descr
 func findCompleteMs(img *metadata.Image, t *metadata.Topic) int64 {
 	r := img.Backup()
 	if first := img.Archive(t.ID, 0).FirstCheckpoint; first == 0 || first > r.Number {
+		return 0
+	}
+	if slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return img.Archive(t.ID, p.ID).IsBroken }) {
 		return 0
 	}
 	for _, late := range r.LateTopics {

@@ -237,8 +237,6 @@ func (u *uploader) watch(ctx context.Context) {
 
 // scan returns the bytes that were appended since the last one.
 func (u *uploader) scan() (appended int64) {
-	// Without rounds, the bucket is down, the topic is excluded, or the backup belongs to another cluster.
-	activeTime := 2*u.archiver.interval() + minRoundTimeout
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	img := u.archiver.Store.Image()
@@ -252,6 +250,8 @@ func (u *uploader) scan() (appended int64) {
 			appended += max(total-p.seenBytes, 0)
 			p.seenBytes = total
 		}
+		// Without rounds, the bucket is down, the topic is excluded, or the backup belongs to another cluster.
+		activeTime := 2*time.Duration(img.Backup().IntervalMs)*time.Millisecond + minRoundTimeout
 		if p.err == nil && p.hasFullObject() && time.Since(p.requestedAt) < activeTime {
 			u.scheduleLocked(p)
 		}

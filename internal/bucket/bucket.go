@@ -111,9 +111,10 @@ func parseURL(rawURL string) (*url.URL, error) {
 
 func checkQuery(rawQuery string) error {
 	query, err := url.ParseQuery(rawQuery)
+	hasLogin := strings.Contains(query.Get("endpoint"), "@")
 	query.Del("endpoint")
 	query.Del("region")
-	if err != nil || len(query) > 0 {
+	if err != nil || len(query) > 0 || hasLogin {
 		return settingsErrorf("the URL's only query parameters are endpoint and region; for credentials, %s", credentialAdvice)
 	}
 	return nil

@@ -16,7 +16,7 @@ var (
 	})}
 	_ = declare(Brokers, Key{
 		Name: "log.backup.enable", Type: TypeBoolean, Default: "true", Mode: ClusterWide, JockoOnly: true,
-		Doc: "The default of backup.enable. The active controller's value applies.",
+		Doc: "The default of backup.enable, except for _schemas. The active controller's value applies.",
 	})
 	BackupEnable = Bool{declare(Topics, Key{
 		Name: "backup.enable", Type: TypeBoolean, Default: "true", JockoOnly: true, Synonyms: []Synonym{{Name: "log.backup.enable"}},

@@ -49,13 +49,14 @@ func RoleOf(l Lookup) Role {
 // The prefixes of the keys that take effect only on controllers, and on both roles. All others are the brokers'.
 var (
 	controllerKeyPrefixes = []string{
-		"auto.balance.", "auto.leader.rebalance.enable", "cluster.bootstrap.expect", "delegation.token.expiry.check.interval.ms",
-		"disk.budget.check", "leader.imbalance.", "metadata.configs.max.bytes", "topic.policy", "unclean.leader.election.enable",
+		"auto.balance.", "auto.leader.rebalance.enable", "backup.", "cluster.bootstrap.expect", "delegation.token.expiry.check.interval.ms",
+		"disk.budget.check", "leader.imbalance.", "log.backup.enable", "metadata.configs.max.bytes", "topic.policy", "unclean.leader.election.enable",
 	}
 	sharedKeyPrefixes = []string{
 		"admin.", "advertised.listeners", "broker.", "cluster.", "config.providers", "controller.listener.", "controller.quorum.",
 		"default.replication.factor", "delete.topic.enable", "disk.", "listener", "log.dir", "log.scrub.", "logger.", "metadata.",
 		"min.insync.replicas", "node.id", "num.partitions", "offsets.topic.replication.factor", "process.roles", "reassignment.",
+		"remote.storage.url",
 		"sasl.bootstrap.", "serf.", "share.coordinator.state.topic.replication.factor", "ssl.", "transaction.state.log.replication.factor",
 	}
 )

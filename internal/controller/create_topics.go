@@ -219,6 +219,9 @@ func createTopic(img *metadata.Image, t *protocol.CreateTopicsRequestCreatableTo
 		return nil, zero, err
 	}
 	if existing := img.Topic(t.Name); existing != nil {
+		if img.IsRestoring(existing.ID) { // no listing shows it
+			return nil, zero, protocol.Reject(protocol.ErrTopicAlreadyExists, protocol.Detail(img.CheckNotMirrored(t.Name)))
+		}
 		if !isDerivedFrom(existing.ID, t.TopicId) {
 			return nil, zero, protocol.Reject(protocol.ErrTopicAlreadyExists,
 				fmt.Sprintf("Topic '%s' already exists.", t.Name))

@@ -91,7 +91,7 @@ func (m *UpdateFeaturesRequest) decode(d *Decoder, version int16) {
 		case tag == 1000:
 			m.Mirror = d.bytes(true, false)
 		case tag == 1001:
-			m.Backup = decodeStructs(d, m.Backup, d.arrayLen(true, false, 25), version)
+			m.Backup = decodeStructs(d, m.Backup, d.arrayLen(true, false, 26), version)
 		default:
 			d.skipRest()
 		}
@@ -160,6 +160,8 @@ type UpdateFeaturesRequestBackupChange struct {
 	OriginalRetention bool // v0+
 	// A partition begins after its last missing or corrupt object.
 	AcceptLoss bool // v0+
+	// Restore although the estimated size exceeds the free space.
+	IgnoreSpace bool // v0+
 }
 
 // The values of UpdateFeaturesRequestBackupChange.Action.
@@ -191,6 +193,7 @@ func (m *UpdateFeaturesRequestBackupChange) encode(e *Encoder, _ int16) {
 	e.Bool(m.SkipExisting)
 	e.Bool(m.OriginalRetention)
 	e.Bool(m.AcceptLoss)
+	e.Bool(m.IgnoreSpace)
 	e.UVarint(0)
 }
 
@@ -205,6 +208,7 @@ func (m *UpdateFeaturesRequestBackupChange) decode(d *Decoder, _ int16) {
 	m.SkipExisting = d.Bool()
 	m.OriginalRetention = d.Bool()
 	m.AcceptLoss = d.Bool()
+	m.IgnoreSpace = d.Bool()
 	d.skipTags()
 }
 

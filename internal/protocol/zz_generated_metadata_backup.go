@@ -18,10 +18,13 @@ type BackupRecord struct {
 	// The time since which the most outdated partition of that checkpoint has been waiting.
 	OldestMs int64 // v0+
 	// Its topics that lack records from before TimeMs.
-	LateTopics       []BackupRecordLateTopic // v0+
-	TopicCount       int32                   // v0+
-	Bytes            int64                   // v0+
-	RequestsPerMonth int64                   // v0+
+	LateTopics []BackupRecordLateTopic // v0+
+	// The active controller's backup.interval.ms and backup.retention.ms.
+	IntervalMs       int64 // v0+
+	RetentionMs      int64 // v0+
+	TopicCount       int32 // v0+
+	Bytes            int64 // v0+
+	RequestsPerMonth int64 // v0+
 	// Why the last round failed or was incomplete. Empty if it was not.
 	Problem string // v0+
 	// The problem needs an operator.
@@ -70,6 +73,8 @@ func (m *BackupRecord) encode(e *Encoder, version int16) {
 	for i := range m.LateTopics {
 		m.LateTopics[i].encode(e, version)
 	}
+	e.Int64(m.IntervalMs)
+	e.Int64(m.RetentionMs)
 	e.Int32(m.TopicCount)
 	e.Int64(m.Bytes)
 	e.Int64(m.RequestsPerMonth)
@@ -87,6 +92,8 @@ func (m *BackupRecord) decode(d *Decoder, version int16) {
 	m.TimeMs = d.Int64()
 	m.OldestMs = d.Int64()
 	m.LateTopics = decodeStructs(d, m.LateTopics, d.arrayLen(true, false, 25), version)
+	m.IntervalMs = d.Int64()
+	m.RetentionMs = d.Int64()
 	m.TopicCount = d.Int32()
 	m.Bytes = d.Int64()
 	m.RequestsPerMonth = d.Int64()

@@ -130,7 +130,9 @@ func (s *plannedSchema) definition() (d schemaregistry.Definition, isResolved bo
 // addSchemas plans the compatibility levels first, so that they apply to the new versions.
 func (p *Plan) addSchemas(ctx context.Context, registry *schemaregistry.Client, entries []Schema) error {
 	if len(entries) > 0 && registry.IsBuiltIn() && p.isCopy(registryTopic) {
-		p.Notes = append(p.Notes, "skipped the schemas, which follow the source of mirror "+p.mirrored[registryTopic])
+		if !p.skipRestoring(registryTopic) {
+			p.Notes = append(p.Notes, "skipped the schemas, which follow the source of mirror "+p.mirrored[registryTopic])
+		}
 		return nil
 	}
 	changesLevel, err := p.addLevels(ctx, registry, entries)

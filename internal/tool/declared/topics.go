@@ -47,6 +47,9 @@ func (p *Plan) addTopics(ctx context.Context, topics []Topic) error {
 		if !slices.ContainsFunc(slices.Collect(maps.Keys(t.settings())), p.includes) {
 			continue
 		}
+		if p.skipRestoring(t.Name) {
+			continue
+		}
 		current, exists := existing[t.Name]
 		if !exists {
 			missing = append(missing, t)
