@@ -74,9 +74,10 @@ type Archiver struct {
 	releaser     *releaser
 
 	// planning is held from the choice of a checkpoint until its restore is in the metadata, and while checkpoints expire.
-	planning  *semaphore.Weighted
-	startedAt atomic.Pointer[time.Time] // nil before Run
-	ownBucket atomic.Pointer[bucket.Store]
+	planning    *semaphore.Weighted
+	startedAt   atomic.Pointer[time.Time] // nil before Run
+	completedAt atomic.Pointer[time.Time] // when this node last learned of a complete checkpoint, or nil
+	ownBucket   atomic.Pointer[bucket.Store]
 }
 
 const (
@@ -108,7 +109,10 @@ func (a *Archiver) Register(h rpc.Handlers) {
 }
 
 // Apply implements metadata.Publisher.
-func (a *Archiver) Apply(_, _ *metadata.Image, delta *metadata.Delta) {
+func (a *Archiver) Apply(prev, next *metadata.Image, delta *metadata.Delta) {
+	if b := next.Backup(); prev.Backup() != nil && b.TimeMs != prev.Backup().TimeMs && b.Problem == "" {
+		a.completedAt.Store(new(time.Now()))
+	}
 	if len(delta.MirroredTopics) > 0 {
 		a.restorer.changed.Notify()
 		a.releaser.changed.Notify()

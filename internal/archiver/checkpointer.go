@@ -67,7 +67,8 @@ func (c *checkpointer) takeCheckpoint(ctx context.Context) (*round, error) {
 	if ctx.Err() != nil || errors.Is(err, protocol.ErrNotController) || errors.Is(err, errDeferred) {
 		return r, err
 	}
-	if c.failure.update(err) {
+	isMistake := err != nil && (needsOperator(err) || r.backup.Number < 0)
+	if c.failure.update(err) || isMistake && r.backup.Problem == "" {
 		a.Logger.Warn("cannot write a checkpoint of the backup; retrying", "error", err)
 	}
 	if err == nil || r.backup.Id == "" {
@@ -78,7 +79,7 @@ func (c *checkpointer) takeCheckpoint(ctx context.Context) (*round, error) {
 	isPersistent, _ := c.failure.get()
 	next := r.backup
 	next.Problem = err.Error()
-	next.IsLasting = next.IsLasting || isPersistent && (needsOperator(err) || next.Number < 0)
+	next.IsLasting = next.IsLasting || isPersistent && isMistake
 	if next.Problem != r.backup.Problem || next.IsLasting != r.backup.IsLasting {
 		_ = r.commit(ctx, next) // the next attempt repeats it
 	}

@@ -76,6 +76,10 @@ func (r *round) markBucket(ctx context.Context) error {
 		return err
 	}
 	defer store.Close()
+	// Some servers create a misspelled bucket when it is written to, or do not report the true cause.
+	if _, err := archive.ListCheckpoints(ctx, store, r.backup.Id, 0); err != nil {
+		return err
+	}
 	empty := archive.Checkpoint{Name: archive.Name{Backup: r.backup.Id, Time: time.UnixMilli(r.backup.OldestMs).UTC(), Nonce: r.backup.ClaimedNonce}}
 	if err := empty.Write(ctx, store); err != nil {
 		return err

@@ -65,6 +65,9 @@ func (a *Archiver) describeBackup(img *metadata.Image) status {
 	s.RequestsPerMonth = r.RequestsPerMonth
 
 	isOutdated := s.AgeMs > 3*s.IntervalMs && age > minAlertAge && uptime > minAlertAge
+	if at := a.completedAt.Load(); at != nil && time.Since(*at).Milliseconds() < 2*s.IntervalMs { // the controller's clock differs
+		isOutdated = false
+	}
 	if s.Problem == "" && (isOutdated || r.Id == "" && uptime > minAlertAge) {
 		s.Problem = fmt.Sprintf("no checkpoint is being completed: the bucket hangs, or the active controller is down or has no %s", config.RemoteStorageURL.Name)
 	}

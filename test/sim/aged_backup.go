@@ -78,7 +78,7 @@ func (h *aged) checkBucket() {
 // isBackupLate reports whether a node may have found the backup outdated since the image was last read.
 func (h *aged) isBackupLate() bool {
 	r := h.image.Backup()
-	return r == nil || time.Since(time.UnixMilli(r.OldestMs))+h.maxClockJump > 3*backupInterval
+	return r == nil || time.Since(time.UnixMilli(r.OldestMs))+h.maxClockJump > 2*backupInterval
 }
 
 // changeBackup repeats a change until a cluster accepts it.
@@ -86,7 +86,7 @@ func (h *aged) changeBackup(c *Cluster, change backupChange) (result *protocol.U
 	h.await(fmt.Sprintf("%+v is accepted", change), func() error {
 		return c.command(func(_ context.Context, adm client.Client) (err error) {
 			result, err = client.ChangeBackup(h.t.Context(), adm, change, false)
-			if err == nil && len(result.Blockers) > 0 {
+			if err == nil && len(result.Blockers) > 0 && change.Action == protocol.BackupRestore { // a reset lists its late partitions
 				return fmt.Errorf("%q", result.Blockers)
 			}
 			return err
