@@ -110,7 +110,7 @@ func (a *Archiver) Register(h rpc.Handlers) {
 
 // Apply implements metadata.Publisher.
 func (a *Archiver) Apply(prev, next *metadata.Image, delta *metadata.Delta) {
-	if b := next.Backup(); prev.Backup() != nil && b.TimeMs != prev.Backup().TimeMs && b.Problem == "" {
+	if b := next.Backup(); b != nil && prev.Backup() != nil && b.TimeMs != prev.Backup().TimeMs && b.Problem == "" {
 		a.completedAt.Store(new(time.Now()))
 	}
 	if len(delta.MirroredTopics) > 0 {
