@@ -52,6 +52,10 @@ func (l *tokenLedger) newTransaction() (number int, records []*kgo.Record) {
 
 // transact runs a transaction, which may stay open for longer than an upload waits.
 func (l *tokenLedger) transact(ctx context.Context, r *rand.Rand, cl *kgo.Client) error {
+	// kgo holds a mutex while it requests the ID. If a second leader's sender waited for that, virtual time would stop.
+	if _, _, err := cl.ProducerID(ctx); err != nil {
+		return err
+	}
 	if err := cl.BeginTransaction(); err != nil {
 		return err
 	}
