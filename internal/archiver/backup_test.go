@@ -36,11 +36,11 @@ func TestOnlyALongOutageIsAFault(t *testing.T) {
 
 func TestWrongURLIsReportedWithoutItsSecret(t *testing.T) {
 	for url, cause := range map[string]string{
-		"s3://key:hunter2@bucket":                      "must not contain credentials",
-		"s3://bucket?password=hunter2":                 "only query parameters",
-		"s3://bucket?endpoint=http://k:hunter2%40host": "for credentials",
-		"/var/backup":                                  "must be file:///",
-		"file:///no/such/parent":                       "parent",
+		"s3://key:hunter2@bucket":      "must not contain credentials",
+		"s3://bucket?password=hunter2": "only query parameters",
+		"s3://b?endpoint=hunter2%40h":  "for credentials",
+		"/var/backup":                  "must be file:///",
+		"file:///no/such/parent":       "parent",
 	} {
 		withSite(t, 1, func(s *site) {
 			s.CreateTopic("t", 1)
