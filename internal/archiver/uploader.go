@@ -231,7 +231,7 @@ func (u *uploader) watch(ctx context.Context) {
 	for ctx.Err() == nil {
 		timing.Sleep(ctx, period)
 		rate := u.scan() * int64(time.Second/period)
-		u.appendRate.Store((rate + u.appendRate.Load()*3/2) / 4)
+		u.appendRate.Store((rate + 3*u.appendRate.Load()) / 4)
 	}
 }
 
@@ -261,5 +261,5 @@ func (u *uploader) scan() (appended int64) {
 
 // pace gives way to producers, but lets the upload, including its pass for the checksum, gain on them.
 func (u *uploader) pace(ctx context.Context, bytes int) {
-	u.archiver.pace(ctx, &u.limit, bytes, 3*u.appendRate.Load())
+	u.archiver.pace(ctx, &u.limit, bytes, u.appendRate.Load()*3/2)
 }
