@@ -194,6 +194,9 @@ func (r *backupRun) compareLatencies(ctx context.Context) (values, error) {
 		if err := wire.DeleteTopic(ctx, r.broker.Addr, step[0]); err != nil {
 			return nil, err
 		}
+		if err := r.checkpoint(ctx); err != nil { // a topic's uploads begin with its first checkpoint
+			return nil, err
+		}
 		time.Sleep(settleTime)
 		syscall.Sync()
 		if err := r.probeLatency(ctx, step[1], rate, v); err != nil {

@@ -16,7 +16,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -94,10 +93,10 @@ var retryPolicy = timing.Backoff{Min: 250 * time.Millisecond, Max: 30 * time.Sec
 // New returns an Archiver. The caller must subscribe Apply to the metadata, and call Register and Run.
 func New(o Options) *Archiver {
 	a := &Archiver{Options: o, planning: semaphore.NewWeighted(1)}
-	a.uploader = &uploader{archiver: a, queued: timing.NewSignal(), uploads: make(map[partitionID]*upload)}
+	a.uploader = &uploader{archiver: a, pacer: newPacer(o.Pacer.HasProducers), queued: timing.NewSignal(), uploads: make(map[partitionID]*upload)}
 	a.checkpointer = &checkpointer{archiver: a, lock: semaphore.NewWeighted(1)}
 	a.collector = &collector{archiver: a, due: timing.NewSignal()}
-	a.restorer = &restorer{archiver: a, changed: timing.NewSignal(), slots: semaphore.NewWeighted(maxTransfers)}
+	a.restorer = &restorer{archiver: a, pacer: newPacer(o.Pacer.HasProducers), changed: timing.NewSignal(), slots: semaphore.NewWeighted(maxTransfers)}
 	a.releaser = &releaser{archiver: a, changed: timing.NewSignal(), cache: make(map[checkpointID]map[metadata.TopicID]*archive.Topic)}
 	return a
 }
@@ -150,17 +149,6 @@ func (a *Archiver) isController() bool { return a.ActiveController() == a.Store.
 
 func (a *Archiver) interval() time.Duration {
 	return config.BackupIntervalMs.In(a.Config(a.Store.Image()))
-}
-
-// pace spreads the blocks of concurrent transfers evenly while the broker has producers, but allows minRate bytes per second.
-// A throttle.Job would not do: under a light load, it lets the transfers occupy all CPUs.
-func (a *Archiver) pace(ctx context.Context, limit *throttle.Rate, bytes int, minRate int64) {
-	const ratePerCPU = 96 << 20
-	const burst = time.Millisecond // by which a timer may be late
-	if a.Pacer.HasProducers() {
-		limit.Set(max(minRate, ratePerCPU*int64(runtime.GOMAXPROCS(0))))
-		timing.Sleep(ctx, limit.Reserve(bytes, burst))
-	}
 }
 
 // newNonce returns a random positive number.

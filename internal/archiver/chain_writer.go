@@ -163,7 +163,7 @@ func (w *chainWriter) extend(ctx context.Context, log *commitlog.Log, until reco
 	if err != nil {
 		return err
 	}
-	o := &logObject{log: log, until: until, pace: func(bytes int) { u.pace(ctx, bytes) }, Object: archive.Object{
+	o := &logObject{log: log, until: until, pace: func(bytes int) { u.pacer.wait(ctx, bytes) }, Object: archive.Object{
 		Chain: archive.ChainID{Backup: w.backup, Topic: w.id.TopicId, Partition: w.id.Partition, Number: w.chain.Number},
 		First: w.chain.End, End: w.chain.End, ID: u.archiver.newNonce(), Previous: w.chain.LastObject,
 	}}
@@ -228,6 +228,7 @@ func (o *logObject) plan() error {
 		o.blocks = append(o.blocks, b)
 		o.End = int64(b.next)
 		o.Size += int64(archive.BlockHeaderSize + b.size)
+		o.pace(b.size / planDivisor)
 	}
 	return nil
 }
@@ -295,7 +296,7 @@ func (r *blockReader) WriteTo(w io.Writer) (written int64, _ error) {
 	for _, b := range r.blocks {
 		cost := b.size
 		if isChecksum {
-			cost /= 4
+			cost /= checksumDivisor
 		}
 		r.object.pace(cost)
 		data, err := r.object.readBlock(b)

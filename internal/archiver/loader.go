@@ -158,7 +158,7 @@ func (l *loader) append(ctx context.Context, batches []byte) error {
 	d.failure.update(nil)
 	d.restorer.restoredBytes.Add(int64(len(batches)))
 	timing.Sleep(ctx, a.Throttle)
-	d.restorer.archiver.pace(ctx, &d.restorer.limit, len(batches), 0)
+	d.restorer.pacer.wait(ctx, len(batches))
 
 	l.pendingBytes += len(batches)
 	if l.pendingBytes < commitBytes {

@@ -15,7 +15,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/throttle"
 	"github.com/travisjeffery/jocko/internal/timing"
 )
 
@@ -25,7 +24,7 @@ const restorePollInterval = 200 * time.Millisecond
 // A restorer downloads the partitions that this broker leads of the topics that are being restored.
 type restorer struct {
 	archiver      *Archiver
-	limit         throttle.Rate
+	pacer         *pacer
 	changed       timing.Signal
 	slots         *semaphore.Weighted
 	restoredBytes atomic.Int64

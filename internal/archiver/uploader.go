@@ -16,7 +16,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/rpc"
-	"github.com/travisjeffery/jocko/internal/throttle"
 	"github.com/travisjeffery/jocko/internal/timing"
 )
 
@@ -30,13 +29,12 @@ const (
 // An uploader schedules the uploads of the partitions that this broker leads. They take turns, one object at a time.
 type uploader struct {
 	archiver      *Archiver
-	limit         throttle.Rate
+	pacer         *pacer
 	queued        timing.Signal
 	probeFailure  failure
 	probedKey     atomic.Pointer[string]
 	objectCount   atomic.Int64 // since the last response
 	uploadedBytes atomic.Int64
-	appendRate    atomic.Int64 // of the partitions, in bytes per second
 
 	mu      sync.Mutex
 	uploads map[partitionID]*upload
@@ -230,8 +228,7 @@ func (u *uploader) watch(ctx context.Context) {
 	const period = 250 * time.Millisecond
 	for ctx.Err() == nil {
 		timing.Sleep(ctx, period)
-		rate := u.scan() * int64(time.Second/period)
-		u.appendRate.Store((rate + 3*u.appendRate.Load()) / 4)
+		u.pacer.recordAppends(u.scan(), period)
 	}
 }
 
@@ -257,9 +254,4 @@ func (u *uploader) scan() (appended int64) {
 		}
 	}
 	return appended
-}
-
-// pace gives way to producers, but lets the upload, including its pass for the checksum, gain on them.
-func (u *uploader) pace(ctx context.Context, bytes int) {
-	u.archiver.pace(ctx, &u.limit, bytes, u.appendRate.Load()*3/2)
 }
