@@ -173,16 +173,21 @@ func TestBackupDuringUpgrade(t *testing.T) {
 	stop := make(chan struct{})
 	acked := c.write(at[0], stop)
 
-	for _, p := range c.Brokers {
+	upgrade := func(p *Process) {
 		p.configs["remote.storage.url"] = "file:///" + strings.TrimPrefix(filepath.ToSlash(bucketDir), "/")
 		p.configs["backup.interval.ms"] = "1000"
+		c.restartWithBuild(p, thisBuild)
+	}
+	removeConfigs := func(p *Process) { // which the previous version rejects
+		delete(p.configs, "remote.storage.url")
+		delete(p.configs, "backup.interval.ms")
 	}
 	hasBackup := func() error {
 		_, err := os.Stat(filepath.Join(bucketDir, "checkpoints"))
 		return err
 	}
-	c.restartWithBuild(c.Brokers[0], thisBuild)
-	c.restartWithBuild(c.Brokers[1], thisBuild)
+	upgrade(c.Brokers[0])
+	upgrade(c.Brokers[1])
 	last := c.Brokers[2]
 	last.Stop() // so that the controller has this version
 	within(t, time.Minute, func() error {
@@ -192,19 +197,21 @@ func TestBackupDuringUpgrade(t *testing.T) {
 		return nil
 	})
 	last.Start()
+	removeConfigs(c.Brokers[1])
 	c.restartWithBuild(c.Brokers[1], beforeBackups)
-	c.restartWithBuild(last, thisBuild)
+	upgrade(last)
 	if hasBackup() == nil {
 		t.Error("the backup has started during the upgrade")
 	}
 
-	c.restartWithBuild(c.Brokers[1], thisBuild)
+	upgrade(c.Brokers[1])
 	within(t, time.Minute, hasBackup)
 	within(t, time.Minute, c.writeCheckpoint)
 	close(stop)
 	c.check(at[0], <-acked)
 
 	last.Stop()
+	removeConfigs(last)
 	installBuild(last, beforeBackups)
 	if _, err := last.TryStart(); err == nil {
 		t.Error("the previous version started although the metadata has a backup")
