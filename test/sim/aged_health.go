@@ -1,11 +1,13 @@
 package sim
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/health"
@@ -61,12 +63,11 @@ func (p *healthProbe) checkOutage(name string, operation func(*chaos.Client) err
 	if p.tryLeaders(operation) == nil || !wait(p.produceCtx, time.Second) {
 		return
 	}
-	// The last attempt coincides with the reports. Asking an absent machine takes a second, in which an outage can begin.
-	leaders := p.findLeaders()
+	// The last attempt coincides with the reports.
 	var again []*health.Report
 	var wg sync.WaitGroup
 	wg.Go(func() { again = p.h.requestReports() })
-	err := p.tryBrokers(leaders, operation)
+	err := p.tryLeadersAtOnce(operation)
 	wg.Wait()
 	for _, i := range healthyAt {
 		r := again[i]
@@ -81,6 +82,26 @@ func (p *healthProbe) checkOutage(name string, operation func(*chaos.Client) err
 // tryLeaders runs an operation on each broker that any machine names as the leader, until it succeeds on one.
 func (p *healthProbe) tryLeaders(operation func(*chaos.Client) error) error {
 	return p.tryBrokers(p.findLeaders(), operation)
+}
+
+// tryLeadersAtOnce is like tryLeaders, but does not wait for absent machines first. That takes a second, in which an outage can
+// begin or end.
+func (p *healthProbe) tryLeadersAtOnce(operation func(*chaos.Client) error) error {
+	var hasSucceeded atomic.Bool
+	failures := askMachines(p.h.pool, 2*time.Second, func(conn *chaos.Client) (failure, err error) {
+		leader, err := findLeader(conn, p.tp)
+		if err != nil {
+			return nil, err
+		}
+		if failure = p.tryBrokers([]int32{leader}, operation); failure == nil {
+			hasSucceeded.Store(true)
+		}
+		return failure, nil
+	})
+	if hasSucceeded.Load() {
+		return nil
+	}
+	return cmp.Or(append(failures, protocol.ErrLeaderNotAvailable)...)
 }
 
 // findLeaders returns the brokers that any machine names as the leader. It includes 0 if a machine does not respond.
