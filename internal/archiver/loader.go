@@ -109,6 +109,9 @@ func (l *loader) appendBlock(ctx context.Context, data []byte, start record.Offs
 			data = data[len(b):]
 			continue
 		}
+		if b.BaseOffset() < next && b.IsPlaceholder() { // the log lost a range of which the backup already had a part
+			copy(b, record.EmptyBatch(next, b.LastOffset()))
+		}
 		// Recovery and repair expect gaps only inside a compacted log.
 		if b.BaseOffset() > next && (!cfg.Compact || next == 0) || run > 0 && int64(run+len(b)) > cfg.SegmentBytes {
 			if err := l.append(ctx, data[:run]); err != nil {

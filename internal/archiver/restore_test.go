@@ -1,7 +1,9 @@
 package archiver_test
 
 import (
+	"bytes"
 	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -11,6 +13,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/archive"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
@@ -186,4 +189,31 @@ func TestCancelDeletesOnlyPartialTopics(t *testing.T) {
 		s.CreateTopic("t", 1)
 		s.expect(must(s.adm.ListTopics(s.t.Context())).Names(), "[other t]")
 	})
+}
+
+func TestSalvagedLossOverlapsTheBackup(t *testing.T) {
+	dataDir := t.TempDir()
+	withSite(t, 1, func(s *site) {
+		s.CreateTopic("t", 1)
+		s.produce("t", "a")
+		s.produce("t", "b=intact")
+		s.checkpoint()
+		s.duringOutage(func() {
+			s.produce("t", "c=intact")
+			s.produce("t", "d")
+			s.Stop()
+		})
+
+		segment := must(filepath.Glob(filepath.Join(dataDir, "*", "t-0", "*.log")))[0]
+		check(os.WriteFile(segment, bytes.ReplaceAll(must(os.ReadFile(segment)), []byte("intact"), []byte("broken")), 0o600))
+		s.Start()
+		s.connect()
+		adm := client.Wrap(s.wire)
+		plan := must(client.PlanSalvage(s.t.Context(), adm, 1, "t", 0, false))
+		must(client.ExecuteSalvage(s.t.Context(), adm, plan))
+		time.Sleep(3 * interval)
+
+		s.expect(s.read("t"), "[0:a 3:d]")
+		s.expect(s.readCopy("t", s.checkpoint()), "[0:a 1:b 3:d]")
+	}, jockotest.Dir(dataDir))
 }
