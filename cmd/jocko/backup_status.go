@@ -174,7 +174,10 @@ The previous backup can still be restored. It no longer expires, and stays until
 				return err
 			}
 			text := fmt.Sprintf("backup %s has begun; the previous one stays in the bucket until you delete it", r.BackupId)
-			return backupChange{BackupID: r.BackupId, Result: "reset"}.print(cmd, format, text)
+			if pending := listFailure("it has no complete checkpoint yet, and keeps trying (see `jocko backup status`)", r.Blockers); pending != nil {
+				text += "\n" + pending.Error()
+			}
+			return backupChange{BackupID: r.BackupId, Result: "reset", Late: r.Blockers}.print(cmd, format, text)
 		},
 	}
 	confirmation.addFlags(cmd)

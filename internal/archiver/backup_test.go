@@ -181,6 +181,26 @@ func TestBackupStopsUnlessItIsThisClusters(t *testing.T) {
 	}
 }
 
+func TestResetOutlastsAFailedCheckpoint(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.CreateTopic("t", 1)
+		s.produce("t", "a")
+		s.checkpoint()
+		var id string
+		s.duringOutage(func() {
+			check(os.WriteFile(s.dir, nil, 0o600)) // a new backup would create the directory
+			result := must(s.try(change{Action: protocol.BackupReset}))
+			s.expectText(result.Blockers, "node 1: ")
+			id = result.BackupId
+			check(os.Remove(s.dir))
+		})
+
+		time.Sleep(2 * interval)
+		s.expect(s.status().BackupId, id)
+		s.expect(s.readCopy("t", 0), "[0:a]")
+	})
+}
+
 func TestRestartContinuesTheChain(t *testing.T) {
 	withSite(t, 3, func(s *site) {
 		s.CreateTopic("t", 1)

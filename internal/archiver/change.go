@@ -58,7 +58,10 @@ func (a *Archiver) change(ctx context.Context, req *request, isDryRun bool) (*re
 		if isDryRun {
 			return &result{BackupId: ownBackupID(a.Store.Image())}, nil
 		}
-		return a.checkpointNow(ctx, req.Action == protocol.BackupReset)
+		if req.Action == protocol.BackupReset {
+			return a.reset(ctx)
+		}
+		return a.checkpointNow(ctx)
 	}
 	return nil, protocol.Reject(protocol.ErrUnsupportedVersion, "The controller runs a release that does not know this action.")
 }
@@ -70,19 +73,25 @@ func ownBackupID(img *metadata.Image) string {
 	return ""
 }
 
-func (a *Archiver) checkpointNow(ctx context.Context, isReset bool) (res *result, _ error) {
-	if isReset {
-		if err := a.startBackup(ctx, true); err != nil {
-			return nil, err
-		}
-		res = &result{BackupId: ownBackupID(a.Store.Image())}
+// reset succeeds once the backup has a new ID, because a caller that repeated it would begin yet another backup.
+func (a *Archiver) reset(ctx context.Context) (*result, error) {
+	if err := a.startBackup(ctx, true); err != nil {
+		return nil, err
 	}
+	res, err := a.checkpointNow(ctx)
+	if err != nil {
+		res = &result{BackupId: ownBackupID(a.Store.Image()), Blockers: []string{err.Error()}}
+	}
+	return res, nil
+}
+
+func (a *Archiver) checkpointNow(ctx context.Context) (*result, error) {
 	a.checkpointer.requests.Add(1)
 	defer a.checkpointer.requests.Add(-1)
 	a.collector.isOverdue.Store(true) // the operator may have deleted a corrupt object
 	r, err := a.checkpointer.takeCheckpoint(ctx)
 	if err != nil {
-		return res, err
+		return nil, err
 	}
 	return &result{BackupId: r.backup.Id, Checkpoint: r.backup.Number, TimeMs: r.backup.TimeMs, Blockers: r.problems.Lines()}, nil
 }
