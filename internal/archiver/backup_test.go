@@ -195,10 +195,11 @@ func TestResetOutlastsAFailedCheckpoint(t *testing.T) {
 			check(os.Remove(s.dir))
 		})
 
-		time.Sleep(2 * interval)
+		time.Sleep(time.Minute)
 		s.expect(s.status().BackupId, id)
+		s.expect(s.status().Problem, "")
 		s.expect(s.readCopy("t", 0), "[0:a]")
-	})
+	}, jockotest.Config("backup.interval.ms", "300000"))
 }
 
 func TestRestartContinuesTheChain(t *testing.T) {

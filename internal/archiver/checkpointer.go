@@ -34,12 +34,13 @@ func (c *checkpointer) run(ctx context.Context) {
 	var backoff time.Duration // 0 after a success
 	for ctx.Err() == nil {
 		wait := min(cmp.Or(backoff, forever), a.interval()) - time.Since(attemptedAt)
+		_, lastErr := c.failure.get() // an operator's failed round is retried like a scheduled one
 		switch {
 		case !a.isController():
 			attemptedAt = time.Time{}
 			c.failure.update(nil)
 			timing.Sleep(ctx, time.Second)
-		case wait > 0 && (backoff > 0 || a.hasSchedule(a.Store.Image().Backup())):
+		case wait > 0 && (backoff > 0 || lastErr == nil && a.hasSchedule(a.Store.Image().Backup())):
 			timing.Sleep(ctx, min(wait, time.Second)) // the interval may change
 		default:
 			attemptedAt = time.Now()
