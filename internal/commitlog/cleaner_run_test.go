@@ -343,7 +343,8 @@ func TestCleanerWithConcurrentOperations(t *testing.T) {
 func readConsistent(t *testing.T, l *Log) {
 	next := record.Offset(0)
 	for o := l.Start(); o < l.HighWatermark(); {
-		b, after, err := l.ReadBytes(nil, o, 5000, l.HighWatermark(), true)
+		// Compaction may remove everything below a high watermark that was read earlier.
+		b, after, err := l.ReadBytes(nil, o, 5000, math.MaxInt64, true)
 		if errors.Is(err, protocol.ErrOffsetOutOfRange) && o < l.Start() {
 			return
 		}
