@@ -457,7 +457,7 @@ func (l *Log) ReadBytes(dst []byte, from record.Offset, maxBytes int, until reco
 			return dst, f.Next, err
 		}
 		r := f.Records[0]
-		dst = append(dst, make([]byte, r.Len)...)
+		dst = slices.Grow(dst, int(r.Len))[:at+int(r.Len)]
 		_, err = r.File.ReadAt(dst[at:], r.Pos)
 		r.Pin.Unpin()
 		switch {
