@@ -44,6 +44,7 @@ import (
 type Options struct {
 	URL        string // remote.storage.url
 	OpenBucket func(url string, create bool) (bucket.Store, error)
+	DataDirs   []string // log.dirs and metadata.log.dir
 
 	Store    *metadata.Store
 	Config   func(*metadata.Image) *config.Broker
@@ -164,6 +165,12 @@ func (a *Archiver) openBucket(url string, create bool) (bucket.Store, error) {
 	}
 	if a.URL == "" {
 		return nil, bucket.SettingsError{Err: fmt.Errorf("%s is not set, and every node needs it", config.RemoteStorageURL.Name)}
+	}
+	for _, dir := range a.DataDirs {
+		if bucket.IsInDir(a.URL, dir) {
+			return nil, bucket.SettingsError{Err: fmt.Errorf(
+				"%s is in the data directory %s, and would be lost with it: choose a directory on another disk", config.RemoteStorageURL.Name, dir)}
+		}
 	}
 	store, err := a.OpenBucket(a.URL, create)
 	if err != nil {

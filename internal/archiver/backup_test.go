@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/archive"
@@ -51,6 +52,31 @@ func TestWrongURLIsReportedWithoutItsSecret(t *testing.T) {
 			s.expect(strings.Contains(fmt.Sprint(s.status()), "hunter2"), "false")
 		}, jockotest.Config("remote.storage.url", url))
 	}
+}
+
+// Such a backup would be lost with the data, and this one could be mistaken for a partition.
+func TestBucketInADataDirectoryIsRejected(t *testing.T) {
+	for _, key := range []string{"log.dirs", "metadata.log.dir"} {
+		synctest.Test(t, func(t *testing.T) {
+			dir := t.TempDir()
+			s := startSite(t, 1, filepath.Join(dir, "backup-1"), jockotest.Config(key, dir))
+			s.CreateTopic("t", 1)
+			s.produce("t", "a")
+			time.Sleep(interval)
+			s.expect(s.listCauses(), "[backup-failing]")
+			s.expectText(s.status().Problem, "is in the data directory "+dir)
+			s.expect(must(os.ReadDir(dir)), "[]")
+		})
+	}
+}
+
+func TestBucketMayContainADataDirectory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		s := startSite(t, 1, dir, jockotest.Config("log.dirs", filepath.Join(dir, "data")))
+		time.Sleep(interval)
+		s.expect(s.listCauses(), "[]")
+	})
 }
 
 func TestObjectsExpireByTheBackupsClock(t *testing.T) {

@@ -73,11 +73,21 @@ func Open(rawURL string, o Options) (Store, error) {
 	if u.Scheme == "s3" {
 		return openS3(u, o)
 	}
+	return openDir(localPath(u), o)
+}
+
+// IsInDir reports whether a URL is valid, and names dir or a directory below it in the operating system's file system.
+func IsInDir(rawURL, dir string) bool {
+	u, err := parseURL(rawURL)
+	return err == nil && u.Scheme == "file" && vfs.Contains(dir, localPath(u))
+}
+
+func localPath(u *url.URL) string {
 	path := u.Path
 	if filepath.VolumeName(path[1:]) != "" { // file:///C:/backup
 		path = path[1:]
 	}
-	return openDir(filepath.Clean(filepath.FromSlash(path)), o)
+	return filepath.Clean(filepath.FromSlash(path))
 }
 
 // CheckURL fails like Open for a URL that is invalid on every host.

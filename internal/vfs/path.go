@@ -17,10 +17,10 @@ func Resolve(path string) string {
 
 // Overlap reports whether two paths in the operating system's file system are the same directory or one contains the
 // other, after resolving symlinks. They need not exist.
-func Overlap(a, b string) bool {
-	contains := func(parent, child string) bool {
-		rel, err := filepath.Rel(Resolve(parent), Resolve(child))
-		return err == nil && filepath.IsLocal(rel)
-	}
-	return contains(a, b) || contains(b, a)
+func Overlap(a, b string) bool { return Contains(a, b) || Contains(b, a) }
+
+// Contains is like Overlap, but reports only whether child is parent or is below it.
+func Contains(parent, child string) bool {
+	rel, err := filepath.Rel(Resolve(parent), Resolve(child))
+	return err == nil && filepath.IsLocal(rel)
 }
