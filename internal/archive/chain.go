@@ -22,6 +22,43 @@ type Chain struct {
 	LastEpoch  int32 `json:"last_epoch"`         // the leader epoch of offset End-1
 	LastObject int64 `json:"last_object,string"` // the ID of the object that ends at End, or 0
 	Bytes      int64 `json:"bytes"`              // from Start to End, estimated
+
+	IsIndexed bool `json:"indexed,omitempty"` // every object has an Index, and the fields below are set
+	// StableEnd is the first offset of the oldest transaction whose outcome no Index has, or else End.
+	StableEnd    int64 `json:"-"`
+	MaxTimestamp int64 `json:"-"` // of all blocks, including those below Start
+}
+
+// NewChain returns an empty chain at an offset.
+func NewChain(number, offset int64) Chain {
+	return Chain{Number: number, Start: offset, End: offset, LastEpoch: -1, IsIndexed: true, StableEnd: offset, MaxTimestamp: -1}
+}
+
+// Extend returns c with an object that begins at its end.
+func (c Chain) Extend(o Object, index *Index) Chain {
+	c.End = o.End
+	c.LastEpoch = index.LastEpoch
+	c.LastObject = o.ID
+	c.Bytes += o.Size
+	c.StableEnd = o.End
+	for _, t := range index.Open {
+		c.StableEnd = min(c.StableEnd, t.First)
+	}
+	c.MaxTimestamp = index.ChainMaxTimestamp
+	return c
+}
+
+// Trim returns c without the offsets below start, which may be beyond its end.
+func (c Chain) Trim(start int64) Chain {
+	switch {
+	case start <= c.Start:
+	case start > c.End:
+		return NewChain(c.Number, start)
+	default:
+		c.Bytes = int64(float64(c.Bytes) * float64(c.End-start) / float64(c.End-c.Start))
+		c.Start = start
+	}
+	return c
 }
 
 // Supersedes reports whether c is a later position of the partition than other.
@@ -86,22 +123,42 @@ type CorruptError struct {
 
 func (e *CorruptError) Error() string { return fmt.Sprintf("object %s %s", e.Key, e.Reason) }
 
-// ListObjects returns the objects that hold the offsets of c, in order. If one is missing, it returns those that follow it, and a
-// *CorruptError. Other errors are the store's.
-func ListObjects(ctx context.Context, store bucket.Store, id ChainID, c Chain) ([]Object, error) {
-	if c.Start >= c.End {
-		return nil, nil
-	}
-	var listed []Object
-	for e, err := range store.List(ctx, id.dir(), fmt.Sprintf("%s%020d", id.dir(), c.Start)) {
-		if err != nil {
-			return nil, err
-		}
-		if o, ok := ParseObject(e); ok {
-			listed = append(listed, o)
-		}
+// NewMissingError returns the *CorruptError for an object that is not listed, given its end and its ID.
+func NewMissingError(id ChainID, end, object int64) error {
+	return &CorruptError{Key: fmt.Sprintf("%s%020d-*-%016x-*", id.dir(), end, object), End: end, Reason: "is missing"}
+}
+
+// ListObjects returns the objects that hold the offsets of c, in order. It searches the predecessors of the backup for those that
+// this one lacks. If one is missing, it returns those that follow it, and a *CorruptError. Other errors are the store's.
+func ListObjects(ctx context.Context, store bucket.Store, id ChainID, c Chain, predecessors []string) ([]Object, error) {
+	listed, err := ListCandidates(ctx, store, id, c, predecessors)
+	if err != nil {
+		return nil, err
 	}
 	return c.Resolve(id, listed)
+}
+
+// ListCandidates returns the listing that ListObjects resolves. It fails like the store.
+func ListCandidates(ctx context.Context, store bucket.Store, id ChainID, c Chain, predecessors []string) (listed []Object, _ error) {
+	for _, backup := range append([]string{id.Backup}, predecessors...) {
+		if _, err := c.Resolve(id, listed); err == nil {
+			break
+		}
+		id.Backup = backup
+		for e, err := range store.List(ctx, id.dir(), fmt.Sprintf("%s%020d", id.dir(), c.Start)) {
+			if err != nil {
+				return nil, err
+			}
+			o, ok := ParseObject(e)
+			if ok && o.End > c.End {
+				break
+			}
+			if ok {
+				listed = append(listed, o)
+			}
+		}
+	}
+	return listed, nil
 }
 
 // Resolve is ListObjects for a listing, which may include the objects of failed uploads and deposed leaders. It fails only with
@@ -116,7 +173,7 @@ func (c Chain) Resolve(id ChainID, listed []Object) (objects []Object, err error
 	for next := (Object{First: c.End, Previous: c.LastObject}); next.First > c.Start; {
 		o := byID[next.Previous]
 		if o.End != next.First {
-			err = &CorruptError{Key: fmt.Sprintf("%s%020d-*-%016x-*", id.dir(), next.First, next.Previous), End: next.First, Reason: "is missing"}
+			err = NewMissingError(id, next.First, next.Previous)
 			break
 		}
 		objects = append(objects, o)

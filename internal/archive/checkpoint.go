@@ -71,11 +71,14 @@ type Checkpoint struct {
 	Version       int    `json:"version"`
 	ClusterID     string `json:"cluster_id"`
 	MetadataIndex int64  `json:"metadata_index"`
+	// Predecessors are the cluster's earlier backups that may have objects of tiered topics, newest first.
+	Predecessors []string `json:"predecessors,omitempty"`
 
-	Topics        []*Topic          `json:"topics"`         // in name order
-	TopicDefaults map[string]string `json:"topic_defaults"` // the brokers' defaults of the configs that decide what a topic keeps
-	Excluded      []string          `json:"excluded"`       // the topics that have backup.enable=false, or are being restored
-	Removed       []RemovedTopic    `json:"removed"`        // oldest first
+	Topics        []*Topic          `json:"topics"`           // in name order
+	TopicDefaults map[string]string `json:"topic_defaults"`   // the brokers' defaults of the configs that decide what a topic keeps
+	Excluded      []string          `json:"excluded"`         // the topics that have backup.enable=false, or are being restored
+	Spared        []TopicID         `json:"spared,omitempty"` // the excluded topics that are tiered, and so need their objects
+	Removed       []RemovedTopic    `json:"removed"`          // oldest first
 	// OffsetsMs is when all group offsets were last read, or 0. The groups of an unavailable coordinator keep their earlier ones.
 	OffsetsMs int64 `json:"offsets_ms"`
 

@@ -13,7 +13,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/bucket"
 )
 
-// An object is a sequence of blocks. A block has a checksum of its own, because that of a batch does not cover its offset.
+// An object is a sequence of blocks, followed by an Index. A block has a checksum of its own, because that of a batch does not cover its offset.
 const (
 	// BlockHeaderSize covers the checksum (8 bytes), the size of the batches (4) and the offset of the next block (8).
 	BlockHeaderSize = 20
@@ -31,6 +31,19 @@ func (o Object) SealBlock(block []byte, first, next int64) {
 // checksum is valid only at one place of one object.
 func (o Object) checksum(block []byte, first int64) uint64 {
 	return xxh3.HashSeed(block[sizeAt:], uint64(o.ID^first))
+}
+
+func (o Object) indexChecksum(index []byte) uint64 { return xxh3.HashSeed(index, uint64(o.ID^o.End)) }
+
+// checkBlock verifies the block that begins at an offset and a position in the object.
+func (o Object) checkBlock(header, batches []byte, first, position int64) error {
+	digest := xxh3.NewSeed(uint64(o.ID ^ first))
+	_, _ = digest.Write(header[sizeAt:]) // it never fails
+	_, _ = digest.Write(batches)
+	if binary.BigEndian.Uint64(header) != digest.Sum64() {
+		return o.corruptf("is corrupt: the block at byte %d has a wrong checksum", position)
+	}
+	return nil
 }
 
 func (o Object) corruptf(format string, args ...any) error {
@@ -129,8 +142,8 @@ func (r *Reader) readObject(ctx context.Context, o Object, rq *request, visit fu
 		if err := extend(int64(binary.BigEndian.Uint32(r.block[sizeAt:]))); err != nil {
 			return err
 		}
-		if binary.BigEndian.Uint64(r.block) != o.checksum(r.block, offset) {
-			return o.corruptf("is corrupt: the block at byte %d has a wrong checksum", position)
+		if err := o.checkBlock(r.block[:BlockHeaderSize], r.block[BlockHeaderSize:], offset, position); err != nil {
+			return err
 		}
 		if err := visit(r.block[BlockHeaderSize:]); err != nil {
 			return err

@@ -2,11 +2,12 @@
 //
 // On every broker, the uploader and the restorer copy the partitions that it leads. On the active controller's node, the
 // checkpointer commits their positions and writes checkpoints, the collector deletes what has expired, and the releaser completes
-// restores.
+// restores. The leader of a tiered partition has its changes committed at once, through the committer (decision 0080).
 //
 // Invariants:
 //
-//   - No client request, election or startup waits for the bucket.
+//   - No write, election or startup waits for the bucket.
+//   - The chain of a tiered partition is never replaced.
 //   - Every committed position is one history of its partition, all of whose objects were written.
 //   - A restore only reads from the bucket, and only appends to a log that never had a record.
 package archiver
@@ -34,6 +35,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/mirror"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/remotelog"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/throttle"
@@ -49,6 +51,7 @@ type Options struct {
 	Store    *metadata.Store
 	Config   func(*metadata.Image) *config.Broker
 	Replicas *replica.Replicas
+	Remote   *remotelog.Reader // Run closes it
 	Pacer    *throttle.Pacer
 	Nodes    rpc.Caller
 	// Controller is this node's.
@@ -68,6 +71,7 @@ type Options struct {
 type Archiver struct {
 	Options
 	uploader     *uploader
+	committer    *committer
 	checkpointer *checkpointer
 	collector    *collector
 	restorer     *restorer
@@ -94,7 +98,8 @@ var retryPolicy = timing.Backoff{Min: 250 * time.Millisecond, Max: 30 * time.Sec
 // New returns an Archiver. The caller must subscribe Apply to the metadata, and call Register and Run.
 func New(o Options) *Archiver {
 	a := &Archiver{Options: o, planning: semaphore.NewWeighted(1)}
-	a.uploader = &uploader{archiver: a, pacer: newPacer(o.Pacer.HasProducers), queued: timing.NewSignal(), uploads: make(map[partitionID]*upload)}
+	a.uploader = &uploader{archiver: a, pacer: newPacer(o.Pacer.HasProducers), queued: timing.NewSignal(), hasBackup: timing.NewSignal(), uploads: make(map[partitionID]*upload)}
+	a.committer = &committer{archiver: a, queued: timing.NewSignal()}
 	a.checkpointer = &checkpointer{archiver: a, lock: semaphore.NewWeighted(1)}
 	a.collector = &collector{archiver: a, due: timing.NewSignal()}
 	a.restorer = &restorer{archiver: a, pacer: newPacer(o.Pacer.HasProducers), changed: timing.NewSignal(), slots: semaphore.NewWeighted(maxTransfers)}
@@ -105,6 +110,7 @@ func New(o Options) *Archiver {
 // Register adds the handlers of other nodes' requests.
 func (a *Archiver) Register(h rpc.Handlers) {
 	h.Handle(protocol.UploadPartitions, a.uploader.handleUpload)
+	h.Handle(protocol.CommitTiers, a.handleCommit)
 	h.Handle(protocol.InspectRestore, a.restorer.handleInspect)
 }
 
@@ -113,25 +119,30 @@ func (a *Archiver) Apply(prev, next *metadata.Image, delta *metadata.Delta) {
 	if b := next.Backup(); b != nil && prev.Backup() != nil && b.TimeMs != prev.Backup().TimeMs && b.Problem == "" {
 		a.completedAt.Store(new(time.Now()))
 	}
+	if next.Backup() != nil {
+		a.uploader.hasBackup.Notify()
+	}
 	if len(delta.MirroredTopics) > 0 {
 		a.restorer.changed.Notify()
 		a.releaser.changed.Notify()
 	}
 }
 
-// Run runs until ctx ends, and then returns nil. Without a URL and a restore, it never wakes up.
+// Run runs until ctx ends, and then returns nil. Without a URL, an earlier backup and a restore, it never wakes up.
 func (a *Archiver) Run(ctx context.Context) error {
 	a.startedAt.Store(new(time.Now()))
 	var wg sync.WaitGroup
 	wg.Go(func() { a.restorer.run(ctx) })
 	wg.Go(func() { a.releaser.run(ctx) })
+	wg.Go(func() { a.uploader.dispatch(ctx) })
+	wg.Go(func() { a.uploader.watch(ctx) })
+	wg.Go(func() { a.committer.run(ctx) })
 	if a.URL != "" {
-		wg.Go(func() { a.uploader.dispatch(ctx) })
-		wg.Go(func() { a.uploader.watch(ctx) })
 		wg.Go(func() { a.checkpointer.run(ctx) })
 		wg.Go(func() { a.collector.run(ctx) })
 	}
 	<-ctx.Done()
+	a.Remote.Close()
 
 	// A call to a network file system that hangs cannot be canceled, and must not prevent a clean shutdown.
 	ended := timing.NewSignal()
@@ -179,8 +190,8 @@ func (a *Archiver) openBucket(url string, create bool) (bucket.Store, error) {
 	return store, nil
 }
 
-// getOwnBucket returns the shared store for remote.storage.url.
-func (a *Archiver) getOwnBucket() (bucket.Store, error) {
+// OwnBucket returns the shared store for remote.storage.url. It fails if that is not set or not usable.
+func (a *Archiver) OwnBucket() (bucket.Store, error) {
 	if a.ownBucket.Load() == nil {
 		store, err := a.openBucket("", false)
 		if err != nil {

@@ -94,9 +94,9 @@ func (c *checkpointer) runRound(ctx context.Context, r *round) (err error) {
 	}
 	r.backup = *a.Store.Image().Backup()
 	if r.backup.Generation != a.Store.Image().Generation().ID {
-		return newStopError("this cluster was restored from an offline backup, so the backup may be another cluster's")
+		return errOtherGeneration
 	}
-	if r.store, err = a.getOwnBucket(); err != nil {
+	if r.store, err = a.OwnBucket(); err != nil {
 		return err
 	}
 	if r.backup.Number < 0 {
@@ -145,7 +145,7 @@ func (a *Archiver) startBackup(ctx context.Context, replace bool) error {
 		case img.Backup() == nil, replace:
 			next = protocol.BackupRecord{
 				Id: fmt.Sprintf("%016x", a.newNonce()), Generation: img.Generation().ID,
-				ClaimedNonce: a.newNonce(), Number: -1, OldestMs: a.Now().UnixMilli(),
+				ClaimedNonce: a.newNonce(), Number: -1, OldestMs: a.Now().UnixMilli(), Predecessors: listPredecessors(img),
 			}
 		case a.hasSchedule(img.Backup()):
 			return nil, nil
@@ -163,6 +163,22 @@ func newStopError(cause string) error {
 	return bucket.SettingsError{Err: fmt.Errorf("%s; `jocko backup reset` begins a new backup, and leaves the old one as it is", cause)}
 }
 
+var errOtherGeneration = newStopError("this cluster was restored from an offline backup, so the backup may be another cluster's")
+
+func newCopyError(backup string) error {
+	return newStopError("a copy of this cluster, or its original, writes to backup " + backup)
+}
+
+// listPredecessors returns the backups in which the next one's tiered partitions may have objects.
+func listPredecessors(img *metadata.Image) []string {
+	for r := range img.Archives() {
+		if r.IsTiered {
+			return append([]string{img.Backup().Id}, img.Backup().Predecessors...)
+		}
+	}
+	return nil
+}
+
 // readPrevious checks that this cluster is the backup's only writer (rule 7), and returns the newest checkpoint that is intact.
 func (c *checkpointer) readPrevious(ctx context.Context, r *round) (*archive.Checkpoint, error) {
 	a := c.archiver
@@ -173,7 +189,7 @@ func (c *checkpointer) readPrevious(ctx context.Context, r *round) (*archive.Che
 			return nil, err
 		}
 		if slices.ContainsFunc(names, func(n archive.Name) bool { return isForeign(&r.backup, n) }) {
-			return nil, newStopError("a copy of this cluster, or its original, writes to backup " + r.backup.Id)
+			return nil, newCopyError(r.backup.Id)
 		}
 		for _, name := range slices.Backward(names) {
 			if c.previous != nil && c.previous.Name.Key() == name.Key() {

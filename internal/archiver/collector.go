@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -55,7 +56,7 @@ func (c *collector) run(ctx context.Context) {
 
 func (c *collector) collect(ctx context.Context, newest archive.Name) error {
 	a := c.archiver
-	store, err := a.getOwnBucket()
+	store, err := a.OwnBucket()
 	if err != nil {
 		return err
 	}
@@ -167,6 +168,9 @@ func (s *sweep) examine(listed []archive.Object) {
 		}
 	}
 
+	if slices.Contains(s.oldest.Spared, archive.TopicID{UUID: id.Topic}) {
+		return
+	}
 	var oldest *archive.Chain
 	if t := s.topics[id.Topic]; t != nil && id.Partition >= 0 && int(id.Partition) < len(t.Partitions) {
 		oldest = &t.Partitions[id.Partition].Chain
@@ -178,26 +182,48 @@ func (s *sweep) examine(listed []archive.Object) {
 	}
 }
 
-// breakIncomplete makes the leaders replace the chains that lack an object, which every later checkpoint would lack too.
+// breakIncomplete makes the leaders replace the chains that lack an object, which every later checkpoint would lack too. The chain of
+// a tiered partition cannot be replaced, so it is marked only while that lasts.
 func (c *collector) breakIncomplete(ctx context.Context, s *sweep) error {
-	var incomplete []*protocol.ArchiveRecord
+	var changed []protocol.ArchiveRecord
 	var names []string
 	for r := range s.img.Archives() {
-		if r.Chain.Start < r.Chain.End && !r.IsBroken && !s.isIntact[partitionID{TopicId: r.TopicId, Partition: r.Partition}] {
-			incomplete = append(incomplete, r)
+		isIntact, err := s.checkIntact(ctx, r)
+		if err != nil {
+			return err
+		}
+		if isIntact != r.IsBroken || r.IsBroken && !r.IsTiered {
+			continue
+		}
+		changed = append(changed, *r)
+		if !r.IsTiered {
 			names = append(names, partitionName(s.img.TopicByID(r.TopicId).Name, r.Partition))
 		}
 	}
-	err := commitEach(ctx, c.archiver, incomplete, func(img *metadata.Image, r *protocol.ArchiveRecord) []metadata.Record {
+	err := commitEach(ctx, c.archiver, changed, func(img *metadata.Image, r protocol.ArchiveRecord) []metadata.Record {
 		current := img.Archive(r.TopicId, r.Partition)
 		if current.Chain.Number != r.Chain.Number {
 			return nil
 		}
-		current.IsBroken = true
+		current.IsBroken = !r.IsBroken
 		return []metadata.Record{&current}
 	})
 	if err == nil && len(names) > 0 {
 		c.archiver.Logger.Warn("objects of the backup are missing; uploading their partitions again", "partitions", health.Abbreviate(names, maxListed))
 	}
 	return err
+}
+
+func (s *sweep) checkIntact(ctx context.Context, r *protocol.ArchiveRecord) (bool, error) {
+	b := s.img.Backup()
+	isIntact := r.Chain.Start == r.Chain.End || s.isIntact[partitionID{TopicId: r.TopicId, Partition: r.Partition}]
+	if isIntact || len(b.Predecessors) == 0 {
+		return isIntact, nil
+	}
+	id := archive.ChainID{Backup: b.Id, Topic: r.TopicId, Partition: r.Partition, Number: r.Chain.Number}
+	_, err := archive.ListObjects(ctx, s.store, id, archive.Chain(r.Chain), b.Predecessors)
+	if isCorrupt(err) {
+		return false, nil
+	}
+	return true, err
 }

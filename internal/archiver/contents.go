@@ -71,14 +71,23 @@ func (r *round) addTopics(img *metadata.Image, offsets groupOffsets) {
 	c := r.checkpoint
 	c.ClusterID = img.ClusterID()
 	c.MetadataIndex = int64(img.Index())
+	c.Predecessors = r.backup.Predecessors
 	previous := r.previous.TopicsByID()
 	for t := range img.Topics() {
 		if !r.archiver.isIncluded(img, t) {
+			// A chain that becomes tiered after retireExcluded has a higher number than this index, and is spared by that.
+			if r.archiver.Store.Image().HasTier(t.ID) {
+				c.Spared = append(c.Spared, archive.TopicID{UUID: t.ID})
+			}
 			continue
 		}
 		saved := &archive.Topic{
 			Name: t.Name, ID: archive.TopicID{UUID: t.ID}, ReplicationFactor: t.Partitions[0].EstablishedReplicas(),
 			Configs: withoutSecrets(config.Topics, img.Config(topicResource(t.Name))), Groups: offsets[t.ID],
+		}
+		if img.HasTier(t.ID) && !config.DiscardsTier(config.Map(saved.Configs)) { // also by default, so that a restore fits
+			saved.Configs = maps.Collect(maps.All(saved.Configs))
+			saved.Configs[config.RemoteStorageEnable.Name] = "true"
 		}
 		for _, id := range listPartitions(t) {
 			saved.Partitions = append(saved.Partitions, r.describePartition(img, id, previous[t.ID]))
@@ -154,7 +163,7 @@ func (r *round) summarize() protocol.BackupRecord {
 	s := protocol.BackupRecord{
 		Id: r.backup.Id, Generation: r.backup.Generation, ClaimedNumber: c.Name.Number, ClaimedNonce: c.Name.Nonce,
 		Number: c.Name.Number, TimeMs: c.Name.Time.UnixMilli(), OldestMs: cmp.Or(c.OffsetsMs, r.backup.OldestMs), TopicCount: int32(len(c.Topics)),
-		IntervalMs: r.backup.IntervalMs, RetentionMs: r.backup.RetentionMs,
+		IntervalMs: r.backup.IntervalMs, RetentionMs: r.backup.RetentionMs, Predecessors: r.backup.Predecessors,
 	}
 	for _, t := range c.Topics {
 		_, bytes := t.Size()

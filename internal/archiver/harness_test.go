@@ -176,3 +176,7 @@ func (s *site) duringOutage(f func()) {
 	f()
 	check(os.Rename(s.dir+".away", s.dir))
 }
+
+func (s *site) describeHealth() string {
+	return fmt.Sprintf("%+v", must(client.CheckHealth(s.t.Context(), client.Wrap(s.wire))))
+}

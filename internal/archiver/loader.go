@@ -79,7 +79,7 @@ func (l *loader) appendChain(ctx context.Context, chain archive.Chain) error {
 	}
 	chain.Start = max(chain.Start, int64(l.end))
 	id := archive.ChainID{Backup: d.record.BackupId, Topic: d.record.SourceTopicId, Partition: d.id.Partition, Number: chain.Number}
-	objects, err := archive.ListObjects(ctx, store, id, chain)
+	objects, err := archive.ListObjects(ctx, store, id, chain, d.record.Predecessors)
 	if err == nil {
 		reader := readers.Get()
 		defer readers.Put(reader)

@@ -57,6 +57,7 @@ type target struct {
 	local    *metadata.Topic // nil if there is none
 	configs  config.Map
 	replicas int
+	isTiered bool
 }
 
 // restore returns a result together with an error if it may have changed something.
@@ -148,6 +149,13 @@ func (p *plan) chooseConfigs(t *target) {
 	delete(t.configs, config.LeaderReplicationThrottledReplicas.Name) // they name the old brokers
 	delete(t.configs, config.FollowerReplicationThrottledReplicas.Name)
 	maps.Copy(t.configs, p.listLocalConfigs(t))
+	if config.RemoteStorageEnable.In(t.configs) && p.archiver.URL == "" {
+		delete(t.configs, config.RemoteStorageEnable.Name)
+		p.notes.Add(t.Name, "it was tiered, but this cluster has no "+config.RemoteStorageURL.Name+", so all of it goes to the disks")
+	}
+	if t.isTiered = config.WantsTier(config.Inherited{Overrides: t.configs, Broker: p.archiver.Config(p.img)}); t.isTiered {
+		p.notes.Add(t.Name, "it is tiered, so it is uploaded again, and need not fit on the disks")
+	}
 
 	if p.req.OriginalRetention || !strings.Contains(cmp.Or(t.configs[config.CleanupPolicy.Name], p.defaults[config.CleanupPolicy.Name]), "delete") {
 		return
@@ -311,7 +319,9 @@ func (p *plan) checkAccepted(ctx context.Context) error {
 func (p *plan) checkSpace(ctx context.Context) {
 	var required int64
 	for _, t := range p.listTargets(stateNew) {
-		required += t.Bytes * int64(t.replicas)
+		if !t.isTiered {
+			required += t.Bytes * int64(t.replicas)
+		}
 	}
 	available, err := mirror.MeasureSpace(ctx, p.img, p.archiver.Nodes)
 	sizes := fmt.Sprintf("the replicas need about %s, and the brokers have %s", config.HumanBytes(required), config.HumanBytes(max(available, 0)))
@@ -340,6 +350,7 @@ func (p *plan) decideTopic(img *metadata.Image, t *target) ([]metadata.Record, e
 	id, records, err := p.archiver.Controller.DecideTopicCopy(img, t.Name, int(t.PartitionCount), replicas, t.configs)
 	restore := &protocol.RestoreRecord{
 		TopicId: id, Url: p.req.Url, BackupId: p.BackupId, Checkpoint: t.Checkpoint, SourceTopicId: t.version.Topic.ID.UUID, AcceptsLoss: p.req.AcceptLoss,
+		Predecessors: t.version.Checkpoint.Predecessors,
 	}
 	for _, saved := range t.version.Topic.Partitions {
 		restore.Chains = append(restore.Chains, protocol.RestoreRecordChain(saved.Chain))

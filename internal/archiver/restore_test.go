@@ -148,8 +148,8 @@ func withBadObject(t *testing.T, spoil func(path string, data []byte) error, tes
 	})
 }
 
-func removeFile(path string, _ []byte) error      { return os.Remove(path) }
-func truncateFile(path string, data []byte) error { return os.Truncate(path, int64(len(data)-1)) }
+func removeFile(path string, _ []byte) error   { return os.Remove(path) }
+func truncateFile(path string, _ []byte) error { return os.Truncate(path, archive.BlockHeaderSize+1) }
 
 func changeOffset(path string, data []byte) error {
 	data[archive.BlockHeaderSize+7]++ // the batch's own checksum does not cover it

@@ -139,7 +139,7 @@ func (a *Archiver) isIncluded(img *metadata.Image, t *metadata.Topic) bool {
 	if t.Name == registry.Topic { // any other topic may need it, so it ignores the brokers' default
 		isEnabled = config.BackupEnable.In(overrides)
 	}
-	return isEnabled && !metadata.IsInternal(t.Name) && !img.IsRestoring(t.ID)
+	return (isEnabled || img.HasTier(t.ID)) && !metadata.IsInternal(t.Name) && !img.IsRestoring(t.ID)
 }
 
 // uploadTopics has the leaders upload the selected topics, and commits their positions. It gives up on those that fail for longer
@@ -261,6 +261,8 @@ func decidePosition(img *metadata.Image, p *report) []metadata.Record {
 	case !isInEpoch(img, p.id, record.LeaderEpoch(p.LeaderEpoch)):
 		p.IsComplete = false
 		return nil
+	case next.IsTiered: // its leader has committed it
+		return nil
 	case next.IsBroken && p.Chain.Number <= next.Chain.Number:
 		if p.IsComplete {
 			p.Problem = "the bucket lacks an object, so the next checkpoint uploads the partition again"
@@ -292,7 +294,8 @@ func (r *round) retireExcluded(ctx context.Context, snapshot *metadata.Image) er
 	return commitEach(ctx, r.archiver, excluded, func(img *metadata.Image, id partitionID) []metadata.Record {
 		current := img.Archive(id.TopicId, id.Partition)
 		_, wasRequested := requested[id]
-		if findPartition(img, id) == nil || !isLastClaim(img, nonce) || isRetired(current) && !wasRequested && previous[id.TopicId] == nil {
+		if findPartition(img, id) == nil || !isLastClaim(img, nonce) || current.IsTiered ||
+			isRetired(current) && !wasRequested && previous[id.TopicId] == nil {
 			return nil
 		}
 		chain := protocol.ArchiveRecordChain{Number: max(current.Chain.Number, int64(snapshot.Index()))}

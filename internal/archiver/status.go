@@ -3,6 +3,7 @@ package archiver
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -168,13 +169,66 @@ func (a *Archiver) Faults() (faults []health.Fault) {
 	if isPersistent, err := a.releaser.failure.get(); isPersistent {
 		add(health.RestoreFailing, err.Error())
 	}
+
+	for _, line := range a.listUploadProblems() {
+		add(health.TierUploadFailing, line)
+	}
+	for _, line := range a.listReadProblems() {
+		add(health.TierUnreadable, line)
+	}
 	return faults
+}
+
+// listUploadProblems returns why the tiered partitions that this broker leads cannot evict.
+func (a *Archiver) listUploadProblems() []string {
+	img := a.Store.Image()
+	problems := health.Findings{}
+	if a.URL == "" && config.RemoteStorageEnable.In(config.Inherited{Broker: a.Config(img)}) {
+		problems.Add("log.remote.storage.enable", "it has no effect without "+config.RemoteStorageURL.Name)
+	}
+	u := a.uploader
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for id, p := range u.uploads {
+		_, hasOwnFault := errors.AsType[protocol.Error](p.err) // of the controller, the followers or the disk
+		isTiered := p.writer.replica.TierConfig().IsEnabled || img.Tier(id.TopicId, id.Partition) != nil
+		if p.err != nil && isTiered && !hasOwnFault && time.Since(p.failedAt) > health.Patience {
+			problems.Add(partitionName(p.writer.replica.Topic, id.Partition), p.err.Error())
+		}
+	}
+	lines := problems.Lines()
+	return lines[:min(len(lines), maxProblems)]
+}
+
+// listReadProblems returns why records of the tiered partitions that this broker leads cannot be read.
+func (a *Archiver) listReadProblems() []string {
+	img := a.Store.Image()
+	problems := health.Findings{}
+	isReported := make(map[partitionID]bool)
+	isLed := func(id partitionID) bool {
+		return img.Tier(id.TopicId, id.Partition) != nil && findPartition(img, id).Leader == a.Store.Self()
+	}
+	for _, f := range a.Remote.Faults() {
+		id := partitionID{TopicId: f.Partition.ID.Topic, Partition: f.Partition.ID.Partition}
+		if isLed(id) && f.Offset >= img.Tier(id.TopicId, id.Partition).Start {
+			isReported[id] = true
+			problems.Add(partitionName(f.Partition.Topic, id.Partition), f.Err.Error())
+		}
+	}
+	for r := range img.Archives() {
+		if id := (partitionID{TopicId: r.TopicId, Partition: r.Partition}); r.IsBroken && isLed(id) && !isReported[id] {
+			problems.Add(partitionName(img.TopicByID(r.TopicId).Name, r.Partition), "the bucket lacks an object, which `jocko backup verify` names")
+		}
+	}
+	lines := problems.Lines()
+	return lines[:min(len(lines), maxProblems)]
 }
 
 // Collect emits the metrics of the backup and of restores. It does not block.
 func (a *Archiver) Collect(emit metrics.Emit) {
 	emit(metrics.BackupUploadedBytes, float64(a.uploader.uploadedBytes.Load()))
 	emit(metrics.BackupRestoredBytes, float64(a.restorer.restoredBytes.Load()))
+	a.collectTiers(emit)
 	if a.URL == "" {
 		return
 	}
@@ -185,4 +239,24 @@ func (a *Archiver) Collect(emit metrics.Emit) {
 	}
 	emit(metrics.BackupAge, float64(s.AgeMs)/1000)
 	emit(metrics.BackupFailing, failing)
+}
+
+func (a *Archiver) collectTiers(emit metrics.Emit) {
+	emit(metrics.TierDownloadedBytes, float64(a.Remote.DownloadedBytes.Load()))
+	emit(metrics.TierDownloadErrors, float64(a.Remote.FailedDownloads.Load()))
+	emit(metrics.TierFailing, metrics.Bool(len(a.listUploadProblems()) > 0), "upload")
+	emit(metrics.TierFailing, metrics.Bool(len(a.listReadProblems()) > 0), "read")
+
+	var bytes, pending int64
+	img := a.Store.Image()
+	a.uploader.mu.Lock()
+	defer a.uploader.mu.Unlock()
+	for id, p := range a.uploader.uploads {
+		if chain, log := img.Tier(id.TopicId, id.Partition), p.writer.replica.Log(); chain != nil && log != nil {
+			bytes += chain.Bytes
+			pending += max(int64(log.HighWatermark())-chain.End, 0)
+		}
+	}
+	emit(metrics.TierBytes, float64(bytes))
+	emit(metrics.TierPendingOffsets, float64(pending))
 }

@@ -1,6 +1,7 @@
 package archiver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/archive"
 	"github.com/travisjeffery/jocko/internal/bucket"
+	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/rpc"
@@ -31,7 +33,9 @@ type uploader struct {
 	archiver      *Archiver
 	pacer         *pacer
 	queued        timing.Signal
+	hasBackup     timing.Signal
 	probeFailure  failure
+	ownership     atomic.Pointer[ownership]
 	probedKey     atomic.Pointer[string]
 	objectCount   atomic.Int64 // since the last response
 	uploadedBytes atomic.Int64
@@ -52,6 +56,8 @@ type upload struct {
 	requestedIndex int64 // of the metadata log
 	isScheduled    bool
 	err            error
+	failedAt       time.Time // when the attempts began to fail
+	isTrimming     bool      // a requested start is being committed
 	retryAt        time.Time
 	backoff        time.Duration
 	seenBytes      int64 // the log's AppendedBytes at the last scan
@@ -96,7 +102,7 @@ func (u *uploader) probe(ctx context.Context, key string) error {
 	if probed := u.probedKey.Load(); probed != nil && *probed == key {
 		return nil
 	}
-	store, err := u.archiver.getOwnBucket()
+	store, err := u.archiver.OwnBucket()
 	if err != nil {
 		return err
 	}
@@ -104,8 +110,7 @@ func (u *uploader) probe(ctx context.Context, key string) error {
 	defer cancel()
 	body, err := store.Get(ctx, key)
 	if errors.Is(err, bucket.ErrNotFound) {
-		return bucket.SettingsError{Err: fmt.Errorf(
-			"%s lacks the controller's checkpoint: all nodes need the same URL, and a directory must be shared", u.archiver.URL)}
+		return u.archiver.newOtherBucketError()
 	}
 	if err != nil {
 		return err
@@ -113,6 +118,11 @@ func (u *uploader) probe(ctx context.Context, key string) error {
 	body.Close()
 	u.probedKey.Store(&key)
 	return nil
+}
+
+func (a *Archiver) newOtherBucketError() error {
+	return bucket.SettingsError{Err: fmt.Errorf(
+		"%s lacks the controller's checkpoint: all nodes need the same URL, and a directory must be shared", a.URL)}
 }
 
 // request schedules a partition unless it is complete in the round, and returns its state.
@@ -202,30 +212,39 @@ func (u *uploader) takeTurn(ctx context.Context, p *upload) {
 
 	u.mu.Lock()
 	defer u.mu.Unlock()
+	hasAdvanced := p.published.End < p.writer.published.End
 	p.progress = p.writer.progress
 	p.isScheduled = false
 	p.err = nil
+	if err == nil {
+		p.failedAt = time.Time{}
+		p.backoff = 0
+	}
 	switch {
 	case errors.Is(err, errTransactionsOpen): // the next request schedules it
 	case err != nil:
 		p.err = err
+		p.failedAt = cmp.Or(p.failedAt, time.Now())
 		p.backoff = retryPolicy.Next(p.backoff)
 		p.retryAt = time.Now().Add(p.backoff)
-	case p.completedRound != p.round, p.hasFullObject():
-		p.backoff = 0
+	case p.completedRound != p.round, p.hasFullObject(), hasAdvanced && p.needsTierTurn(u.archiver.Store.Image()):
 		u.scheduleLocked(p)
 	}
 	p.writer.replica.IsUploading.Store(p.isScheduled)
 }
 
-func (p *upload) hasFullObject() bool {
-	log := p.writer.replica.Log()
+func (p *upload) hasFullObject() bool { return p.progress.hasFullObject(p.writer.replica.Log()) }
+
+func (p *progress) hasFullObject(log *commitlog.Log) bool {
 	return log != nil && log.AppendedBytes()-p.coveredBytes >= objectBytes
 }
 
 // watch uploads busy partitions between rounds, which spreads the load, and finds their records in the page cache.
 func (u *uploader) watch(ctx context.Context) {
 	const period = 250 * time.Millisecond
+	for ctx.Err() == nil && u.archiver.Store.Image().Backup() == nil {
+		u.hasBackup.Wait(ctx, forever)
+	}
 	for ctx.Err() == nil {
 		timing.Sleep(ctx, period)
 		u.pacer.recordAppends(u.scan(), period)
@@ -237,6 +256,7 @@ func (u *uploader) scan() (appended int64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	img := u.archiver.Store.Image()
+	u.addTieredLocked(img)
 	for id, p := range u.uploads {
 		if !p.writer.isCurrent(img) {
 			delete(u.uploads, id)
@@ -247,6 +267,7 @@ func (u *uploader) scan() (appended int64) {
 			appended += max(total-p.seenBytes, 0)
 			p.seenBytes = total
 		}
+		u.scheduleTierLocked(img, p)
 		// Without rounds, the bucket is down, the topic is excluded, or the backup belongs to another cluster.
 		activeTime := 2*time.Duration(img.Backup().IntervalMs)*time.Millisecond + minRoundTimeout
 		if p.err == nil && p.hasFullObject() && time.Since(p.requestedAt) < activeTime {

@@ -217,8 +217,7 @@ func (p *produce) partition(t *protocol.ProduceRequestTopicProduceData, data *pr
 		part.Traffic.ProduceFailed.Inc()
 		p.leaderHint(t, part, response, err)
 		if isProducerStateError(err) || isRecordValidationError(err, data.Records) {
-			start, _ := part.Bounds()
-			response.LogStartOffset = int64(start)
+			response.LogStartOffset = int64(part.Start())
 		}
 		return err
 	}

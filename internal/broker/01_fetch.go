@@ -27,6 +27,8 @@ import (
 //     back, so that none starves.
 //   - A consumer that sends its rack is redirected to a replica in that rack, if replica.selector.class is set
 //     (KIP-392). A follower serves any consumer, up to its own high watermark.
+//   - Records in tiered storage are downloaded in the background, so the other partitions do not wait for them. If that fails
+//     or stalls, the partition has KAFKA_STORAGE_ERROR, which does not end the wait.
 //   - A client that exceeds a quota gets a throttle time with the response that did so, and empty responses until
 //     that time has passed.
 //   - With an authorizer, a session belongs to the principal that created it, and every read is authorized with the
@@ -456,6 +458,10 @@ func (f *fetch) read() (enough bool) {
 			r.err, enough = err, true
 			continue
 		}
+		if r.RemoteErr != nil { // the other partitions keep their long poll
+			r.err = r.RemoteErr
+			continue
+		}
 		if r.Diverging != nil || r.HasPreferredReplica {
 			enough = true
 		}
@@ -477,7 +483,7 @@ func (f *fetch) available() (total int64) {
 		if f.request.IsolationLevel == 1 {
 			until = r.LastStable
 		}
-		if p.read.Offset >= until {
+		if p.read.Offset >= until || r.err != nil {
 			continue
 		}
 		if r.More && r.limited || r.partition.InOlderSegment(p.read.Offset, until) {

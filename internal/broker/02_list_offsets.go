@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -18,7 +19,7 @@ import (
 //     with the largest timestamp (decision 0010), -4 the start of the local log, -5 the end of the tiered log, and -6
 //     the earliest offset not uploaded.
 //   - If nothing matches, the offset is -1 without an error. Without tiered storage, -4 equals -2, and -5 and -6
-//     match nothing.
+//     match nothing. A lookup by timestamp that tiered storage fails, or delays for too long, has KAFKA_STORAGE_ERROR.
 //   - Until a new leader's high watermark reaches the start of its epoch, results above it fail with
 //     OFFSET_NOT_AVAILABLE (LEADER_NOT_AVAILABLE before v5).
 //   - Without the controller's lease, a result that depends on the log end waits until the followers confirm the
@@ -37,45 +38,64 @@ func (b *Broker) listOffsets(ctx context.Context, rq *Request,
 	resp := &protocol.ListOffsetsResponse{}
 	duplicate := duplicates(m)
 	unconfirmed := b.confirmLeaders(ctx, rq, m)
+	var remoteLookups sync.WaitGroup // they wait for the bucket together
 	for i := range m.Topics {
 		t := &m.Topics[i]
-		out := protocol.ListOffsetsResponseListOffsetsTopicResponse{Name: t.Name}
+		out := protocol.ListOffsetsResponseListOffsetsTopicResponse{Name: t.Name, Partitions: make([]offsetResult, len(t.Partitions))}
 		authErr := rq.check(toDescribeTopic, t.Name)
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
-			result := protocol.ListOffsetsResponseListOffsetsPartitionResponse{
-				PartitionIndex: p.PartitionIndex, Timestamp: -1, Offset: -1, LeaderEpoch: -1, LogStartOffset: -1,
-			}
-			err := error(protocol.ErrInvalidRequest)
-			if authErr != nil {
+			result := &out.Partitions[j]
+			*result = offsetResult{PartitionIndex: p.PartitionIndex, Timestamp: -1, Offset: -1, LeaderEpoch: -1, LogStartOffset: -1}
+			part, err := b.Replicas.ByName(t.Name, p.PartitionIndex)
+			since, isSpecial := specialTimestampMinVersion[p.Timestamp]
+			switch {
+			case authErr != nil:
 				err = authErr
-			} else if !duplicate[protocol.TopicPartition{Topic: t.Name, Partition: p.PartitionIndex}] &&
-				validIsolationLevel(m.IsolationLevel) {
-				err = b.listOffset(rq, m, t.Name, p, &result)
+			case duplicate[protocol.TopicPartition{Topic: t.Name, Partition: p.PartitionIndex}], !validIsolationLevel(m.IsolationLevel):
+				err = protocol.ErrInvalidRequest
+			case p.Timestamp < 0 && (!isSpecial || rq.Version() < since):
+				err = protocol.ErrUnsupportedVersion
+			case err != nil:
+			case part.IsRemoteLookup(p.Timestamp): // it would hold a tenant's slot while it waits
+				remoteLookups.Go(func() { b.finishLookup(rq, p, result, b.listOffset(rq, m, part, p, result), unconfirmed[p]) })
+				continue
+			default:
+				err = b.listLocalOffset(rq, m, part, p, result)
 			}
-			// A committed record that was found by its timestamp is the same on every leader.
-			if cause := unconfirmed[p]; cause != nil && err == nil && (p.Timestamp < 0 || result.Offset < 0) {
-				err, result.Offset, result.Timestamp, result.LeaderEpoch = cause, -1, -1, -1
-			}
-			if errors.Is(err, protocol.ErrOffsetNotAvailable) && rq.Version() < 5 {
-				err = protocol.ErrLeaderNotAvailable // the equivalent that older clients know
-			}
-			result.ErrorCode = b.code(err)
-			out.Partitions = append(out.Partitions, result)
+			b.finishLookup(rq, p, result, err, unconfirmed[p])
 		}
 		resp.Topics = append(resp.Topics, out)
 	}
+	remoteLookups.Wait()
 	return resp
+}
+
+type (
+	offsetQuery  = protocol.ListOffsetsRequestListOffsetsPartition
+	offsetResult = protocol.ListOffsetsResponseListOffsetsPartitionResponse
+)
+
+// finishLookup sets a result's error code. unconfirmed is the error of the partition's leadership check.
+func (b *Broker) finishLookup(rq *Request, p *offsetQuery, result *offsetResult, err, unconfirmed error) {
+	// A committed record that was found by its timestamp is the same on every leader.
+	if unconfirmed != nil && err == nil && (p.Timestamp < 0 || result.Offset < 0) {
+		err, result.Offset, result.Timestamp, result.LeaderEpoch = unconfirmed, -1, -1, -1
+	}
+	if errors.Is(err, protocol.ErrOffsetNotAvailable) && rq.Version() < 5 {
+		err = protocol.ErrLeaderNotAvailable // the equivalent that older clients know
+	}
+	result.ErrorCode = b.code(err)
 }
 
 // confirmLeaders checks the leadership of the partitions whose result may depend on the log end, all at
 // once, and returns the errors. It returns immediately while the broker holds the controller's lease.
 func (b *Broker) confirmLeaders(ctx context.Context, rq *Request, m *protocol.ListOffsetsRequest,
-) map[*protocol.ListOffsetsRequestListOffsetsPartition]error {
+) map[*offsetQuery]error {
 	if m.ReplicaId == debuggingReplica {
 		return nil
 	}
-	checks := make(map[*protocol.ListOffsetsRequestListOffsetsPartition]replica.LeadershipCheck)
+	checks := make(map[*offsetQuery]replica.LeadershipCheck)
 	for i := range m.Topics {
 		t := &m.Topics[i]
 		if !rq.hasPermission(toDescribeTopic, t.Name) {
@@ -92,7 +112,7 @@ func (b *Broker) confirmLeaders(ctx context.Context, rq *Request, m *protocol.Li
 			}
 		}
 	}
-	errs := make(map[*protocol.ListOffsetsRequestListOffsetsPartition]error, len(checks))
+	errs := make(map[*offsetQuery]error, len(checks))
 	for p, check := range checks {
 		errs[p] = check.Await(ctx)
 	}
@@ -108,19 +128,7 @@ const debuggingReplica = -2
 // specialTimestampMinVersion maps each special timestamp to the version that introduced it.
 var specialTimestampMinVersion = map[int64]int16{-1: 1, -2: 1, -3: 7, -4: 8, -5: 9, -6: 11}
 
-func (b *Broker) listOffset(rq *Request, m *protocol.ListOffsetsRequest, topic string,
-	p *protocol.ListOffsetsRequestListOffsetsPartition,
-	out *protocol.ListOffsetsResponseListOffsetsPartitionResponse,
-) error {
-	if p.Timestamp < 0 {
-		if since, ok := specialTimestampMinVersion[p.Timestamp]; !ok || rq.Version() < since {
-			return protocol.ErrUnsupportedVersion
-		}
-	}
-	part, err := b.Replicas.ByName(topic, p.PartitionIndex)
-	if err != nil {
-		return err
-	}
+func (b *Broker) listLocalOffset(rq *Request, m *protocol.ListOffsetsRequest, part *replica.Partition, p *offsetQuery, out *offsetResult) error {
 	if p.Timestamp >= 0 || p.Timestamp == -3 { // the others need no batch
 		pass, err := rq.account.Enter(rq.Conn.Context(), tenant.Lookups)
 		if err != nil {
@@ -128,6 +136,10 @@ func (b *Broker) listOffset(rq *Request, m *protocol.ListOffsetsRequest, topic s
 		}
 		defer pass.Leave()
 	}
+	return b.listOffset(rq, m, part, p, out)
+}
+
+func (b *Broker) listOffset(rq *Request, m *protocol.ListOffsetsRequest, part *replica.Partition, p *offsetQuery, out *offsetResult) (err error) {
 	var found replica.OffsetAt
 	epoch := record.LeaderEpoch(p.CurrentLeaderEpoch)
 	if m.ReplicaId == debuggingReplica {

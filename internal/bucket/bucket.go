@@ -22,6 +22,8 @@ type Store interface {
 	Put(ctx context.Context, key string, size int64, open func() io.Reader) error
 	// Get opens an object. It returns ErrNotFound only if the bucket exists and lacks it.
 	Get(ctx context.Context, key string) (io.ReadCloser, error)
+	// GetRange is Get for size bytes, at least one, from a position. The result is shorter if the object ends before.
+	GetRange(ctx context.Context, key string, position, size int64) (io.ReadCloser, error)
 	// List yields the objects below dir, which ends in a slash, whose keys sort after the given one. Those of one directory
 	// are in order. An error is the last value.
 	List(ctx context.Context, dir, after string) iter.Seq2[Entry, error]

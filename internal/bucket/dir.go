@@ -86,6 +86,10 @@ func (d *dirStore) writeFile(name string, body io.Reader) error {
 }
 
 func (d *dirStore) Get(ctx context.Context, key string) (io.ReadCloser, error) {
+	return d.GetRange(ctx, key, 0, math.MaxInt64)
+}
+
+func (d *dirStore) GetRange(ctx context.Context, key string, position, size int64) (io.ReadCloser, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -99,7 +103,7 @@ func (d *dirStore) Get(ctx context.Context, key string) (io.ReadCloser, error) {
 	return struct {
 		io.Reader
 		io.Closer
-	}{io.NewSectionReader(f, 0, math.MaxInt64), f}, nil
+	}{io.NewSectionReader(f, position, size), f}, nil
 }
 
 var errListingEnded = errors.New("the caller has ended the listing")

@@ -211,8 +211,20 @@ func (u *upload) detach() error {
 }
 
 func (s *s3Store) Get(ctx context.Context, key string) (io.ReadCloser, error) {
+	return s.get(ctx, key, minio.GetObjectOptions{})
+}
+
+func (s *s3Store) GetRange(ctx context.Context, key string, position, size int64) (io.ReadCloser, error) {
+	var options minio.GetObjectOptions
+	if err := options.SetRange(position, position+size-1); err != nil {
+		return nil, err
+	}
+	return s.get(ctx, key, options)
+}
+
+func (s *s3Store) get(ctx context.Context, key string, options minio.GetObjectOptions) (io.ReadCloser, error) {
 	ctx, w := startWatchdog(ctx, stallTimeout)
-	body, _, _, err := s.client.GetObject(ctx, s.bucket, s.prefix+key, minio.GetObjectOptions{})
+	body, _, _, err := s.client.GetObject(ctx, s.bucket, s.prefix+key, options)
 	if err != nil {
 		defer w.end()
 		return nil, s.explain(ctx, "read from", err)

@@ -466,9 +466,9 @@ func every(ctx context.Context, interval time.Duration, fn func(context.Context)
 func (d *logDir) enforceRetention(ctx context.Context) {
 	var due []*Log
 	for _, l := range d.list() { // first, so that one write of the checkpoint covers all logs
-		if ctx.Err() == nil && l.mayHaveDeletableSegments() {
+		if limits := l.loadRetentionLimits(); ctx.Err() == nil && l.mayHaveDeletableSegments(limits) {
 			due = append(due, l)
-			_ = l.expireSegments() // EnforceRetention reports the error
+			_ = l.expireSegments(limits) // EnforceRetention reports the error
 		}
 	}
 	for _, l := range due {

@@ -253,6 +253,8 @@ type Owner struct {
 	Retained func()              // retention advanced the log start offset
 	// CatchingUp reports whether a replica is catching up. The cleaner then keeps expired tombstones and markers.
 	CatchingUp func() bool
+	// Tier returns what tiered storage has of the log, if that is tiered. It must not block.
+	Tier func() (_ Tier, isTiered bool)
 }
 
 // SetOwner replaces the log's owner.

@@ -71,6 +71,7 @@ type Log struct {
 	repairs        atomic.Int64 // number of repairs that have changed its files
 	truncations    atomic.Int64 // number of truncations
 	cleanedTo      atomic.Int64 // cleaner checkpoint offset, or -1 if never compacted
+	activeBase     atomic.Int64 // see SealedEnd
 	firstBase      atomic.Int64 // the base offset of the first segment, once that has changed
 	startSaved     atomic.Int64 // the log start offset when its checkpoint was last written
 
@@ -386,6 +387,7 @@ func (l *Log) setSegmentsLocked(s segmentList) {
 	l.segments = s
 	if len(s) > 0 {
 		l.firstBase.Store(int64(s[0].base))
+		l.activeBase.Store(int64(s.active().base))
 	}
 }
 

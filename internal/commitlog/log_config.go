@@ -27,6 +27,9 @@ type LogConfig struct {
 
 	RetentionBytes int64         // retention.bytes, or Unlimited
 	RetentionAge   time.Duration // retention.ms, or Unlimited
+	// local.retention.bytes and local.retention.ms, which replace them while the log is tiered; see Owner.Tier
+	LocalRetentionBytes int64
+	LocalRetentionAge   time.Duration
 
 	FlushMessages int64 // flush.messages: number of unflushed records that triggers a flush, or Never
 	// flush.ms: age of the oldest unflushed record that triggers a flush, or Never

@@ -96,15 +96,16 @@ func (l *Log) FlushedStart() record.Offset {
 
 // EnforceRetention removes the segments below the log start offset and then, with cleanup.policy=delete, the oldest
 // segments that exceed retention.bytes or retention.ms. It removes only entire segments below the high watermark,
-// and none from an unclaimed log. It returns the number removed.
+// and none from an unclaimed log. A tiered log evicts by its local limits instead. It returns the number removed.
 //
 // It stops at a segment whose timestamps cannot be read or that cannot be removed, and returns CORRUPT_MESSAGE or a
 // storage error. Segments removed before that stay removed. A log that was deleted is not an error.
 func (l *Log) EnforceRetention() (int, error) {
-	if !l.mayHaveDeletableSegments() {
+	limits := l.loadRetentionLimits()
+	if !l.mayHaveDeletableSegments(limits) {
 		return 0, nil
 	}
-	expireErr := l.expireSegments()
+	expireErr := l.expireSegments(limits)
 	n, err := l.removeBelowStart()
 	err = cmp.Or(err, expireErr)
 	if errors.Is(err, errDeleted) {
@@ -115,11 +116,10 @@ func (l *Log) EnforceRetention() (int, error) {
 
 // mayHaveDeletableSegments is a cheap check that spares most logs a retention pass. Segments are removed oldest first, so
 // it examines only the first one, unless a timestamp is unknown: the pass loads them all, and ListDeletable needs them.
-func (l *Log) mayHaveDeletableSegments() bool {
+func (l *Log) mayHaveDeletableSegments(limits retentionLimits) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := l.segments[0]
-	c := l.cfg
 	switch {
 	case !l.claimed.Load():
 		return false
@@ -130,13 +130,13 @@ func (l *Log) mayHaveDeletableSegments() bool {
 	case len(l.segments) == 1 && s.size == 0:
 		return false
 	}
-	return l.Start() > s.base || s.size == 0 || c.RetentionBytes >= 0 ||
+	return max(l.Start(), limits.start) > s.base || s.size == 0 || limits.bytes >= 0 ||
 		slices.ContainsFunc(l.segments, func(s *segment) bool { return !s.loaded && s.maxTimestamp < 0 }) ||
-		c.RetentionAge >= 0 && l.env.nowMs()-s.largestTimestamp() > c.RetentionAge.Milliseconds()
+		limits.age >= 0 && l.env.nowMs()-s.largestTimestamp() > limits.age.Milliseconds()
 }
 
-// expireSegments advances the log start offset past the segments that exceed retention.bytes or retention.ms.
-func (l *Log) expireSegments() error {
+// expireSegments advances the log start offset past the segments that exceed the limits.
+func (l *Log) expireSegments(limits retentionLimits) error {
 	segments := l.segmentsSnapshot()
 	for _, s := range segments[max(segments.floor(l.Start()), 0):] {
 		if l.loadIndexedTimestamp(s) {
@@ -148,11 +148,15 @@ func (l *Log) expireSegments() error {
 	}
 	l.mu.Lock()
 	advanced := false
-	if l.cfg.Delete && l.checkAppendLocked() == nil { // during a truncation, the segments are not final
+	if l.checkAppendLocked() == nil { // during a truncation, the segments are not final
+		advanced = l.advanceStartLocked(min(limits.start, l.HighWatermark()))
 		n := l.countExpiredLocked(0, l.belowStart())
-		n = l.countExpiredLocked(n, l.exceedsRetentionBytesLocked(l.segments[n:]))
-		n = l.countExpiredLocked(n, l.exceedsRetentionAgeLocked())
-		advanced = n > 0 && l.advanceStartLocked(l.segmentEndLocked(n-1))
+		n = l.countExpiredLocked(n, l.exceedsRetentionBytesLocked(l.segments[n:], limits.bytes))
+		n = l.countExpiredLocked(n, l.exceedsRetentionAgeLocked(limits.age))
+		for n > 0 && l.segmentEndLocked(n-1) > limits.end {
+			n--
+		}
+		advanced = n > 0 && l.advanceStartLocked(l.segmentEndLocked(n-1)) || advanced
 	}
 	l.mu.Unlock()
 	if advanced {
@@ -179,8 +183,7 @@ func (l *Log) belowStart() expiry {
 }
 
 // exceedsRetentionBytesLocked expires one of the retained segments only if at least retention.bytes remain without it.
-func (l *Log) exceedsRetentionBytesLocked(retained []*segment) expiry {
-	limit := l.cfg.RetentionBytes
+func (l *Log) exceedsRetentionBytesLocked(retained []*segment, limit int64) expiry {
 	excess := -limit
 	for _, s := range retained {
 		excess += s.size
@@ -194,8 +197,7 @@ func (l *Log) exceedsRetentionBytesLocked(retained []*segment) expiry {
 	}
 }
 
-func (l *Log) exceedsRetentionAgeLocked() expiry {
-	age := l.cfg.RetentionAge
+func (l *Log) exceedsRetentionAgeLocked(age time.Duration) expiry {
 	now := l.env.nowMs()
 	return func(s *segment, _ record.Offset) bool {
 		// A segment that has lost batches may have lost its time index too, so it waits for the next complete one.

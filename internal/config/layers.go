@@ -63,7 +63,7 @@ func (h Inherited) Lookup(k *Key) (string, bool) {
 	if v, ok := h.Overrides[k.Name]; ok {
 		return v, true
 	}
-	if h.Broker == nil {
+	if h.Broker == nil || k == RemoteStorageEnable.Key && isCompacted(h) {
 		return "", false
 	}
 	for _, s := range k.Synonyms {

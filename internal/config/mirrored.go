@@ -4,7 +4,7 @@ package config
 // others have no effect, or describe the brokers and disks of one cluster.
 func FollowsSource(name string) bool {
 	k := Topics.Get(name)
-	if k == nil || k.Status != Supported || k.JockoOnly {
+	if k == nil || k.Status != Supported || k.JockoOnly || IsTierKey(name) {
 		return false
 	}
 	return name != LeaderReplicationThrottledReplicas.Name && name != FollowerReplicationThrottledReplicas.Name &&

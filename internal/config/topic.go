@@ -76,18 +76,6 @@ var (
 		Importance: Medium,
 		Doc:        "Replicas throttled on the leader side, as partition:broker pairs, or * for all.",
 	})}
-	LocalRetentionBytes = Bytes{declare(Topics, Key{
-		Name: "local.retention.bytes", Type: TypeLong, Default: "-2", Rule: atLeast(-2),
-		Importance: Medium, Synonyms: []Synonym{{Name: "log.local.retention.bytes"}},
-		Status: Unsupported, Reason: noTieredStorage,
-		Doc: "Bytes kept on the broker of a topic with tiered storage; -2 means retention.bytes.",
-	})}
-	LocalRetentionMs = Millis{declare(Topics, Key{
-		Name: "local.retention.ms", Type: TypeLong, Default: "-2", Rule: atLeast(-2),
-		Importance: Medium, Synonyms: []Synonym{{Name: "log.local.retention.ms"}},
-		Status: Unsupported, Reason: noTieredStorage,
-		Doc: "Time that data of a topic with tiered storage is kept on the broker; -2 means retention.ms.",
-	})}
 	MaxCompactionLagMs = Millis{declare(Topics, Key{
 		Name: "max.compaction.lag.ms", Type: TypeLong, Default: "9223372036854775807",
 		Rule: atLeast(1), Importance: Medium,
@@ -146,29 +134,14 @@ var (
 	RemoteCopyLagBytes = Bytes{declare(Topics, Key{
 		Name: "remote.copy.lag.bytes", Type: TypeLong, Default: "-1", Rule: atLeast(-1),
 		Importance: Medium, Synonyms: []Synonym{{Name: "log.remote.copy.lag.bytes"}},
-		Status: Unsupported, Reason: noTieredStorage,
+		Status: Unsupported, Reason: noCopyLag,
 		Doc: "How far copying to tiered storage may lag behind, in bytes; -1 means no limit is set.",
 	})}
 	RemoteCopyLagMs = Millis{declare(Topics, Key{
 		Name: "remote.copy.lag.ms", Type: TypeLong, Default: "0", Rule: atLeast(-1),
 		Importance: Medium, Synonyms: []Synonym{{Name: "log.remote.copy.lag.ms"}},
-		Status: Unsupported, Reason: noTieredStorage,
+		Status: Unsupported, Reason: noCopyLag,
 		Doc: "How far copying to tiered storage may lag behind, in time; -1 means no limit is set.",
-	})}
-	RemoteLogCopyDisable = Bool{declare(Topics, Key{
-		Name: "remote.log.copy.disable", Type: TypeBoolean, Default: "false", Importance: Medium,
-		Status: Unsupported, Reason: noTieredStorage,
-		Doc: "Whether a topic with tiered storage stops copying data there.",
-	})}
-	RemoteLogDeleteOnDisable = Bool{declare(Topics, Key{
-		Name: "remote.log.delete.on.disable", Type: TypeBoolean, Default: "false",
-		Importance: Medium, Status: Unsupported, Reason: noTieredStorage,
-		Doc: "Whether the data in tiered storage is deleted when it is turned off for the topic.",
-	})}
-	RemoteStorageEnable = Bool{declare(Topics, Key{
-		Name: "remote.storage.enable", Type: TypeBoolean, Default: "false", Importance: Medium,
-		Status: Unsupported, Reason: noTieredStorage,
-		Doc: "Whether the topic uses tiered storage.",
 	})}
 	RetentionBytes = Bytes{declare(Topics, Key{
 		Name: "retention.bytes", Type: TypeLong, Default: "-1", Importance: Medium,

@@ -10,8 +10,14 @@ import (
 )
 
 // CheckTopic validates a topic's overrides against a broker's configuration. It fails with an *Error for the first
-// unknown key or invalid value, for compaction lags that contradict each other, or if tiered storage is enabled.
+// unknown key or invalid value, for configs that contradict each other, or for tiered storage without a bucket.
 func CheckTopic(overrides map[string]string, broker Lookup) error {
+	return CheckTopicChange(nil, overrides, broker, false)
+}
+
+// CheckTopicChange is CheckTopic for a topic that had other overrides before. isTiered reports whether it has records in tiered
+// storage, which it keeps even if the brokers' default changes. It also fails for a change that would lose them without consent.
+func CheckTopicChange(before, overrides map[string]string, broker Lookup, isTiered bool) error {
 	if err := checkAll(Topics, overrides, "topic"); err != nil {
 		return withoutRedaction(err)
 	}
@@ -23,13 +29,7 @@ func CheckTopic(overrides map[string]string, broker Lookup) error {
 				MinCompactionLagMs.Name, low, MaxCompactionLagMs.Name, high),
 		}
 	}
-	if RemoteStorageEnable.In(l) {
-		return &Error{
-			Key:  RemoteStorageEnable.Name,
-			Text: "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.",
-		}
-	}
-	return nil
+	return checkTiering(Inherited{Overrides: before, Broker: broker}, l, isTiered)
 }
 
 // checkAll validates each value against its key, in name order.

@@ -79,7 +79,7 @@ func TestCheck(t *testing.T) {
 		{
 			topic,
 			values{"remote.storage.enable": "true"},
-			"Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.",
+			"Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage. Set remote.storage.url on every node.",
 		},
 		{topic, values{"leader.replication.throttled.replicas": "*"}, ""},
 		{topic, values{"leader.replication.throttled.replicas": "0:1,1:2"}, ""},

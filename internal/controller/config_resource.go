@@ -22,20 +22,6 @@ type resourceKind struct {
 }
 
 var (
-	topicKind = &resourceKind{
-		keys: config.Topics, lists: true,
-		check: func(after map[string]string, ch *resourceChange, broker *config.Broker) error {
-			if ch.resource.Name == "" {
-				return protocol.Reject(protocol.ErrInvalidRequest,
-					"Default topic resources are not allowed.")
-			}
-			if err := checkTopicName(ch.resource.Name); err != nil {
-				return err
-			}
-			return config.CheckTopic(after, broker)
-		},
-		exists: checkTopicExists,
-	}
 	groupKind = &resourceKind{
 		keys: config.Groups,
 		check: func(after map[string]string, ch *resourceChange, broker *config.Broker) error {
@@ -58,6 +44,37 @@ var (
 	}
 	loggerKind = &resourceKind{check: checkLoggers}
 )
+
+func topicKind(img *metadata.Image) *resourceKind {
+	return &resourceKind{
+		keys: config.Topics, lists: true,
+		check: func(after map[string]string, ch *resourceChange, broker *config.Broker) error {
+			if ch.resource.Name == "" {
+				return protocol.Reject(protocol.ErrInvalidRequest,
+					"Default topic resources are not allowed.")
+			}
+			if err := checkTopicName(ch.resource.Name); err != nil {
+				return err
+			}
+			return checkTopicConfigs(img, ch.resource.Name, after, broker)
+		},
+		exists: checkTopicExists,
+	}
+}
+
+// checkTopicConfigs validates the overrides that a new or existing topic is to have.
+func checkTopicConfigs(img *metadata.Image, name string, after map[string]string, broker *config.Broker) error {
+	before := img.Config(metadata.Resource{Type: metadata.TopicResource, Name: name})
+	t := img.Topic(name)
+	isTiered := t != nil && img.HasTier(t.ID)
+	if err := config.CheckTopicChange(before, after, broker, isTiered); err != nil {
+		return err
+	}
+	if config.RemoteStorageEnable.In(config.Map(after)) {
+		return RequireTierRecords(img)
+	}
+	return nil
+}
 
 // brokerKind returns the kind for one broker or, if name is empty, for the cluster-wide default.
 func brokerKind(img *metadata.Image, name string) *resourceKind {
@@ -139,7 +156,7 @@ func findResource(img *metadata.Image, ch *resourceChange) (*resourceKind, error
 	r := ch.resource
 	switch r.Type {
 	case metadata.TopicResource:
-		return topicKind, nil
+		return topicKind(img), nil
 	case metadata.BrokerResource:
 		if r.Name == "" {
 			return brokerKind(img, ""), nil

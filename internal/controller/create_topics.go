@@ -233,7 +233,7 @@ func createTopic(img *metadata.Image, t *protocol.CreateTopicsRequestCreatableTo
 	if err := collisions.check(t.Name); err != nil {
 		return nil, zero, err
 	}
-	configs, err := topicConfigs(t, broker)
+	configs, err := topicConfigs(img, t, broker)
 	if err != nil {
 		return nil, zero, err
 	}
@@ -270,7 +270,7 @@ func createdTopic(name string, id metadata.TopicID, partitions, replicas int,
 }
 
 // topicConfigs validates the request's configs and returns their records, sorted by name.
-func topicConfigs(t *protocol.CreateTopicsRequestCreatableTopic,
+func topicConfigs(img *metadata.Image, t *protocol.CreateTopicsRequestCreatableTopic,
 	broker *config.Broker,
 ) ([]*protocol.ConfigRecord, error) {
 	var out []*protocol.ConfigRecord
@@ -293,7 +293,7 @@ func topicConfigs(t *protocol.CreateTopicsRequestCreatableTopic,
 		return nil, protocol.Reject(protocol.ErrInvalidConfig,
 			"Null value not supported for topic configs: "+strings.Join(nulls, ","))
 	}
-	if err := config.CheckTopic(own, broker); err != nil {
+	if err := checkTopicConfigs(img, t.Name, own, broker); err != nil {
 		return nil, configError(err)
 	}
 	slices.SortStableFunc(out, func(a, b *protocol.ConfigRecord) int {

@@ -18,6 +18,7 @@ const (
 	baseLevel   = 5 // of 1.0.0-rc.1, the oldest supported peer; lower levels were never released
 	mirrorLevel = 6 // adds mirrors
 	backupLevel = 7 // adds the online backup
+	tierLevel   = 8 // adds tiered storage
 )
 
 func supportsLevel(b *metadata.Broker, level int16) bool {
@@ -36,6 +37,11 @@ func requireMirrorRecords(img *metadata.Image) error {
 // or a restore.
 func RequireBackupRecords(img *metadata.Image) error {
 	return requireLevel(img, backupLevel, "Online backups")
+}
+
+// RequireTierRecords returns UNSUPPORTED_VERSION if the cluster has a node that may take a tiered partition for an ordinary one.
+func RequireTierRecords(img *metadata.Image) error {
+	return requireLevel(img, tierLevel, "Tiered topics")
 }
 
 func requireLevel(img *metadata.Image, level int16, features string) error {
@@ -82,6 +88,8 @@ func withRequiredLevel(img *metadata.Image, records []metadata.Record) []metadat
 	switch current := img.Feature(JockoVersion); {
 	case img.ClusterID() == "": // newCluster sets the level
 		return records
+	case current < tierLevel && slices.ContainsFunc(records, needsTierLevel):
+		level = tierLevel
 	case current < backupLevel && slices.ContainsFunc(records, needsBackupLevel):
 		level = backupLevel
 	case current < mirrorLevel && slices.ContainsFunc(records, needsMirrorLevel):
@@ -107,4 +115,9 @@ func needsBackupLevel(r metadata.Record) bool {
 		return r.Mirror == metadata.RestoreMirror
 	}
 	return false
+}
+
+func needsTierLevel(r metadata.Record) bool {
+	archive, ok := r.(*protocol.ArchiveRecord)
+	return ok && archive.IsTiered
 }

@@ -72,7 +72,7 @@ func (c *Controller) DecideTopicCopy(img *metadata.Image, name string, partition
 	broker := c.Broker(img)
 	policy := newTopicPolicy(img, broker)
 	resource := metadata.Resource{Type: metadata.TopicResource, Name: name}
-	if err := config.CheckTopic(configs, broker); err != nil {
+	if err := checkTopicConfigs(img, name, configs, broker); err != nil {
 		return t.ID, nil, configError(err)
 	}
 	if err := policy.checkConfigChange(resource, withoutDefaults(configs, broker)); err != nil {

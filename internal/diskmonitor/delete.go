@@ -34,15 +34,47 @@ type deletion struct {
 
 var errDiskBlocked = errors.New("log directory is blocked")
 
+func isEviction(d retention.Deletion) bool { return d.Reason == retention.Eviction }
+
+// applyEvictions needs no leader, because the partitions keep their start offsets.
+func (m *Monitor) applyEvictions(ctx context.Context, s *snapshot, plan *retention.Plan) {
+	var logs []*commitlog.Log
+	hasEvicted := make([]bool, len(s.disks))
+	for _, d := range plan.Deletions {
+		if !isEviction(d) {
+			continue
+		}
+		l := s.logs[d.Log]
+		if err, ok := callDir(m, l.Health(), func() error { return l.Evict(record.Offset(d.NewStart)) }); err != nil || !ok {
+			l.retryAt = time.Now().Add(deleteBackoff) // the log reports its own failure
+			continue
+		}
+		l.usage.Bytes -= d.Bytes
+		m.evictedBytes.Add(d.Bytes)
+		logs = append(logs, l.Log)
+		hasEvicted[s.state.Logs[d.Log].Disk] = true
+	}
+	m.removeSegments(logs)
+	for i, d := range s.disks {
+		if hasEvicted[i] {
+			m.emptyTrash(ctx, d)
+		}
+	}
+}
+
+// EvictedBytes returns the bytes that tiered topics have evicted for their shares or for space, since the broker started.
+func (m *Monitor) EvictedBytes() int64 { return m.evictedBytes.Load() }
+
 // applyDeletions advances the log start offsets, with one request per leader, and removes the
 // segments. A later pass retries what fails.
 func (m *Monitor) applyDeletions(ctx context.Context, s *snapshot, plan *retention.Plan) {
-	if len(plan.Deletions) == 0 {
+	deletions := slices.DeleteFunc(slices.Clone(plan.Deletions), isEviction)
+	if len(deletions) == 0 {
 		return
 	}
-	all := make([]deletion, len(plan.Deletions))
+	all := make([]deletion, len(deletions))
 	byLeader := make(map[metadata.BrokerID][]*deletion)
-	for i, planned := range plan.Deletions {
+	for i, planned := range deletions {
 		l := s.logs[planned.Log]
 		all[i] = deletion{Deletion: planned, log: l, oldStart: int64(l.Start())}
 		epoch, ok := callDir(m, l.Health(), func() record.LeaderEpoch {
@@ -198,7 +230,7 @@ func checkDeletion(img *metadata.Image, broker *config.Broker, vetoes []metadata
 	}
 	allowed := t.policy.Protection == "" && !slices.ContainsFunc(req.Partitions, isVetoed)
 	if !req.ForPressure {
-		allowed = !t.policy.Kept && (t.rules.Percent >= 0 || t.rules.TopicBytes >= 0)
+		allowed = !t.policy.Kept && !t.policy.IsTiered && (t.rules.Percent >= 0 || t.rules.TopicBytes >= 0)
 	}
 	if !allowed || t.policy.MinAge > req.RetentionMinMs || t.policy.MinBytes > req.RetentionMinBytes {
 		return nil, protocol.ErrPolicyViolation

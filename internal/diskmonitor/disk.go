@@ -13,10 +13,11 @@ import (
 // diskState is what the monitor remembers about a disk between passes.
 type diskState struct {
 	commitlog.Disk
-	model    retention.Disk
-	settings settings // zero before the first pass, unless restored from a checkpoint
-	size     int64    // bytes of the logs, overhead included
-	expired  int64    // bytes of segments below a log start offset
+	hasTiered bool // a log on it belongs to a tiered topic
+	model     retention.Disk
+	settings  settings // zero before the first pass, unless restored from a checkpoint
+	size      int64    // bytes of the logs, overhead included
+	expired   int64    // bytes of segments below a log start offset
 	// growth holds each topic's net growth in bytes. It halves with every 5% of the limit written.
 	growth map[string]int64
 	// writers holds the topics that have been written to or have a debt. It is empty without early deletion.
@@ -85,9 +86,11 @@ type logTotals struct {
 	demand                   map[string]bool // the topics whose new records need space
 	// mayShorten reports whether a replica is catching up with the operator's consent to shorten retention.
 	mayShorten bool
+	hasTiered  bool
 }
 
 func (t *logTotals) add(l *logState, role retention.Role) {
+	t.hasTiered = t.hasTiered || l.topic.policy.IsTiered
 	t.bytes += l.usage.Bytes
 	t.expired += l.usage.Expired
 	t.overhead += l.usage.Overhead

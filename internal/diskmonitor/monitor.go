@@ -42,10 +42,11 @@ type Options struct {
 // Monitor manages the disk space of one broker.
 type Monitor struct {
 	Options
-	history  *history
-	report   atomic.Pointer[Report]
-	isolator commitlog.Isolator
-	usage    usageCache
+	history      *history
+	report       atomic.Pointer[Report]
+	isolator     commitlog.Isolator
+	usage        usageCache
+	evictedBytes atomic.Int64
 
 	// mu is held for a whole pass, including I/O, and guards the fields below.
 	mu       sync.Mutex
@@ -147,6 +148,7 @@ func (m *Monitor) Pass(ctx context.Context) {
 	}
 	m.applyLogPolicies(s, &plan)
 	m.relocatePaused(s, &plan)
+	m.applyEvictions(ctx, s, &plan)
 	m.applyDeletions(ctx, s, &plan)
 	for i, d := range s.disks {
 		m.applyDirPolicy(s, d, &plan.Disks[i])
@@ -251,12 +253,12 @@ func (m *Monitor) roll(l *commitlog.Log) {
 func (m *Monitor) applyDirPolicy(s *snapshot, d *diskState, outcome *retention.Outcome) {
 	limits := d.model.Thresholds()
 	// Writes wait at the reserve only if the obstacle can disappear by itself, and not for long.
-	transient := outcome.Excess == 0 || outcome.Cause.Kind == retention.NewestRecords ||
+	transient := outcome.Excess == 0 || outcome.Cause.Kind == retention.NewestRecords || outcome.Cause.Kind == retention.PendingUpload ||
 		outcome.Cause.Topic >= 0 && s.state.Topics[outcome.Cause.Topic].Protection == retention.Compacted
 	timedOut := !d.fullSince.IsZero() && time.Since(d.fullSince) >= reclaimTimeout
 	policy := commitlog.DirPolicy{
 		DeletesEarly:    d.model.DeletesEarly(),
-		Reclaimable:     d.model.DeletesEarly() && !timedOut && (transient || outcome.Size < limits.Reject),
+		Reclaimable:     (d.model.DeletesEarly() || d.hasTiered) && !timedOut && (transient || outcome.Size < limits.Reject),
 		Margin:          limits.Reject - limits.Throttle,
 		CompactUrgently: outcome.Cause.Kind != "",
 		CopyBudget:      outcome.CopyBudget,

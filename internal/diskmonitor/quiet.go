@@ -30,7 +30,7 @@ type quietPeriod struct {
 // limit or a replica is catching up.
 func newQuietPeriod(s *snapshot) quietPeriod {
 	length := min(time.Duration(len(s.logs))*quietTimePerLog, maxQuietTime)
-	if length <= passInterval || slices.ContainsFunc(s.disks, (*diskState).underPressure) ||
+	if length <= passInterval || slices.ContainsFunc(s.disks, (*diskState).underPressure) || s.state.OverLimit() ||
 		slices.ContainsFunc(s.state.Topics, func(t retention.Topic) bool { return t.Limit >= 0 }) ||
 		slices.ContainsFunc(s.logs, func(l *logState) bool { return !l.inISR || l.policyPending }) {
 		return quietPeriod{}

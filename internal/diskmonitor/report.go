@@ -166,6 +166,11 @@ func (m *Monitor) logCause(d *diskState, status *retention.DiskStatus) {
 		return
 	}
 	d.causeLoggedAt = time.Now()
+	if status.Cause == retention.PendingUpload {
+		m.Logger.Warn("disk nearly full; tiered records are waiting for their upload", "dir", d.Dirs[0],
+			"topic", status.CauseTopic, "bytes", status.CauseBytes, "free_bytes", d.Free)
+		return
+	}
 	if !d.model.DeletesEarly() {
 		m.Logger.Warn("disk nearly full; free space or set log.retention.disk.usage.percent", "dir", d.Dirs[0],
 			"cause", string(status.Cause), "bytes", status.CauseBytes, "free_bytes", d.Free)

@@ -47,6 +47,9 @@ func newTopicPolicy(img *metadata.Image, broker *config.Broker, t *metadata.Topi
 	if policy.Protection == "" && others.Protection == retention.LongRetention {
 		policy.Protection = others.Protection
 	}
+	if img.HasTier(t.ID) {
+		policy = retention.TieredTopic(configs)
+	}
 	return &topicPolicy{
 		Topic: t, policy: policy,
 		rules: retention.RulesOf(configs), grace: config.RetentionResizeGraceMs.In(configs),
@@ -133,6 +136,7 @@ func (m *Monitor) takeSnapshot() *snapshot {
 	}
 	for i, d := range s.disks {
 		d.update(&totals[i], settingsOf(broker))
+		d.hasTiered = totals[i].hasTiered
 		d.model.FairShare = config.LogRetentionDiskFairSharePercent.In(broker)
 		disk := d.plannerInput(s.topics)
 		if totals[i].mayShorten { // the consent covers all unprotected topics on the disk
@@ -235,9 +239,14 @@ func (m *Monitor) assignShares(s *snapshot, budget int64) {
 func (m *Monitor) listSegments(s *snapshot) {
 	now := time.Now()
 	for i, l := range s.logs {
-		if !l.topic.policy.Kept && l.partition().Leader != metadata.NoLeader && !now.Before(l.retryAt) {
+		policy := &l.topic.policy
+		if !policy.Kept && (l.partition().Leader != metadata.NoLeader || policy.IsTiered) && !now.Before(l.retryAt) {
 			found, _ := callDir(m, l.Health(), func() (log retention.Log) {
 				log.Closed, log.TxnBytes = l.Space().ListDeletable()
+				if policy.IsTiered {
+					end := int64(l.EvictableEnd())
+					log.Closed = slices.DeleteFunc(log.Closed, func(s retention.Segment) bool { return s.Next > end })
+				}
 				return log
 			})
 			s.state.Logs[i].Closed = found.Closed

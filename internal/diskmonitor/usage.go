@@ -23,16 +23,27 @@ type usageCache struct {
 
 // logUsage is a measurement of one log.
 type logUsage struct {
-	topicID metadata.TopicID
-	bytes   int64
-	start   record.Offset
-	oldest  int64 // timestamp of the record at start in ms, or 0 if it has not been read
-	corrupt bool
+	topicID   metadata.TopicID
+	bytes     int64 // without evictable
+	evictable int64 // the bytes that tiered storage has, which give way to any replica
+	start     record.Offset
+	oldest    int64 // timestamp of the record at start in ms, or 0 if it has not been read
+	corrupt   bool
 }
 
 // measureUsage measures a log, and may block on its disk. It reads the oldest record unless previous has its timestamp.
 func measureUsage(l *commitlog.Log, previous logUsage) logUsage {
 	u := logUsage{topicID: l.TopicID(), bytes: l.Size(), start: l.Start(), corrupt: l.Corruption() != nil}
+	if end := int64(l.EvictableEnd()); end > 0 { // it has no steady state, and so needs no rate
+		closed, _ := l.Space().ListDeletable()
+		for _, s := range closed {
+			if s.Next <= end {
+				u.evictable += s.Bytes
+			}
+		}
+		u.bytes = max(l.Space().LiveBytes()-u.evictable, 0)
+		return u
+	}
 	if u.start == previous.start {
 		u.oldest = previous.oldest
 	}
@@ -57,10 +68,14 @@ func (m *Monitor) handleDescribeReplicaUsage(ctx context.Context, _ metadata.Bro
 		BudgetBytes: max(report.Budget, 0), DeletesEarly: config.DeletesEarly(m.Broker(img)),
 	}
 	paused := make(map[commitlog.TP]bool)
+	diskOfDir := make(map[string]int) // in resp.Disks
 	for _, d := range report.Disks {
 		resp.CapacityBytes += max(d.LogLimit, 1) // 0 would mean unknown
 		resp.CopyLimitBytes += max(d.CopyLimit, 1)
 		if len(report.Disks) > 1 && findUncordoned(m.Broker(img), d.Dirs) != "" {
+			for _, dir := range d.Dirs {
+				diskOfDir[dir] = len(resp.Disks)
+			}
 			resp.Disks = append(resp.Disks, protocol.DescribeReplicaUsageResponseDiskUsage{
 				CopyLimitBytes: d.CopyLimit, AvailableBytes: d.CopyBudget,
 			})
@@ -83,6 +98,9 @@ func (m *Monitor) handleDescribeReplicaUsage(ctx context.Context, _ metadata.Bro
 		if now, _, ok := commitlog.Isolate(&c.isolator, l.Health(), nil, measure, u); ok {
 			u = now
 			c.logs[l] = now
+		}
+		if disk, ok := diskOfDir[l.Dir()]; ok {
+			resp.Disks[disk].AvailableBytes += u.evictable
 		}
 		r := protocol.DescribeReplicaUsageResponseReplicaUsage{
 			TopicId: u.topicID, Partition: tp.Partition, Bytes: u.bytes, Paused: paused[tp], AppendedBytes: l.AppendedBytes(),

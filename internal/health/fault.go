@@ -20,11 +20,13 @@ const (
 	DirOffline            Kind = "log-dir-offline"
 	DirStalled            Kind = "log-dir-stalled"
 	OutOfDescriptors      Kind = "out-of-file-descriptors"
+	TierUploadFailing     Kind = "tier-upload-failing" // so tiered topics fill the disks
 	DiskFull              Kind = "disk-full"
 	ReplicaUnavailable    Kind = "replica-unavailable"  // its log is missing or cannot be opened
 	ReplicaCorrupt        Kind = "replica-corrupt"      // and no copy has some of the records
 	RepairStuck           Kind = "replica-repair-stuck" // a corrupt replica waits for a broker or for space
 	ReplicaRepairing      Kind = "replica-repairing"
+	TierUnreadable        Kind = "tier-unreadable"         // an object is missing or corrupt, or the bucket fails a consumer
 	CoordinatorFailed     Kind = "coordinator-unavailable" // it cannot load its state, or takes long
 	InternalTopicMissing  Kind = "internal-topic-missing"  // a coordinator is needed, and its topic cannot be created
 	SchemasTopicInvalid   Kind = "schemas-topic-invalid"   // the schema registry rejects changes, because _schemas could lose them
@@ -105,6 +107,7 @@ var kindRules = []kindRule{
 		kind: OutOfDescriptors, status: Critical, wholeBroker: true, asLeader: Unwritable, inISR: UnderReplicated,
 		one: "%s cannot open files", many: "%s cannot open files",
 	},
+	{kind: TierUploadFailing, status: Degraded, one: "%s cannot upload to tiered storage", many: "%s cannot upload to tiered storage"},
 	{kind: DiskFull, status: Critical, asLeader: Unwritable, one: "a disk of %s is full", many: "disks of %s are full"},
 	{
 		kind: ReplicaUnavailable, status: Degraded, asLeader: Offline, inISR: UnderReplicated,
@@ -123,6 +126,7 @@ var kindRules = []kindRule{
 		kind: ReplicaRepairing, status: Degraded, asLeader: Unreadable, inISR: UnderReplicated,
 		one: "a corrupt replica on %s is being repaired", many: "corrupt replicas on %s are being repaired",
 	},
+	{kind: TierUnreadable, status: Critical, one: "%s cannot read from tiered storage", many: "%s cannot read from tiered storage"},
 	{
 		kind: CoordinatorFailed, status: Critical, asLeader: Offline,
 		one: "a coordinator on %s has not loaded its state", many: "coordinators on %s have not loaded their state",

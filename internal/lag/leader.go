@@ -62,8 +62,8 @@ func (m *Meter) lookupEnds(ctx context.Context, topics []topicQuery) []topicResu
 			if check := part.CheckLeadership(record.NoLeaderEpoch); check != (replica.LeadershipCheck{}) {
 				checks[result] = check
 			}
-			if log := part.Log(); log != nil {
-				result.LogStartOffset = int64(log.Start())
+			if part.Log() != nil {
+				result.LogStartOffset = int64(part.Start())
 			}
 			end, err := part.ListOffset(-1, record.NoLeaderEpoch, false) // the latest offset
 			result.ErrorCode = protocol.CodeOf(err)
@@ -119,7 +119,8 @@ func (m *Meter) addAges(ctx context.Context, topics []topicQuery, results []topi
 }
 
 // LookupAge returns the age in milliseconds of the oldest record from an offset up to end, which is a result of
-// p.ListOffset. A record is as old as the newest one in its batch, because it could not be read any earlier.
+// p.ListOffset. A record is as old as the newest one in its batch, because it could not be read any earlier. Evicted records count
+// as old as the oldest local one.
 //
 // The result is 0 if only transaction markers remain, or if the timestamp is in the future. It is Unknown if the batch
 // has no timestamp, cannot be read, or would have to be read after the deadline. LookupAge may block on a disk that is not
@@ -133,9 +134,11 @@ func (m *Meter) lookupAge(p *replica.Partition, from record.Offset, end replica.
 	if log == nil {
 		return Unknown
 	}
-	from = max(from, log.Start())
-	if from >= end.Offset {
+	if from = max(from, p.Start()); from >= end.Offset {
 		return 0
+	}
+	if from = max(from, log.Start()); from >= end.Offset { // only tiered storage has records
+		return Unknown
 	}
 	key := position{topic: p.TopicID, partition: p.Index, epoch: end.Epoch, generation: log.Generation(), offset: from}
 	next, isCached := m.timestamps.get(key)

@@ -17,6 +17,7 @@ type backups struct {
 	backup   *protocol.BackupRecord
 	archives *immutable.SortedMap[TopicID, []*protocol.ArchiveRecord] // by partition; may be short, and have nil
 	restores *immutable.SortedMap[TopicID, *protocol.RestoreRecord]
+	mayTier  bool // a partition is or was tiered
 }
 
 func emptyBackups() backups {
@@ -36,6 +37,25 @@ func (i *Image) Archive(topic TopicID, partition int32) protocol.ArchiveRecord {
 	}
 	return protocol.ArchiveRecord{TopicId: topic, Partition: partition}
 }
+
+// Tier returns the chain of a tiered partition, or nil. The caller must not modify it. Without tiered partitions, it costs nothing.
+func (i *Image) Tier(topic TopicID, partition int32) *protocol.ArchiveRecordChain {
+	if !i.mayTier {
+		return nil
+	}
+	if all, _ := i.archives.Get(topic); partition >= 0 && int(partition) < len(all) && isTiered(all[partition]) {
+		return &all[partition].Chain
+	}
+	return nil
+}
+
+// HasTier reports whether a partition of the topic is tiered.
+func (i *Image) HasTier(topic TopicID) bool {
+	all, _ := i.archives.Get(topic)
+	return i.mayTier && slices.ContainsFunc(all, isTiered)
+}
+
+func isTiered(r *protocol.ArchiveRecord) bool { return r != nil && r.IsTiered }
 
 // Archives yields the records of all partitions that have one.
 func (i *Image) Archives() iter.Seq[*protocol.ArchiveRecord] {
@@ -65,7 +85,15 @@ func (i *Image) IsRestoring(topic TopicID) bool {
 // backup applies a BackupRecord. It retains the record's slices.
 func (b *builder) backup(r *protocol.BackupRecord) {
 	if b.image.backup != nil && b.image.backup.Id != r.Id {
+		earlier := slices.Collect(b.image.Archives())
 		b.image.archives = emptyBackups().archives
+		for _, a := range earlier {
+			if a.IsTiered { // no disk may have its records
+				kept := *a
+				kept.FirstCheckpoint = 1
+				_ = b.archive(&kept) // its topic exists
+			}
+		}
 	}
 	b.image.backup = new(*r)
 }
@@ -83,6 +111,7 @@ func (b *builder) archive(r *protocol.ArchiveRecord) error {
 		all = append(all, nil)
 	}
 	all[r.Partition] = new(*r)
+	b.image.mayTier = b.image.mayTier || r.IsTiered
 	b.image.archives = b.image.archives.Set(r.TopicId, all)
 	return nil
 }

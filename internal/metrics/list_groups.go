@@ -112,6 +112,23 @@ var (
 	BackupRestoredBytes = backup.counter("jocko_backup_restored_bytes_total", "", "Bytes of records that this broker has restored.")
 )
 
+const tier section = "Tiered storage"
+
+// The state of tiered storage.
+var (
+	TierBytes = tier.gauge("jocko_tier_bytes", "kafka.server:type=BrokerTopicMetrics,name=RemoteLogSizeBytes",
+		"Bytes that the bucket has of the tiered partitions that this broker leads, estimated.")
+	TierPendingOffsets = tier.gauge("jocko_tier_pending_offsets", "",
+		"Committed offsets of those partitions that are not uploaded, and so cannot be evicted.")
+	TierEvictedBytes = tier.counter("jocko_tier_evicted_bytes_total", "",
+		"Bytes that this broker has evicted because of disk usage, before local.retention.* would have.")
+	TierDownloadedBytes = tier.counter("jocko_tier_downloaded_bytes_total", "kafka.server:type=BrokerTopicMetrics,name=RemoteFetchBytesPerSec",
+		"Bytes of records that this broker has downloaded for consumers.")
+	TierDownloadErrors = tier.counter("jocko_tier_download_errors_total", "kafka.server:type=BrokerTopicMetrics,name=RemoteFetchErrorsPerSec",
+		"Requests for tiered records that have failed.")
+	TierFailing = tier.gauge("jocko_tier_failing", "", "1 while this broker keeps failing to upload or to read tiered records.", "operation")
+)
+
 const perPartition section = "Series for each partition"
 
 // Per-partition series, enabled by metrics.partitions.max.
@@ -120,7 +137,11 @@ var (
 		"1 if per-partition series are exposed, because the partition count is at most metrics.partitions.max.")
 	PartitionStart = perPartition.gauge("jocko_partition_log_start_offset",
 		"kafka.log:type=Log,name=LogStartOffset,topic=*,partition=*",
-		"Log start offset of this broker's replica.", "topic", "partition")
+		"Log start offset of this broker's replica, including tiered storage.", "topic", "partition")
+	PartitionLocalStart = perPartition.gauge("jocko_partition_local_log_start_offset", "",
+		"First offset of a tiered partition that is on this broker's disk.", "topic", "partition")
+	PartitionTierSize = perPartition.gauge("jocko_partition_tier_bytes", "",
+		"Bytes that the bucket has of a tiered partition, estimated.", "topic", "partition")
 	PartitionEnd = perPartition.gauge("jocko_partition_log_end_offset",
 		"kafka.log:type=Log,name=LogEndOffset,topic=*,partition=*",
 		"Log end offset of this broker's replica.", "topic", "partition")

@@ -385,7 +385,7 @@ func (p *partition) checkBounds(b bounds) error {
 
 // trailsStart reports whether the log has committed records that the source has deleted.
 func (p *partition) trailsStart(source bounds) bool {
-	return min(record.Offset(source.start), p.log.HighWatermark()) > p.log.Start()
+	return min(record.Offset(source.start), p.log.HighWatermark()) > p.replica.Start()
 }
 
 // advanceStart deletes what the source has deleted. The partition must be verified. It must not depend on the success of an

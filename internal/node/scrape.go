@@ -198,7 +198,11 @@ func emitPartition(emit metrics.Emit, p *replica.Partition, s replica.Stats) {
 		return
 	}
 	log := s.Log.Stats()
-	emitValue(metrics.PartitionStart, float64(s.Log.Start()))
+	emitValue(metrics.PartitionStart, float64(p.Start()))
+	if remote := p.Remote(); remote != nil {
+		emitValue(metrics.PartitionLocalStart, float64(s.Log.Start()))
+		emitValue(metrics.PartitionTierSize, float64(remote.Chain.Bytes))
+	}
 	emitValue(metrics.PartitionEnd, float64(s.Log.End()))
 	emitValue(metrics.PartitionHighWatermark, float64(s.HighWatermark))
 	emitValue(metrics.PartitionSize, float64(log.Bytes))

@@ -76,6 +76,7 @@ func registerDiskMetrics(m *metrics.Metrics, disks *diskmonitor.Monitor) {
 			paused += len(d.Status.Paused)
 		}
 		emit(metrics.PausedReplicas, float64(paused))
+		emit(metrics.TierEvictedBytes, float64(disks.EvictedBytes()))
 		for _, reason := range retention.Reasons {
 			emit(metrics.RetentionEarly, float64(disks.DeletedBytes(reason)), reason.String())
 		}

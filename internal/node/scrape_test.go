@@ -199,7 +199,11 @@ func TestScrapeHasEveryMetric(t *testing.T) {
 		}); err != nil {
 			t.Fatal(err)
 		}
-		synctest.Wait()
+		tiered := map[string]*string{"remote.storage.enable": new("true")}
+		if _, err := kadm.NewClient(client(t, withRegistry)).CreateTopic(testContext(t), 1, 1, tiered, "tiered"); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Second) // until the backup has begun
 		maps.Copy(exposed, scrape(t, withRegistry).names())
 		for _, m := range metrics.All() {
 			if !exposed[m.Name] {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/travisjeffery/jocko/internal/broker"
+	"github.com/travisjeffery/jocko/internal/bucket"
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/controller"
@@ -14,6 +15,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/quota"
 	"github.com/travisjeffery/jocko/internal/raft"
+	"github.com/travisjeffery/jocko/internal/remotelog"
 	"github.com/travisjeffery/jocko/internal/repair"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/rpc"
@@ -170,8 +172,9 @@ func (n *Node) openMetadata(comps *components, found raft.Inspection) error {
 // build creates the components that follow the metadata. Replicas follow it only after registration.
 func (n *Node) build(comps *components) {
 	logger := n.env.Logger
+	remote := remotelog.New(func() (bucket.Store, error) { return n.archiver.OwnBucket() }, logger)
 	options := replica.Options{
-		Store: n.store, Dirs: n.dirs, Broker: n.brokerConfig, Metrics: n.metrics, Logger: logger,
+		Store: n.store, Dirs: n.dirs, Remote: remote, Broker: n.brokerConfig, Metrics: n.metrics, Logger: logger,
 		TailRing: bufferSize(n.env.Memory, 32, config.LogTailCacheBytes, n.static),
 		MaxLag:   config.ReplicaLagTimeMaxMs.In(n.static), SkipTxnFlushes: n.env.SkipTxnFlushes,
 	}
@@ -222,7 +225,7 @@ func (n *Node) build(comps *components) {
 	n.repairs.Register(afterRegistration{n.transport, n.registered})
 	n.registry = n.newRegistry()
 	n.mirrors = n.newMirrors()
-	n.archiver = n.newArchiver()
+	n.archiver = n.newArchiver(remote)
 	monitor := n.newHealthMonitor()
 	n.broker = broker.New(broker.Options{
 		Store: n.store, Config: n.brokerConfig, CheckTLS: n.certs.check, Quorum: quorum{n}.Status, Controller: n.controllerClient,

@@ -184,12 +184,15 @@ func (m *UploadPartitionsResponsePartition) decode(d *Decoder, version int16) {
 
 // UploadPartitionsResponseChain is part of UploadPartitionsResponse.
 type UploadPartitionsResponseChain struct {
-	Number     int64 // v0+
-	Start      int64 // v0+
-	End        int64 // v0+
-	LastEpoch  int32 // v0+
-	LastObject int64 // v0+
-	Bytes      int64 // v0+
+	Number       int64 // v0+
+	Start        int64 // v0+
+	End          int64 // v0+
+	LastEpoch    int32 // v0+
+	LastObject   int64 // v0+
+	Bytes        int64 // v0+
+	IsIndexed    bool  // v0+, tag 0
+	StableEnd    int64 // v0+, tag 1
+	MaxTimestamp int64 // v0+, tag 2
 }
 
 // Default sets every field to Kafka's default.
@@ -204,7 +207,32 @@ func (m *UploadPartitionsResponseChain) encode(e *Encoder, _ int16) {
 	e.Int32(m.LastEpoch)
 	e.Int64(m.LastObject)
 	e.Int64(m.Bytes)
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.IsIndexed {
+		tags++
+	}
+	if m.StableEnd != 0 {
+		tags++
+	}
+	if m.MaxTimestamp != 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.IsIndexed {
+		at := e.beginTag(0)
+		e.Bool(m.IsIndexed)
+		e.endTag(at)
+	}
+	if m.StableEnd != 0 {
+		at := e.beginTag(1)
+		e.Int64(m.StableEnd)
+		e.endTag(at)
+	}
+	if m.MaxTimestamp != 0 {
+		at := e.beginTag(2)
+		e.Int64(m.MaxTimestamp)
+		e.endTag(at)
+	}
 }
 
 func (m *UploadPartitionsResponseChain) decode(d *Decoder, _ int16) {
@@ -214,7 +242,23 @@ func (m *UploadPartitionsResponseChain) decode(d *Decoder, _ int16) {
 	m.LastEpoch = d.Int32()
 	m.LastObject = d.Int64()
 	m.Bytes = d.Int64()
-	d.skipTags()
+	m.IsIndexed = false
+	m.StableEnd = 0
+	m.MaxTimestamp = 0
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.IsIndexed = d.Bool()
+		case tag == 1:
+			m.StableEnd = d.Int64()
+		case tag == 2:
+			m.MaxTimestamp = d.Int64()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // UploadPartitionsResponseTopicDefault is part of UploadPartitionsResponse.

@@ -39,6 +39,7 @@ const (
 	DeclareSettings                       Key = 215
 	UploadPartitions                      Key = 216
 	InspectRestore                        Key = 217
+	CommitTiers                           Key = 218
 	DeleteRecords                         Key = 21
 	InitProducerId                        Key = 22
 	OffsetForLeaderEpoch                  Key = 23
@@ -182,6 +183,8 @@ var keys = [...]keyInfo{
 		func() Message { return NewUploadPartitionsRequest() }, func() Message { return NewUploadPartitionsResponse() }},
 	InspectRestore: {"InspectRestore", 0, 0, 0,
 		func() Message { return NewInspectRestoreRequest() }, func() Message { return NewInspectRestoreResponse() }},
+	CommitTiers: {"CommitTiers", 0, 0, 0,
+		func() Message { return NewCommitTiersRequest() }, func() Message { return NewCommitTiersResponse() }},
 	DeleteRecords: {"DeleteRecords", 0, 2, 2,
 		func() Message { return NewDeleteRecordsRequest() }, func() Message { return NewDeleteRecordsResponse() }},
 	InitProducerId: {"InitProducerId", 0, 5, 2,

@@ -5,7 +5,7 @@ package protocol
 // BackupRecord is the metadata record of type 109, versions 0, flexible 0+.
 // The cluster's backup. Times are in Unix ms.
 type BackupRecord struct {
-	// Random. Another ID discards all ArchiveRecords.
+	// Random. Another ID discards the ArchiveRecords that are not tiered.
 	Id string // v0+
 	// The cluster generation that may write to the backup.
 	Generation UUID // v0+
@@ -29,6 +29,8 @@ type BackupRecord struct {
 	Problem string // v0+
 	// The problem needs an operator.
 	IsLasting bool // v0+
+	// The cluster's earlier backups that may have objects of tiered partitions, newest first.
+	Predecessors []string // v0+, tag 0
 }
 
 // Default sets every field to Kafka's default.
@@ -80,7 +82,17 @@ func (m *BackupRecord) encode(e *Encoder, version int16) {
 	e.Int64(m.RequestsPerMonth)
 	e.string(true, m.Problem)
 	e.Bool(m.IsLasting)
-	e.UVarint(0)
+	tags := uint32(0)
+	if len(m.Predecessors) > 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if len(m.Predecessors) > 0 {
+		at := e.beginTag(0)
+		e.arrayLen(true, len(m.Predecessors), false)
+		e.strings(true, m.Predecessors)
+		e.endTag(at)
+	}
 }
 
 func (m *BackupRecord) decode(d *Decoder, version int16) {
@@ -99,7 +111,17 @@ func (m *BackupRecord) decode(d *Decoder, version int16) {
 	m.RequestsPerMonth = d.Int64()
 	m.Problem = d.string(true, m.Problem)
 	m.IsLasting = d.Bool()
-	d.skipTags()
+	m.Predecessors = m.Predecessors[:0]
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.Predecessors = d.strings(true, m.Predecessors, d.arrayLen(true, false, 1))
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // BackupRecordLateTopic is part of BackupRecord.
@@ -133,10 +155,12 @@ type ArchiveRecord struct {
 	Partition int32 // v0+
 	// See archive.Chain.
 	Chain ArchiveRecordChain // v0+
-	// The chain must not be continued: it lacks an object, or the topic has left the backup.
+	// The chain must not be continued: it lacks an object, or the topic has left the backup. A tiered one continues anyway.
 	IsBroken bool // v0+
 	// The number of the first checkpoint that can have the partition.
 	FirstCheckpoint int64 // v0+
+	// Clients see Chain.Start, and replicas may evict the records below Chain.StableEnd (decision 0080). It needs jocko.version 8.
+	IsTiered bool // v0+, tag 0
 }
 
 // Default sets every field to Kafka's default.
@@ -175,7 +199,16 @@ func (m *ArchiveRecord) encode(e *Encoder, version int16) {
 	m.Chain.encode(e, version)
 	e.Bool(m.IsBroken)
 	e.Int64(m.FirstCheckpoint)
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.IsTiered {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.IsTiered {
+		at := e.beginTag(0)
+		e.Bool(m.IsTiered)
+		e.endTag(at)
+	}
 }
 
 func (m *ArchiveRecord) decode(d *Decoder, version int16) {
@@ -184,17 +217,30 @@ func (m *ArchiveRecord) decode(d *Decoder, version int16) {
 	m.Chain.decode(d, version)
 	m.IsBroken = d.Bool()
 	m.FirstCheckpoint = d.Int64()
-	d.skipTags()
+	m.IsTiered = false
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.IsTiered = d.Bool()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // ArchiveRecordChain is part of ArchiveRecord.
 type ArchiveRecordChain struct {
-	Number     int64 // v0+
-	Start      int64 // v0+
-	End        int64 // v0+
-	LastEpoch  int32 // v0+
-	LastObject int64 // v0+
-	Bytes      int64 // v0+
+	Number       int64 // v0+
+	Start        int64 // v0+
+	End          int64 // v0+
+	LastEpoch    int32 // v0+
+	LastObject   int64 // v0+
+	Bytes        int64 // v0+
+	IsIndexed    bool  // v0+, tag 0
+	StableEnd    int64 // v0+, tag 1
+	MaxTimestamp int64 // v0+, tag 2
 }
 
 // Default sets every field to Kafka's default.
@@ -209,7 +255,32 @@ func (m *ArchiveRecordChain) encode(e *Encoder, _ int16) {
 	e.Int32(m.LastEpoch)
 	e.Int64(m.LastObject)
 	e.Int64(m.Bytes)
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.IsIndexed {
+		tags++
+	}
+	if m.StableEnd != 0 {
+		tags++
+	}
+	if m.MaxTimestamp != 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.IsIndexed {
+		at := e.beginTag(0)
+		e.Bool(m.IsIndexed)
+		e.endTag(at)
+	}
+	if m.StableEnd != 0 {
+		at := e.beginTag(1)
+		e.Int64(m.StableEnd)
+		e.endTag(at)
+	}
+	if m.MaxTimestamp != 0 {
+		at := e.beginTag(2)
+		e.Int64(m.MaxTimestamp)
+		e.endTag(at)
+	}
 }
 
 func (m *ArchiveRecordChain) decode(d *Decoder, _ int16) {
@@ -219,7 +290,23 @@ func (m *ArchiveRecordChain) decode(d *Decoder, _ int16) {
 	m.LastEpoch = d.Int32()
 	m.LastObject = d.Int64()
 	m.Bytes = d.Int64()
-	d.skipTags()
+	m.IsIndexed = false
+	m.StableEnd = 0
+	m.MaxTimestamp = 0
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.IsIndexed = d.Bool()
+		case tag == 1:
+			m.StableEnd = d.Int64()
+		case tag == 2:
+			m.MaxTimestamp = d.Int64()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // RestoreRecord is the metadata record of type 111, versions 0, flexible 0+.
@@ -237,6 +324,8 @@ type RestoreRecord struct {
 	AcceptsLoss bool // v0+
 	// The number of offsets that the checkpoint has and the restored topic lacks.
 	LostOffsets int64 // v0+
+	// Those of the backup; see BackupRecord.
+	Predecessors []string // v0+, tag 0
 }
 
 // Default sets every field to Kafka's default.
@@ -281,7 +370,17 @@ func (m *RestoreRecord) encode(e *Encoder, version int16) {
 	}
 	e.Bool(m.AcceptsLoss)
 	e.Int64(m.LostOffsets)
-	e.UVarint(0)
+	tags := uint32(0)
+	if len(m.Predecessors) > 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if len(m.Predecessors) > 0 {
+		at := e.beginTag(0)
+		e.arrayLen(true, len(m.Predecessors), false)
+		e.strings(true, m.Predecessors)
+		e.endTag(at)
+	}
 }
 
 func (m *RestoreRecord) decode(d *Decoder, version int16) {
@@ -293,17 +392,30 @@ func (m *RestoreRecord) decode(d *Decoder, version int16) {
 	m.Chains = decodeStructs(d, m.Chains, d.arrayLen(true, false, 45), version)
 	m.AcceptsLoss = d.Bool()
 	m.LostOffsets = d.Int64()
-	d.skipTags()
+	m.Predecessors = m.Predecessors[:0]
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.Predecessors = d.strings(true, m.Predecessors, d.arrayLen(true, false, 1))
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // RestoreRecordChain is part of RestoreRecord.
 type RestoreRecordChain struct {
-	Number     int64 // v0+
-	Start      int64 // v0+
-	End        int64 // v0+
-	LastEpoch  int32 // v0+
-	LastObject int64 // v0+
-	Bytes      int64 // v0+
+	Number       int64 // v0+
+	Start        int64 // v0+
+	End          int64 // v0+
+	LastEpoch    int32 // v0+
+	LastObject   int64 // v0+
+	Bytes        int64 // v0+
+	IsIndexed    bool  // v0+, tag 0
+	StableEnd    int64 // v0+, tag 1
+	MaxTimestamp int64 // v0+, tag 2
 }
 
 // Default sets every field to Kafka's default.
@@ -318,7 +430,32 @@ func (m *RestoreRecordChain) encode(e *Encoder, _ int16) {
 	e.Int32(m.LastEpoch)
 	e.Int64(m.LastObject)
 	e.Int64(m.Bytes)
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.IsIndexed {
+		tags++
+	}
+	if m.StableEnd != 0 {
+		tags++
+	}
+	if m.MaxTimestamp != 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.IsIndexed {
+		at := e.beginTag(0)
+		e.Bool(m.IsIndexed)
+		e.endTag(at)
+	}
+	if m.StableEnd != 0 {
+		at := e.beginTag(1)
+		e.Int64(m.StableEnd)
+		e.endTag(at)
+	}
+	if m.MaxTimestamp != 0 {
+		at := e.beginTag(2)
+		e.Int64(m.MaxTimestamp)
+		e.endTag(at)
+	}
 }
 
 func (m *RestoreRecordChain) decode(d *Decoder, _ int16) {
@@ -328,5 +465,21 @@ func (m *RestoreRecordChain) decode(d *Decoder, _ int16) {
 	m.LastEpoch = d.Int32()
 	m.LastObject = d.Int64()
 	m.Bytes = d.Int64()
-	d.skipTags()
+	m.IsIndexed = false
+	m.StableEnd = 0
+	m.MaxTimestamp = 0
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.IsIndexed = d.Bool()
+		case tag == 1:
+			m.StableEnd = d.Int64()
+		case tag == 2:
+			m.MaxTimestamp = d.Int64()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }

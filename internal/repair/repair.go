@@ -231,6 +231,9 @@ func (r *Repairer) attempt(ctx context.Context, p *replica.Partition, mp *metada
 		return o
 	}
 	defer release()
+	if o.err = l.EvictMissingPrefix(); o.err != nil {
+		return o
+	}
 	for again := true; again; again = r.abandonLostPrefix(ctx, l, &o) {
 		o.RepairReport, o.err = r.Dirs.Repair(ctx, l, o.peers.sources())
 		if len(o.Repaired) > 0 {

@@ -101,7 +101,7 @@ func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOption
 		return Appended{Throttle: a.Throttle}, err
 	}
 	out := Appended{
-		First: a.First, Last: a.Last, LogStart: a.LogStart, AppendTime: v.AppendTime,
+		First: a.First, Last: a.Last, LogStart: p.visibleStart(a.LogStart), AppendTime: v.AppendTime,
 		Duplicate: a.Duplicate, Throttle: a.Throttle, epoch: l.Epoch,
 	}
 	if a.Duplicate {

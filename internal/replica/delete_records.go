@@ -10,7 +10,8 @@ import (
 )
 
 // DeleteRecords advances the log start offset to offset, or to the high watermark if offset is -1 (KIP-107), and
-// returns the resolved offset. The new start is durable after FlushStart and replicated after AwaitDeleted.
+// returns the resolved offset. The new start is durable after FlushStart and replicated after AwaitDeleted. In a
+// tiered partition, it takes effect only once the controller has committed it, for which AwaitDeleted waits.
 //
 // It returns POLICY_VIOLATION unless cleanup.policy includes delete, OFFSET_OUT_OF_RANGE for an offset below -1 or
 // above the high watermark, and the errors of a replica that does not lead (see Partition). An error changes nothing.
@@ -33,7 +34,7 @@ func (p *Partition) DeleteRecords(offset record.Offset) (record.Offset, error) {
 	if offset < 0 || offset > hw {
 		return -1, protocol.ErrOffsetOutOfRange
 	}
-	if err := p.log.SetStart(offset); err != nil {
+	if err := p.advanceStartLocked(offset); err != nil {
 		return -1, err
 	}
 	p.markWatchesLocked()
@@ -99,6 +100,9 @@ func (p *Partition) lowWatermark() (record.Offset, error) {
 	l, err := p.leaderLocked(-1)
 	if err != nil {
 		return -1, err
+	}
+	if chain := p.tier(); chain != nil { // no later leader shows a lower start
+		return record.Offset(chain.Start), p.followTierStart(p.log)
 	}
 	low := p.log.Start()
 	img := p.replicas.store.Image()

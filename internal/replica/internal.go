@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
@@ -83,7 +84,7 @@ func (p *Partition) AppendInternal(b record.Batch, epoch record.LeaderEpoch, opt
 // MaxBatchBytes returns the topic's max.message.bytes.
 func (p *Partition) MaxBatchBytes() int { return p.config.Load().log.MaxMessageBytes }
 
-// Bounds returns the log start and end offsets, or 0 and 0 if there is no log.
+// Bounds returns the start and end offsets of the local log, or 0 and 0 if there is no log.
 func (p *Partition) Bounds() (start, end record.Offset) {
 	log := p.Log()
 	if log == nil {
@@ -92,19 +93,19 @@ func (p *Partition) Bounds() (start, end record.Offset) {
 	return log.Start(), log.End()
 }
 
-// BoundsAsLeader returns the log start and end offsets if this broker leads in the given epoch. It returns
+// BoundsAsLeader returns Start and the log end offset if this broker leads in the given epoch. It returns
 // the errors listed at Partition otherwise.
 func (p *Partition) BoundsAsLeader(epoch record.LeaderEpoch) (start, end record.Offset, err error) {
 	log, err := p.leaderLog(epoch)
 	if err != nil {
 		return 0, 0, err
 	}
-	return log.Start(), log.End(), nil
+	return p.visibleStart(log.Start()), log.End(), nil
 }
 
 // ReadInternal reads whole batches into buf, starting at from and including uncommitted records. If the first batch
 // does not fit, it allocates a larger buffer. next is the offset after the returned batches. It fails if this replica
-// does not lead (see Partition), and with the errors of commitlog.Log.Read.
+// does not lead (see Partition), and with the errors of commitlog.Log.Read. It waits for tiered storage if necessary.
 func (p *Partition) ReadInternal(buf []byte,
 	from record.Offset,
 ) (batches []byte, next record.Offset, err error) {
@@ -113,6 +114,9 @@ func (p *Partition) ReadInternal(buf []byte,
 		return nil, from, err
 	}
 	f, err := log.Read(nil, from, len(buf), log.End(), true)
+	if errors.Is(err, protocol.ErrOffsetOutOfRange) && p.isEvicted(log, from) {
+		f, err = p.awaitRemote(log, from, len(buf))
+	}
 	if err != nil {
 		return nil, from, err
 	}

@@ -67,8 +67,8 @@ func (p *Partition) appendMirroredLocked(l *leader, batches []byte) (Appended, e
 	return out, nil
 }
 
-// AdvanceMirroredStart raises the log start offset to that of the source, but not beyond the high watermark. It fails if this
-// replica does not lead in the epoch (see Partition), and with ErrMirrorChanged if the topic's promotion has begun.
+// AdvanceMirroredStart raises the log start offset to that of the source, but not beyond the high watermark, like
+// DeleteRecords. It fails if this replica does not lead in the epoch (see Partition), and with ErrMirrorChanged if the topic's promotion has begun.
 func (p *Partition) AdvanceMirroredStart(epoch record.LeaderEpoch, start record.Offset) error {
 	if err := p.checkStall(commitlog.StalledReads | commitlog.StalledWrites); err != nil {
 		return err
@@ -79,7 +79,7 @@ func (p *Partition) AdvanceMirroredStart(epoch record.LeaderEpoch, start record.
 		return err
 	}
 	defer p.markWatchesLocked()
-	return p.log.SetStart(min(start, p.log.HighWatermark()))
+	return p.advanceStartLocked(min(start, p.log.HighWatermark()))
 }
 
 // AbortMirrored appends an abort marker for each open transaction of a topic that is being promoted, and does not wait for

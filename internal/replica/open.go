@@ -39,6 +39,13 @@ func (r *Replicas) reconcile(p *Partition, t *target, dir protocol.UUID) (protoc
 	if log != nil && r.mayRebuild(p, log, t) && r.quarantineCorruptLog(p, log, t.partition) {
 		return r.reconcile(p, t, dir)
 	}
+	if log != nil && r.divergesFromTier(p, log, t.partition) {
+		if !r.restartAtTier(p, log) {
+			return dir, false
+		}
+		p.hadLog = false
+		return r.reconcile(p, &target{partition: t.partition, config: t.config}, dir)
+	}
 	if log != nil {
 		log.SetConfig(t.config.log)
 		dir = log.DirID()

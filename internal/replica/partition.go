@@ -43,6 +43,8 @@ type Partition struct {
 	quarantined []quarantinedLog // accessed only by the queue worker
 	leaderships atomic.Uint32    // see LeadershipCount
 
+	requestedStart atomic.Pointer[requestedStart] // written under mu; see RequestedStart
+
 	salvage  atomic.Pointer[salvageRequest] // waits for the queue worker
 	repaired atomic.Pointer[commitlog.Log]  // an offline log that waits for the queue worker to reload it
 	repair   atomic.Pointer[repairVerdict]  // nil until a repair has been attempted
@@ -190,7 +192,7 @@ func (p *Partition) lastStableLocked() record.Offset {
 // logOwner returns the callbacks for the partition's log.
 func logOwner(p *Partition) commitlog.Owner {
 	catchingUp := func() bool { return p.IsUploading.Load() || hasCatchingUpReplica(p) }
-	return commitlog.Owner{Flushed: p.onFlush, CatchingUp: catchingUp, Retained: func() {
+	return commitlog.Owner{Flushed: p.onFlush, CatchingUp: catchingUp, Tier: p.describeTier, Retained: func() {
 		// A follower joins the ISR only once its log start offset reaches the leader's, so it must learn the new
 		// offset even if nothing more is appended.
 		p.mu.Lock()

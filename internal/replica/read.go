@@ -43,7 +43,9 @@ type ReadResult struct {
 	HasPreferredReplica bool              // the client should fetch from PreferredReplica; nothing was read
 	PreferredReplica    metadata.BrokerID // valid if HasPreferredReplica is set
 	More                bool              // more records are available; they did not fit or are in the next segment
-	next                record.Offset     // offset after the returned records
+	// RemoteErr is why tiered storage has returned no records. Unlike an error of Read, it should not end a fetch's wait.
+	RemoteErr error
+	next      record.Offset // offset after the returned records
 
 	// Compaction is set by ReadForFollower for a follower that is catching up within the compacted range.
 	Compaction commitlog.CompactionState
@@ -54,7 +56,8 @@ type ReadResult struct {
 }
 
 // Read reads records from Offset up to the high watermark or the last stable offset, and appends the ranges to out.
-// It holds no lock while accessing files.
+// It holds no lock while accessing files. It does not wait for tiered storage: the result then has More and no records, and the
+// partition's watches are marked when they have arrived.
 //
 // A follower's high watermark trails the leader's, so committed records may become readable there slightly later.
 // OFFSET_OUT_OF_RANGE from a follower sends the client back to the leader.
@@ -73,9 +76,10 @@ func (p *Partition) Read(out protocol.Records, r ReadParams) (ReadResult, error)
 	log := p.log
 	res := ReadResult{
 		Records: out, HighWatermark: log.HighWatermark(),
-		LastStable: p.lastStableLocked(), LogStart: log.Start(),
+		LastStable: p.lastStableLocked(), LogStart: p.visibleStart(log.Start()),
 	}
 	end := log.End()
+	_, isLeader := p.role.(*leader)
 	isLeaderless := p.state.Leader == metadata.NoLeader
 	if res.PreferredReplica, res.HasPreferredReplica = p.preferredReadReplicaLocked(r); res.HasPreferredReplica {
 		p.mu.Unlock()
@@ -92,6 +96,9 @@ func (p *Partition) Read(out protocol.Records, r ReadParams) (ReadResult, error)
 	beyond := r.Offset > end || r.LastFetchedEpoch >= 0 && r.LastFetchedEpoch > log.LatestEpoch()
 	if isolated && r.Offset >= maxOffset || beyond && (isLeaderless || !p.replicas.Leased()) {
 		return ReadResult{}, protocol.ErrNotLeaderOrFollower
+	}
+	if p.isEvicted(log, r.Offset) {
+		return p.readRemote(res, log, r, isLeader)
 	}
 	if r.LastFetchedEpoch >= 0 {
 		epoch, endOffset := log.EpochEnd(r.LastFetchedEpoch)
@@ -110,6 +117,9 @@ func (p *Partition) Read(out protocol.Records, r ReadParams) (ReadResult, error)
 		return res, nil
 	}
 	err = p.readRecords(&res, log, r, maxOffset)
+	if err != nil && p.isEvicted(log, r.Offset) { // just now
+		return p.readRemote(res, log, r, isLeader)
+	}
 	// The Java consumer treats CORRUPT_MESSAGE as fatal, so clients get a retriable error while a repair may succeed.
 	if errors.Is(err, protocol.ErrCorruptMessage) && p.repairState(log) != RepairImpossible {
 		err = fmt.Errorf("%w: %w", protocol.ErrKafkaStorageError, err)
@@ -185,7 +195,8 @@ type OffsetAt struct {
 // ListOffset returns the first offset at or after a timestamp. Negative timestamps are the ListOffsets sentinels;
 // see broker.listOffsets. It returns OFFSET_NOT_AVAILABLE while a new leader's high watermark is below its epoch
 // start offset, because the result could be lower than one returned earlier (KIP-207). A result that depends on the
-// log end is current only after a successful CheckLeadership.
+// log end is current only after a successful CheckLeadership. If IsRemoteLookup, it waits for tiered storage, and returns
+// KAFKA_STORAGE_ERROR if that fails.
 func (p *Partition) ListOffset(timestamp int64, current record.LeaderEpoch, readCommitted bool) (
 	OffsetAt, error,
 ) {
@@ -207,7 +218,7 @@ func (p *Partition) ListOffset(timestamp int64, current record.LeaderEpoch, read
 		v.end = p.lastStableLocked()
 	}
 	p.mu.Unlock()
-	return v.find(log, timestamp)
+	return p.findOffset(log, v, timestamp)
 }
 
 // ListOffsetUncommitted is like ListOffset, but also works on followers and includes uncommitted records. It serves
@@ -223,10 +234,10 @@ func (p *Partition) ListOffsetUncommitted(timestamp int64, current record.Leader
 	if err != nil {
 		return OffsetAt{}, err
 	}
-	return visibleRange{end: log.End(), epoch: epoch}.find(log, timestamp)
+	return p.findOffset(log, visibleRange{end: log.End(), epoch: epoch}, timestamp)
 }
 
-// find looks up a timestamp or a negative ListOffsets sentinel.
+// find looks up a timestamp or a negative ListOffsets sentinel in the local log.
 func (v visibleRange) find(log *commitlog.Log, timestamp int64) (OffsetAt, error) {
 	switch timestamp {
 	case -1:

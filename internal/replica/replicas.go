@@ -13,6 +13,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/remotelog"
 	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
 
@@ -29,6 +30,7 @@ type Replicas struct {
 	metrics      *metrics.Metrics
 	logger       *slog.Logger
 	ring         *tailRing
+	remote       *remotelog.Reader
 	lease        func() time.Duration
 	session      time.Duration
 	maxLag       time.Duration
@@ -66,7 +68,8 @@ type Options struct {
 	Broker   func(*metadata.Image) *config.Broker // returns the effective broker config for an image
 	Metrics  *metrics.Metrics
 	Logger   *slog.Logger
-	TailRing int64 // bytes of recent batches kept in memory for all partitions
+	TailRing int64             // bytes of recent batches kept in memory for all partitions
+	Remote   *remotelog.Reader // needed once a partition is tiered
 	// Lease returns the time left on the controller's lease, during which this broker cannot be fenced for
 	// missed heartbeats; 0 or less if it has none. It is called for each request. Nil: the broker is standalone.
 	Lease func() time.Duration
@@ -87,7 +90,7 @@ type Options struct {
 // New returns an empty set. The first Apply populates it.
 func New(o Options) *Replicas {
 	r := &Replicas{
-		store: o.Store, dirs: o.Dirs, broker: o.Broker, metrics: o.Metrics, logger: o.Logger,
+		store: o.Store, dirs: o.Dirs, broker: o.Broker, metrics: o.Metrics, logger: o.Logger, remote: o.Remote,
 		ring: &tailRing{budget: o.TailRing, expiryInterval: tailExpiryInterval}, lease: o.Lease, session: o.Session,
 		onRoleChange: o.OnRoleChange, onRetire: o.OnRetire, maxLag: o.MaxLag, skipTxnFlushes: o.SkipTxnFlushes,
 		byName: make(map[string]*topic), byID: make(map[metadata.TopicID]*topic),
@@ -344,7 +347,7 @@ func (r *Replicas) add(t *topic, desired *target, loads []commitlog.DirStatus) *
 }
 
 // topicLookup returns a topic's effective config: its overrides on top of the broker defaults.
-func (r *Replicas) topicLookup(img *metadata.Image, name string) config.Lookup {
+func (r *Replicas) topicLookup(img *metadata.Image, name string) config.Inherited {
 	return config.Inherited{Overrides: img.Config(metadata.Resource{
 		Type: metadata.TopicResource,
 		Name: name,

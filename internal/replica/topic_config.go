@@ -25,6 +25,7 @@ type topicConfig struct {
 	mirroredErr error
 	isPromoting bool
 	isRestoring bool // mirroredErr also rejects consumers
+	tier        TierConfig
 }
 
 func (r *Replicas) newTopicConfig(img *metadata.Image, name string) *topicConfig {
@@ -45,6 +46,7 @@ func (r *Replicas) newTopicConfig(img *metadata.Image, name string) *topicConfig
 		c.rules.TimestampType = record.LogAppendTime
 	}
 	c.rules.Codec, c.rules.Level = codec(l)
+	c.tier = newTierConfig(l, &c.log, name)
 	c.minInSync = config.ConfiguredMinISR(l)
 	c.unclean = config.UncleanLeaderElectionEnable.In(l)
 	c.leaderThrottled = parseThrottled(config.LeaderReplicationThrottledReplicas.In(l), r.store.Self())
@@ -106,6 +108,7 @@ func logConfig(l config.Lookup) commitlog.LogConfig {
 		MaxMessageBytes:   int(config.MaxMessageBytes.In(l)),
 		Preallocate:       config.Preallocate.In(l),
 	}
+	c.LocalRetentionBytes, c.LocalRetentionAge = config.LocalRetention(l)
 	if c.Compact { // only rolled segments are compacted, so roll within max.compaction.lag.ms
 		c.SegmentAge = min(c.SegmentAge, c.MaxCompactionLag)
 	}

@@ -30,17 +30,18 @@ func (p *planner) admitReplicas(outcomes []Outcome) (paused []Pause) {
 		if l.Role == New {
 			available = limits.NewReplica - diskSizes[l.Disk]
 		}
-		if l.Role == New && t.LimitIsLocal && !t.Kept {
+		if l.Role == New && t.LimitIsLocal && !t.Kept && !t.IsTiered {
 			// The leader's logs can exceed the same share by one segment each.
 			slack := int64(counts[l.Topic]) * SegmentBytes(t.Limit, counts[l.Topic])
 			available = min(available, t.Limit+slack-topicSizes[l.Topic])
 		}
-		if l.Lag > available {
+		required := p.s.requiredBytes(l)
+		if required > available {
 			paused = append(paused, Pause{i, max(available, 0)})
 			continue
 		}
-		diskSizes[l.Disk] += l.Lag
-		topicSizes[l.Topic] += l.Lag
+		diskSizes[l.Disk] += required
+		topicSizes[l.Topic] += required
 	}
 	for i := range outcomes {
 		outcomes[i].CopyBudget = max(p.s.Disks[i].Thresholds().NewReplica-diskSizes[i], 0)

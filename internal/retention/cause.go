@@ -24,6 +24,7 @@ const (
 	ProtectedTopic    CauseKind = "protected_topic"
 	MinRetention      CauseKind = "min_retention" // retention.min.ms or retention.min.bytes
 	OpenTransaction   CauseKind = "open_transaction"
+	PendingUpload     CauseKind = "pending_upload"                     // of a tiered topic
 	DisabledOnReplica CauseKind = "early_deletion_disabled_on_replica" // see Log.Vetoed
 	NewReplicas       CauseKind = "new_replicas"
 	FairShares        CauseKind = "fair_shares"    // the topics that could be shortened are within their fair share
@@ -34,15 +35,18 @@ const (
 
 // IsExemption reports whether the cause is a topic that is exempt from deletion for pressure.
 func (k CauseKind) IsExemption() bool {
-	return k == ProtectedTopic || k == MinRetention || k == OpenTransaction || k == DisabledOnReplica
+	return k == ProtectedTopic || k == MinRetention || k == OpenTransaction || k == DisabledOnReplica || k == PendingUpload
 }
 
 // findCause returns the main obstacle to deletion on a disk whose logs have the given size.
 func (d *Disk) findCause(usage *diskUsage, size int64) Cause {
 	ceiling := d.Thresholds().Ceiling
+	pending := d.findPendingUpload(usage, size)
 	switch displaced := min(d.Baseline, size) - ceiling; {
 	case displaced > max((size-ceiling)/2, size/50), d.Others > 9*size:
 		return Cause{OtherFiles, -1, d.Others}
+	case !d.DeletesEarly() && pending != nil:
+		return Cause{PendingUpload, pending.topic, pending.size}
 	case !d.DeletesEarly():
 		return Cause{Disabled, -1, size}
 	case size-usage.newReplicas <= ceiling:
@@ -101,6 +105,8 @@ func (s *DiskStatus) DescribeCause() string {
 		return fmt.Sprintf("topic %s uses %s and is protected by retention.min.ms or retention.min.bytes", s.CauseTopic, size)
 	case OpenTransaction:
 		return fmt.Sprintf("topic %s uses %s, and an open transaction prevents deleting its records", s.CauseTopic, size)
+	case PendingUpload:
+		return fmt.Sprintf("tiered topic %s uses %s that cannot be evicted before they are uploaded", s.CauseTopic, size)
 	case DisabledOnReplica:
 		return fmt.Sprintf("topic %s uses %s and has replicas on a broker without early deletion", s.CauseTopic, size)
 	case FairShares:

@@ -8,12 +8,21 @@ import (
 
 // TopicOf returns the retention policy of a topic, given its effective configs and the broker's.
 // Limit is Unlimited: the caller derives it from [RulesOf] and the broker's disks.
-func TopicOf(internal bool, topic, broker config.Lookup) Topic {
+func TopicOf(internal bool, topic config.Inherited, broker config.Lookup) Topic {
+	if !internal && config.WantsTier(topic) {
+		return TieredTopic(topic)
+	}
 	return Topic{
 		Limit: Unlimited, Protection: protectionOf(internal, topic, broker),
 		Kept:   internal || !slices.Contains(config.CleanupPolicy.In(topic), "delete"),
 		MinAge: config.RetentionMinMs.In(topic).Milliseconds(), MinBytes: config.RetentionMinBytes.In(topic),
 	}
+}
+
+// TieredTopic is TopicOf for a topic that is tiered, whatever its configs say.
+func TieredTopic(topic config.Lookup) Topic {
+	keepsLocal := config.RemoteLogCopyDisable.In(topic)
+	return Topic{Limit: Unlimited, IsTiered: !keepsLocal, Kept: keepsLocal, Protection: Tiered}
 }
 
 // Protection is the reason why disk pressure never shortens a topic. It is empty if there is none.
@@ -23,6 +32,7 @@ type Protection string
 const (
 	Internal          Protection = "internal topic"
 	Compacted         Protection = "compacted"
+	Tiered            Protection = "tiered"
 	InfiniteRetention Protection = "infinite retention"
 	LongRetention     Protection = "retention above the broker default"
 )

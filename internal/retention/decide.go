@@ -13,6 +13,7 @@ func Decide(s *State) Plan {
 		p.logs[i].remaining = s.Logs[i].Bytes
 	}
 	p.enforceShares()
+	p.evict()
 	plan := Plan{Disks: make([]Outcome, len(s.Disks))}
 	for i := range s.Disks {
 		plan.Disks[i] = p.planDisk(i)
@@ -33,7 +34,7 @@ type planner struct {
 type logPlan struct {
 	next      int   // index in Log.Closed of the oldest remaining segment
 	remaining int64 // bytes
-	deleted   [2]struct {
+	deleted   [3]struct {
 		segments int
 		bytes    int64
 	} // by Reason
@@ -46,6 +47,9 @@ func (p *planner) listDeletions() (deletions []Deletion) {
 			if d.segments > 0 {
 				count += d.segments
 				start := p.s.Logs[log].Closed[count-1].Next
+				if p.s.Topics[p.s.Logs[log].Topic].IsTiered {
+					reason = int(Eviction)
+				}
 				deletions = append(deletions, Deletion{log, d.segments, d.bytes, start, Reason(reason)})
 			}
 		}
@@ -85,7 +89,7 @@ func compareAge(a, b candidate) int {
 func (p *planner) nextCandidate(log int, keep int64) (candidate, bool) {
 	l, lp := &p.s.Logs[log], &p.logs[log]
 	t := &p.s.Topics[l.Topic]
-	if t.Kept || l.Role != Established || lp.next == len(l.Closed) {
+	if t.Kept || l.Role != Established && !t.IsTiered || lp.next == len(l.Closed) {
 		return candidate{}, false
 	}
 	seg := l.Closed[lp.next]

@@ -84,6 +84,8 @@ func (p *planner) measureTopic(t *topicUsage, w Writer, keep int64) {
 		t.size += remaining
 		t.debt -= l.Bytes - remaining
 		switch {
+		case topic.IsTiered:
+			txnBytes += l.TxnBytes
 		case l.Vetoed:
 			vetoedBytes += remaining
 		case topic.Protection == "":
@@ -94,6 +96,10 @@ func (p *planner) measureTopic(t *topicUsage, w Writer, keep int64) {
 	}
 	t.segments = p.queueSegments(deletable, keep)
 	switch {
+	case topic.IsTiered && txnBytes > t.size/2:
+		t.exemption = OpenTransaction
+	case topic.IsTiered:
+		t.exemption = PendingUpload
 	case topic.Protection != "":
 		t.exemption = ProtectedTopic
 	case vetoedBytes > t.size/2:
@@ -139,7 +145,7 @@ func (p *planner) planDisk(disk int) Outcome {
 		out.Excess = max(out.Size-limits.Ceiling, 0)
 		out.Cause = d.findCause(usage, out.Size)
 	}
-	if out.Cause.Kind.IsExemption() {
+	if out.Cause.Kind.IsExemption() && d.DeletesEarly() {
 		out.exempt = make(map[int]bool)
 		for _, t := range usage.topics {
 			out.exempt[t.topic] = t.exemption != ""

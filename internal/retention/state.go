@@ -19,7 +19,9 @@ type Topic struct {
 	LimitIsLocal bool
 	// Kept reports whether the topic is exempt from all early deletion, including Limit: it is
 	// internal, or its cleanup policy does not include delete.
-	Kept       bool
+	Kept bool
+	// IsTiered reports whether the topic evicts instead. Log.Closed then has only the segments that tiered storage has.
+	IsTiered   bool
 	Protection Protection
 	MinAge     int64 // retention.min.ms: younger segments are never deleted early
 	MinBytes   int64 // retention.min.bytes: early deletion leaves each log at least this size
@@ -100,13 +102,14 @@ type Reason uint8
 const (
 	Share    Reason = iota // the topic exceeds its share
 	Pressure               // the logs exceed the disk's limit
+	Eviction               // the topic is tiered
 )
 
-// Reasons lists all reasons.
+// Reasons lists the reasons that lose records.
 var Reasons = []Reason{Share, Pressure}
 
 // String returns the name used in metrics and logs.
-func (r Reason) String() string { return [...]string{"share", "pressure"}[r] }
+func (r Reason) String() string { return [...]string{"share", "pressure", "eviction"}[r] }
 
 // Outcome describes a disk after the plan's deletions.
 type Outcome struct {
@@ -153,7 +156,7 @@ func (o *Outcome) RejectsExempt() bool { return o.exempt != nil && o.Throttle >=
 // RejectsTopic reports whether [Outcome.RejectsExempt] applies to a topic.
 func (o *Outcome) RejectsTopic(topic int) bool { return o.RejectsExempt() && o.exempt[topic] }
 
-// OverLimit reports whether a topic exceeds its share or a disk its ceiling. If not, [Decide] does
+// OverLimit reports whether a topic exceeds its share or a disk its ceiling or eviction target. If not, [Decide] does
 // not read Log.Closed.
 func (s *State) OverLimit() bool {
 	for i, size := range s.TopicSizes() {
@@ -161,8 +164,9 @@ func (s *State) OverLimit() bool {
 			return true
 		}
 	}
+	targets := s.evictionTargets()
 	for i, size := range s.DiskSizes() {
-		if size > s.Disks[i].Thresholds().Ceiling {
+		if size > min(s.Disks[i].Thresholds().Ceiling, targets[i]) {
 			return true
 		}
 	}

@@ -1,6 +1,7 @@
 package sharepartition
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -99,7 +100,7 @@ func (p *partition) acquire(ctx context.Context, f *fetch, result *Fetched) erro
 // has deleted, because they can no longer be read.
 func (r *reader) planRead() (params replica.ReadParams, ok bool, err error) {
 	p, f := r.partition, r.fetch
-	logStart, _ := p.log.Bounds()
+	logStart := p.log.Start()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err := p.checkLocked(); err != nil {
@@ -137,7 +138,7 @@ func (r *reader) readNext() (more bool, err error) {
 	if errors.Is(err, protocol.ErrOffsetOutOfRange) { // a start offset beyond the log end waits for the log to grow
 		return params.Offset < res.LogStart, nil
 	}
-	if err != nil {
+	if err = cmp.Or(err, res.RemoteErr); err != nil {
 		return false, err
 	}
 	defer res.Records.Unpin() // those that appendRecords does not take

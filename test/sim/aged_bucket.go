@@ -140,6 +140,14 @@ func (s faultyStore) Get(ctx context.Context, key string) (io.ReadCloser, error)
 	return s.bucket.direct.Get(ctx, key)
 }
 
+// GetRange implements bucket.Store, and fails at random.
+func (s faultyStore) GetRange(ctx context.Context, key string, position, size int64) (io.ReadCloser, error) {
+	if f := s.send(ctx); f.err != nil {
+		return nil, f.err
+	}
+	return s.bucket.direct.GetRange(ctx, key, position, size)
+}
+
 // List implements bucket.Store. Each page is a request that may fail, so a listing is no snapshot.
 func (s faultyStore) List(ctx context.Context, dir, after string) iter.Seq2[bucket.Entry, error] {
 	const pageSize = 200

@@ -76,11 +76,11 @@ func VerifyVersions(ctx context.Context, store bucket.Store, versions []archive.
 	for i, v := range versions {
 		for index, partition := range v.Topic.Partitions {
 			listings.Go(func() error {
-				objects, err := archive.ListObjects(ctx, store, v.ChainID(index), partition.Chain)
+				objects, err := archive.ListObjects(ctx, store, v.ChainID(index), partition.Chain, v.Checkpoint.Predecessors)
 				report(i, index, err)
 				for _, o := range objects {
 					downloads.Go(func() error {
-						report(i, index, verifyObject(ctx, store, o, p))
+						report(i, index, verifyObject(ctx, store, o, partition.Chain.IsIndexed, p))
 						return nil
 					})
 				}
@@ -96,7 +96,12 @@ func VerifyVersions(ctx context.Context, store bucket.Store, versions []archive.
 	return problems, context.Cause(ctx)
 }
 
-func verifyObject(ctx context.Context, store bucket.Store, o archive.Object, p *Progress) error {
+func verifyObject(ctx context.Context, store bucket.Store, o archive.Object, hasIndex bool, p *Progress) error {
+	if hasIndex { // only tiered storage needs it
+		if _, err := o.ReadIndex(ctx, store); err != nil {
+			return err
+		}
+	}
 	return new(archive.Reader).Read(ctx, store, []archive.Object{o}, func(batches []byte) error {
 		p.Done.Add(int64(len(batches)))
 		for len(batches) > 0 {

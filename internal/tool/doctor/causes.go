@@ -108,6 +108,15 @@ var adviceByKind = map[health.Kind]advice{
 		fix: "Remove the cause that the evidence names, and the backup catches up. Every node needs the same remote.storage.url, " +
 			"and credentials for it. If the cluster was copied or restored, or the bucket was emptied, run `jocko backup reset`.",
 	},
+	health.TierUploadFailing: {
+		check: "brokers", show: showBackup,
+		fix: "Remove the cause that the evidence names. Until then nothing more is evicted, and tiered topics fill the disks.",
+	},
+	health.TierUnreadable: {
+		check: "brokers", show: showBackup,
+		fix: "Restore the bucket, its URL or the object that the evidence names, and consumers continue. If an object is lost permanently, " +
+			"`jocko trim` deletes the records up to its end.",
+	},
 	health.RestoreFailing: {
 		check: "brokers", show: showBackup,
 		fix: "Remove the cause that the evidence names, and the restore continues. If an object is lost, repeat `jocko backup restore` " +

@@ -1,0 +1,120 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// The keys of tiered storage (KIP-405 and KIP-950). See decision 0080.
+var (
+	_ = declare(Brokers, Key{
+		Name: "log.remote.storage.enable", Type: TypeBoolean, Default: "false", Importance: Medium, Mode: ClusterWide, JockoOnly: true,
+		Doc: "The default of remote.storage.enable for topics that are not compacted, including existing ones (preview). They stay tiered if it is turned off again.",
+	})
+	_ = declare(Brokers, Key{
+		Name: "log.local.retention.bytes", Type: TypeLong, Default: "-2", Rule: atLeast(-2), Importance: Medium, Mode: ClusterWide,
+		Doc: "The default of local.retention.bytes.",
+	})
+	_ = declare(Brokers, Key{
+		Name: "log.local.retention.ms", Type: TypeLong, Default: "-2", Rule: atLeast(-2), Importance: Medium, Mode: ClusterWide,
+		Doc: "The default of local.retention.ms.",
+	})
+
+	RemoteStorageEnable = Bool{declare(Topics, Key{
+		Name: "remote.storage.enable", Type: TypeBoolean, Default: "false", Importance: Medium,
+		Synonyms: []Synonym{{Name: "log.remote.storage.enable"}},
+		Doc:      "Whether old records may leave the brokers' disks, and are then read from remote.storage.url (preview).",
+	})}
+	LocalRetentionBytes = Bytes{declare(Topics, Key{
+		Name: "local.retention.bytes", Type: TypeLong, Default: "-2", Rule: atLeast(-2), Importance: Medium,
+		Synonyms: []Synonym{{Name: "log.local.retention.bytes"}},
+		Doc:      "Bytes that each replica of a tiered topic keeps on its disk, if there is space; -2 means retention.bytes.",
+	})}
+	LocalRetentionMs = Millis{declare(Topics, Key{
+		Name: "local.retention.ms", Type: TypeLong, Default: "-2", Rule: atLeast(-2), Importance: Medium,
+		Synonyms: []Synonym{{Name: "log.local.retention.ms"}},
+		Doc:      "How long a tiered topic keeps records on the brokers' disks, if there is space; -2 means retention.ms.",
+	})}
+	RemoteLogCopyDisable = Bool{declare(Topics, Key{
+		Name: "remote.log.copy.disable", Type: TypeBoolean, Default: "false", Importance: Medium,
+		Doc: "Whether a tiered topic stops evicting records from the disks. The backup still uploads them.",
+	})}
+	RemoteLogDeleteOnDisable = Bool{declare(Topics, Key{
+		Name: "remote.log.delete.on.disable", Type: TypeBoolean, Default: "false", Importance: Medium,
+		Doc: "Permits remote.storage.enable=false for a tiered topic, which deletes the records that are only in the bucket.",
+	})}
+)
+
+// inheritedRetention is the value of local.retention.* that stands for retention.*.
+const inheritedRetention = -2
+
+// IsTierKey reports whether a topic config belongs to tiered storage.
+func IsTierKey(name string) bool {
+	return strings.HasPrefix(name, "remote.") || strings.HasPrefix(name, "local.retention.")
+}
+
+// WantsTier reports whether a topic is to be tiered. A node without a bucket ignores the brokers' default.
+func WantsTier(topic Inherited) bool {
+	return RemoteStorageEnable.In(topic) && (RemoteStorageEnable.IsSet(Map(topic.Overrides)) || RemoteStorageURL.In(topic.Broker) != "")
+}
+
+// LocalRetention returns a tiered topic's effective local.retention.bytes and local.retention.ms. A negative one is no limit.
+func LocalRetention(topic Lookup) (bytes int64, age time.Duration) {
+	bytes, age = RetentionBytes.In(topic), RetentionMs.In(topic)
+	if LocalRetentionBytes.number(topic) != inheritedRetention {
+		bytes = LocalRetentionBytes.In(topic)
+	}
+	if LocalRetentionMs.number(topic) != inheritedRetention {
+		age = LocalRetentionMs.In(topic)
+	}
+	return bytes, age
+}
+
+// DiscardsTier reports whether a topic's configs consent to the deletion of its tiered records.
+func DiscardsTier(topic Lookup) bool {
+	return RemoteLogDeleteOnDisable.In(topic) && !RemoteStorageEnable.In(topic)
+}
+
+func isCompacted(topic Lookup) bool { return slices.Contains(CleanupPolicy.In(topic), "compact") }
+
+// checkTiering has Kafka's rules and texts.
+func checkTiering(before, after Inherited, isTiered bool) error {
+	reject := func(text string) error { return &Error{Key: RemoteStorageEnable.Name, Text: text} }
+	wasChosen := RemoteStorageEnable.In(Map(before.Overrides))
+	isChosen := RemoteStorageEnable.In(Map(after.Overrides))
+	isOff := RemoteStorageEnable.IsSet(Map(after.Overrides)) && !isChosen
+	isKept := isTiered && !DiscardsTier(after)
+	switch {
+	case isChosen && !wasChosen && (after.Broker == nil || RemoteStorageURL.In(after.Broker) == ""):
+		return reject("Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage. " +
+			"Set " + RemoteStorageURL.Name + " on every node.")
+	case isChosen && isCompacted(after), isKept && isCompacted(after) && !isCompacted(before):
+		return reject("Remote log storage only supports topics with cleanup.policy=delete or cleanup.policy being an empty list.")
+	case wasChosen && !RemoteStorageEnable.In(after) && !DiscardsTier(after), isKept && isOff:
+		return reject("It is invalid to disable remote storage without deleting remote data. If you want to keep the remote data " +
+			"and turn to read only, please set `remote.storage.enable=true,remote.log.copy.disable=true`. If you want to disable " +
+			"remote storage and delete all remote data, please set `remote.storage.enable=false,remote.log.delete.on.disable=true`.")
+	case isChosen: // a default must not invalidate a topic. Its lower limit simply applies first.
+		return cmp.Or(checkLocalLimit(after, LocalRetentionBytes.Key, RetentionBytes.Key), checkLocalLimit(after, LocalRetentionMs.Key, RetentionMs.Key))
+	}
+	return nil
+}
+
+func checkLocalLimit(topic Lookup, localKey, totalKey *Key) error {
+	local, total := localKey.number(topic), totalKey.number(topic)
+	reject := func(reason string) error { return &Error{Key: localKey.Name, Value: fmt.Sprint(local), Reason: reason} }
+	switch {
+	case local == inheritedRetention, local == total:
+	case total >= 0 && local < 0:
+		return reject(fmt.Sprintf("Value must not be -1 as %s value is set as %d.", totalKey.Name, total))
+	case total >= 0 && local > total:
+		return reject(fmt.Sprintf("Value must not be more than %s property value: %d", totalKey.Name, total))
+	case RemoteLogCopyDisable.In(topic):
+		return &Error{Key: localKey.Name, Text: fmt.Sprintf("When `%s` is set to true, the `%s` and `%s` must be set to the identical "+
+			"value because there will be no more logs copied to the remote storage.", RemoteLogCopyDisable.Name, localKey.Name, totalKey.Name)}
+	}
+	return nil
+}
