@@ -492,3 +492,46 @@ func TestQuietPartitionWithManyObjects(t *testing.T) {
 		s.expectNumbered("t", count)
 	}, fastRetention)
 }
+
+// As on Kafka, tools expect records below the high watermark even if they do not wait for new ones.
+func TestFetchWithoutAWaitGetsEvictedRecords(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.createTiered("t")
+		s.spill("t", "a")
+		req := kmsg.NewPtrFetchRequest()
+		partition := kmsg.NewFetchRequestTopicPartition()
+		partition.PartitionMaxBytes = 1
+		id := must(s.adm.ListTopics(s.t.Context(), "t"))["t"].ID
+		req.Topics = []kmsg.FetchRequestTopic{{TopicID: id, Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
+		resp := must(req.RequestWith(s.t.Context(), s.wire.Broker(1)))
+		s.expect(len(resp.Topics[0].Partitions[0].RecordBatches) > 0, "true")
+	}, fastRetention)
+}
+
+func TestShareGroupReadsEvictedRecords(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.createTiered("t")
+		aborted := s.beginTransaction("t", "aborted")
+		s.produce("t", "a")
+		check(aborted.EndTransaction(s.t.Context(), kgo.TryAbort))
+		s.spill("t", "b")
+		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+		req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
+			ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "g", Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
+				{Name: "share.auto.offset.reset", Value: new("by_duration:PT1H")}, {Name: "share.isolation.level", Value: new("read_committed")},
+			},
+		}}
+		s.expect(must(req.RequestWith(s.t.Context(), s.wire)).Resources[0].ErrorCode, "0")
+
+		f := &follower{client: s.newClient(kgo.ShareGroup("g"), kgo.ConsumeTopics("t"))}
+		s.duringOutage(func() {
+			ctx, cancel := context.WithTimeout(s.t.Context(), 2*interval)
+			defer cancel()
+			for ctx.Err() == nil {
+				s.expect(f.client.PollFetches(ctx).NumRecords(), "0")
+				time.Sleep(time.Second)
+			}
+		})
+		s.expect(f.poll(2*interval), "[1:a 3:b]")
+	}, fastRetention)
+}

@@ -27,8 +27,9 @@ import (
 //     back, so that none starves.
 //   - A consumer that sends its rack is redirected to a replica in that rack, if replica.selector.class is set
 //     (KIP-392). A follower serves any consumer, up to its own high watermark.
-//   - Records in tiered storage are downloaded in the background, so the other partitions do not wait for them. If that fails
-//     or stalls, the partition has KAFKA_STORAGE_ERROR, which does not end the wait.
+//   - Records in tiered storage are downloaded in the background, so the other partitions do not wait for them. A response
+//     without any records waits for at least remote.fetch.max.wait.ms. If the download fails or stalls, the partition has
+//     KAFKA_STORAGE_ERROR, which does not end the wait.
 //   - A client that exceeds a quota gets a throttle time with the response that did so, and empty responses until
 //     that time has passed.
 //   - With an authorizer, a session belongs to the principal that created it, and every read is authorized with the
@@ -38,17 +39,18 @@ import (
 // v7 sessions. v9 leader epochs. v11 rack and preferred replica. v12 flexible, diverging epoch. v13 topic IDs. v15
 // replica state. v16 current leader (KIP-951). v17 replica directory. v18 follower's high watermark.
 type fetch struct {
-	b          *Broker
-	rq         *Request
-	request    protocol.FetchRequest
-	response   protocol.FetchResponse
-	session    *fetchSession
-	temporary  bool // the session lasts only for this request
-	full       bool // the response includes unchanged partitions
-	polled     bool // Start's poll already produced the results
-	throttled  bool // the client is over a quota, so nothing is read
-	overQuota  bool // the client exceeded a quota during the wait, so no records are returned
-	sessionErr error
+	b            *Broker
+	rq           *Request
+	request      protocol.FetchRequest
+	response     protocol.FetchResponse
+	session      *fetchSession
+	temporary    bool // the session lasts only for this request
+	full         bool // the response includes unchanged partitions
+	polled       bool // Start's poll already produced the results
+	throttled    bool // the client is over a quota, so nothing is read
+	overQuota    bool // the client exceeded a quota during the wait, so no records are returned
+	awaitsRemote bool // the last poll has found no records, but tiered storage is about to deliver some
+	sessionErr   error
 	// unchargedPartitions is the size of a session that another connection used last. The session's charge covers one
 	// fetch at a time, and that connection's may still be in flight.
 	unchargedPartitions int
@@ -120,7 +122,7 @@ func (f *fetch) tryImmediate() bool {
 	if f.sessionErr != nil {
 		return true
 	}
-	f.polled = f.poll() || f.request.MaxWaitMs <= 0 || !f.prepareWait()
+	f.polled = f.poll() || f.request.MaxWaitMs <= 0 && !f.awaitsRemote || !f.prepareWait()
 	return f.polled
 }
 
@@ -336,16 +338,24 @@ func (f *fetch) awaitData(ctx context.Context) (resumed time.Time) {
 	resumed = f.rq.Started
 	deadline := f.rq.fetchDeadline(f.request.MaxWaitMs)
 	var timer *time.Timer
+	var timerEnd time.Time
 	stopping := f.rq.Conn.Stopping()
 	for !f.polled && !f.poll() {
-		left := time.Until(deadline)
+		until := deadline
+		if f.awaitsRemote && !deadline.IsZero() {
+			until = f.rq.fetchDeadline(max(f.request.MaxWaitMs, f.b.remoteFetchWaitMs.Load()))
+		}
+		left := time.Until(until)
 		if left <= 0 || ctx.Err() != nil || stopping == nil {
 			return resumed
 		}
 		if timer == nil {
 			timer = time.NewTimer(left)
 			defer timer.Stop()
+		} else if until != timerEnd {
+			timer.Reset(left)
 		}
+		timerEnd = until
 		f.unpin() // do not pin segments while waiting
 		f.b.waitingFetches.Add(1)
 		select {
@@ -436,7 +446,8 @@ func (f *fetch) read() (enough bool) {
 		budget = 0
 	}
 	var total int64
-	enough = f.overQuota || f.request.MinBytes <= 0 || len(f.candidates) == 0 && f.session.partitions == 0
+	f.awaitsRemote = false
+	enough = f.overQuota || len(f.candidates) == 0 && f.session.partitions == 0
 	for i, p := range f.candidates {
 		r := &f.results[i]
 		*r = fetchResult{ReadResult: replica.ReadResult{Records: r.Records[:0]}}
@@ -465,11 +476,13 @@ func (f *fetch) read() (enough bool) {
 		if r.Diverging != nil || r.HasPreferredReplica {
 			enough = true
 		}
+		f.awaitsRemote = f.awaitsRemote || r.IsDownloading
 		r.limited = params.MaxBytes < p.read.MaxBytes
 		budget -= int(r.Bytes)
 		total += r.Bytes
 	}
-	return enough || total >= int64(f.request.MinBytes) || total > 0 &&
+	f.awaitsRemote = f.awaitsRemote && total == 0
+	return enough || total >= int64(f.request.MinBytes) && !f.awaitsRemote || total > 0 &&
 		f.available() >= int64(f.request.MinBytes)
 }
 
@@ -664,6 +677,7 @@ func (f *fetch) release() {
 	f.rq, f.session, f.sessionErr, f.temporary, f.full, f.polled = nil, nil, nil, false, false,
 		false
 	f.overQuota = false
+	f.awaitsRemote = false
 	f.unchargedPartitions = 0
 	if f.waitBytes > 0 {
 		f.b.sessions.reserve(f.account, -f.waitBytes, time.Time{})

@@ -120,8 +120,9 @@ type Broker struct {
 
 	throttled [quota.Connection]throttleStats // by quota.Kind
 
-	fetchMaxBytes  atomic.Int64 // effective fetch.max.bytes, read by every fetch
-	waitingFetches atomic.Int64 // fetches currently waiting for records
+	fetchMaxBytes     atomic.Int64 // effective fetch.max.bytes, read by every fetch
+	remoteFetchWaitMs atomic.Int32 // effective remote.fetch.max.wait.ms
+	waitingFetches    atomic.Int64 // fetches currently waiting for records
 }
 
 // New returns a Broker, which implements server.Handler.
@@ -171,6 +172,7 @@ func (b *Broker) Apply(_, next *metadata.Image, delta *metadata.Delta) {
 
 func (b *Broker) configure(cfg *config.Broker) {
 	b.fetchMaxBytes.Store(config.FetchMaxBytes.In(cfg))
+	b.remoteFetchWaitMs.Store(int32(config.RemoteFetchMaxWaitMs.In(cfg).Milliseconds()))
 }
 
 // fetchSessionEviction is how long an idle session is protected from eviction.

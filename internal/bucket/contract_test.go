@@ -78,6 +78,20 @@ func checkContract(t *testing.T, store bucket.Store) {
 			wantListing(t, store, "one/", "", nil)
 		}
 	})
+	t.Run("ranges", func(t *testing.T) {
+		must(t, put(t, store, "ranges/object", []byte("0123456789")))
+		for r, want := range map[[2]int64]string{{0, 1}: "0", {3, 4}: "3456", {0, 10}: "0123456789", {8, 5}: "89"} {
+			body, err := store.GetRange(t.Context(), "ranges/object", r[0], r[1])
+			must(t, err)
+			if got, err := io.ReadAll(body); err != nil || string(got) != want {
+				t.Errorf("%d bytes from %d: got %q, %v", r[1], r[0], got, err)
+			}
+			body.Close()
+		}
+		if _, err := store.GetRange(t.Context(), "ranges/missing", 1, 1); !errors.Is(err, bucket.ErrNotFound) {
+			t.Errorf("a missing object: got %v", err)
+		}
+	})
 	t.Run("failing body", func(t *testing.T) {
 		cause := errors.New("the log is corrupt")
 		open := func() io.Reader { return io.MultiReader(strings.NewReader("half"), iotest.ErrReader(cause)) }

@@ -34,12 +34,6 @@ var _ = []*Key{
 		Doc: "How far copying to tiered storage may lag behind, in time.",
 	}),
 	declare(Brokers, Key{
-		Name: "remote.fetch.max.wait.ms", Type: TypeInt, Default: "500", Rule: atLeast(1),
-		Importance: Medium, Mode: ClusterWide,
-		Status: Unsupported, Reason: notConfigurable,
-		Doc: "How long a fetch waits for tiered storage.",
-	}),
-	declare(Brokers, Key{
 		Name: "remote.list.offsets.request.timeout.ms", Type: TypeLong, Default: "30000",
 		Rule: atLeast(1), Importance: Medium, Mode: ClusterWide,
 		Status: Unsupported, Reason: notConfigurable,

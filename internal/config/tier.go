@@ -22,6 +22,10 @@ var (
 		Name: "log.local.retention.ms", Type: TypeLong, Default: "-2", Rule: atLeast(-2), Importance: Medium, Mode: ClusterWide,
 		Doc: "The default of local.retention.ms.",
 	})
+	RemoteFetchMaxWaitMs = Millis{declare(Brokers, Key{
+		Name: "remote.fetch.max.wait.ms", Type: TypeInt, Default: "500", Rule: atLeast(1), Importance: Medium, Mode: ClusterWide,
+		Doc: "How long a fetch that has no other records waits for tiered storage, even if the client's limit is lower.",
+	})}
 
 	RemoteStorageEnable = Bool{declare(Topics, Key{
 		Name: "remote.storage.enable", Type: TypeBoolean, Default: "false", Importance: Medium,

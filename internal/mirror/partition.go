@@ -185,8 +185,8 @@ func (p *partition) verify(data []byte) ([]byte, error) {
 		return data, p.skipVerification()
 	}
 	var ours record.Batch
-	if p.log.Start() < p.end {
-		if ours, _, err = p.log.ReadBytes(nil, p.end-1, 1, p.end, true); err != nil {
+	if p.replica.Start() < p.end { // an adopted topic may have evicted it
+		if ours, _, err = p.replica.ReadInternal(nil, p.end-1); err != nil {
 			return nil, err
 		}
 	}
@@ -205,7 +205,7 @@ func (p *partition) verify(data []byte) ([]byte, error) {
 // write that batch.
 func (p *partition) skipVerification() error {
 	p.isVerified = true
-	if p.end != p.first || p.log.Start() == p.end {
+	if p.end != p.first || p.replica.Start() == p.end {
 		return nil
 	}
 	p.first = 0 // report it once

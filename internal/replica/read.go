@@ -44,8 +44,9 @@ type ReadResult struct {
 	PreferredReplica    metadata.BrokerID // valid if HasPreferredReplica is set
 	More                bool              // more records are available; they did not fit or are in the next segment
 	// RemoteErr is why tiered storage has returned no records. Unlike an error of Read, it should not end a fetch's wait.
-	RemoteErr error
-	next      record.Offset // offset after the returned records
+	RemoteErr     error
+	IsDownloading bool          // tiered storage has returned no records yet
+	next          record.Offset // offset after the returned records
 
 	// Compaction is set by ReadForFollower for a follower that is catching up within the compacted range.
 	Compaction commitlog.CompactionState
@@ -56,7 +57,7 @@ type ReadResult struct {
 }
 
 // Read reads records from Offset up to the high watermark or the last stable offset, and appends the ranges to out.
-// It holds no lock while accessing files. It does not wait for tiered storage: the result then has More and no records, and the
+// It holds no lock while accessing files. It does not wait for tiered storage: the result then has IsDownloading and More, and the
 // partition's watches are marked when they have arrived.
 //
 // A follower's high watermark trails the leader's, so committed records may become readable there slightly later.

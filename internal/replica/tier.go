@@ -171,6 +171,7 @@ func (p *Partition) readRemote(res ReadResult, log *commitlog.Log, r ReadParams,
 	q := remotelog.Query{Offset: int64(r.Offset), Until: until, MaxBytes: r.MaxBytes, MinOne: r.MinOne, ReadCommitted: r.ReadCommitted}
 	found, err := p.replicas.remote.Read(res.Records, remote, q, p)
 	res.Records, res.Bytes, res.More, res.RemoteErr = found.Records, found.Bytes, true, remoteError(err)
+	res.IsDownloading = err == nil && found.Bytes == 0 && r.MinOne
 	for _, t := range found.Aborted {
 		res.Aborted = append(res.Aborted, commitlog.AbortedTxn{
 			ProducerID: record.ProducerID(t.ProducerID), FirstOffset: record.Offset(t.First), LastOffset: record.Offset(t.Last),
@@ -225,7 +226,7 @@ func (p *Partition) findOffset(log *commitlog.Log, v visibleRange, timestamp int
 			return at(chain.Start)
 		case timestamp == -5 && chain.Start < chain.End:
 			return OffsetAt{Found: true, Offset: record.Offset(chain.End - 1), Timestamp: -1, Epoch: record.LeaderEpoch(chain.LastEpoch)}, nil
-		case timestamp == -6:
+		case timestamp == -6 && log.End() > 0: // as in Kafka
 			return at(chain.End)
 		case timestamp < -3, record.Offset(chain.Start) >= local:
 			return found, err
