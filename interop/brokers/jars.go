@@ -25,9 +25,10 @@ const (
 	// Apache Kafka 3.9.1: the oldest broker whose directories Jocko imports
 	Server39Jars Jars = "server39"
 	SpringJars   Jars = "spring" // Spring for Apache Kafka 4.1.3: the embedded broker
+	TieredJars   Jars = "tiered" // Apache Kafka 4.4.0: the broker with LocalTieredStorage
 )
 
-//go:embed server.pom.xml server39.pom.xml spring.pom.xml streams.pom.xml tools.pom.xml
+//go:embed server.pom.xml server39.pom.xml spring.pom.xml streams.pom.xml tiered.pom.xml tools.pom.xml
 var poms embed.FS
 
 var fetching sync.Mutex
