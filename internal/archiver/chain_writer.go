@@ -74,7 +74,7 @@ func (w *chainWriter) advance(ctx context.Context, round, requestedIndex int64) 
 	if committed.IsTiered {
 		return w.advanceTier(ctx, log, round)
 	}
-	wantsTier := w.replica.TierConfig().IsEnabled
+	wantsTier := w.wantsTier(img)
 	if wantsTier {
 		if err := w.uploader.confirmOwnership(ctx); err != nil {
 			return err

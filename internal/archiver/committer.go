@@ -3,7 +3,6 @@ package archiver
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -78,9 +77,6 @@ func (c *committer) run(ctx context.Context) {
 
 func (c *committer) send(ctx context.Context, req *protocol.CommitTiersRequest) error {
 	a := c.archiver
-	if err := controller.RequireTierRecords(a.Store.Image()); err != nil { // the controller may not know the request
-		return errors.New(protocol.Detail(err))
-	}
 	ctx, cancel := context.WithTimeout(ctx, failoverTime)
 	defer cancel()
 	active := a.ActiveController()
@@ -90,9 +86,6 @@ func (c *committer) send(ctx context.Context, req *protocol.CommitTiersRequest) 
 	resp, err := a.Nodes.Call(ctx, active, req)
 	if err != nil {
 		return fmt.Errorf("cannot commit the upload: %w", err)
-	}
-	if problem := resp.Message.(*protocol.CommitTiersResponse).Problem; problem != "" {
-		return errors.New(problem)
 	}
 	if a.Store.WaitApplied(ctx, resp.Applied) != nil {
 		return protocol.ErrRequestTimedOut
@@ -109,9 +102,6 @@ func (a *Archiver) handleCommit(ctx context.Context, _ metadata.BrokerID, reques
 		}
 		return decideChanges(img, changes), nil
 	})
-	if errors.Is(err, protocol.ErrUnsupportedVersion) {
-		return &protocol.CommitTiersResponse{Problem: protocol.Detail(err)}, nil
-	}
 	if err != nil {
 		return nil, err
 	}

@@ -183,8 +183,12 @@ func (a *Archiver) Faults() (faults []health.Fault) {
 func (a *Archiver) listUploadProblems() []string {
 	img := a.Store.Image()
 	problems := health.Findings{}
-	if a.URL == "" && config.RemoteStorageEnable.In(config.Inherited{Broker: a.Config(img)}) {
+	switch levelErr := controller.RequireTierRecords(img); {
+	case !config.RemoteStorageEnable.In(config.Inherited{Broker: a.Config(img)}):
+	case a.URL == "":
 		problems.Add("log.remote.storage.enable", "it has no effect without "+config.RemoteStorageURL.Name)
+	case levelErr != nil:
+		problems.Add("log.remote.storage.enable", protocol.Detail(levelErr))
 	}
 	u := a.uploader
 	u.mu.Lock()

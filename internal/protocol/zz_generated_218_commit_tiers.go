@@ -5,7 +5,7 @@ package protocol
 // CommitTiersRequest is the request of API key 218, versions 0, flexible 0+.
 // A leader has the active controller commit changes to its tiered partitions.
 type CommitTiersRequest struct {
-	// Each partition at most once.
+	// They are applied in order.
 	Changes []CommitTiersRequestChange // v0+
 }
 
@@ -174,8 +174,6 @@ func (m *CommitTiersRequestChain) decode(d *Decoder, _ int16) {
 // CommitTiersResponse is the response of API key 218, versions 0, flexible 0+.
 // The metadata log shows which changes were accepted.
 type CommitTiersResponse struct {
-	// Why none was. Empty otherwise.
-	Problem string // v0+
 }
 
 // Default sets every field to Kafka's default.
@@ -209,11 +207,9 @@ func (m *CommitTiersResponse) Decode(d *Decoder, version int16) error {
 }
 
 func (m *CommitTiersResponse) encode(e *Encoder, _ int16) {
-	e.string(true, m.Problem)
 	e.UVarint(0)
 }
 
 func (m *CommitTiersResponse) decode(d *Decoder, _ int16) {
-	m.Problem = d.string(true, m.Problem)
 	d.skipTags()
 }
