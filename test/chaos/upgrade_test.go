@@ -12,6 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -85,6 +89,7 @@ var previousFlag = flag.String("faults.previous", "",
 const (
 	beforeMirrors = controller.JockoVersion + "=5"
 	beforeBackups = controller.JockoVersion + "=6"
+	beforeTiering = controller.JockoVersion + "=7"
 	thisBuild     = ""
 )
 
@@ -218,6 +223,51 @@ func TestBackupDuringUpgrade(t *testing.T) {
 	}
 	installBuild(last, thisBuild)
 	last.Start()
+}
+
+// TestTieringDuringUpgrade checks the gate of level 8. A node of the previous version would take the local log for the whole partition.
+func TestTieringDuringUpgrade(t *testing.T) {
+	tier.Integration(t)
+	c := newCluster(t, t.TempDir(), 3, config.Map{
+		"default.replication.factor": "3", "min.insync.replicas": "2", "backup.interval.ms": "1000",
+		"remote.storage.url":        "file:///" + strings.TrimPrefix(filepath.ToSlash(t.TempDir()), "/"),
+		"log.remote.storage.enable": "true", "log.local.retention.ms": "0", "log.retention.check.interval.ms": "100",
+	})
+	for _, p := range c.Brokers {
+		p.DowngradedFeature = beforeTiering // no release has that level
+	}
+	c.StartAll()
+	at := c.createSpreadTopic("t")
+	c.restartWithBuild(c.Brokers[0], thisBuild)
+	c.restartWithBuild(c.Brokers[1], thisBuild)
+	stop := make(chan struct{})
+	acked := c.write(at[0], stop)
+	within(t, time.Minute, c.writeCheckpoint)
+
+	cl, err := kgo.NewClient(kgo.SeedBrokers(c.Brokers[0].Addr))
+	Must(t, err)
+	defer cl.Close()
+	hasEvicted := func() error {
+		local, err := kadm.NewClient(cl).ListLocalLogStartOffsets(t.Context(), "t")
+		if err == nil && local["t"][at[0].Index].Offset <= 0 {
+			return errors.New("nothing is evicted")
+		}
+		return err
+	}
+	time.Sleep(3 * time.Second)
+	if hasEvicted() == nil {
+		t.Error("records were evicted during the upgrade")
+	}
+	_, err = kadm.NewClient(cl).CreateTopic(t.Context(), 1, 3, map[string]*string{"remote.storage.enable": new("true")}, "tiered")
+	if !errors.Is(err, kerr.UnsupportedVersion) {
+		t.Errorf("creating a tiered topic returned %v, want UNSUPPORTED_VERSION", err)
+	}
+
+	c.restartWithBuild(c.Brokers[2], thisBuild)
+	close(stop)
+	written := <-acked
+	within(t, time.Minute, hasEvicted)
+	c.check(at[0], written)
 }
 
 // writeCheckpoint requests a complete checkpoint through the first broker.

@@ -1,8 +1,8 @@
 // Package upgrade_test starts the current code on a data directory of each release.
 //
 // A fixture is a pair of files in testdata: VERSION.tar.gz has the log directory of a standalone broker, and
-// VERSION.txt what a client saw before that broker shut down. From jocko.version 7 on, VERSION.bucket.tgz has its online backup.
-// Never change a fixture after its release.
+// VERSION.txt what a client saw before that broker shut down. From jocko.version 7 on, VERSION.bucket.tgz has its online backup,
+// and the only copy of a tiered topic. Never change a fixture after its release.
 package upgrade_test
 
 import (
@@ -65,7 +65,13 @@ func checkFixture(t *testing.T, name string) {
 	must(t, extract(name+".tar.gz", dir))
 	want, err := os.ReadFile(name + ".txt")
 	must(t, err)
-	b := startBroker(t, dir)
+	bucket := t.TempDir()
+	var opts []jockotest.Option // a URL would raise the jocko.version of an older fixture
+	if err := extract(name+bucketSuffix, bucket); !errors.Is(err, os.ErrNotExist) {
+		must(t, err)
+		opts = append(opts, withBackup(bucket))
+	}
+	b := startBroker(t, dir, opts...)
 	b.wantContents(string(want))
 	b.Restart() // on the files that the current code has written
 	b.wantContents(string(want))
@@ -76,7 +82,7 @@ func checkFixture(t *testing.T, name string) {
 			t.Errorf("%d settings of the apply file would be applied again", due)
 		}
 	}
-	checkBackup(t, name, dir)
+	checkBackup(t, bucket, dir)
 }
 
 const bucketSuffix = ".bucket.tgz"
@@ -86,16 +92,12 @@ func withBackup(dir string) jockotest.Option {
 }
 
 // checkBackup restores from the fixture's online backup and continues it, or begins one if the fixture has none.
-func checkBackup(t *testing.T, name, dir string) {
-	bucket := t.TempDir()
-	if err := extract(name+bucketSuffix, bucket); !errors.Is(err, os.ErrNotExist) {
-		must(t, err)
-	}
+func checkBackup(t *testing.T, bucket, dir string) {
 	b := startBroker(t, dir, withBackup(bucket))
 	b.copyThroughBackup("payments", "payments-upgraded")
 }
 
-// copyThroughBackup writes a checkpoint, restores a topic under another name, and compares the committed records.
+// copyThroughBackup writes a checkpoint, restores a topic under another name, evicts the copy, and compares the committed records.
 func (b *broker) copyThroughBackup(topic, newName string) {
 	for _, change := range []protocol.UpdateFeaturesRequestBackupChange{
 		{Action: protocol.BackupCheckpoint}, {Action: protocol.BackupRestore, Topics: []string{topic}, NewName: newName},
@@ -108,6 +110,7 @@ func (b *broker) copyThroughBackup(topic, newName string) {
 			return err
 		})
 	}
+	b.evict(newName)
 	isSame := func(a, b *kgo.Record) bool { return a.Offset == b.Offset && slices.Equal(a.Value, b.Value) }
 	b.eventually(func() error {
 		want, wantErr := b.read(topic, 0, kgo.ReadCommitted())
@@ -116,6 +119,26 @@ func (b *broker) copyThroughBackup(topic, newName string) {
 			err = fmt.Errorf("the %d records of %s differ from the %d of %s", len(got), newName, len(want), topic)
 		}
 		return errors.Join(wantErr, err)
+	})
+}
+
+// evict leaves all records of a topic only in tiered storage.
+func (b *broker) evict(topic string) {
+	configs := []kadm.AlterConfig{{Name: "remote.storage.enable", Value: new("true")}, {Name: "local.retention.ms", Value: new("0")}}
+	b.eventually(func() error { // the restore may not have finished
+		altered, err := b.admin.AlterTopicConfigs(b.ctx, configs, topic)
+		if err != nil {
+			return err
+		}
+		return altered[0].Err
+	})
+	b.eventually(func() error {
+		local, localErr := b.admin.ListLocalLogStartOffsets(b.ctx, topic)
+		ends, err := b.admin.ListEndOffsets(b.ctx, topic)
+		if start := local[topic][0].Offset; start <= 0 || start != ends[topic][0].Offset {
+			return errors.Join(localErr, err, fmt.Errorf("the local log of %s starts at %d", topic, start))
+		}
+		return nil
 	})
 }
 
@@ -145,6 +168,7 @@ var brokerConfig = config.Map{
 	"transaction.remove.expired.transaction.cleanup.interval.ms": "2147483647",
 	"producer.id.expiration.check.interval.ms":                   "2147483647",
 
+	"log.retention.check.interval.ms":              "100", // for eviction
 	"offsets.topic.num.partitions":                 "2",
 	"transaction.state.log.num.partitions":         "2",
 	"share.coordinator.state.topic.num.partitions": "2",
