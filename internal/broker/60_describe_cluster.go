@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"slices"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/health"
@@ -17,6 +18,7 @@ import (
 //   - Another requests this broker's history of itself, a topic or a group; see describeHistory.
 //   - Others carry a request of the schema registry's REST API; see callRegistry.
 //   - Others request the status of mirrors and of the backup, which also names topics.
+//   - Others request what the bucket has of the tiered topics that the client may describe.
 //
 // v1 endpoint type (KIP-919). v2 fenced brokers on request (KIP-1073).
 func (b *Broker) describeCluster(ctx context.Context, rq *Request,
@@ -66,6 +68,9 @@ func (b *Broker) describeCluster(ctx context.Context, rq *Request,
 	if m.IncludeBackup {
 		resp.Backup = append(resp.Backup, b.DescribeBackup(ctx, m.BackupTopics))
 	}
+	if m.IncludeTiers {
+		resp.Tiers = describeTiers(rq, m.TierTopics)
+	}
 	if m.IncludeMirrors {
 		resp.Mirrors = protocol.EncodeEmbedded(b.describeMirrors(ctx, rq, m.MirrorName))
 	}
@@ -90,6 +95,32 @@ func (b *Broker) describeCluster(ctx context.Context, rq *Request,
 		})
 	}
 	return resp
+}
+
+// describeTiers returns the tiered partitions of the named topics, or of all topics.
+func describeTiers(rq *Request, names []string) (tiers []protocol.DescribeClusterResponseTieredTopic) {
+	names = slices.Compact(slices.Sorted(slices.Values(names))) // a repeated name must not multiply the response
+	if len(names) == 0 {
+		for t := range rq.Image.Topics() {
+			names = append(names, t.Name)
+		}
+	}
+	for _, name := range names {
+		t := rq.Image.Topic(name)
+		if t == nil || !rq.Image.HasTier(t.ID) || !rq.hasPermission(toDescribeTopic, name) {
+			continue
+		}
+		out := protocol.DescribeClusterResponseTieredTopic{Topic: name}
+		for _, p := range t.Partitions {
+			if chain := rq.Image.Tier(t.ID, p.ID); chain != nil {
+				out.Partitions = append(out.Partitions, protocol.DescribeClusterResponseTieredPartition{
+					Partition: p.ID, Start: chain.Start, End: chain.End, Bytes: chain.Bytes,
+				})
+			}
+		}
+		tiers = append(tiers, out)
+	}
+	return tiers
 }
 
 // listDedicatedNodes returns the members that have only one role.

@@ -186,7 +186,7 @@ func table() []api {
 			auditOrLog((*Broker).logFeatureUpdates),
 		serve((*Broker).describeCluster,
 			requires(toDescribeCluster, toDescribeTopic, toDescribeGroup).
-				filtered("only needed for authorized operations, and for the health, history, mirrors and backup that Jocko's tools request. "+
+				filtered("only needed for authorized operations, and for the health, history, mirrors, backup and tiers that Jocko's tools request. "+
 					"Their schema registry requests need the ACLs of each subject's topic")).
 			limitedInHandler("the schema registry limits the request that it may carry").
 			auditedInHandler(), // by the schema registry

@@ -392,6 +392,32 @@ func TestMirrorChangesAreLimitedAndAudited(t *testing.T) {
 	})
 }
 
+func TestTiersNeedDescribeOnTheTopic(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := startSecured(t, jockotest.Config("log.remote.storage.enable", "true"),
+			jockotest.Config("remote.storage.url", "file:///"+filepath.ToSlash(t.TempDir())))
+		admin := login(t, b, "admin")
+		admin.createTopic("visible")
+		admin.createTopic("hidden")
+		admin.sendJSON(protocol.CreateAcls, 3, `{"Creations": [{"ResourceType": 2, "ResourceName": "visible", "ResourcePatternType": 3,
+			"Principal": "User:alice", "Host": "*", "Operation": 8, "PermissionType": 3}]}`)
+		time.Sleep(time.Minute)
+		for user, want := range map[string]string{"alice": "visible", "admin": "hidden visible"} {
+			for _, topics := range [][]string{nil, {"visible", "hidden", "visible", "unknown"}} {
+				resp := login(t, b, user).send(&protocol.DescribeClusterRequest{EndpointType: 1, IncludeTiers: true, TierTopics: topics}, 2)
+				var shown []string
+				for _, tier := range resp.(*protocol.DescribeClusterResponse).Tiers {
+					shown = append(shown, tier.Topic)
+				}
+				if got := strings.Join(shown, " "); got != want {
+					t.Errorf("%s got %q for %q, want %q", user, got, topics, want)
+				}
+			}
+		}
+	})
+}
+
 func TestBackupNeedsClusterACLsAndIsAudited(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -32,6 +32,10 @@ type DescribeClusterRequest struct {
 	IncludeBackup bool // v0+, tag 1010, Jocko extension
 	// The topics to describe in Backup.
 	BackupTopics []string // v0+, tag 1011, Jocko extension
+	// Requests Tiers, which omits the topics on which the client lacks DESCRIBE.
+	IncludeTiers bool // v0+, tag 1012, Jocko extension
+	// The topics to describe in Tiers. Empty for all topics.
+	TierTopics []string // v0+, tag 1013, Jocko extension
 	// Between brokers: the sender cannot reach the controller, and asks the receiver to forward the request.
 	Relay bool // v0+, tag 10000, Jocko extension
 }
@@ -121,6 +125,12 @@ func (m *DescribeClusterRequest) encode(e *Encoder, version int16) {
 	if len(m.BackupTopics) > 0 {
 		tags++
 	}
+	if m.IncludeTiers {
+		tags++
+	}
+	if len(m.TierTopics) > 0 {
+		tags++
+	}
 	if m.Relay {
 		tags++
 	}
@@ -186,6 +196,17 @@ func (m *DescribeClusterRequest) encode(e *Encoder, version int16) {
 		e.strings(true, m.BackupTopics)
 		e.endTag(at)
 	}
+	if m.IncludeTiers {
+		at := e.beginTag(1012)
+		e.Bool(m.IncludeTiers)
+		e.endTag(at)
+	}
+	if len(m.TierTopics) > 0 {
+		at := e.beginTag(1013)
+		e.arrayLen(true, len(m.TierTopics), false)
+		e.strings(true, m.TierTopics)
+		e.endTag(at)
+	}
 	if m.Relay {
 		at := e.beginTag(10000)
 		e.Bool(m.Relay)
@@ -217,6 +238,8 @@ func (m *DescribeClusterRequest) decode(d *Decoder, version int16) {
 	m.MirrorName = ""
 	m.IncludeBackup = false
 	m.BackupTopics = m.BackupTopics[:0]
+	m.IncludeTiers = false
+	m.TierTopics = m.TierTopics[:0]
 	m.Relay = false
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
@@ -245,6 +268,10 @@ func (m *DescribeClusterRequest) decode(d *Decoder, version int16) {
 			m.IncludeBackup = d.Bool()
 		case tag == 1011:
 			m.BackupTopics = d.strings(true, m.BackupTopics, d.arrayLen(true, false, 1))
+		case tag == 1012:
+			m.IncludeTiers = d.Bool()
+		case tag == 1013:
+			m.TierTopics = d.strings(true, m.TierTopics, d.arrayLen(true, false, 1))
 		case tag == 10000:
 			m.Relay = d.Bool()
 		default:
@@ -281,6 +308,8 @@ type DescribeClusterResponse struct {
 	Mirrors []byte // v0+, tag 1006, Jocko extension
 	// One status, if it was requested and understood. Times are in Unix ms, or 0 for never.
 	Backup []DescribeClusterResponseBackupStatus // v0+, tag 1007, Jocko extension
+	// The topics that have tiered partitions, according to this broker's metadata.
+	Tiers []DescribeClusterResponseTieredTopic // v0+, tag 1008, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -352,6 +381,9 @@ func (m *DescribeClusterResponse) encode(e *Encoder, version int16) {
 	if len(m.Backup) > 0 {
 		tags++
 	}
+	if len(m.Tiers) > 0 {
+		tags++
+	}
 	e.UVarint(tags)
 	if len(m.Health) > 0 {
 		at := e.beginTag(1000)
@@ -405,6 +437,14 @@ func (m *DescribeClusterResponse) encode(e *Encoder, version int16) {
 		}
 		e.endTag(at)
 	}
+	if len(m.Tiers) > 0 {
+		at := e.beginTag(1008)
+		e.arrayLen(true, len(m.Tiers), false)
+		for i := range m.Tiers {
+			m.Tiers[i].encode(e, version)
+		}
+		e.endTag(at)
+	}
 }
 
 func (m *DescribeClusterResponse) decode(d *Decoder, version int16) {
@@ -428,6 +468,7 @@ func (m *DescribeClusterResponse) decode(d *Decoder, version int16) {
 	m.RegistryBody = nil
 	m.Mirrors = nil
 	m.Backup = m.Backup[:0]
+	m.Tiers = m.Tiers[:0]
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
@@ -447,6 +488,8 @@ func (m *DescribeClusterResponse) decode(d *Decoder, version int16) {
 			m.Mirrors = d.bytes(true, false)
 		case tag == 1007:
 			m.Backup = decodeStructs(d, m.Backup, d.arrayLen(true, false, 71), version)
+		case tag == 1008:
+			m.Tiers = decodeStructs(d, m.Tiers, d.arrayLen(true, false, 3), version)
 		default:
 			d.skipRest()
 		}
@@ -935,5 +978,62 @@ func (m *DescribeClusterResponseRestoreStatus) decode(d *Decoder, _ int16) {
 	m.Bytes = d.Int64()
 	m.LostOffsets = d.Int64()
 	m.Problems = d.strings(true, m.Problems, d.arrayLen(true, false, 1))
+	d.skipTags()
+}
+
+// DescribeClusterResponseTieredTopic is part of DescribeClusterResponse.
+type DescribeClusterResponseTieredTopic struct {
+	Topic      string                                   // v0+
+	Partitions []DescribeClusterResponseTieredPartition // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *DescribeClusterResponseTieredTopic) Default() {
+	*m = DescribeClusterResponseTieredTopic{}
+}
+
+func (m *DescribeClusterResponseTieredTopic) encode(e *Encoder, version int16) {
+	e.string(true, m.Topic)
+	e.arrayLen(true, len(m.Partitions), false)
+	for i := range m.Partitions {
+		m.Partitions[i].encode(e, version)
+	}
+	e.UVarint(0)
+}
+
+func (m *DescribeClusterResponseTieredTopic) decode(d *Decoder, version int16) {
+	m.Topic = d.string(true, m.Topic)
+	m.Partitions = decodeStructs(d, m.Partitions, d.arrayLen(true, false, 29), version)
+	d.skipTags()
+}
+
+// DescribeClusterResponseTieredPartition is part of DescribeClusterResponse.
+type DescribeClusterResponseTieredPartition struct {
+	Partition int32 // v0+
+	// The bucket has the offsets from Start up to End, exclusive.
+	Start int64 // v0+
+	End   int64 // v0+
+	// Their size, estimated.
+	Bytes int64 // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *DescribeClusterResponseTieredPartition) Default() {
+	*m = DescribeClusterResponseTieredPartition{}
+}
+
+func (m *DescribeClusterResponseTieredPartition) encode(e *Encoder, _ int16) {
+	e.Int32(m.Partition)
+	e.Int64(m.Start)
+	e.Int64(m.End)
+	e.Int64(m.Bytes)
+	e.UVarint(0)
+}
+
+func (m *DescribeClusterResponseTieredPartition) decode(d *Decoder, _ int16) {
+	m.Partition = d.Int32()
+	m.Start = d.Int64()
+	m.End = d.Int64()
+	m.Bytes = d.Int64()
 	d.skipTags()
 }
