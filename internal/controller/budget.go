@@ -15,16 +15,25 @@ import (
 
 // diskBudget compares the bytes that topics request with the brokers' disk capacity, for one request. Only a topic's
 // own configs count, not broker defaults: retention.bytes and retention.min.bytes per replica, retention.topic.bytes
-// and retention.percent for the whole topic.
+// and retention.percent for the whole topic. A tiered topic requests nothing, because it gives way to the others.
 type diskBudget struct {
 	img      *metadata.Image
+	broker   config.Lookup
 	spaces   *diskStates
 	mode     string                        // disk.budget.check
 	reserved map[metadata.BrokerID]float64 // by all topics; computed on first use
 }
 
 func newDiskBudget(img *metadata.Image, broker config.Lookup, s *diskStates) *diskBudget {
-	return &diskBudget{img: img, spaces: s, mode: config.DiskBudgetCheck.In(broker)}
+	return &diskBudget{img: img, broker: broker, spaces: s, mode: config.DiskBudgetCheck.In(broker)}
+}
+
+// evicts reports whether a topic with these configs evicts records instead of deleting them early.
+func (b *diskBudget) evicts(name string, own map[string]string) bool {
+	configs := config.Inherited{Overrides: own, Broker: b.broker}
+	t := b.img.Topic(name)
+	isTiered := config.WantsTier(configs) || t != nil && b.img.HasTier(t.ID)
+	return isTiered && retention.TieredTopic(configs).IsTiered
 }
 
 // distribution is a topic's partition count and its replica count per broker.
@@ -107,7 +116,7 @@ func (b *diskBudget) sumReserved() {
 	}
 	b.reserved = make(map[metadata.BrokerID]float64)
 	for r, own := range b.img.Configs() {
-		if r.Type != metadata.TopicResource || !hasSizeLimits(own) {
+		if r.Type != metadata.TopicResource || !hasSizeLimits(own) || b.evicts(r.Name, own) {
 			continue
 		}
 		s := distributionOf(b.img.Topic(r.Name))
@@ -129,7 +138,7 @@ func (b *diskBudget) admit(name string, records []metadata.Record) (text string,
 			own[r.Name] = *r.Value
 		}
 	}
-	if b.mode == "off" || !hasSizeLimits(own) {
+	if b.mode == "off" || !hasSizeLimits(own) || b.evicts(name, own) {
 		return "", nil
 	}
 	b.sumReserved()
@@ -177,6 +186,9 @@ func HideCapacity(topic string, message *string) *string {
 // (retention.topic.bytes): a broker that gets none of them retains less. It returns "" if no share shrinks.
 func (b *diskBudget) shrinkWarning(name string, records []metadata.Record) (text string) {
 	own := config.Inherited{Overrides: b.img.Config(metadata.Resource{Type: metadata.TopicResource, Name: name})}
+	if b.evicts(name, own.Overrides) {
+		return ""
+	}
 	before := distributionOf(b.img.Topic(name))
 	after := before.with(records)
 	maxLoss := int64(0)

@@ -150,7 +150,8 @@ func (s *snapshot) describeDisk(d *diskState, outcome *retention.Outcome) Disk {
 		out.Status.CauseTopic = t.Name
 		out.Status.Protection = t.policy.Protection
 	}
-	if d.fillRate > 0 {
+	willEvict := d.hasTiered && outcome.Size <= d.model.EvictionLimit()
+	if d.fillRate > 0 && !willEvict {
 		out.FullIn = float64(max(d.model.Thresholds().Ceiling-outcome.Size, 0)) / d.fillRate
 	}
 	return out

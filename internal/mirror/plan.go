@@ -39,7 +39,7 @@ func (l *link) plan(ctx context.Context, set *settings, view *sourceView) *respo
 	p.checkSelection()
 	copies := p.planTopics(ctx, set, view)
 	p.checkTopics(ctx, copies)
-	p.measureTopics(ctx)
+	p.measureTopics(ctx, copies)
 	p.checkSpace(ctx)
 	p.checkGroups(ctx)
 	p.checkACLs(ctx, set.listCopied(p.img, copies))
@@ -138,7 +138,7 @@ func (p *planner) listUnreadable(ctx context.Context) (names []string) {
 	return names
 }
 
-func (p *planner) measureTopics(ctx context.Context) {
+func (p *planner) measureTopics(ctx context.Context, copies []*topicCopy) {
 	sizes := make(map[protocol.TopicPartition]int64)
 	dirs, _ := kadm.NewClient(p.view.client).DescribeAllLogDirs(ctx, nil) // other brokers have replicas too
 	dirs.Each(func(d kadm.DescribedLogDir) {
@@ -149,6 +149,14 @@ func (p *planner) measureTopics(ctx context.Context) {
 	})
 	source := listBounds(ctx, p.view.client, p.view.listPartitions(p.topics))
 	factor := int64(config.ReplicationFactor(p.Config(p.img), p.img.RemainingBrokerCount()))
+	evicting := make(map[string]bool)
+	for _, c := range copies {
+		c.willEvict = config.WantsTier(config.Inherited{Overrides: c.configs, Broker: p.Config(p.img)})
+		if c.willEvict {
+			evicting[c.name] = true
+		}
+	}
+	p.noteList("these copies are tiered, so they need not fit on the disks", sortedKeys(evicting))
 	var weaker []string
 	for _, name := range p.topics {
 		t := protocol.ManageMirrorResponsePlannedTopic{Name: name, PartitionCount: int32(len(p.view.topics[name].Partitions))}
@@ -156,7 +164,7 @@ func (p *planner) measureTopics(ctx context.Context) {
 			t.Records += source[tp].countMissing(0)
 			t.Bytes += sizes[tp]
 		}
-		if p.img.Topic(name) == nil || !p.set.Adopt {
+		if (p.img.Topic(name) == nil || !p.set.Adopt) && !evicting[name] {
 			p.Plan.RequiredBytes += t.Bytes * factor
 		}
 		if len(sizes) == 0 {
@@ -211,9 +219,11 @@ func (p *planner) checkSpace(ctx context.Context) {
 // part alone does not fit.
 func (p *planner) checkTiered(copies []*topicCopy) {
 	tiered := make(map[string]bool)
+	var local []string
 	for _, c := range copies {
-		if c.isTiered {
-			tiered[c.name] = true
+		tiered[c.name] = c.isTiered
+		if c.isTiered && !c.willEvict {
+			local = append(local, c.name)
 		}
 	}
 	for i, t := range p.Plan.Topics {
@@ -221,10 +231,10 @@ func (p *planner) checkTiered(copies []*topicCopy) {
 			p.Plan.Topics[i].Bytes = -1
 		}
 	}
-	if len(tiered) > 0 && (p.Plan.AvailableBytes < 0 || p.Plan.RequiredBytes <= p.Plan.AvailableBytes) {
+	if len(local) > 0 && (p.Plan.AvailableBytes < 0 || p.Plan.RequiredBytes <= p.Plan.AvailableBytes) {
 		p.Plan.RequiredBytes = -1
 	}
-	p.noteList("records in tiered storage are copied to local disks, and the source does not report their size", sortedKeys(tiered))
+	p.noteList("records in tiered storage are copied to local disks, and the source does not report their size", slices.Sorted(slices.Values(local)))
 }
 
 func (p *planner) checkGroups(ctx context.Context) {

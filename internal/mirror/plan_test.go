@@ -6,7 +6,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// Only Kafka has tiered topics, so a simulated source cannot show this.
 func TestPlanNeverClaimsThatTieredTopicsFit(t *testing.T) {
 	for available, wantRequired := range map[int64]int64{100: -1, -1: -1, 20: 30} {
 		var p planner
@@ -17,5 +16,14 @@ func TestPlanNeverClaimsThatTieredTopicsFit(t *testing.T) {
 		if p.Plan.RequiredBytes != wantRequired || p.Plan.Topics[0].Bytes != 10 || p.Plan.Topics[1].Bytes != -1 || len(p.Notes) != 1 {
 			t.Errorf("with %d bytes available: plan %+v, notes %q", available, p.Plan, p.Notes)
 		}
+	}
+}
+
+func TestTieredCopyOfATieredTopicFits(t *testing.T) {
+	var p planner
+	p.Plan.Topics = []protocol.ManageMirrorResponsePlannedTopic{{Name: "tiered", Bytes: 20}}
+	p.checkTiered([]*topicCopy{{name: "tiered", isTiered: true, willEvict: true}})
+	if p.Plan.RequiredBytes != 0 || p.Plan.Topics[0].Bytes != -1 || len(p.Notes) != 0 {
+		t.Errorf("plan %+v, notes %q", p.Plan, p.Notes)
 	}
 }

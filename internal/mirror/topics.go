@@ -25,7 +25,8 @@ type topicCopy struct {
 	local      *metadata.Topic // nil if there is none
 	configs    config.Map      // the source's
 	dropped    []string        // its overrides that do not carry over
-	isTiered   bool
+	isTiered   bool            // in the source
+	willEvict  bool            // it is tiered in this cluster; only a planner sets it
 	// firstOffsets is set if the topic is not in the mirror yet.
 	firstOffsets  []int64
 	adoptsRecords bool

@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"maps"
+	"math"
 	"runtime"
 	"slices"
 	"strconv"
@@ -532,6 +533,23 @@ func TestSeriesAreBounded(t *testing.T) {
 		kadm.NewClient(cl).DeleteTopics(testContext(t), "a")
 		scrape(t, n).expect(t, samples{"jocko_produced_records_total": 2})
 	})
+}
+
+func TestTieredTopicHasNoTimeUntilFull(t *testing.T) {
+	for _, isTiered := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			n := runWithMetrics(t, Env{FS: vfs.NewVolatile()}, config.Map{
+				"remote.storage.url": "file:///bucket", "log.remote.storage.enable": strconv.FormatBool(isTiered),
+			})
+			createTopic(t, n, "t")
+			time.Sleep(time.Minute)
+			produce(t, client(t, n), "t", 0, 1000)
+			time.Sleep(time.Minute)
+			if seconds := scrape(t, n)[`jocko_log_dir_full_seconds{dir="/data"}`]; math.IsInf(seconds, 1) != isTiered {
+				t.Errorf("tiered: %v; full in %v seconds", isTiered, seconds)
+			}
+		})
+	}
 }
 
 // A hung write delays a scrape for a bounded time, after which it returns the previous values. The test runs in real
