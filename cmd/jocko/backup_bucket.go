@@ -104,6 +104,7 @@ type bucketBackup struct {
 	OldestMs   int64         `json:"oldest_ms"` // the time of the backup's oldest checkpoint
 	Topics     []bucketTopic `json:"topics"`
 	Excluded   []string      `json:"excluded,omitempty"`
+	NeededBy   []string      `json:"needed_by,omitempty"` // the later backups whose tiered topics may have records only in this one
 }
 
 type bucketTopic struct {
@@ -127,7 +128,10 @@ type bucketCheckpoint struct {
 }
 
 func describeCheckpoint(b *archive.Backup, c *archive.Checkpoint, versions []archive.Version) bucketBackup {
-	result := bucketBackup{b.ID, c.ClusterID, c.Name.Number, c.Name.Time.UnixMilli(), b.Checkpoints[0].Time.UnixMilli(), []bucketTopic{}, c.Excluded}
+	result := bucketBackup{
+		BackupID: b.ID, ClusterID: c.ClusterID, Checkpoint: c.Name.Number, TimeMs: c.Name.Time.UnixMilli(),
+		OldestMs: b.Checkpoints[0].Time.UnixMilli(), Topics: []bucketTopic{}, Excluded: c.Excluded,
+	}
 	for _, v := range versions {
 		t := bucketTopic{
 			Topic: v.Topic.Name, ID: v.Topic.ID.String(), State: "deleted", Checkpoint: v.Checkpoint.Name.Number,
@@ -161,6 +165,9 @@ func formatCompleteTime(ms int64) string {
 func printBucketBackup(w io.Writer, b bucketBackup) error {
 	fmt.Fprintf(w, "Backup %s of cluster %s, since %s\nCheckpoint %d at %s\n", oneLine(b.BackupID), oneLine(b.ClusterID), timeOrDash(b.OldestMs),
 		b.Checkpoint, timeOrDash(b.TimeMs))
+	for _, id := range b.NeededBy {
+		fmt.Fprintf(w, "Needed by backup %s for older records of tiered topics: do not delete it.\n", oneLine(id))
+	}
 	var rows [][]string
 	var late []string
 	var size int64
@@ -190,7 +197,8 @@ func newBackupList() *cobra.Command {
   jocko backup list file:///mnt/backup --checkpoints`,
 		Args: cobra.MatchAll(requireArgs("URL"), maxArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withBucket(cmd, args[0], func(_ bucket.Store, backups []*archive.Backup) error {
+			return withBucket(cmd, args[0], func(_ bucket.Store, all []*archive.Backup) error {
+				backups := all
 				if selected != (checkpointFlags{}) || len(backups) == 0 {
 					b, err := archive.ChooseBackup(backups, selected.backup)
 					if err != nil {
@@ -201,7 +209,8 @@ func newBackupList() *cobra.Command {
 				if checkpoints {
 					return listCheckpoints(cmd, format, backups)
 				}
-				return listBucketTopics(cmd, format, backups, selected)
+				neededBy, err := findNeeded(cmd, all)
+				return errors.Join(listBucketTopics(cmd, format, backups, selected, neededBy), err)
 			})
 		},
 	}
@@ -224,14 +233,36 @@ func listCheckpoints(cmd *cobra.Command, format outputFormat, backups []*archive
 	return format.print(cmd, results, []string{"BACKUP", "CHECKPOINT", "TIME"}, rows)
 }
 
-func listBucketTopics(cmd *cobra.Command, format outputFormat, backups []*archive.Backup, selected checkpointFlags) (failed error) {
+// findNeeded returns, for each backup, those whose newest checkpoint has it as a predecessor. After an error, it may lack some.
+func findNeeded(cmd *cobra.Command, backups []*archive.Backup) (neededBy map[string][]string, failed error) {
+	if len(backups) < 2 {
+		return nil, nil
+	}
+	neededBy = make(map[string][]string)
+	for one := range slices.Chunk(backups, 1) {
+		b, c, err := new(checkpointFlags).read(cmd, one)
+		if err != nil {
+			failed = errors.Join(failed, fmt.Errorf("backup %s may need the others: %w", one[0].ID, err))
+			continue
+		}
+		for _, id := range c.Predecessors {
+			neededBy[id] = append(neededBy[id], b.ID)
+		}
+	}
+	return neededBy, failed
+}
+
+func listBucketTopics(cmd *cobra.Command, format outputFormat, backups []*archive.Backup, selected checkpointFlags, neededBy map[string][]string,
+) (failed error) {
 	results := []bucketBackup{}
 	for one := range slices.Chunk(backups, 1) {
 		b, c, err := selected.read(cmd, one)
 		if err == nil {
 			var versions []archive.Version
 			versions, err = backup.ListVersions(cmd.Context(), b, c, nil)
-			results = append(results, describeCheckpoint(b, c, versions))
+			result := describeCheckpoint(b, c, versions)
+			result.NeededBy = neededBy[b.ID]
+			results = append(results, result)
 		}
 		failed = errors.Join(failed, err)
 	}

@@ -33,7 +33,7 @@ func TestOnlineBackup(t *testing.T) {
 		Setup: func(e *testscript.Env) error {
 			url := fileURL(filepath.Join(e.WorkDir, "bucket"))
 			authorizer := jockotest.Authorizer("User:ANONYMOUS")
-			b := jockotest.Start(t, authorizer, jockotest.Config("remote.storage.url", url))
+			b := jockotest.Start(t, authorizer, jockotest.Config("remote.storage.url", url), jockotest.Config("log.retention.check.interval.ms", "1000"))
 			e.Defer(b.Stop) // before its bucket is removed
 			e.Setenv("URL", url)
 			e.Setenv(bootstrapEnv, b.Addr())
@@ -41,6 +41,16 @@ func TestOnlineBackup(t *testing.T) {
 			return nil
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
+			// await REGEXP ARG... repeats a command until its output matches.
+			"await": func(ts *testscript.TestScript, _ bool, args []string) {
+				pattern := regexp.MustCompile("(?m)" + args[0])
+				for deadline := time.Now().Add(time.Minute); ts.Exec("jocko", args[1:]...) != nil || !pattern.MatchString(ts.ReadFile("stdout")); {
+					if time.Now().After(deadline) {
+						ts.Fatalf("no match")
+					}
+					time.Sleep(100 * time.Millisecond)
+				}
+			},
 			// save-match VARIABLE REGEXP saves the first group of a match in stdout.
 			"save-match": func(ts *testscript.TestScript, _ bool, args []string) {
 				match := regexp.MustCompile(args[1]).FindStringSubmatch(ts.ReadFile("stdout"))

@@ -145,6 +145,18 @@ func (c backupChange) print(cmd *cobra.Command, format outputFormat, text string
 	return err
 }
 
+// warnOfTieredTopics fails only if the request does.
+func warnOfTieredTopics(cmd *cobra.Command, conn *connection) error {
+	return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+		tiers, err := client.DescribeTiers(ctx, adm)
+		if len(tiers) > 0 {
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: the older records of %s stay only in the previous backup: "+
+				"do not delete it while `jocko backup list` shows it as needed\n", count(len(tiers), "tiered topic"))
+		}
+		return err
+	})
+}
+
 func newBackupReset() *cobra.Command {
 	var conn connection
 	var format outputFormat
@@ -154,13 +166,17 @@ func newBackupReset() *cobra.Command {
 		Short: "Begin a new online backup beside the current one",
 		Long: `Begin a backup with a new ID, and upload everything again. This is needed after the bucket was
 emptied or replaced, and after the cluster was copied, recovered or restored from an offline backup.
-The previous backup can still be restored. It no longer expires, and stays until you delete it.`,
+The previous backup can still be restored. It no longer expires, and stays until you delete it.
+Tiered topics are not uploaded again: their older records stay in the previous backup, so keep it.`,
 		Example:           `  jocko backup reset --yes`,
 		Args:              maxArgs(0),
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			reset := protocol.UpdateFeaturesRequestBackupChange{Action: protocol.BackupReset}
 			if _, err := changeBackup(cmd, &conn, reset, true); err != nil {
+				return err
+			}
+			if err := warnOfTieredTopics(cmd, &conn); err != nil {
 				return err
 			}
 			if confirmation.dryRun {

@@ -82,6 +82,7 @@ func confirmTopicDeletion(cmd *cobra.Command, conn *connection, confirmation con
 			return err
 		}
 		undo = client.DescribeUndo(ctx, adm, topics)
+		tiers, _ := client.DescribeTiers(ctx, adm, topics...) // like the other sizes, it must not prevent a deletion
 		readers, readersErr := listReaders(ctx, adm)
 		for _, t := range listed {
 			if !slices.Contains(topics, t.Topic) {
@@ -90,6 +91,9 @@ func confirmTopicDeletion(cmd *cobra.Command, conn *connection, confirmation con
 			size := "unknown"
 			if t.Size != nil {
 				size = config.HumanBytes(*t.Size)
+			}
+			if tiers[t.Topic] != nil {
+				size += " local, " + config.HumanBytes(tiers.Size(t.Topic)) + " tiered"
 			}
 			groups := readers[t.Topic]
 			if readersErr != nil {

@@ -19,6 +19,10 @@ func newTopicDescribe() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "describe TOPIC...",
 		Short: "Show topics with their partitions, replicas, offsets, sizes and configs",
+		Long: `Show topics with their partitions, replicas, offsets, sizes and configs.
+
+SIZE is what the leader has on its disk. For a tiered topic, that is the offsets from LOCAL START on,
+and the bucket has those from START up to TIERED END.`,
 		Example: `  jocko topic describe orders
   jocko topic describe orders refunds --json`,
 		Args:              requireArgs("TOPIC"),
@@ -27,6 +31,7 @@ func newTopicDescribe() *cobra.Command {
 			describe := func(ctx context.Context, adm client.Client) (found []client.Topic, failed, err error) {
 				found, failed, err = client.DescribeTopics(ctx, adm, names)
 				client.AddSizes(ctx, adm, found)
+				client.AddTiers(ctx, adm, found)
 				return found, failed, err
 			}
 			return queryPartialItems(cmd, &conn, format, describe, printDescriptions)
@@ -45,29 +50,39 @@ func printDescriptions(out io.Writer, topics []client.Topic) error {
 		}
 		fmt.Fprintf(out, "topic    %s\nid       %s\nconfigs  %s\n", t.Topic, t.ID,
 			orDash(joinConfigs(t.Configs)))
-		var sizes []*int64
-		for _, p := range t.Partitions {
-			sizes = append(sizes, p.Size)
-		}
-		header := []string{"PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR", "START", "END", "SIZE", "STATE"}
-		if err := writeTotals(out, header, partitionRows(&t), count(len(t.Partitions), "partition"), totalSize(sizes)); err != nil {
+		if err := printTopicPartitions(out, t.Partitions); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func partitionRows(d *client.Topic) [][]string {
+func printTopicPartitions(out io.Writer, partitions []client.Partition) error {
+	isTiered := slices.ContainsFunc(partitions, func(p client.Partition) bool { return p.Tier != nil })
 	var rows [][]string
-	for _, p := range d.Partitions {
-		rows = append(rows, []string{
+	var sizes, tieredSizes []*int64
+	for _, p := range partitions {
+		row := []string{
 			strconv.Itoa(int(p.Partition)), strconv.Itoa(int(p.Leader)),
 			strconv.Itoa(int(p.LeaderEpoch)),
 			client.ListIDs(p.Replicas), client.ListIDs(p.ISR), offsetText(p.Start), offsetText(p.End), sizeText(p.Size),
-			partitionState(&p),
-		})
+		}
+		sizes = append(sizes, p.Size)
+		if p.Tier != nil {
+			row = append(row, offsetText(p.Tier.LocalStart), offsetText(p.Tier.End), sizeText(p.Tier.Size))
+			tieredSizes = append(tieredSizes, p.Tier.Size)
+		} else if isTiered { // its leader has yet to enable tiering
+			row = append(row, offsetText(p.Start), "-", "-")
+		}
+		rows = append(rows, append(row, partitionState(&p)))
 	}
-	return rows
+	header := []string{"PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR", "START", "END", "SIZE"}
+	totals := []string{count(len(partitions), "partition"), totalSize(sizes)}
+	if isTiered {
+		header = append(header, "LOCAL START", "TIERED END", "TIERED SIZE")
+		totals = append(totals, "tiered "+totalSize(tieredSizes))
+	}
+	return writeTotals(out, append(header, "STATE"), rows, totals...)
 }
 
 // partitionState returns the partition's problem, or "ok".

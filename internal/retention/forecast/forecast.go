@@ -38,12 +38,17 @@ type Topic struct {
 	Bytes      int64         // retention.bytes, of each partition; negative: no limit
 	Segment    int64         // segment.bytes
 	Partitions []Partition
+
+	// These are the effective local.retention.ms and local.retention.bytes. They apply only if IsTiered. Negative: no limit.
+	LocalAge   time.Duration
+	LocalBytes int64
 }
 
 // Partition is a partition's write rate and replicas.
 type Partition struct {
-	Rate     float64 // bytes written per second
-	Replicas []Replica
+	Rate        float64 // bytes written per second
+	Replicas    []Replica
+	TieredBytes int64 // in the bucket
 
 	vetoed bool // by a replica that ForBroker has removed
 }
@@ -84,6 +89,7 @@ type TopicForecast struct {
 	Limit     Limit
 	Partition int
 	Disk      int
+	Tier      *TierForecast // nil unless Topic.HasTier
 }
 
 // DiskForecast is the predicted usage of a disk.
@@ -92,6 +98,7 @@ type DiskForecast struct {
 	FullIn    time.Duration // time until the ceiling is reached, or Forever
 	FinalSize int64         // steady-state usage in bytes
 	Shortfall int64         // bytes that will not fit, so that writes will be rejected
+	HasTiered bool          // a topic on it evicts
 }
 
 // Forecast predicts the steady state of the cluster at its current write rates.
@@ -104,14 +111,26 @@ func (c *Cluster) Forecast() Result {
 	w := c.buildModel(true, func(t *Topic, p *Partition, r *Replica) int64 {
 		return t.projectSize(p, r, horizon(t, r.Disk))
 	})
-	replicas := make([][]*replicaModel, len(c.Disks))
+	replicas := make([][]*replicaModel, len(c.Disks)) // without the tiered ones
+	tiered := make([][]*replicaModel, len(c.Disks))
+	evictable := make([]int64, len(c.Disks))
 	full := make([]bool, len(c.Disks))
 	for _, h := range w.decide(out.Disks) {
-		replicas[h.replica.Disk] = append(replicas[h.replica.Disk], h)
+		if c.Topics[h.topic].IsTiered {
+			tiered[h.replica.Disk] = append(tiered[h.replica.Disk], h)
+			evictable[h.replica.Disk] += h.replica.Size
+		} else {
+			replicas[h.replica.Disk] = append(replicas[h.replica.Disk], h)
+		}
 		full[h.replica.Disk] = full[h.replica.Disk] || h.limit == Full
 		out.Disks[h.replica.Disk].Used += h.replica.Size
 		if shortest := &out.Topics[h.topic]; h.rate > 0 && h.lifetime < shortest.Retention {
 			*shortest = TopicForecast{Retention: h.lifetime, Limit: h.limit, Partition: h.partition, Disk: h.replica.Disk}
+		}
+	}
+	for i := range c.Topics {
+		if t := &c.Topics[i]; t.HasTier() {
+			out.Topics[i].Tier = &TierForecast{Local: TopicForecast{Retention: Forever, Disk: -1}, Bytes: t.projectTier()}
 		}
 	}
 	for i := range out.Disks {
@@ -121,7 +140,10 @@ func (c *Cluster) Forecast() Result {
 		if free := c.Disks[i].Limit() - f.Used; free <= 0 {
 			f.FullIn = 0
 		} else if full[i] || f.Shortfall > 0 {
-			f.FullIn = c.timeToGrow(replicas[i], free)
+			f.FullIn = c.timeToGrow(replicas[i], free+evictable[i])
+		}
+		if len(tiered[i]) > 0 {
+			c.addTiered(&out, i, tiered[i])
 		}
 	}
 	return out
@@ -180,6 +202,7 @@ func (c *Cluster) ForBroker(id int32) *Cluster {
 				if disk, local := diskIndex[r.Disk]; local {
 					partitions[j] = Partition{
 						Rate: t.Partitions[j].Rate, Replicas: []Replica{{disk, r.Size}}, vetoed: c.IsVetoed(&t.Partitions[j]),
+						TieredBytes: t.Partitions[j].TieredBytes,
 					}
 					hasReplica = true
 				}

@@ -176,3 +176,60 @@ func TestFullInWithLimitedTopic(t *testing.T) {
 		}
 	}
 }
+
+// tiered returns a tiered topic on disk 0, whose eviction limit is 64 GB.
+func tiered(gbs float64) Topic {
+	t := topic(gbs, 0)
+	t.IsTiered, t.Protection = true, retention.Tiered
+	t.LocalAge, t.LocalBytes = -1, -1
+	t.Partitions[0].Replicas[0].Size = 20 * gb
+	return t
+}
+
+func TestForecastTieredTopic(t *testing.T) {
+	week := with(topic(4, 0), func(t *Topic) { t.Age = 7 * day })
+	for _, test := range []struct {
+		name         string
+		change       func(*Topic)
+		more         []Topic
+		total, local time.Duration
+		evictedBy    Limit
+		bucket, disk float64 // in GB
+	}{
+		{"no limit", func(*Topic) {}, nil, Forever, 64 * day, Full, -1, 64},
+		{"retention.ms beyond the disk", func(t *Topic) { t.Age = 365 * day }, nil, 365 * day, 64 * day, Full, 365, 64},
+		{"retention.bytes within the disk", func(t *Topic) { t.Bytes = 7 * gb }, nil, 7 * day, 7 * day, None, 7, 7},
+		{"local.retention.ms", func(t *Topic) { t.LocalAge = 2 * day }, nil, Forever, 2 * day, Time, -1, 2},
+		{"local.retention.bytes", func(t *Topic) { t.LocalBytes = 3 * gb }, nil, Forever, 3 * day, Size, -1, 3},
+		{"a share", func(t *Topic) { t.Rules.TopicBytes = 10 * gb }, nil, Forever, 10 * day, Share, -1, 10},
+		{"tiered topics keep the same period", func(*Topic) {}, []Topic{tiered(15)}, Forever, 4 * day, Full, -1, 64},
+		{"it gives way to other topics", func(*Topic) {}, []Topic{week}, Forever, 36 * day, Full, -1, 64},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			c := Cluster{Disks: []Disk{disk(1)}, Topics: append([]Topic{with(tiered(1), test.change)}, test.more...)}
+			result := c.Forecast()
+			got, d := result.Topics[0], result.Disks[0]
+			if !about(got.Retention, test.total) || !about(got.Tier.Local.Retention, test.local) || got.Tier.Local.Limit != test.evictedBy {
+				t.Errorf("retention %v, of which %v local, limited by %v", got.Retention, got.Tier.Local.Retention, got.Tier.Local.Limit)
+			}
+			if !about(time.Duration(got.Tier.Bytes), time.Duration(max(test.bucket*gb, -1))) {
+				t.Errorf("the bucket holds %d bytes", got.Tier.Bytes)
+			}
+			if d.FullIn != Forever || d.Shortfall != 0 || !about(time.Duration(d.FinalSize), time.Duration(test.disk*gb)) {
+				t.Errorf("disk %+v", d)
+			}
+			if lost := c.EarlyDeletions(); lost[0] != 0 {
+				t.Errorf("%d bytes are deleted early", lost[0])
+			}
+		})
+	}
+}
+
+// TestTieredTopicLeavesTheDiskToOthers checks that a topic that is not tiered gets as much space and time as on an empty disk.
+func TestTieredTopicLeavesTheDiskToOthers(t *testing.T) {
+	c := Cluster{Disks: []Disk{disk(1)}, Topics: []Topic{topic(1, 0), tiered(100)}}
+	got := c.Forecast()
+	if !about(got.Topics[0].Retention, 80*day) || !about(got.Disks[0].FullIn, 80*day) || got.Topics[1].Tier.Local.Retention > time.Second {
+		t.Errorf("retention %v, full in %v, tiered %+v", got.Topics[0].Retention, got.Disks[0].FullIn, got.Topics[1].Tier)
+	}
+}

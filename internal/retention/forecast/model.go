@@ -48,7 +48,10 @@ func (c *Cluster) buildModel(projected bool, bytes func(*Topic, *Partition, *Rep
 			p := &t.Partitions[j]
 			for k := range p.Replicas {
 				r := &p.Replicas[k]
-				h := &replicaModel{topic: i, partition: j, replica: r, rate: p.Rate, before: bytes(t, p, r)}
+				h := &replicaModel{topic: i, partition: j, replica: r, rate: p.Rate}
+				if !t.IsTiered { // see addTiered
+					h.before = bytes(t, p, r)
+				}
 				h.vetoed = c.IsVetoed(p)
 				brokerOfDisk[r.Disk].addReplica(t, h)
 			}
@@ -261,15 +264,20 @@ func (w *clusterModel) decide(disks []DiskForecast) (all []*replicaModel) {
 
 // nativeRetention returns how long Kafka's own retention keeps a replica's records, and which limit applies.
 func (t *Topic) nativeRetention(h *replicaModel) (time.Duration, Limit) {
-	lifetime, limit := Forever, None
 	if t.Kept {
-		return lifetime, limit
+		return Forever, None
 	}
-	if t.Age >= 0 {
-		lifetime, limit = t.Age, Time
+	return retainFor(t.Age, t.Bytes, h.rate)
+}
+
+// retainFor returns how long a log keeps records under limits on their age and size, and which applies. A negative one is no limit.
+func retainFor(age time.Duration, bytes int64, rate float64) (time.Duration, Limit) {
+	lifetime, limit := Forever, None
+	if age >= 0 {
+		lifetime, limit = age, Time
 	}
-	if t.Bytes >= 0 && h.rate > 0 {
-		if full := seconds(float64(t.Bytes) / h.rate); full < lifetime {
+	if bytes >= 0 && rate > 0 {
+		if full := seconds(float64(bytes) / rate); full < lifetime {
 			lifetime, limit = full, Size
 		}
 	}

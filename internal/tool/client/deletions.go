@@ -19,6 +19,7 @@ func PredictDeletions(ctx context.Context, adm Client, changes map[string][]Conf
 	warnings := make(map[string]string)
 	for topics := range slices.Chunk(slices.Collect(maps.Keys(changes)), topicsPerRequest) {
 		described, _ := DescribeConfigs(ctx, adm, topicResources(topics), nil, false)
+		tiers, _ := DescribeTiers(ctx, adm, topics...)
 		for _, topic := range described {
 			before, after := previewChanges(config.Topics, topic.Configs, changes[topic.Name])
 			var defaults config.Map
@@ -29,7 +30,7 @@ func PredictDeletions(ctx context.Context, adm Client, changes map[string][]Conf
 			}
 			if defaults != nil && len(defaults) == 0 {
 				warnings[topic.Name] = "this may delete records, depending on the brokers' defaults, which could not be read"
-			} else if warning := describeDeletions(before, config.Inherited{Overrides: after, Broker: defaults}); warning != "" {
+			} else if warning := describeDeletions(before, config.Inherited{Overrides: after, Broker: defaults}, tiers[topic.Name] != nil); warning != "" {
 				warnings[topic.Name] = warning
 			}
 		}
@@ -41,7 +42,7 @@ func PredictDeletions(ctx context.Context, adm Client, changes map[string][]Conf
 // if the ID is empty. It returns "" for no warning.
 func PredictDefaultDeletions(ctx context.Context, adm Client, brokerID string, changes []ConfigChange) string {
 	before, after := previewChanges(config.Brokers, readBrokerConfigs(ctx, adm, brokerID), changes)
-	return describeDeletions(config.Inherited{Broker: before}, config.Inherited{Broker: after})
+	return describeDeletions(config.Inherited{Broker: before}, config.Inherited{Broker: after}, false)
 }
 
 // readBrokerConfigs returns the configs of a broker, or of any one if the ID is empty. It returns nil if that fails.
@@ -88,8 +89,8 @@ func previewChanges(keys *config.Set, entries []ConfigEntry, changes []ConfigCha
 	return before, after
 }
 
-func describeDeletions(before, after config.Lookup) string {
-	deleted := listDeletions(before, after)
+func describeDeletions(before, after config.Lookup, isTiered bool) string {
+	deleted := listDeletions(before, after, isTiered)
 	if len(deleted) == 0 {
 		return ""
 	}
@@ -97,7 +98,10 @@ func describeDeletions(before, after config.Lookup) string {
 }
 
 // listDeletions describes the records that only the configs in after delete.
-func listDeletions(before, after config.Lookup) (deleted []string) {
+func listDeletions(before, after config.Lookup, isTiered bool) (deleted []string) {
+	if isTiered && config.DiscardsTier(after) {
+		deleted = append(deleted, "the records that are only in the bucket")
+	}
 	hasPolicy := func(l config.Lookup, policy string) bool { return slices.Contains(config.CleanupPolicy.In(l), policy) }
 	if hasPolicy(after, "compact") && !hasPolicy(before, "compact") {
 		deleted = append(deleted, "all but the latest record of each key")
@@ -111,6 +115,9 @@ func listDeletions(before, after config.Lookup) (deleted []string) {
 	}
 	if size := config.RetentionBytes.In(after); isLowered(float64(config.RetentionBytes.In(before)), float64(size)) {
 		deleted = append(deleted, "the oldest records beyond "+config.HumanBytes(size)+" per partition")
+	}
+	if isTiered && !config.DiscardsTier(after) { // its share only evicts
+		return deleted
 	}
 	if size := config.RetentionTopicBytes.In(after); isLowered(float64(config.RetentionTopicBytes.In(before)), float64(size)) {
 		deleted = append(deleted, "the oldest records beyond "+config.HumanBytes(size)+" in total")

@@ -16,9 +16,10 @@ import (
 
 // Special timestamps for ListOffsets.
 const (
-	AtLatest       int64 = -1
-	AtEarliest     int64 = -2
-	AtMaxTimestamp int64 = -3
+	AtLatest        int64 = -1
+	AtEarliest      int64 = -2
+	AtMaxTimestamp  int64 = -3
+	AtEarliestLocal int64 = -4
 )
 
 // ReadCommitted is the isolation level that hides open and aborted transactions.

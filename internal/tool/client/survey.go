@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/retention"
 	"github.com/travisjeffery/jocko/internal/retention/forecast"
 )
@@ -20,11 +21,13 @@ type ClusterModel struct {
 	*forecast.Cluster
 	topics []config.Map // non-default configs of each topic
 	broker config.Map   // one broker's non-default configs, for new topics
+	tiers  Tiers
 }
 
 // Survey builds a model of the cluster's disk usage, produce rates and retention configs. A partition's rate is its
 // average since its oldest record, based on producer timestamps. Apache Kafka reports less about its disks, so there
-// each directory counts as a disk and disk pressure deletes nothing.
+// each directory counts as a disk, disk pressure deletes nothing, and only the local part of a tiered topic counts. It works
+// without the bucket of tiered storage.
 //
 // It returns an *Incomplete if brokers are unavailable. The model then lacks their disks, and the rates of the partitions
 // without a leader. It fails if no broker responds, or one rejects a request.
@@ -56,8 +59,13 @@ func Survey(ctx context.Context, adm Client) (*ClusterModel, error) {
 	for i := range topics {
 		names[i] = topics[i].Topic
 	}
-	oldest, err := ListLeaderOffsets(ctx, adm, PartitionsOf(meta.Topics), At(0), 0)
-	if err := incomplete.Absorb(err); err != nil {
+	s.isJocko = slices.ContainsFunc(dirs, func(d LogDir) bool { return d.disk.number >= 0 })
+	if s.isJocko {
+		if s.tiers, err = DescribeTiers(ctx, adm); err != nil {
+			return nil, err
+		}
+	}
+	if err := incomplete.Absorb(s.findOldest(ctx, adm, PartitionsOf(meta.Topics))); err != nil {
 		return nil, err
 	}
 	configs, err := DescribeConfigs(ctx, adm, topicResources(names), nil, false)
@@ -65,9 +73,32 @@ func Survey(ctx context.Context, adm Client) (*ClusterModel, error) {
 		return nil, err
 	}
 	for i := range topics {
-		s.addTopic(&topics[i], configs[i].overrides(), oldest)
+		s.addTopic(&topics[i], &configs[i])
 	}
 	return &s.ClusterModel, incomplete.Err()
+}
+
+// findOldest looks up the partitions' oldest records. It fails like ListLeaderOffsets, but not because of the bucket.
+func (s *modelBuilder) findOldest(ctx context.Context, adm Client, partitions []health.PartitionID) (err error) {
+	s.oldest, err = ListLeaderOffsets(ctx, adm, partitions, func(topic string) int64 {
+		if s.tiers[topic] != nil {
+			return AtEarliest // only to detect an unavailable leader
+		}
+		return 0
+	}, 0)
+	var tiered []health.PartitionID
+	for topic := range s.tiers {
+		for index := range s.oldest[topic] {
+			tiered = append(tiered, health.PartitionID{Topic: topic, Partition: index})
+		}
+		delete(s.oldest, topic)
+	}
+	if len(tiered) > 0 {
+		var oldest kadm.ListedOffsets
+		s.localAges, oldest = findTieredAges(ctx, adm, tiered)
+		maps.Copy(s.oldest, oldest)
+	}
+	return err
 }
 
 // brokerConfigs returns the non-default configs of the broker of the first directory, which stands in for all of them.
@@ -112,6 +143,20 @@ func (s *ClusterModel) apply(topic int) {
 	l := config.Inherited{Overrides: s.topics[topic], Broker: s.broker}
 	t.Topic, t.Rules = retention.TopicOf(t.Internal, l, s.broker), retention.RulesOf(l)
 	t.Age, t.Bytes, t.Segment = config.RetentionMs.In(l), config.RetentionBytes.In(l), config.SegmentBytes.In(l)
+	if s.tiers[t.Name] != nil && !config.DiscardsTier(l) { // also after the cluster's default was turned off
+		t.Topic = retention.TieredTopic(l)
+	}
+	if !t.HasTier() {
+		return
+	}
+	t.LocalBytes, t.LocalAge = config.LocalRetention(l)
+	if !slices.Contains(config.CleanupPolicy.In(l), "delete") {
+		t.Age, t.Bytes = retention.Unlimited, retention.Unlimited
+	}
+	if t.Kept { // without eviction it has no share, but unlike a compacted topic it grows
+		t.Kept = false
+		t.Rules = retention.RulesOf(config.Map{})
+	}
 }
 
 // AddTopic adds a topic to the model. If partitions or replicas is 0, the cluster's default is used.
@@ -133,7 +178,7 @@ func (s *ClusterModel) AddTopic(name string, partitions, replicas int) {
 
 // Copy returns a copy that can be modified independently.
 func (s *ClusterModel) Copy() *ClusterModel {
-	return &ClusterModel{Cluster: s.Cluster.Clone(), topics: slices.Clone(s.topics), broker: s.broker}
+	return &ClusterModel{Cluster: s.Cluster.Clone(), topics: slices.Clone(s.topics), broker: s.broker, tiers: s.tiers}
 }
 
 // modelBuilder holds the state of Survey while it builds a ClusterModel.
@@ -142,6 +187,10 @@ type modelBuilder struct {
 	now      time.Time
 	disks    map[diskKey]int
 	replicas map[replicaKey]forecast.Replica
+
+	isJocko   bool
+	oldest    kadm.ListedOffsets
+	localAges map[health.PartitionID]time.Duration // of the oldest record on the leader's disk, for tiered partitions
 }
 
 // diskKey identifies a broker's disk by number, or by directory if the broker reports no number.
@@ -198,10 +247,17 @@ func (s *modelBuilder) addDir(d *LogDir) {
 	disk.Others = max(disk.Others, 0)
 }
 
-func (s *modelBuilder) addTopic(t *kadm.TopicDetail, overrides config.Map, oldest kadm.ListedOffsets) {
+func (s *modelBuilder) addTopic(t *kadm.TopicDetail, configs *Configs) {
+	overrides := configs.overrides()
+	isChosen := slices.ContainsFunc(configs.Configs, func(e ConfigEntry) bool {
+		return e.Key == config.RemoteStorageEnable.Name && e.Source == kmsg.ConfigSourceDynamicTopicConfig.String()
+	})
+	if !isChosen || !s.isJocko { // the brokers' default applies only with a bucket, and Kafka does not evict from a full disk
+		delete(overrides, config.RemoteStorageEnable.Name)
+	}
 	out := forecast.Topic{Name: t.Topic, Internal: t.IsInternal}
 	for _, p := range t.Partitions.Sorted() {
-		part := forecast.Partition{}
+		part := forecast.Partition{TieredBytes: s.tiers[t.Topic][p.Partition].Bytes}
 		largest := int64(0)
 		for _, id := range p.Replicas {
 			if r, found := s.replicas[replicaKey{id, t.Topic, p.Partition}]; found {
@@ -209,8 +265,10 @@ func (s *modelBuilder) addTopic(t *kadm.TopicDetail, overrides config.Map, oldes
 				largest = max(largest, r.Size)
 			}
 		}
-		if o, ok := oldest.Lookup(t.Topic, p.Partition); ok && o.Err == nil && o.Timestamp > 0 {
-			part.Rate = retention.WriteRate(largest, s.now.Sub(time.UnixMilli(o.Timestamp)))
+		if o, ok := s.oldest.Lookup(t.Topic, p.Partition); ok && o.Err == nil && o.Timestamp > 0 {
+			part.Rate = retention.WriteRate(part.Size(), s.now.Sub(time.UnixMilli(o.Timestamp)))
+		} else if age, ok := s.localAges[health.PartitionID{Topic: t.Topic, Partition: p.Partition}]; ok {
+			part.Rate = retention.WriteRate(largest, age)
 		}
 		out.Partitions = append(out.Partitions, part)
 	}

@@ -32,8 +32,10 @@ type Partition struct {
 	Start       *int64  `json:"start"` // log start offset; null if the leader did not return it
 	End         *int64  `json:"end"`   // high watermark; null if the leader did not return it
 	// Size is the bytes of the leader's replica. Only AddSizes sets it, and only if the leader reports it.
-	Size  *int64 `json:"size,omitempty"`
-	Error string `json:"error,omitempty"`
+	Size *int64 `json:"size,omitempty"`
+	// Tier is nil unless the partition is tiered. Only AddTiers sets it.
+	Tier  *PartitionTier `json:"tier,omitempty"`
+	Error string         `json:"error,omitempty"`
 }
 
 // DescribeTopics describes the named topics. failed joins the per-topic errors. It returns an *Incomplete if

@@ -98,6 +98,7 @@ func describePartitions(ctx context.Context, c *call) (*client.Topic, error) {
 		return nil, cmp.Or(err, failed)
 	}
 	found[0].Internal = found[0].Internal || isInternal(found[0].Topic)
+	client.AddTiers(ctx, c.adm, found)
 	return &found[0], err
 }
 

@@ -115,7 +115,7 @@ var adviceByKind = map[health.Kind]advice{
 	health.TierUnreadable: {
 		check: "brokers", show: showBackup,
 		fix: "Restore the bucket, its URL or the object that the evidence names, and consumers continue. If an object is lost permanently, " +
-			"`jocko trim` deletes the records up to its end.",
+			"`jocko records trim` deletes the records up to its end.",
 	},
 	health.RestoreFailing: {
 		check: "brokers", show: showBackup,

@@ -58,9 +58,15 @@ func checkDisks(ctx context.Context, c *cluster, r *result) error {
 // limitToCurrentRates returns a copy of a model, whose rates are averages, in which no partition is written faster than
 // in the last rateWindow. A partition whose offsets are unavailable keeps its rate.
 func (c *cluster) limitToCurrentRates(ctx context.Context, model *client.ClusterModel) *client.ClusterModel {
+	isTiered := make(map[string]bool) // these fill no disk, and their lookups may need the bucket
+	for i := range model.Topics {
+		isTiered[model.Topics[i].Name] = model.Topics[i].IsTiered
+	}
 	var online []position
 	c.onlinePartitions().Each(func(topic string, partition int32) {
-		online = append(online, position{TopicPartition: protocol.TopicPartition{Topic: topic, Partition: partition}})
+		if !isTiered[topic] {
+			online = append(online, position{TopicPartition: protocol.TopicPartition{Topic: topic, Partition: partition}})
+		}
 	})
 	offsetsAt := func(timestamp int64) map[protocol.TopicPartition]int64 {
 		offsets, _ := listOffsets(ctx, c, online, client.At(timestamp))
@@ -78,7 +84,7 @@ func (c *cluster) limitToCurrentRates(ctx context.Context, model *client.Cluster
 			case from < 0: // no record is recent
 				p.Rate = 0
 			case known && ends[tp] > starts[tp]:
-				bytes := float64(largestReplica(p)) * float64(ends[tp]-from) / float64(ends[tp]-starts[tp])
+				bytes := float64(p.Size()) * float64(ends[tp]-from) / float64(ends[tp]-starts[tp])
 				p.Rate = min(p.Rate, bytes/rateWindow.Seconds())
 			}
 		}
@@ -140,6 +146,8 @@ func reportFillingDisk(r *result, d *forecast.Disk, f forecast.DiskForecast) {
 	r.addFinding(out)
 }
 
+const tierInstead = " To keep old records in a bucket instead, use tiered storage (remote.storage.enable)."
+
 // describeRelief says what frees space on a disk, given what uses it. It names configs but no command, because the operator
 // must decide whether records may be lost.
 func describeRelief(d *forecast.Disk) string {
@@ -151,6 +159,13 @@ func describeRelief(d *forecast.Disk) string {
 		return "Delete or move the files on it that are not the broker's, or grow the disk."
 	case cause == retention.OpenTransaction:
 		return "End the open transaction in topic " + d.Status.CauseTopic + ", which `jocko txn list` shows."
+	case cause == retention.PendingUpload:
+		return "Restore the uploads of tiered topic " + d.Status.CauseTopic + ": check the bucket with `jocko backup status`, the controller " +
+			"and the bandwidth. Growing the disk gains time."
+	case cause == retention.ProtectedTopic && d.Status.Protection == retention.Tiered:
+		return "Let topic " + d.Status.CauseTopic + " evict again with remote.log.copy.disable=false, or grow the disk."
+	case cause == retention.ProtectedTopic && (d.Status.Protection == retention.InfiniteRetention || d.Status.Protection == retention.LongRetention):
+		return relieveDisk + tierInstead
 	case cause == retention.MinRetention:
 		return "Lower retention.min.ms or retention.min.bytes of topic " + d.Status.CauseTopic + ", or grow the disk."
 	case cause == retention.NewReplicas:
@@ -160,7 +175,7 @@ func describeRelief(d *forecast.Disk) string {
 			config.LogRetentionDiskFairSharePercent.Name + "."
 	case cause == retention.DisabledOnReplica, isJocko && !d.DeletesEarly():
 		return relieveDisk + " To let new records displace the oldest ones before their retention ends, set " +
-			config.LogRetentionDiskUsagePercent.Name + "=85 on all brokers."
+			config.LogRetentionDiskUsagePercent.Name + "=85 on all brokers." + tierInstead
 	}
 	return relieveDisk
 }

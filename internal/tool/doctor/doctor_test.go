@@ -233,7 +233,50 @@ func TestDiskFillsUp(t *testing.T) {
 		for range 40 { // the last ones are rejected
 			p.adm.Wire.Produce(ctx, &kgo.Record{Topic: "growing", Value: make([]byte, 500<<10)}, nil)
 		}
-		p.expect("disk-full", "rejects writes", "log.retention.disk.usage.percent=85")
+		p.expect("disk-full", "rejects writes", "log.retention.disk.usage.percent=85", "tiered storage")
+	})
+}
+
+func TestTieredTopicDoesNotFillTheDisk(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		bucket := filepath.Join(t.TempDir(), "bucket")
+		p := standalone(t, jockotest.Config("log.dir.capacity.bytes", "16777216"), jockotest.Config("remote.storage.url", "file:///"+filepath.ToSlash(bucket)))
+		setDefault := func(value string) {
+			_, err := p.adm.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: "log.remote.storage.enable", Value: &value}})
+			p.must(err)
+			time.Sleep(10 * time.Second)
+		}
+		p.createTopic("events", onBroker1, "retention.ms=-1")
+		setDefault("true")
+		setDefault("false") // the topic stays tiered
+		const batches, size, period = 150, 200 << 10, 2 * time.Second
+		for range batches {
+			p.produce("events", 1, size, 0)
+			time.Sleep(period)
+		}
+		p.expect("")
+
+		checkSurvey := func() {
+			t.Helper()
+			model, err := client.Survey(t.Context(), p.adm)
+			p.must(err)
+			topic := model.Topics[model.Find("events")]
+			part := topic.Partitions[0]
+			ratio := part.Rate * period.Seconds() / size
+			if !topic.IsTiered || part.TieredBytes < 2*part.Replicas[0].Size || ratio < 0.8 || ratio > 1.2 {
+				t.Errorf("surveyed %+v", topic)
+			}
+		}
+		synctest.Wait()
+		checkSurvey()
+
+		// Other records, so that no cache has them.
+		_, err := p.adm.DeleteRecords(t.Context(), kadm.Offsets{"events": {0: {Topic: "events", At: 20}}})
+		p.must(err)
+		synctest.Wait()
+		p.must(os.Rename(bucket, bucket+".away"))
+		checkSurvey()
 	})
 }
 

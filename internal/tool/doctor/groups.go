@@ -218,7 +218,7 @@ func reportExpiring(ctx context.Context, c *cluster, r *result, positions []posi
 		predicted := forecasts[p.Topic]
 		part := &t.Partitions[p.Partition]
 		// The protocol does not map offsets to bytes, so this assumes records of equal size.
-		unread := float64(largestReplica(part)) * float64(p.end-p.committed) / float64(p.end-starts[p.TopicPartition])
+		unread := float64(part.Size()) * float64(p.end-p.committed) / float64(p.end-starts[p.TopicPartition])
 		firstRecent, known := recent[p.TopicPartition] // -1 if no record is recent
 		var limit string
 		var raise client.ConfigChange
@@ -247,13 +247,6 @@ func reportExpiring(ctx context.Context, c *cluster, r *result, positions []posi
 	}
 	r.addFinding(f)
 	return err
-}
-
-func largestReplica(p *forecast.Partition) (bytes int64) {
-	for _, r := range p.Replicas {
-		bytes = max(bytes, r.Size)
-	}
-	return bytes
 }
 
 // listOffsets returns the offsets of the positions' partitions at each topic's timestamp. After an error, it returns

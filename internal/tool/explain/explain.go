@@ -29,6 +29,7 @@ type Topic struct {
 	Broker      *int32   `json:"broker"`        // with the shortest retention
 	Dirs        []string `json:"dirs,omitempty"`
 
+	Tier       *Tier                      `json:"tier,omitempty"` // absent unless the topic is tiered
 	Protection retention.Protection       `json:"protection,omitempty"`
 	Paused     []retention.PausedReplica  `json:"paused_replicas,omitempty"`
 	Deletions  []retention.TopicDeletions `json:"early_deletions,omitempty"`
@@ -69,6 +70,7 @@ func describeTopics(c *forecast.Cluster, predicted forecast.Result) []Topic {
 			out.Retention, out.Partition = &seconds, &h.Partition
 			out.Broker, out.Dirs = &c.Disks[h.Disk].Broker, c.Disks[h.Disk].Dirs
 		}
+		out.Tier = describeTier(c, t, h.Tier)
 		all = append(all, out)
 	}
 	return all
@@ -89,6 +91,8 @@ func (t *Topic) RetentionText() string {
 func (t *Topic) Describe() string {
 	lines := []string{t.describeForecast()}
 	switch {
+	case t.Tier != nil:
+		lines = append(lines, t.describeTiers()...)
 	case t.Protection != "":
 		lines = append(lines, fmt.Sprintf("Disk pressure never shortens it (%s).", t.Protection))
 	case t.vetoed:
@@ -99,6 +103,10 @@ func (t *Topic) Describe() string {
 
 func (t *Topic) describeForecast() string {
 	held := fmt.Sprintf("%s holds %s in %s", t.Topic, config.HumanBytes(t.Bytes), client.Plural(int64(t.Partitions), "partition"))
+	if t.Tier != nil {
+		held = fmt.Sprintf("%s holds %s on the disks and %s in the bucket, in %s", t.Topic, config.HumanBytes(t.Bytes),
+			config.HumanBytes(t.Tier.Bytes), client.Plural(int64(t.Partitions), "partition"))
+	}
 	switch {
 	case t.source.Kept:
 		return held + ".\nIt is compacted: the last record of each key is retained indefinitely."
@@ -126,6 +134,9 @@ func (t *Topic) describeLimit() string {
 	case forecast.Full:
 		return last + fmt.Sprintf("by then the disk of %s with %s reaches its ceiling, and new records displace the oldest ones.",
 			where, strings.Join(t.Dirs, " and ")) + t.describeTimeRetention()
+	}
+	if t.source.IsTiered {
+		return "Its records are never deleted."
 	}
 	return "Its records are never deleted: `jocko explain disk` shows when the disks will be full."
 }
@@ -161,6 +172,8 @@ type Disk struct {
 	FullIn  *float64 `json:"full_in_seconds"` // null if it never fills up
 	Holds   int64    `json:"holds"`           // bytes used in the steady state
 	Missing int64    `json:"missing"`         // bytes that must be retained but will not fit
+	// EvictionLimit is the bytes in use above which tiered topics evict records. It is 0 on a disk without any.
+	EvictionLimit int64 `json:"eviction_limit,omitempty"`
 
 	Free        int64   `json:"free"` // bytes, including the reserve
 	UsedPercent float64 `json:"used_percent"`
@@ -180,6 +193,9 @@ func describeDisks(c *forecast.Cluster, predicted forecast.Result) []Disk {
 			Ceiling: d.Limit(), Holds: f.FinalSize, Missing: f.Shortfall, source: d, fill: f,
 			Free: max(d.Total-f.Used, 0), UsedPercent: math.Round(100 * float64(f.Used) / float64(max(d.Total, 1))),
 			DiskStatus: d.Status,
+		}
+		if f.HasTiered {
+			out.EvictionLimit = d.Others + d.EvictionLimit()
 		}
 		if f.FullIn != forecast.Forever {
 			seconds := math.Round(f.FullIn.Seconds())
@@ -214,6 +230,10 @@ func (d *Disk) Describe() string {
 	if !d.source.DeletesEarly() && d.FullIn != nil || d.Cause == retention.Disabled {
 		lines = append(lines, "To let new records displace the oldest ones instead, set the broker config "+
 			config.LogRetentionDiskUsagePercent.Name+"=85.")
+	}
+	if d.fill.HasTiered {
+		lines = append(lines, fmt.Sprintf("Above %s, tiered topics evict their oldest records, as far as the bucket has them.",
+			config.HumanBytes(d.EvictionLimit)))
 	}
 	return strings.Join(slices.Concat(lines, describePaused(d.Paused), describeDeletions(d.Deletions)), "\n")
 }

@@ -94,3 +94,36 @@ Deleted early: 1.0 GB of topic t, because of disk pressure on broker 3, between 
 		t.Errorf("got\n%s\n\n%s", disk, topic)
 	}
 }
+
+func TestExplainTieredTopic(t *testing.T) {
+	topic := forecast.Topic{
+		Name: "t", Topic: retention.Topic{IsTiered: true, Protection: retention.Tiered}, Rules: retention.Rules{Percent: -1, TopicBytes: -1},
+		Age: -1, Bytes: -1, LocalAge: -1, LocalBytes: -1, Segment: 1e8,
+		Partitions: []forecast.Partition{{Rate: 1e9 / 86400.0, TieredBytes: 500e9, Replicas: []forecast.Replica{{Size: 60e9}}}},
+	}
+	const day = 24 * time.Hour
+	for _, test := range []struct {
+		change func(*forecast.Topic)
+		want   string
+	}{
+		{func(*forecast.Topic) {}, `t holds 60.0 GB on the disks and 500.0 GB in the bucket, in 1 partition, and receives 1.0 GB per day.
+Its records are never deleted.
+They stay on the disks for about 64 days: then broker 2 evicts them to free space.
+The bucket grows without limit.`},
+		{func(*forecast.Topic) {}, "It will not reach that limit: at most 64.0 GB will be in use.\nAbove 64.0 GB, tiered topics evict"},
+		{func(t *forecast.Topic) { t.Age = 7 * day }, "for all of that time.\nThe bucket will hold about 7.0 GB of it."},
+		{func(t *forecast.Topic) { t.LocalAge = 2 * day }, "for about 2 days: then local.retention.ms evicts them."},
+		{func(t *forecast.Topic) { t.LocalBytes = 3e9 }, "for about 3 days: local.retention.bytes limits a replica to 3.0 GB."},
+		{func(t *forecast.Topic) { t.Rules.Percent = 10 }, "for about 10 days: retention.percent=10 limits its size on broker 2."},
+		{func(t *forecast.Topic) { t.IsTiered = false }, "when the disks will be full.\nNothing more is evicted"},
+	} {
+		changed := topic
+		test.change(&changed)
+		topics, disks := Forecast(&forecast.Cluster{
+			Disks: []forecast.Disk{{Broker: 2, Disk: retention.Disk{Total: 100e9, Ceiling: 80}}}, Topics: []forecast.Topic{changed},
+		})
+		if got := topics[0].Describe() + disks[0].Describe(); !strings.Contains(got, test.want) {
+			t.Errorf("got  %s\nwant %s", got, test.want)
+		}
+	}
+}

@@ -268,6 +268,7 @@ export interface DiskView {
   full_in_seconds: number | null;
   holds: Int64;
   missing: Int64;
+  eviction_limit?: Int64;
   free: Int64;
   used_percent: number;
   overhead: Int64;
@@ -367,6 +368,7 @@ export interface ExplainDisk {
   full_in_seconds: number | null;
   holds: Int64;
   missing: Int64;
+  eviction_limit?: Int64;
   free: Int64;
   used_percent: number;
   overhead: Int64;
@@ -398,6 +400,14 @@ export interface ExplainSimulation {
   topics: ExplainComparison[];
 }
 
+export interface ExplainTier {
+  bytes: Int64;
+  holds: Int64 | null;
+  local_seconds: number | null;
+  evicted_by: string;
+  broker: number | null;
+}
+
 export interface ExplainTopic {
   topic: string;
   partitions: number;
@@ -408,6 +418,7 @@ export interface ExplainTopic {
   partition: number | null;
   broker: number | null;
   dirs?: string[];
+  tier?: ExplainTier;
   protection?: string;
   paused_replicas?: RetentionPausedReplica[];
   early_deletions?: RetentionTopicDeletions[];
@@ -685,6 +696,7 @@ export interface Partition {
   start: Int64 | null;
   end: Int64 | null;
   size?: Int64;
+  tier?: PartitionTier;
   error?: string;
 }
 
@@ -698,6 +710,12 @@ export interface PartitionRange {
   partition: number;
   first: string;
   last: string;
+}
+
+export interface PartitionTier {
+  local_start: Int64 | null;
+  end: Int64 | null;
+  size: Int64 | null;
 }
 
 export interface Payload {
@@ -884,6 +902,7 @@ export interface RetentionView {
   partition: number | null;
   broker: number | null;
   dirs?: string[];
+  tier?: ExplainTier;
   protection?: string;
   paused_replicas?: RetentionPausedReplica[];
   early_deletions?: RetentionTopicDeletions[];

@@ -281,6 +281,10 @@ function TopicStats({
   sizes: Resource<TopicSizes>;
 }) {
   const counts = partitions.map(countOffsets);
+  const tieredBytes = partitions.reduce((sum, p) => sum + Number(p.tier?.size ?? 0), 0);
+  const tiered: [string, string][] = partitions.some((p) => p.tier)
+    ? [["Size in bucket", formatBytes(tieredBytes)]]
+    : [];
   const offline = partitions.filter((p) => p.leader < 0).length;
   const underReplicated = partitions.filter((p) => p.isr.length < p.replicas.length).length;
   const reported = useUnhealthy().get(topic);
@@ -298,6 +302,7 @@ function TopicStats({
           formatCount(counts.includes(null) ? null : String(counts.reduce((sum, n) => sum! + n!, 0n))),
         ],
         ["Size on disk", formatSize(sizes.data?.bytes ?? null, !!sizes.incomplete)],
+        ...tiered,
         [
           "Produce rate",
           rate === null ? (
@@ -319,6 +324,7 @@ function Partitions({ topic, detail, sizes }: { topic: string; detail: Resource<
   const mayMove = useMayChange("alter_cluster");
   const titleOf = useMetadataTitle();
   const [selected] = useParam("partition");
+  const isTiered = detail.data?.partitions.some((p) => p.tier) ?? false;
   const unhealthy = new Map(
     useUnhealthy()
       .get(topic)
@@ -391,12 +397,23 @@ function Partitions({ topic, detail, sizes }: { topic: string; detail: Resource<
             { title: "Replicas", cell: (p) => <BrokerList ids={p.replicas} /> },
             { title: titleOf("ISR"), sort: (p) => p.isr.length, cell: describeISR },
             { title: "Start offset", kind: "number", cell: (p) => formatCount(p.start) },
+            isTiered && {
+              title: "Local start",
+              kind: "number",
+              cell: (p) => formatCount(p.tier ? p.tier.local_start : p.start),
+            },
             { title: "End offset", kind: "number", sort: (p) => Number(p.end), cell: (p) => formatCount(p.end) },
             sizes !== undefined && {
               title: "Size",
               kind: "number",
               sort: (p) => Number(sizes.partitions[p.partition] ?? 0),
               cell: (p) => formatBytes(sizes.partitions[p.partition] ?? null),
+            },
+            isTiered && {
+              title: "In bucket",
+              kind: "number",
+              sort: (p) => Number(p.tier?.size ?? 0),
+              cell: (p) => formatBytes(p.tier?.size ?? null),
             },
             mayMove && { title: "Actions", kind: "actions", cell: move },
           ]}

@@ -1,0 +1,124 @@
+package client
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// Tiers holds what the bucket has of each tiered partition, by topic and index.
+type Tiers map[string]map[int32]protocol.DescribeClusterResponseTieredPartition
+
+// DescribeTiers returns the tiered partitions of the named topics, or of all topics, as far as the client may describe them.
+// Apache Kafka reports none. It does not need the bucket, and fails only if the request does.
+func DescribeTiers(ctx context.Context, adm Client, topics ...string) (Tiers, error) {
+	req := protocol.NewDescribeClusterRequest()
+	req.IncludeTiers = true
+	req.TierTopics = topics
+	var resp protocol.DescribeClusterResponse
+	if err := sendExtended(ctx, adm.AnyBroker(), req, &resp); err != nil {
+		return nil, err
+	}
+	tiers := make(Tiers)
+	for _, t := range resp.Tiers {
+		tiers[t.Topic] = make(map[int32]protocol.DescribeClusterResponseTieredPartition)
+		for _, p := range t.Partitions {
+			tiers[t.Topic][p.Partition] = p
+		}
+	}
+	return tiers, CodeError(resp.ErrorCode, resp.ErrorMessage)
+}
+
+// Size returns the bytes that the bucket has of a topic, estimated.
+func (t Tiers) Size(topic string) (bytes int64) {
+	for _, p := range t[topic] {
+		bytes += p.Bytes
+	}
+	return bytes
+}
+
+// PartitionTier says where the records of a tiered partition are. The tiers overlap.
+type PartitionTier struct {
+	LocalStart *int64 `json:"local_start"` // the first offset on the leader's disk; null if the leader did not return it
+	End        *int64 `json:"end"`         // the bucket has the offsets below it; null for Apache Kafka
+	Size       *int64 `json:"size"`        // bytes in the bucket, estimated; null for Apache Kafka
+}
+
+// AddTiers sets Tier in the topics' tiered partitions. That is an addition to a description, so it never fails.
+func AddTiers(ctx context.Context, adm Client, topics []Topic) {
+	if len(topics) == 0 {
+		return
+	}
+	var names []string
+	for _, t := range topics {
+		names = append(names, t.Topic)
+	}
+	tiers, _ := DescribeTiers(ctx, adm, names...)
+	var available []health.PartitionID
+	for _, t := range topics {
+		for i := range t.Partitions {
+			p := &t.Partitions[i]
+			if chain, isTiered := tiers[t.Topic][p.Partition]; isTiered {
+				p.Tier = &PartitionTier{End: &chain.End, Size: &chain.Bytes}
+			} else if config.RemoteStorageEnable.In(config.Map(t.Configs)) {
+				p.Tier = &PartitionTier{}
+			}
+			if p.Tier != nil && p.Start != nil {
+				available = append(available, health.PartitionID{Topic: t.Topic, Partition: p.Partition})
+			}
+		}
+	}
+	if len(available) == 0 {
+		return
+	}
+	starts, _ := ListLeaderOffsets(ctx, adm, available, At(AtEarliestLocal), 0)
+	for _, t := range topics {
+		for _, p := range t.Partitions {
+			if o, ok := starts.Lookup(t.Topic, p.Partition); ok && o.Err == nil && p.Tier != nil {
+				p.Tier.LocalStart = &o.Offset
+			}
+		}
+	}
+}
+
+const (
+	// minLocalSpan is the period that a tiered partition's local records must cover to be representative of its write rate.
+	minLocalSpan = time.Hour
+	// bucketTimeout bounds the wait for lookups that need the bucket.
+	bucketTimeout = 3 * time.Second
+)
+
+// findTieredAges returns the ages of the oldest local records of tiered partitions. It looks up the oldest of all records only
+// where those are too recent, because that costs requests to the bucket. Both results omit what is unavailable.
+func findTieredAges(ctx context.Context, adm Client, partitions []health.PartitionID) (map[health.PartitionID]time.Duration, kadm.ListedOffsets) {
+	positions := make(map[protocol.TopicPartition][]*GroupOffset)
+	for _, id := range partitions {
+		positions[protocol.TopicPartition(id)] = []*GroupOffset{{Current: new(int64(0))}} // an evicted offset has the age of the first local one
+	}
+	ageCtx, cancel := context.WithTimeout(ctx, ageTimeout)
+	defer cancel()
+	requestAges(ageCtx, adm, positions)
+
+	localAges := make(map[health.PartitionID]time.Duration)
+	var recent []health.PartitionID
+	for _, id := range partitions {
+		if seconds := positions[protocol.TopicPartition(id)][0].LagSeconds; seconds != nil {
+			localAges[id] = time.Duration(*seconds * float64(time.Second))
+		}
+		if localAges[id] < minLocalSpan {
+			recent = append(recent, id)
+		}
+	}
+	if len(recent) == 0 {
+		return localAges, nil
+	}
+	ctx, cancel = context.WithTimeout(ctx, bucketTimeout)
+	defer cancel()
+	oldest, _ := ListLeaderOffsets(ctx, adm, recent, At(0), 0)
+	return localAges, oldest
+}
