@@ -252,7 +252,11 @@ var firing = map[string]map[string]string{
 	"JockoCertificateExpiresSoon":   {"jocko_tls_certificate_expiry_timestamp_seconds": "1000000x240"},
 	"JockoCertificateReloadFailing": {"jocko_tls_reload_failing": "1x240"},
 	"JockoBackupFailing":            {"jocko_backup_failing": "1x240", `jocko_health_faults{kind="backup-failing"}`: "1x240"},
-	"JockoPanics":                   {"jocko_handler_panics_total": "0x230 1x10"},
+	"JockoTieredStorageFailing": {
+		`jocko_tier_failing{operation="upload"}`: "1x240", `jocko_health_faults{kind="tier-upload-failing"}`: "1x240",
+		`jocko_tier_failing{operation="read"}`: "1x240", `jocko_health_faults{kind="tier-unreadable"}`: "1x240",
+	},
+	"JockoPanics": {"jocko_handler_panics_total": "0x230 1x10"},
 }
 
 // healthy holds the series of a healthy, busy broker whose logs grow slowly.
@@ -301,6 +305,11 @@ var healthy = map[string]string{
 	"jocko_unclean_leader_elections_total":                                   "1x240",
 	`jocko_log_dir_quarantined_bytes{dir="/d"}`:                              "0x240",
 	"jocko_handler_panics_total":                                             "0x240",
+	"jocko_tier_bytes":                                                       "0x240",
+	`jocko_tier_failing{operation="upload"}`:                                 "0x240",
+	`jocko_tier_failing{operation="read"}`:                                   "0x240",
+	`jocko_health_faults{kind="tier-upload-failing"}`:                        "0x240",
+	`jocko_health_faults{kind="tier-unreadable"}`:                            "0x240",
 }
 
 // fires reports whether an expression has a result at the four-hour mark, over the healthy series with some
@@ -349,6 +358,18 @@ func TestAlertsFire(t *testing.T) {
 		for fault, series := range firing {
 			if got := fires(t, r.Expr, series); got != (fault == r.Alert) {
 				t.Errorf("with the fault for %s: unexpected state of alert %s: firing = %v", fault, r.Alert, got)
+			}
+		}
+	}
+}
+
+// TestDiskFillsSoonWithTieredTopics checks that a disk which has just reached its eviction limit alerts only if it grows beyond it.
+func TestDiskFillsSoonWithTieredTopics(t *testing.T) {
+	for free, want := range map[string]bool{"900000-3000x220 240000x19": false, "900000-3000x240": true} {
+		series := map[string]string{`jocko_log_dir_free_bytes{dir="/d"}`: free, "jocko_tier_bytes": "1+3000x240"}
+		for _, r := range rules(t) {
+			if got := fires(t, r.Expr, series); got != (want && r.Alert == "JockoDiskFillsSoon") {
+				t.Errorf("with free bytes %s: unexpected state of alert %s: firing = %v", free, r.Alert, got)
 			}
 		}
 	}

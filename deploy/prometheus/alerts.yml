@@ -64,7 +64,7 @@ groups:
           description: "No broker can examine the whole cluster, so other alerts may be missing."
           runbook_url: docs/operations/runbook.md#jockohealthunknown
       - alert: JockoUnhealthy
-        expr: max by (job, kind) (jocko_health_faults{kind!~"records-lost|backup-failing"}) > 0
+        expr: max by (job, kind) (jocko_health_faults{kind!~"records-lost|backup-failing|tier-upload-failing|tier-unreadable"}) > 0
         for: 1h
         labels: {severity: ticket}
         annotations:
@@ -115,10 +115,12 @@ groups:
           summary: "{{ $value }} replicas do not fit on {{ $labels.instance }}"
           description: "They stay out of the ISR, because copying them would shorten retention."
           runbook_url: docs/operations/runbook.md#jockoreplicaspaused
+      # Tiered topics fill about three quarters of a disk, and then evict.
       - alert: JockoDiskFillsSoon
         expr: >-
           predict_linear(jocko_log_dir_free_bytes[3h], 12 * 3600) < 0
           and jocko_log_dir_free_bytes / jocko_log_dir_total_bytes < 0.4
+          unless (jocko_log_dir_free_bytes / jocko_log_dir_total_bytes > 0.2 and ignoring (dir) jocko_tier_bytes > 0)
         for: 30m
         labels: {severity: ticket}
         annotations:
@@ -281,6 +283,14 @@ groups:
           summary: "The backup of {{ $labels.job }} is outdated or has stopped"
           description: "A restore would lack recent records. jocko backup status shows the cause."
           runbook_url: docs/operations/runbook.md#jockobackupfailing
+      - alert: JockoTieredStorageFailing
+        expr: max by (job, operation) (jocko_tier_failing) > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "Tiered storage of {{ $labels.job }} fails to {{ $labels.operation }} records"
+          description: "Without uploads the disks fill up, and without reads the consumers of old records wait. jocko doctor shows the cause."
+          runbook_url: docs/operations/runbook.md#jockotieredstoragefailing
       - alert: JockoCertificateExpiresSoon
         expr: jocko_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: {severity: ticket}
