@@ -181,8 +181,8 @@ func (c *Client) fetch(tp Partition, from int64, maxBytes int32, isolation int8)
 	return out, CodeError(p.ErrorCode)
 }
 
-// Offset returns the log start offset (-2) or the high watermark (-1). It fails like Call, or with the response's
-// protocol.Error.
+// Offset returns the log start offset (-2), the local one (-4) or the high watermark (-1). It fails like Call, or with the
+// response's protocol.Error.
 func (c *Client) Offset(tp Partition, which int64) (int64, error) {
 	rq := protocol.ListOffsetsRequest{
 		ReplicaId: -1,
@@ -191,7 +191,11 @@ func (c *Client) Offset(tp Partition, which int64) (int64, error) {
 		}},
 	}
 	var rs protocol.ListOffsetsResponse
-	if err := c.Call(&rq, 7, &rs); err != nil {
+	version := int16(7)
+	if which == -4 {
+		version = 8
+	}
+	if err := c.Call(&rq, version, &rs); err != nil {
 		return -1, err
 	}
 	p := rs.Topics[0].Partitions[0]

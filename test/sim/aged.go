@@ -66,7 +66,8 @@ type aged struct {
 	names   int
 	failed  sync.Once
 
-	probesRead bool // see healthProbe
+	probesRead bool   // see healthProbe
+	tieredID   string // of tieredTopic, once it exists
 
 	cli          *CLI              // nil if the operator uses only the client library
 	image        *metadata.Image   // see latestImage
@@ -88,6 +89,8 @@ type agedState struct {
 	tampered map[chaos.Partition]bool
 	// electedCorrupt holds the partitions whose unclean leader may have a corrupt batch, which has left the ledger.
 	electedCorrupt map[chaos.Partition]bool
+	// trimmed holds the offsets below which DeleteRecords has succeeded.
+	trimmed map[chaos.Partition]int64
 	// degraded is set from the loss of a volume until the metadata and the coordinators are fully replicated again.
 	degraded bool
 	intents
@@ -98,6 +101,7 @@ func (s agedState) clone() agedState {
 	s.suspect = maps.Clone(s.suspect)
 	s.tampered = maps.Clone(s.tampered)
 	s.electedCorrupt = maps.Clone(s.electedCorrupt)
+	s.trimmed = maps.Clone(s.trimmed)
 	s.intents = s.intents.clone()
 	return s
 }
@@ -157,12 +161,12 @@ func newAged(t *testing.T, seed uint64) *aged {
 	r := rand.New(rand.NewPCG(seed, 31))
 	h := &aged{
 		r: r, dirs: []string{"/a", "/b", "/c"}[:1+r.IntN(3)], ledger: &diskLedger{batches: make(map[int]*committedBatch)},
-		topics:     []agedTopic{{jobsTopic, jobsPartitions, 3}, {"single", 2, 1}, {"double", 3, 2}, {"triple", 1, 3}},
+		topics:     []agedTopic{{jobsTopic, jobsPartitions, 3}, {"single", 2, 1}, {"double", 3, 2}, {"triple", 1, 3}, tieredTopic},
 		probesRead: seed%2 == 0,
 		clockJumps: make(map[*Machine]*atomic.Int64), disconnected: make(map[*Machine]bool),
 		agedState: agedState{
 			suspect: make(map[*Machine]bool), tampered: make(map[chaos.Partition]bool), intents: newIntents(),
-			electedCorrupt: make(map[chaos.Partition]bool),
+			electedCorrupt: make(map[chaos.Partition]bool), trimmed: make(map[chaos.Partition]int64),
 		},
 	}
 	configs := config.Map{
@@ -287,7 +291,7 @@ func (h *aged) create() {
 		h.start(m)
 	}
 	h.awaitServing(h.t)
-	for _, topic := range append(slices.Clip(h.topics), tokensTopic) {
+	for _, topic := range append(slices.Clip(h.topics), tokensTopic, journalTopic) {
 		rq := protocol.CreateTopicsRequestCreatableTopic{Name: topic.name, NumPartitions: topic.partitions, ReplicationFactor: topic.replicas}
 		configs := config.Map{"internal.segment.bytes": "8000"}
 		switch topic.name {
@@ -301,6 +305,8 @@ func (h *aged) create() {
 			configs["retention.bytes"] = "40000"
 		case tokensTopic.name:
 			configs = config.Map{"cleanup.policy": "compact", "delete.retention.ms": "2000", "internal.segment.bytes": "1500"}
+		case tieredTopic.name, journalTopic.name:
+			configs = h.chooseTierConfigs()
 		case "double":
 			configs["min.insync.replicas"] = fmt.Sprint(1 + h.r.IntN(2))
 		}
@@ -316,6 +322,7 @@ func (h *aged) create() {
 			return chaos.CodeError(rs.Topics[0].ErrorCode)
 		})
 	}
+	h.tieredID = h.latestImage().Topic(tieredTopic.name).ID.String()
 }
 
 // start starts a node whose wall clock can jump.
@@ -372,7 +379,7 @@ func (h *aged) reviveMembers() {
 }
 
 // settle ends the nodes' faults, and waits until the cluster can survive the loss of another volume: every member serves, and
-// the metadata, the coordinators' topics, jobsTopic and tokensTopic are fully replicated.
+// the metadata, the coordinators' topics, jobsTopic, tokensTopic and journalTopic are fully replicated.
 func (h *aged) settle() {
 	h.healNetwork()
 	for _, m := range h.members {
@@ -407,7 +414,8 @@ func (h *aged) checkRedundancy(ctx context.Context, adm client.Client) error {
 	}
 	partitions, err := client.ListPartitions(ctx, adm)
 	for _, p := range partitions {
-		if (p.Topic == jobsTopic || p.Topic == tokensTopic.name || client.IsInternalTopic(p.Topic)) && (p.IsUnderReplicated() || len(p.ISR) < 3) {
+		isProtected := slices.Contains([]string{jobsTopic, tokensTopic.name, journalTopic.name}, p.Topic) || client.IsInternalTopic(p.Topic)
+		if isProtected && (p.IsUnderReplicated() || len(p.ISR) < 3) {
 			return fmt.Errorf("%s is under-replicated: %+v", p.Name(), p)
 		}
 	}
@@ -423,6 +431,8 @@ func (h *aged) findCopies() map[*committedBatch][]batchCopy {
 // checkDisks ends the history if a violation was reported, or if a broker has destroyed the last copy of a batch.
 func (h *aged) checkDisks() {
 	destroyed := h.ledger.findDestroyed(h.findCopies())
+	uploaded := h.findUploaded()
+	destroyed = slices.DeleteFunc(destroyed, func(b *committedBatch) bool { return uploaded[b] })
 	destroyed = slices.DeleteFunc(destroyed, func(b *committedBatch) bool {
 		// The operator asked for fewer copies, and the broker could not know that a remaining one was corrupt.
 		return b.corrupted && h.dropped[b.tp.Topic]
@@ -439,7 +449,7 @@ func (h *aged) checkDisks() {
 func (h *aged) changeDisks(change func()) {
 	h.checkDisks()
 	change()
-	h.ledger.recordAttached(h.findCopies())
+	h.ledger.recordAttached(h.findCopies(), h.findTiered())
 }
 
 // finish ends all faults, lets the operator repair what needs a decision, and checks the result.
@@ -468,7 +478,9 @@ func (h *aged) finish() {
 	h.clients.checkDeliveries()
 	h.removeQuarantined()
 	h.checkDisks()
+	h.await("the tiered topics are evicted", h.checkEvicted)
 	h.await("all records are served", h.checkServed)
+	h.await("the journal is served", h.checkJournal)
 	h.checkBackup()
 	h.await("the brokers report no problem", h.checkNoFalseAlarm)
 	h.promoteMirror()

@@ -34,6 +34,7 @@ func (h *aged) chooseActions() []func() {
 		{h.restartSource},
 		{h.disturbBucket, h.disturbBucket, h.rehearseRestore},
 		{h.rehearseRestore, h.restoreTokens, h.excludeTopic},
+		{h.trimTiered, h.trimTiered, h.disturbBucket},
 		{h.fillVolume, h.fillVolume},
 		{h.backUpOrRestore, h.backUpOrRestore},
 	} {
@@ -347,8 +348,9 @@ func (h *aged) recordAbandoned(tp chaos.Partition, p *metadata.Partition) {
 	isAwaited := func(c batchCopy) bool {
 		return p.HasReplica(metadata.BrokerID(c.machine.Number)) || !h.isImpaired(c.machine)
 	}
+	tiered := h.findTiered()
 	for b, copies := range h.findCopies() {
-		if b.tp == tp && b.deletedByAge && !slices.ContainsFunc(copies, isAwaited) {
+		if b.tp == tp && b.deletedByAge && !tiered[b] && !slices.ContainsFunc(copies, isAwaited) {
 			b.mayBeUnserved = true
 		}
 	}
@@ -418,12 +420,13 @@ func (h *aged) electUncleanly() {
 func (h *aged) prepareUncleanElection(tp chaos.Partition) (record func()) {
 	h.checkDisks()
 	copies := h.findCopies()
+	uploaded, tiered := h.findUploaded(), h.findTiered()
 	return func() {
 		time.Sleep(time.Second)
 		leader := int32(h.latestImage().Topic(tp.Topic).Partitions[tp.Index].Leader)
 		h.ledger.release(func(b *committedBatch) bool {
 			_, known := copies[b]
-			isLost := b.tp == tp && (known || b.unattached) && !slices.ContainsFunc(copies[b], func(c batchCopy) bool {
+			isLost := b.tp == tp && (known || b.unattached || uploaded[b]) && !tiered[b] && !slices.ContainsFunc(copies[b], func(c batchCopy) bool {
 				return c.isLive(tp) && int32(c.machine.Number) == leader
 			})
 			if isLost && b.corrupted {

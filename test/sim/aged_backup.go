@@ -67,7 +67,11 @@ func (h *aged) checkBucket() {
 		for _, topic := range c.Topics {
 			for index, p := range topic.Partitions {
 				id := archive.Version{Topic: topic, Checkpoint: c}.ChainID(index)
-				if _, err := p.Chain.Resolve(id, chains[id]); err != nil {
+				_, err := p.Chain.Resolve(id, chains[id])
+				if err != nil && isTiered(topic.Name) { // its chain continues after a reset
+					_, err = archive.ListObjects(h.t.Context(), h.bucket.direct, id, p.Chain, c.Predecessors)
+				}
+				if err != nil {
 					h.abort("checkpoint %d cannot restore %s-%d: %v", c.Name.Number, topic.Name, index, err)
 				}
 			}

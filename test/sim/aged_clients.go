@@ -46,6 +46,8 @@ func (h *aged) startClients() {
 	}
 	r := h.newRand()
 	c.producing.Go(func() { c.produceTokens(r) })
+	auditor := h.newRand()
+	c.producing.Go(func() { c.auditJournal(auditor) })
 	c.startGroup("classic")
 	c.startGroup("consumer", kgo.ServerSideBalancer(), kgo.Balancers(kgo.StickyBalancer()))
 	c.startShareGroup()
@@ -384,12 +386,21 @@ func (c *agedClients) readPartition(r *rand.Rand, tp chaos.Partition) (served []
 
 // readBatches returns the batches that a broker serves, up to the first error.
 func readBatches(conn *chaos.Client, tp chaos.Partition) (served []byte, err error) {
-	next, err := conn.Offset(tp, -2)
+	return readBatchesFrom(conn, tp, -2)
+}
+
+// readBatchesFrom is readBatches from the offset that ListOffsets has for a timestamp.
+func readBatchesFrom(conn *chaos.Client, tp chaos.Partition, timestamp int64) (served []byte, err error) {
+	next, err := conn.Offset(tp, timestamp)
 	if err != nil {
 		return nil, err
 	}
+	fetch := func(from int64) (chaos.Fetched, error) { return conn.Fetch(tp, from, 1<<20) }
 	for {
-		f, err := conn.Fetch(tp, next, 1<<20)
+		f, err := fetch(next)
+		if err == nil && len(f.Records) == 0 && isTiered(tp.Topic) {
+			f, err = awaitDownload(next, fetch)
+		}
 		if err != nil || next >= f.High {
 			return served, err
 		}

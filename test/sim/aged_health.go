@@ -134,8 +134,8 @@ func (p *healthProbe) tryBrokers(ids []int32, operation func(*chaos.Client) erro
 func (p *healthProbe) write(conn *chaos.Client) error { return p.writeBatch(conn, p.tp, 200) }
 
 func (p *healthProbe) read(conn *chaos.Client) error {
-	_, err := readBatches(conn, p.tp)
-	if errors.Is(err, protocol.ErrOffsetOutOfRange) { // retention has overtaken the probe
+	_, err := readBatchesFrom(conn, p.tp, earliestLocal) // a failing bucket is not the condition of a partition
+	if errors.Is(err, protocol.ErrOffsetOutOfRange) {    // retention has overtaken the probe
 		return nil
 	}
 	return err

@@ -107,8 +107,9 @@ func (h *aged) retire() {
 func (h *aged) dismiss(m *Machine) {
 	h.checkDisks()
 	copies := h.findCopies()
+	tiered := h.findTiered()
 	h.ledger.release(func(b *committedBatch) bool {
-		return len(copies[b]) > 0 && !slices.ContainsFunc(copies[b], func(c batchCopy) bool { return c.machine != m || c.isLive(b.tp) })
+		return len(copies[b]) > 0 && !tiered[b] && !slices.ContainsFunc(copies[b], func(c batchCopy) bool { return c.machine != m || c.isLive(b.tp) })
 	})
 	h.members = slices.DeleteFunc(h.members, func(member *Machine) bool { return member == m })
 	delete(h.decommissioned, m)

@@ -20,6 +20,7 @@ import (
 //   - The metrics and the client report the lag that the ledger has, for every kind of group.
 //   - Every retained checkpoint of the online backup has its objects. A restore has the records that were acknowledged before
 //     it, and no aborted record or deleted key.
+//   - A tiered topic evicts only what the bucket has, and serves it from there at both isolation levels.
 func TestAgedCampaign(t *testing.T) {
 	tier.Integration(t)
 	RunAgedCampaign(t, 4, nil)

@@ -33,6 +33,15 @@ type committedToken struct {
 	at     time.Time
 }
 
+func (l *tokenLedger) listCommitted() (numbers []int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, c := range l.committed {
+		numbers = append(numbers, c.number)
+	}
+	return numbers
+}
+
 // newTransaction returns the records of the next transaction. It deletes no key of an aborted one, so those would stay visible.
 func (l *tokenLedger) newTransaction() (number int, records []*kgo.Record) {
 	l.mu.Lock()
@@ -60,6 +69,7 @@ func (l *tokenLedger) transact(ctx context.Context, r *rand.Rand, cl *kgo.Client
 		return err
 	}
 	number, records := l.newTransaction()
+	records = append(records, &kgo.Record{Topic: journalTopic.name, Key: fmt.Append(nil, number), Value: make([]byte, 200)})
 	if err := cl.ProduceSync(ctx, records...).FirstErr(); err != nil {
 		return err
 	}

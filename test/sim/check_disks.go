@@ -107,6 +107,11 @@ func (l *diskLedger) release(accepted func(*committedBatch) bool) {
 	maps.DeleteFunc(l.batches, func(_ int, b *committedBatch) bool { return accepted(b) })
 }
 
+// trim removes the batches that DeleteRecords may delete.
+func (l *diskLedger) trim(tp chaos.Partition, offset int64) {
+	l.release(func(b *committedBatch) bool { return b.tp == tp && b.offset < offset })
+}
+
 // snapshot returns a function that takes the ledger back to its current state.
 func (l *diskLedger) snapshot() (restore func()) {
 	l.mu.Lock()
@@ -196,10 +201,10 @@ func (l *diskLedger) findDestroyed(copies map[*committedBatch][]batchCopy) (dest
 	return destroyed
 }
 
-// recordAttached accepts copies as the result of the test's own change to the disks.
-func (l *diskLedger) recordAttached(copies map[*committedBatch][]batchCopy) {
+// recordAttached accepts copies as the result of the test's own change to the disks. The tiered batches need none.
+func (l *diskLedger) recordAttached(copies map[*committedBatch][]batchCopy, tiered map[*committedBatch]bool) {
 	for _, b := range l.list() {
-		b.unattached = len(copies[b]) == 0
+		b.unattached = len(copies[b]) == 0 && !tiered[b]
 		b.mayBeUnserved = b.mayBeUnserved || b.unattached
 	}
 }
