@@ -130,8 +130,12 @@ type backupState struct {
 	brokenChain int8 // the chain that has lost an object, or 0
 }
 
-func (s *backupState) listObjects(chain int8) (listed []archive.Object) {
-	for id, o := range s.objects[:s.lastObject+1] {
+func (s *backupState) listObjects(chain int8) []archive.Object {
+	return listStored(s.objects[:s.lastObject+1], chain)
+}
+
+func listStored(objects []storedObject, chain int8) (listed []archive.Object) {
+	for id, o := range objects {
 		if o.presence == stored && o.chain == chain {
 			listed = append(listed, archive.Object{First: int64(o.first), End: int64(o.end), ID: int64(id), Previous: int64(o.previous)})
 		}
