@@ -50,6 +50,7 @@ var errorCauses = []errorCause{
 		return h.allPartitions(match[1], h.mayBeOffline)
 	}},
 	{regexp.MustCompile(`^` + busyTopic + `-\d+ has no offset`), func(*aged, []string) bool { return true }}, // its records expire
+	{regexp.MustCompile(`^topic (\S+): INVALID_CONFIG: .* local\.retention\.ms`), func(_ *aged, match []string) bool { return isTiered(match[1]) }},
 	{regexp.MustCompile(`is not acting as the (leader|coordinator)`), func(h *aged, _ []string) bool { return h.hasFault() }},
 	{regexp.MustCompile(`^(.*): CORRUPT_MESSAGE`), func(h *aged, match []string) bool {
 		return h.allPartitions(match[1], h.isTampered)
