@@ -277,6 +277,10 @@ var workloads = []*workload{
 		name: "backup-partitions", title: "memory of a backup with 1,000 active partitions (Jocko only)", placement: free,
 		ownBrokers: true, long: true, run: backupPartitions, goals: []goal{lower("extra peak RSS MiB", 0, 0).atMost(50)},
 	},
+	{
+		name: "tier-read", title: "read evicted records from SeaweedFS, with 50 ms for each request (Jocko only)", placement: free,
+		ownBrokers: true, long: true, run: tierRead, goals: []goal{lower("first record ms", 0, 0).atMost(500), lower("peak RSS MiB", 0, 0).atMost(250)},
+	},
 	restartPartitionsRow(10_000),
 	restartPartitionsRow(100_000, lower("restart s", 0, 0).atMost(10)),
 	scalePartitionsRow(1000),

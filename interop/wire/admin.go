@@ -88,7 +88,7 @@ func Offsets(ctx context.Context, addr, topic string, n int32, timestamp int64) 
 	offsets := make([]int64, n)
 	for _, leader := range slices.Compact(slices.Sorted(slices.Values(leaders))) {
 		req := kmsg.NewPtrListOffsetsRequest()
-		req.SetVersion(7)
+		req.SetVersion(8)
 		req.ReplicaID = -1
 		t := kmsg.NewListOffsetsRequestTopic()
 		t.Topic = topic

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 var eventsFlag = flag.String("faults.events", "", "run the events of TestProduction that match this `regexp`")
@@ -19,6 +21,7 @@ var year = []struct {
 	run  func(*deployment)
 }{
 	{"apply", declareSchema},
+	{"tiered-writes", writeHistory},
 	{"rolling-restart", restartInTurn},
 	{"certificates", renewCertificates},
 	{"password", changePasswords},
@@ -34,6 +37,7 @@ var year = []struct {
 	{"deleted-topics", deleteTopics},
 	{"failover", failOver},
 	{"failback", failBack},
+	{"tiered-reads", readHistory},
 	{"erased-disks", eraseAllDisks}, // leaves one node, so it comes last
 }
 
@@ -41,7 +45,7 @@ var year = []struct {
 // operator uses only documented procedures, the traffic continues, and deployment.check must pass after each event.
 func TestProduction(t *testing.T) {
 	if *eventsFlag == "" {
-		t.Skip("takes twenty minutes: -faults.events=.")
+		t.Skip("takes half an hour: -faults.events=.")
 	}
 	selected, err := regexp.Compile(*eventsFlag)
 	Must(t, err)
@@ -53,6 +57,10 @@ func TestProduction(t *testing.T) {
 	}
 	if len(events) == 0 {
 		t.Fatalf("no event matches %q", selected)
+	}
+	tier.RequirePrograms(t, "java", "kcat")
+	if os.Getenv(kafkaJarsEnv) == "" {
+		tier.Missing(t, "%s is not set", kafkaJarsEnv)
 	}
 	if !inNamespaces(t) {
 		return
@@ -277,6 +285,9 @@ func eraseAllDisks(d *deployment) {
 	}
 	s.jocko("config set cluster max.connections.per.ip=750") // a restore only names the cluster's configs
 	s.await(hasOnlyKeptSession)
+	if d.hasHistory {
+		d.checkHistory(s, d.newKcat)
+	}
 	d.traffic.start(s)
 }
 
@@ -309,7 +320,7 @@ func failBack(d *deployment) {
 	d.traffic.audit(d.primary)
 
 	d.traffic.drain()
-	d.primary.jocko("mirror verify back")
+	d.primary.jocko("mirror verify back clicks jobs logs orders payments profiles sessions")
 	d.primary.jocko("mirror promote back --wait 2m")
 	d.primary.jocko("mirror delete back")
 	d.standby.jocko("mirror delete dr")

@@ -66,6 +66,7 @@ type deployment struct {
 	sites            []*site
 	traffic          *traffic
 	conditions       []condition // see fromNowOn
+	hasHistory       bool        // see writeHistory
 }
 
 // newDeployment writes the files of all nodes, and starts nothing.
@@ -291,6 +292,7 @@ func (n *member) configure() config.Map {
 	configs["node.id"] = fmt.Sprint(n.id)
 	configs["log.dirs"] = n.disk
 	configs["remote.storage.url"] = s.bucketURL
+	configs["log.retention.check.interval.ms"] = "5000"
 	configs["backup.interval.ms"] = "10000"
 	configs["backup.retention.ms"] = "120000"
 	return configs

@@ -231,7 +231,7 @@ func TestTieringDuringUpgrade(t *testing.T) {
 	c := newCluster(t, t.TempDir(), 3, config.Map{
 		"default.replication.factor": "3", "min.insync.replicas": "2", "backup.interval.ms": "1000",
 		"remote.storage.url":        "file:///" + strings.TrimPrefix(filepath.ToSlash(t.TempDir()), "/"),
-		"log.remote.storage.enable": "true", "log.local.retention.ms": "0", "log.retention.check.interval.ms": "100",
+		"log.remote.storage.enable": "true", "log.retention.ms": "-1", "log.local.retention.ms": "0", "log.retention.check.interval.ms": "100",
 	})
 	for _, p := range c.Brokers {
 		p.DowngradedFeature = beforeTiering // no release has that level

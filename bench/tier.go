@@ -1,0 +1,162 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"syscall"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/travisjeffery/jocko/interop/wire"
+	"github.com/travisjeffery/jocko/test/s3server"
+)
+
+// tierRead reads one evicted partition from a store with 50 ms of latency. Each step begins with a restarted broker.
+func tierRead(ctx context.Context, e *env) (values, error) {
+	r := &backupRun{env: e, delay: 50 * time.Millisecond}
+	return r.run(ctx, time.Hour, r.compareTierReads)
+}
+
+func (r *backupRun) compareTierReads(ctx context.Context) (values, error) {
+	const consumers = 50
+	end, err := r.spill(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := r.downloadObjects(ctx); err != nil { // it warms the server up
+		return nil, err
+	}
+
+	v := values{}
+	for _, step := range []struct {
+		name string
+		run  func() (bytes int64, _ error)
+	}{
+		{"first record", func() (int64, error) { return r.consumeRange(ctx, end/3, end/3+1) }},
+		{"download", func() (int64, error) { return r.downloadObjects(ctx) }},
+		{"one consumer", func() (int64, error) { return r.consumeRange(ctx, 0, end) }},
+		{"50 consumers", func() (int64, error) {
+			// They start apart, so that each needs other blocks.
+			var g errgroup.Group
+			for i := range int64(consumers) {
+				g.Go(func() error {
+					from := i * end * 9 / 10 / consumers
+					_, err := r.consumeRange(ctx, from, from+end/10)
+					return err
+				})
+			}
+			return consumers * r.env.bytes / 10, g.Wait()
+		}},
+	} {
+		if err := r.restartBroker(ctx); err != nil {
+			return nil, err
+		}
+		began := time.Now()
+		bytes, err := step.run()
+		if err != nil {
+			return nil, err
+		}
+		if took := time.Since(began); step.name == "first record" {
+			v["first record ms"] = took.Seconds() * 1000
+		} else {
+			v[step.name+" MB/s"] = float64(bytes) / mb / took.Seconds()
+		}
+	}
+	v["one consumer %"] = 100 * v["one consumer MB/s"] / v["download MB/s"]
+	usage, err := r.broker.Usage()
+	v["peak RSS MiB"] = float64(usage.Peak) / mib
+	return v, err
+}
+
+// spill returns the end of a partition that is entirely evicted.
+func (r *backupRun) spill(ctx context.Context) (end int64, _ error) {
+	e := r.env
+	if err := wire.CreateTopic(ctx, r.broker.Addr, e.topic, 1, map[string]string{"local.retention.bytes": "0"}); err != nil {
+		return 0, err
+	}
+	sent, err := r.newLoad(e.topic, 1).produce(ctx, e.bytes)
+	if err != nil {
+		return 0, err
+	}
+	time.Sleep(10 * time.Second) // see compareCopies
+	if err := runJocko(ctx, r.broker.Addr, "config", "set", "topic", e.topic, "remote.storage.enable=true"); err != nil {
+		return 0, err
+	}
+	r.broker.SetConfig("log.retention.check.interval.ms", "1000")
+	if err := r.restartBroker(ctx); err != nil {
+		return 0, err
+	}
+	const earliestLocal = -4
+	for deadline := time.Now().Add(5 * time.Minute); time.Now().Before(deadline); time.Sleep(time.Second) {
+		_ = r.checkpoint(ctx) // it uploads the last records, unless it times out first
+		local, err := wire.Offsets(ctx, r.broker.Addr, e.topic, 1, earliestLocal)
+		if err != nil || local[0] == sent[0] {
+			syscall.Sync()
+			return sent[0], err
+		}
+	}
+	return 0, errors.New("the partition was not evicted")
+}
+
+func (r *backupRun) restartBroker(ctx context.Context) error {
+	if err := cmp.Or(r.broker.Stop(), r.broker.Restart(ctx)); err != nil {
+		return err
+	}
+	_, err := wire.EndOffsets(ctx, r.broker.Addr, r.env.topic, 1)
+	return err
+}
+
+// downloadObjects discards all objects with records, 16 at a time.
+func (r *backupRun) downloadObjects(ctx context.Context) (bytes int64, _ error) {
+	cl, err := s3server.ReadWrite.Connect(r.addr)
+	if err != nil {
+		return 0, err
+	}
+	var g errgroup.Group
+	g.SetLimit(16)
+	for o := range cl.ListObjectsIter(ctx, s3server.Bucket, minio.ListObjectsOptions{Prefix: "bench/records/", Recursive: true}) {
+		bytes += o.Size
+		g.Go(func() error {
+			body, _, _, err := minio.Core{Client: cl}.GetObject(ctx, s3server.Bucket, o.Key, minio.GetObjectOptions{})
+			if err != nil {
+				return cmp.Or(o.Err, err)
+			}
+			defer body.Close()
+			_, err = io.CopyBuffer(struct{ io.Writer }{io.Discard}, body, make([]byte, 256<<10))
+			return err
+		})
+	}
+	return bytes, g.Wait()
+}
+
+// consumeRange reads offsets with franz-go's defaults, and returns the size of their values.
+func (r *backupRun) consumeRange(ctx context.Context, from, to int64) (bytes int64, _ error) {
+	cl, err := kgo.NewClient(kgo.SeedBrokers(r.broker.Addr), kgo.ConsumeResetOffset(kgo.NoResetOffset()),
+		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{r.env.topic: {0: kgo.NewOffset().At(from)}}))
+	if err != nil {
+		return 0, err
+	}
+	defer cl.Close()
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
+	defer cancel()
+	for from < to {
+		fetches := cl.PollFetches(ctx)
+		if err := fetches.Err(); err != nil {
+			return 0, err
+		}
+		for record := range fetches.RecordsAll() {
+			if record.Offset != from {
+				return 0, fmt.Errorf("VOID: got offset %d, want %d", record.Offset, from)
+			}
+			from++
+			bytes += int64(len(record.Value))
+		}
+	}
+	return bytes, nil
+}
