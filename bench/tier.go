@@ -11,6 +11,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/travisjeffery/jocko/interop/wire"
@@ -25,7 +26,8 @@ func tierRead(ctx context.Context, e *env) (values, error) {
 
 func (r *backupRun) compareTierReads(ctx context.Context) (values, error) {
 	const consumers = 50
-	end, err := r.spill(ctx)
+	v := values{}
+	end, err := r.spill(ctx, v)
 	if err != nil {
 		return nil, err
 	}
@@ -33,14 +35,14 @@ func (r *backupRun) compareTierReads(ctx context.Context) (values, error) {
 		return nil, err
 	}
 
-	v := values{}
 	for _, step := range []struct {
 		name string
 		run  func() (bytes int64, _ error)
 	}{
 		{"first record", func() (int64, error) { return r.consumeRange(ctx, end/3, end/3+1) }},
 		{"download", func() (int64, error) { return r.downloadObjects(ctx) }},
-		{"one consumer", func() (int64, error) { return r.consumeRange(ctx, 0, end) }},
+		{"one consumer", func() (int64, error) { return r.fetchBatches(end) }},
+		{"franz-go", func() (int64, error) { return r.consumeRange(ctx, 0, end) }},
 		{"50 consumers", func() (int64, error) {
 			// They start apart, so that each needs other blocks.
 			var g errgroup.Group
@@ -74,8 +76,8 @@ func (r *backupRun) compareTierReads(ctx context.Context) (values, error) {
 	return v, err
 }
 
-// spill returns the end of a partition that is entirely evicted.
-func (r *backupRun) spill(ctx context.Context) (end int64, _ error) {
+// spill returns the end of a partition that is entirely evicted. Before that, it measures franz-go on the local log.
+func (r *backupRun) spill(ctx context.Context, v values) (end int64, _ error) {
 	e := r.env
 	if err := wire.CreateTopic(ctx, r.broker.Addr, e.topic, 1, map[string]string{"local.retention.bytes": "0"}); err != nil {
 		return 0, err
@@ -85,6 +87,13 @@ func (r *backupRun) spill(ctx context.Context) (end int64, _ error) {
 		return 0, err
 	}
 	time.Sleep(10 * time.Second) // see compareCopies
+	began := time.Now()
+	bytes, err := r.consumeRange(ctx, 0, sent[0])
+	if err != nil {
+		return 0, err
+	}
+	v["franz-go local MB/s"] = float64(bytes) / mb / time.Since(began).Seconds()
+
 	if err := runJocko(ctx, r.broker.Addr, "config", "set", "topic", e.topic, "remote.storage.enable=true"); err != nil {
 		return 0, err
 	}
@@ -133,6 +142,32 @@ func (r *backupRun) downloadObjects(ctx context.Context) (bytes int64, _ error) 
 		})
 	}
 	return bytes, g.Wait()
+}
+
+// fetchBatches reads the partition in fetches of 1 MiB, the clients' default. It verifies the checksums but, like a plain download,
+// decodes no records.
+func (r *backupRun) fetchBatches(end int64) (bytes int64, _ error) {
+	conn, err := wire.Dial(r.broker.Addr)
+	if err != nil {
+		return 0, err
+	}
+	defer conn.Close()
+	for next, deadline := int64(0), time.Now().Add(5*time.Minute); next < end; {
+		resp, err := conn.Do(wire.FetchRequest(12, r.env.topic, map[int32]int64{0: next}, 500, 1, mib))
+		if err != nil {
+			return 0, err
+		}
+		p := resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
+		batch, rest, err := wire.Next(p.RecordBatches)
+		for ; batch != nil && batch.FirstOffset == next; batch, rest, err = wire.Next(rest) {
+			next = batch.LastOffset + 1
+			bytes += int64(len(batch.Bytes))
+		}
+		if err != nil || batch != nil || p.ErrorCode != 0 || time.Now().After(deadline) {
+			return 0, fmt.Errorf("the fetch at offset %d has failed with code %d: %v", next, p.ErrorCode, err)
+		}
+	}
+	return bytes, nil
 }
 
 // consumeRange reads offsets with franz-go's defaults, and returns the size of their values.
