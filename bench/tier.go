@@ -11,7 +11,6 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/travisjeffery/jocko/interop/wire"
@@ -41,7 +40,7 @@ func (r *backupRun) compareTierReads(ctx context.Context) (values, error) {
 	}{
 		{"first record", func() (int64, error) { return r.consumeRange(ctx, end/3, end/3+1) }},
 		{"download", func() (int64, error) { return r.downloadObjects(ctx) }},
-		{"one consumer", func() (int64, error) { return r.fetchBatches(end) }},
+		{"one consumer", func() (int64, error) { return r.fetchBatches(ctx, end) }},
 		{"franz-go", func() (int64, error) { return r.consumeRange(ctx, 0, end) }},
 		{"50 consumers", func() (int64, error) {
 			// They start apart, so that each needs other blocks.
@@ -64,7 +63,8 @@ func (r *backupRun) compareTierReads(ctx context.Context) (values, error) {
 		if err != nil {
 			return nil, err
 		}
-		if took := time.Since(began); step.name == "first record" {
+		took := time.Since(began)
+		if step.name == "first record" {
 			v["first record ms"] = took.Seconds() * 1000
 		} else {
 			v[step.name+" MB/s"] = float64(bytes) / mb / took.Seconds()
@@ -146,28 +146,16 @@ func (r *backupRun) downloadObjects(ctx context.Context) (bytes int64, _ error) 
 
 // fetchBatches reads the partition in fetches of 1 MiB, the clients' default. It verifies the checksums but, like a plain download,
 // decodes no records.
-func (r *backupRun) fetchBatches(end int64) (bytes int64, _ error) {
-	conn, err := wire.Dial(r.broker.Addr)
+func (r *backupRun) fetchBatches(ctx context.Context, end int64) (bytes int64, _ error) {
+	reader, err := newReader(r.broker.Addr, r.env.topic, 1)
 	if err != nil {
 		return 0, err
 	}
-	defer conn.Close()
-	for next, deadline := int64(0), time.Now().Add(5*time.Minute); next < end; {
-		resp, err := conn.Do(wire.FetchRequest(12, r.env.topic, map[int32]int64{0: next}, 500, 1, mib))
-		if err != nil {
-			return 0, err
-		}
-		p := resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
-		batch, rest, err := wire.Next(p.RecordBatches)
-		for ; batch != nil && batch.FirstOffset == next; batch, rest, err = wire.Next(rest) {
-			next = batch.LastOffset + 1
-			bytes += int64(len(batch.Bytes))
-		}
-		if err != nil || batch != nil || p.ErrorCode != 0 || time.Now().After(deadline) {
-			return 0, fmt.Errorf("the fetch at offset %d has failed with code %d: %v", next, p.ErrorCode, err)
-		}
-	}
-	return bytes, nil
+	defer reader.close()
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
+	defer cancel()
+	err = reader.readTo(ctx, end)
+	return reader.bytes, err
 }
 
 // consumeRange reads offsets with franz-go's defaults, and returns the size of their values.

@@ -116,6 +116,7 @@ func (p *plan) add(v archive.Version) {
 		p.blockers.Add(name, "the brokers own that topic")
 	}
 	p.chooseConfigs(t)
+	p.chooseTiering(t)
 	p.chooseReplicas(t)
 	p.targets = append(p.targets, t)
 
@@ -149,13 +150,6 @@ func (p *plan) chooseConfigs(t *target) {
 	delete(t.configs, config.LeaderReplicationThrottledReplicas.Name) // they name the old brokers
 	delete(t.configs, config.FollowerReplicationThrottledReplicas.Name)
 	maps.Copy(t.configs, p.listLocalConfigs(t))
-	if config.RemoteStorageEnable.In(t.configs) && p.archiver.URL == "" {
-		delete(t.configs, config.RemoteStorageEnable.Name)
-		p.notes.Add(t.Name, "it was tiered, but this cluster has no "+config.RemoteStorageURL.Name+", so all of it goes to the disks")
-	}
-	if t.isTiered = config.WantsTier(config.Inherited{Overrides: t.configs, Broker: p.archiver.Config(p.img)}); t.isTiered {
-		p.notes.Add(t.Name, "it is tiered, so it is uploaded again, and need not fit on the disks")
-	}
 
 	if p.req.OriginalRetention || !strings.Contains(cmp.Or(t.configs[config.CleanupPolicy.Name], p.defaults[config.CleanupPolicy.Name]), "delete") {
 		return
@@ -166,6 +160,24 @@ func (p *plan) chooseConfigs(t *target) {
 			t.configs[name] = "-1"
 		}
 	}
+}
+
+// chooseTiering lets a topic that was tiered evict while it is restored.
+func (p *plan) chooseTiering(t *target) {
+	if config.RemoteStorageEnable.In(t.configs) && p.archiver.URL == "" {
+		delete(t.configs, config.RemoteStorageEnable.Name)
+		p.notes.Add(t.Name, "it was tiered, but this cluster has no "+config.RemoteStorageURL.Name+", so all of it goes to the disks")
+	}
+	configs := config.Inherited{Overrides: t.configs, Broker: p.archiver.Config(p.img)}
+	if t.isTiered = config.WantsTier(configs); !t.isTiered {
+		return
+	}
+	p.notes.Add(t.Name, "it is tiered, so it is uploaded again, and need not fit on the disks")
+	if config.RemoteLogCopyDisable.In(configs) {
+		delete(t.configs, config.RemoteLogCopyDisable.Name)
+		p.notes.Add(t.Name, config.RemoteLogCopyDisable.Name+" is not restored")
+	}
+	config.ResetIneffectiveLocalRetention(configs)
 }
 
 // listLocalConfigs returns the overrides of an existing topic, unless they come from a restore.

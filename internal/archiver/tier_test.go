@@ -535,3 +535,15 @@ func TestShareGroupReadsEvictedRecords(t *testing.T) {
 		s.expect(f.poll(2*interval), "[1:a 3:b]")
 	}, fastRetention)
 }
+
+// Kafka's rules would reject these configs if the restore set remote.storage.enable beside them.
+func TestRestoreAdaptsTheConfigsOfATieredTopic(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.CreateTopic("t", 1, jockotest.TopicConfig("retention.ms", "600000"), jockotest.TopicConfig("remote.log.copy.disable", "true"))
+		s.produce("t", "a")
+		s.checkpoint()
+		s.do(change{Topics: []string{"t"}, NewName: "original", OriginalRetention: true})
+		s.expect(s.read("original"), "[0:a]")
+		s.expect(s.readCopy("t", 0), "[0:a]")
+	}, jockotest.Config("log.remote.storage.enable", "true"), jockotest.Config("log.local.retention.ms", "3600000"))
+}

@@ -77,6 +77,16 @@ func LocalRetention(topic Lookup) (bytes int64, age time.Duration) {
 	return bytes, age
 }
 
+// ResetIneffectiveLocalRetention overrides the local.retention.* limits that exceed retention.*, which only a topic that is tiered by
+// the brokers' default may have. That does not change what the topic keeps.
+func ResetIneffectiveLocalRetention(topic Inherited) {
+	for local, total := range map[*Key]*Key{LocalRetentionBytes.Key: RetentionBytes.Key, LocalRetentionMs.Key: RetentionMs.Key} {
+		if checkLocalLimit(topic, local, total) != nil {
+			topic.Overrides[local.Name] = fmt.Sprint(inheritedRetention)
+		}
+	}
+}
+
 // DiscardsTier reports whether a topic's configs consent to the deletion of its tiered records.
 func DiscardsTier(topic Lookup) bool {
 	return RemoteLogDeleteOnDisable.In(topic) && !RemoteStorageEnable.In(topic)
