@@ -20,6 +20,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/travisjeffery/jocko/internal/throttle"
 	"github.com/travisjeffery/jocko/interop/brokers"
 	"github.com/travisjeffery/jocko/interop/wire"
 	"github.com/travisjeffery/jocko/test/s3server"
@@ -33,6 +34,7 @@ type backupRun struct {
 
 	share float64       // of the full load
 	delay time.Duration // of each request
+	link  throttle.Rate // limits all responses together
 	// discards makes the proxy acknowledge records without storing them. A real store does not use the broker's CPUs and disk.
 	discards  bool
 	discarded atomic.Int64 // bytes
@@ -77,12 +79,23 @@ func (r *backupRun) startProxy(target string) *httptest.Server {
 	return httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		time.Sleep(r.delay)
 		if !r.discards || req.Method != http.MethodPut || !strings.Contains(req.URL.Path, "/records/") {
-			forward.ServeHTTP(w, req)
+			forward.ServeHTTP(limitedWriter{w, &r.link}, req)
 			return
 		}
 		n, _ := io.CopyBuffer(struct{ io.Writer }{io.Discard}, req.Body, make([]byte, mib)) // the broker retries
 		r.discarded.Add(n)
 	}))
+}
+
+type limitedWriter struct {
+	http.ResponseWriter
+	link *throttle.Rate
+}
+
+func (w limitedWriter) Write(b []byte) (int, error) {
+	const burst = 10 * time.Millisecond // covers the timer's inaccuracy
+	time.Sleep(w.link.Reserve(len(b), burst))
+	return w.ResponseWriter.Write(b)
 }
 
 func (r *backupRun) enable(ctx context.Context, topic string) error {

@@ -17,10 +17,16 @@ import (
 	"github.com/travisjeffery/jocko/test/s3server"
 )
 
-// tierRead reads one evicted partition from a store with 50 ms of latency. Each step begins with a restarted broker.
-func tierRead(ctx context.Context, e *env) (values, error) {
-	r := &backupRun{env: e, delay: 50 * time.Millisecond}
-	return r.run(ctx, time.Hour, r.compareTierReads)
+var tierGoals = []goal{lower("first record ms", 0, 0).atMost(500), lower("peak RSS MiB", 0, 0).atMost(250)}
+
+// tierRead reads one evicted partition from a store with 50 ms of latency, over a link of bytesPerSecond. Each step begins with a
+// restarted broker.
+func tierRead(bytesPerSecond int64) func(context.Context, *env) (values, error) {
+	return func(ctx context.Context, e *env) (values, error) {
+		r := &backupRun{env: e, delay: 50 * time.Millisecond}
+		r.link.Set(bytesPerSecond)
+		return r.run(ctx, time.Hour, r.compareTierReads)
+	}
 }
 
 func (r *backupRun) compareTierReads(ctx context.Context) (values, error) {

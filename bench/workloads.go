@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/internal/throttle"
 )
 
 // workloads lists the workloads in the order in which they run, with the project's performance goals.
@@ -279,7 +281,11 @@ var workloads = []*workload{
 	},
 	{
 		name: "tier-read", title: "read evicted records from SeaweedFS, with 50 ms for each request (Jocko only)", placement: free,
-		ownBrokers: true, long: true, run: tierRead, goals: []goal{lower("first record ms", 0, 0).atMost(500), lower("peak RSS MiB", 0, 0).atMost(250)},
+		ownBrokers: true, long: true, run: tierRead(throttle.Unbounded), goals: tierGoals,
+	},
+	{
+		name: "tier-read-link", title: "the same over a link of 2 Gbit/s (Jocko only)", placement: free,
+		ownBrokers: true, long: true, run: tierRead(250 * mb), goals: tierGoals,
 	},
 	restartPartitionsRow(10_000),
 	restartPartitionsRow(100_000, lower("restart s", 0, 0).atMost(10)),

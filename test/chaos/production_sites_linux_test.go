@@ -276,6 +276,7 @@ func (n *member) configure() config.Map {
 		maps.Copy(configs, secure)
 		configs["advertised.listeners"] = "SASL_SSL://" + n.process.Addr
 		configs["ssl.keystore.location"] = n.keystore
+		configs["sasl.enabled.mechanisms"] += ",PLAIN" // for kcat; see "PLAIN" in docs/operations/authentication.md
 		configs["audit.log.file"] = filepath.Join(n.disk, "audit.log")
 		configs["apply.file"] = s.applyFile()
 		configs["schema.registry.listener"] = "8081"

@@ -138,7 +138,7 @@ func (d *deployment) newJavaConsumer(ctx context.Context, s *site) *exec.Cmd {
 func (d *deployment) newKcat(ctx context.Context, s *site) *exec.Cmd {
 	args := []string{"-C", "-b", strings.Join(formatAddresses("%s:9092", s.seeds), ","), "-t", "history", "-o", "beginning", "-e", "-f", `Partition:%p\tOffset:%o\t%k\n`}
 	for _, property := range []string{
-		"security.protocol=SASL_SSL", "ssl.ca.location=" + s.path("ca.pem"), "sasl.mechanism=SCRAM-SHA-512", "sasl.username=office",
+		"security.protocol=SASL_SSL", "ssl.ca.location=" + s.path("ca.pem"), "sasl.mechanism=PLAIN", "sasl.username=office",
 		"sasl.password=" + s.password("office"), "check.crcs=true", "auto.offset.reset=error", "fetch.message.max.bytes=8388608",
 	} {
 		args = append(args, "-X", property)
