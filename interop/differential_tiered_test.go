@@ -24,6 +24,8 @@ var acceptedInTier = map[string]string{
 	"ListOffsets -5":          "the backup also uploads the active segment",
 	"ListOffsets -6":          "the backup also uploads the active segment",
 	"epoch of ListOffsets -2": "the start needs no request to the bucket, which alone has its epoch",
+
+	"remote.storage.enable remote.log.delete.on.disable=true": "a default never deletes tiered records",
 }
 
 // TestDifferentialTieredStorage takes the same topic through Apache Kafka with LocalTieredStorage and through the broker under test,

@@ -85,7 +85,7 @@ func (r *round) addTopics(img *metadata.Image, offsets groupOffsets) {
 			Name: t.Name, ID: archive.TopicID{UUID: t.ID}, ReplicationFactor: t.Partitions[0].EstablishedReplicas(),
 			Configs: withoutSecrets(config.Topics, img.Config(topicResource(t.Name))), Groups: offsets[t.ID],
 		}
-		if img.HasTier(t.ID) && !config.DiscardsTier(config.Map(saved.Configs)) { // also by default, so that a restore fits
+		if img.HasTier(t.ID) && !config.DiscardsTier(saved.Configs) { // also by default, so that a restore fits
 			saved.Configs = maps.Collect(maps.All(saved.Configs))
 			saved.Configs[config.RemoteStorageEnable.Name] = "true"
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/archive"
+	"github.com/travisjeffery/jocko/internal/bucket"
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/controller"
@@ -97,6 +98,7 @@ func (u *uploader) confirmOwnership(ctx context.Context) error {
 		return errors.New("the backup has not begun: see `jocko backup status`")
 	case b.Generation != img.Generation().ID:
 		return errOtherGeneration
+	case bucket.IsDir(a.URL): // a lost mount can replace it with an empty one at any time, and its listings cost nothing
 	case last != nil && last.backup == b.Id && last.number == b.Number && time.Since(last.at) < a.interval():
 		return nil
 	}
@@ -203,6 +205,9 @@ func (w *chainWriter) extendTier(ctx context.Context, log *commitlog.Log, start,
 	if c := w.uncommitted; c == nil || c.Chain.Start != w.chain.End || c.Previous != w.chain.LastObject {
 		o, index, err := w.prepareNext(ctx, log, start, until)
 		if err != nil {
+			return err
+		}
+		if err := w.uploader.confirmOwnership(ctx); err != nil { // the object may be in another directory
 			return err
 		}
 		empty := archive.NewChain(w.chain.Number, o.First)

@@ -68,6 +68,10 @@ func (s *site) tryConfigure(topic string, pairs ...string) string {
 	return must(s.adm.AlterTopicConfigs(s.t.Context(), changes, topic))[0].ErrMessage
 }
 
+func (s *site) setDefault(name, value string) {
+	check(must(s.adm.AlterBrokerConfigs(s.t.Context(), []kadm.AlterConfig{{Name: name, Value: &value}}))[0].Err)
+}
+
 // A follower is a consumer that may not reset its offset.
 type follower struct {
 	client  *kgo.Client
@@ -243,13 +247,10 @@ func TestTieredRecordsOutlastTheBackupsSettings(t *testing.T) {
 		s.produce("t", "a")
 		s.produce("compacted", "a")
 		s.checkpoint()
-		setDefault := func(value string) {
-			check(must(s.adm.AlterBrokerConfigs(s.t.Context(), []kadm.AlterConfig{{Name: "log.remote.storage.enable", Value: &value}}))[0].Err)
-		}
-		setDefault("true")
+		s.setDefault("log.remote.storage.enable", "true")
 		s.spill("t", "b")
 		s.expect(s.lookUp("compacted", earliestLocal), "0")
-		setDefault("false")
+		s.setDefault("log.remote.storage.enable", "false")
 		s.spill("t", "c")
 		s.expectText(s.tryConfigure("t", "cleanup.policy=compact"), "only supports")
 		s.expectText(s.tryConfigure("t", "remote.storage.enable=false"), "invalid to disable")
@@ -546,4 +547,55 @@ func TestRestoreAdaptsTheConfigsOfATieredTopic(t *testing.T) {
 		s.expect(s.read("original"), "[0:a]")
 		s.expect(s.readCopy("t", 0), "[0:a]")
 	}, jockotest.Config("log.remote.storage.enable", "true"), jockotest.Config("log.local.retention.ms", "3600000"))
+}
+
+func TestFullDiskEvictsActiveSegments(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		const partitions, valueSize = 200, smallDisk / 100 // less than the smallest segment
+		s.CreateTopic("t", partitions, jockotest.TopicConfig("remote.storage.enable", "true"))
+		cl := s.newClient(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))
+		for p := range int32(partitions) {
+			ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
+			stop := context.AfterFunc(ctx, cl.Close)
+			check(cl.ProduceSync(ctx, &kgo.Record{Topic: "t", Partition: p, Value: make([]byte, valueSize)}).FirstErr())
+			stop()
+			cancel()
+		}
+	}, jockotest.Config("log.dir.capacity.bytes", fmt.Sprint(smallDisk)))
+}
+
+// A lost mount leaves an empty directory.
+func TestNothingIsEvictedIntoAMountPoint(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.createTiered("t")
+		s.spill("t", "a")
+		s.duringOutage(func() {
+			check(os.Mkdir(s.dir, 0o700))
+			s.produce("t", "b")
+			time.Sleep(4 * time.Second)
+			check(os.RemoveAll(s.dir))
+		})
+		s.spill("t", "c")
+		s.Stop()
+		s.Start()
+		s.expect(s.follow(0, nil, "t").poll(2*time.Second), "[0:a 1:b 2:c]")
+	}, fastRetention, jockotest.Config("backup.interval.ms", "300000"))
+}
+
+func TestDefaultsDeleteNoTieredRecords(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.setDefault("log.remote.storage.enable", "true")
+		s.CreateTopic("t", 1, jockotest.TopicConfig("local.retention.ms", "1000"), jockotest.TopicConfig("remote.log.delete.on.disable", "true"),
+			jockotest.TopicConfig("segment.ms", "1000"), jockotest.TopicConfig("min.cleanable.dirty.ratio", "0.01"))
+		s.spill("t", "a")
+		s.configure("t", "local.retention.ms", "-1")
+		s.expectText(s.tryConfigure("t", "cleanup.policy=compact"), "remote.storage.enable=false")
+		s.setDefault("log.remote.storage.enable", "false")
+		s.setDefault("log.cleanup.policy", "compact")
+		for range 3 {
+			s.produce("t", "a")
+			time.Sleep(time.Minute)
+		}
+		s.expect(s.read("t"), "[0:a 1:a 2:a 3:a]")
+	}, fastRetention)
 }

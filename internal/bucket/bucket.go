@@ -78,6 +78,12 @@ func Open(rawURL string, o Options) (Store, error) {
 	return openDir(localPath(u), o)
 }
 
+// IsDir reports whether a valid URL names a directory.
+func IsDir(rawURL string) bool {
+	u, err := parseURL(rawURL)
+	return err == nil && u.Scheme == "file"
+}
+
 // IsInDir reports whether a URL is valid, and names dir or a directory below it in the operating system's file system.
 func IsInDir(rawURL, dir string) bool {
 	u, err := parseURL(rawURL)

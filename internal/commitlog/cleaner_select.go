@@ -55,9 +55,9 @@ func (p *cleanableRange) trimUnsynced() bool {
 
 // findDirtyPart returns the cleanable range. It ends at a segment boundary below the active segment, the high watermark, the
 // last stable offset, and the first segment with a record newer than min.compaction.lag.ms. The range is empty for
-// an unclaimed log.
+// an unclaimed log, and for a tiered one, where a purged tombstone would revive an evicted record.
 func (l *Log) findDirtyPart() (cleanableRange, error) {
-	if !l.claimed.Load() {
+	if _, isTiered := l.loadTier(); isTiered || !l.claimed.Load() {
 		return cleanableRange{}, nil
 	}
 	p, cfg := l.stableDirtyPart()

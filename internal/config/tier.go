@@ -87,27 +87,32 @@ func ResetIneffectiveLocalRetention(topic Inherited) {
 	}
 }
 
-// DiscardsTier reports whether a topic's configs consent to the deletion of its tiered records.
-func DiscardsTier(topic Lookup) bool {
-	return RemoteLogDeleteOnDisable.In(topic) && !RemoteStorageEnable.In(topic)
+// DiscardsTier reports whether a topic's own configs demand the deletion of its tiered records. No default can do that.
+func DiscardsTier(overrides Map) bool {
+	return RemoteLogDeleteOnDisable.In(overrides) && RemoteStorageEnable.IsSet(overrides) && !RemoteStorageEnable.In(overrides)
 }
 
 func isCompacted(topic Lookup) bool { return slices.Contains(CleanupPolicy.In(topic), "compact") }
 
 // checkTiering has Kafka's rules and texts.
 func checkTiering(before, after Inherited, isTiered bool) error {
+	const onlyDeletion = "Remote log storage only supports topics with cleanup.policy=delete or cleanup.policy being an empty list."
 	reject := func(text string) error { return &Error{Key: RemoteStorageEnable.Name, Text: text} }
 	wasChosen := RemoteStorageEnable.In(Map(before.Overrides))
 	isChosen := RemoteStorageEnable.In(Map(after.Overrides))
 	isOff := RemoteStorageEnable.IsSet(Map(after.Overrides)) && !isChosen
-	isKept := isTiered && !DiscardsTier(after)
+	isDiscarded := DiscardsTier(after.Overrides)
+	isKept := isTiered && !isDiscarded
 	switch {
 	case isChosen && !wasChosen && (after.Broker == nil || RemoteStorageURL.In(after.Broker) == ""):
 		return reject("Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage. " +
 			"Set " + RemoteStorageURL.Name + " on every node.")
-	case isChosen && isCompacted(after), isKept && isCompacted(after) && !isCompacted(before):
-		return reject("Remote log storage only supports topics with cleanup.policy=delete or cleanup.policy being an empty list.")
-	case wasChosen && !RemoteStorageEnable.In(after) && !DiscardsTier(after), isKept && isOff:
+	case isChosen && isCompacted(after):
+		return reject(onlyDeletion)
+	case isKept && isCompacted(after) && !isCompacted(before):
+		return reject(onlyDeletion + " The cluster's default has made this topic tiered. To compact it, set " +
+			"`remote.storage.enable=false,remote.log.delete.on.disable=true`, which deletes the records that are only in the bucket.")
+	case wasChosen && !RemoteStorageEnable.In(after) && !isDiscarded, isKept && isOff:
 		return reject("It is invalid to disable remote storage without deleting remote data. If you want to keep the remote data " +
 			"and turn to read only, please set `remote.storage.enable=true,remote.log.copy.disable=true`. If you want to disable " +
 			"remote storage and delete all remote data, please set `remote.storage.enable=false,remote.log.delete.on.disable=true`.")

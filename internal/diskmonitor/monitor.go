@@ -197,11 +197,11 @@ func (s *snapshot) sumLag(disk int) (bytes int64) {
 	return bytes
 }
 
-// minForcedRoll is the smallest active segment that is rolled so that it can be compacted.
+// minForcedRoll is the smallest active segment that is rolled so that it can be compacted or evicted.
 const minForcedRoll = 32 << 10
 
 // applyLogPolicies sets each log's segment size, throttle and permission to catch up. On a disk
-// that deletion cannot relieve, it also rolls compacted logs, since the cleaner skips active segments.
+// that deletion cannot relieve, it also rolls compacted and tiered logs, since the cleaner and eviction skip active segments.
 func (m *Monitor) applyLogPolicies(s *snapshot, plan *retention.Plan) {
 	paused := make(map[int]retention.Pause, len(plan.Paused))
 	for _, p := range plan.Paused {
@@ -237,7 +237,8 @@ func (m *Monitor) applyLogPolicies(s *snapshot, plan *retention.Plan) {
 			l.policy = policy
 			l.policyPending = !m.runOnDir(dir, func() { l.Space().SetPolicy(policy) })
 		}
-		if outcome.Cause.Kind != "" && l.topic.isCompacted && l.usage.Active >= max(log.Bytes/10, minForcedRoll) {
+		shrinksWhenSealed := l.topic.isCompacted || l.topic.policy.IsTiered
+		if outcome.Cause.Kind != "" && shrinksWhenSealed && l.usage.Active >= max(log.Bytes/10, minForcedRoll) {
 			m.runOnDir(dir, func() { m.roll(l.Log) })
 		}
 	}

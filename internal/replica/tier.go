@@ -34,7 +34,7 @@ type TierConfig struct {
 
 func newTierConfig(l config.Inherited, log *commitlog.LogConfig, topic string) TierConfig {
 	c := TierConfig{
-		IsEnabled: config.WantsTier(l) && !metadata.IsInternal(topic), IsDiscarded: config.DiscardsTier(l),
+		IsEnabled: config.WantsTier(l) && !metadata.IsInternal(topic), IsDiscarded: config.DiscardsTier(l.Overrides),
 		RetentionBytes: commitlog.Unlimited, RetentionAge: commitlog.Unlimited, LocalAge: log.LocalRetentionAge,
 		keepsLocal: config.RemoteLogCopyDisable.In(l),
 	}

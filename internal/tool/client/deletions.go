@@ -21,7 +21,10 @@ func PredictDeletions(ctx context.Context, adm Client, changes map[string][]Conf
 		described, _ := DescribeConfigs(ctx, adm, topicResources(topics), nil, false)
 		tiers, _ := DescribeTiers(ctx, adm, topics...)
 		for _, topic := range described {
-			before, after := previewChanges(config.Topics, topic.Configs, changes[topic.Name])
+			entries := slices.DeleteFunc(topic.Configs, func(e ConfigEntry) bool { // see config.DiscardsTier
+				return e.Key == config.RemoteStorageEnable.Name && e.Source != kmsg.ConfigSourceDynamicTopicConfig.String()
+			})
+			before, after := previewChanges(config.Topics, entries, changes[topic.Name])
 			var defaults config.Map
 			isUnset := func(k *config.Key) bool { return k.IsSet(before) && !k.IsSet(after) }
 			if isUnset(config.RetentionMs.Key) || isUnset(config.RetentionBytes.Key) || isUnset(config.CleanupPolicy.Key) {
@@ -89,7 +92,7 @@ func previewChanges(keys *config.Set, entries []ConfigEntry, changes []ConfigCha
 	return before, after
 }
 
-func describeDeletions(before, after config.Lookup, isTiered bool) string {
+func describeDeletions(before config.Lookup, after config.Inherited, isTiered bool) string {
 	deleted := listDeletions(before, after, isTiered)
 	if len(deleted) == 0 {
 		return ""
@@ -98,8 +101,8 @@ func describeDeletions(before, after config.Lookup, isTiered bool) string {
 }
 
 // listDeletions describes the records that only the configs in after delete.
-func listDeletions(before, after config.Lookup, isTiered bool) (deleted []string) {
-	if isTiered && config.DiscardsTier(after) {
+func listDeletions(before config.Lookup, after config.Inherited, isTiered bool) (deleted []string) {
+	if isTiered && config.DiscardsTier(after.Overrides) {
 		deleted = append(deleted, "the records that are only in the bucket")
 	}
 	hasPolicy := func(l config.Lookup, policy string) bool { return slices.Contains(config.CleanupPolicy.In(l), policy) }
@@ -116,7 +119,7 @@ func listDeletions(before, after config.Lookup, isTiered bool) (deleted []string
 	if size := config.RetentionBytes.In(after); isLowered(float64(config.RetentionBytes.In(before)), float64(size)) {
 		deleted = append(deleted, "the oldest records beyond "+config.HumanBytes(size)+" per partition")
 	}
-	if isTiered && !config.DiscardsTier(after) { // its share only evicts
+	if isTiered && !config.DiscardsTier(after.Overrides) { // its share only evicts
 		return deleted
 	}
 	if size := config.RetentionTopicBytes.In(after); isLowered(float64(config.RetentionTopicBytes.In(before)), float64(size)) {

@@ -143,7 +143,7 @@ func (s *ClusterModel) apply(topic int) {
 	l := config.Inherited{Overrides: s.topics[topic], Broker: s.broker}
 	t.Topic, t.Rules = retention.TopicOf(t.Internal, l, s.broker), retention.RulesOf(l)
 	t.Age, t.Bytes, t.Segment = config.RetentionMs.In(l), config.RetentionBytes.In(l), config.SegmentBytes.In(l)
-	if s.tiers[t.Name] != nil && !config.DiscardsTier(l) { // also after the cluster's default was turned off
+	if s.tiers[t.Name] != nil && !config.DiscardsTier(l.Overrides) { // also after the cluster's default was turned off
 		t.Topic = retention.TieredTopic(l)
 	}
 	if !t.HasTier() {
