@@ -16,9 +16,9 @@ import (
 
 const (
 	// minRangeBytes and maxRangeBytes bound one request for blocks, unless the object ends or a block is larger.
-	minRangeBytes, maxRangeBytes = 1 << 20, 4 << 20
-	// maxAheadBytes is how far one consumer's downloads run ahead, and aheadBudget how far those of all do.
-	maxAheadBytes, aheadBudget = 32 << 20, blockBudget * 3 / 4
+	minRangeBytes, maxRangeBytes = 1 << 20, 8 << 20
+	// aheadBudget is how far the downloads of all consumers together run ahead.
+	aheadBudget = blockBudget * 3 / 4
 	// maxAheadObjects bounds the requests for the small objects of a quiet partition.
 	maxAheadObjects = 32
 )
@@ -223,7 +223,7 @@ func (c *call) advanceStream(offset int64, res *Result) int64 {
 	s := stream{streams[key].bytes + res.Bytes, c.now}
 	delete(streams, key)
 	streams[streamKey{c.partition.ID, res.Next}] = s
-	return min(max(4*s.bytes, minRangeBytes), maxAheadBytes, aheadBudget/int64(len(streams)))
+	return min(max(4*s.bytes, minRangeBytes), aheadBudget/int64(len(streams)))
 }
 
 // readAhead requests about size bytes from an offset on, as far as that delays no other consumer.
@@ -245,10 +245,20 @@ func (c *call) readAhead(offset, until, size int64) {
 				size -= int64(o.Blocks[i].Size)
 				offset = o.Blocks[i].Next
 			}
+			if rangeBytes > minRangeBytes && o.End < until {
+				c.requestIndex(o.End) // otherwise a fast consumer's downloads would pause for it
+			}
 			continue
 		}
 		size -= listed.Size
 		offset = listed.End
 	}
 	r.startQueuedLocked()
+}
+
+// requestIndex requests the index of the object that has an offset.
+func (c *call) requestIndex(offset int64) {
+	if listed, err := c.findObject(offset); err == nil {
+		_, _ = c.loadIndex(listed) // the read that needs it reports the error
+	}
 }
