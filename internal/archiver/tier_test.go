@@ -340,8 +340,9 @@ func TestUncleanLeaderContinuesAfterTheBucket(t *testing.T) {
 
 		s.produce("t", "c")
 		s.expect(s.read("t"), "[0:a 1:b 3:c]")
-		open.Close()
 		leader.Start()
+		// If the old leader keeps a part of its log, it still knows the transaction, which then holds consumers back.
+		check(open.EndTransaction(s.t.Context(), kgo.TryAbort))
 		s.connect()
 		s.checkpoint()
 		time.Sleep(3 * interval)
