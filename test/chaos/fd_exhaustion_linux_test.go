@@ -1,8 +1,6 @@
 package chaos
 
 import (
-	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -35,10 +33,8 @@ func TestFileDescriptorExhaustion(t *testing.T) {
 	pid := p.cmd.Process.Pid
 	var before unix.Rlimit
 	Must(t, unix.Prlimit(pid, unix.RLIMIT_NOFILE, nil, &before))
-	none := before // set the limit to the lowest unused descriptor
-	for none.Cur = 0; err == nil; none.Cur++ {
-		_, err = os.Lstat(fmt.Sprintf("/proc/%d/fd/%d", pid, none.Cur+1))
-	}
+	// Under a higher limit, a checkpoint that is being written could free its descriptor. Those that are open remain usable.
+	none := unix.Rlimit{Cur: 0, Max: before.Max}
 	Must(t, unix.Prlimit(pid, unix.RLIMIT_NOFILE, &none, nil))
 
 	results, err = c.sendOne(all)
