@@ -225,10 +225,17 @@ func (s *tieredSide) do(req kmsg.Request) kmsg.Response {
 }
 
 func (s *tieredSide) listOffset(timestamp int64, isolation int8) kmsg.ListOffsetsResponseTopicPartition {
-	return s.do(&kmsg.ListOffsetsRequest{
+	req := &kmsg.ListOffsetsRequest{
 		Version: 11, ReplicaID: -1, IsolationLevel: isolation, TimeoutMillis: 10_000,
 		Topics: []kmsg.ListOffsetsRequestTopic{{Topic: "t", Partitions: []kmsg.ListOffsetsRequestTopicPartition{{CurrentLeaderEpoch: -1, Timestamp: timestamp}}}},
-	}).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]
+	}
+	for attempt := 1; ; attempt++ {
+		p := s.do(req).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]
+		// On a busy machine, Kafka occasionally lets a remote lookup time out. The broker under test gets no second attempt.
+		if s.broker.Kind != brokers.Kafka || p.ErrorCode != kerr.RequestTimedOut.Code || attempt == 3 {
+			return p
+		}
+	}
 }
 
 func (s *tieredSide) observe(phase string) {
