@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -133,8 +134,9 @@ func buildJocko(t *testing.T) string {
 // operator runs the jocko command against a cluster.
 type operator struct {
 	*Cluster
-	binary string
-	flags  []string // added to every command
+	binary  string
+	flags   []string      // added to every command
+	timeout time.Duration // of one command; 0 means 3 minutes
 }
 
 // try returns a command's output, or an error with its diagnostics.
@@ -145,7 +147,7 @@ func (o *operator) try(args ...string) (string, error) {
 			seeds = append(seeds, p.Addr)
 		}
 	}
-	ctx, cancel := context.WithTimeout(o.t.Context(), 3*time.Minute)
+	ctx, cancel := context.WithTimeout(o.t.Context(), cmp.Or(o.timeout, 3*time.Minute))
 	defer cancel()
 	cmd := exec.CommandContext(ctx, o.binary, append(args, "--bootstrap", strings.Join(seeds, ","), "--timeout", "30s")...)
 	cmd.Args = append(cmd.Args, o.flags...)

@@ -320,7 +320,7 @@ func failBack(d *deployment) {
 	d.traffic.audit(d.primary)
 
 	d.traffic.drain()
-	d.primary.jocko("mirror verify back")
+	d.primary.verifyMirror("back")
 	d.primary.jocko("mirror promote back --wait 2m")
 	d.primary.jocko("mirror delete back")
 	d.standby.jocko("mirror delete dr")

@@ -92,6 +92,14 @@ func readHistory(d *deployment) {
 	d.checkHistory(d.standby, d.newKcat)
 }
 
+// verifyMirror compares all topics, which includes a transfer of the history from each site.
+func (s *site) verifyMirror(name string) {
+	note(s.t, "%s$ jocko mirror verify %s", s.name, name)
+	patient := *s.operator
+	patient.timeout = historyTimeout
+	note(s.t, "%s", patient.run("mirror", "verify", name))
+}
+
 const historyLine = "Partition:%d\tOffset:%d\t%d"
 
 // checkHistory runs a consumer that prints a historyLine for each record, and verifies the checksums of the batches.
