@@ -122,6 +122,19 @@ func (s *site) awaitReportedTopics(mirror string, want ...string) {
 	})
 }
 
+// removeQuarantined removes the quarantined records of deleted topics. After a crash of all brokers, two of three elect the
+// leaders (decision 0022), and one that returns later quarantines the records that only it has.
+func (s *site) removeQuarantined(topics []string) {
+	s.t.Helper()
+	var dirs []client.QuarantinedDir
+	s.runJSON(&dirs, "quarantine", "list")
+	for _, q := range dirs {
+		if slices.Contains(topics, q.Topic) {
+			s.jocko("quarantine remove %s --broker %d --force --yes", q.Name, q.Broker)
+		}
+	}
+}
+
 func passesDoctor(s *site) error {
 	_, err := s.try("doctor")
 	return err

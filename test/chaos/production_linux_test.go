@@ -315,8 +315,10 @@ func failBack(d *deployment) {
 	d.primary.start()
 	d.primary.jocko("cluster health --wait 1m")
 	d.primary.jocko("mirror create back --source-config %s --adopt --yes", d.standby.mirrorFile())
-	d.primary.awaitReportedTopics("back", "clicks", "jobs", "orders", "payments", "profiles")
-	d.primary.jocko("topic delete clicks jobs orders payments profiles")
+	diverged := []string{"clicks", "jobs", "orders", "payments", "profiles"}
+	d.primary.awaitReportedTopics("back", diverged...)
+	d.primary.jocko("topic delete %s", strings.Join(diverged, " "))
+	d.primary.removeQuarantined(diverged)
 	d.traffic.audit(d.primary)
 
 	d.traffic.drain()
