@@ -60,7 +60,7 @@ func (p *healthProbe) checkOutage(name string, operation func(*chaos.Client) err
 	// The outage may have ended since the last attempt, and another may have begun. Only a report that is wrong twice,
 	// between three failures, is a violation.
 	// The wait makes the second report a new one, because brokers reuse a recent poll.
-	if p.tryLeaders(operation) == nil || !wait(p.produceCtx, time.Second) {
+	if p.tryLeadersAtOnce(operation) == nil || !wait(p.produceCtx, time.Second) {
 		return
 	}
 	// The last attempt coincides with the reports.
@@ -85,7 +85,7 @@ func (p *healthProbe) tryLeaders(operation func(*chaos.Client) error) error {
 }
 
 // tryLeadersAtOnce is like tryLeaders, but does not wait for absent machines first. That takes a second, in which an outage can
-// begin or end.
+// begin or end, or the leader can move.
 func (p *healthProbe) tryLeadersAtOnce(operation func(*chaos.Client) error) error {
 	var hasSucceeded atomic.Bool
 	failures := askMachines(p.h.pool, 2*time.Second, func(conn *chaos.Client) (failure, err error) {
