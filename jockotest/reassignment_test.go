@@ -52,6 +52,8 @@ func TestClusterReassignment(t *testing.T) {
 		write()
 
 		c.Brokers[first-1].Kill()
+		// It may have been the controller. A request that is forwarded before the others notice has an unknown outcome.
+		synctest.Wait()
 		adm = kadm.NewClient(client(t, c.Brokers[second-1], fresh))
 		reassign(t, adm, second, third)
 		c.Brokers[first-1].Start()
