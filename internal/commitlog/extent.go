@@ -71,6 +71,7 @@ type Extent struct {
 	Epochs     []epochs.Entry // the leader epochs up to the end of the range
 	Compaction CompactionState
 	CleanedTo  record.Offset // the range's records were compacted against all records below this offset
+	Intact     bool          // the log has no known corruption, so a follower can copy it even if it lacks offsets
 }
 
 // batches iterates over the batches of an extent that was read without HeadersOnly. It stops at an invalid one.
@@ -235,6 +236,7 @@ func (c *logCopy) readExtent(q ExtentQuery) (Extent, error) {
 		e.Epochs = known.Entries
 		e.Compaction = c.compaction
 		e.CleanedTo = c.cleanedTo
+		e.Intact = c.log.Corruption() == nil
 	}
 	return e, nil
 }

@@ -134,6 +134,8 @@ type ReadExtentsResponseExtent struct {
 	CompactedEpoch int32                      // v0+
 	PurgedTo       int64                      // v0+
 	CleanedTo      int64                      // v0+
+	// Set if the log has no known corruption.
+	Intact bool // v0+, tag 0
 }
 
 // Default sets every field to Kafka's default.
@@ -156,7 +158,16 @@ func (m *ReadExtentsResponseExtent) encode(e *Encoder, version int16) {
 	e.Int32(m.CompactedEpoch)
 	e.Int64(m.PurgedTo)
 	e.Int64(m.CleanedTo)
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.Intact {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.Intact {
+		at := e.beginTag(0)
+		e.Bool(m.Intact)
+		e.endTag(at)
+	}
 }
 
 func (m *ReadExtentsResponseExtent) decode(d *Decoder, version int16) {
@@ -171,7 +182,17 @@ func (m *ReadExtentsResponseExtent) decode(d *Decoder, version int16) {
 	m.CompactedEpoch = d.Int32()
 	m.PurgedTo = d.Int64()
 	m.CleanedTo = d.Int64()
-	d.skipTags()
+	m.Intact = false
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.Intact = d.Bool()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // ReadExtentsResponseEpoch is part of ReadExtentsResponse.

@@ -26,9 +26,12 @@ type peer struct {
 	err       error // of the first failed call; no further call is made
 
 	isOnline bool // its replica's log is open, so a response lists all that it has
+	isIntact bool // its replica had no known corruption at the last response
 
 	holdings []holding // set by findHoldings
 	hasAll   bool      // its replica has all of the missing offsets
+	// hasRest is set if its replica has some of the missing offsets, and has given up the others, as in a salvage.
+	hasRest bool
 }
 
 // A holding is the part of the missing offsets that one copy has.
@@ -98,10 +101,12 @@ func (p *peer) read(ctx context.Context, q commitlog.ExtentQuery) []commitlog.Ex
 		return nil
 	}
 	var extents []commitlog.Extent
+	p.isIntact = false
 	for _, m := range resp.Message.(*protocol.ReadExtentsResponse).Extents {
 		if e := decodeExtent(&m); q.From <= e.From && e.From <= e.To && e.To <= q.To {
 			extents = append(extents, e)
 			p.isOnline = p.isOnline || e.Online
+			p.isIntact = p.isIntact || e.Intact
 		}
 	}
 	return extents
@@ -118,9 +123,9 @@ func (list peers) findHoldings(ctx context.Context, q commitlog.ExtentQuery, loc
 		for _, q.OffsetRange = range missing {
 			p.findHoldings(ctx, q, local)
 		}
-		p.hasAll = slices.ContainsFunc(p.holdings, func(h holding) bool {
-			return h.quarantined == "" && commitlog.CountOffsets(h.offsets) == commitlog.CountOffsets(missing)
-		})
+		i := slices.IndexFunc(p.holdings, func(h holding) bool { return h.quarantined == "" })
+		p.hasAll = i >= 0 && commitlog.CountOffsets(p.holdings[i].offsets) == commitlog.CountOffsets(missing)
+		p.hasRest = i >= 0 && p.isIntact && p.err == nil
 	}
 }
 
@@ -205,8 +210,8 @@ func (r *Repairer) handleReadExtents(ctx context.Context, _ metadata.BrokerID, r
 func encodeExtent(e *commitlog.Extent) protocol.ReadExtentsResponseExtent {
 	m := protocol.ReadExtentsResponseExtent{
 		FirstOffset: int64(e.From), EndOffset: int64(e.To), Batches: e.Batches, Quarantined: e.Quarantined,
-		LogStartOffset: int64(e.LogStart),
-		Online:         e.Online, CleanedTo: int64(e.CleanedTo), CompactedTo: int64(e.Compaction.CompactedTo),
+		LogStartOffset: int64(e.LogStart), Intact: e.Intact,
+		Online: e.Online, CleanedTo: int64(e.CleanedTo), CompactedTo: int64(e.Compaction.CompactedTo),
 		CompactedEpoch: int32(e.Compaction.Epoch), PurgedTo: int64(e.Compaction.PurgedTo),
 	}
 	for _, entry := range e.Epochs {
@@ -221,7 +226,7 @@ func decodeExtent(m *protocol.ReadExtentsResponseExtent) commitlog.Extent {
 	e := commitlog.Extent{
 		OffsetRange: commitlog.OffsetRange{From: record.Offset(m.FirstOffset), To: record.Offset(m.EndOffset)},
 		Batches:     m.Batches, Quarantined: m.Quarantined, Online: m.Online, CleanedTo: record.Offset(m.CleanedTo),
-		LogStart: record.Offset(m.LogStartOffset),
+		LogStart: record.Offset(m.LogStartOffset), Intact: m.Intact,
 		Compaction: commitlog.CompactionState{
 			CompactedTo: record.Offset(m.CompactedTo), Epoch: record.LeaderEpoch(m.CompactedEpoch),
 			PurgedTo: record.Offset(m.PurgedTo),

@@ -252,7 +252,7 @@ func (r *Repairer) attempt(ctx context.Context, p *replica.Partition, mp *metada
 	o.needsRebuild = o.failed() && (o.err == nil || hindered) && slices.ContainsFunc(o.peers, func(other *peer) bool {
 		// After the same mistake on all brokers, a member of the ISR may not have reported yet that its log is offline too.
 		mayServe := other.err == nil && (other.isOnline || len(o.Missing) == 0)
-		return other.inSync && (other.hasAll || offline && mayServe)
+		return other.inSync && (other.hasAll || other.hasRest || offline && mayServe)
 	})
 	return o
 }

@@ -140,6 +140,38 @@ func TestSalvageOfAllReplicas(t *testing.T) {
 	})
 }
 
+// TestTruncatedReplicaFollowsSalvage truncates a segment of one replica, and corrupts one of the removed records in the
+// other. After the salvage of that record, both must have all the rest.
+func TestTruncatedReplicaFollowsSalvage(t *testing.T) {
+	tier.Integration(t)
+	for truncated, name := range []string{"leader", "follower"} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				d, _ := newFixtureWithReplicas(t, 3, 2, config.Map{"min.insync.replicas": "1", "log.scrub.interval.ms": "20000"}, 120)
+				short, salvaged := d.replica(truncated), d.replica(1-truncated)
+				salvaged.corruptRecord(t, 30)
+				f, err := short.disk.OpenWrite(testLogDir + "/00000000000000000000.log")
+				chaos.Must(t, err)
+				chaos.Must(t, errors.Join(f.Truncate(200_000), f.Sync(), f.Close()))
+				time.Sleep(time.Minute)
+				// A rebuild would stall at the corrupt record, and leave new records with one copy.
+				d.checkNothingQuarantined()
+
+				plan, err := client.PlanSalvage(t.Context(), d.admin(), int32(salvaged.Number), "corrupt", 0, false)
+				chaos.Must(t, err)
+				plan, err = client.ExecuteSalvage(t.Context(), d.admin(), plan)
+				if err != nil || plan.LostOffsets != 1 {
+					t.Fatalf("got %+v and error %v", plan, err)
+				}
+				time.Sleep(time.Minute)
+				if isr := d.partition().ISR; len(isr) != 2 || short.log(t) != salvaged.log(t) {
+					t.Fatalf("the truncated replica was not restored; the ISR is %v\n%s", isr, d.c.Log())
+				}
+			})
+		})
+	}
+}
+
 // TestQuarantinedCopyIsUsedAndKept leaves the only intact copy of a record in the quarantined directory of a broker
 // that is no longer a replica.
 func TestQuarantinedCopyIsUsedAndKept(t *testing.T) {
