@@ -146,7 +146,8 @@ func assignReplica(img *metadata.Image, b *metadata.Broker, topic metadata.Topic
 // demoteCorruptReplica removes a corrupt replica from the ISR. If that would leave too few replicas to accept
 // writes, the replica stays in the ISR and only loses leadership: the corrupt records were acknowledged earlier, so
 // other replicas have them. It stays until the ISR grows, unless min.insync.replicas requires all replicas. The
-// directory assignment is kept, because the rebuilt log will be in the same directory.
+// directory assignment is kept, because the rebuilt log will be in the same directory. A replica that is not electable
+// anyway only gets the new leader epoch that its rebuild needs.
 func demoteCorruptReplica(img *metadata.Image, p *metadata.Partition, topic metadata.TopicID,
 	id metadata.BrokerID, minISR int,
 ) (metadata.Record, error) {
@@ -157,6 +158,8 @@ func demoteCorruptReplica(img *metadata.Image, p *metadata.Partition, topic meta
 	switch {
 	case next == metadata.NoLeader:
 		return nil, protocol.ErrEligibleLeadersNotAvailable
+	case !slices.Contains(p.ISR, id) && !slices.Contains(p.ELR, id):
+		change = &protocol.PartitionChangeRecord{PartitionId: p.ID, Leader: unchangedLeader, LeaderRecoveryState: -1}
 	case belowMinISR && p.Leader != id:
 		return nil, protocol.ErrNotEnoughReplicas
 	case belowMinISR:

@@ -88,6 +88,8 @@ func faultyDir(mp *metadata.Partition, self metadata.BrokerID, p *replica.Partit
 	switch {
 	case fault == replica.FaultCorrupt:
 		return controller.CorruptDir, len(mp.ISR) > 1 && slices.Contains(mp.ISR, self)
+	case fault == replica.FaultLost && p.AwaitsEpoch(mp): // it is outside the ISR, and cannot join it to be removed
+		return controller.CorruptDir, true
 	case fault == replica.FaultLost:
 		return metadata.LostDir, len(mp.Replicas) > 1 && known != metadata.LostDir
 	case known != metadata.LostDir:

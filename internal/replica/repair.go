@@ -1,6 +1,10 @@
 package replica
 
-import "github.com/travisjeffery/jocko/internal/commitlog"
+import (
+	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/record"
+)
 
 // RepairState is the progress of the repair of a corrupt log, which package repair performs.
 type RepairState int8
@@ -62,8 +66,16 @@ func (r *Replicas) mayRebuild(p *Partition, log *commitlog.Log, t *target) bool 
 	if p.repairState(log) != RepairByRebuild || log.Corruption() == nil {
 		return false
 	}
+	return !p.hadRoleIn(t.partition.LeaderEpoch) && r.canStartEmpty(t.partition)
+}
+
+// AwaitsEpoch reports whether only a new leader epoch keeps the replica from starting again with an empty log.
+func (p *Partition) AwaitsEpoch(mp *metadata.Partition) bool {
+	return p.hadRoleIn(mp.LeaderEpoch) && p.replicas.canStartEmpty(mp)
+}
+
+func (p *Partition) hadRoleIn(epoch record.LeaderEpoch) bool {
 	p.mu.Lock()
-	unused := t.partition.LeaderEpoch >= p.unusedEpoch
-	p.mu.Unlock()
-	return unused && r.canStartEmpty(t.partition)
+	defer p.mu.Unlock()
+	return epoch < p.unusedEpoch
 }

@@ -489,6 +489,43 @@ func TestFollowerThatCannotTruncateIsRebuilt(t *testing.T) {
 	}
 }
 
+// TestFailedFollowerOutsideISRIsRebuilt lets a full disk interrupt the truncation of a follower that has fallen behind the
+// leader's log start offset. No ISR change or election follows that would start the leader epoch that its rebuild needs.
+func TestFailedFollowerOutsideISRIsRebuilt(t *testing.T) {
+	tier.Integration(t)
+	for _, otherDown := range []bool{false, true} {
+		t.Run(fmt.Sprintf("otherDown=%v", otherDown), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				d, first := newPartitionFixture(t, 5, config.Map{"min.insync.replicas": "2"}, 5)
+				follower := d.replica(1)
+				follower.Stop()
+				d.produce(5, 20)
+				var start kadm.Offsets
+				start.AddOffset("corrupt", 0, 10, -1)
+				deleted, err := d.admin().DeleteRecords(t.Context(), start)
+				chaos.Must(t, errors.Join(err, deleted.Error()))
+				if otherDown {
+					d.replica(2).Stop()
+				}
+				follower.setDiskHook(func(op vfs.Op) error {
+					if op.Kind == vfs.OpCreate && op.Path == testLogDir+"/00000000000000000010.log" {
+						follower.setDiskHook(func(vfs.Op) error { return nil })
+						return syscall.ENOSPC
+					}
+					return nil
+				})
+				epoch := d.partition().LeaderEpoch
+				follower.Start()
+				time.Sleep(time.Minute)
+				p := d.partition()
+				if !slices.Contains(p.ISR, int32(follower.Number)) || p.Leader != int32(first.Number) || p.LeaderEpoch != epoch+1 {
+					t.Fatalf("got %+v, want the follower in the ISR and the same leader in epoch %d\n%s", p, epoch+1, d.c.Log())
+				}
+			})
+		})
+	}
+}
+
 // TestDivergedCopyDoesNotHideLoss loses a record in every replica, while a quarantined directory has another record at
 // its offset.
 func TestDivergedCopyDoesNotHideLoss(t *testing.T) {
