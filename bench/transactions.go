@@ -11,16 +11,19 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// The shape of a transaction: txnRecords records to each of txnPartitions partitions.
-const (
-	txnPartitions = 4
-	txnRecords    = 100 // per partition
-	txnValue      = 1024
-)
+// txnShape describes the transactions of a workload.
+type txnShape struct {
+	partitions int32
+	records    int // per partition
+}
+
+// txnValue is the size of a record's value, in bytes.
+const txnValue = 1024
 
 // txnProducer is a transactional producer that runs transactions sequentially.
 type txnProducer struct {
 	cl      *kgo.Client
+	shape   txnShape
 	records []*kgo.Record
 	number  uint32
 	seq     uint64 // of the next record, the same in each partition
@@ -31,7 +34,7 @@ type txnProducer struct {
 
 // newTxnProducer returns a producer that sends nothing before Flush, so that one batch holds all of a transaction's
 // records for a partition.
-func newTxnProducer(addr, topic string, number int) (*txnProducer, error) {
+func newTxnProducer(addr, topic string, shape txnShape, number int) (*txnProducer, error) {
 	cl, err := kgo.NewClient(
 		kgo.SeedBrokers(addr), kgo.DefaultProduceTopic(topic),
 		kgo.TransactionalID(fmt.Sprintf("%s-txn-%d", topic, number)),
@@ -42,9 +45,9 @@ func newTxnProducer(addr, topic string, number int) (*txnProducer, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &txnProducer{cl: cl, number: uint32(number)}
+	t := &txnProducer{cl: cl, shape: shape, number: uint32(number)}
 	body := randomBody(txnValue, uint64(number))
-	for range txnPartitions * txnRecords {
+	for range int(shape.partitions) * shape.records {
 		v := make([]byte, txnValue)
 		copy(v, body)
 		t.records = append(t.records, &kgo.Record{Value: v})
@@ -60,8 +63,8 @@ func (t *txnProducer) runTransaction(ctx context.Context) error {
 	}
 	var failed error // promises of a client run one at a time
 	for i, r := range t.records {
-		*r = kgo.Record{Partition: int32(i % txnPartitions), Value: r.Value}
-		stamp(r.Value, t.number, t.seq+uint64(i/txnPartitions))
+		*r = kgo.Record{Partition: int32(i) % t.shape.partitions, Value: r.Value}
+		stamp(r.Value, t.number, t.seq+uint64(int32(i)/t.shape.partitions))
 		t.cl.Produce(ctx, r, func(_ *kgo.Record, err error) { failed = errors.Join(failed, err) })
 	}
 	if err := t.cl.Flush(ctx); err != nil || failed != nil {
@@ -73,7 +76,7 @@ func (t *txnProducer) runTransaction(ctx context.Context) error {
 	}
 	t.commits.add(int64(time.Since(flushed)))
 	t.total.add(int64(time.Since(began)))
-	t.seq += txnRecords
+	t.seq += uint64(t.shape.records)
 	t.done++
 	return nil
 }
@@ -88,14 +91,14 @@ func (t *txnProducer) closedLoop(ctx context.Context, until time.Time) error {
 }
 
 // transactions measures producers that each run transactions in a closed loop.
-func transactions(producers int) func(context.Context, *env) (values, error) {
+func transactions(shape txnShape, producers int) func(context.Context, *env) (values, error) {
 	return func(ctx context.Context, e *env) (values, error) {
 		addr := e.broker.Addr
-		if err := wire.CreateTopic(ctx, addr, e.topic, txnPartitions, nil); err != nil {
+		if err := wire.CreateTopic(ctx, addr, e.topic, shape.partitions, nil); err != nil {
 			return nil, err
 		}
 		defer wire.DeleteTopic(context.WithoutCancel(ctx), addr, e.topic) //nolint:errcheck // the next run has its own topic
-		ts, err := newTxnProducers(ctx, addr, e.topic, producers)
+		ts, err := newTxnProducers(ctx, addr, e.topic, shape, producers)
 		defer func() {
 			for _, t := range ts {
 				t.cl.Close()
@@ -108,16 +111,16 @@ func transactions(producers int) func(context.Context, *env) (values, error) {
 		if err != nil || e.warming {
 			return v, err
 		}
-		return v, verifyTransactions(ctx, addr, e.topic, ts)
+		return v, verifyTransactions(ctx, addr, e.topic, shape, ts)
 	}
 }
 
 // newTxnProducers creates the producers and runs one unmeasured transaction on each, which finds the coordinator and
 // obtains the producer ID.
-func newTxnProducers(ctx context.Context, addr, topic string, n int) ([]*txnProducer, error) {
+func newTxnProducers(ctx context.Context, addr, topic string, shape txnShape, n int) ([]*txnProducer, error) {
 	var ts []*txnProducer
 	for i := range n {
-		t, err := newTxnProducer(addr, topic, i)
+		t, err := newTxnProducer(addr, topic, shape, i)
 		if err != nil {
 			return ts, err
 		}
@@ -171,22 +174,22 @@ func measureTransactions(ctx context.Context, e *env, ts []*txnProducer) (values
 
 // verifyTransactions reads the topic with read_committed and checks that it holds exactly the records of all
 // transactions, in order.
-func verifyTransactions(ctx context.Context, addr, topic string, ts []*txnProducer) error {
+func verifyTransactions(ctx context.Context, addr, topic string, shape txnShape, ts []*txnProducer) error {
 	var done int64
 	for _, t := range ts {
 		done += t.done
 	}
-	if err := readCommitted(ctx, addr, topic, done*txnPartitions*txnRecords); err != nil {
+	if err := readCommitted(ctx, addr, topic, shape.partitions, done*int64(shape.partitions)*int64(shape.records)); err != nil {
 		return err
 	}
-	return verifyEndOffsets(ctx, addr, topic, done)
+	return verifyEndOffsets(ctx, addr, topic, shape, done)
 }
 
 // readCommitted reads and verifies n records. They become readable once all markers are written, which may be after
 // the EndTxn response.
-func readCommitted(ctx context.Context, addr, topic string, n int64) error {
+func readCommitted(ctx context.Context, addr, topic string, partitions int32, n int64) error {
 	from := map[int32]kgo.Offset{}
-	for p := range int32(txnPartitions) {
+	for p := range partitions {
 		from[p] = kgo.NewOffset().At(0)
 	}
 	cl, err := kgo.NewClient(kgo.SeedBrokers(addr),
@@ -220,13 +223,13 @@ func readCommitted(ctx context.Context, addr, topic string, n int64) error {
 }
 
 // verifyEndOffsets checks that every partition holds exactly the records and one marker of each transaction.
-func verifyEndOffsets(ctx context.Context, addr, topic string, done int64) error {
-	ends, err := wire.EndOffsets(ctx, addr, topic, txnPartitions)
+func verifyEndOffsets(ctx context.Context, addr, topic string, shape txnShape, done int64) error {
+	ends, err := wire.EndOffsets(ctx, addr, topic, shape.partitions)
 	if err != nil {
 		return err
 	}
 	for p, end := range ends {
-		if want := done * (txnRecords + 1); end != want {
+		if want := done * int64(shape.records+1); end != want {
 			return fmt.Errorf("VOID: partition %d ends at %d after %d transactions, want %d", p,
 				end, done, want)
 		}

@@ -169,6 +169,11 @@ var workloads = []*workload{
 	transactionsRow("transactions-1", 1),
 	transactionsRow("transactions-8", 8),
 	{
+		name: "transactions-wide", title: "transactions of one record of 1 KiB to each of 48 partitions, 1 producer",
+		placement: free, config: coordinatorConfig, run: transactions(txnShape{partitions: 48, records: 1}, 1),
+		goals: []goal{lower("txn p50 ms", 0, 0)},
+	},
+	{
 		name:  "offset-commits",
 		title: "100 groups committing offsets for 10 partitions in a closed loop", placement: pinned,
 		config: coordinatorConfig, run: offsetCommits(100, 10),
@@ -397,7 +402,7 @@ func transactionsRow(name string, producers int) *workload {
 	return &workload{
 		name: name, title: "transactions of 100 records of 1 KiB to each of 4 partitions, " +
 			itoa(producers) + " producers", placement: pinned,
-		config: coordinatorConfig, run: transactions(producers),
+		config: coordinatorConfig, run: transactions(txnShape{partitions: 4, records: 100}, producers),
 		goals: []goal{higher("txn/s", 1, 2), lower("commit p99 ms", 0, 0.4)},
 	}
 }

@@ -167,11 +167,14 @@ func (b *Broker) appendMarkers(ctx context.Context, m txn.Markers) []error {
 		}
 	}
 	deadline := time.Now().Add(markerTimeout)
+	// The group coordinator waits for its own markers, while the markers above are being replicated or flushed.
 	for i, p := range m.Partitions {
-		switch w := &waits[i]; {
-		case p.Topic == group.Topic:
+		if p.Topic == group.Topic {
 			errs[i] = b.endOffsetsTxn(ctx, p, marker, requiredLeaderEpoch(&m, p))
-		case errs[i] == nil && !w.appended.Committed:
+		}
+	}
+	for i, w := range waits {
+		if w.partition != nil && errs[i] == nil && !w.appended.Committed {
 			errs[i] = w.partition.AwaitCommitted(ctx, w.appended, deadline)
 		}
 	}

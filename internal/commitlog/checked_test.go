@@ -173,7 +173,7 @@ func TestOnlyUnreadFollowersAreEvicted(t *testing.T) {
 			readAll(t, l.Log)
 		}
 		flusher := l.logDir().flusher
-		queued, kind := flusher.next()
+		queued, kind := flusher.next(backgroundFlush)
 		if kind != flushBehind {
 			t.Fatalf("%s: got flush kind %d, want only writeback", role, kind)
 		}

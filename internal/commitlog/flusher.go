@@ -14,49 +14,88 @@ import (
 type flushKind uint8
 
 const (
-	flushData   flushKind = 1 << iota // sync the records, because a caller is waiting
+	flushData   flushKind = 1 << iota // sync only the records
 	flushAll                          // flush all state and advance the recovery point
 	flushBehind                       // see writeBehind
+)
+
+// flushPriority says whether a client waits for a flush. Each priority has its own queue and its own limit on concurrent
+// flushes, so that a client never waits for a backlog of background flushes.
+type flushPriority uint8
+
+const (
+	// backgroundFlush is a flush that no client waits for. It may write many megabytes, and appends stall if a disk gets
+	// many of those at once.
+	backgroundFlush flushPriority = iota
+	// awaitedFlush is a flush that a client waits for, in durable mode or in a transaction. It writes little, so it takes
+	// about the disk's fsync latency however many others run beside it.
+	awaitedFlush
+
+	flushPriorities = iota
 )
 
 const (
 	// flushBytes is the amount of data above the recovery point that triggers a background flush. As much again may
 	// arrive during the flush, so recovery scans at most twice this per partition.
 	flushBytes = 32 << 20
-	// flushWorkers is the number of concurrent flushes per log directory.
-	flushWorkers = 4
+	// maxBackgroundFlushes and maxAwaitedFlushes limit the concurrent flushes of one log directory. Each running flush
+	// occupies a thread and a file descriptor.
+	maxBackgroundFlushes = 4
+	maxAwaitedFlushes    = 64
 	// flushRetryDelay separates the attempts to flush a log whose disk has no space for its indexes.
 	flushRetryDelay = time.Second
 )
 
-// flusher flushes the logs of one log directory in the background. Requests for a queued log are coalesced, because
+// flusher flushes the logs of one log directory on its own goroutines. Requests for a queued log are coalesced, because
 // one fsync covers all earlier appends.
 type flusher struct {
-	dir  *logDir
-	wake chan struct{}
+	dir             *logDir
+	wake            chan struct{} // signals that a queued flush may be able to start
+	deadlineChanged chan struct{} // signals that the first entry of timed has changed
 
-	mu              *sync.Mutex // shared by all directories, because logs move between them
-	queue           []*Log
-	timed           deadlines // logs with flush.ms
-	deadlineChanged chan struct{}
+	mu     *sync.Mutex // shared by all directories, because logs move between them
+	queues [flushPriorities]flushQueue
+	timed  deadlines // logs with flush.ms
+}
+
+// flushQueue holds the flushes of one priority. It is guarded by flusher.mu.
+type flushQueue struct {
+	waiting    []*Log // in the order of their requests
+	running    int
+	maxRunning int
+}
+
+// flushRequests is the state of a log in one flushQueue. The log is among the queue's waiting logs exactly if pending
+// is not empty and isRunning is false. It is guarded by flusher.mu.
+type flushRequests struct {
+	pending   flushKind // requested, and not yet started
+	isRunning bool
 }
 
 func newFlusher(d *logDir) *flusher {
 	return &flusher{
 		dir: d, mu: &d.env.flusherMu, wake: make(chan struct{}, 1),
 		deadlineChanged: make(chan struct{}, 1),
+		queues: [flushPriorities]flushQueue{
+			backgroundFlush: {maxRunning: maxBackgroundFlushes},
+			awaitedFlush:    {maxRunning: maxAwaitedFlushes},
+		},
 	}
 }
 
-// request queues a log for flushing. It does not block and may be called with Log.mu held.
-func (f *flusher) request(l *Log, kind flushKind) {
+// request queues a log for a background flush. It does not block and may be called with Log.mu held.
+func (f *flusher) request(l *Log, kind flushKind) { f.enqueue(l, kind, backgroundFlush) }
+
+// enqueue is like request for a flush of any priority.
+func (f *flusher) enqueue(l *Log, kind flushKind, priority flushPriority) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if l.queued == 0 && !l.flushing {
-		f.queue = append(f.queue, l)
+	queue, requests := &f.queues[priority], &l.flushRequests[priority]
+	if requests.pending == 0 && !requests.isRunning {
+		queue.waiting = append(queue.waiting, l)
 		signal(f.wake)
 	}
-	l.queued |= kind
+	requests.pending |= kind
 }
 
 // requestAfter schedules a flush of l after age, unless one is already scheduled.
@@ -80,58 +119,65 @@ func signal(c chan struct{}) {
 	}
 }
 
-// next takes a log from the queue and wakes the next worker if there are more.
-func (f *flusher) next() (*Log, flushKind) {
+// next takes the first waiting log from a queue, and returns it with its pending flushes. The caller must perform them and
+// then call done. The log is nil if none waits, or if the queue already runs as many flushes as it may.
+func (f *flusher) next(priority flushPriority) (*Log, flushKind) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if len(f.queue) == 0 {
-		f.queue = nil
+	queue := &f.queues[priority]
+	if len(queue.waiting) == 0 || queue.running == queue.maxRunning {
 		return nil, 0
 	}
-	l := f.queue[0]
-	f.queue[0] = nil
-	f.queue = f.queue[1:]
-	kind := l.queued
-	l.queued = 0
-	l.flushing = true
-	if len(f.queue) > 0 {
-		signal(f.wake)
-	}
+	l := queue.waiting[0]
+	queue.waiting[0] = nil
+	queue.waiting = queue.waiting[1:]
+	queue.running++
+	kind := l.flushRequests[priority].pending
+	l.flushRequests[priority] = flushRequests{isRunning: true}
 	return l, kind
 }
 
-// done requeues l if another flush was requested in the meantime.
-func (f *flusher) done(l *Log) {
+// done ends a flush that next returned. It queues l again if another flush was requested in the meantime.
+func (f *flusher) done(l *Log, priority flushPriority) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	l.flushing = false
-	if l.queued != 0 {
-		f.queue = append(f.queue, l)
+	queue, requests := &f.queues[priority], &l.flushRequests[priority]
+	queue.running--
+	requests.isRunning = false
+	if requests.pending != 0 {
+		queue.waiting = append(queue.waiting, l)
+	}
+	if len(queue.waiting) > 0 {
 		signal(f.wake)
 	}
 }
 
-// run processes flush requests until ctx ends.
+// run starts a goroutine for each queued flush until ctx ends, and then waits for the running ones.
 func (f *flusher) run(ctx context.Context) {
 	var wg sync.WaitGroup
-	for range flushWorkers {
-		wg.Go(func() { f.work(ctx) })
-	}
+	defer wg.Wait()
 	wg.Go(func() { f.runTimers(ctx) })
-	wg.Wait()
-}
-
-func (f *flusher) work(ctx context.Context) {
-	for {
+	for ctx.Err() == nil {
+		f.startFlushes(&wg, awaitedFlush)
+		f.startFlushes(&wg, backgroundFlush)
 		select {
 		case <-ctx.Done():
-			return
 		case <-f.wake:
 		}
-		for l, kind := f.next(); l != nil && ctx.Err() == nil; l, kind = f.next() {
-			f.serve(l, kind)
-			f.done(l)
+	}
+}
+
+// startFlushes starts as many of a queue's flushes as its limit allows.
+func (f *flusher) startFlushes(wg *sync.WaitGroup, priority flushPriority) {
+	for {
+		l, kind := f.next(priority)
+		if l == nil {
+			return
 		}
+		wg.Go(func() {
+			f.serve(l, kind)
+			f.done(l, priority)
+		})
 	}
 }
 
@@ -218,11 +264,21 @@ type flushWaiter struct {
 	done   chan struct{} // closed when offset is flushed or the log fails
 }
 
-// RequestFlush starts to flush the records appended so far, without waiting. Owner.Flushed reports the completion.
+// RequestFlush starts to flush the records appended so far, on behalf of a client that waits for them. It does not block.
+// Owner.Flushed reports the completion.
 func (l *Log) RequestFlush() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.dir.flusher.request(l, flushData)
+	l.dir.flusher.enqueue(l, flushData, awaitedFlush)
+}
+
+// requestDataFlushLocked queues a flush of the records. Only in durable mode do clients wait for every such flush.
+func (l *Log) requestDataFlushLocked() {
+	priority := backgroundFlush
+	if l.cfg.Durable() {
+		priority = awaitedFlush
+	}
+	l.dir.flusher.enqueue(l, flushData, priority)
 }
 
 // WaitFlushed requests a flush and blocks until all records below o are durable. It returns ctx.Err() if ctx ends
@@ -236,7 +292,7 @@ func (l *Log) WaitFlushed(ctx context.Context, o record.Offset) error {
 		}
 		w := flushWaiter{o, make(chan struct{})}
 		l.watch.waiters = append(l.watch.waiters, w)
-		l.dir.flusher.request(l, flushData)
+		l.requestDataFlushLocked()
 		l.mu.Unlock()
 		select {
 		case <-ctx.Done():

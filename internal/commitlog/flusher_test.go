@@ -112,6 +112,65 @@ func TestGroupFlush(t *testing.T) {
 	})
 }
 
+// TestFlushConcurrency checks that awaited flushes run together and pass a backlog of background flushes, and that
+// both kinds keep to their limits.
+func TestFlushConcurrency(t *testing.T) {
+	const syncTime, backlog = time.Second, 5 * maxBackgroundFlushes
+	synctest.Test(t, func(t *testing.T) {
+		var syncing atomic.Int64
+		fs := vfs.NewFault(vfs.NewMem(), func(op vfs.Op) error {
+			if op.Kind == vfs.OpDatasync {
+				syncing.Add(1)
+				defer syncing.Add(-1)
+				time.Sleep(syncTime)
+			}
+			return nil
+		})
+		d := openDirs(t, fs, testOptions("/data"))
+		defer runDirs(t, d)()
+		periodic, durable := d.opt.Config, d.opt.Config
+		periodic.FlushMessages, durable.FlushMessages = 2, 1
+		var background, awaited []*Log
+		for i := range backlog {
+			background = append(background, createLog(t, d, fmt.Sprint("background", i), periodic))
+		}
+		for i := range maxAwaitedFlushes {
+			awaited = append(awaited, createLog(t, d, fmt.Sprint("awaited", i), durable))
+		}
+		checkSyncing := func(when string, want int64) {
+			t.Helper()
+			synctest.Wait()
+			if got := syncing.Load(); got != want {
+				t.Errorf("%s: got %d concurrent fsyncs, want %d", when, got, want)
+			}
+		}
+
+		for _, l := range background {
+			mustAppend(t, l, batch(2, 10, 1))
+		}
+		checkSyncing("with only background flushes", maxBackgroundFlushes)
+
+		lastInBacklog := background[backlog-1]
+		lastInBacklog.RequestFlush() // as for a transaction
+		for _, l := range awaited {
+			mustAppend(t, l, batch(1, 10, 1))
+		}
+		checkSyncing("with one awaited flush too many", maxBackgroundFlushes+maxAwaitedFlushes)
+
+		time.Sleep(syncTime)
+		synctest.Wait()
+		if lastInBacklog.FlushedOffset() != lastInBacklog.End() {
+			t.Error("an awaited flush waited behind the background flushes of other logs")
+		}
+		time.Sleep(backlog * syncTime)
+		for _, l := range append(background, awaited...) {
+			if l.FlushedOffset() != l.End() {
+				t.Errorf("%v was never flushed", l.TP())
+			}
+		}
+	})
+}
+
 // TestFlushAge checks that no record stays unflushed for longer than flush.ms.
 func TestFlushAge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -79,9 +79,8 @@ type Log struct {
 
 	compaction atomic.Pointer[CompactionState] // written under flushMu; nil is the zero state
 
-	queued   flushKind // guarded by flusher.mu
-	flushing bool      // guarded by flusher.mu: a worker is flushing the log
-	timed    bool      // guarded by flusher.mu: in flusher.timed
+	flushRequests [flushPriorities]flushRequests // guarded by flusher.mu
+	timed         bool                           // guarded by flusher.mu: in flusher.timed
 }
 
 // diskLock is a mutex that may be held during disk I/O. It is a channel so that testing/synctest treats its waiters

@@ -68,6 +68,8 @@ func New(o Options) (*Cluster, error) {
 		config.LogDirs.Name: cmp.Or(o.Dir, "/jocko"),
 		// A test starts its consumers together or waits for them itself.
 		config.GroupInitialRebalanceDelayMs.Name: "0",
+		// The data is not used after a power failure.
+		config.TransactionFlushEnable.Name: "false",
 	}
 	if err := o.addSecurity(shared); err != nil {
 		return nil, err

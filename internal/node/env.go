@@ -77,8 +77,6 @@ type Env struct {
 	// SkipControlledShutdown stops the node without transferring its partitions or its role in the metadata quorum. It
 	// is for a cluster whose nodes all stop at once.
 	SkipControlledShutdown bool
-	// SkipTxnFlushes does not protect transactions against a power failure. It is for data that would not be used after one.
-	SkipTxnFlushes bool
 	// Observe, if not nil, exposes the node's metadata and replicas to a simulation. It is called once, before the
 	// first image is published, so it may subscribe.
 	Observe func(*metadata.Store, *replica.Replicas)

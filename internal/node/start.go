@@ -176,7 +176,7 @@ func (n *Node) build(comps *components) {
 	options := replica.Options{
 		Store: n.store, Dirs: n.dirs, Remote: remote, Broker: n.brokerConfig, Metrics: n.metrics, Logger: logger,
 		TailRing: bufferSize(n.env.Memory, 32, config.LogTailCacheBytes, n.static),
-		MaxLag:   config.ReplicaLagTimeMaxMs.In(n.static), SkipTxnFlushes: n.env.SkipTxnFlushes,
+		MaxLag:   config.ReplicaLagTimeMaxMs.In(n.static), SkipTxnFlushes: !config.TransactionFlushEnable.In(n.static),
 	}
 	_, session := config.BrokerSession(n.static)
 	if n.peers != nil {

@@ -1,8 +1,10 @@
 package chaos
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"sync"
 	"syscall"
@@ -10,6 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
@@ -165,4 +170,55 @@ func TestMarkersAreAcknowledgedAfterCommit(t *testing.T) {
 		c.Close()
 		Must(t, b.Stop())
 	})
+}
+
+// TestTransactionLatencyOnSlowDisk counts the fsyncs that a transaction on a single broker waits for in sequence. The
+// flushes of its partitions must overlap, so that the count does not grow with their number.
+func TestTransactionLatencyOnSlowDisk(t *testing.T) {
+	const syncTime, partitions, transactions = 5 * time.Millisecond, 48, 10
+	for _, tc := range []struct {
+		flushEnable        string
+		minSyncs, maxSyncs int
+	}{
+		{flushEnable: "true", minSyncs: 3, maxSyncs: 5},
+		{flushEnable: "false", minSyncs: 0, maxSyncs: 0},
+	} {
+		t.Run("transaction.flush.enable="+tc.flushEnable, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				fs := vfs.NewFault(vfs.NewMem(), func(op vfs.Op) error {
+					if op.Kind == vfs.OpDatasync {
+						time.Sleep(syncTime)
+					}
+					return nil
+				})
+				b := MustStartBroker(t, fs, config.Map{"transaction.flush.enable": tc.flushEnable})
+				defer func() { Must(t, b.Stop()) }()
+				admin := b.Client(t)
+				defer admin.Close()
+				Must(t, admin.CreateTopic("t", partitions, nil))
+				producer, err := kgo.NewClient(kgo.SeedBrokers(brokerAddress), kgo.TransactionalID("wide"),
+					kgo.Dialer(func(context.Context, string, string) (net.Conn, error) { return b.Dial() }),
+					kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ManualFlushing())
+				Must(t, err)
+				defer producer.Close()
+				commit := func() {
+					Must(t, producer.BeginTransaction())
+					for p := range int32(partitions) {
+						producer.Produce(t.Context(), &kgo.Record{Topic: "t", Partition: p}, nil)
+					}
+					Must(t, producer.Flush(t.Context()))
+					Must(t, producer.EndTransaction(t.Context(), kgo.TryCommit))
+				}
+				commit() // creates the transaction log and obtains a producer ID
+				began := time.Now()
+				for range transactions {
+					commit()
+				}
+				syncs := int(time.Since(began) / transactions / syncTime)
+				if syncs < tc.minSyncs || syncs > tc.maxSyncs {
+					t.Errorf("a transaction took as long as %d fsyncs, want %d to %d", syncs, tc.minSyncs, tc.maxSyncs)
+				}
+			})
+		})
+	}
 }
