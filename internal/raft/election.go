@@ -1,6 +1,8 @@
 package raft
 
 import (
+	"cmp"
+	"slices"
 	"sync"
 	"time"
 
@@ -112,6 +114,54 @@ func (l *link) RequestVote(id hraft.ServerID, to hraft.ServerAddress, args *hraf
 func (l *link) rejectsPreVote(m *hraft.RequestPreVoteRequest) bool {
 	last, err := l.lastIndex()
 	return err == nil && m.LastLogIndex <= last && l.inBallot()
+}
+
+// admitUnknownCandidate returns the message to pass to Raft in place of one that was received. It changes only the vote
+// and pre-vote requests of a candidate whose promotion this server has missed.
+//
+// A configuration takes effect on each server when the server appends it, so a candidate can be a voter before this
+// server knows that. The Raft algorithm therefore grants votes without consulting the configuration (section 4.1 of
+// Ongaro's dissertation). The library instead rejects a candidate that is not a voter in the local configuration. If the
+// leader fails just after a promotion, no server might then win an election until that leader returns.
+//
+// The library uses the server ID in a request only for that check, and records a vote by the candidate's address. So
+// the request passes with the ID of any voter, and all other conditions for a vote still apply.
+func (l *link) admitUnknownCandidate(message any) any {
+	switch m := message.(type) {
+	case *hraft.RequestPreVoteRequest:
+		admitted := *m
+		admitted.ID = l.candidateID(m.ID, m.LastLogIndex, m.LastLogTerm)
+		return &admitted
+	case *hraft.RequestVoteRequest:
+		admitted := *m
+		admitted.ID = l.candidateID(m.ID, m.LastLogIndex, m.LastLogTerm)
+		return &admitted
+	}
+	return message
+}
+
+// candidateID returns the server ID under which Raft is to see a candidate, whose log ends at the given index and term.
+// It is that of a voter if the candidate is not a voter here but has a newer log, which may hold its promotion. A
+// candidate with an older log keeps its own ID, so that a removed server still cannot disturb the quorum.
+func (l *link) candidateID(id []byte, lastIndex, lastTerm uint64) []byte {
+	r := l.raft.Load()
+	if r == nil {
+		return id
+	}
+	servers := serversOf(r)
+	if isVoter(servers, hraft.ServerID(id)) {
+		return id
+	}
+	ownIndex, ownTerm, err := l.lastEntry()
+	if err != nil {
+		return id // without the comparison, the library's stricter rule applies
+	}
+	hasNewerLog := cmp.Or(cmp.Compare(lastTerm, ownTerm), cmp.Compare(lastIndex, ownIndex)) > 0
+	voter := slices.IndexFunc(servers, func(s hraft.Server) bool { return s.Suffrage == hraft.Voter })
+	if !hasNewerLog || voter < 0 {
+		return id
+	}
+	return []byte(servers[voter].ID)
 }
 
 // SetHeartbeatHandler installs Raft's fast path for heartbeats, which runs concurrently with its main loop.

@@ -96,3 +96,63 @@ func TestHeartbeatDoesNotRevertTerm(t *testing.T) {
 		}
 	})
 }
+
+// TestPromotedServerIsElectedWithoutTheLeader stops the leader when one follower still lacks the entries that made another
+// server a voter. That follower must vote for the server, because the two are a majority.
+func TestPromotedServerIsElectedWithoutTheLeader(t *testing.T) {
+	for _, missed := range []string{"promotion", "addition and promotion"} {
+		t.Run(missed, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				q := newQuorum(t, 3, nil)
+				q.start()
+				leader := q.leader()
+				lagging := q.followers(leader)[0]
+				promoted := q.newMember(4)
+				promoted.opt.AwaitBootstrap = true
+				promoted.start()
+				if missed != "promotion" {
+					q.net.isolate(lagging.addr)
+				}
+				ok(t, leader.node.AddNonvoter(t.Context(), promoted.voter()))
+				q.catchUp(promoted)
+				q.net.isolate(lagging.addr)
+				ok(t, leader.node.AddVoter(t.Context(), promoted.voter()))
+				replaced := q.followers(leader)[1]
+				ok(t, leader.node.RemoveServer(t.Context(), replaced.dir))
+				q.catchUp(promoted)
+				replaced.stop()
+				leader.stop()
+				q.net.setDrop(nil)
+
+				if elected := q.leader(); elected != promoted {
+					t.Fatalf("server %d was elected, want the promoted server %d", elected.id, promoted.id)
+				}
+				q.propose(promoted, "after", lagging)
+			})
+		})
+	}
+}
+
+// TestRemovedServerCannotRaiseTheTerm sends the vote request of a server that does not know of its removal.
+func TestRemovedServerCannotRaiseTheTerm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newQuorum(t, 3, nil)
+		q.start()
+		leader := q.leader()
+		removed := q.followers(leader)[0]
+		q.catchUp(removed)
+		stale := removed.node.Status()
+		removed.stop()
+		ok(t, leader.node.RemoveServer(t.Context(), removed.dir))
+
+		vote := make(chan hraft.RPCResponse, 1)
+		q.net.at[leader.addr].rpcs <- hraft.RPC{RespChan: vote, Command: &hraft.RequestVoteRequest{
+			RPCHeader: hraft.RPCHeader{ProtocolVersion: hraft.ProtocolVersionMax, ID: []byte(removed.voter().ID), Addr: []byte(removed.addr)},
+			Term:      stale.Term + 1, LastLogTerm: stale.Term, LastLogIndex: stale.LastIndex, LeadershipTransfer: true,
+		}}
+		granted := (<-vote).Response.(*hraft.RequestVoteResponse).Granted
+		if term := leader.node.Term(); granted || term != stale.Term {
+			t.Errorf("got vote granted %v and term %d, want false and %d", granted, term, stale.Term)
+		}
+	})
+}

@@ -37,8 +37,9 @@ type Transport interface {
 type link struct {
 	Transport
 	maxBytes  int
-	lastIndex func() (uint64, error) // index of the last entry of this server's log
-	evicted   []protocol.UUID        // voters evicted by Recover; see isFromEvictedVoter
+	lastIndex func() (uint64, error)                 // index of the last entry of this server's log
+	lastEntry func() (index, term uint64, err error) // like lastIndex, but it may read the disk
+	evicted   []protocol.UUID                        // voters evicted by Recover; see isFromEvictedVoter
 	log       *slog.Logger
 
 	raft            atomic.Pointer[hraft.Raft] // nil until Raft has started
@@ -89,8 +90,8 @@ var errMuted = errors.New("metadata leader is stalled and has stopped sending he
 
 func newLink(t Transport, o *Options, s *storage) *link {
 	l := &link{
-		Transport: t, maxBytes: o.AppendBytes, lastIndex: s.logs.LastIndex, evicted: s.evictedVoters(),
-		log: o.Log, writing: &s.writing,
+		Transport: t, maxBytes: o.AppendBytes, lastIndex: s.logs.LastIndex, lastEntry: s.lastEntry,
+		evicted: s.evictedVoters(), log: o.Log, writing: &s.writing,
 		retryInterval: o.Timing.HeartbeatInterval / 2, electionTimeout: o.Timing.Election, rpcs: make(chan hraft.RPC),
 		stopping: make(chan struct{}), closing: make(chan struct{}),
 		peers: make(map[hraft.ServerID]*peer),
@@ -123,6 +124,7 @@ func (l *link) receive() {
 					continue
 				}
 			}
+			rpc.Command = l.admitUnknownCandidate(rpc.Command)
 			if m, ok := rpc.Command.(*hraft.TimeoutNowRequest); ok && !l.acceptsTimeoutNow(m) {
 				rpc.Respond(&hraft.TimeoutNowResponse{}, errStaleTransfer)
 				continue
