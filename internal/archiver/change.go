@@ -8,6 +8,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 type (
@@ -66,6 +67,14 @@ func (a *Archiver) change(ctx context.Context, req *request, isDryRun bool) (*re
 	return nil, protocol.Reject(protocol.ErrUnsupportedVersion, "The controller runs a release that does not know this action.")
 }
 
+// completingWith returns the context for the commit that completes a request. If the controller fails after that commit,
+// the operator receives what describe returns for the resulting image.
+func completingWith(ctx context.Context, describe func(*metadata.Image) result) context.Context {
+	return rpc.WithResponse(ctx, func(img *metadata.Image) protocol.Message {
+		return &protocol.UpdateFeaturesResponse{Backup: []result{describe(img)}}
+	})
+}
+
 func ownBackupID(img *metadata.Image) string {
 	if b := img.Backup(); b != nil {
 		return b.Id
@@ -75,7 +84,10 @@ func ownBackupID(img *metadata.Image) string {
 
 // reset succeeds once the backup has a new ID, because a caller that repeated it would begin yet another backup.
 func (a *Archiver) reset(ctx context.Context) (*result, error) {
-	if err := a.startBackup(ctx, true); err != nil {
+	completing := completingWith(ctx, func(img *metadata.Image) result {
+		return result{BackupId: ownBackupID(img), Blockers: []string{"the controller changed before it wrote the first checkpoint"}}
+	})
+	if err := a.startBackup(completing, true); err != nil {
 		return nil, err
 	}
 	res, err := a.checkpointNow(ctx)
@@ -99,7 +111,8 @@ func (a *Archiver) checkpointNow(ctx context.Context) (*result, error) {
 // cancel deletes topics that no client has seen, so delete.topic.enable does not apply.
 func (a *Archiver) cancel(ctx context.Context, names []string, isDryRun bool) (*result, error) {
 	res := new(result)
-	err := a.Controller.UpdateBackup(ctx, func(img *metadata.Image) (records []metadata.Record, _ error) {
+	completing := completingWith(ctx, func(*metadata.Image) result { return *res })
+	err := a.Controller.UpdateBackup(completing, func(img *metadata.Image) (records []metadata.Record, _ error) {
 		isNamed := make(map[string]bool)
 		for _, name := range names {
 			if t := img.Topic(name); t == nil || !img.IsRestoring(t.ID) {

@@ -36,9 +36,11 @@ type activeController struct {
 // An operation is a queued request. decide runs at most once, on the active controller's goroutine.
 type operation struct {
 	decide    func(*metadata.Image) []metadata.Record
-	committed func()          // if not nil, called after the commit and before done is closed
-	account   *tenant.Account // whose write rate the records count against; nil for none
-	abandoned <-chan struct{} // closed when nobody waits for the result any longer; may be nil
+	committed func()           // if not nil, called after the commit and before done is closed
+	account   *tenant.Account  // whose write rate the records count against; nil for none
+	abandoned <-chan struct{}  // closed when nobody waits for the result any longer; may be nil
+	requestID protocol.UUID    // of the request on whose behalf it runs, or zero
+	respond   rpc.ResponseFunc // not nil if it completes that request; see rpc.WithResponse
 	err       error
 	done      chan struct{}
 }
@@ -49,8 +51,8 @@ const (
 	// maxEntryRecords limits the records batched into one log entry. A single operation is never split and may
 	// exceed it.
 	maxEntryRecords = 16 << 10
-	// maxEntryBytes closes an entry early enough for one more request (maxRecordBytes) to fit into the log's 16 MiB.
-	// An oversized entry would fail every operation in it, including a fencing.
+	// maxEntryBytes closes an entry early enough for one more request (maxRecordBytes and its receipt) to fit into the
+	// log's 16 MiB. An oversized entry would fail every operation in it, including a fencing.
 	maxEntryBytes = 4 << 20
 	// maxBatchTime closes an entry whose operations take long but write little, because it may hold an election.
 	maxBatchTime = 20 * time.Millisecond
@@ -114,7 +116,10 @@ func (t *activeController) awaitOperation(ctx context.Context) *operation {
 func (t *activeController) submit(ctx context.Context, queue chan<- *operation,
 	decide func(*metadata.Image) []metadata.Record,
 ) error {
-	d := &operation{decide: decide, abandoned: ctx.Done(), done: make(chan struct{})}
+	d := &operation{
+		decide: decide, abandoned: ctx.Done(), requestID: rpc.RequestIDOf(ctx), respond: rpc.ResponseFuncOf(ctx),
+		done: make(chan struct{}),
+	}
 	if principal := rpc.TenantOf(ctx); principal != "" {
 		d.account = t.c.Tenants.Account(principal)
 	}
@@ -156,11 +161,16 @@ func (t *activeController) catchUp(ctx context.Context) error {
 func (t *activeController) processBatch(ctx context.Context, first *operation) bool {
 	image := t.c.Log.Image()
 	var records []metadata.Record
+	var receipts []metadata.Receipt
 	var ops []*operation
 	var unclean []uncleanResult
 	bytes := 0
 	start := time.Now()
 	for d := first; d != nil; d = t.pollOperation(len(records), bytes, start) {
+		if t.isRepeated(d, receipts) {
+			d.finish(errAlreadyApplied)
+			continue
+		}
 		if err := d.admit(); err != nil {
 			d.finish(err)
 			continue
@@ -183,8 +193,13 @@ func (t *activeController) processBatch(ctx context.Context, first *operation) b
 		size := encodedSize(rs)
 		d.account.CountMetadataWrite(size)
 		bytes += size
+		if len(rs) > 0 && d.wantsReceipt() {
+			response := encodeReceiptResponse(d.respond(next))
+			receipts = append(receipts, metadata.Receipt{RequestID: d.requestID, Response: response})
+			bytes += len(response)
+		}
 	}
-	err := t.commit(ctx, records)
+	err := t.commit(ctx, records, receipts)
 	t.c.reportUncleanElections(unclean, err)
 	if err != nil {
 		t.c.Logger.Warn("metadata commit failed", "requests", len(ops), "error", err)
@@ -200,9 +215,9 @@ func (t *activeController) processBatch(ctx context.Context, first *operation) b
 
 // commit commits a batch's records. If there are none, it verifies leadership instead, because nothing else would
 // detect that the image is stale.
-func (t *activeController) commit(ctx context.Context, records []metadata.Record) error {
+func (t *activeController) commit(ctx context.Context, records []metadata.Record, receipts []metadata.Receipt) error {
 	if len(records) > 0 {
-		_, err := t.c.Log.ProposeIn(ctx, t.raftTerm, records)
+		_, err := t.c.Log.ProposeIn(ctx, t.raftTerm, records, receipts...)
 		return err
 	}
 	confirmed, err := t.c.Log.Verify(ctx, time.Now())

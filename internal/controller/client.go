@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,9 +14,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
-// Client sends requests to the active controller. It retries across controller changes until the request times out,
-// so a request may be applied twice, as if the Kafka client had retried it: a repeated DeleteTopics finds no topic.
-// Topic creation is idempotent; see CreateTopics.
+// Client sends requests to the active controller. It retries across controller changes and broken connections until a
+// request times out. A request that the failed controller had applied is not applied again, and returns its original
+// response; see receipt.go.
 type Client struct {
 	nodes  rpc.Caller
 	store  *metadata.Store
@@ -59,25 +60,17 @@ func send[R protocol.Message](ctx context.Context, c *Client, m protocol.Message
 		return zero, err
 	}
 	defer pass.Leave()
-	authorize, _ := ctx.Value(authorizationKey{}).(func() error)
+	d := delivery{client: c, request: m, id: newRequestID(), sender: sender}
+	d.authorize, _ = ctx.Value(authorizationKey{}).(func() error)
 	var resp rpc.Response
 	var throttled sync.Once
 	err = rpc.Retry(ctx, func() (retry bool, err error) {
-		active := c.active()
-		if authorize != nil {
-			if err := c.catchUp(ctx, active); err != nil {
-				return rpc.IsRetriable(err), err
-			}
-			if err := authorize(); err != nil {
-				return false, err
-			}
-		}
-		resp, err = c.call(rpc.WithTenant(ctx, sender.Principal()), active, m)
+		resp, err = d.attempt(ctx)
 		if errors.Is(err, protocol.ErrThrottlingQuotaExceeded) {
 			throttled.Do(func() { sender.MarkThrottled(err) })
 			return awaitThrottleBackoff(ctx, start), err
 		}
-		return rpc.IsRetriable(err), err
+		return rpc.IsRetriable(err) || errors.Is(err, rpc.ErrNoResponse), err
 	})
 	if err == nil {
 		err = c.store.WaitApplied(ctx, resp.Applied)
@@ -89,6 +82,56 @@ func send[R protocol.Message](ctx context.Context, c *Client, m protocol.Message
 		return zero, protocol.ErrRequestTimedOut
 	}
 	return zero, err
+}
+
+// A delivery is the state that the attempts to send one request share.
+type delivery struct {
+	client    *Client
+	request   protocol.Message
+	id        protocol.UUID
+	sender    *tenant.Account // nil unless the request is a tenant's
+	authorize func() error    // see WithAuthorization; may be nil
+
+	mayBeApplied bool // an earlier attempt has ended with an unknown outcome
+}
+
+// attempt sends the request to the active controller, unless an earlier attempt turns out to have been applied.
+func (d *delivery) attempt(ctx context.Context) (rpc.Response, error) {
+	c := d.client
+	active := c.active()
+	var err error
+	switch {
+	case d.mayBeApplied:
+		err = c.barrier(ctx, active)
+		// The receipt comes before the authorization, because the request itself may have revoked its sender's permission.
+		if receipt, found := c.store.Receipt(d.id); found {
+			return d.recoverResponse(receipt)
+		}
+	case d.authorize != nil:
+		err = c.catchUp(ctx, active)
+	}
+	if err == nil && d.authorize != nil {
+		err = d.authorize()
+	}
+	if err != nil {
+		return rpc.Response{}, err
+	}
+	resp, err := c.call(rpc.WithRequestID(rpc.WithTenant(ctx, d.sender.Principal()), d.id), active, d.request)
+	// NOT_CONTROLLER also comes from a controller that was deposed during the commit.
+	if errors.Is(err, rpc.ErrNoResponse) || errors.Is(err, protocol.ErrNotController) {
+		d.mayBeApplied = true
+	}
+	return resp, err
+}
+
+// recoverResponse returns the response that the controller stored in the request's receipt.
+func (d *delivery) recoverResponse(receipt metadata.Receipt) (rpc.Response, error) {
+	m, err := decodeReceiptResponse(d.request.Key(), receipt.Response)
+	if err != nil {
+		return rpc.Response{}, protocol.Reject(protocol.ErrRequestTimedOut, fmt.Sprintf(
+			"The request was applied, but the controller failed before it responded, and the response cannot be recovered: %v.", err))
+	}
+	return rpc.Response{Message: m, Applied: receipt.Index}, nil
 }
 
 // A tenant that exceeds its write rate waits on the broker that received its request. It then holds nothing on the
@@ -129,6 +172,12 @@ func (c *Client) catchUp(ctx context.Context, active metadata.BrokerID) error {
 	if active == c.store.Self() {
 		return nil
 	}
+	return c.barrier(ctx, active)
+}
+
+// barrier is like catchUp, but also works if this node has only just become the controller, and waits for the
+// operations that the controller has queued.
+func (c *Client) barrier(ctx context.Context, active metadata.BrokerID) error {
 	// Controllers of every version serve this request, which changes nothing.
 	resp, err := c.call(ctx, active, &protocol.DeleteTopicsRequest{})
 	if err != nil {

@@ -65,6 +65,12 @@ func newTwoNodes() *twoNodes {
 	return n
 }
 
+// isBarrier reports whether m is the empty request with which a Client catches up with the controller.
+func isBarrier(m protocol.Message) bool {
+	deletion, ok := m.(*protocol.DeleteTopicsRequest)
+	return ok && len(deletion.Topics) == 0
+}
+
 func respondWith(resp protocol.Message, err error) rpc.Handler {
 	return func(context.Context, metadata.BrokerID, protocol.Message) (protocol.Message, error) {
 		return resp, err
@@ -229,12 +235,15 @@ func TestRegistrationIsRetried(t *testing.T) {
 		n.leader.Store(2)
 		var incarnations []protocol.UUID
 		n.handlers[2] = func(_ context.Context, _ metadata.BrokerID, m protocol.Message) (protocol.Message, error) {
+			if isBarrier(m) {
+				return m.Key().NewResponse(), nil
+			}
 			incarnations = append(incarnations, m.(*protocol.BrokerRegistrationRequest).IncarnationId)
 			switch len(incarnations) {
 			case 1: // the previous process is still considered alive
 				return rejectRegistration(protocol.ErrDuplicateBrokerRegistration), nil
 			case 2: // the connection breaks
-				return nil, fmt.Errorf("no response: %w", protocol.ErrRequestTimedOut)
+				return nil, rpc.ErrNoResponse
 			}
 			return &protocol.BrokerRegistrationResponse{BrokerEpoch: 7}, nil
 		}

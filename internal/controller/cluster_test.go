@@ -30,9 +30,10 @@ type testCluster struct {
 	leader         metadata.BrokerID
 	term           uint64
 	entries        [][]metadata.Record
-	delay          time.Duration // of a commit
-	latency        time.Duration // maximum message latency
-	loseNextResult bool          // fail the next proposal, which still commits
+	receipts       [][]metadata.Receipt // of each entry
+	delay          time.Duration        // of a commit
+	latency        time.Duration        // maximum message latency
+	loseNextResult bool                 // fail the next proposal, which still commits
 	ids            byte
 
 	barrierDelay time.Duration
@@ -193,6 +194,7 @@ func (s *testCluster) replicate() {
 				s.t.Errorf("node %d, entry %d: %v", n.id, n.applied, err)
 				return
 			}
+			n.store.AddReceipts(uint64(n.applied+1), s.receipts[n.applied])
 			n.applied++
 			n.store.Publish(next, delta, uint64(n.applied))
 		}
@@ -280,7 +282,12 @@ func (n *testNode) checkLeader(term uint64) error {
 	return nil
 }
 
-func (n *testNode) ProposeIn(_ context.Context, term uint64, records []metadata.Record) (uint64, error) {
+func (n *testNode) HasReceipt(requestID protocol.UUID) bool {
+	_, found := n.store.Receipt(requestID)
+	return found
+}
+
+func (n *testNode) ProposeIn(_ context.Context, term uint64, records []metadata.Record, receipts ...metadata.Receipt) (uint64, error) {
 	n.mu.Lock()
 	delay := n.delay
 	n.mu.Unlock()
@@ -290,6 +297,7 @@ func (n *testNode) ProposeIn(_ context.Context, term uint64, records []metadata.
 	}
 	n.mu.Lock()
 	n.entries = append(n.entries, records)
+	n.receipts = append(n.receipts, receipts)
 	index := len(n.entries)
 	n.checkFenced(records)
 	lost := n.loseNextResult

@@ -45,8 +45,10 @@ type Proposer interface {
 	// Image returns the committed state.
 	Image() *metadata.Image
 	// ProposeIn commits records that were generated in term and waits until they are applied locally. They are
-	// discarded if appended in a later term. After an error the outcome is unknown.
-	ProposeIn(ctx context.Context, term uint64, records []metadata.Record) (index uint64, err error)
+	// discarded if appended in a later term. After an error the outcome is unknown. The receipts are committed with them.
+	ProposeIn(ctx context.Context, term uint64, records []metadata.Record, receipts ...metadata.Receipt) (index uint64, err error)
+	// HasReceipt reports whether a recent entry in the image has the receipt of a request.
+	HasReceipt(requestID protocol.UUID) bool
 	// Barrier waits until all previously committed entries are applied locally.
 	Barrier(ctx context.Context) error
 	// Verify returns the term in which this node leads, as confirmed by a majority in response to requests sent no
@@ -279,7 +281,7 @@ func handle[M, R protocol.Message](c *Controller, h rpc.Handlers,
 		if err := CheckRequestSize(request); err != nil { // the limits of the forwarding broker may differ
 			return nil, err
 		}
-		return submit(ctx, c, func(img *metadata.Image) ([]metadata.Record, protocol.Message) {
+		return submitRequest(ctx, c, func(img *metadata.Image) ([]metadata.Record, protocol.Message) {
 			return decide(img, request.(M))
 		})
 	})

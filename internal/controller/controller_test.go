@@ -38,7 +38,7 @@ func (l *memoryLog) Image() *metadata.Image {
 }
 
 func (l *memoryLog) ProposeIn(ctx context.Context, term uint64,
-	records []metadata.Record,
+	records []metadata.Record, _ ...metadata.Receipt,
 ) (uint64, error) {
 	time.Sleep(l.delay)
 	l.mu.Lock()
@@ -52,6 +52,8 @@ func (l *memoryLog) ProposeIn(ctx context.Context, term uint64,
 	err, l.fail = l.fail, nil
 	return uint64(l.entries), err
 }
+
+func (l *memoryLog) HasReceipt(protocol.UUID) bool { return false }
 
 func (l *memoryLog) Barrier(context.Context) error {
 	l.mu.Lock()

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -13,7 +12,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 // maxPartitionsPerRequest limits the partitions that one request may create, as in Kafka.
@@ -23,20 +21,14 @@ const maxPartitionsPerRequest = 10_000
 const metadataTopic = "__cluster_metadata"
 
 // CreateTopics creates topics independently: rejecting one does not affect the others. Topic IDs are generated here,
-// so that if the response is lost in a failover, the next controller recognizes the retry by the ID.
+// so that the next controller recognizes a retry by the ID even if the previous one ran a version without receipts.
 func (c *Client) CreateTopics(ctx context.Context,
 	m *protocol.CreateTopicsRequest,
 ) *protocol.CreateTopicsResponse {
 	for i := range m.Topics {
 		m.Topics[i].TopicId = c.newID()
 	}
-	ctx, cancel := withTimeoutMs(ctx, m.TimeoutMs)
-	defer cancel()
-	var resp *protocol.CreateTopicsResponse
-	err := rpc.Retry(ctx, func() (retry bool, err error) {
-		resp, err = send[*protocol.CreateTopicsResponse](ctx, c, m, m.TimeoutMs)
-		return errors.Is(err, protocol.ErrRequestTimedOut), err // a connection broke before the deadline
-	})
+	resp, err := send[*protocol.CreateTopicsResponse](ctx, c, m, m.TimeoutMs)
 	if err == nil {
 		return resp
 	}

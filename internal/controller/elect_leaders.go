@@ -45,7 +45,7 @@ func (c *Controller) handleElectLeaders(ctx context.Context, _ metadata.BrokerID
 	if m.ElectionType == uncleanElection {
 		logs = c.queryLogEnds(ctx, c.Log.Image())
 	}
-	return submit(ctx, c, func(img *metadata.Image) ([]metadata.Record, protocol.Message) {
+	return submitRequest(ctx, c, func(img *metadata.Image) ([]metadata.Record, protocol.Message) {
 		return electLeaders(img, m, c.diskStates(img), logs)
 	})
 }

@@ -47,7 +47,7 @@ func (c *Controller) handleAlterReassignments(ctx context.Context, _ metadata.Br
 		return nil, err
 	}
 	if len(m.Operation) == 0 {
-		return submit(ctx, c, func(img *metadata.Image) ([]metadata.Record, protocol.Message) {
+		return submitRequest(ctx, c, func(img *metadata.Image) ([]metadata.Record, protocol.Message) {
 			return alterPartitionReassignments(img, m, c.Broker(img))
 		})
 	}

@@ -64,7 +64,7 @@ func (c *Client) RegisterBroker(ctx context.Context, clusterID string,
 	err = rpc.Retry(ctx, func() (retry bool, err error) {
 		resp, err := send[*protocol.BrokerRegistrationResponse](ctx, c, m, defaultTimeoutMs)
 		if err != nil {
-			return errors.Is(err, protocol.ErrRequestTimedOut), err
+			return false, err
 		}
 		if resp.ErrorCode != 0 {
 			code := protocol.Error(resp.ErrorCode)

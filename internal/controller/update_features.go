@@ -101,7 +101,7 @@ func (c *Controller) handleUpdateFeatures(ctx context.Context, _ metadata.Broker
 	if len(m.Backup) > 0 {
 		return c.ChangeBackup(ctx, m)
 	}
-	return submit(ctx, c, func(img *metadata.Image) ([]metadata.Record, protocol.Message) { return c.decideUpdateFeatures(img, m) })
+	return submitRequest(ctx, c, func(img *metadata.Image) ([]metadata.Record, protocol.Message) { return c.decideUpdateFeatures(img, m) })
 }
 
 // decideUpdateFeatures calls updateFeatures and logs the config changes that result from it.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 // removeTimeout limits how long a removal waits for the quorum. It is below the CLI's five-second timeout, so that
@@ -41,7 +42,8 @@ func (m *Membership) removeNode(ctx context.Context, id metadata.BrokerID) error
 	if err != nil {
 		return err
 	}
-	if err := m.Controller.RemoveNode(ctx, id); err != nil {
+	completing := rpc.WithResponse(ctx, func(*metadata.Image) protocol.Message { return &protocol.UnregisterControllerResponse{} })
+	if err := m.Controller.RemoveNode(completing, id); err != nil {
 		return err
 	}
 	if m.Quorum.Remove(waitCtx, directory) == nil { // otherwise Run removes the server later

@@ -58,14 +58,24 @@ func (m *Membership) addVoter(ctx context.Context, r *protocol.AddRaftVoterReque
 	case containsServer(status.Voters, node.Directory) && !node.NoVote:
 		return protocol.Reject(protocol.ErrDuplicateVoter, fmt.Sprintf("node %d is already a voter", node.ID))
 	}
-	if err := m.Controller.SetVoterEligibility(ctx, node.Directory, true); err != nil || !r.AckWhenCommitted {
-		return err
-	}
+	var notPromoted error
 	all := countControllers(m.Store.Image(), status)
-	if !containsServer(status.Voters, node.Directory) && len(status.Voters) >= targetVoters(all) {
-		return protocol.Reject(protocol.ErrInvalidRequest, fmt.Sprintf("%d of %d nodes are voters, and another would not "+
+	if r.AckWhenCommitted && !containsServer(status.Voters, node.Directory) && len(status.Voters) >= targetVoters(all) {
+		notPromoted = protocol.Reject(protocol.ErrInvalidRequest, fmt.Sprintf("%d of %d nodes are voters, and another would not "+
 			"improve fault tolerance. Node %d will be promoted when a voter is demoted", len(status.Voters),
 			all, node.ID))
+	}
+	// If this controller fails after the commit, the next one promotes the node without another request.
+	completing := rpc.WithResponse(ctx, func(*metadata.Image) protocol.Message {
+		resp := &protocol.AddRaftVoterResponse{}
+		resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(notPromoted)
+		return resp
+	})
+	if err := m.Controller.SetVoterEligibility(completing, node.Directory, true); err != nil {
+		return err
+	}
+	if !r.AckWhenCommitted || notPromoted != nil {
+		return notPromoted
 	}
 	return m.awaitVoterStatus(ctx, node.Directory, true)
 }

@@ -23,6 +23,7 @@ type Store struct {
 	image      atomic.Pointer[Image]
 	applied    atomic.Uint64
 	publishers []Publisher // fixed before the first Publish
+	receipts   recentReceipts
 
 	mu      sync.Mutex
 	waiters []waiter // for indexes above applied

@@ -70,6 +70,12 @@ func (m *Manager) manage(ctx context.Context, req *request) (*response, error) {
 	return nil, protocol.Reject(protocol.ErrUnsupportedVersion, "The controller runs a release that does not know this action.")
 }
 
+// completingWith returns the context for the commit that completes a request. If the controller fails after that commit,
+// the operator still receives resp, as it is once the commit's records have been decided.
+func completingWith(ctx context.Context, resp *response) context.Context {
+	return rpc.WithResponse(ctx, func(*metadata.Image) protocol.Message { return resp })
+}
+
 func newNotFound(name string) error {
 	return protocol.Reject(protocol.ErrResourceNotFound, fmt.Sprintf("Mirror %s does not exist.", name))
 }
@@ -90,7 +96,7 @@ func findMirror(img *metadata.Image, req *request) (*protocol.MirrorRecord, erro
 func (m *Manager) change(ctx context.Context, req *request, decide func(*metadata.Image, *settings, *response) ([]metadata.Record, error),
 ) (*response, error) {
 	resp := new(response)
-	err := m.Controller.UpdateMirrors(ctx, func(img *metadata.Image) ([]metadata.Record, error) {
+	err := m.Controller.UpdateMirrors(completingWith(ctx, resp), func(img *metadata.Image) ([]metadata.Record, error) {
 		r, err := findMirror(img, req)
 		if err != nil {
 			return nil, err
@@ -233,7 +239,9 @@ func (m *Manager) create(ctx context.Context, req *request) (*response, error) {
 	if req.DryRun {
 		return resp, nil
 	}
-	err = m.Controller.UpdateMirrors(ctx, func(img *metadata.Image) ([]metadata.Record, error) { return []metadata.Record{r}, checkName(img) })
+	err = m.Controller.UpdateMirrors(completingWith(ctx, resp), func(img *metadata.Image) ([]metadata.Record, error) {
+		return []metadata.Record{r}, checkName(img)
+	})
 	if err != nil {
 		return nil, err
 	}

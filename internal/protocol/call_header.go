@@ -11,6 +11,7 @@ type CallHeader struct {
 	TimeoutMs     int32  // how long the sender waits for the response; 0 for no limit
 	Cluster       string // the sender's cluster ID; "" if not known yet
 	Tenant        string // the principal on whose behalf the controller is called; "" for none
+	RequestID     UUID   // shared by all attempts to deliver one request to the controller; zero for none
 }
 
 // Encode appends the header.
@@ -23,6 +24,9 @@ func (h *CallHeader) Encode(e *Encoder) {
 	if h.Tenant != "" {
 		tags++
 	}
+	if h.RequestID != (UUID{}) {
+		tags++
+	}
 	e.UVarint(tags)
 	e.int32Tag(tagTo, h.To)
 	e.int32Tag(tagTimeoutMs, h.TimeoutMs)
@@ -32,6 +36,11 @@ func (h *CallHeader) Encode(e *Encoder) {
 	if h.Tenant != "" {
 		at = e.beginTag(tagTenant)
 		e.string(true, h.Tenant)
+		e.endTag(at)
+	}
+	if h.RequestID != (UUID{}) {
+		at = e.beginTag(tagRequestId)
+		e.UUID(h.RequestID)
 		e.endTag(at)
 	}
 }
@@ -54,6 +63,8 @@ func (h *CallHeader) Decode(d *Decoder) error {
 			h.Cluster = d.string(true, expected)
 		case tagTenant:
 			h.Tenant = d.string(true, "")
+		case tagRequestId:
+			h.RequestID = d.UUID()
 		default:
 			d.skipRest()
 		}

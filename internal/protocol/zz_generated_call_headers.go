@@ -8,6 +8,7 @@ const (
 	tagTimeoutMs = 10001
 	tagCluster   = 10002
 	tagTenant    = 10003
+	tagRequestId = 10004
 )
 
 // The tags of the fields of CallResponseHeader.

@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -77,4 +78,42 @@ func recordsOf(d *protocol.Decoder, n uint32) (recs []metadata.Record, err error
 		recs = append(recs, r)
 	}
 	return recs, d.Finish()
+}
+
+// The receipts of an entry are stored in its Raft extensions, which versions without receipts ignore:
+//
+//	format u8 | for each receipt: request ID (16) | length of the response u32 | response
+const receiptsFormat = 1
+
+// encodeReceipts returns the extensions of an entry, which are nil if it has no receipts.
+func encodeReceipts(receipts []metadata.Receipt) []byte {
+	if len(receipts) == 0 {
+		return nil
+	}
+	b := []byte{receiptsFormat}
+	for _, r := range receipts {
+		b = append(b, r.RequestID[:]...)
+		b = binary.BigEndian.AppendUint32(b, uint32(len(r.Response)))
+		b = append(b, r.Response...)
+	}
+	return b
+}
+
+// decodeReceipts returns the receipts in an entry's extensions, which they do not alias. It ignores what it cannot
+// decode, because the metadata does not depend on receipts.
+func decodeReceipts(b []byte) (receipts []metadata.Receipt) {
+	const idBytes, headerBytes = len(protocol.UUID{}), len(protocol.UUID{}) + 4
+	if len(b) == 0 || b[0] != receiptsFormat {
+		return nil
+	}
+	for b = b[1:]; len(b) >= headerBytes; {
+		id, length := protocol.UUID(b[:idBytes]), binary.BigEndian.Uint32(b[idBytes:])
+		b = b[headerBytes:]
+		if uint64(length) > uint64(len(b)) {
+			break
+		}
+		receipts = append(receipts, metadata.Receipt{RequestID: id, Response: slices.Clone(b[:length])})
+		b = b[length:]
+	}
+	return receipts
 }

@@ -76,6 +76,7 @@ func (f *fsm) applyEntry(l *hraft.Log) error {
 		f.store.Advance(l.Index)
 		return fmt.Errorf("entry %d: %w", l.Index, err)
 	}
+	f.store.AddReceipts(l.Index, decodeReceipts(l.Extensions))
 	f.store.Publish(next, delta, l.Index)
 	f.applied(time.Since(start), len(recs))
 	return nil

@@ -50,18 +50,20 @@ func (n *Node) Propose(ctx context.Context, recs []metadata.Record) (index uint6
 // locally. If the entry is appended in a later term, every node discards it and the error is ErrStaleTerm. If ctx is
 // done first, the error wraps ErrOutcomeUnknown. Records that do not apply to the image fail with the image's error. An
 // entry above Options.MaxEntryBytes fails with ErrTooLarge. For the other errors, see ErrNotLeader.
+//
+// Every node that applies the records adds the receipts to its metadata.Store.
 func (n *Node) ProposeIn(ctx context.Context, term uint64,
-	recs []metadata.Record,
+	recs []metadata.Record, receipts ...metadata.Receipt,
 ) (index uint64, err error) {
-	data := encodeEntry(term, recs)
-	if len(data) > n.opt.MaxEntryBytes {
-		return 0, fmt.Errorf("%d bytes of records exceed the limit of %d: %w", len(data),
+	entry := hraft.Log{Data: encodeEntry(term, recs), Extensions: encodeReceipts(receipts)}
+	if size := len(entry.Data) + len(entry.Extensions); size > n.opt.MaxEntryBytes {
+		return 0, fmt.Errorf("%d bytes of records exceed the limit of %d: %w", size,
 			n.opt.MaxEntryBytes, ErrTooLarge)
 	}
 	var f hraft.ApplyFuture
 	start := time.Now()
 	err = n.onInstance(ctx, func(r *hraft.Raft) error {
-		f = r.Apply(data, 0)
+		f = r.ApplyLog(entry, 0)
 		return f.Error()
 	})
 	if err != nil {

@@ -180,6 +180,12 @@ func (n *Node) OnLeadership(f func(leader bool, term uint64)) {
 // Image returns the current cluster metadata.
 func (n *Node) Image() *metadata.Image { return n.fsm.store.Image() }
 
+// HasReceipt reports whether a recent entry in the image has applied the request with the given ID.
+func (n *Node) HasReceipt(requestID protocol.UUID) bool {
+	_, found := n.fsm.store.Receipt(requestID)
+	return found
+}
+
 // Applied returns the index of the last entry in the image.
 func (n *Node) Applied() uint64 { return n.fsm.store.Applied() }
 

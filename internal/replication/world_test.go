@@ -154,7 +154,9 @@ func (w *testCluster) n(limit int) int {
 // Image, ProposeIn, Barrier and Verify implement controller.Proposer.
 func (w *testCluster) Image() *metadata.Image { return w.store.Image() }
 
-func (w *testCluster) ProposeIn(_ context.Context, _ uint64, records []metadata.Record) (uint64, error) {
+func (w *testCluster) HasReceipt(protocol.UUID) bool { return false }
+
+func (w *testCluster) ProposeIn(_ context.Context, _ uint64, records []metadata.Record, _ ...metadata.Receipt) (uint64, error) {
 	time.Sleep(time.Duration(w.n(5)) * time.Millisecond)
 	next, delta, err := w.store.Image().Apply(records)
 	if err != nil {

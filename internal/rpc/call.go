@@ -32,7 +32,7 @@ func (o *outgoing) roundTrip(ctx context.Context, to metadata.BrokerID,
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = max(time.Until(deadline), time.Millisecond)
 	}
-	id, err := o.prepare(c, to, request, version, timeout, TenantOf(ctx))
+	id, err := o.prepare(c, to, request, version, timeout, originOf(ctx))
 	if err != nil {
 		return Response{}, err
 	}
@@ -47,7 +47,7 @@ func (o *outgoing) roundTrip(ctx context.Context, to metadata.BrokerID,
 
 // prepare registers a pending call, encodes its request and returns its correlation ID.
 func (o *outgoing) prepare(c *call, to metadata.BrokerID, request protocol.Message, version int16,
-	timeout time.Duration, tenant string,
+	timeout time.Duration, from origin,
 ) (int32, error) {
 	id, err := o.add(c)
 	if err != nil {
@@ -55,7 +55,7 @@ func (o *outgoing) prepare(c *call, to metadata.BrokerID, request protocol.Messa
 	}
 	c.out = newFrame()
 	header := o.transport.header(request.Key(), version, id, to, timeout)
-	header.Tenant = tenant
+	header.Tenant, header.RequestID = from.tenant, from.requestID
 	header.Encode(c.out)
 	request.Encode(c.out, version)
 	if size := c.out.Size(); size > int64(o.transport.limits.FrameBytes) {
@@ -126,12 +126,12 @@ func (o *outgoing) exchange(ctx context.Context, c *call, id int32) (*protocol.F
 		if o.cancelUnsent(c, id) {
 			return nil, unreachable{o.err}
 		}
-		return nil, fmt.Errorf("%w (connection closed: %v)", errNoResponse, o.err)
+		return nil, fmt.Errorf("%w (connection closed: %v)", ErrNoResponse, o.err)
 	case <-ctx.Done():
 		if o.cancelUnsent(c, id) {
 			return nil, unreachable{context.Cause(ctx)}
 		}
-		return nil, fmt.Errorf("%w (%v)", errNoResponse, context.Cause(ctx))
+		return nil, fmt.Errorf("%w (%v)", ErrNoResponse, context.Cause(ctx))
 	}
 }
 
@@ -140,7 +140,7 @@ func decodeResponse(frame []byte, key protocol.Key, version int16) (Response, er
 	d := protocol.NewDecoder(frame)
 	var h protocol.CallResponseHeader
 	if err := h.Decode(d); err != nil {
-		return Response{}, fmt.Errorf("%w (%v)", errNoResponse, err)
+		return Response{}, fmt.Errorf("%w (%v)", ErrNoResponse, err)
 	}
 	response := Response{Applied: h.Applied}
 	switch {
@@ -153,7 +153,7 @@ func decodeResponse(frame []byte, key protocol.Key, version int16) (Response, er
 	}
 	resp := key.NewResponse()
 	if err := resp.Decode(d, version); err != nil {
-		return response, fmt.Errorf("%w (%v)", errNoResponse, err)
+		return response, fmt.Errorf("%w (%v)", ErrNoResponse, err)
 	}
 	response.Message = resp
 	return response, nil

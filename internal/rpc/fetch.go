@@ -90,16 +90,16 @@ func (l *fetchLoop) run(ctx context.Context, request *protocol.FetchRequest) (er
 	for {
 		remaining := l.remaining()
 		if remaining <= 0 {
-			return fmt.Errorf("%w (no progress)", errNoResponse)
+			return fmt.Errorf("%w (no progress)", ErrNoResponse)
 		}
 		select {
 		case <-time.After(min(remaining, stallTimeout)): // a later request may have a shorter timeout
 		case err := <-l.done:
 			return err
 		case <-l.conn.done:
-			return fmt.Errorf("%w (connection closed: %v)", errNoResponse, l.conn.err)
+			return fmt.Errorf("%w (connection closed: %v)", ErrNoResponse, l.conn.err)
 		case <-ctx.Done():
-			return fmt.Errorf("%w (%v)", errNoResponse, context.Cause(ctx))
+			return fmt.Errorf("%w (%v)", ErrNoResponse, context.Cause(ctx))
 		}
 	}
 }
@@ -119,7 +119,7 @@ func (l *fetchLoop) send(request *protocol.FetchRequest) error {
 	l.timeout.Store(int64(time.Duration(request.MaxWaitMs)*time.Millisecond + stallTimeout))
 	l.sentAt.Store(l.conn.now())
 	c := &call{urgent: true, loop: l}
-	if _, err := l.conn.prepare(c, l.to, request, l.version, 0, ""); err != nil {
+	if _, err := l.conn.prepare(c, l.to, request, l.version, 0, origin{}); err != nil {
 		return err
 	}
 	l.conn.sendOrQueue(c)

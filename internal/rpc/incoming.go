@@ -244,7 +244,8 @@ func (in *incoming) dispatch(r *request) (protocol.Message, error) {
 	}
 	ctx, cancel := context.WithTimeout(in.ctx, timeout)
 	defer cancel()
-	return p.handle(WithTenant(ctx, r.Tenant), p.handlers[r.Key].handle, r.from, m)
+	ctx = WithRequestID(WithTenant(ctx, r.Tenant), r.RequestID)
+	return p.handle(ctx, p.handlers[r.Key].handle, r.from, m)
 }
 
 // encode returns the response frame.

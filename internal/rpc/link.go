@@ -257,7 +257,7 @@ func (p *Transport) endCall(err error) {
 	switch {
 	case errors.Is(err, ErrUnreachable):
 		p.stats.Unreachable.Inc()
-	case errors.Is(err, errNoResponse):
+	case errors.Is(err, ErrNoResponse):
 		p.stats.NoResponse.Inc()
 	}
 }

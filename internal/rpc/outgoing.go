@@ -20,10 +20,6 @@ const (
 	maxSilentIntervals = 6
 )
 
-// errNoResponse means that it is unknown whether the request was executed.
-var errNoResponse = fmt.Errorf("no response; the request may have been executed: %w",
-	protocol.ErrRequestTimedOut)
-
 // errIdle closes a connection that is no longer needed.
 var errIdle = errors.New("idle connection closed")
 

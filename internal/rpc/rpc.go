@@ -23,6 +23,10 @@ var ErrUnreachable = fmt.Errorf("node is unreachable: %w", protocol.ErrNetworkEx
 // immediately.
 var ErrDead = fmt.Errorf("node process is not running: %w", ErrUnreachable)
 
+// ErrNoResponse means that a request was sent, but the connection broke or the context ended before its response
+// arrived. The request may have been executed.
+var ErrNoResponse = fmt.Errorf("no response; the request may have been executed: %w", protocol.ErrRequestTimedOut)
+
 // Caller sends requests to nodes.
 type Caller interface {
 	// Call sends a request and returns the response, or returns when ctx is done. The caller must check the error

@@ -251,7 +251,7 @@ func (p *Transport) handle(ctx context.Context, h Handler, from metadata.BrokerI
 	}()
 	resp, err = h(ctx, from, request)
 	if err != nil && ctx.Err() != nil && errors.Is(err, ctx.Err()) {
-		err = fmt.Errorf("%w (%v)", errNoResponse, err)
+		err = fmt.Errorf("%w (%v)", ErrNoResponse, err)
 	}
 	if err == nil && resp == nil {
 		panic("BUG: neither a response nor an error")

@@ -1,17 +1,25 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"net"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/test/chaos"
 )
 
@@ -114,4 +122,111 @@ func (f *fencing) acceptsWrite(tp chaos.Partition) bool {
 	defer c.Close()
 	_, err := c.Produce(tp, oneRecord(), -1)
 	return err == nil
+}
+
+// crashingCaller makes a node's next admin request lose its response, by killing the controller that serves it.
+type crashingCaller struct {
+	rpc.Caller
+	crash *atomic.Pointer[plannedCrash]
+}
+
+type plannedCrash struct {
+	controller *Machine
+	key        protocol.Key
+	isApplied  bool // whether the controller applies the request before it crashes
+}
+
+func (c crashingCaller) Call(ctx context.Context, to metadata.BrokerID, m protocol.Message) (rpc.Response, error) {
+	crash := c.crash.Load()
+	isBarrier := rpc.RequestIDOf(ctx) == protocol.UUID{}
+	if crash == nil || crash.key != m.Key() || isBarrier || !c.crash.CompareAndSwap(crash, nil) {
+		return c.Caller.Call(ctx, to, m)
+	}
+	if crash.isApplied {
+		if _, err := c.Caller.Call(ctx, to, m); err != nil {
+			return rpc.Response{}, err
+		}
+	}
+	crash.controller.Kill()
+	return rpc.Response{}, rpc.ErrNoResponse
+}
+
+// TestAdminRequestSurvivesControllerCrash sends requests that would fail or respond differently if they were applied twice.
+func TestAdminRequestSurvivesControllerCrash(t *testing.T) {
+	t.Parallel()
+	aliceReads := kadm.NewACLs().Allow("User:alice").AllowHosts("*").Topics("t").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead)
+	ownAccess := kadm.NewACLs().Allow("User:ANONYMOUS").AllowHosts("*").Clusters().ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpAll)
+	createACL := func(ctx context.Context, adm *kadm.Client, b *kadm.ACLBuilder) error {
+		results, err := adm.CreateACLs(ctx, b)
+		if err != nil {
+			return err
+		}
+		return results[0].Err
+	}
+	deleteACL := func(ctx context.Context, adm *kadm.Client, b *kadm.ACLBuilder) error {
+		results, err := adm.DeleteACLs(ctx, b)
+		if err == nil && (results[0].Err != nil || len(results[0].Deleted) != 1) {
+			err = fmt.Errorf("got %+v, want one deleted ACL", results[0])
+		}
+		return err
+	}
+	steps := []struct {
+		key  protocol.Key
+		send func(context.Context, *kadm.Client) error
+	}{
+		{protocol.CreateTopics, func(ctx context.Context, adm *kadm.Client) error {
+			_, err := adm.CreateTopic(ctx, 1, 2, nil, "t")
+			return err
+		}},
+		{protocol.CreatePartitions, func(ctx context.Context, adm *kadm.Client) error {
+			results, err := adm.UpdatePartitions(ctx, 2, "t")
+			return cmp.Or(err, results.Error())
+		}},
+		{protocol.CreateAcls, func(ctx context.Context, adm *kadm.Client) error { return createACL(ctx, adm, aliceReads) }},
+		{protocol.DeleteAcls, func(ctx context.Context, adm *kadm.Client) error { return deleteACL(ctx, adm, aliceReads) }},
+		{protocol.DeleteTopics, func(ctx context.Context, adm *kadm.Client) error {
+			_, err := adm.DeleteTopic(ctx, "t")
+			return err
+		}},
+		{protocol.DeleteAcls, func(ctx context.Context, adm *kadm.Client) error { // the sender revokes its own permission
+			admins := kadm.NewACLs().Allow("User:admin").AllowHosts("*").Clusters().ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpAll)
+			return cmp.Or(createACL(ctx, adm, ownAccess), createACL(ctx, adm, admins), deleteACL(ctx, adm, ownAccess))
+		}},
+	}
+	for _, isApplied := range []bool{true, false} {
+		t.Run(fmt.Sprint("applied before the crash=", isApplied), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := New(t, 1, 3, config.Map{
+					"authorizer.class.name":          "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+					"allow.everyone.if.no.acl.found": "true",
+				})
+				defer c.Close()
+				var crash atomic.Pointer[plannedCrash]
+				c.configureEnv = func(_ *nodeProcess, env *node.Env) {
+					env.Calls = func(transport rpc.Caller) rpc.Caller { return crashingCaller{transport, &crash} }
+				}
+				c.startNumbered(t)
+				for i, step := range steps {
+					time.Sleep(15 * time.Second)
+					victim := c.Controller()
+					forwarder := c.Machines[victim.Number%len(c.Machines)]
+					// Every connection leads to the forwarder, and the client does not hide a failure by retrying.
+					versions := kversion.Stable()
+					versions.SetMaxKeyVersion(int16(protocol.ApiVersions), 4)
+					wire := c.Client([]*Machine{forwarder}, kgo.RequestRetries(0), kgo.MaxVersions(versions),
+						kgo.Dialer(func(ctx context.Context, network, _ string) (net.Conn, error) {
+							return c.dial(ctx, network, forwarder.Addr())
+						}))
+					crash.Store(&plannedCrash{victim, step.key, isApplied})
+					err := step.send(t.Context(), kadm.NewClient(wire))
+					wire.Close()
+					if err != nil || victim.Up() {
+						t.Fatalf("step %d, %v: got error %v and a crash %v, want success despite a crash", i, step.key, err, !victim.Up())
+					}
+					victim.Start()
+					<-victim.Ready()
+				}
+			})
+		})
+	}
 }
