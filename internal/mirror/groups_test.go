@@ -1,6 +1,7 @@
 package mirror_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,7 +11,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -188,4 +191,79 @@ func TestShareGroupWithoutStartOffset(t *testing.T) {
 		expectText(t, local.do(protocol.MirrorPromote).Notes, "t-0: share group workers has no start offset")
 		expect(t, "jobs", local.drain(local.newWorker("t")), "[a]")
 	})
+}
+
+// commitInOpenTransaction commits an offset for partition 0 as an exactly-once application does, and returns the function that
+// commits the transaction.
+func (s *side) commitInOpenTransaction(group, topic string, offset int64) (commit func()) {
+	s.t.Helper()
+	ctx := s.t.Context()
+	id := "transaction of " + group
+	initialized, err := (&kmsg.InitProducerIDRequest{
+		TransactionalID: &id, TransactionTimeoutMillis: 600_000, ProducerID: -1, ProducerEpoch: -1,
+	}).RequestWith(ctx, s.wire)
+	s.must(cmp.Or(err, kerr.ErrorForCode(initialized.ErrorCode)))
+	producer, epoch := initialized.ProducerID, initialized.ProducerEpoch
+	s.mustDo(s.adm.FetchOffsets(ctx, group)) // waits until the coordinator has loaded
+	s.mustDo((&kmsg.AddOffsetsToTxnRequest{TransactionalID: id, ProducerID: producer, ProducerEpoch: epoch, Group: group}).RequestWith(ctx, s.wire))
+	topics, err := s.adm.ListTopics(ctx, topic)
+	s.must(err)
+	committed, err := (&kmsg.TxnOffsetCommitRequest{
+		TransactionalID: id, Group: group, ProducerID: producer, ProducerEpoch: epoch, Generation: -1,
+		Topics: []kmsg.TxnOffsetCommitRequestTopic{{
+			Topic: topic, TopicID: topics[topic].ID, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: offset, LeaderEpoch: -1}},
+		}},
+	}).RequestWith(ctx, s.wire)
+	s.must(err)
+	s.must(kerr.ErrorForCode(committed.Topics[0].Partitions[0].ErrorCode))
+	return func() {
+		ended, err := (&kmsg.EndTxnRequest{TransactionalID: id, ProducerID: producer, ProducerEpoch: epoch, Commit: true}).RequestWith(ctx, s.wire)
+		s.must(cmp.Or(err, kerr.ErrorForCode(ended.ErrorCode)))
+	}
+}
+
+func TestPromotionWaitsForPendingCommit(t *testing.T) {
+	for _, earlier := range []string{"", "t", "other"} {
+		t.Run("earlier offset in "+cmp.Or(earlier, "no topic"), func(t *testing.T) {
+			withPair(t, func(t *testing.T, source, local *side) {
+				for _, topic := range []string{"t", "other"} {
+					source.CreateTopic(topic, 1)
+					source.produce(topic, "a", "b")
+				}
+				if earlier != "" {
+					source.commit("g", earlier, 1)
+				}
+				local.mirror(source)
+				commit := source.commitInOpenTransaction("g", "t", 2)
+				local.expectBlocked("group g: it has committed offsets in a transaction that is still open")
+				local.do(protocol.MirrorPromote, only("other"))
+
+				commit()
+				settle()
+				local.do(protocol.MirrorPromote)
+				expect(t, "offset", local.committed("g", "t").At, 2)
+			})
+		})
+	}
+}
+
+func TestCopiedOffsetsOutliveTheSource(t *testing.T) {
+	const retention = 10 * time.Minute
+	withPair(t, func(t *testing.T, source, local *side) {
+		source.CreateTopic("t", 1)
+		source.produce("t", "a", "b")
+		source.commit("g", "t", 1)
+		local.mirror(source)
+		source.Kill()
+		time.Sleep(3 * retention)
+		local.Restart() // the mirror forgets the source's groups
+		expect(t, "offset while the source is down", local.committed("g", "t").At, 1)
+
+		local.do(protocol.MirrorPromote, force)
+		time.Sleep(retention / 2)
+		expect(t, "offset soon after the failover", local.committed("g", "t").At, 1)
+		time.Sleep(retention)
+		offsets, _ := local.adm.FetchOffsets(t.Context(), "g")
+		expect(t, "topics with offsets after the retention", len(offsets), 0)
+	}, jockotest.Config("offsets.retention.minutes", "10"), jockotest.Config("offsets.retention.check.interval.ms", "30000"))
 }

@@ -221,12 +221,37 @@ func (p *promotion) readSource(ctx context.Context) (state sourceState) {
 		ctx = kadm.RequireStable(ctx) // a transaction's offsets may become visible after its records
 	}
 	state.failures = found.Lines()
+	if !p.req.Force && len(state.failures) == 0 {
+		// This comes first, so that readGroups sees the offsets of a transaction that is committed in between.
+		if state.failures = p.checkPendingCommits(ctx, view, intact); len(state.failures) > 0 {
+			return state
+		}
+	}
 	if state.groups, err = readGroups(ctx, p.set, view, intact, state.groups); err != nil {
 		state.failures = append(state.failures, err.Error())
 		return state // some offsets are older than the bounds
 	}
 	state.groups.skipDrained(state.bounds)
 	return state
+}
+
+// checkPendingCommits returns a blocker for each group that has committed offsets for the topics in an open transaction.
+func (p *promotion) checkPendingCommits(ctx context.Context, view *sourceView, topics []string) (blockers []string) {
+	pending, err := findPendingCommits(ctx, p.set, view, topics)
+	if errors.Is(err, errTooManyPairs) {
+		if !slices.Contains(p.Notes, err.Error()) {
+			p.Notes = append(p.Notes, err.Error())
+		}
+		return nil
+	}
+	if err != nil {
+		return []string{err.Error()}
+	}
+	found := health.Findings{}
+	for _, id := range pending {
+		found.Add("group "+id, "it has committed offsets in a transaction that is still open in the source: end the transaction, or wait for its timeout")
+	}
+	return found.Lines()
 }
 
 // compareSource reads the source again, and returns the signs that it is still in use.
@@ -397,7 +422,7 @@ func (p *promotion) finish(ctx context.Context) error {
 			return nil
 		}
 	}
-	if err := p.Controller.UpdateMirrors(ctx, p.decideRelease); err != nil {
+	if err := p.Controller.UpdateMirrors(completingWith(ctx, &p.response), p.decideRelease); err != nil {
 		return err
 	}
 	p.inspect(ctx, p.topics, false) // a leader that had not applied the change would reject the first writes permanently

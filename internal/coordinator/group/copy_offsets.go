@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -16,8 +17,18 @@ import (
 // receive -1: with one of the source's epochs, they would detect a truncation (KIP-320) and stall or rewind.
 const copiedEpoch = -1000
 
-// copyRenewal is the age at which an unchanged copy is written again, so that it does not expire soon after a promotion.
-const copyRenewal = time.Hour
+// isMirrored reports whether o was copied by a mirror that still has its topic. Such an offset does not expire, because the
+// mirror cannot write it again while its source is down, which is when the offset is needed.
+func (m *StateMachine) isMirrored(o *offset) bool {
+	return o.leaderEpoch == copiedEpoch && m.options.Store.Image().MirroredTopic(o.topicID) != nil
+}
+
+// needsRenewal reports whether an unchanged copy of an offset is old enough to be written again. A copy ages from its last
+// write, so it would otherwise expire soon after a promotion.
+func (m *StateMachine) needsRenewal(o *offset, nowMs int64) bool {
+	maxAge := min(time.Hour, config.OffsetsRetentionMinutes.In(m.options.Config())/10)
+	return nowMs-o.committed >= maxAge.Milliseconds()
+}
 
 // CopyOffsets stores the offsets that a group has in a mirror's source. An offset that was committed to the copy stays if
 // it is further or the group has members. It fails like coordinator.Do or, for a share group, like AlterShareOffsets.
@@ -56,7 +67,7 @@ func (m *StateMachine) copyOffsets(r *protocol.CopyGroupOffsetsRequest) (records
 			if !isSame {
 				resp.KeptCount++
 			}
-		case isSame && current.metadata == o.Metadata && now-current.committed < copyRenewal.Milliseconds():
+		case isSame && current.metadata == o.Metadata && !m.needsRenewal(&current, now):
 		default:
 			records = append(records, copiedOffsetRecord(r.GroupId, o, now))
 		}
@@ -152,7 +163,8 @@ func (p *shareCopy) checkUnsubscribed(g *shareGroup) error {
 }
 
 // RaiseOffsets serves a request with LogStarts. A consumer without an offset in the log would apply auto.offset.reset, and might
-// skip all of it. Share groups need no help. It fails like coordinator.Do, possibly after some groups.
+// skip all of it. In a failover it also renews the copies that have aged while the source was down. Share groups need no help.
+// It fails like coordinator.Do, possibly after some groups.
 func (c *Coordinator) RaiseOffsets(ctx context.Context, r *protocol.CopyGroupOffsetsRequest) error {
 	sh, err := c.ByPartition(r.OffsetsPartition)
 	starts := make(logStarts)
@@ -175,7 +187,7 @@ const maxRaisedOffsets = 200
 type logStarts map[string][]protocol.CopyGroupOffsetsRequestLogStart // by topic
 
 // raiseOffsets stops after the group with which it reaches maxRaisedOffsets.
-func (m *StateMachine) raiseOffsets(starts logStarts, addsMissing bool) (records []coordinator.Record) {
+func (m *StateMachine) raiseOffsets(starts logStarts, isFailover bool) (records []coordinator.Record) {
 	now := m.sh.Now().UnixMilli()
 	for id, offsets := range m.offsets.byGroup {
 		isCopied := make(map[string]bool) // for each topic of the group
@@ -185,9 +197,13 @@ func (m *StateMachine) raiseOffsets(starts logStarts, addsMissing bool) (records
 		for topic := range isCopied {
 			for _, s := range starts[topic] {
 				current, exists := offsets[protocol.TopicPartition{Topic: topic, Partition: s.Partition}]
-				if exists && current.offset < s.Offset || !exists && addsMissing && isCopied[topic] {
+				isBelowStart := exists && current.offset < s.Offset
+				isMissing := !exists && isFailover && isCopied[topic]
+				isAged := exists && isFailover && m.isMirrored(&current) && m.needsRenewal(&current, now)
+				if isBelowStart || isMissing || isAged {
 					records = append(records, copiedOffsetRecord(id, protocol.CopyGroupOffsetsRequestOffset{
-						Topic: topic, TopicId: s.TopicId, Partition: s.Partition, CommittedOffset: s.Offset, Metadata: current.metadata,
+						Topic: topic, TopicId: s.TopicId, Partition: s.Partition, CommittedOffset: max(current.offset, s.Offset),
+						Metadata: current.metadata,
 					}, now))
 				}
 			}

@@ -55,8 +55,11 @@ func (m *StateMachine) expired(g group, p protocol.TopicPartition, o *offset, no
 	retention time.Duration,
 ) bool {
 	since, expires := g.expiry(o)
-	if !expires || g.subscribed(p.Topic) || m.offsets.hasPending(g.id(), p) {
+	if !expires || g.subscribed(p.Topic) || m.offsets.hasPending(g.id(), p) || m.isMirrored(o) {
 		return false
+	}
+	if o.leaderEpoch == copiedEpoch { // the group may have been idle here for long, but not in the mirror's source
+		since = max(since, o.committed)
 	}
 	if o.expires >= 0 {
 		return now >= o.expires
