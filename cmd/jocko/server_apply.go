@@ -105,7 +105,7 @@ func (p *provisioner) Apply(ctx context.Context, n *node.Node, dial node.DialFun
 	var rejection error
 	for attempt := 0; attempt < 2 && len(due) > 0; attempt++ {
 		var outcome declared.Outcome
-		outcome, rejection = p.resources.ApplySettings(ctx, adm, due, p.comparePasswords(n), listMirrored(n.Image()))
+		outcome, rejection = p.resources.ApplySettings(ctx, adm, due, n.LastAppliedDigest, p.comparePasswords(n), listMirrored(n.Image()))
 		p.applied = outcome.Done
 		p.logOutcome(outcome)
 		due, err = p.declare(ctx, n)
@@ -144,6 +144,9 @@ func listMirrored(img *metadata.Image) client.MirroredTopics {
 func (p *provisioner) logOutcome(outcome declared.Outcome) {
 	for _, note := range outcome.Notes {
 		p.logger.Info("declared resource is mirrored; left as it is", "reason", note)
+	}
+	for _, reason := range outcome.Withheld {
+		p.logger.Warn("declared retention not applied; it would shorten one that was set by hand", "reason", reason)
 	}
 	for _, c := range outcome.Changes {
 		if c.Warning != "" {

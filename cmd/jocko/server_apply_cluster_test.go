@@ -84,7 +84,7 @@ func TestRestartKeepsOperatorChanges(t *testing.T) {
 
 		s.restartWith("topics: [{name: orders}]", 1, 2, 3)
 		s.restartWith(declaredFile, 1, 2, 3) // what was removed from the file is new
-		s.expectRetention("1111")
+		s.expect("config get topic orders segment.ms", exitOK, "5555")
 		s.expect("acl list", exitOK, "User:bob")
 	})
 }
@@ -96,18 +96,54 @@ func TestRolloutOfFile(t *testing.T) {
 		s.restartWith(next, 1)
 		s.restartWith(declaredFile, 2)
 		s.expectRetention("2222")
-		s.expect("doctor", exitOK, "broker 2: topic orders differs in retention.ms; user alice differs in password")
+		s.expect("doctor", exitOK, "broker 2: topic orders differs in retention.ms (`jocko apply` would delete records); user alice differs in password")
 
-		s.expect("config set topic orders retention.ms=9999", exitOK)
+		s.expect("config set topic orders retention.ms=999", exitOK)
 		s.restartWith(next, 2, 3)
 		s.restartWith(declaredFile, 1, 2)
-		s.expectRetention("9999")
+		s.expectRetention("999")
 		s.restartWith(declaredFile, 3) // completes the rollback
 		s.expectRetention("1111")
 		if _, output := s.run("doctor"); strings.Contains(output, "declared") {
 			s.t.Errorf("differences after a rollback:\n%s", output)
 		}
 	})
+}
+
+func TestRestartNeverShortensRetentionSetByHand(t *testing.T) {
+	const week = "retention.ms: 604800000"
+	for name, tc := range map[string]struct {
+		before, command, after string // the topic's configs in the file, and what an operator does between the two
+		key, want              string
+	}{
+		"nothing set by hand":  {week, "", "retention.ms: 7200000", "retention.ms", "7200000"},
+		"first declared value": {"segment.ms: 1111", "", "retention.ms: 7200", "retention.ms", "7200"},
+		"longer in the file":   {week, "config set topic orders retention.ms=30d", "retention.ms: -1", "retention.ms", "-1"},
+		"other config by hand": {week, "config set topic orders max.message.bytes=5000", "retention.ms: 7200000", "retention.ms", "7200000"},
+
+		"raised by hand": {week, "config set topic orders retention.ms=30d", "retention.ms: 7200000", "retention.ms", "2592000000"},
+		"never declared": {"segment.ms: 1111", "config set topic orders retention.ms=30d", week, "retention.ms", "2592000000"},
+		"unset by hand":  {"retention.ms: 60000", "config unset topic orders retention.ms", "retention.ms: 70000", "retention.ms", "3600000"},
+		"raised default": {"segment.ms: 1111", "config set cluster log.retention.ms=30d", week, "retention.ms", "2592000000"},
+		"new size limit": {week, "config set topic orders retention.ms=30d", week + ", retention.bytes: 1234", "retention.bytes", "-1"},
+		"new policy":     {week, "config set topic orders retention.ms=30d", week + ", cleanup.policy: compact", "cleanup.policy", "delete"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withDeclared(t, func(s *simulation) {
+				s.restartWith("topics: [{name: orders, configs: {"+tc.before+"}}]", 1)
+				if tc.command != "" {
+					s.expect(tc.command, exitOK)
+				}
+				s.restartWith("topics: [{name: orders, configs: {"+tc.after+", segment.index.bytes: 4444}}]", 1, 2, 1)
+				s.expect("config get topic orders "+tc.key, exitOK, tc.want)
+				s.expect("config get topic orders segment.index.bytes", exitOK, "4444")
+				isWithheld := !strings.Contains(tc.after, tc.want)
+				if code, output := s.run("doctor"); code != exitOK || strings.Contains(output, "would delete records") != isWithheld {
+					s.t.Errorf("the doctor exited with %d; want 0, and a conflict only if the change was withheld:\n%s", code, output)
+				}
+			})
+		})
+	}
 }
 
 func TestRejectedEntry(t *testing.T) {

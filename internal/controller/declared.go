@@ -29,6 +29,12 @@ func readDeclaration(img *metadata.Image, key string) (d declaration) {
 	return d
 }
 
+// LastAppliedDigest returns the digest of the value that a broker last applied for the setting with the given key. It is empty
+// if no broker has applied the setting, or if it has been removed from their files since.
+func LastAppliedDigest(img *metadata.Image, key string) string {
+	return readDeclaration(img, key).Applied
+}
+
 // declare returns the record that follows from a setting in a broker's file, or nil if nothing changes.
 //
 // A new value becomes current at once. A former one may come from an outdated file, so it becomes current only when the

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -40,6 +41,11 @@ type Provisioner interface {
 func (n *Node) DeclareSettings(ctx context.Context, digests map[string]string, applied map[string]bool, isComplete bool,
 ) (due map[string]bool, _ error) {
 	return n.controllerClient.DeclareSettings(ctx, digests, applied, isComplete)
+}
+
+// LastAppliedDigest is controller.LastAppliedDigest in this node's image, for a Provisioner.
+func (n *Node) LastAppliedDigest(key string) string {
+	return controller.LastAppliedDigest(n.Image(), key)
 }
 
 // provision makes the first attempt to apply the declared resources, and returns the component that continues, or nil.

@@ -21,10 +21,7 @@ func PredictDeletions(ctx context.Context, adm Client, changes map[string][]Conf
 		described, _ := DescribeConfigs(ctx, adm, topicResources(topics), nil, false)
 		tiers, _ := DescribeTiers(ctx, adm, topics...)
 		for _, topic := range described {
-			entries := slices.DeleteFunc(topic.Configs, func(e ConfigEntry) bool { // see config.DiscardsTier
-				return e.Key == config.RemoteStorageEnable.Name && e.Source != kmsg.ConfigSourceDynamicTopicConfig.String()
-			})
-			before, after := previewChanges(config.Topics, entries, changes[topic.Name])
+			before, after := previewTopicChanges(topic.Configs, changes[topic.Name])
 			var defaults config.Map
 			isUnset := func(k *config.Key) bool { return k.IsSet(before) && !k.IsSet(after) }
 			if isUnset(config.RetentionMs.Key) || isUnset(config.RetentionBytes.Key) || isUnset(config.CleanupPolicy.Key) {
@@ -39,6 +36,31 @@ func PredictDeletions(ctx context.Context, adm Client, changes map[string][]Conf
 		}
 	}
 	return warnings
+}
+
+// RetentionConfigs are the topic configs that decide which records a topic keeps. No other config affects PredictDeletions.
+var RetentionConfigs = []string{
+	config.CleanupPolicy.Name, config.RetentionMs.Name, config.RetentionBytes.Name, config.RetentionTopicBytes.Name,
+	config.RetentionPercent.Name, config.RemoteStorageEnable.Name, config.RemoteLogDeleteOnDisable.Name,
+}
+
+// MayDeleteRecords reports whether setting configs could make a topic keep fewer records, whether or not it is tiered. entries
+// must include the topic's RetentionConfigs. Unlike PredictDeletions, it sends no request, so it cannot miss a deletion by failing.
+func MayDeleteRecords(entries []ConfigEntry, configs map[string]string) bool {
+	before, after := previewTopicChanges(entries, ConfigChanges(configs, nil))
+	deletes := func(isTiered bool) bool {
+		return len(listDeletions(before, config.Inherited{Overrides: after}, isTiered)) > 0
+	}
+	return deletes(false) || deletes(true)
+}
+
+// previewTopicChanges is previewChanges for a topic. It omits an inherited remote.storage.enable, because config.DiscardsTier
+// considers only the topic's own value.
+func previewTopicChanges(entries []ConfigEntry, changes []ConfigChange) (before, after config.Map) {
+	entries = slices.DeleteFunc(slices.Clone(entries), func(e ConfigEntry) bool {
+		return e.Key == config.RemoteStorageEnable.Name && e.Source != kmsg.ConfigSourceDynamicTopicConfig.String()
+	})
+	return previewChanges(config.Topics, entries, changes)
 }
 
 // PredictDefaultDeletions is like PredictDeletions for the topics that inherit their configs from a broker, or from the cluster

@@ -53,11 +53,16 @@ type Plan struct {
 	Uncompared []string
 	// Notes describe what is skipped because of a mirror. That is neither a change nor a difference.
 	Notes []string
+	// Withheld describes the changes that a starting broker leaves to `jocko apply`, because they would shorten a retention
+	// that an operator has set by hand.
+	Withheld []string
 
 	adm      client.Client
 	mirrored client.MirroredTopics
 	only     settings // nil for all
 	batches  []batch
+
+	lastApplied LastApplied // nil unless the plan is that of a starting broker
 }
 
 // includes reports whether the plan may change a setting.

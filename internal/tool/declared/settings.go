@@ -128,17 +128,22 @@ func (r *Resources) Digests(clusterID string) (map[string]string, error) {
 
 // Outcome is the result of ApplySettings.
 type Outcome struct {
-	Changes []Change // those that were made
-	Notes   []string // see Plan.Notes
-	// Done holds the keys that need no further attempt. They include conflicts, and what a mirror owns: after a promotion, the
-	// file would otherwise undo the source's values.
+	Changes  []Change // those that were made
+	Notes    []string // see Plan.Notes
+	Withheld []string // see Plan.Withheld
+	// Done holds the keys that need no further attempt. They include conflicts and withheld changes. They also include what a
+	// mirror owns, because the file would otherwise undo the source's values after a promotion.
 	Done map[string]bool
 }
 
-// ApplySettings gives the cluster the settings with the given keys. It changes no other setting, except that it creates a
-// missing topic with all of its configs. mirrored is as for NewPlan. The error joins the reasons for the keys that are not done.
-func (r *Resources) ApplySettings(ctx context.Context, adm client.Client, keys map[string]bool, compare ComparePassword,
-	mirrored client.MirroredTopics,
+// LastApplied returns the digest of the value that a broker last applied for the setting with a key, or "" if none has.
+type LastApplied func(key string) (digest string)
+
+// ApplySettings gives the cluster the settings with the given keys, for a starting broker. It changes no other setting, except
+// that it creates a missing topic with all of its configs. It does not shorten a retention that differs from what lastApplied
+// reports. mirrored is as for NewPlan. The error joins the reasons for the keys that are not done.
+func (r *Resources) ApplySettings(ctx context.Context, adm client.Client, keys map[string]bool, lastApplied LastApplied,
+	compare ComparePassword, mirrored client.MirroredTopics,
 ) (Outcome, error) {
 	out := Outcome{Done: make(map[string]bool)}
 	var errs []error
@@ -150,7 +155,7 @@ func (r *Resources) ApplySettings(ctx context.Context, adm client.Client, keys m
 		if len(selected) == 0 {
 			continue
 		}
-		p := &Plan{adm: adm, mirrored: mirrored, only: selected}
+		p := &Plan{adm: adm, mirrored: mirrored, only: selected, lastApplied: lastApplied}
 		if err := p.add(ctx, schemaregistry.ForCluster(adm), &part, compare); err != nil {
 			errs = append(errs, err)
 			continue
@@ -158,6 +163,7 @@ func (r *Resources) ApplySettings(ctx context.Context, adm client.Client, keys m
 		changes, err := p.Apply(ctx)
 		out.Changes = append(out.Changes, changes...)
 		out.Notes = append(out.Notes, p.Notes...)
+		out.Withheld = append(out.Withheld, p.Withheld...)
 		errs = append(errs, err)
 		for s := range selected {
 			out.Done[s.key()] = true
@@ -182,9 +188,13 @@ func (p *Plan) Differences() (texts []string) {
 	for _, c := range p.changes() {
 		if c.Action == Create {
 			texts = append(texts, fmt.Sprintf("%s %s is missing", c.Kind, c.Name))
-		} else {
-			texts = append(texts, fmt.Sprintf("%s %s differs in %s", c.Kind, c.Name, strings.Join(c.fields, ", ")))
+			continue
 		}
+		text := fmt.Sprintf("%s %s differs in %s", c.Kind, c.Name, strings.Join(c.fields, ", "))
+		if c.Warning != "" {
+			text += " (`jocko apply` would delete records)"
+		}
+		texts = append(texts, text)
 	}
 	for _, conflict := range p.Conflicts {
 		texts = append(texts, conflict.Error())

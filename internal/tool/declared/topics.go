@@ -190,7 +190,6 @@ func (p *Plan) addTopicConfigs(ctx context.Context, topics []Topic) error {
 		return err
 	}
 	var changed []Topic
-	changes := make(map[string][]client.ConfigChange)
 	for _, t := range topics {
 		configs := maps.Clone(t.Configs)
 		maps.DeleteFunc(configs, func(key, value string) bool {
@@ -202,8 +201,16 @@ func (p *Plan) addTopicConfigs(ctx context.Context, topics []Topic) error {
 		}
 		if len(configs) > 0 {
 			changed = append(changed, Topic{Name: t.Name, Configs: configs})
-			changes[t.Name] = client.ConfigChanges(configs, nil)
 		}
+	}
+	if isUnattended := p.lastApplied != nil; isUnattended {
+		if changed, err = p.withholdRetentionChanges(ctx, changed, topics); err != nil {
+			return err
+		}
+	}
+	changes := make(map[string][]client.ConfigChange)
+	for _, t := range changed {
+		changes[t.Name] = client.ConfigChanges(t.Configs, nil)
 	}
 	warnings := client.PredictDeletions(ctx, p.adm, changes)
 	addBatches(p, changed, topicBatchSize(changed), func(t Topic) Change {
@@ -226,9 +233,9 @@ func describeValues(previous, next map[string]string) string {
 	return strings.Join(joinSettings(values), ", ")
 }
 
-// readOverrides returns the configs that are set on each of the topics. Nil keys select all.
-func readOverrides(ctx context.Context, adm client.Client, topics, keys []string) (map[string]map[string]string, error) {
-	overrides := make(map[string]map[string]string)
+// readConfigs returns the effective configs of each of the topics. Nil keys select all.
+func readConfigs(ctx context.Context, adm client.Client, topics, keys []string) (map[string][]client.ConfigEntry, error) {
+	configs := make(map[string][]client.ConfigEntry)
 	for chunk := range slices.Chunk(topics, batchSize) {
 		var resources []client.ConfigResource
 		for _, name := range chunk {
@@ -239,10 +246,25 @@ func readOverrides(ctx context.Context, adm client.Client, topics, keys []string
 			return nil, err
 		}
 		for _, topic := range described {
-			overrides[topic.Name] = make(map[string]string)
-			for _, c := range topic.Configs {
+			configs[topic.Name] = topic.Configs
+		}
+	}
+	return configs, nil
+}
+
+// readOverrides is like readConfigs, but returns only the values that are set on the topics themselves.
+func readOverrides(ctx context.Context, adm client.Client, topics, keys []string) (map[string]map[string]string, error) {
+	overrides := make(map[string]map[string]string)
+	for chunk := range slices.Chunk(topics, batchSize) { // so that the inherited values of all topics are not held at once
+		configs, err := readConfigs(ctx, adm, chunk, keys)
+		if err != nil {
+			return nil, err
+		}
+		for topic, entries := range configs {
+			overrides[topic] = make(map[string]string)
+			for _, c := range entries {
 				if c.Source == kmsg.ConfigSourceDynamicTopicConfig.String() && c.Value != nil {
-					overrides[topic.Name][c.Key] = *c.Value
+					overrides[topic][c.Key] = *c.Value
 				}
 			}
 		}
