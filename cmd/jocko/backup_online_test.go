@@ -37,7 +37,7 @@ func TestOnlineBackup(t *testing.T) {
 			e.Defer(b.Stop) // before its bucket is removed
 			e.Setenv("URL", url)
 			e.Setenv(bootstrapEnv, b.Addr())
-			e.Setenv("OTHER", jockotest.Start(t, authorizer).Addr())
+			e.Setenv("OTHER", jockotest.Start(t, authorizer, jockotest.Config("remote.storage.restore.urls", url)).Addr())
 			return nil
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){

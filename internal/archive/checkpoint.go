@@ -215,5 +215,10 @@ func (c *Checkpoint) decode(compressed []byte) error {
 	if slices.Contains(c.Topics, nil) || slices.Contains(c.ACLs, nil) || slices.Contains(c.Quotas, nil) {
 		return errors.New("a list has a null")
 	}
+	for _, id := range c.Predecessors { // an ID becomes a part of keys, which must stay below the bucket's prefix
+		if id == ".." || strings.ContainsAny(id, `/\`) {
+			return fmt.Errorf("its predecessor %q is not a backup ID", id)
+		}
+	}
 	return nil
 }

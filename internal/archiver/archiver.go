@@ -10,6 +10,7 @@
 //   - The chain of a tiered partition is never replaced.
 //   - Every committed position is one history of its partition, all of whose objects were written.
 //   - A restore only reads from the bucket, and only appends to a log that never had a record.
+//   - A node opens only the buckets that its static configuration names, whatever a request or the metadata says.
 package archiver
 
 import (
@@ -18,6 +19,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -42,11 +44,12 @@ import (
 	"github.com/travisjeffery/jocko/internal/timing"
 )
 
-// Options configures New. All fields but URL are required.
+// Options configures New. All fields but URL and RestoreURLs are required.
 type Options struct {
-	URL        string // remote.storage.url
-	OpenBucket func(url string, create bool) (bucket.Store, error)
-	DataDirs   []string // log.dirs and metadata.log.dir
+	URL         string   // remote.storage.url
+	RestoreURLs []string // remote.storage.restore.urls
+	OpenBucket  func(url string, create bool) (bucket.Store, error)
+	DataDirs    []string // log.dirs and metadata.log.dir
 
 	Store    *metadata.Store
 	Config   func(*metadata.Image) *config.Broker
@@ -169,10 +172,17 @@ func (a *Archiver) newNonce() int64 {
 	return int64(xxh3.Hash(id[:])>>1 | 1)
 }
 
-// openBucket returns a new store for a URL or, if that is empty, for remote.storage.url.
+// openBucket returns a new store for a URL or, if that is empty, for remote.storage.url. It is the only caller of OpenBucket.
+//
+// A URL comes from a client, directly or through a RestoreRecord. It only selects one of the configured URLs, because the client
+// could otherwise make the node read a private directory, or send its credentials to any address.
 func (a *Archiver) openBucket(url string, create bool) (bucket.Store, error) {
 	if url != "" {
-		return a.OpenBucket(url, false)
+		configured, err := a.findConfiguredURL(url)
+		if err != nil {
+			return nil, err
+		}
+		return a.OpenBucket(configured, false)
 	}
 	if a.URL == "" {
 		return nil, bucket.SettingsError{Err: fmt.Errorf("%s is not set, and every node needs it", config.RemoteStorageURL.Name)}
@@ -188,6 +198,29 @@ func (a *Archiver) openBucket(url string, create bool) (bucket.Store, error) {
 		return nil, fmt.Errorf("%s: %w", config.RemoteStorageURL.Name, err)
 	}
 	return store, nil
+}
+
+// findConfiguredURL returns the URL in this node's configuration that names the same location as requested. If there is none, it
+// returns a bucket.SettingsError.
+func (a *Archiver) findConfiguredURL(requested string) (string, error) {
+	if err := bucket.CheckURL(requested); err != nil { // an invalid URL may hold a secret, so no error may quote it
+		return "", err
+	}
+	for _, configured := range append([]string{a.URL}, a.RestoreURLs...) {
+		if bucket.IsSameLocation(configured, requested) {
+			return configured, nil
+		}
+	}
+
+	key := config.RemoteStorageRestoreURLs.Name
+	for i, configured := range a.RestoreURLs { // the operator may have meant to allow the request with this entry
+		if err := bucket.CheckURL(configured); err != nil {
+			return "", fmt.Errorf("entry %d of %s on node %d is invalid: %w", i+1, key, a.Store.Self(), err)
+		}
+	}
+	entry := strings.ReplaceAll(requested, ",", "%2C") // a comma would end the entry
+	return "", bucket.SettingsError{Err: fmt.Errorf("node %d reads only the backups that its configuration names: "+
+		"add %s to %s on every node, and restart the nodes", a.Store.Self(), entry, key)}
 }
 
 // OwnBucket returns the shared store for remote.storage.url. It fails if that is not set or not usable.

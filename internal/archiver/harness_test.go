@@ -45,6 +45,10 @@ func startSite(t *testing.T, nodes int, dir string, opts ...jockotest.Option) *s
 	return s
 }
 
+func allowRestore(urls ...string) jockotest.Option {
+	return jockotest.Config("remote.storage.restore.urls", strings.Join(urls, ","))
+}
+
 func withSite(t *testing.T, nodes int, test func(s *site), opts ...jockotest.Option) {
 	synctest.Test(t, func(t *testing.T) { test(startSite(t, nodes, filepath.Join(t.TempDir(), "bucket"), opts...)) })
 }

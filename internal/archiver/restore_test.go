@@ -2,6 +2,7 @@ package archiver_test
 
 import (
 	"bytes"
+	"compress/gzip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -91,7 +92,7 @@ func TestClusterIsRestoredOntoOneNode(t *testing.T) {
 		s.expect(*configs[slices.IndexFunc(configs, func(c kadm.Config) bool { return c.Key == "cleanup.policy" })].Value, "compact")
 
 		replacement.checkpoint()
-		_, err := startSite(s.t, 1, "").try(change{Url: fileURL(s.dir)})
+		_, err := startSite(s.t, 1, "", allowRestore(fileURL(s.dir))).try(change{Url: fileURL(s.dir)})
 		s.expectText(err, "several clusters")
 	}, append(secured, jockotest.Config("log.cleanup.policy", "compact"))...)
 }
@@ -108,6 +109,83 @@ func TestNeighborsBackupMustBeNamed(t *testing.T) {
 		s.expectText(err, "several clusters")
 		s.do(change{BackupId: neighbor.status().BackupId})
 		s.expect(s.read("t"), "[0:theirs]")
+	})
+}
+
+func TestOnlyConfiguredBackupsAreRead(t *testing.T) {
+	withSite(t, 1, func(source *site) {
+		source.CreateTopic("t", 1)
+		source.produce("t", "a")
+		source.checkpoint()
+		private := fileURL(source.dir)
+		parent := fileURL(filepath.Dir(source.dir))
+		s := startSite(source.t, 1, filepath.Join(filepath.Dir(source.dir), "own"), allowRestore(parent, "s3://backups/prod"))
+
+		for _, key := range []string{"remote.storage.url", "remote.storage.restore.urls"} {
+			for _, brokers := range [][]int32{nil, {1}} {
+				results := must(s.adm.AlterBrokerConfigs(s.t.Context(), []kadm.AlterConfig{{Name: key, Value: &private}}, brokers...))
+				s.expectText(results[0].ErrMessage, "Cannot update these configs dynamically")
+			}
+		}
+		for _, url := range []string{private, fileURL(s.dir) + "/../bucket", "s3://backups/prod?endpoint=http://127.0.0.1:1"} {
+			for _, isDryRun := range []bool{true, false} {
+				_, err := client.ChangeBackup(s.t.Context(), client.Wrap(s.wire), change{Action: protocol.BackupRestore, Url: url}, isDryRun)
+				s.expectText(err, "add "+url+" to remote.storage.restore.urls")
+			}
+		}
+		s.expect(must(s.adm.ListTopics(s.t.Context())).Names(), "[]")
+
+		_, err := startSite(s.t, 1, "", allowRestore(parent, source.dir)).try(change{Url: private})
+		s.expectText(err, "entry 2 of remote.storage.restore.urls on node 1 is invalid")
+
+		source.do(change{Url: private + "/", Topics: []string{"t"}, NewName: "copy"}) // the cluster's own URL needs no entry
+		s.expect(source.read("copy"), "[0:a]")
+	})
+}
+
+func TestRestoreWaitsForANodeThatLacksItsURL(t *testing.T) {
+	dataDir := jockotest.Dir(t.TempDir())
+	withSite(t, 1, func(source *site) {
+		source.CreateTopic("t", 1)
+		source.produce("t", "a")
+		source.checkpoint()
+		source.Stop()
+		url := fileURL(source.dir)
+
+		// A missing object keeps the restore in the metadata until the node has restarted.
+		object := source.listObjects()[0]
+		data := must(os.ReadFile(object))
+		check(os.Remove(object))
+		s := startSite(source.t, 1, "", dataDir, allowRestore(url))
+		s.do(change{Url: url})
+		s.Stop()
+		check(os.WriteFile(object, data, 0o600))
+
+		s = startSite(source.t, 1, "", dataDir)
+		time.Sleep(time.Minute)
+		s.expectText(s.status().Restores[0].Problems, "add "+url+" to remote.storage.restore.urls")
+		s.expect(s.listCauses(), "[restore-failing]")
+		s.Stop()
+
+		s = startSite(source.t, 1, "", dataDir, allowRestore(url))
+		time.Sleep(time.Minute)
+		s.expect(s.read("t"), "[0:a]")
+	})
+}
+
+func TestCheckpointCannotNameAnotherDirectory(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.CreateTopic("t", 1)
+		s.checkpoint()
+		var forged bytes.Buffer
+		w := gzip.NewWriter(&forged)
+		must(w.Write([]byte(`{"version": 1, "predecessors": ["../../private/records/id"]}`)))
+		check(w.Close())
+		checkpoints := must(filepath.Glob(filepath.Join(s.dir, "checkpoints", "*", "*")))
+		check(os.WriteFile(slices.Max(checkpoints), forged.Bytes(), 0o600))
+
+		_, err := s.try(change{})
+		s.expectText(err, "is not a backup ID")
 	})
 }
 
@@ -136,7 +214,7 @@ func withBadObject(t *testing.T, spoil func(path string, data []byte) error, tes
 		data := must(os.ReadFile(path))
 		check(spoil(path, slices.Clone(data)))
 
-		s := startSite(source.t, 3, "")
+		s := startSite(source.t, 3, "", allowRestore(fileURL(source.dir)))
 		s.dir = source.dir
 		s.do(change{Url: fileURL(s.dir)})
 		s.expect(s.status().Restores[0].State, "failed")

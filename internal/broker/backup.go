@@ -14,8 +14,8 @@ var backupActions = map[int8]string{
 // logBackupChange logs an UpdateFeatures with a change to the backup. A restore that fails halfway has a result too.
 func (b *Broker) logBackupChange(rq *Request, m *protocol.UpdateFeaturesRequest, resp *protocol.UpdateFeaturesResponse) {
 	change := &m.Backup[0]
-	if change.Url != "" && protocol.Error(resp.ErrorCode) != protocol.ErrClusterAuthorizationFailed { // even a dry run sends credentials there
-		b.changeLogger(rq).Info("backup read on request", "url", bucket.Redact(change.Url))
+	if change.Url != "" && protocol.Error(resp.ErrorCode) != protocol.ErrClusterAuthorizationFailed { // also for a dry run or a rejected URL
+		b.changeLogger(rq).Info("restore from a URL requested", "url", bucket.Redact(change.Url))
 	}
 	switch {
 	case m.ValidateOnly:

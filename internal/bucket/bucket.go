@@ -90,6 +90,21 @@ func IsInDir(rawURL, dir string) bool {
 	return err == nil && u.Scheme == "file" && vfs.Contains(dir, localPath(u))
 }
 
+// IsSameLocation reports whether two URLs are valid and name the same directory, or the same prefix of a bucket at the same endpoint.
+// The region is ignored. It compares only the text, so it resolves neither symlinks nor host names.
+func IsSameLocation(rawA, rawB string) bool {
+	a, errA := parseURL(rawA)
+	b, errB := parseURL(rawB)
+	if errA != nil || errB != nil || a.Scheme != b.Scheme {
+		return false
+	}
+	if a.Scheme == "file" {
+		return localPath(a) == localPath(b)
+	}
+	endpoint := func(u *url.URL) string { return strings.TrimRight(u.Query().Get("endpoint"), "/") }
+	return a.Host == b.Host && strings.Trim(a.Path, "/") == strings.Trim(b.Path, "/") && endpoint(a) == endpoint(b)
+}
+
 func localPath(u *url.URL) string {
 	path := u.Path
 	if filepath.VolumeName(path[1:]) != "" { // file:///C:/backup

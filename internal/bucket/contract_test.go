@@ -183,3 +183,32 @@ func must(t *testing.T, err error) {
 		t.Fatal(err)
 	}
 }
+
+func TestIsSameLocation(t *testing.T) {
+	// The URLs of one row name the same location, and those of different rows do not.
+	locations := [][]string{
+		{"file:///a/b", "file:///a/b/", "file:////a/./b", "file:///a/c/../b", "file:///a/%62"},
+		{"file:///a", "file:///a/b/..", "file:///a/b/%2E%2E"},
+		{"file:///a/bc"},
+		{"s3://a/b", "s3://a/b/", "s3://a/b?region=eu-west-1"},
+		{"s3://a/b/../c"},
+		{"s3://a/c"},
+		{"s3://c/b"},
+		{"s3://a/b?endpoint=https://h", "s3://a/b?region=r&endpoint=https%3A%2F%2Fh%2F"},
+		{"s3://a/b?endpoint=http://h", "s3://a/b?endpoint=http://h&endpoint=https://h"},
+	}
+	for i, row := range locations {
+		for j, other := range locations {
+			for _, a := range row {
+				for _, b := range other {
+					if got := bucket.IsSameLocation(a, b); got != (i == j) {
+						t.Errorf("%s and %s: got %v", a, b, got)
+					}
+				}
+			}
+		}
+	}
+	if bucket.IsSameLocation("", "") {
+		t.Error("invalid URLs name a location")
+	}
+}

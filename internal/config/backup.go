@@ -6,6 +6,10 @@ var (
 		Name: "remote.storage.url", Type: TypeString, Null: true, Importance: High, JockoOnly: true,
 		Doc: "The bucket to which all topics are backed up continuously (preview): s3://BUCKET/PREFIX, with the optional query parameters endpoint and region, or file:///DIRECTORY on a file system that all nodes share. Every node needs it, also a dedicated controller. Credentials come from the AWS environment variables, the AWS credentials file or an IAM role.",
 	})}
+	RemoteStorageRestoreURLs = List{declare(Brokers, Key{
+		Name: "remote.storage.restore.urls", Type: TypeList, Importance: Medium, JockoOnly: true,
+		Doc: "The backups other than remote.storage.url from which this node may restore, as in a rehearsal. The node only reads them, and rejects a restore from any other URL. Every node needs the same list, also a dedicated controller.",
+	})}
 	BackupIntervalMs = Millis{declare(Brokers, Key{
 		Name: "backup.interval.ms", Type: TypeLong, Default: "300000", Rule: between(1000, 86_400_000), Importance: Medium, Mode: ClusterWide, JockoOnly: true,
 		Doc: "Time between two checkpoints of the backup, and so about what a restore can lack. Each one costs a request for every partition with new records.",

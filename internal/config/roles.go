@@ -56,7 +56,7 @@ var (
 		"admin.", "advertised.listeners", "broker.", "cluster.", "config.providers", "controller.listener.", "controller.quorum.",
 		"default.replication.factor", "delete.topic.enable", "disk.", "listener", "log.dir", "log.scrub.", "logger.", "metadata.",
 		"min.insync.replicas", "node.id", "num.partitions", "offsets.topic.replication.factor", "process.roles", "reassignment.",
-		"remote.storage.url",
+		"remote.storage.restore.urls", "remote.storage.url",
 		"sasl.bootstrap.", "serf.", "share.coordinator.state.topic.replication.factor", "ssl.", "transaction.state.log.replication.factor",
 	}
 )

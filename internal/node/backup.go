@@ -12,7 +12,8 @@ import (
 // newArchiver creates this node's part of the online backup, and registers its handlers and metrics.
 func (n *Node) newArchiver(remote *remotelog.Reader) *archiver.Archiver {
 	a := archiver.New(archiver.Options{
-		URL: config.RemoteStorageURL.In(n.static), OpenBucket: n.env.OpenBucket, DataDirs: append(config.Dirs(n.static), config.MetadataDir(n.static)),
+		URL: config.RemoteStorageURL.In(n.static), RestoreURLs: config.RemoteStorageRestoreURLs.In(n.static),
+		OpenBucket: n.env.OpenBucket, DataDirs: append(config.Dirs(n.static), config.MetadataDir(n.static)),
 		Store: n.store, Config: n.brokerConfig, Replicas: n.replicas, Remote: remote, Pacer: n.dirs.Pacer(), Nodes: n.transport,
 		Controller: n.controller, ActiveController: n.controllerClient.Active,
 		NewID: n.newID, Now: n.env.Now, Logger: n.env.Logger, Changes: cmp.Or(n.audit.changes, n.env.Logger),

@@ -115,6 +115,7 @@ func (h *aged) rehearse(c *archive.Checkpoint) {
 	frozen := h.newBucket(h.bucket.disk.Crash(vfs.Written, 0)) // in which the checkpoint does not expire
 	m := h.newStandalone(agedMachines + 2)
 	defer m.c.Close()
+	m.c.configs["remote.storage.restore.urls"] = bucketURL
 	m.c.configureEnv = func(p *nodeProcess, env *node.Env) { env.OpenBucket = frozen.openFor(p) }
 	m.Start()
 	m.c.awaitServing(h.t)
