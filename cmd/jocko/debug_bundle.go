@@ -12,6 +12,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/tool/bundle"
 	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 func newDebug() *cobra.Command {
@@ -79,7 +80,7 @@ func writeBundle(ctx context.Context, adm client.Client, path string, opt bundle
 	}
 	manifest, err := bundle.Write(ctx, adm, file, opt)
 	if err := cmp.Or(err, file.Close()); err != nil {
-		return nil, errors.Join(err, os.Remove(path))
+		return nil, errors.Join(err, vfs.RemoveIfExists(vfs.OS(), path))
 	}
 	return manifest, nil
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // newMan returns the command that writes manual pages for packagers.
@@ -34,7 +36,7 @@ func writeMan(root *cobra.Command, dir string) error {
 		return err
 	}
 	for _, name := range old {
-		if err := os.Remove(name); err != nil {
+		if err := vfs.RemoveIfExists(vfs.OS(), name); err != nil {
 			return err
 		}
 	}

@@ -54,7 +54,7 @@ func (t *dirCleanup) run() error {
 		return strings.Compare(filepath.Ext(b), filepath.Ext(a))
 	})
 	for _, name := range leftovers {
-		if err := t.env.fs.Remove(filepath.Join(t.logPath, name)); err != nil {
+		if err := vfs.RemoveIfExists(t.env.fs, filepath.Join(t.logPath, name)); err != nil {
 			return err
 		}
 	}
@@ -204,7 +204,7 @@ func (t *dirCleanup) removeSegments(lo, hi record.Offset) error {
 	for name := range t.files {
 		base, suffix, ok := parseOffsetFile(name)
 		if ok && slices.Contains(segmentSuffixes, suffix) && lo <= base && base < hi {
-			if err := t.env.fs.Remove(filepath.Join(t.logPath, name)); err != nil {
+			if err := vfs.RemoveIfExists(t.env.fs, filepath.Join(t.logPath, name)); err != nil {
 				return err
 			}
 			delete(t.files, name)

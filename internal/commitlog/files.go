@@ -92,10 +92,7 @@ func (e *env) removeFiles(s *segment, logPath string, suffixes ...string) error 
 	e.indexes.drop(s)
 	var err error
 	for _, suffix := range suffixes {
-		removeErr := e.fs.Remove(s.file(logPath, suffix))
-		if removeErr != nil && !errors.Is(removeErr, fs.ErrNotExist) {
-			err = errors.Join(err, removeErr)
-		}
+		err = errors.Join(err, vfs.RemoveIfExists(e.fs, s.file(logPath, suffix)))
 	}
 	return err
 }

@@ -1,8 +1,6 @@
 package commitlog
 
 import (
-	"errors"
-	"io/fs"
 	"path/filepath"
 
 	"github.com/travisjeffery/jocko/internal/vfs"
@@ -39,7 +37,7 @@ func unshare(fsys vfs.FS, name string, f vfs.File) (replaced bool, err error) {
 		return false, err
 	}
 	tmp := name + tmpSuffix
-	if err := fsys.Remove(tmp); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := vfs.RemoveIfExists(fsys, tmp); err != nil {
 		return false, err
 	}
 	if err = copyRange(fsys, tmp, f, 0, size); err == nil {

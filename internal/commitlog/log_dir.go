@@ -201,7 +201,7 @@ func (d *logDir) consumeCleanShutdown() error {
 	if len(b) > 0 && json.Unmarshal(b, &c) == nil {
 		d.brokerEpoch = c.BrokerEpoch
 	}
-	if err := d.env.fs.Remove(name); err != nil {
+	if err := vfs.RemoveIfExists(d.env.fs, name); err != nil {
 		return err
 	}
 	return d.env.fs.SyncDir(d.path)

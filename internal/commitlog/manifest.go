@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // A log's manifest lists the sealed segments that it must have, and their sizes (decision 0068). Without it, a lost
@@ -124,8 +125,7 @@ func (e *env) removeManifestEntries(logPath string, entries []manifestEntry) err
 		return nil
 	}
 	for _, entry := range entries {
-		err := e.fs.Remove(filepath.Join(logPath, entry.fileName()))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := vfs.RemoveIfExists(e.fs, filepath.Join(logPath, entry.fileName())); err != nil {
 			return err
 		}
 	}

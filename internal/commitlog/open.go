@@ -9,6 +9,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 func newLog(e *env, dir *logDir, tp TP, logPath string, cfg LogConfig) *Log {
@@ -180,7 +181,7 @@ func (o *logLoader) findSegments(files map[string]bool) error {
 			if files[offsetFile(base, logSuffix)] {
 				continue
 			}
-			if err := l.env.fs.Remove(filepath.Join(l.path, name)); err != nil {
+			if err := vfs.RemoveIfExists(l.env.fs, filepath.Join(l.path, name)); err != nil {
 				return err
 			}
 		}

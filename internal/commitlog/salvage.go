@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"math"
 	"path/filepath"
@@ -322,7 +321,7 @@ func (s *salvager) swapSegments(writers []*segmentWriter) error {
 		if slices.ContainsFunc(writers, func(w *segmentWriter) bool { return w.seg.base == base }) {
 			continue
 		}
-		if err := e.fs.Remove(filepath.Join(s.path, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := vfs.RemoveIfExists(e.fs, filepath.Join(s.path, name)); err != nil {
 			return err
 		}
 	}

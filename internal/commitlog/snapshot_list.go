@@ -1,12 +1,11 @@
 package commitlog
 
 import (
-	"errors"
-	"io/fs"
 	"path/filepath"
 	"slices"
 
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // snapshotList holds the offsets of a log's producer snapshots in ascending order. It is never modified in place. A
@@ -60,8 +59,7 @@ func (s snapshotList) within(segments segmentList) snapshotList {
 // removeSnapshots removes the files of snapshots.
 func (e *env) removeSnapshots(logPath string, snapshots snapshotList) error {
 	for _, o := range snapshots {
-		err := e.fs.Remove(filepath.Join(logPath, offsetFile(o, snapshotSuffix)))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := vfs.RemoveIfExists(e.fs, filepath.Join(logPath, offsetFile(o, snapshotSuffix))); err != nil {
 			return err
 		}
 	}

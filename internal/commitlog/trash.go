@@ -151,10 +151,7 @@ func (i trashItem) remove(fsys vfs.FS) error {
 	if i.isDir {
 		return removePartitionDir(fsys, i.name)
 	}
-	if err := fsys.Remove(i.name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+	return vfs.RemoveIfExists(fsys, i.name)
 }
 
 // removePartitionDir removes a partition directory. If it is a symlink, the partition's files and the link are
@@ -172,8 +169,7 @@ func removePartitionDir(fsys vfs.FS, name string) error {
 		if e.IsDir || !ours {
 			continue
 		}
-		if err := fsys.Remove(filepath.Join(name, e.Name)); err != nil &&
-			!errors.Is(err, fs.ErrNotExist) {
+		if err := vfs.RemoveIfExists(fsys, filepath.Join(name, e.Name)); err != nil {
 			return err
 		}
 	}

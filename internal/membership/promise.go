@@ -146,7 +146,7 @@ func (s *promises) release(attempt protocol.UUID) error {
 	if p := s.current(); p == nil || p.attempt != attempt {
 		return nil
 	}
-	if err := s.fs.Remove(s.path()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := vfs.RemoveIfExists(s.fs, s.path()); err != nil {
 		return err
 	}
 	s.value.Store(nil)

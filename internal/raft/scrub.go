@@ -232,7 +232,7 @@ func (st *snapshotStore) removeBefore(keep *hraft.SnapshotMeta) error {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	for n := len(st.metas); n > 0 && compareSnapshots(st.metas[n-1], keep) > 0; n-- {
-		if err := st.s.fs.Remove(st.s.path(st.metas[n-1].ID + snapshotSuffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := vfs.RemoveIfExists(st.s.fs, st.s.path(st.metas[n-1].ID+snapshotSuffix)); err != nil {
 			return err
 		}
 		st.metas = st.metas[:n-1]

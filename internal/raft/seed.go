@@ -101,12 +101,12 @@ func ReadSeed(fsys vfs.FS, dir string) (*Seed, error) {
 }
 
 // RemoveSeed durably removes a seed from the Raft directory dir. It fails on an I/O error, which may leave the seed
-// without its Source, or with fs.ErrNotExist if the seed is already gone.
+// without its Source. It succeeds if the seed is already gone.
 func RemoveSeed(fsys vfs.FS, dir string, seed *Seed) error {
-	if err := fsys.Remove(filepath.Join(dir, SeedSourceFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := vfs.RemoveIfExists(fsys, filepath.Join(dir, SeedSourceFile)); err != nil {
 		return err
 	}
-	if err := fsys.Remove(filepath.Join(dir, seed.Position+seedSuffix)); err != nil {
+	if err := vfs.RemoveIfExists(fsys, filepath.Join(dir, seed.Position+seedSuffix)); err != nil {
 		return err
 	}
 	return fsys.SyncDir(dir)

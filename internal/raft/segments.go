@@ -115,7 +115,7 @@ func (g *segmentFS) Delete(dir, name string) error {
 	if err := g.s.fatalErr(); err != nil {
 		return err
 	}
-	if err := g.s.fs.Remove(filepath.Join(dir, name)); err != nil {
+	if err := vfs.RemoveIfExists(g.s.fs, filepath.Join(dir, name)); err != nil {
 		return g.s.fail(err)
 	}
 	return g.s.failSync(g.s.fs.SyncDir(dir))

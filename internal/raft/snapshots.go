@@ -56,7 +56,7 @@ func openSnapshotStore(s *storage) (*snapshotStore, error) {
 	for _, e := range entries {
 		switch {
 		case strings.HasSuffix(e.Name, snapshotTmp):
-			err = s.fs.Remove(s.path(e.Name))
+			err = vfs.RemoveIfExists(s.fs, s.path(e.Name))
 		case strings.HasSuffix(e.Name, snapshotSuffix):
 			err = st.loadOrQuarantine(e.Name)
 		}
@@ -154,7 +154,7 @@ func (st *snapshotStore) add(meta *hraft.SnapshotMeta) error {
 	slices.SortFunc(st.metas, compareSnapshots) // concurrent snapshots may finish in any order
 	for len(st.metas) > retainSnapshots {
 		last := st.metas[len(st.metas)-1]
-		if err := st.s.fs.Remove(st.s.path(last.ID + snapshotSuffix)); err != nil {
+		if err := vfs.RemoveIfExists(st.s.fs, st.s.path(last.ID+snapshotSuffix)); err != nil {
 			return err
 		}
 		st.metas = st.metas[:len(st.metas)-1]
@@ -243,7 +243,7 @@ func (k *snapshotSink) Cancel() error {
 	if err := k.st.s.fatalErr(); err != nil {
 		return err
 	}
-	return k.st.s.fs.Remove(k.tmp)
+	return vfs.RemoveIfExists(k.st.s.fs, k.tmp)
 }
 
 // fileWriter writes a file from its beginning.

@@ -38,3 +38,38 @@ func TestConcurrentSnapshots(t *testing.T) {
 		}
 	}
 }
+
+// An operator may delete an old snapshot to free space, shortly before the node would.
+func TestCleanupIgnoresMissingFiles(t *testing.T) {
+	fsys := vfs.NewMem()
+	ok(t, fsys.MkdirAll("/raft"))
+	s, err := openStorage(storageOptions{fs: fsys, dir: "/raft", log: slog.New(slog.DiscardHandler), segmentBytes: 1 << 20})
+	ok(t, err)
+	defer s.close()
+	create := func(index uint64) hraft.SnapshotSink {
+		sink, err := s.snaps.Create(1, index, 1, hraft.Configuration{}, 1, nil)
+		ok(t, err)
+		return sink
+	}
+
+	oldest := create(1)
+	ok(t, oldest.Close())
+	ok(t, fsys.Remove(s.path(oldest.ID()+snapshotSuffix)))
+	for i := range uint64(retainSnapshots) {
+		ok(t, create(2+i).Close())
+	}
+
+	canceled := create(10)
+	ok(t, fsys.Remove(canceled.(*snapshotSink).tmp))
+	ok(t, canceled.Cancel())
+
+	segments := &segmentFS{s: s}
+	ok(t, segments.Delete(s.dir, "missing.wal"))
+	ok(t, s.fatalErr())
+
+	// A missing directory is a lost disk, and not a completed cleanup.
+	ok(t, fsys.RemoveAll(s.dir))
+	if segments.Delete(s.dir, "missing.wal") == nil || s.fatalErr() == nil {
+		t.Error("the loss of the directory was ignored")
+	}
+}

@@ -252,7 +252,7 @@ func (f *reopeningFile) Close() error {
 	err := f.file.Close()
 	f.failLocked(pathError("close", f.name, fs.ErrClosed))
 	if f.unlinked && !f.fs.isOpenLocked(f.path) {
-		err = errors.Join(err, f.fs.FS.Remove(f.path))
+		err = errors.Join(err, RemoveIfExists(f.fs.FS, f.path))
 	}
 	return err
 }

@@ -149,6 +149,16 @@ func ReadFile(fsys FS, name string) ([]byte, error) {
 	return nil, err
 }
 
+// RemoveIfExists removes a file or an empty directory, and succeeds if it is already gone. Every cleanup uses it, because an
+// operator or another program may have deleted the file first. It also succeeds if the parent directory is gone, so a caller
+// that must notice a lost disk calls SyncDir as well. It returns any other error of FS.Remove.
+func RemoveIfExists(fsys FS, name string) error {
+	if err := fsys.Remove(name); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
 // WriteAtomic replaces the contents of a file durably: after a crash the file holds the old bytes
 // or the new ones. It writes name+".tmp", syncs it, renames it and syncs the directory; a leftover
 // ".tmp" is overwritten.

@@ -136,7 +136,7 @@ func (m *Manifest) Restore(ctx context.Context, dir string, node Layout, p *Prog
 		}
 	}
 	for _, target := range node.Dirs {
-		if err := os.Remove(filepath.Join(target, commitlog.RestoreMarker)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := vfs.RemoveIfExists(vfs.OS(), filepath.Join(target, commitlog.RestoreMarker)); err != nil {
 			return err
 		}
 		if err := errors.Join(vfs.OS().SyncDir(target), vfs.OS().SyncDir(filepath.Dir(target))); err != nil {
