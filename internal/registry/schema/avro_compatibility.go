@@ -34,9 +34,10 @@ func (c avroComparison) compare(reader, writer *avroType) (found problems) {
 	case c.matches(reader, writer):
 		return c.compareContents(reader, writer)
 	case isSameKind(reader, writer):
-		found.addf("the reader schema's %s has neither the name of the writer schema's %s nor an alias for it", reader, writer)
+		found.addf("NAME_MISMATCH",
+			"the reader schema's %s has neither the name of the writer schema's %s nor an alias for it", reader, writer)
 	default:
-		found.addf("the reader schema's type %s cannot read the writer schema's type %s", reader, writer)
+		found.addf("TYPE_MISMATCH", "the reader schema's type %s cannot read the writer schema's type %s", reader, writer)
 	}
 	return found
 }
@@ -65,9 +66,9 @@ func (c avroComparison) compareBranches(union, writer *avroType) (found problems
 		}
 	}
 	if found == nil {
-		found.addf("the reader schema's %s has no branch for the writer schema's type %s", union, writer)
+		found.addf("MISSING_UNION_BRANCH", "the reader schema's %s has no branch for the writer schema's type %s", union, writer)
 	}
-	return found
+	return found.withName("MISSING_UNION_BRANCH")
 }
 
 func (c avroComparison) compareContents(reader, writer *avroType) problems {
@@ -82,7 +83,8 @@ func (c avroComparison) compareContents(reader, writer *avroType) problems {
 			found.addAt("", "{}", c.compare(reader.element, writer.element))
 		case "fixed":
 			if reader.size != writer.size {
-				found.addf("%s has %d bytes in the reader schema, but %d in the writer schema", reader, reader.size, writer.size)
+				found.addf("FIXED_SIZE_MISMATCH",
+					"%s has %d bytes in the reader schema, but %d in the writer schema", reader, reader.size, writer.size)
 			}
 		case "enum":
 			if reader.hasSymbol(reader.enumDefault) {
@@ -90,7 +92,8 @@ func (c avroComparison) compareContents(reader, writer *avroType) problems {
 			}
 			for _, symbol := range writer.symbols {
 				if c.spend(1+len(symbol)/64) && !reader.hasSymbol(symbol) {
-					found.addf("the reader schema's %s lacks the symbol %.100q; add it, or give the enum a default", reader, symbol)
+					found.addf("MISSING_ENUM_SYMBOLS",
+						"the reader schema's %s lacks the symbol %.100q; add it, or give the enum a default", reader, symbol)
 				}
 			}
 		default:
@@ -110,7 +113,7 @@ func (c avroComparison) compareField(f *avroField, writer *avroType) problems {
 			continue
 		}
 		if source != nil && source.name != name {
-			return problemf("with its aliases, the reader schema's field matches both %.100q and %.100q in the writer schema",
+			return problemf(noName, "with its aliases, the reader schema's field matches both %.100q and %.100q in the writer schema",
 				source.name, name)
 		}
 		source = writer.fields[i]
@@ -119,8 +122,9 @@ func (c avroComparison) compareField(f *avroField, writer *avroType) problems {
 		return c.compare(f.typ, source.typ)
 	}
 	if !f.hasDefault {
-		return problemf("the field is missing from the writer schema and has no default in the reader schema; " +
-			"give it a default, or an alias if it was renamed")
+		return problemf("READER_FIELD_MISSING_DEFAULT_VALUE",
+			"the field is missing from the writer schema and has no default in the reader schema; "+
+				"give it a default, or an alias if it was renamed")
 	}
 	return nil
 }

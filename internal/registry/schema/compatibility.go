@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -21,7 +22,8 @@ const (
 var ErrTooComplex = errors.New("the schema is too complex")
 
 // CheckCompatibility returns up to 20 reasons why data written with writer cannot be read with reader, or none if it
-// can. Each starts with the path of the field. The error is that of ctx, or wraps ErrTooComplex.
+// can. Each starts with the path of the field, and ends with the names that Confluent's registry has for the incompatibility,
+// because applications' tests assert on those. The error is that of ctx, or wraps ErrTooComplex.
 //
 // The verdicts are those of Confluent's registry, which accepts some changes that lose or misread data:
 //
@@ -119,9 +121,13 @@ func (p pairs[T]) compareOnce(w *work, reader, writer T, compare func() problems
 // A problem is an incompatibility. Most are found in alternatives that are discarded, so the text is built late.
 type problem struct {
 	path   *pathStep
+	names  string // Confluent's names for the incompatibility, separated by commas, or noName
 	format string
 	args   []any
 }
+
+// noName is for an incompatibility that Confluent's registry has no name for.
+const noName = ""
 
 // pathStep is a list of the parts of a path, with their separators.
 type pathStep struct {
@@ -141,6 +147,9 @@ func (p problem) String() string {
 		fmt.Fprintf(&path, "%s%.100s", step.separator, step.name)
 	}
 	reason := fmt.Sprintf(p.format, p.args...)
+	if p.names != noName {
+		reason += " (" + p.names + ")"
+	}
 	if path.Len() == 0 {
 		return reason
 	}
@@ -149,12 +158,25 @@ func (p problem) String() string {
 
 type problems []problem
 
-func problemf(format string, args ...any) problems { return problems{{format: format, args: args}} }
+func problemf(name, format string, args ...any) problems {
+	return problems{{names: name, format: format, args: args}}
+}
 
-func (p *problems) addf(format string, args ...any) {
+func (p *problems) addf(name, format string, args ...any) {
 	if len(*p) < maxReasons {
-		*p = append(*p, problem{format: format, args: args})
+		*p = append(*p, problem{names: name, format: format, args: args})
 	}
+}
+
+// withName returns a copy in which the first problem has a further name. It is for the problems inside a part of a schema,
+// for which Confluent's registry reports an incompatibility of the enclosing type.
+func (p problems) withName(name string) problems {
+	if len(p) == 0 || slices.Contains(strings.Split(p[0].names, ", "), name) {
+		return p
+	}
+	named := slices.Clone(p) // p may be a remembered result
+	named[0].names = strings.TrimPrefix(p[0].names+", "+name, ", ")
+	return named
 }
 
 func (p *problems) add(more problems) { *p = append(*p, more[:min(len(more), maxReasons-len(*p))]...) }

@@ -3,6 +3,7 @@ package schema
 import (
 	"encoding/json"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -25,6 +26,8 @@ func mustCompare(t testing.TB, reader, writer *Schema) []string {
 	return reasons
 }
 
+var endsWithNames = regexp.MustCompile(` \([A-Z_]+(, [A-Z_]+)*\)$`)
+
 // The file has the BACKWARD verdicts of Confluent Schema Registry 8.2.3 for generated pairs of schemas.
 func TestConfluentVerdicts(t *testing.T) {
 	text, err := os.ReadFile("testdata/verdicts.jsonl")
@@ -43,6 +46,11 @@ func TestConfluentVerdicts(t *testing.T) {
 		reasons := mustCompare(t, mustParse(t, v.Type, v.New), mustParse(t, v.Type, v.Old))
 		if v.Backward != (len(reasons) == 0) {
 			t.Errorf("%s %s: want compatible = %v, got %q", v.Type, v.Name, v.Backward, reasons)
+		}
+		for _, reason := range reasons {
+			if !endsWithNames.MatchString(reason) {
+				t.Errorf("%s %s: %q lacks Confluent's name", v.Type, v.Name, reason)
+			}
 		}
 	}
 }
@@ -202,4 +210,66 @@ func TestJSONRules(t *testing.T) {
 		}
 	}
 	checkChanges(t, JSON, func(keywords string) string { return "{" + keywords + "}" }, changes)
+}
+
+// Applications' tests assert on these names.
+func TestReasonsHaveConfluentsNames(t *testing.T) {
+	const a = `{"name":"a","type":"int"}`
+	checkChanges(t, Avro, identity, []change{
+		{`"int"`, `"string"`, "(TYPE_MISMATCH)", "(TYPE_MISMATCH)"},
+		{record("R", ""), record("S", ""), "(NAME_MISMATCH)", "(NAME_MISMATCH)"},
+		{record("R", ""), record("R", a), "(READER_FIELD_MISSING_DEFAULT_VALUE)", ""},
+		{`["int"]`, `["int","null"]`, "", "(MISSING_UNION_BRANCH)"},
+		{"[" + record("R", "") + "]", "[" + record("R", a) + "]", "(READER_FIELD_MISSING_DEFAULT_VALUE, MISSING_UNION_BRANCH)", ""},
+		{`{"type":"enum","name":"E","symbols":["A"]}`, `{"type":"enum","name":"E","symbols":["A","B"]}`, "", "(MISSING_ENUM_SYMBOLS)"},
+		{`{"type":"fixed","name":"F","size":1}`, `{"type":"fixed","name":"F","size":2}`, "(FIXED_SIZE_MISMATCH)", "(FIXED_SIZE_MISMATCH)"},
+	})
+
+	checkChanges(t, Protobuf, identity, []change{
+		{`package a; message M {}`, `package b; message M {}`, "(PACKAGE_CHANGED)", "(PACKAGE_CHANGED)"},
+		{`message M {}`, `message M {} message N {}`, "", "(MESSAGE_REMOVED)"},
+	})
+	checkChanges(t, Protobuf, func(body string) string { return "message A {} message B {} message M { " + body + " }" }, []change{
+		{`optional int32 a = 1;`, `optional string a = 1;`, "(FIELD_SCALAR_KIND_CHANGED)", "(FIELD_SCALAR_KIND_CHANGED)"},
+		{`optional int32 a = 1;`, `optional A a = 1;`, "(FIELD_KIND_CHANGED)", "(FIELD_KIND_CHANGED)"},
+		{`map<int32, A> a = 1;`, `map<int32, B> a = 1;`, "(FIELD_NAMED_TYPE_CHANGED)", "(FIELD_NAMED_TYPE_CHANGED)"},
+		{`optional int32 a = 1;`, `repeated int32 a = 1;`, "(FIELD_NUMERIC_LABEL_CHANGED)", "(FIELD_NUMERIC_LABEL_CHANGED)"},
+		{``, `required int32 a = 1;`, "(REQUIRED_FIELD_ADDED)", "(REQUIRED_FIELD_REMOVED)"},
+		{`optional int32 a = 1; optional int32 b = 2;`, `oneof o { int32 a = 1; int32 b = 2; }`, "(MULTIPLE_FIELDS_MOVED_TO_ONEOF)", ""},
+		{`oneof o { int32 a = 1; } optional int32 b = 2;`, `oneof o { int32 a = 1; int32 b = 2; }`, "(FIELD_MOVED_TO_EXISTING_ONEOF)", "(ONEOF_FIELD_REMOVED)"},
+	})
+
+	const (
+		object   = `"type":"object"`
+		closed   = `"additionalProperties":false`
+		property = `"properties":{"a":{"type":"string"}}`
+		required = `"required":["a"],` + property
+		partial  = `"additionalProperties":{"type":"null"}`
+	)
+	checkChanges(t, JSON, func(keywords string) string { return "{" + keywords + "}" }, []change{
+		{`"type":"string"`, `"type":"null"`, "(TYPE_CHANGED)", "(TYPE_CHANGED)"},
+		{`"type":"number"`, `"type":"integer"`, "(TYPE_NARROWED)", ""},
+		{`"type":["string","null"]`, `"type":["string","null","boolean"]`, "", "(SUM_TYPE_NARROWED)"},
+		{`"type":["string","null"]`, `"type":["string","boolean"]`, "(COMBINED_TYPE_SUBSCHEMAS_CHANGED)", "(COMBINED_TYPE_SUBSCHEMAS_CHANGED)"},
+		{`"minLength":1`, `"maxLength":1`, "(MAX_LENGTH_ADDED)", "(MIN_LENGTH_ADDED)"},
+		{`"minimum":1,"maximum":5`, `"minimum":2,"maximum":6`, "(MINIMUM_INCREASED)", "(MAXIMUM_DECREASED)"},
+		{`"type":"string"`, `"pattern":"a"`, "(PATTERN_ADDED)", ""},
+		{`"pattern":"a"`, `"pattern":"b"`, "(PATTERN_CHANGED)", "(PATTERN_CHANGED)"},
+		{`"multipleOf":2`, `"multipleOf":4`, "(MULTIPLE_OF_EXPANDED)", ""},
+		{`"multipleOf":2`, `"multipleOf":3`, "(MULTIPLE_OF_CHANGED)", "(MULTIPLE_OF_CHANGED)"},
+		{`"enum":[1,2]`, `"enum":[1]`, "(ENUM_ARRAY_NARROWED)", ""},
+		{`"enum":[1,2]`, `"enum":[1,3]`, "(ENUM_ARRAY_CHANGED)", "(ENUM_ARRAY_CHANGED)"},
+		{object, property, "(OPTIONAL_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL)", ""},
+		{object, required, "(REQUIRED_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL)", ""},
+		{property, required, "(REQUIRED_ATTRIBUTE_ADDED)", ""},
+		{object, closed, "(ADDITIONAL_PROPERTIES_REMOVED)", ""},
+		{object, partial, "(ADDITIONAL_PROPERTIES_NARROWED)", ""},
+		{closed, closed + "," + required, "(REQUIRED_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL)", "(PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL)"},
+		{
+			partial, partial + "," + property,
+			"PROPERTY_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL", "PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
+		},
+		{`"dependencies":{"a":["b"]}`, `"dependencies":{"a":["b","c"]}`, "(DEPENDENCY_ARRAY_EXTENDED)", ""},
+		{`"items":[]`, `"items":[{"type":"null"}]`, "(ITEM_ADDED_TO_OPEN_CONTENT_MODEL)", ""},
+	})
 }

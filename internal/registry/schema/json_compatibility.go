@@ -6,22 +6,35 @@ import (
 	"math/big"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // jsonBound is a keyword that limits a value or its size.
 type jsonBound struct {
 	keyword  string
-	stricter int // the result of comparing a stricter limit with another
+	name     string // the keyword as it is spelled in Confluent's names for incompatibilities
+	stricter int    // the result of comparing a stricter limit with another
+}
+
+// stricterName returns Confluent's name for a limit that has become stricter.
+func (b jsonBound) stricterName() string {
+	if b.stricter > 0 {
+		return b.name + "_INCREASED"
+	}
+	return b.name + "_DECREASED"
 }
 
 var jsonBounds = map[string][]jsonBound{
-	"string": {{"minLength", 1}, {"maxLength", -1}},
-	"number": {{"minimum", 1}, {"maximum", -1}, {"exclusiveMinimum", 1}, {"exclusiveMaximum", -1}},
-	"array":  {{"minItems", 1}, {"maxItems", -1}},
-	"object": {{"minProperties", 1}, {"maxProperties", -1}},
+	"string": {{"minLength", "MIN_LENGTH", 1}, {"maxLength", "MAX_LENGTH", -1}},
+	"number": {
+		{"minimum", "MINIMUM", 1}, {"maximum", "MAXIMUM", -1},
+		{"exclusiveMinimum", "EXCLUSIVE_MINIMUM", 1}, {"exclusiveMaximum", "EXCLUSIVE_MAXIMUM", -1},
+	},
+	"array":  {{"minItems", "MIN_ITEMS", 1}, {"maxItems", "MAX_ITEMS", -1}},
+	"object": {{"minProperties", "MIN_PROPERTIES", 1}, {"maxProperties", "MAX_PROPERTIES", -1}},
 }
 
-var containsBounds = []jsonBound{{"minContains", 1}, {"maxContains", -1}}
+var containsBounds = []jsonBound{{"minContains", "MIN_CONTAINS", 1}, {"maxContains", "MAX_CONTAINS", -1}}
 
 // jsonComparison compares two schemas keyword by keyword, as Confluent does. It does not decide whether the reader
 // accepts every value of the writer, so it rejects some changes that rewrite a constraint in another form.
@@ -91,7 +104,7 @@ func (c jsonComparison) compare(reader, writer *jsonNode) problems {
 		case reader.kind != writer.kind && reader.isConnectBytes() && writer.isConnectBytes():
 			return nil
 		case reader.kind != writer.kind:
-			return newTypeProblem(reader, writer)
+			return newTypeProblem("TYPE_CHANGED", reader, writer)
 		}
 		found := c.compareBounds(jsonBounds[reader.kind], reader.keywords, writer.keywords)
 		found.add(c.compareKeywords(reader, writer))
@@ -99,13 +112,13 @@ func (c jsonComparison) compare(reader, writer *jsonNode) problems {
 	})
 }
 
-func newTypeProblem(reader, writer *jsonNode) problems {
-	return problemf("the type is %s in the reader schema, but %s in the writer schema", reader, writer)
+func newTypeProblem(name string, reader, writer *jsonNode) problems {
+	return problemf(name, "the type is %s in the reader schema, but %s in the writer schema", reader, writer)
 }
 
 // compareAny requires one compatible pair of parts. Otherwise it explains a pair of the same kind, if there is one.
 func (c jsonComparison) compareAny(reader, writer *jsonNode, readers, writers []*jsonNode) problems {
-	closest := newTypeProblem(reader, writer)
+	closest := newTypeProblem("TYPE_CHANGED", reader, writer)
 	for _, r := range readers {
 		for _, w := range writers {
 			found := c.compare(r, w)
@@ -117,7 +130,7 @@ func (c jsonComparison) compareAny(reader, writer *jsonNode, readers, writers []
 			}
 		}
 	}
-	return closest
+	return closest.withName("TYPE_CHANGED")
 }
 
 // jsonPart is a part of a combination.
@@ -154,11 +167,11 @@ func (c jsonComparison) compareCombinations(reader, writer *jsonNode) problems {
 		len(readers) == 1 && writer.kind == "allOf"
 	switch {
 	case reader.kind != writer.kind && !widens:
-		return newTypeProblem(reader, writer)
+		return newTypeProblem("COMBINED_TYPE_CHANGED", reader, writer)
 	case len(readers) > len(writers) && reader.kind == "allOf":
-		return problemf("the reader schema's %s has more constraints than the writer schema's %s", reader, writer)
+		return problemf("PRODUCT_TYPE_EXTENDED", "the reader schema's %s has more constraints than the writer schema's %s", reader, writer)
 	case len(readers) < len(writers) && writer.kind != "allOf":
-		return problemf("the reader schema's %s has fewer alternatives than the writer schema's %s", reader, writer)
+		return problemf("SUM_TYPE_NARROWED", "the reader schema's %s has fewer alternatives than the writer schema's %s", reader, writer)
 	}
 	// Each part of the shorter list needs a part of its own in the other.
 	shorter, longer := writers, readers
@@ -188,7 +201,8 @@ func (c jsonComparison) compareCombinations(reader, writer *jsonNode) problems {
 			continue
 		}
 		part := shorter[i]
-		found := problemf("the reader schema's %s and the writer schema's %s have no compatible counterpart for subschema %d (%s)",
+		found := problemf("COMBINED_TYPE_SUBSCHEMAS_CHANGED",
+			"the reader schema's %s and the writer schema's %s have no compatible counterpart for subschema %d (%s)",
 			reader, writer, i+1, part.target())
 		for j, other := range longer {
 			if m.partners[j] == 0 && other.target().kind == part.target().kind {
@@ -254,9 +268,10 @@ func (c jsonComparison) compareBounds(bounds []jsonBound, reader, writer *object
 		readerText, r := c.numberOf(reader, b.keyword)
 		writerText, w := c.numberOf(writer, b.keyword)
 		if r != nil && w == nil {
-			found.addf("the reader schema has %s %.40s, but the writer schema has none", b.keyword, readerText)
+			found.addf(b.name+"_ADDED", "the reader schema has %s %.40s, but the writer schema has none", b.keyword, readerText)
 		} else if r != nil && r.Cmp(w) == b.stricter {
-			found.addf("%s is %.40s in the reader schema, which is stricter than %.40s in the writer schema", b.keyword, readerText, writerText)
+			found.addf(b.stricterName(),
+				"%s is %.40s in the reader schema, which is stricter than %.40s in the writer schema", b.keyword, readerText, writerText)
 		}
 	}
 	return found
@@ -266,16 +281,20 @@ func (c jsonComparison) compareKeywords(reader, writer *jsonNode) (found problem
 	switch reader.kind {
 	case "string":
 		if pattern, ok := reader.keywords.get("pattern").(string); ok && writer.keywords.get("pattern") != pattern {
-			found.addf("the reader schema has the pattern %.200q, but the writer schema has another or none", pattern)
+			name := "PATTERN_CHANGED"
+			if writer.keywords.get("pattern") == nil {
+				name = "PATTERN_ADDED"
+			}
+			found.addf(name, "the reader schema has the pattern %.200q, but the writer schema has another or none", pattern)
 		}
 	case "number":
 		if reader.integer && !writer.integer {
-			found = newTypeProblem(reader, writer)
+			found = newTypeProblem("TYPE_NARROWED", reader, writer)
 		}
 		text, r := c.numberOf(reader.keywords, "multipleOf")
 		_, w := c.numberOf(writer.keywords, "multipleOf")
-		if r != nil && (w == nil || r.Cmp(w) != 0 && (r.Sign() == 0 || !w.Quo(w, r).IsInt())) {
-			found.addf("the reader schema requires a multiple of %.40s, but the writer schema does not", text)
+		if r != nil && (w == nil || !isMultiple(w, r)) {
+			found.addf(nameMultipleChange(r, w), "the reader schema requires a multiple of %.40s, but the writer schema does not", text)
 		}
 	case "enum":
 		return c.compareValues(valueOf[[]any](reader.keywords, "enum"), valueOf[[]any](writer.keywords, "enum"))
@@ -283,11 +302,11 @@ func (c jsonComparison) compareKeywords(reader, writer *jsonNode) (found problem
 		return c.compareValues([]any{reader.keywords.get("const")}, []any{writer.keywords.get("const")})
 	case "not":
 		if c.compare(writer.parts[0], reader.parts[0]) != nil {
-			found.addf(`the reader schema's "not" excludes values that the writer schema's does not`)
+			found.addf("NOT_TYPE_EXTENDED", `the reader schema's "not" excludes values that the writer schema's does not`)
 		}
 	case opaque:
 		if ref := valueOf[string](reader.keywords, "$ref"); ref != valueOf[string](writer.keywords, "$ref") {
-			found.addf("the reader schema's $ref %.200q is not resolved, and differs from the writer schema's", ref)
+			found.addf(noName, "the reader schema's $ref %.200q is not resolved, and differs from the writer schema's", ref)
 		}
 	case "array":
 		return c.compareArrays(reader, writer)
@@ -297,6 +316,21 @@ func (c jsonComparison) compareKeywords(reader, writer *jsonNode) (found problem
 		found.add(c.compareDependencies(reader.object, writer.object))
 	}
 	return found
+}
+
+func isMultiple(n, factor *big.Rat) bool {
+	return n.Cmp(factor) == 0 || factor.Sign() != 0 && new(big.Rat).Quo(n, factor).IsInt()
+}
+
+// nameMultipleChange returns Confluent's name for an incompatible change of multipleOf. writer is nil if the writer has none.
+func nameMultipleChange(reader, writer *big.Rat) string {
+	switch {
+	case writer == nil:
+		return "MULTIPLE_OF_ADDED"
+	case isMultiple(reader, writer):
+		return "MULTIPLE_OF_EXPANDED"
+	}
+	return "MULTIPLE_OF_CHANGED"
 }
 
 // formatValue returns the same text for equal values.
@@ -314,10 +348,21 @@ func (c jsonComparison) compareValues(readers, writers []any) (found problems) {
 	for _, v := range readers {
 		allowed[c.formatValue(v)] = true
 	}
+	var removed []any
+	kept := make(map[string]bool)
 	for _, v := range writers {
-		if !allowed[c.formatValue(v)] && c.err == nil {
-			found.addf("the writer schema allows the value %.100s, but the reader schema does not", jsonStyle{}.format(v))
+		if text := c.formatValue(v); allowed[text] {
+			kept[text] = true
+		} else if c.err == nil {
+			removed = append(removed, v)
 		}
+	}
+	name := "ENUM_ARRAY_NARROWED"
+	if hasNewValues := len(allowed) > len(kept); hasNewValues {
+		name = "ENUM_ARRAY_CHANGED"
+	}
+	for _, v := range removed {
+		found.addf(name, "the writer schema allows the value %.100s, but the reader schema does not", jsonStyle{}.format(v))
 	}
 	return found
 }
@@ -325,7 +370,11 @@ func (c jsonComparison) compareValues(readers, writers []any) (found problems) {
 func (c jsonComparison) compareUnlisted(what string, reader, writer unlisted) problems {
 	found := c.compareContent(what, reader.additional, writer.additional)
 	if reader.unevaluated != nil && writer.unevaluated == nil {
-		found.addf("the reader schema has a schema for unevaluated %s, but the writer schema has none", what)
+		name := "UNEVALUATED_" + strings.ToUpper(what) + "_NARROWED"
+		if reader.unevaluated.target().kind == noValue {
+			name = "UNEVALUATED_" + strings.ToUpper(what) + "_REMOVED"
+		}
+		found.addf(name, "the reader schema has a schema for unevaluated %s, but the writer schema has none", what)
 	} else if reader.unevaluated != nil {
 		found.addAt(".", "(unevaluated "+what+")", c.compare(reader.unevaluated, writer.unevaluated))
 	}
@@ -336,9 +385,11 @@ func (c jsonComparison) compareContent(what string, reader, writer content) (fou
 	switch {
 	case writer.closed || reader == content{}:
 	case reader.closed:
-		found.addf("the writer schema allows additional %s, but the reader schema does not", what)
+		found.addf("ADDITIONAL_"+strings.ToUpper(what)+"_REMOVED",
+			"the writer schema allows additional %s, but the reader schema does not", what)
 	case writer.node == nil:
-		found.addf("the writer schema allows any additional %s, but the reader schema has a schema for them", what)
+		found.addf("ADDITIONAL_"+strings.ToUpper(what)+"_NARROWED",
+			"the writer schema allows any additional %s, but the reader schema has a schema for them", what)
 	default:
 		found.addAt(".", "(additional "+what+")", c.compare(reader.node, writer.node))
 	}
@@ -367,21 +418,23 @@ func (c jsonComparison) contentFor(o *jsonObject, name string) content {
 // compareRemoved checks a property or item that only the writer lists.
 func (c jsonComparison) compareRemoved(what string, reader content, writer *jsonNode) problems {
 	if reader.node != nil {
-		return c.compare(reader.node, writer)
+		return c.compare(reader.node, writer).withName(strings.ToUpper(what) + "_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL")
 	}
 	if reader.closed && writer.target().kind != noValue {
-		return problemf("the writer schema has this %s, but the reader schema lacks it and has a closed content model", what)
+		return problemf(strings.ToUpper(what)+"_REMOVED_FROM_CLOSED_CONTENT_MODEL",
+			"the writer schema has this %s, but the reader schema lacks it and has a closed content model", what)
 	}
 	return nil
 }
 
-// compareAdded checks a property or item that only the reader lists. closing is the keyword that closes the content.
-func (c jsonComparison) compareAdded(what, closing string, reader *jsonNode, writer content) problems {
+// compareAdded checks a property or item that only the reader lists. closing is the keyword that closes the content, and
+// openName is Confluent's name for the addition if the writer has an open content model.
+func (c jsonComparison) compareAdded(what, closing, openName string, reader *jsonNode, writer content) problems {
 	if writer.node != nil {
-		return c.compare(reader, writer.node)
+		return c.compare(reader, writer.node).withName(strings.ToUpper(what) + "_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL")
 	}
 	if !writer.closed && reader.target().kind != anyValue {
-		return problemf("the reader schema adds this %s, but the writer schema has an open content model, so its data may "+
+		return problemf(openName, "the reader schema adds this %s, but the writer schema has an open content model, so its data may "+
 			`already have a value of any type there; only a writer schema with "%s": false allows adding one`, what, closing)
 	}
 	return nil
@@ -394,15 +447,18 @@ func (c jsonComparison) compareProperties(reader, writer *jsonObject) (found pro
 		w := writer.properties[name]
 		var more problems
 		newlyRequired := reader.required[name] && !writer.required[name]
+		requiredName := "REQUIRED_ATTRIBUTE_ADDED"
 		if w != nil {
 			more.add(c.compare(r, w))
 		} else {
 			allowed := c.contentFor(writer, name)
-			more.add(c.compareAdded("property", "additionalProperties", r, allowed))
+			more.add(c.compareAdded("property", "additionalProperties", nameOpenAddition(reader, name), r, allowed))
+			requiredName = "REQUIRED_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL"
 			newlyRequired = reader.required[name] && allowed != content{}
 		}
 		if newlyRequired && !r.hasDefault {
-			more.addf("the reader schema requires the property, but the writer schema does not; make it optional or give it a default")
+			more.addf(requiredName,
+				"the reader schema requires the property, but the writer schema does not; make it optional or give it a default")
 		}
 		found.addAt(".", name, more)
 	}
@@ -414,22 +470,49 @@ func (c jsonComparison) compareProperties(reader, writer *jsonObject) (found pro
 	return found
 }
 
+// nameOpenAddition returns Confluent's name for a property that the reader adds to an open content model. Older versions of
+// that registry have only PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL, so every result contains that text.
+func nameOpenAddition(reader *jsonObject, property string) string {
+	switch {
+	case !reader.required[property]:
+		return "OPTIONAL_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL"
+	case reader.properties[property].hasDefault:
+		return "REQUIRED_PROPERTY_WITH_DEFAULT_ADDED_TO_OPEN_CONTENT_MODEL, PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL"
+	}
+	return "REQUIRED_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL"
+}
+
+// containsAll reports whether list has every one of names.
+func containsAll(list, names []string) bool {
+	sorted := slices.Sorted(slices.Values(list))
+	return !slices.ContainsFunc(names, func(name string) bool {
+		_, ok := slices.BinarySearch(sorted, name)
+		return !ok
+	})
+}
+
 func (c jsonComparison) compareDependencies(reader, writer *jsonObject) (found problems) {
 	for _, name := range sortedKeys(reader.dependentNames) {
+		readers := reader.dependentNames[name]
 		writers, ok := writer.dependentNames[name]
-		c.spend(2 + len(writers) + len(reader.dependentNames[name]))
-		writers = slices.Sorted(slices.Values(writers))
-		isAdded := func(other string) bool {
-			_, ok := slices.BinarySearch(writers, other)
-			return !ok
+		c.spend(2 + len(writers) + len(readers))
+		var change string
+		switch {
+		case !ok:
+			change = "DEPENDENCY_ARRAY_ADDED"
+		case containsAll(writers, readers):
+			continue
+		case containsAll(readers, writers):
+			change = "DEPENDENCY_ARRAY_EXTENDED"
+		default:
+			change = "DEPENDENCY_ARRAY_CHANGED"
 		}
-		if !ok || slices.ContainsFunc(reader.dependentNames[name], isAdded) {
-			found.addAt(".", name, problemf("the property depends on properties in the reader schema on which it does not in the writer schema"))
-		}
+		found.addAt(".", name, problemf(change, "the property depends on properties in the reader schema on which it does not in the writer schema"))
 	}
 	for _, name := range sortedKeys(reader.dependentSchemas) {
 		if w := writer.dependentSchemas[name]; c.spend(2) && w == nil {
-			found.addAt(".", name, problemf("the property has a dependent schema in the reader schema, but none in the writer schema"))
+			found.addAt(".", name, problemf("DEPENDENCY_SCHEMA_ADDED",
+				"the property has a dependent schema in the reader schema, but none in the writer schema"))
 		} else if w != nil {
 			found.addAt(".", "(dependency of "+name+")", c.compare(reader.dependentSchemas[name], w))
 		}
@@ -441,7 +524,7 @@ func (c jsonComparison) compareArrays(reader, writer *jsonNode) (found problems)
 	r := reader.array
 	w := writer.array
 	if r.items != nil && w.items == nil {
-		found.addf(`the reader schema has a schema for all "items", but the writer schema has none`)
+		found.addf("SCHEMA_ADDED", `the reader schema has a schema for all "items", but the writer schema has none`)
 	} else if r.items != nil {
 		found.addAt("", "[]", c.compare(r.items, w.items))
 	}
@@ -451,7 +534,7 @@ func (c jsonComparison) compareArrays(reader, writer *jsonNode) (found problems)
 		case i >= len(r.tuple):
 			more = c.compareRemoved("item", r.allowed(), w.tuple[i])
 		case i >= len(w.tuple):
-			more = c.compareAdded("item", "additionalItems", r.tuple[i], w.allowed())
+			more = c.compareAdded("item", "additionalItems", "ITEM_ADDED_TO_OPEN_CONTENT_MODEL", r.tuple[i], w.allowed())
 		default:
 			more = c.compare(r.tuple[i], w.tuple[i])
 		}
@@ -460,7 +543,7 @@ func (c jsonComparison) compareArrays(reader, writer *jsonNode) (found problems)
 	found.add(c.compareUnlisted("items", r.unlisted, w.unlisted))
 	found.add(c.compareBounds(containsBounds, r.contains, w.contains))
 	if reader.keywords.get("uniqueItems") == true && writer.keywords.get("uniqueItems") != true {
-		found.addf("the reader schema requires unique items, but the writer schema does not")
+		found.addf("UNIQUE_ITEMS_ADDED", "the reader schema requires unique items, but the writer schema does not")
 	}
 	return found
 }

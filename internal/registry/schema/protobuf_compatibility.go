@@ -35,7 +35,7 @@ type protoComparison struct {
 
 func compareProtobuf(w *work, reader, writer *ProtobufSchema) problems {
 	if r, w := reader.File.Package(), writer.File.Package(); r != w {
-		return problemf("the package is %q in the reader schema, but %q in the writer schema", r, w)
+		return problemf("PACKAGE_CHANGED", "the package is %q in the reader schema, but %q in the writer schema", r, w)
 	}
 	c := protoComparison{w, make(pairs[protoreflect.MessageDescriptor])}
 	return c.compareDeclared(reader.File.Messages(), writer.File.Messages(), writer)
@@ -56,7 +56,7 @@ func (c protoComparison) compareDeclared(readers, writers protoreflect.MessageDe
 			found.addAt(".", name, c.compareMessages(r, w))
 			found.addAt(".", name, c.compareDeclared(r.Messages(), w.Messages(), writer))
 		case !writer.implicit[w.FullName()]:
-			found.addAt(".", name, problemf("the writer schema's message is missing from the reader schema"))
+			found.addAt(".", name, problemf("MESSAGE_REMOVED", "the writer schema's message is missing from the reader schema"))
 		}
 	}
 	return found
@@ -91,7 +91,8 @@ func (c protoComparison) compareMessages(reader, writer protoreflect.MessageDesc
 			readerOneofs[oneofName(r)] = append(readerOneofs[oneofName(r)], r.Number())
 			if w := writers[r.Number()]; isRequired(r) && (w == nil || !isRequired(w)) {
 				found.addAt(".", string(r.Name()),
-					problemf("field %d is required in the reader schema, but the writer schema does not require it", r.Number()))
+					problemf("REQUIRED_FIELD_ADDED",
+						"field %d is required in the reader schema, but the writer schema does not require it", r.Number()))
 			}
 		}
 		for i := range writer.Fields().Len() {
@@ -101,9 +102,11 @@ func (c protoComparison) compareMessages(reader, writer protoreflect.MessageDesc
 			case r != nil && oneofName(r) == oneof:
 				more = c.compareFields(r, w)
 			case oneof != "" && readerOneofs[oneof] != nil:
-				more.addf("field %d of the writer schema's oneof %s is missing from that oneof in the reader schema", w.Number(), oneof)
+				more.addf("ONEOF_FIELD_REMOVED",
+					"field %d of the writer schema's oneof %s is missing from that oneof in the reader schema", w.Number(), oneof)
 			case r == nil && isRequired(w):
-				more.addf("field %d is required in the writer schema, but missing from the reader schema", w.Number())
+				more.addf("REQUIRED_FIELD_REMOVED",
+					"field %d is required in the writer schema, but missing from the reader schema", w.Number())
 			}
 			found.addAt(".", string(w.Name()), more)
 		}
@@ -118,11 +121,15 @@ func (c protoComparison) compareMessages(reader, writer protoreflect.MessageDesc
 // checkMovedFields rejects a reader's oneof of which the writer can set two fields, because the reader would keep one.
 func checkMovedFields(oneof []protoreflect.FieldNumber, writers map[protoreflect.FieldNumber]protoreflect.FieldDescriptor) problems {
 	var moved, other protoreflect.FieldDescriptor
+	name := "FIELD_MOVED_TO_EXISTING_ONEOF"
 	for _, number := range oneof {
 		switch w := writers[number]; {
 		case w == nil:
 		case moved == nil && oneofName(w) == "":
 			moved = w
+		case oneofName(w) == "":
+			other = w
+			name = "MULTIPLE_FIELDS_MOVED_TO_ONEOF"
 		default:
 			other = w
 		}
@@ -130,14 +137,14 @@ func checkMovedFields(oneof []protoreflect.FieldNumber, writers map[protoreflect
 	if moved == nil || other == nil {
 		return nil
 	}
-	return problemf("the reader schema's oneof has the fields %s and %s, but the writer schema can set both; "+
+	return problemf(name, "the reader schema's oneof has the fields %s and %s, but the writer schema can set both; "+
 		"move only a single field, and into a new oneof", moved.Name(), other.Name())
 }
 
 func (c protoComparison) compareFields(reader, writer protoreflect.FieldDescriptor) problems {
-	found, ok := c.compareTypes(reader, writer)
-	if !ok {
-		return problemf("field %d is %s in the reader schema, which cannot read the writer schema's %s; use a new field number",
+	found, mismatch := c.compareTypes(reader, writer)
+	if mismatch != "" {
+		return problemf(mismatch, "field %d is %s in the reader schema, which cannot read the writer schema's %s; use a new field number",
 			reader.Number(), describeType(reader), describeType(writer))
 	}
 	// Confluent compares labels only if both are written, so a plain proto3 field may become repeated.
@@ -146,30 +153,36 @@ func (c protoComparison) compareFields(reader, writer protoreflect.FieldDescript
 	}
 	isNumeric := reader.Message() == nil && encodingOf(reader) != protoreflect.BytesKind
 	if isNumeric && reader.IsList() != writer.IsList() && isLabeled(reader) && isLabeled(writer) {
-		return problemf("the numeric field %d is %s in the reader schema, but %s in the writer schema; use a new field number",
+		return problemf("FIELD_NUMERIC_LABEL_CHANGED",
+			"the numeric field %d is %s in the reader schema, but %s in the writer schema; use a new field number",
 			reader.Number(), reader.Cardinality(), writer.Cardinality())
 	}
 	return found
 }
 
-// compareTypes reports whether two fields have matching types, and returns the problems inside an imported message.
-func (c protoComparison) compareTypes(reader, writer protoreflect.FieldDescriptor) (found problems, ok bool) {
+// compareTypes returns the problems inside an imported message. If the types of the two fields do not match, mismatch is
+// Confluent's name for that, and otherwise it is empty.
+func (c protoComparison) compareTypes(reader, writer protoreflect.FieldDescriptor) (found problems, mismatch string) {
 	r := reader.Message()
 	w := writer.Message()
 	switch {
+	case r == nil && w == nil && encodingOf(reader) != encodingOf(writer):
+		return nil, "FIELD_SCALAR_KIND_CHANGED"
 	case encodingOf(reader) != encodingOf(writer) || reader.IsMap() != writer.IsMap():
-		return nil, false
+		return nil, "FIELD_KIND_CHANGED"
 	case r == nil:
-		return nil, true
+		return nil, ""
 	case reader.IsMap() && isValidEntry(r) && isValidEntry(w):
-		found, ok = c.compareTypes(reader.MapValue(), writer.MapValue())
-		return found, ok && encodingOf(reader.MapKey()) == encodingOf(writer.MapKey())
+		if encodingOf(reader.MapKey()) != encodingOf(writer.MapKey()) {
+			return nil, "FIELD_SCALAR_KIND_CHANGED"
+		}
+		return c.compareTypes(reader.MapValue(), writer.MapValue())
 	case nameInPackage(r) != nameInPackage(w):
-		return nil, false
+		return nil, "FIELD_NAMED_TYPE_CHANGED"
 	case r.ParentFile().Path() == rootFile && w.ParentFile().Path() == rootFile: // compareDeclared reports these
-		return nil, true
+		return nil, ""
 	}
-	return c.compareMessages(r, w), true
+	return c.compareMessages(r, w).withName("FIELD_NAMED_TYPE_CHANGED"), ""
 }
 
 // nameInPackage omits the package, because a message may move to another one.
