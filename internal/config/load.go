@@ -150,7 +150,7 @@ const overrideFlag = "--override"
 
 // redactName hides a supposed key that is more likely a secret, such as a line of a PEM or password file.
 func redactName(name string) string {
-	if len(name) >= 16 && !strings.Contains(name, ".") {
+	if len(name) >= 16 && !strings.Contains(name, ".") && findRespelledKey(name) == nil {
 		return redact.Hidden
 	}
 	return name
@@ -162,7 +162,11 @@ func (s *settings) override(o string) error {
 		return commandLinef("%s %s: want key=value", overrideFlag, redact.MalformedSetting(o))
 	}
 	if !isKnown(key) {
-		return commandLinef("%s %s: %s%s", overrideFlag, redactName(key), unknownKeyText(key), didYouMean(key))
+		shown := key
+		if strings.Trim(value, "=") == "" { // the argument may be a secret in Base64, whose padding looks like an empty value
+			shown = redactName(key)
+		}
+		return commandLinef("%s %s: %s%s", overrideFlag, shown, unknownKeyText(key), didYouMean(key))
 	}
 	s.set(key, value, overrideFlag)
 	return nil
@@ -323,6 +327,10 @@ func checkFile(file Map, name string) error {
 // didYouMean suggests the known key closest to name, or returns "". On a tie it prefers a key of the same length,
 // because a wrong letter is more likely than an extra one.
 func didYouMean(name string) string {
+	if k := findRespelledKey(name); k != nil {
+		return " Did you mean " + k.Name + "?"
+	}
+	name = undoVariableSpelling(name)
 	best, minDistance := "", len(name)/4+2
 	for k := range Brokers.All() {
 		d := editDistance(name, k.Name)
@@ -335,6 +343,26 @@ func didYouMean(name string) string {
 		return ""
 	}
 	return " Did you mean " + best + "?"
+}
+
+// undoVariableSpelling turns the name of a container's variable, such as KAFKA_NUM_PARTITIONS, into the form of a key.
+func undoVariableSpelling(name string) string {
+	for _, prefix := range []string{"KAFKA_CFG_", "KAFKA_", envPrefix} {
+		name = strings.TrimPrefix(name, prefix)
+	}
+	return strings.ReplaceAll(strings.ToLower(name), "_", ".")
+}
+
+// findRespelledKey returns the broker key that name spells as a variable, in camel case or with other separators, or nil.
+func findRespelledKey(name string) *Key {
+	separators := strings.NewReplacer(".", "", "-", "")
+	letters := separators.Replace(undoVariableSpelling(name))
+	for k := range Brokers.All() {
+		if separators.Replace(k.Name) == letters {
+			return k
+		}
+	}
+	return nil
 }
 
 // editDistance returns the Levenshtein distance between a and b, in bytes.

@@ -343,9 +343,24 @@ func TestLoadCommandLine(t *testing.T) {
 			Input{Overrides: []string{"log.dirz=/a"}},
 			"Unknown key. Did you mean log.dirs?", true,
 		},
-		"shorter":     {Input{Overrides: []string{"log.di=/a"}}, "Did you mean log.dir?", true},
-		"a bad value": {Input{Overrides: []string{"node.id=x"}}, "(set by --override)", true},
-		"a bad file":  {Input{File: []byte("node.id=x"), FileName: "f"}, "(set by f)", false},
+		"a container's variable": {
+			Input{Overrides: []string{"KAFKA_NUM_PARTITIONS=3"}},
+			"--override KAFKA_NUM_PARTITIONS: Unknown key. Did you mean num.partitions?", true,
+		},
+		"a misspelled variable": {
+			Input{Overrides: []string{"KAFKA_CFG_NUM_PARTITION=3"}},
+			"--override KAFKA_CFG_NUM_PARTITION: Unknown key. Did you mean num.partitions?", true,
+		},
+		"camel case": {
+			Input{Overrides: []string{"autoCreateTopicsEnable="}},
+			"--override autoCreateTopicsEnable: Unknown key. Did you mean auto.create.topics.enable?", true,
+		},
+		"a long unknown key":    {Input{Overrides: []string{"NOTHING_LIKE_ANY_KEY=1"}}, "--override NOTHING_LIKE_ANY_KEY: Unknown key.", true},
+		"a secret with padding": {Input{Overrides: []string{"c2VjcmV0IG9mIGEgZmlsZQ=="}}, "--override [hidden]: Unknown key.", true},
+		"a file with a secret":  {Input{File: []byte("c2VjcmV0IG9mIGEgZmlsZQ=x"), FileName: "f"}, "for example [hidden]", false},
+		"shorter":               {Input{Overrides: []string{"log.di=/a"}}, "Did you mean log.dir?", true},
+		"a bad value":           {Input{Overrides: []string{"node.id=x"}}, "(set by --override)", true},
+		"a bad file":            {Input{File: []byte("node.id=x"), FileName: "f"}, "(set by f)", false},
 		"a variable": {
 			Input{Environ: []string{"JOCKO_NODE_ID=x"}}, "(set by JOCKO_NODE_ID)", false,
 		},
