@@ -9,6 +9,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/fault"
 	"github.com/travisjeffery/jocko/internal/localcluster"
 	"github.com/travisjeffery/jocko/internal/timing"
+	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/internal/virtualnet"
 )
 
@@ -52,6 +53,7 @@ func startCluster(tb testing.TB, local localcluster.Options, opts []Option) *Clu
 		must(tb, err)
 	}
 	local.Dir = o.dir
+	local.FS = vfs.OSWithSpareSpace()
 	local.Config = o.overrides
 	local.Users = o.users
 	local.Authority = c.authority

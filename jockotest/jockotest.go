@@ -107,7 +107,8 @@ func newOptions(tb testing.TB, opts []Option) options {
 	return o
 }
 
-// Dir stores the data in a directory, which outlives the broker, instead of in memory.
+// Dir stores the data in a directory, which outlives the broker, instead of in memory. The broker ignores how full
+// the disk is. To test a full disk, set log.dir.capacity.bytes.
 func Dir(dir string) Option { return func(o *options) { o.dir = dir } }
 
 // Config sets a key of server.properties. An unknown key or an invalid value fails the test when the broker starts.

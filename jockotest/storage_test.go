@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/jockotest"
@@ -91,6 +92,23 @@ func TestStorageOnHostFileSystem(t *testing.T) {
 		if (received == count) != wantAll {
 			t.Errorf("%s has %d of %d records", topic, received, count)
 		}
+	}
+}
+
+// A broker that measured the host's disk would behave differently on a nearly full laptop.
+func TestDirIgnoresHowFullTheDiskIs(t *testing.T) {
+	broker := jockotest.Start(t, jockotest.Dir(t.TempDir()))
+	cl, err := kgo.NewClient(kgo.SeedBrokers(broker.Addr()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	resp, err := kmsg.NewPtrDescribeLogDirsRequest().RequestWith(t.Context(), cl.SeedBrokers()[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	if dir := resp.Dirs[0]; dir.UsableBytes < 1<<50 || dir.UsableBytes < dir.TotalBytes/10*9 {
+		t.Errorf("%d of %d bytes are free, want at least a petabyte and 90%%", dir.UsableBytes, dir.TotalBytes)
 	}
 }
 

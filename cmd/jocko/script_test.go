@@ -8,6 +8,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
@@ -16,6 +17,7 @@ import (
 const bootstrapTestEnv = "JOCKO_TEST_BOOTSTRAP"
 
 func TestMain(m *testing.M) {
+	brokerFS = vfs.OSWithSpareSpace() // also in the subprocesses, which run this function too
 	testscript.Main(m, map[string]func(){"jocko": main, "transact": transact})
 }
 

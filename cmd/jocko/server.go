@@ -17,6 +17,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/kafkaenv"
 	"github.com/travisjeffery/jocko/internal/node"
 	"github.com/travisjeffery/jocko/internal/tool/console"
+	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // newServer returns the command that runs a broker.
@@ -196,6 +197,9 @@ func (s *serverRun) runNode(ctx context.Context, env node.Env) error {
 	return err
 }
 
+// brokerFS holds the directories of the brokers that this process runs. Tests replace it.
+var brokerFS = vfs.OS()
+
 // newNode returns a node with the logger and a console. Unless it fails, the caller must close s.console.
 func (s *serverRun) newNode(env node.Env) (*node.Node, error) {
 	var err error
@@ -204,6 +208,9 @@ func (s *serverRun) newNode(env node.Env) (*node.Node, error) {
 	})
 	if err != nil {
 		return nil, err
+	}
+	if env.FS == nil {
+		env.FS = brokerFS
 	}
 	env.Logger = s.logger
 	env.Level = s.level

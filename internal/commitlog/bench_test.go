@@ -15,7 +15,7 @@ import (
 func BenchmarkAppendLeader(b *testing.B) {
 	for _, size := range []int{1 << 10, 16 << 10, 128 << 10, 1 << 20} {
 		b.Run(fmt.Sprintf("%dKiB", size>>10), func(b *testing.B) {
-			d := openDirs(b, vfs.OS(), testOptions(b.TempDir()))
+			d := openDirs(b, vfs.OSWithSpareSpace(), testOptions(b.TempDir()))
 			l := createLog(b, d, "bench", benchConfig())
 			buf := batch(max(size>>10, 1), min(size, 1<<10)-80, 1)
 			b.SetBytes(int64(len(buf)))
@@ -47,7 +47,7 @@ func benchConfig() LogConfig {
 func BenchmarkRead(b *testing.B) {
 	for _, max := range []int{4 << 10, 64 << 10, 1 << 20} {
 		b.Run(fmt.Sprintf("%dKiB", max>>10), func(b *testing.B) {
-			d := openDirs(b, vfs.OS(), testOptions(b.TempDir()))
+			d := openDirs(b, vfs.OSWithSpareSpace(), testOptions(b.TempDir()))
 			l := createLog(b, d, "bench", benchConfig())
 			buf := batch(4, 900, 1)
 			for range 20_000 {
@@ -75,7 +75,7 @@ func BenchmarkRead(b *testing.B) {
 
 // BenchmarkDurable measures group fsync: 64 concurrent writers append 1 KiB to 6 logs and wait for the flush.
 func BenchmarkDurable(b *testing.B) {
-	d := openDirs(b, vfs.OS(), testOptions(b.TempDir()))
+	d := openDirs(b, vfs.OSWithSpareSpace(), testOptions(b.TempDir()))
 	ctx, cancel := context.WithCancel(b.Context())
 	var running sync.WaitGroup
 	running.Go(func() { _ = d.Run(ctx) })

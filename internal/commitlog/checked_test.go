@@ -52,7 +52,7 @@ func newRealLog(t *testing.T) *realLog {
 	l := &realLog{now: time.Now()}
 	opt := testOptions(t.TempDir())
 	opt.Now = func() time.Time { return l.now }
-	d := openDirs(t, vfs.OS(), opt)
+	d := openDirs(t, vfs.OSWithSpareSpace(), opt)
 	t.Cleanup(func() { must(t, d.Close()) })
 	l.Log = createLog(t, d, "t", opt.Config)
 	return l

@@ -193,7 +193,7 @@ func TestCleanerPicksDirtiestLog(t *testing.T) {
 
 // TestCleanerPinned checks that a pinned range is unaffected by the compaction of its segment.
 func TestCleanerPinned(t *testing.T) {
-	for name, fs := range map[string]vfs.FS{"mem": vfs.NewMem(), "os": vfs.OS()} {
+	for name, fs := range map[string]vfs.FS{"mem": vfs.NewMem(), "os": vfs.OSWithSpareSpace()} {
 		t.Run(name, func(t *testing.T) {
 			d := openDirs(t, fs, testOptions(t.TempDir()))
 			l := createLog(t, d, "pinned", compactConfig())

@@ -15,7 +15,7 @@ func TestPinnedFilesAreBounded(t *testing.T) {
 	for _, minOne := range []bool{false, true} {
 		opt := testOptions(t.TempDir())
 		opt.MaxOpenFiles = 4
-		d := openDirs(t, vfs.OS(), opt)
+		d := openDirs(t, vfs.OSWithSpareSpace(), opt)
 		var held protocol.Records
 		for i := range 12 {
 			l := createLog(t, d, fmt.Sprint("t", i), opt.Config)

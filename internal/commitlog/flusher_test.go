@@ -271,7 +271,7 @@ func TestBackgroundFlush(t *testing.T) {
 func TestOpenFiles(t *testing.T) {
 	opt := testOptions(t.TempDir())
 	opt.MaxOpenFiles = 8
-	d := openDirs(t, vfs.OS(), opt)
+	d := openDirs(t, vfs.OSWithSpareSpace(), opt)
 	var logs []*Log
 	for i := range 40 {
 		logs = append(logs, createLog(t, d, fmt.Sprint("t", i), opt.Config))
@@ -310,7 +310,7 @@ func TestOpenFiles(t *testing.T) {
 
 // TestAllocations checks that the hot paths do not allocate.
 func TestAllocations(t *testing.T) {
-	d := openDirs(t, vfs.OS(), testOptions(t.TempDir()))
+	d := openDirs(t, vfs.OSWithSpareSpace(), testOptions(t.TempDir()))
 	l := createLog(t, d, "t", d.opt.Config)
 	plain := batch(4, 1000, 1)
 	for range 2000 { // grow the indexes in advance

@@ -29,7 +29,7 @@ func TestHardLinkedSegmentsAreNotModified(t *testing.T) {
 			dir, other := t.TempDir(), t.TempDir()
 			opt, one := testOptions(dir), batch(1, 100, 0)
 			opt.Config.SegmentBytes = int64(4 * len(one))
-			d := openDirs(t, vfs.OS(), opt)
+			d := openDirs(t, vfs.OSWithSpareSpace(), opt)
 			l := createLog(t, d, "t", opt.Config)
 			for range records {
 				mustAppend(t, l, bytes.Clone(one))
@@ -55,7 +55,7 @@ func TestHardLinkedSegmentsAreNotModified(t *testing.T) {
 			}
 
 			opt.Config.SegmentBytes *= 2
-			d = openDirs(t, vfs.OS(), opt)
+			d = openDirs(t, vfs.OSWithSpareSpace(), opt)
 			l = d.Get(TP{Topic: "t"})
 			readAll(t, l) // caches handles of the linked files
 			ok(l.Truncate(c.truncate))

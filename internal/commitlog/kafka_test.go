@@ -49,13 +49,13 @@ func TestKafkaDirectory(t *testing.T) {
 	if os.Getenv(kafkaData) == "" {
 		opt.Config.SegmentAge = 10 * time.Second
 	}
-	theirs := openDirs(t, vfs.OS(), opt)
+	theirs := openDirs(t, vfs.OSWithSpareSpace(), opt)
 	if _, ok := theirs.CleanShutdown(); !ok {
 		t.Error("Kafka's clean shutdown was not recognized")
 	}
 	own := filepath.Join(t.TempDir(), "own")
 	opt.Paths = []string{own}
-	ours := openDirs(t, vfs.OS(), opt)
+	ours := openDirs(t, vfs.OSWithSpareSpace(), opt)
 	for _, l := range theirs.Logs() {
 		if l.Err() != nil {
 			t.Errorf("%s: %v", l.TP(), l.Err())

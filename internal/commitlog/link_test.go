@@ -30,7 +30,7 @@ func newLinkFixture(t *testing.T) *linkFixture {
 	}
 	f.opt = testOptions(f.a, f.b)
 	f.opt.Config.FileDeleteDelay = 0
-	d := openDirs(t, vfs.OS(), f.opt)
+	d := openDirs(t, vfs.OSWithSpareSpace(), f.opt)
 	l := createLog(t, d, "t", f.opt.Config)
 	for i := range 10 {
 		mustAppend(t, l, batch(1, 100, int64(i)))
@@ -60,7 +60,7 @@ func (f *linkFixture) moveAndLink() {
 // openAndCheck opens the directories and checks that the log has its records.
 func (f *linkFixture) openAndCheck() (*Dirs, *Log) {
 	f.Helper()
-	d := openDirs(f, vfs.OS(), f.opt)
+	d := openDirs(f, vfs.OSWithSpareSpace(), f.opt)
 	l := d.Get(TP{Topic: "t", Partition: 0})
 	if l == nil || l.Err() != nil || l.Start() != 3 || !bytes.Equal(readAll(f, l), f.want) {
 		f.Fatalf("log is missing, offline or changed: %+v", l)
@@ -135,7 +135,7 @@ func TestDanglingSymlink(t *testing.T) {
 			f.ok(os.Rename(f.disk+"/moved", f.disk+"/unmounted"))
 			f.ok(put(f, f.disk+"/moved"))
 			for range 2 {
-				d := openDirs(t, vfs.OS(), f.opt)
+				d := openDirs(t, vfs.OSWithSpareSpace(), f.opt)
 				l := d.Get(TP{Topic: "t", Partition: 0})
 				if l == nil || !errors.Is(l.Err(), protocol.ErrKafkaStorageError) ||
 					d.dirs[0].Err() != nil {
@@ -172,7 +172,7 @@ func TestOfflineLogKeepsItsStart(t *testing.T) {
 	f.ok(os.Rename(first, f.disk+"/unmounted"))
 	f.ok(os.Symlink(f.disk+"/moved", first))
 	for range 2 {
-		d := openDirs(t, vfs.OS(), f.opt)
+		d := openDirs(t, vfs.OSWithSpareSpace(), f.opt)
 		if l := d.Get(TP{Topic: "t", Partition: 0}); l == nil || l.Err() == nil {
 			t.Fatalf("first segment missing: got log %+v, want it offline", l)
 		}
@@ -200,7 +200,7 @@ func TestPartitionDirLinkedTwice(t *testing.T) {
 	f.ok(os.Remove(f.b + "/u-0"))
 	f.moveAndLink()
 	f.ok(os.Symlink(f.disk+"/moved", f.b+"/u-0"))
-	d = openDirs(t, vfs.OS(), f.opt)
+	d = openDirs(t, vfs.OSWithSpareSpace(), f.opt)
 	if t0, u := d.Get(TP{Topic: "t", Partition: 0}), d.Get(TP{Topic: "u", Partition: 0}); t0 == nil || u == nil ||
 		(t0.Err() == nil) == (u.Err() == nil) {
 		t.Errorf("two symlinks to one directory: %+v, %+v", t0, u)

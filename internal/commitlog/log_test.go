@@ -89,7 +89,7 @@ func TestAppendReadReopen(t *testing.T) {
 			cfg := opt.Config
 			cfg.SegmentBytes = 20_000
 			opt.ConfigFor = func(TP) LogConfig { return cfg }
-			d := openDirs(t, vfs.OS(), opt)
+			d := openDirs(t, vfs.OSWithSpareSpace(), opt)
 			l := createLog(t, d, "orders", cfg)
 			var want []byte
 			for i := range 100 {
@@ -113,7 +113,7 @@ func TestAppendReadReopen(t *testing.T) {
 			} else {
 				d.unlock()
 			}
-			d = openDirs(t, vfs.OS(), opt)
+			d = openDirs(t, vfs.OSWithSpareSpace(), opt)
 			if _, ok := d.CleanShutdown(); ok != clean {
 				t.Fatalf("clean shutdown = %v", ok)
 			}
@@ -193,7 +193,7 @@ func checkRead(t *testing.T, b []byte, next, from, until record.Offset, maxBytes
 
 // TestTruncateUnderReader checks that bytes in flight to a client may be truncated but are never overwritten.
 func TestTruncateUnderReader(t *testing.T) {
-	d := openDirs(t, vfs.OS(), testOptions(t.TempDir()))
+	d := openDirs(t, vfs.OSWithSpareSpace(), testOptions(t.TempDir()))
 	l := createLog(t, d, "t", d.opt.Config)
 	var want []byte
 	for i := range 10 {
@@ -226,7 +226,7 @@ func TestTruncateUnderReader(t *testing.T) {
 	if err := d.Close(); err != nil {
 		t.Fatal(err)
 	}
-	d = openDirs(t, vfs.OS(), d.opt)
+	d = openDirs(t, vfs.OSWithSpareSpace(), d.opt)
 	if l = d.Get(l.TP()); l.End() != 14 || l.EpochFor(3) != 0 || l.EpochFor(4) != 1 {
 		t.Errorf("after restart: got end offset %d, epochs %d and %d, want 14, 0 and 1", l.End(), l.EpochFor(3), l.EpochFor(4))
 	}

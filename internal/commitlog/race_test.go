@@ -17,7 +17,7 @@ func TestConcurrent(t *testing.T) {
 	opt.Config.SegmentBytes, opt.Config.IndexInterval, opt.Config.RetentionBytes = 50_000, 1000,
 		200_000
 	opt.MaxOpenFiles, opt.IndexCacheBytes = 3, -1
-	d := openDirs(t, vfs.OS(), opt)
+	d := openDirs(t, vfs.OSWithSpareSpace(), opt)
 	stop := runDirs(t, d)
 	l := createLog(t, d, "t", opt.Config)
 	done := make(chan struct{})
@@ -55,7 +55,7 @@ func TestConcurrent(t *testing.T) {
 	if err := d.Close(); err != nil {
 		t.Fatal(err)
 	}
-	d = openDirs(t, vfs.OS(), opt)
+	d = openDirs(t, vfs.OSWithSpareSpace(), opt)
 	if l2 := d.Get(l.TP()); l2.End() != l.End() || l2.Err() != nil {
 		t.Fatalf("after restart: got log end offset %d, want %d: %v", l2.End(), l.End(), l2.Err())
 	}

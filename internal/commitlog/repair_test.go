@@ -297,7 +297,7 @@ func TestRepairPowerLoss(t *testing.T) {
 // The active segment is hard-linked, so it is sealed and rewritten while a range of it is being sent.
 func TestRepairOfHardLinkedSegment(t *testing.T) {
 	opt := testOptions(t.TempDir())
-	d := openDirs(t, vfs.OS(), opt)
+	d := openDirs(t, vfs.OSWithSpareSpace(), opt)
 	defer d.Close()
 	peer := openDirs(t, vfs.NewVolatile(), testOptions("/peer"))
 	l := createLog(t, d, "t", opt.Config)

@@ -37,6 +37,7 @@ type Options struct {
 	HoldPorts  bool // a stopped broker keeps its ports, even after the cluster has stopped; only on Linux
 	// Dir holds the data, in a subdirectory for each broker unless Standalone is set. If it is "", the data is in memory.
 	Dir       string
+	FS        vfs.FS            // the file system of Dir; nil for vfs.OS
 	Config    config.Map        // for every broker
 	Users     map[string]string // passwords by name; with any, clients need SASL
 	Authority *certs.Authority  // if not nil, clients need TLS

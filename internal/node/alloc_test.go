@@ -151,7 +151,7 @@ func runAllocNode(t testing.TB, extra config.Map) (*runningNode, protocol.UUID) 
 	t.Helper()
 	cfg := config.Map{"log.dirs": t.TempDir(), "log.tail.cache.bytes": "65536"}
 	maps.Copy(cfg, extra)
-	n := run(t, Env{FS: vfs.OS()}, cfg)
+	n := run(t, Env{FS: vfs.OSWithSpareSpace()}, cfg)
 	produce(t, client(t, n), "t", 0, 1)
 	return n, n.store.Image().Topic("t").ID
 }

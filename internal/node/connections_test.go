@@ -284,7 +284,7 @@ func TestLogDirectoriesArePrivate(t *testing.T) {
 		t.Fatal(err)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		n := run(t, Env{FS: vfs.OS()}, config.Map{"log.dirs": existing + "," + created})
+		n := run(t, Env{FS: vfs.OSWithSpareSpace()}, config.Map{"log.dirs": existing + "," + created})
 		produce(t, client(t, n), "t", 0, 1)
 	})
 	err := filepath.Walk(root, func(path string, info os.FileInfo, err error) error {

@@ -96,7 +96,7 @@ func TestConfigEstimatesCoverTheHeap(t *testing.T) {
 	cfg := config.Map{"log.dirs": t.TempDir()} // files in memory would count
 	maps.Copy(cfg, openToTenants)
 	synctest.Test(t, func(t *testing.T) {
-		n := runSASL(t, Env{FS: vfs.OS(), Logger: slog.New(slog.DiscardHandler)}, cfg)
+		n := runSASL(t, Env{FS: vfs.OSWithSpareSpace(), Logger: slog.New(slog.DiscardHandler)}, cfg)
 		bob := n.dialAs(t, "bob")
 		// measure calls change count times, and reports whether the broker accepted the changes.
 		measure := func(what string, count int, change func(i int) protocol.Error) bool {

@@ -242,7 +242,7 @@ func TestMetadataLogIsPrivate(t *testing.T) {
 		}
 	}
 	for _, directory := range []string{"new", "existing"} {
-		n := run(t, Env{FS: vfs.OS()}, config.Map{"log.dirs": dir, config.MetadataSnapshotBytes.Name: "1"})
+		n := run(t, Env{FS: vfs.OSWithSpareSpace()}, config.Map{"log.dirs": dir, config.MetadataSnapshotBytes.Name: "1"})
 		createTopic(t, n, directory)
 		if err := n.Stop(); err != nil {
 			t.Fatal(err)

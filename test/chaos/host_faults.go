@@ -38,7 +38,7 @@ func (s *hostFaults) readCommands(r io.Reader) {
 // install wraps the disk and clock of a broker before it starts.
 func (s *hostFaults) install(env *node.Env) {
 	env.Now = func() time.Time { return time.Now().Add(time.Duration(s.clockSkew.Load())) }
-	env.FS = vfs.NewFault(vfs.OS(), func(vfs.Op) error {
+	env.FS = vfs.NewFault(env.FS, func(vfs.Op) error {
 		for began := time.Now(); time.Since(began) < time.Duration(s.diskDelay.Load()); {
 			time.Sleep(time.Millisecond)
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/test/ports"
 )
 
@@ -31,6 +32,24 @@ const downgradeVariable = "JOCKO_SIM_LACKS"
 const hostFaultsVariable = "JOCKO_SIM_DISTURBED"
 
 const readyLine = "is ready"
+
+// childFS reports spare space on the host's disk, and the real usage of the small file systems that tests mount in order to fill them.
+type childFS struct{ vfs.FS }
+
+func (c childFS) Usage(dir string) (total, free int64, err error) { return c.selectFS(dir).Usage(dir) }
+
+func (c childFS) Inodes(dir string) (total, free int64, err error) {
+	return c.selectFS(dir).Inodes(dir)
+}
+
+func (c childFS) selectFS(dir string) vfs.FS {
+	hostDevice, hostErr := c.Device(os.TempDir())
+	device, err := c.Device(dir)
+	if hostErr == nil && err == nil && device == hostDevice {
+		return vfs.OSWithSpareSpace()
+	}
+	return c.FS
+}
 
 // serveAsChild is main of a child: a broker that runs until it is killed or its parent is gone.
 func serveAsChild() int {
@@ -56,7 +75,7 @@ func serveAsChild() int {
 		faults.readCommands(os.Stdin) // until the parent ends
 		stop()
 	}()
-	env := node.Env{Logger: slog.New(slog.NewTextHandler(os.Stderr, nil))}
+	env := node.Env{FS: childFS{vfs.OS()}, Logger: slog.New(slog.NewTextHandler(os.Stderr, nil))}
 	injectRPCFaults(&env)
 	if os.Getenv(hostFaultsVariable) != "" {
 		faults.install(&env)

@@ -34,6 +34,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/declared"
+	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
@@ -613,7 +614,7 @@ acls: [{principal: alice, operations: [read], topic: orders}]
 	must(t, err)
 	cfg := config.Map{"log.dirs": dir, "listeners": "PLAINTEXT://127.0.0.1:0", "admin.listener": ""}
 	maps.Copy(cfg, brokerConfig)
-	n, err := node.New(cfg, node.Env{Logger: slog.New(slog.DiscardHandler)})
+	n, err := node.New(cfg, node.Env{FS: vfs.OSWithSpareSpace(), Logger: slog.New(slog.DiscardHandler)})
 	must(t, err)
 	run := n.Launch()
 	defer func() { must(t, run.Stop()) }()

@@ -451,7 +451,8 @@ func (f *fixture) start(static config.Map) *node.Running {
 	f.ok(err)
 	host := f.network.Host(address)
 	n, err := node.New(static, node.Env{
-		Listen: host.Listen, Dial: host.Dial, Gossip: host.Gossip, Logger: slog.New(slog.NewTextHandler(f.Output(), nil)),
+		FS: vfs.OSWithSpareSpace(), Listen: host.Listen, Dial: host.Dial, Gossip: host.Gossip,
+		Logger: slog.New(slog.NewTextHandler(f.Output(), nil)),
 	})
 	f.ok(err)
 	run := n.Launch()
