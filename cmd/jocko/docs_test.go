@@ -31,6 +31,7 @@ const docsPreface = "# The command line\n\n<!-- Generated from the --help text b
 	"`--from-beginning`, `--compression`, `consume -n`, `topic produce`, `topic consume`, `cluster info` and `group seek`.\n" +
 	"In `jocko log-dirs`, `--brokers` takes broker IDs instead.\n" +
 	"Config values may have [units](#jocko-help-units), such as `64MB` or `7d`.\n" +
+	"\nA command that is marked *Preview* [may change in a minor release](compatibility.md#previews).\n" +
 	"\nTo enable tab completion, including topic names, run `source <(jocko completion bash)`. zsh, fish " +
 	"and powershell are also supported.\n"
 

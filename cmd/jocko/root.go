@@ -34,6 +34,7 @@ error, 3 the result is incomplete or unknown.`
 	root.Version = buildVersion().Version
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.CompletionOptions.HiddenDefaultCmd = false
+	markPreviews(root)
 	wrapRunErrors(root)
 	return root
 }

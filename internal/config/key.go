@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/travisjeffery/jocko/internal/preview"
 	"github.com/travisjeffery/jocko/internal/redact"
 )
 
@@ -80,6 +81,8 @@ type Key struct {
 	JockoOnly   bool      // Kafka has no such key
 	Internal    bool      // Kafka hides it from DescribeConfigs unless it is set
 	Synonyms    []Synonym // fallback keys; the first that is set applies
+	// Preview is the preview that the key belongs to, or "" for a stable key. declare appends its notice to Doc.
+	Preview preview.Feature
 
 	tenantsMaySet bool // it is a key of topics or groups
 }
@@ -142,6 +145,9 @@ func declare(s *Set, k Key) *Key {
 		if err := k.Check(k.Default); err != nil {
 			panic("BUG: invalid default for config key: " + err.Error())
 		}
+	}
+	if k.Preview != "" {
+		k.Doc += " " + k.Preview.Notice()
 	}
 	k.tenantsMaySet = s == Topics || s == Groups
 	p := &k

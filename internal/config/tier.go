@@ -6,49 +6,60 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/travisjeffery/jocko/internal/preview"
 )
 
 // The keys of tiered storage (KIP-405 and KIP-950). See decision 0080.
 var (
 	_ = declare(Brokers, Key{
 		Name: "log.remote.storage.enable", Type: TypeBoolean, Default: "false", Importance: Medium, Mode: ClusterWide, JockoOnly: true,
-		Doc: "The default of remote.storage.enable for topics that are not compacted, including existing ones (preview). They stay tiered if it is turned off again.",
+		Doc:     "The default of remote.storage.enable for topics that are not compacted, including existing ones. They stay tiered if it is turned off again.",
+		Preview: preview.TieredStorage,
 	})
 	_ = declare(Brokers, Key{
 		Name: "log.local.retention.bytes", Type: TypeLong, Default: "-2", Rule: atLeast(-2), Importance: Medium, Mode: ClusterWide,
-		Doc: "The default of local.retention.bytes.",
+		Doc:     "The default of local.retention.bytes.",
+		Preview: preview.TieredStorage,
 	})
 	_ = declare(Brokers, Key{
 		Name: "log.local.retention.ms", Type: TypeLong, Default: "-2", Rule: atLeast(-2), Importance: Medium, Mode: ClusterWide,
-		Doc: "The default of local.retention.ms.",
+		Doc:     "The default of local.retention.ms.",
+		Preview: preview.TieredStorage,
 	})
 	RemoteFetchMaxWaitMs = Millis{declare(Brokers, Key{
 		Name: "remote.fetch.max.wait.ms", Type: TypeInt, Default: "500", Rule: atLeast(1), Importance: Medium, Mode: ClusterWide,
-		Doc: "How long a fetch that has no other records waits for tiered storage, even if the client's limit is lower.",
+		Doc:     "How long a fetch that has no other records waits for tiered storage, even if the client's limit is lower.",
+		Preview: preview.TieredStorage,
 	})}
 
 	RemoteStorageEnable = Bool{declare(Topics, Key{
 		Name: "remote.storage.enable", Type: TypeBoolean, Default: "false", Importance: Medium,
 		Synonyms: []Synonym{{Name: "log.remote.storage.enable"}},
-		Doc:      "Whether old records may leave the brokers' disks, and are then read from remote.storage.url (preview).",
+		Doc:      "Whether old records may leave the brokers' disks, and are then read from remote.storage.url.",
+		Preview:  preview.TieredStorage,
 	})}
 	LocalRetentionBytes = Bytes{declare(Topics, Key{
 		Name: "local.retention.bytes", Type: TypeLong, Default: "-2", Rule: atLeast(-2), Importance: Medium,
 		Synonyms: []Synonym{{Name: "log.local.retention.bytes"}},
 		Doc:      "Bytes that each replica of a tiered topic keeps on its disk, if there is space; -2 means retention.bytes.",
+		Preview:  preview.TieredStorage,
 	})}
 	LocalRetentionMs = Millis{declare(Topics, Key{
 		Name: "local.retention.ms", Type: TypeLong, Default: "-2", Rule: atLeast(-2), Importance: Medium,
 		Synonyms: []Synonym{{Name: "log.local.retention.ms"}},
 		Doc:      "How long a tiered topic keeps records on the brokers' disks, if there is space; -2 means retention.ms.",
+		Preview:  preview.TieredStorage,
 	})}
 	RemoteLogCopyDisable = Bool{declare(Topics, Key{
 		Name: "remote.log.copy.disable", Type: TypeBoolean, Default: "false", Importance: Medium,
-		Doc: "Whether a tiered topic stops evicting records from the disks. The backup still uploads them.",
+		Doc:     "Whether a tiered topic stops evicting records from the disks. The backup still uploads them.",
+		Preview: preview.TieredStorage,
 	})}
 	RemoteLogDeleteOnDisable = Bool{declare(Topics, Key{
 		Name: "remote.log.delete.on.disable", Type: TypeBoolean, Default: "false", Importance: Medium,
-		Doc: "Permits remote.storage.enable=false for a tiered topic, which deletes the records that are only in the bucket.",
+		Doc:     "Permits remote.storage.enable=false for a tiered topic, which deletes the records that are only in the bucket.",
+		Preview: preview.TieredStorage,
 	})}
 )
 

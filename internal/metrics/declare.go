@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/travisjeffery/jocko/internal/preview"
 )
 
 // Kind is a Prometheus metric type.
@@ -57,6 +59,13 @@ func (s section) declare(kind Kind, name, kafka, help string, labels []string) *
 		desc: prometheus.NewDesc(name, help, labels, nil),
 	}
 	declared = append(declared, m)
+	return m
+}
+
+// inPreview marks a metric that is being declared as a part of a preview, in its help text and so in the metrics reference.
+func (m *Metric) inPreview(f preview.Feature) *Metric {
+	m.Help += " " + f.Notice()
+	m.desc = prometheus.NewDesc(m.Name, m.Help, m.Labels, nil)
 	return m
 }
 

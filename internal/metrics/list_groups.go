@@ -1,5 +1,7 @@
 package metrics
 
+import "github.com/travisjeffery/jocko/internal/preview"
+
 const groups section = "Groups"
 
 // Group coordinator state.
@@ -105,11 +107,13 @@ const backup section = "Online backup"
 // The state of the online backup.
 var (
 	BackupAge = backup.gauge("jocko_backup_age_seconds", "",
-		"Age of the most outdated partition in the newest checkpoint. Every node with remote.storage.url reports it.")
+		"Age of the most outdated partition in the newest checkpoint. Every node with remote.storage.url reports it.").inPreview(preview.OnlineBackup)
 	BackupFailing = backup.gauge("jocko_backup_failing", "",
-		"1 if that age exceeds three intervals and 30 seconds, or if the backup cannot continue without an operator.")
-	BackupUploadedBytes = backup.counter("jocko_backup_uploaded_bytes_total", "", "Bytes of records that this broker has uploaded.")
-	BackupRestoredBytes = backup.counter("jocko_backup_restored_bytes_total", "", "Bytes of records that this broker has restored.")
+		"1 if that age exceeds three intervals and 30 seconds, or if the backup cannot continue without an operator.").inPreview(preview.OnlineBackup)
+	BackupUploadedBytes = backup.counter("jocko_backup_uploaded_bytes_total", "",
+		"Bytes of records that this broker has uploaded.").inPreview(preview.OnlineBackup)
+	BackupRestoredBytes = backup.counter("jocko_backup_restored_bytes_total", "",
+		"Bytes of records that this broker has restored.").inPreview(preview.OnlineBackup)
 )
 
 const tier section = "Tiered storage"
@@ -117,16 +121,17 @@ const tier section = "Tiered storage"
 // The state of tiered storage.
 var (
 	TierBytes = tier.gauge("jocko_tier_bytes", "kafka.server:type=BrokerTopicMetrics,name=RemoteLogSizeBytes",
-		"Bytes that the bucket has of the tiered partitions that this broker leads, estimated.")
+		"Bytes that the bucket has of the tiered partitions that this broker leads, estimated.").inPreview(preview.TieredStorage)
 	TierPendingOffsets = tier.gauge("jocko_tier_pending_offsets", "",
-		"Committed offsets of those partitions that are not uploaded, and so cannot be evicted.")
+		"Committed offsets of those partitions that are not uploaded, and so cannot be evicted.").inPreview(preview.TieredStorage)
 	TierEvictedBytes = tier.counter("jocko_tier_evicted_bytes_total", "",
-		"Bytes that this broker has evicted because of disk usage, before local.retention.* would have.")
+		"Bytes that this broker has evicted because of disk usage, before local.retention.* would have.").inPreview(preview.TieredStorage)
 	TierDownloadedBytes = tier.counter("jocko_tier_downloaded_bytes_total", "kafka.server:type=BrokerTopicMetrics,name=RemoteFetchBytesPerSec",
-		"Bytes of records that this broker has downloaded for consumers.")
+		"Bytes of records that this broker has downloaded for consumers.").inPreview(preview.TieredStorage)
 	TierDownloadErrors = tier.counter("jocko_tier_download_errors_total", "kafka.server:type=BrokerTopicMetrics,name=RemoteFetchErrorsPerSec",
-		"Requests for tiered records that have failed.")
-	TierFailing = tier.gauge("jocko_tier_failing", "", "1 while this broker keeps failing to upload or to read tiered records.", "operation")
+		"Requests for tiered records that have failed.").inPreview(preview.TieredStorage)
+	TierFailing = tier.gauge("jocko_tier_failing", "",
+		"1 while this broker keeps failing to upload or to read tiered records.", "operation").inPreview(preview.TieredStorage)
 )
 
 const perPartition section = "Series for each partition"
@@ -139,9 +144,9 @@ var (
 		"kafka.log:type=Log,name=LogStartOffset,topic=*,partition=*",
 		"Log start offset of this broker's replica, including tiered storage.", "topic", "partition")
 	PartitionLocalStart = perPartition.gauge("jocko_partition_local_log_start_offset", "",
-		"First offset of a tiered partition that is on this broker's disk.", "topic", "partition")
+		"First offset of a tiered partition that is on this broker's disk.", "topic", "partition").inPreview(preview.TieredStorage)
 	PartitionTierSize = perPartition.gauge("jocko_partition_tier_bytes", "",
-		"Bytes that the bucket has of a tiered partition, estimated.", "topic", "partition")
+		"Bytes that the bucket has of a tiered partition, estimated.", "topic", "partition").inPreview(preview.TieredStorage)
 	PartitionEnd = perPartition.gauge("jocko_partition_log_end_offset",
 		"kafka.log:type=Log,name=LogEndOffset,topic=*,partition=*",
 		"Log end offset of this broker's replica.", "topic", "partition")
