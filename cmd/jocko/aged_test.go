@@ -37,6 +37,7 @@ var agedOnlineCommands = []sim.Command{
 	{Line: "backup reset --dry-run"},
 	{Line: "backup restore --topic $TOPIC --as copy --dry-run"},
 	{Line: "backup status"},
+	{Line: "backup verify file://$WORK", Rejection: noBackup},
 	{Line: "broker decommission $BROKER --allow-fewer-racks --dry-run"},
 	{Line: "broker list"},
 	{Line: "broker maintenance $BROKER --dry-run"},
@@ -139,13 +140,13 @@ var agedOnlineCommands = []sim.Command{
 // agedOfflineCommands has a line for each command that works on a stopped node. The campaign also backs up and restores
 // all nodes without --dry-run.
 var agedOfflineCommands = []sim.Command{
-	{Line: "backup create $WORK/backup --config $CONFIG --dry-run"},
-	{Line: "backup restore $BACKUP --config $CONFIG --dry-run", Rejection: `is not empty`},
-	{Line: "backup verify $BACKUP --partial"},
 	{Line: "cluster recover $DATA --dry-run"},
 	{Line: "dump-log $LOG"},
 	{Line: "dump-metadata $DATA"},
 	{Line: "import kafka --from $DATA --to $WORK/imported --dry-run", Rejection: `is already a Jocko directory$`},
+	{Line: "offline-backup create $WORK/backup --config $CONFIG --dry-run"},
+	{Line: "offline-backup restore $BACKUP --config $CONFIG --dry-run", Rejection: `is not empty`},
+	{Line: "offline-backup verify $BACKUP --partial"},
 	{Line: "quarantine metadata --config $CONFIG --dry-run"},
 }
 

@@ -2,16 +2,13 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
-	"net/url"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -25,24 +22,13 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-const bucketHelp = `URL is the cluster's remote.storage.url. The command needs no cluster, and only reads the bucket,
-with the credentials of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, ~/.aws/credentials or a role.`
+const bucketHelp = `URL defaults to the remote.storage.url of the cluster at --bootstrap. With a URL, the command needs
+no cluster. The command itself reads the bucket, with the credentials of AWS_ACCESS_KEY_ID and
+AWS_SECRET_ACCESS_KEY, ~/.aws/credentials or a role. A file URL must be readable on this host.`
 
-// checkBucketArgs rejects an invalid URL before another error can quote it, because it may hold a secret. It also rejects the path
-// of an online backup, which would be taken for an offline one.
-func checkBucketArgs(_ *cobra.Command, args []string) error {
-	for _, arg := range args {
-		if bucket.IsURL(arg) {
-			if err := bucket.CheckURL(arg); err != nil {
-				return err
-			}
-		} else if _, err := os.Stat(filepath.Join(arg, "checkpoints")); err == nil {
-			u := url.URL{Scheme: "file", Path: "/" + strings.TrimPrefix(filepath.ToSlash(vfs.Resolve(arg)), "/")}
-			return fmt.Errorf("%s holds an online backup, whose URL is %s", arg, &u)
-		}
-	}
-	return nil
-}
+// smallestTimeMs separates the numbers of checkpoints from times in Unix milliseconds. It is a time in 2001, and no backup has that
+// many checkpoints.
+const smallestTimeMs = 1_000_000_000_000
 
 // checkpointFlags selects a checkpoint of a bucket.
 type checkpointFlags struct {
@@ -57,42 +43,89 @@ func (f *checkpointFlags) add(cmd *cobra.Command) {
 
 func (f *checkpointFlags) parseAt(text string) (err error) {
 	f.atMs = 0
-	if f.number, err = strconv.ParseInt(text, 10, 64); err != nil {
+	if f.number, err = strconv.ParseInt(text, 10, 64); err != nil || f.number >= smallestTimeMs {
+		f.number = 0
 		f.atMs, err = parseTime(text, time.Now())
 	}
 	if f.atMs == client.AtLatest {
 		f.atMs = 0
 	} else if err == nil && max(f.number, f.atMs) <= 0 {
-		return errors.New("want the number or time of a checkpoint: see `jocko backup list URL --checkpoints`")
+		return errors.New("want the number or time of a checkpoint, such as 12, 2h or 2026-01-02T15:04:05Z")
 	}
 	return err
 }
 
-// read returns the selected backup and checkpoint.
-func (f *checkpointFlags) read(cmd *cobra.Command, backups []*archive.Backup) (*archive.Backup, *archive.Checkpoint, error) {
-	b, err := archive.ChooseBackup(backups, f.backup)
-	if err != nil {
-		return nil, nil, err
-	}
+// read returns the selected checkpoint of a backup.
+func (f *checkpointFlags) read(cmd *cobra.Command, b *archive.Backup) (*archive.Checkpoint, error) {
 	c, err := b.Read(cmd.Context(), f.number, f.atMs)
 	if errors.As(err, new(*archive.CorruptError)) {
 		err = fmt.Errorf("%w; choose another with --at", err)
 	}
-	return b, c, err
+	return c, err
 }
 
-// withBucket calls use with the store at a URL and its backups.
-func withBucket(cmd *cobra.Command, rawURL string, use func(bucket.Store, []*archive.Backup) error) error {
+// bucketReader holds the flags of a command that reads a bucket itself.
+type bucketReader struct {
+	conn     connection
+	selected checkpointFlags
+	// ownBackup is the ID of the cluster's current backup, if the URL came from the cluster and the bucket has that backup.
+	ownBackup string
+}
+
+func (r *bucketReader) addFlags(cmd *cobra.Command) {
+	r.selected.add(cmd)
+	r.conn.addFlags(cmd)
+}
+
+// withBucket calls use with a store and its backups. The store is at the URL in args or, if there is none, at the cluster's URL.
+func (r *bucketReader) withBucket(cmd *cobra.Command, args []string, use func(bucket.Store, []*archive.Backup) error) error {
+	rawURL, clusterBackup, err := r.findURL(cmd, args)
+	if err != nil {
+		return err
+	}
 	store, err := bucket.Open(rawURL, bucket.Options{FS: vfs.OS(), Dial: new(net.Dialer).DialContext})
 	if err != nil {
 		return &usageError{err}
 	}
 	defer store.Close()
 	backups, err := archive.ListBackups(cmd.Context(), store)
+	if err == nil && len(backups) == 0 {
+		err = errors.New("there is no backup at this URL")
+	}
+	if err != nil && len(args) == 0 {
+		return fmt.Errorf("reading the cluster's remote.storage.url, %s, from this host: %w", rawURL, err)
+	}
 	if err != nil {
 		return err
 	}
+	if slices.ContainsFunc(backups, func(b *archive.Backup) bool { return b.ID == clusterBackup }) {
+		r.ownBackup = clusterBackup
+	}
 	return use(store, backups)
+}
+
+// findURL returns the URL in args. If there is none, it returns the cluster's URL and the ID of the cluster's current backup.
+func (r *bucketReader) findURL(cmd *cobra.Command, args []string) (rawURL, backupID string, err error) {
+	if len(args) > 0 {
+		return args[0], "", nil
+	}
+	var status *client.BackupStatus
+	err = r.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) (err error) {
+		status, err = client.ReadBackupStatus(ctx, adm)
+		return err
+	})
+	if err != nil {
+		return "", "", fmt.Errorf("no URL was given, and the cluster's URL could not be read: %w", err)
+	}
+	if status.URL == "" {
+		return "", "", errors.New("no URL was given, and the cluster has no remote.storage.url")
+	}
+	return status.URL, status.BackupID, nil
+}
+
+// chooseBackup returns the backup that --backup names. The default is the cluster's own backup, or else the only one.
+func (r *bucketReader) chooseBackup(backups []*archive.Backup) (*archive.Backup, error) {
+	return archive.ChooseBackup(backups, cmp.Or(r.selected.backup, r.ownBackup))
 }
 
 // bucketBackup is one checkpoint of a backup in the JSON output of backup list and verify.
@@ -186,21 +219,22 @@ func printBucketBackup(w io.Writer, b bucketBackup) error {
 }
 
 func newBackupList() *cobra.Command {
-	var selected checkpointFlags
+	var reader bucketReader
 	var format outputFormat
 	var checkpoints bool
 	cmd := &cobra.Command{
-		Use:   "list URL",
+		Use:   "list [URL]",
 		Short: "List the backups, topics and checkpoints in a bucket",
 		Long:  "List the online backups in a bucket, with the topics that can be restored, including deleted ones.\n\n" + bucketHelp,
-		Example: `  jocko backup list s3://backups/prod
+		Example: `  jocko backup list
+  jocko backup list s3://backups/prod
   jocko backup list file:///mnt/backup --checkpoints`,
-		Args: cobra.MatchAll(requireArgs("URL"), maxArgs(1)),
+		Args: optionalURL,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withBucket(cmd, args[0], func(_ bucket.Store, all []*archive.Backup) error {
+			return reader.withBucket(cmd, args, func(_ bucket.Store, all []*archive.Backup) error {
 				backups := all
-				if selected != (checkpointFlags{}) || len(backups) == 0 {
-					b, err := archive.ChooseBackup(backups, selected.backup)
+				if reader.selected != (checkpointFlags{}) {
+					b, err := reader.chooseBackup(backups)
 					if err != nil {
 						return err
 					}
@@ -210,12 +244,12 @@ func newBackupList() *cobra.Command {
 					return listCheckpoints(cmd, format, backups)
 				}
 				neededBy, err := findNeeded(cmd, all)
-				return errors.Join(listBucketTopics(cmd, format, backups, selected, neededBy), err)
+				return errors.Join(listBucketTopics(cmd, format, backups, reader.selected, neededBy), err)
 			})
 		},
 	}
 	cmd.Flags().BoolVar(&checkpoints, "checkpoints", false, "list the checkpoints instead of the topics")
-	selected.add(cmd)
+	reader.addFlags(cmd)
 	cmd.MarkFlagsMutuallyExclusive("checkpoints", "at")
 	format.addFlag(cmd)
 	return cmd
@@ -239,10 +273,10 @@ func findNeeded(cmd *cobra.Command, backups []*archive.Backup) (neededBy map[str
 		return nil, nil
 	}
 	neededBy = make(map[string][]string)
-	for one := range slices.Chunk(backups, 1) {
-		b, c, err := new(checkpointFlags).read(cmd, one)
+	for _, b := range backups {
+		c, err := new(checkpointFlags).read(cmd, b)
 		if err != nil {
-			failed = errors.Join(failed, fmt.Errorf("backup %s may need the others: %w", one[0].ID, err))
+			failed = errors.Join(failed, fmt.Errorf("backup %s may need the others: %w", b.ID, err))
 			continue
 		}
 		for _, id := range c.Predecessors {
@@ -255,8 +289,8 @@ func findNeeded(cmd *cobra.Command, backups []*archive.Backup) (neededBy map[str
 func listBucketTopics(cmd *cobra.Command, format outputFormat, backups []*archive.Backup, selected checkpointFlags, neededBy map[string][]string,
 ) (failed error) {
 	results := []bucketBackup{}
-	for one := range slices.Chunk(backups, 1) {
-		b, c, err := selected.read(cmd, one)
+	for _, b := range backups {
+		c, err := selected.read(cmd, b)
 		if err == nil {
 			var versions []archive.Version
 			versions, err = backup.ListVersions(cmd.Context(), b, c, nil)
@@ -278,10 +312,36 @@ func listBucketTopics(cmd *cobra.Command, format outputFormat, backups []*archiv
 	return failed
 }
 
-// verifyBucket is the online form of backup verify.
-func verifyBucket(cmd *cobra.Command, format outputFormat, rawURL string, selected checkpointFlags, topics []string) error {
-	return withBucket(cmd, rawURL, func(store bucket.Store, backups []*archive.Backup) error {
-		b, c, err := selected.read(cmd, backups)
+func newBackupVerify() *cobra.Command {
+	var reader bucketReader
+	var format outputFormat
+	var topics []string
+	cmd := &cobra.Command{
+		Use:   "verify [URL]",
+		Short: "Check that a backup is intact",
+		Long: `Download a checkpoint of the online backup and the deleted topics before it, and check every
+checksum. A missing or corrupt object is an error. A partition that is late is only listed.
+Without URL and --backup, the command verifies the cluster's current backup.
+
+` + bucketHelp,
+		Example: `  jocko backup verify
+  jocko backup verify s3://backups/prod --topic orders`,
+		Args: optionalURL,
+		RunE: func(cmd *cobra.Command, args []string) error { return verifyBucket(cmd, args, &reader, format, topics) },
+	}
+	cmd.Flags().StringSliceVar(&topics, "topic", nil, "verify only the topic with this `name` or ID (repeatable)")
+	reader.addFlags(cmd)
+	format.addFlag(cmd)
+	return cmd
+}
+
+func verifyBucket(cmd *cobra.Command, args []string, reader *bucketReader, format outputFormat, topics []string) error {
+	return reader.withBucket(cmd, args, func(store bucket.Store, backups []*archive.Backup) error {
+		b, err := reader.chooseBackup(backups)
+		if err != nil {
+			return err
+		}
+		c, err := reader.selected.read(cmd, b)
 		if err != nil {
 			return err
 		}
@@ -308,21 +368,26 @@ func verifyBucket(cmd *cobra.Command, format outputFormat, rawURL string, select
 }
 
 func newBackupExport() *cobra.Command {
-	var selected checkpointFlags
+	var reader bucketReader
 	cmd := &cobra.Command{
-		Use:   "export URL",
+		Use:   "export [URL]",
 		Short: "Write a backup's topics, users, ACLs and quotas as a file for jocko apply",
 		Long: `Write the topics, users, ACLs and quotas of an online backup to standard output, in the format of
 jocko apply. After a restore, it supplies the users, the ACLs on the cluster and the original topic
 configs. Add the passwords, which no backup has. It omits the numbers of replicas, so that it fits a
-cluster of any size.
+cluster of any size. Without URL and --backup, it reads the cluster's current backup.
 
 ` + bucketHelp,
-		Example: `  jocko backup export s3://backups/prod > cluster.yaml`,
-		Args:    cobra.MatchAll(requireArgs("URL"), maxArgs(1)),
+		Example: `  jocko backup export > cluster.yaml
+  jocko backup export s3://backups/prod > cluster.yaml`,
+		Args: optionalURL,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withBucket(cmd, args[0], func(_ bucket.Store, backups []*archive.Backup) error {
-				_, c, err := selected.read(cmd, backups)
+			return reader.withBucket(cmd, args, func(_ bucket.Store, backups []*archive.Backup) error {
+				b, err := reader.chooseBackup(backups)
+				if err != nil {
+					return err
+				}
+				c, err := reader.selected.read(cmd, b)
 				if err != nil {
 					return err
 				}
@@ -331,6 +396,6 @@ cluster of any size.
 			})
 		},
 	}
-	selected.add(cmd)
+	reader.addFlags(cmd)
 	return cmd
 }

@@ -15,22 +15,38 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/travisjeffery/jocko/internal/bucket"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
-// onlineRestore holds the flags of the online form of backup restore.
-type onlineRestore struct {
+// backupRestore holds the flags of backup restore.
+type backupRestore struct {
 	conn                connection
 	confirmation        consent
 	selected            checkpointFlags
 	change              protocol.UpdateFeaturesRequestBackupChange
-	all, noWait, cancel bool
+	all, detach, cancel bool
 }
 
-func (o *onlineRestore) addFlags(cmd *cobra.Command) {
+func newBackupRestore() *cobra.Command {
+	var o backupRestore
+	var format outputFormat
+	cmd := &cobra.Command{
+		Use:   "restore [URL]",
+		Short: "Restore topics into a running cluster",
+		Long: `Restore topics and their group offsets from the online backup into a running cluster. Select them
+with --topic or --all. Records keep their offsets, and nothing is overwritten. The brokers read URL,
+by default their remote.storage.url, with their own credentials. Clients do not see a topic until it
+is complete.
+
+Ctrl-C only stops waiting: run the same command to wait again, or add --cancel to stop the work.`,
+		Example: `  jocko backup restore --topic orders
+  jocko backup restore --topic orders --as orders-before --at 2h
+  jocko backup restore s3://backups/prod --all --dry-run`,
+		Args: optionalURL,
+		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, args, format) },
+	}
 	f := cmd.Flags()
 	f.StringSliceVar(&o.change.Topics, "topic", nil, "restore the topic with this `name` or ID (repeatable)")
 	f.BoolVar(&o.all, "all", false, "restore all topics, and the ACLs, quotas and group configs")
@@ -39,16 +55,17 @@ func (o *onlineRestore) addFlags(cmd *cobra.Command) {
 	f.BoolVar(&o.change.OriginalRetention, "original-retention", false, "keep the retention limits, which may delete restored records at once")
 	f.BoolVar(&o.change.AcceptLoss, "accept-loss", false, "begin each partition after its last missing or corrupt object")
 	f.BoolVar(&o.change.IgnoreSpace, "ignore-space", false, "restore although the disks may fill up, or delete other topics' records early")
-	f.BoolVar(&o.noWait, "no-wait", false, "start the restore without waiting for it")
-	addFlagAliases(cmd, "no-wait", "detach")
+	f.BoolVar(&o.detach, "detach", false, "start the restore without waiting for it")
 	f.BoolVar(&o.cancel, "cancel", false, "stop the restore, and delete the topics that it has not completed")
 	cmd.MarkFlagsMutuallyExclusive("topic", "all")
 	o.selected.add(cmd)
 	o.confirmation.addFlags(cmd)
 	o.conn.addFlags(cmd)
+	format.addFlag(cmd)
+	return cmd
 }
 
-// restoreResult is the JSON output of the online form of backup restore.
+// restoreResult is the JSON output of backup restore.
 type restoreResult struct {
 	BackupID   string          `json:"backup_id"`
 	Checkpoint int64           `json:"checkpoint"`
@@ -80,12 +97,10 @@ const (
 	resultCanceled  = "canceled"
 )
 
-func (o *onlineRestore) run(cmd *cobra.Command, args []string, format outputFormat) error {
+func (o *backupRestore) run(cmd *cobra.Command, args []string, format outputFormat) error {
 	switch {
-	case len(args) > 0 && !bucket.IsURL(args[0]):
-		return usagef("%s is not the URL of a bucket: name a topic with --topic, or restore an offline backup with only --config or --data", args[0])
 	case len(o.change.Topics) == 0 && !o.all:
-		return usagef("add --topic NAME or --all, or name the directory of an offline backup")
+		return usagef("add --topic NAME or --all")
 	case cmd.Flags().Changed("as") && (len(o.change.Topics) != 1 || o.change.NewName == ""):
 		return usagef("--as needs a name, and exactly one --topic")
 	case o.cancel:
@@ -107,7 +122,7 @@ func (o *onlineRestore) run(cmd *cobra.Command, args []string, format outputForm
 	err = cmp.Or(r.printPlan(out), listFailure("nothing was restored", r.Blockers))
 	switch {
 	case err != nil, o.confirmation.dryRun:
-	case o.noWait:
+	case o.detach:
 		fmt.Fprintln(out, "The restore has started. Follow it with `jocko backup status`.")
 		r.printRetention(out)
 	default:
@@ -123,7 +138,7 @@ func (o *onlineRestore) run(cmd *cobra.Command, args []string, format outputForm
 	return err
 }
 
-func (o *onlineRestore) send(cmd *cobra.Command, dryRun bool) (*restoreResult, error) {
+func (o *backupRestore) send(cmd *cobra.Command, dryRun bool) (*restoreResult, error) {
 	r, err := changeBackup(cmd, &o.conn, o.change, dryRun)
 	if err != nil && !dryRun && cmd.Context().Err() != nil {
 		return nil, errors.New("interrupted; the cluster may have applied the request: see `jocko backup status`")
@@ -147,7 +162,7 @@ func (o *onlineRestore) send(cmd *cobra.Command, dryRun bool) (*restoreResult, e
 	return result, nil
 }
 
-func (o *onlineRestore) cancelRestore(cmd *cobra.Command, format outputFormat) error {
+func (o *backupRestore) cancelRestore(cmd *cobra.Command, format outputFormat) error {
 	if o.change.NewName != "" { // so that --cancel can be added to the command that began it
 		o.change.Topics = []string{o.change.NewName}
 	}
@@ -198,7 +213,7 @@ func (r *restoreResult) printPlan(w io.Writer) error {
 }
 
 // await updates r until each topic is restored, has failed or is gone, and shows the progress. It outlasts restarts.
-func (o *onlineRestore) await(cmd *cobra.Command, r *restoreResult) error {
+func (o *backupRestore) await(cmd *cobra.Command, r *restoreResult) error {
 	wire, err := o.conn.open(cmd.Context())
 	if err != nil {
 		return fmt.Errorf("the restore continues, but cannot be followed: %w", err)

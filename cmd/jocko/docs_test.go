@@ -19,7 +19,7 @@ const docsPreface = "# The command line\n\n<!-- Generated from the --help text b
 	"-rewrite. Do not edit. -->\n" +
 	"\nThis page lists every `jocko` command and its flags. The same text is available with `--help`:\n\n   " +
 	" jocko topic create --help\n" +
-	"\nAll commands except `server`, `health`, `dump-log`, `dump-metadata`, `cluster recover`, most of `backup`,\n" +
+	"\nAll commands except `server`, `health`, `dump-log`, `dump-metadata`, `cluster recover`, `offline-backup`,\n" +
 	"`quarantine metadata` and `version` use the Kafka " +
 	"protocol to connect to\n" +
 	"`--bootstrap` (default `$JOCKO_BOOTSTRAP` or 127.0.0.1:9092), so they work against any\n" +

@@ -29,7 +29,7 @@ var commandsWithoutDryRun = []string{
 	"cluster health", "cluster moves", "config describe", "config get", "console", "debug bundle", "dev", "doctor",
 	"dump-log", "dump-metadata",
 	"explain broker", "explain disk", "explain topic", "export", "group describe", "group lag", "group list", "health", "log-dirs",
-	"mirror list", "mirror status", "mirror verify",
+	"mirror list", "mirror status", "mirror verify", "offline-backup verify",
 	"partition list", "partition offsets", "perf consume", "profile list", "quarantine list", "quota list",
 	"schema check", "schema diff", "schema get", "schema list", "server",
 	"simulate", "token list", "topic describe", "topic list", "txn describe", "txn describe-producers", "txn find-hanging",
@@ -108,8 +108,8 @@ var dryRunCases = []dryRunCase{
 	{command: "profile delete", accepted: "saved", rejected: []string{"none"}, readerMay: true},
 	{command: "security init", accepted: "localhost --dir generated", rejected: []string{"localhost", "localhost --dir none/below"}, readerMay: true},
 	{command: "security issue", accepted: "bob --out bob.pem", rejected: []string{"bob --out input", "bob --out none/bob.pem"}, readerMay: true},
-	{command: "backup create", accepted: "second --data stopped", rejected: []string{"first --data stopped", "third --data data/a"}, readerMay: true},
-	{command: "backup restore", accepted: "first --data restored", rejected: []string{"first --data stopped"}, readerMay: true},
+	{command: "offline-backup create", accepted: "second --data stopped", rejected: []string{"first --data stopped", "third --data data/a"}, readerMay: true},
+	{command: "offline-backup restore", accepted: "first --data restored", rejected: []string{"first --data stopped"}, readerMay: true},
 	{command: "backup checkpoint", accepted: ""},
 	{command: "backup restore", accepted: "--topic orders --as copy", rejected: []string{"--topic orders", "--topic none", "--topic orders --as a/b"}},
 	{command: "backup reset", accepted: "--yes"},
@@ -239,7 +239,7 @@ quotas: [{user: erin, limits: {producer_byte_rate: 1MB}}]`
 		"acl create --allow-principal reader --operation describe,describe-configs --cluster --topic * --group * --transactional-id *",
 		"acl create --allow-principal carol --producer --topic orders", "quota set --user carol producer_byte_rate=1MB",
 		"schema register orders-value int.avsc", "mirror create old --from $SOURCE --include mirrored",
-		"user create carol", "profile save saved", "security init localhost", "backup create first --data stopped", "backup checkpoint",
+		"user create carol", "profile save saved", "security init localhost", "offline-backup create first --data stopped", "backup checkpoint",
 	} {
 		if r := f.run("admin", line); r.code != exitOK {
 			t.Fatal(r)

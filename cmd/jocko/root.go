@@ -25,9 +25,9 @@ error, 3 the result is incomplete or unknown.`
 	addSection(root, "Manage a cluster", newConsole(), newTopic(), newPartition(), newRecords(), newSchema(), newGroup(), newTxn(),
 		newConfig(), newCluster(), newBroker(), newMirror(), newApply(), newExport())
 	addSection(root, "Secure a cluster", newSecurity(), newUser(), newACL(), newQuota(), newToken(), newProfile())
+	addSection(root, "Back up and restore", newBackup(), newOfflineBackup())
 	addSection(root, "Plan disk usage", newLogDirs(), newExplain(), newSimulate())
-	addSection(root, "Troubleshoot and repair", newDoctor(), newDebug(), newQuarantine(), newBackup(), newAPIVersions(), newDumpLog(),
-		newDumpMetadata())
+	addSection(root, "Troubleshoot and repair", newDoctor(), newDebug(), newQuarantine(), newAPIVersions(), newDumpLog(), newDumpMetadata())
 	root.AddCommand(newVersion(), newTimes(), newUnits(), newConnectionHelp(), newOutputHelp(), newPartitionsHelp(),
 		newDryRunHelp(), newMan())
 	addColorFlag(root)

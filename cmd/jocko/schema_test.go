@@ -54,14 +54,14 @@ func TestSchemas(t *testing.T) {
 		{"quarantine list", []client.QuarantinedDir{{}}},
 		{"quarantine remove", []quarantineRemoval{{Error: "why"}}},
 		{"quarantine metadata", metadataQuarantine{}},
-		{"backup create, verify, restore", []backupResult{{}}},
+		{"offline-backup create, verify, restore", []backupResult{{}}},
 		{"backup status", client.BackupStatus{Problem: "why", Restores: []client.RestoreStatus{{Problems: []string{"why"}}}}},
 		{"backup checkpoint, reset", backupChange{Checkpoint: 1, TimeMs: 1, Late: []string{"why"}}},
-		{"backup verify URL, and each element of backup list", bucketBackup{
+		{"backup verify, and each element of backup list", bucketBackup{
 			Topics: []bucketTopic{{Late: []string{"why"}, Problems: []string{"why"}}}, Excluded: []string{"t"},
 		}},
 		{"backup list --checkpoints", []bucketCheckpoint{{}}},
-		{"backup restore --topic, --all", restoreResult{
+		{"backup restore", restoreResult{
 			Topics: []restoredTopic{{Retention: []string{"retention.ms=1"}, Problems: []string{"why"}}}, Notes: []string{"what"}, Blockers: []string{"why"},
 		}},
 		{"topic list", []client.TopicSummary{{

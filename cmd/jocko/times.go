@@ -24,7 +24,8 @@ const timesHelp = `Every flag that takes a TIME accepts these formats:
   earliest, latest          the start and end of each log; also beginning and end
 
 Flags that take OFFSET|TIME treat an integer as an offset. Prefix milliseconds with @, as in
-@1767366245000. The @ prefix is optional for every other TIME.`
+@1767366245000. The @ prefix is optional for every other TIME. Flags that take N|TIME treat an
+integer of up to 12 digits as the number of a checkpoint.`
 
 // newTimes returns a help topic, which is not runnable.
 func newTimes() *cobra.Command {

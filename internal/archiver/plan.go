@@ -87,7 +87,7 @@ func (a *Archiver) restore(ctx context.Context, req *request, isDryRun bool) (*r
 	p.checkSpace(ctx)
 	p.planSettings()
 	if len(req.Topics)+len(p.targets)+len(p.settings) == 0 {
-		p.blockers.Add("backup "+p.BackupId, "the checkpoint has no topics: see `jocko backup list`")
+		p.blockers.Add("backup "+p.BackupId, "the checkpoint has no topics: see "+p.formatCommand("list"))
 	}
 
 	for _, t := range p.targets {
@@ -103,6 +103,20 @@ func (a *Archiver) restore(ctx context.Context, req *request, isDryRun bool) (*r
 
 func (p *plan) note(format string, args ...any) {
 	p.Notes = append(p.Notes, fmt.Sprintf(format, args...))
+}
+
+// formatCommand returns a jocko backup command for a message. The command reads the same bucket as the request.
+func (p *plan) formatCommand(subcommand string, flags ...string) string {
+	words := []string{"jocko", "backup", subcommand}
+	if p.req.Url != "" { // it is quoted for the shell, because its query may contain ? and &
+		words = append(words, "'"+strings.ReplaceAll(p.req.Url, "'", `'\''`)+"'")
+	}
+	return "`" + strings.Join(append(words, flags...), " ") + "`"
+}
+
+// formatExportCommand returns the command that prints the settings of the checkpoint that the request restores.
+func (p *plan) formatExportCommand() string {
+	return p.formatCommand("export", "--backup", p.BackupId, "--at", fmt.Sprint(p.checkpoint.Name.Number))
 }
 
 func (p *plan) add(v archive.Version) {

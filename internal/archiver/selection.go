@@ -39,7 +39,8 @@ func (p *plan) selectTopics(ctx context.Context, store bucket.Store) error {
 		case slices.Contains(p.checkpoint.Excluded, name):
 			p.blockers.Add(name, "it is excluded from the backup by "+config.BackupEnable.Name)
 		default:
-			p.blockers.Add(name, fmt.Sprintf("backup %s has no such topic up to %s: see `jocko backup list`", backup.ID, formatTime(p.checkpoint.Name.Time.UnixMilli())))
+			p.blockers.Add(name, fmt.Sprintf("backup %s has no such topic up to %s: see %s",
+				backup.ID, formatTime(p.checkpoint.Name.Time.UnixMilli()), p.formatCommand("list")))
 		}
 	}
 	return nil
@@ -88,7 +89,7 @@ func (p *plan) chooseBackup(ctx context.Context, store bucket.Store) (*archive.B
 		}
 	}
 	if len(all) > 1 {
-		p.note("this is the cluster's own backup; --backup selects another one at the same URL: see `jocko backup list`")
+		p.note("this is the cluster's own backup; --backup selects another one at the same URL: see %s", p.formatCommand("list"))
 	}
 	return own, p.dropForeignCheckpoints(own)
 }

@@ -32,7 +32,7 @@ func (p *plan) planSettings() {
 	}
 
 	if isOwn { // they outlive topics, so an operator has removed the missing ones
-		p.note("this cluster keeps its ACLs and quotas; `jocko backup export` has those of the checkpoint")
+		p.note("this cluster keeps its ACLs and quotas; %s has those of the checkpoint", p.formatExportCommand())
 		return
 	}
 
@@ -82,7 +82,7 @@ func (p *plan) planACLs() {
 			}
 		}
 	}
-	p.noteList("ACLs on the cluster, on users and on tokens are not restored (see `jocko backup export`); they are for", administrators)
+	p.noteList("ACLs on the cluster, on users and on tokens are not restored (see "+p.formatExportCommand()+"); they are for", administrators)
 }
 
 func (p *plan) planGroupConfigs(id string) {

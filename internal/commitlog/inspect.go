@@ -53,7 +53,7 @@ func (c *Contents) inspectEntry(fsys vfs.FS, e vfs.DirEntry) error {
 	case "__cluster_metadata-0", "bootstrap.checkpoint":
 		c.Kafka = e.Name
 	case RestoreMarker:
-		return fmt.Errorf("%s is incomplete: run `jocko backup restore` again", c.Path)
+		return fmt.Errorf("%s is incomplete: run `jocko offline-backup restore` again", c.Path)
 	case ImportMarker:
 		return fmt.Errorf("%s is incomplete: run `jocko import kafka` again", c.Path)
 	case metaPropertiesFile:

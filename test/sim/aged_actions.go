@@ -490,7 +490,7 @@ func (h *aged) backUpOrRestore() {
 func (h *aged) backUp() {
 	h.settle()
 	if h.cli != nil {
-		h.awaitRemovals() // backup verify requires a backup of every registered broker
+		h.awaitRemovals() // offline-backup verify requires a backup of every registered broker
 	}
 	for _, m := range h.members {
 		m.Stop()
@@ -534,7 +534,7 @@ func (h *aged) awaitRemovals() {
 // createBackup backs up the log directories below root to dir.
 func (h *aged) createBackup(root, dir string) {
 	if h.cli != nil {
-		h.mustExecute("backup create " + dir + " --config " + h.writeNodeConfig(root))
+		h.mustExecute("offline-backup create " + dir + " --config " + h.writeNodeConfig(root))
 		return
 	}
 	_, err := backup.Create(h.t.Context(), h.layoutIn(root), dir, new(backup.Progress))
@@ -542,7 +542,7 @@ func (h *aged) createBackup(root, dir string) {
 }
 
 func (h *aged) verifyBackups() {
-	line := "backup verify"
+	line := "offline-backup verify"
 	for _, m := range h.members {
 		line += " " + h.backup.dirs[m]
 	}
@@ -552,7 +552,7 @@ func (h *aged) verifyBackups() {
 // restoreBackup restores the backup in dir to log directories below root.
 func (h *aged) restoreBackup(dir, root string) {
 	if h.cli != nil {
-		h.mustExecute("backup restore " + dir + " --config " + h.writeNodeConfig(root))
+		h.mustExecute("offline-backup restore " + dir + " --config " + h.writeNodeConfig(root))
 		return
 	}
 	manifest, err := backup.Read(dir)

@@ -42,7 +42,7 @@ func (f *restoreFixture) backUp() (backups []dirSnapshot) {
 	return backups
 }
 
-// restore kills a machine and does what `jocko backup restore` does.
+// restore kills a machine and does what `jocko offline-backup restore` does.
 func (f *restoreFixture) restore(m *Machine, backups []dirSnapshot) {
 	f.t.Helper()
 	m.Kill()

@@ -149,7 +149,7 @@ func TestCorruptBackup(t *testing.T) {
 	wantError(t, m.Restore(t.Context(), dest, target, p), "segment is corrupt")
 	for _, dir := range target.Dirs {
 		_, err = commitlog.InspectDir(vfs.OS(), dir)
-		wantError(t, err, "jocko backup restore")
+		wantError(t, err, "jocko offline-backup restore")
 	}
 	write(t, filepath.Join(dest, "0", "t-0", "segment"), "good", time.Now())
 	must(t, m.Restore(t.Context(), dest, target, p))

@@ -111,7 +111,7 @@ func Read(dir string) (*Manifest, error) {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, fmt.Errorf("%s is not a backup: it has no %s", dir, manifestFile)
 	case err == nil && !m.Complete:
-		return nil, fmt.Errorf("%s is incomplete: stop the node and run `jocko backup create` again", dir)
+		return nil, fmt.Errorf("%s is incomplete: stop the node and run `jocko offline-backup create` again", dir)
 	}
 	return m, err
 }

@@ -152,7 +152,7 @@ func TestHealthyNode(t *testing.T) {
 			p.must(p.adm.Wire.ProduceSync(t.Context(), old).FirstErr())
 		}
 		p.commit("behind", "table", 0)
-		p.expect("", "topic orders", "jocko backup create")
+		p.expect("", "topic orders", "jocko offline-backup create")
 	})
 }
 

@@ -31,7 +31,7 @@ func checkReplicationFactor(ctx context.Context, c *cluster, r *result) error {
 	if brokers == 1 {
 		f.Severity = Info
 		f.Fix = "With one broker, a disk failure loses all data. Take backups, or add brokers."
-		f.show("jocko backup create --help")
+		f.show("jocko offline-backup create --help")
 	} else {
 		f.show("jocko topic list --long")
 	}

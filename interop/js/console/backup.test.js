@@ -13,7 +13,7 @@ test("a deletion, and a restore that fails", async (t) => {
 
   await tab.go("");
   await shell('jocko topic delete numbers && rm -r "${BUCKET:?}/records"');
-  await jocko("backup restore --topic numbers --no-wait");
+  await jocko("backup restore --topic numbers --detach");
   await tab.seeRows("Restores", [0, 1, 2], [["numbers", "failed", "0 of 120"]]);
   await tab.see("Requests per month", "is missing");
   assert.deepEqual(await tab.check("backup"), []);

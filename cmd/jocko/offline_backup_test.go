@@ -131,7 +131,7 @@ func backUpAndRestore(t *testing.T, nodes int) {
 	s.transact("first", new(kgo.TryCommit))
 	s.transact("aborted", new(kgo.TryAbort))
 	for i, dir := range s.dirs {
-		s.local("backup", "create", backups[i], "--data", dir, "--prepare")
+		s.local("offline-backup", "create", backups[i], "--data", dir, "--prepare")
 	}
 	s.transact("second", new(kgo.TryCommit))
 	s.transact("open", nil)
@@ -140,24 +140,24 @@ func backUpAndRestore(t *testing.T, nodes int) {
 	s.expect("admin", "", "quota set --user alice producer_byte_rate=4242", "")
 	s.expect("admin", "", "config set cluster message.max.bytes=2222222", "")
 	s.expect("admin", "", "group reset-offsets billing --topic orders --to-offset 2 --execute", "")
-	if _, err := runJocko("", "backup", "create", backups[0], "--data", s.dirs[0]); err == nil || !strings.Contains(err.Error(), "stop the node") {
+	if _, err := runJocko("", "offline-backup", "create", backups[0], "--data", s.dirs[0]); err == nil || !strings.Contains(err.Error(), "stop the node") {
 		t.Fatalf("backup of a running node: %v", err)
 	}
 	s.stop()
 	for i, dir := range s.dirs {
-		s.local("backup", "create", backups[i], "--data", dir)
+		s.local("offline-backup", "create", backups[i], "--data", dir)
 	}
-	s.local(append([]string{"backup", "verify"}, backups...)...)
+	s.local(append([]string{"offline-backup", "verify"}, backups...)...)
 	s.start()
 	s.transact("too late", new(kgo.TryCommit))
 	s.stop()
 	if nodes > 1 {
 		later := t.TempDir()
-		s.local("backup", "create", later, "--data", s.dirs[0])
-		if _, err := runJocko("", "backup", "verify", later, backups[1], backups[2]); err == nil || !strings.Contains(err.Error(), "inconsistent") {
+		s.local("offline-backup", "create", later, "--data", s.dirs[0])
+		if _, err := runJocko("", "offline-backup", "verify", later, backups[1], backups[2]); err == nil || !strings.Contains(err.Error(), "inconsistent") {
 			t.Fatalf("verification of backups from different times: %v", err)
 		}
-		if _, err := runJocko("", "backup", "verify", backups[1], backups[2]); err == nil || !strings.Contains(err.Error(), "no backup of broker 1") {
+		if _, err := runJocko("", "offline-backup", "verify", backups[1], backups[2]); err == nil || !strings.Contains(err.Error(), "no backup of broker 1") {
 			t.Fatalf("verification of an incomplete set: %v", err)
 		}
 	}
@@ -168,11 +168,11 @@ func backUpAndRestore(t *testing.T, nodes int) {
 		t.Fatal(err)
 	}
 	for i, dir := range siteDirs(root, nodes) {
-		_, err := runJocko("", "backup", "restore", backups[i], "--data", dir, "--config", otherNode)
+		_, err := runJocko("", "offline-backup", "restore", backups[i], "--data", dir, "--config", otherNode)
 		if err == nil || !strings.Contains(err.Error(), "node.id is 9") {
 			t.Fatalf("restore of another node's backup: %v", err)
 		}
-		s.local("backup", "restore", backups[i], "--data", dir)
+		s.local("offline-backup", "restore", backups[i], "--data", dir)
 	}
 	s = startSite(t, root, nodes, "ignored")
 	s.expect("admin", "", "config describe topic orders", "123456789")
