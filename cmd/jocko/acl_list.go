@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -95,7 +97,8 @@ func newACLDelete() *cobra.Command {
 	var conn connection
 	var format outputFormat
 	var filter aclFilter
-	var all, dryRun bool
+	var consent consent
+	var all bool
 	cmd := &cobra.Command{
 		Use:     "delete",
 		Aliases: []string{"remove"},
@@ -115,8 +118,18 @@ func newACLDelete() *cobra.Command {
 			if filter.principal == "" && filter.resources() == nil && !all {
 				return usagef("give --principal or a resource, or --all to select the ACLs of every principal and resource")
 			}
+			describeLoss := func(ctx context.Context, adm client.Client, w io.Writer) (string, error) {
+				acls, err := client.PlanACLDeletions(ctx, adm, filters...)
+				if err != nil || len(acls) == 0 {
+					return "", err
+				}
+				return fmt.Sprintf("Delete %s?", count(len(acls), "ACL")), printACLs(w, aclEntries(acls))
+			}
+			if err := consent.confirmOnCluster(cmd, &conn, describeLoss); err != nil {
+				return err
+			}
 			action := client.DeleteACLs
-			if dryRun {
+			if consent.dryRun {
 				action = client.PlanACLDeletions
 			}
 			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
@@ -130,7 +143,7 @@ func newACLDelete() *cobra.Command {
 	}
 	filter.addFlags(cmd, "any")
 	cmd.Flags().BoolVar(&all, "all", false, "allow a filter without a principal or resource")
-	addDryRunFlag(cmd, &dryRun)
+	consent.addFlags(cmd)
 	conn.addFlags(cmd)
 	format.addFlag(cmd)
 	return cmd

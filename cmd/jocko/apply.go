@@ -21,10 +21,11 @@ import (
 
 // applyCommand holds the flags of apply.
 type applyCommand struct {
-	conn                 connection
-	registry             schemaRegistryFlags
-	format               outputFormat
-	dryRun, setPasswords bool
+	conn         connection
+	registry     schemaRegistryFlags
+	format       outputFormat
+	consent      consent
+	setPasswords bool
 }
 
 func newApply() *cobra.Command {
@@ -33,7 +34,7 @@ func newApply() *cobra.Command {
 		Use:   "apply FILE",
 		Short: "Create and alter the topics, schemas, users, ACLs and quotas of a file",
 		Long: `Make the cluster have what a YAML file declares, and print the changes. No resource is deleted.
-A change that deletes records, such as a shorter retention, has a warning.
+A change that deletes records, such as a shorter retention, has a warning and, on a terminal, a prompt.
 The cluster validates all changes before the first is made. For FILE, - is standard input.
 
   topics:
@@ -71,7 +72,7 @@ of an existing user as it is, unless you add --set-passwords.
 		RunE: func(cmd *cobra.Command, args []string) error { return a.run(cmd, args[0]) },
 	}
 	cmd.Flags().BoolVar(&a.setPasswords, "set-passwords", false, "set all passwords without comparing them")
-	addDryRunFlag(cmd, &a.dryRun)
+	a.consent.addFlags(cmd)
 	a.conn.addFlags(cmd)
 	a.registry.register(cmd)
 	a.format.addFlag(cmd)
@@ -100,7 +101,7 @@ func (a *applyCommand) run(cmd *cobra.Command, path string) error {
 	if err != nil {
 		return err
 	}
-	result := applyResult{Result: resultOf(a.dryRun, "applied"), Changes: []declared.Change{}}
+	result := applyResult{Result: resultOf(a.consent.dryRun, "applied"), Changes: []declared.Change{}}
 	mirrored := client.MirroredTopics{}
 	if len(resources.Topics)+len(resources.Schemas) > 0 {
 		listed, _ := client.ListMirroredTopics(cmd.Context(), adm) // after a failure, rejections reveal the copies
@@ -152,7 +153,10 @@ func (a *applyCommand) apply(cmd *cobra.Command, adm client.Client, registry *sc
 		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: this listener has no SCRAM login with which to compare the passwords of %s. "+
 			"If they have changed, add --set-passwords.\n", strings.Join(plan.Uncompared, ", "))
 	}
-	if !a.dryRun {
+	if err := a.consent.confirm(cmd, func(w io.Writer) (string, error) { return describeDeletingChanges(w, changes), nil }); err != nil {
+		return err
+	}
+	if !a.consent.dryRun {
 		changes, err = plan.Apply(ctx)
 	}
 	result.Changes = append(result.Changes, changes...)
@@ -160,6 +164,17 @@ func (a *applyCommand) apply(cmd *cobra.Command, adm client.Client, registry *sc
 		return fmt.Errorf("not all changes were made; apply the file again to make the rest:\n%w", err)
 	}
 	return nil
+}
+
+// describeDeletingChanges writes the changes that make topics keep fewer records, and returns the prompt, or "" if there are none.
+func describeDeletingChanges(w io.Writer, changes []declared.Change) (prompt string) {
+	for _, c := range changes {
+		if c.Warning != "" {
+			fmt.Fprintln(w, escapeControls(c.String()))
+			prompt = "Apply the file, and permanently delete those records?"
+		}
+	}
+	return prompt
 }
 
 func printApplyResult(out io.Writer, r applyResult) error {

@@ -110,6 +110,11 @@ func (o *backupRestore) run(cmd *cobra.Command, args []string, format outputForm
 	}
 	o.change.Action = protocol.BackupRestore
 	o.change.BackupId, o.change.Checkpoint, o.change.AtMs = o.selected.backup, o.selected.number, o.selected.atMs
+	if o.change.IgnoreSpace {
+		if err := o.confirmation.confirm(cmd, func(w io.Writer) (string, error) { return o.describeIgnoredSpace(cmd, w) }); err != nil {
+			return err
+		}
+	}
 	r, err := o.send(cmd, o.confirmation.dryRun)
 	if err != nil {
 		return err
@@ -136,6 +141,16 @@ func (o *backupRestore) run(cmd *cobra.Command, args []string, format outputForm
 		return errors.Join(writeJSON(cmd.OutOrStdout(), r), err)
 	}
 	return err
+}
+
+// describeIgnoredSpace writes the plan, whose notes compare its size with the free space, and returns the prompt for --ignore-space.
+func (o *backupRestore) describeIgnoredSpace(cmd *cobra.Command, w io.Writer) (string, error) {
+	plan, err := o.send(cmd, true)
+	if err != nil {
+		return "", err
+	}
+	err = cmp.Or(plan.printPlan(w), listFailure("nothing was restored", plan.Blockers))
+	return "Restore, even if the brokers must delete other topics' oldest records to make space?", err
 }
 
 func (o *backupRestore) send(cmd *cobra.Command, dryRun bool) (*restoreResult, error) {
@@ -172,7 +187,15 @@ func (o *backupRestore) cancelRestore(cmd *cobra.Command, format outputFormat) e
 		return err
 	}
 	if len(r.Topics) > 0 && !o.confirmation.dryRun {
-		if err := o.confirmation.require(cmd, fmt.Sprintf("Delete %s?", count(len(r.Topics), "partly restored topic"))); err != nil {
+		describeLoss := func(w io.Writer) (string, error) {
+			var names []string
+			for _, t := range r.Topics {
+				names = append(names, t.Topic)
+			}
+			printPhrases(w, "Partly restored topics", names)
+			return fmt.Sprintf("Stop the restore, and delete %s?", count(len(names), "topic")), nil
+		}
+		if err := o.confirmation.confirm(cmd, describeLoss); err != nil {
 			return err
 		}
 		if r, err = o.send(cmd, false); err != nil {

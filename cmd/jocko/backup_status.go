@@ -168,7 +168,7 @@ func newBackupReset() *cobra.Command {
 emptied or replaced, and after the cluster was copied, recovered or restored from an offline backup.
 The previous backup can still be restored. It no longer expires, and stays until you delete it.
 Tiered topics are not uploaded again: their older records stay in the previous backup, so keep it.`,
-		Example:           `  jocko backup reset --yes`,
+		Example:           `  jocko backup reset`,
 		Args:              maxArgs(0),
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -182,7 +182,11 @@ Tiered topics are not uploaded again: their older records stay in the previous b
 			if confirmation.dryRun {
 				return backupChange{Result: client.ResultPlanned}.print(cmd, format, "a new backup would begin, and upload everything again")
 			}
-			if err := confirmation.require(cmd, "Begin a new backup, and upload everything again?"); err != nil {
+			describeLoss := func(w io.Writer) (string, error) {
+				fmt.Fprintln(w, "The current backup can never be continued. Until the new one is complete, newer records have no backup.")
+				return "Begin a new backup, and upload everything again?", nil
+			}
+			if err := confirmation.confirm(cmd, describeLoss); err != nil {
 				return err
 			}
 			r, err := changeBackup(cmd, &conn, reset, false)

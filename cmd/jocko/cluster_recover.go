@@ -13,7 +13,8 @@ import (
 
 func newClusterRecover() *cobra.Command {
 	var format outputFormat
-	var force bool
+	var consent consent
+	var execute bool
 	cmd := &cobra.Command{
 		Use:   "recover [DIR]",
 		Short: "Recover the cluster from one node after losing a majority of voters",
@@ -21,31 +22,48 @@ func newClusterRecover() *cobra.Command {
 a controller because a majority of voters have permanently lost their disks. Stop the node first.
 
 DIR is the node's metadata.log.dir, or its first log directory (default ./jocko-data). Without
---force, the command prints the last term and entry of the metadata log and changes nothing. If
+--execute, the command prints the last term and entry of the metadata log and changes nothing. If
 several nodes survive, choose the one with the highest term, then the highest entry. Metadata that
 exists only on the other nodes is lost.
 
 See the cluster operations guide for the steps before and after recovery.`,
 		Example: `  jocko cluster recover /var/lib/jocko
-  jocko cluster recover /var/lib/jocko --force`,
+  jocko cluster recover /var/lib/jocko --execute`,
 		Args: maxArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			dir := metadataDir(vfs.OS(), args)
-			found, err := node.Recover(vfs.OS(), dir, force)
+			consent.dryRun = !execute
+			if err := consent.confirm(cmd, func(w io.Writer) (string, error) { return describeQuorumRecovery(w, dir) }); err != nil {
+				return err
+			}
+			found, err := node.Recover(vfs.OS(), dir, execute)
 			if err != nil {
 				return err
 			}
-			r := recovery{dir, found.LastTerm, found.LastIndex, found.Voters, force}
+			r := recovery{dir, found.LastTerm, found.LastIndex, found.Voters, execute}
 			if format.json() {
 				return writeJSON(cmd.OutOrStdout(), r)
 			}
 			return r.print(cmd.OutOrStdout())
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "perform the recovery")
-	addDefaultDryRunFlag(cmd, "force")
+	addExecuteFlag(cmd, &execute, "perform the recovery")
+	addFlagAliases(cmd, "execute", "force")
+	consent.addYesFlag(cmd)
 	format.addFlag(cmd)
 	return cmd
+}
+
+// describeQuorumRecovery writes what a recovery from the metadata log in dir would lose, and returns the prompt.
+func describeQuorumRecovery(w io.Writer, dir string) (string, error) {
+	found, err := node.Recover(vfs.OS(), dir, false)
+	if err != nil {
+		return "", err
+	}
+	fmt.Fprintf(w, "The voters are %s. This node's metadata log ends at term %d, entry %d.\n",
+		strings.Join(found.Voters, ", "), found.LastTerm, found.LastIndex)
+	fmt.Fprintln(w, "Later changes of topics, configs, users and ACLs, which only the other nodes have, will be lost.")
+	return "Make this node the only voter?", nil
 }
 
 // recovery is the result of `jocko cluster recover`.
@@ -58,7 +76,7 @@ type recovery struct {
 }
 
 func (r recovery) print(w io.Writer) error {
-	next := "Nothing was changed. If a majority of these voters are permanently lost, add --force."
+	next := "Nothing was changed. If a majority of these voters are permanently lost, add --execute."
 	if r.Recovered {
 		next = `This node is now the only voter. Start it.
 

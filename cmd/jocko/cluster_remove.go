@@ -13,7 +13,8 @@ import (
 func newClusterRemove() *cobra.Command {
 	var conn connection
 	var format outputFormat
-	var force, dryRun bool
+	var consent consent
+	var force bool
 	cmd := &cobra.Command{
 		Use:   "remove NODE",
 		Short: "Permanently remove a node from the cluster",
@@ -30,8 +31,22 @@ under-replicated, and loses any records that exist only on this node.`,
 			if err != nil {
 				return &usageError{err}
 			}
+			describeLoss := func(ctx context.Context, adm client.Client, w io.Writer) (string, error) {
+				plan, err := client.PlanNodeRemoval(ctx, adm, id, force)
+				if err != nil {
+					return "", err
+				}
+				fmt.Fprintf(w, "The removal leaves %s under-replicated, and %d without a complete copy.\n",
+					count(plan.UnderReplicated, "partition"), plan.Lost)
+				return fmt.Sprintf("Remove node %d, and lose the records that exist only on it?", id), nil
+			}
+			if force {
+				if err := consent.confirmOnCluster(cmd, &conn, describeLoss); err != nil {
+					return err
+				}
+			}
 			remove := func(ctx context.Context, adm client.Client) (*client.NodeRemoval, error) {
-				if dryRun {
+				if consent.dryRun {
 					return client.PlanNodeRemoval(ctx, adm, id, force)
 				}
 				return client.RemoveNode(ctx, adm, id, force)
@@ -47,7 +62,7 @@ under-replicated, and loses any records that exist only on this node.`,
 		},
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "remove the node even if partitions have replicas on it")
-	addDryRunFlag(cmd, &dryRun)
+	consent.addFlags(cmd)
 	conn.addFlags(cmd)
 	format.addFlag(cmd)
 	return cmd

@@ -16,7 +16,7 @@ func newClusterUpgrade() *cobra.Command {
 	var conn connection
 	var format outputFormat
 	var features []string
-	var dryRun bool
+	var consent consent
 	cmd := &cobra.Command{
 		Use:   "upgrade",
 		Short: "Finish a rolling upgrade by enabling the new version's features",
@@ -39,14 +39,24 @@ Afterwards, the previous version can no longer start. --feature raises only the 
 				}
 				levels[name] = int16(level)
 			}
+			describeLoss := func(ctx context.Context, adm client.Client, w io.Writer) (string, error) {
+				plan, err := client.UpgradeFeatures(ctx, adm, levels, true)
+				if err != nil || len(plan) == 0 {
+					return "", err
+				}
+				return "Raise these features? The nodes can then no longer be rolled back to a version without them.", printUpgrades(w, plan)
+			}
+			if err := consent.confirmOnCluster(cmd, &conn, describeLoss); err != nil {
+				return err
+			}
 			upgrade := func(ctx context.Context, adm client.Client) ([]client.FeatureUpgrade, error) {
-				return client.UpgradeFeatures(ctx, adm, levels, dryRun)
+				return client.UpgradeFeatures(ctx, adm, levels, consent.dryRun)
 			}
 			return query(cmd, &conn, format, upgrade, printUpgrades)
 		},
 	}
 	cmd.Flags().StringArrayVar(&features, "feature", nil, "feature to raise, as `name=level`; may be repeated")
-	addDryRunFlag(cmd, &dryRun)
+	consent.addFlags(cmd)
 	conn.addFlags(cmd)
 	format.addFlag(cmd)
 	return cmd

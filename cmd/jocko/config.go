@@ -105,25 +105,35 @@ func changeConfigs(
 	format outputFormat,
 	r client.ConfigResource,
 	changes []client.ConfigChange,
-	dryRun bool,
+	consent consent,
 ) error {
-	alter := func(ctx context.Context, adm client.Client) (configResult, error) {
-		failed, err := client.AlterConfigs(ctx, adm, []client.ConfigResource{r}, changes, dryRun)
+	send := func(ctx context.Context, adm client.Client, validateOnly bool) error {
+		failed, err := client.AlterConfigs(ctx, adm, []client.ConfigResource{r}, changes, validateOnly)
 		if err != nil {
-			return configResult{}, err
+			return err
 		}
 		for _, err := range failed {
-			return configResult{}, fmt.Errorf("%s: %w", r, err)
+			return fmt.Errorf("%s: %w", r, err)
 		}
-		if dryRun && r.Kind == kmsg.ConfigResourceTypeTopic {
-			warnOfDeletions(ctx, cmd, adm, r.Name, changes)
+		return nil
+	}
+	describeLoss := func(ctx context.Context, adm client.Client, w io.Writer) (string, error) {
+		if err := send(ctx, adm, true); err != nil || !warnOfDeletions(ctx, adm, w, r, changes) {
+			return "", err
 		}
-		if dryRun && r.Kind == kmsg.ConfigResourceTypeBroker {
-			if warning := client.PredictDefaultDeletions(ctx, adm, r.Name, changes); warning != "" {
-				fmt.Fprintf(cmd.ErrOrStderr(), "Warning: in the topics that use this default, %s\n", warning)
-			}
+		return deletingChangePrompt, nil
+	}
+	if err := consent.confirmOnCluster(cmd, conn, describeLoss); err != nil {
+		return err
+	}
+	alter := func(ctx context.Context, adm client.Client) (configResult, error) {
+		if err := send(ctx, adm, consent.dryRun); err != nil {
+			return configResult{}, err
 		}
-		return newConfigResult(r, changes, dryRun), nil
+		if consent.dryRun {
+			warnOfDeletions(ctx, adm, cmd.ErrOrStderr(), r, changes)
+		}
+		return newConfigResult(r, changes, consent.dryRun), nil
 	}
 	return query(cmd, conn, format, alter, func(out io.Writer, result configResult) error {
 		_, err := fmt.Fprintf(out, "%s %s\n", r, describeResult(result.Result, "altered"))
@@ -131,11 +141,24 @@ func changeConfigs(
 	})
 }
 
-// warnOfDeletions prints a warning if the changes would make a topic keep fewer records.
-func warnOfDeletions(ctx context.Context, cmd *cobra.Command, adm client.Client, topic string, changes []client.ConfigChange) {
-	for _, warning := range client.PredictDeletions(ctx, adm, map[string][]client.ConfigChange{topic: changes}) {
-		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: in topic %s, %s\n", topic, warning)
+// deletingChangePrompt follows the warnings about a change of configs that makes topics keep fewer records.
+const deletingChangePrompt = "Make this change, and permanently delete those records?"
+
+// warnOfDeletions writes a warning if the changes of a resource would make topics keep fewer records, and reports whether it did.
+func warnOfDeletions(ctx context.Context, adm client.Client, w io.Writer, r client.ConfigResource, changes []client.ConfigChange) bool {
+	var scope, warning string
+	switch r.Kind {
+	case kmsg.ConfigResourceTypeTopic:
+		scope = "topic " + r.Name
+		warning = client.PredictDeletions(ctx, adm, map[string][]client.ConfigChange{r.Name: changes})[r.Name]
+	case kmsg.ConfigResourceTypeBroker:
+		scope = "the topics that use this default"
+		warning = client.PredictDefaultDeletions(ctx, adm, r.Name, changes)
 	}
+	if warning != "" {
+		fmt.Fprintf(w, "Warning: in %s, %s\n", scope, warning)
+	}
+	return warning != ""
 }
 
 // configResult is what `config set` and `config unset` print with --format json.

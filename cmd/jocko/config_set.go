@@ -14,7 +14,7 @@ func newConfigSet() *cobra.Command {
 	var conn connection
 	var format outputFormat
 	var appends, removes []string
-	var dryRun bool
+	var consent consent
 	var force force
 	cmd := &cobra.Command{
 		Use:   "set TYPE [NAME] KEY=VALUE...",
@@ -43,13 +43,13 @@ Sizes and durations may have a unit, such as 64MB or 7d. MB is 1,000,000 bytes a
 			if changes == nil {
 				return usagef("missing KEY=VALUE")
 			}
-			return changeConfigs(cmd, &conn, format, r, changes, dryRun)
+			return changeConfigs(cmd, &conn, format, r, changes, consent)
 		},
 	}
 	f := cmd.Flags()
 	f.StringArrayVar(&appends, "append", nil, "append `key=value` to a list config; may be repeated")
 	f.StringArrayVar(&removes, "remove", nil, "remove `key=value` from a list config; may be repeated")
-	addDryRunFlag(cmd, &dryRun)
+	consent.addFlags(cmd)
 	addFlagAliases(cmd, dryRunFlag, "validate-only")
 	force.addFlag(cmd)
 	conn.addFlags(cmd)

@@ -10,7 +10,7 @@ import (
 func newConfigUnset() *cobra.Command {
 	var conn connection
 	var format outputFormat
-	var dryRun bool
+	var consent consent
 	var force force
 	cmd := &cobra.Command{
 		Use:               "unset TYPE [NAME] KEY...",
@@ -36,10 +36,10 @@ func newConfigUnset() *cobra.Command {
 					Key: key,
 				})
 			}
-			return changeConfigs(cmd, &conn, format, r, changes, dryRun)
+			return changeConfigs(cmd, &conn, format, r, changes, consent)
 		},
 	}
-	addDryRunFlag(cmd, &dryRun)
+	consent.addFlags(cmd)
 	addFlagAliases(cmd, dryRunFlag, "validate-only")
 	force.addFlag(cmd)
 	conn.addFlags(cmd)

@@ -27,6 +27,7 @@ const docsPreface = "# The command line\n\n<!-- Generated from the --help text b
 	"success, 1 failure, 2 usage error, 3 a check could not examine everything. `--json` is short for `--format json`.\n" +
 	"See [output](#jocko-help-output) for errors as JSON, `--watch` and `--color`, and [partitions](#jocko-help-partitions)\n" +
 	"for how to name a partition. Every command that changes something takes [`--dry-run`](#jocko-help-dry-run).\n" +
+	"On a terminal, a command that can lose data [prompts first](#jocko-help-confirmation).\n" +
 	"\nThe spellings of Kafka's tools and rpk also work: `--bootstrap-server`, `--brokers`, `-b`, `--replication-factor`,\n" +
 	"`--from-beginning`, `--compression`, `consume -n`, `topic produce`, `topic consume`, `cluster info` and `group seek`.\n" +
 	"In `jocko log-dirs`, `--brokers` takes broker IDs instead.\n" +
@@ -44,6 +45,7 @@ func TestDocs(t *testing.T) {
 	fmt.Fprintf(&b, "\n## jocko help output\n\n%s\n", helpToMarkdown(outputHelp))
 	fmt.Fprintf(&b, "\n## jocko help partitions\n\n%s\n", helpToMarkdown(partitionsHelp))
 	fmt.Fprintf(&b, "\n## jocko help dry-run\n\n%s\n", helpToMarkdown(dryRunHelp))
+	fmt.Fprintf(&b, "\n## jocko help confirmation\n\n%s\n", helpToMarkdown(confirmationHelp))
 	documentCommand(&b, newRoot())
 	if *rewrite {
 		if err := os.WriteFile(docsFile, b.Bytes(), 0o644); err != nil {

@@ -19,8 +19,8 @@ you have the permissions. A dry run needs DESCRIBE on what it checks. It cannot 
 of the cluster, a full disk or an exceeded quota or limit, and brokers do not report permissions on
 transactional IDs and delegation tokens.
 
-Two commands are dry runs by default: jocko group reset-offsets needs --execute, as in Kafka, and
-jocko cluster recover needs --force.`
+Two commands are dry runs by default, and need --execute: jocko group reset-offsets, as in Kafka, and
+jocko cluster recover. --yes does not replace --execute.`
 
 // newDryRunHelp returns a help topic, which is not runnable.
 func newDryRunHelp() *cobra.Command {
@@ -40,10 +40,11 @@ func addDryRunFlag(cmd *cobra.Command, dryRun *bool) {
 	}
 }
 
-// addDefaultDryRunFlag adds --dry-run to a command that changes nothing unless the flag applyFlag is given.
-func addDefaultDryRunFlag(cmd *cobra.Command, applyFlag string) {
-	cmd.Flags().Bool(dryRunFlag, false, "check and show what would be done; the default without --"+applyFlag)
-	cmd.MarkFlagsMutuallyExclusive(dryRunFlag, applyFlag)
+// addExecuteFlag adds --execute and --dry-run to a command that is a dry run by default.
+func addExecuteFlag(cmd *cobra.Command, execute *bool, usage string) {
+	cmd.Flags().BoolVar(execute, "execute", false, usage)
+	cmd.Flags().Bool(dryRunFlag, false, "check and show what would be done; the default without --execute")
+	cmd.MarkFlagsMutuallyExclusive(dryRunFlag, "execute")
 }
 
 // describeResult returns the words for the result of a change. For a dry run, they are "would be" and the participle.

@@ -114,7 +114,7 @@ var dryRunCases = []dryRunCase{
 	{command: "backup restore", accepted: "--topic orders --as copy", rejected: []string{"--topic orders", "--topic none", "--topic orders --as a/b"}},
 	{command: "backup reset", accepted: "--yes"},
 	{command: "quarantine metadata", accepted: "-", rejected: []string{"--data stopped --force --yes"}},
-	{command: "cluster recover", accepted: "-", rejected: []string{"none"}, apply: "--force"},
+	{command: "cluster recover", accepted: "-", rejected: []string{"none"}, apply: "--execute"},
 	{command: "import kafka", accepted: "-", rejected: []string{"--from stopped --to imported"}},
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,7 +17,7 @@ func newGroupDeleteOffsets() *cobra.Command {
 	var conn connection
 	var format outputFormat
 	var topics []string
-	var dryRun bool
+	var consent consent
 	cmd := &cobra.Command{
 		Use:   "delete-offsets GROUP",
 		Short: "Delete a group's offsets for topics it is not subscribed to",
@@ -32,8 +33,14 @@ func newGroupDeleteOffsets() *cobra.Command {
 			if len(topics) == 0 {
 				return usagef("--topic is required")
 			}
+			describeLoss := func(ctx context.Context, adm client.Client, w io.Writer) (string, error) {
+				return describeOffsetDeletions(ctx, adm, w, args[0], selection)
+			}
+			if err := consent.confirmOnCluster(cmd, &conn, describeLoss); err != nil {
+				return err
+			}
 			deleteOffsets := client.DeleteOffsets
-			if dryRun {
+			if consent.dryRun {
 				deleteOffsets = client.PlanOffsetDeletions
 			}
 			remove := func(ctx context.Context, adm client.Client) (done []client.OffsetDeletion, failed, err error) {
@@ -42,22 +49,61 @@ func newGroupDeleteOffsets() *cobra.Command {
 					return nil, nil, err
 				}
 				done, err = deleteOffsets(ctx, adm, args[0], scopes)
-				for _, d := range done {
-					if d.Error != "" {
-						failed = errors.Join(failed, fmt.Errorf("%s: %s", client.PartitionName(d.Topic, d.Partition), d.Error))
-					}
-				}
-				return done, failed, err
+				return done, joinOffsetDeletionErrors(done), err
 			}
 			return queryItems(cmd, &conn, format, remove, printDeletions)
 		},
 	}
 	cmd.Flags().StringArrayVar(&topics, "topic", nil, partitionSelectionHelp)
 	completeTopicFlag(cmd, &conn, "topic")
-	addDryRunFlag(cmd, &dryRun)
+	consent.addFlags(cmd)
 	conn.addFlags(cmd)
 	format.addFlag(cmd)
 	return cmd
+}
+
+func joinOffsetDeletionErrors(deletions []client.OffsetDeletion) (failed error) {
+	for _, d := range deletions {
+		if d.Error != "" {
+			failed = errors.Join(failed, fmt.Errorf("%s: %s", client.PartitionName(d.Topic, d.Partition), d.Error))
+		}
+	}
+	return failed
+}
+
+// describeOffsetDeletions writes the committed offsets that would be deleted, and returns the prompt.
+func describeOffsetDeletions(ctx context.Context, adm client.Client, w io.Writer, group string, selection partitionSelection) (string, error) {
+	scopes, err := selection.resolve(ctx, adm)
+	if err != nil {
+		return "", err
+	}
+	plan, err := client.PlanOffsetDeletions(ctx, adm, group, scopes)
+	if err != nil {
+		return "", err
+	}
+	offsets, isComplete := listCommittedOffsets(ctx, adm, []string{group})
+	committed := make(map[string]string)
+	for _, offset := range offsets[group] {
+		committed[client.PartitionName(offset.Topic, offset.Partition)] = offsetOrDash(offset.Current)
+	}
+	absent := "none"
+	if !isComplete {
+		absent = "unknown"
+	}
+	var rows [][]string
+	for _, d := range plan {
+		if d.Error == "" {
+			name := client.PartitionName(d.Topic, d.Partition)
+			rows = append(rows, []string{name, cmp.Or(committed[name], absent)})
+		}
+	}
+	failed := joinOffsetDeletionErrors(plan)
+	if len(rows) == 0 {
+		return "", failed
+	}
+	err = writeTable(w, []string{"PARTITION", "COMMITTED OFFSET"}, rows)
+	printExpectedFailures(w, failed)
+	return fmt.Sprintf("Delete these offsets of group %s?", oneLine(group)), err
 }
 
 func printDeletions(out io.Writer, done []client.OffsetDeletion) error {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"slices"
 	"strconv"
 	"time"
 
@@ -25,6 +27,7 @@ delivered and acknowledged.`
 type groupReset struct {
 	conn      connection
 	format    outputFormat
+	consent   consent
 	choice    groupSelector
 	to        resetFlags
 	topics    []string
@@ -53,10 +56,10 @@ func newGroupResetOffsets() *cobra.Command {
 	c.to.addFlags(cmd)
 	f.StringArrayVar(&c.topics, "topic", nil, partitionSelectionHelp)
 	f.BoolVar(&c.allTopics, "all-topics", false, "select every partition with a committed offset")
-	f.BoolVar(&c.execute, "execute", false, "commit the new offsets")
 	f.BoolVar(&c.share, "share", false, "create a group that does not exist as a share group")
 	f.BoolVar(&c.export, "export", false, "print the plan as CSV, for --from-file")
-	addDefaultDryRunFlag(cmd, "execute")
+	addExecuteFlag(cmd, &c.execute, "commit the new offsets")
+	c.consent.addYesFlag(cmd)
 	cmd.MarkFlagsMutuallyExclusive("topic", "all-topics", "from-file")
 	cmd.MarkFlagsOneRequired("topic", "all-topics", "from-file")
 	completeTopicFlag(cmd, &c.conn, "topic")
@@ -71,6 +74,7 @@ func (c *groupReset) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return &usageError{err}
 	}
+	c.consent.dryRun = !c.execute
 	if err := c.reset(cmd, args, target); err != nil {
 		return err
 	}
@@ -80,7 +84,7 @@ func (c *groupReset) run(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// reset computes the new offsets of the selected groups, commits them if c.execute is set, and prints them.
+// reset computes the new offsets of the selected groups, commits them unless this is a dry run, and prints them.
 func (c *groupReset) reset(cmd *cobra.Command, args []string, target client.ResetTarget) error {
 	selection, err := parseSelection(c.topics)
 	if err != nil {
@@ -92,16 +96,20 @@ func (c *groupReset) reset(cmd *cobra.Command, args []string, target client.Rese
 			return err
 		}
 	}
-	resets := []client.OffsetReset{}
+	var names []string
+	var resets []client.OffsetReset
 	var failed error
-	err = c.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+	// resetGroups sets resets and failed. A second call uses the same groups, so that it resets only those that the user has seen.
+	resetGroups := func(ctx context.Context, adm client.Client, commit bool) error {
+		resets, failed = []client.OffsetReset{}, nil
 		scopes, err := selection.resolve(ctx, adm)
 		if err != nil {
 			return err
 		}
-		names, err := c.choice.names(ctx, adm, args)
-		if err != nil {
-			return err
+		if names == nil {
+			if names, err = c.choice.names(ctx, adm, args); err != nil {
+				return err
+			}
 		}
 		found, missing, err := client.LookupGroups(ctx, adm, names)
 		if err != nil {
@@ -120,20 +128,41 @@ func (c *groupReset) reset(cmd *cobra.Command, args []string, target client.Rese
 				File:   file[name],
 				Share:  c.share,
 			}
-			list, err := r.Run(ctx, members[name], missing[name], c.execute)
+			list, err := r.Run(ctx, members[name], missing[name], commit)
 			// An export needs no permission to commit, because it also serves as a backup of the offsets.
-			if err == nil && !c.execute && (!c.export || cmd.Flags().Changed(dryRunFlag)) {
+			if err == nil && !commit && (!c.export || cmd.Flags().Changed(dryRunFlag)) {
 				err = r.CheckCommit(ctx, list)
 			}
 			resets = append(resets, list...)
 			failed = errors.Join(failed, err)
 		}
 		return nil
-	})
+	}
+	describeLoss := func(ctx context.Context, adm client.Client, w io.Writer) (string, error) {
+		if err := resetGroups(ctx, adm, false); err != nil {
+			return "", err
+		}
+		return describeOffsetResets(w, resets, failed)
+	}
+	if err := c.consent.confirmOnCluster(cmd, &c.conn, describeLoss); err != nil {
+		return err
+	}
+	err = c.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error { return resetGroups(ctx, adm, !c.consent.dryRun) })
 	if err != nil {
 		return err
 	}
 	return errors.Join(c.print(cmd, resets, len(args) == 1), failed)
+}
+
+// describeOffsetResets writes the committed offsets that a plan would replace, and returns the prompt. failed has the plan's errors.
+func describeOffsetResets(w io.Writer, plan []client.OffsetReset, failed error) (string, error) {
+	plan = slices.DeleteFunc(slices.Clone(plan), func(r client.OffsetReset) bool { return r.Current == nil })
+	if len(plan) == 0 {
+		return "", failed
+	}
+	err := printOffsetResets(w, plan)
+	printExpectedFailures(w, failed)
+	return fmt.Sprintf("Replace %s? Consumers will skip or repeat the records in between.", count(len(plan), "committed offset")), err
 }
 
 // print writes the plan or the result to stdout, and notes about it to stderr. singleGroup is true if exactly one
@@ -152,6 +181,10 @@ func (c *groupReset) print(cmd *cobra.Command, resets []client.OffsetReset, sing
 	case len(resets) == 0:
 		return nil
 	}
+	return printOffsetResets(cmd.OutOrStdout(), resets)
+}
+
+func printOffsetResets(w io.Writer, resets []client.OffsetReset) error {
 	var rows [][]string
 	for _, r := range resets {
 		rows = append(rows, []string{
@@ -159,5 +192,5 @@ func (c *groupReset) print(cmd *cobra.Command, resets []client.OffsetReset, sing
 			strconv.FormatInt(r.Offset, 10), r.Result,
 		})
 	}
-	return writeTable(cmd.OutOrStdout(), []string{"GROUP", "TOPIC", "PARTITION", "CURRENT", "NEW", "RESULT"}, rows)
+	return writeTable(w, []string{"GROUP", "TOPIC", "PARTITION", "CURRENT", "NEW", "RESULT"}, rows)
 }

@@ -13,8 +13,8 @@ import (
 
 const groupSeekLong = `Move the committed offsets of a group that has no members, like rpk group seek.
 
-Unlike jocko group reset-offsets, which has more options, this command commits the new offsets
-immediately unless --dry-run is given. Without --topics, it moves every partition for which the
+Unlike jocko group reset-offsets, which has more options, this command needs no --execute to
+commit the new offsets. Without --topics, it moves every partition for which the
 group has a committed offset.
 
 As in rpk, a number is a Unix time in seconds (10 digits), milliseconds (13) or nanoseconds (19).`
@@ -22,7 +22,6 @@ As in rpk, a number is a Unix time in seconds (10 digits), milliseconds (13) or 
 func newGroupSeek() *cobra.Command {
 	var c groupReset
 	var to string
-	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "seek GROUP",
 		Short: "Move a group's committed offsets to the start, the end or a time",
@@ -42,14 +41,13 @@ func newGroupSeek() *cobra.Command {
 				}
 				c.topics[i] = topic + ":all" // as in rpk, never a partition
 			}
-			c.execute = !dryRun
 			return c.reset(cmd, args, target)
 		},
 	}
 	f := cmd.Flags()
 	f.StringVar(&to, "to", "", "new `position`: start, end, or the first record at or after a TIME (see jocko help times)")
 	f.StringSliceVar(&c.topics, "topics", nil, "move only these `topics`, comma separated")
-	addDryRunFlag(cmd, &dryRun)
+	c.consent.addFlags(cmd)
 	addFlagAliases(cmd, "topics", "topic")
 	cmd.MarkFlagsOneRequired("to")
 	completeValues(cmd, "to", "start", "end")

@@ -93,17 +93,13 @@ func (c *mirrorChange) send(cmd *cobra.Command, args []string, dryRun bool) (mir
 
 // confirm shows the dry run of a change that loses data, and returns nil if the user accepts it or needs no prompt.
 func (c *mirrorChange) confirm(cmd *cobra.Command, args []string, prompt string, printText func(io.Writer, mirrorResult) error) error {
-	if c.consent.dryRun || c.consent.yes {
-		return nil
-	}
-	preview, err := c.send(cmd, args, true)
-	if err != nil {
-		return err
-	}
-	if err := printText(cmd.ErrOrStderr(), preview); err != nil {
-		return err
-	}
-	return c.consent.require(cmd, prompt)
+	return c.consent.confirm(cmd, func(w io.Writer) (string, error) {
+		preview, err := c.send(cmd, args, true)
+		if err != nil {
+			return "", err
+		}
+		return prompt, printText(w, preview)
+	})
 }
 
 func (c *mirrorChange) printText(w io.Writer, r mirrorResult) error {
@@ -203,7 +199,7 @@ func newMirrorDelete() *cobra.Command {
 		Use:   "delete NAME",
 		Short: "Delete a mirror",
 		Long: `Delete a mirror. Its promoted topics stay, and the source is not changed. If it has other topics,
-promote them first, or add --delete-topics, which lists them and prompts for confirmation.`,
+promote them first, or add --delete-topics. On a terminal, that lists the topics and prompts.`,
 		Example: `  jocko mirror delete legacy
   jocko mirror delete trial --delete-topics --yes`,
 	}

@@ -27,7 +27,7 @@ source's addresses in bootstrap.servers. Only the path is sent and stored.
 
 Patterns are regular expressions that match whole names. An exclusion overrides an inclusion.
 
---adopt lists the local topics that become read-only, and prompts for confirmation. To adopt others
+On a terminal, --adopt lists the local topics that become read-only, and prompts. To adopt others
 later, run alter --adopt.`,
 		Example: `  jocko mirror create legacy --from kafka-1:9092
   jocko mirror create legacy --source-config /etc/jocko/legacy.properties --dry-run
@@ -88,19 +88,20 @@ const adoptedHeading = "Local topics that --adopt makes read-only"
 
 // confirmAdoption returns nil if the change adopts no local topic, or if the user accepts that.
 func (c *mirrorChange) confirmAdoption(cmd *cobra.Command, args []string) error {
-	if c.consent.dryRun || c.consent.yes || c.req.Adopt <= 0 {
+	if c.req.Adopt <= 0 {
 		return nil
 	}
-	preview, err := c.send(cmd, args, true)
-	if err != nil || len(preview.Topics) == 0 {
-		return err
-	}
-	w := cmd.ErrOrStderr()
-	printPhrases(w, adoptedHeading, preview.Topics)
-	printPhrases(w, "Blockers", preview.Blockers)
-	fmt.Fprintln(w, "Their producers will fail, and they take the source's configs, ACLs and group offsets.")
-	fmt.Fprintf(w, "`jocko mirror promote %s --force` makes them writable again, but does not undo the rest.\n", oneLine(preview.Mirror))
-	return c.consent.require(cmd, "Is the cluster at --bootstrap the one that no application uses?")
+	return c.consent.confirm(cmd, func(w io.Writer) (string, error) {
+		preview, err := c.send(cmd, args, true)
+		if err != nil || len(preview.Topics) == 0 {
+			return "", err
+		}
+		printPhrases(w, adoptedHeading, preview.Topics)
+		printPhrases(w, "Blockers", preview.Blockers)
+		fmt.Fprintln(w, "Their producers will fail, and they take the source's configs, ACLs and group offsets.")
+		fmt.Fprintf(w, "`jocko mirror promote %s --force` makes them writable again, but does not undo the rest.\n", oneLine(preview.Mirror))
+		return "Is the cluster at --bootstrap the one that no application uses?", nil
+	})
 }
 
 // mirrorSettings holds the flags of create and alter that the request represents differently.

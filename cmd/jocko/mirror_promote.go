@@ -30,8 +30,8 @@ then copies the group offsets and allows writes. If a check fails, nothing is pr
 a minute, regardless of --timeout. Fence the source afterwards, because ACLs are copied until then.
 
 --force is for a source that is lost. It promotes what has been copied, aborts open transactions, and
-lowers group offsets that are beyond the end of the copy. It prints all of that, and prompts for
-confirmation.`,
+lowers group offsets that are beyond the end of the copy. It prints all of that and, on a terminal,
+prompts first.`,
 		Example: `  jocko mirror promote legacy
   jocko mirror promote legacy orders refunds --wait 5m
   jocko mirror promote primary --force --yes`,

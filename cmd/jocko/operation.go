@@ -36,17 +36,22 @@ const (
 // operation holds the flags that the commands for a balance.Operation share.
 type operation struct {
 	balance.Operation
-	conn   *connection
-	format *outputFormat
-	cancel bool
-	detach bool
+	conn    *connection
+	format  *outputFormat
+	consent *consent
+	cancel  bool
+	detach  bool
 }
 
 // newOperation adds the connection, output and operation flags to cmd.
 func newOperation(cmd *cobra.Command, kind balance.Kind) *operation {
-	o := &operation{conn: new(connection), format: new(outputFormat)}
+	o := &operation{conn: new(connection), format: new(outputFormat), consent: new(consent)}
 	o.addFlags(cmd, kind)
-	addDryRunFlag(cmd, &o.DryRun)
+	if kind == balance.Maintenance { // it moves no replica, so it cannot shorten retention
+		addDryRunFlag(cmd, &o.consent.dryRun)
+	} else {
+		o.consent.addFlags(cmd)
+	}
 	o.conn.addFlags(cmd)
 	o.format.addFlag(cmd)
 	return o
@@ -67,6 +72,12 @@ func (o *operation) addFlags(cmd *cobra.Command, kind balance.Kind) {
 // run starts or cancels the operation, waits for it, and prints its status. subject names it in messages, and done is
 // the message for its success.
 func (o *operation) run(cmd *cobra.Command, subject, done string) error {
+	o.DryRun = o.consent.dryRun
+	if o.ShortenRetention && !o.cancel {
+		if err := o.consent.confirmOnCluster(cmd, o.conn, o.describeShorterRetention); err != nil {
+			return err
+		}
+	}
 	status, err := o.perform(cmd)
 	if err != nil {
 		return err
@@ -80,6 +91,23 @@ func (o *operation) run(cmd *cobra.Command, subject, done string) error {
 		}))
 	}
 	return errors.Join(err, o.checkResult(status, subject))
+}
+
+// describeShorterRetention writes what --shorten-retention would delete, and returns the prompt. It prompts even if the current plan
+// loses nothing, because the flag also applies to the moves that the controller plans later.
+func (o *operation) describeShorterRetention(ctx context.Context, adm client.Client, w io.Writer) (string, error) {
+	preview := o.Operation
+	preview.Action, preview.DryRun = balance.Start, true
+	plan, err := client.SendOperation(ctx, adm, preview)
+	if err != nil {
+		return "", err
+	}
+	if len(plan.Losses) > 0 {
+		fmt.Fprintf(w, "Retention shrinks: %s.\n", plan.DescribeLosses())
+	} else {
+		fmt.Fprintln(w, "The current plan keeps the retention, but the moves may shorten it if the disks fill up before they finish.")
+	}
+	return "Let the brokers delete their oldest records to make space for the moves?", nil
 }
 
 // perform returns the final status of the operation, or the first one if the command does not wait.

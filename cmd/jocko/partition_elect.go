@@ -9,13 +9,15 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 type partitionElect struct {
-	conn                 connection
-	format               outputFormat
-	all, unclean, dryRun bool
+	conn         connection
+	format       outputFormat
+	consent      consent
+	all, unclean bool
 }
 
 func newPartitionElect() *cobra.Command {
@@ -37,7 +39,7 @@ if you can.`,
 	f := cmd.Flags()
 	f.BoolVar(&c.all, "all", false, "select the partitions of all topics")
 	f.BoolVar(&c.unclean, "unclean", false, "elect out-of-sync replicas of offline partitions, which can lose records")
-	addDryRunFlag(cmd, &c.dryRun)
+	c.consent.addFlags(cmd)
 	c.conn.addFlags(cmd)
 	c.format.addFlag(cmd)
 	return cmd
@@ -51,15 +53,46 @@ func (c *partitionElect) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return &usageError{err}
 	}
+	listPartitions := selection.listPartitions
+	describeLoss := func(ctx context.Context, adm client.Client, w io.Writer) (string, error) {
+		partitions, err := listPartitions(ctx, adm)
+		if err != nil {
+			return "", err
+		}
+		// A partition that goes offline during the prompt gets no election, because the user has not seen it.
+		listPartitions = func(context.Context, client.Client) ([]client.PartitionState, error) { return partitions, nil }
+		return describeUncleanElections(w, partitions)
+	}
+	if c.unclean {
+		if err := c.consent.confirmOnCluster(cmd, &c.conn, describeLoss); err != nil {
+			return err
+		}
+	}
 	elect := func(ctx context.Context, adm client.Client) (elections []client.Election, failed, err error) {
-		partitions, err := selection.listPartitions(ctx, adm)
+		partitions, err := listPartitions(ctx, adm)
 		if err != nil {
 			return nil, nil, err
 		}
-		elections, err = client.ElectLeaders(ctx, adm, partitions, c.unclean, c.dryRun)
+		elections, err = client.ElectLeaders(ctx, adm, partitions, c.unclean, c.consent.dryRun)
 		return elections, checkElections(elections), err
 	}
 	return queryItems(cmd, &c.conn, c.format, elect, printElections)
+}
+
+// describeUncleanElections writes the offline partitions, and returns the prompt.
+func describeUncleanElections(w io.Writer, partitions []client.PartitionState) (string, error) {
+	var rows [][]string
+	for _, p := range partitions {
+		if p.IsOffline() {
+			rows = append(rows, []string{p.Name(), health.NameBrokers(p.Replicas)})
+		}
+	}
+	if len(rows) == 0 {
+		return "", nil
+	}
+	err := writeTable(w, []string{"OFFLINE PARTITION", "REPLICAS"}, rows)
+	fmt.Fprintln(w, "The records that only the unavailable replicas have will be lost, even if they were acknowledged.")
+	return fmt.Sprintf("Elect an out-of-sync leader for %s?", count(len(rows), "partition")), err
 }
 
 // checkElections returns an error that counts the failed elections, if there are any.

@@ -32,8 +32,8 @@ func newPartitionRecover() *cobra.Command {
 		Use:   "recover [TOPIC|PARTITION...]",
 		Short: "Bring back partitions that are corrupt or offline, giving up what no replica has",
 		Long: `Bring back the partitions that are corrupt or have no leader. Their brokers read the logs and
-repair what they can from other copies. The command shows what would still be lost, and prompts for
-confirmation. If it selects a single partition, that is read even if it appears intact.
+repair what they can from other copies. The command shows what would still be lost and, on a
+terminal, prompts. If it selects a single partition, that is read even if it appears intact.
 
 It then salvages the corrupt replicas. Every valid record keeps its offset, and consumers skip the
 lost ones. The original segments are quarantined, with zeros in place of unreadable blocks: image a
@@ -80,11 +80,14 @@ func (c *partitionRecover) run(cmd *cobra.Command, args []string) error {
 		}
 		if !c.format.json() {
 			_ = printRecoveryPlan(out, recovery)
-		} else if !c.consent.yes {
-			_ = printRecoveryPlan(cmd.ErrOrStderr(), recovery)
 		}
-		prompt := fmt.Sprintf("Recover %s and accept this loss?", client.Plural(recovery.CountDue(), "partition"))
-		if err := c.consent.require(cmd, prompt); err != nil {
+		describeLoss := func(w io.Writer) (string, error) {
+			if c.format.json() { // otherwise, the plan is already on the terminal
+				_ = printRecoveryPlan(w, recovery)
+			}
+			return fmt.Sprintf("Recover %s and accept this loss?", client.Plural(recovery.CountDue(), "partition")), nil
+		}
+		if err := c.consent.confirm(cmd, describeLoss); err != nil {
 			return err
 		}
 		stop = showElapsed(cmd.ErrOrStderr(), "recovering")

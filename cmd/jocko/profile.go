@@ -3,11 +3,13 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -128,7 +130,7 @@ func completeProfiles(_ *cobra.Command, _ []string, prefix string) ([]string, co
 func newProfileSave() *cobra.Command {
 	var conn connection
 	var registry schemaRegistryFlags
-	var dryRun bool
+	var consent consent
 	cmd := &cobra.Command{
 		Use:   "save NAME",
 		Short: "Save the given connection settings as a profile",
@@ -152,7 +154,12 @@ func newProfileSave() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if dryRun {
+			if slices.Contains(profileNames(), args[0]) {
+				if err := confirmProfileLoss(cmd, consent, "Replace", args[0]); err != nil {
+					return err
+				}
+			}
+			if consent.dryRun {
 				_, err = profilePath(args[0])
 			} else {
 				err = saveProfile(args[0], saved)
@@ -160,14 +167,21 @@ func newProfileSave() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "profile %s %s\n", args[0], describeResult(resultOf(dryRun, "saved"), "saved"))
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "profile %s %s\n", args[0], describeResult(resultOf(consent.dryRun, "saved"), "saved"))
 			return err
 		},
 	}
-	addDryRunFlag(cmd, &dryRun)
+	consent.addFlags(cmd)
 	conn.addFlags(cmd)
 	registry.register(cmd)
 	return cmd
+}
+
+// confirmProfileLoss returns nil if a profile may be deleted or replaced. The profile may have the only copy of a generated password.
+func confirmProfileLoss(cmd *cobra.Command, consent consent, verb, name string) error {
+	return consent.confirm(cmd, func(io.Writer) (string, error) {
+		return fmt.Sprintf("%s profile %s, and lose the addresses and credentials that are saved in it?", verb, name), nil
+	})
 }
 
 func newProfileUse() *cobra.Command {
@@ -246,7 +260,7 @@ func newProfileList() *cobra.Command {
 }
 
 func newProfileDelete() *cobra.Command {
-	var dryRun bool
+	var consent consent
 	cmd := &cobra.Command{
 		Use:               "delete NAME",
 		Short:             "Delete a profile",
@@ -265,7 +279,10 @@ func newProfileDelete() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if dryRun {
+			if err := confirmProfileLoss(cmd, consent, "Delete", args[0]); err != nil {
+				return err
+			}
+			if consent.dryRun {
 				_, err := fmt.Fprintf(cmd.OutOrStdout(), "profile %s would be deleted\n", args[0])
 				return err
 			}
@@ -275,6 +292,6 @@ func newProfileDelete() *cobra.Command {
 			return setCurrentProfile("")
 		},
 	}
-	addDryRunFlag(cmd, &dryRun)
+	consent.addFlags(cmd)
 	return cmd
 }

@@ -99,7 +99,7 @@ func newQuarantineRemove() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "remove [NAME...]",
 		Short: "Permanently delete quarantined directories",
-		Long: `Permanently delete quarantined directories, after a prompt. The brokers keep running.
+		Long: `Permanently delete quarantined directories. The brokers keep running.
 
 The broker reads each directory and compares it with the in-sync replicas of its partition. If it
 holds intact records that they do not have, it is kept and the command fails. --force lists the
@@ -137,9 +137,11 @@ func (c *quarantineRemove) run(ctx context.Context, cmd *cobra.Command, adm clie
 	}
 	dirs = slices.DeleteFunc(dirs, func(q client.QuarantinedDir) bool { return !c.all && !slices.Contains(names, q.Name) })
 	results := c.plan(ctx, cmd.ErrOrStderr(), adm, dirs)
-	if len(dirs) > 0 && !c.consent.dryRun && !c.consent.yes {
-		_ = printQuarantined(cmd.ErrOrStderr(), dirs)
-		if err := c.consent.require(cmd, "Permanently delete these directories?"); err != nil {
+	describeLoss := func(w io.Writer) (string, error) {
+		return "Permanently delete these directories?", printQuarantined(w, dirs)
+	}
+	if len(dirs) > 0 {
+		if err := c.consent.confirm(cmd, describeLoss); err != nil {
 			return err
 		}
 	}
@@ -220,7 +222,10 @@ log. Delete it yourself once the node has rejoined.
 			_, err = node.QuarantineMetadata(vfs.OS(), layout.Dirs[0], r.Directory, force, false)
 			text := r.Directory + " would be quarantined"
 			if err == nil && !consent.dryRun {
-				if err = consent.require(cmd, "Quarantine "+r.Directory+"?"); err == nil {
+				describeLoss := func(io.Writer) (string, error) {
+					return "Quarantine " + r.Directory + "? Once the node starts, metadata that only this log has is lost.", nil
+				}
+				if err = consent.confirm(cmd, describeLoss); err == nil {
 					r.Quarantined, err = node.QuarantineMetadata(vfs.OS(), layout.Dirs[0], r.Directory, force, true)
 					text = "The metadata log is now " + r.Quarantined + ". Start the node.\n" +
 						"To undo this, rename it to " + r.Directory + " before you start the node."

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strconv"
 	"time"
 
@@ -23,12 +24,12 @@ kafka-delete-records:
 the high watermark.`
 
 type recordsTrim struct {
-	conn   connection
-	format outputFormat
-	before string
-	file   string
-	dryRun bool
-	force  force
+	conn    connection
+	format  outputFormat
+	before  string
+	file    string
+	consent consent
+	force   force
 }
 
 func newRecordsTrim() *cobra.Command {
@@ -47,7 +48,7 @@ func newRecordsTrim() *cobra.Command {
 	f.StringVar(&c.before, "before", "",
 		"delete records before this `OFFSET|TIME` (prefix milliseconds with @; see jocko help times)")
 	f.StringVar(&c.file, "from-file", "", "read partitions and offsets from a JSON `file`")
-	addDryRunFlag(cmd, &c.dryRun)
+	c.consent.addFlags(cmd)
 	cmd.MarkFlagsMutuallyExclusive("before", "from-file")
 	cmd.MarkFlagsOneRequired("before", "from-file")
 	completeValues(cmd, "before", "latest")
@@ -62,8 +63,20 @@ func (c *recordsTrim) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+	describeLoss := func(ctx context.Context, adm client.Client, w io.Writer) (string, error) {
+		lines, err := plan(ctx, adm)
+		if err != nil {
+			return "", err
+		}
+		// The trim uses the offsets that the user has seen, so that it keeps the records that arrive during the prompt.
+		plan = func(context.Context, client.Client) ([]client.Trim, error) { return lines, nil }
+		return describeTrims(ctx, adm, w, lines)
+	}
+	if err := c.consent.confirmOnCluster(cmd, &c.conn, describeLoss); err != nil {
+		return err
+	}
 	execute := client.ExecuteTrims
-	if c.dryRun {
+	if c.consent.dryRun {
 		execute = client.CheckTrims
 	}
 	trim := func(ctx context.Context, adm client.Client) (lines []client.Trim, failed, err error) {
@@ -74,6 +87,30 @@ func (c *recordsTrim) run(cmd *cobra.Command, args []string) error {
 		return lines, failed, err
 	}
 	return queryItems(cmd, &c.conn, c.format, trim, c.print)
+}
+
+// describeTrims writes the offsets that a plan would delete, and returns the prompt.
+func describeTrims(ctx context.Context, adm client.Client, w io.Writer, plan []client.Trim) (string, error) {
+	failed, err := client.CheckTrims(ctx, adm, slices.Clone(plan))
+	if err != nil {
+		return "", err
+	}
+	var rows [][]string
+	for _, l := range plan {
+		name := client.PartitionName(l.Topic, l.Partition)
+		switch {
+		case l.Before < 0:
+			rows = append(rows, []string{name, fmt.Sprintf("%d to the end", l.Start), "all"})
+		case l.Before > l.Start:
+			rows = append(rows, []string{name, fmt.Sprintf("%d to %d", l.Start, l.Before-1), fmt.Sprint(l.Before - l.Start)})
+		}
+	}
+	if len(rows) == 0 {
+		return "", nil
+	}
+	err = writeTable(w, []string{"PARTITION", "OFFSETS TO DELETE", "COUNT"}, rows)
+	printExpectedFailures(w, failed)
+	return fmt.Sprintf("Permanently delete these records from %s?", count(len(rows), "partition")), err
 }
 
 // planner validates the arguments and returns a function that builds the plan.

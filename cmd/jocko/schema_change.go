@@ -110,11 +110,16 @@ that were written with them can no longer be decoded.`,
 					d.Version = latest.Version
 				}
 				r = schemaDeletion{Subject: d.Subject, Permanent: permanent, Result: resultOf(consent.dryRun, "deleted")}
-				if consent.dryRun || permanent && !consent.yes {
-					if r.Versions, err = registry.CheckDelete(ctx, d); err != nil || consent.dryRun {
-						return r, err
-					}
-					if err := consent.require(cmd, "Permanently delete "+r.describeVersions()+"?"); err != nil {
+				if consent.dryRun {
+					r.Versions, err = registry.CheckDelete(ctx, d)
+					return r, err
+				}
+				describeLoss := func(io.Writer) (_ string, err error) {
+					r.Versions, err = registry.CheckDelete(ctx, d)
+					return "Permanently delete " + r.describeVersions() + "? Records that use these schemas can then no longer be decoded.", err
+				}
+				if permanent {
+					if err := consent.confirm(cmd, describeLoss); err != nil {
 						return r, err
 					}
 				}

@@ -137,20 +137,35 @@ func printTokens(out io.Writer, tokens []tokenSummary) error {
 const defaultTokenPeriod = -time.Millisecond
 
 func newTokenRenew() *cobra.Command {
-	return newTokenUpdate(&cobra.Command{
-		Use: "renew ID", Short: "Extend a token by the broker's renewal period", Example: "  jocko token renew Xq3k9TzWQ0a",
-	}, "renewed", func(ctx context.Context, adm client.Client, hmac []byte) (time.Time, error) {
-		return adm.RenewDelegationToken(ctx, hmac, defaultTokenPeriod)
-	})
+	cmd := &cobra.Command{Use: "renew ID", Short: "Extend a token by the broker's renewal period", Example: "  jocko token renew Xq3k9TzWQ0a"}
+	u := newTokenUpdate(cmd)
+	addDryRunFlag(cmd, &u.consent.dryRun)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return u.run(cmd, args[0], "renewed", func(ctx context.Context, adm client.Client, hmac []byte) (time.Time, error) {
+			return adm.RenewDelegationToken(ctx, hmac, defaultTokenPeriod)
+		})
+	}
+	return cmd
 }
 
 func newTokenExpire() *cobra.Command {
-	return newTokenUpdate(&cobra.Command{
-		Use: "expire ID", Short: "Revoke a token", Example: "  jocko token expire Xq3k9TzWQ0a",
-	}, "expired", func(ctx context.Context, adm client.Client, hmac []byte) (time.Time, error) {
-		_, err := adm.ExpireDelegationToken(ctx, hmac, defaultTokenPeriod)
-		return time.Time{}, err
-	})
+	cmd := &cobra.Command{Use: "expire ID", Short: "Revoke a token", Example: "  jocko token expire Xq3k9TzWQ0a"}
+	u := newTokenUpdate(cmd)
+	u.consent.addFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		describeLoss := func(ctx context.Context, adm client.Client, _ io.Writer) (string, error) {
+			token, err := findToken(ctx, adm, args[0])
+			return fmt.Sprintf("Permanently revoke token %s of %s? Its clients can then no longer log in.", args[0], oneLine(token.Owner.Name)), err
+		}
+		if err := u.consent.confirmOnCluster(cmd, &u.conn, describeLoss); err != nil {
+			return err
+		}
+		return u.run(cmd, args[0], "expired", func(ctx context.Context, adm client.Client, hmac []byte) (time.Time, error) {
+			_, err := adm.ExpireDelegationToken(ctx, hmac, defaultTokenPeriod)
+			return time.Time{}, err
+		})
+	}
+	return cmd
 }
 
 // tokenChange is what `token renew`, `token expire` and `token create --dry-run` print with --format json.
@@ -160,40 +175,43 @@ type tokenChange struct {
 	Expires time.Time `json:"expires,omitzero"` // after a renewal
 }
 
-// newTokenUpdate completes a command that calls update for the token with a given ID. update returns the new expiry time,
-// or zero if there is none, and participle names its effect. The protocol identifies a token by its HMAC, which is a secret
-// and does not belong on a command line.
-func newTokenUpdate(cmd *cobra.Command, participle string,
-	update func(context.Context, client.Client, []byte) (time.Time, error),
-) *cobra.Command {
-	var conn connection
-	var format outputFormat
-	var dryRun bool
+// tokenUpdate holds the flags that token renew and token expire share.
+type tokenUpdate struct {
+	conn    connection
+	format  outputFormat
+	consent consent
+}
+
+// newTokenUpdate adds the argument ID, and the connection and output flags, to cmd.
+func newTokenUpdate(cmd *cobra.Command) *tokenUpdate {
+	u := new(tokenUpdate)
 	cmd.Args = cobra.MatchAll(requireArgs("ID"), maxArgs(1))
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		change := func(ctx context.Context, adm client.Client) (tokenChange, error) {
-			c := tokenChange{ID: args[0], Result: resultOf(dryRun, participle)}
-			token, err := findToken(ctx, adm, c.ID)
-			if err != nil || dryRun {
-				return c, err
-			}
-			expires, err := update(ctx, adm, token.HMAC)
-			c.Expires = expires.UTC()
+	u.conn.addFlags(cmd)
+	u.format.addFlag(cmd)
+	return u
+}
+
+// run calls update for the token with a given ID. update returns the new expiry time, or zero if there is none, and participle
+// names its effect. The protocol identifies a token by its HMAC, which is a secret and does not belong on a command line.
+func (u *tokenUpdate) run(cmd *cobra.Command, id, participle string, update func(context.Context, client.Client, []byte) (time.Time, error)) error {
+	change := func(ctx context.Context, adm client.Client) (tokenChange, error) {
+		c := tokenChange{ID: id, Result: resultOf(u.consent.dryRun, participle)}
+		token, err := findToken(ctx, adm, c.ID)
+		if err != nil || u.consent.dryRun {
 			return c, err
 		}
-		return query(cmd, &conn, format, change, func(out io.Writer, c tokenChange) error {
-			text := c.ID + " " + describeResult(c.Result, participle)
-			if !c.Expires.IsZero() {
-				text += " until " + c.Expires.Format(time.RFC3339)
-			}
-			_, err := fmt.Fprintln(out, text)
-			return err
-		})
+		expires, err := update(ctx, adm, token.HMAC)
+		c.Expires = expires.UTC()
+		return c, err
 	}
-	addDryRunFlag(cmd, &dryRun)
-	conn.addFlags(cmd)
-	format.addFlag(cmd)
-	return cmd
+	return query(cmd, &u.conn, u.format, change, func(out io.Writer, c tokenChange) error {
+		text := c.ID + " " + describeResult(c.Result, participle)
+		if !c.Expires.IsZero() {
+			text += " until " + c.Expires.Format(time.RFC3339)
+		}
+		_, err := fmt.Fprintln(out, text)
+		return err
+	})
 }
 
 // findToken returns the token with an ID, among those that the client may describe.

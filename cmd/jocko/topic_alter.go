@@ -3,8 +3,10 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/balance"
 	"github.com/travisjeffery/jocko/internal/tool/client"
@@ -16,7 +18,7 @@ type topicAlter struct {
 	partitions int32
 	configs    []string
 	unset      []string
-	dryRun     bool
+	consent    consent
 	force      force
 	factor     operation // --replication-factor
 }
@@ -44,11 +46,11 @@ cluster's default as the cluster grows.`,
 		"topic config to set as `key=value` (see jocko help units); may be repeated")
 	f.StringArrayVar(&c.unset, "unset", nil,
 		"topic config `key` to reset to its default; may be repeated")
-	addDryRunFlag(cmd, &c.dryRun)
+	c.consent.addFlags(cmd)
 	addFlagAliases(cmd, dryRunFlag, "validate-only")
 	f.Int16VarP(&c.factor.ReplicationFactor, "replicas", "r", 0, "change the replication factor to this number, or to the default with -1")
 	addFlagAliases(cmd, "replicas", "replication-factor")
-	c.factor.conn, c.factor.format = &c.conn, &c.format
+	c.factor.conn, c.factor.format, c.factor.consent = &c.conn, &c.format, &c.consent
 	c.factor.addFlags(cmd, balance.ReplicationFactor)
 	cmd.MarkFlagsOneRequired("partitions", "config", "unset", "replicas", "cancel")
 	c.force.addFlag(cmd)
@@ -71,17 +73,28 @@ func (c *topicAlter) run(cmd *cobra.Command, topics []string) error {
 	if cmd.Flags().Changed("partitions") && c.partitions < 1 {
 		return usagef("--partitions: want a number above 0")
 	}
+	configChanges := client.ConfigChanges(set, c.unset)
+	describeLoss := func(ctx context.Context, adm client.Client, w io.Writer) (string, error) {
+		rejected, err := client.AlterTopicConfigs(ctx, adm, topics, set, c.unset, true)
+		if err != nil || !warnOfTopicDeletions(ctx, adm, w, topics, rejected, configChanges) {
+			return "", err
+		}
+		return deletingChangePrompt, nil
+	}
+	if len(configChanges) > 0 {
+		if err := c.consent.confirmOnCluster(cmd, &c.conn, describeLoss); err != nil {
+			return err
+		}
+	}
 	failed, warnings := map[string]error{}, map[string]string{}
 	err = c.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-		if len(set)+len(c.unset) > 0 {
+		if len(configChanges) > 0 {
 			if failed, err = client.AlterTopicConfigs(ctx, adm, topics, set, c.unset,
-				c.dryRun); err != nil {
+				c.consent.dryRun); err != nil {
 				return err
 			}
-			for _, t := range topics {
-				if c.dryRun && failed[t] == nil {
-					warnOfDeletions(ctx, cmd, adm, t, client.ConfigChanges(set, c.unset))
-				}
+			if c.consent.dryRun {
+				warnOfTopicDeletions(ctx, adm, cmd.ErrOrStderr(), topics, failed, configChanges)
 			}
 		}
 		return c.addPartitions(ctx, adm, topics, failed, warnings)
@@ -90,7 +103,7 @@ func (c *topicAlter) run(cmd *cobra.Command, topics []string) error {
 		return err
 	}
 	result := "altered"
-	if c.dryRun {
+	if c.consent.dryRun {
 		result = resultValid
 	}
 	var changes topicChanges
@@ -102,6 +115,19 @@ func (c *topicAlter) run(cmd *cobra.Command, topics []string) error {
 	return changes.print(cmd, c.format, "altered")
 }
 
+// warnOfTopicDeletions calls warnOfDeletions for each topic whose changes are not rejected, and reports whether any had a warning.
+func warnOfTopicDeletions(ctx context.Context, adm client.Client, w io.Writer, topics []string, rejected map[string]error,
+	changes []client.ConfigChange,
+) (hasWarned bool) {
+	for _, topic := range topics {
+		r := client.ConfigResource{Kind: kmsg.ConfigResourceTypeTopic, Name: topic}
+		if rejected[topic] == nil && warnOfDeletions(ctx, adm, w, r, changes) {
+			hasWarned = true
+		}
+	}
+	return hasWarned
+}
+
 // changeFactor changes the replication factor, or cancels that change.
 func (c *topicAlter) changeFactor(cmd *cobra.Command, topics []string) error {
 	o := &c.factor
@@ -111,7 +137,7 @@ func (c *topicAlter) changeFactor(cmd *cobra.Command, topics []string) error {
 	case !o.cancel && o.ReplicationFactor < 1 && o.ReplicationFactor != -1:
 		return usagef("--replication-factor: want a number above 0, or -1")
 	}
-	o.Topic, o.DryRun = topics[0], c.dryRun
+	o.Topic = topics[0]
 	done := fmt.Sprintf("%s has %s", o.Topic, client.Plural(int64(o.ReplicationFactor), "replica"))
 	if o.ReplicationFactor == -1 {
 		done = o.Topic + " has the default replication factor"
@@ -137,7 +163,7 @@ func (c *topicAlter) addPartitions(ctx context.Context, adm client.Client, topic
 		return nil
 	}
 	update := adm.UpdatePartitions
-	if c.dryRun {
+	if c.consent.dryRun {
 		update = adm.ValidateUpdatePartitions
 	}
 	responses, err := update(ctx, int(c.partitions), list...)

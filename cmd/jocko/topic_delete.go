@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -35,11 +36,15 @@ each topic can be restored.`,
 			if err := force.check("delete", topics...); err != nil {
 				return err
 			}
+			describeLoss := func(ctx context.Context, adm client.Client, w io.Writer) (string, error) {
+				return describeTopicDeletion(ctx, adm, w, topics)
+			}
+			if err := confirmation.confirmOnCluster(cmd, &conn, describeLoss); err != nil {
+				return err
+			}
 			remove := client.DeleteTopics
 			if confirmation.dryRun {
 				remove = client.CheckTopicDeletions
-			} else if err := confirmTopicDeletion(cmd, &conn, confirmation, topics); err != nil {
-				return err
 			}
 			var changes topicChanges
 			err := conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
@@ -69,52 +74,43 @@ each topic can be restored.`,
 	return cmd
 }
 
-// confirmTopicDeletion prompts only if all three streams are a terminal, so that a script that redirects any of them goes on.
-func confirmTopicDeletion(cmd *cobra.Command, conn *connection, confirmation consent, topics []string) error {
-	if confirmation.yes || !isTerminal(cmd.InOrStdin()) || !isTerminal(cmd.OutOrStdout()) || !isTerminal(cmd.ErrOrStderr()) {
-		return nil
+// describeTopicDeletion writes the size and the readers of each topic that exists, and returns the prompt.
+func describeTopicDeletion(ctx context.Context, adm client.Client, w io.Writer, topics []string) (string, error) {
+	listed, err := client.ListTopicSizes(ctx, adm, "*", true)
+	if listed == nil { // a broker that is down only leaves sizes unknown
+		return "", err
 	}
+	undo := client.DescribeUndo(ctx, adm, topics)
+	tiers, _ := client.DescribeTiers(ctx, adm, topics...) // like the other sizes, it must not prevent a deletion
+	readers, readersErr := listReaders(ctx, adm)
 	var rows [][]string
-	var undo map[string]string
-	err := conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-		listed, err := client.ListTopicSizes(ctx, adm, "*", true)
-		if listed == nil { // a broker that is down only leaves sizes unknown
-			return err
+	for _, t := range listed {
+		if !slices.Contains(topics, t.Topic) {
+			continue
 		}
-		undo = client.DescribeUndo(ctx, adm, topics)
-		tiers, _ := client.DescribeTiers(ctx, adm, topics...) // like the other sizes, it must not prevent a deletion
-		readers, readersErr := listReaders(ctx, adm)
-		for _, t := range listed {
-			if !slices.Contains(topics, t.Topic) {
-				continue
-			}
-			size := "unknown"
-			if t.Size != nil {
-				size = config.HumanBytes(*t.Size)
-			}
-			if tiers[t.Topic] != nil {
-				size += " local, " + config.HumanBytes(tiers.Size(t.Topic)) + " tiered"
-			}
-			groups := readers[t.Topic]
-			if readersErr != nil {
-				groups = append(groups, "(some are unknown)")
-			}
-			rows = append(rows, []string{t.Topic, size, cmp.Or(oneLine(strings.Join(groups, ", ")), "none")})
+		size := "unknown"
+		if t.Size != nil {
+			size = config.HumanBytes(*t.Size)
 		}
-		return nil
-	})
-	if err != nil || len(rows) == 0 {
-		return err
+		if tiers[t.Topic] != nil {
+			size += " local, " + config.HumanBytes(tiers.Size(t.Topic)) + " tiered"
+		}
+		groups := readers[t.Topic]
+		if readersErr != nil {
+			groups = append(groups, "(some are unknown)")
+		}
+		rows = append(rows, []string{t.Topic, size, cmp.Or(oneLine(strings.Join(groups, ", ")), "none")})
 	}
-	if err := writeTable(cmd.ErrOrStderr(), []string{"TOPIC", "SIZE", "ACTIVE GROUPS"}, rows); err != nil {
-		return err
+	if len(rows) == 0 {
+		return "", nil
 	}
+	err = writeTable(w, []string{"TOPIC", "SIZE", "ACTIVE GROUPS"}, rows)
 	for _, row := range rows {
 		if sentence := undo[row[0]]; sentence != "" {
-			fmt.Fprintln(cmd.ErrOrStderr(), sentence)
+			fmt.Fprintln(w, sentence)
 		}
 	}
-	return confirmation.require(cmd, fmt.Sprintf("Delete %s with all records?", count(len(rows), "topic")))
+	return fmt.Sprintf("Delete %s with all records?", count(len(rows), "topic")), err
 }
 
 // listReaders returns the groups with a member that reads each topic. After an error, the result may lack some.

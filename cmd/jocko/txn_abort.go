@@ -24,7 +24,7 @@ type txnAbort struct {
 	producerID       int64
 	producerEpoch    int16
 	coordinatorEpoch int32
-	dryRun           bool
+	consent          consent
 }
 
 func newTxnAbort() *cobra.Command {
@@ -49,7 +49,7 @@ func newTxnAbort() *cobra.Command {
 	cmd.MarkFlagsOneRequired("start-offset", "producer-id")
 	cmd.MarkFlagsMutuallyExclusive("start-offset", "producer-id")
 	cmd.MarkFlagsRequiredTogether("producer-id", "producer-epoch", "coordinator-epoch")
-	addDryRunFlag(cmd, &c.dryRun)
+	c.consent.addFlags(cmd)
 	c.conn.addFlags(cmd)
 	c.format.addFlag(cmd)
 	return cmd
@@ -65,25 +65,43 @@ func (c *txnAbort) run(cmd *cobra.Command, args []string) error {
 	t := client.Aborted{
 		Topic: tp.Topic, Partition: tp.Partition, ProducerID: c.producerID,
 		ProducerEpoch: c.producerEpoch, CoordinatorEpoch: max(c.coordinatorEpoch, 0),
-		Result: resultOf(c.dryRun, "aborted"),
+		Result: resultOf(c.consent.dryRun, "aborted"),
 	}
-	abort := func(ctx context.Context, adm client.Client) (*client.Aborted, error) {
+	identify := func(ctx context.Context, adm client.Client) error {
 		if _, _, err := client.LookupTopic(ctx, adm, t.Topic, []int32{t.Partition}); err != nil {
-			return nil, err
+			return err
 		}
 		if cmd.Flags().Changed("start-offset") {
-			if err := t.Find(ctx, adm, c.startOffset); err != nil {
-				return nil, err
-			}
+			return t.Find(ctx, adm, c.startOffset)
 		}
-		if c.dryRun {
+		return nil
+	}
+	describeLoss := func(ctx context.Context, adm client.Client, w io.Writer) (string, error) {
+		if err := identify(ctx, adm); err != nil {
+			return "", err
+		}
+		if err := t.CheckAbort(ctx, adm); err != nil {
+			return "", err
+		}
+		fmt.Fprintf(w, "Consumers with read_committed will never see the records that the open transaction of producer %d has written to %s,\n"+
+			"even if the transaction commits in other partitions.\n", t.ProducerID, tp)
+		return "Abort the transaction?", nil
+	}
+	if err := c.consent.confirmOnCluster(cmd, &c.conn, describeLoss); err != nil {
+		return err
+	}
+	abort := func(ctx context.Context, adm client.Client) (*client.Aborted, error) {
+		if err := identify(ctx, adm); err != nil {
+			return nil, err
+		}
+		if c.consent.dryRun {
 			return &t, t.CheckAbort(ctx, adm)
 		}
 		return &t, t.Abort(ctx, adm)
 	}
 	return query(cmd, &c.conn, c.format, abort, func(out io.Writer, t *client.Aborted) error {
 		verb := "aborted"
-		if c.dryRun {
+		if c.consent.dryRun {
 			verb = "would abort"
 		}
 		_, err := fmt.Fprintf(out, "%s: %s the transaction of producer %d, epoch %d\n", tp, verb, t.ProducerID, t.ProducerEpoch)

@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -13,7 +15,7 @@ import (
 func newTxnForceTerminate() *cobra.Command {
 	var conn connection
 	var format outputFormat
-	var dryRun bool
+	var consent consent
 	cmd := &cobra.Command{
 		Use:   "force-terminate TRANSACTIONAL-ID",
 		Short: "Abort the open transaction of a transactional id and fence its producer",
@@ -24,9 +26,19 @@ same effect.`,
 		Args:              cobra.MatchAll(requireArgs("TRANSACTIONAL-ID"), maxArgs(1)),
 		ValidArgsFunction: completeTransactions(&conn, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			describeLoss := func(ctx context.Context, adm client.Client, w io.Writer) (string, error) {
+				found, failed, err := client.DescribeTransactions(ctx, adm, args)
+				if err := errors.Join(err, failed); err != nil {
+					return "", err
+				}
+				return "Fence this producer, and discard the records of its open transaction?", printTransactions(w, found, time.Now())
+			}
+			if err := consent.confirmOnCluster(cmd, &conn, describeLoss); err != nil {
+				return err
+			}
 			terminate := func(ctx context.Context, adm client.Client) (*client.Terminated, error) {
-				t := &client.Terminated{TransactionalID: args[0], Result: resultOf(dryRun, "terminated")}
-				if dryRun {
+				t := &client.Terminated{TransactionalID: args[0], Result: resultOf(consent.dryRun, "terminated")}
+				if consent.dryRun {
 					return t, t.CheckTerminate(ctx, adm)
 				}
 				return t, t.Terminate(ctx, adm)
@@ -37,7 +49,7 @@ same effect.`,
 			})
 		},
 	}
-	addDryRunFlag(cmd, &dryRun)
+	consent.addFlags(cmd)
 	conn.addFlags(cmd)
 	format.addFlag(cmd)
 	return cmd

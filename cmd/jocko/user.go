@@ -184,7 +184,7 @@ func newUserDelete() *cobra.Command {
 		Use:   "delete USER",
 		Short: "Delete a user",
 		Long: `Delete a user's credentials and delegation tokens, and close their connections. Its ACLs and quotas
-remain. Deleting the last super user needs confirmation.`,
+remain. The command warns if the user is the last super user.`,
 		Example: "  jocko user delete alice",
 		Args:    cobra.MatchAll(requireArgs("USER"), maxArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -208,29 +208,28 @@ remain. Deleting the last super user needs confirmation.`,
 			})
 		},
 	}
-	cmd.Flags().BoolVarP(&confirmation.yes, "yes", "y", false, "delete the last super user without prompting")
-	addDryRunFlag(cmd, &confirmation.dryRun)
+	confirmation.addFlags(cmd)
 	conn.addFlags(cmd)
 	format.addFlag(cmd)
 	return cmd
 }
 
-// confirmUserDeletion returns an error if user is the last super user and its deletion is not confirmed.
+// confirmUserDeletion returns nil if the deletion may continue. It warns of the last super user even if it does not prompt.
 func confirmUserDeletion(cmd *cobra.Command, conn *connection, confirmation consent, user string) error {
 	var warning string
 	err := conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) (err error) {
 		warning, err = client.LastSuperUserWarning(ctx, adm, user)
 		return err
 	})
-	switch {
-	case err != nil && confirmation.yes: // a broker that does not respond must not delay a revocation
-		return nil
-	case err != nil || warning == "":
+	// If nobody can act on the warning, a broker that does not respond must not prevent a revocation.
+	if err != nil && (confirmation.dryRun || confirmation.willPrompt(cmd)) {
 		return err
 	}
-	fmt.Fprintln(cmd.ErrOrStderr(), "Warning:", warning)
-	if confirmation.dryRun {
-		return nil
+	if warning != "" {
+		fmt.Fprintln(cmd.ErrOrStderr(), "Warning:", warning)
 	}
-	return confirmation.require(cmd, "Delete it?")
+	return confirmation.confirmOnCluster(cmd, conn, func(ctx context.Context, adm client.Client, _ io.Writer) (string, error) {
+		prompt := fmt.Sprintf("Delete the password and the delegation tokens of %s, and close that user's connections?", oneLine(user))
+		return prompt, client.CheckUserDeletion(ctx, adm, user)
+	})
 }

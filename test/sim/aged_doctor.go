@@ -159,9 +159,6 @@ func (h *aged) applyRemedy(a doctor.Action) (subject *regexp.Regexp) {
 		record = remedy.prepare(h, match)
 	}
 	r, interrupted := h.execute(line)
-	if strings.Contains(r.Stderr, "add --yes to confirm") { // the operator responds to the prompt
-		r, interrupted = h.execute(line + " --yes")
-	}
 	isUnfinished := remedy.moves && (interrupted || unfinishedOperation.MatchString(r.Stderr))
 	if r.Code != 0 && !isUnfinished {
 		// The cluster may have changed since the report, for example by repairing itself.

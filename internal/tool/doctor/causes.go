@@ -152,7 +152,7 @@ var adviceByKind = map[health.Kind]advice{
 
 const (
 	relieveDisk = "Grow the disk, add a broker, or lower the retention of its largest topics."
-	lastResort  = "If the records cannot be restored, `jocko partition recover` lists what is lost and continues without it."
+	lastResort  = "If the records cannot be restored, `jocko partition recover` continues without them. Its --dry-run lists what is lost."
 )
 
 // storageFixes holds the remedies for errors of a file system. A health report has only their text.
