@@ -37,8 +37,8 @@ func newBackupRestore() *cobra.Command {
 		Short: "Restore topics into a running cluster",
 		Long: `Restore topics and their group offsets from the online backup into a running cluster. Select them
 with --topic or --all. Records keep their offsets, and nothing is overwritten. The brokers read URL,
-by default their remote.storage.url, with their own credentials. Clients do not see a topic until it
-is complete.
+by default their remote.storage.url, with their own credentials. Any other URL must be in their
+remote.storage.restore.urls. Clients do not see a topic until it is complete.
 
 Ctrl-C only stops waiting: run the same command to wait again, or add --cancel to stop the work.`,
 		Example: `  jocko backup restore --topic orders
