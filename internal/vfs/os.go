@@ -144,6 +144,8 @@ func (f *osFile) Size() (int64, error) {
 	return st.Size(), nil
 }
 
+func (f *osFile) Sync() error { return fsync(f.File) }
+
 func (f *osFile) Datasync() error { return datasync(f.File) }
 
 func (f *osFile) Preallocate(off, n int64) error { return preallocate(f.File, off, n) }

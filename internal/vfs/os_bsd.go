@@ -12,6 +12,8 @@ import (
 // blockSize returns the unit of the block counts in st, in bytes.
 func blockSize(st *unix.Statfs_t) int64 { return int64(st.Bsize) }
 
+func fsync(f *os.File) error { return f.Sync() }
+
 // datasync is a full sync: on darwin *os.File.Sync is what flushes the drive's cache.
 func datasync(f *os.File) error { return f.Sync() }
 

@@ -25,10 +25,6 @@ func openFile(name string, flag int) (*os.File, error) {
 // far larger on virtiofs.
 func blockSize(st *unix.Statfs_t) int64 { return int64(st.Frsize) }
 
-func datasync(f *os.File) error {
-	return onDescriptor(f, "fdatasync", unix.Fdatasync)
-}
-
 func preallocate(f *os.File, off, n int64) error {
 	err := onDescriptor(f, "fallocate", func(fd int) error {
 		return unix.Fallocate(fd, unix.FALLOC_FL_KEEP_SIZE, off, n)

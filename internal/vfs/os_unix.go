@@ -26,7 +26,7 @@ func syncDir(name string) error {
 	if err != nil {
 		return err
 	}
-	if err := d.Sync(); err != nil {
+	if err := fsync(d); err != nil {
 		d.Close()
 		return err
 	}

@@ -59,6 +59,8 @@ func (w windowsFS) RemoveAll(name string) error {
 	return w.Remove(name)
 }
 
+func fsync(f *os.File) error { return f.Sync() }
+
 func datasync(f *os.File) error { return f.Sync() }
 
 func openFile(name string, flag int) (f *os.File, err error) {
