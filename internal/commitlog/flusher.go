@@ -272,8 +272,8 @@ func (l *Log) RequestFlush() {
 	l.dir.flusher.enqueue(l, flushData, awaitedFlush)
 }
 
-// requestDataFlushLocked queues a flush of the records. Only in durable mode do clients wait for every such flush.
-func (l *Log) requestDataFlushLocked() {
+// requestSyncLocked queues a flush of the records. Only in durable mode do clients wait for every such flush.
+func (l *Log) requestSyncLocked() {
 	priority := backgroundFlush
 	if l.cfg.Durable() {
 		priority = awaitedFlush
@@ -292,7 +292,7 @@ func (l *Log) WaitFlushed(ctx context.Context, o record.Offset) error {
 		}
 		w := flushWaiter{o, make(chan struct{})}
 		l.watch.waiters = append(l.watch.waiters, w)
-		l.requestDataFlushLocked()
+		l.requestSyncLocked()
 		l.mu.Unlock()
 		select {
 		case <-ctx.Done():

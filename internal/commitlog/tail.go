@@ -169,7 +169,7 @@ func (l *Log) readFirstTimestampLocked(s *segment) error {
 func (l *Log) scheduleFlushesLocked() {
 	switch {
 	case l.unflushed() >= l.cfg.FlushMessages:
-		l.requestDataFlushLocked()
+		l.requestSyncLocked()
 	case l.dirty-l.flushingBytes >= flushBytes:
 		l.dir.flusher.request(l, flushAll)
 	}

@@ -26,7 +26,7 @@ type Client struct {
 }
 
 // NewClient returns a Client. active returns the active controller as known to this node, or NoLeader. newID
-// generates topic IDs.
+// generates the IDs of topics and requests.
 func NewClient(nodes rpc.Caller, store *metadata.Store,
 	active func() metadata.BrokerID, newID func() protocol.UUID,
 ) *Client {
@@ -60,7 +60,7 @@ func send[R protocol.Message](ctx context.Context, c *Client, m protocol.Message
 		return zero, err
 	}
 	defer pass.Leave()
-	d := delivery{client: c, request: m, id: newRequestID(), sender: sender}
+	d := delivery{client: c, request: m, id: c.newRequestID(), sender: sender}
 	d.authorize, _ = ctx.Value(authorizationKey{}).(func() error)
 	var resp rpc.Response
 	var throttled sync.Once

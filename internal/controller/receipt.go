@@ -2,7 +2,6 @@ package controller
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -23,9 +22,11 @@ import (
 //     it returns that response. Otherwise it sends the request again.
 //  4. The earlier attempt may still be on its way, so the controller also rejects a request that has a receipt.
 
-// newRequestID returns a unique ID. It does not use the node's seeded generator, which may repeat after a restart.
-func newRequestID() (id protocol.UUID) {
-	_, _ = rand.Read(id[:]) // it never fails
+// newRequestID returns a unique ID. It ends with the applied index, because a node whose generator has a fixed seed repeats its
+// random IDs after a restart, and would otherwise find the receipts of its previous run.
+func (c *Client) newRequestID() protocol.UUID {
+	id := c.newID()
+	binary.BigEndian.PutUint32(id[len(id)-4:], uint32(c.store.Applied()))
 	return id
 }
 

@@ -16,7 +16,7 @@ import (
 func TestLateAttemptIsNotApplied(t *testing.T) {
 	withThreeBrokers(t, func(t *testing.T, s *testCluster) {
 		broker := s.nodes[3]
-		attempt := rpc.WithRequestID(t.Context(), newRequestID())
+		attempt := rpc.WithRequestID(t.Context(), randomID())
 		deletion := &protocol.DeleteTopicsRequest{TopicNames: []string{"a"}}
 		for round, want := range []error{nil, errAlreadyApplied} {
 			if got := code(broker.client.CreateTopics(t.Context(), create("a", 1))); got != 0 {
@@ -42,7 +42,7 @@ func TestConcurrentAttemptsAreAppliedOnce(t *testing.T) {
 		go broker.client.CreateTopics(t.Context(), create("occupies-the-controller", 1))
 		time.Sleep(time.Millisecond)
 
-		attempt := rpc.WithRequestID(t.Context(), newRequestID())
+		attempt := rpc.WithRequestID(t.Context(), randomID())
 		results := make(chan error)
 		for range 2 {
 			go func() {
