@@ -19,14 +19,11 @@ const (
 	httpScheme = `(?:(?i:bearer)|Basic|Token|ApiKey|Negotiate)`
 )
 
-var rules = []struct {
+// namedSecrets match the values whose name suggests a secret.
+var namedSecrets = []struct {
 	pattern     *regexp.Regexp
 	replacement string
 }{
-	{regexp.MustCompile(`(?s)(-----BEGIN [A-Z ]*PRIVATE KEY-----).*?(-----END [A-Z ]*PRIVATE KEY-----|$)`), "$1" + Hidden + "$2"},
-	// A user name alone may be a token. The match extends to the last @, because passwords are often not escaped.
-	{regexp.MustCompile(`://\S*@`), "://" + Hidden + "@"},
-	{regexp.MustCompile(`(://[^\s?"]*\?)[^\s"]+`), "$1" + Hidden},
 	{regexp.MustCompile(`(` + secretName + `\s*[=:]\s*)` + httpScheme + ` +\S+`), "$1" + Hidden},
 	// user_NAME holds a password in the JAAS config of PLAIN.
 	{regexp.MustCompile(`((?:` + secretName + `|\buser_[\w.@$+-]+)"?\s*=\s*)(?:` + quoted + `|\S+)`), "$1" + Hidden},
@@ -35,6 +32,26 @@ var rules = []struct {
 	{regexp.MustCompile(`(` + secretName + `"\s*:\s*)(?:\d+|\[(?:\s*(?:` + quoted + `)\s*,?)+\s*\])`), "$1" + Hidden},
 	// JSON inside a quoted string, as in an error message.
 	{regexp.MustCompile(`(` + secretName + `\\"\s*:\s*)\\"(?:[^\\]|\\\\\\.|\\[^"])*\\"`), "$1" + Hidden},
+}
+
+var (
+	privateKey = regexp.MustCompile(`(?s)(-----BEGIN [A-Z ]*PRIVATE KEY-----).*?(-----END [A-Z ]*PRIVATE KEY-----|$)`)
+	// userInfo also matches a user name alone, which may be a token. It extends to the last @, because passwords are often not escaped.
+	userInfo = regexp.MustCompile(`://\S*@`)
+	// urlWithQuery matches a URL that has a query, and captures the text up to the query.
+	urlWithQuery = regexp.MustCompile(`(\w*://[^\s?"]*\?)[^\s"]+`)
+	// bucketURL matches the URL of a backup, whose only parameters hold no secret. Messages quote it for the user to copy.
+	bucketURL = regexp.MustCompile(`^s3://[^?]*\?(?:(?:region|endpoint)=[^&?]*&?)+$`)
+)
+
+// redactQueries hides the queries of URLs, which may hold a key or a signature.
+func redactQueries(text string) string {
+	return urlWithQuery.ReplaceAllStringFunc(text, func(url string) string {
+		if bucketURL.MatchString(url) {
+			return url
+		}
+		return urlWithQuery.ReplaceAllString(url, "$1"+Hidden)
+	})
 }
 
 // plainScalar matches "name: word" at the end of a line or of a list item, and captures the word. The space distinguishes
@@ -60,7 +77,7 @@ func redactPlainScalars(text string) string {
 	return redacted.String()
 }
 
-// anySecretName is a cheap test of whether a text with a colon needs the rules.
+// anySecretName is a cheap test of whether a text with a colon needs the patterns.
 var anySecretName = regexp.MustCompile(secretName)
 
 // Text returns text without the user information and queries of URLs, private keys in PEM format, and the values whose
@@ -72,7 +89,10 @@ func Text(text string) string {
 	if !mayHaveSecret {
 		return text
 	}
-	for _, r := range rules {
+	text = privateKey.ReplaceAllString(text, "$1"+Hidden+"$2")
+	text = userInfo.ReplaceAllString(text, "://"+Hidden+"@")
+	text = redactQueries(text)
+	for _, r := range namedSecrets {
 		text = r.pattern.ReplaceAllString(text, r.replacement)
 	}
 	return redactPlainScalars(text)

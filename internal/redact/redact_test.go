@@ -5,6 +5,7 @@ import "testing"
 func TestText(t *testing.T) {
 	for text, want := range map[string]string{
 		"https://alice:p@ss/word@host/path":             "https://[hidden]@host/path",
+		"s3://backups/prod?region=a&X-Amz-Signature=b":  "s3://backups/prod?[hidden]",
 		`Post "http://token@host/v1?key=k&a=b": EOF`:    `Post "http://[hidden]@host/v1?[hidden]": EOF`,
 		`M required username="a" password="b \" c";`:    `M required username="a" password=[hidden];`,
 		`M required user_alice = 'a b' clientSecret=c`:  `M required user_alice = [hidden] clientSecret=[hidden]`,
@@ -31,6 +32,7 @@ func TestText(t *testing.T) {
 	}
 	for _, text := range []string{
 		"SSL://host:9093,PLAINTEXT://:9092", "cluster.secret.file=/etc/secret", "1@host:9093", "Did you mean a=b?",
+		"see `jocko backup list 's3://backups/prod?endpoint=http://minio:9000&region=eu-west-1'`",
 		"RULE:^CN=(.*?),OU=x$/$1/", "client_id=app.*", "User:user_a;User:CN=b", "user_*:partitions<=12",
 		"TOKEN://secret:9092", "token:9092,top-secret:9093", "TOKEN:SASL_SSL,SCRAM:SASL_SSL,SECRET:SSL", "User:token;User:b",
 		"RULE:^CN=(.*)-token:(.*)$/$1/L,DEFAULT", "${file:/etc/secret:password}", "password: must not be empty",
