@@ -73,6 +73,9 @@ func Open(ctx context.Context, o Options, extra ...kgo.Opt) (Client, error) {
 		kgo.RequestTimeoutOverhead(max(o.Timeout, 100*time.Millisecond)),
 		kgo.MetadataMinAge(100 * time.Millisecond),
 		kgo.DisableClientMetrics(),
+		// kgo takes a connection that closes before its first response for a TLS or SASL mismatch, and gives up. awaitBroker
+		// detects those, so afterwards the broker has probably crashed, and another one can serve the request.
+		kgo.AlwaysRetryEOF(),
 	}, extra...)...)
 	if err != nil {
 		return Client{}, &SeedError{o.Seeds, err}

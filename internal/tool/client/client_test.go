@@ -2,11 +2,13 @@ package client
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"io"
 	"net"
 	"os"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -15,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/jockotest"
 )
@@ -54,6 +57,49 @@ func TestOpenRetries(t *testing.T) {
 		}))
 		if !errors.Is(err, errDial) || attempts < 5 {
 			t.Errorf("after %d attempts: %v", attempts, err)
+		}
+	})
+}
+
+// crashingConn loses the first request of an API, and then reads EOF, as if its broker had crashed.
+type crashingConn struct {
+	net.Conn
+	key        kmsg.Key
+	hasCrashed *atomic.Bool
+	isLost     atomic.Bool
+}
+
+func (c *crashingConn) Write(frame []byte) (int, error) {
+	if kmsg.Key(binary.BigEndian.Uint16(frame[4:])) == c.key && c.hasCrashed.CompareAndSwap(false, true) {
+		c.isLost.Store(true)
+		return len(frame), nil
+	}
+	return c.Conn.Write(frame)
+}
+
+func (c *crashingConn) Read(b []byte) (int, error) {
+	if c.isLost.Load() {
+		return 0, io.EOF
+	}
+	return c.Conn.Read(b)
+}
+
+// TestFirstRequestOfConnectionIsRetried checks that a crash is not taken for a TLS or SASL mismatch.
+func TestFirstRequestOfConnectionIsRetried(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := jockotest.Start(t)
+		var hasCrashed atomic.Bool
+		adm, err := Open(t.Context(), Options{Seeds: []string{b.Addr()}, Timeout: time.Minute, Name: "test", Version: "1"},
+			kgo.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
+				conn, err := b.Dial(ctx, network, addr)
+				return &crashingConn{Conn: conn, key: kmsg.CreateTopics, hasCrashed: &hasCrashed}, err
+			}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer adm.Close()
+		if _, err := adm.CreateTopic(t.Context(), 1, 1, nil, "t"); err != nil || !hasCrashed.Load() {
+			t.Errorf("got error %v and a crash %v, want success despite a crash", err, hasCrashed.Load())
 		}
 	})
 }
