@@ -167,7 +167,7 @@ func (b *Broker) appendMarkers(ctx context.Context, m txn.Markers) []error {
 		}
 	}
 	deadline := time.Now().Add(markerTimeout)
-	// The group coordinator waits for its own markers, while the markers above are being replicated or flushed.
+	// endOffsetsTxn both appends and waits. It runs before the other waits, so that all markers are replicated or flushed together.
 	for i, p := range m.Partitions {
 		if p.Topic == group.Topic {
 			errs[i] = b.endOffsetsTxn(ctx, p, marker, requiredLeaderEpoch(&m, p))

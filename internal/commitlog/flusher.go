@@ -31,7 +31,7 @@ const (
 	// about the disk's fsync latency however many others run beside it.
 	awaitedFlush
 
-	flushPriorities = iota
+	flushPriorities = iota // the number of priorities
 )
 
 const (
@@ -283,6 +283,8 @@ func (l *Log) requestSyncLocked() {
 
 // WaitFlushed requests a flush and blocks until all records below o are durable. It returns ctx.Err() if ctx ends
 // first, which does not cancel the flush, and the error of Log.Err if the log is or goes offline.
+//
+// Outside durable mode the flush has background priority, because the callers are then uploads and restores, not clients.
 func (l *Log) WaitFlushed(ctx context.Context, o record.Offset) error {
 	for {
 		l.mu.Lock()

@@ -117,7 +117,7 @@ func (d *delivery) attempt(ctx context.Context) (rpc.Response, error) {
 		return rpc.Response{}, err
 	}
 	resp, err := c.call(rpc.WithRequestID(rpc.WithTenant(ctx, d.sender.Principal()), d.id), active, d.request)
-	// NOT_CONTROLLER also comes from a controller that was deposed during the commit.
+	// NOT_CONTROLLER may come from a controller that was deposed during the commit, or may be errAlreadyApplied.
 	if errors.Is(err, rpc.ErrNoResponse) || errors.Is(err, protocol.ErrNotController) {
 		d.mayBeApplied = true
 	}
@@ -167,7 +167,8 @@ func WithAuthorization(ctx context.Context, authorize func() error) context.Cont
 	return context.WithValue(ctx, authorizationKey{}, authorize)
 }
 
-// catchUp waits until the local image has all changes that the active controller has committed.
+// catchUp waits until the local image has all changes that the active controller has committed. Unlike barrier, it does
+// nothing on the controller's own node.
 func (c *Client) catchUp(ctx context.Context, active metadata.BrokerID) error {
 	if active == c.store.Self() {
 		return nil
@@ -175,8 +176,8 @@ func (c *Client) catchUp(ctx context.Context, active metadata.BrokerID) error {
 	return c.barrier(ctx, active)
 }
 
-// barrier is like catchUp, but also works if this node has only just become the controller, and waits for the
-// operations that the controller has queued.
+// barrier sends the active controller a request that changes nothing, and waits until the local image is as new as the response.
+// The image then has the changes of all earlier controllers, and of the operations that this one had queued.
 func (c *Client) barrier(ctx context.Context, active metadata.BrokerID) error {
 	// Controllers of every version serve this request, which changes nothing.
 	resp, err := c.call(ctx, active, &protocol.DeleteTopicsRequest{})

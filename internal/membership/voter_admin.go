@@ -58,6 +58,7 @@ func (m *Membership) addVoter(ctx context.Context, r *protocol.AddRaftVoterReque
 	case containsServer(status.Voters, node.Directory) && !node.NoVote:
 		return protocol.Reject(protocol.ErrDuplicateVoter, fmt.Sprintf("node %d is already a voter", node.ID))
 	}
+	// The node becomes eligible in any case. A client that waits for its promotion gets an error if none is due.
 	var notPromoted error
 	all := countControllers(m.Store.Image(), status)
 	if r.AckWhenCommitted && !containsServer(status.Voters, node.Directory) && len(status.Voters) >= targetVoters(all) {

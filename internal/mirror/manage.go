@@ -71,7 +71,7 @@ func (m *Manager) manage(ctx context.Context, req *request) (*response, error) {
 }
 
 // completingWith returns the context for the commit that completes a request. If the controller fails after that commit,
-// the operator still receives resp, as it is once the commit's records have been decided.
+// the operator still receives resp. The function that decides the commit's records may still fill in resp.
 func completingWith(ctx context.Context, resp *response) context.Context {
 	return rpc.WithResponse(ctx, func(*metadata.Image) protocol.Message { return resp })
 }

@@ -27,8 +27,10 @@ func (b jsonBound) stricterName() string {
 var jsonBounds = map[string][]jsonBound{
 	"string": {{"minLength", "MIN_LENGTH", 1}, {"maxLength", "MAX_LENGTH", -1}},
 	"number": {
-		{"minimum", "MINIMUM", 1}, {"maximum", "MAXIMUM", -1},
-		{"exclusiveMinimum", "EXCLUSIVE_MINIMUM", 1}, {"exclusiveMaximum", "EXCLUSIVE_MAXIMUM", -1},
+		{"minimum", "MINIMUM", 1},
+		{"maximum", "MAXIMUM", -1},
+		{"exclusiveMinimum", "EXCLUSIVE_MINIMUM", 1},
+		{"exclusiveMaximum", "EXCLUSIVE_MAXIMUM", -1},
 	},
 	"array":  {{"minItems", "MIN_ITEMS", 1}, {"maxItems", "MAX_ITEMS", -1}},
 	"object": {{"minProperties", "MIN_PROPERTIES", 1}, {"maxProperties", "MAX_PROPERTIES", -1}},
