@@ -24,7 +24,8 @@ import (
 
 const bucketHelp = `URL defaults to the remote.storage.url of the cluster at --bootstrap. With a URL, the command needs
 no cluster. The command itself reads the bucket, with the credentials of AWS_ACCESS_KEY_ID and
-AWS_SECRET_ACCESS_KEY, ~/.aws/credentials or a role. A file URL must be readable on this host.`
+AWS_SECRET_ACCESS_KEY, ~/.aws/credentials or a role. A file URL must be readable on this host.
+Those credentials go to the endpoint that the cluster names, so give a URL unless you trust it.`
 
 // smallestTimeMs separates the numbers of checkpoints from times in Unix milliseconds. It is a time in 2001, and no backup has that
 // many checkpoints.

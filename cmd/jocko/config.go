@@ -130,6 +130,9 @@ func changeConfigs(
 		if err := send(ctx, adm, consent.dryRun); err != nil {
 			return configResult{}, err
 		}
+		if r.Kind == kmsg.ConfigResourceTypeBroker {
+			warnOfUnknownBrokerKeys(cmd.ErrOrStderr(), changes)
+		}
 		if consent.dryRun {
 			warnOfDeletions(ctx, adm, cmd.ErrOrStderr(), r, changes)
 		}
@@ -144,21 +147,35 @@ func changeConfigs(
 // deletingChangePrompt follows the warnings about a change of configs that makes topics keep fewer records.
 const deletingChangePrompt = "Make this change, and permanently delete those records?"
 
-// warnOfDeletions writes a warning if the changes of a resource would make topics keep fewer records, and reports whether it did.
-func warnOfDeletions(ctx context.Context, adm client.Client, w io.Writer, r client.ConfigResource, changes []client.ConfigChange) bool {
-	var scope, warning string
+// warnOfDeletions writes warnings if the changes of a resource would make topics or the backup keep fewer records, and reports
+// whether it did.
+func warnOfDeletions(ctx context.Context, adm client.Client, w io.Writer, r client.ConfigResource, changes []client.ConfigChange,
+) (hasWarned bool) {
+	warn := func(scope, warning string) {
+		if warning != "" {
+			fmt.Fprintf(w, "Warning: in %s, %s\n", scope, warning)
+			hasWarned = true
+		}
+	}
 	switch r.Kind {
 	case kmsg.ConfigResourceTypeTopic:
-		scope = "topic " + r.Name
-		warning = client.PredictDeletions(ctx, adm, map[string][]client.ConfigChange{r.Name: changes})[r.Name]
+		warn("topic "+r.Name, client.PredictDeletions(ctx, adm, map[string][]client.ConfigChange{r.Name: changes})[r.Name])
 	case kmsg.ConfigResourceTypeBroker:
-		scope = "the topics that use this default"
-		warning = client.PredictDefaultDeletions(ctx, adm, r.Name, changes)
+		inTopics, inBackup := client.PredictDefaultDeletions(ctx, adm, r.Name, changes)
+		warn("the topics that use this default", inTopics)
+		warn("the online backup", inBackup)
 	}
-	if warning != "" {
-		fmt.Fprintf(w, "Warning: in %s, %s\n", scope, warning)
+	return hasWarned
+}
+
+// warnOfUnknownBrokerKeys writes a warning for each broker config that is being set and that Jocko does not know. Brokers accept
+// any key, as in Kafka, where a plugin may read it. A mistyped key would therefore be stored silently, and have no effect.
+func warnOfUnknownBrokerKeys(w io.Writer, changes []client.ConfigChange) {
+	for _, c := range changes {
+		if advice := config.ExplainUnknownBrokerKey(c.Key); advice != "" && c.Op != kmsg.IncrementalAlterConfigOpDelete {
+			fmt.Fprintf(w, "Warning: %s has no effect on a Jocko broker. %s\n", escapeControls(c.Key), advice)
+		}
 	}
-	return warning != ""
 }
 
 // configResult is what `config set` and `config unset` print with --format json.

@@ -31,8 +31,9 @@ These commands prompt:
 
   Records       topic delete, records trim, txn abort, txn force-terminate, partition recover,
                 partition elect --unclean, cluster remove --force, quarantine remove
-  Retention     config set, config unset, topic alter and apply, if a topic would keep fewer records;
-                broker decommission, cluster rebalance, partition move and topic alter, with
+  Retention     config set, config unset, topic alter and apply, if a topic or the online backup would
+                keep fewer records
+  Moves         broker decommission, cluster rebalance, partition move and topic alter, if they have
                 --shorten-retention
   Offsets       group delete, group delete-offsets; group seek and group reset-offsets --execute, if
                 they replace a committed offset

@@ -116,6 +116,11 @@ var destructiveCases = []destructiveCase{
 		command: "backup restore", args: "--topic orders --as copy --ignore-space --detach", loss: `copy \(from orders\)`,
 		probe: "backup status", probePattern: `(?m)^copy`, harmless: "--topic orders --as second --detach",
 	},
+	{
+		command: "config set", args: "cluster backup.retention.ms=2d", loss: `checkpoints older than 2 days`,
+		probe: "config describe cluster", probePattern: `backup.retention.ms .*`,
+		harmless: "cluster backup.interval.ms=10m",
+	},
 	{command: "backup reset", loss: `never be continued`, probe: "backup status", probePattern: `Backup: .*`},
 	{command: "cluster upgrade", loss: `share.version +0 +\d`, probe: dumpSingleBroker, probePattern: `FeatureLevelRecord`},
 

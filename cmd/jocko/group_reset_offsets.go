@@ -156,7 +156,7 @@ func (c *groupReset) reset(cmd *cobra.Command, args []string, target client.Rese
 
 // describeOffsetResets writes the committed offsets that a plan would replace, and returns the prompt. failed has the plan's errors.
 func describeOffsetResets(w io.Writer, plan []client.OffsetReset, failed error) (string, error) {
-	plan = slices.DeleteFunc(slices.Clone(plan), func(r client.OffsetReset) bool { return r.Current == nil })
+	plan = slices.DeleteFunc(slices.Clone(plan), func(r client.OffsetReset) bool { return r.Current == nil || *r.Current == r.Offset })
 	if len(plan) == 0 {
 		return "", failed
 	}

@@ -91,7 +91,8 @@ func (c *recordsTrim) run(cmd *cobra.Command, args []string) error {
 
 // describeTrims writes the offsets that a plan would delete, and returns the prompt.
 func describeTrims(ctx context.Context, adm client.Client, w io.Writer, plan []client.Trim) (string, error) {
-	failed, err := client.CheckTrims(ctx, adm, slices.Clone(plan))
+	plan = slices.Clone(plan) // the check records its errors in the lines
+	failed, err := client.CheckTrims(ctx, adm, plan)
 	if err != nil {
 		return "", err
 	}
@@ -99,6 +100,7 @@ func describeTrims(ctx context.Context, adm client.Client, w io.Writer, plan []c
 	for _, l := range plan {
 		name := client.PartitionName(l.Topic, l.Partition)
 		switch {
+		case l.Error != "":
 		case l.Before < 0:
 			rows = append(rows, []string{name, fmt.Sprintf("%d to the end", l.Start), "all"})
 		case l.Before > l.Start:
@@ -106,7 +108,7 @@ func describeTrims(ctx context.Context, adm client.Client, w io.Writer, plan []c
 		}
 	}
 	if len(rows) == 0 {
-		return "", nil
+		return "", failed
 	}
 	err = writeTable(w, []string{"PARTITION", "OFFSETS TO DELETE", "COUNT"}, rows)
 	printExpectedFailures(w, failed)

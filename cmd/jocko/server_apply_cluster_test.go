@@ -126,7 +126,11 @@ func TestRestartNeverShortensRetentionSetByHand(t *testing.T) {
 		"unset by hand":  {"retention.ms: 60000", "config unset topic orders retention.ms", "retention.ms: 70000", "retention.ms", "3600000"},
 		"raised default": {"segment.ms: 1111", "config set cluster log.retention.ms=30d", week, "retention.ms", "2592000000"},
 		"new size limit": {week, "config set topic orders retention.ms=30d", week + ", retention.bytes: 1234", "retention.bytes", "-1"},
-		"new policy":     {week, "config set topic orders retention.ms=30d", week + ", cleanup.policy: compact", "cleanup.policy", "delete"},
+		"tombstones": {
+			"cleanup.policy: compact", "config set topic orders delete.retention.ms=30d",
+			"cleanup.policy: compact, delete.retention.ms: 60000", "delete.retention.ms", "2592000000",
+		},
+		"new policy": {week, "config set topic orders retention.ms=30d", week + ", cleanup.policy: compact", "cleanup.policy", "delete"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withDeclared(t, func(s *simulation) {

@@ -293,6 +293,14 @@ func isKnown(name string) bool {
 		strings.HasPrefix(name, listenerPrefix)
 }
 
+// ExplainUnknownBrokerKey returns sentences that say what may have been meant by a name, or "" if it is a broker key.
+func ExplainUnknownBrokerKey(name string) string {
+	if isKnown(name) {
+		return ""
+	}
+	return unknownKeyText(name) + didYouMean(name)
+}
+
 // rejectionReason returns why an undeclared key is rejected, or "" if it is not.
 func rejectionReason(name string) string {
 	switch {

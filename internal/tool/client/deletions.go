@@ -42,16 +42,23 @@ func PredictDeletions(ctx context.Context, adm Client, changes map[string][]Conf
 var RetentionConfigs = []string{
 	config.CleanupPolicy.Name, config.RetentionMs.Name, config.RetentionBytes.Name, config.RetentionTopicBytes.Name,
 	config.RetentionPercent.Name, config.RemoteStorageEnable.Name, config.RemoteLogDeleteOnDisable.Name,
+	config.DeleteRetentionMs.Name, config.MinCompactionLagMs.Name,
 }
 
-// MayDeleteRecords reports whether setting configs could make a topic keep fewer records, whether or not it is tiered. entries
-// must include the topic's RetentionConfigs. Unlike PredictDeletions, it sends no request, so it cannot miss a deletion by failing.
+// MayDeleteRecords reports whether setting configs could make a topic keep fewer records, now or once it is tiered or has another
+// cleanup policy. entries must include the topic's RetentionConfigs. Unlike PredictDeletions, it sends no request, so it cannot
+// miss a deletion by failing.
 func MayDeleteRecords(entries []ConfigEntry, configs map[string]string) bool {
 	before, after := previewTopicChanges(entries, ConfigChanges(configs, nil))
 	deletes := func(isTiered bool) bool {
 		return len(listDeletions(before, config.Inherited{Overrides: after}, isTiered)) > 0
 	}
-	return deletes(false) || deletes(true)
+	if deletes(false) || deletes(true) {
+		return true
+	}
+	const bothPolicies = "compact,delete" // under which every limit applies
+	before[config.CleanupPolicy.Name], after[config.CleanupPolicy.Name] = bothPolicies, bothPolicies
+	return deletes(false)
 }
 
 // previewTopicChanges is previewChanges for a topic. It omits an inherited remote.storage.enable, because config.DiscardsTier
@@ -63,11 +70,16 @@ func previewTopicChanges(entries []ConfigEntry, changes []ConfigChange) (before,
 	return previewChanges(config.Topics, entries, changes)
 }
 
-// PredictDefaultDeletions is like PredictDeletions for the topics that inherit their configs from a broker, or from the cluster
-// if the ID is empty. It returns "" for no warning.
-func PredictDefaultDeletions(ctx context.Context, adm Client, brokerID string, changes []ConfigChange) string {
+// PredictDefaultDeletions is like PredictDeletions for the configs of a broker, or of the cluster if the ID is empty. It returns a
+// warning for the topics that inherit those configs, and one for the online backup. Each is "" if nothing would be deleted.
+func PredictDefaultDeletions(ctx context.Context, adm Client, brokerID string, changes []ConfigChange) (inTopics, inBackup string) {
 	before, after := previewChanges(config.Brokers, readBrokerConfigs(ctx, adm, brokerID), changes)
-	return describeDeletions(config.Inherited{Broker: before}, config.Inherited{Broker: after}, false)
+	age := config.BackupRetentionMs.In(after)
+	if config.RemoteStorageURL.In(before) != "" && age < config.BackupRetentionMs.In(before) {
+		inBackup = "this deletes the checkpoints older than " + formatMillis(float64(age.Milliseconds())) +
+			", with the deleted topics and records that only they have"
+	}
+	return describeDeletions(config.Inherited{Broker: before}, config.Inherited{Broker: after}, false), inBackup
 }
 
 // readBrokerConfigs returns the configs of a broker, or of any one if the ID is empty. It returns nil if that fails.
@@ -130,6 +142,14 @@ func listDeletions(before config.Lookup, after config.Inherited, isTiered bool) 
 	hasPolicy := func(l config.Lookup, policy string) bool { return slices.Contains(config.CleanupPolicy.In(l), policy) }
 	if hasPolicy(after, "compact") && !hasPolicy(before, "compact") {
 		deleted = append(deleted, "all but the latest record of each key")
+	}
+	if hasPolicy(after, "compact") && hasPolicy(before, "compact") {
+		if age := config.MinCompactionLagMs.In(after); age < config.MinCompactionLagMs.In(before) {
+			deleted = append(deleted, "the earlier records of each key once they are older than "+formatMillis(float64(age.Milliseconds())))
+		}
+		if age := config.DeleteRetentionMs.In(after); age < config.DeleteRetentionMs.In(before) {
+			deleted = append(deleted, "the tombstones older than "+formatMillis(float64(age.Milliseconds())))
+		}
 	}
 	if !hasPolicy(after, "delete") {
 		return deleted

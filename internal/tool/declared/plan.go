@@ -71,6 +71,9 @@ func (p *Plan) includes(s setting) bool {
 	return isSelected || p.only == nil
 }
 
+// isForStartingBroker reports whether the plan is that of ApplySettings, whose warnings nobody reads before it is applied.
+func (p *Plan) isForStartingBroker() bool { return p.lastApplied != nil }
+
 func (p *Plan) changes() (all []Change) {
 	for _, b := range p.batches {
 		all = append(all, b.changes...)

@@ -16,16 +16,18 @@ import (
 // have extended a retention in the meantime, for example during an incident. So a starting broker never shortens a retention
 // that did not come from a file. Only `jocko apply` does, where someone reads its warning.
 
-// withholdRetentionChanges returns changed without the retention configs of each topic whose retention an operator has set by
-// hand, if the file would make that topic delete records. It describes those in Plan.Withheld. Each element of changed has only
-// the configs that the plan would set, and declared holds the topics as they are in the file.
-func (p *Plan) withholdRetentionChanges(ctx context.Context, changed, declared []Topic) ([]Topic, error) {
+// withholdRetentionChanges returns the edits that a starting broker may make. Each element of edits has only the configs that
+// the plan would set, and declared holds the topics as they are in the file.
+//
+// If an operator has set a topic's retention by hand, and its edit could delete records, the result lacks all retention configs
+// of that edit. Plan.Withheld describes them.
+func (p *Plan) withholdRetentionChanges(ctx context.Context, edits, declared []Topic) ([]Topic, error) {
 	byName := make(map[string]Topic)
 	for _, t := range declared {
 		byName[t.Name] = t
 	}
 	var names []string
-	for _, t := range changed {
+	for _, t := range edits {
 		names = append(names, t.Name)
 	}
 	current, err := readConfigs(ctx, p.adm, names, client.RetentionConfigs)
@@ -33,11 +35,12 @@ func (p *Plan) withholdRetentionChanges(ctx context.Context, changed, declared [
 		return nil, err
 	}
 	var remaining []Topic
-	for _, t := range changed {
+	for _, t := range edits {
 		setByHand := p.listSetByHand(byName[t.Name], current[t.Name])
 		if len(setByHand) > 0 && client.MayDeleteRecords(current[t.Name], t.Configs) {
 			withheld := maps.Clone(t.Configs)
 			maps.DeleteFunc(withheld, func(key, _ string) bool { return !slices.Contains(client.RetentionConfigs, key) })
+			t.Configs = maps.Clone(t.Configs)
 			maps.DeleteFunc(t.Configs, func(key, _ string) bool { return slices.Contains(client.RetentionConfigs, key) })
 			p.Withheld = append(p.Withheld, fmt.Sprintf(
 				"topic %s: the file's %s would delete records, and the current %s did not come from the file; "+

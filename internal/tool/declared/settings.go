@@ -140,8 +140,10 @@ type Outcome struct {
 type LastApplied func(key string) (digest string)
 
 // ApplySettings gives the cluster the settings with the given keys, for a starting broker. It changes no other setting, except
-// that it creates a missing topic with all of its configs. It does not shorten a retention that differs from what lastApplied
-// reports. mirrored is as for NewPlan. The error joins the reasons for the keys that are not done.
+// that it creates a missing topic with all of its configs. It does not shorten a retention that was set by hand, which is one
+// that matches neither the file nor the digest from lastApplied. mirrored is as for NewPlan.
+//
+// The error joins the reasons for the keys that are not done.
 func (r *Resources) ApplySettings(ctx context.Context, adm client.Client, keys map[string]bool, lastApplied LastApplied,
 	compare ComparePassword, mirrored client.MirroredTopics,
 ) (Outcome, error) {

@@ -203,7 +203,7 @@ func (p *Plan) addTopicConfigs(ctx context.Context, topics []Topic) error {
 			changed = append(changed, Topic{Name: t.Name, Configs: configs})
 		}
 	}
-	if isUnattended := p.lastApplied != nil; isUnattended {
+	if p.isForStartingBroker() {
 		if changed, err = p.withholdRetentionChanges(ctx, changed, topics); err != nil {
 			return err
 		}
