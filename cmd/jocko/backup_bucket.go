@@ -125,7 +125,15 @@ func (r *bucketReader) findURL(cmd *cobra.Command, args []string) (rawURL, backu
 }
 
 // chooseBackup returns the backup that --backup names. The default is the cluster's own backup, or else the only one.
-func (r *bucketReader) chooseBackup(backups []*archive.Backup) (*archive.Backup, error) {
+//
+// It warns if the default leaves other backups unread. A cluster that replaces a lost one begins a new, empty backup at the same URL,
+// and an operator could mistake the result for that of the lost cluster's backup.
+func (r *bucketReader) chooseBackup(cmd *cobra.Command, backups []*archive.Backup) (*archive.Backup, error) {
+	defaultsToOwnBackup := r.selected.backup == "" && r.ownBackup != ""
+	if defaultsToOwnBackup && len(backups) > 1 {
+		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: the bucket has %d backups, and this command reads only the cluster's current backup, %s. "+
+			"To read another backup, find its ID with `jocko backup list` and add --backup ID.\n", len(backups), oneLine(r.ownBackup))
+	}
 	return archive.ChooseBackup(backups, cmp.Or(r.selected.backup, r.ownBackup))
 }
 
@@ -235,7 +243,7 @@ func newBackupList() *cobra.Command {
 			return reader.withBucket(cmd, args, func(_ bucket.Store, all []*archive.Backup) error {
 				backups := all
 				if reader.selected != (checkpointFlags{}) {
-					b, err := reader.chooseBackup(backups)
+					b, err := reader.chooseBackup(cmd, backups)
 					if err != nil {
 						return err
 					}
@@ -338,7 +346,7 @@ Without URL and --backup, the command verifies the cluster's current backup.
 
 func verifyBucket(cmd *cobra.Command, args []string, reader *bucketReader, format outputFormat, topics []string) error {
 	return reader.withBucket(cmd, args, func(store bucket.Store, backups []*archive.Backup) error {
-		b, err := reader.chooseBackup(backups)
+		b, err := reader.chooseBackup(cmd, backups)
 		if err != nil {
 			return err
 		}
@@ -384,7 +392,7 @@ cluster of any size. Without URL and --backup, it reads the cluster's current ba
 		Args: optionalURL,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return reader.withBucket(cmd, args, func(_ bucket.Store, backups []*archive.Backup) error {
-				b, err := reader.chooseBackup(backups)
+				b, err := reader.chooseBackup(cmd, backups)
 				if err != nil {
 					return err
 				}
