@@ -50,7 +50,8 @@ func (h *aged) checkLag() {
 	})
 }
 
-// createStreamsGroup creates a streams group whose only member then times out.
+// createStreamsGroup creates a streams group whose only member commits an offset and then times out. Without the offset, the
+// coordinator's periodic expiry could delete the empty group before checkLag has reset it.
 func (h *aged) createStreamsGroup() string {
 	rq := protocol.NewStreamsGroupHeartbeatRequest()
 	rq.GroupId = h.newName("streams")
@@ -72,9 +73,26 @@ func (h *aged) createStreamsGroup() string {
 		if err := conn.Call(rq, 0, &rs); err != nil {
 			return err
 		}
-		return chaos.CodeError(rs.ErrorCode)
+		if err := chaos.CodeError(rs.ErrorCode); err != nil {
+			return err
+		}
+		return commitFirstOffset(conn, rq.GroupId, rq.MemberId, rs.MemberEpoch)
 	})
 	return rq.GroupId
+}
+
+// commitFirstOffset commits offset 0 of the first partition of jobsTopic for a member of a group.
+func commitFirstOffset(conn *chaos.Client, group, memberID string, memberEpoch int32) error {
+	rq := protocol.NewOffsetCommitRequest()
+	rq.GroupId, rq.MemberId, rq.GenerationIdOrMemberEpoch = group, memberID, memberEpoch
+	rq.Topics = []protocol.OffsetCommitRequestTopic{{
+		Name: jobsTopic, Partitions: []protocol.OffsetCommitRequestPartition{{CommittedLeaderEpoch: -1}},
+	}}
+	var rs protocol.OffsetCommitResponse
+	if err := conn.Call(rq, 9, &rs); err != nil {
+		return err
+	}
+	return chaos.CodeError(rs.Topics[0].Partitions[0].ErrorCode)
 }
 
 // writeLastBatches appends n consecutive batches, a second apart, to each partition that is online.
