@@ -132,7 +132,9 @@ func TestVerifyChecksBatches(t *testing.T) {
 	block := append(make([]byte, archive.BlockHeaderSize), record.EmptyBatch(0, 0)...)
 	block[len(block)-5]++ // in the base sequence
 	object.SealBlock(block, 0, 1)
-	err = store.Put(t.Context(), object.Key(), int64(len(block)), func() io.Reader { return bytes.NewReader(block) })
+	index := &archive.Index{Blocks: []archive.Block{{Next: 1, Size: record.HeaderSize}}}
+	body := append(block, object.EncodeIndex(index)...)
+	err = store.Put(t.Context(), object.Key(), int64(len(body)), func() io.Reader { return bytes.NewReader(body) })
 	if err := errors.Join(err, c.Write(t.Context(), store)); err != nil {
 		t.Fatal(err)
 	}

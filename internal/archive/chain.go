@@ -23,7 +23,6 @@ type Chain struct {
 	LastObject int64 `json:"last_object,string"` // the ID of the object that ends at End, or 0
 	Bytes      int64 `json:"bytes"`              // from Start to End, estimated
 
-	IsIndexed bool `json:"indexed,omitempty"` // every object has an Index, and the fields below are set
 	// StableEnd is the first offset of the oldest transaction whose outcome no Index has, or else End.
 	StableEnd    int64 `json:"-"`
 	MaxTimestamp int64 `json:"-"` // of all blocks, including those below Start
@@ -31,7 +30,7 @@ type Chain struct {
 
 // NewChain returns an empty chain at an offset.
 func NewChain(number, offset int64) Chain {
-	return Chain{Number: number, Start: offset, End: offset, LastEpoch: -1, IsIndexed: true, StableEnd: offset, MaxTimestamp: -1}
+	return Chain{Number: number, Start: offset, End: offset, LastEpoch: -1, StableEnd: offset, MaxTimestamp: -1}
 }
 
 // Extend returns c with an object that begins at its end.

@@ -74,7 +74,7 @@ func (w *chainWriter) advance(ctx context.Context, round, requestedIndex int64) 
 	if committed.IsTiered {
 		return w.advanceTier(ctx, log, round)
 	}
-	wantsTier := w.wantsTier(img)
+	wantsTier := w.replica.TierConfig().IsEnabled
 	if wantsTier {
 		if err := w.uploader.confirmOwnership(ctx); err != nil {
 			return err
@@ -93,7 +93,7 @@ func (w *chainWriter) advance(ctx context.Context, round, requestedIndex int64) 
 		return err
 	}
 
-	w.followLog(img, log, wantsTier)
+	w.followLog(img, log)
 	// A replacement must first catch up, or the backup would lack records.
 	if wantsTier && (w.published == w.chain || w.published.Start == w.published.End) {
 		return w.enableTier(ctx, w.chain)
@@ -148,7 +148,7 @@ func (w *chainWriter) setGoal(log *commitlog.Log, round int64, highWatermark rec
 }
 
 // followLog advances the chain's start, or begins another chain if the log does not continue it.
-func (w *chainWriter) followLog(img *metadata.Image, log *commitlog.Log, needsIndexes bool) {
+func (w *chainWriter) followLog(img *metadata.Image, log *commitlog.Log) {
 	c := &w.chain
 	committed := img.Archive(w.id.TopicId, w.id.Partition)
 	lastEpoch := log.EpochFor(record.Offset(c.End - 1)) // before the start, which may make the log forget it
@@ -159,7 +159,7 @@ func (w *chainWriter) followLog(img *metadata.Image, log *commitlog.Log, needsIn
 
 	logger := w.uploader.archiver.Logger
 	switch {
-	case c.Number == 0, committed.IsBroken && c.Number <= committed.Chain.Number, start > c.End, needsIndexes && !c.IsIndexed:
+	case c.Number == 0, committed.IsBroken && c.Number <= committed.Chain.Number, start > c.End:
 	case c.End > int64(log.End()), start < c.End && int32(lastEpoch) != c.LastEpoch:
 		if c.Start < c.End {
 			logger.Warn("log has diverged from its backup; uploading it again", "topic", w.replica.Topic, "partition", w.id.Partition, "backup_end", c.End)
@@ -209,7 +209,7 @@ func (w *chainWriter) newObject(ctx context.Context, log *commitlog.Log, until r
 		First: w.chain.End, End: w.chain.End, ID: u.archiver.newNonce(), Previous: w.chain.LastObject,
 	}
 	o.index.ChainMaxTimestamp = w.chain.MaxTimestamp
-	o.followsOpen = w.chain.IsIndexed && w.chain.StableEnd < w.chain.End
+	o.followsOpen = w.chain.StableEnd < w.chain.End
 	return o
 }
 

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/archive"
-	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
@@ -97,9 +96,6 @@ func (c *committer) send(ctx context.Context, req *protocol.CommitTiersRequest) 
 func (a *Archiver) handleCommit(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
 	changes := request.(*protocol.CommitTiersRequest).Changes
 	err := a.Controller.UpdateBackup(ctx, func(img *metadata.Image) ([]metadata.Record, error) {
-		if err := controller.RequireTierRecords(img); err != nil {
-			return nil, err
-		}
 		return decideChanges(img, changes), nil
 	})
 	if err != nil {

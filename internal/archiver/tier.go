@@ -12,7 +12,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/bucket"
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
@@ -61,14 +60,9 @@ func (p *upload) needsTierTurn(img *metadata.Image) bool {
 	log := w.replica.Log()
 	chain := img.Tier(w.id.TopicId, w.id.Partition)
 	if chain == nil || log == nil {
-		return log != nil && w.wantsTier(img)
+		return log != nil && c.IsEnabled
 	}
 	return c.IsDiscarded || p.err != nil || time.Now().After(p.expiresAt) || p.isUploadDue(log, archive.Chain(*chain))
-}
-
-// wantsTier reports whether the partition is to become tiered. During an upgrade, it is only backed up.
-func (w *chainWriter) wantsTier(img *metadata.Image) bool {
-	return w.replica.TierConfig().IsEnabled && controller.RequireTierRecords(img) == nil
 }
 
 // isUploadDue reports whether an upload would let the log evict more.

@@ -17,8 +17,7 @@ const JockoVersion = "jocko.version"
 const (
 	baseLevel   = 5 // of 1.0.0-rc.1, the oldest supported peer; lower levels were never released
 	mirrorLevel = 6 // adds mirrors
-	backupLevel = 7 // adds the online backup
-	tierLevel   = 8 // adds tiered storage
+	bucketLevel = 8 // adds the online backup and tiered storage; level 7 was never released, and adds nothing
 )
 
 func supportsLevel(b *metadata.Broker, level int16) bool {
@@ -36,12 +35,12 @@ func requireMirrorRecords(img *metadata.Image) error {
 // RequireBackupRecords returns UNSUPPORTED_VERSION if the cluster has a node that may be unable to apply the records of a backup
 // or a restore.
 func RequireBackupRecords(img *metadata.Image) error {
-	return requireLevel(img, backupLevel, "Online backups")
+	return requireLevel(img, bucketLevel, "Online backups")
 }
 
 // RequireTierRecords returns UNSUPPORTED_VERSION if the cluster has a node that may take a tiered partition for an ordinary one.
 func RequireTierRecords(img *metadata.Image) error {
-	return requireLevel(img, tierLevel, "Tiered topics")
+	return requireLevel(img, bucketLevel, "Tiered topics")
 }
 
 func requireLevel(img *metadata.Image, level int16, features string) error {
@@ -88,10 +87,8 @@ func withRequiredLevel(img *metadata.Image, records []metadata.Record) []metadat
 	switch current := img.Feature(JockoVersion); {
 	case img.ClusterID() == "": // newCluster sets the level
 		return records
-	case current < tierLevel && slices.ContainsFunc(records, needsTierLevel):
-		level = tierLevel
-	case current < backupLevel && slices.ContainsFunc(records, needsBackupLevel):
-		level = backupLevel
+	case current < bucketLevel && slices.ContainsFunc(records, needsBucketLevel):
+		level = bucketLevel
 	case current < mirrorLevel && slices.ContainsFunc(records, needsMirrorLevel):
 		level = mirrorLevel
 	case current < baseLevel && len(records) > 0:
@@ -107,7 +104,7 @@ func needsMirrorLevel(r metadata.Record) bool {
 	return isMirror
 }
 
-func needsBackupLevel(r metadata.Record) bool {
+func needsBucketLevel(r metadata.Record) bool {
 	switch r := r.(type) {
 	case *protocol.BackupRecord:
 		return true
@@ -115,9 +112,4 @@ func needsBackupLevel(r metadata.Record) bool {
 		return r.Mirror == metadata.RestoreMirror
 	}
 	return false
-}
-
-func needsTierLevel(r metadata.Record) bool {
-	archive, ok := r.(*protocol.ArchiveRecord)
-	return ok && archive.IsTiered
 }

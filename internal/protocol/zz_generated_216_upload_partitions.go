@@ -190,7 +190,6 @@ type UploadPartitionsResponseChain struct {
 	LastEpoch    int32 // v0+
 	LastObject   int64 // v0+
 	Bytes        int64 // v0+
-	IsIndexed    bool  // v0+, tag 0
 	StableEnd    int64 // v0+, tag 1
 	MaxTimestamp int64 // v0+, tag 2
 }
@@ -208,9 +207,6 @@ func (m *UploadPartitionsResponseChain) encode(e *Encoder, _ int16) {
 	e.Int64(m.LastObject)
 	e.Int64(m.Bytes)
 	tags := uint32(0)
-	if m.IsIndexed {
-		tags++
-	}
 	if m.StableEnd != 0 {
 		tags++
 	}
@@ -218,11 +214,6 @@ func (m *UploadPartitionsResponseChain) encode(e *Encoder, _ int16) {
 		tags++
 	}
 	e.UVarint(tags)
-	if m.IsIndexed {
-		at := e.beginTag(0)
-		e.Bool(m.IsIndexed)
-		e.endTag(at)
-	}
 	if m.StableEnd != 0 {
 		at := e.beginTag(1)
 		e.Int64(m.StableEnd)
@@ -242,14 +233,11 @@ func (m *UploadPartitionsResponseChain) decode(d *Decoder, _ int16) {
 	m.LastEpoch = d.Int32()
 	m.LastObject = d.Int64()
 	m.Bytes = d.Int64()
-	m.IsIndexed = false
 	m.StableEnd = 0
 	m.MaxTimestamp = 0
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
-		case tag == 0:
-			m.IsIndexed = d.Bool()
 		case tag == 1:
 			m.StableEnd = d.Int64()
 		case tag == 2:

@@ -159,7 +159,7 @@ type ArchiveRecord struct {
 	IsBroken bool // v0+
 	// The number of the first checkpoint that can have the partition.
 	FirstCheckpoint int64 // v0+
-	// Clients see Chain.Start, and replicas may evict the records below Chain.StableEnd (decision 0080). It needs jocko.version 8.
+	// Clients see Chain.Start, and replicas may evict the records below Chain.StableEnd (decision 0080).
 	IsTiered bool // v0+, tag 0
 }
 
@@ -238,7 +238,6 @@ type ArchiveRecordChain struct {
 	LastEpoch    int32 // v0+
 	LastObject   int64 // v0+
 	Bytes        int64 // v0+
-	IsIndexed    bool  // v0+, tag 0
 	StableEnd    int64 // v0+, tag 1
 	MaxTimestamp int64 // v0+, tag 2
 }
@@ -256,9 +255,6 @@ func (m *ArchiveRecordChain) encode(e *Encoder, _ int16) {
 	e.Int64(m.LastObject)
 	e.Int64(m.Bytes)
 	tags := uint32(0)
-	if m.IsIndexed {
-		tags++
-	}
 	if m.StableEnd != 0 {
 		tags++
 	}
@@ -266,11 +262,6 @@ func (m *ArchiveRecordChain) encode(e *Encoder, _ int16) {
 		tags++
 	}
 	e.UVarint(tags)
-	if m.IsIndexed {
-		at := e.beginTag(0)
-		e.Bool(m.IsIndexed)
-		e.endTag(at)
-	}
 	if m.StableEnd != 0 {
 		at := e.beginTag(1)
 		e.Int64(m.StableEnd)
@@ -290,14 +281,11 @@ func (m *ArchiveRecordChain) decode(d *Decoder, _ int16) {
 	m.LastEpoch = d.Int32()
 	m.LastObject = d.Int64()
 	m.Bytes = d.Int64()
-	m.IsIndexed = false
 	m.StableEnd = 0
 	m.MaxTimestamp = 0
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
-		case tag == 0:
-			m.IsIndexed = d.Bool()
 		case tag == 1:
 			m.StableEnd = d.Int64()
 		case tag == 2:
@@ -413,7 +401,6 @@ type RestoreRecordChain struct {
 	LastEpoch    int32 // v0+
 	LastObject   int64 // v0+
 	Bytes        int64 // v0+
-	IsIndexed    bool  // v0+, tag 0
 	StableEnd    int64 // v0+, tag 1
 	MaxTimestamp int64 // v0+, tag 2
 }
@@ -431,9 +418,6 @@ func (m *RestoreRecordChain) encode(e *Encoder, _ int16) {
 	e.Int64(m.LastObject)
 	e.Int64(m.Bytes)
 	tags := uint32(0)
-	if m.IsIndexed {
-		tags++
-	}
 	if m.StableEnd != 0 {
 		tags++
 	}
@@ -441,11 +425,6 @@ func (m *RestoreRecordChain) encode(e *Encoder, _ int16) {
 		tags++
 	}
 	e.UVarint(tags)
-	if m.IsIndexed {
-		at := e.beginTag(0)
-		e.Bool(m.IsIndexed)
-		e.endTag(at)
-	}
 	if m.StableEnd != 0 {
 		at := e.beginTag(1)
 		e.Int64(m.StableEnd)
@@ -465,14 +444,11 @@ func (m *RestoreRecordChain) decode(d *Decoder, _ int16) {
 	m.LastEpoch = d.Int32()
 	m.LastObject = d.Int64()
 	m.Bytes = d.Int64()
-	m.IsIndexed = false
 	m.StableEnd = 0
 	m.MaxTimestamp = 0
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
-		case tag == 0:
-			m.IsIndexed = d.Bool()
 		case tag == 1:
 			m.StableEnd = d.Int64()
 		case tag == 2:

@@ -89,7 +89,6 @@ var previousFlag = flag.String("faults.previous", "",
 const (
 	beforeMirrors = controller.JockoVersion + "=5"
 	beforeBackups = controller.JockoVersion + "=6"
-	beforeTiering = controller.JockoVersion + "=7"
 	thisBuild     = ""
 )
 
@@ -164,7 +163,7 @@ func TestMirrorDuringUpgrade(t *testing.T) {
 	last.Start()
 }
 
-// TestBackupDuringUpgrade checks the gate of level 7. remote.storage.url has no effect while a node of the previous version is
+// TestBackupDuringUpgrade checks the gate of level 8. remote.storage.url has no effect while a node of the previous version is
 // registered, so a rollback is possible. The backup then starts without a command.
 func TestBackupDuringUpgrade(t *testing.T) {
 	tier.Integration(t)
@@ -225,7 +224,8 @@ func TestBackupDuringUpgrade(t *testing.T) {
 	last.Start()
 }
 
-// TestTieringDuringUpgrade checks the gate of level 8. A node of the previous version would take the local log for the whole partition.
+// TestTieringDuringUpgrade checks that level 8 also gates tiered storage. A node of the previous version would take the
+// local log for the whole partition.
 func TestTieringDuringUpgrade(t *testing.T) {
 	tier.Integration(t)
 	c := newCluster(t, t.TempDir(), 3, config.Map{
@@ -234,7 +234,7 @@ func TestTieringDuringUpgrade(t *testing.T) {
 		"log.remote.storage.enable": "true", "log.retention.ms": "-1", "log.local.retention.ms": "0", "log.retention.check.interval.ms": "100",
 	})
 	for _, p := range c.Brokers {
-		p.DowngradedFeature = beforeTiering // no release has that level
+		p.DowngradedFeature = beforeBackups // always this build, because an earlier release rejects these configs
 	}
 	c.StartAll()
 	at := c.createSpreadTopic("t")
@@ -242,7 +242,6 @@ func TestTieringDuringUpgrade(t *testing.T) {
 	c.restartWithBuild(c.Brokers[1], thisBuild)
 	stop := make(chan struct{})
 	acked := c.write(at[0], stop)
-	within(t, time.Minute, c.writeCheckpoint)
 
 	cl, err := kgo.NewClient(kgo.SeedBrokers(c.Brokers[0].Addr))
 	Must(t, err)

@@ -1,7 +1,7 @@
 // Package upgrade_test starts the current code on a data directory of each release.
 //
 // A fixture is a pair of files in testdata: VERSION.tar.gz has the log directory of a standalone broker, and
-// VERSION.txt what a client saw before that broker shut down. From jocko.version 7 on, VERSION.bucket.tgz has its online backup,
+// VERSION.txt what a client saw before that broker shut down. From jocko.version 8 on, VERSION.bucket.tgz has its online backup,
 // and the only copy of a tiered topic. Never change a fixture after its release.
 package upgrade_test
 
