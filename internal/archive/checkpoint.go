@@ -17,8 +17,13 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// formatVersion covers a checkpoint and the objects that it names.
-const formatVersion = 1
+// The values of Checkpoint.Version. A version covers the checkpoint and the objects that the checkpoint refers to.
+const (
+	// unreleasedFormatVersion was written only by development builds. It is recognized so that it is not reported as corruption.
+	unreleasedFormatVersion = 1
+	// formatVersion is the only format that this package reads and writes.
+	formatVersion = 2
+)
 
 // A Name identifies a checkpoint, and is all that a listing shows of it.
 type Name struct {
@@ -82,11 +87,11 @@ type Checkpoint struct {
 	// OffsetsMs is when all group offsets were last read, or 0. The groups of an unavailable coordinator keep their earlier ones.
 	OffsetsMs int64 `json:"offsets_ms"`
 
-	ACLs           []*protocol.AccessControlEntryRecord `json:"acls"`
-	Quotas         []*protocol.ClientQuotaRecord        `json:"quotas"`
-	GroupConfigs   map[string]map[string]string         `json:"group_configs"`
-	ClusterConfigs map[string]string                    `json:"cluster_configs"` // the dynamic defaults of all brokers
-	Users          []string                             `json:"users"`           // the names of SCRAM users
+	ACLs           []ACL                        `json:"acls"`
+	Quotas         []Quota                      `json:"quotas"`
+	GroupConfigs   map[string]map[string]string `json:"group_configs"`
+	ClusterConfigs map[string]string            `json:"cluster_configs"` // the dynamic defaults of all brokers
+	Users          []string                     `json:"users"`           // the names of SCRAM users
 }
 
 // A TopicID is a topic's ID that JSON shows as Kafka's tools do.
@@ -191,10 +196,12 @@ func ReadCheckpoint(ctx context.Context, store bucket.Store, name Name) (*Checkp
 
 	c := &Checkpoint{Name: name}
 	err = c.decode(compressed)
-	if c.Version > formatVersion {
+	switch {
+	case c.Version > formatVersion:
 		return nil, fmt.Errorf("checkpoint %d has format %d, which needs a later version of Jocko", name.Number, c.Version)
-	}
-	if err != nil {
+	case c.Version == unreleasedFormatVersion:
+		return nil, fmt.Errorf("checkpoint %d has format %d, which only the development build that wrote it can read", name.Number, c.Version)
+	case err != nil:
 		return nil, &CorruptError{Key: name.Key(), Reason: "is corrupt: " + err.Error()}
 	}
 	return c, nil
@@ -212,8 +219,8 @@ func (c *Checkpoint) decode(compressed []byte) error {
 	if err := json.Unmarshal(text, c); err != nil {
 		return err
 	}
-	if slices.Contains(c.Topics, nil) || slices.Contains(c.ACLs, nil) || slices.Contains(c.Quotas, nil) {
-		return errors.New("a list has a null")
+	if slices.Contains(c.Topics, nil) {
+		return errors.New("the list of topics contains null")
 	}
 	for _, id := range c.Predecessors { // an ID becomes a part of keys, which must stay below the bucket's prefix
 		if id == ".." || strings.ContainsAny(id, `/\`) {

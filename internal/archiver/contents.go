@@ -131,8 +131,12 @@ func (r *round) describePartition(img *metadata.Image, id partitionID, earlier *
 
 func (r *round) addSettings(img *metadata.Image) {
 	c := r.checkpoint
-	c.ACLs = slices.Collect(img.ACLs())
-	c.Quotas = slices.Collect(img.Quotas())
+	for acl := range img.ACLs() {
+		c.ACLs = append(c.ACLs, archive.NewACL(metadata.ACLOf(acl)))
+	}
+	for quota := range img.Quotas() {
+		c.Quotas = append(c.Quotas, archive.NewQuota(quota))
+	}
 	c.ClusterConfigs = withoutSecrets(config.Brokers, img.Config(metadata.Resource{Type: metadata.BrokerResource}))
 	c.GroupConfigs = make(map[string]map[string]string)
 	for resource, configs := range img.Configs() {

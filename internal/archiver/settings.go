@@ -38,7 +38,7 @@ func (p *plan) planSettings() {
 
 	p.planACLs()
 	for _, q := range c.Quotas {
-		p.planSetting(q)
+		p.planSetting(q.Record())
 	}
 	for _, id := range slices.Sorted(maps.Keys(c.GroupConfigs)) {
 		p.planGroupConfigs(id)
@@ -63,23 +63,35 @@ func (p *plan) noteList(text string, names []string) {
 	}
 }
 
-// planACLs leaves out those on the cluster, which could lock the operator out, or make another cluster's administrators this one's.
+// planACLs plans the ACLs on topics, groups and transactional IDs. The other ACLs grant administrative rights, and are only named in
+// a note: restoring them could lock the operator out, or let another cluster's administrators manage this cluster.
 func (p *plan) planACLs() {
+	var denials, grants []acl.ACL
+	for _, saved := range p.checkpoint.ACLs {
+		switch a, err := saved.Parse(); {
+		case err != nil:
+			p.blockers.Add("ACL for "+saved.Principal, err.Error())
+		case a.Permission == acl.Deny:
+			denials = append(denials, a)
+		default:
+			grants = append(grants, a)
+		}
+	}
+
+	// The denials are committed first, so that a restore that is interrupted never allows more than the checkpoint did.
 	var administrators []string
-	for _, permission := range []acl.Permission{acl.Deny, acl.Allow} { // so that no prefix allows too much
-		for _, saved := range p.checkpoint.ACLs {
-			a := metadata.ACLOf(saved)
-			switch err := controller.CheckNewACL(p.img, a); {
-			case a.Permission != permission, p.img.ACLIndex().Contains(a):
-			case a.Type != auth.Topic && a.Type != auth.Group && a.Type != auth.TransactionalID:
-				administrators = append(administrators, a.Principal)
-			case err != nil:
-				p.blockers.Add("ACL "+a.String(), protocol.Detail(err))
-			default:
-				r := *saved
-				r.Id = p.archiver.NewID()
-				p.planSetting(&r)
-			}
+	for _, a := range slices.Concat(denials, grants) {
+		if p.img.ACLIndex().Contains(a) {
+			continue
+		}
+		isAdministrative := a.Type != auth.Topic && a.Type != auth.Group && a.Type != auth.TransactionalID
+		switch err := controller.CheckNewACL(p.img, a); {
+		case isAdministrative:
+			administrators = append(administrators, a.Principal)
+		case err != nil:
+			p.blockers.Add("ACL "+a.String(), protocol.Detail(err))
+		default:
+			p.planSetting(metadata.NewACLRecord(p.archiver.NewID(), a))
 		}
 	}
 	p.noteList("ACLs on the cluster, on users and on tokens are not restored (see "+p.formatExportCommand()+"); they are for", administrators)

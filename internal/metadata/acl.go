@@ -18,6 +18,14 @@ func ACLOf(r *protocol.AccessControlEntryRecord) acl.ACL {
 	}
 }
 
+// NewACLRecord returns the record that creates an ACL with the given ID.
+func NewACLRecord(id protocol.UUID, a acl.ACL) *protocol.AccessControlEntryRecord {
+	return &protocol.AccessControlEntryRecord{
+		Id: id, ResourceType: int8(a.Type), ResourceName: a.Name, PatternType: int8(a.Pattern),
+		Principal: a.Principal, Host: a.Host, Operation: int8(a.Operation), PermissionType: int8(a.Permission),
+	}
+}
+
 func (s *security) addACL(r *protocol.AccessControlEntryRecord) {
 	s.removeACL(r.Id)
 	s.acls = s.acls.Set(r.Id, r)

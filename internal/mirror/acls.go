@@ -400,10 +400,7 @@ func decideACLs(img *metadata.Image, changes []aclChange) (records []metadata.Re
 			records = append(records, &protocol.RemoveAccessControlEntryRecord{Id: c.current})
 		}
 		if !c.isRemoval() {
-			records = append(records, &protocol.AccessControlEntryRecord{
-				Id: c.next, ResourceType: int8(c.Type), ResourceName: c.Name, PatternType: int8(c.Pattern),
-				Principal: c.Principal, Host: c.Host, Operation: int8(c.Operation), PermissionType: int8(c.Permission),
-			})
+			records = append(records, metadata.NewACLRecord(c.next, c.ACL))
 		}
 	}
 	return records

@@ -17,7 +17,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/archive"
 	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/auth/acl"
-	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )
@@ -40,7 +39,7 @@ func Export(ctx context.Context, adm client.Client, registry *schemaregistry.Cli
 }
 
 // ExportCheckpoint is like Export for a backup. It omits schemas, which a restore brings back as records, and replication factors,
-// because the cluster may now be smaller. It fails only for ineffective ACLs.
+// because the cluster may now be smaller. It fails only for ACLs that are ineffective, or unknown to this version.
 func ExportCheckpoint(c *archive.Checkpoint) (File, error) {
 	var f File
 	for _, t := range c.Topics {
@@ -56,7 +55,7 @@ func ExportCheckpoint(c *archive.Checkpoint) (File, error) {
 	for _, r := range c.Quotas {
 		var entity kadm.ClientQuotaEntity
 		for _, e := range r.Entity {
-			entity = append(entity, kadm.ClientQuotaEntityComponent{Type: e.EntityType, Name: e.EntityName})
+			entity = append(entity, kadm.ClientQuotaEntityComponent{Type: e.Type, Name: e.Name})
 		}
 		values := append(quotas[entity.String()].Values, kadm.ClientQuotaValue{Key: r.Key, Value: r.Value})
 		quotas[entity.String()] = kadm.DescribedClientQuota{Entity: entity, Values: values}
@@ -64,8 +63,12 @@ func ExportCheckpoint(c *archive.Checkpoint) (File, error) {
 	f.addQuotas(slices.Collect(maps.Values(quotas)))
 
 	var acls []acl.ACL
-	for _, r := range c.ACLs {
-		acls = append(acls, metadata.ACLOf(r))
+	for _, saved := range c.ACLs {
+		a, err := saved.Parse()
+		if err != nil {
+			return f, fmt.Errorf("ACL for %s: %w", saved.Principal, err)
+		}
+		acls = append(acls, a)
 	}
 	err := f.addACLs(acls)
 	return f, err

@@ -1,0 +1,111 @@
+package archive
+
+import (
+	"bytes"
+	"compress/gzip"
+	"encoding/json"
+	"errors"
+	"io"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/auth/acl"
+	"github.com/travisjeffery/jocko/internal/bucket"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/vfs"
+)
+
+// storedCheckpoint has every field of the format. Buckets contain this text, so a change to the code must not require editing it,
+// except to add a field.
+const storedCheckpoint = `{
+	"version": 2, "cluster_id": "cluster", "metadata_index": 90, "predecessors": ["00000000000000a1"],
+	"topics": [{
+		"name": "orders", "id": "AQAAAAAAAAAAAAAAAAAAAA", "replication_factor": 3, "configs": {"retention.ms": "-1"},
+		"partitions": [{
+			"chain": {"number": 40, "start": 1, "end": 250, "last_epoch": 2, "last_object": "177", "bytes": 4096},
+			"time_ms": 1000, "partial": true
+		}],
+		"groups": {"billing": [{"partition": 0, "offset": 180, "metadata": "bm90ZQ=="}]}
+	}],
+	"topic_defaults": {"cleanup.policy": "delete"},
+	"excluded": ["logs"], "spared": ["AgAAAAAAAAAAAAAAAAAAAA"],
+	"removed": [{"name": "old", "id": "AwAAAAAAAAAAAAAAAAAAAA", "checkpoint": 6}],
+	"offsets_ms": 1000,
+	"acls": [{
+		"resource_type": "TRANSACTIONAL_ID", "resource_name": "billing-", "pattern_type": "PREFIXED",
+		"principal": "User:alice", "host": "*", "operation": "WRITE", "permission": "DENY"
+	}],
+	"quotas": [{"entity": [{"type": "client-id", "name": null}, {"type": "user", "name": "alice"}], "key": "producer_byte_rate", "value": 1000}],
+	"group_configs": {"billing": {"consumer.session.timeout.ms": "50000"}}, "cluster_configs": {"log.retention.ms": "1"}, "users": ["alice"]
+}`
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// readStored puts a JSON text into a bucket as a checkpoint, and reads it back.
+func readStored(t *testing.T, text string) (*Checkpoint, error) {
+	store, err := bucket.Open("file:///bucket", bucket.Options{FS: vfs.NewMem(), Create: true})
+	check(t, err)
+	var compressed bytes.Buffer
+	w := gzip.NewWriter(&compressed)
+	_, err = io.WriteString(w, text)
+	check(t, errors.Join(err, w.Close()))
+	name := Name{Backup: "b", Number: 7}
+	check(t, store.Put(t.Context(), name.Key(), int64(compressed.Len()), func() io.Reader { return bytes.NewReader(compressed.Bytes()) }))
+	return ReadCheckpoint(t.Context(), store, name)
+}
+
+func TestCheckpointFormatIsStable(t *testing.T) {
+	c, err := readStored(t, storedCheckpoint)
+	check(t, err)
+
+	wantACL := acl.ACL{
+		Type: auth.TransactionalID, Name: "billing-", Pattern: acl.Prefixed, Principal: "User:alice", Host: "*", Operation: auth.Write, Permission: acl.Deny,
+	}
+	if got, err := c.ACLs[0].Parse(); got != wantACL || err != nil {
+		t.Errorf("got the ACL %v (%v), want %v", got, err, wantACL)
+	}
+	wantQuota := &protocol.ClientQuotaRecord{
+		Entity: []protocol.ClientQuotaRecordEntityData{{EntityType: "client-id"}, {EntityType: "user", EntityName: new("alice")}},
+		Key:    "producer_byte_rate", Value: 1000,
+	}
+	if got := c.Quotas[0].Record(); !reflect.DeepEqual(got, wantQuota) {
+		t.Errorf("got the quota %+v, want %+v", got, wantQuota)
+	}
+
+	c.ACLs = []ACL{NewACL(wantACL)}
+	c.Quotas = []Quota{NewQuota(wantQuota)}
+	got, err := json.Marshal(c)
+	check(t, err)
+	if want := strings.Join(strings.Fields(storedCheckpoint), ""); string(got) != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+}
+
+func TestOtherFormatIsNotReportedAsCorruption(t *testing.T) {
+	for text, want := range map[string]string{
+		`{"version": 1}`:              "development build",
+		`{"version": 3, "topics": 1}`: "later version",
+	} {
+		_, err := readStored(t, text)
+		if err == nil || errors.As(err, new(*CorruptError)) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got the error %v, want one about a %s", text, err, want)
+		}
+	}
+}
+
+func TestUnknownOperationAffectsOnlyItsACL(t *testing.T) {
+	for _, operation := range []string{"FUTURE", ""} {
+		c, err := readStored(t, strings.Replace(storedCheckpoint, "WRITE", operation, 1))
+		check(t, err)
+		if a, err := c.ACLs[0].Parse(); err == nil {
+			t.Errorf("the operation %q was parsed as %v", operation, a)
+		}
+	}
+}
