@@ -85,7 +85,7 @@ func (b *Broker) deletePartitionRecords(topic string,
 	if metadata.IsInternal(topic) {
 		return nil, -1, protocol.ErrInvalidTopicException
 	}
-	if err := part.CheckNotMirrored(); err != nil {
+	if err := part.CheckNotBeingCopied(); err != nil {
 		return nil, -1, err
 	}
 	offset, err := part.DeleteRecords(record.Offset(p.Offset))

@@ -195,7 +195,7 @@ func (b *Broker) appendMarker(p txn.Partition, m coordinator.Marker, epoch recor
 	if err == nil {
 		err = checkMarker(p, m)
 	}
-	if err == nil && part.CheckNotMirrored() != nil && m.ProducerID < record.MinMirroredProducerID {
+	if err == nil && part.CheckNotBeingCopied() != nil && m.ProducerID < record.MinMirroredProducerID {
 		// A producer can add the partition to its transaction, but not write to it. A marker would take one of the source's offsets.
 		return pendingAppend{partition: part, appended: replica.Appended{Committed: true}}, nil
 	}

@@ -214,5 +214,5 @@ func (p *produce) checkInternal(part *replica.Partition) error {
 	if p.b.isRegistryTopic(part.Topic) {
 		return errRegistryTopic
 	}
-	return part.CheckNotMirrored()
+	return part.CheckNotBeingCopied()
 }

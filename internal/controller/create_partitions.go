@@ -75,7 +75,7 @@ func createPartitions(img *metadata.Image, m *protocol.CreatePartitionsRequest,
 			continue
 		case 1:
 			var rs []metadata.Record
-			err := img.CheckNotMirrored(t.Name)
+			err := img.CheckNotBeingCopied(t.Name)
 			if err == nil {
 				rs, err = growTopic(img, t, place, policy)
 			}

@@ -212,7 +212,7 @@ func createTopic(img *metadata.Image, t *protocol.CreateTopicsRequestCreatableTo
 	}
 	if existing := img.Topic(t.Name); existing != nil {
 		if img.IsRestoring(existing.ID) { // no listing shows it
-			return nil, zero, protocol.Reject(protocol.ErrTopicAlreadyExists, protocol.Detail(img.CheckNotMirrored(t.Name)))
+			return nil, zero, protocol.Reject(protocol.ErrTopicAlreadyExists, protocol.Detail(img.CheckNotBeingCopied(t.Name)))
 		}
 		if !isDerivedFrom(existing.ID, t.TopicId) {
 			return nil, zero, protocol.Reject(protocol.ErrTopicAlreadyExists,

@@ -120,7 +120,7 @@ func checkMirroredConfigs(img *metadata.Image, r metadata.Resource, after map[st
 	if r.Type != metadata.TopicResource {
 		return nil
 	}
-	err := img.CheckNotMirrored(r.Name)
+	err := img.CheckNotBeingCopied(r.Name)
 	if err == nil {
 		return nil
 	}

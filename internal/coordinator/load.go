@@ -185,7 +185,7 @@ func (s *Shard) replay(ctx context.Context, m StateMachine) (record.Offset, erro
 
 // followMirror replays the records that the shard did not write. A failure discards the state machine.
 func (s *Shard) followMirror() {
-	s.writeErr = cmp.Or(s.writeErr, s.options.CheckNotMirrored()) // first, because a promotion fixes the end
+	s.writeErr = cmp.Or(s.writeErr, s.options.CheckNotBeingCopied()) // first, because a promotion fixes the end
 	start, end, err := s.log.BoundsAsLeader(s.Epoch)
 	if err != nil || s.next >= end {
 		return

@@ -20,10 +20,10 @@ type Options struct {
 	Topic string // the internal topic
 	// RawRecords makes every key and value a Raw. StateMachine.RecordFor is then not called.
 	RawRecords bool
-	// CheckNotMirrored is set for a topic that a mirror may write to. A shard then replays what the mirror has appended, and
+	// CheckNotBeingCopied is set for a topic that a mirror may write to. A shard then replays what the mirror has appended, and
 	// rejects its own writes while the function returns an error.
-	CheckNotMirrored func() error
-	Store            *metadata.Store
+	CheckNotBeingCopied func() error
+	Store               *metadata.Store
 	// Log returns this broker's replica of a partition.
 	Log    func(index int32) (Log, error)
 	New    func(*Shard) StateMachine

@@ -172,7 +172,7 @@ func (s *Shard) runRound(o *op) {
 	var end record.Offset
 	end, s.writeErr = s.log.Writable(s.Epoch)
 	s.deadline = time.Time{}
-	if s.options.CheckNotMirrored != nil {
+	if s.options.CheckNotBeingCopied != nil {
 		s.recoverPanic(s.followMirror)
 	} else if s.writeErr == nil && end != s.next {
 		s.discardState(fmt.Errorf("unexpected write to coordinator log: log end offset is %d, expected %d", end,

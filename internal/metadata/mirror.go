@@ -51,9 +51,9 @@ func (i *Image) MirroredTopics(mirror string) iter.Seq2[*Topic, *protocol.Mirror
 	}
 }
 
-// CheckNotMirrored returns POLICY_VIOLATION, which no client retries, if the named topic belongs to a mirror. jocko apply
+// CheckNotBeingCopied returns POLICY_VIOLATION, which no client retries, if the named topic belongs to a mirror. jocko apply
 // parses the first sentence of its message. During a restore it returns UNKNOWN_TOPIC_OR_PARTITION, which clients retry.
-func (i *Image) CheckNotMirrored(topic string) error {
+func (i *Image) CheckNotBeingCopied(topic string) error {
 	t := i.Topic(topic)
 	if t == nil {
 		return nil

@@ -90,9 +90,9 @@ func New(o Options) *Registry {
 	r.start = sync.OnceFunc(func() { close(r.needed) })
 	r.Runtime = coordinator.NewRuntime(coordinator.Options{
 		Topic: Topic, RawRecords: true, Store: o.Store, Log: o.Log, Now: o.Now, Logger: o.Logger,
-		New:              func(s *coordinator.Shard) coordinator.StateMachine { return newState(s, o.Logger) },
-		CheckNotMirrored: func() error { return o.Store.Image().CheckNotMirrored(Topic) },
-		CommitTimeout:    func() time.Duration { return commitTimeout },
+		New:                 func(s *coordinator.Shard) coordinator.StateMachine { return newState(s, o.Logger) },
+		CheckNotBeingCopied: func() error { return o.Store.Image().CheckNotBeingCopied(Topic) },
+		CommitTimeout:       func() time.Duration { return commitTimeout },
 	})
 	if o.Enabled {
 		r.start()

@@ -330,7 +330,7 @@ func (c *call) checkWrite(records []coordinator.Record) error {
 	if err := c.authorizeRoute(); err != nil {
 		return err
 	}
-	if err := c.registry.opt.Store.Image().CheckNotMirrored(Topic); err != nil {
+	if err := c.registry.opt.Store.Image().CheckNotBeingCopied(Topic); err != nil {
 		return notPermitted.errorf("%s", protocol.Detail(err))
 	}
 	if err := c.registry.checkTopic(); err != nil {

@@ -87,7 +87,7 @@ func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOption
 	if err != nil {
 		return Appended{}, err
 	}
-	if err := p.CheckNotMirrored(); err != nil {
+	if err := p.CheckNotBeingCopied(); err != nil {
 		return Appended{}, err
 	}
 	if o.AllISR && len(p.state.ISRState.ISR) < p.minISRLocked() {

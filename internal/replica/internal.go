@@ -46,7 +46,7 @@ func (p *Partition) Writable(epoch record.LeaderEpoch) (record.Offset, error) {
 // is large enough again.
 //
 // It fails, and appends nothing, if this replica does not lead in that epoch (see Partition), and with the errors of
-// CheckNotMirrored and commitlog.Log.AppendLeader.
+// CheckNotBeingCopied and commitlog.Log.AppendLeader.
 func (p *Partition) AppendInternal(b record.Batch, epoch record.LeaderEpoch, opt InternalAppend,
 ) (Appended, error) {
 	p.mu.Lock()
@@ -55,7 +55,7 @@ func (p *Partition) AppendInternal(b record.Batch, epoch record.LeaderEpoch, opt
 	if err != nil {
 		return Appended{}, err
 	}
-	if err := p.CheckNotMirrored(); err != nil {
+	if err := p.CheckNotBeingCopied(); err != nil {
 		return Appended{}, err
 	}
 	a, err := p.log.AppendLeader(b, l.Epoch, commitlog.AppendOptions{

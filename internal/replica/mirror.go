@@ -12,8 +12,8 @@ import (
 // ErrMirrorChanged means that a partition is no longer in the state for which its mirror prepared a change.
 var ErrMirrorChanged = errors.New("the state of the mirrored partition has changed")
 
-// CheckNotMirrored returns POLICY_VIOLATION if only a mirror may write to the partition. It does not block.
-func (p *Partition) CheckNotMirrored() error { return p.config.Load().mirroredErr }
+// CheckNotBeingCopied returns POLICY_VIOLATION if only a mirror may write to the partition. It does not block.
+func (p *Partition) CheckNotBeingCopied() error { return p.config.Load().copyErr }
 
 // AppendMirrored appends batches that already have their offsets and the given leader epoch, if the log ends at end. It
 // does not retain them. The caller may pass the result to AwaitCommitted, and must observe its Throttle.
@@ -45,7 +45,7 @@ func (p *Partition) AppendMirrored(batches []byte, epoch record.LeaderEpoch, end
 // mirrorLeaderLocked is leaderLocked for a mirrored topic that is, or is not, being promoted. It reads that state under the
 // lock, so that no copy is appended after a promotion has read the log end offset.
 func (p *Partition) mirrorLeaderLocked(epoch record.LeaderEpoch, isPromoting bool) (*leader, error) {
-	if c := p.config.Load(); c.mirroredErr == nil || c.isPromoting != isPromoting {
+	if c := p.config.Load(); c.copyErr == nil || c.isPromoting != isPromoting {
 		return nil, ErrMirrorChanged
 	}
 	return p.leaderLocked(epoch)

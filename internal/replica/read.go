@@ -64,7 +64,7 @@ type ReadResult struct {
 // OFFSET_OUT_OF_RANGE from a follower sends the client back to the leader.
 func (p *Partition) Read(out protocol.Records, r ReadParams) (ReadResult, error) {
 	if c := p.config.Load(); c.isRestoring {
-		return ReadResult{}, c.mirroredErr
+		return ReadResult{}, c.copyErr
 	}
 	if err := p.lockForRead(); err != nil {
 		return ReadResult{}, err
@@ -202,7 +202,7 @@ func (p *Partition) ListOffset(timestamp int64, current record.LeaderEpoch, read
 	OffsetAt, error,
 ) {
 	if c := p.config.Load(); c.isRestoring {
-		return OffsetAt{}, c.mirroredErr
+		return OffsetAt{}, c.copyErr
 	}
 	if err := p.lockForRead(); err != nil {
 		return OffsetAt{}, err

@@ -92,7 +92,7 @@ func (p *Partition) describeTier() (_ commitlog.Tier, isTiered bool) {
 	switch c := p.config.Load(); {
 	case c.tier.keepsLocal, c.tier.IsDiscarded:
 		tier.End = tier.Start
-	case c.mirroredErr != nil: // a mirror compares the last batch with its source
+	case c.copyErr != nil: // a mirror compares the last batch with its source
 		_, end := p.Bounds()
 		tier.End = min(tier.End, end-1)
 	}

@@ -21,10 +21,10 @@ type topicConfig struct {
 	unclean bool
 	// leaderThrottled and followerThrottled are the replicas throttled on the leader and follower side.
 	leaderThrottled, followerThrottled throttledReplicas
-	// mirroredErr rejects all writes but those of the topic's mirror. It is nil for an ordinary topic.
-	mirroredErr error
+	// copyErr rejects all writes but those of the topic's mirror. It is nil for an ordinary topic.
+	copyErr     error
 	isPromoting bool
-	isRestoring bool // mirroredErr also rejects consumers
+	isRestoring bool // copyErr also rejects consumers
 	tier        TierConfig
 }
 
@@ -51,7 +51,7 @@ func (r *Replicas) newTopicConfig(img *metadata.Image, name string) *topicConfig
 	c.unclean = config.UncleanLeaderElectionEnable.In(l)
 	c.leaderThrottled = parseThrottled(config.LeaderReplicationThrottledReplicas.In(l), r.store.Self())
 	c.followerThrottled = parseThrottled(config.FollowerReplicationThrottledReplicas.In(l), r.store.Self())
-	if c.mirroredErr = img.CheckNotMirrored(name); c.mirroredErr != nil {
+	if c.copyErr = img.CheckNotBeingCopied(name); c.copyErr != nil {
 		c.isPromoting = img.MirroredTopic(img.Topic(name).ID).Promoting
 		c.isRestoring = img.IsRestoring(img.Topic(name).ID)
 	}

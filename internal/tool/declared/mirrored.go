@@ -43,7 +43,7 @@ func (p *Plan) skipCopiedConfigs(topic string, configs map[string]string) {
 	p.noteSkipped(topic, skipped...)
 }
 
-// copyRejection matches the message of metadata.Image.CheckNotMirrored. Its error code alone could also be a topic policy's.
+// copyRejection matches the message of metadata.Image.CheckNotBeingCopied. Its error code alone could also be a topic policy's.
 var copyRejection = regexp.MustCompile(`Topic (\S+) is (?:a read-only copy in mirror (\S+)\.|being restored:) `)
 
 // detectCopy records the copy that a rejection names, if any. A client without DESCRIBE on the cluster cannot list them.
