@@ -102,16 +102,16 @@ func (a *applyCommand) run(cmd *cobra.Command, path string) error {
 		return err
 	}
 	result := applyResult{Result: resultOf(a.consent.dryRun, "applied"), Changes: []declared.Change{}}
-	mirrored := client.MirroredTopics{}
+	copies := declared.NewCopies()
 	if len(resources.Topics)+len(resources.Schemas) > 0 {
 		listed, _ := client.ListMirroredTopics(cmd.Context(), adm) // after a failure, rejections reveal the copies
-		maps.Copy(mirrored, listed)
+		maps.Copy(copies.Mirrored, listed)
 	}
 	// A broker's metadata can lag behind the controller's, and another client can create the same topics.
 	for began := time.Now(); ; time.Sleep(replanDelay) {
-		knownCopies := len(mirrored)
-		err = a.apply(cmd, adm, registry, resources, mirrored, &result)
-		if len(mirrored) > knownCopies {
+		knownCopies := copies.Count()
+		err = a.apply(cmd, adm, registry, resources, copies, &result)
+		if copies.Count() > knownCopies {
 			continue
 		}
 		if !errors.Is(err, kerr.TopicAlreadyExists) || time.Since(began) > max(a.conn.timeout, replanTimeout) {
@@ -133,14 +133,14 @@ const (
 
 // apply compares, validates and applies once. It adds the changes that were made or, in a dry run, planned to result.
 func (a *applyCommand) apply(cmd *cobra.Command, adm client.Client, registry *schemaregistry.Client, resources *declared.Resources,
-	mirrored client.MirroredTopics, result *applyResult,
+	copies declared.Copies, result *applyResult,
 ) error {
 	ctx := cmd.Context()
 	compare := declared.CompareByLogin(adm)
 	if a.setPasswords {
 		compare = func(context.Context, declared.User, string) (bool, error) { return false, nil }
 	}
-	plan, err := declared.NewPlan(ctx, adm, registry, resources, compare, mirrored)
+	plan, err := declared.NewPlan(ctx, adm, registry, resources, compare, copies)
 	if err != nil {
 		return err
 	}

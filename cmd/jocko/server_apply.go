@@ -105,7 +105,7 @@ func (p *provisioner) Apply(ctx context.Context, n *node.Node, dial node.DialFun
 	var rejection error
 	for attempt := 0; attempt < 2 && len(due) > 0; attempt++ {
 		var outcome declared.Outcome
-		outcome, rejection = p.resources.ApplySettings(ctx, adm, due, n.LastAppliedDigest, p.comparePasswords(n), listMirrored(n.Image()))
+		outcome, rejection = p.resources.ApplySettings(ctx, adm, due, n.LastAppliedDigest, p.comparePasswords(n), listCopies(n.Image()))
 		p.applied = outcome.Done
 		p.logOutcome(outcome)
 		due, err = p.declare(ctx, n)
@@ -126,19 +126,18 @@ func (p *provisioner) declare(ctx context.Context, n *node.Node) (due map[string
 	return due, err
 }
 
-// listMirrored is client.ListMirroredTopics without its requests to the controller and the sources. It adds the topics that are
-// being restored.
-func listMirrored(img *metadata.Image) client.MirroredTopics {
-	topics := client.MirroredTopics{}
-	for t := range img.MirroredTopics(metadata.RestoreMirror) {
-		topics[t.Name] = metadata.RestoreMirror
-	}
-	for m := range img.Mirrors() {
-		for t := range img.MirroredTopics(m.Name) {
-			topics[t.Name] = m.Name
+// listCopies returns the topics that a mirror or a restore writes to. Unlike client.ListMirroredTopics, it sends no request to the
+// controller or to the sources of the mirrors.
+func listCopies(img *metadata.Image) declared.Copies {
+	copies := declared.NewCopies()
+	for t := range img.Topics() {
+		if r := img.MirroredTopic(t.ID); r != nil {
+			copies.Mirrored[t.Name] = r.Mirror
+		} else if img.IsRestoring(t.ID) {
+			copies.Restoring[t.Name] = true
 		}
 	}
-	return topics
+	return copies
 }
 
 func (p *provisioner) logOutcome(outcome declared.Outcome) {
@@ -169,7 +168,7 @@ func (p *provisioner) Compare(ctx context.Context, n *node.Node, dial node.DialF
 			return []string{"its file has become invalid, which `jocko apply --dry-run` explains, or needs variables that the broker lacks"}, nil
 		}
 	}
-	plan, err := declared.NewPlan(ctx, adm, schemaregistry.ForCluster(adm), latest, p.comparePasswords(n), listMirrored(n.Image()))
+	plan, err := declared.NewPlan(ctx, adm, schemaregistry.ForCluster(adm), latest, p.comparePasswords(n), listCopies(n.Image()))
 	if err != nil {
 		return nil, err
 	}

@@ -125,7 +125,7 @@ func (a *Archiver) Apply(prev, next *metadata.Image, delta *metadata.Delta) {
 	if next.Backup() != nil {
 		a.uploader.hasBackup.Notify()
 	}
-	if len(delta.MirroredTopics) > 0 {
+	if len(delta.Restores) > 0 {
 		a.restorer.changed.Notify()
 		a.releaser.changed.Notify()
 	}

@@ -120,7 +120,7 @@ func (a *Archiver) cancel(ctx context.Context, names []string, isDryRun bool) (*
 			}
 			isNamed[name] = true
 		}
-		for _, r := range listRestores(img) {
+		for _, r := range listLoading(img) {
 			if t := img.TopicByID(r.TopicId); len(names) == 0 || isNamed[t.Name] {
 				res.Topics = append(res.Topics, restoredTopic{Name: t.Name, State: stateCanceled, Checkpoint: r.Checkpoint, PartitionCount: int32(len(t.Partitions))})
 				records = append(records, &protocol.RemoveTopicRecord{TopicId: t.ID})

@@ -98,7 +98,7 @@ func (c *collector) expireCheckpoints(ctx context.Context, store bucket.Store, n
 	}
 
 	needed := newest.Number
-	for _, r := range listRestores(a.Store.Image()) {
+	for _, r := range listLoading(a.Store.Image()) {
 		if r.BackupId == newest.Backup {
 			needed = min(needed, r.Checkpoint)
 		}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 
@@ -250,23 +249,31 @@ func (p *plan) checkExisting(ctx context.Context) {
 	}
 }
 
-// resume reports whether the local topic comes from an earlier request for the same one, and then sets the state.
+// resume reports whether an earlier request began to restore the same topic of the same backup into the target's local topic. If
+// so, it sets the target's state, and this request continues that restore. An operator can therefore repeat an interrupted command.
 func (p *plan) resume(t *target) bool {
-	r := p.img.Restore(t.local.ID)
-	if r == nil || r.BackupId != p.BackupId || r.SourceTopicId != t.version.Topic.ID.UUID || p.hasPointInTime() && r.Checkpoint != t.Checkpoint {
+	earlier := p.img.Restore(t.local.ID)
+	if earlier == nil || earlier.BackupId != p.BackupId || earlier.SourceTopicId != t.version.Topic.ID.UUID {
 		return false
 	}
-	if len(r.Chains) == 0 && r.Checkpoint != t.Checkpoint && len(p.req.Topics) > 0 { // an old copy is not what was requested
-		return false
+	isLoading := p.img.RestoreState(t.local.ID) == metadata.RestoreLoading
+
+	// The backup may have gained checkpoints since the earlier request. The earlier choice stands, unless the operator has now
+	// chosen a checkpoint with --at, or names a topic whose restore is done and so expects a newer copy.
+	if earlier.Checkpoint != t.Checkpoint {
+		expectsNewerCopy := !isLoading && !p.restoresAll()
+		if p.hasPointInTime() || expectsNewerCopy {
+			return false
+		}
+		p.notes.Add(t.Name, fmt.Sprintf("an earlier command chose checkpoint %d, so the topic lacks later records", earlier.Checkpoint))
+		t.Checkpoint = earlier.Checkpoint
 	}
-	t.State = stateResumed
-	if len(r.Chains) == 0 {
+
+	if isLoading {
+		t.State = stateResumed
+	} else {
 		t.State = stateRestored
-		p.notes.Add(t.Name, "an earlier command has restored it, so this one changes nothing; --as makes another copy")
-	}
-	if r.Checkpoint != t.Checkpoint {
-		p.notes.Add(t.Name, fmt.Sprintf("an earlier command chose checkpoint %d, so it lacks later records", r.Checkpoint))
-		t.Checkpoint = r.Checkpoint
+		p.notes.Add(t.Name, "an earlier command has restored the topic, so nothing changes; --as makes another copy")
 	}
 	return true
 }
@@ -298,9 +305,9 @@ func findObstacle(in *inspection, t *target) string {
 	switch local := in.img.TopicByID(t.local.ID); {
 	case local == nil:
 		return "it has just been deleted: run the command again"
-	case in.img.IsRestoring(local.ID) && !isReserved(in.img, local.ID):
+	case in.img.RestoreState(local.ID) == metadata.RestoreLoading:
 		return "it is being restored from another checkpoint: use --cancel first"
-	case in.img.MirroredTopic(local.ID) != nil && !in.img.IsRestoring(local.ID):
+	case in.img.MirroredTopic(local.ID) != nil:
 		return "the topic exists, and belongs to a mirror" + advice
 	case !in.all(local.ID, func(protocol.InspectRestoreResponsePartition) bool { return true }):
 		return "the topic exists, and a leader of it does not respond" + advice
@@ -362,11 +369,6 @@ func (p *plan) checkSpace(ctx context.Context) {
 	}
 }
 
-func hideTopic(id metadata.TopicID) metadata.Record {
-	// With this SinceMs, the restored offsets replace those of a consumer that still has its position in the deleted topic.
-	return &protocol.MirroredTopicRecord{TopicId: id, Mirror: metadata.RestoreMirror, SinceMs: math.MaxInt64}
-}
-
 // decideTopic returns the records that begin a target's restore. It runs on the controller's goroutine.
 func (p *plan) decideTopic(img *metadata.Image, t *target) ([]metadata.Record, error) {
 	replicas := t.replicas
@@ -374,14 +376,7 @@ func (p *plan) decideTopic(img *metadata.Image, t *target) ([]metadata.Record, e
 		replicas = -1
 	}
 	id, records, err := p.archiver.Controller.DecideTopicCopy(img, t.Name, int(t.PartitionCount), replicas, t.configs)
-	restore := &protocol.RestoreRecord{
-		TopicId: id, Url: p.req.Url, BackupId: p.BackupId, Checkpoint: t.Checkpoint, SourceTopicId: t.version.Topic.ID.UUID, AcceptsLoss: p.req.AcceptLoss,
-		Predecessors: t.version.Checkpoint.Predecessors,
-	}
-	for _, saved := range t.version.Topic.Partitions {
-		restore.Chains = append(restore.Chains, protocol.RestoreRecordChain(saved.Chain))
-	}
-	return append(records, hideTopic(id), restore), err
+	return append(records, beginLoading(id, t.version, p.req)), err
 }
 
 // execute can be repeated after a failure.
@@ -397,10 +392,10 @@ func (p *plan) execute(ctx context.Context) error {
 	fresh := p.listTargets(stateNew)
 	existing := slices.DeleteFunc(slices.Clone(fresh), func(t *target) bool { return t.local == nil })
 	err := commitEach(ctx, p.archiver, existing, func(img *metadata.Image, t *target) []metadata.Record {
-		if img.TopicByID(t.local.ID) == nil || img.MirroredTopic(t.local.ID) != nil {
+		if img.TopicByID(t.local.ID) == nil || img.IsBeingCopied(t.local.ID) {
 			return nil
 		}
-		return []metadata.Record{hideTopic(t.local.ID)}
+		return []metadata.Record{reserveTopic(img, t.local.ID)}
 	})
 	if err != nil {
 		return err
@@ -412,7 +407,7 @@ func (p *plan) execute(ctx context.Context) error {
 	}
 	return forEach(ctx, fresh, func(ctx context.Context, t *target) error {
 		return p.archiver.Controller.UpdateBackup(ctx, func(img *metadata.Image) ([]metadata.Record, error) {
-			isFree := img.Topic(t.Name) == nil || t.local != nil && findObstacle(in, t) == "" && in.holdsIn(img, t.local.ID) && isReserved(img, t.local.ID)
+			isFree := img.Topic(t.Name) == nil || t.local != nil && findObstacle(in, t) == "" && in.holdsIn(img, t.local.ID) && img.RestoreState(t.local.ID) == metadata.RestoreReserved
 			if !isFree {
 				return nil, fmt.Errorf("%w: run the command again", newChangedError(t.Name))
 			}
@@ -421,13 +416,10 @@ func (p *plan) execute(ctx context.Context) error {
 	})
 }
 
-// decideResumed applies the request's options to a restore in progress, and makes the leaders retry.
+// decideResumed returns the record that applies the request's options to a restore in progress, unless that restore has just ended.
 func (p *plan) decideResumed(img *metadata.Image, t *target) []metadata.Record {
-	if !img.IsRestoring(t.local.ID) {
+	if img.RestoreState(t.local.ID) != metadata.RestoreLoading {
 		return nil
 	}
-	r := *img.Restore(t.local.ID)
-	r.Url = p.req.Url
-	r.AcceptsLoss = r.AcceptsLoss || p.req.AcceptLoss
-	return []metadata.Record{&r}
+	return []metadata.Record{resumeLoading(*img.Restore(t.local.ID), p.req)}
 }

@@ -36,9 +36,10 @@ func (r *releaser) run(ctx context.Context) {
 	a := r.archiver
 	var backoff time.Duration
 	for ctx.Err() == nil {
-		hidden := listHidden(a.Store.Image())
+		img := a.Store.Image()
+		hasRestores := len(listReserved(img))+len(listLoading(img)) > 0
 		var err error
-		if len(hidden) > 0 && a.isController() {
+		if hasRestores && a.isController() {
 			err = cmp.Or(r.cancelReservations(ctx), r.releaseComplete(ctx))
 		} else {
 			clear(r.cache)
@@ -48,7 +49,7 @@ func (r *releaser) run(ctx context.Context) {
 		}
 
 		switch {
-		case len(hidden) == 0:
+		case !hasRestores:
 			r.changed.Wait(ctx, forever)
 		case err != nil:
 			backoff = retryPolicy.Next(backoff)
@@ -60,34 +61,19 @@ func (r *releaser) run(ctx context.Context) {
 	}
 }
 
-// listHidden returns the topics that are being restored, or are reserved for that.
-func listHidden(img *metadata.Image) (topics []*metadata.Topic) {
-	for t := range img.MirroredTopics(metadata.RestoreMirror) {
-		topics = append(topics, t)
-	}
-	return topics
-}
-
-// isReserved reports whether an existing topic is hidden while a request checks that it has no records.
-func isReserved(img *metadata.Image, topic metadata.TopicID) bool {
-	r := img.Restore(topic)
-	return img.IsRestoring(topic) && (r == nil || len(r.Chains) == 0)
-}
-
-// cancelReservations releases the topics of a request that has failed.
+// cancelReservations shows the topics again that a failed request has left reserved. A request holds Archiver.planning for as long as
+// it needs its reservations, so every reservation that exists while that lock is free has been abandoned.
 func (r *releaser) cancelReservations(ctx context.Context) error {
 	a := r.archiver
 	if !a.planning.TryAcquire(1) {
 		return nil
 	}
 	defer a.planning.Release(1)
-	current := a.Store.Image()
-	reserved := slices.DeleteFunc(listHidden(current), func(t *metadata.Topic) bool { return !isReserved(current, t.ID) })
-	return commitEach(ctx, a, reserved, func(img *metadata.Image, t *metadata.Topic) []metadata.Record {
-		if !isReserved(img, t.ID) {
+	return commitEach(ctx, a, listReserved(a.Store.Image()), func(img *metadata.Image, reserved *protocol.RestoreRecord) []metadata.Record {
+		if img.RestoreState(reserved.TopicId) != metadata.RestoreReserved {
 			return nil
 		}
-		return []metadata.Record{&protocol.MirroredTopicRecord{TopicId: t.ID}}
+		return []metadata.Record{cancelReservation(img, reserved.TopicId)}
 	})
 }
 
@@ -99,7 +85,7 @@ func (r *releaser) releaseComplete(ctx context.Context) (firstErr error) {
 
 	var complete []*protocol.RestoreRecord
 	saved := make(map[metadata.TopicID]*archive.Topic)
-	for _, restore := range listRestores(in.img) {
+	for _, restore := range listLoading(in.img) {
 		if !in.all(restore.TopicId, isComplete) {
 			continue
 		}
@@ -192,20 +178,20 @@ func (r *releaser) storeOffsets(ctx context.Context, in *inspection, restore *pr
 func (r *releaser) release(ctx context.Context, in *inspection, restore protocol.RestoreRecord) error {
 	a := r.archiver
 	t := in.img.TopicByID(restore.TopicId)
+	var lostOffsets int64
 	for _, id := range listPartitions(t) {
 		chain := restore.Chains[id.Partition]
-		restore.LostOffsets += max(min(in.partitions[id].Start, chain.End)-chain.Start, 0)
+		lostOffsets += max(min(in.partitions[id].Start, chain.End)-chain.Start, 0)
 	}
-	restore.Chains = nil
 
 	err := a.Controller.UpdateBackup(ctx, func(img *metadata.Image) ([]metadata.Record, error) {
 		if !in.holdsIn(img, t.ID) {
 			return nil, newChangedError(t.Name)
 		}
-		return []metadata.Record{&restore, &protocol.MirroredTopicRecord{TopicId: t.ID}}, nil
+		return []metadata.Record{finishLoading(restore, lostOffsets)}, nil
 	})
 	if err == nil {
-		a.Changes.Info("topic restored", "topic", t.Name, "backup", restore.BackupId, "checkpoint", restore.Checkpoint, "lost_offsets", restore.LostOffsets)
+		a.Changes.Info("topic restored", "topic", t.Name, "backup", restore.BackupId, "checkpoint", restore.Checkpoint, "lost_offsets", lostOffsets)
 	}
 	return err
 }

@@ -45,16 +45,6 @@ type download struct {
 	failure    failure
 }
 
-// listRestores returns the records of the topics that are being restored.
-func listRestores(img *metadata.Image) (records []*protocol.RestoreRecord) {
-	for t := range img.MirroredTopics(metadata.RestoreMirror) {
-		if r := img.Restore(t.ID); r != nil && len(r.Chains) > 0 { // otherwise it is only reserved
-			records = append(records, r)
-		}
-	}
-	return records
-}
-
 func (r *restorer) listDownloads() map[partitionID]*download {
 	if all := r.downloads.Load(); all != nil {
 		return *all
@@ -68,7 +58,7 @@ func (r *restorer) run(ctx context.Context) {
 	defer wg.Wait()
 	for ctx.Err() == nil {
 		img := r.archiver.Store.Image()
-		restores := listRestores(img)
+		restores := listLoading(img)
 		r.reconcile(ctx, &wg, img, restores)
 		if len(restores) > 0 {
 			timing.Sleep(ctx, restorePollInterval)
@@ -250,7 +240,7 @@ func (in *inspection) add(node metadata.BrokerID, resp *protocol.InspectRestoreR
 // inspectRestores inspects all topics that are being restored.
 func (a *Archiver) inspectRestores(ctx context.Context, img *metadata.Image) *inspection {
 	var topics []metadata.TopicID
-	for _, r := range listRestores(img) {
+	for _, r := range listLoading(img) {
 		topics = append(topics, r.TopicId)
 	}
 	return a.inspect(ctx, img, topics)

@@ -142,3 +142,6 @@ func (p *plan) chooseVersion(versions []archive.Version) archive.Version {
 }
 
 func (p *plan) hasPointInTime() bool { return p.req.Checkpoint != 0 || p.req.AtMs != 0 }
+
+// restoresAll reports whether the request is for the whole checkpoint (--all), and not for named topics.
+func (p *plan) restoresAll() bool { return len(p.req.Topics) == 0 }

@@ -89,7 +89,7 @@ func (a *Archiver) Describe(ctx context.Context, topics []string) protocol.Descr
 	img := a.Store.Image()
 	s := a.describeBackup(img)
 	in := a.inspectRestores(ctx, img)
-	for _, r := range listRestores(img) {
+	for _, r := range listLoading(img) {
 		s.Restores = append(s.Restores, describeRestore(in, r))
 	}
 
@@ -98,8 +98,8 @@ func (a *Archiver) Describe(ctx context.Context, topics []string) protocol.Descr
 		t := img.Topic(name)
 		if _, isRepeated := completeMs[name]; t != nil && !isRepeated {
 			completeMs[name] = findCompleteMs(img, t)
-			if r := img.Restore(t.ID); r != nil && !img.IsRestoring(t.ID) {
-				s.Restores = append(s.Restores, restoreStatus{Topic: name, State: stateRestored, LostOffsets: r.LostOffsets})
+			if img.RestoreState(t.ID) == metadata.RestoreDone {
+				s.Restores = append(s.Restores, restoreStatus{Topic: name, State: stateRestored, LostOffsets: img.Restore(t.ID).LostOffsets})
 			}
 		}
 		s.TopicsCompleteMs = append(s.TopicsCompleteMs, completeMs[name])

@@ -44,7 +44,7 @@ func (b *Broker) checkRegistryConfigs(r metadata.Resource, configs []configValue
 func (b *Broker) filterRegistryTopic(ctx context.Context, rq *Request, m *protocol.DeleteTopicsRequest,
 ) (rejected []protocol.DeleteTopicsResponseDeletableTopicResult) {
 	t := rq.Image.Topic(registry.Topic)
-	if t == nil || !b.Registry.OwnsTopic() || rq.Image.MirroredTopic(t.ID) != nil { // a mirror copies the IDs again
+	if t == nil || !b.Registry.OwnsTopic() || rq.Image.IsBeingCopied(t.ID) { // a mirror or a restore copies the IDs again
 		return nil
 	}
 	matches := func(e protocol.DeleteTopicsRequestDeleteTopicState) bool {

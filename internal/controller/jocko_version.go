@@ -105,11 +105,9 @@ func needsMirrorLevel(r metadata.Record) bool {
 }
 
 func needsBucketLevel(r metadata.Record) bool {
-	switch r := r.(type) {
-	case *protocol.BackupRecord:
+	switch r.(type) {
+	case *protocol.BackupRecord, *protocol.ArchiveRecord, *protocol.RestoreRecord:
 		return true
-	case *protocol.MirroredTopicRecord:
-		return r.Mirror == metadata.RestoreMirror
 	}
 	return false
 }

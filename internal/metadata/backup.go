@@ -9,9 +9,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// RestoreMirror is the mirror of the topics that are being restored. No other can have this name.
-const RestoreMirror = "(restore)"
-
 // backups holds the state of the online backup, each part as the record that last set it.
 type backups struct {
 	backup   *protocol.BackupRecord
@@ -70,18 +67,6 @@ func (i *Image) Archives() iter.Seq[*protocol.ArchiveRecord] {
 	}
 }
 
-// Restore returns where a topic is or was restored from, or nil.
-func (i *Image) Restore(topic TopicID) *protocol.RestoreRecord {
-	r, _ := i.restores.Get(topic)
-	return r
-}
-
-// IsRestoring reports whether a topic is being restored. Clients must not see it yet.
-func (i *Image) IsRestoring(topic TopicID) bool {
-	r := i.MirroredTopic(topic)
-	return r != nil && r.Mirror == RestoreMirror
-}
-
 // backup applies a BackupRecord. It retains the record's slices.
 func (b *builder) backup(r *protocol.BackupRecord) {
 	if b.image.backup != nil && b.image.backup.Id != r.Id {
@@ -113,16 +98,6 @@ func (b *builder) archive(r *protocol.ArchiveRecord) error {
 	all[r.Partition] = new(*r)
 	b.image.mayTier = b.image.mayTier || r.IsTiered
 	b.image.archives = b.image.archives.Set(r.TopicId, all)
-	return nil
-}
-
-// restore applies a RestoreRecord. It retains the record's slices.
-func (b *builder) restore(r *protocol.RestoreRecord) error {
-	if !b.hasTopic(r.TopicId) {
-		return unknownTopicError(r.TopicId)
-	}
-	b.touched.mirroredTopics = append(b.touched.mirroredTopics, r.TopicId)
-	b.image.restores = b.image.restores.Set(r.TopicId, new(*r))
 	return nil
 }
 

@@ -24,7 +24,8 @@ type Delta struct {
 	Features       bool
 	Nodes          bool // cluster members or their addresses changed
 	Mirrors        bool
-	MirroredTopics []TopicID // those whose MirroredTopicRecord or RestoreRecord changed
+	MirroredTopics []TopicID // the topics whose MirroredTopicRecord changed
+	Restores       []TopicID // the topics whose RestoreRecord changed
 	SecurityDelta
 	removedCredentials map[string]bool // by credentialKey
 }
@@ -39,7 +40,7 @@ func (d *Delta) RemovesCredential(user string, mechanism int8) bool {
 func (d *Delta) Empty() bool {
 	return len(d.DeletedTopics) == 0 && len(d.ChangedTopics) == 0 && len(d.ChangedBrokers) == 0 &&
 		len(d.ChangedConfigs) == 0 && !d.Features && !d.Nodes && !d.Mirrors && len(d.MirroredTopics) == 0 &&
-		d.SecurityDelta == SecurityDelta{}
+		len(d.Restores) == 0 && d.SecurityDelta == SecurityDelta{}
 }
 
 // touched collects what an Apply changed.
@@ -53,6 +54,7 @@ type touched struct {
 
 	mirrors        bool
 	mirroredTopics []TopicID
+	restores       []TopicID
 
 	removedCredentials map[string]bool
 }
@@ -81,7 +83,7 @@ func (t *touched) topic(id TopicID, before *Topic) {
 func (t *touched) delta(next *Image) *Delta {
 	d := &Delta{
 		Features: t.feature, Nodes: t.nodes, SecurityDelta: t.security, removedCredentials: t.removedCredentials,
-		Mirrors: t.mirrors, MirroredTopics: t.mirroredTopics,
+		Mirrors: t.mirrors, MirroredTopics: t.mirroredTopics, Restores: t.restores,
 	}
 	for id, before := range t.topics {
 		after := next.TopicByID(id)
@@ -140,6 +142,7 @@ func Diff(a, b *Image) *Delta {
 	diffBrokers(t, a, b)
 	diffConfigs(t, a, b)
 	diffMirrors(t, a, b)
+	diffRestores(t, a, b)
 	t.security = diffSecurity(a, b)
 	for c := range a.SCRAMCredentials() {
 		if next := b.SCRAMCredential(c.Name, c.Mechanism); next == nil || !bytes.Equal(next.StoredKey, c.StoredKey) {

@@ -51,22 +51,28 @@ func (i *Image) MirroredTopics(mirror string) iter.Seq2[*Topic, *protocol.Mirror
 	}
 }
 
-// CheckNotBeingCopied returns POLICY_VIOLATION, which no client retries, if the named topic belongs to a mirror. jocko apply
-// parses the first sentence of its message. During a restore it returns UNKNOWN_TOPIC_OR_PARTITION, which clients retry.
+// IsBeingCopied reports whether a mirror or a restore is the only writer of a topic. Both append batches that already have their
+// offsets, so a record from a client would take an offset that the copy needs.
+func (i *Image) IsBeingCopied(id TopicID) bool {
+	return i.MirroredTopic(id) != nil || i.IsRestoring(id)
+}
+
+// CheckNotBeingCopied returns the error for a client that tries to change a topic for which IsBeingCopied holds, and otherwise nil.
+// The error is UNKNOWN_TOPIC_OR_PARTITION during a restore, which clients retry, and POLICY_VIOLATION for a mirror, which no client
+// retries. jocko apply parses the first sentence of both messages.
 func (i *Image) CheckNotBeingCopied(topic string) error {
 	t := i.Topic(topic)
 	if t == nil {
 		return nil
 	}
-	r := i.MirroredTopic(t.ID)
-	if r == nil {
-		return nil
-	}
-	if r.Mirror == RestoreMirror {
+	if i.IsRestoring(t.ID) {
 		return protocol.Reject(protocol.ErrUnknownTopicOrPartition, fmt.Sprintf("Topic %s is being restored: see `jocko backup status`.", topic))
 	}
-	return protocol.Reject(protocol.ErrPolicyViolation, fmt.Sprintf(
-		"Topic %[1]s is a read-only copy in mirror %[2]s. Change it in the source, or run `jocko mirror promote %[2]s %[1]s`.", topic, r.Mirror))
+	if r := i.MirroredTopic(t.ID); r != nil {
+		return protocol.Reject(protocol.ErrPolicyViolation, fmt.Sprintf(
+			"Topic %[1]s is a read-only copy in mirror %[2]s. Change it in the source, or run `jocko mirror promote %[2]s %[1]s`.", topic, r.Mirror))
+	}
+	return nil
 }
 
 // mirror applies a MirrorRecord. It retains the record's slices.

@@ -85,7 +85,7 @@ func (s *settings) selectTopics(img *metadata.Image, view *sourceView) []string 
 func (s *settings) allowAdoption(img *metadata.Image, view *sourceView) (names []string) {
 	s.AdoptableTopicIds = nil
 	for _, name := range s.selectTopics(img, view) {
-		if t := img.Topic(name); s.Adopt && t != nil && img.MirroredTopic(t.ID) == nil {
+		if t := img.Topic(name); s.Adopt && t != nil && !img.IsBeingCopied(t.ID) {
 			s.AdoptableTopicIds = append(s.AdoptableTopicIds, t.ID)
 			names = append(names, name)
 		}

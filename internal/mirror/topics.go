@@ -162,6 +162,9 @@ func (c *topicCopy) planAdoption(set *settings, local *inspection, source map[pr
 	if other := local.img.MirroredTopic(c.local.ID); other != nil {
 		return lastingf("the local topic belongs to mirror %s: leave it out with --exclude", other.Mirror)
 	}
+	if local.img.IsRestoring(c.local.ID) {
+		return lastingf("a local topic of that name is being restored from a backup: leave it out with --exclude")
+	}
 	if len(c.local.Partitions) > c.partitions {
 		return lastingf("a local topic of that name has more partitions than the source's: %s", advice)
 	}
@@ -227,6 +230,9 @@ func (l *link) decideTopic(img *metadata.Image, c *topicCopy) ([]metadata.Record
 	isJoining := c.firstOffsets != nil
 	t := img.Topic(c.name)
 	if (t == nil) != (c.local == nil) || t != nil && (t.ID != c.local.ID || isJoining != (img.MirroredTopic(t.ID) == nil)) {
+		return nil, errTopicChanged
+	}
+	if t != nil && img.IsRestoring(t.ID) {
 		return nil, errTopicChanged
 	}
 	id, records, err := l.Controller.DecideTopicCopy(img, c.name, c.partitions, -1, c.mergeConfigs(img))

@@ -297,24 +297,43 @@ func (m *ArchiveRecordChain) decode(d *Decoder, _ int16) {
 	}
 }
 
-// RestoreRecord is the metadata record of type 111, versions 0, flexible 0+.
-// A topic was restored or, while it also has a MirroredTopicRecord, is being restored.
+// RestoreRecord is the metadata record of type 111, versions 1, flexible 0+.
+// The state and the source of a topic's restore. Version 0 was never released.
 type RestoreRecord struct {
+	// The local topic that receives the records.
 	TopicId UUID // v0+
-	// Empty for each node's remote.storage.url.
-	Url           string // v0+
-	BackupId      string // v0+
-	Checkpoint    int64  // v0+
-	SourceTopicId UUID   // v0+
-	// By partition. Empty once the topic is restored.
+	// See metadata.RestoreState.
+	State int8 // v0+
+	// The backup that is restored. This field and the following ones describe the last restore that began to load the topic, so they
+	// are empty while a topic is reserved for its first restore.
+	BackupId string // v0+
+	// The predecessors of that backup. See BackupRecord.
+	Predecessors []string // v0+
+	// The bucket that has the backup. An empty URL stands for each node's remote.storage.url.
+	Url string // v0+
+	// The number of the checkpoint that is restored.
+	Checkpoint int64 // v0+
+	// The ID that the topic has in the checkpoint.
+	SourceTopicId UUID // v0+
+	// The position of each partition in the checkpoint, in partition order. Only a loading topic has them. See archive.Chain.
 	Chains []RestoreRecordChain // v0+
-	// A partition begins after its last missing or corrupt object.
+	// The operator has passed --accept-loss, so each partition begins after its last missing or corrupt object.
 	AcceptsLoss bool // v0+
-	// The number of offsets that the checkpoint has and the restored topic lacks.
+	// The number of offsets that the checkpoint has and the restored topic lacks. It is set when the restore is done.
 	LostOffsets int64 // v0+
-	// Those of the backup; see BackupRecord.
-	Predecessors []string // v0+, tag 0
 }
+
+// The values of RestoreRecord.State.
+const (
+	// The topic is an ordinary one. This state deletes the record.
+	RestoreNone int8 = 0
+	// An existing topic is hidden while the controller checks that it never had a record.
+	RestoreReserved int8 = 1
+	// The topic is hidden while its leaders append the backup's records.
+	RestoreLoading int8 = 2
+	// The restore is complete, and clients can use the topic.
+	RestoreDone int8 = 3
+)
 
 // Default sets every field to Kafka's default.
 func (m *RestoreRecord) Default() {
@@ -332,14 +351,14 @@ func NewRestoreRecord() *RestoreRecord {
 func (*RestoreRecord) RecordType() int16 { return 111 }
 
 // Versions returns the lowest and the highest version.
-func (*RestoreRecord) Versions() (lo, hi int16) { return 0, 0 }
+func (*RestoreRecord) Versions() (lo, hi int16) { return 1, 1 }
 
 // Encode appends the message in the given version.
 func (m *RestoreRecord) Encode(e *Encoder, version int16) { m.encode(e, version) }
 
 // Decode reads the message in the given version, reusing what m holds; byte fields alias the input.
 func (m *RestoreRecord) Decode(d *Decoder, version int16) error {
-	if version < 0 || version > 0 {
+	if version < 1 || version > 1 {
 		return ErrUnsupportedVersion
 	}
 	m.decode(d, version)
@@ -348,8 +367,11 @@ func (m *RestoreRecord) Decode(d *Decoder, version int16) error {
 
 func (m *RestoreRecord) encode(e *Encoder, version int16) {
 	e.UUID(m.TopicId)
-	e.string(true, m.Url)
+	e.Int8(m.State)
 	e.string(true, m.BackupId)
+	e.arrayLen(true, len(m.Predecessors), false)
+	e.strings(true, m.Predecessors)
+	e.string(true, m.Url)
 	e.Int64(m.Checkpoint)
 	e.UUID(m.SourceTopicId)
 	e.arrayLen(true, len(m.Chains), false)
@@ -358,39 +380,21 @@ func (m *RestoreRecord) encode(e *Encoder, version int16) {
 	}
 	e.Bool(m.AcceptsLoss)
 	e.Int64(m.LostOffsets)
-	tags := uint32(0)
-	if len(m.Predecessors) > 0 {
-		tags++
-	}
-	e.UVarint(tags)
-	if len(m.Predecessors) > 0 {
-		at := e.beginTag(0)
-		e.arrayLen(true, len(m.Predecessors), false)
-		e.strings(true, m.Predecessors)
-		e.endTag(at)
-	}
+	e.UVarint(0)
 }
 
 func (m *RestoreRecord) decode(d *Decoder, version int16) {
 	m.TopicId = d.UUID()
-	m.Url = d.string(true, m.Url)
+	m.State = d.Int8()
 	m.BackupId = d.string(true, m.BackupId)
+	m.Predecessors = d.strings(true, m.Predecessors, d.arrayLen(true, false, 1))
+	m.Url = d.string(true, m.Url)
 	m.Checkpoint = d.Int64()
 	m.SourceTopicId = d.UUID()
-	m.Chains = decodeStructs(d, m.Chains, d.arrayLen(true, false, 45), version)
+	m.Chains = decodeStructs(d, m.Chains, d.arrayLen(true, false, 61), version)
 	m.AcceptsLoss = d.Bool()
 	m.LostOffsets = d.Int64()
-	m.Predecessors = m.Predecessors[:0]
-	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
-		tag, rest := d.beginTag()
-		switch {
-		case tag == 0:
-			m.Predecessors = d.strings(true, m.Predecessors, d.arrayLen(true, false, 1))
-		default:
-			d.skipRest()
-		}
-		d.endTag(rest)
-	}
+	d.skipTags()
 }
 
 // RestoreRecordChain is part of RestoreRecord.
@@ -401,8 +405,8 @@ type RestoreRecordChain struct {
 	LastEpoch    int32 // v0+
 	LastObject   int64 // v0+
 	Bytes        int64 // v0+
-	StableEnd    int64 // v0+, tag 1
-	MaxTimestamp int64 // v0+, tag 2
+	StableEnd    int64 // v0+
+	MaxTimestamp int64 // v0+
 }
 
 // Default sets every field to Kafka's default.
@@ -417,24 +421,9 @@ func (m *RestoreRecordChain) encode(e *Encoder, _ int16) {
 	e.Int32(m.LastEpoch)
 	e.Int64(m.LastObject)
 	e.Int64(m.Bytes)
-	tags := uint32(0)
-	if m.StableEnd != 0 {
-		tags++
-	}
-	if m.MaxTimestamp != 0 {
-		tags++
-	}
-	e.UVarint(tags)
-	if m.StableEnd != 0 {
-		at := e.beginTag(1)
-		e.Int64(m.StableEnd)
-		e.endTag(at)
-	}
-	if m.MaxTimestamp != 0 {
-		at := e.beginTag(2)
-		e.Int64(m.MaxTimestamp)
-		e.endTag(at)
-	}
+	e.Int64(m.StableEnd)
+	e.Int64(m.MaxTimestamp)
+	e.UVarint(0)
 }
 
 func (m *RestoreRecordChain) decode(d *Decoder, _ int16) {
@@ -444,18 +433,7 @@ func (m *RestoreRecordChain) decode(d *Decoder, _ int16) {
 	m.LastEpoch = d.Int32()
 	m.LastObject = d.Int64()
 	m.Bytes = d.Int64()
-	m.StableEnd = 0
-	m.MaxTimestamp = 0
-	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
-		tag, rest := d.beginTag()
-		switch {
-		case tag == 1:
-			m.StableEnd = d.Int64()
-		case tag == 2:
-			m.MaxTimestamp = d.Int64()
-		default:
-			d.skipRest()
-		}
-		d.endTag(rest)
-	}
+	m.StableEnd = d.Int64()
+	m.MaxTimestamp = d.Int64()
+	d.skipTags()
 }

@@ -12,11 +12,13 @@ import (
 // ErrMirrorChanged means that a partition is no longer in the state for which its mirror prepared a change.
 var ErrMirrorChanged = errors.New("the state of the mirrored partition has changed")
 
-// CheckNotBeingCopied returns POLICY_VIOLATION if only a mirror may write to the partition. It does not block.
+// CheckNotBeingCopied returns the error of metadata.Image.CheckNotBeingCopied if only a mirror or a restore may write to the
+// partition. It does not block.
 func (p *Partition) CheckNotBeingCopied() error { return p.config.Load().copyErr }
 
 // AppendMirrored appends batches that already have their offsets and the given leader epoch, if the log ends at end. It
-// does not retain them. The caller may pass the result to AwaitCommitted, and must observe its Throttle.
+// does not retain them. The caller may pass the result to AwaitCommitted, and must observe its Throttle. A restore
+// appends with this method too.
 //
 // It returns ErrMirrorChanged if the log ends elsewhere, or if the topic's promotion has begun. It also fails like Append
 // with acks=all, except that only commitlog.Log.AppendFollower validates the batches.

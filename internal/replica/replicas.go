@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -388,7 +389,7 @@ func (r *Replicas) affectedTopics(delta *metadata.Delta) []*topic {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	var out []*topic
-	for _, id := range delta.MirroredTopics {
+	for _, id := range slices.Concat(delta.MirroredTopics, delta.Restores) {
 		if t := r.byID[id]; t != nil {
 			out = append(out, t)
 		}

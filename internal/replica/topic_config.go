@@ -21,7 +21,7 @@ type topicConfig struct {
 	unclean bool
 	// leaderThrottled and followerThrottled are the replicas throttled on the leader and follower side.
 	leaderThrottled, followerThrottled throttledReplicas
-	// copyErr rejects all writes but those of the topic's mirror. It is nil for an ordinary topic.
+	// copyErr rejects all writes but those of the topic's mirror or restore. It is nil for an ordinary topic.
 	copyErr     error
 	isPromoting bool
 	isRestoring bool // copyErr also rejects consumers
@@ -52,8 +52,10 @@ func (r *Replicas) newTopicConfig(img *metadata.Image, name string) *topicConfig
 	c.leaderThrottled = parseThrottled(config.LeaderReplicationThrottledReplicas.In(l), r.store.Self())
 	c.followerThrottled = parseThrottled(config.FollowerReplicationThrottledReplicas.In(l), r.store.Self())
 	if c.copyErr = img.CheckNotBeingCopied(name); c.copyErr != nil {
-		c.isPromoting = img.MirroredTopic(img.Topic(name).ID).Promoting
-		c.isRestoring = img.IsRestoring(img.Topic(name).ID)
+		id := img.Topic(name).ID
+		mirrored := img.MirroredTopic(id)
+		c.isPromoting = mirrored != nil && mirrored.Promoting
+		c.isRestoring = img.IsRestoring(id)
 	}
 	return c
 }

@@ -17,10 +17,10 @@ import (
 // receive -1: with one of the source's epochs, they would detect a truncation (KIP-320) and stall or rewind.
 const copiedEpoch = -1000
 
-// isMirrored reports whether o was copied by a mirror that still has its topic. Such an offset does not expire, because the
-// mirror cannot write it again while its source is down, which is when the offset is needed.
+// isMirrored reports whether o was copied by a mirror or a restore that still has its topic. Such an offset does not expire,
+// because a mirror cannot write it again while its source is down, which is when the offset is needed.
 func (m *StateMachine) isMirrored(o *offset) bool {
-	return o.leaderEpoch == copiedEpoch && m.options.Store.Image().MirroredTopic(o.topicID) != nil
+	return o.leaderEpoch == copiedEpoch && m.options.Store.Image().IsBeingCopied(o.topicID)
 }
 
 // needsRenewal reports whether an unchanged copy of an offset is old enough to be written again. A copy ages from its last
@@ -30,8 +30,9 @@ func (m *StateMachine) needsRenewal(o *offset, nowMs int64) bool {
 	return nowMs-o.committed >= maxAge.Milliseconds()
 }
 
-// CopyOffsets stores the offsets that a group has in a mirror's source. An offset that was committed to the copy stays if
-// it is further or the group has members. It fails like coordinator.Do or, for a share group, like AlterShareOffsets.
+// CopyOffsets stores the offsets that a group has in a mirror's source or in a backup. An offset that was committed to a
+// mirror's copy stays if it is further or the group has members. It fails like coordinator.Do or, for a share group, like
+// AlterShareOffsets.
 func (c *Coordinator) CopyOffsets(ctx context.Context, r *protocol.CopyGroupOffsetsRequest) (*protocol.CopyGroupOffsetsResponse, error) {
 	if r.IsShareGroup {
 		return c.copyShareOffsets(ctx, r)
@@ -54,13 +55,16 @@ func (m *StateMachine) copyOffsets(r *protocol.CopyGroupOffsetsRequest) (records
 	img := m.options.Store.Image()
 	now := m.sh.Now().UnixMilli()
 	for _, o := range r.Offsets {
-		mirrored := img.MirroredTopic(o.TopicId)
-		if mirrored == nil { // the request was delayed past the promotion
+		if !img.IsBeingCopied(o.TopicId) { // the request was delayed past the promotion, or the end of the restore
 			continue
 		}
 		current, exists := m.offsets.byGroup[r.GroupId][protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}]
 		exists = exists && !isStaleTopicID(current.topicID, o.TopicId)
-		isLocal := exists && current.leaderEpoch != copiedEpoch && current.committed >= mirrored.SinceMs
+		// Only a mirrored topic has local consumers. A topic that is being restored is hidden, so an offset that was committed for
+		// it is a position in the deleted topic of the same name, and the restored offset replaces it.
+		mirrored := img.MirroredTopic(o.TopicId)
+		isOwnCommit := exists && current.leaderEpoch != copiedEpoch
+		isLocal := isOwnCommit && mirrored != nil && current.committed >= mirrored.SinceMs
 		isSame := exists && current.offset == o.CommittedOffset
 		switch {
 		case isShareGroup, isLocal && (resp.IsActive || current.offset >= o.CommittedOffset):

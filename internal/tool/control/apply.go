@@ -9,7 +9,6 @@ import (
 	"os"
 
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
-	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/declared"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )
@@ -49,7 +48,7 @@ func (a *API) applyResources(ctx context.Context, resources *declared.Resources)
 		return err
 	}
 	defer adm.Close()
-	plan, err := declared.NewPlan(ctx, adm, schemaregistry.ForCluster(adm), resources, a.comparePassword, client.MirroredTopics{})
+	plan, err := declared.NewPlan(ctx, adm, schemaregistry.ForCluster(adm), resources, a.comparePassword, declared.NewCopies())
 	if err != nil {
 		return err
 	}

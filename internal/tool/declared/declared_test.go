@@ -104,7 +104,7 @@ func applyMany(tb testing.TB, adm client.Client, count int) int {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	plan, err := declared.NewPlan(tb.Context(), adm, nil, resources, declared.CompareByLogin(adm), client.MirroredTopics{})
+	plan, err := declared.NewPlan(tb.Context(), adm, nil, resources, declared.CompareByLogin(adm), declared.NewCopies())
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -1,7 +1,6 @@
 package declared
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
@@ -9,14 +8,30 @@ import (
 	"strings"
 
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
-func (p *Plan) isCopy(topic string) bool { return p.mirrored[topic] != "" }
+// Copies names the topics that a mirror or a restore writes to. A plan skips the settings that these own.
+type Copies struct {
+	Mirrored  client.MirroredTopics
+	Restoring map[string]bool
+}
+
+// NewCopies returns a Copies without topics, whose maps are ready for use.
+func NewCopies() Copies {
+	return Copies{Mirrored: client.MirroredTopics{}, Restoring: make(map[string]bool)}
+}
+
+// Count returns the number of topics.
+func (c Copies) Count() int { return len(c.Mirrored) + len(c.Restoring) }
+
+func (p *Plan) isCopy(topic string) bool {
+	return p.copies.Mirrored[topic] != "" || p.copies.Restoring[topic]
+}
 
 // skipRestoring reports whether a topic is being restored, and then records that.
 func (p *Plan) skipRestoring(topic string) bool {
-	isRestoring := p.mirrored[topic] == metadata.RestoreMirror
+	isRestoring := p.copies.Restoring[topic]
 	if isRestoring {
 		p.Notes = append(p.Notes, fmt.Sprintf("skipped topic %s, which is being restored", topic))
 	}
@@ -27,7 +42,7 @@ func (p *Plan) skipRestoring(topic string) bool {
 func (p *Plan) noteSkipped(topic string, fields ...string) {
 	if len(fields) > 0 {
 		p.Notes = append(p.Notes, fmt.Sprintf("skipped %s of topic %s, which follows the source of mirror %s",
-			strings.Join(fields, ", "), topic, p.mirrored[topic]))
+			strings.Join(fields, ", "), topic, p.copies.Mirrored[topic]))
 	}
 }
 
@@ -48,7 +63,13 @@ var copyRejection = regexp.MustCompile(`Topic (\S+) is (?:a read-only copy in mi
 
 // detectCopy records the copy that a rejection names, if any. A client without DESCRIBE on the cluster cannot list them.
 func (p *Plan) detectCopy(rejection error) {
-	if match := copyRejection.FindStringSubmatch(rejection.Error()); match != nil {
-		p.mirrored[match[1]] = cmp.Or(match[2], metadata.RestoreMirror)
+	match := copyRejection.FindStringSubmatch(rejection.Error())
+	if match == nil {
+		return
+	}
+	if topic, mirror := match[1], match[2]; mirror != "" {
+		p.copies.Mirrored[topic] = mirror
+	} else {
+		p.copies.Restoring[topic] = true
 	}
 }

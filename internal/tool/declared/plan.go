@@ -57,10 +57,10 @@ type Plan struct {
 	// that an operator has set by hand.
 	Withheld []string
 
-	adm      client.Client
-	mirrored client.MirroredTopics
-	only     settings // nil for all
-	batches  []batch
+	adm     client.Client
+	copies  Copies
+	only    settings // nil for all
+	batches []batch
 
 	lastApplied LastApplied // nil unless the plan is that of a starting broker
 }
@@ -110,12 +110,12 @@ func addBatches[T any](p *Plan, items []T, size int, describe func(T) Change,
 // NewPlan compares r with a cluster and its registry, and changes nothing. It reads only the kinds of resources that r has,
 // and fails if one of them cannot be read.
 //
-// The plan skips what the mirrors own. mirrored must not be nil: Validate and Apply add the copies that rejections reveal, so
-// that the next plan skips those too.
+// The plan skips what mirrors and restores own. copies must come from NewCopies: Validate and Apply add the topics that
+// rejections reveal, so that the next plan skips those too.
 func NewPlan(ctx context.Context, adm client.Client, registry *schemaregistry.Client, r *Resources, compare ComparePassword,
-	mirrored client.MirroredTopics,
+	copies Copies,
 ) (*Plan, error) {
-	p := &Plan{adm: adm, mirrored: mirrored}
+	p := &Plan{adm: adm, copies: copies}
 	if err := p.add(ctx, registry, r, compare); err != nil {
 		return nil, err
 	}

@@ -131,7 +131,7 @@ func (s *plannedSchema) definition() (d schemaregistry.Definition, isResolved bo
 func (p *Plan) addSchemas(ctx context.Context, registry *schemaregistry.Client, entries []Schema) error {
 	if len(entries) > 0 && registry.IsBuiltIn() && p.isCopy(registryTopic) {
 		if !p.skipRestoring(registryTopic) {
-			p.Notes = append(p.Notes, "skipped the schemas, which follow the source of mirror "+p.mirrored[registryTopic])
+			p.Notes = append(p.Notes, "skipped the schemas, which follow the source of mirror "+p.copies.Mirrored[registryTopic])
 		}
 		return nil
 	}

@@ -141,11 +141,11 @@ type LastApplied func(key string) (digest string)
 
 // ApplySettings gives the cluster the settings with the given keys, for a starting broker. It changes no other setting, except
 // that it creates a missing topic with all of its configs. It does not shorten a retention that was set by hand, which is one
-// that matches neither the file nor the digest from lastApplied. mirrored is as for NewPlan.
+// that matches neither the file nor the digest from lastApplied. copies is as for NewPlan.
 //
 // The error joins the reasons for the keys that are not done.
 func (r *Resources) ApplySettings(ctx context.Context, adm client.Client, keys map[string]bool, lastApplied LastApplied,
-	compare ComparePassword, mirrored client.MirroredTopics,
+	compare ComparePassword, copies Copies,
 ) (Outcome, error) {
 	out := Outcome{Done: make(map[string]bool)}
 	var errs []error
@@ -157,7 +157,7 @@ func (r *Resources) ApplySettings(ctx context.Context, adm client.Client, keys m
 		if len(selected) == 0 {
 			continue
 		}
-		p := &Plan{adm: adm, mirrored: mirrored, only: selected, lastApplied: lastApplied}
+		p := &Plan{adm: adm, copies: copies, only: selected, lastApplied: lastApplied}
 		if err := p.add(ctx, schemaregistry.ForCluster(adm), &part, compare); err != nil {
 			errs = append(errs, err)
 			continue
