@@ -13,10 +13,12 @@ import (
 
 // A Backup is what one cluster has written to a bucket. It is not safe for concurrent use.
 type Backup struct {
-	ID          string
-	Checkpoints []Name // at least one, oldest first
+	ID string
+	// Checkpoints has the checkpoints that can be restored, oldest first. There is at least one.
+	Checkpoints []Name
 
 	store bucket.Store
+	// cache has the checkpoints that Read has downloaded, by number.
 	cache map[int64]*Checkpoint
 }
 
@@ -25,7 +27,7 @@ func ListBackups(ctx context.Context, store bucket.Store) (backups []*Backup, _ 
 	names, err := listNames(ctx, store, "checkpoints/", "")
 	byID := make(map[string]*Backup)
 	for _, n := range names {
-		if n.Number == 0 {
+		if n.Number == MarkerCheckpoint {
 			continue
 		}
 		if byID[n.Backup] == nil {
@@ -41,11 +43,13 @@ func ListBackups(ctx context.Context, store bucket.Store) (backups []*Backup, _ 
 // Newest returns the backup's last checkpoint.
 func (b *Backup) Newest() Name { return b.Checkpoints[len(b.Checkpoints)-1] }
 
-// ChooseBackup returns the backup with the ID or, if that is empty, the only one. Otherwise its error lists the choices.
+// ChooseBackup returns the backup with the given ID. An empty ID selects the only backup. If no backup matches, or several
+// do, the error lists the choices.
 func ChooseBackup(backups []*Backup, id string) (*Backup, error) {
 	var choices []string
 	for _, b := range backups {
-		if b.ID == id || id == "" && len(backups) == 1 {
+		isOnlyChoice := id == "" && len(backups) == 1
+		if b.ID == id || isOnlyChoice {
 			return b, nil
 		}
 		choices = append(choices, fmt.Sprintf("%s (until %s)", b.ID, b.Newest().Time.Format(time.RFC3339)))
@@ -59,11 +63,14 @@ func ChooseBackup(backups []*Backup, id string) (*Backup, error) {
 	return nil, fmt.Errorf("there is no backup %s at this URL, only %s", id, strings.Join(choices, ", "))
 }
 
-// Read returns the checkpoint with a number or, for 0, the last one up to a time in Unix ms or, for 0, the newest. Times count in
-// whole seconds, as they are printed. It fails if there is none, and like ReadCheckpoint.
+// Read returns the newest checkpoint that has the given number and is not later than atMs, a time in Unix ms. A zero value
+// turns either condition off. Times are compared in whole seconds, as the tools print them. Read fails if no checkpoint
+// matches, and like ReadCheckpoint.
 func (b *Backup) Read(ctx context.Context, number, atMs int64) (*Checkpoint, error) {
 	for _, n := range slices.Backward(b.Checkpoints) {
-		if number != 0 && n.Number != number || atMs != 0 && n.Time.Unix() > atMs/1000 {
+		hasOtherNumber := number != 0 && n.Number != number
+		isTooNew := atMs != 0 && n.Time.Unix() > atMs/1000
+		if hasOtherNumber || isTooNew {
 			continue
 		}
 		if b.cache[n.Number] == nil {
@@ -86,8 +93,9 @@ type Version struct {
 	Checkpoint *Checkpoint
 }
 
-// FindTopic returns the last version up to checkpoint c of each topic that had a name or an ID, newest first. A name has several
-// if it was deleted and created again. It fails like ReadCheckpoint.
+// FindTopic returns each topic that had the given name or ID in checkpoint c or before, newest first. A name matches several
+// topics if it was deleted and created again. Each result is from the last checkpoint that has the topic. FindTopic fails
+// like ReadCheckpoint.
 func (b *Backup) FindTopic(ctx context.Context, c *Checkpoint, nameOrID string) (versions []Version, _ error) {
 	for _, t := range c.Topics {
 		if t.Name == nameOrID || t.ID.String() == nameOrID {
@@ -96,7 +104,8 @@ func (b *Backup) FindTopic(ctx context.Context, c *Checkpoint, nameOrID string) 
 	}
 	for _, r := range slices.Backward(c.Removed) {
 		last, isRetained := b.FindLast(r)
-		if !isRetained || r.Name != nameOrID && r.ID.String() != nameOrID {
+		isMatch := r.Name == nameOrID || r.ID.String() == nameOrID
+		if !isRetained || !isMatch {
 			continue
 		}
 		earlier, err := b.Read(ctx, last.Number, 0)
@@ -110,7 +119,7 @@ func (b *Backup) FindTopic(ctx context.Context, c *Checkpoint, nameOrID string) 
 	return versions, nil
 }
 
-// FindLast returns the last checkpoint that has a removed topic, unless it has expired.
+// FindLast returns the last checkpoint that has a removed topic, unless that checkpoint has expired.
 func (b *Backup) FindLast(r RemovedTopic) (_ Name, isRetained bool) {
 	for _, n := range slices.Backward(b.Checkpoints) {
 		if n.Number <= r.Checkpoint {

@@ -1,5 +1,11 @@
-// Package archive defines what a backup keeps in a bucket: chains of objects with record batches, and checkpoints that name
-// their ends. See docs/internals/format/bucket.md and decision 0079. It needs nothing but the bucket.
+// Package archive defines what the online backup and tiered storage keep in a bucket, and the rules that need no cluster.
+//
+// An Object holds consecutive record batches of one partition. Each object names the previous one, so the objects form a
+// Chain. A Checkpoint records a position in the chain of every partition, together with the cluster's settings. Progress is
+// the state machine with which the controller commits those positions, and SelectGarbage decides which objects may be
+// deleted.
+//
+// docs/internals/backup-and-tiering.md explains the design, and docs/internals/format/bucket.md specifies the bytes.
 package archive
 
 import (
@@ -12,20 +18,36 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// A Chain is a position in one history of a partition. It converts to and from the Chain structs of package protocol. The zero
-// value means that nothing was uploaded.
+// A Chain describes a linked list of objects that holds one history of a partition, as the list was at one time. Comments call such
+// a value a position in the chain: uploads raise End, and deletions raise Start, while Number stays the same. The zero value means
+// that no chain has begun.
+//
+// Chain converts to and from the Chain structs of package protocol, so all of them must have the same fields in the same order.
 type Chain struct {
-	// Number is at least the metadata index at which the chain began, and exceeds that of the partition's earlier chains.
-	Number     int64 `json:"number"`
-	Start      int64 `json:"start"`              // the log start offset
-	End        int64 `json:"end"`                // exclusive
-	LastEpoch  int32 `json:"last_epoch"`         // the leader epoch of offset End-1
-	LastObject int64 `json:"last_object,string"` // the ID of the object that ends at End, or 0
-	Bytes      int64 `json:"bytes"`              // from Start to End, estimated
+	// Number identifies the chain within its partition. It is higher than the number of the chain that this one replaces, and at
+	// least the index of the metadata log at which this chain began. SelectGarbage relies on both properties.
+	Number int64 `json:"number"`
+	// Start is the partition's log start offset. The chain's first object may also have lower offsets, which readers skip.
+	Start int64 `json:"start"`
+	// End is the offset after the last one that the chain has. The next object begins there.
+	End int64 `json:"end"`
+	// LastEpoch is the leader epoch of the offset End-1, or -1 if that is unknown. A leader compares it with its own log to
+	// detect divergence.
+	LastEpoch int32 `json:"last_epoch"`
+	// LastObject is the ID of the object that ends at End, or 0 if there is none. A reader follows Object.Previous from there.
+	LastObject int64 `json:"last_object,string"`
+	// Bytes is the size of the offsets from Start up to End. After a Trim, it is an estimate.
+	Bytes int64 `json:"bytes"`
 
-	// StableEnd is the first offset of the oldest transaction whose outcome no Index has, or else End.
-	StableEnd    int64 `json:"-"`
-	MaxTimestamp int64 `json:"-"` // of all blocks, including those below Start
+	// Only tiered storage needs the remaining fields, so checkpoints omit them.
+
+	// StableEnd is the offset below which the chain has the outcome of every transaction. It is the first offset of the oldest
+	// transaction that was open when the last object was uploaded, or End if none was open. Replicas evict only below StableEnd,
+	// so that the bucket alone can serve a read_committed consumer.
+	StableEnd int64 `json:"-"`
+	// MaxTimestamp is the largest timestamp that the chain has ever had, in Unix ms, or -1 if it had no record. A lookup of a
+	// later time needs no request to the bucket.
+	MaxTimestamp int64 `json:"-"`
 }
 
 // NewChain returns an empty chain at an offset.
@@ -33,34 +55,65 @@ func NewChain(number, offset int64) Chain {
 	return Chain{Number: number, Start: offset, End: offset, LastEpoch: -1, StableEnd: offset, MaxTimestamp: -1}
 }
 
-// Extend returns c with an object that begins at its end.
-func (c Chain) Extend(o Object, index *Index) Chain {
-	c.End = o.End
-	c.LastEpoch = index.LastEpoch
-	c.LastObject = o.ID
-	c.Bytes += o.Size
-	c.StableEnd = o.End
+// IsEmpty reports whether the chain has no offsets, because nothing was uploaded or everything was deleted.
+func (c Chain) IsEmpty() bool { return c.Start == c.End }
+
+// A Link is what a Chain needs to know about an uploaded object. It converts to and from protocol.CommitTiersRequestLink.
+type Link struct {
+	ChainNumber int64
+	// Object is the ID of the object, and Previous is the ID of the object before it.
+	Object, Previous int64
+	// The object has the offsets from First up to End, excluding End.
+	First, End int64
+	// Bytes is the size of the object.
+	Bytes int64
+	// LastEpoch, StableEnd and MaxTimestamp become the chain's fields of the same names.
+	LastEpoch               int32
+	StableEnd, MaxTimestamp int64
+}
+
+// NewLink describes an object that has the given index.
+func NewLink(o Object, index *Index) Link {
+	stableEnd := o.End
 	for _, t := range index.Open {
-		c.StableEnd = min(c.StableEnd, t.First)
+		stableEnd = min(stableEnd, t.First)
 	}
-	c.MaxTimestamp = index.ChainMaxTimestamp
+	return Link{
+		ChainNumber: o.Chain.Number, Object: o.ID, Previous: o.Previous, First: o.First, End: o.End, Bytes: o.Size,
+		LastEpoch: index.LastEpoch, StableEnd: stableEnd, MaxTimestamp: index.ChainMaxTimestamp,
+	}
+}
+
+// Follows reports whether the object begins at the end of c, and names the last object of c as its previous one.
+func (l Link) Follows(c Chain) bool { return l.First == c.End && l.Previous == c.LastObject }
+
+// Extend returns c with one more object, for which Link.Follows must hold.
+func (c Chain) Extend(l Link) Chain {
+	c.End = l.End
+	c.LastEpoch = l.LastEpoch
+	c.LastObject = l.Object
+	c.Bytes += l.Bytes
+	c.StableEnd = l.StableEnd
+	c.MaxTimestamp = l.MaxTimestamp
 	return c
 }
 
-// Trim returns c without the offsets below start, which may be beyond its end.
+// Trim returns c without the offsets below start. If start is beyond the chain's end, the result is an empty chain at start. Trim
+// estimates the remaining bytes as if all offsets had the same size.
 func (c Chain) Trim(start int64) Chain {
-	switch {
-	case start <= c.Start:
-	case start > c.End:
-		return NewChain(c.Number, start)
-	default:
-		c.Bytes = int64(float64(c.Bytes) * float64(c.End-start) / float64(c.End-c.Start))
-		c.Start = start
+	if start <= c.Start {
+		return c
 	}
+	if start > c.End {
+		return NewChain(c.Number, start)
+	}
+	c.Bytes = int64(float64(c.Bytes) * float64(c.End-start) / float64(c.End-c.Start))
+	c.Start = start
 	return c
 }
 
-// Supersedes reports whether c is a later position of the partition than other.
+// Supersedes reports whether c is a later position of the partition than other. Positions are ordered by Number, then by
+// End, and then by Start.
 func (c Chain) Supersedes(other Chain) bool {
 	return slices.Compare([]int64{c.Number, c.End, c.Start}, []int64{other.Number, other.End, other.Start}) > 0
 }
@@ -80,17 +133,23 @@ func (id ChainID) dir() string {
 	return fmt.Sprintf("%s%s/%d/%d/", RecordsDir(id.Backup), id.Topic, id.Partition, id.Number)
 }
 
-// An Object holds the batches of the offsets from First up to End, excluding End.
+// An Object describes an immutable object with the batches of the offsets from First up to End, excluding End. Its key encodes every
+// field but Size, so a listing of the bucket yields Objects without downloading any.
 type Object struct {
 	Chain      ChainID
 	First, End int64
-	ID         int64 // random and positive
-	Previous   int64 // the ID of the object that ends at First, or 0
-	Size       int64 // in bytes
-	IsPartial  bool  // see bucket.PartialSuffix
+	// ID is random and positive. A repeated upload or another leader chooses another ID, so no write ever replaces an object.
+	ID int64
+	// Previous is the ID of the object that ends at First, or 0 for the first object of a chain.
+	Previous int64
+	// Size is the length of the object in bytes, including its index.
+	Size int64
+	// IsPartial means that the object is an unfinished file in a directory (see bucket.PartialSuffix). It is never read, only deleted.
+	IsPartial bool
 }
 
-// The end comes first, so that a listing can begin at the object that has an offset.
+// objectName formats End, First, ID and Previous. End comes first, so that a listing can begin at the object that has an
+// offset.
 const objectName = "%020d-%020d-%016x-%016x"
 
 // Key returns the object's key in the bucket.
@@ -107,16 +166,19 @@ func ParseObject(e bucket.Entry) (o Object, ok bool) {
 	var topic string
 	_, err := fmt.Sscanf(strings.ReplaceAll(e.Key, "/", " "), "records %s %s %d %d "+objectName,
 		&o.Chain.Backup, &topic, &o.Chain.Partition, &o.Chain.Number, &o.End, &o.First, &o.ID, &o.Previous)
-	o.Chain.Topic, _ = protocol.ParseUUID(topic) // the keys then differ
+	o.Chain.Topic, _ = protocol.ParseUUID(topic) // An invalid ID fails the comparison of the keys below.
 	o.Size = e.Size
 	o.IsPartial = strings.HasSuffix(e.Key, bucket.PartialSuffix)
 	return o, err == nil && o.First < o.End && o.Key() == e.Key
 }
 
-// A CorruptError means that an object is missing, or is not what was written.
+// A CorruptError means that an object or a checkpoint is missing, or is not what was written.
 type CorruptError struct {
-	Key    string // a pattern if the object is not listed
-	End    int64  // the offset at which the next object begins; 0 for a checkpoint
+	// Key is the key in the bucket. For an object that no listing shows, the unknown parts of the key are asterisks.
+	Key string
+	// End is the offset at which the next object begins, and so where a reader can continue. It is 0 for a checkpoint.
+	End int64
+	// Reason completes a sentence about the object, such as "is missing".
 	Reason string
 }
 
@@ -127,8 +189,9 @@ func NewMissingError(id ChainID, end, object int64) error {
 	return &CorruptError{Key: fmt.Sprintf("%s%020d-*-%016x-*", id.dir(), end, object), End: end, Reason: "is missing"}
 }
 
-// ListObjects returns the objects that hold the offsets of c, in order. It searches the predecessors of the backup for those that
-// this one lacks. If one is missing, it returns those that follow it, and a *CorruptError. Other errors are the store's.
+// ListObjects returns the objects that hold the offsets of c, in offset order. predecessors are the IDs of the earlier
+// backups in which the older objects may be (see Checkpoint.Predecessors). If an object is missing, ListObjects returns the
+// objects after it, and a *CorruptError. All other errors come from the store.
 func ListObjects(ctx context.Context, store bucket.Store, id ChainID, c Chain, predecessors []string) ([]Object, error) {
 	listed, err := ListCandidates(ctx, store, id, c, predecessors)
 	if err != nil {
@@ -137,7 +200,9 @@ func ListObjects(ctx context.Context, store bucket.Store, id ChainID, c Chain, p
 	return c.Resolve(id, listed)
 }
 
-// ListCandidates returns the listing that ListObjects resolves. It fails like the store.
+// ListCandidates returns all objects in the chain's directory that end between c.Start and c.End, including those of failed
+// uploads and deposed leaders. It lists the same directory in one predecessor after the other, until it has every object of
+// c. It returns the errors of the store.
 func ListCandidates(ctx context.Context, store bucket.Store, id ChainID, c Chain, predecessors []string) (listed []Object, _ error) {
 	for _, backup := range append([]string{id.Backup}, predecessors...) {
 		if _, err := c.Resolve(id, listed); err == nil {
@@ -160,8 +225,9 @@ func ListCandidates(ctx context.Context, store bucket.Store, id ChainID, c Chain
 	return listed, nil
 }
 
-// Resolve is ListObjects for a listing, which may include the objects of failed uploads and deposed leaders. It fails only with
-// a *CorruptError.
+// Resolve picks the objects of c from a listing, and returns them in offset order. It begins at c.LastObject and follows
+// Object.Previous, which leaves out the objects of failed uploads and deposed leaders. If an object is missing, Resolve returns the
+// objects after it, and a *CorruptError. It has no other error.
 func (c Chain) Resolve(id ChainID, listed []Object) (objects []Object, err error) {
 	byID := make(map[int64]Object, len(listed))
 	for _, o := range listed {
@@ -169,38 +235,16 @@ func (c Chain) Resolve(id ChainID, listed []Object) (objects []Object, err error
 			byID[o.ID] = o
 		}
 	}
-	for next := (Object{First: c.End, Previous: c.LastObject}); next.First > c.Start; {
-		o := byID[next.Previous]
-		if o.End != next.First {
-			err = NewMissingError(id, next.First, next.Previous)
+	wantedID, wantedEnd := c.LastObject, c.End
+	for wantedEnd > c.Start {
+		o, isListed := byID[wantedID]
+		if !isListed || o.End != wantedEnd {
+			err = NewMissingError(id, wantedEnd, wantedID)
 			break
 		}
 		objects = append(objects, o)
-		next = o
+		wantedID, wantedEnd = o.Previous, o.First
 	}
 	slices.Reverse(objects)
 	return objects, err
-}
-
-// SelectGarbage returns those of a chain's listed objects that neither the oldest retained checkpoint nor any later one can need.
-// oldest is the partition's position in that checkpoint, or nil if it lacks the partition, and index is its MetadataIndex.
-func SelectGarbage(id ChainID, listed []Object, oldest *Chain, index int64) (garbage []Object) {
-	switch {
-	case oldest == nil && id.Number <= index, oldest != nil && id.Number < oldest.Number:
-		return listed
-	case oldest == nil, id.Number > oldest.Number:
-		return nil
-	}
-	resolved, err := oldest.Resolve(id, listed)
-	isNeeded := make(map[Object]bool, len(resolved))
-	for _, o := range resolved {
-		isNeeded[o] = true
-	}
-	for _, o := range listed {
-		isOrphan := err == nil && o.First < oldest.End && !isNeeded[o] // a missing object hides its predecessors, and may be put back
-		if o.End <= oldest.Start || isOrphan {
-			garbage = append(garbage, o)
-		}
-	}
-	return garbage
 }

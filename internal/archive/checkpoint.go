@@ -25,14 +25,23 @@ const (
 	formatVersion = 2
 )
 
-// A Name identifies a checkpoint, and is all that a listing shows of it.
+// MarkerCheckpoint is the number of the empty checkpoint with which a backup begins. It cannot be restored. The leaders search for
+// it to confirm that they use the same bucket as the controller, before the first real checkpoint exists.
+const MarkerCheckpoint = 0
+
+// A Name identifies a checkpoint. The key encodes all fields, so a listing yields Names without downloading any checkpoint.
 type Name struct {
+	// Backup is the ID of the backup.
 	Backup string
-	Number int64     // increases; checkpoint 0 is empty, and only marks the bucket
-	Time   time.Time // when its round began, in UTC and whole milliseconds
-	// ClockMs is the backup's own time, by which checkpoints expire. It advances by at most one interval per checkpoint.
+	// Number increases with every checkpoint of the backup. A failed write can leave a gap.
+	Number int64
+	// Time is when the checkpoint's round began, in UTC and whole milliseconds.
+	Time time.Time
+	// ClockMs is how long the backup has been running. Checkpoints expire by this clock, which advances by at most one interval for
+	// each checkpoint, so that neither an outage nor a wrong wall clock can expire the existing checkpoints.
 	ClockMs int64
-	Nonce   int64 // random and positive
+	// Nonce is random and positive. It distinguishes the checkpoints that a cluster and its clone write with the same number.
+	Nonce int64
 }
 
 const timeLayout = "20060102T150405.000Z"
@@ -47,7 +56,7 @@ var keySeparators = strings.NewReplacer("/", " ", "-", " ")
 func parseName(key string) (n Name, ok bool) {
 	var at string
 	_, err := fmt.Sscanf(keySeparators.Replace(key), "checkpoints %s %d %s %d %x", &n.Backup, &n.Number, &at, &n.ClockMs, &n.Nonce)
-	n.Time, _ = time.Parse(timeLayout, at) // the keys then differ
+	n.Time, _ = time.Parse(timeLayout, at) // An invalid time fails the comparison of the keys below.
 	return n, err == nil && n.Key() == key
 }
 
@@ -69,29 +78,45 @@ func listNames(ctx context.Context, store bucket.Store, dir, after string) (name
 	return names, nil
 }
 
-// A Checkpoint is a state of a cluster that can be restored. It holds no secret. Times are in Unix ms.
+// A Checkpoint is a state of a cluster that can be restored. It refers to the objects with the records, and holds everything else
+// itself. It holds no secret. Times are in Unix ms.
 type Checkpoint struct {
 	Name Name `json:"-"`
 
-	Version       int    `json:"version"`
-	ClusterID     string `json:"cluster_id"`
-	MetadataIndex int64  `json:"metadata_index"`
-	// Predecessors are the cluster's earlier backups that may have objects of tiered topics, newest first.
+	// Version is the version of the format. Write sets it.
+	Version   int    `json:"version"`
+	ClusterID string `json:"cluster_id"`
+	// MetadataIndex is the index of the metadata log at which the checkpoint's topics and settings were read.
+	MetadataIndex int64 `json:"metadata_index"`
+	// Predecessors are the IDs that the cluster's backup had before `jocko backup reset`, newest first. A reset does not copy the
+	// objects of tiered partitions, so a reader searches the predecessors for the objects that this backup lacks.
 	Predecessors []string `json:"predecessors,omitempty"`
 
-	Topics        []*Topic          `json:"topics"`           // in name order
-	TopicDefaults map[string]string `json:"topic_defaults"`   // the brokers' defaults of the configs that decide what a topic keeps
-	Excluded      []string          `json:"excluded"`         // the topics that have backup.enable=false, or are being restored
-	Spared        []TopicID         `json:"spared,omitempty"` // the excluded topics that are tiered, and so need their objects
-	Removed       []RemovedTopic    `json:"removed"`          // oldest first
-	// OffsetsMs is when all group offsets were last read, or 0. The groups of an unavailable coordinator keep their earlier ones.
+	// Topics are the topics that this checkpoint can restore, in name order.
+	Topics []*Topic `json:"topics"`
+	// TopicDefaults are the brokers' defaults of the configs that decide what a topic keeps. They let a topic behave as before in
+	// a cluster with other defaults.
+	TopicDefaults map[string]string `json:"topic_defaults"`
+	// Excluded names the topics that exist but are not in Topics, because they have backup.enable=false or are being restored.
+	Excluded []string `json:"excluded"`
+	// Spared has the IDs of the excluded topics that are tiered. Their objects may be the only copy of their records, so the
+	// collector must not treat these topics as deleted.
+	Spared []TopicID `json:"spared,omitempty"`
+	// Removed has the topics that only earlier checkpoints have, oldest first. With this list, a restore finds a deleted topic
+	// without reading every checkpoint.
+	Removed []RemovedTopic `json:"removed"`
+	// OffsetsMs is the time of the last checkpoint that could read the offsets of all groups, or 0 if none could. The groups of an
+	// unavailable coordinator keep the offsets that they had in the previous checkpoint.
 	OffsetsMs int64 `json:"offsets_ms"`
 
-	ACLs           []ACL                        `json:"acls"`
-	Quotas         []Quota                      `json:"quotas"`
-	GroupConfigs   map[string]map[string]string `json:"group_configs"`
-	ClusterConfigs map[string]string            `json:"cluster_configs"` // the dynamic defaults of all brokers
-	Users          []string                     `json:"users"`           // the names of SCRAM users
+	ACLs   []ACL   `json:"acls"`
+	Quotas []Quota `json:"quotas"`
+	// GroupConfigs has the dynamic configs of each group, by group ID.
+	GroupConfigs map[string]map[string]string `json:"group_configs"`
+	// ClusterConfigs has the dynamic configs that apply to all brokers.
+	ClusterConfigs map[string]string `json:"cluster_configs"`
+	// Users has the names of the SCRAM users, without their credentials.
+	Users []string `json:"users"`
 }
 
 // A TopicID is a topic's ID that JSON shows as Kafka's tools do.
@@ -106,7 +131,8 @@ func (id *TopicID) UnmarshalText(text []byte) (err error) {
 	return err
 }
 
-// A Topic is a topic of a Checkpoint.
+// A Topic is a topic of a Checkpoint. Configs has the topic's overrides, Partitions is indexed by partition, and Groups has
+// the committed offsets by group ID.
 type Topic struct {
 	Name              string              `json:"name"`
 	ID                TopicID             `json:"id"`
@@ -118,28 +144,31 @@ type Topic struct {
 
 // A Partition is a partition of a Topic.
 type Partition struct {
+	// Chain is the position that the controller had committed when it wrote the checkpoint.
 	Chain Chain `json:"chain"`
-	// TimeMs is the time of the last checkpoint that had all of the partition's records or, with IsPartial, of the first that had
-	// the partition.
-	TimeMs    int64 `json:"time_ms"`
-	IsPartial bool  `json:"partial,omitempty"` // no checkpoint had all
+	// TimeMs is the time since which the partition has been waiting for a complete upload. That is the time of the last checkpoint
+	// whose round completed the upload, usually this one. If no round has, it is the time of the first checkpoint with the partition.
+	TimeMs int64 `json:"time_ms"`
+	// IsPartial means that no round has completed the upload yet. Otherwise Chain has every record from before TimeMs.
+	IsPartial bool `json:"partial,omitempty"`
 }
 
 // An Offset is a group's committed offset.
 type Offset struct {
 	Partition int32  `json:"partition"`
 	Offset    int64  `json:"offset"`
-	Metadata  []byte `json:"metadata,omitempty"` // librdkafka allows any bytes
+	Metadata  []byte `json:"metadata,omitempty"` // This is not a string, because librdkafka allows any bytes.
 }
 
-// A RemovedTopic was deleted or excluded, and is in earlier checkpoints. Those may have expired since.
+// A RemovedTopic was deleted or excluded, and is in earlier checkpoints. Those checkpoints may have expired since.
 type RemovedTopic struct {
 	Name       string  `json:"name"`
 	ID         TopicID `json:"id"`
-	Checkpoint int64   `json:"checkpoint"` // the last that has it
+	Checkpoint int64   `json:"checkpoint"` // This is the number of the last checkpoint that has the topic.
 }
 
-// CompleteMs returns the time before which the backup has all of the topic's records, or 0 if there is none.
+// CompleteMs returns the time before which the backup has all of the topic's records, or 0 if the first upload of a
+// partition has not finished.
 func (t *Topic) CompleteMs() (ms int64) {
 	for _, p := range t.Partitions {
 		if p.IsPartial {
@@ -179,7 +208,8 @@ func (c *Checkpoint) Write(ctx context.Context, store bucket.Store) error {
 	return store.Put(ctx, c.Name.Key(), int64(b.Len()), func() io.Reader { return bytes.NewReader(b.Bytes()) })
 }
 
-// ReadCheckpoint fails with a *CorruptError, with the error of the store, or for the format of a later version.
+// ReadCheckpoint downloads and decodes a checkpoint. It returns a *CorruptError if the checkpoint is missing or invalid. It
+// also fails if the checkpoint has another version of the format, and with the errors of the store.
 func ReadCheckpoint(ctx context.Context, store bucket.Store, name Name) (*Checkpoint, error) {
 	body, err := store.Get(ctx, name.Key())
 	if errors.Is(err, bucket.ErrNotFound) {
@@ -212,7 +242,7 @@ func (c *Checkpoint) decode(compressed []byte) error {
 	if err != nil {
 		return err
 	}
-	text, err := io.ReadAll(r) // only the end has the checksum
+	text, err := io.ReadAll(r) // gzip verifies its checksum only at the end of the stream.
 	if err != nil {
 		return err
 	}
@@ -222,7 +252,7 @@ func (c *Checkpoint) decode(compressed []byte) error {
 	if slices.Contains(c.Topics, nil) {
 		return errors.New("the list of topics contains null")
 	}
-	for _, id := range c.Predecessors { // an ID becomes a part of keys, which must stay below the bucket's prefix
+	for _, id := range c.Predecessors { // An ID becomes a part of keys, which must stay below the bucket's prefix.
 		if id == ".." || strings.ContainsAny(id, `/\`) {
 			return fmt.Errorf("its predecessor %q is not a backup ID", id)
 		}

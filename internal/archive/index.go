@@ -11,42 +11,55 @@ import (
 	"github.com/travisjeffery/jocko/internal/bucket"
 )
 
-// An Index ends an object, and lets tiered storage read a part of it. Timestamps are in Unix ms.
+// An Index is the last part of every object. With the index, tiered storage can download single blocks, search by time, and tell a
+// read_committed consumer which transactions to skip. A restore reads whole objects, and needs no index. Timestamps are in Unix ms.
 type Index struct {
+	// Blocks describes the object's blocks, in order.
 	Blocks []Block
-	// Aborted has the transactions that overlap the object and were aborted before its upload. Open has those that began before its
-	// end, and had no marker then.
-	Aborted, Open []Transaction
+	// Aborted has the transactions that overlap the object's offsets and were aborted before the upload.
+	Aborted []Transaction
+	// Open has the transactions that began before the object's end and had no marker at the time of the upload. The index of a
+	// later object has their outcome: a transaction that leaves Open without appearing in Aborted was committed.
+	Open []Transaction
 	Summary
 }
 
 // A Summary is the part of an Index that has a fixed size.
 type Summary struct {
-	ChainMaxTimestamp int64 // of this object's blocks and all earlier ones
-	LastEpoch         int32 // the leader epoch of the last offset
-	// HasLostOutcomes means that the log no longer had the transactions that were open in the previous object. Otherwise those that
-	// are neither aborted nor open were committed.
+	// ChainMaxTimestamp is the largest timestamp in this object and all earlier objects of the chain. It never decreases along a
+	// chain, so a lookup by time can bisect the objects.
+	ChainMaxTimestamp int64
+	// LastEpoch is the leader epoch of the object's last offset.
+	LastEpoch int32
+	// HasLostOutcomes means that the leader's log no longer had the transactions that were open in the previous object, as after an
+	// unclean election. Readers count those transactions as aborted.
 	HasLostOutcomes bool
 }
 
-// A Block describes a block of an object.
+// A Block describes a block of an object: consecutive batches that are downloaded, verified and cached together.
 type Block struct {
-	Next int64 // the first offset of the following block
-	Size int32 // of its batches
-	// MaxTimestamp is the largest of its batches or, if none has one, the time of the upload. It is -1 for an empty block.
+	// Next is the first offset of the following block, or the object's end.
+	Next int64
+	// Size is the length of the batches in bytes, without the block's header.
+	Size int32
+	// MaxTimestamp is the largest timestamp of the batches. If no batch has a timestamp, it is the time of the upload, so that
+	// retention.ms still applies. It is -1 for a block without batches.
 	MaxTimestamp int64
 }
 
 // A Transaction is an entry of an Index.
 type Transaction struct {
-	ProducerID  int64
-	First, Last int64 // offsets; the latter is the marker's, or 0 while there is none
+	ProducerID int64
+	// First is the offset of the transaction's first record. Last is the offset of its marker, or 0 for an open transaction.
+	First, Last int64
 }
 
-// A trailer is the end of an Index.
+// A trailer follows the lists of an encoded Index, and precedes its checksum. It has a fixed size, so a reader finds it from the end
+// of the object.
 type trailer struct {
 	Summary
-	Blocks, Aborted, Open uint32 // the lengths of the lists before it
+	// These are the lengths of the three lists.
+	Blocks, Aborted, Open uint32
 }
 
 const checksumSize = 8
@@ -66,24 +79,26 @@ func (x *Index) Size() int64 { return x.trailer().indexSize() }
 // EncodeIndex returns the bytes that follow the object's blocks.
 func (o Object) EncodeIndex(x *Index) (encoded []byte) {
 	for _, part := range []any{x.Blocks, x.Aborted, x.Open, x.trailer()} {
-		encoded, _ = binary.Append(encoded, binary.BigEndian, part) // all have a fixed size
+		encoded, _ = binary.Append(encoded, binary.BigEndian, part) // Append fails only for a type without a fixed size.
 	}
 	return binary.BigEndian.AppendUint64(encoded, o.indexChecksum(encoded))
 }
 
 // ReadIndex downloads the index of a listed object. It fails with a *CorruptError, or with the error of the store.
 func (o Object) ReadIndex(ctx context.Context, store bucket.Store) (*Index, error) {
+	// The size of the index is known only from its trailer. One request of this size usually returns both.
 	const usualSize = 16 << 10
 	errCorrupt := o.corruptf("is corrupt: its index has a wrong checksum")
 	var t trailer
-	if o.Size < t.indexSize() {
+	fixedSize := t.indexSize() // An index with empty lists consists of the trailer and the checksum.
+	if o.Size < fixedSize {
 		return nil, errCorrupt
 	}
 	data, err := o.readTail(ctx, store, min(o.Size, usualSize))
 	if err != nil {
 		return nil, err
 	}
-	_, _ = binary.Decode(data[len(data)-int(t.indexSize()):], binary.BigEndian, &t) // the size is checked
+	_, _ = binary.Decode(data[len(data)-int(fixedSize):], binary.BigEndian, &t) // Decode fails only if the data is too short.
 	switch size := t.indexSize(); {
 	case size > o.Size:
 		return nil, errCorrupt
@@ -133,7 +148,8 @@ func (o Object) OpenRange(ctx context.Context, store bucket.Store, position, siz
 	return &RangeReader{o, body, position}, nil
 }
 
-// ReadBlock fills batches with those of the next block, which begins at the offset first. It fails like Object.ReadIndex.
+// ReadBlock reads and verifies the next block, which begins at the offset first, and stores its batches in the given slice.
+// The slice must have the length Block.Size. ReadBlock fails like Object.ReadIndex.
 func (r *RangeReader) ReadBlock(batches []byte, first int64) error {
 	position := r.position
 	header := make([]byte, BlockHeaderSize)
@@ -149,7 +165,7 @@ func (r *RangeReader) ReadBlock(batches []byte, first int64) error {
 func (r *RangeReader) readFull(b []byte) error {
 	n, err := io.ReadFull(r.body, b)
 	r.position += int64(n)
-	if err == io.EOF || err == io.ErrUnexpectedEOF { // a store explains a broken connection
+	if err == io.EOF || err == io.ErrUnexpectedEOF { // A store wraps the error of a broken connection, so this is the true end.
 		return r.object.corruptf("is corrupt: it ends at byte %d", r.position)
 	}
 	return err

@@ -13,12 +13,14 @@ import (
 	"github.com/travisjeffery/jocko/internal/bucket"
 )
 
-// An object is a sequence of blocks, followed by an Index. A block has a checksum of its own, because that of a batch does not cover its offset.
+// An object is a sequence of blocks, followed by an Index. Each block has a checksum of its own, because the CRC of a batch does not
+// cover the batch's offset.
 const (
 	// BlockHeaderSize covers the checksum (8 bytes), the size of the batches (4) and the offset of the next block (8).
 	BlockHeaderSize = 20
-	sizeAt          = 8
-	nextAt          = 12
+	// sizeAt and nextAt are the positions of the last two fields in the header.
+	sizeAt = 8
+	nextAt = 12
 )
 
 // SealBlock fills in the first BlockHeaderSize bytes of a block, whose rest has the batches of the offsets from first up to next.
@@ -28,7 +30,8 @@ func (o Object) SealBlock(block []byte, first, next int64) {
 	binary.BigEndian.PutUint64(block, o.checksum(block, first))
 }
 
-// checksum is valid only at one place of one object.
+// checksum returns the checksum of a block that begins at the offset first. The seed depends on the object and the offset,
+// so a block that has ended up in another object, or at another place, fails its check.
 func (o Object) checksum(block []byte, first int64) uint64 {
 	return xxh3.HashSeed(block[sizeAt:], uint64(o.ID^first))
 }
@@ -38,7 +41,7 @@ func (o Object) indexChecksum(index []byte) uint64 { return xxh3.HashSeed(index,
 // checkBlock verifies the block that begins at an offset and a position in the object.
 func (o Object) checkBlock(header, batches []byte, first, position int64) error {
 	digest := xxh3.NewSeed(uint64(o.ID ^ first))
-	_, _ = digest.Write(header[sizeAt:]) // it never fails
+	_, _ = digest.Write(header[sizeAt:]) // Writing to a hash never fails.
 	_, _ = digest.Write(batches)
 	if binary.BigEndian.Uint64(header) != digest.Sum64() {
 		return o.corruptf("is corrupt: the block at byte %d has a wrong checksum", position)
@@ -61,13 +64,15 @@ type request struct {
 }
 
 const (
-	// A quiet partition has many small objects, so a Reader requests up to maxAhead at once, as far as they begin within aheadBytes.
+	// A quiet partition has many small objects, and requesting one after the other would add up the bucket's latency. A Reader
+	// therefore keeps up to maxAhead requests open, until the requested objects have aheadBytes together.
 	maxAhead   = 8
 	aheadBytes = 4 << 20
 )
 
-// Read passes the verified batches of each block of the listed objects to visit, which may modify them but not retain them. It
-// stops at the first error: a *CorruptError, or that of the store or of visit.
+// Read downloads the objects in order, verifies each block, and passes the block's batches to visit. visit may modify the
+// batches, but must not retain them. Read stops at the first error, which is a *CorruptError or comes from the store or from
+// visit.
 func (r *Reader) Read(ctx context.Context, store bucket.Store, objects []Object, visit func(batches []byte) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var ahead []*request
@@ -121,7 +126,7 @@ func (r *Reader) readObject(ctx context.Context, o Object, rq *request, visit fu
 	}
 
 	var position int64
-	// The listed size tells a truncated object from a broken connection.
+	// extend reads n more bytes of the current block. The listed size distinguishes a truncated object from a broken connection.
 	extend := func(n int64) error {
 		at := len(r.block)
 		if position+int64(at)+n > o.Size {

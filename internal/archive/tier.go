@@ -1,76 +1,134 @@
 package archive
 
-import "github.com/travisjeffery/jocko/internal/protocol"
-
-// A TierAction is the kind of a TierChange.
-type TierAction int8
-
-// The actions.
-const (
-	// TierEnable makes the partition tiered, with Chain. An empty one gets a new number.
-	TierEnable TierAction = iota
-	// TierExtend appends an object to the one with the ID Previous. Chain has only that object: it starts at the committed end.
-	TierExtend
-	// TierTrim deletes the offsets below Chain.Start. If Chain.End is the committed end, Chain.Bytes replaces the estimate.
-	TierTrim
-	// TierDisable ends tiering. The chain continues as the backup of a log that starts at Chain.Start.
-	TierDisable
-)
-
-// A TierChange is a leader's request to change its partition's ArchiveRecord (decision 0080).
-type TierChange struct {
-	Action   TierAction
-	Chain    Chain
-	Previous int64
+// A TierChange is a transition of a Progress that the leader of a tiered partition requests from the controller (decision 0080).
+// It is an EnableTier, ExtendTier, TrimTier, TrimTierToSize or DisableTier. A change does not apply to its own result, so a leader
+// may repeat a request whose outcome it does not know.
+type TierChange interface {
+	// Apply returns the changed Progress, or p and the reason why the change does not apply. The caller must check that the change
+	// is from the current leader epoch.
+	Apply(p Progress, at CommitPoint) (Progress, error)
 }
 
-// Apply returns the changed record, or current if the change does not apply to it, such as a repeated one. index is that of the
-// metadata log. The caller must check the leader epoch.
-func (c TierChange) Apply(current protocol.ArchiveRecord, index int64) protocol.ArchiveRecord {
-	next := current
-	chain := Chain(current.Chain)
-	switch {
-	case current.IsTiered == (c.Action == TierEnable):
-		return current
-	case c.Action == TierEnable && c.Chain.Start == c.Chain.End: // no checkpoint may have the number, or the collector would delete it
-		chain = NewChain(max(index, chain.Number)+1, c.Chain.End)
-		next.IsBroken = false
-	case c.Action == TierEnable && !chain.Supersedes(c.Chain) && (!current.IsBroken || c.Chain.Number > chain.Number):
-		chain = c.Chain
-		next.IsBroken = false
-	case c.Action == TierExtend && c.Chain.Number == chain.Number && c.Chain.Start == chain.End && c.Previous == chain.LastObject:
-		c.Chain.Start = chain.Start
-		c.Chain.Bytes += chain.Bytes
-		chain = c.Chain
-	case c.Action == TierTrim && c.Chain.Start > chain.Start && c.Chain.End == chain.End:
-		chain = chain.Trim(c.Chain.Start)
-		chain.Bytes = c.Chain.Bytes
-	case c.Action == TierTrim, c.Action == TierDisable:
-		chain = chain.Trim(c.Chain.Start)
-	default:
-		return current
+// EnableTier leads to StateTiered from every state that is not tiered.
+type EnableTier struct {
+	// Chain is what the leader has uploaded for the backup so far. Tiered storage continues that chain, so nothing is uploaded twice.
+	Chain Chain
+}
+
+// Apply implements TierChange.
+func (c EnableTier) Apply(p Progress, at CommitPoint) (Progress, error) {
+	if p.State.IsTiered() {
+		return p, errWrongState
 	}
-	next.Chain = protocol.ArchiveRecordChain(chain)
-	next.IsTiered = c.Action != TierDisable
-	return next
+	if c.Chain.IsEmpty() {
+		// The chain has no objects to keep, so it gets a number above the MetadataIndex of every existing checkpoint. Those
+		// checkpoints may omit the topic, and SelectGarbage would then delete the objects of a chain with a lower number.
+		number := max(at.MetadataIndex, p.Chain.Number) + 1
+		return p.enterBackup(StateTiered, NewChain(number, c.Chain.End), at), nil
+	}
+	if err := p.CheckUsable(c.Chain); err != nil {
+		return p, err
+	}
+	if p.Chain.Supersedes(c.Chain) {
+		return p, errNotNewer
+	}
+	return p.enterBackup(StateTiered, c.Chain, at), nil
 }
 
-// A LogPosition describes a replica's log for Chain.Diverges. The epochs are -1 if unknown.
+// ExtendTier appends one uploaded object to a tiered chain. Replicas may evict the object's records only after this change.
+type ExtendTier struct{ Link Link }
+
+// Apply implements TierChange.
+func (c ExtendTier) Apply(p Progress, _ CommitPoint) (Progress, error) {
+	if !p.State.IsTiered() {
+		return p, errWrongState
+	}
+	if c.Link.ChainNumber != p.Chain.Number || !c.Link.Follows(p.Chain) {
+		return p, errNotAtEnd
+	}
+	p.Chain = p.Chain.Extend(c.Link)
+	return p, nil
+}
+
+// TrimTier deletes the oldest records of a tiered partition, as DeleteRecords or retention.ms requires.
+type TrimTier struct {
+	// Start is the new log start offset. It may be beyond the chain's end, which then moves there too.
+	Start int64
+}
+
+// Apply implements TierChange.
+func (c TrimTier) Apply(p Progress, _ CommitPoint) (Progress, error) {
+	if !p.State.IsTiered() {
+		return p, errWrongState
+	}
+	if c.Start <= p.Chain.Start {
+		return p, errNotNewer
+	}
+	p.Chain = p.Chain.Trim(c.Start)
+	return p, nil
+}
+
+// TrimTierToSize is TrimTier for retention.bytes. The leader has added up the sizes of the remaining objects to find Start, so the
+// change also replaces the estimate in Chain.Bytes.
+type TrimTierToSize struct {
+	// Start is the new log start offset.
+	Start int64
+	// MeasuredBytes is the size of the offsets from Start up to MeasuredEnd. The size is ignored if the chain has grown since.
+	MeasuredEnd, MeasuredBytes int64
+}
+
+// Apply implements TierChange.
+func (c TrimTierToSize) Apply(p Progress, at CommitPoint) (Progress, error) {
+	next, err := TrimTier{Start: c.Start}.Apply(p, at)
+	if err == nil && c.MeasuredEnd == p.Chain.End {
+		next.Chain.Bytes = c.MeasuredBytes
+	}
+	return next, err
+}
+
+// DisableTier leads from StateTiered to StateActive, and from StateTieredBroken to StateBroken. The evicted records are deleted from
+// the partition, and the rest of the chain continues as its backup.
+type DisableTier struct {
+	// Start is the new log start offset, which is the start of the leader's local log.
+	Start int64
+}
+
+// Apply implements TierChange.
+func (c DisableTier) Apply(p Progress, _ CommitPoint) (Progress, error) {
+	switch p.State {
+	case StateTiered:
+		p.State = StateActive
+	case StateTieredBroken:
+		p.State = StateBroken
+	default:
+		return p, errWrongState
+	}
+	p.Chain = p.Chain.Trim(c.Start)
+	return p, nil
+}
+
+// A LogPosition describes a replica's local log for Chain.Diverges.
 type LogPosition struct {
+	// The log has the offsets from Start up to End, excluding End.
 	Start, End int64
-	// Epoch is the leader epoch of the chain's last offset or, if the log starts later, of its first.
+	// Epoch is the leader epoch that the log has at the chain's last offset. If the log starts after that offset, Epoch is the
+	// leader epoch of the log's first offset. It is negative if the log does not know the epoch.
 	Epoch int32
 }
 
-// Diverges reports whether a log cannot continue c, because it ends earlier or has another history.
+// Diverges reports whether a log cannot continue c, because the log ends before c or has other records at the same offsets. Both
+// can happen after an unclean leader election.
 func (c Chain) Diverges(log LogPosition) bool {
+	isLogEmpty := log.Start == log.End
+	areEpochsKnown := log.Epoch >= 0 && c.LastEpoch >= 0
 	switch {
-	case log.End < c.End:
+	case log.End < c.End: // The log's next record would get an offset that the chain already has.
 		return true
-	case log.Epoch < 0 || c.LastEpoch < 0 || log.Start == log.End:
+	case isLogEmpty || !areEpochsKnown: // There is nothing to compare.
 		return false
-	case log.Start < c.End:
+	case log.Start < c.End: // Both have the chain's last offset. An equal epoch there proves an equal history (KIP-101).
 		return log.Epoch != c.LastEpoch
+	default: // The log has only later offsets. Within one history, the epoch never decreases.
+		return log.Epoch < c.LastEpoch
 	}
-	return log.Epoch < c.LastEpoch
 }

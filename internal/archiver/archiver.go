@@ -1,14 +1,24 @@
-// Package archiver backs a cluster up to a bucket, and restores topics from one (decision 0079).
+// Package archiver backs a cluster up to a bucket, uploads tiered partitions, and restores topics. Read
+// docs/internals/backup-and-tiering.md first: it defines the terms chain, position, round and checkpoint, and has the state diagrams.
 //
-// On every broker, the uploader and the restorer copy the partitions that it leads. On the active controller's node, the
-// checkpointer commits their positions and writes checkpoints, the collector deletes what has expired, and the releaser completes
-// restores. The leader of a tiered partition has its changes committed at once, through the committer (decision 0080).
+// These parts run on every broker, for the partitions that the broker leads:
+//
+//   - The uploader schedules a chainWriter for each partition, which copies the log into objects.
+//   - The committer has the controller commit the changes of tiered partitions.
+//   - The restorer runs a loader for each partition that is being restored, which appends the backup's records to the log.
+//
+// These parts run on the active controller's node:
+//
+//   - The checkpointer runs a round in each interval, which commits the leaders' positions and writes a checkpoint.
+//   - The collector deletes expired checkpoints, and the objects that no remaining checkpoint needs.
+//   - A plan checks an operator's request to restore, and begins the restore.
+//   - The releaser completes a restore: it stores the group offsets, and shows the topic to clients.
 //
 // Invariants:
 //
-//   - No write, election or startup waits for the bucket.
+//   - No produce request, election or startup waits for the bucket.
 //   - The chain of a tiered partition is never replaced.
-//   - Every committed position is one history of its partition, all of whose objects were written.
+//   - Every committed position is one history of its partition, and all of its objects were written before the commit.
 //   - A restore only reads from the bucket, and only appends to a log that never had a record.
 //   - A node opens only the buckets that its static configuration names, whatever a request or the metadata says.
 package archiver
@@ -18,6 +28,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -46,27 +57,33 @@ import (
 
 // Options configures New. All fields but URL and RestoreURLs are required.
 type Options struct {
-	URL         string   // remote.storage.url
-	RestoreURLs []string // remote.storage.restore.urls
-	OpenBucket  func(url string, create bool) (bucket.Store, error)
-	DataDirs    []string // log.dirs and metadata.log.dir
+	// URL is remote.storage.url, and RestoreURLs is remote.storage.restore.urls.
+	URL         string
+	RestoreURLs []string
+	// OpenBucket is bucket.Open with the node's file system and network. create is bucket.Options.Create.
+	OpenBucket func(url string, create bool) (bucket.Store, error)
+	// DataDirs has log.dirs and metadata.log.dir, in which the bucket must not be.
+	DataDirs []string
 
 	Store    *metadata.Store
 	Config   func(*metadata.Image) *config.Broker
 	Replicas *replica.Replicas
-	Remote   *remotelog.Reader // Run closes it
-	Pacer    *throttle.Pacer
-	Nodes    rpc.Caller
-	// Controller is this node's.
-	Controller       *controller.Controller
+	// Remote reads tiered partitions. Run closes it before returning.
+	Remote *remotelog.Reader
+	Pacer  *throttle.Pacer
+	Nodes  rpc.Caller
+	// Controller is this node's controller, which commits records only while it is the active one.
+	Controller *controller.Controller
+	// ActiveController returns the ID of the active controller's node, or a negative ID if there is none.
 	ActiveController func() metadata.BrokerID
 	// CreateOffsetsTopic creates __consumer_offsets and waits until it is in the local image.
 	CreateOffsetsTopic func(context.Context) error
 
-	NewID  func() protocol.UUID
-	Now    func() time.Time // wall clock
+	NewID func() protocol.UUID
+	// Now reads the wall clock.
+	Now    func() time.Time
 	Logger *slog.Logger
-	// Changes receives the ACLs that a restore creates, and its completion.
+	// Changes is the log of administrative changes. It receives each ACL and each topic that a restore brings back.
 	Changes *slog.Logger
 }
 
@@ -80,11 +97,16 @@ type Archiver struct {
 	restorer     *restorer
 	releaser     *releaser
 
-	// planning is held from the choice of a checkpoint until its restore is in the metadata, and while checkpoints expire.
-	planning    *semaphore.Weighted
-	startedAt   atomic.Pointer[time.Time] // nil before Run
-	completedAt atomic.Pointer[time.Time] // when this node last learned of a complete checkpoint, or nil
-	ownBucket   atomic.Pointer[bucket.Store]
+	// planning keeps the collector from expiring a checkpoint that a restore has just chosen. A request to restore holds this lock
+	// until its restore is in the metadata, and the collector holds it while it deletes checkpoints.
+	planning *semaphore.Weighted
+	// startedAt is when Run was called, or nil before that.
+	startedAt atomic.Pointer[time.Time]
+	// completedAt is when this node last learned of a complete checkpoint, or nil. Unlike the checkpoint's own time, it does not
+	// depend on the controller's clock.
+	completedAt atomic.Pointer[time.Time]
+	// ownBucket caches the result of OwnBucket.
+	ownBucket atomic.Pointer[bucket.Store]
 }
 
 const (
@@ -94,9 +116,18 @@ const (
 	failoverTime = 10 * time.Second
 	// recordsPerUpdate bounds one entry of the metadata log.
 	recordsPerUpdate = 2000
+	// forever is the timeout of a wait that only a signal or a context ends.
+	forever = time.Duration(math.MaxInt64)
 )
 
 var retryPolicy = timing.Backoff{Min: 250 * time.Millisecond, Max: 30 * time.Second}
+
+var (
+	// errOtherLeaderEpoch is why the controller commits nothing from a deposed leader. The current leader continues from the position
+	// that was committed before its election, so a later commit by the deposed leader would fork the chain.
+	errOtherLeaderEpoch = errors.New("the partition has another leader epoch by now")
+	errMetadataBehind   = protocol.Reject(protocol.ErrRequestTimedOut, "the node has not received the latest metadata in time; the request is repeated")
+)
 
 // New returns an Archiver. The caller must subscribe Apply to the metadata, and call Register and Run.
 func New(o Options) *Archiver {
@@ -119,10 +150,12 @@ func (a *Archiver) Register(h rpc.Handlers) {
 
 // Apply implements metadata.Publisher.
 func (a *Archiver) Apply(prev, next *metadata.Image, delta *metadata.Delta) {
-	if b := next.Backup(); b != nil && prev.Backup() != nil && b.TimeMs != prev.Backup().TimeMs && b.Problem == "" {
+	before, after := prev.Backup(), next.Backup()
+	hasNewCheckpoint := before != nil && after != nil && after.TimeMs != before.TimeMs
+	if hasNewCheckpoint && after.Problem == "" {
 		a.completedAt.Store(new(time.Now()))
 	}
-	if next.Backup() != nil {
+	if after != nil {
 		a.uploader.hasBackup.Notify()
 	}
 	if len(delta.Restores) > 0 {
@@ -131,7 +164,8 @@ func (a *Archiver) Apply(prev, next *metadata.Image, delta *metadata.Delta) {
 	}
 }
 
-// Run runs until ctx ends, and then returns nil. Without a URL, an earlier backup and a restore, it never wakes up.
+// Run runs all parts until ctx ends, and then returns nil. On a node without a URL, they use no timer unless the cluster has
+// a backup or a restore.
 func (a *Archiver) Run(ctx context.Context) error {
 	a.startedAt.Store(new(time.Now()))
 	var wg sync.WaitGroup
@@ -166,26 +200,41 @@ func (a *Archiver) interval() time.Duration {
 	return config.BackupIntervalMs.In(a.Config(a.Store.Image()))
 }
 
+func (a *Archiver) retention() time.Duration {
+	return config.BackupRetentionMs.In(a.Config(a.Store.Image()))
+}
+
 // newNonce returns a random positive number.
 func (a *Archiver) newNonce() int64 {
 	id := a.NewID()
 	return int64(xxh3.Hash(id[:])>>1 | 1)
 }
 
-// openBucket returns a new store for a URL or, if that is empty, for remote.storage.url. It is the only caller of OpenBucket.
+// openRestoreBucket returns a new store for the URL of a restore. An empty URL stands for remote.storage.url.
 //
-// A URL comes from a client, directly or through a RestoreRecord. It only selects one of the configured URLs, because the client
+// The URL comes from a client, directly or through a RestoreRecord. It only selects one of the configured URLs, because the client
 // could otherwise make the node read a private directory, or send its credentials to any address.
-func (a *Archiver) openBucket(url string, create bool) (bucket.Store, error) {
-	if url != "" {
-		configured, err := a.findConfiguredURL(url)
-		if err != nil {
-			return nil, err
-		}
-		return a.OpenBucket(configured, false)
+func (a *Archiver) openRestoreBucket(url string) (bucket.Store, error) {
+	if url == "" {
+		return a.openOwnBucket(requireExistingDir)
 	}
+	configured, err := a.findConfiguredURL(url)
+	if err != nil {
+		return nil, err
+	}
+	return a.OpenBucket(configured, requireExistingDir)
+}
+
+// Only a new backup creates the directory of a file URL. If the directory is missing later, a mount was probably lost.
+const (
+	createMissingDir   = true
+	requireExistingDir = false
+)
+
+// openOwnBucket returns a new store for remote.storage.url.
+func (a *Archiver) openOwnBucket(create bool) (bucket.Store, error) {
 	if a.URL == "" {
-		return nil, bucket.SettingsError{Err: fmt.Errorf("%s is not set, and every node needs it", config.RemoteStorageURL.Name)}
+		return nil, bucket.SettingsError{Err: fmt.Errorf("%s is not set, so this node cannot use the bucket: set it on every node", config.RemoteStorageURL.Name)}
 	}
 	for _, dir := range a.DataDirs {
 		if bucket.IsInDir(a.URL, dir) {
@@ -203,7 +252,7 @@ func (a *Archiver) openBucket(url string, create bool) (bucket.Store, error) {
 // findConfiguredURL returns the URL in this node's configuration that names the same location as requested. If there is none, it
 // returns a bucket.SettingsError.
 func (a *Archiver) findConfiguredURL(requested string) (string, error) {
-	if err := bucket.CheckURL(requested); err != nil { // an invalid URL may hold a secret, so no error may quote it
+	if err := bucket.CheckURL(requested); err != nil { // An invalid URL may hold a secret, so no error may quote it.
 		return "", err
 	}
 	for _, configured := range append([]string{a.URL}, a.RestoreURLs...) {
@@ -213,12 +262,12 @@ func (a *Archiver) findConfiguredURL(requested string) (string, error) {
 	}
 
 	key := config.RemoteStorageRestoreURLs.Name
-	for i, configured := range a.RestoreURLs { // the operator may have meant to allow the request with this entry
+	for i, configured := range a.RestoreURLs { // The operator may have meant to allow the request with an invalid entry.
 		if err := bucket.CheckURL(configured); err != nil {
 			return "", fmt.Errorf("entry %d of %s on node %d is invalid: %w", i+1, key, a.Store.Self(), err)
 		}
 	}
-	entry := strings.ReplaceAll(requested, ",", "%2C") // a comma would end the entry
+	entry := strings.ReplaceAll(requested, ",", "%2C") // A comma would end the entry.
 	return "", bucket.SettingsError{Err: fmt.Errorf("node %d reads only the backups that its configuration names: "+
 		"add %s to %s on every node, and restart the nodes", a.Store.Self(), entry, key)}
 }
@@ -226,7 +275,7 @@ func (a *Archiver) findConfiguredURL(requested string) (string, error) {
 // OwnBucket returns the shared store for remote.storage.url. It fails if that is not set or not usable.
 func (a *Archiver) OwnBucket() (bucket.Store, error) {
 	if a.ownBucket.Load() == nil {
-		store, err := a.openBucket("", false)
+		store, err := a.openOwnBucket(requireExistingDir)
 		if err != nil {
 			return nil, err
 		}
@@ -235,13 +284,15 @@ func (a *Archiver) OwnBucket() (bucket.Store, error) {
 	return *a.ownBucket.Load(), nil
 }
 
-// confirmController returns an error unless this node is the active controller. Its image is then current.
+// confirmController returns an error unless this node is the active controller. After a success, the node's image has every
+// committed record.
 func (a *Archiver) confirmController(ctx context.Context) error {
 	return a.Controller.UpdateBackup(ctx, func(*metadata.Image) ([]metadata.Record, error) { return nil, nil })
 }
 
-// commitEach commits the records that decide returns for each item, in bounded entries. decide runs on the controller's goroutine,
-// and may do so even after commitEach has failed.
+// commitEach commits the records that decide returns for each item. It splits the items among several entries of the
+// metadata log, so a failure can leave some of them committed. decide receives the latest image, on the controller's
+// goroutine. After a timeout, decide may still run although commitEach has returned.
 func commitEach[T any](ctx context.Context, a *Archiver, items []T, decide func(*metadata.Image, T) []metadata.Record) error {
 	for chunk := range slices.Chunk(items, recordsPerUpdate) {
 		err := a.Controller.UpdateBackup(ctx, func(img *metadata.Image) (records []metadata.Record, _ error) {
@@ -257,7 +308,7 @@ func commitEach[T any](ctx context.Context, a *Archiver, items []T, decide func(
 	return nil
 }
 
-// forEach calls f concurrently, until one call fails.
+// forEach calls f for each item, up to maxTransfers at once. The first error cancels the other calls, and is returned.
 func forEach[T any](ctx context.Context, items []T, f func(context.Context, T) error) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(maxTransfers)
@@ -272,6 +323,7 @@ func forEach[T any](ctx context.Context, items []T, f func(context.Context, T) e
 	return g.Wait()
 }
 
+// A partitionID is a topic ID and a partition index.
 type partitionID = protocol.UploadPartitionsRequestPartition
 
 func listPartitions(t *metadata.Topic) (ids []partitionID) {
@@ -281,7 +333,7 @@ func listPartitions(t *metadata.Topic) (ids []partitionID) {
 	return ids
 }
 
-// findPartition returns nil if the topic was deleted.
+// findPartition returns a partition's metadata, or nil if its topic was deleted.
 func findPartition(img *metadata.Image, id partitionID) *metadata.Partition {
 	if t := img.TopicByID(id.TopicId); t != nil && id.Partition >= 0 && int(id.Partition) < len(t.Partitions) {
 		return t.Partitions[id.Partition]
@@ -289,6 +341,22 @@ func findPartition(img *metadata.Image, id partitionID) *metadata.Partition {
 	return nil
 }
 
+// findProgress returns what the controller has committed about a partition's objects.
+func findProgress(img *metadata.Image, id partitionID) archive.Progress {
+	return archive.ProgressOf(img.Archive(id.TopicId, id.Partition))
+}
+
+// recordProgress returns the records that commit a partition's next state.
+func recordProgress(id partitionID, next archive.Progress) []metadata.Record {
+	return []metadata.Record{next.Record(id.TopicId, id.Partition)}
+}
+
+// newCommitPoint describes a commit on top of an image, which must have a backup.
+func newCommitPoint(img *metadata.Image) archive.CommitPoint {
+	return archive.CommitPoint{MetadataIndex: int64(img.Index()), NextCheckpoint: img.Backup().ClaimedNumber + 1}
+}
+
+// isInEpoch reports whether a partition exists and has the given leader epoch.
 func isInEpoch(img *metadata.Image, id partitionID, epoch record.LeaderEpoch) bool {
 	p := findPartition(img, id)
 	return p != nil && p.LeaderEpoch == epoch
@@ -311,12 +379,14 @@ func (a *Archiver) listTopicDefaults(img *metadata.Image) config.Map {
 	return defaults
 }
 
-// A failure is the last error of something that is retried. It is safe for concurrent use, and the zero value is none.
+// A failure has the last error of an operation that is retried. The failure is persistent once all attempts have failed for longer
+// than health.Patience, and only then worth an operator's attention. It is safe for concurrent use, and the zero value has no error.
 type failure struct {
-	mu     sync.Mutex
-	err    error
+	mu  sync.Mutex
+	err error
+	// since is the time of the first failed attempt, and lasted is the time from there to the last one.
 	since  time.Time
-	lasted time.Duration // until the last attempt
+	lasted time.Duration
 }
 
 // update records the outcome of an attempt, and reports whether that has made the failure persistent.
@@ -332,18 +402,20 @@ func (f *failure) update(err error) (hasBecomePersistent bool) {
 	return !wasPersistent && f.lasted > health.Patience
 }
 
-// get returns the last error, if any, and whether attempts have failed for longer than a brief error explains.
+// get returns whether the failure is persistent, and the error of the last attempt, which is nil after a success.
 func (f *failure) get() (isPersistent bool, _ error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.lasted > health.Patience, f.err
 }
 
+// needsOperator reports whether an error comes from a wrong setting, which retries alone do not end.
 func needsOperator(err error) bool {
 	_, ok := errors.AsType[bucket.SettingsError](err)
 	return ok
 }
 
+// isCorrupt reports whether an error is about a missing or corrupt object.
 func isCorrupt(err error) bool {
 	_, ok := errors.AsType[*archive.CorruptError](err)
 	return ok

@@ -110,6 +110,7 @@ func TestObjectsExpireByTheBackupsClock(t *testing.T) {
 }
 
 func TestPurgedTombstoneReplacesTheChain(t *testing.T) {
+	var log reasonLog
 	withSite(t, 1, func(s *site) {
 		s.CreateTopic("t", 1, jockotest.TopicConfig("cleanup.policy", "compact"), jockotest.TopicConfig("segment.ms", "1000"),
 			jockotest.TopicConfig("delete.retention.ms", "1000"), jockotest.TopicConfig("min.cleanable.dirty.ratio", "0.01"))
@@ -123,10 +124,27 @@ func TestPurgedTombstoneReplacesTheChain(t *testing.T) {
 		})
 		s.checkpoint()
 		s.expect(s.readCopy("t", 0), "[1:kept 3:x 4:y 5:z]")
-	})
+		s.expectText(log.last(), "INFO compaction removed a tombstone")
+	}, log.option())
+}
+
+func TestDeletionBeforeTheUploadReplacesTheChain(t *testing.T) {
+	var log reasonLog
+	withSite(t, 1, func(s *site) {
+		s.CreateTopic("t", 1)
+		s.produce("t", "a")
+		s.checkpoint()
+		s.duringOutage(func() {
+			s.produce("t", "deleted b")
+			s.trim("t", 2)
+		})
+		s.expect(s.readCopy("t", s.checkpoint()), "[2:b]")
+		s.expect(log.last(), "DEBUG records were deleted before their upload")
+	}, log.option())
 }
 
 func TestDivergedLogReplacesTheChain(t *testing.T) {
+	var log reasonLog
 	withSite(t, 3, func(s *site) {
 		s.CreateTopic("t", 1, jockotest.ReplicationFactor(2), jockotest.TopicConfig("unclean.leader.election.enable", "true"),
 			jockotest.TopicConfig("min.insync.replicas", "1"))
@@ -147,10 +165,12 @@ func TestDivergedLogReplacesTheChain(t *testing.T) {
 		s.checkpoint()
 		s.expect(s.readCopy("t", 0), "[0:a 1:b 2:c]")
 		s.expect(s.readCopy("t", before), "[0:a 1:lost]")
-	})
+		s.expectText(log.last(), "WARN the log has other records")
+	}, log.option())
 }
 
 func TestExcludedTopicExpiresAndReturns(t *testing.T) {
+	var log reasonLog
 	withSite(t, 1, func(s *site) {
 		s.CreateTopic("t", 1)
 		s.produce("t", "a")
@@ -165,10 +185,12 @@ func TestExcludedTopicExpiresAndReturns(t *testing.T) {
 		status := s.status("t")
 		s.expect(status.TopicsCompleteMs[0], fmt.Sprint(status.CheckpointMs))
 		s.expect(s.readCopy("t", 0), "[0:a]")
-	}, jockotest.Config("backup.retention.ms", "20000"))
+		s.expectText(log.last(), "INFO the topic has joined the backup")
+	}, jockotest.Config("backup.retention.ms", "20000"), log.option())
 }
 
 func TestMissingObjectIsUploadedAgain(t *testing.T) {
+	var log reasonLog
 	withSite(t, 1, func(s *site) {
 		s.CreateTopic("t", 1)
 		s.produce("t", "a")
@@ -177,13 +199,14 @@ func TestMissingObjectIsUploadedAgain(t *testing.T) {
 		s.checkpoint()
 		s.checkpoint()
 		s.expect(s.readCopy("t", 0), "[0:a]")
-	})
+		s.expectText(log.last(), "INFO the bucket lacks an object")
+	}, log.option())
 }
 
 func TestBackupStopsUnlessItIsThisClusters(t *testing.T) {
 	for cause, interfere := range map[string]func(*site){
 		"lacks this cluster's backup": func(s *site) { check(os.RemoveAll(filepath.Join(s.dir, "checkpoints"))) },
-		"a copy of this cluster": func(s *site) {
+		"another cluster is writing": func(s *site) {
 			theirs := archive.Name{Backup: s.status().BackupId, Number: s.status().Checkpoint, Time: time.Now().UTC(), Nonce: 2}
 			check(os.WriteFile(filepath.Join(s.dir, theirs.Key()), nil, 0o600))
 		},
@@ -229,6 +252,7 @@ func TestResetOutlastsAFailedCheckpoint(t *testing.T) {
 }
 
 func TestRestartContinuesTheChain(t *testing.T) {
+	var log reasonLog
 	withSite(t, 3, func(s *site) {
 		s.CreateTopic("t", 1)
 		for _, b := range s.Brokers {
@@ -240,7 +264,8 @@ func TestRestartContinuesTheChain(t *testing.T) {
 		objects := s.listObjects()
 		s.expect(filepath.Dir(objects[0]), filepath.Dir(objects[len(objects)-1]))
 		s.expect(s.readCopy("t", 0), "[0:a 1:a 2:a]")
-	})
+		s.expectText(log.last(), "DEBUG this is the partition's first upload")
+	}, log.option())
 }
 
 // A node cannot tell a restart from a start on a snapshot of its disk.
@@ -257,7 +282,7 @@ func TestCopyLetsItsOriginalWriteFirst(t *testing.T) {
 		theirs := archive.Name{Backup: s.status().BackupId, Number: last + 1, Time: time.Now().UTC(), Nonce: 2}
 		check(os.WriteFile(filepath.Join(s.dir, theirs.Key()), nil, 0o600))
 		time.Sleep(3 * interval)
-		s.expectText(s.status().Problem, "a copy of this cluster")
+		s.expectText(s.status().Problem, "another cluster is writing")
 		s.expect(s.readCopy("t", 0), "[0:a]")
 	})
 }

@@ -3,6 +3,7 @@ package archiver
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/archive"
@@ -14,193 +15,237 @@ import (
 )
 
 const (
+	// objectBytes is the size at which an object ends. It bounds what a failed upload has to repeat.
 	objectBytes = 64 << 20
-	blockBytes  = 256 << 10
-	// minRebaseBytes keeps a small compacted log from being uploaded again and again.
-	minRebaseBytes = 1 << 20
-	// transactionWait is how long a round waits for the markers of open transactions.
+	// blockBytes is the largest size of a block, unless a single batch is larger.
+	blockBytes = 256 << 10
+	// transactionWait is how long a leader waits for the markers of open transactions before it uploads.
 	transactionWait = time.Second
 )
 
-// progress is what others may know of a chainWriter.
-type progress struct {
-	published      archive.Chain // the last position that can be restored
-	completedRound int64
-	coveredBytes   int64     // of the log's AppendedBytes
-	expiresAt      time.Time // when the retention of a tiered partition is next enforced
-	uploadedAt     time.Time // of its last object
-}
-
-// A chainWriter uploads a partition during one leader epoch. It implements rules 1, 3 and 4 of decision 0079.
+// A chainWriter uploads one partition during one leader epoch. It works in turns, each of which uploads at most one object. This file
+// has the turn of a partition that is only backed up, and tier.go has the turn of a tiered partition.
+//
+// A chainWriter ends with its epoch. An upload that is in progress then may still reach the bucket, but the controller commits nothing
+// from an earlier epoch. The next leader's chainWriter starts at the committed position, and the collector later deletes the objects
+// that were never committed.
 type chainWriter struct {
+	// The fields of this group never change, so any goroutine may read them.
 	uploader *uploader
 	backup   string
 	id       partitionID
 	epoch    record.LeaderEpoch
 	replica  *replica.Partition
 
-	progress
-	chain    archive.Chain
-	purgedTo record.Offset // of the log while the chain was empty, which cannot have missed those purges
-	// consistentFrom is where the chain has the successors of the values that compaction had removed, and their markers.
+	// The remaining fields belong to the goroutine that runs the current turn.
+
+	// result is what the uploader learns at the end of each turn.
+	result turnResult
+	// chain is the position after the last object that this writer has uploaded. It runs ahead of the committed position between
+	// rounds. For a tiered partition, it is a copy of the committed position instead.
+	chain archive.Chain
+	goal  roundGoal
+
+	// purgedBeforeChain is the log's commitlog.CompactionState.PurgedTo at the last time when the chain was empty. Those purges are
+	// harmless, because the chain never received the records that the purged tombstones and markers referred to.
+	purgedBeforeChain record.Offset
+	// consistentFrom is the lowest end offset at which the chain can be restored. Compaction may remove a value before its upload,
+	// so the chain must also reach the value that replaced it, and that value's transaction marker.
 	consistentFrom record.Offset
 
-	round    int64
-	goal     record.Offset
-	settleBy time.Time // until when the round waits for transactions, or zero once it has
-
-	uncommitted *archive.TierChange // for an object that is uploaded, or nil
-	oldest      oldestBlock
+	// lastUpload is the last object that was uploaded for a tiered partition, or nil. If its commit fails, the next turn commits the
+	// same object, instead of uploading the records again.
+	lastUpload *archive.Link
+	// lastAgeSearch saves a tiered partition from searching the bucket at every check of retention.ms.
+	lastAgeSearch ageSearch
 }
 
+// A turnResult is the part of a chainWriter's state that the uploader needs to schedule turns and to respond to the controller. Only
+// the writer sets the fields. The uploader keeps a copy in upload.lastTurn, because it cannot read the original during a turn.
+type turnResult struct {
+	// restorable is the newest position from which the partition can be restored, and so the one that rounds may commit. It trails
+	// chainWriter.chain until isRestorable holds.
+	restorable archive.Chain
+	// completedRound is the ID of the last round whose goal restorable has reached.
+	completedRound int64
+	// coveredBytes estimates how much of commitlog.Log.AppendedBytes has been uploaded. The rest is the backlog.
+	coveredBytes int64
+	// uploadedAt is when the last object of a tiered partition was uploaded.
+	uploadedAt time.Time
+	// retentionDueAt is when retention is next enforced on a tiered partition.
+	retentionDueAt time.Time
+}
+
+// hasFullObject reports whether the backlog would fill an object. The log is nil while the replica is offline.
+func (r *turnResult) hasFullObject(log *commitlog.Log) bool {
+	return log != nil && log.AppendedBytes()-r.coveredBytes >= objectBytes
+}
+
+// A roundGoal says how far a partition has to be uploaded for a round. Before the first round, the zero value is a goal that every
+// chain has reached.
+type roundGoal struct {
+	round int64
+	// end is the offset that the chain must reach.
+	end record.Offset
+	// isProvisional means that the writer still waits for the transactions that are open below end. When they have ended, or at
+	// waitUntil, end moves to the high watermark and becomes final.
+	isProvisional bool
+	waitUntil     time.Time
+}
+
+// isCurrent reports whether the image still has the backup and the leader epoch for which the writer was created.
 func (w *chainWriter) isCurrent(img *metadata.Image) bool {
 	return img.Backup().Id == w.backup && isInEpoch(img, w.id, w.epoch)
 }
 
 var (
-	errTransactionsOpen = errors.New("transactions are about to end")
-	errLogChanged       = errors.New("the log was compacted during the upload")
+	// errTransactionsOpen ends a turn whose goal is still provisional. It is not a failure, and no operator sees it.
+	errTransactionsOpen = errors.New("the upload waits for open transactions to end")
+
+	errNotLeader  = protocol.Reject(protocol.ErrNotLeaderOrFollower, "the broker does not lead the partition now; the next leader continues the upload")
+	errLogChanged = errors.New("the log was compacted during the upload; the broker uploads those records again")
+	errExcluded   = errors.New("the topic is excluded from the backup; uploads resume when a checkpoint includes the topic again")
 )
 
-// advance uploads at most one object towards the goal of a round, which requested it at a metadata index. It can
-// be repeated after any error.
-func (w *chainWriter) advance(ctx context.Context, round, requestedIndex int64) error {
+// advance runs one turn. requested is the last request that a round has made for the partition. After any error, the next turn can
+// simply try again.
+func (w *chainWriter) advance(ctx context.Context, requested roundRequest) error {
 	img := w.uploader.archiver.Store.Image()
 	log := w.replica.Log()
 	if log == nil || !w.isCurrent(img) || ctx.Err() != nil {
-		return protocol.ErrNotLeaderOrFollower
+		return errNotLeader
 	}
-	committed := img.Archive(w.id.TopicId, w.id.Partition)
-	if committed.IsTiered {
-		return w.advanceTier(ctx, log, round)
+	committed := findProgress(img, w.id)
+	if committed.State.IsTiered() {
+		return w.advanceTier(ctx, log, requested.round)
 	}
+
 	wantsTier := w.replica.TierConfig().IsEnabled
-	if wantsTier {
+	if wantsTier { // This turn may not come from a round, which would have checked the bucket.
 		if err := w.uploader.confirmOwnership(ctx); err != nil {
 			return err
 		}
 	}
-	// The topic is excluded, unless a round has requested it since. A chain that began now could be deleted before it is committed.
-	if isRetired(committed) && requestedIndex <= committed.Chain.Number {
-		if wantsTier {
-			return w.enableTier(ctx, archive.NewChain(0, int64(log.Start())))
+
+	// An excluded partition waits until a round requests it again. If it began a chain by itself, checkpoints would keep omitting
+	// the topic, and the collector could delete the chain's objects before their commit. The number of the excluded chain is at least
+	// the metadata index of the exclusion (see archive.Progress.Exclude), so a request from a higher index came afterwards.
+	isRequestedAgain := requested.metadataIndex > committed.Chain.Number
+	if committed.State == archive.StateExcluded && !isRequestedAgain {
+		if !wantsTier {
+			return errExcluded
 		}
-		return errors.New("the topic is excluded from the backup")
+		start := int64(log.Start())
+		return w.commitTier(ctx, archive.EnableTier{Chain: archive.Chain{Start: start, End: start}}) // The controller numbers an empty chain.
 	}
-	appended := log.AppendedBytes()
-	highWatermark, err := w.beginTurn(log, round)
+
+	appendedBytes := log.AppendedBytes()
+	highWatermark, err := w.beginTurn(log, requested.round)
 	if err != nil {
 		return err
 	}
-
 	w.followLog(img, log)
-	// A replacement must first catch up, or the backup would lack records.
-	if wantsTier && (w.published == w.chain || w.published.Start == w.published.End) {
-		return w.enableTier(ctx, w.chain)
+
+	// Tiering commits w.chain. If that chain is not restorable yet, it must not displace a position that has records.
+	canCommitChain := w.result.restorable == w.chain || w.result.restorable.IsEmpty()
+	if wantsTier && canCommitChain {
+		return w.commitTier(ctx, archive.EnableTier{Chain: w.chain})
 	}
+
 	if w.chain.End < int64(highWatermark) {
 		if err := w.extend(ctx, log, highWatermark); err != nil {
 			return err
 		}
 	}
-	if w.chain.End >= int64(highWatermark) || w.coveredBytes > appended {
-		w.coveredBytes = appended
+	w.correctBacklog(appendedBytes, highWatermark)
+	if w.isRestorable(highWatermark) {
+		w.result.restorable = w.chain
 	}
-
-	if w.chain.End >= max(int64(w.consistentFrom), min(w.published.End, int64(highWatermark))) {
-		w.published = w.chain
-	}
-	if w.published == w.chain && w.chain.End >= int64(w.goal) {
-		w.completedRound = round
+	if w.result.restorable == w.chain && w.chain.End >= int64(w.goal.end) {
+		w.result.completedRound = requested.round
 	}
 	return nil
 }
 
-// beginTurn returns the high watermark, once the round has its goal.
+// isRestorable reports whether w.chain may be reported to the controller (rule 4 of decision 0079).
+func (w *chainWriter) isRestorable(highWatermark record.Offset) bool {
+	hasReplacedValues := w.chain.End >= int64(w.consistentFrom)
+	// A new chain must first catch up with the chain that it replaces, or the next checkpoint would have fewer records than the
+	// last. After an unclean election, the log may end before the old chain does.
+	hasCaughtUp := w.chain.End >= min(w.result.restorable.End, int64(highWatermark))
+	return hasReplacedValues && hasCaughtUp
+}
+
+// correctBacklog keeps turnResult.coveredBytes from drifting. The arguments are the log's values from the start of the turn.
+func (w *chainWriter) correctBacklog(appendedBytes int64, highWatermark record.Offset) {
+	hasUploadedAll := w.chain.End >= int64(highWatermark)
+	// The log counts only the bytes since it was opened, but objects can have older records too.
+	isOverestimated := w.result.coveredBytes > appendedBytes
+	if hasUploadedAll || isOverestimated {
+		w.result.coveredBytes = appendedBytes
+	}
+}
+
+// beginTurn sets the goal for a round, and returns the high watermark, up to which the turn may upload. It returns
+// errTransactionsOpen while the goal is provisional.
 func (w *chainWriter) beginTurn(log *commitlog.Log, round int64) (record.Offset, error) {
-	if w.uploader.archiver.Store.Image().IsRestoring(w.id.TopicId) { // no round waits for it
-		w.completedRound = round
+	// A tiered topic uploads while it is being restored, so that it can evict. Checkpoints omit such a topic, so it needs no goal.
+	if w.uploader.archiver.Store.Image().IsRestoring(w.id.TopicId) {
+		w.result.completedRound = round
 		return w.replica.HighWatermarkIn(w.epoch)
 	}
-	latest, err := w.replica.ListOffset(-1, w.epoch, false) // it waits for the high watermark of a new leader
-	if err == nil && !w.setGoal(log, round, latest.Offset) {
-		err = errTransactionsOpen
+
+	// ListOffset fails while a new leader's high watermark may be below the previous leader's (KIP-207). The goal would otherwise
+	// leave out records that consumers have already read.
+	latest, err := w.replica.ListOffset(protocol.LatestTimestamp, w.epoch, false)
+	if err != nil {
+		return 0, fmt.Errorf("the upload waits for the partition's high watermark: %w", err)
 	}
-	return latest.Offset, err
+	w.updateGoal(log, round, latest.Offset)
+	if w.goal.isProvisional {
+		return 0, errTransactionsOpen
+	}
+	return latest.Offset, nil
 }
 
-// setGoal reports whether the round has its goal.
-func (w *chainWriter) setGoal(log *commitlog.Log, round int64, highWatermark record.Offset) bool {
-	if w.round != round {
-		w.round = round
-		w.goal = highWatermark
-		w.settleBy = time.Now().Add(transactionWait)
+// updateGoal sets a provisional goal for a new round, and makes the goal final once the transactions below it have ended.
+//
+// The round has already read the group offsets. A transaction's offsets can become visible before its marker reaches this partition,
+// and a restore aborts a transaction without a marker. The group would then skip the input of records that no longer count.
+func (w *chainWriter) updateGoal(log *commitlog.Log, round int64, highWatermark record.Offset) {
+	if w.goal.round != round {
+		w.goal = roundGoal{round: round, end: highWatermark, isProvisional: true, waitUntil: time.Now().Add(transactionWait)}
 	}
-	if w.settleBy.IsZero() {
-		return true
-	}
-	if first, isOpen := log.FirstUnstable(); isOpen && first < w.goal && time.Now().Before(w.settleBy) {
-		return false
-	}
-	w.goal = log.HighWatermark() // it includes the markers
-	w.settleBy = time.Time{}
-	return true
-}
-
-// followLog advances the chain's start, or begins another chain if the log does not continue it.
-func (w *chainWriter) followLog(img *metadata.Image, log *commitlog.Log) {
-	c := &w.chain
-	committed := img.Archive(w.id.TopicId, w.id.Partition)
-	lastEpoch := log.EpochFor(record.Offset(c.End - 1)) // before the start, which may make the log forget it
-	start := int64(log.Start())
-	if c.Start == c.End {
-		w.purgedTo = commitlog.Compaction(log).PurgedTo
-	}
-
-	logger := w.uploader.archiver.Logger
-	switch {
-	case c.Number == 0, committed.IsBroken && c.Number <= committed.Chain.Number, start > c.End:
-	case c.End > int64(log.End()), start < c.End && int32(lastEpoch) != c.LastEpoch:
-		if c.Start < c.End {
-			logger.Warn("log has diverged from its backup; uploading it again", "topic", w.replica.Topic, "partition", w.id.Partition, "backup_end", c.End)
-		}
-	case w.hasMissedPurge(log), *c == w.published && log.Config().Compact && c.Bytes > 2*log.Size()+minRebaseBytes:
-		logger.Debug("replacing the backup of a compacted log", "topic", w.replica.Topic, "partition", w.id.Partition)
-	default:
-		*c = c.Trim(start)
+	if !w.goal.isProvisional {
 		return
 	}
-	*c = archive.NewChain(max(int64(img.Index()), c.Number+1, committed.Chain.Number+1), start)
-	w.purgedTo = commitlog.Compaction(log).PurgedTo
+	firstOpen, isOpen := log.FirstUnstable()
+	isOpenBelowGoal := isOpen && firstOpen < w.goal.end
+	if isOpenBelowGoal && time.Now().Before(w.goal.waitUntil) {
+		return
+	}
+	w.goal = roundGoal{round: round, end: log.HighWatermark()} // The new high watermark includes the markers.
 }
 
-// hasMissedPurge reports whether the log may have lost a tombstone or a marker that follows the chain.
-func (w *chainWriter) hasMissedPurge(log *commitlog.Log) bool {
-	return commitlog.Compaction(log).PurgedTo > max(record.Offset(w.chain.End), w.purgedTo)
-}
-
-// extend adds an object to the chain of a partition that is not tiered.
+// extend uploads one object with records below the offset until, and adds it to the chain of a partition that is not tiered.
 func (w *chainWriter) extend(ctx context.Context, log *commitlog.Log, until record.Offset) error {
 	o := w.newObject(ctx, log, until)
-	if err := o.plan(); err != nil {
-		return err
-	}
 	if err := w.upload(ctx, o); err != nil {
 		return err
 	}
-	if w.hasMissedPurge(log) {
+	if w.hasMissedPurge(log) { // The object may lack a tombstone. The next turn begins a new chain.
 		return errLogChanged
 	}
 
 	if o.First < int64(commitlog.Compaction(log).CompactedTo) {
 		w.consistentFrom = log.HighWatermark()
 	}
-	w.chain = w.chain.Extend(o.Object, &o.index)
-	w.coveredBytes += o.Size
+	w.chain = w.chain.Extend(o.link())
+	w.result.coveredBytes += o.Size
 	return nil
 }
 
-// newObject returns the empty object that follows the chain.
+// newObject returns an object that begins at the chain's end, and has no blocks yet.
 func (w *chainWriter) newObject(ctx context.Context, log *commitlog.Log, until record.Offset) *logObject {
 	u := w.uploader
 	o := &logObject{log: log, until: until, pace: func(bytes int) { u.pacer.wait(ctx, bytes) }, uploadMs: u.archiver.Now().UnixMilli()}
@@ -209,19 +254,23 @@ func (w *chainWriter) newObject(ctx context.Context, log *commitlog.Log, until r
 		First: w.chain.End, End: w.chain.End, ID: u.archiver.newNonce(), Previous: w.chain.LastObject,
 	}
 	o.index.ChainMaxTimestamp = w.chain.MaxTimestamp
-	o.followsOpen = w.chain.StableEnd < w.chain.End
+	o.followsOpenTransactions = w.chain.StableEnd < w.chain.End
 	return o
 }
 
+// upload chooses the blocks of a new object, and writes the object to the bucket.
 func (w *chainWriter) upload(ctx context.Context, o *logObject) error {
 	u := w.uploader
+	if err := o.plan(); err != nil {
+		return newLogReadError(err)
+	}
 	store, err := u.archiver.OwnBucket()
 	if err != nil {
 		return err
 	}
-	// Otherwise a power failure could leave the log shorter than its backup, and all of it would be uploaded again.
+	// Without this flush, a power failure could leave the log shorter than its chain, and the whole log would be uploaded again.
 	if err := o.log.WaitFlushed(ctx, record.Offset(o.End)); err != nil {
-		return err
+		return fmt.Errorf("cannot flush the local log before its upload: %w", err)
 	}
 	if err := o.put(ctx, store); err != nil {
 		return err

@@ -87,7 +87,7 @@ func (a *Archiver) reset(ctx context.Context) (*result, error) {
 	completing := completingWith(ctx, func(img *metadata.Image) result {
 		return result{BackupId: ownBackupID(img), Blockers: []string{"the controller changed before it wrote the first checkpoint"}}
 	})
-	if err := a.startBackup(completing, true); err != nil {
+	if err := a.Controller.UpdateBackup(completing, a.decideNewBackup); err != nil {
 		return nil, err
 	}
 	res, err := a.checkpointNow(ctx)
@@ -98,9 +98,9 @@ func (a *Archiver) reset(ctx context.Context) (*result, error) {
 }
 
 func (a *Archiver) checkpointNow(ctx context.Context) (*result, error) {
-	a.checkpointer.requests.Add(1)
-	defer a.checkpointer.requests.Add(-1)
-	a.collector.isOverdue.Store(true) // the operator may have deleted a corrupt object
+	a.checkpointer.waitingOperators.Add(1)
+	defer a.checkpointer.waitingOperators.Add(-1)
+	a.collector.request() // The operator may have deleted a corrupt object, so that its partition is uploaded again.
 	r, err := a.checkpointer.takeCheckpoint(ctx)
 	if err != nil {
 		return nil, err

@@ -1,7 +1,6 @@
 package archiver
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,44 +17,96 @@ import (
 	"github.com/travisjeffery/jocko/internal/timing"
 )
 
-// A checkpointer writes a checkpoint in each interval, while its node is the active controller.
+// A checkpointer runs a round in each interval, while its node is the active controller. Each round writes one checkpoint.
 type checkpointer struct {
 	archiver *Archiver
-	requests atomic.Int32 // of operators, who do not wait for a long upload
-	failure  failure
+	// waitingOperators counts the `jocko backup checkpoint` commands that wait for a round. While there is one, rounds are not
+	// deferred, and wait only briefly for uploads.
+	waitingOperators atomic.Int32
+	// failure has the error of the last round, whether the schedule or an operator began that round.
+	failure failure
 
-	lock     *semaphore.Weighted // held during a round, and guards previous
-	previous *archive.Checkpoint // a cache, or nil
+	// lock is held during a round, and guards lastWritten.
+	lock *semaphore.Weighted
+	// lastWritten is the last checkpoint that this node wrote, or nil. It saves the next round a download.
+	lastWritten *archive.Checkpoint
 }
 
+// noCheckpoint is the BackupRecord.Number of a backup that has written nothing to the bucket.
+const noCheckpoint = -1
+
+// isBucketMarked reports whether the backup's archive.MarkerCheckpoint is written. Leaders upload nothing before that.
+func isBucketMarked(b *protocol.BackupRecord) bool { return b.Number != noCheckpoint }
+
+// A schedule is what the checkpointer remembers of the last round that it began by itself.
+type schedule struct {
+	// beganAt is the zero time if this node has begun no round since it became the active controller.
+	beganAt time.Time
+	// retryDelay is the time from beganAt to the next attempt if the round failed or was deferred, and 0 if the round succeeded.
+	retryDelay time.Duration
+}
+
+// A roundReason says why the checkpointer begins a round. The values appear in the broker's log.
+type roundReason string
+
+const (
+	roundOfNewController    roundReason = "this node has become the active controller"
+	roundRetry              roundReason = "the last round failed or was deferred"
+	roundAfterFailedCommand roundReason = "the round that an operator requested has failed"
+	roundAfterConfigChange  roundReason = "backup.interval.ms or backup.retention.ms has changed"
+	roundAfterInterval      roundReason = "the interval has passed"
+)
+
+// run runs the scheduled rounds until ctx ends.
 func (c *checkpointer) run(ctx context.Context) {
+	// The checkpointer sleeps at most this long, because the active controller and the configs can change at any time.
+	const pollPeriod = time.Second
 	a := c.archiver
-	var attemptedAt time.Time
-	var backoff time.Duration // 0 after a success
+	var last schedule
 	for ctx.Err() == nil {
-		wait := min(cmp.Or(backoff, forever), a.interval()) - time.Since(attemptedAt)
-		_, lastErr := c.failure.get() // an operator's failed round is retried like a scheduled one
-		switch {
-		case !a.isController():
-			attemptedAt = time.Time{}
+		if !a.isController() {
+			last.beganAt = time.Time{}
 			c.failure.update(nil)
-			timing.Sleep(ctx, time.Second)
-		case wait > 0 && (backoff > 0 || lastErr == nil && a.hasSchedule(a.Store.Image().Backup())):
-			timing.Sleep(ctx, min(wait, time.Second)) // the interval may change
+			timing.Sleep(ctx, pollPeriod)
+			continue
+		}
+		wait, reason := c.decideNextRound(last)
+		if wait > 0 {
+			timing.Sleep(ctx, min(wait, pollPeriod))
+			continue
+		}
+
+		a.Logger.Debug("beginning a round of the backup", "reason", string(reason))
+		last.beganAt = time.Now()
+		switch _, err := c.takeCheckpoint(ctx); {
+		case err == nil:
+			last.retryDelay = 0
+		case errors.Is(err, errDeferred):
+			last.retryDelay = a.interval() / 10
 		default:
-			attemptedAt = time.Now()
-			backoff = retryPolicy.Next(backoff)
-			switch _, err := c.takeCheckpoint(ctx); {
-			case err == nil:
-				backoff = 0
-			case errors.Is(err, errDeferred):
-				backoff = a.interval() / 10
-			}
+			last.retryDelay = retryPolicy.Next(last.retryDelay)
 		}
 	}
 }
 
-// takeCheckpoint runs a round, and records its outcome in the metadata.
+// decideNextRound returns the time until the next round, which is not positive if the round is due, and the reason for that round.
+func (c *checkpointer) decideNextRound(last schedule) (wait time.Duration, reason roundReason) {
+	a := c.archiver
+	_, lastErr := c.failure.get()
+	switch {
+	case last.beganAt.IsZero():
+		return 0, roundOfNewController
+	case last.retryDelay > 0:
+		return min(last.retryDelay, a.interval()) - time.Since(last.beganAt), roundRetry
+	case lastErr != nil: // The last scheduled round succeeded, so this error is from an operator's round.
+		return 0, roundAfterFailedCommand
+	case !a.hasOwnConfigs(a.Store.Image().Backup()):
+		return 0, roundAfterConfigChange
+	}
+	return a.interval() - time.Since(last.beganAt), roundAfterInterval
+}
+
+// takeCheckpoint runs a round. If the round fails, it stores the error in the BackupRecord, from which every node reports it.
 func (c *checkpointer) takeCheckpoint(ctx context.Context) (*round, error) {
 	a := c.archiver
 	if err := c.lock.Acquire(ctx, 1); err != nil {
@@ -65,31 +116,47 @@ func (c *checkpointer) takeCheckpoint(ctx context.Context) (*round, error) {
 
 	r := &round{archiver: a, id: a.newNonce(), began: time.Now(), outcomes: make(map[partitionID]outcome)}
 	err := c.runRound(ctx, r)
-	if ctx.Err() != nil || errors.Is(err, protocol.ErrNotController) || errors.Is(err, errDeferred) {
+	isInterrupted := ctx.Err() != nil || errors.Is(err, protocol.ErrNotController)
+	switch {
+	case isInterrupted, errors.Is(err, errDeferred): // Neither says anything about the health of the backup.
 		return r, err
+	case err != nil:
+		return r, c.reportFailure(ctx, r, err)
 	}
-	isMistake := err != nil && (needsOperator(err) || r.backup.Number < 0)
-	if c.failure.update(err) || isMistake && r.backup.Problem == "" {
+	c.failure.update(nil)
+	return r, nil
+}
+
+// reportFailure logs the error of a round and commits it to the BackupRecord. It returns the error as the operator should see it.
+func (c *checkpointer) reportFailure(ctx context.Context, r *round, err error) error {
+	a := c.archiver
+	// If the bucket has never worked, a wrong setting is more likely than an outage.
+	isMisconfigured := needsOperator(err) || !isBucketMarked(&r.backup)
+	isNewMisconfiguration := isMisconfigured && r.backup.Problem == ""
+	hasBecomePersistent := c.failure.update(err)
+	if hasBecomePersistent || isNewMisconfiguration {
 		a.Logger.Warn("cannot write a checkpoint of the backup; retrying", "error", err)
 	}
-	if err == nil || r.backup.Id == "" {
-		return r, err
+	if r.backup.Id == "" { // The round failed before it had a BackupRecord, as during a rolling upgrade.
+		return err
 	}
 
 	err = fmt.Errorf("node %d: %w", a.Store.Self(), err)
-	isPersistent, _ := c.failure.get()
 	next := r.backup
 	next.Problem = err.Error()
-	next.IsLasting = next.IsLasting || isPersistent && isMistake
-	if next.Problem != r.backup.Problem || next.IsLasting != r.backup.IsLasting {
-		_ = r.commit(ctx, next) // the next attempt repeats it
+	if isPersistent, _ := c.failure.get(); isPersistent && isMisconfigured {
+		next.NeedsOperator = true
 	}
-	return r, err
+	if next.Problem != r.backup.Problem || next.NeedsOperator != r.backup.NeedsOperator {
+		_ = r.commit(ctx, next) // If this commit fails, the next failed round repeats it.
+	}
+	return err
 }
 
+// runRound checks that this cluster may write to the backup, runs the round, and then lets the collector run if it is due.
 func (c *checkpointer) runRound(ctx context.Context, r *round) (err error) {
 	a := c.archiver
-	if err := a.startBackup(ctx, false); err != nil {
+	if err := a.prepareBackupRecord(ctx); err != nil {
 		return err
 	}
 	r.backup = *a.Store.Image().Backup()
@@ -99,7 +166,7 @@ func (c *checkpointer) runRound(ctx context.Context, r *round) (err error) {
 	if r.store, err = a.OwnBucket(); err != nil {
 		return err
 	}
-	if r.backup.Number < 0 {
+	if !isBucketMarked(&r.backup) {
 		if err := r.markBucket(ctx); err != nil {
 			return err
 		}
@@ -110,101 +177,115 @@ func (c *checkpointer) runRound(ctx context.Context, r *round) (err error) {
 	if c.mustDefer(r) {
 		return errDeferred
 	}
+
 	if err := r.run(ctx); err != nil {
-		a.collector.schedule(r.previous.Name, r.previous.Name) // a lower retention must be able to relieve a full bucket
+		// The bucket may be full. A collection that a lower backup.retention.ms has requested must therefore run without a new checkpoint.
+		a.collector.schedule(r.previous.Name, r.previous.Name)
 		return err
 	}
-
-	c.previous = r.checkpoint
+	c.lastWritten = r.checkpoint
 	a.collector.schedule(r.previous.Name, r.checkpoint.Name)
 	return nil
 }
 
-var errDeferred = errors.New("the checkpoint is deferred")
+// errDeferred ends a round for which mustDefer holds. No operator sees it.
+var errDeferred = errors.New("the checkpoint is deferred, because this node has just started")
 
-// mustDefer reports whether this node may have been started from a snapshot of a cluster that is about to write its next
-// checkpoint. That one must come first, so that the copy stops instead of the original.
+// mustDefer reports whether the round should wait, in case this cluster is a clone.
+//
+// A node cannot distinguish a restart from a start on a snapshot of its disk. Of a clone and its original, the cluster that writes the
+// next checkpoint first keeps the backup, and the other one stops. A node that has started since the last checkpoint therefore waits
+// until two intervals after that checkpoint, so that a running original writes first.
 func (c *checkpointer) mustDefer(r *round) bool {
 	a := c.archiver
-	age := a.Now().Sub(time.UnixMilli(r.backup.TimeMs))
-	hasStartedSince := time.Since(*a.startedAt.Load()) < age
-	return hasStartedSince && age < 2*a.interval() && r.backup.Problem == "" && c.requests.Load() == 0
+	isUrgent := r.backup.Problem != "" || c.waitingOperators.Load() > 0
+	checkpointAge := a.Now().Sub(time.UnixMilli(r.backup.TimeMs))
+	hasStartedSince := time.Since(*a.startedAt.Load()) < checkpointAge
+	return !isUrgent && hasStartedSince && checkpointAge < 2*a.interval()
 }
 
-// hasSchedule reports whether a record, which may be nil, has this node's interval and retention.
-func (a *Archiver) hasSchedule(r *protocol.BackupRecord) bool {
-	return r != nil && r.IntervalMs == a.interval().Milliseconds() && r.RetentionMs == a.collector.retention().Milliseconds()
+// hasOwnConfigs reports whether a record, which may be nil, has this node's backup.interval.ms and backup.retention.ms.
+func (a *Archiver) hasOwnConfigs(b *protocol.BackupRecord) bool {
+	return b != nil && b.IntervalMs == a.interval().Milliseconds() && b.RetentionMs == a.retention().Milliseconds()
 }
 
-// startBackup chooses a backup ID, unless the cluster has one and is not to replace it. It also publishes the schedule, because
-// other nodes may have other static configs.
-func (a *Archiver) startBackup(ctx context.Context, replace bool) error {
+// prepareBackupRecord begins a backup if the cluster has none. It also keeps the controller's interval and retention in the record,
+// because the other nodes need those values, and may have other static configs.
+func (a *Archiver) prepareBackupRecord(ctx context.Context) error {
 	return a.Controller.UpdateBackup(ctx, func(img *metadata.Image) ([]metadata.Record, error) {
-		var next protocol.BackupRecord
-		switch {
-		case img.Backup() == nil, replace:
-			next = protocol.BackupRecord{
-				Id: fmt.Sprintf("%016x", a.newNonce()), Generation: img.Generation().ID,
-				ClaimedNonce: a.newNonce(), Number: -1, OldestMs: a.Now().UnixMilli(), Predecessors: listPredecessors(img),
-			}
-		case a.hasSchedule(img.Backup()):
-			return nil, nil
-		default:
-			next = *img.Backup()
-			a.collector.isOverdue.Store(true)
+		if img.Backup() == nil {
+			return a.decideNewBackup(img)
 		}
+		if a.hasOwnConfigs(img.Backup()) {
+			return nil, nil
+		}
+		next := *img.Backup()
 		next.IntervalMs = a.interval().Milliseconds()
-		next.RetentionMs = a.collector.retention().Milliseconds()
+		next.RetentionMs = a.retention().Milliseconds()
+		a.collector.request() // A lower retention takes effect at once.
 		return []metadata.Record{&next}, nil
 	})
 }
 
-func newStopError(cause string) error {
-	return bucket.SettingsError{Err: fmt.Errorf("%s; `jocko backup reset` begins a new backup, and leaves the old one as it is", cause)}
+// decideNewBackup returns the record that begins a backup with a new ID. It replaces the cluster's current backup, if there is one.
+func (a *Archiver) decideNewBackup(img *metadata.Image) ([]metadata.Record, error) {
+	return []metadata.Record{&protocol.BackupRecord{
+		Id: fmt.Sprintf("%016x", a.newNonce()), Generation: img.Generation().ID, Predecessors: listPredecessors(img),
+		ClaimedNumber: archive.MarkerCheckpoint, ClaimedNonce: a.newNonce(), Number: noCheckpoint, OldestMs: a.Now().UnixMilli(),
+		IntervalMs: a.interval().Milliseconds(), RetentionMs: a.retention().Milliseconds(),
+	}}, nil
 }
 
-var errOtherGeneration = newStopError("this cluster was restored from an offline backup, so the backup may be another cluster's")
-
-func newCopyError(backup string) error {
-	return newStopError("a copy of this cluster, or its original, writes to backup " + backup)
-}
-
-// listPredecessors returns the backups in which the next one's tiered partitions may have objects.
+// listPredecessors returns the predecessors of a backup that replaces the current one. Without a tiered partition there are none,
+// because all other partitions are uploaded again.
 func listPredecessors(img *metadata.Image) []string {
 	for r := range img.Archives() {
-		if r.IsTiered {
+		if archive.State(r.State).IsTiered() {
 			return append([]string{img.Backup().Id}, img.Backup().Predecessors...)
 		}
 	}
 	return nil
 }
 
-// readPrevious checks that this cluster is the backup's only writer (rule 7), and returns the newest checkpoint that is intact.
+// readPrevious returns the backup's newest checkpoint that is intact. It fails if the bucket lacks the backup, or shows that another
+// cluster writes to it (rule 7 of decision 0079).
 func (c *checkpointer) readPrevious(ctx context.Context, r *round) (*archive.Checkpoint, error) {
 	a := c.archiver
-	var names []archive.Name
-	for _, from := range []int64{r.backup.Number, 0} {
-		var err error
-		if names, err = archive.ListCheckpoints(ctx, r.store, r.backup.Id, from); err != nil {
-			return nil, err
+	previous, _, err := c.findIntact(ctx, r, r.backup.Number)
+	if previous != nil || err != nil {
+		return previous, err
+	}
+
+	// The last checkpoint that is known to be written is missing or corrupt, so objects may have been lost too.
+	a.collector.request()
+	previous, listed, err := c.findIntact(ctx, r, archive.MarkerCheckpoint)
+	if previous != nil || err != nil {
+		return previous, err
+	}
+	if len(listed) == 0 {
+		return nil, bucket.SettingsError{Err: fmt.Errorf("%s lacks this cluster's backup %s; nothing is uploaded until you correct the URL "+
+			"or mount the directory or, if the backup is lost, until %s", a.URL, r.backup.Id, resetAdvice)}
+	}
+	// All checkpoints are corrupt. The name of the newest one suffices to continue, because the positions are in the metadata.
+	return &archive.Checkpoint{Name: listed[len(listed)-1]}, nil
+}
+
+// findIntact lists the checkpoints from a number on, and returns the newest one that is intact, or nil, together with the listing.
+func (c *checkpointer) findIntact(ctx context.Context, r *round, from int64) (*archive.Checkpoint, []archive.Name, error) {
+	listed, err := archive.ListCheckpoints(ctx, r.store, r.backup.Id, from)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := checkOnlyWriter(&r.backup, listed); err != nil {
+		return nil, nil, err
+	}
+	for _, name := range slices.Backward(listed) {
+		if c.lastWritten != nil && c.lastWritten.Name.Key() == name.Key() {
+			return c.lastWritten, listed, nil
 		}
-		if slices.ContainsFunc(names, func(n archive.Name) bool { return isForeign(&r.backup, n) }) {
-			return nil, newCopyError(r.backup.Id)
-		}
-		for _, name := range slices.Backward(names) {
-			if c.previous != nil && c.previous.Name.Key() == name.Key() {
-				return c.previous, nil
-			}
-			if previous, err := archive.ReadCheckpoint(ctx, r.store, name); !isCorrupt(err) {
-				return previous, err
-			}
-		}
-		if len(names) > 0 || from > 0 {
-			a.collector.isOverdue.Store(true) // other objects may be gone too
+		if checkpoint, err := archive.ReadCheckpoint(ctx, r.store, name); !isCorrupt(err) {
+			return checkpoint, listed, err
 		}
 	}
-	if len(names) == 0 {
-		return nil, newStopError(fmt.Sprintf("%s lacks this cluster's backup %s: correct the URL, or mount the directory", a.URL, r.backup.Id))
-	}
-	return &archive.Checkpoint{Name: names[len(names)-1]}, nil
+	return nil, listed, nil
 }

@@ -2,7 +2,6 @@ package archiver
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -10,43 +9,57 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/archive"
 	"github.com/travisjeffery/jocko/internal/bucket"
-	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/metadata"
-	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/timing"
 )
 
-// A collector deletes expired checkpoints and the objects that no other needs (rule 6 of decision 0079). It runs only after a
-// round has shown that this cluster is the only writer.
+// A collector deletes what the backup no longer needs (rule 6 of decision 0079). Nothing else deletes from the bucket. A collection
+// runs on the active controller's node, only after a round has confirmed that this cluster is the backup's only writer. It has three steps:
+//
+//  1. expireCheckpoints deletes the checkpoints that are older than backup.retention.ms. This step comes first, so that an
+//     interrupted collection leaves no checkpoint without its objects.
+//  2. A sweep lists all objects, and deletes those that archive.SelectGarbage selects for the oldest remaining checkpoint.
+//  3. updateBrokenStates uses the same listing to find the committed chains that have lost an object.
 type collector struct {
-	archiver  *Archiver
-	due       timing.Signal
-	isOverdue atomic.Bool
-	newest    atomic.Pointer[archive.Name]
-	oldest    atomic.Pointer[archive.Name] // retained by the last collection, or nil
-	failure   failure
+	archiver *Archiver
+	// due wakes run, which then collects up to the checkpoint in newest.
+	due    timing.Signal
+	newest atomic.Pointer[archive.Name]
+	// isRequested makes the next round begin a collection, even if the period has not passed.
+	isRequested atomic.Bool
+	// oldestRetained is the oldest checkpoint that the last collection kept, or nil. A round uses it to drop the deleted topics that
+	// can no longer be restored from archive.Checkpoint.Removed.
+	oldestRetained atomic.Pointer[archive.Name]
+	failure        failure
 }
 
-// schedule begins a collection if one has become due between two checkpoints. Each lists every object, so they are rare.
+// request makes the next round begin a collection.
+func (c *collector) request() { c.isRequested.Store(true) }
+
+// schedule begins a collection if one was requested, or if a period has ended between the two checkpoints. The periods are long, a day
+// by default, because a collection lists every object. They count on the backup's clock, so a new controller keeps the rhythm.
 func (c *collector) schedule(previous, newest archive.Name) {
 	const collectionsPerRetention = 7
-	period := min(c.retention()/collectionsPerRetention, 24*time.Hour).Milliseconds()
-	if c.isOverdue.Swap(false) || previous.ClockMs/period != newest.ClockMs/period {
+	periodMs := min(c.archiver.retention()/collectionsPerRetention, 24*time.Hour).Milliseconds()
+	hasPeriodEnded := previous.ClockMs/periodMs != newest.ClockMs/periodMs
+	wasRequested := c.isRequested.Swap(false)
+	if wasRequested || hasPeriodEnded {
 		c.newest.Store(&newest)
 		c.due.Notify()
 	}
 }
 
-func (c *collector) retention() time.Duration {
-	return config.BackupRetentionMs.In(c.archiver.Config(c.archiver.Store.Image()))
-}
-
+// run runs the scheduled collections until ctx ends. A failed collection is repeated after the next round.
 func (c *collector) run(ctx context.Context) {
-	for c.due.Wait(ctx, forever); ctx.Err() == nil; c.due.Wait(ctx, forever) {
+	for {
+		c.due.Wait(ctx, forever)
+		if ctx.Err() != nil {
+			return
+		}
 		err := c.collect(ctx, *c.newest.Load())
 		if err != nil {
-			c.isOverdue.Store(true)
+			c.request()
 		}
 		if c.failure.update(err) && ctx.Err() == nil {
 			c.archiver.Logger.Warn("cannot delete expired objects of the backup; retrying", "error", err)
@@ -60,89 +73,102 @@ func (c *collector) collect(ctx context.Context, newest archive.Name) error {
 	if err != nil {
 		return err
 	}
-	name, err := c.expireCheckpoints(ctx, store, newest)
+	oldestName, err := c.expireCheckpoints(ctx, store, newest)
 	if err != nil {
 		return err
 	}
-	c.oldest.Store(&name)
-	oldest, err := archive.ReadCheckpoint(ctx, store, name)
-	if isCorrupt(err) { // nothing is deleted until it expires
-		oldest = &archive.Checkpoint{Name: name}
+	c.oldestRetained.Store(&oldestName)
+	oldest, err := archive.ReadCheckpoint(ctx, store, oldestName)
+	if isCorrupt(err) {
+		// An empty checkpoint has the MetadataIndex 0, so every chain counts as newer and is kept. The sweep still finds lost objects.
+		a.Logger.Warn("oldest checkpoint of the backup is corrupt; deleting no records until it expires", "error", err)
+		oldest = &archive.Checkpoint{Name: oldestName}
 	} else if err != nil {
 		return err
 	}
 
-	s := &sweep{store: store, oldest: oldest, topics: oldest.TopicsByID(), img: a.Store.Image(), isIntact: make(map[partitionID]bool)}
-	if s.img.Backup().Id != newest.Backup {
+	s := &sweep{store: store, oldest: oldest, oldestTopics: oldest.TopicsByID(), img: a.Store.Image(), isIntact: make(map[partitionID]bool)}
+	if s.img.Backup().Id != newest.Backup { // The operator has reset the backup, and the old one must stay as it is.
 		return nil
 	}
 	if err := s.run(ctx); err != nil {
 		return err
 	}
-	return c.breakIncomplete(ctx, s)
+	return c.updateBrokenStates(ctx, s)
 }
 
-// expireCheckpoints returns the oldest that remains. It keeps those that this cluster is restoring.
-func (c *collector) expireCheckpoints(ctx context.Context, store bucket.Store, newest archive.Name) (oldest archive.Name, _ error) {
+// expireCheckpoints deletes the checkpoints that are older than backup.retention.ms, and returns the oldest one that remains. It
+// always keeps the newest checkpoint, and all checkpoints from the oldest one on that this cluster is restoring.
+func (c *collector) expireCheckpoints(ctx context.Context, store bucket.Store, newest archive.Name) (archive.Name, error) {
 	a := c.archiver
-	names, err := archive.ListCheckpoints(ctx, store, newest.Backup, 0)
+	listed, err := archive.ListCheckpoints(ctx, store, newest.Backup, archive.MarkerCheckpoint)
 	if err != nil {
-		return oldest, err
+		return archive.Name{}, err
 	}
+	// With this lock and a current image, every restore that has chosen a checkpoint is in the metadata.
 	if err := a.planning.Acquire(ctx, 1); err != nil {
-		return oldest, err
+		return archive.Name{}, err
 	}
 	defer a.planning.Release(1)
 	if err := a.confirmController(ctx); err != nil {
-		return oldest, err
+		return archive.Name{}, err
 	}
 
-	needed := newest.Number
+	firstInUse := newest.Number
 	for _, r := range listLoading(a.Store.Image()) {
 		if r.BackupId == newest.Backup {
-			needed = min(needed, r.Checkpoint)
+			firstInUse = min(firstInUse, r.Checkpoint)
 		}
 	}
-	retention := c.retention().Milliseconds()
-	var expired []string
-	for i, n := range names {
-		if n.Number >= needed || newest.ClockMs-n.ClockMs <= retention {
-			if i+1 < len(names) && names[i+1].Number == n.Number || i > 0 && names[i-1].Number == n.Number {
-				return oldest, fmt.Errorf("a copy of this cluster has also written a checkpoint %d, which must expire first", n.Number)
-			}
-			return n, forEach(ctx, expired, store.Delete)
-		}
-		expired = append(expired, n.Key())
+	retentionMs := a.retention().Milliseconds()
+	firstKept := slices.IndexFunc(listed, func(n archive.Name) bool {
+		return n.Number >= firstInUse || newest.ClockMs-n.ClockMs <= retentionMs
+	})
+	if firstKept < 0 {
+		return archive.Name{}, fmt.Errorf("the bucket does not list checkpoint %d, which was just written; nothing is deleted until the listing is complete",
+			newest.Number)
 	}
-	return oldest, errors.New("the listing lacks the newest checkpoint")
+
+	// The names do not show which of two checkpoints with one number is this cluster's, and the other one would select the wrong garbage.
+	oldest := listed[firstKept]
+	if slices.ContainsFunc(listed, func(n archive.Name) bool { return n.Number == oldest.Number && n.Key() != oldest.Key() }) {
+		return archive.Name{}, fmt.Errorf("two clusters, one cloned from the other, have each written a checkpoint %d; nothing is deleted until both have expired",
+			oldest.Number)
+	}
+	return oldest, forEach(ctx, listed[:firstKept], func(ctx context.Context, n archive.Name) error { return store.Delete(ctx, n.Key()) })
 }
 
-// A sweep is one pass over the objects of a backup. It holds those of one chain at a time.
+// A sweep is one pass over all objects of a backup. The listing has the objects of a chain together, so a sweep holds only one chain
+// in memory at a time.
 type sweep struct {
-	store    bucket.Store
-	oldest   *archive.Checkpoint
-	topics   map[metadata.TopicID]*archive.Topic // of oldest
-	img      *metadata.Image                     // from before the listing
-	isIntact map[partitionID]bool                // the listing has all objects of the position in img
-	garbage  []string
+	store bucket.Store
+	// oldest is the oldest retained checkpoint, and oldestTopics has its topics by ID.
+	oldest       *archive.Checkpoint
+	oldestTopics map[metadata.TopicID]*archive.Topic
+	// img is from before the listing. The objects of its committed positions were written by then, so the listing must show them.
+	img *metadata.Image
+	// isIntact is true for the partitions of which the listing has shown all committed objects.
+	isIntact map[partitionID]bool
+	// garbage has the keys that wait for their deletion.
+	garbage []string
 }
 
 func (s *sweep) run(ctx context.Context) error {
 	const keysPerDeletion = 1000
-	var chain []archive.Object
-	for e, err := range s.store.List(ctx, archive.RecordsDir(s.oldest.Name.Backup), "") {
+	var ofChain []archive.Object
+	for entry, err := range s.store.List(ctx, archive.RecordsDir(s.oldest.Name.Backup), "") {
 		if err != nil {
 			return err
 		}
-		o, isOurs := archive.ParseObject(e)
-		if !isOurs {
+		o, isObject := archive.ParseObject(entry)
+		if !isObject { // Files that Jocko did not write are left alone.
 			continue
 		}
-		if len(chain) > 0 && chain[0].Chain != o.Chain {
-			s.examine(chain)
-			chain = chain[:0]
+		if len(ofChain) > 0 && ofChain[0].Chain != o.Chain {
+			s.examine(ofChain)
+			ofChain = ofChain[:0]
 		}
-		chain = append(chain, o)
+		ofChain = append(ofChain, o)
 		if len(s.garbage) >= keysPerDeletion {
 			if err := forEach(ctx, s.garbage, s.store.Delete); err != nil {
 				return err
@@ -150,80 +176,115 @@ func (s *sweep) run(ctx context.Context) error {
 			s.garbage = nil
 		}
 	}
-	if len(chain) > 0 {
-		s.examine(chain)
+	if len(ofChain) > 0 {
+		s.examine(ofChain)
 	}
 	return forEach(ctx, s.garbage, s.store.Delete)
 }
 
+// examine updates isIntact and garbage with all listed objects of one chain.
 func (s *sweep) examine(listed []archive.Object) {
 	id := listed[0].Chain
-	// The current position is spared in any case, because the oldest checkpoint may be a copied cluster's.
-	isCurrent := make(map[archive.Object]bool)
-	if current := archive.Chain(s.img.Archive(id.Topic, id.Partition).Chain); current.Number == id.Number {
-		objects, err := current.Resolve(id, listed)
-		s.isIntact[partitionID{TopicId: id.Topic, Partition: id.Partition}] = err == nil
+	partition := partitionID{TopicId: id.Topic, Partition: id.Partition}
+	isCommitted := make(map[archive.Object]bool)
+	if committed := findProgress(s.img, partition).Chain; committed.Number == id.Number {
+		objects, err := committed.Resolve(id, listed)
+		s.isIntact[partition] = err == nil
 		for _, o := range objects {
-			isCurrent[o] = true
+			isCommitted[o] = true
 		}
 	}
 
 	if slices.Contains(s.oldest.Spared, archive.TopicID{UUID: id.Topic}) {
 		return
 	}
-	var oldest *archive.Chain
-	if t := s.topics[id.Topic]; t != nil && id.Partition >= 0 && int(id.Partition) < len(t.Partitions) {
-		oldest = &t.Partitions[id.Partition].Chain
-	}
-	for _, o := range archive.SelectGarbage(id, listed, oldest, s.oldest.MetadataIndex) {
-		if !isCurrent[o] {
+	for _, o := range archive.SelectGarbage(id, listed, s.findOldestPosition(partition), s.oldest.MetadataIndex) {
+		// SelectGarbage selects a committed object only if a clone of this cluster wrote the oldest checkpoint.
+		if !isCommitted[o] {
 			s.garbage = append(s.garbage, o.Key())
 		}
 	}
 }
 
-// breakIncomplete makes the leaders replace the chains that lack an object, which every later checkpoint would lack too. The chain of
-// a tiered partition cannot be replaced, so it is marked only while that lasts.
-func (c *collector) breakIncomplete(ctx context.Context, s *sweep) error {
-	var changed []protocol.ArchiveRecord
-	var names []string
-	for r := range s.img.Archives() {
-		isIntact, err := s.checkIntact(ctx, r)
-		if err != nil {
-			return err
-		}
-		if isIntact != r.IsBroken || r.IsBroken && !r.IsTiered {
-			continue
-		}
-		changed = append(changed, *r)
-		if !r.IsTiered {
-			names = append(names, partitionName(s.img.TopicByID(r.TopicId).Name, r.Partition))
-		}
+// findOldestPosition returns a partition's position in the oldest checkpoint, or nil if that checkpoint lacks the partition.
+func (s *sweep) findOldestPosition(id partitionID) *archive.Chain {
+	t := s.oldestTopics[id.TopicId]
+	if t == nil || id.Partition < 0 || int(id.Partition) >= len(t.Partitions) {
+		return nil
 	}
-	err := commitEach(ctx, c.archiver, changed, func(img *metadata.Image, r protocol.ArchiveRecord) []metadata.Record {
-		current := img.Archive(r.TopicId, r.Partition)
-		if current.Chain.Number != r.Chain.Number {
-			return nil
-		}
-		current.IsBroken = !r.IsBroken
-		return []metadata.Record{&current}
-	})
-	if err == nil && len(names) > 0 {
-		c.archiver.Logger.Warn("objects of the backup are missing; uploading their partitions again", "partitions", health.Abbreviate(names, maxListed))
-	}
-	return err
+	return &t.Partitions[id.Partition].Chain
 }
 
-func (s *sweep) checkIntact(ctx context.Context, r *protocol.ArchiveRecord) (bool, error) {
-	b := s.img.Backup()
-	isIntact := r.Chain.Start == r.Chain.End || s.isIntact[partitionID{TopicId: r.TopicId, Partition: r.Partition}]
-	if isIntact || len(b.Predecessors) == 0 {
-		return isIntact, nil
+// checkIntact reports whether the bucket has all objects of a committed chain. It fails with the errors of the store.
+func (s *sweep) checkIntact(ctx context.Context, id partitionID, committed archive.Chain) (bool, error) {
+	if committed.IsEmpty() || s.isIntact[id] {
+		return true, nil
 	}
-	id := archive.ChainID{Backup: b.Id, Topic: r.TopicId, Partition: r.Partition, Number: r.Chain.Number}
-	_, err := archive.ListObjects(ctx, s.store, id, archive.Chain(r.Chain), b.Predecessors)
+	b := s.img.Backup()
+	if len(b.Predecessors) == 0 {
+		return false, nil
+	}
+	// The sweep has listed only the current backup, but a tiered chain can begin in a predecessor.
+	chainID := archive.ChainID{Backup: b.Id, Topic: id.TopicId, Partition: id.Partition, Number: committed.Number}
+	_, err := archive.ListObjects(ctx, s.store, chainID, committed, b.Predecessors)
 	if isCorrupt(err) {
 		return false, nil
 	}
-	return true, err
+	return err == nil, err
+}
+
+// A chainCheck is what a sweep has found out about the committed chain of a partition.
+type chainCheck struct {
+	partition   partitionID
+	chainNumber int64
+	isIntact    bool
+}
+
+// apply returns the state that the result of the check leads to, and whether that is a change.
+func (c chainCheck) apply(current archive.Progress) (next archive.Progress, hasChanged bool) {
+	if current.Chain.Number != c.chainNumber { // The chain was replaced, or the topic was deleted, during the sweep.
+		return current, false
+	}
+	transition := current.MarkBroken
+	if c.isIntact {
+		transition = current.MarkIntact
+	}
+	next, err := transition()
+	return next, err == nil
+}
+
+// updateBrokenStates marks the committed chains that have lost an object as broken, and the tiered chains that have all objects again
+// as intact. archive.StateBroken and archive.StateTieredBroken describe the consequences.
+func (c *collector) updateBrokenStates(ctx context.Context, s *sweep) error {
+	var changes []chainCheck
+	var toUploadAgain []string
+	for r := range s.img.Archives() {
+		id := partitionID{TopicId: r.TopicId, Partition: r.Partition}
+		committed := archive.ProgressOf(*r)
+		isIntact, err := s.checkIntact(ctx, id, committed.Chain)
+		if err != nil {
+			return err
+		}
+		check := chainCheck{partition: id, chainNumber: committed.Chain.Number, isIntact: isIntact}
+		next, hasChanged := check.apply(committed)
+		if !hasChanged {
+			continue
+		}
+		changes = append(changes, check)
+		if next.State == archive.StateBroken {
+			toUploadAgain = append(toUploadAgain, partitionName(s.img.TopicByID(r.TopicId).Name, r.Partition))
+		}
+	}
+
+	err := commitEach(ctx, c.archiver, changes, func(img *metadata.Image, check chainCheck) []metadata.Record {
+		next, hasChanged := check.apply(findProgress(img, check.partition)) // The position may have advanced since the sweep began.
+		if !hasChanged {
+			return nil
+		}
+		return recordProgress(check.partition, next)
+	})
+	if err == nil && len(toUploadAgain) > 0 {
+		c.archiver.Logger.Warn("objects of the backup are missing; uploading their partitions again", "partitions", health.Abbreviate(toUploadAgain, maxListed))
+	}
+	return err
 }

@@ -1,8 +1,8 @@
 package archiver
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -14,32 +14,38 @@ import (
 	"github.com/travisjeffery/jocko/internal/timing"
 )
 
-// commitPeriod is the shortest time between two requests of a broker. Each is an entry of the metadata log.
+// commitPeriod is the shortest time between two requests of a broker. Each request becomes an entry of the metadata log.
 const commitPeriod = 20 * time.Millisecond
 
-// A committer sends the changes of this broker's tiered partitions to the controller, as many at once as are waiting.
+// A committer sends the changes of this broker's tiered partitions to the active controller. One request has all changes that are
+// waiting, so that thousands of partitions do not flood the metadata log.
 type committer struct {
 	archiver *Archiver
 	queued   timing.Signal
 
-	mu      sync.Mutex
+	mu sync.Mutex
+	// changes has the waiting changes, oldest first. notify has the callback of each change at the same index.
 	changes []protocol.CommitTiersRequestChange
 	notify  []func(error)
 }
 
-// submit calls done, which must not block, once the local image shows whether the change was accepted, or with an error.
+// submit queues a change of the writer's partition, and does not block. It later calls done, which must not wait. A nil
+// error means that the controller has decided, and that this node's image shows whether the change was accepted. After any
+// other error, the change may or may not be committed.
 func (c *committer) submit(w *chainWriter, change archive.TierChange, done func(error)) {
+	encoded := encodeChange(change)
+	encoded.BackupId = w.backup
+	encoded.TopicId, encoded.Partition = w.id.TopicId, w.id.Partition
+	encoded.LeaderEpoch = int32(w.epoch)
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.changes = append(c.changes, protocol.CommitTiersRequestChange{
-		BackupId: w.backup, TopicId: w.id.TopicId, Partition: w.id.Partition, LeaderEpoch: int32(w.epoch),
-		Action: int8(change.Action), Chain: protocol.CommitTiersRequestChain(change.Chain), Previous: change.Previous,
-	})
+	c.changes = append(c.changes, encoded)
 	c.notify = append(c.notify, done)
 	c.queued.Notify()
 }
 
-// commit waits for submit.
+// commit submits a change and waits for the result, or until ctx ends.
 func (c *committer) commit(ctx context.Context, w *chainWriter, change archive.TierChange) error {
 	done := make(chan error, 1)
 	c.submit(w, change, func(err error) { done <- err })
@@ -51,8 +57,13 @@ func (c *committer) commit(ctx context.Context, w *chainWriter, change archive.T
 	}
 }
 
+// run sends one request at a time until ctx ends.
 func (c *committer) run(ctx context.Context) {
-	for c.queued.Wait(ctx, forever); ctx.Err() == nil; c.queued.Wait(ctx, forever) {
+	for {
+		c.queued.Wait(ctx, forever)
+		if ctx.Err() != nil {
+			return
+		}
 		c.mu.Lock()
 		n := min(len(c.changes), recordsPerUpdate)
 		changes, notify := c.changes[:n], c.notify[:n]
@@ -74,29 +85,31 @@ func (c *committer) run(ctx context.Context) {
 	}
 }
 
+// send returns when this node has applied the controller's decisions.
 func (c *committer) send(ctx context.Context, req *protocol.CommitTiersRequest) error {
 	a := c.archiver
 	ctx, cancel := context.WithTimeout(ctx, failoverTime)
 	defer cancel()
 	active := a.ActiveController()
 	if active < 0 {
-		return protocol.ErrNotController
+		return protocol.Reject(protocol.ErrNotController, "the cluster has no controller to commit the upload; nothing more is evicted until it has one")
 	}
 	resp, err := a.Nodes.Call(ctx, active, req)
 	if err != nil {
-		return fmt.Errorf("cannot commit the upload: %w", err)
+		return fmt.Errorf("the controller, node %d, did not commit the upload, so the broker sends it again: %w", active, err)
 	}
 	if a.Store.WaitApplied(ctx, resp.Applied) != nil {
-		return protocol.ErrRequestTimedOut
+		return errMetadataBehind
 	}
 	return nil
 }
 
-// handleCommit needs no bucket, so that records can be deleted and tiering disabled without one.
+// handleCommit serves a CommitTiers request on the active controller's node. It does not use the bucket, so that records can
+// be deleted and tiering can be disabled while the bucket is unavailable.
 func (a *Archiver) handleCommit(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
 	changes := request.(*protocol.CommitTiersRequest).Changes
 	err := a.Controller.UpdateBackup(ctx, func(img *metadata.Image) ([]metadata.Record, error) {
-		return decideChanges(img, changes), nil
+		return a.decideChanges(img, changes), nil
 	})
 	if err != nil {
 		return nil, err
@@ -104,20 +117,75 @@ func (a *Archiver) handleCommit(ctx context.Context, _ metadata.BrokerID, reques
 	return new(protocol.CommitTiersResponse), nil
 }
 
-func decideChanges(img *metadata.Image, changes []protocol.CommitTiersRequestChange) (records []metadata.Record) {
-	changed := make(map[partitionID]protocol.ArchiveRecord)
+// decideChanges returns the records for the changes that apply, and logs why the others do not. A rejection is routine, because leaders
+// repeat their requests after a timeout.
+func (a *Archiver) decideChanges(img *metadata.Image, changes []protocol.CommitTiersRequestChange) (records []metadata.Record) {
+	// A request can have several changes of one partition, and the image does not show the earlier ones yet.
+	decided := make(map[partitionID]archive.Progress)
 	for _, c := range changes {
 		id := partitionID{TopicId: c.TopicId, Partition: c.Partition}
-		if img.Backup() == nil || c.BackupId != img.Backup().Id || !isInEpoch(img, id, record.LeaderEpoch(c.LeaderEpoch)) {
+		current, isDecided := decided[id]
+		if !isDecided {
+			current = findProgress(img, id)
+		}
+		next, err := decideChange(img, id, current, &c)
+		if err != nil {
+			a.Logger.Debug("change of a tiered partition ignored",
+				"topic_id", c.TopicId, "partition", c.Partition, "state", current.State.String(), "error", err)
 			continue
 		}
-		current := cmp.Or(changed[id], img.Archive(c.TopicId, c.Partition))
-		change := archive.TierChange{Action: archive.TierAction(c.Action), Chain: archive.Chain(c.Chain), Previous: c.Previous}
-		if next := change.Apply(current, int64(img.Index())); next != current {
-			next.FirstCheckpoint = cmp.Or(next.FirstCheckpoint, img.Backup().ClaimedNumber+1)
-			changed[id] = next
-			records = append(records, &next)
-		}
+		decided[id] = next
+		records = append(records, recordProgress(id, next)...)
 	}
 	return records
+}
+
+// decideChange returns the state after a change, or the reason why the change is not committed.
+func decideChange(img *metadata.Image, id partitionID, current archive.Progress, c *protocol.CommitTiersRequestChange) (archive.Progress, error) {
+	if img.Backup() == nil || c.BackupId != img.Backup().Id {
+		return current, errors.New("the backup was reset after the leader requested the change")
+	}
+	if !isInEpoch(img, id, record.LeaderEpoch(c.LeaderEpoch)) {
+		return current, errOtherLeaderEpoch
+	}
+	change, err := decodeChange(c)
+	if err != nil {
+		return current, err
+	}
+	return change.Apply(current, newCommitPoint(img))
+}
+
+// encodeChange returns the wire form of a change, without the fields that identify the partition and its leader.
+func encodeChange(change archive.TierChange) protocol.CommitTiersRequestChange {
+	type encoded = protocol.CommitTiersRequestChange
+	switch c := change.(type) {
+	case archive.EnableTier:
+		return encoded{Action: protocol.TierEnable, Chain: protocol.CommitTiersRequestChain(c.Chain)}
+	case archive.ExtendTier:
+		return encoded{Action: protocol.TierExtend, Link: protocol.CommitTiersRequestLink(c.Link)}
+	case archive.TrimTier:
+		return encoded{Action: protocol.TierTrim, Start: c.Start}
+	case archive.TrimTierToSize:
+		return encoded{Action: protocol.TierTrimToSize, Start: c.Start, MeasuredEnd: c.MeasuredEnd, MeasuredBytes: c.MeasuredBytes}
+	case archive.DisableTier:
+		return encoded{Action: protocol.TierDisable, Start: c.Start}
+	}
+	panic(fmt.Sprintf("BUG: %T has no wire form", change))
+}
+
+// decodeChange is the inverse of encodeChange. It fails for an action of a later version.
+func decodeChange(c *protocol.CommitTiersRequestChange) (archive.TierChange, error) {
+	switch c.Action {
+	case protocol.TierEnable:
+		return archive.EnableTier{Chain: archive.Chain(c.Chain)}, nil
+	case protocol.TierExtend:
+		return archive.ExtendTier{Link: archive.Link(c.Link)}, nil
+	case protocol.TierTrim:
+		return archive.TrimTier{Start: c.Start}, nil
+	case protocol.TierTrimToSize:
+		return archive.TrimTierToSize{Start: c.Start, MeasuredEnd: c.MeasuredEnd, MeasuredBytes: c.MeasuredBytes}, nil
+	case protocol.TierDisable:
+		return archive.DisableTier{Start: c.Start}, nil
+	}
+	return nil, fmt.Errorf("the controller's version does not know action %d", c.Action)
 }

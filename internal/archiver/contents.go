@@ -18,6 +18,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/timing"
 )
 
+// This file fills in the checkpoint of a round.
+
 // groupOffsets are committed offsets by topic and group.
 type groupOffsets map[metadata.TopicID]map[string][]archive.Offset
 
@@ -28,13 +30,15 @@ func (g groupOffsets) add(topic metadata.TopicID, group string, offsets ...archi
 	g[topic][group] = append(g[topic][group], offsets...)
 }
 
-// readOffsets returns the offsets of all groups. Those of an unavailable coordinator come from the previous checkpoint.
+// readOffsets returns the committed offsets of all groups. It waits up to failoverTime for unavailable coordinators, and
+// then takes the offsets of their groups from the previous checkpoint.
 func (r *round) readOffsets(ctx context.Context) groupOffsets {
 	a := r.archiver
 	var img *metadata.Image
+	// shards has the groups of each partition of __consumer_offsets that has responded, and missing counts the other partitions.
 	var shards map[int32][]group.Summary
 	var missing int
-	for began := time.Now(); ; timing.Sleep(ctx, uploadWait/2) {
+	for began := time.Now(); ; timing.Sleep(ctx, roundPollPeriod) {
 		img = a.Store.Image()
 		shards, missing = lag.RequestGroups(ctx, img, a.Nodes, true)
 		if missing == 0 || time.Since(began) > failoverTime || ctx.Err() != nil {
@@ -56,7 +60,7 @@ func (r *round) readOffsets(ctx context.Context) groupOffsets {
 	}
 
 	r.checkpoint.OffsetsMs = r.previous.OffsetsMs
-	r.problems.Add("group offsets", "a group coordinator is unavailable")
+	r.problems.Add("group offsets", "a group coordinator is unavailable, so its groups keep the offsets of the previous checkpoint")
 	for _, t := range r.previous.Topics {
 		for id, earlier := range t.Groups {
 			if _, isRead := shards[coordinator.PartitionFor(id, len(shards)+missing)]; !isRead {
@@ -67,6 +71,7 @@ func (r *round) readOffsets(ctx context.Context) groupOffsets {
 	return offsets
 }
 
+// addTopics adds the image's topics to the checkpoint, with their committed positions.
 func (r *round) addTopics(img *metadata.Image, offsets groupOffsets) {
 	c := r.checkpoint
 	c.ClusterID = img.ClusterID()
@@ -75,7 +80,8 @@ func (r *round) addTopics(img *metadata.Image, offsets groupOffsets) {
 	previous := r.previous.TopicsByID()
 	for t := range img.Topics() {
 		if !r.archiver.isIncluded(img, t) {
-			// A chain that becomes tiered after retireExcluded has a higher number than this index, and is spared by that.
+			// This check uses the newest image, because the topic may have become tiered between img and excludeOmitted. If it becomes
+			// tiered later still, its chain gets a number above the checkpoint's MetadataIndex, which also protects the objects.
 			if r.archiver.Store.Image().HasTier(t.ID) {
 				c.Spared = append(c.Spared, archive.TopicID{UUID: t.ID})
 			}
@@ -85,8 +91,12 @@ func (r *round) addTopics(img *metadata.Image, offsets groupOffsets) {
 			Name: t.Name, ID: archive.TopicID{UUID: t.ID}, ReplicationFactor: t.Partitions[0].EstablishedReplicas(),
 			Configs: withoutSecrets(config.Topics, img.Config(topicResource(t.Name))), Groups: offsets[t.ID],
 		}
-		if img.HasTier(t.ID) && !config.DiscardsTier(saved.Configs) { // also by default, so that a restore fits
-			saved.Configs = maps.Collect(maps.All(saved.Configs))
+		// The brokers' default may have made the topic tiered. The checkpoint makes that explicit, because the topic would not fit on
+		// the disks of a cluster without that default.
+		if img.HasTier(t.ID) && !config.DiscardsTier(saved.Configs) {
+			if saved.Configs == nil {
+				saved.Configs = make(map[string]string)
+			}
 			saved.Configs[config.RemoteStorageEnable.Name] = "true"
 		}
 		for _, id := range listPartitions(t) {
@@ -94,41 +104,50 @@ func (r *round) addTopics(img *metadata.Image, offsets groupOffsets) {
 		}
 		c.Topics = append(c.Topics, saved)
 	}
+	c.Removed = r.listRemoved()
+}
 
-	c.Removed = slices.Clone(r.previous.Removed)
+// listRemoved returns the topics that retained checkpoints have, and that this round's checkpoint lacks.
+func (r *round) listRemoved() []archive.RemovedTopic {
+	candidates := slices.Clone(r.previous.Removed)
 	for _, t := range r.previous.Topics {
-		c.Removed = append(c.Removed, archive.RemovedTopic{Name: t.Name, ID: t.ID, Checkpoint: r.previous.Name.Number})
+		candidates = append(candidates, archive.RemovedTopic{Name: t.Name, ID: t.ID, Checkpoint: r.previous.Name.Number})
 	}
-	current := c.TopicsByID()
-	oldest := r.archiver.collector.oldest.Load()
-	c.Removed = slices.DeleteFunc(c.Removed, func(t archive.RemovedTopic) bool {
-		return current[t.ID.UUID] != nil || oldest != nil && oldest.Backup == c.Name.Backup && t.Checkpoint < oldest.Number
+	current := r.checkpoint.TopicsByID()
+	oldest := r.archiver.collector.oldestRetained.Load()
+	isOldestKnown := oldest != nil && oldest.Backup == r.backup.Id
+	return slices.DeleteFunc(candidates, func(t archive.RemovedTopic) bool {
+		hasExpired := isOldestKnown && t.Checkpoint < oldest.Number
+		return current[t.ID.UUID] != nil || hasExpired
 	})
 }
 
-// describePartition returns a partition of the checkpoint. earlier is its topic in the previous one, or nil.
+// describePartition returns a partition as the checkpoint has it, and adds a problem if its upload is incomplete. earlier is
+// the partition's topic in the previous checkpoint, or nil.
 func (r *round) describePartition(img *metadata.Image, id partitionID, earlier *archive.Topic) archive.Partition {
-	p := archive.Partition{Chain: archive.Chain(img.Archive(id.TopicId, id.Partition).Chain), TimeMs: r.checkpoint.Name.Time.UnixMilli()}
+	p := archive.Partition{Chain: findProgress(img, id).Chain, TimeMs: r.checkpoint.Name.Time.UnixMilli()}
 	result, wasRequested := r.outcomes[id]
 	if result.isComplete {
 		return p
 	}
 	if wasRequested {
-		r.problems.Add(partitionName(img.TopicByID(id.TopicId).Name, id.Partition), cmp.Or(result.problem, "the upload is still in progress"))
+		problem := cmp.Or(result.problem, "the upload is still in progress, and a later checkpoint will have the rest")
+		r.problems.Add(partitionName(img.TopicByID(id.TopicId).Name, id.Partition), problem)
 	}
 
 	switch {
-	case earlier == nil:
+	case earlier == nil: // The topic is new to the backup.
 		p.IsPartial = true
-	case int(id.Partition) < len(earlier.Partitions):
+	case int(id.Partition) < len(earlier.Partitions): // The partition is as complete as in the previous checkpoint.
 		p.TimeMs = earlier.Partitions[id.Partition].TimeMs
 		p.IsPartial = earlier.Partitions[id.Partition].IsPartial
-	default: // it had no records then
+	default: // The partition was added since the previous checkpoint, so it has no older records.
 		p.TimeMs = r.previous.Name.Time.UnixMilli()
 	}
 	return p
 }
 
+// addSettings adds the ACLs, the quotas, the dynamic configs and the names of the users to the checkpoint.
 func (r *round) addSettings(img *metadata.Image) {
 	c := r.checkpoint
 	for acl := range img.ACLs() {
@@ -158,10 +177,11 @@ func withoutSecrets(keys *config.Set, configs map[string]string) map[string]stri
 	return shown
 }
 
-// maxProblems bounds the lines of a status. Others probably have the same cause.
+// maxProblems bounds the lines of a status. Further problems probably have the same cause.
 const maxProblems = 5
 
-// summarize returns the backup's record once the checkpoint is written.
+// summarize returns the BackupRecord that describes the written checkpoint. From that record, any node can report the status
+// of the backup without the bucket.
 func (r *round) summarize() protocol.BackupRecord {
 	c := r.checkpoint
 	s := protocol.BackupRecord{
@@ -181,14 +201,14 @@ func (r *round) summarize() protocol.BackupRecord {
 	}
 
 	const month = 30 * 24 * time.Hour
-	const ownRequests = 2 // the listing and the checkpoint
+	const ownRequests = 2 // A round lists the checkpoints, and writes one.
 	period := max(c.Name.Time.Sub(r.previous.Name.Time), r.archiver.interval())
 	s.RequestsPerMonth = (r.objectCount + ownRequests) * int64(month/period)
 
 	lines := r.problems.Lines()
 	if isPersistent, err := r.archiver.collector.failure.get(); isPersistent {
-		lines = append(lines, "cannot delete expired objects: "+err.Error())
-		s.IsLasting = needsOperator(err)
+		lines = append(lines, "cannot delete expired objects, so the bucket keeps growing: "+err.Error())
+		s.NeedsOperator = needsOperator(err)
 	}
 	s.Problem = strings.Join(lines[:min(len(lines), maxProblems)], "; ")
 	return s

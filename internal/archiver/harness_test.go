@@ -3,10 +3,13 @@ package archiver_test
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -183,4 +186,35 @@ func (s *site) duringOutage(f func()) {
 
 func (s *site) describeHealth() string {
 	return fmt.Sprintf("%+v", must(client.CheckHealth(s.t.Context(), client.Wrap(s.wire))))
+}
+
+// A reasonLog collects the reasons for which the brokers begin new chains of topic t.
+type reasonLog struct {
+	mu      sync.Mutex
+	reasons []string
+}
+
+func (l *reasonLog) option() jockotest.Option {
+	return jockotest.Logger(slog.New(slog.NewJSONHandler(l, &slog.HandlerOptions{Level: slog.LevelDebug})))
+}
+
+// Write receives one line of the log.
+func (l *reasonLog) Write(line []byte) (int, error) {
+	var entry struct {
+		Level, Topic, Reason string
+		Chain                int64
+	}
+	if json.Unmarshal(line, &entry) == nil && entry.Topic == "t" && entry.Chain > 0 {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.reasons = append(l.reasons, entry.Level+" "+entry.Reason)
+	}
+	return len(line), nil
+}
+
+// last returns the level and the reason of the last new chain.
+func (l *reasonLog) last() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.reasons[len(l.reasons)-1]
 }

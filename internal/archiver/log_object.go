@@ -13,21 +13,43 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// A logObject is an object whose blocks are read from a log as they are needed. It pins no file while it waits for the bucket.
+// A logObject is an object that is being uploaded. It holds only one block in memory, and reads the log again for each pass:
+//
+//  1. plan chooses the blocks, because the store needs the object's key and size before the first byte.
+//  2. An S3 store reads the whole object to compute the request's checksum.
+//  3. The store reads the object to send it, and once more for each retry.
+//
+// No file stays pinned between two blocks, so a slow bucket does not keep retention from freeing disk space. If compaction changes a
+// block between the passes, the upload fails with errLogChanged.
 type logObject struct {
 	archive.Object
-	index       archive.Index // its timestamps are set as the blocks are read
-	log         *commitlog.Log
-	until       record.Offset
-	pace        func(bytes int)
-	uploadMs    int64
-	isGap       bool // the log lacks the offsets
-	followsOpen bool // the previous object has open transactions
-	buffer      *[]byte
+	// index is complete after plan, except for its timestamps, which are set as the blocks are read.
+	index archive.Index
+	log   *commitlog.Log
+	// until is the offset at which the object ends at the latest.
+	until record.Offset
+	// pace waits until the upload may process that many more bytes.
+	pace func(bytes int)
+	// uploadMs is the timestamp of the blocks whose batches have none, in Unix ms.
+	uploadMs int64
+	// isGap means that the records are lost. The object then has a single empty block, and nothing is read from the log.
+	isGap bool
+	// followsOpenTransactions means that the previous object has transactions without an outcome.
+	followsOpenTransactions bool
+	// buffer holds the current block during put.
+	buffer *[]byte
 }
 
+// link describes the object, once it is uploaded.
+func (o *logObject) link() archive.Link { return archive.NewLink(o.Object, &o.index) }
+
+func newLogReadError(err error) error {
+	return fmt.Errorf("cannot read the local log for its upload: %w", err)
+}
+
+// newBlock describes a block with size bytes of batches, after which the log continues at the offset next.
 func (o *logObject) newBlock(next record.Offset, size int) archive.Block {
-	if size == 0 { // compaction has removed the rest
+	if size == 0 { // Compaction has removed all remaining records, so an empty block covers their offsets.
 		next = o.until
 	}
 	return archive.Block{Next: int64(min(next, o.until)), Size: int32(size), MaxTimestamp: record.NoTimestamp}
@@ -39,7 +61,7 @@ func (o *logObject) addBlock(b archive.Block) {
 	o.Size += int64(archive.BlockHeaderSize + b.Size)
 }
 
-// plan sets the index, End and Size.
+// plan divides the log into blocks until the object is full or has reached o.until. It sets the index, End and Size.
 func (o *logObject) plan() error {
 	if o.isGap {
 		o.addBlock(o.newBlock(o.until, 0))
@@ -61,7 +83,8 @@ func (o *logObject) plan() error {
 	return nil
 }
 
-// listTransactions reads the open transactions first, so that one that is aborted meanwhile does not seem committed.
+// listTransactions sets the open and the aborted transactions in the index. It reads the open ones first. In the other
+// order, a transaction that is aborted between the two reads would be in neither list, and so would count as committed.
 func (o *logObject) listTransactions() error {
 	if first, isOpen := o.log.FirstUnstable(); isOpen && int64(first) < o.End {
 		for _, p := range o.log.Producers() {
@@ -73,8 +96,10 @@ func (o *logObject) listTransactions() error {
 	if o.isGap {
 		return nil
 	}
+	// AbortedTxnsOfRead is cheaper, because it skips a range without transactional records. But if the previous object has open
+	// transactions, this object must record how those transactions ended, even if it has none of their records.
 	list := o.log.AbortedTxnsOfRead
-	if o.followsOpen { // it decides them even if it has none of their records
+	if o.followsOpenTransactions {
 		list = o.log.AbortedTxns
 	}
 	aborted, err := list(record.Offset(o.First), record.Offset(o.End))
@@ -92,7 +117,8 @@ func (o *logObject) put(ctx context.Context, store bucket.Store) error {
 	return store.Put(ctx, o.Key(), o.Size, func() io.Reader { return &blockReader{object: o} })
 }
 
-// readPart returns a sealed block or, after the last one, the index. It is valid until the next call.
+// readPart returns the bytes of block i or, if i is the number of blocks, of the index. The result is valid until the next
+// call. The pacer is charged the block's size divided by costDivisor.
 func (o *logObject) readPart(i, costDivisor int) ([]byte, error) {
 	if i == len(o.index.Blocks) {
 		return o.EncodeIndex(&o.index), nil
@@ -116,19 +142,20 @@ func (o *logObject) readPart(i, costDivisor int) ([]byte, error) {
 	return data, nil
 }
 
-// readBatches appends the batches of a block to its header, and sets its timestamp.
+// readBatches appends the batches of a planned block to the block's header, and sets the block's timestamp.
 func (o *logObject) readBatches(header []byte, first record.Offset, planned *archive.Block) ([]byte, error) {
 	data, next, err := o.log.ReadBytes(header, first, blockBytes, o.until, true)
 	*o.buffer = data
 	if err != nil {
-		return nil, err
+		return nil, newLogReadError(err)
 	}
 	found := o.newBlock(next, len(data)-len(header))
 	if found.Next != planned.Next || found.Size != planned.Size {
 		return nil, errLogChanged
 	}
 
-	// The log trusts a recent check, but the backup would keep a bad read forever.
+	// The log does not verify a range again that it has verified recently. The upload does, because the bucket would keep a corrupt
+	// batch forever.
 	for rest := data[len(header):]; len(rest) > 0; {
 		var b record.Batch
 		if b, rest, err = record.Next(rest); err == nil {
@@ -136,7 +163,7 @@ func (o *logObject) readBatches(header []byte, first record.Offset, planned *arc
 		}
 		if err != nil {
 			o.log.Reverify(first)
-			return nil, fmt.Errorf("the local log is corrupt after offset %d: %w", first, err)
+			return nil, fmt.Errorf("the local log is corrupt after offset %d, and the upload waits for its repair (see `jocko cluster health`): %w", first, err)
 		}
 		found.MaxTimestamp = max(found.MaxTimestamp, b.MaxTimestamp())
 	}
@@ -150,7 +177,8 @@ func (o *logObject) readBatches(header []byte, first record.Offset, planned *arc
 // A blockReader is one pass over a logObject, with either Read or WriteTo.
 type blockReader struct {
 	object *logObject
-	next   int // the part that follows unread
+	// unread is the rest of the current part, and next is the number of the part after it. See logObject.readPart.
+	next   int
 	unread []byte
 }
 
@@ -159,7 +187,7 @@ func (r *blockReader) Read(b []byte) (n int, err error) {
 		if r.next > len(r.object.index.Blocks) {
 			return 0, io.EOF
 		}
-		if r.unread, err = r.object.readPart(r.next, 1); err != nil {
+		if r.unread, err = r.object.readPart(r.next, sendDivisor); err != nil {
 			return 0, err
 		}
 		r.next++
@@ -169,9 +197,9 @@ func (r *blockReader) Read(b []byte) (n int, err error) {
 	return n, nil
 }
 
-// WriteTo saves a copy.
+// WriteTo implements io.WriterTo. It passes each block to w directly, which saves the copy that Read makes.
 func (r *blockReader) WriteTo(w io.Writer) (written int64, _ error) {
-	costDivisor := 1
+	costDivisor := sendDivisor
 	if _, isChecksum := w.(hash.Hash); isChecksum {
 		costDivisor = checksumDivisor
 	}

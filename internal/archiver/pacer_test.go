@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestPacedUploadGainsOnFastProducers(t *testing.T) {
+func TestPacedUploadCatchesUpWithFastProducers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bytesPerSecond := int64(runtime.GOMAXPROCS(0)) << 28
 		p := newPacer(func() bool { return true })

@@ -64,7 +64,7 @@ func (a *Archiver) restore(ctx context.Context, req *request, isDryRun bool) (*r
 	if req.NewName != "" && len(req.Topics) != 1 {
 		return nil, errors.New("a new name needs exactly one topic")
 	}
-	store, err := a.openBucket(req.Url, false)
+	store, err := a.openRestoreBucket(req.Url)
 	if err != nil {
 		return nil, err
 	}

@@ -98,7 +98,7 @@ func (r *restorer) reconcile(ctx context.Context, wg *sync.WaitGroup, img *metad
 func (r *restorer) getStore(url string) (bucket.Store, error) {
 	store, ok := r.stores.Load(url)
 	if !ok {
-		opened, err := r.archiver.openBucket(url, false)
+		opened, err := r.archiver.openRestoreBucket(url)
 		if err != nil {
 			return nil, err
 		}

@@ -3,6 +3,7 @@ package archiver
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -21,35 +22,55 @@ import (
 	"github.com/travisjeffery/jocko/internal/timing"
 )
 
-// A round waits for uploads for one interval, but at least this long.
-const minRoundTimeout = 25 * time.Second
+const (
+	// minRoundTimeout is the shortest time that a round waits for uploads that make progress. See round.timeout.
+	minRoundTimeout = 25 * time.Second
+	// roundPollPeriod is the shortest time between two requests of a round to the same leader or group coordinator.
+	roundPollPeriod = uploadWait / 2
+)
 
-// A round makes one checkpoint. It implements rules 2 and 5 of decision 0079.
+// A round is one attempt of the active controller to write a checkpoint. It has the leaders upload their partitions, commits the
+// positions that they report, and writes those positions to the bucket (rules 2 and 5 of decision 0079). A partition that fails to
+// upload does not fail the round: the checkpoint then has the partition's earlier position, and the status reports the topic as late.
 type round struct {
 	archiver *Archiver
-	id       int64
-	began    time.Time
-	store    bucket.Store
-	backup   protocol.BackupRecord // as last committed
+	// id is random. It lets a leader distinguish a new round from a repeated request.
+	id    int64
+	began time.Time
+	store bucket.Store
+	// backup is the BackupRecord as this round last read or committed it.
+	backup protocol.BackupRecord
+	// previous is the newest checkpoint in the bucket. It supplies whatever this round cannot obtain.
 	previous *archive.Checkpoint
 
+	// checkpoint is the checkpoint that the round is building, and problems says what the checkpoint lacks.
 	checkpoint *archive.Checkpoint
 	problems   health.Findings
 
-	mu          sync.Mutex // guards these and the checkpoint while leaders respond
-	outcomes    map[partitionID]outcome
+	// mu guards the following fields and checkpoint.TopicDefaults during pollLeaders, which has a goroutine for each leader.
+	mu sync.Mutex
+	// outcomes has an entry for each partition that the round has requested.
+	outcomes map[partitionID]outcome
+	// objectCount is the number of objects that the leaders have written since the previous round.
 	objectCount int64
 }
 
-// An outcome is the last known state of a partition's upload.
+// An outcome is the last known state of a partition's upload in a round.
 type outcome struct {
+	// isComplete means that the committed position has reached the round's goal.
 	isComplete bool
-	problem    string
+	// problem says why the last attempt failed. It is empty while the upload makes progress.
+	problem string
 }
 
-// isLastClaim reports whether no other controller has claimed a checkpoint, or reset the backup, since a round has read the nonce.
+// noLeaderProblem is the problem of an offline partition, in a round and in a restore.
+const noLeaderProblem = "the partition has no leader, and continues when it has one: see `jocko cluster health`"
+
+// isLastClaim reports whether the BackupRecord still has the ClaimedNonce that a round has read. Otherwise another
+// controller has claimed a checkpoint meanwhile, or the backup was reset, and the round must commit nothing more.
 func isLastClaim(img *metadata.Image, nonce int64) bool { return img.Backup().ClaimedNonce == nonce }
 
+// commit replaces the BackupRecord. It returns NOT_CONTROLLER if the round is outdated; see isLastClaim.
 func (r *round) commit(ctx context.Context, next protocol.BackupRecord) error {
 	nonce := r.backup.ClaimedNonce
 	err := r.archiver.Controller.UpdateBackup(ctx, func(img *metadata.Image) ([]metadata.Record, error) {
@@ -64,41 +85,39 @@ func (r *round) commit(ctx context.Context, next protocol.BackupRecord) error {
 	return err
 }
 
-// isForeign reports whether another cluster has written a checkpoint of a backup.
-func isForeign(b *protocol.BackupRecord, n archive.Name) bool {
-	return n.Number > b.ClaimedNumber || n.Number == b.ClaimedNumber && n.Nonce != b.ClaimedNonce
-}
-
-// markBucket writes checkpoint 0, by which the leaders recognize the bucket. Until then, the URL may change.
+// markBucket writes the backup's archive.MarkerCheckpoint. Until that has succeeded, the operator can correct the URL
+// without a reset. A repeated attempt writes the same key.
 func (r *round) markBucket(ctx context.Context) error {
-	store, err := r.archiver.openBucket("", true)
+	store, err := r.archiver.openOwnBucket(createMissingDir)
 	if err != nil {
 		return err
 	}
 	defer store.Close()
-	// Some servers create a misspelled bucket when it is written to, or do not report the true cause.
-	if _, err := archive.ListCheckpoints(ctx, store, r.backup.Id, 0); err != nil {
+	// A listing comes first. If the name of the bucket is misspelled, some servers create the bucket at a write, and others
+	// reject the write with a misleading error.
+	if _, err := archive.ListCheckpoints(ctx, store, r.backup.Id, archive.MarkerCheckpoint); err != nil {
 		return err
 	}
-	empty := archive.Checkpoint{Name: archive.Name{Backup: r.backup.Id, Time: time.UnixMilli(r.backup.OldestMs).UTC(), Nonce: r.backup.ClaimedNonce}}
+	empty := archive.Checkpoint{Name: archive.Name{
+		Backup: r.backup.Id, Number: archive.MarkerCheckpoint, Time: time.UnixMilli(r.backup.OldestMs).UTC(), Nonce: r.backup.ClaimedNonce,
+	}}
 	if err := empty.Write(ctx, store); err != nil {
 		return err
 	}
 	r.archiver.Logger.Info("backup started", "url", r.archiver.URL, "backup", r.backup.Id)
 	next := r.backup
-	next.Number = 0
+	next.Number = archive.MarkerCheckpoint
 	return r.commit(ctx, next)
 }
 
+// run builds and writes the checkpoint. docs/internals/backup-and-tiering.md has a worked example.
 func (r *round) run(ctx context.Context) error {
 	a := r.archiver
-	now := time.UnixMilli(a.Now().UnixMilli()).UTC()
-	elapsed := min(max(now.Sub(r.previous.Name.Time), 0), a.interval())
 	r.problems = health.Findings{}
-	r.checkpoint = &archive.Checkpoint{TopicDefaults: r.previous.TopicDefaults, Name: archive.Name{
-		Backup: r.backup.Id, Number: r.backup.ClaimedNumber + 1, Time: now, ClockMs: r.previous.Name.ClockMs + elapsed.Milliseconds(), Nonce: a.newNonce(),
-	}}
+	r.checkpoint = &archive.Checkpoint{TopicDefaults: r.previous.TopicDefaults, Name: r.chooseName()}
 
+	// A group's offset refers to records, and a record refers to its schema. Each is read before what it refers to, so that the
+	// checkpoint has the records below every offset, and the schema of every record.
 	offsets := r.readOffsets(ctx)
 	if err := r.uploadTopics(ctx, func(name string) bool { return name != registry.Topic }); err != nil {
 		return err
@@ -106,13 +125,17 @@ func (r *round) run(ctx context.Context) error {
 	if err := r.uploadTopics(ctx, func(name string) bool { return name == registry.Topic }); err != nil {
 		return err
 	}
+
+	// Everything else comes from one image, whose index becomes the checkpoint's MetadataIndex.
 	img := a.Store.Image()
-	if err := r.retireExcluded(ctx, img); err != nil {
+	if err := r.excludeOmitted(ctx, img); err != nil {
 		return err
 	}
 	r.addTopics(img, offsets)
 	r.addSettings(img)
 
+	// A write can succeed long after its timeout. The name is therefore committed first, or a later round could mistake this
+	// checkpoint for that of another cluster.
 	claim := r.backup
 	claim.ClaimedNumber = r.checkpoint.Name.Number
 	claim.ClaimedNonce = r.checkpoint.Name.Nonce
@@ -132,18 +155,36 @@ func (r *round) run(ctx context.Context) error {
 	return r.commit(ctx, summary)
 }
 
-// isIncluded reports whether a topic is backed up. A partial restore would hide the complete topic in earlier checkpoints.
-func (a *Archiver) isIncluded(img *metadata.Image, t *metadata.Topic) bool {
-	overrides := config.Map(img.Config(topicResource(t.Name)))
-	isEnabled := config.BackupEnable.In(config.Inherited{Overrides: overrides, Broker: a.Config(img)})
-	if t.Name == registry.Topic { // any other topic may need it, so it ignores the brokers' default
-		isEnabled = config.BackupEnable.In(overrides)
+// chooseName returns the name of the round's checkpoint.
+func (r *round) chooseName() archive.Name {
+	a := r.archiver
+	now := time.UnixMilli(a.Now().UnixMilli()).UTC()
+	elapsed := min(max(now.Sub(r.previous.Name.Time), 0), a.interval()) // See archive.Name.ClockMs.
+	return archive.Name{
+		Backup: r.backup.Id, Number: r.backup.ClaimedNumber + 1, Time: now,
+		ClockMs: r.previous.Name.ClockMs + elapsed.Milliseconds(), Nonce: a.newNonce(),
 	}
-	return (isEnabled || img.HasTier(t.ID)) && !metadata.IsInternal(t.Name) && !img.IsRestoring(t.ID)
 }
 
-// uploadTopics has the leaders upload the selected topics, and commits their positions. It gives up on those that fail for longer
-// than a failover, or are still uploading at the round's timeout.
+// isIncluded reports whether checkpoints have a topic.
+func (a *Archiver) isIncluded(img *metadata.Image, t *metadata.Topic) bool {
+	overrides := config.Map(img.Config(topicResource(t.Name)))
+	switch {
+	case metadata.IsInternal(t.Name): // A checkpoint has the group offsets itself, and no other state of the coordinators.
+		return false
+	case img.IsRestoring(t.ID): // A later restore would find this partial topic, instead of the complete one in earlier checkpoints.
+		return false
+	case img.HasTier(t.ID): // The collector keeps only the objects of the topics that checkpoints have.
+		return true
+	case t.Name == registry.Topic: // Any other topic may need the schemas, so the brokers' default does not exclude them.
+		return config.BackupEnable.In(overrides)
+	}
+	return config.BackupEnable.In(config.Inherited{Overrides: overrides, Broker: a.Config(img)})
+}
+
+// uploadTopics has the leaders upload the included topics that selects accepts, and commits their positions. It returns when
+// all partitions are complete or shouldGiveUp holds, and r.outcomes then has the results. It fails only if a commit fails or
+// ctx ends.
 func (r *round) uploadTopics(ctx context.Context, selects func(name string) bool) error {
 	a := r.archiver
 	img := a.Store.Image()
@@ -161,29 +202,41 @@ func (r *round) uploadTopics(ctx context.Context, selects func(name string) bool
 		}
 		img = a.Store.Image()
 		pending = slices.DeleteFunc(pending, func(id partitionID) bool {
-			return r.outcomes[id].isComplete || findPartition(img, id) == nil || img.IsRestoring(id.TopicId)
+			hasLeftBackup := findPartition(img, id) == nil || img.IsRestoring(id.TopicId)
+			return r.outcomes[id].isComplete || hasLeftBackup
 		})
-		isUploading := slices.ContainsFunc(pending, func(id partitionID) bool { return r.outcomes[id].problem == "" })
-		if len(pending) == 0 || time.Since(began) > failoverTime && (!isUploading || time.Since(r.began) > r.timeout()) {
+		if len(pending) == 0 || r.shouldGiveUp(pending, time.Since(began)) {
 			break
 		}
-		timing.Sleep(ctx, uploadWait/2-time.Since(polledAt))
+		timing.Sleep(ctx, roundPollPeriod-time.Since(polledAt))
 	}
 	return nil
 }
 
+// shouldGiveUp reports whether the round should write its checkpoint without the pending partitions, after it has polled them for the
+// given time. One bad partition must not stop the backup of all others.
+func (r *round) shouldGiveUp(pending []partitionID, polledFor time.Duration) bool {
+	if polledFor <= failoverTime { // A leader election may still end the problems.
+		return false
+	}
+	isAnyUploading := slices.ContainsFunc(pending, func(id partitionID) bool { return r.outcomes[id].problem == "" })
+	return !isAnyUploading || time.Since(r.began) > r.timeout()
+}
+
+// timeout returns how long the round waits for uploads that make progress. Longer uploads continue, and a later round commits them.
 func (r *round) timeout() time.Duration {
-	if r.archiver.checkpointer.requests.Load() > 0 {
+	if r.archiver.checkpointer.waitingOperators.Load() > 0 {
 		return minRoundTimeout
 	}
 	return max(r.archiver.interval(), minRoundTimeout)
 }
 
+// pollLeaders sends one request to each leader of the pending partitions, concurrently.
 func (r *round) pollLeaders(ctx context.Context, pending []partitionID) error {
 	img := r.archiver.Store.Image()
 	byLeader := make(map[metadata.BrokerID][]partitionID)
 	for _, id := range pending {
-		r.outcomes[id] = outcome{problem: "it has no leader"}
+		r.outcomes[id] = outcome{problem: noLeaderProblem}
 		if p := findPartition(img, id); p != nil && p.Leader != metadata.NoLeader {
 			byLeader[p.Leader] = append(byLeader[p.Leader], id)
 		}
@@ -199,28 +252,53 @@ func (r *round) pollLeaders(ctx context.Context, pending []partitionID) error {
 	return cmp.Or(g.Wait(), ctx.Err())
 }
 
-// A report is a leader's position in a partition.
+// A report is what a leader has returned for one partition.
 type report struct {
 	id partitionID
 	protocol.UploadPartitionsResponsePartition
+	// rejection says why the controller did not commit the position. It is nil if the controller did.
+	rejection error
 }
 
-// pollLeader fails only if it cannot commit. Other errors become outcomes.
+// outcome returns the state of the upload, once the controller has decided about the position.
+func (p *report) outcome(leader metadata.BrokerID) outcome {
+	o := outcome{isComplete: p.IsComplete, problem: p.Problem}
+	switch {
+	case errors.Is(p.rejection, errOtherLeaderEpoch): // The next poll goes to the current leader.
+		o.isComplete = false
+	case errors.Is(p.rejection, archive.ErrChainBroken), errors.Is(p.rejection, archive.ErrChainExcluded):
+		// A leader that is still uploading begins a new chain in its next turn. One that is done takes no more turns in this round.
+		if p.IsComplete {
+			o.problem = p.rejection.Error() + ", so the next checkpoint uploads the partition again"
+		}
+		o.isComplete = false
+	default: // The position is committed now, or was already committed by an earlier poll or through tiered storage.
+	}
+	if o.problem != "" {
+		o.problem = fmt.Sprintf("broker %d: %s", leader, o.problem)
+	}
+	return o
+}
+
+// pollLeader sends one request to a leader, and commits the positions in the response. It fails only if that commit fails.
+// An error of the leader or of the request becomes the problem of the leader's partitions.
 func (r *round) pollLeader(ctx context.Context, leader metadata.BrokerID, req *protocol.UploadPartitionsRequest) error {
 	resp := r.callLeader(ctx, leader, req)
 	reports := make([]*report, len(req.Partitions))
 	for i, id := range req.Partitions {
-		reports[i] = &report{id, protocol.UploadPartitionsResponsePartition{LeaderEpoch: -1, Problem: resp.Problem}}
+		reports[i] = &report{id: id, UploadPartitionsResponsePartition: newFailedResponse(resp.Problem)}
 		if i < len(resp.Partitions) {
 			reports[i].UploadPartitionsResponsePartition = resp.Partitions[i]
 		}
 	}
 	nonce := r.backup.ClaimedNonce
 	err := commitEach(ctx, r.archiver, reports, func(img *metadata.Image, p *report) []metadata.Record {
-		if !isLastClaim(img, nonce) { // the round fails when it claims its checkpoint
+		if !isLastClaim(img, nonce) { // The round is outdated, and will fail when it claims its checkpoint.
 			return nil
 		}
-		return decidePosition(img, p)
+		records, rejection := decidePosition(img, p)
+		p.rejection = rejection
+		return records
 	})
 	if err != nil {
 		return err
@@ -229,13 +307,10 @@ func (r *round) pollLeader(ctx context.Context, leader metadata.BrokerID, req *p
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, p := range reports {
-		if p.Problem != "" {
-			p.Problem = fmt.Sprintf("broker %d: %s", leader, p.Problem)
-		}
-		r.outcomes[p.id] = outcome{p.IsComplete, p.Problem}
+		r.outcomes[p.id] = p.outcome(leader)
 	}
 	r.objectCount += resp.ObjectCount
-	if len(resp.TopicDefaults) > 0 {
+	if len(resp.TopicDefaults) > 0 { // A broker's defaults replace those that came from the previous checkpoint.
 		r.checkpoint.TopicDefaults = make(map[string]string)
 	}
 	for _, d := range resp.TopicDefaults {
@@ -244,63 +319,59 @@ func (r *round) pollLeader(ctx context.Context, leader metadata.BrokerID, req *p
 	return nil
 }
 
+// callLeader returns the leader's response or, if the request fails, a response whose Problem has the error.
 func (r *round) callLeader(ctx context.Context, leader metadata.BrokerID, req *protocol.UploadPartitionsRequest) *protocol.UploadPartitionsResponse {
+	// The timeout exceeds the leader's own waits, so that a slow bucket is reported as such.
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout+3*uploadWait)
 	defer cancel()
 	resp, err := r.archiver.Nodes.Call(ctx, leader, req)
 	if err != nil {
-		return &protocol.UploadPartitionsResponse{Problem: "it does not respond"}
+		return &protocol.UploadPartitionsResponse{Problem: "the controller's upload request failed, and is repeated: " + err.Error()}
 	}
 	return resp.Message.(*protocol.UploadPartitionsResponse)
 }
 
-// decidePosition returns the record for a report that is new. It marks one that it rejects as incomplete.
-func decidePosition(img *metadata.Image, p *report) []metadata.Record {
-	next := img.Archive(p.id.TopicId, p.id.Partition)
-	switch {
-	case !isInEpoch(img, p.id, record.LeaderEpoch(p.LeaderEpoch)):
-		p.IsComplete = false
-		return nil
-	case next.IsTiered: // its leader has committed it
-		return nil
-	case next.IsBroken && p.Chain.Number <= next.Chain.Number:
-		if p.IsComplete {
-			p.Problem = "the bucket lacks an object, so the next checkpoint uploads the partition again"
-		}
-		p.IsComplete = false
-		return nil
-	case !archive.Chain(p.Chain).Supersedes(archive.Chain(next.Chain)):
-		return nil
+// decidePosition returns the record that commits a reported position, or the reason why the position is not committed.
+func decidePosition(img *metadata.Image, p *report) ([]metadata.Record, error) {
+	if !isInEpoch(img, p.id, record.LeaderEpoch(p.LeaderEpoch)) {
+		return nil, errOtherLeaderEpoch
 	}
-	next.Chain = protocol.ArchiveRecordChain(p.Chain)
-	next.IsBroken = false
-	next.FirstCheckpoint = cmp.Or(next.FirstCheckpoint, img.Backup().ClaimedNumber+1)
-	return []metadata.Record{&next}
+	next, err := findProgress(img, p.id).Advance(archive.Chain(p.Chain), newCommitPoint(img))
+	if err != nil {
+		return nil, err
+	}
+	return recordProgress(p.id, next), nil
 }
 
-// retireExcluded breaks the chains of the topics that the checkpoint omits, whose objects are going to be deleted. That includes
-// the chains that only a leader knows.
-func (r *round) retireExcluded(ctx context.Context, snapshot *metadata.Image) error {
-	var excluded []partitionID
+// excludeOmitted moves the partitions that the checkpoint omits to archive.StateExcluded. That must be committed before the checkpoint
+// is written, because the checkpoint allows the collector to delete their objects. snapshot is the checkpoint's image.
+func (r *round) excludeOmitted(ctx context.Context, snapshot *metadata.Image) error {
+	var omitted []partitionID
 	for t := range snapshot.Topics() {
 		if !metadata.IsInternal(t.Name) && !r.archiver.isIncluded(snapshot, t) {
 			r.checkpoint.Excluded = append(r.checkpoint.Excluded, t.Name)
-			excluded = append(excluded, listPartitions(t)...)
+			omitted = append(omitted, listPartitions(t)...)
 		}
 	}
 	nonce := r.backup.ClaimedNonce
 	requested := r.outcomes
-	previous := r.previous.TopicsByID()
-	return commitEach(ctx, r.archiver, excluded, func(img *metadata.Image, id partitionID) []metadata.Record {
-		current := img.Archive(id.TopicId, id.Partition)
-		_, wasRequested := requested[id]
-		if findPartition(img, id) == nil || !isLastClaim(img, nonce) || current.IsTiered ||
-			isRetired(current) && !wasRequested && previous[id.TopicId] == nil {
+	previousTopics := r.previous.TopicsByID()
+	return commitEach(ctx, r.archiver, omitted, func(img *metadata.Image, id partitionID) []metadata.Record {
+		if findPartition(img, id) == nil || !isLastClaim(img, nonce) {
 			return nil
 		}
-		chain := protocol.ArchiveRecordChain{Number: max(current.Chain.Number, int64(snapshot.Index()))}
-		return []metadata.Record{&protocol.ArchiveRecord{TopicId: id.TopicId, Partition: id.Partition, Chain: chain, IsBroken: true}}
+		// An excluded partition needs no new record in every round. The exception is a topic that returned to the backup for a
+		// moment: its leader may have begun a chain that was never committed, and the exclusion must cover that chain too.
+		current := findProgress(img, id)
+		_, isInThisRound := requested[id]
+		mayHaveNewChain := isInThisRound || previousTopics[id.TopicId] != nil
+		if current.State == archive.StateExcluded && !mayHaveNewChain {
+			return nil
+		}
+		next, err := current.Exclude(int64(snapshot.Index()))
+		if err != nil { // The partition is tiered, so addTopics lists its topic as spared instead.
+			return nil
+		}
+		return recordProgress(id, next)
 	})
 }
-
-func isRetired(r protocol.ArchiveRecord) bool { return r.IsBroken && r.FirstCheckpoint == 0 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/archive"
 	"github.com/travisjeffery/jocko/internal/bucket"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/controller"
@@ -31,12 +32,13 @@ const (
 	stateFailing  = "failing"
 )
 
-// minAlertAge keeps a failover from raising the alert if the interval is short. It is also the time that a node has after its start.
+// minAlertAge is the lowest age at which a backup counts as outdated, so that a failover raises no alert if the interval is
+// short. A node also waits this long after its start before it reports an outdated backup.
 const minAlertAge = 30 * time.Second
 
-// describeBackup needs neither the bucket nor the controller, and does not block.
+// describeBackup returns the status of the backup. It needs neither the bucket nor the controller, and does not block.
 func (a *Archiver) describeBackup(img *metadata.Image) status {
-	s := status{Url: bucket.Redact(a.URL), State: stateOff, IntervalMs: a.interval().Milliseconds(), RetentionMs: a.collector.retention().Milliseconds()}
+	s := status{Url: bucket.Redact(a.URL), State: stateOff, IntervalMs: a.interval().Milliseconds(), RetentionMs: a.retention().Milliseconds()}
 	if a.URL == "" {
 		return s
 	}
@@ -45,7 +47,7 @@ func (a *Archiver) describeBackup(img *metadata.Image) status {
 		uptime = time.Since(*at)
 	}
 	r := img.Backup()
-	if r == nil {
+	if r == nil { // No controller has begun the backup, so its age counts from the start of this node.
 		r = &protocol.BackupRecord{OldestMs: a.Now().Add(-uptime).UnixMilli()}
 		if err := controller.RequireBackupRecords(img); err != nil {
 			r.Problem = protocol.Detail(err)
@@ -66,22 +68,31 @@ func (a *Archiver) describeBackup(img *metadata.Image) status {
 	s.RequestsPerMonth = r.RequestsPerMonth
 
 	isOutdated := s.AgeMs > 3*s.IntervalMs && age > minAlertAge && uptime > minAlertAge
-	if at := a.completedAt.Load(); at != nil && time.Since(*at).Milliseconds() < 2*s.IntervalMs { // the controller's clock differs
+	// The age compares the controller's clock with this node's. If checkpoints keep arriving, only the clocks differ.
+	if at := a.completedAt.Load(); at != nil && time.Since(*at).Milliseconds() < 2*s.IntervalMs {
 		isOutdated = false
 	}
-	if s.Problem == "" && (isOutdated || r.Id == "" && uptime > minAlertAge) {
+	hasNeverBegun := r.Id == "" && uptime > minAlertAge
+	if s.Problem == "" && (isOutdated || hasNeverBegun) {
 		s.Problem = fmt.Sprintf("no checkpoint is being completed: the bucket hangs, or the active controller is down or has no %s", config.RemoteStorageURL.Name)
 	}
-	isPersistent, probeErr := a.uploader.probeFailure.get()
-	switch {
-	case isOutdated, r.IsLasting, isPersistent && needsOperator(probeErr) && r.Problem != "":
-		s.State = stateFailing
-	case r.Number <= 0, r.Problem != "" && slices.ContainsFunc(r.LateTopics, func(t protocol.BackupRecordLateTopic) bool { return t.CompleteMs == 0 }):
-		s.State = stateStarting
-	default:
-		s.State = stateOK
-	}
+	s.State = a.chooseState(r, isOutdated)
 	return s
+}
+
+// chooseState returns the state of a backup that is turned on. A problem that retries may end counts only once the backup is outdated.
+func (a *Archiver) chooseState(r *protocol.BackupRecord, isOutdated bool) string {
+	isIncomplete := r.Problem != ""
+	isPersistent, probeErr := a.uploader.probeFailure.get()
+	isBrokerMisconfigured := isIncomplete && isPersistent && needsOperator(probeErr)
+	isInFirstUpload := isIncomplete && slices.ContainsFunc(r.LateTopics, func(t protocol.BackupRecordLateTopic) bool { return t.CompleteMs == 0 })
+	switch {
+	case isOutdated, r.NeedsOperator, isBrokerMisconfigured:
+		return stateFailing
+	case r.Number <= archive.MarkerCheckpoint, isInFirstUpload:
+		return stateStarting
+	}
+	return stateOK
 }
 
 // Describe returns the status of the backup, of the restores in progress and of the named topics. It waits for a few seconds at most.
@@ -108,14 +119,19 @@ func (a *Archiver) Describe(ctx context.Context, topics []string) protocol.Descr
 	return s
 }
 
-// findCompleteMs returns the time before which the newest checkpoint has all of a topic's records, or 0.
+// findCompleteMs returns the time before which the newest checkpoint has all of a topic's records. It returns 0 if that checkpoint
+// has no complete copy of the topic.
 func findCompleteMs(img *metadata.Image, t *metadata.Topic) int64 {
 	r := img.Backup()
-	if first := img.Archive(t.ID, 0).FirstCheckpoint; first == 0 || first > r.Number {
+	first := findProgress(img, partitionID{TopicId: t.ID, Partition: 0}) // Partition 0 is as old as the topic.
+	if first.State == archive.StateNone || first.FirstCheckpoint > r.Number {
 		return 0
 	}
-	if slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return img.Archive(t.ID, p.ID).IsBroken }) {
-		return 0
+	for _, id := range listPartitions(t) {
+		switch findProgress(img, id).State {
+		case archive.StateBroken, archive.StateTieredBroken, archive.StateExcluded:
+			return 0
+		}
 	}
 	for _, late := range r.LateTopics {
 		if late.TopicId == t.ID {
@@ -136,7 +152,7 @@ func describeRestore(in *inspection, r *protocol.RestoreRecord) restoreStatus {
 		s.RestoredOffsets += max(min(p.End, chain.End)-chain.Start, 0)
 		s.Bytes += chain.Bytes
 		if t.Partitions[id.Partition].Leader == metadata.NoLeader {
-			p.Problem = "it has no leader"
+			p.Problem = noLeaderProblem
 		}
 		problems.Add(partitionName(t.Name, id.Partition), p.Problem)
 	}
@@ -184,9 +200,9 @@ func (a *Archiver) listUploadProblems() []string {
 	img := a.Store.Image()
 	problems := health.Findings{}
 	switch levelErr := controller.RequireTierRecords(img); {
-	case !config.RemoteStorageEnable.In(config.Inherited{Broker: a.Config(img)}):
+	case !config.RemoteStorageEnable.In(config.Inherited{Broker: a.Config(img)}): // The default does not tier any topic.
 	case a.URL == "":
-		problems.Add("log.remote.storage.enable", "it has no effect without "+config.RemoteStorageURL.Name)
+		problems.Add("log.remote.storage.enable", "this config has no effect without "+config.RemoteStorageURL.Name)
 	case levelErr != nil:
 		problems.Add("log.remote.storage.enable", protocol.Detail(levelErr))
 	}
@@ -194,10 +210,11 @@ func (a *Archiver) listUploadProblems() []string {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for id, p := range u.uploads {
-		_, hasOwnFault := errors.AsType[protocol.Error](p.err) // of the controller, the followers or the disk
-		isTiered := p.writer.replica.TierConfig().IsEnabled || img.Tier(id.TopicId, id.Partition) != nil
-		if p.err != nil && isTiered && !hasOwnFault && time.Since(p.failedAt) > health.Patience {
-			problems.Add(partitionName(p.writer.replica.Topic, id.Partition), p.err.Error())
+		// An error with a Kafka code comes from the controller, the followers or the disk, which have their own faults in the report.
+		_, isReportedElsewhere := errors.AsType[protocol.Error](p.retry.err)
+		isPersistent := p.retry.err != nil && time.Since(p.retry.failingSince) > health.Patience
+		if isPersistent && !isReportedElsewhere && isOrWantsTiered(img, p.writer.replica) {
+			problems.Add(partitionName(p.writer.replica.Topic, id.Partition), p.retry.err.Error())
 		}
 	}
 	lines := problems.Lines()
@@ -209,19 +226,22 @@ func (a *Archiver) listReadProblems() []string {
 	img := a.Store.Image()
 	problems := health.Findings{}
 	isReported := make(map[partitionID]bool)
-	isLed := func(id partitionID) bool {
+	leadsTiered := func(id partitionID) bool {
 		return img.Tier(id.TopicId, id.Partition) != nil && findPartition(img, id).Leader == a.Store.Self()
 	}
 	for _, f := range a.Remote.Faults() {
 		id := partitionID{TopicId: f.Partition.ID.Topic, Partition: f.Partition.ID.Partition}
-		if isLed(id) && f.Offset >= img.Tier(id.TopicId, id.Partition).Start {
+		if leadsTiered(id) && f.Offset >= img.Tier(id.TopicId, id.Partition).Start { // The fault ends if its offset is deleted.
 			isReported[id] = true
 			problems.Add(partitionName(f.Partition.Topic, id.Partition), f.Err.Error())
 		}
 	}
+	// The collector also finds the losses that no consumer has reached.
 	for r := range img.Archives() {
-		if id := (partitionID{TopicId: r.TopicId, Partition: r.Partition}); r.IsBroken && isLed(id) && !isReported[id] {
-			problems.Add(partitionName(img.TopicByID(r.TopicId).Name, r.Partition), "the bucket lacks an object, which `jocko backup verify` names")
+		id := partitionID{TopicId: r.TopicId, Partition: r.Partition}
+		if archive.State(r.State) == archive.StateTieredBroken && leadsTiered(id) && !isReported[id] {
+			problems.Add(partitionName(img.TopicByID(r.TopicId).Name, r.Partition),
+				"the bucket lacks an object, so consumers stop at its evicted records until you put it back; `jocko backup verify` names the object")
 		}
 	}
 	lines := problems.Lines()

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,62 +12,107 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/travisjeffery/jocko/internal/archive"
-	"github.com/travisjeffery/jocko/internal/bucket"
-	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 const (
-	// uploadWait is how long a response waits for the partitions to become complete.
+	// uploadWait is how long a leader delays its response to a round while partitions are still uploading.
 	uploadWait = time.Second
-	// probeTimeout bounds the search for the newest checkpoint.
-	probeTimeout = 10 * time.Second
+	// scanPeriod is how often a broker checks whether a partition needs a turn between rounds.
+	scanPeriod = 250 * time.Millisecond
 )
 
-// An uploader schedules the uploads of the partitions that this broker leads. They take turns, one object at a time.
+// An uploader schedules the uploads of the partitions that this broker leads. The partitions take turns of at most one object each, so
+// that a large backlog in one partition does not hold up the others. Three things schedule a turn:
+//
+//   - handleUpload, when the controller's round requests the partition.
+//   - scan, when the partition has a full object or is tiered and has work to do.
+//   - takeTurn, when the previous turn has left work.
 type uploader struct {
-	archiver      *Archiver
-	pacer         *pacer
-	queued        timing.Signal
-	hasBackup     timing.Signal
-	probeFailure  failure
-	ownership     atomic.Pointer[ownership]
-	probedKey     atomic.Pointer[string]
-	objectCount   atomic.Int64 // since the last response
+	archiver *Archiver
+	pacer    *pacer
+	// queued wakes dispatch. hasBackup wakes watch, which is idle until the cluster has a backup.
+	queued, hasBackup timing.Signal
+
+	// probedKey is the key of the last checkpoint that probe has found, or nil. probeFailure has the last error of probe.
+	probedKey    atomic.Pointer[string]
+	probeFailure failure
+	// ownership is the last success of confirmOwnership, or nil.
+	ownership atomic.Pointer[ownership]
+
+	// objectCount counts the objects since the last response to a round, from which the controller estimates the cost of the backup.
+	objectCount   atomic.Int64
 	uploadedBytes atomic.Int64
 
+	// mu guards the following fields, and the fields of every upload. It is never held while waiting for the bucket.
 	mu      sync.Mutex
 	uploads map[partitionID]*upload
-	queue   []*upload
+	// queue has the uploads that wait for a turn, oldest first.
+	queue []*upload
 }
 
-// An upload is the state of a partition during one leader epoch.
+// An upload is what the uploader knows about one partition during one leader epoch. It is guarded by uploader.mu.
 type upload struct {
-	writer *chainWriter // used by one worker at a time
+	// writer runs the turns, without uploader.mu. Outside a turn, only the writer's constant fields may be read.
+	writer *chainWriter
+	// lastTurn is a copy of writer.result from the end of the last turn.
+	lastTurn turnResult
+	// requested is the last request of a round, or the zero value if there was none.
+	requested roundRequest
+	retry     uploadRetry
 
-	// These are guarded by uploader.mu.
-	progress
-	round          int64 // the last that was requested
-	requestedAt    time.Time
-	requestedIndex int64 // of the metadata log
-	isScheduled    bool
-	err            error
-	failedAt       time.Time // when the attempts began to fail
-	isTrimming     bool      // a requested start is being committed
-	retryAt        time.Time
-	backoff        time.Duration
-	seenBytes      int64 // the log's AppendedBytes at the last scan
+	// isScheduled is set while a turn is queued or running. It ensures that only one goroutine at a time uses the writer.
+	isScheduled bool
+	// isTrimming is set while submitRequestedTrimLocked waits for the controller.
+	isTrimming bool
+	// scannedBytes is commitlog.Log.AppendedBytes at the last scan, if wasScanned is set. The pacer needs the rate of appends.
+	scannedBytes int64
+	wasScanned   bool
 }
 
-// handleUpload sets the goals of a round, and reports the positions.
+// A roundRequest is the controller's request to upload a partition for a round.
+type roundRequest struct {
+	// round is the round's random ID, which is never 0.
+	round int64
+	// metadataIndex is the index of the controller's metadata when it sent the request.
+	metadataIndex int64
+	receivedAt    time.Time
+}
+
+// An uploadRetry has the failures of a partition's recent turns. The zero value means that the last turn succeeded.
+type uploadRetry struct {
+	// err is the error of the last turn. While it is nil, a turn may run at any time.
+	err error
+	// failingSince is the time of the first failure since the last success.
+	failingSince time.Time
+	backoff      time.Duration
+	notBefore    time.Time
+}
+
+func (r *uploadRetry) recordFailure(err error) {
+	r.err = err
+	r.failingSince = cmp.Or(r.failingSince, time.Now())
+	r.backoff = retryPolicy.Next(r.backoff)
+	r.notBefore = time.Now().Add(r.backoff)
+}
+
+// endBackoff allows a turn at once. It keeps failingSince, because nothing has succeeded yet.
+func (r *uploadRetry) endBackoff() { *r = uploadRetry{failingSince: r.failingSince} }
+
+func (r *uploadRetry) allowsTurn() bool { return r.err == nil || time.Now().After(r.notBefore) }
+
+// handleUpload serves a round's UploadPartitions request. It schedules the partitions, waits up to uploadWait for them, and returns
+// their positions. The uploads continue after the response, and the round repeats the request for the partitions that are incomplete.
 func (u *uploader) handleUpload(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
 	a := u.archiver
 	req := request.(*protocol.UploadPartitionsRequest)
 	if a.Store.WaitApplied(ctx, uint64(req.MetadataOffset)) != nil {
-		return nil, protocol.ErrRequestTimedOut
+		return nil, errMetadataBehind
 	}
 	err := u.probe(ctx, req.CheckpointKey)
 	if u.probeFailure.update(err) {
@@ -81,10 +125,10 @@ func (u *uploader) handleUpload(ctx context.Context, _ metadata.BrokerID, reques
 	resp := new(protocol.UploadPartitionsResponse)
 	ctx, cancel := context.WithTimeout(ctx, uploadWait)
 	defer cancel()
-	_ = rpc.Retry(ctx, func() (retry bool, _ error) { // the response shows what is incomplete
+	_ = rpc.Retry(ctx, func() (retry bool, _ error) { // A timeout is not an error, because the response shows what is incomplete.
 		resp.Partitions = resp.Partitions[:0]
 		for _, id := range req.Partitions {
-			result := u.request(id, req.Round, req.MetadataOffset)
+			result := u.request(id, roundRequest{round: req.Round, metadataIndex: req.MetadataOffset, receivedAt: time.Now()})
 			resp.Partitions = append(resp.Partitions, result)
 			retry = retry || !result.IsComplete
 		}
@@ -97,91 +141,75 @@ func (u *uploader) handleUpload(ctx context.Context, _ metadata.BrokerID, reques
 	return resp, nil
 }
 
-// probe checks that this broker's bucket is the controller's. It would otherwise write objects that no other node can read.
-func (u *uploader) probe(ctx context.Context, key string) error {
-	if probed := u.probedKey.Load(); probed != nil && *probed == key {
-		return nil
-	}
-	store, err := u.archiver.OwnBucket()
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeoutCause(ctx, probeTimeout, errors.New("it does not respond"))
-	defer cancel()
-	body, err := store.Get(ctx, key)
-	if errors.Is(err, bucket.ErrNotFound) {
-		return u.archiver.newOtherBucketError()
-	}
-	if err != nil {
-		return err
-	}
-	body.Close()
-	u.probedKey.Store(&key)
-	return nil
-}
-
-func (a *Archiver) newOtherBucketError() error {
-	return bucket.SettingsError{Err: fmt.Errorf(
-		"%s lacks the controller's checkpoint: all nodes need the same URL, and a directory must be shared", a.URL)}
-}
-
-// request schedules a partition unless it is complete in the round, and returns its state.
-func (u *uploader) request(id partitionID, round, index int64) protocol.UploadPartitionsResponsePartition {
+// request schedules a turn for a partition that has not reached the round's goal, and returns the partition's state.
+func (u *uploader) request(id partitionID, requested roundRequest) protocol.UploadPartitionsResponsePartition {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	p, err := u.findLocked(id)
+	p, err := u.findOrCreateLocked(id)
 	if err != nil {
-		return protocol.UploadPartitionsResponsePartition{LeaderEpoch: -1, Problem: err.Error()}
+		return newFailedResponse(err.Error())
 	}
 
-	p.requestedAt = time.Now()
-	p.requestedIndex = index
-	if p.round != round {
-		p.round = round
-		p.err = nil
-		p.backoff = 0
+	if p.requested.round != requested.round { // Each round gets a fresh attempt, so that it does not report an outdated error.
+		p.retry.endBackoff()
 	}
-	isComplete := p.completedRound == round
-	if !isComplete && (p.err == nil || time.Now().After(p.retryAt)) {
+	p.requested = requested
+	isComplete := p.lastTurn.completedRound == requested.round
+	if !isComplete && p.retry.allowsTurn() {
 		u.scheduleLocked(p)
 	}
 	return protocol.UploadPartitionsResponsePartition{
-		LeaderEpoch: int32(p.writer.epoch), Chain: protocol.UploadPartitionsResponseChain(p.published), IsComplete: isComplete, Problem: describeError(p.err),
+		LeaderEpoch: int32(p.writer.epoch), Chain: protocol.UploadPartitionsResponseChain(p.lastTurn.restorable),
+		IsComplete: isComplete, Problem: describeError(p.retry.err),
 	}
 }
 
-// findLocked never replaces an upload within its epoch, because the positions that it has reported may still be committed.
-func (u *uploader) findLocked(id partitionID) (*upload, error) {
+// newFailedResponse returns the state of a partition without a position. The controller commits nothing for it.
+func newFailedResponse(problem string) protocol.UploadPartitionsResponsePartition {
+	return protocol.UploadPartitionsResponsePartition{LeaderEpoch: int32(record.NoLeaderEpoch), Problem: problem}
+}
+
+// findOrCreateLocked returns the upload of a partition in its current leader epoch. A new upload starts at the committed position.
+// It fails if this broker does not lead the partition.
+//
+// An upload is never replaced within its epoch. The controller may still commit a position that the upload has reported, and a second
+// upload that started from an earlier position would fork the chain.
+func (u *uploader) findOrCreateLocked(id partitionID) (*upload, error) {
 	a := u.archiver
 	img := a.Store.Image()
 	if p := u.uploads[id]; p != nil && p.writer.isCurrent(img) {
 		return p, nil
 	}
-	mp := findPartition(img, id)
-	if mp == nil || mp.Leader != a.Store.Self() {
-		return nil, protocol.ErrNotLeaderOrFollower
+	partition := findPartition(img, id)
+	if partition == nil || partition.Leader != a.Store.Self() {
+		return nil, errNotLeader
 	}
 	local, err := a.Replicas.ByID(id.TopicId, id.Partition)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("the upload waits for the broker to open its replica: %w", err)
 	}
 
-	committed := archive.Chain(img.Archive(id.TopicId, id.Partition).Chain)
-	w := &chainWriter{uploader: u, backup: img.Backup().Id, id: id, epoch: mp.LeaderEpoch, replica: local, chain: committed}
-	w.published = committed
-	u.uploads[id] = &upload{writer: w, progress: w.progress, seenBytes: math.MaxInt64}
+	committed := findProgress(img, id).Chain
+	w := &chainWriter{
+		uploader: u, backup: img.Backup().Id, id: id, epoch: partition.LeaderEpoch, replica: local,
+		chain: committed, result: turnResult{restorable: committed},
+	}
+	u.uploads[id] = &upload{writer: w, lastTurn: w.result}
 	return u.uploads[id], nil
 }
 
+// scheduleLocked queues a turn, unless one is already queued or running.
 func (u *uploader) scheduleLocked(p *upload) {
-	if !p.isScheduled {
-		p.isScheduled = true
-		p.writer.replica.IsUploading.Store(true)
-		u.queue = append(u.queue, p)
-		u.queued.Notify()
+	if p.isScheduled {
+		return
 	}
+	p.isScheduled = true
+	p.writer.replica.IsUploading.Store(true) // The cleaner then keeps tombstones, whose removal would force a new chain.
+	u.queue = append(u.queue, p)
+	u.queued.Notify()
 }
 
+// dispatch runs the queued turns, up to maxTransfers at once, until ctx ends.
 func (u *uploader) dispatch(ctx context.Context) {
 	var workers errgroup.Group
 	workers.SetLimit(maxTransfers)
@@ -198,61 +226,54 @@ func (u *uploader) dispatch(ctx context.Context) {
 		}
 		u.queued.Wait(ctx, forever)
 	}
-	_ = workers.Wait() // each upload has its error
+	_ = workers.Wait() // The workers store their errors in upload.retry.
 }
 
-const forever = time.Duration(math.MaxInt64)
-
+// takeTurn runs one turn of a partition's writer, records the outcome, and queues another turn if work is left.
 func (u *uploader) takeTurn(ctx context.Context, p *upload) {
 	u.mu.Lock()
-	round := p.round
-	index := p.requestedIndex
+	requested := p.requested
 	u.mu.Unlock()
-	err := p.writer.advance(ctx, round, index)
+	err := p.writer.advance(ctx, requested)
 
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	hasAdvanced := p.published.End < p.writer.published.End
-	p.progress = p.writer.progress
+	hasAdvanced := p.writer.result.restorable.End > p.lastTurn.restorable.End
+	p.lastTurn = p.writer.result
 	p.isScheduled = false
-	p.err = nil
-	if err == nil {
-		p.failedAt = time.Time{}
-		p.backoff = 0
-	}
 	switch {
-	case errors.Is(err, errTransactionsOpen): // the next request schedules it
+	case errors.Is(err, errTransactionsOpen): // The round keeps requesting the partition, which schedules the next turn.
+		p.retry.err = nil
 	case err != nil:
-		p.err = err
-		p.failedAt = cmp.Or(p.failedAt, time.Now())
-		p.backoff = retryPolicy.Next(p.backoff)
-		p.retryAt = time.Now().Add(p.backoff)
-	case p.completedRound != p.round, p.hasFullObject(), hasAdvanced && p.needsTierTurn(u.archiver.Store.Image()):
-		u.scheduleLocked(p)
+		p.retry.recordFailure(err)
+	default:
+		p.retry = uploadRetry{}
+		isRoundWaiting := p.lastTurn.completedRound != p.requested.round
+		// A tiered partition that has made no progress waits for the next scan, so that it cannot spin.
+		hasMoreToTier := hasAdvanced && p.needsTierTurn(u.archiver.Store.Image())
+		if isRoundWaiting || p.hasFullObject() || hasMoreToTier {
+			u.scheduleLocked(p)
+		}
 	}
 	p.writer.replica.IsUploading.Store(p.isScheduled)
 }
 
-func (p *upload) hasFullObject() bool { return p.progress.hasFullObject(p.writer.replica.Log()) }
+func (p *upload) hasFullObject() bool { return p.lastTurn.hasFullObject(p.writer.replica.Log()) }
 
-func (p *progress) hasFullObject(log *commitlog.Log) bool {
-	return log != nil && log.AppendedBytes()-p.coveredBytes >= objectBytes
-}
-
-// watch uploads busy partitions between rounds, which spreads the load, and finds their records in the page cache.
+// watch scans the partitions periodically, from the time when the cluster has a backup until ctx ends.
 func (u *uploader) watch(ctx context.Context) {
-	const period = 250 * time.Millisecond
 	for ctx.Err() == nil && u.archiver.Store.Image().Backup() == nil {
 		u.hasBackup.Wait(ctx, forever)
 	}
 	for ctx.Err() == nil {
-		timing.Sleep(ctx, period)
-		u.pacer.recordAppends(u.scan(), period)
+		timing.Sleep(ctx, scanPeriod)
+		u.pacer.recordAppends(u.scan(), scanPeriod)
 	}
 }
 
-// scan returns the bytes that were appended since the last one.
-func (u *uploader) scan() (appended int64) {
+// scan schedules the turns that do not wait for a round, and forgets the uploads whose epoch has ended. It returns the bytes that were
+// appended to the partitions since the last scan.
+func (u *uploader) scan() (appendedBytes int64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	img := u.archiver.Store.Image()
@@ -262,17 +283,93 @@ func (u *uploader) scan() (appended int64) {
 			delete(u.uploads, id)
 			continue
 		}
-		if log := p.writer.replica.Log(); log != nil {
-			total := log.AppendedBytes()
-			appended += max(total-p.seenBytes, 0)
-			p.seenBytes = total
-		}
-		u.scheduleTierLocked(img, p)
-		// Without rounds, the bucket is down, the topic is excluded, or the backup belongs to another cluster.
-		activeTime := 2*time.Duration(img.Backup().IntervalMs)*time.Millisecond + minRoundTimeout
-		if p.err == nil && p.hasFullObject() && time.Since(p.requestedAt) < activeTime {
+		appendedBytes += p.measureAppends()
+		isTierTurnDue := p.retry.allowsTurn() && p.needsTierTurn(img)
+		if isTierTurnDue || p.canUploadBeforeRound(img) {
 			u.scheduleLocked(p)
 		}
+		u.submitRequestedTrimLocked(img, p)
 	}
-	return appended
+	return appendedBytes
+}
+
+// measureAppends returns the bytes that were appended to the log since the last call. The first call returns 0.
+func (p *upload) measureAppends() (bytes int64) {
+	log := p.writer.replica.Log()
+	if log == nil {
+		return 0
+	}
+	total := log.AppendedBytes()
+	if p.wasScanned {
+		bytes = max(total-p.scannedBytes, 0) // The total starts again at 0 if the log is reopened.
+	}
+	p.scannedBytes = total
+	p.wasScanned = true
+	return bytes
+}
+
+// canUploadBeforeRound reports whether a busy partition should upload a full object now. That spreads the load over the interval,
+// and finds the records while they are still in the page cache.
+func (p *upload) canUploadBeforeRound(img *metadata.Image) bool {
+	// If rounds have stopped requesting the partition, then the bucket is down, the topic is excluded, or another cluster owns the
+	// backup. Nothing must be uploaded in those cases.
+	interval := time.Duration(img.Backup().IntervalMs) * time.Millisecond
+	isInRecentRound := time.Since(p.requested.receivedAt) < 2*interval+minRoundTimeout
+	return isInRecentRound && p.retry.err == nil && p.hasFullObject()
+}
+
+// addTieredLocked creates the uploads of the partitions that this broker leads and that are tiered, or whose configs require that.
+// Other partitions get their uploads from the first round that requests them.
+func (u *uploader) addTieredLocked(img *metadata.Image) {
+	a := u.archiver
+	a.Replicas.All(func(p *replica.Partition) bool {
+		if leader, _ := p.Leader(); leader == a.Store.Self() && isOrWantsTiered(img, p) {
+			_, _ = u.findOrCreateLocked(partitionID{TopicId: p.TopicID, Partition: p.Index}) // An error means that the leader has just changed.
+		}
+		return true
+	})
+}
+
+func isOrWantsTiered(img *metadata.Image, p *replica.Partition) bool {
+	return p.TierConfig().IsEnabled || img.Tier(p.TopicID, p.Index) != nil
+}
+
+// needsTierTurn reports whether tiered storage has work for the partition, regardless of any round.
+func (p *upload) needsTierTurn(img *metadata.Image) bool {
+	w := p.writer
+	tierConfig := w.replica.TierConfig()
+	log := w.replica.Log()
+	chain := img.Tier(w.id.TopicId, w.id.Partition)
+	switch {
+	case log == nil: // The replica is offline.
+		return false
+	case chain == nil: // The turn would enable tiering.
+		return tierConfig.IsEnabled
+	case tierConfig.IsDiscarded: // The turn disables tiering.
+		return true
+	case p.retry.err != nil: // The turn repeats a failed one.
+		return true
+	case time.Now().After(p.lastTurn.retentionDueAt): // The turn enforces retention.
+		return true
+	}
+	return p.lastTurn.isUploadDue(log, archive.Chain(*chain))
+}
+
+// submitRequestedTrimLocked has the controller commit the log start offset that DeleteRecords, a mirror or a restore has requested for a
+// tiered partition. It bypasses the turns, because a turn can wait for the bucket, and a deletion must work while the bucket is down.
+func (u *uploader) submitRequestedTrimLocked(img *metadata.Image, p *upload) {
+	w := p.writer
+	start := int64(w.replica.RequestedStart(w.epoch))
+	chain := img.Tier(w.id.TopicId, w.id.Partition)
+	isTrimDue := chain != nil && start > chain.Start
+	if !isTrimDue || p.isTrimming {
+		return
+	}
+	p.isTrimming = true
+	u.archiver.committer.submit(w, archive.TrimTier{Start: start}, func(error) { // After an error, the next scan submits the trim again.
+		u.mu.Lock()
+		defer u.mu.Unlock()
+		p.isTrimming = false
+		w.replica.Wake()
+	})
 }

@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
@@ -40,7 +41,13 @@ type Entry struct {
 }
 
 // ErrNotFound means that an object does not exist.
-var ErrNotFound = errors.New("it is missing")
+var ErrNotFound = errors.New("the object is missing")
+
+// NewTimeoutError returns the error for a request that the bucket has not served in time. A Store returns the cause of a context
+// that ends, so a caller can pass this error to context.WithTimeoutCause.
+func NewTimeoutError(timeout time.Duration) error {
+	return fmt.Errorf("the bucket did not respond within %s", timeout)
+}
 
 // A SettingsError is caused by the URL, the credentials or their permissions, so retries alone do not end it.
 type SettingsError struct{ Err error }

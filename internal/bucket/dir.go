@@ -45,7 +45,7 @@ func (d *dirStore) checkRoot() error {
 
 func (d *dirStore) Put(ctx context.Context, key string, _ int64, open func() io.Reader) error {
 	name := d.path(key)
-	if err := cmp.Or(ctx.Err(), d.makeDir(filepath.Dir(name))); err != nil {
+	if err := cmp.Or(context.Cause(ctx), d.makeDir(filepath.Dir(name))); err != nil {
 		return err
 	}
 
@@ -90,7 +90,7 @@ func (d *dirStore) Get(ctx context.Context, key string) (io.ReadCloser, error) {
 }
 
 func (d *dirStore) GetRange(ctx context.Context, key string, position, size int64) (io.ReadCloser, error) {
-	if err := ctx.Err(); err != nil {
+	if err := context.Cause(ctx); err != nil {
 		return nil, err
 	}
 	f, err := d.fs.Open(d.path(key))
@@ -128,7 +128,7 @@ func (d *dirStore) walk(ctx context.Context, dir, after string, yield func(Entry
 		case key > after:
 			err = d.yieldFile(key, yield)
 		}
-		if err = cmp.Or(err, ctx.Err()); err != nil {
+		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
 			return err
 		}
 	}
@@ -152,7 +152,7 @@ func (d *dirStore) ignoreDeleted(err error) error {
 
 // Delete also removes the directories that become empty. A concurrent Put into one of them fails, and can be retried.
 func (d *dirStore) Delete(ctx context.Context, key string) error {
-	if err := ctx.Err(); err != nil {
+	if err := context.Cause(ctx); err != nil {
 		return err
 	}
 	if err := d.fs.Remove(d.path(key)); err != nil {

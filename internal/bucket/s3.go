@@ -141,7 +141,7 @@ type watchdog struct {
 
 func startWatchdog(ctx context.Context, timeout time.Duration) (context.Context, watchdog) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	timer := time.AfterFunc(timeout, func() { cancel(errors.New("it does not respond")) })
+	timer := time.AfterFunc(timeout, func() { cancel(NewTimeoutError(timeout)) })
 	return ctx, watchdog{timer, timeout, cancel}
 }
 

@@ -9,12 +9,14 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// backups holds the state of the online backup, each part as the record that last set it.
+// backups holds the state of the online backup and of restores, each part as the record that last set it.
 type backups struct {
-	backup   *protocol.BackupRecord
-	archives *immutable.SortedMap[TopicID, []*protocol.ArchiveRecord] // by partition; may be short, and have nil
+	backup *protocol.BackupRecord
+	// archives has a slice for each topic, indexed by partition. A partition without a record has nil, or is beyond the slice's end.
+	archives *immutable.SortedMap[TopicID, []*protocol.ArchiveRecord]
 	restores *immutable.SortedMap[TopicID, *protocol.RestoreRecord]
-	mayTier  bool // a partition is or was tiered
+	// mayTier is set once any partition has been tiered. It saves every fetch a lookup in a cluster without tiered storage.
+	mayTier bool
 }
 
 func emptyBackups() backups {
@@ -27,7 +29,8 @@ func emptyBackups() backups {
 // Backup returns the cluster's backup, or nil if it never had one.
 func (i *Image) Backup() *protocol.BackupRecord { return i.backup }
 
-// Archive returns how much of a partition is in the bucket. Only TopicId and Partition are set if nothing is.
+// Archive returns how much of a partition is in the bucket. For a partition without a record, the state is
+// protocol.ArchiveNone.
 func (i *Image) Archive(topic TopicID, partition int32) protocol.ArchiveRecord {
 	if all, _ := i.archives.Get(topic); partition >= 0 && int(partition) < len(all) && all[partition] != nil {
 		return *all[partition]
@@ -35,7 +38,8 @@ func (i *Image) Archive(topic TopicID, partition int32) protocol.ArchiveRecord {
 	return protocol.ArchiveRecord{TopicId: topic, Partition: partition}
 }
 
-// Tier returns the chain of a tiered partition, or nil. The caller must not modify it. Without tiered partitions, it costs nothing.
+// Tier returns the committed chain of a tiered partition, or nil if the partition is not tiered. The caller must not modify
+// the chain.
 func (i *Image) Tier(topic TopicID, partition int32) *protocol.ArchiveRecordChain {
 	if !i.mayTier {
 		return nil
@@ -52,7 +56,9 @@ func (i *Image) HasTier(topic TopicID) bool {
 	return i.mayTier && slices.ContainsFunc(all, isTiered)
 }
 
-func isTiered(r *protocol.ArchiveRecord) bool { return r != nil && r.IsTiered }
+func isTiered(r *protocol.ArchiveRecord) bool {
+	return r != nil && (r.State == protocol.ArchiveTiered || r.State == protocol.ArchiveTieredBroken)
+}
 
 // Archives yields the records of all partitions that have one.
 func (i *Image) Archives() iter.Seq[*protocol.ArchiveRecord] {
@@ -68,15 +74,19 @@ func (i *Image) Archives() iter.Seq[*protocol.ArchiveRecord] {
 }
 
 // backup applies a BackupRecord. It retains the record's slices.
+//
+// A new ID means that the operator has run `jocko backup reset`. The partitions then lose their positions, and are uploaded
+// again. Only tiered partitions keep their chains, because the disks may no longer have the records. Those chains are in the
+// new backup from its first checkpoint on.
 func (b *builder) backup(r *protocol.BackupRecord) {
 	if b.image.backup != nil && b.image.backup.Id != r.Id {
 		earlier := slices.Collect(b.image.Archives())
 		b.image.archives = emptyBackups().archives
 		for _, a := range earlier {
-			if a.IsTiered { // no disk may have its records
+			if isTiered(a) {
 				kept := *a
 				kept.FirstCheckpoint = 1
-				_ = b.archive(&kept) // its topic exists
+				_ = b.archive(&kept) // It fails only for an unknown topic.
 			}
 		}
 	}
@@ -88,7 +98,7 @@ func (b *builder) archive(r *protocol.ArchiveRecord) error {
 		return unknownTopicError(r.TopicId)
 	}
 	all, _ := b.image.archives.Get(r.TopicId)
-	if b.ownsArchives != r.TopicId { // the records of a topic are adjacent
+	if b.ownsArchives != r.TopicId { // The records of a topic are adjacent, so one copy of the slice serves all of them.
 		all = slices.Clone(all)
 		b.ownsArchives = r.TopicId
 	}
@@ -96,7 +106,7 @@ func (b *builder) archive(r *protocol.ArchiveRecord) error {
 		all = append(all, nil)
 	}
 	all[r.Partition] = new(*r)
-	b.image.mayTier = b.image.mayTier || r.IsTiered
+	b.image.mayTier = b.image.mayTier || isTiered(r)
 	b.image.archives = b.image.archives.Set(r.TopicId, all)
 	return nil
 }

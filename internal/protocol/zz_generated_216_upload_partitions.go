@@ -7,7 +7,7 @@ package protocol
 type UploadPartitionsRequest struct {
 	// The broker first applies the metadata log up to this entry.
 	MetadataOffset int64 // v0+
-	// Random. A partition's goal is its high watermark at the first request of a round.
+	// The random ID of the round. A partition's goal is its high watermark at the first request of a round.
 	Round int64 // v0+
 	// The key of the newest checkpoint, which the broker must find in its bucket.
 	CheckpointKey string                             // v0+
@@ -88,11 +88,11 @@ func (m *UploadPartitionsRequestPartition) decode(d *Decoder, _ int16) {
 
 // UploadPartitionsResponse is the response of API key 216, versions 0, flexible 0+.
 type UploadPartitionsResponse struct {
-	// Why the broker uploads nothing. Empty if it does.
+	// Why the broker cannot use the bucket at all. It is empty if the broker can.
 	Problem string // v0+
-	// Unless there is a Problem, one for each of the request.
+	// The state of each requested partition, in the order of the request. The list is empty if Problem is set.
 	Partitions []UploadPartitionsResponsePartition // v0+
-	// The objects that the broker has written since its last response.
+	// The number of objects that the broker has written since its last response.
 	ObjectCount int64 // v0+
 	// The broker's defaults of topic configs, which a dedicated controller need not have.
 	TopicDefaults []UploadPartitionsResponseTopicDefault // v0+
@@ -144,7 +144,7 @@ func (m *UploadPartitionsResponse) encode(e *Encoder, version int16) {
 
 func (m *UploadPartitionsResponse) decode(d *Decoder, version int16) {
 	m.Problem = d.string(true, m.Problem)
-	m.Partitions = decodeStructs(d, m.Partitions, d.arrayLen(true, false, 52), version)
+	m.Partitions = decodeStructs(d, m.Partitions, d.arrayLen(true, false, 68), version)
 	m.ObjectCount = d.Int64()
 	m.TopicDefaults = decodeStructs(d, m.TopicDefaults, d.arrayLen(true, false, 3), version)
 	d.skipTags()
@@ -152,12 +152,13 @@ func (m *UploadPartitionsResponse) decode(d *Decoder, version int16) {
 
 // UploadPartitionsResponsePartition is part of UploadPartitionsResponse.
 type UploadPartitionsResponsePartition struct {
+	// The epoch in which the broker leads the partition, or -1 if it does not lead.
 	LeaderEpoch int32 // v0+
-	// See archive.Chain.
+	// The newest position that can be restored. See archive.Chain.
 	Chain UploadPartitionsResponseChain // v0+
-	// Chain has reached the goal.
+	// Chain has reached the goal of the round.
 	IsComplete bool // v0+
-	// The error of the last attempt.
+	// The error of the last attempt to upload. It is empty if that attempt succeeded.
 	Problem string // v0+
 }
 
@@ -190,8 +191,8 @@ type UploadPartitionsResponseChain struct {
 	LastEpoch    int32 // v0+
 	LastObject   int64 // v0+
 	Bytes        int64 // v0+
-	StableEnd    int64 // v0+, tag 1
-	MaxTimestamp int64 // v0+, tag 2
+	StableEnd    int64 // v0+
+	MaxTimestamp int64 // v0+
 }
 
 // Default sets every field to Kafka's default.
@@ -206,24 +207,9 @@ func (m *UploadPartitionsResponseChain) encode(e *Encoder, _ int16) {
 	e.Int32(m.LastEpoch)
 	e.Int64(m.LastObject)
 	e.Int64(m.Bytes)
-	tags := uint32(0)
-	if m.StableEnd != 0 {
-		tags++
-	}
-	if m.MaxTimestamp != 0 {
-		tags++
-	}
-	e.UVarint(tags)
-	if m.StableEnd != 0 {
-		at := e.beginTag(1)
-		e.Int64(m.StableEnd)
-		e.endTag(at)
-	}
-	if m.MaxTimestamp != 0 {
-		at := e.beginTag(2)
-		e.Int64(m.MaxTimestamp)
-		e.endTag(at)
-	}
+	e.Int64(m.StableEnd)
+	e.Int64(m.MaxTimestamp)
+	e.UVarint(0)
 }
 
 func (m *UploadPartitionsResponseChain) decode(d *Decoder, _ int16) {
@@ -233,20 +219,9 @@ func (m *UploadPartitionsResponseChain) decode(d *Decoder, _ int16) {
 	m.LastEpoch = d.Int32()
 	m.LastObject = d.Int64()
 	m.Bytes = d.Int64()
-	m.StableEnd = 0
-	m.MaxTimestamp = 0
-	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
-		tag, rest := d.beginTag()
-		switch {
-		case tag == 1:
-			m.StableEnd = d.Int64()
-		case tag == 2:
-			m.MaxTimestamp = d.Int64()
-		default:
-			d.skipRest()
-		}
-		d.endTag(rest)
-	}
+	m.StableEnd = d.Int64()
+	m.MaxTimestamp = d.Int64()
+	d.skipTags()
 }
 
 // UploadPartitionsResponseTopicDefault is part of UploadPartitionsResponse.

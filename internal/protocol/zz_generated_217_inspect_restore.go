@@ -55,9 +55,9 @@ func (m *InspectRestoreRequest) decode(d *Decoder, _ int16) {
 
 // InspectRestoreResponse is the response of API key 217, versions 0, flexible 0+.
 type InspectRestoreResponse struct {
-	// Why the controller cannot release a complete topic. Empty if it can.
+	// Why the controller cannot release a complete topic. It is empty if the controller can.
 	Problem string // v0+
-	// Those that the broker leads.
+	// The partitions of the requested topics that the broker leads.
 	Partitions []InspectRestoreResponsePartition // v0+
 }
 
@@ -110,11 +110,13 @@ func (m *InspectRestoreResponse) decode(d *Decoder, version int16) {
 type InspectRestoreResponsePartition struct {
 	TopicId   UUID  // v0+
 	Partition int32 // v0+
-	Start     int64 // v0+
-	End       int64 // v0+
+	// The log start offset.
+	Start int64 // v0+
+	// The log end offset.
+	End int64 // v0+
 	// All records are appended and replicated.
 	IsComplete bool // v0+
-	// The error of the last attempt.
+	// The error of the last attempt, if an operator should know of it.
 	Problem string // v0+
 	// Problem is a missing or corrupt object.
 	IsCorrupt bool // v0+

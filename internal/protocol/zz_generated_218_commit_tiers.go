@@ -5,7 +5,7 @@ package protocol
 // CommitTiersRequest is the request of API key 218, versions 0, flexible 0+.
 // A leader has the active controller commit changes to its tiered partitions.
 type CommitTiersRequest struct {
-	// They are applied in order.
+	// The controller applies the changes in this order.
 	Changes []CommitTiersRequestChange // v0+
 }
 
@@ -48,22 +48,45 @@ func (m *CommitTiersRequest) encode(e *Encoder, version int16) {
 }
 
 func (m *CommitTiersRequest) decode(d *Decoder, version int16) {
-	m.Changes = decodeStructs(d, m.Changes, d.arrayLen(true, false, 80), version)
+	m.Changes = decodeStructs(d, m.Changes, d.arrayLen(true, false, 181), version)
 	d.skipTags()
 }
 
 // CommitTiersRequestChange is part of CommitTiersRequest.
 type CommitTiersRequestChange struct {
-	BackupId    string // v0+
-	TopicId     UUID   // v0+
-	Partition   int32  // v0+
-	LeaderEpoch int32  // v0+
-	// An archive.TierAction, which defines the fields below.
+	// The controller ignores a change for another backup than the cluster's current one.
+	BackupId  string // v0+
+	TopicId   UUID   // v0+
+	Partition int32  // v0+
+	// The controller ignores a change from another leader epoch than the partition's current one.
+	LeaderEpoch int32 // v0+
+	// The kind of archive.TierChange. The fields that an action does not use are zero.
 	Action int8 // v0+
-	// See archive.Chain.
-	Chain    CommitTiersRequestChain // v0+
-	Previous int64                   // v0+
+	// What the leader has uploaded before the partition becomes tiered. See archive.Chain.
+	Chain CommitTiersRequestChain // v0+
+	// An object that the leader has uploaded. See archive.Link.
+	Link CommitTiersRequestLink // v0+
+	// The partition's new log start offset.
+	Start int64 // v0+
+	// The end of the chain when the leader measured its size.
+	MeasuredEnd int64 // v0+
+	// The size of the offsets from Start up to MeasuredEnd.
+	MeasuredBytes int64 // v0+
 }
+
+// The values of CommitTiersRequestChange.Action.
+const (
+	// The partition becomes tiered, with Chain.
+	TierEnable int8 = 1
+	// The object that Link describes is appended to the chain.
+	TierExtend int8 = 2
+	// The offsets below Start are deleted.
+	TierTrim int8 = 3
+	// The offsets below Start are deleted, and MeasuredBytes replaces the estimate of the chain's size.
+	TierTrimToSize int8 = 4
+	// The partition is no longer tiered, and the offsets below Start are deleted.
+	TierDisable int8 = 5
+)
 
 // Default sets every field to Kafka's default.
 func (m *CommitTiersRequestChange) Default() {
@@ -77,7 +100,10 @@ func (m *CommitTiersRequestChange) encode(e *Encoder, version int16) {
 	e.Int32(m.LeaderEpoch)
 	e.Int8(m.Action)
 	m.Chain.encode(e, version)
-	e.Int64(m.Previous)
+	m.Link.encode(e, version)
+	e.Int64(m.Start)
+	e.Int64(m.MeasuredEnd)
+	e.Int64(m.MeasuredBytes)
 	e.UVarint(0)
 }
 
@@ -88,7 +114,10 @@ func (m *CommitTiersRequestChange) decode(d *Decoder, version int16) {
 	m.LeaderEpoch = d.Int32()
 	m.Action = d.Int8()
 	m.Chain.decode(d, version)
-	m.Previous = d.Int64()
+	m.Link.decode(d, version)
+	m.Start = d.Int64()
+	m.MeasuredEnd = d.Int64()
+	m.MeasuredBytes = d.Int64()
 	d.skipTags()
 }
 
@@ -100,8 +129,8 @@ type CommitTiersRequestChain struct {
 	LastEpoch    int32 // v0+
 	LastObject   int64 // v0+
 	Bytes        int64 // v0+
-	StableEnd    int64 // v0+, tag 1
-	MaxTimestamp int64 // v0+, tag 2
+	StableEnd    int64 // v0+
+	MaxTimestamp int64 // v0+
 }
 
 // Default sets every field to Kafka's default.
@@ -116,24 +145,9 @@ func (m *CommitTiersRequestChain) encode(e *Encoder, _ int16) {
 	e.Int32(m.LastEpoch)
 	e.Int64(m.LastObject)
 	e.Int64(m.Bytes)
-	tags := uint32(0)
-	if m.StableEnd != 0 {
-		tags++
-	}
-	if m.MaxTimestamp != 0 {
-		tags++
-	}
-	e.UVarint(tags)
-	if m.StableEnd != 0 {
-		at := e.beginTag(1)
-		e.Int64(m.StableEnd)
-		e.endTag(at)
-	}
-	if m.MaxTimestamp != 0 {
-		at := e.beginTag(2)
-		e.Int64(m.MaxTimestamp)
-		e.endTag(at)
-	}
+	e.Int64(m.StableEnd)
+	e.Int64(m.MaxTimestamp)
+	e.UVarint(0)
 }
 
 func (m *CommitTiersRequestChain) decode(d *Decoder, _ int16) {
@@ -143,24 +157,57 @@ func (m *CommitTiersRequestChain) decode(d *Decoder, _ int16) {
 	m.LastEpoch = d.Int32()
 	m.LastObject = d.Int64()
 	m.Bytes = d.Int64()
-	m.StableEnd = 0
-	m.MaxTimestamp = 0
-	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
-		tag, rest := d.beginTag()
-		switch {
-		case tag == 1:
-			m.StableEnd = d.Int64()
-		case tag == 2:
-			m.MaxTimestamp = d.Int64()
-		default:
-			d.skipRest()
-		}
-		d.endTag(rest)
-	}
+	m.StableEnd = d.Int64()
+	m.MaxTimestamp = d.Int64()
+	d.skipTags()
+}
+
+// CommitTiersRequestLink is part of CommitTiersRequest.
+type CommitTiersRequestLink struct {
+	ChainNumber  int64 // v0+
+	Object       int64 // v0+
+	Previous     int64 // v0+
+	First        int64 // v0+
+	End          int64 // v0+
+	Bytes        int64 // v0+
+	LastEpoch    int32 // v0+
+	StableEnd    int64 // v0+
+	MaxTimestamp int64 // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *CommitTiersRequestLink) Default() {
+	*m = CommitTiersRequestLink{}
+}
+
+func (m *CommitTiersRequestLink) encode(e *Encoder, _ int16) {
+	e.Int64(m.ChainNumber)
+	e.Int64(m.Object)
+	e.Int64(m.Previous)
+	e.Int64(m.First)
+	e.Int64(m.End)
+	e.Int64(m.Bytes)
+	e.Int32(m.LastEpoch)
+	e.Int64(m.StableEnd)
+	e.Int64(m.MaxTimestamp)
+	e.UVarint(0)
+}
+
+func (m *CommitTiersRequestLink) decode(d *Decoder, _ int16) {
+	m.ChainNumber = d.Int64()
+	m.Object = d.Int64()
+	m.Previous = d.Int64()
+	m.First = d.Int64()
+	m.End = d.Int64()
+	m.Bytes = d.Int64()
+	m.LastEpoch = d.Int32()
+	m.StableEnd = d.Int64()
+	m.MaxTimestamp = d.Int64()
+	d.skipTags()
 }
 
 // CommitTiersResponse is the response of API key 218, versions 0, flexible 0+.
-// The metadata log shows which changes were accepted.
+// The response is empty. The leader learns from the metadata log which changes were accepted.
 type CommitTiersResponse struct {
 }
 

@@ -3,33 +3,41 @@
 package protocol
 
 // BackupRecord is the metadata record of type 109, versions 0, flexible 0+.
-// The cluster's backup. Times are in Unix ms.
+// The identity of the cluster's backup, and the outcome of its last round. Times are in Unix ms.
 type BackupRecord struct {
-	// Random. Another ID discards the ArchiveRecords that are not tiered.
+	// The random name of the backup in the bucket. A record with a new ID discards the ArchiveRecords that are not tiered.
 	Id string // v0+
-	// The cluster generation that may write to the backup.
+	// The cluster generation that began the backup. No other generation may write to the backup.
 	Generation UUID // v0+
-	// The last checkpoint that a controller was about to write, and the random part of its name.
+	// The number of the last checkpoint that a controller was about to write. A controller commits this claim before it writes, so a
+	// checkpoint with a higher number must be from another cluster.
 	ClaimedNumber int64 // v0+
-	ClaimedNonce  int64 // v0+
-	// The last checkpoint that is known to be written, or -1, and its time. Checkpoint 0 is empty.
+	// The random part of the claimed checkpoint's name.
+	ClaimedNonce int64 // v0+
+	// The number of the last checkpoint that is known to be written. It is -1 until the empty checkpoint 0 has marked the bucket.
 	Number int64 // v0+
+	// When the round of that checkpoint began. It is 0 before checkpoint 1.
 	TimeMs int64 // v0+
-	// The time since which the most outdated partition of that checkpoint has been waiting.
+	// The time since which the most outdated partition or group has been waiting for a complete checkpoint. The age of the backup
+	// counts from here. Before checkpoint 1, it is the time at which the backup began.
 	OldestMs int64 // v0+
-	// Its topics that lack records from before TimeMs.
+	// The topics for which the last checkpoint may lack records from before TimeMs.
 	LateTopics []BackupRecordLateTopic // v0+
-	// The active controller's backup.interval.ms and backup.retention.ms.
-	IntervalMs       int64 // v0+
-	RetentionMs      int64 // v0+
-	TopicCount       int32 // v0+
-	Bytes            int64 // v0+
+	// The active controller's backup.interval.ms.
+	IntervalMs int64 // v0+
+	// The active controller's backup.retention.ms.
+	RetentionMs int64 // v0+
+	// The number of topics in the last checkpoint.
+	TopicCount int32 // v0+
+	// The estimated size of those topics.
+	Bytes int64 // v0+
+	// The requests to the bucket that 30 days of rounds like the last one would cost.
 	RequestsPerMonth int64 // v0+
-	// Why the last round failed or was incomplete. Empty if it was not.
+	// Why the last round failed or was incomplete. It is empty after a complete round.
 	Problem string // v0+
-	// The problem needs an operator.
-	IsLasting bool // v0+
-	// The cluster's earlier backups that may have objects of tiered partitions, newest first.
+	// Retries alone will not end the problem, so the health report shows it at once.
+	NeedsOperator bool // v0+
+	// The IDs of the cluster's earlier backups that may still have objects of tiered partitions, newest first.
 	Predecessors []string // v0+, tag 0
 }
 
@@ -81,7 +89,7 @@ func (m *BackupRecord) encode(e *Encoder, version int16) {
 	e.Int64(m.Bytes)
 	e.Int64(m.RequestsPerMonth)
 	e.string(true, m.Problem)
-	e.Bool(m.IsLasting)
+	e.Bool(m.NeedsOperator)
 	tags := uint32(0)
 	if len(m.Predecessors) > 0 {
 		tags++
@@ -110,7 +118,7 @@ func (m *BackupRecord) decode(d *Decoder, version int16) {
 	m.Bytes = d.Int64()
 	m.RequestsPerMonth = d.Int64()
 	m.Problem = d.string(true, m.Problem)
-	m.IsLasting = d.Bool()
+	m.NeedsOperator = d.Bool()
 	m.Predecessors = m.Predecessors[:0]
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
@@ -127,7 +135,7 @@ func (m *BackupRecord) decode(d *Decoder, version int16) {
 // BackupRecordLateTopic is part of BackupRecord.
 type BackupRecordLateTopic struct {
 	TopicId UUID // v0+
-	// When the topic was last complete, or 0.
+	// The time before which the backup has all records of the topic, or 0 if the first upload has not finished.
 	CompleteMs int64 // v0+
 }
 
@@ -148,20 +156,34 @@ func (m *BackupRecordLateTopic) decode(d *Decoder, _ int16) {
 	d.skipTags()
 }
 
-// ArchiveRecord is the metadata record of type 110, versions 0, flexible 0+.
-// How much of a partition the bucket has.
+// ArchiveRecord is the metadata record of type 110, versions 1, flexible 0+.
+// How much of a partition the bucket has; see archive.Progress. Version 0 was never released.
 type ArchiveRecord struct {
 	TopicId   UUID  // v0+
 	Partition int32 // v0+
-	// See archive.Chain.
+	// See archive.State.
+	State int8 // v0+
+	// The committed position. See archive.Chain.
 	Chain ArchiveRecordChain // v0+
-	// The chain must not be continued: it lacks an object, or the topic has left the backup. A tiered one continues anyway.
-	IsBroken bool // v0+
-	// The number of the first checkpoint that can have the partition.
+	// The number of the first checkpoint that can have records of the partition.
 	FirstCheckpoint int64 // v0+
-	// Clients see Chain.Start, and replicas may evict the records below Chain.StableEnd (decision 0080).
-	IsTiered bool // v0+, tag 0
 }
+
+// The values of ArchiveRecord.State.
+const (
+	// Nothing is committed for the partition. This is the state of a partition without a record.
+	ArchiveNone int8 = 0
+	// The partition is backed up.
+	ArchiveActive int8 = 1
+	// The bucket lacks an object of the chain, so the leader must begin a new chain.
+	ArchiveBroken int8 = 2
+	// Checkpoints omit the topic. The leader must begin a new chain if the topic returns.
+	ArchiveExcluded int8 = 3
+	// Clients see Chain.Start as the log start offset, and replicas may evict the records below Chain.StableEnd.
+	ArchiveTiered int8 = 4
+	// The partition is tiered, and the bucket lacks an object of the chain.
+	ArchiveTieredBroken int8 = 5
+)
 
 // Default sets every field to Kafka's default.
 func (m *ArchiveRecord) Default() {
@@ -179,14 +201,14 @@ func NewArchiveRecord() *ArchiveRecord {
 func (*ArchiveRecord) RecordType() int16 { return 110 }
 
 // Versions returns the lowest and the highest version.
-func (*ArchiveRecord) Versions() (lo, hi int16) { return 0, 0 }
+func (*ArchiveRecord) Versions() (lo, hi int16) { return 1, 1 }
 
 // Encode appends the message in the given version.
 func (m *ArchiveRecord) Encode(e *Encoder, version int16) { m.encode(e, version) }
 
 // Decode reads the message in the given version, reusing what m holds; byte fields alias the input.
 func (m *ArchiveRecord) Decode(d *Decoder, version int16) error {
-	if version < 0 || version > 0 {
+	if version < 1 || version > 1 {
 		return ErrUnsupportedVersion
 	}
 	m.decode(d, version)
@@ -196,38 +218,19 @@ func (m *ArchiveRecord) Decode(d *Decoder, version int16) error {
 func (m *ArchiveRecord) encode(e *Encoder, version int16) {
 	e.UUID(m.TopicId)
 	e.Int32(m.Partition)
+	e.Int8(m.State)
 	m.Chain.encode(e, version)
-	e.Bool(m.IsBroken)
 	e.Int64(m.FirstCheckpoint)
-	tags := uint32(0)
-	if m.IsTiered {
-		tags++
-	}
-	e.UVarint(tags)
-	if m.IsTiered {
-		at := e.beginTag(0)
-		e.Bool(m.IsTiered)
-		e.endTag(at)
-	}
+	e.UVarint(0)
 }
 
 func (m *ArchiveRecord) decode(d *Decoder, version int16) {
 	m.TopicId = d.UUID()
 	m.Partition = d.Int32()
+	m.State = d.Int8()
 	m.Chain.decode(d, version)
-	m.IsBroken = d.Bool()
 	m.FirstCheckpoint = d.Int64()
-	m.IsTiered = false
-	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
-		tag, rest := d.beginTag()
-		switch {
-		case tag == 0:
-			m.IsTiered = d.Bool()
-		default:
-			d.skipRest()
-		}
-		d.endTag(rest)
-	}
+	d.skipTags()
 }
 
 // ArchiveRecordChain is part of ArchiveRecord.
@@ -238,8 +241,8 @@ type ArchiveRecordChain struct {
 	LastEpoch    int32 // v0+
 	LastObject   int64 // v0+
 	Bytes        int64 // v0+
-	StableEnd    int64 // v0+, tag 1
-	MaxTimestamp int64 // v0+, tag 2
+	StableEnd    int64 // v0+
+	MaxTimestamp int64 // v0+
 }
 
 // Default sets every field to Kafka's default.
@@ -254,24 +257,9 @@ func (m *ArchiveRecordChain) encode(e *Encoder, _ int16) {
 	e.Int32(m.LastEpoch)
 	e.Int64(m.LastObject)
 	e.Int64(m.Bytes)
-	tags := uint32(0)
-	if m.StableEnd != 0 {
-		tags++
-	}
-	if m.MaxTimestamp != 0 {
-		tags++
-	}
-	e.UVarint(tags)
-	if m.StableEnd != 0 {
-		at := e.beginTag(1)
-		e.Int64(m.StableEnd)
-		e.endTag(at)
-	}
-	if m.MaxTimestamp != 0 {
-		at := e.beginTag(2)
-		e.Int64(m.MaxTimestamp)
-		e.endTag(at)
-	}
+	e.Int64(m.StableEnd)
+	e.Int64(m.MaxTimestamp)
+	e.UVarint(0)
 }
 
 func (m *ArchiveRecordChain) decode(d *Decoder, _ int16) {
@@ -281,20 +269,9 @@ func (m *ArchiveRecordChain) decode(d *Decoder, _ int16) {
 	m.LastEpoch = d.Int32()
 	m.LastObject = d.Int64()
 	m.Bytes = d.Int64()
-	m.StableEnd = 0
-	m.MaxTimestamp = 0
-	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
-		tag, rest := d.beginTag()
-		switch {
-		case tag == 1:
-			m.StableEnd = d.Int64()
-		case tag == 2:
-			m.MaxTimestamp = d.Int64()
-		default:
-			d.skipRest()
-		}
-		d.endTag(rest)
-	}
+	m.StableEnd = d.Int64()
+	m.MaxTimestamp = d.Int64()
+	d.skipTags()
 }
 
 // RestoreRecord is the metadata record of type 111, versions 1, flexible 0+.

@@ -99,7 +99,7 @@ func (f *fixture) upload(blocks int) {
 	if err := f.store.Put(f.t.Context(), o.Key(), int64(len(body)), func() io.Reader { return bytes.NewReader(body) }); err != nil {
 		f.t.Fatal(err)
 	}
-	*c = c.Extend(o, &index)
+	*c = c.Extend(archive.NewLink(o, &index))
 }
 
 // consume reads like a fetch that waits for its watch, and checks the budget meanwhile.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/travisjeffery/jocko/internal/archive"
-	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 // The model of tiered storage (decision 0080) has one partition with two replicas, and sees only committed records. Package archive
@@ -20,22 +19,22 @@ type tierRequest struct {
 }
 
 type tierReplica struct {
-	log     partitionLog           // below its start, epochs has the history that its records continue
-	image   protocol.ArchiveRecord // possibly stale
-	epoch   int8                   // in which it believes that it leads, or 0
-	request tierRequest            // it can arrive at any time, and more than once
+	log     partitionLog     // below its start, epochs has the history that its records continue
+	image   archive.Progress // possibly stale
+	epoch   int8             // in which it believes that it leads, or 0
+	request tierRequest      // it can arrive at any time, and more than once
 }
 
-func (r *tierReplica) chain() archive.Chain { return archive.Chain(r.image.Chain) }
+func (r *tierReplica) chain() archive.Chain { return r.image.Chain }
 
 type tierState struct {
 	replicas       [2]tierReplica
 	leader, epoch  int8
-	record         protocol.ArchiveRecord
+	record         archive.Progress
 	delayed        tierRequest
 	objects        [12]storedObject // by ID
 	lastObject     int8
-	oldest         protocol.ArchiveRecord // in the oldest checkpoint
+	oldest         archive.Progress // in the oldest checkpoint
 	oldestIndex    int64
 	deletedTo      int8 // the highest offset that DeleteRecords has had
 	hasTransaction bool
@@ -108,17 +107,17 @@ func (m *tierModel) applyMetadata(r *tierReplica) bool {
 }
 
 func (r *tierReplica) enable() bool {
-	r.request = tierRequest{r.epoch, archive.TierChange{Action: archive.TierEnable, Chain: archive.NewChain(0, int64(r.log.start))}}
-	return r.epoch != 0 && !r.image.IsTiered
+	r.request = tierRequest{r.epoch, archive.EnableTier{Chain: archive.NewChain(0, int64(r.log.start))}}
+	return r.epoch != 0 && !r.image.State.IsTiered()
 }
 
 // upload writes an object of count offsets, and requests its commit.
 func (m *tierModel) upload(r *tierReplica, count int8) bool {
 	chain := r.chain()
 	first, end := int8(chain.End), int8(chain.End)+count
-	last := r.request.change
-	isUploaded := r.request.epoch == r.epoch && last.Action == archive.TierExtend && last.Chain.Start == chain.End
-	if r.epoch == 0 || !r.image.IsTiered || isUploaded || first < r.log.start || end > r.log.end {
+	last, isExtension := r.request.change.(archive.ExtendTier)
+	isUploaded := r.request.epoch == r.epoch && isExtension && last.Link.First == chain.End
+	if r.epoch == 0 || !r.image.State.IsTiered() || isUploaded || first < r.log.start || end > r.log.end {
 		return false
 	}
 	m.lastObject++
@@ -128,15 +127,17 @@ func (m *tierModel) upload(r *tierReplica, count int8) bool {
 	if m.hasTransaction && end == tombstoneOffset {
 		index.Open = append(index.Open, archive.Transaction{First: valueOffset})
 	}
-	added := archive.NewChain(chain.Number, chain.End).Extend(archive.Object{End: int64(end), ID: int64(m.lastObject)}, &index)
-	r.request = tierRequest{r.epoch, archive.TierChange{Action: archive.TierExtend, Chain: added, Previous: chain.LastObject}}
+	object := archive.Object{
+		Chain: archive.ChainID{Number: chain.Number}, First: chain.End, End: int64(end), ID: int64(m.lastObject), Previous: chain.LastObject,
+	}
+	r.request = tierRequest{r.epoch, archive.ExtendTier{Link: archive.NewLink(object, &index)}}
 	return true
 }
 
 func (m *tierModel) trim(r *tierReplica, offset int8) bool {
 	m.deletedTo = max(m.deletedTo, offset)
-	r.request = tierRequest{r.epoch, archive.TierChange{Action: archive.TierTrim, Chain: archive.Chain{Start: int64(offset), End: -1}}}
-	return r.epoch != 0 && r.image.IsTiered && offset <= r.log.end
+	r.request = tierRequest{r.epoch, archive.TrimTier{Start: int64(offset)}}
+	return r.epoch != 0 && r.image.State.IsTiered() && offset <= r.log.end
 }
 
 func (r *tierReplica) abandonRequest() bool {
@@ -152,15 +153,17 @@ func (m *tierModel) delay(r *tierReplica) bool {
 // metadataIndex needs to distinguish only the times before and after the chain has begun.
 func (m *tierModel) metadataIndex() int64 { return max(1, m.record.Chain.Number) }
 
-func (m *tierModel) decide(r tierRequest) protocol.ArchiveRecord {
+func (m *tierModel) decide(r tierRequest) archive.Progress {
 	if r.epoch == 0 || r.epoch != m.epoch && m.follows("current-epoch") {
 		return m.record
 	}
-	if r.change.Action == archive.TierExtend && !m.follows("committed-end") {
-		r.change.Chain.Start = m.record.Chain.End
-		r.change.Previous = m.record.Chain.LastObject
+	if extension, ok := r.change.(archive.ExtendTier); ok && !m.follows("committed-end") {
+		extension.Link.First = m.record.Chain.End
+		extension.Link.Previous = m.record.Chain.LastObject
+		r.change = extension
 	}
-	return r.change.Apply(m.record, m.metadataIndex())
+	next, _ := r.change.Apply(m.record, archive.CommitPoint{MetadataIndex: m.metadataIndex()}) // a rejection returns the record
+	return next
 }
 
 func (m *tierModel) commit(r tierRequest) bool {
@@ -176,10 +179,12 @@ func (m *tierModel) evict(r *tierReplica) bool {
 	case !m.follows("stable-end"):
 		ceiling = r.chain().End
 	case !m.follows("committed-upload"):
-		ceiling = max(ceiling, r.request.change.Chain.StableEnd)
+		if extension, ok := r.request.change.(archive.ExtendTier); ok {
+			ceiling = max(ceiling, extension.Link.StableEnd)
+		}
 	}
 	r.log.start++
-	return r.image.IsTiered && r.log.start <= min(int8(ceiling), r.log.end)
+	return r.image.State.IsTiered() && r.log.start <= min(int8(ceiling), r.log.end)
 }
 
 func (m *tierModel) elect(isClean bool) bool {
@@ -192,7 +197,7 @@ func (m *tierModel) elect(isClean bool) bool {
 	r.epoch = m.epoch
 	r.image = m.record                             // the election follows all commits of the earlier leaders
 	m.hasTransaction = m.hasTransaction && isClean // its outcome may be lost
-	if !r.image.IsTiered {
+	if !r.image.State.IsTiered() {
 		return true
 	}
 
@@ -223,8 +228,8 @@ func (m *tierModel) writeCheckpoint() bool {
 
 func (m *tierModel) collect() bool {
 	var oldest *archive.Chain
-	if m.oldest.IsTiered {
-		oldest = new(archive.Chain(m.oldest.Chain))
+	if m.oldest.State.IsTiered() {
+		oldest = new(m.oldest.Chain)
 	}
 	number := m.record.Chain.Number
 	for _, o := range archive.SelectGarbage(archive.ChainID{Number: number}, listStored(m.objects[:], int8(number)), oldest, m.oldestIndex) {
@@ -245,9 +250,9 @@ func (m *tierModel) readChain(chain archive.Chain) (h history) {
 // check returns what is wrong for the leader's clients, or "".
 func (m *tierModel) check() string {
 	r := &m.replicas[m.leader]
-	log, committed := &r.log, archive.Chain(m.record.Chain)
+	log, committed := &r.log, m.record.Chain
 	visibleStart := log.start
-	if r.image.IsTiered && m.follows("chain-start") {
+	if r.image.State.IsTiered() && m.follows("chain-start") {
 		visibleStart = int8(r.chain().Start)
 	}
 	switch {

@@ -1,0 +1,167 @@
+package archive
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// A State says what a partition's committed chain is good for, and so what the partition's leader does next.
+// docs/internals/backup-and-tiering.md has a diagram of the transitions.
+type State int8
+
+const (
+	// StateNone means that the controller has committed nothing for the partition in this backup.
+	StateNone = State(protocol.ArchiveNone)
+	// StateActive is the usual state of a partition that is backed up. The leader extends the chain, and each round commits the
+	// new position. The local log still has every record, so the leader may also replace the chain with a new one.
+	StateActive = State(protocol.ArchiveActive)
+	// StateBroken means that the bucket has lost an object of the chain. Every later position in that chain would lack the same
+	// records, so the leader must upload its log again, into a new chain.
+	StateBroken = State(protocol.ArchiveBroken)
+	// StateExcluded means that checkpoints omit the topic, because it has backup.enable=false or is being restored. The collector
+	// is going to delete its objects, so the leader must begin a new chain if the topic returns to the backup.
+	StateExcluded = State(protocol.ArchiveExcluded)
+	// StateTiered means that replicas may evict what the chain has, and that clients read those records from the bucket. The chain
+	// may be the only copy, so it is never replaced or excluded. The leader changes it with a TierChange, instead of through a round.
+	StateTiered = State(protocol.ArchiveTiered)
+	// StateTieredBroken is StateTiered after the bucket has lost an object of the chain. Uploads and evictions continue, and the
+	// health report shows the loss until an operator has put the object back or deleted its offsets.
+	StateTieredBroken = State(protocol.ArchiveTieredBroken)
+)
+
+var stateNames = map[State]string{
+	StateNone: "none", StateActive: "active", StateBroken: "broken", StateExcluded: "excluded",
+	StateTiered: "tiered", StateTieredBroken: "tiered-broken",
+}
+
+// String returns the name of the state, such as "active".
+func (s State) String() string { return cmp.Or(stateNames[s], fmt.Sprintf("state %d", int8(s))) }
+
+// IsTiered reports whether the state is StateTiered or StateTieredBroken.
+func (s State) IsTiered() bool { return s == StateTiered || s == StateTieredBroken }
+
+// Progress is what the controller has committed about one partition's objects. The metadata stores it as an ArchiveRecord.
+//
+// Only the active controller changes a Progress, with the transitions in this file and in tier.go. A transition returns the next
+// value. If the transition does not apply, it returns the current value together with the reason.
+type Progress struct {
+	State State
+
+	// Chain is the committed position, which the next checkpoint records and from which the next leader continues. All of its
+	// objects have been written. It only moves forward, in the order of Chain.Supersedes, except that Exclude empties it. Its
+	// number never decreases.
+	//
+	// In StateNone, Chain is the zero value. In StateExcluded, it is empty, and its number is at least that of every chain that a
+	// leader began before the exclusion.
+	Chain Chain
+
+	// FirstCheckpoint is the number of the first checkpoint that can have records of the partition, counted since the partition
+	// last entered the backup. The status uses it to tell whether a new topic is backed up yet. It is 0 in StateNone and StateExcluded.
+	FirstCheckpoint int64
+}
+
+// ProgressOf returns the Progress that a metadata record stores.
+func ProgressOf(r protocol.ArchiveRecord) Progress {
+	return Progress{State: State(r.State), Chain: Chain(r.Chain), FirstCheckpoint: r.FirstCheckpoint}
+}
+
+// Record returns the metadata record that stores p for a partition.
+func (p Progress) Record(topic protocol.UUID, partition int32) *protocol.ArchiveRecord {
+	return &protocol.ArchiveRecord{
+		TopicId: topic, Partition: partition, State: int8(p.State), Chain: protocol.ArchiveRecordChain(p.Chain), FirstCheckpoint: p.FirstCheckpoint,
+	}
+}
+
+// A CommitPoint says when the controller makes a transition.
+type CommitPoint struct {
+	// MetadataIndex is the index of the last entry in the metadata log.
+	MetadataIndex int64
+	// NextCheckpoint is the number that the backup's next checkpoint will have.
+	NextCheckpoint int64
+}
+
+// The reasons for which a transition does not apply.
+var (
+	ErrChainBroken   = errors.New("the bucket lacks an object of the partition")
+	ErrChainExcluded = errors.New("the topic was excluded from the backup after its upload began")
+
+	errWrongState = errors.New("the change does not apply in the partition's state")
+	errNotNewer   = errors.New("the committed position is at least as new")
+	errNotAtEnd   = errors.New("the object does not follow the last committed object")
+)
+
+// CheckUsable returns ErrChainBroken or ErrChainExcluded if the controller has given up a chain, and will commit no further position
+// in it. Only a chain with a higher number than the committed one leads out of StateBroken and StateExcluded.
+func (p Progress) CheckUsable(c Chain) error {
+	switch {
+	case c.Number > p.Chain.Number:
+		return nil
+	case p.State == StateBroken:
+		return ErrChainBroken
+	case p.State == StateExcluded:
+		return ErrChainExcluded
+	}
+	return nil
+}
+
+// Advance commits the position that a leader has reported in a round. It leads to StateActive from every state that is not tiered.
+// It fails like CheckUsable, and also if the position is not new. The caller must check that the report is from the current leader epoch.
+func (p Progress) Advance(reported Chain, at CommitPoint) (Progress, error) {
+	if p.State.IsTiered() {
+		return p, errWrongState
+	}
+	if err := p.CheckUsable(reported); err != nil {
+		return p, err
+	}
+	if !reported.Supersedes(p.Chain) {
+		return p, errNotNewer
+	}
+	return p.enterBackup(StateActive, reported, at), nil
+}
+
+// enterBackup returns p with a new state and position. It sets FirstCheckpoint if the partition was not in the backup.
+func (p Progress) enterBackup(state State, c Chain, at CommitPoint) Progress {
+	if p.State == StateNone || p.State == StateExcluded {
+		p.FirstCheckpoint = at.NextCheckpoint
+	}
+	p.State = state
+	p.Chain = c
+	return p
+}
+
+// Exclude leads to StateExcluded, and fails for a tiered partition. checkpointIndex is the MetadataIndex of the checkpoint that is
+// about to omit the topic. That checkpoint will let SelectGarbage delete all chains whose numbers are at most its index, including
+// chains that no leader has reported yet. Exclude therefore gives up all of those numbers.
+func (p Progress) Exclude(checkpointIndex int64) (Progress, error) {
+	if p.State.IsTiered() {
+		return p, errWrongState
+	}
+	return Progress{State: StateExcluded, Chain: Chain{Number: max(p.Chain.Number, checkpointIndex)}}, nil
+}
+
+// MarkBroken records that the bucket lacks an object of the committed chain. It leads from StateActive to StateBroken and from
+// StateTiered to StateTieredBroken, and fails in the other states.
+func (p Progress) MarkBroken() (Progress, error) {
+	switch p.State {
+	case StateActive:
+		p.State = StateBroken
+	case StateTiered:
+		p.State = StateTieredBroken
+	default:
+		return p, errWrongState
+	}
+	return p, nil
+}
+
+// MarkIntact records that the bucket has all objects of the committed chain again. It leads from StateTieredBroken to StateTiered,
+// and fails in the other states. A chain in StateBroken does not recover, because its leader is already replacing it.
+func (p Progress) MarkIntact() (Progress, error) {
+	if p.State != StateTieredBroken {
+		return p, errWrongState
+	}
+	p.State = StateTiered
+	return p, nil
+}
