@@ -43,24 +43,36 @@ func ListBackups(ctx context.Context, store bucket.Store) (backups []*Backup, _ 
 // Newest returns the backup's last checkpoint.
 func (b *Backup) Newest() Name { return b.Checkpoints[len(b.Checkpoints)-1] }
 
-// ChooseBackup returns the backup with the given ID. An empty ID selects the only backup. If no backup matches, or several
-// do, the error lists the choices.
+// ChooseBackup returns the backup with the given ID. An empty ID selects the only backup. If no backup matches, or several do, the
+// error lists the choices.
 func ChooseBackup(backups []*Backup, id string) (*Backup, error) {
-	var choices []string
-	for _, b := range backups {
-		isOnlyChoice := id == "" && len(backups) == 1
-		if b.ID == id || isOnlyChoice {
-			return b, nil
-		}
-		choices = append(choices, fmt.Sprintf("%s (until %s)", b.ID, b.Newest().Time.Format(time.RFC3339)))
-	}
 	switch {
 	case len(backups) == 0:
 		return nil, errors.New("there is no backup at this URL")
+	case id == "" && len(backups) > 1:
+		return nil, NewAmbiguousError(backups)
 	case id == "":
-		return nil, fmt.Errorf("several clusters have written to this URL; choose with --backup: %s", strings.Join(choices, ", "))
+		return backups[0], nil
 	}
-	return nil, fmt.Errorf("there is no backup %s at this URL, only %s", id, strings.Join(choices, ", "))
+	for _, b := range backups {
+		if b.ID == id {
+			return b, nil
+		}
+	}
+	return nil, fmt.Errorf("there is no backup %s at this URL, only %s", id, describeChoices(backups))
+}
+
+// NewAmbiguousError returns the error that tells the operator to choose among several backups.
+func NewAmbiguousError(backups []*Backup) error {
+	return fmt.Errorf("several clusters have written to this URL; choose with --backup: %s", describeChoices(backups))
+}
+
+func describeChoices(backups []*Backup) string {
+	var choices []string
+	for _, b := range backups {
+		choices = append(choices, fmt.Sprintf("%s (until %s)", b.ID, b.Newest().Time.Format(time.RFC3339)))
+	}
+	return strings.Join(choices, ", ")
 }
 
 // Read returns the newest checkpoint that has the given number and is not later than atMs, a time in Unix ms. A zero value

@@ -11,6 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
+// The commands `jocko backup checkpoint`, `restore` and `reset` reach the controller inside an UpdateFeatures request.
 type (
 	request = protocol.UpdateFeaturesRequestBackupChange
 	result  = protocol.UpdateFeaturesResponseBackupResult
@@ -46,7 +47,9 @@ func (a *Archiver) change(ctx context.Context, req *request, isDryRun bool) (*re
 	if err := a.confirmController(ctx); err != nil {
 		return nil, err
 	}
-	if a.URL == "" && req.Action != protocol.BackupCancel && (req.Url == "" || req.Action != protocol.BackupRestore) {
+	restoresFromURL := req.Action == protocol.BackupRestore && req.Url != ""
+	needsOwnBucket := !restoresFromURL && req.Action != protocol.BackupCancel
+	if needsOwnBucket && a.URL == "" {
 		return nil, fmt.Errorf("the backup is off, because node %d, the active controller, has no %s", a.Store.Self(), config.RemoteStorageURL.Name)
 	}
 
@@ -75,6 +78,7 @@ func completingWith(ctx context.Context, describe func(*metadata.Image) result) 
 	})
 }
 
+// ownBackupID returns the ID of the cluster's backup, or "" if the cluster has none.
 func ownBackupID(img *metadata.Image) string {
 	if b := img.Backup(); b != nil {
 		return b.Id
@@ -82,7 +86,9 @@ func ownBackupID(img *metadata.Image) string {
 	return ""
 }
 
-// reset succeeds once the backup has a new ID, because a caller that repeated it would begin yet another backup.
+// reset begins a new backup, and tries to write its first checkpoint. It succeeds as soon as the backup has a new ID, and
+// reports a failed checkpoint only as a blocker. An error would make the operator repeat the command, which would begin yet
+// another backup.
 func (a *Archiver) reset(ctx context.Context) (*result, error) {
 	completing := completingWith(ctx, func(img *metadata.Image) result {
 		return result{BackupId: ownBackupID(img), Blockers: []string{"the controller changed before it wrote the first checkpoint"}}
@@ -97,6 +103,7 @@ func (a *Archiver) reset(ctx context.Context) (*result, error) {
 	return res, nil
 }
 
+// checkpointNow runs a round for an operator. The result's blockers say what the checkpoint lacks.
 func (a *Archiver) checkpointNow(ctx context.Context) (*result, error) {
 	a.checkpointer.waitingOperators.Add(1)
 	defer a.checkpointer.waitingOperators.Add(-1)
@@ -108,7 +115,8 @@ func (a *Archiver) checkpointNow(ctx context.Context) (*result, error) {
 	return &result{BackupId: r.backup.Id, Checkpoint: r.backup.Number, TimeMs: r.backup.TimeMs, Blockers: r.problems.Lines()}, nil
 }
 
-// cancel deletes topics that no client has seen, so delete.topic.enable does not apply.
+// cancel deletes the named topics that are being restored or, without names, all of them. No client has seen their records,
+// so delete.topic.enable does not apply.
 func (a *Archiver) cancel(ctx context.Context, names []string, isDryRun bool) (*result, error) {
 	res := new(result)
 	completing := completingWith(ctx, func(*metadata.Image) result { return *res })

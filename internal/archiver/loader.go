@@ -22,26 +22,35 @@ import (
 )
 
 const (
-	// commitBytes is how far a leader runs ahead of its followers. One that outran them would shrink the ISR.
+	// commitBytes is how much a leader appends between two waits for its followers. A leader that outran them would shrink the ISR.
 	commitBytes = 2 << 20
-	// maxGap bounds the segments that fillGap creates, because each holds 2^31 offsets.
+	// maxGap is the largest number of offsets that fillGap fills. A segment holds at most 2^31 offsets, so this bounds the files.
 	maxGap = 1 << 44
 )
 
-// A loader is one attempt of a download. It continues at the log end offset.
+// A loader is one attempt of a download. It appends the chain's batches from the log end offset on, with their original offsets, in
+// the way that a mirror does (decision 0077). The followers replicate them like any other records.
 type loader struct {
 	download *download
 	replica  *replica.Partition
 	log      *commitlog.Log
-	end      record.Offset
+	// end is the log end offset. Nothing else appends to the log during a restore.
+	end record.Offset
+	// hasAppended means that this attempt has made progress, which resets the download's backoff.
+	hasAppended bool
 
-	hasAppended  bool
+	// pending is an earlier append, and pendingBytes counts what was appended since. When that reaches commitBytes, the loader waits
+	// until pending is replicated. Waiting for the earlier append instead of the last one keeps the followers busy meanwhile.
 	pending      replica.Appended
-	pendingBytes int // appended after pending
+	pendingBytes int
 }
 
-var errUnreplicated = errors.New("the followers do not replicate the restored records: see `jocko cluster health`")
+func newReplicationError(cause error) error {
+	return fmt.Errorf("the restore waits for the followers to replicate its records (see `jocko cluster health`): %w", cause)
+}
 
+// load appends the rest of the chain, and returns nil once the partition is complete. It fails with an *archive.CorruptError
+// at a missing or corrupt object, unless the operator has accepted the loss.
 func (l *loader) load(ctx context.Context) (err error) {
 	d := l.download
 	if l.replica, err = d.restorer.archiver.Replicas.ByID(d.id.TopicId, d.id.Partition); err != nil {
@@ -51,7 +60,7 @@ func (l *loader) load(ctx context.Context) (err error) {
 	if _, l.end, err = l.replica.BoundsAsLeader(d.epoch); err != nil || l.log == nil {
 		return cmp.Or(err, error(protocol.ErrNotLeaderOrFollower))
 	}
-	l.pending.Committed = true
+	l.pending.Committed = true // There is no earlier append to wait for.
 
 	chain := archive.Chain(d.record.Chains[d.id.Partition])
 	for {
@@ -71,6 +80,7 @@ func (l *loader) load(ctx context.Context) (err error) {
 
 var readers = pool.NewPool(nil, func(r *archive.Reader) { *r = archive.Reader{} })
 
+// appendChain downloads and appends the chain's objects from the log end offset on.
 func (l *loader) appendChain(ctx context.Context, chain archive.Chain) error {
 	d := l.download
 	store, err := d.restorer.getStore(d.record.Url)
@@ -88,32 +98,39 @@ func (l *loader) appendChain(ctx context.Context, chain archive.Chain) error {
 	if !isCorrupt(err) {
 		return err
 	}
-	// Everything is missing from a directory that only the controller has.
+	// All objects are also missing if this broker has another directory than the controller, or the checkpoint has expired. That is no
+	// corruption, and --accept-loss must not skip the records, so the missing checkpoint takes precedence.
 	_, findErr := findCheckpoint(ctx, store, d.record)
 	return cmp.Or(findErr, err)
 }
 
-// appendBlock appends the batches that end after start, in runs that one append can take.
+// appendBlock appends those of a block's batches that have offsets from start on. It rewrites their producer IDs and leader
+// epochs in place, and collects consecutive batches in a run, which takes one append.
 func (l *loader) appendBlock(ctx context.Context, data []byte, start record.Offset) error {
 	d := l.download
 	cfg := l.log.Config()
 	seed := xxh3.HashString(d.record.BackupId)
+	// The current run is data[:run], and next is the offset after it.
 	next := l.end
-	run := 0 // bytes at the start of data
+	run := 0
 	for run < len(data) {
 		b, _, err := record.Next(data[run:])
 		if err != nil {
 			return err
 		}
-		if b.NextOffset() <= start {
+		if b.NextOffset() <= start { // The batch was deleted or is already in the log. Such batches come first, so the run is empty.
 			data = data[len(b):]
 			continue
 		}
-		if b.BaseOffset() < next && b.IsPlaceholder() { // the log lost a range of which the backup already had a part
+		// A salvage replaces lost records with one empty batch. If the backup already had some of those records, they take precedence.
+		if b.BaseOffset() < next && b.IsPlaceholder() {
 			copy(b, record.EmptyBatch(next, b.LastOffset()))
 		}
-		// Recovery and repair expect gaps only inside a compacted log.
-		if b.BaseOffset() > next && (!cfg.Compact || next == 0) || run > 0 && int64(run+len(b)) > cfg.SegmentBytes {
+		// Recovery and repair take missing offsets for corruption, except between the batches of a compacted log.
+		isGapAllowed := cfg.Compact && next > 0
+		mustFillGap := b.BaseOffset() > next && !isGapAllowed
+		isRunFull := run > 0 && int64(run+len(b)) > cfg.SegmentBytes
+		if mustFillGap || isRunFull {
 			if err := l.append(ctx, data[:run]); err != nil {
 				return err
 			}
@@ -133,9 +150,10 @@ func (l *loader) appendBlock(ctx context.Context, data []byte, start record.Offs
 	return l.append(ctx, data)
 }
 
+// fillGap appends batches without records, with the given timestamp, until the log ends at the offset to.
 func (l *loader) fillGap(ctx context.Context, to record.Offset, timestamp int64) error {
 	if to-l.end > maxGap {
-		return fmt.Errorf("the offsets jump from %d to %d, which is too far", l.end, to)
+		return fmt.Errorf("the backup's offsets jump from %d to %d, and a restore can skip at most %d; end the restore with --cancel", l.end, to, int64(maxGap))
 	}
 	for l.end < to {
 		b := record.GapBatch(l.end, min(to, l.end+math.MaxInt32)-1, timestamp)
@@ -147,6 +165,7 @@ func (l *loader) fillGap(ctx context.Context, to record.Offset, timestamp int64)
 	return nil
 }
 
+// append appends batches, and then waits as long as a nearly full disk, the pacer or the followers require.
 func (l *loader) append(ctx context.Context, batches []byte) error {
 	if len(batches) == 0 {
 		return nil
@@ -154,7 +173,7 @@ func (l *loader) append(ctx context.Context, batches []byte) error {
 	d := l.download
 	a, err := l.replica.AppendMirrored(batches, d.epoch, l.end)
 	if err != nil {
-		return fmt.Errorf("cannot append to the log: %w", err)
+		return fmt.Errorf("cannot append to the log, and will retry: %w", err)
 	}
 	l.end = a.Last + 1
 	l.hasAppended = true
@@ -167,15 +186,17 @@ func (l *loader) append(ctx context.Context, batches []byte) error {
 	if l.pendingBytes < commitBytes {
 		return nil
 	}
-	if l.replica.AwaitCommitted(ctx, l.pending, time.Now().Add(failoverTime)) != nil {
-		return errUnreplicated
+	if err := l.replica.AwaitCommitted(ctx, l.pending, time.Now().Add(failoverTime)); err != nil {
+		return newReplicationError(err)
 	}
 	l.pending = a
 	l.pendingBytes = 0
 	return nil
 }
 
-// skipTo gives up all records before an offset. A hole could hide tombstones and markers, so the earlier records go first.
+// skipTo gives up all records below an offset, so that the partition begins after a lost object. The records before that
+// object cannot stay, because it may have had their tombstones or abort markers. They are deleted before the gap is filled,
+// so that an interruption cannot leave them in front of the gap.
 func (l *loader) skipTo(ctx context.Context, offset record.Offset) error {
 	if err := l.commit(ctx, l.end); err != nil {
 		return err
@@ -186,6 +207,8 @@ func (l *loader) skipTo(ctx context.Context, offset record.Offset) error {
 	return l.commit(ctx, offset)
 }
 
+// finish gives the log the chain's start and end. It aborts the transactions that are still open, because no coordinator
+// knows them, and they would block read_committed consumers forever.
 func (l *loader) finish(ctx context.Context, chain archive.Chain) error {
 	d := l.download
 	if err := l.fillGap(ctx, record.Offset(chain.End), 0); err != nil {
@@ -207,8 +230,8 @@ func (l *loader) commit(ctx context.Context, start record.Offset) error {
 	deadline := time.Now().Add(failoverTime)
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	if rpc.Retry(ctx, func() (bool, error) { return l.log.HighWatermark() < l.end, nil }) != nil {
-		return errUnreplicated
+	if err := rpc.Retry(ctx, func() (bool, error) { return l.log.HighWatermark() < l.end, nil }); err != nil {
+		return newReplicationError(err)
 	}
 	if start == 0 {
 		return nil
@@ -221,7 +244,7 @@ func (l *loader) commit(ctx context.Context, start record.Offset) error {
 		return err
 	}
 	if _, err := l.replica.AwaitDeleted(ctx, start, deadline); err != nil {
-		return errUnreplicated
+		return newReplicationError(err)
 	}
 	return nil
 }

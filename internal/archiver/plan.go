@@ -21,45 +21,62 @@ import (
 
 type restoredTopic = protocol.UpdateFeaturesResponseRestoredTopic
 
-// The states of a topic in a restore; see UpdateFeaturesResponse and DescribeClusterResponse.
+// These are the states that responses show an operator for a topic. They are derived from metadata.RestoreState, and never stored.
 const (
-	stateNew       = "new"
-	stateResumed   = "resumed"
-	stateSkipped   = "skipped"
-	stateCanceled  = "canceled"
-	stateRestoring = "restoring"
-	stateFailed    = "failed"
-	stateRestored  = "restored"
+	// The response to a request says what the request does with the topic.
+	stateNew      = "new"      // The request begins a restore.
+	stateResumed  = "resumed"  // An earlier request has begun the same restore, which continues.
+	stateSkipped  = "skipped"  // The name is taken, and the request has --skip-existing.
+	stateCanceled = "canceled" // The request has --cancel, and deletes the partial topic.
+
+	// The status says how far the restore has come.
+	stateRestoring = "restoring" // The topic is loading.
+	stateFailed    = "failed"    // The topic is loading, but every unfinished partition waits at a missing or corrupt object.
+	stateRestored  = "restored"  // The restore is done. A repeated request also returns this state.
 )
 
-// maxListed is the number of names in a note that an operator has to act on.
+// maxListed bounds the names in one note or log line. It is high, because the operator has to act on each name.
 const maxListed = 50
 
-// A plan is one request to restore.
+// A plan is what the controller decides for one request to restore. The whole request is checked first, without changing anything.
+// The plan is executed only if it has no blockers and is not a dry run.
 type plan struct {
-	archiver   *Archiver
-	req        *request
-	img        *metadata.Image
-	defaults   config.Map // of topic configs in this cluster
+	archiver *Archiver
+	req      *request
+	// img is the metadata at the start of the planning. execute checks its assumptions again in the latest image.
+	img *metadata.Image
+	// defaults has this cluster's defaults of topic configs.
+	defaults config.Map
+	// checkpoint is the chosen checkpoint. A topic that was deleted before it comes from an earlier one; see target.version.
 	checkpoint *archive.Checkpoint
 	targets    []*target
-	settings   []metadata.Record
+	// settings has the records of the ACLs, quotas and group configs to create.
+	settings []metadata.Record
 
+	// response is what the operator receives. It also has the ID of the chosen backup.
+	response result
+	// A blocker prevents the restore, and a note only informs the operator. These two collect the ones about single topics, groups
+	// and ACLs, so that subjects with the same text share one line of the response.
 	blockers, notes health.Findings
-	result
 }
 
-// A target is a topic to restore.
+// A target is one topic of a plan.
 type target struct {
+	// restoredTopic is the target's entry in the response. Its Name is the name in this cluster.
 	restoredTopic
-	version  archive.Version
-	local    *metadata.Topic // nil if there is none
+	// version is the topic in the backup.
+	version archive.Version
+	// local is the topic that already has the name in this cluster, or nil.
+	local *metadata.Topic
+
+	// The restored topic gets these overrides and this replication factor. isTiered follows from the overrides.
 	configs  config.Map
 	replicas int
 	isTiered bool
 }
 
-// restore returns a result together with an error if it may have changed something.
+// restore plans a request and, unless it is a dry run, begins the restore. It does not wait for the records. If the
+// execution fails halfway, restore returns the plan's result together with the error, and the request can be repeated.
 func (a *Archiver) restore(ctx context.Context, req *request, isDryRun bool) (*result, error) {
 	if req.NewName != "" && len(req.Topics) != 1 {
 		return nil, errors.New("a new name needs exactly one topic")
@@ -85,29 +102,30 @@ func (a *Archiver) restore(ctx context.Context, req *request, isDryRun bool) (*r
 	}
 	p.checkSpace(ctx)
 	p.planSettings()
-	if len(req.Topics)+len(p.targets)+len(p.settings) == 0 {
-		p.blockers.Add("backup "+p.BackupId, "the checkpoint has no topics: see "+p.formatCommand("list"))
+	if p.restoresAll() && len(p.targets) == 0 && len(p.settings) == 0 {
+		p.blockers.Add("backup "+p.response.BackupId, "the checkpoint has no topics: see "+p.formatCommand("list"))
 	}
 
 	for _, t := range p.targets {
-		p.Topics = append(p.Topics, t.restoredTopic)
+		p.response.Topics = append(p.response.Topics, t.restoredTopic)
 	}
-	p.Blockers = append(p.Blockers, p.blockers.Lines()...)
-	p.Notes = append(p.notes.Lines(), p.Notes...)
-	if isDryRun || len(p.Blockers) > 0 {
-		return &p.result, nil
+	p.response.Blockers = append(p.response.Blockers, p.blockers.Lines()...)
+	p.response.Notes = append(p.notes.Lines(), p.response.Notes...)
+	if isDryRun || len(p.response.Blockers) > 0 {
+		return &p.response, nil
 	}
-	return &p.result, p.execute(ctx)
+	return &p.response, p.execute(ctx)
 }
 
+// note adds a note about the whole request.
 func (p *plan) note(format string, args ...any) {
-	p.Notes = append(p.Notes, fmt.Sprintf(format, args...))
+	p.response.Notes = append(p.response.Notes, fmt.Sprintf(format, args...))
 }
 
 // formatCommand returns a jocko backup command for a message. The command reads the same bucket as the request.
 func (p *plan) formatCommand(subcommand string, flags ...string) string {
 	words := []string{"jocko", "backup", subcommand}
-	if p.req.Url != "" { // it is quoted for the shell, because its query may contain ? and &
+	if p.req.Url != "" { // The URL is quoted for the shell, because its query may contain ? and &.
 		words = append(words, "'"+strings.ReplaceAll(p.req.Url, "'", `'\''`)+"'")
 	}
 	return "`" + strings.Join(append(words, flags...), " ") + "`"
@@ -115,9 +133,10 @@ func (p *plan) formatCommand(subcommand string, flags ...string) string {
 
 // formatExportCommand returns the command that prints the settings of the checkpoint that the request restores.
 func (p *plan) formatExportCommand() string {
-	return p.formatCommand("export", "--backup", p.BackupId, "--at", fmt.Sprint(p.checkpoint.Name.Number))
+	return p.formatCommand("export", "--backup", p.response.BackupId, "--at", fmt.Sprint(p.checkpoint.Name.Number))
 }
 
+// add adds a target for a topic of the backup, and notes what the backup lacks of that topic.
 func (p *plan) add(v archive.Version) {
 	name := cmp.Or(p.req.NewName, v.Topic.Name)
 	t := &target{version: v, local: p.img.Topic(name), restoredTopic: restoredTopic{
@@ -125,8 +144,9 @@ func (p *plan) add(v archive.Version) {
 		PartitionCount: int32(len(v.Topic.Partitions)), GroupCount: int32(len(v.Topic.Groups)),
 	}}
 	t.Offsets, t.Bytes = v.Topic.Size()
-	if metadata.IsInternal(name) || name == registry.Topic && v.Topic.Name != name {
-		p.blockers.Add(name, "the brokers own that topic")
+	replacesSchemas := name == registry.Topic && v.Topic.Name != registry.Topic
+	if metadata.IsInternal(name) || replacesSchemas {
+		p.blockers.Add(name, "the brokers own that topic: choose another name with --as")
 	}
 	p.chooseConfigs(t)
 	p.chooseTiering(t)
@@ -134,23 +154,25 @@ func (p *plan) add(v archive.Version) {
 	p.targets = append(p.targets, t)
 
 	atMs := v.Checkpoint.Name.Time.UnixMilli()
-	if t.Checkpoint > p.Checkpoint {
-		p.Checkpoint = t.Checkpoint
-		p.TimeMs = atMs
+	if t.Checkpoint > p.response.Checkpoint { // The response names the newest checkpoint that any target comes from.
+		p.response.Checkpoint = t.Checkpoint
+		p.response.TimeMs = atMs
 	}
 	switch t.CompleteMs {
-	case atMs:
+	case atMs: // The topic is complete.
 	case 0:
-		p.notes.Add(name, "its first upload had not finished, so it may lack records of any age")
+		p.notes.Add(name, "the first upload had not finished, so the topic may lack records of any age")
 	default:
-		p.notes.Add(name, "its upload was behind, so it may lack records from "+formatTime(t.CompleteMs)+" on")
+		p.notes.Add(name, "the upload was behind, so the topic may lack records from "+formatTime(t.CompleteMs)+" on")
 	}
 	if v.Checkpoint.OffsetsMs != atMs {
 		p.notes.Add(name, "a group coordinator was unavailable, so the offsets of some groups are older, or missing")
 	}
 }
 
-// chooseConfigs gives the topic the behavior that it had, except that nothing expires before the operator has seen it.
+// chooseConfigs gives the topic the configs that it had, including the old cluster's defaults where this cluster has other
+// ones. It lifts the retention limits unless the request has --original-retention, because old records would otherwise
+// expire before the operator has seen them.
 func (p *plan) chooseConfigs(t *target) {
 	saved := t.version
 	t.configs = make(config.Map)
@@ -160,32 +182,35 @@ func (p *plan) chooseConfigs(t *target) {
 		}
 	}
 	maps.Copy(t.configs, saved.Topic.Configs)
-	delete(t.configs, config.LeaderReplicationThrottledReplicas.Name) // they name the old brokers
+	delete(t.configs, config.LeaderReplicationThrottledReplicas.Name) // Both throttles name the old cluster's brokers.
 	delete(t.configs, config.FollowerReplicationThrottledReplicas.Name)
 	maps.Copy(t.configs, p.listLocalConfigs(t))
 
-	if p.req.OriginalRetention || !strings.Contains(cmp.Or(t.configs[config.CleanupPolicy.Name], p.defaults[config.CleanupPolicy.Name]), "delete") {
+	cleanupPolicy := cmp.Or(t.configs[config.CleanupPolicy.Name], p.defaults[config.CleanupPolicy.Name])
+	if p.req.OriginalRetention || !strings.Contains(cleanupPolicy, "delete") {
 		return
 	}
 	for _, name := range []string{config.RetentionMs.Name, config.RetentionBytes.Name, config.RetentionTopicBytes.Name, config.RetentionPercent.Name} {
-		if limit := cmp.Or(t.configs[name], p.defaults[name], "-1"); !strings.HasPrefix(limit, "-") {
+		limit := cmp.Or(t.configs[name], p.defaults[name], "-1")
+		if isUnlimited := strings.HasPrefix(limit, "-"); !isUnlimited {
 			t.Retention = append(t.Retention, name+"="+limit)
 			t.configs[name] = "-1"
 		}
 	}
 }
 
-// chooseTiering lets a topic that was tiered evict while it is restored.
+// chooseTiering adapts the configs of a tiered topic, so that the topic can evict while it is restored, and need not fit on
+// the disks.
 func (p *plan) chooseTiering(t *target) {
 	if config.RemoteStorageEnable.In(t.configs) && p.archiver.URL == "" {
 		delete(t.configs, config.RemoteStorageEnable.Name)
-		p.notes.Add(t.Name, "it was tiered, but this cluster has no "+config.RemoteStorageURL.Name+", so all of it goes to the disks")
+		p.notes.Add(t.Name, "the topic was tiered, but this cluster has no "+config.RemoteStorageURL.Name+", so all of its records go to the disks")
 	}
 	configs := config.Inherited{Overrides: t.configs, Broker: p.archiver.Config(p.img)}
 	if t.isTiered = config.WantsTier(configs); !t.isTiered {
 		return
 	}
-	p.notes.Add(t.Name, "it is tiered, so it is uploaded again, and need not fit on the disks")
+	p.notes.Add(t.Name, "the topic is tiered, so it is uploaded again, and need not fit on the disks")
 	if config.RemoteLogCopyDisable.In(configs) {
 		delete(t.configs, config.RemoteLogCopyDisable.Name)
 		p.notes.Add(t.Name, config.RemoteLogCopyDisable.Name+" is not restored")
@@ -193,7 +218,8 @@ func (p *plan) chooseTiering(t *target) {
 	config.ResetIneffectiveLocalRetention(configs)
 }
 
-// listLocalConfigs returns the overrides of an existing topic, unless they come from a restore.
+// listLocalConfigs returns the overrides that an operator has given the existing topic, which take precedence over the
+// backup's. The overrides of a topic that was restored before do not count, because that restore chose them.
 func (p *plan) listLocalConfigs(t *target) config.Map {
 	if t.local == nil || p.img.Restore(t.local.ID) != nil {
 		return nil
@@ -201,11 +227,13 @@ func (p *plan) listLocalConfigs(t *target) config.Map {
 	return p.img.Config(topicResource(t.Name))
 }
 
-// chooseReplicas keeps the replication factor as far as there are brokers. Another cluster's may be lower only because it was smaller.
+// chooseReplicas keeps the topic's replication factor, as far as this cluster has enough brokers. A topic from another
+// cluster gets at least this cluster's default, because its factor may have been low only for lack of brokers. An existing
+// topic keeps its replicas.
 func (p *plan) chooseReplicas(t *target) {
 	original := t.version.Topic.ReplicationFactor
 	t.replicas = original
-	if p.BackupId != ownBackupID(p.img) {
+	if p.response.BackupId != ownBackupID(p.img) {
 		t.replicas = max(original, p.defaultReplicas())
 	}
 	t.replicas = min(t.replicas, p.img.RemainingBrokerCount())
@@ -221,7 +249,8 @@ func (p *plan) defaultReplicas() int {
 	return config.ReplicationFactor(p.archiver.Config(p.img), p.img.RemainingBrokerCount())
 }
 
-// checkExisting decides about the targets whose names are taken.
+// checkExisting decides about each target whose name is taken. The request then resumes an earlier restore, fills an unused
+// topic, skips the target, or is blocked. It never overwrites a record.
 func (p *plan) checkExisting(ctx context.Context) {
 	var existing []*target
 	isTaken := make(map[string]bool)
@@ -253,7 +282,7 @@ func (p *plan) checkExisting(ctx context.Context) {
 // so, it sets the target's state, and this request continues that restore. An operator can therefore repeat an interrupted command.
 func (p *plan) resume(t *target) bool {
 	earlier := p.img.Restore(t.local.ID)
-	if earlier == nil || earlier.BackupId != p.BackupId || earlier.SourceTopicId != t.version.Topic.ID.UUID {
+	if earlier == nil || earlier.BackupId != p.response.BackupId || earlier.SourceTopicId != t.version.Topic.ID.UUID {
 		return false
 	}
 	isLoading := p.img.RestoreState(t.local.ID) == metadata.RestoreLoading
@@ -278,11 +307,12 @@ func (p *plan) resume(t *target) bool {
 	return true
 }
 
-// inspectLocal waits for the leaders of the targets' local topics, which may have just been created.
+// inspectLocal inspects the targets' existing topics. It waits up to failoverTime for their leaders, because a client may
+// have just created the topics.
 func (p *plan) inspectLocal(ctx context.Context, targets []*target) (in *inspection) {
 	waiting, cancel := context.WithTimeout(ctx, failoverTime)
 	defer cancel()
-	_ = rpc.Retry(waiting, func() (retry bool, _ error) { // the result shows what is missing
+	_ = rpc.Retry(waiting, func() (retry bool, _ error) { // After a timeout, the result shows which leaders are missing.
 		img := p.archiver.Store.Image()
 		var topics []metadata.TopicID
 		partitions := 0
@@ -300,17 +330,17 @@ func (p *plan) inspectLocal(ctx context.Context, targets []*target) (in *inspect
 
 // findObstacle returns why the local topic cannot take the restored records, or "".
 func findObstacle(in *inspection, t *target) string {
-	// After the deletion, the name would select the local topic's own backup.
+	// The advice has the topic's ID. Once the local topic is deleted, its name would select the backup of that topic instead.
 	advice := fmt.Sprintf(": restore under another name with --as, use --skip-existing, or delete it and use --topic %s", t.version.Topic.ID)
 	switch local := in.img.TopicByID(t.local.ID); {
 	case local == nil:
-		return "it has just been deleted: run the command again"
+		return "the existing topic has just been deleted: run the command again"
 	case in.img.RestoreState(local.ID) == metadata.RestoreLoading:
-		return "it is being restored from another checkpoint: use --cancel first"
+		return "the topic is being restored from another checkpoint: use --cancel first"
 	case in.img.MirroredTopic(local.ID) != nil:
 		return "the topic exists, and belongs to a mirror" + advice
-	case !in.all(local.ID, func(protocol.InspectRestoreResponsePartition) bool { return true }):
-		return "the topic exists, and a leader of it does not respond" + advice
+	case in.checkInspected(local) != nil:
+		return fmt.Sprintf("the topic exists, and may have records (%v)%s", in.checkInspected(local), advice)
 	case !in.all(local.ID, isUnused) && t.Name == registry.Topic:
 		return "this cluster has schemas, whose IDs may differ from those in the restored records: restore into a cluster " +
 			"without any (start it without apply.file) or, if they are the same, use --skip-existing"
@@ -326,7 +356,8 @@ func (p *plan) listTargets(state string) []*target {
 	return slices.DeleteFunc(slices.Clone(p.targets), func(t *target) bool { return t.State != state })
 }
 
-// checkAccepted adds a blocker for each topic that the cluster's limits or policies reject.
+// checkAccepted adds a blocker for each topic that the cluster's limits or policies reject. It commits nothing, but must run
+// on the controller's goroutine. Small chunks keep that goroutine available for elections.
 func (p *plan) checkAccepted(ctx context.Context) error {
 	for chunk := range slices.Chunk(p.listTargets(stateNew), maxTransfers) {
 		err := commitEach(ctx, p.archiver, chunk, func(img *metadata.Image, t *target) []metadata.Record {
@@ -348,7 +379,8 @@ func (p *plan) checkAccepted(ctx context.Context) error {
 	return nil
 }
 
-// checkSpace can be overridden, because the sizes are estimates.
+// checkSpace adds a blocker if the topics that are not tiered would not fit on the disks. The sizes are estimates, so
+// --ignore-space turns the blocker into a note.
 func (p *plan) checkSpace(ctx context.Context) {
 	var required int64
 	for _, t := range p.listTargets(stateNew) {
@@ -362,7 +394,7 @@ func (p *plan) checkSpace(ctx context.Context) {
 	case err != nil:
 		p.note("%v", err)
 	case required > available && !p.req.IgnoreSpace:
-		p.Blockers = append(p.Blockers, "the restore does not fit: "+sizes+
+		p.response.Blockers = append(p.response.Blockers, "the restore does not fit: "+sizes+
 			"; with --ignore-space, the disks may fill up, or delete other topics' records early")
 	case required > available:
 		p.note("the restore may fill the disks: %s", sizes)
@@ -372,16 +404,17 @@ func (p *plan) checkSpace(ctx context.Context) {
 // decideTopic returns the records that begin a target's restore. It runs on the controller's goroutine.
 func (p *plan) decideTopic(img *metadata.Image, t *target) ([]metadata.Record, error) {
 	replicas := t.replicas
-	if replicas == p.defaultReplicas() { // it then grows with the cluster
-		replicas = -1
+	if replicas == p.defaultReplicas() {
+		replicas = -1 // As in CreateTopics, -1 selects the default, which grows when the cluster gets more brokers.
 	}
 	id, records, err := p.archiver.Controller.DecideTopicCopy(img, t.Name, int(t.PartitionCount), replicas, t.configs)
 	return append(records, beginLoading(id, t.version, p.req)), err
 }
 
-// execute can be repeated after a failure.
+// execute commits the plan's settings, and moves its new targets to metadata.RestoreLoading. The leaders do the rest. After
+// a failure, a repeated request resumes the targets that have begun, and the releaser cancels the remaining reservations.
 func (p *plan) execute(ctx context.Context) error {
-	if err := p.restoreSettings(ctx); err != nil { // ACLs come before the records that they protect
+	if err := p.restoreSettings(ctx); err != nil { // The ACLs must exist before the records that they protect.
 		return err
 	}
 	if err := commitEach(ctx, p.archiver, p.listTargets(stateResumed), p.decideResumed); err != nil {
@@ -402,18 +435,30 @@ func (p *plan) execute(ctx context.Context) error {
 	}
 	in := p.inspectLocal(ctx, existing)
 
-	if at := slices.IndexFunc(fresh, func(t *target) bool { return t.Name == registry.Topic }); at > 0 { // the others wait for it
+	if at := slices.IndexFunc(fresh, func(t *target) bool { return t.Name == registry.Topic }); at > 0 { // The schemas begin first, because the releaser holds the other topics back for them.
 		fresh[0], fresh[at] = fresh[at], fresh[0]
 	}
 	return forEach(ctx, fresh, func(ctx context.Context, t *target) error {
 		return p.archiver.Controller.UpdateBackup(ctx, func(img *metadata.Image) ([]metadata.Record, error) {
-			isFree := img.Topic(t.Name) == nil || t.local != nil && findObstacle(in, t) == "" && in.holdsIn(img, t.local.ID) && img.RestoreState(t.local.ID) == metadata.RestoreReserved
-			if !isFree {
-				return nil, fmt.Errorf("%w: run the command again", newChangedError(t.Name))
+			if !canBeginLoading(img, in, t) {
+				return nil, fmt.Errorf("topic %s was created or written to, or its leaders changed, after the restore was planned: run the command again", t.Name)
 			}
 			return p.decideTopic(img, t)
 		})
 	})
+}
+
+// canBeginLoading reports whether a target's name is free in the latest image, or belongs to a reserved topic that the inspection has
+// found to be unused.
+func canBeginLoading(img *metadata.Image, in *inspection, t *target) bool {
+	switch {
+	case img.Topic(t.Name) == nil:
+		return true
+	case t.local == nil: // A client has created the topic since the planning.
+		return false
+	}
+	isReserved := img.RestoreState(t.local.ID) == metadata.RestoreReserved
+	return isReserved && findObstacle(in, t) == "" && in.holdsIn(img, t.local.ID)
 }
 
 // decideResumed returns the record that applies the request's options to a restore in progress, unless that restore has just ended.

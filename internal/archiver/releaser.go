@@ -18,13 +18,15 @@ import (
 	"github.com/travisjeffery/jocko/internal/timing"
 )
 
-// A releaser stores the group offsets of the topics whose records are restored, and shows them to clients. It acts only on the
-// active controller's node.
+// A releaser ends restores, while its node is the active controller. When all leaders of a topic have loaded their partitions, it
+// stores the topic's group offsets, and then shows the topic to clients. In the other order, a consumer would find no offset.
 type releaser struct {
 	archiver *Archiver
-	changed  timing.Signal
-	failure  failure
-	cache    map[checkpointID]map[metadata.TopicID]*archive.Topic
+	// changed wakes run when a RestoreRecord has changed.
+	changed timing.Signal
+	failure failure
+	// cache has the topics of the checkpoints that are being restored, for their group offsets. Only run's goroutine uses it.
+	cache map[checkpointID]map[metadata.TopicID]*archive.Topic
 }
 
 type checkpointID struct {
@@ -77,10 +79,12 @@ func (r *releaser) cancelReservations(ctx context.Context) error {
 	})
 }
 
+// releaseComplete releases the topics whose partitions are all complete. A checkpoint that cannot be read holds back only
+// its own topics.
 func (r *releaser) releaseComplete(ctx context.Context) (firstErr error) {
 	in := r.archiver.inspectRestores(ctx, r.archiver.Store.Image())
 	if schemas := in.img.Topic(registry.Topic); schemas != nil && in.img.IsRestoring(schemas.ID) && !in.all(schemas.ID, hasEnded) {
-		return nil // consumers could not decode the other topics
+		return nil // Without the schemas, consumers could not decode the other topics.
 	}
 
 	var complete []*protocol.RestoreRecord
@@ -104,18 +108,21 @@ func (r *releaser) releaseComplete(ctx context.Context) (firstErr error) {
 	}))
 }
 
+// findCheckpoint returns the name of the checkpoint that a restore reads. It fails if the store lacks that checkpoint.
 func findCheckpoint(ctx context.Context, store bucket.Store, r *protocol.RestoreRecord) (archive.Name, error) {
 	names, err := archive.ListCheckpoints(ctx, store, r.BackupId, r.Checkpoint)
 	if err != nil {
 		return archive.Name{}, err
 	}
 	if len(names) == 0 || names[0].Number != r.Checkpoint {
-		return archive.Name{}, fmt.Errorf("the node does not find checkpoint %d of backup %s: it has expired, or the nodes do not share the bucket",
+		return archive.Name{}, fmt.Errorf("the node does not find checkpoint %d of backup %s: either the nodes do not share the bucket, and the restore "+
+			"waits until they do, or the checkpoint has expired, and you must --cancel the restore",
 			r.Checkpoint, r.BackupId)
 	}
 	return names[0], nil
 }
 
+// readTopic returns the source of a restore as its checkpoint has it.
 func (r *releaser) readTopic(ctx context.Context, restore *protocol.RestoreRecord) (*archive.Topic, error) {
 	id := checkpointID{restore.BackupId, restore.Checkpoint}
 	if r.cache[id] == nil {
@@ -136,15 +143,17 @@ func (r *releaser) readTopic(ctx context.Context, restore *protocol.RestoreRecor
 	if t := r.cache[id][restore.SourceTopicId]; t != nil {
 		return t, nil
 	}
-	return nil, fmt.Errorf("checkpoint %d of backup %s no longer has topic %s", id.number, id.backup, restore.SourceTopicId)
+	return nil, fmt.Errorf("checkpoint %d of backup %s no longer has topic %s, so its group offsets are unknown: --cancel the restore, and repeat it", id.number, id.backup, restore.SourceTopicId)
 }
 
-// storeOffsets gives each group an offset within every partition. It would otherwise apply auto.offset.reset, and might skip records.
+// storeOffsets stores an offset in every partition for each group that had one in the topic. It moves offsets into the
+// restored range, and uses the log start offset where the group had none. A group without a valid offset would apply
+// auto.offset.reset, and might skip records.
 func (r *releaser) storeOffsets(ctx context.Context, in *inspection, restore *protocol.RestoreRecord, saved *archive.Topic) error {
 	a := r.archiver
 	if len(saved.Groups) > 0 && a.Store.Image().Topic(group.Topic) == nil {
 		if err := a.CreateOffsetsTopic(ctx); err != nil {
-			return fmt.Errorf("cannot create %s: %w", group.Topic, err)
+			return fmt.Errorf("cannot create %s for the group offsets, so the topic stays hidden: %w", group.Topic, err)
 		}
 	}
 
@@ -164,17 +173,18 @@ func (r *releaser) storeOffsets(ctx context.Context, in *inspection, restore *pr
 			}
 		}
 
-		const offsetsPerRequest = 200 // they fit in a batch, even with 4 KiB of metadata each
+		const offsetsPerRequest = 200 // That many offsets fit in one batch, even with 4 KiB of metadata each.
 		for chunk := range slices.Chunk(offsets, offsetsPerRequest) {
 			req := &protocol.CopyGroupOffsetsRequest{MetadataOffset: int64(in.img.Index()), GroupId: id, Offsets: chunk}
 			if _, err := mirror.SendOffsets(ctx, a.Store, a.Nodes, req); err != nil {
-				return fmt.Errorf("cannot store the offsets of group %s: %w", id, err)
+				return fmt.Errorf("cannot store the offsets of group %s, so the topic stays hidden: %w", id, err)
 			}
 		}
 		return nil
 	})
 }
 
+// release moves a topic to metadata.RestoreDone, unless the inspection that found it complete is outdated.
 func (r *releaser) release(ctx context.Context, in *inspection, restore protocol.RestoreRecord) error {
 	a := r.archiver
 	t := in.img.TopicByID(restore.TopicId)
@@ -186,7 +196,7 @@ func (r *releaser) release(ctx context.Context, in *inspection, restore protocol
 
 	err := a.Controller.UpdateBackup(ctx, func(img *metadata.Image) ([]metadata.Record, error) {
 		if !in.holdsIn(img, t.ID) {
-			return nil, newChangedError(t.Name)
+			return nil, fmt.Errorf("topic %s was deleted or got a new leader while its restore was being completed; the controller checks it again", t.Name)
 		}
 		return []metadata.Record{finishLoading(restore, lostOffsets)}, nil
 	})
@@ -195,5 +205,3 @@ func (r *releaser) release(ctx context.Context, in *inspection, restore protocol
 	}
 	return err
 }
-
-func newChangedError(topic string) error { return fmt.Errorf("topic %s has changed meanwhile", topic) }

@@ -3,6 +3,7 @@ package archiver
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -21,18 +22,24 @@ import (
 // restorePollInterval is how often a node checks the restores in progress.
 const restorePollInterval = 200 * time.Millisecond
 
-// A restorer downloads the partitions that this broker leads of the topics that are being restored.
+// A restorer runs a download for each partition that this broker leads and whose topic is in metadata.RestoreLoading.
 type restorer struct {
-	archiver      *Archiver
-	pacer         *pacer
-	changed       timing.Signal
+	archiver *Archiver
+	pacer    *pacer
+	// changed wakes run when a RestoreRecord has changed.
+	changed timing.Signal
+	// slots limits the downloads that transfer records at the same time.
 	slots         *semaphore.Weighted
 	restoredBytes atomic.Int64
-	stores        sync.Map                                  // bucket.Store by RestoreRecord.Url
-	downloads     atomic.Pointer[map[partitionID]*download] // replaced, never modified
+	// stores maps each RestoreRecord.Url to its bucket.Store while any restore is in progress.
+	stores sync.Map
+	// downloads has the current downloads. Only run replaces the map, and nothing modifies it, so readers need no lock.
+	downloads atomic.Pointer[map[partitionID]*download]
 }
 
-// A download restores a partition during one leader epoch.
+// A download restores one partition, for one leader epoch and one version of the topic's RestoreRecord. It stores no
+// position. The log end offset shows how far the restore has come, so a new download continues there after a restart or an
+// election.
 type download struct {
 	restorer *restorer
 	id       partitionID
@@ -41,6 +48,7 @@ type download struct {
 	record   *protocol.RestoreRecord
 	stop     context.CancelFunc
 
+	// isComplete is set once all records are appended, flushed and replicated.
 	isComplete atomic.Bool
 	failure    failure
 }
@@ -69,7 +77,8 @@ func (r *restorer) run(ctx context.Context) {
 	}
 }
 
-// reconcile also replaces a download whose record was written again, which retries it at once.
+// reconcile starts and stops downloads to match the image. It also replaces a download whose RestoreRecord was written
+// again, so that a repeated command ends the download's backoff.
 func (r *restorer) reconcile(ctx context.Context, wg *sync.WaitGroup, img *metadata.Image, restores []*protocol.RestoreRecord) {
 	previous := r.listDownloads()
 	current := make(map[partitionID]*download)
@@ -114,11 +123,13 @@ func (r *restorer) closeStores() {
 	}
 }
 
-// isCurrent accepts nil.
+// isCurrent reports whether the image still has the download's leader epoch and RestoreRecord. It returns false if d is nil.
 func (d *download) isCurrent(img *metadata.Image) bool {
 	return d != nil && isInEpoch(img, d.id, d.epoch) && img.Restore(d.id.TopicId) == d.record
 }
 
+// run repeats attempts until the partition is complete or ctx ends. It retries every error, even a missing object, because
+// the operator may put the object back.
 func (d *download) run(ctx context.Context) {
 	r := d.restorer
 	r.archiver.Replicas.Wait(ctx, d.id.TopicId, failoverTime)
@@ -153,11 +164,12 @@ func (d *download) findProblem() error {
 	return nil
 }
 
+// handleInspect serves an InspectRestore request, with the state of the requested partitions that this broker leads.
 func (r *restorer) handleInspect(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
 	a := r.archiver
 	req := request.(*protocol.InspectRestoreRequest)
 	if a.Store.WaitApplied(ctx, uint64(req.MetadataOffset)) != nil {
-		return nil, protocol.ErrRequestTimedOut
+		return nil, errMetadataBehind
 	}
 	img := a.Store.Image()
 	resp := new(protocol.InspectRestoreResponse)
@@ -183,24 +195,30 @@ func (r *restorer) inspectPartition(img *metadata.Image, id partitionID) (p prot
 	if err != nil {
 		return p, false
 	}
-	if d := r.listDownloads()[id]; d.isCurrent(img) { // first, so that a complete partition has its final bounds
+	// The download is read before the log, so that a partition that is reported as complete has its final bounds.
+	if d := r.listDownloads()[id]; d.isCurrent(img) {
 		problem := d.findProblem()
 		p = protocol.InspectRestoreResponsePartition{IsComplete: d.isComplete.Load(), Problem: describeError(problem), IsCorrupt: isCorrupt(problem)}
 	}
-	start, end, err := local.BoundsAsLeader(findPartition(img, id).LeaderEpoch) // it waits for an append in progress
+	start, end, err := local.BoundsAsLeader(findPartition(img, id).LeaderEpoch) // This waits for an append in progress.
 	p.TopicId, p.Partition = id.TopicId, id.Partition
 	p.Start, p.End = int64(start), int64(end)
 	return p, err == nil
 }
 
-// An inspection is what the leaders of some topics, and the controller, report.
+// An inspection has the responses of the controller and of some topics' leaders to an InspectRestore request.
 type inspection struct {
-	img        *metadata.Image // which they have applied
-	problem    string
-	partitions map[partitionID]protocol.InspectRestoreResponsePartition // without those whose leader did not respond
+	// img is the image that each node had applied before it responded.
+	img *metadata.Image
+	// releaseProblem says why the controller cannot complete a restore. It is empty if the controller can.
+	releaseProblem string
+	// partitions lacks the partitions whose leader has not reported them.
+	partitions map[partitionID]protocol.InspectRestoreResponsePartition
+	// requestErrs has the error for each node whose request failed.
+	requestErrs map[metadata.BrokerID]error
 }
 
-// inspect requires that the image has the topics.
+// inspect requests the state of topics from their leaders, and returns within a few seconds. The image must have the topics.
 func (a *Archiver) inspect(ctx context.Context, img *metadata.Image, topics []metadata.TopicID) *inspection {
 	const timeout = 3 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -214,12 +232,15 @@ func (a *Archiver) inspect(ctx context.Context, img *metadata.Image, topics []me
 	}
 	delete(nodes, metadata.NoLeader)
 
-	in := &inspection{img: img, partitions: make(map[partitionID]protocol.InspectRestoreResponsePartition)}
+	in := &inspection{img: img, partitions: make(map[partitionID]protocol.InspectRestoreResponsePartition), requestErrs: make(map[metadata.BrokerID]error)}
 	var mu sync.Mutex
-	_ = forEach(ctx, slices.Collect(maps.Keys(nodes)), func(ctx context.Context, node metadata.BrokerID) error { // the result shows what is missing
-		if resp, err := a.Nodes.Call(ctx, node, &protocol.InspectRestoreRequest{MetadataOffset: int64(img.Index()), TopicIds: topics}); err == nil {
-			mu.Lock()
-			defer mu.Unlock()
+	_ = forEach(ctx, slices.Collect(maps.Keys(nodes)), func(ctx context.Context, node metadata.BrokerID) error { // The result has the errors.
+		resp, err := a.Nodes.Call(ctx, node, &protocol.InspectRestoreRequest{MetadataOffset: int64(img.Index()), TopicIds: topics})
+		mu.Lock()
+		defer mu.Unlock()
+		if err != nil {
+			in.requestErrs[node] = err
+		} else {
 			in.add(node, resp.Message.(*protocol.InspectRestoreResponse))
 		}
 		return nil
@@ -228,7 +249,7 @@ func (a *Archiver) inspect(ctx context.Context, img *metadata.Image, topics []me
 }
 
 func (in *inspection) add(node metadata.BrokerID, resp *protocol.InspectRestoreResponse) {
-	in.problem = cmp.Or(in.problem, resp.Problem)
+	in.releaseProblem = cmp.Or(in.releaseProblem, resp.Problem)
 	for _, p := range resp.Partitions {
 		id := partitionID{TopicId: p.TopicId, Partition: p.Partition}
 		if mp := findPartition(in.img, id); mp != nil && mp.Leader == node {
@@ -246,6 +267,20 @@ func (a *Archiver) inspectRestores(ctx context.Context, img *metadata.Image) *in
 	return a.inspect(ctx, img, topics)
 }
 
+// checkInspected returns why the inspection lacks a partition of the topic, or nil if it has all of them.
+func (in *inspection) checkInspected(t *metadata.Topic) error {
+	for _, p := range t.Partitions {
+		if _, isInspected := in.partitions[partitionID{TopicId: t.ID, Partition: p.ID}]; isInspected {
+			continue
+		}
+		if err := in.requestErrs[p.Leader]; err != nil {
+			return fmt.Errorf("the request to broker %d, which leads partition %d, failed: %w", p.Leader, p.ID, err)
+		}
+		return fmt.Errorf("no broker is acting as the leader of partition %d", p.ID)
+	}
+	return nil
+}
+
 // all reports whether every partition of a topic was inspected and satisfies f.
 func (in *inspection) all(topic metadata.TopicID, f func(protocol.InspectRestoreResponsePartition) bool) bool {
 	return !slices.ContainsFunc(listPartitions(in.img.TopicByID(topic)), func(id partitionID) bool {
@@ -255,10 +290,15 @@ func (in *inspection) all(topic metadata.TopicID, f func(protocol.InspectRestore
 }
 
 func isComplete(p protocol.InspectRestoreResponsePartition) bool { return p.IsComplete }
-func hasEnded(p protocol.InspectRestoreResponsePartition) bool   { return p.IsComplete || p.IsCorrupt }
-func isUnused(p protocol.InspectRestoreResponsePartition) bool   { return p.End == 0 }
 
-// holdsIn reports whether a topic still has the leaders that were inspected. An election may have changed its logs.
+// hasEnded reports whether a partition is complete, or cannot continue without an operator.
+func hasEnded(p protocol.InspectRestoreResponsePartition) bool { return p.IsComplete || p.IsCorrupt }
+
+// isUnused reports whether a partition never had a record.
+func isUnused(p protocol.InspectRestoreResponsePartition) bool { return p.End == 0 }
+
+// holdsIn reports whether the inspection of a topic is still true in a later image. The topic must still be hidden from
+// producers, and have the same leader epochs, because an election may have changed its logs.
 func (in *inspection) holdsIn(img *metadata.Image, topic metadata.TopicID) bool {
 	return img.IsRestoring(topic) && !slices.ContainsFunc(listPartitions(in.img.TopicByID(topic)), func(id partitionID) bool {
 		return !isInEpoch(img, id, findPartition(in.img, id).LeaderEpoch)

@@ -12,20 +12,24 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
-// selectTopics chooses the backup, the checkpoint and the version of each topic.
+// This file decides what a request restores. A bucket can have the backups of several clusters, a backup has many checkpoints, and
+// several topics can have had the same name. The operator can choose each with --backup, --at and a topic ID. The rules here apply
+// where the operator has not, and the plan's notes name the alternatives.
+
+// selectTopics chooses the backup and the checkpoint, and adds a target for each requested topic.
 func (p *plan) selectTopics(ctx context.Context, store bucket.Store) error {
 	backup, err := p.chooseBackup(ctx, store)
 	if err != nil {
 		return err
 	}
 	if p.checkpoint, err = backup.Read(ctx, p.req.Checkpoint, p.req.AtMs); isCorrupt(err) {
-		return fmt.Errorf("%w; --at selects an earlier one", err)
+		return fmt.Errorf("%w; --at selects an earlier checkpoint", err)
 	} else if err != nil {
 		return err
 	}
-	p.BackupId = backup.ID
+	p.response.BackupId = backup.ID
 
-	if len(p.req.Topics) == 0 {
+	if p.restoresAll() {
 		p.selectAll(backup)
 		return nil
 	}
@@ -37,7 +41,7 @@ func (p *plan) selectTopics(ctx context.Context, store bucket.Store) error {
 		case len(versions) > 0:
 			p.add(p.chooseVersion(versions))
 		case slices.Contains(p.checkpoint.Excluded, name):
-			p.blockers.Add(name, "it is excluded from the backup by "+config.BackupEnable.Name)
+			p.blockers.Add(name, "the topic is excluded from the backup by "+config.BackupEnable.Name)
 		default:
 			p.blockers.Add(name, fmt.Sprintf("backup %s has no such topic up to %s: see %s",
 				backup.ID, formatTime(p.checkpoint.Name.Time.UnixMilli()), p.formatCommand("list")))
@@ -48,14 +52,15 @@ func (p *plan) selectTopics(ctx context.Context, store bucket.Store) error {
 
 func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339) }
 
+// selectAll adds a target for each topic of the checkpoint, and a note for each topic that an operator might miss there.
 func (p *plan) selectAll(backup *archive.Backup) {
-	p.Checkpoint = p.checkpoint.Name.Number
-	p.TimeMs = p.checkpoint.Name.Time.UnixMilli()
+	p.response.Checkpoint = p.checkpoint.Name.Number
+	p.response.TimeMs = p.checkpoint.Name.Time.UnixMilli()
 	for _, t := range p.checkpoint.Topics {
 		p.add(archive.Version{Topic: t, Checkpoint: p.checkpoint})
 	}
 	for _, name := range p.checkpoint.Excluded {
-		p.notes.Add(name, "not in the checkpoint, because it was excluded or being restored")
+		p.notes.Add(name, "the topic is not in the checkpoint, because it was excluded or being restored")
 	}
 	for _, t := range p.checkpoint.Removed {
 		if _, isRetained := backup.FindLast(t); isRetained {
@@ -64,28 +69,31 @@ func (p *plan) selectAll(backup *archive.Backup) {
 	}
 }
 
-// chooseBackup prefers the cluster's own backup, and does not guess between those of other clusters. But to restore everything,
-// the replacement of a lost cluster needs its predecessor's, which ended before its own began.
+// chooseBackup returns the backup that the request names, or else the one that the operator evidently means. That is usually the
+// cluster's own backup. If the choice is not evident, the error lists the backups.
 func (p *plan) chooseBackup(ctx context.Context, store bucket.Store) (*archive.Backup, error) {
 	all, err := archive.ListBackups(ctx, store)
 	if err != nil {
 		return nil, err
 	}
-	at := slices.IndexFunc(all, func(b *archive.Backup) bool { return b.ID == ownBackupID(p.img) })
-	if p.req.BackupId != "" || at < 0 {
+	ownIndex := slices.IndexFunc(all, func(b *archive.Backup) bool { return b.ID == ownBackupID(p.img) })
+	if p.req.BackupId != "" || ownIndex < 0 {
 		return archive.ChooseBackup(all, p.req.BackupId)
 	}
+	own := all[ownIndex]
 
-	own := all[at]
-	if len(p.req.Topics) == 0 {
+	// A cluster that replaces a lost one has the same URL, and has begun an empty backup of its own by the time when the operator
+	// restores everything. The lost cluster's backup is then the only useful one, and it ended before the own backup began.
+	if p.restoresAll() {
 		useful := slices.DeleteFunc(slices.Clone(all), func(b *archive.Backup) bool { return !p.mayBeUseful(ctx, b) })
-		switch {
-		case len(useful) == 0, len(useful) == 1 && useful[0] == own:
-		case len(useful) == 1 && useful[0].Newest().Time.Before(own.Checkpoints[0].Time):
+		isOtherUseful := slices.ContainsFunc(useful, func(b *archive.Backup) bool { return b != own })
+		if isOtherUseful {
+			isOfLostCluster := len(useful) == 1 && useful[0].Newest().Time.Before(own.Checkpoints[0].Time)
+			if !isOfLostCluster {
+				return nil, archive.NewAmbiguousError(all)
+			}
 			p.note("this is the backup of another cluster, or from before a reset")
 			return useful[0], nil
-		default:
-			return archive.ChooseBackup(all, "")
 		}
 	}
 	if len(all) > 1 {
@@ -94,44 +102,54 @@ func (p *plan) chooseBackup(ctx context.Context, store bucket.Store) (*archive.B
 	return own, p.dropForeignCheckpoints(own)
 }
 
+// dropForeignCheckpoints removes the checkpoints that another cluster has written from own.Checkpoints, so that a restore does not
+// bring back that cluster's records by default. It fails if no checkpoint remains.
 func (p *plan) dropForeignCheckpoints(own *archive.Backup) error {
-	claim := p.archiver.Store.Image().Backup() // at least as recent as the listing
-	listed := len(own.Checkpoints)
+	claim := p.archiver.Store.Image().Backup() // p.img is older than the listing, and may lack the last claim.
+	listedCount := len(own.Checkpoints)
 	own.Checkpoints = slices.DeleteFunc(own.Checkpoints, func(n archive.Name) bool { return isForeign(claim, n) })
-	text := fmt.Sprintf("a copy of this cluster, or its original, has written the newest checkpoints; --backup %s selects them", own.ID)
-	switch len(own.Checkpoints) {
-	case listed:
-	case 0:
-		return errors.New(text)
-	default:
-		p.note("%s", text)
+	if len(own.Checkpoints) == listedCount {
+		return nil
 	}
+	text := "another cluster has written the newest checkpoints (one of the two was cloned from the other); they are restored only with --backup " + own.ID
+	if len(own.Checkpoints) == 0 {
+		return errors.New(text)
+	}
+	p.note("%s", text)
 	return nil
 }
 
-// mayBeUseful reports whether a backup has a topic that this cluster lacks. One that cannot be read might.
+// mayBeUseful reports whether a backup has a topic that this cluster lacks. A backup that cannot be read counts as useful, so that an
+// error never makes chooseBackup pick another one.
 func (p *plan) mayBeUseful(ctx context.Context, b *archive.Backup) bool {
-	c, err := b.Read(ctx, 0, 0)
-	if err != nil {
+	newest, err := b.Read(ctx, b.Newest().Number, 0)
+	switch {
+	case err != nil:
 		return true
+	case slices.ContainsFunc(newest.Removed, func(t archive.RemovedTopic) bool { return !p.hasTopic(t.ID) }):
+		return true
+	case b.ID == ownBackupID(p.img):
+		return slices.ContainsFunc(newest.Topics, func(t *archive.Topic) bool { return !p.hasTopic(t.ID) })
 	}
-	isOwn := b.ID == ownBackupID(p.img)
-	hasDeleted := slices.ContainsFunc(c.Removed, func(t archive.RemovedTopic) bool { return p.img.TopicByID(t.ID.UUID) == nil })
-	return hasDeleted || slices.ContainsFunc(c.Topics, func(t *archive.Topic) bool { return !isOwn || !p.isLive(t) })
+	return len(newest.Topics) > 0 // Even with the same ID, a topic of another backup can have other records.
 }
 
-func (p *plan) isLive(t *archive.Topic) bool { return p.img.TopicByID(t.ID.UUID) != nil }
+// hasTopic reports whether a topic of the backup still exists in this cluster.
+func (p *plan) hasTopic(id archive.TopicID) bool { return p.img.TopicByID(id.UUID) != nil }
 
 func wasWrittenTo(t *archive.Topic) bool {
 	return slices.ContainsFunc(t.Partitions, func(p archive.Partition) bool { return p.Chain.End > 0 })
 }
 
-// chooseVersion prefers a deleted topic to its successor, because producers often create a topic again at once.
+// chooseVersion picks one of the topics that have had the requested name, which are given newest first. It notes the others.
+//
+// With --at, the operator means the newest topic up to that time. Otherwise the operator probably wants to undo a deletion.
+// A running producer often creates a deleted topic again within seconds, so the newest topic is then the wrong one.
 func (p *plan) chooseVersion(versions []archive.Version) archive.Version {
-	chosen := max(0, slices.IndexFunc(versions, func(v archive.Version) bool {
-		isRepaired := p.img.Restore(v.Topic.ID.UUID) != nil && p.req.NewName != "" // the deletion has been undone
-		return p.hasPointInTime() || wasWrittenTo(v.Topic) && (!p.isLive(v.Topic) || isRepaired)
-	}))
+	chosen := 0
+	if i := slices.IndexFunc(versions, p.isWorthRestoring); i >= 0 && !p.hasPointInTime() {
+		chosen = i
+	}
 	for i, v := range versions {
 		if offsets, _ := v.Topic.Size(); i != chosen && offsets > 0 {
 			p.notes.Add(v.Topic.Name, fmt.Sprintf("another topic of that name had %d offsets at %s; --topic %s selects it",
@@ -141,6 +159,15 @@ func (p *plan) chooseVersion(versions []archive.Version) archive.Version {
 	return versions[chosen]
 }
 
+// isWorthRestoring reports whether chooseVersion should prefer a topic to older ones of the same name.
+func (p *plan) isWorthRestoring(v archive.Version) bool {
+	isDeleted := !p.hasTopic(v.Topic.ID)
+	// If an earlier restore has undone the deletion, then --as asks for a copy of the restored topic, which has the newer records too.
+	isCopyOfRestored := p.img.Restore(v.Topic.ID.UUID) != nil && p.req.NewName != ""
+	return wasWrittenTo(v.Topic) && (isDeleted || isCopyOfRestored)
+}
+
+// hasPointInTime reports whether the operator has chosen a checkpoint with --at.
 func (p *plan) hasPointInTime() bool { return p.req.Checkpoint != 0 || p.req.AtMs != 0 }
 
 // restoresAll reports whether the request is for the whole checkpoint (--all), and not for named topics.

@@ -18,9 +18,9 @@ import (
 
 // planSettings chooses the ACLs, quotas and group configs to restore, and notes what is left to the operator.
 func (p *plan) planSettings() {
-	isOwn := p.BackupId == ownBackupID(p.img)
+	isOwn := p.response.BackupId == ownBackupID(p.img)
 	c := p.checkpoint
-	if len(p.req.Topics) > 0 {
+	if !p.restoresAll() {
 		if len(c.ACLs) > 0 && (!isOwn || p.req.NewName != "") {
 			p.note("ACLs are restored only together with all topics, so check who may use the restored ones")
 		}
@@ -31,7 +31,7 @@ func (p *plan) planSettings() {
 		return
 	}
 
-	if isOwn { // they outlive topics, so an operator has removed the missing ones
+	if isOwn { // Deleting a topic deletes no ACL or quota, so an operator has removed the missing ones on purpose.
 		p.note("this cluster keeps its ACLs and quotas; %s has those of the checkpoint", p.formatExportCommand())
 		return
 	}
@@ -45,7 +45,8 @@ func (p *plan) planSettings() {
 	}
 
 	users := slices.DeleteFunc(slices.Clone(c.Users), func(name string) bool {
-		return p.img.SCRAMCredential(name, 1) != nil || p.img.SCRAMCredential(name, 2) != nil
+		const scramSHA256, scramSHA512 = 1, 2 // These are the codes of the mechanisms in KIP-554.
+		return p.img.SCRAMCredential(name, scramSHA256) != nil || p.img.SCRAMCredential(name, scramSHA512) != nil
 	})
 	p.noteList("passwords are not in the backup; run `jocko user create` for", users)
 	var configs []string
@@ -100,7 +101,7 @@ func (p *plan) planACLs() {
 func (p *plan) planGroupConfigs(id string) {
 	configs := p.checkpoint.GroupConfigs[id]
 	if err := config.CheckGroup(configs, p.archiver.Config(p.img)); err != nil {
-		p.notes.Add("group "+id, "its configs are not restored: "+err.Error())
+		p.notes.Add("group "+id, "the group's configs are not restored: "+err.Error())
 		return
 	}
 	for name, value := range configs {
@@ -108,7 +109,8 @@ func (p *plan) planGroupConfigs(id string) {
 	}
 }
 
-// planSetting does nothing in a request that only resumes, because the operator may have removed the setting since.
+// planSetting adds a record to the plan, unless the cluster already has that setting. A request that only repeats an earlier
+// one restores no settings, because the operator may have removed some since.
 func (p *plan) planSetting(r metadata.Record) {
 	isRepeated := len(p.targets) > 0 && !slices.ContainsFunc(p.targets, func(t *target) bool { return t.State == stateNew || t.State == stateSkipped })
 	if isRepeated || hasSetting(p.img, r) {
@@ -117,9 +119,9 @@ func (p *plan) planSetting(r metadata.Record) {
 	p.settings = append(p.settings, r)
 	switch r.(type) {
 	case *protocol.AccessControlEntryRecord:
-		p.AclCount++
+		p.response.AclCount++
 	case *protocol.ClientQuotaRecord:
-		p.QuotaCount++
+		p.response.QuotaCount++
 	}
 }
 
@@ -136,6 +138,8 @@ func hasSetting(img *metadata.Image, r metadata.Record) (exists bool) {
 	return exists
 }
 
+// restoreSettings commits the planned settings that the cluster still lacks. It logs the ACLs that exist afterwards, even
+// after an error.
 func (p *plan) restoreSettings(ctx context.Context) error {
 	err := commitEach(ctx, p.archiver, p.settings, func(img *metadata.Image, r metadata.Record) []metadata.Record {
 		if hasSetting(img, r) {
@@ -146,7 +150,7 @@ func (p *plan) restoreSettings(ctx context.Context) error {
 	img := p.archiver.Store.Image()
 	for _, r := range p.settings {
 		if r, ok := r.(*protocol.AccessControlEntryRecord); ok && hasSetting(img, r) {
-			p.archiver.Changes.Info("ACL restored", "backup", p.BackupId, "acl", metadata.ACLOf(r).String())
+			p.archiver.Changes.Info("ACL restored", "backup", p.response.BackupId, "acl", metadata.ACLOf(r).String())
 		}
 	}
 	return err

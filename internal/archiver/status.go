@@ -157,7 +157,7 @@ func describeRestore(in *inspection, r *protocol.RestoreRecord) restoreStatus {
 		problems.Add(partitionName(t.Name, id.Partition), p.Problem)
 	}
 	if in.all(t.ID, isComplete) {
-		problems.Add(t.Name, in.problem)
+		problems.Add(t.Name, in.releaseProblem)
 	} else if in.all(t.ID, hasEnded) {
 		s.State = stateFailed
 	}
