@@ -13,48 +13,73 @@ import (
 )
 
 const (
+	// blockBudget bounds the memory of the blocks, in bytes. A download of blocks stays queued until they fit.
 	blockBudget = 64 << 20
-	// metadataBudget is exceeded while more is in use, because no block can be found without it.
+	// metadataBudget bounds the memory of the outlines, pages and indexes that are not in use, in bytes. Their downloads never wait
+	// for it, because no block can be found without them.
 	metadataBudget = 16 << 20
-	maxDownloads   = 64
+	// maxDownloads bounds the downloads that run at once.
+	maxDownloads = 64
 
-	// claimTime is how long an entry cannot be evicted after its arrival or use. Otherwise a consumer of many partitions would
-	// displace its own blocks before it has fetched them.
+	// claimTime is how long a wanted entry is safe from being dropped after its arrival or its last use. Otherwise a consumer of many
+	// partitions would displace its own blocks before it has fetched them.
 	claimTime = 2 * time.Second
-	// abandonTime is how long a download stays queued, and a stream is remembered, without a request.
+	// abandonTime is how long a download stays queued, and a stream is remembered, after the last read that needed it.
 	abandonTime = 5 * time.Second
-	idleTime    = 30 * time.Second
-	retryDelay  = time.Second
-	tidyPeriod  = 500 * time.Millisecond
+	// idleTime is how long an unused entry stays in the cache if nothing needs its memory.
+	idleTime = 30 * time.Second
+	// retryDelay is how long the cache keeps an error. It limits the requests that retrying clients cause.
+	retryDelay = time.Second
+	tidyPeriod = 500 * time.Millisecond
 )
 
-// An entry is a cached value, or one that is being downloaded. It is guarded by Reader.mu.
+// An entryState is a step in the life of an entry, which passes through the states in this order.
+type entryState int8
+
+const (
+	// entryPending means that the entry's download is queued or running. entry.finish ends this state.
+	entryPending entryState = iota
+	// entryWanted means that the entry has its value or its error, and that a consumer may be about to use it.
+	entryWanted
+	// entrySpent means that a consumer has read the block to its end. Spent blocks are dropped first. Only blocks reach this state,
+	// through entry.markSpent.
+	entrySpent
+)
+
+// An entry is an outline, a page, an index or a block in the cache. It is guarded by Reader.mu.
 type entry struct {
 	key    any
+	state  entryState
 	budget *budget
-	bytes  int64 // charged to the budget once the download has started
+	// bytes is the entry's memory. A block is charged to its budget when its download starts, so that the budget cannot be exceeded.
+	// The size of the other entries is unknown, and so 0, until they arrive.
+	bytes int64
 
-	download *download // nil once it is done
+	// These fields are set only in entryPending. The wakers are notified when that state ends.
+	download *download
 	wakers   []Waker
-	value    any // a *protocol.Frame holds a reference
-	err      error
-	doneAt   time.Time
 
-	usedAt  time.Time
-	isSpent bool          // a consumer has read it to its end
-	element *list.Element // in its budget, once it is done
+	// These fields are set after entryPending. An entry has either a value or an error. The value of a block is a *protocol.Frame, to
+	// which the entry holds one reference.
+	value          any
+	err            error
+	doneAt, usedAt time.Time
+	// element is the entry's place in the list that its budget has for its state.
+	element *list.Element
 }
 
-// A budget limits the memory of entries.
+// A budget limits the memory of entries. All sizes are in bytes.
 type budget struct {
 	limit, used int64
-	spentBytes  int64
-	// These have the entries that are done, least recently used first.
+	// spentBytes is the part of used that belongs to spent entries.
+	spentBytes int64
+	// These lists have the entries in entrySpent and in entryWanted, least recently used first.
 	spent, wanted list.List
 }
 
+// unlink removes an entry that is not pending from its list.
 func (b *budget) unlink(e *entry) {
-	if e.isSpent {
+	if e.state == entrySpent {
 		b.spent.Remove(e.element)
 		b.spentBytes -= e.bytes
 	} else {
@@ -62,12 +87,17 @@ func (b *budget) unlink(e *entry) {
 	}
 }
 
-// A download fills entries, in order.
+// A download is a request to the bucket that fills one entry, or several consecutive blocks.
 type download struct {
 	entries []*entry
-	// fetch calls deliver with the value and the size of each entry. An error applies to the remaining ones.
-	fetch                   func(ctx context.Context, store bucket.Store, deliver func(value any, bytes int64)) error
-	requestedAt, advancedAt time.Time // the latter is zero until it has started
+	// fetch runs without Reader.mu. It calls deliver with the value and the memory of each entry, in order. If it fails, its error
+	// becomes the error of the remaining entries.
+	fetch func(ctx context.Context, store bucket.Store, deliver func(value any, bytes int64)) error
+	// requestedAt is when an attempt last needed one of the entries.
+	requestedAt time.Time
+	// isRunning is set when the download leaves the queue. advancedAt is the time of that, or of the last delivery.
+	isRunning  bool
+	advancedAt time.Time
 }
 
 func (d *download) countBytes() (bytes int64) {
@@ -77,50 +107,54 @@ func (d *download) countBytes() (bytes int64) {
 	return bytes
 }
 
-// find returns an entry, or nil if it has to be downloaded.
-func (c *call) find(key any) *entry {
-	e := c.reader.entries[key]
+// find returns the entry for a key, and records that the entry is still needed. It returns nil if the caller has to queue a download,
+// because there is no entry or its error is old enough for a retry.
+func (a *attempt) find(key any) *entry {
+	e := a.reader.entries[key]
 	switch {
 	case e == nil:
-	case e.download != nil:
-		e.download.requestedAt = c.now
-	case e.err != nil && c.now.Sub(e.doneAt) > retryDelay:
-		c.reader.removeLocked(e)
 		return nil
-	case !e.isSpent:
-		e.usedAt = c.now
+	case e.state == entryPending:
+		e.download.requestedAt = a.now
+	case e.err != nil && a.now.Sub(e.doneAt) > retryDelay:
+		a.reader.removeLocked(e)
+		return nil
+	case e.state == entryWanted:
+		e.usedAt = a.now
 		e.budget.wanted.MoveToBack(e.element)
 	}
 	return e
 }
 
-// result returns an entry's value or error.
-func (c *call) result(e *entry) (any, error) {
-	if e.download == nil {
+// result returns an entry's value or error. For a pending entry, it registers the attempt's Waker and returns errPending, or
+// errSlow if the download has stalled.
+func (a *attempt) result(e *entry) (any, error) {
+	if e.state != entryPending {
 		return e.value, e.err
 	}
-	if c.waker != nil && !slices.Contains(e.wakers, c.waker) {
-		e.wakers = append(e.wakers, c.waker)
+	if !a.isReadingAhead() && !slices.Contains(e.wakers, a.waker) {
+		e.wakers = append(e.wakers, a.waker)
 	}
-	if at := e.download.advancedAt; !at.IsZero() && c.now.Sub(at) > health.Patience {
+	if d := e.download; d.isRunning && a.now.Sub(d.advancedAt) > health.Patience {
 		return nil, errSlow
 	}
 	return nil, errPending
 }
 
-// markSpent lets an entry be evicted first.
-func (c *call) markSpent(e *entry) {
+// markSpent moves a block that is not pending to entrySpent.
+func (e *entry) markSpent(now time.Time) {
 	b := e.budget
 	b.unlink(e)
-	e.isSpent = true
-	e.usedAt = c.now
+	e.state = entrySpent
+	e.usedAt = now
 	e.element = b.spent.PushBack(e)
 	b.spentBytes += e.bytes
 }
 
-func (c *call) enqueue(d *download) {
-	r := c.reader
-	d.requestedAt = c.now
+// enqueue adds a download's entries to the cache as pending. The next call of startQueuedLocked may start the download.
+func (a *attempt) enqueue(d *download) {
+	r := a.reader
+	d.requestedAt = a.now
 	for _, e := range d.entries {
 		e.download = d
 		r.entries[e.key] = e
@@ -131,12 +165,13 @@ func (c *call) enqueue(d *download) {
 	}
 }
 
-// loadMetadata returns the cached value of a key. load returns it with its size.
-func loadMetadata[T any](c *call, key any, load func(context.Context, bucket.Store) (T, int64, error)) (T, error) {
-	e := c.find(key)
+// loadMetadata returns an outline, a page or an index from the cache, and fails like attempt.result. If the cache lacks the
+// key, it queues a download that calls load. load returns the value and its memory in bytes, and runs without Reader.mu.
+func loadMetadata[T any](a *attempt, key any, load func(context.Context, bucket.Store) (T, int64, error)) (T, error) {
+	e := a.find(key)
 	if e == nil {
-		e = &entry{key: key, budget: &c.reader.metadata}
-		c.enqueue(&download{entries: []*entry{e}, fetch: func(ctx context.Context, store bucket.Store, deliver func(any, int64)) error {
+		e = &entry{key: key, budget: &a.reader.metadata}
+		a.enqueue(&download{entries: []*entry{e}, fetch: func(ctx context.Context, store bucket.Store, deliver func(any, int64)) error {
 			value, bytes, err := load(ctx, store)
 			if err == nil {
 				deliver(value, bytes)
@@ -144,27 +179,29 @@ func loadMetadata[T any](c *call, key any, load func(context.Context, bucket.Sto
 			return err
 		}})
 	}
-	value, err := c.result(e)
+	value, err := a.result(e)
 	typed, _ := value.(T)
 	return typed, err
 }
 
-// startQueuedLocked starts downloads in the order of their requests, so that no partition starves.
+// startQueuedLocked starts as many downloads as maxDownloads and blockBudget allow. It keeps the order of their requests,
+// even if a later download would fit, so that no partition starves.
 func (r *Reader) startQueuedLocked() {
 	now := time.Now()
 	for len(r.queue) > 0 && r.running < maxDownloads {
 		d := r.queue[0]
 		switch bytes := d.countBytes(); {
-		case now.Sub(d.requestedAt) > abandonTime:
+		case now.Sub(d.requestedAt) > abandonTime: // The consumer has probably gone.
 			for _, e := range d.entries {
 				delete(r.entries, e.key)
-				e.wake() // a fetch that is still waiting requests it again
+				e.wake() // A fetch that is still waiting then requests the entry again.
 			}
-		case bytes > 0 && !r.evictLocked(&r.blocks, bytes, now):
+		case bytes > 0 && !r.freeLocked(&r.blocks, bytes, now):
 			return
 		default:
 			r.blocks.used += bytes
 			r.running++
+			d.isRunning = true
 			d.advancedAt = now
 			go r.run(d)
 		}
@@ -173,8 +210,9 @@ func (r *Reader) startQueuedLocked() {
 	}
 }
 
-// evictLocked reports whether it could free enough of a budget for more bytes.
-func (r *Reader) evictLocked(b *budget, bytes int64, now time.Time) bool {
+// freeLocked drops entries until a budget has space for that many more bytes, and reports whether it has succeeded. An empty
+// budget accepts any size, so that a huge batch can still be read.
+func (r *Reader) freeLocked(b *budget, bytes int64, now time.Time) bool {
 	for b.used > 0 && b.used+bytes > b.limit {
 		switch spent, wanted := b.spent.Front(), b.wanted.Front(); {
 		case spent != nil:
@@ -188,7 +226,7 @@ func (r *Reader) evictLocked(b *budget, bytes int64, now time.Time) bool {
 	return true
 }
 
-// removeLocked removes an entry that is done. Responses keep their references to a block.
+// removeLocked drops an entry that is not pending. A response that is still being sent has its own reference to the block.
 func (r *Reader) removeLocked(e *entry) {
 	delete(r.entries, e.key)
 	e.budget.unlink(e)
@@ -198,6 +236,7 @@ func (r *Reader) removeLocked(e *entry) {
 	}
 }
 
+// run performs a download on its own goroutine, and finishes all of its entries.
 func (r *Reader) run(d *download) {
 	remaining := d.entries
 	store, err := r.getStore()
@@ -217,16 +256,18 @@ func (r *Reader) run(d *download) {
 	defer r.mu.Unlock()
 	for i, e := range remaining {
 		e.finish(nil, 0, err)
-		if i > 0 && isCorrupt(err) { // the later blocks may be intact
+		if i > 0 && isCorrupt(err) { // Only the first remaining block is known to be corrupt, so the others must not keep the error.
 			r.removeLocked(e)
 		}
 	}
 	r.running--
-	r.evictLocked(&r.metadata, 0, time.Now())
+	r.freeLocked(&r.metadata, 0, time.Now())
 	r.startQueuedLocked()
 }
 
+// finish moves a pending entry to entryWanted with its value or its error, and wakes the reads that wait for the entry.
 func (e *entry) finish(value any, bytes int64, err error) {
+	e.state = entryWanted
 	e.doneAt = time.Now()
 	e.usedAt = e.doneAt
 	e.download.advancedAt = e.doneAt
@@ -245,7 +286,8 @@ func (e *entry) wake() {
 	e.wakers = nil
 }
 
-// tidy frees what is no longer used, and starts the downloads that waited for it.
+// tidy runs periodically while the cache has entries. It drops idle entries and streams, and starts the downloads that were
+// waiting for a claim to end.
 func (r *Reader) tidy() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

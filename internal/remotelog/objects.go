@@ -11,98 +11,129 @@ import (
 	"github.com/travisjeffery/jocko/internal/bucket"
 )
 
-// Only a listing that reaches a committed object tells a chain's objects from those of failed uploads. It can be long, so its
-// result is kept as an outline: the committed ends of pages, each of which one request lists again.
+// This file finds the object that has an offset, with the first three of a read's four downloads.
+//
+// A chain's directory also has the objects of failed uploads and deposed leaders. The only way to recognize the committed objects is
+// to follow archive.Object.Previous back from a committed one, so the first listing must reach the chain's end. A quiet partition can
+// have 100,000 objects, which are too many to cache. The cache therefore keeps only an outline, which names every 256th committed
+// object. The objects between two of those form a page, which one more request can list and resolve.
 
 const objectsPerPage = 256
 
-// A span is a part of a chain that ends with a known object.
+// A span is the part of a chain from the offset start up to the offset end. lastObject is the ID of the committed object that ends there.
 type span struct{ start, end, lastObject int64 }
 
+// An outline has the spans of a chain's pages, in offset order. It covers only the ranges that consumers have needed.
+type outline []span
+
+// These are keys of Reader.entries.
 type (
+	// An outlineKey has a value of the type outline.
 	outlineKey archive.ChainID
-	pageKey    struct {
+	// A pageKey has a value of the type []archive.Object.
+	pageKey struct {
 		id archive.ChainID
 		span
 	}
+	// An indexKey has a value of the type *object.
 	indexKey archive.Object
 )
 
-// listSpan returns the objects of a span that exist, in order.
+// listSpan lists the bucket, and returns the objects of a span in offset order. A missing object is not an error here. It
+// leaves a hole in the result, so that the records on both sides stay readable.
 func listSpan(ctx context.Context, store bucket.Store, p *Partition, s span) (objects []archive.Object, _ error) {
-	c := archive.Chain{Start: s.start, End: s.end, LastObject: s.lastObject}
-	listed, err := archive.ListCandidates(ctx, store, p.ID, c, p.Predecessors)
+	rest := archive.Chain{Start: s.start, End: s.end, LastObject: s.lastObject}
+	listed, err := archive.ListCandidates(ctx, store, p.ID, rest, p.Predecessors)
 	if err != nil {
 		return nil, err
 	}
 	for {
-		found, err := c.Resolve(p.ID, listed)
+		found, err := rest.Resolve(p.ID, listed)
 		objects = append(found, objects...)
 		missing, ok := errors.AsType[*archive.CorruptError](err)
 		if !ok {
 			return objects, nil
 		}
-		// Only the missing object names its predecessor. Any other that ends before it was also uploaded from committed records.
-		c.End = c.Start
+		// Only the key of the missing object had the ID of the object before it. The search continues with the listed object that ends
+		// last before the missing one. That may be an orphan, but leaders upload only records below the high watermark.
+		rest.End = rest.Start
 		for _, o := range listed {
-			if !o.IsPartial && c.End < o.End && o.End < missing.End {
-				c.End, c.LastObject = o.End, o.ID
+			if !o.IsPartial && rest.End < o.End && o.End < missing.End {
+				rest.End, rest.LastObject = o.End, o.ID
 			}
 		}
 	}
 }
 
-func findSpan(spans []span, offset int64) (span, bool) {
-	i := sort.Search(len(spans), func(i int) bool { return spans[i].end > offset })
-	if i == len(spans) || spans[i].start > offset {
+// find returns the page that has an offset.
+func (pages outline) find(offset int64) (_ span, isCovered bool) {
+	i := sort.Search(len(pages), func(i int) bool { return pages[i].end > offset })
+	if i == len(pages) || pages[i].start > offset {
 		return span{}, false
 	}
-	return spans[i], true
+	return pages[i], true
 }
 
-// findPage returns the page of an offset in the chain.
-func (c *call) findPage(offset int64) (span, error) {
-	p := *c.partition
+// downloadOutline lists the chain from an offset to its committed end, and divides that range into pages.
+func downloadOutline(ctx context.Context, store bucket.Store, p *Partition, offset int64) (pages outline, _ error) {
+	rest := span{start: offset, end: p.Chain.End, lastObject: p.Chain.LastObject}
+	objects, err := listSpan(ctx, store, p, rest)
+	if err != nil {
+		return nil, err
+	}
+	if len(objects) > 0 {
+		rest.start = min(offset, objects[0].First)
+	}
+	for i := objectsPerPage; i < len(objects); i += objectsPerPage {
+		last := objects[i-1]
+		pages = append(pages, span{start: rest.start, end: last.End, lastObject: last.ID})
+		rest.start = last.End
+	}
+	return append(pages, rest), nil
+}
+
+// findPage returns the page that has an offset. It needs the first download, the outline.
+func (a *attempt) findPage(offset int64) (span, error) {
+	p := *a.partition // The download outlasts the attempt, so it needs a copy.
 	key := outlineKey(p.ID)
-	var earlier []span
-	if e := c.find(key); e != nil && e.value != nil {
-		pages := e.value.([]span)
-		if page, ok := findSpan(pages, offset); ok {
+	var earlierPages outline
+	if e := a.find(key); e != nil && e.value != nil {
+		cached := e.value.(outline)
+		if page, isCovered := cached.find(offset); isCovered {
 			return page, nil
 		}
-		if c.waker == nil { // reading ahead must not interrupt other consumers
+		// The chain has grown since the listing, or this consumer begins at a lower offset. All consumers of the partition wait
+		// while the outline is replaced, which reading ahead does not justify.
+		if a.isReadingAhead() {
 			return span{}, errPending
 		}
-		earlier = slices.DeleteFunc(slices.Clone(pages), func(s span) bool { return s.end > offset || s.end <= p.Chain.Start })
-		c.reader.removeLocked(e)
+		for _, page := range cached { // The new listing begins at the offset. The pages below it stay, unless they were deleted.
+			if p.Chain.Start < page.end && page.end <= offset {
+				earlierPages = append(earlierPages, page)
+			}
+		}
+		a.reader.removeLocked(e)
 	}
-	_, err := loadMetadata(c, key, func(ctx context.Context, store bucket.Store) ([]span, int64, error) {
-		whole := span{offset, p.Chain.End, p.Chain.LastObject}
-		objects, err := listSpan(ctx, store, &p, whole)
-		if len(objects) > 0 {
-			whole.start = min(offset, objects[0].First)
-		}
-		pages := earlier
-		for i := objectsPerPage; i < len(objects); i += objectsPerPage {
-			last := objects[i-1]
-			pages = append(pages, span{whole.start, last.End, last.ID})
-			whole.start = last.End
-		}
-		pages = append(pages, whole)
-		return pages, int64(len(pages)) * int64(unsafe.Sizeof(whole)), err
+
+	// The cache has no outline now, so the result is always an error: errPending, errSlow or that of a recent download.
+	_, err := loadMetadata(a, key, func(ctx context.Context, store bucket.Store) (outline, int64, error) {
+		laterPages, err := downloadOutline(ctx, store, &p, offset)
+		pages := slices.Concat(earlierPages, laterPages)
+		return pages, int64(len(pages)) * int64(unsafe.Sizeof(span{})), err
 	})
 	return span{}, err
 }
 
-// findObject returns the object that has an offset in the chain.
-func (c *call) findObject(offset int64) (archive.Object, error) {
-	page, err := c.findPage(offset)
+// findObject returns the object that has an offset. It needs the outline and the second download, the page. It returns an
+// *archive.CorruptError if the bucket lacks the object.
+func (a *attempt) findObject(offset int64) (archive.Object, error) {
+	page, err := a.findPage(offset)
 	if err != nil {
 		return archive.Object{}, err
 	}
-	p := *c.partition
+	p := *a.partition
 	key := pageKey{p.ID, page}
-	objects, err := loadMetadata(c, key, func(ctx context.Context, store bucket.Store) ([]archive.Object, int64, error) {
+	objects, err := loadMetadata(a, key, func(ctx context.Context, store bucket.Store) ([]archive.Object, int64, error) {
 		objects, err := listSpan(ctx, store, &p, page)
 		return objects, int64(len(objects)) * int64(unsafe.Sizeof(archive.Object{})), err
 	})
@@ -111,43 +142,47 @@ func (c *call) findObject(offset int64) (archive.Object, error) {
 	}
 
 	i := sort.Search(len(objects), func(i int) bool { return objects[i].End > offset })
-	next := archive.Object{First: page.end, Previous: page.lastObject}
-	if i < len(objects) {
-		next = objects[i]
+	switch {
+	case i == len(objects): // The page lacks its last object.
+		return archive.Object{}, archive.NewMissingError(p.ID, page.end, page.lastObject)
+	case objects[i].First > offset: // The offset is in a hole, and the object after the hole names the missing one.
+		return archive.Object{}, archive.NewMissingError(p.ID, objects[i].First, objects[i].Previous)
 	}
-	if next.First <= offset {
-		return next, nil
-	}
-	return archive.Object{}, archive.NewMissingError(p.ID, next.First, next.Previous)
+	return objects[i], nil
 }
 
 // An object is a listed object with its index.
 type object struct {
 	archive.Object
 	*archive.Index
-	positions []int64 // of its blocks, and of their end
+	// positions has the byte position of each block in the object, followed by the end of the last block.
+	positions []int64
 }
 
-// openObject is findObject with the index.
-func (c *call) openObject(offset int64) (o *object, _ error) {
-	listed, err := c.findObject(offset)
+// openObject returns the object that has an offset, together with its index. It needs the first three downloads.
+func (a *attempt) openObject(offset int64) (o *object, _ error) {
+	listed, err := a.findObject(offset)
 	if err == nil {
-		o, err = c.loadIndex(listed)
+		o, err = a.loadIndex(listed)
 	}
 	if !isCorrupt(err) {
 		return o, err
 	}
-	page, _ := c.findPage(offset)                                                                 // it is cached
-	if e := c.find(pageKey{c.partition.ID, page}); e != nil && c.now.Sub(e.doneAt) > retryDelay { // an operator may have put it back
-		c.recordFailure(offset, err)
-		c.reader.removeLocked(e)
-		return c.openObject(offset)
+
+	// An operator may have put the object back, which only a new listing shows. The page is therefore dropped after retryDelay. The
+	// failure is recorded first, because the recursive call only queues that listing and returns errPending.
+	page, _ := a.findPage(offset) // findObject has just found the outline in the cache.
+	if e := a.find(pageKey{a.partition.ID, page}); e != nil && a.now.Sub(e.doneAt) > retryDelay {
+		a.recordFailure(offset, err)
+		a.reader.removeLocked(e)
+		return a.openObject(offset)
 	}
 	return nil, err
 }
 
-func (c *call) loadIndex(listed archive.Object) (*object, error) {
-	return loadMetadata(c, indexKey(listed), func(ctx context.Context, store bucket.Store) (*object, int64, error) {
+// loadIndex returns a listed object with its index, which is the third download.
+func (a *attempt) loadIndex(listed archive.Object) (*object, error) {
+	return loadMetadata(a, indexKey(listed), func(ctx context.Context, store bucket.Store) (*object, int64, error) {
 		index, err := listed.ReadIndex(ctx, store)
 		if err != nil {
 			return nil, 0, err
@@ -156,7 +191,8 @@ func (c *call) loadIndex(listed archive.Object) (*object, error) {
 		for i, b := range index.Blocks {
 			o.positions[i+1] = o.positions[i] + archive.BlockHeaderSize + int64(b.Size)
 		}
-		const overhead = 512 // of the entry
+		// The decoded index and the positions take about twice the encoded size. The overhead is that of the entry and its key.
+		const overhead = 512
 		return o, 2*index.Size() + overhead, nil
 	})
 }
@@ -173,38 +209,54 @@ func (o *object) firstOffset(block int) int64 {
 	return o.Blocks[block-1].Next
 }
 
-// listAborted returns the aborted transactions that overlap the offsets of an object from first up to next. The outcome of those
-// that were open during its upload is in later objects. If it was lost with the log, they count as aborted.
-func (c *call) listAborted(o *object, first, next int64) (aborted []archive.Transaction, err error) {
-	isIrrelevant := func(t archive.Transaction) bool { return t.First >= next }
+// listAborted returns the aborted transactions that overlap an object's offsets from first up to next. If a transaction was still open
+// when the object was uploaded, listAborted also needs the indexes of the following objects, up to the one with the outcome.
+func (a *attempt) listAborted(o *object, first, next int64) (aborted []archive.Transaction, _ error) {
 	for _, t := range o.Aborted {
 		if t.Last >= first && t.First < next {
 			aborted = append(aborted, t)
 		}
 	}
-	for open := slices.DeleteFunc(slices.Clone(o.Open), isIrrelevant); len(open) > 0; {
-		end := o.End
-		isLost := end >= c.partition.Chain.End
-		if !isLost {
-			if o, err = c.openObject(end); err != nil {
-				return nil, err
-			}
-			isLost = o.HasLostOutcomes
+
+	undecided := slices.DeleteFunc(slices.Clone(o.Open), func(t archive.Transaction) bool { return t.First >= next })
+	searchedTo := o.End
+	for len(undecided) > 0 && searchedTo < a.partition.Chain.End {
+		later, err := a.openObject(searchedTo)
+		if err != nil {
+			return nil, err
 		}
-		open = slices.DeleteFunc(open, func(t archive.Transaction) (isDecided bool) {
-			// An earlier marker would be in an earlier object, so a transaction of the producer that began before this one is t.
-			isSame := func(other archive.Transaction) bool { return other.ProducerID == t.ProducerID && other.First < end }
-			switch i := slices.IndexFunc(o.Aborted, isSame); {
-			case isLost:
-				t.Last = end
-			case i >= 0:
-				t.Last = o.Aborted[i].Last
-			default:
-				return !slices.ContainsFunc(o.Open, isSame)
-			}
-			aborted = append(aborted, t)
-			return true
-		})
+		if later.HasLostOutcomes {
+			break
+		}
+		var newlyAborted []archive.Transaction
+		newlyAborted, undecided = later.decide(undecided, searchedTo)
+		aborted = append(aborted, newlyAborted...)
+		searchedTo = later.End
+	}
+
+	// A log evicts a transaction only after the chain has its outcome. So the remaining transactions were lost with their log, and
+	// count as aborted.
+	for _, t := range undecided {
+		t.Last = searchedTo
+		aborted = append(aborted, t)
 	}
 	return aborted, nil
+}
+
+// decide looks up transactions that were open in the previous object, which ends at previousEnd. A transaction that is in neither
+// result was committed.
+func (o *object) decide(open []archive.Transaction, previousEnd int64) (aborted, stillOpen []archive.Transaction) {
+	for _, t := range open {
+		// A producer has one transaction at a time, so only one of its transactions can span the boundary between the objects.
+		isSame := func(other archive.Transaction) bool {
+			return other.ProducerID == t.ProducerID && other.First < previousEnd
+		}
+		if i := slices.IndexFunc(o.Aborted, isSame); i >= 0 {
+			t.Last = o.Aborted[i].Last
+			aborted = append(aborted, t)
+		} else if slices.ContainsFunc(o.Open, isSame) {
+			stillOpen = append(stillOpen, t)
+		}
+	}
+	return aborted, stillOpen
 }

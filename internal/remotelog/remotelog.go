@@ -1,10 +1,21 @@
-// Package remotelog reads the records of tiered partitions from the bucket (decision 0080).
+// Package remotelog reads the evicted records of tiered partitions from the bucket. docs/internals/backup-and-tiering.md has the context.
+//
+// A read needs the results of four downloads, each of which depends on the one before:
+//
+//  1. The outline (findPage) divides the chain into pages of objects. It comes from a listing up to the chain's committed end.
+//  2. The page (findObject) has the object with the offset. It comes from a listing of that page alone.
+//  3. The object's index (loadIndex) has the position of the block with the offset.
+//  4. The block (requestBlock) has the batches. One ranged request downloads it together with the following blocks.
+//
+// All four are entries of one cache. An attempt to read takes them from the cache in that order. At the first entry that is absent, it
+// queues the download, registers its Waker, and returns errPending. When the download ends, the caller is woken and makes a new attempt
+// from the beginning, which gets one step further. A cold read therefore takes five attempts, and no attempt ever waits.
 //
 // Invariants:
 //
-//   - Read never waits for the bucket. Downloads run in the background, and outlast the request that began them.
-//   - An offset is either served from verified blocks, or fails. None is skipped because of an error.
-//   - Downloaded blocks take at most blockBudget bytes, however many consumers there are.
+//   - Reader.Read never waits for the bucket. Downloads run in the background, and outlast the request that began them.
+//   - An offset is either served from a verified block, or fails. No offset is skipped because of an error.
+//   - The cached blocks take at most blockBudget bytes, however many consumers there are.
 package remotelog
 
 import (
@@ -26,13 +37,15 @@ import (
 
 // A Partition is the committed state of a tiered partition.
 type Partition struct {
-	Topic        string
-	ID           archive.ChainID
-	Chain        archive.Chain
-	Predecessors []string // of the backup
+	Topic string
+	ID    archive.ChainID
+	Chain archive.Chain
+	// Predecessors are the earlier backups that may have the chain's older objects; see archive.Checkpoint.Predecessors.
+	Predecessors []string
 }
 
-// A Waker is notified when a call that had to wait for a download should be repeated. It must be comparable.
+// A Waker is notified when a download has ended, so that a read that needed the download can be repeated. A Waker must be
+// comparable, because it is registered only once for each download.
 type Waker interface {
 	// Wake must neither block nor call the Reader.
 	Wake()
@@ -48,15 +61,20 @@ type Reader struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
 
-	mu       sync.Mutex
-	entries  map[any]*entry
-	blocks   budget
-	metadata budget      // listings and indexes
-	queue    []*download // not started, oldest first
-	running  int
-	timer    *time.Timer // nil while nothing is cached
-	streams  map[streamKey]stream
-	faults   map[archive.ChainID]*Fault
+	// mu guards the following fields, and every entry and download. It is never held while waiting for the bucket.
+	mu sync.Mutex
+	// entries is the cache. Its keys have the types outlineKey, pageKey, indexKey and blockKey.
+	entries map[any]*entry
+	// blocks is the budget of the blocks, and metadata is the budget of the outlines, pages and indexes.
+	blocks, metadata budget
+	// queue has the downloads that have not started, oldest first. running counts the downloads that have.
+	queue   []*download
+	running int
+	// timer calls tidy. It is nil while the cache is empty.
+	timer   *time.Timer
+	streams map[streamKey]stream
+	// faults has the last failure of each partition.
+	faults map[archive.ChainID]*Fault
 }
 
 // New returns a Reader, which calls getStore for each download. It uses no goroutine or timer while it is idle.
@@ -80,19 +98,26 @@ func (r *Reader) Close() {
 	}
 }
 
-// errPending means that a call's Waker will be notified.
+// errPending means that an attempt needs a download, at whose end the attempt's Waker is notified. It never leaves this
+// package.
 var errPending = errors.New("the download is in progress")
 
-var errSlow = fmt.Errorf("the bucket has not delivered an object within %s", health.Patience)
+// errSlow replaces errPending for a download that has stalled, so that the client and the operator learn of the delay.
+var errSlow = fmt.Errorf("%w; the download continues", bucket.NewTimeoutError(health.Patience))
 
-// A call is one attempt to read from the cache. Its methods require Reader.mu, and return errPending instead of waiting.
-type call struct {
+// An attempt is one pass of a read or a lookup through the cache. Its methods require Reader.mu, and return errPending instead of
+// waiting for a download.
+type attempt struct {
 	reader    *Reader
 	partition *Partition
-	waker     Waker // nil if nothing waits for the result
-	now       time.Time
+	// waker is nil if the attempt only reads ahead, because no consumer waits for those downloads yet.
+	waker Waker
+	now   time.Time
 }
 
+func (a *attempt) isReadingAhead() bool { return a.waker == nil }
+
+// A signal is the Waker of a goroutine that blocks in await.
 type signal chan struct{}
 
 func (s signal) Wake() {
@@ -102,14 +127,15 @@ func (s signal) Wake() {
 	}
 }
 
-// await repeats an attempt to read at an offset until it is no longer pending, or ctx ends.
-func (r *Reader) await(ctx context.Context, p *Partition, offset int64, attempt func(*call) error) error {
+// await calls try with one attempt after the other, until the result is not errPending or ctx ends. A failure is recorded as
+// a Fault at the given offset.
+func (r *Reader) await(ctx context.Context, p *Partition, offset int64, try func(*attempt) error) error {
 	woken := make(signal, 1)
 	for {
 		r.mu.Lock()
-		c := &call{reader: r, partition: p, waker: woken, now: time.Now()}
-		err := attempt(c)
-		c.recordFailure(offset, err)
+		a := &attempt{reader: r, partition: p, waker: woken, now: time.Now()}
+		err := try(a)
+		a.recordFailure(offset, err)
 		r.startQueuedLocked()
 		r.mu.Unlock()
 		if !errors.Is(err, errPending) {
@@ -117,9 +143,9 @@ func (r *Reader) await(ctx context.Context, p *Partition, offset int64, attempt 
 		}
 		select {
 		case <-woken:
-		case <-time.After(time.Second): // it may have become slow
+		case <-time.After(time.Second): // A download that stalls wakes no Waker, so another attempt has to notice that.
 		case <-ctx.Done():
-			return errSlow
+			return fmt.Errorf("the bucket did not deliver offset %d in time; the download continues: %w", offset, context.Cause(ctx))
 		}
 	}
 }
@@ -130,41 +156,49 @@ type Fault struct {
 	Offset    int64
 	Err       error
 
-	first, last time.Time // failures
-	isReported  bool
+	// first and last are the times of the first and the last failed attempt.
+	first, last time.Time
+	// isReported is set once the fault is serious enough for the log and the health report.
+	isReported bool
 }
 
-// The times after its last failure at which a fault is forgotten, if nothing reads the offset again.
+// If nothing reads its offset again, a fault is forgotten this long after its last failure. A corrupt object is remembered for longer,
+// because it does not recover by itself.
 const (
 	outageMemory     = 30 * time.Second
 	corruptionMemory = time.Hour
 )
 
 func (f *Fault) hasExpired(now time.Time) bool {
-	return now.Sub(f.last) > corruptionMemory || now.Sub(f.last) > outageMemory && !isCorrupt(f.Err)
+	if isCorrupt(f.Err) {
+		return now.Sub(f.last) > corruptionMemory
+	}
+	return now.Sub(f.last) > outageMemory
 }
 
-func (c *call) recordFailure(offset int64, err error) {
+// recordFailure updates the partition's Fault with the error of an attempt. It ignores nil and errPending.
+func (a *attempt) recordFailure(offset int64, err error) {
 	if err == nil || errors.Is(err, errPending) {
 		return
 	}
-	r, p := c.reader, c.partition
+	r, p := a.reader, a.partition
 	f := r.faults[p.ID]
-	if f == nil || f.hasExpired(c.now) {
-		f = &Fault{first: c.now}
+	if f == nil || f.hasExpired(a.now) {
+		f = &Fault{first: a.now}
 		r.faults[p.ID] = f
 	}
-	f.Partition, f.Offset, f.Err, f.last = *p, offset, err, c.now
-	if !f.isReported && (isCorrupt(err) || errors.Is(err, errSlow) || c.now.Sub(f.first) > health.Patience) {
+	f.Partition, f.Offset, f.Err, f.last = *p, offset, err, a.now
+	hasLasted := errors.Is(err, errSlow) || a.now.Sub(f.first) > health.Patience
+	if !f.isReported && (hasLasted || isCorrupt(err)) {
 		f.isReported = true
 		r.logger.Warn("cannot read tiered records; clients retry", "topic", p.Topic, "partition", p.ID.Partition, "offset", offset, "error", err)
 	}
 }
 
-// recordSuccess ends a fault among the offsets from first up to next.
-func (c *call) recordSuccess(first, next int64) {
-	if f := c.reader.faults[c.partition.ID]; f != nil && first <= f.Offset && f.Offset < next {
-		delete(c.reader.faults, c.partition.ID)
+// recordSuccess ends the partition's Fault if its offset is among those from first up to next, which were just read.
+func (a *attempt) recordSuccess(first, next int64) {
+	if f := a.reader.faults[a.partition.ID]; f != nil && first <= f.Offset && f.Offset < next {
+		delete(a.reader.faults, a.partition.ID)
 	}
 }
 
