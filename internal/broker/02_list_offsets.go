@@ -104,7 +104,7 @@ func (b *Broker) confirmLeaders(ctx context.Context, rq *Request, m *protocol.Li
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
 			part, err := b.Replicas.ByName(t.Name, p.PartitionIndex)
-			if earliest := p.Timestamp == -2 || p.Timestamp == -4; err != nil || earliest {
+			if earliest := p.Timestamp == protocol.EarliestTimestamp || p.Timestamp == protocol.EarliestLocalTimestamp; err != nil || earliest {
 				continue
 			}
 			if check := part.CheckLeadership(record.LeaderEpoch(p.CurrentLeaderEpoch)); check != (replica.LeadershipCheck{}) {
@@ -126,10 +126,13 @@ func validIsolationLevel(level int8) bool { return level == 0 || level == 1 }
 const debuggingReplica = -2
 
 // specialTimestampMinVersion maps each special timestamp to the version that introduced it.
-var specialTimestampMinVersion = map[int64]int16{-1: 1, -2: 1, -3: 7, -4: 8, -5: 9, -6: 11}
+var specialTimestampMinVersion = map[int64]int16{
+	protocol.LatestTimestamp: 1, protocol.EarliestTimestamp: 1, protocol.MaxTimestamp: 7, protocol.EarliestLocalTimestamp: 8,
+	protocol.LatestTieredTimestamp: 9, protocol.EarliestPendingUploadTimestamp: 11,
+}
 
 func (b *Broker) listLocalOffset(rq *Request, m *protocol.ListOffsetsRequest, part *replica.Partition, p *offsetQuery, out *offsetResult) error {
-	if p.Timestamp >= 0 || p.Timestamp == -3 { // the others need no batch
+	if protocol.IsRecordLookup(p.Timestamp) {
 		pass, err := rq.account.Enter(rq.Conn.Context(), tenant.Lookups)
 		if err != nil {
 			return err
@@ -152,7 +155,7 @@ func (b *Broker) listOffset(rq *Request, m *protocol.ListOffsetsRequest, part *r
 	}
 	out.Offset, out.Timestamp, out.LeaderEpoch = int64(found.Offset), found.Timestamp,
 		int32(found.Epoch)
-	if p.Timestamp == -1 && len(p.AgeOffsets) > 0 {
+	if p.Timestamp == protocol.LatestTimestamp && len(p.AgeOffsets) > 0 {
 		out.AgesMs, err = b.lookupAges(rq, part, p.AgeOffsets, found)
 	}
 	return err

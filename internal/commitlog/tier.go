@@ -7,19 +7,23 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// Eviction is retention with a ceiling: a tiered log removes only what tiered storage has (decision 0080).
+// A tiered log evicts records with the same code with which retention deletes them. The only difference is an upper bound, Tier.End,
+// below which the bucket has all records (decision 0080).
 
 // A Tier describes the records of a log that are in tiered storage.
 type Tier struct {
-	Start record.Offset // the lower offsets are deleted from the partition
-	End   record.Offset // the lower offsets may be evicted
+	// Start is the partition's log start offset. The lower offsets are deleted, so the log removes them regardless of its limits.
+	Start record.Offset
+	// End is the offset below which the log may evict. Its limits and the disk's usage decide how much of that it does evict.
+	End record.Offset
 }
 
 // retentionLimits are what one pass of retention applies.
 type retentionLimits struct {
-	bytes int64         // or Unlimited
-	age   time.Duration // or Unlimited
-	// The offsets below start are removed in any case, and those from end on in none.
+	// bytes and age are what the log keeps. Each may be Unlimited.
+	bytes int64
+	age   time.Duration
+	// The offsets below start are always removed, and the offsets from end on are never removed.
 	start, end record.Offset
 }
 
@@ -34,7 +38,8 @@ func (l *Log) loadRetentionLimits() retentionLimits {
 	return retentionLimits{bytes: Unlimited, age: Unlimited}
 }
 
-// loadTier keeps open transactions local, because the last stable offset cannot be below the log's start.
+// loadTier returns what the log's owner reports about tiered storage. It lowers Tier.End to the first open transaction,
+// because the last stable offset cannot be below the log's start.
 func (l *Log) loadTier() (tier Tier, isTiered bool) {
 	l.mu.Lock()
 	load := l.watch.owner.Tier
@@ -51,7 +56,9 @@ func (l *Log) loadTier() (tier Tier, isTiered bool) {
 	return tier, true
 }
 
-// EvictableEnd returns the offset below which tiered storage has all records. It is 0 unless the log is tiered.
+// EvictableEnd returns the offset below which records are safe to evict: the bucket has them and the outcomes of their
+// transactions, and they are below this replica's high watermark and its first open transaction. It is 0 unless the log is
+// tiered.
 func (l *Log) EvictableEnd() record.Offset {
 	tier, _ := l.loadTier()
 	return min(tier.End, l.HighWatermark())

@@ -105,29 +105,31 @@ func DiscardsTier(overrides Map) bool {
 
 func isCompacted(topic Lookup) bool { return slices.Contains(CleanupPolicy.In(topic), "compact") }
 
-// checkTiering has Kafka's rules and texts.
+// checkTiering validates a change of a topic's configs with Kafka's rules and error texts. isTiered reports whether the
+// topic has tiered partitions now, which the brokers' default can cause without any override.
 func checkTiering(before, after Inherited, isTiered bool) error {
 	const onlyDeletion = "Remote log storage only supports topics with cleanup.policy=delete or cleanup.policy being an empty list."
 	reject := func(text string) error { return &Error{Key: RemoteStorageEnable.Name, Text: text} }
+	// Tiering is chosen or off if the topic's own override says so. Otherwise the topic follows the brokers' default.
 	wasChosen := RemoteStorageEnable.In(Map(before.Overrides))
 	isChosen := RemoteStorageEnable.In(Map(after.Overrides))
 	isOff := RemoteStorageEnable.IsSet(Map(after.Overrides)) && !isChosen
 	isDiscarded := DiscardsTier(after.Overrides)
-	isKept := isTiered && !isDiscarded
+	staysTiered := isTiered && !isDiscarded
 	switch {
 	case isChosen && !wasChosen && (after.Broker == nil || RemoteStorageURL.In(after.Broker) == ""):
 		return reject("Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage. " +
 			"Set " + RemoteStorageURL.Name + " on every node.")
 	case isChosen && isCompacted(after):
 		return reject(onlyDeletion)
-	case isKept && isCompacted(after) && !isCompacted(before):
+	case staysTiered && isCompacted(after) && !isCompacted(before):
 		return reject(onlyDeletion + " The cluster's default has made this topic tiered. To compact it, set " +
 			"`remote.storage.enable=false,remote.log.delete.on.disable=true`, which deletes the records that are only in the bucket.")
-	case wasChosen && !RemoteStorageEnable.In(after) && !isDiscarded, isKept && isOff:
+	case wasChosen && !RemoteStorageEnable.In(after) && !isDiscarded, staysTiered && isOff:
 		return reject("It is invalid to disable remote storage without deleting remote data. If you want to keep the remote data " +
 			"and turn to read only, please set `remote.storage.enable=true,remote.log.copy.disable=true`. If you want to disable " +
 			"remote storage and delete all remote data, please set `remote.storage.enable=false,remote.log.delete.on.disable=true`.")
-	case isChosen: // a default must not invalidate a topic. Its lower limit simply applies first.
+	case isChosen: // A topic that only the default tiers is not checked, or a new default could invalidate existing topics.
 		return cmp.Or(checkLocalLimit(after, LocalRetentionBytes.Key, RetentionBytes.Key), checkLocalLimit(after, LocalRetentionMs.Key, RetentionMs.Key))
 	}
 	return nil

@@ -65,7 +65,7 @@ func (m *Meter) lookupEnds(ctx context.Context, topics []topicQuery) []topicResu
 			if part.Log() != nil {
 				result.LogStartOffset = int64(part.Start())
 			}
-			end, err := part.ListOffset(-1, record.NoLeaderEpoch, false) // the latest offset
+			end, err := part.ListOffset(protocol.LatestTimestamp, record.NoLeaderEpoch, false)
 			result.ErrorCode = protocol.CodeOf(err)
 			result.Offset = int64(end.Offset)
 			result.LeaderEpoch = int32(end.Epoch)

@@ -118,7 +118,7 @@ func (p *Partition) Read(out protocol.Records, r ReadParams) (ReadResult, error)
 		return res, nil
 	}
 	err = p.readRecords(&res, log, r, maxOffset)
-	if err != nil && p.isEvicted(log, r.Offset) { // just now
+	if err != nil && p.isEvicted(log, r.Offset) { // The offset was evicted during the read.
 		return p.readRemote(res, log, r, isLeader)
 	}
 	// The Java consumer treats CORRUPT_MESSAGE as fatal, so clients get a retriable error while a repair may succeed.
@@ -241,14 +241,14 @@ func (p *Partition) ListOffsetUncommitted(timestamp int64, current record.Leader
 // find looks up a timestamp or a negative ListOffsets sentinel in the local log.
 func (v visibleRange) find(log *commitlog.Log, timestamp int64) (OffsetAt, error) {
 	switch timestamp {
-	case -1:
+	case protocol.LatestTimestamp:
 		return v.latest()
-	case -2, -4:
+	case protocol.EarliestTimestamp, protocol.EarliestLocalTimestamp:
 		start := log.Start()
 		return OffsetAt{Found: true, Offset: start, Timestamp: -1, Epoch: log.EpochFor(start)}, nil
-	case -3:
+	case protocol.MaxTimestamp:
 		return v.ifVisible(log.MaxTimestamp())
-	case -5, -6:
+	case protocol.LatestTieredTimestamp, protocol.EarliestPendingUploadTimestamp:
 		return OffsetAt{}, nil
 	}
 	return v.ifVisible(log.OffsetForTimestamp(timestamp))

@@ -15,21 +15,30 @@ import (
 	"github.com/travisjeffery/jocko/internal/remotelog"
 )
 
-// A tiered partition begins at the start of its chain in the metadata, and its log has only the newer records (decision 0080).
-// Replication deals only with the log. Read the log's start before the chain, because an eviction follows its commit.
+// This file joins the two tiers of a tiered partition (docs/internals/backup-and-tiering.md). Clients see the partition begin at the
+// start of its chain in the metadata. The local log has only the newer records, and the offsets between the two starts are evicted.
+// Replication deals only with the local log.
+//
+// Code that needs both must read the log's start first and the chain second. An eviction follows the commit that allows it, so the
+// chain then covers every offset below that start.
 
-// remoteTimeout bounds a lookup in tiered storage. A retry finds its downloads in the cache.
+// remoteTimeout bounds a lookup in tiered storage. The downloads continue after a timeout, so a retry finds them in the cache.
 const remoteTimeout = 10 * time.Second
 
-// TierConfig is what a topic's configs require of tiered storage. A partition is tiered only once the metadata says so.
+// TierConfig is what a topic's configs require of tiered storage. The configs alone change nothing: the leader reads them, and has the
+// controller commit the change of state (see archive.State).
 type TierConfig struct {
-	IsEnabled   bool // see config.WantsTier
-	IsDiscarded bool // see config.DiscardsTier
-	// These are retention.bytes, retention.ms and local.retention.ms. A negative one is no limit.
+	// IsEnabled means that the partition should become tiered; see config.WantsTier.
+	IsEnabled bool
+	// IsDiscarded means that tiering should end, which deletes the evicted records; see config.DiscardsTier. If neither field is set,
+	// the partition stays as it is.
+	IsDiscarded bool
+	// These are retention.bytes, retention.ms and local.retention.ms. A negative value is no limit.
 	RetentionBytes         int64
 	RetentionAge, LocalAge time.Duration
 
-	keepsLocal bool // remote.log.copy.disable
+	// keepsLocal is remote.log.copy.disable, which stops eviction.
+	keepsLocal bool
 }
 
 func newTierConfig(l config.Inherited, log *commitlog.LogConfig, topic string) TierConfig {
@@ -44,9 +53,10 @@ func newTierConfig(l config.Inherited, log *commitlog.LogConfig, topic string) T
 	return c
 }
 
-// TierConfig does not block.
+// TierConfig returns what the topic's current configs require. It does not block.
 func (p *Partition) TierConfig() TierConfig { return p.config.Load().tier }
 
+// tier returns the committed chain in this node's image, or nil if the partition is not tiered.
 func (p *Partition) tier() *protocol.ArchiveRecordChain {
 	return p.replicas.store.Image().Tier(p.TopicID, p.Index)
 }
@@ -70,6 +80,7 @@ func (p *Partition) Start() record.Offset {
 	return p.visibleStart(local)
 }
 
+// visibleStart returns the log start offset that clients see, given the start of the local log.
 func (p *Partition) visibleStart(local record.Offset) record.Offset {
 	if chain := p.tier(); chain != nil {
 		return record.Offset(chain.Start)
@@ -77,12 +88,14 @@ func (p *Partition) visibleStart(local record.Offset) record.Offset {
 	return local
 }
 
+// isEvicted reports whether the partition still has an offset, but the local log does not.
 func (p *Partition) isEvicted(log *commitlog.Log, offset record.Offset) bool {
 	local := log.Start()
 	return offset < local && offset >= p.visibleStart(local)
 }
 
-// describeTier implements commitlog.Owner.Tier.
+// describeTier tells the log what it may evict, and implements commitlog.Owner.Tier. Leaders and followers both use the
+// chain in their own image. An outdated image is safe, because it only allows less.
 func (p *Partition) describeTier() (_ commitlog.Tier, isTiered bool) {
 	chain := p.tier()
 	if chain == nil {
@@ -90,16 +103,17 @@ func (p *Partition) describeTier() (_ commitlog.Tier, isTiered bool) {
 	}
 	tier := commitlog.Tier{Start: record.Offset(chain.Start), End: record.Offset(chain.StableEnd)}
 	switch c := p.config.Load(); {
-	case c.tier.keepsLocal, c.tier.IsDiscarded:
+	case c.tier.keepsLocal, c.tier.IsDiscarded: // Nothing may be evicted.
 		tier.End = tier.Start
-	case c.copyErr != nil: // a mirror compares the last batch with its source
+	case c.copyErr != nil: // The last batch stays, because a mirror compares that batch with its source to detect divergence.
 		_, end := p.Bounds()
 		tier.End = min(tier.End, end-1)
 	}
 	return tier, true
 }
 
-// followTierStart removes what was deleted from a tiered partition from its log too, ahead of the next retention pass.
+// followTierStart raises the log's start to the chain's start without waiting for the next pass of retention, so that a
+// search in the log finds no deleted record.
 func (p *Partition) followTierStart(log *commitlog.Log) error {
 	if chain := p.tier(); chain != nil {
 		return log.SetStart(min(record.Offset(chain.Start), log.HighWatermark()))
@@ -107,15 +121,18 @@ func (p *Partition) followTierStart(log *commitlog.Log) error {
 	return nil
 }
 
-// A requestedStart is the highest log start offset that a leader was told to have.
+// A requestedStart is the highest log start offset that DeleteRecords, a mirror or a restore has requested from the leader
+// of an epoch.
 type requestedStart struct {
 	epoch  record.LeaderEpoch
 	offset record.Offset
 }
 
-// advanceStartLocked deletes the records below an offset or, if the partition is tiered, requests it.
+// advanceStartLocked deletes the records below an offset. For a tiered partition, it only records the request. Package
+// archiver finds the request with RequestedStart, and has the controller commit it.
 func (p *Partition) advanceStartLocked(offset record.Offset) error {
-	if offset > p.RequestedStart(p.state.Epoch) { // tiering may be about to begin
+	// The request is also recorded if the partition is not tiered, because a chain with the old start may be just about to be committed.
+	if offset > p.RequestedStart(p.state.Epoch) {
 		p.requestedStart.Store(&requestedStart{p.state.Epoch, offset})
 	}
 	if p.tier() != nil {
@@ -124,8 +141,8 @@ func (p *Partition) advanceStartLocked(offset record.Offset) error {
 	return p.log.SetStart(offset)
 }
 
-// RequestedStart returns the log start offset that the leader of an epoch has to commit if the partition is tiered, or 0. The caller
-// must call Wake after the commit. It does not block.
+// RequestedStart returns the highest log start offset that was requested in a leader epoch, or 0. If the partition is
+// tiered, the caller must have that start committed, and then call Wake. RequestedStart does not block.
 func (p *Partition) RequestedStart(epoch record.LeaderEpoch) record.Offset {
 	if s := p.requestedStart.Load(); s != nil && s.epoch == epoch {
 		return s.offset
@@ -133,11 +150,14 @@ func (p *Partition) RequestedStart(epoch record.LeaderEpoch) record.Offset {
 	return 0
 }
 
-// Wake marks the partition's watches. It does not block.
+// Wake makes the requests that wait on the partition check it again, after a download or a change of the chain's start. It
+// implements remotelog.Waker, and does not block.
 func (p *Partition) Wake() { p.markWatches() }
 
-var errGapPending = errors.New("the log lacks records that were not uploaded")
+var errGapPending = errors.New("the offset is neither in the local log nor in the committed uploads; reads succeed again after the leader's next upload")
 
+// remoteError turns an error into KAFKA_STORAGE_ERROR, which clients retry without moving their position. It returns nil for
+// nil.
 func remoteError(err error) error {
 	if err == nil {
 		return nil
@@ -150,7 +170,7 @@ func (p *Partition) planRemoteRead(log *commitlog.Log, offset record.Offset) (_ 
 	local := int64(log.Start())
 	remote := p.Remote()
 	switch {
-	case remote == nil, int64(offset) < remote.Chain.Start: // it was just deleted
+	case remote == nil, int64(offset) < remote.Chain.Start: // The offset has been deleted since the caller checked it.
 		return nil, 0, protocol.ErrOffsetOutOfRange
 	case int64(offset) >= remote.Chain.End:
 		return nil, 0, remoteError(errGapPending)
@@ -158,7 +178,10 @@ func (p *Partition) planRemoteRead(log *commitlog.Log, offset record.Offset) (_ 
 	return remote, min(local, remote.Chain.End), nil
 }
 
-// readRemote completes the result of a read at an evicted offset.
+// readRemote completes the result of a fetch at an evicted offset with what the cache has, and does not wait. If the records
+// are still being downloaded, the fetch waits in its long poll until remotelog calls Wake.
+//
+// Only the leader reads from the bucket, so a follower sends the consumer there.
 func (p *Partition) readRemote(res ReadResult, log *commitlog.Log, r ReadParams, isLeader bool) (ReadResult, error) {
 	if !isLeader {
 		return ReadResult{}, protocol.ErrNotLeaderOrFollower
@@ -170,7 +193,10 @@ func (p *Partition) readRemote(res ReadResult, log *commitlog.Log, r ReadParams,
 	}
 	q := remotelog.Query{Offset: int64(r.Offset), Until: until, MaxBytes: r.MaxBytes, MinOne: r.MinOne, ReadCommitted: r.ReadCommitted}
 	found, err := p.replicas.remote.Read(res.Records, remote, q, p)
-	res.Records, res.Bytes, res.More, res.RemoteErr = found.Records, found.Bytes, true, remoteError(err)
+	res.Records, res.Bytes = found.Records, found.Bytes
+	res.More = true // The fetch session must read the partition again, even if nothing is appended.
+	res.RemoteErr = remoteError(err)
+	// Without MinOne, an empty result can also mean that the response is full.
 	res.IsDownloading = err == nil && found.Bytes == 0 && r.MinOne
 	for _, t := range found.Aborted {
 		res.Aborted = append(res.Aborted, commitlog.AbortedTxn{
@@ -180,7 +206,8 @@ func (p *Partition) readRemote(res ReadResult, log *commitlog.Log, r ReadParams,
 	return res, nil
 }
 
-// awaitRemote is commitlog.Log.Read for an evicted offset.
+// awaitRemote is commitlog.Log.Read for an evicted offset. Unlike readRemote, it waits for the downloads, for up to
+// remoteTimeout.
 func (p *Partition) awaitRemote(log *commitlog.Log, offset record.Offset, maxBytes int) (commitlog.Fetched, error) {
 	remote, until, err := p.planRemoteRead(log, offset)
 	if err != nil {
@@ -195,55 +222,65 @@ func (p *Partition) awaitRemote(log *commitlog.Log, offset record.Offset, maxByt
 // IsRemoteLookup reports whether ListOffset may have to wait for tiered storage. It does not block.
 func (p *Partition) IsRemoteLookup(timestamp int64) bool {
 	local, _ := p.Bounds()
-	return (timestamp >= 0 || timestamp == -3) && p.visibleStart(local) < local
+	return protocol.IsRecordLookup(timestamp) && p.visibleStart(local) < local
 }
 
-// findOffset is visibleRange.find for both tiers.
+// findOffset serves a ListOffsets lookup from the local log and, if the partition is tiered, from its chain.
 func (p *Partition) findOffset(log *commitlog.Log, v visibleRange, timestamp int64) (OffsetAt, error) {
-	if timestamp == -1 {
+	if timestamp == protocol.LatestTimestamp {
 		return v.latest()
 	}
 	for {
 		if err := p.followTierStart(log); err != nil {
 			return OffsetAt{}, err
 		}
-		found, err := v.find(log, timestamp)
-		local := log.Start() // afterwards, so that the searches overlap
+		local, localErr := v.find(log, timestamp)
+		// The start is read after the local search. If records are evicted meanwhile, the two searches overlap instead of leaving a gap.
+		localStart := log.Start()
 		remote := p.Remote()
-		if remote == nil || err != nil && !errors.Is(err, protocol.ErrOffsetNotAvailable) {
-			return found, err
+		// OFFSET_NOT_AVAILABLE only concerns the end of the log, so an evicted record can still be the result.
+		hasLocalFailed := localErr != nil && !errors.Is(localErr, protocol.ErrOffsetNotAvailable)
+		if remote == nil || hasLocalFailed {
+			return local, localErr
 		}
-		chain := &remote.Chain
-		if record.Offset(chain.Start) > local && local < log.HighWatermark() { // just committed
+		// If a deletion was committed during the search, the local result may be a deleted record.
+		hasDeletedRecords := localStart < min(record.Offset(remote.Chain.Start), log.HighWatermark())
+		if hasDeletedRecords {
 			continue
 		}
 
-		at := func(offset int64) (OffsetAt, error) { // the epoch of an evicted offset is unknown
-			return OffsetAt{Found: true, Offset: record.Offset(offset), Timestamp: -1, Epoch: log.EpochFor(record.Offset(offset))}, nil
+		if tiered, err := p.findInTier(log, remote, localStart, timestamp, local); tiered.Found || err != nil {
+			return tiered, err
 		}
-		switch {
-		case timestamp == -2:
-			return at(chain.Start)
-		case timestamp == -5 && chain.Start < chain.End:
-			return OffsetAt{Found: true, Offset: record.Offset(chain.End - 1), Timestamp: -1, Epoch: record.LeaderEpoch(chain.LastEpoch)}, nil
-		case timestamp == -6 && log.End() > 0: // as in Kafka
-			return at(chain.End)
-		case timestamp < -3, record.Offset(chain.Start) >= local:
-			return found, err
-		}
-		if older, remoteErr := p.searchRemote(remote, min(int64(local), chain.End), timestamp, found); older.Found || remoteErr != nil {
-			return older, remoteErr
-		}
-		return found, err
+		return local, localErr
 	}
 }
 
-// searchRemote returns the evicted record that takes precedence over the result of the same lookup in the log.
+// findInTier returns the result of a lookup in the chain, if that takes precedence over the local log's result. Otherwise it finds nothing.
+func (p *Partition) findInTier(log *commitlog.Log, remote *remotelog.Partition, localStart record.Offset, timestamp int64, local OffsetAt,
+) (OffsetAt, error) {
+	chain := remote.Chain
+	start, end := record.Offset(chain.Start), record.Offset(chain.End)
+	switch {
+	case timestamp == protocol.EarliestTimestamp: // The log reports the epoch of an evicted offset as unknown.
+		return OffsetAt{Found: true, Offset: start, Timestamp: record.NoTimestamp, Epoch: log.EpochFor(start)}, nil
+	case timestamp == protocol.LatestTieredTimestamp && !chain.IsEmpty():
+		return OffsetAt{Found: true, Offset: end - 1, Timestamp: record.NoTimestamp, Epoch: record.LeaderEpoch(chain.LastEpoch)}, nil
+	case timestamp == protocol.EarliestPendingUploadTimestamp && log.End() > 0: // Kafka finds nothing in a log that never had a record.
+		return OffsetAt{Found: true, Offset: end, Timestamp: record.NoTimestamp, Epoch: log.EpochFor(end)}, nil
+	case protocol.IsRecordLookup(timestamp) && start < localStart:
+		return p.searchRemote(remote, int64(min(localStart, end)), timestamp, local)
+	}
+	return OffsetAt{}, nil
+}
+
+// searchRemote searches the evicted records, which end at the offset until. A match has a lower offset than the local
+// result, and so takes precedence. For protocol.MaxTimestamp, a match must also be at least as new as the local result.
 func (p *Partition) searchRemote(remote *remotelog.Partition, until, timestamp int64, local OffsetAt) (OffsetAt, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), remoteTimeout)
 	defer cancel()
 	search := p.replicas.remote.FindTimestamp
-	if timestamp == -3 {
+	if timestamp == protocol.MaxTimestamp {
 		search = p.replicas.remote.FindMaxTimestamp
 		timestamp = local.Timestamp
 	}
@@ -259,31 +296,35 @@ func DivergesFromChain(log *commitlog.Log, chain archive.Chain) bool {
 	for {
 		start := log.Start()
 		epoch := log.EpochFor(max(record.Offset(chain.End-1), start))
-		if log.Start() == start {
+		if log.Start() == start { // Otherwise a concurrent eviction may have made the log forget the epoch.
 			return chain.Diverges(archive.LogPosition{Start: int64(start), End: int64(log.End()), Epoch: int32(epoch)})
 		}
 	}
 }
 
-// divergesFromTier reports whether a replica is about to lead with a log that lacks, or contradicts, what tiered storage has. That
-// takes an unclean election. The image has all commits of the earlier leaders.
+// divergesFromTier reports whether this replica is about to become the leader with a log that lacks or contradicts records
+// of the chain, as after an unclean election. The chain may be the only copy of the older records, so the log has to give
+// way: see restartAtTier. The chain in the image is final, because the controller accepts no commit from an earlier leader
+// after the election.
 func (r *Replicas) divergesFromTier(p *Partition, log *commitlog.Log, mp *metadata.Partition) bool {
 	chain := p.tier()
 	if chain == nil || mp.Leader != r.store.Self() || log.Err() != nil {
 		return false
 	}
 	img := r.store.Image()
-	if t := img.TopicByID(p.TopicID); t == nil || t.Partitions[p.Index].LeaderEpoch != mp.LeaderEpoch { // a later leader may have extended it
+	if t := img.TopicByID(p.TopicID); t == nil || t.Partitions[p.Index].LeaderEpoch != mp.LeaderEpoch { // A later leader may have extended the chain.
 		return false
 	}
 	p.lockAfterTruncation()
 	defer p.mu.Unlock()
 	l, leads := p.role.(*leader)
-	return (!leads || l.Epoch != mp.LeaderEpoch) && DivergesFromChain(log, archive.Chain(*chain))
+	alreadyLeads := leads && l.Epoch == mp.LeaderEpoch
+	return !alreadyLeads && DivergesFromChain(log, archive.Chain(*chain))
 }
 
-// restartAtTier takes one step towards an empty log at the end of the partition's chain, and reports whether it has succeeded. A log
-// with records is quarantined, so that the caller has to create another.
+// restartAtTier replaces a log for which divergesFromTier holds with an empty log at the chain's end. That takes two calls
+// if the log has records: the first quarantines the log, the caller creates a new one, and the second moves the new log's
+// offsets. restartAtTier reports whether its step has succeeded, and otherwise marks the replica offline.
 func (r *Replicas) restartAtTier(p *Partition, log *commitlog.Log) bool {
 	p.lockAfterTruncation()
 	p.setRoleLocked(p.state.Epoch, newOffline(opening))
@@ -293,7 +334,7 @@ func (r *Replicas) restartAtTier(p *Partition, log *commitlog.Log) bool {
 
 	var err error
 	switch chain := p.tier(); {
-	case chain == nil:
+	case chain == nil: // Tiering has just been disabled, so the log can stay.
 	case isEmpty(log):
 		err = log.TruncateFully(record.Offset(chain.End))
 	default:

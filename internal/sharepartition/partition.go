@@ -217,20 +217,19 @@ func (p *partition) loadState() {
 // initialOffset applies share.auto.offset.reset. It retries while a new leader cannot list offsets yet, because its
 // high watermark may still be behind (KIP-207).
 func (p *partition) initialOffset() (int64, error) {
-	const latest, earliest = -1, -2 // as in ListOffsets
 	m := p.manager
-	timestamp := int64(latest)
+	timestamp := protocol.LatestTimestamp
 	reset := config.GroupShareAutoOffsetReset.In(m.lookupOf(p.key.Group))
 	if age, ok := config.ParseByDuration(reset); ok {
 		timestamp = max(m.options.Now().UnixMilli()-age.Milliseconds(), 0)
 	} else if reset == "earliest" {
-		timestamp = earliest
+		timestamp = protocol.EarliestTimestamp
 	}
 	var at replica.OffsetAt
 	err := rpc.Retry(m.ctx, func() (retry bool, err error) {
 		at, err = p.log.ListOffset(timestamp, p.epoch, false)
 		if err == nil && !at.Found { // every record is older
-			at, err = p.log.ListOffset(latest, p.epoch, false)
+			at, err = p.log.ListOffset(protocol.LatestTimestamp, p.epoch, false)
 		}
 		return errors.Is(err, protocol.ErrOffsetNotAvailable), err
 	})
