@@ -165,11 +165,14 @@ func TestReadingAheadHidesTheLatency(t *testing.T) {
 func TestManyConsumersShareTheBudget(t *testing.T) {
 	const consumers, length = 100, 8
 	withChain(t, consumers, length, func(f *fixture) {
-		f.expectWithin(30*latency, func() error {
+		f.expectWithin(15*latency, func() error {
 			errs := make([]error, consumers)
 			var wg sync.WaitGroup
 			for i := range int64(consumers) {
 				wg.Go(func() { errs[i] = f.consume(i*length, (i+1)*length) })
+				// The consumers start in offset order, so that the first outline serves all of them. Otherwise the scheduler would
+				// decide how often a consumer at a lower offset has to list the chain again.
+				synctest.Wait()
 			}
 			wg.Wait()
 			return errors.Join(errs...)
