@@ -54,8 +54,8 @@ type Progress struct {
 	// objects have been written. It only moves forward, in the order of Chain.Supersedes, except that Exclude empties it. Its
 	// number never decreases.
 	//
-	// In StateNone, Chain is the zero value. In StateExcluded, it is empty, and its number is at least that of every chain that a
-	// leader began before the exclusion.
+	// In StateNone, Chain is the zero value. In StateExcluded, it is an empty chain that Exclude has begun. Like any new chain, that
+	// one replaces all chains with lower numbers.
 	Chain Chain
 
 	// FirstCheckpoint is the number of the first checkpoint that can have records of the partition, counted since the partition
@@ -134,12 +134,19 @@ func (p Progress) enterBackup(state State, c Chain, at CommitPoint) Progress {
 
 // Exclude leads to StateExcluded, and fails for a tiered partition. checkpointIndex is the MetadataIndex of the checkpoint that is
 // about to omit the topic. That checkpoint will let SelectGarbage delete all chains whose numbers are at most its index, including
-// chains that no leader has reported yet. Exclude therefore gives up all of those numbers.
+// chains that no leader has reported yet. Exclude therefore commits an empty chain with that number, after which CheckUsable
+// rejects all of them.
 func (p Progress) Exclude(checkpointIndex int64) (Progress, error) {
 	if p.State.IsTiered() {
 		return p, errWrongState
 	}
 	return Progress{State: StateExcluded, Chain: Chain{Number: max(p.Chain.Number, checkpointIndex)}}, nil
+}
+
+// IsExcludedAt reports whether the partition is excluded by a checkpoint whose MetadataIndex is at least the given index. A round's
+// request from that index is then outdated. A request from a higher index shows that the topic has returned to the backup.
+func (p Progress) IsExcludedAt(metadataIndex int64) bool {
+	return p.State == StateExcluded && metadataIndex <= p.Chain.Number // Exclude numbers its empty chain with the checkpoint's index.
 }
 
 // MarkBroken records that the bucket lacks an object of the committed chain. It leads from StateActive to StateBroken and from

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -187,6 +188,33 @@ func TestExcludedTopicExpiresAndReturns(t *testing.T) {
 		s.expect(s.readCopy("t", 0), "[0:a]")
 		s.expectText(log.last(), "INFO the topic has joined the backup")
 	}, jockotest.Config("backup.retention.ms", "20000"), log.option())
+}
+
+// A round can fail after a leader has begun a chain, which the controller then knows nothing about. If the topic is excluded again, the
+// collector deletes that chain, so the leader must not continue it later.
+func TestExclusionCoversTheUploadsOfAFailedRound(t *testing.T) {
+	for _, returnsWith := range []string{"remote.storage.enable", "backup.enable"} {
+		withSite(t, 1, func(s *site) {
+			s.CreateTopic("t", 1, jockotest.TopicConfig("backup.enable", "false"), jockotest.TopicConfig("local.retention.ms", "1000"))
+			s.CreateTopic("slow", 1)
+			s.produce("t", "a")
+			s.checkpoint()
+			s.beginTransaction("slow", "open") // It delays the leader's response to a round by a second.
+
+			s.configure("t", "backup.enable", "true")
+			s.expect(s.checkpointWithin(300*time.Millisecond).Name(), "REQUEST_TIMED_OUT")
+			s.configure("t", "backup.enable", "false")
+			s.expect(len(s.listObjects()), "1")
+			uncommitted := s.listObjects()[0]
+			time.Sleep(5 * interval)
+			s.expect(slices.Contains(s.listObjects(), uncommitted), "false")
+
+			s.configure("t", returnsWith, "true")
+			time.Sleep(3 * time.Second)
+			s.expect(s.read("t"), "[0:a]")
+			s.expect(s.readCopy("t", s.checkpoint()), "[0:a]")
+		}, fastRetention, jockotest.Config("backup.retention.ms", "20000"))
+	}
 }
 
 func TestMissingObjectIsUploadedAgain(t *testing.T) {

@@ -127,11 +127,8 @@ func (w *chainWriter) advance(ctx context.Context, requested roundRequest) error
 		}
 	}
 
-	// An excluded partition waits until a round requests it again. If it began a chain by itself, checkpoints would keep omitting
-	// the topic, and the collector could delete the chain's objects before their commit. The number of the excluded chain is at least
-	// the metadata index of the exclusion (see archive.Progress.Exclude), so a request from a higher index came afterwards.
-	isRequestedAgain := requested.metadataIndex > committed.Chain.Number
-	if committed.State == archive.StateExcluded && !isRequestedAgain {
+	// An excluded partition waits until a round requests it again. Otherwise the next checkpoint would discard its new chain.
+	if committed.IsExcludedAt(requested.metadataIndex) {
 		if !wantsTier {
 			return errExcluded
 		}

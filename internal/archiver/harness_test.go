@@ -16,6 +16,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -150,6 +151,17 @@ func (s *site) do(c change) *protocol.UpdateFeaturesResponseBackupResult {
 func (s *site) checkpoint() int64 {
 	s.t.Helper()
 	return s.do(change{Action: protocol.BackupCheckpoint}).Checkpoint
+}
+
+// checkpointWithin requests a checkpoint, whose round the controller abandons after the timeout.
+func (s *site) checkpointWithin(timeout time.Duration) protocol.Error {
+	const version = 2
+	req := &protocol.UpdateFeaturesRequest{TimeoutMs: int32(timeout.Milliseconds()), Backup: []change{{Action: protocol.BackupCheckpoint}}}
+	e := protocol.NewEncoder()
+	req.Encode(e, version)
+	wireReq := &kmsg.UpdateFeaturesRequest{Version: version}
+	check(wireReq.ReadFrom(e.Bytes()))
+	return protocol.Error(must(wireReq.RequestWith(s.t.Context(), s.wire.Broker(1))).ErrorCode)
 }
 
 // readCopy restores a topic under another name, and returns its records.

@@ -345,6 +345,9 @@ func decidePosition(img *metadata.Image, p *report) ([]metadata.Record, error) {
 
 // excludeOmitted moves the partitions that the checkpoint omits to archive.StateExcluded. That must be committed before the checkpoint
 // is written, because the checkpoint allows the collector to delete their objects. snapshot is the checkpoint's image.
+//
+// Every round does this, even for a partition that is already excluded. The topic may have returned for a moment, in a round that
+// failed, and its leader then has a chain of which the controller knows nothing.
 func (r *round) excludeOmitted(ctx context.Context, snapshot *metadata.Image) error {
 	var omitted []partitionID
 	for t := range snapshot.Topics() {
@@ -354,21 +357,11 @@ func (r *round) excludeOmitted(ctx context.Context, snapshot *metadata.Image) er
 		}
 	}
 	nonce := r.backup.ClaimedNonce
-	requested := r.outcomes
-	previousTopics := r.previous.TopicsByID()
 	return commitEach(ctx, r.archiver, omitted, func(img *metadata.Image, id partitionID) []metadata.Record {
 		if findPartition(img, id) == nil || !isLastClaim(img, nonce) {
 			return nil
 		}
-		// An excluded partition needs no new record in every round. The exception is a topic that returned to the backup for a
-		// moment: its leader may have begun a chain that was never committed, and the exclusion must cover that chain too.
-		current := findProgress(img, id)
-		_, isInThisRound := requested[id]
-		mayHaveNewChain := isInThisRound || previousTopics[id.TopicId] != nil
-		if current.State == archive.StateExcluded && !mayHaveNewChain {
-			return nil
-		}
-		next, err := current.Exclude(int64(snapshot.Index()))
+		next, err := findProgress(img, id).Exclude(int64(snapshot.Index()))
 		if err != nil { // The partition is tiered, so addTopics lists its topic as spared instead.
 			return nil
 		}
