@@ -169,7 +169,7 @@ type bucketCheckpoint struct {
 	TimeMs     int64  `json:"time_ms"`
 }
 
-func describeCheckpoint(b *archive.Backup, c *archive.Checkpoint, versions []archive.Version) bucketBackup {
+func describeCheckpoint(b *archive.Backup, c *archive.Checkpoint, versions []archive.TopicVersion) bucketBackup {
 	result := bucketBackup{
 		BackupID: b.ID, ClusterID: c.ClusterID, Checkpoint: c.Name.Number, TimeMs: c.Name.Time.UnixMilli(),
 		OldestMs: b.Checkpoints[0].Time.UnixMilli(), Topics: []bucketTopic{}, Excluded: c.Excluded,
@@ -301,7 +301,7 @@ func listBucketTopics(cmd *cobra.Command, format outputFormat, backups []*archiv
 	for _, b := range backups {
 		c, err := selected.read(cmd, b)
 		if err == nil {
-			var versions []archive.Version
+			var versions []archive.TopicVersion
 			versions, err = backup.ListVersions(cmd.Context(), b, c, nil)
 			result := describeCheckpoint(b, c, versions)
 			result.NeededBy = neededBy[b.ID]

@@ -128,7 +128,7 @@ func TestVerifyChecksBatches(t *testing.T) {
 	}
 	topic := &archive.Topic{Name: "orders", Partitions: []archive.Partition{{Chain: archive.Chain{End: 1, LastObject: 7}, TimeMs: 1000}}}
 	c := &archive.Checkpoint{Name: archive.Name{Backup: "b", Number: 1, Time: time.Unix(60, 0).UTC()}, Topics: []*archive.Topic{topic}}
-	object := archive.Object{Chain: archive.Version{Topic: topic, Checkpoint: c}.ChainID(0), End: 1, ID: 7}
+	object := archive.Object{Chain: archive.TopicVersion{Topic: topic, Checkpoint: c}.ChainID(0), End: 1, ID: 7}
 	block := append(make([]byte, archive.BlockHeaderSize), record.EmptyBatch(0, 0)...)
 	block[len(block)-5]++ // in the base sequence
 	object.SealBlock(block, 0, 1)

@@ -64,7 +64,7 @@ func ChooseBackup(backups []*Backup, id string) (*Backup, error) {
 
 // NewAmbiguousError returns the error that tells the operator to choose among several backups.
 func NewAmbiguousError(backups []*Backup) error {
-	return fmt.Errorf("several clusters have written to this URL; choose with --backup: %s", describeChoices(backups))
+	return fmt.Errorf("this URL has the backups of several clusters, or of one cluster before and after a reset; choose with --backup: %s", describeChoices(backups))
 }
 
 func describeChoices(backups []*Backup) string {
@@ -75,13 +75,18 @@ func describeChoices(backups []*Backup) string {
 	return strings.Join(choices, ", ")
 }
 
-// Read returns the newest checkpoint that has the given number and is not later than atMs, a time in Unix ms. A zero value
-// turns either condition off. Times are compared in whole seconds, as the tools print them. Read fails if no checkpoint
-// matches, and like ReadCheckpoint.
+// These arguments of Backup.Read match every checkpoint.
+const (
+	AnyNumber = 0
+	AnyTime   = 0
+)
+
+// Read returns the newest checkpoint that has the given number and is not later than atMs, a time in Unix ms. Times are
+// compared in whole seconds, as the tools print them. Read fails if no checkpoint matches, and like ReadCheckpoint.
 func (b *Backup) Read(ctx context.Context, number, atMs int64) (*Checkpoint, error) {
 	for _, n := range slices.Backward(b.Checkpoints) {
-		hasOtherNumber := number != 0 && n.Number != number
-		isTooNew := atMs != 0 && n.Time.Unix() > atMs/1000
+		hasOtherNumber := number != AnyNumber && n.Number != number
+		isTooNew := atMs != AnyTime && n.Time.Unix() > atMs/1000
 		if hasOtherNumber || isTooNew {
 			continue
 		}
@@ -95,12 +100,12 @@ func (b *Backup) Read(ctx context.Context, number, atMs int64) (*Checkpoint, err
 		return b.cache[n.Number], nil
 	}
 	oldest, newest := b.Checkpoints[0], b.Newest()
-	return nil, fmt.Errorf("backup %s has no such checkpoint: they range from %d (%s) to %d (%s)", b.ID,
+	return nil, fmt.Errorf("backup %s has no such checkpoint: its checkpoints range from %d (%s) to %d (%s)", b.ID,
 		oldest.Number, oldest.Time.Format(time.RFC3339), newest.Number, newest.Time.Format(time.RFC3339))
 }
 
-// A Version is a topic in one checkpoint.
-type Version struct {
+// A TopicVersion is a topic in one checkpoint.
+type TopicVersion struct {
 	Topic      *Topic
 	Checkpoint *Checkpoint
 }
@@ -108,10 +113,10 @@ type Version struct {
 // FindTopic returns each topic that had the given name or ID in checkpoint c or before, newest first. A name matches several
 // topics if it was deleted and created again. Each result is from the last checkpoint that has the topic. FindTopic fails
 // like ReadCheckpoint.
-func (b *Backup) FindTopic(ctx context.Context, c *Checkpoint, nameOrID string) (versions []Version, _ error) {
+func (b *Backup) FindTopic(ctx context.Context, c *Checkpoint, nameOrID string) (versions []TopicVersion, _ error) {
 	for _, t := range c.Topics {
 		if t.Name == nameOrID || t.ID.String() == nameOrID {
-			versions = append(versions, Version{t, c})
+			versions = append(versions, TopicVersion{t, c})
 		}
 	}
 	for _, r := range slices.Backward(c.Removed) {
@@ -120,12 +125,12 @@ func (b *Backup) FindTopic(ctx context.Context, c *Checkpoint, nameOrID string) 
 		if !isRetained || !isMatch {
 			continue
 		}
-		earlier, err := b.Read(ctx, last.Number, 0)
+		earlier, err := b.Read(ctx, last.Number, AnyTime)
 		if err != nil {
 			return nil, err
 		}
 		if t := earlier.TopicsByID()[r.ID.UUID]; t != nil {
-			versions = append(versions, Version{t, earlier})
+			versions = append(versions, TopicVersion{t, earlier})
 		}
 	}
 	return versions, nil
@@ -142,6 +147,6 @@ func (b *Backup) FindLast(r RemovedTopic) (_ Name, isRetained bool) {
 }
 
 // ChainID returns the directory of a partition's objects.
-func (v Version) ChainID(partition int) ChainID {
+func (v TopicVersion) ChainID(partition int) ChainID {
 	return ChainID{v.Checkpoint.Name.Backup, v.Topic.ID.UUID, int32(partition), v.Topic.Partitions[partition].Chain.Number}
 }

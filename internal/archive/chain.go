@@ -144,8 +144,8 @@ type Object struct {
 	Previous int64
 	// Size is the length of the object in bytes, including its index.
 	Size int64
-	// IsPartial means that the object is an unfinished file in a directory (see bucket.PartialSuffix). It is never read, only deleted.
-	IsPartial bool
+	// IsUnfinished means that the object is an unfinished file in a directory (see bucket.PartialSuffix). It is never read, only deleted.
+	IsUnfinished bool
 }
 
 // objectName formats End, First, ID and Previous. End comes first, so that a listing can begin at the object that has an
@@ -155,7 +155,7 @@ const objectName = "%020d-%020d-%016x-%016x"
 // Key returns the object's key in the bucket.
 func (o Object) Key() string {
 	key := o.Chain.dir() + fmt.Sprintf(objectName, o.End, o.First, o.ID, o.Previous)
-	if o.IsPartial {
+	if o.IsUnfinished {
 		return key + bucket.PartialSuffix
 	}
 	return key
@@ -168,7 +168,7 @@ func ParseObject(e bucket.Entry) (o Object, ok bool) {
 		&o.Chain.Backup, &topic, &o.Chain.Partition, &o.Chain.Number, &o.End, &o.First, &o.ID, &o.Previous)
 	o.Chain.Topic, _ = protocol.ParseUUID(topic) // An invalid ID fails the comparison of the keys below.
 	o.Size = e.Size
-	o.IsPartial = strings.HasSuffix(e.Key, bucket.PartialSuffix)
+	o.IsUnfinished = strings.HasSuffix(e.Key, bucket.PartialSuffix)
 	return o, err == nil && o.First < o.End && o.Key() == e.Key
 }
 
@@ -231,7 +231,7 @@ func ListCandidates(ctx context.Context, store bucket.Store, id ChainID, c Chain
 func (c Chain) Resolve(id ChainID, listed []Object) (objects []Object, err error) {
 	byID := make(map[int64]Object, len(listed))
 	for _, o := range listed {
-		if !o.IsPartial {
+		if !o.IsUnfinished {
 			byID[o.ID] = o
 		}
 	}

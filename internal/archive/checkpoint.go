@@ -146,10 +146,10 @@ type Topic struct {
 type Partition struct {
 	// Chain is the position that the controller had committed when it wrote the checkpoint.
 	Chain Chain `json:"chain"`
-	// TimeMs is the time since which the partition has been waiting for a complete upload. That is the time of the last checkpoint
-	// whose round completed the upload, usually this one. If no round has, it is the time of the first checkpoint with the partition.
+	// TimeMs is the time before which Chain has every record. It is the checkpoint's own time, unless the upload is late. With
+	// IsPartial, no such time exists, and TimeMs is when the partition joined the backup. The age of the backup counts from TimeMs.
 	TimeMs int64 `json:"time_ms"`
-	// IsPartial means that no round has completed the upload yet. Otherwise Chain has every record from before TimeMs.
+	// IsPartial means that the partition's first upload has not finished, so Chain may lack records of any age.
 	IsPartial bool `json:"partial,omitempty"`
 }
 
@@ -228,9 +228,9 @@ func ReadCheckpoint(ctx context.Context, store bucket.Store, name Name) (*Checkp
 	err = c.decode(compressed)
 	switch {
 	case c.Version > formatVersion:
-		return nil, fmt.Errorf("checkpoint %d has format %d, which needs a later version of Jocko", name.Number, c.Version)
+		return nil, fmt.Errorf("%s has format %d, which needs a later version of Jocko", name.Key(), c.Version)
 	case c.Version == unreleasedFormatVersion:
-		return nil, fmt.Errorf("checkpoint %d has format %d, which only the development build that wrote it can read", name.Number, c.Version)
+		return nil, fmt.Errorf("%s has format %d, which only the development build that wrote it can read", name.Key(), c.Version)
 	case err != nil:
 		return nil, &CorruptError{Key: name.Key(), Reason: "is corrupt: " + err.Error()}
 	}

@@ -4,7 +4,7 @@ package archive
 // oldest is the partition's position in the oldest retained checkpoint, or nil if that checkpoint lacks the partition. oldestIndex is
 // the MetadataIndex of that checkpoint.
 //
-// The oldest checkpoint suffices, because a partition's committed position only moves forward (see Progress.Chain). Every later
+// The oldest checkpoint suffices, because a partition's committed position only moves forward (see Progress.Advance). Every later
 // checkpoint has either a chain with a higher number, or the same chain with objects appended and its start raised. The result stays
 // garbage forever, so a slow or deposed controller may delete it at any later time.
 func SelectGarbage(id ChainID, listed []Object, oldest *Chain, oldestIndex int64) []Object {
@@ -37,6 +37,7 @@ func selectGarbageInChain(id ChainID, listed []Object, oldest Chain) (garbage []
 	}
 
 	// Resolve cannot reach the objects before a missing one. They must stay, because an operator may put the missing object back.
+	// The same applies to a chain that still begins in a predecessor, because the listing covers only one backup.
 	canRecognizeOrphans := missingErr == nil
 	for _, o := range listed {
 		isBelowStart := o.End <= oldest.Start

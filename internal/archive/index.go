@@ -88,11 +88,10 @@ func (o Object) EncodeIndex(x *Index) (encoded []byte) {
 func (o Object) ReadIndex(ctx context.Context, store bucket.Store) (*Index, error) {
 	// The size of the index is known only from its trailer. One request of this size usually returns both.
 	const usualSize = 16 << 10
-	errCorrupt := o.corruptf("is corrupt: its index has a wrong checksum")
 	var t trailer
 	fixedSize := t.indexSize() // An index with empty lists consists of the trailer and the checksum.
 	if o.Size < fixedSize {
-		return nil, errCorrupt
+		return nil, o.corruptf("is corrupt: its %d bytes are too few for an index", o.Size)
 	}
 	data, err := o.readTail(ctx, store, min(o.Size, usualSize))
 	if err != nil {
@@ -101,7 +100,7 @@ func (o Object) ReadIndex(ctx context.Context, store bucket.Store) (*Index, erro
 	_, _ = binary.Decode(data[len(data)-int(fixedSize):], binary.BigEndian, &t) // Decode fails only if the data is too short.
 	switch size := t.indexSize(); {
 	case size > o.Size:
-		return nil, errCorrupt
+		return nil, o.corruptf("is corrupt: its index has a wrong size, which exceeds that of the object")
 	case size > int64(len(data)):
 		if data, err = o.readTail(ctx, store, size); err != nil {
 			return nil, err
@@ -111,7 +110,7 @@ func (o Object) ReadIndex(ctx context.Context, store bucket.Store) (*Index, erro
 	}
 	at := len(data) - checksumSize
 	if binary.BigEndian.Uint64(data[at:]) != o.indexChecksum(data[:at]) {
-		return nil, errCorrupt
+		return nil, o.corruptf("is corrupt: its index has a wrong checksum")
 	}
 
 	x := &Index{make([]Block, t.Blocks), make([]Transaction, t.Aborted), make([]Transaction, t.Open), t.Summary}

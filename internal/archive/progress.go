@@ -46,7 +46,8 @@ func (s State) IsTiered() bool { return s == StateTiered || s == StateTieredBrok
 // Progress is what the controller has committed about one partition's objects. The metadata stores it as an ArchiveRecord.
 //
 // Only the active controller changes a Progress, with the transitions in this file and in tier.go. A transition returns the next
-// value. If the transition does not apply, it returns the current value together with the reason.
+// value. If the transition does not apply, it returns the current value together with the reason. The one exception is
+// `jocko backup reset`, whose BackupRecord returns all partitions that are not tiered to StateNone.
 type Progress struct {
 	State State
 
@@ -85,11 +86,12 @@ type CommitPoint struct {
 
 // The reasons for which a transition does not apply.
 var (
+	ErrAlreadyTiered = errors.New("the partition is tiered, so its leader commits its positions")
+	ErrNotNewer      = errors.New("the committed position is at least as new")
 	ErrChainBroken   = errors.New("the bucket lacks an object of the partition")
 	ErrChainExcluded = errors.New("the topic was excluded from the backup after its upload began")
 
 	errWrongState = errors.New("the change does not apply in the partition's state")
-	errNotNewer   = errors.New("the committed position is at least as new")
 	errNotAtEnd   = errors.New("the object does not follow the last committed object")
 )
 
@@ -108,16 +110,19 @@ func (p Progress) CheckUsable(c Chain) error {
 }
 
 // Advance commits the position that a leader has reported in a round. It leads to StateActive from every state that is not tiered.
-// It fails like CheckUsable, and also if the position is not new. The caller must check that the report is from the current leader epoch.
+// It fails like CheckUsable, and also if the position is not new.
+//
+// Advance cannot see whether a position continues the committed one. That holds because the caller accepts reports only from the
+// current leader epoch, and each epoch has one writer, which starts at the committed position.
 func (p Progress) Advance(reported Chain, at CommitPoint) (Progress, error) {
 	if p.State.IsTiered() {
-		return p, errWrongState
+		return p, ErrAlreadyTiered
 	}
 	if err := p.CheckUsable(reported); err != nil {
 		return p, err
 	}
 	if !reported.Supersedes(p.Chain) {
-		return p, errNotNewer
+		return p, ErrNotNewer
 	}
 	return p.enterBackup(StateActive, reported, at), nil
 }
@@ -138,7 +143,7 @@ func (p Progress) enterBackup(state State, c Chain, at CommitPoint) Progress {
 // rejects all of them.
 func (p Progress) Exclude(checkpointIndex int64) (Progress, error) {
 	if p.State.IsTiered() {
-		return p, errWrongState
+		return p, ErrAlreadyTiered
 	}
 	return Progress{State: StateExcluded, Chain: Chain{Number: max(p.Chain.Number, checkpointIndex)}}, nil
 }

@@ -12,13 +12,17 @@ type TierChange interface {
 // EnableTier leads to StateTiered from every state that is not tiered.
 type EnableTier struct {
 	// Chain is what the leader has uploaded for the backup so far. Tiered storage continues that chain, so nothing is uploaded twice.
+	// If it has no offsets, there is nothing to continue, and the controller begins a new chain at the same offset.
 	Chain Chain
 }
+
+// EnableTierAt returns the EnableTier for a log that starts at an offset, and of which nothing is uploaded.
+func EnableTierAt(start int64) EnableTier { return EnableTier{Chain: Chain{Start: start, End: start}} }
 
 // Apply implements TierChange.
 func (c EnableTier) Apply(p Progress, at CommitPoint) (Progress, error) {
 	if p.State.IsTiered() {
-		return p, errWrongState
+		return p, ErrAlreadyTiered
 	}
 	if c.Chain.IsEmpty() {
 		// The chain has no objects to keep, so it gets a number above the MetadataIndex of every existing checkpoint. Those
@@ -30,7 +34,7 @@ func (c EnableTier) Apply(p Progress, at CommitPoint) (Progress, error) {
 		return p, err
 	}
 	if p.Chain.Supersedes(c.Chain) {
-		return p, errNotNewer
+		return p, ErrNotNewer
 	}
 	return p.enterBackup(StateTiered, c.Chain, at), nil
 }
@@ -62,14 +66,14 @@ func (c TrimTier) Apply(p Progress, _ CommitPoint) (Progress, error) {
 		return p, errWrongState
 	}
 	if c.Start <= p.Chain.Start {
-		return p, errNotNewer
+		return p, ErrNotNewer
 	}
 	p.Chain = p.Chain.Trim(c.Start)
 	return p, nil
 }
 
 // TrimTierToSize is TrimTier for retention.bytes. The leader has added up the sizes of the remaining objects to find Start, so the
-// change also replaces the estimate in Chain.Bytes.
+// change also replaces the estimate in Chain.Bytes with that sum.
 type TrimTierToSize struct {
 	// Start is the new log start offset.
 	Start int64

@@ -19,7 +19,7 @@
 //   - No produce request, election or startup waits for the bucket.
 //   - The chain of a tiered partition is never replaced.
 //   - Every committed position is one history of its partition, and all of its objects were written before the commit.
-//   - A restore only reads from the bucket, and only appends to a log that never had a record.
+//   - A restore never changes the objects that it reads, and only appends to a log that never had a record.
 //   - A node opens only the buckets that its static configuration names, whatever a request or the metadata says.
 package archiver
 
@@ -132,7 +132,10 @@ var (
 // New returns an Archiver. The caller must subscribe Apply to the metadata, and call Register and Run.
 func New(o Options) *Archiver {
 	a := &Archiver{Options: o, planning: semaphore.NewWeighted(1)}
-	a.uploader = &uploader{archiver: a, pacer: newPacer(o.Pacer.HasProducers), queued: timing.NewSignal(), hasBackup: timing.NewSignal(), uploads: make(map[partitionID]*upload)}
+	a.uploader = &uploader{
+		archiver: a, pacer: newPacer(o.Pacer.HasProducers), logLimiter: throttle.NewLogLimiter(1, time.Minute),
+		queued: timing.NewSignal(), hasBackup: timing.NewSignal(), uploads: make(map[partitionID]*upload),
+	}
 	a.committer = &committer{archiver: a, queued: timing.NewSignal()}
 	a.checkpointer = &checkpointer{archiver: a, lock: semaphore.NewWeighted(1)}
 	a.collector = &collector{archiver: a, due: timing.NewSignal()}

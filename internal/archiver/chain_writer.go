@@ -27,8 +27,8 @@ const (
 // has the turn of a partition that is only backed up, and tier.go has the turn of a tiered partition.
 //
 // A chainWriter ends with its epoch. An upload that is in progress then may still reach the bucket, but the controller commits nothing
-// from an earlier epoch. The next leader's chainWriter starts at the committed position, and the collector later deletes the objects
-// that were never committed.
+// from an earlier epoch. The next leader's chainWriter starts at the committed position, and the objects that were never committed
+// become orphans (see archive.SelectGarbage).
 type chainWriter struct {
 	// The fields of this group never change, so any goroutine may read them.
 	uploader *uploader
@@ -41,8 +41,8 @@ type chainWriter struct {
 
 	// result is what the uploader learns at the end of each turn.
 	result turnResult
-	// chain is the position after the last object that this writer has uploaded. It runs ahead of the committed position between
-	// rounds. For a tiered partition, it is a copy of the committed position instead.
+	// chain is the position that the next object continues. It runs ahead of the committed position between rounds, unless the
+	// partition is tiered.
 	chain archive.Chain
 	goal  roundGoal
 
@@ -50,7 +50,8 @@ type chainWriter struct {
 	// harmless, because the chain never received the records that the purged tombstones and markers referred to.
 	purgedBeforeChain record.Offset
 	// consistentFrom is the lowest end offset at which the chain can be restored. Compaction may remove a value before its upload,
-	// so the chain must also reach the value that replaced it, and that value's transaction marker.
+	// so the chain must also reach the value that replaced it, and that value's transaction marker. It describes the log, so it
+	// also applies to a new chain.
 	consistentFrom record.Offset
 
 	// lastUpload is the last object that was uploaded for a tiered partition, or nil. If its commit fails, the next turn commits the
@@ -66,7 +67,8 @@ type turnResult struct {
 	// restorable is the newest position from which the partition can be restored, and so the one that rounds may commit. It trails
 	// chainWriter.chain until isRestorable holds.
 	restorable archive.Chain
-	// completedRound is the ID of the last round whose goal restorable has reached.
+	// completedRound is the ID of the last round that needs nothing more from the partition, usually because restorable has reached
+	// the goal.
 	completedRound int64
 	// coveredBytes estimates how much of commitlog.Log.AppendedBytes has been uploaded. The rest is the backlog.
 	coveredBytes int64
@@ -102,7 +104,11 @@ var (
 	// errTransactionsOpen ends a turn whose goal is still provisional. It is not a failure, and no operator sees it.
 	errTransactionsOpen = errors.New("the upload waits for open transactions to end")
 
-	errNotLeader  = protocol.Reject(protocol.ErrNotLeaderOrFollower, "the broker does not lead the partition now; the next leader continues the upload")
+	// These errors have a Kafka error code, because they are no faults of the bucket. See Archiver.listUploadProblems.
+	errNotLeader      = protocol.Reject(protocol.ErrNotLeaderOrFollower, "the broker does not lead the partition now; the next leader continues the upload")
+	errBackupReset    = protocol.Reject(protocol.ErrNotLeaderOrFollower, "the backup was reset; uploads continue in the new backup")
+	errReplicaOffline = protocol.Reject(protocol.ErrNotLeaderOrFollower, "the leader's log is not open, and the upload waits for it: see `jocko cluster health`")
+
 	errLogChanged = errors.New("the log was compacted during the upload; the broker uploads those records again")
 	errExcluded   = errors.New("the topic is excluded from the backup; uploads resume when a checkpoint includes the topic again")
 )
@@ -112,15 +118,20 @@ var (
 func (w *chainWriter) advance(ctx context.Context, requested roundRequest) error {
 	img := w.uploader.archiver.Store.Image()
 	log := w.replica.Log()
-	if log == nil || !w.isCurrent(img) || ctx.Err() != nil {
+	switch {
+	case ctx.Err() != nil, !isInEpoch(img, w.id, w.epoch):
 		return errNotLeader
+	case img.Backup().Id != w.backup:
+		return errBackupReset
+	case log == nil:
+		return errReplicaOffline
 	}
 	committed := findProgress(img, w.id)
 	if committed.State.IsTiered() {
 		return w.advanceTier(ctx, log, requested.round)
 	}
 
-	wantsTier := w.replica.TierConfig().IsEnabled
+	wantsTier := w.replica.TierConfig().WantsTier
 	if wantsTier { // This turn may not come from a round, which would have checked the bucket.
 		if err := w.uploader.confirmOwnership(ctx); err != nil {
 			return err
@@ -132,19 +143,23 @@ func (w *chainWriter) advance(ctx context.Context, requested roundRequest) error
 		if !wantsTier {
 			return errExcluded
 		}
-		start := int64(log.Start())
-		return w.commitTier(ctx, archive.EnableTier{Chain: archive.Chain{Start: start, End: start}}) // The controller numbers an empty chain.
+		return w.commitTier(ctx, archive.EnableTierAt(int64(log.Start())))
 	}
+	return w.advanceBackup(ctx, img, log, requested.round, wantsTier)
+}
 
+// advanceBackup runs one turn of a partition that is neither tiered nor excluded. It uploads one object or, if wantsTier is set and the
+// chain is ready for that, makes the partition tiered.
+func (w *chainWriter) advanceBackup(ctx context.Context, img *metadata.Image, log *commitlog.Log, round int64, wantsTier bool) error {
 	appendedBytes := log.AppendedBytes()
-	highWatermark, err := w.beginTurn(log, requested.round)
+	highWatermark, err := w.beginTurn(log, round)
 	if err != nil {
 		return err
 	}
 	w.followLog(img, log)
 
 	// Tiering commits w.chain. If that chain is not restorable yet, it must not displace a position that has records.
-	canCommitChain := w.result.restorable == w.chain || w.result.restorable.IsEmpty()
+	canCommitChain := !w.isCatchingUp() || w.result.restorable.IsEmpty()
 	if wantsTier && canCommitChain {
 		return w.commitTier(ctx, archive.EnableTier{Chain: w.chain})
 	}
@@ -158,11 +173,14 @@ func (w *chainWriter) advance(ctx context.Context, requested roundRequest) error
 	if w.isRestorable(highWatermark) {
 		w.result.restorable = w.chain
 	}
-	if w.result.restorable == w.chain && w.chain.End >= int64(w.goal.end) {
-		w.result.completedRound = requested.round
+	if !w.isCatchingUp() && w.chain.End >= int64(w.goal.end) {
+		w.result.completedRound = round
 	}
 	return nil
 }
+
+// isCatchingUp reports whether w.chain has not been found restorable yet, so that rounds still receive an earlier position.
+func (w *chainWriter) isCatchingUp() bool { return w.result.restorable != w.chain }
 
 // isRestorable reports whether w.chain may be reported to the controller (rule 4 of decision 0079).
 func (w *chainWriter) isRestorable(highWatermark record.Offset) bool {
@@ -194,7 +212,8 @@ func (w *chainWriter) beginTurn(log *commitlog.Log, round int64) (record.Offset,
 
 	// ListOffset fails while a new leader's high watermark may be below the previous leader's (KIP-207). The goal would otherwise
 	// leave out records that consumers have already read.
-	latest, err := w.replica.ListOffset(protocol.LatestTimestamp, w.epoch, false)
+	const readCommitted = false
+	latest, err := w.replica.ListOffset(protocol.LatestTimestamp, w.epoch, readCommitted)
 	if err != nil {
 		return 0, fmt.Errorf("the upload waits for the partition's high watermark: %w", err)
 	}

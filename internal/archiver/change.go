@@ -32,7 +32,8 @@ func (a *Archiver) Change(ctx context.Context, m *protocol.UpdateFeaturesRequest
 	case errors.Is(err, protocol.ErrNotController):
 		return nil, protocol.ErrNotController
 	case ctx.Err() != nil:
-		err = protocol.ErrRequestTimedOut
+		err = protocol.Reject(protocol.ErrRequestTimedOut,
+			fmt.Sprintf("The controller did not finish in time (%v). The command may have taken effect: see `jocko backup status`.", err))
 	case !hasCode:
 		err = protocol.Reject(protocol.ErrInvalidRequest, err.Error())
 	}
@@ -50,7 +51,7 @@ func (a *Archiver) change(ctx context.Context, req *request, isDryRun bool) (*re
 	restoresFromURL := req.Action == protocol.BackupRestore && req.Url != ""
 	needsOwnBucket := !restoresFromURL && req.Action != protocol.BackupCancel
 	if needsOwnBucket && a.URL == "" {
-		return nil, fmt.Errorf("the backup is off, because node %d, the active controller, has no %s", a.Store.Self(), config.RemoteStorageURL.Name)
+		return nil, fmt.Errorf("the backup is off, because node %d, the active controller, has no %s: set it on every node", a.Store.Self(), config.RemoteStorageURL.Name)
 	}
 
 	switch req.Action {
@@ -87,11 +88,11 @@ func ownBackupID(img *metadata.Image) string {
 }
 
 // reset begins a new backup, and tries to write its first checkpoint. It succeeds as soon as the backup has a new ID, and
-// reports a failed checkpoint only as a blocker. An error would make the operator repeat the command, which would begin yet
-// another backup.
+// reports a failed checkpoint only in the result's Blockers, which the command prints. An error would make the operator
+// repeat the command, which would begin yet another backup.
 func (a *Archiver) reset(ctx context.Context) (*result, error) {
 	completing := completingWith(ctx, func(img *metadata.Image) result {
-		return result{BackupId: ownBackupID(img), Blockers: []string{"the controller changed before it wrote the first checkpoint"}}
+		return result{BackupId: ownBackupID(img), Blockers: []string{"the controller changed before it wrote the first checkpoint; the new controller writes it, so do not repeat the reset"}}
 	})
 	if err := a.Controller.UpdateBackup(completing, a.decideNewBackup); err != nil {
 		return nil, err
@@ -112,10 +113,10 @@ func (a *Archiver) checkpointNow(ctx context.Context) (*result, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &result{BackupId: r.backup.Id, Checkpoint: r.backup.Number, TimeMs: r.backup.TimeMs, Blockers: r.problems.Lines()}, nil
+	return &result{BackupId: r.backup.Id, Checkpoint: r.backup.WrittenNumber, TimeMs: r.backup.TimeMs, Blockers: r.problems.Lines()}, nil
 }
 
-// cancel deletes the named topics that are being restored or, without names, all of them. No client has seen their records,
+// cancel deletes the named topics that are loading or, without names, all of them. No client has seen their records,
 // so delete.topic.enable does not apply.
 func (a *Archiver) cancel(ctx context.Context, names []string, isDryRun bool) (*result, error) {
 	res := new(result)

@@ -32,17 +32,18 @@ type checkpointer struct {
 	lastWritten *archive.Checkpoint
 }
 
-// noCheckpoint is the BackupRecord.Number of a backup that has written nothing to the bucket.
+// noCheckpoint is the BackupRecord.WrittenNumber of a backup that has written nothing to the bucket.
 const noCheckpoint = -1
 
 // isBucketMarked reports whether the backup's archive.MarkerCheckpoint is written. Leaders upload nothing before that.
-func isBucketMarked(b *protocol.BackupRecord) bool { return b.Number != noCheckpoint }
+func isBucketMarked(b *protocol.BackupRecord) bool { return b.WrittenNumber != noCheckpoint }
 
-// A schedule is what the checkpointer remembers of the last round that it began by itself.
-type schedule struct {
+// A scheduledRound is what the checkpointer remembers of the last round that it began by itself, as opposed to an operator's round.
+type scheduledRound struct {
 	// beganAt is the zero time if this node has begun no round since it became the active controller.
 	beganAt time.Time
-	// retryDelay is the time from beganAt to the next attempt if the round failed or was deferred, and 0 if the round succeeded.
+	// needsRetry means that the round failed or was deferred. The next attempt is then due retryDelay after beganAt.
+	needsRetry bool
 	retryDelay time.Duration
 }
 
@@ -62,7 +63,7 @@ func (c *checkpointer) run(ctx context.Context) {
 	// The checkpointer sleeps at most this long, because the active controller and the configs can change at any time.
 	const pollPeriod = time.Second
 	a := c.archiver
-	var last schedule
+	var last scheduledRound
 	for ctx.Err() == nil {
 		if !a.isController() {
 			last.beganAt = time.Time{}
@@ -78,7 +79,9 @@ func (c *checkpointer) run(ctx context.Context) {
 
 		a.Logger.Debug("beginning a round of the backup", "reason", string(reason))
 		last.beganAt = time.Now()
-		switch _, err := c.takeCheckpoint(ctx); {
+		_, err := c.takeCheckpoint(ctx)
+		last.needsRetry = err != nil
+		switch {
 		case err == nil:
 			last.retryDelay = 0
 		case errors.Is(err, errDeferred):
@@ -90,13 +93,13 @@ func (c *checkpointer) run(ctx context.Context) {
 }
 
 // decideNextRound returns the time until the next round, which is not positive if the round is due, and the reason for that round.
-func (c *checkpointer) decideNextRound(last schedule) (wait time.Duration, reason roundReason) {
+func (c *checkpointer) decideNextRound(last scheduledRound) (wait time.Duration, reason roundReason) {
 	a := c.archiver
 	_, lastErr := c.failure.get()
 	switch {
 	case last.beganAt.IsZero():
 		return 0, roundOfNewController
-	case last.retryDelay > 0:
+	case last.needsRetry:
 		return min(last.retryDelay, a.interval()) - time.Since(last.beganAt), roundRetry
 	case lastErr != nil: // The last scheduled round succeeded, so this error is from an operator's round.
 		return 0, roundAfterFailedCommand
@@ -180,11 +183,11 @@ func (c *checkpointer) runRound(ctx context.Context, r *round) (err error) {
 
 	if err := r.run(ctx); err != nil {
 		// The bucket may be full. A collection that a lower backup.retention.ms has requested must therefore run without a new checkpoint.
-		a.collector.schedule(r.previous.Name, r.previous.Name)
+		a.collector.beginIfRequested(r.previous.Name)
 		return err
 	}
 	c.lastWritten = r.checkpoint
-	a.collector.schedule(r.previous.Name, r.checkpoint.Name)
+	a.collector.beginIfDue(r.previous.Name, r.checkpoint.Name)
 	return nil
 }
 
@@ -196,6 +199,9 @@ var errDeferred = errors.New("the checkpoint is deferred, because this node has 
 // A node cannot distinguish a restart from a start on a snapshot of its disk. Of a clone and its original, the cluster that writes the
 // next checkpoint first keeps the backup, and the other one stops. A node that has started since the last checkpoint therefore waits
 // until two intervals after that checkpoint, so that a running original writes first.
+//
+// It does not wait if an operator has requested the round. Nor does it if the backup has a problem, because the operator has probably
+// restarted the node to correct that, and the backup is already behind. In both cases, a clone can take the backup from its original.
 func (c *checkpointer) mustDefer(r *round) bool {
 	a := c.archiver
 	isUrgent := r.backup.Problem != "" || c.waitingOperators.Load() > 0
@@ -231,7 +237,7 @@ func (a *Archiver) prepareBackupRecord(ctx context.Context) error {
 func (a *Archiver) decideNewBackup(img *metadata.Image) ([]metadata.Record, error) {
 	return []metadata.Record{&protocol.BackupRecord{
 		Id: fmt.Sprintf("%016x", a.newNonce()), Generation: img.Generation().ID, Predecessors: listPredecessors(img),
-		ClaimedNumber: archive.MarkerCheckpoint, ClaimedNonce: a.newNonce(), Number: noCheckpoint, OldestMs: a.Now().UnixMilli(),
+		ClaimedNumber: archive.MarkerCheckpoint, ClaimedNonce: a.newNonce(), WrittenNumber: noCheckpoint, OldestMs: a.Now().UnixMilli(),
 		IntervalMs: a.interval().Milliseconds(), RetentionMs: a.retention().Milliseconds(),
 	}}, nil
 }
@@ -251,7 +257,7 @@ func listPredecessors(img *metadata.Image) []string {
 // cluster writes to it (rule 7 of decision 0079).
 func (c *checkpointer) readPrevious(ctx context.Context, r *round) (*archive.Checkpoint, error) {
 	a := c.archiver
-	previous, _, err := c.findIntact(ctx, r, r.backup.Number)
+	previous, _, err := c.findIntact(ctx, r, r.backup.WrittenNumber)
 	if previous != nil || err != nil {
 		return previous, err
 	}
@@ -259,12 +265,16 @@ func (c *checkpointer) readPrevious(ctx context.Context, r *round) (*archive.Che
 	// The last checkpoint that is known to be written is missing or corrupt, so objects may have been lost too.
 	a.collector.request()
 	previous, listed, err := c.findIntact(ctx, r, archive.MarkerCheckpoint)
-	if previous != nil || err != nil {
-		return previous, err
+	if err != nil {
+		return nil, err
 	}
 	if len(listed) == 0 {
-		return nil, bucket.SettingsError{Err: fmt.Errorf("%s lacks this cluster's backup %s; nothing is uploaded until you correct the URL "+
-			"or mount the directory or, if the backup is lost, until %s", a.URL, r.backup.Id, resetAdvice)}
+		return nil, bucket.SettingsError{Err: fmt.Errorf("%s lacks this cluster's backup %s, so nothing is uploaded. "+
+			"Correct the URL, or mount the directory. If the backup is lost, %s", a.URL, r.backup.Id, resetAdvice)}
+	}
+	a.Logger.Warn("newest checkpoint of the backup is missing or corrupt; the next one replaces it", "checkpoint", r.backup.WrittenNumber)
+	if previous != nil {
+		return previous, nil
 	}
 	// All checkpoints are corrupt. The name of the newest one suffices to continue, because the positions are in the metadata.
 	return &archive.Checkpoint{Name: listed[len(listed)-1]}, nil
@@ -274,7 +284,7 @@ func (c *checkpointer) readPrevious(ctx context.Context, r *round) (*archive.Che
 func (c *checkpointer) findIntact(ctx context.Context, r *round, from int64) (*archive.Checkpoint, []archive.Name, error) {
 	listed, err := archive.ListCheckpoints(ctx, r.store, r.backup.Id, from)
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, fmt.Errorf("cannot list the checkpoints, and will retry: %w", err)
 	}
 	if err := checkOnlyWriter(&r.backup, listed); err != nil {
 		return nil, nil, err
@@ -283,7 +293,8 @@ func (c *checkpointer) findIntact(ctx context.Context, r *round, from int64) (*a
 		if c.lastWritten != nil && c.lastWritten.Name.Key() == name.Key() {
 			return c.lastWritten, listed, nil
 		}
-		if checkpoint, err := archive.ReadCheckpoint(ctx, r.store, name); !isCorrupt(err) {
+		checkpoint, err := archive.ReadCheckpoint(ctx, r.store, name)
+		if !isCorrupt(err) {
 			return checkpoint, listed, err
 		}
 	}

@@ -23,7 +23,7 @@ import (
 //  3. updateBrokenStates uses the same listing to find the committed chains that have lost an object.
 type collector struct {
 	archiver *Archiver
-	// due wakes run, which then collects up to the checkpoint in newest.
+	// due wakes run. newest is the checkpoint from which that collection measures the ages of the others.
 	due    timing.Signal
 	newest atomic.Pointer[archive.Name]
 	// isRequested makes the next round begin a collection, even if the period has not passed.
@@ -37,14 +37,21 @@ type collector struct {
 // request makes the next round begin a collection.
 func (c *collector) request() { c.isRequested.Store(true) }
 
-// schedule begins a collection if one was requested, or if a period has ended between the two checkpoints. The periods are long, a day
+// beginIfDue begins a collection if one was requested, or if a period has ended between the two checkpoints. The periods are long, a day
 // by default, because a collection lists every object. They count on the backup's clock, so a new controller keeps the rhythm.
-func (c *collector) schedule(previous, newest archive.Name) {
+func (c *collector) beginIfDue(previous, newest archive.Name) {
 	const collectionsPerRetention = 7
 	periodMs := min(c.archiver.retention()/collectionsPerRetention, 24*time.Hour).Milliseconds()
 	hasPeriodEnded := previous.ClockMs/periodMs != newest.ClockMs/periodMs
-	wasRequested := c.isRequested.Swap(false)
-	if wasRequested || hasPeriodEnded {
+	if hasPeriodEnded {
+		c.request()
+	}
+	c.beginIfRequested(newest)
+}
+
+// beginIfRequested begins a collection if one was requested. newest is the backup's newest checkpoint.
+func (c *collector) beginIfRequested(newest archive.Name) {
+	if c.isRequested.Swap(false) {
 		c.newest.Store(&newest)
 		c.due.Notify()
 	}
@@ -94,11 +101,15 @@ func (c *collector) collect(ctx context.Context, newest archive.Name) error {
 	if err := s.run(ctx); err != nil {
 		return err
 	}
-	return c.updateBrokenStates(ctx, s)
+	if err := c.updateBrokenStates(ctx, s); err != nil {
+		return fmt.Errorf("the check for missing objects has failed: %w", err)
+	}
+	return nil
 }
 
-// expireCheckpoints deletes the checkpoints that are older than backup.retention.ms, and returns the oldest one that remains. It
-// always keeps the newest checkpoint, and all checkpoints from the oldest one on that this cluster is restoring.
+// expireCheckpoints deletes the checkpoints that are older than backup.retention.ms by archive.Name.ClockMs, and returns the
+// oldest one that remains. It always keeps the newest checkpoint. If this cluster is restoring a checkpoint, it keeps that
+// one and all later ones.
 func (c *collector) expireCheckpoints(ctx context.Context, store bucket.Store, newest archive.Name) (archive.Name, error) {
 	a := c.archiver
 	listed, err := archive.ListCheckpoints(ctx, store, newest.Backup, archive.MarkerCheckpoint)
@@ -125,7 +136,7 @@ func (c *collector) expireCheckpoints(ctx context.Context, store bucket.Store, n
 		return n.Number >= firstInUse || newest.ClockMs-n.ClockMs <= retentionMs
 	})
 	if firstKept < 0 {
-		return archive.Name{}, fmt.Errorf("the bucket does not list checkpoint %d, which was just written; nothing is deleted until the listing is complete",
+		return archive.Name{}, fmt.Errorf("the bucket does not list the newest checkpoint, number %d; nothing is deleted until the listing is complete",
 			newest.Number)
 	}
 
@@ -257,7 +268,7 @@ func (c chainCheck) apply(current archive.Progress) (next archive.Progress, hasC
 // as intact. archive.StateBroken and archive.StateTieredBroken describe the consequences.
 func (c *collector) updateBrokenStates(ctx context.Context, s *sweep) error {
 	var changes []chainCheck
-	var toUploadAgain []string
+	namesByState := make(map[archive.State][]string)
 	for r := range s.img.Archives() {
 		id := partitionID{TopicId: r.TopicId, Partition: r.Partition}
 		committed := archive.ProgressOf(*r)
@@ -271,9 +282,7 @@ func (c *collector) updateBrokenStates(ctx context.Context, s *sweep) error {
 			continue
 		}
 		changes = append(changes, check)
-		if next.State == archive.StateBroken {
-			toUploadAgain = append(toUploadAgain, partitionName(s.img.TopicByID(r.TopicId).Name, r.Partition))
-		}
+		namesByState[next.State] = append(namesByState[next.State], partitionName(s.img.TopicByID(r.TopicId).Name, r.Partition))
 	}
 
 	err := commitEach(ctx, c.archiver, changes, func(img *metadata.Image, check chainCheck) []metadata.Record {
@@ -283,8 +292,19 @@ func (c *collector) updateBrokenStates(ctx context.Context, s *sweep) error {
 		}
 		return recordProgress(check.partition, next)
 	})
-	if err == nil && len(toUploadAgain) > 0 {
-		c.archiver.Logger.Warn("objects of the backup are missing; uploading their partitions again", "partitions", health.Abbreviate(toUploadAgain, maxListed))
+	if err != nil {
+		return err
 	}
-	return err
+	for state, names := range namesByState {
+		logger := c.archiver.Logger.With("partitions", health.Abbreviate(names, maxListed))
+		switch state {
+		case archive.StateBroken:
+			logger.Warn("objects of the backup are missing; uploading their partitions again")
+		case archive.StateTieredBroken:
+			logger.Warn("objects of tiered partitions are missing; their evicted records are unreadable")
+		case archive.StateTiered:
+			logger.Info("tiered partitions have all of their objects again")
+		}
+	}
+	return nil
 }

@@ -2,7 +2,6 @@ package archiver
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -92,11 +91,11 @@ func (c *committer) send(ctx context.Context, req *protocol.CommitTiersRequest) 
 	defer cancel()
 	active := a.ActiveController()
 	if active < 0 {
-		return protocol.Reject(protocol.ErrNotController, "the cluster has no controller to commit the upload; nothing more is evicted until it has one")
+		return protocol.Reject(protocol.ErrNotController, "the cluster has no controller to commit a change to tiered storage; the broker retries")
 	}
 	resp, err := a.Nodes.Call(ctx, active, req)
 	if err != nil {
-		return fmt.Errorf("the controller, node %d, did not commit the upload, so the broker sends it again: %w", active, err)
+		return fmt.Errorf("the controller, node %d, did not confirm a change to tiered storage, so the broker retries: %w", active, err)
 	}
 	if a.Store.WaitApplied(ctx, resp.Applied) != nil {
 		return errMetadataBehind
@@ -143,7 +142,7 @@ func (a *Archiver) decideChanges(img *metadata.Image, changes []protocol.CommitT
 // decideChange returns the state after a change, or the reason why the change is not committed.
 func decideChange(img *metadata.Image, id partitionID, current archive.Progress, c *protocol.CommitTiersRequestChange) (archive.Progress, error) {
 	if img.Backup() == nil || c.BackupId != img.Backup().Id {
-		return current, errors.New("the backup was reset after the leader requested the change")
+		return current, errBackupReset
 	}
 	if !isInEpoch(img, id, record.LeaderEpoch(c.LeaderEpoch)) {
 		return current, errOtherLeaderEpoch

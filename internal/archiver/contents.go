@@ -3,6 +3,7 @@ package archiver
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -40,7 +41,8 @@ func (r *round) readOffsets(ctx context.Context) groupOffsets {
 	var missing int
 	for began := time.Now(); ; timing.Sleep(ctx, roundPollPeriod) {
 		img = a.Store.Image()
-		shards, missing = lag.RequestGroups(ctx, img, a.Nodes, true)
+		const withDetails = true // The details are the metadata and the topic ID of each offset.
+		shards, missing = lag.RequestGroups(ctx, img, a.Nodes, withDetails)
 		if missing == 0 || time.Since(began) > failoverTime || ctx.Err() != nil {
 			break
 		}
@@ -60,7 +62,7 @@ func (r *round) readOffsets(ctx context.Context) groupOffsets {
 	}
 
 	r.checkpoint.OffsetsMs = r.previous.OffsetsMs
-	r.problems.Add("group offsets", "a group coordinator is unavailable, so its groups keep the offsets of the previous checkpoint")
+	r.problems.Add("group offsets", "a group coordinator is unavailable, so its groups keep the offsets of the previous checkpoint: see `jocko cluster health`")
 	for _, t := range r.previous.Topics {
 		for id, earlier := range t.Groups {
 			if _, isRead := shards[coordinator.PartitionFor(id, len(shards)+missing)]; !isRead {
@@ -186,7 +188,7 @@ func (r *round) summarize() protocol.BackupRecord {
 	c := r.checkpoint
 	s := protocol.BackupRecord{
 		Id: r.backup.Id, Generation: r.backup.Generation, ClaimedNumber: c.Name.Number, ClaimedNonce: c.Name.Nonce,
-		Number: c.Name.Number, TimeMs: c.Name.Time.UnixMilli(), OldestMs: cmp.Or(c.OffsetsMs, r.backup.OldestMs), TopicCount: int32(len(c.Topics)),
+		WrittenNumber: c.Name.Number, TimeMs: c.Name.Time.UnixMilli(), OldestMs: cmp.Or(c.OffsetsMs, r.backup.OldestMs), TopicCount: int32(len(c.Topics)),
 		IntervalMs: r.backup.IntervalMs, RetentionMs: r.backup.RetentionMs, Predecessors: r.backup.Predecessors,
 	}
 	for _, t := range c.Topics {
@@ -211,5 +213,8 @@ func (r *round) summarize() protocol.BackupRecord {
 		s.NeedsOperator = needsOperator(err)
 	}
 	s.Problem = strings.Join(lines[:min(len(lines), maxProblems)], "; ")
+	if len(lines) > maxProblems {
+		s.Problem += fmt.Sprintf("; and %d more", len(lines)-maxProblems)
+	}
 	return s
 }

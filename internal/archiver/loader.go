@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	// commitBytes is how much a leader appends between two waits for its followers. A leader that outran them would shrink the ISR.
-	commitBytes = 2 << 20
+	// replicationWindow is how much a leader appends between two waits for its followers. A leader that outran them would shrink the ISR.
+	replicationWindow = 2 << 20
 	// maxGap is the largest number of offsets that fillGap fills. A segment holds at most 2^31 offsets, so this bounds the files.
 	maxGap = 1 << 44
 )
@@ -39,7 +39,7 @@ type loader struct {
 	// hasAppended means that this attempt has made progress, which resets the download's backoff.
 	hasAppended bool
 
-	// pending is an earlier append, and pendingBytes counts what was appended since. When that reaches commitBytes, the loader waits
+	// pending is an earlier append, and pendingBytes counts what was appended since. When that reaches replicationWindow, the loader waits
 	// until pending is replicated. Waiting for the earlier append instead of the last one keeps the followers busy meanwhile.
 	pending      replica.Appended
 	pendingBytes int
@@ -54,11 +54,11 @@ func newReplicationError(cause error) error {
 func (l *loader) load(ctx context.Context) (err error) {
 	d := l.download
 	if l.replica, err = d.restorer.archiver.Replicas.ByID(d.id.TopicId, d.id.Partition); err != nil {
-		return err
+		return fmt.Errorf("the restore waits for the broker to open its replica: %w", err)
 	}
 	l.log = l.replica.Log()
 	if _, l.end, err = l.replica.BoundsAsLeader(d.epoch); err != nil || l.log == nil {
-		return cmp.Or(err, error(protocol.ErrNotLeaderOrFollower))
+		return fmt.Errorf("the restore waits for the replica to become the leader: %w", cmp.Or(err, error(protocol.ErrNotLeaderOrFollower)))
 	}
 	l.pending.Committed = true // There is no earlier append to wait for.
 
@@ -100,7 +100,7 @@ func (l *loader) appendChain(ctx context.Context, chain archive.Chain) error {
 	}
 	// All objects are also missing if this broker has another directory than the controller, or the checkpoint has expired. That is no
 	// corruption, and --accept-loss must not skip the records, so the missing checkpoint takes precedence.
-	_, findErr := findCheckpoint(ctx, store, d.record)
+	_, findErr := d.restorer.archiver.findCheckpoint(ctx, store, d.record)
 	return cmp.Or(findErr, err)
 }
 
@@ -116,31 +116,33 @@ func (l *loader) appendBlock(ctx context.Context, data []byte, start record.Offs
 	for run < len(data) {
 		b, _, err := record.Next(data[run:])
 		if err != nil {
-			return err
+			return fmt.Errorf("the backup has an invalid batch at offset %d (see `jocko backup verify`): %w", next, err)
 		}
 		if b.NextOffset() <= start { // The batch was deleted or is already in the log. Such batches come first, so the run is empty.
 			data = data[len(b):]
 			continue
 		}
-		// A salvage replaces lost records with one empty batch. If the backup already had some of those records, they take precedence.
+		// A salvage (decision 0041) replaces lost records with one empty batch. If the backup already had some of those records, they take precedence.
 		if b.BaseOffset() < next && b.IsPlaceholder() {
 			copy(b, record.EmptyBatch(next, b.LastOffset()))
 		}
 		// Recovery and repair take missing offsets for corruption, except between the batches of a compacted log.
-		isGapAllowed := cfg.Compact && next > 0
+		isFirstBatch := next == 0
+		isGapAllowed := cfg.Compact && !isFirstBatch
 		mustFillGap := b.BaseOffset() > next && !isGapAllowed
 		isRunFull := run > 0 && int64(run+len(b)) > cfg.SegmentBytes
 		if mustFillGap || isRunFull {
 			if err := l.append(ctx, data[:run]); err != nil {
 				return err
 			}
+			// The filler is just older than the next batch, so that it neither delays retention nor has the log's largest timestamp.
 			if err := l.fillGap(ctx, b.BaseOffset(), max(b.MaxTimestamp()-1, 0)); err != nil {
 				return err
 			}
 			data = data[run:]
 			run = 0
 		}
-		if b.HasProducerID() {
+		if b.HasProducerID() { // A producer of this cluster could get the original ID, and have its batches dropped as duplicates.
 			b.SetProducerID(mirror.MapProducerID(seed, b.ProducerID()))
 		}
 		b.SetLeaderEpoch(d.epoch)
@@ -150,10 +152,12 @@ func (l *loader) appendBlock(ctx context.Context, data []byte, start record.Offs
 	return l.append(ctx, data)
 }
 
-// fillGap appends batches without records, with the given timestamp, until the log ends at the offset to.
+// fillGap appends batches without records, with the given timestamp, until the log ends at the offset to. Callers pass
+// the timestamp 0 where no batch follows from which to derive one.
 func (l *loader) fillGap(ctx context.Context, to record.Offset, timestamp int64) error {
 	if to-l.end > maxGap {
-		return fmt.Errorf("the backup's offsets jump from %d to %d, and a restore can skip at most %d; end the restore with --cancel", l.end, to, int64(maxGap))
+		return fmt.Errorf("the backup's offsets jump from %d to %d, and a restore can skip at most %d; end the restore with %s",
+			l.end, to, int64(maxGap), formatCancelCommand(l.download.topic))
 	}
 	for l.end < to {
 		b := record.GapBatch(l.end, min(to, l.end+math.MaxInt32)-1, timestamp)
@@ -183,7 +187,7 @@ func (l *loader) append(ctx context.Context, batches []byte) error {
 	d.restorer.pacer.wait(ctx, len(batches))
 
 	l.pendingBytes += len(batches)
-	if l.pendingBytes < commitBytes {
+	if l.pendingBytes < replicationWindow {
 		return nil
 	}
 	if err := l.replica.AwaitCommitted(ctx, l.pending, time.Now().Add(failoverTime)); err != nil {
@@ -198,13 +202,13 @@ func (l *loader) append(ctx context.Context, batches []byte) error {
 // object cannot stay, because it may have had their tombstones or abort markers. They are deleted before the gap is filled,
 // so that an interruption cannot leave them in front of the gap.
 func (l *loader) skipTo(ctx context.Context, offset record.Offset) error {
-	if err := l.commit(ctx, l.end); err != nil {
+	if err := l.replicateAndDeleteBelow(ctx, l.end); err != nil {
 		return err
 	}
 	if err := l.fillGap(ctx, offset, 0); err != nil {
 		return err
 	}
-	return l.commit(ctx, offset)
+	return l.replicateAndDeleteBelow(ctx, offset)
 }
 
 // finish gives the log the chain's start and end. It aborts the transactions that are still open, because no coordinator
@@ -219,13 +223,14 @@ func (l *loader) finish(ctx context.Context, chain archive.Chain) error {
 			return err
 		}
 	}
-	return l.commit(ctx, record.Offset(chain.Start))
+	return l.replicateAndDeleteBelow(ctx, record.Offset(chain.Start))
 }
 
-// commit waits until the log is durable and replicated, and raises its start on all replicas.
-func (l *loader) commit(ctx context.Context, start record.Offset) error {
+// replicateAndDeleteBelow waits until the whole log is flushed and replicated, and then deletes the records below start on all replicas.
+// The order matters, because a log cannot delete beyond its high watermark.
+func (l *loader) replicateAndDeleteBelow(ctx context.Context, start record.Offset) error {
 	if err := l.log.WaitFlushed(ctx, l.end); err != nil {
-		return err
+		return fmt.Errorf("cannot flush the log, and will retry: %w", err)
 	}
 	deadline := time.Now().Add(failoverTime)
 	ctx, cancel := context.WithDeadline(ctx, deadline)
@@ -238,10 +243,10 @@ func (l *loader) commit(ctx context.Context, start record.Offset) error {
 	}
 
 	if err := l.replica.AdvanceMirroredStart(l.download.epoch, start); err != nil {
-		return err
+		return fmt.Errorf("cannot set the log start offset, and will retry: %w", err)
 	}
 	if err := l.replica.FlushStart(); err != nil {
-		return err
+		return fmt.Errorf("cannot flush the log start offset, and will retry: %w", err)
 	}
 	if _, err := l.replica.AwaitDeleted(ctx, start, deadline); err != nil {
 		return newReplicationError(err)

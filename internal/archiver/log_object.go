@@ -40,6 +40,9 @@ type logObject struct {
 	buffer *[]byte
 }
 
+// atLeastOneBatch makes a read of the log return its first batch even if that is larger than a block.
+const atLeastOneBatch = true
+
 // link describes the object, once it is uploaded.
 func (o *logObject) link() archive.Link { return archive.NewLink(o.Object, &o.index) }
 
@@ -67,7 +70,7 @@ func (o *logObject) plan() error {
 		o.addBlock(o.newBlock(o.until, 0))
 	}
 	for o.End < int64(o.until) && o.Size < objectBytes {
-		f, err := o.log.Read(nil, record.Offset(o.End), blockBytes, o.until, true)
+		f, err := o.log.Read(nil, record.Offset(o.End), blockBytes, o.until, atLeastOneBatch)
 		if err != nil {
 			return err
 		}
@@ -144,7 +147,7 @@ func (o *logObject) readPart(i, costDivisor int) ([]byte, error) {
 
 // readBatches appends the batches of a planned block to the block's header, and sets the block's timestamp.
 func (o *logObject) readBatches(header []byte, first record.Offset, planned *archive.Block) ([]byte, error) {
-	data, next, err := o.log.ReadBytes(header, first, blockBytes, o.until, true)
+	data, next, err := o.log.ReadBytes(header, first, blockBytes, o.until, atLeastOneBatch)
 	*o.buffer = data
 	if err != nil {
 		return nil, newLogReadError(err)

@@ -96,8 +96,7 @@ func (w *chainWriter) hasMissedPurge(log *commitlog.Log) bool {
 // hasOutgrownLog reports whether a new chain of a compacted log would be much smaller than the current one.
 func (w *chainWriter) hasOutgrownLog(log *commitlog.Log) bool {
 	// A chain that is still catching up is left to finish, or the backup of a busy log might never become restorable.
-	isCatchingUp := w.chain != w.result.restorable
-	return !isCatchingUp && log.Config().Compact && w.chain.Bytes > 2*log.Size()+minExcessBytes
+	return !w.isCatchingUp() && log.Config().Compact && w.chain.Bytes > 2*log.Size()+minExcessBytes
 }
 
 // logNewChain logs that w.chain is about to be replaced with the chain that has the given number.

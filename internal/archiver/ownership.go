@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/archive"
@@ -32,19 +31,21 @@ func isForeign(b *protocol.BackupRecord, n archive.Name) bool {
 
 // checkOnlyWriter returns an error if another cluster has written one of the listed checkpoints.
 func checkOnlyWriter(b *protocol.BackupRecord, listed []archive.Name) error {
-	if slices.ContainsFunc(listed, func(n archive.Name) bool { return isForeign(b, n) }) {
-		return newStopError(fmt.Sprintf("another cluster is writing to backup %s; one of the two was cloned from the other, "+
-			"or this cluster was recovered from older metadata", b.Id))
+	for _, n := range listed {
+		if isForeign(b, n) {
+			return newStopError(fmt.Sprintf("another cluster is writing to backup %s (checkpoint %d at %s); one of the two was cloned from "+
+				"the other, or this cluster was recovered from older metadata", b.Id, n.Number, formatTime(n.Time.UnixMilli())))
+		}
 	}
 	return nil
 }
 
-// resetAdvice follows "until" in the errors that stop a backup.
-const resetAdvice = "you run `jocko backup reset`, which begins a new backup and leaves the old one as it is"
+// resetAdvice ends the errors that stop a backup.
+const resetAdvice = "run `jocko backup reset`, which begins a new backup and leaves the old one as it is"
 
 // newStopError returns the error for a backup that this cluster must no longer write to.
 func newStopError(cause string) error {
-	return bucket.SettingsError{Err: fmt.Errorf("%s; this cluster uploads nothing until %s", cause, resetAdvice)}
+	return bucket.SettingsError{Err: fmt.Errorf("%s. This cluster's backup has stopped. To back this cluster up again, %s", cause, resetAdvice)}
 }
 
 var errOtherGeneration = newStopError("this cluster was restored from an offline backup, so the original cluster may still be writing to the online backup")
@@ -91,7 +92,7 @@ func (o *ownership) isValid(b *protocol.BackupRecord, interval time.Duration) bo
 	if o == nil {
 		return false
 	}
-	return o.backup == b.Id && o.checkpoint == b.Number && time.Since(o.at) < interval
+	return o.backup == b.Id && o.checkpoint == b.WrittenNumber && time.Since(o.at) < interval
 }
 
 // confirmOwnership checks that this broker's bucket has this cluster's backup, and that no other cluster writes to the backup. A round
@@ -116,7 +117,7 @@ func (u *uploader) confirmOwnership(ctx context.Context) error {
 
 	ctx, cancel := context.WithTimeoutCause(ctx, probeTimeout, errProbeTimeout)
 	defer cancel()
-	names, err := archive.ListCheckpoints(ctx, store, b.Id, b.Number)
+	names, err := archive.ListCheckpoints(ctx, store, b.Id, b.WrittenNumber)
 	if err != nil {
 		return err
 	}
@@ -126,6 +127,6 @@ func (u *uploader) confirmOwnership(ctx context.Context) error {
 	if err := checkOnlyWriter(a.Store.Image().Backup(), names); err != nil { // The controller may have claimed a checkpoint meanwhile.
 		return err
 	}
-	u.ownership.Store(&ownership{backup: b.Id, checkpoint: b.Number, at: time.Now()})
+	u.ownership.Store(&ownership{backup: b.Id, checkpoint: b.WrittenNumber, at: time.Now()})
 	return nil
 }

@@ -21,7 +21,7 @@ import (
 
 type restoredTopic = protocol.UpdateFeaturesResponseRestoredTopic
 
-// These are the states that responses show an operator for a topic. They are derived from metadata.RestoreState, and never stored.
+// These are the states that responses show an operator for a topic. Unlike metadata.RestoreState, they are never stored.
 const (
 	// The response to a request says what the request does with the topic.
 	stateNew      = "new"      // The request begins a restore.
@@ -47,13 +47,15 @@ type plan struct {
 	img *metadata.Image
 	// defaults has this cluster's defaults of topic configs.
 	defaults config.Map
+	// backupID names the chosen backup.
+	backupID string
 	// checkpoint is the chosen checkpoint. A topic that was deleted before it comes from an earlier one; see target.version.
 	checkpoint *archive.Checkpoint
 	targets    []*target
 	// settings has the records of the ACLs, quotas and group configs to create.
 	settings []metadata.Record
 
-	// response is what the operator receives. It also has the ID of the chosen backup.
+	// response is what the operator receives. Blockers and notes about the whole request go directly into it.
 	response result
 	// A blocker prevents the restore, and a note only informs the operator. These two collect the ones about single topics, groups
 	// and ACLs, so that subjects with the same text share one line of the response.
@@ -65,7 +67,7 @@ type target struct {
 	// restoredTopic is the target's entry in the response. Its Name is the name in this cluster.
 	restoredTopic
 	// version is the topic in the backup.
-	version archive.Version
+	version archive.TopicVersion
 	// local is the topic that already has the name in this cluster, or nil.
 	local *metadata.Topic
 
@@ -103,9 +105,10 @@ func (a *Archiver) restore(ctx context.Context, req *request, isDryRun bool) (*r
 	p.checkSpace(ctx)
 	p.planSettings()
 	if p.restoresAll() && len(p.targets) == 0 && len(p.settings) == 0 {
-		p.blockers.Add("backup "+p.response.BackupId, "the checkpoint has no topics: see "+p.formatCommand("list"))
+		p.blockers.Add("backup "+p.backupID, "the checkpoint has no topics: see "+p.formatCommand("list"))
 	}
 
+	p.response.BackupId = p.backupID
 	for _, t := range p.targets {
 		p.response.Topics = append(p.response.Topics, t.restoredTopic)
 	}
@@ -131,13 +134,18 @@ func (p *plan) formatCommand(subcommand string, flags ...string) string {
 	return "`" + strings.Join(append(words, flags...), " ") + "`"
 }
 
+// formatCancelCommand returns the command that ends the restore of one topic.
+func formatCancelCommand(topic string) string {
+	return "`jocko backup restore --cancel --topic " + topic + "`"
+}
+
 // formatExportCommand returns the command that prints the settings of the checkpoint that the request restores.
 func (p *plan) formatExportCommand() string {
-	return p.formatCommand("export", "--backup", p.response.BackupId, "--at", fmt.Sprint(p.checkpoint.Name.Number))
+	return p.formatCommand("export", "--backup", p.backupID, "--at", fmt.Sprint(p.checkpoint.Name.Number))
 }
 
 // add adds a target for a topic of the backup, and notes what the backup lacks of that topic.
-func (p *plan) add(v archive.Version) {
+func (p *plan) add(v archive.TopicVersion) {
 	name := cmp.Or(p.req.NewName, v.Topic.Name)
 	t := &target{version: v, local: p.img.Topic(name), restoredTopic: restoredTopic{
 		Name: name, SourceName: v.Topic.Name, State: stateNew, Checkpoint: v.Checkpoint.Name.Number, CompleteMs: v.Topic.CompleteMs(),
@@ -221,7 +229,7 @@ func (p *plan) chooseTiering(t *target) {
 // listLocalConfigs returns the overrides that an operator has given the existing topic, which take precedence over the
 // backup's. The overrides of a topic that was restored before do not count, because that restore chose them.
 func (p *plan) listLocalConfigs(t *target) config.Map {
-	if t.local == nil || p.img.Restore(t.local.ID) != nil {
+	if t.local == nil || p.img.LastBegunRestore(t.local.ID) != nil {
 		return nil
 	}
 	return p.img.Config(topicResource(t.Name))
@@ -233,7 +241,7 @@ func (p *plan) listLocalConfigs(t *target) config.Map {
 func (p *plan) chooseReplicas(t *target) {
 	original := t.version.Topic.ReplicationFactor
 	t.replicas = original
-	if p.response.BackupId != ownBackupID(p.img) {
+	if p.backupID != ownBackupID(p.img) {
 		t.replicas = max(original, p.defaultReplicas())
 	}
 	t.replicas = min(t.replicas, p.img.RemainingBrokerCount())
@@ -281,8 +289,8 @@ func (p *plan) checkExisting(ctx context.Context) {
 // resume reports whether an earlier request began to restore the same topic of the same backup into the target's local topic. If
 // so, it sets the target's state, and this request continues that restore. An operator can therefore repeat an interrupted command.
 func (p *plan) resume(t *target) bool {
-	earlier := p.img.Restore(t.local.ID)
-	if earlier == nil || earlier.BackupId != p.response.BackupId || earlier.SourceTopicId != t.version.Topic.ID.UUID {
+	earlier := p.img.LastBegunRestore(t.local.ID)
+	if earlier == nil || earlier.BackupId != p.backupID || earlier.SourceTopicId != t.version.Topic.ID.UUID {
 		return false
 	}
 	isLoading := p.img.RestoreState(t.local.ID) == metadata.RestoreLoading
@@ -336,11 +344,12 @@ func findObstacle(in *inspection, t *target) string {
 	case local == nil:
 		return "the existing topic has just been deleted: run the command again"
 	case in.img.RestoreState(local.ID) == metadata.RestoreLoading:
-		return "the topic is being restored from another checkpoint: use --cancel first"
+		return "the topic is being restored from another checkpoint: first run " + formatCancelCommand(t.Name)
 	case in.img.MirroredTopic(local.ID) != nil:
 		return "the topic exists, and belongs to a mirror" + advice
 	case in.checkInspected(local) != nil:
-		return fmt.Sprintf("the topic exists, and may have records (%v)%s", in.checkInspected(local), advice)
+		return fmt.Sprintf("the topic exists, and may have records (%v): run the command again when `jocko cluster health` is clear, or use --as",
+			in.checkInspected(local))
 	case !in.all(local.ID, isUnused) && t.Name == registry.Topic:
 		return "this cluster has schemas, whose IDs may differ from those in the restored records: restore into a cluster " +
 			"without any (start it without apply.file) or, if they are the same, use --skip-existing"
@@ -435,30 +444,35 @@ func (p *plan) execute(ctx context.Context) error {
 	}
 	in := p.inspectLocal(ctx, existing)
 
-	if at := slices.IndexFunc(fresh, func(t *target) bool { return t.Name == registry.Topic }); at > 0 { // The schemas begin first, because the releaser holds the other topics back for them.
+	if at := slices.IndexFunc(fresh, func(t *target) bool { return t.Name == registry.Topic }); at > 0 { // The schemas are submitted first, because the releaser holds the other topics back for them.
 		fresh[0], fresh[at] = fresh[at], fresh[0]
 	}
 	return forEach(ctx, fresh, func(ctx context.Context, t *target) error {
 		return p.archiver.Controller.UpdateBackup(ctx, func(img *metadata.Image) ([]metadata.Record, error) {
-			if !canBeginLoading(img, in, t) {
-				return nil, fmt.Errorf("topic %s was created or written to, or its leaders changed, after the restore was planned: run the command again", t.Name)
+			if obstacle := findLateObstacle(img, in, t); obstacle != "" {
+				return nil, fmt.Errorf("topic %s has changed since the restore was planned, and is not restored: %s", t.Name, obstacle)
 			}
 			return p.decideTopic(img, t)
 		})
 	})
 }
 
-// canBeginLoading reports whether a target's name is free in the latest image, or belongs to a reserved topic that the inspection has
-// found to be unused.
-func canBeginLoading(img *metadata.Image, in *inspection, t *target) bool {
+// findLateObstacle returns why a target cannot begin loading in the latest image, or "" if it can. Its name must be free, or belong to
+// a reserved topic that the inspection has found to be unused.
+func findLateObstacle(img *metadata.Image, in *inspection, t *target) string {
 	switch {
 	case img.Topic(t.Name) == nil:
-		return true
-	case t.local == nil: // A client has created the topic since the planning.
-		return false
+		return ""
+	case t.local == nil, img.TopicByID(t.local.ID) == nil:
+		return "a client has just created the topic: run the command again"
+	case findObstacle(in, t) != "":
+		return findObstacle(in, t)
+	case img.RestoreState(t.local.ID) != metadata.RestoreReserved:
+		return "another controller has taken over the existing topic meanwhile: run the command again"
+	case !in.holdsIn(img, t.local.ID):
+		return "a partition of the existing topic has a new leader: run the command again"
 	}
-	isReserved := img.RestoreState(t.local.ID) == metadata.RestoreReserved
-	return isReserved && findObstacle(in, t) == "" && in.holdsIn(img, t.local.ID)
+	return ""
 }
 
 // decideResumed returns the record that applies the request's options to a restore in progress, unless that restore has just ended.
@@ -466,5 +480,5 @@ func (p *plan) decideResumed(img *metadata.Image, t *target) []metadata.Record {
 	if img.RestoreState(t.local.ID) != metadata.RestoreLoading {
 		return nil
 	}
-	return []metadata.Record{resumeLoading(*img.Restore(t.local.ID), p.req)}
+	return []metadata.Record{resumeLoading(*img.LastBegunRestore(t.local.ID), p.req)}
 }

@@ -83,8 +83,12 @@ func (r *releaser) cancelReservations(ctx context.Context) error {
 // its own topics.
 func (r *releaser) releaseComplete(ctx context.Context) (firstErr error) {
 	in := r.archiver.inspectRestores(ctx, r.archiver.Store.Image())
-	if schemas := in.img.Topic(registry.Topic); schemas != nil && in.img.IsRestoring(schemas.ID) && !in.all(schemas.ID, hasEnded) {
-		return nil // Without the schemas, consumers could not decode the other topics.
+	// Consumers could not decode the other topics without the schemas, so those topics wait. They do not wait for schemas that have
+	// stopped at a corrupt object, which could take forever.
+	schemas := in.img.Topic(registry.Topic)
+	areSchemasPending := schemas != nil && in.img.IsRestoring(schemas.ID) && !in.all(schemas.ID, hasEnded)
+	if areSchemasPending {
+		return nil
 	}
 
 	var complete []*protocol.RestoreRecord
@@ -109,15 +113,15 @@ func (r *releaser) releaseComplete(ctx context.Context) (firstErr error) {
 }
 
 // findCheckpoint returns the name of the checkpoint that a restore reads. It fails if the store lacks that checkpoint.
-func findCheckpoint(ctx context.Context, store bucket.Store, r *protocol.RestoreRecord) (archive.Name, error) {
+func (a *Archiver) findCheckpoint(ctx context.Context, store bucket.Store, r *protocol.RestoreRecord) (archive.Name, error) {
 	names, err := archive.ListCheckpoints(ctx, store, r.BackupId, r.Checkpoint)
 	if err != nil {
 		return archive.Name{}, err
 	}
 	if len(names) == 0 || names[0].Number != r.Checkpoint {
-		return archive.Name{}, fmt.Errorf("the node does not find checkpoint %d of backup %s: either the nodes do not share the bucket, and the restore "+
-			"waits until they do, or the checkpoint has expired, and you must --cancel the restore",
-			r.Checkpoint, r.BackupId)
+		return archive.Name{}, fmt.Errorf("node %d does not find checkpoint %d of backup %s: either the nodes do not share the bucket, and the restore "+
+			"waits until they do, or the checkpoint has expired, and you must repeat your command with --cancel",
+			a.Store.Self(), r.Checkpoint, r.BackupId)
 	}
 	return names[0], nil
 }
@@ -130,7 +134,7 @@ func (r *releaser) readTopic(ctx context.Context, restore *protocol.RestoreRecor
 		if err != nil {
 			return nil, err
 		}
-		name, err := findCheckpoint(ctx, store, restore)
+		name, err := r.archiver.findCheckpoint(ctx, store, restore)
 		if err != nil {
 			return nil, err
 		}
@@ -143,7 +147,8 @@ func (r *releaser) readTopic(ctx context.Context, restore *protocol.RestoreRecor
 	if t := r.cache[id][restore.SourceTopicId]; t != nil {
 		return t, nil
 	}
-	return nil, fmt.Errorf("checkpoint %d of backup %s no longer has topic %s, so its group offsets are unknown: --cancel the restore, and repeat it", id.number, id.backup, restore.SourceTopicId)
+	return nil, fmt.Errorf("checkpoint %d of backup %s no longer has the topic with the ID %s, so its group offsets are unknown: "+
+		"repeat your command with --cancel, and then without", id.number, id.backup, restore.SourceTopicId)
 }
 
 // storeOffsets stores an offset in every partition for each group that had one in the topic. It moves offsets into the
@@ -151,13 +156,13 @@ func (r *releaser) readTopic(ctx context.Context, restore *protocol.RestoreRecor
 // auto.offset.reset, and might skip records.
 func (r *releaser) storeOffsets(ctx context.Context, in *inspection, restore *protocol.RestoreRecord, saved *archive.Topic) error {
 	a := r.archiver
+	t := in.img.TopicByID(restore.TopicId)
 	if len(saved.Groups) > 0 && a.Store.Image().Topic(group.Topic) == nil {
 		if err := a.CreateOffsetsTopic(ctx); err != nil {
-			return fmt.Errorf("cannot create %s for the group offsets, so the topic stays hidden: %w", group.Topic, err)
+			return fmt.Errorf("cannot create %s for the group offsets, so topic %s stays hidden: %w", group.Topic, t.Name, err)
 		}
 	}
 
-	t := in.img.TopicByID(restore.TopicId)
 	return forEach(ctx, slices.Collect(maps.Keys(saved.Groups)), func(ctx context.Context, id string) error {
 		var offsets []protocol.CopyGroupOffsetsRequestOffset
 		for _, p := range listPartitions(t) {
@@ -177,7 +182,7 @@ func (r *releaser) storeOffsets(ctx context.Context, in *inspection, restore *pr
 		for chunk := range slices.Chunk(offsets, offsetsPerRequest) {
 			req := &protocol.CopyGroupOffsetsRequest{MetadataOffset: int64(in.img.Index()), GroupId: id, Offsets: chunk}
 			if _, err := mirror.SendOffsets(ctx, a.Store, a.Nodes, req); err != nil {
-				return fmt.Errorf("cannot store the offsets of group %s, so the topic stays hidden: %w", id, err)
+				return fmt.Errorf("cannot store the offsets of group %s, so topic %s stays hidden: %w", id, t.Name, err)
 			}
 		}
 		return nil

@@ -23,7 +23,7 @@ import (
 // reserveTopic hides an existing topic. The record keeps the description of an earlier restore for cancelReservation.
 func reserveTopic(img *metadata.Image, topic metadata.TopicID) *protocol.RestoreRecord {
 	next := protocol.RestoreRecord{TopicId: topic}
-	if earlier := img.Restore(topic); earlier != nil {
+	if earlier := img.LastBegunRestore(topic); earlier != nil {
 		next = *earlier
 	}
 	next.State = protocol.RestoreReserved
@@ -32,7 +32,7 @@ func reserveTopic(img *metadata.Image, topic metadata.TopicID) *protocol.Restore
 
 // cancelReservation returns a reserved topic to the state that it had before reserveTopic.
 func cancelReservation(img *metadata.Image, topic metadata.TopicID) *protocol.RestoreRecord {
-	earlier := img.Restore(topic)
+	earlier := img.LastBegunRestore(topic)
 	if earlier == nil {
 		return &protocol.RestoreRecord{TopicId: topic, State: protocol.RestoreNone}
 	}
@@ -42,7 +42,7 @@ func cancelReservation(img *metadata.Image, topic metadata.TopicID) *protocol.Re
 }
 
 // beginLoading makes the leaders of a local topic append the records that source has in the backup.
-func beginLoading(topic metadata.TopicID, source archive.Version, req *request) *protocol.RestoreRecord {
+func beginLoading(topic metadata.TopicID, source archive.TopicVersion, req *request) *protocol.RestoreRecord {
 	checkpoint := source.Checkpoint
 	next := &protocol.RestoreRecord{
 		TopicId: topic, State: protocol.RestoreLoading, Url: req.Url, AcceptsLoss: req.AcceptLoss,

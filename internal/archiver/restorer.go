@@ -125,7 +125,7 @@ func (r *restorer) closeStores() {
 
 // isCurrent reports whether the image still has the download's leader epoch and RestoreRecord. It returns false if d is nil.
 func (d *download) isCurrent(img *metadata.Image) bool {
-	return d != nil && isInEpoch(img, d.id, d.epoch) && img.Restore(d.id.TopicId) == d.record
+	return d != nil && isInEpoch(img, d.id, d.epoch) && img.LastBegunRestore(d.id.TopicId) == d.record
 }
 
 // run repeats attempts until the partition is complete or ctx ends. It retries every error, even a missing object, because
@@ -190,6 +190,8 @@ func (r *restorer) handleInspect(ctx context.Context, _ metadata.BrokerID, reque
 	return resp, nil
 }
 
+// inspectPartition returns the state of a partition, if this broker is acting as its leader. The request has all partitions
+// of a topic, so the errors of the others are expected. The health report explains a leader that is offline.
 func (r *restorer) inspectPartition(img *metadata.Image, id partitionID) (p protocol.InspectRestoreResponsePartition, leads bool) {
 	local, err := r.archiver.Replicas.ByID(id.TopicId, id.Partition)
 	if err != nil {

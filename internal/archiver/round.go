@@ -106,7 +106,7 @@ func (r *round) markBucket(ctx context.Context) error {
 	}
 	r.archiver.Logger.Info("backup started", "url", r.archiver.URL, "backup", r.backup.Id)
 	next := r.backup
-	next.Number = archive.MarkerCheckpoint
+	next.WrittenNumber = archive.MarkerCheckpoint
 	return r.commit(ctx, next)
 }
 
@@ -143,14 +143,14 @@ func (r *round) run(ctx context.Context) error {
 		return err
 	}
 	if err := r.checkpoint.Write(ctx, r.store); err != nil {
-		return err
+		return fmt.Errorf("cannot write the checkpoint, and will retry: %w", err)
 	}
 
 	summary := r.summarize()
-	if summary.Problem != "" && claim.Problem == "" {
-		a.Logger.Warn("checkpoint of the backup is incomplete", "checkpoint", summary.Number, "problem", summary.Problem)
+	if len(r.problems) > 0 && claim.Problem == "" {
+		a.Logger.Warn("checkpoint of the backup is incomplete", "checkpoint", summary.WrittenNumber, "problem", summary.Problem)
 	} else if summary.Problem == "" && claim.Problem != "" {
-		a.Logger.Info("backup is complete again", "checkpoint", summary.Number)
+		a.Logger.Info("backup is complete again", "checkpoint", summary.WrittenNumber)
 	}
 	return r.commit(ctx, summary)
 }
@@ -256,7 +256,7 @@ func (r *round) pollLeaders(ctx context.Context, pending []partitionID) error {
 type report struct {
 	id partitionID
 	protocol.UploadPartitionsResponsePartition
-	// rejection says why the controller did not commit the position. It is nil if the controller did.
+	// rejection says why decidePosition has rejected the position, and is nil otherwise.
 	rejection error
 }
 
@@ -264,15 +264,17 @@ type report struct {
 func (p *report) outcome(leader metadata.BrokerID) outcome {
 	o := outcome{isComplete: p.IsComplete, problem: p.Problem}
 	switch {
-	case errors.Is(p.rejection, errOtherLeaderEpoch): // The next poll goes to the current leader.
-		o.isComplete = false
+	case p.rejection == nil:
+	case errors.Is(p.rejection, archive.ErrNotNewer), errors.Is(p.rejection, archive.ErrAlreadyTiered):
+		// The position was already committed, by an earlier poll or by the leader of a tiered partition.
 	case errors.Is(p.rejection, archive.ErrChainBroken), errors.Is(p.rejection, archive.ErrChainExcluded):
 		// A leader that is still uploading begins a new chain in its next turn. One that is done takes no more turns in this round.
 		if p.IsComplete {
 			o.problem = p.rejection.Error() + ", so the next checkpoint uploads the partition again"
 		}
 		o.isComplete = false
-	default: // The position is committed now, or was already committed by an earlier poll or through tiered storage.
+	default: // The report has no position, or is from a deposed leader. The next poll goes to the current leader.
+		o.isComplete = false
 	}
 	if o.problem != "" {
 		o.problem = fmt.Sprintf("broker %d: %s", leader, o.problem)
@@ -333,6 +335,9 @@ func (r *round) callLeader(ctx context.Context, leader metadata.BrokerID, req *p
 
 // decidePosition returns the record that commits a reported position, or the reason why the position is not committed.
 func decidePosition(img *metadata.Image, p *report) ([]metadata.Record, error) {
+	if record.LeaderEpoch(p.LeaderEpoch) == record.NoLeaderEpoch { // See newFailedResponse.
+		return nil, errors.New("the broker has reported no position")
+	}
 	if !isInEpoch(img, p.id, record.LeaderEpoch(p.LeaderEpoch)) {
 		return nil, errOtherLeaderEpoch
 	}

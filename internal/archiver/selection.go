@@ -27,7 +27,7 @@ func (p *plan) selectTopics(ctx context.Context, store bucket.Store) error {
 	} else if err != nil {
 		return err
 	}
-	p.response.BackupId = backup.ID
+	p.backupID = backup.ID
 
 	if p.restoresAll() {
 		p.selectAll(backup)
@@ -41,7 +41,7 @@ func (p *plan) selectTopics(ctx context.Context, store bucket.Store) error {
 		case len(versions) > 0:
 			p.add(p.chooseVersion(versions))
 		case slices.Contains(p.checkpoint.Excluded, name):
-			p.blockers.Add(name, "the topic is excluded from the backup by "+config.BackupEnable.Name)
+			p.blockers.Add(name, "the topic is excluded from the backup by "+config.BackupEnable.Name+", or was itself being restored at the checkpoint")
 		default:
 			p.blockers.Add(name, fmt.Sprintf("backup %s has no such topic up to %s: see %s",
 				backup.ID, formatTime(p.checkpoint.Name.Time.UnixMilli()), p.formatCommand("list")))
@@ -57,7 +57,7 @@ func (p *plan) selectAll(backup *archive.Backup) {
 	p.response.Checkpoint = p.checkpoint.Name.Number
 	p.response.TimeMs = p.checkpoint.Name.Time.UnixMilli()
 	for _, t := range p.checkpoint.Topics {
-		p.add(archive.Version{Topic: t, Checkpoint: p.checkpoint})
+		p.add(archive.TopicVersion{Topic: t, Checkpoint: p.checkpoint})
 	}
 	for _, name := range p.checkpoint.Excluded {
 		p.notes.Add(name, "the topic is not in the checkpoint, because it was excluded or being restored")
@@ -119,10 +119,10 @@ func (p *plan) dropForeignCheckpoints(own *archive.Backup) error {
 	return nil
 }
 
-// mayBeUseful reports whether a backup has a topic that this cluster lacks. A backup that cannot be read counts as useful, so that an
-// error never makes chooseBackup pick another one.
+// mayBeUseful reports whether a backup may have records that this cluster lacks. A backup that cannot be read counts as
+// useful, so that an error never makes chooseBackup pick another one.
 func (p *plan) mayBeUseful(ctx context.Context, b *archive.Backup) bool {
-	newest, err := b.Read(ctx, b.Newest().Number, 0)
+	newest, err := b.Read(ctx, b.Newest().Number, archive.AnyTime)
 	switch {
 	case err != nil:
 		return true
@@ -145,7 +145,7 @@ func wasWrittenTo(t *archive.Topic) bool {
 //
 // With --at, the operator means the newest topic up to that time. Otherwise the operator probably wants to undo a deletion.
 // A running producer often creates a deleted topic again within seconds, so the newest topic is then the wrong one.
-func (p *plan) chooseVersion(versions []archive.Version) archive.Version {
+func (p *plan) chooseVersion(versions []archive.TopicVersion) archive.TopicVersion {
 	chosen := 0
 	if i := slices.IndexFunc(versions, p.isWorthRestoring); i >= 0 && !p.hasPointInTime() {
 		chosen = i
@@ -160,10 +160,10 @@ func (p *plan) chooseVersion(versions []archive.Version) archive.Version {
 }
 
 // isWorthRestoring reports whether chooseVersion should prefer a topic to older ones of the same name.
-func (p *plan) isWorthRestoring(v archive.Version) bool {
+func (p *plan) isWorthRestoring(v archive.TopicVersion) bool {
 	isDeleted := !p.hasTopic(v.Topic.ID)
 	// If an earlier restore has undone the deletion, then --as asks for a copy of the restored topic, which has the newer records too.
-	isCopyOfRestored := p.img.Restore(v.Topic.ID.UUID) != nil && p.req.NewName != ""
+	isCopyOfRestored := p.img.LastBegunRestore(v.Topic.ID.UUID) != nil && p.req.NewName != ""
 	return wasWrittenTo(v.Topic) && (isDeleted || isCopyOfRestored)
 }
 

@@ -18,7 +18,7 @@ import (
 
 // planSettings chooses the ACLs, quotas and group configs to restore, and notes what is left to the operator.
 func (p *plan) planSettings() {
-	isOwn := p.response.BackupId == ownBackupID(p.img)
+	isOwn := p.backupID == ownBackupID(p.img)
 	c := p.checkpoint
 	if !p.restoresAll() {
 		if len(c.ACLs) > 0 && (!isOwn || p.req.NewName != "") {
@@ -112,6 +112,7 @@ func (p *plan) planGroupConfigs(id string) {
 // planSetting adds a record to the plan, unless the cluster already has that setting. A request that only repeats an earlier
 // one restores no settings, because the operator may have removed some since.
 func (p *plan) planSetting(r metadata.Record) {
+	// A skipped topic is no evidence of an earlier request, so a request that skips one restores the settings every time.
 	isRepeated := len(p.targets) > 0 && !slices.ContainsFunc(p.targets, func(t *target) bool { return t.State == stateNew || t.State == stateSkipped })
 	if isRepeated || hasSetting(p.img, r) {
 		return
@@ -150,7 +151,7 @@ func (p *plan) restoreSettings(ctx context.Context) error {
 	img := p.archiver.Store.Image()
 	for _, r := range p.settings {
 		if r, ok := r.(*protocol.AccessControlEntryRecord); ok && hasSetting(img, r) {
-			p.archiver.Changes.Info("ACL restored", "backup", p.response.BackupId, "acl", metadata.ACLOf(r).String())
+			p.archiver.Changes.Info("ACL restored", "backup", p.backupID, "acl", metadata.ACLOf(r).String())
 		}
 	}
 	return err

@@ -59,7 +59,7 @@ func (a *Archiver) describeBackup(img *metadata.Image) status {
 	s.IntervalMs = cmp.Or(r.IntervalMs, s.IntervalMs)
 	s.RetentionMs = cmp.Or(r.RetentionMs, s.RetentionMs)
 	s.Problem = r.Problem
-	s.Checkpoint = max(r.Number, 0)
+	s.Checkpoint = max(r.WrittenNumber, 0)
 	s.CheckpointMs = r.TimeMs
 	s.AgeMs = age.Milliseconds()
 	s.TopicCount = r.TopicCount
@@ -89,7 +89,7 @@ func (a *Archiver) chooseState(r *protocol.BackupRecord, isOutdated bool) string
 	switch {
 	case isOutdated, r.NeedsOperator, isBrokerMisconfigured:
 		return stateFailing
-	case r.Number <= archive.MarkerCheckpoint, isInFirstUpload:
+	case r.WrittenNumber <= archive.MarkerCheckpoint, isInFirstUpload:
 		return stateStarting
 	}
 	return stateOK
@@ -110,7 +110,7 @@ func (a *Archiver) Describe(ctx context.Context, topics []string) protocol.Descr
 		if _, isRepeated := completeMs[name]; t != nil && !isRepeated {
 			completeMs[name] = findCompleteMs(img, t)
 			if img.RestoreState(t.ID) == metadata.RestoreDone {
-				s.Restores = append(s.Restores, restoreStatus{Topic: name, State: stateRestored, LostOffsets: img.Restore(t.ID).LostOffsets})
+				s.Restores = append(s.Restores, restoreStatus{Topic: name, State: stateRestored, LostOffsets: img.LastBegunRestore(t.ID).LostOffsets})
 			}
 		}
 		s.TopicsCompleteMs = append(s.TopicsCompleteMs, completeMs[name])
@@ -124,7 +124,7 @@ func (a *Archiver) Describe(ctx context.Context, topics []string) protocol.Descr
 func findCompleteMs(img *metadata.Image, t *metadata.Topic) int64 {
 	r := img.Backup()
 	first := findProgress(img, partitionID{TopicId: t.ID, Partition: 0}) // Partition 0 is as old as the topic.
-	if first.State == archive.StateNone || first.FirstCheckpoint > r.Number {
+	if first.State == archive.StateNone || first.FirstCheckpoint > r.WrittenNumber {
 		return 0
 	}
 	for _, id := range listPartitions(t) {

@@ -3,7 +3,6 @@ package archiver
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -20,11 +19,8 @@ import (
 // the next round could fill the disks. The leader therefore has each object committed as soon as it is uploaded, and every turn starts
 // from the committed position.
 
-var (
-	errChangeRejected = protocol.Reject(protocol.ErrNotLeaderOrFollower,
-		"the partition's leader or its state in tiered storage changed during the upload; the leader continues from the committed position")
-	errDiverged = errors.New("the local log has diverged from the bucket; uploads resume after the next leader election")
-)
+var errChangeRejected = protocol.Reject(protocol.ErrNotLeaderOrFollower, "the controller has rejected a change to tiered storage, "+
+	"because the partition's leader or state had changed; the current leader continues from the committed position")
 
 // advanceTier runs one turn of a tiered partition. It uploads and commits an object if one is due, and then enforces retention.
 func (w *chainWriter) advanceTier(ctx context.Context, log *commitlog.Log, round int64) error {
@@ -36,7 +32,7 @@ func (w *chainWriter) advanceTier(ctx context.Context, log *commitlog.Log, round
 		return nil
 	}
 	tierConfig := w.replica.TierConfig()
-	if tierConfig.IsDiscarded {
+	if tierConfig.WantsDiscard {
 		return w.disableTier(ctx, log)
 	}
 	appendedBytes := log.AppendedBytes()
@@ -47,7 +43,8 @@ func (w *chainWriter) advanceTier(ctx context.Context, log *commitlog.Log, round
 
 	isRetentionDue := time.Now().After(w.result.retentionDueAt)
 	isRoundWaiting := w.result.completedRound != round
-	// The active segment of a quiet partition is normally uploaded by the next round, which is too late for such a local.retention.ms.
+	// A quiet partition normally uploads its active segment in the next round. If local.retention.ms is shorter than the time between
+	// rounds, it must upload sooner.
 	hasShortLocalAge := tierConfig.LocalAge >= 0 && tierConfig.LocalAge < a.interval()
 	isEvictionWaiting := isRetentionDue && hasShortLocalAge
 	wantsUpload := isRoundWaiting || isEvictionWaiting || w.result.isUploadDue(log, w.chain)
@@ -157,7 +154,9 @@ func (w *chainWriter) extendTier(ctx context.Context, log *commitlog.Log, logSta
 // prepareNext ensures that the bucket has an object that continues the chain, and returns that object.
 func (w *chainWriter) prepareNext(ctx context.Context, log *commitlog.Log, logStart, until record.Offset) (archive.Link, error) {
 	if replica.DivergesFromChain(log, w.chain) { // A replica repairs this only when it begins to lead: see replica/tier.go.
-		return archive.Link{}, errDiverged
+		return archive.Link{}, fmt.Errorf("the local log has diverged from the bucket, which ends at offset %d in leader epoch %d. "+
+			"Nothing more is uploaded, so the disks fill up until the next leader election: restart this broker to cause one. "+
+			"A new leader whose log has diverged quarantines that log", w.chain.End, w.chain.LastEpoch)
 	}
 	if int64(logStart) > w.chain.End {
 		return w.closeGap(ctx, log, logStart)
@@ -183,8 +182,8 @@ func (w *chainWriter) hasLostOutcomes(logStart record.Offset) bool {
 func (w *chainWriter) closeGap(ctx context.Context, log *commitlog.Log, logStart record.Offset) (archive.Link, error) {
 	link, isFound, err := w.findUncommitted(ctx)
 	if err != nil {
-		return archive.Link{}, fmt.Errorf("the local log lacks the offsets %d to %d, and uploads wait until the bucket can be searched for them: %w",
-			w.chain.End, logStart-1, err)
+		return archive.Link{}, fmt.Errorf("the local log lacks %d offsets from %d on, and uploads wait until the bucket can be searched for them: %w",
+			int64(logStart)-w.chain.End, w.chain.End, err)
 	}
 	if isFound {
 		return link, nil
@@ -211,6 +210,7 @@ func (w *chainWriter) findUncommitted(ctx context.Context) (_ archive.Link, isFo
 	if remote == nil {
 		return archive.Link{}, false, errChangeRejected
 	}
+	// This range names no last object, so ListCandidates never finds it complete, and lists all predecessors too.
 	uncommittedRange := archive.Chain{Start: w.chain.End, End: int64(w.replica.HighWatermark())}
 	listed, err := archive.ListCandidates(ctx, store, remote.ID, uncommittedRange, remote.Predecessors)
 	if err != nil {
@@ -238,7 +238,7 @@ func chooseLongestBranch(chain archive.Chain, listed []archive.Object) (best arc
 	for _, o := range listed {
 		isRoot := o.Previous == chain.LastObject
 		beginsElsewhere := isRoot && o.First != chain.End
-		if o.IsPartial || beginsElsewhere {
+		if o.IsUnfinished || beginsElsewhere {
 			continue
 		}
 		branchEnd := max(o.End, reach[o.ID])

@@ -39,9 +39,11 @@ func (w *chainWriter) expire(ctx context.Context, limits replica.TierConfig) err
 	defer cancel()
 	bySize, sizeErr := w.findTrimBySize(searchCtx, remote, limits.RetentionBytes)
 	byAge, ageErr := w.findTrimByAge(searchCtx, remote, limits.RetentionAge)
-	if err := cmp.Or(sizeErr, ageErr); err != nil { // The health report has the failing bucket once, instead of a warning for each partition.
-		w.uploader.archiver.Logger.Debug("cannot search tiered storage for expired records; keeping them until the next check",
-			"topic", w.replica.Topic, "partition", w.id.Partition, "error", err)
+	if err := cmp.Or(sizeErr, ageErr); err != nil && ctx.Err() == nil {
+		if suppressed, isAllowed := w.uploader.logLimiter.Allow("retention", time.Now()); isAllowed {
+			w.uploader.archiver.Logger.Warn("cannot search tiered storage for expired records; keeping them until the next check",
+				"topic", w.replica.Topic, "partition", w.id.Partition, "suppressed", suppressed, "error", err)
+		}
 	}
 
 	var trim archive.TierChange

@@ -17,6 +17,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/rpc"
+	"github.com/travisjeffery/jocko/internal/throttle"
 	"github.com/travisjeffery/jocko/internal/timing"
 )
 
@@ -36,6 +37,8 @@ const (
 type uploader struct {
 	archiver *Archiver
 	pacer    *pacer
+	// logLimiter keeps an outage of the bucket from causing a warning for each partition.
+	logLimiter *throttle.LogLimiter
 	// queued wakes dispatch. hasBackup wakes watch, which is idle until the cluster has a backup.
 	queued, hasBackup timing.Signal
 
@@ -86,12 +89,13 @@ type roundRequest struct {
 
 // An uploadRetry has the failures of a partition's recent turns. The zero value means that the last turn succeeded.
 type uploadRetry struct {
-	// err is the error of the last turn. While it is nil, a turn may run at any time.
+	// err is the error of the last turn, or nil if that turn did not fail or a new round has begun since.
 	err error
 	// failingSince is the time of the first failure since the last success.
 	failingSince time.Time
-	backoff      time.Duration
-	notBefore    time.Time
+	// backoff is the delay after the last failure, which ends at notBefore.
+	backoff   time.Duration
+	notBefore time.Time
 }
 
 func (r *uploadRetry) recordFailure(err error) {
@@ -101,10 +105,16 @@ func (r *uploadRetry) recordFailure(err error) {
 	r.notBefore = time.Now().Add(r.backoff)
 }
 
+// recordPostponement records a turn that neither failed nor succeeded, because it only waited for transactions. The next turn may run
+// at once, but a further failure continues the earlier series.
+func (r *uploadRetry) recordPostponement() {
+	*r = uploadRetry{failingSince: r.failingSince, backoff: r.backoff}
+}
+
 // endBackoff allows a turn at once. It keeps failingSince, because nothing has succeeded yet.
 func (r *uploadRetry) endBackoff() { *r = uploadRetry{failingSince: r.failingSince} }
 
-func (r *uploadRetry) allowsTurn() bool { return r.err == nil || time.Now().After(r.notBefore) }
+func (r *uploadRetry) allowsTurn() bool { return time.Now().After(r.notBefore) }
 
 // handleUpload serves a round's UploadPartitions request. It schedules the partitions, waits up to uploadWait for them, and returns
 // their positions. The uploads continue after the response, and the round repeats the request for the partitions that are incomplete.
@@ -243,7 +253,7 @@ func (u *uploader) takeTurn(ctx context.Context, p *upload) {
 	p.isScheduled = false
 	switch {
 	case errors.Is(err, errTransactionsOpen): // The round keeps requesting the partition, which schedules the next turn.
-		p.retry.err = nil
+		p.retry.recordPostponement()
 	case err != nil:
 		p.retry.recordFailure(err)
 	default:
@@ -255,6 +265,7 @@ func (u *uploader) takeTurn(ctx context.Context, p *upload) {
 			u.scheduleLocked(p)
 		}
 	}
+	// A late turn of an earlier epoch can clear the flag of the current upload. At worst, the cleaner then forces a new chain.
 	p.writer.replica.IsUploading.Store(p.isScheduled)
 }
 
@@ -312,7 +323,7 @@ func (p *upload) measureAppends() (bytes int64) {
 // and finds the records while they are still in the page cache.
 func (p *upload) canUploadBeforeRound(img *metadata.Image) bool {
 	// If rounds have stopped requesting the partition, then the bucket is down, the topic is excluded, or another cluster owns the
-	// backup. Nothing must be uploaded in those cases.
+	// backup. These uploads then stop too, after the longest time that can pass between two rounds.
 	interval := time.Duration(img.Backup().IntervalMs) * time.Millisecond
 	isInRecentRound := time.Since(p.requested.receivedAt) < 2*interval+minRoundTimeout
 	return isInRecentRound && p.retry.err == nil && p.hasFullObject()
@@ -331,7 +342,7 @@ func (u *uploader) addTieredLocked(img *metadata.Image) {
 }
 
 func isOrWantsTiered(img *metadata.Image, p *replica.Partition) bool {
-	return p.TierConfig().IsEnabled || img.Tier(p.TopicID, p.Index) != nil
+	return p.TierConfig().WantsTier || img.Tier(p.TopicID, p.Index) != nil
 }
 
 // needsTierTurn reports whether tiered storage has work for the partition, regardless of any round.
@@ -344,8 +355,8 @@ func (p *upload) needsTierTurn(img *metadata.Image) bool {
 	case log == nil: // The replica is offline.
 		return false
 	case chain == nil: // The turn would enable tiering.
-		return tierConfig.IsEnabled
-	case tierConfig.IsDiscarded: // The turn disables tiering.
+		return tierConfig.WantsTier
+	case tierConfig.WantsDiscard: // The turn disables tiering.
 		return true
 	case p.retry.err != nil: // The turn repeats a failed one.
 		return true

@@ -7,15 +7,15 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// A tiered log evicts records with the same code with which retention deletes them. The only difference is an upper bound, Tier.End,
+// A tiered log evicts records with the same code with which retention deletes them. The only difference is an upper bound, Tier.EvictBelow,
 // below which the bucket has all records (decision 0080).
 
 // A Tier describes the records of a log that are in tiered storage.
 type Tier struct {
 	// Start is the partition's log start offset. The lower offsets are deleted, so the log removes them regardless of its limits.
 	Start record.Offset
-	// End is the offset below which the log may evict. Its limits and the disk's usage decide how much of that it does evict.
-	End record.Offset
+	// EvictBelow is the offset below which the log may evict. Its limits and the disk's usage decide how much of that it does evict.
+	EvictBelow record.Offset
 }
 
 // retentionLimits are what one pass of retention applies.
@@ -31,15 +31,16 @@ func (l *Log) loadRetentionLimits() retentionLimits {
 	tier, isTiered := l.loadTier()
 	switch c := l.Config(); {
 	case isTiered:
-		return retentionLimits{c.LocalRetentionBytes, c.LocalRetentionAge, tier.Start, tier.End}
+		return retentionLimits{c.LocalRetentionBytes, c.LocalRetentionAge, tier.Start, tier.EvictBelow}
 	case c.Delete:
 		return retentionLimits{c.RetentionBytes, c.RetentionAge, 0, math.MaxInt64}
 	}
-	return retentionLimits{bytes: Unlimited, age: Unlimited}
+	return retentionLimits{bytes: Unlimited, age: Unlimited, end: 0} // The cleanup policy deletes nothing.
 }
 
-// loadTier returns what the log's owner reports about tiered storage. It lowers Tier.End to the first open transaction,
-// because the last stable offset cannot be below the log's start.
+// loadTier returns what the log's owner reports about tiered storage. It is the guard of both ways to evict:
+// EnforceRetention for local.retention.*, and Evict for the disk's usage. It lowers Tier.EvictBelow to the first open
+// transaction, because the last stable offset cannot be below the log's start.
 func (l *Log) loadTier() (tier Tier, isTiered bool) {
 	l.mu.Lock()
 	load := l.watch.owner.Tier
@@ -51,7 +52,7 @@ func (l *Log) loadTier() (tier Tier, isTiered bool) {
 		return Tier{}, false
 	}
 	if first, isOpen := l.FirstUnstable(); isOpen {
-		tier.End = min(tier.End, first)
+		tier.EvictBelow = min(tier.EvictBelow, first)
 	}
 	return tier, true
 }
@@ -61,7 +62,7 @@ func (l *Log) loadTier() (tier Tier, isTiered bool) {
 // tiered.
 func (l *Log) EvictableEnd() record.Offset {
 	tier, _ := l.loadTier()
-	return min(tier.End, l.HighWatermark())
+	return min(tier.EvictBelow, l.HighWatermark())
 }
 
 // Evict advances the log start offset, but not beyond EvictableEnd. It fails like SetStart.

@@ -71,7 +71,8 @@ func IsTierKey(name string) bool {
 	return strings.HasPrefix(name, "remote.") || strings.HasPrefix(name, "local.retention.")
 }
 
-// WantsTier reports whether a topic is to be tiered. A node without a bucket ignores the brokers' default.
+// WantsTier reports whether a topic's configs require it to be tiered. The brokers' default does not count on a node without
+// a bucket, nor for a compacted topic, to which Inherited does not pass it on.
 func WantsTier(topic Inherited) bool {
 	return RemoteStorageEnable.In(topic) && (RemoteStorageEnable.IsSet(Map(topic.Overrides)) || RemoteStorageURL.In(topic.Broker) != "")
 }
@@ -88,8 +89,9 @@ func LocalRetention(topic Lookup) (bytes int64, age time.Duration) {
 	return bytes, age
 }
 
-// ResetIneffectiveLocalRetention overrides the local.retention.* limits that exceed retention.*, which only a topic that is tiered by
-// the brokers' default may have. That does not change what the topic keeps.
+// ResetIneffectiveLocalRetention sets each local.retention.* limit that checkTiering would reject to -2 in topic.Overrides.
+// A topic that is tiered by the brokers' default may have a local limit above its retention.*, but a restore enables tiering
+// on the topic itself, which is then validated. The lower limit applied anyway, so the topic keeps the same records.
 func ResetIneffectiveLocalRetention(topic Inherited) {
 	for local, total := range map[*Key]*Key{LocalRetentionBytes.Key: RetentionBytes.Key, LocalRetentionMs.Key: RetentionMs.Key} {
 		if checkLocalLimit(topic, local, total) != nil {
@@ -116,8 +118,11 @@ func checkTiering(before, after Inherited, isTiered bool) error {
 	isOff := RemoteStorageEnable.IsSet(Map(after.Overrides)) && !isChosen
 	isDiscarded := DiscardsTier(after.Overrides)
 	staysTiered := isTiered && !isDiscarded
+	dropsOwnChoice := wasChosen && !RemoteStorageEnable.In(after) && !isDiscarded
+	turnsOffWithoutDeletion := staysTiered && isOff
+	hasBucket := after.Broker != nil && RemoteStorageURL.In(after.Broker) != ""
 	switch {
-	case isChosen && !wasChosen && (after.Broker == nil || RemoteStorageURL.In(after.Broker) == ""):
+	case isChosen && !wasChosen && !hasBucket:
 		return reject("Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage. " +
 			"Set " + RemoteStorageURL.Name + " on every node.")
 	case isChosen && isCompacted(after):
@@ -125,16 +130,18 @@ func checkTiering(before, after Inherited, isTiered bool) error {
 	case staysTiered && isCompacted(after) && !isCompacted(before):
 		return reject(onlyDeletion + " The cluster's default has made this topic tiered. To compact it, set " +
 			"`remote.storage.enable=false,remote.log.delete.on.disable=true`, which deletes the records that are only in the bucket.")
-	case wasChosen && !RemoteStorageEnable.In(after) && !isDiscarded, staysTiered && isOff:
+	case dropsOwnChoice, turnsOffWithoutDeletion:
 		return reject("It is invalid to disable remote storage without deleting remote data. If you want to keep the remote data " +
 			"and turn to read only, please set `remote.storage.enable=true,remote.log.copy.disable=true`. If you want to disable " +
 			"remote storage and delete all remote data, please set `remote.storage.enable=false,remote.log.delete.on.disable=true`.")
-	case isChosen: // A topic that only the default tiers is not checked, or a new default could invalidate existing topics.
+	case isChosen: // The limits are checked only if the topic itself enables tiering, so that a new default invalidates no topic.
 		return cmp.Or(checkLocalLimit(after, LocalRetentionBytes.Key, RetentionBytes.Key), checkLocalLimit(after, LocalRetentionMs.Key, RetentionMs.Key))
 	}
 	return nil
 }
 
+// checkLocalLimit rejects a local.retention.* limit that exceeds its retention.* limit, or that differs from it while
+// eviction is disabled.
 func checkLocalLimit(topic Lookup, localKey, totalKey *Key) error {
 	local, total := localKey.number(topic), totalKey.number(topic)
 	reject := func(reason string) error { return &Error{Key: localKey.Name, Value: fmt.Sprint(local), Reason: reason} }

@@ -85,8 +85,8 @@ func (b *builder) backup(r *protocol.BackupRecord) {
 		for _, a := range earlier {
 			if isTiered(a) {
 				kept := *a
-				kept.FirstCheckpoint = 1
-				_ = b.archive(&kept) // It fails only for an unknown topic.
+				kept.FirstCheckpoint = 1 // Checkpoint 0 of the new backup is empty, and only marks the bucket.
+				_ = b.archive(&kept)     // It fails only for an unknown topic.
 			}
 		}
 	}

@@ -25,7 +25,7 @@ type Delta struct {
 	Nodes          bool // cluster members or their addresses changed
 	Mirrors        bool
 	MirroredTopics []TopicID // the topics whose MirroredTopicRecord changed
-	Restores       []TopicID // the topics whose RestoreRecord changed
+	Restores       []TopicID // the topics whose RestoreRecord may have changed
 	SecurityDelta
 	removedCredentials map[string]bool // by credentialKey
 }

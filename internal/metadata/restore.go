@@ -14,7 +14,8 @@ const (
 	// RestoreNone is the state of an ordinary topic, which has no RestoreRecord.
 	RestoreNone = RestoreState(protocol.RestoreNone)
 	// RestoreReserved means that a restore wants to fill a topic that already exists. The topic is hidden from clients, so that no
-	// producer can write to it while the controller checks that it never had a record.
+	// producer can write to it while the controller checks that it never had a record. A reservation changes only the state:
+	// the other fields of the record stay empty, or keep describing an earlier restore of the topic.
 	RestoreReserved = RestoreState(protocol.RestoreReserved)
 	// RestoreLoading means that the leaders append the backup's records. The topic is hidden from clients, because a consumer that
 	// saw a partial topic would reset its offset.
@@ -38,13 +39,15 @@ func (i *Image) IsRestoring(topic TopicID) bool {
 	return state == RestoreReserved || state == RestoreLoading
 }
 
-// Restore returns the record of the last restore that began to load a topic, whether or not that restore is done. It returns nil if
-// no restore has begun, even if the topic is reserved for one. The caller must not modify the record.
-func (i *Image) Restore(topic TopicID) *protocol.RestoreRecord {
-	if r, ok := i.restores.Get(topic); ok && r.BackupId != "" {
-		return r
+// LastBegunRestore returns the record of the last restore that reached RestoreLoading on a topic, whether or not that restore is done.
+// It returns nil if there was none, even if the topic is reserved for one. The caller must not modify the record.
+func (i *Image) LastBegunRestore(topic TopicID) *protocol.RestoreRecord {
+	r, exists := i.restores.Get(topic)
+	hasBegunLoading := exists && r.BackupId != "" // A record gets its source when it enters RestoreLoading.
+	if !hasBegunLoading {
+		return nil
 	}
-	return nil
+	return r
 }
 
 // Restores yields the records of the topics that are in the given state, in topic ID order.

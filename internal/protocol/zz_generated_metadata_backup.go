@@ -7,7 +7,7 @@ package protocol
 type BackupRecord struct {
 	// The random name of the backup in the bucket. A record with a new ID discards the ArchiveRecords that are not tiered.
 	Id string // v0+
-	// The cluster generation that began the backup. No other generation may write to the backup.
+	// The cluster generation (decision 0050) that began the backup. No other generation may write to the backup.
 	Generation UUID // v0+
 	// The number of the last checkpoint that a controller was about to write. A controller commits this claim before it writes, so a
 	// checkpoint with a higher number must be from another cluster.
@@ -15,7 +15,7 @@ type BackupRecord struct {
 	// The random part of the claimed checkpoint's name.
 	ClaimedNonce int64 // v0+
 	// The number of the last checkpoint that is known to be written. It is -1 until the empty checkpoint 0 has marked the bucket.
-	Number int64 // v0+
+	WrittenNumber int64 // v0+
 	// When the round of that checkpoint began. It is 0 before checkpoint 1.
 	TimeMs int64 // v0+
 	// The time since which the most outdated partition or group has been waiting for a complete checkpoint. The age of the backup
@@ -33,7 +33,7 @@ type BackupRecord struct {
 	Bytes int64 // v0+
 	// The requests to the bucket that 30 days of rounds like the last one would cost.
 	RequestsPerMonth int64 // v0+
-	// Why the last round failed or was incomplete. It is empty after a complete round.
+	// Why the last round failed or was incomplete, or why expired objects cannot be deleted. It is empty if all is well.
 	Problem string // v0+
 	// Retries alone will not end the problem, so the health report shows it at once.
 	NeedsOperator bool // v0+
@@ -76,7 +76,7 @@ func (m *BackupRecord) encode(e *Encoder, version int16) {
 	e.UUID(m.Generation)
 	e.Int64(m.ClaimedNumber)
 	e.Int64(m.ClaimedNonce)
-	e.Int64(m.Number)
+	e.Int64(m.WrittenNumber)
 	e.Int64(m.TimeMs)
 	e.Int64(m.OldestMs)
 	e.arrayLen(true, len(m.LateTopics), false)
@@ -108,7 +108,7 @@ func (m *BackupRecord) decode(d *Decoder, version int16) {
 	m.Generation = d.UUID()
 	m.ClaimedNumber = d.Int64()
 	m.ClaimedNonce = d.Int64()
-	m.Number = d.Int64()
+	m.WrittenNumber = d.Int64()
 	m.TimeMs = d.Int64()
 	m.OldestMs = d.Int64()
 	m.LateTopics = decodeStructs(d, m.LateTopics, d.arrayLen(true, false, 25), version)

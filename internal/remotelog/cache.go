@@ -21,9 +21,9 @@ const (
 	// maxDownloads bounds the downloads that run at once.
 	maxDownloads = 64
 
-	// claimTime is how long a wanted entry is safe from being dropped after its arrival or its last use. Otherwise a consumer of many
+	// protectedTime is how long a wanted entry is safe from being dropped after its arrival or its last use. Otherwise a consumer of many
 	// partitions would displace its own blocks before it has fetched them.
-	claimTime = 2 * time.Second
+	protectedTime = 2 * time.Second
 	// abandonTime is how long a download stays queued, and a stream is remembered, after the last read that needed it.
 	abandonTime = 5 * time.Second
 	// idleTime is how long an unused entry stays in the cache if nothing needs its memory.
@@ -51,7 +51,7 @@ type entry struct {
 	key    any
 	state  entryState
 	budget *budget
-	// bytes is the entry's memory. A block is charged to its budget when its download starts, so that the budget cannot be exceeded.
+	// bytes is the entry's memory. A block is charged to its budget when its download starts, which reserves the memory.
 	// The size of the other entries is unknown, and so 0, until they arrive.
 	bytes int64
 
@@ -217,7 +217,7 @@ func (r *Reader) freeLocked(b *budget, bytes int64, now time.Time) bool {
 		switch spent, wanted := b.spent.Front(), b.wanted.Front(); {
 		case spent != nil:
 			r.removeLocked(spent.Value.(*entry))
-		case wanted != nil && now.Sub(wanted.Value.(*entry).usedAt) > claimTime:
+		case wanted != nil && now.Sub(wanted.Value.(*entry).usedAt) > protectedTime:
 			r.removeLocked(wanted.Value.(*entry))
 		default:
 			return false
@@ -287,7 +287,7 @@ func (e *entry) wake() {
 }
 
 // tidy runs periodically while the cache has entries. It drops idle entries and streams, and starts the downloads that were
-// waiting for a claim to end.
+// waiting for the protectedTime of other blocks to pass.
 func (r *Reader) tidy() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -70,10 +70,11 @@ func (r *Reader) skipOlder(ctx context.Context, p *Partition, timestamp int64) (
 	return low, nil
 }
 
-// findBlockByTime returns the first block from an offset on that has a record of at least the given timestamp. All records
-// from offset up to first are older, so first is where to search that block. If there is no such block below the offset
-// until, first is at least until. After an error, first is how far the search has come.
-func (r *Reader) findBlockByTime(ctx context.Context, p *Partition, offset, until, timestamp int64) (_ archive.Block, first int64, _ error) {
+// findBlockByTime returns the first block from an offset on that has a record of at least the given timestamp. It also
+// returns olderEnd, the offset up to which it has found only older records, which is where a search of that block should
+// begin. If there is no such block below the offset until, olderEnd is at least until. olderEnd is valid even after an
+// error.
+func (r *Reader) findBlockByTime(ctx context.Context, p *Partition, offset, until, timestamp int64) (_ archive.Block, olderEnd int64, _ error) {
 	for offset < until {
 		o, err := r.awaitObject(ctx, p, offset)
 		if err != nil {

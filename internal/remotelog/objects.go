@@ -55,10 +55,11 @@ func listSpan(ctx context.Context, store bucket.Store, p *Partition, s span) (ob
 			return objects, nil
 		}
 		// Only the key of the missing object had the ID of the object before it. The search continues with the listed object that ends
-		// last before the missing one. That may be an orphan, but leaders upload only records below the high watermark.
-		rest.End = rest.Start
+		// last before the missing one. That may be an orphan, but leaders upload only records below the high watermark, so an orphan
+		// has the same records as the chain, unless an unclean election followed its upload.
+		rest.End = rest.Start // If no object qualifies, this empty range ends the loop.
 		for _, o := range listed {
-			if !o.IsPartial && rest.End < o.End && o.End < missing.End {
+			if !o.IsUnfinished && rest.End < o.End && o.End < missing.End {
 				rest.End, rest.LastObject = o.End, o.ID
 			}
 		}

@@ -203,15 +203,15 @@ func (a *attempt) requestBlock(o *object, block int, rangeBytes int64) *entry {
 	return d.entries[0]
 }
 
-// downloadBlocks requests the object's blocks with the numbers from up to to, and delivers each one as soon as it is
+// downloadBlocks requests the object's blocks from firstBlock up to endBlock, and delivers each block as soon as it is
 // verified.
-func (r *Reader) downloadBlocks(ctx context.Context, store bucket.Store, o *object, from, to int, deliver func(any, int64)) error {
-	body, err := o.OpenRange(ctx, store, o.positions[from], o.positions[to]-o.positions[from])
+func (r *Reader) downloadBlocks(ctx context.Context, store bucket.Store, o *object, firstBlock, endBlock int, deliver func(any, int64)) error {
+	body, err := o.OpenRange(ctx, store, o.positions[firstBlock], o.positions[endBlock]-o.positions[firstBlock])
 	if err != nil {
 		return err
 	}
 	defer body.Close()
-	for i := from; i < to; i++ {
+	for i := firstBlock; i < endBlock; i++ {
 		frame := protocol.GetFrame(int(o.Blocks[i].Size))
 		if err := body.ReadBlock(frame.Bytes(), o.firstOffset(i)); err != nil {
 			frame.Release()
@@ -225,7 +225,7 @@ func (r *Reader) downloadBlocks(ctx context.Context, store bucket.Store, o *obje
 }
 
 // trimPlaceholder makes a block's first batch begin at the block's first offset, if that batch is the placeholder with which
-// a salvage has replaced lost records. Some of those records may have been uploaded before their loss, and then take
+// a salvage (decision 0041) has replaced lost records. Some of those records may have been uploaded before their loss, and then take
 // precedence.
 func trimPlaceholder(block []byte, first record.Offset) {
 	if b, _, err := record.Next(block); err == nil && b.IsPlaceholder() && b.BaseOffset() < first {

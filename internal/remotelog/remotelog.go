@@ -15,7 +15,7 @@
 //
 //   - Reader.Read never waits for the bucket. Downloads run in the background, and outlast the request that began them.
 //   - An offset is either served from a verified block, or fails. No offset is skipped because of an error.
-//   - The cached blocks take at most blockBudget bytes, however many consumers there are.
+//   - The cached blocks take at most blockBudget bytes, however many consumers there are, unless a single batch is larger.
 package remotelog
 
 import (
@@ -103,7 +103,7 @@ func (r *Reader) Close() {
 var errPending = errors.New("the download is in progress")
 
 // errSlow replaces errPending for a download that has stalled, so that the client and the operator learn of the delay.
-var errSlow = fmt.Errorf("%w; the download continues", bucket.NewTimeoutError(health.Patience))
+var errSlow = fmt.Errorf("a listing or download from the bucket has not finished within %s, and continues in the background", health.Patience)
 
 // An attempt is one pass of a read or a lookup through the cache. Its methods require Reader.mu, and return errPending instead of
 // waiting for a download.
@@ -191,7 +191,7 @@ func (a *attempt) recordFailure(offset int64, err error) {
 	hasLasted := errors.Is(err, errSlow) || a.now.Sub(f.first) > health.Patience
 	if !f.isReported && (hasLasted || isCorrupt(err)) {
 		f.isReported = true
-		r.logger.Warn("cannot read tiered records; clients retry", "topic", p.Topic, "partition", p.ID.Partition, "offset", offset, "error", err)
+		r.logger.Warn("cannot read tiered records; consumers wait until they are readable", "topic", p.Topic, "partition", p.ID.Partition, "offset", offset, "error", err)
 	}
 }
 

@@ -28,11 +28,11 @@ const remoteTimeout = 10 * time.Second
 // TierConfig is what a topic's configs require of tiered storage. The configs alone change nothing: the leader reads them, and has the
 // controller commit the change of state (see archive.State).
 type TierConfig struct {
-	// IsEnabled means that the partition should become tiered; see config.WantsTier.
-	IsEnabled bool
-	// IsDiscarded means that tiering should end, which deletes the evicted records; see config.DiscardsTier. If neither field is set,
+	// WantsTier means that the partition should become tiered; see config.WantsTier.
+	WantsTier bool
+	// WantsDiscard means that tiering should end, which deletes the evicted records; see config.DiscardsTier. If neither field is set,
 	// the partition stays as it is.
-	IsDiscarded bool
+	WantsDiscard bool
 	// These are retention.bytes, retention.ms and local.retention.ms. A negative value is no limit.
 	RetentionBytes         int64
 	RetentionAge, LocalAge time.Duration
@@ -43,7 +43,7 @@ type TierConfig struct {
 
 func newTierConfig(l config.Inherited, log *commitlog.LogConfig, topic string) TierConfig {
 	c := TierConfig{
-		IsEnabled: config.WantsTier(l) && !metadata.IsInternal(topic), IsDiscarded: config.DiscardsTier(l.Overrides),
+		WantsTier: config.WantsTier(l) && !metadata.IsInternal(topic), WantsDiscard: config.DiscardsTier(l.Overrides),
 		RetentionBytes: commitlog.Unlimited, RetentionAge: commitlog.Unlimited, LocalAge: log.LocalRetentionAge,
 		keepsLocal: config.RemoteLogCopyDisable.In(l),
 	}
@@ -95,19 +95,21 @@ func (p *Partition) isEvicted(log *commitlog.Log, offset record.Offset) bool {
 }
 
 // describeTier tells the log what it may evict, and implements commitlog.Owner.Tier. Leaders and followers both use the
-// chain in their own image. An outdated image is safe, because it only allows less.
+// chain in their own image. An outdated chain is safe, because everything in it was committed.
 func (p *Partition) describeTier() (_ commitlog.Tier, isTiered bool) {
 	chain := p.tier()
 	if chain == nil {
 		return commitlog.Tier{}, false
 	}
-	tier := commitlog.Tier{Start: record.Offset(chain.Start), End: record.Offset(chain.StableEnd)}
-	switch c := p.config.Load(); {
-	case c.tier.keepsLocal, c.tier.IsDiscarded: // Nothing may be evicted.
-		tier.End = tier.Start
-	case c.copyErr != nil: // The last batch stays, because a mirror compares that batch with its source to detect divergence.
+	tier := commitlog.Tier{Start: record.Offset(chain.Start), EvictBelow: record.Offset(chain.StableEnd)}
+	c := p.config.Load()
+	isBeingCopied := c.copyErr != nil
+	switch {
+	case c.tier.keepsLocal, c.tier.WantsDiscard: // Nothing may be evicted.
+		tier.EvictBelow = tier.Start
+	case isBeingCopied: // The last batch stays, because a mirror compares it with the source. That does a restore no harm.
 		_, end := p.Bounds()
-		tier.End = min(tier.End, end-1)
+		tier.EvictBelow = min(tier.EvictBelow, end-1)
 	}
 	return tier, true
 }
@@ -194,7 +196,7 @@ func (p *Partition) readRemote(res ReadResult, log *commitlog.Log, r ReadParams,
 	q := remotelog.Query{Offset: int64(r.Offset), Until: until, MaxBytes: r.MaxBytes, MinOne: r.MinOne, ReadCommitted: r.ReadCommitted}
 	found, err := p.replicas.remote.Read(res.Records, remote, q, p)
 	res.Records, res.Bytes = found.Records, found.Bytes
-	res.More = true // The fetch session must read the partition again, even if nothing is appended.
+	res.More = true // Later records exist, so a fetch that has any records need not wait for fetch.min.bytes.
 	res.RemoteErr = remoteError(err)
 	// Without MinOne, an empty result can also mean that the response is full.
 	res.IsDownloading = err == nil && found.Bytes == 0 && r.MinOne
@@ -207,7 +209,7 @@ func (p *Partition) readRemote(res ReadResult, log *commitlog.Log, r ReadParams,
 }
 
 // awaitRemote is commitlog.Log.Read for an evicted offset. Unlike readRemote, it waits for the downloads, for up to
-// remoteTimeout.
+// remoteTimeout. It serves ReadInternal, and never a fetch.
 func (p *Partition) awaitRemote(log *commitlog.Log, offset record.Offset, maxBytes int) (commitlog.Fetched, error) {
 	remote, until, err := p.planRemoteRead(log, offset)
 	if err != nil {

@@ -2,21 +2,31 @@ package retention
 
 import "math"
 
-// evictionPercent leaves space for the records that arrive during an upload, so that they cause neither deletion nor throttling.
-const evictionPercent = 80
+// This file decides how much the tiered topics on a disk evict. Which records they may evict is not decided here: the State lists only
+// their evictable segments, and commitlog.Log.Evict enforces the same bound.
+
+const (
+	// evictionPercent is the percentage of a disk's pressure threshold at which eviction begins. The rest is space for the records
+	// that arrive during an upload, so that those cause neither early deletion nor throttling.
+	evictionPercent = 80
+	// catchUpSegments is the space that a replica of a tiered topic needs to catch up, in segments. Such a replica evicts while it
+	// copies, so it needs only a few segments, however far behind it is.
+	catchUpSegments = 4
+)
 
 // EvictionLimit returns the total size of the logs above which tiered topics evict their oldest records.
 func (d *Disk) EvictionLimit() int64 { return percent(d.Thresholds().Pressure(), evictionPercent) }
 
-// requiredBytes returns the space that a replica needs to catch up. One of a tiered topic evicts what it has copied.
+// requiredBytes returns the space that a replica needs to catch up.
 func (s *State) requiredBytes(l *Log) int64 {
 	if s.Topics[l.Topic].IsTiered {
-		return min(l.Lag, 4*s.Disks[l.Disk].maxSegmentBytes())
+		return min(l.Lag, catchUpSegments*s.Disks[l.Disk].maxSegmentBytes())
 	}
 	return l.Lag
 }
 
-// evictionTargets returns the size to which eviction reduces the logs on each disk. It is MaxInt64 without a tiered topic.
+// evictionTargets returns for each disk the total size of the logs down to which tiered topics evict. The target also leaves
+// space for the replicas that are catching up. It is MaxInt64 for a disk without a tiered topic.
 func (s *State) evictionTargets() []int64 {
 	required := make([]int64, len(s.Disks))
 	hasTiered := make([]bool, len(s.Disks))
@@ -36,7 +46,8 @@ func (s *State) evictionTargets() []int64 {
 	return targets
 }
 
-// evict frees the oldest segments of all tiered topics on each disk. That loses no records, so neither shares nor consent apply.
+// evict plans the eviction of the oldest segments of all tiered topics on each disk, until the disk has reached its target.
+// Eviction loses no records. So unlike early deletion, it need not be enabled, and leaves no topic a fair share of the disk.
 func (p *planner) evict() {
 	for disk, target := range p.s.evictionTargets() {
 		if p.sizes[disk] <= target {
@@ -48,13 +59,16 @@ func (p *planner) evict() {
 				logs = append(logs, i)
 			}
 		}
-		for q := p.queueSegments(logs, 0); q.Len() > 0 && p.sizes[disk] > target; {
+		const keptBytesPerLog = 0
+		for q := p.queueSegments(logs, keptBytesPerLog); q.Len() > 0 && p.sizes[disk] > target; {
 			p.deleteOldest(q, Eviction)
 		}
 	}
 }
 
-// findPendingUpload returns the largest tiered topic if eviction would relieve a disk once the uploads are done, and otherwise nil.
+// findPendingUpload explains a disk that is under pressure, whose logs have size bytes in all. If the disk would be below
+// its pressure threshold without the tiered topics that wait for their uploads, it returns the largest of those topics.
+// Otherwise it returns nil.
 func (d *Disk) findPendingUpload(usage *diskUsage, size int64) (largest *topicUsage) {
 	for _, t := range usage.topics {
 		if t.exemption != PendingUpload {

@@ -66,7 +66,7 @@ func (h *aged) checkBucket() {
 	for _, c := range checkpoints {
 		for _, topic := range c.Topics {
 			for index, p := range topic.Partitions {
-				id := archive.Version{Topic: topic, Checkpoint: c}.ChainID(index)
+				id := archive.TopicVersion{Topic: topic, Checkpoint: c}.ChainID(index)
 				_, err := p.Chain.Resolve(id, chains[id])
 				if err != nil && isTiered(topic.Name) { // its chain continues after a reset
 					_, err = archive.ListObjects(h.t.Context(), h.bucket.direct, id, p.Chain, c.Predecessors)

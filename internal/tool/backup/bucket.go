@@ -15,16 +15,17 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// parallelRequests hides the latency of a bucket.
+// parallelRequests is the number of listings, and of downloads, that run at once to hide the latency of a bucket.
 const parallelRequests = 16
 
-// ListVersions returns the topics of checkpoint c, and then the last version of each one that was removed before it. If namesOrIDs
-// is not empty, it returns only those. Its error names those that it cannot find or read, and the others are still returned.
-func ListVersions(ctx context.Context, b *archive.Backup, c *archive.Checkpoint, namesOrIDs []string) (versions []archive.Version, err error) {
+// ListVersions returns the topics of checkpoint c, followed by the last version of each topic that was deleted or excluded
+// before c. If namesOrIDs is not empty, it returns only the matching topics. The error names each topic that could not be
+// found or read, and the remaining topics are returned together with that error.
+func ListVersions(ctx context.Context, b *archive.Backup, c *archive.Checkpoint, namesOrIDs []string) (versions []archive.TopicVersion, err error) {
 	wanted := namesOrIDs
 	if len(namesOrIDs) == 0 {
 		for _, t := range c.Topics {
-			versions = append(versions, archive.Version{Topic: t, Checkpoint: c})
+			versions = append(versions, archive.TopicVersion{Topic: t, Checkpoint: c})
 		}
 		for _, removed := range c.Removed {
 			wanted = append(wanted, removed.ID.String())
@@ -41,8 +42,9 @@ func ListVersions(ctx context.Context, b *archive.Backup, c *archive.Checkpoint,
 		versions = append(versions, found...)
 	}
 
+	// A topic may have been requested both by its name and by its ID.
 	seen := make(map[protocol.UUID]bool)
-	return slices.DeleteFunc(versions, func(v archive.Version) bool {
+	return slices.DeleteFunc(versions, func(v archive.TopicVersion) bool {
 		isRepeated := seen[v.Topic.ID.UUID]
 		seen[v.Topic.ID.UUID] = true
 		return isRepeated
@@ -51,11 +53,12 @@ func ListVersions(ctx context.Context, b *archive.Backup, c *archive.Checkpoint,
 
 // VerifyVersions downloads all objects of the topics, and checks their blocks and batches. For each topic, it returns a description
 // of its missing and corrupt objects. It fails only with an error of the store or of ctx.
-func VerifyVersions(ctx context.Context, store bucket.Store, versions []archive.Version, p *Progress) ([][]string, error) {
+func VerifyVersions(ctx context.Context, store bucket.Store, versions []archive.TopicVersion, p *Progress) ([][]string, error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var mu sync.Mutex
 	problems := make([][]string, len(versions))
+	// report adds a missing or corrupt object to the problems of its topic. Any other error ends the verification.
 	report := func(version, partition int, err error) {
 		if errors.As(err, new(*archive.CorruptError)) {
 			mu.Lock()
@@ -70,7 +73,7 @@ func VerifyVersions(ctx context.Context, store bucket.Store, versions []archive.
 		_, size := v.Topic.Size()
 		p.Total.Add(size)
 	}
-	var listings, downloads errgroup.Group // only for their limits
+	var listings, downloads errgroup.Group // The groups only limit the concurrency. Errors go through report.
 	listings.SetLimit(parallelRequests)
 	downloads.SetLimit(parallelRequests)
 	for i, v := range versions {
