@@ -74,6 +74,7 @@ func (c *collector) run(ctx context.Context) {
 	}
 }
 
+// collect runs the three steps of one collection. It is safe to stop at any error, because the next collection starts over.
 func (c *collector) collect(ctx context.Context, newest archive.Name) error {
 	a := c.archiver
 	store, err := a.OwnBucket()
@@ -164,6 +165,7 @@ type sweep struct {
 	garbage []string
 }
 
+// run lists the backup's objects, and deletes the garbage as it goes. It fails with the errors of the store.
 func (s *sweep) run(ctx context.Context) error {
 	const keysPerDeletion = 1000
 	var ofChain []archive.Object

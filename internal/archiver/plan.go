@@ -215,7 +215,8 @@ func (p *plan) chooseTiering(t *target) {
 		p.notes.Add(t.Name, "the topic was tiered, but this cluster has no "+config.RemoteStorageURL.Name+", so all of its records go to the disks")
 	}
 	configs := config.Inherited{Overrides: t.configs, Broker: p.archiver.Config(p.img)}
-	if t.isTiered = config.WantsTier(configs); !t.isTiered {
+	t.isTiered = config.WantsTier(configs)
+	if !t.isTiered {
 		return
 	}
 	p.notes.Add(t.Name, "the topic is tiered, so it is uploaded again, and need not fit on the disks")
@@ -361,6 +362,7 @@ func findObstacle(in *inspection, t *target) string {
 	return ""
 }
 
+// listTargets returns a new slice with the targets that are in a state, such as stateNew.
 func (p *plan) listTargets(state string) []*target {
 	return slices.DeleteFunc(slices.Clone(p.targets), func(t *target) bool { return t.State != state })
 }
@@ -444,8 +446,10 @@ func (p *plan) execute(ctx context.Context) error {
 	}
 	in := p.inspectLocal(ctx, existing)
 
-	if at := slices.IndexFunc(fresh, func(t *target) bool { return t.Name == registry.Topic }); at > 0 { // The schemas are submitted first, because the releaser holds the other topics back for them.
-		fresh[0], fresh[at] = fresh[at], fresh[0]
+	// The schemas are submitted first, because the releaser holds the other topics back only while the schemas are loading.
+	schemasIndex := slices.IndexFunc(fresh, func(t *target) bool { return t.Name == registry.Topic })
+	if schemasIndex > 0 {
+		fresh[0], fresh[schemasIndex] = fresh[schemasIndex], fresh[0]
 	}
 	return forEach(ctx, fresh, func(ctx context.Context, t *target) error {
 		return p.archiver.Controller.UpdateBackup(ctx, func(img *metadata.Image) ([]metadata.Record, error) {

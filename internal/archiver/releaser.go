@@ -34,6 +34,8 @@ type checkpointID struct {
 	number int64
 }
 
+// run polls the restores until ctx ends, and sleeps while there are none. On a node that is not the active controller, it only waits to
+// take over.
 func (r *releaser) run(ctx context.Context) {
 	a := r.archiver
 	var backoff time.Duration

@@ -60,6 +60,8 @@ func (r *restorer) listDownloads() map[partitionID]*download {
 	return nil
 }
 
+// run keeps the downloads in step with the metadata until ctx ends. While a restore is in progress, it polls the image, because an
+// election changes no RestoreRecord and so does not wake the restorer.
 func (r *restorer) run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer r.closeStores()
@@ -104,6 +106,7 @@ func (r *restorer) reconcile(ctx context.Context, wg *sync.WaitGroup, img *metad
 	r.downloads.Store(&current)
 }
 
+// getStore returns the shared store for a RestoreRecord.Url, and opens it on first use. It fails like Archiver.openRestoreBucket.
 func (r *restorer) getStore(url string) (bucket.Store, error) {
 	store, ok := r.stores.Load(url)
 	if !ok {

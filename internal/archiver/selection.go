@@ -22,9 +22,11 @@ func (p *plan) selectTopics(ctx context.Context, store bucket.Store) error {
 	if err != nil {
 		return err
 	}
-	if p.checkpoint, err = backup.Read(ctx, p.req.Checkpoint, p.req.AtMs); isCorrupt(err) {
+	p.checkpoint, err = backup.Read(ctx, p.req.Checkpoint, p.req.AtMs)
+	if isCorrupt(err) {
 		return fmt.Errorf("%w; --at selects an earlier checkpoint", err)
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	p.backupID = backup.ID

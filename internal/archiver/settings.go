@@ -21,7 +21,9 @@ func (p *plan) planSettings() {
 	isOwn := p.backupID == ownBackupID(p.img)
 	c := p.checkpoint
 	if !p.restoresAll() {
-		if len(c.ACLs) > 0 && (!isOwn || p.req.NewName != "") {
+		// A topic that returns to its own cluster under its old name is still covered by that cluster's ACLs.
+		mayLackACLs := !isOwn || p.req.NewName != ""
+		if len(c.ACLs) > 0 && mayLackACLs {
 			p.note("ACLs are restored only together with all topics, so check who may use the restored ones")
 		}
 		hasSchemas := slices.ContainsFunc(c.Topics, func(t *archive.Topic) bool { return t.Name == registry.Topic })
@@ -58,6 +60,7 @@ func (p *plan) planSettings() {
 	p.noteList("dynamic broker configs may not suit this cluster, and are not restored", configs)
 }
 
+// noteList adds a note that ends with a list of names, unless that list is empty.
 func (p *plan) noteList(text string, names []string) {
 	if len(names) > 0 {
 		p.note("%s: %s", text, health.Abbreviate(names, maxListed))
@@ -112,9 +115,7 @@ func (p *plan) planGroupConfigs(id string) {
 // planSetting adds a record to the plan, unless the cluster already has that setting. A request that only repeats an earlier
 // one restores no settings, because the operator may have removed some since.
 func (p *plan) planSetting(r metadata.Record) {
-	// A skipped topic is no evidence of an earlier request, so a request that skips one restores the settings every time.
-	isRepeated := len(p.targets) > 0 && !slices.ContainsFunc(p.targets, func(t *target) bool { return t.State == stateNew || t.State == stateSkipped })
-	if isRepeated || hasSetting(p.img, r) {
+	if p.isRepeated() || hasSetting(p.img, r) {
 		return
 	}
 	p.settings = append(p.settings, r)
@@ -124,6 +125,13 @@ func (p *plan) planSetting(r metadata.Record) {
 	case *protocol.ClientQuotaRecord:
 		p.response.QuotaCount++
 	}
+}
+
+// isRepeated reports whether an earlier request has already begun to restore every target of the plan. A skipped topic is no evidence
+// of an earlier request, so a request that skips a topic restores the settings every time.
+func (p *plan) isRepeated() bool {
+	wasNeverBegun := func(t *target) bool { return t.State == stateNew || t.State == stateSkipped }
+	return len(p.targets) > 0 && !slices.ContainsFunc(p.targets, wasNeverBegun)
 }
 
 // hasSetting reports whether a record would repeat or overwrite something.
