@@ -53,6 +53,13 @@ func (b *agedBucket) setFaults(maxLatency time.Duration, failureRate float64, ou
 
 func (b *agedBucket) heal() { b.setFaults(50*time.Millisecond, 0, 0) }
 
+// mayFail reports whether the current faults can make a request fail with errBucket.
+func (b *agedBucket) mayFail() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.failureRate > 0 || time.Now().Before(b.outageEnd)
+}
+
 func (h *aged) disturbBucket() {
 	latency := []time.Duration{50 * time.Millisecond, 500 * time.Millisecond, 3 * time.Second}[h.r.IntN(3)]
 	failureRate := []float64{0.02, 0.1, 0.3}[h.r.IntN(3)]

@@ -82,6 +82,7 @@ var errorCauses = []errorCause{
 	{regexp.MustCompile(`is not possible: \d+ moves? blocked$`), func(h *aged, _ []string) bool {
 		return h.hasFault() || len(h.maintained)+len(h.decommissioned) > 0 || len(h.members) <= 3 // each has a replica of jobs
 	}},
+	{regexp.MustCompile(errBucket.Error()), func(h *aged, _ []string) bool { return h.bucket.mayFail() }},
 }
 
 // allMachines reports whether f is true for each machine whose number is in text.
